@@ -1,6 +1,8 @@
 # Tools, the local control plane and the product are built with the same
 # settings, so that they share the Go build cache.
 export CGO_ENABLED := 0
+# The linter's cache holds absolute paths. Shared between two clones, it reports the other one's files.
+export GOLANGCI_LINT_CACHE := $(CURDIR)/bin/lint-cache
 
 SHELL := /usr/bin/env bash
 .SHELLFLAGS := -euo pipefail -c
