@@ -50,6 +50,8 @@ type Agents struct {
 	// Namespaces are those that the manager works in; empty for all.
 	Namespaces []string
 	Slots      *Slots
+	// Now is the clock of the deadlines in journals; nil for time.Now.
+	Now func() time.Time
 
 	// responseMemory bounds what the large responses of all agents take.
 	responseMemory agent.ResponseMemory
@@ -69,10 +71,11 @@ type agentClient struct {
 // agentView is a RemoteAgent as one Delegation sees it.
 type agentView struct {
 	outbox.Agent
-	id      types.UID
-	client  *agent.Client
-	limits  Limits
-	updates v1alpha1.Updates
+	id         types.UID
+	generation int64
+	client     *agent.Client
+	limits     Limits
+	updates    v1alpha1.Updates
 	// streams says that the agent streams the changes of tasks, and pushes that it may push them.
 	streams, pushes bool
 	// version names the RemoteAgent and its card.
@@ -130,7 +133,8 @@ func (a *Agents) viewOf(ctx context.Context, ra *v1alpha1.RemoteAgent, d *v1alph
 func (a *Agents) readContract(ra *v1alpha1.RemoteAgent) agentView {
 	delivery, contract, card := ra.Spec.Delivery, ra.Spec.Contract, ra.Status.Card
 	v := agentView{
-		id: ra.UID, limits: Limits{InFlight: int(delivery.MaxInFlight), PerSecond: int(delivery.RequestsPerSecond)}, updates: ra.Spec.Updates,
+		id: ra.UID, generation: ra.Generation, updates: ra.Spec.Updates,
+		limits: Limits{InFlight: int(delivery.MaxInFlight), PerSecond: int(delivery.RequestsPerSecond)},
 		Agent: outbox.Agent{
 			Lookup: contract.TaskLookup.Mode, Settle: contract.TaskLookup.Settle.Duration, AttemptTimeout: delivery.AttemptTimeout.Duration,
 			NamesContexts:     contract.ContextID == v1alpha1.ContextIDServer,
@@ -238,7 +242,7 @@ func (a *Agents) newClient(ctx context.Context, ra *v1alpha1.RemoteAgent, dedupl
 	}
 	c, err := agent.New(agent.Config{
 		Network: a.network(creds.TLS), Interface: *ra.Status.Endpoint, Authorize: creds.Authorize, Renew: creds.Renew, Deduplicates: deduplicates,
-		Namespace: ra.Namespace, Memory: &a.responseMemory,
+		Namespace: ra.Namespace, Memory: &a.responseMemory, Now: a.Now,
 	})
 	if err != nil {
 		return nil, &outbox.Problem{Reason: "EndpointUnusable", Message: agent.CleanLine(err.Error())}, nil

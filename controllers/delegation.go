@@ -66,8 +66,12 @@ type DelegationReconciler struct {
 	// Tracer is nil without tracing.
 	Tracer *tracing.Tracer
 
+	// enqueueContact has writeContact called for a RemoteAgent after a time.
+	enqueueContact func(name types.NamespacedName, after time.Duration)
+
 	mu       sync.Mutex
 	memories map[types.NamespacedName]*memory
+	contacts map[types.NamespacedName]*contact
 }
 
 // memory is what this process remembers of a Delegation between two passes. After a restart the journal tells what may have been sent.
@@ -80,6 +84,9 @@ type memory struct {
 	hint string
 	// endCall ends the call that is out; nil for none.
 	endCall context.CancelFunc
+	// waitsFor is the agent that the last call didn't reach. isWoken says that it has responded to another call since.
+	waitsFor *contact
+	isWoken  bool
 }
 
 // hasResponse reports whether the response to a message, or the outcome of the attempt, isn't written yet.
@@ -245,7 +252,7 @@ func (r *DelegationReconciler) state(p *pass) outbox.State {
 	nextPoll := r.trackTask(p) // before Now is read, since a poll that is wanted immediately has the present time
 	return outbox.State{
 		Now: r.Clock.Now(), Self: r.Self, Delegation: p.delegation, Agent: p.agent.Agent, Related: p.related, Body: p.body,
-		Calls: p.memory.calls, NextPoll: nextPoll, LastNews: p.memory.lastNews,
+		Calls: p.memory.calls, NextPoll: nextPoll, LastNews: p.memory.lastNews, IsAgentBack: r.isWoken(p.memory),
 	}
 }
 
@@ -299,6 +306,7 @@ func (r *DelegationReconciler) call(ctx context.Context, p *pass, c outbox.Call)
 		r.callAboutTask(ctx, p, c, result)
 	}
 	p.memory.calls.Add(c.Key(), result, r.Clock.Now())
+	r.recordContact(p, result)
 	logCall(p.delegation, result)
 	return nil
 }
@@ -434,6 +442,9 @@ func (r *DelegationReconciler) update(ctx context.Context, p *pass, u outbox.Upd
 	}
 	if d.Status.State != old.Status.State || d.Status.StateMessage != old.Status.StateMessage {
 		p.memory.lastNews = r.Clock.Now()
+	}
+	if root := p.related.Root; root != nil && d.Spec.Attempted && d.Status.Phase.Finished() && !outbox.IsOver(&root.Status) {
+		r.Polls.Hint(root.UID) // the reply may have ended the task
 	}
 	r.announce(p, old, u.Event)
 	r.configurePush(ctx, p, old)
@@ -604,7 +615,7 @@ func (r *DelegationReconciler) remember(name types.NamespacedName, uid types.UID
 		r.Polls.Forget(m.uid)
 	}
 	if r.memories == nil {
-		r.memories = map[types.NamespacedName]*memory{}
+		r.memories, r.contacts = map[types.NamespacedName]*memory{}, map[types.NamespacedName]*contact{}
 	}
 	m = &memory{uid: uid, calls: outbox.Calls{}}
 	r.memories[name] = m

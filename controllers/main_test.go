@@ -114,7 +114,7 @@ func newClusterOf(t *testing.T, mgr ctrl.Manager) *cluster {
 			Client: mgr.GetClient(), Live: mgr.GetAPIReader(), Slots: slots, Egress: allowLoopback(t),
 			Credentials: &credential.Keeper{Live: mgr.GetAPIReader(), Cluster: admin, Clock: clock.RealClock{}},
 		},
-		Slots: slots,
+		Slots: slots, enqueueContact: func(types.NamespacedName, time.Duration) {},
 		Polls: &Polls{Clock: clock.RealClock{}, Slots: slots, Enqueue: func(name types.NamespacedName, _ time.Duration) { c.woken <- name }},
 	}
 	return c

@@ -23,17 +23,19 @@ import (
 
 // This file reads the objects that a Delegation depends on: other Delegations, and the ConfigMaps and Secrets that its message is made of.
 
-// maxReplies bounds how many replies to one task are read.
-const maxReplies = 1024
+// The ways in which spec.continues leads nowhere.
+var errCircle, errChainTooLong = errors.New("spec.continues is a circle"), errors.New("spec.continues is too far")
 
 // relate reads the Delegations that d depends on.
 func (r *DelegationReconciler) relate(ctx context.Context, d *v1alpha1.Delegation, endpoint string) (outbox.Related, error) {
 	var out outbox.Related
-	root, isCircle, err := r.findRoot(ctx, d)
-	if err != nil {
+	root, err := r.findRoot(ctx, d)
+	out.IsCircle, out.IsChainTooLong = errors.Is(err, errCircle), errors.Is(err, errChainTooLong)
+	if out.IsCircle || out.IsChainTooLong {
+		return out, nil
+	} else if err != nil {
 		return out, err
 	}
-	out.IsCircle = isCircle
 	if root != nil {
 		if out.Replier, err = r.findReplier(ctx, root); err != nil {
 			return out, err
@@ -82,26 +84,29 @@ func (r *DelegationReconciler) find(ctx context.Context, namespace, name string,
 	return d, err
 }
 
-// findRoot follows spec.continues to the Delegation that made the task. If one on the way was deleted, it is the earliest one that has the task.
-// It returns nil if there is none, and true if the chain is a circle.
-func (r *DelegationReconciler) findRoot(ctx context.Context, d *v1alpha1.Delegation, opts ...client.GetOption) (*v1alpha1.Delegation, bool, error) {
-	seen := map[string]bool{}
-	for d.Spec.Continues != nil {
-		if seen[d.Name] {
-			return nil, true, nil
+// findRoot follows spec.continues to the Delegation that made the task. If one on the way was deleted, it is the
+// earliest one that has the task. It returns nil if there is none. The error may be errCircle or errChainTooLong.
+func (r *DelegationReconciler) findRoot(
+	ctx context.Context, d *v1alpha1.Delegation, opts ...client.GetOption,
+) (*v1alpha1.Delegation, error) {
+	for seen := map[string]bool{}; d.Spec.Continues != nil; {
+		switch {
+		case seen[d.Name]:
+			return nil, errCircle
+		case len(seen) == outbox.MaxChain:
+			return nil, errChainTooLong
 		}
 		seen[d.Name] = true
 		next, err := r.find(ctx, d.Namespace, d.Spec.Continues.Name, opts...)
 		if err != nil {
-			return nil, false, err
+			return nil, err
 		}
 		if next == nil {
-			root, err := r.findEarliest(ctx, d, opts...)
-			return root, false, err
+			return r.findEarliest(ctx, d, opts...)
 		}
 		d = next
 	}
-	return d, false, nil
+	return d, nil
 }
 
 // findEarliest returns the earliest open Delegation with d's task; nil if d has none.
@@ -133,22 +138,30 @@ func (r *DelegationReconciler) findReplier(ctx context.Context, root *v1alpha1.D
 	return replier, nil
 }
 
-// listReplies lists the Delegations that continue root's task, also through others.
-func (r *DelegationReconciler) listReplies(ctx context.Context, root *v1alpha1.Delegation) ([]*v1alpha1.Delegation, error) {
-	names := []string{root.Name}
+// nameMaker names the Delegation that made root's task. If that was deleted, replies still continue its name.
+func nameMaker(root *v1alpha1.Delegation) string {
 	if root.Spec.Continues != nil {
-		names[0] = root.Spec.Continues.Name // the Delegation that made the task was deleted, and others continue it too
+		return root.Spec.Continues.Name
 	}
+	return root.Name
+}
+
+// listReplies lists the Delegations that continue one, also through others.
+func (r *DelegationReconciler) listReplies(ctx context.Context, namespace, name string) ([]*v1alpha1.Delegation, error) {
 	var out []*v1alpha1.Delegation
-	for i := 0; i < len(names) && i < maxReplies; i++ {
-		list := &v1alpha1.DelegationList{}
-		if err := r.list(ctx, list, client.InNamespace(root.Namespace), client.MatchingFields{byContinues: names[i]}); err != nil {
-			return nil, err
+	names := []string{name}
+	for range outbox.MaxChain {
+		var next []string
+		for _, name := range names {
+			list := &v1alpha1.DelegationList{}
+			if err := r.list(ctx, list, client.InNamespace(namespace), client.MatchingFields{byContinues: name}); err != nil {
+				return nil, err
+			}
+			for i := range list.Items {
+				out, next = append(out, &list.Items[i]), append(next, list.Items[i].Name)
+			}
 		}
-		for j := range list.Items {
-			out = append(out, &list.Items[j])
-			names = append(names, list.Items[j].Name)
-		}
+		names = next
 	}
 	return out, nil
 }
@@ -156,7 +169,7 @@ func (r *DelegationReconciler) listReplies(ctx context.Context, root *v1alpha1.D
 // findOlderReply names the oldest reply to root's task that is older than d and was never sent. One that was sent has claimed the question. But
 // the claim is lost if the Delegation that made the task was deleted. Then a reply that the task didn't ask again after counts too.
 func (r *DelegationReconciler) findOlderReply(ctx context.Context, d, root *v1alpha1.Delegation) (string, error) {
-	replies, err := r.listReplies(ctx, root)
+	replies, err := r.listReplies(ctx, root.Namespace, nameMaker(root))
 	if err != nil {
 		return "", err
 	}
@@ -169,7 +182,7 @@ func (r *DelegationReconciler) findOlderReply(ctx context.Context, d, root *v1al
 			continue
 		}
 		if isMakerDeleted { // a reply that only leads to the deleted Delegation is never sent
-			if target, _, err := r.findRoot(ctx, other); target == nil || err != nil {
+			if target, err := r.findRoot(ctx, other); target == nil || err != nil {
 				continue
 			}
 		}

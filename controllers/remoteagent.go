@@ -41,6 +41,8 @@ const (
 	firstCardRetry, maxCardRetry = 2 * time.Second, time.Minute
 	// lookupTimeout bounds how long it may take to find out early that an endpoint is denied.
 	lookupTimeout = 5 * time.Second
+	// maxExaminations is how many RemoteAgents of one namespace are examined concurrently.
+	maxExaminations = 20
 )
 
 // RemoteAgentReconciler examines RemoteAgents: their credentials, their card, and the endpoint to use.
@@ -51,6 +53,7 @@ type RemoteAgentReconciler struct {
 
 	// retries says when to read a card again that could not be read.
 	retries workqueue.TypedRateLimiter[types.NamespacedName]
+	queue   *delayedQueue
 
 	mu   sync.Mutex
 	uids map[types.NamespacedName]types.UID
@@ -62,6 +65,16 @@ func newCardRetries() workqueue.TypedRateLimiter[types.NamespacedName] {
 
 // Reconcile examines one RemoteAgent and writes its status if it changed.
 func (r *RemoteAgentReconciler) Reconcile(ctx context.Context, req ctrl.Request) (ctrl.Result, error) {
+	// Cards that never arrive must not occupy the workers of other namespaces.
+	slot := SlotRequest{
+		Holder: "examination of " + req.String(), Agent: types.UID("agents of " + req.Namespace),
+		Limits: Limits{InFlight: maxExaminations}, Wake: func() { r.queue.add(req.NamespacedName, 0) },
+	}
+	if !r.Agents.Slots.Acquire(slot) {
+		return ctrl.Result{}, nil
+	}
+	defer r.Agents.Slots.Forget(slot.Agent)
+	defer r.Agents.Slots.Release(slot.Holder)
 	ra := &v1alpha1.RemoteAgent{}
 	if err := r.Client.Get(ctx, req.NamespacedName, ra); err != nil {
 		if apierrors.IsNotFound(err) {
@@ -157,6 +170,9 @@ func (r *RemoteAgentReconciler) examine(
 	default:
 		r.report(s, v)
 	}
+	if ra.Status.ObservedGeneration != ra.Generation {
+		removeContact(s) // the calls may have gone to another address, or with other credentials
+	}
 	if ra.DeletionTimestamp != nil {
 		r.setCondition(s, v1alpha1.ConditionReconciling, metav1.ConditionTrue, explainUse(users))
 	}
@@ -224,7 +240,9 @@ func (r *RemoteAgentReconciler) report(s *v1alpha1.RemoteAgentStatus, v verdict)
 		reconciling, stalled = v.problem, nil
 	}
 	if v.problem == nil {
-		r.setCondition(s, v1alpha1.ConditionReady, metav1.ConditionTrue, &outbox.Problem{Reason: "Ready", Message: "messages can be sent to " + s.Endpoint.URL})
+		r.setCondition(s, v1alpha1.ConditionReady, metav1.ConditionTrue, &outbox.Problem{
+			Reason: "Ready", Message: "configured for " + s.Endpoint.URL + "; Reachable and Authenticated show how calls fare",
+		})
 	} else {
 		r.setCondition(s, v1alpha1.ConditionReady, metav1.ConditionFalse, v.problem)
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/equality"
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
@@ -21,7 +22,6 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/handler"
 	"sigs.k8s.io/controller-runtime/pkg/predicate"
 	"sigs.k8s.io/controller-runtime/pkg/reconcile"
-	"sigs.k8s.io/controller-runtime/pkg/source"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/credential"
@@ -30,9 +30,9 @@ import (
 // This file says which events start a pass over which object.
 
 const (
-	// delegationWorkers is how many Delegations are worked on concurrently. A call to an agent occupies a worker.
+	// A call to an agent occupies a worker, and so does the reading of a card. Slots limit both for each namespace.
 	delegationWorkers = 1000
-	agentWorkers      = 4
+	agentWorkers      = 200
 	scheduleWorkers   = 4
 	// maxWriteBackoff is the longest pause between passes whose writes fail. The default of 1,000 s would go on long after an outage.
 	maxWriteBackoff = 30 * time.Second
@@ -43,8 +43,14 @@ func (r *DelegationReconciler) SetupWithManager(mgr ctrl.Manager) error {
 	if err := indexDelegations(mgr); err != nil {
 		return err
 	}
-	queue := &delayedQueue{ready: make(chan struct{})}
-	r.Polls.Enqueue = queue.add
+	queue, contacts := newDelayedQueue(), newDelayedQueue()
+	r.Polls.Enqueue, r.enqueueContact = queue.add, contacts.add
+	err := ctrl.NewControllerManagedBy(mgr).Named("contact").
+		For(&v1alpha1.RemoteAgent{}, builder.WithPredicates(predicate.GenerationChangedPredicate{})).
+		WatchesRawSource(contacts).Complete(reconcile.Func(r.writeContact))
+	if err != nil {
+		return err
+	}
 	b := ctrl.NewControllerManagedBy(mgr)
 	if r.Agents.worksEverywhere() {
 		b.WatchesMetadata(&corev1.Namespace{}, handler.EnqueueRequestsFromMapFunc(r.mapNamespace), builder.WithPredicates(predicate.LabelChangedPredicate{}))
@@ -57,7 +63,8 @@ func (r *DelegationReconciler) SetupWithManager(mgr ctrl.Manager) error {
 			return !ok || !e.IsInInitialList || !needsNoPass(d)
 		}})).
 		Watches(&v1alpha1.Delegation{}, handler.EnqueueRequestsFromMapFunc(r.mapConversation), builder.WithPredicates(afterStart)).
-		Watches(&v1alpha1.RemoteAgent{}, handler.EnqueueRequestsFromMapFunc(r.mapAgent)).
+		Watches(&v1alpha1.RemoteAgent{}, handler.EnqueueRequestsFromMapFunc(r.mapAgent),
+			builder.WithPredicates(predicate.Funcs{UpdateFunc: hasChangedBeyondContact})).
 		WatchesMetadata(&corev1.ConfigMap{}, handler.EnqueueRequestsFromMapFunc(r.mapSource(credential.KindConfigMap))).
 		WatchesRawSource(queue).
 		WithOptions(controller.Options{
@@ -79,13 +86,14 @@ func (r *RemoteAgentReconciler) SetupWithManager(mgr ctrl.Manager) error {
 	if err != nil {
 		return err
 	}
-	r.retries = newCardRetries()
+	r.retries, r.queue = newCardRetries(), newDelayedQueue()
 	b := ctrl.NewControllerManagedBy(mgr)
 	r.Agents.watchSecrets(b, r.mapReference(credential.KindSecret))
 	return b.Named("remoteagent").
 		For(&v1alpha1.RemoteAgent{}, builder.WithPredicates(predicate.Or(predicate.GenerationChangedPredicate{}, finalizersChanged))).
 		Watches(&v1alpha1.Delegation{}, handler.EnqueueRequestsFromMapFunc(r.mapDelegation), builder.WithPredicates(afterStart)).
 		WatchesMetadata(&corev1.ConfigMap{}, handler.EnqueueRequestsFromMapFunc(r.mapReference(credential.KindConfigMap))).
+		WatchesRawSource(r.queue).
 		WithOptions(controller.Options{MaxConcurrentReconciles: agentWorkers}).
 		Complete(r)
 }
@@ -117,7 +125,18 @@ var finalizersChanged = predicate.Funcs{
 	},
 }
 
-// delayedQueue adds Delegations to the controller's queue that something happened to outside the API server.
+// hasChangedBeyondContact keeps the write of a RemoteAgent's last contact from starting a pass over all its Delegations.
+func hasChangedBeyondContact(e event.UpdateEvent) bool {
+	strip := func(o client.Object) *v1alpha1.RemoteAgent {
+		ra := o.(*v1alpha1.RemoteAgent).DeepCopy()
+		ra.ResourceVersion, ra.Status.LastContactTime = "", metav1.Time{}
+		removeContact(&ra.Status)
+		return ra
+	}
+	return !equality.Semantic.DeepEqual(strip(e.ObjectOld), strip(e.ObjectNew))
+}
+
+// delayedQueue adds objects to the controller's queue that something happened to outside the API server.
 type delayedQueue struct {
 	queue workqueue.TypedRateLimitingInterface[reconcile.Request]
 	ready chan struct{}
@@ -130,7 +149,7 @@ func (q *delayedQueue) Start(_ context.Context, queue workqueue.TypedRateLimitin
 	return nil
 }
 
-var _ source.Source = &delayedQueue{}
+func newDelayedQueue() *delayedQueue { return &delayedQueue{ready: make(chan struct{})} }
 
 func (q *delayedQueue) add(name types.NamespacedName, after time.Duration) {
 	<-q.ready // passes, and whatever follows from them, begin later
@@ -179,14 +198,18 @@ func (r *DelegationReconciler) mapConversation(ctx context.Context, o client.Obj
 	requests := r.listRequests(ctx, client.InNamespace(d.Namespace), client.MatchingFields{byRefines: d.Name})
 	// If d was deleted, nothing leads from the Delegation that made the task to those that continue d.
 	requests = append(requests, r.listRequests(ctx, client.InNamespace(d.Namespace), client.MatchingFields{byContinues: d.Name})...)
+	// A reply that still waits concerns only those that continue it. Otherwise n replies would cause n² passes.
 	// An event handler must not wait for writes: all later events would wait too.
-	root, _, err := r.findRoot(ctx, d, client.DisableReadYourWritesConsistency)
-	if err != nil || root == nil {
-		root = d
+	first := d.Name
+	if now, _ := r.find(ctx, d.Namespace, d.Name, client.DisableReadYourWritesConsistency); now == nil ||
+		now.UID != d.UID || !isWaiting(now) || !isWaiting(d) {
+		if root, _ := r.findRoot(ctx, d, client.DisableReadYourWritesConsistency); root != nil {
+			first = nameMaker(root)
+		}
 	}
-	replies, err := r.listReplies(ctx, root)
+	replies, err := r.listReplies(ctx, d.Namespace, first)
 	if err != nil {
-		ctrl.LoggerFrom(ctx).Error(err, "Can't list replies", "delegation", root.Name)
+		ctrl.LoggerFrom(ctx).Error(err, "Can't list replies", "delegation", first)
 	}
 	for _, other := range replies {
 		if other.UID != d.UID && !other.Status.Phase.Finished() {

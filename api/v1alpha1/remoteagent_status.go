@@ -45,7 +45,12 @@ type RemoteAgentStatus struct {
 	//
 	// +optional
 	Deduplication *DeduplicationStatus `json:"deduplication,omitempty"`
-	// Conditions: Ready, Reconciling and Stalled follow kstatus.
+	// LastContactTime is when the agent last responded to a call. It may be a minute behind.
+	//
+	// +optional
+	LastContactTime metav1.Time `json:"lastContactTime,omitzero"`
+	// Conditions: Ready, Reconciling and Stalled are about the configuration, and follow kstatus. Reachable and
+	// Authenticated say what the latest calls showed; they are absent before the first call.
 	//
 	// +optional
 	// +listType=map

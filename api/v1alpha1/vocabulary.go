@@ -179,6 +179,10 @@ const (
 	// ConditionContractHonored of a RemoteAgent is False once it made several tasks of one message although it promised to
 	// deduplicate.
 	ConditionContractHonored = "ContractHonored"
+	// ConditionReachable of a RemoteAgent says whether the agent responded to the latest call.
+	ConditionReachable = "Reachable"
+	// ConditionAuthenticated of a RemoteAgent says whether the agent accepted the operator's credentials.
+	ConditionAuthenticated = "Authenticated"
 	// ConditionFinished is True once nothing more will happen to the Delegation.
 	ConditionFinished = "Finished"
 )

@@ -61,6 +61,8 @@ func (o *options) bind(f *flag.FlagSet) {
 func newManager(cfg *rest.Config, o *options) (manager.Manager, error) {
 	// The API server's own priority and fairness decides what is too much; a limit in the client only adds latency.
 	cfg.QPS = -1
+	wall := &serverClock{}
+	cfg.Wrap(wall.wrap)
 	streamlist.Wrap(cfg)
 	metrics, err := o.metrics.server()
 	if err != nil {
@@ -89,7 +91,7 @@ func newManager(cfg *rest.Config, o *options) (manager.Manager, error) {
 	if err := mgr.AddReadyzCheck("ping", healthz.Ping); err != nil {
 		return nil, err
 	}
-	return mgr, register(mgr, o)
+	return mgr, register(mgr, o, wall)
 }
 
 // namespaceList returns the namespaces to work in; none for all.
@@ -98,12 +100,11 @@ func (o *options) namespaceList() []string {
 }
 
 // register wires the parts together.
-func register(mgr manager.Manager, o *options) error {
+func register(mgr manager.Manager, o *options, wall clock.PassiveClock) error {
 	policy, err := egress.New(o.egress)
 	if err != nil {
 		return err
 	}
-	wall := clock.RealClock{}
 	// This client reads past the cache, so that no Secret is held in it. Tokens and reviews are no objects.
 	direct, err := client.New(mgr.GetConfig(), client.Options{HTTPClient: mgr.GetHTTPClient(), Scheme: mgr.GetScheme(), Mapper: mgr.GetRESTMapper()})
 	if err != nil {
@@ -129,6 +130,7 @@ func register(mgr manager.Manager, o *options) error {
 	slots := controllers.NewSlots()
 	polls := &controllers.Polls{Clock: wall, Slots: slots, MaxStreams: o.maxStreams}
 	agents := &controllers.Agents{
+		Now:    wall.Now,
 		Client: mgr.GetClient(), Live: mgr.GetAPIReader(), Egress: policy, Slots: slots, Namespaces: o.namespaceList(), UnwatchedSecrets: !own.watchesSecrets,
 		Credentials: &credential.Keeper{Live: mgr.GetAPIReader(), Cluster: direct, Clock: wall, DialContext: policy.DialContext, Operator: own.user},
 	}

@@ -115,7 +115,7 @@ func (c *Client) SendProbe(ctx context.Context, messageID, contextID string) out
 }
 
 func (c *Client) sendMessage(ctx context.Context, req *a2a.SendMessageRequest, deadline time.Time) outbox.Exchange {
-	ctx, cancel := context.WithDeadline(ctx, deadline)
+	ctx, cancel := context.WithTimeout(ctx, deadline.Sub(c.config.Now()))
 	defer cancel()
 	out, config := *req, a2a.SendMessageConfig{}
 	if req.Config != nil {

@@ -121,6 +121,8 @@ func (c *decision) checkContinues(name string) *Problem {
 	switch {
 	case c.Related.IsCircle:
 		return c.explain(textCircle, "target", name)
+	case c.Related.IsChainTooLong:
+		return c.explain(textChainTooLong, "count", fmt.Sprint(MaxChain))
 	case root == nil:
 		return c.explain(textNotFound, "field", "continues", "target", name, "event", "asks")
 	case root.Status.TaskID == "" && IsOver(&root.Status):
@@ -299,6 +301,8 @@ func (c *decision) lookUpOldTask() Step {
 		return call
 	case r.isConclusive() || r.Outcome == Refused:
 		return nil
+	case c.IsAgentBack:
+		return call
 	}
 	// The time on record is for all replicas. If each wrote its own, they would go on writing.
 	if planned := c.status.NextAttemptTime; planned != nil && planned.After(c.Now) && r.Credentials == c.Agent.Credentials {

@@ -244,7 +244,7 @@ func (c *decision) sendNextAttempt() Step {
 func (c *decision) nextAttempt() time.Time {
 	hasRecord := c.status.Attempts >= c.attempt.Number
 	isCorrected := c.Agent.Credentials != c.attempt.Credentials || (!c.wentTo(&c.Agent) && c.allFailed(c.attempt.Number))
-	if hasRecord && isCorrected {
+	if hasRecord && (isCorrected || c.IsAgentBack) {
 		return c.Now
 	}
 	if !hasRecord || c.status.NextAttemptTime == nil {
@@ -353,7 +353,7 @@ func (c *decision) lookUpAgain(r *Result, settled time.Time, call Call) Step {
 	if r.isConclusive() && next.After(settled) {
 		next = settled
 	}
-	if !c.Now.Before(next) {
+	if !c.Now.Before(next) || c.IsAgentBack {
 		return call
 	}
 	wait := Wait{Until: c.capAtDeadline(next)}

@@ -24,6 +24,8 @@ type State struct {
 	// NextPoll is when the task is to be polled, and LastNews when this process last wrote news of it. Both are only used for an
 	// accepted message.
 	NextPoll, LastNews time.Time
+	// IsAgentBack ends a backoff: the last call didn't reach the agent, and another Delegation's call has since.
+	IsAgentBack bool
 }
 
 // Problem says why something can't be done.
@@ -71,12 +73,16 @@ type Identity struct {
 	ServiceAccount, Audience string
 }
 
+// MaxChain is how many steps spec.continues is followed. Each pass over a reply reads all of them.
+const MaxChain = 32
+
 // Related are the other Delegations that a decision depends on.
 type Related struct {
 	// Root is the Delegation whose task spec.continues leads to; nil if there is none.
 	Root *v1alpha1.Delegation
-	// IsCircle says that spec.continues leads back to the Delegation itself.
-	IsCircle bool
+	// IsCircle says that spec.continues leads back to the Delegation itself, and IsChainTooLong that it leads through
+	// more than MaxChain others.
+	IsCircle, IsChainTooLong bool
 	// Replier is the Delegation that claimed the latest question of the task; nil if there is none.
 	Replier *v1alpha1.Delegation
 	// OlderReply names an older reply to Root's task that waits to be sent; empty if there is none.

@@ -180,10 +180,21 @@ func describeChange(old, next *v1alpha1.DelegationStatus) *Event {
 		return &Event{IsWarning: true, Reason: "DuplicateTask", Message: fmt.Sprintf(
 			"the agent also made task %s of the message, which has task %s; it is canceled", next.Duplicates[n-1].TaskID, next.TaskID)}
 	}
-	if is == nil || (was != nil && old.Phase == next.Phase && was.Reason == is.Reason) {
+	if is == nil || (was != nil && old.Phase == next.Phase && was.Reason == is.Reason &&
+		old.Interruptions == next.Interruptions) {
 		return nil
 	}
-	return &Event{IsWarning: meta.IsStatusConditionTrue(next.Conditions, v1alpha1.ConditionStalled), Reason: is.Reason, Message: is.Message}
+	needsPerson := meta.IsStatusConditionTrue(next.Conditions, v1alpha1.ConditionStalled) ||
+		(!next.Phase.Finished() && !slices.Contains(progressReasons, is.Reason))
+	return &Event{IsWarning: needsPerson, Reason: is.Reason, Message: is.Message}
+}
+
+// progressReasons are those of a Delegation that goes on as intended. Any other wait is a warning.
+var progressReasons = []string{
+	string(v1alpha1.PhaseSubmitted), string(v1alpha1.PhaseWorking), "AgentNotReady", "Resending",
+	v1alpha1.ReasonRecovering, v1alpha1.ReasonInProgress, v1alpha1.ReasonTaskBusy, v1alpha1.ReasonSuspended,
+	v1alpha1.ReasonCancelAccepted, v1alpha1.ReasonTargetNotBound, v1alpha1.ReasonTargetNotFinished,
+	v1alpha1.ReasonTargetNotAsking, v1alpha1.ReasonOlderAnswerFirst, v1alpha1.ReasonAnsweredByAnother,
 }
 
 // Changes is what one status write changed, for logs, metrics and traces. Each change is in one write of one process.

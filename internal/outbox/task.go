@@ -52,7 +52,7 @@ func (c *decision) followTask() Step {
 	if isUnclear {
 		return Wait{Until: c.Now.Add(questionInterval), Poll: true}
 	}
-	if !c.Now.Before(c.NextPoll) {
+	if !c.Now.Before(c.NextPoll) || c.IsAgentBack {
 		return Call{Operation: GetTask, TaskID: c.status.TaskID, Until: c.nextDeadline()}
 	}
 	wait.Until = earliest(wait.Until, c.NextPoll)

@@ -81,6 +81,9 @@ var (
 var (
 	textCircle = newText("TargetIsItself", v1alpha1.PhaseRejected,
 		"spec.continues: Delegation {target} leads back to this one, so there is no task: create a Delegation that continues another one")
+	textChainTooLong = newText("ChainTooLong", v1alpha1.PhaseRejected,
+		"spec.continues leads through more than {count} Delegations: create this one again, "+
+			"and name the Delegation that made the task")
 	textNotFound = newText(v1alpha1.ReasonTargetNotFound, v1alpha1.PhasePending,
 		"spec.{field}: Delegation {target} doesn't exist. Create it, and the message is sent when it {event}. If the name is wrong, "+
 			"create this one again after: "+deleteCommand)

@@ -153,10 +153,10 @@ func (s *script) crash() {
 	s.crashed <- struct{}{}
 }
 
-// apiCall names a write to the API server. Events are told and forgotten: what the operator does depends on none.
+// apiCall names a write to the API server. No decision depends on Events, or on a RemoteAgent's last contact.
 func apiCall(r *http.Request) (string, bool) {
 	w, ok := harness.WriteOf(r)
-	return "API " + w.Verb + " " + w.Resource, ok && w.Resource != "events"
+	return "API " + w.Verb + " " + w.Resource, ok && w.Resource != "events" && w.Resource != "remoteagents/status"
 }
 
 func agentSite(method string) string { return "agent " + method }

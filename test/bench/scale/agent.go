@@ -51,6 +51,8 @@ func serveAgent(ctx context.Context) error {
 		_, _ = io.Copy(io.Discard, r.Body) // the server notices the end of the connection only after that
 		<-r.Context().Done()
 	})
+	mux.HandleFunc("GET "+silentPath+"/", func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() })
+	mux.HandleFunc("POST "+largePath, respondAtLength)
 	mux.HandleFunc("POST "+workingPath, a.workForEver)
 	mux.HandleFunc("POST "+callsPath, a.control(func() any { return a.calls }))
 	mux.HandleFunc("POST "+receiptsPath, a.control(func() any {

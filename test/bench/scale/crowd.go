@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+	"strings"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -24,6 +25,9 @@ const (
 	// An agent at silentPath never responds. The tasks of one at workingPath never end.
 	silentPath  = "/silent"
 	workingPath = "/working"
+	// An agent at largePath responds with largeResponse bytes.
+	largePath     = "/large"
+	largeResponse = 15 << 20
 
 	crowdNamespace = "bench-crowd"
 	silentAgents   = 20
@@ -38,11 +42,59 @@ func (b *bench) crowd(ctx context.Context) error {
 	if err := b.client.Create(ctx, &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: crowdNamespace}}); err != nil {
 		return err
 	}
-	fmt.Println("| a new message, from its creation to the agent | messages | median | longest |\n|:--|--:|--:|--:|")
+	fmt.Println("| a new message, from its creation to the agent | messages | median | longest | peak RSS |")
+	fmt.Println("|:--|--:|--:|--:|--:|")
+	if err := b.besideCostlyTenant(ctx); err != nil {
+		return err
+	}
 	if err := b.besideSilentAgents(ctx); err != nil {
 		return err
 	}
 	return b.besideOpenTasks(ctx)
+}
+
+// besideCostlyTenant probes while another namespace creates objects that are expensive for the manager.
+func (b *bench) besideCostlyTenant(ctx context.Context) error {
+	if err := b.createAgent(ctx, "large", largePath); err != nil {
+		return err
+	}
+	loads := []struct {
+		what  string
+		count int
+		build func(i int) client.Object
+	}{
+		{"replies in a chain", 1000, func(i int) client.Object {
+			d := newDelegation(crowdNamespace, fmt.Sprint("chain-", i+1), "large")
+			d.Spec.Continues = &v1alpha1.DelegationReference{Name: fmt.Sprint("chain-", i)}
+			return d
+		}},
+		{"cards that never arrive", 40, func(i int) client.Object {
+			ra := &v1alpha1.RemoteAgent{ObjectMeta: metav1.ObjectMeta{Namespace: crowdNamespace, Name: fmt.Sprint("card-", i)}}
+			ra.Spec.CardURL = b.agent.URL + silentPath
+			return ra
+		}},
+		{"responses of 15 MiB", 16, func(i int) client.Object {
+			return newDelegation(crowdNamespace, fmt.Sprint("large-", i), "large")
+		}},
+	}
+	return b.withManager(ctx, func(o *operator) error {
+		for n, load := range loads {
+			if err := b.awaitQuiet(ctx); err != nil {
+				return err
+			}
+			created := make(chan error)
+			go func() {
+				created <- lab.Each(ctx, creators, 0, load.count, func(ctx context.Context, i int) error {
+					return b.client.Create(ctx, load.build(i))
+				})
+			}()
+			err := b.probeCrowd(ctx, o, fmt.Sprint("costly-", n), fmt.Sprintf("beside %d %s", load.count, load.what))
+			if err := errors.Join(err, <-created); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
 }
 
 func (b *bench) besideSilentAgents(ctx context.Context) error {
@@ -156,8 +208,19 @@ func (b *bench) probeCrowd(ctx context.Context, o *operator, prefix, beside stri
 		return err
 	}
 	slices.Sort(took)
-	fmt.Printf("| %s | %d | %s | %s |\n", beside, len(took), took[len(took)/2].Round(time.Millisecond), took[len(took)-1].Round(time.Millisecond))
-	return nil
+	used, err := o.Used()
+	median, longest := took[len(took)/2].Round(time.Millisecond), took[len(took)-1].Round(time.Millisecond)
+	fmt.Printf("| %s | %d | %s | %s | %d MiB |\n", beside, len(took), median, longest, used.Peak>>20)
+	return err
+}
+
+// respondAtLength responds with a finished task: half of it is one text, and half a history of tiny messages.
+func respondAtLength(w http.ResponseWriter, _ *http.Request) {
+	const entry = `{"messageId":"m"},`
+	w.Header().Set("Content-Type", "application/json")
+	_, _ = fmt.Fprintf(w, `{"jsonrpc":"2.0","result":{"task":{"id":"t","status":{"state":"TASK_STATE_COMPLETED"},`+
+		`"artifacts":[{"artifactId":"a","parts":[{"text":"%s"}]}],"history":[%s{}]}}}`,
+		strings.Repeat("x", largeResponse/2), strings.Repeat(entry, largeResponse/2/len(entry)))
 }
 
 // workForEver responds to SendMessage with a new task, and to GetTask with the task that was asked for. Both are in progress.

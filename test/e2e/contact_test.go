@@ -1,0 +1,182 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package e2e
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"net/http"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/test/harness"
+)
+
+// respondWithTask responds to any call with a task in a state.
+func respondWithTask(call harness.RPCCall, id string, state v1alpha1.TaskState) harness.RPCResponse {
+	task := map[string]any{"id": id, "contextId": "c-" + id, "status": map[string]any{"state": state}}
+	if call.Method == harness.SendMessage {
+		return harness.RPCResponse{Result: map[string]any{"task": task}}
+	}
+	return harness.RPCResponse{Result: task}
+}
+
+func TestEndOfAReplyWakesTheDelegationThatAsked(t *testing.T) {
+	t.Parallel()
+	s := cluster.Space(t)
+	var hasReply atomic.Bool
+	url := harness.StartRPCAgent(t, func(call harness.RPCCall) harness.RPCResponse {
+		if call.Params.Message.TaskID != "" {
+			hasReply.Store(true)
+		}
+		if hasReply.Load() {
+			return respondWithTask(call, "t-1", v1alpha1.TaskStateCompleted)
+		}
+		return respondWithTask(call, "t-1", v1alpha1.TaskStateInputRequired)
+	})
+	s.StartManager()
+	s.Create(s.RemoteAgent(url).Endpoint(url).Poll(10*time.Minute, 10*time.Minute).Build(), s.Delegation("d").Build())
+	s.AwaitPhase("d", v1alpha1.PhaseInputRequired)
+	s.Create(s.Answer("reply", "d", "yes").Build())
+	s.AwaitPhase("d", v1alpha1.PhaseCompleted)
+}
+
+func TestFirstSuccessAfterAnOutageEndsTheBackoff(t *testing.T) {
+	t.Parallel()
+	s := cluster.Space(t)
+	address := harness.FreeAddress(t)
+	s.StartManager()
+	s.Create(s.RemoteAgent("").Endpoint("http://" + address + "/a2a").Build())
+	names := []string{"sends-1", "sends-2", "sends-3", "looks-up-1", "looks-up-2"}
+	for _, name := range names {
+		d := s.Reconciliation(name)
+		if strings.HasPrefix(name, "looks-up") {
+			d.MessageID(name)
+		}
+		s.Create(d.Build())
+	}
+	for _, name := range names { // as after a long outage
+		harness.Eventually(t, harness.Patience, "a long backoff of "+name, func(ctx context.Context) (bool, string) {
+			d := s.Get(name)
+			if d.Status.NextAttemptTime == nil || time.Until(d.Status.NextAttemptTime.Time) < 0 {
+				return false, harness.Describe(d)
+			}
+			d.Status.NextAttemptTime.Time = time.Now().Add(time.Hour)
+			err := s.Client.Status().Update(ctx, d)
+			return err == nil, fmt.Sprint(err)
+		})
+	}
+	harness.StartAgent(t, "--listen", address)
+	s.Create(s.Reconciliation("new").Build())
+	for _, name := range names {
+		s.AwaitPhase(name, v1alpha1.PhaseCompleted)
+	}
+}
+
+func TestRemoteAgentShowsHowCallsFare(t *testing.T) {
+	t.Parallel()
+	s := cluster.Space(t)
+	var failure atomic.Int32
+	url := harness.StartRPCAgent(t, func(call harness.RPCCall) harness.RPCResponse {
+		if status := failure.Load(); status != 0 {
+			return harness.RPCResponse{Status: int(status)}
+		}
+		return respondWithTask(call, "t-1", v1alpha1.TaskStateWorking)
+	})
+	s.StartManager()
+	s.Create(s.RemoteAgent(url).Endpoint(url).Build(), s.Delegation("d").Build())
+	s.AwaitAgentReason(harness.AgentName, v1alpha1.ConditionAuthenticated, "Accepted")
+	readContact := func() string {
+		return s.Kubectl("get", "ra", harness.AgentName, "-o", "jsonpath={.status.lastContactTime}")
+	}
+	first := readContact()
+	harness.Throughout(t, 5*time.Second, "polls don't write the last contact", func(context.Context) (bool, string) {
+		now := readContact()
+		return now != "" && now == first, now
+	})
+	failure.Store(http.StatusServiceUnavailable)
+	s.AwaitAgentReason(harness.AgentName, v1alpha1.ConditionReachable, "ServiceUnavailable")
+	failure.Store(http.StatusUnauthorized)
+	s.AwaitAgentReason(harness.AgentName, v1alpha1.ConditionAuthenticated, "Unauthorized")
+	s.AwaitAgentReason(harness.AgentName, v1alpha1.ConditionReachable, "Responded")
+}
+
+func TestEventsThatNeedAPersonAreWarnings(t *testing.T) {
+	t.Parallel()
+	s := cluster.Space(t)
+	url := harness.StartRPCAgent(t, func(call harness.RPCCall) harness.RPCResponse {
+		switch call.Path {
+		case "/asks":
+			return respondWithTask(call, "t-1", v1alpha1.TaskStateInputRequired)
+		case "/works":
+			return respondWithTask(call, "t-2", v1alpha1.TaskStateWorking)
+		case "/refuses":
+			return harness.RPCResponse{Status: http.StatusUnauthorized}
+		}
+		return harness.RPCResponse{Status: http.StatusInternalServerError}
+	})
+	s.StartManager()
+	for _, name := range []string{"asks", "works", "refuses", "fails"} {
+		agent := s.RemoteAgent("").Named(name).Endpoint(url+"/"+name).Lookup(v1alpha1.LookupNone, shortSettle)
+		s.Create(agent.Build(), s.Delegation(name).Agent(name).Build())
+	}
+	s.Create(s.RemoteAgent("").Endpoint(url).Bearer("missing", "token").Build(), s.Delegation("no-secret").Build(),
+		s.Delegation("no-agent").Agent("missing").Build())
+	for _, want := range []string{
+		"Warning InputRequired", "Warning AuthenticationFailed", "Warning SecretNotFound", "Warning AgentNotFound",
+		"Warning OutcomeUnknown", "Normal Working",
+	} {
+		harness.Eventually(t, harness.Patience, "the Event "+want, func(context.Context) (bool, string) {
+			events := s.Kubectl("get", "events.events.k8s.io", "-o", `jsonpath={range .items[*]}{.type} {.reason},{end}`)
+			return strings.Contains(events, want), events
+		})
+	}
+}
+
+// skewedResponse is the response of an API server whose clock is off by some years.
+type skewedResponse struct {
+	http.ResponseWriter
+	years int
+}
+
+func (w skewedResponse) WriteHeader(status int) {
+	w.Header().Set("Date", time.Now().UTC().AddDate(w.years, 0, 0).Format(http.TimeFormat))
+	w.ResponseWriter.WriteHeader(status)
+}
+
+func (w skewedResponse) Write(b []byte) (int, error) {
+	const field = `"creationTimestamp":"%d`
+	year := time.Now().UTC().Year()
+	return w.ResponseWriter.Write(bytes.ReplaceAll(b, fmt.Appendf(nil, field, year), fmt.Appendf(nil, field, year+w.years)))
+}
+
+func (w skewedResponse) Unwrap() http.ResponseWriter { return w.ResponseWriter }
+
+func TestManagerUsesTheClockOfTheAPIServer(t *testing.T) {
+	t.Parallel()
+	for name, years := range map[string]int{"manager is ahead": -4, "manager is behind": 4} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := cluster.Space(t)
+			s.StartManagerBehind(s.StartAPIProxy(func(next http.Handler) http.Handler {
+				return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { next.ServeHTTP(skewedResponse{w, years}, r) })
+			}))
+			s.Create(s.RemoteAgent(harness.StartAgent(t).URL).Build(), s.Reconciliation("d").Build())
+			d := s.AwaitPhase("d", v1alpha1.PhaseCompleted)
+			journal, err := harness.ReadJournal(d)
+			if err != nil {
+				t.Fatal(err)
+			}
+			for _, written := range []time.Time{journal.Started, d.Status.CompletionTime.Time} {
+				if want := time.Now().AddDate(years, 0, 0); written.Sub(want).Abs() > 2*time.Hour {
+					t.Errorf("the manager wrote %s; the API server's time is %s", written, want)
+				}
+			}
+		})
+	}
+}

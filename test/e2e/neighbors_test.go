@@ -1,0 +1,45 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package e2e
+
+import (
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"testing"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/test/harness"
+)
+
+// make bench-crowd measures what these tenants cost the others.
+
+func TestLongChainOfRepliesIsRejected(t *testing.T) {
+	t.Parallel()
+	s := cluster.Space(t)
+	s.Create(s.RemoteAgent("").Endpoint("http://127.0.0.1:1").Build(),
+		s.Delegation("d-0").With(func(d *v1alpha1.DelegationSpec) { d.Suspend = true }).Build())
+	for i := range 33 {
+		s.Create(s.Answer(fmt.Sprint("d-", i+1), fmt.Sprint("d-", i), "yes").Build())
+	}
+	s.StartManager()
+	s.AwaitReason("d-32", v1alpha1.ReasonTargetNotBound)
+	s.AwaitReason("d-33", "ChainTooLong")
+}
+
+func TestCardsThatNeverArriveHoldUpNoOtherNamespace(t *testing.T) {
+	t.Parallel()
+	s, other := cluster.Space(t), cluster.Space(t)
+	silent := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() }))
+	t.Cleanup(silent.Close)
+	s.StartManager("--namespaces", s.Namespace+","+other.Namespace)
+	url := harness.StartInstantAgent(t, harness.AnswerCompletedTask)
+	s.Create(s.RemoteAgent(url).Build())
+	s.AwaitAgentReady(harness.AgentName)
+	for i := range 40 {
+		s.Create(s.RemoteAgent(silent.URL).Named(fmt.Sprint("silent-", i)).Build())
+	}
+	other.Create(other.RemoteAgent(url).Build(), other.Delegation("d").Build())
+	other.AwaitPhase("d", v1alpha1.PhaseCompleted)
+}
