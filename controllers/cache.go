@@ -72,7 +72,7 @@ func delegationIndexes() map[string]func(*v1alpha1.Delegation) []string {
 		byMessageID:    func(d *v1alpha1.Delegation) []string { return present(d.Spec.MessageID) },
 		byContextID:    contextIDs,
 		byContinues: func(d *v1alpha1.Delegation) []string {
-			return present(ptr.Deref(d.Spec.Continues, v1alpha1.DelegationReference{}).Name)
+			return present(ptr.Deref(d.Spec.Continues, v1alpha1.QuestionReference{}).Name)
 		},
 		byRefines:    refinesNames,
 		byDuplicates: duplicatesAgent,

@@ -13,6 +13,29 @@ type DelegationReference struct {
 	Name string `json:"name"`
 }
 
+// QuestionReference names the question that a reply is for.
+type QuestionReference struct {
+	// Name of the Delegation whose task asks, in the same namespace.
+	//
+	// +kubebuilder:validation:MinLength=1
+	// +kubebuilder:validation:MaxLength=253
+	// +kubebuilder:validation:Pattern=`^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$`
+	Name string `json:"name"`
+	// Question is the number that status.questions of the Delegation that made the task shows, from 1. It defaults to
+	// the question that is open when the operator first sees the reply, or else to the next one.
+	//
+	// +optional
+	// +kubebuilder:validation:Minimum=1
+	Question int32 `json:"question,omitempty"`
+	// Digest is that of the question in status.questions. The operator reads the task before it sends the reply. If the
+	// agent asks anything else by then, the reply is Rejected with the reason QuestionClosed.
+	//
+	// +optional
+	// +kubebuilder:validation:MaxLength=71
+	// +kubebuilder:validation:Pattern=`^sha256:[0-9a-f]{64}$`
+	Digest string `json:"digest,omitempty"`
+}
+
 // DeletionPolicy says what deletion means for the task.
 //
 // +kubebuilder:validation:Enum=Cancel;Orphan

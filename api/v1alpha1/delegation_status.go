@@ -97,6 +97,10 @@ type DelegationStatus struct {
 	//
 	// +optional
 	Interruptions int32 `json:"interruptions,omitempty"`
+	// RepliesTo is the number of the question that this message is the reply to. It is never sent to another one.
+	//
+	// +optional
+	RepliesTo int32 `json:"repliesTo,omitempty"`
 	// AnsweredBy is the Delegation whose message is the answer to the latest question. It is claimed here, with the
 	// resourceVersion, before that message is sent, so that two answers to one question never both go out.
 	//
@@ -150,6 +154,10 @@ type Claim struct {
 	UID types.UID `json:"uid"`
 	// Interruption is the number of the question, from 1.
 	Interruption int32 `json:"interruption"`
+	// Author is spec.author of the Delegation that holds it.
+	//
+	// +optional
+	Author string `json:"author,omitempty"`
 }
 
 // DuplicateTask is a task that the agent should not have made.
@@ -190,6 +198,14 @@ type Question struct {
 	//
 	// +optional
 	Preview string `json:"preview,omitempty"`
+	// Digest covers the task's id and the question's text, data and files. A reply names it in spec.continues.digest.
+	//
+	// +optional
+	Digest string `json:"digest,omitempty"`
+	// AnsweredBy is the reply that claimed the question last. Its own status says whether the agent accepted it.
+	//
+	// +optional
+	AnsweredBy *Claim `json:"answeredBy,omitempty"`
 	// Results are all parts of the question, and what the task had produced by then.
 	Results `json:",inline"`
 }

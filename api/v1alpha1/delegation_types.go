@@ -42,6 +42,7 @@ type Delegation struct {
 	// +kubebuilder:validation:XValidation:rule="has(self.refines) == has(oldSelf.refines) && (!has(self.refines) || self.refines == oldSelf.refines)",message="refines is immutable: it is part of the message that may have been sent; create a new Delegation",fieldPath=".refines"
 	// +kubebuilder:validation:XValidation:rule="!has(oldSelf.cancel) || !oldSelf.cancel || (has(self.cancel) && self.cancel)",message="a cancel can't be taken back: the agent may have it already; create a new Delegation",fieldPath=".cancel"
 	// +kubebuilder:validation:XValidation:rule="!has(oldSelf.attempted) || !oldSelf.attempted || (has(self.attempted) && self.attempted)",message="the message may have been sent, and a replaced object would lose the journal of that: use kubectl apply, edit or patch, or create a new Delegation",fieldPath=".attempted"
+	// +kubebuilder:validation:XValidation:rule="has(self.author) == has(oldSelf.author) && (!has(self.author) || self.author == oldSelf.author)",message="author is immutable and can't be added later: it is checked at creation; create a new Delegation",fieldPath=".author"
 	Spec DelegationSpec `json:"spec"`
 	// The operator alone writes the status, so that the API server need not keep who wrote which field of it.
 
@@ -80,6 +81,13 @@ type DelegationSpec struct {
 	//
 	// +optional
 	Attempted bool `json:"attempted,omitempty"`
+	// Author is the Kubernetes user who wrote the message, as kubectl auth whoami shows it. An admission policy accepts
+	// only the name of the user who creates the Delegation. It is immutable, and sent in the message's metadata.
+	//
+	// +optional
+	// +kubebuilder:validation:MinLength=1
+	// +kubebuilder:validation:MaxLength=512
+	Author string `json:"author,omitempty"`
 	// Message is the content of the message.
 	Message MessageTemplate `json:"message"`
 	// AcceptedOutputModes are the media types that the agent may answer in (A2A 1.0,
@@ -96,7 +104,7 @@ type DelegationSpec struct {
 	// a message with the task's id). It waits for the task to ask. Of several answers to one question the oldest is sent.
 	//
 	// +optional
-	Continues *DelegationReference `json:"continues,omitempty"`
+	Continues *QuestionReference `json:"continues,omitempty"`
 	// Refines names Delegations whose finished tasks this message follows up: a new task in the same context that refers
 	// to theirs (A2A 1.0, Message.referenceTaskIds). It waits for them to finish.
 	//

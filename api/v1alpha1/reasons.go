@@ -41,6 +41,10 @@ const (
 	ReasonTargetNotAsking   = "TargetNotAsking"
 	ReasonOlderAnswerFirst  = "OlderAnswerFirst"
 	ReasonAnsweredByAnother = "AnsweredByAnother"
+	// ReasonQuestionClosed: the question that a reply is for has changed, or has another reply. Nothing was sent.
+	ReasonQuestionClosed = "QuestionClosed"
+	// ReasonFourEyes: the RemoteAgent has spec.fourEyes, and an author is missing or replies to their own work.
+	ReasonFourEyes = "FourEyes"
 	// ReasonExtensionRequired: the agent requires a protocol extension that the Delegation doesn't list.
 	ReasonExtensionRequired = "ExtensionRequired"
 	// ReasonNameNotResolved: DNS did not know the agent's host.

@@ -62,6 +62,11 @@ type RemoteAgentSpec struct {
 	//
 	// +optional
 	Verification *Verification `json:"verification,omitempty"`
+	// FourEyes requires that the reply to a question comes from another person than the work. Every Delegation to this
+	// agent then needs spec.author.
+	//
+	// +optional
+	FourEyes bool `json:"fourEyes,omitempty"`
 	// Contract is what the agent's owner promised. No field of the agent card carries it.
 	//
 	// +optional

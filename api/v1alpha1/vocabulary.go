@@ -24,6 +24,10 @@ const (
 	// DeduplicationExtensionURI names the agent card extension by which an agent says that it deduplicates messages by
 	// messageId. Its parameter retention is a Go duration string.
 	DeduplicationExtensionURI = "https://a2a.delegation.dev/extensions/message-deduplication/v1"
+	// AuthorMetadataKey is the member of a message's metadata that has spec.author.
+	AuthorMetadataKey = "https://a2a.delegation.dev/author"
+	// NotifiedAnnotation is the notifier's record of what it has sent about a Delegation. The manager ignores it.
+	NotifiedAnnotation = "a2a.delegation.dev/notified"
 )
 
 // Phase says in one word what is certain about a Delegation.

@@ -177,7 +177,7 @@ func deletionRows() []row {
 	asIs := func(*v1alpha1.Delegation) {}
 	going := func(d *v1alpha1.Delegation) { d.DeletionTimestamp = &metav1.Time{Time: start} }
 	done := func(d *v1alpha1.Delegation) { d.Status.Phase = v1alpha1.PhaseFailed }
-	isReply := func(d *v1alpha1.Delegation) { d.Spec.Continues = &v1alpha1.DelegationReference{Name: "reconcile"} }
+	isReply := func(d *v1alpha1.Delegation) { d.Spec.Continues = &v1alpha1.QuestionReference{Name: "reconcile"} }
 	cancels := func(name string, w *world) row {
 		return row{name: name, world: w, want: Call{}, phase: v1alpha1.PhaseWorking, reason: "Working", check: asksFor(CancelTask)}
 	}

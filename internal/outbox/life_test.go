@@ -35,7 +35,7 @@ func root(state v1alpha1.TaskState) *v1alpha1.Delegation {
 func replyTo(state v1alpha1.TaskState) *world {
 	w := minted()
 	w.Delegation.Spec.ContextID = ""
-	w.Delegation.Spec.Continues = &v1alpha1.DelegationReference{Name: "root"}
+	w.Delegation.Spec.Continues = &v1alpha1.QuestionReference{Name: "root"}
 	w.Related.Root = root(state)
 	return w
 }

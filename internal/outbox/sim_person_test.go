@@ -100,7 +100,7 @@ func (s *sim) converse() {
 		s.after(s.between(time.Millisecond, s.plan.calm), func() {
 			eager := s.chance(20)
 			s.facts[s.submit(name, func(d *v1alpha1.Delegation) {
-				d.Spec.Continues = &v1alpha1.DelegationReference{Name: continues}
+				d.Spec.Continues = &v1alpha1.QuestionReference{Name: continues}
 				d.Spec.Suspend = eager
 			})].eager = eager
 		})

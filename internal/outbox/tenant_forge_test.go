@@ -65,7 +65,7 @@ func (f forgery) world(t *testing.T, results int, deduplicates bool) *world {
 	own.Status = v1alpha1.DelegationStatus{TaskID: ownTask, ContextID: ownContext, State: v1alpha1.TaskStateInputRequired, Phase: v1alpha1.PhaseInputRequired, Interruptions: 1}
 	switch f.target {
 	case "continues", "continues nothing":
-		d.Spec.Continues = &v1alpha1.DelegationReference{Name: "own"}
+		d.Spec.Continues = &v1alpha1.QuestionReference{Name: "own"}
 		if f.target == "continues" {
 			own.Status.AnsweredBy = &v1alpha1.Claim{Name: d.Name, UID: d.UID, Interruption: 1}
 			w.Related.Root, w.Related.Replier = own, d

@@ -30,7 +30,7 @@ func TestRemedies(t *testing.T) {
 		{reason: "DeliveryDeadlineExceeded", flags: []string{"--reject-first-with=429:1000"}, change: func(d *v1alpha1.DelegationSpec) {
 			d.DeliveryDeadline.Duration = 3 * time.Second
 		}},
-		{reason: "NoTask", change: func(d *v1alpha1.DelegationSpec) { d.Continues = &v1alpha1.DelegationReference{Name: "reply"} }},
+		{reason: "NoTask", change: func(d *v1alpha1.DelegationSpec) { d.Continues = &v1alpha1.QuestionReference{Name: "reply"} }},
 		{reason: v1alpha1.ReasonMessageSourceChanged, flags: []string{"--reject-first-with=503:1:20"}, spoil: func(s *harness.Space) {
 			s.AwaitReason("d", v1alpha1.ReasonRecovering)
 			s.Kubectl("patch", "configmap", "ledger", "--type=merge", "--patch", `{"data":{"ledger.csv":"changed"}}`)

@@ -19,7 +19,7 @@ func (s *Space) Question(name string) *DelegationBuilder {
 // Answer begins a Delegation that answers the question of another.
 func (s *Space) Answer(name, target, text string) *DelegationBuilder {
 	return s.bare(name).Text(text).With(func(spec *v1alpha1.DelegationSpec) {
-		spec.Continues = &v1alpha1.DelegationReference{Name: target}
+		spec.Continues = &v1alpha1.QuestionReference{Name: target}
 	})
 }
 

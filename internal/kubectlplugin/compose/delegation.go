@@ -65,7 +65,7 @@ func Delegation(o Options, m v1alpha1.MessageTemplate, now time.Time, mint func(
 		}
 	}
 	if o.Continues != "" {
-		d.Spec.Continues = &v1alpha1.DelegationReference{Name: o.Continues}
+		d.Spec.Continues = &v1alpha1.QuestionReference{Name: o.Continues}
 	}
 	for _, name := range o.Refines {
 		d.Spec.Refines = append(d.Spec.Refines, v1alpha1.DelegationReference{Name: name})

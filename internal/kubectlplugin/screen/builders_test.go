@@ -26,7 +26,7 @@ func delegation(name, text string) *builder {
 }
 
 func (b *builder) continues(name string) *builder {
-	b.d.Spec.Continues = &v1alpha1.DelegationReference{Name: name}
+	b.d.Spec.Continues = &v1alpha1.QuestionReference{Name: name}
 	return b
 }
 

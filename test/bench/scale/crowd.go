@@ -65,7 +65,7 @@ func (b *bench) besideCostlyTenant(ctx context.Context) error {
 	}{
 		{"replies in a chain", 1000, func(i int) client.Object {
 			d := newDelegation(crowdNamespace, fmt.Sprint("chain-", i+1), "large")
-			d.Spec.Continues = &v1alpha1.DelegationReference{Name: fmt.Sprint("chain-", i)}
+			d.Spec.Continues = &v1alpha1.QuestionReference{Name: fmt.Sprint("chain-", i)}
 			return d
 		}},
 		{"cards that never arrive", 40, func(i int) client.Object {
