@@ -139,6 +139,7 @@ func (a *Agents) readContract(ra *v1alpha1.RemoteAgent) agentView {
 			Lookup: contract.TaskLookup.Mode, Settle: contract.TaskLookup.Settle.Duration, AttemptTimeout: delivery.AttemptTimeout.Duration,
 			NamesContexts:     contract.ContextID == v1alpha1.ContextIDServer,
 			TakesWhileWorking: contract.WhileWorking == v1alpha1.WhileWorkingSend,
+			NeedsFourEyes:     ra.Spec.FourEyes,
 			IsShared:          isOpenToOthers(ra), Identity: credential.Identity(ra),
 		},
 	}

@@ -253,7 +253,7 @@ func remainder(d *v1alpha1.Delegation) *v1alpha1.Delegation {
 	out.Spec.MessageID, out.Spec.ContextID, out.Spec.Attempted = d.Spec.MessageID, d.Spec.ContextID, d.Spec.Attempted
 	out.Spec.Continues, out.Spec.Refines = d.Spec.Continues, d.Spec.Refines
 	out.Spec.Suspend, out.Spec.Cancel = d.Spec.Suspend, d.Spec.Cancel
-	out.Spec.TTLSecondsAfterFinished = d.Spec.TTLSecondsAfterFinished
+	out.Spec.TTLSecondsAfterFinished, out.Spec.Author = d.Spec.TTLSecondsAfterFinished, once(d.Spec.Author)
 	out.Status = outcome(&d.Status)
 	share(out)
 	return out

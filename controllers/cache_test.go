@@ -72,7 +72,7 @@ var finishedVariants = map[string]func(*v1alpha1.Delegation){
 	"without TTL":  func(d *v1alpha1.Delegation) { d.Spec.TTLSecondsAfterFinished = nil },
 	"edited later": func(d *v1alpha1.Delegation) { d.Generation = 3 },
 	"continues another": func(d *v1alpha1.Delegation) {
-		d.Spec.Refines, d.Spec.Continues = nil, &v1alpha1.DelegationReference{Name: "root"}
+		d.Spec.Refines, d.Spec.Continues = nil, &v1alpha1.QuestionReference{Name: "root"}
 	},
 	"another messageId":   func(d *v1alpha1.Delegation) { d.Spec.MessageID = "m-71" },
 	"own contextId":       func(d *v1alpha1.Delegation) { d.Spec.ContextID = "recon-09" },

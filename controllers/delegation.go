@@ -443,8 +443,8 @@ func (r *DelegationReconciler) update(ctx context.Context, p *pass, u outbox.Upd
 	if d.Status.State != old.Status.State || d.Status.StateMessage != old.Status.StateMessage {
 		p.memory.lastNews = r.Clock.Now()
 	}
-	if root := p.related.Root; root != nil && d.Spec.Attempted && d.Status.Phase.Finished() && !outbox.IsOver(&root.Status) {
-		r.Polls.Hint(root.UID) // the reply may have ended the task
+	if root := p.related.Root; root != nil && d.Status.Phase.Finished() && !outbox.IsOver(&root.Status) {
+		r.Polls.Hint(root.UID) // the reply may have ended the task, or found another question
 	}
 	r.announce(p, old, u.Event)
 	r.configurePush(ctx, p, old)
@@ -505,6 +505,9 @@ func (r *DelegationReconciler) claim(ctx context.Context, p *pass, c outbox.Clai
 		return err
 	}
 	root.Status.AnsweredBy = &c.Claim
+	if n := len(root.Status.Questions); n > 0 {
+		root.Status.Questions[n-1].AnsweredBy = &c.Claim
+	}
 	if err := r.Client.Status().Update(ctx, root); err != nil {
 		return err
 	}

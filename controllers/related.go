@@ -178,7 +178,8 @@ func (r *DelegationReconciler) findOlderReply(ctx context.Context, d, root *v1al
 		if isMakerDeleted && other.UID != d.UID && isReplying(other, root) {
 			return other.Name, nil
 		}
-		if !isWaiting(other) || compareAge(other, oldest) >= 0 {
+		if !isWaiting(other) || compareAge(other, oldest) >= 0 ||
+			outbox.FindQuestion(other, root) != outbox.FindQuestion(d, root) {
 			continue
 		}
 		if isMakerDeleted { // a reply that only leads to the deleted Delegation is never sent

@@ -5,6 +5,7 @@ package controllers
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"time"
 
@@ -58,11 +59,12 @@ func (r *DelegationReconciler) SetupWithManager(mgr ctrl.Manager) error {
 	r.Agents.watchSecrets(b, r.mapSource(credential.KindSecret))
 	return b.Named("delegation").
 		// At the start there may be very many Delegations that are at rest.
-		For(&v1alpha1.Delegation{}, builder.WithPredicates(predicate.Funcs{CreateFunc: func(e event.CreateEvent) bool {
+		For(&v1alpha1.Delegation{}, builder.WithPredicates(ignoreNotifier, predicate.Funcs{CreateFunc: func(e event.CreateEvent) bool {
 			d, ok := e.Object.(*v1alpha1.Delegation)
 			return !ok || !e.IsInInitialList || !needsNoPass(d)
 		}})).
-		Watches(&v1alpha1.Delegation{}, handler.EnqueueRequestsFromMapFunc(r.mapConversation), builder.WithPredicates(afterStart)).
+		Watches(&v1alpha1.Delegation{}, handler.EnqueueRequestsFromMapFunc(r.mapConversation),
+			builder.WithPredicates(afterStart, ignoreNotifier)).
 		Watches(&v1alpha1.RemoteAgent{}, handler.EnqueueRequestsFromMapFunc(r.mapAgent),
 			builder.WithPredicates(predicate.Funcs{UpdateFunc: hasChangedBeyondContact})).
 		WatchesMetadata(&corev1.ConfigMap{}, handler.EnqueueRequestsFromMapFunc(r.mapSource(credential.KindConfigMap))).
@@ -102,7 +104,7 @@ func (r *RemoteAgentReconciler) SetupWithManager(mgr ctrl.Manager) error {
 func (r *ScheduleReconciler) SetupWithManager(mgr ctrl.Manager) error {
 	return ctrl.NewControllerManagedBy(mgr).Named("delegationschedule").
 		For(&v1alpha1.DelegationSchedule{}, builder.WithPredicates(predicate.Funcs{UpdateFunc: hasChangedBeyondConditions})).
-		Owns(&v1alpha1.Delegation{}, builder.WithPredicates(afterStart)).
+		Owns(&v1alpha1.Delegation{}, builder.WithPredicates(afterStart, ignoreNotifier)).
 		WithOptions(controller.Options{MaxConcurrentReconciles: scheduleWorkers}).
 		Complete(r)
 }
@@ -117,6 +119,18 @@ func (a *Agents) watchSecrets(b *builder.Builder, mapped handler.MapFunc) {
 
 // afterStart ignores the objects that exist at the start. Each gets a pass of its own then.
 var afterStart = predicate.Funcs{CreateFunc: func(e event.CreateEvent) bool { return !e.IsInInitialList }}
+
+// ignoreNotifier ignores an update that changes nothing but the notifier's record. The cache drops that record from a
+// finished Delegation.
+var ignoreNotifier = predicate.Funcs{UpdateFunc: func(e event.UpdateEvent) bool {
+	strip := func(o client.Object) v1alpha1.Delegation {
+		d := *o.(*v1alpha1.Delegation)
+		d.ResourceVersion, d.ManagedFields, d.Annotations = "", nil, maps.Clone(d.Annotations)
+		delete(d.Annotations, v1alpha1.NotifiedAnnotation)
+		return d
+	}
+	return !equality.Semantic.DeepEqual(strip(e.ObjectOld), strip(e.ObjectNew))
+}}
 
 // finalizersChanged lets the event of a RemoteAgent's own finalizer through, whose write ends a pass.
 var finalizersChanged = predicate.Funcs{

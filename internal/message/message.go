@@ -76,6 +76,14 @@ func Build(d *v1alpha1.Delegation, to outbox.Envelope, source Source) (*Message,
 			return nil, fmt.Errorf("spec.message.metadata: %w", err)
 		}
 	}
+	// Agents may trust this member, so only the checked field sets it.
+	if _, isForged := m.Metadata[v1alpha1.AuthorMetadataKey]; isForged {
+		return nil, fmt.Errorf("spec.message.metadata: %w: remove %s, and set spec.author instead",
+			ErrInvalid, v1alpha1.AuthorMetadataKey)
+	}
+	if d.Spec.Author != "" {
+		m.SetMeta(v1alpha1.AuthorMetadataKey, d.Spec.Author)
+	}
 	if err := checkInline(&d.Spec.Message); err != nil {
 		return nil, err
 	}

@@ -99,8 +99,6 @@ func continuationRows() []row {
 	gone.Related.Replier = nil
 	abandoned := otherReply(v1alpha1.PhaseUnknown, "")
 	abandoned.Status.Resolution = &v1alpha1.ResolutionStatus{Action: v1alpha1.ResolutionAbandon}
-	chained := replyTo(input).claimedBy(otherReply(v1alpha1.PhaseCompleted, ""), 1)
-	chained.Delegation.Spec.Continues.Name = "other"
 	envelope := func(t *testing.T, a Step, _ *v1alpha1.DelegationStatus) {
 		if s, ok := a.(Call); ok && (s.Envelope.TaskID != "t-5a" || s.Envelope.ContextID != "c-recon-09" || s.Attempt.Task != "t-5a" || s.Attempt.Before == nil) {
 			t.Errorf("the reply is sent as %+v in attempt %+v", s.Envelope, s.Attempt)
@@ -131,11 +129,9 @@ func continuationRows() []row {
 		{name: "a reply takes over the claim of a deleted reply", world: gone, want: Claim{}},
 		{name: "a reply takes over the claim of a rejected reply", world: replyTo(input).claimedBy(otherReply(v1alpha1.PhaseRejected, ""), 1), want: Claim{}},
 		{name: "a reply takes over the claim of an abandoned reply", world: replyTo(input).claimedBy(abandoned, 1), want: Claim{}},
-		{name: "a reply waits until a person deletes a reply that the agent completed without the task",
-			world: replyTo(input).claimedBy(otherReply(v1alpha1.PhaseCompleted, ""), 1), want: Wait{}, writes: 1, phase: v1alpha1.PhasePending,
-			reason: "AnsweredByAnother", check: names("kubectl delete delegation -n books other")},
-		{name: "a reply that continues the reply with the claim is shown how to continue the first Delegation", world: chained, want: Wait{}, writes: 1,
-			phase: v1alpha1.PhasePending, reason: "AnsweredByAnother", check: names("kubectl delete delegation -n books other", "continues: {name: root}")},
+		{name: "a reply is rejected once the agent accepted another one to its question",
+			world: replyTo(input).claimedBy(otherReply(v1alpha1.PhaseCompleted, ""), 1), want: Wait{}, writes: 1, phase: v1alpha1.PhaseRejected,
+			reason: "QuestionClosed", check: names("kubectl delete delegation -n books other")},
 		{name: "a reply takes over the claim of an earlier question", world: asksAgain, want: Claim{}},
 		{name: "a reply to a finished task is rejected and not sent", world: replyTo(v1alpha1.TaskStateCompleted), want: Wait{}, writes: 1,
 			phase: v1alpha1.PhaseRejected, reason: v1alpha1.ReasonTaskTerminal, check: names("refines", "kubectl delete delegation -n books reconcile")},

@@ -43,7 +43,7 @@ func TestJournalAloneSendsNoReply(t *testing.T) {
 					t.Fatal(err)
 				}
 				if c.continues {
-					d.Spec.Continues, w.Related.Root = &v1alpha1.DelegationReference{Name: "other"}, c.root
+					d.Spec.Continues, w.Related.Root = &v1alpha1.QuestionReference{Name: "other"}, c.root
 				}
 				if reaches := reachesTask(w); reaches != c.reaches {
 					t.Errorf("deduplicates %t: the operator calls the agent: %t, want %t; the status is %+v", deduplicates, reaches, c.reaches, d.Status)

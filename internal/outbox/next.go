@@ -137,7 +137,7 @@ func (c *decision) sendFirst() Step {
 			return c.hold(p, Wait{})
 		}
 	}
-	if p := firstProblem(c.checkAgent, c.checkBody, c.checkSuspend, c.checkTargets); p != nil {
+	if p := firstProblem(c.checkAgent, c.checkBody, c.checkSuspend, c.checkTargets, c.checkFourEyes); p != nil {
 		return c.hold(p, c.waitForDeadline())
 	}
 	if step := c.lookUpOldTask(); step != nil {
@@ -224,7 +224,7 @@ func (c *decision) sendNextAttempt() Step {
 	if c.hasPassed(c.deliveryDeadline()) && !c.isResendWanted() {
 		return c.endRecoveryAfterDeadline()
 	}
-	if p := firstProblem(c.checkAgent, c.checkBody); p != nil {
+	if p := firstProblem(c.checkAgent, c.checkBody, c.checkFourEyes); p != nil {
 		return c.holdAttempt(p)
 	}
 	if c.hasOtherBody() {
@@ -235,6 +235,9 @@ func (c *decision) sendNextAttempt() Step {
 			return Wait{Until: c.capAtDeadline(due)}
 		}
 		return c.noteRecovery(Wait{Until: c.capAtDeadline(due)})
+	}
+	if step := c.verifyQuestion(); step != nil {
+		return step
 	}
 	return c.planAttempt(c.attempt.Number+1, c.attempt.First)
 }
@@ -388,6 +391,13 @@ func (c *decision) endRecovery() Step {
 		}
 		return c.sendRequestedCopy()
 	}
+	if c.attempt.Number == 0 {
+		return c.recordUnknown(textNeverSent)
+	}
+	return c.recordUnknown(textUnknown)
+}
+
+func (c *decision) recordUnknown(t text) Step {
 	s := c.newDraft()
 	c.copyJournal(s)
 	s.NextAttemptTime = nil
@@ -396,15 +406,8 @@ func (c *decision) endRecovery() Step {
 		delivery, reason = v1alpha1.DeliveryOtherTask, v1alpha1.ReasonForeignTask
 	}
 	s.setDelivery(delivery, reason, "the agent may have the message")
-	s.report(c.explain(c.unknownText(), c.describeDecisions()...))
+	s.report(c.explain(t, c.describeDecisions()...))
 	return c.update(s, Wait{})
-}
-
-func (c *decision) unknownText() text {
-	if c.attempt.Number == 0 {
-		return textNeverSent
-	}
-	return textUnknown
 }
 
 // endUnsent ends a message that couldn't be delivered in its time. If an earlier Delegation may have sent it, the operator looks it up first.

@@ -58,6 +58,9 @@ func (c *decision) bind(r *Result) Step {
 func (c *decision) bindTask(s *draft, r *Result) Step {
 	c.copyJournal(s)
 	s.LastError, s.StartTime, s.TaskID, s.ContextID = "", stampTime(c.Now), r.Task.ID, r.Task.ContextID
+	if root := c.Related.Root; root != nil { // it counts on from here, since it may take the place of a deleted root
+		s.Interruptions = min(s.RepliesTo, root.Status.Interruptions)
+	}
 	for _, other := range r.Others {
 		s.addDuplicate(other)
 	}

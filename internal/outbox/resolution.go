@@ -163,24 +163,20 @@ func (c *decision) describeDecision(action v1alpha1.ResolutionAction) string {
 	return c.fill(patchCommand) + fmt.Sprintf(`'{"spec":{"resolution":{"action":"%s"%s}}}'`, action, rest)
 }
 
-// sendRequestedCopy sends one more copy of a message that the agent may have, because its owner or a person wants it. A copy of a reply is one more
-// reply, so it needs the question that is open now.
+// sendRequestedCopy sends one more copy of a message that the agent may have, because its owner or a person wants it. A
+// copy of a reply is one more reply, so its question has to be open.
 func (c *decision) sendRequestedCopy() Step {
 	root := c.Related.Root
 	if c.spec.Continues == nil || root == nil || root.Status.Phase.Finished() {
 		return c.sendNextAttempt()
 	}
-	wait := Wait{Until: c.capAtDeadline(time.Time{})}
-	switch {
-	case root.Status.State.Interrupted():
-		if p := c.checkClaim(root); p != nil {
-			return c.noteAttempt(p, wait)
-		}
-		if step := c.claim(root); step != nil {
-			return step
-		}
-	case !c.Agent.TakesWhileWorking:
-		return c.noteAttempt(c.explain(textNotAsking, "task", root.Status.TaskID, "state", string(root.Status.State)), wait)
+	if p := c.checkClaim(root); c.isQuestionClosed(root) || (p != nil && p.Phase.Finished()) {
+		return c.withholdCopy()
+	} else if p != nil {
+		return c.noteAttempt(p, Wait{Until: c.capAtDeadline(time.Time{})})
+	}
+	if step := c.claim(root); step != nil {
+		return step
 	}
 	return c.sendNextAttempt()
 }

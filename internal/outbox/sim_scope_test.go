@@ -141,7 +141,7 @@ func (r *simReplica) relateRoot(sc *simScope) bool {
 	}
 	oldest := sc.d
 	for _, member := range r.members(root.Name) {
-		if other := r.read(member); simWaiting(other) && simOlder(other, oldest) {
+		if other := r.read(member); simWaiting(other) && simOlder(other, oldest) && FindQuestion(other, root) == FindQuestion(sc.d, root) {
 			oldest = other
 		}
 	}

@@ -61,6 +61,8 @@ type Agent struct {
 	NamesContexts bool
 	// TakesWhileWorking says that the agent accepts a reply although the task doesn't ask.
 	TakesWhileWorking bool
+	// NeedsFourEyes says that a reply needs another author than the Delegation that asks.
+	NeedsFourEyes bool
 	// IsShared says that Delegations of several namespaces may use the agent. To the agent they are one caller.
 	IsShared bool
 }
@@ -85,7 +87,7 @@ type Related struct {
 	IsCircle, IsChainTooLong bool
 	// Replier is the Delegation that claimed the latest question of the task; nil if there is none.
 	Replier *v1alpha1.Delegation
-	// OlderReply names an older reply to Root's task that waits to be sent; empty if there is none.
+	// OlderReply names an older reply to the same question that waits to be sent; empty if there is none.
 	OlderReply string
 	// Refined are the Delegations of spec.refines, in order; nil for one that doesn't exist.
 	Refined []*v1alpha1.Delegation

@@ -35,6 +35,9 @@ func (c *decision) newDraft() *draft {
 	if c.attempt == nil && s.TaskID == "" {
 		s.Delivery = "" // it was never sent, whatever an earlier Delegation may have done
 	}
+	if root := c.Related.Root; root != nil && c.spec.Continues != nil && s.TaskID == "" && !IsOver(c.status) {
+		s.RepliesTo = FindQuestion(c.Delegation, root)
+	}
 	return s
 }
 

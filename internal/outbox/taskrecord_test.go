@@ -80,6 +80,6 @@ func TestRecordTask(t *testing.T) {
 
 func continuationOf(d *v1alpha1.Delegation) *v1alpha1.Delegation {
 	out := minted().Delegation
-	out.Spec.ContextID, out.Spec.Continues = "", &v1alpha1.DelegationReference{Name: d.Name}
+	out.Spec.ContextID, out.Spec.Continues = "", &v1alpha1.QuestionReference{Name: d.Name}
 	return out
 }

@@ -98,10 +98,29 @@ var (
 	textTaskEnded = newText(v1alpha1.ReasonTaskTerminal, v1alpha1.PhaseRejected,
 		"task {task} is in state {state} and accepts no more messages: create a Delegation with refines: [{name: {target}}] instead of continues")
 	textOlderReply = newText(v1alpha1.ReasonOlderAnswerFirst, v1alpha1.PhasePending, "Delegation {other} is an older reply to the same task and is sent first")
-	textNotAsking  = newText(v1alpha1.ReasonTargetNotAsking, v1alpha1.PhasePending, "task {task} is in state {state}. The message is sent when the task asks")
-	textReplied    = newText(v1alpha1.ReasonAnsweredByAnother, v1alpha1.PhasePending,
-		"Delegation {other} replies to the question. This one is sent if the agent asks again. If the other one is done or stuck and the task "+
-			"still asks{again}: kubectl delete delegation -n {namespace} {other}")
+	textNotAsking  = newText(v1alpha1.ReasonTargetNotAsking, v1alpha1.PhasePending,
+		"task {task} is in state {state}. The message is sent when the task asks question {number}")
+	textReplied = newText(v1alpha1.ReasonAnsweredByAnother, v1alpha1.PhasePending,
+		"the reply of Delegation {other} is on its way, and this one waits for its outcome. If the other one is stuck: "+
+			"kubectl delete delegation -n {namespace} {other}")
+	textLostQuestion = newText(v1alpha1.ReasonQuestionClosed, v1alpha1.PhaseRejected,
+		"nothing was sent: Delegation {other} has replied to the question. If the agent ignored that reply, "+
+			"reply to {target} again after: kubectl delete delegation -n {namespace} {other}")
+	textOtherQuestion = newText(v1alpha1.ReasonQuestionClosed, v1alpha1.PhaseRejected,
+		"nothing was sent: the agent asks something else now: {question}. "+
+			"To reply to that: kubectl delegation reply -n {namespace} {target} TEXT")
+	textNoQuestion = newText(v1alpha1.ReasonQuestionClosed, v1alpha1.PhaseRejected,
+		"nothing was sent: the task is in state {state} and doesn't ask the question any more")
+	textCantVerify = newText(v1alpha1.ReasonAgentUnreachable, v1alpha1.PhasePending,
+		"the task can't be read ({reason}). The reply is sent when the agent shows that it still asks the question")
+	textNoAuthor = newText(v1alpha1.ReasonFourEyes, v1alpha1.PhaseRejected,
+		"RemoteAgent {agent} has spec.fourEyes: create this one again with your user name in spec.author")
+	textAskerUnknown = newText(v1alpha1.ReasonFourEyes, v1alpha1.PhaseRejected,
+		"RemoteAgent {agent} has spec.fourEyes, and the author of the work isn't known. "+
+			"Start it again with spec.author after: kubectl delegation cancel -n {namespace} {target}")
+	textOwnWork = newText(v1alpha1.ReasonFourEyes, v1alpha1.PhaseRejected,
+		"RemoteAgent {agent} has spec.fourEyes, and {author} is also the author of {target}. "+
+			"Ask a colleague to run: kubectl delegation reply -n {namespace} {target} TEXT")
 	textTaskBusy = newText(v1alpha1.ReasonTaskBusy, v1alpha1.PhasePending, "task {task} accepts no message now ({reason}). It is sent again")
 )
 
@@ -137,6 +156,9 @@ var (
 		"the agent never accepted message {message}, and accepts no further copy of it: create this one again without messageId, or with another")
 	textUnknown = newText(v1alpha1.ReasonOutcomeUnknown, v1alpha1.PhaseUnknown,
 		"the agent may have message {message}, and the operator can't find out. It doesn't send it again. Look at the agent, and then decide: "+resolveCommands)
+	textUnknownReply = newText(v1alpha1.ReasonOutcomeUnknown, v1alpha1.PhaseUnknown,
+		"the agent may have reply {message}. Its question is closed, so it is never sent again. "+
+			"To free the task for the next reply: {abandon}")
 	textNeverSent = newText(v1alpha1.ReasonOutcomeUnknown, v1alpha1.PhaseUnknown,
 		"this Delegation never sent message {message}, and the agent may have it from an earlier one. The operator doesn't send it. "+
 			"Look at the agent, and then decide: "+resolveCommands)

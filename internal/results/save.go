@@ -87,9 +87,10 @@ func (s *Store) saveQuestion(ctx context.Context, d *v1alpha1.Delegation, r Retu
 	}
 	q := v1alpha1.Question{Number: number, Time: metav1.Time{Time: r.At.Truncate(time.Second)}, Preview: d.Status.Question, Results: kept}
 	if last := len(d.Status.Questions) - 1; last >= 0 && d.Status.Questions[last].Number == number {
-		q.Time = d.Status.Questions[last].Time
+		q.Time, q.AnsweredBy = d.Status.Questions[last].Time, d.Status.Questions[last].AnsweredBy
 		d.Status.Questions = d.Status.Questions[:last]
 	}
+	q.Digest = outbox.DigestOpenQuestion(&d.Status)
 	limit := maxQuestions
 	if r.Maker != nil {
 		limit = 1 // the Delegation that made the task has the others, but it may be deleted before somebody replies

@@ -37,7 +37,7 @@ func TestAnswer(t *testing.T) {
 	agent.Require("m-72", 1, 0)
 }
 
-// Of two answers to one question exactly one is sent; the other waits and says why.
+// Of two answers to one question exactly one is sent; the other is rejected.
 func TestTwoAnswers(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
@@ -57,8 +57,7 @@ func TestTwoAnswers(t *testing.T) {
 		won, lost = lost, won
 	}
 	s.AwaitPhase(won, v1alpha1.PhaseCompleted)
-	d := s.AwaitPhase(lost, v1alpha1.PhaseRejected)
-	requireTaskTerminal(t, d)
+	s.AwaitPhase(lost, v1alpha1.PhaseRejected)
 }
 
 func requireTaskTerminal(t *testing.T, d *v1alpha1.Delegation) {

@@ -18,11 +18,11 @@ func TestRepliesAfterMakerIsDeleted(t *testing.T) {
 	agent := harness.StartAgent(t, "--delay=1s")
 	s.StartManager()
 	s.Create(s.RemoteAgent(agent.URL).Build(), orphan(s.Question("q")).Build())
-	for _, name := range []string{"r1", "r2"} {
-		s.AwaitPhase("q", v1alpha1.PhaseInputRequired)
-		s.Create(s.Answer(name, "q", "perhaps").Build())
+	for i, name := range []string{"r1", "r2"} {
+		s.Create(s.Answer(name, "q", "perhaps").With(toQuestion(int32(i + 1))).Build())
 		s.AwaitPhase(name, v1alpha1.PhaseInputRequired)
 	}
+	s.Await("r1", "to show question 3", func(d *v1alpha1.Delegation) bool { return d.Status.Interruptions >= 3 })
 	q := s.Get("q")
 	s.Delete(q)
 	s.AwaitGone(q)
@@ -35,7 +35,7 @@ func TestRepliesAfterMakerIsDeleted(t *testing.T) {
 	if d := s.AwaitPhase(sent, v1alpha1.PhaseCompleted); d.Status.TaskID != q.Status.TaskID {
 		t.Errorf("%s; want task %s", harness.Describe(d), q.Status.TaskID)
 	}
-	requireTaskTerminal(t, s.AwaitPhase(unsent, v1alpha1.PhaseRejected))
+	s.AwaitPhase(unsent, v1alpha1.PhaseRejected)
 	if first, second := agent.Record("m-1"), agent.Record("m-2"); first.Received+second.Received != 1 {
 		t.Errorf("exactly one reply is to be sent: %s; %s", first, second)
 	}
@@ -61,7 +61,7 @@ func TestMakerIsDeletedDuringReply(t *testing.T) {
 	q := s.Get("q")
 	s.Delete(q)
 	s.AwaitGone(q)
-	s.Create(s.Answer("second", "r1", "approve").MessageID("m-2").Build())
+	s.Create(s.Answer("second", "r1", "approve").With(toQuestion(s.Get("r1").Status.Interruptions + 1)).MessageID("m-2").Build())
 	s.Await("second", "to have a reason", func(d *v1alpha1.Delegation) bool { return harness.Ready(d).Reason != "" })
 	agent.Require("m-2", 0, 0)
 	held.Forward(t)

@@ -22,6 +22,7 @@ type RPCCall struct {
 		Message struct {
 			MessageID, ContextID, TaskID string
 			Parts                        []struct{ Text string }
+			Metadata                     map[string]any
 		}
 	}
 }

@@ -1,0 +1,188 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package outbox
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"fmt"
+	"time"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+)
+
+// A reply belongs to one question. It waits for that question, checks that the agent still asks it, and claims it. Only
+// then is it sent. The root is the Delegation that made the task: it counts the questions and holds the claim.
+
+// FindQuestion returns the number of the question that a reply is for. Unless the spec names one, it is the question
+// that is open, or else the next one. The reply's claim or first status write fixes it.
+func FindQuestion(reply, root *v1alpha1.Delegation) int32 {
+	number := root.Status.Interruptions
+	if claim := root.Status.AnsweredBy; claim != nil && claim.UID == reply.UID {
+		number = claim.Interruption
+	} else if !root.Status.State.Interrupted() {
+		number++
+	}
+	return cmp.Or(reply.Spec.Continues.Question, reply.Status.RepliesTo, number)
+}
+
+// DigestOpenQuestion returns the digest that a reply names in spec.continues.digest.
+func DigestOpenQuestion(s *v1alpha1.DelegationStatus) string {
+	return combineDigests(s.TaskID, s.QuestionDigest, s.QuestionArtifactsDigest)
+}
+
+func combineDigests(task, question, artifacts string) string {
+	return fmt.Sprintf("sha256:%x", sha256.Sum256(fmt.Appendf(nil, "%q %q %q", task, question, artifacts)))
+}
+
+// checkFourEyes refuses a reply by the author of the work. If work needed no author, leaving it out would get around this.
+func (c *decision) checkFourEyes() *Problem {
+	root := c.Related.Root
+	switch {
+	case !c.Agent.NeedsFourEyes, c.spec.Continues == nil && c.attempt != nil:
+		return nil
+	case c.spec.Author == "":
+		return c.explain(textNoAuthor)
+	case c.spec.Continues == nil:
+		return nil
+	case root == nil || root.Spec.Author == "" || root.Spec.Continues != nil:
+		return c.explain(textAskerUnknown, "target", c.spec.Continues.Name)
+	case root.Spec.Author == c.spec.Author:
+		return c.explain(textOwnWork, "author", c.spec.Author, "target", root.Name)
+	}
+	return nil
+}
+
+// claimQuestion waits for the question that the message replies to, and claims it. It returns nil if it may be sent.
+func (c *decision) claimQuestion() Step {
+	root := c.Related.Root
+	if c.spec.Continues == nil {
+		return nil
+	}
+	if p := c.checkQuestion(root); p != nil {
+		return c.hold(p, c.waitForDeadline())
+	}
+	if c.attempt == nil { // later attempts verify it when their backoff is over
+		if step := c.verifyQuestion(); step != nil {
+			return step
+		}
+	}
+	return c.claim(root)
+}
+
+// checkQuestion returns why the task doesn't accept the reply now, as far as the root's status shows.
+func (c *decision) checkQuestion(root *v1alpha1.Delegation) *Problem {
+	task, state, number := root.Status.TaskID, string(root.Status.State), FindQuestion(c.Delegation, root)
+	switch {
+	case root.Status.State.Terminal():
+		return c.explain(textTaskEnded, "task", task, "state", state, "target", c.spec.Continues.Name)
+	case root.Status.Phase.Finished():
+		return c.explain(textLostTask, "target", root.Name, "task", task)
+	case c.isQuestionClosed(root):
+		return c.explainClosed(root.Status.State, root.Status.Question)
+	case c.Related.OlderReply != "" && !c.hasClaim(root):
+		return c.explain(textOlderReply, "other", c.Related.OlderReply)
+	case number == root.Status.Interruptions:
+		return c.checkClaim(root)
+	case c.Agent.TakesWhileWorking && c.spec.Continues.Question == 0:
+		return nil
+	}
+	return c.explain(textNotAsking, "task", task, "state", state, "number", fmt.Sprint(number))
+}
+
+// isQuestionClosed reports whether the task is past the reply's question. A question with a digest was read by
+// somebody, so it can't be one that is still to come.
+func (c *decision) isQuestionClosed(root *v1alpha1.Delegation) bool {
+	number, latest := FindQuestion(c.Delegation, root), root.Status.Interruptions
+	isOpen := number == latest && root.Status.State.Interrupted()
+	return !isOpen && (number <= latest || c.spec.Continues.Digest != "")
+}
+
+func (c *decision) explainClosed(state v1alpha1.TaskState, question string) *Problem {
+	if state.Interrupted() {
+		return c.explain(textOtherQuestion, "question", question, "target", c.spec.Continues.Name)
+	}
+	return c.explain(textNoQuestion, "state", string(state))
+}
+
+// verifyQuestion compares spec.continues.digest with what the agent asks now, since the root's status is as old as its
+// last poll. It returns nil if the reply may be sent.
+func (c *decision) verifyQuestion() Step {
+	if c.spec.Continues == nil || c.spec.Continues.Digest == "" {
+		return nil
+	}
+	call := Call{Operation: GetTask, TaskID: c.envelope.TaskID, Until: c.capAtDeadline(time.Time{})}
+	r, isUnsent := c.Calls[call.Key()], c.attempt == nil || c.allFailed(c.attempt.Number)
+	switch {
+	case r == nil || c.IsAgentBack || (r.isOld && r.Outcome == Accepted):
+		return call
+	case r.Task == nil:
+		next := r.At.Add(max(lookupInterval(r.At.Sub(r.Since)), min(r.RetryAfter, maxRetryAfter)))
+		if !c.Now.Before(next) {
+			return call
+		}
+		wait := Wait{Until: c.capAtDeadline(next)}
+		if r.isOld || !isUnsent {
+			return wait
+		}
+		return c.hold(c.explain(textCantVerify, "reason", r.Reason), wait)
+	case r.Task.State.Interrupted() && c.digestPolled(r.Task) == c.spec.Continues.Digest:
+		return nil
+	case isUnsent:
+		return c.hold(c.explainClosed(r.Task.State, r.Task.Message), Wait{})
+	case r.Task.State.Interrupted(): // if the first copy never arrived, this one would reply to the wrong question
+		return c.withholdCopy()
+	}
+	return nil
+}
+
+// digestPolled returns the digest of the question that a poll showed. Some responses leave parts out, which is no change.
+func (c *decision) digestPolled(t *Task) string {
+	question, artifacts := t.DigestQuestion()
+	if root := c.Related.Root; root != nil {
+		question = cmp.Or(question, root.Status.QuestionDigest)
+		artifacts = cmp.Or(artifacts, root.Status.QuestionArtifactsDigest)
+	}
+	return combineDigests(t.ID, question, artifacts)
+}
+
+// withholdCopy makes a reply Unknown that the agent may have, and whose question is closed.
+func (c *decision) withholdCopy() Step {
+	if end := c.attempt.Deadline; c.Now.Before(end) {
+		return Wait{Until: end}
+	}
+	return c.recordUnknown(textUnknownReply)
+}
+
+// checkClaim returns which other Delegation replies to the question. If the agent accepted that reply, this one has lost.
+func (c *decision) checkClaim(root *v1alpha1.Delegation) *Problem {
+	claim, replier := root.Status.AnsweredBy, c.Related.Replier
+	if claim == nil || claim.UID == c.Delegation.UID || replier == nil || replier.UID != claim.UID {
+		return nil
+	}
+	isAccepted := replier.Status.TaskID != "" || replier.Status.Phase == v1alpha1.PhaseCompleted
+	switch {
+	case isAccepted && claim.Interruption == root.Status.Interruptions:
+		return c.explain(textLostQuestion, "other", claim.Name, "target", root.Name)
+	case isAccepted, IsOver(&replier.Status):
+		return nil
+	}
+	return c.explain(textReplied, "other", claim.Name) // it may still arrive, even if it was for an earlier question
+}
+
+// hasClaim reports whether this Delegation has claimed the question that the task asks now.
+func (c *decision) hasClaim(root *v1alpha1.Delegation) bool {
+	claim := root.Status.AnsweredBy
+	return claim != nil && claim.UID == c.Delegation.UID && claim.Interruption == root.Status.Interruptions
+}
+
+// claim returns the write of the claim; nil if it isn't needed.
+func (c *decision) claim(root *v1alpha1.Delegation) Step {
+	if !root.Status.State.Interrupted() || c.hasClaim(root) {
+		return nil
+	}
+	return Claim{Root: root, Claim: v1alpha1.Claim{
+		Name: c.Delegation.Name, UID: c.Delegation.UID, Author: c.spec.Author, Interruption: root.Status.Interruptions,
+	}}
+}

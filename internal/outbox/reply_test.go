@@ -1,0 +1,68 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package outbox
+
+import (
+	"testing"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+)
+
+func TestReplyBelongsToItsQuestion(t *testing.T) {
+	const input, closed = v1alpha1.TaskStateInputRequired, v1alpha1.ReasonQuestionClosed
+	reply := func(change func(w *world, root *v1alpha1.Delegation)) *world {
+		w := replyTo(input)
+		change(w, w.Related.Root)
+		return w
+	}
+	// read is a reply to the question as the root's status shows it.
+	read := func() *world {
+		return reply(func(w *world, root *v1alpha1.Delegation) {
+			w.Delegation.Spec.Continues.Digest = DigestOpenQuestion(&root.Status)
+		})
+	}
+	otherDraft := read().task(GetTask, "t-5a", input, start)
+	otherDraft.Result.Task.Artifacts = []Artifact{{Parts: []ArtifactPart{{Content: []byte("pay 9000")}}}}
+	fourEyes := func(asker, replier string) *world {
+		return reply(func(w *world, root *v1alpha1.Delegation) {
+			w.Agent.NeedsFourEyes, root.Spec.Author, w.Delegation.Spec.Author = true, asker, replier
+		})
+	}
+	standIn := fourEyes("ben", "anna")
+	standIn.Related.Root.Spec.Continues = &v1alpha1.QuestionReference{Name: "deleted"}
+	anonymous := minted()
+	anonymous.Agent.NeedsFourEyes = true
+	rejected := func(name string, w *world, reason string) row {
+		return row{name: name, world: w, want: Wait{}, writes: 1, phase: v1alpha1.PhaseRejected, reason: reason}
+	}
+	for _, r := range []row{
+		{name: "a reply with a digest reads the task first", world: read(), want: Call{Operation: GetTask}},
+		{name: "a reply with a digest claims the unchanged question", world: read().task(GetTask, "t-5a", input, start), want: Claim{}},
+		{name: "a reply with a digest waits while the task can't be read", world: read().result(GetTask, NotSent), want: Wait{}, writes: 1,
+			phase: v1alpha1.PhasePending, reason: v1alpha1.ReasonAgentUnreachable},
+		{name: "a reply to a later question leaves the open one alone", want: Wait{}, writes: 1, phase: v1alpha1.PhasePending,
+			reason: v1alpha1.ReasonTargetNotAsking, world: reply(func(w *world, _ *v1alpha1.Delegation) { w.Delegation.Spec.Continues.Question = 2 })},
+		rejected("a changed file closes the question", otherDraft, closed),
+		rejected("a task that went on closes the question", read().task(GetTask, "t-5a", v1alpha1.TaskStateWorking, start), closed),
+		rejected("a reply that waited isn't sent to the next question", reply(func(w *world, root *v1alpha1.Delegation) {
+			w.Delegation.Spec.Suspend = true
+			w.write()
+			w.Delegation.Spec.Suspend, root.Status.Interruptions = false, 2
+		}), closed),
+		rejected("a reply that claimed before a crash isn't sent to the next question", reply(func(w *world, root *v1alpha1.Delegation) {
+			w.claimed()
+			root.Status.Interruptions = 2
+		}), closed),
+		{name: "four eyes let a colleague reply", world: fourEyes("anna", "ben"), want: Claim{}},
+		rejected("four eyes refuse the author of the work", fourEyes("anna", "anna"), v1alpha1.ReasonFourEyes),
+		rejected("four eyes refuse a reply without an author", fourEyes("anna", ""), v1alpha1.ReasonFourEyes),
+		rejected("four eyes refuse a reply to work without an author", fourEyes("", "anna"), v1alpha1.ReasonFourEyes),
+		rejected("four eyes refuse a reply after the first Delegation was deleted", standIn, v1alpha1.ReasonFourEyes),
+		rejected("four eyes refuse work without an author", anonymous, v1alpha1.ReasonFourEyes),
+		{name: "four eyes hold a reply with a forged journal", world: fourEyes("anna", "anna").deduplicating().journalled(1).at(timeout),
+			want: Wait{}, writes: 1, phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonFourEyes},
+	} {
+		t.Run(r.name, r.run)
+	}
+}
