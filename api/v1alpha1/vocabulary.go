@@ -17,6 +17,8 @@ const (
 	DeliveryFinalizer = "a2a.delegation.dev/delivery"
 	// InUseFinalizer holds a RemoteAgent until no Delegation needs it any more: without it their tasks could not be canceled.
 	InUseFinalizer = "a2a.delegation.dev/in-use"
+	// LeaseName is the name of the Lease that the leading manager holds.
+	LeaseName = "delegation-operator.a2a.delegation.dev"
 	// ScheduleLabel of a run is the name of the DelegationSchedule that made it.
 	ScheduleLabel = "a2a.delegation.dev/schedule"
 	// ScheduledTimeAnnotation of a run is the time of the schedule that it was made for, in RFC 3339.

@@ -14,7 +14,7 @@ import (
 	"k8s.io/cli-runtime/pkg/genericiooptions"
 	_ "k8s.io/client-go/plugin/pkg/client/auth" // clusters that want their vendor's tokens
 
-	"github.com/delegation-dev/delegation-operator/internal/kubectlplugin"
+	"github.com/delegation-dev/delegation-operator/internal/plugin"
 )
 
 func main() { os.Exit(run()) }
@@ -23,8 +23,8 @@ func run() int {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	streams := genericiooptions.IOStreams{In: os.Stdin, Out: os.Stdout, ErrOut: os.Stderr}
-	return kubectlplugin.Run(ctx, kubectlplugin.Called(os.Args[0]), os.Args[1:], streams,
-		kubectlplugin.Terminal{Is: term.IsTerminal(int(os.Stdout.Fd())), Size: size})
+	return plugin.Run(ctx, plugin.Called(os.Args[0]), os.Args[1:], streams,
+		plugin.Terminal{Is: term.IsTerminal(int(os.Stdout.Fd())), Size: size})
 }
 
 // size is that of the terminal that the output goes to; false where lines can't be rewritten.

@@ -21,6 +21,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/manager"
 	ctrlmetrics "sigs.k8s.io/controller-runtime/pkg/metrics"
 
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/controllers"
 	"github.com/delegation-dev/delegation-operator/internal/credential"
 	"github.com/delegation-dev/delegation-operator/internal/egress"
@@ -75,7 +76,7 @@ func newManager(cfg *rest.Config, o *options) (manager.Manager, error) {
 		HealthProbeBindAddress:        o.probes,
 		PprofBindAddress:              o.pprof,
 		LeaderElection:                o.leaderElect,
-		LeaderElectionID:              "delegation-operator.a2a.delegation.dev",
+		LeaderElectionID:              v1alpha1.LeaseName,
 		LeaderElectionNamespace:       o.leaderElectNamespace,
 		LeaderElectionReleaseOnCancel: true,
 		GracefulShutdownTimeout:       ptr.To(controllers.WriteShutdownTimeout + tracing.ShutdownTimeout + 2*time.Second),

@@ -81,6 +81,7 @@ func TestNamespaceIsDeletedWithoutManager(t *testing.T) {
 	agent, delegation := s.RemoteAgent("https://agent.example.com").Build(), s.Reconciliation("sent").Build()
 	agent.Finalizers, delegation.Finalizers = []string{v1alpha1.InUseFinalizer}, []string{v1alpha1.DeliveryFinalizer}
 	s.Create(agent, delegation)
+	s.Kubectl("patch", "delegation", "sent", "--subresource=status", "--type=merge", "-p", `{"status":{"phase":"Completed"}}`)
 	p.helm("uninstall", release, "--wait")
 	s.Kubectl("delete", "namespace", s.Namespace, "--wait=false")
 	harness.Eventually(t, harness.Patience, "the namespace to wait for finalizers", func(context.Context) (bool, string) {
@@ -88,12 +89,13 @@ func TestNamespaceIsDeletedWithoutManager(t *testing.T) {
 		return strings.Contains(status, v1alpha1.DeliveryFinalizer), status
 	})
 
-	command := regexp.MustCompile(`kubectl patch .*`).FindString(notes)
+	command := regexp.MustCompile(`kubectl delegation purge .*`).FindString(notes)
 	if !strings.Contains(string(read(t, "../../docs/install.md")), command) {
 		t.Errorf("docs/install.md has another command than the notes: %s", command)
 	}
 	shell := exec.CommandContext(t.Context(), "bash", "-euo", "pipefail", "-c", strings.ReplaceAll(command, "NAMESPACE", s.Namespace))
-	shell.Env = append(os.Environ(), "PATH="+testenv.Assets(t)+":"+os.Getenv("PATH"), "KUBECONFIG="+p.kubeconfig)
+	plugins := filepath.Dir(testenv.Binary(t, "kubectl-delegation"))
+	shell.Env = append(os.Environ(), "PATH="+plugins+":"+testenv.Assets(t)+":"+os.Getenv("PATH"), "KUBECONFIG="+p.kubeconfig)
 	if out, err := shell.CombinedOutput(); err != nil {
 		t.Fatalf("%s\n%v\n%s", command, err, out)
 	}

@@ -6,6 +6,7 @@ package plugin
 import (
 	"context"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -67,4 +68,29 @@ func TestWatchDeleted(t *testing.T) {
 	if out := watch.Output(); !strings.Contains(out, "x  deleted") || watch.ExitCode() != 1 {
 		t.Errorf("exit code %d: %s", watch.ExitCode(), out)
 	}
+}
+
+// The agent was corrected, not the RemoteAgent, so only a person can have the message sent again.
+func TestResolveResendsAfterWrongEndpoint(t *testing.T) {
+	t.Parallel()
+	s := cluster.Space(t)
+	var isCorrected atomic.Bool
+	url := harness.StartRPCAgent(t, func(call harness.RPCCall) harness.RPCResponse {
+		if call.Method != harness.SendMessage || !isCorrected.Load() {
+			return harness.RPCResponse{Error: map[string]any{"code": -32601, "message": "no such method"}}
+		}
+		task := map[string]any{"id": "t-1", "contextId": "c-1", "status": map[string]any{"state": "TASK_STATE_COMPLETED"}}
+		return harness.RPCResponse{Result: map[string]any{"task": task}}
+	})
+	s.StartManager()
+	s.Create(s.RemoteAgent(url).Endpoint(url).Build(), s.Delegation("x").Build())
+	s.AwaitReason("x", v1alpha1.ReasonWrongEndpoint)
+	isCorrected.Store(true)
+	if ran := s.Plugin("", "resolve", "x", "--as", "abandon"); ran.Code != 1 || !strings.Contains(ran.Stderr, "kubectl delegation cancel x") {
+		t.Errorf("%+v", ran)
+	}
+	if ran := s.Plugin("", "resolve", "x", "--as", "resend"); ran.Code != 0 {
+		t.Fatalf("%+v", ran)
+	}
+	s.AwaitPhase("x", v1alpha1.PhaseCompleted)
 }

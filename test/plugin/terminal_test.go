@@ -14,7 +14,7 @@ import (
 	"k8s.io/cli-runtime/pkg/genericiooptions"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/kubectlplugin"
+	"github.com/delegation-dev/delegation-operator/internal/plugin"
 	"github.com/delegation-dev/delegation-operator/test/harness"
 )
 
@@ -69,9 +69,9 @@ func TestWatchOnATerminal(t *testing.T) {
 	screen := &display{}
 	ended := make(chan int)
 	go func() {
-		ended <- kubectlplugin.Run(t.Context(), "kubectl delegation", []string{"watch", "--kubeconfig", s.Kubeconfig()},
+		ended <- plugin.Run(t.Context(), "kubectl delegation", []string{"watch", "--kubeconfig", s.Kubeconfig()},
 			genericiooptions.IOStreams{In: strings.NewReader(""), Out: screen, ErrOut: &display{}},
-			kubectlplugin.Terminal{Is: true, Size: func() (int, int, bool) { return 80, 24, true }})
+			plugin.Terminal{Is: true, Size: func() (int, int, bool) { return 80, 24, true }})
 	}()
 	harness.Eventually(t, harness.Patience, "the watch to show x", func(context.Context) (bool, string) {
 		return strings.Contains(screen.String(), "Working"), screen.String()
@@ -111,9 +111,9 @@ func TestHostileFormatsOnATerminal(t *testing.T) {
 	} {
 		for _, is := range []bool{true, false} {
 			screen := &display{}
-			code := kubectlplugin.Run(t.Context(), "kubectl delegation", append(args, "--kubeconfig", s.Kubeconfig()),
+			code := plugin.Run(t.Context(), "kubectl delegation", append(args, "--kubeconfig", s.Kubeconfig()),
 				genericiooptions.IOStreams{In: strings.NewReader(""), Out: screen, ErrOut: screen},
-				kubectlplugin.Terminal{Is: is, Size: func() (int, int, bool) { return 0, 0, false }})
+				plugin.Terminal{Is: is, Size: func() (int, int, bool) { return 0, 0, false }})
 			if out := screen.String(); code != 0 || !strings.Contains(out, "clear") || is && strings.ContainsAny(out, "\x1b\u009b\u202e\x07") {
 				t.Errorf("kubectl delegation %q on a terminal (%t): exit code %d, %q", args, is, code, out)
 			} else if !is && args[len(args)-1] == "1" && out != evil {

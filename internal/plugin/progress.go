@@ -1,0 +1,166 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package plugin
+
+import (
+	"cmp"
+	"io"
+	"slices"
+	"time"
+
+	"k8s.io/apimachinery/pkg/types"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/plugin/screen"
+	"github.com/delegation-dev/delegation-operator/internal/plugin/state"
+)
+
+// progress shows the changes of Delegations.
+type progress struct {
+	// names selects the Delegations to show; all if empty.
+	names      []string
+	namespaces bool
+	quiet      bool
+	out        io.Writer
+	terminal   Terminal
+	painter    screen.Painter
+
+	known map[types.NamespacedName]*v1alpha1.Delegation
+	// printed is the last line written to a pipe for each Delegation.
+	printed map[types.NamespacedName]string
+	// gone has the exit codes of Delegations that were deleted during the watch.
+	gone []state.Code
+}
+
+func (w *watchCommand) newProgress() progress {
+	return progress{
+		names: w.names, namespaces: w.selection.all, quiet: w.quiet, out: w.Out, terminal: w.terminal,
+		painter: screen.Painter{Out: w.Out},
+		known:   map[types.NamespacedName]*v1alpha1.Delegation{}, printed: map[types.NamespacedName]string{},
+	}
+}
+
+func (p *progress) isSelected(d *v1alpha1.Delegation) bool {
+	return len(p.names) == 0 || slices.Contains(p.names, d.Name)
+}
+
+// replace takes a complete list. Delegations that it lacks count as deleted.
+func (p *progress) replace(list []v1alpha1.Delegation) {
+	there := map[types.NamespacedName]bool{}
+	for i := range list {
+		there[client.ObjectKeyFromObject(&list[i])] = true
+	}
+	for _, d := range p.all() {
+		if !there[client.ObjectKeyFromObject(d)] {
+			p.remove(d)
+		}
+	}
+	for i := range list {
+		p.note(&list[i])
+	}
+	p.flush()
+}
+
+func (p *progress) set(d *v1alpha1.Delegation) {
+	p.note(d)
+	p.flush()
+}
+
+func (p *progress) note(d *v1alpha1.Delegation) {
+	if p.isSelected(d) {
+		p.known[client.ObjectKeyFromObject(d)] = d
+	}
+}
+
+// remove forgets a deleted Delegation. If it hadn't settled, its outcome is unknown and the watch fails.
+func (p *progress) remove(d *v1alpha1.Delegation) {
+	key := client.ObjectKeyFromObject(d)
+	last, ok := p.known[key]
+	if !ok {
+		return
+	}
+	code, rested := state.ExitCode(last)
+	if !rested {
+		code = state.Error
+	}
+	p.gone = append(p.gone, code)
+	delete(p.known, key)
+	delete(p.printed, key)
+	if _, _, live := p.terminal.Size(); !live && !p.quiet {
+		_, _ = io.WriteString(p.out, key.Name+"  deleted\n")
+	}
+	p.flush()
+}
+
+// all returns the Delegations, the oldest first.
+func (p *progress) all() []*v1alpha1.Delegation {
+	var out []*v1alpha1.Delegation
+	for _, d := range p.known {
+		out = append(out, d)
+	}
+	slices.SortFunc(out, func(a, b *v1alpha1.Delegation) int {
+		return cmp.Or(a.CreationTimestamp.Compare(b.CreationTimestamp.Time), cmp.Compare(a.Namespace, b.Namespace),
+			cmp.Compare(a.Name, b.Name))
+	})
+	return out
+}
+
+func (p *progress) isSettled() bool {
+	for _, d := range p.known {
+		if _, isSettled := state.ExitCode(d); !isSettled {
+			return false
+		}
+	}
+	return true
+}
+
+func (p *progress) code() state.Code {
+	all := slices.Clone(p.gone)
+	for _, d := range p.known {
+		code, _ := state.ExitCode(d)
+		all = append(all, code)
+	}
+	return state.Worst(all...)
+}
+
+// flush prints the changes.
+func (p *progress) flush() {
+	if p.quiet {
+		return
+	}
+	if p.paint() {
+		return
+	}
+	for _, d := range p.all() {
+		key, line := client.ObjectKeyFromObject(d), screen.Progress(d, p.namespaces)
+		if p.printed[key] != line {
+			p.printed[key] = line
+			_, _ = io.WriteString(p.out, line+"\n")
+		}
+	}
+}
+
+// paint redraws all lines if the output is a terminal.
+func (p *progress) paint() bool {
+	columns, rows, ok := p.terminal.Size()
+	if !ok {
+		return false
+	}
+	var lines []string
+	for _, d := range p.all() {
+		lines = append(lines, screen.Live(d, p.namespaces, time.Now(), columns))
+	}
+	_ = p.painter.Paint(screen.Fit(lines, rows)) // a terminal that is gone ends the program by a signal
+	return true
+}
+
+// tick updates the elapsed times.
+func (p *progress) tick() {
+	if !p.quiet {
+		p.paint()
+	}
+}
+
+func (p *progress) finish() { p.tick() }

@@ -1,0 +1,159 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package plugin
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	coordinationv1 "k8s.io/api/coordination/v1"
+	"k8s.io/apimachinery/pkg/util/wait"
+	"k8s.io/utils/ptr"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+	"sigs.k8s.io/controller-runtime/pkg/controller/controllerutil"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/agent"
+	"github.com/delegation-dev/delegation-operator/internal/outbox"
+)
+
+// purgeCommand holds the flags and the client of the purge command.
+type purgeCommand struct {
+	*plugin
+	cluster              *cluster
+	allNamespaces, force bool
+	// kept counts the objects that keep their finalizer.
+	kept int
+}
+
+func (p *plugin) purge() *cobra.Command {
+	u := &purgeCommand{plugin: p}
+	c := &cobra.Command{
+		Use: "purge", Short: "Remove the operator's finalizers after it was uninstalled",
+		Long: "Remove the finalizers of finished Delegations and of unused RemoteAgents, so that their namespace\n" +
+			"can be deleted, and list the others. It deletes nothing, and refuses while a manager holds the lease.",
+		Args: cobra.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) (err error) {
+			if u.cluster, err = p.connect(); err != nil {
+				return err
+			}
+			return explain(u.run(c.Context()))
+		},
+	}
+	c.Flags().BoolVarP(&u.allNamespaces, "all-namespaces", "A", false, "purge all namespaces")
+	c.Flags().BoolVar(&u.force, "force", false, "include open Delegations and their RemoteAgents; no task is canceled")
+	return c
+}
+
+func (u *purgeCommand) run(ctx context.Context) error {
+	if err := u.checkNoManager(ctx); err != nil {
+		return err
+	}
+	// Delegations of any namespace may use a RemoteAgent of this one.
+	delegations, agents := &v1alpha1.DelegationList{}, &v1alpha1.RemoteAgentList{}
+	for _, list := range []client.ObjectList{delegations, agents} {
+		if err := u.cluster.List(ctx, list); err != nil {
+			return err
+		}
+	}
+	uses := map[client.ObjectKey]string{}
+	for i := range delegations.Items {
+		d := &delegations.Items[i]
+		work := describeOpenWork(d)
+		if err := u.release(ctx, "delegation", d, v1alpha1.DeliveryFinalizer, work); err != nil {
+			return err
+		}
+		if work != "" && controllerutil.ContainsFinalizer(d, v1alpha1.DeliveryFinalizer) {
+			uses[d.AgentKey()] = fmt.Sprintf("Delegation %s/%s uses it", d.Namespace, d.Name)
+		}
+	}
+	for i := range agents.Items {
+		ra := &agents.Items[i]
+		err := u.release(ctx, "remoteagent", ra, v1alpha1.InUseFinalizer, uses[client.ObjectKeyFromObject(ra)])
+		if err != nil {
+			return err
+		}
+	}
+	if u.kept > 0 {
+		return fmt.Errorf("finalizers remain on %d of the objects: install the operator again to finish or cancel "+
+			"their tasks, or add --force to leave the tasks at their agents", u.kept)
+	}
+	return nil
+}
+
+// checkNoManager fails if a manager renews its lease. Like leader election, it waits for a change instead of
+// comparing timestamps, since the user's clock may differ from the manager's.
+func (u *purgeCommand) checkNoManager(ctx context.Context) error {
+	versions := map[string]string{} // of the leases when they were first seen, by namespace
+	var firstSeen time.Time
+	return wait.PollUntilContextCancel(ctx, time.Second/2, true, func(ctx context.Context) (bool, error) {
+		leases, now := &coordinationv1.LeaseList{}, time.Now()
+		if err := u.cluster.List(ctx, leases, client.MatchingFields{"metadata.name": v1alpha1.LeaseName}); err != nil {
+			return false, fmt.Errorf("checking for a running manager: %w", err)
+		}
+		haveExpired := true
+		for _, lease := range leases.Items {
+			holder := ptr.Deref(lease.Spec.HolderIdentity, "")
+			duration := time.Duration(ptr.Deref(lease.Spec.LeaseDurationSeconds, 0)) * time.Second
+			switch version := versions[lease.Namespace]; {
+			case holder == "":
+				continue
+			case version == "":
+				versions[lease.Namespace], firstSeen = lease.ResourceVersion, time.Now()
+				u.note("waiting up to %s to see if a manager runs in namespace %s", duration, lease.Namespace)
+			case version != lease.ResourceVersion:
+				return false, fmt.Errorf("manager %s holds the lease in namespace %s and removes finalizers itself: "+
+					"use kubectl delete, or uninstall the operator first", holder, lease.Namespace)
+			}
+			haveExpired = haveExpired && now.Sub(firstSeen) > duration
+		}
+		return haveExpired, nil
+	})
+}
+
+// describeOpenWork says what may go on at the agent for a Delegation; empty if the operator is done with it.
+func describeOpenWork(d *v1alpha1.Delegation) string {
+	var work []string
+	switch {
+	case outbox.IsOver(&d.Status):
+	case d.Status.TaskID != "":
+		work = append(work, fmt.Sprintf("task %s stays at agent %s", d.Status.TaskID, d.AgentKey()))
+	default:
+		work = append(work, fmt.Sprintf("message %s may have a task at agent %s", d.Spec.MessageID, d.AgentKey()))
+	}
+	for _, task := range d.Status.Duplicates {
+		if !task.Canceled {
+			work = append(work, fmt.Sprintf("duplicate task %s stays at agent %s", task.TaskID, d.AgentKey()))
+		}
+	}
+	return agent.CleanLine(strings.Join(work, "; "))
+}
+
+// release removes a finalizer from an object of the selected namespaces. If there is an obstacle, that takes --force.
+func (u *purgeCommand) release(ctx context.Context, kind string, o client.Object, finalizer, obstacle string) error {
+	isSelected := u.allNamespaces || o.GetNamespace() == u.cluster.namespace
+	if !isSelected || !controllerutil.ContainsFinalizer(o, finalizer) {
+		return nil
+	}
+	name := client.ObjectKeyFromObject(o)
+	if obstacle != "" && !u.force {
+		u.kept++
+		u.printf("%s %s kept: %s\n", kind, name, obstacle)
+		return nil
+	}
+	patch := client.MergeFromWithOptions(o.DeepCopyObject().(client.Object), client.MergeFromWithOptimisticLock{})
+	controllerutil.RemoveFinalizer(o, finalizer)
+	// The response for an object that goes away still has the finalizer, so it must not overwrite o.
+	if err := u.cluster.Patch(ctx, o.DeepCopyObject().(client.Object), patch); err != nil {
+		return client.IgnoreNotFound(err)
+	}
+	if obstacle != "" {
+		obstacle = ": " + obstacle
+	}
+	u.printf("%s %s released%s\n", kind, name, obstacle)
+	return nil
+}

@@ -1,0 +1,137 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+// Package state derives exit codes and suggested commands from a Delegation's status. It does no I/O.
+package state
+
+import (
+	"k8s.io/apimachinery/pkg/api/meta"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+)
+
+// Code is an exit code. Scripts depend on the numbers.
+type Code int
+
+// The codes.
+const (
+	// Done: all is completed.
+	Done Code = 0
+	// Error: the command itself failed, or was not understood.
+	Error Code = 1
+	// Unsuccessful: a task failed, was rejected or canceled, or its message will never be sent.
+	Unsuccessful Code = 2
+	// Waiting: an agent waits for input or for credentials.
+	Waiting Code = 3
+	// Unknown: a message may have been accepted, and a person has to decide.
+	Unknown Code = 4
+	// Timeout: the time is over and a Delegation is still in progress.
+	Timeout Code = 5
+)
+
+// severity orders the codes, the most severe first.
+var severity = []Code{Error, Unsuccessful, Unknown, Waiting, Timeout, Done}
+
+// Worst returns the most severe code; Done if there is none.
+func Worst(codes ...Code) Code {
+	for _, c := range severity {
+		for _, has := range codes {
+			if has == c {
+				return c
+			}
+		}
+	}
+	return Done
+}
+
+// ExitCode returns a Delegation's exit code, and whether it has settled: it is finished or waits for a person. The code
+// of one in progress is Timeout.
+func ExitCode(d *v1alpha1.Delegation) (code Code, isSettled bool) {
+	switch phase := d.Status.Phase; {
+	case phase == v1alpha1.PhaseCompleted:
+		return Done, true
+	case phase.Finished():
+		return Unsuccessful, true
+	case phase == v1alpha1.PhaseUnknown:
+		if hasPendingResolution(d) {
+			return Timeout, false
+		}
+		return Unknown, true
+	case HasOpenQuestion(d):
+		return Waiting, true
+	}
+	return Timeout, false
+}
+
+// HasOpenQuestion reports whether the agent has a question that no reply has claimed.
+func HasOpenQuestion(d *v1alpha1.Delegation) bool {
+	if d.Spec.Cancel || d.Status.Phase != v1alpha1.PhaseInputRequired && d.Status.Phase != v1alpha1.PhaseAuthRequired {
+		return false
+	}
+	by := d.Status.AnsweredBy
+	return by == nil || by.Interruption != d.Status.Interruptions
+}
+
+// hasPendingResolution reports whether the operator has yet to process spec.resolution.
+func hasPendingResolution(d *v1alpha1.Delegation) bool {
+	want, done := d.Spec.Resolution, d.Status.Resolution
+	if want == nil || d.Status.ObservedGeneration == d.Generation ||
+		meta.IsStatusConditionTrue(d.Status.Conditions, v1alpha1.ConditionFinished) {
+		return false
+	}
+	return done == nil || done.Action != want.Action || done.TaskID != want.TaskID ||
+		want.Attempt != 0 && want.Attempt != done.Attempt
+}
+
+// IsAbandoned reports whether a person decided to leave an Unknown message as it is.
+func IsAbandoned(d *v1alpha1.Delegation) bool {
+	return d.Status.Phase == v1alpha1.PhaseUnknown &&
+		meta.IsStatusConditionTrue(d.Status.Conditions, v1alpha1.ConditionFinished)
+}
+
+// Prompt describes the user's shell, for suggested commands.
+type Prompt struct {
+	// Called is the program's name, such as "kubectl delegation".
+	Called string
+	// Namespace is that of a command without -n.
+	Namespace string
+}
+
+// Command returns a command about a Delegation, with -n only if it is needed.
+func (p Prompt) Command(verb string, d *v1alpha1.Delegation) string {
+	if d.Namespace != p.Namespace {
+		verb += " -n " + d.Namespace
+	}
+	return p.Called + " " + verb + " " + d.Name
+}
+
+// SuggestCommand returns the command to run next; empty if there is none.
+func SuggestCommand(p Prompt, d *v1alpha1.Delegation) string {
+	switch {
+	case HasOpenQuestion(d) && d.Status.Phase == v1alpha1.PhaseAuthRequired:
+		return p.Command("reply", d) + " --from-secret SECRET/KEY"
+	case HasOpenQuestion(d):
+		return p.Command("reply", d) + " TEXT"
+	case d.Status.Phase == v1alpha1.PhaseUnknown && !IsAbandoned(d) && !hasPendingResolution(d):
+		return p.Command("resolve", d) + " --as adopt|resend|abandon"
+	case len(d.Status.Artifacts) > 0:
+		return p.Command("artifacts", d)
+	}
+	return ""
+}
+
+// ReadyReason is the reason of the condition Ready.
+func ReadyReason(d *v1alpha1.Delegation) string {
+	if c := meta.FindStatusCondition(d.Status.Conditions, v1alpha1.ConditionReady); c != nil {
+		return c.Reason
+	}
+	return ""
+}
+
+// ReadyMessage is the message of the condition Ready, with the command that ends a stop.
+func ReadyMessage(d *v1alpha1.Delegation) string {
+	if c := meta.FindStatusCondition(d.Status.Conditions, v1alpha1.ConditionReady); c != nil {
+		return c.Message
+	}
+	return ""
+}

@@ -1,0 +1,69 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package plugin
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/test/harness"
+)
+
+// No other test of this package may use leader election: purge refuses if any manager in the cluster holds a lease.
+func TestPurge(t *testing.T) {
+	t.Parallel()
+	s, other := cluster.Space(t), cluster.Space(t)
+	agent := harness.StartAgent(t)
+	manager := s.StartManager("--leader-elect", "--leader-election-namespace", harness.OperatorNamespace)
+	done := s.Reconciliation("done").Agent("idle").Build()
+	done.Finalizers = []string{"example.com/backup"}
+	s.Create(s.RemoteAgent(agent.URL).Named("idle").Build(), done,
+		s.RemoteAgent(agent.URL).Named("busy").Build(), s.Question("open").Agent("busy").Build(),
+		s.RemoteAgent(agent.URL).Named("shared").OpenTo(nil).Build())
+	s.AwaitPhase("done", v1alpha1.PhaseCompleted)
+	open := s.AwaitPhase("open", v1alpha1.PhaseInputRequired)
+	for _, name := range []string{"idle", "busy", "shared"} {
+		s.AwaitAgentReady(name)
+	}
+
+	// purge checks the exit code, which objects have one of the operator's finalizers afterwards, and the output.
+	purge := func(flags string, code int, held string, texts ...string) {
+		t.Helper()
+		ran := s.Plugin("", strings.Fields("purge "+flags)...)
+		if ran.Code != code || slices.ContainsFunc(texts, func(text string) bool { return !strings.Contains(ran.Output, text) }) {
+			t.Errorf("purge %s: exit code %d, want %d and %q\n%s", flags, ran.Code, code, texts, ran.Output)
+		}
+		var got []string
+		for line := range strings.Lines(s.Kubectl("get", "delegations,remoteagents", "-o", "custom-columns=:metadata.name,:metadata.finalizers")) {
+			if strings.Contains(line, v1alpha1.GroupVersion.Group) {
+				got = append(got, strings.Fields(line)[0])
+			}
+		}
+		if strings.Join(got, " ") != held {
+			t.Fatalf("purge %s: %q have finalizers, want %q", flags, got, held)
+		}
+	}
+	purge("--force", 1, "done open busy idle shared", "holds the lease in namespace "+harness.OperatorNamespace)
+
+	// A killed manager leaves its name in the lease. The shorter duration only saves the test time.
+	manager.Kill()
+	s.Kubectl("patch", "lease", "-n", harness.OperatorNamespace, v1alpha1.LeaseName, "-p", `{"spec":{"leaseDurationSeconds":1}}`)
+	twice, lost := s.Delegation("twice").Agent("busy").Build(), other.Delegation("lost").AgentIn(s.Namespace, "shared").MessageID(other.Namespace+"/m-1").Build()
+	twice.Finalizers, lost.Finalizers = []string{v1alpha1.DeliveryFinalizer}, []string{v1alpha1.DeliveryFinalizer}
+	put(t, s, twice, v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseCompleted, TaskID: "t-1", Duplicates: []v1alpha1.DuplicateTask{{TaskID: "t-2"}}})
+	put(t, other, lost, v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseUnknown})
+	s.Delete(open)
+
+	purge("", 1, "open twice busy shared", "done released", "idle released", "open kept: task "+open.Status.TaskID,
+		"twice kept: duplicate task t-2", "shared kept: Delegation "+other.Namespace+"/lost uses it", "--force")
+	purge("--force", 0, "", "open released: task "+open.Status.TaskID+" stays at agent "+s.Namespace+"/busy", "busy released\n")
+	purge("-n "+other.Namespace, 1, "", "lost kept: message "+lost.Spec.MessageID)
+	s.AwaitGone(open)
+	s.Kubectl("get", "delegation/twice", "remoteagent/idle", "remoteagent/busy", "remoteagent/shared") // nothing else was deleted
+	if d := s.Get("done"); d.DeletionTimestamp != nil || !slices.Equal(d.Finalizers, []string{"example.com/backup"}) {
+		t.Errorf("done has the deletion timestamp %v and the finalizers %q", d.DeletionTimestamp, d.Finalizers)
+	}
+}
