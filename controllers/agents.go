@@ -176,6 +176,7 @@ func (a *Agents) connect(ctx context.Context, ra *v1alpha1.RemoteAgent, v *agent
 	}
 	v.Credentials = credentials
 	version := fmt.Sprintf("%s/%d/%s/%t/%s", v.Endpoint, ra.Generation, credentials, v.Deduplicates, v.Version)
+	version += fmt.Sprint(listActiveExtensions(ra))
 	a.mu.Lock()
 	held := a.clients[ra.UID]
 	a.mu.Unlock()
@@ -249,6 +250,13 @@ func (a *Agents) newClient(ctx context.Context, ra *v1alpha1.RemoteAgent, dedupl
 		return nil, &outbox.Problem{Reason: "EndpointUnusable", Message: agent.CleanLine(err.Error())}, nil
 	}
 	return c, nil, nil
+}
+
+func listActiveExtensions(ra *v1alpha1.RemoteAgent) []string {
+	if ra.Status.Card == nil {
+		return nil
+	}
+	return ra.Status.Card.ActiveExtensions
 }
 
 // network makes connections only where the egress policy allows them.

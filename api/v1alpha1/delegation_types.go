@@ -263,6 +263,13 @@ type Part struct {
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=256
 	Filename string `json:"filename,omitempty"`
+	// Metadata is sent as the part's metadata. Protocol extensions use it to mark their parts.
+	//
+	// +optional
+	// +kubebuilder:pruning:PreserveUnknownFields
+	// +kubebuilder:validation:Schemaless
+	// +kubebuilder:validation:Type=object
+	Metadata *apiextensionsv1.JSON `json:"metadata,omitempty"`
 }
 
 // ValueSource is where a part's content is taken from.

@@ -91,6 +91,11 @@ type CardStatus struct {
 	// +optional
 	// +listType=atomic
 	RequiredExtensions []string `json:"requiredExtensions,omitempty"`
+	// ActiveExtensions are URIs of the card's extensions for structured questions. The operator activates them.
+	//
+	// +optional
+	// +listType=atomic
+	ActiveExtensions []string `json:"activeExtensions,omitempty"`
 	// Skills of the agent: the first 64, as far as they fit into 64 KiB.
 	//
 	// +optional

@@ -150,6 +150,9 @@ func decodeCard(document []byte) (*Card, error) {
 		switch uri := CleanLine(extension.text("uri")); {
 		case uri == v1alpha1.DeduplicationExtensionURI:
 			out.Retention = readRetention(extension.object("params"))
+		case slices.Contains(out.Status.ActiveExtensions, uri):
+		case uri == HITLExtension, uri == StructuredInputExtension:
+			out.Status.ActiveExtensions = append(out.Status.ActiveExtensions, uri)
 		case uri != "" && extension.get("required").Bool():
 			out.Status.RequiredExtensions = append(out.Status.RequiredExtensions, uri)
 		}

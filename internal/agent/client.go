@@ -38,6 +38,8 @@ type Config struct {
 	Renew func(rejected http.Header) bool
 	// Deduplicates says that the agent promised to. Then the messageId is sent as Idempotency-Key too, for proxies.
 	Deduplicates bool
+	// Extensions are the URIs of the protocol extensions that every request activates.
+	Extensions []string
 	// Namespace of the RemoteAgent. It reads one large response at a time.
 	Namespace string
 	// Memory bounds the large responses of all clients that share it; nil for one that this client has alone.

@@ -177,6 +177,9 @@ func decodeResults(o object, task *outbox.Task) {
 	left := maxParts
 	message, about := readContent(o.object("status").get("message")), resultMetadata{}
 	task.MessageParts, left = decodeParts(message, left)
+	if task.State.Interrupted() {
+		task.MessageParts = addRequests(task.MessageParts, message)
+	}
 	about.add(message, "")
 	if metadata := o.get("metadata"); metadata.IsObject() && len(readObject(metadata)) > 0 {
 		task.Metadata = compactJSON(metadata.Raw)
@@ -397,6 +400,9 @@ func readPreview(message object, limit int) string {
 		}
 		return true
 	})
+	if len(lines) == 0 {
+		lines = []string{previewHITL(message)}
+	}
 	return strings.Clone(shorten(strings.Join(lines, "\n"), limit))
 }
 

@@ -11,6 +11,7 @@ import (
 	"maps"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 	"time"
 
@@ -185,13 +186,17 @@ func (c *Client) makeHeader(ctx context.Context, params any, sdk http.Header) ht
 		header[a2a.SvcParamVersion] = []string{string(a2a.Version)}
 		extensions = a2a.SvcParamExtensions
 	}
+	uris := c.config.Extensions
 	if send, ok := params.(*a2a.SendMessageRequest); ok {
 		if c.config.Deduplicates && send.Message.ID != "" && isHeaderValue(send.Message.ID) {
 			header.Set("Idempotency-Key", send.Message.ID)
 		}
-		if uris := strings.Join(send.Message.Extensions, ","); uris != "" && isHeaderValue(uris) {
-			header[extensions] = []string{uris}
+		if isHeaderValue(strings.Join(send.Message.Extensions, ",")) {
+			uris = slices.Concat(uris, send.Message.Extensions)
 		}
+	}
+	if len(uris) > 0 {
+		header[extensions] = []string{strings.Join(slices.Compact(slices.Sorted(slices.Values(uris))), ",")}
 	}
 	propagation.TraceContext{}.Inject(ctx, propagation.HeaderCarrier(header))
 	return header

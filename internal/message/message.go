@@ -62,6 +62,9 @@ func Build(d *v1alpha1.Delegation, to outbox.Envelope, source Source) (*Message,
 	size := 0
 	for i, p := range d.Spec.Message.Parts {
 		part, n, err := build(p, source)
+		if err == nil && p.Metadata != nil {
+			part.Metadata, err = decode[map[string]any](p.Metadata, "metadata")
+		}
 		if err != nil {
 			return nil, fmt.Errorf("spec.message.parts[%d]: %w", i, err)
 		}
@@ -168,12 +171,13 @@ type canonical struct {
 }
 
 type canonicalPart struct {
-	Text      *string `json:"text,omitempty"`
-	Raw       []byte  `json:"raw,omitempty"`
-	Data      *any    `json:"data,omitempty"`
-	URL       *string `json:"url,omitempty"`
-	MediaType string  `json:"mediaType,omitempty"`
-	Filename  string  `json:"filename,omitempty"`
+	Text      *string        `json:"text,omitempty"`
+	Raw       []byte         `json:"raw,omitempty"`
+	Data      *any           `json:"data,omitempty"`
+	URL       *string        `json:"url,omitempty"`
+	MediaType string         `json:"mediaType,omitempty"`
+	Filename  string         `json:"filename,omitempty"`
+	Metadata  map[string]any `json:"metadata,omitempty"`
 }
 
 func digest(req *a2a.SendMessageRequest) (string, error) {
@@ -183,7 +187,7 @@ func digest(req *a2a.SendMessageRequest) (string, error) {
 		Metadata: m.Metadata, Extensions: m.Extensions, Modes: req.Config.AcceptedOutputModes,
 	}
 	for _, p := range m.Parts {
-		part := canonicalPart{MediaType: p.MediaType, Filename: p.Filename}
+		part := canonicalPart{MediaType: p.MediaType, Filename: p.Filename, Metadata: p.Metadata}
 		switch v := p.Content.(type) {
 		case a2a.Text:
 			part.Text = (*string)(&v)

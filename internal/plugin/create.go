@@ -14,6 +14,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/plugin/compose"
+	"github.com/delegation-dev/delegation-operator/internal/plugin/reply"
 )
 
 // draft is a Delegation that is about to be created.
@@ -93,9 +94,17 @@ func (p *plugin) submit(ctx context.Context, d *draft) error {
 		return err
 	}
 	object.Namespace = k.namespace
+	if object.Spec.Author, err = reply.FindAuthor(ctx, k); err != nil {
+		return explain(err)
+	}
 	if err := k.Create(ctx, object, d.output.create()...); err != nil {
 		return k.explainRefusal(object, err)
 	}
+	return p.showCreated(ctx, k, d, object)
+}
+
+// showCreated prints a new Delegation, and watches it if the user asked for that.
+func (p *plugin) showCreated(ctx context.Context, k *cluster, d *draft, object *v1alpha1.Delegation) error {
 	if err := p.printObject(d.output, object); err != nil || !d.wait || d.output.dryRun == "server" {
 		return err
 	}

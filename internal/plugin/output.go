@@ -4,7 +4,10 @@
 package plugin
 
 import (
+	"bufio"
 	"bytes"
+	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"unicode"
@@ -122,4 +125,30 @@ func (p *plugin) printf(format string, args ...any) {
 // note prints a line to standard error.
 func (p *plugin) note(format string, args ...any) {
 	_, _ = fmt.Fprintf(p.ErrOut, format+"\n", args...)
+}
+
+// askConfirmation asks the user for permission to send, unless --yes was given.
+func (p *plugin) askConfirmation(ctx context.Context, prompt string, yes bool) error {
+	if yes {
+		return nil
+	}
+	_, _ = fmt.Fprint(p.ErrOut, prompt+" [y/N] ")
+	done := make(chan error, 1)
+	go func() { // an interrupt doesn't end the read
+		line, err := bufio.NewReader(p.In).ReadString('\n')
+		switch answer := strings.ToLower(strings.TrimSpace(line)); {
+		case answer == "y" || answer == "yes":
+			done <- nil
+		case err != nil:
+			done <- errors.New("nothing was sent: there is nobody to ask; --yes sends without a question")
+		default:
+			done <- errors.New("nothing was sent")
+		}
+	}()
+	select {
+	case err := <-done:
+		return err
+	case <-ctx.Done():
+		return ctx.Err()
+	}
 }

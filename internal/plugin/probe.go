@@ -4,12 +4,9 @@
 package plugin
 
 import (
-	"bufio"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/google/uuid"
@@ -99,7 +96,7 @@ func (t *probeCommand) run(ctx context.Context, name string) error {
 	defer target.client.Close()
 	messageID, contextID, fallback := "probe-"+uuid.NewString(), "probe-"+uuid.NewString(), "probe-"+uuid.NewString()
 	t.warn(ra, target, messageID, contextID)
-	if err := t.askConfirmation(); err != nil {
+	if err := t.askConfirmation(ctx, "Send it?", t.yes); err != nil {
 		return err
 	}
 	agent := probe.Agent{Client: target.client, Lists: agent.CanListTasks(target.endpoint), Timeout: t.timeout}
@@ -123,22 +120,6 @@ func (t *probeCommand) warn(ra *v1alpha1.RemoteAgent, target *target, messageID,
 	t.note("  contextId  %s", contextID)
 	t.note("The agent may make one task of it, or two, and do with them what it does; they are canceled afterwards, " +
 		"if it lets them be.")
-}
-
-// askConfirmation asks the user for permission to send.
-func (t *probeCommand) askConfirmation() error {
-	if t.yes {
-		return nil
-	}
-	_, _ = fmt.Fprint(t.ErrOut, "Send it? [y/N] ")
-	line, err := bufio.NewReader(t.In).ReadString('\n')
-	if answer := strings.ToLower(strings.TrimSpace(line)); answer == "y" || answer == "yes" {
-		return nil
-	}
-	if err != nil {
-		return errors.New("nothing was sent: there is nobody to ask; --yes sends without a question")
-	}
-	return errors.New("nothing was sent")
 }
 
 // cleanUp cancels the probe's tasks. It uses its own timeout, so that it also works after an interrupt.

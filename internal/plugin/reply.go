@@ -4,153 +4,259 @@
 package plugin
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/agent"
-	"github.com/delegation-dev/delegation-operator/internal/outbox"
 	"github.com/delegation-dev/delegation-operator/internal/plugin/compose"
+	"github.com/delegation-dev/delegation-operator/internal/plugin/reply"
 	"github.com/delegation-dev/delegation-operator/internal/plugin/screen"
 	"github.com/delegation-dev/delegation-operator/internal/plugin/state"
 )
 
+// replyCommand is kubectl delegation reply.
+type replyCommand struct {
+	*plugin
+	draft           *draft
+	approve, reject bool
+	choices         []string
+	// number and digest identify the question that the user has read.
+	number     int32
+	digest     string
+	ahead, yes bool
+}
+
+const replyExample = `  # Show the question, and the command that replies to exactly this question
+  %[1]s reply deploy
+
+  %[1]s reply deploy --approve --question 1
+  %[1]s reply deploy --reject 'Not on a Friday'
+  %[1]s reply deploy --choice region=eu --choice replicas=3`
+
 func (p *plugin) reply() *cobra.Command {
-	d, ahead := newDraft(), false
+	r := &replyCommand{plugin: p, draft: newDraft()}
 	c := &cobra.Command{
-		Use: "reply NAME [TEXT]", Short: "Answer the question of a Delegation's task",
-		Long: "Create a Delegation that continues another one: its message is the answer to the question that the\n" +
-			"agent asked. Its name says which question it answers, so that neither giving the command twice nor\n" +
-			"two people at once answer twice.",
-		Example: fmt.Sprintf("  %[1]s reply reconcile-2026-09 Approve --data '{\"approve\": true}'", p.called),
-		Args:    p.checkArgCount(1, 2, "NAME"),
-		RunE: func(c *cobra.Command, args []string) error {
-			return p.createReply(c.Context(), d, args, ahead)
-		},
+		Use: "reply NAME [--approve | --reject] [--choice VALUE] [TEXT]", Short: "Reply to an agent's question",
+		Long: "Show the question of a Delegation's task, and create the reply to it. The reply is sent only to this\n" +
+			"question. Of two replies to one question, only the first is created.",
+		Example:           fmt.Sprintf(replyExample, p.called),
+		Args:              p.checkArgCount(1, 2, "NAME"),
+		RunE:              func(c *cobra.Command, args []string) error { return r.run(c.Context(), args) },
 		ValidArgsFunction: p.completeNames(delegations(state.HasOpenQuestion), 1),
 	}
-	c.Flags().StringVar(&d.Name, "name", "",
-		"name of the new Delegation, with --ahead; NAME-reply-N by default, for the question N")
-	c.Flags().BoolVar(&ahead, "ahead", false, "answer the next question, which the agent has not asked yet")
-	d.bind(c)
+	f := c.Flags()
+	f.BoolVar(&r.approve, "approve", false, "approve what the agent asks for")
+	f.BoolVar(&r.reject, "reject", false, "reject what the agent asks for; TEXT is the reason")
+	f.StringArrayVar(&r.choices, "choice", nil, "VALUE, or FIELD=VALUE if there are several fields; may be repeated")
+	f.Int32Var(&r.number, "question", 0, "reply only to the question of this number")
+	f.StringVar(&r.digest, "digest", "", "reply only if the question's digest begins with this")
+	f.BoolVar(&r.ahead, "ahead", false, "reply to the first question without a reply, even if it isn't asked yet")
+	f.BoolVar(&r.yes, "yes", false, "reply even if a part of the question is unreadable, changed or truncated")
+	f.StringVar(&r.draft.Name, "name", "", "name of the new Delegation, with --ahead; NAME-reply-N by default")
+	c.MarkFlagsMutuallyExclusive("approve", "reject")
+	c.MarkFlagsMutuallyExclusive("ahead", "digest")
+	r.draft.bind(c)
 	return c
 }
 
-func (p *plugin) createReply(ctx context.Context, d *draft, args []string, ahead bool) error {
-	if d.Name != "" && !ahead {
-		// Two replies to one question have the same name, so only one is created. With another name the second would be sent
-		// to the next question.
-		return &compose.Error{Field: "--name",
-			Problem: "an answer has the name of its question, so that there are not two to one",
-			Remedy:  "leave it out, or give --ahead, if an answer to the next question will do"}
+func (r *replyCommand) run(ctx context.Context, args []string) error {
+	d := r.draft
+	if d.Name != "" && !r.ahead {
+		return &compose.Error{Field: "--name", Problem: "a reply is named after its question, so that there is only one",
+			Remedy: "leave it out, or give --ahead"}
 	}
-	k, err := p.connect()
+	if err := d.output.check(); err != nil {
+		return err
+	}
+	k, err := r.connect()
 	if err != nil {
 		return err
 	}
-	target, err := k.delegation(ctx, parseNames(args)[0])
+	q, err := r.readQuestion(ctx, k, parseNames(args)[0])
+	if err != nil {
+		return explainClosed(k, q, err)
+	}
+	r.showQuestion(k, q)
+	d.Written, d.message.Texts = k.named, append(args[1:], d.message.Texts...)
+	answer, err := r.readAnswer(q)
 	if err != nil {
 		return err
 	}
-	if target.Status.Phase.Finished() {
-		return fmt.Errorf("%s is %s, and a task that is done takes no more messages: %s TEXT follows it up with a new task",
-			target.Name, target.Status.Phase, k.prompt.Command("refine", target))
+	author := "" // somebody else applies a manifest from Git
+	if !d.output.isClientDryRun() {
+		if author, err = reply.FindAuthor(ctx, k); err != nil {
+			return explain(err)
+		}
 	}
-	maker, err := k.findMaker(ctx, target)
+	object, err := q.Build(answer, author)
 	if err != nil {
-		return err
+		return fmt.Errorf("%w\nTo reply: %s", err, suggestReply(k, q))
 	}
-	if err := k.dropVoidClaim(ctx, maker); err != nil {
-		return err
+	if len(q.Warnings) > 0 {
+		if err := r.askConfirmation(ctx, "Reply anyway?", r.yes); err != nil {
+			return err
+		}
 	}
-	d.Agent, d.Continues = target.AgentKey().String(), target.Name
-	if d.Name == "" {
-		d.Name = fmt.Sprintf("%s-reply-%d", maker.Name, max(1, maker.Status.Interruptions+questionOffset(maker)))
+	if d.output.isClientDryRun() {
+		return r.printObject(d.output, object)
+	}
+	if err := q.Create(ctx, k, object, d.output.create()...); err != nil {
+		return explainClosed(k, q, err)
+	}
+	return r.showCreated(ctx, k, d, object)
+}
+
+// readQuestion returns the question that the flags mean. If it takes no reply, it also returns an error.
+func (r *replyCommand) readQuestion(ctx context.Context, k *cluster, name string) (*reply.Question, error) {
+	q, err := reply.Read(ctx, k, k.namespace, name)
+	if err != nil {
+		return nil, err
+	}
+	if !r.ahead {
+		return q, q.Check(r.number, r.digest)
+	}
+	number := r.number
+	if number == 0 && q.IsAsked && q.Reply != nil {
+		number = q.Number + 1
+	}
+	if number > q.Number {
+		if q, err = reply.ReadAhead(ctx, k, q.Delegation, number); err != nil {
+			return nil, err
+		}
+	}
+	q.Digest = "" // the reply was written without the question
+	if err := q.Check(number, ""); !errors.Is(err, reply.ErrNotAsked) {
+		return q, err
+	}
+	return q, nil
+}
+
+// explainClosed adds the remedy if a question takes no reply.
+func explainClosed(k *cluster, q *reply.Question, err error) error {
+	switch {
+	case errors.Is(err, reply.ErrEnded):
+		return fmt.Errorf("%w: %s TEXT follows it up with a new task", err, k.prompt.Command("refine", q.Delegation))
+	case errors.Is(err, reply.ErrChanged):
+		return fmt.Errorf("%w: %s shows what the agent asks now", err, k.prompt.Command("reply", q.Delegation))
+	case errors.Is(err, reply.ErrNotAsked):
+		return fmt.Errorf("%w: --ahead creates a reply that is sent when it asks", err)
+	case errors.Is(err, reply.ErrReplied):
+		return fmt.Errorf("%w. --ahead --question %d replies to the next one. If that reply is done or stuck and the "+
+			"task still asks: kubectl delete delegation -n %s %s", err, q.Number+1, q.Reply.Namespace, q.Reply.Name)
+	}
+	return explain(err)
+}
+
+// showQuestion prints everything that the reply refers to. It shortens no text and no argument of a call.
+func (r *replyCommand) showQuestion(k *cluster, q *reply.Question) {
+	if !q.IsAsked {
+		r.note("The reply is sent when %s asks question %d.", q.Delegation.Name, q.Number)
+		return
+	}
+	lines := []string{fmt.Sprintf("%s asks: %s", q.Delegation.Name, q.Text)}
+	for _, call := range q.Calls {
+		lines = append(lines, fmt.Sprintf("  call   %s %s", call.Name, escapeControls(call.Arguments)))
+	}
+	for _, field := range q.Fields {
+		values := cmp.Or(strings.Join(field.Choices, " | "), field.Type, "JSON")
+		if field.IsMultiple {
+			values += ", several"
+		}
+		if !field.IsRequired {
+			values += ", optional"
+		}
+		lines = append(lines, strings.TrimRight(fmt.Sprintf("  field  %s (%s) %s", field.Name, values, field.Label), " "))
+	}
+	for _, part := range q.Parts {
+		if !part.IsInQuestion && part.Err == nil && (part.Name != "metadata.json" || part.ArtifactID != "") {
+			show := fmt.Sprintf("%s --show question-%d-%s", k.prompt.Command("artifacts", q.Delegation), q.Number, part.Name)
+			lines = append(lines, "  part   "+cmp.Or(part.URL, show))
+		}
+	}
+	for _, warning := range q.Warnings {
+		lines = append(lines, "warning: "+warning)
+	}
+	r.note("%s", agent.CleanText(strings.Join(lines, "\n")))
+}
+
+// readAnswer turns the flags into an answer to the question's form.
+func (r *replyCommand) readAnswer(q *reply.Question) (a reply.Answer, err error) {
+	a.Options, a.Values = r.draft.Options, map[string][]string{}
+	message := r.draft.message
+	if r.approve {
+		a.Decision = reply.Approve
+	} else if r.reject {
+		a.Decision = reply.Reject
+	}
+	for _, choice := range r.choices {
+		name, value, hasName := strings.Cut(choice, "=")
+		switch {
+		case len(q.Fields) == 0:
+			message.Texts = append(message.Texts, choice)
+		case hasName && slices.ContainsFunc(q.Fields, func(f reply.Field) bool { return f.Name == name }):
+			a.Values[name] = append(a.Values[name], value)
+		case len(q.Fields) == 1:
+			a.Values[q.Fields[0].Name] = append(a.Values[q.Fields[0].Name], choice)
+		default:
+			return a, &compose.Error{Field: "--choice", Problem: fmt.Sprintf("%q names none of the fields", choice),
+				Remedy: "write FIELD=VALUE"}
+		}
+	}
+	if len(message.Texts) > 0 {
+		a.Text, message.Texts = message.Texts[0], message.Texts[1:]
+	}
+	a.Message, err = message.Collect(r.readFile)
+	return a, err
+}
+
+// suggestReply returns the command that replies to exactly this question.
+func suggestReply(k *cluster, q *reply.Question) string {
+	command := fmt.Sprintf("%s --question %d", k.prompt.Command("reply", q.Delegation), q.Number)
+	if !q.IsAsked {
+		command += " --ahead"
+	} else if q.Digest != "" {
+		command += fmt.Sprintf(" --digest %.23s", q.Digest)
+	}
+	if len(q.Fields) > 0 {
+		command += " --choice FIELD=VALUE"
 	}
 	switch {
-	case state.HasOpenQuestion(maker):
-		p.note("%s asks: %s", maker.Name, agent.CleanText(maker.Status.Question))
-	case ahead:
-		p.note("%s does not ask now; the answer is sent once it does.", maker.Name)
-	case maker.Status.AnsweredBy != nil:
-		return fmt.Errorf("the question of %s is answered by %[2]s: --ahead makes an answer to the next one, "+
-			"if the agent asks again. "+
-			"If %[2]s is done or stuck and the task still asks: kubectl delete delegation -n %[3]s %[2]s", maker.Name,
-			maker.Status.AnsweredBy.Name, maker.Namespace)
-	default:
-		return fmt.Errorf("%s does not ask (it is in the phase %q): --ahead makes an answer that is sent once it does",
-			maker.Name, maker.Status.Phase)
+	case q.IsApproval:
+		return command + " (--approve | --reject)"
+	case len(q.Fields) > 0:
+		return command
+	case q.Delegation.Status.Phase == v1alpha1.PhaseAuthRequired:
+		return command + " --from-secret SECRET/KEY"
 	}
-	d.message.Texts = append(args[1:], d.message.Texts...)
-	return p.submit(ctx, d)
+	return command + " TEXT"
 }
 
-// dropVoidClaim removes the claim on a question from the local copy if its holder is gone. The operator then gives the
-// question to the next reply.
-func (k *cluster) dropVoidClaim(ctx context.Context, d *v1alpha1.Delegation) error {
-	by := d.Status.AnsweredBy
-	if by == nil {
-		return nil
-	}
-	holder := &v1alpha1.Delegation{}
-	err := k.Get(ctx, client.ObjectKey{Namespace: d.Namespace, Name: by.Name}, holder)
-	if err != nil && !apierrors.IsNotFound(err) {
-		return explain(err)
-	}
-	if err != nil || holder.UID != by.UID {
-		d.Status.AnsweredBy = nil
-	}
-	return nil
-}
-
-// dropVoidClaims returns the list without such claims on questions that the agents ask now.
+// dropVoidClaims returns the list without the claims of replies that were deleted or ended unaccepted. The operator
+// gives their questions to the next reply.
 func (k *cluster) dropVoidClaims(ctx context.Context, list []v1alpha1.Delegation) ([]v1alpha1.Delegation, error) {
 	list = slices.Clone(list)
 	for i := range list {
-		if questionOffset(&list[i]) == 0 {
-			if err := k.dropVoidClaim(ctx, &list[i]); err != nil {
-				return nil, err
-			}
+		d, holder := &list[i], &v1alpha1.Delegation{}
+		if !state.IsAsking(d) || d.Status.AnsweredBy == nil {
+			continue
+		}
+		err := k.Get(ctx, client.ObjectKey{Namespace: d.Namespace, Name: d.Status.AnsweredBy.Name}, holder)
+		if client.IgnoreNotFound(err) != nil {
+			return nil, explain(err)
+		}
+		if !state.HasClaim(holder, d.Status.AnsweredBy) {
+			d.Status.AnsweredBy = nil
 		}
 	}
 	return list, nil
-}
-
-// questionOffset is 0 if the task asks now, and 1 if a reply would be for its next question.
-func questionOffset(d *v1alpha1.Delegation) int32 {
-	if d.Status.Phase == v1alpha1.PhaseInputRequired || d.Status.Phase == v1alpha1.PhaseAuthRequired {
-		return 0
-	}
-	return 1
-}
-
-// maxChain limits how many replies are followed back to the Delegation that made the task.
-const maxChain = 64
-
-// findMaker follows spec.continues to the Delegation that made the task. If one on the way was deleted, it returns the
-// earliest remaining Delegation of the task.
-func (k *cluster) findMaker(ctx context.Context, d *v1alpha1.Delegation) (*v1alpha1.Delegation, error) {
-	for range maxChain {
-		if d.Spec.Continues == nil {
-			return d, nil
-		}
-		next, err := k.delegation(ctx, d.Spec.Continues.Name)
-		if apierrors.IsNotFound(err) && d.Status.TaskID != "" {
-			list := &v1alpha1.DelegationList{}
-			err = k.List(ctx, list, client.InNamespace(k.namespace))
-			return outbox.FindEarliest(d, list.Items), explain(err)
-		}
-		if err != nil {
-			return nil, fmt.Errorf("spec.continues of %s: %w", d.Name, err)
-		}
-		d = next
-	}
-	return nil, fmt.Errorf("spec.continues of %s leads through more than %d answers, or in a circle", d.Name, maxChain)
 }
 
 func (p *plugin) refine() *cobra.Command {

@@ -4,8 +4,8 @@
 // Package plugin implements kubectl delegation. It reads and writes objects and leaves the sending to the operator.
 // Only agent probe calls an agent.
 //
-// Its subpackages don't access the cluster: state derives exit codes, screen formats output, compose builds manifests,
-// save writes files, and probe tests an agent.
+// In its subpackages, state derives exit codes, screen formats output, compose builds manifests, save writes files,
+// reply reads questions and creates replies, and probe tests an agent.
 package plugin
 
 import (

@@ -53,9 +53,19 @@ type Message struct {
 // Reader reads a file that the command line names.
 type Reader func(path string) ([]byte, error)
 
-// Template makes the message: the parts of the file first, then texts, data, files, and values from ConfigMaps and
-// Secrets.
+// Template is Collect for a message that needs at least one part.
 func (m Message) Template(read Reader) (v1alpha1.MessageTemplate, error) {
+	out, err := m.Collect(read)
+	if err == nil && len(out.Parts) == 0 {
+		return out, &Error{"message", "there is nothing to send",
+			"give --text TEXT, --data JSON, --file PATH, --from-configmap NAME/KEY or -f PARTS.yaml"}
+	}
+	return out, err
+}
+
+// Collect makes the message: the parts of the file first, then texts, data, files, and values from ConfigMaps and
+// Secrets.
+func (m Message) Collect(read Reader) (v1alpha1.MessageTemplate, error) {
 	out := v1alpha1.MessageTemplate{}
 	if m.PartsFile != "" {
 		if err := m.fromFile(read, &out); err != nil {
@@ -94,10 +104,6 @@ func (m Message) Template(read Reader) (v1alpha1.MessageTemplate, error) {
 		out.Metadata = value
 	}
 	out.Extensions = append(out.Extensions, m.Extensions...)
-	if len(out.Parts) == 0 {
-		return out, &Error{"message", "there is nothing to send",
-			"give --text TEXT, --data JSON, --file PATH, --from-configmap NAME/KEY or -f PARTS.yaml"}
-	}
 	return out, nil
 }
 

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/plugin/state"
 )
 
 // Node is one Delegation in its conversation.
@@ -28,7 +29,7 @@ type Node struct {
 }
 
 // Conversation returns the root of the named Delegation's conversation; nil if none has that name. all are the
-// Delegations of one namespace. It clears their references to deleted replies.
+// Delegations of one namespace. It clears their references to replies that were deleted or ended unaccepted.
 func Conversation(all []v1alpha1.Delegation, name string) *Node {
 	t := tree{byName: map[string]*v1alpha1.Delegation{}, followers: map[string][]*v1alpha1.Delegation{},
 		placed: map[string]bool{}}
@@ -44,8 +45,8 @@ func Conversation(all []v1alpha1.Delegation, name string) *Node {
 	}
 	for i := range all {
 		by := all[i].Status.AnsweredBy
-		if by != nil && (t.byName[by.Name] == nil || t.byName[by.Name].UID != by.UID) {
-			all[i].Status.AnsweredBy = nil // it was deleted
+		if by != nil && !state.HasClaim(t.byName[by.Name], by) {
+			all[i].Status.AnsweredBy = nil
 		}
 	}
 	for _, list := range t.followers {

@@ -80,6 +80,7 @@ func facts(prompt state.Prompt, n *Node) []string {
 			lines = append(lines, fmt.Sprintf("%-9s %s", label, Line(text, maxQuoted)))
 		}
 	}
+	add("author", d.Spec.Author)
 	if !n.HasTaskAbove {
 		add("task", d.Status.TaskID)
 	}

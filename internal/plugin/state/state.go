@@ -5,9 +5,12 @@
 package state
 
 import (
+	"fmt"
+
 	"k8s.io/apimachinery/pkg/api/meta"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/outbox"
 )
 
 // Code is an exit code. Scripts depend on the numbers.
@@ -63,13 +66,25 @@ func ExitCode(d *v1alpha1.Delegation) (code Code, isSettled bool) {
 	return Timeout, false
 }
 
+// IsAsking reports whether the task waits for input or credentials.
+func IsAsking(d *v1alpha1.Delegation) bool {
+	return d.Status.Phase == v1alpha1.PhaseInputRequired || d.Status.Phase == v1alpha1.PhaseAuthRequired
+}
+
 // HasOpenQuestion reports whether the agent has a question that no reply has claimed.
 func HasOpenQuestion(d *v1alpha1.Delegation) bool {
-	if d.Spec.Cancel || d.Status.Phase != v1alpha1.PhaseInputRequired && d.Status.Phase != v1alpha1.PhaseAuthRequired {
-		return false
-	}
 	by := d.Status.AnsweredBy
-	return by == nil || by.Interruption != d.Status.Interruptions
+	return IsAsking(d) && !d.Spec.Cancel && (by == nil || by.Interruption != d.Status.Interruptions)
+}
+
+// HasClaim reports whether a claim still counts. holder is the Delegation of the claim's name, or nil if there is none.
+func HasClaim(holder *v1alpha1.Delegation, claim *v1alpha1.Claim) bool {
+	return holder != nil && holder.UID == claim.UID && !HasEndedUnaccepted(holder)
+}
+
+// HasEndedUnaccepted reports whether a Delegation has ended, and the agent isn't known to have accepted its message.
+func HasEndedUnaccepted(d *v1alpha1.Delegation) bool {
+	return outbox.IsOver(&d.Status) && d.Status.TaskID == "" && d.Status.Phase != v1alpha1.PhaseCompleted
 }
 
 // hasPendingResolution reports whether the operator has yet to process spec.resolution.
@@ -107,11 +122,15 @@ func (p Prompt) Command(verb string, d *v1alpha1.Delegation) string {
 
 // SuggestCommand returns the command to run next; empty if there is none.
 func SuggestCommand(p Prompt, d *v1alpha1.Delegation) string {
+	question := ""
+	if d.Spec.Continues == nil && d.Status.Interruptions > 0 { // only the Delegation that made the task counts them all
+		question = fmt.Sprintf(" --question %d", d.Status.Interruptions)
+	}
 	switch {
 	case HasOpenQuestion(d) && d.Status.Phase == v1alpha1.PhaseAuthRequired:
-		return p.Command("reply", d) + " --from-secret SECRET/KEY"
+		return p.Command("reply", d) + " --from-secret SECRET/KEY" + question
 	case HasOpenQuestion(d):
-		return p.Command("reply", d) + " TEXT"
+		return p.Command("reply", d) + " TEXT" + question
 	case d.Status.Phase == v1alpha1.PhaseUnknown && !IsAbandoned(d) && !hasPendingResolution(d):
 		return p.Command("resolve", d) + " --as adopt|resend|abandon"
 	case len(d.Status.Artifacts) > 0:

@@ -1,0 +1,298 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+// Package reply reads an agent's question from the cluster and creates the reply to it, for the command line and the
+// web page. Call Read, show the question and its warnings, then call Check, Build and Create.
+//
+// All texts of a question are the agent's. Clean or escape them before you show them.
+package reply
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/google/uuid"
+	authenticationv1 "k8s.io/api/authentication/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/outbox"
+	"github.com/delegation-dev/delegation-operator/internal/plugin/compose"
+	"github.com/delegation-dev/delegation-operator/internal/plugin/state"
+	"github.com/delegation-dev/delegation-operator/internal/results"
+)
+
+// Why a question takes no reply.
+var (
+	// ErrEnded means that the task is finished or being canceled.
+	ErrEnded = errors.New("its task takes no more messages")
+	// ErrNotAsked means that the task doesn't wait for a reply.
+	ErrNotAsked = errors.New("its task has no open question")
+	// ErrChanged means that the task asks something other than what the person read.
+	ErrChanged = errors.New("the question has changed")
+	// ErrReplied means that another reply came first. Question.Reply is that reply.
+	ErrReplied = errors.New("the question has a reply")
+)
+
+// Question is what a task asks now, or else the question that it may ask next.
+type Question struct {
+	// Delegation is the one that made the task.
+	Delegation *v1alpha1.Delegation
+	// Number and Digest identify the question. A future question has no digest.
+	Number int32
+	Digest string
+	// IsAsked is false for a future question.
+	IsAsked bool
+	// Text is the question's complete text. It is the status's preview if no text part is readable.
+	Text string
+	// Parts are those of the question, and what the task has produced so far.
+	Parts []Part
+	// Warnings name what is unreadable, changed or truncated. A person has to confirm them before a reply is created.
+	Warnings []string
+	// Form says what a reply consists of.
+	Form
+	// Reply is the reply that the agent has or may still get; nil if there is none.
+	Reply *v1alpha1.Delegation
+
+	// freeName is the name of a new reply.
+	freeName string
+}
+
+// Part is a part of a question.
+type Part struct {
+	v1alpha1.ArtifactStatus
+	// Content matches the part's digest. It is nil for a link, and if Err is set.
+	Content []byte
+	// Err says why the content is missing.
+	Err error
+	// IsInQuestion says that the question's Text or Form has the content, so that it needn't be shown again.
+	IsInQuestion bool
+}
+
+// Read returns the question of a Delegation's task. The name may also be that of an earlier reply to the task.
+func Read(ctx context.Context, c client.Reader, namespace, name string) (*Question, error) {
+	d, err := findMaker(ctx, c, client.ObjectKey{Namespace: namespace, Name: name})
+	if err != nil {
+		return nil, err
+	}
+	if !state.IsAsking(d) {
+		return ReadAhead(ctx, c, d, d.Status.Interruptions+1)
+	}
+	q := &Question{Delegation: d, Number: max(1, d.Status.Interruptions), IsAsked: true}
+	q.readParts(ctx, results.NewReader(c, namespace))
+	q.readText()
+	q.readForm()
+	return q, q.findReply(ctx, c)
+}
+
+// ReadAhead returns a future question of the task that d made.
+func ReadAhead(ctx context.Context, c client.Reader, d *v1alpha1.Delegation, number int32) (*Question, error) {
+	q := &Question{Delegation: d, Number: number}
+	return q, q.findReply(ctx, c)
+}
+
+// maxChain limits how many replies are followed back to the Delegation that made the task.
+const maxChain = 64
+
+// findMaker follows spec.continues to the Delegation that made the task. If one on the way was deleted, it returns the
+// earliest remaining Delegation of the task.
+func findMaker(ctx context.Context, c client.Reader, key client.ObjectKey) (*v1alpha1.Delegation, error) {
+	d := &v1alpha1.Delegation{}
+	if err := c.Get(ctx, key, d); err != nil {
+		return nil, err
+	}
+	for range maxChain {
+		if d.Spec.Continues == nil {
+			return d, nil
+		}
+		next := &v1alpha1.Delegation{}
+		err := c.Get(ctx, client.ObjectKey{Namespace: d.Namespace, Name: d.Spec.Continues.Name}, next)
+		if apierrors.IsNotFound(err) && d.Status.TaskID != "" {
+			list := &v1alpha1.DelegationList{}
+			err = c.List(ctx, list, client.InNamespace(d.Namespace))
+			return outbox.FindEarliest(d, list.Items), err
+		}
+		if err != nil {
+			return nil, fmt.Errorf("spec.continues of %s: %w", d.Name, err)
+		}
+		d = next
+	}
+	return nil, fmt.Errorf("spec.continues of %s leads through more than %d replies, or in a circle", d.Name, maxChain)
+}
+
+// readParts reads each part and checks it against its digest in the status.
+func (q *Question) readParts(ctx context.Context, reader *results.Reader) {
+	all := q.Delegation.Status.Questions
+	at := slices.IndexFunc(all, func(stored v1alpha1.Question) bool { return stored.Number == q.Number })
+	if at < 0 {
+		q.warn("the cluster has only a preview of the question")
+		return
+	}
+	stored := all[at]
+	q.Digest = stored.Digest
+	entries, err := reader.List(ctx, stored.Results)
+	if err != nil {
+		q.warn("the list of parts can't be read completely: %v", err)
+		entries, _ = reader.List(ctx, v1alpha1.Results{Artifacts: stored.Artifacts}) // reads no ConfigMap
+	}
+	for _, entry := range entries {
+		part := Part{ArtifactStatus: entry}
+		if entry.URL == "" {
+			part.Content, part.Err = reader.Read(ctx, entry)
+		}
+		switch {
+		case errors.Is(part.Err, results.ErrTruncated):
+			q.warn("%s is truncated: %v", entry.Name, part.Err)
+		case errors.Is(part.Err, results.ErrChanged):
+			q.warn("%s was changed after the agent sent it", entry.Name)
+		case part.Err != nil:
+			q.warn("%s can't be read: %v", entry.Name, part.Err)
+		}
+		q.Parts = append(q.Parts, part)
+	}
+	if omitted := stored.OmittedArtifacts; omitted != nil && omitted.Unlisted > 0 {
+		q.warn("parts are missing: %s", omitted.Message)
+	}
+}
+
+func (q *Question) warn(format string, args ...any) {
+	q.Warnings = append(q.Warnings, fmt.Sprintf(format, args...))
+}
+
+// readText joins the texts of the agent's message. Those that aren't files are stored as message.txt, message-2.txt.
+func (q *Question) readText() {
+	var texts []string
+	for i, p := range q.Parts {
+		isProse := strings.HasPrefix(p.MediaType, "text/plain") || strings.HasPrefix(p.MediaType, "text/markdown")
+		if isProse && p.ArtifactID == "" && strings.HasPrefix(p.Name, "message") && len(p.Content) > 0 {
+			texts, q.Parts[i].IsInQuestion = append(texts, string(p.Content)), true
+		}
+	}
+	q.Text = cmp.Or(strings.Join(texts, "\n\n"), q.Delegation.Status.Question)
+}
+
+// findReply sets Reply, or else freeName. Everybody tries the same names in the same order, so the API server accepts
+// only one of two concurrent replies. A reply that failed stays as a record, and the next one takes the next name.
+func (q *Question) findReply(ctx context.Context, c client.Reader) error {
+	get := func(name string) (*v1alpha1.Delegation, error) {
+		d := &v1alpha1.Delegation{}
+		if err := c.Get(ctx, client.ObjectKey{Namespace: q.Delegation.Namespace, Name: name}, d); err != nil {
+			return nil, client.IgnoreNotFound(err)
+		}
+		return d, nil
+	}
+	if claim := q.Delegation.Status.AnsweredBy; claim != nil && claim.Interruption == q.Number {
+		if holder, err := get(claim.Name); err != nil || state.HasClaim(holder, claim) {
+			q.Reply = holder
+			return err
+		}
+	}
+	for try := 1; ; try++ {
+		q.freeName = makeName(q.Delegation.Name, q.Number, try)
+		if d, err := get(q.freeName); d == nil || q.isReply(d) {
+			q.Reply = d
+			return err
+		}
+	}
+}
+
+// isReply reports whether d replies to the question and hasn't failed. It may also be left over from a deleted
+// Delegation of the same name.
+func (q *Question) isReply(d *v1alpha1.Delegation) bool {
+	to, task := d.Spec.Continues, q.Delegation.Status.TaskID
+	return to != nil && to.Name == q.Delegation.Name && cmp.Or(to.Question, d.Status.RepliesTo, q.Number) == q.Number &&
+		cmp.Or(d.Status.TaskID, task) == task && !state.HasEndedUnaccepted(d)
+}
+
+// makeName returns NAME-reply-N for the first try, then NAME-reply-N-2 and so on. It shortens a long name.
+func makeName(name string, number int32, try int) string {
+	if len(name) > 220 {
+		sum := sha256.Sum256([]byte(name))
+		name = fmt.Sprintf("%s-%x", strings.TrimRight(name[:200], ".-"), sum[:6])
+	}
+	if try == 1 {
+		return fmt.Sprintf("%s-reply-%d", name, number)
+	}
+	return fmt.Sprintf("%s-reply-%d-%d", name, number, try)
+}
+
+// Check returns nil if the question is open and is the one that the person read. The digest may be abbreviated; 0 and
+// "" match any question. The error wraps ErrEnded, ErrChanged, ErrReplied or ErrNotAsked, the first that applies.
+func (q *Question) Check(number int32, digest string) error {
+	d := q.Delegation
+	phase := cmp.Or(d.Status.Phase, v1alpha1.PhasePending)
+	switch {
+	case outbox.IsOver(&d.Status):
+		return fmt.Errorf("%s is %s, and %w", d.Name, phase, ErrEnded)
+	case d.Spec.Cancel:
+		return fmt.Errorf("%s is being canceled, and %w", d.Name, ErrEnded)
+	case number != 0 && number != q.Number && (q.IsAsked || number < q.Number):
+		return fmt.Errorf("%w: question %d of %s isn't open", ErrChanged, number, d.Name)
+	case q.IsAsked && !strings.HasPrefix(q.Digest, digest):
+		return fmt.Errorf("%w: question %d of %s has the digest %s", ErrChanged, q.Number, d.Name, q.Digest)
+	case q.Reply != nil:
+		return q.describeReply()
+	case !q.IsAsked:
+		return fmt.Errorf("%s is %s, and %w", d.Name, phase, ErrNotAsked)
+	}
+	return nil
+}
+
+func (q *Question) describeReply() error {
+	if author := q.Reply.Spec.Author; author != "" {
+		return fmt.Errorf("%w: %s by %s", ErrReplied, q.Reply.Name, author)
+	}
+	return fmt.Errorf("%w: %s", ErrReplied, q.Reply.Name)
+}
+
+// Build returns the reply's manifest. The author is empty in a manifest for Git. If the answer doesn't fit the form,
+// the error is a *compose.Error.
+func (q *Question) Build(a Answer, author string) (*v1alpha1.Delegation, error) {
+	message, err := q.encodeAnswer(a, author)
+	if err != nil {
+		return nil, err
+	}
+	o := a.Options
+	o.Name, o.Namespace = cmp.Or(o.Name, q.freeName), q.Delegation.Namespace
+	o.Agent, o.Continues = q.Delegation.AgentKey().String(), q.Delegation.Name
+	d, err := compose.Delegation(o, message, time.Now(), uuid.NewString)
+	if err != nil {
+		return nil, err
+	}
+	d.Spec.Author, d.Spec.Continues.Question, d.Spec.Continues.Digest = author, q.Number, q.Digest
+	return d, nil
+}
+
+// Create creates the reply that Build returned. If another reply came first, it sets q.Reply and the error wraps
+// ErrReplied.
+func (q *Question) Create(
+	ctx context.Context, c client.Client, d *v1alpha1.Delegation, options ...client.CreateOption,
+) error {
+	d.Namespace = q.Delegation.Namespace
+	for q.Reply == nil {
+		if err := c.Create(ctx, d, options...); !apierrors.IsAlreadyExists(err) || d.Name != q.freeName {
+			return err
+		}
+		if err := q.findReply(ctx, c); err != nil {
+			return err
+		}
+		d.Name = q.freeName
+	}
+	return q.describeReply()
+}
+
+// FindAuthor returns the client's user name, for spec.author. The client's mapper has to know SelfSubjectReview.
+func FindAuthor(ctx context.Context, c client.Writer) (string, error) {
+	review := &authenticationv1.SelfSubjectReview{}
+	if err := c.Create(ctx, review); err != nil {
+		return "", fmt.Errorf("find your user name for spec.author: %w", err)
+	}
+	return review.Status.UserInfo.Username, nil
+}
