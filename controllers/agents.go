@@ -245,6 +245,7 @@ func (a *Agents) newClient(ctx context.Context, ra *v1alpha1.RemoteAgent, dedupl
 	c, err := agent.New(agent.Config{
 		Network: a.network(creds.TLS), Interface: *ra.Status.Endpoint, Authorize: creds.Authorize, Renew: creds.Renew, Deduplicates: deduplicates,
 		Namespace: ra.Namespace, Memory: &a.responseMemory, Now: a.Now,
+		Extensions: listActiveExtensions(ra),
 	})
 	if err != nil {
 		return nil, &outbox.Problem{Reason: "EndpointUnusable", Message: agent.CleanLine(err.Error())}, nil

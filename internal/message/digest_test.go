@@ -31,6 +31,10 @@ func TestGoldenDigests(t *testing.T) {
 			`{"parts":[{"text":"Reconcile September 2026"}],"contextId":"c-recon-09"}`,
 			"sha256:c328042b19d1ccb257337779b6a52bb959e1a70cde8cc96a3e15d55079fbdf61",
 		}, {
+			"metadata of a part", delegation(v1alpha1.Part{Text: new("a"), Metadata: object(`{"id": 1}`)}),
+			`{"parts":[{"text":"a","metadata":{"id":1}}],"contextId":"c-recon-09"}`,
+			"sha256:e1fcfa3ecaf3aa0dfc5558316317aa0d4c23b972b927cb0be1784a601ff96722",
+		}, {
 			"an empty text", delegation(text("")),
 			`{"parts":[{"text":""}],"contextId":"c-recon-09"}`,
 			"sha256:b78caddd442952ca5574f9c83fbbcde5aa0e7e68d8da3d0ba0d77a0891d938f3",

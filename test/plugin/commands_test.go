@@ -105,7 +105,7 @@ func TestReplyAfterAnswerIsGone(t *testing.T) {
 			t.Errorf("%s: want %q, and not the reply that was deleted\n%s", command, want, ran.Output)
 		}
 	}
-	if ran := s.Plugin("", "reply", "asks", "Yes"); ran.Code != 0 || !strings.Contains(ran.Stdout, "asks-reply-1") {
+	if ran := s.Plugin("", "reply", "asks", "Yes", "--yes"); ran.Code != 0 || !strings.Contains(ran.Stdout, "asks-reply-1") {
 		t.Errorf("exit code %d, want 0 and asks-reply-1\n%s", ran.Code, ran.Output)
 	}
 }
@@ -144,6 +144,9 @@ func TestMistakes(t *testing.T) {
 		{"create x --agent finance --text a --continues a --refines b", []string{"--continues, --refines"}},
 		{"reply done a", []string{"refine done"}},
 		{"reply asks a --name b", []string{"--name", "--ahead"}},
+		{"reply asks", []string{"nothing to send", "reply asks --question 1 --digest sha256:"}},
+		{"reply asks a --question 2", []string{"question 2 of asks isn't open", "shows what the agent asks now"}},
+		{"reply asks --approve --reject", []string{"approve", "reject"}},
 		{"reply working a", []string{"--ahead"}},
 		{"reply missing a", []string{"not found", "kubectl get delegations"}},
 		{"resolve done", []string{"--as", "abandon"}},
@@ -183,7 +186,7 @@ func TestManifestForGit(t *testing.T) {
 		"--delivery-deadline", "1h", "--active-deadline", "2h", "--ttl", "24h", "--on-unknown", "resend", "--label", "month=2026-09", "-o", "yaml",
 	}
 	ran := s.Plugin("", append(args, "--dry-run=client")...)
-	if ran.Code != 0 || strings.Contains(ran.Stdout, "status") || strings.Contains(ran.Stdout, "namespace") || ran.Stderr != "" {
+	if ran.Code != 0 || strings.Contains(ran.Stdout, "status") || strings.Contains(ran.Stdout, "namespace") || strings.Contains(ran.Stdout, "author") || ran.Stderr != "" {
 		t.Fatalf("%+v", ran)
 	}
 	d := &v1alpha1.Delegation{}

@@ -132,6 +132,7 @@ func (q *Question) readParts(ctx context.Context, reader *results.Reader) {
 	all := q.Delegation.Status.Questions
 	at := slices.IndexFunc(all, func(stored v1alpha1.Question) bool { return stored.Number == q.Number })
 	if at < 0 {
+		q.Digest = outbox.DigestOpenQuestion(&q.Delegation.Status)
 		q.warn("the cluster has only a preview of the question")
 		return
 	}

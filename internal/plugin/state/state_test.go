@@ -29,14 +29,14 @@ func TestOf(t *testing.T) {
 		{"failed", v1alpha1.PhaseFailed, nil, Unsuccessful, true, ""},
 		{"canceled", v1alpha1.PhaseCanceled, nil, Unsuccessful, true, ""},
 		{"rejected", v1alpha1.PhaseRejected, nil, Unsuccessful, true, ""},
-		{"asks", v1alpha1.PhaseInputRequired, func(d *v1alpha1.Delegation) { d.Status.Interruptions = 1 }, Waiting, true, "k reply x TEXT"},
-		{"asks for credentials", v1alpha1.PhaseAuthRequired, func(d *v1alpha1.Delegation) { d.Status.Interruptions = 1 }, Waiting, true, "k reply x --from-secret SECRET/KEY"},
+		{"asks", v1alpha1.PhaseInputRequired, func(d *v1alpha1.Delegation) { d.Status.Interruptions = 1 }, Waiting, true, "k reply x TEXT --question 1"},
+		{"asks for credentials", v1alpha1.PhaseAuthRequired, func(d *v1alpha1.Delegation) { d.Status.Interruptions = 1 }, Waiting, true, "k reply x --from-secret SECRET/KEY --question 1"},
 		{"answered", v1alpha1.PhaseInputRequired, func(d *v1alpha1.Delegation) {
 			d.Status.Interruptions, d.Status.AnsweredBy = 1, &v1alpha1.Claim{Interruption: 1}
 		}, Timeout, false, ""},
 		{"asks again", v1alpha1.PhaseInputRequired, func(d *v1alpha1.Delegation) {
 			d.Status.Interruptions, d.Status.AnsweredBy = 2, &v1alpha1.Claim{Interruption: 1}
-		}, Waiting, true, "k reply x TEXT"},
+		}, Waiting, true, "k reply x TEXT --question 2"},
 		{"asks, and is to be canceled", v1alpha1.PhaseInputRequired, func(d *v1alpha1.Delegation) { d.Spec.Cancel = true }, Timeout, false, ""},
 		{"unknown", v1alpha1.PhaseUnknown, nil, Unknown, true, "k resolve x --as adopt|resend|abandon"},
 		{"unknown, decided just now", v1alpha1.PhaseUnknown, func(d *v1alpha1.Delegation) { d.Spec.Resolution, d.Generation = resend, 2 }, Timeout, false, ""},
