@@ -1024,6 +1024,7 @@ func (in *RemoteAgentStatus) DeepCopyInto(out *RemoteAgentStatus) {
 		*out = new(DeduplicationStatus)
 		(*in).DeepCopyInto(*out)
 	}
+	in.LastContactTime.DeepCopyInto(&out.LastContactTime)
 	if in.Conditions != nil {
 		in, out := &in.Conditions, &out.Conditions
 		*out = make([]v1.Condition, len(*in))

@@ -25,6 +25,15 @@ spec:
     - jsonPath: .status.conditions[?(@.type=="Ready")].reason
       name: Reason
       type: string
+    - jsonPath: .status.conditions[?(@.type=="Reachable")].status
+      name: Reachable
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Authenticated")].status
+      name: Authenticated
+      type: string
+    - jsonPath: .status.lastContactTime
+      name: Last-Contact
+      type: date
     - jsonPath: .status.deduplication.mode
       name: Deduplication
       type: string
@@ -790,7 +799,9 @@ spec:
                     type: string
                 type: object
               conditions:
-                description: 'Conditions: Ready, Reconciling and Stalled follow kstatus.'
+                description: |-
+                  Conditions: Ready, Reconciling and Stalled are about the configuration, and follow kstatus. Reachable and
+                  Authenticated say what the latest calls showed; they are absent before the first call.
                 items:
                   description: Condition contains details for one aspect of the current
                     state of this API Resource.
@@ -916,6 +927,11 @@ spec:
                     to 1.x'
                   rule: '!has(self.protocolVersion) || !self.protocolVersion.startsWith(''0'')
                     || !has(self.tenant) || size(self.tenant) == 0'
+              lastContactTime:
+                description: LastContactTime is when the agent last responded to a
+                  call. It may be a minute behind.
+                format: date-time
+                type: string
               limitations:
                 description: |-
                   Limitations are what can't be done with the agent at this endpoint. Whatever is not listed here can, as far as it is
