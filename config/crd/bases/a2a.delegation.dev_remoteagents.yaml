@@ -458,6 +458,11 @@ spec:
                     minimum: 1
                     type: integer
                 type: object
+              fourEyes:
+                description: |-
+                  FourEyes requires that the reply to a question comes from another person than the work. Every Delegation to this
+                  agent then needs spec.author.
+                type: boolean
               interfaces:
                 description: Interfaces are the agent's endpoints, best first. They
                   win over the card's; with them no card is needed.

@@ -120,6 +120,13 @@ spec:
                   Attempted says that the message may have been sent. The operator sets it with the first attempt, and nothing takes it away:
                   a manifest that replaced the whole object would take the journal of the attempts with it. Leave it out of manifests.
                 type: boolean
+              author:
+                description: |-
+                  Author is the Kubernetes user who wrote the message, as kubectl auth whoami shows it. An admission policy accepts
+                  only the name of the user who creates the Delegation. It is immutable, and sent in the message's metadata.
+                maxLength: 512
+                minLength: 1
+                type: string
               cancel:
                 description: Cancel asks the agent to cancel the task, or keeps a
                   message that was not sent from being sent. It can't be undone.
@@ -138,12 +145,27 @@ spec:
                   Continues names the Delegation whose task waits for an answer; this message is that answer (A2A 1.0, section 3.4.3:
                   a message with the task's id). It waits for the task to ask. Of several answers to one question the oldest is sent.
                 properties:
+                  digest:
+                    description: |-
+                      Digest is that of the question in status.questions. The operator reads the task before it sends the reply. If the
+                      agent asks anything else by then, the reply is Rejected with the reason QuestionClosed.
+                    maxLength: 71
+                    pattern: ^sha256:[0-9a-f]{64}$
+                    type: string
                   name:
-                    description: Name of the Delegation.
+                    description: Name of the Delegation whose task asks, in the same
+                      namespace.
                     maxLength: 253
                     minLength: 1
                     pattern: ^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$
                     type: string
+                  question:
+                    description: |-
+                      Question is the number that status.questions of the Delegation that made the task shows, from 1. It defaults to
+                      the question that is open when the operator first sees the reply, or else to the next one.
+                    format: int32
+                    minimum: 1
+                    type: integer
                 required:
                 - name
                 type: object
@@ -442,6 +464,11 @@ spec:
                 a new Delegation'
               rule: '!has(oldSelf.attempted) || !oldSelf.attempted || (has(self.attempted)
                 && self.attempted)'
+            - fieldPath: .author
+              message: 'author is immutable and can''t be added later: it is checked
+                at creation; create a new Delegation'
+              rule: has(self.author) == has(oldSelf.author) && (!has(self.author)
+                || self.author == oldSelf.author)
             - message: 'continues answers a task that waits and refines follows up
                 one that is done: set one of them'
               rule: '!has(self.continues) || !has(self.refines)'
@@ -456,6 +483,10 @@ spec:
                   AnsweredBy is the Delegation whose message is the answer to the latest question. It is claimed here, with the
                   resourceVersion, before that message is sent, so that two answers to one question never both go out.
                 properties:
+                  author:
+                    description: Author is spec.author of the Delegation that holds
+                      it.
+                    type: string
                   interruption:
                     description: Interruption is the number of the question, from
                       1.
@@ -809,6 +840,30 @@ spec:
                   description: Question is what the agent asked with one interruption
                     of the task.
                   properties:
+                    answeredBy:
+                      description: AnsweredBy is the reply that claimed the question
+                        last. Its own status says whether the agent accepted it.
+                      properties:
+                        author:
+                          description: Author is spec.author of the Delegation that
+                            holds it.
+                          type: string
+                        interruption:
+                          description: Interruption is the number of the question,
+                            from 1.
+                          format: int32
+                          type: integer
+                        name:
+                          description: Name and UID of the Delegation that holds it.
+                          type: string
+                        uid:
+                          description: UID of the Delegation that holds it.
+                          type: string
+                      required:
+                      - interruption
+                      - name
+                      - uid
+                      type: object
                     artifacts:
                       description: |-
                         Artifacts has an entry for each part that the agent returned: of the artifacts, and of the message that came with them.
@@ -923,6 +978,10 @@ spec:
                       x-kubernetes-list-map-keys:
                       - name
                       x-kubernetes-list-type: map
+                    digest:
+                      description: Digest covers the task's id and the question's
+                        text, data and files. A reply names it in spec.continues.digest.
+                      type: string
                     moreArtifacts:
                       description: |-
                         MoreArtifacts are where the list continues if it is too long for the status. Joined in this order the keys are a gzip file
@@ -996,6 +1055,11 @@ spec:
                 - Lookup
                 - Resolution
                 type: string
+              repliesTo:
+                description: RepliesTo is the number of the question that this message
+                  is the reply to. It is never sent to another one.
+                format: int32
+                type: integer
               reply:
                 description: 'Reply is a preview of the agent''s direct response,
                   if it made no task: at most 4 KiB. Artifacts has all of it.'

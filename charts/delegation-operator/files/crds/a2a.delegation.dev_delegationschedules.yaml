@@ -218,6 +218,13 @@ spec:
                           Attempted says that the message may have been sent. The operator sets it with the first attempt, and nothing takes it away:
                           a manifest that replaced the whole object would take the journal of the attempts with it. Leave it out of manifests.
                         type: boolean
+                      author:
+                        description: |-
+                          Author is the Kubernetes user who wrote the message, as kubectl auth whoami shows it. An admission policy accepts
+                          only the name of the user who creates the Delegation. It is immutable, and sent in the message's metadata.
+                        maxLength: 512
+                        minLength: 1
+                        type: string
                       cancel:
                         description: Cancel asks the agent to cancel the task, or
                           keeps a message that was not sent from being sent. It can't
@@ -237,12 +244,27 @@ spec:
                           Continues names the Delegation whose task waits for an answer; this message is that answer (A2A 1.0, section 3.4.3:
                           a message with the task's id). It waits for the task to ask. Of several answers to one question the oldest is sent.
                         properties:
+                          digest:
+                            description: |-
+                              Digest is that of the question in status.questions. The operator reads the task before it sends the reply. If the
+                              agent asks anything else by then, the reply is Rejected with the reason QuestionClosed.
+                            maxLength: 71
+                            pattern: ^sha256:[0-9a-f]{64}$
+                            type: string
                           name:
-                            description: Name of the Delegation.
+                            description: Name of the Delegation whose task asks, in
+                              the same namespace.
                             maxLength: 253
                             minLength: 1
                             pattern: ^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$
                             type: string
+                          question:
+                            description: |-
+                              Question is the number that status.questions of the Delegation that made the task shows, from 1. It defaults to
+                              the question that is open when the operator first sees the reply, or else to the next one.
+                            format: int32
+                            minimum: 1
+                            type: integer
                         required:
                         - name
                         type: object
