@@ -171,6 +171,17 @@ func (c *decision) checkClaim(root *v1alpha1.Delegation) *Problem {
 	return c.explain(textReplied, "other", claim.Name) // it may still arrive, even if it was for an earlier question
 }
 
+// restoreClaim gives the claim of an accepted reply to the Delegation that took the place of a deleted root. Without it
+// the question would get a second reply. It returns nil if nothing is to be done.
+func (c *decision) restoreClaim() Step {
+	root := c.Related.Root
+	if root == nil || root.Spec.Continues == nil || root.Status.AnsweredBy != nil || c.Agent.TakesWhileWorking ||
+		root.Status.Interruptions != c.status.RepliesTo {
+		return nil
+	}
+	return c.claim(root)
+}
+
 // hasClaim reports whether this Delegation has claimed the question that the task asks now.
 func (c *decision) hasClaim(root *v1alpha1.Delegation) bool {
 	claim := root.Status.AnsweredBy

@@ -154,7 +154,7 @@ func foundReplies() []row {
 			reason: "Working", check: waits(releaseAfter)},
 		{name: "a deleted reply that was accepted is released when the question is gone", world: seen, want: Release{}, phase: v1alpha1.PhaseWorking,
 			reason: "Working"},
-		{name: "a reply that is sent again claims the current question", world: again, want: Claim{}, phase: v1alpha1.PhaseSending,
+		{name: "a reply is not sent again to a later question", world: again, want: Wait{}, phase: v1alpha1.PhaseSending,
 			reason: v1alpha1.ReasonRecovering},
 	}
 }

@@ -38,6 +38,9 @@ func (c *decision) followTask() Step {
 		}
 		return c.reportTask(&Problem{Reason: p.Reason, Message: p.Message}, wait)
 	}
+	if step := c.restoreClaim(); step != nil {
+		return step
+	}
 	news := c.findNews()
 	isUnclear := news != nil && news.Task.State.Interrupted() && c.compareQuestion(news.Task) == unclearQuestion
 	if news != nil && !isUnclear {
