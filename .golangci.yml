@@ -81,7 +81,7 @@ linters:
       - name: unused-parameter
       - name: var-declaration
       - name: var-naming
-    # Imports run one way: controllers -> agent -> outbox, message -> api.
+    # Imports run one way: controllers -> agent -> auth, outbox, message -> api.
     depguard:
       rules:
         outbox-is-pure:
@@ -115,16 +115,13 @@ linters:
           - "!$test"
           deny:
           - {pkg: github.com/delegation-dev/delegation-operator/internal/agent, desc: agent imports message and not the reverse}
-        cardsign-is-pure:
+        auth-below-agent:
           list-mode: lax
           files:
-          - "**/internal/cardsign/*.go"
+          - "**/internal/auth/*.go"
           - "!$test"
           deny:
-          - {pkg: net/http, desc: the verdict on a card does no I/O}
-          - {pkg: os, desc: the verdict on a card does no I/O}
-          - {pkg: sigs.k8s.io/controller-runtime, desc: the verdict on a card knows no client}
-          - {pkg: github.com/delegation-dev/delegation-operator/internal/agent, desc: who reads the card asks for the verdict and not the reverse}
+          - {pkg: github.com/delegation-dev/delegation-operator/internal, desc: auth imports the API only}
         schedule-is-pure:
           list-mode: lax
           files:

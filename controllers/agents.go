@@ -26,8 +26,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/agent"
-	"github.com/delegation-dev/delegation-operator/internal/credential"
-	"github.com/delegation-dev/delegation-operator/internal/egress"
+	"github.com/delegation-dev/delegation-operator/internal/auth"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
 )
 
@@ -42,11 +41,11 @@ type Agents struct {
 	Client client.Reader
 	Live   client.Reader
 	// Credentials reads Secrets, and keeps issued tokens and published keys.
-	Credentials *credential.Keeper
+	Credentials *auth.Keeper
 	// UnwatchedSecrets says that the operator may get single Secrets but not watch them.
 	UnwatchedSecrets bool
 	// Egress says where connections may go; nil for the defaults.
-	Egress *egress.Policy
+	Egress *auth.Policy
 	// Namespaces are those that the manager works in; empty for all.
 	Namespaces []string
 	Slots      *Slots
@@ -139,7 +138,7 @@ func (a *Agents) readContract(ra *v1alpha1.RemoteAgent) agentView {
 			Lookup: contract.TaskLookup.Mode, Settle: contract.TaskLookup.Settle.Duration, AttemptTimeout: delivery.AttemptTimeout.Duration,
 			NamesContexts:     contract.ContextID == v1alpha1.ContextIDServer,
 			TakesWhileWorking: contract.WhileWorking == v1alpha1.WhileWorkingSend,
-			IsShared:          isOpenToOthers(ra), Identity: credential.Identity(ra),
+			IsShared:          isOpenToOthers(ra), Identity: outbox.Identity(auth.Identify(ra)),
 		},
 	}
 	if e := ra.Status.Endpoint; e != nil && !agent.CanListTasks(*e) {
@@ -234,7 +233,7 @@ func (a *Agents) useLastClient(ra *v1alpha1.RemoteAgent, v *agentView) bool {
 
 func (a *Agents) newClient(ctx context.Context, ra *v1alpha1.RemoteAgent, deduplicates bool) (*agent.Client, *outbox.Problem, error) {
 	creds, err := a.Credentials.For(ctx, ra)
-	if problem := credential.Explain(ra, err); problem != nil {
+	if problem := explainAuth(err); problem != nil {
 		return nil, problem, nil
 	}
 	if err != nil {
@@ -258,19 +257,19 @@ func (a *Agents) network(trust *tls.Config) agent.Network {
 // versionCredentials names what the agent's credentials are made from, by the resourceVersions of the objects that they are read from.
 func (a *Agents) versionCredentials(ctx context.Context, ra *v1alpha1.RemoteAgent) (string, *outbox.Problem, error) {
 	var versions []string
-	for _, ref := range credential.References(ra) {
+	for _, ref := range auth.References(ra) {
 		object := &metav1.PartialObjectMetadata{}
 		object.SetGroupVersionKind(corev1.SchemeGroupVersion.WithKind(ref.Kind))
 		reader := a.Client
-		if a.UnwatchedSecrets && ref.Kind == credential.KindSecret {
+		if a.UnwatchedSecrets && ref.Kind == auth.KindSecret {
 			reader = a.Live
 		}
 		err := reader.Get(ctx, types.NamespacedName{Namespace: ra.Namespace, Name: ref.Name}, object)
 		switch {
 		case apierrors.IsNotFound(err):
-			return "", credential.Explain(ra, a.Credentials.Wrong(ra.Namespace, ref, credential.ErrNotFound)), nil
-		case apierrors.IsForbidden(err) && ref.Kind == credential.KindSecret:
-			return "", credential.Explain(ra, a.Credentials.Wrong(ra.Namespace, ref, credential.ErrUnreadable)), nil
+			return "", explainAuth(a.Credentials.Explain(ra, ref, auth.ErrNotFound)), nil
+		case apierrors.IsForbidden(err) && ref.Kind == auth.KindSecret:
+			return "", explainAuth(a.Credentials.Explain(ra, ref, auth.ErrUnreadable)), nil
 		case err != nil:
 			return "", nil, err
 		}

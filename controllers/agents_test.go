@@ -23,7 +23,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/agent"
-	"github.com/delegation-dev/delegation-operator/internal/credential"
+	"github.com/delegation-dev/delegation-operator/internal/auth"
 )
 
 func TestViews(t *testing.T) {
@@ -263,7 +263,7 @@ func TestServiceAccountTokens(t *testing.T) {
 		}
 		return ra, account
 	}
-	check := func(t *testing.T, keeper *credential.Keeper, ra *v1alpha1.RemoteAgent) (credential.Credentials, error) {
+	check := func(t *testing.T, keeper *auth.Keeper, ra *v1alpha1.RemoteAgent) (auth.Credentials, error) {
 		creds, err := keeper.For(t.Context(), ra)
 		if err != nil {
 			t.Fatal(err)
@@ -287,7 +287,7 @@ func TestServiceAccountTokens(t *testing.T) {
 	t.Run("a missing ServiceAccount is named", func(t *testing.T) {
 		ra, _ := newAgent(audience, false)
 		_, err := check(t, c.Agents.Credentials, ra)
-		if p := credential.Explain(ra, err); p == nil || p.Reason != "ServiceAccountNotFound" || credential.Watched(err) {
+		if p := explainAuth(err); p == nil || p.Reason != "ServiceAccountNotFound" || !(&RemoteAgentReconciler{Agents: c.Agents}).judgeAuth(err).mayPass {
 			t.Errorf("%v, explained %+v", err, p)
 		}
 	})
@@ -297,10 +297,10 @@ func TestServiceAccountTokens(t *testing.T) {
 		c.must(c.admin.SubResource("token").Create(t.Context(), account, own))
 		ra, _ := newAgent(own.Spec.Audiences[0], true)
 		creds, err := check(t, c.Agents.Credentials, ra)
-		if !errors.Is(err, credential.ErrAudience) {
-			t.Errorf("a token for %s: %v; want %v", own.Spec.Audiences[0], err, credential.ErrAudience)
+		if !errors.Is(err, auth.ErrAudience) {
+			t.Errorf("a token for %s: %v; want %v", own.Spec.Audiences[0], err, auth.ErrAudience)
 		}
-		if err := creds.Authorize(httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/", nil)); !errors.Is(err, credential.ErrAudience) {
+		if err := creds.Authorize(httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/", nil)); !errors.Is(err, auth.ErrAudience) {
 			t.Errorf("a request is authorized with it: %v", err)
 		}
 	})
@@ -310,8 +310,8 @@ func TestServiceAccountTokens(t *testing.T) {
 		as.Impersonate.UserName = "system:serviceaccount:" + ra.Namespace + ":nobody"
 		weak, err := client.New(as, client.Options{Scheme: c.admin.Scheme()})
 		c.must(err)
-		_, err = check(t, &credential.Keeper{Live: c.admin, Cluster: weak, Clock: clock.RealClock{}}, ra)
-		if p := credential.Explain(ra, err); !errors.Is(err, credential.ErrForbidden) || p == nil || !strings.Contains(p.Message, "serviceaccounts/token") {
+		_, err = check(t, &auth.Keeper{Live: c.admin, Cluster: weak, Clock: clock.RealClock{}}, ra)
+		if p := explainAuth(err); !errors.Is(err, auth.ErrForbidden) || p == nil || !strings.Contains(p.Message, "serviceaccounts/token") {
 			t.Errorf("%v, explained %+v", err, p)
 		}
 	})

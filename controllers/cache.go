@@ -22,7 +22,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/credential"
+	"github.com/delegation-dev/delegation-operator/internal/auth"
 	"github.com/delegation-dev/delegation-operator/internal/metrics"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
 	"github.com/delegation-dev/delegation-operator/internal/streamlist"
@@ -143,9 +143,9 @@ func sources(d *v1alpha1.Delegation) []string {
 		switch from := p.ValueFrom; {
 		case from == nil:
 		case from.ConfigMapKeyRef != nil:
-			names = append(names, credential.KindConfigMap+"/"+from.ConfigMapKeyRef.Name)
+			names = append(names, auth.KindConfigMap+"/"+from.ConfigMapKeyRef.Name)
 		case from.SecretKeyRef != nil:
-			names = append(names, credential.KindSecret+"/"+from.SecretKeyRef.Name)
+			names = append(names, auth.KindSecret+"/"+from.SecretKeyRef.Name)
 		}
 	}
 	return names

@@ -221,7 +221,7 @@ func TestMessagesAreDecidedOnAgainWhenTheyGetTheirSlot(t *testing.T) {
 			c.makeReady(ra)
 		}, "", ""},
 		{"the card isn't signed any more", func(ra *v1alpha1.RemoteAgent, _ *corev1.Secret) {
-			ra.Status.Conditions[0].Status, ra.Status.Conditions[0].Reason = metav1.ConditionFalse, reasonCardUnsigned
+			ra.Status.Conditions[0].Status, ra.Status.Conditions[0].Reason = metav1.ConditionFalse, "CardUnsigned"
 			c.writeStatusOf(ra)
 		}, "", ""},
 		{"the agent has another endpoint", func(ra *v1alpha1.RemoteAgent, _ *corev1.Secret) {

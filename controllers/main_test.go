@@ -29,8 +29,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/metrics/server"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/credential"
-	"github.com/delegation-dev/delegation-operator/internal/egress"
+	"github.com/delegation-dev/delegation-operator/internal/auth"
 	"github.com/delegation-dev/delegation-operator/internal/testenv"
 )
 
@@ -112,7 +111,7 @@ func newClusterOf(t *testing.T, mgr ctrl.Manager) *cluster {
 		Client: &hookedClient{mgr.GetClient(), c}, Live: mgr.GetAPIReader(), Recorder: events.NewFakeRecorder(100), Clock: clock.RealClock{}, Self: "self",
 		Agents: &Agents{
 			Client: mgr.GetClient(), Live: mgr.GetAPIReader(), Slots: slots, Egress: allowLoopback(t),
-			Credentials: &credential.Keeper{Live: mgr.GetAPIReader(), Cluster: admin, Clock: clock.RealClock{}},
+			Credentials: &auth.Keeper{Live: mgr.GetAPIReader(), Cluster: admin, Clock: clock.RealClock{}},
 		},
 		Slots: slots, enqueueContact: func(types.NamespacedName, time.Duration) {},
 		Polls: &Polls{Clock: clock.RealClock{}, Slots: slots, Enqueue: func(name types.NamespacedName, _ time.Duration) { c.woken <- name }},
@@ -120,9 +119,9 @@ func newClusterOf(t *testing.T, mgr ctrl.Manager) *cluster {
 	return c
 }
 
-func allowLoopback(t *testing.T) *egress.Policy {
+func allowLoopback(t *testing.T) *auth.Policy {
 	t.Helper()
-	policy, err := egress.New(egress.Config{Allow: []string{"127.0.0.0/8"}})
+	policy, err := auth.NewPolicy(auth.PolicyConfig{Allow: []string{"127.0.0.0/8"}})
 	if err != nil {
 		t.Fatal(err)
 	}

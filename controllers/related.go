@@ -16,7 +16,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/credential"
+	"github.com/delegation-dev/delegation-operator/internal/auth"
 	"github.com/delegation-dev/delegation-operator/internal/message"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
 )
@@ -291,20 +291,20 @@ var errSourceForbidden = errors.New("the operator is not allowed to read it")
 // readSource returns how the values are read that a message's parts take from objects of its namespace.
 func (r *DelegationReconciler) readSource(ctx context.Context, namespace string) message.Source {
 	return func(v v1alpha1.ValueSource) ([]byte, error) {
-		kind, ref := credential.KindConfigMap, v.ConfigMapKeyRef
+		kind, ref := auth.KindConfigMap, v.ConfigMapKeyRef
 		if ref == nil {
-			kind, ref = credential.KindSecret, v.SecretKeyRef
+			kind, ref = auth.KindSecret, v.SecretKeyRef
 		}
-		from := credential.Reference{Kind: kind, Name: ref.Name, Keys: []string{ref.Key}}
+		from := auth.Reference{Kind: kind, Name: ref.Name, Keys: []string{ref.Key}}
 		values, err := r.Agents.Credentials.Read(ctx, namespace, from)
 		switch {
-		case errors.Is(err, credential.ErrUnreadable):
+		case errors.Is(err, auth.ErrUnreadable):
 			return nil, fmt.Errorf("%s %q in namespace %s: %w: %s", kind, ref.Name, namespace, errSourceForbidden,
-				credential.Grant(credential.SecretReaderRole, namespace, r.Agents.Credentials.Operator))
-		case errors.Is(err, credential.ErrNotFound):
+				r.Agents.Credentials.Grant(auth.SecretReaderRole, namespace))
+		case errors.Is(err, auth.ErrNotFound):
 			return nil, fmt.Errorf("%s %q %w in namespace %s: create it, and the message is sent%s",
 				kind, ref.Name, errSourceMissing, namespace, from.Creation(namespace))
-		case errors.Is(err, credential.ErrKeyNotFound):
+		case errors.Is(err, auth.ErrKeyNotFound):
 			return nil, fmt.Errorf("key %q of %s %q %w in namespace %s: add it, and the message is sent%s",
 				ref.Key, kind, ref.Name, errSourceMissing, namespace, from.Correction(namespace))
 		case err != nil:

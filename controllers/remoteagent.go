@@ -27,9 +27,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/agent"
-	"github.com/delegation-dev/delegation-operator/internal/cardsign"
-	"github.com/delegation-dev/delegation-operator/internal/credential"
-	"github.com/delegation-dev/delegation-operator/internal/egress"
+	"github.com/delegation-dev/delegation-operator/internal/auth"
 	"github.com/delegation-dev/delegation-operator/internal/metrics"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
 )
@@ -199,8 +197,8 @@ func (r *RemoteAgentReconciler) inspect(ctx context.Context, ra *v1alpha1.Remote
 	if err == nil {
 		err = creds.Check(ctx)
 	}
-	if p := credential.Explain(ra, err); p != nil {
-		return verdict{problem: p, mayPass: !r.isWatched(err)}, nil
+	if v := r.judgeAuth(err); v.problem != nil {
+		return v, nil
 	}
 	if err != nil {
 		return verdict{}, err
@@ -320,25 +318,29 @@ func (r *RemoteAgentReconciler) checkEgress(ctx context.Context, endpoint *v1alp
 	}
 	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
-	return judgeDenial(r.Agents.Egress.Check(ctx, u.Hostname()))
+	return r.judgeAuth(r.Agents.Egress.Check(ctx, u.Hostname()))
 }
 
-// judgeDenial returns the verdict for a denied connection, and none for other errors.
-func judgeDenial(err error) verdict {
-	var denied *egress.DeniedError
-	if !errors.As(err, &denied) {
+// explainAuth returns the problem of an *auth.Error; nil for other errors.
+func explainAuth(err error) *outbox.Problem {
+	if e, ok := errors.AsType[*auth.Error](err); ok {
+		return &outbox.Problem{Reason: e.Reason, Message: e.Message}
+	}
+	return nil
+}
+
+// judgeAuth returns the verdict for an *auth.Error, and none for other errors.
+func (r *RemoteAgentReconciler) judgeAuth(err error) verdict {
+	e, ok := errors.AsType[*auth.Error](err)
+	switch {
+	case !ok:
 		return verdict{}
+	case e.Kind == "": // a denial or a signature, whose message quotes the card
+		return verdict{mayPass: true, problem: &outbox.Problem{Reason: e.Reason, Message: agent.CleanLine(e.Message)}}
 	}
-	return verdict{mayPass: true, problem: &outbox.Problem{Reason: v1alpha1.ReasonEgressDenied, Message: agent.CleanLine(denied.Error())}}
-}
-
-// isWatched reports whether the operator hears immediately when a problem with credentials ends.
-func (r *RemoteAgentReconciler) isWatched(err error) bool {
-	var e *credential.Error
-	if r.Agents.UnwatchedSecrets && errors.As(err, &e) && e.Kind == credential.KindSecret {
-		return false
-	}
-	return credential.Watched(err)
+	isWatched := e.Kind == auth.KindConfigMap ||
+		e.Kind == auth.KindSecret && !r.Agents.UnwatchedSecrets && !errors.Is(e, auth.ErrUnreadable)
+	return verdict{problem: explainAuth(e), mayPass: !isWatched, isCredentials: true}
 }
 
 // refreshInterval is how often a RemoteAgent without a problem is examined again; zero for never. If Secrets aren't watched, nothing else shows that one was
@@ -348,7 +350,7 @@ func (r *RemoteAgentReconciler) refreshInterval(ra *v1alpha1.RemoteAgent) time.D
 	if v := ra.Spec.Verification; isUnwatched && v != nil && v.SecretRef != nil {
 		return unwatchedRetry
 	}
-	if len(ra.Spec.Interfaces) == 0 || isUnwatched && len(credential.References(ra)) > 0 {
+	if len(ra.Spec.Interfaces) == 0 || isUnwatched && len(auth.References(ra)) > 0 {
 		return cardRefresh
 	}
 	return 0
@@ -378,135 +380,60 @@ func (r *RemoteAgentReconciler) forget(name types.NamespacedName) {
 	r.retries.Forget(name)
 }
 
-// The reasons of a RemoteAgent whose card is not used because of its signature.
-const (
-	reasonCardUnsigned         = "CardUnsigned"
-	reasonCardSignatureInvalid = "CardSignatureInvalid"
-	reasonCardKeyUnknown       = "CardKeyUnknown"
-	reasonCardKeysUnavailable  = "CardKeysUnavailable"
-)
-
-// errKeyWithdrawn says that a card could not be read, and that the last one was signed with a key that isn't trusted any more.
-var errKeyWithdrawn = errors.New("the key that the last card was signed by is not among the keys any more")
+var errKeyWithdrawn = errors.New("the key that signed the last card isn't trusted any more")
 
 // readCard reads an agent's card, and verifies its signature if the RemoteAgent has spec.verification.
-func (r *RemoteAgentReconciler) readCard(ctx context.Context, ra *v1alpha1.RemoteAgent, creds credential.Credentials) (*agent.Card, error) {
+func (r *RemoteAgentReconciler) readCard(
+	ctx context.Context, ra *v1alpha1.RemoteAgent, creds auth.Credentials,
+) (*agent.Card, error) {
 	n := r.Agents.network(creds.TLS)
 	if ra.Spec.Verification == nil {
 		return agent.FetchCard(ctx, n, ra, nil)
 	}
-	keys, err := r.Agents.Credentials.PublicKeys(ctx, ra, creds.Authorities, false)
+	keys, err := r.Agents.Credentials.PublicKeys(ctx, ra, creds)
 	if err != nil {
 		return nil, err
 	}
-	var by cardsign.Verified
-	card, err := agent.FetchCard(ctx, n, ra, func(document []byte) ([]byte, error) {
-		verified, err := cardsign.Verify(document, keys)
-		if mayHaveNewKey(err) {
-			// A failure to get the keys again leaves the verdict as it is.
-			if renewed, renewErr := r.Agents.Credentials.PublicKeys(ctx, ra, creds.Authorities, true); renewErr == nil {
-				verified, err = cardsign.Verify(document, renewed)
-			}
-		}
-		by = verified
-		return verified.Payload, err
+	var signed auth.SignedCard
+	card, err := agent.FetchCard(ctx, n, ra, func(document []byte) (_ []byte, err error) {
+		signed, err = r.Agents.Credentials.VerifyCard(ctx, ra, creds, keys, document)
+		return signed.Payload, err
 	})
-	if errors.Is(err, agent.ErrCardUnavailable) && isKeyWithdrawn(ra, keys) {
+	if errors.Is(err, agent.ErrCardUnavailable) && !keys.HasSigned(ra.Status.Card) {
 		err = fmt.Errorf("%w; %w", err, errKeyWithdrawn)
 	}
 	if err != nil {
 		return nil, err
 	}
-	card.Status.Signature = &v1alpha1.CardSignature{Algorithm: by.Algorithm, KeyID: agent.CleanLine(by.KeyID), Thumbprint: by.Thumbprint}
+	signed.KeyID = agent.CleanLine(signed.KeyID)
+	card.Status.Signature = signed.DeepCopy()
 	return card, nil
 }
 
-// mayHaveNewKey reports whether a card may have been signed by a key that is newer than those that are kept.
-func mayHaveNewKey(err error) bool {
-	return errors.Is(err, cardsign.ErrKeyUnknown) || errors.Is(err, cardsign.ErrInvalid)
-}
-
-// isKeyWithdrawn reports whether the card in the status was signed by a key that is not among the keys.
-func isKeyWithdrawn(ra *v1alpha1.RemoteAgent, keys cardsign.Keys) bool {
-	card := ra.Status.Card
-	return card == nil || card.Signature == nil || !slices.Contains(keys.Thumbprints(), card.Signature.Thumbprint)
-}
-
-// judgeCard decides what a failed reading means. If a card or its keys are only unavailable, and the card was read for this spec before, the endpoint stays. A card
-// without a valid signature isn't unavailable, and neither is one that must not be read. An error is temporary.
+// judgeCard decides what an error of readCard means. A RemoteAgent that was ready for this spec keeps its endpoint
+// while the card or its keys are only unavailable. The error that it returns is temporary.
 func (r *RemoteAgentReconciler) judgeCard(ra *v1alpha1.RemoteAgent, err error) (verdict, error) {
-	if v := judgeDenial(err); v.problem != nil {
+	if v := r.judgeAuth(err); v.problem != nil {
 		return v, nil
 	}
-	if p := credential.Explain(ra, err); p != nil {
-		return verdict{problem: p, mayPass: !r.isWatched(err), isCredentials: true}, nil
-	}
-	if p := explainSignature(ra, err); p != nil {
+	p := &outbox.Problem{Reason: "CardUnavailable", Message: agent.CleanLine(err.Error()) + "; it is tried again"}
+	switch {
+	case errors.Is(err, auth.ErrKeysUnavailable):
+		p.Reason = "CardKeysUnavailable"
+		p.Message += ". Correct spec.verification.jwksURL, or give the keys in a Secret by spec.verification.secretRef"
+	case !errors.Is(err, agent.ErrCardUnavailable) && !errors.Is(err, agent.ErrCardInvalid):
+		return verdict{}, err
+	case ra.Spec.Verification == nil:
+		p.Message += ". Without a card, give the endpoint in spec.interfaces"
+	case errors.Is(err, agent.ErrCardInvalid), errors.Is(err, errKeyWithdrawn): // no valid signature is left
 		return verdict{mayPass: true, problem: p}, nil
 	}
-	keys := errors.Is(err, agent.ErrKeysUnavailable)
-	if !keys && !errors.Is(err, agent.ErrCardUnavailable) && !errors.Is(err, agent.ErrCardInvalid) {
-		return verdict{}, err
-	}
-	// What is served instead of a signed card isn't unavailable, and has no valid signature.
-	swapped := ra.Spec.Verification != nil && errors.Is(err, agent.ErrCardInvalid)
-	known := ra.Status.ObservedGeneration == ra.Generation && ra.Status.Endpoint != nil &&
-		meta.IsStatusConditionTrue(ra.Status.Conditions, v1alpha1.ConditionReady)
-	switch {
-	case known && !swapped && !errors.Is(err, errKeyWithdrawn):
+	if ra.Status.ObservedGeneration == ra.Generation && ra.Status.Endpoint != nil &&
+		meta.IsStatusConditionTrue(ra.Status.Conditions, v1alpha1.ConditionReady) {
 		return verdict{mayPass: true}, nil
-	case keys:
-		return verdict{mayPass: true, problem: &outbox.Problem{Reason: reasonCardKeysUnavailable, Message: fmt.Sprintf(
-			"%v; it is tried again. Correct spec.verification.jwksURL, or give the keys in a Secret by spec.verification.secretRef", err)}}, nil
-	case ra.Spec.Verification != nil:
-		return verdict{mayPass: true, problem: &outbox.Problem{Reason: "CardUnavailable", Message: fmt.Sprintf(
-			"%v; it is tried again", err)}}, nil
 	}
-	return verdict{mayPass: true, problem: &outbox.Problem{Reason: "CardUnavailable", Message: fmt.Sprintf(
-		"%v; it is tried again. Without a card, give the endpoint in spec.interfaces", err)}}, nil
+	return verdict{mayPass: true, problem: p}, nil
 }
-
-// explainSignature says why the signature of a card is invalid, and what to do; nil for an error about something else.
-func explainSignature(ra *v1alpha1.RemoteAgent, err error) *outbox.Problem {
-	const tail = ". Nothing is sent meanwhile, and the card is read again"
-	var unknown *cardsign.UnknownKeyError
-	switch {
-	case errors.Is(err, cardsign.ErrUnsigned):
-		return &outbox.Problem{Reason: reasonCardUnsigned, Message: fmt.Sprintf(
-			"%v, and spec.verification asks for a signature: have the agent's owner sign the card, or remove spec.verification%s", err, tail)}
-	case errors.As(err, &unknown):
-		return &outbox.Problem{Reason: reasonCardKeyUnknown, Message: fmt.Sprintf(
-			"%v: it names %s. Ask the agent's owner whether the key is theirs, and add it to %s%s", err, describeKeyIDs(unknown.IDs), describeKeys(ra), tail)}
-	case errors.Is(err, cardsign.ErrInvalid), errors.Is(err, cardsign.ErrMalformed):
-		return &outbox.Problem{Reason: reasonCardSignatureInvalid, Message: fmt.Sprintf(
-			"%s: the card was changed after it was signed, or signed by others. Ask the agent's owner, who has to sign it with a key of %s%s",
-			agent.CleanLine(err.Error()), describeKeys(ra), tail)}
-	}
-	return nil
-}
-
-// describeKeys says where the keys are. A URL isn't repeated, since its query may have a secret.
-func describeKeys(ra *v1alpha1.RemoteAgent) string {
-	if ref := ra.Spec.Verification.SecretRef; ref != nil {
-		return fmt.Sprintf("key %q of Secret %q in namespace %s", ref.Key, ref.Name, ra.Namespace)
-	}
-	return "the set at spec.verification.jwksURL"
-}
-
-// describeKeyIDs shows the kid of each signature. They come from the agent.
-func describeKeyIDs(ids []string) string {
-	names := make([]string, len(ids))
-	for i, id := range ids {
-		names[i] = "no key"
-		if id != "" {
-			names[i] = fmt.Sprintf("key %q", truncate(agent.CleanLine(id), maxKeyName))
-		}
-	}
-	return strings.Join(names, ", ")
-}
-
-// maxKeyName bounds a kid that is shown, in bytes.
-const maxKeyName = 64
 
 // listLimitations lists what can't be done with an agent. The card is nil if the endpoint is from spec.interfaces.
 func listLimitations(endpoint v1alpha1.AgentInterface, card *v1alpha1.CardStatus, mode v1alpha1.UpdateMode) []v1alpha1.Limitation {

@@ -25,9 +25,8 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client/fake"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/cardsign/cardtest"
-	"github.com/delegation-dev/delegation-operator/internal/credential"
-	"github.com/delegation-dev/delegation-operator/internal/egress"
+	"github.com/delegation-dev/delegation-operator/internal/auth"
+	"github.com/delegation-dev/delegation-operator/internal/auth/cardtest"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
 	"github.com/delegation-dev/delegation-operator/internal/testenv/nameserver"
 )
@@ -98,7 +97,7 @@ func newExamination(t *testing.T, w *cardServer, keys string, arePublished bool)
 	e.keys = &corev1.Secret{ObjectMeta: metav1.ObjectMeta{Namespace: "books", Name: "finance-keys"}, Data: map[string][]byte{"keys": []byte(keys)}}
 	c := fake.NewClientBuilder().WithObjects(e.keys,
 		&corev1.Secret{ObjectMeta: metav1.ObjectMeta{Namespace: "books", Name: "ca"}, Data: map[string][]byte{"ca.crt": ca}}).Build()
-	e.r = &RemoteAgentReconciler{Client: c, Clock: e.clock, retries: newCardRetries(), Agents: &Agents{Egress: allowLoopback(t), Credentials: &credential.Keeper{Live: c, Clock: e.clock}}}
+	e.r = &RemoteAgentReconciler{Client: c, Clock: e.clock, retries: newCardRetries(), Agents: &Agents{Egress: allowLoopback(t), Credentials: &auth.Keeper{Live: c, Clock: e.clock}}}
 	return e
 }
 
@@ -161,10 +160,10 @@ func TestInvalidSignatures(t *testing.T) {
 		card   []byte
 		reason string
 	}{
-		{"an unsigned card", []byte(evil), reasonCardUnsigned},
-		{"a card with the signature of another one", cardtest.With(t, evil, owner.Entry(t, good, nil)), reasonCardSignatureInvalid},
-		{"a card that a stranger signed", stranger.Signed(t, evil), reasonCardSignatureInvalid},
-		{"a signed card with a second list of interfaces", twice, reasonCardSignatureInvalid},
+		{"an unsigned card", []byte(evil), "CardUnsigned"},
+		{"a card with the signature of another one", cardtest.With(t, evil, owner.Entry(t, good, nil)), "CardSignatureInvalid"},
+		{"a card that a stranger signed", stranger.Signed(t, evil), "CardSignatureInvalid"},
+		{"a signed card with a second list of interfaces", twice, "CardSignatureInvalid"},
 		{"a document that isn't a card", []byte("<html>"), "CardUnavailable"},
 		{"a document that is too large", []byte(strings.Repeat("x", 1<<20+1)), "CardUnavailable"},
 	} {
@@ -197,7 +196,7 @@ func TestCardKeys(t *testing.T) {
 		w.serveCard(old.Signed(t, card))
 		e.want("Ready", endpoint)
 		w.serveCard(renewed.Signed(t, card))
-		e.want(reasonCardKeyUnknown, "", `"k2"`, `key "keys" of Secret "finance-keys" in namespace books`)
+		e.want("CardKeyUnknown", "", `"k2"`, `key "keys" of Secret "finance-keys" in namespace books`)
 		e.trust(cardtest.Set(t, old, renewed))
 		e.want("Ready", endpoint)
 		e.trust(cardtest.Set(t, renewed))
@@ -211,7 +210,7 @@ func TestCardKeys(t *testing.T) {
 		e := newExamination(t, w, "", true)
 		w.serveKeys("")
 		w.serveCard(old.Signed(t, card))
-		e.want(reasonCardKeysUnavailable, "", "spec.verification.jwksURL")
+		e.want("CardKeysUnavailable", "", "spec.verification.jwksURL")
 		w.serveKeys(cardtest.Set(t, old))
 		e.want("Ready", endpoint)
 		w.serveCard(renewed.Signed(t, card))
@@ -230,10 +229,10 @@ func TestCardKeys(t *testing.T) {
 		w.serveCard([]byte(cardOf(w.URL + "/evil")))
 		e.want("Ready", endpoint)
 		w.serveKeys(cardtest.Set(t, old))
-		e.want(reasonCardUnsigned, "")
+		e.want("CardUnsigned", "")
 		w.serveKeys("")
 		w.serveCard(renewed.Signed(t, cardOf(w.URL+"/evil")))
-		e.want(reasonCardKeyUnknown, "", "spec.verification.jwksURL")
+		e.want("CardKeyUnknown", "", "spec.verification.jwksURL")
 	})
 	for name, set := range map[string]string{"an empty set": `{"keys":[]}`, "a set without public keys": `{"keys":[{"kty":"oct","k":"AAAA","kid":"k1"}]}`} {
 		t.Run(name+" withdraws the published keys after 10 minutes", func(t *testing.T) {
@@ -245,7 +244,7 @@ func TestCardKeys(t *testing.T) {
 			for range 9 {
 				e.want("Ready", endpoint)
 			}
-			e.want(reasonCardKeyUnknown, "")
+			e.want("CardKeyUnknown", "")
 		})
 	}
 	t.Run("keys aren't fetched from where the card says", func(t *testing.T) {
@@ -254,7 +253,7 @@ func TestCardKeys(t *testing.T) {
 		e, header := newExamination(t, w, "", true), map[jose.HeaderKey]any{"jku": evil.URL + "/jwks.json"}
 		w.serveKeys(cardtest.Set(t, old))
 		w.serveCard(cardtest.With(t, card, renewed.Entry(t, card, header)))
-		e.want(reasonCardKeyUnknown, "")
+		e.want("CardKeyUnknown", "")
 		w.serveCard(cardtest.With(t, card, old.Entry(t, card, header)))
 		e.want("Ready", endpoint)
 	})
@@ -304,6 +303,19 @@ func TestSecretsWithCardKeys(t *testing.T) {
 	}
 }
 
+func TestProblemsWithoutAWatchAreExaminedAgain(t *testing.T) {
+	for problem, want := range map[auth.Error]bool{
+		{Kind: auth.KindSecret, Cause: auth.ErrNotFound}:         false,
+		{Kind: auth.KindConfigMap, Cause: auth.ErrNotFound}:      false,
+		{Kind: auth.KindSecret, Cause: auth.ErrUnreadable}:       true,
+		{Kind: auth.KindServiceAccount, Cause: auth.ErrNotFound}: true,
+	} {
+		if got := (&RemoteAgentReconciler{Agents: &Agents{}}).judgeAuth(&problem).mayPass; got != want {
+			t.Errorf("%s, %v: examined again: %t", problem.Kind, problem.Cause, got)
+		}
+	}
+}
+
 func TestCredentialsStayAtTheOriginOfTheCard(t *testing.T) {
 	for name, s := range map[string]struct {
 		change func(*v1alpha1.RemoteAgentSpec)
@@ -340,7 +352,7 @@ func TestDeniedEndpoints(t *testing.T) {
 		"metadata.example.com.": {{"169.254.169.254"}}, "agent.example.com.": {{"127.0.0.1", "169.254.169.254"}},
 		"rebinding.example.com.": {{"192.0.2.1"}, {"169.254.169.254"}},
 	})
-	policy, err := egress.New(egress.Config{Allow: []string{"127.0.0.0/8"}, Resolver: names.Resolver()})
+	policy, err := auth.NewPolicy(auth.PolicyConfig{Allow: []string{"127.0.0.0/8"}, Resolver: names.Resolver()})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -390,7 +402,7 @@ func TestDeniedEndpoints(t *testing.T) {
 	}
 	for _, s := range []struct {
 		name, url string
-		policy    *egress.Policy
+		policy    *auth.Policy
 	}{
 		{"without a policy the defaults hold for connections", "http://127.0.0.1:9/", nil},
 		{"a name that gets a denied address later isn't connected to", "http://rebinding.example.com/", policy},

@@ -24,7 +24,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/reconcile"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/credential"
+	"github.com/delegation-dev/delegation-operator/internal/auth"
 )
 
 // This file says which events start a pass over which object.
@@ -55,7 +55,7 @@ func (r *DelegationReconciler) SetupWithManager(mgr ctrl.Manager) error {
 	if r.Agents.worksEverywhere() {
 		b.WatchesMetadata(&corev1.Namespace{}, handler.EnqueueRequestsFromMapFunc(r.mapNamespace), builder.WithPredicates(predicate.LabelChangedPredicate{}))
 	}
-	r.Agents.watchSecrets(b, r.mapSource(credential.KindSecret))
+	r.Agents.watchSecrets(b, r.mapSource(auth.KindSecret))
 	return b.Named("delegation").
 		// At the start there may be very many Delegations that are at rest.
 		For(&v1alpha1.Delegation{}, builder.WithPredicates(predicate.Funcs{CreateFunc: func(e event.CreateEvent) bool {
@@ -65,7 +65,7 @@ func (r *DelegationReconciler) SetupWithManager(mgr ctrl.Manager) error {
 		Watches(&v1alpha1.Delegation{}, handler.EnqueueRequestsFromMapFunc(r.mapConversation), builder.WithPredicates(afterStart)).
 		Watches(&v1alpha1.RemoteAgent{}, handler.EnqueueRequestsFromMapFunc(r.mapAgent),
 			builder.WithPredicates(predicate.Funcs{UpdateFunc: hasChangedBeyondContact})).
-		WatchesMetadata(&corev1.ConfigMap{}, handler.EnqueueRequestsFromMapFunc(r.mapSource(credential.KindConfigMap))).
+		WatchesMetadata(&corev1.ConfigMap{}, handler.EnqueueRequestsFromMapFunc(r.mapSource(auth.KindConfigMap))).
 		WatchesRawSource(queue).
 		WithOptions(controller.Options{
 			MaxConcurrentReconciles: delegationWorkers,
@@ -78,7 +78,7 @@ func (r *DelegationReconciler) SetupWithManager(mgr ctrl.Manager) error {
 func (r *RemoteAgentReconciler) SetupWithManager(mgr ctrl.Manager) error {
 	err := mgr.GetFieldIndexer().IndexField(context.Background(), &v1alpha1.RemoteAgent{}, agentByReference, func(o client.Object) []string {
 		var values []string
-		for _, ref := range credential.References(o.(*v1alpha1.RemoteAgent)) {
+		for _, ref := range auth.References(o.(*v1alpha1.RemoteAgent)) {
 			values = append(values, ref.Kind+"/"+ref.Name)
 		}
 		return values
@@ -88,11 +88,11 @@ func (r *RemoteAgentReconciler) SetupWithManager(mgr ctrl.Manager) error {
 	}
 	r.retries, r.queue = newCardRetries(), newDelayedQueue()
 	b := ctrl.NewControllerManagedBy(mgr)
-	r.Agents.watchSecrets(b, r.mapReference(credential.KindSecret))
+	r.Agents.watchSecrets(b, r.mapReference(auth.KindSecret))
 	return b.Named("remoteagent").
 		For(&v1alpha1.RemoteAgent{}, builder.WithPredicates(predicate.Or(predicate.GenerationChangedPredicate{}, finalizersChanged))).
 		Watches(&v1alpha1.Delegation{}, handler.EnqueueRequestsFromMapFunc(r.mapDelegation), builder.WithPredicates(afterStart)).
-		WatchesMetadata(&corev1.ConfigMap{}, handler.EnqueueRequestsFromMapFunc(r.mapReference(credential.KindConfigMap))).
+		WatchesMetadata(&corev1.ConfigMap{}, handler.EnqueueRequestsFromMapFunc(r.mapReference(auth.KindConfigMap))).
 		WatchesRawSource(r.queue).
 		WithOptions(controller.Options{MaxConcurrentReconciles: agentWorkers}).
 		Complete(r)

@@ -4,14 +4,13 @@
 package main
 
 import (
-	"errors"
 	"flag"
 	"io"
 	"slices"
 	"strings"
 	"testing"
 
-	"github.com/delegation-dev/delegation-operator/internal/egress"
+	"github.com/delegation-dev/delegation-operator/internal/auth"
 )
 
 // parse reads a command line.
@@ -26,7 +25,7 @@ func parse(t *testing.T, args string) *options {
 	return o
 }
 
-// What entries mean is internal/egress's to test.
+// What entries mean is internal/auth's to test.
 func TestEgressFlags(t *testing.T) {
 	for _, c := range []struct {
 		name, args  string
@@ -38,7 +37,7 @@ func TestEgressFlags(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			o := parse(t, c.args).egress
-			if _, err := egress.New(o); err != nil || !slices.Equal(o.Allow, c.allow) || !slices.Equal(o.Deny, c.deny) {
+			if _, err := auth.NewPolicy(o); err != nil || !slices.Equal(o.Allow, c.allow) || !slices.Equal(o.Deny, c.deny) {
 				t.Errorf("%+v, %v", o, err)
 			}
 		})
@@ -48,7 +47,7 @@ func TestEgressFlags(t *testing.T) {
 // The manager does not start with an entry that it can't read, and names the flag.
 func TestUnusableEgressFlags(t *testing.T) {
 	for _, name := range []string{"--egress-allow", "--egress-deny"} {
-		if _, err := egress.New(parse(t, name+"=10.0.0.0/8,https://example.com").egress); !errors.Is(err, egress.ErrEntry) || !strings.HasPrefix(err.Error(), name) {
+		if _, err := auth.NewPolicy(parse(t, name+"=10.0.0.0/8,https://example.com").egress); err == nil || !strings.HasPrefix(err.Error(), name) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}

@@ -22,8 +22,7 @@ import (
 	ctrlmetrics "sigs.k8s.io/controller-runtime/pkg/metrics"
 
 	"github.com/delegation-dev/delegation-operator/controllers"
-	"github.com/delegation-dev/delegation-operator/internal/credential"
-	"github.com/delegation-dev/delegation-operator/internal/egress"
+	"github.com/delegation-dev/delegation-operator/internal/auth"
 	"github.com/delegation-dev/delegation-operator/internal/metrics"
 	"github.com/delegation-dev/delegation-operator/internal/streamlist"
 	"github.com/delegation-dev/delegation-operator/internal/tracing"
@@ -39,7 +38,7 @@ type options struct {
 	maxStreams           int
 	eventQPS             int
 	push                 pushOptions
-	egress               egress.Config
+	egress               auth.PolicyConfig
 	tracing              tracing.Config
 }
 
@@ -101,7 +100,7 @@ func (o *options) namespaceList() []string {
 
 // register wires the parts together.
 func register(mgr manager.Manager, o *options, wall clock.PassiveClock) error {
-	policy, err := egress.New(o.egress)
+	policy, err := auth.NewPolicy(o.egress)
 	if err != nil {
 		return err
 	}
@@ -132,7 +131,7 @@ func register(mgr manager.Manager, o *options, wall clock.PassiveClock) error {
 	agents := &controllers.Agents{
 		Now:    wall.Now,
 		Client: mgr.GetClient(), Live: mgr.GetAPIReader(), Egress: policy, Slots: slots, Namespaces: o.namespaceList(), UnwatchedSecrets: !own.watchesSecrets,
-		Credentials: &credential.Keeper{Live: mgr.GetAPIReader(), Cluster: direct, Clock: wall, DialContext: policy.DialContext, Operator: own.user},
+		Credentials: &auth.Keeper{Live: mgr.GetAPIReader(), Cluster: direct, Clock: wall, DialContext: policy.DialContext, Operator: own.user},
 	}
 	recorder := controllers.LimitEvents(mgr.GetEventRecorder("delegation-operator"), o.eventQPS)
 	for _, reconciler := range []interface{ SetupWithManager(ctrl.Manager) error }{

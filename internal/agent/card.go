@@ -17,6 +17,7 @@ import (
 	"github.com/tidwall/gjson"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/auth"
 )
 
 const (
@@ -65,8 +66,7 @@ func FetchCard(ctx context.Context, n Network, ra *v1alpha1.RemoteAgent, verify 
 	var failure error
 	for _, u := range urls {
 		card, err := fetchCardFrom(ctx, n, u, verify)
-		var status statusError
-		if !errors.Is(err, ErrCardInvalid) && !errors.As(err, &status) {
+		if !errors.Is(err, ErrCardInvalid) && !errors.Is(err, auth.ErrStatus) {
 			return card, err
 		}
 		// The error to report is about the URL that had the card the last time, or else about the first one.
@@ -96,17 +96,17 @@ func cardURLs(ra *v1alpha1.RemoteAgent) ([]*url.URL, error) {
 }
 
 func wasReadFrom(ra *v1alpha1.RemoteAgent, u *url.URL) bool {
-	return ra.Status.Card != nil && ra.Status.Card.URL == PublicURL(u.String())
+	return ra.Status.Card != nil && ra.Status.Card.URL == auth.PublicURL(u.String())
 }
 
 func fetchCardFrom(ctx context.Context, n Network, u *url.URL, verify VerifyFunc) (*Card, error) {
-	shown := PublicURL(u.String())
-	document, err := getDocument(ctx, n, u, maxCardBytes)
+	shown := auth.PublicURL(u.String())
+	document, err := auth.Fetcher{DialContext: n.dial, TLS: n.TLS, MaxBytes: maxCardBytes}.Get(ctx, u)
 	switch {
-	case errors.Is(err, errTooLarge):
+	case errors.Is(err, auth.ErrTooLarge):
 		return nil, fmt.Errorf("%w: %s: %w", ErrCardInvalid, shown, err)
 	case err != nil:
-		return nil, fmt.Errorf("%w: %s: %w", ErrCardUnavailable, shown, err)
+		return nil, fmt.Errorf("%w: %s: %w", ErrCardUnavailable, shown, cleanError{err})
 	}
 	card, err := decodeCard(document)
 	if err == nil && card.Interfaces == nil && card.Status.Skills == nil {
@@ -124,6 +124,12 @@ func fetchCardFrom(ctx context.Context, n Network, u *url.URL, verify VerifyFunc
 	card.Status.URL = shown
 	return card, nil
 }
+
+// cleanError has the text of an error as CleanLine: a server may have written a part of it.
+type cleanError struct{ error }
+
+func (e cleanError) Error() string { return CleanLine(e.error.Error()) }
+func (e cleanError) Unwrap() error { return e.error }
 
 // decodeCard reads a card of any version. Members that the operator doesn't use may have any form.
 func decodeCard(document []byte) (*Card, error) {

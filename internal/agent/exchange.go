@@ -21,7 +21,7 @@ import (
 	"time"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/egress"
+	"github.com/delegation-dev/delegation-operator/internal/auth"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
 )
 
@@ -176,14 +176,11 @@ func (r *response) read(ctx context.Context, body io.Reader) {
 	}
 }
 
-// DialFunc makes a network connection, as net.Dialer.DialContext does.
-type DialFunc func(ctx context.Context, network, address string) (net.Conn, error)
-
 // Network is how connections are made.
 type Network struct {
-	// DialContext makes all connections, such as egress.Policy.DialContext; nil for a net.Dialer that connects anywhere. No proxy
+	// DialContext makes all connections, such as auth.Policy.DialContext; nil for a net.Dialer that connects anywhere. No proxy
 	// is used, whatever the environment says, so DialContext sees the agent's own host.
-	DialContext DialFunc
+	DialContext auth.DialFunc
 	// TLS configures HTTPS; nil for the default.
 	TLS *tls.Config
 }
@@ -268,7 +265,7 @@ func nameFailure(ctx context.Context, err error, sent bool) string {
 		return nameCancellation(ctx)
 	case sent:
 		return v1alpha1.ReasonResponseLost
-	case errors.Is(err, egress.ErrDenied):
+	case errors.Is(err, auth.ErrDenied):
 		return v1alpha1.ReasonEgressDenied
 	case errors.As(err, &dns):
 		return v1alpha1.ReasonNameNotResolved

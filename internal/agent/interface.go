@@ -14,6 +14,7 @@ import (
 	"github.com/a2aproject/a2a-go/v2/a2a"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/auth"
 )
 
 const (
@@ -69,7 +70,7 @@ func SelectInterface(card *Card, ra *v1alpha1.RemoteAgent) (v1alpha1.AgentInterf
 func describeInterface(i v1alpha1.AgentInterface) string {
 	address := i.URL
 	if strings.ContainsAny(address, "@?#") {
-		address = PublicURL(address)
+		address = auth.PublicURL(address)
 	}
 	return CleanLine(fmt.Sprintf("%.32s %.32s at %.256s", i.ProtocolBinding, i.ProtocolVersion, address))
 }

@@ -8,13 +8,12 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"net/url"
 	"regexp"
 	"strings"
 	"unicode"
 	"unicode/utf8"
 
-	"github.com/delegation-dev/delegation-operator/internal/egress"
+	"github.com/delegation-dev/delegation-operator/internal/auth"
 )
 
 const (
@@ -67,15 +66,6 @@ func truncate(s string, limit int) string {
 	return s[:limit]
 }
 
-// PublicURL returns a URL without userinfo, query and fragment, which may hold secrets. It is "…" if s isn't absolute.
-func PublicURL(s string) string {
-	u, err := url.Parse(s)
-	if err != nil || u.Host == "" {
-		return "…"
-	}
-	return (&url.URL{Scheme: u.Scheme, Host: u.Host, Path: u.Path}).String()
-}
-
 const (
 	// minSecret keeps a password of one letter from removing that letter everywhere.
 	minSecret = 4
@@ -121,8 +111,8 @@ func visitPayload(value any, isPayload bool, visit func(string)) {
 
 // redactError returns the text of a network error. These errors put what the peer sent into quotation marks.
 func redactError(err error, credentials http.Header) string {
-	if denied, ok := errors.AsType[*egress.DeniedError](err); ok {
-		return CleanLine(denied.Error()) // written for users
+	if problem, ok := errors.AsType[*auth.Error](err); ok {
+		return CleanLine(problem.Message) // written for users
 	}
 	text := removeSecrets(err.Error(), credentials)
 	if i := strings.IndexAny(text, `{<"`); i >= 0 {
@@ -147,7 +137,7 @@ func removeSecrets(text string, credentials http.Header) string {
 			}
 		}
 	}
-	return urlPattern.ReplaceAllStringFunc(text, PublicURL)
+	return urlPattern.ReplaceAllStringFunc(text, auth.PublicURL)
 }
 
 // listSecrets returns a header value, and the token and the password in it (RFC 9110, section 11.4; RFC 7617), or "" for those.

@@ -20,6 +20,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/agent"
+	"github.com/delegation-dev/delegation-operator/internal/auth"
 	"github.com/delegation-dev/delegation-operator/internal/kubectlplugin/compose"
 	"github.com/delegation-dev/delegation-operator/internal/kubectlplugin/screen"
 	"github.com/delegation-dev/delegation-operator/internal/kubectlplugin/trial"
@@ -112,7 +113,7 @@ func (t *probing) run(ctx context.Context, name string) error {
 func (t *probing) warn(ra *v1alpha1.RemoteAgent, target *target, messageID, contextID string) {
 	e := target.endpoint
 	t.note("This sends one message twice to the agent of RemoteAgent %s, from this machine%s:", ra.Name, target.as)
-	t.note("  to         %s (%s %s)", screen.Line(agent.PublicURL(e.URL), 200), e.ProtocolBinding, e.ProtocolVersion)
+	t.note("  to         %s (%s %s)", screen.Line(auth.PublicURL(e.URL), 200), e.ProtocolBinding, e.ProtocolVersion)
 	t.note("  message    %s", agent.ProbeText)
 	t.note("  messageId  %s", messageID)
 	t.note("  contextId  %s", contextID)

@@ -13,7 +13,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/agent"
-	"github.com/delegation-dev/delegation-operator/internal/credential"
+	"github.com/delegation-dev/delegation-operator/internal/auth"
 )
 
 // target is an agent that can be spoken to.
@@ -29,13 +29,13 @@ type target struct {
 // reach makes a client as the operator does, with the user's own rights: the endpoint is that of the spec, else that of the
 // card, and credentials go only where the operator would send them. A card that has to be signed is the operator's to verify.
 func (t *probing) reach(ctx context.Context, k *cluster, ra *v1alpha1.RemoteAgent) (*target, error) {
-	keeper := &credential.Keeper{Live: k, Cluster: k, Clock: clock.RealClock{}}
+	keeper := &auth.Keeper{Live: k, Cluster: k, Clock: clock.RealClock{}}
 	creds, err := keeper.For(ctx, ra)
 	if err == nil {
 		err = creds.Check(ctx)
 	}
-	if problem := credential.Explain(ra, err); problem != nil {
-		return nil, errors.New(problem.Message)
+	if problem, ok := errors.AsType[*auth.Error](err); ok {
+		return nil, problem
 	}
 	if err != nil {
 		return nil, fmt.Errorf("credentials of RemoteAgent %s: %w", ra.Name, explain(err))

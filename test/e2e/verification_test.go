@@ -20,7 +20,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/cardsign/cardtest"
+	"github.com/delegation-dev/delegation-operator/internal/auth/cardtest"
 	"github.com/delegation-dev/delegation-operator/test/harness"
 )
 

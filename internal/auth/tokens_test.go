@@ -1,15 +1,20 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
-package credential_test
+package auth
 
 import (
+	"bufio"
+	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"net/url"
 	"os"
 	"os/exec"
 	"strings"
@@ -17,10 +22,127 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+	"unicode"
+
+	"k8s.io/utils/clock"
+	clocktesting "k8s.io/utils/clock/testing"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/credential"
 )
+
+const (
+	clientID     = "operator:1"
+	clientSecret = "s3cr3t+of/the=client"
+)
+
+// issuer is a token endpoint of RFC 6749, section 4.4. Tokens are numbered.
+type issuer struct {
+	*httptest.Server
+	// post says that it takes the client secret in the request only, not in the header.
+	post bool
+	// expiresIn is the life of its tokens in seconds; 0 for none given.
+	expiresIn int
+	// answer takes the place of a token, where it is set.
+	answer func(w http.ResponseWriter, r *http.Request)
+	issued atomic.Int32
+	mu     sync.Mutex
+	scope  string
+}
+
+func newIssuer(t *testing.T) *issuer {
+	t.Helper()
+	i := &issuer{expiresIn: 3600}
+	i.Server = httptest.NewServer(i)
+	t.Cleanup(i.Close)
+	return i
+}
+
+// ServeHTTP implements http.Handler.
+func (i *issuer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if i.answer != nil {
+		i.answer(w, r)
+		return
+	}
+	if r.Method != http.MethodPost || r.FormValue("grant_type") != "client_credentials" {
+		refuse(w, http.StatusBadRequest, "unsupported_grant_type")
+		return
+	}
+	if !i.knows(r) {
+		refuse(w, http.StatusUnauthorized, "invalid_client")
+		return
+	}
+	i.mu.Lock()
+	i.scope = r.FormValue("scope")
+	i.mu.Unlock()
+	body := map[string]any{"access_token": fmt.Sprintf("t-%d", i.issued.Add(1)), "token_type": "bearer"}
+	if i.expiresIn != 0 {
+		body["expires_in"] = i.expiresIn
+	}
+	w.Header().Set("Content-Type", "application/json")
+	_ = json.NewEncoder(w).Encode(body)
+}
+
+// knows authenticates the client (RFC 6749, section 2.3.1): its id and secret are form-encoded in the header too.
+func (i *issuer) knows(r *http.Request) bool {
+	id, password := r.PostFormValue("client_id"), r.PostFormValue("client_secret")
+	if !i.post {
+		rawID, rawPassword, _ := r.BasicAuth()
+		id, _ = url.QueryUnescape(rawID)
+		password, _ = url.QueryUnescape(rawPassword)
+	}
+	return id == clientID && password == clientSecret
+}
+
+// refuse answers as RFC 6749, section 5.2 says, and repeats the request in the description, as some servers do.
+func refuse(w http.ResponseWriter, status int, code string) {
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(status)
+	_ = json.NewEncoder(w).Encode(map[string]string{"error": code, "error_description": "client_secret=" + clientSecret})
+}
+
+// client is a RemoteAgent that gets its tokens from an issuer.
+func (i *issuer) client(change func(*v1alpha1.OAuth2Authentication)) *v1alpha1.RemoteAgent {
+	o := &v1alpha1.OAuth2Authentication{
+		TokenURL: i.URL + "/token?key=s3cr3t-too", ClientID: clientID, ClientSecretRef: key("token"), ClientAuthentication: v1alpha1.ClientAuthenticationBasic,
+	}
+	if change != nil {
+		change(o)
+	}
+	return agentWith(v1alpha1.Authentication{OAuth2: o})
+}
+
+// clocked returns a keeper with the client secret and a clock of its own.
+func clocked(password string) (*Keeper, *clocktesting.FakePassiveClock) {
+	k, clock := keeper(holding(password)), clocktesting.NewFakePassiveClock(time.Now())
+	k.Clock = clock
+	return k, clock
+}
+
+func read(t *testing.T, k *Keeper, ra *v1alpha1.RemoteAgent) Credentials {
+	t.Helper()
+	creds, err := k.For(t.Context(), ra)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return creds
+}
+
+func requireToken(t *testing.T, c Credentials, want string) {
+	t.Helper()
+	if got := authorized(t, c).Get("Authorization"); got != "Bearer "+want {
+		t.Fatalf("%q, want token %s", got, want)
+	}
+}
+
+// awaitToken waits for a token that is got next to the one in use.
+func awaitToken(t *testing.T, c Credentials, want string) {
+	t.Helper()
+	for end := time.Now().Add(20 * time.Second); authorized(t, c).Get("Authorization") != "Bearer "+want; time.Sleep(time.Millisecond) {
+		if time.Now().After(end) {
+			t.Fatalf("waited 20 s in vain for token %s", want)
+		}
+	}
+}
 
 func TestOAuth2(t *testing.T) {
 	for _, post := range []bool{false, true} {
@@ -80,8 +202,8 @@ func TestAChangeGetsAnotherToken(t *testing.T) {
 	requireToken(t, read(t, k, i.client(nil)), "t-1")
 	requireToken(t, read(t, k, i.client(func(o *v1alpha1.OAuth2Authentication) { o.Scopes = []string{"more"} })), "t-2")
 	k.Live = keeper(holding("another")).Live
-	if err := read(t, k, i.client(nil)).Authorize(request(t)); !errors.Is(err, credential.ErrTokenEndpoint) {
-		t.Errorf("with another secret: %v; want %v", err, credential.ErrTokenEndpoint)
+	if err := read(t, k, i.client(nil)).Authorize(request(t)); !errors.Is(err, errTokenEndpoint) {
+		t.Errorf("with another secret: %v; want %v", err, errTokenEndpoint)
 	}
 }
 
@@ -176,6 +298,7 @@ func TestTokenEndpointFailures(t *testing.T) {
 		{"no token", says("application/json", `{"token_type":"Bearer"}`), []string{"RFC 6749"}},
 		{"another type", says("application/json", `{"access_token":"t","token_type":"`+clientSecret+`"}`), []string{"another type"}},
 		{"a token with a line break", says("application/json", `{"access_token":"t\r\nX-Admin: true","token_type":"Bearer"}`), []string{"no header can carry"}},
+		{"a response over 256 KiB", says("application/json", `{"access_token":"t"}`+strings.Repeat(" ", 256<<10)), []string{"RFC 6749"}},
 		{"the connection lost", func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }, []string{"RFC 6749"}},
 	}
 	for _, c := range cases {
@@ -187,7 +310,7 @@ func TestTokenEndpointFailures(t *testing.T) {
 			creds := read(t, k, i.client(nil))
 			err := creds.Authorize(request(t))
 			requireQuiet(t, err, append(c.named, i.URL+"/token:"))
-			if again := creds.Authorize(request(t)); !errors.Is(again, credential.ErrTokenEndpoint) || asked.Load() != 1 {
+			if again := creds.Authorize(request(t)); !errors.Is(again, errTokenEndpoint) || asked.Load() != 1 {
 				t.Errorf("at once again: %v, and the endpoint was asked %d times", again, asked.Load())
 			}
 			clock.SetTime(clock.Now().Add(2 * time.Second))
@@ -201,8 +324,8 @@ func TestTokenEndpointFailures(t *testing.T) {
 // wraps.
 func requireQuiet(t *testing.T, err error, named []string) {
 	t.Helper()
-	if !errors.Is(err, credential.ErrTokenEndpoint) {
-		t.Fatalf("%v; want %v", err, credential.ErrTokenEndpoint)
+	if !errors.Is(err, errTokenEndpoint) {
+		t.Fatalf("%v; want %v", err, errTokenEndpoint)
 	}
 	for _, name := range named {
 		if !strings.Contains(err.Error(), name) {
@@ -216,16 +339,14 @@ func requireQuiet(t *testing.T, err error, named []string) {
 	}
 }
 
-// A dialler that refuses is told, and keeps its identity.
-func TestTokenEndpointIsDialled(t *testing.T) {
-	denied := errors.New("denied by policy")
+func TestDeniedTokenEndpoint(t *testing.T) {
 	i := newIssuer(t)
 	k, _ := clocked(clientSecret)
-	k.DialContext = func(context.Context, string, string) (net.Conn, error) { return nil, denied }
+	k.DialContext = defaultPolicy.DialContext
 	err := read(t, k, i.client(nil)).Authorize(request(t))
-	requireQuiet(t, err, []string{denied.Error()})
-	if !errors.Is(err, denied) {
-		t.Errorf("%v does not wrap %v", err, denied)
+	requireQuiet(t, err, []string{"--egress-allow=127.0.0.0/8"})
+	if !errors.Is(err, ErrDenied) || i.issued.Load() != 0 {
+		t.Errorf("%v, after %d tokens", err, i.issued.Load())
 	}
 }
 
@@ -277,5 +398,57 @@ func TestNoProxyIsUsedForTokens(t *testing.T) {
 		if _, want, _ := strings.Cut(url, "://"); dialed != want {
 			t.Errorf("%s: dialed %q", url, dialed)
 		}
+	}
+}
+
+// FuzzToken requires of whatever a token endpoint answers: a token that a header can carry, or an error that shows nothing
+// of what was asked and answered.
+func FuzzToken(f *testing.F) {
+	const secret = "s3cr3t"
+	for _, body := range []string{
+		``, `{}`, `{"access_token":"t-1","token_type":"bearer","expires_in":3600}`, `{"access_token":"t\n1"}`, `{"access_token":7,"expires_in":"x"}`,
+		`{"access_token":"t","token_type":"mac"}`, `{"error":"invalid_client","error_description":"client_secret=s3cr3t"}`, `{"error":"s3cr3t\u0007"}`,
+		`access_token=t-1&token_type=bearer&expires_in=9999999999999`, `{"access_token":"t","expires_in":-1e300}`,
+	} {
+		for _, status := range []int{200, 302, 400, 401, 503} {
+			f.Add(status, "application/json", []byte(body))
+			f.Add(status, "application/x-www-form-urlencoded", []byte(body))
+		}
+	}
+	f.Fuzz(func(t *testing.T, status int, contentType string, body []byte) {
+		if status < 200 || status > 999 {
+			return // no final response
+		}
+		answer := &http.Response{
+			StatusCode: status, ProtoMajor: 1, ProtoMinor: 1, Header: http.Header{"Content-Type": {contentType}},
+			ContentLength: int64(len(body)), Body: io.NopCloser(bytes.NewReader(body)), Close: true,
+		}
+		k := &Keeper{
+			Clock: clock.RealClock{},
+			DialContext: func(context.Context, string, string) (net.Conn, error) {
+				ours, theirs := net.Pipe()
+				go answerOnce(theirs, answer)
+				return ours, nil
+			},
+		}
+		ra := agentWith(v1alpha1.Authentication{OAuth2: &v1alpha1.OAuth2Authentication{ClientID: "operator", TokenURL: "http://issuer.example.com/token"}})
+		got, err := k.cacheOAuth2Tokens(ra, secret, nil).fetch(t.Context())
+		switch {
+		case err == nil && !isHeaderValue(got.AccessToken):
+			t.Errorf("token %q", got.AccessToken)
+		case err != nil && (!errors.Is(err, errTokenEndpoint) || got != nil):
+			t.Errorf("%v, with token %v", err, got)
+		case err != nil && (strings.Contains(err.Error(), secret) || strings.ContainsFunc(err.Error(), unicode.IsControl) || len(err.Error()) > 512):
+			t.Errorf("error %q", err)
+		}
+	})
+}
+
+// answerOnce is a server of one request. What breaks the connection is the client's to notice.
+func answerOnce(conn net.Conn, answer *http.Response) {
+	defer func() { _ = conn.Close() }()
+	if req, err := http.ReadRequest(bufio.NewReader(conn)); err == nil {
+		_, _ = io.Copy(io.Discard, req.Body)
+		_ = answer.Write(conn)
 	}
 }

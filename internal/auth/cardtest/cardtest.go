@@ -94,7 +94,8 @@ func (s Signer) Entry(t testing.TB, payload string, header map[jose.HeaderKey]an
 	for name, value := range header {
 		options.ExtraHeaders[name] = value
 	}
-	made, err := jose.NewSigner(jose.SigningKey{Algorithm: s.Algorithm, Key: jose.JSONWebKey{Key: s.Private, KeyID: s.ID}}, options)
+	key := jose.JSONWebKey{Key: s.Private, KeyID: s.ID}
+	made, err := jose.NewSigner(jose.SigningKey{Algorithm: s.Algorithm, Key: key}, options)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,0 +1,406 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+// Package auth has the operator's side of trust: the credentials that it sends to an agent, the addresses that it
+// connects to, and the signatures that it accepts on agent cards. No error of this package contains a secret.
+package auth
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/json"
+	"encoding/pem"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+	"unicode"
+	"unicode/utf8"
+
+	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/validation"
+	"k8s.io/utils/clock"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+)
+
+// Error is a problem that a person has to solve. Other errors are temporary.
+type Error struct {
+	// Reason and Message are for a condition. The message ends with the remedy.
+	Reason, Message string
+	// Kind is the kind of the object that can't be used; empty if the problem isn't about an object.
+	Kind  string
+	Cause error
+}
+
+func (e *Error) Error() string { return e.Message }
+func (e *Error) Unwrap() error { return e.Cause }
+
+// Keeper reads credentials and the keys for cards, and caches tokens and published keys. It is safe for concurrent use.
+type Keeper struct {
+	// Live reads Secrets and ConfigMaps from the API server.
+	Live client.Reader
+	// Cluster issues and reviews the tokens of ServiceAccounts.
+	Cluster client.Client
+	// Operator is the operator's user name, for the commands in messages; empty for that of config/default.
+	Operator string
+	// DialContext connects to token endpoints and to published keys.
+	DialContext DialFunc
+	Clock       clock.PassiveClock
+
+	tokens  perAgent[tokenCache]
+	keySets perAgent[keyCache]
+}
+
+// Credentials are what the client of one agent needs. They don't follow later changes of a Secret.
+type Credentials struct {
+	// TLS configures HTTPS; nil for the default.
+	TLS *tls.Config
+	// Authorities are the CA certificates that the RemoteAgent names, in PEM; nil for none.
+	Authorities []byte
+	// Authorize adds the credentials to a request; nil without any. It may wait for a token, within the request's context.
+	Authorize func(*http.Request) error
+	// Renew gets the headers of a request that ended with 401, and reports whether Authorize has others now. It is nil
+	// for static credentials.
+	Renew func(rejected http.Header) bool
+
+	serviceAccount *tokenCache
+}
+
+// Check requests a ServiceAccount's token, so that a problem shows before the first message. It calls nothing else.
+func (c Credentials) Check(ctx context.Context) error {
+	if c.serviceAccount == nil {
+		return nil
+	}
+	_, err := c.serviceAccount.get(ctx)
+	return err
+}
+
+// Expires returns when the client certificate expires; the zero time without one.
+func (c Credentials) Expires() time.Time {
+	if c.TLS == nil || len(c.TLS.Certificates) == 0 || c.TLS.Certificates[0].Leaf == nil {
+		return time.Time{}
+	}
+	return c.TLS.Certificates[0].Leaf.NotAfter
+}
+
+// Why a Secret or ConfigMap can't be used.
+var (
+	ErrNotFound    = errors.New("it doesn't exist")
+	ErrKeyNotFound = errors.New("is missing")
+	ErrUnreadable  = errors.New("the operator is not allowed to read it")
+
+	errValueInvalid       = errors.New("the value is empty, isn't ASCII, or has a line break or another control character")
+	errUserInvalid        = errors.New("is empty, isn't UTF-8, has a control character, or is a user name with a colon")
+	errCertificateInvalid = errors.New("the values aren't a certificate and its private key in PEM")
+	errAuthoritiesInvalid = errors.New("the value has no certificate in PEM, or one that can't be read")
+)
+
+// For reads the credentials of a RemoteAgent.
+func (k *Keeper) For(ctx context.Context, ra *v1alpha1.RemoteAgent) (Credentials, error) {
+	var c Credentials
+	if ra.Spec.TLS != nil {
+		c.TLS = &tls.Config{MinVersion: tls.VersionTLS12, ServerName: ra.Spec.TLS.ServerName}
+	}
+	from := findSources(ra)
+	if err := k.load(ctx, ra, from.authorities, c.setAuthorities); err != nil {
+		return Credentials{}, err
+	}
+	if err := k.load(ctx, ra, from.certificate, c.setCertificate); err != nil {
+		return Credentials{}, err
+	}
+	if a := ra.Spec.Authentication; a != nil && a.ServiceAccountToken != nil {
+		c.serviceAccount = k.cacheServiceAccountTokens(ra)
+		c.Authorize, c.Renew = c.serviceAccount.authorize, c.serviceAccount.renew
+	}
+	err := k.load(ctx, ra, from.secret, func(values [][]byte) error { return k.setSecret(&c, ra, values) })
+	return c, err
+}
+
+func (c *Credentials) setAuthorities(values [][]byte) error {
+	if parsePEM(values[0], "CERTIFICATE", x509.ParseCertificate) == nil {
+		return errAuthoritiesInvalid
+	}
+	c.Authorities, c.TLS.RootCAs = values[0], x509.NewCertPool()
+	c.TLS.RootCAs.AppendCertsFromPEM(c.Authorities)
+	return nil
+}
+
+func (c *Credentials) setCertificate(values [][]byte) error {
+	certificate, err := tls.X509KeyPair(values[0], values[1])
+	if err != nil {
+		return errCertificateInvalid
+	}
+	c.TLS.Certificates = []tls.Certificate{certificate}
+	return nil
+}
+
+func (k *Keeper) setSecret(c *Credentials, ra *v1alpha1.RemoteAgent, values [][]byte) error {
+	secret := strings.TrimSpace(string(values[0])) // files often end in a line break
+	switch a := ra.Spec.Authentication; {
+	case a.Basic != nil:
+		return c.setBasic(values)
+	case !isHeaderValue(secret):
+		return errValueInvalid
+	case a.Bearer != nil:
+		c.Authorize = func(r *http.Request) error { r.Header.Set("Authorization", bearerPrefix+secret); return nil }
+	case a.APIKey != nil:
+		c.Authorize = func(r *http.Request) error { r.Header.Set(a.APIKey.Header, secret); return nil }
+	case a.OAuth2 != nil:
+		tokens := k.cacheOAuth2Tokens(ra, secret, c.Authorities)
+		c.Authorize, c.Renew = tokens.authorize, tokens.renew
+	}
+	return nil
+}
+
+// setBasic follows RFC 7617, section 2. Spaces stay, since they may be part of a password.
+func (c *Credentials) setBasic(values [][]byte) error {
+	user, password := strings.TrimRight(string(values[0]), "\r\n"), strings.TrimRight(string(values[1]), "\r\n")
+	isText := func(s string) bool {
+		return s != "" && utf8.ValidString(s) && !strings.ContainsFunc(s, unicode.IsControl)
+	}
+	switch {
+	case !isText(user) || strings.Contains(user, ":"):
+		return fmt.Errorf("%s %w", corev1.BasicAuthUsernameKey, errUserInvalid)
+	case !isText(password):
+		return fmt.Errorf("%s %w", corev1.BasicAuthPasswordKey, errUserInvalid)
+	}
+	c.Authorize = func(r *http.Request) error { r.SetBasicAuth(user, password); return nil }
+	return nil
+}
+
+func isHeaderValue(s string) bool {
+	return s != "" && !strings.ContainsFunc(s, func(c rune) bool { return c < ' ' || c > '~' })
+}
+
+// parsePEM parses all blocks. It returns nil if one has another label, doesn't parse, or is cut off at the end. The
+// parsers of crypto/x509 and client-go skip such blocks without notice.
+func parsePEM[T any](text []byte, label string, parse func(der []byte) (T, error)) []T {
+	var all []T
+	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
+		parsed, err := parse(block.Bytes)
+		if err != nil || block.Type != label {
+			return nil
+		}
+		all, text = append(all, parsed), rest
+	}
+	if bytes.Contains(text, []byte("-----BEGIN")) {
+		return nil
+	}
+	return all
+}
+
+// The kinds of objects that credentials come from.
+const (
+	KindSecret         = "Secret"
+	KindConfigMap      = "ConfigMap"
+	KindServiceAccount = "ServiceAccount"
+)
+
+// Reference names keys of a Secret or ConfigMap.
+type Reference struct {
+	Kind, Name string
+	Keys       []string
+}
+
+// sources are the objects that a RemoteAgent names; nil for those that it doesn't.
+type sources struct{ secret, authorities, certificate, cardKeys *Reference }
+
+func findSources(ra *v1alpha1.RemoteAgent) sources {
+	refer := func(kind string, ref *v1alpha1.KeyReference) *Reference {
+		if ref == nil {
+			return nil
+		}
+		return &Reference{kind, ref.Name, []string{ref.Key}}
+	}
+	var s sources
+	switch a := ra.Spec.Authentication; {
+	case a == nil:
+	case a.Basic != nil:
+		keys := []string{corev1.BasicAuthUsernameKey, corev1.BasicAuthPasswordKey}
+		s.secret = &Reference{KindSecret, a.Basic.SecretRef.Name, keys}
+	case a.Bearer != nil:
+		s.secret = refer(KindSecret, &a.Bearer.SecretRef)
+	case a.APIKey != nil:
+		s.secret = refer(KindSecret, &a.APIKey.SecretRef)
+	case a.OAuth2 != nil:
+		s.secret = refer(KindSecret, &a.OAuth2.ClientSecretRef)
+	}
+	if t := ra.Spec.TLS; t != nil {
+		s.authorities = cmp.Or(refer(KindSecret, t.CASecretRef), refer(KindConfigMap, t.CAConfigMapRef))
+		if ref := t.ClientCertSecretRef; ref != nil {
+			s.certificate = &Reference{KindSecret, ref.Name, []string{corev1.TLSCertKey, corev1.TLSPrivateKeyKey}}
+		}
+	}
+	if v := ra.Spec.Verification; v != nil {
+		s.cardKeys = refer(KindSecret, v.SecretRef)
+	}
+	return s
+}
+
+// References lists the Secrets and ConfigMaps that a RemoteAgent names.
+func References(ra *v1alpha1.RemoteAgent) []*Reference {
+	s := findSources(ra)
+	all := []*Reference{s.secret, s.authorities, s.certificate, s.cardKeys}
+	return slices.DeleteFunc(all, func(r *Reference) bool { return r == nil })
+}
+
+// Identity says what to correct if an agent rejects the credentials: a Secret's Correction, or a ServiceAccount.
+type Identity struct{ SecretCommand, ServiceAccount, Audience string }
+
+// Identify returns the Identity of spec.authentication, or else that of the client certificate.
+func Identify(ra *v1alpha1.RemoteAgent) Identity {
+	if a := ra.Spec.Authentication; a != nil && a.ServiceAccountToken != nil {
+		return Identity{ServiceAccount: a.ServiceAccountToken.ServiceAccountName, Audience: a.ServiceAccountToken.Audience}
+	}
+	s := findSources(ra)
+	if ref := cmp.Or(s.secret, s.certificate); ref != nil {
+		return Identity{SecretCommand: ref.Correction(ra.Namespace)}
+	}
+	return Identity{}
+}
+
+// load passes the values of a reference to use, unless the reference is nil. It reads only in the RemoteAgent's own
+// namespace: the right to write a RemoteAgent must not open the Secrets of other namespaces.
+func (k *Keeper) load(ctx context.Context, ra *v1alpha1.RemoteAgent, ref *Reference, use func([][]byte) error) error {
+	if ref == nil {
+		return nil
+	}
+	values, err := k.Read(ctx, ra.Namespace, *ref)
+	if err == nil {
+		err = use(values)
+	} else if !errors.Is(err, ErrNotFound) && !errors.Is(err, ErrKeyNotFound) && !errors.Is(err, ErrUnreadable) {
+		return err
+	}
+	return k.Explain(ra, ref, err)
+}
+
+// Read returns the values of the keys, in their order. An error is ErrNotFound, ErrKeyNotFound, ErrUnreadable, or
+// temporary.
+func (k *Keeper) Read(ctx context.Context, namespace string, ref Reference) ([][]byte, error) {
+	secret, configMap := &corev1.Secret{}, &corev1.ConfigMap{}
+	object := client.Object(secret)
+	if ref.Kind == KindConfigMap {
+		object = configMap
+	}
+	switch err := k.Live.Get(ctx, types.NamespacedName{Namespace: namespace, Name: ref.Name}, object); {
+	case apierrors.IsNotFound(err):
+		return nil, ErrNotFound
+	case apierrors.IsForbidden(err) && ref.Kind == KindSecret:
+		return nil, ErrUnreadable
+	case err != nil:
+		return nil, err
+	}
+	var values [][]byte
+	for _, key := range ref.Keys {
+		if value, ok := secret.Data[key]; ok {
+			values = append(values, value)
+		} else if value, ok := configMap.BinaryData[key]; ok {
+			values = append(values, value)
+		} else if text, ok := configMap.Data[key]; ok {
+			values = append(values, []byte(text))
+		} else {
+			return nil, fmt.Errorf("key %q %w", key, ErrKeyNotFound)
+		}
+	}
+	return values, nil
+}
+
+// Explain returns the *Error for a Secret or ConfigMap that a RemoteAgent can't use; nil if the cause is nil.
+func (k *Keeper) Explain(ra *v1alpha1.RemoteAgent, ref *Reference, cause error) error {
+	var keys []string
+	for _, key := range ref.Keys {
+		keys = append(keys, fmt.Sprintf("key %q", key))
+	}
+	named := strings.Join(keys, " and ")
+	switch {
+	case cause == nil:
+		return nil
+	case errors.Is(cause, ErrUnreadable):
+		return ref.newError(ra, "Forbidden", cause, k.Grant(SecretReaderRole, ra.Namespace))
+	case errors.Is(cause, ErrNotFound):
+		return ref.newError(ra, "NotFound", cause, "create it with "+named+ref.Creation(ra.Namespace))
+	}
+	return ref.newError(ra, "Invalid", cause, "correct "+named+ref.Correction(ra.Namespace))
+}
+
+// newError returns an *Error whose reason is the kind followed by the state, such as SecretNotFound.
+func (r Reference) newError(ra *v1alpha1.RemoteAgent, state string, cause error, remedy string) error {
+	return &Error{Reason: r.Kind + state, Kind: r.Kind, Cause: cause, Message: fmt.Sprintf(
+		"%s %q of RemoteAgent %q in namespace %s: %v: %s", r.Kind, r.Name, ra.Name, ra.Namespace, cause, remedy)}
+}
+
+// Creation ends a sentence with the command that creates the object.
+func (r Reference) Creation(namespace string) string { return r.formatCommand(namespace, "") }
+
+// Correction ends a sentence with the command that replaces the values, and keeps the object's type and other keys.
+func (r Reference) Correction(namespace string) string {
+	const patch = " --dry-run=client -o json | kubectl patch %s -n %s %s --patch-file=/dev/stdin"
+	return r.formatCommand(namespace, fmt.Sprintf(patch, strings.ToLower(r.Kind), namespace, r.Name))
+}
+
+// formatCommand refuses invalid names: the author of a manifest must not choose what others paste into a shell.
+func (r Reference) formatCommand(namespace, suffix string) string {
+	invalid, files := validation.IsDNS1123Subdomain(r.Name), ""
+	for _, key := range r.Keys {
+		invalid = append(invalid, validation.IsConfigMapKey(key)...)
+		files += " --from-file=" + key + "=FILE" // a literal would stay in the shell's history
+	}
+	if len(invalid) > 0 {
+		return fmt.Sprintf("; but no %s can have this name and key: correct the reference", r.Kind)
+	}
+	resource := map[string]string{KindSecret: "secret generic", KindConfigMap: "configmap"}[r.Kind]
+	return fmt.Sprintf(": kubectl create %s -n %s %s%s%s", resource, namespace, r.Name, files, suffix)
+}
+
+// Names from config/. The ClusterRoles are bound only in the namespaces whose credentials the operator may use.
+const (
+	SecretReaderRole = "delegation-operator-secret-reader-role"
+	tokenRole        = "delegation-operator-serviceaccount-token-role"
+	defaultOperator  = "system:serviceaccount:delegation-operator-system:delegation-operator-controller-manager"
+)
+
+// Grant returns the command that binds a ClusterRole to the operator in a namespace.
+func (k *Keeper) Grant(role, namespace string) string {
+	return fmt.Sprintf("kubectl create rolebinding -n %s %s --clusterrole=%s --user=%s",
+		namespace, role, role, cmp.Or(k.Operator, defaultOperator))
+}
+
+// Forget drops the tokens and keys of a RemoteAgent that was deleted.
+func (k *Keeper) Forget(uid types.UID) {
+	k.tokens.entries.Delete(uid)
+	k.keySets.entries.Delete(uid)
+}
+
+// perAgent has one cache for each RemoteAgent, so that none gets the tokens or keys of another.
+type perAgent[T any] struct {
+	mu      sync.Mutex // makes get atomic
+	entries sync.Map
+}
+
+// get returns the cache of a RemoteAgent. If it has none for these inputs, empty becomes its cache.
+func (p *perAgent[T]) get(uid types.UID, empty *T, inputs ...any) *T {
+	type entry struct {
+		digest [sha256.Size]byte
+		cache  *T
+	}
+	text, _ := json.Marshal(inputs) // strings and API types always have a JSON form
+	digest := sha256.Sum256(text)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if held, ok := p.entries.Load(uid); ok && held.(entry).digest == digest {
+		return held.(entry).cache
+	}
+	p.entries.Store(uid, entry{digest, empty})
+	return empty
+}

@@ -1,0 +1,328 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package auth
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"reflect"
+	"strings"
+	"testing"
+
+	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/utils/clock"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+	"sigs.k8s.io/controller-runtime/pkg/client/fake"
+	"sigs.k8s.io/controller-runtime/pkg/client/interceptor"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/testenv/pki"
+)
+
+// agentWith returns a RemoteAgent with one way to authenticate.
+func agentWith(auth v1alpha1.Authentication) *v1alpha1.RemoteAgent {
+	ra := &v1alpha1.RemoteAgent{ObjectMeta: metav1.ObjectMeta{Namespace: "books", Name: "finance", UID: "uid-1"}}
+	ra.Spec.Authentication = &auth
+	return ra
+}
+
+func key(name string) v1alpha1.KeyReference {
+	return v1alpha1.KeyReference{Name: "finance-token", Key: name}
+}
+
+// bearer is a RemoteAgent with a bearer token in key token of Secret finance-token.
+func bearer() *v1alpha1.RemoteAgent {
+	return agentWith(v1alpha1.Authentication{Bearer: &v1alpha1.BearerAuthentication{SecretRef: key("token")}})
+}
+
+func basic() *v1alpha1.RemoteAgent {
+	return agentWith(v1alpha1.Authentication{Basic: &v1alpha1.BasicAuthentication{SecretRef: v1alpha1.SecretReference{Name: "finance-token"}}})
+}
+
+func secret(namespace, name string, data map[string]string) *corev1.Secret {
+	s := &corev1.Secret{ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: name}, Data: map[string][]byte{}}
+	for key, value := range data {
+		s.Data[key] = []byte(value)
+	}
+	return s
+}
+
+func configMap(name string, data map[string]string) *corev1.ConfigMap {
+	return &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Namespace: "books", Name: name}, Data: data}
+}
+
+// holding is the Secret with this token.
+func holding(token string) *corev1.Secret {
+	return secret("books", "finance-token", map[string]string{"token": token, "other": "not this one"})
+}
+
+// keeper reads these objects.
+func keeper(objects ...client.Object) *Keeper {
+	return &Keeper{Live: fake.NewClientBuilder().WithObjects(objects...).Build(), Clock: clock.RealClock{}}
+}
+
+// explained returns the *Error in an error; nil for none.
+func explained(err error) *Error {
+	e, _ := errors.AsType[*Error](err)
+	return e
+}
+
+func request(t *testing.T) *http.Request {
+	t.Helper()
+	req, err := http.NewRequestWithContext(t.Context(), http.MethodPost, "https://finance.example.com/a2a", nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	req.Header.Set("Authorization", "Bearer of before")
+	req.Header.Set("Content-Type", "application/json")
+	return req
+}
+
+// authorized returns the headers of a request with the credentials on it.
+func authorized(t *testing.T, c Credentials) http.Header {
+	t.Helper()
+	req := request(t)
+	if err := c.Authorize(req); err != nil {
+		t.Fatal(err)
+	}
+	return req.Header
+}
+
+// row is a Secret, and the header that comes of it or the error.
+type row struct {
+	name   string
+	secret *corev1.Secret
+	header string
+	err    error
+}
+
+// requireHeader checks what a RemoteAgent's credentials make of a Secret.
+func requireHeader(t *testing.T, ra *v1alpha1.RemoteAgent, header string, rows []row) {
+	t.Helper()
+	for _, c := range rows {
+		t.Run(c.name, func(t *testing.T) {
+			creds, err := keeper(c.secret).For(t.Context(), ra)
+			if !errors.Is(err, c.err) || (creds.Authorize == nil) != (c.err != nil) {
+				t.Fatalf("error %v, want %v", err, c.err)
+			}
+			if err != nil {
+				if strings.Contains(err.Error(), "s3c") || explained(err) == nil {
+					t.Errorf("the error shows the secret: %v", err)
+				}
+				return
+			}
+			want := http.Header{"Content-Type": {"application/json"}, "Authorization": {"Bearer of before"}}
+			want.Set(header, c.header)
+			if got := authorized(t, creds); !reflect.DeepEqual(got, want) {
+				t.Errorf("headers %v, want %v", got, want)
+			}
+		})
+	}
+}
+
+func TestBearer(t *testing.T) {
+	requireHeader(t, bearer(), "Authorization", []row{
+		{"a token", holding("s3cr3t.to-ken_~+/="), "Bearer s3cr3t.to-ken_~+/=", nil},
+		{"a line break at the end", holding("s3cr3t\n"), "Bearer s3cr3t", nil},
+		{"a line break of Windows at the end", holding("s3cr3t\r\n"), "Bearer s3cr3t", nil},
+		{"spaces around it", holding(" \t s3cr3t \n\n"), "Bearer s3cr3t", nil},
+		{"a line break inside", holding("s3cr3t\nX-Admin: true"), "", errValueInvalid},
+		{"a carriage return inside", holding("s3c\rr3t"), "", errValueInvalid},
+		{"a tab inside", holding("s3c\tr3t"), "", errValueInvalid},
+		{"a NUL inside", holding("s3c\x00r3t"), "", errValueInvalid},
+		{"a NUL at the end", holding("s3cr3t\x00"), "", errValueInvalid},
+		{"a DEL inside", holding("s3c\x7fr3t"), "", errValueInvalid},
+		{"not ASCII", holding("s3crét"), "", errValueInvalid},
+		{"empty", holding(""), "", errValueInvalid},
+		{"only spaces", holding(" \n\t "), "", errValueInvalid},
+		{"without the key", secret("books", "finance-token", map[string]string{"Token": "s3cr3t"}), "", ErrKeyNotFound},
+		{"without any key", secret("books", "finance-token", nil), "", ErrKeyNotFound},
+		{"of another name", secret("books", "finance", map[string]string{"token": "s3cr3t"}), "", ErrNotFound},
+		{"of another namespace", secret("hr", "finance-token", map[string]string{"token": "s3cr3t"}), "", ErrNotFound},
+	})
+}
+
+// The example of RFC 7617, section 2, and that of UTF-8 in section 2.1.
+func TestBasic(t *testing.T) {
+	pair := func(user, password string) *corev1.Secret {
+		return secret("books", "finance-token", map[string]string{"username": user, "password": password})
+	}
+	requireHeader(t, basic(), "Authorization", []row{
+		{"the RFC's", pair("Aladdin", "open sesame"), "Basic QWxhZGRpbjpvcGVuIHNlc2FtZQ==", nil},
+		{"not ASCII", pair("test", "123£"), "Basic dGVzdDoxMjPCow==", nil},
+		{"line breaks at the end", pair("Aladdin\n", "open sesame\r\n"), "Basic QWxhZGRpbjpvcGVuIHNlc2FtZQ==", nil},
+		{"a colon in the password", pair("a", "b:c"), "Basic YTpiOmM=", nil},
+		{"a space around the password is the password's", pair("a", " b "), "Basic YTogYiA=", nil},
+		{"a colon in the user name", pair("s3c:b", "c"), "", errUserInvalid},
+		{"a control character in the password", pair("a", "s3c\x01t"), "", errUserInvalid},
+		{"a line break in the user name", pair("s3c\nb", "c"), "", errUserInvalid},
+		{"not UTF-8", pair("a", "s3c\xff"), "", errUserInvalid},
+		{"no user name", pair("", "s3c"), "", errUserInvalid},
+		{"an empty password", pair("s3c", ""), "", errUserInvalid},
+		{"no password", secret("books", "finance-token", map[string]string{"username": "s3c"}), "", ErrKeyNotFound},
+		{"no Secret", holding("s3c").DeepCopy(), "", ErrKeyNotFound},
+	})
+}
+
+func TestAPIKey(t *testing.T) {
+	ra := agentWith(v1alpha1.Authentication{APIKey: &v1alpha1.APIKeyAuthentication{Header: "X-API-Key", SecretRef: key("token")}})
+	requireHeader(t, ra, "X-API-Key", []row{
+		{"a key", holding("s3cr3t\n"), "s3cr3t", nil},
+		{"a line break inside", holding("s3c\r\nX-Admin: true"), "", errValueInvalid},
+		{"no Secret", secret("books", "another", nil), "", ErrNotFound},
+	})
+}
+
+func TestNoAuthentication(t *testing.T) {
+	for name, auth := range map[string]*v1alpha1.Authentication{"none": nil, "empty": {}} {
+		t.Run(name, func(t *testing.T) {
+			ra := bearer()
+			ra.Spec.Authentication = auth
+			// A reader that must not be asked.
+			creds, err := (&Keeper{}).For(t.Context(), ra)
+			if creds.Authorize != nil || creds.Renew != nil || creds.TLS != nil || err != nil || len(References(ra)) > 0 {
+				t.Errorf("%+v, error %v, references %v; want no credentials", creds, err, References(ra))
+			}
+		})
+	}
+}
+
+// The credentials of one reading stay as they are; a new reading brings the new ones.
+func TestRotation(t *testing.T) {
+	before, err := keeper(holding("old")).For(t.Context(), bearer())
+	if err != nil {
+		t.Fatal(err)
+	}
+	after, err := keeper(holding("new")).For(t.Context(), bearer())
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, c := range []struct {
+		creds Credentials
+		want  string
+	}{{before, "Bearer old"}, {after, "Bearer new"}, {before, "Bearer old"}} {
+		if got := authorized(t, c.creds).Get("Authorization"); got != c.want {
+			t.Errorf("%q, want %q", got, c.want)
+		}
+	}
+}
+
+// A failure of the API server is not the user's to mend: it is handed on, to be retried.
+func TestFailedReading(t *testing.T) {
+	failure := errors.New("the API server is away")
+	broken := interceptor.NewClient(fake.NewClientBuilder().Build(), interceptor.Funcs{
+		Get: func(context.Context, client.WithWatch, client.ObjectKey, client.Object, ...client.GetOption) error {
+			return failure
+		},
+	})
+	creds, err := (&Keeper{Live: broken}).For(t.Context(), bearer())
+	if creds.Authorize != nil || !errors.Is(err, failure) {
+		t.Errorf("error %v, want %v", err, failure)
+	}
+	if p := explained(err); p != nil {
+		t.Errorf("explained %+v", p)
+	}
+}
+
+func TestExplain(t *testing.T) {
+	ofSecret := Reference{Kind: KindSecret, Name: "finance-token", Keys: []string{"token"}}
+	ofConfigMap := Reference{Kind: KindConfigMap, Name: "ca", Keys: []string{"ca.crt"}}
+	ofAccount := Reference{Kind: KindServiceAccount, Name: "robot"}
+	cases := []struct {
+		reference Reference
+		cause     error
+		reason    string
+		named     []string
+	}{
+		{ofSecret, ErrNotFound, "SecretNotFound", []string{`Secret "finance-token"`, `key "token"`, "kubectl create secret generic -n books finance-token --from-file=token=FILE"}},
+		{ofSecret, ErrKeyNotFound, "SecretInvalid", []string{`Secret "finance-token"`, `key "token"`, ": kubectl create secret generic -n books finance-token --from-file=token=FILE --dry-run=client -o json | kubectl patch secret -n books finance-token --patch-file=/dev/stdin"}},
+		{ofSecret, errValueInvalid, "SecretInvalid", []string{`Secret "finance-token"`, `key "token"`, "line break"}},
+		{ofConfigMap, ErrNotFound, "ConfigMapNotFound", []string{`ConfigMap "ca"`, `key "ca.crt"`, "kubectl create configmap -n books ca --from-file=ca.crt=FILE"}},
+		{Reference{Kind: KindSecret, Name: "x $(reboot)", Keys: []string{"token"}}, ErrNotFound, "SecretNotFound", []string{"no Secret can have this name"}},
+		{Reference{Kind: KindSecret, Name: "x", Keys: []string{"t; reboot"}}, ErrKeyNotFound, "SecretInvalid", []string{"no Secret can have this name and key"}},
+		{ofConfigMap, errAuthoritiesInvalid, "ConfigMapInvalid", []string{`ConfigMap "ca"`, "PEM", "| kubectl patch configmap -n books ca --patch-file=/dev/stdin"}},
+		{ofAccount, apierrors.NewNotFound(corev1.Resource("serviceaccounts"), "robot"), "ServiceAccountNotFound", []string{"kubectl create serviceaccount -n books robot"}},
+		{ofSecret, ErrUnreadable, "SecretForbidden", []string{`Secret "finance-token"`, "kubectl create rolebinding -n books", SecretReaderRole, defaultOperator}},
+		{ofAccount, apierrors.NewForbidden(corev1.Resource("serviceaccounts"), "robot", nil), "ServiceAccountTokenForbidden", []string{`"robot"`, "serviceaccounts/token", "kubectl create rolebinding -n books", tokenRole}},
+		{ofAccount, ErrAudience, "ServiceAccountTokenRefused", []string{`"robot"`, "audience"}},
+	}
+	for _, c := range cases {
+		err := keeper().Explain(bearer(), &c.reference, c.cause)
+		if c.reference.Kind == KindServiceAccount {
+			account := &v1alpha1.ServiceAccountTokenAuthentication{ServiceAccountName: c.reference.Name}
+			err = keeper().explainServiceAccount(agentWith(v1alpha1.Authentication{ServiceAccountToken: account}), c.cause)
+		}
+		p := explained(err)
+		if p == nil || p.Reason != c.reason || p.Kind != c.reference.Kind {
+			t.Fatalf("%v: explained %+v, want %s", err, p, c.reason)
+		}
+		for _, name := range append(c.named, "namespace books", `RemoteAgent "finance"`) {
+			if !strings.Contains(p.Message, name) && !strings.Contains(p.Message, strings.Replace(name, "namespace ", "-n ", 1)) {
+				t.Errorf("%v: %q does not name %s", err, p.Message, name)
+			}
+		}
+	}
+}
+
+// secured is a RemoteAgent with this TLS and no other credentials.
+func secured(conf v1alpha1.TLS) *v1alpha1.RemoteAgent {
+	ra := bearer()
+	ra.Spec.Authentication, ra.Spec.TLS = nil, &conf
+	return ra
+}
+
+func TestTLS(t *testing.T) {
+	ca := pki.New(t, "agents")
+	operator := ca.Issue(t, "operator")
+	certificate, private := operator.Certificate, operator.Key
+	foreign := ca.Issue(t, "another").Key
+	ofSecret := v1alpha1.TLS{CASecretRef: &v1alpha1.KeyReference{Name: "ca", Key: "ca.crt"}}
+	ofConfigMap := v1alpha1.TLS{CAConfigMapRef: &v1alpha1.KeyReference{Name: "ca", Key: "ca.crt"}}
+	own := v1alpha1.TLS{ClientCertSecretRef: &v1alpha1.SecretReference{Name: "own"}, ServerName: "finance.example.com"}
+	bundle := func(text string) client.Object { return secret("books", "ca", map[string]string{"ca.crt": text}) }
+	pair := func(crt, key string) client.Object {
+		return secret("books", "own", map[string]string{"tls.crt": crt, "tls.key": key})
+	}
+	cases := []struct {
+		name   string
+		conf   v1alpha1.TLS
+		object client.Object
+		err    error
+	}{
+		{"authorities in a Secret", ofSecret, bundle(ca.Certificate), nil},
+		{"authorities in a ConfigMap", ofConfigMap, configMap("ca", map[string]string{"ca.crt": ca.Certificate}), nil},
+		{"several, with comments", ofSecret, bundle("# agents\n" + ca.Certificate + "# old\n" + pki.New(t, "old").Certificate + "\n"), nil},
+		{"no certificate", ofSecret, bundle("none"), errAuthoritiesInvalid},
+		{"one of two is cut off", ofSecret, bundle(ca.Certificate + ca.Certificate[:len(ca.Certificate)/2]), errAuthoritiesInvalid},
+		{"one of two is damaged", ofSecret, bundle(ca.Certificate + "-----BEGIN CERTIFICATE-----\nZGFtYWdlZA==\n-----END CERTIFICATE-----\n"), errAuthoritiesInvalid},
+		{"a private key in place of a certificate", ofSecret, bundle(private), errAuthoritiesInvalid},
+		{"no key", ofSecret, secret("books", "ca", nil), ErrKeyNotFound},
+		{"no ConfigMap", ofConfigMap, bundle(ca.Certificate), ErrNotFound},
+		{"a certificate", own, pair(certificate, private), nil},
+		{"a certificate of another key", own, pair(certificate, foreign), errCertificateInvalid},
+		{"the two exchanged", own, pair(private, certificate), errCertificateInvalid},
+		{"no private key", own, secret("books", "own", map[string]string{"tls.crt": certificate}), ErrKeyNotFound},
+		{"a certificate of another namespace", own, secret("hr", "own", map[string]string{"tls.crt": certificate, "tls.key": private}), ErrNotFound},
+	}
+	for _, c := range cases {
+		t.Run(c.name, func(t *testing.T) {
+			creds, err := keeper(c.object).For(t.Context(), secured(c.conf))
+			if !errors.Is(err, c.err) || (creds.TLS == nil) != (c.err != nil) {
+				t.Fatalf("error %v, want %v", err, c.err)
+			}
+			if err != nil {
+				return
+			}
+			if (creds.TLS.RootCAs != nil) != (c.conf.ClientCertSecretRef == nil) || len(creds.TLS.Certificates) != 0 != (c.conf.ClientCertSecretRef != nil) {
+				t.Errorf("authorities %v, %d certificates", creds.TLS.RootCAs, len(creds.TLS.Certificates))
+			}
+			if creds.TLS.ServerName != c.conf.ServerName {
+				t.Errorf("server name %q", creds.TLS.ServerName)
+			}
+		})
+	}
+}

@@ -1,0 +1,99 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package auth
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/url"
+)
+
+// DialFunc makes a connection, as Policy.DialContext does. A nil DialFunc connects anywhere.
+type DialFunc func(ctx context.Context, network, address string) (net.Conn, error)
+
+// Fetcher requests cards, keys and tokens from URLs that users chose. It uses no proxy, which would hide the address
+// from the egress policy. It follows no redirect, which could carry a secret elsewhere. The context bounds the time.
+type Fetcher struct {
+	DialContext DialFunc
+	TLS         *tls.Config
+	// MaxBytes limits the body of a response, after decompression.
+	MaxBytes int64
+}
+
+// newFetcher returns the Fetcher for keys and tokens. It trusts the system's authorities and the RemoteAgent's. It has
+// no client certificate, which is for the agent only.
+func (k *Keeper) newFetcher(authorities []byte) Fetcher {
+	pool, err := x509.SystemCertPool()
+	if err != nil {
+		pool = x509.NewCertPool()
+	}
+	pool.AppendCertsFromPEM(authorities)
+	return Fetcher{k.DialContext, &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: pool}, 256 << 10}
+}
+
+// newClient returns the client for libraries.
+func (f Fetcher) newClient() *http.Client {
+	stop := func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
+	return &http.Client{Transport: f, CheckRedirect: stop}
+}
+
+// RoundTrip implements http.RoundTripper. Requests are rare, so each has its own connection.
+func (f Fetcher) RoundTrip(req *http.Request) (*http.Response, error) {
+	transport := &http.Transport{
+		DialContext: f.DialContext, TLSClientConfig: f.TLS.Clone(), TLSHandshakeTimeout: dialTimeout,
+		ForceAttemptHTTP2: true, DisableKeepAlives: true, MaxResponseHeaderBytes: 256 << 10,
+	}
+	resp, err := transport.RoundTrip(req)
+	if err == nil {
+		resp.Body = http.MaxBytesReader(nil, resp.Body, f.MaxBytes)
+	}
+	return resp, err
+}
+
+// Errors of Get: a status other than 200, and a body over MaxBytes.
+var (
+	ErrStatus   = errors.New("HTTP")
+	ErrTooLarge = errors.New("the document is too large")
+)
+
+// Get reads a JSON document. The server may have written part of an error, so clean it before showing it.
+func (f Fetcher) Get(ctx context.Context, u *url.URL) ([]byte, error) {
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, u.String(), http.NoBody)
+	if err != nil {
+		return nil, err
+	}
+	req.Header = http.Header{"Accept": {"application/json"}, "User-Agent": {"delegation-operator"}}
+	resp, err := f.RoundTrip(req) // the errors of http.Client would show the query
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = resp.Body.Close() }()
+	if resp.StatusCode != http.StatusOK {
+		if location, err := resp.Location(); err == nil {
+			return nil, fmt.Errorf("%w %d redirects to %s, and redirects are not followed: set the new URL in the RemoteAgent",
+				ErrStatus, resp.StatusCode, PublicURL(location.String()))
+		}
+		return nil, fmt.Errorf("%w %d", ErrStatus, resp.StatusCode)
+	}
+	body, err := io.ReadAll(resp.Body)
+	if errors.As(err, new(*http.MaxBytesError)) {
+		return nil, fmt.Errorf("%w: more than %d KiB", ErrTooLarge, f.MaxBytes>>10)
+	}
+	return body, err
+}
+
+// PublicURL returns a URL without userinfo, query and fragment, which may hold secrets. It is "…" if s isn't absolute.
+func PublicURL(s string) string {
+	u, err := url.Parse(s)
+	if err != nil || u.Host == "" {
+		return "…"
+	}
+	return (&url.URL{Scheme: u.Scheme, Host: u.Host, Path: u.Path}).String()
+}
