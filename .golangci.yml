@@ -46,7 +46,7 @@ linters:
       # A short-lived err in an inner scope is idiomatic.
       - shadow
     lll:
-      line-length: 200
+      line-length: 120
     misspell:
       # German, in the demo's ledgers.
       ignore-rules: [immobilien]

@@ -24,8 +24,9 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/dedupproxy"
 )
 
-// gcPercent has Go collect less often than by default: next to nothing stays of a message, so that the heap is small, and would
-// be collected after every few of them. GOGC overrides it, and GOMEMLIMIT bounds what large bodies make of it.
+// gcPercent has Go collect less often than by default: next to nothing stays of a message, so that the heap is small,
+// and would be collected after every few of them. GOGC overrides it, and GOMEMLIMIT bounds what large bodies make of
+// it.
 const gcPercent = 400
 
 func main() {

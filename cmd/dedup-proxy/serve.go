@@ -114,7 +114,8 @@ func adminPages(o *options, proxy *dedupproxy.Proxy, store table) (map[string]*h
 	return pages, nil
 }
 
-// ready says whether sends can be served: not without the table. The agent may be away; what goes through says so itself.
+// ready says whether sends can be served: not without the table. The agent may be away; what goes through says so
+// itself.
 func ready(store table) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		ctx, cancel := context.WithTimeout(r.Context(), pingTimeout)
@@ -149,8 +150,8 @@ func (s *sites) serve(ctx context.Context) error {
 	return s.shutdown()
 }
 
-// shutdown lets sends under way come to their end, so that their outcomes are recorded. What takes longer than the bound
-// is cut off: its row is abandoned, and the next copy looks for its task.
+// shutdown lets sends under way come to their end, so that their outcomes are recorded. What takes longer than the
+// bound is cut off: its row is abandoned, and the next copy looks for its task.
 func (s *sites) shutdown() error {
 	slog.Info("shutting down")
 	s.proxy.Hurry()

@@ -2,8 +2,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 // Command benchproxy measures what the deduplicating proxy adds. The finance agent is asked directly, through a reverse
-// proxy that adds nothing, and through the deduplicating one by turns, in one run, so that all see the same machine: ratios
-// and differences are what counts.
+// proxy that adds nothing, and through the deduplicating one by turns, in one run, so that all see the same machine:
+// ratios and differences are what counts.
 package main
 
 import (
@@ -53,7 +53,8 @@ func main() {
 	}
 }
 
-// run measures before an agent that keeps its tasks in memory, and before one that has them on the disk before it answers.
+// run measures before an agent that keeps its tasks in memory, and before one that has them on the disk before it
+// answers.
 func run(ctx context.Context, o options, out io.Writer) error {
 	for _, kind := range []struct {
 		title   string

@@ -20,8 +20,8 @@ import (
 // rowSize is what one row makes SQLite write: three pages.
 const rowSize = 12 << 10
 
-// servePlain is the least that a reverse proxy costs, or the least of one that has something on the disk before it forwards:
-// what the deduplicating one needs beyond that is its own.
+// servePlain is the least that a reverse proxy costs, or the least of one that has something on the disk before it
+// forwards: what the deduplicating one needs beyond that is its own.
 func servePlain(ctx context.Context, o options, _ io.Writer) error {
 	agent, err := url.Parse(o.plain)
 	if err != nil {

@@ -1,8 +1,8 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
-// Command krew builds the archives of the kubectl plugin for all platforms of config/krew/delegation.yaml, and the krew manifest
-// with their digests, into dist/krew.
+// Command krew builds the archives of the kubectl plugin for all platforms of config/krew/delegation.yaml, and the krew
+// manifest with their digests, into dist/krew.
 package main
 
 import (

@@ -106,8 +106,8 @@ var optionalPartMembers = map[string]func(json.RawMessage) bool{
 	"text": null, "raw": null,
 }
 
-// canonicalParts makes the text canonical first. Its pieces are canonical then, also the members that are kept of a part in
-// the order they had.
+// canonicalParts makes the text canonical first. Its pieces are canonical then, also the members that are kept of a
+// part in the order they had.
 func canonicalParts(value json.RawMessage) ([]byte, error) {
 	if value[0] != '[' {
 		return nil, errNotArray

@@ -58,9 +58,9 @@ const (
 	retryType  = "type.googleapis.com/google.rpc.RetryInfo"
 )
 
-// Reason returns ReasonMismatch, ReasonInProgress or ReasonOutcomeUnknown when err is, or came over the
-// wire from, one of this package's errors, and "" for every other error. It reads what the SDK's JSON-RPC and REST clients
-// return as well as the errors of a [Handler].
+// Reason returns ReasonMismatch, ReasonInProgress or ReasonOutcomeUnknown when err is, or came over the wire from, one
+// of this package's errors, and "" for every other error. It reads what the SDK's JSON-RPC and REST clients return as
+// well as the errors of a [Handler].
 func Reason(err error) string {
 	var a2aErr *a2a.Error
 	if !errors.As(err, &a2aErr) {

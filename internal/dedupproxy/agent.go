@@ -47,7 +47,8 @@ type asker struct {
 	call  *call
 }
 
-// getTask asks for a task (A2A 1.0, section 3.1.3). length is the JSON of a number, nil for what the agent shows unasked.
+// getTask asks for a task (A2A 1.0, section 3.1.3). length is the JSON of a number, nil for what the agent shows
+// unasked.
 func (a asker) getTask(ctx context.Context, id string, length json.RawMessage) (reading, error) {
 	if a.call.rpc {
 		params := map[string]any{"id": id}

@@ -139,8 +139,8 @@ func checkBatch(body []byte) error {
 	return nil
 }
 
-// messageMembers are what the proxy needs of a message, first its id and then what counts of it. protoMembers are the same by
-// the names of the protocol buffer, which agents that read the JSON form of protocol buffers take as well.
+// messageMembers are what the proxy needs of a message, first its id and then what counts of it. protoMembers are the
+// same by the names of the protocol buffer, which agents that read the JSON form of protocol buffers take as well.
 var (
 	messageMembers = []string{"messageId", "taskId", "contextId", "referenceTaskIds", "parts"}
 	protoMembers   = []string{"message_id", "task_id", "context_id", "reference_task_ids", "parts"}

@@ -86,8 +86,8 @@ type wireTask struct {
 // has reports whether the task came of a message.
 func (t wireTask) has(messageID string) bool { return t.shows(messageID, true) }
 
-// vague reports whether the task's history does not tell that a message never came: there is none, or it has the message as that of
-// another task. Some agents show the whole conversation in each of its tasks.
+// vague reports whether the task's history does not tell that a message never came: there is none, or it has the
+// message as that of another task. Some agents show the whole conversation in each of its tasks.
 func (t wireTask) vague(messageID string) bool {
 	return len(t.History) == 0 || t.shows(messageID, false)
 }

@@ -99,8 +99,8 @@ func (x *exchange) send(out *http.Request) *http.Response {
 	return x.settle(whole)
 }
 
-// stream passes a stream on from the first event that binds the message. Until then it is read whatever the client does,
-// after that it ends with the client.
+// stream passes a stream on from the first event that binds the message. Until then it is read whatever the client
+// does, after that it ends with the client.
 func (x *exchange) stream(resp *http.Response, start time.Time) *http.Response {
 	head, f, err := firstFinding(x.call, resp.Body, x.proxy.MaxResponse)
 	x.waitedSince(start)
@@ -167,7 +167,8 @@ func (x *exchange) release() {
 }
 
 // unproved is for an exchange after which the agent may have the message or not. The agent is asked at once. Where that
-// does not tell, the next copy finds the row abandoned, and this one gets the agent's own answer if there was a whole one.
+// does not tell, the next copy finds the row abandoned, and this one gets the agent's own answer if there was a whole
+// one.
 func (x *exchange) unproved(err error, whole *answer) *http.Response {
 	x.result = ResultOpen
 	if whole != nil {

@@ -190,8 +190,8 @@ func judgeREST(body []byte) finding {
 	return finding{}
 }
 
-// judgeResult reads a SendMessageResponse or a StreamResponse (A2A 1.0, sections 3.2.2 and 3.2.3). One in which something has
-// the wrong type, or two values, proves nothing.
+// judgeResult reads a SendMessageResponse or a StreamResponse (A2A 1.0, sections 3.2.2 and 3.2.3). One in which
+// something has the wrong type, or two values, proves nothing.
 func judgeResult(raw json.RawMessage) finding {
 	result := pick(raw, "task", "statusUpdate", "artifactUpdate", "message")
 	task := ""

@@ -60,8 +60,8 @@ func New(cfg Config) (*Proxy, error) {
 	return p, nil
 }
 
-// Hurry begins a shutdown: it ends the waits for a settle time, whose rows are given up, and open streams, which live as
-// long as their tasks. Sends that the agent has not answered go on.
+// Hurry begins a shutdown: it ends the waits for a settle time, whose rows are given up, and open streams, which live
+// as long as their tasks. Sends that the agent has not answered go on.
 func (p *Proxy) Hurry() { p.stop() }
 
 // Wait waits for what goes on in the background until ctx is done. To be called after Hurry, when no more requests are
@@ -136,8 +136,8 @@ func (p *Proxy) post(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// readBody gives a client a while to write its request; afterwards reads only tell when it hangs up. The buffer is sized
-// by the announced length.
+// readBody gives a client a while to write its request; afterwards reads only tell when it hangs up. The buffer is
+// sized by the announced length.
 func (p *Proxy) readBody(w http.ResponseWriter, r *http.Request) ([]byte, error) {
 	control := http.NewResponseController(w)
 	_ = control.SetReadDeadline(time.Now().Add(bodyTimeout)) // only tests have writers without deadlines

@@ -18,8 +18,8 @@ type member struct {
 	times int
 }
 
-// pick finds members of an object, which has to be valid, in the order of the names. Go's readers take names in any case, and
-// those of other languages as they are, so that members count as one that differ by their case alone.
+// pick finds members of an object, which has to be valid, in the order of the names. Go's readers take names in any
+// case, and those of other languages as they are, so that members count as one that differ by their case alone.
 func pick(object []byte, names ...string) []member {
 	all := make([]member, len(names))
 	for m := range rawjson.Members(object) {
@@ -38,8 +38,8 @@ func twice(members ...member) bool {
 	return slices.ContainsFunc(members, func(m member) bool { return m.times > 1 })
 }
 
-// value is the first value of a body, as agents read it that read requests as a stream; a byte order mark is skipped. It is
-// valid, and nil where there is none.
+// value is the first value of a body, as agents read it that read requests as a stream; a byte order mark is skipped.
+// It is valid, and nil where there is none.
 func value(body []byte) json.RawMessage {
 	body = unmarked(body)
 	if json.Valid(body) {
@@ -52,7 +52,8 @@ func value(body []byte) json.RawMessage {
 	return one
 }
 
-// decode reads the first value of a body, see value. A body that is one value, as nearly all are, needs no copy for that.
+// decode reads the first value of a body, see value. A body that is one value, as nearly all are, needs no copy for
+// that.
 func decode(body []byte, into any) error {
 	body = unmarked(body)
 	if json.Unmarshal(body, into) == nil {

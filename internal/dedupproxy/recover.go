@@ -109,8 +109,8 @@ func (p *Proxy) leave(ctx context.Context, w http.ResponseWriter, c *call, ticke
 	say.answer(c).write(w)
 }
 
-// bind writes an outcome into the table before anybody is told of it. While the table is not available it goes on in the
-// background, with the row still held: the outcome is known here only, and the client is told.
+// bind writes an outcome into the table before anybody is told of it. While the table is not available it goes on in
+// the background, with the row still held: the outcome is known here only, and the client is told.
 func (p *Proxy) bind(ctx context.Context, ticket *dedup.Ticket, outcome dedup.Binding) error {
 	p.forget(ticket.Key())
 	ctx = context.WithoutCancel(ctx)

@@ -32,8 +32,8 @@ type remembered struct {
 	at time.Time
 }
 
-// NewMemory returns an empty set for so many ids, each for so long. now is the clock, time.Now outside tests. It returns
-// ErrEntries or ErrAge for a bound that is not positive.
+// NewMemory returns an empty set for so many ids, each for so long. now is the clock, time.Now outside tests. It
+// returns ErrEntries or ErrAge for a bound that is not positive.
 func NewMemory(entries int, age time.Duration, now func() time.Time) (*Memory, error) {
 	switch {
 	case entries <= 0:

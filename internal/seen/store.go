@@ -22,9 +22,9 @@ var (
 	ErrEntries = errors.New("seen: the number of entries must be positive, such as 100000")
 )
 
-// Store is the set of the ids that were processed. Implementations are safe for concurrent use, by several processes where
-// they share one database. Every call returns the context's error, and changes nothing, when the context is already done.
-// The package seentest holds the behaviour that every implementation has to show.
+// Store is the set of the ids that were processed. Implementations are safe for concurrent use, by several processes
+// where they share one database. Every call returns the context's error, and changes nothing, when the context is
+// already done. The package seentest holds the behaviour that every implementation has to show.
 type Store interface {
 	// Seen reports whether the id was remembered and neither forgotten, evicted nor too old since. It changes nothing.
 	Seen(ctx context.Context, id string) (bool, error)

@@ -23,8 +23,8 @@ type options struct{ logger *slog.Logger }
 // WithLogger takes the logger for ids that could not be remembered. The default is slog.Default.
 func WithLogger(l *slog.Logger) Option { return func(o *options) { o.logger = l } }
 
-// Wrap returns the handler behind the store, as the package's documentation says. id returns the message's own id, or the
-// empty string for a message that has none that can be used.
+// Wrap returns the handler behind the store, as the package's documentation says. id returns the message's own id, or
+// the empty string for a message that has none that can be used.
 func Wrap[M any](store Store, id func(message M) string, handler Handler[M], opts ...Option) Handler[M] {
 	o := options{logger: slog.Default()}
 	for _, set := range opts {
@@ -49,8 +49,8 @@ func Wrap[M any](store Store, id func(message M) string, handler Handler[M], opt
 	}
 }
 
-// remember records what is done. That the sender no longer waits does not undo it, so its context's end is no reason not
-// to; and a failure is none to have the message delivered again, since the work would be repeated for certain.
+// remember records what is done. That the sender no longer waits does not undo it, so its context's end is no reason
+// not to; and a failure is none to have the message delivered again, since the work would be repeated for certain.
 func (o options) remember(ctx context.Context, store Store, id string) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), rememberTimeout)
 	defer cancel()

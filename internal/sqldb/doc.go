@@ -7,6 +7,7 @@
 // write-ahead log needs shared memory. A write reaches the disk before its call returns (synchronous=FULL).
 //
 // PostgreSQL is for replicas on several machines. Sessions run at the isolation level READ COMMITTED, whatever the
-// database's default is: a statement that waited for another one's row goes by the row as it is then. synchronous_commit=off
-// is set to on. Behind a connection pooler that has no prepared statements, add default_query_exec_mode=exec to the URL.
+// database's default is: a statement that waited for another one's row goes by the row as it is then.
+// synchronous_commit=off is set to on. Behind a connection pooler that has no prepared statements, add
+// default_query_exec_mode=exec to the URL.
 package sqldb

@@ -24,8 +24,8 @@ const (
 		"SELECT set_config('synchronous_commit', 'on', false) WHERE current_setting('synchronous_commit') = 'off'"
 )
 
-// OpenPostgres opens the database of a connection string (postgres://user:password@host/database?sslmode=verify-full) and
-// migrates the schema. ctx bounds the opening alone. Errors don't show the password.
+// OpenPostgres opens the database of a connection string (postgres://user:password@host/database?sslmode=verify-full)
+// and migrates the schema. ctx bounds the opening alone. Errors don't show the password.
 func OpenPostgres(ctx context.Context, url string, schema Schema) (*sql.DB, error) {
 	config, err := pgx.ParseConfig(url)
 	if err != nil {

@@ -12,22 +12,24 @@ import (
 	"strings"
 )
 
-// ErrNewerSchema says that a newer release migrated the database. It still serves the replicas that are running; to start
-// one, use that release or a newer one.
+// ErrNewerSchema says that a newer release migrated the database. It still serves the replicas that are running; to
+// start one, use that release or a newer one.
 var ErrNewerSchema = errors.New("database has a newer schema: start a newer release")
 
 // Schema is the tables of one package. Each package has its own in a database that it may share with others.
 type Schema struct {
 	// Versions is the name of the table that tells which steps were taken.
 	Versions string
-	// Steps are SQL files, to be taken in the order of their names; a semicolon at the end of a line ends a statement. Steps
-	// are only ever added, and replicas of the release before have to be able to work with the schema after each.
+	// Steps are SQL files, to be taken in the order of their names; a semicolon at the end of a line ends a statement.
+	// Steps are only ever added, and replicas of the release before have to be able to work with the schema after each.
 	Steps fs.FS
-	// Lock keeps replicas from migrating at once, by an advisory lock of PostgreSQL. It is arbitrary and must never change.
+	// Lock keeps replicas from migrating at once, by an advisory lock of PostgreSQL. It is arbitrary and must never
+	// change.
 	Lock int64
 }
 
-// migrate takes the steps that are missing, in one transaction in which lock is the first statement, where there is one.
+// migrate takes the steps that are missing, in one transaction in which lock is the first statement, where there is
+// one.
 func (s Schema) migrate(ctx context.Context, db *sql.DB, lock string) error {
 	steps, err := s.steps()
 	if err != nil {

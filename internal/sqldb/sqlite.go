@@ -35,8 +35,8 @@ var ErrPath = errors.New("give the path of a file, such as /var/lib/a2a/state.db
 type SQLite struct{ Writer, Reader *sql.DB }
 
 // OpenSQLite opens the file at path, which it makes when there is none, readable by its owner alone, and migrates the
-// schema. Other tables in the file are left alone. Errors wrap ErrPath or ErrNewerSchema, or come from the file system and
-// from SQLite.
+// schema. Other tables in the file are left alone. Errors wrap ErrPath or ErrNewerSchema, or come from the file system
+// and from SQLite.
 func OpenSQLite(ctx context.Context, path string, schema Schema) (*SQLite, error) {
 	if path == "" || path == ":memory:" || strings.HasPrefix(path, "file:") {
 		return nil, fmt.Errorf("SQLite database %q: %w", path, ErrPath)
@@ -93,8 +93,8 @@ func (d *SQLite) start(ctx context.Context, schema Schema) error {
 	return schema.migrate(ctx, d.Writer, "") // the transaction begins with the write lock
 }
 
-// checkJournal opens the first connection, which turns the write-ahead log on. While another process is doing so, SQLite
-// says busy at once, whatever the timeout.
+// checkJournal opens the first connection, which turns the write-ahead log on. While another process is doing so,
+// SQLite says busy at once, whatever the timeout.
 func (d *SQLite) checkJournal(ctx context.Context) error {
 	for {
 		var mode string

@@ -59,8 +59,8 @@ func Start() (config *rest.Config, stop func() error, err error) {
 	return environment.Config, environment.Stop, nil
 }
 
-// StartDurable is StartWithEtcd with an etcd that syncs each write to disk, as in a cluster. Flags are the API server's, as
-// name=value.
+// StartDurable is StartWithEtcd with an etcd that syncs each write to disk, as in a cluster. Flags are the API
+// server's, as name=value.
 func StartDurable(flags ...string) (config *rest.Config, etcd *url.URL, stop func() error, err error) {
 	return startWithEtcd(func(plane *envtest.ControlPlane) {
 		plane.Etcd.Configure().Disable("unsafe-no-fsync")

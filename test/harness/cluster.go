@@ -56,8 +56,8 @@ type Cluster struct {
 // NewCluster returns the cluster of an administrator's config, with Installation.
 func NewCluster(config *rest.Config) *Cluster { return NewClusterWith(config, Installation) }
 
-// NewClusterWith returns the cluster of an administrator's config. The manifests, a kustomization given from the root of the
-// repository, are applied when the first test uses it.
+// NewClusterWith returns the cluster of an administrator's config. The manifests, a kustomization given from the root
+// of the repository, are applied when the first test uses it.
 func NewClusterWith(config *rest.Config, manifests string) *Cluster {
 	// The library complains of a program that says nothing about its log.
 	log.SetLogger(logr.Discard())

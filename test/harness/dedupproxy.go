@@ -20,8 +20,8 @@ type DedupProxy struct {
 	URL string
 }
 
-// StartDedupProxy runs a proxy in front of an agent, by default one that takes everybody for one caller, and waits until
-// it listens.
+// StartDedupProxy runs a proxy in front of an agent, by default one that takes everybody for one caller, and waits
+// until it listens.
 func StartDedupProxy(t testing.TB, agentURL string, flags ...string) *DedupProxy {
 	t.Helper()
 	address := filepath.Join(t.TempDir(), "address")

@@ -11,9 +11,10 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/testenv"
 )
 
-// StartDeployment runs the operator as one pod of a Deployment that is installed: with the flags that it has there, and the
-// rights of its ServiceAccount. No kubelet runs, so that what a pod finds in itself comes from flags: the cluster, and the
-// namespace. Its ports are the machine's, and taken by who is first, so that flags come last that choose others.
+// StartDeployment runs the operator as one pod of a Deployment that is installed: with the flags that it has there, and
+// the rights of its ServiceAccount. No kubelet runs, so that what a pod finds in itself comes from flags: the cluster,
+// and the namespace. Its ports are the machine's, and taken by who is first, so that flags come last that choose
+// others.
 func (s *Space) StartDeployment(namespace, name string, flags ...string) *Process {
 	s.t.Helper()
 	d := &appsv1.Deployment{}

@@ -17,7 +17,8 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 )
 
-// Create creates objects. It waits for kinds whose CRDs were installed just before: the API server takes a moment to serve them.
+// Create creates objects. It waits for kinds whose CRDs were installed just before: the API server takes a moment to
+// serve them.
 func (s *Space) Create(objects ...client.Object) {
 	s.t.Helper()
 	for _, o := range objects {
@@ -76,8 +77,8 @@ func (s *Space) AwaitWithin(patience time.Duration, name, what string, wanted fu
 	return d
 }
 
-// AwaitPhase waits until a Delegation is in a phase, and returns it. One that has finished in another phase is not waited
-// for.
+// AwaitPhase waits until a Delegation is in a phase, and returns it. One that has finished in another phase is not
+// waited for.
 func (s *Space) AwaitPhase(name string, phase v1alpha1.Phase) *v1alpha1.Delegation {
 	s.t.Helper()
 	d := s.Await(name, "to be in phase "+string(phase), func(d *v1alpha1.Delegation) bool {

@@ -22,8 +22,8 @@ type Ran struct {
 	Code   int
 }
 
-// Plugin runs kubectl delegation as an administrator in the namespace, as a person does who has the plugin in the PATH. What it
-// reads from standard input is given first.
+// Plugin runs kubectl delegation as an administrator in the namespace, as a person does who has the plugin in the PATH.
+// What it reads from standard input is given first.
 func (s *Space) Plugin(input string, args ...string) Ran {
 	s.t.Helper()
 	var stdout, stderr bytes.Buffer

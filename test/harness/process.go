@@ -99,7 +99,8 @@ func (p *Process) Signal(s syscall.Signal) {
 	}
 }
 
-// PeakMemory returns the most memory that the process has had resident so far, in bytes. Systems other than Linux don't tell.
+// PeakMemory returns the most memory that the process has had resident so far, in bytes. Systems other than Linux don't
+// tell.
 func (p *Process) PeakMemory() int64 {
 	p.t.Helper()
 	peak, err := peakMemory(p.cmd.Process.Pid)
@@ -109,8 +110,8 @@ func (p *Process) PeakMemory() int64 {
 	return peak
 }
 
-// Pause stops the process with SIGSTOP and returns once none of its threads runs any more: kill(2) returns before that, and
-// a thread that is on a processor meanwhile may do a lot.
+// Pause stops the process with SIGSTOP and returns once none of its threads runs any more: kill(2) returns before that,
+// and a thread that is on a processor meanwhile may do a lot.
 func (p *Process) Pause() {
 	p.t.Helper()
 	p.Signal(syscall.SIGSTOP)

@@ -45,8 +45,8 @@ type HeldMessage struct {
 }
 
 // StartRelay runs a relay in front of an agent until the test ends. firstByte is called, where it is not nil, when the
-// first byte of a connection has come from the manager and nothing of it has reached the agent. The last of around is asked
-// first.
+// first byte of a connection has come from the manager and nothing of it has reached the agent. The last of around is
+// asked first.
 func StartRelay(t testing.TB, agentURL string, firstByte func(), around ...Around) *Relay {
 	t.Helper()
 	r := &Relay{t: t, target: agentURL, firstByte: firstByte, calls: map[string]int{}}

@@ -13,8 +13,8 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/testenv"
 )
 
-// RunRemedy runs the last command that the Delegation's condition names, as a person does who copies it into a shell, with a
-// text in it replaced where old is given.
+// RunRemedy runs the last command that the Delegation's condition names, as a person does who copies it into a shell,
+// with a text in it replaced where old is given.
 func (s *Space) RunRemedy(name string, replace ...string) {
 	s.t.Helper()
 	s.runFrom(name, ": kubectl ", replace...)
@@ -42,8 +42,8 @@ func (s *Space) runFrom(name, mark string, replace ...string) {
 	s.Shell(command)
 }
 
-// Shell runs commands as a person does who copies them into a shell: kubectl is an administrator in the namespace, and the
-// working directory is empty before and gone after. It returns what they printed.
+// Shell runs commands as a person does who copies them into a shell: kubectl is an administrator in the namespace, and
+// the working directory is empty before and gone after. It returns what they printed.
 func (s *Space) Shell(commands string) string {
 	s.t.Helper()
 	ctx, cancel := context.WithTimeout(s.t.Context(), Patience)

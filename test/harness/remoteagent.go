@@ -14,9 +14,9 @@ import (
 // RemoteAgentBuilder builds a RemoteAgent.
 type RemoteAgentBuilder struct{ ra *v1alpha1.RemoteAgent }
 
-// RemoteAgent begins one whose card is read at a base URL and whose tasks are looked at often and not listened to, so that a
-// test knows when they are. All times are set, since a Duration that is zero in Go is a zero in the manifest and not the
-// schema's default.
+// RemoteAgent begins one whose card is read at a base URL and whose tasks are looked at often and not listened to, so
+// that a test knows when they are. All times are set, since a Duration that is zero in Go is a zero in the manifest and
+// not the schema's default.
 func (s *Space) RemoteAgent(url string) *RemoteAgentBuilder {
 	ra := &v1alpha1.RemoteAgent{}
 	ra.APIVersion, ra.Kind = v1alpha1.GroupVersion.String(), "RemoteAgent"

@@ -26,15 +26,16 @@ type RPCCall struct {
 	}
 }
 
-// RPCResponse is the HTTP response to a call. A Result or an Error, which is a JSON-RPC error object, goes into the envelope.
+// RPCResponse is the HTTP response to a call. A Result or an Error, which is a JSON-RPC error object, goes into the
+// envelope.
 type RPCResponse struct {
 	Status        int
 	Header        http.Header
 	Result, Error any
 }
 
-// StartRPCAgent runs an agent that responds as a test says, which the SDK's agents don't do, until the test ends. It returns
-// the base URL. Calls may come concurrently.
+// StartRPCAgent runs an agent that responds as a test says, which the SDK's agents don't do, until the test ends. It
+// returns the base URL. Calls may come concurrently.
 func StartRPCAgent(t testing.TB, respond func(RPCCall) RPCResponse) string {
 	t.Helper()
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

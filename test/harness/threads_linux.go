@@ -12,8 +12,8 @@ import (
 	"strconv"
 )
 
-// runningThreads counts the threads of a process that are not stopped (proc_pid_stat(5): the state follows the name, which
-// is in parentheses).
+// runningThreads counts the threads of a process that are not stopped (proc_pid_stat(5): the state follows the name,
+// which is in parentheses).
 func runningThreads(pid int) (int, error) {
 	files, err := filepath.Glob(filepath.Join("/proc", strconv.Itoa(pid), "task", "*", "stat"))
 	if err != nil {

@@ -1,8 +1,8 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
-// Package interop runs agents that are built on SDKs of others, as processes, and talks to them as the operator does. What
-// they do with a message is chosen by its text: js/behaviour.mjs has the list.
+// Package interop runs agents that are built on SDKs of others, as processes, and talks to them as the operator does.
+// What they do with a message is chosen by its text: js/behaviour.mjs has the list.
 package interop
 
 import (
@@ -54,8 +54,8 @@ type Agent struct {
 	t            testing.TB
 }
 
-// Start runs an agent until the test ends and waits until it listens. Where the agent can't run because node or its packages
-// are missing the test fails.
+// Start runs an agent until the test ends and waits until it listens. Where the agent can't run because node or its
+// packages are missing the test fails.
 func Start(t testing.TB, kind Kind, flags ...string) *Agent {
 	t.Helper()
 	address := filepath.Join(t.TempDir(), "address")
@@ -83,8 +83,9 @@ func listening(t testing.TB, p *harness.Process, name, addressFile string) (url 
 	return url
 }
 
-// StartProxy runs a deduplicating proxy for anonymous callers in front of an agent, with a table in SQLite, until the test
-// ends. It takes the agent for one that shows a task within a second. It returns the base URL, where the agent's card is found with the proxy's address in it.
+// StartProxy runs a deduplicating proxy for anonymous callers in front of an agent, with a table in SQLite, until the
+// test ends. It takes the agent for one that shows a task within a second. It returns the base URL, where the agent's
+// card is found with the proxy's address in it.
 func StartProxy(t testing.TB, agentURL string) string {
 	t.Helper()
 	dir := t.TempDir()

@@ -15,8 +15,8 @@ import (
 
 const (
 	loopback = "127.0.0.1"
-	// Ports are from a range that no system gives to outgoing connections, or to who asks for any: while the programs are down
-	// nobody is given theirs, not even a client that dials them again and again. NodePorts begin above it.
+	// Ports are from a range that no system gives to outgoing connections, or to who asks for any: while the programs are
+	// down nobody is given theirs, not even a client that dials them again and again. NodePorts begin above it.
 	firstPort, lastPort = 20000, 29999
 	portAttempts        = 100
 )

@@ -94,9 +94,9 @@ func (d *demo) startAgent(ctx context.Context, flags ...string) error {
 	return d.pointSamplesAt(d.agent)
 }
 
-// clean deletes what was delegated since an earlier demo, by its user too: all that goes to its agent holds the agent. The
-// operator settles each with the agent first; that one has ended and forgotten its tasks, so one without faults stands in
-// for it.
+// clean deletes what was delegated since an earlier demo, by its user too: all that goes to its agent holds the agent.
+// The operator settles each with the agent first; that one has ended and forgotten its tasks, so one without faults
+// stands in for it.
 func (d *demo) clean(ctx context.Context) error {
 	var old v1alpha1.DelegationList
 	if err := d.query(ctx, &old, "get", "delegations", "--selector="+exampleLabel); err != nil || len(old.Items) == 0 {

@@ -104,7 +104,8 @@ func (d *demo) showRecovery(ctx context.Context) error {
 	return nil
 }
 
-// showReport prints the report from where the operator put it: a short one into the status, a longer one into a ConfigMap.
+// showReport prints the report from where the operator put it: a short one into the status, a longer one into a
+// ConfigMap.
 func (d *demo) showReport(ctx context.Context) error {
 	first, err := d.delegation(ctx, firstDelegation)
 	if err != nil {

@@ -53,8 +53,8 @@ func (d *demo) watch(ctx context.Context, wanted map[string]v1alpha1.Phase) erro
 	return errors.Join(fmt.Errorf("not so within %s, last seen: %v", completionTimeout, phases), d.alive())
 }
 
-// follow prints rows until all that are named are in the phases wanted, one of them can't get there, or there are no more.
-// It returns the last phases seen.
+// follow prints rows until all that are named are in the phases wanted, one of them can't get there, or there are no
+// more. It returns the last phases seen.
 func (d *demo) follow(rows io.Reader, wanted map[string]v1alpha1.Phase) (map[string]v1alpha1.Phase, error) {
 	phases, last := map[string]v1alpha1.Phase{}, map[string]string{}
 	for lines := bufio.NewScanner(rows); lines.Scan(); {

@@ -56,8 +56,8 @@ func Build(ctx context.Context, root, dir, version string) error {
 	return os.WriteFile(filepath.Join(dir, "delegation.yaml"), []byte(done), 0o644)
 }
 
-// build compiles the plugin for a platform and packs it with the license, which krew wants. The archive has no times in it, so
-// that the same source is the same archive.
+// build compiles the plugin for a platform and packs it with the license, which krew wants. The archive has no times in
+// it, so that the same source is the same archive.
 func build(ctx context.Context, root string, p Platform) (archive []byte, err error) {
 	work, err := os.MkdirTemp("", "krew-")
 	if err != nil {

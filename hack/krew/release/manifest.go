@@ -13,8 +13,8 @@ import (
 	"sigs.k8s.io/yaml"
 )
 
-// Manifest is a plugin in krew's index (krew.googlecontainertools.github.com/v1alpha2), with the fields that are used here. It is
-// read strictly, so that another field is an error.
+// Manifest is a plugin in krew's index (krew.googlecontainertools.github.com/v1alpha2), with the fields that are used
+// here. It is read strictly, so that another field is an error.
 type Manifest struct {
 	APIVersion string   `json:"apiVersion"`
 	Kind       string   `json:"kind"`

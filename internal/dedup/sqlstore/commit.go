@@ -91,8 +91,8 @@ func (c *commits) commit(batch []*write) {
 	}
 }
 
-// sync says whether the next commits wait for the disk (https://sqlite.org/pragma.html#pragma_synchronous): NORMAL survives
-// the death of the process, and FULL the loss of power too, with all that was committed before.
+// sync says whether the next commits wait for the disk (https://sqlite.org/pragma.html#pragma_synchronous): NORMAL
+// survives the death of the process, and FULL the loss of power too, with all that was committed before.
 func (c *commits) sync(full bool) error {
 	if full != c.relaxed {
 		return nil

@@ -141,7 +141,8 @@ func (e *Executor) rest(ctx context.Context, wait time.Duration, mayBeMade bool)
 }
 
 // settle finishes the step of a task that no execution is at work on any more, and returns what the task posted. A
-// posting that is recorded and not done may be on its way to the ledger, so that only making it settles it; unsent says that it isn't.
+// posting that is recorded and not done may be on its way to the ledger, so that only making it settles it; unsent says
+// that it isn't.
 func (e *Executor) settle(ctx context.Context, task a2a.TaskID, unsent bool) ([]Made, error) {
 	if e.Journal == nil {
 		return nil, nil

@@ -36,8 +36,8 @@ type DB struct {
 
 // Open opens the file, and makes it where there is none.
 //
-// A write that was committed survives the end of the process and of the machine: the journal is written ahead (WAL), and
-// synced at every commit (synchronous=FULL).
+// A write that was committed survives the end of the process and of the machine: the journal is written ahead (WAL),
+// and synced at every commit (synchronous=FULL).
 func Open(ctx context.Context, path string, schema Schema) (*DB, error) {
 	handle, err := sql.Open("sqlite", source(path))
 	if err != nil {

@@ -13,8 +13,8 @@ import (
 // pushTimeout bounds one push notification: the task waits for it.
 const pushTimeout = 5 * time.Second
 
-// pushNotifications lets the agent send push notifications, or not. They go to private addresses too, which the SDK forbids by
-// default: this agent is for demonstrations and tests.
+// pushNotifications lets the agent send push notifications, or not. They go to private addresses too, which the SDK
+// forbids by default: this agent is for demonstrations and tests.
 func pushNotifications(on bool) a2asrv.RequestHandlerOption {
 	if !on {
 		return a2asrv.WithPushNotifications(nil, nil)

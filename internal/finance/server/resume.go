@@ -18,8 +18,8 @@ import (
 // resumeWait is the time between two tries to go on with a task.
 const resumeWait = time.Second
 
-// resume goes on with the tasks that an earlier process was at work on, and enters all that it stored into the ledger of
-// messages. It takes the turns of these tasks before it returns, so that no message comes in between.
+// resume goes on with the tasks that an earlier process was at work on, and enters all that it stored into the ledger
+// of messages. It takes the turns of these tasks before it returns, so that no message comes in between.
 func (s *Server) resume(ctx context.Context, sdk a2asrv.RequestHandler, turns *turns, messages *ledger) error {
 	if s.storage.stored == nil {
 		return nil

@@ -1,11 +1,11 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
-// Package sqlstore keeps the set of processed ids in SQLite, for the processes of one machine, or in PostgreSQL, for a fleet.
-// The package sqldb says how the databases are opened and what they promise.
+// Package sqlstore keeps the set of processed ids in SQLite, for the processes of one machine, or in PostgreSQL, for a
+// fleet. The package sqldb says how the databases are opened and what they promise.
 //
-// A row holds a digest of the id and the time at which it is forgotten, which goes by the callers' clock in SQLite and by the
-// database's in PostgreSQL, so that a replica whose clock is wrong forgets nothing early.
+// A row holds a digest of the id and the time at which it is forgotten, which goes by the callers' clock in SQLite and
+// by the database's in PostgreSQL, so that a replica whose clock is wrong forgets nothing early.
 package sqlstore
 
 import (
@@ -65,8 +65,8 @@ type Store struct {
 
 var _ seen.Store = (*Store)(nil)
 
-// OpenSQLite opens the set in the file at path, which it makes when there is none. Ids are remembered for age. Errors wrap
-// seen.ErrAge, or are those of sqldb.OpenSQLite.
+// OpenSQLite opens the set in the file at path, which it makes when there is none. Ids are remembered for age. Errors
+// wrap seen.ErrAge, or are those of sqldb.OpenSQLite.
 func OpenSQLite(path string, age time.Duration) (*Store, error) {
 	return openSQLite(path, age, time.Now)
 }
@@ -84,8 +84,8 @@ func openSQLite(path string, age time.Duration, now func() time.Time) (*Store, e
 	return &Store{statements: sqliteStatements, reader: db.Reader, writer: db.Writer, closer: db, age: age, now: from(now)}, nil
 }
 
-// OpenPostgres opens the set in the database that the connection string names, and makes its table first. Ids are remembered
-// for age. ctx bounds the opening alone. Errors wrap seen.ErrAge, or are those of sqldb.OpenPostgres.
+// OpenPostgres opens the set in the database that the connection string names, and makes its table first. Ids are
+// remembered for age. ctx bounds the opening alone. Errors wrap seen.ErrAge, or are those of sqldb.OpenPostgres.
 func OpenPostgres(ctx context.Context, url string, age time.Duration) (*Store, error) {
 	return openPostgres(ctx, url, age, func() sql.NullInt64 { return sql.NullInt64{} })
 }
@@ -145,8 +145,8 @@ func digest(id string) []byte {
 	return d[:]
 }
 
-// fail names the call. A context that is done is the cause whatever the driver makes of it: drivers close the connection
-// under the statement, and say that.
+// fail names the call. A context that is done is the cause whatever the driver makes of it: drivers close the
+// connection under the statement, and say that.
 func fail(ctx context.Context, call string, err error) error {
 	switch {
 	case err == nil:

@@ -16,9 +16,9 @@ const (
 	sweepStatements = 100
 )
 
-// Sweep removes the ids that are too old, once at the beginning and then each time that every has passed, until ctx ends.
-// Such ids count as not seen already; this gives their room back. Any number of replicas may do so. A failure is logged, and
-// the next sweep tries again.
+// Sweep removes the ids that are too old, once at the beginning and then each time that every has passed, until ctx
+// ends. Such ids count as not seen already; this gives their room back. Any number of replicas may do so. A failure is
+// logged, and the next sweep tries again.
 func (s *Store) Sweep(ctx context.Context, every time.Duration) {
 	ticker := time.NewTicker(every)
 	defer ticker.Stop()

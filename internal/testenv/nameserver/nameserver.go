@@ -18,8 +18,8 @@ import (
 // maxQuery is the largest message that resolvers take by UDP (RFC 9715, section 3.1).
 const maxQuery = 1232
 
-// Names are the answers for each name, which ends with a dot: the sets of addresses that it has, one lookup after the other.
-// The last one stays. A name without sets does not exist.
+// Names are the answers for each name, which ends with a dot: the sets of addresses that it has, one lookup after the
+// other. The last one stays. A name without sets does not exist.
 type Names map[string][][]string
 
 // Server answers questions for A and AAAA by UDP, on loopback (RFC 1035).

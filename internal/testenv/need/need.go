@@ -9,8 +9,8 @@ import (
 	"testing"
 )
 
-// Installed skips the test if err says that a program is missing. With CI=true the test fails instead: CI has to install
-// every program. A nil error does nothing.
+// Installed skips the test if err says that a program is missing. With CI=true the test fails instead: CI has to
+// install every program. A nil error does nothing.
 func Installed(t testing.TB, err error) {
 	t.Helper()
 	switch {

@@ -1,9 +1,9 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
-// Command growth measures what Delegations take in etcd: the size of one in each of its phases, and whether what is in use
-// stays bounded while Delegations come and go at a steady rate. etcd syncs each write to disk, as in a cluster; what takes
-// minutes and an hour there takes seconds here.
+// Command growth measures what Delegations take in etcd: the size of one in each of its phases, and whether what is in
+// use stays bounded while Delegations come and go at a steady rate. etcd syncs each write to disk, as in a cluster;
+// what takes minutes and an hour there takes seconds here.
 package main
 
 import (
@@ -64,8 +64,8 @@ func main() {
 	}
 }
 
-// warmUp is until the first Delegations are gone and their versions compacted: a compaction leaves what is younger than an
-// interval.
+// warmUp is until the first Delegations are gone and their versions compacted: a compaction leaves what is younger than
+// an interval.
 func (o options) warmUp() time.Duration { return o.ttl + 2*o.compaction }
 
 func (o options) check() error {

@@ -142,8 +142,8 @@ func (b *bench) look(ctx context.Context, at time.Duration) (sample, error) {
 	return sample{size, delegations, at}, nil
 }
 
-// judge compares the most that there was in the two halves after the warm-up: of Delegations, without which etcd's size would
-// show nothing, and of what is in use.
+// judge compares the most that there was in the two halves after the warm-up: of Delegations, without which etcd's size
+// would show nothing, and of what is in use.
 func (b *bench) judge(samples []sample) error {
 	for len(samples) > 0 && samples[0].at < b.warmUp() {
 		samples = samples[1:]

@@ -18,7 +18,8 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 )
 
-// NewClient returns a client for all that a bench makes and watches. Neither it nor others of the configuration are limited.
+// NewClient returns a client for all that a bench makes and watches. Neither it nor others of the configuration are
+// limited.
 func NewClient(config *rest.Config) (client.WithWatch, error) {
 	// The library complains of a program that says nothing about its log.
 	log.SetLogger(logr.Discard())

@@ -28,8 +28,9 @@ type Tallies struct {
 	Looks int
 }
 
-// instantAgent speaks A2A 1.0's JSON-RPC, deduplicates nothing and lists nothing. A message becomes a task at work, which is
-// completed when it is looked at: a Delegation has all its phases, and the agent adds little to the times of the operator.
+// instantAgent speaks A2A 1.0's JSON-RPC, deduplicates nothing and lists nothing. A message becomes a task at work,
+// which is completed when it is looked at: a Delegation has all its phases, and the agent adds little to the times of
+// the operator.
 type instantAgent struct {
 	mu   sync.Mutex
 	seen map[string]bool

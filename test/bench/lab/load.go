@@ -73,8 +73,8 @@ func (l *Load) Fill(ctx context.Context, from, to int) error {
 	return Each(ctx, writers, from, to, l.Create)
 }
 
-// Steady makes a number of Delegations each second until ctx ends, and returns how many it made. One that takes long does not
-// hold up the next.
+// Steady makes a number of Delegations each second until ctx ends, and returns how many it made. One that takes long
+// does not hold up the next.
 func (l *Load) Steady(ctx context.Context, perSecond, from int) (int, error) {
 	tick := time.NewTicker(time.Second / time.Duration(perSecond))
 	defer tick.Stop()

@@ -1,8 +1,8 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
-// Package lab has what the benchmarks of the operator share: processes whose CPU and memory are read, and the times of a
-// busy machine.
+// Package lab has what the benchmarks of the operator share: processes whose CPU and memory are read, and the times of
+// a busy machine.
 package lab
 
 import (
@@ -49,8 +49,8 @@ func (p *Process) Stop() error {
 // PID is the process' number.
 func (p *Process) PID() int { return p.cmd.Process.Pid }
 
-// StartManager runs the operator with flags, besides those that let it reach agents on loopback and leave its probes out.
-// It writes its kubeconfig into dir.
+// StartManager runs the operator with flags, besides those that let it reach agents on loopback and leave its probes
+// out. It writes its kubeconfig into dir.
 func StartManager(ctx context.Context, config *rest.Config, dir string, flags ...string) (*Process, error) {
 	root, err := testenv.Root()
 	if err != nil {
@@ -134,7 +134,8 @@ func (a *Agent) Ask(ctx context.Context, path string, n int, into any) error {
 	return json.Unmarshal(body, into)
 }
 
-// Usage is what a process has used: CPU time since it began, its resident memory now and the most that it had, in bytes.
+// Usage is what a process has used: CPU time since it began, its resident memory now and the most that it had, in
+// bytes.
 type Usage struct {
 	CPU          time.Duration
 	Memory, Peak int64

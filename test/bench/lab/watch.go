@@ -15,8 +15,9 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 )
 
-// Watch watches the Delegations of a namespace from now on. On a busy machine the API server ends a watch that is not read
-// fast enough; another one goes on behind it, a second later. It calls opened, from another goroutine, for each of them.
+// Watch watches the Delegations of a namespace from now on. On a busy machine the API server ends a watch that is not
+// read fast enough; another one goes on behind it, a second later. It calls opened, from another goroutine, for each of
+// them.
 func Watch(ctx context.Context, c client.WithWatch, namespace string, opened func()) (watch.Interface, error) {
 	// One without a version begins with all objects, which takes seconds where there are many.
 	list := &v1alpha1.DelegationList{}

@@ -105,7 +105,8 @@ func (a *agent) control(do func() any) http.HandlerFunc {
 	}
 }
 
-// rpc answers SendMessage (A2A 1.0, section 3.1.1), and no other method: there is nothing to look at in a task that is done.
+// rpc answers SendMessage (A2A 1.0, section 3.1.1), and no other method: there is nothing to look at in a task that is
+// done.
 func (a *agent) rpc(takes time.Duration) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		var call struct {

@@ -32,8 +32,8 @@ const (
 	crowdProbes    = 60
 )
 
-// crowd measures how long a new message takes to its agent beside many that are stuck: at agents that never respond, beside
-// open tasks, and beside open tasks right after a start of the manager.
+// crowd measures how long a new message takes to its agent beside many that are stuck: at agents that never respond,
+// beside open tasks, and beside open tasks right after a start of the manager.
 func (b *bench) crowd(ctx context.Context) error {
 	if err := b.client.Create(ctx, &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: crowdNamespace}}); err != nil {
 		return err
@@ -160,7 +160,8 @@ func (b *bench) probeCrowd(ctx context.Context, o *operator, prefix, beside stri
 	return nil
 }
 
-// workForEver responds to SendMessage with a new task, and to GetTask with the task that was asked for. Both are in progress.
+// workForEver responds to SendMessage with a new task, and to GetTask with the task that was asked for. Both are in
+// progress.
 func (a *agent) workForEver(w http.ResponseWriter, r *http.Request) {
 	var call struct {
 		ID     json.RawMessage `json:"id"`

@@ -3,8 +3,8 @@
 
 // Command scale measures a manager that has many finished Delegations: its memory for each, how long after its start it
 // sends what is active, and what it does for them once all is done. With the argument starve it measures whether one
-// agent's queue holds up another's, and with crowd how long a new message takes beside many that are stuck. The API server,
-// the manager and the agents are processes of their own.
+// agent's queue holds up another's, and with crowd how long a new message takes beside many that are stuck. The API
+// server, the manager and the agents are processes of their own.
 package main
 
 import (

@@ -101,8 +101,8 @@ func readTemplate(ctx context.Context, etcd lab.Etcd, d *v1alpha1.Delegation) (*
 	return &template{text: string(got.Kvs[0].Value), uid: string(d.UID), taskID: d.Status.TaskID, key: key}, nil
 }
 
-// fill writes copies of the template with the numbers from one on to before another into etcd, past the API server, which
-// sees them come in its watch of etcd. It returns the revision of the last.
+// fill writes copies of the template with the numbers from one on to before another into etcd, past the API server,
+// which sees them come in its watch of etcd. It returns the revision of the last.
 func (t *template) fill(ctx context.Context, etcd lab.Etcd, name func(int) string, from, to int) (revision int64, err error) {
 	for from < to {
 		var puts []clientv3.Op
@@ -122,7 +122,8 @@ func (t *template) fill(ctx context.Context, etcd lab.Etcd, name func(int) strin
 	return revision, nil
 }
 
-// caughtUp waits until the API server's own cache has a revision of etcd: what it still has to read is no matter of the manager's.
+// caughtUp waits until the API server's own cache has a revision of etcd: what it still has to read is no matter of the
+// manager's.
 func (b *bench) caughtUp(ctx context.Context, revision int64) error {
 	from := &client.ListOptions{Limit: 1, Raw: &metav1.ListOptions{
 		ResourceVersion: strconv.FormatInt(revision, 10), ResourceVersionMatch: metav1.ResourceVersionMatchNotOlderThan,
@@ -143,7 +144,8 @@ func (b *bench) caughtUp(ctx context.Context, revision int64) error {
 
 func finishedName(i int) string { return fmt.Sprintf("finished-%06d", i) }
 
-// createTemplate has the API server write a Delegation that nobody has looked at, for the copies, and takes it away again.
+// createTemplate has the API server write a Delegation that nobody has looked at, for the copies, and takes it away
+// again.
 func (b *bench) createTemplate(ctx context.Context, agent string) (*template, error) {
 	d := newDelegation(activeNamespace, templateName, agent)
 	if err := b.client.Create(ctx, d); err != nil {

@@ -22,8 +22,8 @@ const (
 	queuedCount = 5000
 	// creators write them at once; then the probes begin.
 	creators = 16
-	// In each turn so many probes are created one after the other, as users do, and each is timed. The pauses between them are
-	// of probeEvery on average, and differ, so that they meet the other agent's answers at all times.
+	// In each turn so many probes are created one after the other, as users do, and each is timed. The pauses between them
+	// are of probeEvery on average, and differ, so that they meet the other agent's answers at all times.
 	probes       = 120
 	probeEvery   = 150 * time.Millisecond
 	turns        = 5
@@ -32,17 +32,17 @@ const (
 	lookEvery    = 10 * time.Second
 )
 
-// probed is what the probes of one kind of turn met: the times from a creation to the API server's answer and to the agent's
-// receipt, how many writes etcd took a second, and what the machine was busy with.
+// probed is what the probes of one kind of turn met: the times from a creation to the API server's answer and to the
+// agent's receipt, how many writes etcd took a second, and what the machine was busy with.
 type probed struct {
 	created, received []time.Duration
 	writes            []int64
 	spent             spending
 }
 
-// starve measures the time from the creation of a Delegation to its receipt by one agent, while 5,000 wait for another one. By
-// turns that agent is at work, and keeps its answers back while somebody else writes as much as the operator did: a machine
-// that is faster or slower for a while changes both, and what only the one has is the operator's.
+// starve measures the time from the creation of a Delegation to its receipt by one agent, while 5,000 wait for another
+// one. By turns that agent is at work, and keeps its answers back while somebody else writes as much as the operator
+// did: a machine that is faster or slower for a while changes both, and what only the one has is the operator's.
 func (b *bench) starve(ctx context.Context) (err error) {
 	o, err := b.start(ctx, "--namespaces", activeNamespace)
 	if err != nil {
@@ -127,7 +127,8 @@ func (b *bench) instead(ctx context.Context, do func(context.Context) error) err
 	return errors.Join(do(ctx), b.agent.Ask(ctx, holdPath, 0, &nothing))
 }
 
-// finished waits until so many active Delegations are over. It looks now and then: a watch would be work beside the probes.
+// finished waits until so many active Delegations are over. It looks now and then: a watch would be work beside the
+// probes.
 func (b *bench) finished(ctx context.Context, n int) error {
 	for end, looked := time.Now().Add(boundWithin), false; ; looked = true {
 		list, over := &v1alpha1.DelegationList{}, 0

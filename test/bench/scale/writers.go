@@ -14,11 +14,12 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 )
 
-// writesPerAnswer is what the operator writes for a Delegation whose first answer is the last: the journal, the end, and an
-// Event.
+// writesPerAnswer is what the operator writes for a Delegation whose first answer is the last: the journal, the end,
+// and an Event.
 const writesPerAnswer = 3
 
-// writers write statuses of Delegations that no manager watches, as many a second as the operator does for the slow agent.
+// writers write statuses of Delegations that no manager watches, as many a second as the operator does for the slow
+// agent.
 type writers struct {
 	*bench
 	objects []*v1alpha1.Delegation

@@ -214,8 +214,8 @@ func (b *bench) countWrites(ctx context.Context, out *batch, before tally) error
 	return nil
 }
 
-// oneByOne creates Delegations on an idle system, each when the one before is Completed. Between two of them it measures one
-// status update and one call, which it adds to the level: both are of the same time then.
+// oneByOne creates Delegations on an idle system, each when the one before is Completed. Between two of them it
+// measures one status update and one call, which it adds to the level: both are of the same time then.
 func (b *bench) oneByOne(ctx context.Context, prefix string, n int, l *level) (latencies, error) {
 	w, err := newWitness(ctx, b.client, benchNamespace)
 	if err != nil {

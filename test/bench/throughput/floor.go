@@ -187,7 +187,8 @@ func (f *floor) best(ctx context.Context) (int, error) {
 // level is the floor in one round.
 type level struct {
 	updates, syncs, puts float64
-	// write and post are the medians of one status update and one call to the agent, between Delegations that come one at a time.
+	// write and post are the medians of one status update and one call to the agent, between Delegations that come one at
+	// a time.
 	write, post time.Duration
 	// cpu is what API server and etcd used for one update.
 	cpu time.Duration

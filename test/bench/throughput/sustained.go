@@ -80,7 +80,8 @@ func arrivals(rate float64, d time.Duration, chance *rand.Rand) []time.Duration 
 	}
 }
 
-// stream creates a Delegation at each time, whether or not those before it are through, and waits until all are Completed.
+// stream creates a Delegation at each time, whether or not those before it are through, and waits until all are
+// Completed.
 func (b *bench) stream(ctx context.Context, times []time.Duration) (begun time.Time, all []sighting, err error) {
 	w, err := newWitness(ctx, b.client, benchNamespace)
 	if err != nil {

@@ -14,16 +14,16 @@ import (
 	"github.com/a2aproject/a2a-go/v2/a2asrv"
 )
 
-// record is what the agent saw and did of one message. The members are those of the finance agent's ledger, and executed and
-// subscribed.
+// record is what the agent saw and did of one message. The members are those of the finance agent's ledger, and
+// executed and subscribed.
 type record struct {
 	MessageID string `json:"messageId"`
 	Principal string `json:"principal"`
 	// Received counts the requests that carried the message; Bodies, the different ones among them.
 	Received int `json:"received"`
 	Bodies   int `json:"bodies"`
-	// Executed counts the executions. Accepted are those that made a task, TaskIDs; Continued, those that went on with one;
-	// Replied, those that answered without.
+	// Executed counts the executions. Accepted are those that made a task, TaskIDs; Continued, those that went on with
+	// one; Replied, those that answered without.
 	Executed  int          `json:"executed"`
 	Accepted  int          `json:"accepted"`
 	TaskIDs   []a2a.TaskID `json:"taskIds"`

@@ -1,8 +1,8 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
-// Command goagent is an agent on the Go SDK for A2A 1.0, over JSON-RPC, HTTP+JSON and gRPC, that does what its messages say.
-// The SDK's server does not deduplicate.
+// Command goagent is an agent on the Go SDK for A2A 1.0, over JSON-RPC, HTTP+JSON and gRPC, that does what its messages
+// say. The SDK's server does not deduplicate.
 package main
 
 import (
