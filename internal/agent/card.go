@@ -35,7 +35,7 @@ const (
 )
 
 var (
-	// ErrCardUnavailable says that no card could be read. The cause is wrapped too, such as an error of Network.DialContext.
+	// ErrCardUnavailable says that no card could be read. The cause is wrapped too.
 	ErrCardUnavailable = errors.New("the agent card is not available")
 	// ErrCardInvalid says that the URL serves something else than an agent card.
 	ErrCardInvalid = errors.New("the agent card is not valid")
@@ -54,9 +54,8 @@ type Card struct {
 // VerifyFunc gets a card as it was served, and returns the document to use instead.
 type VerifyFunc func(document []byte) ([]byte, error)
 
-// FetchCard reads the card of a RemoteAgent from the first URL of cardURLs that has one. It follows no redirects and reads at
-// most 1 MiB. The context bounds the time. A nil verify accepts every card. Errors of verify are returned unchanged; all others
-// wrap ErrCardUnavailable or ErrCardInvalid.
+// FetchCard reads a card of at most 1 MiB from the first of cardURLs that has one, without redirects. A nil verify
+// accepts every card. Errors of verify are returned unchanged; others wrap ErrCardUnavailable or ErrCardInvalid.
 func FetchCard(ctx context.Context, n Network, ra *v1alpha1.RemoteAgent, verify VerifyFunc) (*Card, error) {
 	urls, err := cardURLs(ra)
 	if err != nil {
@@ -77,8 +76,8 @@ func FetchCard(ctx context.Context, n Network, ra *v1alpha1.RemoteAgent, verify 
 	return nil, failure
 }
 
-// cardURLs returns where the card may be. spec.cardURL is either the card's own URL or a base URL. If the card was read from
-// /.well-known/agent-card.json before, only that counts: an older card elsewhere must not move the endpoint.
+// cardURLs returns where the card may be. spec.cardURL is either the card's own URL or a base URL. If the card was read
+// from /.well-known/agent-card.json before, only that counts: an older card elsewhere must not move the endpoint.
 func cardURLs(ra *v1alpha1.RemoteAgent) ([]*url.URL, error) {
 	u, err := url.Parse(ra.Spec.CardURL)
 	if err != nil || u.Host == "" || (u.Scheme != "http" && u.Scheme != "https") || u.User != nil {
@@ -158,8 +157,7 @@ func decodeCard(document []byte) (*Card, error) {
 	return out, nil
 }
 
-// readRetention returns the time that the message-deduplication extension promises: 72 hours if it names none. A promise that
-// can't be understood is none.
+// readRetention returns the time that the deduplication extension promises: 72 hours by default, 0 if it is invalid.
 func readRetention(params object) time.Duration {
 	value, exists := params["retention"]
 	if !exists {
@@ -172,8 +170,8 @@ func readRetention(params object) time.Duration {
 	return max(retention, 0)
 }
 
-// readInterfaces returns the interfaces of a card. A2A 1.0 lists them in supportedInterfaces. A2A 0.3 (section 5.5) has url with
-// preferredTransport, and additionalInterfaces. Many cards mix both.
+// readInterfaces returns the interfaces of a card. A2A 1.0 lists them in supportedInterfaces. A2A 0.3 (section 5.5) has
+// url with preferredTransport, and additionalInterfaces. Many cards mix both.
 func readInterfaces(card object) []v1alpha1.AgentInterface {
 	var list []v1alpha1.AgentInterface
 	add := func(i object, binding, defaultVersion string) {
@@ -193,7 +191,7 @@ func readInterfaces(card object) []v1alpha1.AgentInterface {
 		})
 	}
 	addAll("supportedInterfaces", "1.0")
-	// Of a URL that supportedInterfaces has, the card's url says nothing new. Its default binding, JSONRPC, may even be wrong.
+	// Skip a url that supportedInterfaces lists: its default binding, JSONRPC, may be wrong.
 	if !slices.ContainsFunc(list, func(i v1alpha1.AgentInterface) bool { return i.URL == card.text("url") }) {
 		add(card, card.text("preferredTransport"), "0.3")
 	}

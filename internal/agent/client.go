@@ -1,14 +1,15 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
-// Package agent calls A2A agents. SendMessage, GetTask and the other methods of Client make a request (encode.go), exchange it over
-// HTTP or gRPC (exchange.go, grpc.go), judge what the response proves (judge.go) and decode the result (decode.go). FetchCard and
+// Package agent calls A2A agents. The methods of Client make a request (encode.go), exchange it over HTTP or gRPC
+// (exchange.go, grpc.go), judge what the response proves (judge.go) and decode the result (decode.go). FetchCard and
 // SelectInterface find out where an agent is and which protocol it speaks.
 //
 // Agents are read with tolerance and judged strictly: whatever a response doesn't prove is Ambiguous.
 package agent
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -20,6 +21,7 @@ import (
 
 	"github.com/a2aproject/a2a-go/v2/a2a"
 	"github.com/tidwall/gjson"
+	"k8s.io/utils/ptr"
 	"sigs.k8s.io/controller-runtime/pkg/log"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
@@ -31,10 +33,10 @@ type Config struct {
 	Network
 	// Interface is the endpoint. An empty binding means JSONRPC, and an empty version 1.0.
 	Interface v1alpha1.AgentInterface
-	// Authorize sets the credentials on a request to the endpoint's URL; nil for none. Only the headers that it sets are sent.
+	// Authorize sets the credentials on a request to the endpoint; nil for none. Only its headers are used.
 	Authorize func(*http.Request) error
-	// Renew gets the headers of a request that was answered with 401 and reports whether Authorize has others now. If so, the
-	// request is made once more, a message too: the agent did not take one that it answered with 401. nil means never.
+	// Renew gets the headers of a request that was answered with 401 and reports whether Authorize has others now. If so,
+	// the request is made once more, a message too: the agent did not take one that it answered with 401. nil means never.
 	Renew func(rejected http.Header) bool
 	// Deduplicates says that the agent promised to. Then the messageId is sent as Idempotency-Key too, for proxies.
 	Deduplicates bool
@@ -71,9 +73,7 @@ func New(c Config) (*Client, error) {
 	if c.Now == nil {
 		c.Now = time.Now
 	}
-	if c.Memory == nil {
-		c.Memory = &ResponseMemory{}
-	}
+	c.Memory = cmp.Or(c.Memory, &ResponseMemory{})
 	client := &Client{config: c, url: u, calls: newTransport(c.Network), streamIdle: defaultStreamIdle}
 	client.closed, client.close = context.WithCancel(context.Background())
 	return client, nil
@@ -85,8 +85,8 @@ func (c *Client) Close() {
 	c.calls.CloseIdleConnections()
 }
 
-// SendMessage sends the message of an attempt (A2A 1.0, section 3.1.1) and asks the agent not to wait for the end of the task.
-// After the attempt's deadline no byte is sent. The request isn't changed. Accepted comes with a Task or a Reply.
+// SendMessage sends an attempt's message (A2A 1.0, section 3.1.1) and asks the agent to respond immediately. No byte is
+// sent after the attempt's deadline. The request isn't changed. Accepted comes with a Task or a Reply.
 func (c *Client) SendMessage(ctx context.Context, token outbox.Token, req *a2a.SendMessageRequest) outbox.Exchange {
 	attempt := token.Attempt()
 	switch {
@@ -102,8 +102,7 @@ func (c *Client) SendMessage(ctx context.Context, token outbox.Token, req *a2a.S
 const ProbeText = "This is a test of the connection, sent by kubectl delegation agent probe. " +
 	"Please do nothing; the task will be canceled."
 
-// SendProbe sends a message that asks for nothing, to show how an agent treats ids. It belongs to no Delegation and therefore
-// needs no token. The context must have a deadline.
+// SendProbe sends ProbeText, without a Delegation, to show how an agent treats ids. The context must have a deadline.
 func (c *Client) SendProbe(ctx context.Context, messageID, contextID string) outbox.Exchange {
 	deadline, ok := ctx.Deadline()
 	if !ok {
@@ -117,10 +116,7 @@ func (c *Client) SendProbe(ctx context.Context, messageID, contextID string) out
 func (c *Client) sendMessage(ctx context.Context, req *a2a.SendMessageRequest, deadline time.Time) outbox.Exchange {
 	ctx, cancel := context.WithDeadline(ctx, deadline)
 	defer cancel()
-	out, config := *req, a2a.SendMessageConfig{}
-	if req.Config != nil {
-		config = *req.Config
-	}
+	out, config := *req, ptr.Deref(req.Config, a2a.SendMessageConfig{})
 	config.ReturnImmediately = true
 	out.Config = &config
 	ex := c.call(ctx, &out, deadline, func(result gjson.Result) outbox.Exchange {
@@ -132,8 +128,8 @@ func (c *Client) sendMessage(ctx context.Context, req *a2a.SendMessageRequest, d
 	return ex
 }
 
-// chooseTaskOrReply returns either the task or the reply of a response that has both. If the task exists, its result is still to
-// come. But some SDKs put an id into each reply, and keep no task: then the reply is the result.
+// chooseTaskOrReply returns either the task or the reply of a response that has both. If the task exists, its result is
+// still to come. But some SDKs put an id into each reply, and keep no task: then the reply is the result.
 func (c *Client) chooseTaskOrReply(ctx context.Context, ex outbox.Exchange) outbox.Exchange {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
@@ -151,8 +147,8 @@ func (c *Client) chooseTaskOrReply(ctx context.Context, ex outbox.Exchange) outb
 	return ex
 }
 
-// GetTask reads a task with its history and artifacts (A2A 1.0, section 3.1.3). Absent says that the agent doesn't have it. If
-// the response is too large to be read, the task comes without results, as the agent lists it.
+// GetTask reads a task with its history and artifacts (A2A 1.0, section 3.1.3). Absent says that the agent doesn't have
+// it. If the response is too large to be read, the task comes without results, as the agent lists it.
 func (c *Client) GetTask(ctx context.Context, taskID string) outbox.Exchange {
 	ex := c.askForHistory(func(length *int) outbox.Exchange {
 		return c.callTask(ctx, taskID, &a2a.GetTaskRequest{ID: a2a.TaskID(taskID), HistoryLength: length})
@@ -191,30 +187,32 @@ func (c *Client) CancelTask(ctx context.Context, taskID string) outbox.Exchange 
 
 // callTask makes a call about one task that returns this task.
 func (c *Client) callTask(ctx context.Context, taskID string, params any) outbox.Exchange {
-	ex := c.call(ctx, params, time.Time{}, func(result gjson.Result) outbox.Exchange { return decodeTaskResult(result, taskID) })
+	ex := c.call(ctx, params, time.Time{}, func(result gjson.Result) outbox.Exchange {
+		return decodeTaskResult(result, taskID)
+	})
 	if ex.Outcome == outbox.Refused && ex.Reason == v1alpha1.ReasonTaskNotFound {
 		ex.Outcome = outbox.Absent
 	}
 	return ex
 }
 
-// CreatePushConfig asks the agent to push the changes of a task (A2A 1.0, section 3.1.7). It replaces a configuration of the
-// same id. Refused with the reason PushNotificationNotSupported says that the agent never pushes.
+// CreatePushConfig asks the agent to push the changes of a task (A2A 1.0, section 3.1.7). It replaces a configuration
+// of the same id. Refused with the reason PushNotificationNotSupported says that the agent never pushes.
 func (c *Client) CreatePushConfig(ctx context.Context, taskID string, config *a2a.PushConfig) outbox.Exchange {
 	params := *config
 	params.TaskID = a2a.TaskID(taskID)
 	return c.call(ctx, &params, time.Time{}, acceptAnyResult)
 }
 
-// DeletePushConfig removes a push configuration (A2A 1.0, section 3.1.10). Agents return nothing, so the outcome says little.
+// DeletePushConfig removes a push configuration (A2A 1.0, section 3.1.10). Any result counts as Accepted.
 func (c *Client) DeletePushConfig(ctx context.Context, taskID, id string) outbox.Exchange {
 	return c.call(ctx, &a2a.DeleteTaskPushConfigRequest{TaskID: a2a.TaskID(taskID), ID: id}, time.Time{}, acceptAnyResult)
 }
 
 func acceptAnyResult(gjson.Result) outbox.Exchange { return outbox.Exchange{Outcome: outbox.Accepted} }
 
-// call makes a call, judges the response and decodes the result if there is one. The params are a request type of the SDK. A
-// message has a deadline and is sent once; other calls may be repeated.
+// call makes a call, judges the response and decodes the result if there is one. The params are a request type of the
+// SDK. A message has a deadline and is sent once; other calls may be repeated.
 func (c *Client) call(
 	ctx context.Context, params any, deadline time.Time, decode func(gjson.Result) outbox.Exchange,
 ) (ex outbox.Exchange) {
@@ -245,8 +243,7 @@ func (c *Client) call(
 	return decoded
 }
 
-// recoverDecoding turns a panic into an outcome. The agent decides what is decoded, and a defect there must not end the calls to
-// other agents.
+// recoverDecoding turns a panic into an outcome, so that one agent's response can't end the calls to other agents.
 func recoverDecoding(ctx context.Context, ex *outbox.Exchange) {
 	if p := recover(); p != nil {
 		log.FromContext(ctx).Error(fmt.Errorf("panic: %T", p), "A response can't be decoded", "stack", string(debug.Stack()))

@@ -32,9 +32,8 @@ const (
 	maxParts     = 100_000
 )
 
-// decodeSendResult returns the Exchange for the result of SendMessage. The message had the id messageID, and named taskID if it
-// continues a task. A task is looked for first: the id of work that has begun must not get lost. A reply that names a new task
-// comes with both.
+// decodeSendResult decodes the response to the message messageID, which continues taskID unless that is empty. A task
+// wins over a reply, so that the id of begun work isn't lost. A reply that names a new task yields both.
 func decodeSendResult(result gjson.Result, messageID, taskID string) outbox.Exchange {
 	if task := findObject(result, isTask); task != nil {
 		return decodeTaskResult(result, taskID)
@@ -92,7 +91,7 @@ func rejectResult(result gjson.Result) outbox.Exchange {
 // wrappers are the members in which agents and gateways put a result.
 var wrappers = []string{"result", "response", "payload", "data", "task", "message"}
 
-// findObject returns the outermost object that is accepted: the value itself or one in its wrappers. It is nil if there is none.
+// findObject returns the outermost accepted object, which is the value itself or in its wrappers, or nil.
 func findObject(value gjson.Result, accept func(object) bool) object {
 	return findWrapped(value, accept, 4)
 }
@@ -137,8 +136,7 @@ func readContent(value gjson.Result) object {
 	return readObject(value)
 }
 
-// decodeTask reads a task (A2A 1.0, section 4.1.1; A2A 0.3, section 6.1) without its results. Of the history only the ids of the
-// messages are kept.
+// decodeTask reads a task (A2A 1.0, section 4.1.1; A2A 0.3, section 6.1) with its history's ids, but no results.
 func decodeTask(o object) outbox.Task {
 	status := o.object("status")
 	task := outbox.Task{
@@ -171,14 +169,13 @@ func decodeTask(o object) outbox.Task {
 	return task
 }
 
-// decodeResults adds what the work produced. Artifacts that share an id are chunks of one (A2A 1.0, section 4.1.7), unless their
-// names differ.
+// decodeResults adds a task's results. Artifacts of the same id and name are chunks of one (A2A 1.0, section 4.1.7).
 func decodeResults(o object, task *outbox.Task) {
 	left := maxParts
 	message, about := readContent(o.object("status").get("message")), resultMetadata{}
 	task.MessageParts, left = decodeParts(message, left)
 	about.add(message, "")
-	if metadata := o.get("metadata"); metadata.IsObject() && len(readObject(metadata)) > 0 {
+	if metadata := o.get("metadata"); len(readObject(metadata)) > 0 {
 		task.Metadata = compactJSON(metadata.Raw)
 	}
 	positions, number := map[string]int{}, 0
@@ -224,7 +221,7 @@ func decodeResults(o object, task *outbox.Task) {
 // resultMetadata are JSON objects with what an agent says about messages and artifacts besides their contents.
 type resultMetadata [][]byte
 
-// add adds what a message or an artifact says about itself and its parts, which have their numbers. A message has no artifactID.
+// add adds the metadata of a message or an artifact, and of its parts by number. A message has no artifactID.
 func (m *resultMetadata) add(content object, artifactID string) {
 	about, parts, number := readMetadata(content), map[int]any{}, 0
 	content.forEach("parts", func(value gjson.Result) bool {
@@ -268,8 +265,8 @@ func (m *resultMetadata) encode() []outbox.ArtifactPart {
 	return []outbox.ArtifactPart{{Filename: "metadata.json", MediaType: "application/json", Text: true, Content: list}}
 }
 
-// findReport returns the last message of a task's history if it is the agent's, or nil. Some agents report in an update, and then
-// complete the task without a message.
+// findReport returns the last message of a task's history if it is the agent's, or nil. Some agents report in an
+// update, and then complete the task without a message.
 func findReport(task object, taskID string) object {
 	var last gjson.Result
 	task.forEach("history", func(message gjson.Result) bool {
@@ -283,8 +280,8 @@ func findReport(task object, taskID string) object {
 	return message
 }
 
-// dropPartialResults removes what may be cut off from a response that is too large. The state and the ids at its beginning are
-// right. An unfinished history would prove the absence of messages.
+// dropPartialResults removes what may be cut off from a response that is too large. The state and the ids at its
+// beginning are right. An unfinished history would prove the absence of messages.
 func dropPartialResults(ex outbox.Exchange) outbox.Exchange {
 	if ex.Outcome != outbox.Accepted || ex.Task == nil {
 		return ambiguous(v1alpha1.ReasonResponseTooLarge, "the response is larger than 32 MiB")
@@ -308,8 +305,8 @@ func decodeParts(o object, left int) ([]outbox.ArtifactPart, int) {
 	return parts, max(left, 0)
 }
 
-// decodePart reads a part (A2A 1.0, section 4.1.6; A2A 0.3, section 6.5). Some agents put several contents into one, such as a
-// file and a text about it: each becomes a part. One that isn't understood is kept whole, as data.
+// decodePart reads a part (A2A 1.0, section 4.1.6; A2A 0.3, section 6.5). Some agents put several contents into one,
+// such as a file and a text about it: each becomes a part. One that isn't understood is kept whole, as data.
 func decodePart(value gjson.Result) []outbox.ArtifactPart {
 	if value.Type == gjson.String {
 		return []outbox.ArtifactPart{{MediaType: "text/plain", Text: true, Content: []byte(value.String())}}
@@ -320,7 +317,7 @@ func decodePart(value gjson.Result) []outbox.ArtifactPart {
 		content = file
 	}
 	filename := cleanName(cmp.Or(content.text("filename"), content.text("name")))
-	whole := []outbox.ArtifactPart{{MediaType: "application/json", Filename: filename, Text: true, Content: compactJSON(value.Raw)}}
+	whole := []outbox.ArtifactPart{makeJSONPart(value, filename)}
 	if !slices.Contains([]string{"", "text", "file", "data"}, cmp.Or(o.text("kind"), o.text("type"))) {
 		return whole
 	}
@@ -336,7 +333,7 @@ func decodePart(value gjson.Result) []outbox.ArtifactPart {
 		if inner := data.Get("value"); o.object("metadata").get("data_part_compat").Bool() && inner.Exists() {
 			data = inner // the Go SDK puts what is no object into one for A2A 0.3
 		}
-		parts = append(parts, outbox.ArtifactPart{MediaType: "application/json", Text: true, Content: compactJSON(data.Raw)})
+		parts = append(parts, makeJSONPart(data, ""))
 	}
 	if content.has("raw") || content.has("bytes") {
 		raw, ok := decodeBase64(cmp.Or(content.get("raw").String(), content.get("bytes").String()))
@@ -358,7 +355,8 @@ func decodePart(value gjson.Result) []outbox.ArtifactPart {
 	if len(filled) > 0 {
 		parts = filled
 	}
-	mediaType := strings.Clone(truncate(CleanLine(cmp.Or(content.text("mediaType"), content.text("mimeType"))), maxMediaType))
+	mediaType := CleanLine(cmp.Or(content.text("mediaType"), content.text("mimeType")))
+	mediaType = strings.Clone(truncate(mediaType, maxMediaType))
 	for i := range parts {
 		part := &parts[i]
 		if part.Text && len(parts) > 1 {
@@ -370,6 +368,10 @@ func decodePart(value gjson.Result) []outbox.ArtifactPart {
 		}
 	}
 	return parts
+}
+
+func makeJSONPart(v gjson.Result, filename string) outbox.ArtifactPart {
+	return outbox.ArtifactPart{MediaType: "application/json", Filename: filename, Text: true, Content: compactJSON(v.Raw)}
 }
 
 // compactJSON copies JSON without spaces. Numbers keep their digits.
@@ -400,8 +402,8 @@ func readPreview(message object, limit int) string {
 	return strings.Clone(shorten(strings.Join(lines, "\n"), limit))
 }
 
-// decodeState reads a state in any spelling: completed, CANCELLED, input-required, TASK_STATE_WORKING, or the number of the
-// protobuf enum. One that the specification doesn't know is kept as it is. It is "" if there is none.
+// decodeState reads a state in any spelling: completed, CANCELLED, input-required, TASK_STATE_WORKING, or the number of
+// the protobuf enum. One that the specification doesn't know is kept as it is. It is "" if there is none.
 func decodeState(value gjson.Result) v1alpha1.TaskState {
 	text := truncate(CleanLine(value.String()), maxState)
 	if value.Type == gjson.Number {
@@ -425,8 +427,8 @@ func decodeState(value gjson.Result) v1alpha1.TaskState {
 	return v1alpha1.TaskState(strings.Clone(text))
 }
 
-// decodeTime reads a time of RFC 3339, or as Python and SQL write it. Without a time zone it is UTC. A number is Unix time in
-// seconds or milliseconds, from 2001 to 2286. The time is zero for anything else, and for years that the API server refuses.
+// decodeTime reads RFC 3339, or a time as Python and SQL write it; UTC by default. A number is Unix time in seconds or
+// milliseconds, from 2001 to 2286. Anything else, and a year that the API server refuses, is the zero time.
 func decodeTime(text string) time.Time {
 	text = strings.Replace(strings.ToUpper(text), " ", "T", 1)
 	for _, layout := range []string{time.RFC3339, "2006-01-02T15:04:05Z0700", "2006-01-02T15:04:05"} {

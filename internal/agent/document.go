@@ -14,11 +14,10 @@ import (
 
 const maxKeySetBytes = 256 << 10 // an RSA key of 4096 bits takes less than 1 KiB
 
-// ErrKeysUnavailable says that no key set could be read. The cause is wrapped too, such as an error of Network.DialContext.
+// ErrKeysUnavailable says that no key set could be read. The cause is wrapped too.
 var ErrKeysUnavailable = errors.New("the keys are not available")
 
-// FetchKeySet reads a JWK set (RFC 7517, section 5). It follows no redirects and reads at most 256 KiB. The context bounds the
-// time. Errors wrap ErrKeysUnavailable.
+// FetchKeySet reads a JWK set (RFC 7517) of at most 256 KiB, without redirects. Errors wrap ErrKeysUnavailable.
 func FetchKeySet(ctx context.Context, n Network, keysURL string) ([]byte, error) {
 	u, err := url.Parse(keysURL)
 	if err != nil || u.Host == "" || u.Scheme != "https" || u.User != nil {
@@ -40,7 +39,7 @@ type statusError string
 // Error implements error.
 func (e statusError) Error() string { return string(e) }
 
-// networkError has the text of an error on one line and without control characters: a server may have written a part of it.
+// networkError cleans the text of an error, since a server may have written a part of it.
 type networkError struct{ error }
 
 // Error implements error.

@@ -139,8 +139,7 @@ func (c *Client) adaptToPath() (tenant string, escape func(a2a.TaskID) a2a.TaskI
 	return c.config.Interface.Tenant, func(id a2a.TaskID) a2a.TaskID { return id }
 }
 
-// escapeTaskID escapes an id twice, since the SDK parses the path that it puts the id into. An agent's id such as "../x" would
-// lead to another path of the host otherwise.
+// escapeTaskID keeps an id such as "../x" from changing the path. It escapes twice, since the SDK unescapes once.
 func escapeTaskID(id a2a.TaskID) a2a.TaskID {
 	escaped := strings.ReplaceAll(url.QueryEscape(string(id)), "+", "%20")
 	if strings.Trim(escaped, ".") == "" {
@@ -164,7 +163,7 @@ func turnNamedTextsIntoFiles(message *a2a.Message) *a2a.Message {
 	return &out
 }
 
-// completeREST adds what the SDK leaves out: the query of the endpoint's URL, and the body that some servers want with a POST.
+// completeREST adds what the SDK leaves out: the endpoint's query, and the body that some servers want with a POST.
 func (c *Client) completeREST(req *request) {
 	req.operation = strings.TrimPrefix(req.url.Path, strings.TrimRight(c.url.Path, "/"))
 	query := c.url.Query()
@@ -231,8 +230,7 @@ func (r *recorder) Invoke(_ context.Context, method string, message, response an
 	return errRecorded
 }
 
-// DescribeGetTask returns the request that reads a task, for people who make it by hand: method, URL and JSON body, without
-// credentials. It is empty if the text is longer than 8 KiB.
+// DescribeGetTask returns method, URL and body of a GetTask request, without credentials; "" if over 8 KiB.
 func (c *Client) DescribeGetTask(taskID string) string {
 	req, err := c.encode(context.Background(), &a2a.GetTaskRequest{ID: a2a.TaskID(taskID)})
 	if err != nil {

@@ -31,11 +31,11 @@ type response struct {
 	err    error
 	reason string
 	sent   bool
-	// status is the HTTP status. A gRPC status counts as the HTTP status that google.rpc.Code gives for it. label names either.
+	// status is the HTTP status, or the one that httpStatuses gives for a gRPC status. label names either.
 	status int
 	label  string
 	header http.Header
-	// body is JSON as far as it was read. incomplete is the reason why it isn't all; tooLarge, that it is the first 32 MiB.
+	// body is the JSON that was read. incomplete says why it isn't all. tooLarge says that it was cut at 32 MiB.
 	body       string
 	incomplete string
 	tooLarge   bool
@@ -65,8 +65,8 @@ func (c *Client) exchange(ctx context.Context, req *request, memory *reservation
 	return resp
 }
 
-// addCredentials returns a copy of the header with the credentials, and the credentials alone. Authorize gets a request of its
-// own, so that it can't change where the message goes.
+// addCredentials returns a copy of the header with the credentials, and the credentials alone. Authorize gets a request
+// of its own, so that it can't change where the message goes.
 func (c *Client) addCredentials(ctx context.Context, header http.Header) (all, credentials http.Header, err error) {
 	if c.config.Authorize == nil {
 		return header.Clone(), nil, nil
@@ -89,8 +89,7 @@ func (c *Client) addCredentials(ctx context.Context, header http.Header) (all, c
 	return all, form.Header, nil
 }
 
-// renewCredentials reports whether there are other credentials than those that an agent didn't accept. They don't help if the
-// agent knows the caller and denies it (403).
+// renewCredentials reports whether new credentials replace the rejected ones. They don't help after a 403.
 func (c *Client) renewCredentials(ex outbox.Exchange, rejected http.Header) bool {
 	isUnauthenticated := ex.Outcome == outbox.Unauthorized &&
 		(ex.Reason == nameStatus(http.StatusUnauthorized) || ex.Reason == reasonUnauthenticated)
@@ -102,7 +101,7 @@ func (c *Client) exchangeHTTP(ctx context.Context, req *request, header http.Hea
 	transport := c.calls
 	body := io.Reader(bytes.NewReader(req.body))
 	if req.isMessage() {
-		// On a new connection the server can't have closed it meanwhile, and net/http can't repeat a body that it can't rewind.
+		// The server may have closed a reused connection. net/http can't repeat a body that it can't rewind.
 		transport = newTransport(c.dialUntil(req.deadline))
 		transport.DisableKeepAlives = true
 		defer transport.CloseIdleConnections()
@@ -155,19 +154,17 @@ func (r *response) read(ctx context.Context, body io.Reader) {
 		return // the body is the connection, which has no end
 	}
 	var text strings.Builder
-	n, err := io.CopyN(&text, body, maxFreeBytes)
+	_, err := io.CopyN(&text, body, maxFreeBytes)
 	if err == nil {
 		text.Grow(maxResponseBytes) // as reserved: a buffer that grows would take twice as much
-		var more int64
-		more, err = io.Copy(&text, io.LimitReader(body, maxResponseBytes-maxFreeBytes+1))
-		n += more
+		_, err = io.Copy(&text, io.LimitReader(body, maxResponseBytes-maxFreeBytes+1))
 	}
 	if errors.Is(err, io.EOF) {
 		err = nil
 	}
 	r.body = text.String()
 	switch {
-	case n > maxResponseBytes:
+	case text.Len() > maxResponseBytes:
 		r.tooLarge = true
 	case err != nil && ctx.Err() != nil:
 		r.incomplete = nameCancellation(ctx)
@@ -181,8 +178,8 @@ type DialFunc func(ctx context.Context, network, address string) (net.Conn, erro
 
 // Network is how connections are made.
 type Network struct {
-	// DialContext makes all connections, such as egress.Policy.DialContext; nil for a net.Dialer that connects anywhere. No proxy
-	// is used, whatever the environment says, so DialContext sees the agent's own host.
+	// DialContext makes all connections, such as egress.Policy.DialContext; nil for a net.Dialer that connects anywhere.
+	// No proxy is used, whatever the environment says, so DialContext sees the agent's own host.
 	DialContext DialFunc
 	// TLS configures HTTPS; nil for the default.
 	TLS *tls.Config
@@ -190,7 +187,7 @@ type Network struct {
 
 const maxHeaderBytes = 256 << 10
 
-// newTransport returns a transport without a proxy and without a timeout for the whole exchange, which the context bounds.
+// newTransport returns a transport without a proxy. Only the context bounds the whole exchange.
 func newTransport(n Network) *http.Transport {
 	return &http.Transport{
 		DialContext:            n.dial,
@@ -213,8 +210,8 @@ func (n Network) dial(ctx context.Context, network, address string) (net.Conn, e
 
 var errAttemptExpired = errors.New("the attempt's deadline is over")
 
-// dialUntil returns the client's network with connections that write nothing after a deadline. The context alone would let a
-// process that was stopped meanwhile write a little late, when others may have decided that the message never arrived.
+// dialUntil returns a network whose connections write nothing after a deadline. With the context alone, a paused
+// process could still write after others have decided that the message never arrived.
 func (c *Client) dialUntil(deadline time.Time) Network {
 	return Network{TLS: c.config.TLS, DialContext: func(ctx context.Context, network, address string) (net.Conn, error) {
 		conn, err := c.config.dial(ctx, network, address)
@@ -238,9 +235,8 @@ func (c *expiringConn) Write(b []byte) (int, error) {
 	return c.Conn.Write(b)
 }
 
-// readCertificateRefusal returns the alert by which a server refused the client's certificate, or nil. In TLS 1.3 the client may
-// write its message before it learns that. The server reads the message only after the handshake, so it doesn't have it. The
-// connection is of no use afterwards.
+// readCertificateRefusal returns the server's alert about the client's certificate, or nil, and spoils the connection.
+// In TLS 1.3 the client may write its message before the alert arrives, but the server never reads it.
 func readCertificateRefusal(conn net.Conn) error {
 	secure, ok := conn.(*tls.Conn)
 	if !ok || secure.ConnectionState().Version < tls.VersionTLS13 {

@@ -94,8 +94,8 @@ func (c *Client) explainGRPCFailure(ctx context.Context, err error, seen *grpcEv
 	return resp
 }
 
-// httpStatuses has the HTTP statuses that google.rpc.Code gives for gRPC's. The others count as 500, which proves nothing:
-// servers use ABORTED and ALREADY_EXISTS for other causes than a first copy in progress.
+// httpStatuses has the HTTP statuses that google.rpc.Code gives for gRPC's. The others count as 500, which proves
+// nothing: servers use ABORTED and ALREADY_EXISTS for other causes than a first copy in progress.
 var httpStatuses = map[codes.Code]int{
 	codes.InvalidArgument:    http.StatusBadRequest,
 	codes.FailedPrecondition: http.StatusBadRequest,
@@ -137,12 +137,11 @@ func (r *response) readStatus(s *status.Status, req *request) {
 	case s.Code() == codes.Unimplemented && isListing:
 		details = append(details, json.RawMessage(`{"reason":"METHOD_NOT_FOUND","domain":"a2a-protocol.org"}`))
 	}
-	body, _ := json.Marshal(map[string]any{"message": s.Message(), "details": details}) // strings and JSON always have a JSON form
+	body, _ := json.Marshal(map[string]any{"message": s.Message(), "details": details}) // can't fail
 	r.body = string(body)
 }
 
-// dialGRPC returns a gRPC connection that is made when it is first used. It doesn't repeat calls. maxBytes is the limit of a
-// response, or of an event.
+// dialGRPC returns a gRPC client that connects on first use and never retries. maxBytes limits a response or an event.
 func dialGRPC(u *url.URL, n Network, maxBytes int, options ...grpc.DialOption) (*grpc.ClientConn, error) {
 	security := insecure.NewCredentials()
 	if u.Scheme == "https" {
@@ -178,7 +177,7 @@ type grpcEvidence struct {
 	dialError atomic.Pointer[error]
 }
 
-// observe returns a network that notes why there is no connection, and whose connections are read through another reader.
+// observe returns a network that records dial errors and reads its connections through wrap.
 func (e *grpcEvidence) observe(n Network, wrap func(io.Reader) io.Reader) Network {
 	return Network{TLS: n.TLS, DialContext: func(ctx context.Context, network, address string) (net.Conn, error) {
 		conn, err := n.dial(ctx, network, address)
@@ -257,8 +256,8 @@ func countFields(message []byte, of protoreflect.MessageDescriptor, left, depth 
 	return left
 }
 
-// marshalJSON returns the JSON form of a message, which it clears. protojson refuses a whole message for a NaN in its data or a
-// time after the year 9999, so these are replaced.
+// marshalJSON returns the JSON form of a message, which it clears. protojson refuses a whole message for a NaN in its
+// data or a time after the year 9999, so these are replaced.
 func marshalJSON(m proto.Message) (string, error) {
 	buffer := make([]byte, 0, proto.Size(m)*9/8) // most of a large message is text, which has the same size in JSON
 	text, err := protojson.MarshalOptions{}.MarshalAppend(buffer, m)

@@ -4,6 +4,7 @@
 package agent
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net"
@@ -22,16 +23,17 @@ const (
 	bindingGRPC    = string(a2a.TransportProtocolGRPC)
 )
 
-// protocols are the bindings and versions that the operator speaks, best first. Most agents implement JSONRPC. A2A 0.3 comes
-// last: it has no ListTasks.
-var protocols = [][2]string{{bindingJSONRPC, "1.0"}, {bindingREST, "1.0"}, {bindingGRPC, "1.0"}, {bindingJSONRPC, "0.3"}}
+// protocols are what the operator speaks, best first. Most agents implement JSONRPC. A2A 0.3 has no ListTasks.
+var protocols = [][2]string{
+	{bindingJSONRPC, "1.0"}, {bindingREST, "1.0"}, {bindingGRPC, "1.0"}, {bindingJSONRPC, "0.3"},
+}
 
 func rankProtocol(i v1alpha1.AgentInterface) int {
 	return slices.Index(protocols, [2]string{i.ProtocolBinding, i.ProtocolVersion})
 }
 
-// SelectInterface returns the best interface of a card that was read for a RemoteAgent, with an absolute URL and the names that
-// the API uses. If there is none, the error says why for each interface, and what to do.
+// SelectInterface returns the best interface of a card that was read for a RemoteAgent, with an absolute URL and the
+// names that the API uses. If there is none, the error says why for each interface, and what to do.
 func SelectInterface(card *Card, ra *v1alpha1.RemoteAgent) (v1alpha1.AgentInterface, error) {
 	source, err := url.Parse(card.Status.URL)
 	if err != nil {
@@ -56,13 +58,10 @@ func SelectInterface(card *Card, ra *v1alpha1.RemoteAgent) (v1alpha1.AgentInterf
 		byRank := func(a, b v1alpha1.AgentInterface) int { return rankProtocol(a) - rankProtocol(b) }
 		return slices.MinFunc(usable, byRank), nil
 	}
-	if problems == nil {
-		problems = []string{"it lists none"}
-	}
 	return v1alpha1.AgentInterface{}, fmt.Errorf("the agent card offers no usable interface: %s; correct the card, "+
 		"or set spec.interfaces, which wins over it, such as "+
 		`[{url: https://finance.example.com/a2a, protocolBinding: JSONRPC, protocolVersion: "1.0"}]`,
-		truncate(strings.Join(problems, "; "), maxDetail/2))
+		truncate(cmp.Or(strings.Join(problems, "; "), "it lists none"), maxDetail/2))
 }
 
 // describeInterface names an interface in an error, without secrets that its URL may have.
@@ -74,13 +73,13 @@ func describeInterface(i v1alpha1.AgentInterface) string {
 	return CleanLine(fmt.Sprintf("%.32s %.32s at %.256s", i.ProtocolBinding, i.ProtocolVersion, address))
 }
 
-// normalizeInterface returns an interface as the API has it, and its URL, or an error if the operator can't use it. source is the
-// card's URL.
+// normalizeInterface returns a usable interface in the API's spelling, and its URL. source is the card's URL.
 func normalizeInterface(i v1alpha1.AgentInterface, source *url.URL) (v1alpha1.AgentInterface, *url.URL, error) {
 	i.ProtocolBinding, i.ProtocolVersion = normalizeBinding(i.ProtocolBinding), normalizeVersion(i.ProtocolVersion)
 	switch {
 	case rankProtocol(i) < 0:
-		return i, nil, errors.New("the operator speaks JSONRPC, HTTP+JSON and GRPC of version 1.x, and JSONRPC of 0.2 and 0.3")
+		return i, nil, errors.New(
+			"the operator speaks JSONRPC, HTTP+JSON and GRPC of version 1.x, and JSONRPC of 0.2 and 0.3")
 	case i.Tenant != "" && i.ProtocolVersion == "0.3":
 		return i, nil, errors.New("A2A 0.3 has no tenants")
 	case len(i.Tenant) > maxName:
@@ -99,7 +98,7 @@ func normalizeInterface(i v1alpha1.AgentInterface, source *url.URL) (v1alpha1.Ag
 // maxURL is the limit of a URL in the API, in bytes.
 const maxURL = 2048
 
-// normalizeBinding returns the API's name of a binding, or "" if it is unknown. An empty name is JSONRPC, as in A2A 0.3.
+// normalizeBinding returns the API's name of a binding, or "" if unknown. An empty name is JSONRPC, as in A2A 0.3.
 func normalizeBinding(name string) string {
 	switch strings.ReplaceAll(normalizeName(name), " ", "") {
 	case "", "jsonrpc", "jsonrpc2.0":
@@ -112,8 +111,7 @@ func normalizeBinding(name string) string {
 	return ""
 }
 
-// normalizeVersion returns the version that the operator speaks with an agent of this version: "1.0", "0.3", or "" for none.
-// A2A 0.2 has the methods of 0.3.
+// normalizeVersion returns the version to speak: "1.0", "0.3", or "" for none. A2A 0.2 has the methods of 0.3.
 func normalizeVersion(version string) string {
 	numbers := strings.Split(strings.TrimPrefix(strings.ToLower(strings.TrimSpace(version)), "v"), ".")
 	switch {
@@ -178,8 +176,5 @@ func isSameOrigin(a, b *url.URL) bool {
 }
 
 func portOf(u *url.URL) string {
-	if u.Port() != "" {
-		return u.Port()
-	}
-	return map[string]string{"http": "80", "https": "443"}[u.Scheme]
+	return cmp.Or(u.Port(), map[string]string{"http": "80", "https": "443"}[u.Scheme])
 }

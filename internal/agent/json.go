@@ -23,8 +23,8 @@ var errNotJSON = errors.New("the body is not JSON")
 // hyphens, so contextId, context_id and ContextID are one name. The members share memory with the response.
 type object map[string]gjson.Result
 
-// parseJSON parses a response body. It accepts a byte order mark, and the numbers NaN and Infinity, which Python writes and
-// JSON doesn't have: they become strings. gjson.Valid would call itself for each of 32 Mi brackets, and end the process.
+// parseJSON parses a response body. It accepts a byte order mark, and turns Python's NaN and Infinity into strings. It
+// avoids gjson.Valid, whose recursion would overflow the stack on 32 Mi brackets.
 func parseJSON(text string) (gjson.Result, error) {
 	text = strings.TrimPrefix(text, "\uFEFF")
 	if !json.Valid([]byte(text)) {
@@ -79,18 +79,12 @@ func (o object) get(name string) gjson.Result { return o[normalizeName(name)] }
 func (o object) has(name string) bool { return o.get(name).Type != gjson.Null }
 
 // text returns a member that is a string, or "" for any other.
-func (o object) text(name string) string {
-	if member := o.get(name); member.Type == gjson.String {
-		return member.String()
-	}
-	return ""
-}
+func (o object) text(name string) string { return o.get(name).Str }
 
 // object returns a member that is an object, or nil for any other.
 func (o object) object(name string) object { return readObject(o.get(name)) }
 
-// forEach calls visit for each element of a member that is an array, until it returns false. Agents leave out the brackets around
-// a single element, so any other value is one.
+// forEach visits the elements of a member until visit returns false. A value that isn't an array is one element.
 func (o object) forEach(name string, visit func(element gjson.Result) bool) {
 	switch list := o.get(name); {
 	case list.IsArray():

@@ -4,11 +4,11 @@
 package agent
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net/http"
 	"net/url"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -20,8 +20,8 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
 )
 
-// judge decides what a response proves, in the order of precedence. Accepted comes with a result that is still to be decoded.
-// The text of an error decides nothing. Whatever proves nothing is Ambiguous.
+// judge decides what a response proves, in the order of precedence. Accepted comes with a result that is still to be
+// decoded. The text of an error decides nothing. Whatever proves nothing is Ambiguous.
 func judge(req *request, resp response, now time.Time) (gjson.Result, outbox.Exchange) {
 	body := readBody(req, resp)
 	if resp.tooLarge && !body.result.Exists() {
@@ -73,7 +73,7 @@ func judge(req *request, resp response, now time.Time) (gjson.Result, outbox.Exc
 	case status < 300:
 		return outcome(outbox.Ambiguous, v1alpha1.ReasonUnexpectedStatus)
 
-	// These two have the request made elsewhere, unchanged (RFC 9110, section 15.4). The others may follow work that was done.
+	// These two ask for the same request elsewhere (RFC 9110, section 15.4). Other redirects may follow finished work.
 	case status == http.StatusTemporaryRedirect, status == http.StatusPermanentRedirect:
 		return outcome(outbox.WrongEndpoint, v1alpha1.ReasonRedirected)
 	case status < 400:
@@ -88,9 +88,8 @@ func judge(req *request, resp response, now time.Time) (gjson.Result, outbox.Exc
 
 // saysRefused reports whether an HTTP status alone says that the request was not acted on.
 func saysRefused(status int) bool {
-	return slices.Contains([]int{
-		http.StatusBadRequest, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType, http.StatusUnprocessableEntity,
-	}, status)
+	return status == http.StatusBadRequest || status == http.StatusRequestEntityTooLarge ||
+		status == http.StatusUnsupportedMediaType || status == http.StatusUnprocessableEntity
 }
 
 // judgeEncoding judges a call that the SDK didn't encode. ListTasks in A2A 0.3 is refused, as by an agent without it.
@@ -115,8 +114,8 @@ type protocolError struct {
 	reason  string
 }
 
-// protocolErrors are the errors of JSON-RPC 2.0 (section 5.1) and A2A 1.0 (section 5.4). JSON-RPC identifies them by code, the
-// other bindings by the reason of an ErrorInfo.
+// protocolErrors are the errors of JSON-RPC 2.0 (section 5.1) and A2A 1.0 (section 5.4). JSON-RPC identifies them by
+// code, the other bindings by the reason of an ErrorInfo.
 var protocolErrors = []protocolError{
 	{-32700, "PARSE_ERROR", outbox.Refused, "ParseError"},
 	{-32600, "INVALID_REQUEST", outbox.Refused, "InvalidRequest"},
@@ -214,8 +213,8 @@ func (r response) isEventStream() bool {
 	return strings.HasPrefix(strings.ToLower(r.header.Get("Content-Type")), "text/event-stream")
 }
 
-// selectEvent returns the data of the last event with a task, or else of the last one with a message, or else of the first. An
-// error after other events doesn't say that the request was refused.
+// selectEvent returns the data of the last event with a task, or else of the last one with a message, or else of the
+// first. An error after other events doesn't say that the request was refused.
 func selectEvent(stream string) (gjson.Result, error) {
 	selected, priority := gjson.Result{}, -1
 	for event := range strings.SplitSeq(strings.ReplaceAll(stream, "\r\n", "\n"), "\n\n") {
@@ -245,8 +244,7 @@ func selectEvent(stream string) (gjson.Result, error) {
 	return selected, nil
 }
 
-// readError reads an error of JSON-RPC or of AIP-193. The error is nil if it names none of the protocol: then the HTTP status
-// decides.
+// readError reads an error of JSON-RPC or AIP-193. If it isn't a protocol error, err is nil and the status decides.
 func readError(req *request, status int, value gjson.Result) body {
 	o := readObject(value)
 	out := body{reason: v1alpha1.ReasonInvalidResponse, text: o.text("message"), code: o.get("code").Int()}
@@ -376,9 +374,6 @@ func limitRetryAfter(d time.Duration) time.Duration { return min(max(d, 0), maxR
 
 // nameStatus returns an HTTP status in CamelCase: 502 is BadGateway.
 func nameStatus(status int) string {
-	text := http.StatusText(status)
-	if text == "" {
-		return "HTTPStatus" + strconv.Itoa(status)
-	}
+	text := cmp.Or(http.StatusText(status), "HTTPStatus"+strconv.Itoa(status))
 	return strings.NewReplacer(" ", "", "-", "", "'", "").Replace(text)
 }

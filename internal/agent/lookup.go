@@ -29,15 +29,14 @@ const (
 	maxTasksRead = 50
 )
 
-// An agent that refuses a historyLength is asked for the next one; 0 stands for none. One whose pages are too large is asked for
-// smaller ones. The client remembers what worked.
+// An agent that refuses a historyLength is asked for the next one; 0 stands for none. One whose pages are too large is
+// asked for smaller ones. The client remembers what worked.
 var (
 	historyLengths = []int{1000, 100, 10, 0}
 	pageSizes      = []int{100, 10}
 )
 
-// askForHistory makes a call with the largest historyLength that the agent takes. History is always asked for, since some
-// servers show none otherwise.
+// askForHistory calls with the largest historyLength that the agent accepts. Some agents show no history by default.
 func (c *Client) askForHistory(call func(length *int) outbox.Exchange) outbox.Exchange {
 	first := int(c.historyStep.Load())
 	for step := first; ; step++ {
@@ -57,17 +56,17 @@ func (c *Client) askForHistory(call func(length *int) outbox.Exchange) outbox.Ex
 	}
 }
 
-// showsAllMessages reports whether a message that is missing in a task's history isn't the task's. An agent may show the newest
-// messages only.
+// showsAllMessages reports whether a task's history is complete. An agent may show the newest messages only.
 func (c *Client) showsAllMessages(t *outbox.Task) bool {
 	return len(t.History) > 0 && len(t.History)+len(t.Cited) < historyLengths[c.historyStep.Load()]
 }
 
-// FindTask searches the agent's tasks (A2A 1.0, section 3.1.4) for a message, by its id in their histories. It searches the
-// query's context, or without one the tasks that changed after the query's time.
+// FindTask searches the agent's tasks (A2A 1.0, section 3.1.4) for a message, by its id in their histories. It searches
+// the query's context, or without one the tasks that changed after the query's time.
 //   - Accepted comes with the task and its results. Of several it is the oldest, and Others has the ids of the rest.
-//   - Absent says that two passes in a row over all pages saw the same tasks, and none with the message. A listing that changes
-//     while it is read loses entries. The reason is HistoryMissing if a task could have the message without showing it.
+//   - Absent says that two passes in a row over all pages saw the same tasks, and none with the message. A listing that
+//     changes while it is read loses entries. The reason is HistoryMissing if a task could have the message without
+//     showing it.
 //   - Refused with the reason LookupUnsupported says that the agent lists no tasks to this caller.
 func (c *Client) FindTask(ctx context.Context, q outbox.Query) outbox.Exchange {
 	var previous []string
@@ -83,11 +82,12 @@ func (c *Client) FindTask(ctx context.Context, q outbox.Query) outbox.Exchange {
 		}
 		previous = ids
 	}
-	return ambiguous(v1alpha1.ReasonListingChanged, fmt.Sprintf("the agent's tasks changed during each of %d passes", maxPasses))
+	return ambiguous(v1alpha1.ReasonListingChanged,
+		fmt.Sprintf("the agent's tasks changed during each of %d passes", maxPasses))
 }
 
-// searchTasks makes one pass over all pages. It returns the ids of all tasks, the tasks that have the message, and the ids of
-// those that may have it without showing it. Matches count even if a later page fails.
+// searchTasks makes one pass over all pages. It returns the ids of all tasks, the tasks that have the message, and the
+// ids of those that may have it without showing it. Matches count even if a later page fails.
 func (c *Client) searchTasks(ctx context.Context, q outbox.Query) (
 	ids []string, matches []outbox.Task, unclear []string, ex outbox.Exchange,
 ) {
@@ -118,8 +118,8 @@ func sortUnique(list []string) []string {
 	return slices.Compact(list)
 }
 
-// readFoundTask returns the oldest match as GetTask shows it: a listing has no artifacts. A finished task is not reported without
-// them unless the agent refuses to show it.
+// readFoundTask returns the oldest match as GetTask shows it: a listing has no artifacts. A finished task is not
+// reported without them unless the agent refuses to show it.
 func (c *Client) readFoundTask(ctx context.Context, matches []outbox.Task) outbox.Exchange {
 	found := reportOldest(matches)
 	listed := found.Task
@@ -153,8 +153,8 @@ func reportOldest(matches []outbox.Task) outbox.Exchange {
 	return ex
 }
 
-// searchUnclearTasks reads the tasks that may have the message without showing it in the listing. Nothing is absent as long as
-// one of them may have it. With one match the others may fail.
+// searchUnclearTasks reads the tasks that may have the message without showing it in the listing. Nothing is absent as
+// long as one of them may have it. With one match the others may fail.
 func (c *Client) searchUnclearTasks(ctx context.Context, q outbox.Query, unclear []string, listed int) outbox.Exchange {
 	isMissing := len(unclear) > maxTasksRead
 	var matches []outbox.Task
@@ -183,7 +183,7 @@ func (c *Client) searchUnclearTasks(ctx context.Context, q outbox.Query, unclear
 		Detail: fmt.Sprintf("none of the %d tasks that the agent lists has the message", listed)}
 }
 
-// getListedTask returns a task from the agent's listing, which leaves results out. If it isn't there, unread is returned.
+// getListedTask returns a task from the agent's listing, which has no results, or unread if it isn't listed.
 func (c *Client) getListedTask(ctx context.Context, taskID string, unread outbox.Exchange) outbox.Exchange {
 	ex := c.listTasks(ctx, a2a.ListTasksRequest{HistoryLength: new(0)}, func(tasks []outbox.Task) *outbox.Exchange {
 		at := slices.IndexFunc(tasks, func(t outbox.Task) bool { return t.ID == taskID })
@@ -199,12 +199,12 @@ func (c *Client) getListedTask(ctx context.Context, taskID string, unread outbox
 	return ex
 }
 
-// ListChanges lists the tasks whose state changed after a time of the agent's clock, truncated to seconds. Each task has only
-// its id, its state and the state's timestamp, and comes once.
+// ListChanges lists the tasks whose state changed after a time of the agent's clock, truncated to seconds. Each task
+// has only its id, its state and the state's timestamp, and comes once.
 //
-// Accepted says that all pages were read. A task that isn't listed may have changed anyway. With other outcomes the tasks of the
-// pages before are returned. Refused has two reasons: LookupUnsupported, and FilterIgnored if the agent also lists tasks that
-// did not change. Then reading ends, since it would cost as many pages as there are tasks.
+// Accepted says that all pages were read. A task that isn't listed may have changed anyway. With other outcomes the
+// tasks of the pages before are returned. Refused has two reasons: LookupUnsupported, and FilterIgnored if the agent
+// also lists tasks that did not change. Then reading ends, since it would cost as many pages as there are tasks.
 func (c *Client) ListChanges(ctx context.Context, since time.Time) ([]outbox.Task, outbox.Exchange) {
 	after := truncateToSecond(since)
 	var tasks []outbox.Task
@@ -251,8 +251,7 @@ func truncateToSecond(t time.Time) *time.Time {
 	return new(t.UTC().Truncate(time.Second))
 }
 
-// listTasks reads a listing page by page and passes each page to visit, which may end the reading with an outcome. Accepted says
-// that the last page was read.
+// listTasks passes each page to visit, which may stop it with an outcome. Accepted says that the last page was read.
 func (c *Client) listTasks(
 	ctx context.Context, params a2a.ListTasksRequest, visit func([]outbox.Task) *outbox.Exchange,
 ) outbox.Exchange {
@@ -305,8 +304,7 @@ func (c *Client) listPage(ctx context.Context, params a2a.ListTasksRequest) (
 	}
 }
 
-// decodePage reads a page (A2A 1.0, section 3.1.4). Another object must not be taken for an empty page, which would prove that a
-// message is absent.
+// decodePage reads a page (A2A 1.0, section 3.1.4). It is strict, since an empty page proves that a message is absent.
 func decodePage(result gjson.Result) (tasks []outbox.Task, next string, ex outbox.Exchange) {
 	page := findObject(result, func(o object) bool { return o.get("tasks").IsArray() })
 	if page == nil {
@@ -332,12 +330,12 @@ func decodePage(result gjson.Result) (tasks []outbox.Task, next string, ex outbo
 	return tasks, strings.Clone(page.text("nextPageToken")), ex
 }
 
-// explainRefusedListing names the ways in which agents say that they list no tasks. Those on the Go SDK answer so to a caller
-// without a name, when its credentials are right.
+// explainRefusedListing names the ways in which agents say that they list no tasks. Those on the Go SDK answer so to a
+// caller without a name, when its credentials are right.
 func explainRefusedListing(ex outbox.Exchange) outbox.Exchange {
 	switch ex.Reason {
-	case v1alpha1.ReasonMethodNotFound, reasonUnsupportedOperation, nameStatus(http.StatusNotImplemented), reasonUnauthenticated,
-		reasonPermissionDenied:
+	case v1alpha1.ReasonMethodNotFound, reasonUnsupportedOperation, nameStatus(http.StatusNotImplemented),
+		reasonUnauthenticated, reasonPermissionDenied:
 		ex.Outcome, ex.Reason = outbox.Refused, v1alpha1.ReasonLookupUnsupported
 	}
 	return ex

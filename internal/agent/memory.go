@@ -11,8 +11,7 @@ import (
 	"time"
 )
 
-// Agents decide how large their responses are. A response of up to 256 KiB is read freely. For a larger one the reader first
-// reserves 32 MiB, which is also the most that is read.
+// A response of up to 256 KiB is read freely. For a larger one the reader reserves 32 MiB, and reads no more.
 const (
 	maxFreeBytes     = 256 << 10
 	maxResponseBytes = 32 << 20
@@ -23,8 +22,7 @@ const (
 
 var errReservationExpired = errors.New("a response of more than 256 KiB took longer than a minute")
 
-// ResponseMemory bounds the memory for large responses: three are read at a time, and one of each namespace. Its zero value is
-// ready for use.
+// ResponseMemory admits three large responses at a time, one per namespace. Its zero value is ready for use.
 type ResponseMemory struct {
 	mu sync.Mutex
 	// holders are the namespaces that have a reservation.

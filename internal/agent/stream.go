@@ -21,9 +21,9 @@ import (
 )
 
 const (
-	// defaultStreamIdle is longer than the 15 to 60 seconds after which servers and proxies commonly send a comment or close.
+	// defaultStreamIdle exceeds the 15 to 60 seconds after which servers and proxies commonly send a comment or close.
 	defaultStreamIdle = 2 * time.Minute
-	// maxEventBytes ends a stream with a larger event, which would need memory that isn't reserved. Then the task is polled.
+	// maxEventBytes limits an event, since streams reserve no memory. A larger event ends the stream.
 	maxEventBytes = maxFreeBytes
 )
 
@@ -32,12 +32,12 @@ var (
 	errStreamIdle = errors.New("the stream was silent for too long")
 )
 
-// Subscribe opens a stream of a task's events (A2A 1.0, section 3.1.6) until the context, the client or the stream ends. It calls
-// notify when the stream is open, and for each event except pieces of artifacts. An event only says that the task should be read:
-// streams lose, repeat and reorder events, and end cleanly in the middle of a task.
+// Subscribe opens a stream of a task's events (A2A 1.0, section 3.1.6) until the context, the client or the stream
+// ends. It calls notify when the stream is open, and for each event except pieces of artifacts. An event only says that
+// the task should be read: streams lose, repeat and reorder events, and end cleanly in the middle of a task.
 //
-// Accepted says that there was a stream and that it ended. The reason is empty for a clean end. Other outcomes are the error that
-// the agent returned instead of a stream or on it. Agents also say Absent of tasks that they only don't work on.
+// Accepted says that a stream was open and ended; without a reason if it ended cleanly. Other outcomes are the agent's
+// error, before or on the stream. Agents also say Absent of tasks that exist but aren't running.
 func (c *Client) Subscribe(ctx context.Context, taskID string, notify func()) (ex outbox.Exchange) {
 	defer recoverDecoding(ctx, &ex)
 	tenant, escape := c.adaptToPath()
@@ -131,11 +131,11 @@ func (s *subscription) judgeEnd(ctx context.Context, err error) outbox.Exchange 
 	return ex
 }
 
-// RoundTrip implements http.RoundTripper. It opens the stream with the client's own request. The SDK subscribes over HTTP+JSON
-// with POST; the specification has GET.
+// RoundTrip opens the stream with the client's own request. Over HTTP+JSON the SDK has POST, the specification GET.
 func (s *subscription) RoundTrip(r *http.Request) (*http.Response, error) {
 	resp, err := s.open(r.Context(), s.request)
-	if resp == nil && s.refusal != nil && s.refusal.Reason == v1alpha1.ReasonEndpointNotFound && s.request.operation != "" {
+	isNotFound := s.refusal != nil && s.refusal.Reason == v1alpha1.ReasonEndpointNotFound
+	if resp == nil && isNotFound && s.request.operation != "" {
 		get := *s.request
 		get.method, get.body = http.MethodGet, nil
 		return s.open(r.Context(), &get)

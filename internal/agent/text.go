@@ -44,8 +44,7 @@ func CleanLine(s string) string {
 	return truncate(strings.Join(strings.Fields(CleanText(s)), " "), maxDetail)
 }
 
-// shorten returns CleanText in at most limit bytes. Of a longer text it keeps the beginning and the end, since questions are asked at
-// the end, and says how much is left out.
+// shorten returns CleanText in at most limit bytes. It leaves out the middle, since questions come at the end.
 func shorten(s string, limit int) string {
 	if len(s) <= limit {
 		return truncate(CleanText(s), limit)
@@ -83,8 +82,8 @@ const (
 	minEcho, maxEcho = 8, 24
 )
 
-// redact returns what an agent says in an error, fit to be shown. Agents repeat what they were sent. So the text ends where a
-// payload begins, and it has no credentials and no private parts of URLs.
+// redact returns what an agent says in an error, fit to be shown. Agents repeat what they were sent. So the text ends
+// where a payload begins, and it has no credentials and no private parts of URLs.
 func (r *request) redact(text string, credentials http.Header) string {
 	text = removeSecrets(text, credentials)
 	if i := strings.IndexAny(text, "{[<"); i >= 0 {
@@ -150,7 +149,7 @@ func removeSecrets(text string, credentials http.Header) string {
 	return urlPattern.ReplaceAllStringFunc(text, PublicURL)
 }
 
-// listSecrets returns a header value, and the token and the password in it (RFC 9110, section 11.4; RFC 7617), or "" for those.
+// listSecrets returns a header value, and any token and password in it (RFC 9110, section 11.4; RFC 7617).
 func listSecrets(value string) []string {
 	_, token, _ := strings.Cut(value, " ")
 	_, password, _ := (&http.Request{Header: http.Header{"Authorization": {value}}}).BasicAuth()

@@ -22,12 +22,10 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
 )
 
-// MaxBytes is how large the content of a message may be. etcd holds what a manifest holds; this bounds what its sources
-// may add.
+// MaxBytes limits the content of a message, including parts from ConfigMaps and Secrets.
 const MaxBytes = 8 << 20
 
-// MaxInlineBytes is how large spec.message may be as JSON. The object has to leave room in etcd (1.5 MiB in all) for the
-// journal and the status: what can be sent must be able to be recorded.
+// MaxInlineBytes limits spec.message as JSON, to leave room for the journal and the status in etcd's 1.5 MiB.
 const MaxInlineBytes = 1 << 20
 
 var (
@@ -49,8 +47,7 @@ type Message struct {
 	Digest string
 }
 
-// Build makes the message of d in its envelope. A part whose source can't be read fails with the source's error,
-// wrapped with the path of the part.
+// Build makes the message of d in its envelope. It wraps an error of source with the path of the part.
 func Build(d *v1alpha1.Delegation, to outbox.Envelope, source Source) (*Message, error) {
 	m := &a2a.Message{
 		ID: to.MessageID, ContextID: to.ContextID, TaskID: a2a.TaskID(to.TaskID),
@@ -66,7 +63,8 @@ func Build(d *v1alpha1.Delegation, to outbox.Envelope, source Source) (*Message,
 			return nil, fmt.Errorf("spec.message.parts[%d]: %w", i, err)
 		}
 		if size += n; size > MaxBytes {
-			return nil, fmt.Errorf("spec.message.parts[%d]: %w: over %d bytes; send a url part instead", i, ErrTooLarge, MaxBytes)
+			return nil, fmt.Errorf("spec.message.parts[%d]: %w: over %d bytes; send a url part instead",
+				i, ErrTooLarge, MaxBytes)
 		}
 		m.Parts = append(m.Parts, part)
 	}
@@ -79,7 +77,8 @@ func Build(d *v1alpha1.Delegation, to outbox.Envelope, source Source) (*Message,
 	if err := checkInline(&d.Spec.Message); err != nil {
 		return nil, err
 	}
-	req := &a2a.SendMessageRequest{Message: m, Config: &a2a.SendMessageConfig{AcceptedOutputModes: d.Spec.AcceptedOutputModes}}
+	config := &a2a.SendMessageConfig{AcceptedOutputModes: d.Spec.AcceptedOutputModes}
+	req := &a2a.SendMessageRequest{Message: m, Config: config}
 	digest, err := digest(req)
 	if err != nil {
 		return nil, err
@@ -94,8 +93,8 @@ func checkInline(m *v1alpha1.MessageTemplate) error {
 		return fmt.Errorf("spec.message: %w: %w", ErrInvalid, err)
 	}
 	if len(inline) > MaxInlineBytes {
-		return fmt.Errorf("spec.message: %w: %d bytes in the manifest, and %d are allowed; take parts from ConfigMaps with valueFrom, or send url parts instead",
-			ErrTooLarge, len(inline), MaxInlineBytes)
+		return fmt.Errorf("spec.message: %w: %d bytes in the manifest, and %d are allowed; "+
+			"take parts from ConfigMaps with valueFrom, or send url parts instead", ErrTooLarge, len(inline), MaxInlineBytes)
 	}
 	return nil
 }
@@ -136,8 +135,7 @@ func build(p v1alpha1.Part, source Source) (*a2a.Part, int, error) {
 	return nil, 0, fmt.Errorf("%w: set one of text, data, url, raw and valueFrom", ErrInvalid)
 }
 
-// decode reads JSON and keeps numbers as they are written: a float64 would change a long account number. The name stands for the
-// value in errors.
+// decode reads the JSON of the named field. It keeps numbers as written: a float64 would change a long account number.
 func decode[T any](in *apiextensionsv1.JSON, name string) (value T, err error) {
 	dec := json.NewDecoder(bytes.NewReader(in.Raw))
 	dec.UseNumber()

@@ -39,9 +39,8 @@ func checkNumbers(value any, at *field.Path) error {
 	return nil
 }
 
-// isExact reports whether the API server keeps a number as it is written. It has int64 for integers and float64 for all others.
-// Beyond int64 a rounded integer looks like an exact one, so none of these counts as exact. A fraction is recognized only
-// before the API server has rounded it.
+// isExact reports whether the API server, which has int64 and float64, keeps a number as written. Beyond int64 rounding
+// can't be detected, so no integer counts as exact. A fraction is checked only if it isn't rounded yet.
 func isExact(n json.Number) bool {
 	if _, err := n.Int64(); err == nil {
 		return true

@@ -14,8 +14,8 @@ import (
 // textFormats are the text formats that have no media type of text/*. They also name types such as application/ld+json.
 var textFormats = []string{"csv", "javascript", "json", "jsonl", "ndjson", "sql", "svg", "toml", "xml", "yaml"}
 
-// IsText reports whether content is sent as a text part, and not as bytes. The media type decides: a PDF can consist of plain
-// characters, and an agent would read its source. Without a media type all UTF-8 is text, except PDF and PostScript files.
+// IsText reports whether content is sent as text rather than bytes. The media type decides, since even a PDF can be
+// valid UTF-8. Without a media type all UTF-8 is text, except PDF and PostScript files.
 func IsText(mediaType, filename string, content []byte) bool {
 	if !utf8.Valid(content) { // A JSON string can't hold it (RFC 8259, section 8.1).
 		return false
@@ -27,5 +27,5 @@ func IsText(mediaType, filename string, content []byte) bool {
 	kind, _, _ := mime.ParseMediaType(mediaType) // An invalid parameter doesn't change the type.
 	family, format, _ := strings.Cut(kind, "/")
 	words := strings.FieldsFunc(format, func(r rune) bool { return strings.ContainsRune("+-.", r) })
-	return family == "text" || slices.ContainsFunc(words, func(word string) bool { return slices.Contains(textFormats, word) })
+	return family == "text" || slices.ContainsFunc(words, func(w string) bool { return slices.Contains(textFormats, w) })
 }

@@ -3,8 +3,7 @@
 
 // Package rawjson takes JSON objects and arrays apart and leaves what is in them as it is.
 //
-// It is for text that was found valid, by [json.Valid] or by having come out of a decoder: every piece of it is valid too,
-// so that each byte is looked at once on the way, and nothing is copied. Of other text the pieces are arbitrary.
+// It neither copies nor validates. The text must be valid, as by [json.Valid]; otherwise the pieces are arbitrary.
 package rawjson
 
 import (
@@ -23,8 +22,7 @@ type Member struct {
 	Text []byte
 }
 
-// Members are the members of an object in the order of its text, also those that occur more than once. There are none in
-// what is no object.
+// Members yields the members of an object in order, including duplicates. Any other value has none.
 func Members(text []byte) iter.Seq[Member] {
 	return func(yield func(Member) bool) {
 		for rest := range within(text, '{') {

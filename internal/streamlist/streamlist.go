@@ -1,10 +1,8 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
-// Package streamlist has an informer decode the objects of its first list while the API server still encodes the ones after
-// them. client-go reads a list whole before it decodes the first object, and as a stream of events (WatchList) each object
-// is encoded and decoded several times over; with very many objects either is most of the time that a controller needs to
-// start.
+// Package streamlist lets an informer decode its first list while the API server still sends it. client-go either reads
+// the whole list first, or decodes each object several times (WatchList). Both slow down a large start.
 package streamlist
 
 import (
@@ -26,10 +24,11 @@ const defaultPage = 10000
 // Decode returns an object from its JSON, as the informer is to hold it.
 type Decode func([]byte) (runtime.Object, error)
 
-// NewInformer returns an informer of the objects that lw lists, which decode makes of their JSON. The client of lw has a
-// configuration that Wrap was called with; where it has not, or the API server does not answer in JSON, the list is read as
-// ever.
-func NewInformer(lw toolscache.ListerWatcher, example runtime.Object, resync time.Duration, indexers toolscache.Indexers, decode Decode) toolscache.SharedIndexInformer {
+// NewInformer returns an informer that decodes listed objects with decode. Call Wrap on the configuration of lw's
+// client. Without that, or if the response isn't JSON, client-go reads the list as usual.
+func NewInformer(
+	lw toolscache.ListerWatcher, example runtime.Object, resync time.Duration, indexers toolscache.Indexers, decode Decode,
+) toolscache.SharedIndexInformer {
 	return toolscache.NewSharedIndexInformer(listWatch(lw, decode, defaultPage), example, resync, indexers)
 }
 
@@ -55,10 +54,8 @@ type lister struct {
 // IsWatchListSemanticsUnSupported has client-go's Reflector list.
 func (lister) IsWatchListSemanticsUnSupported() bool { return true }
 
-// list returns the objects as they are now, which it reads in pages. client-go's pager takes small ones, or none where it has
-// listed before; these are large, since an object is decoded as soon as it is there, and not larger, since the API server copies
-// a page before it encodes it. Where the version of the first page is no more, it reads all at once, as client-go does. Older
-// versions than the newest are not asked for: the API server has the newest in memory as well.
+// list reads the newest version of the objects. Its pages are larger than client-go's, but limited, since the API
+// server copies each one. If the first page's version expires, it reads everything in one request, as client-go does.
 func (l lister) list(ctx context.Context, options metav1.ListOptions) (runtime.Object, error) {
 	options.ResourceVersion, options.ResourceVersionMatch = "", ""
 	options.Limit, options.Continue = l.page, ""
@@ -82,7 +79,9 @@ func (l lister) list(ctx context.Context, options metav1.ListOptions) (runtime.O
 }
 
 // read reads one page.
-func (l lister) read(ctx context.Context, options metav1.ListOptions) (metav1.ListInterface, []runtime.RawExtension, error) {
+func (l lister) read(
+	ctx context.Context, options metav1.ListOptions,
+) (metav1.ListInterface, []runtime.RawExtension, error) {
 	s := &sink{decode: l.decode}
 	list, err := l.from.ListWithContext(context.WithValue(ctx, sinkKey{}, s), options)
 	if err != nil {

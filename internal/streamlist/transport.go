@@ -16,11 +16,10 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 )
 
-// ErrList is a list that is none.
+// ErrList says that a response isn't a valid list.
 var ErrList = errors.New("the API server's list can't be read")
 
-// Lenient reads what client-go reads: names that come twice, and text that is not UTF-8. One such object must not keep all
-// others away.
+// Lenient accepts duplicate names and invalid UTF-8, as client-go does. One such object must not fail the whole list.
 var Lenient = json.JoinOptions(jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))
 
 // sinkKey is the key of the sink in a request's context.
