@@ -51,7 +51,9 @@ func parse(args []string, stderr io.Writer) (*options, error) {
 	o.bindAgent(flags)
 	o.bindTable(flags)
 	o.principal.bind(flags)
-	flags.Func("trusted-proxies", "addresses in front, as CIDRs separated by commas, whose X-Forwarded-For and --principal-header are believed", func(s string) error {
+	const trustedUsage = "addresses in front, as CIDRs separated by commas, " +
+		"whose X-Forwarded-For and --principal-header are believed"
+	flags.Func("trusted-proxies", trustedUsage, func(s string) error {
 		return addPrefixes(&o.proxy.TrustedProxies, s)
 	})
 	if err := flags.Parse(args); err != nil {
@@ -71,10 +73,13 @@ func (o *options) bindServing(f *flag.FlagSet) {
 	f.StringVar(&o.metrics, "metrics-bind-address", "0", "address of /metrics, such as 127.0.0.1:9090; 0 for none")
 	f.StringVar(&o.probes, "health-probe-bind-address", "0", "address of /healthz and /readyz, such as :8081; 0 for none")
 	f.TextVar(&o.logLevel, "log-level", o.logLevel, "lowest level logged: debug, info, warn or error")
-	f.DurationVar(&o.drainTimeout, "drain-timeout", defaultDrainTimeout, "how long a shutdown waits for sends that the agent has not answered")
+	f.DurationVar(&o.drainTimeout, "drain-timeout", defaultDrainTimeout,
+		"how long a shutdown waits for sends that the agent has not answered")
 	f.Int64Var(&o.proxy.MaxRequest, "max-request-bytes", dedupproxy.DefaultMaxRequest, "largest request body of a POST")
-	f.Int64Var(&o.proxy.MaxResponse, "max-response-bytes", dedupproxy.DefaultMaxResponse, "largest answer to a send, or part of a stream up to its first event")
-	f.Func("public-url", "base URL in the agent card; the host the card was asked from where empty", func(s string) (err error) {
+	f.Int64Var(&o.proxy.MaxResponse, "max-response-bytes", dedupproxy.DefaultMaxResponse,
+		"largest answer to a send, or part of a stream up to its first event")
+	const publicUsage = "base URL in the agent card; the host the card was asked from where empty"
+	f.Func("public-url", publicUsage, func(s string) (err error) {
 		o.proxy.PublicURL, err = baseURL(s)
 		return err
 	})
@@ -85,8 +90,10 @@ func (o *options) bindAgent(f *flag.FlagSet) {
 		o.proxy.Upstream, err = baseURL(s)
 		return err
 	})
-	f.StringVar(&o.upstreamCA, "upstream-ca", "", "file of the certificates that the agent's is verified with; the system's where empty")
-	f.DurationVar(&o.connectTimeout, "connect-timeout", defaultConnectTimeout, "how long a connection to the agent may take to come about")
+	f.StringVar(&o.upstreamCA, "upstream-ca", "",
+		"file of the certificates that the agent's is verified with; the system's where empty")
+	f.DurationVar(&o.connectTimeout, "connect-timeout", defaultConnectTimeout,
+		"how long a connection to the agent may take to come about")
 	f.DurationVar(&o.proxy.SendTimeout, "send-timeout", dedupproxy.DefaultSendTimeout,
 		"how long the agent may take to answer a send, or to give a stream's first event, also after the client hung up")
 	f.Func("agent-url", "another base URL by which the agent's card calls itself; may be repeated", func(s string) error {
@@ -94,19 +101,25 @@ func (o *options) bindAgent(f *flag.FlagSet) {
 		o.proxy.AgentURLs = append(o.proxy.AgentURLs, u)
 		return err
 	})
-	f.Func("rest-path", "path of the agent's HTTP+JSON interface behind --upstream, such as /rest; from the agent's card where not given; may be repeated", func(s string) error {
+	const restUsage = "path of the agent's HTTP+JSON interface behind --upstream, such as /rest; " +
+		"from the agent's card where not given; may be repeated"
+	f.Func("rest-path", restUsage, func(s string) error {
 		o.proxy.RESTPaths = append(o.proxy.RESTPaths, s)
 		return nil
 	})
 }
 
 func (o *options) bindTable(f *flag.FlagSet) {
-	f.StringVar(&o.store, "store", "", "the table: sqlite:PATH for one replica, postgres://… for several, memory for none that survives; required, or --store-file")
-	f.StringVar(&o.storeFile, "store-file", "", "file that holds the value of --store, such as a mounted Secret with a PostgreSQL URL")
+	f.StringVar(&o.store, "store", "", "the table: sqlite:PATH for one replica, postgres://… for several, "+
+		"memory for none that survives; required, or --store-file")
+	f.StringVar(&o.storeFile, "store-file", "",
+		"file that holds the value of --store, such as a mounted Secret with a PostgreSQL URL")
 	f.DurationVar(&o.proxy.Retention, "retention", dedup.DefaultRetention, "how long a message is remembered")
-	f.DurationVar(&o.lease, "lease", dedup.DefaultLease, "how long a replica that holds a message is believed to live without a sign of life")
+	f.DurationVar(&o.lease, "lease", dedup.DefaultLease,
+		"how long a replica that holds a message is believed to live without a sign of life")
 	f.Var(&o.proxy.Lookup, "lookup", "what the agent's owner promises about ListTasks: authoritative, best-effort or none")
-	f.DurationVar(&o.proxy.Settle, "settle", dedupproxy.DefaultSettle, "how long after a send the agent shows its task at the latest")
+	f.DurationVar(&o.proxy.Settle, "settle", dedupproxy.DefaultSettle,
+		"how long after a send the agent shows its task at the latest")
 }
 
 func (o *options) check() error {
@@ -144,7 +157,8 @@ func (o *options) location() (string, error) {
 
 func baseURL(s string) (*url.URL, error) {
 	u, err := url.Parse(strings.TrimRight(s, "/"))
-	if err != nil || u.Host == "" || (u.Scheme != "http" && u.Scheme != "https") || u.RawQuery != "" || u.Fragment != "" || u.User != nil {
+	if err != nil || u.Host == "" || (u.Scheme != "http" && u.Scheme != "https") ||
+		u.RawQuery != "" || u.Fragment != "" || u.User != nil {
 		return nil, errors.New("must be an absolute http or https URL without credentials, query and fragment")
 	}
 	return u, nil

@@ -67,7 +67,8 @@ func serveWith(ctx context.Context, o *options, logger *slog.Logger, store table
 	}
 	cfg := o.proxy
 	cfg.Transport, cfg.Principals, cfg.Logger, cfg.Metrics = upstream, principals, logger, dedupproxy.NewMetrics()
-	cfg.Table = dedup.NewTable(store, dedup.WithRetention(cfg.Retention), dedup.WithLease(o.lease), dedup.WithLogger(logger))
+	cfg.Table = dedup.NewTable(store, dedup.WithRetention(cfg.Retention),
+		dedup.WithLease(o.lease), dedup.WithLogger(logger))
 	proxy, err := dedupproxy.New(cfg)
 	if err != nil {
 		return err

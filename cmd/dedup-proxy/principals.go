@@ -43,10 +43,14 @@ func (p *principalOptions) bind(f *flag.FlagSet) {
 	f.StringVar(&p.issuer, "jwt-issuer", "", "issuer of the tokens, with --principal=jwt")
 	f.StringVar(&p.audience, "jwt-audience", "", "audience of the tokens, with --principal=jwt")
 	f.StringVar(&p.keysURL, "jwks-url", "", "URL of the issuer's keys, with --principal=jwt")
-	f.StringVar(&p.keysFile, "jwks-file", "", "file of the issuer's keys, with --principal=jwt; read again when it changes")
-	f.StringVar(&p.clientCA, "client-ca", "", "file of the certificates that clients' are verified with, with --principal=mtls")
-	f.StringVar(&p.header, "principal-header", "", "header that names the caller, with --principal=header; removed unless it comes from --trusted-proxies")
-	f.StringVar(&p.keyFile, "principal-key-file", "", "file of a key of at least 32 bytes, with --principal=credential; the same for all replicas, and kept")
+	f.StringVar(&p.keysFile, "jwks-file", "",
+		"file of the issuer's keys, with --principal=jwt; read again when it changes")
+	f.StringVar(&p.clientCA, "client-ca", "",
+		"file of the certificates that clients' are verified with, with --principal=mtls")
+	f.StringVar(&p.header, "principal-header", "",
+		"header that names the caller, with --principal=header; removed unless it comes from --trusted-proxies")
+	f.StringVar(&p.keyFile, "principal-key-file", "",
+		"file of a key of at least 32 bytes, with --principal=credential; the same for all replicas, and kept")
 }
 
 // check names the flag that is missing, or that has no effect.
@@ -88,7 +92,8 @@ func (p *principalOptions) check(o *options) error {
 		}
 	case byCredential, byNobody:
 	default:
-		return errors.New("--principal is required: jwt, mtls, header or credential; or anonymous, where all callers may see each other's tasks")
+		return errors.New("--principal is required: jwt, mtls, header or credential; " +
+			"or anonymous, where all callers may see each other's tasks")
 	}
 	return nil
 }

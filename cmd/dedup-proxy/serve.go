@@ -102,7 +102,8 @@ func adminPages(o *options, proxy *dedupproxy.Proxy, store table) (map[string]*h
 	if o.metrics != "0" {
 		registry := prometheus.NewRegistry()
 		if err := errors.Join(proxy.Metrics.Register(registry),
-			registry.Register(collectors.NewGoCollector()), registry.Register(collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))); err != nil {
+			registry.Register(collectors.NewGoCollector()),
+			registry.Register(collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))); err != nil {
 			return nil, err
 		}
 		at(o.metrics).Handle("GET /metrics", promhttp.HandlerFor(registry, promhttp.HandlerOpts{}))

@@ -93,7 +93,10 @@ func (p *program) cpuTime() (time.Duration, error) {
 	return time.Duration(ticks) * 10 * time.Millisecond, nil
 }
 
-var client = &http.Client{Timeout: sendTimeout, Transport: &http.Transport{MaxIdleConnsPerHost: 256, DisableCompression: true}}
+var client = &http.Client{
+	Timeout:   sendTimeout,
+	Transport: &http.Transport{MaxIdleConnsPerHost: 256, DisableCompression: true},
+}
 
 // turn sends n new messages by so many clients at once.
 func turn(ctx context.Context, url string, n, clients int) (sample, error) {
@@ -127,7 +130,8 @@ func turn(ctx context.Context, url string, n, clients int) (sample, error) {
 var errNoTask = errors.New("no task in the answer")
 
 func send(ctx context.Context, url string) error {
-	body := `{"jsonrpc":"2.0","id":1,"method":"SendMessage","params":{"configuration":{"returnImmediately":true},"message":{"messageId":"` +
+	body := `{"jsonrpc":"2.0","id":1,"method":"SendMessage","params":{"configuration":{"returnImmediately":true},` +
+		`"message":{"messageId":"` +
 		uuid.NewString() + `","role":"ROLE_USER","parts":[{"text":"Reconcile September 2026"}]}}}`
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, url+"/a2a", strings.NewReader(body))
 	if err != nil {

@@ -38,7 +38,8 @@ func main() {
 	flag.IntVar(&o.rounds, "rounds", 12, "how often agent and proxy take turns")
 	flag.IntVar(&o.sends, "sends", 200, "messages per turn")
 	flag.IntVar(&o.concurrency, "concurrency", 32, "clients at once, where the rate is measured")
-	flag.StringVar(&o.plain, "plain", "", "serve as a plain reverse proxy of the agent at this URL; used by the measurement itself")
+	flag.StringVar(&o.plain, "plain", "",
+		"serve as a plain reverse proxy of the agent at this URL; used by the measurement itself")
 	flag.StringVar(&o.file, "file", "", "with --plain: have something on the disk there before a message is forwarded")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
@@ -109,7 +110,10 @@ func measure(ctx context.Context, o options, durable bool, out io.Writer) error 
 	}
 	defer disk.end()
 	for _, clients := range []int{1, o.concurrency} {
-		sides := []*side{{name: "agent", program: agent}, {name: "plain", program: plain}, {name: "+ disk", program: disk}, {name: "proxy", program: proxy}}
+		sides := []*side{
+			{name: "agent", program: agent}, {name: "plain", program: plain},
+			{name: "+ disk", program: disk}, {name: "proxy", program: proxy},
+		}
 		if err := compare(ctx, o, sides, clients); err != nil {
 			return err
 		}
@@ -166,10 +170,12 @@ func report(clients int, sides []*side) string {
 	var out strings.Builder
 	bare := sides[0]
 	fmt.Fprintf(&out, "%d clients, %d messages each way\n", clients, len(bare.latencies))
-	fmt.Fprintf(&out, "  %-6s %9s %9s %11s %9s %9s %7s %10s\n", "", "p50", "p99", "CPU/message", "added p50", "added p99", "rate/s", "of agent's")
+	fmt.Fprintf(&out, "  %-6s %9s %9s %11s %9s %9s %7s %10s\n",
+		"", "p50", "p99", "CPU/message", "added p50", "added p99", "rate/s", "of agent's")
 	for _, s := range sides {
 		p50, p99 := quantile(s.latencies, 50), quantile(s.latencies, 99)
-		fmt.Fprintf(&out, "  %-6s %9s %9s %11s %9s %9s %7.0f %9.0f%%\n", s.name, p50, p99, (s.cpu / time.Duration(len(s.latencies))).Round(10*time.Microsecond),
+		fmt.Fprintf(&out, "  %-6s %9s %9s %11s %9s %9s %7.0f %9.0f%%\n",
+			s.name, p50, p99, (s.cpu / time.Duration(len(s.latencies))).Round(10*time.Microsecond),
 			p50-quantile(bare.latencies, 50), p99-quantile(bare.latencies, 99), s.rate(), 100*s.rate()/bare.rate())
 	}
 	return out.String()

@@ -44,7 +44,8 @@ func run(args []string) error {
 		"directory of the binaries")
 	flags.StringVar(&opts.Kubeconfig, "kubeconfig", "",
 		"file to write for clients (default .local/kubeconfig, or kubeconfig in a state directory of your own)")
-	flags.BoolVar(&opts.UnsafeNoFsync, "unsafe-no-fsync", false, "let etcd skip fsync: faster, but data may not survive a crash of the host")
+	flags.BoolVar(&opts.UnsafeNoFsync, "unsafe-no-fsync", false,
+		"let etcd skip fsync: faster, but data may not survive a crash of the host")
 	flags.DurationVar(&opts.StartTimeout, "timeout", 0, "time allowed for the start (default 2m)")
 	if len(args) == 0 {
 		flags.Usage()

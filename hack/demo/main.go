@@ -41,8 +41,10 @@ func run(args []string) error {
 		_, _ = fmt.Fprint(flags.Output(), usage)
 		flags.PrintDefaults()
 	}
-	flags.StringVar(&o.StateDir, "state-dir", filepath.Join(local, "demo"), "directory of logs, pid files and the patched samples")
-	flags.StringVar(&o.Cluster.StateDir, "cluster-state-dir", filepath.Join(local, "cluster"), "directory of the control plane's data")
+	flags.StringVar(&o.StateDir, "state-dir", filepath.Join(local, "demo"),
+		"directory of logs, pid files and the patched samples")
+	flags.StringVar(&o.Cluster.StateDir, "cluster-state-dir", filepath.Join(local, "cluster"),
+		"directory of the control plane's data")
 	flags.StringVar(&o.Cluster.Kubeconfig, "kubeconfig", filepath.Join(local, "kubeconfig"), "file to write for clients")
 	flags.StringVar(&o.Cluster.Assets, "assets", filepath.Join("bin", "k8s"),
 		"directory of the control plane's binaries")

@@ -34,7 +34,8 @@ func (g *generator) addMovements() {
 
 // add puts the movement into both tables under the same reference.
 func (g *generator) add(e finance.Entry, lag int) {
-	g.movements = append(g.movements, movement{entry: e, bankDay: g.booked(e.Date, lag), bankRef: e.Reference, bankText: e.Description})
+	g.movements = append(g.movements,
+		movement{entry: e, bankDay: g.booked(e.Date, lag), bankRef: e.Reference, bankText: e.Description})
 }
 
 func (g *generator) rent() {
@@ -50,8 +51,10 @@ func (g *generator) receipts(n int) {
 	for i := range n {
 		number := 10210 + i*2 + g.below(2)
 		m := finance.Entry{
-			Date: g.anyDay(), Account: "1200 Receivables", Counterparty: pick(g.random, companyNames) + " " + pick(g.random, customerTrades),
-			Reference: fmt.Sprintf("INV-%d", number), Description: "Customer invoice", Kind: kindReceipt, Amount: g.amount(180, 9400),
+			Date: g.anyDay(), Account: "1200 Receivables",
+			Counterparty: pick(g.random, companyNames) + " " + pick(g.random, customerTrades),
+			Reference:    fmt.Sprintf("INV-%d", number), Description: "Customer invoice",
+			Kind: kindReceipt, Amount: g.amount(180, 9400),
 		}
 		g.add(m, 1)
 		if g.below(6) == 0 { // some customers type the number their own way
@@ -63,8 +66,10 @@ func (g *generator) receipts(n int) {
 func (g *generator) payments(n int) {
 	for i := range n {
 		g.add(finance.Entry{
-			Date: g.anyDay(), Account: "3300 Payables", Counterparty: pick(g.random, companyNames) + " " + pick(g.random, supplierTrades),
-			Reference: fmt.Sprintf("BILL-%d", 7040+i*3+g.below(3)), Description: "Supplier bill", Kind: kindPayment, Amount: -g.amount(90, 7200),
+			Date: g.anyDay(), Account: "3300 Payables",
+			Counterparty: pick(g.random, companyNames) + " " + pick(g.random, supplierTrades),
+			Reference:    fmt.Sprintf("BILL-%d", 7040+i*3+g.below(3)), Description: "Supplier bill",
+			Kind: kindPayment, Amount: -g.amount(90, 7200),
 		}, 2)
 	}
 }
@@ -73,7 +78,8 @@ func (g *generator) payroll() {
 	for i, first := range firstNames {
 		g.add(finance.Entry{
 			Date: g.workday(25), Account: "6020 Salaries", Counterparty: first + " " + lastNames[(i*7+3)%len(lastNames)],
-			Reference: fmt.Sprintf("PAY-%s-%02d", g.stamp(), i+1), Description: "Net salary", Kind: kindPayroll, Amount: -g.amount(1850, 4600),
+			Reference: fmt.Sprintf("PAY-%s-%02d", g.stamp(), i+1), Description: "Net salary",
+			Kind: kindPayroll, Amount: -g.amount(1850, 4600),
 		}, 0)
 	}
 }
@@ -95,7 +101,8 @@ func (g *generator) expenses(n int) {
 	for i := range n {
 		g.add(finance.Entry{
 			Date: g.anyDay(), Account: "6650 Travel", Counterparty: pick(g.random, firstNames) + " " + pick(g.random, lastNames),
-			Reference: fmt.Sprintf("EXP-%03d", 301+i), Description: "Travel expenses", Kind: kindExpense, Amount: -g.amount(18, 620),
+			Reference: fmt.Sprintf("EXP-%03d", 301+i), Description: "Travel expenses",
+			Kind: kindExpense, Amount: -g.amount(18, 620),
 		}, 2)
 	}
 }
@@ -103,7 +110,8 @@ func (g *generator) expenses(n int) {
 func (g *generator) subscriptions() {
 	for i, name := range subscriptions {
 		g.add(finance.Entry{
-			Date: g.anyDay(), Account: "6815 Software", Counterparty: name, Reference: fmt.Sprintf("SUB-%s-%02d", g.stamp(), i+1),
+			Date: g.anyDay(), Account: "6815 Software", Counterparty: name,
+			Reference:   fmt.Sprintf("SUB-%s-%02d", g.stamp(), i+1),
 			Description: "Monthly subscription", Kind: kindSubscription, Amount: -g.amount(9, 480),
 		}, 1)
 	}
@@ -121,7 +129,8 @@ func (g *generator) debits() {
 func (g *generator) taxes() {
 	for i, tax := range []string{"VAT advance", "Wage tax", "Social security", "Trade tax"} {
 		g.add(finance.Entry{
-			Date: g.workday(10 + 5*(i%2)), Account: "3800 Taxes", Counterparty: "Tax office", Reference: fmt.Sprintf("TAX-%s-%d", g.stamp(), i+1),
+			Date: g.workday(10 + 5*(i%2)), Account: "3800 Taxes", Counterparty: "Tax office",
+			Reference:   fmt.Sprintf("TAX-%s-%d", g.stamp(), i+1),
 			Description: tax, Kind: kindTax, Amount: -g.amount(2100, 16800),
 		}, 0)
 	}

@@ -4,7 +4,8 @@ package main
 var (
 	companyNames = []string{
 		"Alder", "Birchwood", "Cobalt", "Dunmore", "Elbtal", "Fernhill", "Granat", "Hollow Oak", "Isarwerk", "Juniper",
-		"Kestrel", "Lindgren", "Marlow", "Nordkap", "Ostara", "Pinecrest", "Quarry Lane", "Redshank", "Silberbach", "Tamarisk",
+		"Kestrel", "Lindgren", "Marlow", "Nordkap", "Ostara", "Pinecrest",
+		"Quarry Lane", "Redshank", "Silberbach", "Tamarisk",
 	}
 	customerTrades = []string{"Foods Ltd", "Textil GmbH", "Interiors BV", "Market AG", "Retail SARL", "Hotels Ltd"}
 	supplierTrades = []string{"Logistics GmbH", "Packaging BV", "Components AG", "Print Ltd", "Cleaning GmbH", "Metals AB"}

@@ -87,9 +87,12 @@ type refusal struct {
 }
 
 var refusals = []refusal{
-	{cause: ErrMismatch, class: a2a.ErrInvalidParams, reason: ReasonMismatch, advice: "mint a new messageId for a new message"},
-	{cause: ErrInProgress, class: a2a.ErrServerError, reason: ReasonInProgress, advice: "send the same message again later", retry: true},
-	{cause: ErrOutcomeUnknown, class: a2a.ErrServerError, reason: ReasonOutcomeUnknown, advice: "look for its task before anything is sent under another messageId"},
+	{cause: ErrMismatch, class: a2a.ErrInvalidParams, reason: ReasonMismatch,
+		advice: "mint a new messageId for a new message"},
+	{cause: ErrInProgress, class: a2a.ErrServerError, reason: ReasonInProgress,
+		advice: "send the same message again later", retry: true},
+	{cause: ErrOutcomeUnknown, class: a2a.ErrServerError, reason: ReasonOutcomeUnknown,
+		advice: "look for its task before anything is sent under another messageId"},
 }
 
 func refusalFor(err error) (refusal, bool) {

@@ -44,7 +44,9 @@ func (h *Handler) begin(ctx context.Context, ticket *Ticket) (context.Context, *
 	return context.WithValue(context.WithoutCancel(ctx), attemptKey{}, a), a
 }
 
-func (h *Handler) sendFirst(ctx context.Context, ticket *Ticket, req *a2a.SendMessageRequest) (a2a.SendMessageResult, error) {
+func (h *Handler) sendFirst(
+	ctx context.Context, ticket *Ticket, req *a2a.SendMessageRequest,
+) (a2a.SendMessageResult, error) {
 	type answer struct {
 		result a2a.SendMessageResult
 		err    error
@@ -75,7 +77,9 @@ type streamItem struct {
 
 // streamFirst passes the stream on and settles the row by its first event. When the client leaves before
 // that event, the stream is read on until it came; after it, the stream is dropped at once.
-func (h *Handler) streamFirst(ctx context.Context, ticket *Ticket, req *a2a.SendMessageRequest, yield func(a2a.Event, error) bool) {
+func (h *Handler) streamFirst(
+	ctx context.Context, ticket *Ticket, req *a2a.SendMessageRequest, yield func(a2a.Event, error) bool,
+) {
 	detached, first := h.begin(ctx, ticket)
 	detached, drop := context.WithCancel(detached)
 	items, settled, left := make(chan streamItem), make(chan struct{}), make(chan struct{})

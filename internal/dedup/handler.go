@@ -116,7 +116,9 @@ func (h *Handler) SendStreamingMessage(ctx context.Context, req *a2a.SendMessage
 }
 
 // replay answers a repeat. A task that is gone by now gives TaskNotFound and is not made anew.
-func (h *Handler) replay(ctx context.Context, req *a2a.SendMessageRequest, outcome Binding) (a2a.SendMessageResult, error) {
+func (h *Handler) replay(
+	ctx context.Context, req *a2a.SendMessageRequest, outcome Binding,
+) (a2a.SendMessageResult, error) {
 	if outcome.TaskID == "" {
 		var reply a2a.Message
 		if err := json.Unmarshal(outcome.Reply, &reply); err != nil {

@@ -134,8 +134,10 @@ func (t *Table) takeOver(ctx context.Context, claim Claim) (Verdict, error) {
 func (t *Table) withdraw(claim Claim) {
 	ctx, cancel := context.WithTimeout(context.Background(), settleTimeout)
 	defer cancel()
-	if err := t.store.Release(ctx, claim.Key, claim.Owner); err != nil && !errors.Is(err, ErrNotHeld) && !errors.Is(err, ErrBound) {
-		t.logger.WarnContext(ctx, "deduplication row may be left behind by a failed insert", "messageId", claim.Key.MessageID, "error", err)
+	err := t.store.Release(ctx, claim.Key, claim.Owner)
+	if err != nil && !errors.Is(err, ErrNotHeld) && !errors.Is(err, ErrBound) {
+		t.logger.WarnContext(ctx, "deduplication row may be left behind by a failed insert",
+			"messageId", claim.Key.MessageID, "error", err)
 	}
 }
 

@@ -36,7 +36,8 @@ var (
 	// errNotJSON says that a request to a path of sends carries no JSON object.
 	errNotJSON = errors.New("the request is not a JSON object")
 	// errTwice says that readers don't agree on what the request says: some would find a send in it and others none.
-	errTwice = errors.New("a member of the request occurs twice, or in two spellings: give each once, under the specification's name")
+	errTwice = errors.New("a member of the request occurs twice, or in two spellings: " +
+		"give each once, under the specification's name")
 )
 
 // call is a request that sends a message, in either binding.

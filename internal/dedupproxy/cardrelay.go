@@ -91,7 +91,8 @@ func (c *cardRelay) serve(w http.ResponseWriter, r *http.Request) {
 // asked marks a POST that asks for the extended card.
 func asked(r *http.Request, body []byte) *http.Request {
 	var envelope struct{ Method json.RawMessage }
-	if bytes.Contains(body, []byte(methodExtended)) && decode(body, &envelope) == nil && text(envelope.Method) == methodExtended {
+	if bytes.Contains(body, []byte(methodExtended)) && decode(body, &envelope) == nil &&
+		text(envelope.Method) == methodExtended {
 		return asCard(r, cardRPC)
 	}
 	return r
@@ -104,7 +105,10 @@ func (p *Proxy) rewriteThrough(pr *httputil.ProxyRequest) {
 		if pr.Out.Method == http.MethodHead {
 			pr.Out.Method = http.MethodGet
 		}
-		for _, name := range []string{"Accept-Encoding", "If-None-Match", "If-Modified-Since", "If-Match", "If-Unmodified-Since", "If-Range", "Range"} {
+		headers := []string{
+			"Accept-Encoding", "If-None-Match", "If-Modified-Since", "If-Match", "If-Unmodified-Since", "If-Range", "Range",
+		}
+		for _, name := range headers {
 			pr.Out.Header.Del(name)
 		}
 	}
@@ -201,7 +205,8 @@ func (c *cardRelay) tell(document []byte, rewritten *card.Rewritten, err error) 
 	case again:
 		return
 	case err != nil:
-		c.proxy.Logger.Error("agent card not relayed; give --agent-url if the agent calls itself otherwise than --upstream", "error", err)
+		c.proxy.Logger.Error("agent card not relayed; give --agent-url if the agent calls itself otherwise than --upstream",
+			"error", err)
 		return
 	}
 	for _, one := range rewritten.Dropped {
@@ -239,5 +244,6 @@ func (c *cardRelay) restPaths(ctx context.Context) ([]string, error) {
 	case resp.StatusCode != http.StatusOK:
 		return nil, fmt.Errorf("%w: HTTP %d", errNoCard, resp.StatusCode)
 	}
-	return c.learn(document, card.Options{Upstream: c.proxy.Upstream, Aliases: c.proxy.AgentURLs, Public: c.proxy.Upstream})
+	return c.learn(document,
+		card.Options{Upstream: c.proxy.Upstream, Aliases: c.proxy.AgentURLs, Public: c.proxy.Upstream})
 }

@@ -78,16 +78,19 @@ func NewMetrics() *Metrics {
 		return prometheus.NewCounterVec(prometheus.CounterOpts{Name: name, Help: help}, labels)
 	}
 	return &Metrics{
-		sends:      counter("a2a_dedup_sends_total", "Messages that came in, by what they came to.", "result"),
-		recoveries: counter("a2a_dedup_recoveries_total", "Looks for the task of a message with an open outcome, by what they came to.", "result"),
+		sends: counter("a2a_dedup_sends_total", "Messages that came in, by what they came to.", "result"),
+		recoveries: counter("a2a_dedup_recoveries_total",
+			"Looks for the task of a message with an open outcome, by what they came to.", "result"),
 		unsupported: counter("a2a_dedup_unsupported_operations_total",
-			"Messages that the agent refused as UnsupportedOperation, such as one to a finished task, by a hash of their caller.", "principal"),
+			"Messages that the agent refused as UnsupportedOperation, such as one to a finished task, "+
+				"by a hash of their caller.", "principal"),
 		duplicates: prometheus.NewCounter(prometheus.CounterOpts{
 			Name: "a2a_dedup_duplicate_tasks_total", Help: "Second tasks that the agent made of one message."}),
 		inProgress: prometheus.NewGauge(prometheus.GaugeOpts{
 			Name: "a2a_dedup_rows_in_progress", Help: "Messages that this process is forwarding or looking up."}),
 		upstream: prometheus.NewHistogramVec(prometheus.HistogramOpts{
-			Name: "a2a_dedup_upstream_seconds", Help: "Time until the agent answered a call, or gave the first event of a stream.",
+			Name:    "a2a_dedup_upstream_seconds",
+			Help:    "Time until the agent answered a call, or gave the first event of a stream.",
 			Buckets: prometheus.ExponentialBuckets(0.001, 2, 18)}, []string{"method"}),
 		added: prometheus.NewHistogram(prometheus.HistogramOpts{
 			Name: "a2a_dedup_added_seconds", Help: "Time that a send spent in the proxy and its table, and not with the agent.",
@@ -98,7 +101,8 @@ func NewMetrics() *Metrics {
 
 // Register adds the metrics to a registry.
 func (m *Metrics) Register(r prometheus.Registerer) error {
-	for _, c := range []prometheus.Collector{m.sends, m.recoveries, m.unsupported, m.duplicates, m.inProgress, m.upstream, m.added} {
+	all := []prometheus.Collector{m.sends, m.recoveries, m.unsupported, m.duplicates, m.inProgress, m.upstream, m.added}
+	for _, c := range all {
 		if err := r.Register(c); err != nil {
 			return err
 		}

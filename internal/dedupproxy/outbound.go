@@ -31,19 +31,24 @@ func (p *Proxy) rewrite(pr *httputil.ProxyRequest) {
 // ofTheBody are headers that belong to the client's request and not to one that is made in its name. A validator or an
 // Idempotency-Key would make the agent's answer another one, and net/http repeats a request that has the latter.
 var ofTheBody = map[string]bool{
-	"Accept": true, "Accept-Encoding": true, "Content-Encoding": true, "Content-Language": true, "Content-Length": true, "Content-Type": true,
-	"Digest": true, "Content-Digest": true, "Expect": true, "Idempotency-Key": true, "If-Match": true, "If-Modified-Since": true,
+	"Accept": true, "Accept-Encoding": true, "Content-Encoding": true,
+	"Content-Language": true, "Content-Length": true, "Content-Type": true,
+	"Digest": true, "Content-Digest": true, "Expect": true, "Idempotency-Key": true,
+	"If-Match": true, "If-Modified-Since": true,
 	"If-None-Match": true, "If-Range": true, "If-Unmodified-Since": true, "Last-Event-Id": true, "Range": true,
 	"X-Idempotency-Key": true,
 }
 
 // hops are headers between two neighbours (RFC 9110, section 7.6.1).
 var hops = []string{
-	"Connection", "Proxy-Connection", "Keep-Alive", "Proxy-Authenticate", "Proxy-Authorization", "Te", "Trailer", "Transfer-Encoding", "Upgrade",
+	"Connection", "Proxy-Connection", "Keep-Alive", "Proxy-Authenticate",
+	"Proxy-Authorization", "Te", "Trailer", "Transfer-Encoding", "Upgrade",
 }
 
 // inTheNameOf makes a request of the proxy's own to the agent, with what the client's request says about the client.
-func (p *Proxy) inTheNameOf(ctx context.Context, in *http.Request, method string, u *url.URL, body []byte) *http.Request {
+func (p *Proxy) inTheNameOf(
+	ctx context.Context, in *http.Request, method string, u *url.URL, body []byte,
+) *http.Request {
 	out := in.Clone(ctx)
 	out.Method, out.URL, out.GetBody, out.Trailer, out.TransferEncoding, out.Close = method, u, nil, nil, nil, false
 	for _, field := range in.Header["Connection"] {

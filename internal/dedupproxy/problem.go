@@ -48,39 +48,52 @@ type problem struct {
 }
 
 var (
-	problemMismatch = problem{code: -32602, status: http.StatusBadRequest, grpc: "INVALID_ARGUMENT", class: a2a.ErrInvalidParams,
-		reason: dedup.ReasonMismatch, text: "messageId was already used with another body: mint a new messageId for a new message"}
+	problemMismatch = problem{code: -32602, status: http.StatusBadRequest, grpc: "INVALID_ARGUMENT",
+		class: a2a.ErrInvalidParams, reason: dedup.ReasonMismatch,
+		text: "messageId was already used with another body: mint a new messageId for a new message"}
 	problemInProgress = problem{code: -32000, status: http.StatusConflict, grpc: "ABORTED", class: a2a.ErrServerError,
-		reason: dedup.ReasonInProgress, text: "an earlier copy of this message is still being processed: " + retry, again: true}
+		reason: dedup.ReasonInProgress,
+		text:   "an earlier copy of this message is still being processed: " + retry, again: true}
 	problemUnresolved = problem{code: -32000, status: http.StatusConflict, grpc: "ABORTED", class: a2a.ErrServerError,
 		reason: dedup.ReasonOutcomeUnknown,
 		text: "an earlier copy of this message may have been accepted, and the agent can't be asked for its task: " +
 			"look for it, and mint a new messageId only if there is none"}
-	problemBatch = problem{code: -32600, status: http.StatusBadRequest, grpc: "INVALID_ARGUMENT", class: a2a.ErrInvalidRequest, text: errBatch.Error()}
-	problemParse = problem{code: -32700, status: http.StatusBadRequest, grpc: "INVALID_ARGUMENT", class: a2a.ErrParseError, text: errNotJSON.Error()}
-	problemRead  = problem{code: -32700, status: http.StatusBadRequest, grpc: "INVALID_ARGUMENT", class: a2a.ErrParseError,
+	problemBatch = problem{code: -32600, status: http.StatusBadRequest, grpc: "INVALID_ARGUMENT",
+		class: a2a.ErrInvalidRequest, text: errBatch.Error()}
+	problemParse = problem{code: -32700, status: http.StatusBadRequest, grpc: "INVALID_ARGUMENT",
+		class: a2a.ErrParseError, text: errNotJSON.Error()}
+	problemRead = problem{code: -32700, status: http.StatusBadRequest, grpc: "INVALID_ARGUMENT", class: a2a.ErrParseError,
 		text: "the request's body broke off; nothing was forwarded", outside: true}
-	problemCoded = problem{code: -32600, status: http.StatusUnsupportedMediaType, grpc: "INVALID_ARGUMENT", class: a2a.ErrInvalidRequest,
-		text: "compressed requests are not served: send the body without Content-Encoding", outside: true}
-	problemPrincipal = problem{code: -31401, status: http.StatusUnauthorized, grpc: "UNAUTHENTICATED", class: a2a.ErrUnauthenticated,
-		reason: ReasonPrincipal, text: "no verified caller: the proxy keeps messages apart by who sends them", outside: true}
-	problemStore = problem{code: -32000, status: http.StatusServiceUnavailable, grpc: "UNAVAILABLE", class: a2a.ErrServerError,
-		reason: ReasonUnavailable, text: "deduplication table is not available, nothing was forwarded: " + retry, outside: true, again: true}
-	problemTenant = problem{code: -32000, status: http.StatusServiceUnavailable, grpc: "UNAVAILABLE", class: a2a.ErrServerError,
-		reason: ReasonUnavailable, text: "the agent card is not available, which tells a tenant from the agent's path; nothing was forwarded: " + retry, outside: true, again: true}
+	problemCoded = problem{code: -32600, status: http.StatusUnsupportedMediaType, grpc: "INVALID_ARGUMENT",
+		class: a2a.ErrInvalidRequest,
+		text:  "compressed requests are not served: send the body without Content-Encoding", outside: true}
+	problemPrincipal = problem{code: -31401, status: http.StatusUnauthorized, grpc: "UNAUTHENTICATED",
+		class: a2a.ErrUnauthenticated, reason: ReasonPrincipal,
+		text: "no verified caller: the proxy keeps messages apart by who sends them", outside: true}
+	problemStore = problem{code: -32000, status: http.StatusServiceUnavailable, grpc: "UNAVAILABLE",
+		class: a2a.ErrServerError, reason: ReasonUnavailable,
+		text: "deduplication table is not available, nothing was forwarded: " + retry, outside: true, again: true}
+	problemTenant = problem{code: -32000, status: http.StatusServiceUnavailable, grpc: "UNAVAILABLE",
+		class: a2a.ErrServerError, reason: ReasonUnavailable,
+		text: "the agent card is not available, which tells a tenant from the agent's path; " +
+			"nothing was forwarded: " + retry, outside: true, again: true}
 	problemUnsent = problem{code: -32000, status: http.StatusBadGateway, grpc: "UNAVAILABLE", class: a2a.ErrServerError,
-		reason: ReasonUnavailable, text: "no connection to the agent, nothing was forwarded: " + retry, outside: true, again: true}
+		reason: ReasonUnavailable,
+		text:   "no connection to the agent, nothing was forwarded: " + retry, outside: true, again: true}
 	problemTask = problem{code: -32000, status: http.StatusBadGateway, grpc: "UNAVAILABLE", class: a2a.ErrServerError,
-		reason: ReasonUnavailable, text: "the message was accepted, and the agent does not show its task now: " + retry, outside: true, again: true}
+		reason: ReasonUnavailable,
+		text:   "the message was accepted, and the agent does not show its task now: " + retry, outside: true, again: true}
 )
 
 func problemTooLarge(limit int64) problem {
-	return problem{code: -32600, status: http.StatusRequestEntityTooLarge, grpc: "INVALID_ARGUMENT", class: a2a.ErrInvalidRequest,
-		text: fmt.Sprintf("the request is larger than %d bytes", limit), outside: true}
+	return problem{code: -32600, status: http.StatusRequestEntityTooLarge, grpc: "INVALID_ARGUMENT",
+		class: a2a.ErrInvalidRequest,
+		text:  fmt.Sprintf("the request is larger than %d bytes", limit), outside: true}
 }
 
 func problemParams(text string) problem {
-	return problem{code: -32602, status: http.StatusBadRequest, grpc: "INVALID_ARGUMENT", class: a2a.ErrInvalidParams, text: text}
+	return problem{code: -32602, status: http.StatusBadRequest, grpc: "INVALID_ARGUMENT",
+		class: a2a.ErrInvalidParams, text: text}
 }
 
 // The type URLs of error details. The authority of the first is ours, for the reasons that package dedup gives.

@@ -53,10 +53,13 @@ func New(cfg Config) (*Proxy, error) {
 	p.relay.proxy = p
 	errorLog := slog.NewLogLogger(cfg.Logger.Handler(), slog.LevelDebug)
 	p.through = &httputil.ReverseProxy{
-		Rewrite: p.rewriteThrough, Transport: cfg.Transport, ModifyResponse: p.relay.modify, ErrorHandler: p.unreachable, ErrorLog: errorLog,
+		Rewrite: p.rewriteThrough, Transport: cfg.Transport, ModifyResponse: p.relay.modify,
+		ErrorHandler: p.unreachable, ErrorLog: errorLog,
 		BufferPool: &buffers{},
 	}
-	p.sends = &httputil.ReverseProxy{Rewrite: p.rewrite, Transport: sender{}, ErrorHandler: p.unreachable, ErrorLog: errorLog, BufferPool: &buffers{}}
+	p.sends = &httputil.ReverseProxy{
+		Rewrite: p.rewrite, Transport: sender{}, ErrorHandler: p.unreachable, ErrorLog: errorLog, BufferPool: &buffers{},
+	}
 	return p, nil
 }
 

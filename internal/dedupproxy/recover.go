@@ -64,7 +64,8 @@ func (p *Proxy) resolve(w http.ResponseWriter, r *http.Request, c *call, ticket 
 			p.leave(ctx, w, c, ticket, problemUnresolved, s.why)
 			return
 		case settled:
-			p.Logger.InfoContext(ctx, "message of an abandoned send is not at the agent, and is forwarded", "messageId", c.message.id, "why", s.why)
+			p.Logger.InfoContext(ctx, "message of an abandoned send is not at the agent, and is forwarded",
+				"messageId", c.message.id, "why", s.why)
 			p.Metrics.countRecovery(RecoveryAbsent)
 			p.forward(w, r, c, ticket)
 			return
@@ -83,7 +84,9 @@ func (p *Proxy) resolve(w http.ResponseWriter, r *http.Request, c *call, ticket 
 }
 
 // adopt binds the task that was found and answers with it.
-func (p *Proxy) adopt(ctx context.Context, w http.ResponseWriter, r *http.Request, c *call, ticket *dedup.Ticket, taskID string) {
+func (p *Proxy) adopt(
+	ctx context.Context, w http.ResponseWriter, r *http.Request, c *call, ticket *dedup.Ticket, taskID string,
+) {
 	p.Logger.InfoContext(ctx, "task of an abandoned send found", "messageId", c.message.id, "taskId", taskID)
 	p.Metrics.countRecovery(RecoveryFound)
 	outcome := dedup.Binding{TaskID: a2a.TaskID(taskID)}
@@ -97,13 +100,16 @@ func (p *Proxy) adopt(ctx context.Context, w http.ResponseWriter, r *http.Reques
 }
 
 // leave gives the row up with the outcome still open.
-func (p *Proxy) leave(ctx context.Context, w http.ResponseWriter, c *call, ticket *dedup.Ticket, say problem, why string) {
+func (p *Proxy) leave(
+	ctx context.Context, w http.ResponseWriter, c *call, ticket *dedup.Ticket, say problem, why string,
+) {
 	ticket.Leave()
 	result, recovery := ResultInProgress, RecoveryLater
 	if say.reason == dedup.ReasonOutcomeUnknown {
 		result, recovery = ResultUnknown, RecoveryUnknown
 	}
-	p.Logger.WarnContext(ctx, "message with an open outcome", "messageId", c.message.id, "answered", say.reason, "why", why)
+	p.Logger.WarnContext(ctx, "message with an open outcome",
+		"messageId", c.message.id, "answered", say.reason, "why", why)
 	p.Metrics.countSend(result)
 	p.Metrics.countRecovery(recovery)
 	say.answer(c).write(w)
@@ -119,11 +125,13 @@ func (p *Proxy) bind(ctx context.Context, ticket *dedup.Ticket, outcome dedup.Bi
 	case err == nil:
 		return nil
 	case errors.Is(err, dedup.ErrBound):
-		p.Logger.ErrorContext(ctx, "the agent made two tasks of one message; the first stays", "messageId", ticket.Key().MessageID, "second", outcome.TaskID)
+		p.Logger.ErrorContext(ctx, "the agent made two tasks of one message; the first stays",
+			"messageId", ticket.Key().MessageID, "second", outcome.TaskID)
 		p.Metrics.duplicates.Inc()
 		return err
 	case errors.Is(err, dedup.ErrNoRow):
-		p.Logger.ErrorContext(ctx, "outcome came after its row expired: give a longer --retention", "messageId", ticket.Key().MessageID)
+		p.Logger.ErrorContext(ctx, "outcome came after its row expired: give a longer --retention",
+			"messageId", ticket.Key().MessageID)
 		return nil
 	}
 	p.background.Go(func() { p.bindLater(ctx, ticket, outcome) })

@@ -21,7 +21,8 @@ func (p *Proxy) replay(ctx context.Context, in *http.Request, c *call, outcome d
 	got, err := asker{p, in, c}.getTask(ctx, string(outcome.TaskID), c.historyLength)
 	switch {
 	case err != nil:
-		p.Logger.WarnContext(ctx, "task of an earlier copy can't be read", "messageId", c.message.id, "taskId", outcome.TaskID, "error", err)
+		p.Logger.WarnContext(ctx, "task of an earlier copy can't be read",
+			"messageId", c.message.id, "taskId", outcome.TaskID, "error", err)
 		return problemTask.answer(c)
 	case got.result != nil:
 		return shaped(c, "task", got.result)
@@ -31,7 +32,8 @@ func (p *Proxy) replay(ctx context.Context, in *http.Request, c *call, outcome d
 		got.whole.header = endToEnd(got.whole.header)
 		return got.whole
 	}
-	p.Logger.WarnContext(ctx, "task of an earlier copy can't be read", "messageId", c.message.id, "taskId", outcome.TaskID, "status", got.whole.status)
+	p.Logger.WarnContext(ctx, "task of an earlier copy can't be read",
+		"messageId", c.message.id, "taskId", outcome.TaskID, "status", got.whole.status)
 	return problemTask.answer(c)
 }
 

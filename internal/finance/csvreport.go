@@ -22,7 +22,10 @@ const (
 )
 
 // ReportColumns are the columns of a CSV report. difference is what the ledger has more than the bank.
-var ReportColumns = []string{"category", "entry_id", "line_id", "date", "counterparty", "reference", "ledger_amount", "bank_amount", "difference", "note"}
+var ReportColumns = []string{
+	"category", "entry_id", "line_id", "date", "counterparty", "reference",
+	"ledger_amount", "bank_amount", "difference", "note",
+}
 
 // CSV renders the report for programs: a row for every finding, then one for every matched pair, so that
 // each row of both tables is in it once. The column difference adds up to the gap between the tables.
@@ -65,9 +68,12 @@ func (r *Report) CSV() string {
 
 type csvReport struct{ rows [][]string }
 
-func (w *csvReport) add(category, entryID, lineID, date, counterparty, reference, ledger, bank string, difference Cents, note string) {
+func (w *csvReport) add(
+	category, entryID, lineID, date, counterparty, reference, ledger, bank string, difference Cents, note string,
+) {
 	w.rows = append(w.rows, []string{
-		category, text(entryID), text(lineID), date, text(counterparty), text(reference), ledger, bank, difference.String(), text(note),
+		category, text(entryID), text(lineID), date, text(counterparty),
+		text(reference), ledger, bank, difference.String(), text(note),
 	})
 }
 
@@ -94,7 +100,8 @@ func (w *csvReport) line(category string, l Line) {
 }
 
 func (w *csvReport) pair(category string, e Entry, l Line, note string) {
-	w.add(category, e.ID, l.ID, day(e.Date), e.Counterparty, e.Reference, e.Amount.String(), l.Amount.String(), e.Amount-l.Amount, note)
+	w.add(category, e.ID, l.ID, day(e.Date), e.Counterparty, e.Reference,
+		e.Amount.String(), l.Amount.String(), e.Amount-l.Amount, note)
 }
 
 // String writes the rows; a strings.Builder never fails, so neither does the writer on it.

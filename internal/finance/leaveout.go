@@ -40,7 +40,8 @@ func ReconcileWithout(names []string, entries []Entry, lines []Line, o Options) 
 	isEntryOut := func(e Entry) bool { return entryOut[e.ID] }
 	isLineOut := func(l Line) bool { return lineOut[l.ID] }
 	o.Period = whole.Period // which the rows that are left might not tell any more
-	r := Reconcile(slices.DeleteFunc(slices.Clone(entries), isEntryOut), slices.DeleteFunc(slices.Clone(lines), isLineOut), o)
+	r := Reconcile(slices.DeleteFunc(slices.Clone(entries), isEntryOut),
+		slices.DeleteFunc(slices.Clone(lines), isLineOut), o)
 	r.LeftOut.Entries = slices.DeleteFunc(slices.Clone(entries), func(e Entry) bool { return !isEntryOut(e) })
 	r.LeftOut.Lines = slices.DeleteFunc(slices.Clone(lines), func(l Line) bool { return !isLineOut(l) })
 	slices.SortFunc(r.LeftOut.Entries, byDateAndID)

@@ -23,7 +23,8 @@ func (r *Report) Markdown() string {
 	section(&b, "Missing at the bank", entryHeader, r.MissingInBank, entryCells)
 	standing := slices.DeleteFunc(slices.Clone(r.Adjustments), Adjustment.rejected)
 	section(&b, "Adjustments", adjustmentHeader, standing, adjustmentCells)
-	section(&b, "Rejected adjustments", adjustmentHeader, slices.DeleteFunc(slices.Clone(r.Adjustments), func(a Adjustment) bool {
+	adjustments := slices.Clone(r.Adjustments)
+	section(&b, "Rejected adjustments", adjustmentHeader, slices.DeleteFunc(adjustments, func(a Adjustment) bool {
 		return !a.rejected()
 	}), adjustmentCells)
 	section(&b, "Posted to the ledger", postingHeader, r.Postings, postingCells)
@@ -43,7 +44,9 @@ var (
 )
 
 func duplicateCells(d Duplicate) []string {
-	return []string{d.Entry.ID, d.Of.ID, day(d.Entry.Date), d.Entry.Counterparty, d.Entry.Reference, d.Entry.Amount.String()}
+	return []string{
+		d.Entry.ID, d.Of.ID, day(d.Entry.Date), d.Entry.Counterparty, d.Entry.Reference, d.Entry.Amount.String(),
+	}
 }
 
 func differenceCells(d Difference) []string {
@@ -73,7 +76,9 @@ func adjustmentCells(a Adjustment) []string {
 	case a.Unusual:
 		note = "unusual: needs approval"
 	}
-	return []string{a.Entry.ID, day(a.Entry.Date), a.Entry.Account, a.Entry.Reference, a.Entry.Description, a.Entry.Amount.String(), note}
+	return []string{
+		a.Entry.ID, day(a.Entry.Date), a.Entry.Account, a.Entry.Reference, a.Entry.Description, a.Entry.Amount.String(), note,
+	}
 }
 
 func postingCells(p Posting) []string {

@@ -58,7 +58,8 @@ func (m *matcher) matched(how string) func(Entry, Line) {
 }
 
 func (m *matcher) differs(e Entry, l Line) {
-	m.report.Differences = append(m.report.Differences, Difference{Entry: e, Line: l, Transposed: Transposed(e.Amount, l.Amount)})
+	m.report.Differences = append(m.report.Differences,
+		Difference{Entry: e, Line: l, Transposed: Transposed(e.Amount, l.Amount)})
 }
 
 func nearest(e posting, l booking) int { return daysApart(e.Date, l.Date) }

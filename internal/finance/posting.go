@@ -102,7 +102,8 @@ func (r *Report) wanted() []Posting {
 		all = append(all, r.ofLine(l, PostMissing, DefaultSuspenseAccount, l.Description))
 	}
 	for _, d := range r.Differences {
-		all = append(all, r.ofEntry(d.Entry, PostCorrection, fmt.Sprintf("Corrected to the bank's %s", d.Line.Amount), -d.Amount()))
+		all = append(all,
+			r.ofEntry(d.Entry, PostCorrection, fmt.Sprintf("Corrected to the bank's %s", d.Line.Amount), -d.Amount()))
 	}
 	for _, d := range r.Duplicates {
 		all = append(all, r.ofEntry(d.Entry, PostReversal, "Repeats "+d.Of.ID, -d.Entry.Amount))

@@ -10,7 +10,7 @@
 //	id in the set              → the handler does not run; success, so that the sender stops repeating
 //	id not in the set          → the handler runs
 //	    it succeeds            → the id is remembered; success
-//	    it fails, or panics    → the id is not remembered; its error, so that the sender repeats and the handler runs again
+//	    it fails, or panics    → the id is not remembered; its error, so that the sender repeats the message
 //	the set can't be asked     → the handler does not run; the store's error, so that the sender repeats when it can
 //	the id can't be remembered → success, since the work is done; it is logged, and a repeat runs the handler again
 //

@@ -55,6 +55,7 @@ func (o options) remember(ctx context.Context, store Store, id string) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), rememberTimeout)
 	defer cancel()
 	if err := store.Remember(ctx, id); err != nil {
-		o.logger.WarnContext(ctx, "a message was processed and could not be remembered: a repeat will be processed again", "id", id, "cause", err)
+		o.logger.WarnContext(ctx, "a message was processed and could not be remembered: a repeat will be processed again",
+			"id", id, "cause", err)
 	}
 }

@@ -72,7 +72,8 @@ func (s Schema) migrateIn(ctx context.Context, tx *sql.Tx, lock string, steps []
 			return err
 		}
 	}
-	if _, err := tx.ExecContext(ctx, "CREATE TABLE IF NOT EXISTS "+s.Versions+" (version BIGINT NOT NULL PRIMARY KEY)"); err != nil {
+	create := "CREATE TABLE IF NOT EXISTS " + s.Versions + " (version BIGINT NOT NULL PRIMARY KEY)"
+	if _, err := tx.ExecContext(ctx, create); err != nil {
 		return err
 	}
 	version, err := s.version(ctx, tx)
@@ -88,7 +89,8 @@ func (s Schema) migrateIn(ctx context.Context, tx *sql.Tx, lock string, steps []
 				return fmt.Errorf("version %d: %w", version+1, err)
 			}
 		}
-		if _, err := tx.ExecContext(ctx, fmt.Sprintf("INSERT INTO %s (version) VALUES (%d)", s.Versions, version+1)); err != nil {
+		insert := fmt.Sprintf("INSERT INTO %s (version) VALUES (%d)", s.Versions, version+1)
+		if _, err := tx.ExecContext(ctx, insert); err != nil {
 			return err
 		}
 	}

@@ -77,7 +77,8 @@ func sqliteConnections(path string, n int, pragmas ...string) (*sql.DB, error) {
 	for _, pragma := range pragmas {
 		query.Add("_pragma", pragma)
 	}
-	db, err := sql.Open("sqlite", (&url.URL{Scheme: "file", Opaque: url.PathEscape(path), RawQuery: query.Encode()}).String())
+	address := url.URL{Scheme: "file", Opaque: url.PathEscape(path), RawQuery: query.Encode()}
+	db, err := sql.Open("sqlite", address.String())
 	if err != nil {
 		return nil, err
 	}

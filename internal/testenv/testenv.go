@@ -76,7 +76,9 @@ func StartWithEtcd() (config *rest.Config, etcd *url.URL, stop func() error, err
 	return startWithEtcd(func(*envtest.ControlPlane) {})
 }
 
-func startWithEtcd(configure func(*envtest.ControlPlane)) (config *rest.Config, etcd *url.URL, stop func() error, err error) {
+func startWithEtcd(
+	configure func(*envtest.ControlPlane),
+) (config *rest.Config, etcd *url.URL, stop func() error, err error) {
 	environment, err := start(func(e *envtest.Environment) {
 		e.ControlPlane.Etcd = &envtest.Etcd{}
 		configure(&e.ControlPlane)

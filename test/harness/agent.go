@@ -36,7 +36,8 @@ func StartAgent(t testing.TB, flags ...string) *Agent {
 	t.Helper()
 	address := filepath.Join(t.TempDir(), "address")
 	a := &Agent{t: t}
-	a.Process = StartProcess(t, testenv.Binary(t, "finance-agent"), append([]string{"--address-file", address, "--log-level", "info"}, flags...)...)
+	a.Process = StartProcess(t, testenv.Binary(t, "finance-agent"),
+		append([]string{"--address-file", address, "--log-level", "info"}, flags...)...)
 	Eventually(t, Patience, "the agent to listen", func(context.Context) (bool, string) {
 		if !a.Running() {
 			t.Fatalf("the agent ended: %s", a.Output())
@@ -63,7 +64,8 @@ type Record struct {
 }
 
 func (r Record) String() string {
-	return fmt.Sprintf("message %q received %d times with %d bodies, made tasks %q", r.MessageID, r.Received, r.Bodies, r.TaskIDs)
+	return fmt.Sprintf("message %q received %d times with %d bodies, made tasks %q",
+		r.MessageID, r.Received, r.Bodies, r.TaskIDs)
 }
 
 // Ledger returns what the agent saw, message by message. A message that came from two callers is one here.
@@ -96,7 +98,8 @@ func (a *Agent) Record(messageID string) Record {
 // AwaitReceived waits until the agent has received a message n times.
 func (a *Agent) AwaitReceived(messageID string, n int) {
 	a.t.Helper()
-	Eventually(a.t, Patience, fmt.Sprintf("the agent to receive %s %d times", messageID, n), func(context.Context) (bool, string) {
+	what := fmt.Sprintf("the agent to receive %s %d times", messageID, n)
+	Eventually(a.t, Patience, what, func(context.Context) (bool, string) {
 		r := a.Record(messageID)
 		return r.Received >= n, r.String()
 	})

@@ -23,7 +23,8 @@ func (s *Space) StartDeployment(namespace, name string, flags ...string) *Proces
 	}
 	pod := d.Spec.Template.Spec
 	c := pod.Containers[0]
-	if len(pod.Containers) != 1 || len(c.Command) != 1 || c.Command[0] != "/manager" || len(c.Env) > 0 || len(c.VolumeMounts) > 0 {
+	if len(pod.Containers) != 1 || len(c.Command) != 1 || c.Command[0] != "/manager" ||
+		len(c.Env) > 0 || len(c.VolumeMounts) > 0 {
 		s.t.Fatalf("a process is not the same as this pod: %v", pod)
 	}
 	token, err := s.tokenOf(s.t, namespace, pod.ServiceAccountName)

@@ -69,7 +69,8 @@ func StartInstantGRPCAgent(t testing.TB, answer Answer) string {
 
 func instantCard(url string, binding a2a.TransportProtocol) http.Handler {
 	return a2asrv.NewStaticAgentCardHandler(&a2a.AgentCard{
-		Name: "Instant agent", Version: "1.0.0", SupportedInterfaces: []*a2a.AgentInterface{a2a.NewAgentInterface(url, binding)},
+		Name: "Instant agent", Version: "1.0.0",
+		SupportedInterfaces: []*a2a.AgentInterface{a2a.NewAgentInterface(url, binding)},
 	})
 }
 

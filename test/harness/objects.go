@@ -63,7 +63,9 @@ func (s *Space) Await(name, what string, wanted func(*v1alpha1.Delegation) bool)
 }
 
 // AwaitWithin waits as long as it is told to.
-func (s *Space) AwaitWithin(patience time.Duration, name, what string, wanted func(*v1alpha1.Delegation) bool) *v1alpha1.Delegation {
+func (s *Space) AwaitWithin(
+	patience time.Duration, name, what string, wanted func(*v1alpha1.Delegation) bool,
+) *v1alpha1.Delegation {
 	s.t.Helper()
 	var d *v1alpha1.Delegation
 	Eventually(s.t, patience, fmt.Sprintf("Delegation %s %s", name, what), func(ctx context.Context) (bool, string) {
@@ -132,13 +134,15 @@ func (s *Space) AwaitAgentReady(name string) {
 // AwaitAgentReason waits until a RemoteAgent has a condition with a reason.
 func (s *Space) AwaitAgentReason(name, kind, reason string) {
 	s.t.Helper()
-	Eventually(s.t, Patience, fmt.Sprintf("RemoteAgent %s to have the condition %s=%s", name, kind, reason), func(ctx context.Context) (bool, string) {
+	what := fmt.Sprintf("RemoteAgent %s to have the condition %s=%s", name, kind, reason)
+	Eventually(s.t, Patience, what, func(ctx context.Context) (bool, string) {
 		ra := &v1alpha1.RemoteAgent{}
 		if err := s.Client.Get(ctx, client.ObjectKey{Namespace: s.Namespace, Name: name}, ra); err != nil {
 			return false, err.Error()
 		}
 		is := meta.FindStatusCondition(ra.Status.Conditions, kind)
-		return is != nil && is.Reason == reason, fmt.Sprintf("finalizers %q, conditions %+v", ra.Finalizers, ra.Status.Conditions)
+		return is != nil && is.Reason == reason,
+			fmt.Sprintf("finalizers %q, conditions %+v", ra.Finalizers, ra.Status.Conditions)
 	})
 }
 
@@ -178,7 +182,8 @@ func Condition(d *v1alpha1.Delegation, kind string) metav1.Condition {
 // Describe says in one line how a Delegation is.
 func Describe(d *v1alpha1.Delegation) string {
 	ready := Ready(d)
-	return fmt.Sprintf("phase %q, reason %q, task %q, %d attempts, recovered by %q, next attempt %v, deleted %v, last error %q: %s",
+	return fmt.Sprintf("phase %q, reason %q, task %q, %d attempts, recovered by %q, "+
+		"next attempt %v, deleted %v, last error %q: %s",
 		d.Status.Phase, ready.Reason, d.Status.TaskID, d.Status.Attempts, d.Status.RecoveredBy, d.Status.NextAttemptTime,
 		d.DeletionTimestamp, d.Status.LastError, ready.Message)
 }

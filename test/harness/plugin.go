@@ -43,7 +43,8 @@ func (s *Space) plugin(input string, stdout, stderr *bytes.Buffer, args []string
 	s.t.Helper()
 	ctx, cancel := context.WithTimeout(s.t.Context(), Patience)
 	defer cancel()
-	cmd := exec.CommandContext(ctx, filepath.Join(testenv.Assets(s.t), "kubectl"), append([]string{"delegation"}, args...)...)
+	cmd := exec.CommandContext(ctx, filepath.Join(testenv.Assets(s.t), "kubectl"),
+		append([]string{"delegation"}, args...)...)
 	cmd.Stdout, cmd.Stderr, cmd.Stdin = stdout, stderr, bytes.NewBufferString(input)
 	cmd.Env = append(os.Environ(), "KUBECONFIG="+s.adminKubeconfig(), s.pluginPath())
 	err := cmd.Run()
@@ -55,13 +56,15 @@ func (s *Space) plugin(input string, stdout, stderr *bytes.Buffer, args []string
 
 func (s *Space) pluginPath() string {
 	s.t.Helper()
-	return "PATH=" + filepath.Dir(testenv.Binary(s.t, "kubectl-delegation")) + string(os.PathListSeparator) + os.Getenv("PATH")
+	dir := filepath.Dir(testenv.Binary(s.t, "kubectl-delegation"))
+	return "PATH=" + dir + string(os.PathListSeparator) + os.Getenv("PATH")
 }
 
 // StartPlugin runs the plugin beside the test.
 func (s *Space) StartPlugin(args ...string) *Process {
 	s.t.Helper()
-	return StartProcess(s.t, testenv.Binary(s.t, "kubectl-delegation"), append(args, "--kubeconfig", s.adminKubeconfig())...)
+	return StartProcess(s.t, testenv.Binary(s.t, "kubectl-delegation"),
+		append(args, "--kubeconfig", s.adminKubeconfig())...)
 }
 
 // Kubeconfig is the path of an administrator's kubeconfig with the namespace.

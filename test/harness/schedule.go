@@ -39,10 +39,13 @@ func OnceSoon() (cron string, at time.Time) {
 }
 
 // AwaitSchedule waits until a DelegationSchedule is as wanted, and returns it.
-func (s *Space) AwaitSchedule(name, what string, wanted func(*v1alpha1.DelegationSchedule) bool) *v1alpha1.DelegationSchedule {
+func (s *Space) AwaitSchedule(
+	name, what string, wanted func(*v1alpha1.DelegationSchedule) bool,
+) *v1alpha1.DelegationSchedule {
 	s.t.Helper()
 	out := &v1alpha1.DelegationSchedule{}
-	Eventually(s.t, FiringPatience, fmt.Sprintf("DelegationSchedule %s %s", name, what), func(ctx context.Context) (bool, string) {
+	awaited := fmt.Sprintf("DelegationSchedule %s %s", name, what)
+	Eventually(s.t, FiringPatience, awaited, func(ctx context.Context) (bool, string) {
 		got := &v1alpha1.DelegationSchedule{}
 		if err := s.Client.Get(ctx, client.ObjectKey{Namespace: s.Namespace, Name: name}, got); err != nil {
 			return false, err.Error()
@@ -57,7 +60,8 @@ func (s *Space) AwaitSchedule(name, what string, wanted func(*v1alpha1.Delegatio
 func (s *Space) Runs() map[string][]v1alpha1.Delegation {
 	s.t.Helper()
 	list := &v1alpha1.DelegationList{}
-	if err := s.Client.List(s.t.Context(), list, client.InNamespace(s.Namespace), client.HasLabels{v1alpha1.ScheduleLabel}); err != nil {
+	isRun := client.HasLabels{v1alpha1.ScheduleLabel}
+	if err := s.Client.List(s.t.Context(), list, client.InNamespace(s.Namespace), isRun); err != nil {
 		s.t.Fatal(err)
 	}
 	runs := map[string][]v1alpha1.Delegation{}

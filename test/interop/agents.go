@@ -60,7 +60,8 @@ func Start(t testing.TB, kind Kind, flags ...string) *Agent {
 	t.Helper()
 	address := filepath.Join(t.TempDir(), "address")
 	program, args := command(t, kind)
-	a := &Agent{Kind: kind, t: t, Process: harness.StartProcess(t, program, append(append(args, "--address-file", address), flags...)...)}
+	args = append(append(args, "--address-file", address), flags...)
+	a := &Agent{Kind: kind, t: t, Process: harness.StartProcess(t, program, args...)}
 	a.URL = listening(t, a.Process, string(kind), address)
 	a.CardURL = a.URL + cardPath
 	return a

@@ -135,7 +135,9 @@ func (o Options) issue(l leaf) error {
 	return o.sign(l.file, template, caCert, key.Public(), caKey)
 }
 
-func (o Options) sign(name string, template, parent *x509.Certificate, public crypto.PublicKey, signer *ecdsa.PrivateKey) error {
+func (o Options) sign(
+	name string, template, parent *x509.Certificate, public crypto.PublicKey, signer *ecdsa.PrivateKey,
+) error {
 	der, err := x509.CreateCertificate(rand.Reader, template, parent, public, signer)
 	if err != nil {
 		return err

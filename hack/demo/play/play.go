@@ -134,7 +134,9 @@ func (d *demo) showAround() {
 
 Logs: %s
 The end: make demo-down
-`, d.fromAnywhere(d.Cluster.Kubeconfig), d.fromAnywhere(filepath.Join(d.Root, "bin")), d.fromAnywhere(d.Cluster.Assets), firstDelegation, d.agent, d.short(filepath.Join(d.StateDir, "*.log")))
+`,
+		d.fromAnywhere(d.Cluster.Kubeconfig), d.fromAnywhere(filepath.Join(d.Root, "bin")), d.fromAnywhere(d.Cluster.Assets),
+		firstDelegation, d.agent, d.short(filepath.Join(d.StateDir, "*.log")))
 }
 
 // short is a path as a person would type it: relative to the working directory where it is below that.

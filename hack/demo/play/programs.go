@@ -33,7 +33,8 @@ func (d *demo) startPrograms(ctx context.Context) error {
 	if err := d.stopPrograms(); err != nil {
 		return err
 	}
-	if err := d.start(managerName, "--kubeconfig="+d.Cluster.Kubeconfig, "--health-probe-bind-address=0", "--egress-allow=127.0.0.0/8"); err != nil {
+	kubeconfig := "--kubeconfig=" + d.Cluster.Kubeconfig
+	if err := d.start(managerName, kubeconfig, "--health-probe-bind-address=0", "--egress-allow=127.0.0.0/8"); err != nil {
 		return err
 	}
 	if err := d.clean(ctx); err != nil {
@@ -106,11 +107,15 @@ func (d *demo) clean(ctx context.Context) error {
 	if err := d.startAgent(ctx); err != nil {
 		return err
 	}
-	if err := d.run(ctx, "patch", "remoteagent", "finance", "--type=merge", "--patch", `{"spec":{"cardURL":"`+d.agent+`"}}`); err != nil {
+	patch := `{"spec":{"cardURL":"` + d.agent + `"}}`
+	if err := d.run(ctx, "patch", "remoteagent", "finance", "--type=merge", "--patch", patch); err != nil {
 		return err
 	}
 	// One after the other: a schedule would begin more, and a Delegation is settled with the help of its RemoteAgent.
-	for _, what := range [][]string{{"delegationschedules", "--all"}, {"delegations", "--all"}, {"remoteagents", "--selector=" + exampleLabel}} {
+	kinds := [][]string{
+		{"delegationschedules", "--all"}, {"delegations", "--all"}, {"remoteagents", "--selector=" + exampleLabel},
+	}
+	for _, what := range kinds {
 		if err := d.run(ctx, "delete", what[0], what[1], "--timeout=60s"); err != nil {
 			return fmt.Errorf("%w; to begin from nothing: make demo-down", err)
 		}
@@ -156,5 +161,6 @@ func (d *demo) pointSamplesAt(url string) error {
 	if err != nil {
 		return err
 	}
-	return os.WriteFile(filepath.Join(d.samples(), "kustomization.yaml"), fmt.Appendf(nil, overlay, filepath.ToSlash(base), url), 0o600)
+	content := fmt.Appendf(nil, overlay, filepath.ToSlash(base), url)
+	return os.WriteFile(filepath.Join(d.samples(), "kustomization.yaml"), content, 0o600)
 }

@@ -40,13 +40,15 @@ func (d *demo) applySamples(ctx context.Context, example string) error {
 
 // answer shows the question, and sends the answer to the same task.
 func (d *demo) answer(ctx context.Context) error {
-	if err := d.run(ctx, "get", "delegation", firstDelegation, "--output", `jsonpath={.status.question}{"\n"}`); err != nil {
+	const output = `jsonpath={.status.question}{"\n"}`
+	if err := d.run(ctx, "get", "delegation", firstDelegation, "--output", output); err != nil {
 		return err
 	}
 	if err := d.applySamples(ctx, "approval"); err != nil {
 		return err
 	}
-	err := d.watch(ctx, map[string]v1alpha1.Phase{firstDelegation: v1alpha1.PhaseCompleted, approval: v1alpha1.PhaseCompleted})
+	err := d.watch(ctx,
+		map[string]v1alpha1.Phase{firstDelegation: v1alpha1.PhaseCompleted, approval: v1alpha1.PhaseCompleted})
 	if err != nil {
 		return err
 	}
@@ -67,13 +69,15 @@ func (d *demo) answer(ctx context.Context) error {
 
 // askTooLate applies a message to the finished task, which the operator must not send.
 func (d *demo) askTooLate(ctx context.Context) error {
-	if err := d.run(ctx, "apply", "-f", d.short(filepath.Join(d.Root, "config", "samples", "mistakes", lateQuestion+".yaml"))); err != nil {
+	file := d.short(filepath.Join(d.Root, "config", "samples", "mistakes", lateQuestion+".yaml"))
+	if err := d.run(ctx, "apply", "-f", file); err != nil {
 		return err
 	}
 	if err := d.watch(ctx, map[string]v1alpha1.Phase{lateQuestion: v1alpha1.PhaseRejected}); err != nil {
 		return err
 	}
-	return d.run(ctx, "get", "delegation", lateQuestion, "--output", `jsonpath={.status.conditions[?(@.type=="Ready")].message}{"\n"}`)
+	return d.run(ctx, "get", "delegation", lateQuestion,
+		"--output", `jsonpath={.status.conditions[?(@.type=="Ready")].message}{"\n"}`)
 }
 
 // revise follows up the finished task with a new one.
@@ -98,9 +102,11 @@ func (d *demo) showRecovery(ctx context.Context) error {
 		return err
 	}
 	if first.Status.RecoveredBy != v1alpha1.RecoveredByReplay {
-		return fmt.Errorf("status.recoveredBy is %q, want %q: the answer was lost, and the agent deduplicates", first.Status.RecoveredBy, v1alpha1.RecoveredByReplay)
+		return fmt.Errorf("status.recoveredBy is %q, want %q: the answer was lost, and the agent deduplicates",
+			first.Status.RecoveredBy, v1alpha1.RecoveredByReplay)
 	}
-	d.printf("The operator sent the identical message again, and the agent answered with the task that it had made of the first.\n")
+	d.printf("The operator sent the identical message again, " +
+		"and the agent answered with the task that it had made of the first.\n")
 	return nil
 }
 
@@ -111,15 +117,18 @@ func (d *demo) showReport(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	at := slices.IndexFunc(first.Status.Artifacts, func(a v1alpha1.ArtifactStatus) bool { return a.Name == reportArtifact })
+	isReport := func(a v1alpha1.ArtifactStatus) bool { return a.Name == reportArtifact }
+	at := slices.IndexFunc(first.Status.Artifacts, isReport)
 	if at < 0 {
 		return fmt.Errorf("status.artifacts has no %s: %+v", reportArtifact, first.Status.Artifacts)
 	}
 	switch report := first.Status.Artifacts[at]; {
 	case report.Text != "":
-		return d.run(ctx, "get", "delegation", firstDelegation, "--output", fmt.Sprintf("jsonpath={.status.artifacts[%d].text}", at))
+		return d.run(ctx, "get", "delegation", firstDelegation,
+			"--output", fmt.Sprintf("jsonpath={.status.artifacts[%d].text}", at))
 	case report.ConfigMapRef != nil:
-		return d.run(ctx, "get", "configmap", report.ConfigMapRef.Name, "--output", fmt.Sprintf("go-template={{index .data %q}}", report.ConfigMapRef.Key))
+		return d.run(ctx, "get", "configmap", report.ConfigMapRef.Name,
+			"--output", fmt.Sprintf("go-template={{index .data %q}}", report.ConfigMapRef.Key))
 	default:
 		return fmt.Errorf("the report is neither in the status nor in a ConfigMap: %+v", report)
 	}
@@ -171,7 +180,8 @@ func (d *demo) checkLedger(ctx context.Context, records []record) error {
 		}
 		id := delegation.Spec.MessageID
 		if tasks := made[id]; len(tasks) != 1 || tasks[0] != delegation.Status.TaskID {
-			return fmt.Errorf("the agent made the tasks %q of message %q of %s, whose status names %q: want this one alone", tasks, id, name, delegation.Status.TaskID)
+			return fmt.Errorf("the agent made the tasks %q of message %q of %s, whose status names %q: want this one alone",
+				tasks, id, name, delegation.Status.TaskID)
 		}
 		delete(made, id)
 	}

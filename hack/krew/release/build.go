@@ -25,7 +25,8 @@ func Build(ctx context.Context, root, dir, version string) error {
 		return err
 	}
 	// The platforms are those of the template: a first pass reads them, with no digest.
-	draft, err := Render(string(text), version, func(string) (string, error) { return hex.EncodeToString(make([]byte, 32)), nil })
+	zeroSum := func(string) (string, error) { return hex.EncodeToString(make([]byte, 32)), nil }
+	draft, err := Render(string(text), version, zeroSum)
 	if err != nil {
 		return err
 	}
@@ -67,7 +68,8 @@ func build(ctx context.Context, root string, p Platform) (archive []byte, err er
 	out := filepath.Join(work, p.Bin)
 	cmd := exec.CommandContext(ctx, "go", "build", "-trimpath", "-ldflags=-s -w", "-o", out, "./cmd/kubectl-delegation")
 	cmd.Dir, cmd.Stdout, cmd.Stderr = root, os.Stderr, os.Stderr
-	cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GOOS="+p.Selector.MatchLabels["os"], "GOARCH="+p.Selector.MatchLabels["arch"])
+	cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GOOS="+p.Selector.MatchLabels["os"],
+		"GOARCH="+p.Selector.MatchLabels["arch"])
 	if err := cmd.Run(); err != nil {
 		return nil, err
 	}
@@ -88,7 +90,8 @@ func pack(files []packed) ([]byte, error) {
 		if err != nil {
 			return nil, err
 		}
-		if err := archive.WriteHeader(&tar.Header{Name: filepath.Base(file.path), Mode: file.mode, Size: int64(len(content))}); err != nil {
+		header := &tar.Header{Name: filepath.Base(file.path), Mode: file.mode, Size: int64(len(content))}
+		if err := archive.WriteHeader(header); err != nil {
 			return nil, err
 		}
 		if _, err := archive.Write(content); err != nil {

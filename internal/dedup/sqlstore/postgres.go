@@ -16,7 +16,8 @@ import (
 
 const (
 	// clock is the time a statement goes by: the database's, or that of a test.
-	clock = "WITH clock AS MATERIALIZED (SELECT COALESCE($1::bigint, (EXTRACT(EPOCH FROM clock_timestamp()) * 1000000)::bigint) AS now)"
+	clock = "WITH clock AS MATERIALIZED " +
+		"(SELECT COALESCE($1::bigint, (EXTRACT(EPOCH FROM clock_timestamp()) * 1000000)::bigint) AS now)"
 
 	// postgresInsert answers repeats by reading alone, without a lock or a write. That no live row is
 	// seen proves nothing: the insert decides. A row that came in between gives neither.
@@ -96,7 +97,8 @@ func (d *postgresDB) insert(ctx context.Context, id []byte, claim dedup.Claim) (
 		row      scanned
 		inserted bool
 	)
-	err := d.insertion.QueryRowContext(ctx, d.time(claim.Now), id, readable(claim.Key.Principal), readable(claim.Key.MessageID),
+	err := d.insertion.QueryRowContext(ctx, d.time(claim.Now), id,
+		readable(claim.Key.Principal), readable(claim.Key.MessageID),
 		claim.Digest, claim.Owner, claim.Lease.Microseconds(), claim.Retention.Microseconds(),
 	).Scan(&inserted, &row.digest, &row.owner, &row.lease, &row.expires, &row.kind, &row.outcome)
 	switch {

@@ -16,9 +16,11 @@ import (
 )
 
 const (
-	sqliteFind = "SELECT digest, owner, lease, expires, kind, outcome FROM a2a_dedup_messages WHERE id = ?1 AND expires > ?2"
+	sqliteFind = "SELECT digest, owner, lease, expires, kind, outcome FROM a2a_dedup_messages" +
+		" WHERE id = ?1 AND expires > ?2"
 
-	sqliteInsert = "INSERT INTO a2a_dedup_messages (id, principal, message_id, digest, owner, lease, expires, kind, outcome)" +
+	sqliteInsert = "INSERT INTO a2a_dedup_messages" +
+		" (id, principal, message_id, digest, owner, lease, expires, kind, outcome)" +
 		" VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, 0, x'')" +
 		" ON CONFLICT (id) DO UPDATE SET digest = excluded.digest, owner = excluded.owner, lease = excluded.lease," +
 		" expires = excluded.expires, kind = 0, outcome = x''" +
@@ -88,15 +90,19 @@ func (d *sqliteDB) Close() error {
 
 func (d *sqliteDB) insert(ctx context.Context, id []byte, claim dedup.Claim) (*dedup.Row, bool, error) {
 	now := claim.Now.UnixMicro()
-	row := &dedup.Row{Digest: claim.Digest, Owner: claim.Owner, Lease: claim.Now.Add(claim.Lease), Expires: claim.Now.Add(claim.Retention)}
+	row := &dedup.Row{
+		Digest: claim.Digest, Owner: claim.Owner, Lease: claim.Now.Add(claim.Lease), Expires: claim.Now.Add(claim.Retention),
+	}
 	// A row that is there makes this a write of nothing, which waits for no disk.
-	n, err := affected(d.commits.exec(ctx, true, d.insertion, id, readable(claim.Key.Principal), readable(claim.Key.MessageID),
+	n, err := affected(d.commits.exec(ctx, true, d.insertion, id,
+		readable(claim.Key.Principal), readable(claim.Key.MessageID),
 		claim.Digest, claim.Owner, row.Lease.UnixMicro(), row.Expires.UnixMicro(), now))
 	if err != nil || n > 0 {
 		return row, n > 0, err
 	}
 	var known scanned
-	err = d.find.QueryRowContext(ctx, id, now).Scan(&known.digest, &known.owner, &known.lease, &known.expires, &known.kind, &known.outcome)
+	err = d.find.QueryRowContext(ctx, id, now).
+		Scan(&known.digest, &known.owner, &known.lease, &known.expires, &known.kind, &known.outcome)
 	switch {
 	case errors.Is(err, sql.ErrNoRows): // it was released in between
 		return nil, false, nil

@@ -69,7 +69,8 @@ func newStore(ctx context.Context, d dialect) (*Store, error) {
 func (s *Store) Close() error { return s.dialect.Close() }
 
 const (
-	bindSQL    = "UPDATE a2a_dedup_messages SET kind = $2, outcome = $3 WHERE id = $1 AND (kind = 0 OR (kind = $2 AND outcome = $3))"
+	bindSQL = "UPDATE a2a_dedup_messages SET kind = $2, outcome = $3" +
+		" WHERE id = $1 AND (kind = 0 OR (kind = $2 AND outcome = $3))"
 	releaseSQL = "DELETE FROM a2a_dedup_messages WHERE id = $1 AND owner = $2 AND kind = 0"
 	lookSQL    = "SELECT kind FROM a2a_dedup_messages WHERE id = $1"
 )

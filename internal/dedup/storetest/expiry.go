@@ -28,7 +28,8 @@ func expiry(t *testing.T, open Opener) {
 		t.Error("row expired early")
 	}
 	row, inserted := f.insert(with(claim("b", retention), func(c *dedup.Claim) { c.Digest = "d2" }))
-	if !inserted || row.Digest != "d2" || row.Owner != "b" || !row.Expires.Equal(start.Add(2*retention)) || !row.Lease.Equal(start.Add(retention+lease)) {
+	if !inserted || row.Digest != "d2" || row.Owner != "b" || !row.Expires.Equal(start.Add(2*retention)) ||
+		!row.Lease.Equal(start.Add(retention+lease)) {
 		t.Errorf("at the time of expiry: %+v, %v", row, inserted)
 	}
 }

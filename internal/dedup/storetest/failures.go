@@ -70,7 +70,8 @@ func doneContext(t *testing.T, open Opener) {
 	f.wantErr("Release", f.Release(done, key, "a"), context.Canceled)
 	removed, err := f.Expire(done, start.Add(retention), 100)
 	f.wantErr("Expire", err, context.Canceled)
-	if after := f.row(); held || removed != 0 || after.Owner != before.Owner || after.Binding.Known() || !after.Lease.Equal(before.Lease) {
+	if after := f.row(); held || removed != 0 || after.Owner != before.Owner ||
+		after.Binding.Known() || !after.Lease.Equal(before.Lease) {
 		t.Errorf("calls with a done context changed %+v to %+v", before, after)
 	}
 }

@@ -100,7 +100,8 @@ func heldRowIsRemembered(t *testing.T, open Opener) {
 func holdingNeverShortens(t *testing.T, open Opener) {
 	f := on(t, open)
 	f.mustInsert(claim("a", 0))
-	f.wantHold("extend with a shorter retention", with(claim("a", time.Second), func(c *dedup.Claim) { c.Retention = lease }), true)
+	f.wantHold("extend with a shorter retention",
+		with(claim("a", time.Second), func(c *dedup.Claim) { c.Retention = lease }), true)
 	if row := f.row(); !row.Expires.Equal(start.Add(retention)) {
 		t.Errorf("row expires at %v, want %v", row.Expires, start.Add(retention))
 	}

@@ -35,7 +35,8 @@ func firstInsertWins(t *testing.T, open Opener) {
 		t.Errorf("first insert expires at %v, its lease is over at %v", first.Expires, first.Lease)
 	}
 	second, inserted := f.insert(with(claim("b", time.Minute), func(c *dedup.Claim) { c.Digest = "d2" }))
-	if inserted || second.Digest != "d1" || second.Owner != "a" || !second.Expires.Equal(first.Expires) || !second.Lease.Equal(first.Lease) {
+	if inserted || second.Digest != "d1" || second.Owner != "a" ||
+		!second.Expires.Equal(first.Expires) || !second.Lease.Equal(first.Lease) {
 		t.Errorf("second insert: %+v, %v: want the first row as it was", second, inserted)
 	}
 }

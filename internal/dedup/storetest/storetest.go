@@ -34,7 +34,8 @@ type Opener func(t *testing.T) dedup.Store
 
 // Run runs the conformance tests.
 func Run(t *testing.T, table func(t *testing.T) Opener) {
-	for _, tests := range []map[string]func(*testing.T, Opener){rowTests, leaseTests, expiryTests, failureTests, raceTests} {
+	suites := []map[string]func(*testing.T, Opener){rowTests, leaseTests, expiryTests, failureTests, raceTests}
+	for _, tests := range suites {
 		for name, test := range tests {
 			t.Run(name, func(t *testing.T) { test(t, table(t)) })
 		}

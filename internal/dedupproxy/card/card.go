@@ -170,7 +170,8 @@ func RESTPaths(document []byte, o Options) ([]string, error) {
 
 // below is what is left of a URL's path behind a base URL that it begins with.
 func below(u, base *url.URL) (path string, ok bool) {
-	if !strings.EqualFold(u.Scheme, base.Scheme) || !strings.EqualFold(u.Hostname(), base.Hostname()) || port(u) != port(base) {
+	if !strings.EqualFold(u.Scheme, base.Scheme) ||
+		!strings.EqualFold(u.Hostname(), base.Hostname()) || port(u) != port(base) {
 		return "", false
 	}
 	path, found := strings.CutPrefix(u.EscapedPath(), strings.TrimSuffix(base.EscapedPath(), "/"))

@@ -15,7 +15,8 @@ import (
 )
 
 // HowToAnswer tells a sender how to answer the question about an unusual adjustment.
-const HowToAnswer = `Answer a question about an unusual adjustment with "approve" or "reject", followed by "by" and your name if you like, ` +
+const HowToAnswer = `Answer a question about an unusual adjustment with "approve" or "reject", ` +
+	`followed by "by" and your name if you like, ` +
 	`or with a data part {"approve": true, "by": "your name"}.`
 
 const (
@@ -65,7 +66,8 @@ func (j *job) decisions(unusual []string) (map[string]finance.Decision, bool) {
 
 // ask ends the run with a question. When the last question was the same, its answer was not understood.
 func (j *job) ask(e finance.Entry) bool {
-	text := fmt.Sprintf("The posting %s of %s on account %s (%s, reference %s) is an unusual adjustment of %s. Approve it? ",
+	text := fmt.Sprintf(
+		"The posting %s of %s on account %s (%s, reference %s) is an unusual adjustment of %s. Approve it? ",
 		clip(e.ID, maxName), e.Date.Format("2006-01-02"), clip(e.Account, maxName), clip(e.Description, maxName),
 		clip(cmp.Or(e.Reference, "none"), maxName), e.Amount) +
 		`Answer "approve" or "reject", as text or as data: {"approve": true, "by": "your name"}.`

@@ -15,7 +15,8 @@ import (
 )
 
 // HowToSend tells a sender what the agent needs.
-const HowToSend = "Send the ledger and the bank statement as CSV: two parts with the file names ledger.csv and bank.csv, " +
+const HowToSend = "Send the ledger and the bank statement as CSV: " +
+	"two parts with the file names ledger.csv and bank.csv, " +
 	"as text or as bytes, or one data part {\"ledger\": \"...\", \"bank\": \"...\"}."
 
 // Errors of [ReadInputs], to be matched with errors.Is.

@@ -83,7 +83,8 @@ func (j *job) write(ctx context.Context, next ...Step) bool {
 	if len(steps) == 0 {
 		return true
 	}
-	if !j.insist(ctx, "record a step", func() error { return j.journal.Write(context.WithoutCancel(ctx), j.TaskID, steps...) }) {
+	write := func() error { return j.journal.Write(context.WithoutCancel(ctx), j.TaskID, steps...) }
+	if !j.insist(ctx, "record a step", write) {
 		return false
 	}
 	j.unwritten = nil

@@ -85,12 +85,15 @@ func (j *job) endRefused(ctx context.Context, refused Receipt) bool {
 	if err != nil {
 		return j.fail(err)
 	}
-	return j.end(a2a.TaskStateFailed, fmt.Sprintf("The ledger refused the posting of step %d: %s.%s", j.number, clip(refused.Refused, maxSentence), kept(made)))
+	return j.end(a2a.TaskStateFailed, fmt.Sprintf("The ledger refused the posting of step %d: %s.%s",
+		j.number, clip(refused.Refused, maxSentence), kept(made)))
 }
 
 // deliver sends a posting until the ledger answers for it. The end of ctx ends that too, with errUnsent, as long as no
 // try can have reached the ledger. It returns ErrClosed when the agent ends.
-func (e *Executor) deliver(ctx context.Context, task a2a.TaskID, number int, p finance.Posting, mayBeMade bool) (Receipt, error) {
+func (e *Executor) deliver(
+	ctx context.Context, task a2a.TaskID, number int, p finance.Posting, mayBeMade bool,
+) (Receipt, error) {
 	key := StepKey(task, number)
 	for wait := firstWait; ; wait = min(2*wait, maxWait) {
 		if ctx.Err() != nil && !mayBeMade {

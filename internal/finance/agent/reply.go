@@ -10,7 +10,8 @@ import (
 // replies are what the agent answers at once, without a task.
 var replies = map[string]string{
 	"ping": "pong",
-	"help": "This agent reconciles a month's ledger with the bank statement. " + HowToSend + " " + HowToAnswer + " " + HowToRevise,
+	"help": "This agent reconciles a month's ledger with the bank statement. " +
+		HowToSend + " " + HowToAnswer + " " + HowToRevise,
 }
 
 // reply answers a message that is nothing but one of these words.

@@ -11,8 +11,10 @@ import (
 )
 
 // HowToRevise tells a sender how to have a finished report changed.
-const HowToRevise = `For a revised report send a new message with the task's contextId, its id in referenceTaskIds and no taskId, and say what to leave out: ` +
-	`"without the adjustment", "leave out bank fees", or a data part {"exclude": ["ADJ-1"]} with ids of rows or references. ` +
+const HowToRevise = `For a revised report send a new message with the task's contextId, ` +
+	`its id in referenceTaskIds and no taskId, and say what to leave out: ` +
+	`"without the adjustment", "leave out bank fees", ` +
+	`or a data part {"exclude": ["ADJ-1"]} with ids of rows or references. ` +
 	`The tables need not be sent again.`
 
 // given is what a task works on.
@@ -109,7 +111,8 @@ func (j *job) find(ctx context.Context, id a2a.TaskID) (task *a2a.Task, refusal 
 	case err != nil:
 		return nil, fmt.Sprintf("The task %q in referenceTaskIds is not known.", clip(string(id), maxName))
 	case stored.Task.ContextID != j.ContextID:
-		return nil, fmt.Sprintf("The task %s in referenceTaskIds is in another context: send its contextId with the message.", id)
+		return nil, fmt.Sprintf("The task %s in referenceTaskIds is in another context: send its contextId with the message.",
+			id)
 	case !stored.Task.Status.State.Terminal():
 		return nil, fmt.Sprintf("The task %s in referenceTaskIds is not finished, so there is no report to revise yet.", id)
 	}

@@ -75,7 +75,8 @@ func (s Schema) ensure(ctx context.Context, tx *sql.Tx) error {
 		_, err := tx.ExecContext(ctx, fmt.Sprintf("%s; PRAGMA user_version = %d", s.Tables, s.Version))
 		return err
 	}
-	return fmt.Errorf("%w: it is %d, this program has %d: move the file away, or run the program that wrote it", ErrSchema, found, s.Version)
+	return fmt.Errorf("%w: it is %d, this program has %d: move the file away, or run the program that wrote it",
+		ErrSchema, found, s.Version)
 }
 
 // Write runs change in a transaction, which is committed when change returns nil. Of several, one runs at a time.

@@ -56,7 +56,9 @@ type handler struct{ store Store }
 func (h handler) servePost(w http.ResponseWriter, r *http.Request) {
 	key := r.Header.Get(KeyHeader)
 	if key == "" || len(key) > maxKey {
-		http.Error(w, fmt.Sprintf("header %s is missing or longer than %d bytes: send one that names this posting and no other", KeyHeader, maxKey), http.StatusBadRequest)
+		text := fmt.Sprintf("header %s is missing or longer than %d bytes: send one that names this posting and no other",
+			KeyHeader, maxKey)
+		http.Error(w, text, http.StatusBadRequest)
 		return
 	}
 	var posting finance.Posting

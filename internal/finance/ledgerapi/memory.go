@@ -23,7 +23,9 @@ type memory struct {
 func NewMemory() Store { return &memory{byKey: make(map[string]int)} }
 
 // Post implements [Store].
-func (m *memory) Post(ctx context.Context, key string, posting finance.Posting) (record Record, replayed bool, err error) {
+func (m *memory) Post(
+	ctx context.Context, key string, posting finance.Posting,
+) (record Record, replayed bool, err error) {
 	if err := ctx.Err(); err != nil {
 		return Record{}, false, err
 	}

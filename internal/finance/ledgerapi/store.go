@@ -66,7 +66,9 @@ func Open(ctx context.Context, path string) (Store, error) {
 func (s *file) Close() error { return s.db.Close() }
 
 // Post implements [Store]. One statement decides.
-func (s *file) Post(ctx context.Context, key string, posting finance.Posting) (record Record, replayed bool, err error) {
+func (s *file) Post(
+	ctx context.Context, key string, posting finance.Posting,
+) (record Record, replayed bool, err error) {
 	body, err := json.Marshal(posting)
 	if err != nil {
 		return Record{}, false, err

@@ -29,7 +29,8 @@ func card(cfg Config, base string) *a2a.AgentCard {
 		Skills: []a2a.AgentSkill{{
 			ID:   "reconcile-month",
 			Name: "Reconcile a month",
-			Description: "Matches every posting with the money that moved, and finds duplicates, missing postings, transposed digits, " +
+			Description: "Matches every posting with the money that moved, " +
+				"and finds duplicates, missing postings, transposed digits, " +
 				"bank fees and unusual adjustments. " + agent.HowToSend + " " + agent.HowToAnswer + " " + agent.HowToRevise,
 			Tags:     []string{"finance", "reconciliation", "month-end"},
 			Examples: []string{"Reconcile September 2026"},

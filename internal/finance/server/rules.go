@@ -135,9 +135,11 @@ func (r *rules) check(ctx context.Context, req *a2a.SendMessageRequest) error {
 		return a2a.NewError(a2a.ErrInvalidParams, fmt.Sprintf("contextId is not that of task %s", task.ID))
 	case state.Terminal(): // section 3.1.1
 		return a2a.NewError(a2a.ErrUnsupportedOperation, fmt.Sprintf(
-			"task %s is in the terminal state %s: send a new message without taskId, with its id in referenceTaskIds", task.ID, state))
+			"task %s is in the terminal state %s: send a new message without taskId, with its id in referenceTaskIds",
+			task.ID, state))
 	case state != a2a.TaskStateInputRequired && state != a2a.TaskStateAuthRequired:
-		return a2a.NewError(a2a.ErrUnsupportedOperation, fmt.Sprintf("task %s is in the state %s and waits for no message", task.ID, state))
+		return a2a.NewError(a2a.ErrUnsupportedOperation,
+			fmt.Sprintf("task %s is in the state %s and waits for no message", task.ID, state))
 	}
 	return nil
 }

@@ -94,7 +94,9 @@ func (s *Server) newHandler(ctx context.Context, cfg Config, messages *ledger) (
 		tasks = newLaggingTasks(tasks, cfg.Faults.ListLag)
 	}
 	turns := newTurns()
-	s.executor = &agent.Executor{Delay: cfg.Delay, Approval: cfg.Approval, Journal: s.storage.journal, Ledger: s.storage.ledger}
+	s.executor = &agent.Executor{
+		Delay: cfg.Delay, Approval: cfg.Approval, Journal: s.storage.journal, Ledger: s.storage.ledger,
+	}
 	tasks = &announcedTasks{Store: &countedTasks{Store: tasks, ledger: messages}, turns: turns}
 	tasks = dedup.TrackTasks(s.executor.Track(tasks))
 	s.executor.Tasks = tasks
@@ -127,7 +129,9 @@ func (s *Server) newHandler(ctx context.Context, cfg Config, messages *ledger) (
 // deduplicate puts the table in front of next. A message whose first copy an earlier process was at work on is looked
 // for among the tasks, all of which are here: one that is not found there made none.
 func (s *Server) deduplicate(ctx context.Context, cfg Config, next a2asrv.RequestHandler) a2asrv.RequestHandler {
-	options := []dedup.HandlerOption{dedup.WithTracking(), dedup.WithRetention(cfg.Retention), dedup.WithLease(lease), dedup.WithLogger(cfg.Logger)}
+	options := []dedup.HandlerOption{
+		dedup.WithTracking(), dedup.WithRetention(cfg.Retention), dedup.WithLease(lease), dedup.WithLogger(cfg.Logger),
+	}
 	if find := s.storage.byMessage; find != nil {
 		options = append(options, dedup.WithLookup(func(ctx context.Context, key dedup.Key) (dedup.Binding, bool, error) {
 			id, found, err := find(ctx, key.MessageID)

@@ -37,7 +37,8 @@ func (s *Statuses) Set(text string) error {
 	for one := range strings.SplitSeq(text, ",") {
 		fields := strings.Split(one, ":")
 		if len(fields) != 3 || !slices.Contains(methods, fields[0]) {
-			return fmt.Errorf("want METHOD:CODE:N, such as %s:500:3, with a method of %s, not %q", listTasks, strings.Join(methods, ", "), one)
+			return fmt.Errorf("want METHOD:CODE:N, such as %s:500:3, with a method of %s, not %q",
+				listTasks, strings.Join(methods, ", "), one)
 		}
 		code, codeErr := strconv.Atoi(fields[1])
 		n, nErr := strconv.Atoi(fields[2])

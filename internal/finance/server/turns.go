@@ -106,7 +106,9 @@ func (e *takingTurns) Execute(ctx context.Context, call *a2asrv.ExecutorContext)
 
 // Cleanup implements [a2asrv.AgentExecutionCleaner]. The SDK calls it once after each run, when a new
 // message would start another one. A cancellation, which has no message, is no turn.
-func (e *takingTurns) Cleanup(ctx context.Context, call *a2asrv.ExecutorContext, result a2a.SendMessageResult, err error) {
+func (e *takingTurns) Cleanup(
+	ctx context.Context, call *a2asrv.ExecutorContext, result a2a.SendMessageResult, err error,
+) {
 	e.Executor.Cleanup(ctx, call, result, err)
 	if call.Message != nil {
 		e.turns.end(call.TaskID)

@@ -73,8 +73,11 @@ func filter(user string, req *a2a.ListTasksRequest) (where string, args []any) {
 }
 
 // page reads one row more than it returns, to know whether there is a next page.
-func (t *Tasks) page(ctx context.Context, where string, args []any, size int) (tasks []*a2a.Task, next string, err error) {
-	rows, err := t.db.QueryContext(ctx, "SELECT id, updated, task FROM tasks WHERE "+where+" ORDER BY updated DESC, id DESC LIMIT ?", append(args, size+1)...)
+func (t *Tasks) page(
+	ctx context.Context, where string, args []any, size int,
+) (tasks []*a2a.Task, next string, err error) {
+	query := "SELECT id, updated, task FROM tasks WHERE " + where + " ORDER BY updated DESC, id DESC LIMIT ?"
+	rows, err := t.db.QueryContext(ctx, query, append(args, size+1)...)
 	if err != nil {
 		return nil, "", err
 	}

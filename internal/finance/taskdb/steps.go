@@ -31,7 +31,8 @@ const (
 
 // Steps implements [agent.Journal].
 func (j *Journal) Steps(ctx context.Context, task a2a.TaskID) (steps []agent.Step, err error) {
-	rows, err := j.db.QueryContext(ctx, `SELECT number, kind, state, input, result FROM steps WHERE task_id = ? ORDER BY number`, string(task))
+	const query = `SELECT number, kind, state, input, result FROM steps WHERE task_id = ? ORDER BY number`
+	rows, err := j.db.QueryContext(ctx, query, string(task))
 	if err != nil {
 		return nil, err
 	}
@@ -64,9 +65,12 @@ func (j *Journal) Write(ctx context.Context, task a2a.TaskID, steps ...agent.Ste
 }
 
 func write(ctx context.Context, tx *sql.Tx, task a2a.TaskID, step agent.Step) error {
-	statement, value, state := `INSERT INTO steps (input, state, task_id, number, kind) VALUES (?, ?, ?, ?, ?) ON CONFLICT DO NOTHING`, step.Input, planned
+	statement := `INSERT INTO steps (input, state, task_id, number, kind) VALUES (?, ?, ?, ?, ?) ON CONFLICT DO NOTHING`
+	value, state := step.Input, planned
 	if step.Done {
-		statement, value, state = `UPDATE steps SET result = ?, state = ? WHERE task_id = ? AND number = ? AND kind = ? AND state = 'planned'`, step.Result, done
+		statement = `UPDATE steps SET result = ?, state = ?` +
+			` WHERE task_id = ? AND number = ? AND kind = ? AND state = 'planned'`
+		value, state = step.Result, done
 	}
 	body, err := json.Marshal(value)
 	if err != nil {
@@ -85,7 +89,8 @@ func write(ctx context.Context, tx *sql.Tx, task a2a.TaskID, step agent.Step) er
 // Settle implements [agent.Journal]. The steps stay, without what they held.
 func (j *Journal) Settle(ctx context.Context, task a2a.TaskID) error {
 	return j.db.Write(ctx, func(tx *sql.Tx) error {
-		_, err := tx.ExecContext(ctx, `UPDATE steps SET input = NULL, result = NULL WHERE kind <> ? AND task_id = ?`, agent.KindPost, string(task))
+		_, err := tx.ExecContext(ctx, `UPDATE steps SET input = NULL, result = NULL WHERE kind <> ? AND task_id = ?`,
+			agent.KindPost, string(task))
 		return err
 	})
 }
@@ -93,9 +98,11 @@ func (j *Journal) Settle(ctx context.Context, task a2a.TaskID) error {
 // settleAll settles the tasks whose end was stored right before that of the process.
 func (d *DB) settleAll(ctx context.Context) error {
 	return d.db.Write(ctx, func(tx *sql.Tx) error {
-		_, err := tx.ExecContext(ctx, `UPDATE steps SET input = NULL, result = NULL WHERE kind <> ? AND input IS NOT NULL AND task_id IN
+		_, err := tx.ExecContext(ctx,
+			`UPDATE steps SET input = NULL, result = NULL WHERE kind <> ? AND input IS NOT NULL AND task_id IN
 			(SELECT id FROM tasks WHERE state IN (?, ?, ?, ?))`, agent.KindPost,
-			string(a2a.TaskStateCompleted), string(a2a.TaskStateCanceled), string(a2a.TaskStateFailed), string(a2a.TaskStateRejected))
+			string(a2a.TaskStateCompleted), string(a2a.TaskStateCanceled),
+			string(a2a.TaskStateFailed), string(a2a.TaskStateRejected))
 		return err
 	})
 }

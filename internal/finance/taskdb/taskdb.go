@@ -105,9 +105,11 @@ func (t *Tasks) Create(ctx context.Context, task *a2a.Task) (taskstore.TaskVersi
 		return taskstore.TaskVersionMissing, err
 	}
 	err = t.db.Write(ctx, func(tx *sql.Tx) error {
-		result, err := tx.ExecContext(ctx, `INSERT INTO tasks (id, user, context_id, state, status_time, updated, version, task)
+		result, err := tx.ExecContext(ctx,
+			`INSERT INTO tasks (id, user, context_id, state, status_time, updated, version, task)
 			VALUES (?, ?, ?, ?, ?, ?, ?, ?) ON CONFLICT (id) DO NOTHING`,
-			string(task.ID), user, task.ContextID, string(task.Status.State), statusTime(task), t.now().UnixNano(), int64(first), body)
+			string(task.ID), user, task.ContextID, string(task.Status.State),
+			statusTime(task), t.now().UnixNano(), int64(first), body)
 		if err != nil {
 			return err
 		}
@@ -123,7 +125,9 @@ func (t *Tasks) Create(ctx context.Context, task *a2a.Task) (taskstore.TaskVersi
 }
 
 // Update implements [taskstore.Store].
-func (t *Tasks) Update(ctx context.Context, update *taskstore.UpdateRequest) (version taskstore.TaskVersion, err error) {
+func (t *Tasks) Update(
+	ctx context.Context, update *taskstore.UpdateRequest,
+) (version taskstore.TaskVersion, err error) {
 	user, err := t.caller(ctx)
 	if err != nil {
 		return taskstore.TaskVersionMissing, err
@@ -135,7 +139,8 @@ func (t *Tasks) Update(ctx context.Context, update *taskstore.UpdateRequest) (ve
 	}
 	err = t.db.Write(ctx, func(tx *sql.Tx) error {
 		var stored int64
-		err := tx.QueryRowContext(ctx, `SELECT version FROM tasks WHERE id = ? AND user = ?`, string(task.ID), user).Scan(&stored)
+		err := tx.QueryRowContext(ctx, `SELECT version FROM tasks WHERE id = ? AND user = ?`, string(task.ID), user).
+			Scan(&stored)
 		switch {
 		case errors.Is(err, sql.ErrNoRows):
 			return a2a.ErrTaskNotFound // also for another caller's task (A2A 1.0, section 3.3.2)
@@ -145,8 +150,10 @@ func (t *Tasks) Update(ctx context.Context, update *taskstore.UpdateRequest) (ve
 			return taskstore.ErrConcurrentModification
 		}
 		version = taskstore.TaskVersion(stored + 1)
-		_, err = tx.ExecContext(ctx, `UPDATE tasks SET context_id = ?, state = ?, status_time = ?, updated = ?, version = ?, task = ? WHERE id = ?`,
-			task.ContextID, string(task.Status.State), statusTime(task), t.now().UnixNano(), int64(version), body, string(task.ID))
+		_, err = tx.ExecContext(ctx,
+			`UPDATE tasks SET context_id = ?, state = ?, status_time = ?, updated = ?, version = ?, task = ? WHERE id = ?`,
+			task.ContextID, string(task.Status.State), statusTime(task),
+			t.now().UnixNano(), int64(version), body, string(task.ID))
 		if err != nil {
 			return err
 		}
@@ -164,7 +171,8 @@ func index(ctx context.Context, tx *sql.Tx, user string, task *a2a.Task) error {
 		if msg == nil || msg.Role == a2a.MessageRoleAgent || msg.ID == "" {
 			continue
 		}
-		_, err := tx.ExecContext(ctx, `INSERT INTO messages (user, message_id, task_id) VALUES (?, ?, ?) ON CONFLICT DO NOTHING`,
+		_, err := tx.ExecContext(ctx,
+			`INSERT INTO messages (user, message_id, task_id) VALUES (?, ?, ?) ON CONFLICT DO NOTHING`,
 			user, msg.ID, string(task.ID))
 		if err != nil {
 			return err
@@ -188,7 +196,8 @@ func (t *Tasks) Get(ctx context.Context, id a2a.TaskID) (*taskstore.StoredTask, 
 	}
 	var body []byte
 	var version int64
-	err = t.db.QueryRowContext(ctx, `SELECT task, version FROM tasks WHERE id = ? AND user = ?`, string(id), user).Scan(&body, &version)
+	err = t.db.QueryRowContext(ctx, `SELECT task, version FROM tasks WHERE id = ? AND user = ?`, string(id), user).
+		Scan(&body, &version)
 	if errors.Is(err, sql.ErrNoRows) {
 		return nil, a2a.ErrTaskNotFound
 	}
@@ -210,7 +219,8 @@ func (t *Tasks) ByMessage(ctx context.Context, messageID string) (id a2a.TaskID,
 		return "", false, err
 	}
 	var one string
-	err = t.db.QueryRowContext(ctx, `SELECT task_id FROM messages WHERE user = ? AND message_id = ? LIMIT 1`, user, messageID).Scan(&one)
+	err = t.db.QueryRowContext(ctx, `SELECT task_id FROM messages WHERE user = ? AND message_id = ? LIMIT 1`,
+		user, messageID).Scan(&one)
 	if errors.Is(err, sql.ErrNoRows) {
 		return "", false, nil
 	}

@@ -154,7 +154,8 @@ func doneContext(t *testing.T, s seen.Store, _ *Clock) {
 	cancel()
 	mustRemember(t, s, "a")
 	_, err := s.Seen(done, "a")
-	for call, err := range map[string]error{"Seen": err, "Remember": s.Remember(done, "b"), "Forget": s.Forget(done, "a")} {
+	errs := map[string]error{"Seen": err, "Remember": s.Remember(done, "b"), "Forget": s.Forget(done, "a")}
+	for call, err := range errs {
 		if !errors.Is(err, context.Canceled) {
 			t.Errorf("%s: error %v; want %v", call, err, context.Canceled)
 		}

@@ -39,14 +39,19 @@ type sequence struct {
 
 var sequences = []sequence{
 	{"a copy is skipped", []delivery{{id: "a"}, {id: "a", effect: skips}}},
-	{"each further copy is skipped", []delivery{{id: "a"}, {id: "a", effect: skips}, {id: "a", effect: skips}, {id: "a", effect: skips}}},
+	{"each further copy is skipped",
+		[]delivery{{id: "a"}, {id: "a", effect: skips}, {id: "a", effect: skips}, {id: "a", effect: skips}}},
 	{"each id runs", []delivery{{id: "a"}, {id: "b"}, {id: "c"}}},
-	{"a failure is not remembered", []delivery{{id: "a", effect: fails}, {id: "a", effect: fails}, {id: "a"}, {id: "a", effect: skips}}},
+	{"a failure is not remembered",
+		[]delivery{{id: "a", effect: fails}, {id: "a", effect: fails}, {id: "a"}, {id: "a", effect: skips}}},
 	{"no id: each runs", []delivery{{}, {}}},
-	{"a wanted replay runs", []delivery{{id: "a"}, {id: "a", effect: skips}, {id: "a", before: forget("a")}, {id: "a", effect: skips}}},
+	{"a wanted replay runs",
+		[]delivery{{id: "a"}, {id: "a", effect: skips}, {id: "a", before: forget("a")}, {id: "a", effect: skips}}},
 	{"no id: nothing is remembered", []delivery{{}, {effect: fails}, {id: "a"}, {}}},
-	{"one failure touches no other id", []delivery{{id: "a"}, {id: "b", effect: fails}, {id: "a", effect: skips}, {id: "b"}}},
-	{"a copy after the id's age runs", []delivery{{id: "a"}, {id: "a", before: later, effect: runs}, {id: "a", effect: skips}}},
+	{"one failure touches no other id",
+		[]delivery{{id: "a"}, {id: "b", effect: fails}, {id: "a", effect: skips}, {id: "b"}}},
+	{"a copy after the id's age runs",
+		[]delivery{{id: "a"}, {id: "a", before: later, effect: runs}, {id: "a", effect: skips}}},
 }
 
 func forget(id string) func(*testing.T, seen.Store, *Clock) {
@@ -75,7 +80,8 @@ func (s *sequence) play(t *testing.T, store seen.Store, clock *Clock) {
 		}
 		err := handle(t.Context(), d)
 		if called != (d.effect != skips) || !errors.Is(err, outcome) {
-			t.Errorf("delivery %d of %q: handler called: %t, error %v; want called: %t, error %v", i, d.id, called, err, d.effect != skips, outcome)
+			t.Errorf("delivery %d of %q: handler called: %t, error %v; want called: %t, error %v",
+				i, d.id, called, err, d.effect != skips, outcome)
 		}
 	}
 }

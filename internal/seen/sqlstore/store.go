@@ -81,7 +81,9 @@ func openSQLite(path string, age time.Duration, now func() time.Time) (*Store, e
 	if err != nil {
 		return nil, fmt.Errorf("seen: %w", err)
 	}
-	return &Store{statements: sqliteStatements, reader: db.Reader, writer: db.Writer, closer: db, age: age, now: from(now)}, nil
+	return &Store{
+		statements: sqliteStatements, reader: db.Reader, writer: db.Writer, closer: db, age: age, now: from(now),
+	}, nil
 }
 
 // OpenPostgres opens the set in the database that the connection string names, and makes its table first. Ids are

@@ -34,7 +34,8 @@ type Authority struct{ Pair }
 // New returns an authority that vouches for itself.
 func New(t testing.TB, name string) *Authority {
 	t.Helper()
-	return &Authority{sign(t, nil, &x509.Certificate{Subject: pkix.Name{CommonName: name}, IsCA: true, KeyUsage: x509.KeyUsageCertSign})}
+	template := &x509.Certificate{Subject: pkix.Name{CommonName: name}, IsCA: true, KeyUsage: x509.KeyUsageCertSign}
+	return &Authority{sign(t, nil, template)}
 }
 
 // Pool trusts the authority.

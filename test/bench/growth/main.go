@@ -23,7 +23,8 @@ import (
 
 const usageText = `Usage: growth [-for 4m] [-rate 20] [-ttl 30s] [-compaction 30s] [-text 200]
 
-It prints the size of one Delegation in etcd after each of its writes, then makes Delegations at a steady rate and prints
+It prints the size of one Delegation in etcd after each of its writes, then makes Delegations at a steady rate` +
+	` and prints
 every 15 seconds what etcd holds. Run make control-plane build before.
 
 Flags:
@@ -48,7 +49,8 @@ func main() {
 	flag.DurationVar(&o.length, "for", 4*time.Minute, "how long Delegations come")
 	flag.IntVar(&o.rate, "rate", 20, "Delegations a second")
 	flag.DurationVar(&o.ttl, "ttl", 30*time.Second, "ttlSecondsAfterFinished, and how long the API server keeps Events")
-	flag.DurationVar(&o.compaction, "compaction", 30*time.Second, "the API server's etcd-compaction-interval, 5m by default there")
+	flag.DurationVar(&o.compaction, "compaction", 30*time.Second,
+		"the API server's etcd-compaction-interval, 5m by default there")
 	flag.IntVar(&o.text, "text", 200, "bytes of a message's text")
 	flag.Usage = func() {
 		_, _ = fmt.Fprint(flag.CommandLine.Output(), usageText)
@@ -75,7 +77,8 @@ func (o options) check() error {
 	case o.ttl < time.Second || o.compaction < time.Second || o.text < 1:
 		return errors.New("-ttl and -compaction must be 1s or more, and -text 1 or more")
 	case o.length < o.warmUp()+4*interval:
-		return fmt.Errorf("-for %s: it must be %s or more, for -ttl and two of -compaction to be over and four looks to be left", o.length, o.warmUp()+4*interval)
+		return fmt.Errorf("-for %s: it must be %s or more, "+
+			"for -ttl and two of -compaction to be over and four looks to be left", o.length, o.warmUp()+4*interval)
 	}
 	return nil
 }
@@ -87,7 +90,8 @@ func run(ctx context.Context, o options, args []string) (err error) {
 	if err := o.check(); err != nil {
 		return err
 	}
-	config, at, stop, err := testenv.StartDurable("etcd-compaction-interval="+o.compaction.String(), "event-ttl="+o.ttl.String())
+	config, at, stop, err := testenv.StartDurable("etcd-compaction-interval="+o.compaction.String(),
+		"event-ttl="+o.ttl.String())
 	if err != nil {
 		return fmt.Errorf("starting the control plane: %w", err)
 	}

@@ -22,7 +22,8 @@ func (b *bench) sizes(ctx context.Context) error {
 	ra := &v1alpha1.RemoteAgent{}
 	ra.Namespace, ra.Name = namespace, lab.AgentName
 	// Else the Delegation would have one more write, which says that it waits for its agent.
-	if err := b.await(ctx, ra, func() bool { return meta.IsStatusConditionTrue(ra.Status.Conditions, v1alpha1.ConditionReady) }); err != nil {
+	isReady := func() bool { return meta.IsStatusConditionTrue(ra.Status.Conditions, v1alpha1.ConditionReady) }
+	if err := b.await(ctx, ra, isReady); err != nil {
 		return err
 	}
 	before, err := b.etcd.Count(ctx, lab.EventKeys)
@@ -51,7 +52,8 @@ func (b *bench) sizes(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		fmt.Printf("| %d | %s | %d | %d | %d |\n", i+1, v.Status.Phase, len(v.Annotations[v1alpha1.AttemptAnnotation]), len(managed), len(value))
+		fmt.Printf("| %d | %s | %d | %d | %d |\n",
+			i+1, v.Status.Phase, len(v.Annotations[v1alpha1.AttemptAnnotation]), len(managed), len(value))
 	}
 	after, err := b.etcd.Count(ctx, lab.EventKeys)
 	fmt.Printf("\n%d Events of it\n\n", after-before)
@@ -65,7 +67,8 @@ func (b *bench) await(ctx context.Context, o client.Object, wanted func() bool) 
 			return err
 		}
 		if time.Now().After(end) {
-			return fmt.Errorf("%T %s is not as wanted after a minute; the manager says: %s", o, o.GetName(), b.manager.Output.String())
+			return fmt.Errorf("%T %s is not as wanted after a minute; the manager says: %s",
+				o, o.GetName(), b.manager.Output.String())
 		}
 		if err := lab.Pause(ctx, 20*time.Millisecond); err != nil {
 			return err
@@ -94,7 +97,8 @@ func (b *bench) grow(ctx context.Context) error {
 		n, err := b.load.Steady(loading, b.rate, 1)
 		done <- made{n, err}
 	}()
-	fmt.Printf("%d Delegations a second, kept for %s, a compaction every %s; warm-up %s\n\n", b.rate, b.ttl, b.compaction, b.warmUp())
+	fmt.Printf("%d Delegations a second, kept for %s, a compaction every %s; warm-up %s\n\n",
+		b.rate, b.ttl, b.compaction, b.warmUp())
 	fmt.Printf("| time | Delegations | Events | db | in use | revisions |\n|--:|--:|--:|--:|--:|--:|\n")
 	var samples []sample
 	for loading.Err() == nil {
@@ -150,7 +154,8 @@ func (b *bench) judge(samples []sample) error {
 	}
 	fmt.Println("after the warm-up, the most in the last half for the most in the first:")
 	return errors.Join(
-		compare("Delegations", samples, func(s sample) int64 { return s.delegations }, "the operator does not keep pace: give a lower -rate"),
+		compare("Delegations", samples, func(s sample) int64 { return s.delegations },
+			"the operator does not keep pace: give a lower -rate"),
 		compare("bytes in use", samples, func(s sample) int64 { return s.InUse }, "what is in use grows"))
 }
 

@@ -60,14 +60,17 @@ func StartManager(ctx context.Context, config *rest.Config, dir string, flags ..
 }
 
 // StartBuild is StartManager for another build of the operator.
-func StartBuild(ctx context.Context, program string, config *rest.Config, dir string, flags ...string) (*Process, error) {
+func StartBuild(
+	ctx context.Context, program string, config *rest.Config, dir string, flags ...string,
+) (*Process, error) {
 	kubeconfig := filepath.Join(dir, "kubeconfig")
 	if err := writeKubeconfig(config, kubeconfig); err != nil {
 		return nil, err
 	}
 	p := &Process{}
 	p.cmd = exec.CommandContext(ctx, program,
-		append([]string{"--kubeconfig", kubeconfig, "--health-probe-bind-address", "0", "--egress-allow=127.0.0.0/8"}, flags...)...)
+		append([]string{"--kubeconfig", kubeconfig,
+			"--health-probe-bind-address", "0", "--egress-allow=127.0.0.0/8"}, flags...)...)
 	p.cmd.Stdout, p.cmd.Stderr = &p.Output, &p.Output
 	if err := p.cmd.Start(); err != nil {
 		return nil, fmt.Errorf("%w: run `make build`", err)
@@ -109,7 +112,8 @@ func StartAgent(ctx context.Context, args ...string) (*Agent, error) {
 	}
 	line, err := bufio.NewReader(out).ReadString('\n')
 	if err != nil {
-		return nil, fmt.Errorf("the agent does not say where it listens: %w: %s", errors.Join(err, a.Stop()), a.Output.String())
+		return nil, fmt.Errorf("the agent does not say where it listens: %w: %s",
+			errors.Join(err, a.Stop()), a.Output.String())
 	}
 	a.URL = strings.TrimSpace(line)
 	return a, nil

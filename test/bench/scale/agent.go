@@ -156,8 +156,14 @@ func taskOf(n int, contextID string) any {
 		"id": "task-" + strconv.Itoa(n), "contextId": contextID,
 		"status": map[string]any{
 			"state": v1alpha1.TaskStateCompleted, "timestamp": time.Now().UTC().Format(time.RFC3339Nano),
-			"message": map[string]any{"messageId": "r-" + strconv.Itoa(n), "role": "ROLE_AGENT", "parts": []any{map[string]any{"text": "all accounts are reconciled"}}},
+			"message": map[string]any{
+				"messageId": "r-" + strconv.Itoa(n), "role": "ROLE_AGENT",
+				"parts": []any{map[string]any{"text": "all accounts are reconciled"}},
+			},
 		},
-		"artifacts": []any{map[string]any{"artifactId": "report", "name": "report.txt", "parts": []any{map[string]any{"text": artifactText, "mediaType": "text/plain"}}}},
+		"artifacts": []any{map[string]any{
+			"artifactId": "report", "name": "report.txt",
+			"parts": []any{map[string]any{"text": artifactText, "mediaType": "text/plain"}},
+		}},
 	}
 }

@@ -52,7 +52,8 @@ func (b *bench) besideSilentAgents(ctx context.Context) error {
 		}
 	}
 	if err := lab.Each(ctx, creators, 0, silentAgents*silentMessages, func(ctx context.Context, i int) error {
-		return b.client.Create(ctx, newDelegation(crowdNamespace, fmt.Sprintf("silent-%04d", i), fmt.Sprintf("silent-%02d", i%silentAgents)))
+		name, agent := fmt.Sprintf("silent-%04d", i), fmt.Sprintf("silent-%02d", i%silentAgents)
+		return b.client.Create(ctx, newDelegation(crowdNamespace, name, agent))
 	}); err != nil {
 		return err
 	}
@@ -60,7 +61,8 @@ func (b *bench) besideSilentAgents(ctx context.Context) error {
 		if err := b.awaitQuiet(ctx); err != nil {
 			return err
 		}
-		return b.probeCrowd(ctx, o, "silent", fmt.Sprintf("beside %d messages to %d agents that never respond", silentAgents*silentMessages, silentAgents))
+		return b.probeCrowd(ctx, o, "silent",
+			fmt.Sprintf("beside %d messages to %d agents that never respond", silentAgents*silentMessages, silentAgents))
 	})
 }
 
@@ -68,7 +70,8 @@ func (b *bench) besideOpenTasks(ctx context.Context) error {
 	if err := b.client.DeleteAllOf(ctx, &v1alpha1.Delegation{}, client.InNamespace(crowdNamespace)); err != nil {
 		return err
 	}
-	if err := errors.Join(b.remove(ctx, lab.DelegationKeys+crowdNamespace+"/"), b.createAgent(ctx, "working", workingPath)); err != nil {
+	keys := lab.DelegationKeys + crowdNamespace + "/"
+	if err := errors.Join(b.remove(ctx, keys), b.createAgent(ctx, "working", workingPath)); err != nil {
 		return err
 	}
 	if err := b.withManager(ctx, func(o *operator) error {
@@ -88,7 +91,8 @@ func (b *bench) besideOpenTasks(ctx context.Context) error {
 			return err
 		}
 		ready := time.Since(o.started).Round(100 * time.Millisecond)
-		return b.probeCrowd(ctx, o, "start", fmt.Sprintf("beside %d open tasks, right after a start, which took %s", openTasks, ready))
+		return b.probeCrowd(ctx, o, "start",
+			fmt.Sprintf("beside %d open tasks, right after a start, which took %s", openTasks, ready))
 	})
 }
 
@@ -156,7 +160,8 @@ func (b *bench) probeCrowd(ctx context.Context, o *operator, prefix, beside stri
 		return err
 	}
 	slices.Sort(took)
-	fmt.Printf("| %s | %d | %s | %s |\n", beside, len(took), took[len(took)/2].Round(time.Millisecond), took[len(took)-1].Round(time.Millisecond))
+	fmt.Printf("| %s | %d | %s | %s |\n",
+		beside, len(took), took[len(took)/2].Round(time.Millisecond), took[len(took)-1].Round(time.Millisecond))
 	return nil
 }
 

@@ -32,7 +32,8 @@ const usageText = `Usage: scale [-finished 1000,10000,100000] [-heap FILE]
        scale [-in-flight 16] starve
        scale crowd
 
-It fills etcd with finished Delegations, made after one that the operator itself has finished, adds active ones, and starts
+It fills etcd with finished Delegations, made after one that the operator itself has finished, adds active ones,` +
+	` and starts
 the manager. Run make control-plane build before.
 
 Flags:
@@ -53,7 +54,9 @@ const (
 func main() {
 	sizes := flag.String("finished", "1000,10000,100000", "numbers of finished Delegations, growing")
 	heap := flag.String("heap", "", "file for the heap profile of the last number; none when empty")
-	inFlight := flag.Int("in-flight", 16, "delivery.maxInFlight of the slow agent, which bounds what its queue costs the others; the default is that of a RemoteAgent")
+	inFlight := flag.Int("in-flight", 16,
+		"delivery.maxInFlight of the slow agent, which bounds what its queue costs the others; "+
+			"the default is that of a RemoteAgent")
 	flag.Usage = func() {
 		_, _ = fmt.Fprint(flag.CommandLine.Output(), usageText)
 		flag.PrintDefaults()

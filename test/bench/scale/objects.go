@@ -103,7 +103,9 @@ func readTemplate(ctx context.Context, etcd lab.Etcd, d *v1alpha1.Delegation) (*
 
 // fill writes copies of the template with the numbers from one on to before another into etcd, past the API server,
 // which sees them come in its watch of etcd. It returns the revision of the last.
-func (t *template) fill(ctx context.Context, etcd lab.Etcd, name func(int) string, from, to int) (revision int64, err error) {
+func (t *template) fill(
+	ctx context.Context, etcd lab.Etcd, name func(int) string, from, to int,
+) (revision int64, err error) {
 	for from < to {
 		var puts []clientv3.Op
 		for ; from < to && len(puts) < putsPerTxn; from++ {

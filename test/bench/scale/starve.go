@@ -69,11 +69,14 @@ func (b *bench) starve(ctx context.Context) (err error) {
 		if err := b.turn(ctx, o, fmt.Sprintf("queue-%d", n), &queue); err != nil {
 			return err
 		}
-		if err := b.instead(ctx, func(ctx context.Context) error { return b.turn(ctx, o, fmt.Sprintf("alone-%d", n), &alone) }); err != nil {
+		turnAlone := func(ctx context.Context) error { return b.turn(ctx, o, fmt.Sprintf("alone-%d", n), &alone) }
+		if err := b.instead(ctx, turnAlone); err != nil {
 			return err
 		}
 		if err := b.instead(ctx, func(ctx context.Context) error {
-			return others.during(ctx, func(ctx context.Context) error { return b.turn(ctx, o, fmt.Sprintf("writers-%d", n), &writers) })
+			return others.during(ctx, func(ctx context.Context) error {
+				return b.turn(ctx, o, fmt.Sprintf("writers-%d", n), &writers)
+			})
 		}); err != nil {
 			return err
 		}
@@ -90,8 +93,10 @@ func (b *bench) starve(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	fmt.Printf("%d Delegations, created in %.0f s, at an agent that takes %s, %d at once: all finished\n", queuedCount, created.Seconds(), slowAnswer, b.slowInFlight)
-	fmt.Printf("RSS after each of the turns: %s; at the end %s, peak %s\n\n", strings.Join(rss, " "), mib(held.rss), mib(held.peak))
+	fmt.Printf("%d Delegations, created in %.0f s, at an agent that takes %s, %d at once: all finished\n",
+		queuedCount, created.Seconds(), slowAnswer, b.slowInFlight)
+	fmt.Printf("RSS after each of the turns: %s; at the end %s, peak %s\n\n",
+		strings.Join(rss, " "), mib(held.rss), mib(held.peak))
 	fmt.Println("| from the creation at the other agent | probes | median | 90 % | 99 % | longest | etcd's writes/s |")
 	fmt.Println("|:--|--:|--:|--:|--:|--:|--:|")
 	var shares []string
@@ -103,7 +108,8 @@ func (b *bench) starve(ctx context.Context) (err error) {
 		row("to the receipt, "+r.beside, r.received, r.writes)
 		shares = append(shares, "| "+r.beside+r.spent.row())
 	}
-	fmt.Printf("\n| cores in use | %s |\n|:--|--:|--:|--:|\n%s\n", strings.Join(spenders, " | "), strings.Join(shares, "\n"))
+	fmt.Printf("\n| cores in use | %s |\n|:--|--:|--:|--:|\n%s\n",
+		strings.Join(spenders, " | "), strings.Join(shares, "\n"))
 	return nil
 }
 
@@ -190,7 +196,9 @@ func (b *bench) turn(ctx context.Context, o *operator, prefix string, p *probed)
 }
 
 // received waits until the agents have all messages, by their text, and returns how long each took.
-func (b *bench) received(ctx context.Context, o *operator, created map[string]time.Time) (times []time.Duration, err error) {
+func (b *bench) received(
+	ctx context.Context, o *operator, created map[string]time.Time,
+) (times []time.Duration, err error) {
 	want, got := len(created), receipts{}
 	for end := time.Now().Add(receiptsWait); len(times) < want; {
 		if time.Now().After(end) {

@@ -30,7 +30,8 @@ func (b *bench) table(ctx context.Context, counts []int, heap string) error {
 	fmt.Printf("%d active, a finished one has %d bytes in etcd; without any the manager's live heap is %s, its RSS %s\n\n",
 		activeCount, len(finished.text), mib(base.live), mib(base.rss))
 	columns := []string{
-		"finished", "first send after", "all active bound after", "manager CPU until then", "live heap", "of it each", "RSS", "of it each", "peak RSS",
+		"finished", "first send after", "all active bound after", "manager CPU until then",
+		"live heap", "of it each", "RSS", "of it each", "peak RSS",
 		fmt.Sprintf("writes in %s", quietWindow), "calls to the agent",
 	}
 	fmt.Println("| " + strings.Join(columns, " | ") + " |")
@@ -105,7 +106,9 @@ func (b *bench) row(ctx context.Context, n int, active *template, base memory, h
 	}
 	defer func() { err = errors.Join(err, o.Stop()) }()
 	bound, err := w.done(ctx, activeCount, boundWithin)
-	fmt.Fprintf(os.Stderr, "%d finished: this process was woken %s late at the worst, which a busy machine adds to all times\n", n, stalls.End().Round(time.Millisecond))
+	fmt.Fprintf(os.Stderr,
+		"%d finished: this process was woken %s late at the worst, which a busy machine adds to all times\n",
+		n, stalls.End().Round(time.Millisecond))
 	if err != nil {
 		return fmt.Errorf("%w; the manager says: %s", err, tail(o.Output.String()))
 	}
@@ -128,8 +131,10 @@ func (b *bench) row(ctx context.Context, n int, active *template, base memory, h
 		}
 	}
 	all := int64(n + activeCount)
-	fmt.Printf("| %d | %.1f s | %.1f s | %.1f s | %s | %d B | %s | %d B | %s | %d | %d |\n", n, first(got).Sub(o.started).Seconds(), bound.Sub(o.started).Seconds(),
-		used.CPU.Seconds(), mib(q.held.live), (q.held.live-base.live)/all, mib(q.held.rss), (q.held.rss-base.rss)/all, mib(q.held.peak), q.writes, q.calls)
+	fmt.Printf("| %d | %.1f s | %.1f s | %.1f s | %s | %d B | %s | %d B | %s | %d | %d |\n",
+		n, first(got).Sub(o.started).Seconds(), bound.Sub(o.started).Seconds(),
+		used.CPU.Seconds(), mib(q.held.live), (q.held.live-base.live)/all, mib(q.held.rss),
+		(q.held.rss-base.rss)/all, mib(q.held.peak), q.writes, q.calls)
 	return nil
 }
 

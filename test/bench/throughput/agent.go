@@ -36,7 +36,8 @@ type agentOptions struct {
 }
 
 func (o agentOptions) start(ctx context.Context) (*lab.Agent, error) {
-	return lab.StartAgent(ctx, agentCommand, "-work="+o.work.String(), "-deduplicates="+strconv.FormatBool(o.deduplicates), "-holds="+strconv.FormatBool(o.holds))
+	return lab.StartAgent(ctx, agentCommand, "-work="+o.work.String(),
+		"-deduplicates="+strconv.FormatBool(o.deduplicates), "-holds="+strconv.FormatBool(o.holds))
 }
 
 // receipt is when a message came first.

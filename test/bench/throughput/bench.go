@@ -112,7 +112,8 @@ func (b *bench) start(ctx context.Context, program string) (err error) {
 		return err
 	}
 	b.starts++
-	fmt.Fprintf(os.Stderr, "manager %d, API server %d, etcd %d, agent %d\n", b.manager.PID(), b.apiServerPID, b.etcdPID, b.agent.PID())
+	fmt.Fprintf(os.Stderr, "manager %d, API server %d, etcd %d, agent %d\n",
+		b.manager.PID(), b.apiServerPID, b.etcdPID, b.agent.PID())
 	_, err = b.batchOf(ctx, fmt.Sprintf("warm-%d", b.starts), warmUp)
 	return err
 }
@@ -206,7 +207,8 @@ func (b *bench) countWrites(ctx context.Context, out *batch, before tally) error
 	}
 	created := int64(after.objects - before.objects)
 	if created != int64(out.n) {
-		return fmt.Errorf("etcd has %d Delegations more under %s%s/, want %d", created, lab.DelegationKeys, benchNamespace, out.n)
+		return fmt.Errorf("etcd has %d Delegations more under %s%s/, want %d",
+			created, lab.DelegationKeys, benchNamespace, out.n)
 	}
 	out.delegationWrites = after.delegations - before.delegations - created
 	out.events, out.configMaps = after.events-before.events, after.configMaps-before.configMaps
@@ -285,7 +287,8 @@ func (b *bench) round(ctx context.Context, n int) (r round, err error) {
 		return round{}, err
 	}
 	r.peak = u.Peak
-	fmt.Fprintf(os.Stderr, "round %d: %.1f Delegations/s; the bench was woken %s late at the worst, and its watch broke %d times, which a busy machine adds to all times\n",
+	fmt.Fprintf(os.Stderr, "round %d: %.1f Delegations/s; the bench was woken %s late at the worst, "+
+		"and its watch broke %d times, which a busy machine adds to all times\n",
 		n, r.batch.rate, r.batch.stall.Round(time.Millisecond), r.batch.broken)
 	return r, b.agent.Ask(ctx, countsPath, 0, &r.counts)
 }

@@ -38,7 +38,9 @@ type timed struct {
 }
 
 // repeat has workers do something over and over for a time. It ends with the first error.
-func repeat(ctx context.Context, workers int, d time.Duration, do func(ctx context.Context, worker int) error) (timed, error) {
+func repeat(
+	ctx context.Context, workers int, d time.Duration, do func(ctx context.Context, worker int) error,
+) (timed, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	var mu sync.Mutex
@@ -254,7 +256,8 @@ func (f *floor) print(ctx context.Context, out io.Writer) error {
 			return fmt.Errorf("%s: %w", p.title, err)
 		}
 		lines = append(lines, row([]string{
-			p.title, fmt.Sprintf("%.0f", t.rate), fmt.Sprintf("%.2f", milliseconds(quantile(t.times, 0.5))), fmt.Sprintf("%.2f", milliseconds(quantile(t.times, 0.99))),
+			p.title, fmt.Sprintf("%.0f", t.rate), fmt.Sprintf("%.2f", milliseconds(quantile(t.times, 0.5))),
+			fmt.Sprintf("%.2f", milliseconds(quantile(t.times, 0.99))),
 		}))
 	}
 	_, err := fmt.Fprintln(out, strings.Join(lines, "\n"))

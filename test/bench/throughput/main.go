@@ -70,7 +70,8 @@ var defaults = settings{rounds: 5, batch: 1000, singles: 20, length: 2 * time.Se
 func (s *settings) bind(f *flag.FlagSet) {
 	f.IntVar(&s.rounds, "rounds", s.rounds, "rounds, each of which measures the floor and the operator")
 	f.IntVar(&s.batch, "batch", s.batch, "Delegations in a batch")
-	f.IntVar(&s.writers, "writers", s.writers, "how many create Delegations at once, and at the most write raw status updates")
+	f.IntVar(&s.writers, "writers", s.writers,
+		"how many create Delegations at once, and at the most write raw status updates")
 	f.IntVar(&s.singles, "singles", s.singles, "Delegations in a round that have the system for themselves")
 	f.DurationVar(&s.length, "floor", s.length, "how long each part of the floor is measured")
 	f.DurationVar(&s.work, "work", 0, "how long the agent works on a task")
@@ -130,7 +131,8 @@ func measureAll(ctx context.Context, s settings) (rounds []round, err error) {
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, b.close()) }()
-	fmt.Printf("%d rounds of %d Delegations by %d writers; the floor's updates are those of %d writers\n\n", s.rounds, s.batch, s.writers, b.floorWriters)
+	fmt.Printf("%d rounds of %d Delegations by %d writers; the floor's updates are those of %d writers\n\n",
+		s.rounds, s.batch, s.writers, b.floorWriters)
 	rounds, others, err := b.run(ctx)
 	if err != nil {
 		return nil, err

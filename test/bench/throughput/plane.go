@@ -124,7 +124,8 @@ type cpu struct{ manager, apiServer, etcd, agent, bench time.Duration }
 func (p *plane) used(manager *lab.Process, agent *lab.Agent) (cpu, error) {
 	var out cpu
 	for pid, into := range map[int]*time.Duration{
-		manager.PID(): &out.manager, p.apiServerPID: &out.apiServer, p.etcdPID: &out.etcd, agent.PID(): &out.agent, os.Getpid(): &out.bench,
+		manager.PID(): &out.manager, p.apiServerPID: &out.apiServer, p.etcdPID: &out.etcd,
+		agent.PID(): &out.agent, os.Getpid(): &out.bench,
 	} {
 		u, err := lab.UsedBy(pid)
 		if err != nil {

@@ -40,7 +40,8 @@ func parseRanges(text []byte, keys []string) (map[string]span, error) {
 	for _, key := range slices.Sorted(maps.Keys(r.Ranges)) {
 		s := r.Ranges[key]
 		if !slices.Contains(keys, key) {
-			errs = append(errs, fmt.Errorf("%w: ranges.%s: nothing of that name is measured, remove it; there are %q", errRanges, key, keys))
+			errs = append(errs,
+				fmt.Errorf("%w: ranges.%s: nothing of that name is measured, remove it; there are %q", errRanges, key, keys))
 		}
 		if s.Min > s.Max {
 			errs = append(errs, fmt.Errorf("%w: ranges.%s: min %g is above max %g", errRanges, key, s.Min, s.Max))
@@ -50,7 +51,8 @@ func parseRanges(text []byte, keys []string) (map[string]span, error) {
 		}
 		for i, x := range s.Trials {
 			if !s.has(x) {
-				errs = append(errs, fmt.Errorf("%w: ranges.%s.trials[%d]: %g is not from %g to %g", errRanges, key, i, x, s.Min, s.Max))
+				errs = append(errs,
+					fmt.Errorf("%w: ranges.%s.trials[%d]: %g is not from %g to %g", errRanges, key, i, x, s.Min, s.Max))
 			}
 		}
 	}
@@ -70,7 +72,8 @@ func checkRanges(spans map[string]span, medians map[string]float64) error {
 	for _, key := range slices.Sorted(maps.Keys(spans)) {
 		x, measured := medians[key]
 		if s := spans[key]; !measured || !s.has(x) {
-			errs = append(errs, fmt.Errorf("%s: %w: %.3f is not from %g to %g; trials: %v", key, errOutside, x, s.Min, s.Max, s.Trials))
+			errs = append(errs,
+				fmt.Errorf("%s: %w: %.3f is not from %g to %g; trials: %v", key, errOutside, x, s.Min, s.Max, s.Trials))
 		}
 	}
 	return errors.Join(errs...)

@@ -38,7 +38,9 @@ func promises() []promise {
 		return v1alpha1.Contract{TaskLookup: v1alpha1.TaskLookup{Mode: mode, Settle: settle}}
 	}
 	replay := lookup(v1alpha1.LookupNone)
-	replay.Deduplication = &v1alpha1.Deduplication{Mode: v1alpha1.DeduplicationMessageID, Retention: metav1.Duration{Duration: 72 * time.Hour}}
+	replay.Deduplication = &v1alpha1.Deduplication{
+		Mode: v1alpha1.DeduplicationMessageID, Retention: metav1.Duration{Duration: 72 * time.Hour},
+	}
 	return []promise{
 		{"deduplication", replay, agentOptions{holds: true, deduplicates: true}},
 		{"authoritative", lookup(v1alpha1.LookupAuthoritative), agentOptions{holds: true}},
@@ -56,7 +58,8 @@ func runRecovery(ctx context.Context, args []string) (err error) {
 		return err
 	}
 	if r.n < 2 || r.n > maxInNamespace {
-		return fmt.Errorf("-n: %d is not from 2 to %d, which is how many calls one namespace may have out", r.n, maxInNamespace)
+		return fmt.Errorf("-n: %d is not from 2 to %d, which is how many calls one namespace may have out",
+			r.n, maxInNamespace)
 	}
 	if r.writers < 1 {
 		return fmt.Errorf("-writers: %d is too few, give 1 or more", r.writers)
@@ -69,7 +72,8 @@ func runRecovery(ctx context.Context, args []string) (err error) {
 		"contract", "journalled at the kill", "at the agent", "half bound after, s", "all settled after, s",
 		"sends", "copies", "second tasks", "Unknown",
 	}
-	fmt.Printf("%d Delegations, attemptTimeout %s, settle 1s\n\n%s\n%s\n", r.n, r.attemptTimeout, row(columns), "|---|"+strings.Repeat("--:|", len(columns)-1))
+	fmt.Printf("%d Delegations, attemptTimeout %s, settle 1s\n\n%s\n%s\n",
+		r.n, r.attemptTimeout, row(columns), "|---|"+strings.Repeat("--:|", len(columns)-1))
 	for _, p := range promises() {
 		out, err := r.play(ctx, p)
 		if err != nil {
@@ -96,7 +100,10 @@ type recovered struct {
 }
 
 func (r recovered) row(name string) string {
-	cells := []string{name, fmt.Sprint(r.journalled), fmt.Sprint(r.arrived), fmt.Sprintf("%.1f", r.half.Seconds()), fmt.Sprintf("%.1f", r.all.Seconds())}
+	cells := []string{
+		name, fmt.Sprint(r.journalled), fmt.Sprint(r.arrived),
+		fmt.Sprintf("%.1f", r.half.Seconds()), fmt.Sprintf("%.1f", r.all.Seconds()),
+	}
 	for _, n := range []int{r.Sends, r.Sends - r.Messages, r.Tasks - r.Messages, r.unknown} {
 		cells = append(cells, fmt.Sprint(n))
 	}
@@ -111,7 +118,8 @@ func (r *recovery) play(ctx context.Context, p promise) (out recovered, err erro
 		return recovered{}, err
 	}
 	defer func() { err = errors.Join(err, a.Stop()) }()
-	if err := errors.Join(createNamespace(ctx, r.client, namespace), createAgent(ctx, r.client, namespace, a.URL, p.contract, r.attemptTimeout)); err != nil {
+	if err := errors.Join(createNamespace(ctx, r.client, namespace),
+		createAgent(ctx, r.client, namespace, a.URL, p.contract, r.attemptTimeout)); err != nil {
 		return recovered{}, err
 	}
 	w, err := newWitness(ctx, r.client, namespace)
@@ -154,7 +162,8 @@ func (r *recovery) interrupt(ctx context.Context, w *witness, a *lab.Agent, name
 			return recovered{}, errors.Join(err, manager.Stop())
 		}
 		if time.Now().After(end) {
-			return recovered{}, errors.Join(fmt.Errorf("the agent holds %d answers after %s; the manager says: %s", now.Holding, patience, tail(manager)), manager.Stop())
+			err := fmt.Errorf("the agent holds %d answers after %s; the manager says: %s", now.Holding, patience, tail(manager))
+			return recovered{}, errors.Join(err, manager.Stop())
 		}
 	}
 	// Stop is kill -9.

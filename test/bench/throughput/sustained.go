@@ -60,7 +60,8 @@ func runSustained(ctx context.Context, args []string) (err error) {
 		return err
 	}
 	rate := s.share * measured.rate
-	fmt.Printf("a batch of %d: %.1f Delegations/s; arrivals at %.2f of it, %.1f/s\n\n", s.batch, measured.rate, s.share, rate)
+	fmt.Printf("a batch of %d: %.1f Delegations/s; arrivals at %.2f of it, %.1f/s\n\n",
+		s.batch, measured.rate, s.share, rate)
 	begun, all, err := b.stream(ctx, arrivals(rate, s.duration, rand.New(rand.NewPCG(1, 1))))
 	if err != nil {
 		return err
@@ -148,12 +149,15 @@ func windows(all []sighting, begun time.Time, d, window time.Duration) []slice {
 
 func printWindows(out io.Writer, parts []slice) error {
 	lines := []string{
-		row([]string{"until, s", "arrivals", "create to receipt, p99, ms", "create to Completed, p99, ms", "backlog at the end"}),
+		row([]string{
+			"until, s", "arrivals", "create to receipt, p99, ms", "create to Completed, p99, ms", "backlog at the end",
+		}),
 		strings.Repeat("|--:", 5) + "|",
 	}
 	for _, p := range parts {
 		lines = append(lines, row([]string{
-			fmt.Sprintf("%.0f", p.end.Seconds()), fmt.Sprint(len(p.received)), fmt.Sprintf("%.0f", milliseconds(quantile(p.received, 0.99))),
+			fmt.Sprintf("%.0f", p.end.Seconds()), fmt.Sprint(len(p.received)),
+			fmt.Sprintf("%.0f", milliseconds(quantile(p.received, 0.99))),
 			fmt.Sprintf("%.0f", milliseconds(quantile(p.finished, 0.99))), fmt.Sprint(p.backlog),
 		}))
 	}

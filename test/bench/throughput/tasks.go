@@ -115,7 +115,9 @@ func logOf(tasks []*task) []change {
 	for _, t := range tasks {
 		log = append(log, change{t, t.at})
 	}
-	slices.SortFunc(log, func(a, b change) int { return cmp.Or(a.at.Compare(b.at), cmp.Compare(a.task.number, b.task.number)) })
+	slices.SortFunc(log, func(a, b change) int {
+		return cmp.Or(a.at.Compare(b.at), cmp.Compare(a.task.number, b.task.number))
+	})
 	return log
 }
 
@@ -128,7 +130,8 @@ func (t *task) shown(history bool) any {
 	}
 	if history {
 		out["history"] = []any{map[string]any{
-			"messageId": t.messageID, "contextId": t.context, "role": "ROLE_USER", "parts": []any{map[string]any{"text": messageText}},
+			"messageId": t.messageID, "contextId": t.context, "role": "ROLE_USER",
+			"parts": []any{map[string]any{"text": messageText}},
 		}}
 	}
 	return out

@@ -30,7 +30,8 @@ const headerTimeout = 10 * time.Second
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	listen := flag.String("listen", "127.0.0.1:0", "address to listen on, for JSON-RPC and HTTP+JSON; gRPC takes any port of the same host")
+	listen := flag.String("listen", "127.0.0.1:0",
+		"address to listen on, for JSON-RPC and HTTP+JSON; gRPC takes any port of the same host")
 	addressFile := flag.String("address-file", "", "file that the base URL is written to")
 	flag.Parse()
 	if err := run(ctx, *listen, *addressFile); err != nil {
@@ -58,7 +59,9 @@ func run(ctx context.Context, listen, addressFile string) error {
 	gates := newGates()
 	handler := newHandler(&executor{ledger, gates})
 	url := "http://" + web.Addr().String()
-	httpServer := &http.Server{Handler: routes(handler, ledger, gates, card(url, "http://"+calls.Addr().String())), ReadHeaderTimeout: headerTimeout}
+	httpServer := &http.Server{
+		Handler: routes(handler, ledger, gates, card(url, "http://"+calls.Addr().String())), ReadHeaderTimeout: headerTimeout,
+	}
 	grpcServer := grpc.NewServer()
 	a2agrpc.NewHandler(handler).RegisterWith(grpcServer)
 	if err := announce(url, addressFile); err != nil {
@@ -81,7 +84,8 @@ func newHandler(e *executor) a2asrv.RequestHandler {
 	anyone := func(context.Context) (string, error) { return "anyone", nil }
 	return a2asrv.NewHandler(e,
 		a2asrv.WithTaskStore(taskstore.NewInMemory(&taskstore.InMemoryStoreConfig{Authenticator: anyone})),
-		a2asrv.WithPushNotifications(push.NewInMemoryStore(), push.NewHTTPPushSender(&push.HTTPSenderConfig{AllowPrivateNetworks: true})),
+		a2asrv.WithPushNotifications(push.NewInMemoryStore(),
+			push.NewHTTPPushSender(&push.HTTPSenderConfig{AllowPrivateNetworks: true})),
 		a2asrv.WithCallInterceptors(e.ledger))
 }
 
