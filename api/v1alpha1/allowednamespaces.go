@@ -27,8 +27,8 @@ const (
 //
 // +kubebuilder:validation:XValidation:rule="(has(self.from) && self.from == 'Selector') == has(self.selector)",message="selector goes with from: Selector, and only with it: set both, or remove selector"
 type AllowedNamespaces struct {
-	// From says which: Same is the RemoteAgent's own namespace, All is every one, Selector is the own one and those whose
-	// labels match the selector.
+	// From is Same for the RemoteAgent's namespace only, All for every namespace, or Selector for the RemoteAgent's
+	// namespace and those that match the selector.
 	//
 	// +optional
 	// +kubebuilder:default=Same

@@ -22,7 +22,7 @@ type DeletionPolicy string
 const (
 	// DeletionCancel: a task that is not finished is canceled first.
 	DeletionCancel DeletionPolicy = "Cancel"
-	// DeletionOrphan: the task is left to itself.
+	// DeletionOrphan: the task keeps running.
 	DeletionOrphan DeletionPolicy = "Orphan"
 )
 
@@ -35,7 +35,7 @@ type UnknownPolicy string
 const (
 	// UnknownEscalate: the Delegation is Unknown until a lookup or a person decides.
 	UnknownEscalate UnknownPolicy = "Escalate"
-	// UnknownResend: the same message is sent again, up to five times, and a further task is accepted each time.
+	// UnknownResend: the operator sends the message again, up to five times. Each time may create another task.
 	UnknownResend UnknownPolicy = "Resend"
 )
 
@@ -48,27 +48,27 @@ type ResolutionAction string
 const (
 	// ResolutionAdopt: the task of taskId is the message's.
 	ResolutionAdopt ResolutionAction = "Adopt"
-	// ResolutionResend: send the same message once more; a second task is accepted.
+	// ResolutionResend: send the same message once more, at the risk of a second task.
 	ResolutionResend ResolutionAction = "Resend"
-	// ResolutionAbandon: leave it Unknown and look for it no more.
+	// ResolutionAbandon: leave the Delegation Unknown and stop the lookups.
 	ResolutionAbandon ResolutionAction = "Abandon"
 )
 
-// Resolution is a person's answer to the phase Unknown.
+// Resolution is a person's decision about a Delegation in the phase Unknown.
 //
 // +kubebuilder:validation:XValidation:rule="self.action == 'Adopt' ? has(self.taskId) : !has(self.taskId)",message="taskId goes with action Adopt, and Adopt needs it; for another action set taskId to null"
 type Resolution struct {
-	// Action is Adopt, which binds the task in taskId; Resend, which sends the message once more and may make a second task; or
-	// Abandon, which leaves it Unknown and looks for it no more.
+	// Action is Adopt, Resend or Abandon. Adopt binds the task in taskId. Resend sends the message once more, which may
+	// create a second task. Abandon leaves the Delegation Unknown and stops the lookups.
 	Action ResolutionAction `json:"action"`
-	// TaskID is the task to adopt. Its history must hold the messageId, where the agent shows a history.
+	// TaskID is the task to adopt. If the agent shows its history, that must contain the messageId.
 	//
 	// +optional
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=512
 	TaskID string `json:"taskId,omitempty"`
-	// Attempt is the number of the attempt that the decision is about. It makes a second Resend another decision than the
-	// first; nothing happens where it is not the latest attempt.
+	// Attempt is the number of the attempt that the decision is about. The operator ignores a decision about any but the
+	// latest attempt. Update it to request another Resend.
 	//
 	// +optional
 	// +kubebuilder:validation:Minimum=1

@@ -11,11 +11,11 @@ import (
 
 // DelegationStatus is what is known of the message and of the task that the agent made of it.
 type DelegationStatus struct {
-	// ObservedGeneration is the generation of the spec that this status speaks of; -1 before the operator has seen any.
+	// ObservedGeneration is the generation of the spec that this status describes; -1 until the operator has seen one.
 	//
 	// +optional
 	ObservedGeneration int64 `json:"observedGeneration,omitempty"`
-	// Phase says in one word what is certain.
+	// Phase summarizes the state of the message and its task.
 	//
 	// +optional
 	Phase Phase `json:"phase,omitempty"`
@@ -35,7 +35,7 @@ type DelegationStatus struct {
 	//
 	// +optional
 	State TaskState `json:"state,omitempty"`
-	// StateTimestamp is the agent's own timestamp of that state, where it gives one.
+	// StateTimestamp is the agent's timestamp of the state, if it gives one.
 	//
 	// +optional
 	StateTimestamp *metav1.MicroTime `json:"stateTimestamp,omitempty"`
@@ -43,7 +43,7 @@ type DelegationStatus struct {
 	//
 	// +optional
 	StateMessage string `json:"stateMessage,omitempty"`
-	// Cancellation says what the agent made of the request to cancel the task.
+	// Cancellation is the agent's response to the request to cancel the task.
 	//
 	// +optional
 	Cancellation Cancellation `json:"cancellation,omitempty"`
@@ -51,15 +51,15 @@ type DelegationStatus struct {
 	//
 	// +optional
 	BodyDigest string `json:"bodyDigest,omitempty"`
-	// Attempts counts the sends that were journalled.
+	// Attempts counts the attempts to send the message.
 	//
 	// +optional
 	Attempts int32 `json:"attempts,omitempty"`
-	// FirstAttemptTime is when the message was first about to be sent.
+	// FirstAttemptTime is when the first attempt began.
 	//
 	// +optional
 	FirstAttemptTime *metav1.Time `json:"firstAttemptTime,omitempty"`
-	// LastAttemptTime is when it was last about to be sent.
+	// LastAttemptTime is when the latest attempt began.
 	//
 	// +optional
 	LastAttemptTime *metav1.Time `json:"lastAttemptTime,omitempty"`
@@ -71,12 +71,11 @@ type DelegationStatus struct {
 	//
 	// +optional
 	LastError string `json:"lastError,omitempty"`
-	// RecoveredBy says how the task was found, where the first response was lost.
+	// RecoveredBy says how the operator found the task after the first response was lost.
 	//
 	// +optional
 	RecoveredBy Recovery `json:"recoveredBy,omitempty"`
-	// Question is a preview of the open question, at most 1 KiB. If it is longer, the middle is left out and the preview says so.
-	// Questions has all of it.
+	// Question is a preview of the open question, shortened in the middle to 1 KiB. Questions has all of it.
 	//
 	// +optional
 	Question string `json:"question,omitempty"`
@@ -97,8 +96,8 @@ type DelegationStatus struct {
 	//
 	// +optional
 	Interruptions int32 `json:"interruptions,omitempty"`
-	// AnsweredBy is the Delegation whose message is the answer to the latest question. It is claimed here, with the
-	// resourceVersion, before that message is sent, so that two answers to one question never both go out.
+	// AnsweredBy is the Delegation that replies to the latest question. The operator records it before it sends the reply,
+	// so at most one reply to a question is sent.
 	//
 	// +optional
 	AnsweredBy *Claim `json:"answeredBy,omitempty"`
@@ -108,7 +107,7 @@ type DelegationStatus struct {
 	// +listType=map
 	// +listMapKey=taskId
 	Duplicates []DuplicateTask `json:"duplicates,omitempty"`
-	// Resolution is the person's answer that was carried out.
+	// Resolution is the spec.resolution that the operator carried out.
 	//
 	// +optional
 	Resolution *ResolutionStatus `json:"resolution,omitempty"`
@@ -116,7 +115,7 @@ type DelegationStatus struct {
 	//
 	// +optional
 	Reply string `json:"reply,omitempty"`
-	// TaskMetadata is the metadata that the agent gave the task, such as token counts and costs. Of more than 8 KiB only the
+	// TaskMetadata is the metadata that the agent gave the task, such as token counts and costs. Above 8 KiB only the
 	// smallest members are kept, and its member "truncated" is true.
 	//
 	// +optional
@@ -134,7 +133,7 @@ type DelegationStatus struct {
 	//
 	// +optional
 	CompletionTime *metav1.Time `json:"completionTime,omitempty"`
-	// Conditions: Ready, Reconciling and Stalled follow kstatus; Delivered, InputRequired and Finished are explained at their constants.
+	// Conditions are Delivered, InputRequired and Finished, and kstatus's Ready, Reconciling and Stalled.
 	//
 	// +optional
 	// +listType=map
@@ -144,9 +143,9 @@ type DelegationStatus struct {
 
 // Claim is the right of one Delegation to answer one question.
 type Claim struct {
-	// Name and UID of the Delegation that holds it.
+	// Name of the Delegation that holds the claim.
 	Name string `json:"name"`
-	// UID of the Delegation that holds it.
+	// UID of the Delegation that holds the claim.
 	UID types.UID `json:"uid"`
 	// Interruption is the number of the question, from 1.
 	Interruption int32 `json:"interruption"`
@@ -196,16 +195,15 @@ type Question struct {
 
 // Results are what an agent returned, part by part.
 type Results struct {
-	// Artifacts has an entry for each part that the agent returned: of the artifacts, and of the message that came with them.
-	// Parts of a text that arrived in pieces are one. Metadata and descriptions of parts, messages and artifacts are in the last
-	// entry, metadata.json.
+	// Artifacts has an entry for each part of the agent's artifacts and of the message that came with them. A text that
+	// arrived in pieces is one entry. The last entry, metadata.json, has any metadata and descriptions.
 	//
 	// +optional
 	// +listType=map
 	// +listMapKey=name
 	Artifacts []ArtifactStatus `json:"artifacts,omitempty"`
-	// MoreArtifacts are where the list continues if it is too long for the status. Joined in this order the keys are a gzip file
-	// with an entry as JSON in each line.
+	// MoreArtifacts names the ConfigMap keys with the entries that don't fit into the status. Joined in order, their
+	// values are a gzip file with one JSON entry per line.
 	//
 	// +optional
 	// +listType=atomic
@@ -230,8 +228,8 @@ type OmittedArtifacts struct {
 	//
 	// +optional
 	Message string `json:"message,omitempty"`
-	// Fetch is the request that the agent answers with the complete task: method, URL and body. Add credentials and, for an
-	// agent of A2A 1.0 over JSON-RPC or HTTP+JSON, the header A2A-Version: 1.0. It is absent if there is no task.
+	// Fetch is the request that the agent answers with the complete task: method, URL and body. Add credentials and, for
+	// an agent of A2A 1.0 over JSON-RPC or HTTP+JSON, the header A2A-Version: 1.0. It is absent if there is no task.
 	//
 	// +optional
 	Fetch string `json:"fetch,omitempty"`
@@ -269,7 +267,7 @@ type ArtifactStatus struct {
 	//
 	// +optional
 	ConfigMapRef *KeyReference `json:"configMapRef,omitempty"`
-	// Chunks are the pieces of a content that no ConfigMap holds as a whole. Joined in this order they are the content.
+	// Chunks are the pieces, in order, of content that is too large for one ConfigMap.
 	//
 	// +optional
 	// +listType=atomic
@@ -286,8 +284,8 @@ type ArtifactStatus struct {
 
 // ArtifactChunk is a piece of an artifact's content.
 type ArtifactChunk struct {
-	// ConfigMapRef names the ConfigMap and key that hold the piece: in data where the whole content is text, which is never
-	// split within a character, and else in binaryData.
+	// ConfigMapRef names the ConfigMap and key that hold the piece. Text is in data, and is never split within a
+	// character. Other content is in binaryData.
 	ConfigMapRef KeyReference `json:"configMapRef"`
 	// Size of the piece in bytes.
 	Size int64 `json:"size"`

@@ -66,17 +66,17 @@ type DelegationSpec struct {
 	// +kubebuilder:validation:MaxLength=200
 	// +kubebuilder:validation:Pattern=`^[A-Za-z0-9]([A-Za-z0-9._:/-]*[A-Za-z0-9])?$`
 	MessageID string `json:"messageId,omitempty"`
-	// ContextID names the conversation (A2A 1.0, Message.contextId). A task whose response was lost is looked up by it.
-	// When absent the operator derives one from the messageId, or takes that of the task that is answered or refined, and writes
-	// it here before the first attempt. Agents choose the form of theirs: printable ASCII without spaces.
+	// ContextID names the conversation (A2A 1.0, Message.contextId), in printable ASCII without spaces. The operator uses
+	// it to look up a task after a lost response. If absent, the operator sets it before the first attempt: to that of the
+	// continued or refined task, or to one derived from the messageId.
 	//
 	// +optional
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=256
 	// +kubebuilder:validation:Pattern=`^[!-~]+$`
 	ContextID string `json:"contextId,omitempty"`
-	// Attempted says that the message may have been sent. The operator sets it with the first attempt, and nothing takes it away:
-	// a manifest that replaced the whole object would take the journal of the attempts with it. Leave it out of manifests.
+	// Attempted says that the message may have been sent. Leave it out of manifests: the operator sets it with the first
+	// attempt. It can't be unset, so replacing the object can't erase the record of attempts.
 	//
 	// +optional
 	Attempted bool `json:"attempted,omitempty"`
@@ -92,8 +92,8 @@ type DelegationSpec struct {
 	// +kubebuilder:validation:items:MinLength=1
 	// +kubebuilder:validation:items:MaxLength=128
 	AcceptedOutputModes []string `json:"acceptedOutputModes,omitempty"`
-	// Continues names the Delegation whose task waits for an answer; this message is that answer (A2A 1.0, section 3.4.3:
-	// a message with the task's id). It waits for the task to ask. Of several answers to one question the oldest is sent.
+	// Continues names the Delegation whose question this message replies to (A2A 1.0, section 3.4.3). The message waits
+	// until the task asks. If a question has several replies, the operator sends only the oldest.
 	//
 	// +optional
 	Continues *DelegationReference `json:"continues,omitempty"`
@@ -106,7 +106,7 @@ type DelegationSpec struct {
 	// +kubebuilder:validation:MaxItems=16
 	// +kubebuilder:validation:XValidation:rule="self.all(a, self.exists_one(b, b.name == a.name))",message="refines names a Delegation twice"
 	Refines []DelegationReference `json:"refines,omitempty"`
-	// Suspend holds back the first attempt. It has no effect once there was one.
+	// Suspend delays the first attempt. It has no effect after that attempt.
 	//
 	// +optional
 	Suspend bool `json:"suspend,omitempty"`
@@ -121,39 +121,39 @@ type DelegationSpec struct {
 	// +kubebuilder:validation:Minimum=1
 	// +kubebuilder:validation:Maximum=315360000
 	ActiveDeadlineSeconds *int64 `json:"activeDeadlineSeconds,omitempty"`
-	// TTLSecondsAfterFinished is how long, in seconds, a finished Delegation is kept. Absent means for ever. An Unknown one
-	// is not finished unless its resolution is Abandon.
+	// TTLSecondsAfterFinished is how many seconds a finished Delegation is kept; forever if absent. An Unknown Delegation
+	// counts as finished only if its resolution is Abandon.
 	//
 	// +optional
 	// +kubebuilder:validation:Minimum=0
 	TTLSecondsAfterFinished *int32 `json:"ttlSecondsAfterFinished,omitempty"`
-	// DeliveryDeadline is how long, as a Go duration since the creation, delivery is tried. A message that certainly was
-	// not accepted by then is Undelivered; one whose outcome is open is Unknown.
+	// DeliveryDeadline is how long after creation the operator tries to deliver, as a Go duration. After that the
+	// Delegation is Undelivered if the agent certainly didn't accept the message, and Unknown if it may have.
 	//
 	// +optional
 	// +kubebuilder:default="72h"
 	// +kubebuilder:validation:XValidation:rule="self.matches('^([0-9]+([.][0-9]+)?(ns|us|µs|ms|s|m|h))+$') && duration(self) >= duration('1s')",message="deliveryDeadline must be at least 1s, in hours, minutes and seconds such as 1h30m"
 	DeliveryDeadline metav1.Duration `json:"deliveryDeadline,omitzero"`
-	// NotAfter is a time past which there is no first attempt: the Delegation is Undelivered then. It keeps an old manifest
-	// old when it is applied again. A messageId that the manifest brought is looked up at the agent all the same, and its
-	// task bound.
+	// NotAfter is the latest time for the first attempt; after it the Delegation is Undelivered. It keeps an old manifest
+	// from starting work when applied again. If the manifest sets a messageId, the operator still looks it up and binds
+	// its task.
 	//
 	// +optional
 	NotAfter *metav1.Time `json:"notAfter,omitempty"`
-	// DeletionPolicy says what the deletion of the Delegation means for its task: Cancel cancels it first, Orphan leaves it to
-	// itself. Only the Delegation that made the task cancels it.
+	// DeletionPolicy says what happens to the task when the Delegation is deleted: Cancel cancels it first, Orphan lets it
+	// run. Only the Delegation that created the task cancels it.
 	//
 	// +optional
 	// +kubebuilder:default=Cancel
 	DeletionPolicy DeletionPolicy `json:"deletionPolicy,omitempty"`
-	// OnUnknown says what happens when nothing can be found out about an attempt: Escalate leaves it to a person, Resend sends
-	// the message again, up to five times, and may make a further task each time.
+	// OnUnknown says what happens if an attempt's outcome can't be determined. Escalate waits for a person. Resend sends
+	// the message again, up to five times; each time may create another task.
 	//
 	// +optional
 	// +kubebuilder:default=Escalate
 	OnUnknown UnknownPolicy `json:"onUnknown,omitempty"`
-	// Resolution is a person's answer to the phase Unknown. Resend also sends a message again that waits for a corrected
-	// RemoteAgent. Once carried out it is on record in status.resolution.
+	// Resolution is a person's decision about the phase Unknown. Resend also applies to a message that waits for a
+	// corrected RemoteAgent. The operator records what it carried out in status.resolution.
 	//
 	// +optional
 	Resolution *Resolution `json:"resolution,omitempty"`
@@ -166,9 +166,9 @@ type DelegationSpec struct {
 
 // AgentReference names a RemoteAgent.
 type AgentReference struct {
-	// Namespace of the RemoteAgent, the Delegation's own when absent. Another one's RemoteAgent has to allow the Delegation's
-	// namespace in spec.allowedNamespaces. A messageId or contextId in the spec then begins with the Delegation's namespace
-	// and a slash, such as books/m-71.
+	// Namespace of the RemoteAgent; by default the Delegation's. A RemoteAgent in another namespace must allow this one in
+	// spec.allowedNamespaces. A messageId or contextId in the spec must then begin with the Delegation's namespace and a
+	// slash, such as books/m-71.
 	//
 	// +optional
 	// +kubebuilder:validation:MinLength=1
@@ -191,7 +191,7 @@ type MessageTemplate struct {
 	// +kubebuilder:validation:MinItems=1
 	// +kubebuilder:validation:MaxItems=64
 	Parts []Part `json:"parts"`
-	// Metadata is sent as the message's metadata. Its keys are best URIs.
+	// Metadata is sent as the message's metadata. Prefer URIs as keys.
 	//
 	// +optional
 	// +kubebuilder:pruning:PreserveUnknownFields
@@ -237,9 +237,9 @@ type Part struct {
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=393216
 	Raw []byte `json:"raw,omitempty"`
-	// ValueFrom takes the content from an object in the Delegation's namespace. UTF-8 is sent as text, unless mediaType names
-	// another format; everything else is sent as bytes. Its digest is fixed by the first attempt: when the object changes
-	// after that, the Delegation stops instead of sending another body.
+	// ValueFrom takes the content from an object in the Delegation's namespace. UTF-8 is sent as text, unless mediaType
+	// names another format; everything else is sent as bytes. If the content changes after the first attempt, the
+	// Delegation stops instead of sending another body.
 	//
 	// +optional
 	ValueFrom *ValueSource `json:"valueFrom,omitempty"`

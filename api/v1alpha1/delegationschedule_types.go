@@ -8,8 +8,8 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 )
 
-// DelegationSchedule makes a Delegation at each time of a cron schedule, as batch/v1 CronJob makes Jobs. The name and the
-// messageId of each are derived from the schedule and the time, so that a firing which is repeated is the same message.
+// DelegationSchedule creates Delegations on a cron schedule, as a CronJob creates Jobs. Each run's name and messageId
+// derive from the schedule and the time, so a run that is created twice is the same message.
 //
 // +kubebuilder:object:root=true
 // +kubebuilder:subresource:status
@@ -34,13 +34,12 @@ type DelegationSchedule struct {
 	Status DelegationScheduleStatus `json:"status,omitzero"`
 }
 
-// DelegationScheduleSpec says when Delegations are made, and which.
+// DelegationScheduleSpec says when to create Delegations, and from which template.
 //
 // +kubebuilder:validation:XValidation:rule="has(self.messageIdQualifier) == has(oldSelf.messageIdQualifier) && (!has(self.messageIdQualifier) || self.messageIdQualifier == oldSelf.messageIdQualifier)",message="messageIdQualifier is immutable: with another one a firing that is evaluated again would be another message; create a new DelegationSchedule",fieldPath=".messageIdQualifier"
 type DelegationScheduleSpec struct {
-	// Schedule is when a Delegation is made, in cron's five fields (minute, hour, day of month, month, day of week) or as one
-	// of @hourly, @daily, @weekly, @monthly and @yearly. There is no @every: its times depend on when it began, and a rebuilt
-	// cluster would have others.
+	// Schedule has cron's five fields (minute, hour, day of month, month, day of week), or is @hourly, @daily, @weekly,
+	// @monthly or @yearly. @every isn't supported: its times would differ in a rebuilt cluster.
 	//
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=256
@@ -53,48 +52,48 @@ type DelegationScheduleSpec struct {
 	// +kubebuilder:validation:MaxLength=64
 	// +kubebuilder:validation:XValidation:rule="self.matches('^[A-Za-z][A-Za-z0-9_+-]*(/[A-Za-z0-9_+-]+)*$') && self.lowerAscii() != 'local'",message="timeZone has to be a name of the IANA database, such as Europe/Berlin"
 	TimeZone *string `json:"timeZone,omitempty"`
-	// ConcurrencyPolicy says what happens when a run is due while an earlier one is not finished. One that is Unknown is not
-	// finished until its resolution is Abandon.
+	// ConcurrencyPolicy says what happens when a run is due while an earlier one is not finished. An Unknown run counts as
+	// finished only if its resolution is Abandon.
 	//
 	// +optional
 	// +kubebuilder:default=Allow
 	ConcurrencyPolicy ConcurrencyPolicy `json:"concurrencyPolicy,omitempty"`
-	// Suspend holds back further runs, and has no effect on those that began. When it is taken back the latest of the times that
-	// passed begins, unless it is more than startingDeadlineSeconds late.
+	// Suspend stops new runs; it doesn't affect runs that have started. When it is unset, the latest run that was due
+	// starts, unless it is more than startingDeadlineSeconds late.
 	//
 	// +optional
 	Suspend bool `json:"suspend,omitempty"`
-	// StartingDeadlineSeconds is how late, in seconds, a run may begin that could not begin in time. Past it that run is
-	// missed. Of several that are late only the latest begins. Absent means that there is no such limit.
+	// StartingDeadlineSeconds is how many seconds late a run may start; no limit if absent. After that the run is missed.
+	// If several runs are late, only the latest starts.
 	//
 	// +optional
 	// +kubebuilder:validation:Minimum=1
 	// +kubebuilder:validation:Maximum=315360000
 	StartingDeadlineSeconds *int64 `json:"startingDeadlineSeconds,omitempty"`
-	// SuccessfulRunsHistoryLimit is how many runs that are Completed are kept. The latest run is kept in any case.
+	// SuccessfulRunsHistoryLimit is how many Completed runs are kept. The latest run is always kept.
 	//
 	// +optional
 	// +kubebuilder:default=3
 	// +kubebuilder:validation:Minimum=0
 	// +kubebuilder:validation:Maximum=1000
 	SuccessfulRunsHistoryLimit *int32 `json:"successfulRunsHistoryLimit,omitempty"`
-	// FailedRunsHistoryLimit is how many runs are kept that finished otherwise. The latest run is kept in any case, and one
-	// that is Unknown until its resolution is Abandon.
+	// FailedRunsHistoryLimit is how many runs are kept that finished in another phase than Completed. The latest run is
+	// always kept. An Unknown run is kept until its resolution is Abandon.
 	//
 	// +optional
 	// +kubebuilder:default=1
 	// +kubebuilder:validation:Minimum=0
 	// +kubebuilder:validation:Maximum=1000
 	FailedRunsHistoryLimit *int32 `json:"failedRunsHistoryLimit,omitempty"`
-	// MessageIDQualifier becomes part of the messageIds. The same schedule in two clusters sends the same messages: set it
-	// where both send to one agent and each is to have its own. It never changes.
+	// MessageIDQualifier becomes part of the messageIds, which are otherwise the same in every cluster. Set it if two
+	// clusters run this schedule at one agent and each needs its own tasks. It is immutable.
 	//
 	// +optional
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=48
 	// +kubebuilder:validation:Pattern=`^[A-Za-z0-9]([A-Za-z0-9._-]*[A-Za-z0-9])?$`
 	MessageIDQualifier string `json:"messageIdQualifier,omitempty"`
-	// Template is what each run is made from. A change counts for the runs that begin after it.
+	// Template describes the runs. A change applies to later runs only.
 	Template DelegationTemplate `json:"template"`
 }
 
@@ -105,23 +104,21 @@ type ConcurrencyPolicy string
 
 // The concurrency policies.
 const (
-	// ConcurrencyAllow: it begins all the same.
+	// ConcurrencyAllow: the run starts anyway.
 	ConcurrencyAllow ConcurrencyPolicy = "Allow"
 	// ConcurrencyForbid: it waits for the end of the earlier one, up to startingDeadlineSeconds.
 	ConcurrencyForbid ConcurrencyPolicy = "Forbid"
-	// ConcurrencyReplace: the earlier one is canceled. The new one begins when that has ended, and not before: the agent
-	// may refuse to cancel.
+	// ConcurrencyReplace: the earlier run is canceled. The new run waits until it ends, since the agent may refuse.
 	ConcurrencyReplace ConcurrencyPolicy = "Replace"
 )
 
 // DelegationTemplate is what runs are made from.
 type DelegationTemplate struct {
-	// Metadata of the runs, besides what the operator adds.
+	// Metadata of the runs. The operator adds its own.
 	//
 	// +optional
 	Metadata RunMetadata `json:"metadata,omitzero"`
-	// Spec of the runs. What is about one message has no place in it: messageId, which is derived, continues, cancel,
-	// resolution and notAfter.
+	// Spec of the runs. It must not set messageId, which is derived, nor continues, cancel, resolution or notAfter.
 	//
 	// +kubebuilder:validation:XValidation:rule="!has(self.messageId)",message="messageId is derived from the schedule and the time: leave it out",fieldPath=".messageId"
 	// +kubebuilder:validation:XValidation:rule="!has(self.attempted)",message="attempted is the operator's: leave it out",fieldPath=".attempted"
@@ -141,7 +138,7 @@ type RunMetadata struct {
 	// +kubebuilder:validation:MaxProperties=64
 	// +kubebuilder:validation:XValidation:rule="!('a2a.delegation.dev/schedule' in self)",message="the label a2a.delegation.dev/schedule is the operator's"
 	Labels map[string]string `json:"labels,omitempty"`
-	// Annotations of the runs. Those of a2a.delegation.dev are the operator's own.
+	// Annotations of the runs. The prefix a2a.delegation.dev is reserved for the operator.
 	//
 	// +optional
 	// +kubebuilder:validation:MaxProperties=64
@@ -149,9 +146,9 @@ type RunMetadata struct {
 	Annotations map[string]string `json:"annotations,omitempty"`
 }
 
-// DelegationScheduleStatus is what became of the schedule.
+// DelegationScheduleStatus is the observed state of a schedule.
 type DelegationScheduleStatus struct {
-	// ObservedGeneration is the generation of the spec that this status speaks of; -1 before the operator has seen any.
+	// ObservedGeneration is the generation of the spec that this status describes; -1 until the operator has seen one.
 	//
 	// +optional
 	ObservedGeneration int64 `json:"observedGeneration,omitempty"`
@@ -161,11 +158,11 @@ type DelegationScheduleStatus struct {
 	// +listType=map
 	// +listMapKey=name
 	Active []ActiveRun `json:"active,omitempty"`
-	// LastScheduleTime is the time of the schedule for which a run began last. No run begins for it, or an earlier one, again.
+	// LastScheduleTime is the scheduled time of the latest run. No further run starts for this or an earlier time.
 	//
 	// +optional
 	LastScheduleTime *metav1.Time `json:"lastScheduleTime,omitempty"`
-	// LastMissedTime is the latest time of the schedule for which no run began and none will.
+	// LastMissedTime is the latest scheduled time whose run was skipped.
 	//
 	// +optional
 	LastMissedTime *metav1.Time `json:"lastMissedTime,omitempty"`
@@ -177,8 +174,7 @@ type DelegationScheduleStatus struct {
 	//
 	// +optional
 	NextScheduleTime *metav1.Time `json:"nextScheduleTime,omitempty"`
-	// Conditions: Ready, Reconciling and Stalled, by the rules of kstatus. Ready says that runs begin as planned, and nothing
-	// of how they end.
+	// Conditions are kstatus's Ready, Reconciling and Stalled. Ready means that runs start, not that they succeed.
 	//
 	// +optional
 	// +listType=map

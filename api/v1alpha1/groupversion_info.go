@@ -1,8 +1,8 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
-// Package v1alpha1 holds the kinds of the a2a.delegation.dev API group: Delegation, one message to one A2A agent;
-// RemoteAgent, where that agent is and what its owner promised; and DelegationSchedule, which makes Delegations by the clock.
+// Package v1alpha1 defines the API group a2a.delegation.dev. A Delegation is one message to one A2A agent. A
+// RemoteAgent says where that agent is and what it guarantees. A DelegationSchedule creates Delegations on a schedule.
 //
 // +kubebuilder:object:generate=true
 // +groupName=a2a.delegation.dev

@@ -3,7 +3,7 @@
 
 package v1alpha1
 
-// Reasons of the conditions of a Delegation. Next to these a reason can be the name of an A2A or JSON-RPC error, such as
+// Reasons of the conditions of a Delegation. A reason can also be the name of an A2A or JSON-RPC error, such as
 // InvalidParams, or of an HTTP status, such as BadGateway.
 const (
 	ReasonRecovering           = "Recovering"
@@ -11,7 +11,7 @@ const (
 	ReasonAuthenticationFailed = "AuthenticationFailed"
 	ReasonMessageSourceChanged = "MessageSourceChanged"
 	ReasonJournalUnreadable    = "JournalUnreadable"
-	// ReasonJournalForged: the journal names a task that isn't the one of the Delegation that this one continues or refines.
+	// ReasonJournalForged: the journal names a task that doesn't belong to the continued or refined Delegation.
 	ReasonJournalForged = "JournalForged"
 	// ReasonOutcomeUnknown: the agent had the message before and does not know what became of it.
 	ReasonOutcomeUnknown = "OutcomeUnknown"
@@ -51,7 +51,7 @@ const (
 	ReasonEndpointNotFound = "EndpointNotFound"
 	// ReasonHistoryMissing: no task shows the message, and at least one shows no history that could.
 	ReasonHistoryMissing = "HistoryMissing"
-	// ReasonWrongEndpoint: the agent did not act on the message, because the RemoteAgent names a wrong URL or protocol version.
+	// ReasonWrongEndpoint: the agent ignored the message, because the RemoteAgent has a wrong URL or protocol version.
 	ReasonWrongEndpoint = "WrongEndpoint"
 	// ReasonNoToken: the caller had no token, so that nothing was sent.
 	ReasonNoToken = "NoToken"
@@ -81,7 +81,7 @@ const (
 	ReasonResponseTruncated = "ResponseTruncated"
 	// ReasonResponseTooLarge: the response is larger than 32 MiB, and what was read of it doesn't show the task's state.
 	ReasonResponseTooLarge = "ResponseTooLarge"
-	// ReasonUnexpectedContentType: the response is not JSON by its own word.
+	// ReasonUnexpectedContentType: neither the response nor its Content-Type is JSON.
 	ReasonUnexpectedContentType = "UnexpectedContentType"
 	// ReasonUnexpectedStatus: a success status that carries no answer, such as 202 or 204.
 	ReasonUnexpectedStatus = "UnexpectedStatus"

@@ -7,8 +7,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
-// Authentication is one way to authenticate to the agent. What it takes from Secrets is read in the RemoteAgent's own
-// namespace, and goes to the origin of the endpoint only.
+// Authentication is one way to authenticate to the agent. The operator reads Secrets in the RemoteAgent's namespace,
+// and sends credentials only to the endpoint's origin.
 //
 // +kubebuilder:validation:XValidation:rule="[has(self.bearer), has(self.basic), has(self.apiKey), has(self.oauth2), has(self.serviceAccountToken)].filter(x, x).size() == 1",message="set exactly one of bearer, basic, apiKey, oauth2 and serviceAccountToken, and remove the others; without authentication remove the whole field"
 type Authentication struct {
@@ -28,8 +28,8 @@ type Authentication struct {
 	//
 	// +optional
 	OAuth2 *OAuth2Authentication `json:"oauth2,omitempty"`
-	// ServiceAccountToken sends a token of a ServiceAccount for one audience as Authorization: Bearer. The agent verifies it
-	// with the cluster's keys.
+	// ServiceAccountToken sends a token of a ServiceAccount for one audience as Authorization: Bearer. The agent verifies
+	// it with the cluster's keys.
 	//
 	// +optional
 	ServiceAccountToken *ServiceAccountTokenAuthentication `json:"serviceAccountToken,omitempty"`
@@ -52,14 +52,13 @@ type BearerAuthentication struct {
 
 // BasicAuthentication takes a user name and a password from a Secret.
 type BasicAuthentication struct {
-	// SecretRef names the Secret, in the RemoteAgent's namespace, with the keys username and password, as those of the type
-	// kubernetes.io/basic-auth have.
+	// SecretRef names a Secret in the RemoteAgent's namespace with the keys username and password.
 	SecretRef SecretReference `json:"secretRef"`
 }
 
 // APIKeyAuthentication takes an API key from a Secret.
 type APIKeyAuthentication struct {
-	// Header that carries the key. Headers that the protocol sets can't be it.
+	// Header that carries the key. It must not be a header that the protocol sets.
 	//
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=128
@@ -100,7 +99,7 @@ type OAuth2Authentication struct {
 	ClientID string `json:"clientID"`
 	// ClientSecretRef names the Secret, in the RemoteAgent's namespace, and the key that holds the client secret.
 	ClientSecretRef KeyReference `json:"clientSecretRef"`
-	// Scopes that are asked for; the authorization server's default without any.
+	// Scopes to request. If empty, the authorization server's default applies.
 	//
 	// +optional
 	// +listType=atomic
@@ -116,7 +115,7 @@ type OAuth2Authentication struct {
 	ClientAuthentication ClientAuthentication `json:"clientAuthentication,omitempty"`
 }
 
-// ServiceAccountTokenAuthentication is a ServiceAccount of the RemoteAgent's namespace as the agent sees it.
+// ServiceAccountTokenAuthentication authenticates as a ServiceAccount of the RemoteAgent's namespace.
 type ServiceAccountTokenAuthentication struct {
 	// ServiceAccountName names the ServiceAccount, in the RemoteAgent's namespace.
 	//
@@ -129,8 +128,8 @@ type ServiceAccountTokenAuthentication struct {
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=1024
 	Audience string `json:"audience"`
-	// Expiration is how long a token is asked for, as a Go duration; the API server may shorten it. It is replaced after
-	// four fifths of its life.
+	// Expiration is the requested lifetime of a token, as a Go duration; the API server may shorten it. The operator
+	// renews a token after 80% of its lifetime.
 	//
 	// +optional
 	// +kubebuilder:default="1h"
@@ -138,26 +137,26 @@ type ServiceAccountTokenAuthentication struct {
 	Expiration metav1.Duration `json:"expiration,omitzero"`
 }
 
-// TLS says whom the operator trusts to be the agent, and who it is by certificate.
+// TLS configures how the operator verifies the agent's certificate, and which client certificate it presents.
 //
 // +kubebuilder:validation:MinProperties=1
 // +kubebuilder:validation:XValidation:rule="!(has(self.caSecretRef) && has(self.caConfigMapRef))",message="set one of caSecretRef and caConfigMapRef: a bundle may hold several certificates"
 type TLS struct {
-	// CASecretRef names the Secret, in the RemoteAgent's namespace, and the key that holds the certificates in PEM of the
-	// authorities that the agent's certificate may be from. They take the place of the system's.
+	// CASecretRef names a Secret in the RemoteAgent's namespace, and its key with CA certificates in PEM. They replace the
+	// system's CAs for verifying the agent.
 	//
 	// +optional
 	CASecretRef *KeyReference `json:"caSecretRef,omitempty"`
-	// CAConfigMapRef is the same in a ConfigMap, such as kube-root-ca.crt.
+	// CAConfigMapRef is like caSecretRef, but names a ConfigMap, such as kube-root-ca.crt.
 	//
 	// +optional
 	CAConfigMapRef *KeyReference `json:"caConfigMapRef,omitempty"`
-	// ClientCertSecretRef names the Secret, in the RemoteAgent's namespace, with the keys tls.crt and tls.key in PEM, as
-	// those of the type kubernetes.io/tls have. The agent's card is read with it too.
+	// ClientCertSecretRef names a Secret in the RemoteAgent's namespace with the keys tls.crt and tls.key in PEM. The
+	// operator also presents this certificate when it reads the agent's card.
 	//
 	// +optional
 	ClientCertSecretRef *SecretReference `json:"clientCertSecretRef,omitempty"`
-	// ServerName is what the agent's certificate has to be for; by default the host of the URL.
+	// ServerName is the name that the agent's certificate must have; by default the host of the URL.
 	//
 	// +optional
 	// +kubebuilder:validation:MinLength=1

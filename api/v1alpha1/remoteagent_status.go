@@ -22,7 +22,7 @@ const (
 
 // RemoteAgentStatus is what is known of an agent.
 type RemoteAgentStatus struct {
-	// ObservedGeneration is the generation of the spec that this status speaks of; -1 before the operator has seen any.
+	// ObservedGeneration is the generation of the spec that this status describes; -1 until the operator has seen one.
 	//
 	// +optional
 	ObservedGeneration int64 `json:"observedGeneration,omitempty"`
@@ -34,8 +34,7 @@ type RemoteAgentStatus struct {
 	//
 	// +optional
 	Card *CardStatus `json:"card,omitempty"`
-	// Limitations are what can't be done with the agent at this endpoint. Whatever is not listed here can, as far as it is
-	// known.
+	// Limitations are the features that the agent is known to lack at this endpoint.
 	//
 	// +optional
 	// +listType=map
@@ -80,8 +79,8 @@ type CardStatus struct {
 	//
 	// +optional
 	PushNotifications bool `json:"pushNotifications,omitempty"`
-	// RequiredExtensions are URIs of protocol extensions that the agent requires and the operator doesn't implement. A message is
-	// sent only if its Delegation lists them in spec.message.extensions.
+	// RequiredExtensions are URIs of protocol extensions that the agent requires and the operator doesn't implement. A
+	// message is sent only if its Delegation lists them in spec.message.extensions.
 	//
 	// +optional
 	// +listType=atomic
@@ -133,13 +132,13 @@ type Skill struct {
 
 // CardInterface is one interface as the card gives it, usable or not.
 type CardInterface struct {
-	// URL as it stands in the card.
+	// URL as written in the card.
 	URL string `json:"url"`
-	// ProtocolBinding as it stands in the card.
+	// ProtocolBinding as written in the card.
 	//
 	// +optional
 	ProtocolBinding string `json:"protocolBinding,omitempty"`
-	// ProtocolVersion as it stands in the card.
+	// ProtocolVersion as written in the card.
 	//
 	// +optional
 	ProtocolVersion string `json:"protocolVersion,omitempty"`
@@ -154,8 +153,8 @@ type LimitationReason string
 const (
 	// LimitationExtensionRequired: the agent requires a protocol extension that the operator doesn't implement.
 	LimitationExtensionRequired LimitationReason = "ExtensionRequired"
-	// LimitationNoTaskListing: the protocol has no ListTasks, as A2A 0.3 over JSON-RPC. A task whose first response was lost
-	// can't be looked up: spec.contract.taskLookup counts as None.
+	// LimitationNoTaskListing: the protocol has no ListTasks, as A2A 0.3 over JSON-RPC. A task whose first response was
+	// lost can't be looked up: spec.contract.taskLookup counts as None.
 	LimitationNoTaskListing LimitationReason = "NoTaskListing"
 	// LimitationNoStreaming: there are no streams of the agent's tasks.
 	LimitationNoStreaming LimitationReason = "NoStreaming"
@@ -169,7 +168,7 @@ const (
 type Limitation struct {
 	// Reason names it.
 	Reason LimitationReason `json:"reason"`
-	// Message says where it comes from, what follows from it, and what to do about it if there is something.
+	// Message gives the cause, the consequence and any remedy.
 	Message string `json:"message"`
 }
 

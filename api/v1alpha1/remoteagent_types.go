@@ -7,7 +7,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
-// RemoteAgent says where an A2A agent is, who we are to it, and what its owner promised.
+// RemoteAgent says where an A2A agent is, how to authenticate to it, and what its owner guarantees.
 //
 // +kubebuilder:object:root=true
 // +kubebuilder:subresource:status
@@ -33,9 +33,8 @@ type RemoteAgent struct {
 // +kubebuilder:validation:XValidation:rule="!has(self.tls) || ((!has(self.cardURL) || self.cardURL.startsWith('https:')) && (!has(self.interfaces) || self.interfaces.all(i, i.url.startsWith('https:'))))",message="tls has no meaning for http: give https URLs in cardURL and interfaces, or remove tls"
 // +kubebuilder:validation:XValidation:rule="!has(self.verification) || (has(self.cardURL) && (!has(self.interfaces) || self.interfaces.size() == 0))",message="verification is of the agent's card, and with interfaces no card is read: set cardURL and remove interfaces, or remove verification"
 type RemoteAgentSpec struct {
-	// CardURL is the agent's base URL or the URL of its agent card. A base URL is completed with
-	// /.well-known/agent-card.json (A2A 1.0, section 8.2); where that is not found, with /.well-known/agent.json, the place
-	// of older agents.
+	// CardURL is the agent's base URL or the URL of its agent card. Below a base URL the operator tries
+	// /.well-known/agent-card.json (A2A 1.0, section 8.2), then /.well-known/agent.json, which older agents use.
 	//
 	// +optional
 	// +kubebuilder:validation:MaxLength=2048
@@ -47,15 +46,15 @@ type RemoteAgentSpec struct {
 	// +listType=atomic
 	// +kubebuilder:validation:MaxItems=8
 	Interfaces []AgentInterface `json:"interfaces,omitempty"`
-	// Authentication is who the operator is to the agent.
+	// Authentication configures the credentials that the operator sends to the agent.
 	//
 	// +optional
 	Authentication *Authentication `json:"authentication,omitempty"`
-	// TLS says whom the operator trusts to be the agent, and who it is by certificate. It needs https URLs.
+	// TLS configures the trusted CAs and the client certificate. It requires https URLs.
 	//
 	// +optional
 	TLS *TLS `json:"tls,omitempty"`
-	// Verification says which keys the agent's card has to be signed by. Without it a card is believed as it comes.
+	// Verification names the keys that may sign the agent's card. If absent, signatures aren't checked.
 	//
 	// +optional
 	Verification *Verification `json:"verification,omitempty"`
@@ -69,7 +68,7 @@ type RemoteAgentSpec struct {
 	// +optional
 	// +kubebuilder:default={}
 	Delivery Delivery `json:"delivery,omitzero"`
-	// Updates says how the tasks are followed.
+	// Updates configures how the operator learns that tasks changed.
 	//
 	// +optional
 	// +kubebuilder:default={}
@@ -104,7 +103,7 @@ type AgentInterface struct {
 	// +kubebuilder:validation:MaxLength=16
 	// +kubebuilder:validation:Pattern=`^(1(\.[0-9]+){0,2}|0\.3(\.[0-9]+)?)$`
 	ProtocolVersion string `json:"protocolVersion,omitempty"`
-	// Tenant is sent with every request, where the agent serves several.
+	// Tenant is sent with every request. Set it if the agent serves several tenants.
 	//
 	// +optional
 	// +kubebuilder:validation:MaxLength=256
@@ -122,14 +121,14 @@ type Contract struct {
 	// +optional
 	// +kubebuilder:default={}
 	TaskLookup TaskLookup `json:"taskLookup,omitzero"`
-	// ContextID says who names the conversation. With Client the operator names it where a Delegation does not; with Server
-	// it leaves that to the agent, and lost tasks are looked up by time.
+	// ContextID says who chooses the contextId if a Delegation has none. With Client the operator does. With Server the
+	// agent does, and the operator looks up lost tasks by time.
 	//
 	// +optional
 	// +kubebuilder:default=Client
 	ContextID ContextIDOwner `json:"contextId,omitempty"`
-	// WhileWorking says whether a message that continues a task may be sent while the agent works on it, or waits until the
-	// agent asks.
+	// WhileWorking says whether a message that continues a task may be sent while the agent works on it, or waits until
+	// the agent asks.
 	//
 	// +optional
 	// +kubebuilder:default=Wait
@@ -147,12 +146,12 @@ const (
 	ContextIDServer ContextIDOwner = "Server"
 )
 
-// WhileWorking says what becomes of a message to a task that is being worked on.
+// WhileWorking says whether a message to a working task is sent or waits.
 //
 // +kubebuilder:validation:Enum=Wait;Send
 type WhileWorking string
 
-// The ways with a task that is being worked on.
+// The values of WhileWorking.
 const (
 	WhileWorkingWait WhileWorking = "Wait"
 	WhileWorkingSend WhileWorking = "Send"
@@ -175,8 +174,8 @@ const (
 // Deduplication is the promise about messages that are sent twice. When it is absent the agent card's
 // message-deduplication extension decides, and without that the mode is None.
 type Deduplication struct {
-	// Mode is MessageID where a message that is sent twice, with the same messageId and body, is one task. The operator then sends it
-	// again after a lost answer: at an agent that does not keep this promise that makes a second task. None promises nothing.
+	// Mode is MessageID if the agent makes one task of copies with the same messageId and body, otherwise None. With
+	// MessageID the operator resends after a lost response, which creates a second task if the agent doesn't deduplicate.
 	Mode DeduplicationMode `json:"mode"`
 	// Retention is how long the agent remembers a messageId, as a Go duration. After it the message is not sent again.
 	//
@@ -203,8 +202,8 @@ const (
 
 // TaskLookup is what the agent's ListTasks proves about a message whose response was lost.
 type TaskLookup struct {
-	// Mode says what it proves that no task is found: with Authoritative that the message was never accepted, so that it is sent
-	// again; with BestEffort nothing. With None the agent is not asked.
+	// Mode says what follows if no task is found. With Authoritative the message was never accepted, and the operator
+	// sends it again. With BestEffort nothing follows. With None the operator makes no lookup.
 	//
 	// +optional
 	// +kubebuilder:default=BestEffort
@@ -225,7 +224,7 @@ type Delivery struct {
 	// +kubebuilder:default="30s"
 	// +kubebuilder:validation:XValidation:rule="self.matches('^([0-9]+([.][0-9]+)?(ns|us|µs|ms|s|m|h))+$') && duration(self) >= duration('100ms') && duration(self) <= duration('1h')",message="attemptTimeout must be from 100ms to 1h, in hours, minutes and seconds such as 1h30m"
 	AttemptTimeout metav1.Duration `json:"attemptTimeout,omitzero"`
-	// MaxInFlight bounds the calls that are out to the agent at once, and apart from these the streams that are open.
+	// MaxInFlight limits the concurrent calls to the agent and, separately, the open streams.
 	//
 	// +optional
 	// +kubebuilder:default=16
@@ -241,45 +240,42 @@ type Delivery struct {
 	RequestsPerSecond int32 `json:"requestsPerSecond,omitempty"`
 }
 
-// UpdateMode says how the operator hears that a task may have changed. Whatever it hears, it asks the agent what is true.
+// UpdateMode says how the operator learns that a task may have changed. It then polls the task.
 //
 // +kubebuilder:validation:Enum=Auto;Poll;Subscribe;Push
 type UpdateMode string
 
-// The ways of hearing from an agent.
+// The update modes.
 const (
-	// UpdatesAuto: what the agent's card offers and the operator can take: push notifications and streams, next to looks at
-	// intervals.
+	// UpdatesAuto: polls, and also streams and push notifications if they are available.
 	UpdatesAuto UpdateMode = "Auto"
 	// UpdatesPoll: no streams and no push notifications.
 	UpdatesPoll UpdateMode = "Poll"
 	// UpdatesSubscribe: streams, whatever the card says.
 	UpdatesSubscribe UpdateMode = "Subscribe"
-	// UpdatesPush: push notifications, where the card says pushNotifications or there is no card.
+	// UpdatesPush: push notifications, if the card offers them or there is no card.
 	UpdatesPush UpdateMode = "Push"
 )
 
-// Updates says how tasks are followed.
+// Updates configures how the operator learns that tasks changed.
 type Updates struct {
-	// Mode says how changes are heard of. With Auto tasks are subscribed to where the agent card says streaming, and the
-	// agent is asked for push notifications where its card says pushNotifications and the operator has a URL for them
-	// (--push-url). With Subscribe only streams are used, whatever the card says. With Push only push notifications are,
-	// where the card says pushNotifications or there is no card, as for an endpoint that is given by hand. With Poll there
-	// is neither. Tasks are looked at in any case, since a change may not be told. At most
-	// delivery.maxInFlight streams are open to the agent at once, next to its calls; the tasks beyond are polled.
+	// Mode says what the operator uses in addition to polls. Auto uses streams and push notifications if the agent's card
+	// offers them. Subscribe uses only streams, whatever the card says. Push uses only push notifications, if the card
+	// offers them or there is no card. Poll uses neither. Push notifications require the manager's --push-url. At most
+	// delivery.maxInFlight streams are open; further tasks are only polled.
 	//
 	// +optional
 	// +kubebuilder:default=Auto
 	Mode UpdateMode `json:"mode,omitempty"`
-	// PollInterval is the shortest time between two looks at one task that nothing was heard of, as a Go duration. It grows
-	// while nothing changes, and is maxPollInterval while the task has a stream.
+	// PollInterval is the shortest time between two regular polls of a task, as a Go duration. The interval grows while
+	// nothing changes, and is maxPollInterval while the task has a stream.
 	//
 	// +optional
 	// +kubebuilder:default="2s"
 	// +kubebuilder:validation:XValidation:rule="self.matches('^([0-9]+([.][0-9]+)?(ns|us|µs|ms|s|m|h))+$') && duration(self) >= duration('100ms')",message="pollInterval must be at least 100ms, in hours, minutes and seconds such as 1h30m"
 	PollInterval metav1.Duration `json:"pollInterval,omitzero"`
-	// MaxPollInterval is what it grows to, as a Go duration. At an agent that lists which tasks changed, looks at single
-	// tasks may be rarer still.
+	// MaxPollInterval is the limit that the poll interval grows to, as a Go duration. If the agent lists which tasks
+	// changed, the operator may poll single tasks less often.
 	//
 	// +optional
 	// +kubebuilder:default="60s"

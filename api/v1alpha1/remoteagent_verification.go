@@ -3,8 +3,8 @@
 
 package v1alpha1
 
-// Verification says which keys the agent's card has to be signed by (A2A 1.0, section 8.4). A card without a signature by
-// one of them is not used. The algorithms are ES256, ES384, ES512, RS256, PS256 and EdDSA.
+// Verification says which keys the agent's card has to be signed by (A2A 1.0, section 8.4). A card without a signature
+// by one of them is not used. The algorithms are ES256, ES384, ES512, RS256, PS256 and EdDSA.
 //
 // +kubebuilder:validation:XValidation:rule="has(self.secretRef) != has(self.jwksURL)",message="set exactly one of secretRef, keys that you hold, and jwksURL, keys that the agent's owner publishes"
 type Verification struct {
@@ -13,10 +13,9 @@ type Verification struct {
 	//
 	// +optional
 	SecretRef *KeyReference `json:"secretRef,omitempty"`
-	// JWKSURL is where the agent's owner publishes the public keys as a JWK set (RFC 7517). They are fetched by HTTPS, at most
-	// 256 KiB, without redirects and without the RemoteAgent's credentials, and used for 10 minutes. A card that they don't
-	// verify has them fetched again, once in 10 seconds at most. What a card itself says about where its keys are is not
-	// followed.
+	// JWKSURL is the HTTPS URL of the public keys as a JWK set (RFC 7517) of at most 256 KiB. The operator fetches it
+	// without redirects or credentials, and caches it for 10 minutes. If a card fails verification, it fetches the keys
+	// again, at most every 10 seconds. It ignores key URLs in the card itself.
 	//
 	// +optional
 	// +kubebuilder:validation:MaxLength=2048
@@ -24,7 +23,7 @@ type Verification struct {
 	JWKSURL string `json:"jwksURL,omitempty"`
 }
 
-// CardSignature tells which key vouches for a card.
+// CardSignature identifies the key that signed a card.
 type CardSignature struct {
 	// Algorithm of the signature (RFC 7518), such as ES256.
 	Algorithm string `json:"algorithm"`

@@ -7,15 +7,14 @@ const (
 	// AttemptAnnotation is the journal of the outbox: the latest attempt to deliver a Delegation's message, as JSON. It
 	// is written by the operator, before the first byte of the attempt is sent, and is never to be edited by hand.
 	AttemptAnnotation = "a2a.delegation.dev/attempt"
-	// HintAnnotation says that a Delegation's task may have changed: a replica of the operator that was told so by the agent
-	// and does not follow the task writes it for the one that does. Each new value has the task looked at once.
+	// HintAnnotation passes a push notification from a replica to the leader. Each new value causes one poll.
 	HintAnnotation = "a2a.delegation.dev/hint"
-	// TraceparentAnnotation is the W3C traceparent of whoever created a Delegation: the operator's spans go into that trace. It
-	// is read where the operator traces, and never written by it.
+	// TraceparentAnnotation is the W3C traceparent of a Delegation's creator. If tracing is on, the operator adds its
+	// spans to that trace. It never writes this annotation.
 	TraceparentAnnotation = "a2a.delegation.dev/traceparent"
 	// DeliveryFinalizer holds a Delegation until the operator has settled what it may have started at the agent.
 	DeliveryFinalizer = "a2a.delegation.dev/delivery"
-	// InUseFinalizer holds a RemoteAgent until no Delegation needs it any more: without it their tasks could not be canceled.
+	// InUseFinalizer keeps a RemoteAgent while Delegations need it, so that their tasks can still be canceled.
 	InUseFinalizer = "a2a.delegation.dev/in-use"
 	// ScheduleLabel of a run is the name of the DelegationSchedule that made it.
 	ScheduleLabel = "a2a.delegation.dev/schedule"
@@ -26,7 +25,7 @@ const (
 	DeduplicationExtensionURI = "https://a2a.delegation.dev/extensions/message-deduplication/v1"
 )
 
-// Phase says in one word what is certain about a Delegation.
+// Phase summarizes the state of a Delegation.
 //
 // +kubebuilder:validation:Enum=Pending;Sending;Submitted;Working;InputRequired;AuthRequired;Completed;Canceled;Failed;Rejected;Undelivered;Unknown
 type Phase string
@@ -55,7 +54,7 @@ const (
 	PhaseRejected Phase = "Rejected"
 	// PhaseUndelivered: the message was never accepted and will not be sent again.
 	PhaseUndelivered Phase = "Undelivered"
-	// PhaseUnknown: the message may have been accepted; a later lookup or a person decides. It is never sent again by itself.
+	// PhaseUnknown: the agent may have the message. It isn't resent automatically; a lookup or a person decides.
 	PhaseUnknown Phase = "Unknown"
 )
 
@@ -136,7 +135,7 @@ func (d DeliveryState) Open() bool {
 	return d != "" && d != DeliveryAccepted && !d.Failed()
 }
 
-// Cancellation says what the agent made of the request to cancel the task. It is empty if there was no request.
+// Cancellation is the agent's response to the request to cancel the task. It is empty if there was no request.
 //
 // +kubebuilder:validation:Enum=Requested;Accepted;Refused
 type Cancellation string
