@@ -105,9 +105,9 @@ spec:
                     type: string
                   namespace:
                     description: |-
-                      Namespace of the RemoteAgent, the Delegation's own when absent. Another one's RemoteAgent has to allow the Delegation's
-                      namespace in spec.allowedNamespaces. A messageId or contextId in the spec then begins with the Delegation's namespace
-                      and a slash, such as books/m-71.
+                      Namespace of the RemoteAgent; by default the Delegation's. A RemoteAgent in another namespace must allow this one in
+                      spec.allowedNamespaces. A messageId or contextId in the spec must then begin with the Delegation's namespace and a
+                      slash, such as books/m-71.
                     maxLength: 63
                     minLength: 1
                     pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
@@ -117,8 +117,8 @@ spec:
                 type: object
               attempted:
                 description: |-
-                  Attempted says that the message may have been sent. The operator sets it with the first attempt, and nothing takes it away:
-                  a manifest that replaced the whole object would take the journal of the attempts with it. Leave it out of manifests.
+                  Attempted says that the message may have been sent. Leave it out of manifests: the operator sets it with the first
+                  attempt. It can't be unset, so replacing the object can't erase the record of attempts.
                 type: boolean
               cancel:
                 description: Cancel asks the agent to cancel the task, or keeps a
@@ -126,17 +126,17 @@ spec:
                 type: boolean
               contextId:
                 description: |-
-                  ContextID names the conversation (A2A 1.0, Message.contextId). A task whose response was lost is looked up by it.
-                  When absent the operator derives one from the messageId, or takes that of the task that is answered or refined, and writes
-                  it here before the first attempt. Agents choose the form of theirs: printable ASCII without spaces.
+                  ContextID names the conversation (A2A 1.0, Message.contextId), in printable ASCII without spaces. The operator uses
+                  it to look up a task after a lost response. If absent, the operator sets it before the first attempt: to that of the
+                  continued or refined task, or to one derived from the messageId.
                 maxLength: 256
                 minLength: 1
                 pattern: ^[!-~]+$
                 type: string
               continues:
                 description: |-
-                  Continues names the Delegation whose task waits for an answer; this message is that answer (A2A 1.0, section 3.4.3:
-                  a message with the task's id). It waits for the task to ask. Of several answers to one question the oldest is sent.
+                  Continues names the Delegation whose question this message replies to (A2A 1.0, section 3.4.3). The message waits
+                  until the task asks. If a question has several replies, the operator sends only the oldest.
                 properties:
                   name:
                     description: Name of the Delegation.
@@ -150,8 +150,8 @@ spec:
               deletionPolicy:
                 default: Cancel
                 description: |-
-                  DeletionPolicy says what the deletion of the Delegation means for its task: Cancel cancels it first, Orphan leaves it to
-                  itself. Only the Delegation that made the task cancels it.
+                  DeletionPolicy says what happens to the task when the Delegation is deleted: Cancel cancels it first, Orphan lets it
+                  run. Only the Delegation that created the task cancels it.
                 enum:
                 - Cancel
                 - Orphan
@@ -159,8 +159,8 @@ spec:
               deliveryDeadline:
                 default: 72h
                 description: |-
-                  DeliveryDeadline is how long, as a Go duration since the creation, delivery is tried. A message that certainly was
-                  not accepted by then is Undelivered; one whose outcome is open is Unknown.
+                  DeliveryDeadline is how long after creation the operator tries to deliver, as a Go duration. After that the
+                  Delegation is Undelivered if the agent certainly didn't accept the message, and Unknown if it may have.
                 type: string
                 x-kubernetes-validations:
                 - message: deliveryDeadline must be at least 1s, in hours, minutes
@@ -182,8 +182,8 @@ spec:
                     type: array
                     x-kubernetes-list-type: atomic
                   metadata:
-                    description: Metadata is sent as the message's metadata. Its keys
-                      are best URIs.
+                    description: Metadata is sent as the message's metadata. Prefer
+                      URIs as keys.
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   parts:
@@ -226,9 +226,9 @@ spec:
                           type: string
                         valueFrom:
                           description: |-
-                            ValueFrom takes the content from an object in the Delegation's namespace. UTF-8 is sent as text, unless mediaType names
-                            another format; everything else is sent as bytes. Its digest is fixed by the first attempt: when the object changes
-                            after that, the Delegation stops instead of sending another body.
+                            ValueFrom takes the content from an object in the Delegation's namespace. UTF-8 is sent as text, unless mediaType
+                            names another format; everything else is sent as bytes. If the content changes after the first attempt, the
+                            Delegation stops instead of sending another body.
                           properties:
                             configMapKeyRef:
                               description: ConfigMapKeyRef takes one key of a ConfigMap.
@@ -294,16 +294,16 @@ spec:
                 type: string
               notAfter:
                 description: |-
-                  NotAfter is a time past which there is no first attempt: the Delegation is Undelivered then. It keeps an old manifest
-                  old when it is applied again. A messageId that the manifest brought is looked up at the agent all the same, and its
-                  task bound.
+                  NotAfter is the latest time for the first attempt; after it the Delegation is Undelivered. It keeps an old manifest
+                  from starting work when applied again. If the manifest sets a messageId, the operator still looks it up and binds
+                  its task.
                 format: date-time
                 type: string
               onUnknown:
                 default: Escalate
                 description: |-
-                  OnUnknown says what happens when nothing can be found out about an attempt: Escalate leaves it to a person, Resend sends
-                  the message again, up to five times, and may make a further task each time.
+                  OnUnknown says what happens if an attempt's outcome can't be determined. Escalate waits for a person. Resend sends
+                  the message again, up to five times; each time may create another task.
                 enum:
                 - Escalate
                 - Resend
@@ -347,13 +347,13 @@ spec:
                   rule: self.all(a, self.exists_one(b, b.name == a.name))
               resolution:
                 description: |-
-                  Resolution is a person's answer to the phase Unknown. Resend also sends a message again that waits for a corrected
-                  RemoteAgent. Once carried out it is on record in status.resolution.
+                  Resolution is a person's decision about the phase Unknown. Resend also applies to a message that waits for a
+                  corrected RemoteAgent. The operator records what it carried out in status.resolution.
                 properties:
                   action:
                     description: |-
-                      Action is Adopt, which binds the task in taskId; Resend, which sends the message once more and may make a second task; or
-                      Abandon, which leaves it Unknown and looks for it no more.
+                      Action is Adopt, Resend or Abandon. Adopt binds the task in taskId. Resend sends the message once more, which may
+                      create a second task. Abandon leaves the Delegation Unknown and stops the lookups.
                     enum:
                     - Adopt
                     - Resend
@@ -361,14 +361,14 @@ spec:
                     type: string
                   attempt:
                     description: |-
-                      Attempt is the number of the attempt that the decision is about. It makes a second Resend another decision than the
-                      first; nothing happens where it is not the latest attempt.
+                      Attempt is the number of the attempt that the decision is about. The operator ignores a decision about any but the
+                      latest attempt. Update it to request another Resend.
                     format: int32
                     minimum: 1
                     type: integer
                   taskId:
-                    description: TaskID is the task to adopt. Its history must hold
-                      the messageId, where the agent shows a history.
+                    description: TaskID is the task to adopt. If the agent shows its
+                      history, that must contain the messageId.
                     maxLength: 512
                     minLength: 1
                     type: string
@@ -380,13 +380,13 @@ spec:
                     another action set taskId to null
                   rule: 'self.action == ''Adopt'' ? has(self.taskId) : !has(self.taskId)'
               suspend:
-                description: Suspend holds back the first attempt. It has no effect
-                  once there was one.
+                description: Suspend delays the first attempt. It has no effect after
+                  that attempt.
                 type: boolean
               ttlSecondsAfterFinished:
                 description: |-
-                  TTLSecondsAfterFinished is how long, in seconds, a finished Delegation is kept. Absent means for ever. An Unknown one
-                  is not finished unless its resolution is Abandon.
+                  TTLSecondsAfterFinished is how many seconds a finished Delegation is kept; forever if absent. An Unknown Delegation
+                  counts as finished only if its resolution is Abandon.
                 format: int32
                 minimum: 0
                 type: integer
@@ -453,8 +453,8 @@ spec:
             properties:
               answeredBy:
                 description: |-
-                  AnsweredBy is the Delegation whose message is the answer to the latest question. It is claimed here, with the
-                  resourceVersion, before that message is sent, so that two answers to one question never both go out.
+                  AnsweredBy is the Delegation that replies to the latest question. The operator records it before it sends the reply,
+                  so at most one reply to a question is sent.
                 properties:
                   interruption:
                     description: Interruption is the number of the question, from
@@ -462,10 +462,10 @@ spec:
                     format: int32
                     type: integer
                   name:
-                    description: Name and UID of the Delegation that holds it.
+                    description: Name of the Delegation that holds the claim.
                     type: string
                   uid:
-                    description: UID of the Delegation that holds it.
+                    description: UID of the Delegation that holds the claim.
                     type: string
                 required:
                 - interruption
@@ -474,9 +474,8 @@ spec:
                 type: object
               artifacts:
                 description: |-
-                  Artifacts has an entry for each part that the agent returned: of the artifacts, and of the message that came with them.
-                  Parts of a text that arrived in pieces are one. Metadata and descriptions of parts, messages and artifacts are in the last
-                  entry, metadata.json.
+                  Artifacts has an entry for each part of the agent's artifacts and of the message that came with them. A text that
+                  arrived in pieces is one entry. The last entry, metadata.json, has any metadata and descriptions.
                 items:
                   description: ArtifactStatus describes one part of the results. Its
                     content is in one of text, configMapRef and chunks.
@@ -486,15 +485,15 @@ spec:
                         is absent for a part of a message.
                       type: string
                     chunks:
-                      description: Chunks are the pieces of a content that no ConfigMap
-                        holds as a whole. Joined in this order they are the content.
+                      description: Chunks are the pieces, in order, of content that
+                        is too large for one ConfigMap.
                       items:
                         description: ArtifactChunk is a piece of an artifact's content.
                         properties:
                           configMapRef:
                             description: |-
-                              ConfigMapRef names the ConfigMap and key that hold the piece: in data where the whole content is text, which is never
-                              split within a character, and else in binaryData.
+                              ConfigMapRef names the ConfigMap and key that hold the piece. Text is in data, and is never split within a
+                              character. Other content is in binaryData.
                             properties:
                               key:
                                 description: Key in the object.
@@ -583,7 +582,7 @@ spec:
                 - name
                 x-kubernetes-list-type: map
               attempts:
-                description: Attempts counts the sends that were journalled.
+                description: Attempts counts the attempts to send the message.
                 format: int32
                 type: integer
               bodyDigest:
@@ -591,8 +590,8 @@ spec:
                   carries.
                 type: string
               cancellation:
-                description: Cancellation says what the agent made of the request
-                  to cancel the task.
+                description: Cancellation is the agent's response to the request to
+                  cancel the task.
                 enum:
                 - Requested
                 - Accepted
@@ -603,8 +602,8 @@ spec:
                 format: date-time
                 type: string
               conditions:
-                description: 'Conditions: Ready, Reconciling and Stalled follow kstatus;
-                  Delivered, InputRequired and Finished are explained at their constants.'
+                description: Conditions are Delivered, InputRequired and Finished,
+                  and kstatus's Ready, Reconciling and Stalled.
                 items:
                   description: Condition contains details for one aspect of the current
                     state of this API Resource.
@@ -702,8 +701,7 @@ spec:
                 - taskId
                 x-kubernetes-list-type: map
               firstAttemptTime:
-                description: FirstAttemptTime is when the message was first about
-                  to be sent.
+                description: FirstAttemptTime is when the first attempt began.
                 format: date-time
                 type: string
               interruptions:
@@ -711,7 +709,7 @@ spec:
                 format: int32
                 type: integer
               lastAttemptTime:
-                description: LastAttemptTime is when it was last about to be sent.
+                description: LastAttemptTime is when the latest attempt began.
                 format: date-time
                 type: string
               lastError:
@@ -720,8 +718,8 @@ spec:
                 type: string
               moreArtifacts:
                 description: |-
-                  MoreArtifacts are where the list continues if it is too long for the status. Joined in this order the keys are a gzip file
-                  with an entry as JSON in each line.
+                  MoreArtifacts names the ConfigMap keys with the entries that don't fit into the status. Joined in order, their
+                  values are a gzip file with one JSON entry per line.
                 items:
                   description: KeyReference names one key of a ConfigMap or Secret
                     in the same namespace.
@@ -749,7 +747,7 @@ spec:
                 type: string
               observedGeneration:
                 description: ObservedGeneration is the generation of the spec that
-                  this status speaks of; -1 before the operator has seen any.
+                  this status describes; -1 until the operator has seen one.
                 format: int64
                 type: integer
               omittedArtifacts:
@@ -758,8 +756,8 @@ spec:
                 properties:
                   fetch:
                     description: |-
-                      Fetch is the request that the agent answers with the complete task: method, URL and body. Add credentials and, for an
-                      agent of A2A 1.0 over JSON-RPC or HTTP+JSON, the header A2A-Version: 1.0. It is absent if there is no task.
+                      Fetch is the request that the agent answers with the complete task: method, URL and body. Add credentials and, for
+                      an agent of A2A 1.0 over JSON-RPC or HTTP+JSON, the header A2A-Version: 1.0. It is absent if there is no task.
                     type: string
                   message:
                     description: Message says why.
@@ -774,7 +772,7 @@ spec:
                     type: integer
                 type: object
               phase:
-                description: Phase says in one word what is certain.
+                description: Phase summarizes the state of the message and its task.
                 enum:
                 - Pending
                 - Sending
@@ -790,9 +788,8 @@ spec:
                 - Unknown
                 type: string
               question:
-                description: |-
-                  Question is a preview of the open question, at most 1 KiB. If it is longer, the middle is left out and the preview says so.
-                  Questions has all of it.
+                description: Question is a preview of the open question, shortened
+                  in the middle to 1 KiB. Questions has all of it.
                 type: string
               questionArtifactsDigest:
                 description: QuestionArtifactsDigest is the SHA-256 of the artifacts
@@ -811,9 +808,8 @@ spec:
                   properties:
                     artifacts:
                       description: |-
-                        Artifacts has an entry for each part that the agent returned: of the artifacts, and of the message that came with them.
-                        Parts of a text that arrived in pieces are one. Metadata and descriptions of parts, messages and artifacts are in the last
-                        entry, metadata.json.
+                        Artifacts has an entry for each part of the agent's artifacts and of the message that came with them. A text that
+                        arrived in pieces is one entry. The last entry, metadata.json, has any metadata and descriptions.
                       items:
                         description: ArtifactStatus describes one part of the results.
                           Its content is in one of text, configMapRef and chunks.
@@ -823,17 +819,16 @@ spec:
                               It is absent for a part of a message.
                             type: string
                           chunks:
-                            description: Chunks are the pieces of a content that no
-                              ConfigMap holds as a whole. Joined in this order they
-                              are the content.
+                            description: Chunks are the pieces, in order, of content
+                              that is too large for one ConfigMap.
                             items:
                               description: ArtifactChunk is a piece of an artifact's
                                 content.
                               properties:
                                 configMapRef:
                                   description: |-
-                                    ConfigMapRef names the ConfigMap and key that hold the piece: in data where the whole content is text, which is never
-                                    split within a character, and else in binaryData.
+                                    ConfigMapRef names the ConfigMap and key that hold the piece. Text is in data, and is never split within a
+                                    character. Other content is in binaryData.
                                   properties:
                                     key:
                                       description: Key in the object.
@@ -925,8 +920,8 @@ spec:
                       x-kubernetes-list-type: map
                     moreArtifacts:
                       description: |-
-                        MoreArtifacts are where the list continues if it is too long for the status. Joined in this order the keys are a gzip file
-                        with an entry as JSON in each line.
+                        MoreArtifacts names the ConfigMap keys with the entries that don't fit into the status. Joined in order, their
+                        values are a gzip file with one JSON entry per line.
                       items:
                         description: KeyReference names one key of a ConfigMap or
                           Secret in the same namespace.
@@ -957,8 +952,8 @@ spec:
                       properties:
                         fetch:
                           description: |-
-                            Fetch is the request that the agent answers with the complete task: method, URL and body. Add credentials and, for an
-                            agent of A2A 1.0 over JSON-RPC or HTTP+JSON, the header A2A-Version: 1.0. It is absent if there is no task.
+                            Fetch is the request that the agent answers with the complete task: method, URL and body. Add credentials and, for
+                            an agent of A2A 1.0 over JSON-RPC or HTTP+JSON, the header A2A-Version: 1.0. It is absent if there is no task.
                           type: string
                         message:
                           description: Message says why.
@@ -989,8 +984,8 @@ spec:
                 type: array
                 x-kubernetes-list-type: atomic
               recoveredBy:
-                description: RecoveredBy says how the task was found, where the first
-                  response was lost.
+                description: RecoveredBy says how the operator found the task after
+                  the first response was lost.
                 enum:
                 - Replay
                 - Lookup
@@ -1001,7 +996,8 @@ spec:
                   if it made no task: at most 4 KiB. Artifacts has all of it.'
                 type: string
               resolution:
-                description: Resolution is the person's answer that was carried out.
+                description: Resolution is the spec.resolution that the operator carried
+                  out.
                 properties:
                   action:
                     description: Action that was taken.
@@ -1044,8 +1040,8 @@ spec:
                   sent with that state, at most 1 KiB.
                 type: string
               stateTimestamp:
-                description: StateTimestamp is the agent's own timestamp of that state,
-                  where it gives one.
+                description: StateTimestamp is the agent's timestamp of the state,
+                  if it gives one.
                 format: date-time
                 type: string
               taskId:
@@ -1054,7 +1050,7 @@ spec:
                 type: string
               taskMetadata:
                 description: |-
-                  TaskMetadata is the metadata that the agent gave the task, such as token counts and costs. Of more than 8 KiB only the
+                  TaskMetadata is the metadata that the agent gave the task, such as token counts and costs. Above 8 KiB only the
                   smallest members are kept, and its member "truncated" is true.
                 type: object
                 x-kubernetes-preserve-unknown-fields: true

@@ -47,8 +47,8 @@ spec:
     name: v1alpha1
     schema:
       openAPIV3Schema:
-        description: RemoteAgent says where an A2A agent is, who we are to it, and
-          what its owner promised.
+        description: RemoteAgent says where an A2A agent is, how to authenticate to
+          it, and what its owner guarantees.
         properties:
           apiVersion:
             description: |-
@@ -78,8 +78,8 @@ spec:
                   from:
                     default: Same
                     description: |-
-                      From says which: Same is the RemoteAgent's own namespace, All is every one, Selector is the own one and those whose
-                      labels match the selector.
+                      From is Same for the RemoteAgent's namespace only, All for every namespace, or Selector for the RemoteAgent's
+                      namespace and those that match the selector.
                     enum:
                     - Same
                     - All
@@ -138,15 +138,16 @@ spec:
                     both, or remove selector'
                   rule: (has(self.from) && self.from == 'Selector') == has(self.selector)
               authentication:
-                description: Authentication is who the operator is to the agent.
+                description: Authentication configures the credentials that the operator
+                  sends to the agent.
                 properties:
                   apiKey:
                     description: APIKey sends a key in a header of its own (A2A 1.0,
                       APIKeySecurityScheme with location header).
                     properties:
                       header:
-                        description: Header that carries the key. Headers that the
-                          protocol sets can't be it.
+                        description: Header that carries the key. It must not be a
+                          header that the protocol sets.
                         maxLength: 128
                         minLength: 1
                         type: string
@@ -184,9 +185,8 @@ spec:
                       Basic (RFC 7617).'
                     properties:
                       secretRef:
-                        description: |-
-                          SecretRef names the Secret, in the RemoteAgent's namespace, with the keys username and password, as those of the type
-                          kubernetes.io/basic-auth have.
+                        description: SecretRef names a Secret in the RemoteAgent's
+                          namespace with the keys username and password.
                         properties:
                           name:
                             description: Name of the Secret.
@@ -265,8 +265,8 @@ spec:
                         - name
                         type: object
                       scopes:
-                        description: Scopes that are asked for; the authorization
-                          server's default without any.
+                        description: Scopes to request. If empty, the authorization
+                          server's default applies.
                         items:
                           maxLength: 256
                           minLength: 1
@@ -298,8 +298,8 @@ spec:
                     type: object
                   serviceAccountToken:
                     description: |-
-                      ServiceAccountToken sends a token of a ServiceAccount for one audience as Authorization: Bearer. The agent verifies it
-                      with the cluster's keys.
+                      ServiceAccountToken sends a token of a ServiceAccount for one audience as Authorization: Bearer. The agent verifies
+                      it with the cluster's keys.
                     properties:
                       audience:
                         description: |-
@@ -311,8 +311,8 @@ spec:
                       expiration:
                         default: 1h
                         description: |-
-                          Expiration is how long a token is asked for, as a Go duration; the API server may shorten it. It is replaced after
-                          four fifths of its life.
+                          Expiration is the requested lifetime of a token, as a Go duration; the API server may shorten it. The operator
+                          renews a token after 80% of its lifetime.
                         type: string
                         x-kubernetes-validations:
                         - message: expiration must be from 10m, the least that Kubernetes
@@ -342,9 +342,8 @@ spec:
                     has(self.serviceAccountToken)].filter(x, x).size() == 1'
               cardURL:
                 description: |-
-                  CardURL is the agent's base URL or the URL of its agent card. A base URL is completed with
-                  /.well-known/agent-card.json (A2A 1.0, section 8.2); where that is not found, with /.well-known/agent.json, the place
-                  of older agents.
+                  CardURL is the agent's base URL or the URL of its agent card. Below a base URL the operator tries
+                  /.well-known/agent-card.json (A2A 1.0, section 8.2), then /.well-known/agent.json, which older agents use.
                 maxLength: 2048
                 type: string
                 x-kubernetes-validations:
@@ -360,8 +359,8 @@ spec:
                   contextId:
                     default: Client
                     description: |-
-                      ContextID says who names the conversation. With Client the operator names it where a Delegation does not; with Server
-                      it leaves that to the agent, and lost tasks are looked up by time.
+                      ContextID says who chooses the contextId if a Delegation has none. With Client the operator does. With Server the
+                      agent does, and the operator looks up lost tasks by time.
                     enum:
                     - Client
                     - Server
@@ -371,8 +370,8 @@ spec:
                     properties:
                       mode:
                         description: |-
-                          Mode is MessageID where a message that is sent twice, with the same messageId and body, is one task. The operator then sends it
-                          again after a lost answer: at an agent that does not keep this promise that makes a second task. None promises nothing.
+                          Mode is MessageID if the agent makes one task of copies with the same messageId and body, otherwise None. With
+                          MessageID the operator resends after a lost response, which creates a second task if the agent doesn't deduplicate.
                         enum:
                         - None
                         - MessageID
@@ -398,8 +397,8 @@ spec:
                       mode:
                         default: BestEffort
                         description: |-
-                          Mode says what it proves that no task is found: with Authoritative that the message was never accepted, so that it is sent
-                          again; with BestEffort nothing. With None the agent is not asked.
+                          Mode says what follows if no task is found. With Authoritative the message was never accepted, and the operator
+                          sends it again. With BestEffort nothing follows. With None the operator makes no lookup.
                         enum:
                         - None
                         - BestEffort
@@ -419,8 +418,8 @@ spec:
                   whileWorking:
                     default: Wait
                     description: |-
-                      WhileWorking says whether a message that continues a task may be sent while the agent works on it, or waits until the
-                      agent asks.
+                      WhileWorking says whether a message that continues a task may be sent while the agent works on it, or waits until
+                      the agent asks.
                     enum:
                     - Wait
                     - Send
@@ -443,8 +442,8 @@ spec:
                         duration('1h')
                   maxInFlight:
                     default: 16
-                    description: MaxInFlight bounds the calls that are out to the
-                      agent at once, and apart from these the streams that are open.
+                    description: MaxInFlight limits the concurrent calls to the agent
+                      and, separately, the open streams.
                     format: int32
                     maximum: 1000
                     minimum: 1
@@ -481,8 +480,8 @@ spec:
                       pattern: ^(1(\.[0-9]+){0,2}|0\.3(\.[0-9]+)?)$
                       type: string
                     tenant:
-                      description: Tenant is sent with every request, where the agent
-                        serves several.
+                      description: Tenant is sent with every request. Set it if the
+                        agent serves several tenants.
                       maxLength: 256
                       type: string
                     url:
@@ -511,13 +510,13 @@ spec:
                 type: array
                 x-kubernetes-list-type: atomic
               tls:
-                description: TLS says whom the operator trusts to be the agent, and
-                  who it is by certificate. It needs https URLs.
+                description: TLS configures the trusted CAs and the client certificate.
+                  It requires https URLs.
                 minProperties: 1
                 properties:
                   caConfigMapRef:
-                    description: CAConfigMapRef is the same in a ConfigMap, such as
-                      kube-root-ca.crt.
+                    description: CAConfigMapRef is like caSecretRef, but names a ConfigMap,
+                      such as kube-root-ca.crt.
                     properties:
                       key:
                         description: Key in the object.
@@ -535,8 +534,8 @@ spec:
                     type: object
                   caSecretRef:
                     description: |-
-                      CASecretRef names the Secret, in the RemoteAgent's namespace, and the key that holds the certificates in PEM of the
-                      authorities that the agent's certificate may be from. They take the place of the system's.
+                      CASecretRef names a Secret in the RemoteAgent's namespace, and its key with CA certificates in PEM. They replace the
+                      system's CAs for verifying the agent.
                     properties:
                       key:
                         description: Key in the object.
@@ -554,8 +553,8 @@ spec:
                     type: object
                   clientCertSecretRef:
                     description: |-
-                      ClientCertSecretRef names the Secret, in the RemoteAgent's namespace, with the keys tls.crt and tls.key in PEM, as
-                      those of the type kubernetes.io/tls have. The agent's card is read with it too.
+                      ClientCertSecretRef names a Secret in the RemoteAgent's namespace with the keys tls.crt and tls.key in PEM. The
+                      operator also presents this certificate when it reads the agent's card.
                     properties:
                       name:
                         description: Name of the Secret.
@@ -566,8 +565,8 @@ spec:
                     - name
                     type: object
                   serverName:
-                    description: ServerName is what the agent's certificate has to
-                      be for; by default the host of the URL.
+                    description: ServerName is the name that the agent's certificate
+                      must have; by default the host of the URL.
                     maxLength: 253
                     minLength: 1
                     type: string
@@ -582,13 +581,14 @@ spec:
                   rule: '!(has(self.caSecretRef) && has(self.caConfigMapRef))'
               updates:
                 default: {}
-                description: Updates says how the tasks are followed.
+                description: Updates configures how the operator learns that tasks
+                  changed.
                 properties:
                   maxPollInterval:
                     default: 60s
                     description: |-
-                      MaxPollInterval is what it grows to, as a Go duration. At an agent that lists which tasks changed, looks at single
-                      tasks may be rarer still.
+                      MaxPollInterval is the limit that the poll interval grows to, as a Go duration. If the agent lists which tasks
+                      changed, the operator may poll single tasks less often.
                     type: string
                     x-kubernetes-validations:
                     - message: maxPollInterval must be at least 100ms, in hours, minutes
@@ -598,12 +598,10 @@ spec:
                   mode:
                     default: Auto
                     description: |-
-                      Mode says how changes are heard of. With Auto tasks are subscribed to where the agent card says streaming, and the
-                      agent is asked for push notifications where its card says pushNotifications and the operator has a URL for them
-                      (--push-url). With Subscribe only streams are used, whatever the card says. With Push only push notifications are,
-                      where the card says pushNotifications or there is no card, as for an endpoint that is given by hand. With Poll there
-                      is neither. Tasks are looked at in any case, since a change may not be told. At most
-                      delivery.maxInFlight streams are open to the agent at once, next to its calls; the tasks beyond are polled.
+                      Mode says what the operator uses in addition to polls. Auto uses streams and push notifications if the agent's card
+                      offers them. Subscribe uses only streams, whatever the card says. Push uses only push notifications, if the card
+                      offers them or there is no card. Poll uses neither. Push notifications require the manager's --push-url. At most
+                      delivery.maxInFlight streams are open; further tasks are only polled.
                     enum:
                     - Auto
                     - Poll
@@ -613,8 +611,8 @@ spec:
                   pollInterval:
                     default: 2s
                     description: |-
-                      PollInterval is the shortest time between two looks at one task that nothing was heard of, as a Go duration. It grows
-                      while nothing changes, and is maxPollInterval while the task has a stream.
+                      PollInterval is the shortest time between two regular polls of a task, as a Go duration. The interval grows while
+                      nothing changes, and is maxPollInterval while the task has a stream.
                     type: string
                     x-kubernetes-validations:
                     - message: pollInterval must be at least 100ms, in hours, minutes
@@ -623,15 +621,14 @@ spec:
                         && duration(self) >= duration('100ms')
                 type: object
               verification:
-                description: Verification says which keys the agent's card has to
-                  be signed by. Without it a card is believed as it comes.
+                description: Verification names the keys that may sign the agent's
+                  card. If absent, signatures aren't checked.
                 properties:
                   jwksURL:
                     description: |-
-                      JWKSURL is where the agent's owner publishes the public keys as a JWK set (RFC 7517). They are fetched by HTTPS, at most
-                      256 KiB, without redirects and without the RemoteAgent's credentials, and used for 10 minutes. A card that they don't
-                      verify has them fetched again, once in 10 seconds at most. What a card itself says about where its keys are is not
-                      followed.
+                      JWKSURL is the HTTPS URL of the public keys as a JWK set (RFC 7517) of at most 256 KiB. The operator fetches it
+                      without redirects or credentials, and caches it for 10 minutes. If a card fails verification, it fetches the keys
+                      again, at most every 10 seconds. It ignores key URLs in the card itself.
                     maxLength: 2048
                     type: string
                     x-kubernetes-validations:
@@ -692,13 +689,13 @@ spec:
                         it, usable or not.
                       properties:
                         protocolBinding:
-                          description: ProtocolBinding as it stands in the card.
+                          description: ProtocolBinding as written in the card.
                           type: string
                         protocolVersion:
-                          description: ProtocolVersion as it stands in the card.
+                          description: ProtocolVersion as written in the card.
                           type: string
                         url:
-                          description: URL as it stands in the card.
+                          description: URL as written in the card.
                           type: string
                       required:
                       - url
@@ -714,8 +711,8 @@ spec:
                     type: boolean
                   requiredExtensions:
                     description: |-
-                      RequiredExtensions are URIs of protocol extensions that the agent requires and the operator doesn't implement. A message is
-                      sent only if its Delegation lists them in spec.message.extensions.
+                      RequiredExtensions are URIs of protocol extensions that the agent requires and the operator doesn't implement. A
+                      message is sent only if its Delegation lists them in spec.message.extensions.
                     items:
                       type: string
                     type: array
@@ -901,8 +898,8 @@ spec:
                     pattern: ^(1(\.[0-9]+){0,2}|0\.3(\.[0-9]+)?)$
                     type: string
                   tenant:
-                    description: Tenant is sent with every request, where the agent
-                      serves several.
+                    description: Tenant is sent with every request. Set it if the
+                      agent serves several tenants.
                     maxLength: 256
                     type: string
                   url:
@@ -933,16 +930,15 @@ spec:
                 format: date-time
                 type: string
               limitations:
-                description: |-
-                  Limitations are what can't be done with the agent at this endpoint. Whatever is not listed here can, as far as it is
-                  known.
+                description: Limitations are the features that the agent is known
+                  to lack at this endpoint.
                 items:
                   description: Limitation is something that can't be done with an
                     agent.
                   properties:
                     message:
-                      description: Message says where it comes from, what follows
-                        from it, and what to do about it if there is something.
+                      description: Message gives the cause, the consequence and any
+                        remedy.
                       type: string
                     reason:
                       description: Reason names it.
@@ -963,7 +959,7 @@ spec:
                 x-kubernetes-list-type: map
               observedGeneration:
                 description: ObservedGeneration is the generation of the spec that
-                  this status speaks of; -1 before the operator has seen any.
+                  this status describes; -1 until the operator has seen one.
                 format: int64
                 type: integer
             type: object

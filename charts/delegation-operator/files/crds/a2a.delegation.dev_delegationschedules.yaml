@@ -52,8 +52,8 @@ spec:
     schema:
       openAPIV3Schema:
         description: |-
-          DelegationSchedule makes a Delegation at each time of a cron schedule, as batch/v1 CronJob makes Jobs. The name and the
-          messageId of each are derived from the schedule and the time, so that a firing which is repeated is the same message.
+          DelegationSchedule creates Delegations on a cron schedule, as a CronJob creates Jobs. Each run's name and messageId
+          derive from the schedule and the time, so a run that is created twice is the same message.
         properties:
           apiVersion:
             description: |-
@@ -73,14 +73,14 @@ spec:
           metadata:
             type: object
           spec:
-            description: DelegationScheduleSpec says when Delegations are made, and
-              which.
+            description: DelegationScheduleSpec says when to create Delegations, and
+              from which template.
             properties:
               concurrencyPolicy:
                 default: Allow
                 description: |-
-                  ConcurrencyPolicy says what happens when a run is due while an earlier one is not finished. One that is Unknown is not
-                  finished until its resolution is Abandon.
+                  ConcurrencyPolicy says what happens when a run is due while an earlier one is not finished. An Unknown run counts as
+                  finished only if its resolution is Abandon.
                 enum:
                 - Allow
                 - Forbid
@@ -89,25 +89,24 @@ spec:
               failedRunsHistoryLimit:
                 default: 1
                 description: |-
-                  FailedRunsHistoryLimit is how many runs are kept that finished otherwise. The latest run is kept in any case, and one
-                  that is Unknown until its resolution is Abandon.
+                  FailedRunsHistoryLimit is how many runs are kept that finished in another phase than Completed. The latest run is
+                  always kept. An Unknown run is kept until its resolution is Abandon.
                 format: int32
                 maximum: 1000
                 minimum: 0
                 type: integer
               messageIdQualifier:
                 description: |-
-                  MessageIDQualifier becomes part of the messageIds. The same schedule in two clusters sends the same messages: set it
-                  where both send to one agent and each is to have its own. It never changes.
+                  MessageIDQualifier becomes part of the messageIds, which are otherwise the same in every cluster. Set it if two
+                  clusters run this schedule at one agent and each needs its own tasks. It is immutable.
                 maxLength: 48
                 minLength: 1
                 pattern: ^[A-Za-z0-9]([A-Za-z0-9._-]*[A-Za-z0-9])?$
                 type: string
               schedule:
                 description: |-
-                  Schedule is when a Delegation is made, in cron's five fields (minute, hour, day of month, month, day of week) or as one
-                  of @hourly, @daily, @weekly, @monthly and @yearly. There is no @every: its times depend on when it began, and a rebuilt
-                  cluster would have others.
+                  Schedule has cron's five fields (minute, hour, day of month, month, day of week), or is @hourly, @daily, @weekly,
+                  @monthly or @yearly. @every isn't supported: its times would differ in a rebuilt cluster.
                 maxLength: 256
                 minLength: 1
                 type: string
@@ -119,37 +118,37 @@ spec:
                     +[0-9A-Za-z*?/,-]+){4})$')
               startingDeadlineSeconds:
                 description: |-
-                  StartingDeadlineSeconds is how late, in seconds, a run may begin that could not begin in time. Past it that run is
-                  missed. Of several that are late only the latest begins. Absent means that there is no such limit.
+                  StartingDeadlineSeconds is how many seconds late a run may start; no limit if absent. After that the run is missed.
+                  If several runs are late, only the latest starts.
                 format: int64
                 maximum: 315360000
                 minimum: 1
                 type: integer
               successfulRunsHistoryLimit:
                 default: 3
-                description: SuccessfulRunsHistoryLimit is how many runs that are
-                  Completed are kept. The latest run is kept in any case.
+                description: SuccessfulRunsHistoryLimit is how many Completed runs
+                  are kept. The latest run is always kept.
                 format: int32
                 maximum: 1000
                 minimum: 0
                 type: integer
               suspend:
                 description: |-
-                  Suspend holds back further runs, and has no effect on those that began. When it is taken back the latest of the times that
-                  passed begins, unless it is more than startingDeadlineSeconds late.
+                  Suspend stops new runs; it doesn't affect runs that have started. When it is unset, the latest run that was due
+                  starts, unless it is more than startingDeadlineSeconds late.
                 type: boolean
               template:
-                description: Template is what each run is made from. A change counts
-                  for the runs that begin after it.
+                description: Template describes the runs. A change applies to later
+                  runs only.
                 properties:
                   metadata:
-                    description: Metadata of the runs, besides what the operator adds.
+                    description: Metadata of the runs. The operator adds its own.
                     properties:
                       annotations:
                         additionalProperties:
                           type: string
-                        description: Annotations of the runs. Those of a2a.delegation.dev
-                          are the operator's own.
+                        description: Annotations of the runs. The prefix a2a.delegation.dev
+                          is reserved for the operator.
                         maxProperties: 64
                         type: object
                         x-kubernetes-validations:
@@ -167,9 +166,8 @@ spec:
                           rule: '!(''a2a.delegation.dev/schedule'' in self)'
                     type: object
                   spec:
-                    description: |-
-                      Spec of the runs. What is about one message has no place in it: messageId, which is derived, continues, cancel,
-                      resolution and notAfter.
+                    description: Spec of the runs. It must not set messageId, which
+                      is derived, nor continues, cancel, resolution or notAfter.
                     properties:
                       acceptedOutputModes:
                         description: |-
@@ -203,9 +201,9 @@ spec:
                             type: string
                           namespace:
                             description: |-
-                              Namespace of the RemoteAgent, the Delegation's own when absent. Another one's RemoteAgent has to allow the Delegation's
-                              namespace in spec.allowedNamespaces. A messageId or contextId in the spec then begins with the Delegation's namespace
-                              and a slash, such as books/m-71.
+                              Namespace of the RemoteAgent; by default the Delegation's. A RemoteAgent in another namespace must allow this one in
+                              spec.allowedNamespaces. A messageId or contextId in the spec must then begin with the Delegation's namespace and a
+                              slash, such as books/m-71.
                             maxLength: 63
                             minLength: 1
                             pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
@@ -215,8 +213,8 @@ spec:
                         type: object
                       attempted:
                         description: |-
-                          Attempted says that the message may have been sent. The operator sets it with the first attempt, and nothing takes it away:
-                          a manifest that replaced the whole object would take the journal of the attempts with it. Leave it out of manifests.
+                          Attempted says that the message may have been sent. Leave it out of manifests: the operator sets it with the first
+                          attempt. It can't be unset, so replacing the object can't erase the record of attempts.
                         type: boolean
                       cancel:
                         description: Cancel asks the agent to cancel the task, or
@@ -225,17 +223,17 @@ spec:
                         type: boolean
                       contextId:
                         description: |-
-                          ContextID names the conversation (A2A 1.0, Message.contextId). A task whose response was lost is looked up by it.
-                          When absent the operator derives one from the messageId, or takes that of the task that is answered or refined, and writes
-                          it here before the first attempt. Agents choose the form of theirs: printable ASCII without spaces.
+                          ContextID names the conversation (A2A 1.0, Message.contextId), in printable ASCII without spaces. The operator uses
+                          it to look up a task after a lost response. If absent, the operator sets it before the first attempt: to that of the
+                          continued or refined task, or to one derived from the messageId.
                         maxLength: 256
                         minLength: 1
                         pattern: ^[!-~]+$
                         type: string
                       continues:
                         description: |-
-                          Continues names the Delegation whose task waits for an answer; this message is that answer (A2A 1.0, section 3.4.3:
-                          a message with the task's id). It waits for the task to ask. Of several answers to one question the oldest is sent.
+                          Continues names the Delegation whose question this message replies to (A2A 1.0, section 3.4.3). The message waits
+                          until the task asks. If a question has several replies, the operator sends only the oldest.
                         properties:
                           name:
                             description: Name of the Delegation.
@@ -249,8 +247,8 @@ spec:
                       deletionPolicy:
                         default: Cancel
                         description: |-
-                          DeletionPolicy says what the deletion of the Delegation means for its task: Cancel cancels it first, Orphan leaves it to
-                          itself. Only the Delegation that made the task cancels it.
+                          DeletionPolicy says what happens to the task when the Delegation is deleted: Cancel cancels it first, Orphan lets it
+                          run. Only the Delegation that created the task cancels it.
                         enum:
                         - Cancel
                         - Orphan
@@ -258,8 +256,8 @@ spec:
                       deliveryDeadline:
                         default: 72h
                         description: |-
-                          DeliveryDeadline is how long, as a Go duration since the creation, delivery is tried. A message that certainly was
-                          not accepted by then is Undelivered; one whose outcome is open is Unknown.
+                          DeliveryDeadline is how long after creation the operator tries to deliver, as a Go duration. After that the
+                          Delegation is Undelivered if the agent certainly didn't accept the message, and Unknown if it may have.
                         type: string
                         x-kubernetes-validations:
                         - message: deliveryDeadline must be at least 1s, in hours,
@@ -282,7 +280,7 @@ spec:
                             x-kubernetes-list-type: atomic
                           metadata:
                             description: Metadata is sent as the message's metadata.
-                              Its keys are best URIs.
+                              Prefer URIs as keys.
                             type: object
                             x-kubernetes-preserve-unknown-fields: true
                           parts:
@@ -326,9 +324,9 @@ spec:
                                   type: string
                                 valueFrom:
                                   description: |-
-                                    ValueFrom takes the content from an object in the Delegation's namespace. UTF-8 is sent as text, unless mediaType names
-                                    another format; everything else is sent as bytes. Its digest is fixed by the first attempt: when the object changes
-                                    after that, the Delegation stops instead of sending another body.
+                                    ValueFrom takes the content from an object in the Delegation's namespace. UTF-8 is sent as text, unless mediaType
+                                    names another format; everything else is sent as bytes. If the content changes after the first attempt, the
+                                    Delegation stops instead of sending another body.
                                   properties:
                                     configMapKeyRef:
                                       description: ConfigMapKeyRef takes one key of
@@ -396,16 +394,16 @@ spec:
                         type: string
                       notAfter:
                         description: |-
-                          NotAfter is a time past which there is no first attempt: the Delegation is Undelivered then. It keeps an old manifest
-                          old when it is applied again. A messageId that the manifest brought is looked up at the agent all the same, and its
-                          task bound.
+                          NotAfter is the latest time for the first attempt; after it the Delegation is Undelivered. It keeps an old manifest
+                          from starting work when applied again. If the manifest sets a messageId, the operator still looks it up and binds
+                          its task.
                         format: date-time
                         type: string
                       onUnknown:
                         default: Escalate
                         description: |-
-                          OnUnknown says what happens when nothing can be found out about an attempt: Escalate leaves it to a person, Resend sends
-                          the message again, up to five times, and may make a further task each time.
+                          OnUnknown says what happens if an attempt's outcome can't be determined. Escalate waits for a person. Resend sends
+                          the message again, up to five times; each time may create another task.
                         enum:
                         - Escalate
                         - Resend
@@ -449,13 +447,13 @@ spec:
                           rule: self.all(a, self.exists_one(b, b.name == a.name))
                       resolution:
                         description: |-
-                          Resolution is a person's answer to the phase Unknown. Resend also sends a message again that waits for a corrected
-                          RemoteAgent. Once carried out it is on record in status.resolution.
+                          Resolution is a person's decision about the phase Unknown. Resend also applies to a message that waits for a
+                          corrected RemoteAgent. The operator records what it carried out in status.resolution.
                         properties:
                           action:
                             description: |-
-                              Action is Adopt, which binds the task in taskId; Resend, which sends the message once more and may make a second task; or
-                              Abandon, which leaves it Unknown and looks for it no more.
+                              Action is Adopt, Resend or Abandon. Adopt binds the task in taskId. Resend sends the message once more, which may
+                              create a second task. Abandon leaves the Delegation Unknown and stops the lookups.
                             enum:
                             - Adopt
                             - Resend
@@ -463,14 +461,14 @@ spec:
                             type: string
                           attempt:
                             description: |-
-                              Attempt is the number of the attempt that the decision is about. It makes a second Resend another decision than the
-                              first; nothing happens where it is not the latest attempt.
+                              Attempt is the number of the attempt that the decision is about. The operator ignores a decision about any but the
+                              latest attempt. Update it to request another Resend.
                             format: int32
                             minimum: 1
                             type: integer
                           taskId:
-                            description: TaskID is the task to adopt. Its history
-                              must hold the messageId, where the agent shows a history.
+                            description: TaskID is the task to adopt. If the agent
+                              shows its history, that must contain the messageId.
                             maxLength: 512
                             minLength: 1
                             type: string
@@ -482,13 +480,13 @@ spec:
                             it; for another action set taskId to null
                           rule: 'self.action == ''Adopt'' ? has(self.taskId) : !has(self.taskId)'
                       suspend:
-                        description: Suspend holds back the first attempt. It has
-                          no effect once there was one.
+                        description: Suspend delays the first attempt. It has no effect
+                          after that attempt.
                         type: boolean
                       ttlSecondsAfterFinished:
                         description: |-
-                          TTLSecondsAfterFinished is how long, in seconds, a finished Delegation is kept. Absent means for ever. An Unknown one
-                          is not finished unless its resolution is Abandon.
+                          TTLSecondsAfterFinished is how many seconds a finished Delegation is kept; forever if absent. An Unknown Delegation
+                          counts as finished only if its resolution is Abandon.
                         format: int32
                         minimum: 0
                         type: integer
@@ -554,7 +552,7 @@ spec:
           status:
             default:
               observedGeneration: -1
-            description: DelegationScheduleStatus is what became of the schedule.
+            description: DelegationScheduleStatus is the observed state of a schedule.
             properties:
               active:
                 description: Active are the runs that are not finished, the oldest
@@ -577,9 +575,8 @@ spec:
                 - name
                 x-kubernetes-list-type: map
               conditions:
-                description: |-
-                  Conditions: Ready, Reconciling and Stalled, by the rules of kstatus. Ready says that runs begin as planned, and nothing
-                  of how they end.
+                description: Conditions are kstatus's Ready, Reconciling and Stalled.
+                  Ready means that runs start, not that they succeed.
                 items:
                   description: Condition contains details for one aspect of the current
                     state of this API Resource.
@@ -639,13 +636,13 @@ spec:
                 - type
                 x-kubernetes-list-type: map
               lastMissedTime:
-                description: LastMissedTime is the latest time of the schedule for
-                  which no run began and none will.
+                description: LastMissedTime is the latest scheduled time whose run
+                  was skipped.
                 format: date-time
                 type: string
               lastScheduleTime:
-                description: LastScheduleTime is the time of the schedule for which
-                  a run began last. No run begins for it, or an earlier one, again.
+                description: LastScheduleTime is the scheduled time of the latest
+                  run. No further run starts for this or an earlier time.
                 format: date-time
                 type: string
               lastSuccessfulTime:
@@ -659,7 +656,7 @@ spec:
                 type: string
               observedGeneration:
                 description: ObservedGeneration is the generation of the spec that
-                  this status speaks of; -1 before the operator has seen any.
+                  this status describes; -1 until the operator has seen one.
                 format: int64
                 type: integer
             type: object
