@@ -36,8 +36,8 @@ const (
 	crowdProbes    = 60
 )
 
-// crowd measures how long a new message takes to its agent beside many that are stuck: at agents that never respond, beside
-// open tasks, and beside open tasks right after a start of the manager.
+// crowd measures how long a new message takes to its agent beside many that are stuck: at agents that never respond,
+// beside open tasks, and beside open tasks right after a start of the manager.
 func (b *bench) crowd(ctx context.Context) error {
 	if err := b.client.Create(ctx, &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: crowdNamespace}}); err != nil {
 		return err
@@ -104,7 +104,8 @@ func (b *bench) besideSilentAgents(ctx context.Context) error {
 		}
 	}
 	if err := lab.Each(ctx, creators, 0, silentAgents*silentMessages, func(ctx context.Context, i int) error {
-		return b.client.Create(ctx, newDelegation(crowdNamespace, fmt.Sprintf("silent-%04d", i), fmt.Sprintf("silent-%02d", i%silentAgents)))
+		name, agent := fmt.Sprintf("silent-%04d", i), fmt.Sprintf("silent-%02d", i%silentAgents)
+		return b.client.Create(ctx, newDelegation(crowdNamespace, name, agent))
 	}); err != nil {
 		return err
 	}
@@ -112,7 +113,8 @@ func (b *bench) besideSilentAgents(ctx context.Context) error {
 		if err := b.awaitQuiet(ctx); err != nil {
 			return err
 		}
-		return b.probeCrowd(ctx, o, "silent", fmt.Sprintf("beside %d messages to %d agents that never respond", silentAgents*silentMessages, silentAgents))
+		return b.probeCrowd(ctx, o, "silent",
+			fmt.Sprintf("beside %d messages to %d agents that never respond", silentAgents*silentMessages, silentAgents))
 	})
 }
 
@@ -120,7 +122,8 @@ func (b *bench) besideOpenTasks(ctx context.Context) error {
 	if err := b.client.DeleteAllOf(ctx, &v1alpha1.Delegation{}, client.InNamespace(crowdNamespace)); err != nil {
 		return err
 	}
-	if err := errors.Join(b.remove(ctx, lab.DelegationKeys+crowdNamespace+"/"), b.createAgent(ctx, "working", workingPath)); err != nil {
+	keys := lab.DelegationKeys + crowdNamespace + "/"
+	if err := errors.Join(b.remove(ctx, keys), b.createAgent(ctx, "working", workingPath)); err != nil {
 		return err
 	}
 	if err := b.withManager(ctx, func(o *operator) error {
@@ -140,7 +143,8 @@ func (b *bench) besideOpenTasks(ctx context.Context) error {
 			return err
 		}
 		ready := time.Since(o.started).Round(100 * time.Millisecond)
-		return b.probeCrowd(ctx, o, "start", fmt.Sprintf("beside %d open tasks, right after a start, which took %s", openTasks, ready))
+		return b.probeCrowd(ctx, o, "start",
+			fmt.Sprintf("beside %d open tasks, right after a start, which took %s", openTasks, ready))
 	})
 }
 
@@ -223,7 +227,8 @@ func respondAtLength(w http.ResponseWriter, _ *http.Request) {
 		strings.Repeat("x", largeResponse/2), strings.Repeat(entry, largeResponse/2/len(entry)))
 }
 
-// workForEver responds to SendMessage with a new task, and to GetTask with the task that was asked for. Both are in progress.
+// workForEver responds to SendMessage with a new task, and to GetTask with the task that was asked for. Both are in
+// progress.
 func (a *agent) workForEver(w http.ResponseWriter, r *http.Request) {
 	var call struct {
 		ID     json.RawMessage `json:"id"`
