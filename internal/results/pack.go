@@ -24,13 +24,13 @@ const (
 	maxStored = 900 << 10
 	// maxContentMaps is how many ConfigMaps' worth of contents is stored. The list may take more.
 	maxContentMaps = 4
-	// maxNamedKeys is how many contents have the names of their parts as keys. The others have numbers, which take less space.
+	// maxNamedKeys is how many contents have their names as keys. The others have numbers, which take less space.
 	maxNamedKeys = 100
 	// listKey holds the entries that the status has no room for. No part has this name.
 	listKey = ".artifacts.jsonl.gz"
-	// maxList is how long the list in the ConfigMaps is before it is compressed, in bytes. Its readers need memory for it.
+	// maxList limits the uncompressed list, in bytes, and so the memory of its readers.
 	maxList = 32 << 20
-	// maxBuffered is how much of the compressed list its writer holds back, in bytes.
+	// maxBuffered is how many bytes the gzip writer may hold back.
 	maxBuffered = 128 << 10
 )
 
@@ -56,7 +56,7 @@ type Packed struct {
 //  2. Contents that fit into one ConfigMap follow, and then those that have to be split.
 //  3. What has no place is truncated. The status keeps as much of its text as there is room for.
 //
-// It returns the same for the same input, so that a process that repeats the work of a crashed one writes the same.
+// It is deterministic, so that a manager that takes over after a crash writes the same ConfigMaps.
 func Pack(parts []Part, space Space) Packed {
 	p := newPacker(parts, space)
 	p.store(parts, max(0, len(p.used)-maxContentMaps)*maxStored)
@@ -67,7 +67,27 @@ func Pack(parts []Part, space Space) Packed {
 		p = newPacker(parts, space)
 		p.store(parts, needed)
 	}
-	return p.finish(parts)
+	inStatus, left := p.countInStatus()
+	p.fillStatus(parts, inStatus, left)
+	list, listed := encodeList(p.entries[inStatus:], p.room(listKey))
+	out := v1alpha1.Results{Artifacts: p.entries[:inStatus]}
+	for _, chunk := range p.spread(listKey, list, false) {
+		out.MoreArtifacts = append(out.MoreArtifacts, chunk.ConfigMapRef)
+	}
+	truncated, unlisted := countTruncated(p.entries[:inStatus+listed]), int64(len(parts)-inStatus-listed)
+	if truncated > 0 || unlisted > 0 {
+		out.OmittedArtifacts = &v1alpha1.OmittedArtifacts{Truncated: truncated, Unlisted: unlisted}
+	}
+	return Packed{Results: out, ConfigMaps: p.maps}
+}
+
+func countTruncated(entries []v1alpha1.ArtifactStatus) (count int32) {
+	for _, e := range entries {
+		if e.Truncated {
+			count++
+		}
+	}
+	return count
 }
 
 type packer struct {
@@ -78,13 +98,11 @@ type packer struct {
 	maps []*corev1.ConfigMap
 	// used is how many bytes of each of the space's ConfigMaps are taken.
 	used []int
-	// stored has the entry under whose name a content is kept, by digest.
-	stored map[string]*v1alpha1.ArtifactStatus
 }
 
 // newPacker makes the entries, with the small texts.
 func newPacker(parts []Part, space Space) *packer {
-	p := &packer{space: space, keys: map[string]string{}, used: make([]int, len(space.ConfigMaps)), stored: map[string]*v1alpha1.ArtifactStatus{}}
+	p := &packer{space: space, keys: map[string]string{}, used: make([]int, len(space.ConfigMaps))}
 	names := namer{}
 	for i, part := range parts {
 		e := v1alpha1.ArtifactStatus{ArtifactID: part.ArtifactID, MediaType: part.MediaType, URL: part.URL}
@@ -105,18 +123,27 @@ func newPacker(parts []Part, space Space) *packer {
 	return p
 }
 
-// store puts contents into ConfigMaps, each content once, and leaves so much room for the list. Those that fit as a whole come
-// first, so that a large one doesn't take the place of many small ones.
+// store puts each content into ConfigMaps once, and leaves reserved bytes for the list. Contents that need no
+// splitting go first, so that a large one doesn't displace many small ones.
 func (p *packer) store(parts []Part, reserved int) {
-	var large []int
-	for i := range p.entries {
-		if e := &p.entries[i]; !hasPlace(e) && !p.share(e) && !p.putWhole(e, parts[i], reserved) {
-			large = append(large, i)
-		}
-	}
-	for _, i := range large {
-		if e := &p.entries[i]; !p.share(e) && !p.split(e, parts[i], reserved) {
-			e.Truncated = true
+	stored := map[string]*v1alpha1.ArtifactStatus{} // by digest
+	for _, canSplit := range []bool{false, true} {
+		for i, part := range parts {
+			e := &p.entries[i]
+			key := p.keys[e.Digest]
+			size := len(part.Content) + overhead(key)
+			at := slices.IndexFunc(p.used, func(used int) bool { return used+size <= maxStored })
+			switch same := stored[e.Digest]; {
+			case e.Size == int64(len(e.Text)): // a link or a small text
+			case same != nil:
+				e.ConfigMapRef, e.Chunks = same.ConfigMapRef, same.Chunks
+			case at >= 0 && size <= p.room(listKey)-reserved:
+				e.ConfigMapRef, stored[e.Digest] = new(p.put(at, key, part.Content, isPlain(part))), e
+			case canSplit && len(part.Content) <= p.room(key)-reserved:
+				e.Chunks, stored[e.Digest] = p.spread(key, part.Content, isPlain(part)), e
+			case canSplit:
+				e.Truncated = true
+			}
 		}
 	}
 }
@@ -133,38 +160,8 @@ func (p *packer) room(key string) int {
 // overhead is how many bytes a key takes in etcd: in the data, and in the managed fields.
 func overhead(key string) int { return 2*len(key) + 20 }
 
-// share refers an entry to the same content of another one.
-func (p *packer) share(e *v1alpha1.ArtifactStatus) bool {
-	first := p.stored[e.Digest]
-	if first != nil {
-		e.ConfigMapRef, e.Chunks = first.ConfigMapRef, first.Chunks
-	}
-	return first != nil
-}
-
-func (p *packer) putWhole(e *v1alpha1.ArtifactStatus, part Part, reserved int) bool {
-	key := p.keys[e.Digest]
-	size := len(part.Content) + overhead(key)
-	at := slices.IndexFunc(p.used, func(used int) bool { return used+size <= maxStored })
-	if at < 0 || p.room(listKey)-size < reserved {
-		return false
-	}
-	ref := p.put(at, key, part.Content, isPlain(part))
-	e.ConfigMapRef, p.stored[e.Digest] = &ref, e
-	return true
-}
-
-func (p *packer) split(e *v1alpha1.ArtifactStatus, part Part, reserved int) bool {
-	key := p.keys[e.Digest]
-	if len(part.Content) > p.room(key)-reserved {
-		return false
-	}
-	e.Chunks, p.stored[e.Digest] = p.spread(key, part.Content, isPlain(part)), e
-	return true
-}
-
-// spread puts a content into the room that is left. A text isn't split within a character: what that leaves free in one ConfigMap
-// is taken from the overhead in another.
+// spread splits a content over the remaining room. It splits a text between characters, and may exceed maxStored by a
+// few bytes to make up for that.
 func (p *packer) spread(key string, rest []byte, isText bool) []v1alpha1.ArtifactChunk {
 	var chunks []v1alpha1.ArtifactChunk
 	for at, used := range p.used {
@@ -172,11 +169,11 @@ func (p *packer) spread(key string, rest []byte, isText bool) []v1alpha1.Artifac
 		for isText && n > 0 && n < len(rest) && !utf8.RuneStart(rest[n]) {
 			n--
 		}
-		if n <= 0 {
-			continue
+		if n > 0 {
+			ref := p.put(at, key, rest[:n], isText)
+			chunks = append(chunks, v1alpha1.ArtifactChunk{ConfigMapRef: ref, Size: int64(n), Digest: digest(rest[:n])})
+			rest = rest[n:]
 		}
-		chunks = append(chunks, v1alpha1.ArtifactChunk{ConfigMapRef: p.put(at, key, rest[:n], isText), Size: int64(n), Digest: digest(rest[:n])})
-		rest = rest[n:]
 	}
 	return chunks
 }
@@ -212,7 +209,7 @@ func (p *packer) countInStatus() (count, left int) {
 	return len(p.entries), left
 }
 
-// fillStatus keeps truncated texts in the status as far as they fit: first those that fit completely, then the beginning of others.
+// fillStatus puts truncated texts into the rest of the status: first complete ones, then the beginning of others.
 func (p *packer) fillStatus(parts []Part, listed, left int) {
 	for _, isWhole := range []bool{true, false} {
 		for i := range listed {
@@ -220,7 +217,7 @@ func (p *packer) fillStatus(parts []Part, listed, left int) {
 			if !e.Truncated || e.Text != "" || !isPlain(parts[i]) || p.space.OmitContent {
 				continue
 			}
-			text := fit(parts[i].Content, left-len(`,"text":""`))
+			text := truncateText(parts[i].Content, left-len(`,"text":""`))
 			if isWhole && len(text) < len(parts[i].Content) {
 				continue
 			}
@@ -228,28 +225,6 @@ func (p *packer) fillStatus(parts []Part, listed, left int) {
 			left -= encodedLen(text) + len(`,"text":`)
 		}
 	}
-}
-
-// finish writes the rest of the list, and counts what is missing.
-func (p *packer) finish(parts []Part) Packed {
-	var out Packed
-	inStatus, left := p.countInStatus()
-	p.fillStatus(parts, inStatus, left)
-	list, listed := encodeList(p.entries[inStatus:], p.room(listKey))
-	for _, chunk := range p.spread(listKey, list, false) {
-		out.MoreArtifacts = append(out.MoreArtifacts, chunk.ConfigMapRef)
-	}
-	omitted := v1alpha1.OmittedArtifacts{Unlisted: int64(len(p.entries) - inStatus - listed)}
-	for _, e := range p.entries[:inStatus+listed] {
-		if e.Truncated {
-			omitted.Truncated++
-		}
-	}
-	if omitted != (v1alpha1.OmittedArtifacts{}) {
-		out.OmittedArtifacts = &omitted
-	}
-	out.Artifacts, out.ConfigMaps = p.entries[:inStatus], p.maps
-	return out
 }
 
 // encodeList returns entries as compressed lines of JSON, and how many of them fit into limit bytes.
@@ -271,9 +246,6 @@ func encodeList(entries []v1alpha1.ArtifactStatus, limit int) (list []byte, coun
 	return out.Bytes(), count
 }
 
-// hasPlace reports whether there is nothing left to store of an entry.
-func hasPlace(e *v1alpha1.ArtifactStatus) bool { return e.URL != "" || e.Size == int64(len(e.Text)) }
-
 // isPlain reports whether a part is a text that JSON can hold unchanged.
 func isPlain(p Part) bool { return p.Text && utf8.Valid(p.Content) }
 
@@ -283,8 +255,8 @@ func encodedLen(v any) int {
 	return len(text)
 }
 
-// fit returns the beginning of a text that takes at most limit bytes of JSON, without the quotes.
-func fit(content []byte, limit int) string {
+// truncateText returns the beginning of a text that takes at most limit bytes of JSON, without the quotes.
+func truncateText(content []byte, limit int) string {
 	limit = max(limit, 0)
 	text := strings.ToValidUTF8(string(content[:min(len(content), limit)]), "")
 	for size := encodedLen(text) - 2; size > limit; size = encodedLen(text) - 2 {

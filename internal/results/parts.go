@@ -1,8 +1,8 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
-// Package results keeps what agents return. Each part of the results gets an entry in the Delegation's status. Small texts are
-// in the entry, everything else is in ConfigMaps. What isn't kept is marked, with the way to get it.
+// Package results keeps what agents return. Each part of the results gets an entry in the Delegation's status. Small
+// texts are in the entry, everything else is in ConfigMaps. What isn't kept is marked, with the way to get it.
 package results
 
 import (
@@ -10,10 +10,14 @@ import (
 	"cmp"
 	"crypto/sha256"
 	"encoding/base64"
-	"encoding/hex"
+	"fmt"
 	"net/url"
+	"path"
+	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/google/uuid"
 
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
 )
@@ -30,8 +34,8 @@ type Part struct {
 // maxLink is the longest link that an entry holds, in bytes. A longer one is kept as content.
 const maxLink = 8 << 10
 
-// Collect returns everything that the agent returned: the parts of each artifact and those of the message that came with them,
-// or those of a direct response. A message that repeats the text of an artifact is left out.
+// Collect returns the parts of a task's artifacts, message and result metadata, or those of a direct response. It
+// leaves out a message that repeats an artifact.
 func Collect(ex *outbox.Exchange) []Part {
 	if ex.Task == nil {
 		return Join(readParts("", "reply", ex.ReplyParts))
@@ -66,8 +70,9 @@ func readParts(artifactID, title string, parts []outbox.ArtifactPart) []Part {
 	return out
 }
 
-// Join joins the pieces of a text that arrived as several parts. Some agents return one part, or even one artifact, per word.
-// Only plain text and Markdown are joined: two CSV tables aren't one. Files and artifacts with different names stay apart.
+// Join joins the pieces of a text that arrived as several parts. Some agents return one part, or even one artifact, per
+// word. Only plain text and Markdown are joined: two CSV tables aren't one. Files and artifacts with different names
+// stay apart.
 func Join(parts []Part) []Part {
 	var out []Part
 	for _, p := range parts {
@@ -90,8 +95,7 @@ func isContinuation(a, b Part) bool {
 	return isSameArtifact && isPiece(a) && isPiece(b) && a.MediaType == b.MediaType
 }
 
-// readLink returns the content of a data: URL (RFC 2397), which nobody else could fetch. A link that is too long for an entry
-// becomes a text with that link.
+// readLink turns a data: URL (RFC 2397) into its content, and a link that is too long for an entry into a text.
 func readLink(part outbox.ArtifactPart) outbox.ArtifactPart {
 	if content, mediaType, ok := decodeDataURL(part.URL); ok {
 		part.URL, part.Content, part.MediaType = "", content, cmp.Or(part.MediaType, mediaType)
@@ -105,12 +109,10 @@ func readLink(part outbox.ArtifactPart) outbox.ArtifactPart {
 }
 
 func decodeDataURL(link string) (content []byte, mediaType string, ok bool) {
-	if len(link) < len("data:") || !strings.EqualFold(link[:len("data:")], "data:") {
-		return nil, "", false
-	}
-	head, data, hasData := strings.Cut(link[len("data:"):], ",")
+	scheme, rest, _ := strings.Cut(link, ":")
+	head, data, hasData := strings.Cut(rest, ",")
 	text, err := url.PathUnescape(data)
-	if !hasData || err != nil {
+	if !strings.EqualFold(scheme, "data") || !hasData || err != nil {
 		return nil, "", false
 	}
 	head, isBase64 := strings.CutSuffix(head, ";base64")
@@ -124,10 +126,76 @@ func decodeDataURL(link string) (content []byte, mediaType string, ok bool) {
 	return content, head, err == nil
 }
 
-func digest(content []byte) string {
-	sum := sha256.Sum256(content)
-	return "sha256:" + hex.EncodeToString(sum[:])
-}
+func digest(content []byte) string { return fmt.Sprintf("sha256:%x", sha256.Sum256(content)) }
 
 // digestText identifies a text without regard to the space around it.
 func digestText(p Part) string { return digest(bytes.TrimSpace(p.Content)) }
+
+var (
+	// unsafe are the characters that a ConfigMap doesn't allow in a key.
+	unsafe = regexp.MustCompile(`[^-._a-zA-Z0-9]+`)
+	// extension matches a file's extension, but not the end of "Report v1.2".
+	extension = regexp.MustCompile(`\.[0-9]*[a-zA-Z][a-zA-Z0-9]{0,9}$`)
+	// device names can't be files on Windows, with any extension.
+	device = regexp.MustCompile(`(?i)^(con|prn|aux|nul|com[0-9]|lpt[0-9])(\..*)?$`)
+)
+
+// maxName leaves room for a number and an extension below the 253 bytes of a key.
+const maxName = 200
+
+// extensions by media type. The mime package reads them from the machine, so that names would depend on the image.
+var extensions = map[string]string{
+	"application/gzip": ".gz", "application/json": ".json", "application/pdf": ".pdf", "application/xml": ".xml",
+	"application/yaml": ".yaml", "application/zip": ".zip", "audio/mpeg": ".mp3", "audio/wav": ".wav",
+	"image/gif": ".gif", "image/jpeg": ".jpg", "image/png": ".png", "image/svg+xml": ".svg", "image/webp": ".webp",
+	"text/calendar": ".ics", "text/csv": ".csv", "text/html": ".html", "text/markdown": ".md",
+	"text/plain": ".txt", "text/xml": ".xml", "video/mp4": ".mp4",
+	"application/vnd.openxmlformats-officedocument.presentationml.presentation": ".pptx",
+	"application/vnd.openxmlformats-officedocument.spreadsheetml.sheet":         ".xlsx",
+	"application/vnd.openxmlformats-officedocument.wordprocessingml.document":   ".docx",
+}
+
+// namer gives parts names that are valid for files and ConfigMap keys, and unique even if case is ignored.
+type namer map[string]int
+
+// name returns the name of a part, and as its title the agent's name if that had to be changed.
+func (n namer) name(p Part) (name, title string) {
+	if uuid.Validate(p.ArtifactID) == nil {
+		p.ArtifactID = "" // a generated id makes a poor name
+	}
+	original := cmp.Or(p.Title, p.ArtifactID, "artifact")
+	file := unsafe.ReplaceAllString(path.Base(strings.ReplaceAll(original, `\`, "/")), "-")
+	ext := extension.FindString(file)
+	stem := strings.Trim(strings.TrimSuffix(file, ext), ".-")
+	if stem+ext != original {
+		title = original
+	}
+	stem = cmp.Or(stem[:min(len(stem), maxName)], "artifact")
+	if device.MatchString(stem) {
+		stem = "artifact-" + stem
+	}
+	ext = cmp.Or(ext, extensions[bareType(p.MediaType)])
+	for name = stem + ext; n[strings.ToLower(name)] > 0; {
+		// The number goes on from the last one, so that a thousand parts of one name don't take a million steps.
+		base := strings.ToLower(stem + ext)
+		n[base]++
+		name = fmt.Sprintf("%s-%d%s", stem, n[base], ext)
+	}
+	n[strings.ToLower(name)] = 1
+	return name, title
+}
+
+// bareType returns a media type without its parameters. Every kind of JSON is application/json.
+func bareType(mediaType string) string {
+	kind, _, _ := strings.Cut(strings.ToLower(mediaType), ";")
+	if kind = strings.TrimSpace(kind); strings.HasSuffix(kind, "+json") {
+		return "application/json"
+	}
+	return kind
+}
+
+func isText(mediaType string) bool {
+	kind := bareType(mediaType)
+	return strings.HasPrefix(kind, "text/") || strings.HasSuffix(kind, "xml") ||
+		kind == "application/json" || kind == "application/yaml"
+}

@@ -41,7 +41,7 @@ func NewReader(c client.Reader, namespace string) *Reader {
 	return &Reader{client: c, namespace: namespace, maps: map[string]*corev1.ConfigMap{}}
 }
 
-// List returns all entries, also those that the status has no room for. Their names are safe, whoever wrote the entries.
+// List returns all entries, including those in ConfigMaps. Their names are safe as file names, even if forged.
 func (r *Reader) List(ctx context.Context, results v1alpha1.Results) ([]v1alpha1.ArtifactStatus, error) {
 	entries := slices.Clone(results.Artifacts)
 	if results.MoreArtifacts != nil {
@@ -64,25 +64,20 @@ func (r *Reader) List(ctx context.Context, results v1alpha1.Results) ([]v1alpha1
 
 // Read returns the content of an entry. It checks size and digest.
 func (r *Reader) Read(ctx context.Context, e v1alpha1.ArtifactStatus) ([]byte, error) {
-	refs := []v1alpha1.KeyReference{}
 	switch {
 	case e.URL != "":
 		return nil, ErrLink
 	case e.Truncated:
 		return nil, ErrTruncated
-	case e.ConfigMapRef != nil:
-		refs = append(refs, *e.ConfigMapRef)
 	}
-	for _, c := range e.Chunks {
-		refs = append(refs, c.ConfigMapRef)
-	}
-	content, err := r.join(ctx, refs)
+	content, err := r.join(ctx, listKeys(e))
 	if err != nil {
 		return nil, err
 	}
 	content = append([]byte(e.Text), content...)
 	if got := digest(content); got != e.Digest {
-		return nil, fmt.Errorf("%w: it has %d bytes and the digest %s instead of %d and %s", ErrChanged, len(content), got, e.Size, e.Digest)
+		return nil, fmt.Errorf("%w: it has %d bytes and the digest %s instead of %d and %s", ErrChanged, len(content), got,
+			e.Size, e.Digest)
 	}
 	return content, nil
 }
@@ -104,33 +99,37 @@ func decodeList(list []byte) ([]v1alpha1.ArtifactStatus, error) {
 	}
 }
 
-// join returns what the keys hold together.
+// join returns the concatenated values of the keys.
 func (r *Reader) join(ctx context.Context, refs []v1alpha1.KeyReference) ([]byte, error) {
 	var all []byte
 	for _, ref := range refs {
-		piece, err := r.get(ctx, ref)
-		if err != nil {
-			return nil, err
+		cm := r.maps[ref.Name]
+		if cm == nil {
+			cm = &corev1.ConfigMap{}
+			if err := r.client.Get(ctx, client.ObjectKey{Namespace: r.namespace, Name: ref.Name}, cm); err != nil {
+				return nil, err
+			}
+			r.maps[ref.Name] = cm
 		}
-		all = append(all, piece...)
+		text, binary := cm.Data[ref.Key], cm.BinaryData[ref.Key]
+		if len(text)+len(binary) == 0 {
+			return nil, fmt.Errorf("%w: ConfigMap %s has no key %s", ErrChanged, ref.Name, ref.Key)
+		}
+		all = append(append(all, text...), binary...)
 	}
 	return all, nil
 }
 
-func (r *Reader) get(ctx context.Context, ref v1alpha1.KeyReference) ([]byte, error) {
-	cm := r.maps[ref.Name]
-	if cm == nil {
-		cm = &corev1.ConfigMap{}
-		if err := r.client.Get(ctx, client.ObjectKey{Namespace: r.namespace, Name: ref.Name}, cm); err != nil {
-			return nil, err
+// listKeys returns the ConfigMap keys that hold the contents of the entries, in order.
+func listKeys(entries ...v1alpha1.ArtifactStatus) []v1alpha1.KeyReference {
+	var refs []v1alpha1.KeyReference
+	for _, e := range entries {
+		if e.ConfigMapRef != nil {
+			refs = append(refs, *e.ConfigMapRef)
 		}
-		r.maps[ref.Name] = cm
+		for _, c := range e.Chunks {
+			refs = append(refs, c.ConfigMapRef)
+		}
 	}
-	if text, ok := cm.Data[ref.Key]; ok {
-		return []byte(text), nil
-	}
-	if content, ok := cm.BinaryData[ref.Key]; ok {
-		return content, nil
-	}
-	return nil, fmt.Errorf("%w: ConfigMap %s has no key %s", ErrChanged, ref.Name, ref.Key)
+	return refs
 }

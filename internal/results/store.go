@@ -4,24 +4,32 @@
 package results
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
 	"net/http"
 	"slices"
 	"strings"
+	"time"
 
 	corev1 "k8s.io/api/core/v1"
+	apiextensionsv1 "k8s.io/apiextensions-apiserver/pkg/apis/apiextensions/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/runtime/schema"
+	utiljson "k8s.io/apimachinery/pkg/util/json"
+	"k8s.io/apimachinery/pkg/util/sets"
+	"k8s.io/utils/ptr"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 	"sigs.k8s.io/controller-runtime/pkg/controller/controllerutil"
+	"sigs.k8s.io/controller-runtime/pkg/log"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/outbox"
 )
 
 const (
@@ -31,7 +39,31 @@ const (
 	maxConfigMaps = 2 * maxContentMaps
 	// maxNames is how many names are tried for them. Some may be taken.
 	maxNames = 2 * maxConfigMaps
+	// maxQuestions is how many questions a status has, and maxQuestion how much each takes, in bytes of JSON.
+	maxQuestions = 20
+	maxQuestion  = 8 << 10
+	// maxMetadata is how much of a task's metadata is kept, in bytes of JSON.
+	maxMetadata = 8 << 10
+	// maxWait is how long a Delegation waits for the results of the one that made its task.
+	maxWait = time.Minute
 )
+
+// ErrWait says that the Delegation that made the task hasn't stored its results yet. Save succeeds within a minute.
+var ErrWait = errors.New("waits for the results of the Delegation that made the task")
+
+// errUnusable says that a ConfigMap, or the results of another Delegation, can't be used.
+var errUnusable = errors.New("the object can't be used")
+
+// Returned is what an agent returned with a question or with the end of a task.
+type Returned struct {
+	*outbox.Exchange
+	// At is when the response came, and Now the present time.
+	At, Now time.Time
+	// Fetch is the request that the agent answers with the task; empty if there is none.
+	Fetch string
+	// Maker is the Delegation that made the task; nil if it's the same one, or gone.
+	Maker *v1alpha1.Delegation
+}
 
 // Store keeps results in ConfigMaps that belong to Delegations.
 type Store struct {
@@ -41,85 +73,266 @@ type Store struct {
 	Live client.Reader
 }
 
-// errNameTaken says that another name has to be used.
-var errNameTaken = errors.New("the ConfigMap of this name can't be used")
-
-// keep stores what an agent returned in at most count ConfigMaps of the space, and describes it. If the API server refuses to
-// create one, those that the Delegation already has are used instead, the spare ones last. It returns the names of those in use.
+// Save stores what an agent returned and describes it in the status of d, which the caller writes next. It returns the
+// names of the ConfigMaps with the results.
 //
-// Otherwise a ConfigMap that exists is never changed: another manager's status may refer to it.
-func (s *Store) keep(ctx context.Context, d *v1alpha1.Delegation, r Returned, space Space, count int, spare []string) (v1alpha1.Results, []string, error) {
-	parts, all, names := Collect(r.Exchange), space.ConfigMaps, space.ConfigMaps
+// An error is temporary: call Save again. If the API server refuses for good, the status says what is missing.
+func (s *Store) Save(ctx context.Context, d *v1alpha1.Delegation, r Returned) ([]string, error) {
+	if r.Task != nil {
+		d.Status.TaskMetadata = readMetadata(r.Task.Metadata)
+	}
+	if r.Maker != nil && r.Maker.Status.TaskID != d.Status.TaskID {
+		r.Maker = nil
+	}
+	if r.Task != nil && r.Task.State.Interrupted() {
+		return nil, s.saveQuestion(ctx, d, r)
+	}
+	if r.Maker != nil {
+		if err := s.shareResults(ctx, d, r); !isUnusable(err) {
+			return nil, err
+		}
+	}
+	kept, used, err := s.writeParts(ctx, d, r, spaceFor(d, "artifacts", maxStatus), maxConfigMaps, listQuestionMaps(d))
+	if err == nil {
+		truncateQuestions(d, used)
+		d.Status.Results = kept
+	}
+	return used, err
+}
+
+// saveQuestion stores a question in its own ConfigMap, so that the results are packed independently.
+func (s *Store) saveQuestion(ctx context.Context, d *v1alpha1.Delegation, r Returned) error {
+	number := d.Status.Interruptions
+	kept, _, err := s.writeParts(ctx, d, r, spaceFor(d, questionPurpose(number), maxQuestion), 1, nil)
+	if err != nil {
+		return err
+	}
+	q := v1alpha1.Question{Number: number, Preview: d.Status.Question, Results: kept}
+	q.Time.Time = r.At.Truncate(time.Second)
+	if last := len(d.Status.Questions) - 1; last >= 0 && d.Status.Questions[last].Number == number {
+		q.Time = d.Status.Questions[last].Time
+		d.Status.Questions = d.Status.Questions[:last]
+	}
+	limit := maxQuestions
+	if r.Maker != nil {
+		limit = 1 // the Delegation that made the task has the others, but it may be deleted before somebody replies
+	}
+	d.Status.Questions = append(d.Status.Questions, q)
+	d.Status.Questions = d.Status.Questions[max(0, len(d.Status.Questions)-limit):]
+	return nil
+}
+
+// questionPurpose is the part of a ConfigMap's name that tells the questions apart.
+func questionPurpose(number int32) string { return fmt.Sprintf("question-%d", number) }
+
+// shareResults refers d to the results of the Delegation that made the task, and makes d an owner of their ConfigMaps.
+func (s *Store) shareResults(ctx context.Context, d *v1alpha1.Delegation, r Returned) error {
+	maker := &v1alpha1.Delegation{} // the cached copy may lack the results
+	switch err := s.Live.Get(ctx, client.ObjectKeyFromObject(r.Maker), maker); {
+	case err != nil:
+		return err
+	case maker.UID != r.Maker.UID, maker.DeletionTimestamp != nil, maker.Spec.Output != d.Spec.Output:
+		return errUnusable
+	case !maker.Status.Phase.Finished() && r.Now.Sub(r.At) < maxWait:
+		return ErrWait
+	case maker.Status.State != d.Status.State:
+		return errUnusable
+	}
+	entries, err := NewReader(s.Live, d.Namespace).List(ctx, maker.Status.Results)
+	if err != nil {
+		return err
+	}
+	for _, name := range listConfigMaps(entries, maker.Status.MoreArtifacts) {
+		cm, err := s.getConfigMap(ctx, d, name)
+		if err != nil || cm.DeletionTimestamp != nil {
+			return cmp.Or(err, errUnusable)
+		}
+		if isOwned(cm, d) {
+			continue
+		}
+		if err := controllerutil.SetOwnerReference(d, cm, s.Client.Scheme()); err != nil {
+			return err
+		}
+		if err := s.Client.Update(ctx, cm, client.DisableReadYourWritesConsistency); err != nil {
+			return logIfInvalid(ctx, cm, err)
+		}
+	}
+	d.Status.Results = maker.Status.Results
+	return nil
+}
+
+func spaceFor(d *v1alpha1.Delegation, purpose string, status int) Space {
+	space := Space{Status: status, OmitContent: d.Spec.Output.Store == v1alpha1.OutputNone}
+	if store := d.Spec.Output.Store; store == "" || store == v1alpha1.OutputConfigMap {
+		space.ConfigMaps = configMapNames(d.Name, purpose)
+	}
+	return space
+}
+
+// explainOmissions adds to the results why something is missing, and how to get it.
+func explainOmissions(r v1alpha1.Results, d *v1alpha1.Delegation, returned Returned, refusal error) v1alpha1.Results {
+	unread := 0
+	if returned.Task != nil {
+		unread = returned.Task.MoreArtifacts
+		for _, a := range returned.Task.Artifacts {
+			if a.Incomplete {
+				unread++
+			}
+		}
+	}
+	if r.OmittedArtifacts == nil && unread == 0 {
+		return r
+	}
+	omitted := ptr.Deref(r.OmittedArtifacts, v1alpha1.OmittedArtifacts{})
+	omitted.Unlisted += int64(unread)
+	omitted.Fetch = returned.Fetch
+	switch {
+	case refusal != nil:
+		omitted.Message = "the API server refused a ConfigMap: " + refusal.Error()
+	case d.Spec.Output.Store != "" && d.Spec.Output.Store != v1alpha1.OutputConfigMap:
+		omitted.Message = "spec.output.store is " + string(d.Spec.Output.Store)
+	case unread > 0:
+		omitted.Message = "the agent's response is too large to be read completely"
+	default:
+		omitted.Message = "it is too large to be kept in the cluster"
+	}
+	omitted.Message = strings.ToValidUTF8(omitted.Message[:min(len(omitted.Message), 1024)], "")
+	switch {
+	case returned.Task == nil:
+		omitted.Message += "; there is no task to fetch the rest from, since the agent responded without one"
+	case returned.Fetch == "":
+		omitted.Message += "; the owner of the RemoteAgent can fetch task " + returned.Task.ID
+	}
+	r.OmittedArtifacts = &omitted
+	return r
+}
+
+// listQuestionMaps returns the ConfigMaps of the questions, the oldest first.
+func listQuestionMaps(d *v1alpha1.Delegation) []string {
+	var names []string
+	for _, q := range d.Status.Questions {
+		names = append(names, listConfigMaps(q.Artifacts, q.MoreArtifacts)...)
+	}
+	return names
+}
+
+// truncateQuestions marks the questions whose ConfigMaps the results have taken over.
+func truncateQuestions(d *v1alpha1.Delegation, used []string) {
+	isUsed := func(name string) bool { return slices.Contains(used, name) }
+	for i := range d.Status.Questions {
+		q := &d.Status.Questions[i]
+		if !slices.ContainsFunc(listConfigMaps(q.Artifacts, q.MoreArtifacts), isUsed) {
+			continue
+		}
+		for j := range q.Artifacts {
+			if e := &q.Artifacts[j]; listKeys(*e) != nil {
+				e.Truncated, e.ConfigMapRef, e.Chunks = true, nil, nil
+			}
+		}
+		omitted := ptr.Deref(q.OmittedArtifacts, v1alpha1.OmittedArtifacts{})
+		omitted.Message, omitted.Fetch = "the quota of ConfigMaps was needed for the final results", ""
+		omitted.Truncated = countTruncated(q.Artifacts)
+		omitted.Unlisted += int64(len(q.MoreArtifacts)) // at least
+		q.MoreArtifacts, q.OmittedArtifacts = nil, &omitted
+	}
+}
+
+// listConfigMaps returns the names of the ConfigMaps that entries and the pages of a list refer to.
+func listConfigMaps(entries []v1alpha1.ArtifactStatus, pages []v1alpha1.KeyReference) []string {
+	names := sets.New[string]()
+	for _, ref := range append(listKeys(entries...), pages...) {
+		names.Insert(ref.Name)
+	}
+	return sets.List(names)
+}
+
+// readMetadata returns the members of a task's metadata that fit, the smallest first; nil if there are none. If it
+// drops a large or invalid member, it adds "truncated": true.
+func readMetadata(text []byte) *apiextensionsv1.JSON {
+	raw, members := map[string]json.RawMessage{}, map[string]any{}
+	if json.Unmarshal(text, &raw) != nil || len(raw) == 0 {
+		return nil
+	}
+	for name, member := range raw {
+		var value any
+		if utiljson.Unmarshal(member, &value) == nil {
+			members[name] = value
+		}
+	}
+	size := func(name string) int { return encodedLen(name) + encodedLen(members[name]) + len(":,") }
+	bySize := func(a, b string) int { return cmp.Or(size(a)-size(b), strings.Compare(a, b)) }
+	left := maxMetadata
+	for _, name := range slices.SortedFunc(maps.Keys(members), bySize) {
+		if left -= size(name); left < 0 {
+			delete(members, name)
+		}
+	}
+	if len(members) < len(raw) {
+		members["truncated"] = true
+	}
+	kept, _ := json.Marshal(members) // they were decoded from JSON
+	return &apiextensionsv1.JSON{Raw: kept}
+}
+
+// writeParts writes what an agent returned to at most count ConfigMaps of the space, and returns their names.
+//
+// It normally changes no existing ConfigMap, since another manager's status may refer to it. Only if the API server
+// refuses to create one, it overwrites those that d owns, the spare ones last.
+func (s *Store) writeParts(
+	ctx context.Context, d *v1alpha1.Delegation, r Returned, space Space, count int, spare []string,
+) (v1alpha1.Results, []string, error) {
+	parts, names, reusable := Collect(r.Exchange), space.ConfigMaps, slices.Concat(space.ConfigMaps, spare)
+	write := s.create
 	var refusal error
+pack:
 	for {
 		space.ConfigMaps = names[:min(len(names), count)]
 		packed := Pack(parts, space)
-		failed, err := s.write(ctx, d, packed.ConfigMaps, refusal != nil)
-		switch {
-		case err == nil:
-			var used []string
-			for _, cm := range packed.ConfigMaps {
+		var used []string
+		for _, cm := range packed.ConfigMaps {
+			switch err := write(ctx, d, cm); {
+			case err == nil:
 				used = append(used, cm.Name)
-			}
-			return explain(packed.Results, d, r, refusal), used, nil
-		case isRefusal(err) && refusal == nil:
-			refusal = err
-			if names, err = s.listOwned(ctx, d, slices.Concat(all, spare)); err != nil {
+			case isRefusal(err) && refusal == nil:
+				refusal, write = err, s.overwrite
+				if names, err = s.listOwned(ctx, d, reusable); err != nil {
+					return v1alpha1.Results{}, nil, err
+				}
+				continue pack
+			case isUnusable(err):
+				names = slices.DeleteFunc(names, func(name string) bool { return name == cm.Name })
+				continue pack
+			default:
 				return v1alpha1.Results{}, nil, err
 			}
-		case isRefusal(err) || errors.Is(err, errNameTaken):
-			names = slices.DeleteFunc(slices.Clone(names), func(name string) bool { return name == failed })
-		default:
-			return v1alpha1.Results{}, nil, err
 		}
+		return explainOmissions(packed.Results, d, r, refusal), used, nil
 	}
 }
 
-// write writes ConfigMaps until one fails, and returns the name of that one.
-func (s *Store) write(ctx context.Context, d *v1alpha1.Delegation, all []*corev1.ConfigMap, replace bool) (failed string, err error) {
-	for _, cm := range all {
-		cm.Namespace = d.Namespace
-		if err := controllerutil.SetControllerReference(d, cm, s.Client.Scheme()); err != nil {
-			return cm.Name, err
-		}
-		if replace {
-			err = s.replace(ctx, d, cm)
-		} else {
-			err = s.create(ctx, d, cm)
-		}
-		if err != nil {
-			return cm.Name, err
-		}
-	}
-	return "", nil
-}
-
-// create creates a ConfigMap, unless an earlier try did. A used up quota refuses also what exists.
+// create creates a ConfigMap, unless an earlier try did. An exhausted quota refuses even one that exists.
 func (s *Store) create(ctx context.Context, d *v1alpha1.Delegation, cm *corev1.ConfigMap) error {
-	err := s.Client.Create(ctx, cm, client.DisableReadYourWritesConsistency)
+	cm.Namespace = d.Namespace
+	cm.OwnerReferences = []metav1.OwnerReference{*metav1.NewControllerRef(d, v1alpha1.GroupVersion.WithKind("Delegation"))}
+	err := logIfInvalid(ctx, cm, s.Client.Create(ctx, cm, client.DisableReadYourWritesConsistency))
 	if !apierrors.IsAlreadyExists(err) && !isRefusal(err) {
 		return err
 	}
-	old := &corev1.ConfigMap{}
-	switch readErr := s.Live.Get(ctx, client.ObjectKeyFromObject(cm), old); {
-	case apierrors.IsNotFound(readErr):
-		return err // refused, or deleted meanwhile
-	case readErr != nil:
+	switch old, readErr := s.getConfigMap(ctx, d, cm.Name); {
+	case readErr != nil && !isUnusable(readErr):
 		return readErr
 	case isOwned(old, d) && hasSameData(old, cm):
 		return nil
 	case isRefusal(err):
 		return err
 	}
-	return errNameTaken
+	return errUnusable
 }
 
-// replace changes a ConfigMap of the Delegation, if no other manager has written the status meanwhile.
-func (s *Store) replace(ctx context.Context, d *v1alpha1.Delegation, cm *corev1.ConfigMap) error {
-	old := &corev1.ConfigMap{}
-	if err := s.Live.Get(ctx, client.ObjectKeyFromObject(cm), old); apierrors.IsNotFound(err) {
-		return errNameTaken // by nobody, but the quota takes no new one
-	} else if err != nil || hasSameData(old, cm) {
+// overwrite replaces the data of one of d's ConfigMaps, unless another manager has written d's status meanwhile.
+func (s *Store) overwrite(ctx context.Context, d *v1alpha1.Delegation, cm *corev1.ConfigMap) error {
+	old, err := s.getConfigMap(ctx, d, cm.Name)
+	if err != nil || hasSameData(old, cm) {
 		return err
 	}
 	now := &v1alpha1.Delegation{}
@@ -127,31 +340,34 @@ func (s *Store) replace(ctx context.Context, d *v1alpha1.Delegation, cm *corev1.
 		return err
 	}
 	if now.UID != d.UID || now.ResourceVersion != d.ResourceVersion {
-		return apierrors.NewConflict(schema.GroupResource{Group: v1alpha1.GroupVersion.Group, Resource: "delegations"}, d.Name, errors.New("the object has changed"))
+		resource := v1alpha1.GroupVersion.WithResource("delegations").GroupResource()
+		return apierrors.NewConflict(resource, d.Name, errors.New("the object has changed"))
 	}
 	old.Data, old.BinaryData = cm.Data, cm.BinaryData
-	return s.Client.Update(ctx, old, client.DisableReadYourWritesConsistency)
+	return logIfInvalid(ctx, old, s.Client.Update(ctx, old, client.DisableReadYourWritesConsistency))
 }
 
-// listOwned returns the names of the ConfigMaps that exist and belong to the Delegation.
+// listOwned returns the names of those ConfigMaps that are readable and belong to d.
 func (s *Store) listOwned(ctx context.Context, d *v1alpha1.Delegation, names []string) ([]string, error) {
 	var owned []string
 	for _, name := range names {
-		cm := &corev1.ConfigMap{}
-		err := s.Live.Get(ctx, client.ObjectKey{Namespace: d.Namespace, Name: name}, cm)
-		if client.IgnoreNotFound(err) != nil {
+		if cm, err := s.getConfigMap(ctx, d, name); err != nil && !isUnusable(err) {
 			return nil, err
-		}
-		if err == nil && isOwned(cm, d) {
+		} else if isOwned(cm, d) {
 			owned = append(owned, name)
 		}
 	}
 	return owned, nil
 }
 
-// Prune deletes the ConfigMaps that the Delegation doesn't refer to: those of earlier tries, and of questions whose text has
-// changed or that are too old to be kept. Used are those of the results. Call it after the status was written: no other manager
-// can refer to them then. What can't be deleted goes with the Delegation.
+// getConfigMap reads a ConfigMap of d's namespace from the API server. With an error it returns an empty one.
+func (s *Store) getConfigMap(ctx context.Context, d *v1alpha1.Delegation, name string) (*corev1.ConfigMap, error) {
+	cm := &corev1.ConfigMap{}
+	return cm, s.Live.Get(ctx, client.ObjectKey{Namespace: d.Namespace, Name: name}, cm)
+}
+
+// Prune deletes d's ConfigMaps of earlier tries and outdated questions. used is what Save returned. Call it after the
+// status write, when no other manager can refer to them. If it fails, they are deleted with d.
 func (s *Store) Prune(ctx context.Context, d *v1alpha1.Delegation, used []string) {
 	var names []string
 	if d.Status.Phase.Finished() {
@@ -164,51 +380,35 @@ func (s *Store) Prune(ctx context.Context, d *v1alpha1.Delegation, used []string
 	for _, name := range names {
 		cm := &metav1.PartialObjectMetadata{}
 		cm.SetGroupVersionKind(corev1.SchemeGroupVersion.WithKind("ConfigMap"))
-		if slices.Contains(used, name) {
-			continue
+		key := client.ObjectKey{Namespace: d.Namespace, Name: name}
+		err := s.Client.Get(ctx, key, cm, client.DisableReadYourWritesConsistency)
+		if err == nil && isOwned(cm, d) && !slices.Contains(used, name) {
+			_ = s.Client.Delete(ctx, cm, client.Preconditions{UID: &cm.UID}, client.DisableReadYourWritesConsistency)
 		}
-		err := s.Client.Get(ctx, client.ObjectKey{Namespace: d.Namespace, Name: name}, cm, client.DisableReadYourWritesConsistency)
-		if err != nil || !isOwned(cm, d) {
-			continue
-		}
-		uid := cm.GetUID()
-		_ = s.Client.Delete(ctx, cm, client.Preconditions{UID: &uid}, client.DisableReadYourWritesConsistency)
 	}
 }
 
-// addOwner lets ConfigMaps stay as long as the Delegation does. It reports false if one is gone, or can't be changed.
-func (s *Store) addOwner(ctx context.Context, d *v1alpha1.Delegation, names []string) (bool, error) {
-	for _, name := range names {
-		cm := &corev1.ConfigMap{}
-		err := s.Live.Get(ctx, client.ObjectKey{Namespace: d.Namespace, Name: name}, cm)
-		if err == nil && cm.DeletionTimestamp == nil && !isOwned(cm, d) {
-			if err = controllerutil.SetOwnerReference(d, cm, s.Client.Scheme()); err == nil {
-				err = s.Client.Update(ctx, cm, client.DisableReadYourWritesConsistency)
-			}
-		}
-		if apierrors.IsNotFound(err) || isRefusal(err) || cm.DeletionTimestamp != nil {
-			return false, nil
-		}
-		if err != nil {
-			return false, err
-		}
-	}
-	return true, nil
-}
-
-// isRefusal reports whether the API server will refuse the same request again: because of a quota, a policy, its size, or since the
-// namespace is being deleted. Policies and webhooks may use any status that blames the request.
+// isRefusal reports whether the API server will refuse the same request again, as for a quota, a policy or a
+// terminating namespace. Admission webhooks may use any 4xx status.
 func isRefusal(err error) bool {
 	var status apierrors.APIStatus
-	if !errors.As(err, &status) {
-		return false
+	temporary := []int32{http.StatusUnauthorized, http.StatusRequestTimeout, http.StatusConflict,
+		http.StatusTooManyRequests}
+	return errors.As(err, &status) && status.Status().Code/100 == 4 && !slices.Contains(temporary, status.Status().Code)
+}
+
+// isUnusable reports whether an object is gone, forbidden or unsuitable, so that Save has to do without it.
+func isUnusable(err error) bool {
+	return errors.Is(err, errUnusable) || errors.Is(err, ErrChanged) || isRefusal(err)
+}
+
+// logIfInvalid logs a 400 or 422, which may be the operator's own mistake, and returns err.
+func logIfInvalid(ctx context.Context, cm *corev1.ConfigMap, err error) error {
+	if apierrors.IsBadRequest(err) || apierrors.IsInvalid(err) {
+		log.FromContext(ctx).Error(err, "the API server rejects a ConfigMap with results as invalid; "+
+			"report this as a bug unless an admission policy caused it", "configMap", cm.Name)
 	}
-	switch code := status.Status().Code; code {
-	case http.StatusUnauthorized, http.StatusNotFound, http.StatusRequestTimeout, http.StatusConflict, http.StatusTooManyRequests:
-		return false
-	default:
-		return code >= http.StatusBadRequest && code < http.StatusInternalServerError
-	}
+	return err
 }
 
 func isOwned(o client.Object, d *v1alpha1.Delegation) bool {
@@ -219,8 +419,7 @@ func hasSameData(a, b *corev1.ConfigMap) bool {
 	return maps.Equal(a.Data, b.Data) && maps.EqualFunc(a.BinaryData, b.BinaryData, slices.Equal[[]byte])
 }
 
-// configMapNames returns the names that the ConfigMaps of a Delegation may have: "<name>-<purpose>", and with "-2" and so on. They
-// are valid for each name that a Delegation can have.
+// configMapNames returns "<delegation>-<purpose>", and the same with "-2" and so on. It shortens a long name.
 func configMapNames(delegation, purpose string) []string {
 	const longest = 253 - len("-99")
 	first := delegation + "-" + purpose

@@ -7,12 +7,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
+	"net/http"
 	"os"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/go-logr/logr/funcr"
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/api/resource"
@@ -21,6 +24,7 @@ import (
 	clientgoscheme "k8s.io/client-go/kubernetes/scheme"
 	"k8s.io/client-go/rest"
 	"sigs.k8s.io/controller-runtime/pkg/client"
+	"sigs.k8s.io/controller-runtime/pkg/log"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
@@ -283,6 +287,61 @@ func TestSave_namespaceBeingDeleted(t *testing.T) {
 	s.must(s.Status().Update(t.Context(), d))
 	if marked := s.checkResults(d.Status.Results); marked != 1 || !strings.Contains(d.Status.OmittedArtifacts.Message, "being terminated") {
 		t.Errorf("%d entries are marked: %+v", marked, d.Status.OmittedArtifacts)
+	}
+}
+
+// The name of the ConfigMap is cut after a dot, which no hyphen may follow.
+func TestSave_longName(t *testing.T) {
+	s := newSpace(t)
+	d := s.delegation(strings.Repeat("a", 199) + "." + strings.Repeat("b", 53))
+	_, err := s.store().Save(t.Context(), d, returned(v1alpha1.TaskStateCompleted, "a", 500))
+	s.must(err)
+	s.must(s.Status().Update(t.Context(), d))
+	if marked := s.checkResults(d.Status.Results); marked != 0 || len(d.Status.Artifacts) != 1 {
+		t.Errorf("%d of %d entries are marked", marked, len(d.Status.Artifacts))
+	}
+}
+
+// wrongBody replaces the body of each POST, as a bug in the operator would.
+type wrongBody struct {
+	next http.RoundTripper
+	body string
+}
+
+func (w wrongBody) RoundTrip(r *http.Request) (*http.Response, error) {
+	if r.Method == http.MethodPost {
+		r = r.Clone(r.Context())
+		r.Header.Set("Content-Type", "application/json")
+		r.Body, r.ContentLength = io.NopCloser(strings.NewReader(w.body)), int64(len(w.body))
+	}
+	return w.next.RoundTrip(r)
+}
+
+// No refusal holds back the status. Only those that may be the operator's mistake are errors in the log.
+func TestSave_refusedConfigMap(t *testing.T) {
+	for _, c := range []struct {
+		name, body, user, message string
+		logged                    int
+	}{
+		{name: "400 for a malformed body", body: `{"data":1}`, message: "cannot be handled as a ConfigMap", logged: 1},
+		{name: "422 for an invalid name", body: `{"metadata":{"name":"a.-b"}}`, message: "is invalid", logged: 1},
+		{name: "403 for writes and reads", body: `{}`, user: "nobody", message: "cannot create"},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			s, faulty := newSpace(t), rest.CopyConfig(config)
+			faulty.Impersonate.UserName = c.user
+			faulty.Wrap(func(next http.RoundTripper) http.RoundTripper { return wrongBody{next, c.body} })
+			refused, err := client.New(faulty, client.Options{Scheme: s.Scheme(), Mapper: s.RESTMapper()})
+			s.must(err)
+			d, logged := s.delegation("d"), 0
+			ctx := log.IntoContext(t.Context(), funcr.New(func(_, line string) { logged += strings.Count(line, `"error"=`) }, funcr.Options{}))
+			_, err = (&Store{Client: refused, Live: refused}).Save(ctx, d, returned(v1alpha1.TaskStateCompleted, "a", 1, 500))
+			s.must(err)
+			s.must(s.Status().Update(ctx, d))
+			if marked := s.checkResults(d.Status.Results); marked != 1 || logged != c.logged || !strings.Contains(d.Status.OmittedArtifacts.Message, c.message) {
+				t.Errorf("%d errors are logged, want %d; %d entries are marked: %+v", logged, c.logged, marked, d.Status.OmittedArtifacts)
+			}
+		})
 	}
 }
 
