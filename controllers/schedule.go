@@ -39,13 +39,13 @@ type ScheduleReconciler struct {
 	Clock    clock.PassiveClock
 }
 
-// hasChangedBeyondConditions ignores events of conditions, which only the operator writes. Otherwise the condition that a run could not be created would start
-// the next attempt, without the backoff.
+// hasChangedBeyondConditions filters out updates of conditions. Otherwise reporting a failed creation would start the
+// next attempt without a backoff.
 func hasChangedBeyondConditions(e event.UpdateEvent) bool {
 	was, ok := e.ObjectOld.DeepCopyObject().(*v1alpha1.DelegationSchedule)
 	is, isToo := e.ObjectNew.DeepCopyObject().(*v1alpha1.DelegationSchedule)
 	if !ok || !isToo || was.ResourceVersion == is.ResourceVersion {
-		return true // the last is the resync
+		return true // equal versions are a resync
 	}
 	for _, s := range []*v1alpha1.DelegationSchedule{was, is} {
 		s.ResourceVersion, s.ManagedFields, s.Status.Conditions = "", nil, nil
@@ -53,16 +53,16 @@ func hasChangedBeyondConditions(e event.UpdateEvent) bool {
 	return !equality.Semantic.DeepEqual(was, is)
 }
 
-// Reconcile plans and acts until the schedule has to wait. A plan that creates a run is followed by another, which records it.
+// Reconcile plans and acts until the schedule has to wait. After it creates a run, the next plan records that run.
 func (r *ScheduleReconciler) Reconcile(ctx context.Context, req ctrl.Request) (ctrl.Result, error) {
 	s := &v1alpha1.DelegationSchedule{}
 	if err := r.Client.Get(ctx, req.NamespacedName, s); err != nil {
 		return ctrl.Result{}, client.IgnoreNotFound(err)
 	}
-	in, err := r.input(ctx, s)
+	in, err := r.loadInput(ctx, s)
 	for step := 0; err == nil && step < maxSteps; step++ {
 		plan := schedule.Decide(in)
-		if err = r.carryOut(ctx, &in, plan); err != nil || plan.Create != nil {
+		if err = r.applyPlan(ctx, &in, plan); err != nil || plan.Create != nil {
 			continue
 		}
 		switch {
@@ -76,15 +76,15 @@ func (r *ScheduleReconciler) Reconcile(ctx context.Context, req ctrl.Request) (c
 	}
 	switch {
 	case err == nil:
-		return ctrl.Result{}, fmt.Errorf("no rest after %d actions", maxSteps)
+		return ctrl.Result{}, fmt.Errorf("the schedule still has actions after %d plans", maxSteps)
 	case apierrors.IsConflict(err): // somebody else has written the object: decide again
 		return ctrl.Result{RequeueAfter: conflictRetry}, nil
 	}
 	return ctrl.Result{}, client.IgnoreNotFound(err)
 }
 
-// input gathers the runs. The list waits for no writes, which would be everybody's, but for the creation of the latest run.
-func (r *ScheduleReconciler) input(ctx context.Context, s *v1alpha1.DelegationSchedule) (schedule.Input, error) {
+// loadInput lists the runs from the cache. It waits only for the cache to show the latest run, not for all writes.
+func (r *ScheduleReconciler) loadInput(ctx context.Context, s *v1alpha1.DelegationSchedule) (schedule.Input, error) {
 	in := schedule.Input{Now: r.Clock.Now(), Schedule: s}
 	if last := s.Status.LastScheduleTime; last != nil {
 		latest := client.ObjectKey{Namespace: s.Namespace, Name: schedule.RunName(s, last.Time)}
@@ -97,18 +97,19 @@ func (r *ScheduleReconciler) input(ctx context.Context, s *v1alpha1.DelegationSc
 		}
 	}
 	list := &v1alpha1.DelegationList{}
-	err := r.Client.List(ctx, list, client.InNamespace(s.Namespace), client.MatchingFields{byController: string(s.UID)}, client.DisableReadYourWritesConsistency)
+	err := r.Client.List(ctx, list, client.InNamespace(s.Namespace), client.MatchingFields{byController: string(s.UID)},
+		client.DisableReadYourWritesConsistency)
 	for i := range list.Items {
 		in.Runs = append(in.Runs, &list.Items[i])
 	}
 	return in, err
 }
 
-// carryOut writes the status, emits events, cancels and deletes runs, and then begins the one that is due. Before it acts it writes
-// the status even if nothing in it is new: the API server refuses the write if the plan was made from an old version.
-func (r *ScheduleReconciler) carryOut(ctx context.Context, in *schedule.Input, plan schedule.Plan) error {
-	acts := plan.Create != nil || len(plan.Cancel)+len(plan.Delete) > 0
-	if acts || !equality.Semantic.DeepEqual(in.Schedule.Status, plan.Status) {
+// applyPlan carries out a plan. Before any action it writes the status, even if unchanged: that write fails if the plan
+// was made from an old version.
+func (r *ScheduleReconciler) applyPlan(ctx context.Context, in *schedule.Input, plan schedule.Plan) error {
+	hasActions := plan.Create != nil || len(plan.Cancel)+len(plan.Delete) > 0
+	if hasActions || !equality.Semantic.DeepEqual(in.Schedule.Status, plan.Status) {
 		s := in.Schedule.DeepCopy()
 		s.Status = plan.Status
 		if err := r.Client.Status().Update(ctx, s); err != nil {
@@ -127,29 +128,30 @@ func (r *ScheduleReconciler) carryOut(ctx context.Context, in *schedule.Input, p
 		}
 	}
 	for _, run := range plan.Delete {
-		exactly := client.Preconditions{UID: &run.UID, ResourceVersion: &run.ResourceVersion}
-		if err := r.Client.Delete(ctx, run, exactly); client.IgnoreNotFound(err) != nil {
+		unchanged := client.Preconditions{UID: &run.UID, ResourceVersion: &run.ResourceVersion}
+		if err := r.Client.Delete(ctx, run, unchanged); client.IgnoreNotFound(err) != nil {
 			return err
 		}
 	}
 	if plan.Create == nil {
 		return nil
 	}
-	return r.begin(ctx, in, plan.Create)
+	return r.createRun(ctx, in, plan.Create)
 }
 
-// begin creates a run, or finds out who did. What is known then is in the input of the next decision.
-func (r *ScheduleReconciler) begin(ctx context.Context, in *schedule.Input, run *v1alpha1.Delegation) error {
-	if overlooked, err := r.overlooked(ctx, in); overlooked || err != nil {
+// createRun creates a run and adds the outcome to the input of the next plan.
+func (r *ScheduleReconciler) createRun(ctx context.Context, in *schedule.Input, run *v1alpha1.Delegation) error {
+	if hasAdded, err := r.addUncachedRuns(ctx, in); hasAdded || err != nil {
 		return err
 	}
 	err := r.Client.Create(ctx, run)
 	switch {
 	case err == nil:
-		emit(r.Recorder, in.Schedule, run, scheduleAction, outbox.Event{Reason: schedule.ReasonRunCreated, Message: "created Delegation " + run.Name})
+		emit(r.Recorder, in.Schedule, run, scheduleAction,
+			outbox.Event{Reason: schedule.ReasonRunCreated, Message: "created Delegation " + run.Name})
 		in.Runs = append(in.Runs, run)
 	case apierrors.IsAlreadyExists(err):
-		return r.meet(ctx, in, run)
+		return r.addExistingRun(ctx, in, run)
 	case apierrors.HasStatusCause(err, corev1.NamespaceTerminatingCause):
 		in.Refused = &schedule.Refusal{Message: "the namespace is being deleted", Final: true}
 	case apierrors.IsConflict(err):
@@ -160,15 +162,15 @@ func (r *ScheduleReconciler) begin(ctx context.Context, in *schedule.Input, run 
 	return nil
 }
 
-// overlooked reports whether the API server has a run that the cache lacked: another manager's. It is asked only where runs
-// keep others from beginning.
-func (r *ScheduleReconciler) overlooked(ctx context.Context, in *schedule.Input) (bool, error) {
+// addUncachedRuns adds other managers' runs that the cache lacks, and reports whether there were any.
+func (r *ScheduleReconciler) addUncachedRuns(ctx context.Context, in *schedule.Input) (bool, error) {
 	s := in.Schedule
-	if s.Spec.ConcurrencyPolicy != v1alpha1.ConcurrencyForbid && s.Spec.ConcurrencyPolicy != v1alpha1.ConcurrencyReplace {
+	if !schedule.IsSerial(s) {
 		return false, nil
 	}
 	list := &v1alpha1.DelegationList{}
-	if err := r.Live.List(ctx, list, client.InNamespace(s.Namespace), client.MatchingLabels{v1alpha1.ScheduleLabel: s.Name}); err != nil {
+	err := r.Live.List(ctx, list, client.InNamespace(s.Namespace), client.MatchingLabels{v1alpha1.ScheduleLabel: s.Name})
+	if err != nil {
 		return false, err
 	}
 	known := map[string]bool{}
@@ -184,11 +186,11 @@ func (r *ScheduleReconciler) overlooked(ctx context.Context, in *schedule.Input)
 	return found, nil
 }
 
-// meet looks at who has the name of a run already.
-func (r *ScheduleReconciler) meet(ctx context.Context, in *schedule.Input, run *v1alpha1.Delegation) error {
+// addExistingRun adds the Delegation that already has a run's name to the input.
+func (r *ScheduleReconciler) addExistingRun(ctx context.Context, in *schedule.Input, run *v1alpha1.Delegation) error {
 	other := &v1alpha1.Delegation{}
 	if err := r.Live.Get(ctx, client.ObjectKeyFromObject(run), other); err != nil {
-		return client.IgnoreNotFound(err) // it went meanwhile: decided anew
+		return client.IgnoreNotFound(err) // deleted meanwhile: plan again
 	}
 	if metav1.IsControlledBy(other, in.Schedule) {
 		in.Runs = append(in.Runs, other)

@@ -102,7 +102,7 @@ func TestSchedules(t *testing.T) {
 	c := newCluster(t)
 	t.Run("a decision on an old status creates no run", func(t *testing.T) {
 		w := newScheduling(c, nil)
-		in, err := w.r.input(t.Context(), w.s.DeepCopy())
+		in, err := w.r.loadInput(t.Context(), w.s.DeepCopy())
 		c.must(err)
 		in.Schedule.Status = schedule.Decide(in).Status
 		c.writeStatusOf(in.Schedule)
@@ -111,7 +111,7 @@ func TestSchedules(t *testing.T) {
 		w.passUntil(w.hasRun(w.due)) // another manager
 		run := w.runs()[0]
 		c.must(c.admin.Delete(t.Context(), &run))
-		if err := w.r.carryOut(t.Context(), &in, plan); plan.Create == nil || !apierrors.IsConflict(err) || len(w.runs()) != 0 {
+		if err := w.r.applyPlan(t.Context(), &in, plan); plan.Create == nil || !apierrors.IsConflict(err) || len(w.runs()) != 0 {
 			t.Errorf("planned %v, error %v and %d runs; want a run, a conflict and none", plan.Create, err, len(w.runs()))
 		}
 	})
@@ -160,7 +160,7 @@ func TestSchedules(t *testing.T) {
 		if plan.Create == nil {
 			t.Fatal("no run is due")
 		}
-		c.must(w.r.carryOut(t.Context(), &in, plan))
+		c.must(w.r.applyPlan(t.Context(), &in, plan))
 		if again := schedule.Decide(in); again.Create != nil || len(w.runs()) != 1 {
 			t.Errorf("%d runs, and another is planned: %t", len(w.runs()), again.Create != nil)
 		}

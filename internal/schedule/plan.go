@@ -1,203 +1,386 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
+// Package schedule decides which runs a DelegationSchedule creates, cancels and deletes. It does no I/O.
+//
+// Three things make each run happen once. Its name follows from its time. The controller writes the status with
+// the resourceVersion before it creates a run, so a plan from an old status fails. And the messageId follows from
+// the schedule's name and the time, so a restored cluster repeats the same message.
 package schedule
 
 import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
 	"time"
 
+	"k8s.io/apimachinery/pkg/api/equality"
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/labels"
+	"k8s.io/utils/ptr"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
 )
 
-// maxActive bounds what status.active lists.
-const maxActive = 100
+// The reasons of conditions and events.
+const (
+	ReasonScheduled       = "Scheduled"
+	ReasonSuspended       = "Suspended"
+	ReasonWaitingForRun   = "WaitingForRun"
+	ReasonRunUnknown      = "RunUnknown"
+	ReasonUnknownTimeZone = "UnknownTimeZone"
+	ReasonInvalidSchedule = "InvalidSchedule"
+	ReasonNeverDue        = "NeverDue"
+	ReasonClockSkew       = "ClockSkew"
+	ReasonRunRefused      = "RunRefused"
+	ReasonRunNotCreated   = "RunNotCreated"
+	ReasonRunCreated      = "RunCreated"
+	ReasonRunMissed       = "RunMissed"
+	ReasonOtherBody       = "OtherBody"
+)
 
-// Input is what is known of a schedule.
+const (
+	// maxActive limits the length of status.active.
+	maxActive = 100
+	// maxSkew is how far a recorded time may be ahead of the clock, since the clocks of managers differ.
+	maxSkew = 10 * time.Minute
+	// idTime is the layout of the time in a messageId.
+	idTime = "2006-01-02T15:04Z"
+	// The default history limits are those of a CronJob.
+	defaultSuccessful, defaultFailed = 3, 1
+)
+
+// Input is what the controller knows of a schedule.
 type Input struct {
 	Now      time.Time
 	Schedule *v1alpha1.DelegationSchedule
-	// Runs are the Delegations that it controls.
+	// Runs are the Delegations that the schedule controls.
 	Runs []*v1alpha1.Delegation
-	// Taken is a Delegation that it does not control and that has the name of the run which is due.
+	// Taken is another Delegation that has the name of the run that is due.
 	Taken *v1alpha1.Delegation
-	// Refused is why the API server did not take that run.
+	// Refused is why the API server didn't create that run.
 	Refused *Refusal
 }
 
-// Refusal is an answer of the API server.
+// Refusal is an error of the API server.
 type Refusal struct {
 	Message string
 	// Final says that the same run would be refused again.
 	Final bool
 }
 
-// Plan is what to do, in this order: write the status, with the resourceVersion that was decided on; cancel and delete; create,
-// and then decide anew.
+// Plan is what the controller does, in the order of the fields. After Create it calls Decide again.
 type Plan struct {
 	Status v1alpha1.DelegationScheduleStatus
 	Events []outbox.Event
-	// Cancel are runs that give way to a newer one, and Delete those beyond the history.
+	// Cancel has the runs that a newer one replaces, and Delete those beyond the history limits.
 	Cancel, Delete []*v1alpha1.Delegation
-	// Create is the run that is due.
-	Create *v1alpha1.Delegation
+	Create         *v1alpha1.Delegation
 	// Until is when to decide again without an event; zero for never.
 	Until time.Time
 }
 
-// planner is one decision.
 type planner struct {
-	in     Input
-	s      *v1alpha1.DelegationSchedule
-	active []*v1alpha1.Delegation
-	plan   Plan
+	Input
+	Plan
+	spec *v1alpha1.DelegationScheduleSpec
+	// blockers are the runs that have to end before another begins.
+	blockers []*v1alpha1.Delegation
 }
 
-// Decide plans.
+// Decide returns the plan for a schedule.
 func Decide(in Input) Plan {
-	p := &planner{in: in, s: in.Schedule, plan: Plan{Status: *in.Schedule.Status.DeepCopy()}}
-	p.plan.Status.ObservedGeneration = p.s.Generation
-	p.observe()
-	if p.s.DeletionTimestamp == nil {
-		p.fire()
-		p.prune()
+	p := &planner{Input: in, Plan: Plan{Status: *in.Schedule.Status.DeepCopy()}, spec: &in.Schedule.Spec}
+	p.Runs = sortRuns(p.Schedule, p.Runs)
+	p.recordRuns()
+	if p.Schedule.DeletionTimestamp == nil {
+		p.planNextRun()
+		p.pruneHistory(true, ptr.Deref(p.spec.SuccessfulRunsHistoryLimit, defaultSuccessful))
+		p.pruneHistory(false, ptr.Deref(p.spec.FailedRunsHistoryLimit, defaultFailed))
 	}
-	return p.plan
+	return p.Plan
 }
 
-// observe brings the status up to what the runs show. A run that is there has begun, whether or not whoever made it lived
-// to write that down.
-func (p *planner) observe() {
-	status := &p.plan.Status
-	for _, run := range inOrder(p.s, p.in.Runs) {
-		if at, ok := timeOf(p.s, run); ok {
-			status.LastScheduleTime = later(status.LastScheduleTime, at)
+// IsSerial reports whether a run of the schedule has to end before the next begins.
+func IsSerial(s *v1alpha1.DelegationSchedule) bool {
+	policy := s.Spec.ConcurrencyPolicy
+	return policy == v1alpha1.ConcurrencyForbid || policy == v1alpha1.ConcurrencyReplace
+}
+
+// recordRuns updates the status from the runs, including one whose creator crashed before it recorded the run.
+func (p *planner) recordRuns() {
+	p.Status.ObservedGeneration, p.Status.Active = p.Schedule.Generation, nil
+	for _, run := range p.Runs {
+		if at, ok := timeOf(p.Schedule, run); ok {
+			p.Status.LastScheduleTime = maxTime(p.Status.LastScheduleTime, at)
 		}
 		if done := run.Status.CompletionTime; run.Status.Phase == v1alpha1.PhaseCompleted && done != nil {
-			status.LastSuccessfulTime = later(status.LastSuccessfulTime, done.Time)
+			p.Status.LastSuccessfulTime = maxTime(p.Status.LastSuccessfulTime, done.Time)
 		}
-		if !ended(run) {
-			p.active = append(p.active, run)
+		isActive := !outbox.IsOver(&run.Status)
+		if isActive && len(p.Status.Active) < maxActive {
+			p.Status.Active = append(p.Status.Active, v1alpha1.ActiveRun{Name: run.Name, UID: run.UID})
 		}
-	}
-	status.Active = nil
-	for _, run := range p.active[:min(len(p.active), maxActive)] {
-		status.Active = append(status.Active, v1alpha1.ActiveRun{Name: run.Name, UID: run.UID})
+		if isActive && IsSerial(p.Schedule) {
+			p.blockers = append(p.blockers, run)
+		}
 	}
 }
 
-func later(known *metav1.Time, at time.Time) *metav1.Time {
-	if known != nil && !at.After(known.Time) {
-		return known
+// planNextRun checks the spec and finds the times that are due.
+func (p *planner) planNextRun() {
+	p.Status.NextScheduleTime = nil
+	zone, err := time.LoadLocation(ptr.Deref(p.spec.TimeZone, "UTC"))
+	if err != nil {
+		p.report(ReasonUnknownTimeZone, "no time zone has the name %q; to correct it: %s",
+			*p.spec.TimeZone, p.patchCommand(`"timeZone":"Europe/Berlin"`))
+		return
 	}
-	t := metav1.NewTime(at)
-	return &t
+	t, err := parse(p.spec.Schedule, zone)
+	if err != nil {
+		p.report(ReasonInvalidSchedule, "the schedule %q can't be read: %v; to correct it: %s",
+			p.spec.Schedule, err, p.patchCommand(`"schedule":"30 6 * * 1-5"`))
+		return
+	}
+	settled, what := p.settledUntil()
+	switch next := t.next(p.Now); {
+	case p.spec.Suspend:
+		p.report(ReasonSuspended, "spec.suspend holds back further runs; to go on: %s", p.patchCommand(`"suspend":false`))
+	case next.IsZero():
+		p.report(ReasonNeverDue, "no day within five years fits the schedule; to correct it: %s", p.command("edit"))
+	case settled.Sub(p.Now) > maxSkew:
+		// A clock is or was wrong. Starting over could repeat a run, and going on would silently skip runs.
+		p.Until = settled.Add(-maxSkew)
+		if next = t.next(settled); !next.IsZero() {
+			p.Status.NextScheduleTime = &metav1.Time{Time: next}
+		}
+		p.report(ReasonClockSkew, "%s %s, which is ahead of the manager's clock; if the clock was wrong then and not now, "+
+			"delete the schedule and apply it again: %s --cascade=orphan", what, formatTime(settled), p.command("delete"))
+	default:
+		p.Status.NextScheduleTime, p.Until = &metav1.Time{Time: next}, next
+		p.planDueRun(t.between(settled, p.Now))
+	}
 }
 
-// fire finds out whether a run is due, and what stands in its way.
-func (p *planner) fire() {
-	status := &p.plan.Status
-	status.NextScheduleTime = nil
-	t, problem := p.times()
+// settledUntil returns the time after which runs can be due, and a description of it.
+func (p *planner) settledUntil() (at time.Time, what string) {
+	at, what = p.Schedule.CreationTimestamp.Time, "the schedule was created at"
+	if t := p.Status.LastMissedTime; t != nil && !at.After(t.Time) {
+		at, what = t.Time, "the last run that was missed is that of"
+	}
+	if t := p.Status.LastScheduleTime; t != nil && !at.After(t.Time) {
+		at, what = t.Time, "the last run is that of"
+	}
+	return at, what
+}
+
+// planDueRun plans the run of the latest time that is due. When it begins, the earlier times count as missed.
+func (p *planner) planDueRun(d due) {
+	hasDeadline := p.spec.StartingDeadlineSeconds != nil
+	deadline := d.latest.Add(time.Duration(ptr.Deref(p.spec.StartingDeadlineSeconds, 0)) * time.Second)
+	run := "the run of " + formatTime(d.latest)
 	switch {
-	case problem != nil:
-		p.stalled(problem.Reason, problem.Message)
-		return
-	case p.s.Spec.Suspend:
-		p.ready(ReasonSuspended, "spec.suspend holds back further runs; to go on: "+p.kubectl(`patch`, ` --type=merge -p '{"spec":{"suspend":false}}'`))
-		return
-	}
-	next := t.next(p.in.Now)
-	if next.IsZero() {
-		p.stalled(ReasonNeverDue, "no day within five years fits the schedule; to correct it: "+p.kubectl("edit", ""))
-		return
-	}
-	status.NextScheduleTime = &metav1.Time{Time: next}
-	p.plan.Until = next
-	settled := p.earliest()
-	if settled.Sub(p.in.Now) > maxSkew {
-		p.ahead(t, settled)
-		return
-	}
-	d := t.between(settled, p.in.Now)
-	if d.latest.IsZero() {
-		p.idle()
-		return
-	}
-	p.begin(d)
-}
-
-// earliest is the time after which runs can be due: whatever was before it is settled.
-func (p *planner) earliest() time.Time {
-	at := p.s.CreationTimestamp.Time
-	for _, t := range []*metav1.Time{p.plan.Status.LastScheduleTime, p.plan.Status.LastMissedTime} {
-		if t != nil && t.After(at) {
-			at = t.Time
+	case d.count == 0:
+		p.reportScheduled()
+	case hasDeadline && p.Now.After(deadline):
+		p.recordMissed(d.latest, d.count, "it was more than spec.startingDeadlineSeconds late")
+		p.reportScheduled()
+	case len(p.blockers) > 0:
+		if hasDeadline && deadline.Before(p.Until) {
+			p.Until = deadline.Add(time.Second)
 		}
-	}
-	return at
-}
-
-// begin plans the run of the latest time that is due. Earlier ones are missed with its beginning.
-func (p *planner) begin(d due) {
-	if end, late := p.tooLate(d.latest); late {
-		p.miss(d.latest, d.count, "it was more than spec.startingDeadlineSeconds late")
-		p.idle()
-		return
-	} else if blockers := p.blockers(); len(blockers) > 0 {
-		p.waitFor(blockers, d.latest, end)
-		return
-	}
-	switch taken, refused := p.in.Taken, p.in.Refused; {
-	case taken != nil:
-		p.taken(taken, d)
-	case refused != nil && refused.Final:
-		p.stalled(ReasonRunRefused, "the API server refuses the run of "+stamp(d.latest)+": "+refused.Message+"; to correct spec.template: "+p.kubectl("edit", ""))
-	case refused != nil:
-		p.reconciling(ReasonRunNotCreated, "the run of "+stamp(d.latest)+" could not be created, which is tried again: "+refused.Message)
+		// Replace waits too: the agent may refuse to cancel, and then both runs would work.
+		for _, old := range p.blockers {
+			if p.spec.ConcurrencyPolicy == v1alpha1.ConcurrencyReplace && !old.Spec.Cancel && old.DeletionTimestamp == nil {
+				p.Cancel = append(p.Cancel, old)
+			}
+		}
+		if !p.reportUnknownBlocker(run) {
+			p.report(ReasonWaitingForRun, "%s waits for the end of %s", run, p.blockers[0].Name)
+		}
+	case p.Taken != nil:
+		p.recordTakenName(d)
+		p.reportScheduled()
+	case p.Refused != nil && p.Refused.Final:
+		p.report(ReasonRunRefused, "the API server refuses %s: %s; to correct spec.template: %s",
+			run, p.Refused.Message, p.command("edit"))
+	case p.Refused != nil:
+		p.report(ReasonRunNotCreated, "%s could not be created, which is tried again: %s", run, p.Refused.Message)
 	default:
 		if d.count > 1 {
-			p.miss(d.previous, d.count-1, "a later one begins instead")
+			p.recordMissed(d.previous, d.count-1, "a later one begins instead")
 		}
-		p.plan.Create = newRun(p.s, d.latest)
-		if !p.refusedBefore() {
-			p.ready(ReasonScheduled, "runs begin as scheduled")
+		p.Create = newRun(p.Schedule, d.latest)
+		// An earlier failure stays in the status until an attempt succeeds, or each attempt would change it twice.
+		c := meta.FindStatusCondition(p.Status.Conditions, v1alpha1.ConditionReady)
+		hasFailed := c != nil && (c.Reason == ReasonRunRefused || c.Reason == ReasonRunNotCreated)
+		if !hasFailed || c.ObservedGeneration != p.Schedule.Generation {
+			p.reportScheduled()
 		}
 	}
 }
 
-// refusedBefore reports whether an earlier attempt at a run failed. That is told until one succeeds: a status that was well
-// for as long as each attempt takes would be two writes for each.
-func (p *planner) refusedBefore() bool {
-	c := meta.FindStatusCondition(p.plan.Status.Conditions, v1alpha1.ConditionReady)
-	return c != nil && c.ObservedGeneration == p.s.Generation && (c.Reason == ReasonRunRefused || c.Reason == ReasonRunNotCreated)
-}
-
-// tooLate reports whether a run can't begin any more, and until when it can; zero for always.
-func (p *planner) tooLate(at time.Time) (time.Time, bool) {
-	deadline := p.s.Spec.StartingDeadlineSeconds
-	if deadline == nil {
-		return time.Time{}, false
-	}
-	end := at.Add(time.Duration(*deadline) * time.Second)
-	return end, p.in.Now.After(end)
-}
-
-// taken settles a firing whose name another Delegation has. With the same messageId it is the firing: the schedule was deleted
-// with its runs left, and created anew.
-func (p *planner) taken(other *v1alpha1.Delegation, d due) {
-	p.ready(ReasonScheduled, "runs begin as scheduled")
-	run := newRun(p.s, d.latest)
-	if other.Spec.MessageID != run.Spec.MessageID {
-		p.miss(d.latest, d.count, "another Delegation has the name "+other.Name)
+// recordTakenName settles a run whose name another Delegation has. If the messageId is the same, that is the run:
+// the schedule was deleted without its runs, and created again.
+func (p *planner) recordTakenName(d due) {
+	other, template := p.Taken.Spec, p.spec.Template.Spec
+	if other.MessageID != MessageID(p.Schedule, d.latest) {
+		p.recordMissed(d.latest, d.count, "another Delegation has the name "+p.Taken.Name)
 		return
 	}
-	p.plan.Status.LastScheduleTime = later(p.plan.Status.LastScheduleTime, d.latest)
-	if !sameMessage(&other.Spec, &run.Spec) {
-		p.event(true, ReasonOtherBody, "the run of "+stamp(d.latest)+" began before this schedule was created, with another message: "+
-			"Delegation "+other.Name+" stands, and one messageId names one body; spec.template counts from the next run on")
+	p.Status.LastScheduleTime = maxTime(p.Status.LastScheduleTime, d.latest)
+	if other.AgentRef != template.AgentRef || !equality.Semantic.DeepEqual(other.Message, template.Message) {
+		p.warn(ReasonOtherBody, "the run of %s began before this schedule was created, with another message: "+
+			"Delegation %s stays as it is; spec.template counts from the next run on", formatTime(d.latest), p.Taken.Name)
 	}
 }
+
+// recordMissed records that count runs up to a time will not happen.
+func (p *planner) recordMissed(at time.Time, count int, why string) {
+	p.Status.LastMissedTime = maxTime(p.Status.LastMissedTime, at)
+	runs := fmt.Sprintf("%d runs were", min(count, maxCounted))
+	if count == 1 {
+		runs = "1 run was"
+	} else if count >= maxCounted {
+		runs = "at least " + runs
+	}
+	p.warn(ReasonRunMissed, "%s missed, the latest that of %s: %s", runs, formatTime(at), why)
+}
+
+// pruneHistory deletes the oldest successful, or failed, runs beyond a limit. The latest run in the stored status
+// always stays: its name keeps a manager with an old status from creating it again.
+func (p *planner) pruneHistory(isSuccessful bool, limit int32) {
+	runs := slices.DeleteFunc(slices.Clone(p.Runs), func(run *v1alpha1.Delegation) bool {
+		return !canDelete(run) || (run.Status.Phase == v1alpha1.PhaseCompleted) != isSuccessful
+	})
+	last := p.Schedule.Status.LastScheduleTime
+	for _, run := range runs[:max(0, len(runs)-int(limit))] {
+		if at, ok := timeOf(p.Schedule, run); !ok || last != nil && at.Before(last.Time) {
+			p.Delete = append(p.Delete, run)
+		}
+	}
+}
+
+// reportScheduled reports that nothing is wrong, unless an Unknown run is going to block the next one.
+func (p *planner) reportScheduled() {
+	if !p.reportUnknownBlocker("the next run") {
+		p.report(ReasonScheduled, "runs begin as scheduled")
+	}
+}
+
+// reportUnknownBlocker reports a blocker that needs a person's decision. It returns false if there is none.
+func (p *planner) reportUnknownBlocker(waiting string) bool {
+	for _, run := range p.blockers {
+		if run.Status.Phase == v1alpha1.PhaseUnknown {
+			p.report(ReasonRunUnknown, "%s waits for %s, whose outcome is unknown; its condition has the commands that "+
+				"decide: kubectl describe delegation -n %s %s", waiting, run.Name, run.Namespace, run.Name)
+			return true
+		}
+	}
+	return false
+}
+
+// report sets the conditions by the rules of kstatus: Ready, and Reconciling or Stalled if Ready is False.
+func (p *planner) report(reason, format string, args ...any) {
+	c := metav1.Condition{
+		Type: v1alpha1.ConditionReady, Status: metav1.ConditionFalse, Reason: reason, Message: fmt.Sprintf(format, args...),
+		ObservedGeneration: p.Schedule.Generation, LastTransitionTime: metav1.NewTime(p.Now.Truncate(time.Second)),
+	}
+	obstacle := v1alpha1.ConditionStalled
+	switch reason {
+	case ReasonScheduled, ReasonSuspended, ReasonWaitingForRun:
+		c.Status, obstacle = metav1.ConditionTrue, ""
+	case ReasonRunNotCreated:
+		obstacle = v1alpha1.ConditionReconciling
+	}
+	meta.SetStatusCondition(&p.Status.Conditions, c)
+	for _, kind := range []string{v1alpha1.ConditionReconciling, v1alpha1.ConditionStalled} {
+		if kind == obstacle {
+			c.Type, c.Status = kind, metav1.ConditionTrue
+			meta.SetStatusCondition(&p.Status.Conditions, c)
+		} else {
+			meta.RemoveStatusCondition(&p.Status.Conditions, kind)
+		}
+	}
+}
+
+func (p *planner) warn(reason, format string, args ...any) {
+	p.Events = append(p.Events, outbox.Event{IsWarning: true, Reason: reason, Message: fmt.Sprintf(format, args...)})
+}
+
+func (p *planner) command(verb string) string {
+	return fmt.Sprintf("kubectl %s delegationschedule -n %s %s", verb, p.Schedule.Namespace, p.Schedule.Name)
+}
+
+func (p *planner) patchCommand(field string) string {
+	return p.command("patch") + ` --type=merge -p '{"spec":{` + field + `}}'`
+}
+
+// RunName returns the name of the run for a time, in the form that a CronJob gives its Jobs.
+func RunName(s *v1alpha1.DelegationSchedule, at time.Time) string {
+	return fmt.Sprintf("%s-%d", s.Name, at.Unix()/60)
+}
+
+// timeOf returns the scheduled time in a run's name. For another name it returns the creation time and false.
+func timeOf(s *v1alpha1.DelegationSchedule, run *v1alpha1.Delegation) (time.Time, bool) {
+	minutes, found := strings.CutPrefix(run.Name, s.Name+"-")
+	n, err := strconv.ParseInt(minutes, 10, 64)
+	if !found || err != nil {
+		return run.CreationTimestamp.Time, false
+	}
+	return time.Unix(n*60, 0).UTC(), true
+}
+
+// MessageID returns the messageId of the run for a time. It has no UID and no time zone, so that it is the same in a
+// rebuilt cluster. It begins with the namespace, as shared agents require.
+func MessageID(s *v1alpha1.DelegationSchedule, at time.Time) string {
+	parts := []string{s.Namespace}
+	if q := s.Spec.MessageIDQualifier; q != "" {
+		parts = append(parts, q)
+	}
+	return strings.Join(append(parts, s.Name, at.UTC().Format(idTime)), "/")
+}
+
+// newRun returns the Delegation for a time.
+func newRun(s *v1alpha1.DelegationSchedule, at time.Time) *v1alpha1.Delegation {
+	metadata := s.Spec.Template.Metadata
+	owner := metav1.NewControllerRef(s, v1alpha1.GroupVersion.WithKind("DelegationSchedule"))
+	d := &v1alpha1.Delegation{ObjectMeta: metav1.ObjectMeta{
+		Namespace:       s.Namespace,
+		Name:            RunName(s, at),
+		Labels:          labels.Merge(metadata.Labels, labels.Set{v1alpha1.ScheduleLabel: s.Name}),
+		Annotations:     labels.Merge(metadata.Annotations, labels.Set{v1alpha1.ScheduledTimeAnnotation: formatTime(at)}),
+		OwnerReferences: []metav1.OwnerReference{*owner},
+	}}
+	s.Spec.Template.Spec.DeepCopyInto(&d.Spec)
+	d.Spec.MessageID = MessageID(s, at)
+	return d
+}
+
+// canDelete reports whether a run has ended, its duplicate tasks are canceled, and its deletion hasn't begun.
+func canDelete(d *v1alpha1.Delegation) bool {
+	isOpen := func(t v1alpha1.DuplicateTask) bool { return !t.Canceled }
+	return outbox.IsOver(&d.Status) && !slices.ContainsFunc(d.Status.Duplicates, isOpen) && d.DeletionTimestamp == nil
+}
+
+// sortRuns returns the runs sorted by timeOf.
+func sortRuns(s *v1alpha1.DelegationSchedule, runs []*v1alpha1.Delegation) []*v1alpha1.Delegation {
+	return slices.SortedFunc(slices.Values(runs), func(a, b *v1alpha1.Delegation) int {
+		timeA, _ := timeOf(s, a)
+		timeB, _ := timeOf(s, b)
+		return cmp.Or(timeA.Compare(timeB), cmp.Compare(a.Name, b.Name))
+	})
+}
+
+func maxTime(old *metav1.Time, at time.Time) *metav1.Time {
+	if old != nil && !at.After(old.Time) {
+		return old
+	}
+	return &metav1.Time{Time: at}
+}
+
+func formatTime(at time.Time) string { return at.UTC().Format(time.RFC3339) }

@@ -56,7 +56,7 @@ func (w want) require(t *testing.T, b *builder, p Plan) {
 		}
 	}
 	if w.until != "" && !p.Until.Equal(at(t, w.until)) {
-		t.Errorf("until %s; want %s", stamp(p.Until), w.until)
+		t.Errorf("until %s; want %s", formatTime(p.Until), w.until)
 	}
 	if stalled := meta.IsStatusConditionTrue(p.Status.Conditions, v1alpha1.ConditionStalled); stalled != w.stalled || stalled == (ready.Status == metav1.ConditionTrue) {
 		t.Errorf("stalled %t, ready %s: %s", stalled, ready.Status, ready.Message)

@@ -110,7 +110,7 @@ func TestHistory(t *testing.T) {
 			for _, when := range c.want {
 				want = append(want, b.run(when, done))
 			}
-			if got := b.decide("2026-03-02T07:30Z", all...); names(inOrder(b.s, got.Delete)) != names(want) {
+			if got := b.decide("2026-03-02T07:30Z", all...); names(sortRuns(b.s, got.Delete)) != names(want) {
 				t.Errorf("removes %s; want %s", names(got.Delete), names(want))
 			}
 		})

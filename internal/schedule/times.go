@@ -11,12 +11,8 @@ import (
 	"github.com/robfig/cron/v3"
 )
 
-const (
-	// maxCounted bounds how many times are gone through one by one. More are counted as "more than".
-	maxCounted = 100
-	// granularity of the times: none are closer to each other than a minute.
-	granularity = time.Minute
-)
+// maxCounted limits how many due times are counted one by one.
+const maxCounted = 100
 
 // times are the times of a schedule in a time zone.
 type times struct {
@@ -24,8 +20,7 @@ type times struct {
 	zone *time.Location
 }
 
-// parse reads a schedule in a time zone that is known. It uses the parser of kube-controller-manager's own CronJobs, and
-// only that; what it is known to panic at begins with TZ=, which the API server refuses.
+// parse reads a schedule with the parser of Kubernetes' CronJobs, which panics at some that begin with TZ=.
 func parse(schedule string, zone *time.Location) (t times, err error) {
 	defer func() {
 		if r := recover(); r != nil {
@@ -48,8 +43,8 @@ func (t times) next(after time.Time) time.Time {
 	return t.first(after.Truncate(time.Second).Add(time.Second)).UTC()
 }
 
-// first returns the first time that isn't before another. Between two clock changes it searches with a fixed offset, because the
-// library passes over a day whose midnight is skipped.
+// first returns the first time that isn't before another. Between two clock changes it searches with a fixed offset,
+// because the library passes over a day whose midnight is skipped.
 func (t times) first(from time.Time) time.Time {
 	from = from.In(t.zone)
 	_, offset := from.Zone()
@@ -68,15 +63,15 @@ func (t times) first(from time.Time) time.Time {
 	return following
 }
 
-// due are the times after one and up to another.
+// due summarizes the scheduled times in an interval.
 type due struct {
-	// latest of them, zero where there is none; previous is the one before it.
+	// latest is the last time and previous the one before it; zero if there is none.
 	latest, previous time.Time
-	// count of them, maxCounted+1 for more than that.
+	// count is at most maxCounted+1.
 	count int
 }
 
-// between returns the times that are after one and not after another. However many there are, it looks at a bounded number.
+// between returns the times in (after, now]. Its work is bounded however many there are.
 func (t times) between(after, now time.Time) due {
 	var d due
 	for at := t.next(after); !at.IsZero() && !at.After(now); at = t.next(at) {
@@ -91,10 +86,10 @@ func (t times) between(after, now time.Time) due {
 	return d
 }
 
-// last searches the latest time after one and not after another, where there is at least one.
+// last finds the latest time in (after, now] by bisection. There must be one.
 func (t times) last(after, now time.Time) time.Time {
 	low, high := after, now // one is after low, none is after high
-	for high.Sub(low) >= granularity {
+	for high.Sub(low) >= time.Minute {
 		middle := low.Add(high.Sub(low) / 2)
 		if at := t.next(middle); at.IsZero() || at.After(now) {
 			high = middle

@@ -42,7 +42,7 @@ func TestNext(t *testing.T) {
 				t.Fatal(err)
 			}
 			if got := ts.next(at(t, c.after)); !got.Equal(at(t, c.want)) {
-				t.Errorf("got %s; want %s", stamp(got), c.want)
+				t.Errorf("got %s; want %s", formatTime(got), c.want)
 			}
 		})
 	}
