@@ -12,9 +12,8 @@ import (
 	"github.com/delegation-dev/delegation-operator/test/harness"
 )
 
-// No other test of this package may use leader election: purge refuses if any manager in the cluster holds a lease.
+// This test isn't parallel: purge sees every lease, and -A would release the objects of other tests.
 func TestPurge(t *testing.T) {
-	t.Parallel()
 	s, other := cluster.Space(t), cluster.Space(t)
 	agent := harness.StartAgent(t)
 	manager := s.StartManager("--leader-elect", "--leader-election-namespace", harness.OperatorNamespace)
@@ -60,7 +59,7 @@ func TestPurge(t *testing.T) {
 	purge("", 1, "open twice busy shared", "done released", "idle released", "open kept: task "+open.Status.TaskID,
 		"twice kept: duplicate task t-2", "shared kept: Delegation "+other.Namespace+"/lost uses it", "--force")
 	purge("--force", 0, "", "open released: task "+open.Status.TaskID+" stays at agent "+s.Namespace+"/busy", "busy released\n")
-	purge("-n "+other.Namespace, 1, "", "lost kept: message "+lost.Spec.MessageID)
+	purge("-A --force", 0, "", "lost released: message "+lost.Spec.MessageID)
 	s.AwaitGone(open)
 	s.Kubectl("get", "delegation/twice", "remoteagent/idle", "remoteagent/busy", "remoteagent/shared") // nothing else was deleted
 	if d := s.Get("done"); d.DeletionTimestamp != nil || !slices.Equal(d.Finalizers, []string{"example.com/backup"}) {
