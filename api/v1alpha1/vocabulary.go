@@ -16,6 +16,8 @@ const (
 	DeliveryFinalizer = "a2a.delegation.dev/delivery"
 	// InUseFinalizer keeps a RemoteAgent while Delegations need it, so that their tasks can still be canceled.
 	InUseFinalizer = "a2a.delegation.dev/in-use"
+	// LeaseName is the name of the Lease that the leading manager holds.
+	LeaseName = "delegation-operator.a2a.delegation.dev"
 	// ScheduleLabel of a run is the name of the DelegationSchedule that made it.
 	ScheduleLabel = "a2a.delegation.dev/schedule"
 	// ScheduledTimeAnnotation of a run is the time of the schedule that it was made for, in RFC 3339.
