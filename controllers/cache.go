@@ -23,7 +23,6 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/credential"
-	"github.com/delegation-dev/delegation-operator/internal/metrics"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
 	"github.com/delegation-dev/delegation-operator/internal/streamlist"
 )
@@ -80,8 +79,6 @@ func delegationIndexes() map[string]func(*v1alpha1.Delegation) []string {
 			return present(string(ptr.Deref(metav1.GetControllerOfNoCopy(d), metav1.OwnerReference{}).UID))
 		},
 		byUID: uids,
-
-		metrics.ByDelivery: metrics.Delivery,
 	}
 }
 

@@ -62,7 +62,7 @@ type DelegationReconciler struct {
 	Slots  *Slots
 	Polls  *Polls
 	// Push is where agents push the changes of tasks; nil if nothing takes their pushes.
-	Push *push.Offer
+	Push push.Offer
 	// Tracer is nil without tracing.
 	Tracer *tracing.Tracer
 
@@ -320,7 +320,6 @@ func (r *DelegationReconciler) callAboutTask(ctx context.Context, p *pass, c out
 		}
 	default:
 		result.Exchange = record.Check(p.agent.client.GetTask(ctx, c.TaskID))
-		metrics.CountPoll(p.delegation.AgentKey(), result.Outcome)
 		r.Polls.Polled(p.delegation.UID, result.Started, result.Exchange)
 	}
 }
@@ -335,7 +334,6 @@ func (r *DelegationReconciler) send(ctx context.Context, p *pass, c outbox.Call,
 	d, token, err := r.writeJournal(ctx, read, c.Envelope, result.Attempt)
 	switch {
 	case apierrors.IsConflict(err), apierrors.IsNotFound(err):
-		metrics.JournalConflict(name)
 		return err
 	case err != nil: // the API server may have written it, but this process sends nothing
 		result.Exchange = outbox.Exchange{Outcome: outbox.NotSent, Reason: v1alpha1.ReasonJournalWriteFailed, Detail: agent.CleanLine(err.Error())}
@@ -346,7 +344,7 @@ func (r *DelegationReconciler) send(ctx context.Context, p *pass, c outbox.Call,
 	result.Exchange = r.sendMessage(traced, p, token)
 	end(result.Exchange)
 	r.verifyResponse(ctx, p, c, result)
-	metrics.Attempt(name, d.Namespace, result.Exchange)
+	metrics.CountAttempt(name, result.Outcome)
 	return nil
 }
 
@@ -361,9 +359,11 @@ func (r *DelegationReconciler) writeJournal(
 	if err := outbox.WriteJournal(d, attempt); err != nil {
 		return nil, outbox.Token{}, err
 	}
+	root := r.Tracer.StartTrace(ctx, d)
 	if err := patchWithLock(ctx, r.Client, d, read); err != nil {
 		return nil, outbox.Token{}, err
 	}
+	root.End()
 	token, err := outbox.Fence(d, read.ResourceVersion, attempt)
 	return d, token, err
 }

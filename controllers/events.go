@@ -38,11 +38,10 @@ func (r *DelegationReconciler) announce(p *pass, old *v1alpha1.Delegation, event
 	if p.agent.id != "" {
 		name = d.AgentKey()
 	}
-	if n := len(d.Status.Duplicates) - len(old.Status.Duplicates); n > 0 {
-		metrics.Duplicates(name, n)
+	metrics.CountChanges(name, old, d, now)
+	if changes.IsFinished {
+		r.Tracer.RecordFinish(d)
 	}
-	metrics.Changed(name, d, changes, now)
-	r.Tracer.Changed(d, changes, now)
 	if !changes.HasMoved {
 		return
 	}
@@ -113,7 +112,7 @@ func LimitEvents(to events.EventRecorder, perSecond int) events.EventRecorder {
 
 func (r *limitedRecorder) Eventf(about, related runtime.Object, kind, reason, action, note string, args ...any) {
 	if limit := r.limits[kind]; limit != nil && !limit.Allow() {
-		metrics.EventLeftOut(kind)
+		metrics.DroppedEvents.WithLabelValues(kind).Inc()
 		return
 	}
 	r.EventRecorder.Eventf(about, related, kind, reason, action, note, args...)

@@ -14,7 +14,6 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/agent"
-	"github.com/delegation-dev/delegation-operator/internal/metrics"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
 )
 
@@ -285,7 +284,6 @@ func (p *Polls) forget(uid types.UID) {
 	delete(p.tasks, uid)
 	if delete(a.tasks, uid); len(a.tasks) == 0 {
 		delete(p.agents, t.AgentID)
-		metrics.Streams(t.AgentName.Namespace, t.AgentName.Name, -1)
 	}
 }
 
@@ -314,7 +312,6 @@ func (p *Polls) listChanges(agentID types.UID, a *polledAgent, t TaskToPoll) {
 		}
 		p.Slots.Release(request.Holder)
 	}
-	metrics.Sweep(t.AgentName.Namespace, t.AgentName.Name, string(ex.Outcome))
 
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -322,7 +319,7 @@ func (p *Polls) listChanges(agentID types.UID, a *polledAgent, t TaskToPoll) {
 	if p.agents[agentID] != a {
 		return
 	}
-	p.takeListing(a, t, tasks, ex)
+	p.takeListing(a, tasks, ex)
 	for _, next := range a.tasks {
 		p.planListing(next)
 		break
@@ -343,7 +340,7 @@ func (p *Polls) pollOften(a *polledAgent) {
 }
 
 // takeListing polls the tasks that a listing shows otherwise than they are known.
-func (p *Polls) takeListing(a *polledAgent, t TaskToPoll, tasks []outbox.Task, ex outbox.Exchange) {
+func (p *Polls) takeListing(a *polledAgent, tasks []outbox.Task, ex outbox.Exchange) {
 	worked := a.listsChanges
 	a.listsChanges = ex.Outcome == outbox.Accepted
 	switch {
@@ -359,18 +356,15 @@ func (p *Polls) takeListing(a *polledAgent, t TaskToPoll, tasks []outbox.Task, e
 		listed[tasks[i].ID] = taskMark{tasks[i].State, tasks[i].Timestamp}
 		a.learn(tasks[i].Timestamp)
 	}
-	hints := 0
 	for _, open := range a.tasks {
 		now, isListed := listed[open.ID]
 		if isListed && (now.state != open.seen.state || now.at.Truncate(time.Microsecond).After(open.seen.at)) {
-			hints++
 			p.hint(open)
 		}
 	}
 	if worked && !a.listsChanges {
 		p.pollOften(a)
 	}
-	metrics.Hints(t.AgentName.Namespace, t.AgentName.Name, metrics.SourceSweep, hints)
 }
 
 // wantsStream reports whether a task has a stream. A task that asks only changes by a message, and agents on the Go SDK deny that it exists.
@@ -390,9 +384,6 @@ func (p *Polls) openStream(t *openTask) {
 			return // another Delegation of the task has one, and shares its hints
 		}
 	}
-	if t.streamPause > 0 {
-		metrics.Reconnect(t.AgentName.Namespace, t.AgentName.Name)
-	}
 	p.streams++
 	a.streams++
 	ctx, cancel := context.WithCancel(p.ctx)
@@ -409,9 +400,7 @@ func (p *Polls) stream(ctx context.Context, t *openTask, a *polledAgent, to Task
 			defer p.mu.Unlock()
 			if opened.IsZero() {
 				opened = p.Clock.Now()
-				metrics.Streams(to.AgentName.Namespace, to.AgentName.Name, a.streams)
 			}
-			metrics.Hints(to.AgentName.Namespace, to.AgentName.Name, metrics.SourceStream, 1)
 			p.hint(t)
 		})
 	}
@@ -422,7 +411,6 @@ func (p *Polls) stream(ctx context.Context, t *openTask, a *polledAgent, to Task
 	t.endStream, t.interval = nil, t.minInterval()
 	p.streams--
 	a.streams--
-	metrics.Streams(to.AgentName.Namespace, to.AgentName.Name, a.streams)
 	if !endedItself {
 		if p.tasks[t.UID] == t && p.ctx.Err() == nil {
 			p.Enqueue(t.Name, 0) // the agent is called in another way now
@@ -431,7 +419,6 @@ func (p *Polls) stream(ctx context.Context, t *openTask, a *polledAgent, to Task
 	}
 	p.planStream(t, a, ex, !opened.IsZero() && now.Sub(opened) > t.streamPause)
 	if p.tasks[t.UID] == t { // the task may have changed as the stream ended
-		metrics.Hints(to.AgentName.Namespace, to.AgentName.Name, metrics.SourceStreamEnd, 1)
 		p.hint(t)
 	}
 }

@@ -18,7 +18,6 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/metrics"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
 	"github.com/delegation-dev/delegation-operator/internal/push"
 )
@@ -28,10 +27,10 @@ func (r *DelegationReconciler) offerPush(p *pass) *a2a.PushConfig {
 	if r.Push == nil || !p.agent.pushes || p.agent.client == nil {
 		return nil
 	}
-	return r.Push.Config(p.delegation.UID)
+	return r.Push(p.delegation.UID)
 }
 
-// withPush returns a copy of a message that asks for push notifications. The digest of the message doesn't cover that.
+// withPush returns a copy of a message that asks for push notifications. The digest doesn't cover that.
 func withPush(request *a2a.SendMessageRequest, offer *a2a.PushConfig) *a2a.SendMessageRequest {
 	out, config := *request, a2a.SendMessageConfig{}
 	if request.Config != nil {
@@ -41,7 +40,7 @@ func withPush(request *a2a.SendMessageRequest, offer *a2a.PushConfig) *a2a.SendM
 	return &out
 }
 
-// noteNoPush remembers that an agent refuses push notifications. It is asked again when its RemoteAgent or its card changes.
+// noteNoPush remembers that an agent refuses push notifications, until its RemoteAgent or its card changes.
 func (a *Agents) noteNoPush(p *pass) {
 	a.mu.Lock()
 	if a.noPush == nil {
@@ -51,13 +50,12 @@ func (a *Agents) noteNoPush(p *pass) {
 	a.mu.Unlock()
 	p.agent.pushes = false
 	name := p.delegation.AgentKey()
-	metrics.PushRefused(name)
-	ctrl.Log.Info("the agent refuses push notifications although its card offers them; it is asked again when its RemoteAgent or its card changes",
+	ctrl.Log.Info("the agent refuses push notifications; it is asked again when its RemoteAgent or its card changes",
 		"namespace", name.Namespace, "remoteAgent", name.Name)
 }
 
-// configurePush asks for push notifications of a task that was found by a lookup, and cancels those of a task that has ended. Nothing depends on either:
-// the task is polled anyway.
+// configurePush asks for push notifications of a task that was found by a lookup, and cancels those of a task that
+// has ended. Nothing depends on either: the task is polled anyway.
 func (r *DelegationReconciler) configurePush(ctx context.Context, p *pass, old *v1alpha1.Delegation) {
 	was, is := &old.Status, &p.delegation.Status
 	switch {
@@ -79,11 +77,13 @@ func (r *DelegationReconciler) deletePushConfig(ctx context.Context, p *pass) {
 		return
 	}
 	r.callAboutPush(ctx, p, func(ctx context.Context, offer *a2a.PushConfig) {
-		_ = p.agent.client.DeletePushConfig(ctx, task, offer.ID) // an agent that still pushes learns that the Delegation is finished
+		_ = p.agent.client.DeletePushConfig(ctx, task, offer.ID) // further pushes do no harm
 	})
 }
 
-func (r *DelegationReconciler) callAboutPush(ctx context.Context, p *pass, call func(context.Context, *a2a.PushConfig)) {
+func (r *DelegationReconciler) callAboutPush(
+	ctx context.Context, p *pass, call func(context.Context, *a2a.PushConfig),
+) {
 	offer := r.offerPush(p)
 	if offer == nil || !r.acquireSlot(p, outbox.Call{}) {
 		return
@@ -96,7 +96,7 @@ func (r *DelegationReconciler) callAboutPush(ctx context.Context, p *pass, call 
 	}
 }
 
-// Pushes has the tasks polled that agents push changes of. Every replica takes pushes, and the one that leads polls the tasks.
+// Pushes turns push notifications into polls. Every replica receives pushes, but only the leader polls.
 type Pushes struct {
 	// Client reads from the cache; Live reads from the API server.
 	Client client.Client
@@ -104,35 +104,30 @@ type Pushes struct {
 	Polls  *Polls
 	// Elected is closed when this process leads.
 	Elected <-chan struct{}
-	// Relays limits the annotations that pass pushes on to the leader.
-	Relays *push.Limits
+	// AllowRelay limits the writes that pass pushes on to the leader.
+	AllowRelay push.Limiter
 }
 
 // Trigger implements push.Trigger.
-func (p *Pushes) Trigger(ctx context.Context, uid types.UID, e push.Event) (push.Result, error) {
-	d, err := findByUID(ctx, p.Client, uid)
-	switch {
-	case err != nil:
-		return "", err
-	case d == nil:
-		return "", push.ErrUnknown
-	case needsNoAgent(d):
-		return push.Stale, nil
+func (p *Pushes) Trigger(ctx context.Context, uid types.UID, e push.Event) error {
+	d, err := p.findByUID(ctx, uid)
+	if err != nil || needsNoAgent(d) {
+		return err
 	}
 	select {
 	case <-p.Elected:
 		p.Polls.Hint(uid)
-		return push.Hinted, nil
+		return nil
 	default:
 		return p.relay(ctx, d, e)
 	}
 }
 
-// findByUID returns the Delegation with a UID; nil if there is none.
-func findByUID(ctx context.Context, c client.Reader, uid types.UID) (*v1alpha1.Delegation, error) {
+func (p *Pushes) findByUID(ctx context.Context, uid types.UID) (*v1alpha1.Delegation, error) {
 	for _, field := range []string{byUID, byMessageID} { // it moves from one to the other when it gets its messageId
 		list := &v1alpha1.DelegationList{}
-		if err := c.List(ctx, list, client.MatchingFields{field: string(uid)}, client.UnsafeDisableDeepCopy, client.DisableReadYourWritesConsistency); err != nil {
+		if err := p.Client.List(ctx, list, client.MatchingFields{field: string(uid)},
+			client.UnsafeDisableDeepCopy, client.DisableReadYourWritesConsistency); err != nil {
 			return nil, err
 		}
 		for i := range list.Items {
@@ -141,18 +136,17 @@ func findByUID(ctx context.Context, c client.Reader, uid types.UID) (*v1alpha1.D
 			}
 		}
 	}
-	return nil, nil
+	return nil, push.ErrUnknown
 }
 
-// relay tells the leader through an annotation, if the event says something that the Delegation doesn't.
-func (p *Pushes) relay(ctx context.Context, cached *v1alpha1.Delegation, e push.Event) (push.Result, error) {
+// relay passes an event with news on to the leader, through an annotation.
+func (p *Pushes) relay(ctx context.Context, cached *v1alpha1.Delegation, e push.Event) error {
 	if e.Mark(cached) == "" {
-		return push.Stale, nil
+		return nil
 	}
-	if !p.Relays.Allow(cached.UID) {
-		return "", push.ErrLimited
+	if !p.AllowRelay(cached.UID) {
+		return push.ErrLimited
 	}
-	result := push.Stale
 	// The cache may be behind, and two replicas may get the same push. Then one of the two writes conflicts.
 	err := retry.RetryOnConflict(retry.DefaultBackoff, func() error {
 		d := &v1alpha1.Delegation{}
@@ -165,55 +159,36 @@ func (p *Pushes) relay(ctx context.Context, cached *v1alpha1.Delegation, e push.
 		}
 		hinted := d.DeepCopy()
 		metav1.SetMetaDataAnnotation(&hinted.ObjectMeta, v1alpha1.HintAnnotation, mark)
-		err := patchWithLock(ctx, p.Client, hinted, d)
-		if err == nil {
-			result = push.Relayed
-		}
-		return err
+		return patchWithLock(ctx, p.Client, hinted, d)
 	})
 	if apierrors.IsNotFound(err) {
-		return "", push.ErrUnknown
+		return push.ErrUnknown
 	}
-	return result, err
+	return err
 }
 
-const (
-	// PushKeySecret is the name of the Secret that holds the key of the push tokens. The manager's Role allows to read no other one.
-	PushKeySecret = "delegation-operator-push-key"
-	pushKeyEntry  = "key"
-)
+// PushKeySecret names the Secret with the key of the push tokens. The manager's Role names it too.
+const PushKeySecret = "delegation-operator-push-key"
 
-// PushKey returns the key of the push tokens from its Secret in the operator's namespace, and creates the Secret if it is missing. The Secret is never
-// updated. So if several replicas start concurrently, one creates it, all read the same key, and the tokens stay valid across restarts.
+// PushKey reads the key of the push tokens, and creates its Secret if it is missing. The Secret is never updated. So
+// replicas that start concurrently get the same key, and tokens stay valid across restarts.
 func PushKey(ctx context.Context, c client.Client, namespace string) ([]byte, error) {
-	name := client.ObjectKey{Namespace: namespace, Name: PushKeySecret}
-	secret := &corev1.Secret{}
+	secret := &corev1.Secret{ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: PushKeySecret}}
+	name := client.ObjectKeyFromObject(secret)
 	err := c.Get(ctx, name, secret)
 	if apierrors.IsNotFound(err) {
-		if err := createPushKey(ctx, c, name); err != nil {
-			return nil, err
+		key := make([]byte, push.KeyBytes)
+		_, _ = rand.Read(key) // it never fails
+		err = c.Create(ctx, &corev1.Secret{ObjectMeta: secret.ObjectMeta, Data: map[string][]byte{"key": key}})
+		if client.IgnoreAlreadyExists(err) == nil {
+			err = c.Get(ctx, name, secret)
 		}
-		err = c.Get(ctx, name, secret)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("reading Secret %s with the key of the push tokens, or give the key with --push-key-file: %w", name, err)
+		return nil, fmt.Errorf("can't read or create Secret %s; allow it, or set --push-key-file: %w", name, err)
 	}
-	key := secret.Data[pushKeyEntry]
-	if len(key) < push.KeyBytes {
-		return nil, fmt.Errorf("entry %q of Secret %s: %w: delete the Secret, and a new one is made at the next start", pushKeyEntry, name, push.ErrKey)
+	if len(secret.Data["key"]) < push.KeyBytes {
+		return nil, fmt.Errorf(`entry "key" of Secret %s: %w: delete the Secret and restart`, name, push.ErrKey)
 	}
-	return key, nil
-}
-
-func createPushKey(ctx context.Context, c client.Client, name client.ObjectKey) error {
-	key := make([]byte, push.KeyBytes)
-	if _, err := rand.Read(key); err != nil {
-		return err
-	}
-	secret := &corev1.Secret{Data: map[string][]byte{pushKeyEntry: key}}
-	secret.Namespace, secret.Name = name.Namespace, name.Name
-	if err := c.Create(ctx, secret); err != nil && !apierrors.IsAlreadyExists(err) {
-		return fmt.Errorf("creating Secret %s with the key of the push tokens, or give the key with --push-key-file: %w", name, err)
-	}
-	return nil
+	return secret.Data["key"], nil
 }

@@ -5,8 +5,10 @@ package controllers
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -14,6 +16,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
+	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/push"
@@ -22,7 +25,7 @@ import (
 // newPushes returns the pushes of a replica. The channel is closed when it leads.
 func newPushes(c *cluster) (*Pushes, chan struct{}) {
 	elected, pace := make(chan struct{}), push.Pace{PerSecond: 1, Burst: 100}
-	return &Pushes{Client: c.Client, Live: c.Live, Polls: c.Polls, Elected: elected, Relays: push.NewLimits(pace, pace, time.Now)}, elected
+	return &Pushes{Client: c.Client, Live: c.Live, Polls: c.Polls, Elected: elected, AllowRelay: push.NewLimiter(pace, pace)}, elected
 }
 
 func TestPushes(t *testing.T) {
@@ -35,25 +38,24 @@ func TestPushes(t *testing.T) {
 	c.writeStatusOf(d)
 	c.cached(d) // Trigger doesn't wait for the cache
 	for _, s := range []struct {
-		name   string
-		state  v1alpha1.TaskState
-		second int
-		want   push.Result
+		name      string
+		state     v1alpha1.TaskState
+		second    int
+		isWritten bool
 	}{
-		{"a push of the known state is dropped", v1alpha1.TaskStateWorking, 0, push.Stale},
-		{"a push with news is passed on to the leader", v1alpha1.TaskStateInputRequired, 5, push.Relayed},
-		{"the same push again is dropped", v1alpha1.TaskStateInputRequired, 5, push.Stale},
-		{"an older push is dropped", v1alpha1.TaskStateAuthRequired, 3, push.Stale},
-		{"a push of the end is passed on", v1alpha1.TaskStateCompleted, 9, push.Relayed},
-		{"a push after the end is dropped", v1alpha1.TaskStateWorking, 12, push.Stale},
+		{"a push of the known state is dropped", v1alpha1.TaskStateWorking, 0, false},
+		{"a push with news is passed on to the leader", v1alpha1.TaskStateInputRequired, 5, true},
+		{"the same push again is dropped", v1alpha1.TaskStateInputRequired, 5, false},
+		{"an older push is dropped", v1alpha1.TaskStateAuthRequired, 3, false},
+		{"a push of the end is passed on", v1alpha1.TaskStateCompleted, 9, true},
+		{"a push after the end is dropped", v1alpha1.TaskStateWorking, 12, false},
 	} {
 		t.Run(s.name, func(t *testing.T) {
 			before := c.read(d).ResourceVersion
-			got, err := p.Trigger(t.Context(), d.UID, push.Event{TaskID: "t-1", State: s.state, Timestamp: begin.Add(time.Duration(s.second) * time.Second)})
-			if err != nil || got != s.want {
-				t.Errorf("%s, error %v; want %s", got, err, s.want)
+			if err := p.Trigger(t.Context(), d.UID, push.Event{TaskID: "t-1", State: s.state, Timestamp: begin.Add(time.Duration(s.second) * time.Second)}); err != nil {
+				t.Error(err)
 			}
-			if hasWritten := c.read(d).ResourceVersion != before; hasWritten != (s.want == push.Relayed) {
+			if hasWritten := c.read(d).ResourceVersion != before; hasWritten != s.isWritten {
 				t.Errorf("the Delegation was written: %t", hasWritten)
 			}
 		})
@@ -61,13 +63,13 @@ func TestPushes(t *testing.T) {
 	t.Run("the leader polls the task, and writes nothing", func(t *testing.T) {
 		close(elected)
 		c.Polls.Track(TaskToPoll{Name: types.NamespacedName{Name: d.Name}, UID: d.UID, Updates: v1alpha1.Updates{PollInterval: metav1.Duration{Duration: time.Hour}}})
-		got, err := p.Trigger(t.Context(), d.UID, push.Event{TaskID: "t-1", State: v1alpha1.TaskStateCompleted})
-		if err != nil || got != push.Hinted || (<-c.woken).Name != d.Name {
-			t.Errorf("%s, error %v; want %s", got, err, push.Hinted)
+		err := p.Trigger(t.Context(), d.UID, push.Event{TaskID: "t-1", State: v1alpha1.TaskStateCompleted})
+		if err != nil || (<-c.woken).Name != d.Name {
+			t.Errorf("the task isn't polled: error %v", err)
 		}
 	})
 	t.Run("a push for a Delegation that doesn't exist is refused", func(t *testing.T) {
-		if _, err := p.Trigger(t.Context(), "no-such-uid", push.Event{}); !errors.Is(err, push.ErrUnknown) {
+		if err := p.Trigger(t.Context(), "no-such-uid", push.Event{}); !errors.Is(err, push.ErrUnknown) {
 			t.Errorf("error %v, want %v", err, push.ErrUnknown)
 		}
 	})
@@ -79,26 +81,34 @@ func TestReplicasPassAPushOnOnce(t *testing.T) {
 	d := newDelegation(c.newNamespace(), "")
 	c.create(d)
 	c.cached(d)
-	results := make([]push.Result, 6)
+	counting := &patchCounter{Client: c.admin}
+	p.Client = counting
 	var replicas sync.WaitGroup
-	for i := range results {
+	for range 6 {
 		replicas.Go(func() {
-			var err error
-			if results[i], err = p.Trigger(t.Context(), d.UID, push.Event{TaskID: "t-1", State: v1alpha1.TaskStateCompleted}); err != nil {
+			if err := p.relay(t.Context(), d, push.Event{TaskID: "t-1", State: v1alpha1.TaskStateCompleted}); err != nil {
 				t.Error(err)
 			}
 		})
 	}
 	replicas.Wait()
-	relayed := 0
-	for _, result := range results {
-		if result == push.Relayed {
-			relayed++
-		}
+	if n := counting.accepted.Load(); n != 1 {
+		t.Errorf("%d writes for one push", n)
 	}
-	if relayed != 1 {
-		t.Errorf("%d writes for one push: %v", relayed, results)
+}
+
+// patchCounter counts the patches that the API server accepts.
+type patchCounter struct {
+	client.Client
+	accepted atomic.Int32
+}
+
+func (c *patchCounter) Patch(ctx context.Context, o client.Object, patch client.Patch, opts ...client.PatchOption) error {
+	err := c.Client.Patch(ctx, o, patch, opts...)
+	if err == nil {
+		c.accepted.Add(1)
 	}
+	return err
 }
 
 func TestPushKey(t *testing.T) {

@@ -10,8 +10,8 @@ const (
 	// HintAnnotation says that a Delegation's task may have changed: a replica of the operator that was told so by the agent
 	// and does not follow the task writes it for the one that does. Each new value has the task looked at once.
 	HintAnnotation = "a2a.delegation.dev/hint"
-	// TraceparentAnnotation is the W3C traceparent of whoever created a Delegation: the operator's spans go into that trace. It
-	// is read where the operator traces, and never written by it.
+	// TraceparentAnnotation is the W3C traceparent of a Delegation's spans. Its creator may set it. Otherwise an
+	// operator that traces writes it together with the journal.
 	TraceparentAnnotation = "a2a.delegation.dev/traceparent"
 	// DeliveryFinalizer holds a Delegation until the operator has settled what it may have started at the agent.
 	DeliveryFinalizer = "a2a.delegation.dev/delivery"

@@ -4,23 +4,31 @@
 package main
 
 import (
-	"cmp"
 	"context"
-	"flag"
+	"errors"
+	"fmt"
+	"net/http"
 	"os"
-	"strings"
+	"sync"
 	"time"
 
 	"github.com/google/uuid"
+	authenticationv1 "k8s.io/api/authentication/v1"
+	authorizationv1 "k8s.io/api/authorization/v1"
+	"k8s.io/apimachinery/pkg/api/meta"
+	"k8s.io/apimachinery/pkg/runtime/schema"
+	utilruntime "k8s.io/apimachinery/pkg/util/runtime"
+	"k8s.io/apimachinery/pkg/util/wait"
+	"k8s.io/client-go/kubernetes/scheme"
 	"k8s.io/client-go/rest"
 	"k8s.io/utils/clock"
-	"k8s.io/utils/ptr"
 	ctrl "sigs.k8s.io/controller-runtime"
 	"sigs.k8s.io/controller-runtime/pkg/client"
+	"sigs.k8s.io/controller-runtime/pkg/client/apiutil"
 	"sigs.k8s.io/controller-runtime/pkg/healthz"
 	"sigs.k8s.io/controller-runtime/pkg/manager"
-	ctrlmetrics "sigs.k8s.io/controller-runtime/pkg/metrics"
 
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/controllers"
 	"github.com/delegation-dev/delegation-operator/internal/credential"
 	"github.com/delegation-dev/delegation-operator/internal/egress"
@@ -29,153 +37,149 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/tracing"
 )
 
-type options struct {
-	leaderElect          bool
-	leaderElectNamespace string
-	namespaces           string
-	metrics              metricsOptions
-	probes               string
-	pprof                string
-	maxStreams           int
-	eventQPS             int
-	push                 pushOptions
-	egress               egress.Config
-	tracing              tracing.Config
-}
+// startTimeout bounds the requests before the manager starts. The API server may be starting too.
+const startTimeout = 30 * time.Second
 
-func (o *options) bind(f *flag.FlagSet) {
-	f.BoolVar(&o.leaderElect, "leader-elect", false, "Let one of several replicas do the work. Safety does not depend on it.")
-	f.StringVar(&o.leaderElectNamespace, "leader-election-namespace", "", "Namespace of the lease; the manager's own when empty, which needs a pod.")
-	f.StringVar(&o.namespaces, "namespaces", "", "Namespaces to work in, separated by commas; all when empty.")
-	o.metrics.bind(f)
-	f.StringVar(&o.probes, "health-probe-bind-address", ":8081", "Address of /healthz and /readyz; 0 for none.")
-	f.StringVar(&o.pprof, "pprof-bind-address", "", "Address of Go's profiles at /debug/pprof/, such as 127.0.0.1:6060; none when empty. "+
-		"Nobody is asked who they are: a profile has what is in memory, so let only the own machine reach it.")
-	o.push.bind(f)
-	bindEgress(f, &o.egress)
-	bindTracing(f, &o.tracing)
-	f.IntVar(&o.eventQPS, "event-qps", 10, "Events that are written in a second, on average, of each type, Normal and Warning; what is left out beyond it is in the objects' status.")
-	f.IntVar(&o.maxStreams, "max-streams", 1000, "How many streams of task updates may be open concurrently, to all agents; 0 for none. Tasks without a stream are polled more often.")
-}
-
-func newManager(cfg *rest.Config, o *options) (manager.Manager, error) {
-	// The API server's own priority and fairness decides what is too much; a limit in the client only adds latency.
-	cfg.QPS = -1
-	streamlist.Wrap(cfg)
-	metrics, err := o.metrics.server()
+func newManager(o *options, tracer *tracing.Tracer) (manager.Manager, error) {
+	cfg, err := ctrl.GetConfig()
 	if err != nil {
 		return nil, err
 	}
+	// The API server's own priority and fairness decides what is too much; a limit in the client only adds latency.
+	cfg.QPS = -1
+	streamlist.Wrap(cfg)
+	metricsServer, err := o.metrics.server()
+	if err != nil {
+		return nil, err
+	}
+	utilruntime.Must(v1alpha1.AddToScheme(scheme.Scheme))
+	gauges := &metrics.Collector{}
+	readOwnWrites := &client.CacheOptions{EnableReadYourWritesConsistency: new(true)}
 	mgr, err := ctrl.NewManager(cfg, ctrl.Options{
-		Scheme:                        scheme(),
-		MapperProvider:                newKinds,
-		Cache:                         controllers.CacheOptions(o.namespaceList()),
-		Client:                        client.Options{Cache: &client.CacheOptions{EnableReadYourWritesConsistency: ptr.To(true)}},
-		Metrics:                       metrics,
+		MapperProvider:                newCachingMapper,
+		Cache:                         gauges.WrapCache(controllers.CacheOptions(o.namespaceList())),
+		Client:                        client.Options{Cache: readOwnWrites},
+		Metrics:                       metricsServer,
 		HealthProbeBindAddress:        o.probes,
 		PprofBindAddress:              o.pprof,
 		LeaderElection:                o.leaderElect,
 		LeaderElectionID:              "delegation-operator.a2a.delegation.dev",
 		LeaderElectionNamespace:       o.leaderElectNamespace,
 		LeaderElectionReleaseOnCancel: true,
-		GracefulShutdownTimeout:       ptr.To(controllers.WriteShutdownTimeout + tracing.ShutdownTimeout + 2*time.Second),
+		GracefulShutdownTimeout:       new(controllers.WriteShutdownTimeout + 2*time.Second),
 	})
 	if err != nil {
 		return nil, err
 	}
-	if err := mgr.AddHealthzCheck("ping", healthz.Ping); err != nil {
-		return nil, err
-	}
-	if err := mgr.AddReadyzCheck("ping", healthz.Ping); err != nil {
-		return nil, err
-	}
-	return mgr, register(mgr, o)
-}
-
-// namespaceList returns the namespaces to work in; none for all.
-func (o *options) namespaceList() []string {
-	return strings.FieldsFunc(o.namespaces, func(r rune) bool { return r == ',' || r == ' ' })
+	return mgr, register(mgr, o, gauges, tracer)
 }
 
 // register wires the parts together.
-func register(mgr manager.Manager, o *options) error {
+func register(mgr manager.Manager, o *options, gauges *metrics.Collector, tracer *tracing.Tracer) error {
+	ctx, cancel := context.WithTimeout(context.Background(), startTimeout)
+	defer cancel()
 	policy, err := egress.New(o.egress)
 	if err != nil {
 		return err
 	}
 	wall := clock.RealClock{}
-	// This client reads past the cache, so that no Secret is held in it. Tokens and reviews are no objects.
-	direct, err := client.New(mgr.GetConfig(), client.Options{HTTPClient: mgr.GetHTTPClient(), Scheme: mgr.GetScheme(), Mapper: mgr.GetRESTMapper()})
+	cached, live := mgr.GetClient(), mgr.GetAPIReader()
+	// This client bypasses the cache, which must hold no Secret.
+	direct, err := client.New(mgr.GetConfig(),
+		client.Options{HTTPClient: mgr.GetHTTPClient(), Mapper: mgr.GetRESTMapper()})
 	if err != nil {
 		return err
 	}
-	offer, tokens, err := o.push.prepare(direct, cmp.Or(o.push.keyNamespace, o.leaderElectNamespace))
-	if err != nil {
-		return err
+	var own access
+	if wait.PollUntilContextCancel(ctx, time.Second, true, func(ctx context.Context) (bool, error) {
+		own, err = reviewAccess(ctx, direct, o.namespaceList())
+		return err == nil, nil
+	}) != nil {
+		return fmt.Errorf("asking the API server for the manager's own rights: %w", err)
 	}
-	own, err := learn(context.Background(), direct, o.namespaceList())
-	if err != nil {
-		return err
-	}
-	if !own.watchesSecrets {
-		ctrl.Log.Info("Secrets are not watched, since the operator may not list them: it reads those that it waits for once a minute", "user", own.user)
-	}
-	name := self()
-	o.tracing.Instance = name
-	tracer, err := tracing.New(context.Background(), o.tracing, ctrl.Log.WithName("tracing"))
-	if err != nil {
-		return err
+	if !own.canWatchSecrets {
+		ctrl.Log.Info("Secrets are not watched, since the operator may not list them: "+
+			"it reads those that it waits for once a minute", "user", own.user)
 	}
 	slots := controllers.NewSlots()
+	gauges.CountCalls = slots.CountCalls
 	polls := &controllers.Polls{Clock: wall, Slots: slots, MaxStreams: o.maxStreams}
+	offer, err := o.addPushServer(ctx, mgr, direct, polls)
+	if err != nil {
+		return err
+	}
 	agents := &controllers.Agents{
-		Client: mgr.GetClient(), Live: mgr.GetAPIReader(), Egress: policy, Slots: slots, Namespaces: o.namespaceList(), UnwatchedSecrets: !own.watchesSecrets,
-		Credentials: &credential.Keeper{Live: mgr.GetAPIReader(), Cluster: direct, Clock: wall, DialContext: policy.DialContext, Operator: own.user},
+		Client: cached, Live: live, Egress: policy, Slots: slots,
+		Namespaces: o.namespaceList(), UnwatchedSecrets: !own.canWatchSecrets,
+		Credentials: &credential.Keeper{
+			Live: live, Cluster: direct, Clock: wall, DialContext: policy.DialContext, Operator: own.user,
+		},
 	}
 	recorder := controllers.LimitEvents(mgr.GetEventRecorder("delegation-operator"), o.eventQPS)
-	for _, reconciler := range []interface{ SetupWithManager(ctrl.Manager) error }{
-		&controllers.DelegationReconciler{
-			Client: mgr.GetClient(), Live: mgr.GetAPIReader(), Recorder: recorder, Clock: wall, Self: name, Agents: agents, Slots: slots, Polls: polls,
-			Push: offer, Tracer: tracer,
-		},
-		&controllers.RemoteAgentReconciler{Client: mgr.GetClient(), Clock: wall, Agents: agents},
-		&controllers.ScheduleReconciler{Client: mgr.GetClient(), Live: mgr.GetAPIReader(), Recorder: recorder, Clock: wall},
-	} {
-		if err := reconciler.SetupWithManager(mgr); err != nil {
-			return err
-		}
+	host, _ := os.Hostname() // only for people; the UUID makes each start another holder of attempts
+	delegations := &controllers.DelegationReconciler{
+		Client: cached, Live: live, Recorder: recorder, Clock: wall, Self: host + "_" + uuid.NewString(),
+		Agents: agents, Slots: slots, Polls: polls, Push: offer, Tracer: tracer,
 	}
-	if tokens != nil {
-		if err := o.push.serve(mgr, tokens, polls); err != nil {
-			return err
-		}
-	}
-	state := &metrics.State{Client: mgr.GetClient(), Delegations: metrics.Informed(mgr.GetCache()), CountCalls: slots.CountCalls, Registry: ctrlmetrics.Registry}
-	for _, runnable := range []manager.Runnable{manager.RunnableFunc(polls.Start), state, tracerShutdown{tracer}} {
-		if err := mgr.Add(runnable); err != nil {
-			return err
-		}
-	}
-	return nil
+	remoteAgents := &controllers.RemoteAgentReconciler{Client: cached, Clock: wall, Agents: agents}
+	schedules := &controllers.ScheduleReconciler{Client: cached, Live: live, Recorder: recorder, Clock: wall}
+	return errors.Join(
+		delegations.SetupWithManager(mgr), remoteAgents.SetupWithManager(mgr), schedules.SetupWithManager(mgr),
+		mgr.Add(polls), mgr.Add(gauges), mgr.AddHealthzCheck("ping", healthz.Ping), mgr.AddReadyzCheck("ping", healthz.Ping))
 }
 
-// self names this process. The pod's name is for people; the random part makes every start another holder.
-func self() string {
-	host, err := os.Hostname()
-	if err != nil {
-		host = "manager"
-	}
-	return host + "_" + uuid.NewString()
+// access is who the manager is and what it may do. Rights that are granted later take effect at the next start.
+type access struct {
+	user            string
+	canWatchSecrets bool
 }
 
-// tracerShutdown sends the last spans when the manager stops.
-type tracerShutdown struct{ tracer *tracing.Tracer }
-
-// Start implements manager.Runnable.
-func (t tracerShutdown) Start(ctx context.Context) error {
-	<-ctx.Done()
-	if err := t.tracer.Shutdown(context.WithoutCancel(ctx)); err != nil {
-		ctrl.Log.V(1).Info("the collector did not take the last spans", "error", err.Error())
+func reviewAccess(ctx context.Context, c client.Client, namespaces []string) (access, error) {
+	who := &authenticationv1.SelfSubjectReview{}
+	if err := c.Create(ctx, who); err != nil {
+		return access{}, err
 	}
-	return nil
+	if len(namespaces) == 0 {
+		namespaces = []string{""}
+	}
+	own := access{user: who.Status.UserInfo.Username, canWatchSecrets: true}
+	for _, namespace := range namespaces {
+		for _, verb := range []string{"get", "list", "watch"} {
+			may := &authorizationv1.SelfSubjectAccessReview{Spec: authorizationv1.SelfSubjectAccessReviewSpec{
+				ResourceAttributes: &authorizationv1.ResourceAttributes{Namespace: namespace, Verb: verb, Resource: "secrets"},
+			}}
+			if err := c.Create(ctx, may); err != nil {
+				return access{}, err
+			}
+			own.canWatchSecrets = own.canWatchSecrets && may.Status.Allowed
+		}
+	}
+	return own, nil
+}
+
+// cachingMapper remembers REST mappings. With --namespaces each list of the cache asks for one, which took a tenth of
+// the manager's time.
+type cachingMapper struct {
+	meta.RESTMapper
+	mappings sync.Map
+}
+
+func newCachingMapper(config *rest.Config, client *http.Client) (meta.RESTMapper, error) {
+	mapper, err := apiutil.NewDynamicRESTMapper(config, client)
+	return &cachingMapper{RESTMapper: mapper}, err
+}
+
+func (m *cachingMapper) RESTMapping(of schema.GroupKind, versions ...string) (*meta.RESTMapping, error) {
+	if len(versions) != 1 {
+		return m.RESTMapper.RESTMapping(of, versions...)
+	}
+	kind := of.WithVersion(versions[0])
+	if mapping, ok := m.mappings.Load(kind); ok {
+		return mapping.(*meta.RESTMapping), nil
+	}
+	mapping, err := m.RESTMapper.RESTMapping(of, versions...)
+	if err == nil {
+		m.mappings.Store(kind, mapping)
+	}
+	return mapping, err
 }

@@ -4,14 +4,15 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"flag"
 	"fmt"
 	"os"
 	"strings"
-	"time"
 
+	"github.com/prometheus/client_golang/prometheus/promhttp"
 	ctrl "sigs.k8s.io/controller-runtime"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 	"sigs.k8s.io/controller-runtime/pkg/manager"
@@ -21,89 +22,60 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/push"
 )
 
-const (
-	// keyTimeout bounds the reading of the push key.
-	keyTimeout = 30 * time.Second
-	// podNamespaceFile holds the namespace of the pod that the process runs in.
-	podNamespaceFile = "/var/run/secrets/kubernetes.io/serviceaccount/namespace"
-)
-
-// pushOptions say how push notifications come in; the zero value takes none.
-type pushOptions struct {
-	address      string
-	url          string
-	certDir      string
-	keyFile      string
-	keyNamespace string
-}
+type pushOptions struct{ address, url, certDir, keyFile, keyNamespace string }
 
 func (o *pushOptions) bind(f *flag.FlagSet) {
-	f.StringVar(&o.address, "push-bind-address", "0", "Address to take agents' push notifications at, such as :8444; 0 for none. Every replica takes them.")
-	f.StringVar(&o.url, "push-url", "", "Base URL by which agents reach --push-bind-address, such as https://push.example.com/a2a.")
-	f.StringVar(&o.certDir, "push-cert-dir", "", "Directory with tls.crt and tls.key for --push-bind-address, read again when they change; plain HTTP when empty, for where TLS ends before it.")
-	f.StringVar(&o.keyFile, "push-key-file", "", "File with the key of the push tokens, 32 bytes or more, the same for all replicas; "+
-		"when empty, the Secret "+controllers.PushKeySecret+", which is made where it is missing.")
-	f.StringVar(&o.keyNamespace, "push-key-namespace", "", "Namespace of that Secret; --leader-election-namespace when empty, or else the manager's own, which needs a pod.")
+	f.StringVar(&o.address, "push-bind-address", "0", "Address for push notifications, such as :8444; 0 for none.")
+	f.StringVar(&o.url, "push-url", "", "URL of --push-bind-address for agents, such as https://push.example.com/a2a.")
+	f.StringVar(&o.certDir, "push-cert-dir", "",
+		"Directory with tls.crt and tls.key for --push-bind-address, reloaded when they change; plain HTTP if empty.")
+	f.StringVar(&o.keyFile, "push-key-file", "", "File with the key of the push tokens: at least 32 bytes, the same "+
+		"for all replicas. If empty, the manager reads or creates the Secret "+controllers.PushKeySecret+".")
+	f.StringVar(&o.keyNamespace, "push-key-namespace", "",
+		"Namespace of the Secret with the push key. If empty, --leader-election-namespace, or else the pod's.")
 }
 
-func (o *pushOptions) on() bool { return o.address != "" && o.address != "0" }
-
-// prepare checks the flags and reads the key. It returns what agents are told and the tokens that they send back; nil if pushes
-// aren't taken.
-func (o *pushOptions) prepare(c client.Client, namespace string) (*push.Offer, *push.Tokens, error) {
-	switch {
-	case !o.on() && o.url != "":
-		return nil, nil, errors.New("--push-url is set and nothing listens: set --push-bind-address too, such as :8444")
-	case !o.on():
-		return nil, nil, nil
-	case o.url == "":
-		return nil, nil, errors.New("--push-bind-address is set and agents are told no URL: set --push-url too, such as https://push.example.com/a2a")
+// addPushServer adds the receiver of push notifications to the manager. It returns nil if pushes are off.
+func (o *options) addPushServer(
+	ctx context.Context, mgr manager.Manager, direct client.Client, polls *controllers.Polls,
+) (push.Offer, error) {
+	switch hasAddress, hasURL := o.push.address != "" && o.push.address != "0", o.push.url != ""; {
+	case hasAddress != hasURL:
+		return nil, errors.New("set both --push-bind-address and --push-url, such as :8444 and https://push.example.com/a2a")
+	case !hasAddress:
+		return nil, nil
 	}
-	key, err := o.key(c, namespace)
+	key, err := o.readPushKey(ctx, direct)
 	if err != nil {
-		return nil, nil, err
+		return nil, fmt.Errorf("reading the push key from --push-key-file or its Secret: %w", err)
 	}
 	tokens, err := push.NewTokens(key)
 	if err != nil {
-		return nil, nil, fmt.Errorf("--push-key-file %s: %w", o.keyFile, err)
+		return nil, fmt.Errorf("--push-key-file %s: %w", o.push.keyFile, err)
 	}
-	offer, err := push.NewOffer(o.url, tokens)
+	offer, err := push.NewOffer(o.push.url, tokens)
 	if err != nil {
-		return nil, nil, fmt.Errorf("--push-url: %w", err)
+		return nil, fmt.Errorf("--push-url: %w", err)
 	}
-	return offer, tokens, nil
-}
-
-func (o *pushOptions) key(c client.Client, namespace string) ([]byte, error) {
-	if o.keyFile != "" {
-		key, err := os.ReadFile(o.keyFile)
-		if err != nil {
-			return nil, fmt.Errorf("--push-key-file: %w", err)
-		}
-		return key, nil
-	}
-	if namespace == "" {
-		own, err := os.ReadFile(podNamespaceFile)
-		if err != nil {
-			return nil, errors.New("the namespace of the Secret with the push key is not known outside a pod: set --push-key-namespace, or give the key with --push-key-file")
-		}
-		namespace = strings.TrimSpace(string(own))
-	}
-	ctx, cancel := context.WithTimeout(context.Background(), keyTimeout)
-	defer cancel()
-	return controllers.PushKey(ctx, c, namespace)
-}
-
-// serve adds the receiver to the manager.
-func (o *pushOptions) serve(mgr manager.Manager, tokens *push.Tokens, polls *controllers.Polls) error {
 	pushes := &controllers.Pushes{
 		Client: mgr.GetClient(), Live: mgr.GetAPIReader(), Polls: polls, Elected: mgr.Elected(),
-		Relays: push.NewLimits(push.RelayPerDelegation, push.RelayInAll, time.Now),
+		AllowRelay: push.NewLimiter(push.Pace{PerSecond: 1, Burst: 5}, push.Pace{PerSecond: 50, Burst: 200}),
 	}
-	limits := push.NewLimits(push.PerDelegation, push.InAll, time.Now)
-	count := func(r push.Result) { metrics.Push(string(r)) }
-	return mgr.Add(&push.Server{
-		Address: o.address, CertDir: o.certDir, Log: ctrl.Log.WithName("push"),
-		Handler: push.NewReceiver(tokens, limits, pushes.Trigger, count),
+	allow := push.NewLimiter(push.Pace{PerSecond: 20, Burst: 40}, push.Pace{PerSecond: 1000, Burst: 2000})
+	return offer, mgr.Add(&push.Server{
+		Address: o.push.address, CertDir: o.push.certDir, Log: ctrl.Log.WithName("push"),
+		Handler: promhttp.InstrumentHandlerCounter(metrics.Pushes, push.NewReceiver(tokens, allow, pushes.Trigger)),
 	})
+}
+
+func (o *options) readPushKey(ctx context.Context, c client.Client) ([]byte, error) {
+	if o.push.keyFile != "" {
+		return os.ReadFile(o.push.keyFile)
+	}
+	ofPod, _ := os.ReadFile("/var/run/secrets/kubernetes.io/serviceaccount/namespace") // missing outside a pod
+	namespace := cmp.Or(o.push.keyNamespace, o.leaderElectNamespace, strings.TrimSpace(string(ofPod)))
+	if namespace == "" {
+		return nil, errors.New("the manager runs outside a pod: set --push-key-namespace or --push-key-file")
+	}
+	return controllers.PushKey(ctx, c, namespace)
 }

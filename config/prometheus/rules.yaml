@@ -52,15 +52,45 @@ spec:
       annotations:
         summary: The client certificate of RemoteAgent {{ $labels.namespace }}/{{ $labels.agent }} ends in {{ $value | humanizeDuration }}
         runbook_url: https://github.com/delegation-dev/delegation-operator/blob/main/docs/troubleshooting.md#alert-clientcertificateexpires
+    - alert: QuestionUnanswered
+      expr: time() - min by (namespace, agent, client) (a2a_delegation_oldest_question_timestamp_seconds) > 4 * 3600
+      labels:
+        severity: warning
+      annotations:
+        summary: A question of agent {{ $labels.namespace }}/{{ $labels.agent }} in {{ $labels.client }} has been open for {{ $value | humanizeDuration }}
+        runbook_url: https://github.com/delegation-dev/delegation-operator/blob/main/docs/troubleshooting.md#alert-questionunanswered
+    # A counter's series begins at 1, which increase() misses. So the next three alerts also fire for a new series.
+    - alert: ScheduledRunFailed
+      expr: |
+        sum by (namespace, agent, client) (
+          a2a_delegation_finished_total{scheduled="true",phase=~"Failed|Rejected|Undelivered"}
+            unless last_over_time(a2a_delegation_finished_total[1d] offset 1h)
+          or increase(a2a_delegation_finished_total{scheduled="true",phase=~"Failed|Rejected|Undelivered"}[1h])
+        ) > 0
+      labels:
+        severity: warning
+      annotations:
+        summary: A run of a DelegationSchedule in {{ $labels.client }} failed within the last hour
+        runbook_url: https://github.com/delegation-dev/delegation-operator/blob/main/docs/troubleshooting.md#alert-scheduledrunfailed
     - alert: DuplicateTasks
-      expr: sum by (namespace, agent) (increase(a2a_delegation_duplicate_tasks_total[1h])) > 0
+      expr: |
+        sum by (namespace, agent) (
+          a2a_delegation_duplicate_tasks_total
+            unless last_over_time(a2a_delegation_duplicate_tasks_total[1d] offset 1h)
+          or increase(a2a_delegation_duplicate_tasks_total[1h])
+        ) > 0
       labels:
         severity: warning
       annotations:
         summary: Agent {{ $labels.namespace }}/{{ $labels.agent }} made several tasks of one message although it promised to deduplicate
         runbook_url: https://github.com/delegation-dev/delegation-operator/blob/main/docs/troubleshooting.md#alert-duplicatetasks
     - alert: DigestMismatch
-      expr: sum by (namespace, agent) (increase(a2a_delegation_digest_mismatches_total[1h])) > 0
+      expr: |
+        sum by (namespace, agent) (
+          a2a_delegation_digest_mismatches_total
+            unless last_over_time(a2a_delegation_digest_mismatches_total[1d] offset 1h)
+          or increase(a2a_delegation_digest_mismatches_total[1h])
+        ) > 0
       labels:
         severity: warning
       annotations:

@@ -1,185 +1,230 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
-// Package metrics counts what the operator's users watch for. Agents are labelled by namespace and name: both are chosen
-// in the cluster, so that no caller from outside can make up labels. A RemoteAgent that is not there has none: Delegations
-// could name as many as they like. What was counted for one that is deleted goes with it.
+// Package metrics has the manager's Prometheus metrics; see docs/metrics.md. The labels namespace and agent name a
+// RemoteAgent. They are empty if it doesn't exist, since Delegations could make up any number of names.
 package metrics
 
 import (
+	"cmp"
+	"context"
+	"strconv"
+	"sync"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promauto"
+	"k8s.io/apimachinery/pkg/api/meta"
+	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/types"
+	toolscache "k8s.io/client-go/tools/cache"
+	"sigs.k8s.io/controller-runtime/pkg/cache"
 	"sigs.k8s.io/controller-runtime/pkg/metrics"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
 )
 
-// agent are the labels of a RemoteAgent.
-var agent = []string{"namespace", "agent"}
-
-// lasting are the buckets for what takes between a second, which is how exact a creationTimestamp is, and three days, which
-// is how long a message may be undelivered.
-var lasting = []float64{1, 2, 5, 10, 30, 60, 120, 300, 600, 1800, 3600, 7200, 14400, 43200, 86400, 259200}
-
-var (
-	attempts     = counter("attempts", "Attempts to deliver a message, by what they proved.", "outcome")
-	conflicts    = counter("journal_conflicts", "Attempts that were not made, since the object had changed when they were to be journalled.")
-	delivered    = histogram("delivery", "Time from the creation of a Delegation until the agent was known to have its message.")
-	duplicates   = counter("duplicate_tasks", "Further tasks that an agent made of one message although it promised to deduplicate.")
-	duration     = histogram("completion", "Time from the creation of a Delegation until nothing more was to come.")
-	eventsLeft   = prometheus.NewCounterVec(prometheus.CounterOpts{Name: prefix + "events_left_out_total", Help: "Events beyond --event-qps, which were not written."}, []string{"type"})
-	expiries     = gauge("client_certificate_expiry_timestamp_seconds", "When the client certificate of a RemoteAgent ends.")
-	finished     = counter("finished", "Delegations to which nothing more happens, by their last phase.", "phase")
-	hints        = counter("hints", "Hints that a task may have changed, by where they came from.", "source")
-	looks        = counter("looks", "Looks at a single task (GetTask) that was followed, by what they proved.", "outcome")
-	mismatches   = counter("digest_mismatches", "Messages that the agent refused because it knows their messageId with another body.")
-	pushRefusals = counter("push_refusals", "Agents that refused to send push notifications although their card says that they do.")
-	pushes       = prometheus.NewCounterVec(prometheus.CounterOpts{Name: prefix + "pushes_total", Help: "Push notifications that came in, by what became of them."}, []string{"result"})
-	reconnects   = counter("stream_reconnects", "Streams that were opened again for the same task, or tried to be.")
-	recoveries   = counter("recoveries", "Delegations whose first answer was lost and whose task was found, by how.", "by")
-	streams      = gauge("streams", "Streams on which agents tell of changes to their tasks, open now.")
-	sweeps       = counter("sweeps", "Listings of an agent's changed tasks, by what they were good for.", "result")
-	unknown      = counter("unknown", "Delegations whose outcome became Unknown.")
-	unsupported  = counter("unsupported_operations", "Messages that the agent refused because their task is done, by the namespace of their Delegation.", "client")
-)
-
-// all is what this process counts.
-var all = []prometheus.Collector{
-	attempts, conflicts, delivered, duplicates, duration, eventsLeft, expiries, finished, hints, looks, mismatches, pushRefusals, pushes,
-	reconnects, recoveries, streams, sweeps, unknown, unsupported,
-}
-
 const prefix = "a2a_delegation_"
 
-func counter(name, help string, more ...string) *prometheus.CounterVec {
-	return prometheus.NewCounterVec(prometheus.CounterOpts{Name: prefix + name + "_total", Help: help}, labels(more...))
-}
+var factory = promauto.With(metrics.Registry)
 
-func gauge(name, help string) *prometheus.GaugeVec {
-	return prometheus.NewGaugeVec(prometheus.GaugeOpts{Name: prefix + name, Help: help}, labels())
-}
+// These metrics are updated when something happens.
+var (
+	Pushes        = newCounter("pushes_total", "Push notifications received, by HTTP status.", "code")
+	DroppedEvents = newCounter("events_dropped_total", "Events that exceeded --event-qps.", "type")
 
-// histogram has the buckets of old, and those of native histograms where they are scraped.
-func histogram(name, help string) *prometheus.HistogramVec {
-	return prometheus.NewHistogramVec(prometheus.HistogramOpts{
-		Name: prefix + name + "_duration_seconds", Help: help, Buckets: lasting,
-		NativeHistogramBucketFactor: 1.1, NativeHistogramMaxBucketNumber: 100, NativeHistogramMinResetDuration: time.Hour,
-	}, labels())
-}
-
-// labels are those of an agent, and more.
-func labels(more ...string) []string { return append(append([]string{}, agent...), more...) }
-
-// Source is where a hint came from.
-type Source string
-
-// The sources of hints.
-const (
-	// SourceStream: an event on a stream, or its begin.
-	SourceStream Source = "Stream"
-	// SourceStreamEnd: the end of a stream.
-	SourceStreamEnd Source = "StreamEnd"
-	// SourceSweep: a listing of what changed.
-	SourceSweep Source = "Sweep"
+	attempts   = newCounter("attempts_total", "Attempts to deliver a message.", withAgent("outcome")...)
+	finished   = newCounter("finished_total", "Delegations that finished.", withAgent("client", "phase", "scheduled")...)
+	duplicates = newCounter("duplicate_tasks_total", "Extra tasks that an agent made of one message.", withAgent()...)
+	mismatches = newCounter("digest_mismatches_total", "Messages refused for a reused messageId.", withAgent()...)
+	delivery   = factory.NewHistogramVec(prometheus.HistogramOpts{
+		Name: prefix + "delivery_duration_seconds", Help: "Time from a Delegation's creation to its acceptance.",
+		Buckets: []float64{1, 2, 5, 10, 30, 60, 120, 300, 600, 1800, 3600, 7200, 14400, 43200, 86400, 259200},
+	}, withAgent())
+	expiry = factory.NewGaugeVec(prometheus.GaugeOpts{
+		Name: prefix + "client_certificate_expiry_timestamp_seconds", Help: "Expiry of the client certificate.",
+	}, withAgent())
 )
 
-func init() { metrics.Registry.MustRegister(all...) }
+// These gauges are computed at each scrape.
+var (
+	ready       = newDesc("agent_ready", "1 if the RemoteAgent is Ready, else 0.")
+	queued      = newDesc("calls_queued", "Calls that wait for a slot at the agent.")
+	delegations = newDesc("delegations", "Delegations that exist.", "client", "phase")
+	undelivered = newDesc("oldest_undelivered_timestamp_seconds", "Creation of the oldest due message.", "client")
+	deadline    = newDesc("next_deadline_timestamp_seconds", "Next deadline of an undelivered message.", "client")
+	question    = newDesc("oldest_question_timestamp_seconds", "Start of the oldest open question.", "client")
+)
 
-// Attempt counts one attempt for a client, the namespace of a Delegation, and what it proved.
-func Attempt(agent types.NamespacedName, client string, ex outbox.Exchange) {
-	attempts.WithLabelValues(agent.Namespace, agent.Name, string(ex.Outcome)).Inc()
-	if ex.Outcome == outbox.Refused && ex.Task != nil && ex.Task.State.Terminal() {
-		unsupported.WithLabelValues(agent.Namespace, agent.Name, client).Inc()
+func withAgent(labels ...string) []string { return append([]string{"namespace", "agent"}, labels...) }
+
+func newCounter(name, help string, labels ...string) *prometheus.CounterVec {
+	return factory.NewCounterVec(prometheus.CounterOpts{Name: prefix + name, Help: help}, labels)
+}
+
+func newDesc(name, help string, labels ...string) *prometheus.Desc {
+	return prometheus.NewDesc(prefix+name, help, withAgent(labels...), nil)
+}
+
+// CountAttempt counts one attempt to deliver a message.
+func CountAttempt(agent types.NamespacedName, outcome outbox.Outcome) {
+	attempts.WithLabelValues(agent.Namespace, agent.Name, string(outcome)).Inc()
+}
+
+// CountChanges counts what a successful status write changed.
+func CountChanges(agent types.NamespacedName, old, d *v1alpha1.Delegation, now time.Time) {
+	changes := outbox.Compare(&old.Status, &d.Status)
+	if changes.IsDelivered {
+		delivery.WithLabelValues(agent.Namespace, agent.Name).Observe(max(now.Sub(d.CreationTimestamp.Time), 0).Seconds())
+	}
+	if changes.HasMismatch {
+		mismatches.WithLabelValues(agent.Namespace, agent.Name).Inc()
+	}
+	if n := len(d.Status.Duplicates) - len(old.Status.Duplicates); n > 0 {
+		duplicates.WithLabelValues(agent.Namespace, agent.Name).Add(float64(n))
+	}
+	if changes.IsFinished {
+		scheduled := strconv.FormatBool(d.Labels[v1alpha1.ScheduleLabel] != "") // a tenant could make up names
+		finished.WithLabelValues(agent.Namespace, agent.Name, d.Namespace, string(d.Status.Phase), scheduled).Inc()
 	}
 }
 
-// JournalConflict counts an attempt that was not made.
-func JournalConflict(agent types.NamespacedName) {
-	conflicts.WithLabelValues(agent.Namespace, agent.Name).Inc()
-}
-
-// Changed counts what a status write changed, after it was made. The agent is the zero name where it is not there.
-func Changed(agent types.NamespacedName, d *v1alpha1.Delegation, c outbox.Changes, now time.Time) {
-	age := max(now.Sub(d.CreationTimestamp.Time), 0).Seconds()
-	ns, name := agent.Namespace, agent.Name
-	if c.IsDelivered {
-		delivered.WithLabelValues(ns, name).Observe(age)
-	}
-	if c.RecoveredBy != "" {
-		recoveries.WithLabelValues(ns, name, string(c.RecoveredBy)).Inc()
-	}
-	if c.IsUnknown {
-		unknown.WithLabelValues(ns, name).Inc()
-	}
-	if c.HasMismatch {
-		mismatches.WithLabelValues(ns, name).Inc()
-	}
-	if c.IsFinished {
-		duration.WithLabelValues(ns, name).Observe(age)
-		finished.WithLabelValues(ns, name, string(d.Status.Phase)).Inc()
-	}
-}
-
-// Duplicates counts further tasks of one message.
-func Duplicates(agent types.NamespacedName, n int) {
-	duplicates.WithLabelValues(agent.Namespace, agent.Name).Add(float64(n))
-}
-
-// CountPoll counts one poll of a task and what it proved.
-func CountPoll(agent types.NamespacedName, outcome outbox.Outcome) {
-	looks.WithLabelValues(agent.Namespace, agent.Name, string(outcome)).Inc()
-}
-
-// ClientCertificate says when the client certificate of an agent ends; the zero time where it has none.
-func ClientCertificate(agent types.NamespacedName, ends time.Time) {
-	if ends.IsZero() {
-		expiries.DeleteLabelValues(agent.Namespace, agent.Name)
+// ClientCertificate records when a RemoteAgent's client certificate expires; zero if it has none.
+func ClientCertificate(agent types.NamespacedName, expires time.Time) {
+	if expires.IsZero() {
+		expiry.DeleteLabelValues(agent.Namespace, agent.Name)
 		return
 	}
-	expiries.WithLabelValues(agent.Namespace, agent.Name).Set(float64(ends.Unix()))
+	expiry.WithLabelValues(agent.Namespace, agent.Name).Set(float64(expires.Unix()))
 }
 
-// Forget drops what was counted for a RemoteAgent that is gone.
+// Forget drops the series of a deleted RemoteAgent.
 func Forget(agent types.NamespacedName) {
-	for _, c := range all {
-		if vec, ok := c.(interface{ DeletePartialMatch(prometheus.Labels) int }); ok {
-			vec.DeletePartialMatch(prometheus.Labels{"namespace": agent.Namespace, "agent": agent.Name})
+	type vector interface{ DeletePartialMatch(prometheus.Labels) int }
+	for _, v := range []vector{attempts, finished, duplicates, mismatches, delivery, expiry} {
+		v.DeletePartialMatch(prometheus.Labels{"namespace": agent.Namespace, "agent": agent.Name})
+	}
+}
+
+// Collector computes gauges from the stores of the cache. A client's List would copy the struct of every finished
+// Delegation at each scrape, even without deep copies.
+type Collector struct {
+	// CountCalls returns the calls to each RemoteAgent, by its UID.
+	CountCalls func() (inFlight, queued map[types.UID]int)
+
+	mu                  sync.Mutex
+	agents, delegations []toolscache.Store // one for each watched namespace
+}
+
+// WrapCache returns options for a cache that shares its stores with c. It needs o.NewInformer.
+func (c *Collector) WrapCache(o cache.Options) cache.Options {
+	newInformer := o.NewInformer
+	o.NewInformer = func(
+		lw toolscache.ListerWatcher, kind runtime.Object, resync time.Duration, indexers toolscache.Indexers,
+	) toolscache.SharedIndexInformer {
+		informer := newInformer(lw, kind, resync, indexers)
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		switch kind.(type) {
+		case *v1alpha1.RemoteAgent:
+			c.agents = append(c.agents, informer.GetStore())
+		case *v1alpha1.Delegation:
+			c.delegations = append(c.delegations, informer.GetStore())
+		}
+		return informer
+	}
+	return o
+}
+
+// Start implements manager.Runnable. So only the leader reports the gauges, and only after its cache has synced.
+func (c *Collector) Start(context.Context) error { return metrics.Registry.Register(c) }
+
+// Describe implements prometheus.Collector.
+func (*Collector) Describe(ch chan<- *prometheus.Desc) {
+	for _, desc := range []*prometheus.Desc{ready, queued, delegations, undelivered, deadline, question} {
+		ch <- desc
+	}
+}
+
+// Collect implements prometheus.Collector.
+func (c *Collector) Collect(ch chan<- prometheus.Metric) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	values := gauges{}
+	_, waiting := c.CountCalls()
+	existing := map[types.NamespacedName]types.NamespacedName{} // the zero name for any other agent
+	for _, store := range c.agents {
+		for _, object := range store.List() {
+			ra := object.(*v1alpha1.RemoteAgent)
+			name, isReady := types.NamespacedName{Namespace: ra.Namespace, Name: ra.Name}, int64(0)
+			if meta.IsStatusConditionTrue(ra.Status.Conditions, v1alpha1.ConditionReady) {
+				isReady = 1
+			}
+			existing[name] = name
+			values[series{desc: ready, agent: name}] = isReady
+			values[series{desc: queued, agent: name}] = int64(waiting[ra.UID])
+		}
+	}
+	for _, store := range c.delegations {
+		for _, object := range store.List() {
+			d := object.(*v1alpha1.Delegation)
+			values.addDelegation(existing[d.AgentKey()], d)
+		}
+	}
+	for s, value := range values {
+		labels := []string{s.agent.Namespace, s.agent.Name}
+		for _, label := range []string{s.client, string(s.phase)} {
+			if label != "" {
+				labels = append(labels, label)
+			}
+		}
+		ch <- prometheus.MustNewConstMetric(s.desc, prometheus.GaugeValue, float64(value), labels...)
+	}
+}
+
+// series identifies one value of a gauge. Client and phase are empty if the gauge has no such label.
+type series struct {
+	desc   *prometheus.Desc
+	agent  types.NamespacedName
+	client string
+	phase  v1alpha1.Phase
+}
+
+type gauges map[series]int64
+
+func (g gauges) addDelegation(agent types.NamespacedName, d *v1alpha1.Delegation) {
+	keepEarliest := func(desc *prometheus.Desc, t time.Time) {
+		s := series{desc: desc, agent: agent, client: d.Namespace}
+		if earliest, ok := g[s]; !ok || t.Unix() < earliest {
+			g[s] = t.Unix()
+		}
+	}
+	phase := cmp.Or(d.Status.Phase, v1alpha1.PhasePending)
+	g[series{delegations, agent, d.Namespace, phase}]++
+	switch phase {
+	case v1alpha1.PhaseInputRequired, v1alpha1.PhaseAuthRequired:
+		asked := d.CreationTimestamp // if the API server refused the status with the question
+		if n := len(d.Status.Questions); n > 0 {
+			asked = d.Status.Questions[n-1].Time
+		}
+		keepEarliest(question, asked.Time)
+	case v1alpha1.PhasePending, v1alpha1.PhaseSending:
+		if !intendedWaits[outbox.ReadyReason(&d.Status)] {
+			keepEarliest(undelivered, d.CreationTimestamp.Time)
+		}
+		if limit := d.Spec.DeliveryDeadline.Duration; limit > 0 {
+			keepEarliest(deadline, d.CreationTimestamp.Add(limit))
+		}
+		if d.Spec.NotAfter != nil && d.Annotations[v1alpha1.AttemptAnnotation] == "" {
+			keepEarliest(deadline, d.Spec.NotAfter.Time)
 		}
 	}
 }
 
-// Streams sets how many streams are open to an agent. Below zero the agent is gone, and has no number any more.
-func Streams(namespace, agent string, n int) {
-	if n < 0 {
-		streams.DeleteLabelValues(namespace, agent)
-		return
-	}
-	streams.WithLabelValues(namespace, agent).Set(float64(n))
+// intendedWaits are the reasons of a message that waits because its author wants it to.
+var intendedWaits = map[string]bool{
+	v1alpha1.ReasonSuspended: true, v1alpha1.ReasonOlderAnswerFirst: true, v1alpha1.ReasonAnsweredByAnother: true,
+	v1alpha1.ReasonTargetNotFound: true, v1alpha1.ReasonTargetNotBound: true,
+	v1alpha1.ReasonTargetNotFinished: true, v1alpha1.ReasonTargetNotAsking: true,
 }
-
-// Reconnect counts a stream that is opened again.
-func Reconnect(namespace, agent string) { reconnects.WithLabelValues(namespace, agent).Inc() }
-
-// Hints counts hints from one source.
-func Hints(namespace, agent string, from Source, n int) {
-	hints.WithLabelValues(namespace, agent, string(from)).Add(float64(n))
-}
-
-// Sweep counts one listing of an agent's changed tasks and what it was good for.
-func Sweep(namespace, agent, result string) {
-	sweeps.WithLabelValues(namespace, agent, result).Inc()
-}
-
-// Push counts one push notification that came in.
-func Push(result string) { pushes.WithLabelValues(result).Inc() }
-
-// PushRefused counts an agent that refused to push.
-func PushRefused(agent types.NamespacedName) {
-	pushRefusals.WithLabelValues(agent.Namespace, agent.Name).Inc()
-}
-
-// EventLeftOut counts an Event of a type, Normal or Warning, that was not written.
-func EventLeftOut(kind string) { eventsLeft.WithLabelValues(kind).Inc() }

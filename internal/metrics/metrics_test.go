@@ -14,7 +14,6 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/testutil"
 	dto "github.com/prometheus/client_model/go"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"sigs.k8s.io/controller-runtime/pkg/metrics"
 
@@ -27,23 +26,27 @@ var finance = types.NamespacedName{Namespace: "books", Name: "finance"}
 
 // exercise makes a series of each metric.
 func exercise(t *testing.T) {
-	done := &v1alpha1.Delegation{ObjectMeta: metav1.ObjectMeta{Namespace: "team", CreationTimestamp: metav1.Unix(0, 0)}}
-	done.Status.Phase = v1alpha1.PhaseCompleted
-	all := outbox.Changes{IsDelivered: true, RecoveredBy: v1alpha1.RecoveredByReplay, IsUnknown: true, HasMismatch: true, IsFinished: true}
-	Changed(finance, done, all, time.Unix(90, 0))
-	Attempt(finance, "team", outbox.Exchange{Outcome: outbox.Refused, Task: &outbox.Task{State: v1alpha1.TaskStateCompleted}})
-	JournalConflict(finance)
-	Duplicates(finance, 1)
-	CountPoll(finance, outbox.Accepted)
+	d := delegationTo("finance", v1alpha1.PhaseRejected, v1alpha1.ReasonDigestMismatch, 0)
+	d.Labels = map[string]string{v1alpha1.ScheduleLabel: "nightly"}
+	d.Status.Delivery, d.Status.Duplicates = v1alpha1.DeliveryAccepted, make([]v1alpha1.DuplicateTask, 2)
+	CountChanges(finance, &v1alpha1.Delegation{}, d, time.Unix(90, 0))
+	CountChanges(finance, d, d, time.Unix(99, 0))
+	CountAttempt(finance, outbox.Refused)
 	ClientCertificate(finance, time.Unix(1, 0))
-	Streams("books", "finance", 1)
-	Reconnect("books", "finance")
-	Hints("books", "finance", SourceSweep, 1)
-	Sweep("books", "finance", "Complete")
-	Push("Taken")
-	PushRefused(finance)
-	EventLeftOut("Normal")
+	Pushes.WithLabelValues("202").Inc()
+	DroppedEvents.WithLabelValues("Normal").Inc()
 	t.Cleanup(func() { Forget(finance) })
+}
+
+func TestChangesAreCountedOnce(t *testing.T) {
+	exercise(t)
+	const want = `a2a_delegation_digest_mismatches_total{agent="finance",namespace="books"} 1
+a2a_delegation_duplicate_tasks_total{agent="finance",namespace="books"} 2
+a2a_delegation_finished_total{agent="finance",client="team",namespace="books",phase="Rejected",scheduled="true"} 1
+`
+	if diff := cmp.Diff(want, scrape(finished, duplicates, mismatches)); diff != "" {
+		t.Error(diff)
+	}
 }
 
 func gathered(t *testing.T, r prometheus.Gatherer) map[string]*dto.MetricFamily {
@@ -62,8 +65,8 @@ func gathered(t *testing.T, r prometheus.Gatherer) map[string]*dto.MetricFamily 
 func TestNames(t *testing.T) {
 	exercise(t)
 	registry := prometheus.NewPedanticRegistry()
-	registry.MustRegister(all...)
-	registry.MustRegister(booksState())
+	registry.MustRegister(metrics.Registry.(*prometheus.Registry))
+	registry.MustRegister(newCollector(t))
 	problems, err := testutil.GatherAndLint(registry)
 	if err != nil || len(problems) > 0 {
 		t.Errorf("%v, %v", problems, err)
@@ -74,8 +77,8 @@ func TestNames(t *testing.T) {
 func TestDocumentedMetrics(t *testing.T) {
 	exercise(t)
 	registry := prometheus.NewRegistry()
-	registry.MustRegister(all...)
-	registry.MustRegister(booksState())
+	registry.MustRegister(metrics.Registry.(*prometheus.Registry))
+	registry.MustRegister(newCollector(t))
 	want := map[string]string{}
 	for name, f := range gathered(t, registry) {
 		var names []string
@@ -134,7 +137,7 @@ func (n *names) Register(c prometheus.Collector) error {
 func TestForget(t *testing.T) {
 	exercise(t)
 	other := types.NamespacedName{Namespace: "audit", Name: "finance"}
-	CountPoll(other, outbox.Accepted)
+	CountAttempt(other, outbox.Accepted)
 	t.Cleanup(func() { Forget(other) })
 	Forget(finance)
 	for name, f := range gathered(t, metrics.Registry) {
@@ -146,7 +149,7 @@ func TestForget(t *testing.T) {
 			}
 		}
 	}
-	if n := testutil.CollectAndCount(looks); n != 1 {
-		t.Errorf("%d series of looks, want that of the other agent", n)
+	if n := testutil.CollectAndCount(attempts); n != 1 {
+		t.Errorf("%d series of attempts, want that of the other agent", n)
 	}
 }

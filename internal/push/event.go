@@ -4,9 +4,10 @@
 package push
 
 import (
+	"cmp"
 	"crypto/sha256"
-	"encoding/hex"
 	"encoding/json"
+	"fmt"
 	"regexp"
 	"strings"
 	"time"
@@ -14,15 +15,14 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 )
 
-// Event is what a push says. It decides on whom to tell, and on nothing else.
+// Event is what a push says. Fields that the push lacks are zero.
 type Event struct {
-	// TaskID is the task that it is about; empty where it does not say.
 	TaskID string
-	// State is the task's, in A2A 1.0's spelling; empty where it says none.
+	// State is in the spelling of A2A 1.0.
 	State v1alpha1.TaskState
-	// Timestamp is the agent's time of the state; zero where it gives none.
+	// Timestamp is the agent's time of the state.
 	Timestamp time.Time
-	// ID tells the event from others; empty where it can't be told from one that looks the same.
+	// ID identifies duplicates. It is empty if an identical push could be news.
 	ID string
 }
 
@@ -30,59 +30,64 @@ const statePrefix = "TASK_STATE_"
 
 var stateForm = regexp.MustCompile(`^` + statePrefix + `[A-Z_]{1,48}$`)
 
-type taskStatus struct {
-	State     string `json:"state"`
-	Timestamp string `json:"timestamp"`
-}
-
-// update has the members that tell of a task, in a StreamResponse (A2A 1.0, section 3.2.3) or, as in A2A 0.3, without one.
-type update struct {
-	ID        string     `json:"id"`
-	TaskID    string     `json:"taskId"`
-	MessageID string     `json:"messageId"`
-	Status    taskStatus `json:"status"`
-	Artifact  *struct{}  `json:"artifact"`
-}
-
-// read takes from a body what it can. One that it can't read is an event all the same, of which nothing is known.
-func read(body []byte) Event {
-	var response struct {
+// parseEvent reads a StreamResponse (A2A 1.0, section 3.2.3) or a bare update (A2A 0.3). It skips what it can't read.
+func parseEvent(body []byte) Event {
+	type update struct {
+		ID, TaskID, MessageID string
+		Status                struct{ State, Timestamp string }
+		Artifact              *struct{}
+	}
+	var r struct {
 		update
-		Task           *update `json:"task"`
-		Message        *update `json:"message"`
-		StatusUpdate   *update `json:"statusUpdate"`
-		ArtifactUpdate *update `json:"artifactUpdate"`
+		Task, Message, StatusUpdate, ArtifactUpdate *update
 	}
-	// A member of another type is left out, and the rest is read.
-	_ = json.Unmarshal(body, &response)
-	u := &response.update
-	for _, wrapped := range []*update{response.Task, response.Message, response.StatusUpdate, response.ArtifactUpdate} {
-		if wrapped != nil {
-			u = wrapped
-		}
+	_ = json.Unmarshal(body, &r)
+	u := cmp.Or(r.ArtifactUpdate, r.StatusUpdate, r.Message, r.Task, &r.update)
+	e, state := Event{TaskID: cmp.Or(u.TaskID, u.ID)}, u.Status.State
+	if !strings.HasPrefix(state, statePrefix) { // A2A 0.3 says input-required
+		state = statePrefix + strings.ToUpper(strings.ReplaceAll(state, "-", "_"))
 	}
-	e := Event{TaskID: u.TaskID, State: stateOf(u.Status.State)}
-	if e.TaskID == "" {
-		e.TaskID = u.ID
+	if stateForm.MatchString(state) {
+		e.State = v1alpha1.TaskState(state)
 	}
-	if at, err := time.Parse(time.RFC3339Nano, u.Status.Timestamp); err == nil {
-		e.Timestamp = at
-	}
-	// A state without a time may come again and be news; a chunk or a message that comes again says the same.
+	e.Timestamp, _ = time.Parse(time.RFC3339Nano, u.Status.Timestamp)
 	if !e.Timestamp.IsZero() || u.Artifact != nil || u.MessageID != "" {
-		sum := sha256.Sum256(body)
-		e.ID = hex.EncodeToString(sum[:])
+		e.ID = fmt.Sprintf("%x", sha256.Sum256(body))
 	}
 	return e
 }
 
-// stateOf is a state in A2A 1.0's spelling; A2A 0.3 has completed, and input-required. Anything else is no state.
-func stateOf(text string) v1alpha1.TaskState {
-	if !strings.HasPrefix(text, statePrefix) {
-		text = statePrefix + strings.ToUpper(strings.ReplaceAll(text, "-", "_"))
+// Mark returns the value of v1alpha1.HintAnnotation that passes the event on to the leader. It is empty if the status
+// or the annotation already says as much, so that duplicates and late events cause no write.
+func (e Event) Mark(d *v1alpha1.Delegation) string {
+	mark := string(e.State)
+	if !e.Timestamp.IsZero() {
+		mark += " " + e.Timestamp.UTC().Format(time.RFC3339Nano)
 	}
-	if !stateForm.MatchString(text) {
+	last := d.Annotations[v1alpha1.HintAnnotation]
+	lastState, text, _ := strings.Cut(last, " ")
+	lastTime, _ := time.Parse(time.RFC3339Nano, text) // zero if there is none
+	if !e.isNews(&d.Status) || mark == last || v1alpha1.TaskState(lastState).Terminal() || e.isBefore(lastTime) {
 		return ""
 	}
-	return v1alpha1.TaskState(text)
+	return mark
+}
+
+func (e Event) isNews(s *v1alpha1.DelegationStatus) bool {
+	switch {
+	case e.State == "", s.Phase.Finished(), s.StateTimestamp != nil && e.isBefore(s.StateTimestamp.Time):
+		return false
+	case s.TaskID == "": // the response to the message is on its way, and shows that the task runs
+		return e.State.Terminal() || e.State.Interrupted()
+	case e.TaskID != "" && e.TaskID != s.TaskID:
+		return false
+	}
+	// The API server keeps microseconds.
+	isLater := s.StateTimestamp != nil && e.Timestamp.Truncate(time.Microsecond).After(s.StateTimestamp.Time)
+	return e.State != s.State || e.State.Interrupted() && isLater
+}
+
+// isBefore reports whether the event is older than t. The end of a task never is, whatever the agent's clock says.
+func (e Event) isBefore(t time.Time) bool {
+	return !e.State.Terminal() && !e.Timestamp.IsZero() && e.Timestamp.Before(t)
 }

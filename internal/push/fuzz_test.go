@@ -12,7 +12,6 @@ import (
 	"regexp"
 	"strings"
 	"testing"
-	"time"
 
 	"k8s.io/apimachinery/pkg/types"
 
@@ -31,17 +30,17 @@ func FuzzPush(f *testing.F) {
 		f.Add([]byte(b), "")
 		f.Add([]byte(b), "not the token")
 	}
-	endless := push.NewLimits(push.Pace{PerSecond: 1e9, Burst: 1 << 30}, push.Pace{PerSecond: 1e9, Burst: 1 << 30}, time.Now)
+	endless := push.NewLimiter(push.Pace{PerSecond: 1e9, Burst: 1 << 30}, push.Pace{PerSecond: 1e9, Burst: 1 << 30})
 	f.Fuzz(func(t *testing.T, body []byte, wrong string) {
 		if len(body) > push.MaxBody {
 			return
 		}
 		var told []push.Event
-		trigger := func(_ context.Context, _ types.UID, e push.Event) (push.Result, error) {
+		trigger := func(_ context.Context, _ types.UID, e push.Event) error {
 			told = append(told, e)
-			return push.Hinted, nil
+			return nil
 		}
-		r := push.NewReceiver(tokens(t, 1), endless, trigger, func(push.Result) {})
+		r := push.NewReceiver(tokens(t, 1), endless, trigger)
 		if left, status := offered(r, body, wrong); status != http.StatusUnauthorized || left != len(body) || told != nil {
 			t.Fatalf("HTTP %d with another token, %d of %d bytes left unread, %v", status, left, len(body), told)
 		}

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"k8s.io/apimachinery/pkg/types"
@@ -34,33 +35,28 @@ type post struct {
 	url    string
 	mu     sync.Mutex
 	events []push.Event
-	counts map[push.Result]int
 	// fail is what the trigger returns, where it is not nil.
 	fail error
 }
 
 func newPost(t *testing.T, each push.Pace) *post {
 	t.Helper()
-	p := &post{t: t, counts: map[push.Result]int{}}
-	limits := push.NewLimits(each, push.Pace{PerSecond: plenty, Burst: plenty}, time.Now)
-	server := httptest.NewServer(push.NewReceiver(tokens(t, 1), limits, p.trigger, func(r push.Result) {
-		p.mu.Lock()
-		defer p.mu.Unlock()
-		p.counts[r]++
-	}))
+	p := &post{t: t}
+	allow := push.NewLimiter(each, push.Pace{PerSecond: plenty, Burst: plenty})
+	server := httptest.NewServer(push.NewReceiver(tokens(t, 1), allow, p.trigger))
 	t.Cleanup(server.Close)
 	p.url = server.URL
 	return p
 }
 
-func (p *post) trigger(_ context.Context, uid types.UID, e push.Event) (push.Result, error) {
+func (p *post) trigger(_ context.Context, uid types.UID, e push.Event) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if uid != mine {
-		return "", push.ErrUnknown
+		return push.ErrUnknown
 	}
 	p.events = append(p.events, e)
-	return push.Hinted, p.fail
+	return p.fail
 }
 
 func (p *post) told() int {
@@ -100,32 +96,31 @@ func TestReceiver(t *testing.T) {
 		name, method, path, body string
 		header                   []string
 		status, told             int
-		result                   push.Result
 	}{
-		{"a push", "POST", "/6f0c", body, []string{header, token}, 202, 1, push.Hinted},
-		{"with the header of 0.3", "POST", "/6f0c", body, []string{"X-" + header, token}, 202, 1, push.Hinted},
-		{"one header right and one wrong", "POST", "/6f0c", body, []string{header, "no", "X-" + header, token}, 202, 1, push.Hinted},
-		{"behind a path", "POST", "/a2a/push/6f0c", body, []string{header, token}, 202, 1, push.Hinted},
-		{"a body that can't be read is a push", "POST", "/6f0c", "<xml/>", []string{header, token}, 202, 1, push.Hinted},
-		{"without a body", "POST", "/6f0c", "", []string{header, token}, 202, 1, push.Hinted},
-		{"too large is looked at, and read no further", "POST", "/6f0c", strings.Repeat("x", push.MaxBody+1), []string{header, token}, 413, 1, push.TooLarge},
-		{"as large as may be", "POST", "/6f0c", strings.Repeat("x", push.MaxBody), []string{header, token}, 202, 1, push.Hinted},
-		{"no token", "POST", "/6f0c", body, nil, 401, 0, push.Unauthorized},
-		{"a wrong token", "POST", "/6f0c", body, []string{header, token[1:] + "A"}, 401, 0, push.Unauthorized},
-		{"the token in another header", "POST", "/6f0c", body, []string{"Authorization", "Bearer " + token}, 401, 0, push.Unauthorized},
-		{"another Delegation's token", "POST", "/6f0c", body, []string{header, tokens(t, 1).Of("7a7a")}, 401, 0, push.Unauthorized},
-		{"no such Delegation, and no token: as for one that there is", "POST", "/7a7a", body, nil, 401, 0, push.Unauthorized},
-		{"no such Delegation, and a wrong token: as for one that there is", "POST", "/7a7a", body, []string{header, token}, 401, 0, push.Unauthorized},
-		{"a Delegation that is gone", "POST", "/7a7a", body, []string{header, tokens(t, 1).Of("7a7a")}, 404, 0, push.Unknown},
-		{"no Delegation", "POST", "/", body, []string{header, token}, 401, 0, push.Unauthorized},
-		{"GET", "GET", "/6f0c", "", []string{header, token}, 405, 0, push.WrongMethod},
-		{"PUT", "PUT", "/6f0c", body, []string{header, token}, 405, 0, push.WrongMethod},
+		{"a push", "POST", "/6f0c", body, []string{header, token}, 202, 1},
+		{"with the header of 0.3", "POST", "/6f0c", body, []string{"X-" + header, token}, 202, 1},
+		{"one header right and one wrong", "POST", "/6f0c", body, []string{header, "no", "X-" + header, token}, 202, 1},
+		{"behind a path", "POST", "/a2a/push/6f0c", body, []string{header, token}, 202, 1},
+		{"a body that can't be read is a push", "POST", "/6f0c", "<xml/>", []string{header, token}, 202, 1},
+		{"without a body", "POST", "/6f0c", "", []string{header, token}, 202, 1},
+		{"too large is looked at, and read no further", "POST", "/6f0c", strings.Repeat("x", push.MaxBody+1), []string{header, token}, 413, 1},
+		{"as large as may be", "POST", "/6f0c", strings.Repeat("x", push.MaxBody), []string{header, token}, 202, 1},
+		{"no token", "POST", "/6f0c", body, nil, 401, 0},
+		{"a wrong token", "POST", "/6f0c", body, []string{header, token[1:] + "A"}, 401, 0},
+		{"the token in another header", "POST", "/6f0c", body, []string{"Authorization", "Bearer " + token}, 401, 0},
+		{"another Delegation's token", "POST", "/6f0c", body, []string{header, tokens(t, 1).Of("7a7a")}, 401, 0},
+		{"no such Delegation, and no token: as for one that there is", "POST", "/7a7a", body, nil, 401, 0},
+		{"no such Delegation, and a wrong token: as for one that there is", "POST", "/7a7a", body, []string{header, token}, 401, 0},
+		{"a Delegation that is gone", "POST", "/7a7a", body, []string{header, tokens(t, 1).Of("7a7a")}, 404, 0},
+		{"no Delegation", "POST", "/", body, []string{header, token}, 401, 0},
+		{"GET", "GET", "/6f0c", "", []string{header, token}, 405, 0},
+		{"PUT", "PUT", "/6f0c", body, []string{header, token}, 405, 0},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			p := newPost(t, push.Pace{PerSecond: 1, Burst: plenty})
 			resp := p.send(c.method, c.path, strings.NewReader(c.body), c.header...)
-			if resp.status != c.status || p.told() != c.told || p.counts[c.result] != 1 || len(p.counts) != 1 {
-				t.Errorf("status %d, %d triggers, counts %v; want %d, %d and one %s", resp.status, p.told(), p.counts, c.status, c.told, c.result)
+			if resp.status != c.status || p.told() != c.told {
+				t.Errorf("status %d, %d triggers; want %d, %d", resp.status, p.told(), c.status, c.told)
 			}
 		})
 	}
@@ -148,8 +143,8 @@ func TestDuplicates(t *testing.T) {
 			t.Errorf("status %d, want 202", got)
 		}
 	}
-	if p.told() != 2 || p.counts[push.Failed] != 1 || p.counts[push.Hinted] != 1 || p.counts[push.Duplicate] != 2 {
-		t.Errorf("%d triggers, counts %v; want the one that failed and one more", p.told(), p.counts)
+	if p.told() != 2 {
+		t.Errorf("%d triggers; want the one that failed and one more", p.told())
 	}
 	// What has no time may be another event that looks the same.
 	const timeless = `{"statusUpdate":{"taskId":"t-1","status":{"state":"TASK_STATE_INPUT_REQUIRED"}}}`
@@ -195,21 +190,22 @@ func TestABodyThatBreaksOff(t *testing.T) {
 }
 
 func TestLimits(t *testing.T) {
-	now := time.Date(2026, 9, 30, 12, 0, 0, 0, time.UTC)
-	l := push.NewLimits(push.Pace{PerSecond: 1, Burst: 2}, push.Pace{PerSecond: 100, Burst: 3}, func() time.Time { return now })
-	for i, c := range []struct {
-		uid   types.UID
-		after time.Duration
-		want  bool
-	}{
-		{"a", 0, true}, {"a", 0, true}, {"a", 0, false}, // its own share is used up
-		{"b", 0, true}, {"b", 0, false}, // all that there is is used up
-		{"b", time.Second, true}, {"a", 0, true}, {"a", 0, false},
-		{"a", 10 * time.Second, true}, {"a", 0, true}, {"a", 0, false},
-	} {
-		now = now.Add(c.after)
-		if got := l.Allow(c.uid); got != c.want {
-			t.Errorf("call %d, for %s: %t, want %t", i+1, c.uid, got, c.want)
+	synctest.Test(t, func(t *testing.T) {
+		allow := push.NewLimiter(push.Pace{PerSecond: 1, Burst: 2}, push.Pace{PerSecond: 100, Burst: 3})
+		for i, c := range []struct {
+			uid   types.UID
+			after time.Duration
+			want  bool
+		}{
+			{"a", 0, true}, {"a", 0, true}, {"a", 0, false}, // its own share is used up
+			{"b", 0, true}, {"b", 0, false}, // all that there is is used up
+			{"b", time.Second, true}, {"a", 0, true}, {"a", 0, false},
+			{"a", 10 * time.Second, true}, {"a", 0, true}, {"a", 0, false},
+		} {
+			time.Sleep(c.after)
+			if got := allow(c.uid); got != c.want {
+				t.Errorf("call %d, for %s: %t, want %t", i+1, c.uid, got, c.want)
+			}
 		}
-	}
+	})
 }

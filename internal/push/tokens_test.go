@@ -95,7 +95,7 @@ func TestOffers(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if got := offer.Config("6f0c"); got.URL != c.want || got.ID != "6f0c" || got.Token != tokens(t, 1).Of("6f0c") {
+			if got := offer("6f0c"); got.URL != c.want || got.ID != "6f0c" || got.Token != tokens(t, 1).Of("6f0c") {
 				t.Errorf("%+v; want the URL %s", got, c.want)
 			}
 		})

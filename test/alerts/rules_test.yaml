@@ -72,9 +72,9 @@ tests:
   interval: 1m
   input_series:
   - series: a2a_delegation_duplicate_tasks_total{namespace="books",agent="finance"}
-    values: 0x5 1x90
+    values: _x6 1x90
   - series: a2a_delegation_digest_mismatches_total{namespace="books",agent="finance"}
-    values: 0x5 1x90
+    values: _x6 1x90
   - series: a2a_dedup_sends_total{namespace="agents",job="proxy",result="mismatch"}
     values: 0x5 1x90
   - series: a2a_dedup_sends_total{namespace="agents",job="proxy",result="outcome_unknown"}
@@ -140,3 +140,42 @@ tests:
     eval_time: 20m
     exp_alerts:
     - exp_labels: {controller: delegation, severity: critical}
+- name: a question gets its reply after five hours
+  interval: 1m
+  input_series:
+  - series: a2a_delegation_oldest_question_timestamp_seconds{namespace="books",agent="finance",client="team"}
+    values: 0x300 stale
+  alert_rule_test:
+  - {alertname: QuestionUnanswered, eval_time: 239m, exp_alerts: []}
+  - alertname: QuestionUnanswered
+    eval_time: 241m
+    exp_alerts:
+    - exp_labels: {namespace: books, agent: finance, client: team, severity: warning}
+  - {alertname: QuestionUnanswered, eval_time: 302m, exp_alerts: []}
+- name: the first and the second failed run of a schedule, among other Delegations
+  interval: 1m
+  input_series:
+  - series: a2a_delegation_finished_total{namespace="books",agent="finance",client="team",phase="Failed",scheduled="true"}
+    values: _x10 1x90 2x90
+  - series: a2a_delegation_finished_total{namespace="books",agent="finance",client="team",phase="Failed",scheduled="false"}
+    values: 1+1x190
+  - series: a2a_delegation_finished_total{namespace="books",agent="finance",client="team",phase="Completed",scheduled="true"}
+    values: 1+1x190
+  - series: a2a_delegation_finished_total{namespace="books",agent="finance",client="team",phase="Canceled",scheduled="true"}
+    values: 1+1x190
+  alert_rule_test:
+  - {alertname: ScheduledRunFailed, eval_time: 9m, exp_alerts: []}
+  - alertname: ScheduledRunFailed
+    eval_time: 10m
+    exp_alerts:
+    - exp_labels: {namespace: books, agent: finance, client: team, severity: warning}
+  - alertname: ScheduledRunFailed
+    eval_time: 60m
+    exp_alerts:
+    - exp_labels: {namespace: books, agent: finance, client: team, severity: warning}
+  - {alertname: ScheduledRunFailed, eval_time: 80m, exp_alerts: []}
+  - alertname: ScheduledRunFailed
+    eval_time: 105m
+    exp_alerts:
+    - exp_labels: {namespace: books, agent: finance, client: team, severity: warning}
+  - {alertname: ScheduledRunFailed, eval_time: 180m, exp_alerts: []}

@@ -31,7 +31,11 @@ func TestObserved(t *testing.T) {
 	s.Create(s.RemoteAgent(agent.URL).Build())
 	s.AwaitAgentReady(harness.AgentName)
 	s.Create(s.Question("q").MessageID("m-71").Build())
-	s.AwaitPhase("q", v1alpha1.PhaseInputRequired)
+	asked := s.AwaitPhase("q", v1alpha1.PhaseInputRequired).Status.Questions[0].Time
+	harness.Eventually(t, harness.Patience, "the time of the open question", func(ctx context.Context) (bool, string) {
+		text := grep(page(ctx, "http://"+address+"/metrics"), "oldest_question_timestamp_seconds{")
+		return strings.HasSuffix(text, fmt.Sprintf("} %g", float64(asked.Unix()))), text
+	})
 	s.Create(s.Answer("a", "q", "approve").MessageID("m-72").Build())
 	s.AwaitPhase("a", v1alpha1.PhaseCompleted)
 	s.AwaitPhase("q", v1alpha1.PhaseCompleted)
@@ -47,10 +51,8 @@ func requireMetrics(t *testing.T, s *harness.Space, url string) {
 	want := []string{
 		with("a2a_delegation_attempts_total", "") + `,outcome="Ambiguous"} 1`,
 		with("a2a_delegation_attempts_total", "") + `,outcome="Accepted"} 2`,
-		with("a2a_delegation_recoveries_total", `by="Replay",`) + "} 1",
-		with("a2a_delegation_finished_total", "") + `,phase="Completed"} 2`,
+		with("a2a_delegation_finished_total", fmt.Sprintf("client=%q,", s.Namespace)) + `,phase="Completed",scheduled="false"} 2`,
 		with("a2a_delegation_delivery_duration_seconds_count", "") + "} 2",
-		with("a2a_delegation_completion_duration_seconds_count", "") + "} 2",
 		with("a2a_delegation_delegations", fmt.Sprintf("client=%q,", s.Namespace)) + `,phase="Completed"} 2`,
 		with("a2a_delegation_agent_ready", "") + "} 1",
 		with("a2a_delegation_calls_queued", "") + "} 0",
@@ -71,7 +73,7 @@ func requireMetrics(t *testing.T, s *harness.Space, url string) {
 				return false, "no " + line + " in\n" + grep(text, "a2a_delegation")
 			}
 		}
-		return true, ""
+		return !strings.Contains(text, "oldest_question"), "a question is still open"
 	})
 }
 

@@ -5,7 +5,6 @@ package e2e
 
 import (
 	"bytes"
-	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
 	"io"
@@ -63,9 +62,9 @@ func (w *overhearer) seen(t *testing.T) []string {
 func TestOneTrace(t *testing.T) {
 	t.Parallel()
 	const given, parent = "0af7651916cd43dd8448eb211c80319c", "b7ad6b7169203331"
-	for _, c := range []struct{ name, annotation string }{
-		{"by the object's UID", ""},
-		{"of its creator", "00-" + given + "-" + parent + "-01"},
+	for _, c := range []struct{ name, annotation, firstSpan string }{
+		{"started by the operator", "", "delegation"},
+		{"started by the creator", "00-" + given + "-" + parent + "-01", "ListTasks"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
@@ -76,25 +75,23 @@ func TestOneTrace(t *testing.T) {
 			if c.annotation != "" {
 				d.Annotations = map[string]string{v1alpha1.TraceparentAnnotation: c.annotation}
 			}
-			first := s.StartManager("--tracing-endpoint", collector.URL)
+			first := s.StartTracingManager(s.StartAPIProxy(), collector)
 			s.Create(s.RemoteAgent(relay.URL).Build(), d)
 			agent.AwaitReceived("m-1", 1)
-			lookup := collector.AwaitSpan("ListTasks")
+			early := collector.AwaitSpan(c.firstSpan)
 			first.Kill()
-			s.StartManager("--tracing-endpoint", collector.URL)
+			s.StartTracingManager(s.StartAPIProxy(), collector)
 			s.AwaitPhase("d", v1alpha1.PhaseCompleted)
-			root := collector.AwaitSpan("delegation")
-			sum := sha256.Sum256([]byte(s.Get("d").UID))
-			trace, above := hex.EncodeToString(sum[:16]), ""
-			if c.annotation != "" {
-				trace, above = given, parent
+			collector.AwaitSpan("lifetime")
+			stored := s.Get("d").Annotations[v1alpha1.TraceparentAnnotation]
+			fields := strings.Split(stored, "-")
+			if len(fields) != 4 || c.annotation != "" && stored != c.annotation {
+				t.Fatalf("the annotation is %q, and was %q", stored, c.annotation)
 			}
-			if got := hex.EncodeToString(root.ParentSpanId); got != above {
-				t.Errorf("the parent of the first span is %q, want %q", got, above)
-			}
+			trace, root := fields[1], fields[2]
 			requireOneTrace(t, collector, trace, root)
-			if again := collector.AwaitSpan("SendMessage"); again.Instance == lookup.Instance || lookup.Instance == "" {
-				t.Errorf("the spans of two processes are of %q and %q", lookup.Instance, again.Instance)
+			if again := collector.AwaitSpan("SendMessage"); again.Instance == early.Instance || early.Instance == "" {
+				t.Errorf("the spans of two processes are of %q and %q", early.Instance, again.Instance)
 			}
 			parents := w.seen(t)
 			if len(parents) != 2 || parents[0] == parents[1] {
@@ -110,7 +107,7 @@ func TestOneTrace(t *testing.T) {
 }
 
 // requireOneTrace requires the spans of a Delegation to be there, in one trace and below its first span.
-func requireOneTrace(t *testing.T, collector *harness.Collector, trace string, root harness.Span) {
+func requireOneTrace(t *testing.T, collector *harness.Collector, trace, root string) {
 	t.Helper()
 	names := map[string]int{}
 	for _, span := range collector.Spans() {
@@ -118,14 +115,14 @@ func requireOneTrace(t *testing.T, collector *harness.Collector, trace string, r
 		if got := hex.EncodeToString(span.TraceId); got != trace {
 			t.Errorf("span %s is in trace %s, want %s", span.Name, got, trace)
 		}
-		if span.Name != root.Name && !bytes.Equal(span.ParentSpanId, root.SpanId) {
-			t.Errorf("span %s is not below the first", span.Name)
+		if hex.EncodeToString(span.SpanId) != root && hex.EncodeToString(span.ParentSpanId) != root {
+			t.Errorf("span %s is not below the span of the annotation", span.Name)
 		}
 		if got := span.Attribute("delegation.name"); got != "d" {
 			t.Errorf("span %s is of Delegation %q", span.Name, got)
 		}
 	}
-	for name, want := range map[string]int{"delegation": 1, "follow": 1, "SendMessage": 1} {
+	for name, want := range map[string]int{"lifetime": 1, "SendMessage": 1} {
 		if names[name] != want {
 			t.Errorf("%d spans %s, want %d; spans %v", names[name], name, want, names)
 		}
@@ -144,5 +141,19 @@ func TestNoTrace(t *testing.T) {
 	s.AwaitPhase("d", v1alpha1.PhaseCompleted)
 	if parents := w.seen(t); len(parents) != 1 || parents[0] != "" {
 		t.Errorf("traceparents %q, want none", parents)
+	}
+}
+
+func TestTraceparentIsWrittenWithTheJournal(t *testing.T) {
+	t.Parallel()
+	s := cluster.Space(t)
+	proxy := s.StartAPIProxy()
+	s.StartTracingManager(proxy, harness.StartCollector(t))
+	s.Create(s.RemoteAgent(harness.StartAgent(t).URL).Build())
+	s.AwaitAgentReady(harness.AgentName)
+	s.Create(s.Reconciliation("d").Build())
+	d := s.AwaitPhase("d", v1alpha1.PhaseCompleted)
+	if writes := proxy.DelegationWrites(); d.Annotations[v1alpha1.TraceparentAnnotation] == "" || writes[harness.AmendDelegation] != 1 {
+		t.Errorf("annotations %v after writes %v; want a traceparent after one patch", d.Annotations, writes)
 	}
 }

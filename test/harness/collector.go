@@ -18,7 +18,7 @@ import (
 // Collector takes the traces of managers over OTLP, as a collector of OpenTelemetry does.
 type Collector struct {
 	collectorpb.UnimplementedTraceServiceServer
-	// URL is for --tracing-endpoint.
+	// URL is for OTEL_EXPORTER_OTLP_ENDPOINT, with the protocol grpc.
 	URL   string
 	t     testing.TB
 	mu    sync.Mutex

@@ -27,7 +27,14 @@ func (s *Space) StartManagerAt(server string, flags ...string) *Process {
 	return s.startManager(server, s.config.CAData, flags)
 }
 
-func (s *Space) startManager(server string, ca []byte, flags []string) *Process {
+// StartTracingManager runs the operator behind a proxy, and has it export its spans to a collector.
+func (s *Space) StartTracingManager(p *APIProxy, c *Collector) *Process {
+	s.t.Helper()
+	return s.startManager(p.url, p.ca, nil,
+		"OTEL_EXPORTER_OTLP_ENDPOINT="+c.URL, "OTEL_EXPORTER_OTLP_PROTOCOL=grpc", "OTEL_BSP_SCHEDULE_DELAY=20")
+}
+
+func (s *Space) startManager(server string, ca []byte, flags []string, env ...string) *Process {
 	s.t.Helper()
 	kubeconfig := s.kubeconfig(server, ca, &clientcmdapi.AuthInfo{Token: s.token})
 	args := append([]string{
@@ -36,5 +43,5 @@ func (s *Space) startManager(server string, ca []byte, flags []string) *Process 
 		"--health-probe-bind-address", "0",
 		"--egress-allow=127.0.0.0/8",
 	}, flags...)
-	return StartProcess(s.t, testenv.Binary(s.t, "manager"), args...)
+	return startProcess(s.t, env, testenv.Binary(s.t, "manager"), args)
 }

@@ -33,10 +33,16 @@ type Process struct {
 // StartProcess runs a program until the test ends, or until it is stopped.
 func StartProcess(t testing.TB, path string, args ...string) *Process {
 	t.Helper()
+	return startProcess(t, nil, path, args)
+}
+
+func startProcess(t testing.TB, env []string, path string, args []string) *Process {
+	t.Helper()
 	p := &Process{t: t, name: filepath.Base(path), ended: make(chan struct{})}
 	// The context of the test ends before its cleanup begins, which is too early: the process is still to be asked.
 	p.cmd = exec.Command(path, args...) //nolint:noctx // see above
 	p.cmd.Stdout, p.cmd.Stderr = &p.output, &p.output
+	p.cmd.Env = append(p.cmd.Environ(), env...)
 	p.cmd.SysProcAttr = ownGroup()
 	if err := p.cmd.Start(); err != nil {
 		t.Fatalf("starting %s: %v", p.name, err)

@@ -109,7 +109,7 @@ func TestRead(t *testing.T) {
 		{"nothing", ``, Event{}, false},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			got := read([]byte(c.body))
+			got := parseEvent([]byte(c.body))
 			if (got.ID != "") != c.known {
 				t.Errorf("id %q; want one: %t", got.ID, c.known)
 			}
