@@ -21,12 +21,10 @@ import (
 	"k8s.io/apimachinery/pkg/util/wait"
 	"k8s.io/client-go/kubernetes/scheme"
 	"k8s.io/client-go/rest"
-	"k8s.io/utils/clock"
 	ctrl "sigs.k8s.io/controller-runtime"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 	"sigs.k8s.io/controller-runtime/pkg/client/apiutil"
 	"sigs.k8s.io/controller-runtime/pkg/healthz"
-	"sigs.k8s.io/controller-runtime/pkg/manager"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/controllers"
@@ -40,13 +38,15 @@ import (
 // startTimeout bounds the requests before the manager starts. The API server may be starting too.
 const startTimeout = 30 * time.Second
 
-func newManager(o *options, tracer *tracing.Tracer) (manager.Manager, error) {
+func newManager(o *options, tracer *tracing.Tracer) (ctrl.Manager, error) {
 	cfg, err := ctrl.GetConfig()
 	if err != nil {
 		return nil, err
 	}
 	// The API server's own priority and fairness decides what is too much; a limit in the client only adds latency.
 	cfg.QPS = -1
+	wall := &serverClock{}
+	cfg.Wrap(wall.wrap)
 	streamlist.Wrap(cfg)
 	metricsServer, err := o.metrics.server()
 	if err != nil {
@@ -71,18 +71,17 @@ func newManager(o *options, tracer *tracing.Tracer) (manager.Manager, error) {
 	if err != nil {
 		return nil, err
 	}
-	return mgr, register(mgr, o, gauges, tracer)
+	return mgr, register(mgr, o, wall, gauges, tracer)
 }
 
 // register wires the parts together.
-func register(mgr manager.Manager, o *options, gauges *metrics.Collector, tracer *tracing.Tracer) error {
+func register(mgr ctrl.Manager, o *options, wall *serverClock, gauges *metrics.Collector, tracer *tracing.Tracer) error {
 	ctx, cancel := context.WithTimeout(context.Background(), startTimeout)
 	defer cancel()
 	policy, err := egress.New(o.egress)
 	if err != nil {
 		return err
 	}
-	wall := clock.RealClock{}
 	cached, live := mgr.GetClient(), mgr.GetAPIReader()
 	// This client bypasses the cache, which must hold no Secret.
 	direct, err := client.New(mgr.GetConfig(),
@@ -109,7 +108,7 @@ func register(mgr manager.Manager, o *options, gauges *metrics.Collector, tracer
 		return err
 	}
 	agents := &controllers.Agents{
-		Client: cached, Live: live, Egress: policy, Slots: slots,
+		Client: cached, Live: live, Egress: policy, Slots: slots, Now: wall.Now,
 		Namespaces: o.namespaceList(), UnwatchedSecrets: !own.canWatchSecrets,
 		Credentials: &credential.Keeper{
 			Live: live, Cluster: direct, Clock: wall, DialContext: policy.DialContext, Operator: own.user,
