@@ -9,8 +9,8 @@ const (
 	AttemptAnnotation = "a2a.delegation.dev/attempt"
 	// HintAnnotation passes a push notification from a replica to the leader. Each new value causes one poll.
 	HintAnnotation = "a2a.delegation.dev/hint"
-	// TraceparentAnnotation is the W3C traceparent of a Delegation's creator. If tracing is on, the operator adds its
-	// spans to that trace. It never writes this annotation.
+	// TraceparentAnnotation is the W3C traceparent of a Delegation's spans. Its creator may set it. Otherwise an
+	// operator that traces writes it together with the journal.
 	TraceparentAnnotation = "a2a.delegation.dev/traceparent"
 	// DeliveryFinalizer holds a Delegation until the operator has settled what it may have started at the agent.
 	DeliveryFinalizer = "a2a.delegation.dev/delivery"
