@@ -59,8 +59,8 @@ func Start() (config *rest.Config, stop func() error, err error) {
 	return environment.Config, environment.Stop, nil
 }
 
-// StartDurable is StartWithEtcd with an etcd that syncs each write to disk, as in a cluster. Flags are the API server's, as
-// name=value.
+// StartDurable is StartWithEtcd with an etcd that syncs each write to disk, as in a cluster. Flags are the API
+// server's, as name=value.
 func StartDurable(flags ...string) (config *rest.Config, etcd *url.URL, stop func() error, err error) {
 	return startWithEtcd(func(plane *envtest.ControlPlane) {
 		plane.Etcd.Configure().Disable("unsafe-no-fsync")
@@ -76,7 +76,9 @@ func StartWithEtcd() (config *rest.Config, etcd *url.URL, stop func() error, err
 	return startWithEtcd(func(*envtest.ControlPlane) {})
 }
 
-func startWithEtcd(configure func(*envtest.ControlPlane)) (config *rest.Config, etcd *url.URL, stop func() error, err error) {
+func startWithEtcd(
+	configure func(*envtest.ControlPlane),
+) (config *rest.Config, etcd *url.URL, stop func() error, err error) {
 	environment, err := start(func(e *envtest.Environment) {
 		e.ControlPlane.Etcd = &envtest.Etcd{}
 		configure(&e.ControlPlane)

@@ -107,7 +107,8 @@ func (a *agent) control(do func() any) http.HandlerFunc {
 	}
 }
 
-// rpc answers SendMessage (A2A 1.0, section 3.1.1), and no other method: there is nothing to look at in a task that is done.
+// rpc answers SendMessage (A2A 1.0, section 3.1.1), and no other method: there is nothing to look at in a task that is
+// done.
 func (a *agent) rpc(takes time.Duration) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		var call struct {
@@ -157,8 +158,14 @@ func taskOf(n int, contextID string) any {
 		"id": "task-" + strconv.Itoa(n), "contextId": contextID,
 		"status": map[string]any{
 			"state": v1alpha1.TaskStateCompleted, "timestamp": time.Now().UTC().Format(time.RFC3339Nano),
-			"message": map[string]any{"messageId": "r-" + strconv.Itoa(n), "role": "ROLE_AGENT", "parts": []any{map[string]any{"text": "all accounts are reconciled"}}},
+			"message": map[string]any{
+				"messageId": "r-" + strconv.Itoa(n), "role": "ROLE_AGENT",
+				"parts": []any{map[string]any{"text": "all accounts are reconciled"}},
+			},
 		},
-		"artifacts": []any{map[string]any{"artifactId": "report", "name": "report.txt", "parts": []any{map[string]any{"text": artifactText, "mediaType": "text/plain"}}}},
+		"artifacts": []any{map[string]any{
+			"artifactId": "report", "name": "report.txt",
+			"parts": []any{map[string]any{"text": artifactText, "mediaType": "text/plain"}},
+		}},
 	}
 }
