@@ -8,13 +8,12 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"net/url"
 	"regexp"
 	"strings"
 	"unicode"
 	"unicode/utf8"
 
-	"github.com/delegation-dev/delegation-operator/internal/egress"
+	"github.com/delegation-dev/delegation-operator/internal/auth"
 )
 
 const (
@@ -44,8 +43,7 @@ func CleanLine(s string) string {
 	return truncate(strings.Join(strings.Fields(CleanText(s)), " "), maxDetail)
 }
 
-// shorten returns CleanText in at most limit bytes. Of a longer text it keeps the beginning and the end, since questions are asked at
-// the end, and says how much is left out.
+// shorten returns CleanText in at most limit bytes. It leaves out the middle, since questions come at the end.
 func shorten(s string, limit int) string {
 	if len(s) <= limit {
 		return truncate(CleanText(s), limit)
@@ -67,15 +65,6 @@ func truncate(s string, limit int) string {
 	return s[:limit]
 }
 
-// PublicURL returns a URL without userinfo, query and fragment, which may hold secrets. It is "…" if s isn't absolute.
-func PublicURL(s string) string {
-	u, err := url.Parse(s)
-	if err != nil || u.Host == "" {
-		return "…"
-	}
-	return (&url.URL{Scheme: u.Scheme, Host: u.Host, Path: u.Path}).String()
-}
-
 const (
 	// minSecret keeps a password of one letter from removing that letter everywhere.
 	minSecret = 4
@@ -83,8 +72,8 @@ const (
 	minEcho, maxEcho = 8, 24
 )
 
-// redact returns what an agent says in an error, fit to be shown. Agents repeat what they were sent. So the text ends where a
-// payload begins, and it has no credentials and no private parts of URLs.
+// redact returns what an agent says in an error, fit to be shown. Agents repeat what they were sent. So the text ends
+// where a payload begins, and it has no credentials and no private parts of URLs.
 func (r *request) redact(text string, credentials http.Header) string {
 	text = removeSecrets(text, credentials)
 	if i := strings.IndexAny(text, "{[<"); i >= 0 {
@@ -121,8 +110,8 @@ func visitPayload(value any, isPayload bool, visit func(string)) {
 
 // redactError returns the text of a network error. These errors put what the peer sent into quotation marks.
 func redactError(err error, credentials http.Header) string {
-	if denied, ok := errors.AsType[*egress.DeniedError](err); ok {
-		return CleanLine(denied.Error()) // written for users
+	if problem, ok := errors.AsType[*auth.Error](err); ok {
+		return CleanLine(problem.Message) // written for users
 	}
 	text := removeSecrets(err.Error(), credentials)
 	if i := strings.IndexAny(text, `{<"`); i >= 0 {
@@ -147,10 +136,10 @@ func removeSecrets(text string, credentials http.Header) string {
 			}
 		}
 	}
-	return urlPattern.ReplaceAllStringFunc(text, PublicURL)
+	return urlPattern.ReplaceAllStringFunc(text, auth.PublicURL)
 }
 
-// listSecrets returns a header value, and the token and the password in it (RFC 9110, section 11.4; RFC 7617), or "" for those.
+// listSecrets returns a header value, and any token and password in it (RFC 9110, section 11.4; RFC 7617).
 func listSecrets(value string) []string {
 	_, token, _ := strings.Cut(value, " ")
 	_, password, _ := (&http.Request{Header: http.Header{"Authorization": {value}}}).BasicAuth()

@@ -13,7 +13,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/agent"
-	"github.com/delegation-dev/delegation-operator/internal/credential"
+	"github.com/delegation-dev/delegation-operator/internal/auth"
 )
 
 // target is the agent to probe.
@@ -29,13 +29,13 @@ type target struct {
 // connectAgent builds a client as the operator does, but with the user's permissions. The endpoint comes from the spec,
 // or else from the card. Credentials go only where the operator would send them.
 func (t *probeCommand) connectAgent(ctx context.Context, k *cluster, ra *v1alpha1.RemoteAgent) (*target, error) {
-	keeper := &credential.Keeper{Live: k, Cluster: k, Clock: clock.RealClock{}}
+	keeper := &auth.Keeper{Live: k, Cluster: k, Clock: clock.RealClock{}}
 	creds, err := keeper.For(ctx, ra)
 	if err == nil {
 		err = creds.Check(ctx)
 	}
-	if problem := credential.Explain(ra, err); problem != nil {
-		return nil, errors.New(problem.Message)
+	if problem, ok := errors.AsType[*auth.Error](err); ok {
+		return nil, problem
 	}
 	if err != nil {
 		return nil, fmt.Errorf("credentials of RemoteAgent %s: %w", ra.Name, explain(err))

@@ -11,9 +11,10 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/testenv"
 )
 
-// StartDeployment runs the operator as one pod of a Deployment that is installed: with the flags that it has there, and the
-// rights of its ServiceAccount. No kubelet runs, so that what a pod finds in itself comes from flags: the cluster, and the
-// namespace. Its ports are the machine's, and taken by who is first, so that flags come last that choose others.
+// StartDeployment runs the operator as one pod of a Deployment that is installed: with the flags that it has there, and
+// the rights of its ServiceAccount. No kubelet runs, so that what a pod finds in itself comes from flags: the cluster,
+// and the namespace. Its ports are the machine's, and taken by who is first, so that flags come last that choose
+// others.
 func (s *Space) StartDeployment(namespace, name string, flags ...string) *Process {
 	s.t.Helper()
 	d := &appsv1.Deployment{}
@@ -22,7 +23,8 @@ func (s *Space) StartDeployment(namespace, name string, flags ...string) *Proces
 	}
 	pod := d.Spec.Template.Spec
 	c := pod.Containers[0]
-	if len(pod.Containers) != 1 || len(c.Command) != 1 || c.Command[0] != "/manager" || len(c.Env) > 0 || len(c.VolumeMounts) > 0 {
+	if len(pod.Containers) != 1 || len(c.Command) != 1 || c.Command[0] != "/manager" ||
+		len(c.Env) > 0 || len(c.VolumeMounts) > 0 {
 		s.t.Fatalf("a process is not the same as this pod: %v", pod)
 	}
 	token, err := s.tokenOf(s.t, namespace, pod.ServiceAccountName)

@@ -33,10 +33,16 @@ type Process struct {
 // StartProcess runs a program until the test ends, or until it is stopped.
 func StartProcess(t testing.TB, path string, args ...string) *Process {
 	t.Helper()
+	return startProcess(t, nil, path, args)
+}
+
+func startProcess(t testing.TB, env []string, path string, args []string) *Process {
+	t.Helper()
 	p := &Process{t: t, name: filepath.Base(path), ended: make(chan struct{})}
 	// The context of the test ends before its cleanup begins, which is too early: the process is still to be asked.
 	p.cmd = exec.Command(path, args...) //nolint:noctx // see above
 	p.cmd.Stdout, p.cmd.Stderr = &p.output, &p.output
+	p.cmd.Env = append(p.cmd.Environ(), env...)
 	p.cmd.SysProcAttr = ownGroup()
 	if err := p.cmd.Start(); err != nil {
 		t.Fatalf("starting %s: %v", p.name, err)
@@ -99,7 +105,8 @@ func (p *Process) Signal(s syscall.Signal) {
 	}
 }
 
-// PeakMemory returns the most memory that the process has had resident so far, in bytes. Systems other than Linux don't tell.
+// PeakMemory returns the most memory that the process has had resident so far, in bytes. Systems other than Linux don't
+// tell.
 func (p *Process) PeakMemory() int64 {
 	p.t.Helper()
 	peak, err := peakMemory(p.cmd.Process.Pid)
@@ -109,8 +116,8 @@ func (p *Process) PeakMemory() int64 {
 	return peak
 }
 
-// Pause stops the process with SIGSTOP and returns once none of its threads runs any more: kill(2) returns before that, and
-// a thread that is on a processor meanwhile may do a lot.
+// Pause stops the process with SIGSTOP and returns once none of its threads runs any more: kill(2) returns before that,
+// and a thread that is on a processor meanwhile may do a lot.
 func (p *Process) Pause() {
 	p.t.Helper()
 	p.Signal(syscall.SIGSTOP)

@@ -1,8 +1,8 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
-// Package lab has what the benchmarks of the operator share: processes whose CPU and memory are read, and the times of a
-// busy machine.
+// Package lab has what the benchmarks of the operator share: processes whose CPU and memory are read, and the times of
+// a busy machine.
 package lab
 
 import (
@@ -49,8 +49,8 @@ func (p *Process) Stop() error {
 // PID is the process' number.
 func (p *Process) PID() int { return p.cmd.Process.Pid }
 
-// StartManager runs the operator with flags, besides those that let it reach agents on loopback and leave its probes out.
-// It writes its kubeconfig into dir.
+// StartManager runs the operator with flags, besides those that let it reach agents on loopback and leave its probes
+// out. It writes its kubeconfig into dir.
 func StartManager(ctx context.Context, config *rest.Config, dir string, flags ...string) (*Process, error) {
 	root, err := testenv.Root()
 	if err != nil {
@@ -60,14 +60,17 @@ func StartManager(ctx context.Context, config *rest.Config, dir string, flags ..
 }
 
 // StartBuild is StartManager for another build of the operator.
-func StartBuild(ctx context.Context, program string, config *rest.Config, dir string, flags ...string) (*Process, error) {
+func StartBuild(
+	ctx context.Context, program string, config *rest.Config, dir string, flags ...string,
+) (*Process, error) {
 	kubeconfig := filepath.Join(dir, "kubeconfig")
 	if err := writeKubeconfig(config, kubeconfig); err != nil {
 		return nil, err
 	}
 	p := &Process{}
 	p.cmd = exec.CommandContext(ctx, program,
-		append([]string{"--kubeconfig", kubeconfig, "--health-probe-bind-address", "0", "--egress-allow=127.0.0.0/8"}, flags...)...)
+		append([]string{"--kubeconfig", kubeconfig,
+			"--health-probe-bind-address", "0", "--egress-allow=127.0.0.0/8"}, flags...)...)
 	p.cmd.Stdout, p.cmd.Stderr = &p.Output, &p.Output
 	if err := p.cmd.Start(); err != nil {
 		return nil, fmt.Errorf("%w: run `make build`", err)
@@ -109,7 +112,8 @@ func StartAgent(ctx context.Context, args ...string) (*Agent, error) {
 	}
 	line, err := bufio.NewReader(out).ReadString('\n')
 	if err != nil {
-		return nil, fmt.Errorf("the agent does not say where it listens: %w: %s", errors.Join(err, a.Stop()), a.Output.String())
+		return nil, fmt.Errorf("the agent does not say where it listens: %w: %s",
+			errors.Join(err, a.Stop()), a.Output.String())
 	}
 	a.URL = strings.TrimSpace(line)
 	return a, nil
@@ -134,7 +138,8 @@ func (a *Agent) Ask(ctx context.Context, path string, n int, into any) error {
 	return json.Unmarshal(body, into)
 }
 
-// Usage is what a process has used: CPU time since it began, its resident memory now and the most that it had, in bytes.
+// Usage is what a process has used: CPU time since it began, its resident memory now and the most that it had, in
+// bytes.
 type Usage struct {
 	CPU          time.Duration
 	Memory, Peak int64
