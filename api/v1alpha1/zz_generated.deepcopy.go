@@ -250,6 +250,11 @@ func (in *CardStatus) DeepCopyInto(out *CardStatus) {
 		*out = make([]string, len(*in))
 		copy(*out, *in)
 	}
+	if in.ActiveExtensions != nil {
+		in, out := &in.ActiveExtensions, &out.ActiveExtensions
+		*out = make([]string, len(*in))
+		copy(*out, *in)
+	}
 	if in.Skills != nil {
 		in, out := &in.Skills, &out.Skills
 		*out = make([]Skill, len(*in))
@@ -872,6 +877,11 @@ func (in *Part) DeepCopyInto(out *Part) {
 	if in.ValueFrom != nil {
 		in, out := &in.ValueFrom, &out.ValueFrom
 		*out = new(ValueSource)
+		(*in).DeepCopyInto(*out)
+	}
+	if in.Metadata != nil {
+		in, out := &in.Metadata, &out.Metadata
+		*out = new(apiextensionsv1.JSON)
 		(*in).DeepCopyInto(*out)
 	}
 }

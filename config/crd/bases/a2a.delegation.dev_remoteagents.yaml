@@ -687,6 +687,13 @@ spec:
               card:
                 description: Card is what the agent's card says.
                 properties:
+                  activeExtensions:
+                    description: ActiveExtensions are URIs of the card's extensions
+                      for structured questions. The operator activates them.
+                    items:
+                      type: string
+                    type: array
+                    x-kubernetes-list-type: atomic
                   interfaces:
                     description: Interfaces that the card offers, in its order.
                     items:

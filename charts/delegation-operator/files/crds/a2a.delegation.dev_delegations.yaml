@@ -230,6 +230,11 @@ spec:
                           maxLength: 128
                           minLength: 1
                           type: string
+                        metadata:
+                          description: Metadata is sent as the part's metadata. Protocol
+                            extensions use it to mark their parts.
+                          type: object
+                          x-kubernetes-preserve-unknown-fields: true
                         raw:
                           description: Raw is binary content, in base64.
                           format: byte
