@@ -78,7 +78,7 @@ func TestTwoRepliesAfterMakerIsDeleted(t *testing.T) {
 		})
 	}
 	run(t, s, "reply r2 approve", "-reply-1")
-	if ran := s.Plugin("", "reply", "r1", "reject"); ran.Code != 1 || !strings.Contains(ran.Stderr, "already exists") {
-		t.Errorf("exit code %d, want 1 and that the reply already exists\n%s", ran.Code, ran.Output)
+	if ran := s.Plugin("", "reply", "r1", "reject", "--yes"); ran.Code != 1 || !strings.Contains(ran.Stderr, "has a reply") {
+		t.Errorf("exit code %d, want 1 and that the question has a reply\n%s", ran.Code, ran.Output)
 	}
 }
