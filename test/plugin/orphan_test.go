@@ -77,7 +77,7 @@ func TestTwoRepliesAfterMakerIsDeleted(t *testing.T) {
 			Phase: v1alpha1.PhaseInputRequired, TaskID: "t-1", Interruptions: 1, Question: "Approve?",
 		})
 	}
-	run(t, s, "reply r2 approve", "-reply-1")
+	run(t, s, "reply r2 approve --yes", "-reply-1")
 	if ran := s.Plugin("", "reply", "r1", "reject", "--yes"); ran.Code != 1 || !strings.Contains(ran.Stderr, "has a reply") {
 		t.Errorf("exit code %d, want 1 and that the question has a reply\n%s", ran.Code, ran.Output)
 	}
