@@ -74,7 +74,9 @@ func newManager(o *options, tracer *tracing.Tracer) (ctrl.Manager, error) {
 }
 
 // register wires the parts together.
-func register(mgr ctrl.Manager, o *options, wall *serverClock, gauges *metrics.Collector, tracer *tracing.Tracer) error {
+func register(
+	mgr ctrl.Manager, o *options, wall *serverClock, gauges *metrics.Collector, tracer *tracing.Tracer,
+) error {
 	ctx, cancel := context.WithTimeout(context.Background(), startTimeout)
 	defer cancel()
 	policy, err := auth.NewPolicy(o.egress)
