@@ -57,6 +57,7 @@ manifests: $(CONTROLLER_GEN) ## Generate the CRDs and the manager's ClusterRole,
 		output:crd:artifacts:config=config/crd/bases output:rbac:artifacts:config=config/rbac
 	cp config/crd/bases/*.yaml $(CHART)/files/crds/
 	cp config/rbac/role.yaml $(CHART)/files/role.yaml
+	cp config/author-policy/policy.yaml $(CHART)/files/author_policy.yaml
 	cp config/policy/continuations.yaml $(CHART)/files/policy.yaml
 
 .PHONY: docs-api

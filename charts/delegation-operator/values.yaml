@@ -90,8 +90,14 @@ approverPolicy:
   # Keeps answers to agents' questions to who has the verb approve on delegations, as config/policy does.
   enabled: false
 
+authorPolicy:
+  # Accepts as spec.author only the requesting user. Without it anybody can write any name. The release with sharedRoles.create installs it for the whole cluster.
+  enabled: true
+  # Group whose members may write any author, to restore backups. For Velero: system:serviceaccounts:velero.
+  restoreGroup: a2a.delegation.dev:restorers
+
 sharedRoles:
-  # Makes what a cluster has once: the ClusterRoles for people, for metrics, and those that admins bind for credentials. Switch it off in all releases but one.
+  # Makes what a cluster has once: the author policy, the ClusterRoles for people, for metrics, and those that admins bind for credentials. Switch it off in all releases but one.
   create: true
   # Makes the roles for people part of the cluster's view, edit and admin.
   aggregate: true

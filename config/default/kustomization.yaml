@@ -10,3 +10,4 @@ resources:
 - ../crd
 - ../rbac
 - ../manager
+- ../author-policy

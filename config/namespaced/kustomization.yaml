@@ -5,8 +5,8 @@
 #   kubectl apply -k config/namespaced
 #
 # What needs a ClusterRoleBinding is left out: metrics, and tokens of ServiceAccounts
-# (their review is cluster-wide). CRDs are the cluster's; their installation takes
-# rights that the manager does not have.
+# (their review is cluster-wide). CRDs and the author policy are cluster-wide too; their
+# installation takes rights that the manager does not have.
 resources:
 - ../default
 - books.yaml

@@ -84,3 +84,10 @@ rules:
   - get
   - list
   - watch
+# Large parts of a question are stored in ConfigMaps.
+- apiGroups:
+  - ""
+  resources:
+  - configmaps
+  verbs:
+  - get

@@ -18,6 +18,10 @@ func TestDelegationLife(t *testing.T) {
 	resolution := func(pairs ...any) *unstructured.Unstructured { return spec("resolution", part(pairs...)) }
 	run(t, []row{
 		{name: "continues", manifest: spec("continues", name)},
+		{name: "continues a question with its digest", manifest: spec("continues", part("name", "a", "question", int64(2), "digest", fmt.Sprintf("sha256:%064x", 10)))},
+		{name: "continues question 0", manifest: spec("continues", part("name", "a", "question", int64(0))), field: "spec.continues.question"},
+		{name: "continues with a short digest", manifest: spec("continues", part("name", "a", "digest", "sha256:abc")), field: "spec.continues.digest"},
+		{name: "empty author", manifest: spec("author", ""), field: "spec.author"},
 		{name: "continues nothing", manifest: spec("continues", part()), field: "spec.continues.name"},
 		{name: "continues an empty name", manifest: spec("continues", part("name", "")), field: "spec.continues.name"},
 		{name: "refines", manifest: spec("refines", []any{name})},

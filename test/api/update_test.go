@@ -23,6 +23,8 @@ func TestDelegationUpdates(t *testing.T) {
 	}
 	const message = "spec.message"
 	s := cluster.Space(t)
+	reply := []change{set(part("name", "a", "question", int64(1), "digest", "sha256:"+strings.Repeat("a", 64)), "spec", "continues")}
+	signed := []change{set(s.Kubectl("auth", "whoami", "-o", "jsonpath={.status.userInfo.username}"), "spec", "author")}
 	for _, c := range []struct {
 		name   string
 		from   []change
@@ -49,6 +51,14 @@ func TestDelegationUpdates(t *testing.T) {
 		{name: "continues set", update: set(part("name", "a"), "spec", "continues"), field: "spec.continues"},
 		{name: "continues changed", from: []change{set(part("name", "a"), "spec", "continues")}, update: set(part("name", "b"), "spec", "continues"), field: "spec.continues"},
 		{name: "continues removed", from: []change{set(part("name", "a"), "spec", "continues")}, update: unset("spec", "continues"), field: "spec.continues"},
+		{name: "question changed", from: reply, update: set(int64(2), "spec", "continues", "question"), field: "spec.continues"},
+		{name: "question removed", from: reply, update: unset("spec", "continues", "question"), field: "spec.continues"},
+		{name: "digest changed", from: reply, update: set("sha256:"+strings.Repeat("b", 64), "spec", "continues", "digest"), field: "spec.continues"},
+		{name: "digest removed", from: reply, update: unset("spec", "continues", "digest"), field: "spec.continues"},
+		{name: "author kept", from: signed, update: set(true, "spec", "cancel")},
+		{name: "author added", update: signed[0], field: "spec.author"},
+		{name: "author changed", from: signed, update: set("ben", "spec", "author"), field: "spec.author"},
+		{name: "author removed", from: signed, update: unset("spec", "author"), field: "spec.author"},
 		{name: "refines set", update: set([]any{part("name", "a")}, "spec", "refines"), field: "spec.refines"},
 		{name: "refines one more", from: []change{set([]any{part("name", "a")}, "spec", "refines")},
 			update: set([]any{part("name", "a"), part("name", "b")}, "spec", "refines"), field: "spec.refines"},

@@ -4,6 +4,7 @@
 package install
 
 import (
+	"context"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -33,6 +34,28 @@ func TestWhatIsRenderedWorks(t *testing.T) {
 	s.Create(s.Secret("credentials", map[string]string{"token": "right"}),
 		s.RemoteAgent(agent.URL).Bearer("credentials", "token").Build(), s.Reconciliation("d").Build())
 	s.AwaitPhase("d", v1alpha1.PhaseCompleted)
+}
+
+// The first release installs the author policy. It also serves the namespace and the manager of a second release.
+func TestTwoReleasesShareTheAuthorPolicy(t *testing.T) {
+	t.Parallel()
+	p := start(t)
+	s := p.Space(t)
+	p.helm("install", release, chart(t), "--create-namespace", "--set=namespaces={default},authorPolicy.restoreGroup=backup")
+	if out, err := runHelm(t, "install", "second", chart(t), "--kubeconfig", p.kubeconfig, "--namespace=second", "--create-namespace",
+		"--set=namespaces={"+s.Namespace+"},crds.install=false,sharedRoles.create=false"); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	file := write(t, "run.yaml", `apiVersion: a2a.delegation.dev/v1alpha1
+kind: Delegation
+metadata: {generateName: run-}
+spec: {author: anna, agentRef: {name: finance}, message: {parts: [{text: Reconcile}]}}`)
+	harness.Eventually(t, harness.Patience, "the policy to refuse the admin", func(context.Context) (bool, string) {
+		out, _ := s.TryKubectl("create", "-f", file)
+		return strings.Contains(out, "in the group backup"), out
+	})
+	s.Kubectl("create", "-f", file, "--as=system:serviceaccount:second:second-"+deployment)
+	s.Kubectl("create", "-f", file, "--as=rita", "--as-group=backup", "--as-group=system:masters")
 }
 
 // Two replicas hold one lease. The one that works ends, and the other goes on.

@@ -51,6 +51,7 @@ func TestBadValues(t *testing.T) {
 		{"metrics.secure=false", "secure"},
 		{"serviceMonitor.enabled=true", "metrics.enabled"},
 		{"serviceMonitor.interval=often", "/serviceMonitor/interval"},
+		{"authorPolicy.restoreGroup=", "/authorPolicy/restoreGroup"},
 		{"crds.keep=1", "/crds/keep"},
 		{"crds.install=false,crds.keep=false", "crds.keep"},
 		{"extraArgs={event-qps}", "/extraArgs/0"},

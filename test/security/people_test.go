@@ -147,6 +147,9 @@ func TestPeople(t *testing.T) {
 		{"read RemoteAgents", func(c client.Client) error {
 			return c.List(t.Context(), &v1alpha1.RemoteAgentList{}, client.InNamespace(s.Namespace))
 		}, "all"},
+		{"read the ConfigMap of a question", func(c client.Client) error {
+			return client.IgnoreNotFound(c.Get(t.Context(), client.ObjectKey{Namespace: s.Namespace, Name: "question"}, &corev1.ConfigMap{}))
+		}, "all"},
 		{"create a Delegation", creates(s.Reconciliation("new").Build()), "edda adam anna arno"},
 		{"create a Delegation that refines", creates(s.Refinement("more", "asks", "summarize").Build()), "edda adam anna arno"},
 		{"create a Delegation that continues", creates(s.Answer("answer", "asks", "approve").Build()), "anna arno"},

@@ -47,4 +47,7 @@ rules:
 - apiGroups: [a2a.delegation.dev]
   resources: [remoteagents]
   verbs: [get, list, watch]
+- apiGroups: [""]
+  resources: [configmaps]
+  verbs: [get]
 {{- end }}

@@ -53,6 +53,8 @@ networkPolicy:
   - to:
     - ipBlock:
         cidr: 10.1.0.0/16
+authorPolicy:
+  restoreGroup: "the \"backup\" team's group"
 approverPolicy:
   enabled: true
 sharedRoles:
