@@ -20,6 +20,7 @@ func TestHealthOfASchedule(t *testing.T) {
 		kstatus                status.Status
 	}{
 		{reason: "Scheduled", argo: healthy, kstatus: status.CurrentStatus},
+		{reason: "RunAsks", argo: healthy, kstatus: status.CurrentStatus},
 		{reason: "WaitingForRun", argo: healthy, kstatus: status.CurrentStatus},
 		{reason: "Suspended", argo: suspended, kstatus: status.CurrentStatus},
 		{reason: "RunNotCreated", obstacle: v1alpha1.ConditionReconciling, argo: progressing, kstatus: status.InProgressStatus},
