@@ -11,3 +11,13 @@ resources:
 - ../rbac
 - ../manager
 - ../author-policy
+# kustomize doesn't know that admission policies have no namespace. Unlike patches, transformers run after it adds one.
+transformers:
+- |-
+  apiVersion: builtin
+  kind: PatchTransformer
+  metadata:
+    name: remove-namespace
+  target:
+    group: admissionregistration.k8s.io
+  patch: '[{"op": "remove", "path": "/metadata/namespace"}]'
