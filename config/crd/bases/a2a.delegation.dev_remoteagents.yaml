@@ -25,6 +25,15 @@ spec:
     - jsonPath: .status.conditions[?(@.type=="Ready")].reason
       name: Reason
       type: string
+    - jsonPath: .status.conditions[?(@.type=="Reachable")].status
+      name: Reachable
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Authenticated")].status
+      name: Authenticated
+      type: string
+    - jsonPath: .status.lastContactTime
+      name: Last-Contact
+      type: date
     - jsonPath: .status.deduplication.mode
       name: Deduplication
       type: string
@@ -449,6 +458,11 @@ spec:
                     minimum: 1
                     type: integer
                 type: object
+              fourEyes:
+                description: |-
+                  FourEyes requires that the reply to a question comes from another person than the work. Every Delegation to this
+                  agent then needs spec.author.
+                type: boolean
               interfaces:
                 description: Interfaces are the agent's endpoints, best first. They
                   win over the card's; with them no card is needed.
@@ -790,7 +804,9 @@ spec:
                     type: string
                 type: object
               conditions:
-                description: 'Conditions: Ready, Reconciling and Stalled follow kstatus.'
+                description: |-
+                  Conditions: Ready, Reconciling and Stalled are about the configuration, and follow kstatus. Reachable and
+                  Authenticated say what the latest calls showed; they are absent before the first call.
                 items:
                   description: Condition contains details for one aspect of the current
                     state of this API Resource.
@@ -916,6 +932,11 @@ spec:
                     to 1.x'
                   rule: '!has(self.protocolVersion) || !self.protocolVersion.startsWith(''0'')
                     || !has(self.tenant) || size(self.tenant) == 0'
+              lastContactTime:
+                description: LastContactTime is when the agent last responded to a
+                  call. It may be a minute behind.
+                format: date-time
+                type: string
               limitations:
                 description: |-
                   Limitations are what can't be done with the agent at this endpoint. Whatever is not listed here can, as far as it is
