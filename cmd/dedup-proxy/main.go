@@ -24,8 +24,9 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/dedupproxy"
 )
 
-// gcPercent has Go collect less often than by default: next to nothing stays of a message, so that the heap is small, and would
-// be collected after every few of them. GOGC overrides it, and GOMEMLIMIT bounds what large bodies make of it.
+// gcPercent has Go collect less often than by default: next to nothing stays of a message, so that the heap is small,
+// and would be collected after every few of them. GOGC overrides it, and GOMEMLIMIT bounds what large bodies make of
+// it.
 const gcPercent = 400
 
 func main() {
@@ -66,7 +67,8 @@ func serveWith(ctx context.Context, o *options, logger *slog.Logger, store table
 	}
 	cfg := o.proxy
 	cfg.Transport, cfg.Principals, cfg.Logger, cfg.Metrics = upstream, principals, logger, dedupproxy.NewMetrics()
-	cfg.Table = dedup.NewTable(store, dedup.WithRetention(cfg.Retention), dedup.WithLease(o.lease), dedup.WithLogger(logger))
+	cfg.Table = dedup.NewTable(store, dedup.WithRetention(cfg.Retention),
+		dedup.WithLease(o.lease), dedup.WithLogger(logger))
 	proxy, err := dedupproxy.New(cfg)
 	if err != nil {
 		return err

@@ -58,9 +58,9 @@ const (
 	retryType  = "type.googleapis.com/google.rpc.RetryInfo"
 )
 
-// Reason returns ReasonMismatch, ReasonInProgress or ReasonOutcomeUnknown when err is, or came over the
-// wire from, one of this package's errors, and "" for every other error. It reads what the SDK's JSON-RPC and REST clients
-// return as well as the errors of a [Handler].
+// Reason returns ReasonMismatch, ReasonInProgress or ReasonOutcomeUnknown when err is, or came over the wire from, one
+// of this package's errors, and "" for every other error. It reads what the SDK's JSON-RPC and REST clients return as
+// well as the errors of a [Handler].
 func Reason(err error) string {
 	var a2aErr *a2a.Error
 	if !errors.As(err, &a2aErr) {
@@ -87,9 +87,12 @@ type refusal struct {
 }
 
 var refusals = []refusal{
-	{cause: ErrMismatch, class: a2a.ErrInvalidParams, reason: ReasonMismatch, advice: "mint a new messageId for a new message"},
-	{cause: ErrInProgress, class: a2a.ErrServerError, reason: ReasonInProgress, advice: "send the same message again later", retry: true},
-	{cause: ErrOutcomeUnknown, class: a2a.ErrServerError, reason: ReasonOutcomeUnknown, advice: "look for its task before anything is sent under another messageId"},
+	{cause: ErrMismatch, class: a2a.ErrInvalidParams, reason: ReasonMismatch,
+		advice: "mint a new messageId for a new message"},
+	{cause: ErrInProgress, class: a2a.ErrServerError, reason: ReasonInProgress,
+		advice: "send the same message again later", retry: true},
+	{cause: ErrOutcomeUnknown, class: a2a.ErrServerError, reason: ReasonOutcomeUnknown,
+		advice: "look for its task before anything is sent under another messageId"},
 }
 
 func refusalFor(err error) (refusal, bool) {

@@ -18,7 +18,7 @@ import (
 // Collector takes the traces of managers over OTLP, as a collector of OpenTelemetry does.
 type Collector struct {
 	collectorpb.UnimplementedTraceServiceServer
-	// URL is for --tracing-endpoint.
+	// URL is for OTEL_EXPORTER_OTLP_ENDPOINT, with the protocol grpc.
 	URL   string
 	t     testing.TB
 	mu    sync.Mutex
@@ -57,7 +57,9 @@ func StartCollector(t testing.TB) *Collector {
 }
 
 // Export implements collectorpb.TraceServiceServer.
-func (c *Collector) Export(_ context.Context, r *collectorpb.ExportTraceServiceRequest) (*collectorpb.ExportTraceServiceResponse, error) {
+func (c *Collector) Export(
+	_ context.Context, r *collectorpb.ExportTraceServiceRequest,
+) (*collectorpb.ExportTraceServiceResponse, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, of := range r.ResourceSpans {
