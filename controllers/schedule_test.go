@@ -151,6 +151,19 @@ func TestSchedules(t *testing.T) {
 		w.setPhase(&first, v1alpha1.PhaseCanceled)
 		w.passUntil(w.hasRun(next))
 	})
+	t.Run("a run has the template's author, and its question shows until it is closed", func(t *testing.T) {
+		w := newScheduling(c, func(spec *v1alpha1.DelegationScheduleSpec) { spec.Template.Spec.Author = "anna" })
+		w.passUntil(w.hasRun(w.due))
+		run, asked := w.runs()[0], w.due.Add(time.Minute).UTC()
+		run.Status.Questions = []v1alpha1.Question{{Number: 1, Time: metav1.NewTime(asked)}}
+		w.setPhase(&run, v1alpha1.PhaseInputRequired)
+		w.passUntil(func() bool { return w.reason() == schedule.ReasonRunAsks })
+		if text := w.s.Status.Conditions[0].Message; run.Spec.Author != "anna" || !strings.Contains(text, asked.Format(time.RFC3339)) {
+			t.Errorf("the author is %q, and the schedule says: %s", run.Spec.Author, text)
+		}
+		w.setPhase(&run, v1alpha1.PhaseWorking)
+		w.passUntil(func() bool { return w.reason() == schedule.ReasonScheduled })
+	})
 	t.Run("Forbid asks the API server for runs that the cache doesn't have yet", func(t *testing.T) {
 		w := newScheduling(c, func(spec *v1alpha1.DelegationScheduleSpec) { spec.ConcurrencyPolicy = v1alpha1.ConcurrencyForbid })
 		w.passUntil(w.hasRun(w.due))

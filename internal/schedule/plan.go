@@ -31,6 +31,7 @@ const (
 	ReasonScheduled       = "Scheduled"
 	ReasonSuspended       = "Suspended"
 	ReasonWaitingForRun   = "WaitingForRun"
+	ReasonRunAsks         = "RunAsks"
 	ReasonRunUnknown      = "RunUnknown"
 	ReasonUnknownTimeZone = "UnknownTimeZone"
 	ReasonInvalidSchedule = "InvalidSchedule"
@@ -199,7 +200,7 @@ func (p *planner) planDueRun(d due) {
 				p.Cancel = append(p.Cancel, old)
 			}
 		}
-		if !p.reportUnknownBlocker(run) {
+		if !p.reportUnknownBlocker(run) && !p.reportQuestion() {
 			p.report(ReasonWaitingForRun, "%s waits for the end of %s", run, p.blockers[0].Name)
 		}
 	case p.Taken != nil:
@@ -265,9 +266,9 @@ func (p *planner) pruneHistory(isSuccessful bool, limit int32) {
 	}
 }
 
-// reportScheduled reports that nothing is wrong, unless an Unknown run is going to block the next one.
+// reportScheduled reports that nothing is wrong, unless a run needs a person.
 func (p *planner) reportScheduled() {
-	if !p.reportUnknownBlocker("the next run") {
+	if !p.reportUnknownBlocker("the next run") && !p.reportQuestion() {
 		p.report(ReasonScheduled, "runs begin as scheduled")
 	}
 }
@@ -284,6 +285,41 @@ func (p *planner) reportUnknownBlocker(waiting string) bool {
 	return false
 }
 
+// reportQuestion reports the run that has waited longest for a reply. It returns false if none waits.
+func (p *planner) reportQuestion() bool {
+	asking := slices.DeleteFunc(slices.Clone(p.Runs), func(run *v1alpha1.Delegation) bool {
+		return run.Status.Phase != v1alpha1.PhaseInputRequired && run.Status.Phase != v1alpha1.PhaseAuthRequired
+	})
+	if len(asking) == 0 {
+		return false
+	}
+	run := slices.MinFunc(asking, func(a, b *v1alpha1.Delegation) int { return askedAt(a).Compare(askedAt(b)) })
+	text := fmt.Sprintf("%s has waited for a reply since %s", run.Name, formatTime(askedAt(run)))
+	if len(asking) > 1 {
+		text += fmt.Sprintf(", the longest of %d runs that ask", len(asking))
+	}
+	switch p.spec.ConcurrencyPolicy {
+	case v1alpha1.ConcurrencyForbid:
+		text += "; no other run begins until it ends"
+	case v1alpha1.ConcurrencyReplace:
+		text += "; the next run cancels it and waits for its end"
+	}
+	content := "TEXT"
+	if run.Status.Phase == v1alpha1.PhaseAuthRequired {
+		content = "--from-secret SECRET/KEY"
+	}
+	p.report(ReasonRunAsks, "%s; to reply: kubectl delegation reply -n %s %s %s", text, run.Namespace, run.Name, content)
+	return true
+}
+
+// askedAt returns when a run asked its latest question, or its creation time if no question could be stored.
+func askedAt(run *v1alpha1.Delegation) time.Time {
+	if n := len(run.Status.Questions); n > 0 {
+		return run.Status.Questions[n-1].Time.Time
+	}
+	return run.CreationTimestamp.Time
+}
+
 // report sets the conditions by the rules of kstatus: Ready, and Reconciling or Stalled if Ready is False.
 func (p *planner) report(reason, format string, args ...any) {
 	c := metav1.Condition{
@@ -292,7 +328,7 @@ func (p *planner) report(reason, format string, args ...any) {
 	}
 	obstacle := v1alpha1.ConditionStalled
 	switch reason {
-	case ReasonScheduled, ReasonSuspended, ReasonWaitingForRun:
+	case ReasonScheduled, ReasonSuspended, ReasonWaitingForRun, ReasonRunAsks:
 		c.Status, obstacle = metav1.ConditionTrue, ""
 	case ReasonRunNotCreated:
 		obstacle = v1alpha1.ConditionReconciling

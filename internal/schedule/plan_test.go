@@ -106,7 +106,7 @@ func TestDecide(t *testing.T) {
 
 		{name: "Allow", b: b(t).last(h7), now: past8, runs: one(h7, v1alpha1.PhaseWorking), want: want{create: h8, last: h7, next: h9, reason: ReasonScheduled}},
 		{name: "Forbid waits", b: b(t).last(h7).policy(forbid), now: past8, runs: one(h7, v1alpha1.PhaseWorking), want: want{last: h7, next: h9, until: h9, reason: ReasonWaitingForRun}},
-		{name: "Forbid waits up to the deadline", b: b(t).last(h7).policy(forbid).deadline(time.Minute), now: past8, runs: one(h7, v1alpha1.PhaseInputRequired), want: want{last: h7, next: h9, until: "2026-03-02T08:01:01Z", reason: ReasonWaitingForRun}},
+		{name: "Forbid waits up to the deadline", b: b(t).last(h7).policy(forbid).deadline(time.Minute), now: past8, runs: one(h7, v1alpha1.PhaseInputRequired), want: want{last: h7, next: h9, until: "2026-03-02T08:01:01Z", reason: ReasonRunAsks}},
 		{name: "Forbid, and the end comes", b: b(t).last(h7).policy(forbid), now: "2026-03-02T08:20Z", runs: one(h7, v1alpha1.PhaseFailed), want: want{create: h8, last: h7, next: h9, reason: ReasonScheduled}},
 		{name: "Forbid, and the run of the time is there", b: b(t).policy(forbid), now: past8, runs: one(h8, v1alpha1.PhaseWorking), want: want{last: h8, next: h9, reason: ReasonScheduled}},
 		{name: "Forbid, and the outcome is unknown", b: b(t).last(h7).policy(forbid), now: past8, runs: one(h7, v1alpha1.PhaseUnknown), want: want{last: h7, next: h9, reason: ReasonRunUnknown, stalled: true}},
@@ -134,6 +134,51 @@ func TestDecide(t *testing.T) {
 				runs = c.runs(c.b)
 			}
 			c.want.require(t, c.b, c.b.decide(c.now, runs...))
+		})
+	}
+}
+
+func TestScheduleReportsARunThatAsks(t *testing.T) {
+	const (
+		h6, h7, notDue, due = "2026-03-02T06:00Z", "2026-03-02T07:00Z", "2026-03-02T07:30Z", "2026-03-02T08:00:01Z"
+		waits               = "month-29540580 has waited for a reply since 2026-03-02T07:05:00Z"
+		reply               = "; to reply: kubectl delegation reply -n books month-29540580 "
+	)
+	type runs = []*v1alpha1.Delegation
+	ask := func(when string, phase v1alpha1.Phase, questions ...string) *v1alpha1.Delegation {
+		run := hourly(t).run(when, phase)
+		for _, clock := range questions {
+			run.Status.Questions = append(run.Status.Questions, v1alpha1.Question{Time: metav1.NewTime(at(t, "2026-03-02T"+clock+"Z"))})
+		}
+		return run
+	}
+	asks := ask(h7, v1alpha1.PhaseInputRequired, "07:05")
+	for _, c := range []struct {
+		name            string
+		policy          v1alpha1.ConcurrencyPolicy
+		now             string
+		runs            runs
+		reason, message string
+	}{
+		{"Allow", "", notDue, runs{asks}, ReasonRunAsks, waits + reply + "TEXT"},
+		{"Allow with a run due", "", due, runs{asks}, ReasonRunAsks, waits + reply + "TEXT"},
+		{"Forbid", forbid, notDue, runs{asks}, ReasonRunAsks, waits + "; no other run begins until it ends" + reply + "TEXT"},
+		{"Forbid with a run due", forbid, due, runs{asks}, ReasonRunAsks, waits + "; no other run begins"},
+		{"Replace with a run due", replace, due, runs{asks}, ReasonRunAsks, waits + "; the next run cancels it"},
+		{"credentials come from a Secret", "", notDue, runs{ask(h7, v1alpha1.PhaseAuthRequired, "07:05")}, ReasonRunAsks, waits + reply + "--from-secret SECRET/KEY"},
+		{"the oldest open question is named", "", notDue, runs{ask(h6, v1alpha1.PhaseInputRequired, "06:05", "07:10"), asks}, ReasonRunAsks, waits + ", the longest of 2 runs"},
+		{"a closed question isn't reported", forbid, notDue, runs{ask(h7, v1alpha1.PhaseWorking, "07:05")}, ReasonScheduled, ""},
+		{"an Unknown blocker takes precedence", forbid, due, runs{ask(h6, v1alpha1.PhaseUnknown), asks}, ReasonRunUnknown, ""},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			p := hourly(t).policy(c.policy).decide(c.now, c.runs...)
+			ready := meta.FindStatusCondition(p.Status.Conditions, v1alpha1.ConditionReady)
+			if ready.Reason != c.reason || !strings.HasPrefix(ready.Message, c.message) {
+				t.Errorf("%s: %s\nwant %s: %s", ready.Reason, ready.Message, c.reason, c.message)
+			}
+			if c.reason == ReasonRunAsks && (ready.Status != metav1.ConditionTrue || len(p.Status.Conditions) != 1) {
+				t.Errorf("want only Ready=True: %+v", p.Status.Conditions)
+			}
 		})
 	}
 }
