@@ -22,6 +22,18 @@ COPY --from=builder /out/finance-agent /finance-agent
 USER 65532:65532
 ENTRYPOINT ["/finance-agent"]
 
+# --target notifier: a module of its own, whose dependencies no other target needs.
+FROM builder AS notifier-builder
+ARG TARGETOS
+ARG TARGETARCH
+COPY notifier/ notifier/
+RUN CGO_ENABLED=0 GOOS=${TARGETOS:-linux} GOARCH=${TARGETARCH} go -C notifier build -ldflags="-s -w" -o /out/ .
+
+FROM gcr.io/distroless/static:nonroot AS notifier
+COPY --from=notifier-builder /out/notifier /notifier
+USER 65532:65532
+ENTRYPOINT ["/notifier"]
+
 # /var/lib/dedup-proxy is for a volume that the user may write, such as one for SQLite.
 FROM gcr.io/distroless/static:nonroot AS dedup-proxy
 COPY --from=builder /out/dedup-proxy /dedup-proxy

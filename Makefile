@@ -68,15 +68,20 @@ docs-api: $(CRD_REF_DOCS) ## Generate docs/api-reference.md.
 fmt: $(GOLANGCI_LINT) ## Format the code.
 	$(GOLANGCI_LINT) fmt
 
+# These linters don't analyze the source of dependencies, of which the notifier has very many.
+NOTIFIER_LINTERS := copyloopvar,cyclop,errcheck,errorlint,ineffassign,lll,misspell,revive,unconvert
+
 .PHONY: lint
 lint: $(GOLANGCI_LINT) ## Run the linters.
 	$(GOLANGCI_LINT) run
+	cd notifier && $(abspath $(GOLANGCI_LINT)) run --enable-only=$(NOTIFIER_LINTERS)
 
 .PHONY: verify
 verify: generate manifests docs-api ## Check that generated files, go.mod and formatting are up to date.
 	@unformatted=$$(gofmt -l .); \
 		if [[ -n "$$unformatted" ]]; then echo "not formatted, run make fmt:"; echo "$$unformatted"; exit 1; fi
 	@go mod tidy -diff || { echo "go.mod is not tidy: run go mod tidy"; exit 1; }
+	@go -C notifier mod tidy -diff || { echo "notifier/go.mod is not tidy: run go -C notifier mod tidy"; exit 1; }
 	@if [[ -n "$$(git status --porcelain -- $(GENERATED))" ]]; then \
 		git --no-pager diff HEAD -- $(GENERATED); git status --short -- $(GENERATED); \
 		echo "generated files are not up to date: commit the changes above"; exit 1; fi
@@ -89,7 +94,12 @@ test: control-plane build $(if $(filter true,$(CI)),interop-deps) ## Run the uni
 
 .PHONY: test-all
 test-all: interop-deps ## Run all tests, as CI does: also installation, GitOps, security, the plugin, the proxy and other SDKs.
-	@$(MAKE) --no-print-directory test TEST_PACKAGES=./...
+	@$(MAKE) --no-print-directory test test-notifier TEST_PACKAGES=./...
+
+.PHONY: test-notifier
+test-notifier: control-plane $(HELM) ## Run the tests of the notifier, which is a module of its own.
+	go build -o $(BIN)/ ./cmd/manager
+	go -C notifier test -vet=off -count=1 $(TEST_FLAGS) .
 
 .PHONY: test-simulation
 test-simulation: ## Play 100,000 schedules of faults against the decision; make test plays 5,000.
@@ -187,6 +197,10 @@ interop: interop-needs-npm control-plane build interop-deps ## Install agents th
 .PHONY: build
 build: ## Build all programs of cmd/ into bin/.
 	go build -o $(BIN)/ ./cmd/...
+
+.PHONY: build-notifier
+build-notifier: ## Build bin/notifier.
+	go -C notifier build -o $(abspath $(BIN))/ .
 
 .PHONY: chart
 chart: manifests $(HELM) ## Write the chart as a package into dist.

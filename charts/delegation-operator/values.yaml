@@ -74,6 +74,27 @@ serviceMonitor:
   tlsConfig:
     insecureSkipVerify: true
 
+notifier:
+  # Runs the notifier, which sends a notification for each question, Unknown and failure. See docs/notifications.md.
+  enabled: false
+  # The image that docker build --target notifier made, with its tag or digest.
+  image: notifier:latest
+  # Secret in the release's namespace. Services refer to its keys as $key.
+  secret: ""
+  # Options of each service, by TYPE or TYPE.NAME, such as slack or webhook.audit.
+  services: {}
+  # Who is notified. Each entry has recipients, and may be limited to triggers and namespaces.
+  subscriptions: []
+  # Templates that replace the default ones, by the key of their service.
+  templates: {}
+  # Requests and limits of the notifier.
+  resources:
+    requests:
+      cpu: 10m
+      memory: 64Mi
+    limits:
+      memory: 512Mi
+
 networkPolicy:
   # Says who may connect to the manager and where it may connect to. It has an effect where the cluster's network enforces it.
   enabled: false

@@ -155,14 +155,14 @@ func Root() (string, error) {
 	if err != nil {
 		return "", err
 	}
-	// Tests run in their package's directory, which lies inside the module.
+	// Tests run in their package's directory, inside the repository. A go.mod may be that of a nested module.
 	for {
-		if _, err := os.Stat(filepath.Join(dir, "go.mod")); err == nil {
+		if _, err := os.Stat(filepath.Join(dir, "PROJECT")); err == nil {
 			return dir, nil
 		}
 		parent := filepath.Dir(dir)
 		if parent == dir {
-			return "", errors.New("no go.mod above the working directory")
+			return "", errors.New("no file PROJECT above the working directory")
 		}
 		dir = parent
 	}

@@ -39,9 +39,9 @@ func TestTheImagesPrograms(t *testing.T) {
 			}
 		case words[0] == "COPY":
 			programs[words[3]] = words[2]
-		case words[0] == "RUN" && strings.Contains(line, "go build"):
+		case words[0] == "RUN" && strings.Contains(line, "go build"): // not the notifier's, which takes minutes
 			build = strings.ReplaceAll(strings.TrimPrefix(line, "RUN "), "/out", out)
-		case words[0] == "FROM" && strings.Contains(line, " AS ") && words[len(words)-1] != "builder":
+		case words[0] == "FROM" && strings.Contains(line, " AS ") && !strings.HasSuffix(line, "builder"):
 			targets[words[len(words)-1]] = true
 			if words[1] != "gcr.io/distroless/static:nonroot" {
 				t.Errorf("%s: not an image without a shell", line)

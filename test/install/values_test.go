@@ -51,6 +51,8 @@ func TestBadValues(t *testing.T) {
 		{"metrics.secure=false", "secure"},
 		{"serviceMonitor.enabled=true", "metrics.enabled"},
 		{"serviceMonitor.interval=often", "/serviceMonitor/interval"},
+		{"notifier.enabled=true", "notifier.subscriptions"},
+		{"notifier.subscriptions[0].triggers={on-success}", "/notifier/subscriptions/0/triggers/0"},
 		{"crds.keep=1", "/crds/keep"},
 		{"crds.install=false,crds.keep=false", "crds.keep"},
 		{"extraArgs={event-qps}", "/extraArgs/0"},

@@ -1,4 +1,4 @@
-{{/* A binding of the manager to a role; takes kind, name, namespace, roleKind, role and root. */}}
+{{/* A binding to a role; takes kind, name, namespace, roleKind, role, root, and account if it isn't the manager's. */}}
 {{- define "delegation-operator.binding" -}}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
@@ -15,7 +15,11 @@ roleRef:
   kind: {{ .roleKind }}
   name: {{ .role }}
 subjects:
+{{- if .account }}
+- {kind: ServiceAccount, name: {{ .account }}, namespace: {{ .root.Release.Namespace }}}
+{{- else }}
 {{ include "delegation-operator.subjects" .root }}
+{{- end }}
 {{ end -}}
 
 {{/* The head of a role; takes kind, name, namespace, labels and root. */}}

@@ -43,6 +43,16 @@ serviceMonitor:
       secret:
         name: metrics-cert
         key: ca.crt
+notifier:
+  enabled: true
+  image: registry.example.com/delegation-notifier:v1
+  secret: notifier
+  services:
+    slack: {token: $slack-token}
+  subscriptions:
+  - recipients: ["slack:approvals"]
+  templates:
+    slack: {message: "{{ .title }}"}
 networkPolicy:
   enabled: true
   metricsFrom:

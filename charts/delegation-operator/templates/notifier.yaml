@@ -1,0 +1,118 @@
+{{- if (.Values.notifier).enabled }}
+{{- if not .Values.notifier.subscriptions }}
+{{- fail "notifier.subscriptions is empty, so nobody would be notified: add one, as in docs/notifications.md" }}
+{{- end }}
+{{- $name := printf "%s-notifier" (include "delegation-operator.fullname" .) }}
+{{- $state := printf "%s-state" $name }}
+{{- $config := pick .Values.notifier "services" "templates" "subscriptions" | merge (dict "namespaces" .Values.namespaces
+  "uiURL" (.Values.ui).url "state" (dict "namespace" .Release.Namespace "name" $state)) | toYaml }}
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  name: {{ $name }}
+  namespace: {{ .Release.Namespace }}
+  labels:
+    {{- include "delegation-operator.labels" . | nindent 4 }}
+{{- $kind := empty .Values.namespaces | ternary "ClusterRole" "Role" }}
+{{- range $namespace := .Values.namespaces | default (list "") }}
+{{ include "delegation-operator.role" (dict "root" $ "kind" $kind "name" $name "namespace" $namespace) -}}
+rules:
+- apiGroups: [a2a.delegation.dev]
+  resources: [delegations]
+  verbs: [get, list, watch, patch]
+{{ include "delegation-operator.binding" (dict "root" $ "kind" (printf "%sBinding" $kind) "name" $name "namespace" $namespace
+  "roleKind" $kind "role" $name "account" $name) }}
+{{- end }}
+{{ include "delegation-operator.role" (dict "root" . "kind" "Role" "name" $state "namespace" .Release.Namespace) -}}
+rules:
+- apiGroups: [""]
+  resources: [configmaps]
+  resourceNames: [{{ $state }}]
+  verbs: [get, update]
+{{ include "delegation-operator.binding" (dict "root" . "kind" "RoleBinding" "name" $state "namespace" .Release.Namespace
+  "roleKind" "Role" "role" $state "account" $name) }}
+---
+# The notifier writes the data: since when each subscription exists.
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: {{ $state }}
+  namespace: {{ .Release.Namespace }}
+  labels:
+    {{- include "delegation-operator.labels" . | nindent 4 }}
+---
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: {{ $name }}
+  namespace: {{ .Release.Namespace }}
+  labels:
+    {{- include "delegation-operator.labels" . | nindent 4 }}
+data:
+  config.yaml: |
+    {{- $config | nindent 4 }}
+---
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  name: {{ $name }}
+  namespace: {{ .Release.Namespace }}
+  labels:
+    {{- include "delegation-operator.labels" . | nindent 4 }}
+spec:
+  # Two pods would both send each notification.
+  replicas: 1
+  strategy:
+    type: Recreate
+  selector:
+    matchLabels:
+      app.kubernetes.io/instance: {{ .Release.Name }}
+      app.kubernetes.io/component: notifier
+  template:
+    metadata:
+      annotations:
+        checksum/config: {{ sha256sum $config }}
+      labels:
+        app.kubernetes.io/component: notifier
+        {{- include "delegation-operator.labels" . | nindent 8 }}
+    spec:
+      serviceAccountName: {{ $name }}
+      securityContext:
+        runAsNonRoot: true
+        seccompProfile:
+          type: RuntimeDefault
+      containers:
+      - name: notifier
+        image: {{ .Values.notifier.image | quote }}
+        {{- with .Values.image.pullPolicy }}
+        imagePullPolicy: {{ . }}
+        {{- end }}
+        command: [/notifier]
+        args: [--config=/config/config.yaml, --secret-dir=/secret]
+        securityContext:
+          allowPrivilegeEscalation: false
+          readOnlyRootFilesystem: true
+          capabilities:
+            drop: [ALL]
+        resources:
+          {{- toYaml .Values.notifier.resources | nindent 10 }}
+        volumeMounts:
+        - {name: config, mountPath: /config, readOnly: true}
+        {{- if .Values.notifier.secret }}
+        - {name: secret, mountPath: /secret, readOnly: true}
+        {{- end }}
+      volumes:
+      - name: config
+        configMap:
+          name: {{ $name }}
+      {{- with .Values.notifier.secret }}
+      - name: secret
+        secret:
+          secretName: {{ . | quote }}
+      {{- end }}
+      {{- range $key, $value := pick .Values "imagePullSecrets" "nodeSelector" "tolerations" }}
+      {{- with $value }}
+      {{ $key }}: {{ toJson . }}
+      {{- end }}
+      {{- end }}
+{{- end }}

@@ -1,0 +1,66 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+// Command notifier sends a notification for each question, each Unknown and each failure of a Delegation.
+//
+// It is a module of its own because notifications-engine brings the SDK of every service that it supports.
+package main
+
+import (
+	"context"
+	"flag"
+	"fmt"
+	"log/slog"
+	"os"
+	"os/signal"
+	"syscall"
+
+	"k8s.io/klog/v2"
+	kubeconfig "sigs.k8s.io/controller-runtime/pkg/client/config"
+)
+
+func main() {
+	configFile := flag.String("config", "", "File with the configuration, as the chart writes it.")
+	secretDir := flag.String("secret-dir", "", "Directory with a file for each $key in the configuration's services.")
+	flag.Parse()
+	if err := run(*configFile, *secretDir); err != nil {
+		fmt.Fprintln(os.Stderr, "notifier:", err)
+		os.Exit(1)
+	}
+}
+
+func run(configFile, secretDir string) error {
+	if err := muteLibraries(); err != nil {
+		return err
+	}
+	slog.SetDefault(slog.New(slog.NewJSONHandler(os.Stderr, nil)))
+	klog.SetSlogLogger(slog.Default())
+
+	c, err := readConfig(configFile, secretDir)
+	if err != nil {
+		return err
+	}
+	cluster, err := kubeconfig.GetConfig()
+	if err != nil {
+		return err
+	}
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	defer stop()
+	n, err := newNotifier(ctx, cluster, c)
+	if err != nil {
+		return err
+	}
+	return n.run(ctx)
+}
+
+// muteLibraries discards the output of loggers that took os.Stderr at initialization. The engine's webhook client logs
+// every URL and has no option against it, and a webhook's URL often is its password.
+func muteLibraries() error {
+	file, err := os.OpenFile(os.DevNull, os.O_WRONLY, 0)
+	if err != nil {
+		return err
+	}
+	*file, *os.Stderr = *os.Stderr, *file
+	os.Stderr = file
+	return nil
+}

@@ -1,0 +1,312 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package main
+
+import (
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"log/slog"
+	"slices"
+	"sync"
+	"time"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/fields"
+	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/runtime/serializer"
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/json"
+	corev1client "k8s.io/client-go/kubernetes/typed/core/v1"
+	"k8s.io/client-go/rest"
+	"k8s.io/client-go/tools/cache"
+	"k8s.io/client-go/util/retry"
+	"k8s.io/client-go/util/workqueue"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/streamlist"
+)
+
+const (
+	resource = "delegations"
+
+	minBackoff, maxBackoff = time.Second, 5 * time.Minute
+	// maxRecorded is how many events the record keeps for each recipient. A status shows 21 at most.
+	maxRecorded = 32
+)
+
+// notifier watches Delegations, sends their events, and then records them in an annotation.
+//
+// Each recipient has its own queue and worker, so one that fails or hangs delays no other. A queue holds the
+// notification itself, not the Delegation's name: a time to live may delete a failed Delegation immediately.
+type notifier struct {
+	config *config
+	client rest.Interface
+	// since says when each route was first configured.
+	since  map[route]time.Time
+	queues map[string]queue
+	stores []cache.Store
+}
+
+type queue = workqueue.TypedRateLimitingInterface[*notification]
+
+// route says that a recipient gets one kind of event from one namespace, or from all.
+type route struct {
+	recipient string
+	trigger   trigger
+	namespace string
+}
+
+// notification is one event for one recipient.
+type notification struct {
+	event
+	recipient  string
+	delegation *summary
+	// isSent keeps a failed write of the record from repeating the notification. Only the worker uses it.
+	isSent bool
+}
+
+// summary is what the cache keeps of a Delegation, since there may be very many.
+type summary struct {
+	metav1.PartialObjectMetadata
+	continues, taskID string
+	unrecorded        []*notification
+}
+
+func newNotifier(ctx context.Context, cluster *rest.Config, c *config) (*notifier, error) {
+	since, err := registerRoutes(ctx, cluster, c)
+	if err != nil {
+		return nil, fmt.Errorf("recording the subscriptions in ConfigMap %s: %w", c.State, err)
+	}
+	n := &notifier{config: c, since: since, queues: map[string]queue{}}
+	for r := range since {
+		if n.queues[r.recipient] == nil {
+			backoff := workqueue.NewTypedItemExponentialFailureRateLimiter[*notification](minBackoff, maxBackoff)
+			n.queues[r.recipient] = workqueue.NewTypedRateLimitingQueue(backoff)
+		}
+	}
+
+	scheme := runtime.NewScheme()
+	if err := v1alpha1.AddToScheme(scheme); err != nil {
+		return nil, err
+	}
+	cluster.APIPath, cluster.GroupVersion = "/apis", &v1alpha1.GroupVersion
+	cluster.NegotiatedSerializer = serializer.NewCodecFactory(scheme).WithoutConversion()
+	streamlist.Wrap(cluster)
+	n.client, err = rest.RESTClientFor(cluster)
+	return n, err
+}
+
+// registerRoutes returns since when each route exists, and stores the present time for new ones. That distinguishes
+// history, which a new recipient doesn't want, from events that happened while the notifier was down.
+func registerRoutes(ctx context.Context, cluster *rest.Config, c *config) (map[route]time.Time, error) {
+	core, err := corev1client.NewForConfig(cluster)
+	if err != nil {
+		return nil, err
+	}
+	state, err := core.ConfigMaps(c.State.Namespace).Get(ctx, c.State.Name, metav1.GetOptions{})
+	if err != nil {
+		return nil, err
+	}
+	stored, since := state.Data, map[route]time.Time{}
+	state.Data = map[string]string{}
+	for _, r := range listRoutes(c.Subscriptions) {
+		key := hashKey(r.recipient, string(r.trigger), r.namespace)
+		if since[r], err = time.Parse(time.RFC3339, stored[key]); err != nil {
+			since[r] = time.Now().UTC().Truncate(time.Second)
+		}
+		state.Data[key] = since[r].Format(time.RFC3339)
+	}
+	_, err = core.ConfigMaps(state.Namespace).Update(ctx, state, metav1.UpdateOptions{})
+	return since, err
+}
+
+func listRoutes(subscriptions []subscription) []route {
+	var routes []route
+	for _, s := range subscriptions {
+		for _, recipient := range s.Recipients {
+			for _, t := range orDefault(s.Triggers, allTriggers...) {
+				for _, namespace := range orDefault(s.Namespaces, metav1.NamespaceAll) {
+					routes = append(routes, route{recipient, t, namespace})
+				}
+			}
+		}
+	}
+	return routes
+}
+
+// run works until the context ends. Notifications in progress are then finished and recorded.
+func (n *notifier) run(ctx context.Context) error {
+	var synced []cache.InformerSynced
+	for _, namespace := range orDefault(n.config.Namespaces, metav1.NamespaceAll) {
+		informer, err := n.newInformer(namespace)
+		if err != nil {
+			return err
+		}
+		n.stores, synced = append(n.stores, informer.GetStore()), append(synced, informer.HasSynced)
+		go informer.RunWithContext(ctx)
+	}
+	if !cache.WaitForCacheSync(ctx.Done(), synced...) {
+		return nil
+	}
+	slog.Info("watching Delegations", "recipients", len(n.queues))
+	var workers sync.WaitGroup
+	for _, q := range n.queues {
+		context.AfterFunc(ctx, q.ShutDown)
+		workers.Go(func() { n.processQueue(ctx, q) })
+	}
+	workers.Wait()
+	return nil
+}
+
+func (n *notifier) newInformer(namespace string) (cache.SharedIndexInformer, error) {
+	source := cache.NewListWatchFromClient(n.client, resource, namespace, fields.Everything())
+	informer := streamlist.NewInformer(source, &v1alpha1.Delegation{}, 0, nil, func(text []byte) (runtime.Object, error) {
+		d := &v1alpha1.Delegation{}
+		err := json.Unmarshal(text, d)
+		return n.summarize(d), err
+	})
+	err := informer.SetTransform(func(object any) (any, error) {
+		if d, ok := object.(*v1alpha1.Delegation); ok {
+			return n.summarize(d), nil
+		}
+		return object, nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	_, err = informer.AddEventHandler(cache.ResourceEventHandlerFuncs{
+		AddFunc:    func(added any) { n.enqueueNew(&summary{}, added.(*summary)) },
+		UpdateFunc: func(old, updated any) { n.enqueueNew(old.(*summary), updated.(*summary)) },
+	})
+	return informer, err
+}
+
+func (n *notifier) summarize(d *v1alpha1.Delegation) *summary {
+	s := &summary{taskID: d.Status.TaskID}
+	s.Namespace, s.Name, s.UID, s.ResourceVersion = d.Namespace, d.Name, d.UID, d.ResourceVersion
+	if d.Spec.Continues != nil {
+		s.continues = d.Spec.Continues.Name
+	}
+	record := readRecord(d)
+	for _, e := range listEvents(d) {
+		for recipient := range n.queues {
+			if n.isSubscribed(recipient, d.Namespace, e) && !slices.Contains(record[recordKey(d, recipient)], e.key) {
+				s.unrecorded = append(s.unrecorded, &notification{event: e, recipient: recipient, delegation: s})
+			}
+		}
+	}
+	return s
+}
+
+// isSubscribed reports whether a recipient gets an event. One from before the subscription counts if it still waits.
+func (n *notifier) isSubscribed(recipient, namespace string, e event) bool {
+	return slices.ContainsFunc([]string{namespace, metav1.NamespaceAll}, func(scope string) bool {
+		since, ok := n.since[route{recipient, e.trigger, scope}]
+		return ok && (e.isWaiting || !e.time.Before(since))
+	})
+}
+
+// enqueueNew enqueues the notifications that the previous version of a Delegation didn't have.
+func (n *notifier) enqueueNew(old, updated *summary) {
+	for _, m := range updated.unrecorded {
+		isSame := func(other *notification) bool { return other.key == m.key && other.recipient == m.recipient }
+		if old.UID != updated.UID || !slices.ContainsFunc(old.unrecorded, isSame) {
+			n.queues[m.recipient].Add(m)
+		}
+	}
+}
+
+func (n *notifier) processQueue(ctx context.Context, q queue) {
+	for {
+		m, isShutDown := q.Get()
+		if isShutDown || ctx.Err() != nil {
+			return
+		}
+		log := slog.With("delegation", cache.MetaObjectToName(m.delegation).String(), "event", m.key, "to", m.recipient)
+		if err := n.deliver(context.WithoutCancel(ctx), m, log); err != nil {
+			log.Error("notification failed and will be retried", "error", err)
+			q.AddRateLimited(m)
+		} else {
+			q.Forget(m)
+		}
+		q.Done(m)
+	}
+}
+
+// deliver sends first and records then, so a crash repeats a notification instead of losing it. A mirrored event is
+// recorded too; otherwise it would be sent after the deletion of the Delegation that made the task.
+func (n *notifier) deliver(ctx context.Context, m *notification, log *slog.Logger) error {
+	if !m.isSent && !n.isMirror(m.delegation) {
+		if err := n.config.send(m.recipient, m.describe(m.delegation, n.config.UIURL)); err != nil {
+			return err
+		}
+		m.isSent = true
+		log.Info("notification sent")
+	}
+	err := retry.RetryOnConflict(retry.DefaultBackoff, func() error { return n.writeRecord(ctx, m) })
+	if err != nil && !apierrors.IsNotFound(err) {
+		return fmt.Errorf("recording that it was sent: %w", err)
+	}
+	return nil
+}
+
+// isMirror reports whether a Delegation is an accepted reply whose task another Delegation reports on.
+func (n *notifier) isMirror(d *summary) bool {
+	return d.taskID != "" && d.continues != "" && slices.ContainsFunc(n.stores, func(store cache.Store) bool {
+		object, _, _ := store.GetByKey(d.Namespace + "/" + d.continues)
+		continued, ok := object.(*summary)
+		return ok && continued.taskID == d.taskID
+	})
+}
+
+// readRecord returns the keys of the events that were sent, by recordKey. An unreadable record counts as empty.
+func readRecord(d *v1alpha1.Delegation) map[string][]string {
+	var record map[string][]string
+	if json.Unmarshal([]byte(d.Annotations[v1alpha1.NotifiedAnnotation]), &record) != nil || record == nil {
+		return map[string][]string{}
+	}
+	return record
+}
+
+func (n *notifier) writeRecord(ctx context.Context, m *notification) error {
+	d := &v1alpha1.Delegation{}
+	err := n.client.Get().Namespace(m.delegation.Namespace).Resource(resource).Name(m.delegation.Name).Do(ctx).Into(d)
+	if err != nil || d.UID != m.delegation.UID {
+		return err
+	}
+	record, key := readRecord(d), recordKey(d, m.recipient)
+	record[key] = append(record[key], m.key)
+	record[key] = record[key][max(0, len(record[key])-maxRecorded):]
+	text, err := json.Marshal(record)
+	if err != nil {
+		return err
+	}
+	patch, err := json.Marshal(map[string]any{"metadata": map[string]any{
+		"resourceVersion": d.ResourceVersion,
+		"annotations":     map[string]string{v1alpha1.NotifiedAnnotation: string(text)},
+	}})
+	if err != nil {
+		return err
+	}
+	request := n.client.Patch(types.MergePatchType).Namespace(d.Namespace).Resource(resource).Name(d.Name)
+	return request.Body(patch).Do(ctx).Error()
+}
+
+// recordKey doesn't show addresses to tenants. It covers the UID, so a copied annotation suppresses nothing.
+func recordKey(d *v1alpha1.Delegation, recipient string) string {
+	return hashKey(string(d.UID), recipient)
+}
+
+func hashKey(parts ...string) string {
+	return fmt.Sprintf("%.6x", sha256.Sum256(fmt.Appendf(nil, "%q", parts)))
+}
+
+func orDefault[T any](list []T, defaults ...T) []T {
+	if len(list) == 0 {
+		return defaults
+	}
+	return list
+}

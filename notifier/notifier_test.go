@@ -1,0 +1,215 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package main
+
+import (
+	"fmt"
+	"net/http"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/client-go/util/retry"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/test/harness"
+)
+
+// A recipient's queue keeps its order. So tests end with a failure named "last": a surplus notification precedes it.
+
+// subscribe installs a notifier that sends all events of the test's namespace to the webhooks.
+func subscribe(t *testing.T, s *harness.Space, webhooks ...*inbox) {
+	t.Helper()
+	var services, recipients string
+	for i, webhook := range webhooks {
+		services += fmt.Sprintf("webhook.w%d: {url: '%s/?sig=password'},", i, webhook.url)
+		recipients += fmt.Sprintf("w%d,", i)
+	}
+	install(t, s, fmt.Sprintf("namespaces: [%s]\nnotifier: {enabled: true, services: {%s}, subscriptions: [{recipients: [%s]}]}",
+		s.Namespace, services, recipients))
+}
+
+// setStatus writes a status in the manager's place. It creates the Delegation if necessary.
+func setStatus(t *testing.T, s *harness.Space, name string, status v1alpha1.DelegationStatus) {
+	t.Helper()
+	check(t, client.IgnoreAlreadyExists(s.Client.Create(t.Context(), s.Delegation(name).Build())))
+	check(t, retry.RetryOnConflict(retry.DefaultRetry, func() error {
+		d := s.Get(name)
+		d.Status = status
+		return s.Client.Status().Update(t.Context(), d)
+	}))
+}
+
+func asking(age time.Duration, questions ...string) v1alpha1.DelegationStatus {
+	s := v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseInputRequired, State: v1alpha1.TaskStateInputRequired, TaskID: "t-1"}
+	for _, text := range questions {
+		s.Interruptions++
+		s.Questions = append(s.Questions, v1alpha1.Question{Number: s.Interruptions, Time: metav1.NewTime(time.Now().Add(-age)), Preview: text})
+	}
+	return s
+}
+
+func ended(phase v1alpha1.Phase, age time.Duration) v1alpha1.DelegationStatus {
+	return v1alpha1.DelegationStatus{Phase: phase, CompletionTime: new(metav1.NewTime(time.Now().Add(-age)))}
+}
+
+func awaitRecord(s *harness.Space, name, key string, recipients int) {
+	s.Await(name, "to record "+key, func(d *v1alpha1.Delegation) bool {
+		return strings.Count(d.Annotations[v1alpha1.NotifiedAnnotation], key) == recipients
+	})
+}
+
+func TestRepliesDontRepeatTheQuestionsAndFailureOfTheirTask(t *testing.T) {
+	t.Parallel()
+	s, webhook := cluster.Space(t), startWebhook(t, nil)
+	var messages atomic.Int32
+	url := harness.StartRPCAgent(t, func(call harness.RPCCall) harness.RPCResponse {
+		task := map[string]any{"id": "t-1", "contextId": "c-1", "status": map[string]any{"state": v1alpha1.TaskStateFailed}}
+		response := harness.RPCResponse{Result: task}
+		if call.Method == harness.SendMessage {
+			messages.Add(1)
+			response.Result = map[string]any{"task": task}
+		}
+		if n := messages.Load(); n < 3 {
+			task["status"] = map[string]any{"state": v1alpha1.TaskStateInputRequired, "message": map[string]any{
+				"messageId": "q", "role": "ROLE_AGENT", "parts": []any{map[string]any{"text": fmt.Sprint("Question ", n)}},
+			}}
+		}
+		return response
+	})
+	subscribe(t, s, webhook)
+	startNotifier(t, s)
+	s.StartManager()
+	s.Create(s.RemoteAgent(url).Endpoint(url).Build(), s.Delegation("d").Build())
+	webhook.require(t, "d/question-1")
+	s.Create(s.Answer("first", "d", "yes").Build())
+	webhook.require(t, "d/question-1", "d/question-2")
+	s.Create(s.Answer("second", "first", "yes").Build())
+	for _, name := range []string{"d", "first", "second"} {
+		s.AwaitPhase(name, v1alpha1.PhaseFailed)
+	}
+	s.Create(s.Answer("last", "d", "too late").Build())
+	webhook.require(t, "d/question-1", "d/question-2", "d/failure", "last/failure")
+}
+
+func TestKillBetweenTwoNotificationsLosesNone(t *testing.T) {
+	t.Parallel()
+	s := cluster.Space(t)
+	var requests atomic.Int32
+	held := make(chan struct{})
+	webhook := startWebhook(t, func(r *http.Request, _ string) int {
+		if requests.Add(1) != 2 {
+			return http.StatusOK
+		}
+		close(held)
+		<-r.Context().Done()
+		return http.StatusBadGateway
+	})
+	subscribe(t, s, webhook)
+	p := startNotifier(t, s)
+	setStatus(t, s, "d", asking(0, "one", "two"))
+	harness.AwaitClosed(t, held, "the second notification")
+	p.Kill()
+	webhook.require(t, "d/question-1")
+
+	setStatus(t, s, "d", asking(0, "one", "two", "three"))
+	startNotifier(t, s)
+	webhook.require(t, "d/question-1", "d/question-2", "d/question-3")
+}
+
+func TestFailingRecipientNeitherBlocksNorRepeatsOthers(t *testing.T) {
+	t.Parallel()
+	s := cluster.Space(t)
+	var isRepaired atomic.Bool
+	healthy := startWebhook(t, nil)
+	failing := startWebhook(t, func(_ *http.Request, message string) int {
+		switch {
+		case isRepaired.Load():
+			return http.StatusOK
+		case message == "d/question-1":
+			return http.StatusForbidden
+		}
+		return http.StatusServiceUnavailable
+	})
+	hanging := startWebhook(t, func(r *http.Request, _ string) int { <-r.Context().Done(); return http.StatusBadGateway })
+	subscribe(t, s, hanging, failing, healthy)
+	p := startNotifier(t, s)
+	setStatus(t, s, "d", asking(0, "confidential"))
+	setStatus(t, s, "deleted", ended(v1alpha1.PhaseFailed, 0))
+	s.Delete(s.Get("deleted"))
+	healthy.require(t, "d/question-1", "deleted/failure")
+	awaitLog(t, p, "error code 403")
+	awaitLog(t, p, `"event":"failure","to":"w1","error"`)
+
+	isRepaired.Store(true)
+	failing.require(t, "d/question-1", "deleted/failure")
+	awaitRecord(s, "d", "question-1", 2)
+	setStatus(t, s, "last", ended(v1alpha1.PhaseFailed, 0))
+	healthy.require(t, "d/question-1", "deleted/failure", "last/failure")
+	failing.require(t, "d/question-1", "deleted/failure", "last/failure")
+	if log := p.Output(); strings.Contains(log, "password") || strings.Contains(log, "confidential") {
+		t.Error("the log has a webhook's URL or an agent's text")
+	}
+}
+
+func TestNewRecipientGetsWhatWaitsButNoHistory(t *testing.T) {
+	t.Parallel()
+	s, first, second := cluster.Space(t), startWebhook(t, nil), startWebhook(t, nil)
+	const day = 24 * time.Hour
+	setStatus(t, s, "asks", asking(30*day, "closed", "open"))
+	setStatus(t, s, "history", ended(v1alpha1.PhaseFailed, 30*day))
+	subscribe(t, s, first)
+	p := startNotifier(t, s)
+	first.require(t, "asks/question-2")
+	p.Stop()
+
+	// The notifier was down for a week.
+	var state corev1.ConfigMap
+	check(t, s.Client.Get(t.Context(), client.ObjectKey{Namespace: s.Namespace, Name: s.Namespace + "-notifier-state"}, &state))
+	for key := range state.Data {
+		state.Data[key] = time.Now().Add(-7 * day).Format(time.RFC3339)
+	}
+	check(t, s.Client.Update(t.Context(), &state))
+	setStatus(t, s, "missed", ended(v1alpha1.PhaseFailed, 6*day))
+
+	subscribe(t, s, first, second)
+	startNotifier(t, s)
+	setStatus(t, s, "last", ended(v1alpha1.PhaseFailed, 0))
+	first.require(t, "asks/question-2", "missed/failure", "last/failure")
+	second.require(t, "asks/question-2", "last/failure")
+}
+
+func TestEachUnknownAndFailureIsSentOnce(t *testing.T) {
+	t.Parallel()
+	s, webhook := cluster.Space(t), startWebhook(t, nil)
+	subscribe(t, s, webhook)
+	startNotifier(t, s)
+	for i, attempts := range []int32{1, 1, 2} {
+		setStatus(t, s, "resent", v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseUnknown, Attempts: attempts, LastError: fmt.Sprint(i)})
+	}
+	s.Create(s.Delegation("called-off").With(func(spec *v1alpha1.DelegationSpec) { spec.Cancel = true }).Build())
+	for name, phase := range map[string]v1alpha1.Phase{
+		"completed": v1alpha1.PhaseCompleted, "abandoned": v1alpha1.PhaseUnknown, "called-off": v1alpha1.PhaseCanceled,
+		"overdue": v1alpha1.PhaseCanceled, "rejected": v1alpha1.PhaseRejected, "undelivered": v1alpha1.PhaseUndelivered,
+	} {
+		setStatus(t, s, name, ended(phase, 0))
+	}
+	s.Create(s.Answer("orphan", "deleted", "yes").Build())
+	setStatus(t, s, "orphan", asking(0, "anybody?"))
+
+	awaitRecord(s, "rejected", "failure", 1)
+	for name, record := range map[string]string{"copy": s.Get("rejected").Annotations[v1alpha1.NotifiedAnnotation], "garbled": "null"} {
+		d := s.Delegation(name).Build()
+		d.Annotations = map[string]string{v1alpha1.NotifiedAnnotation: record}
+		s.Create(d)
+		setStatus(t, s, name, ended(v1alpha1.PhaseFailed, 0))
+		awaitRecord(s, name, recordKey(d, "w0"), 1)
+	}
+	webhook.require(t, "resent/unknown-1", "resent/unknown-2", "overdue/failure", "rejected/failure", "undelivered/failure",
+		"orphan/question-1", "copy/failure", "garbled/failure")
+}
