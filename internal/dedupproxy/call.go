@@ -36,7 +36,8 @@ var (
 	// errNotJSON says that a request to a path of sends carries no JSON object.
 	errNotJSON = errors.New("the request is not a JSON object")
 	// errTwice says that readers don't agree on what the request says: some would find a send in it and others none.
-	errTwice = errors.New("a member of the request occurs twice, or in two spellings: give each once, under the specification's name")
+	errTwice = errors.New("a member of the request occurs twice, or in two spellings: " +
+		"give each once, under the specification's name")
 )
 
 // call is a request that sends a message, in either binding.
@@ -139,8 +140,8 @@ func checkBatch(body []byte) error {
 	return nil
 }
 
-// messageMembers are what the proxy needs of a message, first its id and then what counts of it. protoMembers are the same by
-// the names of the protocol buffer, which agents that read the JSON form of protocol buffers take as well.
+// messageMembers are what the proxy needs of a message, first its id and then what counts of it. protoMembers are the
+// same by the names of the protocol buffer, which agents that read the JSON form of protocol buffers take as well.
 var (
 	messageMembers = []string{"messageId", "taskId", "contextId", "referenceTaskIds", "parts"}
 	protoMembers   = []string{"message_id", "task_id", "context_id", "reference_task_ids", "parts"}

@@ -3,8 +3,8 @@
 
 // Command scale measures a manager that has many finished Delegations: its memory for each, how long after its start it
 // sends what is active, and what it does for them once all is done. With the argument starve it measures whether one
-// agent's queue holds up another's, and with crowd how long a new message takes beside many that are stuck. The API server,
-// the manager and the agents are processes of their own.
+// agent's queue holds up another's, and with crowd how long a new message takes beside many that are stuck. The API
+// server, the manager and the agents are processes of their own.
 package main
 
 import (
@@ -32,7 +32,8 @@ const usageText = `Usage: scale [-finished 1000,10000,100000] [-heap FILE]
        scale [-in-flight 16] starve
        scale crowd
 
-It fills etcd with finished Delegations, made after one that the operator itself has finished, adds active ones, and starts
+It fills etcd with finished Delegations, made after one that the operator itself has finished, adds active ones,` +
+	` and starts
 the manager. Run make control-plane build before.
 
 Flags:
@@ -53,7 +54,9 @@ const (
 func main() {
 	sizes := flag.String("finished", "1000,10000,100000", "numbers of finished Delegations, growing")
 	heap := flag.String("heap", "", "file for the heap profile of the last number; none when empty")
-	inFlight := flag.Int("in-flight", 16, "delivery.maxInFlight of the slow agent, which bounds what its queue costs the others; the default is that of a RemoteAgent")
+	inFlight := flag.Int("in-flight", 16,
+		"delivery.maxInFlight of the slow agent, which bounds what its queue costs the others; "+
+			"the default is that of a RemoteAgent")
 	flag.Usage = func() {
 		_, _ = fmt.Fprint(flag.CommandLine.Output(), usageText)
 		flag.PrintDefaults()

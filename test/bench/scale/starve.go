@@ -22,8 +22,8 @@ const (
 	queuedCount = 5000
 	// creators write them at once; then the probes begin.
 	creators = 16
-	// In each turn so many probes are created one after the other, as users do, and each is timed. The pauses between them are
-	// of probeEvery on average, and differ, so that they meet the other agent's answers at all times.
+	// In each turn so many probes are created one after the other, as users do, and each is timed. The pauses between them
+	// are of probeEvery on average, and differ, so that they meet the other agent's answers at all times.
 	probes       = 120
 	probeEvery   = 150 * time.Millisecond
 	turns        = 5
@@ -32,17 +32,17 @@ const (
 	lookEvery    = 10 * time.Second
 )
 
-// probed is what the probes of one kind of turn met: the times from a creation to the API server's answer and to the agent's
-// receipt, how many writes etcd took a second, and what the machine was busy with.
+// probed is what the probes of one kind of turn met: the times from a creation to the API server's answer and to the
+// agent's receipt, how many writes etcd took a second, and what the machine was busy with.
 type probed struct {
 	created, received []time.Duration
 	writes            []int64
 	spent             spending
 }
 
-// starve measures the time from the creation of a Delegation to its receipt by one agent, while 5,000 wait for another one. By
-// turns that agent is at work, and keeps its answers back while somebody else writes as much as the operator did: a machine
-// that is faster or slower for a while changes both, and what only the one has is the operator's.
+// starve measures the time from the creation of a Delegation to its receipt by one agent, while 5,000 wait for another
+// one. By turns that agent is at work, and keeps its answers back while somebody else writes as much as the operator
+// did: a machine that is faster or slower for a while changes both, and what only the one has is the operator's.
 func (b *bench) starve(ctx context.Context) (err error) {
 	o, err := b.start(ctx, "--namespaces", activeNamespace)
 	if err != nil {
@@ -69,11 +69,14 @@ func (b *bench) starve(ctx context.Context) (err error) {
 		if err := b.turn(ctx, o, fmt.Sprintf("queue-%d", n), &queue); err != nil {
 			return err
 		}
-		if err := b.instead(ctx, func(ctx context.Context) error { return b.turn(ctx, o, fmt.Sprintf("alone-%d", n), &alone) }); err != nil {
+		turnAlone := func(ctx context.Context) error { return b.turn(ctx, o, fmt.Sprintf("alone-%d", n), &alone) }
+		if err := b.instead(ctx, turnAlone); err != nil {
 			return err
 		}
 		if err := b.instead(ctx, func(ctx context.Context) error {
-			return others.during(ctx, func(ctx context.Context) error { return b.turn(ctx, o, fmt.Sprintf("writers-%d", n), &writers) })
+			return others.during(ctx, func(ctx context.Context) error {
+				return b.turn(ctx, o, fmt.Sprintf("writers-%d", n), &writers)
+			})
 		}); err != nil {
 			return err
 		}
@@ -90,8 +93,10 @@ func (b *bench) starve(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	fmt.Printf("%d Delegations, created in %.0f s, at an agent that takes %s, %d at once: all finished\n", queuedCount, created.Seconds(), slowAnswer, b.slowInFlight)
-	fmt.Printf("RSS after each of the turns: %s; at the end %s, peak %s\n\n", strings.Join(rss, " "), mib(held.rss), mib(held.peak))
+	fmt.Printf("%d Delegations, created in %.0f s, at an agent that takes %s, %d at once: all finished\n",
+		queuedCount, created.Seconds(), slowAnswer, b.slowInFlight)
+	fmt.Printf("RSS after each of the turns: %s; at the end %s, peak %s\n\n",
+		strings.Join(rss, " "), mib(held.rss), mib(held.peak))
 	fmt.Println("| from the creation at the other agent | probes | median | 90 % | 99 % | longest | etcd's writes/s |")
 	fmt.Println("|:--|--:|--:|--:|--:|--:|--:|")
 	var shares []string
@@ -103,7 +108,8 @@ func (b *bench) starve(ctx context.Context) (err error) {
 		row("to the receipt, "+r.beside, r.received, r.writes)
 		shares = append(shares, "| "+r.beside+r.spent.row())
 	}
-	fmt.Printf("\n| cores in use | %s |\n|:--|--:|--:|--:|\n%s\n", strings.Join(spenders, " | "), strings.Join(shares, "\n"))
+	fmt.Printf("\n| cores in use | %s |\n|:--|--:|--:|--:|\n%s\n",
+		strings.Join(spenders, " | "), strings.Join(shares, "\n"))
 	return nil
 }
 
@@ -127,7 +133,8 @@ func (b *bench) instead(ctx context.Context, do func(context.Context) error) err
 	return errors.Join(do(ctx), b.agent.Ask(ctx, holdPath, 0, &nothing))
 }
 
-// finished waits until so many active Delegations are over. It looks now and then: a watch would be work beside the probes.
+// finished waits until so many active Delegations are over. It looks now and then: a watch would be work beside the
+// probes.
 func (b *bench) finished(ctx context.Context, n int) error {
 	for end, looked := time.Now().Add(boundWithin), false; ; looked = true {
 		list, over := &v1alpha1.DelegationList{}, 0
@@ -189,7 +196,9 @@ func (b *bench) turn(ctx context.Context, o *operator, prefix string, p *probed)
 }
 
 // received waits until the agents have all messages, by their text, and returns how long each took.
-func (b *bench) received(ctx context.Context, o *operator, created map[string]time.Time) (times []time.Duration, err error) {
+func (b *bench) received(
+	ctx context.Context, o *operator, created map[string]time.Time,
+) (times []time.Duration, err error) {
 	want, got := len(created), receipts{}
 	for end := time.Now().Add(receiptsWait); len(times) < want; {
 		if time.Now().After(end) {
