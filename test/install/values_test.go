@@ -52,6 +52,8 @@ func TestBadValues(t *testing.T) {
 		{"serviceMonitor.enabled=true", "metrics.enabled"},
 		{"serviceMonitor.interval=often", "/serviceMonitor/interval"},
 		{"authorPolicy.restoreGroup=", "/authorPolicy/restoreGroup"},
+		{"notifier.enabled=true", "notifier.subscriptions"},
+		{"notifier.subscriptions[0].triggers={on-success}", "/notifier/subscriptions/0/triggers/0"},
 		{"crds.keep=1", "/crds/keep"},
 		{"crds.install=false,crds.keep=false", "crds.keep"},
 		{"extraArgs={event-qps}", "/extraArgs/0"},
