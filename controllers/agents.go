@@ -30,12 +30,12 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
 )
 
-// unwatchedRetry is how soon to look again at something whose change isn't watched: a Secret that the operator may only get, or the labels of a
-// Namespace for a manager that works in some namespaces only.
+// unwatchedRetry is how soon to look again at something whose change isn't watched: a Secret that the operator may only
+// get, or the labels of a Namespace for a manager that works in some namespaces only.
 const unwatchedRetry = time.Minute
 
-// Agents knows how to call the agents that RemoteAgents describe, and who may use them. It keeps their clients for the connections. A client is made
-// again if its RemoteAgent, Secret or ConfigMap changed.
+// Agents knows how to call the agents that RemoteAgents describe, and who may use them. It keeps their clients for the
+// connections. A client is made again if its RemoteAgent, Secret or ConfigMap changed.
 type Agents struct {
 	// Client reads from the cache. Live reads Namespaces and Secrets that the cache may not list from the API server.
 	Client client.Reader
@@ -93,10 +93,11 @@ func (a *Agents) view(ctx context.Context, d *v1alpha1.Delegation) (agentView, e
 		return a.explainNotFound(d), nil
 	}
 	v, err := a.viewOf(ctx, ra, d)
-	if p := v.Problem; p != nil && d.UsesForeignAgent() { // the objects around a RemoteAgent, such as its Secret, are its owner's
+	if p := v.Problem; p != nil && d.UsesForeignAgent() { // the message may name the owner's objects
 		key := d.AgentKey()
 		v.Problem = &outbox.Problem{Reason: p.Reason, Transient: p.Transient, Message: fmt.Sprintf(
-			"RemoteAgent %q in namespace %s can't be used now (%s): its conditions tell its owner why", key.Name, key.Namespace, p.Reason)}
+			"RemoteAgent %q in namespace %s can't be used now (%s): its conditions tell its owner why",
+			key.Name, key.Namespace, p.Reason)}
 	}
 	if v.Problem == nil {
 		v.Problem = findMissingExtension(ra, d)
@@ -105,23 +106,25 @@ func (a *Agents) view(ctx context.Context, d *v1alpha1.Delegation) (agentView, e
 }
 
 func (a *Agents) viewOf(ctx context.Context, ra *v1alpha1.RemoteAgent, d *v1alpha1.Delegation) (agentView, error) {
-	// The deletion of a RemoteAgent waits for its tasks. A reply is let through, since such a task may wait for nothing else.
-	if ra.DeletionTimestamp != nil && d.Spec.Continues == nil && !controllerutil.ContainsFinalizer(d, v1alpha1.DeliveryFinalizer) {
-		return agentView{Agent: outbox.Agent{Problem: &outbox.Problem{
-			Reason: "AgentNotFound", Message: fmt.Sprintf("RemoteAgent %q in namespace %s is being deleted", ra.Name, ra.Namespace),
-		}}}, nil
+	// The deletion of a RemoteAgent waits for its tasks. A reply passes, since such a task may wait for it.
+	isNewWork := d.Spec.Continues == nil && !controllerutil.ContainsFinalizer(d, v1alpha1.DeliveryFinalizer)
+	if ra.DeletionTimestamp != nil && isNewWork {
+		message := fmt.Sprintf("RemoteAgent %q in namespace %s is being deleted", ra.Name, ra.Namespace)
+		return agentView{Agent: outbox.Agent{Problem: &outbox.Problem{Reason: "AgentNotFound", Message: message}}}, nil
 	}
 	v := a.readContract(ra)
 	isLeaving := d.DeletionTimestamp != nil || ra.DeletionTimestamp != nil
 	ready := meta.FindStatusCondition(ra.Status.Conditions, v1alpha1.ConditionReady)
 	switch {
 	case ready == nil || ra.Status.ObservedGeneration != ra.Generation:
-		v.Problem = &outbox.Problem{Reason: "AgentNotReady", Message: fmt.Sprintf("RemoteAgent %q is being examined", ra.Name), Transient: true}
+		message := fmt.Sprintf("RemoteAgent %q is being examined", ra.Name)
+		v.Problem = &outbox.Problem{Reason: "AgentNotReady", Message: message, Transient: true}
 		return v, nil
 	case ready.Status != metav1.ConditionTrue && isLeaving && a.useLastClient(ra, &v):
 		return v, nil
 	case ready.Status != metav1.ConditionTrue || ra.Status.Endpoint == nil:
-		v.Problem = &outbox.Problem{Reason: ready.Reason, Message: fmt.Sprintf("RemoteAgent %q is not ready: %s", ra.Name, ready.Message)}
+		message := fmt.Sprintf("RemoteAgent %q is not ready: %s", ra.Name, ready.Message)
+		v.Problem = &outbox.Problem{Reason: ready.Reason, Message: message}
 		return v, nil
 	}
 	v.Endpoint, v.Version = digestEndpoint(ra.Status.Endpoint), ra.Status.Endpoint.ProtocolVersion
@@ -135,7 +138,8 @@ func (a *Agents) readContract(ra *v1alpha1.RemoteAgent) agentView {
 		id: ra.UID, generation: ra.Generation, updates: ra.Spec.Updates,
 		limits: Limits{InFlight: int(delivery.MaxInFlight), PerSecond: int(delivery.RequestsPerSecond)},
 		Agent: outbox.Agent{
-			Lookup: contract.TaskLookup.Mode, Settle: contract.TaskLookup.Settle.Duration, AttemptTimeout: delivery.AttemptTimeout.Duration,
+			Lookup: contract.TaskLookup.Mode, Settle: contract.TaskLookup.Settle.Duration,
+			AttemptTimeout:    delivery.AttemptTimeout.Duration,
 			NamesContexts:     contract.ContextID == v1alpha1.ContextIDServer,
 			TakesWhileWorking: contract.WhileWorking == v1alpha1.WhileWorkingSend,
 			NeedsFourEyes:     ra.Spec.FourEyes,
@@ -196,8 +200,8 @@ func (a *Agents) connect(ctx context.Context, ra *v1alpha1.RemoteAgent, v *agent
 // errAgentChanged says that another worker made a client of another version of a RemoteAgent concurrently.
 var errAgentChanged = errors.New("the RemoteAgent or its Secret changed while its client was made")
 
-// share keeps a client for all workers, in place of the one that was held before, and returns the one to use. If several workers make a client
-// concurrently, the first one counts: a worker with another one would use a client that is closed when the next replaces it.
+// share replaces the client that all workers use, and returns the one to use. Of clients that were made concurrently
+// the first one stays: replacing it would close it while a worker uses it.
 func (a *Agents) share(uid types.UID, before, made *agentClient) (*agent.Client, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -219,8 +223,8 @@ func (a *Agents) share(uid types.UID, before, made *agentClient) (*agent.Client,
 	return made.Client, nil
 }
 
-// useLastClient gives the view the client that was made while the Secret existed: a namespace that is deleted loses its Secrets before its tasks are
-// canceled. It reports false if that client leads to another endpoint, or if the keys of the card may be what is missing.
+// useLastClient gives the view the client that was made while the Secret existed: a deleted namespace loses its Secrets
+// first. It reports false if that client leads to another endpoint, or if the card's keys may be missing.
 func (a *Agents) useLastClient(ra *v1alpha1.RemoteAgent, v *agentView) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -233,7 +237,9 @@ func (a *Agents) useLastClient(ra *v1alpha1.RemoteAgent, v *agentView) bool {
 	return true
 }
 
-func (a *Agents) newClient(ctx context.Context, ra *v1alpha1.RemoteAgent, deduplicates bool) (*agent.Client, *outbox.Problem, error) {
+func (a *Agents) newClient(
+	ctx context.Context, ra *v1alpha1.RemoteAgent, deduplicates bool,
+) (*agent.Client, *outbox.Problem, error) {
 	creds, err := a.Credentials.For(ctx, ra)
 	if problem := explainAuth(err); problem != nil {
 		return nil, problem, nil
@@ -242,8 +248,8 @@ func (a *Agents) newClient(ctx context.Context, ra *v1alpha1.RemoteAgent, dedupl
 		return nil, nil, err
 	}
 	c, err := agent.New(agent.Config{
-		Network: a.network(creds.TLS), Interface: *ra.Status.Endpoint, Authorize: creds.Authorize, Renew: creds.Renew, Deduplicates: deduplicates,
-		Namespace: ra.Namespace, Memory: &a.responseMemory, Now: a.Now,
+		Network: a.network(creds.TLS), Interface: *ra.Status.Endpoint, Authorize: creds.Authorize, Renew: creds.Renew,
+		Deduplicates: deduplicates, Namespace: ra.Namespace, Memory: &a.responseMemory, Now: a.Now,
 		Extensions: listActiveExtensions(ra),
 	})
 	if err != nil {
@@ -264,7 +270,7 @@ func (a *Agents) network(trust *tls.Config) agent.Network {
 	return agent.Network{DialContext: a.Egress.DialContext, TLS: trust}
 }
 
-// versionCredentials names what the agent's credentials are made from, by the resourceVersions of the objects that they are read from.
+// versionCredentials joins the resourceVersions of the objects that hold the agent's credentials.
 func (a *Agents) versionCredentials(ctx context.Context, ra *v1alpha1.RemoteAgent) (string, *outbox.Problem, error) {
 	var versions []string
 	for _, ref := range auth.References(ra) {
@@ -321,8 +327,8 @@ func (a *Agents) leadsTo(ctx context.Context, d *v1alpha1.Delegation, endpoint s
 	return ra != nil && ra.Status.Endpoint != nil && digestEndpoint(ra.Status.Endpoint) == endpoint, err
 }
 
-// find returns the RemoteAgent that a Delegation names; nil if there is none that its namespace may use. An accepted task keeps its RemoteAgent: it is
-// polled to its end, also after the permission to create tasks was withdrawn.
+// find returns the RemoteAgent that a Delegation names; nil if there is none that its namespace may use. An accepted
+// task keeps its RemoteAgent: it is polled to its end, also after the permission to create tasks was withdrawn.
 func (a *Agents) find(ctx context.Context, d *v1alpha1.Delegation) (*v1alpha1.RemoteAgent, error) {
 	key := d.AgentKey()
 	if !a.worksIn(key.Namespace) {
@@ -393,15 +399,19 @@ func isOpenToOthers(ra *v1alpha1.RemoteAgent) bool {
 	return from == v1alpha1.NamespacesFromAll || from == v1alpha1.NamespacesFromSelector
 }
 
-// explainNotFound is the view of a RemoteAgent that doesn't exist, or that the namespace may not use. The two look the same, so that a namespace can't find out which RemoteAgents exist.
+// explainNotFound is the view of a RemoteAgent that doesn't exist, or that the namespace may not use. The two look the
+// same, so that a namespace can't find out which RemoteAgents exist.
 func (a *Agents) explainNotFound(d *v1alpha1.Delegation) agentView {
 	key := d.AgentKey()
-	remedy := fmt.Sprintf("if the name is wrong, create the Delegation again after: kubectl delete delegation -n %s %s", d.Namespace, d.Name)
+	remedy := fmt.Sprintf("if the name is wrong, create the Delegation again after: kubectl delete delegation -n %s %s",
+		d.Namespace, d.Name)
 	v := agentView{Agent: outbox.Agent{Problem: &outbox.Problem{Reason: "AgentNotFound", Message: fmt.Sprintf(
-		"spec.agentRef: RemoteAgent %q is not in namespace %s. Create it, and the message is sent; %s", key.Name, key.Namespace, remedy)}}}
+		"spec.agentRef: RemoteAgent %q is not in namespace %s. Create it, and the message is sent; %s",
+		key.Name, key.Namespace, remedy)}}}
 	if d.UsesForeignAgent() {
-		v.Problem.Message = fmt.Sprintf("spec.agentRef: namespace %s has no RemoteAgent %q that namespace %s may use. When it exists and its owner allows %s in its "+
-			"spec.allowedNamespaces, the message is sent; %s", key.Namespace, key.Name, d.Namespace, d.Namespace, remedy)
+		v.Problem.Message = fmt.Sprintf("spec.agentRef: namespace %s has no RemoteAgent %q that namespace %s may use. "+
+			"When it exists and its owner allows %s in its spec.allowedNamespaces, the message is sent; %s",
+			key.Namespace, key.Name, d.Namespace, d.Namespace, remedy)
 		if !a.worksEverywhere() {
 			v.recheck = unwatchedRetry
 		}

@@ -27,7 +27,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/streamlist"
 )
 
-// This file says what the cache holds. There may be very many finished Delegations, since they keep GitOps from sending their messages again.
+// This file says what the cache holds. Finished Delegations pile up, since they keep GitOps from sending again.
 
 // The indexes of the cache.
 const (
@@ -44,58 +44,59 @@ const (
 	byDuplicates = "status.duplicates"
 	byUID        = "metadata.uid"
 
-	// RemoteAgents are in this one by what their credentials are read from.
-	agentByReference = "credentials"
+	// This one lists RemoteAgents by the objects that hold their credentials.
+	byCredentials = "credentials"
 
-	// foreign is what the index byForeignAgent lists Delegations under whose RemoteAgent is in another namespace.
+	// foreign is the key in byForeignAgent of each Delegation whose RemoteAgent is in another namespace.
 	foreign = "foreign"
 )
 
 // needsNoAgent reports whether a Delegation needs neither its agent nor its message any more.
 func needsNoAgent(d *v1alpha1.Delegation) bool {
-	return outbox.IsOver(&d.Status) && !slices.ContainsFunc(d.Status.Duplicates, func(t v1alpha1.DuplicateTask) bool { return !t.Canceled })
+	isOpen := func(t v1alpha1.DuplicateTask) bool { return !t.Canceled }
+	return outbox.IsOver(&d.Status) && !slices.ContainsFunc(d.Status.Duplicates, isOpen)
 }
 
 // needsNoPass reports whether a Delegation needs nothing until somebody changes it.
 func needsNoPass(d *v1alpha1.Delegation) bool {
-	return needsNoAgent(d) && d.DeletionTimestamp == nil && d.Spec.TTLSecondsAfterFinished == nil && d.Status.ObservedGeneration == d.Generation
+	return needsNoAgent(d) && d.DeletionTimestamp == nil && d.Spec.TTLSecondsAfterFinished == nil &&
+		d.Status.ObservedGeneration == d.Generation
 }
 
-// delegationIndexes are the indexes of Delegations, and what each lists one under.
+// delegationIndexes returns the key function of each index of Delegations.
 func delegationIndexes() map[string]func(*v1alpha1.Delegation) []string {
 	return map[string]func(*v1alpha1.Delegation) []string{
-		byAgent:        unfinished(func(d *v1alpha1.Delegation) []string { return []string{d.AgentKey().String()} }),
-		byForeignAgent: unfinished(foreignAgent),
-		bySource:       unfinished(sources),
-		byTask:         unfinished(func(d *v1alpha1.Delegation) []string { return present(d.Status.TaskID) }),
-		byMessageID:    func(d *v1alpha1.Delegation) []string { return present(d.Spec.MessageID) },
-		byContextID:    contextIDs,
+		byAgent:        skipFinished(func(d *v1alpha1.Delegation) []string { return []string{d.AgentKey().String()} }),
+		byForeignAgent: skipFinished(listForeignKeys),
+		bySource:       skipFinished(listSources),
+		byTask:         skipFinished(func(d *v1alpha1.Delegation) []string { return listIfSet(d.Status.TaskID) }),
+		byMessageID:    func(d *v1alpha1.Delegation) []string { return listIfSet(d.Spec.MessageID) },
+		byContextID:    listContextKeys,
 		byContinues: func(d *v1alpha1.Delegation) []string {
-			return present(ptr.Deref(d.Spec.Continues, v1alpha1.QuestionReference{}).Name)
+			return listIfSet(ptr.Deref(d.Spec.Continues, v1alpha1.QuestionReference{}).Name)
 		},
-		byRefines:    refinesNames,
-		byDuplicates: duplicatesAgent,
+		byRefines:    listRefined,
+		byDuplicates: listDuplicateKeys,
 		byController: func(d *v1alpha1.Delegation) []string {
-			return present(string(ptr.Deref(metav1.GetControllerOfNoCopy(d), metav1.OwnerReference{}).UID))
+			return listIfSet(string(ptr.Deref(metav1.GetControllerOfNoCopy(d), metav1.OwnerReference{}).UID))
 		},
-		byUID: uids,
+		byUID: listUIDKeys,
 	}
 }
 
 // indexDelegations registers the indexes of Delegations.
 func indexDelegations(mgr ctrl.Manager) error {
-	for field, values := range delegationIndexes() {
-		err := mgr.GetFieldIndexer().IndexField(context.Background(), &v1alpha1.Delegation{}, field, func(o client.Object) []string {
-			return values(o.(*v1alpha1.Delegation))
-		})
-		if err != nil {
+	indexer := mgr.GetFieldIndexer()
+	for field, keys := range delegationIndexes() {
+		extract := func(o client.Object) []string { return keys(o.(*v1alpha1.Delegation)) }
+		if err := indexer.IndexField(context.Background(), &v1alpha1.Delegation{}, field, extract); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func unfinished(values func(*v1alpha1.Delegation) []string) func(*v1alpha1.Delegation) []string {
+func skipFinished(values func(*v1alpha1.Delegation) []string) func(*v1alpha1.Delegation) []string {
 	return func(d *v1alpha1.Delegation) []string {
 		if needsNoAgent(d) {
 			return nil
@@ -104,14 +105,14 @@ func unfinished(values func(*v1alpha1.Delegation) []string) func(*v1alpha1.Deleg
 	}
 }
 
-func present(s string) []string {
+func listIfSet(s string) []string {
 	if s == "" {
 		return nil
 	}
 	return []string{s}
 }
 
-func refinesNames(d *v1alpha1.Delegation) []string {
+func listRefined(d *v1alpha1.Delegation) []string {
 	var names []string
 	for _, ref := range d.Spec.Refines {
 		names = append(names, ref.Name)
@@ -119,22 +120,22 @@ func refinesNames(d *v1alpha1.Delegation) []string {
 	return names
 }
 
-func duplicatesAgent(d *v1alpha1.Delegation) []string {
+func listDuplicateKeys(d *v1alpha1.Delegation) []string {
 	if len(d.Status.Duplicates) == 0 {
 		return nil
 	}
 	return []string{d.AgentKey().String()}
 }
 
-func foreignAgent(d *v1alpha1.Delegation) []string {
+func listForeignKeys(d *v1alpha1.Delegation) []string {
 	if d.UsesForeignAgent() {
 		return []string{foreign}
 	}
 	return nil
 }
 
-// sources are the ConfigMaps and Secrets that a message has content of, as kind/name.
-func sources(d *v1alpha1.Delegation) []string {
+// listSources lists the ConfigMaps and Secrets that a message takes content from, as kind/name.
+func listSources(d *v1alpha1.Delegation) []string {
 	var names []string
 	for _, p := range d.Spec.Message.Parts {
 		switch from := p.ValueFrom; {
@@ -148,8 +149,8 @@ func sources(d *v1alpha1.Delegation) []string {
 	return names
 }
 
-// CacheOptions returns what a cache for this package's controllers holds of namespaces, all of them where there are none. Of a
-// Delegation that is over it holds what later decisions read; whoever writes to one reads it whole first.
+// CacheOptions configures the controllers' cache for some namespaces, or for all if none is given. The cache holds
+// stripped copies of finished Delegations; see getUncached.
 func CacheOptions(namespaces []string) cache.Options {
 	byName := map[string]cache.Config{}
 	for _, namespace := range namespaces {
@@ -163,20 +164,22 @@ func CacheOptions(namespaces []string) cache.Options {
 	}
 }
 
-// newInformer has Delegations decoded, and trimmed, while their list arrives: there may be very many, and nothing is sent
-// before all of them are known. It takes a client that streamlist.Wrap was called for.
-func newInformer(lw toolscache.ListerWatcher, example runtime.Object, resync time.Duration, indexers toolscache.Indexers) toolscache.SharedIndexInformer {
+// newInformer decodes and trims Delegations while their list arrives. The list may be very long, and nothing is sent
+// before it is complete. The client has to be prepared with streamlist.Wrap.
+func newInformer(
+	lw toolscache.ListerWatcher, example runtime.Object, resync time.Duration, indexers toolscache.Indexers,
+) toolscache.SharedIndexInformer {
 	if _, ok := example.(*v1alpha1.Delegation); ok {
 		return streamlist.NewInformer(lw, example, resync, indexers, decodeDelegation)
 	}
 	return toolscache.NewSharedIndexInformer(lw, example, resync, indexers)
 }
 
-// decodeDelegation reads first without what a remainder does not have: most of those that a manager finds are over.
+// decodeDelegation skips the large fields first, since most Delegations are finished. It decodes the others twice.
 func decodeDelegation(text []byte) (runtime.Object, error) {
 	d := &v1alpha1.Delegation{}
-	if err := json.Unmarshal(text, d, sketch); err == nil && needsNoAgent(d) {
-		return remainder(d), nil
+	if err := json.Unmarshal(text, d, skipLargeFields); err == nil && needsNoAgent(d) {
+		return stripFinished(d), nil
 	}
 	d = &v1alpha1.Delegation{}
 	if err := json.Unmarshal(text, d, streamlist.Lenient); err != nil {
@@ -186,17 +189,18 @@ func decodeDelegation(text []byte) (runtime.Object, error) {
 	return trimmed.(*v1alpha1.Delegation), err
 }
 
-// sketch passes by what is long and not in a remainder.
-var sketch = json.JoinOptions(streamlist.Lenient, json.WithUnmarshalers(json.JoinUnmarshalers(
-	skip[v1alpha1.MessageTemplate](), skip[[]v1alpha1.ArtifactStatus](), skip[[]v1alpha1.Question](), skip[[]metav1.ManagedFieldsEntry](),
+// skipLargeFields saves decoding the large fields that stripFinished drops.
+var skipLargeFields = json.JoinOptions(streamlist.Lenient, json.WithUnmarshalers(json.JoinUnmarshalers(
+	skip[v1alpha1.MessageTemplate](), skip[[]v1alpha1.ArtifactStatus](),
+	skip[[]v1alpha1.Question](), skip[[]metav1.ManagedFieldsEntry](),
 )))
 
 func skip[T any]() *json.Unmarshalers {
 	return json.UnmarshalFromFunc(func(in *jsontext.Decoder, _ *T) error { return in.SkipValue() })
 }
 
-// trim drops who wrote which field, and the copy of the manifest that kubectl apply leaves. Nothing here reads either, and
-// no write erases them: an Update of a status leaves the metadata alone, and amend writes what differs from what was read.
+// trim drops managedFields and kubectl's last applied manifest, which the controllers don't read. No write erases them:
+// a status update ignores metadata, and patchWithLock sends only differences.
 func trim(in any) (any, error) {
 	if o, err := meta.Accessor(in); err == nil {
 		o.SetManagedFields(nil)
@@ -212,17 +216,17 @@ func dropManifest(o metav1.Object) {
 	}
 }
 
-// trimDelegation is trim for Delegations. One that was resolved by a person keeps who wrote which field until it is over,
-// since the status names that person.
+// trimDelegation is trim for Delegations, and strips finished ones. An unfinished one with spec.resolution keeps its
+// managedFields, since the status names who decided.
 func trimDelegation(in any) (any, error) {
 	d, ok := in.(*v1alpha1.Delegation)
 	switch {
 	case !ok:
 		return in, nil
 	case len(d.Spec.Message.Parts) == 0:
-		return d, nil // a remainder, from decodeDelegation: no other is without parts
+		return d, nil // stripped already: the API server requires parts
 	case needsNoAgent(d):
-		return remainder(d), nil
+		return stripFinished(d), nil
 	}
 	dropManifest(d)
 	if d.Spec.Resolution == nil {
@@ -231,57 +235,51 @@ func trimDelegation(in any) (any, error) {
 	return d, nil
 }
 
-// remainder is what of a Delegation that is over is read: its names, which others find it by; what it has of a task, which
-// others continue or refine; its outcome; and what its deletion and its time to live depend on. Words that many have are
-// held once.
-func remainder(d *v1alpha1.Delegation) *v1alpha1.Delegation {
+// stripFinished copies the fields of a finished Delegation that decisions still read: its ids, its task, its outcome,
+// and what its deletion depends on.
+func stripFinished(d *v1alpha1.Delegation) *v1alpha1.Delegation {
 	out := &v1alpha1.Delegation{TypeMeta: d.TypeMeta}
-	out.Namespace, out.Name, out.UID = once(d.Namespace), d.Name, d.UID
+	out.Namespace, out.Name, out.UID = intern(d.Namespace), d.Name, d.UID
 	out.ResourceVersion, out.Generation = d.ResourceVersion, d.Generation
-	out.CreationTimestamp, out.DeletionTimestamp, out.DeletionGracePeriodSeconds = d.CreationTimestamp, d.DeletionTimestamp, d.DeletionGracePeriodSeconds
+	out.CreationTimestamp, out.DeletionTimestamp = d.CreationTimestamp, d.DeletionTimestamp
 	out.OwnerReferences = d.OwnerReferences
 	for _, f := range d.Finalizers {
-		out.Finalizers = append(out.Finalizers, once(f))
+		out.Finalizers = append(out.Finalizers, intern(f))
 	}
-	if text, ok := d.Annotations[v1alpha1.AttemptAnnotation]; ok && !attempted(d) {
+	if text, ok := d.Annotations[v1alpha1.AttemptAnnotation]; ok && needsJournal(&d.Status) {
 		out.Annotations = map[string]string{v1alpha1.AttemptAnnotation: text}
 	}
-	out.Spec.AgentRef = v1alpha1.AgentReference{Namespace: once(d.Spec.AgentRef.Namespace), Name: once(d.Spec.AgentRef.Name)}
+	out.Spec.AgentRef.Namespace, out.Spec.AgentRef.Name = intern(d.Spec.AgentRef.Namespace), intern(d.Spec.AgentRef.Name)
 	out.Spec.MessageID, out.Spec.ContextID, out.Spec.Attempted = d.Spec.MessageID, d.Spec.ContextID, d.Spec.Attempted
 	out.Spec.Continues, out.Spec.Refines = d.Spec.Continues, d.Spec.Refines
 	out.Spec.Suspend, out.Spec.Cancel = d.Spec.Suspend, d.Spec.Cancel
-	out.Spec.TTLSecondsAfterFinished, out.Spec.Author = d.Spec.TTLSecondsAfterFinished, once(d.Spec.Author)
-	out.Status = outcome(&d.Status)
-	share(out)
+	out.Spec.TTLSecondsAfterFinished, out.Spec.Author = d.Spec.TTLSecondsAfterFinished, intern(d.Spec.Author)
+	out.Status = stripStatus(&d.Status)
+	shareEqualIDs(out)
 	return out
 }
 
-// attempted reports whether a finished Delegation shows without its journal that there was an attempt. What the journal says
-// of it is of no use after the end, unless a person gave it up: then a journal that can't be read is told of.
-func attempted(d *v1alpha1.Delegation) bool {
-	return d.Status.Phase.Finished() && (d.Status.TaskID != "" || d.Status.Attempts > 0)
+// needsJournal reports whether a stripped copy keeps the journal: the message was abandoned, or the status doesn't show
+// the attempt.
+func needsJournal(s *v1alpha1.DelegationStatus) bool {
+	return !s.Phase.Finished() || (s.TaskID == "" && s.Attempts == 0)
 }
 
-func outcome(s *v1alpha1.DelegationStatus) v1alpha1.DelegationStatus {
+func stripStatus(s *v1alpha1.DelegationStatus) v1alpha1.DelegationStatus {
 	out := v1alpha1.DelegationStatus{
-		ObservedGeneration: s.ObservedGeneration, Phase: v1alpha1.Phase(once(string(s.Phase))), State: v1alpha1.TaskState(once(string(s.State))),
-		Delivery: v1alpha1.DeliveryState(once(string(s.Delivery))), Resolution: s.Resolution,
-		TaskID: s.TaskID, ContextID: s.ContextID, Attempts: s.Attempts, Interruptions: s.Interruptions, AnsweredBy: s.AnsweredBy,
-		Duplicates: s.Duplicates, CompletionTime: s.CompletionTime,
+		ObservedGeneration: s.ObservedGeneration, Phase: intern(s.Phase), CompletionTime: s.CompletionTime,
+		Delivery: intern(s.Delivery), Attempts: s.Attempts, Resolution: s.Resolution,
+		TaskID: s.TaskID, ContextID: s.ContextID, State: intern(s.State), Duplicates: s.Duplicates,
+		Interruptions: s.Interruptions, AnsweredBy: s.AnsweredBy,
 	}
 	if !s.State.Terminal() {
-		out.StateTimestamp = s.StateTimestamp // of the question that is open
-	}
-	for _, kind := range []string{v1alpha1.ConditionDelivered, v1alpha1.ConditionFinished} {
-		if c := meta.FindStatusCondition(s.Conditions, kind); c != nil {
-			out.Conditions = append(out.Conditions, metav1.Condition{Type: kind, Status: metav1.ConditionStatus(once(string(c.Status))), Reason: once(c.Reason)})
-		}
+		out.StateTimestamp = s.StateTimestamp // of the open question
 	}
 	return out
 }
 
-// share has ids that are equal in one place: those that the operator minted, and those that the agent took over.
-func share(d *v1alpha1.Delegation) {
+// shareEqualIDs makes equal ids point to the same bytes. It changes no value and only saves memory.
+func shareEqualIDs(d *v1alpha1.Delegation) {
 	if d.Spec.MessageID == string(d.UID) {
 		d.Spec.MessageID = string(d.UID)
 	}
@@ -290,23 +288,24 @@ func share(d *v1alpha1.Delegation) {
 	}
 }
 
-func once(s string) string { return unique.Make(s).Value() }
+// intern returns a shared copy of a string that many Delegations have.
+func intern[S ~string](s S) S { return unique.Make(s).Value() }
 
-// An index entry takes as much memory as a Delegation that is over, so that there is one for its ids where they follow from
-// each other: a messageId that was minted is the UID, and a contextId that was minted has the messageId in it.
+// An index entry takes as much memory as a stripped Delegation. So ids that follow from the messageId get no entry: a
+// generated messageId is the UID, and a generated contextId contains the messageId.
 
-// uids are what the index byUID lists a Delegation under: nothing where its messageId leads to it.
-func uids(d *v1alpha1.Delegation) []string {
+// listUIDKeys returns the keys for byUID; none if byMessageID finds the Delegation.
+func listUIDKeys(d *v1alpha1.Delegation) []string {
 	if d.Spec.MessageID == string(d.UID) {
 		return nil
 	}
 	return []string{string(d.UID)}
 }
 
-// contextIDs are what the index byContextID lists a Delegation under: nothing where its messageId leads to it.
-func contextIDs(d *v1alpha1.Delegation) []string {
-	if message, minted := outbox.ParseContextID(d.Spec.ContextID); minted && message == d.Spec.MessageID {
+// listContextKeys returns the keys for byContextID; none if byMessageID finds the Delegation.
+func listContextKeys(d *v1alpha1.Delegation) []string {
+	if message, isGenerated := outbox.ParseContextID(d.Spec.ContextID); isGenerated && message == d.Spec.MessageID {
 		return nil
 	}
-	return present(d.Spec.ContextID)
+	return listIfSet(d.Spec.ContextID)
 }

@@ -16,7 +16,6 @@ import (
 	apiextensionsv1 "k8s.io/apiextensions-apiserver/pkg/apis/apiextensions/v1"
 	"k8s.io/apimachinery/pkg/api/apitesting/fuzzer"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
-	"k8s.io/apimachinery/pkg/api/meta"
 	metafuzzer "k8s.io/apimachinery/pkg/apis/meta/fuzzer"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
@@ -85,7 +84,6 @@ var finishedVariants = map[string]func(*v1alpha1.Delegation){
 	"journalled without an outcome": func(d *v1alpha1.Delegation) {
 		d.Status.TaskID, d.Status.Attempts, d.Status.Phase = "", 0, v1alpha1.PhaseUndelivered
 	},
-	"egress denied": func(d *v1alpha1.Delegation) { d.Status.Duplicates, d.Status.Conditions[0].Reason = nil, "EgressDenied" },
 	"lost while it asked": func(d *v1alpha1.Delegation) {
 		d.Status.Phase, d.Status.State = v1alpha1.PhaseFailed, v1alpha1.TaskStateInputRequired
 	},
@@ -158,7 +156,7 @@ func TestStrippedCopiesLeadToTheSameDecisions(t *testing.T) {
 			if diff := cmp.Diff(copied, strip(t, copied)); diff != "" {
 				t.Errorf("stripped again it is another: %s", diff)
 			}
-			if copied.ManagedFields != nil || copied.Labels != nil || copied.Spec.Message.Parts != nil || copied.Status.Artifacts != nil {
+			if copied.ManagedFields != nil || copied.Labels != nil || copied.Spec.Message.Parts != nil || copied.Status.Artifacts != nil || copied.Status.Conditions != nil {
 				t.Errorf("the copy has fields that nothing reads: %+v", copied)
 			}
 			wantSameFromList(t, d)
@@ -177,11 +175,6 @@ func readByOthers(d *v1alpha1.Delegation) []any {
 	}
 	if !s.State.Terminal() {
 		out = append(out, s.StateTimestamp)
-	}
-	for _, kind := range []string{v1alpha1.ConditionDelivered, v1alpha1.ConditionFinished} {
-		if c := meta.FindStatusCondition(s.Conditions, kind); c != nil {
-			out = append(out, c.Status, c.Reason)
-		}
 	}
 	return out
 }

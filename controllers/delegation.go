@@ -34,7 +34,7 @@ const (
 	maxAge = time.Second
 	// maxSteps ends a pass whose steps undo each other. An ordinary one has about four.
 	maxSteps = 20
-	// conflictRetry is the pause after a write that found a newer version of the object. The event of that version normally ends it.
+	// conflictRetry is the pause after a write conflict. The event of the newer version normally ends it.
 	conflictRetry = 2 * time.Second
 	// An outcome that can't be written is tried again after minWriteRetry, then twice as long each time.
 	minWriteRetry, maxWriteRetry = 200 * time.Millisecond, 5 * time.Second
@@ -74,7 +74,7 @@ type DelegationReconciler struct {
 	contacts map[types.NamespacedName]*contact
 }
 
-// memory is what this process remembers of a Delegation between two passes. After a restart the journal tells what may have been sent.
+// memory is what this process keeps of a Delegation between passes. After a restart the journal takes its place.
 type memory struct {
 	uid   types.UID
 	calls outbox.Calls
@@ -100,7 +100,7 @@ type pass struct {
 	// loaded is when this was read.
 	loaded     time.Time
 	delegation *v1alpha1.Delegation
-	// isStripped says that delegation is the cache's copy of a finished one, without its large fields. It may be patched, but not updated.
+	// isStripped says that delegation is the cache's stripped copy. It may be patched, but not updated.
 	isStripped bool
 	agent      agentView
 	related    outbox.Related
@@ -146,7 +146,7 @@ func (r *DelegationReconciler) Reconcile(ctx context.Context, req ctrl.Request) 
 			hasTurn = true
 			switch now := r.Clock.Now(); {
 			case !step.Until.IsZero() && !now.Before(step.Until): // it is too late for the call
-			case step.Operation == outbox.SendMessage && now.Sub(p.loaded) > maxAge: // another Delegation may have the messageId by now
+			case step.Operation == outbox.SendMessage && now.Sub(p.loaded) > maxAge: // the messageId may be taken by now
 				if p, err = r.load(ctx, req.NamespacedName); p == nil || err != nil {
 					return ctrl.Result{}, err
 				}
@@ -170,8 +170,7 @@ func (r *DelegationReconciler) Reconcile(ctx context.Context, req ctrl.Request) 
 		if !p.memory.hasResponse() {
 			return r.endPass(p, err)
 		}
-		// The response to a message must not be lost, and only this pass has it completely. So the Delegation is read again, and the decision
-		// repeated, until it is written.
+		// Only this pass has the agent's complete response. It reads and decides again until that is written.
 		if p, err = r.reload(ctx, p, err, pause); p == nil || err != nil {
 			return ctrl.Result{}, err
 		}
@@ -263,7 +262,7 @@ func (r *DelegationReconciler) trackTask(p *pass) time.Time {
 		return time.Time{}
 	}
 	task := TaskToPoll{
-		Name: p.name(), UID: p.delegation.UID, ID: status.TaskID, State: status.State, AgentName: p.delegation.AgentKey(), AgentID: p.agent.id,
+		Name: p.name(), UID: p.delegation.UID, ID: status.TaskID, State: status.State, AgentID: p.agent.id,
 		Client: p.agent.client, Limits: p.agent.limits, Updates: p.agent.updates, HasStream: p.agent.streams,
 	}
 	if status.StateTimestamp != nil {
@@ -322,7 +321,7 @@ func (r *DelegationReconciler) callAboutTask(ctx context.Context, p *pass, c out
 	case outbox.ListTasks:
 		result.Exchange = p.agent.client.FindTask(ctx, c.Query)
 	case outbox.CancelTask:
-		// The agent may have given the id to another task. So the task is only canceled after a poll that shows the right one.
+		// The agent may have given the id to another task, so a poll has to show the right one first.
 		if result.Exchange = record.Check(p.agent.client.GetTask(ctx, c.TaskID)); result.Outcome == outbox.Accepted {
 			result.Exchange = record.Check(p.agent.client.CancelTask(ctx, c.TaskID))
 		}
@@ -332,19 +331,18 @@ func (r *DelegationReconciler) callAboutTask(ctx context.Context, p *pass, c out
 	}
 }
 
-// send writes an attempt into the journal and then sends the message. If the journal write conflicts, nothing is sent, and the error is that
-// conflict.
+// send writes an attempt into the journal and then sends the message. After a write conflict it sends nothing.
 func (r *DelegationReconciler) send(ctx context.Context, p *pass, c outbox.Call, result *outbox.Result) error {
-	read, name := p.delegation, p.delegation.AgentKey()
 	result.Attempt = c.Attempt
 	result.Attempt.Started = r.Clock.Now().UTC()
 	result.Attempt.Deadline = result.Attempt.Started.Add(c.Timeout)
-	d, token, err := r.writeJournal(ctx, read, c.Envelope, result.Attempt)
+	d, token, err := r.writeJournal(ctx, p.delegation, c.Envelope, result.Attempt)
 	switch {
 	case apierrors.IsConflict(err), apierrors.IsNotFound(err):
 		return err
 	case err != nil: // the API server may have written it, but this process sends nothing
-		result.Exchange = outbox.Exchange{Outcome: outbox.NotSent, Reason: v1alpha1.ReasonJournalWriteFailed, Detail: agent.CleanLine(err.Error())}
+		detail := agent.CleanLine(err.Error())
+		result.Exchange = outbox.Exchange{Outcome: outbox.NotSent, Reason: v1alpha1.ReasonJournalWriteFailed, Detail: detail}
 		return nil
 	}
 	p.delegation = d
@@ -352,12 +350,12 @@ func (r *DelegationReconciler) send(ctx context.Context, p *pass, c outbox.Call,
 	result.Exchange = r.sendMessage(traced, p, token)
 	end(result.Exchange)
 	r.verifyResponse(ctx, p, c, result)
-	metrics.CountAttempt(name, result.Outcome)
+	metrics.CountAttempt(d.AgentKey(), result.Outcome)
 	return nil
 }
 
-// writeJournal writes the attempt and the message's ids, with the resourceVersion that was decided on. It returns the Delegation as it is now,
-// and the right to send the attempt.
+// writeJournal writes the attempt and the message's ids, with the resourceVersion that was decided on. It returns the
+// Delegation as it is now, and the right to send the attempt.
 func (r *DelegationReconciler) writeJournal(
 	ctx context.Context, read *v1alpha1.Delegation, to outbox.Envelope, attempt outbox.Attempt,
 ) (*v1alpha1.Delegation, outbox.Token, error) {
@@ -376,8 +374,8 @@ func (r *DelegationReconciler) writeJournal(
 	return d, token, err
 }
 
-// sendMessage sends the message of a journalled attempt, with the address for push notifications if there is one. An agent that refuses the
-// address has not acted on the message, so it gets the message without, in the same attempt.
+// sendMessage sends the message of a journalled attempt, with the address for push notifications if there is one. An
+// agent that refuses the address has not acted on the message, so it gets the message without, in the same attempt.
 func (r *DelegationReconciler) sendMessage(ctx context.Context, p *pass, token outbox.Token) outbox.Exchange {
 	if offer := r.offerPush(p); offer != nil {
 		ex := p.agent.client.SendMessage(ctx, token, withPush(p.request, offer))
@@ -389,17 +387,19 @@ func (r *DelegationReconciler) sendMessage(ctx context.Context, p *pass, token o
 	return p.agent.client.SendMessage(ctx, token, p.request)
 }
 
-// verifyResponse adds what only another call can tell: the state of the task that refused a reply, and whether an agent that promised to
-// deduplicate made another task of an earlier copy. If a crash prevents it, no bound task is lost.
+// verifyResponse adds what only another call can tell: the state of the task that refused a reply, or extra tasks of an
+// agent that promised to deduplicate. If a crash prevents it, no bound task is lost.
 func (r *DelegationReconciler) verifyResponse(ctx context.Context, p *pass, c outbox.Call, result *outbox.Result) {
 	ctx, cancel := context.WithTimeout(ctx, taskCallTimeout)
 	defer cancel()
 	to := c.Envelope
+	isAcceptedCopy := c.Attempt.Number > 1 && result.Outcome == outbox.Accepted && result.Task != nil
 	switch {
 	case result.Outcome == outbox.Refused && to.TaskID != "":
 		result.Task = outbox.RecordTask(p.delegation, p.related).Check(p.agent.client.GetTask(ctx, to.TaskID)).Task
-	case p.agent.Deduplicates && result.Outcome == outbox.Accepted && result.Task != nil && c.Attempt.Number > 1 && to.TaskID == "" && to.ContextID != "":
-		if found := p.agent.client.FindTask(ctx, outbox.Query{MessageID: to.MessageID, ContextID: to.ContextID}); found.Task != nil {
+	case p.agent.Deduplicates && isAcceptedCopy && to.TaskID == "" && to.ContextID != "":
+		query := outbox.Query{MessageID: to.MessageID, ContextID: to.ContextID}
+		if found := p.agent.client.FindTask(ctx, query); found.Task != nil {
 			result.Others = append(found.Others, found.Task.ID)
 		}
 	}
@@ -462,23 +462,23 @@ func (r *DelegationReconciler) update(ctx context.Context, p *pass, u outbox.Upd
 	return err
 }
 
-// writeStatus writes the status. If the API server refuses it for good, the results are left out: the ids, the phase and the reason matter
-// most.
+// writeStatus leaves the results out if the API server refuses the status for good: ids, phase and reason matter most.
 func (r *DelegationReconciler) writeStatus(ctx context.Context, d *v1alpha1.Delegation) error {
 	err := r.Client.Status().Update(ctx, d)
 	if !apierrors.IsInvalid(err) && !apierrors.IsRequestEntityTooLargeError(err) {
 		return err
 	}
 	loggerOf(d).Error(err, "the API server refuses the status; it is written without results")
-	d.Status.Results, d.Status.Questions, d.Status.TaskMetadata = v1alpha1.Results{OmittedArtifacts: &v1alpha1.OmittedArtifacts{
-		Message: "the API server refused the status: " + truncate(err.Error(), maxLogged),
-	}}, nil, nil
+	why := "the API server refused the status: " + truncate(err.Error(), maxLogged)
+	d.Status.Results = v1alpha1.Results{OmittedArtifacts: &v1alpha1.OmittedArtifacts{Message: why}}
+	d.Status.Questions, d.Status.TaskMetadata = nil, nil
 	return r.Client.Status().Update(ctx, d)
 }
 
-// storeResults stores what the agent returned and describes it in the status of d, which is written next. It returns the names of the
-// ConfigMaps in use.
-func (r *DelegationReconciler) storeResults(ctx context.Context, p *pass, d *v1alpha1.Delegation, from *outbox.Result) ([]string, error) {
+// storeResults stores what the agent returned and describes it in d.Status. It returns the ConfigMaps in use.
+func (r *DelegationReconciler) storeResults(
+	ctx context.Context, p *pass, d *v1alpha1.Delegation, from *outbox.Result,
+) ([]string, error) {
 	returned := results.Returned{Exchange: &from.Exchange, At: from.At, Now: r.Clock.Now()}
 	if p.agent.client != nil && from.Task != nil && !d.UsesForeignAgent() { // only its owner may see the URL
 		returned.Fetch = p.agent.client.DescribeGetTask(from.Task.ID)
@@ -497,8 +497,7 @@ func (r *DelegationReconciler) results() *results.Store {
 	return &results.Store{Client: r.Client, Live: r.Live}
 }
 
-// claim writes the claim on a question into the status of the Delegation that asks. If two replies claim concurrently, one of the writes
-// conflicts and is decided on again.
+// claim writes a reply's claim into the status of the Delegation that asks. Of two concurrent claims one conflicts.
 func (r *DelegationReconciler) claim(ctx context.Context, p *pass, c outbox.Claim) error {
 	root, err := r.getUncached(ctx, c.Root)
 	if err != nil {
@@ -515,9 +514,11 @@ func (r *DelegationReconciler) claim(ctx context.Context, p *pass, c outbox.Clai
 	return nil
 }
 
-// getUncached returns a Delegation that may be written. The cache holds a stripped copy of a finished one, and updating from it would erase
-// fields. The error is a conflict if the Delegation has changed since it was cached.
-func (r *DelegationReconciler) getUncached(ctx context.Context, cached *v1alpha1.Delegation) (*v1alpha1.Delegation, error) {
+// getUncached returns a Delegation that may be written. The cache holds a stripped copy of a finished one, and updating
+// from it would erase fields. The error is a conflict if the Delegation has changed since it was cached.
+func (r *DelegationReconciler) getUncached(
+	ctx context.Context, cached *v1alpha1.Delegation,
+) (*v1alpha1.Delegation, error) {
 	if !needsNoAgent(cached) {
 		return cached.DeepCopy(), nil
 	}
@@ -526,7 +527,8 @@ func (r *DelegationReconciler) getUncached(ctx context.Context, cached *v1alpha1
 		return nil, err
 	}
 	if d.UID != cached.UID || d.ResourceVersion != cached.ResourceVersion {
-		return nil, apierrors.NewConflict(v1alpha1.GroupVersion.WithResource("delegations").GroupResource(), d.Name, errors.New("the object has changed"))
+		resource := v1alpha1.GroupVersion.WithResource("delegations").GroupResource()
+		return nil, apierrors.NewConflict(resource, d.Name, errors.New("the object has changed"))
 	}
 	return d, nil
 }
@@ -553,11 +555,11 @@ func (r *DelegationReconciler) delete(ctx context.Context, p *pass) error {
 	return r.Client.Delete(ctx, d, client.Preconditions{UID: &d.UID, ResourceVersion: &d.ResourceVersion})
 }
 
-// patchWithLock writes the differences between an object and the version that was read, except the status. It conflicts if somebody else has
-// written the object since.
+// patchWithLock writes the differences between an object and the version that was read, except the status. It conflicts
+// if somebody else has written the object since.
 //
-// An Update would write every field in this program's spelling, such as 24h0m0s for a user's 24h, and take the fields from the manager that
-// applied the manifest.
+// An Update would write every field in this program's spelling, such as 24h0m0s for a user's 24h, and take the fields
+// from the manager that applied the manifest.
 func patchWithLock(ctx context.Context, c client.Client, object, read client.Object) error {
 	return c.Patch(ctx, object, client.MergeFromWithOptions(read, client.MergeFromWithOptimisticLock{}))
 }
@@ -581,7 +583,7 @@ func (r *DelegationReconciler) wait(p *pass, w outbox.Wait) ctrl.Result {
 	return result
 }
 
-// endPass returns the result of a pass that ends with a write. If the write failed, what a poll showed is lost, and the task is polled again.
+// endPass ends a pass after a write. A failed write loses what a poll showed, so the task is polled again.
 func (r *DelegationReconciler) endPass(p *pass, err error) (ctrl.Result, error) {
 	if err != nil {
 		r.Polls.PollAt(p.delegation.UID, r.Clock.Now())
@@ -597,8 +599,8 @@ func (r *DelegationReconciler) endPass(p *pass, err error) (ctrl.Result, error) 
 	return ctrl.Result{}, err
 }
 
-// requeueAt looks at the Delegation again at a time; never if it is zero. The first pass after a start has a low priority, which the queue
-// would keep.
+// requeueAt plans the next pass; none for the zero time. The queue would otherwise keep the low priority of the first
+// pass after a start.
 func (r *DelegationReconciler) requeueAt(t time.Time) ctrl.Result {
 	if t.IsZero() {
 		return ctrl.Result{}
@@ -606,7 +608,7 @@ func (r *DelegationReconciler) requeueAt(t time.Time) ctrl.Result {
 	return ctrl.Result{RequeueAfter: max(t.Sub(r.Clock.Now()), time.Millisecond), Priority: new(0)}
 }
 
-// remember returns what is remembered of a Delegation. An object of the same name with another UID is another Delegation.
+// remember returns the memory of a Delegation. An object with the same name and another UID gets a new one.
 func (r *DelegationReconciler) remember(name types.NamespacedName, uid types.UID) *memory {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -640,7 +642,7 @@ func (r *DelegationReconciler) setEndCall(m *memory, end context.CancelFunc) {
 	m.endCall = end
 }
 
-// endCallAfterDeletion ends a call that goes on for long after its Delegation was deleted. No second pass runs for the same object.
+// endCallAfterDeletion bounds the running call of a deleted Delegation, since no second pass can start meanwhile.
 func (r *DelegationReconciler) endCallAfterDeletion(d *v1alpha1.Delegation) {
 	if d.DeletionTimestamp == nil {
 		return

@@ -267,7 +267,9 @@ func TestMessagesAreDecidedOnAgainWhenTheyGetTheirSlot(t *testing.T) {
 			if len(calls) != 1 || calls[0].URL != agent.URL+s.path || calls[0].Authorization != s.token {
 				t.Errorf("sent: %+v; want path %q and token %q", calls, s.path, s.token)
 			}
-			if out, _ := c.Slots.CountCalls(); out[ra.UID] != 0 {
+			c.Slots.mu.Lock()
+			defer c.Slots.mu.Unlock()
+			if c.Slots.agents[ra.UID].inUse != 0 {
 				t.Error("the slot wasn't returned")
 			}
 		})

@@ -28,7 +28,7 @@ const (
 	eventBurst = 100
 )
 
-// announce emits the events of a status write, and logs, counts and traces what it changed. Each change is in one write of one process.
+// announce emits the events of a status write, and logs, counts and traces what it changed.
 func (r *DelegationReconciler) announce(p *pass, old *v1alpha1.Delegation, event *outbox.Event) {
 	d, now := p.delegation, r.Clock.Now()
 	changes := outbox.Compare(&old.Status, &d.Status)
@@ -61,15 +61,16 @@ func (r *DelegationReconciler) announce(p *pass, old *v1alpha1.Delegation, event
 	log.Info(message, "phase", d.Status.Phase, "reason", outbox.ReadyReason(&d.Status))
 }
 
-// loggerOf returns the logger for what happens to a Delegation. It isn't that of the pass, whose id differs from pass to pass.
+// loggerOf returns a Delegation's logger. Unlike the logger of a pass, it has no id that differs each time.
 func loggerOf(d *v1alpha1.Delegation) logr.Logger {
-	return ctrl.Log.WithName("delegation").WithValues("namespace", d.Namespace, "delegation", d.Name, "agent", d.AgentKey().String())
+	return ctrl.Log.WithName("delegation").
+		WithValues("namespace", d.Namespace, "delegation", d.Name, "agent", d.AgentKey().String())
 }
 
 // logCall logs a call at a higher verbosity. Of the agent's words, it has only the beginning of an error.
 func logCall(d *v1alpha1.Delegation, r *outbox.Result) {
-	loggerOf(d).V(1).Info("called", "call", r.Operation, "attempt", r.Attempt.Number, "outcome", r.Outcome, "reason", r.Reason,
-		"detail", truncate(r.Detail, maxLogged))
+	loggerOf(d).V(1).Info("called", "call", r.Operation, "attempt", r.Attempt.Number,
+		"outcome", r.Outcome, "reason", r.Reason, "detail", truncate(r.Detail, maxLogged))
 }
 
 func (r *DelegationReconciler) emit(d *v1alpha1.Delegation, e *outbox.Event) {
@@ -95,8 +96,8 @@ func truncate(s string, n int) string {
 	return strings.ToValidUTF8(s[:n], "")
 }
 
-// limitedRecorder drops Events beyond a rate. Each is a write to the API server, and the object's status says the same. When thousands of Delegations
-// change together, Events would delay the writes that matter. Warnings have a rate of their own.
+// limitedRecorder drops Events beyond a rate; the status says the same. When thousands of Delegations change together,
+// Events would delay the writes that matter. Warnings have a rate of their own.
 type limitedRecorder struct {
 	events.EventRecorder
 	limits map[string]*rate.Limiter

@@ -22,7 +22,7 @@ const (
 	hintInterval = 250 * time.Millisecond
 	// minListed is how many open tasks an agent needs before one listing costs less than a poll of each.
 	minListed = 4
-	// listingOverlap is how far a listing reaches back. Clocks of an agent's replicas differ, and a change may be listed late.
+	// listingOverlap is how far a listing reaches back: an agent's clocks differ, and it may list a change late.
 	listingOverlap = 10 * time.Second
 	// A listing that fails is repeated after minListingPause, then twice as long each time.
 	minListingPause, maxListingPause = 30 * time.Second, time.Hour
@@ -32,11 +32,11 @@ const (
 	noStreamPause = 10 * time.Minute
 )
 
-// Polls plans when each open task is polled. The interval grows while nothing changes, and with the number of open tasks, so that polls use
-// at most half of an agent's requestsPerSecond.
+// Polls plans when each open task is polled. The interval grows while nothing changes, and with the number of open
+// tasks, so that polls use at most half of an agent's requestsPerSecond.
 //
-// Streams, push notifications and listings of changed tasks bring a poll forward. They are only hints, and the poll decides. So a hint
-// that is forged, late, repeated or out of order costs a poll. All that Polls knows is in memory. After a restart every task is polled in its turn.
+// Streams, push notifications and listings are hints that bring a poll forward. A forged, late or repeated hint only
+// costs a poll. The plan is in memory: after a restart every task is polled in its turn.
 type Polls struct {
 	Clock clock.PassiveClock
 	Slots *Slots
@@ -63,7 +63,6 @@ type TaskToPoll struct {
 	// State and Timestamp are those that the status has.
 	State     v1alpha1.TaskState
 	Timestamp time.Time
-	AgentName types.NamespacedName
 	AgentID   types.UID
 	Client    *agent.Client
 	Limits    Limits
@@ -78,7 +77,8 @@ type openTask struct {
 	interval           time.Duration
 	// seen is what the latest poll showed, or else the status.
 	seen taskMark
-	// endStream ends the stream that is open, or being opened; nil for none. noStream says that the agent refused one for this state.
+	// endStream ends the stream that is open, or being opened; nil for none. noStream says that the agent refused one for
+	// this state.
 	endStream   context.CancelFunc
 	streamPause time.Duration
 	streamAfter time.Time
@@ -187,7 +187,7 @@ func spread(d time.Duration) time.Duration {
 	return d*9/10 + time.Duration(rand.Int64N(int64(d)/5+1))
 }
 
-// Polled plans the next poll after one that began at a time. If the task changed, the other Delegations of the task are polled too.
+// Polled plans the next poll after one that began at a time. A change is a hint for the task's other Delegations.
 func (p *Polls) Polled(uid types.UID, began time.Time, ex outbox.Exchange) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -305,7 +305,9 @@ func (p *Polls) listChanges(agentID types.UID, a *polledAgent, t TaskToPoll) {
 	defer cancel()
 	var tasks []outbox.Task
 	ex := outbox.Exchange{Outcome: outbox.NotSent}
-	request := SlotRequest{Holder: "listing of " + string(agentID), Agent: agentID, Limits: t.Limits, Priority: SlotForPoll}
+	request := SlotRequest{
+		Holder: "listing of " + string(agentID), Agent: agentID, Limits: t.Limits, Priority: SlotForPoll,
+	}
 	if p.Slots.Wait(ctx, request) == nil {
 		if p.Slots.AwaitPace(ctx, agentID, t.Limits) == nil {
 			tasks, ex = t.Client.ListChanges(ctx, since)
@@ -367,10 +369,10 @@ func (p *Polls) takeListing(a *polledAgent, tasks []outbox.Task, ex outbox.Excha
 	}
 }
 
-// wantsStream reports whether a task has a stream. A task that asks only changes by a message, and agents on the Go SDK deny that it exists.
+// wantsStream is false for a task that asks: only a message changes it, and agents on the Go SDK deny that it exists.
 func wantsStream(state v1alpha1.TaskState) bool { return !state.Terminal() && !state.Interrupted() }
 
-// openStream subscribes to a task's events, if its agent has streams and there is room. A task without a stream is polled more often.
+// openStream subscribes to a task's events, if its agent has streams and there is room.
 func (p *Polls) openStream(t *openTask) {
 	a, now := p.agents[t.AgentID], p.Clock.Now()
 	isOpen := wantsStream(t.State) && wantsStream(t.seen.state) // a poll may know more than the status

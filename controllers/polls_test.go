@@ -32,7 +32,7 @@ const minPoll, maxPoll = 2 * time.Second, 30 * time.Second
 func polledTask(name, taskID string) TaskToPoll {
 	return TaskToPoll{
 		Name: types.NamespacedName{Namespace: "books", Name: name}, UID: types.UID(name), ID: taskID, State: v1alpha1.TaskStateWorking,
-		AgentName: types.NamespacedName{Namespace: "books", Name: "finance"}, AgentID: "finance", Limits: Limits{InFlight: 1000, PerSecond: 1000},
+		AgentID: "finance", Limits: Limits{InFlight: 1000, PerSecond: 1000},
 		Updates: v1alpha1.Updates{PollInterval: metav1.Duration{Duration: minPoll}, MaxPollInterval: metav1.Duration{Duration: maxPoll}},
 	}
 }

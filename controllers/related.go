@@ -21,13 +21,15 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
 )
 
-// This file reads the objects that a Delegation depends on: other Delegations, and the ConfigMaps and Secrets that its message is made of.
+// This file reads what a Delegation depends on: other Delegations, and the ConfigMaps and Secrets of its message.
 
 // The ways in which spec.continues leads nowhere.
 var errCircle, errChainTooLong = errors.New("spec.continues is a circle"), errors.New("spec.continues is too far")
 
 // relate reads the Delegations that d depends on.
-func (r *DelegationReconciler) relate(ctx context.Context, d *v1alpha1.Delegation, endpoint string) (outbox.Related, error) {
+func (r *DelegationReconciler) relate(
+	ctx context.Context, d *v1alpha1.Delegation, endpoint string,
+) (outbox.Related, error) {
 	var out outbox.Related
 	root, err := r.findRoot(ctx, d)
 	out.IsCircle, out.IsChainTooLong = errors.Is(err, errCircle), errors.Is(err, errChainTooLong)
@@ -75,7 +77,9 @@ func (r *DelegationReconciler) relate(ctx context.Context, d *v1alpha1.Delegatio
 }
 
 // find returns a Delegation; nil if there is none.
-func (r *DelegationReconciler) find(ctx context.Context, namespace, name string, opts ...client.GetOption) (*v1alpha1.Delegation, error) {
+func (r *DelegationReconciler) find(
+	ctx context.Context, namespace, name string, opts ...client.GetOption,
+) (*v1alpha1.Delegation, error) {
 	d := &v1alpha1.Delegation{}
 	err := r.Client.Get(ctx, types.NamespacedName{Namespace: namespace, Name: name}, d, opts...)
 	if apierrors.IsNotFound(err) {
@@ -110,12 +114,14 @@ func (r *DelegationReconciler) findRoot(
 }
 
 // findEarliest returns the earliest open Delegation with d's task; nil if d has none.
-func (r *DelegationReconciler) findEarliest(ctx context.Context, d *v1alpha1.Delegation, opts ...client.GetOption) (*v1alpha1.Delegation, error) {
+func (r *DelegationReconciler) findEarliest(
+	ctx context.Context, d *v1alpha1.Delegation, opts ...client.GetOption,
+) (*v1alpha1.Delegation, error) {
 	if d.Status.TaskID == "" {
 		return nil, nil
 	}
-	list := &v1alpha1.DelegationList{}
-	if err := r.list(ctx, list, client.InNamespace(d.Namespace), client.MatchingFields{byTask: d.Status.TaskID}); err != nil {
+	list, sameTask := &v1alpha1.DelegationList{}, client.MatchingFields{byTask: d.Status.TaskID}
+	if err := r.list(ctx, list, client.InNamespace(d.Namespace), sameTask); err != nil {
 		return nil, err
 	}
 	earliest := outbox.FindEarliest(d, list.Items)
@@ -126,7 +132,9 @@ func (r *DelegationReconciler) findEarliest(ctx context.Context, d *v1alpha1.Del
 }
 
 // findReplier returns the Delegation that claimed the latest question of root's task; nil if there is none.
-func (r *DelegationReconciler) findReplier(ctx context.Context, root *v1alpha1.Delegation) (*v1alpha1.Delegation, error) {
+func (r *DelegationReconciler) findReplier(
+	ctx context.Context, root *v1alpha1.Delegation,
+) (*v1alpha1.Delegation, error) {
 	claim := root.Status.AnsweredBy
 	if claim == nil {
 		return nil, nil
@@ -147,7 +155,9 @@ func nameMaker(root *v1alpha1.Delegation) string {
 }
 
 // listReplies lists the Delegations that continue one, also through others.
-func (r *DelegationReconciler) listReplies(ctx context.Context, namespace, name string) ([]*v1alpha1.Delegation, error) {
+func (r *DelegationReconciler) listReplies(
+	ctx context.Context, namespace, name string,
+) ([]*v1alpha1.Delegation, error) {
 	var out []*v1alpha1.Delegation
 	names := []string{name}
 	for range outbox.MaxChain {
@@ -166,8 +176,9 @@ func (r *DelegationReconciler) listReplies(ctx context.Context, namespace, name 
 	return out, nil
 }
 
-// findOlderReply names the oldest reply to root's task that is older than d and was never sent. One that was sent has claimed the question. But
-// the claim is lost if the Delegation that made the task was deleted. Then a reply that the task didn't ask again after counts too.
+// findOlderReply names the oldest reply to root's task that is older than d and was never sent. One that was sent has
+// claimed the question. But the claim is lost if the Delegation that made the task was deleted. Then a reply that the
+// task didn't ask again after counts too.
 func (r *DelegationReconciler) findOlderReply(ctx context.Context, d, root *v1alpha1.Delegation) (string, error) {
 	replies, err := r.listReplies(ctx, root.Namespace, nameMaker(root))
 	if err != nil {
@@ -203,8 +214,10 @@ func isWaiting(d *v1alpha1.Delegation) bool {
 
 // isReplying reports whether a reply to the question that root's task asks was sent, or may have been.
 func isReplying(d, root *v1alpha1.Delegation) bool {
-	wasSent := d.Status.TaskID == root.Status.TaskID || (d.Status.TaskID == "" && d.Annotations[v1alpha1.AttemptAnnotation] != "")
-	return root.Status.State.Interrupted() && wasSent && !d.Status.State.Interrupted() && (d.Status.State.Terminal() || !d.Status.Phase.Finished())
+	s := &d.Status
+	wasSent := s.TaskID == root.Status.TaskID || (s.TaskID == "" && d.Annotations[v1alpha1.AttemptAnnotation] != "")
+	isCurrent := !s.State.Interrupted() && (s.State.Terminal() || !s.Phase.Finished())
+	return root.Status.State.Interrupted() && wasSent && isCurrent
 }
 
 func compareAge(a, b *v1alpha1.Delegation) int {
@@ -212,7 +225,9 @@ func compareAge(a, b *v1alpha1.Delegation) int {
 }
 
 // findSameTask lists the other Delegations of the namespace that have the task of a deleted one.
-func (r *DelegationReconciler) findSameTask(ctx context.Context, d *v1alpha1.Delegation, endpoint string) ([]*v1alpha1.Delegation, error) {
+func (r *DelegationReconciler) findSameTask(
+	ctx context.Context, d *v1alpha1.Delegation, endpoint string,
+) ([]*v1alpha1.Delegation, error) {
 	task := d.Status.TaskID
 	return r.findAtEndpoint(ctx, endpoint, []client.MatchingFields{{byTask: task}},
 		func(listed *v1alpha1.Delegation) bool { return listed.UID != d.UID && listed.Namespace == d.Namespace },
@@ -220,14 +235,18 @@ func (r *DelegationReconciler) findSameTask(ctx context.Context, d *v1alpha1.Del
 }
 
 // findSameMessage lists the other Delegations to an endpoint whose messageId is this one, or will be.
-func (r *DelegationReconciler) findSameMessage(ctx context.Context, d *v1alpha1.Delegation, id, endpoint string) ([]*v1alpha1.Delegation, error) {
+func (r *DelegationReconciler) findSameMessage(
+	ctx context.Context, d *v1alpha1.Delegation, id, endpoint string,
+) ([]*v1alpha1.Delegation, error) {
 	return r.findAtEndpoint(ctx, endpoint, matchMessageID(id),
 		func(listed *v1alpha1.Delegation) bool { return listed.UID != d.UID },
 		func(other *v1alpha1.Delegation) bool { return outbox.MessageID(other) == id })
 }
 
 // findSameContext lists the Delegations of other namespaces to an endpoint with a contextId.
-func (r *DelegationReconciler) findSameContext(ctx context.Context, d *v1alpha1.Delegation, id, endpoint string) ([]*v1alpha1.Delegation, error) {
+func (r *DelegationReconciler) findSameContext(
+	ctx context.Context, d *v1alpha1.Delegation, id, endpoint string,
+) ([]*v1alpha1.Delegation, error) {
 	entries := []client.MatchingFields{{byContextID: id}}
 	if messageID, ok := outbox.ParseContextID(id); ok {
 		entries = slices.Concat(matchMessageID(messageID), entries)
@@ -239,16 +258,18 @@ func (r *DelegationReconciler) findSameContext(ctx context.Context, d *v1alpha1.
 		})
 }
 
-// matchMessageID returns the index entries of a messageId: the one whose UID it is made of, which may not have it yet, and those that have it. In
-// this order, a Delegation that gets the id between the two lists isn't missed.
+// matchMessageID returns the index entries of a messageId: the one whose UID it is made of, which may not have it yet,
+// and those that have it. In this order, a Delegation that gets the id between the two lists isn't missed.
 func matchMessageID(id string) []client.MatchingFields {
 	return []client.MatchingFields{{byUID: id[strings.LastIndex(id, "/")+1:]}, {byMessageID: id}}
 }
 
-// findAtEndpoint lists the Delegations to an endpoint that an index has under one of the entries. Those that are relevant are read as this process's
-// own writes left them, and have to match then. The lists don't wait for writes: every new Delegation would wait for all writes in progress.
+// findAtEndpoint lists the Delegations to an endpoint that an index has under one of the entries. Those that are
+// relevant are read as this process's own writes left them, and have to match then. The lists don't wait for writes:
+// every new Delegation would wait for all writes in progress.
 func (r *DelegationReconciler) findAtEndpoint(
-	ctx context.Context, endpoint string, entries []client.MatchingFields, isRelevant, matches func(*v1alpha1.Delegation) bool,
+	ctx context.Context, endpoint string, entries []client.MatchingFields,
+	isRelevant, matches func(*v1alpha1.Delegation) bool,
 ) ([]*v1alpha1.Delegation, error) {
 	var out []*v1alpha1.Delegation
 	for _, entry := range entries {
@@ -279,7 +300,7 @@ func (r *DelegationReconciler) findAtEndpoint(
 }
 
 // list lists objects of the cache without copying them, and without waiting for this process's writes.
-func (r *DelegationReconciler) list(ctx context.Context, list *v1alpha1.DelegationList, opts ...client.ListOption) error {
+func (r *DelegationReconciler) list(ctx context.Context, list client.ObjectList, opts ...client.ListOption) error {
 	return r.Client.List(ctx, list, append(opts, client.UnsafeDisableDeepCopy, client.DisableReadYourWritesConsistency)...)
 }
 
@@ -315,7 +336,7 @@ func (r *DelegationReconciler) readSource(ctx context.Context, namespace string)
 	}
 }
 
-// explainBody returns the problem that keeps a message from being built. An error that isn't the user's to solve is returned as it is.
+// explainBody says why a message can't be built. It passes on an error that the user can't solve.
 func explainBody(err error) (*outbox.Problem, error) {
 	switch {
 	case errors.Is(err, errSourceMissing):

@@ -98,9 +98,11 @@ func (r *RemoteAgentReconciler) Reconcile(ctx context.Context, req ctrl.Request)
 	return ctrl.Result{RequeueAfter: retry}, client.IgnoreNotFound(err)
 }
 
-// protect keeps a RemoteAgent until the tasks that are canceled through it are settled, as when a namespace is deleted. It returns the Delegations that the
-// deletion waits for. If it has written the object, the event of that write starts the next pass.
-func (r *RemoteAgentReconciler) protect(ctx context.Context, ra *v1alpha1.RemoteAgent) (users []v1alpha1.Delegation, hasWritten bool, err error) {
+// protect keeps a RemoteAgent until the tasks that are canceled through it are settled. It returns the Delegations that
+// the deletion waits for. If it has written the object, that event starts the next pass.
+func (r *RemoteAgentReconciler) protect(
+	ctx context.Context, ra *v1alpha1.RemoteAgent,
+) (users []v1alpha1.Delegation, hasWritten bool, err error) {
 	change := controllerutil.AddFinalizer
 	if ra.DeletionTimestamp != nil {
 		if users, err = r.listUsers(ctx, ra); err != nil || len(users) > 0 {
@@ -119,11 +121,13 @@ func (r *RemoteAgentReconciler) protect(ctx context.Context, ra *v1alpha1.Remote
 	return nil, true, err
 }
 
-// listUsers lists the Delegations of all namespaces that need a RemoteAgent to settle what they sent. One that may not use it doesn't hold it, whatever
-// finalizer somebody gave it.
-func (r *RemoteAgentReconciler) listUsers(ctx context.Context, ra *v1alpha1.RemoteAgent) ([]v1alpha1.Delegation, error) {
-	list := &v1alpha1.DelegationList{}
-	if err := r.Client.List(ctx, list, client.MatchingFields{byAgent: client.ObjectKeyFromObject(ra).String()}); err != nil {
+// listUsers lists the Delegations of all namespaces that need a RemoteAgent to settle what they sent. One that may not
+// use it doesn't hold it, whatever finalizer somebody gave it.
+func (r *RemoteAgentReconciler) listUsers(
+	ctx context.Context, ra *v1alpha1.RemoteAgent,
+) ([]v1alpha1.Delegation, error) {
+	list, name := &v1alpha1.DelegationList{}, client.ObjectKeyFromObject(ra)
+	if err := r.Client.List(ctx, list, client.MatchingFields{byAgent: name.String()}); err != nil {
 		return nil, err
 	}
 	var users []v1alpha1.Delegation
@@ -151,8 +155,8 @@ type verdict struct {
 	isCredentials bool
 }
 
-// examine returns the status that a RemoteAgent should have, and when to examine it again. If it is being deleted, its Secret may be deleted before it, so
-// the status keeps what worked, and says what the deletion waits for.
+// examine returns the status that a RemoteAgent should have, and when to examine it again. If it is being deleted, its
+// Secret may be deleted before it, so the status keeps what worked, and says what the deletion waits for.
 func (r *RemoteAgentReconciler) examine(
 	ctx context.Context, ra *v1alpha1.RemoteAgent, users []v1alpha1.Delegation,
 ) (*v1alpha1.RemoteAgentStatus, time.Duration, error) {
@@ -189,9 +193,13 @@ func (r *RemoteAgentReconciler) examine(
 }
 
 // inspect fills in the endpoint, the card and the deduplication.
-func (r *RemoteAgentReconciler) inspect(ctx context.Context, ra *v1alpha1.RemoteAgent, s *v1alpha1.RemoteAgentStatus) (verdict, error) {
-	if _, err := metav1.LabelSelectorAsSelector(ra.Spec.AllowedNamespaces.Selector); err != nil { // the schema doesn't know the operators
-		return verdict{problem: &outbox.Problem{Reason: "SelectorInvalid", Message: fmt.Sprintf("spec.allowedNamespaces.selector can't be used, correct it: %v", err)}}, nil
+func (r *RemoteAgentReconciler) inspect(
+	ctx context.Context, ra *v1alpha1.RemoteAgent, s *v1alpha1.RemoteAgentStatus,
+) (verdict, error) {
+	// The schema doesn't check the selector's operators.
+	if _, err := metav1.LabelSelectorAsSelector(ra.Spec.AllowedNamespaces.Selector); err != nil {
+		message := fmt.Sprintf("spec.allowedNamespaces.selector can't be used, correct it: %v", err)
+		return verdict{problem: &outbox.Problem{Reason: "SelectorInvalid", Message: message}}, nil
 	}
 	creds, err := r.Agents.Credentials.For(ctx, ra)
 	if err == nil {
@@ -215,8 +223,8 @@ func (r *RemoteAgentReconciler) inspect(ctx context.Context, ra *v1alpha1.Remote
 	if err != nil {
 		v, err := r.judgeCard(ra, err)
 		if v.problem != nil && ra.Spec.Verification != nil && !v.isCredentials {
-			// The signature of the endpoint isn't valid any more. If only the Secret with the keys is missing, this isn't known: a namespace that is deleted loses
-			// its Secrets before its tasks are canceled.
+			// The signature of the endpoint isn't valid any more. If only the Secret with the keys is missing, this isn't known:
+			// a namespace that is deleted loses its Secrets before its tasks are canceled.
 			s.Endpoint, s.Card, s.Limitations = nil, nil, nil
 		}
 		return v, err
@@ -249,7 +257,9 @@ func (r *RemoteAgentReconciler) report(s *v1alpha1.RemoteAgentStatus, v verdict)
 }
 
 // setCondition sets a condition, or removes it if there is no reason for it.
-func (r *RemoteAgentReconciler) setCondition(s *v1alpha1.RemoteAgentStatus, kind string, status metav1.ConditionStatus, why *outbox.Problem) {
+func (r *RemoteAgentReconciler) setCondition(
+	s *v1alpha1.RemoteAgentStatus, kind string, status metav1.ConditionStatus, why *outbox.Problem,
+) {
 	if why == nil {
 		meta.RemoveStatusCondition(&s.Conditions, kind)
 		return
@@ -267,12 +277,15 @@ func explainUse(users []v1alpha1.Delegation) *outbox.Problem {
 	}
 	d := &users[0]
 	return &outbox.Problem{Reason: "InUse", Message: fmt.Sprintf(
-		"the deletion waits for %d Delegations that are in progress, such as %s in namespace %s; to end that one: kubectl delete delegation -n %s %s",
+		"the deletion waits for %d Delegations that are in progress, such as %s in namespace %s; "+
+			"to end that one: kubectl delete delegation -n %s %s",
 		len(users), d.Name, d.Namespace, d.Namespace, d.Name)}
 }
 
 // checkDeduplication says whether an agent that promised to deduplicate does, as far as the existing Delegations show.
-func (r *RemoteAgentReconciler) checkDeduplication(ctx context.Context, ra *v1alpha1.RemoteAgent, s *v1alpha1.RemoteAgentStatus) error {
+func (r *RemoteAgentReconciler) checkDeduplication(
+	ctx context.Context, ra *v1alpha1.RemoteAgent, s *v1alpha1.RemoteAgentStatus,
+) error {
 	if s.Deduplication == nil || s.Deduplication.Mode != v1alpha1.DeduplicationMessageID {
 		meta.RemoveStatusCondition(&s.Conditions, v1alpha1.ConditionContractHonored)
 		return nil
@@ -282,18 +295,20 @@ func (r *RemoteAgentReconciler) checkDeduplication(ctx context.Context, ra *v1al
 		client.UnsafeDisableDeepCopy, client.DisableReadYourWritesConsistency); err != nil {
 		return err
 	}
-	status, why := metav1.ConditionTrue, &outbox.Problem{Reason: "NoDuplicates", Message: "no message became several tasks"}
+	status := metav1.ConditionTrue
+	why := &outbox.Problem{Reason: "NoDuplicates", Message: "no message became several tasks"}
 	if len(list.Items) > 0 {
 		d := &list.Items[0]
 		status, why = metav1.ConditionFalse, &outbox.Problem{Reason: "DuplicateTasks", Message: fmt.Sprintf(
-			"%d messages became several tasks, such as %s of Delegation %s in namespace %s: set spec.contract.deduplication.mode to None until the agent deduplicates",
+			"%d messages became several tasks, such as %s of Delegation %s in namespace %s: "+
+				"set spec.contract.deduplication.mode to None until the agent deduplicates",
 			len(list.Items), d.Spec.MessageID, d.Name, d.Namespace)}
 	}
 	r.setCondition(s, v1alpha1.ConditionContractHonored, status, why)
 	return nil
 }
 
-// readDeduplication returns what is in force: what the spec declares, or else what the card promises. A retention of 0 is no promise.
+// readDeduplication returns what the spec declares, or else what the card promises. A retention of 0 is no promise.
 func readDeduplication(ra *v1alpha1.RemoteAgent, retention time.Duration) *v1alpha1.DeduplicationStatus {
 	if d := ra.Spec.Contract.Deduplication; d != nil {
 		out := &v1alpha1.DeduplicationStatus{Mode: d.Mode, Source: v1alpha1.DeduplicationDeclared}
@@ -309,8 +324,8 @@ func readDeduplication(ra *v1alpha1.RemoteAgent, retention time.Duration) *v1alp
 	return out
 }
 
-// checkEgress finds out early that no connection to an endpoint will be made. Each connection is decided on separately anyway, since the endpoint's name may
-// get other addresses at any time.
+// checkEgress finds out early that no connection to an endpoint will be made. Each connection is decided on separately
+// anyway, since the endpoint's name may get other addresses at any time.
 func (r *RemoteAgentReconciler) checkEgress(ctx context.Context, endpoint *v1alpha1.AgentInterface) verdict {
 	u, err := url.Parse(endpoint.URL)
 	if err != nil {
@@ -343,8 +358,9 @@ func (r *RemoteAgentReconciler) judgeAuth(err error) verdict {
 	return verdict{problem: explainAuth(e), mayPass: !isWatched, isCredentials: true}
 }
 
-// refreshInterval is how often a RemoteAgent without a problem is examined again; zero for never. If Secrets aren't watched, nothing else shows that one was
-// replaced, or that a key for the card was removed, which must take effect soon.
+// refreshInterval is how often a RemoteAgent without a problem is examined again; zero for never. If Secrets aren't
+// watched, nothing else shows that one was replaced, or that a key for the card was removed, which must take effect
+// soon.
 func (r *RemoteAgentReconciler) refreshInterval(ra *v1alpha1.RemoteAgent) time.Duration {
 	isUnwatched := r.Agents.UnwatchedSecrets
 	if v := ra.Spec.Verification; isUnwatched && v != nil && v.SecretRef != nil {
@@ -436,7 +452,9 @@ func (r *RemoteAgentReconciler) judgeCard(ra *v1alpha1.RemoteAgent, err error) (
 }
 
 // listLimitations lists what can't be done with an agent. The card is nil if the endpoint is from spec.interfaces.
-func listLimitations(endpoint v1alpha1.AgentInterface, card *v1alpha1.CardStatus, mode v1alpha1.UpdateMode) []v1alpha1.Limitation {
+func listLimitations(
+	endpoint v1alpha1.AgentInterface, card *v1alpha1.CardStatus, mode v1alpha1.UpdateMode,
+) []v1alpha1.Limitation {
 	var list []v1alpha1.Limitation
 	add := func(reason v1alpha1.LimitationReason, message string) {
 		if message != "" {
@@ -444,51 +462,57 @@ func listLimitations(endpoint v1alpha1.AgentInterface, card *v1alpha1.CardStatus
 		}
 	}
 	if card != nil && len(card.RequiredExtensions) > 0 {
-		add(v1alpha1.LimitationExtensionRequired, "the agent's card requires the protocol extension "+strings.Join(card.RequiredExtensions, ", ")+
-			". A message is sent only if its Delegation lists it in spec.message.extensions, and has what the extension asks for. "+
+		uris := strings.Join(card.RequiredExtensions, ", ")
+		add(v1alpha1.LimitationExtensionRequired, "the agent's card requires the protocol extension "+uris+". "+
+			"A message is sent only if its Delegation lists it in spec.message.extensions, "+
+			"and has what the extension asks for. "+
 			"If the agent accepts messages without it, give the endpoint in spec.interfaces")
 	}
 	if !agent.CanListTasks(endpoint) {
-		add(v1alpha1.LimitationNoTaskListing, "A2A 0.3 has no ListTasks over JSONRPC. spec.contract.taskLookup.mode counts as None: a message whose "+
-			"response is lost is Unknown, unless the agent deduplicates. An interface of protocolVersion 1.x, in the card or in spec.interfaces, changes that")
+		add(v1alpha1.LimitationNoTaskListing, "A2A 0.3 has no ListTasks over JSONRPC. spec.contract.taskLookup.mode "+
+			"counts as None: a message whose response is lost is Unknown, unless the agent deduplicates. "+
+			"An interface of protocolVersion 1.x, in the card or in spec.interfaces, changes that")
 	}
 	add(v1alpha1.LimitationNoStreaming, explainNoStreaming(card, mode))
 	add(v1alpha1.LimitationNoPushNotifications, explainNoPush(card, mode))
 	if endpoint.ProtocolBinding == string(a2a.TransportProtocolGRPC) {
-		add(v1alpha1.LimitationRoundedNumbers, "protocol buffers round numbers in data that no 64-bit float holds, such as long account numbers: write these as strings")
+		add(v1alpha1.LimitationRoundedNumbers, "protocol buffers round numbers in data that no 64-bit float holds, "+
+			"such as long account numbers: write these as strings")
 	}
 	return list
 }
 
-// explainNoStreaming says why there are no streams of the agent's tasks; nothing where there are. The owner's word that there are
-// counts for more than the card's that there are none.
+// explainNoStreaming says why the agent can't stream; empty if it can. The mode Subscribe overrides the card.
 func explainNoStreaming(card *v1alpha1.CardStatus, mode v1alpha1.UpdateMode) string {
 	switch {
 	case mode == v1alpha1.UpdatesSubscribe:
 		return ""
 	case card == nil:
-		return "spec.interfaces was given, and only a card says that an agent streams: tasks are polled. spec.updates.mode: Subscribe says it without a card"
+		return "spec.interfaces was given, and only a card says that an agent streams: tasks are polled. " +
+			"spec.updates.mode: Subscribe says it without a card"
 	case !card.Streaming:
-		return "the agent's card does not say capabilities.streaming: tasks are polled. spec.updates.mode: Subscribe says it against the card"
+		return "the agent's card does not say capabilities.streaming: tasks are polled. " +
+			"spec.updates.mode: Subscribe says it against the card"
 	}
 	return ""
 }
 
-// explainNoPush says why the agent does not call back; nothing where it does.
+// explainNoPush says why the agent can't send push notifications; empty if it can.
 func explainNoPush(card *v1alpha1.CardStatus, mode v1alpha1.UpdateMode) string {
 	switch {
 	case card == nil && mode == v1alpha1.UpdatesPush:
 		return ""
 	case card == nil:
-		return "spec.interfaces was given, and only a card says that an agent calls back: tasks are polled. spec.updates.mode: Push says it without a card"
+		return "spec.interfaces was given, and only a card says that an agent calls back: tasks are polled. " +
+			"spec.updates.mode: Push says it without a card"
 	case !card.PushNotifications:
 		return "the agent's card does not say capabilities.pushNotifications: changes are heard of by streams or by looks"
 	}
 	return ""
 }
 
-// findMissingExtension holds a message back that the agent would refuse, because its Delegation doesn't list an extension that the
-// agent requires. A message that may have been sent is not held back: its task has to be found.
+// findMissingExtension holds a message back that lacks an extension that the agent requires. A message that may have
+// been sent passes, since the operator has to find its task.
 func findMissingExtension(ra *v1alpha1.RemoteAgent, d *v1alpha1.Delegation) *outbox.Problem {
 	if ra.Status.Card == nil || controllerutil.ContainsFinalizer(d, v1alpha1.DeliveryFinalizer) {
 		return nil

@@ -12,12 +12,12 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 )
 
-// maxCallsPerNamespace is how many calls for the Delegations of one namespace may be out concurrently. A call occupies a worker, so agents
-// that never respond would otherwise stop the other namespaces.
+// maxCallsPerNamespace is how many calls for the Delegations of one namespace may be out concurrently. A call occupies
+// a worker, so agents that never respond would otherwise stop the other namespaces.
 const maxCallsPerNamespace = 200
 
-// Slots bounds the calls to each agent. A pass that gets no slot ends. Its Delegation joins the agent's queue, and a free slot is reserved
-// for it before it is woken up.
+// Slots bounds the calls to each agent. A pass that gets no slot ends. Its Delegation joins the agent's queue, and a
+// free slot is reserved for it before it is woken up.
 type Slots struct {
 	mu     sync.Mutex
 	agents map[types.UID]*agentSlots
@@ -79,10 +79,13 @@ type agentSlots struct {
 
 // NewSlots returns Slots without any holder.
 func NewSlots() *Slots {
-	return &Slots{agents: map[types.UID]*agentSlots{}, held: map[string]heldSlot{}, waiting: map[string]*slotRequest{}, calls: map[string]int{}}
+	return &Slots{
+		agents: map[types.UID]*agentSlots{}, calls: map[string]int{},
+		held: map[string]heldSlot{}, waiting: map[string]*slotRequest{},
+	}
 }
 
-// Acquire reports whether the holder has a slot at the agent now. If not, it waits in the queue and keeps its place there until Release.
+// Acquire reports whether the holder has a slot at the agent now. If not, it has a place in the queue until Release.
 func (s *Slots) Acquire(request SlotRequest) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -136,18 +139,15 @@ func (s *Slots) AwaitPace(ctx context.Context, agent types.UID, limits Limits) e
 	return pace.Wait(ctx)
 }
 
-// CountCalls returns how many calls to each agent are out, and how many wait for a slot.
-func (s *Slots) CountCalls() (inFlight, queued map[types.UID]int) {
+// CountQueued returns how many calls to each agent wait for a slot.
+func (s *Slots) CountQueued() map[types.UID]int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	inFlight, queued = map[types.UID]int{}, map[types.UID]int{}
-	for uid, a := range s.agents {
-		inFlight[uid] = a.inUse
-	}
+	queued := map[types.UID]int{}
 	for _, w := range s.waiting {
 		queued[w.Agent]++
 	}
-	return inFlight, queued
+	return queued
 }
 
 // Forget drops what is known of an agent that was deleted, unless it still has calls.
@@ -159,7 +159,7 @@ func (s *Slots) Forget(agent types.UID) {
 	}
 }
 
-// agent returns the slots of an agent, with these limits from now on. The caller holds the lock, as for all functions below.
+// agent returns the slots of an agent and sets its limits. The caller holds the lock, as for all functions below.
 func (s *Slots) agent(uid types.UID, limits Limits) *agentSlots {
 	limits.InFlight, limits.PerSecond = max(limits.InFlight, 1), max(limits.PerSecond, 1)
 	a := s.agents[uid]
@@ -225,7 +225,7 @@ func (s *Slots) grant(a *agentSlots, caller string) {
 	}
 }
 
-// slotQueue has the requests of one priority. Namespaces take turns, and the requests of each are first come, first served.
+// slotQueue has the requests of one priority. Namespaces take turns, each with its oldest request.
 type slotQueue struct {
 	requests map[string][]*slotRequest
 	turns    []string

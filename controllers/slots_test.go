@@ -110,11 +110,11 @@ func TestSlotsOfNamespaces(t *testing.T) {
 	}
 }
 
-func TestSlotsCountCalls(t *testing.T) {
+func TestSlotsCountQueued(t *testing.T) {
 	s := NewSlots()
 	slotSteps("limit=2 a1 a2 a3 a4 a5 -a4").run(s)
-	if out, waiting := s.CountCalls(); out["finance"] != 2 || waiting["finance"] != 2 {
-		t.Errorf("%v calls are out and %v wait, want 2 and 2", out, waiting)
+	if waiting := s.CountQueued(); waiting["finance"] != 2 {
+		t.Errorf("%v calls wait, want 2", waiting)
 	}
 }
 
@@ -135,7 +135,7 @@ func TestSlotsWait(t *testing.T) {
 		if err := s.Wait(ctx, listing); !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("without a free slot: %v, want %v", err, context.DeadlineExceeded)
 		}
-		if _, waiting := s.CountCalls(); len(waiting) > 0 {
+		if waiting := s.CountQueued(); len(waiting) > 0 {
 			t.Errorf("%v wait after the context ended", waiting)
 		}
 	})

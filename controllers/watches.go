@@ -35,7 +35,7 @@ const (
 	delegationWorkers = 1000
 	agentWorkers      = 200
 	scheduleWorkers   = 4
-	// maxWriteBackoff is the longest pause between passes whose writes fail. The default of 1,000 s would go on long after an outage.
+	// maxWriteBackoff bounds the pause after failed writes. The default of 1,000 s would go on long after an outage.
 	maxWriteBackoff = 30 * time.Second
 )
 
@@ -54,37 +54,38 @@ func (r *DelegationReconciler) SetupWithManager(mgr ctrl.Manager) error {
 	}
 	b := ctrl.NewControllerManagedBy(mgr)
 	if r.Agents.worksEverywhere() {
-		b.WatchesMetadata(&corev1.Namespace{}, handler.EnqueueRequestsFromMapFunc(r.mapNamespace), builder.WithPredicates(predicate.LabelChangedPredicate{}))
+		b.WatchesMetadata(&corev1.Namespace{}, handler.EnqueueRequestsFromMapFunc(r.mapNamespace),
+			builder.WithPredicates(predicate.LabelChangedPredicate{}))
 	}
 	r.Agents.watchSecrets(b, r.mapSource(auth.KindSecret))
+	// At the start there may be very many Delegations that need nothing.
+	needsPass := predicate.Funcs{CreateFunc: func(e event.CreateEvent) bool {
+		d, ok := e.Object.(*v1alpha1.Delegation)
+		return !ok || !e.IsInInitialList || !needsNoPass(d)
+	}}
+	backoff := workqueue.NewTypedItemExponentialFailureRateLimiter[reconcile.Request](5*time.Millisecond, maxWriteBackoff)
 	return b.Named("delegation").
-		// At the start there may be very many Delegations that are at rest.
-		For(&v1alpha1.Delegation{}, builder.WithPredicates(ignoreNotifier, predicate.Funcs{CreateFunc: func(e event.CreateEvent) bool {
-			d, ok := e.Object.(*v1alpha1.Delegation)
-			return !ok || !e.IsInInitialList || !needsNoPass(d)
-		}})).
+		For(&v1alpha1.Delegation{}, builder.WithPredicates(ignoreNotifier, needsPass)).
 		Watches(&v1alpha1.Delegation{}, handler.EnqueueRequestsFromMapFunc(r.mapConversation),
 			builder.WithPredicates(afterStart, ignoreNotifier)).
 		Watches(&v1alpha1.RemoteAgent{}, handler.EnqueueRequestsFromMapFunc(r.mapAgent),
 			builder.WithPredicates(predicate.Funcs{UpdateFunc: hasChangedBeyondContact})).
 		WatchesMetadata(&corev1.ConfigMap{}, handler.EnqueueRequestsFromMapFunc(r.mapSource(auth.KindConfigMap))).
 		WatchesRawSource(queue).
-		WithOptions(controller.Options{
-			MaxConcurrentReconciles: delegationWorkers,
-			RateLimiter:             workqueue.NewTypedItemExponentialFailureRateLimiter[reconcile.Request](5*time.Millisecond, maxWriteBackoff),
-		}).
+		WithOptions(controller.Options{MaxConcurrentReconciles: delegationWorkers, RateLimiter: backoff}).
 		Complete(r)
 }
 
 // SetupWithManager registers the controller, its watches and its index.
 func (r *RemoteAgentReconciler) SetupWithManager(mgr ctrl.Manager) error {
-	err := mgr.GetFieldIndexer().IndexField(context.Background(), &v1alpha1.RemoteAgent{}, agentByReference, func(o client.Object) []string {
+	listReferences := func(o client.Object) []string {
 		var values []string
 		for _, ref := range auth.References(o.(*v1alpha1.RemoteAgent)) {
 			values = append(values, ref.Kind+"/"+ref.Name)
 		}
 		return values
-	})
+	}
+	err := mgr.GetFieldIndexer().IndexField(context.Background(), &v1alpha1.RemoteAgent{}, byCredentials, listReferences)
 	if err != nil {
 		return err
 	}
@@ -92,8 +93,10 @@ func (r *RemoteAgentReconciler) SetupWithManager(mgr ctrl.Manager) error {
 	b := ctrl.NewControllerManagedBy(mgr)
 	r.Agents.watchSecrets(b, r.mapReference(auth.KindSecret))
 	return b.Named("remoteagent").
-		For(&v1alpha1.RemoteAgent{}, builder.WithPredicates(predicate.Or(predicate.GenerationChangedPredicate{}, finalizersChanged))).
-		Watches(&v1alpha1.Delegation{}, handler.EnqueueRequestsFromMapFunc(r.mapDelegation), builder.WithPredicates(afterStart)).
+		For(&v1alpha1.RemoteAgent{},
+			builder.WithPredicates(predicate.Or(predicate.GenerationChangedPredicate{}, finalizersChanged))).
+		Watches(&v1alpha1.Delegation{}, handler.EnqueueRequestsFromMapFunc(r.mapDelegation),
+			builder.WithPredicates(afterStart)).
 		WatchesMetadata(&corev1.ConfigMap{}, handler.EnqueueRequestsFromMapFunc(r.mapReference(auth.KindConfigMap))).
 		WatchesRawSource(r.queue).
 		WithOptions(controller.Options{MaxConcurrentReconciles: agentWorkers}).
@@ -109,8 +112,8 @@ func (r *ScheduleReconciler) SetupWithManager(mgr ctrl.Manager) error {
 		Complete(r)
 }
 
-// watchSecrets watches the metadata of Secrets, if the operator may list them. The right to list Secrets is the right to read them all, so the operator also works with
-// the right to get single ones. Then it reads them once a minute.
+// watchSecrets watches the metadata of Secrets, if the operator may list them. The right to list Secrets is the right
+// to read them all, so the operator also works with the right to get single ones. Then it reads them once a minute.
 func (a *Agents) watchSecrets(b *builder.Builder, mapped handler.MapFunc) {
 	if !a.UnwatchedSecrets {
 		b.WatchesMetadata(&corev1.Secret{}, handler.EnqueueRequestsFromMapFunc(mapped))
@@ -139,7 +142,7 @@ var finalizersChanged = predicate.Funcs{
 	},
 }
 
-// hasChangedBeyondContact keeps the write of a RemoteAgent's last contact from starting a pass over all its Delegations.
+// hasChangedBeyondContact keeps a RemoteAgent's last contact from starting a pass over all its Delegations.
 func hasChangedBeyondContact(e event.UpdateEvent) bool {
 	strip := func(o client.Object) *v1alpha1.RemoteAgent {
 		ra := o.(*v1alpha1.RemoteAgent).DeepCopy()
@@ -170,7 +173,7 @@ func (q *delayedQueue) add(name types.NamespacedName, after time.Duration) {
 	q.queue.AddAfter(reconcile.Request{NamespacedName: name}, after)
 }
 
-// listRequests lists Delegations. If the list misses the latest write of this process, that write has an event of its own.
+// listRequests lists Delegations. If it misses the latest write of this process, that write has its own event.
 func (r *DelegationReconciler) listRequests(ctx context.Context, opts ...client.ListOption) []reconcile.Request {
 	list := &v1alpha1.DelegationList{}
 	if err := r.list(ctx, list, opts...); err != nil {
@@ -194,24 +197,26 @@ func (r *DelegationReconciler) mapNamespace(ctx context.Context, o client.Object
 	return r.listRequests(ctx, client.InNamespace(o.GetName()), client.MatchingFields{byForeignAgent: foreign})
 }
 
-// mapSource returns the Delegations whose message has content of a Secret or ConfigMap, and those of the agents whose credentials are in it.
+// mapSource returns the Delegations whose message or whose agent's credentials come from a Secret or ConfigMap.
 func (r *DelegationReconciler) mapSource(kind string) handler.MapFunc {
 	return func(ctx context.Context, o client.Object) []reconcile.Request {
-		requests := r.listRequests(ctx, client.InNamespace(o.GetNamespace()), client.MatchingFields{bySource: kind + "/" + o.GetName()})
-		for _, name := range listAgentsWithReference(ctx, r.Client, kind, o) {
-			requests = append(requests, r.mapAgent(ctx, &metav1.PartialObjectMetadata{ObjectMeta: metav1.ObjectMeta{Namespace: o.GetNamespace(), Name: name}})...)
+		source := client.MatchingFields{bySource: kind + "/" + o.GetName()}
+		requests := r.listRequests(ctx, client.InNamespace(o.GetNamespace()), source)
+		for _, agent := range listAgentsWithReference(ctx, r.Client, kind, o) {
+			requests = append(requests, r.listRequests(ctx, client.MatchingFields{byAgent: agent.String()})...)
 		}
 		return requests
 	}
 }
 
-// mapConversation returns the Delegations that wait for another one: those that refine it, and those that continue the same task.
+// mapConversation returns the Delegations that refine a Delegation or continue the same task.
 func (r *DelegationReconciler) mapConversation(ctx context.Context, o client.Object) []reconcile.Request {
 	d := o.(*v1alpha1.Delegation)
 	r.endCallAfterDeletion(d)
-	requests := r.listRequests(ctx, client.InNamespace(d.Namespace), client.MatchingFields{byRefines: d.Name})
+	inNamespace := client.InNamespace(d.Namespace)
+	requests := r.listRequests(ctx, inNamespace, client.MatchingFields{byRefines: d.Name})
 	// If d was deleted, nothing leads from the Delegation that made the task to those that continue d.
-	requests = append(requests, r.listRequests(ctx, client.InNamespace(d.Namespace), client.MatchingFields{byContinues: d.Name})...)
+	requests = append(requests, r.listRequests(ctx, inNamespace, client.MatchingFields{byContinues: d.Name})...)
 	// A reply that still waits concerns only those that continue it. Otherwise n replies would cause n² passes.
 	// An event handler must not wait for writes: all later events would wait too.
 	first := d.Name
@@ -233,8 +238,8 @@ func (r *DelegationReconciler) mapConversation(ctx context.Context, o client.Obj
 	return requests
 }
 
-// mapDelegation returns the RemoteAgent of a Delegation, if that concerns it: the message became several tasks, the egress policy denied the connection, or the
-// RemoteAgent is being deleted and waits for it.
+// mapDelegation returns the RemoteAgent of a Delegation, if that concerns it: the message became several tasks, the
+// egress policy denied the connection, or the RemoteAgent is being deleted and waits for it.
 func (r *RemoteAgentReconciler) mapDelegation(ctx context.Context, o client.Object) []reconcile.Request {
 	d := o.(*v1alpha1.Delegation)
 	name := d.AgentKey()
@@ -245,7 +250,8 @@ func (r *RemoteAgentReconciler) mapDelegation(ctx context.Context, o client.Obje
 	isDenied := delivered != nil && delivered.Reason == v1alpha1.ReasonEgressDenied
 	if len(d.Status.Duplicates) == 0 && !isDenied {
 		ra := &v1alpha1.RemoteAgent{}
-		if err := r.Client.Get(ctx, name, ra, client.DisableReadYourWritesConsistency); err != nil || ra.DeletionTimestamp == nil {
+		err := r.Client.Get(ctx, name, ra, client.DisableReadYourWritesConsistency)
+		if err != nil || ra.DeletionTimestamp == nil {
 			return nil
 		}
 	}
@@ -255,24 +261,20 @@ func (r *RemoteAgentReconciler) mapDelegation(ctx context.Context, o client.Obje
 // mapReference returns the RemoteAgents whose credentials are in a Secret or ConfigMap.
 func (r *RemoteAgentReconciler) mapReference(kind string) handler.MapFunc {
 	return func(ctx context.Context, o client.Object) []reconcile.Request {
-		var requests []reconcile.Request
-		for _, name := range listAgentsWithReference(ctx, r.Client, kind, o) {
-			requests = append(requests, reconcile.Request{NamespacedName: types.NamespacedName{Namespace: o.GetNamespace(), Name: name}})
-		}
-		return requests
+		return listAgentsWithReference(ctx, r.Client, kind, o)
 	}
 }
 
-// listAgentsWithReference returns the names of the RemoteAgents whose credentials are in an object.
-func listAgentsWithReference(ctx context.Context, c client.Reader, kind string, o client.Object) []string {
-	list := &v1alpha1.RemoteAgentList{}
-	if err := c.List(ctx, list, client.InNamespace(o.GetNamespace()), client.MatchingFields{agentByReference: kind + "/" + o.GetName()},
+// listAgentsWithReference lists the RemoteAgents whose credentials are in an object.
+func listAgentsWithReference(ctx context.Context, c client.Reader, kind string, o client.Object) []reconcile.Request {
+	list, reference := &v1alpha1.RemoteAgentList{}, client.MatchingFields{byCredentials: kind + "/" + o.GetName()}
+	if err := c.List(ctx, list, client.InNamespace(o.GetNamespace()), reference,
 		client.UnsafeDisableDeepCopy, client.DisableReadYourWritesConsistency); err != nil {
 		ctrl.LoggerFrom(ctx).Error(err, "Can't list RemoteAgents", "kind", kind, "name", o.GetName())
 	}
-	var names []string
+	var requests []reconcile.Request
 	for i := range list.Items {
-		names = append(names, list.Items[i].Name)
+		requests = append(requests, reconcile.Request{NamespacedName: client.ObjectKeyFromObject(&list.Items[i])})
 	}
-	return names
+	return requests
 }

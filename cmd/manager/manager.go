@@ -102,7 +102,7 @@ func register(
 			"it reads those that it waits for once a minute", "user", own.user)
 	}
 	slots := controllers.NewSlots()
-	gauges.CountCalls = slots.CountCalls
+	gauges.CountQueued = slots.CountQueued
 	polls := &controllers.Polls{Clock: wall, Slots: slots, MaxStreams: o.maxStreams}
 	offer, err := o.addPushServer(ctx, mgr, direct, polls)
 	if err != nil {

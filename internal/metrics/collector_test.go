@@ -57,8 +57,8 @@ func newCollector(t testing.TB) *Collector {
 	expires := delegationTo("finance", v1alpha1.PhasePending, "AgentNotReady", 700)
 	expires.Spec.NotAfter = new(metav1.Unix(1000, 0))
 	return &Collector{
-		CountCalls: func() (_, queued map[types.UID]int) { return nil, map[types.UID]int{"finance": 5} },
-		agents:     []toolscache.Store{newStore(t, agentIs("finance", metav1.ConditionTrue), agentIs("audit", metav1.ConditionFalse))},
+		CountQueued: func() map[types.UID]int { return map[types.UID]int{"finance": 5} },
+		agents:      []toolscache.Store{newStore(t, agentIs("finance", metav1.ConditionTrue), agentIs("audit", metav1.ConditionFalse))},
 		delegations: []toolscache.Store{newStore(t,
 			delegationTo("finance", v1alpha1.PhasePending, "Suspended", 100),
 			delegationTo("finance", v1alpha1.PhasePending, "TargetNotFinished", 200),

@@ -110,8 +110,8 @@ func Forget(agent types.NamespacedName) {
 // Collector computes gauges from the stores of the cache. A client's List would copy the struct of every finished
 // Delegation at each scrape, even without deep copies.
 type Collector struct {
-	// CountCalls returns the calls to each RemoteAgent, by its UID.
-	CountCalls func() (inFlight, queued map[types.UID]int)
+	// CountQueued returns the calls that wait for each RemoteAgent, by its UID.
+	CountQueued func() map[types.UID]int
 
 	mu                  sync.Mutex
 	agents, delegations []toolscache.Store // one for each watched namespace
@@ -152,7 +152,7 @@ func (c *Collector) Collect(ch chan<- prometheus.Metric) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	values := gauges{}
-	_, waiting := c.CountCalls()
+	waiting := c.CountQueued()
 	existing := map[types.NamespacedName]types.NamespacedName{} // the zero name for any other agent
 	for _, store := range c.agents {
 		for _, object := range store.List() {

@@ -46,8 +46,8 @@ func (c *decision) checkExpiry() *Problem {
 	return c.explain(textExpired)
 }
 
-// checkMessageID refuses a messageId that another Delegation to the same endpoint uses. If both are of the same second, they wait until
-// a first attempt of the other would show.
+// checkMessageID refuses a messageId that another Delegation to the same endpoint uses. If both are of the same second,
+// they wait until a first attempt of the other would show.
 func (c *decision) checkMessageID() (*Problem, time.Time) {
 	for _, other := range c.Related.SameMessage {
 		if c.isHarmless(other, c.envelope.MessageID) {
@@ -68,8 +68,8 @@ func (c *decision) checkMessageID() (*Problem, time.Time) {
 	return nil, time.Time{}
 }
 
-// checkContextID refuses a contextId of another namespace. Namespaces that share the operator's identity at the agent must not reach each
-// other's tasks with a copied id.
+// checkContextID refuses a contextId of another namespace. Namespaces that share the operator's identity at the agent
+// must not reach each other's tasks with a copied id.
 func (c *decision) checkContextID() *Problem {
 	for _, other := range c.Related.SameContext {
 		if !c.isHarmless(other, c.envelope.ContextID) && c.comesFirst(other) {
@@ -79,7 +79,7 @@ func (c *decision) checkContextID() *Problem {
 	return nil
 }
 
-// isHarmless reports whether another Delegation with the same id has nothing at the agent that the id leads to, and never will.
+// isHarmless reports whether the id leads to nothing of the other Delegation at the agent, and never will.
 func (c *decision) isHarmless(other *v1alpha1.Delegation, id string) bool {
 	d := c.Delegation
 	switch {
@@ -171,7 +171,7 @@ func (c *decision) checkSameAgent(target *v1alpha1.Delegation, name string) *Pro
 	return c.explain(textOtherAgent, "target", name, "agentRef", ref)
 }
 
-// checkContext refuses a contextId that isn't the target's too. Agents must reject such a message (A2A 1.0, section 3.4.3).
+// checkContext refuses a contextId that differs from the target's, as agents must (A2A 1.0, section 3.4.3).
 func (c *decision) checkContext(target *v1alpha1.Delegation, name string) *Problem {
 	if p := c.checkSameAgent(target, name); p != nil {
 		return p
@@ -199,8 +199,8 @@ func (c *decision) lookupCall() Call {
 	return Call{Operation: ListTasks, Query: q, Until: c.capAtDeadline(time.Time{})}
 }
 
-// mayExistAlready reports whether the agent may have the message from an earlier Delegation with the same messageId, as after a cluster was
-// rebuilt. Only a messageId of the manifest has such a past, and a reply makes no task.
+// mayExistAlready reports whether the agent may have the message from an earlier Delegation with the same messageId, as
+// after a cluster was rebuilt. Only a messageId of the manifest has such a past, and a reply makes no task.
 func (c *decision) mayExistAlready() bool {
 	if c.spec.MessageID == "" || c.spec.Continues != nil {
 		return false
@@ -209,8 +209,8 @@ func (c *decision) mayExistAlready() bool {
 	return r == nil || r.Outcome != Absent || r.Reason == v1alpha1.ReasonHistoryMissing
 }
 
-// lookUpOldTask looks up a messageId of the manifest before its first attempt. So a cluster that was rebuilt from Git finds its old tasks,
-// also those that the agent doesn't deduplicate any more. It returns nil if the message may be sent.
+// lookUpOldTask looks up a messageId of the manifest before its first attempt. So a cluster that was rebuilt from Git
+// finds its old tasks, even after the agent stopped deduplicating them. It returns nil if the message may be sent.
 func (c *decision) lookUpOldTask() Step {
 	if c.spec.MessageID == "" || !c.canLookUp() {
 		return nil
@@ -234,7 +234,8 @@ func (c *decision) lookUpOldTask() Step {
 		return call
 	}
 	// The time on record is for all replicas. If each wrote its own, they would go on writing.
-	if planned := c.status.NextAttemptTime; planned != nil && planned.After(c.Now) && r.Credentials == c.Agent.Credentials {
+	planned := c.status.NextAttemptTime
+	if planned != nil && planned.After(c.Now) && r.Credentials == c.Agent.Credentials {
 		return Wait{Until: earliest(planned.Time, c.deliveryDeadline())}
 	}
 	next := r.At.Add(min(max(r.At.Sub(r.Since)/2, minLookupInterval), maxAuthBackoff))
@@ -259,12 +260,12 @@ func (c *decision) lookUpOldTask() Step {
 	return until(c.update(s, c.waitForDeadline()), next)
 }
 
-// wentTo reports whether the latest attempt went to the URL that the RemoteAgent names now, in the same binding and version.
+// wentTo reports whether the latest attempt used the URL, binding and version that the RemoteAgent names now.
 func (c *decision) wentTo(agent *Agent) bool {
 	return c.attempt.Endpoint == agent.Endpoint && c.attempt.Version == agent.Version
 }
 
-// wentToEndpoint reports whether all attempts went where the agent is asked now. Another endpoint may show what was before them.
+// wentToEndpoint reports whether all attempts went to the current endpoint. Another one may not know of them.
 func (c *decision) wentToEndpoint() bool {
 	return c.attempt.Endpoint == c.Agent.Endpoint && !c.attempt.Elsewhere
 }
@@ -274,8 +275,8 @@ func (c *decision) hasOtherBody() bool {
 	return c.attempt.Body != "" && c.Body.Digest != c.attempt.Body
 }
 
-// awaitCorrection holds a message back until its RemoteAgent was corrected, or until a person decides to send it anyway. No timer sends it,
-// since the agent would respond the same. It returns nil if the message may be sent.
+// awaitCorrection holds a message back until its RemoteAgent was corrected, or until a person decides to send it
+// anyway. No timer sends it, since the agent would respond the same. It returns nil if the message may be sent.
 func (c *decision) awaitCorrection() Step {
 	wantsResend := c.isDecisionNew() && c.spec.Resolution.Action == v1alpha1.ResolutionResend &&
 		(c.spec.Resolution.Attempt == 0 || c.spec.Resolution.Attempt == c.attempt.Number)
@@ -290,7 +291,7 @@ func (c *decision) awaitCorrection() Step {
 	return c.hold(c.explainCorrection(c.status.LastError), Wait{Until: c.capAtDeadline(time.Time{})})
 }
 
-// explainCorrection says what to correct in the RemoteAgent. The detail is the agent's response, which names the URL or the version.
+// explainCorrection says what to correct in the RemoteAgent. The detail is the agent's, and names a URL or version.
 func (c *decision) explainCorrection(detail string) *Problem {
 	if c.Delegation.UsesForeignAgent() {
 		return c.explain(textWrongForeignEndpoint, c.describeDecisions()...)
@@ -298,8 +299,7 @@ func (c *decision) explainCorrection(detail string) *Problem {
 	return c.explain(textWrongEndpoint, append(c.describeDecisions(), "detail", detail)...)
 }
 
-// explainCredentials says how to correct the credentials that an agent doesn't accept. Those of another namespace are only shown to its
-// owner.
+// explainCredentials says how to correct rejected credentials. It doesn't name those of another namespace.
 func (c *decision) explainCredentials(r *Result) *Problem {
 	id := c.Agent.Identity
 	switch {
@@ -313,8 +313,8 @@ func (c *decision) explainCredentials(r *Result) *Problem {
 	return c.explain(textNoCredentials, "reason", r.Reason)
 }
 
-// FindEarliest returns the earliest open Delegation with d's task, which may be d. It takes the place of the one that made the task after that was
-// deleted. The others are of d's namespace.
+// FindEarliest returns the earliest open Delegation with d's task, which may be d. It takes the place of the one that
+// made the task after that was deleted. The others are of d's namespace.
 func FindEarliest(d *v1alpha1.Delegation, others []v1alpha1.Delegation) *v1alpha1.Delegation {
 	for i := range others {
 		other := &others[i]

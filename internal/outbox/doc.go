@@ -1,12 +1,12 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
-// Package outbox decides what happens to a Delegation. A Delegation is one row of an outbox: one message to one A2A agent.
+// Package outbox decides what happens to a Delegation, which is one row of an outbox: one message to one A2A agent.
 //
-// Next maps a State, which is all that is known, to the next Step. It does no I/O, reads no clock and keeps nothing, so the same
-// state always leads to the same step. The caller carries the step out and calls Next again, until it gets a Wait.
+// Next maps a State, which is all that is known, to the next Step. It does no I/O, reads no clock and keeps nothing, so
+// the same state always leads to the same step. The caller takes the step and calls Next again, until it gets a Wait.
 //
-// Next first cancels duplicate tasks and binds a task that was found. After that the first of these positions that applies decides:
+// Next first cancels duplicate tasks and binds a task that was found. Then the first position that applies decides:
 //
 //	finished      a terminal phase, or abandoned by a person  finish
 //	deleting      a deletion timestamp                        settleDeletion
@@ -20,13 +20,13 @@
 //
 // The promises of this package depend on its caller, who has these duties:
 //
-//  1. Write the attempt of a SendMessage call to the journal before a byte is sent, with the resourceVersion of the Delegation that
-//     was decided on. Fence turns the API server's response into the token that permits to send. After a conflict, send nothing.
-//  2. Keep the response to SendMessage in State.Calls until an Update with WritesOutcome has been written, whatever fails meanwhile.
-//  3. Send every write with the resourceVersion of the object that was decided on. After a conflict, read the object and decide again.
-//  4. Make one decision at a time for a Delegation, and read related Delegations as this process's own writes left them.
+//  1. Before sending, write the attempt to the journal. Fence turns the API server's response into the token that
+//     permits to send. After a conflict, send nothing.
+//  2. Keep the response to SendMessage in State.Calls until an Update with WritesOutcome is written, whatever fails.
+//  3. Send every write with the resourceVersion that was decided on. After a conflict, read and decide again.
+//  4. Make one decision at a time per Delegation, and read related ones as this process's own writes left them.
 //  5. Store what Update.Returned holds before writing the status that refers to it.
 //
-// If a crash loses State.Calls, Next recovers the open attempt as the agent's contract permits. Without deduplication and lookup the message
-// becomes Unknown.
+// If a crash loses State.Calls, Next recovers the open attempt as the agent's contract permits. Without deduplication
+// and lookup the message becomes Unknown.
 package outbox

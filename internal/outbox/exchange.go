@@ -16,8 +16,8 @@ type Outcome string
 const (
 	// NotSent: the agent certainly did not take the message. Sending it again is safe.
 	NotSent Outcome = "NotSent"
-	// WrongEndpoint: the request was not acted on, because the RemoteAgent names a wrong URL or version. The same message can
-	// be sent once that is corrected.
+	// WrongEndpoint: the request was not acted on, because the RemoteAgent names a wrong URL or version. The same message
+	// can be sent once that is corrected.
 	WrongEndpoint Outcome = "WrongEndpoint"
 	// Accepted: the agent answered with a usable Task or Message.
 	Accepted Outcome = "Accepted"
@@ -27,8 +27,8 @@ const (
 	Unauthorized Outcome = "Unauthorized"
 	// InProgress: the agent has the message and says to come back with the same one.
 	InProgress Outcome = "InProgress"
-	// Unresolved: a deduplicating agent had the message before, and does not know what became of it. Sending it again brings
-	// the same answer.
+	// Unresolved: a deduplicating agent had the message before, and does not know what became of it. Sending it again
+	// brings the same answer.
 	Unresolved Outcome = "Unresolved"
 	// Ambiguous: nothing is proved. The agent may have acted on the request.
 	Ambiguous Outcome = "Ambiguous"
@@ -66,13 +66,13 @@ type Task struct {
 	// Message is the text that came with the state. MessageParts are all parts of it, complete.
 	Message      string
 	MessageParts []ArtifactPart
-	// ResultMetadata is a JSON file with the metadata and descriptions of the message, the artifacts and their parts; nil without any.
-	// A question is the same if only they differ.
+	// ResultMetadata is a JSON file with the metadata and descriptions of the message, the artifacts and their parts; nil
+	// without any. A question is the same if only they differ.
 	ResultMetadata []ArtifactPart
 	// Metadata of the task, as compact JSON; nil without any.
 	Metadata []byte
-	// History holds the messageIds of the task's history that the agent showed. Cited are those in it that name another task
-	// as theirs: this one did not come of them.
+	// History holds the messageIds of the task's history that the agent showed. Cited are those in it that name another
+	// task as theirs: this one did not come of them.
 	History []string
 	Cited   []string
 	// Artifacts are the task's results.
@@ -132,16 +132,16 @@ type Result struct {
 	Started, At time.Time
 	// Since is when the call first ended with this outcome, without another one in between.
 	Since time.Time
-	// isOld says that an earlier pass made the call. What it showed isn't written any more: another process may know better, and the two would
-	// go on correcting each other.
+	// isOld says that an earlier pass made the call. What it showed isn't written any more: another process may know
+	// better, and the two would go on correcting each other.
 	isOld bool
 }
 
 // isConclusive reports whether a lookup or a poll showed what the agent has.
 func (r *Result) isConclusive() bool { return r.Outcome == Accepted || r.Outcome == Absent }
 
-// isResponse reports whether the agent responded to a request to cancel. If it shows another task under the id, that counts after a minute,
-// as in polls: each replica of an agent may have a task of that id.
+// isResponse reports whether the agent responded to a request to cancel. If it shows another task under the id, that
+// counts after a minute, as in polls: each replica of an agent may have a task of that id.
 func (r *Result) isResponse() bool {
 	if r.Reason == v1alpha1.ReasonForeignTask && r.At.Sub(r.Since) < taskLostAfter {
 		return false

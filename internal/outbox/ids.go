@@ -23,9 +23,9 @@ type Envelope struct {
 	References []string
 }
 
-// Address returns the envelope of a Delegation's message. The first attempt fixes it. Before that, it comes from the spec, from the
-// Delegations that the message continues or refines, and from ids that are made of the object's UID: if two replicas make an id
-// concurrently, it is the same one.
+// Address returns the envelope of a Delegation's message. The first attempt fixes it. Before that, it comes from the
+// spec, from the Delegations that the message continues or refines, and from ids that are made of the object's UID: if
+// two replicas make an id concurrently, it is the same one.
 func Address(d *v1alpha1.Delegation, related Related, agentNamesContexts bool) Envelope {
 	attempt, err := ReadJournal(d)
 	if err != nil {
@@ -65,8 +65,8 @@ func address(d *v1alpha1.Delegation, attempt *Attempt, related Related, agentNam
 	return e
 }
 
-// contextOf returns the contextId of a Delegation's task: the one that the agent gave, or else the one that was sent. The spec
-// isn't used, since a user could name another namespace's context there.
+// contextOf returns the contextId of a Delegation's task: the one that the agent gave, or else the one that was sent.
+// The spec isn't used, since a user could name another namespace's context there.
 func contextOf(d *v1alpha1.Delegation) string {
 	if d.Status.ContextID == "" && mayUseID(d, d.Spec.ContextID) {
 		return d.Spec.ContextID
@@ -74,8 +74,8 @@ func contextOf(d *v1alpha1.Delegation) string {
 	return d.Status.ContextID
 }
 
-// Namespaces that share a RemoteAgent are one caller to the agent. The form of their ids keeps them apart: an id that one of them
-// sends or looks up begins with its name.
+// Namespaces that share a RemoteAgent are one caller to the agent. The form of their ids keeps them apart: an id that
+// one of them sends or looks up begins with its name.
 
 // MessageID returns the messageId that d has, or will have with its first attempt.
 func MessageID(d *v1alpha1.Delegation) string {
@@ -105,8 +105,8 @@ func ParseContextID(contextID string) (messageID string, ok bool) {
 	return strings.CutPrefix(contextID, "c-")
 }
 
-// mayUseID reports whether d's namespace may use an id at an agent that it shares. In the RemoteAgent's own namespace these are all ids
-// that don't begin with the name of another one.
+// mayUseID reports whether d's namespace may use an id at an agent that it shares. In the RemoteAgent's own namespace
+// these are all ids that don't begin with the name of another one.
 func mayUseID(d *v1alpha1.Delegation, id string) bool {
 	namespace, _, isNamed := strings.Cut(id, "/")
 	if d.UsesForeignAgent() {
@@ -144,8 +144,8 @@ func (c *decision) explainID(tenant, owner text, id string) *Problem {
 	return c.explain(owner, "id", id)
 }
 
-// usesTargetContext reports whether the message's context is that of the Delegation that it continues or refines. Before the first
-// attempt checkTargets compares them.
+// usesTargetContext reports whether the message's context is that of the Delegation that it continues or refines.
+// Before the first attempt checkTargets compares them.
 func (c *decision) usesTargetContext() bool {
 	target := c.Related.Root
 	if len(c.spec.Refines) > 0 && len(c.Related.Refined) > 0 {
@@ -157,8 +157,8 @@ func (c *decision) usesTargetContext() bool {
 	return target != nil && contextOf(target) == c.envelope.ContextID
 }
 
-// namesForeignTask reports whether the journal names a task that spec.continues doesn't lead to. The operator never writes such a
-// journal. It would let somebody reply to a question who may write Delegations but not replies.
+// namesForeignTask reports whether the journal names a task that spec.continues doesn't lead to. The operator never
+// writes such a journal. It would let somebody reply to a question who may write Delegations but not replies.
 func (c *decision) namesForeignTask() bool {
 	root := c.Related.Root
 	if c.attempt == nil || c.envelope.TaskID == "" {

@@ -30,7 +30,7 @@ type Attempt struct {
 	// Endpoint is the digest of the endpoint that the message goes to, and Version the protocol version.
 	Endpoint string `json:"endpoint"`
 	Version  string `json:"version,omitempty"`
-	// Elsewhere says that an earlier attempt of unknown outcome went to another endpoint or task. A lookup can't find that one.
+	// Elsewhere says that an earlier open attempt went to another endpoint or task, where no lookup finds it.
 	Elsewhere bool `json:"elsewhere,omitempty"`
 	// Body is the digest of the message. It is the same for all attempts.
 	Body string `json:"body"`
@@ -41,8 +41,8 @@ type Attempt struct {
 	// Task is the task that the message continues, and References are those that it refines.
 	Task       string   `json:"task,omitempty"`
 	References []string `json:"references,omitempty"`
-	// Before is the agent's time of the question that the message replies to. If the task still shows it, the message may not
-	// have arrived.
+	// Before is the agent's time of the question that the message replies to. If the task still shows it, the message may
+	// not have arrived.
 	Before *time.Time `json:"before,omitempty"`
 }
 
@@ -59,8 +59,8 @@ func WriteJournal(d *v1alpha1.Delegation, a Attempt) error {
 	return nil
 }
 
-// ReadJournal returns the latest attempt of d; nil if there was none. An error means that the annotation can't be read, and
-// that the message may have been sent.
+// ReadJournal returns the latest attempt of d; nil if there was none. An error means that the annotation can't be read,
+// and that the message may have been sent.
 func ReadJournal(d *v1alpha1.Delegation) (*Attempt, error) {
 	text, ok := d.Annotations[v1alpha1.AttemptAnnotation]
 	if !ok {
@@ -76,14 +76,15 @@ func ReadJournal(d *v1alpha1.Delegation) (*Attempt, error) {
 	return a, nil
 }
 
-// wasAttempted reports whether an object without a readable journal shows that the message may have been sent. These fields are
-// written together with the journal, so a restore or an edit that drops the annotation doesn't make the message new.
+// wasAttempted reports whether an object without a readable journal shows that the message may have been sent. These
+// fields are written together with the journal, so a restore or an edit that drops the annotation doesn't make the
+// message new.
 func wasAttempted(d *v1alpha1.Delegation) bool {
 	return d.Spec.Attempted || slices.Contains(d.Finalizers, v1alpha1.DeliveryFinalizer) || d.Status.Attempts > 0
 }
 
-// restoreAttempt returns what the status tells of an attempt whose journal was lost. Its deadline has passed: a person who
-// removes a journal isn't sending.
+// restoreAttempt returns what the status tells of an attempt whose journal was lost. Its deadline has passed: a person
+// who removes a journal isn't sending.
 func restoreAttempt(d *v1alpha1.Delegation, task string) *Attempt {
 	status := &d.Status
 	a := &Attempt{Number: max(status.Attempts, 1), Body: status.BodyDigest, First: d.CreationTimestamp.Time, Task: task}
@@ -106,8 +107,8 @@ type Token struct {
 	attempt Attempt
 }
 
-// Fence returns the token for an attempt. The object has to be the API server's response to the write that journalled it, and before
-// the resourceVersion that the write replaced. The error is ErrNotInJournal, or that of ReadJournal.
+// Fence returns the token for an attempt. The object has to be the API server's response to the write that journalled
+// it, and before the resourceVersion that the write replaced. The error is ErrNotInJournal, or that of ReadJournal.
 func Fence(written *v1alpha1.Delegation, before string, a Attempt) (Token, error) {
 	got, err := ReadJournal(written)
 	if err != nil {

@@ -28,7 +28,7 @@ const (
 
 	// Lookups are frequent at first and rare later.
 	minLookupInterval, maxLookupInterval = time.Second, 30 * time.Second
-	// unknownLookupInterval is the time between lookups of a message of unknown outcome. Tasks have been seen to show up late.
+	// unknownLookupInterval is the time between lookups of an Unknown message, whose task may show up late.
 	unknownLookupInterval = 10 * time.Minute
 	// maxClockSkew is how far the agent's clock may be behind.
 	maxClockSkew = 5 * time.Minute
@@ -50,12 +50,12 @@ type decision struct {
 	State
 	spec   *v1alpha1.DelegationSpec
 	status *v1alpha1.DelegationStatus
-	// attempt is the latest one; nil if there was none. Number 0 stands for an attempt that an earlier Delegation with the same
-	// messageId may have made.
+	// attempt is the latest one; nil if there was none. Number 0 stands for an attempt that an earlier Delegation with the
+	// same messageId may have made.
 	attempt  *Attempt
 	envelope Envelope
-	// hasForeignIDs says that the ids or the journal of a message that may have been sent lead to another namespace. No call is made for it, since
-	// Agent.Problem says so too.
+	// hasForeignIDs says that the ids or the journal of a message that may have been sent lead to another namespace. No
+	// call is made for it, since Agent.Problem says so too.
 	hasForeignIDs bool
 	// nextCancel is when the agent is asked again to cancel a duplicate task; zero for never.
 	nextCancel time.Time
@@ -86,8 +86,8 @@ func Next(s State) Step {
 	}
 }
 
-// newDecision reads the journal. If it is missing or unreadable and anything else shows an attempt, the message may have been sent.
-// The error says that the journal is unreadable.
+// newDecision reads the journal. If it is missing or unreadable and anything else shows an attempt, the message may
+// have been sent. The error says that the journal is unreadable.
 func newDecision(s State) (*decision, error) {
 	c := &decision{State: s, spec: &s.Delegation.Spec, status: &s.Delegation.Status}
 	attempt, err := ReadJournal(s.Delegation)
@@ -114,8 +114,8 @@ func IsOver(s *v1alpha1.DelegationStatus) bool {
 	return s.Phase.Finished() || (s.Phase == v1alpha1.PhaseUnknown && isAbandoned)
 }
 
-// sendFirst sends a message that was never sent, unless something speaks against it. What ends the message for good is checked first,
-// then what it has to wait for.
+// sendFirst sends a message that was never sent, unless something speaks against it. What ends the message for good is
+// checked first, then what it has to wait for.
 func (c *decision) sendFirst() Step {
 	if p := c.checkIDs(); p != nil {
 		return c.hold(p, Wait{})
@@ -189,7 +189,7 @@ func (c *decision) retryFailed() Step {
 	return c.sendNextAttempt()
 }
 
-// recover finds out whether the agent has a message whose outcome isn't known, by the best means that its contract gives.
+// recover finds out whether the agent has the message, by the best means that its contract gives.
 func (c *decision) recover() Step {
 	switch {
 	case c.hasPassed(c.deliveryDeadline()) && !c.Now.Before(c.attempt.Deadline):
@@ -209,11 +209,12 @@ func (c *decision) recover() Step {
 	}
 }
 
-// canSendCopy reports whether the identical message may be sent although the agent may have it: it deduplicates, and still remembers the
-// first copy when this one ends. An agent that refused a copy, or lost track of it, is asked instead.
+// canSendCopy reports whether the agent deduplicates, and still remembers the first copy when the next one ends. An
+// agent that refused a copy, or lost track of it, gets a lookup instead.
 func (c *decision) canSendCopy() bool {
 	isDeletedReply := c.spec.Continues != nil && c.Delegation.DeletionTimestamp != nil
-	if isDeletedReply || c.status.Delivery == v1alpha1.DeliveryCopyRefused || c.status.Delivery == v1alpha1.DeliveryCopyUnresolved {
+	delivery := c.status.Delivery
+	if isDeletedReply || delivery == v1alpha1.DeliveryCopyRefused || delivery == v1alpha1.DeliveryCopyUnresolved {
 		return false
 	}
 	return c.Agent.Deduplicates && c.Now.Add(c.Agent.AttemptTimeout).Before(c.attempt.First.Add(c.Agent.Retention))
@@ -242,8 +243,8 @@ func (c *decision) sendNextAttempt() Step {
 	return c.planAttempt(c.attempt.Number+1, c.attempt.First)
 }
 
-// nextAttempt is when the message may be sent again. An attempt of another process, or of one that crashed, is given as long as the
-// backoff says, so that replicas don't respond to each other's attempts with more of them.
+// nextAttempt is when the message may be sent again. An attempt of another process, or of one that crashed, is given as
+// long as the backoff says, so that replicas don't respond to each other's attempts with more of them.
 func (c *decision) nextAttempt() time.Time {
 	hasRecord := c.status.Attempts >= c.attempt.Number
 	isCorrected := c.Agent.Credentials != c.attempt.Credentials || (!c.wentTo(&c.Agent) && c.allFailed(c.attempt.Number))
@@ -258,7 +259,8 @@ func (c *decision) nextAttempt() time.Time {
 
 // planAttempt returns the call for attempt n.
 func (c *decision) planAttempt(n int32, first time.Time) Step {
-	if r := c.Calls[CallKey{Operation: SendMessage}]; r != nil && r.Attempt.Number == n && r.Reason == v1alpha1.ReasonJournalWriteFailed {
+	r := c.Calls[CallKey{Operation: SendMessage}]
+	if r != nil && r.Attempt.Number == n && r.Reason == v1alpha1.ReasonJournalWriteFailed {
 		if retry := r.At.Add(journalRetry); c.Now.Before(retry) {
 			p, isFirst := c.explain(textJournalFailed, "detail", r.Detail), r.Since.Equal(r.At)
 			switch {
@@ -271,13 +273,14 @@ func (c *decision) planAttempt(n int32, first time.Time) Step {
 		}
 	}
 	a := Attempt{
-		Number: n, Holder: c.Self, First: first, Endpoint: c.Agent.Endpoint, Version: c.Agent.Version, Body: c.Body.Digest,
-		Credentials: c.Agent.Credentials, Context: &c.envelope.ContextID, Task: c.envelope.TaskID, References: c.envelope.References,
+		Number: n, Holder: c.Self, First: first, Body: c.Body.Digest,
+		Endpoint: c.Agent.Endpoint, Version: c.Agent.Version, Credentials: c.Agent.Credentials,
+		Context: &c.envelope.ContextID, Task: c.envelope.TaskID, References: c.envelope.References,
 	}
 	switch root := c.Related.Root; {
 	case c.attempt != nil:
 		a.Before = c.attempt.Before
-		wentElsewhere := c.attempt.Elsewhere || c.attempt.Endpoint != a.Endpoint || c.status.Delivery == v1alpha1.DeliveryOtherTask
+		wentElsewhere := !c.wentToEndpoint() || c.status.Delivery == v1alpha1.DeliveryOtherTask
 		a.Elsewhere = !c.allFailed(c.attempt.Number) && wentElsewhere
 	case root != nil && root.Status.StateTimestamp != nil:
 		// If the agent counts in seconds, the next question could have the same time.
@@ -285,7 +288,9 @@ func (c *decision) planAttempt(n int32, first time.Time) Step {
 			a.Before = &asked
 		}
 	}
-	return Call{Operation: SendMessage, Attempt: a, Envelope: c.envelope, Timeout: c.Agent.AttemptTimeout, Until: c.sendUntil()}
+	return Call{
+		Operation: SendMessage, Attempt: a, Envelope: c.envelope, Timeout: c.Agent.AttemptTimeout, Until: c.sendUntil(),
+	}
 }
 
 // sendUntil is when the right to make the next attempt ends; zero for never, as after a person's decision.
@@ -322,7 +327,7 @@ func (c *decision) lookUp() Step {
 	return c.lookUpAgain(r, settled, call)
 }
 
-// pollContinuedTask looks at the task that a reply continues. Its history tells more than a lookup whether the agent has the message.
+// pollContinuedTask looks for a reply in the history of its task, which tells more than a lookup.
 func (c *decision) pollContinuedTask() Step {
 	call := Call{Operation: GetTask, TaskID: c.envelope.TaskID, Until: c.capAtDeadline(time.Time{})}
 	r := c.Calls[call.Key()]
@@ -335,15 +340,16 @@ func (c *decision) pollContinuedTask() Step {
 			return call // the task is kept for one pass only
 		}
 		if r.Task != nil && c.wentToEndpoint() && c.status.Delivery != v1alpha1.DeliveryOtherTask && c.lacksMessage(r.Task) {
-			return c.recordNotFound("the task still asks the question that it asked before the attempt, and its history doesn't have the message")
+			return c.recordNotFound(
+				"the task still asks the question that it asked before the attempt, and its history doesn't have the message")
 		}
 		return c.endRecovery()
 	}
 	return c.lookUpAgain(r, settled, call)
 }
 
-// lacksMessage reports whether a task proves that it didn't get the message. The same question alone proves nothing: an agent may work
-// on a reply for long before it changes the task.
+// lacksMessage reports whether a task proves that it didn't get the message. The same question alone proves nothing: an
+// agent may work on a reply for long before it changes the task.
 func (c *decision) lacksMessage(t *Task) bool {
 	isSameQuestion := c.attempt.Before != nil && t.Timestamp.Truncate(time.Microsecond).Equal(*c.attempt.Before)
 	return t.State.Interrupted() && isSameQuestion && len(t.History) > 0 &&
@@ -366,7 +372,9 @@ func (c *decision) lookUpAgain(r *Result, settled time.Time, call Call) Step {
 	case r.isConclusive():
 		return c.noteRecovery(wait)
 	}
-	return c.noteAttempt(c.explain(textLookupFailed, "attempt", fmt.Sprint(c.attempt.Number), "how", c.describeRecovery(), "reason", r.Reason), wait)
+	attempt := fmt.Sprint(c.attempt.Number)
+	p := c.explain(textLookupFailed, "attempt", attempt, "how", c.describeRecovery(), "reason", r.Reason)
+	return c.noteAttempt(p, wait)
 }
 
 func lookupInterval(since time.Duration) time.Duration {
@@ -381,11 +389,11 @@ func (c *decision) endRecoveryAfterDeadline() Step {
 	return c.endRecovery()
 }
 
-// endRecovery makes a message Unknown: the agent may have it, and nothing more can be found out now. With onUnknown: Resend the owner of the
-// Delegation accepts a second task instead.
+// endRecovery makes a message Unknown: the agent may have it, and nothing more can be found out now. With onUnknown:
+// Resend the owner of the Delegation accepts a second task instead.
 func (c *decision) endRecovery() Step {
-	mayResend := c.spec.OnUnknown == v1alpha1.UnknownResend && c.Delegation.DeletionTimestamp == nil && c.attempt.Number > 0
-	if mayResend && c.attempt.Number <= maxResends && !c.hasPassed(c.deliveryDeadline()) {
+	mayResend := c.spec.OnUnknown == v1alpha1.UnknownResend && c.Delegation.DeletionTimestamp == nil
+	if mayResend && c.attempt.Number > 0 && c.attempt.Number <= maxResends && !c.hasPassed(c.deliveryDeadline()) {
 		if due := c.attempt.Started.Add(c.backoff(2*firstBackoff, maxBackoff)); c.Now.Before(due) {
 			return c.noteRecovery(Wait{Until: c.capAtDeadline(due)})
 		}
@@ -410,7 +418,7 @@ func (c *decision) recordUnknown(t text) Step {
 	return c.update(s, Wait{})
 }
 
-// endUnsent ends a message that couldn't be delivered in its time. If an earlier Delegation may have sent it, the operator looks it up first.
+// endUnsent ends a message at its deadline. If an earlier Delegation may have sent it, a lookup comes first.
 func (c *decision) endUnsent() Step {
 	if c.attempt == nil && c.mayExistAlready() {
 		c.attempt = &Attempt{}
@@ -423,8 +431,8 @@ func (c *decision) endUnsent() Step {
 	return c.hold(c.explain(textDeadline, "deadline", c.spec.DeliveryDeadline.Duration.String()), Wait{})
 }
 
-// cancelUnsent ends a message that was canceled before its first attempt. If the agent can be asked now, it is asked first whether it has the
-// message from an earlier Delegation, whose task would have to be canceled.
+// cancelUnsent ends a message that was canceled before its first attempt. If the agent can be asked now, it is asked
+// first whether it has the message from an earlier Delegation, whose task would have to be canceled.
 func (c *decision) cancelUnsent() Step {
 	call := c.lookupCall()
 	if c.mayExistAlready() && c.canLookUp() && c.Agent.Problem == nil && c.Calls[call.Key()] == nil {
@@ -462,7 +470,7 @@ func (c *decision) finish() Step {
 	return c.update(s, wait)
 }
 
-// settleDeletion ends what may have been started at the agent, and then lets the Delegation go. It takes releaseAfter at most.
+// settleDeletion ends what may have been started at the agent and releases the Delegation, within releaseAfter.
 func (c *decision) settleDeletion() Step {
 	limit := c.Delegation.DeletionTimestamp.Add(releaseAfter)
 	isLate := !c.Now.Before(limit)
@@ -494,8 +502,8 @@ func (c *decision) settleDeletion() Step {
 	return until(c.recover(), limit)
 }
 
-// withdrawReply lets a reply go. It cancels nothing, since the task belongs to the Delegation that made it. But its claim lasts as long
-// as the reply exists: without it, another reply could go to the same question.
+// withdrawReply lets a reply go. It cancels nothing, since the task belongs to the Delegation that made it. But its
+// claim lasts as long as the reply exists: without it, another reply could go to the same question.
 func (c *decision) withdrawReply(limit time.Time) Step {
 	isBound, isLate := c.status.TaskID != "", !c.Now.Before(limit)
 	root := c.Related.Root
@@ -513,8 +521,8 @@ func (c *decision) withdrawReply(limit time.Time) Step {
 	return until(c.recover(), limit)
 }
 
-// hasTaskOfOther reports whether another Delegation, which was sent first, has the same task: some agents take a message into the task
-// that is in progress in its context. That Delegation cancels the task when it is deleted.
+// hasTaskOfOther reports whether another Delegation, which was sent first, has the same task: some agents take a
+// message into the task that is in progress in its context. That Delegation cancels the task when it is deleted.
 func (c *decision) hasTaskOfOther() bool {
 	return slices.ContainsFunc(c.Related.SameTask, func(other *v1alpha1.Delegation) bool {
 		isOtherOlder := !firstSent(c.Delegation).Before(firstSent(other))
@@ -538,7 +546,8 @@ func (c *decision) cancelDeleted(limit time.Time) Step {
 	case p != nil && p.Transient:
 		return Wait{Until: limit}
 	case p != nil:
-		return c.reportTask(&Problem{Reason: p.Reason, Message: "the task can't be canceled: " + p.Message}, Wait{Until: limit})
+		p = &Problem{Reason: p.Reason, Message: "the task can't be canceled: " + p.Message}
+		return c.reportTask(p, Wait{Until: limit})
 	case r == nil:
 		return call
 	case r.isResponse():
@@ -546,8 +555,8 @@ func (c *decision) cancelDeleted(limit time.Time) Step {
 	case !c.Now.Before(r.At.Add(cancelRetry)):
 		return call
 	}
-	return c.reportTask(c.explain(textCantCancel, "task", c.status.TaskID, "reason", r.Reason, "until", limit.UTC().Format(time.RFC3339)),
-		Wait{Until: earliest(r.At.Add(cancelRetry), limit)})
+	p = c.explain(textCantCancel, "task", c.status.TaskID, "reason", r.Reason, "until", limit.UTC().Format(time.RFC3339))
+	return c.reportTask(p, Wait{Until: earliest(r.At.Add(cancelRetry), limit)})
 }
 
 // release lets a Delegation go, but not before the agent was asked to cancel its duplicate tasks.
@@ -591,8 +600,8 @@ func earliest(times ...time.Time) time.Time {
 	return first
 }
 
-// backoff returns first·2^(n-1) for attempt n, at most limit, spread by ±20 % so that messages that failed together aren't repeated
-// together. The spread is made of the message and the attempt, which keeps the decision repeatable.
+// backoff returns first·2^(n-1) for attempt n, at most limit, spread by ±20 % so that messages that failed together
+// aren't repeated together. The spread is made of the message and the attempt, which keeps the decision repeatable.
 func (c *decision) backoff(first, limit time.Duration) time.Duration {
 	d := first
 	for i := int32(1); i < c.attempt.Number && d < limit; i++ {
@@ -604,8 +613,8 @@ func (c *decision) backoff(first, limit time.Duration) time.Duration {
 	return d*4/5 + d*2/5*time.Duration(h.Sum32()%1024)/1024
 }
 
-// deliveryDeadline is when the operator stops trying to deliver the message; zero for never, as after a person decided to send a message that
-// was never sent before the deadline.
+// deliveryDeadline is when the operator stops trying to deliver the message; zero for never, as after a person decided
+// to send a message that was never sent before the deadline.
 func (c *decision) deliveryDeadline() time.Time {
 	resolution := c.status.Resolution
 	if c.spec.DeliveryDeadline.Duration <= 0 || (resolution != nil && resolution.Attempt == 0) {
@@ -634,7 +643,7 @@ func (c *decision) waitForDeadline() Wait {
 	return Wait{Until: end}
 }
 
-// stampTime is t as the API server keeps it, in seconds. A finer time would differ from what is read back, and each pass would write.
+// stampTime cuts t to seconds, as the API server does. With a finer time each pass would see a change and write.
 func stampTime(t time.Time) *metav1.Time {
 	if t.IsZero() {
 		return nil

@@ -13,12 +13,13 @@ import (
 
 // This file writes what calls proved about the delivery of a message. A new outcome is added in recordOutcome.
 
-// findAcceptance returns the result that shows that the agent accepted the message; nil if there is none, or if its task is on record already.
+// findAcceptance returns the result that shows that the agent accepted the message; nil if none does or it is bound.
 func (c *decision) findAcceptance() *Result {
 	if c.status.TaskID != "" {
 		return nil
 	}
-	sent, listed, polled := c.Calls[CallKey{Operation: SendMessage}], c.Calls[CallKey{Operation: ListTasks}], c.Calls[CallKey{GetTask, c.envelope.TaskID}]
+	sent, listed := c.Calls[CallKey{Operation: SendMessage}], c.Calls[CallKey{Operation: ListTasks}]
+	polled := c.Calls[CallKey{GetTask, c.envelope.TaskID}]
 	switch {
 	case sent != nil && (sent.Task != nil || sent.Reply != nil) && sent.Outcome == Accepted:
 		return sent
@@ -26,7 +27,8 @@ func (c *decision) findAcceptance() *Result {
 		return nil // what was found may belong to another namespace
 	case listed != nil && listed.Task != nil:
 		return listed
-	case polled != nil && polled.Task != nil && c.envelope.TaskID != "" && slices.Contains(polled.Task.History, c.envelope.MessageID):
+	case polled != nil && polled.Task != nil && c.envelope.TaskID != "" &&
+		slices.Contains(polled.Task.History, c.envelope.MessageID):
 		return polled
 	}
 	return nil
@@ -66,32 +68,33 @@ func (c *decision) bindTask(s *draft, r *Result) Step {
 	}
 	if c.attempt == nil {
 		s.setDelivery(v1alpha1.DeliveryAccepted, "Found", fmt.Sprintf(
-			"the agent had message %s with task %s before this Delegation sent anything. The content of that message wasn't compared", c.envelope.MessageID, r.Task.ID))
+			"the agent had message %s with task %s before this Delegation sent anything. "+
+				"The content of that message wasn't compared", c.envelope.MessageID, r.Task.ID))
 	} else {
 		s.setDelivery(v1alpha1.DeliveryAccepted, "Bound", "the message is with task "+r.Task.ID)
 	}
 	return c.applyTask(s, r)
 }
 
-// allFailed reports whether it is on record that the agent accepted none of the attempts up to a number. An attempt that is in the journal
-// and not in the status has no known outcome.
+// allFailed reports whether it is on record that the agent accepted none of the attempts up to a number. An attempt
+// that is in the journal and not in the status has no known outcome.
 func (c *decision) allFailed(number int32) bool {
 	return number == 0 || (c.status.Attempts >= number && c.status.Delivery.Failed())
 }
 
-// recordOutcome writes what this process's SendMessage proved, unless the agent accepted the message or the status has it already. Then it
-// returns nil.
+// recordOutcome writes what this process's SendMessage proved, unless the agent accepted the message or the status has
+// it already. Then it returns nil.
 //
-// An outcome speaks for its own attempt only. If two processes journal an attempt of the same number, one write fails. This proves nothing about
-// the other one's attempt. While an earlier attempt is open, the message stays open.
+// An outcome speaks for its own attempt only. If two processes journal an attempt of the same number, one write fails.
+// This proves nothing about the other one's attempt. While an earlier attempt is open, the message stays open.
 func (c *decision) recordOutcome() Step {
 	r := c.Calls[CallKey{Operation: SendMessage}]
 	if r == nil || c.attempt == nil || c.status.TaskID != "" || c.attempt.Holder != c.Self ||
 		r.Attempt.Number != c.attempt.Number || !r.Attempt.Started.Equal(c.attempt.Started) {
 		return nil
 	}
-	// Another manager may have written that this attempt is open, since it can't see the response. A definite outcome replaces that. But an
-	// Unknown message stays as it is, since a person may have acted on it.
+	// Another manager may have written that this attempt is open, since it can't see the response. A definite outcome
+	// replaces that. But an Unknown message stays as it is, since a person may have acted on it.
 	isDefinite := r.Outcome != Ambiguous || r.Reason == v1alpha1.ReasonForeignTask
 	isOpen := c.status.Delivery == v1alpha1.DeliveryOpen && c.status.Phase != v1alpha1.PhaseUnknown
 	if c.status.Attempts >= r.Attempt.Number && (!isOpen || !isDefinite) {
@@ -104,14 +107,17 @@ func (c *decision) recordOutcome() Step {
 	case r.Outcome == Refused:
 		c.recordRefusal(s, r, earlierFailed)
 	case r.Outcome == InProgress:
-		s.setDelivery(v1alpha1.DeliveryInProgress, v1alpha1.ReasonInProgress, "the agent is working on the first copy of the message")
+		s.setDelivery(v1alpha1.DeliveryInProgress, v1alpha1.ReasonInProgress,
+			"the agent is working on the first copy of the message")
 		c.planRetry(s, r, firstBackoff, maxBackoff)
 		s.report(c.explain(textInProgress))
 	case r.Outcome == Unresolved:
-		s.setDelivery(v1alpha1.DeliveryCopyUnresolved, v1alpha1.ReasonCopyUnresolved, "the agent had the message and doesn't know what became of it")
+		s.setDelivery(v1alpha1.DeliveryCopyUnresolved, v1alpha1.ReasonCopyUnresolved,
+			"the agent had the message and doesn't know what became of it")
 		s.report(c.explain(textCopyLost))
 	case earlierFailed && r.Outcome == Unauthorized:
-		s.setDelivery(v1alpha1.DeliveryFailed, v1alpha1.ReasonAuthenticationFailed, "the agent doesn't accept the operator's credentials")
+		s.setDelivery(v1alpha1.DeliveryFailed, v1alpha1.ReasonAuthenticationFailed,
+			"the agent doesn't accept the operator's credentials")
 		c.planRetry(s, r, firstAuthBackoff, maxAuthBackoff)
 		s.report(c.explainCredentials(r))
 	case earlierFailed && r.Outcome == WrongEndpoint:
@@ -144,7 +150,8 @@ func (c *decision) recordRefusal(s *draft, r *Result, earlierFailed bool) {
 	switch {
 	case isReply && r.Task.State.Terminal(): // agents name this error differently, so the task decides
 		s.setDelivery(failed, v1alpha1.ReasonTaskTerminal, "the agent refused the message")
-		s.report(c.explain(textTaskEnded, "task", c.envelope.TaskID, "state", string(r.Task.State), "target", c.spec.Continues.Name))
+		target := c.spec.Continues.Name
+		s.report(c.explain(textTaskEnded, "task", c.envelope.TaskID, "state", string(r.Task.State), "target", target))
 	case isReply && c.isBusy(r):
 		if !earlierFailed {
 			failed = v1alpha1.DeliveryOpen
@@ -157,7 +164,8 @@ func (c *decision) recordRefusal(s *draft, r *Result, earlierFailed bool) {
 		}
 		s.report(p)
 	case !earlierFailed && r.Reason != v1alpha1.ReasonDigestMismatch:
-		s.setDelivery(failed, v1alpha1.ReasonCopyRefused, "the agent refused a copy of the message, and may have accepted an earlier one")
+		s.setDelivery(failed, v1alpha1.ReasonCopyRefused,
+			"the agent refused a copy of the message, and may have accepted an earlier one")
 		s.report(c.explain(textCopyRefused, "reason", r.Reason))
 	default:
 		s.setDelivery(failed, r.Reason, "the agent refused the message")
@@ -170,15 +178,15 @@ func (c *decision) recordRefusal(s *draft, r *Result, earlierFailed bool) {
 // maxBusyAttempts is how many attempts an agent gets to accept a reply that its task waits for: about five minutes.
 const maxBusyAttempts = 10
 
-// isBusy reports whether a reply was refused because the agent was working. A task may ask a moment before it accepts replies. An agent that
-// still refuses after many attempts has refused the message.
+// isBusy reports whether a reply was refused because the agent was working. A task may ask a moment before it accepts
+// replies. An agent that still refuses after many attempts has refused the message.
 func (c *decision) isBusy(r *Result) bool {
 	takesReplies := r.Task.State.Interrupted() || c.Agent.TakesWhileWorking
 	return !takesReplies || r.Attempt.Number < maxBusyAttempts
 }
 
-// recordNotFound writes that the agent accepted none of the attempts, so that the message may be sent again. An agent that deduplicates and
-// lost track of the message accepts no further copy. Then this is the end.
+// recordNotFound writes that the agent accepted none of the attempts, so that the message may be sent again. An agent
+// that deduplicates and lost track of the message accepts no further copy. Then this is the end.
 func (c *decision) recordNotFound(why string) Step {
 	s := c.newDraft()
 	c.copyJournal(s)
@@ -198,7 +206,7 @@ func (c *decision) planRetry(s *draft, r *Result, first, limit time.Duration) {
 	s.NextAttemptTime = stampTime(r.At.Add(wait + time.Second - 1))
 }
 
-// explainNotReached says why a message didn't reach the agent. What is wrong with a RemoteAgent of another namespace is for its owner.
+// explainNotReached says why a message didn't reach the agent. Only the RemoteAgent's namespace gets the detail.
 func (c *decision) explainNotReached(r *Result) *Problem {
 	t, detail := textNotReached, ""
 	if !c.Delegation.UsesForeignAgent() {
@@ -245,7 +253,7 @@ func (c *decision) copyJournal(s *draft) {
 	s.NextAttemptTime = nil
 }
 
-// hold writes why a message isn't sent that the agent certainly doesn't have. If the problem's phase is final, the Delegation ends.
+// hold writes why a message that the agent certainly doesn't have isn't sent. A final phase ends the Delegation.
 func (c *decision) hold(p *Problem, ifUnchanged Step) Step {
 	s := c.newDraft()
 	if c.attempt == nil {

@@ -36,7 +36,7 @@ func combineDigests(task, question, artifacts string) string {
 	return fmt.Sprintf("sha256:%x", sha256.Sum256(fmt.Appendf(nil, "%q %q %q", task, question, artifacts)))
 }
 
-// checkFourEyes refuses a reply by the author of the work. If work needed no author, leaving it out would get around this.
+// checkFourEyes refuses a reply by the work's author. Work needs an author, or omitting it would evade the check.
 func (c *decision) checkFourEyes() *Problem {
 	root := c.Related.Root
 	switch {
@@ -137,7 +137,7 @@ func (c *decision) verifyQuestion() Step {
 	return nil
 }
 
-// digestPolled returns the digest of the question that a poll showed. Some responses leave parts out, which is no change.
+// digestPolled returns the digest of the question that a poll showed. Omitted parts don't count as a change.
 func (c *decision) digestPolled(t *Task) string {
 	question, artifacts := t.DigestQuestion()
 	if root := c.Related.Root; root != nil {
@@ -155,7 +155,7 @@ func (c *decision) withholdCopy() Step {
 	return c.recordUnknown(textUnknownReply)
 }
 
-// checkClaim returns which other Delegation replies to the question. If the agent accepted that reply, this one has lost.
+// checkClaim says which other Delegation replies to the question. If the agent accepted that reply, this one lost.
 func (c *decision) checkClaim(root *v1alpha1.Delegation) *Problem {
 	claim, replier := root.Status.AnsweredBy, c.Related.Replier
 	if claim == nil || claim.UID == c.Delegation.UID || replier == nil || replier.UID != claim.UID {

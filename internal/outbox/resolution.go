@@ -12,9 +12,9 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 )
 
-// A person decides about a message of unknown outcome with spec.resolution: adopt a task, send the message once more, or leave it.
+// A person decides about an Unknown message with spec.resolution: adopt a task, send once more, or leave it.
 
-// awaitDecision carries out a person's decision about a message of unknown outcome. Without one, it looks the message up from time to time.
+// awaitDecision carries out a person's decision. Without one, it looks the message up from time to time.
 func (c *decision) awaitDecision() Step {
 	if c.isDecisionNew() {
 		return c.carryOutDecision(c.spec.Resolution)
@@ -32,15 +32,15 @@ func (c *decision) awaitDecision() Step {
 	return call
 }
 
-// isDecisionNew reports whether spec.resolution wasn't carried out yet. A Resend is carried out once, whatever its outcome: the next one
-// names the attempt that it is about.
+// isDecisionNew reports whether spec.resolution wasn't carried out yet. A Resend is carried out once, whatever its
+// outcome: the next one names the attempt that it is about.
 func (c *decision) isDecisionNew() bool {
 	want, done := c.spec.Resolution, c.status.Resolution
 	if want == nil || done == nil {
 		return want != nil
 	}
-	isSame := done.Action == want.Action && done.TaskID == want.TaskID && (want.Attempt == 0 || want.Attempt == done.Attempt)
-	return !isSame
+	isSameAttempt := want.Attempt == 0 || want.Attempt == done.Attempt
+	return done.Action != want.Action || done.TaskID != want.TaskID || !isSameAttempt
 }
 
 // isResendWanted reports whether a person decided to send the message of the latest attempt once more.
@@ -51,7 +51,8 @@ func (c *decision) isResendWanted() bool {
 
 func (c *decision) carryOutDecision(r *v1alpha1.Resolution) Step {
 	if r.Attempt != 0 && r.Attempt != c.attempt.Number {
-		return c.refuseDecision(fmt.Sprintf("spec.resolution is about attempt %d, and the latest is %d", r.Attempt, c.attempt.Number))
+		return c.refuseDecision(
+			fmt.Sprintf("spec.resolution is about attempt %d, and the latest is %d", r.Attempt, c.attempt.Number))
 	}
 	s := c.newDraft()
 	switch r.Action {
@@ -69,8 +70,8 @@ func (c *decision) carryOutDecision(r *v1alpha1.Resolution) Step {
 	return c.adoptTask(r)
 }
 
-// adoptTask binds the task that a person named, if its history has the message or the agent shows no history. If namespaces share the
-// agent, the history has to have it, and nothing else of the task is shown.
+// adoptTask binds the task that a person named, if its history has the message or the agent shows no history. If
+// namespaces share the agent, the history has to have it, and nothing else of the task is shown.
 func (c *decision) adoptTask(resolution *v1alpha1.Resolution) Step {
 	if p := c.Agent.Problem; p != nil {
 		return c.reportUnknown(p, Wait{})
@@ -95,7 +96,8 @@ func (c *decision) adoptTask(resolution *v1alpha1.Resolution) Step {
 		s.RecoveredBy = v1alpha1.RecoveredByResolution
 		return c.bindTask(s, r)
 	case c.isShared() && r.isResponse():
-		return c.refuseDecision(fmt.Sprintf("the agent shows no task %s that has message %s", resolution.TaskID, c.envelope.MessageID))
+		return c.refuseDecision(
+			fmt.Sprintf("the agent shows no task %s that has message %s", resolution.TaskID, c.envelope.MessageID))
 	case r.Outcome == Accepted:
 		return c.refuseDecision(fmt.Sprintf("task %s doesn't have message %s", resolution.TaskID, c.envelope.MessageID))
 	case r.Outcome == Absent || r.Outcome == Refused:
@@ -124,7 +126,8 @@ func (c *decision) reportUnknown(p *Problem, ifUnchanged Step) Step {
 
 func (c *decision) recordDecision(s *draft, r *v1alpha1.Resolution) {
 	s.Resolution = &v1alpha1.ResolutionStatus{
-		Action: r.Action, TaskID: r.TaskID, Time: *stampTime(c.Now), Manager: findDecisionMaker(c.Delegation), Attempt: c.attempt.Number,
+		Action: r.Action, TaskID: r.TaskID, Attempt: c.attempt.Number,
+		Time: *stampTime(c.Now), Manager: findDecisionMaker(c.Delegation),
 	}
 }
 
@@ -132,7 +135,8 @@ func (c *decision) recordDecision(s *draft, r *v1alpha1.Resolution) {
 func findDecisionMaker(d *v1alpha1.Delegation) string {
 	for i := len(d.ManagedFields) - 1; i >= 0; i-- {
 		entry := &d.ManagedFields[i]
-		if entry.FieldsV1 != nil && entry.Subresource == "" && bytes.Contains(entry.FieldsV1.GetRawBytes(), []byte(`"f:resolution"`)) {
+		if entry.FieldsV1 != nil && entry.Subresource == "" &&
+			bytes.Contains(entry.FieldsV1.GetRawBytes(), []byte(`"f:resolution"`)) {
 			return entry.Manager
 		}
 	}
@@ -147,8 +151,8 @@ func (c *decision) describeDecisions() []string {
 	}
 }
 
-// describeDecision returns the command of one decision. It also removes what an earlier decision left in the spec. If the same decision was
-// made about another attempt, it names the attempt.
+// describeDecision returns the command of one decision. It also removes what an earlier decision left in the spec. If
+// the same decision was made about another attempt, it names the attempt.
 func (c *decision) describeDecision(action v1alpha1.ResolutionAction) string {
 	rest, last := `,"taskId":null`, c.spec.Resolution
 	if action == v1alpha1.ResolutionAdopt {

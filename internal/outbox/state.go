@@ -21,8 +21,7 @@ type State struct {
 	Related    Related
 	Body       Body
 	Calls      Calls
-	// NextPoll is when the task is to be polled, and LastNews when this process last wrote news of it. Both are only used for an
-	// accepted message.
+	// NextPoll is when to poll an accepted task, and LastNews when this process last wrote news of it.
 	NextPoll, LastNews time.Time
 	// IsAgentBack ends a backoff: the last call didn't reach the agent, and another Delegation's call has since.
 	IsAgentBack bool
@@ -36,7 +35,7 @@ type Problem struct {
 	Message string
 	// Phase is the phase that the problem leads to. If empty, the message is Pending until the problem is solved.
 	Phase v1alpha1.Phase
-	// Transient says that the problem ends within moments, so that it isn't worth a write for a message that may have been sent.
+	// Transient says that the problem ends within moments. It isn't written for a message that may have been sent.
 	Transient bool
 }
 
@@ -67,8 +66,8 @@ type Agent struct {
 	IsShared bool
 }
 
-// Identity says where a RemoteAgent's credentials come from: a Secret, or a ServiceAccount and the audience of its tokens. It is
-// empty for an agent that is called without credentials.
+// Identity says where a RemoteAgent's credentials come from: a Secret, or a ServiceAccount and the audience of its
+// tokens. It is empty for an agent that is called without credentials.
 type Identity struct {
 	// SecretCommand ends a sentence that asks to correct the Secret, with the command.
 	SecretCommand            string
@@ -116,7 +115,7 @@ type Call struct {
 	TaskID string
 	// Query is what ListTasks looks for.
 	Query Query
-	// Attempt and Envelope are those of a SendMessage. The caller sets the attempt's Started and Deadline, which is Timeout later.
+	// Attempt and Envelope are for SendMessage. The caller sets Attempt.Started, and Attempt.Deadline Timeout later.
 	Attempt  Attempt
 	Envelope Envelope
 	Timeout  time.Duration
@@ -132,8 +131,8 @@ type Update struct {
 	Status v1alpha1.DelegationStatus
 	// Event is nil if there is nothing to tell.
 	Event *Event
-	// Returned is the response that showed a question, a result or the end of the task. Its content is stored before the status
-	// is written. It is nil if there is nothing to store.
+	// Returned is the response that showed a question, a result or the end of the task. Its content is stored before the
+	// status is written. It is nil if there is nothing to store.
 	Returned *Result
 	// AddsFinalizer says that the finalizer has to be written first. Otherwise a deletion would leave the task behind.
 	AddsFinalizer bool
@@ -141,8 +140,8 @@ type Update struct {
 	WritesOutcome bool
 }
 
-// Claim writes the claim on a question into the status of the Delegation that asks, with its resourceVersion. If two replies claim
-// concurrently, one of the writes conflicts.
+// Claim writes the claim on a question into the status of the Delegation that asks, with its resourceVersion. If two
+// replies claim concurrently, one of the writes conflicts.
 type Claim struct {
 	Root  *v1alpha1.Delegation
 	Claim v1alpha1.Claim

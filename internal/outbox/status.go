@@ -41,11 +41,12 @@ func (c *decision) newDraft() *draft {
 	return s
 }
 
-// report writes the phase and the conditions that follow from it by the rules of kstatus: Reconciling during progress, Stalled after a
-// failure, Ready when it is done.
+// report writes the phase and the conditions that follow from it by the rules of kstatus: Reconciling during progress,
+// Stalled after a failure, Ready when it is done.
 func (s *draft) report(p *Problem) {
 	reason, message, phase := p.Reason, p.Message, p.Phase
-	if old := meta.FindStatusCondition(s.Conditions, v1alpha1.ConditionReady); old != nil && s.Phase == phase && phase != v1alpha1.PhasePending &&
+	old := meta.FindStatusCondition(s.Conditions, v1alpha1.ConditionReady)
+	if old != nil && s.Phase == phase && phase != v1alpha1.PhasePending &&
 		old.Reason == v1alpha1.ReasonAgentUnreachable && (reason == old.Reason || reason == v1alpha1.ReasonRecovering) {
 		// How an agent can't be reached changes from call to call, and from replica to replica. Each change would be a write.
 		reason, message = old.Reason, old.Message
@@ -62,7 +63,8 @@ func (s *draft) report(p *Problem) {
 	s.setCondition(v1alpha1.ConditionReady, ready, reason, message)
 	s.setTrueIf(class == classInProgress, v1alpha1.ConditionReconciling, reason, message)
 	s.setTrueIf(class == classFailed, v1alpha1.ConditionStalled, reason, message)
-	s.setTrueIf(s.State.Interrupted() && !phase.Finished(), v1alpha1.ConditionInputRequired, string(phaseOf(s.State)), message)
+	isAsking := s.State.Interrupted() && !phase.Finished()
+	s.setTrueIf(isAsking, v1alpha1.ConditionInputRequired, string(phaseOf(s.State)), message)
 	if phase.Finished() {
 		s.finish(&Problem{Reason: reason, Message: message})
 	}
@@ -92,7 +94,8 @@ func (s *draft) setDelivery(delivery v1alpha1.DeliveryState, reason, message str
 
 func (s *draft) setCondition(kind string, status metav1.ConditionStatus, reason, message string) {
 	meta.SetStatusCondition(&s.Conditions, metav1.Condition{
-		Type: kind, Status: status, Reason: reason, Message: message, ObservedGeneration: s.generation, LastTransitionTime: *stampTime(s.now),
+		Type: kind, Status: status, Reason: reason, Message: message,
+		ObservedGeneration: s.generation, LastTransitionTime: *stampTime(s.now),
 	})
 }
 
@@ -107,7 +110,8 @@ func (s *draft) setTrueIf(isTrue bool, kind, reason, message string) {
 
 // addDuplicate adds a task that the agent shouldn't have made.
 func (s *draft) addDuplicate(task string) {
-	if task == s.TaskID || slices.ContainsFunc(s.Duplicates, func(d v1alpha1.DuplicateTask) bool { return d.TaskID == task }) {
+	isListed := slices.ContainsFunc(s.Duplicates, func(d v1alpha1.DuplicateTask) bool { return d.TaskID == task })
+	if task == s.TaskID || isListed {
 		return
 	}
 	s.Duplicates = append(s.Duplicates, v1alpha1.DuplicateTask{TaskID: task})
@@ -153,7 +157,7 @@ func (c *decision) update(s *draft, ifUnchanged Step) Step {
 	}
 }
 
-// updateOutcome is update for a draft that has what the last SendMessage proved. It returns nil if the draft says nothing new.
+// updateOutcome is update for a draft with the outcome of the last SendMessage. It returns nil if nothing changed.
 func (c *decision) updateOutcome(s *draft) Step {
 	u, ok := c.update(s, nil).(Update)
 	if !ok {
@@ -175,13 +179,16 @@ func (c *decision) updateWith(s *draft, r *Result) Step {
 
 // describeChange returns the event for a change of phase or reason; nil if neither changed.
 func describeChange(old, next *v1alpha1.DelegationStatus) *Event {
-	was, is := meta.FindStatusCondition(old.Conditions, v1alpha1.ConditionReady), meta.FindStatusCondition(next.Conditions, v1alpha1.ConditionReady)
+	was := meta.FindStatusCondition(old.Conditions, v1alpha1.ConditionReady)
+	is := meta.FindStatusCondition(next.Conditions, v1alpha1.ConditionReady)
 	if done := next.Resolution; done != nil && (old.Resolution == nil || *old.Resolution != *done) {
-		return &Event{Reason: "Resolved", Message: fmt.Sprintf("%s, as %s decided: %s", done.Action, done.Manager, is.Message)}
+		message := fmt.Sprintf("%s, as %s decided: %s", done.Action, done.Manager, is.Message)
+		return &Event{Reason: "Resolved", Message: message}
 	}
 	if n := len(next.Duplicates); n > len(old.Duplicates) {
 		return &Event{IsWarning: true, Reason: "DuplicateTask", Message: fmt.Sprintf(
-			"the agent also made task %s of the message, which has task %s; it is canceled", next.Duplicates[n-1].TaskID, next.TaskID)}
+			"the agent also made task %s of the message, which has task %s; it is canceled",
+			next.Duplicates[n-1].TaskID, next.TaskID)}
 	}
 	if is == nil || (was != nil && old.Phase == next.Phase && was.Reason == is.Reason &&
 		old.Interruptions == next.Interruptions) {

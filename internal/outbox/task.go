@@ -96,20 +96,21 @@ func (c *decision) reportTask(p *Problem, ifUnchanged Step) Step {
 	return c.update(s, ifUnchanged)
 }
 
-// findNews returns the latest response that shows something of the task that the status doesn't have; nil if there is none.
+// findNews returns the latest response that says more about the task than the status; nil if there is none.
 func (c *decision) findNews() *Result {
 	var latest *Result
 	for _, operation := range []Operation{GetTask, CancelTask} {
 		r := c.Calls[CallKey{operation, c.status.TaskID}]
-		if r != nil && r.Task != nil && r.Task.ID == c.status.TaskID && c.isNews(r.Task) && (latest == nil || r.At.After(latest.At)) {
+		hasNews := r != nil && r.Task != nil && r.Task.ID == c.status.TaskID && c.isNews(r.Task)
+		if hasNews && (latest == nil || r.At.After(latest.At)) {
 			latest = r
 		}
 	}
 	return latest
 }
 
-// isNews reports whether a snapshot of the task says more than the status. Old, repeated and reordered ones don't. A task that has ended
-// never changes again, so its end counts whatever its time says: replicas of an agent have clocks that differ.
+// isNews reports whether a snapshot of the task says more than the status. Old and repeated ones don't. The end of a
+// task is final, so it counts whatever its time says: the clocks of an agent's replicas differ.
 func (c *decision) isNews(t *Task) bool {
 	seen := c.status.StateTimestamp
 	switch {
@@ -126,8 +127,8 @@ func (c *decision) isNews(t *Task) bool {
 	return true
 }
 
-// isOlder reports whether a snapshot is from before the state that was seen, by the agent's times. A time that is far ahead of our clock
-// doesn't count, or it would hide all that comes after it. If the agent's clock itself is so far ahead, both times are.
+// isOlder reports whether a snapshot is from before the state that was seen, by the agent's times. A time far ahead of
+// our clock would hide all later news, so it only counts if both times are that far ahead.
 func (c *decision) isOlder(t *Task, seen *metav1.MicroTime) bool {
 	if seen == nil || t.Timestamp.IsZero() {
 		return false
@@ -149,7 +150,7 @@ func (c *decision) isMinor(t *Task) bool {
 func (c *decision) applyTask(s *draft, r *Result) Step {
 	t := r.Task
 	isAnother := t.State.Interrupted() && c.compareQuestion(t) == anotherQuestion
-	if isAnother || !t.State.Interrupted() { // the same question keeps its first time, since some agents stamp each response
+	if isAnother || !t.State.Interrupted() { // a question keeps its first time, since some agents stamp each response
 		s.StateTimestamp = nil
 		if !t.Timestamp.IsZero() {
 			s.StateTimestamp = &metav1.MicroTime{Time: t.Timestamp.Truncate(time.Microsecond)}
@@ -180,7 +181,8 @@ func (c *decision) describeTask(s *draft) *Problem {
 	}
 	p.Message = fmt.Sprintf("task %s is in state %s%s", s.TaskID, s.State, detail)
 	if s.State.Interrupted() {
-		p.Message = c.fill(textQuestion.message, "task", s.TaskID, "state", string(s.State), "question", detail, "content", replyContent(s.State))
+		p.Message = c.fill(textQuestion.message,
+			"task", s.TaskID, "state", string(s.State), "question", detail, "content", replyContent(s.State))
 	}
 	switch {
 	case p.Phase == v1alpha1.PhaseCanceled && c.isOverdue() && !c.spec.Cancel:
@@ -206,7 +208,7 @@ func (c *decision) explainCancellation(s *draft) *Problem {
 	return c.explain(textCanceling, "task", s.TaskID)
 }
 
-// replyContent is what a reply is made of. Credentials don't belong in a text, which the Delegation would show to everybody.
+// replyContent is what a reply is made of. Credentials don't belong in a text, which the Delegation shows.
 func replyContent(state v1alpha1.TaskState) string {
 	if state == v1alpha1.TaskStateAuthRequired {
 		return "--from-secret SECRET/KEY"
@@ -265,8 +267,8 @@ func (c *decision) isCancelAnswered() bool {
 	return c.status.Cancellation == v1alpha1.CancellationAccepted || c.status.Cancellation == v1alpha1.CancellationRefused
 }
 
-// cancelTask asks the agent to cancel the task if the spec or the deadline says so, until it responds. It returns nil if nothing is to be
-// done now.
+// cancelTask asks the agent to cancel the task if the spec or the deadline says so, until it responds. It returns nil
+// if nothing is to be done now.
 func (c *decision) cancelTask() Step {
 	if (!c.spec.Cancel && !c.isOverdue()) || c.isCancelAnswered() {
 		return nil
@@ -299,12 +301,13 @@ func (c *decision) cancelTask() Step {
 	return c.update(s, nil)
 }
 
-// cancelDuplicates cancels further tasks that the agent made of the same message. The task that was bound first stays. It returns nil if
-// nothing is to be done now.
+// cancelDuplicates cancels further tasks that the agent made of the same message. The task that was bound first stays.
+// It returns nil if nothing is to be done now.
 func (c *decision) cancelDuplicates() Step {
-	if r := c.Calls[CallKey{Operation: SendMessage}]; r != nil && r.Task != nil && c.status.TaskID != "" && r.Task.ID != c.status.TaskID {
+	sent := c.Calls[CallKey{Operation: SendMessage}]
+	if sent != nil && sent.Task != nil && c.status.TaskID != "" && sent.Task.ID != c.status.TaskID {
 		s := c.newDraft()
-		s.addDuplicate(r.Task.ID) // the response to an earlier attempt was late
+		s.addDuplicate(sent.Task.ID) // the response to an earlier attempt was late
 		return c.updateOutcome(s)
 	}
 	deleted := c.Delegation.DeletionTimestamp
@@ -345,7 +348,7 @@ type comparison string
 const (
 	sameQuestion    comparison = "same"
 	anotherQuestion comparison = "another"
-	// unclearQuestion: it changed while a reply is on its way, or only its time did after the agent took one. It is compared again.
+	// unclearQuestion needs another poll: it changed while a reply is on its way, or only its time did after one.
 	unclearQuestion comparison = "unclear"
 )
 
@@ -353,13 +356,15 @@ func (c *decision) compareQuestion(t *Task) comparison {
 	return compareQuestion(c.status, t, c.Related.Replier, c.Now)
 }
 
-// compareQuestion compares the question of a task with the last one in the status. Another question has a newer timestamp and other
-// content. Agents without timestamps ask another question if the content changed after they took a reply to the last one. Without a reply,
-// changed content is the same question in other words.
+// compareQuestion compares the question of a task with the last one in the status. Another question has a newer
+// timestamp and other content. Agents without timestamps ask another question if the content changed after they took a
+// reply to the last one. Without a reply, changed content is the same question in other words.
 //
-// A newer timestamp alone proves nothing, since some agents stamp each response. It is that of another question if the agent took a reply
-// and hasOwnTime. The replier is the Delegation whose message replies to the last question; nil for none.
-func compareQuestion(status *v1alpha1.DelegationStatus, t *Task, replier *v1alpha1.Delegation, now time.Time) comparison {
+// A newer timestamp alone proves nothing, since some agents stamp each response. It is that of another question if the
+// agent took a reply and hasOwnTime. The replier is the Delegation that replies to the last question; nil for none.
+func compareQuestion(
+	status *v1alpha1.DelegationStatus, t *Task, replier *v1alpha1.Delegation, now time.Time,
+) comparison {
 	claim := status.AnsweredBy
 	hasReply := claim != nil && claim.Interruption == status.Interruptions && replier != nil && replier.UID == claim.UID
 	isNewer := isNewer(t, status.StateTimestamp)
@@ -370,7 +375,8 @@ func compareQuestion(status *v1alpha1.DelegationStatus, t *Task, replier *v1alph
 		return anotherQuestion
 	case !hasReply || (hasSameContent && !isNewer):
 		return sameQuestion
-	case replier.Status.TaskID != "", replier.Status.Phase == v1alpha1.PhaseCompleted, slices.Contains(t.History, MessageID(replier)):
+	case replier.Status.TaskID != "", replier.Status.Phase == v1alpha1.PhaseCompleted,
+		slices.Contains(t.History, MessageID(replier)):
 		if hasSameContent && !hasOwnTime(t, replier, now) {
 			return unclearQuestion
 		}
@@ -382,22 +388,23 @@ func compareQuestion(status *v1alpha1.DelegationStatus, t *Task, replier *v1alph
 	return sameQuestion
 }
 
-// hasOwnTime reports whether the timestamp of a question isn't just that of the response. It is the question's own if it is old, or if the
-// Delegation that replied to the last question saw the same. Two responses can share a time in whole seconds.
+// hasOwnTime reports whether a timestamp is the question's, not the response's: it is old, or the Delegation that
+// replied to the last question saw the same. Two responses can share a time in whole seconds.
 func hasOwnTime(t *Task, replier *v1alpha1.Delegation, now time.Time) bool {
 	seen := replier.Status.StateTimestamp
 	return now.Sub(t.Timestamp) > maxClockSkew ||
 		(seen != nil && seen.Nanosecond() != 0 && seen.Time.Equal(t.Timestamp.Truncate(time.Microsecond)))
 }
 
-// hasNewContent reports whether a task that asks shows parts or artifacts that aren't on record. Some responses leave them out, which is no
-// news.
+// hasNewContent reports whether a task that asks shows parts or artifacts that aren't on record. Some responses leave
+// them out, which is no news.
 func hasNewContent(status *v1alpha1.DelegationStatus, t *Task) bool {
 	question, artifacts := t.DigestQuestion()
-	return (question != "" && question != status.QuestionDigest) || (artifacts != "" && artifacts != status.QuestionArtifactsDigest)
+	return (question != "" && question != status.QuestionDigest) ||
+		(artifacts != "" && artifacts != status.QuestionArtifactsDigest)
 }
 
-// DigestQuestion returns the SHA-256 of the message that came with the state, and of the artifacts; "" for what has no parts.
+// DigestQuestion returns the SHA-256 of the state's message and of the artifacts; "" for what has no parts.
 func (t *Task) DigestQuestion() (question, artifacts string) {
 	var parts []ArtifactPart
 	for _, artifact := range t.Artifacts {
@@ -420,8 +427,8 @@ func digestParts(parts []ArtifactPart) string {
 	return hex.EncodeToString(hash.Sum(nil))
 }
 
-// TaskRecord tells a Delegation's task from another one with the same id. Some agents count their tasks, and start again at 1 after a
-// restart. Then a poll or a cancellation would reach somebody else's task.
+// TaskRecord tells a Delegation's task from another one with the same id. Some agents count their tasks, and start
+// again at 1 after a restart. Then a poll or a cancellation would reach somebody else's task.
 type TaskRecord struct {
 	// ContextID is the one that the agent gave when it first named the task; empty if it gave none.
 	ContextID string
@@ -442,8 +449,8 @@ func RecordTask(d *v1alpha1.Delegation, related Related) TaskRecord {
 	return r
 }
 
-// Check returns what a response about the task proves. If it shows another task, the agent doesn't have this one: the outcome is Absent with
-// the reason ForeignTask, and nothing of the other task is passed on.
+// Check returns what a response about the task proves. If it shows another task, the agent doesn't have this one: the
+// outcome is Absent with the reason ForeignTask, and nothing of the other task is passed on.
 func (r TaskRecord) Check(ex Exchange) Exchange {
 	if ex.Task == nil || !r.isAnother(ex.Task) {
 		return ex
@@ -453,8 +460,8 @@ func (r TaskRecord) Check(ex Exchange) Exchange {
 		ex.Task.ID, r.ContextID, r.MessageIDs[0])}
 }
 
-// isAnother reports whether a task has another contextId and a history without any of the messages. A missing contextId or history proves
-// nothing.
+// isAnother reports whether a task has another contextId and a history without any of the messages. A missing contextId
+// or history proves nothing.
 func (r TaskRecord) isAnother(t *Task) bool {
 	shown := slices.Concat(t.History, t.Cited)
 	return r.ContextID != "" && t.ContextID != "" && t.ContextID != r.ContextID && len(shown) > 0 &&

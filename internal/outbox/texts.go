@@ -9,7 +9,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 )
 
-// text is what a user reads in a condition: the reason, what happened, and the command that ends it. Words in braces are filled in.
+// text is what a condition says: the reason, what happened, and the command that ends it. {Words} are filled in.
 type text struct {
 	reason  string
 	phase   v1alpha1.Phase
@@ -35,11 +35,14 @@ const (
 
 // Texts of messages that were never sent, or never accepted.
 var (
-	textCanceled        = newText("CanceledBeforeDelivery", v1alpha1.PhaseCanceled, "canceled before the agent accepted the message")
+	textCanceled = newText("CanceledBeforeDelivery", v1alpha1.PhaseCanceled,
+		"canceled before the agent accepted the message")
 	textCanceledUnclear = newText("CanceledBeforeDelivery", v1alpha1.PhaseCanceled,
-		"canceled before this Delegation sent the message. The agent may have it from an earlier one: look there before you create it again")
+		"canceled before this Delegation sent the message. "+
+			"The agent may have it from an earlier one: look there before you create it again")
 	textDeadline = newText("DeliveryDeadlineExceeded", v1alpha1.PhaseUndelivered,
-		"the agent did not accept the message within {deadline}. It will not be sent again, and it is safe to create it again")
+		"the agent did not accept the message within {deadline}. "+
+			"It will not be sent again, and it is safe to create it again")
 	textExpired = newText("Expired", v1alpha1.PhaseUndelivered,
 		"spec.notAfter has passed and the message was never sent. It is safe to create it again")
 	textExpiredUnclear = newText("Expired", v1alpha1.PhaseUndelivered,
@@ -56,49 +59,60 @@ var (
 		"contextId {id} does not begin with \"{namespace}/\", as it has to at a RemoteAgent of another namespace: "+
 			"create this one again with contextId: {suggestion}, or without contextId")
 	textMessageIDOfOthers = newText("MessageIdNotNamespaced", v1alpha1.PhaseRejected,
-		"messageId {id} begins like those of another namespace, and the RemoteAgent is open to others: create this one again with another messageId, or without")
+		"messageId {id} begins like those of another namespace, and the RemoteAgent is open to others: "+
+			"create this one again with another messageId, or without")
 	textContextIDOfOthers = newText("ContextIdNotNamespaced", v1alpha1.PhaseRejected,
-		"contextId {id} begins like those of another namespace, and the RemoteAgent is open to others: create this one again with another contextId, or without")
+		"contextId {id} begins like those of another namespace, and the RemoteAgent is open to others: "+
+			"create this one again with another contextId, or without")
 	textSuspended = newText(v1alpha1.ReasonSuspended, v1alpha1.PhasePending,
 		"spec.suspend holds the message back. To send it: "+patchCommand+`'{"spec":{"suspend":false}}'`)
 	textCantAsk = newText(v1alpha1.ReasonAgentUnreachable, v1alpha1.PhasePending,
 		"the agent can't be asked whether it already has the message ({reason}). It is asked again at status.nextAttemptTime")
 	textCanNeverAsk = newText(v1alpha1.ReasonAgentUnreachable, v1alpha1.PhasePending,
-		"the agent can't be asked whether it already has the message ({reason}). It is asked again at status.nextAttemptTime. "+
-			"If it can never be asked, send the message without: kubectl patch remoteagent -n {agentNamespace} {agent} --type=merge -p "+
+		"the agent can't be asked whether it already has the message ({reason}). "+
+			"It is asked again at status.nextAttemptTime. If it can never be asked, send the message without: "+
+			"kubectl patch remoteagent -n {agentNamespace} {agent} --type=merge -p "+
 			`'{"spec":{"contract":{"taskLookup":{"mode":"None"}}}}'`)
 	textJournalFailed = newText(v1alpha1.ReasonJournalWriteFailed, v1alpha1.PhasePending,
 		"the API server did not take the attempt into the journal, and nothing is sent without it: {detail}")
 	textWrongEndpoint = newText(v1alpha1.ReasonWrongEndpoint, v1alpha1.PhasePending,
-		"the agent did not act on the message ({detail}). Set the right url or protocolVersion in spec.interfaces of the RemoteAgent, "+
-			"and the message is sent again: "+editAgentCommand+". To send it again without a change: {resend}")
+		"the agent did not act on the message ({detail}). "+
+			"Set the right url or protocolVersion in spec.interfaces of the RemoteAgent, and the message is sent again: "+
+			editAgentCommand+". To send it again without a change: {resend}")
 	textWrongForeignEndpoint = newText(v1alpha1.ReasonWrongEndpoint, v1alpha1.PhasePending,
-		"the agent did not act on the message: RemoteAgent {agent} names a wrong URL or protocol version. The message is sent again "+
-			"when its owner in namespace {agentNamespace} has corrected that. To send it again without a change: {resend}")
+		"the agent did not act on the message: RemoteAgent {agent} names a wrong URL or protocol version. "+
+			"The message is sent again when its owner in namespace {agentNamespace} has corrected that. "+
+			"To send it again without a change: {resend}")
 )
 
 // Texts of messages that depend on other Delegations.
 var (
 	textCircle = newText("TargetIsItself", v1alpha1.PhaseRejected,
-		"spec.continues: Delegation {target} leads back to this one, so there is no task: create a Delegation that continues another one")
+		"spec.continues: Delegation {target} leads back to this one, so there is no task: "+
+			"create a Delegation that continues another one")
 	textChainTooLong = newText("ChainTooLong", v1alpha1.PhaseRejected,
 		"spec.continues leads through more than {count} Delegations: create this one again, "+
 			"and name the Delegation that made the task")
 	textNotFound = newText(v1alpha1.ReasonTargetNotFound, v1alpha1.PhasePending,
-		"spec.{field}: Delegation {target} doesn't exist. Create it, and the message is sent when it {event}. If the name is wrong, "+
-			"create this one again after: "+deleteCommand)
-	textNoTask      = newText("NoTask", v1alpha1.PhaseRejected, "Delegation {target} ended without a task")
-	textLostTask    = newText("NoTask", v1alpha1.PhaseRejected, "Delegation {target} ended, and the result of its task {task} isn't known")
+		"spec.{field}: Delegation {target} doesn't exist. Create it, and the message is sent when it {event}. "+
+			"If the name is wrong, create this one again after: "+deleteCommand)
+	textNoTask   = newText("NoTask", v1alpha1.PhaseRejected, "Delegation {target} ended without a task")
+	textLostTask = newText("NoTask", v1alpha1.PhaseRejected,
+		"Delegation {target} ended, and the result of its task {task} isn't known")
 	textNotBound    = newText(v1alpha1.ReasonTargetNotBound, v1alpha1.PhasePending, "Delegation {target} has no task yet")
-	textNotFinished = newText(v1alpha1.ReasonTargetNotFinished, v1alpha1.PhasePending, "Delegation {target} isn't finished yet")
-	textOtherAgent  = newText("AgentMismatch", v1alpha1.PhaseRejected,
+	textNotFinished = newText(v1alpha1.ReasonTargetNotFinished, v1alpha1.PhasePending,
+		"Delegation {target} isn't finished yet")
+	textOtherAgent = newText("AgentMismatch", v1alpha1.PhaseRejected,
 		"spec.agentRef differs from that of Delegation {target}: create this one again with agentRef: {{agentRef}}")
 	textOtherContext = newText("ContextMismatch", v1alpha1.PhaseRejected,
-		"spec.contextId is {given}, and the task of Delegation {target} is in {context}: create this one again without contextId")
+		"spec.contextId is {given}, and the task of Delegation {target} is in {context}: "+
+			"create this one again without contextId")
 	textTaskEnded = newText(v1alpha1.ReasonTaskTerminal, v1alpha1.PhaseRejected,
-		"task {task} is in state {state} and accepts no more messages: create a Delegation with refines: [{name: {target}}] instead of continues")
-	textOlderReply = newText(v1alpha1.ReasonOlderAnswerFirst, v1alpha1.PhasePending, "Delegation {other} is an older reply to the same task and is sent first")
-	textNotAsking  = newText(v1alpha1.ReasonTargetNotAsking, v1alpha1.PhasePending,
+		"task {task} is in state {state} and accepts no more messages: "+
+			"create a Delegation with refines: [{name: {target}}] instead of continues")
+	textOlderReply = newText(v1alpha1.ReasonOlderAnswerFirst, v1alpha1.PhasePending,
+		"Delegation {other} is an older reply to the same task and is sent first")
+	textNotAsking = newText(v1alpha1.ReasonTargetNotAsking, v1alpha1.PhasePending,
 		"task {task} is in state {state}. The message is sent when the task asks question {number}")
 	textReplied = newText(v1alpha1.ReasonAnsweredByAnother, v1alpha1.PhasePending,
 		"the reply of Delegation {other} is on its way, and this one waits for its outcome. If the other one is stuck: "+
@@ -121,83 +135,107 @@ var (
 	textOwnWork = newText(v1alpha1.ReasonFourEyes, v1alpha1.PhaseRejected,
 		"RemoteAgent {agent} has spec.fourEyes, and {author} is also the author of {target}. "+
 			"Ask a colleague to run: kubectl delegation reply -n {namespace} {target} TEXT")
-	textTaskBusy = newText(v1alpha1.ReasonTaskBusy, v1alpha1.PhasePending, "task {task} accepts no message now ({reason}). It is sent again")
+	textTaskBusy = newText(v1alpha1.ReasonTaskBusy, v1alpha1.PhasePending,
+		"task {task} accepts no message now ({reason}). It is sent again")
 )
 
 // Texts of messages that are being sent, or that the agent may have.
 var (
-	textNotReached    = newText("ConnectionFailed", v1alpha1.PhaseSending, "the message did not reach the agent{detail}. It is sent again at status.nextAttemptTime")
+	textNotReached = newText("ConnectionFailed", v1alpha1.PhaseSending,
+		"the message did not reach the agent{detail}. It is sent again at status.nextAttemptTime")
 	textNotReachedURL = newText("ConnectionFailed", v1alpha1.PhaseSending,
 		"the message did not reach the agent{detail}. It is sent again at status.nextAttemptTime. "+
 			"Is the agent up, and its URL right? kubectl get remoteagent -n {agentNamespace} {agent} -o wide")
 	textWrongSecret = newText(v1alpha1.ReasonAuthenticationFailed, v1alpha1.PhasePending,
-		"the agent doesn't accept the operator's credentials ({reason}): correct the Secret that the RemoteAgent names, and it is used immediately{command}")
+		"the agent doesn't accept the operator's credentials ({reason}): "+
+			"correct the Secret that the RemoteAgent names, and it is used immediately{command}")
 	textWrongToken = newText(v1alpha1.ReasonAuthenticationFailed, v1alpha1.PhasePending,
-		"the agent doesn't accept the operator's credentials ({reason}): configure it to accept tokens of ServiceAccount {account} for audience {audience}, "+
+		"the agent doesn't accept the operator's credentials ({reason}): "+
+			"configure it to accept tokens of ServiceAccount {account} for audience {audience}, "+
 			"or name another ServiceAccount or audience: "+editAgentCommand)
 	textNoCredentials = newText(v1alpha1.ReasonAuthenticationFailed, v1alpha1.PhasePending,
-		"the agent doesn't accept the operator's credentials ({reason}): the RemoteAgent names none. Set spec.authentication: "+editAgentCommand)
+		"the agent doesn't accept the operator's credentials ({reason}): the RemoteAgent names none. "+
+			"Set spec.authentication: "+editAgentCommand)
 	textForeignCredentials = newText(v1alpha1.ReasonAuthenticationFailed, v1alpha1.PhasePending,
-		"the agent doesn't accept the operator's credentials ({reason}): the owner of RemoteAgent {agent} in namespace {agentNamespace} has to correct them")
-	textRefused    = newText("InvalidParams", v1alpha1.PhaseRejected, "the agent refused the message: {detail}. Create a new Delegation with what it asks for")
+		"the agent doesn't accept the operator's credentials ({reason}): "+
+			"the owner of RemoteAgent {agent} in namespace {agentNamespace} has to correct them")
+	textRefused = newText("InvalidParams", v1alpha1.PhaseRejected,
+		"the agent refused the message: {detail}. Create a new Delegation with what it asks for")
 	textInProgress = newText(v1alpha1.ReasonInProgress, v1alpha1.PhaseSending,
 		"the agent is working on the first copy of the message. It is sent again at status.nextAttemptTime")
-	textRecovering = newText(v1alpha1.ReasonRecovering, v1alpha1.PhaseSending, "the outcome of attempt {attempt} isn't known: {how}")
-	textCopyLost   = newText(v1alpha1.ReasonRecovering, v1alpha1.PhaseSending,
-		"the agent had the message and doesn't know what became of it. The operator looks it up if it can, and doesn't send it again")
+	textRecovering = newText(v1alpha1.ReasonRecovering, v1alpha1.PhaseSending,
+		"the outcome of attempt {attempt} isn't known: {how}")
+	textCopyLost = newText(v1alpha1.ReasonRecovering, v1alpha1.PhaseSending,
+		"the agent had the message and doesn't know what became of it. "+
+			"The operator looks it up if it can, and doesn't send it again")
 	textCopyRefused = newText(v1alpha1.ReasonRecovering, v1alpha1.PhaseSending,
-		"the agent refused a copy of the message ({reason}) and may have accepted an earlier one. The operator looks it up if it can")
-	textNeverArrived = newText(v1alpha1.ReasonRecovering, v1alpha1.PhaseSending, "the agent never accepted the message. It is sent again")
-	textLookupFailed = newText(v1alpha1.ReasonAgentUnreachable, v1alpha1.PhaseSending, "the outcome of attempt {attempt} isn't known: {how}. The last lookup failed: {reason}")
+		"the agent refused a copy of the message ({reason}) and may have accepted an earlier one. "+
+			"The operator looks it up if it can")
+	textNeverArrived = newText(v1alpha1.ReasonRecovering, v1alpha1.PhaseSending,
+		"the agent never accepted the message. It is sent again")
+	textLookupFailed = newText(v1alpha1.ReasonAgentUnreachable, v1alpha1.PhaseSending,
+		"the outcome of attempt {attempt} isn't known: {how}. The last lookup failed: {reason}")
 	textSourceChange = newText(v1alpha1.ReasonMessageSourceChanged, v1alpha1.PhaseSending,
-		"the content of a part changed after the first attempt, and a messageId stands for one content: restore the content with digest {digest}, "+
-			"or give up with: "+deleteCommand)
+		"the content of a part changed after the first attempt, and a messageId stands for one content: "+
+			"restore the content with digest {digest}, or give up with: "+deleteCommand)
 	textCopyUnresolved = newText(v1alpha1.ReasonCopyUnresolved, v1alpha1.PhaseUndelivered,
-		"the agent never accepted message {message}, and accepts no further copy of it: create this one again without messageId, or with another")
+		"the agent never accepted message {message}, and accepts no further copy of it: "+
+			"create this one again without messageId, or with another")
 	textUnknown = newText(v1alpha1.ReasonOutcomeUnknown, v1alpha1.PhaseUnknown,
-		"the agent may have message {message}, and the operator can't find out. It doesn't send it again. Look at the agent, and then decide: "+resolveCommands)
+		"the agent may have message {message}, and the operator can't find out. It doesn't send it again. "+
+			"Look at the agent, and then decide: "+resolveCommands)
 	textUnknownReply = newText(v1alpha1.ReasonOutcomeUnknown, v1alpha1.PhaseUnknown,
 		"the agent may have reply {message}. Its question is closed, so it is never sent again. "+
 			"To free the task for the next reply: {abandon}")
 	textNeverSent = newText(v1alpha1.ReasonOutcomeUnknown, v1alpha1.PhaseUnknown,
-		"this Delegation never sent message {message}, and the agent may have it from an earlier one. The operator doesn't send it. "+
-			"Look at the agent, and then decide: "+resolveCommands)
-	textRefusedDecision = newText(v1alpha1.ReasonResolutionRefused, v1alpha1.PhaseUnknown, "{why}. Decide again: "+resolveCommands)
-	textResending       = newText("Resending", v1alpha1.PhaseSending, "sent once more, as {manager} decided")
-	textAbandoned       = newText(v1alpha1.ReasonAbandoned, v1alpha1.PhaseUnknown, "left Unknown by {manager}. To remove it: "+deleteCommand)
-	textJournalBroken   = newText(v1alpha1.ReasonJournalUnreadable, v1alpha1.PhaseSending,
-		"{error}. Restore it. Or remove it, and the message is looked up: kubectl annotate delegation -n {namespace} {name} "+v1alpha1.AttemptAnnotation+"-")
+		"this Delegation never sent message {message}, and the agent may have it from an earlier one. "+
+			"The operator doesn't send it. Look at the agent, and then decide: "+resolveCommands)
+	textRefusedDecision = newText(v1alpha1.ReasonResolutionRefused, v1alpha1.PhaseUnknown,
+		"{why}. Decide again: "+resolveCommands)
+	textResending = newText("Resending", v1alpha1.PhaseSending, "sent once more, as {manager} decided")
+	textAbandoned = newText(v1alpha1.ReasonAbandoned, v1alpha1.PhaseUnknown,
+		"left Unknown by {manager}. To remove it: "+deleteCommand)
+	textJournalBroken = newText(v1alpha1.ReasonJournalUnreadable, v1alpha1.PhaseSending,
+		"{error}. Restore it. Or remove it, and the message is looked up: "+
+			"kubectl annotate delegation -n {namespace} {name} "+v1alpha1.AttemptAnnotation+"-")
 	textJournalForged = newText(v1alpha1.ReasonJournalForged, v1alpha1.PhaseSending,
-		"the journal names task {task}, which doesn't belong to the Delegation that spec.continues leads to. The operator never writes this, "+
-			"and calls the agent no more for this message. To give it up: "+deleteCommand)
+		"the journal names task {task}, which doesn't belong to the Delegation that spec.continues leads to. "+
+			"The operator never writes this, and calls the agent no more for this message. To give it up: "+deleteCommand)
 	textJournalUnconfirmed = newText(v1alpha1.ReasonJournalForged, v1alpha1.PhaseSending,
-		"the journal names a task of a Delegation that doesn't exist any more. Other namespaces use the agent, so the operator doesn't ask it "+
-			"about such a task. To give the message up: "+deleteCommand)
+		"the journal names a task of a Delegation that doesn't exist any more. Other namespaces use the agent, "+
+			"so the operator doesn't ask it about such a task. To give the message up: "+deleteCommand)
 )
 
 // Texts of accepted messages. The phase follows from the task's state.
 var (
 	textTaskLost = newText(v1alpha1.ReasonTaskNotFound, v1alpha1.PhaseFailed,
 		"the agent doesn't have task {task} any more{detail}. Only its owner can tell what became of it")
-	textCantPoll       = newText(v1alpha1.ReasonAgentUnreachable, "", "task {task} can't be polled: {reason}")
-	textCanceling      = newText(v1alpha1.ReasonCanceling, "", "the agent doesn't respond to the request to cancel task {task}. The request is repeated until it does")
+	textCantPoll  = newText(v1alpha1.ReasonAgentUnreachable, "", "task {task} can't be polled: {reason}")
+	textCanceling = newText(v1alpha1.ReasonCanceling, "",
+		"the agent doesn't respond to the request to cancel task {task}. The request is repeated until it does")
 	textCancelAccepted = newText(v1alpha1.ReasonCancelAccepted, "", "the agent was asked to cancel task {task}")
 	textCancelRefused  = newText(v1alpha1.ReasonCancelRefused, "", "the agent will not cancel task {task}")
-	textTooLong        = newText(v1alpha1.ReasonDeadlineExceeded, v1alpha1.PhaseFailed, "task {task} took longer than spec.activeDeadlineSeconds and did not stop")
-	textCantCancel     = newText(v1alpha1.ReasonAgentUnreachable, "", "task {task} can't be canceled: {reason}. The request is repeated until {until}, then the task is left to the agent")
-	textQuestion       = newText("InputRequired", v1alpha1.PhaseInputRequired,
-		"task {task} is in state {state}{question}. To reply, create a Delegation with continues: {name: {name}}, or: "+replyCommand)
+	textTooLong        = newText(v1alpha1.ReasonDeadlineExceeded, v1alpha1.PhaseFailed,
+		"task {task} took longer than spec.activeDeadlineSeconds and did not stop")
+	textCantCancel = newText(v1alpha1.ReasonAgentUnreachable, "",
+		"task {task} can't be canceled: {reason}. The request is repeated until {until}, then the task is left to the agent")
+	textQuestion = newText("InputRequired", v1alpha1.PhaseInputRequired,
+		"task {task} is in state {state}{question}. "+
+			"To reply, create a Delegation with continues: {name: {name}}, or: "+replyCommand)
 )
 
-// explain fills in a text. The pairs are words and their values. Namespace and name are those of the Delegation, agentNamespace and
-// agent those of the RemoteAgent.
+// explain fills in a text. The pairs are words and their values. Namespace and name are those of the Delegation,
+// agentNamespace and agent those of the RemoteAgent.
 func (c *decision) explain(t text, pairs ...string) *Problem {
 	return &Problem{Reason: t.reason, Phase: t.phase, Message: c.fill(t.message, pairs...)}
 }
 
 func (c *decision) fill(message string, pairs ...string) string {
 	agent := c.Delegation.AgentKey()
-	all := []string{"{namespace}", c.Delegation.Namespace, "{name}", c.Delegation.Name, "{agentNamespace}", agent.Namespace, "{agent}", agent.Name}
+	all := []string{
+		"{namespace}", c.Delegation.Namespace, "{name}", c.Delegation.Name,
+		"{agentNamespace}", agent.Namespace, "{agent}", agent.Name,
+	}
 	for i := 0; i < len(pairs); i += 2 {
 		all = append(all, "{"+pairs[i]+"}", pairs[i+1])
 	}
