@@ -253,7 +253,7 @@ func (c *decision) lookUpOldTask() Step {
 		p = c.explain(textCantAsk, "reason", r.Reason) // an agent that is down accepts no message either
 	}
 	s := c.newDraft()
-	s.LastError = r.Detail
+	s.LastError = c.describeError(r)
 	s.NextAttemptTime = stampTime(next.Add(time.Second - 1))
 	s.setDelivery(s.Delivery, p.Reason, "the agent has not accepted the message")
 	s.report(p)

@@ -4,8 +4,11 @@
 package outbox
 
 import (
+	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 )
 
 // TestWrongCredentials checks the command for rejected credentials. Those of another namespace aren't named.
@@ -31,5 +34,33 @@ func TestWrongCredentials(t *testing.T) {
 		if !strings.Contains(got, c.says) || c.keeps != "" && strings.Contains(got, c.keeps) {
 			t.Errorf("%s: the message is %q, want %q in it and not %q", c.name, got, c.says, c.keeps)
 		}
+	}
+}
+
+func TestLastErrorHidesCredentialsOfAnotherNamespace(t *testing.T) {
+	const unavailable, detail = v1alpha1.ReasonCredentialsUnavailable, "ServiceAccount robot has no token"
+	sent := func() *world { return newWorld().journalled(1).result(SendMessage, NotSent) }
+	for _, c := range []struct {
+		name                         string
+		world                        *world
+		agentNamespace, reason, want string
+	}{
+		{"the owner sees the detail", sent(), "books", unavailable, detail},
+		{"a tenant sees only the reason after an attempt", sent(), "agents", unavailable, unavailable},
+		{"a tenant sees only the reason after a lookup", newWorld().result(ListTasks, NotSent), "agents", unavailable, unavailable},
+		{"a tenant sees the detail of other reasons", sent(), "agents", "ConnectionFailed", detail},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			spec := &c.world.Delegation.Spec
+			spec.AgentRef.Namespace, spec.MessageID, spec.ContextID = c.agentNamespace, "books/m-71", "books/c-71"
+			c.world.Result.Reason, c.world.Result.Detail = c.reason, detail
+			_, status, _ := takeSteps(t, c.world.State)
+			if status.LastError != c.want {
+				t.Errorf("lastError is %q, want %q", status.LastError, c.want)
+			}
+			if c.want != detail && strings.Contains(fmt.Sprint(status), detail) {
+				t.Errorf("the status shows the detail: %+v", status)
+			}
+		})
 	}
 }

@@ -102,7 +102,7 @@ func (c *decision) recordOutcome() Step {
 	}
 	s, earlierFailed := c.newDraft(), c.allFailed(r.Attempt.Number-1)
 	c.copyJournal(s)
-	s.LastError = r.Detail
+	s.LastError = c.describeError(r)
 	switch {
 	case r.Outcome == Refused:
 		c.recordRefusal(s, r, earlierFailed)
@@ -204,6 +204,15 @@ func (c *decision) recordNotFound(why string) Step {
 func (c *decision) planRetry(s *draft, r *Result, first, limit time.Duration) {
 	wait := max(c.backoff(first, limit), min(r.RetryAfter, maxRetryAfter))
 	s.NextAttemptTime = stampTime(r.At.Add(wait + time.Second - 1))
+}
+
+// describeError returns status.lastError. Other namespaces don't learn why credentials are unavailable, since the
+// detail names objects of the RemoteAgent's owner.
+func (c *decision) describeError(r *Result) string {
+	if r.Reason == v1alpha1.ReasonCredentialsUnavailable && c.Delegation.UsesForeignAgent() {
+		return r.Reason
+	}
+	return r.Detail
 }
 
 // explainNotReached says why a message didn't reach the agent. Only the RemoteAgent's namespace gets the detail.
