@@ -397,7 +397,8 @@ func TestCallsEndInAShutdown(t *testing.T) {
 		c, slots := api.Build(), NewSlots()
 		r := &DelegationReconciler{
 			Client: c, Live: c, Clock: clock.RealClock{}, Recorder: events.NewFakeRecorder(10), Slots: slots, Polls: &Polls{Clock: clock.RealClock{}},
-			Agents: &Agents{Client: c, Live: c, Slots: slots, clients: map[types.UID]*agentClient{ra.UID: {Client: last, endpoint: digestEndpoint(ra.Status.Endpoint)}}},
+			Agents:         &Agents{Client: c, Live: c, Slots: slots, clients: map[types.UID]*agentClient{ra.UID: {Client: last, endpoint: digestEndpoint(ra.Status.Endpoint)}}},
+			enqueueContact: func(types.NamespacedName, time.Duration) {},
 		}
 		ctx, stop := context.WithCancel(t.Context())
 		time.AfterFunc(time.Second, stop)
