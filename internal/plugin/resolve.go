@@ -14,7 +14,6 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/outbox"
 	"github.com/delegation-dev/delegation-operator/internal/plugin/compose"
 	"github.com/delegation-dev/delegation-operator/internal/plugin/state"
 )
@@ -116,7 +115,7 @@ func (p *plugin) resolveOne(ctx context.Context, o *output, name, as, task strin
 		return fmt.Errorf("%s is abandoned, which is final: kubectl delete delegation -n %s %s removes it", name,
 			d.Namespace, name)
 	}
-	r, err := compose.Resolution(as, task, latestAttempt(d))
+	r, err := compose.Resolution(as, task, state.LatestAttempt(d))
 	if err != nil {
 		return err
 	}
@@ -135,14 +134,6 @@ func (p *plugin) resolveOne(ctx context.Context, o *output, name, as, task strin
 // hasWrongEndpoint reports whether a message waits for its RemoteAgent to be corrected, or for a person's resend.
 func hasWrongEndpoint(d *v1alpha1.Delegation) bool {
 	return d.Status.Phase == v1alpha1.PhasePending && d.Status.Delivery == v1alpha1.DeliveryWrongEndpoint
-}
-
-// latestAttempt returns the number of the latest attempt, from the journal or else from the status.
-func latestAttempt(d *v1alpha1.Delegation) int32 {
-	if a, err := outbox.ReadJournal(d); err == nil && a != nil {
-		return a.Number
-	}
-	return d.Status.Attempts
 }
 
 // patch applies a merge patch, unless the Delegation has changed since it was read.

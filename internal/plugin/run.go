@@ -131,7 +131,7 @@ func command(called string, streams genericiooptions.IOStreams, terminal Termina
 	p.flags.AddFlags(root.PersistentFlags())
 	root.AddCommand(
 		p.create(), p.reply(), p.refine(), p.cancel(), p.resolve(),
-		p.get(), p.tree(), p.watch(), p.artifacts(), p.agent(), p.purge(),
+		p.get(), p.tree(), p.watch(), p.artifacts(), p.agent(), p.purge(), p.ui(),
 	)
 	root.SetFlagErrorFunc(func(c *cobra.Command, err error) error {
 		return fmt.Errorf("%w: %s --help shows what there is", err, c.CommandPath())

@@ -104,6 +104,14 @@ func IsAbandoned(d *v1alpha1.Delegation) bool {
 		meta.IsStatusConditionTrue(d.Status.Conditions, v1alpha1.ConditionFinished)
 }
 
+// LatestAttempt returns the number of the latest attempt, from the journal or else from the status.
+func LatestAttempt(d *v1alpha1.Delegation) int32 {
+	if a, err := outbox.ReadJournal(d); err == nil && a != nil {
+		return a.Number
+	}
+	return d.Status.Attempts
+}
+
 // Prompt describes the user's shell, for suggested commands.
 type Prompt struct {
 	// Called is the program's name, such as "kubectl delegation".

@@ -1,0 +1,77 @@
+{{- if .Values.ui.enabled }}
+{{- $name := printf "%s-ui" (include "delegation-operator.fullname" .) }}
+{{- $selector := dict "app.kubernetes.io/name" "delegation-ui" "app.kubernetes.io/instance" .Release.Name }}
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  name: {{ $name }}
+  namespace: {{ .Release.Namespace }}
+  labels:
+    {{- include "delegation-operator.labels" . | nindent 4 }}
+spec:
+  selector:
+    matchLabels:
+      {{- toYaml $selector | nindent 6 }}
+  template:
+    metadata:
+      labels:
+        {{- toYaml $selector | nindent 8 }}
+    spec:
+      # The page has no rights of its own. Each request brings its user's token.
+      automountServiceAccountToken: false
+      securityContext:
+        runAsNonRoot: true
+        seccompProfile:
+          type: RuntimeDefault
+      containers:
+      - name: ui
+        image: {{ .Values.ui.image | quote }}
+        args:
+        - --shared=:8080
+        - --server=https://kubernetes.default.svc
+        - --certificate-authority=/cluster/ca.crt
+        {{- with .Values.ui.namespaces | default .Values.namespaces }}
+        - --namespaces={{ join "," . }}
+        {{- end }}
+        ports:
+        - name: http
+          containerPort: 8080
+        readinessProbe:
+          tcpSocket:
+            port: http
+        securityContext:
+          allowPrivilegeEscalation: false
+          readOnlyRootFilesystem: true
+          capabilities:
+            drop: [ALL]
+        resources:
+          {{- toYaml .Values.ui.resources | nindent 10 }}
+        volumeMounts:
+        - name: cluster
+          mountPath: /cluster
+          readOnly: true
+      volumes:
+      - name: cluster
+        configMap:
+          name: kube-root-ca.crt
+      {{- range $key, $value := pick .Values "imagePullSecrets" "nodeSelector" "tolerations" }}
+      {{- if $value }}
+      {{ $key }}: {{ toJson $value }}
+      {{- end }}
+      {{- end }}
+---
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ $name }}
+  namespace: {{ .Release.Namespace }}
+  labels:
+    {{- include "delegation-operator.labels" . | nindent 4 }}
+spec:
+  selector:
+    {{- toYaml $selector | nindent 4 }}
+  ports:
+  - name: http
+    port: 8080
+    targetPort: http
+{{- end }}

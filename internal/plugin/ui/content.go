@@ -1,0 +1,414 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package ui
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/csv"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"html/template"
+	"image"
+	_ "image/gif" // the formats that the page shows
+	_ "image/jpeg"
+	_ "image/png"
+	"mime"
+	"net/url"
+	"path"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"unicode/utf8"
+
+	"github.com/microcosm-cc/bluemonday"
+	"github.com/yuin/goldmark"
+	"github.com/yuin/goldmark/ast"
+	"github.com/yuin/goldmark/extension"
+	"github.com/yuin/goldmark/renderer"
+	"github.com/yuin/goldmark/util"
+	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/results"
+)
+
+// The source of a file is one of these, or the number of a question.
+const (
+	sentParts    = "sent"
+	finalResults = "result"
+)
+
+// Content beyond these limits is offered as a download only.
+const (
+	maxFileBytes = 1 << 20
+	maxPageBytes = 4 << 20
+	maxPixels    = 40_000_000
+)
+
+// file is a part of a message or of a result.
+type file struct {
+	Name string
+	Size int64
+	// Link downloads the content. URL is set instead if the part is a link, which the server never follows.
+	Link, URL string
+	// Problem says why the content is missing.
+	Problem string
+	// IsMessage marks the words of a message, which are shown without a file name.
+	IsMessage bool
+
+	mediaType string
+	content   []byte
+}
+
+// listSent returns the parts of a Delegation's own message.
+func (v *visit) listSent(ctx context.Context, d *v1alpha1.Delegation) (files []file) {
+	for i, p := range d.Spec.Message.Parts {
+		f := file{Name: nameSent(p), mediaType: p.MediaType, IsMessage: p.Filename == "" && (p.Text != nil || p.Data != nil)}
+		if p.URL != nil {
+			f.URL = *p.URL
+		} else {
+			f.Link = v.Link("file", d.Name, sentParts, strconv.Itoa(i))
+			v.load(&f, func() ([]byte, error) { return v.readSent(ctx, p) })
+		}
+		files = append(files, f)
+	}
+	return files
+}
+
+func nameSent(p v1alpha1.Part) string {
+	switch {
+	case p.Filename != "":
+		return path.Base(p.Filename)
+	case p.ValueFrom != nil:
+		return cmp.Or(p.ValueFrom.ConfigMapKeyRef, p.ValueFrom.SecretKeyRef).Key
+	}
+	return "message"
+}
+
+func (v *visit) readSent(ctx context.Context, p v1alpha1.Part) ([]byte, error) {
+	switch {
+	case p.Text != nil:
+		return []byte(*p.Text), nil
+	case p.Data != nil:
+		return p.Data.Raw, nil
+	case p.ValueFrom == nil:
+		return p.Raw, nil
+	case p.ValueFrom.SecretKeyRef != nil:
+		return nil, fmt.Errorf("it is in the Secret %s, and this page never reads Secrets", p.ValueFrom.SecretKeyRef.Name)
+	}
+	ref, cm := p.ValueFrom.ConfigMapKeyRef, &corev1.ConfigMap{}
+	if err := v.client.Get(ctx, client.ObjectKey{Namespace: v.Namespace, Name: ref.Name}, cm); err != nil {
+		return nil, err
+	}
+	if _, isText := cm.Data[ref.Key]; !isText && cm.BinaryData[ref.Key] == nil {
+		return nil, fmt.Errorf("ConfigMap %s has no key %s", ref.Name, ref.Key)
+	}
+	return append(cm.BinaryData[ref.Key], cm.Data[ref.Key]...), nil
+}
+
+func findResults(d *v1alpha1.Delegation, source string) v1alpha1.Results {
+	if source == finalResults {
+		return d.Status.Results
+	}
+	for _, q := range d.Status.Questions {
+		if strconv.Itoa(int(q.Number)) == source {
+			return q.Results
+		}
+	}
+	return v1alpha1.Results{}
+}
+
+// listResults returns what the agent sent with a question or at the end. The last entries say what is left out.
+func (v *visit) listResults(ctx context.Context, d *v1alpha1.Delegation, source string) (files []file) {
+	stored, reader := findResults(d, source), results.NewReader(v.client, v.Namespace)
+	entries, err := reader.List(ctx, stored)
+	if err != nil {
+		entries = stored.Artifacts
+	} else if len(entries) > pageSize {
+		err = fmt.Errorf("there are %d in all; use kubectl delegation artifacts", len(entries))
+	} else if stored.OmittedArtifacts != nil {
+		err = errors.New(stored.OmittedArtifacts.Message)
+	}
+	for _, e := range entries[:min(len(entries), pageSize)] {
+		f := file{Name: e.Name, Size: e.Size, URL: e.URL, mediaType: e.MediaType}
+		if e.URL == "" {
+			f.Link = v.Link("file", d.Name, source, url.PathEscape(e.Name))
+			v.load(&f, func() ([]byte, error) { return reader.Read(ctx, e) })
+			f.IsMessage = e.ArtifactID == "" && (e.Name == "message.txt" || e.Name == "reply.txt") && f.Text() != ""
+		}
+		files = append(files, f)
+	}
+	if err != nil {
+		files = append(files, file{Name: "More files", Problem: err.Error()})
+	}
+	return files
+}
+
+// load reads a file's content if the page has room for it.
+func (v *visit) load(f *file, read func() ([]byte, error)) {
+	if f.Size > maxFileBytes || v.previewBytes+f.Size > maxPageBytes {
+		f.IsMessage = false
+		return
+	}
+	switch content, err := read(); {
+	case apierrors.IsForbidden(err):
+		f.Link, f.Problem = "", "you may not get configmaps here; ask for the role view"
+	case err != nil:
+		f.Link, f.Problem = "", err.Error()
+	default:
+		f.content, f.Size = content, int64(len(content))
+		v.previewBytes += f.Size
+	}
+}
+
+// sendFile sends a download. It never uses the agent's media type, so that no browser runs HTML or SVG.
+func (v *visit) sendFile(ctx context.Context) error {
+	d, err := v.getDelegation(ctx, v.Request.PathValue("name"))
+	if err != nil {
+		return err
+	}
+	name, content, err := v.readFile(ctx, d, v.Request.PathValue("source"), v.Request.PathValue("file"))
+	if err != nil {
+		return err
+	}
+	h := v.w.Header()
+	h.Set("Content-Type", cmp.Or(file{content: content}.ImageType(), "application/octet-stream"))
+	h.Set("Content-Disposition", mime.FormatMediaType("attachment", map[string]string{"filename": name}))
+	h.Set("Content-Security-Policy", "default-src 'none'; sandbox")
+	_, _ = v.w.Write(content)
+	return nil
+}
+
+func (v *visit) readFile(ctx context.Context, d *v1alpha1.Delegation, source, id string) (string, []byte, error) {
+	for i, p := range d.Spec.Message.Parts {
+		if source == sentParts && id == strconv.Itoa(i) {
+			content, err := v.readSent(ctx, p)
+			return nameSent(p), content, err
+		}
+	}
+	reader := results.NewReader(v.client, v.Namespace)
+	entries, err := reader.List(ctx, findResults(d, source))
+	for _, e := range entries {
+		if e.Name == id {
+			content, err := reader.Read(ctx, e)
+			return e.Name, content, err
+		}
+	}
+	return "", nil, cmp.Or[error](err, apierrors.NewNotFound(corev1.Resource("file"), id))
+}
+
+func (f file) hasFormat(mediaType, extension string) bool {
+	return strings.HasPrefix(f.mediaType, mediaType) || path.Ext(f.Name) == extension
+}
+
+// ImageType returns the media type of an image that is safe to show, judged by its content. Otherwise it is empty.
+func (f file) ImageType() string {
+	config, format, err := image.DecodeConfig(bytes.NewReader(f.content))
+	if err != nil || int64(config.Width)*int64(config.Height) > maxPixels {
+		return ""
+	}
+	return "image/" + format
+}
+
+// Text returns the content if it is text. Short JSON is indented; long JSON could grow quadratically.
+func (f file) Text() string {
+	var indented bytes.Buffer
+	if f.hasFormat("application/json", ".json") && f.Size < 1<<10 && json.Indent(&indented, f.content, "", "  ") == nil {
+		return indented.String()
+	}
+	if !utf8.Valid(f.content) || bytes.IndexByte(f.content, 0) >= 0 {
+		return ""
+	}
+	return string(f.content)
+}
+
+// Table returns the rows of a CSV file, with the header first; nil for any other file.
+func (f file) Table() [][]string {
+	if !f.hasFormat("text/csv", ".csv") {
+		return nil
+	}
+	rows, err := csv.NewReader(bytes.NewReader(f.content)).ReadAll()
+	if err != nil || len(rows) == 0 || len(rows[0]) > pageSize {
+		return nil
+	}
+	return rows
+}
+
+// Host returns the host of the file's URL if the page may link to it.
+func (f file) Host() string { return findHTTPSHost(f.URL) }
+
+func findHTTPSHost(link string) string {
+	if u, err := url.Parse(link); err == nil && u.Scheme == "https" && u.User == nil {
+		return strings.Trim(strconv.QuoteToASCII(u.Host), `"`) // look-alike letters become visible
+	}
+	return ""
+}
+
+// Markdown returns a Markdown file as safe HTML; empty for any other file. The renderer and the sanitizer each remove
+// everything active, so that a bug in one isn't enough.
+func (f file) Markdown() template.HTML {
+	if !f.hasFormat("text/markdown", ".md") || !isCheapToRender(f.content) {
+		return ""
+	}
+	var html bytes.Buffer
+	err := goldmark.New(
+		goldmark.WithExtensions(extension.NewTable(extension.WithTableCellAlignMethod(extension.TableCellAlignAttribute))),
+		goldmark.WithRendererOptions(renderer.WithNodeRenderers(util.Prioritized(&safeRenderer{}, 0))),
+	).Convert(f.content, &html)
+	if err != nil {
+		return ""
+	}
+	return template.HTML(sanitizer().SanitizeBytes(html.Bytes()))
+}
+
+// isCheapToRender refuses Markdown that takes quadratic time or memory: long lines, paragraphs with very many
+// delimiters, and wide tables, whose short rows are padded. The page shows it as text.
+func isCheapToRender(source []byte) bool {
+	var cells, columns, delimiters int
+	for line := range bytes.Lines(source) {
+		if len(bytes.Trim(line, " \t\r\n")) == 0 {
+			columns, delimiters = 0, 0
+		}
+		columns = max(columns, bytes.Count(line, []byte("|")))
+		cells += columns
+		for _, delimiter := range []byte("*_[<>`") {
+			delimiters += bytes.Count(line, []byte{delimiter})
+		}
+		if len(line) > 4<<10 || cells > len(source) || delimiters > 2000 {
+			return false
+		}
+	}
+	return true
+}
+
+var sanitizer = sync.OnceValue(func() *bluemonday.Policy {
+	p := bluemonday.NewPolicy()
+	p.AllowElements("p", "br", "hr", "em", "strong", "code", "pre", "blockquote", "ul", "ol", "li",
+		"h3", "h4", "h5", "h6", "table", "thead", "tbody", "tr", "th", "td")
+	p.AllowAttrs("align").Matching(bluemonday.CellAlign).OnElements("th", "td")
+	p.AllowAttrs("start").Matching(bluemonday.Integer).OnElements("ol")
+	p.AllowAttrs("href").OnElements("a")
+	return p.AllowURLSchemes("https").RequireNoReferrerOnLinks(true).AddTargetBlankToFullyQualifiedLinks(true)
+})
+
+// safeRenderer puts headings below the page's own, turns images into links, writes each link's host behind it, and
+// shows HTML as text.
+type safeRenderer struct {
+	// linkBytes is limited, because a short reference can repeat a long address.
+	linkBytes int
+	// closings is a stack with the end of each open element.
+	closings []string
+}
+
+// RegisterFuncs implements renderer.NodeRenderer.
+func (s *safeRenderer) RegisterFuncs(r renderer.NodeRendererFuncRegisterer) {
+	for _, kind := range []ast.NodeKind{
+		ast.KindHeading, ast.KindLink, ast.KindImage, ast.KindAutoLink, ast.KindRawHTML, ast.KindHTMLBlock,
+	} {
+		r.Register(kind, func(w util.BufWriter, source []byte, n ast.Node, isEntering bool) (ast.WalkStatus, error) {
+			var html, closing string
+			if last := len(s.closings) - 1; isEntering {
+				html, closing = s.render(source, n)
+				s.closings = append(s.closings, closing)
+			} else {
+				html, s.closings = s.closings[last], s.closings[:last]
+			}
+			_, err := w.WriteString(html)
+			return ast.WalkContinue, err
+		})
+	}
+}
+
+func (s *safeRenderer) render(source []byte, node ast.Node) (opening, closing string) {
+	escape := func(text []byte) string { return template.HTMLEscapeString(string(text)) }
+	var link, label []byte
+	switch n := node.(type) {
+	case *ast.Heading:
+		return fmt.Sprintf("<h%d>", min(n.Level+2, 6)), fmt.Sprintf("</h%d>", min(n.Level+2, 6))
+	case *ast.RawHTML:
+		return escape(n.Segments.Value(source)), ""
+	case *ast.HTMLBlock:
+		if n.HasClosure() {
+			closing = escape(n.ClosureLine.Value(source))
+		}
+		return "<pre>" + escape(n.Lines().Value(source)), closing + "</pre>"
+	case *ast.Link:
+		link = n.Destination
+	case *ast.Image:
+		link = n.Destination
+	case *ast.AutoLink:
+		link, label = n.URL(source), n.Label(source)
+	}
+	if s.linkBytes += len(link); s.linkBytes > 4*len(source) {
+		link = nil
+	}
+	if host := findHTTPSHost(string(link)); host != "" {
+		return `<a href="` + escape(link) + `">` + escape(label), "</a> (" + escape([]byte(host)) + ")"
+	}
+	return escape(label), ""
+}
+
+// span is a piece of text. It is marked if both the question and a row of evidence have it.
+type span struct {
+	Text     string
+	IsMarked bool
+}
+
+// evidence is a row of a table that was sent to the agent, and that the question refers to.
+type evidence struct {
+	File   string
+	Row    int
+	Header []string
+	Cells  []span
+	// link identifies the file; names can repeat.
+	link string
+}
+
+// token matches words, ids, dates and amounts of at least five characters.
+var token = regexp.MustCompile(`[-\w][-\w./]{3,}\w`)
+
+// findEvidence looks up the question's ids and amounts: tokens with a digit that are a cell in exactly one row.
+func findEvidence(question string, sent []file) (words []span, found []evidence) {
+	const maxTokens, maxRows = 200, 3
+	positions, isMarked := token.FindAllStringIndex(question, maxTokens), map[string]bool{}
+	for _, f := range sent {
+		table := f.Table()
+		for _, at := range positions {
+			word := question[at[0]:at[1]]
+			if !strings.ContainsAny(word, "0123456789") {
+				continue
+			}
+			hasWord := func(row []string) bool { return slices.Contains(row, word) }
+			row := slices.IndexFunc(table, hasWord)
+			if row < 1 || slices.ContainsFunc(table[row+1:], hasWord) {
+				continue
+			}
+			i := slices.IndexFunc(found, func(e evidence) bool { return e.link == f.Link && e.Row == row+1 })
+			if i < 0 {
+				if len(found) == maxRows {
+					continue
+				}
+				i, found = len(found), append(found, evidence{File: f.Name, Row: row + 1, Header: table[0], link: f.Link})
+				for _, cell := range table[row] {
+					found[i].Cells = append(found[i].Cells, span{Text: cell})
+				}
+			}
+			isMarked[word], found[i].Cells[slices.Index(table[row], word)].IsMarked = true, true
+		}
+	}
+	end := 0
+	for _, at := range positions {
+		if word := question[at[0]:at[1]]; isMarked[word] {
+			words, end = append(words, span{Text: question[end:at[0]]}, span{word, true}), at[1]
+		}
+	}
+	return append(words, span{Text: question[end:]}), found
+}

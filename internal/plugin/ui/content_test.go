@@ -1,0 +1,50 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package ui
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestMarkdownKeepsOnlyTextAndHTTPSLinks(t *testing.T) {
+	for source, want := range map[string]string{
+		"# Title":                            "<h3>Title</h3>",
+		"a <img onerror=x>":                  "<p>a &lt;img onerror=x&gt;</p>",
+		"<script>\nx\n</script>":             "<pre>&lt;script&gt;\nx\n&lt;/script&gt;</pre>",
+		"[a](&#106;avascript:x) [b](/inbox)": "<p>a b</p>",
+		"[a](https://bank.test@evil.test)":   "<p>a</p>",
+		"![a](https://evil.test/a.png)":      `<p><a href="https://evil.test/a.png" rel="noreferrer noopener" target="_blank">a</a> (evil.test)</p>`,
+	} {
+		if got := strings.TrimSpace(string(file{Name: "a.md", content: []byte(source)}.Markdown())); got != want {
+			t.Errorf("%q: got %s, want %s", source, got, want)
+		}
+	}
+}
+
+func TestMarkdownDoesNotGrowQuadratically(t *testing.T) {
+	for name, source := range map[string]string{
+		"padded table":       strings.Repeat("|a", 1000) + "\n" + strings.Repeat("|-", 1000) + strings.Repeat("\nx", 1000),
+		"repeated reference": "[a]: https://a.test/" + strings.Repeat("a", 4000) + strings.Repeat("\n\n[a]", 1000),
+	} {
+		if html := (file{Name: "a.md", content: []byte(source)}).Markdown(); len(html) > 10*len(source) {
+			t.Errorf("%s: %d bytes became %d", name, len(source), len(html))
+		}
+	}
+}
+
+func TestEvidenceMarksOnlyCellsOfExactlyOneRow(t *testing.T) {
+	table := file{Name: "a.csv", content: []byte("id,date,kind,amount\nL-001,2026-09-01,rent,5\nL-002,2026-09-01,accrual,-48.00\n")}
+	words, rows := findEvidence("The accrual L-002 of 2026-09-01 is -48.00. Not L-0010.", []file{table})
+	var got string
+	for _, word := range words {
+		if word.IsMarked {
+			word.Text = "[" + word.Text + "]"
+		}
+		got += word.Text
+	}
+	if got != "The accrual [L-002] of 2026-09-01 is [-48.00]. Not L-0010." || len(rows) != 1 || rows[0].Row != 3 {
+		t.Errorf("%s %+v", got, rows)
+	}
+}

@@ -1,0 +1,347 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package ui
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"net/http"
+	"net/url"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/plugin/compose"
+	"github.com/delegation-dev/delegation-operator/internal/plugin/reply"
+	"github.com/delegation-dev/delegation-operator/internal/plugin/state"
+)
+
+// recentReplies is the length of the inbox's list of answered questions.
+const recentReplies = 5
+
+// inbox is the page "Waiting for you": three lists, and one item beside them.
+type inbox struct {
+	Queues []queue
+	Item   *item
+}
+
+type queue struct {
+	Name    string
+	Count   int
+	Entries []queueEntry
+}
+
+type queueEntry struct {
+	*v1alpha1.Delegation
+	Since metav1.Time
+	Text  string
+}
+
+// item is an open question, an unknown outcome, or what came of either.
+type item struct {
+	*v1alpha1.Delegation
+	Since         metav1.Time
+	Sent, Results []file
+	// Refusal is why the API server wouldn't accept this user's reply or decision.
+	Refusal       string
+	NeedsDecision bool
+
+	// Question is nil unless it is open.
+	Question *reply.Question
+	Words    []span
+	Evidence []evidence
+	Files    []file
+	Choices  []string
+	// Reply is the latest reply that the agent has or may get. FailedReply is a later one that it never got.
+	Reply, FailedReply *v1alpha1.Delegation
+}
+
+func (v *visit) showInbox(ctx context.Context) (err error) {
+	all := v.index.list()
+	page := inbox{Queues: fillQueues(all)}
+	// The script names the item that it shows, so that an update doesn't move on to the next one.
+	name := cmp.Or(v.Request.PathValue("name"), v.Request.Form.Get("item"))
+	if open := slices.Concat(page.Queues[0].Entries, page.Queues[1].Entries); name == "" && len(open) > 0 {
+		name = open[0].Name
+	}
+	if name != "" {
+		if page.Item, err = v.readItem(ctx, name, all); err != nil {
+			return err
+		}
+	}
+	return v.render("inbox", "Waiting for you", page)
+}
+
+// fillQueues puts the longest wait first, so that a new question doesn't move the others.
+func fillQueues(all []*v1alpha1.Delegation) []queue {
+	var questions, unknown, answered []queueEntry
+	isListed, byName := map[string]bool{}, mapByName(all)
+	for _, d := range groupByStage(all)[waiting] {
+		isListed[d.Name] = true
+		if needsDecision(d) {
+			unknown = append(unknown, queueEntry{d, findWaitStart(d), "“" + findTitle(d) + "” may have arrived, or not."})
+		} else {
+			questions = append(questions, queueEntry{d, findWaitStart(d), d.Status.Question})
+		}
+	}
+	for _, d := range all {
+		to := d.Spec.Continues
+		if to == nil || isListed[to.Name] || isListed[d.Name] || state.HasEndedUnaccepted(d) {
+			continue
+		}
+		if asker := byName[to.Name]; asker != nil {
+			isListed[to.Name] = true
+			text := cmp.Or(d.Spec.Author, "Somebody") + " replied “" + findTitle(d) + "”."
+			if answered = append(answered, queueEntry{asker, d.CreationTimestamp, text}); len(answered) == recentReplies {
+				break
+			}
+		}
+	}
+	oldestFirst := func(name string, list []queueEntry) queue {
+		slices.Reverse(list)
+		slices.SortStableFunc(list, func(a, b queueEntry) int { return a.Since.Compare(b.Since.Time) })
+		return queue{name, len(list), list[:min(len(list), pageSize)]}
+	}
+	return []queue{
+		oldestFirst("Questions", questions), oldestFirst("Outcome unknown", unknown), {"Answered", len(answered), answered},
+	}
+}
+
+func needsDecision(d *v1alpha1.Delegation) bool {
+	code, _ := state.ExitCode(d)
+	return code == state.Unknown && !state.IsAbandoned(d)
+}
+
+func findWaitStart(d *v1alpha1.Delegation) metav1.Time {
+	if questions := d.Status.Questions; len(questions) > 0 {
+		return questions[len(questions)-1].Time
+	}
+	return *cmp.Or(d.Status.LastAttemptTime, &d.CreationTimestamp)
+}
+
+func (v *visit) readItem(ctx context.Context, name string, all []*v1alpha1.Delegation) (*item, error) {
+	d, err := v.getDelegation(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	it := &item{Delegation: d, NeedsDecision: needsDecision(d)}
+	if it.NeedsDecision {
+		it.Refusal = describeRefusal(v.resolve(ctx, d, "abandon", "", client.DryRunAll))
+	} else {
+		q, err := reply.Read(ctx, v.client, v.Namespace, name)
+		if err != nil {
+			return nil, err
+		}
+		it.Delegation = q.Delegation
+		it.findReplies(all, q)
+		if q.Check(0, "") == nil {
+			it.Question = q
+		}
+	}
+	it.Since, it.Sent = findWaitStart(it.Delegation), v.listSent(ctx, it.Delegation)
+	q := it.Question
+	if q == nil {
+		it.Results = v.listResults(ctx, it.Delegation, finalResults)
+		return it, nil
+	}
+	it.Words, it.Evidence = findEvidence(q.Text, it.Sent)
+	it.Choices, it.Refusal = findChoices(q), describeRefusal(v.tryReply(ctx, *q))
+	it.Files = slices.DeleteFunc(v.listResults(ctx, it.Delegation, strconv.Itoa(int(q.Number))), func(f file) bool {
+		return slices.ContainsFunc(q.Parts, func(p reply.Part) bool { return p.IsInQuestion && p.Name == f.Name })
+	})
+	for _, earlier := range it.Spec.Refines {
+		if d, err := v.getDelegation(ctx, earlier.Name); err == nil {
+			it.Results = append(it.Results, v.listResults(ctx, d, finalResults)...)
+		}
+	}
+	return it, nil
+}
+
+// Deadline returns when the operator cancels the task; nil if it doesn't.
+func (it *item) Deadline() *time.Time {
+	if it.Status.StartTime == nil || it.Spec.ActiveDeadlineSeconds == nil {
+		return nil
+	}
+	return new(it.Status.StartTime.Add(time.Duration(*it.Spec.ActiveDeadlineSeconds) * time.Second))
+}
+
+func (it *item) findReplies(all []*v1alpha1.Delegation, q *reply.Question) {
+	if q.IsAsked {
+		it.Reply = q.Reply // the index may not have it yet
+	}
+	for _, d := range all {
+		switch {
+		case it.Reply != nil:
+			return
+		case d.Spec.Continues == nil || d.Spec.Continues.Name != it.Name:
+		case state.HasEndedUnaccepted(d):
+			it.FailedReply = cmp.Or(it.FailedReply, d)
+		default:
+			it.Reply = d
+		}
+	}
+}
+
+var (
+	quotedWord = regexp.MustCompile(`"([\pL\pN][\pL\pN -]{0,29})"`)
+	offer      = regexp.MustCompile(`(?i)\b(?:answer|reply)(?: with)? ` + quotedWord.String() +
+		`(?:(?:,|,? or) ` + quotedWord.String() + `){1,5}`)
+)
+
+// findChoices returns the replies that get a button: the decisions, or the words in `Answer "yes" or "no"`.
+func findChoices(q *reply.Question) (choices []string) {
+	if q.IsApproval {
+		return []string{string(reply.Approve), string(reply.Reject)}
+	}
+	if len(q.Fields) == 0 {
+		for _, match := range quotedWord.FindAllStringSubmatch(offer.FindString(q.Text), -1) {
+			choices = append(choices, match[1])
+		}
+	}
+	return choices
+}
+
+// tryReply creates a reply as a dry run, which asks RBAC and the admission policies.
+func (v *visit) tryReply(ctx context.Context, q reply.Question) error {
+	q.Form = reply.Form{}
+	return v.createReply(ctx, &q, reply.Answer{Text: "dry run"}, client.DryRunAll)
+}
+
+func describeRefusal(err error) string {
+	if !apierrors.IsForbidden(err) {
+		return ""
+	}
+	if _, message, isPolicy := strings.Cut(err.Error(), " denied request: "); isPolicy {
+		return message
+	}
+	return err.Error() + ". Ask an administrator: replies need the role delegation-operator-approver, decisions edit."
+}
+
+// submitInbox takes a reply or a decision. If that is refused, it shows the current state with the reason.
+func (v *visit) submitInbox(ctx context.Context) error {
+	name, form := v.Request.PathValue("name"), v.Request.PostForm
+	submit := v.submitReply
+	if form.Has("resourceVersion") {
+		submit = v.submitDecision
+	}
+	if err := submit(ctx, name, form); err != nil {
+		v.refuse(err)
+		return v.showInbox(ctx)
+	}
+	v.redirect(v.Link("inbox", name))
+	return nil
+}
+
+// refuse makes the next page show why a form failed.
+func (v *visit) refuse(err error) {
+	v.status, v.Problem = http.StatusConflict, "Nothing was sent: "+err.Error()
+	var broken *url.Error
+	if errors.As(err, &broken) || apierrors.IsTimeout(err) || apierrors.IsInternalError(err) {
+		v.Problem = "The cluster didn't confirm your input. Check below whether it arrived: " + err.Error()
+	}
+}
+
+func (v *visit) submitReply(ctx context.Context, name string, form url.Values) error {
+	q, err := reply.Read(ctx, v.client, v.Namespace, name)
+	if err != nil {
+		return err
+	}
+	if err := q.Check(0, ""); err != nil {
+		return err
+	}
+	if form.Get("question") != strconv.Itoa(int(q.Number)) || form.Get("digest") != q.Digest {
+		v.Request.PostForm = url.Values{"text": form["text"]} // no choice carries over to another question
+		return reply.ErrChanged
+	}
+	if len(q.Warnings) > 0 && !form.Has("confirm") {
+		return errors.New("the question is incomplete; confirm that you want to reply anyway")
+	}
+	answer, err := parseAnswer(q, form)
+	if err != nil {
+		return err
+	}
+	return v.createReply(ctx, q, answer)
+}
+
+func parseAnswer(q *reply.Question, form url.Values) (a reply.Answer, err error) {
+	a.Text, a.Values = readText(form), map[string][]string{}
+	switch choice := form.Get("choice"); {
+	case q.IsApproval:
+		a.Decision = reply.Decision(choice)
+	case choice != "":
+		a.Text = choice
+	case form.Get("secret") != "":
+		a.Message, err = compose.Message{Secrets: []string{form.Get("secret") + "/" + form.Get("key")}}.Template(nil)
+	}
+	// The form names fields and choices by position, because the page shows the agent's texts cleaned.
+	for i, field := range q.Fields {
+		for _, value := range form["field"+strconv.Itoa(i)] {
+			values := []string{value}
+			if at, err := strconv.Atoi(value); err == nil && at >= 0 && at < len(field.Choices) {
+				values = field.Choices[at : at+1]
+			} else if field.IsMultiple {
+				values = strings.Split(value, "\r\n")
+			}
+			a.Values[field.Name] = append(a.Values[field.Name], values...)
+		}
+	}
+	return a, err
+}
+
+func readText(form url.Values) string {
+	return strings.TrimSpace(strings.ReplaceAll(form.Get("text"), "\r\n", "\n"))
+}
+
+// HasPosted reports whether a refused form had this value.
+func (v *visit) HasPosted(name, value string) bool {
+	return slices.Contains(v.Request.PostForm[name], value)
+}
+
+func (v *visit) createReply(ctx context.Context, q *reply.Question, a reply.Answer, o ...client.CreateOption) error {
+	author, err := reply.FindAuthor(ctx, v.client)
+	if err != nil {
+		return err
+	}
+	d, err := q.Build(a, author)
+	if err != nil {
+		return err
+	}
+	return q.Create(ctx, v.client, d, o...)
+}
+
+func (v *visit) submitDecision(ctx context.Context, name string, form url.Values) error {
+	d, err := v.getDelegation(ctx, name)
+	if err != nil {
+		return err
+	}
+	if d.ResourceVersion != form.Get("resourceVersion") || !needsDecision(d) {
+		return errors.New("the Delegation has changed since you opened it; read it again")
+	}
+	action, task := form.Get("action"), strings.TrimSpace(form.Get("task"))
+	if action != "adopt" {
+		task = ""
+	} else if task == "" {
+		return errors.New("the task id is missing; ask the agent's owner for it")
+	}
+	return v.resolve(ctx, d, action, task)
+}
+
+// resolve writes spec.resolution, unless the Delegation has changed since it was read.
+func (v *visit) resolve(
+	ctx context.Context, d *v1alpha1.Delegation, action, task string, options ...client.PatchOption,
+) (err error) {
+	resolved := d.DeepCopy()
+	if resolved.Spec.Resolution, err = compose.Resolution(action, task, state.LatestAttempt(d)); err != nil {
+		return err
+	}
+	return v.client.Patch(ctx, resolved, client.MergeFromWithOptions(d, client.MergeFromWithOptimisticLock{}), options...)
+}

@@ -1,0 +1,113 @@
+// Keeps the page up to date. Everything else works without this script.
+
+const connection = document.getElementById('connection');
+const changed = document.getElementById('changed');
+
+// A section marked data-hold has a form and the text that the form is about. Once somebody uses the form, both stay.
+const heldSections = '[data-touched], [data-hold]:has(form :focus)';
+const isHeld = (node) => node.matches?.(heldSections);
+
+// morph changes only what differs, so that focus, scroll positions and open files stay.
+function morph(old, fresh) {
+  if (isHeld(old)) {
+    if (old.dataset.hold !== fresh.dataset.hold) changed.hidden = false;
+    return;
+  }
+  if (old.isEqualNode(fresh)) return;
+  if (old.nodeType !== Node.ELEMENT_NODE) {
+    old.nodeValue = fresh.nodeValue;
+    return;
+  }
+  for (const name of new Set([...old.getAttributeNames(), ...fresh.getAttributeNames()])) {
+    const value = fresh.getAttribute(name);
+    if (name === 'open' || value === old.getAttribute(name)) continue;
+    if (value === null) old.removeAttribute(name);
+    else old.setAttribute(name, value);
+  }
+  const key = (node) => node.id || node.nodeName;
+  const unmatched = Map.groupBy([...old.childNodes].reverse(), key);
+  const pairs = [...fresh.childNodes].map((node) => [unmatched.get(key(node))?.pop(), node]);
+  for (const node of [...unmatched.values()].flat()) {
+    if (!isHeld(node) && !node.contains(document.activeElement)) node.remove();
+  }
+  let previous = null;
+  for (const [match, node] of pairs) {
+    if (match) morph(match, node);
+    const child = match ?? node;
+    const next = previous ? previous.nextSibling : old.firstChild;
+    // Moving a node would take the focus from it.
+    if (child !== next && !child.contains(document.activeElement)) old.insertBefore(child, next);
+    previous = child;
+  }
+}
+
+const timeFormat = new Intl.DateTimeFormat(undefined, { month: 'short', day: 'numeric', hour: 'numeric', minute: 'numeric' });
+
+function localizeTimes(page) {
+  for (const time of page.querySelectorAll('time')) time.textContent = timeFormat.format(new Date(time.dateTime));
+}
+
+let updatedAt = new Date();
+
+function showConnection(isLive) {
+  if (isLive) updatedAt = new Date();
+  const text = isLive ? 'Live' : `Offline. Last update: ${timeFormat.format(updatedAt)}`;
+  if (connection.textContent !== text) connection.textContent = text;
+  document.body.classList.toggle('offline', !isLive);
+}
+
+let isLoading = false;
+let isOutdated = false;
+
+async function refresh() {
+  isOutdated = true;
+  if (isLoading) return;
+  isLoading = true;
+  while (isOutdated) {
+    isOutdated = false;
+    try {
+      // data-url names the item on display, so that the inbox doesn't move on to the next question.
+      const url = document.querySelector('[data-url]')?.dataset.url ?? location.href;
+      const response = await fetch(url);
+      if (response.status === 404) {
+        changed.hidden = false;
+        break;
+      }
+      if (!response.ok) throw new Error(response.statusText);
+      const page = new DOMParser().parseFromString(await response.text(), 'text/html');
+      localizeTimes(page);
+      document.title = page.title;
+      for (const part of document.querySelectorAll('[data-live]')) morph(part, page.getElementById(part.id));
+      showConnection(true);
+    } catch {
+      showConnection(false);
+    }
+  }
+  isLoading = false;
+}
+
+let stream;
+let retry;
+
+// A hidden tab has no stream: over HTTP/1.1 a browser allows six connections per host.
+function listen() {
+  stream?.close();
+  clearTimeout(retry);
+  if (document.hidden || !document.body.dataset.events) return;
+  stream = new EventSource(document.body.dataset.events);
+  stream.onmessage = refresh;
+  stream.addEventListener('renew', listen);
+  stream.onerror = () => {
+    stream.close();
+    showConnection(false);
+    retry = setTimeout(listen, 3000);
+  };
+}
+
+document.addEventListener('visibilitychange', listen);
+document.addEventListener('input', (event) => event.target.closest('[data-hold]')?.setAttribute('data-touched', ''));
+document.addEventListener('keydown', (event) => {
+  if (event.key === 'Enter' && (event.ctrlKey || event.metaKey)) event.target.form?.requestSubmit();
+});
+localizeTimes(document);
+listen();
