@@ -1,4 +1,4 @@
-# Build one program's image with --target manager, --target dedup-proxy or --target finance-agent.
+# Build one program's image with --target manager, --target ui, --target dedup-proxy or --target finance-agent.
 FROM golang:1.26 AS builder
 ARG TARGETOS
 ARG TARGETARCH
@@ -21,6 +21,11 @@ FROM gcr.io/distroless/static:nonroot AS finance-agent
 COPY --from=builder /out/finance-agent /finance-agent
 USER 65532:65532
 ENTRYPOINT ["/finance-agent"]
+
+FROM gcr.io/distroless/static:nonroot AS ui
+COPY --from=builder /out/kubectl-delegation /kubectl-delegation
+USER 65532:65532
+ENTRYPOINT ["/kubectl-delegation", "ui"]
 
 # /var/lib/dedup-proxy is for a volume that the user may write, such as one for SQLite.
 FROM gcr.io/distroless/static:nonroot AS dedup-proxy

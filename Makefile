@@ -13,7 +13,7 @@ CONTROLLER_GEN_VERSION := v0.23.0
 # IMG is the manager's image in dist/install.yaml.
 IMG ?= controller:latest
 # TEST_PACKAGES are what make test runs, and TEST_FLAGS are added to go test. CI runs all packages.
-TEST_PACKAGES ?= $(if $(filter true,$(CI)),./...,$$(go list ./... | grep -vE '/test/(bench|gitops|install|interop|plugin|proxy|security)'))
+TEST_PACKAGES ?= $(if $(filter true,$(CI)),./...,$$(go list ./... | grep -vE '/test/(bench|browser|gitops|install|interop|plugin|proxy|security)'))
 TEST_FLAGS ?=
 # FUZZTIME is how long make fuzz gives each target.
 FUZZTIME ?= 60s
@@ -28,6 +28,7 @@ KUSTOMIZE := $(TOOLS)/kustomize
 AUDIT_TOOLS := $(TOOLS)/govulncheck $(TOOLS)/cyclonedx-gomod $(TOOLS)/indexdb
 KUBECTL ?= $(if $(wildcard bin/k8s/kubectl),bin/k8s/kubectl,kubectl)
 
+BROWSER_MODULES := test/browser/node_modules/.package-lock.json
 CHART := charts/delegation-operator
 GENERATED := api/v1alpha1/zz_generated.deepcopy.go config/crd/bases config/rbac/role.yaml $(CHART)/files docs/api-reference.md
 
@@ -83,13 +84,17 @@ verify: generate manifests docs-api ## Check that generated files, go.mod and fo
 	@echo "generated files, go.mod and formatting are up to date"
 
 .PHONY: test
-test: control-plane build $(if $(filter true,$(CI)),interop-deps) ## Run the unit, API and end-to-end tests, and a tenth of the fault plans.
+test: control-plane build $(if $(filter true,$(CI)),interop-deps $(BROWSER_MODULES)) ## Run the unit, API and end-to-end tests, and a tenth of the fault plans.
 	@hack/missing-tools.sh
 	go test -vet=off -count=1 -timeout=15m $(TEST_FLAGS) $(TEST_PACKAGES)
 
 .PHONY: test-all
-test-all: interop-deps ## Run all tests, as CI does: also installation, GitOps, security, the plugin, the proxy and other SDKs.
+test-all: interop-deps $(if $(shell command -v npm),$(BROWSER_MODULES)) ## Run all tests, as CI does: also installation, GitOps, security, the plugin, the proxy and other SDKs.
 	@$(MAKE) --no-print-directory test TEST_PACKAGES=./...
+
+.PHONY: test-browser
+test-browser: control-plane build $(BROWSER_MODULES) ## Run all checks of the web page in Chromium, and write the screenshots of the docs.
+	CI=true go -C test/browser test -vet=off -count=1 -timeout=20m -v -full $(TEST_FLAGS)
 
 .PHONY: test-simulation
 test-simulation: ## Play 100,000 schedules of faults against the decision; make test plays 5,000.
@@ -166,8 +171,8 @@ interop-deps: $(if $(shell command -v npm),$(INTEROP_MODULES),interop-without-np
 	go build -o $(BIN)/interop-goagent ./test/interop/goagent
 
 # npm writes this file last, as its own record of what it installed.
-$(INTEROP_MODULES): $(INTEROP_JS)/package.json $(INTEROP_JS)/package-lock.json $(INTEROP_JS)/.npmrc
-	npm ci --prefix $(INTEROP_JS)
+%/node_modules/.package-lock.json: %/package.json %/package-lock.json %/.npmrc
+	npm ci --prefix $*
 	@touch $@
 
 .PHONY: interop-without-npm
@@ -223,6 +228,10 @@ install: manifests $(KUSTOMIZE) ## Install the CRDs into the cluster of the curr
 demo: control-plane ## Play the worked example against the local control plane.
 	go build -o $(BIN)/ ./cmd/manager ./cmd/finance-agent ./cmd/kubectl-delegation
 	@go run ./hack/demo up
+
+.PHONY: demo-ui
+demo-ui: ## Print a new address of the demo's web page.
+	@go run ./hack/demo ui
 
 .PHONY: demo-down
 demo-down: ## Stop what the demo started.

@@ -45,6 +45,23 @@ egress:
   # The same, for where agents may not be.
   deny: []
 
+ui:
+  # Runs the web page at port 8080 of a Service, for people without kubectl. Put an OIDC proxy in front of it.
+  enabled: false
+  # The image that docker build --target ui made, with its tag or digest.
+  image: delegation-ui:latest
+  # The address at which people open the page, such as https://agents.example.com. Notifications link to it.
+  url: ""
+  # Namespaces that the page offers to the users who may read them; the value of namespaces if empty. Users can type other names.
+  namespaces: []
+  # Requests and limits of the page.
+  resources:
+    requests:
+      cpu: 10m
+      memory: 64Mi
+    limits:
+      memory: 512Mi
+
 push:
   # Takes agents' push notifications at port 8444 of a Service.
   enabled: false

@@ -18,9 +18,10 @@ import (
 	"github.com/delegation-dev/delegation-operator/hack/demo/play"
 )
 
-const usage = `Usage: demo up|down [flags]
+const usage = `Usage: demo up|ui|down [flags]
 
 up starts a control plane, the operator and an agent, and delegates work to it. All of it stays for a look.
+ui prints a new address of its web page.
 down stops it. Run it in the root of the repository, after make control-plane build.
 
 Flags:
@@ -48,7 +49,7 @@ func run(args []string) error {
 		"directory of the control plane's binaries")
 	if len(args) == 0 {
 		flags.Usage()
-		return errors.New("say up or down")
+		return errors.New("say up, ui or down")
 	}
 	if err := flags.Parse(args[1:]); err != nil {
 		if errors.Is(err, flag.ErrHelp) {
@@ -61,10 +62,12 @@ func run(args []string) error {
 	switch command := args[0]; command {
 	case "up":
 		return play.Up(ctx, o)
+	case "ui":
+		return play.RestartPage(ctx, o)
 	case "down":
 		return play.Down(ctx, o)
 	default:
 		flags.Usage()
-		return fmt.Errorf("unknown command %q: say up or down", command)
+		return fmt.Errorf("unknown command %q: say up, ui or down", command)
 	}
 }

@@ -5,7 +5,7 @@
 // Only agent probe calls an agent.
 //
 // In its subpackages, state derives exit codes, screen formats output, compose builds manifests, save writes files,
-// reply reads questions and creates replies, and probe tests an agent.
+// reply reads questions and creates replies, ui is the web page, and probe tests an agent.
 package plugin
 
 import (

@@ -10,6 +10,7 @@ import (
 	"errors"
 	"io"
 	"io/fs"
+	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -56,7 +57,12 @@ func TestDemo(t *testing.T) {
 		}
 	}
 	asInTheReadme(t, o)
-	pids := []int{pid(t, o, "manager"), pid(t, o, "finance-agent")}
+	awaitApprovalForm(t, shown.String())
+	if err := play.RestartPage(t.Context(), o); err != nil {
+		t.Fatal(err)
+	}
+	awaitApprovalForm(t, shown.String())
+	pids := []int{pid(t, o, "ui"), pid(t, o, "manager"), pid(t, o, "finance-agent")}
 	if err := play.Down(t.Context(), o); err != nil {
 		t.Fatal(err)
 	}
@@ -70,6 +76,23 @@ func TestDemo(t *testing.T) {
 			t.Errorf("%s is still there: %v", dir, err)
 		}
 	}
+}
+
+// awaitApprovalForm opens the address that the output ends with.
+func awaitApprovalForm(t *testing.T, output string) {
+	t.Helper()
+	words := strings.Fields(output)
+	address := words[len(words)-1]
+	harness.Eventually(t, harness.Patience, "the page to offer the approval", func(context.Context) (bool, string) {
+		response, err := http.Get(address)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer func() { _ = response.Body.Close() }()
+		address = response.Request.URL.String()
+		page, _ := io.ReadAll(response.Body)
+		return bytes.Contains(page, []byte("Send “approve”")), string(page)
+	})
 }
 
 // asInTheReadme runs the commands that README.md has for after the demo.

@@ -67,6 +67,16 @@ func TestBadValues(t *testing.T) {
 	}
 }
 
+func TestThePageIsOffByDefaultAndHasNoServiceAccountToken(t *testing.T) {
+	if strings.Contains(render(t), "delegation-ui") {
+		t.Error("the page is on by default")
+	}
+	out := render(t, "--set=ui.enabled=true,namespaces={books}", "--show-only=templates/ui.yaml")
+	if !strings.Contains(out, "automountServiceAccountToken: false") || strings.Contains(out, "serviceAccount") || !strings.Contains(out, "--namespaces=books") {
+		t.Error(out)
+	}
+}
+
 // A name that YAML would take for a number stays a name.
 func TestPriorityClassNameIsQuoted(t *testing.T) {
 	if out := render(t, "--set-string=priorityClassName=1000"); !strings.Contains(out, `priorityClassName: "1000"`) {

@@ -61,6 +61,7 @@ func Up(ctx context.Context, o Options) error {
 		{"A message to a finished task, m-90, is never sent", d.askTooLate},
 		{"A revision is a new task that refers to the first; all samples again, which sends nothing twice", d.revise},
 		{"What the agent counted", d.showLedger},
+		{"One more reconciliation, for you to approve", d.leaveQuestion},
 	} {
 		d.printf("\n=== %s\n", scene.title)
 		if err := scene.play(ctx); err != nil {
@@ -71,7 +72,7 @@ func Up(ctx context.Context, o Options) error {
 		}
 	}
 	d.showAround()
-	return nil
+	return d.startPage(ctx)
 }
 
 // Down stops what Up started and removes its files.

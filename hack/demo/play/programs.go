@@ -44,6 +44,7 @@ func (d *demo) startPrograms(ctx context.Context) error {
 
 func (d *demo) stopPrograms() error {
 	return errors.Join(
+		controlplane.StopProgram(d.programs(), pageName),
 		controlplane.StopProgram(d.programs(), managerName),
 		controlplane.StopProgram(d.programs(), agentName),
 	)

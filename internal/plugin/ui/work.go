@@ -261,7 +261,7 @@ func listTurns(d *v1alpha1.Delegation, ownsTask, isWaiting bool) []turn {
 		}
 		if since := cmp.Or(d.Status.CompletionTime, d.Status.StartTime); d.Status.StartTime != nil && !state.IsAsking(d) {
 			turns = append(turns,
-turn{Delegation: d, Time: *since, Source: finalResults, Preview: d.Status.StateMessage, order: last})
+				turn{Delegation: d, Time: *since, Source: finalResults, Preview: d.Status.StateMessage, order: last})
 		}
 	}
 	turns[len(turns)-1].IsWaiting = isWaiting

@@ -21,6 +21,7 @@ credentials:
 egress:
   allow: [10.1.0.0/16, "*.example.com"]
   deny: [10.0.0.0/8, "::/0"]
+ui: {enabled: true, url: "https://agents.example.com", namespaces: [books]}
 push:
   enabled: true
   url: https://push.example.com/a2a
