@@ -62,9 +62,11 @@ func task(state, text string, metadata object, files ...object) object {
 // loseResponses makes Delegations whose outcome is unknown.
 func (s scene) loseResponses(names ...string) {
 	lossy := harness.StartAgent(s.t, "--dedup=false", fmt.Sprint("--lose-responses=", len(names)))
-	s.Create(s.RemoteAgent(lossy.URL).Named("consolidation").Lookup(v1alpha1.LookupNone, time.Second).Build())
+	s.Create(s.RemoteAgent(lossy.URL).Named("consolidation").AttemptTimeout(3*time.Second).Lookup(v1alpha1.LookupNone, time.Second).Build())
 	for _, name := range names {
 		s.Create(s.reconciliation(name).Agent("consolidation").With(titled("Import the trial balance")).Build())
+	}
+	for _, name := range names {
 		s.AwaitPhase(name, v1alpha1.PhaseUnknown)
 	}
 }

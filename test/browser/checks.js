@@ -104,7 +104,7 @@ const checks = {
     await page.keyboard.type('check');
     assert.equal(await text.inputValue(), 'Let me check');
     await page.keyboard.press('Control+Enter');
-    await see(page, 'Nothing was sent');
+    await see(page, /Nothing was sent.*You wrote: Let me check/);
     await page.route('**', (route) => route.abort());
     delegate('unseen');
     await see(page, 'Offline. Last update');
@@ -206,7 +206,7 @@ const checks = {
 
   async takeScreenshots(address) {
     const page = await open(address);
-    for (const [name, path, height] of [['inbox', 'inbox/mine', 590], ['conversation', 'conversation/reconcile', 900]]) {
+    for (const [name, path, height] of [['inbox', 'inbox/mine', 600], ['conversation', 'conversation/reconcile', 900]]) {
       await page.setViewportSize({ width: 1280, height });
       await page.visit(path);
       await see(page, 'Live');
@@ -223,7 +223,6 @@ const checks = {
         for (const width of [1280, 390, 320]) {
           await page.emulateMedia({ colorScheme });
           await page.setViewportSize({ width, height: 800 });
-          await page.screenshot({ path: `/tmp/ui-shots/${path.replace(/\W/g, '_')}-${colorScheme}-${width}.png` }); // TEMP
           const found = await findViolations(page);
           if (await scrollsSideways(page)) found.push('scrolls sideways');
           incidents.push(...found.map((text) => `${path}, ${colorScheme}, ${width}px: ${text}`));

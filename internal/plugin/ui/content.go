@@ -63,6 +63,8 @@ type file struct {
 	Problem string
 	// IsMessage marks the words of a message, which are shown without a file name.
 	IsMessage bool
+	// IsMetadata marks the operator's collection of metadata, which few readers need.
+	IsMetadata bool
 
 	mediaType string
 	content   []byte
@@ -139,6 +141,7 @@ func (v *visit) listResults(ctx context.Context, d *v1alpha1.Delegation, source 
 	}
 	for _, e := range entries[:min(len(entries), pageSize)] {
 		f := file{Name: e.Name, Size: e.Size, URL: e.URL, mediaType: e.MediaType}
+		f.IsMetadata = e.ArtifactID == "" && e.Name == "metadata.json"
 		if e.URL == "" {
 			f.Link = v.Link("file", d.Name, source, url.PathEscape(e.Name))
 			v.load(&f, func() ([]byte, error) { return reader.Read(ctx, e) })
@@ -266,7 +269,8 @@ func (f file) Markdown() template.HTML {
 	if err != nil {
 		return ""
 	}
-	return template.HTML(sanitizer().SanitizeBytes(html.Bytes()))
+	// An empty header cell confuses screen readers.
+	return template.HTML(sanitizer().Sanitize(strings.ReplaceAll(html.String(), "<th></th>", "<td></td>")))
 }
 
 // isCheapToRender refuses Markdown that takes quadratic time or memory: long lines, paragraphs with very many

@@ -156,7 +156,8 @@ func (v *visit) readItem(ctx context.Context, name string, all []*v1alpha1.Deleg
 	it.Words, it.Evidence = findEvidence(q.Text, it.Sent)
 	it.Choices, it.Refusal = findChoices(q), describeRefusal(v.tryReply(ctx, *q))
 	it.Files = slices.DeleteFunc(v.listResults(ctx, it.Delegation, strconv.Itoa(int(q.Number))), func(f file) bool {
-		return slices.ContainsFunc(q.Parts, func(p reply.Part) bool { return p.IsInQuestion && p.Name == f.Name })
+		return f.IsMetadata ||
+			slices.ContainsFunc(q.Parts, func(p reply.Part) bool { return p.IsInQuestion && p.Name == f.Name })
 	})
 	for _, earlier := range it.Spec.Refines {
 		if d, err := v.getDelegation(ctx, earlier.Name); err == nil {

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/go-logr/logr"
+	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/watch"
@@ -103,7 +104,14 @@ func (x *index) watch(
 		ListerWatcher: &cache.ListWatch{
 			ListWithContextFunc: func(ctx context.Context, o metav1.ListOptions) (runtime.Object, error) {
 				list := emptyList.DeepCopyObject().(client.ObjectList)
-				return list, c.List(ctx, list, options(o))
+				o.ResourceVersion = "" // with "0", the API server ignores the limit and sends everything in one response
+				if err := c.List(ctx, list, options(o)); err != nil {
+					return nil, err
+				}
+				return list, meta.EachListItem(list, func(item runtime.Object) error {
+					_, err := summarize(item) // the informer would first collect all pages
+					return err
+				})
 			},
 			WatchFuncWithContext: func(ctx context.Context, o metav1.ListOptions) (watch.Interface, error) {
 				return c.Watch(ctx, emptyList, options(o))

@@ -6,10 +6,13 @@ const changed = document.getElementById('changed');
 // A section marked data-hold has a form and the text that the form is about. Once somebody uses the form, both stay.
 const heldSections = '[data-touched], [data-hold]:has(form :focus)';
 const isHeld = (node) => node.matches?.(heldSections);
+// One question never replaces another: the reader could miss that an amount has changed.
+const isOtherQuestion = (old, fresh) =>
+  old.dataset?.hold && fresh.dataset.hold && old.dataset.hold !== fresh.dataset.hold && old.querySelector('[name=digest]');
 
 // morph changes only what differs, so that focus, scroll positions and open files stay.
 function morph(old, fresh) {
-  if (isHeld(old)) {
+  if (isHeld(old) || isOtherQuestion(old, fresh)) {
     if (old.dataset.hold !== fresh.dataset.hold) changed.hidden = false;
     return;
   }
