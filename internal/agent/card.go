@@ -17,6 +17,7 @@ import (
 	"github.com/tidwall/gjson"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/auth"
 )
 
 const (
@@ -35,7 +36,7 @@ const (
 )
 
 var (
-	// ErrCardUnavailable says that no card could be read. The cause is wrapped too, such as an error of Network.DialContext.
+	// ErrCardUnavailable says that no card could be read. The cause is wrapped too.
 	ErrCardUnavailable = errors.New("the agent card is not available")
 	// ErrCardInvalid says that the URL serves something else than an agent card.
 	ErrCardInvalid = errors.New("the agent card is not valid")
@@ -54,9 +55,8 @@ type Card struct {
 // VerifyFunc gets a card as it was served, and returns the document to use instead.
 type VerifyFunc func(document []byte) ([]byte, error)
 
-// FetchCard reads the card of a RemoteAgent from the first URL of cardURLs that has one. It follows no redirects and reads at
-// most 1 MiB. The context bounds the time. A nil verify accepts every card. Errors of verify are returned unchanged; all others
-// wrap ErrCardUnavailable or ErrCardInvalid.
+// FetchCard reads a card of at most 1 MiB from the first of cardURLs that has one, without redirects. A nil verify
+// accepts every card. Errors of verify are returned unchanged; others wrap ErrCardUnavailable or ErrCardInvalid.
 func FetchCard(ctx context.Context, n Network, ra *v1alpha1.RemoteAgent, verify VerifyFunc) (*Card, error) {
 	urls, err := cardURLs(ra)
 	if err != nil {
@@ -65,8 +65,7 @@ func FetchCard(ctx context.Context, n Network, ra *v1alpha1.RemoteAgent, verify 
 	var failure error
 	for _, u := range urls {
 		card, err := fetchCardFrom(ctx, n, u, verify)
-		var status statusError
-		if !errors.Is(err, ErrCardInvalid) && !errors.As(err, &status) {
+		if !errors.Is(err, ErrCardInvalid) && !errors.Is(err, auth.ErrStatus) {
 			return card, err
 		}
 		// The error to report is about the URL that had the card the last time, or else about the first one.
@@ -77,8 +76,8 @@ func FetchCard(ctx context.Context, n Network, ra *v1alpha1.RemoteAgent, verify 
 	return nil, failure
 }
 
-// cardURLs returns where the card may be. spec.cardURL is either the card's own URL or a base URL. If the card was read from
-// /.well-known/agent-card.json before, only that counts: an older card elsewhere must not move the endpoint.
+// cardURLs returns where the card may be. spec.cardURL is either the card's own URL or a base URL. If the card was read
+// from /.well-known/agent-card.json before, only that counts: an older card elsewhere must not move the endpoint.
 func cardURLs(ra *v1alpha1.RemoteAgent) ([]*url.URL, error) {
 	u, err := url.Parse(ra.Spec.CardURL)
 	if err != nil || u.Host == "" || (u.Scheme != "http" && u.Scheme != "https") || u.User != nil {
@@ -96,17 +95,17 @@ func cardURLs(ra *v1alpha1.RemoteAgent) ([]*url.URL, error) {
 }
 
 func wasReadFrom(ra *v1alpha1.RemoteAgent, u *url.URL) bool {
-	return ra.Status.Card != nil && ra.Status.Card.URL == PublicURL(u.String())
+	return ra.Status.Card != nil && ra.Status.Card.URL == auth.PublicURL(u.String())
 }
 
 func fetchCardFrom(ctx context.Context, n Network, u *url.URL, verify VerifyFunc) (*Card, error) {
-	shown := PublicURL(u.String())
-	document, err := getDocument(ctx, n, u, maxCardBytes)
+	shown := auth.PublicURL(u.String())
+	document, err := auth.Fetcher{DialContext: n.dial, TLS: n.TLS, MaxBytes: maxCardBytes}.Get(ctx, u)
 	switch {
-	case errors.Is(err, errTooLarge):
+	case errors.Is(err, auth.ErrTooLarge):
 		return nil, fmt.Errorf("%w: %s: %w", ErrCardInvalid, shown, err)
 	case err != nil:
-		return nil, fmt.Errorf("%w: %s: %w", ErrCardUnavailable, shown, err)
+		return nil, fmt.Errorf("%w: %s: %w", ErrCardUnavailable, shown, cleanError{err})
 	}
 	card, err := decodeCard(document)
 	if err == nil && card.Interfaces == nil && card.Status.Skills == nil {
@@ -124,6 +123,12 @@ func fetchCardFrom(ctx context.Context, n Network, u *url.URL, verify VerifyFunc
 	card.Status.URL = shown
 	return card, nil
 }
+
+// cleanError has the text of an error as CleanLine: a server may have written a part of it.
+type cleanError struct{ error }
+
+func (e cleanError) Error() string { return CleanLine(e.error.Error()) }
+func (e cleanError) Unwrap() error { return e.error }
 
 // decodeCard reads a card of any version. Members that the operator doesn't use may have any form.
 func decodeCard(document []byte) (*Card, error) {
@@ -161,8 +166,7 @@ func decodeCard(document []byte) (*Card, error) {
 	return out, nil
 }
 
-// readRetention returns the time that the message-deduplication extension promises: 72 hours if it names none. A promise that
-// can't be understood is none.
+// readRetention returns the time that the deduplication extension promises: 72 hours by default, 0 if it is invalid.
 func readRetention(params object) time.Duration {
 	value, exists := params["retention"]
 	if !exists {
@@ -175,8 +179,8 @@ func readRetention(params object) time.Duration {
 	return max(retention, 0)
 }
 
-// readInterfaces returns the interfaces of a card. A2A 1.0 lists them in supportedInterfaces. A2A 0.3 (section 5.5) has url with
-// preferredTransport, and additionalInterfaces. Many cards mix both.
+// readInterfaces returns the interfaces of a card. A2A 1.0 lists them in supportedInterfaces. A2A 0.3 (section 5.5) has
+// url with preferredTransport, and additionalInterfaces. Many cards mix both.
 func readInterfaces(card object) []v1alpha1.AgentInterface {
 	var list []v1alpha1.AgentInterface
 	add := func(i object, binding, defaultVersion string) {
@@ -196,7 +200,7 @@ func readInterfaces(card object) []v1alpha1.AgentInterface {
 		})
 	}
 	addAll("supportedInterfaces", "1.0")
-	// Of a URL that supportedInterfaces has, the card's url says nothing new. Its default binding, JSONRPC, may even be wrong.
+	// Skip a url that supportedInterfaces lists: its default binding, JSONRPC, may be wrong.
 	if !slices.ContainsFunc(list, func(i v1alpha1.AgentInterface) bool { return i.URL == card.text("url") }) {
 		add(card, card.text("preferredTransport"), "0.3")
 	}

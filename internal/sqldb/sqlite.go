@@ -35,8 +35,8 @@ var ErrPath = errors.New("give the path of a file, such as /var/lib/a2a/state.db
 type SQLite struct{ Writer, Reader *sql.DB }
 
 // OpenSQLite opens the file at path, which it makes when there is none, readable by its owner alone, and migrates the
-// schema. Other tables in the file are left alone. Errors wrap ErrPath or ErrNewerSchema, or come from the file system and
-// from SQLite.
+// schema. Other tables in the file are left alone. Errors wrap ErrPath or ErrNewerSchema, or come from the file system
+// and from SQLite.
 func OpenSQLite(ctx context.Context, path string, schema Schema) (*SQLite, error) {
 	if path == "" || path == ":memory:" || strings.HasPrefix(path, "file:") {
 		return nil, fmt.Errorf("SQLite database %q: %w", path, ErrPath)
@@ -77,7 +77,8 @@ func sqliteConnections(path string, n int, pragmas ...string) (*sql.DB, error) {
 	for _, pragma := range pragmas {
 		query.Add("_pragma", pragma)
 	}
-	db, err := sql.Open("sqlite", (&url.URL{Scheme: "file", Opaque: url.PathEscape(path), RawQuery: query.Encode()}).String())
+	address := url.URL{Scheme: "file", Opaque: url.PathEscape(path), RawQuery: query.Encode()}
+	db, err := sql.Open("sqlite", address.String())
 	if err != nil {
 		return nil, err
 	}
@@ -93,8 +94,8 @@ func (d *SQLite) start(ctx context.Context, schema Schema) error {
 	return schema.migrate(ctx, d.Writer, "") // the transaction begins with the write lock
 }
 
-// checkJournal opens the first connection, which turns the write-ahead log on. While another process is doing so, SQLite
-// says busy at once, whatever the timeout.
+// checkJournal opens the first connection, which turns the write-ahead log on. While another process is doing so,
+// SQLite says busy at once, whatever the timeout.
 func (d *SQLite) checkJournal(ctx context.Context) error {
 	for {
 		var mode string

@@ -33,7 +33,8 @@ func (d *demo) startPrograms(ctx context.Context) error {
 	if err := d.stopPrograms(); err != nil {
 		return err
 	}
-	if err := d.start(managerName, "--kubeconfig="+d.Cluster.Kubeconfig, "--health-probe-bind-address=0", "--egress-allow=127.0.0.0/8"); err != nil {
+	kubeconfig := "--kubeconfig=" + d.Cluster.Kubeconfig
+	if err := d.start(managerName, kubeconfig, "--health-probe-bind-address=0", "--egress-allow=127.0.0.0/8"); err != nil {
 		return err
 	}
 	if err := d.clean(ctx); err != nil {
@@ -95,9 +96,9 @@ func (d *demo) startAgent(ctx context.Context, flags ...string) error {
 	return d.pointSamplesAt(d.agent)
 }
 
-// clean deletes what was delegated since an earlier demo, by its user too: all that goes to its agent holds the agent. The
-// operator settles each with the agent first; that one has ended and forgotten its tasks, so one without faults stands in
-// for it.
+// clean deletes what was delegated since an earlier demo, by its user too: all that goes to its agent holds the agent.
+// The operator settles each with the agent first; that one has ended and forgotten its tasks, so one without faults
+// stands in for it.
 func (d *demo) clean(ctx context.Context) error {
 	var old v1alpha1.DelegationList
 	if err := d.query(ctx, &old, "get", "delegations", "--selector="+exampleLabel); err != nil || len(old.Items) == 0 {
@@ -107,11 +108,15 @@ func (d *demo) clean(ctx context.Context) error {
 	if err := d.startAgent(ctx); err != nil {
 		return err
 	}
-	if err := d.run(ctx, "patch", "remoteagent", "finance", "--type=merge", "--patch", `{"spec":{"cardURL":"`+d.agent+`"}}`); err != nil {
+	patch := `{"spec":{"cardURL":"` + d.agent + `"}}`
+	if err := d.run(ctx, "patch", "remoteagent", "finance", "--type=merge", "--patch", patch); err != nil {
 		return err
 	}
 	// One after the other: a schedule would begin more, and a Delegation is settled with the help of its RemoteAgent.
-	for _, what := range [][]string{{"delegationschedules", "--all"}, {"delegations", "--all"}, {"remoteagents", "--selector=" + exampleLabel}} {
+	kinds := [][]string{
+		{"delegationschedules", "--all"}, {"delegations", "--all"}, {"remoteagents", "--selector=" + exampleLabel},
+	}
+	for _, what := range kinds {
 		if err := d.run(ctx, "delete", what[0], what[1], "--timeout=60s"); err != nil {
 			return fmt.Errorf("%w; to begin from nothing: make demo-down", err)
 		}
@@ -157,5 +162,6 @@ func (d *demo) pointSamplesAt(url string) error {
 	if err != nil {
 		return err
 	}
-	return os.WriteFile(filepath.Join(d.samples(), "kustomization.yaml"), fmt.Appendf(nil, overlay, filepath.ToSlash(base), url), 0o600)
+	content := fmt.Appendf(nil, overlay, filepath.ToSlash(base), url)
+	return os.WriteFile(filepath.Join(d.samples(), "kustomization.yaml"), content, 0o600)
 }

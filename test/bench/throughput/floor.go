@@ -38,7 +38,9 @@ type timed struct {
 }
 
 // repeat has workers do something over and over for a time. It ends with the first error.
-func repeat(ctx context.Context, workers int, d time.Duration, do func(ctx context.Context, worker int) error) (timed, error) {
+func repeat(
+	ctx context.Context, workers int, d time.Duration, do func(ctx context.Context, worker int) error,
+) (timed, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	var mu sync.Mutex
@@ -187,7 +189,8 @@ func (f *floor) best(ctx context.Context) (int, error) {
 // level is the floor in one round.
 type level struct {
 	updates, syncs, puts float64
-	// write and post are the medians of one status update and one call to the agent, between Delegations that come one at a time.
+	// write and post are the medians of one status update and one call to the agent, between Delegations that come one at
+	// a time.
 	write, post time.Duration
 	// cpu is what API server and etcd used for one update.
 	cpu time.Duration
@@ -253,7 +256,8 @@ func (f *floor) print(ctx context.Context, out io.Writer) error {
 			return fmt.Errorf("%s: %w", p.title, err)
 		}
 		lines = append(lines, row([]string{
-			p.title, fmt.Sprintf("%.0f", t.rate), fmt.Sprintf("%.2f", milliseconds(quantile(t.times, 0.5))), fmt.Sprintf("%.2f", milliseconds(quantile(t.times, 0.99))),
+			p.title, fmt.Sprintf("%.0f", t.rate), fmt.Sprintf("%.2f", milliseconds(quantile(t.times, 0.5))),
+			fmt.Sprintf("%.2f", milliseconds(quantile(t.times, 0.99))),
 		}))
 	}
 	_, err := fmt.Fprintln(out, strings.Join(lines, "\n"))
