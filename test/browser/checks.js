@@ -80,6 +80,9 @@ const checks = {
 
     const [current, stale] = pages;
     await prepare('pay');
+    const reader = await open(stale.url());
+    await reader.route('**/events/*', (route) => route.abort());
+    await reader.reload();
     await press(current, 'Send');
     await see(stale.locator('.queue'), 'Pay 9999?');
     await see(stale.locator('.sheet'), 'Pay 10?');
@@ -87,6 +90,11 @@ const checks = {
     await see(stale, 'Nothing was sent: the question has changed');
     await see(stale.locator('.sheet'), 'Pay 9999?');
     assert.equal(await stale.locator(':checked').count(), 0);
+
+    // A page that was offline meanwhile doesn't swap the question, although nobody touched its form.
+    await reader.unrouteAll();
+    await see(reader, 'This has changed');
+    await see(reader.locator('.sheet'), 'Pay 10?');
   },
 
   async typeDuringUpdate(address) {

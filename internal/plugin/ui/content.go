@@ -273,10 +273,10 @@ func (f file) Markdown() template.HTML {
 	return template.HTML(sanitizer().Sanitize(strings.ReplaceAll(html.String(), "<th></th>", "<td></td>")))
 }
 
-// isCheapToRender refuses Markdown that takes quadratic time or memory: long lines, paragraphs with very many
+// isCheapToRender refuses Markdown that takes quadratic time or memory: long lines, deep nesting, very many
 // delimiters, and wide tables, whose short rows are padded. The page shows it as text.
 func isCheapToRender(source []byte) bool {
-	var cells, columns, delimiters int
+	var lines, cells, columns, delimiters int
 	for line := range bytes.Lines(source) {
 		if len(bytes.Trim(line, " \t\r\n")) == 0 {
 			columns, delimiters = 0, 0
@@ -286,7 +286,9 @@ func isCheapToRender(source []byte) bool {
 		for _, delimiter := range []byte("*_[<>`") {
 			delimiters += bytes.Count(line, []byte{delimiter})
 		}
-		if len(line) > 4<<10 || cells > len(source) || delimiters > 2000 {
+		markers := line[:len(line)-len(bytes.TrimLeft(line, " \t>-+*.)0123456789"))]
+		depth := bytes.Count(markers, []byte(" ")) + bytes.Count(markers, []byte(">")) + 4*bytes.Count(markers, []byte("\t"))
+		if lines++; lines > 20_000 || depth > 64 || len(line) > 4<<10 || cells > len(source) || delimiters > 2000 {
 			return false
 		}
 	}

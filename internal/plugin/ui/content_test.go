@@ -26,6 +26,7 @@ func TestMarkdownKeepsOnlyTextAndHTTPSLinks(t *testing.T) {
 func TestMarkdownDoesNotGrowQuadratically(t *testing.T) {
 	for name, source := range map[string]string{
 		"padded table":       strings.Repeat("|a", 1000) + "\n" + strings.Repeat("|-", 1000) + strings.Repeat("\nx", 1000),
+		"deep nesting":       strings.Repeat(">", 1000) + strings.Repeat("- ", 1000) + "a",
 		"repeated reference": "[a]: https://a.test/" + strings.Repeat("a", 4000) + strings.Repeat("\n\n[a]", 1000),
 	} {
 		if html := (file{Name: "a.md", content: []byte(source)}).Markdown(); len(html) > 10*len(source) {

@@ -253,7 +253,7 @@ func listTurns(d *v1alpha1.Delegation, ownsTask, isWaiting bool) []turn {
 	const last = 1 << 30
 	turns := []turn{{Delegation: d, Time: d.CreationTimestamp, Source: sentParts}}
 	if !ownsTask {
-		turns[0].order = cmp.Or(d.Status.RepliesTo, d.Spec.Continues.Question, last)
+		turns[0].order = cmp.Or(d.Status.RepliesTo, d.Spec.Continues.Question, last+1)
 	} else {
 		for _, q := range d.Status.Questions {
 			turns = append(turns,
