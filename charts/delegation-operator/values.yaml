@@ -91,6 +91,27 @@ serviceMonitor:
   tlsConfig:
     insecureSkipVerify: true
 
+notifier:
+  # Runs the notifier, which sends a notification for each question, Unknown and failure. See docs/notifications.md.
+  enabled: false
+  # The image that docker build --target notifier made, with its tag or digest.
+  image: notifier:latest
+  # Secret in the release's namespace. Services refer to its keys as $key.
+  secret: ""
+  # Options of each service, by TYPE or TYPE.NAME, such as slack or webhook.audit.
+  services: {}
+  # Who is notified. Each entry has recipients, and may be limited to triggers and namespaces.
+  subscriptions: []
+  # Templates that replace the default ones, by the key of their service.
+  templates: {}
+  # Requests and limits of the notifier.
+  resources:
+    requests:
+      cpu: 10m
+      memory: 64Mi
+    limits:
+      memory: 512Mi
+
 networkPolicy:
   # Says who may connect to the manager and where it may connect to. It has an effect where the cluster's network enforces it.
   enabled: false
@@ -107,8 +128,14 @@ approverPolicy:
   # Keeps answers to agents' questions to who has the verb approve on delegations, as config/policy does.
   enabled: false
 
+authorPolicy:
+  # Accepts as spec.author only the requesting user. Without it anybody can write any name. The release with sharedRoles.create installs it for the whole cluster.
+  enabled: true
+  # Group whose members may write any author, to restore backups. For Velero: system:serviceaccounts:velero.
+  restoreGroup: a2a.delegation.dev:restorers
+
 sharedRoles:
-  # Makes what a cluster has once: the ClusterRoles for people, for metrics, and those that admins bind for credentials. Switch it off in all releases but one.
+  # Makes what a cluster has once: the author policy, the ClusterRoles for people, for metrics, and those that admins bind for credentials. Switch it off in all releases but one.
   create: true
   # Makes the roles for people part of the cluster's view, edit and admin.
   aggregate: true

@@ -44,6 +44,16 @@ serviceMonitor:
       secret:
         name: metrics-cert
         key: ca.crt
+notifier:
+  enabled: true
+  image: registry.example.com/delegation-notifier:v1
+  secret: notifier
+  services:
+    slack: {token: $slack-token}
+  subscriptions:
+  - recipients: ["slack:approvals"]
+  templates:
+    slack: {message: "{{ .title }}"}
 networkPolicy:
   enabled: true
   metricsFrom:
@@ -54,6 +64,8 @@ networkPolicy:
   - to:
     - ipBlock:
         cidr: 10.1.0.0/16
+authorPolicy:
+  restoreGroup: "the \"backup\" team's group"
 approverPolicy:
   enabled: true
 sharedRoles:
