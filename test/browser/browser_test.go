@@ -122,7 +122,7 @@ func TestPageExplainsMissingRights(t *testing.T) {
 	s := newScene(t)
 	s.startFinance()
 	s.grant("carl", viewer, editor, fileReader)
-	s.grant("dora", approver)
+	s.grant("dora", "approver-without-files")
 	s.startScripted("writer", task("INPUT_REQUIRED", "Publish?", nil, object{"filename": "draft.txt", "text": strings.Repeat("word ", 50000)}), task("COMPLETED", "Done", nil))
 	s.ask(s.reconciliation("mine"))
 	s.ask(s.Delegation("draft").Agent("writer"))

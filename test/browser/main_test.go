@@ -92,8 +92,8 @@ func newScene(t *testing.T) scene { return newSceneIn(t, cluster.Space(t)) }
 
 func newSceneIn(t *testing.T, space *harness.Space) scene {
 	s := scene{space, t}
-	s.grant("anna", approver, editor, fileReader)
-	s.grant("ben", approver, fileReader)
+	s.grant("anna", approver, editor)
+	s.grant("ben", approver)
 	return s
 }
 

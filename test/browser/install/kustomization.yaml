@@ -1,4 +1,4 @@
 resources:
 - ../../harness/install
 - ../../../config/policy
-- file-reader.yaml
+- roles.yaml

@@ -7,3 +7,12 @@ rules:
 - apiGroups: [""]
   resources: [configmaps]
   verbs: [get]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: approver-without-files
+rules:
+- apiGroups: [a2a.delegation.dev]
+  resources: [delegations]
+  verbs: [get, list, watch, create, approve]
