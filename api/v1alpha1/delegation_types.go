@@ -274,7 +274,7 @@ type Part struct {
 
 // ValueSource is where a part's content is taken from.
 //
-// +kubebuilder:validation:ExactlyOneOf=configMapKeyRef;secretKeyRef
+// +kubebuilder:validation:ExactlyOneOf=configMapKeyRef;secretKeyRef;artifactRef
 type ValueSource struct {
 	// ConfigMapKeyRef takes one key of a ConfigMap.
 	//
@@ -284,6 +284,26 @@ type ValueSource struct {
 	//
 	// +optional
 	SecretKeyRef *KeyReference `json:"secretKeyRef,omitempty"`
+	// ArtifactRef takes a result of another Delegation, with its media type and its name as the filename. The message
+	// waits for that Delegation and its retries. If they fail, it is Rejected with the reason InputFailed.
+	//
+	// +optional
+	ArtifactRef *ArtifactReference `json:"artifactRef,omitempty"`
+}
+
+// ArtifactReference names one result of a Delegation in the same namespace.
+type ArtifactReference struct {
+	// Delegation that produces the result.
+	//
+	// +kubebuilder:validation:MinLength=1
+	// +kubebuilder:validation:MaxLength=253
+	// +kubebuilder:validation:Pattern=`^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$`
+	Delegation string `json:"delegation"`
+	// Name of the result, as status.artifacts has it.
+	//
+	// +kubebuilder:validation:MinLength=1
+	// +kubebuilder:validation:MaxLength=253
+	Name string `json:"name"`
 }
 
 // KeyReference names one key of a ConfigMap or Secret in the same namespace.

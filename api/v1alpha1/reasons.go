@@ -45,6 +45,10 @@ const (
 	ReasonQuestionClosed = "QuestionClosed"
 	// ReasonFourEyes: the RemoteAgent has spec.fourEyes, and an author is missing or replies to their own work.
 	ReasonFourEyes = "FourEyes"
+	// ReasonInputNotReady: the message takes a result of a Delegation that hasn't completed yet.
+	ReasonInputNotReady = "InputNotReady"
+	// ReasonInputFailed: the message takes a result that will never be there, or is incomplete. Nothing was sent.
+	ReasonInputFailed = "InputFailed"
 	// ReasonExtensionRequired: the agent requires a protocol extension that the Delegation doesn't list.
 	ReasonExtensionRequired = "ExtensionRequired"
 	// ReasonNameNotResolved: DNS did not know the agent's host.

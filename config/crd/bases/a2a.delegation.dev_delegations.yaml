@@ -257,6 +257,27 @@ spec:
                             names another format; everything else is sent as bytes. If the content changes after the first attempt, the
                             Delegation stops instead of sending another body.
                           properties:
+                            artifactRef:
+                              description: |-
+                                ArtifactRef takes a result of another Delegation, with its media type and its name as the filename. The message
+                                waits for that Delegation and its retries. If they fail, it is Rejected with the reason InputFailed.
+                              properties:
+                                delegation:
+                                  description: Delegation that produces the result.
+                                  maxLength: 253
+                                  minLength: 1
+                                  pattern: ^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$
+                                  type: string
+                                name:
+                                  description: Name of the result, as status.artifacts
+                                    has it.
+                                  maxLength: 253
+                                  minLength: 1
+                                  type: string
+                              required:
+                              - delegation
+                              - name
+                              type: object
                             configMapKeyRef:
                               description: ConfigMapKeyRef takes one key of a ConfigMap.
                               properties:
@@ -294,8 +315,8 @@ spec:
                           type: object
                           x-kubernetes-validations:
                           - message: exactly one of the fields in [configMapKeyRef
-                              secretKeyRef] must be set
-                            rule: (has(self.configMapKeyRef)?1:0)+(has(self.secretKeyRef)?1:0)
+                              secretKeyRef artifactRef] must be set
+                            rule: (has(self.configMapKeyRef)?1:0)+(has(self.secretKeyRef)?1:0)+(has(self.artifactRef)?1:0)
                               == 1
                       type: object
                       x-kubernetes-validations:
