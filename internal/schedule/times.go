@@ -51,6 +51,9 @@ func (t times) first(from time.Time) time.Time {
 	t.spec.Location = time.FixedZone("", offset)
 	at := t.spec.Next(from.Add(-time.Second))
 	_, change := from.ZoneBounds()
+	if !change.IsZero() && !change.After(from) {
+		change = change.Add(24 * time.Hour) // beyond a zone's listed changes, ZoneBounds ends a leap year one day early
+	}
 	if at.IsZero() || change.IsZero() || at.Before(change) {
 		return at
 	}

@@ -28,6 +28,7 @@ func TestNext(t *testing.T) {
 		{"a time that comes twice: and again", "30 2 * * *", "Europe/Berlin", "2026-10-25T00:30Z", "2026-10-25T01:30Z"},
 		{"a time that comes twice: over", "30 2 * * *", "Europe/Berlin", "2026-10-25T01:30Z", "2026-10-26T01:30Z"},
 		{"a zone of half hours", "0 9 * * *", "Asia/Kolkata", "2026-03-02T00:00Z", "2026-03-02T03:30Z"},
+		{"across the last day of a leap year", "@monthly", "Europe/Berlin", "2040-12-02T00:00Z", "2040-12-31T23:00Z"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			zone := time.UTC
