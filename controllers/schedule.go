@@ -6,6 +6,7 @@ package controllers
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -15,8 +16,12 @@ import (
 	"k8s.io/client-go/tools/events"
 	"k8s.io/utils/clock"
 	ctrl "sigs.k8s.io/controller-runtime"
+	"sigs.k8s.io/controller-runtime/pkg/builder"
 	"sigs.k8s.io/controller-runtime/pkg/client"
+	"sigs.k8s.io/controller-runtime/pkg/controller/controllerutil"
 	"sigs.k8s.io/controller-runtime/pkg/event"
+	"sigs.k8s.io/controller-runtime/pkg/predicate"
+	"sigs.k8s.io/controller-runtime/pkg/reconcile"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/agent"
@@ -198,4 +203,40 @@ func (r *ScheduleReconciler) addExistingRun(ctx context.Context, in *schedule.In
 		in.Taken = other
 	}
 	return nil
+}
+
+// setUpRunOwners registers the controller that makes a run the owner of its replies. The garbage collector then removes
+// them with the run, whoever created them and whatever deletes the run.
+func (r *DelegationReconciler) setUpRunOwners(mgr ctrl.Manager) error {
+	return ctrl.NewControllerManagedBy(mgr).Named("runowner").
+		For(&v1alpha1.Delegation{}, builder.WithPredicates(predicate.NewPredicateFuncs(canBelongToRun))).
+		Complete(reconcile.Func(r.setRunAsOwner))
+}
+
+func canBelongToRun(o client.Object) bool {
+	d := o.(*v1alpha1.Delegation)
+	isOwned := slices.ContainsFunc(d.OwnerReferences, func(o metav1.OwnerReference) bool { return o.Kind == "Delegation" })
+	return d.Spec.Continues != nil && !isOwned && d.DeletionTimestamp == nil
+}
+
+func (r *DelegationReconciler) setRunAsOwner(ctx context.Context, req ctrl.Request) (ctrl.Result, error) {
+	d, err := r.find(ctx, req.Namespace, req.Name)
+	if d == nil || !canBelongToRun(d) {
+		return ctrl.Result{}, err
+	}
+	run, _ := r.findRoot(ctx, d) // the reply's own pass reports a broken chain
+	if run == nil || !schedule.IsRun(run) || run.DeletionTimestamp != nil {
+		return ctrl.Result{}, nil
+	}
+	if run.Spec.DeletionPolicy == v1alpha1.DeletionOrphan && !outbox.IsOver(&d.Status) {
+		return ctrl.Result{}, nil // deleting the reply could cancel the task that has to outlive the run
+	}
+	owned := d.DeepCopy()
+	if err = controllerutil.SetOwnerReference(run, owned, r.Client.Scheme()); err == nil {
+		err = patchWithLock(ctx, r.Client, owned, d)
+	}
+	if apierrors.IsConflict(err) {
+		return ctrl.Result{RequeueAfter: conflictRetry}, nil
+	}
+	return ctrl.Result{}, client.IgnoreNotFound(err)
 }

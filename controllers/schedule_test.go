@@ -266,3 +266,43 @@ func TestRefusedRuns(t *testing.T) {
 		}
 	})
 }
+
+// Each row has three consecutive runs: the time in the name, and the local time in the text and in NEXT.
+func TestSchedulesAcrossClockChanges(t *testing.T) {
+	c := newCluster(t)
+	for _, row := range []struct{ zone, change, cron, names, times string }{
+		{"Europe/Berlin", "forward", "30 2", "0328-0130 0329-0100 0330-0030", "03-28T02:30:00+01:00 03-29T03:00:00+02:00 03-30T02:30:00+02:00"},
+		{"Europe/Berlin", "back", "30 2", "1025-0030 1025-0130 1026-0130", "10-25T02:30:00+02:00 10-25T02:30:00+01:00 10-26T02:30:00+01:00"},
+		{"Africa/Cairo", "forward", "0 0", "0422-2200 0423-2200 0424-2100", "04-23T00:00:00+02:00 04-24T01:00:00+03:00 04-25T00:00:00+03:00"},
+		{"Africa/Cairo", "back", "30 23", "1029-2030 1029-2130 1030-2130", "10-29T23:30:00+03:00 10-29T23:30:00+02:00 10-30T23:30:00+02:00"},
+		{"America/Havana", "forward", "0 0", "0307-0500 0308-0500 0309-0400", "03-07T00:00:00-05:00 03-08T01:00:00-04:00 03-09T00:00:00-04:00"},
+		{"America/Havana", "back", "0 0", "1101-0400 1101-0500 1102-0500", "11-01T00:00:00-04:00 11-01T00:00:00-05:00 11-02T00:00:00-05:00"},
+		{"Australia/Lord_Howe", "forward", "10 2", "1002-1540 1003-1530 1004-1510", "10-03T02:10:00+10:30 10-04T02:30:00+11:00 10-05T02:10:00+11:00"},
+		{"Australia/Lord_Howe", "back", "45 1", "0404-1445 0404-1515 0405-1515", "04-05T01:45:00+11:00 04-05T01:45:00+10:30 04-06T01:45:00+10:30"},
+	} {
+		t.Run(row.zone+" "+row.change, func(t *testing.T) {
+			w := newScheduling(c, func(spec *v1alpha1.DelegationScheduleSpec) {
+				text := "{{ .ScheduledTime }}"
+				spec.Schedule, spec.TimeZone = row.cron+" * * *", &row.zone
+				spec.Template.Spec.Message.Parts = []v1alpha1.Part{{Text: &text}}
+			})
+			const year = "2054" // no run is due before the schedule's creation; this year has the calendar of 2026
+			names, times := strings.Fields(row.names), strings.Fields(row.times)
+			next, err := time.Parse(time.RFC3339, year+"-"+times[0])
+			c.must(err)
+			for i, name := range names {
+				local := year + "-" + times[i]
+				if i > 0 && w.s.Status.NextLocalTime != local {
+					t.Errorf("NEXT is %s; want %s", w.s.Status.NextLocalTime, local)
+				}
+				w.clock.SetTime(next)
+				w.passUntil(w.hasRun(next))
+				runs := w.runs()
+				if text := *runs[i].Spec.Message.Parts[0].Text; len(runs) != i+1 || runs[i].Name != "s-"+year+name+"z" || text != local {
+					t.Errorf("run %d of %d is %s with %q; want %s with %q", i+1, len(runs), runs[i].Name, text, name, local)
+				}
+				next = w.s.Status.NextScheduleTime.Time
+			}
+		})
+	}
+}

@@ -18,7 +18,7 @@ import (
 // +kubebuilder:printcolumn:name="Time-Zone",type=string,JSONPath=`.spec.timeZone`
 // +kubebuilder:printcolumn:name="Suspend",type=boolean,JSONPath=`.spec.suspend`
 // +kubebuilder:printcolumn:name="Last",type=date,JSONPath=`.status.lastScheduleTime`
-// +kubebuilder:printcolumn:name="Next",type=string,JSONPath=`.status.nextScheduleTime`
+// +kubebuilder:printcolumn:name="Next",type=string,JSONPath=`.status.nextLocalTime`
 // +kubebuilder:printcolumn:name="Reason",type=string,JSONPath=`.status.conditions[?(@.type=="Ready")].reason`
 // +kubebuilder:printcolumn:name="Age",type=date,JSONPath=`.metadata.creationTimestamp`
 // +kubebuilder:printcolumn:name="Agent",type=string,priority=1,JSONPath=`.spec.template.spec.agentRef.name`
@@ -93,7 +93,8 @@ type DelegationScheduleSpec struct {
 	// +kubebuilder:validation:MaxLength=48
 	// +kubebuilder:validation:Pattern=`^[A-Za-z0-9]([A-Za-z0-9._-]*[A-Za-z0-9])?$`
 	MessageIDQualifier string `json:"messageIdQualifier,omitempty"`
-	// Template describes the runs. A change applies to later runs only.
+	// Template describes the runs. A change applies to later runs only. In text and data parts,
+	// `{{ .ScheduledTime }}` and `{{ .ScheduledTime.Format "2006-01-02" }}` become the run's time in timeZone.
 	Template DelegationTemplate `json:"template"`
 }
 
@@ -174,6 +175,10 @@ type DelegationScheduleStatus struct {
 	//
 	// +optional
 	NextScheduleTime *metav1.Time `json:"nextScheduleTime,omitempty"`
+	// NextLocalTime is nextScheduleTime in the schedule's time zone, such as 2026-12-24T02:30:00+01:00.
+	//
+	// +optional
+	NextLocalTime string `json:"nextLocalTime,omitempty"`
 	// Conditions are kstatus's Ready, Reconciling and Stalled. Ready means that runs start, not that they succeed.
 	//
 	// +optional

@@ -48,7 +48,7 @@ func scheme() *runtime.Scheme {
 // mapper knows the few kinds that are used, so that nothing has to be discovered first.
 func mapper() meta.RESTMapper {
 	m := meta.NewDefaultRESTMapper(nil)
-	for _, kind := range []string{"Delegation", "RemoteAgent"} {
+	for _, kind := range []string{"Delegation", "DelegationSchedule", "RemoteAgent"} {
 		m.Add(v1alpha1.GroupVersion.WithKind(kind), meta.RESTScopeNamespace)
 	}
 	for _, kind := range []string{"ConfigMap", "Secret", "ServiceAccount"} {

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/google/uuid"
 	"github.com/spf13/cobra"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
@@ -24,6 +23,8 @@ type draft struct {
 	output  *output
 	wait    bool
 	timeout time.Duration
+	// schedule names the DelegationSchedule whose template replaces the flags.
+	schedule string
 }
 
 func newDraft() *draft { return &draft{output: newOutput("created")} }
@@ -63,6 +64,7 @@ func (p *plugin) create() *cobra.Command {
 	c.Flags().StringVar(&d.Continues, "continues", "", "Delegation whose question this answers; see reply")
 	c.Flags().StringArrayVar(&d.Refines, "refines", nil, "Delegation that this follows up; may be repeated; see refine")
 	d.bind(c)
+	d.bindSchedule(c)
 	completeFlag(c, "agent", p.completeNames(remoteAgents, 0))
 	completeFlag(c, "continues", p.completeNames(delegations(nil), 0))
 	completeFlag(c, "refines", p.completeNames(delegations(nil), 0))
@@ -78,11 +80,7 @@ func (p *plugin) submit(ctx context.Context, d *draft) error {
 	if d.Namespace, d.Written, err = p.namespace(); err != nil {
 		return explain(err)
 	}
-	message, err := d.message.Template(p.readFile)
-	if err != nil {
-		return err
-	}
-	object, err := compose.Delegation(d.Options, message, time.Now(), uuid.NewString)
+	object, err := p.buildDelegation(ctx, d)
 	if err != nil {
 		return err
 	}

@@ -12,14 +12,11 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strconv"
-	"strings"
 	"time"
 
 	"k8s.io/apimachinery/pkg/api/equality"
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/utils/ptr"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
@@ -35,6 +32,7 @@ const (
 	ReasonRunUnknown      = "RunUnknown"
 	ReasonUnknownTimeZone = "UnknownTimeZone"
 	ReasonInvalidSchedule = "InvalidSchedule"
+	ReasonInvalidTemplate = "InvalidTemplate"
 	ReasonNeverDue        = "NeverDue"
 	ReasonClockSkew       = "ClockSkew"
 	ReasonRunRefused      = "RunRefused"
@@ -49,8 +47,6 @@ const (
 	maxActive = 100
 	// maxSkew is how far a recorded time may be ahead of the clock, since the clocks of managers differ.
 	maxSkew = 10 * time.Minute
-	// idTime is the layout of the time in a messageId.
-	idTime = "2006-01-02T15:04Z"
 	// The default history limits are those of a CronJob.
 	defaultSuccessful, defaultFailed = 3, 1
 )
@@ -134,7 +130,7 @@ func (p *planner) recordRuns() {
 
 // planNextRun checks the spec and finds the times that are due.
 func (p *planner) planNextRun() {
-	p.Status.NextScheduleTime = nil
+	p.Status.NextScheduleTime, p.Status.NextLocalTime = nil, ""
 	zone, err := time.LoadLocation(ptr.Deref(p.spec.TimeZone, "UTC"))
 	if err != nil {
 		p.report(ReasonUnknownTimeZone, "no time zone has the name %q; to correct it: %s",
@@ -145,6 +141,10 @@ func (p *planner) planNextRun() {
 	if err != nil {
 		p.report(ReasonInvalidSchedule, "the schedule %q can't be read: %v; to correct it: %s",
 			p.spec.Schedule, err, p.patchCommand(`"schedule":"30 6 * * 1-5"`))
+		return
+	}
+	if _, err := renderMessage(p.Schedule, p.Now); err != nil {
+		p.report(ReasonInvalidTemplate, "%v; to correct it: %s", err, p.command("edit"))
 		return
 	}
 	settled, what := p.settledUntil()
@@ -164,6 +164,9 @@ func (p *planner) planNextRun() {
 	default:
 		p.Status.NextScheduleTime, p.Until = &metav1.Time{Time: next}, next
 		p.planDueRun(t.between(settled, p.Now))
+	}
+	if next := p.Status.NextScheduleTime; next != nil {
+		p.Status.NextLocalTime = next.In(zone).Format(time.RFC3339)
 	}
 }
 
@@ -228,7 +231,7 @@ func (p *planner) planDueRun(d due) {
 // recordTakenName settles a run whose name another Delegation has. If the messageId is the same, that is the run:
 // the schedule was deleted without its runs, and created again.
 func (p *planner) recordTakenName(d due) {
-	other, template := p.Taken.Spec, p.spec.Template.Spec
+	other, template := p.Taken.Spec, newRun(p.Schedule, d.latest).Spec
 	if other.MessageID != MessageID(p.Schedule, d.latest) {
 		p.recordMissed(d.latest, d.count, "another Delegation has the name "+p.Taken.Name)
 		return
@@ -253,14 +256,16 @@ func (p *planner) recordMissed(at time.Time, count int, why string) {
 }
 
 // pruneHistory deletes the oldest successful, or failed, runs beyond a limit. The latest run in the stored status
-// always stays: its name keeps a manager with an old status from creating it again.
+// always stays: its name keeps a manager with an old status from creating it again. A manual run stays until there
+// is a newer run, so that its results can be read.
 func (p *planner) pruneHistory(isSuccessful bool, limit int32) {
 	runs := slices.DeleteFunc(slices.Clone(p.Runs), func(run *v1alpha1.Delegation) bool {
 		return !canDelete(run) || (run.Status.Phase == v1alpha1.PhaseCompleted) != isSuccessful
 	})
 	last := p.Schedule.Status.LastScheduleTime
 	for _, run := range runs[:max(0, len(runs)-int(limit))] {
-		if at, ok := timeOf(p.Schedule, run); !ok || last != nil && at.Before(last.Time) {
+		at, isScheduled := timeOf(p.Schedule, run)
+		if isScheduled && last != nil && at.Before(last.Time) || !isScheduled && run != p.Runs[len(p.Runs)-1] {
 			p.Delete = append(p.Delete, run)
 		}
 	}
@@ -354,47 +359,6 @@ func (p *planner) command(verb string) string {
 
 func (p *planner) patchCommand(field string) string {
 	return p.command("patch") + ` --type=merge -p '{"spec":{` + field + `}}'`
-}
-
-// RunName returns the name of the run for a time, in the form that a CronJob gives its Jobs.
-func RunName(s *v1alpha1.DelegationSchedule, at time.Time) string {
-	return fmt.Sprintf("%s-%d", s.Name, at.Unix()/60)
-}
-
-// timeOf returns the scheduled time in a run's name. For another name it returns the creation time and false.
-func timeOf(s *v1alpha1.DelegationSchedule, run *v1alpha1.Delegation) (time.Time, bool) {
-	minutes, found := strings.CutPrefix(run.Name, s.Name+"-")
-	n, err := strconv.ParseInt(minutes, 10, 64)
-	if !found || err != nil {
-		return run.CreationTimestamp.Time, false
-	}
-	return time.Unix(n*60, 0).UTC(), true
-}
-
-// MessageID returns the messageId of the run for a time. It has no UID and no time zone, so that it is the same in a
-// rebuilt cluster. It begins with the namespace, as shared agents require.
-func MessageID(s *v1alpha1.DelegationSchedule, at time.Time) string {
-	parts := []string{s.Namespace}
-	if q := s.Spec.MessageIDQualifier; q != "" {
-		parts = append(parts, q)
-	}
-	return strings.Join(append(parts, s.Name, at.UTC().Format(idTime)), "/")
-}
-
-// newRun returns the Delegation for a time.
-func newRun(s *v1alpha1.DelegationSchedule, at time.Time) *v1alpha1.Delegation {
-	metadata := s.Spec.Template.Metadata
-	owner := metav1.NewControllerRef(s, v1alpha1.GroupVersion.WithKind("DelegationSchedule"))
-	d := &v1alpha1.Delegation{ObjectMeta: metav1.ObjectMeta{
-		Namespace:       s.Namespace,
-		Name:            RunName(s, at),
-		Labels:          labels.Merge(metadata.Labels, labels.Set{v1alpha1.ScheduleLabel: s.Name}),
-		Annotations:     labels.Merge(metadata.Annotations, labels.Set{v1alpha1.ScheduledTimeAnnotation: formatTime(at)}),
-		OwnerReferences: []metav1.OwnerReference{*owner},
-	}}
-	s.Spec.Template.Spec.DeepCopyInto(&d.Spec)
-	d.Spec.MessageID = MessageID(s, at)
-	return d
 }
 
 // canDelete reports whether a run has ended, its duplicate tasks are canceled, and its deletion hasn't begun.

@@ -141,8 +141,8 @@ func TestDecide(t *testing.T) {
 func TestScheduleReportsARunThatAsks(t *testing.T) {
 	const (
 		h6, h7, notDue, due = "2026-03-02T06:00Z", "2026-03-02T07:00Z", "2026-03-02T07:30Z", "2026-03-02T08:00:01Z"
-		waits               = "month-29540580 has waited for a reply since 2026-03-02T07:05:00Z"
-		reply               = "; to reply: kubectl delegation reply -n books month-29540580 "
+		waits               = "month-20260302-0700z has waited for a reply since 2026-03-02T07:05:00Z"
+		reply               = "; to reply: kubectl delegation reply -n books month-20260302-0700z "
 	)
 	type runs = []*v1alpha1.Delegation
 	ask := func(when string, phase v1alpha1.Phase, questions ...string) *v1alpha1.Delegation {

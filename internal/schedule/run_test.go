@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	apiextensionsv1 "k8s.io/apiextensions-apiserver/pkg/apis/apiextensions/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
@@ -52,7 +53,7 @@ func TestNewRun(t *testing.T) {
 		s.Spec.Template.Metadata = v1alpha1.RunMetadata{Labels: map[string]string{"team": "books"}, Annotations: map[string]string{"why": "close"}}
 	})
 	d := newRun(b.s, at(t, "2026-03-02T07:00Z"))
-	if d.Name != "month-29540580" || d.Labels["team"] != "books" || d.Labels[v1alpha1.ScheduleLabel] != "month" ||
+	if d.Name != "month-20260302-0700z" || d.Labels["team"] != "books" || d.Labels[v1alpha1.ScheduleLabel] != "month" ||
 		d.Annotations["why"] != "close" || d.Annotations[v1alpha1.ScheduledTimeAnnotation] != "2026-03-02T07:00:00Z" || !metav1.IsControlledBy(d, b.s) {
 		t.Errorf("%+v", d.ObjectMeta)
 	}
@@ -114,5 +115,58 @@ func TestHistory(t *testing.T) {
 				t.Errorf("removes %s; want %s", names(got.Delete), names(want))
 			}
 		})
+	}
+}
+
+func TestScheduledTimeInText(t *testing.T) {
+	const others = `{"a":{"b":1}} {{ .Values.x }} ${{ github.sha }} {{range 9999999999}}x{{end}} {{ .ScheduledTimeout }} {{`
+	for text, want := range map[string]string{
+		`at {{ .ScheduledTime }}`: "at 2026-03-02T08:00:00+01:00",
+		`{{.ScheduledTime.Format "January 2006"}}, {{ .ScheduledTime.Format "15:04" }}`: "March 2026, 08:00",
+		others:                               others,
+		`{{ .ScheduledTime | date "2006" }}`: ReasonInvalidTemplate,
+		`{{ (.ScheduledTime.AddDate 0 -1 0).Format "2006" }}`: ReasonInvalidTemplate,
+		`{{ .scheduledTime }}`:                                ReasonInvalidTemplate,
+	} {
+		b := hourly(t).cron("@hourly", "Europe/Berlin")
+		template := b.s.Spec.Template.Spec.Message.Parts[0].Text
+		*template = text
+		plan := b.decide("2026-03-02T07:20Z")
+		got := plan.Status.Conditions[0].Reason
+		if plan.Create != nil {
+			got = *plan.Create.Spec.Message.Parts[0].Text
+		}
+		if got != want || *template != text {
+			t.Errorf("%s: got %s; want %s; the template is now %s", text, got, want, *template)
+		}
+	}
+}
+
+func TestScheduledTimeInData(t *testing.T) {
+	b := hourly(t)
+	data := `{"id":9007199254740993,"in":["\\","\"{{ .ScheduledTime.Format \"2006-01\" }}\""]}`
+	b.s.Spec.Template.Spec.Message.Parts = []v1alpha1.Part{{Data: &apiextensionsv1.JSON{Raw: []byte(data)}}}
+	run := b.decide("2026-03-02T07:00Z").Create
+	if got := string(run.Spec.Message.Parts[0].Data.Raw); got != `{"id":9007199254740993,"in":["\\","\"2026-03\""]}` {
+		t.Error(got)
+	}
+	if plan := Decide(Input{Now: at(t, "2026-03-02T07:20Z"), Schedule: b.s, Taken: run}); len(plan.Events) > 0 {
+		t.Errorf("the same run counts as another message: %v", plan.Events)
+	}
+}
+
+func TestManualRunDelaysButDoesNotReplaceScheduledRun(t *testing.T) {
+	b := hourly(t).policy(v1alpha1.ConcurrencyForbid).history(0, 0)
+	run := b.run("2026-03-02T07:00Z", v1alpha1.PhaseWorking)
+	run.Name = "month-99999999"
+	if plan := b.decide("2026-03-02T07:01Z", run); plan.Create != nil || plan.Status.LastScheduleTime != nil {
+		t.Errorf("while it works: %+v", plan)
+	}
+	run.Status.Phase = v1alpha1.PhaseCompleted
+	if plan := b.decide("2026-03-02T07:02Z", run); plan.Create == nil || len(plan.Delete) > 0 {
+		t.Errorf("after its end: %+v", plan)
+	}
+	if plan := b.decide("2026-03-02T08:01Z", run, b.run("2026-03-02T08:00Z", v1alpha1.PhaseWorking)); len(plan.Delete) != 1 {
+		t.Errorf("after the next run began: %+v", plan)
 	}
 }

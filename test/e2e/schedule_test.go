@@ -25,7 +25,7 @@ func begun(at time.Time) func(*v1alpha1.DelegationSchedule) bool {
 // runOf is the name and the messageId of a schedule's run for a time. They are part of the API: after a restore the same run
 // gets the same ids.
 func runOf(o *v1alpha1.DelegationSchedule, at time.Time) (name, messageID string) {
-	return fmt.Sprintf("%s-%d", o.Name, at.Unix()/60), fmt.Sprintf("%s/%s/%s", o.Namespace, o.Name, at.UTC().Format("2006-01-02T15:04Z"))
+	return o.Name + at.UTC().Format("-20060102-1504z"), fmt.Sprintf("%s/%s/%s", o.Namespace, o.Name, at.UTC().Format("2006-01-02T15:04Z"))
 }
 
 // requireOneTask requires one run of a schedule, under the id of its firing, and one task of it.

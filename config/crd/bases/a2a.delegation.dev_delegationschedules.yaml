@@ -31,7 +31,7 @@ spec:
     - jsonPath: .status.lastScheduleTime
       name: Last
       type: date
-    - jsonPath: .status.nextScheduleTime
+    - jsonPath: .status.nextLocalTime
       name: Next
       type: string
     - jsonPath: .status.conditions[?(@.type=="Ready")].reason
@@ -138,8 +138,9 @@ spec:
                   starts, unless it is more than startingDeadlineSeconds late.
                 type: boolean
               template:
-                description: Template describes the runs. A change applies to later
-                  runs only.
+                description: |-
+                  Template describes the runs. A change applies to later runs only. In text and data parts,
+                  `{{ .ScheduledTime }}` and `{{ .ScheduledTime.Format "2006-01-02" }}` become the run's time in timeZone.
                 properties:
                   metadata:
                     description: Metadata of the runs. The operator adds its own.
@@ -697,6 +698,10 @@ spec:
               lastSuccessfulTime:
                 description: LastSuccessfulTime is when a run was Completed last.
                 format: date-time
+                type: string
+              nextLocalTime:
+                description: NextLocalTime is nextScheduleTime in the schedule's time
+                  zone, such as 2026-12-24T02:30:00+01:00.
                 type: string
               nextScheduleTime:
                 description: NextScheduleTime is the next time of the schedule; absent

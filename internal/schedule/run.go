@@ -1,0 +1,140 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package schedule
+
+import (
+	"encoding/json"
+	"fmt"
+	"regexp"
+	"strings"
+	"time"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/labels"
+	"k8s.io/utils/ptr"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+)
+
+// The layouts of the time in a run's name and messageId. Both are in UTC, since a local time can come twice.
+const (
+	nameTime = "20060102-1504z"
+	idTime   = "2006-01-02T15:04Z"
+)
+
+const ownerKind = "DelegationSchedule"
+
+// IsRun reports whether a DelegationSchedule controls a Delegation.
+func IsRun(d *v1alpha1.Delegation) bool {
+	owner := metav1.GetControllerOfNoCopy(d)
+	return owner != nil && owner.Kind == ownerKind
+}
+
+// RunName returns the name of the run for a time, such as nightly-20261224-0130z.
+func RunName(s *v1alpha1.DelegationSchedule, at time.Time) string {
+	return s.Name + "-" + at.UTC().Format(nameTime)
+}
+
+// timeOf returns the scheduled time in a run's name. For a manual run it returns the creation time and false.
+func timeOf(s *v1alpha1.DelegationSchedule, run *v1alpha1.Delegation) (time.Time, bool) {
+	at, err := time.Parse(nameTime, strings.TrimPrefix(run.Name, s.Name+"-"))
+	if err != nil || run.Name != RunName(s, at) {
+		return run.CreationTimestamp.Time, false
+	}
+	return at, true
+}
+
+// MessageID returns the messageId of the run for a time. It has no UID and no time zone, so that it is the same in a
+// rebuilt cluster. It begins with the namespace, as shared agents require.
+func MessageID(s *v1alpha1.DelegationSchedule, at time.Time) string {
+	parts := []string{s.Namespace}
+	if q := s.Spec.MessageIDQualifier; q != "" {
+		parts = append(parts, q)
+	}
+	return strings.Join(append(parts, s.Name, at.UTC().Format(idTime)), "/")
+}
+
+// newRun returns the Delegation for a time. The caller has checked that renderMessage accepts the schedule.
+func newRun(s *v1alpha1.DelegationSchedule, at time.Time) *v1alpha1.Delegation {
+	metadata := s.Spec.Template.Metadata
+	d := &v1alpha1.Delegation{ObjectMeta: metav1.ObjectMeta{
+		Namespace:       s.Namespace,
+		Name:            RunName(s, at),
+		Labels:          labels.Merge(metadata.Labels, labels.Set{v1alpha1.ScheduleLabel: s.Name}),
+		Annotations:     labels.Merge(metadata.Annotations, labels.Set{v1alpha1.ScheduledTimeAnnotation: formatTime(at)}),
+		OwnerReferences: []metav1.OwnerReference{*metav1.NewControllerRef(s, v1alpha1.GroupVersion.WithKind(ownerKind))},
+	}}
+	s.Spec.Template.Spec.DeepCopyInto(&d.Spec)
+	d.Spec.MessageID = MessageID(s, at)
+	d.Spec.Message, _ = renderMessage(s, at)
+	return d
+}
+
+// NewManualRun returns an additional run. It has no author: that is the user who creates it.
+func NewManualRun(s *v1alpha1.DelegationSchedule, name, messageID string, now time.Time) (*v1alpha1.Delegation, error) {
+	if _, err := renderMessage(s, now); err != nil {
+		return nil, fmt.Errorf("DelegationSchedule %s: %w", s.Name, err)
+	}
+	d := newRun(s, now)
+	d.Name, d.Spec.MessageID, d.Spec.Author = name, messageID, ""
+	d.OwnerReferences[0].BlockOwnerDeletion = nil // some clusters require a right for it that users don't have
+	if _, isScheduled := timeOf(s, d); isScheduled {
+		return nil, fmt.Errorf("the name %s is reserved for a scheduled run: use another, such as %s-manual", name, s.Name)
+	}
+	return d, nil
+}
+
+// Placeholders have the syntax of Go templates. But text/template would let a tenant run loops in the manager, and
+// would reject texts with other braces.
+var (
+	placeholder    = regexp.MustCompile(`\{\{\s*\.ScheduledTime(?:\.Format\s+"([^"\\{}]+)")?\s*\}\}`)
+	badPlaceholder = regexp.MustCompile(`\{\{[\s(-]*\.[Ss]cheduledTime\b`)
+	jsonString     = regexp.MustCompile(`"(?:[^"\\]|\\.)*"`)
+)
+
+// renderMessage returns the template's message with the time in its texts and in the strings of its data.
+func renderMessage(s *v1alpha1.DelegationSchedule, at time.Time) (v1alpha1.MessageTemplate, error) {
+	message := *s.Spec.Template.Spec.Message.DeepCopy()
+	zone, err := time.LoadLocation(ptr.Deref(s.Spec.TimeZone, "UTC"))
+	if err != nil {
+		return message, fmt.Errorf("spec.timeZone: %w; use a name such as Europe/Berlin", err)
+	}
+	for i, part := range message.Parts {
+		var rendered string
+		switch {
+		case part.Text != nil:
+			rendered = renderText(*part.Text, at.In(zone))
+			*part.Text = rendered
+		case part.Data != nil:
+			rendered = renderJSON(string(part.Data.Raw), at.In(zone))
+			part.Data.Raw = []byte(rendered)
+		}
+		if badPlaceholder.MatchString(rendered) {
+			return message, fmt.Errorf("spec.template.spec.message.parts[%d] has an unsupported placeholder: "+
+				`write {{ .ScheduledTime }} or {{ .ScheduledTime.Format "2006-01-02" }}`, i)
+		}
+	}
+	return message, nil
+}
+
+func renderText(text string, at time.Time) string {
+	return placeholder.ReplaceAllStringFunc(text, func(match string) string {
+		if layout := placeholder.FindStringSubmatch(match)[1]; layout != "" {
+			return at.Format(layout)
+		}
+		return at.Format(time.RFC3339)
+	})
+}
+
+// renderJSON rewrites only the strings that have a placeholder, so that numbers keep their digits.
+func renderJSON(document string, at time.Time) string {
+	return jsonString.ReplaceAllStringFunc(document, func(quoted string) string {
+		var text string
+		if json.Unmarshal([]byte(quoted), &text) != nil || !placeholder.MatchString(text) {
+			return quoted
+		}
+		rendered, _ := json.Marshal(renderText(text, at)) // a string always encodes
+		return string(rendered)
+	})
+}
