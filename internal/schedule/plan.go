@@ -21,6 +21,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
+	"github.com/delegation-dev/delegation-operator/internal/retry"
 )
 
 // The reasons of conditions and events.
@@ -57,6 +58,8 @@ type Input struct {
 	Schedule *v1alpha1.DelegationSchedule
 	// Runs are the Delegations that the schedule controls.
 	Runs []*v1alpha1.Delegation
+	// Retries has the existing later tries of each run, oldest first, by the name of the run.
+	Retries map[string][]*v1alpha1.Delegation
 	// Taken is another Delegation that has the name of the run that is due.
 	Taken *v1alpha1.Delegation
 	// Refused is why the API server didn't create that run.
@@ -85,14 +88,18 @@ type planner struct {
 	Input
 	Plan
 	spec *v1alpha1.DelegationScheduleSpec
-	// blockers are the runs that have to end before another begins.
+	// active are the unfinished tries, and the runs that wait for their next try.
+	active []*v1alpha1.Delegation
+	// blockers are those that have to end before another begins.
 	blockers []*v1alpha1.Delegation
 }
 
 // Decide returns the plan for a schedule.
 func Decide(in Input) Plan {
 	p := &planner{Input: in, Plan: Plan{Status: *in.Schedule.Status.DeepCopy()}, spec: &in.Schedule.Spec}
-	p.Runs = sortRuns(p.Schedule, p.Runs)
+	p.Runs = slices.DeleteFunc(sortRuns(p.Schedule, p.Runs), func(d *v1alpha1.Delegation) bool {
+		return retry.NameOriginal(d) != d.Name
+	})
 	p.recordRuns()
 	if p.Schedule.DeletionTimestamp == nil {
 		p.planNextRun()
@@ -115,17 +122,36 @@ func (p *planner) recordRuns() {
 		if at, ok := timeOf(p.Schedule, run); ok {
 			p.Status.LastScheduleTime = maxTime(p.Status.LastScheduleTime, at)
 		}
-		if done := run.Status.CompletionTime; run.Status.Phase == v1alpha1.PhaseCompleted && done != nil {
-			p.Status.LastSuccessfulTime = maxTime(p.Status.LastSuccessfulTime, done.Time)
+		before := len(p.active)
+		for _, try := range p.listTries(run) {
+			if done := try.Status.CompletionTime; try.Status.Phase == v1alpha1.PhaseCompleted && done != nil {
+				p.Status.LastSuccessfulTime = maxTime(p.Status.LastSuccessfulTime, done.Time)
+			}
+			if !outbox.IsOver(&try.Status) || try == run && p.isRetryPending(run) {
+				p.active = append(p.active, try)
+			}
 		}
-		isActive := !outbox.IsOver(&run.Status)
-		if isActive && len(p.Status.Active) < maxActive {
+		if len(p.active) > before && len(p.Status.Active) < maxActive {
 			p.Status.Active = append(p.Status.Active, v1alpha1.ActiveRun{Name: run.Name, UID: run.UID})
 		}
-		if isActive && IsSerial(p.Schedule) {
-			p.blockers = append(p.blockers, run)
+	}
+	if IsSerial(p.Schedule) {
+		p.blockers = p.active
+	}
+}
+
+// listTries returns a run and its retries, oldest first.
+func (p *planner) listTries(run *v1alpha1.Delegation) []*v1alpha1.Delegation {
+	return append([]*v1alpha1.Delegation{run}, p.Retries[run.Name]...)
+}
+
+func (p *planner) isRetryPending(run *v1alpha1.Delegation) bool {
+	for _, try := range p.listTries(run) {
+		if try.Name == retry.NameTry(run.Name, run.Status.Retries) {
+			return retry.IsPending(run, try)
 		}
 	}
+	return retry.IsPending(run, nil)
 }
 
 // planNextRun checks the spec and finds the times that are due.
@@ -260,7 +286,10 @@ func (p *planner) recordMissed(at time.Time, count int, why string) {
 // is a newer run, so that its results can be read.
 func (p *planner) pruneHistory(isSuccessful bool, limit int32) {
 	runs := slices.DeleteFunc(slices.Clone(p.Runs), func(run *v1alpha1.Delegation) bool {
-		return !canDelete(run) || (run.Status.Phase == v1alpha1.PhaseCompleted) != isSuccessful
+		tries := p.listTries(run)
+		isOpen := slices.ContainsFunc(tries, func(try *v1alpha1.Delegation) bool { return !canDelete(try) })
+		hasSucceeded := tries[len(tries)-1].Status.Phase == v1alpha1.PhaseCompleted
+		return isOpen || p.isRetryPending(run) || hasSucceeded != isSuccessful
 	})
 	last := p.Schedule.Status.LastScheduleTime
 	for _, run := range runs[:max(0, len(runs)-int(limit))] {
@@ -292,7 +321,7 @@ func (p *planner) reportUnknownBlocker(waiting string) bool {
 
 // reportQuestion reports the run that has waited longest for a reply. It returns false if none waits.
 func (p *planner) reportQuestion() bool {
-	asking := slices.DeleteFunc(slices.Clone(p.Runs), func(run *v1alpha1.Delegation) bool {
+	asking := slices.DeleteFunc(slices.Clone(p.active), func(run *v1alpha1.Delegation) bool {
 		return run.Status.Phase != v1alpha1.PhaseInputRequired && run.Status.Phase != v1alpha1.PhaseAuthRequired
 	})
 	if len(asking) == 0 {

@@ -170,3 +170,24 @@ func TestManualRunDelaysButDoesNotReplaceScheduledRun(t *testing.T) {
 		t.Errorf("after the next run began: %+v", plan)
 	}
 }
+
+func TestTriesCountAsOneRun(t *testing.T) {
+	b := hourly(t).policy(v1alpha1.ConcurrencyReplace).history(1, 0).last("2026-03-02T08:00Z")
+	run, try := b.run("2026-03-02T07:00Z", v1alpha1.PhaseFailed), b.run("2026-03-02T07:20Z", v1alpha1.PhaseFailed)
+	run.Status.Retries, try.Name = 1, run.Name+"-retry-1"
+	decide := func(phase v1alpha1.Phase) Plan {
+		try.Status.Phase = phase
+		return Decide(Input{Now: at(t, "2026-03-02T09:00Z"), Schedule: b.s, Runs: []*v1alpha1.Delegation{run},
+			Retries: map[string][]*v1alpha1.Delegation{run.Name: {try}}})
+	}
+	if p := decide(v1alpha1.PhaseInputRequired); p.Create != nil || len(p.Delete) > 0 || len(p.Status.Active) != 1 ||
+		names(p.Cancel) != "["+try.Name+"]" || !strings.HasPrefix(p.Status.Conditions[0].Message, try.Name+" has waited") {
+		t.Errorf("the try asks: %+v", p)
+	}
+	if p := decide(v1alpha1.PhaseCompleted); p.Create == nil || len(p.Delete) > 0 || !p.Status.LastSuccessfulTime.Equal(try.Status.CompletionTime) {
+		t.Errorf("the try completed: %+v", p)
+	}
+	if p := decide(v1alpha1.PhaseFailed); p.Create == nil || names(p.Delete) != "["+run.Name+"]" {
+		t.Errorf("the try failed: %+v", p)
+	}
+}
