@@ -22,7 +22,7 @@ import (
 
 // bindSchedule adds --from-schedule, and rejects the flags that would have no effect with it.
 func (d *draft) bindSchedule(c *cobra.Command) {
-	c.Flags().StringVar(&d.schedule, "from-schedule", "", "DelegationSchedule to run now, instead of --agent and a message")
+	c.Flags().StringVar(&d.schedule, "from-schedule", "", "DelegationSchedule to run now, with its agent and message")
 	allowed := []string{"from-schedule", "message-id", "wait", "timeout", "dry-run", "output", "template",
 		"allow-missing-template-keys", "show-managed-fields"}
 	c.PreRunE = func(c *cobra.Command, _ []string) (err error) {
