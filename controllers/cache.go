@@ -24,6 +24,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/auth"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
+	"github.com/delegation-dev/delegation-operator/internal/retry"
 	"github.com/delegation-dev/delegation-operator/internal/streamlist"
 )
 
@@ -248,6 +249,12 @@ func remainder(d *v1alpha1.Delegation) *v1alpha1.Delegation {
 	}
 	out.Spec.AgentRef = v1alpha1.AgentReference{Namespace: once(d.Spec.AgentRef.Namespace), Name: once(d.Spec.AgentRef.Name)}
 	out.Spec.MessageID, out.Spec.ContextID, out.Spec.Attempted = d.Spec.MessageID, d.Spec.ContextID, d.Spec.Attempted
+	if retry.IsRequested(d) {
+		metav1.SetMetaDataAnnotation(&out.ObjectMeta, v1alpha1.RetryAnnotation, d.Annotations[v1alpha1.RetryAnnotation])
+	}
+	if d.Spec.Retry != nil {
+		out.Spec.Retry, out.Spec.NotAfter = d.Spec.Retry, d.Spec.NotAfter
+	}
 	out.Spec.Continues, out.Spec.Refines = d.Spec.Continues, d.Spec.Refines
 	out.Spec.Suspend, out.Spec.Cancel = d.Spec.Suspend, d.Spec.Cancel
 	out.Spec.TTLSecondsAfterFinished, out.Spec.Author = d.Spec.TTLSecondsAfterFinished, once(d.Spec.Author)
@@ -269,6 +276,7 @@ func outcome(s *v1alpha1.DelegationStatus) v1alpha1.DelegationStatus {
 		TaskID: s.TaskID, ContextID: s.ContextID, Attempts: s.Attempts, Interruptions: s.Interruptions, AnsweredBy: s.AnsweredBy,
 		Duplicates: s.Duplicates, CompletionTime: s.CompletionTime,
 	}
+	out.Retries, out.LatestTry = s.Retries, s.LatestTry
 	if !s.State.Terminal() {
 		out.StateTimestamp = s.StateTimestamp // of the question that is open
 	}

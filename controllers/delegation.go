@@ -158,9 +158,9 @@ func (r *DelegationReconciler) Reconcile(ctx context.Context, req ctrl.Request) 
 		case outbox.Claim:
 			err = r.claim(ctx, p, step)
 		case outbox.Release:
-			return r.endPass(p, r.release(ctx, p, step))
+			return r.releaseIfRecorded(ctx, p, step)
 		case outbox.Delete:
-			return r.endPass(p, r.delete(ctx, p))
+			return r.deleteAfterTries(ctx, p)
 		case outbox.Wait:
 			return r.wait(p, step), nil
 		}

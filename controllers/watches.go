@@ -44,6 +44,9 @@ func (r *DelegationReconciler) SetupWithManager(mgr ctrl.Manager) error {
 	if err := indexDelegations(mgr); err != nil {
 		return err
 	}
+	if err := r.setUpRetries(mgr); err != nil {
+		return err
+	}
 	queue, contacts := newDelayedQueue(), newDelayedQueue()
 	r.Polls.Enqueue, r.enqueueContact = queue.add, contacts.add
 	err := ctrl.NewControllerManagedBy(mgr).Named("contact").

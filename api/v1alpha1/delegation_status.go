@@ -55,6 +55,14 @@ type DelegationStatus struct {
 	//
 	// +optional
 	Attempts int32 `json:"attempts,omitempty"`
+	// Retries is the number of the latest try, manual or automatic. The phase and the results stay those of the first.
+	//
+	// +optional
+	Retries int32 `json:"retries,omitempty"`
+	// LatestTry is the try with that number.
+	//
+	// +optional
+	LatestTry *RetryStatus `json:"latestTry,omitempty"`
 	// FirstAttemptTime is when the first attempt began.
 	//
 	// +optional

@@ -55,6 +55,7 @@ type Delegation struct {
 // DelegationSpec is the message and the agent it goes to.
 //
 // +kubebuilder:validation:XValidation:rule="!has(self.continues) || !has(self.refines)",message="continues answers a task that waits and refines follows up one that is done: set one of them"
+// +kubebuilder:validation:XValidation:rule="!has(self.continues) || !has(self.retry)",message="a reply belongs to one question and can't be retried: set retry on the Delegation that asks",fieldPath=".retry"
 type DelegationSpec struct {
 	// AgentRef names the RemoteAgent that the message goes to.
 	AgentRef AgentReference `json:"agentRef"`
@@ -165,6 +166,10 @@ type DelegationSpec struct {
 	//
 	// +optional
 	Resolution *Resolution `json:"resolution,omitempty"`
+	// Retry runs failed work again. Each try is a Delegation NAME-retry-N with the same message and a new messageId.
+	//
+	// +optional
+	Retry *RetryPolicy `json:"retry,omitempty"`
 	// Output says where the task's artifacts are kept.
 	//
 	// +optional

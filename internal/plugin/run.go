@@ -130,7 +130,7 @@ func command(called string, streams genericiooptions.IOStreams, terminal Termina
 	root.SetErr(streams.ErrOut)
 	p.flags.AddFlags(root.PersistentFlags())
 	root.AddCommand(
-		p.create(), p.reply(), p.refine(), p.cancel(), p.resolve(),
+		p.create(), p.reply(), p.refine(), p.cancel(), p.resolve(), p.retry(),
 		p.get(), p.tree(), p.watch(), p.artifacts(), p.agent(), p.purge(),
 	)
 	root.SetFlagErrorFunc(func(c *cobra.Command, err error) error {
