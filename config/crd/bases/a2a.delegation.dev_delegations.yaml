@@ -427,6 +427,41 @@ spec:
                 - message: taskId goes with action Adopt, and Adopt needs it; for
                     another action set taskId to null
                   rule: 'self.action == ''Adopt'' ? has(self.taskId) : !has(self.taskId)'
+              retry:
+                description: Retry runs failed work again. Each try is a Delegation
+                  NAME-retry-N with the same message and a new messageId.
+                properties:
+                  backoff:
+                    default: 30s
+                    description: Backoff is the pause before each retry, as a Go duration.
+                    type: string
+                    x-kubernetes-validations:
+                    - message: backoff must be at least 1s, in hours, minutes and
+                        seconds such as 1h30m
+                      rule: self.matches('^([0-9]+([.][0-9]+)?(ns|us|µs|ms|s|m|h))+$')
+                        && duration(self) >= duration('1s')
+                  limit:
+                    description: Limit is the number of retries after which the operator
+                      stops. Manual retries count too.
+                    format: int32
+                    maximum: 100
+                    minimum: 0
+                    type: integer
+                  "on":
+                    description: |-
+                      On lists what is retried; both if absent. Failed: the agent reported the task as failed. Undelivered: the agent
+                      never accepted the message. In YAML write the key in quotes, or it is read as true.
+                    items:
+                      enum:
+                      - Failed
+                      - Undelivered
+                      type: string
+                    minItems: 1
+                    type: array
+                    x-kubernetes-list-type: set
+                required:
+                - limit
+                type: object
               suspend:
                 description: Suspend delays the first attempt. It has no effect after
                   that attempt.
@@ -498,6 +533,10 @@ spec:
             - message: 'continues answers a task that waits and refines follows up
                 one that is done: set one of them'
               rule: '!has(self.continues) || !has(self.refines)'
+            - fieldPath: .retry
+              message: 'a reply belongs to one question and can''t be retried: set
+                retry on the Delegation that asks'
+              rule: '!has(self.continues) || !has(self.retry)'
           status:
             default:
               observedGeneration: -1
@@ -773,6 +812,24 @@ spec:
                 description: LastError is what went wrong last, cut to 1 KiB; absent
                   once it no longer matters.
                 type: string
+              latestTry:
+                description: LatestTry is the try with that number.
+                properties:
+                  completionTime:
+                    description: CompletionTime is when the try finished or was deleted;
+                      absent if another try follows.
+                    format: date-time
+                    type: string
+                  created:
+                    description: Created is true once the try has existed. The operator
+                      doesn't create it again after that.
+                    type: boolean
+                  name:
+                    description: Name of the try.
+                    type: string
+                required:
+                - name
+                type: object
               moreArtifacts:
                 description: |-
                   MoreArtifacts names the ConfigMap keys with the entries that don't fit into the status. Joined in order, their
@@ -1116,6 +1173,11 @@ spec:
                 - attempt
                 - time
                 type: object
+              retries:
+                description: Retries is the number of the latest try, manual or automatic.
+                  The phase and the results stay those of the first.
+                format: int32
+                type: integer
               startTime:
                 description: StartTime is when the agent was first known to have the
                   message.

@@ -528,6 +528,42 @@ spec:
                         - message: taskId goes with action Adopt, and Adopt needs
                             it; for another action set taskId to null
                           rule: 'self.action == ''Adopt'' ? has(self.taskId) : !has(self.taskId)'
+                      retry:
+                        description: Retry runs failed work again. Each try is a Delegation
+                          NAME-retry-N with the same message and a new messageId.
+                        properties:
+                          backoff:
+                            default: 30s
+                            description: Backoff is the pause before each retry, as
+                              a Go duration.
+                            type: string
+                            x-kubernetes-validations:
+                            - message: backoff must be at least 1s, in hours, minutes
+                                and seconds such as 1h30m
+                              rule: self.matches('^([0-9]+([.][0-9]+)?(ns|us|µs|ms|s|m|h))+$')
+                                && duration(self) >= duration('1s')
+                          limit:
+                            description: Limit is the number of retries after which
+                              the operator stops. Manual retries count too.
+                            format: int32
+                            maximum: 100
+                            minimum: 0
+                            type: integer
+                          "on":
+                            description: |-
+                              On lists what is retried; both if absent. Failed: the agent reported the task as failed. Undelivered: the agent
+                              never accepted the message. In YAML write the key in quotes, or it is read as true.
+                            items:
+                              enum:
+                              - Failed
+                              - Undelivered
+                              type: string
+                            minItems: 1
+                            type: array
+                            x-kubernetes-list-type: set
+                        required:
+                        - limit
+                        type: object
                       suspend:
                         description: Suspend delays the first attempt. It has no effect
                           after that attempt.
@@ -574,6 +610,10 @@ spec:
                     - message: 'continues answers a task that waits and refines follows
                         up one that is done: set one of them'
                       rule: '!has(self.continues) || !has(self.refines)'
+                    - fieldPath: .retry
+                      message: 'a reply belongs to one question and can''t be retried:
+                        set retry on the Delegation that asks'
+                      rule: '!has(self.continues) || !has(self.retry)'
                 required:
                 - spec
                 type: object
