@@ -240,7 +240,7 @@ func (r *ScheduleReconciler) addExistingRun(ctx context.Context, in *schedule.In
 	return nil
 }
 
-// setUpRunOwners registers the controller that makes a run the owner of its replies and retries. The garbage collector
+// setUpRunOwners registers the controller that makes a run the owner of its replies. The garbage collector
 // then removes them with the run, whoever created them and whatever deletes the run.
 func (r *DelegationReconciler) setUpRunOwners(mgr ctrl.Manager) error {
 	return ctrl.NewControllerManagedBy(mgr).Named("runowner").
@@ -251,7 +251,7 @@ func (r *DelegationReconciler) setUpRunOwners(mgr ctrl.Manager) error {
 func canBelongToRun(o client.Object) bool {
 	d := o.(*v1alpha1.Delegation)
 	isOwned := slices.ContainsFunc(d.OwnerReferences, func(o metav1.OwnerReference) bool { return o.Kind == "Delegation" })
-	return (d.Spec.Continues != nil || retry.NameOriginal(d) != d.Name) && !isOwned && d.DeletionTimestamp == nil
+	return d.Spec.Continues != nil && !isOwned && d.DeletionTimestamp == nil
 }
 
 func (r *DelegationReconciler) setRunAsOwner(ctx context.Context, req ctrl.Request) (ctrl.Result, error) {
@@ -267,7 +267,7 @@ func (r *DelegationReconciler) setRunAsOwner(ctx context.Context, req ctrl.Reque
 	if run == nil || !schedule.IsRun(run) || run.DeletionTimestamp != nil {
 		return ctrl.Result{}, err
 	}
-	if d.Spec.Continues != nil && try.Spec.DeletionPolicy == v1alpha1.DeletionOrphan && !outbox.IsOver(&d.Status) {
+	if try.Spec.DeletionPolicy == v1alpha1.DeletionOrphan && !outbox.IsOver(&d.Status) {
 		return ctrl.Result{}, nil // deleting the reply could cancel the task that has to outlive the run
 	}
 	owned := d.DeepCopy()

@@ -97,9 +97,7 @@ type planner struct {
 // Decide returns the plan for a schedule.
 func Decide(in Input) Plan {
 	p := &planner{Input: in, Plan: Plan{Status: *in.Schedule.Status.DeepCopy()}, spec: &in.Schedule.Spec}
-	p.Runs = slices.DeleteFunc(sortRuns(p.Schedule, p.Runs), func(d *v1alpha1.Delegation) bool {
-		return retry.NameOriginal(d) != d.Name
-	})
+	p.Runs = sortRuns(p.Schedule, p.Runs)
 	p.recordRuns()
 	if p.Schedule.DeletionTimestamp == nil {
 		p.planNextRun()

@@ -191,3 +191,16 @@ func TestTriesCountAsOneRun(t *testing.T) {
 		t.Errorf("the try failed: %+v", p)
 	}
 }
+
+func TestRunIsActiveBetweenTriesUntilReplaced(t *testing.T) {
+	b := hourly(t).policy(v1alpha1.ConcurrencyReplace).history(0, 0).last("2026-03-02T08:00Z")
+	b.s.Spec.Template.Spec.Retry = &v1alpha1.RetryPolicy{Limit: 1}
+	run := b.run("2026-03-02T07:00Z", v1alpha1.PhaseUndelivered)
+	if p := b.decide("2026-03-02T09:00Z", run); p.Create != nil || len(p.Delete) > 0 || len(p.Cancel) != 1 {
+		t.Errorf("a try is pending: %+v", p)
+	}
+	run.Spec.Cancel = true
+	if p := b.decide("2026-03-02T09:00Z", run); p.Create == nil || len(p.Delete) != 1 {
+		t.Errorf("the run is canceled: %+v", p)
+	}
+}

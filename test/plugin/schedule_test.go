@@ -12,7 +12,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/test/harness"
 )
 
-func TestManualRunOfScheduleOwnsItsReplies(t *testing.T) {
+func TestManualRunOfScheduleWithRepliesAndRetry(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
 	s.StartManager()
@@ -48,4 +48,15 @@ func TestManualRunOfScheduleOwnsItsReplies(t *testing.T) {
 		got := s.Kubectl("get", "delegations", "other", "first", "second", "-o", "jsonpath={range .items[*]}{.metadata.ownerReferences[*].uid},{end}")
 		return strings.TrimSpace(got) == string(","+run.UID+","+run.UID+","), got
 	})
+
+	s.Kubectl("patch", "delegation", "now", "--type=merge", "-p", `{"spec":{"cancel":true}}`)
+	s.AwaitSchedule("nightly", "to have no active run", func(o *v1alpha1.DelegationSchedule) bool { return len(o.Status.Active) == 0 })
+	s.Kubectl("patch", "dls", "nightly", "--type=merge", "-p", `{"spec":{"suspend":false,"schedule":"0 0 29 2 *"}}`)
+	s.Kubectl("annotate", "delegation", "now", v1alpha1.RetryAnnotation+"=1")
+	s.AwaitSchedule("nightly", "to show the question of the retry", func(o *v1alpha1.DelegationSchedule) bool {
+		return len(o.Status.Active) == 1 && strings.HasPrefix(o.Status.Conditions[0].Message, "now-retry-1 has waited")
+	})
+	if table := s.Kubectl("get", "dls"); !strings.Contains(table, "-02-29T00:00:00+05:30") {
+		t.Errorf("NEXT isn't in the schedule's time zone:\n%s", table)
+	}
 }
