@@ -24,6 +24,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/auth"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
+	"github.com/delegation-dev/delegation-operator/internal/retry"
 	"github.com/delegation-dev/delegation-operator/internal/streamlist"
 )
 
@@ -251,6 +252,12 @@ func stripFinished(d *v1alpha1.Delegation) *v1alpha1.Delegation {
 	}
 	out.Spec.AgentRef.Namespace, out.Spec.AgentRef.Name = intern(d.Spec.AgentRef.Namespace), intern(d.Spec.AgentRef.Name)
 	out.Spec.MessageID, out.Spec.ContextID, out.Spec.Attempted = d.Spec.MessageID, d.Spec.ContextID, d.Spec.Attempted
+	if retry.IsRequested(d) {
+		metav1.SetMetaDataAnnotation(&out.ObjectMeta, v1alpha1.RetryAnnotation, d.Annotations[v1alpha1.RetryAnnotation])
+	}
+	if d.Spec.Retry != nil {
+		out.Spec.Retry, out.Spec.NotAfter = d.Spec.Retry, d.Spec.NotAfter
+	}
 	out.Spec.Continues, out.Spec.Refines = d.Spec.Continues, d.Spec.Refines
 	out.Spec.Suspend, out.Spec.Cancel = d.Spec.Suspend, d.Spec.Cancel
 	out.Spec.TTLSecondsAfterFinished, out.Spec.Author = d.Spec.TTLSecondsAfterFinished, intern(d.Spec.Author)
@@ -272,6 +279,7 @@ func stripStatus(s *v1alpha1.DelegationStatus) v1alpha1.DelegationStatus {
 		TaskID: s.TaskID, ContextID: s.ContextID, State: intern(s.State), Duplicates: s.Duplicates,
 		Interruptions: s.Interruptions, AnsweredBy: s.AnsweredBy,
 	}
+	out.Retries, out.LatestTry = s.Retries, s.LatestTry
 	if !s.State.Terminal() {
 		out.StateTimestamp = s.StateTimestamp // of the open question
 	}

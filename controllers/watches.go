@@ -44,6 +44,12 @@ func (r *DelegationReconciler) SetupWithManager(mgr ctrl.Manager) error {
 	if err := indexDelegations(mgr); err != nil {
 		return err
 	}
+	if err := r.setUpRunOwners(mgr); err != nil {
+		return err
+	}
+	if err := r.setUpRetries(mgr); err != nil {
+		return err
+	}
 	queue, contacts := newDelayedQueue(), newDelayedQueue()
 	r.Polls.Enqueue, r.enqueueContact = queue.add, contacts.add
 	err := ctrl.NewControllerManagedBy(mgr).Named("contact").
@@ -108,6 +114,7 @@ func (r *ScheduleReconciler) SetupWithManager(mgr ctrl.Manager) error {
 	return ctrl.NewControllerManagedBy(mgr).Named("delegationschedule").
 		For(&v1alpha1.DelegationSchedule{}, builder.WithPredicates(predicate.Funcs{UpdateFunc: hasChangedBeyondConditions})).
 		Owns(&v1alpha1.Delegation{}, builder.WithPredicates(afterStart, ignoreNotifier)).
+		Watches(&v1alpha1.Delegation{}, handler.EnqueueRequestsFromMapFunc(r.mapRetry), builder.WithPredicates(afterStart)).
 		WithOptions(controller.Options{MaxConcurrentReconciles: scheduleWorkers}).
 		Complete(r)
 }

@@ -55,6 +55,7 @@ type Delegation struct {
 // DelegationSpec is the message and the agent it goes to.
 //
 // +kubebuilder:validation:XValidation:rule="!has(self.continues) || !has(self.refines)",message="continues answers a task that waits and refines follows up one that is done: set one of them"
+// +kubebuilder:validation:XValidation:rule="!has(self.continues) || !has(self.retry)",message="a reply belongs to one question and can't be retried: set retry on the Delegation that asks",fieldPath=".retry"
 type DelegationSpec struct {
 	// AgentRef names the RemoteAgent that the message goes to.
 	AgentRef AgentReference `json:"agentRef"`
@@ -165,6 +166,10 @@ type DelegationSpec struct {
 	//
 	// +optional
 	Resolution *Resolution `json:"resolution,omitempty"`
+	// Retry runs failed work again. Each try is a Delegation NAME-retry-N with the same message and a new messageId.
+	//
+	// +optional
+	Retry *RetryPolicy `json:"retry,omitempty"`
 	// Output says where the task's artifacts are kept.
 	//
 	// +optional
@@ -274,7 +279,7 @@ type Part struct {
 
 // ValueSource is where a part's content is taken from.
 //
-// +kubebuilder:validation:ExactlyOneOf=configMapKeyRef;secretKeyRef
+// +kubebuilder:validation:ExactlyOneOf=configMapKeyRef;secretKeyRef;artifactRef
 type ValueSource struct {
 	// ConfigMapKeyRef takes one key of a ConfigMap.
 	//
@@ -284,6 +289,26 @@ type ValueSource struct {
 	//
 	// +optional
 	SecretKeyRef *KeyReference `json:"secretKeyRef,omitempty"`
+	// ArtifactRef takes a result of another Delegation, with its media type and its name as the filename. The message
+	// waits for that Delegation and its retries. If they fail, it is Rejected with the reason InputFailed.
+	//
+	// +optional
+	ArtifactRef *ArtifactReference `json:"artifactRef,omitempty"`
+}
+
+// ArtifactReference names one result of a Delegation in the same namespace.
+type ArtifactReference struct {
+	// Delegation that produces the result.
+	//
+	// +kubebuilder:validation:MinLength=1
+	// +kubebuilder:validation:MaxLength=253
+	// +kubebuilder:validation:Pattern=`^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$`
+	Delegation string `json:"delegation"`
+	// Name of the result, as status.artifacts has it.
+	//
+	// +kubebuilder:validation:MinLength=1
+	// +kubebuilder:validation:MaxLength=253
+	Name string `json:"name"`
 }
 
 // KeyReference names one key of a ConfigMap or Secret in the same namespace.

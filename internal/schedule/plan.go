@@ -12,18 +12,16 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strconv"
-	"strings"
 	"time"
 
 	"k8s.io/apimachinery/pkg/api/equality"
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/utils/ptr"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
+	"github.com/delegation-dev/delegation-operator/internal/retry"
 )
 
 // The reasons of conditions and events.
@@ -35,6 +33,7 @@ const (
 	ReasonRunUnknown      = "RunUnknown"
 	ReasonUnknownTimeZone = "UnknownTimeZone"
 	ReasonInvalidSchedule = "InvalidSchedule"
+	ReasonInvalidTemplate = "InvalidTemplate"
 	ReasonNeverDue        = "NeverDue"
 	ReasonClockSkew       = "ClockSkew"
 	ReasonRunRefused      = "RunRefused"
@@ -49,8 +48,6 @@ const (
 	maxActive = 100
 	// maxSkew is how far a recorded time may be ahead of the clock, since the clocks of managers differ.
 	maxSkew = 10 * time.Minute
-	// idTime is the layout of the time in a messageId.
-	idTime = "2006-01-02T15:04Z"
 	// The default history limits are those of a CronJob.
 	defaultSuccessful, defaultFailed = 3, 1
 )
@@ -61,6 +58,8 @@ type Input struct {
 	Schedule *v1alpha1.DelegationSchedule
 	// Runs are the Delegations that the schedule controls.
 	Runs []*v1alpha1.Delegation
+	// Retries has the existing later tries of each run, oldest first, by the name of the run.
+	Retries map[string][]*v1alpha1.Delegation
 	// Taken is another Delegation that has the name of the run that is due.
 	Taken *v1alpha1.Delegation
 	// Refused is why the API server didn't create that run.
@@ -89,7 +88,9 @@ type planner struct {
 	Input
 	Plan
 	spec *v1alpha1.DelegationScheduleSpec
-	// blockers are the runs that have to end before another begins.
+	// active are the unfinished tries, and the runs that wait for their next try.
+	active []*v1alpha1.Delegation
+	// blockers are those that have to end before another begins.
 	blockers []*v1alpha1.Delegation
 }
 
@@ -119,22 +120,41 @@ func (p *planner) recordRuns() {
 		if at, ok := timeOf(p.Schedule, run); ok {
 			p.Status.LastScheduleTime = maxTime(p.Status.LastScheduleTime, at)
 		}
-		if done := run.Status.CompletionTime; run.Status.Phase == v1alpha1.PhaseCompleted && done != nil {
-			p.Status.LastSuccessfulTime = maxTime(p.Status.LastSuccessfulTime, done.Time)
+		before := len(p.active)
+		for _, try := range p.listTries(run) {
+			if done := try.Status.CompletionTime; try.Status.Phase == v1alpha1.PhaseCompleted && done != nil {
+				p.Status.LastSuccessfulTime = maxTime(p.Status.LastSuccessfulTime, done.Time)
+			}
+			if !outbox.IsOver(&try.Status) || try == run && p.isRetryPending(run) {
+				p.active = append(p.active, try)
+			}
 		}
-		isActive := !outbox.IsOver(&run.Status)
-		if isActive && len(p.Status.Active) < maxActive {
+		if len(p.active) > before && len(p.Status.Active) < maxActive {
 			p.Status.Active = append(p.Status.Active, v1alpha1.ActiveRun{Name: run.Name, UID: run.UID})
 		}
-		if isActive && IsSerial(p.Schedule) {
-			p.blockers = append(p.blockers, run)
+	}
+	if IsSerial(p.Schedule) {
+		p.blockers = p.active
+	}
+}
+
+// listTries returns a run and its retries, oldest first.
+func (p *planner) listTries(run *v1alpha1.Delegation) []*v1alpha1.Delegation {
+	return append([]*v1alpha1.Delegation{run}, p.Retries[run.Name]...)
+}
+
+func (p *planner) isRetryPending(run *v1alpha1.Delegation) bool {
+	for _, try := range p.listTries(run) {
+		if try.Name == retry.NameTry(run.Name, run.Status.Retries) {
+			return retry.IsPending(run, try)
 		}
 	}
+	return retry.IsPending(run, nil)
 }
 
 // planNextRun checks the spec and finds the times that are due.
 func (p *planner) planNextRun() {
-	p.Status.NextScheduleTime = nil
+	p.Status.NextScheduleTime, p.Status.NextLocalTime = nil, ""
 	zone, err := time.LoadLocation(ptr.Deref(p.spec.TimeZone, "UTC"))
 	if err != nil {
 		p.report(ReasonUnknownTimeZone, "no time zone has the name %q; to correct it: %s",
@@ -145,6 +165,10 @@ func (p *planner) planNextRun() {
 	if err != nil {
 		p.report(ReasonInvalidSchedule, "the schedule %q can't be read: %v; to correct it: %s",
 			p.spec.Schedule, err, p.patchCommand(`"schedule":"30 6 * * 1-5"`))
+		return
+	}
+	if _, err := renderMessage(p.Schedule, p.Now); err != nil {
+		p.report(ReasonInvalidTemplate, "%v; to correct it: %s", err, p.command("edit"))
 		return
 	}
 	settled, what := p.settledUntil()
@@ -164,6 +188,9 @@ func (p *planner) planNextRun() {
 	default:
 		p.Status.NextScheduleTime, p.Until = &metav1.Time{Time: next}, next
 		p.planDueRun(t.between(settled, p.Now))
+	}
+	if next := p.Status.NextScheduleTime; next != nil {
+		p.Status.NextLocalTime = next.In(zone).Format(time.RFC3339)
 	}
 }
 
@@ -228,7 +255,7 @@ func (p *planner) planDueRun(d due) {
 // recordTakenName settles a run whose name another Delegation has. If the messageId is the same, that is the run:
 // the schedule was deleted without its runs, and created again.
 func (p *planner) recordTakenName(d due) {
-	other, template := p.Taken.Spec, p.spec.Template.Spec
+	other, template := p.Taken.Spec, newRun(p.Schedule, d.latest).Spec
 	if other.MessageID != MessageID(p.Schedule, d.latest) {
 		p.recordMissed(d.latest, d.count, "another Delegation has the name "+p.Taken.Name)
 		return
@@ -253,14 +280,19 @@ func (p *planner) recordMissed(at time.Time, count int, why string) {
 }
 
 // pruneHistory deletes the oldest successful, or failed, runs beyond a limit. The latest run in the stored status
-// always stays: its name keeps a manager with an old status from creating it again.
+// always stays: its name keeps a manager with an old status from creating it again. A manual run stays until there
+// is a newer run, so that its results can be read.
 func (p *planner) pruneHistory(isSuccessful bool, limit int32) {
 	runs := slices.DeleteFunc(slices.Clone(p.Runs), func(run *v1alpha1.Delegation) bool {
-		return !canDelete(run) || (run.Status.Phase == v1alpha1.PhaseCompleted) != isSuccessful
+		tries := p.listTries(run)
+		isOpen := slices.ContainsFunc(tries, func(try *v1alpha1.Delegation) bool { return !canDelete(try) })
+		hasSucceeded := tries[len(tries)-1].Status.Phase == v1alpha1.PhaseCompleted
+		return isOpen || p.isRetryPending(run) || hasSucceeded != isSuccessful
 	})
 	last := p.Schedule.Status.LastScheduleTime
 	for _, run := range runs[:max(0, len(runs)-int(limit))] {
-		if at, ok := timeOf(p.Schedule, run); !ok || last != nil && at.Before(last.Time) {
+		at, isScheduled := timeOf(p.Schedule, run)
+		if isScheduled && last != nil && at.Before(last.Time) || !isScheduled && run != p.Runs[len(p.Runs)-1] {
 			p.Delete = append(p.Delete, run)
 		}
 	}
@@ -287,7 +319,7 @@ func (p *planner) reportUnknownBlocker(waiting string) bool {
 
 // reportQuestion reports the run that has waited longest for a reply. It returns false if none waits.
 func (p *planner) reportQuestion() bool {
-	asking := slices.DeleteFunc(slices.Clone(p.Runs), func(run *v1alpha1.Delegation) bool {
+	asking := slices.DeleteFunc(slices.Clone(p.active), func(run *v1alpha1.Delegation) bool {
 		return run.Status.Phase != v1alpha1.PhaseInputRequired && run.Status.Phase != v1alpha1.PhaseAuthRequired
 	})
 	if len(asking) == 0 {
@@ -354,47 +386,6 @@ func (p *planner) command(verb string) string {
 
 func (p *planner) patchCommand(field string) string {
 	return p.command("patch") + ` --type=merge -p '{"spec":{` + field + `}}'`
-}
-
-// RunName returns the name of the run for a time, in the form that a CronJob gives its Jobs.
-func RunName(s *v1alpha1.DelegationSchedule, at time.Time) string {
-	return fmt.Sprintf("%s-%d", s.Name, at.Unix()/60)
-}
-
-// timeOf returns the scheduled time in a run's name. For another name it returns the creation time and false.
-func timeOf(s *v1alpha1.DelegationSchedule, run *v1alpha1.Delegation) (time.Time, bool) {
-	minutes, found := strings.CutPrefix(run.Name, s.Name+"-")
-	n, err := strconv.ParseInt(minutes, 10, 64)
-	if !found || err != nil {
-		return run.CreationTimestamp.Time, false
-	}
-	return time.Unix(n*60, 0).UTC(), true
-}
-
-// MessageID returns the messageId of the run for a time. It has no UID and no time zone, so that it is the same in a
-// rebuilt cluster. It begins with the namespace, as shared agents require.
-func MessageID(s *v1alpha1.DelegationSchedule, at time.Time) string {
-	parts := []string{s.Namespace}
-	if q := s.Spec.MessageIDQualifier; q != "" {
-		parts = append(parts, q)
-	}
-	return strings.Join(append(parts, s.Name, at.UTC().Format(idTime)), "/")
-}
-
-// newRun returns the Delegation for a time.
-func newRun(s *v1alpha1.DelegationSchedule, at time.Time) *v1alpha1.Delegation {
-	metadata := s.Spec.Template.Metadata
-	owner := metav1.NewControllerRef(s, v1alpha1.GroupVersion.WithKind("DelegationSchedule"))
-	d := &v1alpha1.Delegation{ObjectMeta: metav1.ObjectMeta{
-		Namespace:       s.Namespace,
-		Name:            RunName(s, at),
-		Labels:          labels.Merge(metadata.Labels, labels.Set{v1alpha1.ScheduleLabel: s.Name}),
-		Annotations:     labels.Merge(metadata.Annotations, labels.Set{v1alpha1.ScheduledTimeAnnotation: formatTime(at)}),
-		OwnerReferences: []metav1.OwnerReference{*owner},
-	}}
-	s.Spec.Template.Spec.DeepCopyInto(&d.Spec)
-	d.Spec.MessageID = MessageID(s, at)
-	return d
 }
 
 // canDelete reports whether a run has ended, its duplicate tasks are canceled, and its deletion hasn't begun.

@@ -31,7 +31,7 @@ spec:
     - jsonPath: .status.lastScheduleTime
       name: Last
       type: date
-    - jsonPath: .status.nextScheduleTime
+    - jsonPath: .status.nextLocalTime
       name: Next
       type: string
     - jsonPath: .status.conditions[?(@.type=="Ready")].reason
@@ -138,8 +138,9 @@ spec:
                   starts, unless it is more than startingDeadlineSeconds late.
                 type: boolean
               template:
-                description: Template describes the runs. A change applies to later
-                  runs only.
+                description: |-
+                  Template describes the runs. A change applies to later runs only. In text and data parts,
+                  `{{ .ScheduledTime }}` and `{{ .ScheduledTime.Format "2006-01-02" }}` become the run's time in timeZone.
                 properties:
                   metadata:
                     description: Metadata of the runs. The operator adds its own.
@@ -355,6 +356,28 @@ spec:
                                     names another format; everything else is sent as bytes. If the content changes after the first attempt, the
                                     Delegation stops instead of sending another body.
                                   properties:
+                                    artifactRef:
+                                      description: |-
+                                        ArtifactRef takes a result of another Delegation, with its media type and its name as the filename. The message
+                                        waits for that Delegation and its retries. If they fail, it is Rejected with the reason InputFailed.
+                                      properties:
+                                        delegation:
+                                          description: Delegation that produces the
+                                            result.
+                                          maxLength: 253
+                                          minLength: 1
+                                          pattern: ^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$
+                                          type: string
+                                        name:
+                                          description: Name of the result, as status.artifacts
+                                            has it.
+                                          maxLength: 253
+                                          minLength: 1
+                                          type: string
+                                      required:
+                                      - delegation
+                                      - name
+                                      type: object
                                     configMapKeyRef:
                                       description: ConfigMapKeyRef takes one key of
                                         a ConfigMap.
@@ -394,8 +417,8 @@ spec:
                                   type: object
                                   x-kubernetes-validations:
                                   - message: exactly one of the fields in [configMapKeyRef
-                                      secretKeyRef] must be set
-                                    rule: (has(self.configMapKeyRef)?1:0)+(has(self.secretKeyRef)?1:0)
+                                      secretKeyRef artifactRef] must be set
+                                    rule: (has(self.configMapKeyRef)?1:0)+(has(self.secretKeyRef)?1:0)+(has(self.artifactRef)?1:0)
                                       == 1
                               type: object
                               x-kubernetes-validations:
@@ -506,6 +529,42 @@ spec:
                         - message: taskId goes with action Adopt, and Adopt needs
                             it; for another action set taskId to null
                           rule: 'self.action == ''Adopt'' ? has(self.taskId) : !has(self.taskId)'
+                      retry:
+                        description: Retry runs failed work again. Each try is a Delegation
+                          NAME-retry-N with the same message and a new messageId.
+                        properties:
+                          backoff:
+                            default: 30s
+                            description: Backoff is the pause before each retry, as
+                              a Go duration.
+                            type: string
+                            x-kubernetes-validations:
+                            - message: backoff must be at least 1s, in hours, minutes
+                                and seconds such as 1h30m
+                              rule: self.matches('^([0-9]+([.][0-9]+)?(ns|us|µs|ms|s|m|h))+$')
+                                && duration(self) >= duration('1s')
+                          limit:
+                            description: Limit is the number of retries after which
+                              the operator stops. Manual retries count too.
+                            format: int32
+                            maximum: 100
+                            minimum: 0
+                            type: integer
+                          "on":
+                            description: |-
+                              On lists what is retried; both if absent. Failed: the agent reported the task as failed. Undelivered: the agent
+                              never accepted the message. In YAML write the key in quotes, or it is read as true.
+                            items:
+                              enum:
+                              - Failed
+                              - Undelivered
+                              type: string
+                            minItems: 1
+                            type: array
+                            x-kubernetes-list-type: set
+                        required:
+                        - limit
+                        type: object
                       suspend:
                         description: Suspend delays the first attempt. It has no effect
                           after that attempt.
@@ -552,6 +611,10 @@ spec:
                     - message: 'continues answers a task that waits and refines follows
                         up one that is done: set one of them'
                       rule: '!has(self.continues) || !has(self.refines)'
+                    - fieldPath: .retry
+                      message: 'a reply belongs to one question and can''t be retried:
+                        set retry on the Delegation that asks'
+                      rule: '!has(self.continues) || !has(self.retry)'
                 required:
                 - spec
                 type: object
@@ -675,6 +738,10 @@ spec:
               lastSuccessfulTime:
                 description: LastSuccessfulTime is when a run was Completed last.
                 format: date-time
+                type: string
+              nextLocalTime:
+                description: NextLocalTime is nextScheduleTime in the schedule's time
+                  zone, such as 2026-12-24T02:30:00+01:00.
                 type: string
               nextScheduleTime:
                 description: NextScheduleTime is the next time of the schedule; absent
