@@ -22,6 +22,8 @@ import (
 // +kubebuilder:printcolumn:name="Message-ID",type=string,priority=1,JSONPath=`.spec.messageId`
 // +kubebuilder:printcolumn:name="Context",type=string,priority=1,JSONPath=`.status.contextId`
 // +kubebuilder:printcolumn:name="Attempts",type=integer,priority=1,JSONPath=`.status.attempts`
+// +kubebuilder:selectablefield:JSONPath=`.status.phase`
+// +kubebuilder:selectablefield:JSONPath=`.spec.agentRef.name`
 // +kubebuilder:validation:XValidation:rule="!has(self.spec.continues) || self.spec.continues.name != self.metadata.name",message="a Delegation can't continue itself: name the one whose task asks",fieldPath=".spec.continues"
 // +kubebuilder:validation:XValidation:rule="!has(self.spec.refines) || self.spec.refines.all(r, r.name != self.metadata.name)",message="a Delegation can't refine itself: name the one whose task is done",fieldPath=".spec.refines"
 // +kubebuilder:validation:XValidation:rule="!has(oldSelf.spec.resolution) || (has(self.spec.resolution) && self.spec.resolution == oldSelf.spec.resolution) || !has(oldSelf.status) || !has(oldSelf.status.resolution) || (oldSelf.status.resolution.action == 'Resend' && oldSelf.status.phase in ['Unknown', 'Pending'])",message="the resolution was carried out and is on record in status.resolution; it can't be changed any more",fieldPath=".spec.resolution"

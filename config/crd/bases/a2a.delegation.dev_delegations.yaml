@@ -1164,6 +1164,9 @@ spec:
             == oldSelf.spec.resolution) || !has(oldSelf.status) || !has(oldSelf.status.resolution)
             || (oldSelf.status.resolution.action == ''Resend'' && oldSelf.status.phase
             in [''Unknown'', ''Pending''])'
+    selectableFields:
+    - jsonPath: .status.phase
+    - jsonPath: .spec.agentRef.name
     served: true
     storage: true
     subresources:
