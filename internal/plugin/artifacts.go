@@ -8,6 +8,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"path/filepath"
 
 	"github.com/spf13/cobra"
 	"sigs.k8s.io/yaml"
@@ -24,6 +25,7 @@ import (
 type artifactsCommand struct {
 	*plugin
 	cluster   *cluster
+	selection selection
 	dir       string
 	show      string
 	format    string
@@ -33,35 +35,39 @@ type artifactsCommand struct {
 func (p *plugin) artifacts() *cobra.Command {
 	f := &artifactsCommand{plugin: p}
 	c := &cobra.Command{
-		Use: "artifacts NAME", Short: "List a Delegation's results, show one, or save them to files",
+		Use:   "artifacts (NAME | -l SELECTOR)",
+		Short: "List a Delegation's results, show one, or save them to files",
 		Long: "List the results, and what the agent sent with its questions. With --save they are read from the\n" +
 			"status and from ConfigMaps, checked against their digests, and written into a directory. Links are\n" +
-			"listed and never fetched. If a result can't be saved the exit code is 1, and the others are saved.",
+			"listed and never fetched. If a result can't be saved the exit code is 1, and the others are saved.\n" +
+			"With -l, results are named DELEGATION/NAME, and each Delegation is saved in its own subdirectory.",
 		Example: fmt.Sprintf("  %[1]s artifacts reconcile-2026-09 --save results\n"+
 			"  %[1]s artifacts reconcile-2026-09 --show report.md", p.called),
-		Args: p.checkArgCount(1, 1, "NAME"),
+		Args: p.checkArgCount(0, 1, "NAME"),
 		RunE: func(c *cobra.Command, args []string) error {
 			if err := f.check(c); err != nil {
 				return err
 			}
-			var err error
-			if f.cluster, err = p.connect(); err != nil {
-				return err
-			}
-			d, err := f.cluster.delegation(c.Context(), parseNames(args)[0])
+			k, targets, err := p.findTargets(c, &f.selection, args)
 			if err != nil {
 				return err
 			}
-			return f.run(c.Context(), d)
+			f.cluster = k
+			if len(args) == 0 {
+				return f.runSelected(c.Context(), targets)
+			}
+			return f.run(c.Context(), &targets[0])
 		},
 		ValidArgsFunction: p.completeNames(delegations(func(d *v1alpha1.Delegation) bool {
 			return len(d.Status.Artifacts)+len(d.Status.Questions) > 0
 		}), 1),
 	}
-	c.Flags().StringVar(&f.dir, "save", "", "directory to save them to, which is made where it is missing")
-	c.Flags().BoolVar(&f.overwrite, "overwrite", false, "replace files that are there already")
+	c.Flags().StringVar(&f.dir, "save", "", "directory to save the results in; created if missing")
+	c.Flags().BoolVar(&f.overwrite, "overwrite", false, "replace existing files")
 	c.Flags().StringVar(&f.show, "show", "", "print the content of the result with this name, title or artifact id")
 	c.Flags().StringVarP(&f.format, "output", "o", "", "json, yaml or name: the list for a program")
+	f.selection.bindSelector(c)
+	c.MarkFlagsMutuallyExclusive("selector", "show")
 	c.MarkFlagsMutuallyExclusive("save", "show", "output")
 	completeFlag(c, "output", completeValues("json", "yaml", "name"))
 	return c
@@ -86,7 +92,7 @@ func (f *artifactsCommand) run(ctx context.Context, d *v1alpha1.Delegation) erro
 	}
 	switch {
 	case f.dir != "":
-		return f.save(ctx, d, reader, entries)
+		return f.save(ctx, d, reader, entries, "")
 	case f.show != "":
 		return f.print(ctx, d, reader, entries)
 	case f.format != "":
@@ -98,6 +104,41 @@ func (f *artifactsCommand) run(ctx context.Context, d *v1alpha1.Delegation) erro
 	}
 	f.explainOmissions(d)
 	return nil
+}
+
+// runSelected lists or saves the results of several Delegations. An error of one doesn't stop the others.
+func (f *artifactsCommand) runSelected(ctx context.Context, targets []v1alpha1.Delegation) error {
+	var all []v1alpha1.ArtifactStatus
+	var errs []error
+	for i := range targets {
+		d := &targets[i]
+		reader := results.NewReader(f.cluster, d.Namespace)
+		entries, err := list(ctx, reader, d)
+		if err == nil && len(entries) == 0 {
+			f.note("%s has no artifacts; it is in the phase %q.", d.Name, d.Status.Phase)
+		}
+		if len(entries) > 0 && f.dir != "" {
+			err = f.save(ctx, d, reader, entries, d.Name+"/")
+		} else {
+			f.explainOmissions(d)
+		}
+		if err != nil {
+			errs = append(errs, fmt.Errorf("%s: %w", d.Name, explain(err)))
+		}
+		for _, e := range entries {
+			e.Name = d.Name + "/" + e.Name
+			all = append(all, e)
+		}
+	}
+	switch {
+	case f.format != "":
+		errs = append(errs, f.encode(all))
+	case f.dir != "" && len(all) == 0:
+		errs = append(errs, errors.New("nothing was saved"))
+	case f.dir == "" && len(all) > 0:
+		f.printf("%s", screen.Artifacts(all))
+	}
+	return errors.Join(errs...)
 }
 
 // list returns the entries of the results and those of the questions, whose names begin with "question-1-".
@@ -125,10 +166,10 @@ func (f *artifactsCommand) explainOmissions(d *v1alpha1.Delegation) {
 	if omitted == nil {
 		return
 	}
-	f.note("%d of the results are incomplete and %d aren't listed: %s", omitted.Truncated, omitted.Unlisted,
+	f.note("%s: %d of the results are incomplete and %d aren't listed: %s", d.Name, omitted.Truncated, omitted.Unlisted,
 		agent.CleanText(omitted.Message))
 	if omitted.Fetch != "" {
-		f.note("The agent answers this with the complete task: %s", agent.CleanText(omitted.Fetch))
+		f.note("To fetch the complete task from the agent: %s", agent.CleanText(omitted.Fetch))
 	}
 }
 
@@ -196,11 +237,11 @@ func (f *artifactsCommand) print(
 	return err
 }
 
-// save writes every content that the cluster has.
+// save writes every content that the cluster has. subdir is empty or ends with a slash.
 func (f *artifactsCommand) save(
-	ctx context.Context, d *v1alpha1.Delegation, reader *results.Reader, entries []v1alpha1.ArtifactStatus,
+	ctx context.Context, d *v1alpha1.Delegation, reader *results.Reader, entries []v1alpha1.ArtifactStatus, subdir string,
 ) (err error) {
-	dir, err := save.Open(f.dir)
+	dir, err := save.Open(filepath.Join(f.dir, subdir))
 	if err != nil {
 		return err
 	}
@@ -210,7 +251,7 @@ func (f *artifactsCommand) save(
 	for _, e := range entries {
 		content, err := reader.Read(ctx, e)
 		if errors.Is(err, results.ErrLink) {
-			f.printf("%s  not fetched: %s\n", e.Name, agent.CleanText(e.URL))
+			f.printf("%s  not fetched: %s\n", subdir+e.Name, agent.CleanText(e.URL))
 			continue
 		}
 		if err == nil {
@@ -218,10 +259,10 @@ func (f *artifactsCommand) save(
 		}
 		if err != nil {
 			missing++
-			f.note("%s is not saved: %s", e.Name, agent.CleanText(err.Error()))
+			f.note("%s is not saved: %s", subdir+e.Name, agent.CleanText(err.Error()))
 			continue
 		}
-		f.printf("%s  %s\n", e.Name, screen.Count(len(content), "byte", "bytes"))
+		f.printf("%s  %s\n", subdir+e.Name, screen.Count(len(content), "byte", "bytes"))
 	}
 	f.explainOmissions(d)
 	switch {

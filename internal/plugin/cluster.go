@@ -132,11 +132,11 @@ func explain(err error) error {
 		return fmt.Errorf("the cluster has no %s kind (%w): install the operator with "+
 			"kubectl apply --server-side -f dist/install.yaml", v1alpha1.GroupVersion.Group, err)
 	case apierrors.IsNotFound(err):
-		return fmt.Errorf("%w: kubectl get %s shows what there is; -n NAMESPACE looks elsewhere", err, details.Kind)
+		return fmt.Errorf("%w: kubectl get %s lists them; -n selects another namespace", err, details.Kind)
 	case apierrors.IsForbidden(err):
 		return fmt.Errorf("%w: ask for a role that grants it", err)
 	case apierrors.IsConflict(err):
-		return fmt.Errorf("%w: it changed meanwhile; look at it, and give the command again", err)
+		return fmt.Errorf("%w: it changed meanwhile; check it, and run the command again", err)
 	}
 	return err
 }

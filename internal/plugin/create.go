@@ -4,13 +4,16 @@
 package plugin
 
 import (
+	"bytes"
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/google/uuid"
 	"github.com/spf13/cobra"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/util/json"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/plugin/compose"
@@ -32,13 +35,16 @@ func (d *draft) bind(c *cobra.Command) {
 	bindMessage(c, &d.message)
 	bindOptions(c, &d.Options)
 	d.output.bind(c, true)
-	c.Flags().BoolVar(&d.wait, "wait", false, "watch it until it rests, and exit with its code")
-	c.Flags().DurationVar(&d.timeout, "timeout", 0, "how long to wait at most with --wait; for ever by default")
+	c.Flags().BoolVar(&d.wait, "wait", false, "wait until it has finished or needs a person; the exit code says which")
+	c.Flags().DurationVar(&d.timeout, "timeout", 0, "how long to wait at most with --wait; no limit by default")
 }
 
 const createExample = `  # Send a message with two tables that are in a ConfigMap
   %[1]s create reconcile-2026-09 --agent finance --text 'Reconcile September 2026' \
     --from-configmap september/ledger.csv --from-configmap september/bank.csv
+
+  # Pass a result on to another agent, and wait. Running this again follows the same Delegation
+  %[1]s create review-2026-09 --agent audit --from-artifact reconcile-2026-09/report.md --wait
 
   # A manifest for Git. Its messageId is in it, so it means this one message wherever it is applied
   %[1]s create reconcile-2026-09 --agent finance --text 'Reconcile September 2026' --dry-run=client -o yaml`
@@ -59,8 +65,8 @@ func (p *plugin) create() *cobra.Command {
 	c.Flags().StringVar(&d.Agent, "agent", "",
 		"RemoteAgent that the message goes to; NAMESPACE/NAME for one of another namespace")
 	c.Flags().StringVar(&d.ContextID, "context-id", "",
-		"contextId, the conversation; the operator makes one where it is empty")
-	c.Flags().StringVar(&d.Continues, "continues", "", "Delegation whose question this answers; see reply")
+		"contextId, the conversation; a new one by default")
+	c.Flags().StringVar(&d.Continues, "continues", "", "Delegation whose question this replies to; see reply")
 	c.Flags().StringArrayVar(&d.Refines, "refines", nil, "Delegation that this follows up; may be repeated; see refine")
 	d.bind(c)
 	completeFlag(c, "agent", p.completeNames(remoteAgents, 0))
@@ -97,8 +103,12 @@ func (p *plugin) submit(ctx context.Context, d *draft) error {
 	if object.Spec.Author, err = reply.FindAuthor(ctx, k); err != nil {
 		return explain(err)
 	}
-	if err := k.Create(ctx, object, d.output.create()...); err != nil {
-		return k.explainRefusal(object, err)
+	err = k.Create(ctx, object, d.output.create()...)
+	if apierrors.IsAlreadyExists(err) {
+		return p.followExisting(ctx, k, d, object)
+	}
+	if err != nil {
+		return explain(err)
 	}
 	return p.showCreated(ctx, k, d, object)
 }
@@ -113,12 +123,60 @@ func (p *plugin) showCreated(ctx context.Context, k *cluster, d *draft, object *
 	return w.run(ctx)
 }
 
-func (c *cluster) explainRefusal(d *v1alpha1.Delegation, err error) error {
-	if apierrors.IsAlreadyExists(err) {
-		return fmt.Errorf("%w: its message is sent once, whatever is applied; "+
-			"give another name for another message, or see %s", err, c.prompt.Command("tree", d))
+// followExisting makes create --wait repeatable: it watches the Delegation that already has this name and message.
+func (p *plugin) followExisting(ctx context.Context, k *cluster, d *draft, wanted *v1alpha1.Delegation) error {
+	existing, err := k.delegation(ctx, wanted.Name)
+	if err != nil {
+		return err
 	}
-	return explain(err)
+	switch field := d.findDifference(wanted, existing); {
+	case existing.DeletionTimestamp != nil:
+		return fmt.Errorf("%s already exists and is being deleted: wait for that, or use another name", existing.Name)
+	case field != "":
+		return fmt.Errorf("%s already exists with a different spec.%s: use another name, or see %s", existing.Name,
+			field, k.prompt.Command("tree", existing))
+	case !d.wait:
+		return fmt.Errorf("%s already exists with this message: add --wait to follow it, or use another name to send "+
+			"the message again", existing.Name)
+	}
+	d.output.NamePrintFlags.Operation = "unchanged"
+	return p.showCreated(ctx, k, d, existing)
+}
+
+// findDifference names a field of the spec that makes two Delegations different messages; empty if there is none.
+// Generated ids don't count.
+func (d *draft) findDifference(wanted, existing *v1alpha1.Delegation) string {
+	switch a, b := &wanted.Spec, &existing.Spec; {
+	case wanted.AgentKey() != existing.AgentKey():
+		return "agentRef"
+	case !isSameJSON(a.Message, b.Message):
+		return "message"
+	case d.MessageID != "" && d.MessageID != b.MessageID:
+		return "messageId"
+	case d.ContextID != "" && d.ContextID != b.ContextID:
+		return "contextId"
+	case !isSameJSON(a.Continues, b.Continues):
+		return "continues"
+	case !slices.Equal(a.Refines, b.Refines):
+		return "refines"
+	case !slices.Equal(a.AcceptedOutputModes, b.AcceptedOutputModes):
+		return "acceptedOutputModes"
+	}
+	return ""
+}
+
+// isSameJSON compares values as the API server stores them: it sorts the keys of data and rewrites its numbers.
+func isSameJSON(a, b any) bool {
+	var stored [2][]byte
+	for i, value := range []any{a, b} {
+		var decoded any
+		text, err := json.Marshal(value)
+		if err != nil || json.Unmarshal(text, &decoded) != nil {
+			return false
+		}
+		stored[i], _ = json.Marshal(decoded) // it came from JSON
+	}
+	return bytes.Equal(stored[0], stored[1])
 }
 
 // checkArgCount checks the number of arguments. A negative most means no limit.
@@ -128,7 +186,7 @@ func (p *plugin) checkArgCount(least, most int, what string) cobra.PositionalArg
 		case len(args) < least:
 			return fmt.Errorf("%s is missing: %s", what, c.UseLine())
 		case most >= 0 && len(args) > most:
-			return fmt.Errorf("%q is too much, put texts with blanks into quotes: %s", args[most], c.UseLine())
+			return fmt.Errorf("unexpected argument %q; quote texts that contain spaces: %s", args[most], c.UseLine())
 		}
 		return nil
 	}

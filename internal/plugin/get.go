@@ -4,6 +4,7 @@
 package plugin
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -28,13 +29,39 @@ type selection struct {
 }
 
 func (s *selection) bind(c *cobra.Command) {
-	c.Flags().StringVarP(&s.selector, "selector", "l", "", "labels that they have, such as month=2026-09")
-	c.Flags().BoolVarP(&s.all, "all-namespaces", "A", false, "those of all namespaces")
+	s.bindSelector(c)
+	c.Flags().BoolVarP(&s.all, "all-namespaces", "A", false, "select Delegations of all namespaces")
+}
+
+func (s *selection) bindSelector(c *cobra.Command) {
+	c.Flags().StringVarP(&s.selector, "selector", "l", "", "select Delegations by label, such as month=2026-09")
+}
+
+// findTargets returns the Delegations that a command acts on. An empty selector is an error, so that an unset variable
+// in a script doesn't select the whole namespace.
+func (p *plugin) findTargets(c *cobra.Command, s *selection, args []string) (*cluster, []v1alpha1.Delegation, error) {
+	s.names = parseNames(args)
+	if len(args) == 0 && strings.TrimSpace(s.selector) == "" {
+		return nil, nil, fmt.Errorf("NAME or -l SELECTOR is missing: %s", c.UseLine())
+	}
+	if err := s.check(); err != nil {
+		return nil, nil, err
+	}
+	k, err := p.connect()
+	if err != nil {
+		return nil, nil, err
+	}
+	list, err := s.find(c.Context(), k)
+	if err == nil && len(list) == 0 {
+		err = fmt.Errorf("--selector: no Delegation in namespace %s matches %q; "+
+			"kubectl get delegations --show-labels lists the labels", k.namespace, s.selector)
+	}
+	return k, list, err
 }
 
 func (s *selection) check() error {
 	if len(s.names) > 0 && (s.selector != "" || s.all) {
-		return &compose.Error{Field: "NAME", Problem: "names are given, and labels or all namespaces too",
+		return &compose.Error{Field: "NAME", Problem: "names can't be combined with -l or -A",
 			Remedy: "give either"}
 	}
 	return nil
@@ -81,10 +108,16 @@ func (s *selection) find(ctx context.Context, k *cluster) ([]v1alpha1.Delegation
 func (p *plugin) get() *cobra.Command {
 	s, o := &selection{}, newOutput("")
 	var code bool
+	var phaseNames []string
 	c := &cobra.Command{
 		Use: "get [NAME...]", Short: "Show Delegations, and what to do about each",
-		Args: p.checkArgCount(0, -1, "NAME"),
+		Example: fmt.Sprintf("  %s get -l month=2026-09 --phase Failed,Unknown", p.called),
+		Args:    p.checkArgCount(0, -1, "NAME"),
 		RunE: func(c *cobra.Command, args []string) error {
+			phases, err := compose.Phases(phaseNames)
+			if err != nil {
+				return err
+			}
 			s.names = parseNames(args)
 			if err := s.check(); err != nil {
 				return err
@@ -97,6 +130,10 @@ func (p *plugin) get() *cobra.Command {
 			if err != nil {
 				return err
 			}
+			// A field selector takes only one phase, and needs Kubernetes 1.31.
+			list = slices.DeleteFunc(list, func(d v1alpha1.Delegation) bool {
+				return len(phases) > 0 && !slices.Contains(phases, cmp.Or(d.Status.Phase, v1alpha1.PhasePending))
+			})
 			current, err := k.dropVoidClaims(c.Context(), list)
 			if err != nil {
 				return err
@@ -113,7 +150,8 @@ func (p *plugin) get() *cobra.Command {
 	}
 	s.bind(c)
 	o.bind(c, false)
-	c.Flags().BoolVar(&code, "exit-code", false, "exit with the code that they stand for, 5 where one still moves")
+	c.Flags().BoolVar(&code, "exit-code", false, "exit with the code of their outcome; 5 if one is in progress")
+	c.Flags().StringSliceVar(&phaseNames, "phase", nil, "show only these phases, such as Failed,Unknown")
 	return c
 }
 
@@ -127,12 +165,12 @@ func (p *plugin) show(o *output, s *selection, k *cluster, list []v1alpha1.Deleg
 		if s.all {
 			where = "in any namespace"
 		}
-		p.note("There are no such Delegations %s.", where)
+		p.note("No Delegations found %s.", where)
 		return nil
 	case !o.isForProgram():
 		p.printf("%s", screen.List(k.prompt, list, s.all, time.Now()))
 		return nil
-	case len(s.names) == 1:
+	case len(s.names) == 1 && len(list) == 1:
 		return p.printObject(o, &list[0])
 	case *o.OutputFormat == "name":
 		// The printer of names takes no lists.
@@ -158,8 +196,7 @@ func worstCode(list []v1alpha1.Delegation) state.Code {
 func (p *plugin) tree() *cobra.Command {
 	return &cobra.Command{
 		Use: "tree NAME", Short: "Show the conversation that a Delegation is part of",
-		Long: "Show the Delegation with which a conversation began and all that continue or refine it: what was\n" +
-			"said, what the agent asked and said, and which results there are.",
+		Long: "Show a conversation from its first Delegation on: messages, questions, replies, follow-ups and results.",
 		Args: p.checkArgCount(1, 1, "NAME"),
 		RunE: func(c *cobra.Command, args []string) error {
 			k, err := p.connect()
@@ -191,7 +228,7 @@ func suggestNames(list []v1alpha1.Delegation, name string) string {
 		}
 	}
 	if len(names) == 0 {
-		return "; -n NAMESPACE looks elsewhere"
+		return "; -n selects another namespace"
 	}
 	slices.Sort(names)
 	return "; there is " + strings.Join(names[:min(len(names), 3)], ", ")

@@ -140,7 +140,7 @@ func (p *plugin) askConfirmation(ctx context.Context, prompt string, yes bool) e
 		case answer == "y" || answer == "yes":
 			done <- nil
 		case err != nil:
-			done <- errors.New("nothing was sent: there is nobody to ask; --yes sends without a question")
+			done <- errors.New("nothing was sent: there is no input to confirm it; --yes skips the confirmation")
 		default:
 			done <- errors.New("nothing was sent")
 		}

@@ -32,32 +32,29 @@ type probeCommand struct {
 	retention  string
 }
 
-func (p *plugin) agent() *cobra.Command {
-	parent := &cobra.Command{Use: "agent", Short: "Find out about the agents of RemoteAgents"}
+func (p *plugin) probeAgent() *cobra.Command {
 	t := &probeCommand{plugin: p}
 	c := &cobra.Command{
-		Use: "probe REMOTEAGENT", Short: "Send a harmless message twice, and see what the agent makes of it",
-		Long: "Send one harmless message twice, with the same messageId, to the agent that a RemoteAgent names, and\n" +
-			"tell whether the agent deduplicates, keeps a history, takes contextIds and lists its tasks. The\n" +
-			"tasks that were made are canceled. It goes from this machine, so the manager's --egress-allow and\n" +
-			"--egress-deny do not apply; credentials are those that the RemoteAgent names, read with your own\n" +
-			"rights. One trial is evidence and no promise: ask the agent's owner before you rely on it.",
+		Use: "probe REMOTEAGENT", Short: "Test whether it is safe to retry, by sending a harmless message twice",
+		Long: "Send one harmless message twice with the same messageId, and report whether the agent deduplicates,\n" +
+			"keeps a history, accepts contextIds and lists its tasks. The probe cancels its tasks afterwards.\n" +
+			"It reads the RemoteAgent's credentials with your permissions and connects from this machine, so the\n" +
+			"manager's egress policy doesn't apply. One trial isn't a guarantee: confirm it with the agent's owner.",
 		Example: fmt.Sprintf("  %[1]s agent probe finance\n  %[1]s agent probe finance --yes -o yaml > contract.yaml\n"+
 			"  kubectl patch remoteagent finance --type=merge --patch-file contract.yaml", p.called),
 		Args:              p.checkArgCount(1, 1, "REMOTEAGENT"),
 		RunE:              func(c *cobra.Command, args []string) error { return t.run(c.Context(), parseNames(args)[0]) },
 		ValidArgsFunction: p.completeNames(remoteAgents, 1),
 	}
-	c.Flags().BoolVarP(&t.yes, "yes", "y", false, "send without a question")
-	c.Flags().BoolVar(&t.apply, "apply", false, "write what was seen into spec.contract")
+	c.Flags().BoolVarP(&t.yes, "yes", "y", false, "don't ask for confirmation")
+	c.Flags().BoolVar(&t.apply, "apply", false, "write the findings into spec.contract")
 	c.Flags().StringVarP(&t.format, "output", "o", "",
 		"yaml or json: print the patch of the RemoteAgent; the report goes to standard error then")
-	c.Flags().DurationVar(&t.timeout, "timeout", 30*time.Second, "how long to wait for each answer")
+	c.Flags().DurationVar(&t.timeout, "timeout", 30*time.Second, "how long to wait for each response")
 	c.Flags().StringVar(&t.retention, "retention", "",
-		"how long the agent's owner says that a messageId is remembered; what the card says, else 10m")
+		"how long the agent remembers a messageId; by default from the contract or the card, else 10m")
 	completeFlag(c, "output", completeValues("yaml", "json"))
-	parent.AddCommand(c)
-	return parent
+	return c
 }
 
 func (t *probeCommand) check() error {
@@ -72,7 +69,7 @@ func (t *probeCommand) check() error {
 		return nil
 	}
 	if d, err := time.ParseDuration(t.retention); err != nil || d < time.Second {
-		return &compose.Error{Field: "--retention", Problem: fmt.Sprintf("%q is no time of at least 1s", t.retention),
+		return &compose.Error{Field: "--retention", Problem: fmt.Sprintf("%q is not a duration of at least 1s", t.retention),
 			Remedy: "write one such as 72h"}
 	}
 	return nil
@@ -108,7 +105,36 @@ func (t *probeCommand) run(ctx context.Context, name string) error {
 	}
 	report := probe.Judge(evidence)
 	t.printReport("%s", screen.Table(report.Lines()))
-	return t.proposeContract(ctx, k, ra, report, target.retention)
+	if err := t.proposeContract(ctx, k, ra, report, target.retention); err != nil {
+		return err
+	}
+	t.printConclusion(k, ra, report)
+	return nil
+}
+
+// printConclusion says what the findings mean, and what to do next.
+func (t *probeCommand) printConclusion(k *cluster, ra *v1alpha1.RemoteAgent, report probe.Report) {
+	command := k.prompt.Command("agent probe", ra)
+	record := "Record the findings: " + command + " --apply"
+	if t.apply {
+		record = "The findings are recorded: " + k.prompt.Command("agent describe", ra)
+	}
+	recovery := "After a lost response the Delegation may become Unknown, and a person decides."
+	if report.Lookup.Answer == probe.Yes {
+		recovery = "After a lost response the operator can look the task up instead."
+	}
+	switch report.Deduplicates.Answer {
+	case probe.Yes:
+		t.printReport("\nSafe to retry in this trial: sending a message again after a lost response starts no second task.\n"+
+			"Next: ask the agent's owner how long it remembers a messageId, and record that: %s --apply --retention DURATION\n",
+			command)
+	case probe.No:
+		t.printReport("\nNot safe to retry: a second copy of a message runs again. %s\n%s\n"+
+			"Next: to make retries safe, put dedup-proxy in front of the agent and probe again.\n", recovery, record)
+	default:
+		t.printReport("\nThis trial doesn't show whether it is safe to retry. %s\n"+
+			"Next: ask the agent's owner whether it deduplicates by messageId, or put dedup-proxy in front of it.\n", recovery)
+	}
 }
 
 // warn describes the message before it is sent.
@@ -119,15 +145,14 @@ func (t *probeCommand) warn(ra *v1alpha1.RemoteAgent, target *target, messageID,
 	t.note("  message    %s", agent.ProbeText)
 	t.note("  messageId  %s", messageID)
 	t.note("  contextId  %s", contextID)
-	t.note("The agent may make one task of it, or two, and do with them what it does; they are canceled afterwards, " +
-		"if it lets them be.")
+	t.note("The agent may start one or two tasks. The probe tries to cancel them afterwards.")
 }
 
 // cleanUp cancels the probe's tasks. It uses its own timeout, so that it also works after an interrupt.
 func (t *probeCommand) cleanUp(ctx context.Context, agent probe.Agent, e probe.Evidence) {
 	ids := e.Tasks()
 	if len(ids) == 0 {
-		t.note("No task is known to have been made of message %s.", e.MessageID)
+		t.note("The agent reported no task for message %s.", e.MessageID)
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*t.timeout)
@@ -154,7 +179,7 @@ func (t *probeCommand) proposeContract(
 	}
 	contract, notes := report.Contract(ra.Spec.Contract, retention)
 	if len(contract) == 0 {
-		t.note("Nothing is certain enough to be written down.")
+		t.note("No finding is certain enough for spec.contract.")
 		return nil
 	}
 	patch := map[string]any{"spec": map[string]any{"contract": contract}}
@@ -189,7 +214,7 @@ func (t *probeCommand) print(ra *v1alpha1.RemoteAgent, patch map[string]any, not
 	if err != nil {
 		return err
 	}
-	head := fmt.Sprintf("# Seen in one trial. To be reviewed, and then: "+
+	head := fmt.Sprintf("# Seen in one trial. Review it, then: "+
 		"kubectl patch remoteagent -n %s %s --type=merge --patch-file FILE\n", ra.Namespace, ra.Name)
 	for _, n := range notes {
 		head += "# " + n + "\n"

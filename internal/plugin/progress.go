@@ -6,6 +6,7 @@ package plugin
 import (
 	"cmp"
 	"io"
+	"maps"
 	"slices"
 	"time"
 
@@ -30,15 +31,16 @@ type progress struct {
 	known map[types.NamespacedName]*v1alpha1.Delegation
 	// printed is the last line written to a pipe for each Delegation.
 	printed map[types.NamespacedName]string
-	// gone has the exit codes of Delegations that were deleted during the watch.
-	gone []state.Code
+	// deleted marks the entries of known that were deleted during the watch. Their last state still counts.
+	deleted map[*v1alpha1.Delegation]bool
+	forever bool
 }
 
 func (w *watchCommand) newProgress() progress {
 	return progress{
 		names: w.names, namespaces: w.selection.all, quiet: w.quiet, out: w.Out, terminal: w.terminal,
-		painter: screen.Painter{Out: w.Out},
-		known:   map[types.NamespacedName]*v1alpha1.Delegation{}, printed: map[types.NamespacedName]string{},
+		painter: screen.Painter{Out: w.Out}, forever: w.forever, deleted: map[*v1alpha1.Delegation]bool{},
+		known: map[types.NamespacedName]*v1alpha1.Delegation{}, printed: map[types.NamespacedName]string{},
 	}
 }
 
@@ -74,19 +76,18 @@ func (p *progress) note(d *v1alpha1.Delegation) {
 	}
 }
 
-// remove forgets a deleted Delegation. If it hadn't settled, its outcome is unknown and the watch fails.
+// remove stops showing a deleted Delegation.
 func (p *progress) remove(d *v1alpha1.Delegation) {
 	key := client.ObjectKeyFromObject(d)
 	last, ok := p.known[key]
 	if !ok {
 		return
 	}
-	code, rested := state.ExitCode(last)
-	if !rested {
-		code = state.Error
+	if p.forever {
+		delete(p.known, key)
+	} else {
+		p.deleted[last] = true
 	}
-	p.gone = append(p.gone, code)
-	delete(p.known, key)
 	delete(p.printed, key)
 	if _, _, live := p.terminal.Size(); !live && !p.quiet {
 		_, _ = io.WriteString(p.out, key.Name+"  deleted\n")
@@ -94,12 +95,13 @@ func (p *progress) remove(d *v1alpha1.Delegation) {
 	p.flush()
 }
 
-// all returns the Delegations, the oldest first.
+// all returns the existing Delegations, the oldest first.
 func (p *progress) all() []*v1alpha1.Delegation {
-	var out []*v1alpha1.Delegation
-	for _, d := range p.known {
-		out = append(out, d)
-	}
+	return slices.DeleteFunc(p.sortKnown(), func(d *v1alpha1.Delegation) bool { return p.deleted[d] })
+}
+
+func (p *progress) sortKnown() []*v1alpha1.Delegation {
+	out := slices.Collect(maps.Values(p.known))
 	slices.SortFunc(out, func(a, b *v1alpha1.Delegation) int {
 		return cmp.Or(a.CreationTimestamp.Compare(b.CreationTimestamp.Time), cmp.Compare(a.Namespace, b.Namespace),
 			cmp.Compare(a.Name, b.Name))
@@ -107,22 +109,16 @@ func (p *progress) all() []*v1alpha1.Delegation {
 	return out
 }
 
-func (p *progress) isSettled() bool {
-	for _, d := range p.known {
-		if _, isSettled := state.ExitCode(d); !isSettled {
-			return false
+// listOutcomes returns the Delegations that decide the exit code, and the code of each.
+func (p *progress) listOutcomes() (list []*v1alpha1.Delegation, codes []state.Code) {
+	for _, d := range p.sortKnown() {
+		code, isSettled := state.ExitCode(d)
+		if p.deleted[d] && (!isSettled || code == state.Blocked) {
+			code = state.Error
 		}
+		list, codes = append(list, d), append(codes, code)
 	}
-	return true
-}
-
-func (p *progress) code() state.Code {
-	all := slices.Clone(p.gone)
-	for _, d := range p.known {
-		code, _ := state.ExitCode(d)
-		all = append(all, code)
-	}
-	return state.Worst(all...)
+	return list, codes
 }
 
 // flush prints the changes.

@@ -95,20 +95,21 @@ func Called(path string) string {
 	return name
 }
 
-const long = `Hand work to A2A agents, answer their questions, and fetch their results.
+const long = `Hand work to A2A agents, reply to their questions, and fetch their results.
 
 A Delegation is one message to one agent. It is stored with its messageId before it is sent, so applying its
 manifest again sends nothing.
 
 Exit codes, of watch, of --wait and of get --exit-code:
   0    all completed
-  1    the command failed, or was not understood
-  2    a task failed, was rejected or canceled, or its message is not sent any more
-  3    an agent waits for an answer or for credentials
-  4    a message may have been accepted, and a person has to decide
-  5    the time is over and something still moves
+  1    the command failed
+  2    a task failed, was rejected or canceled, or its message was not delivered
+  3    an agent waits for a reply or for credentials
+  4    the outcome is Unknown, and a person has to decide
+  5    still in progress at the timeout
+  6    blocked until a person corrects something, such as an agent's name, a token or a missing ConfigMap
   130  interrupted
-Of several the first in the order 1, 2, 4, 3, 5 counts.`
+If several apply, the first in the order 1, 2, 4, 6, 3, 5 counts.`
 
 func command(called string, streams genericiooptions.IOStreams, terminal Terminal) *cobra.Command {
 	p := &plugin{IOStreams: streams, flags: genericclioptions.NewConfigFlags(true), terminal: terminal, called: called}
@@ -134,7 +135,7 @@ func command(called string, streams genericiooptions.IOStreams, terminal Termina
 		p.get(), p.tree(), p.watch(), p.artifacts(), p.agent(), p.purge(),
 	)
 	root.SetFlagErrorFunc(func(c *cobra.Command, err error) error {
-		return fmt.Errorf("%w: %s --help shows what there is", err, c.CommandPath())
+		return fmt.Errorf("%w: %s --help lists the flags", err, c.CommandPath())
 	})
 	return root
 }

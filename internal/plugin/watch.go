@@ -18,6 +18,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/plugin/screen"
 	"github.com/delegation-dev/delegation-operator/internal/plugin/state"
 )
 
@@ -26,6 +27,9 @@ const (
 	repaint = time.Second
 	// relist is the pause between the end of a watch and the next list.
 	relist = time.Second
+	// blockedGrace is how long a watch waits before it ends because of a blocked Delegation. The missing object may be
+	// next in the same kubectl apply, or the operator may not have seen a correction yet.
+	blockedGrace = 5 * time.Second
 )
 
 // errSettled ends a watch when all Delegations have settled.
@@ -41,15 +45,16 @@ type watchCommand struct {
 	quiet     bool
 	forever   bool
 	progress  progress
+	// blockedSince is when all had settled and one was blocked; zero otherwise.
+	blockedSince time.Time
 }
 
 func (p *plugin) watch() *cobra.Command {
 	w := &watchCommand{plugin: p}
 	c := &cobra.Command{
-		Use: "watch [NAME...]", Short: "Follow Delegations until nothing moves any more",
-		Long: "Show a line for each Delegation as it moves: rewritten in place on a terminal, one after the other\n" +
-			"in a pipe. It ends when all of them are finished, waiting for an answer, or Unknown. The exit code\n" +
-			"says which, see " + p.called + " --help.",
+		Use: "watch [NAME...]", Short: "Follow Delegations until each has finished or needs a person",
+		Long: "Show the progress of Delegations until each has finished or needs a person.\n" +
+			"Then list those that didn't complete. For the exit codes, see " + p.called + " --help.",
 		Args: p.checkArgCount(0, -1, "NAME"),
 		RunE: func(c *cobra.Command, args []string) error {
 			w.names = parseNames(args)
@@ -66,9 +71,9 @@ func (p *plugin) watch() *cobra.Command {
 		ValidArgsFunction: p.completeNames(delegations(nil), 0),
 	}
 	w.selection.bind(c)
-	c.Flags().DurationVar(&w.timeout, "timeout", 0, "how long to watch at most; for ever by default")
+	c.Flags().DurationVar(&w.timeout, "timeout", 0, "how long to watch at most; no limit by default")
 	c.Flags().BoolVar(&w.forever, "forever", false,
-		"go on when all have settled, also for Delegations that are yet to be created")
+		"keep watching after all have finished, and wait for new Delegations")
 	return c
 }
 
@@ -82,25 +87,34 @@ func (w *watchCommand) run(ctx context.Context) error {
 	w.progress = w.newProgress()
 	err := w.follow(bounded)
 	w.progress.finish()
+	list, codes := w.progress.listOutcomes()
 	switch {
-	case errors.Is(err, errSettled):
-		w.printHints()
-		return exitWith(w.progress.code())
 	case ctx.Err() != nil:
 		return ctx.Err()
+	case errors.Is(err, errSettled), bounded.Err() != nil && !w.blockedSince.IsZero():
+		w.printSummary(list)
+		return exitWith(state.Worst(codes...))
 	case bounded.Err() != nil:
-		return &exitError{code: state.Timeout, err: fmt.Errorf("not at rest within %s", w.timeout)}
+		w.printSummary(list)
+		return &exitError{code: state.Timeout, err: fmt.Errorf("timed out after %s; nothing was canceled", w.timeout)}
 	}
 	return err
 }
 
-// printHints prints the commands that a person can run next.
-func (w *watchCommand) printHints() {
-	if w.quiet {
-		return
+// printSummary prints what didn't complete, and the commands to run next. It also does so with -o, since nothing else
+// explains the exit code then.
+func (w *watchCommand) printSummary(list []*v1alpha1.Delegation) {
+	_, _, isLive := w.terminal.Size()
+	// In a pipe, the last line about a single Delegation has said it all, unless a remedy is missing.
+	if len(list) != 1 || w.quiet || isLive || state.IsBlocked(list[0]) {
+		_, _ = fmt.Fprint(w.ErrOut, screen.Summary(list, w.selection.all))
 	}
-	for _, d := range w.progress.all() {
-		if next := state.SuggestCommand(w.cluster.prompt, d); next != "" {
+	for _, d := range list {
+		next := state.SuggestCommand(w.cluster.prompt, d)
+		switch {
+		case w.progress.deleted[d]:
+			w.note("%s was deleted", d.Name)
+		case next != "" && !w.quiet && (len(list) == 1 || d.Status.Phase != v1alpha1.PhaseCompleted):
 			w.note("%s: %s", d.Name, next)
 		}
 	}
@@ -160,13 +174,20 @@ func (w *watchCommand) applyList(list *v1alpha1.DelegationList, first bool) erro
 	}
 	w.progress.replace(list.Items)
 	if len(w.progress.all()) == 0 && first && !w.forever {
-		return errors.New("there are no such Delegations: --forever waits for some")
+		return errors.New("no Delegations found: --forever waits for new ones")
 	}
 	return w.endIfSettled()
 }
 
 func (w *watchCommand) endIfSettled() error {
-	if !w.forever && w.progress.isSettled() {
+	switch _, codes := w.progress.listOutcomes(); {
+	case w.forever, slices.Contains(codes, state.Timeout):
+		w.blockedSince = time.Time{}
+	case !slices.Contains(codes, state.Blocked):
+		return errSettled
+	case w.blockedSince.IsZero():
+		w.blockedSince = time.Now()
+	case time.Since(w.blockedSince) >= blockedGrace:
 		return errSettled
 	}
 	return nil
@@ -198,9 +219,9 @@ func (w *watchCommand) stream(ctx context.Context, from string, options []client
 			if err := w.applyEvent(event); err != nil {
 				return err
 			}
-			if err := w.endIfSettled(); err != nil {
-				return err
-			}
+		}
+		if err := w.endIfSettled(); err != nil {
+			return err
 		}
 	}
 }

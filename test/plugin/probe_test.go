@@ -31,9 +31,9 @@ func TestProbe(t *testing.T) {
 		{"finance", []string{"--bearer-token=t0ken"}, "probe", []string{
 			"deduplicates by messageId yes", "keeps the history yes", "takes the client's contextId yes", "lists the message yes", "mode: MessageID", "retention: 72h0m0s",
 		}, 1},
-		{"forgetful", []string{"--dedup=false"}, "", []string{"deduplicates by messageId no", "mode: None"}, 2},
+		{"forgetful", []string{"--dedup=false"}, "", []string{"Not safe to retry", "agent probe forgetful --apply", "dedup-proxy", "deduplicates by messageId no", "mode: None"}, 2},
 		{"lying", []string{"--duplicate-tasks"}, "", []string{"deduplicates by messageId no", "mode: None"}, 2},
-		{"blind", []string{"--history=false"}, "", []string{"deduplicates by messageId open", "keeps the history no", "lists the message open"}, 1},
+		{"blind", []string{"--history=false"}, "", []string{"doesn't show whether it is safe", "deduplicates by messageId open", "keeps the history no", "lists the message open"}, 1},
 		{"lossy", []string{"--lose-responses=1"}, "", []string{"deduplicates by messageId open", "lists the message yes"}, 1},
 		{"unlisted", []string{"--status-for=ListTasks:501:-1"}, "", []string{"lists the message no", "taskLookup:\n      mode: None"}, 1},
 	} {
@@ -123,7 +123,7 @@ func TestProbeOfOtherAgents(t *testing.T) {
 		code int
 		want string
 	}{
-		"reply":   {harness.StartInstantAgent(t, harness.AnswerMessage), 0, "the agent answers without a task"},
+		"reply":   {harness.StartInstantAgent(t, harness.AnswerMessage), 0, "the agent responds without a task"},
 		"task":    {harness.StartInstantAgent(t, harness.AnswerCompletedTask), 0, "deduplicates by messageId no"},
 		"grpc":    {harness.StartInstantGRPCAgent(t, harness.AnswerCompletedTask), 0, "deduplicates by messageId no"},
 		"renames": {harness.StartInstantAgent(t, renames), 0, "takes the client's contextId open"},

@@ -74,7 +74,7 @@ func Delegation(
 	}
 	if d.Spec.Continues != nil && d.Spec.Refines != nil {
 		return nil, &Error{"--continues, --refines", "both are given",
-			"an answer to a task that waits continues it, a follow-up of one that is done refines it: give one of them"}
+			"use --continues to reply to a question, or --refines to follow up a finished task"}
 	}
 	return d, o.setLimits(&d.Spec, now)
 }
@@ -134,6 +134,21 @@ func choice[T ~string](flag, given string, values ...T) (T, error) {
 	return "", &Error{flag, fmt.Sprintf("there is no %q", given), "give one of " + strings.Join(names, ", ")}
 }
 
+// Phases parses the values of --phase, ignoring case.
+func Phases(names []string) (phases []v1alpha1.Phase, err error) {
+	for _, name := range names {
+		phase, err := choice("--phase", name, v1alpha1.PhasePending, v1alpha1.PhaseSending, v1alpha1.PhaseSubmitted,
+			v1alpha1.PhaseWorking, v1alpha1.PhaseInputRequired, v1alpha1.PhaseAuthRequired, v1alpha1.PhaseCompleted,
+			v1alpha1.PhaseCanceled, v1alpha1.PhaseFailed, v1alpha1.PhaseRejected, v1alpha1.PhaseUndelivered,
+			v1alpha1.PhaseUnknown)
+		if err != nil {
+			return nil, err
+		}
+		phases = append(phases, phase)
+	}
+	return phases, nil
+}
+
 func parseAgent(text, namespace string) (v1alpha1.AgentReference, error) {
 	ref := v1alpha1.AgentReference{Name: text}
 	if ns, name, ok := strings.Cut(text, "/"); ok {
@@ -154,7 +169,7 @@ func parseLabels(list []string) (map[string]string, error) {
 	for _, text := range list {
 		key, value, ok := strings.Cut(text, "=")
 		if !ok || key == "" {
-			return nil, &Error{"--label", fmt.Sprintf("%q is no label", text), "write KEY=VALUE"}
+			return nil, &Error{"--label", fmt.Sprintf("%q is not a label", text), "write KEY=VALUE"}
 		}
 		if out == nil {
 			out = map[string]string{}
@@ -174,7 +189,7 @@ func parseNotAfter(text string, now time.Time) (*metav1.Time, error) {
 	}
 	t, err := time.Parse(time.RFC3339, text)
 	if err != nil {
-		return nil, &Error{"--not-after", fmt.Sprintf("%q is neither a time nor how long from now", text),
+		return nil, &Error{"--not-after", fmt.Sprintf("%q is neither a time nor a duration", text),
 			"write 2026-10-31T00:00:00Z or 48h"}
 	}
 	return &metav1.Time{Time: t.UTC()}, nil

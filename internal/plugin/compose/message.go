@@ -46,8 +46,10 @@ type Message struct {
 	Data      []string
 	// Files are attached; ConfigMaps and Secrets are NAME/KEY.
 	Files, ConfigMaps, Secrets []string
-	Metadata                   string
-	Extensions                 []string
+	// Artifacts are DELEGATION/NAME.
+	Artifacts  []string
+	Metadata   string
+	Extensions []string
 }
 
 // Reader reads a file that the command line names.
@@ -63,8 +65,8 @@ func (m Message) Template(read Reader) (v1alpha1.MessageTemplate, error) {
 	return out, err
 }
 
-// Collect makes the message: the parts of the file first, then texts, data, files, and values from ConfigMaps and
-// Secrets.
+// Collect makes the message: the parts of the file first, then texts, data, files, and values from ConfigMaps,
+// Secrets and other Delegations.
 func (m Message) Collect(read Reader) (v1alpha1.MessageTemplate, error) {
 	out := v1alpha1.MessageTemplate{}
 	if m.PartsFile != "" {
@@ -75,7 +77,7 @@ func (m Message) Collect(read Reader) (v1alpha1.MessageTemplate, error) {
 	for _, text := range m.Texts {
 		// JSON would replace invalid bytes, and the agent would get a different text.
 		if !utf8.ValidString(text) {
-			return out, &Error{"--text", "it is not UTF-8", "give it so, or as a file by --file PATH"}
+			return out, &Error{"--text", "it is not UTF-8", "convert it, or attach it with --file PATH"}
 		}
 		out.Parts = append(out.Parts, v1alpha1.Part{Text: &text})
 	}
@@ -147,17 +149,26 @@ func (m Message) references(into *v1alpha1.MessageTemplate) error {
 			into.Parts = append(into.Parts, part)
 		}
 	}
+	for _, text := range m.Artifacts {
+		delegation, name, _ := strings.Cut(text, "/")
+		if delegation == "" || name == "" {
+			return &Error{"--from-artifact", fmt.Sprintf("%q names no result", text),
+				"write DELEGATION/NAME, such as extract/invoices.csv"}
+		}
+		ref := &v1alpha1.ArtifactReference{Delegation: delegation, Name: name}
+		into.Parts = append(into.Parts, v1alpha1.Part{ValueFrom: &v1alpha1.ValueSource{ArtifactRef: ref}})
+	}
 	return nil
 }
 
 // parseObject parses a JSON object, the only form that data and metadata may have.
 func parseObject(flag, text string) (*apiextensionsv1.JSON, error) {
 	if !utf8.ValidString(text) {
-		return nil, &Error{flag, "it is not UTF-8", "JSON is"}
+		return nil, &Error{flag, "it is not UTF-8", "convert it"}
 	}
 	var value map[string]json.RawMessage
 	if err := json.Unmarshal([]byte(text), &value); err != nil || value == nil {
-		problem := "it is no JSON object"
+		problem := "it is not a JSON object"
 		if err != nil {
 			problem += " (" + err.Error() + ")"
 		}

@@ -73,16 +73,16 @@ func judgeDeduplication(e Evidence) Verdict {
 		return Verdict{No, "the one task has the message twice in its history"}
 	case one != nil && two != nil && countInHistory(e.Look, e.MessageID) == 0:
 		return Verdict{Open,
-			"both copies were answered with the same task, and it shows no messageId: the second may have become part of it"}
+			"both copies returned the same task, and it shows no messageId: the second may have become part of it"}
 	case one != nil && two != nil:
-		return Verdict{Yes, "both copies were answered with the same task, one after the other; " +
-			"copies at the same time were not tried"}
+		return Verdict{Yes, "both copies returned the same task, one after the other; " +
+			"concurrent copies were not tried"}
 	case e.First.Reply != nil || e.Second.Reply != nil:
-		return Verdict{Open, "the agent answers without a task, and replies do not tell"}
+		return Verdict{Open, "the agent responds without a task, so there are no task ids to compare"}
 	case one == nil && two != nil:
-		return Verdict{Open, "there was no usable answer to the first copy: " + reason(e.First)}
+		return Verdict{Open, "there was no usable response to the first copy: " + reason(e.First)}
 	}
-	return Verdict{Open, "the second copy was not answered with a task: " + reason(e.Second)}
+	return Verdict{Open, "the second copy returned no task: " + reason(e.Second)}
 }
 
 // countInHistory is how often the task shows the message.

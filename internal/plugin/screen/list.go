@@ -13,9 +13,12 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/plugin/state"
 )
 
+// maxReason is the width of the column REASON. tree and watch show more.
+const maxReason = 72
+
 // List is the table of Delegations, with what to do about each.
 func List(prompt state.Prompt, list []v1alpha1.Delegation, namespaces bool, now time.Time) string {
-	head := []string{"NAME", "AGENT", "PHASE", "REASON", "AGE", "NEXT"}
+	head := []string{"NAME", "AGENT", "PHASE", "AGE", "REASON", "NEXT"}
 	if namespaces {
 		head = append([]string{"NAMESPACE"}, head...)
 	}
@@ -23,8 +26,9 @@ func List(prompt state.Prompt, list []v1alpha1.Delegation, namespaces bool, now 
 	for i := range list {
 		d := &list[i]
 		row := []string{
-			d.Name, agentOf(d), cmp.Or(string(d.Status.Phase), "Pending"), state.ReadyReason(d),
-			duration.HumanDuration(now.Sub(d.CreationTimestamp.Time)), state.SuggestCommand(prompt, d),
+			d.Name, agentOf(d), cmp.Or(string(d.Status.Phase), "Pending"),
+			duration.HumanDuration(now.Sub(d.CreationTimestamp.Time)), Line(cmp.Or(Reason(d), "-"), maxReason),
+			state.SuggestCommand(prompt, d),
 		}
 		if namespaces {
 			row = append([]string{d.Namespace}, row...)

@@ -65,7 +65,7 @@ func detail(d *v1alpha1.Delegation) string {
 		return text
 	case v1alpha1.PhaseInputRequired, v1alpha1.PhaseAuthRequired:
 		if by := st.AnsweredBy; by != nil && !state.HasOpenQuestion(d) {
-			return "answered by " + by.Name
+			return "has the reply " + by.Name
 		}
 		return "asks: " + cmp.Or(st.Question, "(no text)")
 	case v1alpha1.PhaseSubmitted, v1alpha1.PhaseWorking:
@@ -74,6 +74,35 @@ func detail(d *v1alpha1.Delegation) string {
 		return describeCompletion(d)
 	}
 	return describeReason(d)
+}
+
+// Reason says in words why a Delegation is in its phase.
+func Reason(d *v1alpha1.Delegation) string {
+	message, _, _ := strings.Cut(state.ReadyMessage(d), "; to remove it: ")
+	switch phase := d.Status.Phase; {
+	case state.IsBlocked(d):
+	case phase == v1alpha1.PhaseUnknown:
+		message = describeUnknown(d)
+	case phase == v1alpha1.PhaseCompleted, state.IsAsking(d):
+		return detail(d)
+	case state.ReadyReason(d) == string(phase), message == "": // the agent reported this state
+		message = cmp.Or(d.Status.StateMessage, message)
+	}
+	return cmp.Or(message, state.ReadyReason(d))
+}
+
+// Summary lists the Delegations that didn't complete, with their reasons; empty if all completed.
+func Summary(list []*v1alpha1.Delegation, namespaces bool) string {
+	var rows [][]string
+	for _, d := range list {
+		if phase := cmp.Or(d.Status.Phase, v1alpha1.PhasePending); phase != v1alpha1.PhaseCompleted {
+			rows = append(rows, []string{"", label(d, namespaces), string(phase), Line(Reason(d), maxDetail)})
+		}
+	}
+	if len(rows) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("%d of %d did not complete:\n%s", len(rows), len(list), Table(rows))
 }
 
 // describeUnknown says why a Delegation is Unknown, without the condition's long commands.
@@ -87,7 +116,7 @@ func describeCompletion(d *v1alpha1.Delegation) string {
 	case n > 0:
 		return Count(n, "artifact", "artifacts")
 	case d.Status.Reply != "":
-		return "reply: " + d.Status.Reply
+		return "response: " + d.Status.Reply
 	}
 	return d.Status.StateMessage
 }

@@ -53,7 +53,7 @@ func heading(n *Node) string {
 	case n.Above:
 		return text + "  (see above)"
 	case n.Delegation == nil:
-		return text + "  (not there)"
+		return text + "  (not found)"
 	}
 	text += "  " + cmp.Or(string(n.Delegation.Status.Phase), "Pending")
 	if reason := omitIfEqual(state.ReadyReason(n.Delegation), string(n.Delegation.Status.Phase)); reason != "" {
@@ -89,9 +89,9 @@ func facts(prompt state.Prompt, n *Node) []string {
 	if d.Status.Question == "" {
 		add("asked", describeQuestion(d))
 	} else if by := d.Status.AnsweredBy; by != nil && !state.HasOpenQuestion(d) {
-		add("answer", by.Name)
+		add("reply", by.Name)
 	}
-	add("reply", d.Status.Reply)
+	add("response", d.Status.Reply)
 	// Show the task's status message once, and not if it repeats the question.
 	if !n.HasTaskAbove && d.Status.Question == "" {
 		add("says", d.Status.StateMessage)
@@ -151,7 +151,7 @@ func describeQuestion(d *v1alpha1.Delegation) string {
 	}
 	text := Count(int(d.Status.Interruptions), "time", "times")
 	if by := d.Status.AnsweredBy; by != nil {
-		text += ", answered by " + by.Name
+		text += ", last reply " + by.Name
 	}
 	return text
 }

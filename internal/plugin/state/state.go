@@ -6,8 +6,10 @@ package state
 
 import (
 	"fmt"
+	"slices"
 
 	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
@@ -30,10 +32,12 @@ const (
 	Unknown Code = 4
 	// Timeout: the time is over and a Delegation is still in progress.
 	Timeout Code = 5
+	// Blocked: a person has to correct something before the operator can continue.
+	Blocked Code = 6
 )
 
 // severity orders the codes, the most severe first.
-var severity = []Code{Error, Unsuccessful, Unknown, Waiting, Timeout, Done}
+var severity = []Code{Error, Unsuccessful, Unknown, Blocked, Waiting, Timeout, Done}
 
 // Worst returns the most severe code; Done if there is none.
 func Worst(codes ...Code) Code {
@@ -62,8 +66,32 @@ func ExitCode(d *v1alpha1.Delegation) (code Code, isSettled bool) {
 		return Unknown, true
 	case HasOpenQuestion(d):
 		return Waiting, true
+	case IsBlocked(d):
+		return Blocked, true
 	}
 	return Timeout, false
+}
+
+// blockingReasons don't go away with time. An outage does, so the reasons of an unreachable agent aren't here.
+var blockingReasons = []string{
+	// The RemoteAgent.
+	"AgentNotFound", "SelectorInvalid", "NoUsableInterface", "EndpointUnusable",
+	"CardUnsigned", "CardSignatureInvalid", "CardKeyUnknown", v1alpha1.ReasonWrongEndpoint, v1alpha1.ReasonEgressDenied,
+	// Its credentials.
+	v1alpha1.ReasonAuthenticationFailed, "SecretNotFound", "SecretForbidden", "SecretInvalid",
+	"ConfigMapNotFound", "ConfigMapForbidden", "ConfigMapInvalid",
+	"ServiceAccountNotFound", "ServiceAccountTokenRefused", "ServiceAccountTokenForbidden",
+	// The Delegation.
+	"MessageSourceNotFound", "MessageSourceForbidden", "MessageInvalid", v1alpha1.ReasonMessageSourceChanged,
+	v1alpha1.ReasonExtensionRequired, v1alpha1.ReasonTargetNotFound, v1alpha1.ReasonSuspended,
+	v1alpha1.ReasonJournalUnreadable, v1alpha1.ReasonJournalForged,
+}
+
+// IsBlocked reports whether only a person's correction lets a Delegation continue. After an edit it is false until the
+// operator has seen the edit.
+func IsBlocked(d *v1alpha1.Delegation) bool {
+	return !outbox.IsOver(&d.Status) && d.Status.ObservedGeneration == d.Generation &&
+		slices.Contains(blockingReasons, ReadyReason(d))
 }
 
 // IsAsking reports whether the task waits for input or credentials.
@@ -112,12 +140,12 @@ type Prompt struct {
 	Namespace string
 }
 
-// Command returns a command about a Delegation, with -n only if it is needed.
-func (p Prompt) Command(verb string, d *v1alpha1.Delegation) string {
-	if d.Namespace != p.Namespace {
-		verb += " -n " + d.Namespace
+// Command returns a command about an object, with -n only if it is needed.
+func (p Prompt) Command(verb string, o metav1.Object) string {
+	if o.GetNamespace() != p.Namespace {
+		verb += " -n " + o.GetNamespace()
 	}
-	return p.Called + " " + verb + " " + d.Name
+	return p.Called + " " + verb + " " + o.GetName()
 }
 
 // SuggestCommand returns the command to run next; empty if there is none.

@@ -1,0 +1,127 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package plugin
+
+import (
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/test/harness"
+)
+
+// expectOutput runs a command, and checks its exit code and that it prints the texts, however they are aligned.
+func expectOutput(t *testing.T, s *harness.Space, command string, code int, texts ...string) harness.Ran {
+	t.Helper()
+	ran := s.Plugin("", strings.Fields(command)...)
+	if ran.Code != code {
+		t.Errorf("%s: exit code %d, want %d\n%s", command, ran.Code, code, ran.Output)
+	}
+	for _, text := range texts {
+		if !strings.Contains(strings.Join(strings.Fields(ran.Output), " "), text) {
+			t.Errorf("%s doesn't print %q:\n%s", command, text, ran.Output)
+		}
+	}
+	return ran
+}
+
+// putBatch creates job-1, job-2 and so on with the label batch=7.
+func putBatch(t *testing.T, s *harness.Space, statuses ...v1alpha1.DelegationStatus) {
+	t.Helper()
+	for i, status := range statuses {
+		d := s.Delegation("job-" + string(rune('1'+i))).Build()
+		d.Labels = map[string]string{"batch": "7"}
+		put(t, s, d, status)
+	}
+}
+
+func TestFindFailuresOfABatch(t *testing.T) {
+	t.Parallel()
+	s := cluster.Space(t)
+	url := harness.StartRPCAgent(t, func(harness.RPCCall) harness.RPCResponse {
+		message := map[string]any{"messageId": "m", "role": "ROLE_AGENT", "parts": []any{map[string]any{"text": "The ledger is locked."}}}
+		task := map[string]any{"id": "t-1", "contextId": "c-1", "status": map[string]any{"state": "TASK_STATE_FAILED", "message": message}}
+		return harness.RPCResponse{Result: map[string]any{"task": task}}
+	})
+	s.StartManager()
+	s.Create(s.RemoteAgent(url).Endpoint(url).Build(), s.RemoteAgent(harness.StartInstantAgent(t, harness.AnswerCompletedTask)).Named("audit").Build(),
+		s.Delegation("job-1").Agent("audit").Build(), s.Delegation("job-2").Build())
+	expectOutput(t, s, "watch", 2, "1 of 2 did not complete: job-2 Failed The ledger is locked.")
+	w := newScreens(t, s)
+	w.run("summary", 2, "watch")
+	w.run("phase", 0, "get", "--phase", "Failed,Unknown")
+	w.compare()
+	if ran := expectOutput(t, s, "get job-1 --phase failed -o name", 0); ran.Output != "" {
+		t.Errorf("a completed Delegation is listed as failed: %s", ran.Output)
+	}
+	for selector, want := range map[string]string{"status.phase=Failed": "job-2", "spec.agentRef.name=audit": "job-1"} {
+		if got := s.Kubectl("get", "dlg", "--field-selector", selector, "-o", "jsonpath={.items[*].metadata.name}"); got != want {
+			t.Errorf("%s selects %q, want %s", selector, got, want)
+		}
+	}
+}
+
+func TestResolveAndCancelBySelector(t *testing.T) {
+	t.Parallel()
+	s := cluster.Space(t)
+	putBatch(t, s, v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseCompleted}, v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseWorking},
+		v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseUnknown, Attempts: 1}, v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseUnknown, Attempts: 2})
+	put(t, s, s.Delegation("other").Build(), v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseUnknown, Attempts: 1})
+	expectOutput(t, s, "resolve -l batch=7 --as resend", 0)
+	expectOutput(t, s, "cancel -l batch=7", 0)
+	got := s.Kubectl("get", "dlg", "-o", "jsonpath={range .items[*]}{.metadata.name},{.spec.resolution.attempt},{.spec.cancel};{end}")
+	if want := "job-1,,;job-2,,true;job-3,1,true;job-4,2,true;other,,;"; got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}
+
+func TestArtifactsBySelector(t *testing.T) {
+	t.Parallel()
+	s := cluster.Space(t)
+	completed := func(text, stored string) v1alpha1.DelegationStatus {
+		return v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseCompleted, Results: v1alpha1.Results{
+			Artifacts: []v1alpha1.ArtifactStatus{{Name: "a.txt", Text: stored, Size: int64(len(text)), Digest: digest(text)}},
+		}}
+	}
+	putBatch(t, s, completed("one", "one"), completed("two", "bad"), v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseFailed}, completed("four", "four"))
+	expectOutput(t, s, "artifacts -l batch=7 -o name", 0, "job-1/a.txt job-2/a.txt job-4/a.txt")
+	dir := t.TempDir()
+	expectOutput(t, s, "artifacts -l batch=7 --save "+dir, 1, "job-2/a.txt is not saved", "job-3 has no artifacts")
+	for name, want := range map[string]string{"job-1": "one", "job-4": "four"} {
+		if got := read(t, filepath.Join(dir, name, "a.txt")); got != want {
+			t.Errorf("%s: saved %q, want %q", name, got, want)
+		}
+	}
+}
+
+func TestDescribeAgent(t *testing.T) {
+	t.Parallel()
+	s := cluster.Space(t)
+	agent := harness.StartAgent(t)
+	const nobody = "http://127.0.0.1:1"
+	s.Create(s.RemoteAgent(agent.URL).Build(), s.RemoteAgent(nobody).Endpoint(nobody).Named("down").Build())
+	expectOutput(t, s, "agent describe finance", 0, "hasn't checked")
+	manager := s.StartManager()
+	s.AwaitAgentReady("finance")
+	expectOutput(t, s, "agent describe finance", 0, "Credentials accepted: not known yet")
+	s.Create(s.Delegation("x").Build(), s.Delegation("y").Agent("down").Build())
+	s.AwaitAgentReason("finance", v1alpha1.ConditionAuthenticated, "Accepted")
+	s.AwaitAgentReason("down", v1alpha1.ConditionReachable, v1alpha1.ReasonConnectionFailed)
+	manager.Kill()
+	agent.Kill() // the description needs only the status
+	w := newScreens(t, s)
+	w.run("describe", 0, "agent", "describe", "finance")
+	w.compare()
+	expectOutput(t, s, "agent describe down", 0, "Reachable: no (ConnectionFailed)", "Safe to retry: no", "agent probe down")
+	expectOutput(t, s, "get y --exit-code", 5) // an outage needs no person
+	expectOutput(t, cluster.Space(t), "agent describe "+s.Namespace+"/finance", 0, "create my-task --agent "+s.Namespace+"/finance")
+
+	s.Kubectl("patch", "ra", "finance", "--subresource=status", "--type=merge", "-p",
+		`{"status":{"card":{"skills":[{"id":"a","examples":["it's $(false)'; false"]}]}}}`)
+	_, example, _ := strings.Cut(expectOutput(t, s, "agent describe finance", 0).Stdout, "--text ")
+	if got := strings.TrimSpace(s.Shell("printf %s " + example)); got != "it's $(false)'; false" {
+		t.Errorf("a shell reads the example %s as %s", example, got)
+	}
+}

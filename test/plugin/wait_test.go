@@ -1,0 +1,57 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package plugin
+
+import (
+	"testing"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/test/harness"
+)
+
+func TestWaitEndsIfOnlyAPersonCanContinue(t *testing.T) {
+	t.Parallel()
+	s := cluster.Space(t)
+	url, locked := harness.StartInstantAgent(t, harness.AnswerCompletedTask), harness.StartAgent(t, "--bearer-token=right")
+	s.StartManager()
+	s.Create(s.RemoteAgent(url).Build(), s.Secret("token", map[string]string{"token": "wrong"}),
+		s.RemoteAgent(locked.URL).Named("locked").Bearer("token", "token").Build(),
+		s.RemoteAgent(url).Named("no-secret").Bearer("missing", "token").Build())
+	waits := map[string]*harness.Process{}
+	for _, agent := range []string{"misspelled", "locked", "no-secret"} {
+		waits[agent] = s.StartPlugin("create", agent, "--agent", agent, "--text", "Hello", "--wait")
+	}
+	const step = "create x --agent finance --from-configmap september/ledger.csv --wait -o name"
+	expectOutput(t, s, step, 6, "did not complete", "september")
+	for agent, wait := range waits {
+		if wait.AwaitEnd(harness.Patience); wait.ExitCode() != 6 {
+			t.Errorf("agent %s: exit code %d, want 6\n%s", agent, wait.ExitCode(), wait.Output())
+		}
+	}
+	s.AwaitAgentReason("locked", v1alpha1.ConditionReachable, "Responded")
+	expectOutput(t, s, "agent describe locked", 0, "Credentials accepted: no (")
+
+	s.Create(s.ConfigMap("september", map[string]string{"ledger.csv": "a,b"}))
+	expectOutput(t, s, step, 0)
+}
+
+func TestRepeatedCreateFollowsOnlyTheSameMessage(t *testing.T) {
+	t.Parallel()
+	s := cluster.Space(t)
+	const step = `create x --agent finance --data {"z":1.0,"a":[9007199254740993,null,"<"]} --from-artifact extract/invoices.csv`
+	expectOutput(t, s, step, 0, "created")
+	want := v1alpha1.ArtifactReference{Delegation: "extract", Name: "invoices.csv"}
+	if got := s.Get("x").Spec.Message.Parts[1].ValueFrom.ArtifactRef; *got != want {
+		t.Errorf("artifactRef is %+v", got)
+	}
+	s.Kubectl("patch", "dlg", "x", "--subresource=status", "--type=merge", "-p", `{"status":{"phase":"Failed"}}`)
+	expectOutput(t, s, step, 1, "add --wait")
+	expectOutput(t, s, step+" --wait", 2, "x unchanged")
+	for flag, field := range map[string]string{
+		"--text more": "message", "--agent other": "agentRef", "--message-id m": "messageId", "--context-id c": "contextId",
+		"--continues y": "continues", "--refines y": "refines", "--accept text/csv": "acceptedOutputModes",
+	} {
+		expectOutput(t, s, step+" --wait "+flag, 1, "different spec."+field+":")
+	}
+}
