@@ -16,6 +16,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/plugin/screen"
 	"github.com/delegation-dev/delegation-operator/internal/plugin/state"
+	"github.com/delegation-dev/delegation-operator/internal/retry"
 )
 
 // progress shows the changes of Delegations.
@@ -45,7 +46,7 @@ func (w *watchCommand) newProgress() progress {
 }
 
 func (p *progress) isSelected(d *v1alpha1.Delegation) bool {
-	return len(p.names) == 0 || slices.Contains(p.names, d.Name)
+	return len(p.names) == 0 || slices.Contains(p.names, d.Name) || slices.Contains(p.names, retry.NameOriginal(d))
 }
 
 // replace takes a complete list. Delegations that it lacks count as deleted.
@@ -109,11 +110,25 @@ func (p *progress) sortKnown() []*v1alpha1.Delegation {
 	return out
 }
 
-// listOutcomes returns the Delegations that decide the exit code, and the code of each.
+// listOutcomes returns the Delegations that decide the exit code, and the code of each. Of a Delegation that
+// was retried, only the latest try counts.
 func (p *progress) listOutcomes() (list []*v1alpha1.Delegation, codes []state.Code) {
 	for _, d := range p.sortKnown() {
+		find := func(name string) *v1alpha1.Delegation {
+			return p.known[types.NamespacedName{Namespace: d.Namespace, Name: name}]
+		}
+		original := find(retry.NameOriginal(d))
+		if original != nil && original != d {
+			continue
+		}
+		latest := find(retry.NameTry(d.Name, d.Status.Retries))
+		isRetrying := original != nil && !p.deleted[d] && !p.deleted[latest] && retry.IsPending(d, latest)
+		d = cmp.Or(latest, d)
 		code, isSettled := state.ExitCode(d)
-		if p.deleted[d] && (!isSettled || code == state.Blocked) {
+		switch {
+		case isRetrying:
+			code = state.Timeout
+		case p.deleted[d] && (!isSettled || code == state.Blocked):
 			code = state.Error
 		}
 		list, codes = append(list, d), append(codes, code)

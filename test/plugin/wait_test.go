@@ -4,6 +4,8 @@
 package plugin
 
 import (
+	"fmt"
+	"sync/atomic"
 	"testing"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
@@ -54,4 +56,27 @@ func TestRepeatedCreateFollowsOnlyTheSameMessage(t *testing.T) {
 	} {
 		expectOutput(t, s, step+" --wait "+flag, 1, "different spec."+field+":")
 	}
+}
+
+func TestWaitFollowsAutomaticRetries(t *testing.T) {
+	t.Parallel()
+	s := cluster.Space(t)
+	var sent atomic.Int32
+	url := harness.StartRPCAgent(t, func(call harness.RPCCall) harness.RPCResponse {
+		if call.Method != harness.SendMessage {
+			return harness.RPCResponse{Result: map[string]any{"tasks": []any{}}}
+		}
+		n, state := sent.Add(1), "TASK_STATE_FAILED"
+		if n == 3 {
+			state = "TASK_STATE_COMPLETED"
+		}
+		task := map[string]any{"id": fmt.Sprint("t-", n), "contextId": "c-1", "status": map[string]any{"state": state}}
+		return harness.RPCResponse{Result: map[string]any{"task": task}}
+	})
+	const step = "create x --agent finance --text Hello"
+	s.Create(s.RemoteAgent(url).Endpoint(url).Build())
+	expectOutput(t, s, step, 0)
+	s.Kubectl("patch", "dlg", "x", "--type=merge", "-p", `{"spec":{"retry":{"limit":2,"on":["Failed"],"backoff":"1s"}}}`)
+	s.StartManager()
+	expectOutput(t, s, step+" --wait", 0, "x-retry-1 Failed", "x-retry-2 Completed")
 }
