@@ -5,6 +5,9 @@ package faults
 
 import (
 	"fmt"
+	"os"
+	"regexp"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -12,6 +15,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/testenv"
 	"github.com/delegation-dev/delegation-operator/test/harness"
 )
 
@@ -75,4 +79,37 @@ func TestRedeliveredEventsMakeOneTaskEachDespiteCrashes(t *testing.T) {
 		t.Errorf("%d tasks; want %d", tasks, events)
 	}
 	t.Logf("%d events, %d kills: %d requests, %d tasks", events, kills, requests, tasks)
+}
+
+func TestEventRecipesMakeOneTaskEvenAfterDeletion(t *testing.T) {
+	t.Parallel()
+	page, err := os.ReadFile("../../docs/events.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	s := cluster.Space(t)
+	agent := harness.StartAgent(t, "--dedup=false")
+	s.Create(s.RemoteAgent(agent.URL).Named("finance").Build())
+	s.StartManager()
+	const text = "$(false)\"\nsuspend: true"
+	env := fmt.Sprintf(`unset -f kubectl; export KUBECONFIG=$CONFIG PATH="$(dirname %q):${KUBECTL%%/*}:$PATH"
+		EVENT_ID='A/1; x' GITHUB_REPOSITORY_ID=1 GITHUB_RUN_ID=2 TEXT='%s'; `, testenv.Binary(t, "kubectl-delegation"), text)
+	for _, recipe := range regexp.MustCompile("name=[^`]+").FindAllString(string(page), -1) {
+		_, name, _ := strings.Cut(strings.Fields(s.Shell(env + recipe))[0], "/")
+		redeliver := func() *v1alpha1.Delegation {
+			s.Shell(env + recipe)
+			return s.Await(name, "a task", func(d *v1alpha1.Delegation) bool { return d.Status.TaskID != "" })
+		}
+		if got := s.Shell("kubectl get delegation " + name + " -o jsonpath={.spec.message.parts[0].text}"); got != text {
+			t.Errorf("text = %q; want %q", got, text)
+		}
+		d := redeliver()
+		s.Delete(d)
+		s.AwaitGone(d)
+		redeliver()
+		agent.Require(name, 1, 1)
+	}
+	if n := len(agent.Ledger()); n != 2 {
+		t.Errorf("%d messages; want one for each of 2 recipes", n)
+	}
 }
