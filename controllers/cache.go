@@ -135,7 +135,7 @@ func listForeignKeys(d *v1alpha1.Delegation) []string {
 	return nil
 }
 
-// listSources lists the ConfigMaps and Secrets that a message takes content from, as kind/name.
+// listSources lists the objects that a message takes content from, as kind/name.
 func listSources(d *v1alpha1.Delegation) []string {
 	var names []string
 	for _, p := range d.Spec.Message.Parts {
@@ -145,6 +145,8 @@ func listSources(d *v1alpha1.Delegation) []string {
 			names = append(names, auth.KindConfigMap+"/"+from.ConfigMapKeyRef.Name)
 		case from.SecretKeyRef != nil:
 			names = append(names, auth.KindSecret+"/"+from.SecretKeyRef.Name)
+		case from.ArtifactRef != nil:
+			names = append(names, "Delegation/"+from.ArtifactRef.Delegation)
 		}
 	}
 	return names

@@ -21,7 +21,6 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/agent"
-	"github.com/delegation-dev/delegation-operator/internal/message"
 	"github.com/delegation-dev/delegation-operator/internal/metrics"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
 	"github.com/delegation-dev/delegation-operator/internal/push"
@@ -229,21 +228,6 @@ func (r *DelegationReconciler) reload(ctx context.Context, p *pass, cause error,
 		}
 		cause, pause = err, min(2*pause, maxWriteRetry)
 	}
-}
-
-// buildMessage builds the message as it would be sent now.
-func (r *DelegationReconciler) buildMessage(ctx context.Context, p *pass) error {
-	to := outbox.Address(p.delegation, p.related, p.agent.NamesContexts)
-	built, err := message.Build(p.delegation, to, r.readSource(ctx, p.delegation.Namespace))
-	if err != nil {
-		p.body.Problem, err = explainBody(err)
-		if p.agent.recheck == 0 {
-			p.agent.recheck = r.Agents.recheck(p.body.Problem)
-		}
-		return err
-	}
-	p.body.Digest, p.request = built.Digest, built.Request
-	return nil
 }
 
 // state returns what the next decision is made on.

@@ -7,7 +7,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"strings"
 
@@ -16,12 +15,10 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/auth"
-	"github.com/delegation-dev/delegation-operator/internal/message"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
 )
 
-// This file reads what a Delegation depends on: other Delegations, and the ConfigMaps and Secrets of its message.
+// This file reads the other Delegations that a decision depends on.
 
 // The ways in which spec.continues leads nowhere.
 var errCircle, errChainTooLong = errors.New("spec.continues is a circle"), errors.New("spec.continues is too far")
@@ -302,49 +299,4 @@ func (r *DelegationReconciler) findAtEndpoint(
 // list lists objects of the cache without copying them, and without waiting for this process's writes.
 func (r *DelegationReconciler) list(ctx context.Context, list client.ObjectList, opts ...client.ListOption) error {
 	return r.Client.List(ctx, list, append(opts, client.UnsafeDisableDeepCopy, client.DisableReadYourWritesConsistency)...)
-}
-
-// errSourceMissing says that an object or key that a part takes its content from doesn't exist.
-var errSourceMissing = errors.New("not found")
-
-// errSourceForbidden says that the operator may not read an object that a part takes its content from.
-var errSourceForbidden = errors.New("the operator is not allowed to read it")
-
-// readSource returns how the values are read that a message's parts take from objects of its namespace.
-func (r *DelegationReconciler) readSource(ctx context.Context, namespace string) message.Source {
-	return func(v v1alpha1.ValueSource) ([]byte, error) {
-		kind, ref := auth.KindConfigMap, v.ConfigMapKeyRef
-		if ref == nil {
-			kind, ref = auth.KindSecret, v.SecretKeyRef
-		}
-		from := auth.Reference{Kind: kind, Name: ref.Name, Keys: []string{ref.Key}}
-		values, err := r.Agents.Credentials.Read(ctx, namespace, from)
-		switch {
-		case errors.Is(err, auth.ErrUnreadable):
-			return nil, fmt.Errorf("%s %q in namespace %s: %w: %s", kind, ref.Name, namespace, errSourceForbidden,
-				r.Agents.Credentials.Grant(auth.SecretReaderRole, namespace))
-		case errors.Is(err, auth.ErrNotFound):
-			return nil, fmt.Errorf("%s %q %w in namespace %s: create it, and the message is sent%s",
-				kind, ref.Name, errSourceMissing, namespace, from.Creation(namespace))
-		case errors.Is(err, auth.ErrKeyNotFound):
-			return nil, fmt.Errorf("key %q of %s %q %w in namespace %s: add it, and the message is sent%s",
-				ref.Key, kind, ref.Name, errSourceMissing, namespace, from.Correction(namespace))
-		case err != nil:
-			return nil, err
-		}
-		return values[0], nil
-	}
-}
-
-// explainBody says why a message can't be built. It passes on an error that the user can't solve.
-func explainBody(err error) (*outbox.Problem, error) {
-	switch {
-	case errors.Is(err, errSourceMissing):
-		return &outbox.Problem{Reason: "MessageSourceNotFound", Message: err.Error()}, nil
-	case errors.Is(err, errSourceForbidden):
-		return &outbox.Problem{Reason: "MessageSourceForbidden", Message: err.Error()}, nil
-	case errors.Is(err, message.ErrTooLarge), errors.Is(err, message.ErrInvalid):
-		return &outbox.Problem{Reason: "MessageInvalid", Message: err.Error()}, nil
-	}
-	return nil, err
 }

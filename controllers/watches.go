@@ -26,6 +26,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/auth"
+	"github.com/delegation-dev/delegation-operator/internal/retry"
 )
 
 // This file says which events start a pass over which object.
@@ -222,6 +223,10 @@ func (r *DelegationReconciler) mapConversation(ctx context.Context, o client.Obj
 	r.endCallAfterDeletion(d)
 	inNamespace := client.InNamespace(d.Namespace)
 	requests := r.listRequests(ctx, inNamespace, client.MatchingFields{byRefines: d.Name})
+	for _, source := range slices.Compact([]string{d.Name, retry.NameOriginal(d)}) {
+		takers := client.MatchingFields{bySource: "Delegation/" + source}
+		requests = append(requests, r.listRequests(ctx, inNamespace, takers)...)
+	}
 	// If d was deleted, nothing leads from the Delegation that made the task to those that continue d.
 	requests = append(requests, r.listRequests(ctx, inNamespace, client.MatchingFields{byContinues: d.Name})...)
 	// A reply that still waits concerns only those that continue it. Otherwise n replies would cause n² passes.

@@ -60,7 +60,7 @@ func runExample(t *testing.T, uiURL string) {
 	s.Shell("SLACK_TOKEN=xoxb TEAMS_URL=https://teams.example.com SMTP_PASSWORD=p PAGERDUTY_KEY=key; " + local.Replace(blocks[0][1]))
 	var flags []string
 	if uiURL != "" {
-		flags = []string{"--set=ui.url=" + uiURL, "--skip-schema-validation"}
+		flags = []string{"--set=ui.url=" + uiURL}
 	}
 	install(t, s, local.Replace(blocks[1][1]), flags...)
 	startNotifier(t, s, env...)

@@ -226,5 +226,5 @@ func (g gauges) addDelegation(agent types.NamespacedName, d *v1alpha1.Delegation
 var intendedWaits = map[string]bool{
 	v1alpha1.ReasonSuspended: true, v1alpha1.ReasonOlderAnswerFirst: true, v1alpha1.ReasonAnsweredByAnother: true,
 	v1alpha1.ReasonTargetNotFound: true, v1alpha1.ReasonTargetNotBound: true,
-	v1alpha1.ReasonTargetNotFinished: true, v1alpha1.ReasonTargetNotAsking: true,
+	v1alpha1.ReasonTargetNotFinished: true, v1alpha1.ReasonTargetNotAsking: true, v1alpha1.ReasonInputNotReady: true,
 }

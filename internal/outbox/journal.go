@@ -34,6 +34,8 @@ type Attempt struct {
 	Elsewhere bool `json:"elsewhere,omitempty"`
 	// Body is the digest of the message. It is the same for all attempts.
 	Body string `json:"body"`
+	// Inputs are those of the first attempt's Body.
+	Inputs map[string]string `json:"inputs,omitempty"`
 	// Credentials is the version of the credentials; empty without any.
 	Credentials string `json:"credentials,omitempty"`
 	// Context is the contextId of the message, which may be empty. It is nil if the journal leaves it to the spec.

@@ -4,6 +4,7 @@
 package outbox
 
 import (
+	"cmp"
 	"fmt"
 	"hash/fnv"
 	"slices"
@@ -273,7 +274,7 @@ func (c *decision) planAttempt(n int32, first time.Time) Step {
 		}
 	}
 	a := Attempt{
-		Number: n, Holder: c.Self, First: first, Body: c.Body.Digest,
+		Number: n, Holder: c.Self, First: first, Body: c.Body.Digest, Inputs: c.Body.Inputs,
 		Endpoint: c.Agent.Endpoint, Version: c.Agent.Version, Credentials: c.Agent.Credentials,
 		Context: &c.envelope.ContextID, Task: c.envelope.TaskID, References: c.envelope.References,
 	}
@@ -414,8 +415,24 @@ func (c *decision) recordUnknown(t text) Step {
 		delivery, reason = v1alpha1.DeliveryOtherTask, v1alpha1.ReasonForeignTask
 	}
 	s.setDelivery(delivery, reason, "the agent may have the message")
-	s.report(c.explain(t, c.describeDecisions()...))
+	s.report(c.explain(t, append(c.describeDecisions(), "evidence", c.describeEvidence())...))
 	return c.update(s, Wait{})
+}
+
+// describeEvidence says what the search for a message saw.
+func (c *decision) describeEvidence() string {
+	r := cmp.Or(c.Calls[CallKey{Operation: ListTasks}], c.Calls[CallKey{GetTask, c.envelope.TaskID}])
+	switch {
+	case r == nil && !c.canLookUp():
+		return "its contract has no task lookup"
+	case r == nil:
+		return "its tasks weren't searched"
+	case r.Operation == ListTasks && r.Outcome == Absent:
+		return r.Detail
+	case r.Outcome == Accepted:
+		return "the task's history doesn't show the message"
+	}
+	return "the last search failed with " + r.Reason
 }
 
 // endUnsent ends a message at its deadline. If an earlier Delegation may have sent it, a lookup comes first.

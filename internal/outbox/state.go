@@ -103,6 +103,8 @@ type Body struct {
 	Problem *Problem
 	// Digest is the SHA-256 of the canonical body.
 	Digest string
+	// Inputs has the try that is used of each Delegation whose results the message takes.
+	Inputs map[string]string
 }
 
 // Step is what to do next: a Call, Update, Claim, Release, Delete or Wait.

@@ -205,6 +205,7 @@ var progressReasons = []string{
 	v1alpha1.ReasonRecovering, v1alpha1.ReasonInProgress, v1alpha1.ReasonTaskBusy, v1alpha1.ReasonSuspended,
 	v1alpha1.ReasonCancelAccepted, v1alpha1.ReasonTargetNotBound, v1alpha1.ReasonTargetNotFinished,
 	v1alpha1.ReasonTargetNotAsking, v1alpha1.ReasonOlderAnswerFirst, v1alpha1.ReasonAnsweredByAnother,
+	v1alpha1.ReasonInputNotReady,
 }
 
 // Changes is what one status write changed, for logs, metrics and traces. Each change is in one write of one process.

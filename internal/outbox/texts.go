@@ -182,7 +182,7 @@ var (
 		"the agent never accepted message {message}, and accepts no further copy of it: "+
 			"create this one again without messageId, or with another")
 	textUnknown = newText(v1alpha1.ReasonOutcomeUnknown, v1alpha1.PhaseUnknown,
-		"the agent may have message {message}, and the operator can't find out. It doesn't send it again. "+
+		"the agent may have message {message}, and the operator can't find out: {evidence}. It doesn't send it again. "+
 			"Look at the agent, and then decide: "+resolveCommands)
 	textUnknownReply = newText(v1alpha1.ReasonOutcomeUnknown, v1alpha1.PhaseUnknown,
 		"the agent may have reply {message}. Its question is closed, so it is never sent again. "+

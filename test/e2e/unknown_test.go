@@ -127,3 +127,14 @@ func TestBrokenPromise(t *testing.T) {
 		t.Errorf("no Event tells of the duplicate: %s", events)
 	}
 }
+
+func TestUnknownSaysWhatTheLookupSaw(t *testing.T) {
+	t.Parallel()
+	s := cluster.Space(t)
+	agent := harness.StartAgent(t, "--dedup=false", "--status-for=SendMessage:500:1")
+	s.StartManager()
+	s.Create(s.RemoteAgent(agent.URL).Lookup(v1alpha1.LookupBestEffort, shortSettle).Build(), s.Reconciliation("d").Build())
+	if d := s.AwaitPhase("d", v1alpha1.PhaseUnknown); !strings.Contains(harness.Ready(d).Message, "tasks that the agent lists has the message") {
+		t.Error(harness.Describe(d))
+	}
+}
