@@ -126,6 +126,8 @@ func (c *decision) checkIDs() *Problem {
 		return c.explain(textJournalForged, "task", c.envelope.TaskID)
 	case !c.isShared():
 		return nil
+	case c.attempt != nil && (c.hasOtherAgent(c.Related.Root) || slices.ContainsFunc(c.Related.Refined, c.hasOtherAgent)):
+		return c.explain(textJournalForged, "task", c.envelope.TaskID)
 	case !mayUseID(c.Delegation, c.envelope.MessageID):
 		return c.explainID(textMessageIDNotNamespaced, textMessageIDOfOthers, c.envelope.MessageID)
 	case !mayUseID(c.Delegation, c.envelope.ContextID) && !c.usesTargetContext():
@@ -134,6 +136,11 @@ func (c *decision) checkIDs() *Problem {
 		return c.explain(textJournalUnconfirmed)
 	}
 	return nil
+}
+
+// hasOtherAgent reports whether a target is at another agent. A tenant's own agent can give its task any ids.
+func (c *decision) hasOtherAgent(target *v1alpha1.Delegation) bool {
+	return target != nil && target.AgentKey() != c.Delegation.AgentKey()
 }
 
 // explainID tells a tenant of an agent how its ids have to begin, and the agent's own namespace how they must not.

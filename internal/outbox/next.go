@@ -238,6 +238,10 @@ func (c *decision) sendNextAttempt() Step {
 		}
 		return c.noteRecovery(Wait{Until: c.capAtDeadline(due)})
 	}
+	if root := c.Related.Root; root != nil && !c.allFailed(c.attempt.Number) && root.Status.State.Interrupted() &&
+		c.checkClaim(root) != nil {
+		return c.withholdCopy() // a reply that was created with a journal has never claimed its question
+	}
 	if step := c.verifyQuestion(); step != nil {
 		return step
 	}

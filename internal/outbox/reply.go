@@ -46,7 +46,7 @@ func (c *decision) checkFourEyes() *Problem {
 		return c.explain(textNoAuthor)
 	case c.spec.Continues == nil:
 		return nil
-	case root == nil || root.Spec.Author == "" || root.Spec.Continues != nil:
+	case root == nil || c.hasOtherAgent(root) || root.Spec.Author == "" || root.Spec.Continues != nil:
 		return c.explain(textAskerUnknown, "target", c.spec.Continues.Name)
 	case root.Spec.Author == c.spec.Author:
 		return c.explain(textOwnWork, "author", c.spec.Author, "target", root.Name)
@@ -127,12 +127,13 @@ func (c *decision) verifyQuestion() Step {
 			return wait
 		}
 		return c.hold(c.explain(textCantVerify, "reason", r.Reason), wait)
-	case r.Task.State.Interrupted() && c.digestPolled(r.Task) == c.spec.Continues.Digest:
+	case r.Task.State.Interrupted() && c.digestPolled(r.Task) == c.spec.Continues.Digest &&
+		(c.Related.Root == nil || !c.isQuestionClosed(c.Related.Root)):
 		return nil
 	case isUnsent:
 		return c.hold(c.explainClosed(r.Task.State, r.Task.Message), Wait{})
-	case r.Task.State.Interrupted(): // if the first copy never arrived, this one would reply to the wrong question
-		return c.withholdCopy()
+	case r.Task.State.Interrupted(), !r.Task.State.Terminal() && len(r.Task.History) > 0:
+		return c.withholdCopy() // if the first copy never arrived, this one would reply to another question
 	}
 	return nil
 }

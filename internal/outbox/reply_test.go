@@ -66,3 +66,33 @@ func TestReplyBelongsToItsQuestion(t *testing.T) {
 		t.Run(r.name, r.run)
 	}
 }
+
+func TestCopyOfAReplyIsWithheld(t *testing.T) {
+	const input = v1alpha1.TaskStateInputRequired
+	read := func(w *world, state v1alpha1.TaskState) {
+		w.Delegation.Spec.Continues.Question, w.Delegation.Spec.Continues.Digest = 1, DigestOpenQuestion(&w.Related.Root.Status)
+		w.task(GetTask, "t-5a", state, start).Result.Task.History = []string{"m-71"}
+	}
+	for name, c := range map[string]struct {
+		change func(*world)
+		isSent bool
+	}{
+		"not while its question is open":       {func(w *world) { read(w, input); w.Agent.IsShared = true }, true},
+		"if another reply has the claim":       {func(w *world) { w.claimedBy(otherReply(v1alpha1.PhaseSending, ""), 1) }, false},
+		"if the task went on without it":       {func(w *world) { read(w, v1alpha1.TaskStateWorking) }, false},
+		"if the same words are a new question": {func(w *world) { read(w, input); w.Related.Root.Status.Interruptions = 2 }, false},
+		"if the task's ids are from the tenant's own agent": {func(w *world) {
+			w.Agent.IsShared, w.Related.Root.Spec.AgentRef.Name = true, "decoy"
+		}, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := replyTo(input).deduplicating().at(timeout)
+			w.Delegation.Spec.Attempted, w.Delegation.CreationTimestamp.Time = true, start
+			c.change(w)
+			step, _, _ := takeSteps(t, w.State)
+			if call, _ := step.(Call); (call.Operation == SendMessage) != c.isSent {
+				t.Errorf("the next step is %+v", step)
+			}
+		})
+	}
+}
