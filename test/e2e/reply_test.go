@@ -148,7 +148,7 @@ func TestFourEyesSendOnlyAColleaguesReply(t *testing.T) {
 		return agent.respond(call)
 	})
 	s.StartManager()
-	s.Create(s.RemoteAgent(url).Endpoint(url).With(func(spec *v1alpha1.RemoteAgentSpec) { spec.FourEyes = true }).Build())
+	s.Create(s.RemoteAgent(url).Endpoint(url).Lookup(v1alpha1.LookupNone, shortSettle).With(func(spec *v1alpha1.RemoteAgentSpec) { spec.FourEyes = true }).Build())
 	runAs := func(user string, args ...string) {
 		t.Helper()
 		if ran := s.Plugin("", append(args, "--as", user, "--as-group", "system:masters")...); ran.Code != 0 {

@@ -89,6 +89,8 @@ func nameSent(p v1alpha1.Part) string {
 	switch {
 	case p.Filename != "":
 		return path.Base(p.Filename)
+	case p.ValueFrom != nil && p.ValueFrom.ArtifactRef != nil:
+		return path.Base(p.ValueFrom.ArtifactRef.Name)
 	case p.ValueFrom != nil:
 		return cmp.Or(p.ValueFrom.ConfigMapKeyRef, p.ValueFrom.SecretKeyRef).Key
 	}
@@ -103,6 +105,8 @@ func (v *visit) readSent(ctx context.Context, p v1alpha1.Part) ([]byte, error) {
 		return p.Data.Raw, nil
 	case p.ValueFrom == nil:
 		return p.Raw, nil
+	case p.ValueFrom.ArtifactRef != nil:
+		return nil, fmt.Errorf("it is a result of Delegation %s: open it there", p.ValueFrom.ArtifactRef.Delegation)
 	case p.ValueFrom.SecretKeyRef != nil:
 		return nil, fmt.Errorf("it is in the Secret %s, and this page never reads Secrets", p.ValueFrom.SecretKeyRef.Name)
 	}

@@ -6,6 +6,8 @@ package ui
 import (
 	"strings"
 	"testing"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 )
 
 func TestMarkdownKeepsOnlyTextAndHTTPSLinks(t *testing.T) {
@@ -47,5 +49,12 @@ func TestEvidenceMarksOnlyCellsOfExactlyOneRow(t *testing.T) {
 	}
 	if got != "The accrual [L-002] of 2026-09-01 is [-48.00]. Not L-0010." || len(rows) != 1 || rows[0].Row != 3 {
 		t.Errorf("%s %+v", got, rows)
+	}
+}
+
+func TestPartFromAResultNamesItsSource(t *testing.T) {
+	part := v1alpha1.Part{ValueFrom: &v1alpha1.ValueSource{ArtifactRef: &v1alpha1.ArtifactReference{Delegation: "extract", Name: "a.csv"}}}
+	if _, err := new(visit).readSent(t.Context(), part); nameSent(part) != "a.csv" || err == nil || !strings.Contains(err.Error(), "extract") {
+		t.Errorf("%s: %v", nameSent(part), err)
 	}
 }
