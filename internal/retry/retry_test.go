@@ -1,0 +1,76 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package retry
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/validation"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+)
+
+type delegation = v1alpha1.Delegation
+
+func TestDecideAfterTheFirstTry(t *testing.T) {
+	now, record := time.Now(), Step{Record: true}
+	for name, c := range map[string]struct {
+		edit func(*delegation)
+		want Step
+	}{
+		"retries failed task":  {func(*delegation) {}, record},
+		"retries undelivered":  {func(d *delegation) { d.Status.Phase = v1alpha1.PhaseUndelivered }, record},
+		"waits for backoff":    {func(d *delegation) { d.Spec.Retry.Backoff.Duration = time.Hour }, Step{Wait: time.Hour}},
+		"skips lost task":      {edit: func(d *delegation) { d.Status.State = v1alpha1.TaskStateWorking }},
+		"skips unknown":        {edit: func(d *delegation) { d.Status.Phase = v1alpha1.PhaseUnknown }},
+		"skips unlisted phase": {edit: func(d *delegation) { d.Spec.Retry.On = []string{"Undelivered"} }},
+		"skips expired":        {edit: func(d *delegation) { d.Spec.NotAfter = d.Status.CompletionTime }},
+		"skips suspended":      {edit: func(d *delegation) { d.Spec.Suspend = true }},
+		"skips canceled":       {edit: func(d *delegation) { d.Spec.Cancel = true }},
+		"skips reply":          {edit: func(d *delegation) { d.Spec.Continues = &v1alpha1.QuestionReference{} }},
+		"stops at limit":       {edit: func(d *delegation) { d.Spec.Retry.Limit = 0 }},
+	} {
+		t.Run(name, func(t *testing.T) {
+			d := &delegation{Status: v1alpha1.DelegationStatus{
+				Phase: v1alpha1.PhaseFailed, State: v1alpha1.TaskStateFailed, CompletionTime: &metav1.Time{Time: now},
+			}}
+			d.Spec.Retry = &v1alpha1.RetryPolicy{Limit: 1}
+			c.edit(d)
+			if got := Decide(now, d, d); got != c.want || IsActive(d) != (c.want != Step{}) {
+				t.Errorf("got %+v, active %t; want %+v", got, IsActive(d), c.want)
+			}
+		})
+	}
+}
+
+func TestLongNamesAndIDsStayValidAndDistinct(t *testing.T) {
+	seen := map[string]bool{}
+	for _, end := range []string{"a", "b"} {
+		for _, n := range []int32{1, 10} {
+			d := &delegation{}
+			d.Name, d.Status.Retries = strings.Repeat("a.", 126)+end, n
+			d.Spec.MessageID = "books/" + strings.Repeat("m", 193) + end
+			try := BuildTry(d)
+			id := try.Spec.MessageID
+			if len(validation.IsDNS1123Subdomain(try.Name)) > 0 || NameOriginal(try) != d.Name || seen[try.Name] ||
+				len(id) > 200 || !strings.HasPrefix(id, "books/") || seen[id] {
+				t.Errorf("name %s, messageId %s", try.Name, id)
+			}
+			seen[try.Name], seen[id] = true, true
+		}
+	}
+}
+
+func TestTryAtSharedAgentKeepsNamespaceAndChosenContext(t *testing.T) {
+	for context, want := range map[string]string{"books/c-uid": "", "books/close": "books/close"} {
+		d := &delegation{}
+		d.Namespace, d.UID, d.Spec.AgentRef.Namespace, d.Spec.ContextID, d.Status.Retries = "books", "uid", "hub", context, 2
+		if s := BuildTry(d).Spec; s.MessageID != "books/uid-retry-2" || s.ContextID != want {
+			t.Errorf("%s: messageId %q, contextId %q", context, s.MessageID, s.ContextID)
+		}
+	}
+}
