@@ -147,6 +147,15 @@ func (s *sim) unexplainedEnd(_ int, d *v1alpha1.Delegation) string {
 	return ""
 }
 
+// hasClosedQuestion reports whether the agent is past the question of a reply. P9 then forbids any copy of the reply.
+func (s *sim) hasClosedQuestion(d *v1alpha1.Delegation) bool {
+	journal, _ := ReadJournal(d)
+	return journal != nil && journal.Task != "" && slices.ContainsFunc(s.agents, func(a *simAgent) bool {
+		t := a.task(journal.Task)
+		return t != nil && (!t.now().state.Interrupted() || t.asked > int(d.Status.RepliesTo))
+	})
+}
+
 // unexplainedUnknown: what can be found is found.
 func (s *sim) unexplainedUnknown(id int, d *v1alpha1.Delegation, view simView) string {
 	p := &s.plan.agent
@@ -156,7 +165,8 @@ func (s *sim) unexplainedUnknown(id int, d *v1alpha1.Delegation, view simView) s
 		return ""
 	case asked != nil && done == nil && tellReason(d) != v1alpha1.ReasonResolutionRefused:
 		return "a person's resolution isn't carried out"
-	case done != nil && done.Action == v1alpha1.ResolutionResend && !s.attemptedAfter(id, done.Attempt) && s.facts[id].source == 1:
+	case done != nil && done.Action == v1alpha1.ResolutionResend && !s.attemptedAfter(id, done.Attempt) && s.facts[id].source == 1 &&
+		!s.hasClosedQuestion(d):
 		return "a person's Resend sent nothing"
 	}
 	searched := p.history && (d.Spec.Continues != nil || p.listing == listComplete || p.listing == listLagging) && p.lookup != v1alpha1.LookupNone
