@@ -35,7 +35,7 @@
 #define FAULTS 2 // things that go wrong on the way, in sum: see README.md
 #endif
 #ifndef HASTE
-#define HASTE 1 // replays while the attempt before is still under way, in sum
+#define HASTE 1 // replays while the attempt before is still in progress, in sum
 #endif
 #define MAX 8 // attempts; an assertion shows that no run needs more
 
@@ -539,7 +539,7 @@ proctype Clock() {
 end:
 	do
 	:: atomic { PASSES && !LATE -> over++; printf("time: the deadline of attempt %d is over\n", over) }
-	:: atomic { PASSES && LATE && FAULT -> fault(); over++; printf("time: the deadline of attempt %d is over, while it is under way\n", over) }
+	:: atomic { PASSES && LATE && FAULT -> fault(); over++; printf("time: the deadline of attempt %d is over, while it is in progress\n", over) }
 #ifdef SEARCH
 	:: atomic { settled < over && flight[settled + 1] == 0 -> settled++; printf("time: attempt %d has settled\n", settled) }
 #endif
