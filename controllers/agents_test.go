@@ -307,7 +307,7 @@ func TestServiceAccountTokens(t *testing.T) {
 	t.Run("if the operator may not request tokens, the message says how to permit it", func(t *testing.T) {
 		ra, _ := newAgent(audience, true)
 		as := rest.CopyConfig(config)
-		as.Impersonate.UserName = "system:serviceaccount:" + ra.Namespace + ":nobody"
+		as.Impersonate.UserName = "system:serviceaccount:" + ra.Namespace + ":stranger"
 		weak, err := client.New(as, client.Options{Scheme: c.admin.Scheme()})
 		c.must(err)
 		_, err = check(t, &auth.Keeper{Live: c.admin, Cluster: weak, Clock: clock.RealClock{}}, ra)

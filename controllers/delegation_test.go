@@ -116,7 +116,7 @@ func TestOutcomesAreWritten(t *testing.T) {
 	}
 }
 
-// brokenReader reads while there is no error.
+// brokenReader reads until it is given an error.
 type brokenReader struct {
 	client.Reader
 	err func() error

@@ -457,9 +457,7 @@ func listLimitations(
 ) []v1alpha1.Limitation {
 	var list []v1alpha1.Limitation
 	add := func(reason v1alpha1.LimitationReason, message string) {
-		if message != "" {
-			list = append(list, v1alpha1.Limitation{Reason: reason, Message: message})
-		}
+		list = append(list, v1alpha1.Limitation{Reason: reason, Message: message})
 	}
 	if card != nil && len(card.RequiredExtensions) > 0 {
 		uris := strings.Join(card.RequiredExtensions, ", ")
@@ -473,42 +471,23 @@ func listLimitations(
 			"counts as None: a message whose response is lost is Unknown, unless the agent deduplicates. "+
 			"An interface of protocolVersion 1.x, in the card or in spec.interfaces, changes that")
 	}
-	add(v1alpha1.LimitationNoStreaming, explainNoStreaming(card, mode))
-	add(v1alpha1.LimitationNoPushNotifications, explainNoPush(card, mode))
+	if mode != v1alpha1.UpdatesSubscribe && (card == nil || !card.Streaming) {
+		add(v1alpha1.LimitationNoStreaming, "no card declares capabilities.streaming, so the operator polls tasks. "+
+			"If the agent can stream, set spec.updates.mode to Subscribe")
+	}
+	switch {
+	case card == nil && mode != v1alpha1.UpdatesPush:
+		add(v1alpha1.LimitationNoPushNotifications, "with spec.interfaces the operator reads no card. "+
+			"If the agent sends push notifications, set spec.updates.mode to Push")
+	case card != nil && !card.PushNotifications:
+		add(v1alpha1.LimitationNoPushNotifications,
+			"the card doesn't declare capabilities.pushNotifications, so the operator uses streams or polls")
+	}
 	if endpoint.ProtocolBinding == string(a2a.TransportProtocolGRPC) {
 		add(v1alpha1.LimitationRoundedNumbers, "protocol buffers round numbers in data that no 64-bit float holds, "+
 			"such as long account numbers: write these as strings")
 	}
 	return list
-}
-
-// explainNoStreaming says why the agent can't stream; empty if it can. The mode Subscribe overrides the card.
-func explainNoStreaming(card *v1alpha1.CardStatus, mode v1alpha1.UpdateMode) string {
-	switch {
-	case mode == v1alpha1.UpdatesSubscribe:
-		return ""
-	case card == nil:
-		return "spec.interfaces was given, and only a card says that an agent streams: tasks are polled. " +
-			"spec.updates.mode: Subscribe says it without a card"
-	case !card.Streaming:
-		return "the agent's card does not say capabilities.streaming: tasks are polled. " +
-			"spec.updates.mode: Subscribe says it against the card"
-	}
-	return ""
-}
-
-// explainNoPush says why the agent can't send push notifications; empty if it can.
-func explainNoPush(card *v1alpha1.CardStatus, mode v1alpha1.UpdateMode) string {
-	switch {
-	case card == nil && mode == v1alpha1.UpdatesPush:
-		return ""
-	case card == nil:
-		return "spec.interfaces was given, and only a card says that an agent calls back: tasks are polled. " +
-			"spec.updates.mode: Push says it without a card"
-	case !card.PushNotifications:
-		return "the agent's card does not say capabilities.pushNotifications: changes are heard of by streams or by looks"
-	}
-	return ""
 }
 
 // findMissingExtension holds a message back that lacks an extension that the agent requires. A message that may have

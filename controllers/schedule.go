@@ -241,7 +241,7 @@ func (r *ScheduleReconciler) addExistingRun(ctx context.Context, in *schedule.In
 }
 
 // setUpRunOwners registers the controller that makes a run the owner of its replies. The garbage collector
-// then removes them with the run, whoever created them and whatever deletes the run.
+// then removes them with the run, no matter who created them and what deletes the run.
 func (r *DelegationReconciler) setUpRunOwners(mgr ctrl.Manager) error {
 	return ctrl.NewControllerManagedBy(mgr).Named("runowner").
 		For(&v1alpha1.Delegation{}, builder.WithPredicates(predicate.NewPredicateFuncs(canBelongToRun))).

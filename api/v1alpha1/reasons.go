@@ -13,6 +13,8 @@ const (
 	ReasonJournalUnreadable    = "JournalUnreadable"
 	// ReasonJournalForged: the journal names a task that doesn't belong to the continued or refined Delegation.
 	ReasonJournalForged = "JournalForged"
+	// ReasonEncodingUnknown: a newer manager began to send the message, and this one can't send an identical copy.
+	ReasonEncodingUnknown = "EncodingUnknown"
 	// ReasonOutcomeUnknown: the agent had the message before and does not know what became of it.
 	ReasonOutcomeUnknown = "OutcomeUnknown"
 	// ReasonTaskNotFound: the agent does not have the task (A2A 1.0, TaskNotFoundError).

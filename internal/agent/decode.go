@@ -128,7 +128,7 @@ func isOfUser(message object) bool {
 	return strings.HasSuffix(strings.ToLower(role.String()), "user") || role.Raw == "1"
 }
 
-// readContent returns a message or an artifact. One that is a string has it as its only part.
+// readContent returns a message or an artifact. A string becomes its only part.
 func readContent(value gjson.Result) object {
 	if value.Type == gjson.String {
 		return object{"parts": value}
@@ -221,7 +221,7 @@ func decodeResults(o object, task *outbox.Task) {
 	task.ResultMetadata = about.encode()
 }
 
-// resultMetadata are JSON objects with what an agent says about messages and artifacts besides their contents.
+// resultMetadata are JSON objects with what an agent says about messages and artifacts, without their contents.
 type resultMetadata [][]byte
 
 // add adds the metadata of a message or an artifact, and of its parts by number. A message has no artifactID.
@@ -309,7 +309,7 @@ func decodeParts(o object, left int) ([]outbox.ArtifactPart, int) {
 }
 
 // decodePart reads a part (A2A 1.0, section 4.1.6; A2A 0.3, section 6.5). Some agents put several contents into one,
-// such as a file and a text about it: each becomes a part. One that isn't understood is kept whole, as data.
+// such as a file and a text about it: each becomes a part. An unknown part is kept as data.
 func decodePart(value gjson.Result) []outbox.ArtifactPart {
 	if value.Type == gjson.String {
 		return []outbox.ArtifactPart{{MediaType: "text/plain", Text: true, Content: []byte(value.String())}}

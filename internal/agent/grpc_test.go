@@ -222,7 +222,7 @@ func TestGRPCConnections(t *testing.T) {
 		{"over TLS", secure(&tls.Config{}), trust, outbox.Accepted, ""},
 		{"a certificate that isn't trusted", secure(&tls.Config{}), withGRPC, outbox.NotSent, "TLSFailed"},
 		{"no client certificate", secure(&tls.Config{ClientAuth: tls.RequireAnyClientCert}), trust, outbox.NotSent, "TLSFailed"},
-		{"nobody listens", unused(t), withGRPC, outbox.NotSent, "ConnectionFailed"},
+		{"the port is closed", unused(t), withGRPC, outbox.NotSent, "ConnectionFailed"},
 		{"an HTTP/1 server", serveBody(t, 200, ""), withGRPC, outbox.NotSent, "HTTP2Unavailable"},
 		{"a load balancer without a server", closing, withGRPC, outbox.NotSent, "HTTP2Unavailable"},
 	} {

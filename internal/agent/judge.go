@@ -197,7 +197,7 @@ func readBody(req *request, resp response) body {
 	return readError(req, resp.status, value)
 }
 
-// parseResponse parses the body. One that is too large was cut off, and is read as far as it goes.
+// parseResponse parses the body. An oversized body was cut off, and is read as far as it goes.
 func parseResponse(resp response) (gjson.Result, error) {
 	switch {
 	case resp.isEventStream():

@@ -244,7 +244,7 @@ func TestFindTask_severalTasks(t *testing.T) {
 	}{
 		{"on three pages", []listedTask{at("t-c", "09", "m-1"), at("t-b", "05", "m-1"), at("t-a", "00", "m-1")}, "t-a",
 			[]string{"t-b", "t-c"}},
-		{"one that is listed twice", []listedTask{at("t-a", "05", "m-1"), at("t-a", "05", "m-1")}, "t-a", nil},
+		{"a task that is listed twice", []listedTask{at("t-a", "05", "m-1"), at("t-a", "05", "m-1")}, "t-a", nil},
 		{"in histories that only GetTask shows", []listedTask{hidden(at("t-c", "09", "m-1")), hidden(at("t-a", "00", "m-1"))},
 			"t-a", []string{"t-c"}},
 	} {

@@ -216,7 +216,7 @@ func TestSendMessage_unusableResults(t *testing.T) {
 	}
 }
 
-// The HTTP status decides if there is no error of the protocol.
+// The HTTP status decides if the body has no protocol error.
 func TestSendMessage_statuses(t *testing.T) {
 	for _, c := range []struct {
 		status  int
@@ -320,7 +320,7 @@ func TestSendMessage_connections(t *testing.T) {
 		outcome outbox.Outcome
 		reason  string
 	}{
-		{"nobody listens", unused(t), nil, outbox.NotSent, "ConnectionFailed"},
+		{"the port is closed", unused(t), nil, outbox.NotSent, "ConnectionFailed"},
 		{"the host is unknown", unused(t), dial(&net.OpError{Op: "dial", Err: &net.DNSError{Err: "no such host"}}),
 			outbox.NotSent, "NameNotResolved"},
 		{"the egress policy denies the host", unused(t), dial(refused), outbox.NotSent, "EgressDenied"},

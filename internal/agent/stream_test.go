@@ -93,7 +93,7 @@ func TestSubscribe(t *testing.T) {
 		{"no such method", serveBody(t, 200, rpcError(`{"code":-32601,"message":"no"}`)), func(*Config) {}, outbox.Refused,
 			"MethodNotFound", 0},
 		{"too many requests", serveBody(t, 429, ""), func(*Config) {}, outbox.NotSent, "TooManyRequests", 0},
-		{"nobody listens", unused(t), func(*Config) {}, outbox.NotSent, "ConnectionFailed", 0},
+		{"the port is closed", unused(t), func(*Config) {}, outbox.NotSent, "ConnectionFailed", 0},
 		{"REST with POST", byMethod(postOnly), withREST, outbox.Accepted, "", 1},
 		{"REST with GET", byMethod(getOnly), withREST, outbox.Accepted, "", 1},
 	} {
@@ -167,7 +167,7 @@ func TestSubscribe_SDKAgents(t *testing.T) {
 			}
 		})
 	}
-	t.Run("GRPC, nobody listens", func(t *testing.T) {
+	t.Run("GRPC, the port is closed", func(t *testing.T) {
 		ex := connect(t, unused(t), withGRPC).Subscribe(t.Context(), "t-1", func() {})
 		if ex.Outcome == outbox.Refused || ex.Outcome == outbox.Absent {
 			t.Errorf("got %+v, which says that the agent has no streams", ex)

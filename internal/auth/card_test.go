@@ -203,7 +203,7 @@ func TestRefusedCards(t *testing.T) {
 		{"crit of b64", cardtest.With(t, plain, good.Entry(t, plain, map[jose.HeaderKey]any{"crit": []string{"b64"}, "b64": true})), errInvalid},
 		{"b64 without crit", cardtest.With(t, plain, good.Entry(t, plain, map[jose.HeaderKey]any{"b64": true})), errInvalid},
 		{"an empty crit", cardtest.With(t, plain, good.Entry(t, plain, map[jose.HeaderKey]any{"crit": []string{}})), errInvalid},
-		{"more signatures than are looked at", cardtest.With(t, plain, slices.Repeat([]map[string]any{entry}, 9)...), errInvalid},
+		{"too many signatures", cardtest.With(t, plain, slices.Repeat([]map[string]any{entry}, 9)...), errInvalid},
 		{"a member twice", append([]byte(`{"name":"evil",`), cardtest.With(t, plain, entry)[1:]...), errMalformed},
 		{"a member twice, deep", []byte(strings.Replace(string(cardtest.With(t, plain, entry)), `"streaming":true`, `"streaming":true,"streaming":true`, 1)), errMalformed},
 		{"signatures twice", []byte(strings.Replace(string(cardtest.With(t, plain, entry)), `{"name"`, `{"signatures":[],"name"`, 1)), errMalformed},
@@ -230,7 +230,7 @@ func TestSeveralSignatures(t *testing.T) {
 		name, keys string
 		want       error
 	}{
-		{"the one that is good", cardtest.Set(t, renewed), nil},
+		{"the valid key", cardtest.Set(t, renewed), nil},
 		{"a good one behind a bad one", cardtest.Set(t, old, renewed), nil},
 		{"the bad one only", cardtest.Set(t, old), errInvalid},
 	} {

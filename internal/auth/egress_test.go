@@ -137,7 +137,7 @@ func TestDenialsTellTheWayOut(t *testing.T) {
 	}
 }
 
-// Check tells early, and a name that it can't resolve is told of by whoever connects.
+// Check reports denials early. It leaves a name that it can't resolve to the dialer.
 func TestCheckEndsWithItsContext(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
@@ -166,7 +166,7 @@ func listen(t *testing.T, host string) listener {
 	return listener{l, port}
 }
 
-// untouched requires that nobody connected before this call: connections are accepted in the order in which they were made.
+// untouched requires that no client connected before this call: connections are accepted in the order in which they were made.
 func (l listener) untouched(t *testing.T) {
 	t.Helper()
 	mine, err := (&net.Dialer{}).DialContext(t.Context(), "tcp", l.Addr().String())
@@ -205,7 +205,7 @@ func dial(t *testing.T, p *Policy, host, port string) string {
 	return reached
 }
 
-// A name that has an allowed address when it is looked at, and a denied one when it is connected to, gets no connection. In
+// A name that has an allowed address when it is checked, and a denied one when it is connected to, gets no connection. In
 // the end it does, which shows that the name server was asked each time.
 func TestRebinding(t *testing.T) {
 	const name = "rebinding.example.com"

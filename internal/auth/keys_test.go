@@ -123,7 +123,7 @@ func TestNarrowedKeys(t *testing.T) {
 	}
 }
 
-// The keys of cards come from the RemoteAgent's own namespace, and what is wrong about them is told like that of credentials.
+// The keys of cards come from the RemoteAgent's own namespace, and their errors read like those of credentials.
 func TestPublicKeys(t *testing.T) {
 	s := cardtest.NewSigner(t, jose.ES256, "k1")
 	ra := bearer()
@@ -361,7 +361,7 @@ func TestDeniedKeySets(t *testing.T) {
 		}
 	}
 	if err := get(p.URL, nil, nil); !errors.Is(err, ErrKeysUnavailable) {
-		t.Errorf("an authority that nobody trusts: %v", err)
+		t.Errorf("an untrusted authority: %v", err)
 	}
 	if p.asked.Load() != 0 {
 		t.Errorf("%d requests", p.asked.Load())

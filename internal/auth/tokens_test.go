@@ -229,7 +229,7 @@ func TestManyWaitForOneToken(t *testing.T) {
 		})
 	}
 	<-asked
-	// One that gives up takes the token from nobody.
+	// A caller that gives up doesn't end the request of the others.
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	if err := creds.Authorize(request(t).WithContext(ctx)); !errors.Is(err, context.Canceled) {
@@ -311,7 +311,7 @@ func TestTokenEndpointFailures(t *testing.T) {
 			err := creds.Authorize(request(t))
 			requireQuiet(t, err, append(c.named, i.URL+"/token:"))
 			if again := creds.Authorize(request(t)); !errors.Is(again, errTokenEndpoint) || asked.Load() != 1 {
-				t.Errorf("at once again: %v, and the endpoint was asked %d times", again, asked.Load())
+				t.Errorf("immediately again: %v, and the endpoint was asked %d times", again, asked.Load())
 			}
 			clock.SetTime(clock.Now().Add(2 * time.Second))
 			i.answer = nil
@@ -351,7 +351,7 @@ func TestDeniedTokenEndpoint(t *testing.T) {
 }
 
 // While an issuer is away the token that is still good is used.
-func TestAnIssuerAwayKeepsNobodyWaiting(t *testing.T) {
+func TestUnavailableIssuerDelaysNoCaller(t *testing.T) {
 	i := newIssuer(t)
 	i.expiresIn = 1000
 	k, clock := clocked(clientSecret)

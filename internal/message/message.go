@@ -48,6 +48,7 @@ type Message struct {
 }
 
 // Build makes the message of d in its envelope. It wraps an error of source with the path of the part.
+// A change of the message has to depend on to.Encoding; see outbox.LatestEncoding.
 func Build(d *v1alpha1.Delegation, to outbox.Envelope, source Source) (*Message, error) {
 	m := &a2a.Message{
 		ID: to.MessageID, ContextID: to.ContextID, TaskID: a2a.TaskID(to.TaskID),

@@ -28,6 +28,16 @@ func (c *decision) checkAgent() *Problem { return c.Agent.Problem }
 
 func (c *decision) checkBody() *Problem { return c.Body.Problem }
 
+// checkEncoding holds back a message that a newer manager began, since a copy from this one could differ.
+func (c *decision) checkEncoding() *Problem {
+	if c.canEncode() {
+		return nil
+	}
+	return c.explain(textNewerEncoding, "encoding", fmt.Sprint(c.envelope.Encoding))
+}
+
+func (c *decision) canEncode() bool { return c.envelope.Encoding <= LatestEncoding }
+
 func (c *decision) checkSuspend() *Problem {
 	if c.spec.Suspend && !c.spec.Cancel {
 		return c.explain(textSuspended)
@@ -158,7 +168,7 @@ func (c *decision) checkRefines() *Problem {
 	return c.checkContext(c.Related.Refined[0], names[0].Name)
 }
 
-// checkSameAgent refuses a target at another agent, which doesn't know this one's tasks and must not hear of them.
+// checkSameAgent refuses a target at another agent, which doesn't know this one's tasks and must not learn of them.
 func (c *decision) checkSameAgent(target *v1alpha1.Delegation, name string) *Problem {
 	other := target.AgentKey()
 	if c.Delegation.AgentKey() == other {

@@ -37,7 +37,7 @@ func TestWrongCredentials(t *testing.T) {
 	}
 }
 
-func TestLastErrorHidesCredentialsOfAnotherNamespace(t *testing.T) {
+func TestLastErrorHidesDetailsOfAnotherNamespace(t *testing.T) {
 	const unavailable, detail = v1alpha1.ReasonCredentialsUnavailable, "ServiceAccount robot has no token"
 	sent := func() *world { return newWorld().journalled(1).result(SendMessage, NotSent) }
 	for _, c := range []struct {
@@ -48,7 +48,8 @@ func TestLastErrorHidesCredentialsOfAnotherNamespace(t *testing.T) {
 		{"the owner sees the detail", sent(), "books", unavailable, detail},
 		{"a tenant sees only the reason after an attempt", sent(), "agents", unavailable, unavailable},
 		{"a tenant sees only the reason after a lookup", newWorld().result(ListTasks, NotSent), "agents", unavailable, unavailable},
-		{"a tenant sees the detail of other reasons", sent(), "agents", "ConnectionFailed", detail},
+		{"a tenant doesn't see the address that failed", sent(), "agents", "ConnectionFailed", "ConnectionFailed"},
+		{"a tenant sees why the agent refused its message", sent().result(SendMessage, Refused), "agents", "InvalidParams", detail},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			spec := &c.world.Delegation.Spec

@@ -77,7 +77,7 @@ type Task struct {
 	Cited   []string
 	// Artifacts are the task's results.
 	Artifacts []Artifact
-	// MoreArtifacts is how many there are besides, at least, of which nothing is known.
+	// MoreArtifacts is the least number of further artifacts, which were not read.
 	MoreArtifacts int
 }
 

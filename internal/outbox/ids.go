@@ -13,7 +13,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 )
 
-// Envelope is what a message carries besides its content.
+// Envelope is what a message carries apart from its content.
 type Envelope struct {
 	MessageID string
 	ContextID string
@@ -21,6 +21,8 @@ type Envelope struct {
 	TaskID string
 	// References are the tasks that the message refines.
 	References []string
+	// Encoding is the version of the message's encoding. After a rollback it may be above LatestEncoding.
+	Encoding int32
 }
 
 // Address returns the envelope of a Delegation's message. The first attempt fixes it. Before that, it comes from the
@@ -35,9 +37,9 @@ func Address(d *v1alpha1.Delegation, related Related, agentNamesContexts bool) E
 }
 
 func address(d *v1alpha1.Delegation, attempt *Attempt, related Related, agentNamesContexts bool) Envelope {
-	e := Envelope{MessageID: MessageID(d), ContextID: d.Spec.ContextID}
+	e := Envelope{MessageID: MessageID(d), ContextID: d.Spec.ContextID, Encoding: LatestEncoding}
 	if attempt != nil {
-		e.TaskID, e.References = attempt.Task, attempt.References
+		e.TaskID, e.References, e.Encoding = attempt.Task, attempt.References, max(attempt.Encoding, 1)
 		if attempt.Context != nil {
 			e.ContextID = *attempt.Context
 		}

@@ -16,6 +16,10 @@ import (
 // ErrNotInJournal says that an attempt isn't in the journal that the API server returned, so that it must not be made.
 var ErrNotInJournal = errors.New("the attempt is not in the journal that the API server returned")
 
+// LatestEncoding is the version of the rules that turn a Delegation into the bytes of a new message. Agents compare
+// copies of a message, so any change of these bytes needs a new version, and the rules of older ones have to stay.
+const LatestEncoding = 1
+
 // Attempt is the journal's record of the latest attempt to deliver a message.
 type Attempt struct {
 	// Number counts from 1.
@@ -34,6 +38,8 @@ type Attempt struct {
 	Elsewhere bool `json:"elsewhere,omitempty"`
 	// Body is the digest of the message. It is the same for all attempts.
 	Body string `json:"body"`
+	// Encoding is the LatestEncoding of the manager that made the first attempt. Zero counts as 1.
+	Encoding int32 `json:"encoding,omitempty"`
 	// Inputs are those of the first attempt's Body.
 	Inputs map[string]string `json:"inputs,omitempty"`
 	// Credentials is the version of the credentials; empty without any.

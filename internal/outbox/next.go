@@ -195,7 +195,7 @@ func (c *decision) recover() Step {
 	switch {
 	case c.hasPassed(c.deliveryDeadline()) && !c.Now.Before(c.attempt.Deadline):
 		return c.endRecovery()
-	case c.status.Delivery == v1alpha1.DeliveryInProgress && (c.canSendCopy() || !c.Agent.Deduplicates):
+	case c.status.Delivery == v1alpha1.DeliveryInProgress && c.canEncode() && (c.canSendCopy() || !c.Agent.Deduplicates):
 		return c.sendNextAttempt()
 	case c.Agent.Problem != nil:
 		return c.holdAttempt(c.Agent.Problem)
@@ -218,7 +218,8 @@ func (c *decision) canSendCopy() bool {
 	if isDeletedReply || delivery == v1alpha1.DeliveryCopyRefused || delivery == v1alpha1.DeliveryCopyUnresolved {
 		return false
 	}
-	return c.Agent.Deduplicates && c.Now.Add(c.Agent.AttemptTimeout).Before(c.attempt.First.Add(c.Agent.Retention))
+	return c.Agent.Deduplicates && c.canEncode() &&
+		c.Now.Add(c.Agent.AttemptTimeout).Before(c.attempt.First.Add(c.Agent.Retention))
 }
 
 // sendNextAttempt sends the message of the earlier attempts once more, when it is time.
@@ -226,7 +227,7 @@ func (c *decision) sendNextAttempt() Step {
 	if c.hasPassed(c.deliveryDeadline()) && !c.isResendWanted() {
 		return c.endRecoveryAfterDeadline()
 	}
-	if p := firstProblem(c.checkAgent, c.checkBody, c.checkFourEyes); p != nil {
+	if p := firstProblem(c.checkEncoding, c.checkAgent, c.checkBody, c.checkFourEyes); p != nil {
 		return c.holdAttempt(p)
 	}
 	if c.hasOtherBody() {
@@ -278,7 +279,7 @@ func (c *decision) planAttempt(n int32, first time.Time) Step {
 		}
 	}
 	a := Attempt{
-		Number: n, Holder: c.Self, First: first, Body: c.Body.Digest, Inputs: c.Body.Inputs,
+		Number: n, Holder: c.Self, First: first, Body: c.Body.Digest, Encoding: c.envelope.Encoding, Inputs: c.Body.Inputs,
 		Endpoint: c.Agent.Endpoint, Version: c.Agent.Version, Credentials: c.Agent.Credentials,
 		Context: &c.envelope.ContextID, Task: c.envelope.TaskID, References: c.envelope.References,
 	}
@@ -397,8 +398,11 @@ func (c *decision) endRecoveryAfterDeadline() Step {
 // endRecovery makes a message Unknown: the agent may have it, and nothing more can be found out now. With onUnknown:
 // Resend the owner of the Delegation accepts a second task instead.
 func (c *decision) endRecovery() Step {
-	mayResend := c.spec.OnUnknown == v1alpha1.UnknownResend && c.Delegation.DeletionTimestamp == nil
-	if mayResend && c.attempt.Number > 0 && c.attempt.Number <= maxResends && !c.hasPassed(c.deliveryDeadline()) {
+	isWanted := c.Delegation.DeletionTimestamp == nil && !c.hasPassed(c.deliveryDeadline())
+	if p := c.checkEncoding(); p != nil && isWanted && c.Agent.Deduplicates {
+		return c.holdAttempt(p) // a newer manager can still send a copy, and needs no person for that
+	}
+	if isWanted && c.spec.OnUnknown == v1alpha1.UnknownResend && c.attempt.Number > 0 && c.attempt.Number <= maxResends {
 		if due := c.attempt.Started.Add(c.backoff(2*firstBackoff, maxBackoff)); c.Now.Before(due) {
 			return c.noteRecovery(Wait{Until: c.capAtDeadline(due)})
 		}

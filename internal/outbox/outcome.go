@@ -4,6 +4,7 @@
 package outbox
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -206,10 +207,10 @@ func (c *decision) planRetry(s *draft, r *Result, first, limit time.Duration) {
 	s.NextAttemptTime = stampTime(r.At.Add(wait + time.Second - 1))
 }
 
-// describeError returns status.lastError. Other namespaces don't learn why credentials are unavailable, since the
-// detail names objects of the RemoteAgent's owner.
+// describeError returns status.lastError. Other namespaces get only the reason of a failure on the way to the agent,
+// since the detail names addresses and objects of the RemoteAgent's owner.
 func (c *decision) describeError(r *Result) string {
-	if r.Reason == v1alpha1.ReasonCredentialsUnavailable && c.Delegation.UsesForeignAgent() {
+	if r.Outcome != Refused && c.Delegation.UsesForeignAgent() {
 		return r.Reason
 	}
 	return r.Detail
@@ -242,7 +243,9 @@ func (c *decision) describeRecovery() string {
 	case c.canSendCopy():
 		return "the identical message is sent again"
 	case c.envelope.TaskID != "":
-		return "the operator looks at the task that the message continues"
+		return "the operator polls the task that the message continues"
+	case !c.canLookUp() && !c.canEncode():
+		return "the agent can't be asked, and only a newer manager can send the message again"
 	case !c.canLookUp():
 		return "the agent can't be asked, and the message is never sent again automatically. It becomes Unknown at " +
 			c.attempt.Deadline.UTC().Format(time.RFC3339) + " unless the response comes"
@@ -275,15 +278,8 @@ func (c *decision) hold(p *Problem, ifUnchanged Step) Step {
 	if s.Delivery != v1alpha1.DeliveryWrongEndpoint || p.Phase.Finished() {
 		s.setDelivery(s.Delivery, p.Reason, message)
 	}
-	s.report(&Problem{Reason: p.Reason, Message: p.Message, Phase: orPending(p.Phase)})
+	s.report(&Problem{Reason: p.Reason, Message: p.Message, Phase: cmp.Or(p.Phase, v1alpha1.PhasePending)})
 	return c.update(s, ifUnchanged)
-}
-
-func orPending(p v1alpha1.Phase) v1alpha1.Phase {
-	if p == "" {
-		return v1alpha1.PhasePending
-	}
-	return p
 }
 
 // holdOrWait is hold for a problem that may only show after a time.

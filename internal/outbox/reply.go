@@ -92,7 +92,7 @@ func (c *decision) checkQuestion(root *v1alpha1.Delegation) *Problem {
 }
 
 // isQuestionClosed reports whether the task is past the reply's question. A question with a digest was read by
-// somebody, so it can't be one that is still to come.
+// somebody, so it can't be a future question.
 func (c *decision) isQuestionClosed(root *v1alpha1.Delegation) bool {
 	number, latest := FindQuestion(c.Delegation, root), root.Status.Interruptions
 	isOpen := number == latest && root.Status.State.Interrupted()

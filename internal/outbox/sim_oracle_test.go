@@ -110,7 +110,7 @@ func (s *sim) checkSend(j *simJob) {
 	s.checkInTime(j, d)
 }
 
-// checkOneBody is P4. A Delegation has one body for ever; another of the same messageId may have its own where nobody ever
+// checkOneBody is P4. A Delegation has one body for ever; another of the same messageId may have its own if no agent ever
 // took the first, or the first is gone.
 func (s *sim) checkOneBody(j *simJob) {
 	for id, f := range s.facts {

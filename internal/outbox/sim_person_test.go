@@ -193,7 +193,7 @@ func (s *sim) asked() {
 	}
 }
 
-// dropJournal takes the annotation off, as a tool might that does not know it. Nobody is sending then.
+// dropJournal takes the annotation off, as a tool might that does not know it. No manager is sending then.
 func (s *sim) dropJournal(id int, d *v1alpha1.Delegation) {
 	for _, j := range s.facts[id].jobs {
 		if j.open() || j.state == jobQueued || s.time().Before(j.attempt.Deadline) {

@@ -79,7 +79,7 @@ func (s *sim) drawAgent() simAgentPlan {
 		authority(p.lag)
 	case kind < 85:
 	case kind < 90:
-		// It deduplicates and nobody said so.
+		// It deduplicates without declaring it.
 		p.deduplicates, p.retention = true, 72*time.Hour
 	case kind < 95:
 		p.promisesDeduplication, p.liar = true, true

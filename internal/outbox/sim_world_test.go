@@ -140,7 +140,7 @@ func (s *sim) tamperWithAgent() {
 	}
 }
 
-// moveAgent points the RemoteAgent at another endpoint, where nobody knows the tasks.
+// moveAgent points the RemoteAgent at another endpoint, which doesn't know the tasks.
 func (s *sim) moveAgent() {
 	old := s.agents[len(s.agents)-1]
 	s.agents = append(s.agents, &simAgent{s: s, p: old.p, n: len(s.agents), secret: old.secret})

@@ -139,7 +139,8 @@ func (s *draft) classify(phase v1alpha1.Phase, reason string) class {
 		return classFailed
 	}
 	switch reason {
-	case v1alpha1.ReasonMessageSourceChanged, v1alpha1.ReasonJournalUnreadable, v1alpha1.ReasonJournalForged:
+	case v1alpha1.ReasonMessageSourceChanged, v1alpha1.ReasonJournalUnreadable, v1alpha1.ReasonJournalForged,
+		v1alpha1.ReasonEncodingUnknown:
 		return classFailed
 	}
 	return classInProgress

@@ -178,6 +178,9 @@ var (
 	textSourceChange = newText(v1alpha1.ReasonMessageSourceChanged, v1alpha1.PhaseSending,
 		"the content of a part changed after the first attempt, and a messageId stands for one content: "+
 			"restore the content with digest {digest}, or give up with: "+deleteCommand)
+	textNewerEncoding = newText(v1alpha1.ReasonEncodingUnknown, v1alpha1.PhaseSending,
+		"a newer manager made the first attempt, with encoding {encoding}, so this one can't send an identical copy. "+
+			"Upgrade the manager again, or give up with: "+deleteCommand)
 	textCopyUnresolved = newText(v1alpha1.ReasonCopyUnresolved, v1alpha1.PhaseUndelivered,
 		"the agent never accepted message {message}, and accepts no further copy of it: "+
 			"create this one again without messageId, or with another")

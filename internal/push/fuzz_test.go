@@ -21,7 +21,7 @@ import (
 var stateForm = regexp.MustCompile(`^(TASK_STATE_[A-Z_]{1,48})?$`)
 
 // FuzzPush requires that without the token no byte of a body is read, and that with it whatever is in the body has the task
-// looked at once: nothing else follows from a push.
+// polled one time: nothing else follows from a push.
 func FuzzPush(f *testing.F) {
 	for _, b := range []string{
 		body, ``, `null`, `[]`, `{"task":{"id":"t-1","status":{"state":"input-required","timestamp":"x"}}}`, `{"message":{"messageId":"m","taskId":"t-1"}}`,

@@ -103,7 +103,7 @@ func TestReceiver(t *testing.T) {
 		{"behind a path", "POST", "/a2a/push/6f0c", body, []string{header, token}, 202, 1},
 		{"a body that can't be read is a push", "POST", "/6f0c", "<xml/>", []string{header, token}, 202, 1},
 		{"without a body", "POST", "/6f0c", "", []string{header, token}, 202, 1},
-		{"too large is looked at, and read no further", "POST", "/6f0c", strings.Repeat("x", push.MaxBody+1), []string{header, token}, 413, 1},
+		{"an oversized push causes a poll and is read no further", "POST", "/6f0c", strings.Repeat("x", push.MaxBody+1), []string{header, token}, 413, 1},
 		{"as large as may be", "POST", "/6f0c", strings.Repeat("x", push.MaxBody), []string{header, token}, 202, 1},
 		{"no token", "POST", "/6f0c", body, nil, 401, 0},
 		{"a wrong token", "POST", "/6f0c", body, []string{header, token[1:] + "A"}, 401, 0},
@@ -135,7 +135,7 @@ func TestDuplicates(t *testing.T) {
 	p := newPost(t, push.Pace{PerSecond: 1, Burst: plenty})
 	p.fail = errors.New("the API server is away")
 	if got := p.push(body); got != http.StatusServiceUnavailable {
-		t.Errorf("status %d for a push that nobody could be told of; want 503", got)
+		t.Errorf("status %d for a push that couldn't be passed on; want 503", got)
 	}
 	p.fail = nil
 	for range 3 {

@@ -186,7 +186,7 @@ func TestPack_splitsBetweenCharacters(t *testing.T) {
 	}
 }
 
-// Nobody may find content in the cluster that spec.output.store keeps out.
+// The cluster must hold no content that spec.output.store keeps out.
 func TestPack_omitsContent(t *testing.T) {
 	p := Pack(repeat(3, func(int) outbox.ArtifactPart { return text("secret") }), Space{Status: maxStatus, OmitContent: true})
 	for _, e := range p.Artifacts {

@@ -325,7 +325,7 @@ func TestSave_refusedConfigMap(t *testing.T) {
 	}{
 		{name: "400 for a malformed body", body: `{"data":1}`, message: "cannot be handled as a ConfigMap", logged: 1},
 		{name: "422 for an invalid name", body: `{"metadata":{"name":"a.-b"}}`, message: "is invalid", logged: 1},
-		{name: "403 for writes and reads", body: `{}`, user: "nobody", message: "cannot create"},
+		{name: "403 for writes and reads", body: `{}`, user: "stranger", message: "cannot create"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			s, faulty := newSpace(t), rest.CopyConfig(config)

@@ -18,7 +18,7 @@ import (
 	toolscache "k8s.io/client-go/tools/cache"
 )
 
-// defaultPage is how many objects are asked for at once.
+// defaultPage is how many objects one request lists.
 const defaultPage = 10000
 
 // Decode returns an object from its JSON, as the informer is to hold it.
@@ -47,7 +47,7 @@ func Wrap(config *rest.Config) {
 type lister struct {
 	from   toolscache.ListerWatcherWithContext
 	decode Decode
-	// page is how many objects are asked for at once.
+	// page is how many objects one request lists.
 	page int64
 }
 

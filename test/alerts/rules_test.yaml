@@ -24,7 +24,7 @@ tests:
     values: 1x10 _x20
   alert_rule_test:
   - {alertname: DelegationUnknown, eval_time: 20m, exp_alerts: []}
-- name: an agent that is away, and one that is not
+- name: an unavailable and an available agent
   interval: 1m
   input_series:
   - series: a2a_delegation_agent_ready{namespace="books",agent="finance"}

@@ -91,7 +91,7 @@ const checks = {
     await see(stale.locator('.sheet'), 'Pay 9999?');
     assert.equal(await stale.locator(':checked').count(), 0);
 
-    // A page that was offline meanwhile doesn't swap the question, although nobody touched its form.
+    // A page that was offline meanwhile doesn't swap the question, although its form is untouched.
     await reader.unrouteAll();
     await see(reader, 'This has changed');
     await see(reader.locator('.sheet'), 'Pay 10?');

@@ -104,6 +104,8 @@ func (c *Cluster) tokenOf(t testing.TB, namespace, name string) (string, error) 
 
 // Space is one test's share of a cluster: a namespace of its own.
 type Space struct {
+	// ManagerBinary is the program that managers start from; bin/manager if empty.
+	ManagerBinary string
 	*Cluster
 	// Client may do everything.
 	Client client.Client

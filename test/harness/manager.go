@@ -4,6 +4,8 @@
 package harness
 
 import (
+	"cmp"
+
 	clientcmdapi "k8s.io/client-go/tools/clientcmd/api"
 
 	"github.com/delegation-dev/delegation-operator/internal/testenv"
@@ -43,5 +45,5 @@ func (s *Space) startManager(server string, ca []byte, flags []string, env ...st
 		"--health-probe-bind-address", "0",
 		"--egress-allow=127.0.0.0/8",
 	}, flags...)
-	return startProcess(s.t, env, testenv.Binary(s.t, "manager"), args)
+	return startProcess(s.t, env, cmp.Or(s.ManagerBinary, testenv.Binary(s.t, "manager")), args)
 }

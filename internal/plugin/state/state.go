@@ -84,7 +84,7 @@ var blockingReasons = []string{
 	// The Delegation.
 	"MessageSourceNotFound", "MessageSourceForbidden", "MessageInvalid", v1alpha1.ReasonMessageSourceChanged,
 	v1alpha1.ReasonExtensionRequired, v1alpha1.ReasonTargetNotFound, v1alpha1.ReasonSuspended,
-	v1alpha1.ReasonJournalUnreadable, v1alpha1.ReasonJournalForged,
+	v1alpha1.ReasonJournalUnreadable, v1alpha1.ReasonJournalForged, v1alpha1.ReasonEncodingUnknown,
 }
 
 // IsBlocked reports whether only a person's correction lets a Delegation continue. After an edit it is false until the
