@@ -25,10 +25,11 @@ const ExtensionURI = "https://a2a.delegation.dev/extensions/message-deduplicatio
 
 // Extension returns the entry for capabilities.extensions in the agent's card.
 func (t *Table) Extension() a2a.AgentExtension {
+	retention := strings.NewReplacer("h0m0s", "h", "m0s", "m").Replace(t.retention().String())
 	return a2a.AgentExtension{
 		URI:         ExtensionURI,
 		Description: "A repeated messageId with the same body returns the first copy's task and executes nothing.",
-		Params:      map[string]any{"retention": strings.NewReplacer("h0m0s", "h", "m0s", "m").Replace(t.retention().String())},
+		Params:      map[string]any{"retention": retention},
 	}
 }
 

@@ -52,7 +52,7 @@ func (h *handler) SendMessage(ctx context.Context, req *a2a.SendMessageRequest) 
 		return result, err
 	}
 	defer ticket.Leave()
-	ctx, first := startFirstCopy(ctx, ticket)
+	ctx, first := startFirstCopy(ctx, ticket, req.Message)
 	result, err = h.RequestHandler.SendMessage(ctx, req)
 	first.settle(ctx, result, err)
 	return result, err
@@ -66,7 +66,7 @@ func (h *handler) SendStreamingMessage(ctx context.Context, req *a2a.SendMessage
 			return
 		}
 		defer ticket.Leave()
-		ctx, first := startFirstCopy(ctx, ticket)
+		ctx, first := startFirstCopy(ctx, ticket, req.Message)
 		for event, err := range h.RequestHandler.SendStreamingMessage(ctx, req) {
 			first.settle(ctx, event, err)
 			if !yield(event, err) {
@@ -163,11 +163,12 @@ func (h *handler) replay(ctx context.Context, req *a2a.SendMessageRequest, o Out
 
 // firstCopy is the copy that runs. The SDK carries it to the task store in the context.
 type firstCopy struct {
-	ticket *Ticket
+	ticket    *Ticket
+	isNewTask bool
+	stored    chan struct{} // closed when a write to the task store has succeeded
 
 	mu          sync.Mutex
 	mayHaveTask bool // the agent returned an event, or a write to the task store began
-	isStored    bool // a write to the task store succeeded
 	isBound     bool
 }
 
@@ -175,8 +176,8 @@ type firstCopyKey struct{}
 
 // startFirstCopy returns a context that ends only after both the client's context and the ticket have ended.
 // A client that hangs up therefore can't keep the outcome from being recorded.
-func startFirstCopy(client context.Context, ticket *Ticket) (context.Context, *firstCopy) {
-	first := &firstCopy{ticket: ticket}
+func startFirstCopy(client context.Context, ticket *Ticket, message *a2a.Message) (context.Context, *firstCopy) {
+	first := &firstCopy{ticket: ticket, isNewTask: message.TaskID == "", stored: make(chan struct{})}
 	ctx, cancel := context.WithCancel(context.WithoutCancel(client))
 	context.AfterFunc(ticket.open, func() { context.AfterFunc(client, cancel) })
 	return context.WithValue(ctx, firstCopyKey{}, first), first
@@ -225,13 +226,26 @@ func (f *firstCopy) bind(ctx context.Context, event a2a.Event) (err error) {
 //
 // The returned store writes a task's id into the message's row before it writes the task. After a crash, the next copy
 // looks that id up in tasks and runs only if the write never happened. A message without a stored task runs again, so
-// the executor must cause no effects before its task is stored. Track doesn't restart interrupted tasks.
+// the executor must call [WaitForTask] before its first effect. Track doesn't restart interrupted tasks.
 //
 // One gap remains: a process that is paused between the two writes for longer than the lease can store a second task.
 // The store creates tasks only for messages that came through Handler, which excludes the SDK's cluster mode.
 func (t *Table) Track(tasks taskstore.Store) taskstore.Store {
 	t.tasks = tasks
 	return trackedTasks{tasks}
+}
+
+// WaitForTask blocks an executor until the task that it has yielded is stored. The SDK stores events in the background.
+// After a crash, effects of an unstored task would be repeated under another task id.
+// WaitForTask returns immediately unless the message came through a [Handler] whose table tracks tasks.
+func WaitForTask(ctx context.Context) error {
+	if first, ok := ctx.Value(firstCopyKey{}).(*firstCopy); ok && first.ticket.table.tasks != nil && first.isNewTask {
+		select {
+		case <-first.stored:
+		case <-ctx.Done():
+		}
+	}
+	return ctx.Err()
 }
 
 type trackedTasks struct{ taskstore.Store }
@@ -258,8 +272,10 @@ func (f *firstCopy) writeTask(
 ) (taskstore.TaskVersion, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.isStored {
+	select {
+	case <-f.stored:
 		return write()
+	default:
 	}
 	if err := f.ticket.renew(f.ticket.claim.Lease, task.ID); err != nil {
 		f.ticket.table.warn("can't record a message's task", "messageId", f.ticket.Key().MessageID, "error", err)
@@ -275,6 +291,6 @@ func (f *firstCopy) writeTask(
 		f.ticket.table.warn("stopping a message's second task", "messageId", f.ticket.Key().MessageID, "taskId", task.ID)
 		return 0, errUnavailable
 	}
-	f.isStored = true
+	close(f.stored)
 	return version, nil
 }
