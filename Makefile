@@ -195,7 +195,7 @@ interop-needs-npm:
 	@command -v npm >/dev/null || { echo "npm is missing, and the table has agents that need it: install Node.js 20 or newer with npm"; exit 1; }
 
 .PHONY: interop
-interop: interop-needs-npm control-plane build interop-deps ## Install agents that others wrote, run the operator against them, and write the table of docs/interop.md.
+interop: interop-needs-npm control-plane build interop-deps ## Install agents that others wrote, run the operator against them, and write the table of docs/agents.md.
 	go -C test/interop test -count=1 . -update
 
 ##@ Build

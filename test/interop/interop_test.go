@@ -22,7 +22,7 @@ type flow struct {
 	but map[Kind]exception
 }
 
-// exception is what can't be as at other agents, and why, in a sentence of docs/interop.md.
+// exception is what can't be as at other agents, and why, in a sentence of docs/agents.md.
 type exception struct{ want, why string }
 
 var flows = []*flow{
@@ -36,7 +36,7 @@ var flows = []*flow{
 	{name: "cancel", play: cancelTask, want: "Canceled"},
 	{
 		name: "lost response", play: lostResponse, want: "Completed by Lookup", behindProxy: "Completed by Replay",
-		but: map[Kind]exception{JSv0: {"Unknown", "A2A 0.3 has no ListTasks over JSON-RPC, so that nobody can tell what became of the message. It is not sent again."}},
+		but: map[Kind]exception{JSv0: {"Unknown", "A2A 0.3 has no ListTasks over JSON-RPC, so the operator can't look the task up. It doesn't resend."}},
 	},
 	{name: "lost answer", play: lostAnswer, want: "Completed; Completed by Lookup", behindProxy: "Completed; Completed by Replay"},
 	{name: "stream", play: byStream, want: "Completed"},
@@ -61,7 +61,7 @@ func (f *flow) wanted(c *column) string {
 
 // TestFlows plays each flow with each agent through the operator. The agents don't deduplicate: each message may come to
 // them and be executed once, whatever is lost. Where a proxy is in front of one the operator repeats what was lost, and
-// learns from the proxy's card that it may. What came of it is held against the table of docs/interop.md.
+// learns from the proxy's card that it may. What came of it is held against the table of docs/agents.md.
 func TestFlows(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)

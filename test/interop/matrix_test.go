@@ -16,7 +16,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/test/harness"
 )
 
-var update = flag.Bool("update", false, "write the table of docs/interop.md from what the test sees")
+var update = flag.Bool("update", false, "write the table of docs/agents.md from what the test sees")
 
 const tableBegin, tableEnd = "<!-- begin: written by TestFlows -->\n", "<!-- end -->\n"
 
@@ -34,7 +34,7 @@ func (m *matrix) add(flow, column, outcome string) {
 	m.cells[[2]string{flow, column}] = outcome
 }
 
-// compare holds what came of the flows against the table of docs/interop.md, or writes that if all is as it has to be. Where a cell did not run, since
+// compare holds what came of the flows against the table of docs/agents.md, or writes that if all is as it has to be. Where a cell did not run, since
 // only some were asked for or an agent can't run here, there is nothing to compare.
 func (m *matrix) compare(t *testing.T) {
 	t.Helper()
@@ -42,9 +42,9 @@ func (m *matrix) compare(t *testing.T) {
 		if *update {
 			t.Errorf("%d of %d cells ran: the table is not written", ran, all)
 		}
-		t.Skipf("%d of %d cells ran: the table of docs/interop.md is not compared", ran, all)
+		t.Skipf("%d of %d cells ran: the table of docs/agents.md is not compared", ran, all)
 	}
-	path := filepath.Join(harness.Root(t), "docs", "interop.md")
+	path := filepath.Join(harness.Root(t), "docs", "agents.md")
 	doc, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)
@@ -62,7 +62,7 @@ func (m *matrix) compare(t *testing.T) {
 			t.Fatal(err)
 		}
 	case written != table:
-		t.Errorf("the table of docs/interop.md is not what was seen; write it with -update. Seen:\n%s", table)
+		t.Errorf("the table of docs/agents.md is not what was seen; write it with -update. Seen:\n%s", table)
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 	"sync"
 
 	"github.com/a2aproject/a2a-go/v2/a2a"
+	"github.com/a2aproject/a2a-go/v2/a2aevent"
 	"github.com/a2aproject/a2a-go/v2/a2asrv"
 	"github.com/a2aproject/a2a-go/v2/a2asrv/taskstore"
 )
@@ -229,6 +230,8 @@ func (f *firstCopy) bind(ctx context.Context, event a2a.Event) (err error) {
 // the executor must call [WaitForTask] before its first effect. Track doesn't restart interrupted tasks.
 //
 // One gap remains: a process that is paused between the two writes for longer than the lease can store a second task.
+// That task fails when the process finds the row bound.
+//
 // The store creates tasks only for messages that came through Handler, which excludes the SDK's cluster mode.
 func (t *Table) Track(tasks taskstore.Store) taskstore.Store {
 	t.tasks = tasks
@@ -246,6 +249,25 @@ func WaitForTask(ctx context.Context) error {
 		}
 	}
 	return ctx.Err()
+}
+
+// WithDurableReplies makes the SDK store a reply and the state working in one write. Otherwise a crash can leave a task
+// that has its reply but still asks for it. No restart would resume that task, and copies of the reply wouldn't run.
+// The option replaces the handler's update materializer.
+func WithDurableReplies() a2asrv.RequestHandlerOption {
+	return a2asrv.WithUpdateMaterializer(taskstore.NewFullUpdateMaterializer(applyEvent))
+}
+
+func applyEvent(task *a2a.Task, event a2a.Event) (*a2a.Task, error) {
+	_, isReply := event.(*a2a.Message)
+	if isReply && (task.Status.State == a2a.TaskStateInputRequired || task.Status.State == a2a.TaskStateAuthRequired) {
+		working, err := a2aevent.ApplyShallowUpdate(task, a2a.NewStatusUpdateEvent(task, a2a.TaskStateWorking, nil))
+		if err != nil {
+			return nil, err
+		}
+		task = working
+	}
+	return a2aevent.ApplyShallowUpdate(task, event)
 }
 
 type trackedTasks struct{ taskstore.Store }
@@ -287,9 +309,13 @@ func (f *firstCopy) writeTask(
 		return 0, err
 	}
 	// After any other error the task goes on: settle or the next copy binds it.
-	if errors.Is(f.bind(ctx, task), ErrBound) {
+	if errors.Is(f.bind(ctx, task), ErrBound) && f.isNewTask {
 		f.ticket.table.warn("stopping a message's second task", "messageId", f.ticket.Key().MessageID, "taskId", task.ID)
-		return 0, errUnavailable
+		failed := *task // so that no restart resumes it
+		failed.Status.State = a2a.TaskStateFailed
+		update := &taskstore.UpdateRequest{Task: &failed, Event: &failed, PrevTask: task, PrevVersion: version}
+		_, err := f.ticket.table.tasks.Update(ctx, update)
+		return 0, errors.Join(errUnavailable, err)
 	}
 	close(f.stored)
 	return version, nil

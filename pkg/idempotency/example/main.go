@@ -12,6 +12,7 @@ import (
 	"log"
 	"net"
 	"net/http"
+	"slices"
 	"time"
 
 	"github.com/a2aproject/a2a-go/v2/a2a"
@@ -34,16 +35,14 @@ func main() {
 
 	tasks := must(sqltasks.New(ctx, db, dedup.SingleCaller))
 	table := &dedup.Table{Store: must(dedup.NewSQL(ctx, db)), Lease: 3 * time.Second}
-	sdk := a2asrv.NewHandler(executor, a2asrv.WithTaskStore(table.Track(tasks)))
+	sdk := a2asrv.NewHandler(executor, a2asrv.WithTaskStore(table.Track(tasks)), dedup.WithDurableReplies())
 	handler := dedup.Handler(sdk, table, dedup.SingleCaller)
 	extensions := []a2a.AgentExtension{table.Extension()} // for the card
 	go table.Sweep(ctx)
 
 	// Continue the tasks that a crash interrupted. This assumes that only one process uses the file.
 	for _, stored := range must(tasks.All(ctx, a2a.TaskStateSubmitted, a2a.TaskStateWorking)) {
-		message := stored.Task.History[0]
-		message.TaskID = stored.Task.ID
-		must(sdk.SendMessage(ctx, &a2a.SendMessageRequest{Message: message}))
+		go resumeTask(ctx, sdk, stored.Task)
 	}
 
 	listener := must(new(net.ListenConfig).Listen(ctx, "tcp", *address))
@@ -61,6 +60,19 @@ func main() {
 	}))
 	fmt.Println("listening on", url)
 	log.Fatal(http.Serve(listener, nil))
+}
+
+// resumeTask runs the executor again with the caller's last message. It bypasses the table, which knows that message.
+func resumeTask(ctx context.Context, sdk a2asrv.RequestHandler, task *a2a.Task) {
+	sent := slices.DeleteFunc(task.History, func(m *a2a.Message) bool { return m.Role == a2a.MessageRoleAgent })
+	request := &a2a.SendMessageRequest{}
+	if len(sent) > 0 {
+		request.Message = sent[len(sent)-1]
+		request.Message.TaskID = task.ID
+	}
+	if _, err := sdk.SendMessage(ctx, request); err != nil {
+		log.Printf("can't resume task %s: %v", task.ID, err)
+	}
 }
 
 func newExecutor(store steps.Store) a2asrv.AgentExecutorFunc {

@@ -1,0 +1,218 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+// Package conformance checks an A2A server against docs/extension.md.
+package conformance
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"flag"
+	"fmt"
+	"net/http"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/a2aproject/a2a-go/v2/a2a"
+	"github.com/a2aproject/a2a-go/v2/a2aclient"
+	"github.com/a2aproject/a2a-go/v2/a2aclient/agentcard"
+
+	"github.com/delegation-dev/delegation-operator/pkg/idempotency/dedup"
+)
+
+var (
+	agentURL = flag.String("url", "", "base URL of the agent to check; the default is the library's example")
+	text     = flag.String("text", "This is a test. Do nothing.", "text of a message that the agent accepts")
+)
+
+// TestConformance checks each JSON-RPC and HTTP+JSON interface of A2A 1.0 in the agent's card.
+// A2A_HEADER and A2A_OTHER_HEADER may each hold a header, "Name: value", that authenticates a caller.
+func TestConformance(t *testing.T) {
+	url := *agentURL
+	if url == "" {
+		url = startExample(t, t.TempDir()).url
+	}
+	card := fetchCard(t, url)
+	t.Run("card declares the extension", func(t *testing.T) {
+		i := slices.IndexFunc(card.Capabilities.Extensions, func(e a2a.AgentExtension) bool { return e.URI == dedup.ExtensionURI })
+		if i < 0 {
+			t.Fatalf("capabilities.extensions lacks %s", dedup.ExtensionURI)
+		}
+		extension := card.Capabilities.Extensions[i]
+		if extension.Required {
+			t.Error("the extension must not be required")
+		}
+		if value, ok := extension.Params["retention"]; ok {
+			if retention, err := time.ParseDuration(fmt.Sprint(value)); err != nil || retention <= 0 {
+				t.Errorf("params.retention is %v; want a positive duration such as 72h", value)
+			}
+		}
+	})
+	endpoints := slices.DeleteFunc(card.SupportedInterfaces, func(e *a2a.AgentInterface) bool {
+		return !strings.HasPrefix(string(e.ProtocolVersion), "1.") || e.ProtocolBinding != a2a.TransportProtocolJSONRPC && e.ProtocolBinding != a2a.TransportProtocolHTTPJSON
+	})
+	if len(endpoints) == 0 {
+		t.Fatal("the card has no JSON-RPC or HTTP+JSON interface of A2A 1.0")
+	}
+	for _, endpoint := range endpoints {
+		t.Run(string(endpoint.ProtocolBinding), func(t *testing.T) { checkEndpoint(t, endpoint, endpoints[0], card.Capabilities.Streaming) })
+	}
+}
+
+func checkEndpoint(t *testing.T, endpoint, preferred *a2a.AgentInterface, canStream bool) {
+	client, id := newClient(t, endpoint, "A2A_HEADER"), rand.Text()
+	first, err := send(t.Context(), client, newRequest(id))
+	if err != nil {
+		t.Fatalf("the agent didn't accept the first message; check -text and A2A_HEADER: %v", err)
+	}
+	wantFirst := func(t *testing.T, client *a2aclient.Client, req *a2a.SendMessageRequest) {
+		t.Helper()
+		if got, err := send(t.Context(), client, req); got != first {
+			t.Errorf("got %q and error %v, want %q", got, err, first)
+		}
+	}
+	t.Run("copy gets the first outcome", func(t *testing.T) {
+		wantFirst(t, client, newRequest(id))
+		if endpoint.Tenant == preferred.Tenant {
+			wantFirst(t, newClient(t, preferred, "A2A_HEADER"), newRequest(id))
+		}
+	})
+	t.Run("copy with other metadata gets the first outcome", func(t *testing.T) {
+		req := newRequest(id)
+		req.Message.Metadata = map[string]any{"attempt": 2}
+		wantFirst(t, client, req)
+	})
+	t.Run("streamed copy gets the first outcome", func(t *testing.T) {
+		if !canStream {
+			t.Skip("the card declares no streaming")
+		}
+		for event, err := range client.SendStreamingMessage(t.Context(), newRequest(id)) {
+			if err != nil || describe(event) != first {
+				t.Errorf("got %+v and error %v, want %q", event, err, first)
+			}
+			return
+		}
+		t.Error("the stream has no event")
+	})
+	t.Run("known id with another body is refused", func(t *testing.T) {
+		for member, change := range map[string]func(*a2a.Message){
+			"parts":            func(m *a2a.Message) { m.Parts[0] = a2a.NewTextPart(*text + " ") },
+			"contextId":        func(m *a2a.Message) { m.ContextID = "other" },
+			"taskId":           func(m *a2a.Message) { m.TaskID = "other" },
+			"referenceTaskIds": func(m *a2a.Message) { m.ReferenceTasks = []a2a.TaskID{"other"} },
+		} {
+			req := newRequest(id)
+			change(req.Message)
+			if _, err := send(t.Context(), client, req); !errors.Is(err, a2a.ErrInvalidParams) || dedup.Reason(err) != dedup.ReasonMismatch {
+				t.Errorf("other %s: got error %v, want invalid params with the reason %s", member, err, dedup.ReasonMismatch)
+			}
+		}
+		wantFirst(t, client, newRequest(id))
+	})
+	t.Run("concurrent copies of a new id get one new outcome", func(t *testing.T) {
+		if outcomes, err := sendCopies(t.Context(), client, rand.Text(), 16); err != nil || len(outcomes) != 1 || outcomes[0] == first {
+			t.Errorf("got %q and error %v, want one outcome other than %q", outcomes, err, first)
+		}
+	})
+	t.Run("refused message is forgotten", func(t *testing.T) {
+		req := newRequest(rand.Text())
+		req.Message.TaskID = a2a.NewTaskID()
+		if _, err := send(t.Context(), client, req); !errors.Is(err, a2a.ErrTaskNotFound) {
+			t.Fatalf("message to an unknown task: got error %v, want task not found", err)
+		}
+		if _, err := send(t.Context(), client, newRequest(req.Message.ID)); err != nil {
+			t.Errorf("corrected message: %v", err)
+		}
+	})
+	t.Run("another caller gets another outcome", func(t *testing.T) {
+		if os.Getenv("A2A_OTHER_HEADER") == "" {
+			t.Skip("A2A_OTHER_HEADER isn't set")
+		}
+		if got, err := send(t.Context(), newClient(t, endpoint, "A2A_OTHER_HEADER"), newRequest(id)); err != nil || got == first {
+			t.Errorf("got %q and error %v, want a new outcome", got, err)
+		}
+	})
+}
+
+func newRequest(messageID string) *a2a.SendMessageRequest {
+	return &a2a.SendMessageRequest{
+		Message: &a2a.Message{ID: messageID, Role: a2a.MessageRoleUser, Parts: a2a.ContentParts{a2a.NewTextPart(*text)}},
+		Config:  &a2a.SendMessageConfig{ReturnImmediately: true},
+	}
+}
+
+// send repeats the message while an earlier copy is in progress, and describes the outcome.
+func send(ctx context.Context, client *a2aclient.Client, req *a2a.SendMessageRequest) (string, error) {
+	ctx, cancel := context.WithTimeout(ctx, time.Minute)
+	defer cancel()
+	for {
+		result, err := client.SendMessage(ctx, req)
+		if err == nil {
+			return describe(result), nil
+		}
+		if dedup.Reason(err) != dedup.ReasonInProgress {
+			return "", err
+		}
+		time.Sleep(dedup.RetryAfter)
+	}
+}
+
+// sendCopies sends n copies concurrently and returns their distinct outcomes.
+func sendCopies(ctx context.Context, client *a2aclient.Client, messageID string, n int) ([]string, error) {
+	outcomes, errs := make([]string, n), make([]error, n)
+	var copies sync.WaitGroup
+	for i := range n {
+		copies.Go(func() { outcomes[i], errs[i] = send(ctx, client, newRequest(messageID)) })
+	}
+	copies.Wait()
+	slices.Sort(outcomes)
+	return slices.DeleteFunc(slices.Compact(outcomes), func(outcome string) bool { return outcome == "" }), errors.Join(errs...)
+}
+
+func describe(event a2a.Event) string {
+	if message, ok := event.(*a2a.Message); ok {
+		return "message " + message.ID
+	}
+	return "task " + string(event.TaskInfo().TaskID)
+}
+
+func fetchCard(t *testing.T, url string) *a2a.AgentCard {
+	t.Helper()
+	card, err := agentcard.NewResolver(newHTTPClient("A2A_HEADER")).Resolve(t.Context(), url)
+	if err != nil {
+		t.Fatalf("can't read the agent's card; check -url: %v", err)
+	}
+	return card
+}
+
+func newClient(t *testing.T, endpoint *a2a.AgentInterface, headerVariable string) *a2aclient.Client {
+	t.Helper()
+	transport := newHTTPClient(headerVariable)
+	client, err := a2aclient.NewFromEndpoints(t.Context(), []*a2a.AgentInterface{endpoint}, a2aclient.WithJSONRPCTransport(transport), a2aclient.WithRESTTransport(transport))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return client
+}
+
+func newHTTPClient(headerVariable string) *http.Client {
+	return &http.Client{
+		Transport: headerTransport(os.Getenv(headerVariable)), Timeout: time.Minute,
+		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
+	}
+}
+
+type headerTransport string
+
+func (h headerTransport) RoundTrip(r *http.Request) (*http.Response, error) {
+	if name, value, ok := strings.Cut(string(h), ":"); ok {
+		r = r.Clone(r.Context())
+		r.Header.Set(name, strings.TrimSpace(value))
+	}
+	return http.DefaultTransport.RoundTrip(r)
+}
