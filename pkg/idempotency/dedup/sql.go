@@ -48,25 +48,30 @@ type sqlStore struct{ db *dialect.DB }
 
 func (s sqlStore) Claim(ctx context.Context, c Claim) (Row, error) {
 	const columns = "digest, owner, is_takeover, planned_task, task_id, message"
-	for {
-		row, err := scanRow(s.db.QueryRow(ctx, `
-			INSERT INTO a2a_dedup_messages AS m (id, principal, message_id, digest, owner, lease_end, expiry)
-			VALUES ($1, $2, $3, $4, $5, $now + $6, $now + $7)
-			ON CONFLICT (id) DO UPDATE SET
-				digest = $4, owner = $5, lease_end = excluded.lease_end, expiry = excluded.expiry,
-				is_open = TRUE, task_id = NULL, message = NULL,
-				is_takeover = m.expiry > $now, planned_task = CASE WHEN m.expiry > $now THEN m.planned_task END
-			WHERE m.expiry <= $now OR (m.is_open AND m.digest = $4 AND m.lease_end <= $now)
-			RETURNING `+columns,
-			hashKey(c.Key), escape(c.Key.Principal), escape(c.Key.MessageID), c.Digest, c.Owner,
-			c.Lease.Milliseconds(), c.Retention.Milliseconds()))
-		if errors.Is(err, sql.ErrNoRows) {
+	const insert = `
+		INSERT INTO a2a_dedup_messages AS m (id, principal, message_id, digest, owner, lease_end, expiry)
+		VALUES ($1, $2, $3, $4, $5, $now + $6, $now + $7)
+		ON CONFLICT (id) DO UPDATE SET
+			digest = $4, owner = $5, lease_end = excluded.lease_end, expiry = excluded.expiry,
+			is_open = TRUE, task_id = NULL, message = NULL,
+			is_takeover = m.expiry > $now, planned_task = CASE WHEN m.expiry > $now THEN m.planned_task END
+		WHERE m.expiry <= $now OR (m.is_open AND m.digest = $4 AND m.lease_end <= $now)
+		RETURNING ` + columns
+	var row *Row
+	for row == nil { // repeats only if the row was deleted between the two statements
+		err := s.db.Write(ctx, insert, func(ctx context.Context, stmt *sql.Stmt) (err error) {
+			row, err = scanRow(stmt.QueryRowContext(ctx, hashKey(c.Key), escape(c.Key.Principal), escape(c.Key.MessageID),
+				c.Digest, c.Owner, c.Lease.Milliseconds(), c.Retention.Milliseconds()))
+			return err
+		})
+		if row == nil && err == nil {
 			row, err = scanRow(s.db.QueryRow(ctx, `SELECT `+columns+` FROM a2a_dedup_messages WHERE id = $1`, hashKey(c.Key)))
 		}
-		if !errors.Is(err, sql.ErrNoRows) { // otherwise the row was deleted between the two statements
-			return row, err
+		if err != nil {
+			return Row{}, err
 		}
 	}
+	return *row, nil
 }
 
 func (s sqlStore) Renew(ctx context.Context, c Claim, planned a2a.TaskID) error {
@@ -105,9 +110,14 @@ func (s sqlStore) DeleteExpired(ctx context.Context, limit int) (int, error) {
 	return s.db.DeleteExpired(ctx, "a2a_dedup_messages", limit)
 }
 
-func scanRow(result *sql.Row) (row Row, err error) {
+// scanRow returns nil if there is no row.
+func scanRow(result *sql.Row) (*Row, error) {
+	row := &Row{}
 	var planned, task, message []byte
-	err = result.Scan(&row.Digest, &row.Owner, &row.IsTakeover, &planned, &task, &message)
+	err := result.Scan(&row.Digest, &row.Owner, &row.IsTakeover, &planned, &task, &message)
+	if errors.Is(err, sql.ErrNoRows) {
+		return nil, nil
+	}
 	row.PlannedTask, row.Outcome = a2a.TaskID(planned), Outcome{TaskID: a2a.TaskID(task), Message: message}
 	return row, err
 }

@@ -113,7 +113,7 @@ func (t *Table) Sweep(ctx context.Context) {
 }
 
 // Ticket is an open row that this process owns. It renews its lease until Bind, Release or Leave ends it.
-// It is safe for concurrent use. Its writes ignore the end of their context and take 5 seconds at most.
+// It is safe for concurrent use. Its writes ignore the end of their context and have their own timeout.
 type Ticket struct {
 	table *Table
 	claim Claim

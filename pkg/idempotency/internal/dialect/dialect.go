@@ -9,44 +9,129 @@ import (
 	"database/sql"
 	"fmt"
 	"strings"
+	"sync"
+	"time"
 )
 
 // DB takes statements with the parameters $1, $2 and so on. $now is the database's time in Unix milliseconds.
 type DB struct {
-	db    *sql.DB
-	words *strings.Replacer
+	db         *sql.DB
+	words      *strings.Replacer
+	prepared   sync.Map // *sql.Stmt by text
+	isPostgres bool
+	committer  chan struct{} // full while a writer commits a batch
+	waiting    chan write    // unbuffered; the committer takes its batch from here
 }
 
 // New detects the kind of database and runs schema, which must be safe to repeat.
 func New(ctx context.Context, db *sql.DB, schema string) (*DB, error) {
-	words := strings.NewReplacer(
+	d := &DB{db: db, committer: make(chan struct{}, 1), waiting: make(chan write)}
+	d.words = strings.NewReplacer(
 		"$now", "CAST(unixepoch('subsec') * 1000 AS INTEGER)", "$", "?", "BYTEA", "BLOB", "FOR UPDATE SKIP LOCKED", "")
 	if _, notPostgres := db.ExecContext(ctx, "SELECT pg_backend_pid()"); notPostgres == nil {
-		words = strings.NewReplacer("$now", "(extract(epoch FROM statement_timestamp()) * 1000)::bigint")
+		d.isPostgres = true
+		d.words = strings.NewReplacer("$now", "(extract(epoch FROM statement_timestamp()) * 1000)::bigint")
 		// Concurrent CREATE TABLE IF NOT EXISTS statements conflict. The whole text runs as one transaction.
 		schema = "SELECT pg_advisory_xact_lock(6369889);" + schema
 	} else if _, err := db.ExecContext(ctx, "SELECT sqlite_version()"); err != nil {
 		return nil, fmt.Errorf("need a reachable SQLite or PostgreSQL database: %w", notPostgres)
 	}
-	if _, err := db.ExecContext(ctx, words.Replace(schema)); err != nil {
+	if _, err := db.ExecContext(ctx, d.words.Replace(schema)); err != nil {
 		return nil, fmt.Errorf("create tables: %w", err)
 	}
-	return &DB{db, words}, nil
+	return d, nil
 }
 
-// Exec runs a statement and returns the number of rows that it changed.
+// prepare caches statements, so that the database parses each only once.
+func (d *DB) prepare(ctx context.Context, statement string) (*sql.Stmt, error) {
+	if cached, ok := d.prepared.Load(statement); ok {
+		return cached.(*sql.Stmt), nil
+	}
+	stmt, err := d.db.PrepareContext(ctx, d.words.Replace(statement))
+	if err == nil {
+		d.prepared.Store(statement, stmt)
+	}
+	return stmt, err
+}
+
+// Exec runs a statement and returns the number of rows that it changed, or 0 and an error.
 func (d *DB) Exec(ctx context.Context, statement string, args ...any) (int, error) {
-	result, err := d.db.ExecContext(ctx, d.words.Replace(statement), args...)
+	var n int64
+	err := d.Write(ctx, statement, func(ctx context.Context, stmt *sql.Stmt) error {
+		result, err := stmt.ExecContext(ctx, args...)
+		if err == nil {
+			n, err = result.RowsAffected()
+		}
+		return err
+	})
 	if err != nil {
 		return 0, err
 	}
-	n, err := result.RowsAffected()
-	return int(n), err
+	return int(n), nil
+}
+
+type write struct {
+	stmt *sql.Stmt
+	run  func(context.Context, *sql.Stmt) error
+	done chan error
+}
+
+// Write calls run with the prepared statement and returns after the commit. In SQLite, writes that wait at the same
+// time share one transaction, because its sync takes most of the time. They succeed or fail together.
+func (d *DB) Write(ctx context.Context, statement string, run func(context.Context, *sql.Stmt) error) error {
+	stmt, err := d.prepare(ctx, statement)
+	if err != nil {
+		return err
+	}
+	if d.isPostgres {
+		return run(ctx, stmt)
+	}
+	own := write{stmt, run, make(chan error, 1)}
+	select {
+	case <-ctx.Done():
+		return ctx.Err()
+	case d.waiting <- own:
+		return <-own.done
+	case d.committer <- struct{}{}:
+		defer func() { <-d.committer }()
+	}
+	batch := []write{own}
+	for range 127 {
+		select {
+		case other := <-d.waiting:
+			batch = append(batch, other)
+		default:
+		}
+	}
+	err = d.commit(batch)
+	for _, w := range batch {
+		w.done <- err
+	}
+	return err
+}
+
+func (d *DB) commit(batch []write) error {
+	ctx, cancel := context.WithTimeout(context.Background(), 15*time.Second) // one caller must not cancel the others
+	defer cancel()
+	tx, err := d.db.BeginTx(ctx, nil)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = tx.Rollback() }()
+	for _, w := range batch {
+		if err := w.run(ctx, tx.StmtContext(ctx, w.stmt)); err != nil {
+			return err
+		}
+	}
+	return tx.Commit()
 }
 
 // QueryRow runs a statement that returns at most one row.
 func (d *DB) QueryRow(ctx context.Context, statement string, args ...any) *sql.Row {
-	return d.db.QueryRowContext(ctx, d.words.Replace(statement), args...)
+	if stmt, err := d.prepare(ctx, statement); err == nil {
+		return stmt.QueryRowContext(ctx, args...)
+	}
+	return d.db.QueryRowContext(ctx, d.words.Replace(statement), args...) // only database/sql can put an error in a Row
 }
 
 // Query calls scan for each row. scan must not use the database, which may have only one connection.
