@@ -6,7 +6,6 @@ package e2e
 import (
 	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
 	"io"
 	"io/fs"
@@ -36,7 +35,8 @@ func TestDemo(t *testing.T) {
 	o := play.Options{
 		Root: harness.Root(t), StateDir: filepath.Join(dir, "demo"), Out: io.MultiWriter(&shown, t.Output()),
 		Cluster: controlplane.Options{
-			StateDir: filepath.Join(dir, "cluster"), Assets: testenv.Assets(t), ExitWithCaller: true, UnsafeNoFsync: true,
+			StateDir: filepath.Join(dir, "cluster"), Kubeconfig: filepath.Join(dir, "cluster", "kubeconfig"),
+			Assets: testenv.Assets(t), ExitWithCaller: true, UnsafeNoFsync: true,
 		},
 	}
 	t.Cleanup(func() { _ = play.Down(context.WithoutCancel(t.Context()), o) }) // where the test fails in the middle
@@ -135,16 +135,9 @@ func pid(t *testing.T, o play.Options, name string) int {
 	t.Helper()
 	programs := o.Cluster
 	programs.StateDir = o.StateDir
-	if err := controlplane.CheckProgram(programs, name); err != nil {
-		t.Fatal(err)
+	pid := programs.PID(name)
+	if pid == 0 {
+		t.Fatalf("%s isn't running", name)
 	}
-	data, err := os.ReadFile(filepath.Join(o.StateDir, name+".pid"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	var record struct{ PID int }
-	if err := json.Unmarshal(data, &record); err != nil || record.PID <= 0 {
-		t.Fatalf("%s: %v", data, err)
-	}
-	return record.PID
+	return pid
 }

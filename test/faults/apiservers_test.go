@@ -62,6 +62,7 @@ func (p *plane) secondServer(t *testing.T) (server *harness.Process, address str
 	if err != nil {
 		t.Fatal(err)
 	}
+	address = "localhost:" + port // the name in the certificate
 	args := p.commandLine(t, "kube-apiserver")
 	for i, arg := range args {
 		if strings.HasPrefix(arg, "--secure-port=") {

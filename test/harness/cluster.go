@@ -1,18 +1,24 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
+// Package harness runs the operator and its agents as processes, against a real API server. Tests observe them from
+// outside: through the API, the agent's ledger, and proxies on both sides of the manager.
 package harness
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"sync"
 	"testing"
 
 	"github.com/go-logr/logr"
+	appsv1 "k8s.io/api/apps/v1"
 	authenticationv1 "k8s.io/api/authentication/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -28,47 +34,44 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/testenv"
 )
 
-// The manager's ServiceAccount in config/default.
 const (
-	// OperatorNamespace is where the manager's ServiceAccount may hold leases.
+	// OperatorNamespace is the manager's namespace in config/default.
 	OperatorNamespace = "delegation-operator-system"
 	serviceAccount    = "delegation-operator-controller-manager"
+
+	// Installation is the default kustomization: config/default, with access to credentials in all namespaces.
+	Installation = "test/harness/install"
+	// Nothing is for tests that install the operator themselves and call StartDeployment.
+	Nothing = ""
 )
-
-// Installation is what tests install: config/default, and all namespaces' credentials.
-const Installation = "test/harness/install"
-
-// Nothing is for tests of installations: they install by themselves, and start the manager with StartDeployment.
-const Nothing = ""
 
 // Cluster is the API server that the tests of a package share.
 type Cluster struct {
 	config    *rest.Config
 	manifests string
 	prepare   sync.Once
-	// err is why it can't be used.
+	// err is the result of install.
 	err   error
 	admin client.Client
-	// token is the manager's. It allows what the manifests grant, so that a permission which is missing there shows.
+	// token is the manager's. It has only the manifests' permissions, so a missing one fails the tests.
 	token string
 }
 
 // NewCluster returns the cluster of an administrator's config, with Installation.
 func NewCluster(config *rest.Config) *Cluster { return NewClusterWith(config, Installation) }
 
-// NewClusterWith returns the cluster of an administrator's config. The manifests, a kustomization given from the root
-// of the repository, are applied when the first test uses it.
+// NewClusterWith returns the cluster of an administrator's config. The first call of Space applies the manifests, a
+// kustomization relative to the root of the repository.
 func NewClusterWith(config *rest.Config, manifests string) *Cluster {
-	// The library complains of a program that says nothing about its log.
+	// controller-runtime warns if no logger is set.
 	log.SetLogger(logr.Discard())
 	config = rest.CopyConfig(config)
-	// Tests look often; a limit in the client would delay what they see.
+	// Tests poll often; a rate limit would delay them.
 	config.QPS = -1
 	return &Cluster{config: config, manifests: manifests}
 }
 
-// install applies the manifests, as a user does, and takes a token of the manager's ServiceAccount. Nothing here runs
-// the Deployment.
+// install applies the manifests and requests a token of the manager's ServiceAccount.
 func (c *Cluster) install(t testing.TB) error {
 	scheme := runtime.NewScheme()
 	if err := errors.Join(clientgoscheme.AddToScheme(scheme), v1alpha1.AddToScheme(scheme)); err != nil {
@@ -83,7 +86,7 @@ func (c *Cluster) install(t testing.TB) error {
 	}
 	s := &Space{t: t, Cluster: c, Client: c.admin, Namespace: metav1.NamespaceDefault}
 	manifests := filepath.Join(Root(t), filepath.FromSlash(c.manifests))
-	// The CRDs are there already, by another's hand.
+	// envtest has installed the CRDs and owns their fields.
 	if out, err := s.TryKubectl("apply", "--server-side", "--force-conflicts", "-k", manifests); err != nil {
 		return fmt.Errorf("%w: %s", err, out)
 	}
@@ -102,7 +105,7 @@ func (c *Cluster) tokenOf(t testing.TB, namespace, name string) (string, error) 
 	return request.Status.Token, nil
 }
 
-// Space is one test's share of a cluster: a namespace of its own.
+// Space is one test's namespace in a cluster.
 type Space struct {
 	*Cluster
 	// Client may do everything.
@@ -112,7 +115,7 @@ type Space struct {
 	t         testing.TB
 }
 
-// Space makes a namespace for a test. Nothing deletes it: without a namespace controller it would stay half deleted.
+// Space creates a namespace for a test. It is never deleted: envtest has no namespace controller.
 func (c *Cluster) Space(t testing.TB) *Space {
 	t.Helper()
 	c.prepare.Do(func() { c.err = c.install(t) })
@@ -121,13 +124,11 @@ func (c *Cluster) Space(t testing.TB) *Space {
 	}
 	ns := &corev1.Namespace{}
 	ns.GenerateName = "test-"
-	if err := c.admin.Create(t.Context(), ns); err != nil {
-		t.Fatal(err)
-	}
+	must(t, c.admin.Create(t.Context(), ns))
 	return &Space{t: t, Cluster: c, Client: c.admin, Namespace: ns.Name}
 }
 
-// In returns the space as another test, a subtest, uses it.
+// In returns the same space for a subtest.
 func (s *Space) In(t testing.TB) *Space {
 	out := *s
 	out.t = t
@@ -138,35 +139,12 @@ func (s *Space) In(t testing.TB) *Space {
 func Root(t testing.TB) string {
 	t.Helper()
 	root, err := testenv.Root()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	return root
 }
 
-// Kubectl runs kubectl as an administrator in the namespace and returns what it printed.
-func (s *Space) Kubectl(args ...string) string {
-	s.t.Helper()
-	out, err := s.TryKubectl(args...)
-	if err != nil {
-		s.t.Fatalf("kubectl %q: %v: %s", args, err, out)
-	}
-	return out
-}
-
-// TryKubectl returns what kubectl printed, its complaints included, and an error where it failed.
-func (s *Space) TryKubectl(args ...string) (string, error) {
-	s.t.Helper()
-	ctx, cancel := context.WithTimeout(s.t.Context(), Patience)
-	defer cancel()
-	cmd := exec.CommandContext(ctx, filepath.Join(testenv.Assets(s.t), "kubectl"),
-		append([]string{"--kubeconfig", s.adminKubeconfig()}, args...)...)
-	out, err := cmd.CombinedOutput()
-	return string(out), err
-}
-
-func (s *Space) adminKubeconfig() string {
-	s.t.Helper()
+// Kubeconfig returns the path of an administrator's kubeconfig for the namespace.
+func (s *Space) Kubeconfig() string {
 	return s.kubeconfig(s.config.Host, s.config.CAData,
 		&clientcmdapi.AuthInfo{ClientCertificateData: s.config.CertData, ClientKeyData: s.config.KeyData})
 }
@@ -181,8 +159,178 @@ func (s *Space) kubeconfig(server string, ca []byte, user *clientcmdapi.AuthInfo
 	config.Clusters[name] = &clientcmdapi.Cluster{Server: server, CertificateAuthorityData: ca}
 	config.AuthInfos[name] = user
 	path := filepath.Join(s.t.TempDir(), "kubeconfig")
-	if err := clientcmd.WriteToFile(*config, path); err != nil {
-		s.t.Fatal(err)
-	}
+	must(s.t, clientcmd.WriteToFile(*config, path))
 	return path
+}
+
+// StartManager runs the operator for the namespace, with its own ServiceAccount's permissions.
+func (s *Space) StartManager(flags ...string) *Process {
+	return s.startManager(s.config.Host, s.config.CAData, flags)
+}
+
+// StartManagerBehind runs the operator with a proxy between it and the API server.
+func (s *Space) StartManagerBehind(p *APIProxy, flags ...string) *Process {
+	return s.startManager(p.url, p.ca, flags)
+}
+
+// StartManagerAt runs the operator against another API server of the cluster.
+func (s *Space) StartManagerAt(server string, flags ...string) *Process {
+	return s.startManager(server, s.config.CAData, flags)
+}
+
+// StartTracingManager runs the operator behind a proxy. It exports its spans to the collector.
+func (s *Space) StartTracingManager(p *APIProxy, c *Collector) *Process {
+	return s.startManager(p.url, p.ca, nil,
+		"OTEL_EXPORTER_OTLP_ENDPOINT="+c.URL, "OTEL_EXPORTER_OTLP_PROTOCOL=grpc", "OTEL_BSP_SCHEDULE_DELAY=20")
+}
+
+func (s *Space) startManager(server string, ca []byte, flags []string, env ...string) *Process {
+	s.t.Helper()
+	kubeconfig := s.kubeconfig(server, ca, &clientcmdapi.AuthInfo{Token: s.token})
+	args := append([]string{
+		"--kubeconfig", kubeconfig,
+		"--namespaces", s.Namespace,
+		"--health-probe-bind-address", "0",
+		"--egress-allow=127.0.0.0/8",
+	}, flags...)
+	return startProcess(s.t, env, testenv.Binary(s.t, "manager"), args)
+}
+
+// StartDeployment runs the operator with the arguments and the ServiceAccount of an installed Deployment. There is no
+// kubelet, so extra flags supply the cluster, the namespace and a free port.
+func (s *Space) StartDeployment(namespace, name string, flags ...string) *Process {
+	s.t.Helper()
+	d := &appsv1.Deployment{}
+	must(s.t, s.Client.Get(s.t.Context(), client.ObjectKey{Namespace: namespace, Name: name}, d))
+	pod := d.Spec.Template.Spec
+	c := pod.Containers[0]
+	if len(pod.Containers) != 1 || len(c.Command) != 1 || c.Command[0] != "/manager" ||
+		len(c.Env) > 0 || len(c.VolumeMounts) > 0 {
+		s.t.Fatalf("can't run this pod as a plain process: %v", pod)
+	}
+	token, err := s.tokenOf(s.t, namespace, pod.ServiceAccountName)
+	must(s.t, err)
+	args := append([]string{}, c.Args...)
+	args = append(args,
+		"--kubeconfig", s.kubeconfig(s.config.Host, s.config.CAData, &clientcmdapi.AuthInfo{Token: token}),
+		"--leader-election-namespace", namespace,
+		"--health-probe-bind-address", FreeAddress(s.t))
+	return StartProcess(s.t, testenv.Binary(s.t, "manager"), append(args, flags...)...)
+}
+
+// Kubectl runs kubectl as an administrator in the namespace and returns what it printed.
+func (s *Space) Kubectl(args ...string) string {
+	s.t.Helper()
+	out, err := s.TryKubectl(args...)
+	if err != nil {
+		s.t.Fatalf("kubectl %q: %v: %s", args, err, out)
+	}
+	return out
+}
+
+// TryKubectl is Kubectl for a command that may fail.
+func (s *Space) TryKubectl(args ...string) (string, error) {
+	out, err := s.newKubectl(args...).CombinedOutput()
+	return string(out), err
+}
+
+// Ran is the result of a command of the kubectl plugin.
+type Ran struct {
+	Stdout, Stderr string
+	// Output has both streams.
+	Output string
+	Code   int
+}
+
+// Plugin runs kubectl delegation as an administrator in the namespace, with input on stdin.
+func (s *Space) Plugin(input string, args ...string) Ran {
+	s.t.Helper()
+	var stdout, stderr bytes.Buffer
+	code := s.plugin(input, &stdout, &stderr, args)
+	return Ran{Stdout: stdout.String(), Stderr: stderr.String(), Output: stdout.String() + stderr.String(), Code: code}
+}
+
+// Seen is Plugin with stdout and stderr interleaved, as on a terminal.
+func (s *Space) Seen(args ...string) Ran {
+	s.t.Helper()
+	var screen bytes.Buffer
+	code := s.plugin("", &screen, &screen, args)
+	return Ran{Stdout: screen.String(), Stderr: screen.String(), Output: screen.String(), Code: code}
+}
+
+func (s *Space) plugin(input string, stdout, stderr *bytes.Buffer, args []string) int {
+	s.t.Helper()
+	testenv.Binary(s.t, "kubectl-delegation") // fails if it isn't built
+	cmd := s.newKubectl(append([]string{"delegation"}, args...)...)
+	cmd.Stdin, cmd.Stdout, cmd.Stderr = strings.NewReader(input), stdout, stderr
+	if err := cmd.Run(); cmd.ProcessState.ExitCode() < 0 { // not started, or timed out
+		s.t.Fatalf("kubectl delegation %q: %v: %s%s", args, err, stdout, stderr)
+	}
+	return cmd.ProcessState.ExitCode()
+}
+
+// StartPlugin runs the plugin in the background.
+func (s *Space) StartPlugin(args ...string) *Process {
+	return StartProcess(s.t, testenv.Binary(s.t, "kubectl-delegation"), append(args, "--kubeconfig", s.Kubeconfig())...)
+}
+
+// Shell runs commands with bash in an empty directory, and returns their output.
+func (s *Space) Shell(commands string) string {
+	s.t.Helper()
+	cmd := s.newCommand("bash", "-c", commands)
+	cmd.Dir = s.t.TempDir()
+	out, err := cmd.CombinedOutput()
+	if err != nil {
+		s.t.Fatalf("%s: %v\n%s", commands, err, out)
+	}
+	return string(out)
+}
+
+// RunRemedy runs the last command in a Delegation's Ready condition. replace has pairs of old and new text.
+func (s *Space) RunRemedy(name string, replace ...string) {
+	s.t.Helper()
+	s.runFrom(name, ": kubectl ", replace...)
+}
+
+// RunCommand is RunRemedy for the command that sets the given action.
+func (s *Space) RunCommand(name, action string, replace ...string) {
+	s.t.Helper()
+	s.runFrom(name, `"action":"`+action+`"`, replace...)
+}
+
+func (s *Space) runFrom(name, mark string, replace ...string) {
+	s.t.Helper()
+	message := Ready(s.Get(name)).Message
+	at := strings.LastIndex(message, mark)
+	if at < 0 {
+		s.t.Fatalf("the condition of %s names no such command (%s): %s", name, mark, message)
+	}
+	begin := strings.LastIndex(message[:at+len(mark)], "kubectl ")
+	command := message[begin:]
+	if end := strings.Index(command, `}}}'`); end >= 0 {
+		command = command[:end+4]
+	}
+	command = strings.NewReplacer(replace...).Replace(command)
+	s.Shell(command)
+}
+
+func (s *Space) newKubectl(args ...string) *exec.Cmd {
+	return s.newCommand(filepath.Join(testenv.Assets(s.t), "kubectl"), args...)
+}
+
+// newCommand returns a command that finds kubectl, the plugin and an administrator's kubeconfig.
+func (s *Space) newCommand(program string, args ...string) *exec.Cmd {
+	ctx, cancel := context.WithTimeout(s.t.Context(), Patience)
+	s.t.Cleanup(cancel)
+	cmd := exec.CommandContext(ctx, program, args...)
+	cmd.Env = append(os.Environ(), "KUBECONFIG="+s.Kubeconfig(),
+		"PATH="+testenv.Assets(s.t)+":"+filepath.Join(Root(s.t), "bin")+":"+os.Getenv("PATH"))
+	return cmd
+}
+
+func must(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
 }

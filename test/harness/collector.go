@@ -6,16 +6,16 @@ package harness
 import (
 	"context"
 	"fmt"
-	"net"
 	"sync"
 	"testing"
 
 	collectorpb "go.opentelemetry.io/proto/otlp/collector/trace/v1"
+	commonpb "go.opentelemetry.io/proto/otlp/common/v1"
 	tracepb "go.opentelemetry.io/proto/otlp/trace/v1"
 	"google.golang.org/grpc"
 )
 
-// Collector takes the traces of managers over OTLP, as a collector of OpenTelemetry does.
+// Collector receives the managers' traces over OTLP.
 type Collector struct {
 	collectorpb.UnimplementedTraceServiceServer
 	// URL is for OTEL_EXPORTER_OTLP_ENDPOINT, with the protocol grpc.
@@ -25,17 +25,19 @@ type Collector struct {
 	spans []Span
 }
 
-// Span is one that came in, with the process that sent it.
+// Span is a received span with the id of the process that sent it.
 type Span struct {
 	*tracepb.Span
 	Instance string
 }
 
-// Attribute is the text of an attribute; empty without.
-func (s Span) Attribute(name string) string {
-	for _, a := range s.Attributes {
-		if a.Key == name {
-			return a.Value.GetStringValue()
+// Attribute returns the value of a string attribute, or "".
+func (s Span) Attribute(name string) string { return findAttribute(s.Attributes, name) }
+
+func findAttribute(attributes []*commonpb.KeyValue, name string) string {
+	for _, attribute := range attributes {
+		if attribute.Key == name {
+			return attribute.Value.GetStringValue()
 		}
 	}
 	return ""
@@ -43,16 +45,9 @@ func (s Span) Attribute(name string) string {
 
 // StartCollector runs a collector until the test ends.
 func StartCollector(t testing.TB) *Collector {
-	t.Helper()
-	listener, err := (&net.ListenConfig{}).Listen(t.Context(), "tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	c := &Collector{t: t, URL: "http://" + listener.Addr().String()}
-	server := grpc.NewServer()
+	c, server := &Collector{t: t}, grpc.NewServer()
 	collectorpb.RegisterTraceServiceServer(server, c)
-	go func() { _ = server.Serve(listener) }() // it ends with the test
-	t.Cleanup(server.Stop)
+	c.URL = serveGRPC(t, server)
 	return c
 }
 
@@ -62,23 +57,18 @@ func (c *Collector) Export(
 ) (*collectorpb.ExportTraceServiceResponse, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for _, of := range r.ResourceSpans {
-		instance := ""
-		for _, a := range of.Resource.Attributes {
-			if a.Key == "service.instance.id" {
-				instance = a.Value.GetStringValue()
-			}
-		}
-		for _, in := range of.ScopeSpans {
-			for _, s := range in.Spans {
-				c.spans = append(c.spans, Span{Span: s, Instance: instance})
+	for _, process := range r.ResourceSpans {
+		instance := findAttribute(process.Resource.Attributes, "service.instance.id")
+		for _, scope := range process.ScopeSpans {
+			for _, span := range scope.Spans {
+				c.spans = append(c.spans, Span{Span: span, Instance: instance})
 			}
 		}
 	}
 	return &collectorpb.ExportTraceServiceResponse{}, nil
 }
 
-// Spans are those that came in so far.
+// Spans returns the spans received so far.
 func (c *Collector) Spans() []Span {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -4,158 +4,248 @@
 package harness
 
 import (
-	"context"
+	"encoding/json"
 	"fmt"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
-	"k8s.io/apimachinery/pkg/api/meta"
+	apiextensionsv1 "k8s.io/apiextensions-apiserver/pkg/apis/apiextensions/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 )
 
-// Create creates objects. It waits for kinds whose CRDs were installed just before: the API server takes a moment to
-// serve them.
-func (s *Space) Create(objects ...client.Object) {
-	s.t.Helper()
-	for _, o := range objects {
-		var err error
-		Eventually(s.t, Patience, "the kind to be served", func(ctx context.Context) (bool, string) {
-			err = s.Client.Create(ctx, o)
-			return !meta.IsNoMatchError(err), fmt.Sprint(err)
-		})
-		if err != nil {
-			s.t.Fatalf("creating %T %s: %v", o, o.GetName(), err)
-		}
-	}
-}
+// Inputs for the finance agent.
+const (
+	// LedgerTable and BankTable match, so the agent reconciles them without a question.
+	LedgerTable = "entry_id,date,account,counterparty,reference,description,kind,amount\n" +
+		"L-1,2026-09-01,6310 Rent,Landlord,RENT-1,Rent,rent,-100.00\n"
+	BankTable = "line_id,date,counterparty,reference,description,amount\n" +
+		"B-1,2026-09-01,Landlord,RENT-1,Rent,-100.00\n"
+	// UnusualLedger has an adjustment that the agent asks about.
+	UnusualLedger = LedgerTable +
+		"L-2,2026-09-28,3950 Accruals,,ADJ-1,Manual correction of an accrual,adjustment,-48250.00\n"
+)
 
-// Delete begins the deletion of an object.
-func (s *Space) Delete(o client.Object) {
-	s.t.Helper()
-	if err := s.Client.Delete(s.t.Context(), o); err != nil {
-		s.t.Fatalf("deleting %T %s: %v", o, o.GetName(), err)
-	}
-}
+// AgentName is the default name of the RemoteAgent.
+const AgentName = "finance"
 
-// Get returns a Delegation.
-func (s *Space) Get(name string) *v1alpha1.Delegation {
-	s.t.Helper()
-	d, err := s.fetch(s.t.Context(), name)
-	if err != nil {
-		s.t.Fatal(err)
-	}
-	return d
-}
+// DelegationBuilder builds a Delegation.
+type DelegationBuilder struct{ d *v1alpha1.Delegation }
 
-func (s *Space) fetch(ctx context.Context, name string) (*v1alpha1.Delegation, error) {
+// Delegation begins a Delegation with one text part.
+func (s *Space) Delegation(name string) *DelegationBuilder {
 	d := &v1alpha1.Delegation{}
-	return d, s.Client.Get(ctx, client.ObjectKey{Namespace: s.Namespace, Name: name}, d)
+	d.APIVersion, d.Kind = v1alpha1.GroupVersion.String(), "Delegation"
+	d.Namespace, d.Name = s.Namespace, name
+	d.Spec.AgentRef.Name = AgentName
+	return (&DelegationBuilder{d}).Text("Reconcile September 2026")
 }
 
-// Await waits until a Delegation is as wanted, and returns it.
-func (s *Space) Await(name, what string, wanted func(*v1alpha1.Delegation) bool) *v1alpha1.Delegation {
-	s.t.Helper()
-	return s.AwaitWithin(Patience, name, what, wanted)
+// Reconciliation begins a Delegation whose message the finance agent can work on.
+func (s *Space) Reconciliation(name string) *DelegationBuilder {
+	return s.Delegation(name).File("ledger.csv", LedgerTable).File("bank.csv", BankTable)
 }
 
-// AwaitWithin waits as long as it is told to.
-func (s *Space) AwaitWithin(
-	patience time.Duration, name, what string, wanted func(*v1alpha1.Delegation) bool,
-) *v1alpha1.Delegation {
-	s.t.Helper()
-	var d *v1alpha1.Delegation
-	Eventually(s.t, patience, fmt.Sprintf("Delegation %s %s", name, what), func(ctx context.Context) (bool, string) {
-		got, err := s.fetch(ctx, name)
-		if err != nil {
-			return false, err.Error()
-		}
-		d = got
-		return wanted(d), Describe(d)
+// Question begins a Delegation whose task asks for an approval.
+func (s *Space) Question(name string) *DelegationBuilder {
+	return s.Delegation(name).File("ledger.csv", UnusualLedger).File("bank.csv", BankTable)
+}
+
+// Answer begins a Delegation that replies to the question of another.
+func (s *Space) Answer(name, target, text string) *DelegationBuilder {
+	return s.bare(name).Text(text).With(func(spec *v1alpha1.DelegationSpec) {
+		spec.Continues = &v1alpha1.QuestionReference{Name: target}
 	})
-	return d
 }
 
-// AwaitPhase waits until a Delegation is in a phase, and returns it. One that has finished in another phase is not
-// waited for.
-func (s *Space) AwaitPhase(name string, phase v1alpha1.Phase) *v1alpha1.Delegation {
-	s.t.Helper()
-	d := s.Await(name, "to be in phase "+string(phase), func(d *v1alpha1.Delegation) bool {
-		return d.Status.Phase == phase || d.Status.Phase.Finished()
+// Refinement begins a Delegation that follows up a finished one.
+func (s *Space) Refinement(name, target, text string) *DelegationBuilder {
+	return s.bare(name).Text(text).With(func(spec *v1alpha1.DelegationSpec) {
+		spec.Refines = []v1alpha1.DelegationReference{{Name: target}}
 	})
-	if d.Status.Phase != phase {
-		s.t.Fatalf("Delegation %s finished: %s; want phase %s", name, Describe(d), phase)
+}
+
+// bare begins a Delegation without a part.
+func (s *Space) bare(name string) *DelegationBuilder {
+	b := s.Delegation(name)
+	b.d.Spec.Message.Parts = nil
+	return b
+}
+
+// Agent sets the RemoteAgent.
+func (b *DelegationBuilder) Agent(name string) *DelegationBuilder {
+	b.d.Spec.AgentRef.Name = name
+	return b
+}
+
+// AgentIn sets the RemoteAgent and its namespace.
+func (b *DelegationBuilder) AgentIn(namespace, name string) *DelegationBuilder {
+	b.d.Spec.AgentRef = v1alpha1.AgentReference{Name: name, Namespace: namespace}
+	return b
+}
+
+// MessageID sets the messageId.
+func (b *DelegationBuilder) MessageID(id string) *DelegationBuilder {
+	b.d.Spec.MessageID = id
+	return b
+}
+
+// ContextID sets the contextId.
+func (b *DelegationBuilder) ContextID(id string) *DelegationBuilder {
+	b.d.Spec.ContextID = id
+	return b
+}
+
+// Text adds a text part.
+func (b *DelegationBuilder) Text(text string) *DelegationBuilder {
+	return b.Part(v1alpha1.Part{Text: &text})
+}
+
+// File adds a text part with the name of a CSV file.
+func (b *DelegationBuilder) File(name, text string) *DelegationBuilder {
+	return b.Part(v1alpha1.Part{Text: &text, Filename: name, MediaType: "text/csv"})
+}
+
+// Data adds a data part; object is JSON.
+func (b *DelegationBuilder) Data(object string) *DelegationBuilder {
+	return b.Part(v1alpha1.Part{Data: &apiextensionsv1.JSON{Raw: []byte(object)}})
+}
+
+// FileFrom adds a part that takes its content from a ConfigMap's key of the same name.
+func (b *DelegationBuilder) FileFrom(configMap, name string) *DelegationBuilder {
+	source := &v1alpha1.ValueSource{ConfigMapKeyRef: &v1alpha1.KeyReference{Name: configMap, Key: name}}
+	return b.Part(v1alpha1.Part{ValueFrom: source, Filename: name, MediaType: "text/csv"})
+}
+
+// Part adds a part.
+func (b *DelegationBuilder) Part(p v1alpha1.Part) *DelegationBuilder {
+	b.d.Spec.Message.Parts = append(b.d.Spec.Message.Parts, p)
+	return b
+}
+
+// With changes the spec.
+func (b *DelegationBuilder) With(change func(*v1alpha1.DelegationSpec)) *DelegationBuilder {
+	change(&b.d.Spec)
+	return b
+}
+
+// Build returns the Delegation.
+func (b *DelegationBuilder) Build() *v1alpha1.Delegation { return b.d.DeepCopy() }
+
+// RemoteAgentBuilder builds a RemoteAgent.
+type RemoteAgentBuilder struct{ ra *v1alpha1.RemoteAgent }
+
+// RemoteAgent begins a RemoteAgent with a card at url. Its tasks are polled often, without streams or pushes. It sets
+// all durations, because Go's zero value would override the schema's default.
+func (s *Space) RemoteAgent(url string) *RemoteAgentBuilder {
+	ra := &v1alpha1.RemoteAgent{}
+	ra.APIVersion, ra.Kind = v1alpha1.GroupVersion.String(), "RemoteAgent"
+	ra.Namespace, ra.Name = s.Namespace, AgentName
+	ra.Spec.CardURL = url
+	return (&RemoteAgentBuilder{ra}).
+		AttemptTimeout(10*time.Second).
+		Mode(v1alpha1.UpdatesPoll).
+		Poll(200*time.Millisecond, time.Second).
+		Lookup(v1alpha1.LookupBestEffort, time.Minute)
+}
+
+// Endpoint sets the JSON-RPC endpoint, so that the operator reads no card.
+func (b *RemoteAgentBuilder) Endpoint(url string) *RemoteAgentBuilder {
+	b.ra.Spec.CardURL = ""
+	b.ra.Spec.Interfaces = []v1alpha1.AgentInterface{{URL: url}}
+	return b
+}
+
+// Mode sets how the operator learns that a task has changed.
+func (b *RemoteAgentBuilder) Mode(m v1alpha1.UpdateMode) *RemoteAgentBuilder {
+	b.ra.Spec.Updates.Mode = m
+	return b
+}
+
+// Poll sets the first and the longest interval between polls.
+func (b *RemoteAgentBuilder) Poll(first, limit time.Duration) *RemoteAgentBuilder {
+	b.ra.Spec.Updates.PollInterval.Duration = first
+	b.ra.Spec.Updates.MaxPollInterval.Duration = limit
+	return b
+}
+
+// AttemptTimeout bounds one attempt.
+func (b *RemoteAgentBuilder) AttemptTimeout(d time.Duration) *RemoteAgentBuilder {
+	b.ra.Spec.Delivery.AttemptTimeout.Duration = d
+	return b
+}
+
+// Deduplicates declares deduplication by messageId, whatever the card says.
+func (b *RemoteAgentBuilder) Deduplicates() *RemoteAgentBuilder {
+	b.ra.Spec.Contract.Deduplication = &v1alpha1.Deduplication{
+		Mode: v1alpha1.DeduplicationMessageID, Retention: metav1.Duration{Duration: 72 * time.Hour},
 	}
-	return d
+	return b
 }
 
-// AwaitReason waits until a Delegation's condition Ready has a reason, and returns it.
-func (s *Space) AwaitReason(name, reason string) *v1alpha1.Delegation {
-	s.t.Helper()
-	return s.Await(name, "to have reason "+reason, func(d *v1alpha1.Delegation) bool { return Ready(d).Reason == reason })
+// Lookup says what the agent's list of tasks proves, and when.
+func (b *RemoteAgentBuilder) Lookup(mode v1alpha1.LookupMode, settle time.Duration) *RemoteAgentBuilder {
+	b.ra.Spec.Contract.TaskLookup.Mode = mode
+	b.ra.Spec.Contract.TaskLookup.Settle.Duration = settle
+	return b
 }
 
-// AwaitJournal waits until the attempt of this number is on record, and returns the Delegation.
-func (s *Space) AwaitJournal(name string) *v1alpha1.Delegation {
-	s.t.Helper()
-	return s.Await(name, "to have an attempt on record", func(d *v1alpha1.Delegation) bool {
-		return d.Annotations[v1alpha1.AttemptAnnotation] != ""
-	})
+// Bearer takes a token from a Secret.
+func (b *RemoteAgentBuilder) Bearer(secret, key string) *RemoteAgentBuilder {
+	b.ra.Spec.Authentication = &v1alpha1.Authentication{Bearer: &v1alpha1.BearerAuthentication{
+		SecretRef: v1alpha1.KeyReference{Name: secret, Key: key},
+	}}
+	return b
 }
 
-// AwaitGone waits until an object is gone.
-func (s *Space) AwaitGone(o client.Object) {
-	s.t.Helper()
-	s.AwaitGoneWithin(Patience, o)
+// ServiceAccountToken takes tokens of a ServiceAccount, for an audience.
+func (b *RemoteAgentBuilder) ServiceAccountToken(account, audience string) *RemoteAgentBuilder {
+	b.ra.Spec.Authentication = &v1alpha1.Authentication{ServiceAccountToken: &v1alpha1.ServiceAccountTokenAuthentication{
+		ServiceAccountName: account, Audience: audience, Expiration: metav1.Duration{Duration: time.Hour},
+	}}
+	return b
 }
 
-// AwaitGoneWithin waits longer than for other things.
-func (s *Space) AwaitGoneWithin(patience time.Duration, o client.Object) {
-	s.t.Helper()
-	Eventually(s.t, patience, fmt.Sprintf("%s to be gone", o.GetName()), func(ctx context.Context) (bool, string) {
-		err := s.Client.Get(ctx, client.ObjectKeyFromObject(o), o)
-		seen := fmt.Sprintf("finalizers %q, deleted at %v, error %v", o.GetFinalizers(), o.GetDeletionTimestamp(), err)
-		if ns, ok := o.(*corev1.Namespace); ok {
-			seen += fmt.Sprintf(", conditions %+v", ns.Status.Conditions)
+// Named sets the name.
+func (b *RemoteAgentBuilder) Named(name string) *RemoteAgentBuilder {
+	b.ra.Name = name
+	return b
+}
+
+// OpenTo allows Delegations from namespaces with these labels, or from all namespaces if labels is nil.
+func (b *RemoteAgentBuilder) OpenTo(labels map[string]string) *RemoteAgentBuilder {
+	b.ra.Spec.AllowedNamespaces = v1alpha1.AllowedNamespaces{From: v1alpha1.NamespacesFromAll}
+	if labels != nil {
+		b.ra.Spec.AllowedNamespaces = v1alpha1.AllowedNamespaces{
+			From: v1alpha1.NamespacesFromSelector, Selector: &metav1.LabelSelector{MatchLabels: labels},
 		}
-		return apierrors.IsNotFound(err), seen
-	})
+	}
+	return b
 }
 
-// AwaitAgentReady waits until a RemoteAgent can be sent to.
-func (s *Space) AwaitAgentReady(name string) {
-	s.t.Helper()
-	s.AwaitAgentReason(name, v1alpha1.ConditionReady, "Ready")
+// With changes the spec.
+func (b *RemoteAgentBuilder) With(change func(*v1alpha1.RemoteAgentSpec)) *RemoteAgentBuilder {
+	change(&b.ra.Spec)
+	return b
 }
 
-// AwaitAgentReason waits until a RemoteAgent has a condition with a reason.
-func (s *Space) AwaitAgentReason(name, kind, reason string) {
-	s.t.Helper()
-	what := fmt.Sprintf("RemoteAgent %s to have the condition %s=%s", name, kind, reason)
-	Eventually(s.t, Patience, what, func(ctx context.Context) (bool, string) {
-		ra := &v1alpha1.RemoteAgent{}
-		if err := s.Client.Get(ctx, client.ObjectKey{Namespace: s.Namespace, Name: name}, ra); err != nil {
-			return false, err.Error()
-		}
-		is := meta.FindStatusCondition(ra.Status.Conditions, kind)
-		return is != nil && is.Reason == reason,
-			fmt.Sprintf("finalizers %q, conditions %+v", ra.Finalizers, ra.Status.Conditions)
-	})
+// Build returns the RemoteAgent.
+func (b *RemoteAgentBuilder) Build() *v1alpha1.RemoteAgent { return b.ra.DeepCopy() }
+
+// Schedule builds a DelegationSchedule with d as its template.
+func (s *Space) Schedule(cron string, d *v1alpha1.Delegation) *v1alpha1.DelegationSchedule {
+	out := &v1alpha1.DelegationSchedule{}
+	out.Namespace, out.Name = s.Namespace, d.Name
+	out.Spec.Schedule = cron
+	out.Spec.Template.Spec = *d.Spec.DeepCopy()
+	return out
 }
 
-// Remains requires a Delegation to stay as wanted for a while.
-func (s *Space) Remains(name string, while time.Duration, what string, wanted func(*v1alpha1.Delegation) bool) {
-	s.t.Helper()
-	Throughout(s.t, while, fmt.Sprintf("Delegation %s %s", name, what), func(ctx context.Context) (bool, string) {
-		d, err := s.fetch(ctx, name)
-		if err != nil {
-			return ctx.Err() != nil, err.Error()
-		}
-		return wanted(d), Describe(d)
-	})
+// OnceSoon returns a yearly cron expression that fires in 15 to 75 seconds, and that time.
+func OnceSoon() (cron string, at time.Time) {
+	at = time.Now().Add(75 * time.Second).Truncate(time.Minute).UTC()
+	return fmt.Sprintf("%d %d %d %d *", at.Minute(), at.Hour(), at.Day(), at.Month()), at
 }
 
 // ConfigMap builds a ConfigMap.
@@ -168,22 +258,38 @@ func (s *Space) Secret(name string, data map[string]string) *corev1.Secret {
 	return &corev1.Secret{ObjectMeta: metav1.ObjectMeta{Namespace: s.Namespace, Name: name}, StringData: data}
 }
 
-// Ready is the condition Ready of a Delegation, the zero condition where it has none.
-func Ready(d *v1alpha1.Delegation) metav1.Condition { return Condition(d, v1alpha1.ConditionReady) }
-
-// Condition is a condition of a Delegation, the zero condition where it has none.
-func Condition(d *v1alpha1.Delegation, kind string) metav1.Condition {
-	if c := meta.FindStatusCondition(d.Status.Conditions, kind); c != nil {
-		return *c
-	}
-	return metav1.Condition{}
+// Journal is the JSON of the annotation a2a.delegation.dev/attempt, with the members that tests read or forge.
+type Journal struct {
+	Number     int32     `json:"number"`
+	Holder     string    `json:"holder"`
+	First      time.Time `json:"first"`
+	Started    time.Time `json:"started"`
+	Deadline   time.Time `json:"deadline"`
+	Endpoint   string    `json:"endpoint"`
+	Body       string    `json:"body"`
+	Task       string    `json:"task,omitempty"`
+	References []string  `json:"references,omitempty"`
 }
 
-// Describe says in one line how a Delegation is.
-func Describe(d *v1alpha1.Delegation) string {
-	ready := Ready(d)
-	return fmt.Sprintf("phase %q, reason %q, task %q, %d attempts, recovered by %q, "+
-		"next attempt %v, deleted %v, last error %q: %s",
-		d.Status.Phase, ready.Reason, d.Status.TaskID, d.Status.Attempts, d.Status.RecoveredBy, d.Status.NextAttemptTime,
-		d.DeletionTimestamp, d.Status.LastError, ready.Message)
+// ReadJournal reads the latest attempt of d. It is an error if there is none.
+func ReadJournal(d *v1alpha1.Delegation) (Journal, error) {
+	var j Journal
+	if err := json.Unmarshal([]byte(d.Annotations[v1alpha1.AttemptAnnotation]), &j); err != nil {
+		return Journal{}, fmt.Errorf("journal of %s: %w", d.Name, err)
+	}
+	return j, nil
+}
+
+// ForgeJournal gives d a journal that the operator did not write, of an attempt that ended an hour ago.
+func ForgeJournal(d *v1alpha1.Delegation, task string, references ...string) *v1alpha1.Delegation {
+	past := time.Now().Add(-time.Hour).UTC()
+	text, err := json.Marshal(Journal{
+		Number: 1, Holder: "somebody", First: past, Started: past, Deadline: past,
+		Endpoint: "endpoint", Body: "sha256:body", Task: task, References: references,
+	})
+	if err != nil {
+		panic(err) // strings and times always have a JSON form
+	}
+	d.Annotations = map[string]string{v1alpha1.AttemptAnnotation: string(text)}
+	return d
 }

@@ -4,30 +4,28 @@
 package harness
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"os/exec"
 	"path/filepath"
-	"sync"
+	"slices"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/delegation-dev/delegation-operator/internal/testenv/child"
 )
 
-// stopTimeout is how long a process may take to end after SIGTERM; the manager drains for up to 30 s.
-const stopTimeout = 45 * time.Second
-
-// Process is a program that runs for one test, in a process group of its own. Its output is shown when the test fails.
+// Process is a program that runs for one test, in its own process group. A failed test logs its output.
 type Process struct {
-	t      testing.TB
-	name   string
-	cmd    *exec.Cmd
-	output output
-	ended  chan struct{}
-	// err is how it ended; to be read once ended is closed.
-	err error
+	t       testing.TB
+	name    string
+	cmd     *exec.Cmd
+	logFile *os.File
+	ended   chan struct{}
 }
 
 // StartProcess runs a program until the test ends, or until it is stopped.
@@ -38,26 +36,50 @@ func StartProcess(t testing.TB, path string, args ...string) *Process {
 
 func startProcess(t testing.TB, env []string, path string, args []string) *Process {
 	t.Helper()
-	p := &Process{t: t, name: filepath.Base(path), ended: make(chan struct{})}
-	// The context of the test ends before its cleanup begins, which is too early: the process is still to be asked.
-	p.cmd = exec.Command(path, args...) //nolint:noctx // see above
-	p.cmd.Stdout, p.cmd.Stderr = &p.output, &p.output
-	p.cmd.Env = append(p.cmd.Environ(), env...)
-	p.cmd.SysProcAttr = ownGroup()
-	if err := p.cmd.Start(); err != nil {
-		t.Fatalf("starting %s: %v", p.name, err)
-	}
+	logFile, err := os.Create(filepath.Join(t.TempDir(), "output"))
+	must(t, err)
+	cmd := exec.Command(path, args...) //nolint:noctx // t.Context ends before the cleanups, which may need the process
+	cmd.Stdout, cmd.Stderr = logFile, logFile
+	cmd.Env = append(os.Environ(), env...)
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	child.SignalWhenOrphaned(cmd.SysProcAttr, syscall.SIGKILL)
+	must(t, cmd.Start())
+	p := &Process{t: t, name: filepath.Base(path), cmd: cmd, logFile: logFile, ended: make(chan struct{})}
 	go func() {
-		p.err = p.cmd.Wait()
+		_ = cmd.Wait() // ExitCode has the result
 		close(p.ended)
 	}()
 	t.Cleanup(func() {
 		p.Kill()
 		if t.Failed() {
-			t.Logf("output of %s %q:\n%s", p.name, args, p.output.String())
+			t.Logf("output of %s %q:\n%s", p.name, args, p.Output())
 		}
+		must(t, logFile.Close())
 	})
 	return p
+}
+
+// startServer runs a program with --address-file, and waits until it has written its URL there.
+func startServer(t testing.TB, path string, args ...string) (p *Process, url string) {
+	t.Helper()
+	addressFile := filepath.Join(t.TempDir(), "address")
+	p = StartProcess(t, path, slices.Concat(args, []string{"--address-file", addressFile})...)
+	Eventually(t, Patience, p.name+" to listen", func(context.Context) (bool, string) {
+		if !p.Running() {
+			t.Fatalf("%s ended before it listened", p.name)
+		}
+		text, err := os.ReadFile(addressFile)
+		url = strings.TrimSpace(string(text))
+		return url != "", fmt.Sprint(err)
+	})
+	return p, url
+}
+
+// FreeAddress returns a loopback address for a server that starts later.
+func FreeAddress(t testing.TB) string {
+	address, err := child.FreeAddress(t.Context())
+	must(t, err)
+	return address
 }
 
 // Running reports whether the process has not ended.
@@ -70,31 +92,33 @@ func (p *Process) Running() bool {
 	}
 }
 
-// ExitCode is how the process ended; only once it has.
+// ExitCode returns the exit code of a process that has ended.
 func (p *Process) ExitCode() int { return p.cmd.ProcessState.ExitCode() }
 
-// Output is what the process has written so far.
-func (p *Process) Output() string { return p.output.String() }
-
-// Kill ends the process and all that it started with SIGKILL, as a crash does, and waits for the end.
-func (p *Process) Kill() {
-	p.t.Helper()
-	p.Signal(syscall.SIGKILL)
-	p.waitForEnd(10 * time.Second)
+// Output returns what the process has written so far.
+func (p *Process) Output() string {
+	output, err := os.ReadFile(p.logFile.Name())
+	must(p.t, err)
+	return string(output)
 }
 
-// Stop asks the process to end, waits until it has, and fails the test if it reports an error.
+// Kill sends SIGKILL and waits until the process has ended.
+func (p *Process) Kill() {
+	p.Signal(syscall.SIGKILL)
+	p.AwaitEnd(Patience)
+}
+
+// Stop sends SIGTERM, waits until the process has ended, and requires exit code 0.
 func (p *Process) Stop() {
 	p.t.Helper()
 	p.Signal(syscall.SIGTERM)
-	p.waitForEnd(stopTimeout)
-	if p.err != nil {
-		p.t.Errorf("%s after SIGTERM: %v", p.name, p.err)
+	p.AwaitEnd(45 * time.Second) // the manager may take 30 s
+	if !p.Running() && p.ExitCode() != 0 {
+		p.t.Errorf("%s after SIGTERM: %v", p.name, p.cmd.ProcessState)
 	}
 }
 
-// Signal sends a signal to the process and all that it started. One that has ended gets none: its group's number may be
-// another's by now.
+// Signal signals the process group, unless the process has ended: its id may have been reused.
 func (p *Process) Signal(s syscall.Signal) {
 	p.t.Helper()
 	if !p.Running() {
@@ -105,35 +129,8 @@ func (p *Process) Signal(s syscall.Signal) {
 	}
 }
 
-// PeakMemory returns the most memory that the process has had resident so far, in bytes. Systems other than Linux don't
-// tell.
-func (p *Process) PeakMemory() int64 {
-	p.t.Helper()
-	peak, err := peakMemory(p.cmd.Process.Pid)
-	if err != nil {
-		p.t.Fatal(err)
-	}
-	return peak
-}
-
-// Pause stops the process with SIGSTOP and returns once none of its threads runs any more: kill(2) returns before that,
-// and a thread that is on a processor meanwhile may do a lot.
-func (p *Process) Pause() {
-	p.t.Helper()
-	p.Signal(syscall.SIGSTOP)
-	Eventually(p.t, Patience, p.name+" to stop", func(context.Context) (bool, string) {
-		running, err := runningThreads(p.cmd.Process.Pid)
-		return err == nil && running == 0, fmt.Sprintf("%d threads run, %v", running, err)
-	})
-}
-
-// Resume lets a paused process go on.
-func (p *Process) Resume() { p.t.Helper(); p.Signal(syscall.SIGCONT) }
-
-// AwaitEnd waits until the process has ended by itself.
-func (p *Process) AwaitEnd(limit time.Duration) { p.t.Helper(); p.waitForEnd(limit) }
-
-func (p *Process) waitForEnd(limit time.Duration) {
+// AwaitEnd waits until the process has ended.
+func (p *Process) AwaitEnd(limit time.Duration) {
 	p.t.Helper()
 	select {
 	case <-p.ended:
@@ -142,21 +139,30 @@ func (p *Process) waitForEnd(limit time.Duration) {
 	}
 }
 
-// output collects what a process writes while others read it.
-type output struct {
-	mu   sync.Mutex
-	text bytes.Buffer
+// Pause sends SIGSTOP and waits until every thread has stopped; kill(2) returns earlier. It needs Linux.
+func (p *Process) Pause() {
+	p.Signal(syscall.SIGSTOP)
+	Eventually(p.t, Patience, p.name+" to stop", func(context.Context) (bool, string) {
+		threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/stat", p.cmd.Process.Pid))
+		for _, thread := range threads {
+			if stat, _ := os.ReadFile(thread); !strings.Contains(string(stat), ") T ") {
+				return false, string(stat)
+			}
+		}
+		return len(threads) > 0, "no threads in /proc"
+	})
 }
 
-// Write implements io.Writer.
-func (o *output) Write(p []byte) (int, error) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	return o.text.Write(p)
-}
+// Resume continues a paused process.
+func (p *Process) Resume() { p.Signal(syscall.SIGCONT) }
 
-func (o *output) String() string {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	return o.text.String()
+// PeakMemory returns the peak resident set size in bytes. It needs Linux.
+func (p *Process) PeakMemory() int64 {
+	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", p.cmd.Process.Pid))
+	must(p.t, err)
+	_, value, _ := strings.Cut(string(status), "VmHWM:")
+	var kib int64
+	_, err = fmt.Sscan(value, &kib)
+	must(p.t, err)
+	return kib << 10
 }

@@ -5,20 +5,30 @@ package harness
 
 import (
 	"context"
+	"fmt"
 	"testing"
 	"time"
 
+	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/wait"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 )
 
 const (
-	// Patience bounds every wait for something that is expected at once. It is long because machines are busy.
+	// Patience limits the wait for something that should happen immediately. It is long because machines are busy.
 	Patience = 90 * time.Second
+	// FiringPatience limits the wait for a run of a schedule from OnceSoon.
+	FiringPatience = 75*time.Second + Patience
 
 	pollInterval = 25 * time.Millisecond
 )
 
-// Check looks at something once. It says what it saw, for the message of a wait that fails.
+// Check tests a condition once. It also describes what it saw, for the failure message.
 type Check func(ctx context.Context) (ok bool, saw string)
 
 // Eventually waits until a check succeeds and fails the test if that takes longer than limit.
@@ -27,7 +37,7 @@ func Eventually(t testing.TB, limit time.Duration, what string, check Check) {
 	saw := "nothing"
 	err := wait.PollUntilContextTimeout(t.Context(), pollInterval, limit, true, func(ctx context.Context) (bool, error) {
 		ok, now := check(ctx)
-		// What is seen as the time runs out is only that it did.
+		// After the deadline a check sees only the timeout.
 		if ctx.Err() == nil {
 			saw = now
 		}
@@ -38,19 +48,192 @@ func Eventually(t testing.TB, limit time.Duration, what string, check Check) {
 	}
 }
 
-// Throughout requires a check to succeed all the time for a while.
-func Throughout(t testing.TB, while time.Duration, what string, check Check) {
+// Throughout requires a check to keep succeeding for a duration.
+func Throughout(t testing.TB, duration time.Duration, what string, check Check) {
 	t.Helper()
-	broken := ""
-	err := wait.PollUntilContextTimeout(t.Context(), pollInterval, while, true, func(ctx context.Context) (bool, error) {
-		ok, saw := check(ctx)
-		if !ok && ctx.Err() == nil {
-			broken = saw
-			return true, nil
+	for end := time.Now().Add(duration); time.Now().Before(end); time.Sleep(pollInterval) {
+		if ok, saw := check(t.Context()); !ok {
+			t.Fatalf("expected for %s: %s; seen: %s", duration, what, saw)
 		}
-		return false, nil
-	})
-	if err == nil {
-		t.Fatalf("not for %s: %s; seen: %s", while, what, broken)
 	}
+}
+
+// AwaitClosed waits until a channel closes.
+func AwaitClosed(t testing.TB, c <-chan struct{}, what string) {
+	t.Helper()
+	select {
+	case <-c:
+	case <-time.After(Patience):
+		t.Fatalf("waited %s for %s", Patience, what)
+	}
+}
+
+// Create creates objects. It waits until the API server serves a CRD that was just installed.
+func (s *Space) Create(objects ...client.Object) {
+	s.t.Helper()
+	for _, o := range objects {
+		var err error
+		Eventually(s.t, Patience, "the kind to be served", func(ctx context.Context) (bool, string) {
+			err = s.Client.Create(ctx, o)
+			return !meta.IsNoMatchError(err), fmt.Sprint(err)
+		})
+		if err != nil {
+			s.t.Fatalf("creating %T %s: %v", o, o.GetName(), err)
+		}
+	}
+}
+
+// Delete begins the deletion of an object.
+func (s *Space) Delete(o client.Object) {
+	s.t.Helper()
+	must(s.t, s.Client.Delete(s.t.Context(), o))
+}
+
+// Get returns a Delegation.
+func (s *Space) Get(name string) *v1alpha1.Delegation {
+	s.t.Helper()
+	d := &v1alpha1.Delegation{}
+	must(s.t, s.Client.Get(s.t.Context(), client.ObjectKey{Namespace: s.Namespace, Name: name}, d))
+	return d
+}
+
+// Runs returns the namespace's Delegations by the name of the DelegationSchedule that created them.
+func (s *Space) Runs() map[string][]v1alpha1.Delegation {
+	s.t.Helper()
+	list := &v1alpha1.DelegationList{}
+	isRun := client.HasLabels{v1alpha1.ScheduleLabel}
+	must(s.t, s.Client.List(s.t.Context(), list, client.InNamespace(s.Namespace), isRun))
+	runs := map[string][]v1alpha1.Delegation{}
+	for _, d := range list.Items {
+		of := d.Labels[v1alpha1.ScheduleLabel]
+		runs[of] = append(runs[of], d)
+	}
+	return runs
+}
+
+// awaitObject polls an object of the namespace until check accepts it, and returns it.
+func awaitObject[T any](s *Space, limit time.Duration, name, what string, check func(*T) (bool, string)) (object *T) {
+	s.t.Helper()
+	key := client.ObjectKey{Namespace: s.Namespace, Name: name}
+	Eventually(s.t, limit, fmt.Sprintf("%T %s %s", object, name, what), func(ctx context.Context) (bool, string) {
+		object = new(T)
+		if err := s.Client.Get(ctx, key, any(object).(client.Object)); err != nil {
+			return false, err.Error()
+		}
+		return check(object)
+	})
+	return object
+}
+
+// Await waits until a Delegation is as wanted, and returns it.
+func (s *Space) Await(name, what string, wanted func(*v1alpha1.Delegation) bool) *v1alpha1.Delegation {
+	s.t.Helper()
+	return s.AwaitWithin(Patience, name, what, wanted)
+}
+
+// AwaitWithin is Await with another time limit.
+func (s *Space) AwaitWithin(
+	limit time.Duration, name, what string, wanted func(*v1alpha1.Delegation) bool,
+) *v1alpha1.Delegation {
+	s.t.Helper()
+	return awaitObject(s, limit, name, what, func(d *v1alpha1.Delegation) (bool, string) { return wanted(d), Describe(d) })
+}
+
+// AwaitPhase waits until a Delegation is in a phase, and returns it. It fails early on another terminal phase.
+func (s *Space) AwaitPhase(name string, phase v1alpha1.Phase) *v1alpha1.Delegation {
+	s.t.Helper()
+	d := s.Await(name, "to be in phase "+string(phase), func(d *v1alpha1.Delegation) bool {
+		return d.Status.Phase == phase || d.Status.Phase.Finished()
+	})
+	if d.Status.Phase != phase {
+		s.t.Fatalf("Delegation %s finished: %s; want phase %s", name, Describe(d), phase)
+	}
+	return d
+}
+
+// AwaitReason waits until a Delegation's condition Ready has a reason, and returns it.
+func (s *Space) AwaitReason(name, reason string) *v1alpha1.Delegation {
+	s.t.Helper()
+	return s.Await(name, "to have reason "+reason, func(d *v1alpha1.Delegation) bool { return Ready(d).Reason == reason })
+}
+
+// AwaitJournal waits until a Delegation has a journal, and returns it.
+func (s *Space) AwaitJournal(name string) *v1alpha1.Delegation {
+	s.t.Helper()
+	return s.Await(name, "to have an attempt on record", func(d *v1alpha1.Delegation) bool {
+		return d.Annotations[v1alpha1.AttemptAnnotation] != ""
+	})
+}
+
+// AwaitGone waits until an object is gone.
+func (s *Space) AwaitGone(o client.Object) {
+	s.t.Helper()
+	s.AwaitGoneWithin(Patience, o)
+}
+
+// AwaitGoneWithin is AwaitGone with another time limit.
+func (s *Space) AwaitGoneWithin(patience time.Duration, o client.Object) {
+	s.t.Helper()
+	Eventually(s.t, patience, fmt.Sprintf("%s to be gone", o.GetName()), func(ctx context.Context) (bool, string) {
+		err := s.Client.Get(ctx, client.ObjectKeyFromObject(o), o)
+		seen := fmt.Sprintf("finalizers %q, deleted at %v, error %v", o.GetFinalizers(), o.GetDeletionTimestamp(), err)
+		if ns, ok := o.(*corev1.Namespace); ok {
+			seen += fmt.Sprintf(", conditions %+v", ns.Status.Conditions)
+		}
+		return apierrors.IsNotFound(err), seen
+	})
+}
+
+// AwaitAgentReady waits until a RemoteAgent is Ready.
+func (s *Space) AwaitAgentReady(name string) {
+	s.t.Helper()
+	s.AwaitAgentReason(name, v1alpha1.ConditionReady, "Ready")
+}
+
+// AwaitAgentReason waits until a RemoteAgent has a condition with a reason.
+func (s *Space) AwaitAgentReason(name, kind, reason string) {
+	s.t.Helper()
+	awaitObject(s, Patience, name, "to have "+kind+" with reason "+reason, func(ra *v1alpha1.RemoteAgent) (bool, string) {
+		condition := meta.FindStatusCondition(ra.Status.Conditions, kind)
+		return condition != nil && condition.Reason == reason, fmt.Sprintf("%+v", ra.Status.Conditions)
+	})
+}
+
+// AwaitSchedule waits until a DelegationSchedule is as wanted, and returns it.
+func (s *Space) AwaitSchedule(
+	name, what string, wanted func(*v1alpha1.DelegationSchedule) bool,
+) *v1alpha1.DelegationSchedule {
+	s.t.Helper()
+	return awaitObject(s, FiringPatience, name, what, func(schedule *v1alpha1.DelegationSchedule) (bool, string) {
+		return wanted(schedule), fmt.Sprintf("%+v", schedule.Status)
+	})
+}
+
+// Remains requires a Delegation to stay as wanted for a duration.
+func (s *Space) Remains(name string, duration time.Duration, what string, wanted func(*v1alpha1.Delegation) bool) {
+	s.t.Helper()
+	Throughout(s.t, duration, "Delegation "+name+" "+what, func(context.Context) (bool, string) {
+		d := s.Get(name)
+		return wanted(d), Describe(d)
+	})
+}
+
+// Ready returns a Delegation's Ready condition, or the zero value.
+func Ready(d *v1alpha1.Delegation) metav1.Condition { return Condition(d, v1alpha1.ConditionReady) }
+
+// Condition returns a condition of a Delegation, or the zero value.
+func Condition(d *v1alpha1.Delegation, kind string) metav1.Condition {
+	if c := meta.FindStatusCondition(d.Status.Conditions, kind); c != nil {
+		return *c
+	}
+	return metav1.Condition{}
+}
+
+// Describe summarizes a Delegation's status in one line.
+func Describe(d *v1alpha1.Delegation) string {
+	ready := Ready(d)
+	return fmt.Sprintf("phase %q, reason %q, task %q, %d attempts, recovered by %q, "+
+		"next attempt %v, deleted %v, last error %q: %s",
+		d.Status.Phase, ready.Reason, d.Status.TaskID, d.Status.Attempts, d.Status.RecoveredBy, d.Status.NextAttemptTime,
+		d.DeletionTimestamp, d.Status.LastError, ready.Message)
 }

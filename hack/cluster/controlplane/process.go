@@ -5,141 +5,107 @@ package controlplane
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"os/exec"
 	"syscall"
 	"time"
+
+	"k8s.io/apimachinery/pkg/util/wait"
+
+	"github.com/delegation-dev/delegation-operator/internal/testenv/child"
 )
 
-const (
-	stopTimeout = 20 * time.Second
-	killTimeout = 5 * time.Second
-)
+const pollInterval = 50 * time.Millisecond
 
-// process is a component that runs in the background.
-type process struct {
-	name     string
-	identity string
-	handle   *os.Process
-}
-
-// pidRecord is the content of a pid file. The identity is what makes it safe
-// to signal the pid later: a number alone may belong to someone else by then.
-type pidRecord struct {
-	PID      int    `json:"pid"`
-	Identity string `json:"identity"`
-}
-
-// start runs a component in the background.
-func (o Options) start(c component) (*process, error) {
-	logPath := o.logFile(c.name)
-	if err := os.Rename(logPath, logPath+".previous"); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, err
-	}
-	log, err := os.OpenFile(logPath, os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600)
+// Start runs a program in the background, with NAME.log and NAME.pid in the state directory. It must not be running.
+//
+// The program inherits a lock on its pid file, which the kernel releases when the program ends. So a stale pid file
+// is recognized, and a process that reuses the pid never gets a signal.
+func (o Options) Start(name, path string, args ...string) error {
+	pidFile, err := o.lockFile(name + ".pid")
 	if err != nil {
-		return nil, err
+		return err
 	}
-	defer func() { _ = log.Close() }()
+	defer func() { _ = pidFile.Close() }()
+	output, err := os.Create(o.path(name + ".log"))
+	if err != nil {
+		return err
+	}
+	defer func() { _ = output.Close() }()
 
-	cmd := exec.Command(c.path, c.args...) //nolint:noctx // the component outlives its starter
-	cmd.Dir = o.StateDir
-	cmd.Stdout, cmd.Stderr = log, log
-	cmd.SysProcAttr = attributes(o.ExitWithCaller)
+	cmd := exec.Command(path, args...) //nolint:noctx // the program outlives its caller
+	cmd.Stdin, cmd.Stdout, cmd.Stderr = pidFile, output, output
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true} // Ctrl-C in the terminal doesn't reach it
+	if o.ExitWithCaller {
+		child.SignalWhenOrphaned(cmd.SysProcAttr, syscall.SIGKILL)
+	}
 	if err := cmd.Start(); err != nil {
-		return nil, fmt.Errorf("starting %s: %w", c.name, err)
+		return err
 	}
-	p := &process{name: c.name, handle: cmd.Process}
-	identity, running := identify(cmd.Process.Pid)
-	// Reaping a child that dies while Up waits turns it from a zombie into nothing.
 	go func() { _ = cmd.Wait() }()
-	if !running {
-		return nil, o.explain(c.name, errors.New(c.name+" ended at once"))
-	}
-	p.identity = identity
-	return p, o.savePID(p)
+	return os.WriteFile(pidFile.Name(), fmt.Appendln(nil, cmd.Process.Pid), 0o600)
 }
 
-func (o Options) savePID(p *process) error {
-	data, err := json.Marshal(pidRecord{PID: p.handle.Pid, Identity: p.identity})
-	if err == nil {
-		err = writeFile(o.pidFile(p.name), data)
-	}
+// PID returns the process id of a program, or 0 if it isn't running.
+func (o Options) PID(name string) (pid int) {
+	pidFile, err := os.Open(o.path(name + ".pid"))
 	if err != nil {
-		// A process without a pid file could never be stopped.
-		return errors.Join(fmt.Errorf("recording %s: %w", p.name, err), p.handle.Kill())
+		return 0
+	}
+	defer func() { _ = pidFile.Close() }()
+	if errors.Is(syscall.Flock(int(pidFile.Fd()), syscall.LOCK_SH|syscall.LOCK_NB), syscall.EWOULDBLOCK) {
+		_, _ = fmt.Fscan(pidFile, &pid)
+	}
+	return pid
+}
+
+// Await waits up to two minutes until the first of the programs is ready. It fails early if any of them ends.
+func (o Options) Await(ctx context.Context, isReady func(context.Context) bool, names ...string) error {
+	failed := names[0]
+	err := wait.PollUntilContextTimeout(ctx, pollInterval, 2*time.Minute, true, func(ctx context.Context) (bool, error) {
+		for _, name := range names {
+			if o.PID(name) == 0 {
+				failed = name
+				return false, errors.New("it has ended")
+			}
+		}
+		return isReady(ctx), nil
+	})
+	if err != nil {
+		path := o.path(failed + ".log")
+		output, _ := os.ReadFile(path)
+		return fmt.Errorf("waiting for %s: %w\nend of %s:\n%s", failed, err, path, output[max(0, len(output)-4000):])
 	}
 	return nil
 }
 
-// find returns the component if the one on record still runs, else nil.
-func (o Options) find(name string) (*process, error) {
-	data, err := os.ReadFile(o.pidFile(name))
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, nil
+// Stop kills the programs that are running, and waits until they have ended. All of them tolerate a crash.
+func (o Options) Stop(ctx context.Context, names ...string) error {
+	for _, name := range names {
+		pid := o.PID(name)
+		if pid == 0 {
+			continue
+		}
+		o.printf("stopping %s", name)
+		killErr := syscall.Kill(pid, syscall.SIGKILL)
+		hasEnded := func(context.Context) (bool, error) { return o.PID(name) == 0, nil }
+		if err := wait.PollUntilContextTimeout(ctx, pollInterval, 30*time.Second, true, hasEnded); err != nil {
+			return fmt.Errorf("stopping %s (pid %d): %w", name, pid, errors.Join(killErr, err))
+		}
 	}
+	return nil
+}
+
+// lockFile opens a file in the state directory and waits for an exclusive lock, which lasts until the file is closed.
+func (o Options) lockFile(name string) (*os.File, error) {
+	if err := os.MkdirAll(o.StateDir, 0o700); err != nil {
+		return nil, err
+	}
+	file, err := os.OpenFile(o.path(name), os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {
 		return nil, err
 	}
-	record, ok := parsePIDRecord(data)
-	if !ok {
-		return nil, nil
-	}
-	// On Linux the handle is a pidfd: taken before the identity is checked, it
-	// can't come to mean a later process that is given the same pid.
-	handle, err := os.FindProcess(record.PID)
-	if err != nil {
-		return nil, err
-	}
-	p := &process{name: name, identity: record.Identity, handle: handle}
-	if !p.alive() {
-		return nil, nil
-	}
-	return p, nil
-}
-
-// parsePIDRecord returns false for a damaged file: files are replaced in one
-// step, so only a crash of the host damages one, and that ended the process too.
-func parsePIDRecord(data []byte) (record pidRecord, ok bool) {
-	err := json.Unmarshal(data, &record)
-	return record, err == nil && record.PID > 0
-}
-
-func (p *process) alive() bool {
-	identity, running := identify(p.handle.Pid)
-	return running && identity == p.identity
-}
-
-// stop asks the process to end, then makes it.
-func (p *process) stop() error {
-	for _, step := range []struct {
-		signal  os.Signal
-		timeout time.Duration
-	}{{syscall.SIGTERM, stopTimeout}, {syscall.SIGKILL, killTimeout}} {
-		if !p.alive() {
-			return nil
-		}
-		if err := p.handle.Signal(step.signal); err != nil && !errors.Is(err, os.ErrProcessDone) {
-			return fmt.Errorf("stopping %s (pid %d): %w", p.name, p.handle.Pid, err)
-		}
-		if p.gone(step.timeout) {
-			return nil
-		}
-	}
-	return fmt.Errorf("%s (pid %d) does not end", p.name, p.handle.Pid)
-}
-
-func (p *process) gone(timeout time.Duration) bool {
-	ctx, cancel := context.WithTimeout(context.Background(), timeout)
-	defer cancel()
-	for p.alive() {
-		if !sleep(ctx, 20*time.Millisecond) {
-			return false
-		}
-	}
-	return true
+	return file, syscall.Flock(int(file.Fd()), syscall.LOCK_EX)
 }

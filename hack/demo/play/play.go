@@ -1,166 +1,246 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
-// Package play is the demo: what make demo does, and what the tests do to see that it works.
+// Package play is the script of make demo. It checks what it tells the viewer.
 package play
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
+	"maps"
+	"net/http"
 	"os"
 	"path/filepath"
+	"strings"
 	"time"
 
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/hack/cluster/controlplane"
 )
 
-// timeout bounds the whole demo. It takes a quarter of that on a machine that has nothing else to do.
-const timeout = 3 * time.Minute
+// The programs of the demo.
+const (
+	manager = "manager"
+	agent   = "finance-agent"
+	page    = "ui"
+)
+
+// The Delegations in config/samples, and the label that groups the samples.
+const (
+	first        = "reconcile-2026-09"
+	approval     = "approve-2026-09"
+	lateQuestion = "late-question-2026-09"
+	revision     = "revise-2026-09"
+
+	selectExample = "--selector=a2a.delegation.dev/example"
+)
 
 // Options say where the demo plays.
 type Options struct {
-	// Root of the repository.
+	// Root is the root of the repository.
 	Root string
 	// StateDir holds logs, pid files and the patched samples.
 	StateDir string
-	// Cluster is the control plane to use; it is started where it does not run.
+	// Cluster is the control plane. The demo starts it if necessary.
 	Cluster controlplane.Options
-	// Out receives what a person sees.
+	// Out receives what the viewer sees.
 	Out io.Writer
 }
 
-// demo is one run.
-type demo struct {
-	Options
-	kubectl string
-	// agent is the base URL of the agent.
-	agent string
-}
-
-// Up plays the demo and leaves everything running. What is left of an earlier one is replaced.
+// Up plays the demo and leaves everything running. It replaces an earlier demo.
 func Up(ctx context.Context, o Options) error {
-	ctx, cancel := context.WithTimeoutCause(ctx, timeout, fmt.Errorf("the demo took longer than %s", timeout))
+	ctx, cancel := context.WithTimeoutCause(ctx, 5*time.Minute, errors.New("the demo took longer than 5 minutes"))
 	defer cancel()
-	d, err := prepare(o)
-	if err != nil {
-		return err
-	}
-	for _, scene := range []struct {
-		title string
-		play  func(context.Context) error
-	}{
-		{"A control plane on this machine", d.startCluster},
-		{"The three kinds", d.installCRDs},
-		{"The operator, and a finance agent that will lose its first answer", d.startPrograms},
-		{"One message to the agent: reconcile September 2026", d.delegate},
-		{"The first answer was lost: what the operator did about it", d.showRecovery},
-		{"The agent asks, and m-72 answers", d.answer},
-		{"The agent's report", d.showReport},
-		{"A message to a finished task, m-90, is never sent", d.askTooLate},
-		{"A revision is a new task that refers to the first; all samples again, which sends nothing twice", d.revise},
-		{"What the agent counted", d.showLedger},
-		{"One more reconciliation, for you to approve", d.leaveQuestion},
-	} {
-		d.printf("\n=== %s\n", scene.title)
-		if err := scene.play(ctx); err != nil {
-			if cause := context.Cause(ctx); cause != nil && !errors.Is(err, cause) {
-				err = fmt.Errorf("%w (%w)", err, cause)
-			}
-			return fmt.Errorf("%s: %w", scene.title, err)
-		}
-	}
-	d.showAround()
-	return d.startPage(ctx)
-}
+	d := newDemo(ctx, o)
 
-// Down stops what Up started and removes its files.
-func Down(ctx context.Context, o Options) error {
-	d, err := prepare(o)
-	if err != nil {
-		return err
-	}
-	if err := d.stopPrograms(); err != nil {
-		return err
-	}
-	if err := os.RemoveAll(d.StateDir); err != nil {
-		return err
-	}
-	return controlplane.Down(ctx, d.Cluster)
-}
+	d.printTitle("A control plane on this machine")
+	d.check(controlplane.Up(ctx, d.Cluster))
 
-// prepare makes the paths absolute: programs that outlive this one have a working directory of their own.
-func prepare(o Options) (*demo, error) {
-	d := &demo{Options: o}
-	d.Cluster.Out = d.Out
-	if d.Cluster.Kubeconfig == "" {
-		d.Cluster.Kubeconfig = filepath.Join(d.Cluster.StateDir, "kubeconfig")
-	}
-	for _, path := range []*string{&d.Root, &d.StateDir, &d.Cluster.Assets, &d.Cluster.Kubeconfig} {
-		abs, err := filepath.Abs(*path)
-		if err != nil {
-			return nil, err
-		}
-		*path = abs
-	}
-	d.kubectl = filepath.Join(d.Cluster.Assets, "kubectl")
-	return d, nil
-}
-
-func (d *demo) startCluster(ctx context.Context) error {
-	if _, err := os.Stat(d.kubectl); err != nil {
-		return fmt.Errorf("%w: run `make control-plane`", err)
-	}
-	return controlplane.Up(ctx, d.Cluster)
-}
-
-func (d *demo) installCRDs(ctx context.Context) error {
-	if err := d.run(ctx, "apply", "--server-side", "-k", d.short(filepath.Join(d.Root, "config", "crd"))); err != nil {
-		return err
-	}
-	return d.run(ctx, "wait", "crd", "--for=condition=Established", "--timeout=30s",
+	d.printTitle("The three kinds")
+	d.kubectl("apply", "--server-side", "-k", filepath.Join(d.Root, "config/crd"))
+	d.kubectl("wait", "crd", "--for=condition=Established", "--timeout=30s",
 		"delegations.a2a.delegation.dev", "remoteagents.a2a.delegation.dev", "delegationschedules.a2a.delegation.dev")
+
+	d.printTitle("The operator, and a finance agent that will lose its first response")
+	d.check(d.programs.Stop(ctx, page, manager, agent))
+	d.start(manager, "--kubeconfig="+d.Cluster.Kubeconfig, "--health-probe-bind-address=0", "--egress-allow=127.0.0.0/8")
+	d.deleteEarlierDemo()
+	agentURL := d.startAgent("--lose-responses=1", "--delay=3s")
+	samples := d.patchSamples(agentURL)
+
+	d.printTitle("One message to the agent: reconcile September 2026")
+	d.kubectl("apply", "-k", samples, selectExample+"=month-end")
+	d.watchUntil(v1alpha1.PhaseInputRequired, first)
+
+	d.printTitle("The first response was lost: what the operator did about it")
+	d.showFields(first, "recoveredBy: {.status.recoveredBy}, attempts: {.status.attempts}, task: {.status.taskId}")
+	d.conclude(d.get(first).Status.RecoveredBy == v1alpha1.RecoveredByReplay,
+		"The operator sent the identical message again, and the agent responded with the task that it already had.")
+
+	d.printTitle("The agent asks, and m-72 replies")
+	d.showFields(first, "{.status.question}")
+	d.kubectl("apply", "-k", samples, selectExample+"=approval")
+	d.watchUntil(v1alpha1.PhaseCompleted, approval, first)
+	d.conclude(d.get(first).Status.TaskID == d.get(approval).Status.TaskID, "Both Delegations are about one task.")
+
+	d.printTitle("The agent's report")
+	d.showReport()
+
+	d.printTitle("A message to a finished task, m-90, is never sent")
+	d.kubectl("apply", "-f", filepath.Join(d.Root, "config/samples/mistakes", lateQuestion+".yaml"))
+	d.watchUntil(v1alpha1.PhaseRejected, lateQuestion)
+	d.showFields(lateQuestion, `{.status.conditions[?(@.type=="Ready")].message}`)
+
+	d.printTitle("A revision is a new task that refers to the first; all samples again, which sends nothing twice")
+	d.kubectl("apply", "-k", samples)
+	d.watchUntil(v1alpha1.PhaseCompleted, revision)
+	d.kubectl("get", "delegations", "--output", "wide")
+
+	d.printTitle("What the agent counted")
+	d.showLedger(agentURL + "/admin/ledger")
+
+	d.printTitle("One more reconciliation, for you to approve")
+	d.kubectl("delegation", "create", "your-turn", "--agent", "finance", "--text", "Reconcile September 2026 again",
+		"--from-configmap", "september/ledger.csv", "--from-configmap", "september/bank.csv")
+
+	d.printTitle("Everything still runs. Look around:")
+	d.printf(lookAround, d.Cluster.Kubeconfig, d.Cluster.Assets, first, agentURL, d.StateDir)
+	d.startPage()
+	return d.err()
 }
 
-func (d *demo) showAround() {
-	d.printf(`
-=== Everything still runs. Look around:
-
-  export KUBECONFIG=%s PATH=%s:%s:$PATH
+const lookAround = `
+  export KUBECONFIG=$PWD/%s PATH=$PWD/bin:$PWD/%s:$PATH
   kubectl get delegations,remoteagents -o wide
   kubectl describe delegation %s
   kubectl explain delegation.spec.messageId
   curl %s/admin/ledger
 
-Logs: %s
+Logs: %s/*.log
 The end: make demo-down
-`,
-		d.fromAnywhere(d.Cluster.Kubeconfig), d.fromAnywhere(filepath.Join(d.Root, "bin")), d.fromAnywhere(d.Cluster.Assets),
-		firstDelegation, d.agent, d.short(filepath.Join(d.StateDir, "*.log")))
+`
+
+// RestartPage restarts the web page of a running demo and prints its new address.
+func RestartPage(ctx context.Context, o Options) error {
+	d := newDemo(ctx, o)
+	if d.programs.PID(manager) == 0 || d.programs.PID(agent) == 0 {
+		return errors.New("the demo isn't running; run make demo")
+	}
+	d.check(d.programs.Stop(ctx, page))
+	d.startPage()
+	return d.err()
 }
 
-// short is a path as a person would type it: relative to the working directory where it is below that.
-func (d *demo) short(path string) string {
-	here, err := os.Getwd()
+// Down stops what Up started and removes its files.
+func Down(ctx context.Context, o Options) error {
+	d := newDemo(ctx, o)
+	if err := d.programs.Stop(ctx, page, manager, agent); err != nil {
+		return err
+	}
+	return errors.Join(os.RemoveAll(d.StateDir), controlplane.Down(ctx, d.Cluster))
+}
+
+// startAgent starts the agent on a free port and returns its URL.
+func (d *demo) startAgent(flags ...string) string {
+	addressFile := filepath.Join(d.StateDir, agent+".url")
+	d.check(os.RemoveAll(addressFile))
+	d.start(agent, append(flags, "--address-file="+addressFile)...)
+	return d.awaitURL(agent, addressFile)
+}
+
+func (d *demo) startPage() {
+	if d.err() != nil {
+		return
+	}
+	plugin := filepath.Join(d.Root, "bin/kubectl-delegation")
+	d.check(d.programs.Start(page, plugin, "ui", "--kubeconfig", d.Cluster.Kubeconfig))
+	d.printf("\nReply to the agent in your browser. The address works once; make demo-ui prints a new one.\n\n  %s\n",
+		d.awaitURL(page, filepath.Join(d.StateDir, page+".log")))
+}
+
+// deleteEarlierDemo deletes what an earlier demo and its user delegated. The operator wants to cancel the tasks
+// first, but their agent has ended, so a temporary agent takes its place.
+func (d *demo) deleteEarlierDemo() {
+	if len(d.query("get", "delegations", selectExample, "--output=name")) == 0 {
+		return
+	}
+	d.printf("cleaning up after an earlier demo; if that fails, run make demo-down\n")
+	d.kubectl("patch", "remoteagent", "finance", "--type=merge", "--patch", `{"spec":{"cardURL":"`+d.startAgent()+`"}}`)
+	// In this order: a schedule would create more Delegations, and deleting a Delegation needs its RemoteAgent.
+	d.kubectl("delete", "delegationschedules", "--all", "--timeout=60s")
+	d.kubectl("delete", "delegations", "--all", "--timeout=60s")
+	d.kubectl("delete", "remoteagents", selectExample, "--timeout=60s")
+	d.check(d.programs.Stop(d.ctx, agent))
+}
+
+const kustomization = `# The samples, with the agent of this demo.
+resources: [samples.yaml]
+patches:
+- target: {kind: RemoteAgent, name: finance}
+  patch: |
+    - {op: replace, path: /spec/cardURL, value: "%s"}
+`
+
+// patchSamples writes a kustomization that points the samples at the agent, and returns its directory.
+func (d *demo) patchSamples(agentURL string) string {
+	dir := filepath.Join(d.StateDir, "samples")
+	samples := d.query("kustomize", filepath.Join(d.Root, "config/samples"))
+	d.check(os.MkdirAll(dir, 0o700))
+	d.check(os.WriteFile(filepath.Join(dir, "samples.yaml"), samples, 0o600))
+	d.check(os.WriteFile(filepath.Join(dir, "kustomization.yaml"), fmt.Appendf(nil, kustomization, agentURL), 0o600))
+	return dir
+}
+
+// showReport prints the report. The operator keeps a short one in the status, a long one in a ConfigMap.
+func (d *demo) showReport() {
+	for i, artifact := range d.get(first).Status.Artifacts {
+		if artifact.Name != "report.md" {
+			continue
+		}
+		if ref := artifact.ConfigMapRef; ref != nil {
+			d.kubectl("get", "configmap", ref.Name, "--output", fmt.Sprintf("go-template={{index .data %q}}", ref.Key))
+		} else {
+			d.showFields(first, fmt.Sprintf("{.status.artifacts[%d].text}", i))
+		}
+		return
+	}
+	d.check(errors.New("status.artifacts has no report.md"))
+}
+
+// showLedger prints how many tasks the agent created for each message, and compares them with the Delegations.
+func (d *demo) showLedger(url string) {
+	var records []struct {
+		MessageID string
+		Received  int
+		TaskIDs   []string
+	}
+	d.check(getJSON(d.ctx, url, &records))
+	d.printf("%s, as a table:\nMESSAGE   TIMES RECEIVED   TASKS\n", url)
+	tasks := map[string]string{}
+	for _, record := range records {
+		d.printf("%-9s %-16d %d\n", record.MessageID, record.Received, len(record.TaskIDs))
+		tasks[record.MessageID] += strings.Join(record.TaskIDs, " ")
+	}
+	want := map[string]string{d.get(approval).Spec.MessageID: ""}
+	for _, delegation := range []v1alpha1.Delegation{d.get(first), d.get(revision)} {
+		want[delegation.Spec.MessageID] = delegation.Status.TaskID
+	}
+	d.conclude(maps.Equal(tasks, want),
+		"One task for each message that asks for one, none for the reply, and m-90 never came.")
+}
+
+func getJSON(ctx context.Context, url string, into any) error {
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 	if err != nil {
-		return path
+		return err
 	}
-	if rel, err := filepath.Rel(here, path); err == nil && filepath.IsLocal(rel) {
-		return rel
+	response, err := http.DefaultClient.Do(request)
+	if err != nil {
+		return err
 	}
-	return path
-}
-
-// fromAnywhere is a path that stays right when the working directory changes.
-func (d *demo) fromAnywhere(path string) string {
-	if path = d.short(path); filepath.IsAbs(path) {
-		return path
-	}
-	return filepath.Join("$PWD", path)
-}
-
-func (d *demo) printf(format string, args ...any) {
-	// What a person sees; losing a line of it must not fail the work.
-	_, _ = fmt.Fprintf(d.Out, format, args...)
+	defer func() { _ = response.Body.Close() }()
+	return json.NewDecoder(response.Body).Decode(into)
 }

@@ -12,15 +12,16 @@ import (
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"encoding/pem"
-	"math/big"
 	"net"
 	"os"
 	"path/filepath"
 	"testing"
 	"time"
+
+	"k8s.io/client-go/util/keyutil"
 )
 
-// Pair is a certificate and its private key, which are good for an hour.
+// Pair is a certificate and its private key, which are valid for an hour.
 type Pair struct {
 	// TLS is the pair as servers and clients of this process use it, with its Leaf.
 	TLS tls.Certificate
@@ -31,7 +32,7 @@ type Pair struct {
 // Authority issues certificates.
 type Authority struct{ Pair }
 
-// New returns an authority that vouches for itself.
+// New returns a self-signed authority.
 func New(t testing.TB, name string) *Authority {
 	t.Helper()
 	template := &x509.Certificate{Subject: pkix.Name{CommonName: name}, IsCA: true, KeyUsage: x509.KeyUsageCertSign}
@@ -69,9 +70,6 @@ func sign(t testing.TB, by *Authority, c *x509.Certificate) Pair {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if c.SerialNumber == nil {
-		c.SerialNumber = big.NewInt(time.Now().UnixNano())
-	}
 	c.NotBefore, c.NotAfter, c.BasicConstraintsValid = time.Now().Add(-time.Hour), time.Now().Add(time.Hour), true
 	parent, signer := c, any(key)
 	if by != nil {
@@ -81,22 +79,21 @@ func sign(t testing.TB, by *Authority, c *x509.Certificate) Pair {
 	if err != nil {
 		t.Fatal(err)
 	}
-	plain, err := x509.MarshalPKCS8PrivateKey(key)
+	keyPEM, err := keyutil.MarshalPrivateKeyToPEM(key)
 	if err != nil {
 		t.Fatal(err)
 	}
 	p := Pair{
 		Certificate: string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})),
-		Key:         string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: plain})),
+		Key:         string(keyPEM),
 	}
-	// It sets the Leaf.
 	if p.TLS, err = tls.X509KeyPair([]byte(p.Certificate), []byte(p.Key)); err != nil {
 		t.Fatal(err)
 	}
 	return p
 }
 
-// Write keeps the pair as NAME.crt and NAME.key in a directory. Files that are there are replaced, each at once.
+// Write keeps the pair as NAME.crt and NAME.key in a directory. It replaces each file atomically.
 func (p Pair) Write(t testing.TB, dir, name string) {
 	t.Helper()
 	for end, text := range map[string]string{".key": p.Key, ".crt": p.Certificate} {

@@ -1,11 +1,8 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
-//go:build linux
-
-// Package postgres runs a private PostgreSQL cluster for tests, from the binaries that are installed. It
-// is reached by a socket in a folder of its own, so it needs no port. It ends with the test, and also
-// when the test's process is killed.
+// Package postgres runs a private PostgreSQL server for tests, from the installed binaries. The server listens on a
+// Unix socket only. On Linux it ends with the test's process, even if that is killed.
 package postgres
 
 import (
@@ -15,44 +12,43 @@ import (
 	"fmt"
 	"net/url"
 	"os"
+	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
+	"strings"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
-	_ "github.com/jackc/pgx/v5/stdlib" // the driver by the name pgx
+	_ "github.com/jackc/pgx/v5/stdlib" // registers the driver
+	"k8s.io/apimachinery/pkg/util/wait"
 
+	"github.com/delegation-dev/delegation-operator/internal/testenv/child"
 	"github.com/delegation-dev/delegation-operator/internal/testenv/need"
-)
-
-const (
-	// startTimeout bounds making a cluster and starting it.
-	startTimeout = time.Minute
-
-	superuser = "postgres"
 )
 
 // ErrMissing says that PostgreSQL is not installed.
 var ErrMissing = errors.New("PostgreSQL is not installed: apt-get install postgresql")
 
-// Server is one cluster.
+// Server is one PostgreSQL server with its data.
 type Server struct {
-	install   install
-	dir       string
+	bin, dir  string
 	fsync     bool
-	postgres  *process
+	user      *syscall.Credential // nil for the current user
+	process   *os.Process
+	ended     chan struct{}
 	databases atomic.Int64
 }
 
-// Option changes how a cluster works.
+// Option configures a Server.
 type Option func(*Server)
 
-// WithFsync makes commits reach the disk, for measurements. Without it they survive every crash but that
-// of the machine, which no test needs.
+// WithFsync makes commits reach the disk, for measurements.
 func WithFsync() Option { return func(s *Server) { s.fsync = true } }
 
-// Start returns a cluster that lives as long as the test. Without PostgreSQL the test is skipped.
+// Start runs a server until the test ends. It skips the test if PostgreSQL is not installed.
 func Start(t testing.TB, options ...Option) *Server {
 	t.Helper()
 	s, err := New(t.Context(), options...)
@@ -70,25 +66,32 @@ func Start(t testing.TB, options ...Option) *Server {
 	return s
 }
 
-// New is Start for a TestMain: the caller closes the cluster. It returns ErrMissing where PostgreSQL is
-// not installed.
+// New is Start for a TestMain: the caller closes the server. It returns ErrMissing if PostgreSQL is not installed.
 func New(ctx context.Context, options ...Option) (*Server, error) {
-	installed, err := findInstall()
-	if err != nil {
-		return nil, err
+	initdb, err := exec.LookPath("initdb")
+	if debian, _ := filepath.Glob("/usr/lib/postgresql/*/bin/initdb"); len(debian) > 0 {
+		initdb = slices.Max(debian)
+	} else if err != nil {
+		return nil, ErrMissing
 	}
-	removeLeftovers(os.TempDir())
-	s := &Server{install: installed}
+	s := &Server{bin: filepath.Dir(initdb)}
 	for _, option := range options {
 		option(s)
 	}
-	if s.dir, err = installed.makeDir(os.TempDir()); err != nil {
-		return nil, fmt.Errorf("PostgreSQL: %w", err)
+	// Not t.TempDir: the path of a socket must be shorter than 108 bytes.
+	if s.dir, err = os.MkdirTemp("", "delegation-postgres-"); err != nil {
+		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, startTimeout)
-	defer cancel()
-	if err := s.install.initdb(ctx, s.data()); err != nil {
-		return nil, errors.Join(fmt.Errorf("PostgreSQL: %w", err), os.RemoveAll(s.dir))
+	if os.Geteuid() == 0 { // PostgreSQL refuses to run as root
+		const unprivileged = 65534
+		s.user = &syscall.Credential{Uid: unprivileged, Gid: unprivileged}
+		if err := os.Chown(s.dir, unprivileged, unprivileged); err != nil {
+			return nil, err
+		}
+	}
+	cmd := s.newCommand(ctx, "initdb", "-U", "postgres", "-A", "trust", "-E", "UTF8", "--locale=C", "--no-sync")
+	if output, err := cmd.CombinedOutput(); err != nil {
+		return nil, errors.Join(fmt.Errorf("initdb: %w: %s", err, output), os.RemoveAll(s.dir))
 	}
 	if err := s.Run(ctx); err != nil {
 		return nil, errors.Join(err, os.RemoveAll(s.dir))
@@ -96,53 +99,40 @@ func New(ctx context.Context, options ...Option) (*Server, error) {
 	return s, nil
 }
 
-func (s *Server) data() string { return filepath.Join(s.dir, "data") }
-
-// Run starts the cluster again after Stop or Kill, with everything it held, and waits until it answers.
+// Run starts the server again after Kill, and waits until it accepts connections.
 func (s *Server) Run(ctx context.Context) error {
-	fsync := "fsync=off"
-	if s.fsync {
-		fsync = "fsync=on"
+	cmd := s.newCommand(context.Background(), "postgres", "-k", s.dir,
+		"--listen_addresses=", "--max_connections=200", "--log_min_messages=fatal", fmt.Sprint("--fsync=", s.fsync))
+	var output strings.Builder
+	cmd.Stderr = &output
+	if err := cmd.Start(); err != nil {
+		return err
 	}
-	p, err := s.install.start(s.dir, "postgres", "-D", s.data(), "-k", s.dir,
-		"-c", "listen_addresses=", "-c", fsync, "-c", "max_connections=200", "-c", "log_min_messages=fatal")
-	if err != nil {
-		return fmt.Errorf("PostgreSQL: %w", err)
-	}
-	s.postgres = p
-	if err := s.ready(ctx); err != nil {
-		return errors.Join(fmt.Errorf("PostgreSQL does not answer: %w: %s", err, p.log()), p.stop())
+	s.process, s.ended = cmd.Process, make(chan struct{})
+	go func() {
+		_ = cmd.Wait()
+		close(s.ended)
+	}()
+	isReady := func(ctx context.Context) (bool, error) { return s.exec(ctx, "SELECT") == nil, nil }
+	if err := wait.PollUntilContextTimeout(ctx, 20*time.Millisecond, time.Minute, true, isReady); err != nil {
+		return errors.Join(s.Kill(), fmt.Errorf("waiting for PostgreSQL: %w: %s", err, &output))
 	}
 	return nil
 }
 
-// Stop ends the cluster in order; connections break.
-func (s *Server) Stop() error { return s.postgres.stop() }
-
-// Kill ends the cluster as a crash does.
-func (s *Server) Kill() error { return s.postgres.kill() }
-
-// Close ends the cluster and removes it.
-func (s *Server) Close() error { return errors.Join(s.postgres.stop(), os.RemoveAll(s.dir)) }
-
-func (s *Server) ready(ctx context.Context) error {
-	for {
-		err := s.exec(ctx, "SELECT")
-		if err == nil {
-			return nil
-		}
-		select {
-		case <-time.After(20 * time.Millisecond):
-		case <-s.postgres.ended:
-			return err
-		case <-ctx.Done():
-			return errors.Join(ctx.Err(), err)
-		}
+// Kill is PostgreSQL's immediate shutdown: nothing more is written, and the next start recovers as from a crash.
+func (s *Server) Kill() error {
+	if err := s.process.Signal(syscall.SIGQUIT); err != nil && !errors.Is(err, os.ErrProcessDone) {
+		return err
 	}
+	<-s.ended
+	return nil
 }
 
-// Database makes an empty database and returns its connection string, which the URL parsers of PostgreSQL's
-// clients take: postgres://postgres@/NAME?host=FOLDER.
+// Close ends the server and removes its data.
+func (s *Server) Close() error { return errors.Join(s.Kill(), os.RemoveAll(s.dir)) }
+
+// Database creates an empty database and returns its URL.
 func (s *Server) Database(t testing.TB) string {
 	t.Helper()
 	name := "test" + strconv.FormatInt(s.databases.Add(1), 10)
@@ -153,7 +143,7 @@ func (s *Server) Database(t testing.TB) string {
 }
 
 func (s *Server) url(database string) string {
-	return "postgres://" + superuser + "@/" + database + "?" + url.Values{"host": {s.dir}}.Encode()
+	return "postgres://postgres@/" + database + "?host=" + url.QueryEscape(s.dir)
 }
 
 func (s *Server) exec(ctx context.Context, statement string) (err error) {
@@ -164,4 +154,12 @@ func (s *Server) exec(ctx context.Context, statement string) (err error) {
 	defer func() { err = errors.Join(err, db.Close()) }()
 	_, err = db.ExecContext(ctx, statement)
 	return err
+}
+
+func (s *Server) newCommand(ctx context.Context, program string, args ...string) *exec.Cmd {
+	cmd := exec.CommandContext(ctx, filepath.Join(s.bin, program), append(args, "-D", "data")...)
+	cmd.Dir = s.dir
+	cmd.SysProcAttr = &syscall.SysProcAttr{Credential: s.user}
+	child.SignalWhenOrphaned(cmd.SysProcAttr, syscall.SIGQUIT)
+	return cmd
 }

@@ -1,10 +1,10 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
-// What the agents do, whatever the protocol's version: the first word of a message's text chooses. goagent/behaviour.go has
+// What the agents do, whatever the protocol's version: the first word of a message's text chooses. goagent/main.go has
 // the same list.
 //
-//   complete     an artifact at once, and the end
+//   complete     an artifact immediately, and the end
 //   work MS      the same after so many milliseconds of work, unless it is canceled
 //   wait         the same after POST /admin/release/TASK, unless it is canceled
 //   ask          a question; the message that answers it completes the task
