@@ -13,7 +13,6 @@ package testenv
 import (
 	"errors"
 	"fmt"
-	"net/url"
 	"os"
 	"path/filepath"
 	"strings"
@@ -26,96 +25,48 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/testenv/need"
 )
 
-const (
-	startTimeout  = time.Minute
-	startAttempts = 2
-)
-
-// Run starts an environment, hands its config to setup, runs the tests and
-// stops the environment. It returns the exit code.
-func Run(m *testing.M, setup func(*rest.Config)) int {
-	config, stop, err := Start()
+// Run starts etcd and kube-apiserver with the CRDs, passes an administrator's config to setup, and runs the tests.
+// It returns the exit code. No controllers run, so there is no garbage collection and no namespace deletion.
+// flags are the API server's, as name=value.
+func Run(m *testing.M, setup func(*rest.Config), flags ...string) int {
+	environment, err := start(flags)
+	if err != nil { // envtest waits only five seconds for the default namespace, which a busy machine can miss
+		environment, err = start(flags)
+	}
 	if err != nil {
 		fmt.Fprintf(os.Stderr, "starting the test control plane: %v\n", err)
 		return 1
 	}
-	setup(config)
+	setup(environment.Config)
 	code := m.Run()
-	if err := stop(); err != nil {
+	if err := environment.Stop(); err != nil {
 		fmt.Fprintf(os.Stderr, "stopping the test control plane: %v\n", err)
 		return max(code, 1)
 	}
 	return code
 }
 
-// Start starts etcd and kube-apiserver with the CRDs of config/crd/bases. The
-// config is that of an administrator. No controllers run: nothing is garbage
-// collected and no namespace ever goes away.
-func Start() (config *rest.Config, stop func() error, err error) {
-	environment, err := start(func(*envtest.Environment) {})
-	if err != nil {
-		return nil, nil, err
-	}
-	return environment.Config, environment.Stop, nil
-}
-
-// StartDurable is StartWithEtcd with an etcd that syncs each write to disk, as in a cluster. Flags are the API
-// server's, as name=value.
-func StartDurable(flags ...string) (config *rest.Config, etcd *url.URL, stop func() error, err error) {
-	return startWithEtcd(func(plane *envtest.ControlPlane) {
-		plane.Etcd.Configure().Disable("unsafe-no-fsync")
-		for _, flag := range flags {
-			name, value, _ := strings.Cut(flag, "=")
-			plane.GetAPIServer().Configure().Set(name, value)
-		}
-	})
-}
-
-// StartWithEtcd is Start; it also returns etcd's URL, for what fills it past the API server.
-func StartWithEtcd() (config *rest.Config, etcd *url.URL, stop func() error, err error) {
-	return startWithEtcd(func(*envtest.ControlPlane) {})
-}
-
-func startWithEtcd(
-	configure func(*envtest.ControlPlane),
-) (config *rest.Config, etcd *url.URL, stop func() error, err error) {
-	environment, err := start(func(e *envtest.Environment) {
-		e.ControlPlane.Etcd = &envtest.Etcd{}
-		configure(&e.ControlPlane)
-	})
-	if err != nil {
-		return nil, nil, nil, err
-	}
-	return environment.Config, environment.ControlPlane.Etcd.URL, environment.Stop, nil
-}
-
-func start(configure func(*envtest.Environment)) (*envtest.Environment, error) {
+func start(flags []string) (*envtest.Environment, error) {
 	assets, err := findAssets()
 	if err != nil {
 		return nil, err
 	}
-	root, err := Root()
-	if err != nil {
-		return nil, err
+	environment := &envtest.Environment{
+		BinaryAssetsDirectory:    assets,
+		CRDDirectoryPaths:        []string{filepath.Join(assets, "../../config/crd/bases")},
+		CRDInstallOptions:        envtest.CRDInstallOptions{MaxTime: time.Minute},
+		ErrorIfCRDPathMissing:    true,
+		ControlPlaneStartTimeout: time.Minute,
+		ControlPlaneStopTimeout:  time.Minute,
 	}
-	for range startAttempts {
-		environment := &envtest.Environment{
-			BinaryAssetsDirectory:    assets,
-			CRDDirectoryPaths:        []string{filepath.Join(root, "config", "crd", "bases")},
-			ErrorIfCRDPathMissing:    true,
-			ControlPlaneStartTimeout: startTimeout,
-			ControlPlaneStopTimeout:  startTimeout,
-		}
-		configure(environment)
-		// envtest allows five seconds for the default namespace, which a busy
-		// machine can miss once; a second try costs nothing when the first works.
-		var startErr error
-		if _, startErr = environment.Start(); startErr == nil {
-			return environment, nil
-		}
-		err = errors.Join(startErr, environment.Stop())
+	for _, flag := range flags {
+		name, value, _ := strings.Cut(flag, "=")
+		environment.ControlPlane.GetAPIServer().Configure().Set(name, value)
 	}
-	return nil, err
+	if _, err := environment.Start(); err != nil {
+		return nil, errors.Join(err, environment.Stop())
+	}
+	return environment, nil
 }
 
 // Assets returns the directory that holds etcd, kube-apiserver and kubectl.

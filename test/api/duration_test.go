@@ -10,7 +10,7 @@ import (
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 )
 
-// What people write who don't know Go's durations is refused with the units that there are.
+// An invalid duration is refused with an example of a valid one.
 func TestDurationRemedy(t *testing.T) {
 	agent := func(value any, path ...string) *unstructured.Unstructured {
 		return remoteAgent(set(value, append([]string{"spec"}, path...)...))

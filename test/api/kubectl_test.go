@@ -88,7 +88,7 @@ func TestEveryFieldIsExplained(t *testing.T) {
 		if err := s.Client.Get(t.Context(), client.ObjectKey{Name: name + "." + v1alpha1.GroupVersion.Group}, u); err != nil {
 			t.Fatal(err)
 		}
-		// The fields next to these are the API server's own.
+		// The API server defines the other top-level fields.
 		for _, field := range []string{"spec", "status"} {
 			schema := u.Spec.Versions[0].Schema.OpenAPIV3Schema.Properties[field]
 			for _, path := range unexplained(name+"."+field, &schema) {
@@ -114,7 +114,7 @@ func unexplained(path string, schema *apiextensionsv1.JSONSchemaProps) []string 
 	return out
 }
 
-// The samples are applied as they are, by either way, and again.
+// The samples apply unchanged, client-side and server-side, also repeatedly.
 func TestSamplesApplyAsTheyAre(t *testing.T) {
 	s := cluster.Space(t)
 	samples := filepath.Join(harness.Root(t), "config", "samples")
@@ -133,7 +133,7 @@ func TestSamplesApplyAsTheyAre(t *testing.T) {
 	}
 }
 
-// So are those for several namespaces, which bring their own.
+// These samples create their own namespaces.
 func TestTenancySamplesApplyAsTheyAre(t *testing.T) {
 	s := cluster.Space(t)
 	for _, args := range [][]string{{"apply"}, {"apply", "--server-side", "--force-conflicts"}} {

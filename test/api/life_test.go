@@ -12,7 +12,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 )
 
-func TestDelegationLife(t *testing.T) {
+func TestDelegationLifecycleSchema(t *testing.T) {
 	spec := func(field string, value any) *unstructured.Unstructured { return delegation(set(value, "spec", field)) }
 	name := part("name", "reconcile-2026-09")
 	resolution := func(pairs ...any) *unstructured.Unstructured { return spec("resolution", part(pairs...)) }
@@ -22,32 +22,32 @@ func TestDelegationLife(t *testing.T) {
 		{name: "continues question 0", manifest: spec("continues", part("name", "a", "question", int64(0))), field: "spec.continues.question"},
 		{name: "continues with a short digest", manifest: spec("continues", part("name", "a", "digest", "sha256:abc")), field: "spec.continues.digest"},
 		{name: "empty author", manifest: spec("author", ""), field: "spec.author"},
-		{name: "continues nothing", manifest: spec("continues", part()), field: "spec.continues.name"},
+		{name: "continues without a name", manifest: spec("continues", part()), field: "spec.continues.name"},
 		{name: "continues an empty name", manifest: spec("continues", part("name", "")), field: "spec.continues.name"},
 		{name: "refines", manifest: spec("refines", []any{name})},
-		{name: "refines none", manifest: spec("refines", []any{}), field: "spec.refines"},
-		{name: "refines too many", manifest: spec("refines", references(17)), field: "spec.refines"},
-		{name: "refines most", manifest: spec("refines", references(16))},
-		{name: "refines one twice", manifest: spec("refines", []any{name, name}), field: "spec.refines"},
+		{name: "empty refines", manifest: spec("refines", []any{}), field: "spec.refines"},
+		{name: "17 refines", manifest: spec("refines", references(17)), field: "spec.refines"},
+		{name: "16 refines", manifest: spec("refines", references(16))},
+		{name: "duplicate refines", manifest: spec("refines", []any{name, name}), field: "spec.refines"},
 		{name: "refines itself", manifest: delegation(set([]any{part("name", "me")}, "spec", "refines"), named("me")), field: "spec.refines"},
 		{name: "continues itself", manifest: delegation(set(part("name", "me"), "spec", "continues"), named("me")), field: "spec.continues"},
-		{name: "continues what no name can be", manifest: spec("continues", part("name", "Not_A_Name")), field: "spec.continues.name"},
-		{name: "an agent that no name can be", manifest: delegation(set("Not_A_Name", "spec", "agentRef", "name")), field: "spec.agentRef.name"},
-		{name: "too long to be active", manifest: spec("activeDeadlineSeconds", int64(9999999999)), field: "spec.activeDeadlineSeconds"},
+		{name: "continues with an invalid name", manifest: spec("continues", part("name", "Not_A_Name")), field: "spec.continues.name"},
+		{name: "agentRef with an invalid name", manifest: delegation(set("Not_A_Name", "spec", "agentRef", "name")), field: "spec.agentRef.name"},
+		{name: "huge activeDeadlineSeconds", manifest: spec("activeDeadlineSeconds", int64(9999999999)), field: "spec.activeDeadlineSeconds"},
 		{name: "refines an empty name", manifest: spec("refines", []any{part("name", "")}), field: "spec.refines[0].name"},
 		{name: "continues and refines", manifest: delegation(set(name, "spec", "continues"), set([]any{name}, "spec", "refines")), field: "spec"},
 		{name: "suspend", manifest: spec("suspend", true)},
-		{name: "suspend in words", manifest: spec("suspend", "yes"), field: "spec.suspend"},
+		{name: "suspend as a string", manifest: spec("suspend", "yes"), field: "spec.suspend"},
 		{name: "cancel", manifest: spec("cancel", true)},
 		{name: "activeDeadlineSeconds", manifest: spec("activeDeadlineSeconds", int64(1))},
-		{name: "no time to be active", manifest: spec("activeDeadlineSeconds", int64(0)), field: "spec.activeDeadlineSeconds"},
+		{name: "activeDeadlineSeconds 0", manifest: spec("activeDeadlineSeconds", int64(0)), field: "spec.activeDeadlineSeconds"},
 		{name: "ttlSecondsAfterFinished", manifest: spec("ttlSecondsAfterFinished", int64(0))},
 		{name: "negative ttlSecondsAfterFinished", manifest: spec("ttlSecondsAfterFinished", int64(-1)), field: "spec.ttlSecondsAfterFinished"},
 		{name: "deliveryDeadline", manifest: spec("deliveryDeadline", "1s")},
 		{name: "deliveryDeadline too short", manifest: spec("deliveryDeadline", "999ms"), field: "spec.deliveryDeadline"},
-		{name: "deliveryDeadline that is no time", manifest: spec("deliveryDeadline", "three days"), field: "spec.deliveryDeadline"},
+		{name: "malformed deliveryDeadline", manifest: spec("deliveryDeadline", "three days"), field: "spec.deliveryDeadline"},
 		{name: "notAfter", manifest: spec("notAfter", "2026-10-01T00:00:00Z")},
-		{name: "notAfter that is no time", manifest: spec("notAfter", "tomorrow"), field: "spec.notAfter"},
+		{name: "malformed notAfter", manifest: spec("notAfter", "tomorrow"), field: "spec.notAfter"},
 		{name: "deletionPolicy", manifest: spec("deletionPolicy", "Orphan")},
 		{name: "unknown deletionPolicy", manifest: spec("deletionPolicy", "Delete"), field: "spec.deletionPolicy"},
 		{name: "onUnknown", manifest: spec("onUnknown", "Resend")},
@@ -92,21 +92,20 @@ func TestRemoteAgentContract(t *testing.T) {
 		{name: "contextId", manifest: contract("contextId", "Server")},
 		{name: "a URL without a host", manifest: remoteAgent(set("https://", "spec", "cardURL")), field: "spec.cardURL"},
 		{name: "a URL with credentials", manifest: remoteAgent(set("https://user:pw@a.example.com", "spec", "cardURL")), field: "spec.cardURL"},
-		{name: "a version that is not spoken", manifest: endpoint("protocolVersion", "0.2"), field: "spec.interfaces[0].protocolVersion"},
-		{name: "a version with more to it", manifest: endpoint("protocolVersion", "0.30"), field: "spec.interfaces[0].protocolVersion"},
+		{name: "version 0.2", manifest: endpoint("protocolVersion", "0.2"), field: "spec.interfaces[0].protocolVersion"},
+		{name: "version 0.30", manifest: endpoint("protocolVersion", "0.30"), field: "spec.interfaces[0].protocolVersion"},
 		{name: "0.3", manifest: endpoint("protocolVersion", "0.3")},
 		{name: "0.3.0 over JSON-RPC", manifest: endpoint("protocolVersion", "0.3.0", "protocolBinding", "JSONRPC", "tenant", "")},
 		{name: "0.3 over gRPC", manifest: endpoint("protocolVersion", "0.3", "protocolBinding", "GRPC"), field: "spec.interfaces[0]"},
 		{name: "0.3 with a tenant", manifest: endpoint("protocolVersion", "0.3", "tenant", "acme"), field: "spec.interfaces[0]"},
 		{name: "1.0 with a tenant", manifest: endpoint("protocolVersion", "1.0", "protocolBinding", "GRPC", "tenant", "acme")},
-		{name: "unknown contextId", manifest: contract("contextId", "Nobody"), field: "spec.contract.contextId"},
+		{name: "unknown contextId", manifest: contract("contextId", "Other"), field: "spec.contract.contextId"},
 		{name: "whileWorking", manifest: contract("whileWorking", "Send")},
 		{name: "unknown whileWorking", manifest: contract("whileWorking", "Maybe"), field: "spec.contract.whileWorking"},
 	})
 }
 
-// A decision about an Unknown message can be corrected until it was carried out, and taken anew where its resend
-// ended Unknown again. Otherwise it stays on record.
+// A resolution can change until the operator carries it out, and again after a resend that didn't deliver.
 func TestResolutionUpdates(t *testing.T) {
 	adopt := part("action", "Adopt", "taskId", "t-5a")
 	s := cluster.Space(t)
@@ -117,8 +116,8 @@ func TestResolutionUpdates(t *testing.T) {
 		update  change
 		field   string
 	}{
-		{name: "corrected in time", phase: v1alpha1.PhaseUnknown, update: set(part("action", "Abandon"), "spec", "resolution")},
-		{name: "taken back in time", phase: v1alpha1.PhaseUnknown, update: unset("spec", "resolution")},
+		{name: "changed before it is carried out", phase: v1alpha1.PhaseUnknown, update: set(part("action", "Abandon"), "spec", "resolution")},
+		{name: "removed before it is carried out", phase: v1alpha1.PhaseUnknown, update: unset("spec", "resolution")},
 		{name: "changed after Adopt", carried: v1alpha1.ResolutionAdopt, phase: v1alpha1.PhaseWorking,
 			update: set(part("action", "Resend"), "spec", "resolution"), field: "spec.resolution"},
 		{name: "removed after Adopt", carried: v1alpha1.ResolutionAdopt, phase: v1alpha1.PhaseWorking, update: unset("spec", "resolution"), field: "spec.resolution"},
@@ -126,13 +125,13 @@ func TestResolutionUpdates(t *testing.T) {
 			update: set(part("action", "Resend"), "spec", "resolution"), field: "spec.resolution"},
 		{name: "changed during the resend", carried: v1alpha1.ResolutionResend, phase: v1alpha1.PhaseSending,
 			update: set(part("action", "Abandon"), "spec", "resolution"), field: "spec.resolution"},
-		{name: "taken anew after a resend that ended Unknown", carried: v1alpha1.ResolutionResend, phase: v1alpha1.PhaseUnknown,
+		{name: "changed after a resend that ended Unknown", carried: v1alpha1.ResolutionResend, phase: v1alpha1.PhaseUnknown,
 			update: set(part("action", "Abandon"), "spec", "resolution")},
-		{name: "taken anew after a resend to a wrong endpoint", carried: v1alpha1.ResolutionResend, phase: v1alpha1.PhasePending,
+		{name: "changed after a resend to a wrong endpoint", carried: v1alpha1.ResolutionResend, phase: v1alpha1.PhasePending,
 			update: set(part("action", "Resend", "attempt", int64(2)), "spec", "resolution")},
-		{name: "something else after Adopt", carried: v1alpha1.ResolutionAdopt, phase: v1alpha1.PhaseWorking, update: set("b", "metadata", "labels", "a")},
+		{name: "label changed after Adopt", carried: v1alpha1.ResolutionAdopt, phase: v1alpha1.PhaseWorking, update: set("b", "metadata", "labels", "a")},
 	} {
-		t.Run(c.name, func(t *testing.T) {
+		t.Run(caseName(c.name, c.field), func(t *testing.T) {
 			d := delegation(set(adopt, "spec", "resolution"))
 			d.SetNamespace(s.Namespace)
 			if err := s.Client.Create(t.Context(), d); err != nil {

@@ -1,8 +1,7 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
-// Package api tests what the API server alone makes of the three kinds: what it accepts, refuses, fills in and shows. No
-// operator runs.
+// Package api tests what the API server accepts, refuses, defaults and shows for the three kinds. No operator runs.
 package api
 
 import (
@@ -28,7 +27,7 @@ func TestMain(m *testing.M) {
 	os.Exit(testenv.Run(m, func(config *rest.Config) { cluster = harness.NewCluster(config) }))
 }
 
-// change makes a valid manifest another one.
+// change edits a manifest.
 type change func(*unstructured.Unstructured)
 
 // set puts a value at a path of field names.
@@ -48,7 +47,7 @@ func unset(path ...string) change {
 // parts sets the message's parts.
 func parts(list ...any) change { return set(list, "spec", "message", "parts") }
 
-// part is one part, or another object in a manifest: names and values in turn.
+// part builds a JSON object from alternating names and values.
 func part(pairs ...any) map[string]any {
 	out := map[string]any{}
 	for i := 0; i < len(pairs); i += 2 {
@@ -97,7 +96,7 @@ func requireRefused(t *testing.T, err error, field string) metav1.StatusCause {
 	return metav1.StatusCause{}
 }
 
-// try creates an object without keeping it.
+// try creates an object in a dry run.
 func try(t *testing.T, s *harness.Space, u *unstructured.Unstructured) error {
 	t.Helper()
 	u.SetNamespace(s.Namespace)

@@ -31,41 +31,41 @@ func TestScheduleTimes(t *testing.T) {
 	const schedule, timeZone = "spec.schedule", "spec.timeZone"
 	run(t, []row{
 		{name: "five fields", manifest: scheduled()},
-		{name: "all that a field can have", manifest: cron("*/5,7 6-8 1,15 JAN-mar ?")},
+		{name: "steps, lists, ranges and names", manifest: cron("*/5,7 6-8 1,15 JAN-mar ?")},
 		{name: "@hourly", manifest: cron("@hourly")},
-		{name: "@every depends on when it began", manifest: cron("@every 5m"), field: schedule},
-		{name: "another word", manifest: cron("@fortnightly"), field: schedule},
+		{name: "@every", manifest: cron("@every 5m"), field: schedule},
+		{name: "an unknown descriptor", manifest: cron("@fortnightly"), field: schedule},
 		{name: "four fields", manifest: cron("6 1 * *"), field: schedule},
 		{name: "six fields", manifest: cron("0 30 6 1 * *"), field: schedule},
 		{name: "a zone in the schedule", manifest: cron("TZ=Europe/Berlin 30 6 1 * *"), field: schedule},
-		{name: "what the parser panics at", manifest: cron("CRON_TZ=0"), field: schedule},
+		{name: "CRON_TZ without fields", manifest: cron("CRON_TZ=0"), field: schedule},
 		{name: "a line break", manifest: cron("30 6 1 *\n*"), field: schedule},
-		{name: "empty", manifest: cron(""), field: schedule},
-		{name: "none", manifest: scheduled(unset("spec", "schedule")), field: schedule},
-		{name: "too long", manifest: cron(strings.Repeat("1,", 130) + "1 * * * *"), field: schedule},
+		{name: "an empty schedule", manifest: cron(""), field: schedule},
+		{name: "a missing schedule", manifest: scheduled(unset("spec", "schedule")), field: schedule},
+		{name: "an overlong schedule", manifest: cron(strings.Repeat("1,", 130) + "1 * * * *"), field: schedule},
 		{name: "a zone", manifest: zone("Europe/Berlin")},
 		{name: "a long zone", manifest: zone("America/Argentina/ComodRivadavia")},
-		{name: "UTC", manifest: zone("Etc/GMT+5")},
+		{name: "a zone with an offset", manifest: zone("Etc/GMT+5")},
 		{name: "the machine's zone", manifest: zone("Local"), field: timeZone},
-		{name: "a path", manifest: zone("../../etc/passwd"), field: timeZone},
-		{name: "an absolute path", manifest: zone("/etc/localtime"), field: timeZone},
+		{name: "a relative path as zone", manifest: zone("../../etc/passwd"), field: timeZone},
+		{name: "an absolute path as zone", manifest: zone("/etc/localtime"), field: timeZone},
 		{name: "an empty zone", manifest: zone(""), field: timeZone},
 	})
 }
 
-func TestScheduleNumbers(t *testing.T) {
+func TestScheduleLimitsSchema(t *testing.T) {
 	spec := func(v any, field string) *unstructured.Unstructured { return scheduled(set(v, "spec", field)) }
 	run(t, []row{
 		{name: "Replace", manifest: spec("Replace", "concurrencyPolicy")},
-		{name: "another policy", manifest: spec("Queue", "concurrencyPolicy"), field: "spec.concurrencyPolicy"},
-		{name: "no time to begin", manifest: spec(int64(0), "startingDeadlineSeconds"), field: "spec.startingDeadlineSeconds"},
-		{name: "a second", manifest: spec(int64(1), "startingDeadlineSeconds")},
-		{name: "no history", manifest: spec(int64(0), "successfulRunsHistoryLimit")},
-		{name: "less than no history", manifest: spec(int64(-1), "failedRunsHistoryLimit"), field: "spec.failedRunsHistoryLimit"},
+		{name: "unknown concurrencyPolicy", manifest: spec("Queue", "concurrencyPolicy"), field: "spec.concurrencyPolicy"},
+		{name: "startingDeadlineSeconds 0", manifest: spec(int64(0), "startingDeadlineSeconds"), field: "spec.startingDeadlineSeconds"},
+		{name: "startingDeadlineSeconds 1", manifest: spec(int64(1), "startingDeadlineSeconds")},
+		{name: "history limit 0", manifest: spec(int64(0), "successfulRunsHistoryLimit")},
+		{name: "negative history limit", manifest: spec(int64(-1), "failedRunsHistoryLimit"), field: "spec.failedRunsHistoryLimit"},
 		{name: "a qualifier", manifest: spec("east-1", "messageIdQualifier")},
 		{name: "a qualifier with a slash", manifest: spec("a/b", "messageIdQualifier"), field: "spec.messageIdQualifier"},
 		{name: "the longest name", manifest: scheduled(set(strings.Repeat("s", 52), "metadata", "name"))},
-		{name: "a name that leaves no place for the time", manifest: scheduled(set(strings.Repeat("s", 53), "metadata", "name")), field: "<nil>"},
+		{name: "a name of 53 characters", manifest: scheduled(set(strings.Repeat("s", 53), "metadata", "name")), field: "<nil>"},
 	})
 }
 
@@ -78,18 +78,18 @@ func TestScheduleTemplate(t *testing.T) {
 	}
 	const template = "spec.template.spec."
 	run(t, []row{
-		{name: "attempted is the operator's", manifest: spec(true, "attempted"), field: template + "attempted"},
-		{name: "messageId is derived", manifest: spec("m-1", "messageId"), field: template + "messageId"},
-		{name: "an answer can't be scheduled", manifest: spec(part("name", "d"), "continues"), field: template + "continues"},
-		{name: "canceled in advance", manifest: spec(true, "cancel"), field: template + "cancel"},
-		{name: "not canceled", manifest: spec(false, "cancel")},
+		{name: "attempted", manifest: spec(true, "attempted"), field: template + "attempted"},
+		{name: "messageId", manifest: spec("m-1", "messageId"), field: template + "messageId"},
+		{name: "continues", manifest: spec(part("name", "d"), "continues"), field: template + "continues"},
+		{name: "cancel true", manifest: spec(true, "cancel"), field: template + "cancel"},
+		{name: "cancel false", manifest: spec(false, "cancel")},
 		{name: "a resolution in advance", manifest: spec(part("action", "Abandon"), "resolution"), field: template + "resolution"},
-		{name: "a fixed end", manifest: spec("2026-10-01T00:00:00Z", "notAfter"), field: template + "notAfter"},
-		{name: "gone before it is noted", manifest: spec(int64(59), "ttlSecondsAfterFinished"), field: template + "ttlSecondsAfterFinished"},
-		{name: "gone after a minute", manifest: spec(int64(60), "ttlSecondsAfterFinished")},
-		{name: "a follow-up", manifest: spec([]any{part("name", "d")}, "refines")},
-		{name: "held back", manifest: spec(true, "suspend")},
-		{name: "the message's own rules", manifest: spec(part("parts", []any{}), "message"), field: template + "message.parts"},
+		{name: "notAfter", manifest: spec("2026-10-01T00:00:00Z", "notAfter"), field: template + "notAfter"},
+		{name: "a TTL of 59 seconds", manifest: spec(int64(59), "ttlSecondsAfterFinished"), field: template + "ttlSecondsAfterFinished"},
+		{name: "a TTL of 60 seconds", manifest: spec(int64(60), "ttlSecondsAfterFinished")},
+		{name: "refines", manifest: spec([]any{part("name", "d")}, "refines")},
+		{name: "suspend", manifest: spec(true, "suspend")},
+		{name: "a message without parts", manifest: spec(part("parts", []any{}), "message"), field: template + "message.parts"},
 		{name: "labels", manifest: metadata(part("team", "books"), "labels")},
 		{name: "the operator's label", manifest: metadata(part(v1alpha1.ScheduleLabel, "other"), "labels"), field: "spec.template.metadata.labels"},
 		{name: "annotations", manifest: metadata(part("why", "close"), "annotations")},
@@ -98,7 +98,7 @@ func TestScheduleTemplate(t *testing.T) {
 	})
 }
 
-// A schedule and its template may be edited, unlike a Delegation; what names its messages may not.
+// A schedule and its template are mutable, except for the field that goes into messageIds.
 func TestScheduleUpdates(t *testing.T) {
 	s := cluster.Space(t)
 	for _, c := range []struct {
@@ -106,13 +106,13 @@ func TestScheduleUpdates(t *testing.T) {
 		change change
 		field  string
 	}{
-		{name: "the times", change: set("0 7 * * *", "spec", "schedule")},
-		{name: "the message", change: text0("Reconcile it all")},
-		{name: "the agent", change: set("other", "spec", "template", "spec", "agentRef", "name")},
-		{name: "another qualifier", change: set("west", "spec", "messageIdQualifier"), field: "spec.messageIdQualifier"},
-		{name: "no qualifier", change: unset("spec", "messageIdQualifier"), field: "spec.messageIdQualifier"},
+		{name: "schedule changed", change: set("0 7 * * *", "spec", "schedule")},
+		{name: "message changed", change: templateText("Reconcile it all")},
+		{name: "agentRef changed", change: set("other", "spec", "template", "spec", "agentRef", "name")},
+		{name: "qualifier changed", change: set("west", "spec", "messageIdQualifier"), field: "spec.messageIdQualifier"},
+		{name: "qualifier removed", change: unset("spec", "messageIdQualifier"), field: "spec.messageIdQualifier"},
 	} {
-		t.Run(c.name, func(t *testing.T) {
+		t.Run(caseName(c.name, c.field), func(t *testing.T) {
 			u := scheduled(set("east", "spec", "messageIdQualifier"))
 			u.SetNamespace(s.Namespace)
 			if err := s.Client.Create(t.Context(), u); err != nil {
@@ -129,11 +129,10 @@ func TestScheduleUpdates(t *testing.T) {
 	}
 }
 
-func text0(text string) change {
+func templateText(text string) change {
 	return set([]any{part("text", text)}, "spec", "template", "spec", "message", "parts")
 }
 
-// What the API server fills in, and what kubectl shows.
 func TestScheduleDefaults(t *testing.T) {
 	s := cluster.Space(t)
 	o := s.Schedule("0 7 * * *", s.Delegation("morning").Build())

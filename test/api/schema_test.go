@@ -10,18 +10,26 @@ import (
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 )
 
-// row is a manifest and the field because of which it is refused, "" for one that is accepted.
+// row is a manifest and its invalid field. Without a field the manifest is valid.
 type row struct {
 	name     string
 	manifest *unstructured.Unstructured
 	field    string
 }
 
+// caseName prefixes a subtest's name with the expected verdict.
+func caseName(name, invalidField string) string {
+	if invalidField == "" {
+		return "accepts " + name
+	}
+	return "refuses " + name
+}
+
 func run(t *testing.T, rows []row) {
 	t.Helper()
 	s := cluster.Space(t)
 	for _, r := range rows {
-		t.Run(r.name, func(t *testing.T) {
+		t.Run(caseName(r.name, r.field), func(t *testing.T) {
 			err := try(t, s, r.manifest)
 			if r.field != "" {
 				requireRefused(t, err, r.field)
@@ -40,7 +48,7 @@ func TestDelegationIDs(t *testing.T) {
 		{name: "messageId", manifest: messageID("m-71")},
 		{name: "messageId of one character", manifest: messageID("m")},
 		{name: "messageId that is a URN", manifest: messageID("urn:uuid:01a22a8f-6c94-764a-8466-f4f6f8eeaf80")},
-		{name: "messageId with all that is allowed", manifest: messageID("a/b.c_d:e-1")},
+		{name: "messageId with punctuation", manifest: messageID("a/b.c_d:e-1")},
 		{name: "longest messageId", manifest: messageID(strings.Repeat("m", 200))},
 		{name: "messageId too long", manifest: messageID(strings.Repeat("m", 201)), field: "spec.messageId"},
 		{name: "empty messageId", manifest: messageID(""), field: "spec.messageId"},
@@ -84,10 +92,10 @@ func TestDelegationParts(t *testing.T) {
 		{name: "no parts", manifest: delegation(parts()), field: "spec.message.parts"},
 		{name: "parts missing", manifest: delegation(set(map[string]any{}, "spec", "message")), field: "spec.message.parts"},
 		{name: "too many parts", manifest: delegation(set(texts(65), "spec", "message", "parts")), field: "spec.message.parts"},
-		{name: "most parts", manifest: delegation(set(texts(64), "spec", "message", "parts"))},
+		{name: "64 parts", manifest: delegation(set(texts(64), "spec", "message", "parts"))},
 		{name: "a part without content", manifest: delegation(parts(part("mediaType", "text/csv"))), field: one},
 		{name: "a part with two contents", manifest: delegation(parts(part("text", "a", "url", "https://a.example.com"))), field: one},
-		{name: "the second part is wrong", manifest: delegation(parts(part("text", "a"), part())), field: "spec.message.parts[1]"},
+		{name: "an empty second part", manifest: delegation(parts(part("text", "a"), part())), field: "spec.message.parts[1]"},
 		{name: "empty text", manifest: delegation(parts(part("text", "")))},
 		{name: "longest text", manifest: delegation(parts(part("text", strings.Repeat("a", 262144))))},
 		{name: "text too long", manifest: delegation(parts(part("text", strings.Repeat("a", 262145)))), field: one + ".text"},
@@ -103,12 +111,12 @@ func TestDelegationParts(t *testing.T) {
 		{name: "empty filename", manifest: delegation(parts(part("text", "a", "filename", ""))), field: one + ".filename"},
 		{name: "mediaType too long", manifest: delegation(parts(part("text", "a", "mediaType", strings.Repeat("a", 129)))), field: one + ".mediaType"},
 		{name: "filename too long", manifest: delegation(parts(part("text", "a", "filename", strings.Repeat("a", 257)))), field: one + ".filename"},
-		{name: "from a ConfigMap", manifest: value(part("configMapKeyRef", key))},
-		{name: "from a Secret", manifest: value(part("secretKeyRef", key))},
-		{name: "from nothing", manifest: value(part()), field: from},
-		{name: "from both", manifest: value(part("configMapKeyRef", key, "secretKeyRef", key)), field: from},
-		{name: "from a key without a name", manifest: value(part("configMapKeyRef", part("key", "a"))), field: from + ".configMapKeyRef.name"},
-		{name: "from an empty key", manifest: value(part("secretKeyRef", part("name", "a", "key", ""))), field: from + ".secretKeyRef.key"},
+		{name: "valueFrom a ConfigMap", manifest: value(part("configMapKeyRef", key))},
+		{name: "valueFrom a Secret", manifest: value(part("secretKeyRef", key))},
+		{name: "empty valueFrom", manifest: value(part()), field: from},
+		{name: "valueFrom with two sources", manifest: value(part("configMapKeyRef", key, "secretKeyRef", key)), field: from},
+		{name: "valueFrom without a name", manifest: value(part("configMapKeyRef", part("key", "a"))), field: from + ".configMapKeyRef.name"},
+		{name: "valueFrom with an empty key", manifest: value(part("secretKeyRef", part("name", "a", "key", ""))), field: from + ".secretKeyRef.key"},
 		{name: "metadata", manifest: delegation(set(part("https://example.com/priority", int64(1)), "spec", "message", "metadata"))},
 		{name: "metadata that is a list", manifest: delegation(set([]any{"a"}, "spec", "message", "metadata")), field: "spec.message.metadata"},
 		{name: "extensions", manifest: delegation(set([]any{"https://example.com/ext"}, "spec", "message", "extensions"))},
@@ -140,15 +148,15 @@ func TestRemoteAgentSchema(t *testing.T) {
 		{name: "an endpoint", manifest: endpoint("url", "https://finance.example.com/a2a")},
 		{name: "an endpoint without a url", manifest: endpoint("protocolVersion", "1.0"), field: "spec.interfaces[0].url"},
 		{name: "an endpoint with a relative url", manifest: endpoint("url", "/a2a"), field: "spec.interfaces[0].url"},
-		{name: "an endpoint that is not spoken", manifest: endpoint("url", "https://a.example.com", "protocolBinding", "SOAP"), field: "spec.interfaces[0].protocolBinding"},
+		{name: "an unknown protocolBinding", manifest: endpoint("url", "https://a.example.com", "protocolBinding", "SOAP"), field: "spec.interfaces[0].protocolBinding"},
 		{name: "bearer", manifest: remoteAgent(set(part("secretRef", part("name", "a", "key", "token")), "spec", "authentication", "bearer"))},
-		{name: "authentication by nothing", manifest: remoteAgent(set(part(), "spec", "authentication")), field: "spec.authentication"},
+		{name: "empty authentication", manifest: remoteAgent(set(part(), "spec", "authentication")), field: "spec.authentication"},
 		{name: "bearer without a Secret", manifest: remoteAgent(set(part(), "spec", "authentication", "bearer")), field: "spec.authentication.bearer.secretRef"},
 		{name: "bearer without a key", manifest: remoteAgent(set(part("secretRef", part("name", "a")), "spec", "authentication", "bearer")), field: "spec.authentication.bearer.secretRef.key"},
 	})
 }
 
-func TestRemoteAgentNumbers(t *testing.T) {
+func TestRemoteAgentLimitsSchema(t *testing.T) {
 	value := func(v any, path ...string) *unstructured.Unstructured {
 		return remoteAgent(set(v, append([]string{"spec"}, path...)...))
 	}
@@ -159,8 +167,8 @@ func TestRemoteAgentNumbers(t *testing.T) {
 		{name: "deduplication", manifest: dedup("MessageID", "24h")},
 		{name: "unknown deduplication", manifest: dedup("Sometimes", "24h"), field: "spec.contract.deduplication.mode"},
 		{name: "deduplication without a mode", manifest: value(part(), "contract", "deduplication"), field: "spec.contract.deduplication.mode"},
-		{name: "no retention", manifest: dedup("MessageID", "0s"), field: "spec.contract.deduplication.retention"},
-		{name: "retention that is no time", manifest: dedup("MessageID", "long"), field: "spec.contract.deduplication.retention"},
+		{name: "retention 0", manifest: dedup("MessageID", "0s"), field: "spec.contract.deduplication.retention"},
+		{name: "malformed retention", manifest: dedup("MessageID", "long"), field: "spec.contract.deduplication.retention"},
 		{name: "lookup", manifest: value(part("mode", "Authoritative", "settle", "0s"), "contract", "taskLookup")},
 		{name: "unknown lookup", manifest: value("Perhaps", "contract", "taskLookup", "mode"), field: "spec.contract.taskLookup.mode"},
 		{name: "negative settle", manifest: value("-1s", "contract", "taskLookup", "settle"), field: "spec.contract.taskLookup.settle"},
@@ -168,10 +176,10 @@ func TestRemoteAgentNumbers(t *testing.T) {
 		{name: "attempt too short", manifest: value("99ms", "delivery", "attemptTimeout"), field: "spec.delivery.attemptTimeout"},
 		{name: "longest attempt", manifest: value("1h", "delivery", "attemptTimeout")},
 		{name: "attempt too long", manifest: value("61m", "delivery", "attemptTimeout"), field: "spec.delivery.attemptTimeout"},
-		{name: "nothing in flight", manifest: value(int64(0), "delivery", "maxInFlight"), field: "spec.delivery.maxInFlight"},
-		{name: "too much in flight", manifest: value(int64(1001), "delivery", "maxInFlight"), field: "spec.delivery.maxInFlight"},
-		{name: "no rate", manifest: value(int64(0), "delivery", "requestsPerSecond"), field: "spec.delivery.requestsPerSecond"},
-		{name: "poll too often", manifest: value("99ms", "updates", "pollInterval"), field: "spec.updates.pollInterval"},
-		{name: "poll at most too often", manifest: value("99ms", "updates", "maxPollInterval"), field: "spec.updates.maxPollInterval"},
+		{name: "maxInFlight 0", manifest: value(int64(0), "delivery", "maxInFlight"), field: "spec.delivery.maxInFlight"},
+		{name: "maxInFlight 1001", manifest: value(int64(1001), "delivery", "maxInFlight"), field: "spec.delivery.maxInFlight"},
+		{name: "requestsPerSecond 0", manifest: value(int64(0), "delivery", "requestsPerSecond"), field: "spec.delivery.requestsPerSecond"},
+		{name: "pollInterval 99ms", manifest: value("99ms", "updates", "pollInterval"), field: "spec.updates.pollInterval"},
+		{name: "maxPollInterval 99ms", manifest: value("99ms", "updates", "maxPollInterval"), field: "spec.updates.maxPollInterval"},
 	})
 }

@@ -25,15 +25,15 @@ func TestAgentNamespace(t *testing.T) {
 	}
 	run(t, []row{
 		{name: "another namespace", manifest: in("shared")},
-		{name: "longest", manifest: in(strings.Repeat("n", 63))},
-		{name: "too long", manifest: in(strings.Repeat("n", 64)), field: "spec.agentRef.namespace"},
-		{name: "empty", manifest: in(""), field: "spec.agentRef.namespace"},
-		{name: "no namespace's name", manifest: in("Shared"), field: "spec.agentRef.namespace"},
-		{name: "with a slash", manifest: in("shared/a"), field: "spec.agentRef.namespace"},
+		{name: "63 characters", manifest: in(strings.Repeat("n", 63))},
+		{name: "64 characters", manifest: in(strings.Repeat("n", 64)), field: "spec.agentRef.namespace"},
+		{name: "an empty name", manifest: in(""), field: "spec.agentRef.namespace"},
+		{name: "uppercase letters", manifest: in("Shared"), field: "spec.agentRef.namespace"},
+		{name: "a slash", manifest: in("shared/a"), field: "spec.agentRef.namespace"},
 	})
 }
 
-// The message may be with the agent: the reference to it never changes, wherever the RemoteAgent is.
+// The agent may already have the message, so the reference can't change.
 func TestAgentNamespaceIsImmutable(t *testing.T) {
 	elsewhere := set("shared", "spec", "agentRef", "namespace")
 	s := cluster.Space(t)
@@ -65,15 +65,15 @@ func TestAllowedNamespaces(t *testing.T) {
 	}
 	selector := part("matchLabels", part("team", "books"))
 	run(t, []row{
-		{name: "the same", manifest: allow(part("from", "Same"))},
-		{name: "all", manifest: allow(part("from", "All"))},
-		{name: "by labels", manifest: allow(part("from", "Selector", "selector", selector))},
-		{name: "by any labels", manifest: allow(part("from", "Selector", "selector", part()))},
-		{name: "nothing said", manifest: allow(part())},
-		{name: "some other way", manifest: allow(part("from", "Some")), field: field + ".from"},
-		{name: "by labels that are not given", manifest: allow(part("from", "Selector")), field: field},
-		{name: "labels that are not used", manifest: allow(part("from", "All", "selector", selector)), field: field},
-		{name: "labels alone", manifest: allow(part("selector", selector)), field: field},
+		{name: "from Same", manifest: allow(part("from", "Same"))},
+		{name: "from All", manifest: allow(part("from", "All"))},
+		{name: "from Selector", manifest: allow(part("from", "Selector", "selector", selector))},
+		{name: "an empty selector", manifest: allow(part("from", "Selector", "selector", part()))},
+		{name: "an empty object", manifest: allow(part())},
+		{name: "unknown from", manifest: allow(part("from", "Some")), field: field + ".from"},
+		{name: "from Selector without a selector", manifest: allow(part("from", "Selector")), field: field},
+		{name: "from All with a selector", manifest: allow(part("from", "All", "selector", selector)), field: field},
+		{name: "a selector without from", manifest: allow(part("selector", selector)), field: field},
 	})
 }
 
@@ -85,7 +85,7 @@ func TestQuota(t *testing.T) {
 	if err := s.Client.Create(t.Context(), quota); err != nil {
 		t.Fatal(err)
 	}
-	// Admission reads quotas from a cache. That it has this one is certain once it refused something for it.
+	// Admission reads quotas from a cache. A refusal proves that the cache has this quota.
 	for _, limit := range []string{"0", "2"} {
 		hard := corev1.ResourceList{counted: resource.MustParse(limit)}
 		quota.Spec.Hard = hard

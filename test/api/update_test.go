@@ -15,9 +15,9 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 )
 
-// What may be changed after the creation and what may not, whoever asks and whether or not it was sent.
+// Immutable fields can't change even before the message is sent. The refusal names the remedy.
 func TestDelegationUpdates(t *testing.T) {
-	whole := []change{
+	allFields := []change{
 		set("m-71", "spec", "messageId"), set("c-09", "spec", "contextId"), set([]any{"text/plain"}, "spec", "acceptedOutputModes"),
 		parts(part("text", "a"), part("data", part("period", "2026-09"))), set(part("priority", "high"), "spec", "message", "metadata"),
 	}
@@ -31,23 +31,23 @@ func TestDelegationUpdates(t *testing.T) {
 		update change
 		field  string
 	}{
-		{name: "labels", from: whole, update: set("b", "metadata", "labels", "a")},
+		{name: "labels", from: allFields, update: set("b", "metadata", "labels", "a")},
 		{name: "messageId set", update: set("m-71", "spec", "messageId")},
 		{name: "contextId set", update: set("c-09", "spec", "contextId")},
-		{name: "messageId changed", from: whole, update: set("m-72", "spec", "messageId"), field: "spec.messageId"},
-		{name: "messageId removed", from: whole, update: unset("spec", "messageId"), field: "spec.messageId"},
-		{name: "contextId changed", from: whole, update: set("c-10", "spec", "contextId"), field: "spec.contextId"},
-		{name: "contextId removed", from: whole, update: unset("spec", "contextId"), field: "spec.contextId"},
+		{name: "messageId changed", from: allFields, update: set("m-72", "spec", "messageId"), field: "spec.messageId"},
+		{name: "messageId removed", from: allFields, update: unset("spec", "messageId"), field: "spec.messageId"},
+		{name: "contextId changed", from: allFields, update: set("c-10", "spec", "contextId"), field: "spec.contextId"},
+		{name: "contextId removed", from: allFields, update: unset("spec", "contextId"), field: "spec.contextId"},
 		{name: "agentRef changed", update: set("other", "spec", "agentRef", "name"), field: "spec.agentRef"},
 		{name: "text changed", update: parts(part("text", "b")), field: message},
 		{name: "part added", update: parts(part("text", "Reconcile September 2026"), part("text", "b")), field: message},
 		{name: "part gets a name", update: parts(part("text", "Reconcile September 2026", "filename", "a")), field: message},
-		{name: "data changed", from: whole, update: parts(part("text", "a"), part("data", part("period", "2026-10"))), field: message},
-		{name: "data gets a member", from: whole, update: parts(part("text", "a"), part("data", part("period", "2026-09", "final", true))), field: message},
-		{name: "metadata changed", from: whole, update: set(part("priority", "low"), "spec", "message", "metadata"), field: message},
-		{name: "metadata removed", from: whole, update: unset("spec", "message", "metadata"), field: message},
+		{name: "data changed", from: allFields, update: parts(part("text", "a"), part("data", part("period", "2026-10"))), field: message},
+		{name: "data gets a member", from: allFields, update: parts(part("text", "a"), part("data", part("period", "2026-09", "final", true))), field: message},
+		{name: "metadata changed", from: allFields, update: set(part("priority", "low"), "spec", "message", "metadata"), field: message},
+		{name: "metadata removed", from: allFields, update: unset("spec", "message", "metadata"), field: message},
 		{name: "output modes set", update: set([]any{"text/plain"}, "spec", "acceptedOutputModes"), field: "spec.acceptedOutputModes"},
-		{name: "output modes changed", from: whole, update: set([]any{"text/csv"}, "spec", "acceptedOutputModes"), field: "spec.acceptedOutputModes"},
+		{name: "output modes changed", from: allFields, update: set([]any{"text/csv"}, "spec", "acceptedOutputModes"), field: "spec.acceptedOutputModes"},
 		{name: "continues set", update: set(part("name", "a"), "spec", "continues"), field: "spec.continues"},
 		{name: "continues changed", from: []change{set(part("name", "a"), "spec", "continues")}, update: set(part("name", "b"), "spec", "continues"), field: "spec.continues"},
 		{name: "continues removed", from: []change{set(part("name", "a"), "spec", "continues")}, update: unset("spec", "continues"), field: "spec.continues"},
@@ -60,7 +60,7 @@ func TestDelegationUpdates(t *testing.T) {
 		{name: "author changed", from: signed, update: set("ben", "spec", "author"), field: "spec.author"},
 		{name: "author removed", from: signed, update: unset("spec", "author"), field: "spec.author"},
 		{name: "refines set", update: set([]any{part("name", "a")}, "spec", "refines"), field: "spec.refines"},
-		{name: "refines one more", from: []change{set([]any{part("name", "a")}, "spec", "refines")},
+		{name: "refines extended", from: []change{set([]any{part("name", "a")}, "spec", "refines")},
 			update: set([]any{part("name", "a"), part("name", "b")}, "spec", "refines"), field: "spec.refines"},
 		{name: "refines removed", from: []change{set([]any{part("name", "a")}, "spec", "refines")}, update: unset("spec", "refines"), field: "spec.refines"},
 		{name: "suspend set", update: set(true, "spec", "suspend")},
@@ -71,12 +71,12 @@ func TestDelegationUpdates(t *testing.T) {
 		{name: "attempted set", update: set(true, "spec", "attempted")},
 		{name: "attempted taken back", from: []change{set(true, "spec", "attempted")}, update: set(false, "spec", "attempted"), field: "spec.attempted"},
 		{name: "attempted removed, as by kubectl replace", from: []change{set(true, "spec", "attempted")}, update: unset("spec", "attempted"), field: "spec.attempted"},
-		{name: "deadlines and policies changed", from: whole, update: both(
+		{name: "deadlines and policies changed", from: allFields, update: both(
 			both(set("1h", "spec", "deliveryDeadline"), set(int64(60), "spec", "activeDeadlineSeconds")),
 			both(set("Orphan", "spec", "deletionPolicy"), set("Resend", "spec", "onUnknown")))},
-		{name: "output modes removed", from: whole, update: unset("spec", "acceptedOutputModes"), field: "spec.acceptedOutputModes"},
+		{name: "output modes removed", from: allFields, update: unset("spec", "acceptedOutputModes"), field: "spec.acceptedOutputModes"},
 	} {
-		t.Run(c.name, func(t *testing.T) {
+		t.Run(caseName(c.name, c.field), func(t *testing.T) {
 			d := delegation(c.from...)
 			d.SetNamespace(s.Namespace)
 			if err := s.Client.Create(t.Context(), d); err != nil {
@@ -91,7 +91,11 @@ func TestDelegationUpdates(t *testing.T) {
 				return
 			}
 			cause := requireRefused(t, err, c.field)
-			if !strings.Contains(cause.Message, "create a new Delegation") {
+			remedy := "create a new Delegation"
+			if c.field == message {
+				remedy += ", with refines to follow up"
+			}
+			if !strings.Contains(cause.Message, remedy) {
 				t.Errorf("the refusal does not say what to do instead: %s", cause.Message)
 			}
 		})
@@ -102,7 +106,7 @@ func both(first, second change) change {
 	return func(u *unstructured.Unstructured) { first(u); second(u) }
 }
 
-// A field that the schema does not have is refused with a name, where the client asks for that as kubectl does.
+// With strict validation, as in kubectl, the API server names an unknown field.
 func TestUnknownFieldsAreNamed(t *testing.T) {
 	s := cluster.Space(t)
 	for _, u := range []*unstructured.Unstructured{
@@ -116,7 +120,7 @@ func TestUnknownFieldsAreNamed(t *testing.T) {
 	}
 }
 
-// What a manifest leaves out is filled in, also where it leaves out all that is around it.
+// Defaults also apply if the manifest omits the enclosing object.
 func TestRemoteAgentDefaults(t *testing.T) {
 	s := cluster.Space(t)
 	deduplicating := set(part("mode", "MessageID"), "spec", "contract", "deduplication")
@@ -127,14 +131,14 @@ func TestRemoteAgentDefaults(t *testing.T) {
 		path    []string
 	}{
 		{name: "lookup", want: "BestEffort", path: []string{"contract", "taskLookup", "mode"}},
-		{name: "lookup beside a promise", changes: []change{deduplicating}, want: "BestEffort", path: []string{"contract", "taskLookup", "mode"}},
+		{name: "lookup with deduplication set", changes: []change{deduplicating}, want: "BestEffort", path: []string{"contract", "taskLookup", "mode"}},
 		{name: "settle", want: "60s", path: []string{"contract", "taskLookup", "settle"}},
-		{name: "settle beside a mode", changes: []change{set("Authoritative", "spec", "contract", "taskLookup", "mode")}, want: "60s",
+		{name: "settle with mode set", changes: []change{set("Authoritative", "spec", "contract", "taskLookup", "mode")}, want: "60s",
 			path: []string{"contract", "taskLookup", "settle"}},
 		{name: "retention", changes: []change{deduplicating}, want: "72h", path: []string{"contract", "deduplication", "retention"}},
-		{name: "no promise", want: nil, path: []string{"contract", "deduplication"}},
+		{name: "deduplication stays unset", want: nil, path: []string{"contract", "deduplication"}},
 		{name: "attemptTimeout", want: "30s", path: []string{"delivery", "attemptTimeout"}},
-		{name: "attemptTimeout beside a limit", changes: []change{set(int64(3), "spec", "delivery", "maxInFlight")}, want: "30s",
+		{name: "attemptTimeout with maxInFlight set", changes: []change{set(int64(3), "spec", "delivery", "maxInFlight")}, want: "30s",
 			path: []string{"delivery", "attemptTimeout"}},
 		{name: "maxInFlight", want: int64(16), path: []string{"delivery", "maxInFlight"}},
 		{name: "requestsPerSecond", want: int64(50), path: []string{"delivery", "requestsPerSecond"}},

@@ -23,15 +23,15 @@ func TestVerificationSchema(t *testing.T) {
 		{name: "keys in a Secret", manifest: with("secretRef", ref)},
 		{name: "published keys", manifest: published("https://finance.example.com/.well-known/jwks.json")},
 		{name: "a card by http", manifest: remoteAgent(verification, set("http://finance.example.com", "spec", "cardURL"))},
-		{name: "empty", manifest: with(), field: of},
-		{name: "both", manifest: with("secretRef", ref, "jwksURL", "https://finance.example.com/jwks.json"), field: of},
+		{name: "no key source", manifest: with(), field: of},
+		{name: "two key sources", manifest: with("secretRef", ref, "jwksURL", "https://finance.example.com/jwks.json"), field: of},
 		{name: "no key of the Secret", manifest: with("secretRef", part("name", "finance-keys")), field: of + ".secretRef.key"},
 		{name: "keys by http", manifest: published("http://finance.example.com/jwks.json"), field: of + ".jwksURL"},
 		{name: "a relative jwksURL", manifest: published("/jwks.json"), field: of + ".jwksURL"},
 		{name: "a jwksURL with credentials", manifest: published("https://a:b@finance.example.com/jwks.json"), field: of + ".jwksURL"},
 		{name: "a jwksURL that is too long", manifest: published("https://finance.example.com/" + strings.Repeat("a", 2048)), field: of + ".jwksURL"},
-		{name: "interfaces by hand next to the card", manifest: remoteAgent(verification, interfaces), field: "spec"},
-		{name: "interfaces by hand", manifest: remoteAgent(verification, interfaces, unset("spec", "cardURL")), field: "spec"},
+		{name: "explicit interfaces with a card", manifest: remoteAgent(verification, interfaces), field: "spec"},
+		{name: "explicit interfaces without a card", manifest: remoteAgent(verification, interfaces, unset("spec", "cardURL")), field: "spec"},
 	})
 }
 

@@ -70,14 +70,11 @@ func run(m *testing.M) error {
 	if err := errors.Join(pem.Encode(ca, &pem.Block{Type: "CERTIFICATE", Bytes: issuer.Certificate().Raw}), ca.Close()); err != nil {
 		return err
 	}
-	var stop func() error
-	config, _, stop, err = testenv.StartDurable("oidc-issuer-url="+issuer.URL, "oidc-client-id=page", "oidc-username-prefix=-", "oidc-ca-file="+ca.Name())
-	if err != nil {
-		return err
+	setup := func(c *rest.Config) { config, cluster = c, harness.NewClusterWith(c, "test/browser/install") }
+	if testenv.Run(m, setup, "oidc-issuer-url="+issuer.URL, "oidc-client-id=page", "oidc-username-prefix=-", "oidc-ca-file="+ca.Name()) != 0 {
+		return errors.New("the tests failed")
 	}
-	cluster = harness.NewClusterWith(config, "test/browser/install")
-	m.Run()
-	return stop()
+	return nil
 }
 
 // scene is a namespace in which anna and ben may read and reply.

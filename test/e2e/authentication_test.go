@@ -13,8 +13,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/test/harness"
 )
 
-// A ServiceAccount that is missing is named, and a message waits for it. Then the operator's own rights are enough for its
-// token, and the message goes.
+// The conditions name the missing ServiceAccount. Once it exists, the operator gets a token and sends the message.
 func TestMissingServiceAccount(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)

@@ -12,7 +12,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/test/harness"
 )
 
-// A question is in the status; its answer goes to the same task, and both objects follow it to the end.
+// The status shows the question. The reply goes to the same task, and both Delegations follow it to the end.
 func TestAnswer(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
@@ -27,7 +27,7 @@ func TestAnswer(t *testing.T) {
 	for _, name := range []string{"a", "q"} {
 		d := s.AwaitPhase(name, v1alpha1.PhaseCompleted)
 		if d.Status.TaskID != q.Status.TaskID || d.Status.Question != "" {
-			t.Errorf("%s", harness.Describe(d))
+			t.Errorf("unexpected status: %s", harness.Describe(d))
 		}
 	}
 	if by := s.Get("q").Status.AnsweredBy; by == nil || by.Name != "a" || by.Interruption != 1 {
@@ -37,7 +37,7 @@ func TestAnswer(t *testing.T) {
 	agent.Require("m-72", 1, 0)
 }
 
-// Of two answers to one question exactly one is sent; the other is rejected.
+// Of two replies to one question, the operator sends one and rejects the other.
 func TestTwoAnswers(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
@@ -47,10 +47,10 @@ func TestTwoAnswers(t *testing.T) {
 	s.Create(s.RemoteAgent(agent.URL).Build(), s.Question("q").MessageID("m-71").Build())
 	s.Create(s.Answer("a1", "q", "approve").MessageID("m-a1").Build(), s.Answer("a2", "q", "reject").MessageID("m-a2").Build())
 	s.AwaitPhase("q", v1alpha1.PhaseCompleted)
-	// A copy of the one that was sent may be sent again by the other manager: the agent deduplicates.
+	// The other manager may send a copy of the winning reply, because the agent deduplicates.
 	first, second := agent.Record("m-a1"), agent.Record("m-a2")
 	if (first.Received > 0) == (second.Received > 0) {
-		t.Errorf("exactly one answer is to be sent: %s; %s", first, second)
+		t.Errorf("want exactly one reply sent: %s; %s", first, second)
 	}
 	won, lost := "a1", "a2"
 	if second.Received > 0 {
@@ -63,11 +63,11 @@ func TestTwoAnswers(t *testing.T) {
 func requireTaskTerminal(t *testing.T, d *v1alpha1.Delegation) {
 	t.Helper()
 	if ready := harness.Ready(d); ready.Reason != v1alpha1.ReasonTaskTerminal || !strings.Contains(ready.Message, "refines") {
-		t.Errorf("%s", harness.Describe(d))
+		t.Errorf("unexpected status: %s", harness.Describe(d))
 	}
 }
 
-// An unclear answer brings another question, and the next answer in line goes.
+// After an unclear reply the agent asks again, and the operator sends the next reply.
 func TestSecondQuestion(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
@@ -85,8 +85,8 @@ func TestSecondQuestion(t *testing.T) {
 	agent.Require("m-a2", 1, 0)
 }
 
-// An older answer that is let go while a younger one has the question, and was turned away once, waits for it.
-func TestOlderAnswerComesLate(t *testing.T) {
+// An older reply is resumed after a newer reply has claimed the question. The newer reply keeps it.
+func TestOlderReplyCannotTakeAClaimedQuestion(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
 	agent := harness.StartAgent(t, "--delay=0s")
@@ -96,14 +96,14 @@ func TestOlderAnswerComesLate(t *testing.T) {
 	s.Create(s.Answer("old", "q", "approve").MessageID("m-old").With(func(spec *v1alpha1.DelegationSpec) { spec.Suspend = true }).Build())
 	s.AwaitReason("old", "Suspended")
 	s.Create(s.Answer("young", "q", "approve").MessageID("m-young").Build())
-	s.Await("young", "to be turned away", func(d *v1alpha1.Delegation) bool { return d.Status.Attempts == 1 })
+	s.Await("young", "to have its first attempt", func(d *v1alpha1.Delegation) bool { return d.Status.Attempts == 1 })
 	s.RunRemedy("old")
 	s.AwaitPhase("young", v1alpha1.PhaseCompleted)
 	s.AwaitPhase("old", v1alpha1.PhaseRejected)
 	agent.Require("m-old", 0, 0)
 }
 
-// A target at another agent is refused before anything goes there.
+// The operator doesn't send a reply whose task is at another agent.
 func TestAnswerToAnotherAgentsTask(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
@@ -136,11 +136,11 @@ func TestAnswerToAFinishedTask(t *testing.T) {
 	agent.Require("m-90", 0, 0)
 }
 
-// When the task ends behind the operator's back the agent says so, and it reads the same.
+// The task ends before the operator notices. The agent's refusal also leads to TaskTerminal.
 func TestAnswerThatComesTooLate(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
-	// The first answer is lost, so that the second shows the task when it asks; after that nobody looks at it.
+	// The first response is lost, so the second already shows the question. No poll follows.
 	agent := harness.StartAgent(t, "--lose-responses=1")
 	s.StartManager()
 	s.Create(s.RemoteAgent(agent.URL).Poll(10*time.Minute, 10*time.Minute).Build(), s.Question("q").MessageID("m-71").Build())
@@ -150,7 +150,7 @@ func TestAnswerThatComesTooLate(t *testing.T) {
 	requireTaskTerminal(t, s.AwaitPhase("late", v1alpha1.PhaseRejected))
 }
 
-// The answer to a question gets lost on the way back: the task tells that it has it.
+// The response to a reply is lost. The contract decides how the operator recovers.
 func TestLostAnswer(t *testing.T) {
 	t.Parallel()
 	for _, c := range contracts {
@@ -189,20 +189,20 @@ func TestRefinement(t *testing.T) {
 	agent.Require("m-91", 1, 1)
 }
 
-// An agent may answer without a task.
+// An agent may respond with a message instead of a task.
 func TestDirectReply(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
 	agent := harness.StartAgent(t)
 	s.StartManager()
-	d := s.Answer("ping", "nobody", "ping").With(func(spec *v1alpha1.DelegationSpec) { spec.Continues = nil }).Build()
+	d := s.Answer("ping", "missing", "ping").With(func(spec *v1alpha1.DelegationSpec) { spec.Continues = nil }).Build()
 	s.Create(s.RemoteAgent(agent.URL).Build(), d)
 	if d := s.AwaitPhase("ping", v1alpha1.PhaseCompleted); d.Status.Reply == "" || d.Status.TaskID != "" {
-		t.Errorf("%s", harness.Describe(d))
+		t.Errorf("unexpected status: %s", harness.Describe(d))
 	}
 }
 
-// Two objects with one messageId: the older goes, the other is refused before anything is sent.
+// Of two Delegations with one messageId, the operator sends the older and rejects the newer.
 func TestMessageIDInUse(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
@@ -212,14 +212,13 @@ func TestMessageIDInUse(t *testing.T) {
 	s.AwaitPhase("first", v1alpha1.PhaseCompleted)
 	s.Create(s.Reconciliation("second").MessageID("m-71").Build())
 	if d := s.AwaitPhase("second", v1alpha1.PhaseRejected); harness.Ready(d).Reason != "MessageIdInUse" {
-		t.Errorf("%s", harness.Describe(d))
+		t.Errorf("unexpected status: %s", harness.Describe(d))
 	}
 	agent.Require("m-71", 1, 1)
 }
 
-// Deleted and applied again, as in a cluster that is rebuilt from Git, a message finds its task, with any agent that
-// keeps history.
-func TestAppliedAgain(t *testing.T) {
+// A Delegation that is deleted and applied again finds its task, if the agent keeps history.
+func TestRecreatedDelegationFindsItsTask(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
 	agent := harness.StartAgent(t, "--dedup=false")
@@ -234,7 +233,7 @@ func TestAppliedAgain(t *testing.T) {
 	s.Create(object.Build())
 	again := s.AwaitPhase("d", v1alpha1.PhaseCompleted)
 	if again.Status.TaskID != first.Status.TaskID || again.Status.RecoveredBy != v1alpha1.RecoveredByLookup {
-		t.Errorf("%s", harness.Describe(again))
+		t.Errorf("unexpected status: %s", harness.Describe(again))
 	}
 	agent.Require("m-71", 1, 1)
 }

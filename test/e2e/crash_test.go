@@ -11,29 +11,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/test/harness"
 )
 
-// The agent has the message and its answer is on the way when the manager dies.
-func TestCrashBetweenJournalAndAnswer(t *testing.T) {
-	t.Parallel()
-	for _, c := range contracts {
-		t.Run(c.name, func(t *testing.T) {
-			t.Parallel()
-			s := cluster.Space(t)
-			agent := harness.StartAgent(t, append([]string{"--delay-response=2s"}, c.flags...)...)
-			manager := s.StartManager()
-			s.Create(c.remoteAgent(s, agent.URL), s.Reconciliation("d").MessageID("m-1").Build())
-			agent.AwaitReceived("m-1", 1)
-			manager.Kill()
-			if d := s.Get("d"); d.Status.TaskID != "" {
-				t.Fatalf("the answer came before the crash: %s", harness.Describe(d))
-			}
-			s.StartManager()
-			c.requireRecovered(t, s, agent, "d", "m-1")
-		})
-	}
-}
-
-// The message is on the wire and not yet with the agent when the manager dies, and arrives after the next one has begun
-// to find out what became of it.
+// The manager dies while the message is in transit. The message arrives after the next manager has begun recovery.
 func TestCrashBeforeTheMessageArrives(t *testing.T) {
 	t.Parallel()
 	for _, c := range contracts {
@@ -49,39 +27,14 @@ func TestCrashBeforeTheMessageArrives(t *testing.T) {
 			manager.Kill()
 			agent.Require("m-1", 0, 0)
 			s.StartManager()
-			s.Await("d", "to be looked into by the next manager", func(d *v1alpha1.Delegation) bool { return d.Status.Phase != "" })
+			s.Await("d", "to get a status from the next manager", func(d *v1alpha1.Delegation) bool { return d.Status.Phase != "" })
 			held.Forward(t)
 			c.requireRecovered(t, s, agent, "d", "m-1")
 		})
 	}
 }
 
-// The same with nothing in between: the agent's kernel takes the message while the agent itself is stopped.
-func TestCrashWhileTheAgentIsStopped(t *testing.T) {
-	t.Parallel()
-	s := cluster.Space(t)
-	agent := harness.StartAgent(t)
-	manager := s.StartManager()
-	s.Create(s.RemoteAgent(agent.URL).Lookup(v1alpha1.LookupNone, shortSettle).Build())
-	s.AwaitAgentReady(harness.AgentName)
-	agent.Pause()
-	s.Create(s.Reconciliation("d").MessageID("m-1").Build())
-	s.AwaitJournal("d")
-	manager.Kill()
-	agent.Resume()
-	s.StartManager()
-	d := s.AwaitPhase("d", v1alpha1.PhaseCompleted)
-	// Whether the first copy left before the crash is a matter of microseconds; that there is one task is not.
-	if r := agent.Record("m-1"); r.Accepted != 1 || r.Bodies != 1 || r.TaskIDs[0] != d.Status.TaskID {
-		t.Errorf("%s; the Delegation has task %q", r, d.Status.TaskID)
-	}
-	if d.Status.RecoveredBy != v1alpha1.RecoveredByReplay {
-		t.Errorf("recoveredBy = %q", d.Status.RecoveredBy)
-	}
-}
-
-// The attempt is in the API server, the manager does not know and dies: nothing has been sent. What that looks like to the
-// next manager is the same as above, and so is what it may do.
+// The manager dies after the journal write and before the send. The next manager can't know that nothing was sent.
 func TestCrashBetweenJournalAndSend(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
@@ -94,9 +47,9 @@ func TestCrashBetweenJournalAndSend(t *testing.T) {
 	}{
 		{name: "deduplication: sent again", lookup: v1alpha1.LookupBestEffort,
 			phase: v1alpha1.PhaseCompleted, by: v1alpha1.RecoveredByReplay, sent: 1},
-		{name: "authoritative lookup: shown not to be there, and sent", flags: []string{"--dedup=false"}, lookup: v1alpha1.LookupAuthoritative,
+		{name: "authoritative lookup: not found, so sent", flags: []string{"--dedup=false"}, lookup: v1alpha1.LookupAuthoritative,
 			phase: v1alpha1.PhaseCompleted, sent: 1},
-		{name: "lookup that proves nothing: unknown", flags: []string{"--dedup=false"}, lookup: v1alpha1.LookupBestEffort,
+		{name: "best-effort lookup: unknown", flags: []string{"--dedup=false"}, lookup: v1alpha1.LookupBestEffort,
 			phase: v1alpha1.PhaseUnknown},
 		{name: "no lookup: unknown", flags: []string{"--dedup=false"}, lookup: v1alpha1.LookupNone,
 			phase: v1alpha1.PhaseUnknown},
@@ -126,7 +79,7 @@ func TestCrashBetweenJournalAndSend(t *testing.T) {
 	}
 }
 
-// A manager that is told to end while a message is out waits for the answer and records it.
+// After SIGTERM the manager waits for the response and records it.
 func TestShutdownWhileAMessageIsOut(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
@@ -135,7 +88,7 @@ func TestShutdownWhileAMessageIsOut(t *testing.T) {
 	s.Create(s.RemoteAgent(agent.URL).Build(), s.Reconciliation("d").MessageID("m-1").Build())
 	agent.AwaitReceived("m-1", 1)
 	if d := s.Get("d"); d.Status.TaskID != "" {
-		t.Fatalf("the answer came before the shutdown: %s", harness.Describe(d))
+		t.Fatalf("the response came before the shutdown: %s", harness.Describe(d))
 	}
 	manager.Stop()
 	d := s.Get("d")

@@ -13,8 +13,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/test/harness"
 )
 
-// behindProxy has the manager send to an agent that does not deduplicate, through a proxy that does, and that nobody can ask
-// for tasks.
+// behindProxy starts a manager that sends through a deduplicating proxy. Neither of them looks tasks up.
 func behindProxy(t *testing.T, agent *harness.Agent) *harness.Space {
 	t.Helper()
 	s := cluster.Space(t)
@@ -25,8 +24,8 @@ func behindProxy(t *testing.T, agent *harness.Agent) *harness.Space {
 	return s
 }
 
-// A proxy that knows the messageId with another body refuses it for good.
-func TestProxyKnowsAnotherBody(t *testing.T) {
+// The proxy refuses a known messageId with a different body.
+func TestProxyRejectsAReusedMessageID(t *testing.T) {
 	t.Parallel()
 	agent := harness.StartAgent(t, "--dedup=false")
 	s := behindProxy(t, agent)
@@ -38,13 +37,13 @@ func TestProxyKnowsAnotherBody(t *testing.T) {
 	other.Spec.Message.Parts = append(other.Spec.Message.Parts, v1alpha1.Part{Text: ptr.To("Leave out bank fees")})
 	s.Create(other)
 	if d := s.AwaitPhase("other", v1alpha1.PhaseRejected); harness.Ready(d).Reason != "DigestMismatch" {
-		t.Error(harness.Describe(d))
+		t.Errorf("unexpected status: %s", harness.Describe(d))
 	}
 	agent.Require("m-1", 1, 1)
 }
 
-// A proxy that lost track of a message, and can't ask the agent, is not sent it again.
-func TestProxyLostTrack(t *testing.T) {
+// The operator doesn't resend a message whose outcome the proxy reports as unknown.
+func TestUnknownOutcomeAtTheProxyIsNotResent(t *testing.T) {
 	t.Parallel()
 	agent := harness.StartAgent(t, "--dedup=false", "--lose-responses=1")
 	s := behindProxy(t, agent)

@@ -12,7 +12,6 @@ import (
 	"github.com/delegation-dev/delegation-operator/test/harness"
 )
 
-// Deleting a Delegation whose task is under way cancels the task, and then the object goes.
 func TestDeletionCancelsTheTask(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
@@ -41,7 +40,7 @@ func TestDeletionWithAnUnreadableJournal(t *testing.T) {
 	s.AwaitGone(d)
 }
 
-// A task that was found by its messageId is canceled like one that this object made. Its RemoteAgent waits for that.
+// Deletion also cancels a task that a lookup found. The RemoteAgent's deletion waits for that.
 func TestDeletionOfATaskThatWasFound(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
@@ -66,7 +65,7 @@ func TestDeletionOfATaskThatWasFound(t *testing.T) {
 	agent.Require("m-1", 1, 1)
 }
 
-// A RemoteAgent that is being deleted waits for the task that asks a question, so the answer goes out.
+// A RemoteAgent that is being deleted still takes replies to its open tasks, but no new work.
 func TestAnAnswerToAnAgentThatIsBeingDeleted(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
@@ -84,7 +83,7 @@ func TestAnAnswerToAnAgentThatIsBeingDeleted(t *testing.T) {
 	agent.Require("m-73", 0, 0)
 }
 
-// Whatever order a namespace's objects go in, the task is canceled: with the credentials that were read before.
+// The operator cancels the task with the credentials that it read earlier.
 func TestDeletionAfterTheSecretIsGone(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
@@ -105,7 +104,7 @@ func TestDeletionAfterTheSecretIsGone(t *testing.T) {
 	}
 }
 
-// Deleting a Delegation whose task has ended asks the agent for nothing.
+// Deleting a finished Delegation cancels nothing.
 func TestDeletionOfAFinishedDelegation(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
@@ -121,18 +120,18 @@ func TestDeletionOfAFinishedDelegation(t *testing.T) {
 	}
 }
 
-// What was never sent has nothing to be settled.
+// An unsent message doesn't delay the deletion.
 func TestDeletionBeforeSending(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
 	s.StartManager()
-	s.Create(s.Reconciliation("d").Agent("nobody").Build())
+	s.Create(s.Reconciliation("d").Agent("missing").Build())
 	d := s.AwaitReason("d", "AgentNotFound")
 	s.Delete(d)
 	s.AwaitGone(d)
 }
 
-// What certainly did not arrive has nothing to be settled either.
+// A message that certainly didn't arrive doesn't delay the deletion.
 func TestDeletionOfWhatDidNotArrive(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
@@ -143,7 +142,7 @@ func TestDeletionOfWhatDidNotArrive(t *testing.T) {
 	s.AwaitGone(d)
 }
 
-// Deleting a Delegation whose answer was lost first finds the task, and then cancels it.
+// The response was lost, so the operator has to find the task before it can cancel it.
 func TestDeletionFindsTheTaskFirst(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
@@ -166,8 +165,7 @@ func TestDeletionFindsTheTaskFirst(t *testing.T) {
 	agent.Require("m-1", 1, 1)
 }
 
-// While the agent is away the object stays, and says why and until when. The agent is asked from time to time, and the
-// object goes when it is back.
+// While the agent is down, the Delegation stays and says why and until when. It disappears when the agent is back.
 func TestDeletionWhileTheAgentIsAway(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
@@ -188,7 +186,7 @@ func TestDeletionWhileTheAgentIsAway(t *testing.T) {
 	if n := relay.Calls()["CancelTask"] - before; n > 1 {
 		t.Errorf("%d calls of CancelTask in 3 seconds to an agent that is away", n)
 	}
-	// It comes back without its memory, and denies the task.
+	// The restarted agent no longer knows the task.
 	harness.StartAgent(t, "--listen", address)
 	s.AwaitGone(d)
 }

@@ -23,11 +23,10 @@ import (
 	"github.com/delegation-dev/delegation-operator/test/harness"
 )
 
-// TestDemo plays the demo twice, as make demo does, on a control plane of its own, and takes it down. That all is as it
-// should be the demo checks itself.
+// TestDemo plays the demo twice on its own control plane, and stops it. The demo checks its own statements.
 func TestDemo(t *testing.T) {
 	t.Parallel()
-	// They are checked here, since the demo finds the programs by itself.
+	// Fail early if the programs aren't built.
 	testenv.Binary(t, "manager")
 	testenv.Binary(t, "finance-agent")
 	dir := t.TempDir()
@@ -39,16 +38,16 @@ func TestDemo(t *testing.T) {
 			Assets: testenv.Assets(t), ExitWithCaller: true, UnsafeNoFsync: true,
 		},
 	}
-	t.Cleanup(func() { _ = play.Down(context.WithoutCancel(t.Context()), o) }) // where the test fails in the middle
+	t.Cleanup(func() { _ = play.Down(context.WithoutCancel(t.Context()), o) }) // in case the test fails early
 	for _, which := range []string{"first", "second"} {
 		if err := play.Up(t.Context(), o); err != nil {
 			t.Fatalf("the %s demo: %v", which, err)
 		}
-		// One that a user made would begin runs while the next demo cleans up, and they would ask its agent.
+		// The next demo must delete a user's schedule, or its runs would reach the new agent.
 		sample := filepath.Join(o.Root, "config", "samples", "schedule.yaml")
 		out := inShell(t, o, t.TempDir(), "kubectl get delegationschedules -o name; kubectl apply -f "+sample)
 		if strings.Contains(out, "/reconcile-monthly\n") {
-			t.Errorf("after the %s demo one of before is there:\n%s", which, out)
+			t.Errorf("the %s demo kept an earlier schedule:\n%s", which, out)
 		}
 	}
 	for _, want := range []string{"recoveredBy: Replay", "# Reconciliation of 2026-09", "One task for each message that asks for one"} {
@@ -56,7 +55,7 @@ func TestDemo(t *testing.T) {
 			t.Errorf("two demos showed %q %d times", want, n)
 		}
 	}
-	asInTheReadme(t, o)
+	runReadmeCommands(t, o)
 	awaitApprovalForm(t, shown.String())
 	if err := play.RestartPage(t.Context(), o); err != nil {
 		t.Fatal(err)
@@ -95,8 +94,8 @@ func awaitApprovalForm(t *testing.T, output string) {
 	})
 }
 
-// asInTheReadme runs the commands that README.md has for after the demo.
-func asInTheReadme(t *testing.T, o play.Options) {
+// runReadmeCommands runs the commands that README.md has for after the demo.
+func runReadmeCommands(t *testing.T, o play.Options) {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join(o.Root, "README.md"))
 	if err != nil {
@@ -108,7 +107,7 @@ func asInTheReadme(t *testing.T, o play.Options) {
 	if !found || !ended {
 		t.Fatal("README.md has no commands for after the demo")
 	}
-	// It ends when the agent asks, which an exit code says.
+	// create --wait exits with code 3 when the agent asks.
 	dir := t.TempDir()
 	out := inShell(t, o, dir, strings.Replace(begins+commands, "--wait\n", "--wait || test $? = 3\n", 1))
 	if report, err := os.ReadFile(filepath.Join(dir, ".local", "results", "report.md")); err != nil || len(report) == 0 {
@@ -130,7 +129,7 @@ func inShell(t *testing.T, o play.Options, dir, commands string) string {
 	return string(out)
 }
 
-// pid reads a pid file of a program that runs.
+// pid returns the process id of a running program.
 func pid(t *testing.T, o play.Options, name string) int {
 	t.Helper()
 	programs := o.Cluster

@@ -10,13 +10,12 @@ import (
 	"github.com/delegation-dev/delegation-operator/test/harness"
 )
 
-// An agent where the manager must not connect to: nothing is sent, neither the message nor a reading of the card, both
-// objects say why, and the message goes out once the manager is allowed to.
+// The manager doesn't connect to a denied address, and both objects say why. It sends once the address is allowed.
 func TestEgressDenied(t *testing.T) {
 	t.Parallel()
 	for name, remoteAgent := range map[string]func(s *harness.Space, url string) *harness.RemoteAgentBuilder{
-		"by its card": func(s *harness.Space, url string) *harness.RemoteAgentBuilder { return s.RemoteAgent(url) },
-		"by an endpoint by hand": func(s *harness.Space, url string) *harness.RemoteAgentBuilder {
+		"cardURL": func(s *harness.Space, url string) *harness.RemoteAgentBuilder { return s.RemoteAgent(url) },
+		"explicit endpoint": func(s *harness.Space, url string) *harness.RemoteAgentBuilder {
 			return s.RemoteAgent("").Endpoint(url + "/a2a")
 		},
 	} {

@@ -16,7 +16,6 @@ import (
 	"github.com/delegation-dev/delegation-operator/test/harness"
 )
 
-// A task that is canceled on request ends as asked.
 func TestCancel(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
@@ -31,7 +30,7 @@ func TestCancel(t *testing.T) {
 	}
 }
 
-// An agent that does not answer requests to cancel is asked again, and its task is followed all the same.
+// The operator keeps polling a task although CancelTask fails.
 func TestCancelIsNotAnswered(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
@@ -45,7 +44,6 @@ func TestCancelIsNotAnswered(t *testing.T) {
 	s.AwaitPhase("d", v1alpha1.PhaseCompleted)
 }
 
-// What was canceled before it was sent never goes.
 func TestCancelBeforeSending(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
@@ -58,7 +56,7 @@ func TestCancelBeforeSending(t *testing.T) {
 	agent.Require("m-1", 0, 0)
 }
 
-// suspend holds a message back, and has no effect once it was sent.
+// spec.suspend holds a message back. The command in the condition releases it.
 func TestSuspend(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
@@ -82,12 +80,12 @@ func TestActiveDeadline(t *testing.T) {
 	}).Build())
 	d := s.AwaitPhase("d", v1alpha1.PhaseCanceled)
 	if harness.Ready(d).Reason != v1alpha1.ReasonDeadlineExceeded {
-		t.Errorf("%s", harness.Describe(d))
+		t.Errorf("unexpected status: %s", harness.Describe(d))
 	}
 	requireStatus(t, d, status.FailedStatus)
 }
 
-// A message that could not be delivered in its time is Undelivered, and never goes after that.
+// After its deadline a message is Undelivered, and the operator never sends it.
 func TestDeliveryDeadline(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
@@ -98,7 +96,7 @@ func TestDeliveryDeadline(t *testing.T) {
 	}).Build())
 	d := s.AwaitPhase("d", v1alpha1.PhaseUndelivered)
 	if harness.Condition(d, v1alpha1.ConditionDelivered).Status != metav1.ConditionFalse {
-		t.Errorf("%s", harness.Describe(d))
+		t.Errorf("unexpected status: %s", harness.Describe(d))
 	}
 	agent := harness.StartAgent(t, "--listen="+address)
 	s.Remains("d", 2*time.Second, "to stay Undelivered", func(d *v1alpha1.Delegation) bool { return d.Status.Phase == v1alpha1.PhaseUndelivered })
@@ -107,8 +105,8 @@ func TestDeliveryDeadline(t *testing.T) {
 	}
 }
 
-// A messageId of the manifest whose agent is down until the deadline may be there from before, as in a cluster that was
-// rebuilt. It is not called safe to create again, and a person can have it sent.
+// The agent may know a manifest's messageId from an earlier cluster. If it is down until the deadline, the outcome is
+// Unknown, and a person can request the send.
 func TestDeliveryDeadlineBeforeTheAgentCouldBeAsked(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
@@ -126,7 +124,7 @@ func TestDeliveryDeadlineBeforeTheAgentCouldBeAsked(t *testing.T) {
 	agent.Require("m-1", 1, 1)
 }
 
-// An old manifest stays old.
+// The operator doesn't send a message after spec.notAfter.
 func TestNotAfter(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
@@ -136,12 +134,12 @@ func TestNotAfter(t *testing.T) {
 		d.NotAfter = &metav1.Time{Time: time.Now().Add(-time.Hour)}
 	}).Build())
 	if d := s.AwaitPhase("d", v1alpha1.PhaseUndelivered); harness.Ready(d).Reason != "Expired" {
-		t.Errorf("%s", harness.Describe(d))
+		t.Errorf("unexpected status: %s", harness.Describe(d))
 	}
 	agent.Require("m-1", 0, 0)
 }
 
-// A finished Delegation is kept for its time and then goes.
+// The operator deletes a finished Delegation after its time to live.
 func TestTimeToLive(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
@@ -154,7 +152,7 @@ func TestTimeToLive(t *testing.T) {
 	agent.Require("m-1", 1, 1)
 }
 
-// An orphaned task goes on.
+// With deletionPolicy Orphan the task keeps running.
 func TestOrphan(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
@@ -171,7 +169,7 @@ func TestOrphan(t *testing.T) {
 	}
 }
 
-// Deleting an answer cancels nothing: the task belongs to the Delegation that made it.
+// Deleting a reply cancels nothing: the task belongs to the Delegation that created it.
 func TestDeletionOfAnAnswer(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)

@@ -17,7 +17,7 @@ import (
 
 var update = flag.Bool("update", false, "write the table of docs/guarantees.md from what the test sees")
 
-// promise is what an agent does and what its owner says of it.
+// promise is an agent's behavior and the contract in its RemoteAgent.
 type promise struct {
 	name  string
 	flags []string
@@ -51,8 +51,7 @@ var faults = []fault{
 	{name: "the operator is killed with the message on the wire", crash: true},
 }
 
-// TestGuarantees runs each contract against each fault, with the manager and the agent as processes, and holds what came
-// of it against the table of docs/guarantees.md.
+// TestGuarantees runs each contract against each fault, and compares the outcomes with docs/guarantees.md.
 func TestGuarantees(t *testing.T) {
 	t.Parallel()
 	cells := make([]string, len(promises)*len(faults))

@@ -15,13 +15,13 @@ import (
 	"github.com/delegation-dev/delegation-operator/test/harness"
 )
 
-// hanging keeps the writes of a kind to one Delegation from the API server until they are let go.
+// hanging blocks one kind of write to one Delegation until release is closed.
 type hanging struct {
 	write   harness.Write
 	name    string
 	reached chan struct{}
 	release chan struct{}
-	// givenUp says that the manager ended one itself.
+	// givenUp is set if the manager canceled a blocked write.
 	givenUp atomic.Bool
 }
 
@@ -57,10 +57,10 @@ func (h *hanging) await(t *testing.T) {
 	}
 }
 
-// A write of one Delegation that takes long holds up no other one.
+// A slow write to one Delegation doesn't delay other Delegations.
 func TestHangingWriteHoldsUpNoOther(t *testing.T) {
 	t.Parallel()
-	for name, write := range map[string]harness.Write{"journal": harness.AmendDelegation, "status": harness.UpdateStatus} {
+	for name, write := range map[string]harness.Write{"journal write": harness.AmendDelegation, "status write": harness.UpdateStatus} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			s, h := cluster.Space(t), hang(write, "held")
@@ -84,11 +84,10 @@ func TestHangingWriteHoldsUpNoOther(t *testing.T) {
 	}
 }
 
-// Who would send under an id waits for the write by which this process may just be using it, whichever of the two is older,
-// and whether the manifest has the id or it is minted.
-func TestOwnWriteUnderTheSameID(t *testing.T) {
+// While a journal write with a messageId is pending, no other Delegation may send that id, even if it is older.
+func TestPendingJournalWriteReservesItsMessageID(t *testing.T) {
 	t.Parallel()
-	for name, manifest := range map[string]bool{"manifest": true, "minted": false} {
+	for name, manifest := range map[string]bool{"messageId from the manifest": true, "generated messageId": false} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			s, h := cluster.Space(t), hang(harness.AmendDelegation, "younger")
@@ -112,7 +111,7 @@ func TestOwnWriteUnderTheSameID(t *testing.T) {
 			close(h.release)
 			s.AwaitPhase("younger", v1alpha1.PhaseCompleted)
 			if d := s.AwaitPhase("older", v1alpha1.PhaseRejected); harness.Ready(d).Reason != "MessageIdInUse" {
-				t.Error(harness.Describe(d))
+				t.Errorf("unexpected status: %s", harness.Describe(d))
 			}
 			if r := agent.Record(id); r.Received != 1 {
 				t.Errorf("%s; want it once", r)

@@ -15,13 +15,13 @@ import (
 	"github.com/delegation-dev/delegation-operator/test/harness"
 )
 
-// journal is what the API server holds of a message at a moment.
+// journal is what the API server has stored about a message.
 type journal struct {
 	messageID, contextID, finalizer string
 	attempt                         harness.Journal
 }
 
-// readJournal reads it as anybody else would: from the API server, not from a cache.
+// readJournal reads from the API server, without a cache.
 func readJournal(ctx context.Context, s *harness.Space, name string) (journal, error) {
 	d := &v1alpha1.Delegation{}
 	if err := s.Client.Get(ctx, client.ObjectKey{Namespace: s.Namespace, Name: name}, d); err != nil {
@@ -52,7 +52,7 @@ func TestTheIdsAreStoredBeforeTheFirstByte(t *testing.T) {
 		}
 	})
 	s.StartManager()
-	// With the endpoint given by hand no card is read, so that the first byte is that of the message.
+	// With an explicit endpoint the operator reads no card, so the first request is the message.
 	s.Create(s.RemoteAgent("").Endpoint(relay.URL+"/a2a").Deduplicates().Build(), s.Reconciliation("d").Build())
 	d := s.AwaitPhase("d", v1alpha1.PhaseCompleted)
 
@@ -71,7 +71,7 @@ func TestTheIdsAreStoredBeforeTheFirstByte(t *testing.T) {
 	}
 }
 
-// A messageId that was minted stays: whatever is lost, whoever restarts, and whoever tries to change it.
+// A generated messageId survives lost responses, a restart and an attempt to remove it.
 func TestAMintedMessageIDStays(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)

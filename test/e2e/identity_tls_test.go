@@ -41,8 +41,8 @@ func serveTLS(t *testing.T, by *pki.Authority, h http.Handler, change func(*tls.
 	return s
 }
 
-// inFront passes on to an agent.
-func inFront(t *testing.T, agent *harness.Agent) http.Handler {
+// proxyTo returns a reverse proxy for an agent.
+func proxyTo(t *testing.T, agent *harness.Agent) http.Handler {
 	t.Helper()
 	to, err := url.Parse(agent.URL)
 	if err != nil {
@@ -51,7 +51,7 @@ func inFront(t *testing.T, agent *harness.Agent) http.Handler {
 	return httputil.NewSingleHostReverseProxy(to)
 }
 
-// issuer is a token endpoint of RFC 6749, section 4.4, and knows which tokens are good.
+// issuer is a token endpoint (RFC 6749, section 4.4). Only its latest token is valid.
 type issuer struct {
 	mu     sync.Mutex
 	secret string
@@ -74,7 +74,7 @@ func (i *issuer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	_ = json.NewEncoder(w).Encode(map[string]any{"access_token": i.good, "token_type": "Bearer", "expires_in": 3600})
 }
 
-// guard lets in who shows the token that is good.
+// guard admits requests with the valid token.
 func (i *issuer) guard(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		i.mu.Lock()
@@ -88,7 +88,7 @@ func (i *issuer) guard(next http.Handler) http.Handler {
 	})
 }
 
-// replace takes another client secret from now on, and calls back what it issued.
+// replace changes the client secret and revokes the token.
 func (i *issuer) replace(secret string) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
@@ -103,14 +103,13 @@ func changeSecret(t *testing.T, s *harness.Space, secret *corev1.Secret, data ma
 	}
 }
 
-// An agent behind OAuth 2.0, of which both the token endpoint and the agent have certificates of an authority that only the
-// RemoteAgent names. A new client secret is used by the manager that runs.
+// The token endpoint and the agent have certificates of a private CA. A new client secret works without a restart.
 func TestOAuth2OverTLS(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
 	agent, authority, tokens := harness.StartAgent(t), pki.New(t, "agents"), &issuer{secret: "first"}
 	endpoint := serveTLS(t, authority, tokens, nil)
-	front := serveTLS(t, authority, tokens.guard(inFront(t, agent)), nil)
+	front := serveTLS(t, authority, tokens.guard(proxyTo(t, agent)), nil)
 	s.StartManager()
 	secret := s.Secret("client", map[string]string{"secret": "first"})
 	ra := s.RemoteAgent("").Endpoint(front.URL + server.JSONRPCPath).Build()
@@ -130,14 +129,14 @@ func TestOAuth2OverTLS(t *testing.T) {
 	agent.Require("m-2", 1, 1)
 }
 
-// An agent that wants a certificate from its callers. A new one is used by the manager that runs.
+// The agent requires a client certificate. A new certificate works without a restart.
 func TestMutualTLS(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
 	agent, authority, next := harness.StartAgent(t), pki.New(t, "agents"), pki.New(t, "next")
 	var mu sync.Mutex
 	callers := authority
-	front := serveTLS(t, authority, inFront(t, agent), func(c *tls.Config) {
+	front := serveTLS(t, authority, proxyTo(t, agent), func(c *tls.Config) {
 		c.GetConfigForClient = func(*tls.ClientHelloInfo) (*tls.Config, error) {
 			mu.Lock()
 			defer mu.Unlock()

@@ -15,7 +15,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/test/harness"
 )
 
-// startStage runs an agent whose result out.txt is what work makes of the last part of its nth message. An empty result fails the task.
+// startStage runs an agent whose artifact out.txt is work(n, last part of message n). An empty result fails the task.
 func startStage(t *testing.T, s *harness.Space, name string, work func(n int32, input string) string) {
 	t.Helper()
 	var messages atomic.Int32

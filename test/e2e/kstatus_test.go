@@ -16,7 +16,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/test/harness"
 )
 
-// requireStatus holds what Flux, Argo CD or kubectl would make of an object against what is true.
+// requireStatus checks the status that kstatus, and so Flux, computes for an object.
 func requireStatus(t *testing.T, o client.Object, want status.Status) {
 	t.Helper()
 	content, err := runtime.DefaultUnstructuredConverter.ToUnstructured(o)

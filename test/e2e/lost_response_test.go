@@ -13,16 +13,15 @@ import (
 	"github.com/delegation-dev/delegation-operator/test/harness"
 )
 
-// contract is what an agent does about messages that are sent twice and tasks that are looked up, and what has to come of
-// a message whose first answer is lost.
+// contract is an agent's behavior, and the expected outcome of a message whose first response is lost.
 type contract struct {
 	name  string
 	flags []string
 	phase v1alpha1.Phase
 	by    v1alpha1.Recovery
-	// received is how often the message may come to the agent: once, unless it deduplicates.
+	// received is how often the agent gets the message: once, unless it deduplicates.
 	received int
-	// settle is short where the end of it is what the test waits for.
+	// settle is short if the test waits for it to pass.
 	settle time.Duration
 }
 
@@ -36,16 +35,16 @@ var contracts = []contract{
 		phase: v1alpha1.PhaseCompleted, by: v1alpha1.RecoveredByReplay, received: 2},
 	{name: "history only", flags: []string{"--dedup=false"}, settle: time.Minute,
 		phase: v1alpha1.PhaseCompleted, by: v1alpha1.RecoveredByLookup, received: 1},
-	{name: "neither", flags: []string{"--dedup=false", "--history=false"}, settle: shortSettle,
+	{name: "neither deduplication nor history", flags: []string{"--dedup=false", "--history=false"}, settle: shortSettle,
 		phase: v1alpha1.PhaseUnknown, received: 1},
 }
 
-// remoteAgent describes the agent. What it says of deduplication is in its card.
+// remoteAgent builds the RemoteAgent. The card declares deduplication.
 func (c contract) remoteAgent(s *harness.Space, url string) *v1alpha1.RemoteAgent {
 	return s.RemoteAgent(url).AttemptTimeout(shortAttempt).Lookup(v1alpha1.LookupBestEffort, c.settle).Build()
 }
 
-// requireRecovered waits for what the contract allows to come of a message, and holds it against the agent's ledger.
+// requireRecovered waits for the expected outcome and compares it with the agent's ledger.
 func (c contract) requireRecovered(t *testing.T, s *harness.Space, agent *harness.Agent, name, messageID string) {
 	t.Helper()
 	d := s.AwaitPhase(name, c.phase)
@@ -77,7 +76,7 @@ func TestLostResponse(t *testing.T) {
 	}
 }
 
-// A RemoteAgent that says nothing but where the agent is has the defaults, and with them the lookup.
+// The defaults of a RemoteAgent include the lookup.
 func TestLostResponseWithDefaults(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)

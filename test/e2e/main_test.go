@@ -1,8 +1,8 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
-// Package e2e tests the operator as it runs in production: the manager and the agents are processes, the API server and
-// etcd are real ones, and what is claimed is held against what the agent counted.
+// Package e2e runs the manager and the agents as processes against a real API server. It compares what the operator
+// reports with what the agents counted.
 package e2e
 
 import (
@@ -20,12 +20,12 @@ var cluster *harness.Cluster
 
 func TestMain(m *testing.M) {
 	flag.Parse()
-	waitTogether()
+	raiseParallelism()
 	os.Exit(testenv.Run(m, func(config *rest.Config) { cluster = harness.NewCluster(config) }))
 }
 
-// waitTogether lets more tests run at once than there are CPUs, unless the command line says how many: they mostly wait.
-func waitTogether() {
+// raiseParallelism raises the default of -parallel, because the tests mostly wait.
+func raiseParallelism() {
 	given := false
 	flag.Visit(func(f *flag.Flag) { given = given || f.Name == "test.parallel" })
 	if !given {

@@ -14,7 +14,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/test/harness"
 )
 
-// requirePending waits until a Delegation waits for a reason, and requires its message to name what is missing.
+// requirePending waits for a Pending Delegation with a reason, and checks that its conditions name what is missing.
 func requirePending(t *testing.T, s *harness.Space, name, reason string, named ...string) *v1alpha1.Delegation {
 	t.Helper()
 	d := s.AwaitReason(name, reason)
@@ -41,17 +41,16 @@ func TestUnknownAgent(t *testing.T) {
 	s := cluster.Space(t)
 	agent := harness.StartAgent(t)
 	s.StartManager()
-	s.Create(s.Reconciliation("d").Agent("nobody").MessageID("m-1").Build())
-	requirePending(t, s, "d", "AgentNotFound", `"nobody"`, s.Namespace)
+	s.Create(s.Reconciliation("d").Agent("missing").MessageID("m-1").Build())
+	requirePending(t, s, "d", "AgentNotFound", `"missing"`, s.Namespace)
 	late := s.RemoteAgent(agent.URL).Build()
-	late.Name = "nobody"
+	late.Name = "missing"
 	s.Create(late)
 	s.AwaitPhase("d", v1alpha1.PhaseCompleted)
 	agent.Require("m-1", 1, 1)
 }
 
-// A Secret that is missing, then one without the key, then a good one: each time the conditions of both objects say which,
-// and nothing is sent before the last.
+// The Secret is missing, then lacks the key, then is correct. Both objects name each problem, and the message waits.
 func TestMissingSecret(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
@@ -88,8 +87,7 @@ func requireAgentCondition(t *testing.T, s *harness.Space, reason string, named 
 	requireNamed(t, "Ready of the RemoteAgent", ready.Message, named)
 }
 
-// A token that the agent does not accept. A message that it refused is tried again after 15 s; the corrected Secret ends the
-// wait at once.
+// After a 401 the operator waits 15 s. A corrected Secret ends the wait immediately.
 func TestWrongToken(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
@@ -105,16 +103,16 @@ func TestWrongToken(t *testing.T) {
 	s.RunRemedy("d", "FILE", "<(printf right)")
 	d := s.AwaitPhase("d", v1alpha1.PhaseCompleted)
 	if !d.Status.LastAttemptTime.Before(refused.Status.NextAttemptTime) {
-		t.Errorf("delivered by the attempt at %v, planned before the Secret changed for %v; want it at once",
+		t.Errorf("delivered by the attempt at %v, planned before the Secret changed for %v; want it immediately",
 			d.Status.LastAttemptTime, refused.Status.NextAttemptTime)
 	}
 	if d.Status.RecoveredBy != "" {
-		t.Errorf("recoveredBy = %q, though no answer was lost", d.Status.RecoveredBy)
+		t.Errorf("recoveredBy = %q, though no response was lost", d.Status.RecoveredBy)
 	}
 	agent.Require(refused.Spec.MessageID, 1, 1)
 }
 
-// A ConfigMap that is missing, and then one that lacks the key.
+// The ConfigMap is missing, and then lacks a key.
 func TestMissingMessageSource(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
@@ -138,11 +136,11 @@ func TestMissingMessageSource(t *testing.T) {
 	agent.Require("m-1", 1, 1)
 }
 
-// A ConfigMap that changes between two attempts: a messageId names one body, so that the other is never sent.
+// The ConfigMap changes between two attempts. The operator never sends a second body under the same messageId.
 func TestMessageSourceChanged(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
-	// The agent asks for time, so that the change comes before the next attempt.
+	// Retry-After leaves time for the change before the next attempt.
 	agent := harness.StartAgent(t, "--reject-first-with=503:1:20")
 	s.StartManager()
 	source := s.ConfigMap("september", map[string]string{"ledger.csv": harness.LedgerTable, "bank.csv": harness.BankTable})

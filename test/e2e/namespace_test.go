@@ -19,8 +19,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/test/harness"
 )
 
-// ownCluster starts a control plane for one test, with a kube-controller-manager, which the API server of the other tests
-// has not.
+// ownCluster starts a control plane for one test. Unlike the shared one, it has a kube-controller-manager.
 func ownCluster(t *testing.T) *harness.Cluster {
 	t.Helper()
 	dir := t.TempDir()
@@ -36,8 +35,8 @@ func ownCluster(t *testing.T) *harness.Cluster {
 	return harness.NewCluster(config)
 }
 
-// A manager that works in all namespaces sees it when a namespace's labels come to match, and when they do no more.
-func TestLabelsOfANamespace(t *testing.T) {
+// A cluster-wide manager notices when a namespace's labels begin or cease to match allowedNamespaces.
+func TestNamespaceLabelsGrantAndRevokeAccess(t *testing.T) {
 	t.Parallel()
 	c := ownCluster(t)
 	owner, tenant := c.Space(t), c.Space(t)
@@ -54,8 +53,7 @@ func TestLabelsOfANamespace(t *testing.T) {
 	tenant.AwaitReason("held", "AgentNotFound")
 }
 
-// A namespace that is deleted takes its tasks along: they are canceled before their RemoteAgent and its Secret are of no
-// more use.
+// Deleting a namespace cancels its tasks, although the RemoteAgent and its Secret are deleted too.
 func TestNamespaceDeletion(t *testing.T) {
 	t.Parallel()
 	s := ownCluster(t).Space(t)
@@ -66,7 +64,7 @@ func TestNamespaceDeletion(t *testing.T) {
 	d := s.Await("d", "to be bound", func(d *v1alpha1.Delegation) bool { return d.Status.TaskID != "" })
 	ns := &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: s.Namespace}}
 	s.Delete(ns)
-	// The namespace controller comes back to what is not empty yet after a time of its own choice.
+	// The namespace controller retries with its own backoff.
 	s.AwaitGoneWithin(time.Minute, ns)
 	agent.Token = "right"
 	if state := agent.TaskState(d.Status.TaskID); state != string(v1alpha1.TaskStateCanceled) {

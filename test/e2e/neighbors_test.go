@@ -13,8 +13,6 @@ import (
 	"github.com/delegation-dev/delegation-operator/test/harness"
 )
 
-// make bench-crowd measures what these tenants cost the others.
-
 func TestLongChainOfRepliesIsRejected(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)

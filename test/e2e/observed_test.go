@@ -20,9 +20,8 @@ import (
 	"github.com/delegation-dev/delegation-operator/test/harness"
 )
 
-// TestObserved plays the worked example, a lost answer, a question and its approval, and reads what the manager says of it: its
-// metrics, its log and its Events.
-func TestObserved(t *testing.T) {
+// TestMetricsLogAndEventsOfAConversation plays the worked example: a lost response, a question and its approval.
+func TestMetricsLogAndEventsOfAConversation(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
 	agent := harness.StartAgent(t, "--lose-responses=1", "--delay=2s")
@@ -77,7 +76,7 @@ func requireMetrics(t *testing.T, s *harness.Space, url string) {
 	})
 }
 
-// page gets a page; where it can't be had it is the reason.
+// page returns the body at a URL, or the text of the error.
 func page(ctx context.Context, url string) string {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, http.NoBody)
 	if err != nil {
@@ -100,7 +99,7 @@ func grep(text, word string) string {
 	return strings.Join(lines, "\n")
 }
 
-// requireLog requires one line for each change, and no word of the messages or the agent's.
+// requireLog requires one structured line for each change.
 func requireLog(t *testing.T, s *harness.Space, manager *harness.Process) {
 	t.Helper()
 	got, lines := map[string][]string{}, 0
@@ -112,7 +111,7 @@ func requireLog(t *testing.T, s *harness.Space, manager *harness.Process) {
 			continue
 		}
 		if entry.Level == "error" {
-			t.Errorf("an error without one: %s", line)
+			t.Errorf("unexpected error in the log: %s", line)
 		}
 		if entry.Logger != "delegation" {
 			continue
@@ -120,7 +119,7 @@ func requireLog(t *testing.T, s *harness.Space, manager *harness.Process) {
 		if entry.Namespace != s.Namespace || entry.Agent != s.Namespace+"/"+harness.AgentName || !strings.Contains(line, `"taskId"`) || !strings.Contains(line, `"attempt"`) {
 			t.Errorf("a key is missing: %s", line)
 		}
-		if entry.Reason != "Working" && entry.Reason != "Submitted" { // which of these are seen is a matter of time
+		if entry.Reason != "Working" && entry.Reason != "Submitted" { // these depend on timing
 			// The agent may ask before or after its task was found.
 			seen := strings.TrimSpace(entry.Msg + " " + entry.Phase)
 			got[entry.Delegation] = append(got[entry.Delegation], strings.Replace(seen, "delivered InputRequired", "changed InputRequired", 1))
@@ -136,11 +135,11 @@ func requireLog(t *testing.T, s *harness.Space, manager *harness.Process) {
 		}
 	}
 	if lines > 45 {
-		t.Errorf("%d lines", lines)
+		t.Errorf("the log has %d lines, want at most 45", lines)
 	}
 }
 
-// requireEvents requires each change to be told once.
+// requireEvents requires one Event for each change.
 func requireEvents(t *testing.T, s *harness.Space) {
 	t.Helper()
 	harness.Eventually(t, harness.Patience, "the Events", func(context.Context) (bool, string) {

@@ -10,9 +10,9 @@ import (
 	"github.com/delegation-dev/delegation-operator/test/harness"
 )
 
-// The Delegation q makes a task. Its agent doesn't understand the replies r1 and r2 and asks again. Then q is deleted, and the task
-// goes on. Of two more replies the agent gets only one, whichever Delegation of the task they name.
-func TestRepliesAfterMakerIsDeleted(t *testing.T) {
+// The Delegation q creates a task, gets two unclear replies, and is deleted with deletionPolicy Orphan. Of two more
+// replies the agent gets only one, whichever Delegation of the task they name.
+func TestOrphanedTaskGetsOneReplyPerQuestion(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
 	agent := harness.StartAgent(t, "--delay=1s")
@@ -43,7 +43,7 @@ func TestRepliesAfterMakerIsDeleted(t *testing.T) {
 
 // The reply "first" is on its way to the agent while the Delegation that made the task is deleted. The reply "second" waits until the
 // agent asks again. The reply "early", which names the deleted Delegation, doesn't keep it from being sent.
-func TestMakerIsDeletedDuringReply(t *testing.T) {
+func TestTaskIsOrphanedDuringAReply(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
 	agent := harness.StartAgent(t)

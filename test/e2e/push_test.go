@@ -25,18 +25,18 @@ import (
 )
 
 const (
-	// soon is how long a push may take to reach the status on a busy machine; a look without one comes far later.
+	// soon is how long a push may take to reach the status on a busy machine.
 	soon = 15 * time.Second
-	// calm is how long nothing may happen.
+	// calm is how long a test checks that nothing happens.
 	calm = 2 * time.Second
-	// seldom is the time between two looks without pushes: longer than any test waits.
+	// seldom is a poll interval that is longer than any test waits.
 	seldom = 10 * time.Minute
 )
 
 // pushKey is the key of a test's managers.
 func pushKey() []byte { return bytes.Repeat([]byte("k"), push.KeyBytes) }
 
-// receiver is where a test's manager takes pushes.
+// receiver is the push endpoint of a test's manager.
 type receiver struct {
 	address string
 	flags   []string
@@ -57,7 +57,7 @@ func receiverWith(t *testing.T, keyFlag string) receiver {
 	return receiver{address: address, flags: []string{"--push-bind-address=" + address, "--push-url=http://" + address + "/a2a", keyFlag}}
 }
 
-// post sends a push about a Delegation and returns the status of the answer.
+// post sends a push about a Delegation and returns the HTTP status.
 func (r receiver) post(t *testing.T, uid types.UID, token, body string) int {
 	t.Helper()
 	req, err := http.NewRequestWithContext(t.Context(), http.MethodPost, "http://"+r.address+"/a2a/"+string(uid), strings.NewReader(body))
@@ -103,12 +103,12 @@ func requireSoon(t *testing.T, s *harness.Space, agent *harness.Agent, name stri
 	}
 }
 
-// A state is in the status at once although no poll is due, and costs no more writes than a poll's.
+// A push updates the status although no poll is due, and costs no extra write.
 func TestPush(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct{ name, delay string }{
 		{"while the task is followed", "3s"},
-		{"before the answer to the message is recorded", "1ms"},
+		{"before the response is recorded", "1ms"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
@@ -121,8 +121,8 @@ func TestPush(t *testing.T) {
 			s.AwaitAgentReady(harness.AgentName)
 			s.Create(s.Reconciliation("d").MessageID("m-1").Build())
 			requireSoon(t, s, agent, "d")
-			// The agent was told where to push with the message, and not to push any more at the end.
-			harness.Eventually(t, harness.Patience, "the configuration to be taken back", func(context.Context) (bool, string) {
+			// The message carried the push configuration. The operator deletes it at the end.
+			harness.Eventually(t, harness.Patience, "the push configuration to be deleted", func(context.Context) (bool, string) {
 				calls := relay.Calls()
 				return calls["DeleteTaskPushNotificationConfig"] == 1 && calls["CreateTaskPushNotificationConfig"] == 0, fmt.Sprint(calls)
 			})
@@ -135,8 +135,8 @@ func TestPush(t *testing.T) {
 	}
 }
 
-// What says nothing new writes nothing, whoever says it and however often; what is forged does not even cost a look.
-func TestPushesThatAreNoNews(t *testing.T) {
+// A push without news causes no write. A forged push doesn't even cause a poll.
+func TestStaleAndForgedPushesWriteNothing(t *testing.T) {
 	t.Parallel()
 	s, at := cluster.Space(t), newReceiver(t)
 	agent := harness.StartAgent(t, "--push", "--delay=10m")
@@ -147,56 +147,56 @@ func TestPushesThatAreNoNews(t *testing.T) {
 	s.AwaitAgentReady(harness.AgentName)
 	s.Create(s.Reconciliation("d").MessageID("m-1").Build())
 	d := s.Await("d", "to be bound", func(d *v1alpha1.Delegation) bool { return d.Status.TaskID != "" })
-	// The agent's own push, of the task that it made, has it looked at.
-	awaitLooks(t, relay, 1)
+	// The agent's own push about the new task causes a poll.
+	awaitPolls(t, relay, 1)
 	requireQuiet(t, proxy, relay)
-	before, looks := proxy.DelegationWrites(), relay.Calls()["GetTask"]
+	before, polls := proxy.DelegationWrites(), relay.Calls()["GetTask"]
 	now, token := time.Now(), tokenOf(t, d.UID)
 	for _, c := range []struct {
 		name, token, body string
 		uid               types.UID
-		want, looks       int
+		want, polls       int
 	}{
-		{"late", token, statusPush(d.Status.TaskID, v1alpha1.TaskStateWorking, now.Add(-time.Hour)), d.UID, 202, 1},
-		{"late, again", token, statusPush(d.Status.TaskID, v1alpha1.TaskStateWorking, now.Add(-time.Hour)), d.UID, 202, 0},
-		{"of an end that is not true", token, statusPush(d.Status.TaskID, v1alpha1.TaskStateCompleted, now), d.UID, 202, 1},
-		{"reordered after it", token, statusPush(d.Status.TaskID, v1alpha1.TaskStateWorking, now.Add(-time.Second)), d.UID, 202, 1},
-		{"of another task", token, statusPush("t-other", v1alpha1.TaskStateFailed, now), d.UID, 202, 1},
+		{"stale", token, statusPush(d.Status.TaskID, v1alpha1.TaskStateWorking, now.Add(-time.Hour)), d.UID, 202, 1},
+		{"stale and repeated", token, statusPush(d.Status.TaskID, v1alpha1.TaskStateWorking, now.Add(-time.Hour)), d.UID, 202, 0},
+		{"false completion", token, statusPush(d.Status.TaskID, v1alpha1.TaskStateCompleted, now), d.UID, 202, 1},
+		{"out of order", token, statusPush(d.Status.TaskID, v1alpha1.TaskStateWorking, now.Add(-time.Second)), d.UID, 202, 1},
+		{"another task", token, statusPush("t-other", v1alpha1.TaskStateFailed, now), d.UID, 202, 1},
 		{"no JSON", token, "<xml/>", d.UID, 202, 1},
 		{"forged: no token", "", statusPush(d.Status.TaskID, v1alpha1.TaskStateFailed, now), d.UID, 401, 0},
 		{"forged: a token of another key", strings.Repeat("A", 43), statusPush(d.Status.TaskID, v1alpha1.TaskStateFailed, now), d.UID, 401, 0},
-		{"of a Delegation that is not there", tokenOf(t, "uid"), statusPush("t", v1alpha1.TaskStateFailed, now), "uid", 404, 0},
+		{"unknown Delegation", tokenOf(t, "uid"), statusPush("t", v1alpha1.TaskStateFailed, now), "uid", 404, 0},
 	} {
 		if got := at.post(t, c.uid, c.token, c.body); got != c.want {
 			t.Errorf("%s: status %d, want %d", c.name, got, c.want)
 		}
-		looks += c.looks
-		harness.Eventually(t, harness.Patience, fmt.Sprintf("%d looks after a push that is %s", looks, c.name), func(context.Context) (bool, string) {
+		polls += c.polls
+		harness.Eventually(t, harness.Patience, fmt.Sprintf("%d polls after the push %q", polls, c.name), func(context.Context) (bool, string) {
 			calls := relay.Calls()["GetTask"]
-			return calls == looks, fmt.Sprint(calls)
+			return calls == polls, fmt.Sprint(calls)
 		})
 	}
-	harness.Throughout(t, calm, "nothing is written or asked", func(context.Context) (bool, string) {
+	harness.Throughout(t, calm, "no writes and no calls", func(context.Context) (bool, string) {
 		writes, calls := proxy.DelegationWrites(), relay.Calls()
-		return maps.Equal(writes, before) && calls["GetTask"] == looks, fmt.Sprintf("writes %v after %v, calls %v after %d looks", writes, before, calls, looks)
+		return maps.Equal(writes, before) && calls["GetTask"] == polls, fmt.Sprintf("writes %v after %v, calls %v after %d polls", writes, before, calls, polls)
 	})
 }
 
-// Pushes come to the replica that does not lead: the one that does hears of them through the API server. Both have the
-// key from the Secret in their namespace, by the permissions of the manifests.
+// A standby replica receives the pushes and passes them to the leader through the API server. Both read the key from a
+// Secret, with the permissions of the manifests.
 func TestPushToTheReplicaThatDoesNotLead(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
 	shared := "--push-key-namespace=" + harness.OperatorNamespace
 	lease := []string{"--leader-elect", "--leader-election-namespace=" + harness.OperatorNamespace}
 	leaderAt, otherAt := receiverWith(t, shared), receiverWith(t, shared)
-	// Agents are told the address of the one that does not lead.
+	// Agents get the standby's address.
 	leaderAt.flags[1] = otherAt.flags[1]
 	agent := harness.StartAgent(t, "--push", "--delay=4s")
 	leader := s.StartAPIProxy()
 	s.StartManagerBehind(leader, append(leaderAt.flags, lease...)...)
 	s.Create(s.RemoteAgent(agent.URL).Mode(v1alpha1.UpdatesPush).Poll(seldom, seldom).Build())
-	s.AwaitAgentReady(harness.AgentName) // it leads
+	s.AwaitAgentReady(harness.AgentName) // so this manager is the leader
 	other := s.StartAPIProxy()
 	standby := s.StartManagerBehind(other, append(otherAt.flags, lease...)...)
 	harness.Eventually(t, harness.Patience, "the other replica to take pushes", func(context.Context) (bool, string) {
@@ -209,7 +209,7 @@ func TestPushToTheReplicaThatDoesNotLead(t *testing.T) {
 	if !strings.HasPrefix(hint, string(v1alpha1.TaskStateCompleted)) {
 		t.Errorf("the hint is %q", hint)
 	}
-	// One for the end and at most one for the state before it.
+	// One hint for the final state, and at most one for the state before it.
 	if n := other.DelegationWrites(); n[harness.AmendDelegation] < 1 || n[harness.AmendDelegation] > 2 || n[harness.UpdateStatus] != 0 {
 		t.Errorf("the replica that does not lead wrote %v", n)
 	}
@@ -229,7 +229,7 @@ func TestPushAfterARestart(t *testing.T) {
 	agent.Require("m-1", 1, 1)
 }
 
-// The agent's answer is lost and its task found by a lookup: it is told where to push all the same.
+// The response is lost and a lookup finds the task. The operator then configures pushes for it.
 func TestPushOfATaskThatWasFound(t *testing.T) {
 	t.Parallel()
 	s, at := cluster.Space(t), newReceiver(t)
@@ -243,12 +243,12 @@ func TestPushOfATaskThatWasFound(t *testing.T) {
 		t.Errorf("%s; want it found", harness.Describe(d))
 	}
 	if n := relay.Calls()["CreateTaskPushNotificationConfig"]; n != 1 {
-		t.Errorf("the agent was told %d times, want once", n)
+		t.Errorf("pushes were configured %d times, want once", n)
 	}
 	agent.Require("m-1", 1, 1)
 }
 
-// An agent whose card promises pushes and that refuses them gets the message without, and is not asked again.
+// The card offers pushes, but the agent refuses them. The operator sends without, and doesn't offer them again.
 func TestAnAgentThatRefusesPushes(t *testing.T) {
 	t.Parallel()
 	s, at := cluster.Space(t), newReceiver(t)
@@ -268,7 +268,7 @@ func TestAnAgentThatRefusesPushes(t *testing.T) {
 	}
 }
 
-// promisingPushes makes a card say what the agent does not keep.
+// promisingPushes adds the capability pushNotifications to the card.
 func promisingPushes(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Method != http.MethodGet {

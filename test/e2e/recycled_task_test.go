@@ -17,7 +17,7 @@ import (
 // countingAgent counts its tasks, and begins again at 1 after a restart.
 type countingAgent struct {
 	mu sync.Mutex
-	// messages has the messageId of each task; restarted says that the tasks are somebody else's now.
+	// messages has the messageId of each task. After a restart the task ids belong to another caller.
 	messages  []string
 	restarted bool
 	canceled  []string
@@ -56,7 +56,7 @@ func (a *countingAgent) task(n int) map[string]any {
 	}
 }
 
-// After a restart of its agent a task's id is that of somebody else's task. That one is neither shown nor canceled.
+// After the agent's restart, a task id belongs to another caller's task. The operator neither shows nor cancels it.
 func TestRecycledTaskID(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
@@ -85,7 +85,7 @@ func TestRecycledTaskID(t *testing.T) {
 		ready := harness.Ready(d)
 		lost := d.Status.Phase == v1alpha1.PhaseFailed && ready.Reason == v1alpha1.ReasonTaskNotFound
 		if !lost || !strings.Contains(ready.Message, "another task") {
-			t.Errorf("%s", harness.Describe(d))
+			t.Errorf("unexpected status: %s", harness.Describe(d))
 		}
 	}
 	s.AwaitGoneWithin(2*time.Minute, deleted)

@@ -13,16 +13,15 @@ import (
 	"github.com/delegation-dev/delegation-operator/test/harness"
 )
 
-// Each state that stays until a person acts names the command that ends it, and the command does. Those of Unknown and of
-// a suspended message are run by tests of their own.
+// The condition of a stalled Delegation names a command, and the command works. Unknown and Suspended have own tests.
 func TestRemedies(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
 		reason string
 		flags  []string
-		// change makes of a Delegation that can be delivered one that stops.
+		// change edits the spec so that the Delegation stalls.
 		change func(*v1alpha1.DelegationSpec)
-		// spoil makes it stop after it was sent.
+		// spoil stalls the Delegation after its first attempt.
 		spoil func(s *harness.Space)
 	}{
 		{reason: "BadRequest", flags: []string{"--reject-first-with=400:1"}},
@@ -48,7 +47,7 @@ func TestRemedies(t *testing.T) {
 			s.Create(s.ConfigMap("ledger", map[string]string{"ledger.csv": harness.LedgerTable}),
 				s.RemoteAgent(agent.URL).AttemptTimeout(shortAttempt).Lookup(v1alpha1.LookupBestEffort, shortSettle).Build())
 			if c.reason == "NoTask" {
-				s.Create(s.Answer("reply", "nobody", "ping").With(func(d *v1alpha1.DelegationSpec) { d.Continues = nil }).Build())
+				s.Create(s.Answer("reply", "missing", "ping").With(func(d *v1alpha1.DelegationSpec) { d.Continues = nil }).Build())
 			}
 			s.Create(d.Build())
 			if c.spoil != nil {
@@ -56,7 +55,7 @@ func TestRemedies(t *testing.T) {
 			}
 			stopped := s.AwaitReason("d", c.reason)
 			if harness.Condition(stopped, v1alpha1.ConditionStalled).Status != metav1.ConditionTrue {
-				t.Errorf("%s", harness.Describe(stopped))
+				t.Errorf("unexpected status: %s", harness.Describe(stopped))
 			}
 			s.RunRemedy("d")
 			s.AwaitGone(stopped)
@@ -64,8 +63,8 @@ func TestRemedies(t *testing.T) {
 	}
 }
 
-// A journal that was edited by hand stops; removing it, as the condition says, has the message looked up.
-func TestSpoiledJournal(t *testing.T) {
+// An unreadable journal stalls the Delegation. After the remedy removes it, the operator looks the message up.
+func TestRemedyForAnUnreadableJournal(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
 	agent := harness.StartAgent(t, "--dedup=false", "--status-for=ListTasks:500:-1")

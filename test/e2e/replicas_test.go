@@ -11,15 +11,14 @@ import (
 	"github.com/delegation-dev/delegation-operator/test/harness"
 )
 
-// Several managers work at once, with no leader among them: the journal's compare-and-swap is what keeps them apart.
+// Without leader election, only the journal's compare-and-swap keeps two managers from sending the same message.
 func TestSeveralActiveManagers(t *testing.T) {
 	t.Parallel()
 	const delegations = 20
 	for _, c := range []struct {
 		name  string
 		flags []string
-		// sentOnce says that no message may come twice. A manager that is slow to record an answer may be overtaken by
-		// another one's replay, which an agent that deduplicates answers with the same task.
+		// sentOnce forbids copies. With deduplication, one manager may resend while the other is slow to record a response.
 		sentOnce bool
 	}{
 		{name: "without deduplication", flags: []string{"--dedup=false"}, sentOnce: true},
@@ -35,7 +34,7 @@ func TestSeveralActiveManagers(t *testing.T) {
 				s.Create(s.Reconciliation(fmt.Sprintf("d-%d", i)).Build())
 			}
 			s.AwaitReason(fmt.Sprintf("d-%d", delegations-1), "AgentNotFound")
-			// Now both have something to do, at the same moment.
+			// This wakes both managers at the same time.
 			s.Create(s.RemoteAgent(agent.URL).Build())
 			for i := range delegations {
 				d := s.AwaitPhase(fmt.Sprintf("d-%d", i), v1alpha1.PhaseCompleted)

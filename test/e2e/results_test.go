@@ -89,7 +89,7 @@ func repeatPart(n int, part string) []string {
 	return parts
 }
 
-// tinyFiles returns a completed task with so many different files in one artifact.
+// tinyFiles returns a completed task with n different files in one artifact.
 func tinyFiles(n int) func() string {
 	return func() string {
 		var parts []string
@@ -100,7 +100,7 @@ func tinyFiles(n int) func() string {
 	}
 }
 
-// What is kept of what an agent returns, and what is marked as missing. The plugin checks each file against its digest.
+// The operator stores each result or marks it as missing. The plugin checks each file against its digest.
 func TestResults(t *testing.T) {
 	t.Parallel()
 	const mib = 1 << 20
@@ -169,7 +169,7 @@ func TestResults(t *testing.T) {
 	}
 }
 
-// differing returns other results each time, as an agent that formats them anew.
+// differing returns different results on each call.
 func differing() func() string {
 	var calls atomic.Int32
 	return func() string {
@@ -178,7 +178,7 @@ func differing() func() string {
 	}
 }
 
-// limitConfigMaps lets a namespace have so many.
+// limitConfigMaps sets a quota of ConfigMaps.
 func limitConfigMaps(most string) func(*testing.T, *harness.Space) {
 	return func(t *testing.T, s *harness.Space) {
 		t.Helper()
@@ -187,7 +187,7 @@ func limitConfigMaps(most string) func(*testing.T, *harness.Space) {
 		quota.Namespace, quota.Name = s.Namespace, "configmaps"
 		quota.Spec.Hard = corev1.ResourceList{count: resource.MustParse(most)}
 		s.Create(quota)
-		// No controller counts here. The API server admits by the status.
+		// No quota controller runs, and admission reads the quota's status.
 		quota.Status = corev1.ResourceQuotaStatus{Hard: quota.Spec.Hard, Used: corev1.ResourceList{count: resource.MustParse("0")}}
 		if err := s.Client.Status().Update(t.Context(), quota); err != nil {
 			t.Fatal(err)
@@ -227,7 +227,7 @@ func forbidConfigMaps(t *testing.T, s *harness.Space) {
 	})
 }
 
-// deleteNamespace begins to delete a namespace. No controller ends it here.
+// deleteNamespace leaves the namespace Terminating: no namespace controller runs.
 func deleteNamespace(t *testing.T, s *harness.Space) {
 	t.Helper()
 	ns := &corev1.Namespace{}
@@ -283,7 +283,7 @@ func TestLargeResults(t *testing.T) {
 	}
 }
 
-// A question with everything that came with it is kept, also after it was answered.
+// The operator stores a long question with all its parts and artifacts.
 func TestQuestions(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)

@@ -28,7 +28,7 @@ func runOf(o *v1alpha1.DelegationSchedule, at time.Time) (name, messageID string
 	return o.Name + at.UTC().Format("-20060102-1504z"), fmt.Sprintf("%s/%s/%s", o.Namespace, o.Name, at.UTC().Format("2006-01-02T15:04Z"))
 }
 
-// requireOneTask requires one run of a schedule, under the id of its firing, and one task of it.
+// requireOneTask requires exactly one run, with the messageId for its time, and one task.
 func requireOneTask(t *testing.T, s *harness.Space, agent *harness.Agent, o *v1alpha1.DelegationSchedule, at time.Time) {
 	t.Helper()
 	name, messageID := runOf(o, at)
@@ -67,7 +67,7 @@ func TestOneTaskPerFiringOfTwoManagers(t *testing.T) {
 	}
 }
 
-// The manager is killed with a write of the firing in the API server, and does not know of it.
+// The manager dies after a write for a run, before it gets the response.
 func TestKilledInTheMiddleOfAFiring(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
@@ -107,8 +107,8 @@ func TestKilledInTheMiddleOfAFiring(t *testing.T) {
 	}
 }
 
-// A restored cluster knows neither that the firing was, nor its run. It sends nothing new: the messageId is the same, and the
-// agent, which does not deduplicate, is asked for it first.
+// A restored cluster has lost the run and the schedule's status. The new run has the same messageId, so a lookup finds
+// the task, although the agent doesn't deduplicate.
 func TestARestoredScheduleFindsItsTask(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)

@@ -24,33 +24,32 @@ import (
 
 const (
 	subscribeToTask = "SubscribeToTask"
-	// rarely is a poll interval that is longer than any wait of these tests: what is told sooner was told by a stream.
+	// rarely is longer than any test waits, so only a stream can bring an update in time.
 	rarely = 10 * time.Minute
 )
 
-// door stands in front of an agent, passes streams on as they come, and can be shut for a while, as a crash of the agent
-// shuts it: all connections break.
-type door struct {
+// streamProxy is a proxy for an agent's streams. Closing it breaks all connections, as a crash of the agent does.
+type streamProxy struct {
 	t       *testing.T
 	proxy   http.Handler
 	address string
 	mu      sync.Mutex
 	server  *http.Server
-	// replace answers subscriptions in the agent's place, and calls counts the JSON-RPC methods.
+	// replace handles subscriptions instead of the agent. calls counts the JSON-RPC methods.
 	replace func(w http.ResponseWriter, r *http.Request, id string)
 	calls   map[string]int
 }
 
-func newDoor(t *testing.T, agent string) *door {
+func newStreamProxy(t *testing.T, agent string) *streamProxy {
 	t.Helper()
 	target, err := url.Parse(agent)
 	if err != nil {
 		t.Fatal(err)
 	}
-	d := &door{t: t, address: "127.0.0.1:0", calls: map[string]int{}, proxy: &httputil.ReverseProxy{
+	d := &streamProxy{t: t, address: "127.0.0.1:0", calls: map[string]int{}, proxy: &httputil.ReverseProxy{
 		Rewrite: func(r *httputil.ProxyRequest) {
 			r.SetURL(target)
-			r.Out.Host = r.In.Host // the card names who was asked
+			r.Out.Host = r.In.Host // the card then names the proxy
 		},
 		FlushInterval: -1,
 		ErrorHandler:  func(w http.ResponseWriter, _ *http.Request, _ error) { w.WriteHeader(http.StatusBadGateway) },
@@ -60,7 +59,7 @@ func newDoor(t *testing.T, agent string) *door {
 	return d
 }
 
-func (d *door) open() {
+func (d *streamProxy) open() {
 	d.t.Helper()
 	l, err := (&net.ListenConfig{}).Listen(d.t.Context(), "tcp", d.address)
 	if err != nil {
@@ -71,26 +70,25 @@ func (d *door) open() {
 	d.mu.Lock()
 	d.server = s
 	d.mu.Unlock()
-	// It ends with shut.
 	go func() { _ = s.Serve(l) }()
 }
 
-func (d *door) shut() {
+func (d *streamProxy) shut() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	_ = d.server.Close() // nothing more can be done about it
+	_ = d.server.Close()
 }
 
-func (d *door) url() string { return "http://" + d.address }
+func (d *streamProxy) url() string { return "http://" + d.address }
 
 // ServeHTTP implements http.Handler.
-func (d *door) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+func (d *streamProxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	body, err := io.ReadAll(r.Body)
 	if err != nil {
 		return
 	}
 	var call struct{ ID, Method string }
-	_ = json.Unmarshal(body, &call) // what is no call has no method
+	_ = json.Unmarshal(body, &call) // a request for the card has no method
 	d.mu.Lock()
 	d.calls[call.Method]++
 	replace := d.replace
@@ -103,13 +101,13 @@ func (d *door) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	d.proxy.ServeHTTP(w, r)
 }
 
-func (d *door) called(method string) int {
+func (d *streamProxy) called(method string) int {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.calls[method]
 }
 
-func (d *door) await(method string, n int) {
+func (d *streamProxy) await(method string, n int) {
 	d.t.Helper()
 	harness.Eventually(d.t, harness.Patience, fmt.Sprintf("%d calls of %s", n, method), func(context.Context) (bool, string) {
 		got := d.called(method)
@@ -117,21 +115,21 @@ func (d *door) await(method string, n int) {
 	})
 }
 
-// A change is in the status long before the next look would be, and costs no more writes than with looks.
-func TestStreamTellsOfChanges(t *testing.T) {
+// A stream updates the status long before the next poll, and costs no extra write.
+func TestStreamUpdatesTheStatus(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
 		name string
 		mode v1alpha1.UpdateMode
 		hand bool
 	}{
-		{"by the card's word", v1alpha1.UpdatesAuto, false},
+		{"card offers streaming", v1alpha1.UpdatesAuto, false},
 		{"without a card", v1alpha1.UpdatesSubscribe, true},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
 			s := cluster.Space(t)
-			d := newDoor(t, harness.StartAgent(t, "--delay=6s").URL)
+			d := newStreamProxy(t, harness.StartAgent(t, "--delay=6s").URL)
 			proxy := s.StartAPIProxy()
 			s.StartManagerBehind(proxy)
 			ra := s.RemoteAgent(d.url()).Mode(c.mode).Poll(rarely, rarely)
@@ -154,11 +152,11 @@ func TestStreamTellsOfChanges(t *testing.T) {
 	}
 }
 
-// Without streams nothing of that is seen: the tests above would find a stream that is none.
+// This is the control for the other tests: without a stream, the update doesn't arrive.
 func TestPollHasNoStreams(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
-	d := newDoor(t, harness.StartAgent(t, "--delay=1s").URL)
+	d := newStreamProxy(t, harness.StartAgent(t, "--delay=1s").URL)
 	s.StartManager()
 	s.Create(s.RemoteAgent(d.url()).Poll(rarely, rarely).Build(), s.Reconciliation("d").MessageID("m-1").Build())
 	s.Await("d", "to be bound", func(d *v1alpha1.Delegation) bool { return d.Status.TaskID != "" })
@@ -168,11 +166,11 @@ func TestPollHasNoStreams(t *testing.T) {
 	}
 }
 
-// What a stream says is not believed: events that are forged, doubled, late or out of order cost looks and no write.
+// Forged, repeated, late or reordered events cause polls, but no write.
 func TestStreamEventsAreNotBelieved(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
-	d := newDoor(t, harness.StartAgent(t, "--delay=10m").URL)
+	d := newStreamProxy(t, harness.StartAgent(t, "--delay=10m").URL)
 	said := make(chan struct{})
 	var once sync.Once
 	d.replace = func(w http.ResponseWriter, r *http.Request, id string) {
@@ -193,26 +191,26 @@ func TestStreamEventsAreNotBelieved(t *testing.T) {
 	s.StartManagerBehind(proxy)
 	s.Create(s.RemoteAgent(d.url()).Mode(v1alpha1.UpdatesAuto).Poll(rarely, rarely).Build(), s.Reconciliation("d").MessageID("m-1").Build())
 	s.Await("d", "to be bound", func(d *v1alpha1.Delegation) bool { return d.Status.TaskID != "" })
-	d.await("GetTask", 2) // the first may bring news, such as that the task is being worked on
+	d.await("GetTask", 2) // the first poll may change the status
 	before := proxy.DelegationWrites()
 	harness.AwaitClosed(t, said, "200 events")
-	// 200 events in 4 s, and at most four looks a second.
-	if looks := d.called("GetTask"); looks < 4 || looks > 40 {
-		t.Errorf("%d looks for 200 events", looks)
+	// 200 events take 4 s, and the operator polls at most four times a second.
+	if polls := d.called("GetTask"); polls < 4 || polls > 40 {
+		t.Errorf("%d polls for 200 events", polls)
 	}
 	if after := proxy.DelegationWrites(); !maps.Equal(before, after) {
 		t.Errorf("writes to Delegations: %v; before the events %v", after, before)
 	}
 	if got := s.Get("d"); got.Status.Phase.Finished() {
-		t.Errorf("a stream was believed: %s", harness.Describe(got))
+		t.Errorf("a forged event changed the status: %s", harness.Describe(got))
 	}
 }
 
-// The agent is away in mid-stream and comes back: the task is listened to again, and the change between is told too.
+// The stream breaks. The operator subscribes again and misses no change.
 func TestStreamGoesOnAfterACrash(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
-	d := newDoor(t, harness.StartAgent(t, "--delay=8s").URL)
+	d := newStreamProxy(t, harness.StartAgent(t, "--delay=8s").URL)
 	s.StartManager()
 	s.Create(s.RemoteAgent(d.url()).Mode(v1alpha1.UpdatesAuto).Poll(rarely, rarely).Build(), s.Reconciliation("d").MessageID("m-1").Build())
 	d.await(subscribeToTask, 1)
@@ -225,12 +223,12 @@ func TestStreamGoesOnAfterACrash(t *testing.T) {
 	}
 }
 
-// The agent is killed in mid-stream and starts anew: its next tasks are listened to.
+// The agent restarts during a stream. The operator subscribes to its next task.
 func TestStreamsOfARestartedAgent(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
 	first := harness.StartAgent(t, "--delay=10m")
-	d := newDoor(t, first.URL)
+	d := newStreamProxy(t, first.URL)
 	s.StartManager()
 	s.Create(s.RemoteAgent(d.url()).Mode(v1alpha1.UpdatesAuto).Poll(rarely, rarely).Build(), s.Reconciliation("lost").Build())
 	d.await(subscribeToTask, 1)

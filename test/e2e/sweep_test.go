@@ -27,7 +27,7 @@ func sweptNames() []string {
 	return names
 }
 
-// delegateMany has twenty tasks at an agent that wait for an answer, each of which was looked at.
+// delegateMany creates twenty tasks that wait for a reply, and waits for their first polls.
 func delegateMany(t *testing.T, s *harness.Space, maxPoll time.Duration, agentFlags ...string) (*harness.Agent, *harness.Relay) {
 	t.Helper()
 	agent := harness.StartAgent(t, agentFlags...)
@@ -40,27 +40,27 @@ func delegateMany(t *testing.T, s *harness.Space, maxPoll time.Duration, agentFl
 	for _, name := range sweptNames() {
 		s.AwaitPhase(name, v1alpha1.PhaseInputRequired)
 	}
-	awaitLooks(t, relay, sweptTasks)
+	awaitPolls(t, relay, sweptTasks)
 	return agent, relay
 }
 
-// Twenty tasks cost one ListTasks an interval, a change one GetTask, and it is in the status within two intervals.
-func TestTasksAreSwept(t *testing.T) {
+// Twenty tasks cost one ListTasks per interval. A change costs one GetTask and shows within two intervals.
+func TestListTasksReplacesSinglePolls(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
 	agent, relay := delegateMany(t, s, 10*time.Minute)
-	harness.Eventually(t, harness.Patience, "the agent to be swept", func(context.Context) (bool, string) {
+	harness.Eventually(t, harness.Patience, "three calls of ListTasks", func(context.Context) (bool, string) {
 		calls := relay.Calls()
 		return calls["ListTasks"] >= 3, fmt.Sprint(calls)
 	})
-	awaitRest(t, relay)
+	awaitNoPolls(t, relay)
 	const intervals = 5
 	before := relay.Calls()
 	harness.Throughout(t, intervals*sweptPoll, "a call an interval for all tasks", func(context.Context) (bool, string) {
 		calls := relay.Calls()
-		listings, looks := calls["ListTasks"]-before["ListTasks"], calls["GetTask"]-before["GetTask"]
-		// A slow look in ten minutes at each task: one may fall into these seconds, or two.
-		return listings <= intervals+1 && looks <= 4, fmt.Sprintf("%d ListTasks and %d GetTask for %d tasks", listings, looks, sweptTasks)
+		listings, polls := calls["ListTasks"]-before["ListTasks"], calls["GetTask"]-before["GetTask"]
+		// Each task is still polled every ten minutes; a few of these polls may fall into the window.
+		return listings <= intervals+1 && polls <= 4, fmt.Sprintf("%d ListTasks and %d GetTask for %d tasks", listings, polls, sweptTasks)
 	})
 	if calls := relay.Calls(); calls["ListTasks"]-before["ListTasks"] < intervals-2 {
 		t.Errorf("%d ListTasks in %d intervals", calls["ListTasks"]-before["ListTasks"], intervals)
@@ -78,30 +78,30 @@ func TestTasksAreSwept(t *testing.T) {
 	if took := time.Since(begun); took > 2*sweptPoll {
 		t.Errorf("changes were in status after %s, want %s at the most", took, 2*sweptPoll)
 	}
-	if looks := relay.Calls()["GetTask"] - before["GetTask"]; looks < len(changed) || looks > len(changed)+2 {
-		t.Errorf("%d GetTask for %d changes", looks, len(changed))
+	if polls := relay.Calls()["GetTask"] - before["GetTask"]; polls < len(changed) || polls > len(changed)+2 {
+		t.Errorf("%d GetTask for %d changes", polls, len(changed))
 	}
 }
 
-// awaitRest waits until two intervals went by without a look: after news of a task that goes on another look follows.
-func awaitRest(t *testing.T, relay *harness.Relay) {
+// awaitNoPolls waits for two intervals without a poll. Each change of a running task causes another poll.
+func awaitNoPolls(t *testing.T, relay *harness.Relay) {
 	t.Helper()
-	looks, since := -1, time.Now()
-	harness.Eventually(t, harness.Patience, "the first looks to be over", func(context.Context) (bool, string) {
-		if now := relay.Calls()["GetTask"]; now != looks {
-			looks, since = now, time.Now()
+	polls, since := -1, time.Now()
+	harness.Eventually(t, harness.Patience, "the first polls to be over", func(context.Context) (bool, string) {
+		if now := relay.Calls()["GetTask"]; now != polls {
+			polls, since = now, time.Now()
 		}
-		return time.Since(since) > 2*sweptPoll, fmt.Sprintf("%d looks", looks)
+		return time.Since(since) > 2*sweptPoll, fmt.Sprintf("%d polls", polls)
 	})
 }
 
-// An agent that lists nothing is asked once, and its tasks are looked at one by one.
-func TestTasksAreLookedAtWhereTheyAreNotListed(t *testing.T) {
+// If ListTasks is unsupported, the operator tries it once and then polls each task.
+func TestTasksArePolledWithoutListTasks(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
 	agent, relay := delegateMany(t, s, 10*time.Second, "--status-for=ListTasks:501:-1")
 	before := relay.Calls()
-	awaitLooks(t, relay, before["GetTask"]+sweptTasks)
+	awaitPolls(t, relay, before["GetTask"]+sweptTasks)
 	name := sweptNames()[0]
 	agent.CancelTask(s.Get(name).Status.TaskID)
 	s.AwaitPhase(name, v1alpha1.PhaseCanceled)

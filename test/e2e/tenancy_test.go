@@ -31,11 +31,10 @@ func startTenants(t *testing.T) tenants {
 	return s
 }
 
-// id is one as a namespace has to write it.
+// id prefixes an id with the namespace, as a tenant must.
 func id(s *harness.Space, name string) string { return s.Namespace + "/" + name }
 
-// One namespace's RemoteAgent and Secret serve another, which names its messages itself, deletes and applies again, and
-// follows up.
+// A tenant uses another namespace's RemoteAgent and Secret: it sends, deletes and applies again, and refines.
 func TestTenant(t *testing.T) {
 	t.Parallel()
 	s := startTenants(t)
@@ -56,29 +55,28 @@ func TestTenant(t *testing.T) {
 	s.a.Create(object.Build(), s.a.Reconciliation("minted").AgentIn(s.owner.Namespace, harness.AgentName).Build())
 	again := s.a.AwaitPhase("d", v1alpha1.PhaseCompleted)
 	if again.Status.TaskID != first.Status.TaskID || again.Status.RecoveredBy != v1alpha1.RecoveredByLookup {
-		t.Errorf("%s", harness.Describe(again))
+		t.Errorf("unexpected status: %s", harness.Describe(again))
 	}
 	if minted := s.a.AwaitPhase("minted", v1alpha1.PhaseCompleted); minted.Spec.MessageID != id(s.a, string(minted.UID)) {
 		t.Errorf("minted %q", minted.Spec.MessageID)
 	}
 	s.a.Create(s.a.Refinement("more", "d", "summarize").AgentIn(s.owner.Namespace, harness.AgentName).Build())
 	if more := s.a.AwaitPhase("more", v1alpha1.PhaseCompleted); more.Status.ContextID != first.Status.ContextID {
-		t.Errorf("%s", harness.Describe(more))
+		t.Errorf("unexpected status: %s", harness.Describe(more))
 	}
 	agent.Require(id(s.a, "m-71"), 1, 1)
 }
 
-// attack is what somebody tries who may write Delegations in one namespace, to reach a task of another's.
+// attack is an attempt to reach another namespace's task by creating a Delegation.
 type attack struct {
 	name string
-	// from is the namespace, b where it is nil.
-	from *harness.Space
-	// object is what is created.
+	// from is the attacker's namespace; b if nil.
+	from   *harness.Space
 	object *v1alpha1.Delegation
-	// phase and reason are what comes of it.
+	// phase and reason are the expected outcome.
 	phase  v1alpha1.Phase
 	reason string
-	// then is done once it is there.
+	// then runs after the object is created.
 	then func(name string)
 }
 
@@ -113,9 +111,9 @@ func attacks(s tenants, victim *v1alpha1.Delegation) []attack {
 	}
 }
 
-// A tenant tries what it can to reach another's task, and its RemoteAgent's owner's Secret. The task gets no message but its
-// own, the other's question can be answered as if nothing had been, and nothing of it is told.
-func TestATenantTries(t *testing.T) {
+// A tenant attacks another tenant's task and the owner's Secret. The task gets no foreign message, the attacker learns
+// nothing about it, and the victim can still reply.
+func TestTenantCannotReachAnotherTenantsTask(t *testing.T) {
 	t.Parallel()
 	s := startTenants(t)
 	agent := harness.StartAgent(t, "--bearer-token=right")
@@ -133,10 +131,10 @@ func TestATenantTries(t *testing.T) {
 			AttemptTimeout(shortAttempt).Lookup(v1alpha1.LookupNone, shortSettle).With(undecided).Build())
 	s.a.Create(s.a.Question("q").AgentIn(s.owner.Namespace, harness.AgentName).MessageID(id(s.a, "m-71")).ContextID(id(s.a, "c-1")).Build())
 	victim := s.a.AwaitPhase("q", v1alpha1.PhaseInputRequired)
-	// Who has no credentials can still send something to the endpoint, and so have the next id first.
+	// An attacker without credentials tries to occupy the victim's next messageId.
 	s.b.Create(s.b.RemoteAgent(agent.URL).Named("mine").Build(), s.b.Reconciliation("first").Agent("mine").MessageID(id(s.a, "m-72")).Build())
 	s.b.AwaitReason("first", v1alpha1.ReasonAuthenticationFailed)
-	t.Run("tries", func(t *testing.T) {
+	t.Run("attack", func(t *testing.T) {
 		for _, a := range attacks(s, victim) {
 			t.Run(a.name, func(t *testing.T) {
 				t.Parallel()
@@ -153,7 +151,7 @@ func TestATenantTries(t *testing.T) {
 				if d.Status.Phase != a.phase || d.Status.TaskID != "" {
 					t.Errorf("%s; want phase %s and no task", harness.Describe(d), a.phase)
 				}
-				requireNothingTold(t, d, victim)
+				requireNoLeak(t, d, victim)
 			})
 		}
 	})
@@ -169,27 +167,27 @@ func TestATenantTries(t *testing.T) {
 	s.a.AwaitPhase("q", v1alpha1.PhaseCompleted)
 }
 
-// requireNothingTold fails where a status tells of another namespace's Delegation.
-func requireNothingTold(t *testing.T, d, victim *v1alpha1.Delegation) {
+// requireNoLeak fails if a status reveals anything about the victim.
+func requireNoLeak(t *testing.T, d, victim *v1alpha1.Delegation) {
 	t.Helper()
 	text, err := json.Marshal(d.Status)
 	if err != nil {
 		t.Fatal(err)
 	}
-	// What the object's own spec names may be repeated.
+	// The status may repeat what the attacker wrote into the spec.
 	own, err := json.Marshal(d.Spec)
 	if err != nil {
 		t.Fatal(err)
 	}
 	for what, secret := range map[string]string{"question": victim.Status.Question, "namespace": victim.Namespace, "UID": string(victim.UID), "digest": victim.Status.BodyDigest} {
 		if bytes.Contains(text, []byte(secret)) && !bytes.Contains(own, []byte(secret)) {
-			t.Errorf("the status tells of the other's %s: %s", what, text)
+			t.Errorf("the status reveals the victim's %s: %s", what, text)
 		}
 	}
 }
 
-// The owner takes an allowance back: nothing more is sent, and what the agent has accepted is followed, and canceled.
-func TestAllowanceIsWithdrawn(t *testing.T) {
+// After a namespace loses access, the operator sends nothing more, but still cancels its accepted task.
+func TestRevokedNamespaceCanCancelButNotSend(t *testing.T) {
 	t.Parallel()
 	s := startTenants(t)
 	agent := harness.StartAgent(t)
@@ -201,7 +199,7 @@ func TestAllowanceIsWithdrawn(t *testing.T) {
 		t.Errorf("the condition does not say what the owner has to set: %s", message)
 	}
 	s.a.Kubectl("label", "namespace", s.a.Namespace, "team=books")
-	s.owner.Kubectl("annotate", "remoteagent", harness.AgentName, "changed=since") // the labels alone would be seen within a minute
+	s.owner.Kubectl("annotate", "remoteagent", harness.AgentName, "changed=since") // otherwise the new label takes up to a minute
 	q := s.a.AwaitPhase("q", v1alpha1.PhaseInputRequired)
 	s.a.Kubectl("label", "namespace", s.a.Namespace, "team-")
 	s.a.Create(s.a.Answer("a", "q", "approve by Ada").AgentIn(s.owner.Namespace, harness.AgentName).Build())
@@ -251,7 +249,7 @@ func (r *recording) order() []string {
 	return slices.Clone(r.ids)
 }
 
-// One tenant's many messages, at an agent that takes few at a time, do not hold up another's one.
+// One tenant's backlog at a rate-limited agent doesn't delay another tenant's message.
 func TestOneTenantsMessagesHoldUpNoOthers(t *testing.T) {
 	t.Parallel()
 	const many = 150
@@ -272,6 +270,6 @@ func TestOneTenantsMessagesHoldUpNoOthers(t *testing.T) {
 	at := slices.Index(record.order(), one.Spec.MessageID)
 	t.Logf("sent as number %d, created when %d of %d had been sent", at+1, before, many)
 	if at > before+many/3 {
-		t.Errorf("the one was sent as number %d, and %d were sent when it was created", at+1, before)
+		t.Errorf("the second tenant's message was number %d, although it was created after only %d", at+1, before)
 	}
 }

@@ -17,14 +17,14 @@ import (
 	"github.com/delegation-dev/delegation-operator/test/harness"
 )
 
-// overhearer notes the headers and the bodies of messages on their way to an agent.
-type overhearer struct {
+// messageRecorder notes the headers and the bodies of messages on their way to an agent.
+type messageRecorder struct {
 	mu      sync.Mutex
 	parents []string
 	bodies  []string
 }
 
-func (w *overhearer) around(next http.Handler) http.Handler {
+func (w *messageRecorder) around(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(rw http.ResponseWriter, r *http.Request) {
 		body, err := io.ReadAll(r.Body)
 		if err != nil {
@@ -44,8 +44,8 @@ func (w *overhearer) around(next http.Handler) http.Handler {
 	})
 }
 
-// seen are the traceparents of the messages, which all had one body.
-func (w *overhearer) seen(t *testing.T) []string {
+// seen returns the traceparents of the messages, and checks that all bodies were equal.
+func (w *messageRecorder) seen(t *testing.T) []string {
 	t.Helper()
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -57,8 +57,7 @@ func (w *overhearer) seen(t *testing.T) []string {
 	return append([]string(nil), w.parents...)
 }
 
-// The manager is killed while its message is out, and the next one sends it again: both are in one trace, which the agent was
-// told both times.
+// The manager dies during a send, and its successor resends. The agent gets the same trace id both times.
 func TestOneTrace(t *testing.T) {
 	t.Parallel()
 	const given, parent = "0af7651916cd43dd8448eb211c80319c", "b7ad6b7169203331"
@@ -68,7 +67,7 @@ func TestOneTrace(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
-			s, w, collector := cluster.Space(t), &overhearer{}, harness.StartCollector(t)
+			s, w, collector := cluster.Space(t), &messageRecorder{}, harness.StartCollector(t)
 			agent := harness.StartAgent(t, "--delay-response=4s")
 			relay := harness.StartRelay(t, agent.URL, nil, w.around)
 			d := s.Reconciliation("d").MessageID("m-1").Build()
@@ -106,7 +105,7 @@ func TestOneTrace(t *testing.T) {
 	}
 }
 
-// requireOneTrace requires the spans of a Delegation to be there, in one trace and below its first span.
+// requireOneTrace requires all spans of a Delegation to be in one trace, below its root span.
 func requireOneTrace(t *testing.T, collector *harness.Collector, trace, root string) {
 	t.Helper()
 	names := map[string]int{}
@@ -129,10 +128,10 @@ func requireOneTrace(t *testing.T, collector *harness.Collector, trace, root str
 	}
 }
 
-// Without a collector the agent is told of no trace, whatever the creator's annotation says.
+// Without a collector the agent gets no traceparent, even if the Delegation has the annotation.
 func TestNoTrace(t *testing.T) {
 	t.Parallel()
-	s, w := cluster.Space(t), &overhearer{}
+	s, w := cluster.Space(t), &messageRecorder{}
 	relay := harness.StartRelay(t, harness.StartAgent(t).URL, nil, w.around)
 	s.StartManager()
 	d := s.Reconciliation("d").Build()

@@ -11,8 +11,8 @@ import (
 	"github.com/delegation-dev/delegation-operator/test/harness"
 )
 
-// While a message waits for its turn at a busy agent, an older Delegation comes to use its messageId. One of them goes.
-func TestOvertakenInTheQueue(t *testing.T) {
+// While a message waits for a slot, an older Delegation takes its messageId. The operator sends only the older.
+func TestQueuedMessageLosesItsIDToAnOlderDelegation(t *testing.T) {
 	t.Parallel()
 	const busy = 5 * time.Second
 	agent := harness.StartAgent(t, "--dedup=false", "--delay-response="+busy.String())
@@ -29,11 +29,11 @@ func TestOvertakenInTheQueue(t *testing.T) {
 	s.Create(s.Reconciliation("first").Build())
 	s.AwaitJournal("first")
 	s.Create(s.Reconciliation("younger").MessageID("m-1").Build())
-	// It is in the queue by then, or is decided on after the change: then the test shows less.
+	// Give it time to enter the queue. On a slower machine the test still passes, but proves less.
 	s.Remains("younger", busy/5, "unsent", func(d *v1alpha1.Delegation) bool { return d.Annotations[v1alpha1.AttemptAnnotation] == "" })
 	s.Kubectl("patch", "delegation", "older", "--type=merge", "--patch", `{"spec":{"messageId":"m-1","suspend":false}}`)
 	if d := s.AwaitPhase("younger", v1alpha1.PhaseRejected); harness.Ready(d).Reason != "MessageIdInUse" {
-		t.Error(harness.Describe(d))
+		t.Errorf("unexpected status: %s", harness.Describe(d))
 	}
 	s.AwaitPhase("older", v1alpha1.PhaseCompleted)
 	agent.Require("m-1", 1, 1)

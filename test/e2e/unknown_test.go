@@ -12,7 +12,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/test/harness"
 )
 
-// unknown makes a Delegation whose message the agent has, and of which nobody can find out.
+// unknown creates an Unknown Delegation: the agent has the message, and the operator can't find out.
 func unknown(t *testing.T, s *harness.Space, flags ...string) *harness.Agent {
 	t.Helper()
 	agent := harness.StartAgent(t, append([]string{"--lose-responses=1", "--dedup=false", "--history=false"}, flags...)...)
@@ -23,7 +23,7 @@ func unknown(t *testing.T, s *harness.Space, flags ...string) *harness.Agent {
 	return agent
 }
 
-// A person names the task.
+// A person resolves Unknown by naming the task.
 func TestAdopt(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
@@ -35,7 +35,7 @@ func TestAdopt(t *testing.T) {
 	d := s.AwaitPhase("d", v1alpha1.PhaseCompleted)
 	res := d.Status.Resolution
 	if d.Status.TaskID != task || d.Status.RecoveredBy != v1alpha1.RecoveredByResolution || res == nil || res.Manager == "" || res.Time.IsZero() {
-		t.Errorf("%s", harness.Describe(d))
+		t.Errorf("unexpected status: %s", harness.Describe(d))
 	}
 	agent.Require("m-1", 1, 1)
 	if _, err := s.TryKubectl("patch", "delegation", "d", "--type=merge", "--patch", `{"spec":{"resolution":{"action":"Resend","taskId":null}}}`); err == nil {
@@ -43,19 +43,19 @@ func TestAdopt(t *testing.T) {
 	}
 }
 
-// A person accepts a second task.
+// A person resolves Unknown by risking a second task.
 func TestResend(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
 	agent := unknown(t, s)
 	s.RunCommand("d", "Resend")
 	if d := s.AwaitPhase("d", v1alpha1.PhaseCompleted); d.Status.RecoveredBy != v1alpha1.RecoveredByResolution {
-		t.Errorf("%s", harness.Describe(d))
+		t.Errorf("unexpected status: %s", harness.Describe(d))
 	}
 	agent.Require("m-1", 2, 2)
 }
 
-// A resend that is lost too can be decided on again: the command says which attempt it is about.
+// If the resend ends Unknown too, a person can decide again. The command names the attempt.
 func TestResendTwice(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
@@ -69,7 +69,7 @@ func TestResendTwice(t *testing.T) {
 	agent.Require("m-1", 3, 3)
 }
 
-// A person leaves it.
+// A person resolves Unknown by giving up.
 func TestAbandon(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
@@ -77,7 +77,7 @@ func TestAbandon(t *testing.T) {
 	s.RunCommand("d", "Abandon")
 	d := s.AwaitReason("d", v1alpha1.ReasonAbandoned)
 	if d.Status.Phase != v1alpha1.PhaseUnknown || harness.Condition(d, v1alpha1.ConditionFinished).Status != "True" {
-		t.Errorf("%s", harness.Describe(d))
+		t.Errorf("unexpected status: %s", harness.Describe(d))
 	}
 	s.RunRemedy("d")
 	s.AwaitGone(d)
@@ -96,20 +96,8 @@ func TestOnUnknownResend(t *testing.T) {
 	agent.Require("m-1", 2, 2)
 }
 
-// An agent that is known to show every task is believed when it does not.
-func TestAuthoritativeLookup(t *testing.T) {
-	t.Parallel()
-	s := cluster.Space(t)
-	agent := harness.StartAgent(t, "--dedup=false", "--reject-first-with=503:1")
-	s.StartManager()
-	s.Create(s.RemoteAgent(agent.URL).AttemptTimeout(time.Second).Lookup(v1alpha1.LookupAuthoritative, time.Second).Build(),
-		s.Reconciliation("d").MessageID("m-1").Build())
-	s.AwaitPhase("d", v1alpha1.PhaseCompleted)
-	agent.Require("m-1", 2, 1)
-}
-
-// An agent that breaks its promise to deduplicate is told on: the first task stays, the other is canceled.
-func TestBrokenPromise(t *testing.T) {
+// The agent promises to deduplicate and doesn't. The operator cancels the duplicate and reports the broken contract.
+func TestDuplicateTaskIsCanceledAndReported(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
 	agent := harness.StartAgent(t, "--lose-responses=1", "--duplicate-tasks", "--delay=5s")
@@ -124,7 +112,7 @@ func TestBrokenPromise(t *testing.T) {
 	s.AwaitPhase("d", v1alpha1.PhaseCompleted)
 	s.AwaitAgentReason(harness.AgentName, v1alpha1.ConditionContractHonored, "DuplicateTasks")
 	if events := s.Kubectl("get", "events.events.k8s.io", "--output=jsonpath={.items[*].reason}"); !strings.Contains(events, "DuplicateTask") {
-		t.Errorf("no Event tells of the duplicate: %s", events)
+		t.Errorf("no Event reports the duplicate: %s", events)
 	}
 }
 
@@ -135,6 +123,6 @@ func TestUnknownSaysWhatTheLookupSaw(t *testing.T) {
 	s.StartManager()
 	s.Create(s.RemoteAgent(agent.URL).Lookup(v1alpha1.LookupBestEffort, shortSettle).Build(), s.Reconciliation("d").Build())
 	if d := s.AwaitPhase("d", v1alpha1.PhaseUnknown); !strings.Contains(harness.Ready(d).Message, "tasks that the agent lists has the message") {
-		t.Error(harness.Describe(d))
+		t.Errorf("unexpected status: %s", harness.Describe(d))
 	}
 }

@@ -13,8 +13,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/test/harness"
 )
 
-// An agent that is away: the Delegation says why it waits and when the next attempt is, the attempts become rarer, and the
-// message is delivered when the agent comes up.
+// While the agent is down, the Delegation shows the reason and the next attempt, and the operator backs off.
 func TestAgentDown(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
@@ -35,15 +34,15 @@ func TestAgentDown(t *testing.T) {
 	agent := harness.StartAgent(t, "--listen", address)
 	d := s.AwaitPhase("d", v1alpha1.PhaseCompleted)
 	if d.Status.RecoveredBy != "" {
-		t.Errorf("recoveredBy = %q, though no answer was lost", d.Status.RecoveredBy)
+		t.Errorf("recoveredBy = %q, though no response was lost", d.Status.RecoveredBy)
 	}
 	if d.Status.NextAttemptTime != nil || d.Status.LastError != "" {
-		t.Errorf("what no longer matters is still in the status: %s", harness.Describe(d))
+		t.Errorf("nextAttemptTime or lastError is still set: %s", harness.Describe(d))
 	}
 	agent.Require("m-1", 1, 1)
 }
 
-// requireWaiting requires a Delegation to say why it waits and when it goes on, and returns its latest attempt.
+// requireWaiting checks the reason and the time of the next attempt, and returns the journal.
 func requireWaiting(t *testing.T, d *v1alpha1.Delegation) harness.Journal {
 	t.Helper()
 	if d.Status.Phase != v1alpha1.PhaseSending && d.Status.Phase != v1alpha1.PhasePending {
@@ -65,7 +64,7 @@ func requireWaiting(t *testing.T, d *v1alpha1.Delegation) harness.Journal {
 	return attempt
 }
 
-// An agent whose card can't be read: nothing is sent, and both objects say what is missing.
+// The operator sends nothing until it can read the card.
 func TestCardUnavailable(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
@@ -81,7 +80,6 @@ func TestCardUnavailable(t *testing.T) {
 	agent.Require("m-1", 1, 1)
 }
 
-// An agent that says when to come back is not asked before that.
 func TestRetryAfterIsHonoured(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
@@ -98,7 +96,7 @@ func TestRetryAfterIsHonoured(t *testing.T) {
 	agent.Require("m-1", 2, 1)
 }
 
-// An agent that keeps answering 500 gets the identical message again after pauses that grow, and each call is counted.
+// After each 500 the operator resends the identical message, with a growing backoff.
 func TestServerErrorsBackOff(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
@@ -108,7 +106,7 @@ func TestServerErrorsBackOff(t *testing.T) {
 	s.Create(s.RemoteAgent(relay.URL).Build(), s.Reconciliation("d").MessageID("m-1").Build())
 	began := time.Now()
 	d := s.AwaitPhase("d", v1alpha1.PhaseCompleted)
-	// 1, 2 and 4 s, each at least four fifths of it.
+	// The backoffs are 1, 2 and 4 s, less at most 20% jitter.
 	if took := time.Since(began); took < 5600*time.Millisecond {
 		t.Errorf("three pauses took %s", took)
 	}

@@ -24,7 +24,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/test/harness"
 )
 
-// origin stands before an agent and gives out a card of its own. Whoever can change that card is who the test is about.
+// origin is a proxy that serves its own card, which the test replaces as an attacker would.
 type origin struct {
 	*httptest.Server
 	mu    sync.Mutex
@@ -57,7 +57,7 @@ func newOrigin(t *testing.T, agent *harness.Agent) *origin {
 	return o
 }
 
-// naming is a card with one interface of this origin.
+// naming returns a card with one interface at this origin.
 func (o *origin) naming(path string) string {
 	return fmt.Sprintf(`{"name":"finance","supportedInterfaces":[{"url":%q,"protocolBinding":"JSONRPC","protocolVersion":"1.0"}]}`, o.URL+path)
 }
@@ -74,8 +74,8 @@ func (o *origin) received(path string) int {
 	return o.calls[path]
 }
 
-// A card is swapped for one that names another endpoint: neither messages nor credentials go there, nor to the endpoint of
-// before. The task that is under way stays as it is, says why it is not followed, and is followed again once the card is back.
+// An attacker changes the endpoint in a signed card. The operator calls neither the new nor the old endpoint. It
+// resumes polling and sending when the valid card is back.
 func TestSwappedCard(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
@@ -101,12 +101,12 @@ func TestSwappedCard(t *testing.T) {
 	if held := s.AwaitReason("d", "CardSignatureInvalid"); held.Status.Phase != v1alpha1.PhaseSubmitted || held.Status.TaskID != d.Status.TaskID {
 		t.Errorf("%s; want it as it was", harness.Describe(held))
 	}
-	// A look that was out when the card was read may have come late; none begins after it.
+	// One poll may still be in transit.
 	before := o.received("/a2a")
 	agent.CancelTask(d.Status.TaskID)
 	harness.Throughout(t, 3*time.Second, "nothing to be sent", func(context.Context) (bool, string) {
 		evil, old := o.received("/evil"), o.received("/a2a")
-		return evil == 0 && old <= before+1, fmt.Sprintf("%d calls of the card's endpoint, %d of the one of before after %d", evil, old, before)
+		return evil == 0 && old <= before+1, fmt.Sprintf("%d calls to the forged endpoint, %d to the old endpoint (%d before)", evil, old, before)
 	})
 
 	o.serve(good)
@@ -117,7 +117,7 @@ func TestSwappedCard(t *testing.T) {
 	agent.Require("m-2", 1, 1)
 }
 
-// reread has the card read now, and not when it is due.
+// reread touches the Secret, so that the operator reads the card immediately.
 func reread(t *testing.T, s *harness.Space, keys *corev1.Secret) {
 	t.Helper()
 	before := keys.DeepCopy()

@@ -14,33 +14,31 @@ import (
 	"github.com/delegation-dev/delegation-operator/test/harness"
 )
 
-// TestWritesPerDelegation counts what the operator writes for a message that nothing goes wrong with, and that it writes
-// and asks nothing once the Delegation has finished.
+// TestWritesPerDelegation counts the writes for a message without faults. A finished Delegation costs no write or call.
 func TestWritesPerDelegation(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
 		name  string
 		agent func(t *testing.T) string
-		// poll is the time between two looks at the task.
-		poll time.Duration
-		want map[harness.Write]int
+		poll  time.Duration
+		want  map[harness.Write]int
 	}{
 		{
 			name: "a task: journal, bind, finish",
-			// The task is done before the first look at it, so that no state in between is seen and written.
+			// The task ends before the first poll, so the operator writes no intermediate state.
 			agent: func(t *testing.T) string { return harness.StartAgent(t, "--delay=300ms").URL },
-			// A look more may follow until the end is recorded, which takes a busy machine a while.
+			// A shorter interval could add a poll on a busy machine.
 			poll: 3 * time.Second,
 			want: map[harness.Write]int{harness.AmendDelegation: 1, harness.UpdateStatus: 2},
 		},
 		{
-			name:  "a task that has ended in the first answer: journal, finish",
+			name:  "a task that is finished in the first response: journal, finish",
 			agent: func(t *testing.T) string { return harness.StartInstantAgent(t, harness.AnswerCompletedTask) },
 			poll:  200 * time.Millisecond,
 			want:  map[harness.Write]int{harness.AmendDelegation: 1, harness.UpdateStatus: 1},
 		},
 		{
-			name:  "a reply without a task: journal, finish",
+			name:  "a message without a task: journal, finish",
 			agent: func(t *testing.T) string { return harness.StartInstantAgent(t, harness.AnswerMessage) },
 			poll:  200 * time.Millisecond,
 			want:  map[harness.Write]int{harness.AmendDelegation: 1, harness.UpdateStatus: 1},
@@ -56,7 +54,6 @@ func TestWritesPerDelegation(t *testing.T) {
 			s.AwaitAgentReady(harness.AgentName)
 			s.Create(s.Reconciliation("d").MessageID("m-1").Build())
 			s.AwaitPhase("d", v1alpha1.PhaseCompleted)
-			// The write is seen at the API server before the proxy has counted it.
 			harness.Eventually(t, 5*time.Second, fmt.Sprintf("the writes %v", c.want), func(context.Context) (bool, string) {
 				return maps.Equal(proxy.DelegationWrites(), c.want), fmt.Sprint(proxy.Writes())
 			})
@@ -65,19 +62,18 @@ func TestWritesPerDelegation(t *testing.T) {
 	}
 }
 
-// requireQuiet requires that nothing is written and no agent called for a while. Events may still follow, since they are
-// sent behind the work.
+// requireQuiet requires a period without writes to Delegations and without calls to the agent.
 func requireQuiet(t *testing.T, proxy *harness.APIProxy, relay *harness.Relay) {
 	t.Helper()
 	writes, calls := proxy.DelegationWrites(), relay.Calls()
-	harness.Throughout(t, 3*time.Second, "nothing is written or asked", func(context.Context) (bool, string) {
+	harness.Throughout(t, 3*time.Second, "no writes and no calls", func(context.Context) (bool, string) {
 		w, c := proxy.DelegationWrites(), relay.Calls()
 		return maps.Equal(w, writes) && maps.Equal(c, calls), fmt.Sprintf("writes %v after %v, calls %v after %v", w, writes, c, calls)
 	})
 }
 
-// A task that is looked at and has not changed costs no write.
-func TestNoWritePerLook(t *testing.T) {
+// A poll of an unchanged task costs no write.
+func TestUnchangedPollWritesNothing(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
 	agent := harness.StartAgent(t, "--delay=10m")
@@ -86,18 +82,18 @@ func TestNoWritePerLook(t *testing.T) {
 	s.StartManagerBehind(proxy)
 	s.Create(s.RemoteAgent(relay.URL).Poll(100*time.Millisecond, 100*time.Millisecond).Build(), s.Reconciliation("d").MessageID("m-1").Build())
 	s.Await("d", "to be bound", func(d *v1alpha1.Delegation) bool { return d.Status.TaskID != "" })
-	// The first look may bring news; those after it can't.
-	awaitLooks(t, relay, 2)
+	// Only the first poll may change the status.
+	awaitPolls(t, relay, 2)
 	before := proxy.DelegationWrites()
-	awaitLooks(t, relay, 12)
+	awaitPolls(t, relay, 12)
 	if after := proxy.DelegationWrites(); !maps.Equal(before, after) {
-		t.Errorf("writes to Delegations: %v; before ten looks at a task that did not change: %v", after, before)
+		t.Errorf("writes to Delegations: %v; before ten polls at a task that did not change: %v", after, before)
 	}
 }
 
-func awaitLooks(t *testing.T, relay *harness.Relay, n int) {
+func awaitPolls(t *testing.T, relay *harness.Relay, n int) {
 	t.Helper()
-	harness.Eventually(t, harness.Patience, fmt.Sprintf("%d looks at the task", n), func(context.Context) (bool, string) {
+	harness.Eventually(t, harness.Patience, fmt.Sprintf("%d polls at the task", n), func(context.Context) (bool, string) {
 		calls := relay.Calls()
 		return calls["GetTask"] >= n, fmt.Sprint(calls)
 	})
@@ -119,7 +115,7 @@ func TestAFinishedDelegationIsLeftAlone(t *testing.T) {
 	s.StartManagerBehind(proxy)
 	s.Kubectl("patch", "remoteagent", harness.AgentName, "--type=merge", "--patch", fmt.Sprintf(`{"spec":{"cardURL":%q}}`, relay.URL))
 	s.AwaitAgentReady(harness.AgentName)
-	// That this one is delivered shows that the manager had the time to see the other.
+	// Once this Delegation completes, the manager has also seen the finished one.
 	s.Create(s.Reconciliation("next").MessageID("m-2").Build())
 	s.AwaitPhase("next", v1alpha1.PhaseCompleted)
 	requireQuiet(t, proxy, relay)
@@ -129,8 +125,8 @@ func TestAFinishedDelegationIsLeftAlone(t *testing.T) {
 	agent.Require("m-1", 1, 1)
 }
 
-// The right to send ends while a message waits for its turn at a busy agent: it does not go.
-func TestRightToSendEndsInTheQueue(t *testing.T) {
+// The delivery deadline passes while the message waits for a slot. The operator doesn't send it.
+func TestDeliveryDeadlinePassesInTheQueue(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
 	agent := harness.StartAgent(t, "--delay-response=6s")

@@ -24,11 +24,11 @@ func TestWrongEndpoint(t *testing.T) {
 	noMethod := map[string]any{"code": -32601, "message": "no such method"}
 	for _, c := range []struct {
 		name string
-		// respond answers the n-th message.
+		// respond handles the n-th message.
 		respond func(call harness.RPCCall, n int32) harness.RPCResponse
 		path    string
 		named   string
-		// correct is what the RemoteAgent's interface is changed to; nil if a person has the message sent again instead.
+		// correct fixes the RemoteAgent's interface. If nil, a person requests a resend instead.
 		correct func(*v1alpha1.AgentInterface)
 	}{
 		{

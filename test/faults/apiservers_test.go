@@ -21,8 +21,8 @@ import (
 	"github.com/delegation-dev/delegation-operator/test/harness"
 )
 
-// TestTwoAPIServers runs two API servers on one etcd, with a manager at each, none of which leads. The servers are stopped
-// in turn, so that the manager behind one sees what was true a while ago and acts on it, and one is killed in the end.
+// TestTwoAPIServers runs two API servers on one etcd, each with an active manager. It pauses the servers in turn, so
+// that the managers act on stale data, and finally kills one.
 func TestTwoAPIServers(t *testing.T) {
 	t.Parallel()
 	p := startPlane(t)
@@ -36,7 +36,7 @@ func TestTwoAPIServers(t *testing.T) {
 	s.StartManagerAt("https://" + address)
 	s.Create(s.RemoteAgent(relay.URL).AttemptTimeout(attemptTimeout).Poll(poll, poll).Lookup(c.lookup, settle).Build())
 	s.AwaitAgentReady(harness.AgentName)
-	first := func(sig syscall.Signal) { signal(t, p.pid(t, "kube-apiserver", "--secure-port="+p.port(t)), sig) }
+	first := func(sig syscall.Signal) { signal(t, p.pid(t, "kube-apiserver"), sig) }
 	for round := range rounds {
 		for i := range perRound {
 			n := round*perRound + i
@@ -47,14 +47,14 @@ func TestTwoAPIServers(t *testing.T) {
 			stop = first
 		}
 		stop(syscall.SIGSTOP)
-		time.Sleep(blind) // how far behind the server is when it goes on
+		time.Sleep(blind) // the server falls this far behind
 		stop(syscall.SIGCONT)
 	}
 	second.Kill()
 	results.add("two API servers, a manager at each/"+c.name, judgeMany(t, s, agent, c, rounds*perRound))
 }
 
-// secondServer starts an API server with what the first one was started with, but for its port.
+// secondServer starts a copy of the API server on another port.
 func (p *plane) secondServer(t *testing.T) (server *harness.Process, address string) {
 	t.Helper()
 	address = harness.FreeAddress(t)

@@ -16,15 +16,14 @@ import (
 	"github.com/delegation-dev/delegation-operator/test/harness"
 )
 
-// statusWrite is how a run shows a state.
+// statusWrite is the call that records a state.
 const statusWrite = "API PUT delegations/status"
 
-// maxSites bounds the search for the last call of a run that goes wrong.
+// maxSites limits the search for the last call of a run.
 const maxSites = 40
 
-// TestCrash kills the manager at each of its mutating calls, in each of three ways, and then the manager that goes on as
-// well. The calls are those of a run without faults; testdata/sites.golden has them, so that a new one does not go
-// unnoticed.
+// TestCrash kills the manager at each of its mutating calls, in three ways. Some plans also kill its successor.
+// testdata/*.golden lists the calls of a run without faults, so a new call fails the test.
 func TestCrash(t *testing.T) {
 	agents := newAgents(t)
 	t.Run("plans", func(t *testing.T) {
@@ -43,14 +42,14 @@ func TestCrash(t *testing.T) {
 	})
 }
 
-// quick reports whether a plan belongs to the part that runs with all tests.
+// quick reports whether a plan runs without -full.
 func (f *flow) quick(c contract) bool {
 	return f.name == "send" && c.name != "Authoritative" || f.name == "continue" && c.name == "None"
 }
 
-// pairs reports whether a plan also kills the manager that goes on.
+// pairs reports whether a plan also kills the second manager.
 func (f *flow) pairs(c contract) bool {
-	return *full && (f.name == "send" || f.name == "recover" && !c.guesses)
+	return *full && (f.name == "send" || f.name == "recover" && !c.canStayUnknown)
 }
 
 func (f *flow) crashEverywhere(t *testing.T, agent *harness.Agent, c contract) {
@@ -62,7 +61,7 @@ func (f *flow) crashEverywhere(t *testing.T, agent *harness.Agent, c contract) {
 				t.Parallel()
 				first := crash{n + 1, m}
 				f.crashed(t, agent, c, ref, first)
-				// What dies after the answer to one call is what dies before the next, but for what it has in memory.
+				// A crash after one call is almost the same as a crash before the next, so pairs skip it.
 				for second := 1; f.pairs(c) && m != after && second <= maxSites; second++ {
 					if !f.crashed(t, agent, c, ref, first, crash{second, before}) {
 						break
@@ -74,7 +73,7 @@ func (f *flow) crashEverywhere(t *testing.T, agent *harness.Agent, c contract) {
 	}
 }
 
-// references are kept: those of one flow and contract are all the same.
+// references caches one run without faults per flow and contract.
 var references sync.Map
 
 // reference plays the flow without faults.
@@ -86,7 +85,7 @@ func (f *flow) reference(t *testing.T, agent *harness.Agent, c contract) *refere
 	ref.once.Do(func() {
 		plain := f.playKnown(t, agent, c)
 		ref.phases, ref.sites = plain.end(), plain.script.record()
-		if n, ok := inBetween(ref.sites, knownSites(t, plan)); ok && n <= len(f.objects) && !*update {
+		if n, ok := countExtraStatusWrites(ref.sites, knownSites(t, plan)); ok && n <= len(f.objects) && !*update {
 			ref.sites, plain.allowed = knownSites(t, plan), n
 		}
 		results.add(plan, plain.judge(ref, nil))
@@ -98,8 +97,8 @@ func (f *flow) reference(t *testing.T, agent *harness.Agent, c contract) *refere
 	return ref
 }
 
-// playKnown plays a flow without faults, and again where a state in between was seen, or not, that usually is not, or is:
-// that is a matter of time. What is there each time is meant to be known.
+// playKnown plays a flow without faults, up to three times until its calls match the golden file. Timing decides
+// whether the manager sees an intermediate state.
 func (f *flow) playKnown(t *testing.T, agent *harness.Agent, c contract) *run {
 	t.Helper()
 	for try := 1; ; try++ {
@@ -110,9 +109,9 @@ func (f *flow) playKnown(t *testing.T, agent *harness.Agent, c contract) *run {
 	}
 }
 
-// inBetween returns how many states more than known a run has shown, which a slow machine has time to see; false if it did
-// something else.
-func inBetween(sites, known []string) (int, bool) {
+// countExtraStatusWrites counts the status writes beyond the golden file, which a slow machine causes. It returns false for any
+// other difference.
+func countExtraStatusWrites(sites, known []string) (int, bool) {
 	n := 0
 	for _, site := range sites {
 		switch {
@@ -144,14 +143,14 @@ func (f *flow) crashed(t *testing.T, agent *harness.Agent, c contract, ref *refe
 	return true
 }
 
-// quiet requires that nothing is written and nobody called once all is over.
+// quiet requires that a finished run causes no more writes or calls.
 func (r *run) quiet() {
 	r.t.Helper()
-	if slices.Contains(r.flow.objects, r.flow.cut) && r.contract.guesses && r.end()[r.flow.cut] == "Unknown" {
-		return // is looked up from time to time
+	if slices.Contains(r.flow.objects, r.flow.cut) && r.contract.canStayUnknown && r.end()[r.flow.cut] == "Unknown" {
+		return // the operator repeats the lookup
 	}
 	writes, calls := r.script.mutations(), fmt.Sprint(r.relay.Calls())
-	harness.Throughout(r.t, 2*poll, "nothing is written and nobody called", func(context.Context) (bool, string) {
+	harness.Throughout(r.t, 2*poll, "no writes and no calls", func(context.Context) (bool, string) {
 		n, now := r.script.mutations(), fmt.Sprint(r.relay.Calls())
 		return n == writes && now == calls, fmt.Sprintf("%d mutating calls more, calls of the agent %s, before %s", n-writes, now, calls)
 	})
@@ -161,7 +160,7 @@ func goldenOf(plan string) string {
 	return filepath.Join("testdata", strings.ReplaceAll(plan, "/", "-")+".golden")
 }
 
-// knownSites are the mutating calls of a run without faults that are known.
+// knownSites reads the mutating calls from the golden file.
 func knownSites(t *testing.T, plan string) []string {
 	t.Helper()
 	text, err := os.ReadFile(goldenOf(plan))
@@ -171,7 +170,7 @@ func knownSites(t *testing.T, plan string) []string {
 	return strings.Split(strings.TrimSpace(string(text)), "\n")
 }
 
-// requireSites compares the mutating calls of a run without faults with those that are known.
+// requireSites compares the mutating calls of a run without faults with the golden file.
 func requireSites(t *testing.T, plan string, sites []string) {
 	t.Helper()
 	if *update {
@@ -180,7 +179,7 @@ func requireSites(t *testing.T, plan string, sites []string) {
 		}
 	}
 	if want := knownSites(t, plan); !slices.Equal(sites, want) {
-		t.Errorf("the calls that change something are others than in %s; run with -update if that is meant to be:\n%s\nwant\n%s",
+		t.Errorf("the mutating calls differ from %s; run with -update if that is intended:\n%s\nwant\n%s",
 			goldenOf(plan), strings.Join(sites, "\n"), strings.Join(want, "\n"))
 	}
 }
@@ -191,7 +190,7 @@ type agents map[string]*harness.Agent
 func newAgents(t *testing.T) agents {
 	t.Helper()
 	out := agents{}
-	// A task takes a while, so that it is never done in the answer to its message.
+	// With the delay, a task is never finished in the first response.
 	for name, flags := range map[string][]string{
 		"deduplicates": {"--delay=500ms"}, "forgets": {"--delay=500ms", "--dedup=false"},
 		"deduplicates, slow": {"--delay=1h"}, "forgets, slow": {"--delay=1h", "--dedup=false"},

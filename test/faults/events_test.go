@@ -15,7 +15,6 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/testenv"
 	"github.com/delegation-dev/delegation-operator/test/harness"
 )
 
@@ -92,8 +91,7 @@ func TestEventRecipesMakeOneTaskEvenAfterDeletion(t *testing.T) {
 	s.Create(s.RemoteAgent(agent.URL).Named("finance").Build())
 	s.StartManager()
 	const text = "$(false)\"\nsuspend: true"
-	env := fmt.Sprintf(`unset -f kubectl; export KUBECONFIG=$CONFIG PATH="$(dirname %q):${KUBECTL%%/*}:$PATH"
-		EVENT_ID='A/1; x' GITHUB_REPOSITORY_ID=1 GITHUB_RUN_ID=2 TEXT='%s'; `, testenv.Binary(t, "kubectl-delegation"), text)
+	env := fmt.Sprintf(`EVENT_ID='A/1; x' GITHUB_REPOSITORY_ID=1 GITHUB_RUN_ID=2 TEXT='%s'; `, text)
 	for _, recipe := range regexp.MustCompile("name=[^`]+").FindAllString(string(page), -1) {
 		_, name, _ := strings.Cut(strings.Fields(s.Shell(env + recipe))[0], "/")
 		redeliver := func() *v1alpha1.Delegation {

@@ -17,44 +17,44 @@ import (
 	"github.com/delegation-dev/delegation-operator/test/harness"
 )
 
-// contract is what an agent keeps and its RemoteAgent says.
+// contract is an agent's behavior, as its RemoteAgent declares it.
 type contract struct {
 	name         string
 	deduplicates bool
 	lookup       v1alpha1.LookupMode
-	// guesses is whether an outcome may stay Unknown.
-	guesses bool
+	// canStayUnknown is whether an outcome may stay Unknown.
+	canStayUnknown bool
 }
 
 var contracts = []contract{
 	{name: "MessageID", deduplicates: true, lookup: v1alpha1.LookupBestEffort},
 	{name: "Authoritative", lookup: v1alpha1.LookupAuthoritative},
-	{name: "BestEffort", lookup: v1alpha1.LookupBestEffort, guesses: true},
-	{name: "None", lookup: v1alpha1.LookupNone, guesses: true},
+	{name: "BestEffort", lookup: v1alpha1.LookupBestEffort, canStayUnknown: true},
+	{name: "None", lookup: v1alpha1.LookupNone, canStayUnknown: true},
 }
 
-// The times of all runs: short, so that thousands fit, and long against what a busy machine needs.
+// These times are short enough for thousands of runs, and long enough for a busy machine.
 const (
 	attemptTimeout = 3 * time.Second
-	// Before the flow begins a busy machine, or a view that is late, is no reason for an outcome to be unknown.
+	// During the preparation, a busy machine or a lagging watch must not make an outcome Unknown.
 	prepareTimeout = time.Minute
 	settle         = time.Second
 	poll           = time.Second
 )
 
-// flow is one thing that a user does. prepare brings about what it starts from, without faults.
+// flow is one thing that a user does. prepare creates its starting point, without faults.
 type flow struct {
 	name    string
 	slow    bool // its tasks last until they are canceled
 	prepare func(*run)
 	begin   func(*run)
-	// objects are those that come to an end; the others are looked at in prepare.
+	// objects are the Delegations whose end the run waits for.
 	objects []string
-	// deleted is whether the objects are to go.
+	// deleted is whether the objects must disappear.
 	deleted bool
 	// cut is the object whose message a crash may cut off.
 	cut string
-	// loses is how many answers get lost on the way besides.
+	// loses is the number of responses that the relay drops.
 	loses int
 }
 
@@ -99,15 +99,15 @@ type run struct {
 	proxy    *harness.APIProxy
 	relay    *harness.Relay
 	history  *history
-	// allowed is how many mutating calls more than without faults are no fault.
+	// allowed is the number of extra mutating calls that the run may make.
 	allowed int
 	// begun is set when the flow has begun.
 	begun atomic.Bool
-	// task is that of a flow which starts from one.
+	// task is the id of the running task that prepare created, if any.
 	task string
 	// started is how many writes there were before the flow began.
 	started int
-	// flags of the managers, and pushes that they took.
+	// flags are the managers' flags. pushes counts the pushes that they accepted.
 	flags  []string
 	pushes atomic.Int32
 }
@@ -115,33 +115,33 @@ type run struct {
 // message is the messageId of an object of this run; many runs share an agent.
 func (r *run) message(name string) string { return r.space.Namespace + "." + name }
 
-// fault is what is wrong with the world around the managers of a run, from before they start.
+// fault describes what is wrong with the managers' environment.
 type fault struct {
 	name string
-	// view stands between the managers and the API server.
+	// view is middleware between the managers and the API server.
 	view func(*run) harness.Around
-	// agent stands between the managers and the agent.
+	// agent is middleware between the managers and the agent.
 	agent func(*run) harness.Around
-	// during goes on from the beginning of the flow until it returns.
+	// during runs after the flow has begun.
 	during func(*run)
-	// managers run at once; 0 is one.
+	// managers is the number of concurrent managers; 0 means one.
 	managers int
-	// hints is whether tasks are listened to and pushed, as is the default; else they are only looked at.
+	// hints enables streams and pushes. Otherwise the operator only polls.
 	hints bool
-	// extra is how many mutating calls more than without the fault it may cost.
+	// extra is the number of extra mutating calls that the fault may cost.
 	extra int
-	// quick is whether it runs with all tests.
+	// quick is whether the fault runs without -full.
 	quick bool
 }
 
 // play runs a flow with its crashes.
 func (f *flow) play(t testing.TB, agent *harness.Agent, c contract, crashes []crash) *run {
 	t.Helper()
-	return f.suffer(t, agent, c, crashes, fault{})
+	return f.playWithFault(t, agent, c, crashes, fault{})
 }
 
-// suffer runs a flow with its crashes and a fault.
-func (f *flow) suffer(t testing.TB, agent *harness.Agent, c contract, crashes []crash, wrong fault) *run {
+// playWithFault runs a flow with its crashes and a fault.
+func (f *flow) playWithFault(t testing.TB, agent *harness.Agent, c contract, crashes []crash, wrong fault) *run {
 	t.Helper()
 	r := &run{t: t, flow: f, contract: c, space: cluster.Space(t), agent: agent, script: newScript(crashes)}
 	around := []harness.Around{r.script.around(apiCall)}
@@ -160,7 +160,7 @@ func (f *flow) suffer(t testing.TB, agent *harness.Agent, c contract, crashes []
 		ra.AttemptTimeout(attemptTimeout)
 	}
 	if wrong.hints {
-		r.hear(ra)
+		r.enableHints(ra)
 	}
 	manager := r.space.StartManagerBehind(r.proxy, r.flags...)
 	for range wrong.managers - 1 {
@@ -170,7 +170,7 @@ func (f *flow) suffer(t testing.TB, agent *harness.Agent, c contract, crashes []
 	r.space.AwaitAgentReady(harness.AgentName)
 	if f.prepare != nil {
 		f.prepare(r)
-		r.hurry()
+		r.shortenAttempts()
 	}
 	r.started = r.script.mutations()
 	r.script.loseAnswers = f.loses
@@ -195,8 +195,8 @@ func (f *flow) suffer(t testing.TB, agent *harness.Agent, c contract, crashes []
 	}
 }
 
-// hurry gives the attempts from now on the time of all runs.
-func (r *run) hurry() {
+// shortenAttempts sets attemptTimeout after the preparation.
+func (r *run) shortenAttempts() {
 	ra, key := &v1alpha1.RemoteAgent{}, types.NamespacedName{Namespace: r.space.Namespace, Name: harness.AgentName}
 	r.space.Kubectl("patch", "remoteagent", key.Name, "--type=merge", "--patch", fmt.Sprintf(`{"spec":{"delivery":{"attemptTimeout":%q}}}`, attemptTimeout))
 	harness.Eventually(r.t, harness.Patience, "the RemoteAgent's change to be seen", func(ctx context.Context) (bool, string) {
@@ -205,7 +205,7 @@ func (r *run) hurry() {
 	})
 }
 
-// over reports whether all objects have come to an end.
+// over reports whether all objects have ended.
 func (r *run) over() bool {
 	for _, name := range r.flow.objects {
 		d := r.find(name)
@@ -216,7 +216,7 @@ func (r *run) over() bool {
 	return true
 }
 
-// cutOff reports whether an object waits for an answer whose outcome is Unknown.
+// cutOff reports whether an object waits for a reply whose outcome is Unknown.
 func (r *run) cutOff(name string, d *v1alpha1.Delegation) bool {
 	if r.flow.cut == "" {
 		return false
@@ -225,7 +225,7 @@ func (r *run) cutOff(name string, d *v1alpha1.Delegation) bool {
 	return name != r.flow.cut && d.Status.Phase == v1alpha1.PhaseInputRequired && cut != nil && cut.Status.Phase == v1alpha1.PhaseUnknown
 }
 
-// find returns an object as it is now; nil for one that is not there.
+// find returns a Delegation, or nil if it doesn't exist.
 func (r *run) find(name string) *v1alpha1.Delegation {
 	d := &v1alpha1.Delegation{}
 	err := r.space.Client.Get(r.t.Context(), types.NamespacedName{Namespace: r.space.Namespace, Name: name}, d)

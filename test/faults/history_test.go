@@ -25,11 +25,11 @@ var watcher = sync.OnceValues(func() (client.WithWatch, error) {
 	return client.NewWithWatch(config, client.Options{Scheme: scheme})
 })
 
-// history watches all versions of a namespace's Delegations, and holds each against the one before.
+// history watches a namespace's Delegations and compares each version with the previous one.
 type history struct {
 	mu   sync.Mutex
 	last map[string]*v1alpha1.Delegation
-	// broken are steps backwards.
+	// broken lists the forbidden transitions.
 	broken  []string
 	changed time.Time
 	event   chan struct{}
@@ -71,7 +71,7 @@ func (h *history) add(d *v1alpha1.Delegation) {
 	}
 }
 
-// compare is P5 and the ids' immutability, as anybody who watches sees them.
+// compare checks that a status never goes backwards (P5) and that ids never change.
 func (h *history) compare(old, d *v1alpha1.Delegation) {
 	was, is := &old.Status, &d.Status
 	back := func(what string, from, to any) {
@@ -100,7 +100,7 @@ func (h *history) silent(limit time.Duration) bool {
 	return time.Since(h.changed) > limit
 }
 
-// next waits for a change, and not longer than a time.
+// next waits for a change, up to limit.
 func (h *history) next(limit time.Duration) {
 	select {
 	case <-h.event:

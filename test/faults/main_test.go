@@ -1,9 +1,8 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
-// Package faults breaks everything around the operator, on purpose and everywhere: its own process at each call that
-// changes something, the API server's answers, its view of the world, its agents. Managers, agents and the API server are
-// real processes.
+// Package faults injects faults around the operator: crashes at each mutating call, stale watches, and bad responses of
+// agents and of the API server. Managers, agents and the API server are real processes.
 package faults
 
 import (
@@ -23,7 +22,7 @@ var (
 	config  *rest.Config
 
 	full   = flag.Bool("full", false, "run all plans and not a part of them")
-	update = flag.Bool("update", false, "write the golden files anew")
+	update = flag.Bool("update", false, "rewrite the golden files")
 )
 
 func TestMain(m *testing.M) {

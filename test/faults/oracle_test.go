@@ -13,9 +13,8 @@ import (
 	"github.com/delegation-dev/delegation-operator/test/harness"
 )
 
-// writesPerCrash is how many mutating calls more than the run without faults one crash may cost: the call again that it
-// interrupted, a note that the outcome is being found out, another that it was not accepted, a further attempt with its
-// journal, and a state in between that the run without faults did not see.
+// writesPerCrash is the number of extra mutating calls that one crash may cost: the interrupted call, the status
+// "recovering", the status "not accepted", another attempt with its journal, and an intermediate state.
 const writesPerCrash = 5
 
 // reference is the end of a flow without faults.
@@ -25,7 +24,7 @@ type reference struct {
 	sites  []string
 }
 
-// end returns the phases that the objects of a run have, "" for one that is gone.
+// end returns the phase of each object, or "" if it is deleted.
 func (r *run) end() map[string]v1alpha1.Phase {
 	phases := map[string]v1alpha1.Phase{}
 	for _, name := range r.flow.objects {
@@ -37,7 +36,7 @@ func (r *run) end() map[string]v1alpha1.Phase {
 	return phases
 }
 
-// judge holds the end of a run against the reference and the agent's ledger. What it finds fails the test.
+// judge compares the end of a run with the reference and the agent's ledger.
 func (r *run) judge(ref *reference, crashes []crash) row {
 	out := row{}
 	complain := func(format string, args ...any) {
@@ -52,7 +51,7 @@ func (r *run) judge(ref *reference, crashes []crash) row {
 		case phase == ref.phases[name]: // as it should be
 		case ref.phases[name] == v1alpha1.PhaseUnknown && phase == v1alpha1.PhaseCompleted && name == r.flow.cut:
 			// The crash came in place of the lost response, and the manager was still fast enough to record it.
-		case phase == v1alpha1.PhaseUnknown && name == r.flow.cut && r.contract.guesses:
+		case phase == v1alpha1.PhaseUnknown && name == r.flow.cut && r.contract.canStayUnknown:
 			out.unknown++
 		case phase == v1alpha1.PhaseInputRequired && name != r.flow.cut && end[r.flow.cut] == v1alpha1.PhaseUnknown:
 		default:
@@ -87,7 +86,7 @@ func (r *run) judgeLedger(out *row, complain func(string, ...any)) {
 		if record.Bodies > 1 {
 			complain("%s", record)
 		}
-		if copies := record.Received; !r.contract.deduplicates && copies > 1 && r.contract.guesses && r.flow.name != "continue" {
+		if copies := record.Received; !r.contract.deduplicates && copies > 1 && r.contract.canStayUnknown && r.flow.name != "continue" {
 			complain("an agent that does not deduplicate got a message again: %s", record)
 		}
 		d := r.find(name)

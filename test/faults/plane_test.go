@@ -6,10 +6,8 @@ package faults
 import (
 	"bytes"
 	"context"
-	"net/url"
 	"os"
 	"path/filepath"
-	"slices"
 	"strconv"
 	"testing"
 
@@ -26,7 +24,7 @@ type plane struct {
 	admin   *rest.Config
 }
 
-// startPlane starts a control plane whose etcd syncs each write, as it does where power can fail.
+// startPlane starts a control plane whose etcd syncs each write.
 func startPlane(t *testing.T) *plane {
 	t.Helper()
 	dir := t.TempDir()
@@ -42,7 +40,7 @@ func startPlane(t *testing.T) *plane {
 	return p
 }
 
-// start starts what does not run.
+// start starts the programs that aren't running.
 func (p *plane) start(t *testing.T) {
 	t.Helper()
 	if err := controlplane.Up(t.Context(), p.options); err != nil {
@@ -50,55 +48,20 @@ func (p *plane) start(t *testing.T) {
 	}
 }
 
-// port is that of the API server.
-func (p *plane) port(t *testing.T) string {
+// pid returns the process id of a running program of this control plane.
+func (p *plane) pid(t *testing.T, program string) int {
 	t.Helper()
-	host, err := url.Parse(p.admin.Host)
-	if err != nil {
-		t.Fatal(err)
+	pid := p.options.PID(program)
+	if pid == 0 {
+		t.Fatalf("%s isn't running", program)
 	}
-	return host.Port()
-}
-
-// pid finds a program of this control plane, by its name and one of its arguments, "" for any.
-func (p *plane) pid(t *testing.T, program, arg string) int {
-	t.Helper()
-	pids := p.find(t, program, arg)
-	if len(pids) != 1 {
-		t.Fatalf("%d processes of %s", len(pids), program)
-	}
-	return pids[0]
-}
-
-func (p *plane) find(t *testing.T, program, arg string) []int {
-	t.Helper()
-	lines, err := filepath.Glob("/proc/[0-9]*/cmdline")
-	if err != nil {
-		t.Fatal(err)
-	}
-	var pids []int
-	for _, line := range lines {
-		text, err := os.ReadFile(line)
-		args := bytes.Split(text, []byte{0})
-		if err != nil || filepath.Base(string(args[0])) != program || !bytes.Contains(text, []byte(p.options.StateDir)) {
-			continue
-		}
-		if arg != "" && !slices.ContainsFunc(args, func(a []byte) bool { return string(a) == arg }) {
-			continue
-		}
-		pid, err := strconv.Atoi(filepath.Base(filepath.Dir(line)))
-		if err != nil {
-			t.Fatal(err)
-		}
-		pids = append(pids, pid)
-	}
-	return pids
+	return pid
 }
 
 // commandLine is what a program of this control plane was started with.
 func (p *plane) commandLine(t *testing.T, program string) []string {
 	t.Helper()
-	text, err := os.ReadFile(filepath.Join("/proc", strconv.Itoa(p.pid(t, program, "")), "cmdline"))
+	text, err := os.ReadFile(filepath.Join("/proc", strconv.Itoa(p.pid(t, program)), "cmdline"))
 	if err != nil {
 		t.Fatal(err)
 	}

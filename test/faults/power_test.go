@@ -5,7 +5,6 @@ package faults
 
 import (
 	"fmt"
-	"syscall"
 	"testing"
 	"time"
 
@@ -33,8 +32,9 @@ func TestPowerLoss(t *testing.T) {
 	const part = count / (cuts + 1)
 	for cut := range cuts {
 		create(cut*part, (cut+1)*part)
-		signal(t, p.pid(t, "etcd", ""), syscall.SIGKILL)
-		signal(t, p.pid(t, "kube-apiserver", ""), syscall.SIGKILL)
+		if err := p.options.Stop(t.Context(), "etcd", "kube-apiserver"); err != nil {
+			t.Fatal(err)
+		}
 		time.Sleep(outage)
 		p.start(t)
 	}

@@ -20,41 +20,41 @@ import (
 	"github.com/delegation-dev/delegation-operator/test/harness"
 )
 
-// proof is what a fault shows of a message, whatever the contract.
+// proof is what a response proves about a message, under any contract.
 type proof int
 
 // The proofs.
 const (
 	open     proof = iota // it may have been accepted
-	accepted              // it was
-	refused               // it was not, and never will be
-	again                 // it was not, and may be sent again
+	accepted              // it was accepted
+	refused               // it was refused for good
+	again                 // it wasn't accepted and may be sent again
 )
 
-// remoteFault is an answer to the first message that is not what it should be.
+// remoteFault is a bad response to the first message.
 type remoteFault struct {
 	name string
-	// reached is whether the agent got the message all the same.
+	// reached is whether the agent gets the message.
 	reached bool
 	proves  proof
-	// answer writes it; whole is the agent's own answer where it was reached.
-	answer func(w http.ResponseWriter, call []byte, whole *httptest.ResponseRecorder)
+	// answer writes the response. If the agent was reached, the recorder has its original response.
+	answer func(w http.ResponseWriter, call []byte, original *httptest.ResponseRecorder)
 	quick  bool
 }
 
 var remoteFaults = []remoteFault{
-	{name: "reset before it arrives", answer: reset, quick: true},
-	{name: "reset after it arrived", reached: true, answer: reset, quick: true},
-	{name: "closed without an answer", reached: true, answer: hangUp},
-	{name: "half an answer", reached: true, answer: half},
-	{name: "no answer in time", reached: true, answer: func(http.ResponseWriter, []byte, *httptest.ResponseRecorder) {
+	{name: "reset before acceptance", answer: reset, quick: true},
+	{name: "reset after acceptance", reached: true, answer: reset, quick: true},
+	{name: "closed without a response", reached: true, answer: hangUp},
+	{name: "truncated response", reached: true, answer: half},
+	{name: "timeout", reached: true, answer: func(http.ResponseWriter, []byte, *httptest.ResponseRecorder) {
 		time.Sleep(attemptTimeout + time.Second)
 	}},
 	{name: "500", answer: status(http.StatusInternalServerError), quick: true},
-	{name: "500, and it arrived", reached: true, answer: status(http.StatusInternalServerError)},
-	{name: "502, and it arrived", reached: true, answer: status(http.StatusBadGateway)},
+	{name: "500 after acceptance", reached: true, answer: status(http.StatusInternalServerError)},
+	{name: "502 after acceptance", reached: true, answer: status(http.StatusBadGateway)},
 	{name: "503 with Retry-After", answer: retryAfter(http.StatusServiceUnavailable, "1")},
-	{name: "504, and it arrived", reached: true, answer: status(http.StatusGatewayTimeout)},
+	{name: "504 after acceptance", reached: true, answer: status(http.StatusGatewayTimeout)},
 	{name: "202", reached: true, answer: status(http.StatusAccepted)},
 	{name: "204", reached: true, answer: status(http.StatusNoContent)},
 	{name: "a redirect", answer: redirect},
@@ -62,21 +62,21 @@ var remoteFaults = []remoteFault{
 	{name: "no JSON", reached: true, answer: body("application/json", "{")},
 	{name: "an empty task", reached: true, answer: result(`{"task":{}}`), quick: true},
 	{name: "an empty result", reached: true, answer: result(`null`)},
-	{name: "an answer to another request", reached: true, answer: body("application/json", `{"jsonrpc":"2.0","id":"other","result":{"task":{"id":"t","contextId":"c","status":{"state":"TASK_STATE_WORKING"}}}}`)},
+	{name: "wrong JSON-RPC id", reached: true, answer: body("application/json", `{"jsonrpc":"2.0","id":"other","result":{"task":{"id":"t","contextId":"c","status":{"state":"TASK_STATE_WORKING"}}}}`)},
 	{name: "an internal error", reached: true, answer: failure(-32603)},
 	{name: "a response without end", reached: true, answer: endless},
-	{name: "a response that unpacks to too much", reached: true, answer: bomb},
-	{name: "a state in another spelling", reached: true, proves: accepted, answer: spelled},
-	{name: "hints before the answer", reached: true, proves: accepted, answer: hinted},
+	{name: "gzip bomb", reached: true, answer: bomb},
+	{name: "state names of A2A 0.3", reached: true, proves: accepted, answer: respondWithOldStates},
+	{name: "103 Early Hints", reached: true, proves: accepted, answer: respondAfterEarlyHints},
 	{name: "429 with seconds", proves: again, answer: retryAfter(http.StatusTooManyRequests, "1"), quick: true},
-	{name: "429 with a date", proves: again, answer: dated},
+	{name: "429 with a date", proves: again, answer: retryAfterDate},
 	{name: "401 once", proves: again, answer: status(http.StatusUnauthorized)},
 	{name: "400", proves: refused, answer: status(http.StatusBadRequest)},
 	{name: "invalid params", proves: refused, answer: failure(-32602)},
 }
 
-// TestRemote gives the first message each wrong answer, under each contract.
-func TestRemote(t *testing.T) {
+// TestBadAgentResponses responds to the first message with each fault, under each contract.
+func TestBadAgentResponses(t *testing.T) {
 	agents := newAgents(t)
 	send := &flows[0]
 	t.Run("faults", func(t *testing.T) {
@@ -88,7 +88,7 @@ func TestRemote(t *testing.T) {
 				t.Run(wrong.name+"/"+c.name, func(t *testing.T) {
 					t.Parallel()
 					end := wrong.end(c)
-					r := send.suffer(t, agents.of(send, c), c, nil, fault{agent: wrong.once})
+					r := send.playWithFault(t, agents.of(send, c), c, nil, fault{agent: wrong.once})
 					r.allowed = 8
 					ref := &reference{phases: map[string]v1alpha1.Phase{"d": end}, sites: send.reference(t, r.agent, c).sites}
 					out := r.judge(ref, nil)
@@ -102,18 +102,18 @@ func TestRemote(t *testing.T) {
 	})
 }
 
-// end is where the contract lets the Delegation come to.
+// end returns the expected final phase.
 func (f *remoteFault) end(c contract) v1alpha1.Phase {
 	switch {
 	case f.proves == refused:
 		return v1alpha1.PhaseRejected
-	case f.proves == open && (c.lookup == v1alpha1.LookupNone || c.guesses && !f.reached):
+	case f.proves == open && (c.lookup == v1alpha1.LookupNone || c.canStayUnknown && !f.reached):
 		return v1alpha1.PhaseUnknown
 	}
 	return v1alpha1.PhaseCompleted
 }
 
-// once stands in front of the agent for the first message.
+// once injects the fault into the first message only.
 func (f *remoteFault) once(*run) harness.Around {
 	var done atomic.Bool
 	return func(next http.Handler) http.Handler {
@@ -127,11 +127,11 @@ func (f *remoteFault) once(*run) harness.Around {
 				next.ServeHTTP(w, r)
 				return
 			}
-			whole := httptest.NewRecorder()
+			original := httptest.NewRecorder()
 			if f.reached {
-				next.ServeHTTP(whole, r)
+				next.ServeHTTP(original, r)
 			}
-			f.answer(w, call, whole)
+			f.answer(w, call, original)
 		})
 	}
 }
@@ -144,10 +144,10 @@ func hangUp(w http.ResponseWriter, _ []byte, _ *httptest.ResponseRecorder) {
 	}
 }
 
-func half(w http.ResponseWriter, _ []byte, whole *httptest.ResponseRecorder) {
+func half(w http.ResponseWriter, _ []byte, original *httptest.ResponseRecorder) {
 	w.Header().Set("Content-Type", "application/json")
-	w.Header().Set("Content-Length", fmt.Sprint(whole.Body.Len()))
-	_, _ = w.Write(whole.Body.Bytes()[:whole.Body.Len()/2])
+	w.Header().Set("Content-Length", fmt.Sprint(original.Body.Len()))
+	_, _ = w.Write(original.Body.Bytes()[:original.Body.Len()/2])
 	panic(http.ErrAbortHandler)
 }
 
@@ -162,8 +162,8 @@ func retryAfter(code int, value string) func(http.ResponseWriter, []byte, *httpt
 	}
 }
 
-func dated(w http.ResponseWriter, call []byte, whole *httptest.ResponseRecorder) {
-	retryAfter(http.StatusTooManyRequests, time.Now().Add(2*time.Second).UTC().Format(http.TimeFormat))(w, call, whole)
+func retryAfterDate(w http.ResponseWriter, call []byte, original *httptest.ResponseRecorder) {
+	retryAfter(http.StatusTooManyRequests, time.Now().Add(2*time.Second).UTC().Format(http.TimeFormat))(w, call, original)
 }
 
 // redirect may follow work that was done. With 307 and 308 the message waits for a correction: TestWrongEndpoint in test/e2e.
@@ -179,10 +179,10 @@ func body(kind, text string) func(http.ResponseWriter, []byte, *httptest.Respons
 	}
 }
 
-// reply answers the call with a member of a JSON-RPC response.
+// reply writes a JSON-RPC response with one member.
 func reply(w http.ResponseWriter, call []byte, member, value string) {
 	var request struct{ ID json.RawMessage }
-	_ = json.Unmarshal(call, &request) // what has no id is answered without
+	_ = json.Unmarshal(call, &request) // the operator sends valid JSON
 	body("application/json", fmt.Sprintf(`{"jsonrpc":"2.0","id":%s,%q:%s}`, request.ID, member, value))(w, call, nil)
 }
 
@@ -219,16 +219,16 @@ func bomb(w http.ResponseWriter, _ []byte, _ *httptest.ResponseRecorder) {
 	_ = z.Close() // the manager has hung up
 }
 
-// spelled answers with the states of A2A 0.3, which are neither terminal nor success.
-func spelled(w http.ResponseWriter, _ []byte, whole *httptest.ResponseRecorder) {
-	text := whole.Body.String()
+// respondWithOldStates responds with the state names of A2A 0.3.
+func respondWithOldStates(w http.ResponseWriter, _ []byte, original *httptest.ResponseRecorder) {
+	text := original.Body.String()
 	for _, state := range []string{"SUBMITTED", "WORKING", "COMPLETED"} {
 		text = strings.ReplaceAll(text, "TASK_STATE_"+state, strings.ToLower(state))
 	}
 	body("application/json", text)(w, nil, nil)
 }
 
-func hinted(w http.ResponseWriter, _ []byte, whole *httptest.ResponseRecorder) {
+func respondAfterEarlyHints(w http.ResponseWriter, _ []byte, original *httptest.ResponseRecorder) {
 	w.WriteHeader(http.StatusEarlyHints)
-	body("application/json", whole.Body.String())(w, nil, nil)
+	body("application/json", original.Body.String())(w, nil, nil)
 }

@@ -15,7 +15,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/test/harness"
 )
 
-// TestReplicas lets three managers without leader election work on the same Delegations, with each tenth answer lost.
+// TestReplicas runs three managers without leader election, and loses every tenth response.
 func TestReplicas(t *testing.T) {
 	count := 60
 	if *full {
@@ -45,7 +45,7 @@ func TestReplicas(t *testing.T) {
 	})
 }
 
-// losing drops each n-th answer to a message.
+// losing drops every n-th response to a message.
 func losing(n int32) harness.Around {
 	var messages atomic.Int32
 	return func(next http.Handler) http.Handler {
@@ -60,7 +60,7 @@ func losing(n int32) harness.Around {
 	}
 }
 
-// judgeMany waits for the end of many Delegations and holds them against the agent's ledger.
+// judgeMany waits for many Delegations to end and compares them with the agent's ledger.
 func judgeMany(t *testing.T, s *harness.Space, agent *harness.Agent, c contract, count int) row {
 	t.Helper()
 	out, open := row{}, map[int]bool{}
@@ -69,12 +69,12 @@ func judgeMany(t *testing.T, s *harness.Space, agent *harness.Agent, c contract,
 			return d.Status.Phase.Finished() || d.Status.Phase == v1alpha1.PhaseUnknown
 		})
 		switch {
-		case d.Status.Phase == v1alpha1.PhaseUnknown && c.guesses:
+		case d.Status.Phase == v1alpha1.PhaseUnknown && c.canStayUnknown:
 			out.unknown++
 			open[i] = true
 		case d.Status.Phase != v1alpha1.PhaseCompleted:
 			out.lost++
-			t.Errorf("%s", harness.Describe(d))
+			t.Errorf("unexpected status: %s", harness.Describe(d))
 		}
 	}
 	ledger := agent.Ledger()
@@ -83,10 +83,9 @@ func judgeMany(t *testing.T, s *harness.Space, agent *harness.Agent, c contract,
 		out.tasks += record.Accepted
 		out.duplicates += max(0, record.Accepted-1)
 		if record.Accepted > 1 || record.Bodies > 1 || (!c.deduplicates && record.Received > 1) {
-			t.Errorf("%s", record)
+			t.Errorf("duplicate or changed message: %s", record)
 		}
-		// A manager that is held up between its journal and its send, past the attempt's time, sends nothing any more: another
-		// says Unknown, and a person decides.
+		// A manager that stalls after its journal write, past the attempt's deadline, sends nothing. That ends Unknown.
 		if record.Received == 0 && !open[i] {
 			out.lost++
 			t.Errorf("d%d was never sent", i)
@@ -95,8 +94,8 @@ func judgeMany(t *testing.T, s *harness.Space, agent *harness.Agent, c contract,
 	return out
 }
 
-// TestStoppedLeader stops the leader between its journal write and its send, past its lease and the attempt's deadline.
-// Another leads meanwhile; what the first finds when it goes on is that its right to send is over.
+// TestStoppedLeader pauses the leader between its journal write and its send, past its lease and the attempt's
+// deadline. When it resumes, it must not send.
 func TestStoppedLeader(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
@@ -106,17 +105,17 @@ func TestStoppedLeader(t *testing.T) {
 	var once atomic.Bool
 	proxy := s.StartAPIProxy(func(next http.Handler) http.Handler {
 		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			whole := httptest.NewRecorder()
+			original := httptest.NewRecorder()
 			if site, ok := apiCall(r); !ok || site != "API PATCH delegations" || !once.CompareAndSwap(false, true) {
 				next.ServeHTTP(w, r)
 				return
 			}
-			next.ServeHTTP(whole, r)
+			next.ServeHTTP(original, r)
 			first.Pause()
 			close(stopped)
-			w.Header().Set("Content-Type", whole.Header().Get("Content-Type"))
-			w.WriteHeader(whole.Code)
-			_, _ = w.Write(whole.Body.Bytes())
+			w.Header().Set("Content-Type", original.Header().Get("Content-Type"))
+			w.WriteHeader(original.Code)
+			_, _ = w.Write(original.Body.Bytes())
 		})
 	})
 	elect := []string{"--leader-elect", "--leader-election-namespace", harness.OperatorNamespace}

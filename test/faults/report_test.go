@@ -12,7 +12,7 @@ import (
 	"text/tabwriter"
 )
 
-// row is what all runs of one plan came to.
+// row sums up the runs of one plan.
 type row struct {
 	plan                          string
 	runs, tasks, duplicates, lost int
@@ -43,9 +43,8 @@ func (r *report) add(plan string, o row) {
 	sum.extraWrites = max(sum.extraWrites, o.extraWrites)
 }
 
-// table is the report in words; empty without runs. Duplicates are tasks beyond the first of one message. Lost is a
-// Delegation that came to no end, or to another than its contract allows. Extra writes are the most that one run needed
-// beyond those of the run without faults.
+// table formats the report. Duplicates are tasks beyond a message's first. Lost Delegations didn't end as their
+// contract requires. Extra writes are the most that one run needed beyond the run without faults.
 func (r *report) table() string {
 	if len(r.rows) == 0 {
 		return ""

@@ -26,13 +26,13 @@ const (
 	unharmed mode = iota
 	// before: the call is not forwarded.
 	before
-	// lost: the call is forwarded, and its answer is dropped.
+	// lost: the call is forwarded, and its response is dropped.
 	lost
-	// after: the call is forwarded and answered.
+	// after: the call and its response are forwarded.
 	after
 )
 
-func (m mode) String() string { return [...]string{"unharmed", "before", "answer lost", "after"}[m] }
+func (m mode) String() string { return [...]string{"unharmed", "before", "response lost", "after"}[m] }
 
 // crash kills the manager at its n-th mutating call since it was started, or since the flow began.
 type crash struct {
@@ -46,13 +46,13 @@ func (c crash) String() string { return fmt.Sprintf("call %d, %s", c.n, c.mode) 
 type script struct {
 	mu      sync.Mutex
 	crashes []crash
-	// counting is whether calls count: a manager that is to die, and one that prepares, are not looked at.
+	// counting is false during the preparation and while a manager is being killed.
 	counting bool
 	seen     int
 	sites    []string
 	kill     func()
 	crashed  chan struct{}
-	// loseAnswers is how many answers of the agent to messages are dropped without a crash.
+	// loseAnswers is the number of responses to messages that are dropped without a crash.
 	loseAnswers int
 	calls       int
 }
@@ -116,7 +116,7 @@ func (s *script) loses() bool {
 	return true
 }
 
-// around stands in a proxy and crashes the manager at the calls that name finds to be mutating.
+// around is middleware that crashes the manager. name recognizes the mutating calls.
 func (s *script) around(name func(*http.Request) (string, bool)) harness.Around {
 	return func(next http.Handler) http.Handler {
 		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

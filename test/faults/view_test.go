@@ -19,21 +19,21 @@ import (
 	"github.com/delegation-dev/delegation-operator/test/harness"
 )
 
-// views are what can be wrong with what a manager sees of the API server.
+// views are the faults between a manager and the API server.
 var views = []fault{
 	{name: "the watch is 2 s behind", view: func(*run) harness.Around { return late(2 * time.Second) }, extra: 2, quick: true},
 	{name: "the first list is old and the watch 1 s behind", view: func(*run) harness.Around { return outdated(late(time.Second)) }, extra: 4},
-	{name: "states in between are not seen", view: func(*run) harness.Around { return skipping(700 * time.Millisecond) }, extra: 2},
+	{name: "the watch skips intermediate states", view: func(*run) harness.Around { return skipping(700 * time.Millisecond) }, extra: 2},
 	{name: "the watch expires after each change", view: func(*run) harness.Around { return expiring(1) }, extra: 2, quick: true},
 	{name: "each write conflicts at first", during: storm, extra: 60},
-	{name: "each third answer to a write is cut off", view: truncating(3), extra: 40},
-	{name: "the API server goes away for a time", view: away, extra: 6},
-	// Each tries what the other has done already, for as long as it does not see it; what conflicts is counted too.
+	{name: "every third response to a write is truncated", view: truncating(3), extra: 40},
+	{name: "the API server is down for 30 s", view: away, extra: 6},
+	// Each manager repeats the other's writes until its watch catches up. Conflicts count as calls.
 	{name: "two managers, both behind", managers: 2, view: func(*run) harness.Around { return late(500 * time.Millisecond) }, extra: 24, quick: true},
 }
 
-// TestView plays the flows with a distorted view of the API server.
-func TestView(t *testing.T) {
+// TestAPIServerFaults plays the flows with a distorted view of the API server.
+func TestAPIServerFaults(t *testing.T) {
 	agents := newAgents(t)
 	t.Run("faults", func(t *testing.T) {
 		for _, wrong := range views {
@@ -50,7 +50,7 @@ func TestView(t *testing.T) {
 						t.Parallel()
 						agent := agents.of(f, c)
 						ref := f.reference(t, agent, c)
-						r := f.suffer(t, agent, c, nil, wrong)
+						r := f.playWithFault(t, agent, c, nil, wrong)
 						r.allowed = wrong.extra
 						results.add("view: "+wrong.name, r.judge(ref, nil))
 					})
@@ -60,8 +60,7 @@ func TestView(t *testing.T) {
 	})
 }
 
-// outdated answers each list after the first as the first, from before there was anything. Managers are told that the API
-// server has no streaming lists, so that they list.
+// outdated responds to every list with the first, empty list. It refuses streaming lists, so that managers list.
 func outdated(watch harness.Around) harness.Around {
 	var mu sync.Mutex
 	var first *httptest.ResponseRecorder
@@ -113,7 +112,7 @@ func storm(r *run) {
 	}
 }
 
-// truncating cuts the answer to each n-th write in half. The write has taken place.
+// truncating cuts the response to every n-th write in half. The write itself succeeds.
 func truncating(n int32) func(*run) harness.Around {
 	return func(r *run) harness.Around {
 		var writes atomic.Int32
@@ -123,19 +122,19 @@ func truncating(n int32) func(*run) harness.Around {
 					next.ServeHTTP(w, req)
 					return
 				}
-				whole := httptest.NewRecorder()
-				next.ServeHTTP(whole, req)
-				w.Header().Set("Content-Type", whole.Header().Get("Content-Type"))
-				w.Header().Set("Content-Length", strconv.Itoa(whole.Body.Len()))
-				w.WriteHeader(whole.Code)
-				_, _ = w.Write(bytes.Clone(whole.Body.Bytes()[:whole.Body.Len()/2]))
+				original := httptest.NewRecorder()
+				next.ServeHTTP(original, req)
+				w.Header().Set("Content-Type", original.Header().Get("Content-Type"))
+				w.Header().Set("Content-Length", strconv.Itoa(original.Body.Len()))
+				w.WriteHeader(original.Code)
+				_, _ = w.Write(bytes.Clone(original.Body.Bytes()[:original.Body.Len()/2]))
 				panic(http.ErrAbortHandler)
 			})
 		}
 	}
 }
 
-// away cuts all connections of the managers for a time that begins with the first message on its way to the agent.
+// away makes the API server unreachable for 30 s, starting with the first message to the agent.
 func away(r *run) harness.Around {
 	const outage = 30 * time.Second
 	var since atomic.Int64

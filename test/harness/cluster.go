@@ -7,6 +7,7 @@ package harness
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -112,7 +113,9 @@ type Space struct {
 	Client client.Client
 	// Namespace has a name that no other test has.
 	Namespace string
-	t         testing.TB
+	// ManagerBinary is the program that managers start from; bin/manager if empty.
+	ManagerBinary string
+	t             testing.TB
 }
 
 // Space creates a namespace for a test. It is never deleted: envtest has no namespace controller.
@@ -193,7 +196,7 @@ func (s *Space) startManager(server string, ca []byte, flags []string, env ...st
 		"--health-probe-bind-address", "0",
 		"--egress-allow=127.0.0.0/8",
 	}, flags...)
-	return startProcess(s.t, env, testenv.Binary(s.t, "manager"), args)
+	return startProcess(s.t, env, cmp.Or(s.ManagerBinary, testenv.Binary(s.t, "manager")), args)
 }
 
 // StartDeployment runs the operator with the arguments and the ServiceAccount of an installed Deployment. There is no

@@ -13,12 +13,11 @@ import (
 	"github.com/delegation-dev/delegation-operator/test/harness"
 )
 
-// column is an agent as the operator talks to it.
+// column is an SDK with a protocol binding.
 type column struct {
 	name string
 	kind Kind
-	// binding that it is talked to over. JSON-RPC is what the operator takes from the card by itself; the others are given
-	// by hand.
+	// binding is set explicitly in the RemoteAgent, except for JSON-RPC, which the operator picks from the card.
 	binding string
 	// proxied says that a deduplicating proxy is in front of the agent.
 	proxied bool
@@ -42,9 +41,8 @@ func (c *column) id() string {
 	return strings.NewReplacer(" ", "-", "+", "-", ".", "-").Replace(strings.ToLower(c.name))
 }
 
-// The RemoteAgents of each column: the agent itself; the agent behind a relay that loses answers; the agent with an attempt
-// that is soon settled, for messages whose outcome stays open; and the agent whose tasks are hardly ever looked at, of which
-// is heard by streams, by pushes, or not at all.
+// Suffixes of each column's RemoteAgents: plain; behind a relay that loses responses; with short timeouts; and three
+// that rarely poll, with streams, with pushes, and with neither.
 const (
 	direct   = ""
 	lossy    = "-lossy"
@@ -54,11 +52,10 @@ const (
 	silent   = "-silent"
 )
 
-// seldom is the time between two looks at a task that are due without news: longer than any test waits.
+// seldom is a poll interval that is longer than any test waits.
 const seldom = 10 * time.Minute
 
-// modes are how is heard of the tasks that are seldom looked at. Each of the modes has nothing
-// but what it names, whatever the card says.
+// modes are the update modes of the RemoteAgents that rarely poll.
 var modes = map[string]v1alpha1.UpdateMode{
 	streamed: v1alpha1.UpdatesSubscribe, pushed: v1alpha1.UpdatesPush, silent: v1alpha1.UpdatesPoll,
 }
@@ -95,8 +92,8 @@ func newBench(t *testing.T, s *harness.Space, c *column) *bench {
 	return b
 }
 
-// described is a RemoteAgent that reads the card at a base URL, or is given the interface at it: where the card would lead to
-// another binding, or around what stands in front of the agent. The proxy's card leads to whom it was asked from.
+// described returns a RemoteAgent that reads the card at base. If the card would select another binding or bypass a
+// relay, it gets an explicit interface instead.
 func (b *bench) described(suffix, base string) *namedAgent {
 	if b.binding == "JSONRPC" && (b.proxied || base == b.agent.URL) {
 		return &namedAgent{b.space.RemoteAgent(base), b.id() + suffix}
@@ -104,8 +101,7 @@ func (b *bench) described(suffix, base string) *namedAgent {
 	return b.given(suffix, base)
 }
 
-// given is a RemoteAgent with the column's interface at another base URL. That of gRPC is elsewhere than the card, so that the
-// agent's own base URL leads to it as the card has it.
+// given returns a RemoteAgent with the column's interface at base. Direct gRPC keeps the port from the card.
 func (b *bench) given(suffix, base string) *namedAgent {
 	i := b.agent.Interface(b.binding)
 	if b.binding != "GRPC" || base != b.agent.URL {
@@ -132,7 +128,7 @@ func (b *bench) create(n *namedAgent) {
 	switch {
 	case !b.proxied:
 		ra.Spec.Contract.Deduplication = &v1alpha1.Deduplication{Mode: v1alpha1.DeduplicationNone}
-	case ra.Spec.CardURL == "": // the proxy's card, which says so, is not read
+	case ra.Spec.CardURL == "": // the operator doesn't read the proxy's card
 		n.Deduplicates()
 		ra.Spec.Contract = n.Build().Spec.Contract
 	}

@@ -49,7 +49,7 @@ func directReply(t *testing.T, b *bench) string {
 	return b.outcome(d)
 }
 
-// ask sends a question's cause and waits for the question.
+// ask sends a message that makes the agent ask, and waits for the question.
 func (b *bench) ask(t *testing.T, what, suffix string) *v1alpha1.Delegation {
 	t.Helper()
 	b.space.Create(b.message(what, suffix, "ask").Build())
@@ -60,7 +60,7 @@ func (b *bench) ask(t *testing.T, what, suffix string) *v1alpha1.Delegation {
 	return q
 }
 
-// answer answers the question and waits until both objects have ended.
+// answer replies to the question and waits until both Delegations have ended.
 func (b *bench) answer(t *testing.T, what, target, suffix string) string {
 	t.Helper()
 	b.space.Create(b.to(b.space.Answer(b.name(what), b.name(target), "June"), what, suffix).Build())
@@ -77,7 +77,7 @@ func questionAndAnswer(t *testing.T, b *bench) string {
 	return b.answer(t, "answer", "ask", direct)
 }
 
-// lostAnswer loses the agent's response to the answer: the task tells that it has it.
+// lostAnswer loses the response to a reply. The task's history shows that the reply arrived.
 func lostAnswer(t *testing.T, b *bench) string {
 	b.ask(t, "ask2", lossy)
 	return b.answer(t, "lost-answer", "ask2", lossy)
@@ -100,8 +100,7 @@ func cancelTask(_ *testing.T, b *bench) string {
 	return b.outcome(b.ended("cancel"))
 }
 
-// lostResponse loses the first response to a message: the task is found by the message in its history, where tasks are
-// listed.
+// lostResponse loses the first response to a message. A lookup finds the task, if the agent lists tasks.
 func lostResponse(t *testing.T, b *bench) string {
 	b.space.Create(b.message("lost-send", lossy, "work 300").Build())
 	d := b.ended("lost-send")

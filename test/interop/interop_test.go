@@ -11,14 +11,14 @@ import (
 	"github.com/delegation-dev/delegation-operator/test/harness"
 )
 
-// flow is something that users do with agents. play returns what came of it, as seen by the operator and by the agent.
+// flow is one thing that a user does. play returns the outcome.
 type flow struct {
 	name string
 	play func(t *testing.T, b *bench) string
 	want string
-	// behindProxy is what has to come of it there, where that differs.
+	// behindProxy is the expected outcome behind the proxy, if it differs.
 	behindProxy string
-	// but is what has to come of it at agents that differ.
+	// but has the expected outcomes for SDKs that differ.
 	but map[Kind]exception
 }
 
@@ -41,14 +41,14 @@ var flows = []*flow{
 	{name: "lost answer", play: lostAnswer, want: "Completed; Completed by Lookup", behindProxy: "Completed; Completed by Replay"},
 	{name: "stream", play: byStream, want: "Completed"},
 	{name: "push", play: byPush, want: "Completed"},
-	{name: "neither", play: notTold, want: "not seen"},
+	{name: "neither", play: withoutHints, want: "not seen"},
 	{
 		name: "throw", play: throw, want: "Failed",
 		but: map[Kind]exception{Go: {"Unknown", "The Go SDK answers with an internal error, behind which there may be a task. There is none, and nothing shows that."}},
 	},
 }
 
-// wanted is what has to come of the flow at an agent.
+// wanted returns the expected outcome for a column.
 func (f *flow) wanted(c *column) string {
 	if other, differs := f.but[c.kind]; differs {
 		return other.want
@@ -66,12 +66,12 @@ func TestFlows(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
 	s.StartManager(takingPushes(t)...)
-	t.Run("at", func(t *testing.T) {
+	t.Run("agent", func(t *testing.T) {
 		for _, c := range columns {
 			t.Run(c.id(), func(t *testing.T) {
 				t.Parallel()
 				b := newBench(t, s, c)
-				t.Run("do", func(t *testing.T) { b.playAll(t) })
+				t.Run("flow", func(t *testing.T) { b.playAll(t) })
 			})
 		}
 	})
@@ -101,15 +101,14 @@ func (b *bench) to(d *harness.DelegationBuilder, what, suffix string) *harness.D
 	return d.Agent(b.id() + suffix).MessageID(b.name(what))
 }
 
-// ended waits until a Delegation is in one of the phases in which nothing more happens by itself.
+// ended waits until a Delegation is finished or Unknown.
 func (b *bench) ended(what string) *v1alpha1.Delegation {
 	return b.space.Await(b.name(what), "to come to an end", func(d *v1alpha1.Delegation) bool {
 		return d.Status.Phase.Finished() || d.Status.Phase == v1alpha1.PhaseUnknown
 	})
 }
 
-// outcome says how a message ended, and what is wrong with what the agent counted: a message is received once where the
-// agent does not deduplicate, and executed once.
+// outcome describes how a message ended, and notes if the agent didn't receive and execute it exactly once.
 func (b *bench) outcome(d *v1alpha1.Delegation) string {
 	text := string(d.Status.Phase)
 	if d.Status.RecoveredBy != "" {

@@ -17,12 +17,10 @@ import (
 	"github.com/delegation-dev/delegation-operator/test/harness"
 )
 
-// lostMark finds the messageId of a message whose first answer is lost, in JSON and in protocol buffers. No other call has
-// such an id in its body.
+// lostMark matches the messageIds whose first response is lost, in JSON and in protobuf.
 var lostMark = regexp.MustCompile(`[a-z0-9-]+-lost-[a-z]+`)
 
-// loseFirst cuts the connection in place of the first answer to each message with such an id, which the agent has then
-// taken and answered.
+// loseFirst forwards each marked message, and closes the connection instead of passing on the first response.
 func loseFirst() harness.Around {
 	var lost sync.Map
 	return func(next http.Handler) http.Handler {
@@ -43,8 +41,7 @@ func loseFirst() harness.Around {
 	}
 }
 
-// startGRPCRelay is for gRPC, which is HTTP/2 without TLS here, what harness.StartRelay is for the other bindings. It returns
-// the URL.
+// startGRPCRelay is harness.StartRelay for gRPC over HTTP/2 without TLS. It returns the URL.
 func startGRPCRelay(t *testing.T, agentURL string, around harness.Around) string {
 	t.Helper()
 	agent, err := url.Parse(agentURL)

@@ -20,7 +20,7 @@ var update = flag.Bool("update", false, "write the table of docs/interop.md from
 
 const tableBegin, tableEnd = "<!-- begin: written by TestFlows -->\n", "<!-- end -->\n"
 
-// matrix collects what came of each flow at each agent; cells come in any order.
+// matrix collects the outcome of each flow for each column.
 type matrix struct {
 	mu    sync.Mutex
 	cells map[[2]string]string
@@ -94,7 +94,7 @@ func (m *matrix) table() string {
 	return out.String()
 }
 
-// number returns a reason's number in the list, which it joins where it is new.
+// number returns the number of a footnote, and adds the footnote if it is new.
 func number(reasons *[]string, why string) int {
 	i := slices.Index(*reasons, why)
 	if i < 0 {

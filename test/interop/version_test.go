@@ -13,7 +13,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/test/harness"
 )
 
-// What can't be done with an agent of A2A 0.3 stands on its RemoteAgent, and a promise about ListTasks is not relied on.
+// The RemoteAgent shows the limitations of A2A 0.3, and the operator ignores a contract that needs ListTasks.
 func TestLimitationsOfAnOlderVersion(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
@@ -31,7 +31,7 @@ func TestLimitationsOfAnOlderVersion(t *testing.T) {
 	if !slices.ContainsFunc(ra.Status.Limitations, func(l v1alpha1.Limitation) bool { return l.Reason == v1alpha1.LimitationNoTaskListing }) {
 		t.Errorf("the limitations are %+v", ra.Status.Limitations)
 	}
-	// The message is not looked up first, although its id is the manifest's: its text makes the agent fail the task.
+	// The operator sends without a lookup, although the manifest sets the messageId. The agent fails the unknown command.
 	s.AwaitPhase("d", v1alpha1.PhaseFailed)
 	if r := agent.Record("m-1"); r.Received != 1 || r.Executed != 1 {
 		t.Errorf("the agent received it: %s", r)

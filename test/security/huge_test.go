@@ -36,8 +36,7 @@ func bomb(name string) string {
 	return out.String()
 }
 
-// A manifest of any size or depth is refused, soon and in a short answer: by the API server's limit of a request, by its limit of
-// aliases, or by the schema's of parts. Nothing of it comes to the manager.
+// The API server refuses huge or deeply nested manifests with a short response, so they never reach the manager.
 func TestHugeManifests(t *testing.T) {
 	s := cluster.Space(t)
 	httpClient, err := rest.HTTPClientFor(admin)
@@ -53,7 +52,7 @@ func TestHugeManifests(t *testing.T) {
 	}{
 		{"a million parts", http.MethodPost, "", jsonType, manifest("million", million), 413},
 		{"a million parts, applied", http.MethodPatch, "/million?fieldManager=test", yamlType, manifest("million", million), 413},
-		{"as many parts as a request has room for, by the order of magnitude", http.MethodPost, "", jsonType, manifest("many", million[:100_000*len(`{"text":"a"},`)-1]), 422},
+		{"100,000 parts", http.MethodPost, "", jsonType, manifest("many", million[:100_000*len(`{"text":"a"},`)-1]), 422},
 		{"one part too many", http.MethodPost, "", jsonType, manifest("one", million[:65*len(`{"text":"a"},`)-1]), 422},
 		{"data that is very deep", http.MethodPost, "", jsonType, manifest("deep", `{"data":`+nested+`}`), 400},
 		{"aliases of aliases", http.MethodPatch, "/bomb?fieldManager=test", yamlType, bomb("bomb"), 400},

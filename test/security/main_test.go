@@ -1,8 +1,8 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
-// Package security tests what the manifests of config grant and demand, on a real API server: the manager's rights, people's
-// rights, what Pod Security says of the pods, and who may read the metrics.
+// Package security tests the manifests in config on a real API server: the permissions of the manager and of users, Pod
+// Security, and access to the metrics.
 package security
 
 import (
@@ -29,7 +29,7 @@ func TestMain(m *testing.M) {
 	}))
 }
 
-// as returns a client with the rights of a user, and of the groups that every user of its kind is in.
+// as returns a client that impersonates a user, with the default groups.
 func as(t *testing.T, s *harness.Space, user string) client.Client {
 	t.Helper()
 	c, err := client.New(asConfig(user), client.Options{Scheme: s.Client.Scheme()})

@@ -34,9 +34,9 @@ func tokenOf(t *testing.T, s *harness.Space, name string, audiences ...string) s
 	return request.Status.Token
 }
 
-// scrape gets a page and returns the status, 0 where there was no answer.
+// scrape returns the status and the body at a URL. The status is 0 without a response.
 func scrape(ctx context.Context, url, token string) (int, string) {
-	// Whose certificate it is, is not the question here.
+	// The server's certificate is self-signed.
 	client := &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}, Timeout: harness.Patience}
 	defer client.CloseIdleConnections()
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, http.NoBody)
@@ -58,7 +58,7 @@ func scrape(ctx context.Context, url, token string) (int, string) {
 	return resp.StatusCode, string(text)
 }
 
-// Who has the ClusterRole metrics-reader reads the metrics, over HTTPS; nobody else does.
+// Metrics require HTTPS and the ClusterRole metrics-reader.
 func TestWhoReadsMetrics(t *testing.T) {
 	s := cluster.Space(t)
 	reader := tokenOf(t, s, "prometheus")
@@ -76,13 +76,13 @@ func TestWhoReadsMetrics(t *testing.T) {
 	})
 	for _, c := range []struct {
 		name, url, token string
-		// status is 0 where it is the library's to choose.
+		// status is 0 if any refusal will do.
 		status int
 	}{
 		{"without a token", url, "", http.StatusUnauthorized},
-		{"with something for a token", url, "secret", 0},
-		{"with another's token", url, tokenOf(t, s, "nobody"), http.StatusForbidden},
-		{"with a token for somebody else", url, tokenOf(t, s, "client", "https://finance.example.com"), 0},
+		{"with an invalid token", url, "secret", 0},
+		{"without the role", url, tokenOf(t, s, "stranger"), http.StatusForbidden},
+		{"with a token for another audience", url, tokenOf(t, s, "client", "https://finance.example.com"), 0},
 		{"in plain text", strings.Replace(url, "https", "http", 1), reader, 0},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -94,7 +94,7 @@ func TestWhoReadsMetrics(t *testing.T) {
 	}
 }
 
-// The demo and a developer may have them without more, from their own machine.
+// On loopback the manager may serve metrics without TLS and authentication.
 func TestPlainMetricsOnLoopback(t *testing.T) {
 	s := cluster.Space(t)
 	address := harness.FreeAddress(t)
@@ -105,8 +105,8 @@ func TestPlainMetricsOnLoopback(t *testing.T) {
 	})
 }
 
-// A manager that was granted no Secret says which command grants it, and goes on after it: within a minute, since nothing tells
-// it of rights.
+// If the manager may not read a Secret, the condition names the command that grants it. The manager doesn't watch RBAC,
+// so it takes up to a minute to notice.
 func TestSecretsAreGranted(t *testing.T) {
 	s := cluster.Space(t)
 	agent := harness.StartAgent(t, "--bearer-token=right")

@@ -33,7 +33,7 @@ func bind(t *testing.T, s *harness.Space, user, role string) {
 	}
 }
 
-// aggregate adds a role to one of Kubernetes' own, as kube-controller-manager does by the labels; none runs here.
+// aggregate fills an aggregated ClusterRole, because no kube-controller-manager runs.
 func aggregate(t *testing.T, s *harness.Space, into string) {
 	t.Helper()
 	list := &rbacv1.ClusterRoleList{}
@@ -53,7 +53,7 @@ func aggregate(t *testing.T, s *harness.Space, into string) {
 	}
 }
 
-// person is who tries, as whom.
+// person is a user with a ClusterRole.
 type person struct{ user, role string }
 
 var people = []person{
@@ -61,8 +61,8 @@ var people = []person{
 	{"arno", "edit"}, // and an approver
 }
 
-// community has people with the roles that a cluster gives them, and the policy of config/policy in force.
-func community(t *testing.T) *harness.Space {
+// newSpaceWithUsers creates a namespace with the people's role bindings, and enforces config/policy.
+func newSpaceWithUsers(t *testing.T) *harness.Space {
 	t.Helper()
 	s := cluster.Space(t)
 	for _, into := range []string{"view", "edit", "admin"} {
@@ -103,9 +103,9 @@ func verdict(err error) string {
 	return err.Error()
 }
 
-// Who may do what, as impersonated users on a real API server. Those who may are named.
-func TestPeople(t *testing.T) {
-	s := community(t)
+// Each impersonated user tries each action.
+func TestPermissionsOfUserRoles(t *testing.T) {
+	s := newSpaceWithUsers(t)
 	get := func(o client.Object, name string) client.Object {
 		o.SetNamespace(s.Namespace)
 		o.SetName(name)
@@ -138,7 +138,7 @@ func TestPeople(t *testing.T) {
 	for _, c := range []struct {
 		name string
 		try  func(client.Client) error
-		// may names those who may; all for everybody.
+		// may lists the users who are allowed, or is "all".
 		may string
 	}{
 		{"read Delegations", func(c client.Client) error {
@@ -153,18 +153,18 @@ func TestPeople(t *testing.T) {
 		{"create a Delegation", creates(s.Reconciliation("new").Build()), "edda adam anna arno"},
 		{"create a Delegation that refines", creates(s.Refinement("more", "asks", "summarize").Build()), "edda adam anna arno"},
 		{"create a Delegation that continues", creates(s.Answer("answer", "asks", "approve").Build()), "anna arno"},
-		{"have an answer sent again", sends(func(d *v1alpha1.Delegation) {
+		{"resend a reply", sends(func(d *v1alpha1.Delegation) {
 			d.Spec.Resolution = &v1alpha1.Resolution{Action: v1alpha1.ResolutionResend}
 		}), "arno"},
-		{"have an answer sent again by itself", sends(func(d *v1alpha1.Delegation) { d.Spec.OnUnknown = v1alpha1.UnknownResend }), "arno"},
-		{"have an answer sent that was held back", sends(func(d *v1alpha1.Delegation) { d.Spec.Suspend = false }), "arno"},
-		{"forge an answer's journal", sends(func(d *v1alpha1.Delegation) {
+		{"set onUnknown Resend on a reply", sends(func(d *v1alpha1.Delegation) { d.Spec.OnUnknown = v1alpha1.UnknownResend }), "arno"},
+		{"resume a suspended reply", sends(func(d *v1alpha1.Delegation) { d.Spec.Suspend = false }), "arno"},
+		{"forge a reply's journal", sends(func(d *v1alpha1.Delegation) {
 			d.Annotations = map[string]string{v1alpha1.AttemptAnnotation: "forged"}
 		}), "arno"},
-		{"forge that an answer was sent", sends(func(d *v1alpha1.Delegation) {
+		{"forge a reply's finalizer", sends(func(d *v1alpha1.Delegation) {
 			d.Finalizers = append(d.Finalizers, v1alpha1.DeliveryFinalizer)
 		}), "arno"},
-		{"label an answer", sends(func(d *v1alpha1.Delegation) { d.Labels = map[string]string{"seen": "yes"} }), "edda adam arno"},
+		{"label a reply", sends(func(d *v1alpha1.Delegation) { d.Labels = map[string]string{"seen": "yes"} }), "edda adam arno"},
 		{"cancel a Delegation", func(c client.Client) error {
 			d := s.Get("asks")
 			d.Spec.Cancel = true
@@ -185,7 +185,7 @@ func TestPeople(t *testing.T) {
 		}), ""},
 	} {
 		for _, p := range people {
-			t.Run(c.name+"/"+p.user, func(t *testing.T) {
+			t.Run(c.name+"/as "+p.user+" with role "+p.role, func(t *testing.T) {
 				err := c.try(as(t, s, p.user))
 				if may := c.may == "all" || strings.Contains(c.may, p.user); may && err != nil || !may && !apierrors.IsForbidden(err) {
 					t.Errorf("%s with the role %s: %s; want allowed: %t", p.user, p.role, verdict(err), may)
@@ -195,9 +195,9 @@ func TestPeople(t *testing.T) {
 	}
 }
 
-// An editor does not answer by a Delegation that continues nothing and has a journal with the task that asks.
+// An editor can't bypass the approver role with a forged journal that names the asking task.
 func TestAnEditorDoesNotAnswerByAJournal(t *testing.T) {
-	s := community(t)
+	s := newSpaceWithUsers(t)
 	agent := harness.StartAgent(t)
 	s.StartManager()
 	ra := s.RemoteAgent(agent.URL).Named("asking").Build()
@@ -225,9 +225,9 @@ func elsewhere(d *v1alpha1.Delegation) *v1alpha1.Delegation {
 	return d
 }
 
-// The refusal names who, what and the command that ends it; with it, the editor answers.
-func TestTheApproversPolicyTellsTheWayOut(t *testing.T) {
-	s := community(t)
+// The refusal names the user and the command that grants the role. After the command, the editor can reply.
+func TestApproverPolicyNamesTheRemedy(t *testing.T) {
+	s := newSpaceWithUsers(t)
 	edda := as(t, s, "edda")
 	answer := s.Answer("answer", "asks", "approve").Build()
 	err := edda.Create(t.Context(), answer.DeepCopy())
@@ -236,7 +236,7 @@ func TestTheApproversPolicyTellsTheWayOut(t *testing.T) {
 	}
 	_, command, found := strings.Cut(err.Error(), "kubectl ")
 	if !found || !strings.Contains(err.Error(), "edda") {
-		t.Fatalf("%v names no command, or not who", err)
+		t.Fatalf("%v lacks the command or the user", err)
 	}
 	s.Shell("kubectl " + command)
 	harness.Eventually(t, harness.Patience, "the editor to be an approver", func(ctx context.Context) (bool, string) {

@@ -38,7 +38,7 @@ var installed = []struct {
 	{"config/dedup-proxy/example", false},
 }
 
-// warnings collects what the API server warns of.
+// warnings collects the API server's warnings.
 type warnings struct {
 	mu   sync.Mutex
 	list []string
@@ -51,7 +51,7 @@ func (w *warnings) HandleWarningHeaderWithContext(_ context.Context, _ int, _, t
 	w.list = append(w.list, text)
 }
 
-// said returns what the API server warned of since it was asked last.
+// said returns and clears the warnings.
 func (w *warnings) said() []string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -60,7 +60,7 @@ func (w *warnings) said() []string {
 	return list
 }
 
-// objects are those of a kustomization.
+// objects renders a kustomization.
 func objects(t *testing.T, s *harness.Space, path string) []*unstructured.Unstructured {
 	t.Helper()
 	decoder := utilyaml.NewYAMLOrJSONDecoder(bytes.NewReader([]byte(s.Kubectl("kustomize", harness.Root(t)+"/"+path))), 4096)
@@ -78,12 +78,12 @@ func objects(t *testing.T, s *harness.Space, path string) []*unstructured.Unstru
 	}
 }
 
-// restricted is a namespace in which Pod Security refuses pods, and warns of what makes them.
+// restricted creates a namespace that enforces, and warns about, the Pod Security level restricted.
 func restricted(t *testing.T) (*harness.Space, client.Client, *warnings) {
 	t.Helper()
 	s := cluster.Space(t)
 	s.Kubectl("label", "namespace", s.Namespace, "pod-security.kubernetes.io/enforce=restricted", "pod-security.kubernetes.io/warn=restricted")
-	// Without a controller manager no namespace gets the account that pods without one of their own have.
+	// No controller manager creates the default ServiceAccount.
 	for _, name := range []string{"default", "delegation-operator-controller-manager"} {
 		s.Create(&corev1.ServiceAccount{ObjectMeta: metav1.ObjectMeta{Namespace: s.Namespace, Name: name}})
 	}
@@ -104,8 +104,7 @@ func podOf(d *appsv1.Deployment, namespace string) *corev1.Pod {
 	return pod
 }
 
-// Every manifest is taken by an API server that warns of nothing, in a namespace with Pod Security restricted, and so is the
-// pod that each Deployment makes.
+// Under Pod Security restricted, the API server accepts every manifest and every Deployment's pod without a warning.
 func TestManifestsAreRestricted(t *testing.T) {
 	for _, i := range installed {
 		t.Run(i.path, func(t *testing.T) {
@@ -120,7 +119,7 @@ func TestManifestsAreRestricted(t *testing.T) {
 					u.SetNamespace(s.Namespace)
 				}
 				if u.GetKind() == "CustomResourceDefinition" {
-					continue // installed already, and its name is not free to choose
+					continue // already installed, and can't be renamed
 				}
 				u.SetName("case-" + u.GetName())
 				if err := c.Create(t.Context(), u.DeepCopy(), client.DryRunAll, client.FieldValidation(metav1.FieldValidationStrict)); err != nil {
@@ -142,13 +141,13 @@ func TestManifestsAreRestricted(t *testing.T) {
 				}
 			}
 			if pods == 0 {
-				t.Error("no Deployment in it")
+				t.Error("the kustomization has no Deployment")
 			}
 		})
 	}
 }
 
-// requireHardened requires what Pod Security does not ask for.
+// requireHardened checks settings that Pod Security doesn't cover.
 func requireHardened(t *testing.T, spec *corev1.PodSpec, needsToken bool) {
 	t.Helper()
 	if mounted := spec.AutomountServiceAccountToken == nil || *spec.AutomountServiceAccountToken; mounted != needsToken {
@@ -164,7 +163,7 @@ func requireHardened(t *testing.T, spec *corev1.PodSpec, needsToken bool) {
 	}
 }
 
-// The API server of these tests does refuse and warn: each thing that a manifest could lack is noticed.
+// This is the control for TestManifestsAreRestricted: the API server does refuse and warn.
 func TestPodSecurityIsInForce(t *testing.T) {
 	s, c, w := restricted(t)
 	d := &appsv1.Deployment{}
@@ -191,7 +190,7 @@ func TestPodSecurityIsInForce(t *testing.T) {
 			spoilt.Namespace, spoilt.ResourceVersion = s.Namespace, ""
 			row.spoil(&spoilt.Spec.Template.Spec)
 			if err := c.Create(t.Context(), podOf(spoilt, s.Namespace), client.DryRunAll); err == nil || !strings.Contains(err.Error(), row.want) {
-				t.Errorf("a pod with it: %v; want a refusal because of %s", err, row.want)
+				t.Errorf("creating the pod: %v; want a refusal because of %s", err, row.want)
 			}
 			w.said()
 			if err := c.Create(t.Context(), spoilt, client.DryRunAll); err != nil {

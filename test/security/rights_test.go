@@ -26,7 +26,7 @@ const rightsBegin, rightsEnd = "<!-- begin: written by TestRights -->\n", "<!-- 
 // installation is a way to install the operator.
 type installation struct {
 	path, prefix string
-	// granted is a namespace whose admin ran the commands of the conditions, or that the installation serves.
+	// granted is a namespace in which the manager has extra permissions.
 	granted string
 }
 
@@ -55,7 +55,7 @@ func describe(t *testing.T, s *harness.Space, i installation) string {
 	t.Helper()
 	account := "system:serviceaccount:" + i.prefix + "-operator-system:" + i.prefix + "-operator-controller-manager"
 	manager := as(t, s, account)
-	anybody := as(t, s, "system:serviceaccount:default:nobody")
+	anybody := as(t, s, "system:serviceaccount:default:stranger")
 	anywhere := rules(t, manager, "kube-public", rules(t, anybody, "kube-public", nil))
 	var out strings.Builder
 	fmt.Fprintf(&out, "`%s`:\n\n| where | resource | verbs |\n|---|---|---|\n", names[i.path])
@@ -82,7 +82,7 @@ var (
 	}
 )
 
-// rules are the rows of what a client may do in a namespace, sorted, without those that others have too.
+// rules returns a client's permissions in a namespace as sorted rows, except the rows in without.
 func rules(t *testing.T, c client.Client, namespace string, without []string) []string {
 	t.Helper()
 	review := &authorizationv1.SelfSubjectRulesReview{Spec: authorizationv1.SelfSubjectRulesReviewSpec{Namespace: namespace}}
@@ -136,9 +136,9 @@ func compare(t *testing.T, tables string) {
 	}
 }
 
-// Where nobody granted it, the manager can't do what would make it a way around RBAC. It may create Delegations, which runs of
-// schedules are: who may write a schedule may write Delegations, and a run never continues another, so that it needs no approver.
-func TestTheManagerMayNot(t *testing.T) {
+// By default the manager has no permission that bypasses RBAC. It may create Delegations for schedules: their authors
+// may create Delegations too, and a run is never a reply.
+func TestManagerCannotEscalatePrivileges(t *testing.T) {
 	s := cluster.Space(t)
 	install(t, s, "config/default", "plain")
 	manager := as(t, s, "system:serviceaccount:plain-operator-system:plain-operator-controller-manager")

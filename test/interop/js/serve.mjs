@@ -28,7 +28,7 @@ export async function serve(mount) {
     server.closeAllConnections();
   });
   if (flags['address-file']) {
-    // It appears complete or not at all, so that nobody reads half of it.
+    // The rename is atomic, so a reader never sees half of the file.
     await writeFile(`${flags['address-file']}.new`, `${url}\n`);
     await rename(`${flags['address-file']}.new`, flags['address-file']);
   }

@@ -18,10 +18,10 @@ import (
 )
 
 const (
-	// pause is how long a task waits after the operator knows of it, so that looks which are under way come to their end.
+	// pause lets polls that are in progress finish before the task is released.
 	pause = time.Second
-	// deaf is how long the end of a task stays unknown where nobody tells of it.
-	deaf = 3 * time.Second
+	// unnoticed is how long the end of a task must stay unnoticed without streams and pushes.
+	unnoticed = 3 * time.Second
 )
 
 // takingPushes are the flags of a manager that takes pushes.
@@ -35,22 +35,21 @@ func takingPushes(t *testing.T) []string {
 	return []string{"--push-bind-address=" + address, "--push-url=http://" + address + "/a2a", "--push-key-file=" + key}
 }
 
-// byStream has the end of a task told by a stream, and by one only.
+// byStream expects exactly one stream to report the end of a task.
 func byStream(t *testing.T, b *bench) string {
 	d := b.released(t, streamed, 1)
 	requireArtifact(t, d, "42")
 	return b.outcome(d)
 }
 
-// byPush has it told by a push.
+// byPush expects a push to report the end of a task.
 func byPush(t *testing.T, b *bench) string {
 	d := b.released(t, pushed, 0)
 	requireArtifact(t, d, "42")
 	return b.outcome(d)
 }
 
-// released lets a task go on when the operator knows all there is to know of it, and waits until it is seen to have ended. The
-// next look is due long after the wait: somebody has told of the end.
+// released releases a task and waits until its Delegation ends. No poll is due, so only a hint can cause that.
 func (b *bench) released(t *testing.T, suffix string, streams int) *v1alpha1.Delegation {
 	t.Helper()
 	b.release(t, suffix, streams)
@@ -61,10 +60,10 @@ func (b *bench) released(t *testing.T, suffix string, streams int) *v1alpha1.Del
 	return d
 }
 
-// notTold has nobody tell. It shows that the flows before find something out.
-func notTold(t *testing.T, b *bench) string {
+// withoutHints is the control for byStream and byPush: without hints the end stays unnoticed.
+func withoutHints(t *testing.T, b *bench) string {
 	name := b.release(t, silent, 0)
-	b.space.Remains(name, deaf, "not to be finished", func(d *v1alpha1.Delegation) bool { return !d.Status.Phase.Finished() })
+	b.space.Remains(name, unnoticed, "not to be finished", func(d *v1alpha1.Delegation) bool { return !d.Status.Phase.Finished() })
 	return "not seen"
 }
 

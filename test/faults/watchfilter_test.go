@@ -20,7 +20,7 @@ type event struct {
 	at   time.Time
 }
 
-// key names the object of an event of a change; "" for others, which are never dropped.
+// key returns the object's name for a MODIFIED event. Other events have no key and are never dropped.
 func (e event) key() string {
 	var change struct {
 		Type   string
@@ -32,24 +32,24 @@ func (e event) key() string {
 	return change.Object.Metadata.Name
 }
 
-// lens passes a watch on to a reader that decides what is seen of it, and when.
-type lens struct {
+// watchFilter splits a watch response into events, so that a test can delay or drop them.
+type watchFilter struct {
 	http.ResponseWriter
 	rest   []byte
 	events chan event
-	// clear lets all through: the answer is no watch.
+	// clear is set for an error response, which passes unchanged.
 	clear bool
 }
 
 // WriteHeader implements http.ResponseWriter.
-func (l *lens) WriteHeader(code int) {
+func (l *watchFilter) WriteHeader(code int) {
 	l.clear = code != http.StatusOK
 	l.ResponseWriter.WriteHeader(code)
 	_ = http.NewResponseController(l.ResponseWriter).Flush() // the manager may be gone
 }
 
 // Write implements http.ResponseWriter.
-func (l *lens) Write(p []byte) (int, error) {
+func (l *watchFilter) Write(p []byte) (int, error) {
 	if l.clear {
 		return l.ResponseWriter.Write(p)
 	}
@@ -64,10 +64,10 @@ func (l *lens) Write(p []byte) (int, error) {
 	}
 }
 
-// Flush implements http.Flusher: who writes to the manager flushes.
-func (*lens) Flush() {}
+// Flush implements http.Flusher. It does nothing, because send flushes each event.
+func (*watchFilter) Flush() {}
 
-// through puts a lens on watches of Delegations. show writes to the manager until the events end; end ends the watch.
+// through intercepts watches of Delegations. show forwards events with send, and may end the watch.
 func through(show func(events <-chan event, send func([]byte), end func())) harness.Around {
 	return func(next http.Handler) http.Handler {
 		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -77,7 +77,7 @@ func through(show func(events <-chan event, send func([]byte), end func())) harn
 			}
 			ctx, end := context.WithCancel(r.Context())
 			defer end()
-			l := &lens{ResponseWriter: w, events: make(chan event, 4096)}
+			l := &watchFilter{ResponseWriter: w, events: make(chan event, 4096)}
 			shown := make(chan struct{})
 			control := http.NewResponseController(w)
 			go func() {
@@ -87,7 +87,7 @@ func through(show func(events <-chan event, send func([]byte), end func())) harn
 					_ = control.Flush()
 				}, end)
 				for range l.events {
-					// What comes after the end is seen by nobody.
+					// Discard the events after the end.
 					continue
 				}
 			}()
@@ -96,7 +96,7 @@ func through(show func(events <-chan event, send func([]byte), end func())) harn
 				<-shown
 			}()
 			r = r.Clone(ctx)
-			r.Header.Del("Accept-Encoding") // the lens reads lines, and what is compressed has none
+			r.Header.Del("Accept-Encoding") // the filter needs uncompressed lines
 			next.ServeHTTP(l, r)
 		})
 	}
@@ -110,7 +110,7 @@ func lists(r *http.Request) bool {
 	return r.Method == http.MethodGet && !r.URL.Query().Has("watch") && strings.HasSuffix(r.URL.Path, "/delegations")
 }
 
-// late shows each event a time after it came.
+// late delays each event.
 func late(lag time.Duration) harness.Around {
 	return through(func(events <-chan event, send func([]byte), _ func()) {
 		for e := range events {
@@ -120,7 +120,7 @@ func late(lag time.Duration) harness.Around {
 	})
 }
 
-// skipping shows what has become of each object at the end of each window, and nothing in between.
+// skipping forwards only the last change of each object in each window.
 func skipping(window time.Duration) harness.Around {
 	return through(func(events <-chan event, send func([]byte), _ func()) {
 		for first := range events {
@@ -149,7 +149,7 @@ func skipping(window time.Duration) harness.Around {
 	})
 }
 
-// expiring ends each watch after n changes, as when what comes next was compacted away: the manager has to list anew.
+// expiring ends each watch with 410 after n changes, as a compaction does. The manager has to list again.
 func expiring(n int) harness.Around {
 	gone := []byte(`{"type":"ERROR","object":{"kind":"Status","apiVersion":"v1","metadata":{},"status":"Failure",` +
 		`"message":"too old resource version","reason":"Expired","code":410}}` + "\n")

@@ -22,12 +22,12 @@ import (
 	"github.com/delegation-dev/delegation-operator/test/harness"
 )
 
-// maxTold is how long a text of an agent is in a condition, in bytes.
-const maxTold = 1024
+// maxMessageBytes is the longest message of a condition, in bytes.
+const maxMessageBytes = 1024
 
-// gossip is an agent that refuses each message, and says in its error all that it was sent to be kept: the credential, and the
-// token of its pushes. The error has control characters, and is long.
-func gossip(t *testing.T, credential string, pushToken func() string) string {
+// startLeakingAgent starts an agent that refuses each message with a long error. The error has control characters, the credential
+// and the push token.
+func startLeakingAgent(t *testing.T, credential string, pushToken func() string) string {
 	t.Helper()
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		var call struct {
@@ -40,16 +40,15 @@ func gossip(t *testing.T, credential string, pushToken func() string) string {
 		}
 		said := "refused\x1b[2J\u202e: you are " + credential + " and I push with " + pushToken() + strings.Repeat(" and so on", 1000)
 		w.Header().Set("Content-Type", "application/json")
-		// What becomes of the answer is the test's to see.
 		_ = json.NewEncoder(w).Encode(map[string]any{"jsonrpc": "2.0", "id": call.ID, "error": map[string]any{"code": -32602, "message": said}})
 	}))
 	t.Cleanup(server.Close)
 	return server.URL
 }
 
-// What is secret stands in no log line, however much is logged, in no condition and in no Event, also where an agent says it; nor
-// do control characters, and of a long text there is the beginning.
-func TestNothingSecretIsTold(t *testing.T) {
+// Secrets appear in no log line, condition or Event, even if an agent echoes them. Conditions have no control
+// characters, and long texts are cut.
+func TestSecretsStayOutOfLogsStatusAndEvents(t *testing.T) {
 	s := cluster.Space(t)
 	s.Kubectl("create", "rolebinding", "secrets", "--clusterrole=delegation-operator-secret-reader-role",
 		"--serviceaccount=delegation-operator-system:delegation-operator-controller-manager")
@@ -67,7 +66,7 @@ func TestNothingSecretIsTold(t *testing.T) {
 	address := harness.FreeAddress(t)
 	manager := s.StartManager("--zap-log-level=10", "--push-bind-address="+address, "--push-url=http://"+address, "--push-key-file="+keyFile)
 	s.Create(s.Secret("credentials", map[string]string{"token": credential}),
-		s.RemoteAgent("").Endpoint(gossip(t, credential, pushToken)).Mode(v1alpha1.UpdatesPush).Bearer("credentials", "token").Build(),
+		s.RemoteAgent("").Endpoint(startLeakingAgent(t, credential, pushToken)).Mode(v1alpha1.UpdatesPush).Bearer("credentials", "token").Build(),
 		s.Reconciliation("d").Build())
 	d := s.AwaitPhase("d", v1alpha1.PhaseRejected)
 	status, err := json.Marshal(d.Status)
@@ -90,7 +89,7 @@ func TestNothingSecretIsTold(t *testing.T) {
 		}
 	}
 	for _, c := range d.Status.Conditions {
-		if len(c.Message) > maxTold || strings.ContainsFunc(c.Message, func(r rune) bool { return unicode.IsControl(r) || r == '\u202e' }) {
+		if len(c.Message) > maxMessageBytes || strings.ContainsFunc(c.Message, func(r rune) bool { return unicode.IsControl(r) || r == '\u202e' }) {
 			t.Errorf("condition %s has %d bytes, or characters that a terminal acts on: %q", c.Type, len(c.Message), c.Message)
 		}
 	}
