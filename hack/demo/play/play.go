@@ -218,10 +218,10 @@ func (d *demo) showLedger(url string) {
 		TaskIDs   []string
 	}
 	d.check(getJSON(d.ctx, url, &records))
-	d.printf("%s, as a table:\nMESSAGE   TIMES RECEIVED   TASKS\n", url)
+	d.printf("%s, as a table:\n%-38s TIMES RECEIVED   TASKS\n", url, "MESSAGE")
 	tasks := map[string]string{}
 	for _, record := range records {
-		d.printf("%-9s %-16d %d\n", record.MessageID, record.Received, len(record.TaskIDs))
+		d.printf("%-38s %-16d %d\n", record.MessageID, record.Received, len(record.TaskIDs))
 		tasks[record.MessageID] += strings.Join(record.TaskIDs, " ")
 	}
 	want := map[string]string{d.get(approval).Spec.MessageID: ""}

@@ -3,11 +3,7 @@
 
 package child
 
-import (
-	"syscall"
-
-	"github.com/delegation-dev/delegation-operator/internal/testenv/child"
-)
+import "syscall"
 
 // SignalWhenOrphaned makes the kernel signal the child when this process ends, even if it panics or is killed.
 func SignalWhenOrphaned(child *syscall.SysProcAttr, signal syscall.Signal) { child.Pdeathsig = signal }
