@@ -9,170 +9,135 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 )
 
-// DelegationStatus is what is known of the message and of the task that the agent made of it.
+// DelegationStatus is the observed state of the message and its task.
 type DelegationStatus struct {
-	// ObservedGeneration is the generation of the spec that this status describes; -1 until the operator has seen one.
-	//
+	// ObservedGeneration is the generation that this status describes; -1 at first.
 	// +optional
 	ObservedGeneration int64 `json:"observedGeneration,omitempty"`
 	// Phase summarizes the state of the message and its task.
-	//
 	// +optional
 	Phase Phase `json:"phase,omitempty"`
 	// Delivery says what is certain about the delivery of the message.
-	//
 	// +optional
 	Delivery DeliveryState `json:"delivery,omitempty"`
 	// TaskID is the agent's id of the task. Once set it never changes.
-	//
 	// +optional
 	TaskID string `json:"taskId,omitempty"`
-	// ContextID is the conversation as the agent names it.
-	//
+	// ContextID is the agent's id of the conversation.
 	// +optional
 	ContextID string `json:"contextId,omitempty"`
-	// State is the task's state in A2A's own spelling, such as TASK_STATE_WORKING.
-	//
+	// State is the task's A2A state, such as TASK_STATE_WORKING.
 	// +optional
 	State TaskState `json:"state,omitempty"`
 	// StateTimestamp is the agent's timestamp of the state, if it gives one.
-	//
 	// +optional
 	StateTimestamp *metav1.MicroTime `json:"stateTimestamp,omitempty"`
 	// StateMessage is a preview of the message that the agent sent with that state, at most 1 KiB.
-	//
 	// +optional
 	StateMessage string `json:"stateMessage,omitempty"`
 	// Cancellation is the agent's response to the request to cancel the task.
-	//
 	// +optional
 	Cancellation Cancellation `json:"cancellation,omitempty"`
 	// BodyDigest is the SHA-256 of the body that every attempt carries.
-	//
 	// +optional
 	BodyDigest string `json:"bodyDigest,omitempty"`
 	// Attempts counts the attempts to send the message.
-	//
 	// +optional
 	Attempts int32 `json:"attempts,omitempty"`
 	// Retries is the number of the latest try, manual or automatic. The phase and the results stay those of the first.
-	//
 	// +optional
 	Retries int32 `json:"retries,omitempty"`
 	// LatestTry is the try with that number.
-	//
 	// +optional
 	LatestTry *RetryStatus `json:"latestTry,omitempty"`
 	// FirstAttemptTime is when the first attempt began.
-	//
 	// +optional
 	FirstAttemptTime *metav1.Time `json:"firstAttemptTime,omitempty"`
 	// LastAttemptTime is when the latest attempt began.
-	//
 	// +optional
 	LastAttemptTime *metav1.Time `json:"lastAttemptTime,omitempty"`
 	// NextAttemptTime is the earliest time of the next attempt; absent when none is planned.
-	//
 	// +optional
 	NextAttemptTime *metav1.Time `json:"nextAttemptTime,omitempty"`
-	// LastError is what went wrong last, cut to 1 KiB; absent once it no longer matters.
-	//
+	// LastError is the latest error, at most 1 KiB. It is cleared when the problem ends.
 	// +optional
 	LastError string `json:"lastError,omitempty"`
 	// RecoveredBy says how the operator found the task after the first response was lost.
-	//
 	// +optional
 	RecoveredBy Recovery `json:"recoveredBy,omitempty"`
 	// Question is a preview of the open question, shortened in the middle to 1 KiB. Questions has all of it.
-	//
 	// +optional
 	Question string `json:"question,omitempty"`
 	// QuestionDigest is the SHA-256 of the complete open question. It shows whether the question changed.
-	//
 	// +optional
 	QuestionDigest string `json:"questionDigest,omitempty"`
 	// QuestionArtifactsDigest is the SHA-256 of the artifacts that came with the open question.
-	//
 	// +optional
 	QuestionArtifactsDigest string `json:"questionArtifactsDigest,omitempty"`
-	// Questions are the last 20 that the agent asked. A Delegation that continues another one's task has only the last.
-	//
+	// Questions are the agent's last 20 questions. A reply has only the last one.
 	// +optional
 	// +listType=atomic
 	Questions []Question `json:"questions,omitempty"`
-	// Interruptions counts how often the agent asked.
-	//
+	// Interruptions counts the agent's questions.
 	// +optional
 	Interruptions int32 `json:"interruptions,omitempty"`
-	// RepliesTo is the number of the question that this message is the reply to.
-	//
+	// RepliesTo is the number of the question that this message replies to.
 	// +optional
 	RepliesTo int32 `json:"repliesTo,omitempty"`
-	// AnsweredBy is the Delegation that replies to the latest question. The operator records it before it sends the reply,
-	// so at most one reply to a question is sent.
-	//
+	// AnsweredBy is the reply that claimed the latest question. No other reply to that question is sent.
 	// +optional
 	AnsweredBy *Claim `json:"answeredBy,omitempty"`
-	// Duplicates are further tasks that the agent made of the same message; they are canceled.
-	//
+	// Duplicates are extra tasks that the agent created for this message. The operator cancels them.
 	// +optional
 	// +listType=map
 	// +listMapKey=taskId
 	Duplicates []DuplicateTask `json:"duplicates,omitempty"`
 	// Resolution is the spec.resolution that the operator carried out.
-	//
 	// +optional
 	Resolution *ResolutionStatus `json:"resolution,omitempty"`
 	// Reply is a preview of the agent's direct response, if it made no task: at most 4 KiB. Artifacts has all of it.
-	//
 	// +optional
 	Reply string `json:"reply,omitempty"`
 	// TaskMetadata is the metadata that the agent gave the task, such as token counts and costs. Above 8 KiB only the
 	// smallest members are kept, and its member "truncated" is true.
-	//
 	// +optional
 	// +kubebuilder:pruning:PreserveUnknownFields
 	// +kubebuilder:validation:Schemaless
 	// +kubebuilder:validation:Type=object
 	TaskMetadata *apiextensionsv1.JSON `json:"taskMetadata,omitempty"`
-	// Results are what the task produced, or what the agent responded without a task.
+	// Results are the task's output, or the agent's direct response.
 	Results `json:",inline"`
-	// StartTime is when the agent was first known to have the message.
-	//
+	// StartTime is when the operator learned that the agent has the message.
 	// +optional
 	StartTime *metav1.Time `json:"startTime,omitempty"`
 	// CompletionTime is when the Delegation finished.
-	//
 	// +optional
 	CompletionTime *metav1.Time `json:"completionTime,omitempty"`
 	// Conditions are Delivered, InputRequired and Finished, and kstatus's Ready, Reconciling and Stalled.
-	//
 	// +optional
 	// +listType=map
 	// +listMapKey=type
 	Conditions []metav1.Condition `json:"conditions,omitempty"`
 }
 
-// Claim is the right of one Delegation to answer one question.
+// Claim reserves one question for one reply.
 type Claim struct {
-	// Name of the Delegation that holds the claim.
+	// Name of the reply.
 	Name string `json:"name"`
-	// UID of the Delegation that holds the claim.
+	// UID of the reply.
 	UID types.UID `json:"uid"`
 	// Interruption is the number of the question, from 1.
 	Interruption int32 `json:"interruption"`
-	// Author is spec.author of the Delegation that holds it.
-	//
+	// Author of the reply.
 	// +optional
 	Author string `json:"author,omitempty"`
 }
 
-// DuplicateTask is a task that the agent should not have made.
+// DuplicateTask is an extra task for the same message.
 type DuplicateTask struct {
 	// TaskID of the task.
 	TaskID string `json:"taskId"`
-	// Canceled is true once the agent has answered the request to cancel it.
-	//
+	// Canceled is true once the agent has responded to the cancellation.
 	// +optional
 	Canceled bool `json:"canceled,omitempty"`
 }
@@ -182,35 +147,30 @@ type ResolutionStatus struct {
 	// Action that was taken.
 	Action ResolutionAction `json:"action"`
 	// TaskID is the task that was adopted.
-	//
 	// +optional
 	TaskID string `json:"taskId,omitempty"`
 	// Time at which it was carried out.
 	Time metav1.Time `json:"time"`
 	// Manager is the field manager that wrote spec.resolution; the API server's audit log has the user.
-	//
 	// +optional
 	Manager string `json:"manager,omitempty"`
-	// Attempt that it is about.
+	// Attempt is the number of the attempt that was resolved.
 	Attempt int32 `json:"attempt"`
 }
 
-// Question is what the agent asked with one interruption of the task.
+// Question is one request of the agent for input or credentials.
 type Question struct {
-	// Number of the interruption, from 1.
+	// Number of the question, from 1.
 	Number int32 `json:"number"`
 	// Time at which the operator first saw the question.
 	Time metav1.Time `json:"time"`
-	// Preview is the text of the question, at most 1 KiB. If it is longer, the middle is left out and the preview says so.
-	//
+	// Preview is the question's text, shortened in the middle to 1 KiB.
 	// +optional
 	Preview string `json:"preview,omitempty"`
-	// Digest covers the task's id and the question's text, data and files. A reply names it in spec.continues.digest.
-	//
+	// Digest covers the task's id and the question's content, but not the query of a link. See spec.continues.digest.
 	// +optional
 	Digest string `json:"digest,omitempty"`
 	// AnsweredBy is the reply that claimed the question last. Its own status says whether the agent accepted it.
-	//
 	// +optional
 	AnsweredBy *Claim `json:"answeredBy,omitempty"`
 	// Results are all parts of the question, and what the task had produced by then.
@@ -219,100 +179,216 @@ type Question struct {
 
 // Results are what an agent returned, part by part.
 type Results struct {
-	// Artifacts has an entry for each part of the agent's artifacts and of the message that came with them. A text that
-	// arrived in pieces is one entry. The last entry, metadata.json, has any metadata and descriptions.
-	//
+	// Artifacts lists each part of the agent's artifacts and of the accompanying message. Consecutive unnamed pieces of
+	// plain text or Markdown are joined. Any metadata and descriptions are in the last entry, metadata.json.
 	// +optional
 	// +listType=map
 	// +listMapKey=name
 	Artifacts []ArtifactStatus `json:"artifacts,omitempty"`
 	// MoreArtifacts names the ConfigMap keys with the entries that don't fit into the status. Joined in order, their
 	// values are a gzip file with one JSON entry per line.
-	//
 	// +optional
 	// +listType=atomic
 	MoreArtifacts []KeyReference `json:"moreArtifacts,omitempty"`
-	// OmittedArtifacts says what is missing, why, and how to get it. It is absent if everything is there.
-	//
+	// OmittedArtifacts describes missing results. It is absent if they are complete.
 	// +optional
 	OmittedArtifacts *OmittedArtifacts `json:"omittedArtifacts,omitempty"`
 }
 
-// OmittedArtifacts says what of the results isn't kept in the cluster, and how to get it from the agent.
+// OmittedArtifacts says which results the cluster lacks, and how to get them from the agent.
 type OmittedArtifacts struct {
 	// Truncated is how many entries are marked truncated.
-	//
 	// +optional
 	Truncated int32 `json:"truncated,omitempty"`
-	// Unlisted is how many parts have no entry, at least.
-	//
+	// Unlisted is a lower bound for the number of parts without an entry.
 	// +optional
 	Unlisted int64 `json:"unlisted,omitempty"`
-	// Message says why.
-	//
+	// Message gives the cause.
 	// +optional
 	Message string `json:"message,omitempty"`
-	// Fetch is the request that the agent answers with the complete task: method, URL and body. Add credentials and, for
-	// an agent of A2A 1.0 over JSON-RPC or HTTP+JSON, the header A2A-Version: 1.0. It is absent if there is no task.
-	//
+	// Fetch is the request for the complete task: method, URL and body. Add credentials and, for A2A 1.0, the header
+	// A2A-Version: 1.0. It is absent without a task, and for another namespace's RemoteAgent.
 	// +optional
 	Fetch string `json:"fetch,omitempty"`
 }
 
 // ArtifactStatus describes one part of the results. Its content is in one of text, configMapRef and chunks.
 type ArtifactStatus struct {
-	// Name is unique in the list and usable as a file name. It is made of the part's filename or the artifact's name.
+	// Name is unique in the list and safe as a file name. It derives from the part's filename or the artifact's name.
 	Name string `json:"name"`
-	// Title is the agent's own name for the part, if it has characters that Name can't have.
-	//
+	// Title is the agent's name for the part, if it has characters that aren't allowed in name.
 	// +optional
 	Title string `json:"title,omitempty"`
 	// ArtifactID is the agent's id of the artifact. It is absent for a part of a message.
-	//
 	// +optional
 	ArtifactID string `json:"artifactId,omitempty"`
 	// MediaType of the part.
-	//
 	// +optional
 	MediaType string `json:"mediaType,omitempty"`
 	// Size of the content in bytes.
-	//
 	// +optional
 	Size int64 `json:"size,omitempty"`
 	// Digest is the SHA-256 of the content, as sha256: and 64 hexadecimal digits.
-	//
 	// +optional
 	Digest string `json:"digest,omitempty"`
 	// Text is the content if it is a small text. If truncated is true it is only the beginning.
-	//
 	// +optional
 	Text string `json:"text,omitempty"`
 	// ConfigMapRef names the ConfigMap and key that hold the content. Parts with the same content share them.
-	//
 	// +optional
 	ConfigMapRef *KeyReference `json:"configMapRef,omitempty"`
 	// Chunks are the pieces, in order, of content that is too large for one ConfigMap.
-	//
 	// +optional
 	// +listType=atomic
 	Chunks []ArtifactChunk `json:"chunks,omitempty"`
 	// URL of the content, if the agent returned a link. The operator doesn't follow it.
-	//
 	// +optional
 	URL string `json:"url,omitempty"`
 	// Truncated is true if the cluster doesn't have the complete content. OmittedArtifacts says how to get it.
-	//
 	// +optional
 	Truncated bool `json:"truncated,omitempty"`
 }
 
 // ArtifactChunk is a piece of an artifact's content.
 type ArtifactChunk struct {
-	// ConfigMapRef names the ConfigMap and key that hold the piece. Text is in data, and is never split within a
-	// character. Other content is in binaryData.
+	// ConfigMapRef names the piece: in data for text, in binaryData otherwise.
 	ConfigMapRef KeyReference `json:"configMapRef"`
 	// Size of the piece in bytes.
 	Size int64 `json:"size"`
 	// Digest is the SHA-256 of the piece, as sha256: and 64 hexadecimal digits.
 	Digest string `json:"digest"`
 }
+
+// Phase summarizes the state of a Delegation.
+// +kubebuilder:validation:Enum=Pending;Sending;Submitted;Working;InputRequired;AuthRequired;Completed;Canceled;Failed;Rejected;Undelivered;Unknown
+type Phase string
+
+// The phases of a Delegation.
+const (
+	// PhasePending: not accepted; the condition Reconciling says what it waits for.
+	PhasePending Phase = "Pending"
+	// PhaseSending: an attempt is queued, in progress or being recovered.
+	PhaseSending Phase = "Sending"
+	// PhaseSubmitted: the agent made a task and has not begun it.
+	PhaseSubmitted Phase = "Submitted"
+	// PhaseWorking: the agent works on the task.
+	PhaseWorking Phase = "Working"
+	// PhaseInputRequired: the agent waits for a reply.
+	PhaseInputRequired Phase = "InputRequired"
+	// PhaseAuthRequired: the agent waits for credentials.
+	PhaseAuthRequired Phase = "AuthRequired"
+	// PhaseCompleted: the task is done, or the agent responded without a task.
+	PhaseCompleted Phase = "Completed"
+	// PhaseCanceled: the task or the unsent message was canceled.
+	PhaseCanceled Phase = "Canceled"
+	// PhaseFailed: the task failed, disappeared, or didn't stop at its deadline.
+	PhaseFailed Phase = "Failed"
+	// PhaseRejected: the agent, or the operator before sending, refused the message.
+	PhaseRejected Phase = "Rejected"
+	// PhaseUndelivered: the message was never accepted and will not be sent again.
+	PhaseUndelivered Phase = "Undelivered"
+	// PhaseUnknown: the agent may have the message. It isn't resent automatically; a lookup or a person decides.
+	PhaseUnknown Phase = "Unknown"
+)
+
+// Finished reports whether the phase is terminal. Unknown isn't: a lookup may still find the task.
+func (p Phase) Finished() bool {
+	switch p {
+	case PhaseCompleted, PhaseCanceled, PhaseFailed, PhaseRejected, PhaseUndelivered:
+		return true
+	}
+	return false
+}
+
+// TaskState is the state of a task, spelled as in A2A 1.0, section 4.1.3. Unknown values are kept unchanged.
+type TaskState string
+
+// The task states of A2A 1.0.
+const (
+	TaskStateSubmitted     TaskState = "TASK_STATE_SUBMITTED"
+	TaskStateWorking       TaskState = "TASK_STATE_WORKING"
+	TaskStateInputRequired TaskState = "TASK_STATE_INPUT_REQUIRED"
+	TaskStateAuthRequired  TaskState = "TASK_STATE_AUTH_REQUIRED"
+	TaskStateCompleted     TaskState = "TASK_STATE_COMPLETED"
+	TaskStateCanceled      TaskState = "TASK_STATE_CANCELED"
+	TaskStateFailed        TaskState = "TASK_STATE_FAILED"
+	TaskStateRejected      TaskState = "TASK_STATE_REJECTED"
+)
+
+// Terminal reports whether the specification allows no further change from this state.
+func (s TaskState) Terminal() bool {
+	switch s {
+	case TaskStateCompleted, TaskStateCanceled, TaskStateFailed, TaskStateRejected:
+		return true
+	}
+	return false
+}
+
+// Interrupted reports whether the task waits for a message from the client.
+func (s TaskState) Interrupted() bool {
+	return s == TaskStateInputRequired || s == TaskStateAuthRequired
+}
+
+// DeliveryState says what is certain about the delivery of a message. It is empty before the first attempt.
+// +kubebuilder:validation:Enum=Open;InProgress;CopyRefused;CopyUnresolved;OtherTask;Failed;WrongEndpoint;NotFound;Accepted
+type DeliveryState string
+
+// The delivery states. The agent may have the message in the first five.
+const (
+	// DeliveryOpen: the outcome of an attempt isn't known.
+	DeliveryOpen DeliveryState = "Open"
+	// DeliveryInProgress: the agent still processes the first copy. The operator sends it again later.
+	DeliveryInProgress DeliveryState = "InProgress"
+	// DeliveryCopyRefused: the agent refused a copy of the message, but may have accepted an earlier one.
+	DeliveryCopyRefused DeliveryState = "CopyRefused"
+	// DeliveryCopyUnresolved: the agent received the message before, but lost its outcome.
+	DeliveryCopyUnresolved DeliveryState = "CopyUnresolved"
+	// DeliveryOtherTask: the agent responded to a reply with another task than the one that the reply continues.
+	DeliveryOtherTask DeliveryState = "OtherTask"
+	// DeliveryFailed: the agent accepted none of the attempts.
+	DeliveryFailed DeliveryState = "Failed"
+	// DeliveryWrongEndpoint: like Failed, and the RemoteAgent has to be corrected before the next attempt.
+	DeliveryWrongEndpoint DeliveryState = "WrongEndpoint"
+	// DeliveryNotFound: a lookup at an authoritative agent showed that it accepted none of the attempts.
+	DeliveryNotFound DeliveryState = "NotFound"
+	// DeliveryAccepted: the agent has the message.
+	DeliveryAccepted DeliveryState = "Accepted"
+)
+
+// Failed reports whether the agent accepted none of the attempts.
+func (d DeliveryState) Failed() bool {
+	return d == DeliveryFailed || d == DeliveryWrongEndpoint || d == DeliveryNotFound
+}
+
+// Open reports whether the agent may have the message.
+func (d DeliveryState) Open() bool {
+	return d != "" && d != DeliveryAccepted && !d.Failed()
+}
+
+// Cancellation is the agent's response to the request to cancel the task. It is empty if there was no request.
+// +kubebuilder:validation:Enum=Requested;Accepted;Refused
+type Cancellation string
+
+// The values of Cancellation.
+const (
+	// CancellationRequested: the agent didn't respond yet. The request is repeated.
+	CancellationRequested Cancellation = "Requested"
+	// CancellationAccepted: the agent accepted the request. The task may go on for a while.
+	CancellationAccepted Cancellation = "Accepted"
+	// CancellationRefused: the agent won't cancel the task.
+	CancellationRefused Cancellation = "Refused"
+)
+
+// Recovery says how the operator found a task after a lost response.
+// +kubebuilder:validation:Enum=Replay;Lookup;Resolution
+type Recovery string
+
+// The ways of recovery.
+const (
+	// RecoveredByReplay: the operator sent the message again, and the agent deduplicated it.
+	RecoveredByReplay Recovery = "Replay"
+	// RecoveredByLookup: the operator found the messageId in a task's history.
+	RecoveredByLookup Recovery = "Lookup"
+	// RecoveredByResolution: a person named the task.
+	RecoveredByResolution Recovery = "Resolution"
+)

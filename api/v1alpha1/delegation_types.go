@@ -6,10 +6,11 @@ package v1alpha1
 import (
 	apiextensionsv1 "k8s.io/apiextensions-apiserver/pkg/apis/apiextensions/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
 )
 
-// Delegation is one message to one A2A agent. Its messageId is stored before the first byte is sent and never changes,
-// so that no crash, retry or second replica turns one intent into two tasks.
+// Delegation is one message to one A2A agent. The operator stores its messageId before sending, and uses it to find the
+// task after a lost response or a crash.
 //
 // +kubebuilder:object:root=true
 // +kubebuilder:subresource:status
@@ -31,10 +32,9 @@ type Delegation struct {
 	metav1.TypeMeta   `json:",inline"`
 	metav1.ObjectMeta `json:"metadata,omitempty"`
 
-	// The rules about changes are here and not at the type: the template of a DelegationSchedule may be edited.
+	// The immutability rules are on the field, not the type, because a schedule's template is editable.
 
 	// Spec is the message and the agent it goes to.
-	//
 	// +kubebuilder:validation:XValidation:rule="self.agentRef == oldSelf.agentRef",message="agentRef is immutable: the message may be with that agent already; create a new Delegation for another agent, and delete this one if it still waits",fieldPath=".agentRef"
 	// +kubebuilder:validation:XValidation:rule="!has(oldSelf.messageId) || (has(self.messageId) && self.messageId == oldSelf.messageId)",message="messageId is immutable once set: it names the message that may have been sent; create a new Delegation for a new message",fieldPath=".messageId"
 	// +kubebuilder:validation:XValidation:rule="!has(oldSelf.contextId) || (has(self.contextId) && self.contextId == oldSelf.contextId)",message="contextId is immutable once set: it is part of the message that may have been sent; create a new Delegation for another conversation",fieldPath=".contextId"
@@ -46,7 +46,8 @@ type Delegation struct {
 	// +kubebuilder:validation:XValidation:rule="!has(oldSelf.attempted) || !oldSelf.attempted || (has(self.attempted) && self.attempted)",message="the message may have been sent, and a replaced object would lose the journal of that: use kubectl apply, edit or patch, or create a new Delegation",fieldPath=".attempted"
 	// +kubebuilder:validation:XValidation:rule="has(self.author) == has(oldSelf.author) && (!has(self.author) || self.author == oldSelf.author)",message="author is immutable and can't be added later: it is checked at creation; create a new Delegation",fieldPath=".author"
 	Spec DelegationSpec `json:"spec"`
-	// The operator alone writes the status, so that the API server need not keep who wrote which field of it.
+
+	// The status is atomic to keep managedFields small. Only the operator writes it.
 
 	// +optional
 	// +structType=atomic
@@ -54,48 +55,50 @@ type Delegation struct {
 	Status DelegationStatus `json:"status,omitzero"`
 }
 
+// AgentKey names the RemoteAgent that the message goes to.
+func (d *Delegation) AgentKey() types.NamespacedName {
+	key := types.NamespacedName{Namespace: d.Namespace, Name: d.Spec.AgentRef.Name}
+	if ns := d.Spec.AgentRef.Namespace; ns != "" {
+		key.Namespace = ns
+	}
+	return key
+}
+
+// UsesForeignAgent reports whether the RemoteAgent is in another namespace, whose owner has to allow it.
+func (d *Delegation) UsesForeignAgent() bool { return d.AgentKey().Namespace != d.Namespace }
+
 // DelegationSpec is the message and the agent it goes to.
-//
 // +kubebuilder:validation:XValidation:rule="!has(self.continues) || !has(self.refines)",message="continues answers a task that waits and refines follows up one that is done: set one of them"
 // +kubebuilder:validation:XValidation:rule="!has(self.continues) || !has(self.retry)",message="a reply belongs to one question and can't be retried: set retry on the Delegation that asks",fieldPath=".retry"
 type DelegationSpec struct {
-	// AgentRef names the RemoteAgent that the message goes to.
+	// AgentRef names the RemoteAgent that receives the message. It is immutable.
 	AgentRef AgentReference `json:"agentRef"`
-	// MessageID names the message to the agent (A2A 1.0, Message.messageId). Every attempt carries the same one, so that
-	// an agent that deduplicates makes one task of them. Set it in manifests that are kept in Git: then a rebuilt cluster
-	// finds its tasks again. When absent the operator writes one here before the agent sees anything. It never changes.
-	//
+	// MessageID names the message to the agent. It defaults to the object's UID. It never changes. Set it in manifests
+	// kept in Git: the operator then looks for an existing task before the first attempt.
 	// +optional
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=200
 	// +kubebuilder:validation:Pattern=`^[A-Za-z0-9]([A-Za-z0-9._:/-]*[A-Za-z0-9])?$`
 	MessageID string `json:"messageId,omitempty"`
-	// ContextID names the conversation (A2A 1.0, Message.contextId), in printable ASCII without spaces. The operator uses
-	// it to look up a task after a lost response. If absent, the operator sets it before the first attempt: to that of the
-	// continued or refined task, or to one derived from the messageId.
-	//
+	// ContextID names the conversation. It defaults to the context of the continued or refined task, or else derives from
+	// the messageId. It is immutable once set.
 	// +optional
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=256
 	// +kubebuilder:validation:Pattern=`^[!-~]+$`
 	ContextID string `json:"contextId,omitempty"`
-	// Attempted says that the message may have been sent. Leave it out of manifests: the operator sets it with the first
-	// attempt. It can't be unset, so replacing the object can't erase the record of attempts.
-	//
+	// Attempted is set by the operator with the first attempt, and can't be unset. Leave it out of manifests.
 	// +optional
 	Attempted bool `json:"attempted,omitempty"`
-	// Author is the Kubernetes user who wrote the message, as kubectl auth whoami shows it. An admission policy accepts
-	// only the name of the user who creates the Delegation. It is immutable, and sent in the message's metadata.
-	//
+	// Author is the creating user, as kubectl auth whoami shows it; an admission policy refuses other names. It is
+	// immutable. The agent receives it in the message's metadata, as https://a2a.delegation.dev/author.
 	// +optional
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=512
 	Author string `json:"author,omitempty"`
-	// Message is the content of the message.
+	// Message is the content: at most 1 MiB in the manifest, and 8 MiB with valueFrom. It is immutable.
 	Message MessageTemplate `json:"message"`
-	// AcceptedOutputModes are the media types that the agent may answer in (A2A 1.0,
-	// SendMessageConfiguration.acceptedOutputModes). Empty means all that the agent has.
-	//
+	// AcceptedOutputModes are the media types wanted for results; any if absent. They are immutable.
 	// +optional
 	// +listType=atomic
 	// +kubebuilder:validation:MinItems=1
@@ -103,14 +106,12 @@ type DelegationSpec struct {
 	// +kubebuilder:validation:items:MinLength=1
 	// +kubebuilder:validation:items:MaxLength=128
 	AcceptedOutputModes []string `json:"acceptedOutputModes,omitempty"`
-	// Continues names the Delegation whose question this message replies to (A2A 1.0, section 3.4.3). The message waits
-	// until the task asks. If a question has several replies, the operator sends only the oldest.
-	//
+	// Continues makes the message a reply to another Delegation's question. It waits until the agent asks. Of several
+	// replies to one question, the operator sends only the oldest.
 	// +optional
 	Continues *QuestionReference `json:"continues,omitempty"`
-	// Refines names Delegations whose finished tasks this message follows up: a new task in the same context that refers
-	// to theirs (A2A 1.0, Message.referenceTaskIds). It waits for them to finish.
-	//
+	// Refines names Delegations to follow up. The message waits until they finish, however they end. It starts a new task
+	// in the context of the first, with their tasks as referenceTaskIds.
 	// +optional
 	// +listType=atomic
 	// +kubebuilder:validation:MinItems=1
@@ -118,62 +119,51 @@ type DelegationSpec struct {
 	// +kubebuilder:validation:XValidation:rule="self.all(a, self.exists_one(b, b.name == a.name))",message="refines names a Delegation twice"
 	Refines []DelegationReference `json:"refines,omitempty"`
 	// Suspend delays the first attempt. It has no effect after that attempt.
-	//
 	// +optional
 	Suspend bool `json:"suspend,omitempty"`
-	// Cancel asks the agent to cancel the task, or keeps a message that was not sent from being sent. It can't be undone.
-	//
+	// Cancel stops an unsent message, or asks the agent to cancel the task; for a reply, the continued task. If the agent
+	// refuses, the operator follows the task to its end. It can't be unset.
 	// +optional
 	Cancel bool `json:"cancel,omitempty"`
-	// ActiveDeadlineSeconds is how long, in seconds, the task may take from status.startTime. Past it the task is canceled
-	// and the Delegation fails.
-	//
+	// ActiveDeadlineSeconds limits the task's time from status.startTime. After it the operator cancels the task. If the
+	// task still runs a minute later, the Delegation is Failed.
 	// +optional
 	// +kubebuilder:validation:Minimum=1
 	// +kubebuilder:validation:Maximum=315360000
 	ActiveDeadlineSeconds *int64 `json:"activeDeadlineSeconds,omitempty"`
-	// TTLSecondsAfterFinished is how many seconds a finished Delegation is kept; forever if absent. An Unknown Delegation
-	// counts as finished only if its resolution is Abandon.
-	//
+	// TTLSecondsAfterFinished is how long a finished or abandoned Delegation is kept; forever if absent. Don't set it in
+	// manifests kept in Git: the next sync would create the Delegation again.
 	// +optional
 	// +kubebuilder:validation:Minimum=0
 	TTLSecondsAfterFinished *int32 `json:"ttlSecondsAfterFinished,omitempty"`
-	// DeliveryDeadline is how long after creation the operator tries to deliver, as a Go duration. After that the
-	// Delegation is Undelivered if the agent certainly didn't accept the message, and Unknown if it may have.
-	//
+	// DeliveryDeadline limits delivery, counted from creation, including time spent suspended or waiting. After it the
+	// Delegation is Undelivered, or Unknown if the agent may have the message.
 	// +optional
 	// +kubebuilder:default="72h"
 	// +kubebuilder:validation:XValidation:rule="self.matches('^([0-9]+([.][0-9]+)?(ns|us|µs|ms|s|m|h))+$') && duration(self) >= duration('1s')",message="deliveryDeadline must be at least 1s, in hours, minutes and seconds such as 1h30m"
 	DeliveryDeadline metav1.Duration `json:"deliveryDeadline,omitzero"`
-	// NotAfter is the latest time for the first attempt; after it the Delegation is Undelivered. It keeps an old manifest
-	// from starting work when applied again. If the manifest sets a messageId, the operator still looks it up and binds
-	// its task.
-	//
+	// NotAfter is the latest time for the first attempt, so that an old manifest starts no work. After it the Delegation
+	// is Undelivered, unless a lookup of the manifest's messageId finds its task.
 	// +optional
 	NotAfter *metav1.Time `json:"notAfter,omitempty"`
-	// DeletionPolicy says what happens to the task when the Delegation is deleted: Cancel cancels it first, Orphan lets it
-	// run. Only the Delegation that created the task cancels it.
-	//
+	// DeletionPolicy says what deletion does to the task: Cancel cancels it, Orphan lets it run. Deletion waits 5 minutes
+	// at most. Deleting a reply cancels nothing.
 	// +optional
 	// +kubebuilder:default=Cancel
 	DeletionPolicy DeletionPolicy `json:"deletionPolicy,omitempty"`
 	// OnUnknown says what happens if an attempt's outcome can't be determined. Escalate waits for a person. Resend sends
 	// the message again, up to five times; each time may create another task.
-	//
 	// +optional
 	// +kubebuilder:default=Escalate
 	OnUnknown UnknownPolicy `json:"onUnknown,omitempty"`
-	// Resolution is a person's decision about the phase Unknown. Resend also applies to a message that waits for a
-	// corrected RemoteAgent. The operator records what it carried out in status.resolution.
-	//
+	// Resolution is a person's decision about the phase Unknown; Resend also applies to the reason WrongEndpoint. Once
+	// carried out it is immutable, unless a Resend left the Delegation Unknown or Pending.
 	// +optional
 	Resolution *Resolution `json:"resolution,omitempty"`
 	// Retry runs failed work again. Each try is a Delegation NAME-retry-N with the same message and a new messageId.
-	//
 	// +optional
 	Retry *RetryPolicy `json:"retry,omitempty"`
-	// Output says where the task's artifacts are kept.
-	//
+	// Output says where results are stored.
 	// +optional
 	// +kubebuilder:default={}
 	Output Output `json:"output,omitzero"`
@@ -181,40 +171,34 @@ type DelegationSpec struct {
 
 // AgentReference names a RemoteAgent.
 type AgentReference struct {
-	// Namespace of the RemoteAgent; by default the Delegation's. A RemoteAgent in another namespace must allow this one in
-	// spec.allowedNamespaces. A messageId or contextId in the spec must then begin with the Delegation's namespace and a
-	// slash, such as books/m-71.
-	//
+	// Namespace of the RemoteAgent; the Delegation's by default. Another namespace's RemoteAgent must allow this one.
+	// messageId and contextId must then begin with the Delegation's namespace, as in books/m-71.
 	// +optional
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=63
 	// +kubebuilder:validation:Pattern=`^[a-z0-9]([-a-z0-9]*[a-z0-9])?$`
 	Namespace string `json:"namespace,omitempty"`
 	// Name of the RemoteAgent.
-	//
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=253
 	// +kubebuilder:validation:Pattern=`^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$`
 	Name string `json:"name"`
 }
 
-// MessageTemplate is the content of an A2A message (A2A 1.0, section 4.1.4); the ids are in the spec around it.
+// MessageTemplate is the content of an A2A message (A2A 1.0, section 4.1.4).
 type MessageTemplate struct {
 	// Parts are the content, in order.
-	//
 	// +listType=atomic
 	// +kubebuilder:validation:MinItems=1
 	// +kubebuilder:validation:MaxItems=64
 	Parts []Part `json:"parts"`
 	// Metadata is sent as the message's metadata. Prefer URIs as keys.
-	//
 	// +optional
 	// +kubebuilder:pruning:PreserveUnknownFields
 	// +kubebuilder:validation:Schemaless
 	// +kubebuilder:validation:Type=object
 	Metadata *apiextensionsv1.JSON `json:"metadata,omitempty"`
 	// Extensions are the URIs of the protocol extensions that the message uses.
-	//
 	// +optional
 	// +listType=atomic
 	// +kubebuilder:validation:MinItems=1
@@ -225,53 +209,43 @@ type MessageTemplate struct {
 }
 
 // Part is one piece of content (A2A 1.0, section 4.1.6). Exactly one of text, data, url, raw and valueFrom is set.
-//
 // +kubebuilder:validation:ExactlyOneOf=text;data;url;raw;valueFrom
 type Part struct {
 	// Text is plain text.
-	//
 	// +optional
 	// +kubebuilder:validation:MaxLength=262144
 	Text *string `json:"text,omitempty"`
-	// Data is structured content: a JSON object. Write numbers of more than 64 bits as strings.
-	//
+	// Data is a JSON object. The API server rounds numbers to 64 bits, so write longer ones as strings.
 	// +optional
 	// +kubebuilder:pruning:PreserveUnknownFields
 	// +kubebuilder:validation:Schemaless
 	// +kubebuilder:validation:Type=object
 	Data *apiextensionsv1.JSON `json:"data,omitempty"`
 	// URL points at the content. The agent fetches it; the operator never does.
-	//
 	// +optional
 	// +kubebuilder:validation:MaxLength=4096
 	// +kubebuilder:validation:Pattern=`^[a-zA-Z][a-zA-Z0-9+.-]*:`
 	URL *string `json:"url,omitempty"`
 	// Raw is binary content, in base64.
-	//
 	// +optional
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=393216
 	Raw []byte `json:"raw,omitempty"`
-	// ValueFrom takes the content from an object in the Delegation's namespace. UTF-8 is sent as text, unless mediaType
-	// names another format; everything else is sent as bytes. If the content changes after the first attempt, the
-	// Delegation stops instead of sending another body.
-	//
+	// ValueFrom takes the content from an object in the same namespace. UTF-8 is sent as text unless it has a binary
+	// format, such as PDF. If the content changes between attempts, the Delegation stops: MessageSourceChanged.
 	// +optional
 	ValueFrom *ValueSource `json:"valueFrom,omitempty"`
 	// MediaType of the content, such as text/csv.
-	//
 	// +optional
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=128
 	MediaType string `json:"mediaType,omitempty"`
 	// Filename of the content.
-	//
 	// +optional
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=256
 	Filename string `json:"filename,omitempty"`
-	// Metadata is sent as the part's metadata. Protocol extensions use it to mark their parts.
-	//
+	// Metadata is sent as the part's metadata.
 	// +optional
 	// +kubebuilder:pruning:PreserveUnknownFields
 	// +kubebuilder:validation:Schemaless
@@ -279,21 +253,17 @@ type Part struct {
 	Metadata *apiextensionsv1.JSON `json:"metadata,omitempty"`
 }
 
-// ValueSource is where a part's content is taken from.
-//
+// ValueSource is the source of a part's content.
 // +kubebuilder:validation:ExactlyOneOf=configMapKeyRef;secretKeyRef;artifactRef
 type ValueSource struct {
 	// ConfigMapKeyRef takes one key of a ConfigMap.
-	//
 	// +optional
 	ConfigMapKeyRef *KeyReference `json:"configMapKeyRef,omitempty"`
 	// SecretKeyRef takes one key of a Secret.
-	//
 	// +optional
 	SecretKeyRef *KeyReference `json:"secretKeyRef,omitempty"`
 	// ArtifactRef takes a result of another Delegation, with its media type and its name as the filename. The message
 	// waits for that Delegation and its retries. If they fail, it is Rejected with the reason InputFailed.
-	//
 	// +optional
 	ArtifactRef *ArtifactReference `json:"artifactRef,omitempty"`
 }
@@ -301,13 +271,11 @@ type ValueSource struct {
 // ArtifactReference names one result of a Delegation in the same namespace.
 type ArtifactReference struct {
 	// Delegation that produces the result.
-	//
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=253
 	// +kubebuilder:validation:Pattern=`^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$`
 	Delegation string `json:"delegation"`
-	// Name of the result, as status.artifacts has it.
-	//
+	// Name of the result in status.artifacts.
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=253
 	Name string `json:"name"`
@@ -316,19 +284,114 @@ type ArtifactReference struct {
 // KeyReference names one key of a ConfigMap or Secret in the same namespace.
 type KeyReference struct {
 	// Name of the object.
-	//
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=253
 	Name string `json:"name"`
 	// Key in the object.
-	//
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=253
 	Key string `json:"key"`
 }
 
+// DelegationReference names a Delegation in the same namespace.
+type DelegationReference struct {
+	// Name of the Delegation.
+	// +kubebuilder:validation:MinLength=1
+	// +kubebuilder:validation:MaxLength=253
+	// +kubebuilder:validation:Pattern=`^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$`
+	Name string `json:"name"`
+}
+
+// QuestionReference names the question that a reply is for.
+type QuestionReference struct {
+	// Name of the Delegation whose task asks, in the same namespace.
+	// +kubebuilder:validation:MinLength=1
+	// +kubebuilder:validation:MaxLength=253
+	// +kubebuilder:validation:Pattern=`^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$`
+	Name string `json:"name"`
+	// Question is the number in status.questions of the Delegation that created the task. It defaults to the question that
+	// is open when the operator first sees the reply, or else to the next one.
+	// +optional
+	// +kubebuilder:validation:Minimum=1
+	Question int32 `json:"question,omitempty"`
+	// Digest is the question's digest in status.questions. The operator compares it with the task before each attempt. If
+	// the question has changed, the reply is Rejected with the reason QuestionClosed.
+	// +optional
+	// +kubebuilder:validation:MaxLength=71
+	// +kubebuilder:validation:Pattern=`^sha256:[0-9a-f]{64}$`
+	Digest string `json:"digest,omitempty"`
+}
+
+// DeletionPolicy says what deletion does to the task.
+// +kubebuilder:validation:Enum=Cancel;Orphan
+type DeletionPolicy string
+
+// The deletion policies.
+const (
+	DeletionCancel DeletionPolicy = "Cancel"
+	DeletionOrphan DeletionPolicy = "Orphan"
+)
+
+// UnknownPolicy says what happens if an attempt's outcome can't be determined.
+// +kubebuilder:validation:Enum=Escalate;Resend
+type UnknownPolicy string
+
+// The policies for unknown outcomes.
+const (
+	UnknownEscalate UnknownPolicy = "Escalate"
+	UnknownResend   UnknownPolicy = "Resend"
+)
+
+// ResolutionAction is what a person decides about an Unknown message.
+// +kubebuilder:validation:Enum=Adopt;Resend;Abandon
+type ResolutionAction string
+
+// The resolutions.
+const (
+	ResolutionAdopt   ResolutionAction = "Adopt"
+	ResolutionResend  ResolutionAction = "Resend"
+	ResolutionAbandon ResolutionAction = "Abandon"
+)
+
+// Resolution is a person's decision about a Delegation in the phase Unknown.
+// +kubebuilder:validation:XValidation:rule="self.action == 'Adopt' ? has(self.taskId) : !has(self.taskId)",message="taskId goes with action Adopt, and Adopt needs it; for another action set taskId to null"
+type Resolution struct {
+	// Action is Adopt, Resend or Abandon. Adopt binds the task in taskId. Resend sends the message once more, which may
+	// create a second task. Abandon leaves the Delegation Unknown and stops the lookups.
+	Action ResolutionAction `json:"action"`
+	// TaskID is the task to adopt. Its history must contain the messageId. A task without history is accepted only if the
+	// RemoteAgent isn't shared.
+	// +optional
+	// +kubebuilder:validation:MinLength=1
+	// +kubebuilder:validation:MaxLength=512
+	TaskID string `json:"taskId,omitempty"`
+	// Attempt limits the decision to this attempt, which must be the latest. Update it to request another Resend.
+	// +optional
+	// +kubebuilder:validation:Minimum=1
+	Attempt int32 `json:"attempt,omitempty"`
+}
+
+// OutputStore is a place for results.
+// +kubebuilder:validation:Enum=Status;ConfigMap;None
+type OutputStore string
+
+// The stores.
+const (
+	OutputStatus    OutputStore = "Status"
+	OutputConfigMap OutputStore = "ConfigMap"
+	OutputNone      OutputStore = "None"
+)
+
+// Output says where results are stored.
+type Output struct {
+	// Store is ConfigMap, Status or None. ConfigMap keeps texts up to 2 KiB in the status, and about 3.5 MiB in
+	// ConfigMaps. Status keeps up to 128 KiB in the status. None keeps only names, sizes, digests and links.
+	// +optional
+	// +kubebuilder:default=ConfigMap
+	Store OutputStore `json:"store,omitempty"`
+}
+
 // DelegationList is a list of Delegations.
-//
 // +kubebuilder:object:root=true
 type DelegationList struct {
 	metav1.TypeMeta `json:",inline"`

@@ -35,59 +35,48 @@ type DelegationSchedule struct {
 }
 
 // DelegationScheduleSpec says when to create Delegations, and from which template.
-//
 // +kubebuilder:validation:XValidation:rule="has(self.messageIdQualifier) == has(oldSelf.messageIdQualifier) && (!has(self.messageIdQualifier) || self.messageIdQualifier == oldSelf.messageIdQualifier)",message="messageIdQualifier is immutable: with another one a firing that is evaluated again would be another message; create a new DelegationSchedule",fieldPath=".messageIdQualifier"
 type DelegationScheduleSpec struct {
-	// Schedule has cron's five fields (minute, hour, day of month, month, day of week), or is @hourly, @daily, @weekly,
-	// @monthly or @yearly. @every isn't supported: its times would differ in a rebuilt cluster.
-	//
+	// Schedule has cron's five fields, or is @hourly, @daily, @weekly, @monthly or @yearly.
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=256
 	// +kubebuilder:validation:XValidation:rule="self.matches('^(@(yearly|annually|monthly|weekly|daily|midnight|hourly)|[0-9A-Za-z*?/,-]+( +[0-9A-Za-z*?/,-]+){4})$')",message="schedule has to be five fields, such as 30 6 * * 1-5, or one of @hourly, @daily, @weekly, @monthly and @yearly; the time zone goes into timeZone, and there is no @every"
 	Schedule string `json:"schedule"`
-	// TimeZone is the IANA name of the time zone that the schedule is in, such as Europe/Berlin. UTC when absent.
-	//
+	// TimeZone is an IANA name, such as Europe/Berlin; UTC if absent. A time that a clock change repeats runs twice. A
+	// skipped time runs at the end of the gap, unless another run follows within an hour.
 	// +optional
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=64
 	// +kubebuilder:validation:XValidation:rule="self.matches('^[A-Za-z][A-Za-z0-9_+-]*(/[A-Za-z0-9_+-]+)*$') && self.lowerAscii() != 'local'",message="timeZone has to be a name of the IANA database, such as Europe/Berlin"
 	TimeZone *string `json:"timeZone,omitempty"`
-	// ConcurrencyPolicy says what happens when a run is due while an earlier one is not finished. An Unknown run counts as
-	// finished only if its resolution is Abandon.
-	//
+	// ConcurrencyPolicy applies if a run is due while another is active, which includes asking and Unknown. Allow starts
+	// it. Forbid waits for the other run. Replace cancels the other run and waits for its end.
 	// +optional
 	// +kubebuilder:default=Allow
 	ConcurrencyPolicy ConcurrencyPolicy `json:"concurrencyPolicy,omitempty"`
-	// Suspend stops new runs; it doesn't affect runs that have started. When it is unset, the latest run that was due
-	// starts, unless it is more than startingDeadlineSeconds late.
-	//
+	// Suspend stops new runs. After it is unset, the latest due run starts, subject to startingDeadlineSeconds.
 	// +optional
 	Suspend bool `json:"suspend,omitempty"`
-	// StartingDeadlineSeconds is how many seconds late a run may start; no limit if absent. After that the run is missed.
-	// If several runs are late, only the latest starts.
-	//
+	// StartingDeadlineSeconds is how late a run may start; no limit if absent. Of several late runs only the latest
+	// starts. No run starts for a time before the schedule was created.
 	// +optional
 	// +kubebuilder:validation:Minimum=1
 	// +kubebuilder:validation:Maximum=315360000
 	StartingDeadlineSeconds *int64 `json:"startingDeadlineSeconds,omitempty"`
 	// SuccessfulRunsHistoryLimit is how many Completed runs are kept. The latest run is always kept.
-	//
 	// +optional
 	// +kubebuilder:default=3
 	// +kubebuilder:validation:Minimum=0
 	// +kubebuilder:validation:Maximum=1000
 	SuccessfulRunsHistoryLimit *int32 `json:"successfulRunsHistoryLimit,omitempty"`
-	// FailedRunsHistoryLimit is how many runs are kept that finished in another phase than Completed. The latest run is
-	// always kept. An Unknown run is kept until its resolution is Abandon.
-	//
+	// FailedRunsHistoryLimit is how many other finished runs are kept. Unknown runs are kept until they are abandoned.
 	// +optional
 	// +kubebuilder:default=1
 	// +kubebuilder:validation:Minimum=0
 	// +kubebuilder:validation:Maximum=1000
 	FailedRunsHistoryLimit *int32 `json:"failedRunsHistoryLimit,omitempty"`
-	// MessageIDQualifier becomes part of the messageIds, which are otherwise the same in every cluster. Set it if two
-	// clusters run this schedule at one agent and each needs its own tasks. It is immutable.
-	//
+	// MessageIDQualifier is added to the runs' messageIds, NAMESPACE/NAME/TIME. Set it if two clusters run this schedule
+	// at one agent and each needs its own tasks. It is immutable.
 	// +optional
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=48
@@ -99,28 +88,22 @@ type DelegationScheduleSpec struct {
 }
 
 // ConcurrencyPolicy says what happens when a run is due while an earlier one is not finished.
-//
 // +kubebuilder:validation:Enum=Allow;Forbid;Replace
 type ConcurrencyPolicy string
 
 // The concurrency policies.
 const (
-	// ConcurrencyAllow: the run starts anyway.
-	ConcurrencyAllow ConcurrencyPolicy = "Allow"
-	// ConcurrencyForbid: it waits for the end of the earlier one, up to startingDeadlineSeconds.
-	ConcurrencyForbid ConcurrencyPolicy = "Forbid"
-	// ConcurrencyReplace: the earlier run is canceled. The new run waits until it ends, since the agent may refuse.
+	ConcurrencyAllow   ConcurrencyPolicy = "Allow"
+	ConcurrencyForbid  ConcurrencyPolicy = "Forbid"
 	ConcurrencyReplace ConcurrencyPolicy = "Replace"
 )
 
-// DelegationTemplate is what runs are made from.
+// DelegationTemplate describes the runs of a schedule.
 type DelegationTemplate struct {
 	// Metadata of the runs. The operator adds its own.
-	//
 	// +optional
 	Metadata RunMetadata `json:"metadata,omitzero"`
 	// Spec of the runs. It must not set messageId, which is derived, nor continues, cancel, resolution or notAfter.
-	//
 	// +kubebuilder:validation:XValidation:rule="!has(self.messageId)",message="messageId is derived from the schedule and the time: leave it out",fieldPath=".messageId"
 	// +kubebuilder:validation:XValidation:rule="!has(self.attempted)",message="attempted is the operator's: leave it out",fieldPath=".attempted"
 	// +kubebuilder:validation:XValidation:rule="!has(self.continues)",message="an answer belongs to one question and can't be scheduled",fieldPath=".continues"
@@ -131,16 +114,14 @@ type DelegationTemplate struct {
 	Spec DelegationSpec `json:"spec"`
 }
 
-// RunMetadata is metadata that runs get.
+// RunMetadata is the metadata of a schedule's runs.
 type RunMetadata struct {
 	// Labels of the runs.
-	//
 	// +optional
 	// +kubebuilder:validation:MaxProperties=64
 	// +kubebuilder:validation:XValidation:rule="!('a2a.delegation.dev/schedule' in self)",message="the label a2a.delegation.dev/schedule is the operator's"
 	Labels map[string]string `json:"labels,omitempty"`
 	// Annotations of the runs. The prefix a2a.delegation.dev is reserved for the operator.
-	//
 	// +optional
 	// +kubebuilder:validation:MaxProperties=64
 	// +kubebuilder:validation:XValidation:rule="self.all(k, !k.startsWith('a2a.delegation.dev/'))",message="annotations that begin with a2a.delegation.dev/ are the operator's"
@@ -149,38 +130,30 @@ type RunMetadata struct {
 
 // DelegationScheduleStatus is the observed state of a schedule.
 type DelegationScheduleStatus struct {
-	// ObservedGeneration is the generation of the spec that this status describes; -1 until the operator has seen one.
-	//
+	// ObservedGeneration is the generation that this status describes; -1 at first.
 	// +optional
 	ObservedGeneration int64 `json:"observedGeneration,omitempty"`
-	// Active are the runs that are not finished, the oldest first, at most 100 of them.
-	//
+	// Active lists up to 100 unfinished runs, oldest first.
 	// +optional
 	// +listType=map
 	// +listMapKey=name
 	Active []ActiveRun `json:"active,omitempty"`
 	// LastScheduleTime is the scheduled time of the latest run. No further run starts for this or an earlier time.
-	//
 	// +optional
 	LastScheduleTime *metav1.Time `json:"lastScheduleTime,omitempty"`
 	// LastMissedTime is the latest scheduled time whose run was skipped.
-	//
 	// +optional
 	LastMissedTime *metav1.Time `json:"lastMissedTime,omitempty"`
-	// LastSuccessfulTime is when a run was Completed last.
-	//
+	// LastSuccessfulTime is when a run last completed.
 	// +optional
 	LastSuccessfulTime *metav1.Time `json:"lastSuccessfulTime,omitempty"`
-	// NextScheduleTime is the next time of the schedule; absent while there is none.
-	//
+	// NextScheduleTime is when the next run is due, if any.
 	// +optional
 	NextScheduleTime *metav1.Time `json:"nextScheduleTime,omitempty"`
 	// NextLocalTime is nextScheduleTime in the schedule's time zone, such as 2026-12-24T02:30:00+01:00.
-	//
 	// +optional
 	NextLocalTime string `json:"nextLocalTime,omitempty"`
 	// Conditions are kstatus's Ready, Reconciling and Stalled. Ready means that runs start, not that they succeed.
-	//
 	// +optional
 	// +listType=map
 	// +listMapKey=type
@@ -196,7 +169,6 @@ type ActiveRun struct {
 }
 
 // DelegationScheduleList is a list of DelegationSchedules.
-//
 // +kubebuilder:object:root=true
 type DelegationScheduleList struct {
 	metav1.TypeMeta `json:",inline"`

@@ -26,3 +26,29 @@ var schemeBuilder = runtime.NewSchemeBuilder(func(s *runtime.Scheme) error {
 	metav1.AddToGroupVersion(s, GroupVersion)
 	return nil
 })
+
+// Names that other programs rely on.
+const (
+	// AttemptAnnotation is the journal: the latest attempt as JSON, written before it is sent. Never edit it.
+	AttemptAnnotation = "a2a.delegation.dev/attempt"
+	// HintAnnotation passes a push notification from a replica to the leader. Each new value causes one poll.
+	HintAnnotation = "a2a.delegation.dev/hint"
+	// TraceparentAnnotation is the W3C traceparent of a Delegation's spans. Its creator may set it.
+	TraceparentAnnotation = "a2a.delegation.dev/traceparent"
+	// DeliveryFinalizer keeps a Delegation until the operator has carried out its deletionPolicy.
+	DeliveryFinalizer = "a2a.delegation.dev/delivery"
+	// InUseFinalizer keeps a RemoteAgent while Delegations need it, so that their tasks can still be canceled.
+	InUseFinalizer = "a2a.delegation.dev/in-use"
+	// LeaseName is the name of the Lease that the leading manager holds.
+	LeaseName = "delegation-operator.a2a.delegation.dev"
+	// ScheduleLabel of a run is the name of the DelegationSchedule that made it.
+	ScheduleLabel = "a2a.delegation.dev/schedule"
+	// ScheduledTimeAnnotation of a run is the time at which it was due, in RFC 3339.
+	ScheduledTimeAnnotation = "a2a.delegation.dev/scheduled-time"
+	// DeduplicationExtensionURI is the card extension of agents that deduplicate by messageId.
+	DeduplicationExtensionURI = "https://a2a.delegation.dev/extensions/message-deduplication/v1"
+	// AuthorMetadataKey is the member of a message's metadata that has spec.author.
+	AuthorMetadataKey = "https://a2a.delegation.dev/author"
+	// NotifiedAnnotation is the notifier's record of what it has sent about a Delegation. The manager ignores it.
+	NotifiedAnnotation = "a2a.delegation.dev/notified"
+)

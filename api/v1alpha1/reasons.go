@@ -3,126 +3,118 @@
 
 package v1alpha1
 
-// Reasons of the conditions of a Delegation. A reason can also be the name of an A2A or JSON-RPC error, such as
-// InvalidParams, or of an HTTP status, such as BadGateway.
+// Condition types. Ready, Reconciling and Stalled follow kstatus.
 const (
-	ReasonRecovering           = "Recovering"
-	ReasonAgentUnreachable     = "AgentUnreachable"
-	ReasonAuthenticationFailed = "AuthenticationFailed"
+	ConditionReady       = "Ready"
+	ConditionReconciling = "Reconciling"
+	ConditionStalled     = "Stalled"
+	// ConditionDelivered says whether the agent has the message. It is Unknown while an attempt is open.
+	ConditionDelivered = "Delivered"
+	// ConditionInputRequired is True while the agent waits for a reply.
+	ConditionInputRequired = "InputRequired"
+	// ConditionContractHonored of a RemoteAgent is False if it should deduplicate but created duplicate tasks.
+	ConditionContractHonored = "ContractHonored"
+	// ConditionReachable of a RemoteAgent says whether the agent responded to the latest call.
+	ConditionReachable = "Reachable"
+	// ConditionAuthenticated of a RemoteAgent says whether the agent accepted the operator's credentials.
+	ConditionAuthenticated = "Authenticated"
+	// ConditionFinished is True once nothing more will happen to the Delegation.
+	ConditionFinished = "Finished"
+)
+
+// Reasons why a message waits, or why the operator rejects it. docs/troubleshooting.md explains the reasons in this
+// file. A reason can also be the name of a protocol error or an HTTP status, such as InvalidParams or BadGateway.
+const (
+	ReasonSuspended            = "Suspended"
+	ReasonTargetNotFound       = "TargetNotFound"
+	ReasonTargetNotBound       = "TargetNotBound"
+	ReasonTargetNotFinished    = "TargetNotFinished"
+	ReasonTargetNotAsking      = "TargetNotAsking"
+	ReasonOlderAnswerFirst     = "OlderAnswerFirst"
+	ReasonAnsweredByAnother    = "AnsweredByAnother"
+	ReasonQuestionClosed       = "QuestionClosed"
+	ReasonFourEyes             = "FourEyes"
+	ReasonInputNotReady        = "InputNotReady"
+	ReasonInputFailed          = "InputFailed"
+	ReasonExtensionRequired    = "ExtensionRequired"
 	ReasonMessageSourceChanged = "MessageSourceChanged"
 	ReasonJournalUnreadable    = "JournalUnreadable"
-	// ReasonJournalForged: the journal names a task that doesn't belong to the continued or refined Delegation.
-	ReasonJournalForged = "JournalForged"
-	// ReasonOutcomeUnknown: the agent had the message before and does not know what became of it.
-	ReasonOutcomeUnknown = "OutcomeUnknown"
-	// ReasonTaskNotFound: the agent does not have the task (A2A 1.0, TaskNotFoundError).
-	ReasonTaskNotFound = "TaskNotFound"
-	ReasonReplied      = "Replied"
-	// ReasonInProgress: the agent has the message and works on its first copy.
-	ReasonInProgress         = "InProgress"
-	ReasonJournalWriteFailed = "JournalWriteFailed"
-	ReasonNotSent            = "NotSent"
-	ReasonCopyRefused        = "CopyRefused"
-	ReasonCopyUnresolved     = "CopyUnresolved"
-	// ReasonDigestMismatch: the agent knows the messageId with another body.
-	ReasonDigestMismatch    = "DigestMismatch"
-	ReasonTaskTerminal      = "TaskTerminal"
-	ReasonTaskBusy          = "TaskBusy"
-	ReasonCanceling         = "Canceling"
-	ReasonCancelAccepted    = "CancelAccepted"
-	ReasonCancelRefused     = "CancelRefused"
-	ReasonDeadlineExceeded  = "DeadlineExceeded"
-	ReasonAbandoned         = "Abandoned"
-	ReasonResolutionRefused = "ResolutionRefused"
-	ReasonSuspended         = "Suspended"
-	ReasonTargetNotFound    = "TargetNotFound"
-	ReasonTargetNotBound    = "TargetNotBound"
-	ReasonTargetNotFinished = "TargetNotFinished"
-	ReasonTargetNotAsking   = "TargetNotAsking"
-	ReasonOlderAnswerFirst  = "OlderAnswerFirst"
-	ReasonAnsweredByAnother = "AnsweredByAnother"
-	// ReasonQuestionClosed: the question that a reply is for has changed, or has another reply. Nothing was sent.
-	ReasonQuestionClosed = "QuestionClosed"
-	// ReasonFourEyes: the RemoteAgent has spec.fourEyes, and an author is missing or replies to their own work.
-	ReasonFourEyes = "FourEyes"
-	// ReasonInputNotReady: the message takes a result of a Delegation that hasn't completed yet.
-	ReasonInputNotReady = "InputNotReady"
-	// ReasonInputFailed: the message takes a result that will never be there, or is incomplete. Nothing was sent.
-	ReasonInputFailed = "InputFailed"
-	// ReasonExtensionRequired: the agent requires a protocol extension that the Delegation doesn't list.
-	ReasonExtensionRequired = "ExtensionRequired"
-	// ReasonNameNotResolved: DNS did not know the agent's host.
-	ReasonNameNotResolved = "NameNotResolved"
-	// ReasonConnectionFailed: no connection could be made.
-	ReasonConnectionFailed = "ConnectionFailed"
-	// ReasonEndpointNotFound: HTTP 404 or 405 from something that does not speak A2A at this URL.
-	ReasonEndpointNotFound = "EndpointNotFound"
-	// ReasonHistoryMissing: no task shows the message, and at least one shows no history that could.
-	ReasonHistoryMissing = "HistoryMissing"
-	// ReasonWrongEndpoint: the agent ignored the message, because the RemoteAgent has a wrong URL or protocol version.
-	ReasonWrongEndpoint = "WrongEndpoint"
-	// ReasonNoToken: the caller had no token, so that nothing was sent.
-	ReasonNoToken = "NoToken"
-	// ReasonNoMessage: the request held no message, so that nothing was sent.
-	ReasonNoMessage = "NoMessage"
-	// ReasonAttemptExpired: the attempt's deadline was over before a byte of the message was written.
-	ReasonAttemptExpired = "AttemptExpired"
-	// ReasonRequestNotEncodable: the request has no JSON form.
-	ReasonRequestNotEncodable = "RequestNotEncodable"
-	// ReasonCredentialsUnavailable: the credentials could not be had, or can't be written into a header.
+	ReasonJournalForged        = "JournalForged"
+	ReasonJournalWriteFailed   = "JournalWriteFailed"
+	ReasonAgentUnreachable     = "AgentUnreachable"
+)
+
+// Reasons why a request didn't reach the agent.
+const (
+	ReasonNotSent                = "NotSent"
+	ReasonNoToken                = "NoToken" // the caller has no proof of a journal write
+	ReasonNoMessage              = "NoMessage"
+	ReasonAttemptExpired         = "AttemptExpired"
+	ReasonRequestNotEncodable    = "RequestNotEncodable"
 	ReasonCredentialsUnavailable = "CredentialsUnavailable"
-	// ReasonEgressDenied: the manager's flags, or its defaults, forbid a connection to the agent's host or address.
-	ReasonEgressDenied = "EgressDenied"
-	// ReasonTLSFailed: the TLS handshake failed.
-	ReasonTLSFailed = "TLSFailed"
-	// ReasonHTTP2Unavailable: the server does not speak HTTP/2, which gRPC needs.
-	ReasonHTTP2Unavailable = "HTTP2Unavailable"
-	// ReasonCanceled: the caller gave up.
-	ReasonCanceled = "Canceled"
-	// ReasonTimeout: the time that the caller gave was over.
-	ReasonTimeout = "Timeout"
-	// ReasonTooManyRequests: HTTP 429.
-	ReasonTooManyRequests = "TooManyRequests"
-	// ReasonResponseLost: the message was written and the connection ended without a response.
-	ReasonResponseLost = "ResponseLost"
-	// ReasonResponseTruncated: the response ended before it was complete.
-	ReasonResponseTruncated = "ResponseTruncated"
-	// ReasonResponseTooLarge: the response is larger than 32 MiB, and what was read of it doesn't show the task's state.
-	ReasonResponseTooLarge = "ResponseTooLarge"
-	// ReasonUnexpectedContentType: neither the response nor its Content-Type is JSON.
+	ReasonEgressDenied           = "EgressDenied"
+	ReasonNameNotResolved        = "NameNotResolved"
+	ReasonConnectionFailed       = "ConnectionFailed"
+	ReasonTLSFailed              = "TLSFailed"
+	ReasonHTTP2Unavailable       = "HTTP2Unavailable"
+	ReasonEndpointNotFound       = "EndpointNotFound"
+	ReasonTooManyRequests        = "TooManyRequests"
+)
+
+// Reasons why the agent refused a request.
+const (
+	ReasonAuthenticationFailed = "AuthenticationFailed"
+	ReasonWrongEndpoint        = "WrongEndpoint"
+	ReasonMethodNotFound       = "MethodNotFound"
+	ReasonRequestRefused       = "RequestRefused"
+	ReasonDigestMismatch       = "DigestMismatch" // the agent knows the messageId with another body
+	ReasonPushNotSupported     = "PushNotificationNotSupported"
+	ReasonTaskNotFound         = "TaskNotFound"
+	ReasonTaskTerminal         = "TaskTerminal"
+	ReasonTaskBusy             = "TaskBusy"
+	ReasonTaskNotCancelable    = "TaskNotCancelable"
+)
+
+// Reasons why a call has no usable response.
+const (
+	ReasonCanceled              = "Canceled" // the caller gave up
+	ReasonTimeout               = "Timeout"
+	ReasonResponseLost          = "ResponseLost"
+	ReasonResponseTruncated     = "ResponseTruncated"
+	ReasonResponseTooLarge      = "ResponseTooLarge"
 	ReasonUnexpectedContentType = "UnexpectedContentType"
-	// ReasonUnexpectedStatus: a success status that carries no answer, such as 202 or 204.
-	ReasonUnexpectedStatus = "UnexpectedStatus"
-	// ReasonRedirected: HTTP 3xx. Redirects are not followed.
-	ReasonRedirected = "Redirected"
-	// ReasonInvalidResponse: the response is not an answer to the request.
-	ReasonInvalidResponse = "InvalidResponse"
-	// ReasonForeignResponse: the response answers another request (JSON-RPC 2.0, section 5: id).
-	ReasonForeignResponse = "ForeignResponse"
-	// ReasonEmptyTask: the answer holds a task without an id or without a state.
-	ReasonEmptyTask = "EmptyTask"
-	// ReasonEmptyMessage: the answer holds a message without an id and without parts.
-	ReasonEmptyMessage = "EmptyMessage"
-	// ReasonForeignTask: the answer holds another task than the one that was named.
-	ReasonForeignTask = "ForeignTask"
-	// ReasonServerError: a protocol error that says nothing about whether the request was acted on.
-	ReasonServerError = "ServerError"
-	// ReasonRequestRefused: an error that is not known by name, of a class that says that the request was not acted on.
-	ReasonRequestRefused = "RequestRefused"
-	// ReasonMethodNotFound: the agent has no such operation (JSON-RPC 2.0, section 5.1).
-	ReasonMethodNotFound = "MethodNotFound"
-	// ReasonPushNotSupported: the agent sends no push notifications (A2A 1.0, PushNotificationNotSupportedError).
-	ReasonPushNotSupported = "PushNotificationNotSupported"
-	// ReasonTaskNotCancelable: the task has ended (A2A 1.0, TaskNotCancelableError).
-	ReasonTaskNotCancelable = "TaskNotCancelable"
-	// ReasonMessageNotFound: no task that the agent shows has the message.
-	ReasonMessageNotFound = "MessageNotFound"
-	// ReasonListingChanged: the agent's tasks changed from pass to pass, so that an absence proves nothing.
-	ReasonListingChanged = "ListingChanged"
-	// ReasonListingEndless: the agent's listing has more pages than a lookup reads, or leads in a circle.
-	ReasonListingEndless = "ListingEndless"
-	// ReasonLookupUnsupported: the agent does not list its tasks to this caller, or has no way to.
+	ReasonUnexpectedStatus      = "UnexpectedStatus"
+	ReasonRedirected            = "Redirected"
+	ReasonInvalidResponse       = "InvalidResponse"
+	ReasonForeignResponse       = "ForeignResponse" // it has another request's id
+	ReasonEmptyTask             = "EmptyTask"
+	ReasonEmptyMessage          = "EmptyMessage"
+	ReasonForeignTask           = "ForeignTask" // it has another task than the requested one
+	ReasonServerError           = "ServerError"
+)
+
+// Reasons about recovery and lookups.
+const (
+	ReasonRecovering        = "Recovering"
+	ReasonInProgress        = "InProgress"
+	ReasonCopyRefused       = "CopyRefused"
+	ReasonCopyUnresolved    = "CopyUnresolved"
+	ReasonOutcomeUnknown    = "OutcomeUnknown"
+	ReasonMessageNotFound   = "MessageNotFound"
+	ReasonHistoryMissing    = "HistoryMissing"
+	ReasonListingChanged    = "ListingChanged" // two passes saw different tasks
+	ReasonListingEndless    = "ListingEndless" // too many pages, or a cycle
 	ReasonLookupUnsupported = "LookupUnsupported"
-	// ReasonFilterIgnored: the agent lists tasks that the listing's filter excludes.
-	ReasonFilterIgnored = "FilterIgnored"
+	ReasonFilterIgnored     = "FilterIgnored"
+	ReasonResolutionRefused = "ResolutionRefused"
+	ReasonAbandoned         = "Abandoned"
+)
+
+// Reasons about the end of the work.
+const (
+	ReasonReplied          = "Replied" // the agent responded without a task
+	ReasonCanceling        = "Canceling"
+	ReasonCancelAccepted   = "CancelAccepted"
+	ReasonCancelRefused    = "CancelRefused"
+	ReasonDeadlineExceeded = "DeadlineExceeded"
 )
