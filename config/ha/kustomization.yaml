@@ -1,5 +1,4 @@
-# Two replicas, one of which works at a time; on different nodes where there are
-# two, and never both away for an upgrade of nodes. Add it to an overlay of
+# Two replicas with one leader, spread over nodes, and a PodDisruptionBudget. Add it to an overlay of
 # config/default:
 #
 #   components: [../ha]

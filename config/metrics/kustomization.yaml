@@ -1,9 +1,9 @@
-# Serves the manager's metrics at https, port 8443 of a Service, to who has the
-# ClusterRole delegation-operator-metrics-reader. Add it to an overlay:
+# Serves the manager's metrics over HTTPS at port 8443 of a Service. Clients need the ClusterRole
+# delegation-operator-metrics-reader. Add it to an overlay:
 #
 #   components: [../metrics]
 #
-# The certificate is one that nobody signed, unless --metrics-cert-dir names one.
+# The certificate is self-signed unless --metrics-cert-dir is set.
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 resources:

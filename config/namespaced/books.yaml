@@ -3,7 +3,7 @@ kind: Namespace
 metadata:
   name: books
 ---
-# A ClusterRole that a RoleBinding names counts in its namespace only.
+# A RoleBinding grants the ClusterRole's rights in this namespace only.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:
@@ -18,8 +18,7 @@ subjects:
   name: delegation-operator-controller-manager
   namespace: delegation-operator-system
 ---
-# Secrets of the namespace, and their changes. Without list and watch they are
-# looked at once a minute.
+# Without list and watch the manager would read Secrets once a minute.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:

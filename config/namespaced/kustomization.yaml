@@ -1,12 +1,10 @@
-# The operator for some namespaces, with Roles only: no ClusterRole of the manager's
-# is bound anywhere but in these. It serves the namespace books; for others copy
-# books.yaml, and name them in --namespaces of the patch.
+# The operator for the namespace books, without cluster-wide rights. For another namespace, copy books.yaml
+# and add the name to --namespaces in the patch.
 #
 #   kubectl apply -k config/namespaced
 #
-# What needs a ClusterRoleBinding is left out: metrics, and tokens of ServiceAccounts
-# (their review is cluster-wide). CRDs and the author policy are cluster-wide too; their
-# installation takes rights that the manager does not have.
+# Metrics and ServiceAccount tokens are left out, because TokenReviews need a ClusterRoleBinding. Installing
+# the CRDs and the author policy still takes a cluster admin.
 resources:
 - ../default
 - books.yaml

@@ -1,6 +1,5 @@
-# In the namespace of config/dedup-proxy/deployment: the manager's sends come in,
-# metrics go to namespaces that say so, and out go the agent, the database, the
-# issuer of tokens and names.
+# For config/dedup-proxy/deployment. Ingress: the manager, and scrapes from labeled namespaces. Egress: the
+# agent, the database, the token issuer and DNS.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:

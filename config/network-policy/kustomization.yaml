@@ -1,5 +1,4 @@
-# Samples: copy what you need. Addresses and labels differ from cluster to cluster,
-# and a policy has an effect only where the cluster's network enforces it.
+# Samples: adapt the addresses and labels. Your network plugin must enforce NetworkPolicies.
 resources:
 - manager.yaml
 - dedup-proxy.yaml

@@ -1,5 +1,5 @@
-# In: metrics from namespaces that say so, pushes from wherever the Ingress or
-# Gateway is. The kubelet's probes come from the node, which no policy keeps out.
+# Ingress: scrapes from labeled namespaces, and push notifications from the Ingress or Gateway. The
+# kubelet's probes need no rule.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
@@ -18,7 +18,7 @@ spec:
           metrics: enabled
     ports:
     - {protocol: TCP, port: 8443}
-  # Remove this rule where no pushes are taken.
+  # Remove this rule if push notifications are off.
   - from:
     - namespaceSelector:
         matchLabels:
@@ -26,7 +26,7 @@ spec:
     ports:
     - {protocol: TCP, port: 8444}
   egress:
-  # Names.
+  # DNS.
   - to:
     - namespaceSelector:
         matchLabels:
@@ -34,11 +34,11 @@ spec:
     ports:
     - {protocol: UDP, port: 53}
     - {protocol: TCP, port: 53}
-  # The API server. Its address is the cluster's own: narrow it to that.
+  # The API server. Narrow this to its address.
   - ports:
     - {protocol: TCP, port: 443}
     - {protocol: TCP, port: 6443}
-  # Agents in the cluster, at any port; not those of its own namespace.
+  # Agents in other namespaces, at any port.
   - to:
     - namespaceSelector:
         matchExpressions:

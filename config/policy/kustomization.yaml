@@ -1,4 +1,4 @@
-# A sample of a rule that a cluster may want: who answers agents' questions.
+# Optional: only approvers may reply to agents' questions.
 #
 #   kubectl apply -k config/policy
 resources:

@@ -2,8 +2,7 @@
 #
 #   resources: [../prometheus]
 #
-# Scrape with honorLabels: true: namespace and agent name the RemoteAgent, and not
-# the pod that was asked.
+# Scrape with honorLabels: true. The label namespace is the RemoteAgent's, not the pod's.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 

@@ -1,11 +1,10 @@
-# Lets the manager take push notifications: plain HTTP at port 8444 of a Service,
-# for an Ingress or a Gateway that ends TLS in front of it. To use it, add to an
-# overlay of config/default:
+# Receives push notifications over plain HTTP at port 8444 of a Service, behind an Ingress or Gateway that
+# terminates TLS. Add to an overlay of config/default:
 #
 #   components: [../push]
 #
-# as a resource a copy of samples/ingress.yaml or samples/httproute.yaml; and a
-# patch that sets --push-url to the URL that leads there (docs/push.md has one).
+# Also add a copy of samples/ingress.yaml or samples/httproute.yaml, and patch the manager's --push-url to
+# its public URL. See docs/operate.md.
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 resources:

@@ -6,7 +6,7 @@ metadata:
   labels:
     control-plane: controller-manager
 spec:
-  # Every replica takes pushes, whether it leads or not.
+  # Every replica receives push notifications, not only the leader.
   selector:
     control-plane: controller-manager
     app.kubernetes.io/name: delegation-operator

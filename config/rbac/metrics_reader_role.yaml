@@ -1,4 +1,4 @@
-# For whoever reads the metrics, such as Prometheus: bind it to its ServiceAccount.
+# Bind this role to the ServiceAccount that scrapes the metrics.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:

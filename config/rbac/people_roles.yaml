@@ -1,7 +1,5 @@
-# What people may do. The first three become part of the roles view, edit and admin
-# that a cluster has, so that whoever may work in a namespace may delegate in it.
-# Nobody has delegations/status, delegationschedules/status or remoteagents/status:
-# what agents accepted and said is on record there, and believed.
+# Roles for people. The first three are aggregated into view, edit and admin. None may write a status,
+# because the operator trusts it as the record of what agents accepted.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -20,7 +18,7 @@ rules:
   - list
   - watch
 ---
-# RemoteAgents are not here: who writes them decides where a namespace's Secrets go.
+# Editors can't write RemoteAgents, which decide where the namespace's Secrets are sent.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -58,9 +56,7 @@ rules:
   - delete
   - deletecollection
 ---
-# For who answers what agents ask. It is part of no other role, and has an effect
-# where config/policy is applied: there a Delegation with continues can be created
-# by who has the verb approve, and by nobody else.
+# For people who reply to questions; not aggregated. With config/policy, a reply requires the verb approve.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:

@@ -1,5 +1,4 @@
-# Only for the Secret with the key of the push tokens. The name of an object that
-# is created is not known to RBAC, so that create can't be limited to it.
+# For the Secret with the key of the push tokens. RBAC can't limit create to a resource name.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:

@@ -1,6 +1,5 @@
-# Questions to the API server, which change nothing: whose a token is, for metrics
-# and so that a token which the API server itself would accept is sent to no agent;
-# and what somebody may do, for metrics.
+# Reviews authenticate and authorize clients of the metrics. A TokenReview also ensures that no agent
+# receives a token that the API server would accept.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:

@@ -1,7 +1,5 @@
-# Bound in no namespace by config/default: the manager reads no Secret before a
-# namespace's admin binds it there. The condition Ready of the RemoteAgent that
-# names the Secret has the command. config/cluster-credentials lets the manager
-# read all Secrets, and be told of their changes.
+# config/default doesn't bind this role. A namespace's admin does, with the command in the RemoteAgent's
+# condition Ready. config/cluster-credentials grants all Secrets instead.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:

@@ -1,7 +1,6 @@
-# Bound in no namespace by config/default. Who may request tokens of a namespace's
-# ServiceAccounts has all that they may do, so its admin binds it where RemoteAgents
-# with spec.authentication.serviceAccountToken are; their condition Ready has the
-# command. config/cluster-credentials binds it everywhere.
+# config/default doesn't bind this role, since it gives the rights of all ServiceAccounts of a namespace.
+# The namespace's admin does, with the command in the RemoteAgent's condition Ready.
+# config/cluster-credentials binds it everywhere.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:

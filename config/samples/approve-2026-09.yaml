@@ -8,7 +8,7 @@ spec:
   agentRef:
     name: finance
   messageId: m-72
-  # The answer to the agent's question. It waits until the task asks.
+  # The reply waits until the agent asks.
   continues:
     name: reconcile-2026-09
   message:

@@ -1,9 +1,8 @@
-# One month-end reconciliation, the answer to its question, and a revision:
+# One month-end reconciliation, the reply to its question, and a revision:
 #
 #   kubectl apply -k config/samples
 #
-# The agent is expected at its Service in the namespace default. Where it is
-# elsewhere, patch cardURL in an overlay, as the demo does.
+# cardURL names a Service in the namespace default. Patch it if your agent is elsewhere.
 resources:
 - remoteagent.yaml
 - reconcile-2026-09.yaml
@@ -15,7 +14,7 @@ configMapGenerator:
   - data/ledger.csv
   - data/bank.csv
   options:
-    # A Delegation's message is immutable, so the name it refers to has to stay.
+    # A Delegation's message is immutable, so the ConfigMap's name must not change.
     disableNameSuffixHash: true
     labels:
       a2a.delegation.dev/example: month-end

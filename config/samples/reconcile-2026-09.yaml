@@ -7,8 +7,7 @@ metadata:
 spec:
   agentRef:
     name: finance
-  # With its own messageId a manifest in Git means the same message for ever:
-  # applied again, or to a rebuilt cluster, it makes no second task.
+  # With a fixed messageId, a cluster rebuilt from Git finds the existing task.
   messageId: m-71
   contextId: c-recon-09
   message:

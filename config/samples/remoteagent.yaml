@@ -5,8 +5,7 @@ metadata:
   labels:
     a2a.delegation.dev/example: month-end
 spec:
-  # The agent card is read from here. It says where messages go and whether the
-  # agent deduplicates them; what it does not say can be promised in contract.
+  # The card names the endpoint, and may say that the agent deduplicates. spec.contract overrides that.
   cardURL: http://finance-agent.default.svc
   updates:
     pollInterval: 1s

@@ -7,12 +7,10 @@ metadata:
 spec:
   agentRef:
     name: finance
-  # A follow-up to a finished task is a new task in the same conversation. It
-  # waits until the first is done, and the tables need not be sent again.
+  # A revision is a new task in the same conversation. It waits until the first has finished.
   refines:
   - name: reconcile-2026-09
-  # No messageId: the operator writes one here, once, before the agent sees
-  # anything.
+  # Without a messageId, the operator writes one before the first attempt.
   message:
     parts:
     - text: Leave out bank fees

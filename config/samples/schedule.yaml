@@ -1,10 +1,8 @@
-# A reconciliation at 6:30 of each month's first day. Not part of the
-# kustomization, which is one month:
+# A reconciliation at 6:30 on the first of each month. Apply it separately:
 #
 #   kubectl apply -f config/samples/schedule.yaml
 #
-# The ConfigMap is read when a run is first sent. So who exports the books writes
-# it before that, and a run that comes too early waits for it.
+# Update the ConfigMap before each run. If it is missing, the run waits for it.
 apiVersion: a2a.delegation.dev/v1alpha1
 kind: DelegationSchedule
 metadata:
@@ -14,9 +12,9 @@ metadata:
 spec:
   schedule: "30 6 1 * *"
   timeZone: Europe/Berlin
-  # The books of two months at once would be in each other's way.
+  # Don't reconcile two months concurrently.
   concurrencyPolicy: Forbid
-  # After a day it is somebody's turn to look.
+  # Skip a run that is more than a day late.
   startingDeadlineSeconds: 86400
   successfulRunsHistoryLimit: 12
   failedRunsHistoryLimit: 3

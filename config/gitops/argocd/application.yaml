@@ -1,4 +1,4 @@
-# One Application for the agents and the work they are given.
+# Syncs a directory of Delegations.
 apiVersion: argoproj.io/v1alpha1
 kind: Application
 metadata:

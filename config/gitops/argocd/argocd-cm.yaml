@@ -1,4 +1,4 @@
-# Teaches Argo CD how Delegations, RemoteAgents and DelegationSchedules are, and what can be done with them:
+# Argo CD health checks and actions for Delegations, RemoteAgents and DelegationSchedules:
 #
 #   kubectl patch configmap argocd-cm -n argocd --patch-file config/gitops/argocd/argocd-cm.yaml
 apiVersion: v1
@@ -9,7 +9,7 @@ metadata:
   labels:
     app.kubernetes.io/part-of: argocd
 data:
-  # Healthy: done. Suspended: a person or another Delegation has to go on. Degraded: nothing will change without a person.
+  # Healthy: done. Suspended: waits for a reply, or is suspended. Degraded: needs a person.
   resource.customizations.health.a2a.delegation.dev_Delegation: |
     local health = { status = "Progressing", message = "Not seen by the operator yet" }
     if obj.status == nil or obj.status.conditions == nil then
@@ -58,7 +58,7 @@ data:
       end
     end
     return health
-  # Its runs have a health of their own.
+  # A schedule's health doesn't include that of its runs.
   resource.customizations.health.a2a.delegation.dev_DelegationSchedule: |
     local health = { status = "Progressing", message = "Not seen by the operator yet" }
     if obj.status == nil or obj.status.conditions == nil then
@@ -83,7 +83,7 @@ data:
       end
     end
     return health
-  # What kubectl patch does otherwise. Adopting a task needs its id: use the command in the condition's message.
+  # Adopt isn't an action, because it needs the task's id. Use the command in the condition.
   resource.customizations.actions.a2a.delegation.dev_Delegation: |
     discovery.lua: |
       local finished, unknown, attempted = false, false, false
@@ -113,7 +113,7 @@ data:
       action.lua: |
         obj.spec.suspend = false
         return obj
-    # A second task may come of it. The number makes it the decision about this attempt and no later one.
+    # May create a second task. The number limits the decision to the current attempt.
     - name: resend
       action.lua: |
         obj.spec.resolution = { action = "Resend", attempt = obj.status.attempts }

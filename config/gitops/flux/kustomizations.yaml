@@ -1,4 +1,4 @@
-# The agents first: what depends on them waits until they can be sent to.
+# The RemoteAgents. Dependent Kustomizations wait until they are ready.
 apiVersion: kustomize.toolkit.fluxcd.io/v1
 kind: Kustomization
 metadata:
@@ -15,7 +15,7 @@ spec:
   wait: true
   timeout: 2m
 ---
-# The work. It is healthy when the agents have it, so that a task of hours holds nothing up.
+# The Delegations. They are healthy once delivered, so a long task blocks nothing.
 apiVersion: kustomize.toolkit.fluxcd.io/v1
 kind: Kustomization
 metadata:

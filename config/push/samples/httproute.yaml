@@ -1,4 +1,4 @@
-# The way in for agents through a Gateway whose listener ends TLS.
+# Routes push notifications through a Gateway that terminates TLS.
 apiVersion: gateway.networking.k8s.io/v1
 kind: HTTPRoute
 metadata:

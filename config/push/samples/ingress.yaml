@@ -1,4 +1,4 @@
-# The way in for agents through an Ingress that ends TLS.
+# Routes push notifications through an Ingress that terminates TLS.
 apiVersion: networking.k8s.io/v1
 kind: Ingress
 metadata:

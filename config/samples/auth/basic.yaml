@@ -1,4 +1,4 @@
-# Authorization: Basic, of user name and password
+# Authorization: Basic, with a user name and a password
 apiVersion: a2a.delegation.dev/v1alpha1
 kind: RemoteAgent
 metadata:

@@ -1,5 +1,4 @@
-# A client certificate, and an authority of the agent's own. cert-manager puts
-# both into one Secret; it is not here, since a sample has no private key to give.
+# A client certificate and a private CA. Create the Secret yourself, or with cert-manager.
 apiVersion: a2a.delegation.dev/v1alpha1
 kind: RemoteAgent
 metadata:

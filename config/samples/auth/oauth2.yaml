@@ -1,4 +1,4 @@
-# A token of an authorization server, by the client credentials grant
+# OAuth 2.0 with the client credentials grant
 apiVersion: a2a.delegation.dev/v1alpha1
 kind: RemoteAgent
 metadata:

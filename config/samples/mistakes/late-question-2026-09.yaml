@@ -1,5 +1,4 @@
-# What not to do: a message to a task that is done. Tasks never restart, so the
-# operator does not send it; the condition says what to do instead.
+# A mistake: a reply to a finished task. The operator rejects it, and the condition says what to do.
 apiVersion: a2a.delegation.dev/v1alpha1
 kind: Delegation
 metadata:

@@ -8,5 +8,5 @@ kind: Namespace
 metadata:
   name: books
   labels:
-    # The RemoteAgent's owner gives this label: it is the grant.
+    # This label grants access to the RemoteAgent. Tenants must not be able to set it.
     agents.example.com/finance: "yes"
