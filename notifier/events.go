@@ -79,7 +79,7 @@ func hasFailed(d *v1alpha1.Delegation) bool {
 	return d.Status.Phase.Finished() && d.Status.Phase != v1alpha1.PhaseCompleted
 }
 
-// describe returns the variables for templates. docs/notifications.md lists them.
+// describe returns the variables for templates. docs/operate.md lists them.
 func (e event) describe(d *summary, uiURL string) map[string]any {
 	page, link := "conversation", ""
 	if e.isWaiting {

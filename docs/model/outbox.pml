@@ -32,7 +32,7 @@
 #define CRASHES 2 // crashes of a replica, in sum
 #endif
 #ifndef FAULTS
-#define FAULTS 2 // things that go wrong on the way, in sum: see README.md
+#define FAULTS 2 // lost messages and responses, refusals, failed writes and timeouts, in sum
 #endif
 #ifndef HASTE
 #define HASTE 1 // replays while the attempt before is still under way, in sum

@@ -1,7 +1,7 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
-// Package metrics has the manager's Prometheus metrics; see docs/metrics.md. The labels namespace and agent name a
+// Package metrics has the manager's Prometheus metrics; see docs/operate.md. The labels namespace and agent name a
 // RemoteAgent. They are empty if it doesn't exist, since Delegations could make up any number of names.
 package metrics
 

@@ -73,7 +73,7 @@ func TestNames(t *testing.T) {
 	}
 }
 
-// The metrics of docs/metrics.md are those that there are, with their kinds and labels.
+// The metrics of docs/operate.md are those that there are, with their kinds and labels.
 func TestDocumentedMetrics(t *testing.T) {
 	exercise(t)
 	registry := prometheus.NewRegistry()
@@ -87,7 +87,7 @@ func TestDocumentedMetrics(t *testing.T) {
 		}
 		want[name] = strings.ToLower(f.GetType().String()) + " | " + strings.Join(names, ", ")
 	}
-	text, err := os.ReadFile("../../docs/metrics.md")
+	text, err := os.ReadFile("../../docs/operate.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -96,13 +96,13 @@ func TestDocumentedMetrics(t *testing.T) {
 		got[m[1]] = m[2] + " | " + m[3]
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
-		t.Errorf("docs/metrics.md (-registry +document):\n%s", diff)
+		t.Errorf("docs/operate.md (-registry +document):\n%s", diff)
 	}
 }
 
-// The proxy's metrics in docs/metrics.md are those of the proxy.
+// The proxy's metrics in docs/operate.md are those of the proxy.
 func TestDocumentedMetricsOfTheProxy(t *testing.T) {
-	text, err := os.ReadFile("../../docs/metrics.md")
+	text, err := os.ReadFile("../../docs/operate.md")
 	if err != nil {
 		t.Fatal(err)
 	}

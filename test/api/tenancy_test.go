@@ -77,7 +77,7 @@ func TestAllowedNamespaces(t *testing.T) {
 	})
 }
 
-// docs/tenancy.md: a quota bounds how many Delegations a namespace has. No controller runs that would fill in its status.
+// A quota bounds how many Delegations a namespace has. No controller runs that would fill in its status.
 func TestQuota(t *testing.T) {
 	s := cluster.Space(t)
 	const counted = corev1.ResourceName("count/delegations.a2a.delegation.dev")

@@ -42,13 +42,13 @@ type fault struct {
 
 var faults = []fault{
 	{name: "nothing"},
-	{name: "the answer is lost, the agent has the message", flags: []string{"--lose-responses=1"}},
-	{name: "503, the agent has the message", flags: []string{"--fail-after-accept=1"}},
-	{name: "503, the agent has not", flags: []string{"--reject-first-with=503:1"}},
+	{name: "lost response", flags: []string{"--lose-responses=1"}},
+	{name: "503 after acceptance", flags: []string{"--fail-after-accept=1"}},
+	{name: "503 before acceptance", flags: []string{"--reject-first-with=503:1"}},
 	{name: "429", flags: []string{"--reject-first-with=429:1:1"}},
 	{name: "401 once", flags: []string{"--reject-first-with=401:1"}},
 	{name: "400", flags: []string{"--reject-first-with=400:1"}},
-	{name: "the operator is killed with the message on the wire", crash: true},
+	{name: "manager killed while sending", crash: true},
 }
 
 // TestGuarantees runs each contract against each fault, with the manager and the agent as processes, and holds what came

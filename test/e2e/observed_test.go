@@ -58,12 +58,12 @@ func requireMetrics(t *testing.T, s *harness.Space, url string) {
 		with("a2a_delegation_calls_queued", "") + "} 0",
 		`controller_runtime_max_concurrent_reconciles{controller="delegation"} 1000`,
 	}
-	document, err := os.ReadFile(filepath.Join(harness.Root(t), "docs/metrics.md"))
+	document, err := os.ReadFile(filepath.Join(harness.Root(t), "docs/operate.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, others, _ := strings.Cut(string(document), "## Others that")
-	for _, m := range regexp.MustCompile("(?m)^\\| `([a-z_]+)` \\|").FindAllStringSubmatch(others, -1) {
+	// The page also lists metrics of libraries, which the alerts and the dashboard use.
+	for _, m := range regexp.MustCompile("(?m)^\\| `([a-z_]+)` \\| (?:gauge|counter) ").FindAllStringSubmatch(string(document), -1) {
 		want = append(want, "\n"+m[1])
 	}
 	harness.Eventually(t, harness.Patience, "the metrics", func(ctx context.Context) (bool, string) {

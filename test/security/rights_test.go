@@ -19,7 +19,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/test/harness"
 )
 
-var update = flag.Bool("update", false, "write the table of docs/security.md from what the API server says")
+var update = flag.Bool("update", false, "write the table of testdata/rights.md from what the API server says")
 
 const rightsBegin, rightsEnd = "<!-- begin: written by TestRights -->\n", "<!-- end -->\n"
 
@@ -30,7 +30,7 @@ type installation struct {
 	granted string
 }
 
-// What the manager may do is what docs/security.md says: it prints kubectl auth can-i --list of its ServiceAccount, as the API
+// What the manager may do is what testdata/rights.md says: it prints kubectl auth can-i --list of its ServiceAccount, as the API
 // server answers it, and any other right fails.
 func TestRights(t *testing.T) {
 	s := cluster.Space(t)
@@ -60,7 +60,7 @@ func describe(t *testing.T, s *harness.Space, i installation) string {
 	var out strings.Builder
 	fmt.Fprintf(&out, "`%s`:\n\n| where | resource | verbs |\n|---|---|---|\n", names[i.path])
 	for _, place := range []struct{ title, namespace string }{
-		{"in its own namespace, besides", i.prefix + "-operator-system"}, {granted[i.path], i.granted},
+		{"in its own namespace", i.prefix + "-operator-system"}, {granted[i.path], i.granted},
 	} {
 		for _, r := range rules(t, manager, place.namespace, append(slices.Clone(anywhere), rules(t, anybody, place.namespace, nil)...)) {
 			fmt.Fprintf(&out, "| %s | %s |\n", place.title, strings.ReplaceAll(r, i.prefix+"-operator-", "delegation-operator-"))
@@ -78,7 +78,7 @@ var (
 		"config/default": "config/default", "test/harness/install": "config/default with config/cluster-credentials", "config/namespaced": "config/namespaced",
 	}
 	granted = map[string]string{
-		"config/default": "in a namespace whose admin granted it", "test/harness/install": "in a namespace", "config/namespaced": "in `books`, besides",
+		"config/default": "in a namespace whose admin granted it", "test/harness/install": "in a namespace", "config/namespaced": "in `books`",
 	}
 )
 
@@ -117,7 +117,7 @@ func rules(t *testing.T, c client.Client, namespace string, without []string) []
 // compare requires the documentation to have the tables.
 func compare(t *testing.T, tables string) {
 	t.Helper()
-	path := filepath.Join(harness.Root(t), "docs", "security.md")
+	path := filepath.Join("testdata", "rights.md")
 	text, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)
@@ -132,7 +132,7 @@ func compare(t *testing.T, tables string) {
 			t.Fatal(err)
 		}
 	case written != tables:
-		t.Errorf("the manager's rights are not what docs/security.md says. If they are to be so, write them with -update. Seen:\n%s", tables)
+		t.Errorf("the manager's rights are not what testdata/rights.md says. If they are to be so, write them with -update. Seen:\n%s", tables)
 	}
 }
 

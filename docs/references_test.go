@@ -1,0 +1,109 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+// Package docs_test checks that the pages, sections and tests that the repository refers to exist.
+package docs_test
+
+import (
+	"io/fs"
+	"os"
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"unicode/utf8"
+)
+
+var (
+	repository = os.DirFS("..")
+
+	codeBlock    = regexp.MustCompile("(?ms)^ *```.*?^ *```")
+	relativeLink = regexp.MustCompile(`(?:\]\(|(?:href|src)=")([^\s:)"]+)[)"]`)
+	// pageMention is a path from the repository's root, alone or in a URL of this repository.
+	pageMention = regexp.MustCompile(`(?:[^\w/]|\.\./|/delegation-operator/blob/main/)(docs/[\w/-]+\.md(?:#[\w-]+)?)`)
+	heading     = regexp.MustCompile(`(?m)^#+ (.*)`)
+	punctuation = regexp.MustCompile(`[^\pL\pN _-]`)
+
+	citedTest    = regexp.MustCompile(`\b(?:Test|Fuzz)[A-Z]\w+`)
+	declaredTest = regexp.MustCompile(`(?m)^func ((?:Test|Fuzz)\w+)\(`)
+)
+
+func TestLinksAndPageMentionsHaveTargets(t *testing.T) {
+	files := readTextFiles(t)
+	check := func(source, dir, link string) {
+		file, anchor, _ := strings.Cut(link, "#")
+		target := source
+		if file != "" {
+			target = path.Join(dir, file)
+		}
+		if _, err := fs.Stat(repository, target); err != nil {
+			t.Errorf("%s refers to %s, which doesn't exist", source, link)
+		} else if anchor != "" && !hasAnchor(files[target], anchor) {
+			t.Errorf("%s refers to %s, but the page has no such heading", source, link)
+		}
+	}
+	for name, text := range files {
+		for _, m := range pageMention.FindAllStringSubmatch(text, -1) {
+			check(name, ".", m[1])
+		}
+		if path.Ext(name) == ".md" {
+			for _, m := range relativeLink.FindAllStringSubmatch(codeBlock.ReplaceAllString(text, ""), -1) {
+				check(name, path.Dir(name), m[1])
+			}
+		}
+	}
+}
+
+func TestCitedTestsExist(t *testing.T) {
+	files := readTextFiles(t)
+	declared := map[string]bool{}
+	for _, text := range files {
+		for _, m := range declaredTest.FindAllStringSubmatch(text, -1) {
+			declared[m[1]] = true
+		}
+	}
+	for name, text := range files {
+		if path.Ext(name) != ".md" {
+			continue
+		}
+		for _, test := range citedTest.FindAllString(text, -1) {
+			if !declared[test] {
+				t.Errorf("%s cites %s, which doesn't exist", name, test)
+			}
+		}
+	}
+}
+
+// hasAnchor derives anchors from headings as GitHub does.
+func hasAnchor(page, anchor string) bool {
+	headings := heading.FindAllStringSubmatch(codeBlock.ReplaceAllString(page, ""), -1)
+	return slices.ContainsFunc(headings, func(m []string) bool {
+		return anchor == strings.ReplaceAll(punctuation.ReplaceAllString(strings.ToLower(m[1]), ""), " ", "-")
+	})
+}
+
+// readTextFiles returns the repository's text files by path, without build output and downloads.
+func readTextFiles(t *testing.T) map[string]string {
+	t.Helper()
+	files := map[string]string{}
+	err := fs.WalkDir(repository, ".", func(name string, entry fs.DirEntry, err error) error {
+		switch {
+		case err != nil:
+			return err
+		case entry.IsDir() && slices.Contains([]string{".git", ".local", "bin", "dist", "node_modules"}, entry.Name()):
+			return fs.SkipDir
+		case !entry.Type().IsRegular():
+			return nil
+		}
+		content, err := fs.ReadFile(repository, name)
+		if utf8.Valid(content) {
+			files[name] = string(content)
+		}
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return files
+}
