@@ -118,6 +118,7 @@ type Contract struct {
 	// +kubebuilder:default=Client
 	ContextID ContextIDOwner `json:"contextId,omitempty"`
 	// WhileWorking applies to a message that continues a working task: Wait until the agent asks, or Send immediately.
+	// A reply with continues.question always waits.
 	// +optional
 	// +kubebuilder:default=Wait
 	WhileWorking WhileWorking `json:"whileWorking,omitempty"`

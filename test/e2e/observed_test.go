@@ -62,7 +62,7 @@ func requireMetrics(t *testing.T, s *harness.Space, url string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// The page also lists metrics of libraries, which the alerts and the dashboard use.
+	// Names without the prefix a2a are metrics of libraries, which the alerts and the dashboard use.
 	for _, m := range regexp.MustCompile("(?m)^\\| `([a-z_]+)` \\| (?:gauge|counter) ").FindAllStringSubmatch(string(document), -1) {
 		want = append(want, "\n"+m[1])
 	}
