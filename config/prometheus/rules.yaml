@@ -111,7 +111,7 @@ spec:
         severity: critical
       annotations:
         summary: No manager of the delegation operator works, or none is scraped
-        description: Nothing is lost and nothing sent. What is under way at agents goes on, and is found again.
+        description: No messages are sent. Tasks continue at the agents, and the next manager follows them.
         runbook_url: https://github.com/delegation-dev/delegation-operator/blob/main/docs/troubleshooting.md#alert-operatordown
   - name: dedup-proxy
     rules:

@@ -35,7 +35,7 @@
 #define FAULTS 2 // lost messages and responses, refusals, failed writes and timeouts, in sum
 #endif
 #ifndef HASTE
-#define HASTE 1 // replays while the attempt before is still under way, in sum
+#define HASTE 1 // replays while the attempt before is still in progress, in sum
 #endif
 #define MAX 8 // attempts; an assertion shows that no run needs more
 
@@ -74,7 +74,7 @@ inline wrote() { current[0] = false; current[1] = false; behind[r] = true }
 
 // ------------------------------------------------------------------- the replicas
 
-mtype = { Idle, Fenced, Checked, Awaiting, Looking };   // what the courier of a replica does
+mtype = { Idle, Fenced, Checked, Awaiting, Looking };   // the progress of a call
 mtype = { Nothing, Accepted, NotSent, Ambiguous, Absent }; // outbox.Outcome
 
 typedef Memory {
@@ -539,7 +539,7 @@ proctype Clock() {
 end:
 	do
 	:: atomic { PASSES && !LATE -> over++; printf("time: the deadline of attempt %d is over\n", over) }
-	:: atomic { PASSES && LATE && FAULT -> fault(); over++; printf("time: the deadline of attempt %d is over, while it is under way\n", over) }
+	:: atomic { PASSES && LATE && FAULT -> fault(); over++; printf("time: the deadline of attempt %d is over, while it is in progress\n", over) }
 #ifdef SEARCH
 	:: atomic { settled < over && flight[settled + 1] == 0 -> settled++; printf("time: attempt %d has settled\n", settled) }
 #endif
