@@ -15,7 +15,7 @@ spec:
         severity: warning
       annotations:
         summary: '{{ $value }} Delegations in {{ $labels.client }} to agent {{ $labels.namespace }}/{{ $labels.agent }} are Unknown'
-        description: Their messages may have been accepted. They are looked up every 10 minutes where that can help, and not sent again by themselves.
+        description: The agent may have their messages. The operator does not resend them. A lookup or a person must decide.
         runbook_url: https://github.com/delegation-dev/delegation-operator/blob/main/docs/troubleshooting.md#alert-delegationunknown
     - alert: RemoteAgentNotReady
       expr: min by (namespace, agent) (a2a_delegation_agent_ready) == 0
@@ -33,7 +33,7 @@ spec:
         severity: warning
       annotations:
         summary: A message to agent {{ $labels.namespace }}/{{ $labels.agent }} was not delivered in {{ $value | humanizeDuration }}
-        description: It waits for nothing that its author asked it to wait for.
+        description: The Delegation is not suspended, and waits for no other Delegation.
         runbook_url: https://github.com/delegation-dev/delegation-operator/blob/main/docs/troubleshooting.md#alert-deliverystuck
     - alert: DeliveryDeadlineNear
       expr: min by (namespace, agent) (a2a_delegation_next_deadline_timestamp_seconds) - time() < 3600
@@ -42,7 +42,7 @@ spec:
         severity: warning
       annotations:
         summary: A message to agent {{ $labels.namespace }}/{{ $labels.agent }} that was not delivered will be given up within the hour
-        description: At spec.deliveryDeadline or spec.notAfter it becomes Undelivered, or stays Unknown where it may have been accepted.
+        description: At spec.deliveryDeadline or spec.notAfter it becomes Undelivered, or Unknown if the agent may have it.
         runbook_url: https://github.com/delegation-dev/delegation-operator/blob/main/docs/troubleshooting.md#alert-deliverydeadlinenear
     - alert: ClientCertificateExpires
       expr: min by (namespace, agent) (a2a_delegation_client_certificate_expiry_timestamp_seconds) - time() < 7 * 86400
