@@ -19,7 +19,7 @@ var (
 	repository = os.DirFS("..")
 
 	codeBlock    = regexp.MustCompile("(?ms)^ *```.*?^ *```")
-	relativeLink = regexp.MustCompile(`(?:\]\(|(?:href|src)=")([^\s:)"]+)[)"]`)
+	relativeLink = regexp.MustCompile(`(?:\]\(|(?:href|src)=")([\w./#-]+)[)"]`)
 	// pageMention is a path from the repository's root, alone or in a URL of this repository.
 	pageMention = regexp.MustCompile(`(?:[^\w/]|\.\./|/delegation-operator/blob/main/)(docs/[\w/-]+\.md(?:#[\w-]+)?)`)
 	heading     = regexp.MustCompile(`(?m)^#+ (.*)`)

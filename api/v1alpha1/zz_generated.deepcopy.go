@@ -8,8 +8,8 @@
 package v1alpha1
 
 import (
-	apiextensionsv1 "k8s.io/apiextensions-apiserver/pkg/apis/apiextensions/v1"
-	"k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apiextensions-apiserver/pkg/apis/apiextensions/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 )
 
@@ -79,7 +79,7 @@ func (in *AllowedNamespaces) DeepCopyInto(out *AllowedNamespaces) {
 	*out = *in
 	if in.Selector != nil {
 		in, out := &in.Selector, &out.Selector
-		*out = new(v1.LabelSelector)
+		*out = new(metav1.LabelSelector)
 		(*in).DeepCopyInto(*out)
 	}
 }
@@ -351,7 +351,7 @@ func (in *DeduplicationStatus) DeepCopyInto(out *DeduplicationStatus) {
 	*out = *in
 	if in.Retention != nil {
 		in, out := &in.Retention, &out.Retention
-		*out = new(v1.Duration)
+		*out = new(metav1.Duration)
 		**out = **in
 	}
 }
@@ -561,7 +561,7 @@ func (in *DelegationScheduleStatus) DeepCopyInto(out *DelegationScheduleStatus) 
 	}
 	if in.Conditions != nil {
 		in, out := &in.Conditions, &out.Conditions
-		*out = make([]v1.Condition, len(*in))
+		*out = make([]metav1.Condition, len(*in))
 		for i := range *in {
 			(*in)[i].DeepCopyInto(&(*out)[i])
 		}
@@ -684,7 +684,7 @@ func (in *DelegationStatus) DeepCopyInto(out *DelegationStatus) {
 	}
 	if in.TaskMetadata != nil {
 		in, out := &in.TaskMetadata, &out.TaskMetadata
-		*out = new(apiextensionsv1.JSON)
+		*out = new(v1.JSON)
 		(*in).DeepCopyInto(*out)
 	}
 	in.Results.DeepCopyInto(&out.Results)
@@ -698,7 +698,7 @@ func (in *DelegationStatus) DeepCopyInto(out *DelegationStatus) {
 	}
 	if in.Conditions != nil {
 		in, out := &in.Conditions, &out.Conditions
-		*out = make([]v1.Condition, len(*in))
+		*out = make([]metav1.Condition, len(*in))
 		for i := range *in {
 			(*in)[i].DeepCopyInto(&(*out)[i])
 		}
@@ -805,7 +805,7 @@ func (in *MessageTemplate) DeepCopyInto(out *MessageTemplate) {
 	}
 	if in.Metadata != nil {
 		in, out := &in.Metadata, &out.Metadata
-		*out = new(apiextensionsv1.JSON)
+		*out = new(v1.JSON)
 		(*in).DeepCopyInto(*out)
 	}
 	if in.Extensions != nil {
@@ -886,7 +886,7 @@ func (in *Part) DeepCopyInto(out *Part) {
 	}
 	if in.Data != nil {
 		in, out := &in.Data, &out.Data
-		*out = new(apiextensionsv1.JSON)
+		*out = new(v1.JSON)
 		(*in).DeepCopyInto(*out)
 	}
 	if in.URL != nil {
@@ -906,7 +906,7 @@ func (in *Part) DeepCopyInto(out *Part) {
 	}
 	if in.Metadata != nil {
 		in, out := &in.Metadata, &out.Metadata
-		*out = new(apiextensionsv1.JSON)
+		*out = new(v1.JSON)
 		(*in).DeepCopyInto(*out)
 	}
 }
@@ -1082,7 +1082,7 @@ func (in *RemoteAgentStatus) DeepCopyInto(out *RemoteAgentStatus) {
 	in.LastContactTime.DeepCopyInto(&out.LastContactTime)
 	if in.Conditions != nil {
 		in, out := &in.Conditions, &out.Conditions
-		*out = make([]v1.Condition, len(*in))
+		*out = make([]metav1.Condition, len(*in))
 		for i := range *in {
 			(*in)[i].DeepCopyInto(&(*out)[i])
 		}

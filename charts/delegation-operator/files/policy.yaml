@@ -1,6 +1,5 @@
-# A Delegation that continues another answers what an agent asked: it may release
-# money. This keeps it to those who have the verb approve on delegations in the
-# namespace, which the ClusterRole delegation-operator-approver has and edit has not.
+# A reply may release money, so this policy requires the verb approve on delegations for it. The ClusterRole
+# delegation-operator-approver has that verb; edit doesn't.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -16,8 +15,8 @@ spec:
   matchConditions:
   - name: answers-a-question # spec.continues never changes
     expression: has(object.spec.continues)
-  # What may send an answer, or send it once more, to a question that came after it.
-  # The journal is the operator's to write, which alone may write the status.
+  # These changes could send a reply, or send it again to a later question. Only the operator may change the
+  # journal. It is recognized by its right to write the status.
   - name: sends-it
     expression: >-
       request.operation == 'CREATE'

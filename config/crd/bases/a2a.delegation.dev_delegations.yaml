@@ -50,8 +50,8 @@ spec:
     schema:
       openAPIV3Schema:
         description: |-
-          Delegation is one message to one A2A agent. Its messageId is stored before the first byte is sent and never changes,
-          so that no crash, retry or second replica turns one intent into two tasks.
+          Delegation is one message to one A2A agent. The operator stores its messageId before sending, and uses it to find the
+          task after a lost response or a crash.
         properties:
           apiVersion:
             description: |-
@@ -74,9 +74,8 @@ spec:
             description: Spec is the message and the agent it goes to.
             properties:
               acceptedOutputModes:
-                description: |-
-                  AcceptedOutputModes are the media types that the agent may answer in (A2A 1.0,
-                  SendMessageConfiguration.acceptedOutputModes). Empty means all that the agent has.
+                description: AcceptedOutputModes are the media types wanted for results;
+                  any if absent. They are immutable.
                 items:
                   maxLength: 128
                   minLength: 1
@@ -87,15 +86,15 @@ spec:
                 x-kubernetes-list-type: atomic
               activeDeadlineSeconds:
                 description: |-
-                  ActiveDeadlineSeconds is how long, in seconds, the task may take from status.startTime. Past it the task is canceled
-                  and the Delegation fails.
+                  ActiveDeadlineSeconds limits the task's time from status.startTime. After it the operator cancels the task. If the
+                  task still runs a minute later, the Delegation is Failed.
                 format: int64
                 maximum: 315360000
                 minimum: 1
                 type: integer
               agentRef:
-                description: AgentRef names the RemoteAgent that the message goes
-                  to.
+                description: AgentRef names the RemoteAgent that receives the message.
+                  It is immutable.
                 properties:
                   name:
                     description: Name of the RemoteAgent.
@@ -105,9 +104,8 @@ spec:
                     type: string
                   namespace:
                     description: |-
-                      Namespace of the RemoteAgent; by default the Delegation's. A RemoteAgent in another namespace must allow this one in
-                      spec.allowedNamespaces. A messageId or contextId in the spec must then begin with the Delegation's namespace and a
-                      slash, such as books/m-71.
+                      Namespace of the RemoteAgent; the Delegation's by default. Another namespace's RemoteAgent must allow this one.
+                      messageId and contextId must then begin with the Delegation's namespace, as in books/m-71.
                     maxLength: 63
                     minLength: 1
                     pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
@@ -116,39 +114,38 @@ spec:
                 - name
                 type: object
               attempted:
-                description: |-
-                  Attempted says that the message may have been sent. Leave it out of manifests: the operator sets it with the first
-                  attempt. It can't be unset, so replacing the object can't erase the record of attempts.
+                description: Attempted is set by the operator with the first attempt,
+                  and can't be unset. Leave it out of manifests.
                 type: boolean
               author:
                 description: |-
-                  Author is the Kubernetes user who wrote the message, as kubectl auth whoami shows it. An admission policy accepts
-                  only the name of the user who creates the Delegation. It is immutable, and sent in the message's metadata.
+                  Author is the creating user, as kubectl auth whoami shows it; an admission policy refuses other names. It is
+                  immutable. The agent receives it in the message's metadata, as https://a2a.delegation.dev/author.
                 maxLength: 512
                 minLength: 1
                 type: string
               cancel:
-                description: Cancel asks the agent to cancel the task, or keeps a
-                  message that was not sent from being sent. It can't be undone.
+                description: |-
+                  Cancel stops an unsent message, or asks the agent to cancel the task; for a reply, the continued task. If the agent
+                  refuses, the operator follows the task to its end. It can't be unset.
                 type: boolean
               contextId:
                 description: |-
-                  ContextID names the conversation (A2A 1.0, Message.contextId), in printable ASCII without spaces. The operator uses
-                  it to look up a task after a lost response. If absent, the operator sets it before the first attempt: to that of the
-                  continued or refined task, or to one derived from the messageId.
+                  ContextID names the conversation. It defaults to the context of the continued or refined task, or else derives from
+                  the messageId. It is immutable once set.
                 maxLength: 256
                 minLength: 1
                 pattern: ^[!-~]+$
                 type: string
               continues:
                 description: |-
-                  Continues names the Delegation whose question this message replies to (A2A 1.0, section 3.4.3). The message waits
-                  until the task asks. If a question has several replies, the operator sends only the oldest.
+                  Continues makes the message a reply to another Delegation's question. It waits until the agent asks. Of several
+                  replies to one question, the operator sends only the oldest.
                 properties:
                   digest:
                     description: |-
-                      Digest is that of the question in status.questions. The operator reads the task before it sends the reply. If the
-                      agent asks anything else by then, the reply is Rejected with the reason QuestionClosed.
+                      Digest is the question's digest in status.questions. The operator compares it with the task before each attempt. If
+                      the question has changed, the reply is Rejected with the reason QuestionClosed.
                     maxLength: 71
                     pattern: ^sha256:[0-9a-f]{64}$
                     type: string
@@ -161,8 +158,8 @@ spec:
                     type: string
                   question:
                     description: |-
-                      Question is the number that status.questions of the Delegation that made the task shows, from 1. It defaults to
-                      the question that is open when the operator first sees the reply, or else to the next one.
+                      Question is the number in status.questions of the Delegation that created the task. It defaults to the question that
+                      is open when the operator first sees the reply, or else to the next one.
                     format: int32
                     minimum: 1
                     type: integer
@@ -172,8 +169,8 @@ spec:
               deletionPolicy:
                 default: Cancel
                 description: |-
-                  DeletionPolicy says what happens to the task when the Delegation is deleted: Cancel cancels it first, Orphan lets it
-                  run. Only the Delegation that created the task cancels it.
+                  DeletionPolicy says what deletion does to the task: Cancel cancels it, Orphan lets it run. Deletion waits 5 minutes
+                  at most. Deleting a reply cancels nothing.
                 enum:
                 - Cancel
                 - Orphan
@@ -181,8 +178,8 @@ spec:
               deliveryDeadline:
                 default: 72h
                 description: |-
-                  DeliveryDeadline is how long after creation the operator tries to deliver, as a Go duration. After that the
-                  Delegation is Undelivered if the agent certainly didn't accept the message, and Unknown if it may have.
+                  DeliveryDeadline limits delivery, counted from creation, including time spent suspended or waiting. After it the
+                  Delegation is Undelivered, or Unknown if the agent may have the message.
                 type: string
                 x-kubernetes-validations:
                 - message: deliveryDeadline must be at least 1s, in hours, minutes
@@ -190,7 +187,8 @@ spec:
                   rule: self.matches('^([0-9]+([.][0-9]+)?(ns|us|µs|ms|s|m|h))+$')
                     && duration(self) >= duration('1s')
               message:
-                description: Message is the content of the message.
+                description: 'Message is the content: at most 1 MiB in the manifest,
+                  and 8 MiB with valueFrom. It is immutable.'
                 properties:
                   extensions:
                     description: Extensions are the URIs of the protocol extensions
@@ -216,8 +214,8 @@ spec:
                         is set.
                       properties:
                         data:
-                          description: 'Data is structured content: a JSON object.
-                            Write numbers of more than 64 bits as strings.'
+                          description: Data is a JSON object. The API server rounds
+                            numbers to 64 bits, so write longer ones as strings.
                           type: object
                           x-kubernetes-preserve-unknown-fields: true
                         filename:
@@ -231,8 +229,7 @@ spec:
                           minLength: 1
                           type: string
                         metadata:
-                          description: Metadata is sent as the part's metadata. Protocol
-                            extensions use it to mark their parts.
+                          description: Metadata is sent as the part's metadata.
                           type: object
                           x-kubernetes-preserve-unknown-fields: true
                         raw:
@@ -253,9 +250,8 @@ spec:
                           type: string
                         valueFrom:
                           description: |-
-                            ValueFrom takes the content from an object in the Delegation's namespace. UTF-8 is sent as text, unless mediaType
-                            names another format; everything else is sent as bytes. If the content changes after the first attempt, the
-                            Delegation stops instead of sending another body.
+                            ValueFrom takes the content from an object in the same namespace. UTF-8 is sent as text unless it has a binary
+                            format, such as PDF. If the content changes between attempts, the Delegation stops: MessageSourceChanged.
                           properties:
                             artifactRef:
                               description: |-
@@ -269,8 +265,7 @@ spec:
                                   pattern: ^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$
                                   type: string
                                 name:
-                                  description: Name of the result, as status.artifacts
-                                    has it.
+                                  description: Name of the result in status.artifacts.
                                   maxLength: 253
                                   minLength: 1
                                   type: string
@@ -333,18 +328,16 @@ spec:
                 type: object
               messageId:
                 description: |-
-                  MessageID names the message to the agent (A2A 1.0, Message.messageId). Every attempt carries the same one, so that
-                  an agent that deduplicates makes one task of them. Set it in manifests that are kept in Git: then a rebuilt cluster
-                  finds its tasks again. When absent the operator writes one here before the agent sees anything. It never changes.
+                  MessageID names the message to the agent. It defaults to the object's UID. It never changes. Set it in manifests
+                  kept in Git: the operator then looks for an existing task before the first attempt.
                 maxLength: 200
                 minLength: 1
                 pattern: ^[A-Za-z0-9]([A-Za-z0-9._:/-]*[A-Za-z0-9])?$
                 type: string
               notAfter:
                 description: |-
-                  NotAfter is the latest time for the first attempt; after it the Delegation is Undelivered. It keeps an old manifest
-                  from starting work when applied again. If the manifest sets a messageId, the operator still looks it up and binds
-                  its task.
+                  NotAfter is the latest time for the first attempt, so that an old manifest starts no work. After it the Delegation
+                  is Undelivered, unless a lookup of the manifest's messageId finds its task.
                 format: date-time
                 type: string
               onUnknown:
@@ -358,11 +351,13 @@ spec:
                 type: string
               output:
                 default: {}
-                description: Output says where the task's artifacts are kept.
+                description: Output says where results are stored.
                 properties:
                   store:
                     default: ConfigMap
-                    description: Store of the artifacts' content.
+                    description: |-
+                      Store is ConfigMap, Status or None. ConfigMap keeps texts up to 2 KiB in the status, and about 3.5 MiB in
+                      ConfigMaps. Status keeps up to 128 KiB in the status. None keeps only names, sizes, digests and links.
                     enum:
                     - Status
                     - ConfigMap
@@ -371,8 +366,8 @@ spec:
                 type: object
               refines:
                 description: |-
-                  Refines names Delegations whose finished tasks this message follows up: a new task in the same context that refers
-                  to theirs (A2A 1.0, Message.referenceTaskIds). It waits for them to finish.
+                  Refines names Delegations to follow up. The message waits until they finish, however they end. It starts a new task
+                  in the context of the first, with their tasks as referenceTaskIds.
                 items:
                   description: DelegationReference names a Delegation in the same
                     namespace.
@@ -395,8 +390,8 @@ spec:
                   rule: self.all(a, self.exists_one(b, b.name == a.name))
               resolution:
                 description: |-
-                  Resolution is a person's decision about the phase Unknown. Resend also applies to a message that waits for a
-                  corrected RemoteAgent. The operator records what it carried out in status.resolution.
+                  Resolution is a person's decision about the phase Unknown; Resend also applies to the reason WrongEndpoint. Once
+                  carried out it is immutable, unless a Resend left the Delegation Unknown or Pending.
                 properties:
                   action:
                     description: |-
@@ -408,15 +403,15 @@ spec:
                     - Abandon
                     type: string
                   attempt:
-                    description: |-
-                      Attempt is the number of the attempt that the decision is about. The operator ignores a decision about any but the
-                      latest attempt. Update it to request another Resend.
+                    description: Attempt limits the decision to this attempt, which
+                      must be the latest. Update it to request another Resend.
                     format: int32
                     minimum: 1
                     type: integer
                   taskId:
-                    description: TaskID is the task to adopt. If the agent shows its
-                      history, that must contain the messageId.
+                    description: |-
+                      TaskID is the task to adopt. Its history must contain the messageId. A task without history is accepted only if the
+                      RemoteAgent isn't shared.
                     maxLength: 512
                     minLength: 1
                     type: string
@@ -468,8 +463,8 @@ spec:
                 type: boolean
               ttlSecondsAfterFinished:
                 description: |-
-                  TTLSecondsAfterFinished is how many seconds a finished Delegation is kept; forever if absent. An Unknown Delegation
-                  counts as finished only if its resolution is Abandon.
+                  TTLSecondsAfterFinished is how long a finished or abandoned Delegation is kept; forever if absent. Don't set it in
+                  manifests kept in Git: the next sync would create the Delegation again.
                 format: int32
                 minimum: 0
                 type: integer
@@ -540,17 +535,15 @@ spec:
           status:
             default:
               observedGeneration: -1
-            description: DelegationStatus is what is known of the message and of the
-              task that the agent made of it.
+            description: DelegationStatus is the observed state of the message and
+              its task.
             properties:
               answeredBy:
-                description: |-
-                  AnsweredBy is the Delegation that replies to the latest question. The operator records it before it sends the reply,
-                  so at most one reply to a question is sent.
+                description: AnsweredBy is the reply that claimed the latest question.
+                  No other reply to that question is sent.
                 properties:
                   author:
-                    description: Author is spec.author of the Delegation that holds
-                      it.
+                    description: Author of the reply.
                     type: string
                   interruption:
                     description: Interruption is the number of the question, from
@@ -558,10 +551,10 @@ spec:
                     format: int32
                     type: integer
                   name:
-                    description: Name of the Delegation that holds the claim.
+                    description: Name of the reply.
                     type: string
                   uid:
-                    description: UID of the Delegation that holds the claim.
+                    description: UID of the reply.
                     type: string
                 required:
                 - interruption
@@ -570,8 +563,8 @@ spec:
                 type: object
               artifacts:
                 description: |-
-                  Artifacts has an entry for each part of the agent's artifacts and of the message that came with them. A text that
-                  arrived in pieces is one entry. The last entry, metadata.json, has any metadata and descriptions.
+                  Artifacts lists each part of the agent's artifacts and of the accompanying message. Consecutive unnamed pieces of
+                  plain text or Markdown are joined. Any metadata and descriptions are in the last entry, metadata.json.
                 items:
                   description: ArtifactStatus describes one part of the results. Its
                     content is in one of text, configMapRef and chunks.
@@ -587,9 +580,8 @@ spec:
                         description: ArtifactChunk is a piece of an artifact's content.
                         properties:
                           configMapRef:
-                            description: |-
-                              ConfigMapRef names the ConfigMap and key that hold the piece. Text is in data, and is never split within a
-                              character. Other content is in binaryData.
+                            description: 'ConfigMapRef names the piece: in data for
+                              text, in binaryData otherwise.'
                             properties:
                               key:
                                 description: Key in the object.
@@ -646,9 +638,8 @@ spec:
                       description: MediaType of the part.
                       type: string
                     name:
-                      description: Name is unique in the list and usable as a file
-                        name. It is made of the part's filename or the artifact's
-                        name.
+                      description: Name is unique in the list and safe as a file name.
+                        It derives from the part's filename or the artifact's name.
                       type: string
                     size:
                       description: Size of the content in bytes.
@@ -659,8 +650,8 @@ spec:
                         is true it is only the beginning.
                       type: string
                     title:
-                      description: Title is the agent's own name for the part, if
-                        it has characters that Name can't have.
+                      description: Title is the agent's name for the part, if it has
+                        characters that aren't allowed in name.
                       type: string
                     truncated:
                       description: Truncated is true if the cluster doesn't have the
@@ -759,7 +750,7 @@ spec:
                 - type
                 x-kubernetes-list-type: map
               contextId:
-                description: ContextID is the conversation as the agent names it.
+                description: ContextID is the agent's id of the conversation.
                 type: string
               delivery:
                 description: Delivery says what is certain about the delivery of the
@@ -776,15 +767,14 @@ spec:
                 - Accepted
                 type: string
               duplicates:
-                description: Duplicates are further tasks that the agent made of the
-                  same message; they are canceled.
+                description: Duplicates are extra tasks that the agent created for
+                  this message. The operator cancels them.
                 items:
-                  description: DuplicateTask is a task that the agent should not have
-                    made.
+                  description: DuplicateTask is an extra task for the same message.
                   properties:
                     canceled:
-                      description: Canceled is true once the agent has answered the
-                        request to cancel it.
+                      description: Canceled is true once the agent has responded to
+                        the cancellation.
                       type: boolean
                     taskId:
                       description: TaskID of the task.
@@ -801,7 +791,7 @@ spec:
                 format: date-time
                 type: string
               interruptions:
-                description: Interruptions counts how often the agent asked.
+                description: Interruptions counts the agent's questions.
                 format: int32
                 type: integer
               lastAttemptTime:
@@ -809,8 +799,8 @@ spec:
                 format: date-time
                 type: string
               lastError:
-                description: LastError is what went wrong last, cut to 1 KiB; absent
-                  once it no longer matters.
+                description: LastError is the latest error, at most 1 KiB. It is cleared
+                  when the problem ends.
                 type: string
               latestTry:
                 description: LatestTry is the try with that number.
@@ -860,28 +850,29 @@ spec:
                 format: date-time
                 type: string
               observedGeneration:
-                description: ObservedGeneration is the generation of the spec that
-                  this status describes; -1 until the operator has seen one.
+                description: ObservedGeneration is the generation that this status
+                  describes; -1 at first.
                 format: int64
                 type: integer
               omittedArtifacts:
-                description: OmittedArtifacts says what is missing, why, and how to
-                  get it. It is absent if everything is there.
+                description: OmittedArtifacts describes missing results. It is absent
+                  if they are complete.
                 properties:
                   fetch:
                     description: |-
-                      Fetch is the request that the agent answers with the complete task: method, URL and body. Add credentials and, for
-                      an agent of A2A 1.0 over JSON-RPC or HTTP+JSON, the header A2A-Version: 1.0. It is absent if there is no task.
+                      Fetch is the request for the complete task: method, URL and body. Add credentials and, for A2A 1.0, the header
+                      A2A-Version: 1.0. It is absent without a task, and for another namespace's RemoteAgent.
                     type: string
                   message:
-                    description: Message says why.
+                    description: Message gives the cause.
                     type: string
                   truncated:
                     description: Truncated is how many entries are marked truncated.
                     format: int32
                     type: integer
                   unlisted:
-                    description: Unlisted is how many parts have no entry, at least.
+                    description: Unlisted is a lower bound for the number of parts
+                      without an entry.
                     format: int64
                     type: integer
                 type: object
@@ -914,19 +905,17 @@ spec:
                   It shows whether the question changed.
                 type: string
               questions:
-                description: Questions are the last 20 that the agent asked. A Delegation
-                  that continues another one's task has only the last.
+                description: Questions are the agent's last 20 questions. A reply
+                  has only the last one.
                 items:
-                  description: Question is what the agent asked with one interruption
-                    of the task.
+                  description: Question is one request of the agent for input or credentials.
                   properties:
                     answeredBy:
                       description: AnsweredBy is the reply that claimed the question
                         last. Its own status says whether the agent accepted it.
                       properties:
                         author:
-                          description: Author is spec.author of the Delegation that
-                            holds it.
+                          description: Author of the reply.
                           type: string
                         interruption:
                           description: Interruption is the number of the question,
@@ -934,10 +923,10 @@ spec:
                           format: int32
                           type: integer
                         name:
-                          description: Name of the Delegation that holds the claim.
+                          description: Name of the reply.
                           type: string
                         uid:
-                          description: UID of the Delegation that holds the claim.
+                          description: UID of the reply.
                           type: string
                       required:
                       - interruption
@@ -946,8 +935,8 @@ spec:
                       type: object
                     artifacts:
                       description: |-
-                        Artifacts has an entry for each part of the agent's artifacts and of the message that came with them. A text that
-                        arrived in pieces is one entry. The last entry, metadata.json, has any metadata and descriptions.
+                        Artifacts lists each part of the agent's artifacts and of the accompanying message. Consecutive unnamed pieces of
+                        plain text or Markdown are joined. Any metadata and descriptions are in the last entry, metadata.json.
                       items:
                         description: ArtifactStatus describes one part of the results.
                           Its content is in one of text, configMapRef and chunks.
@@ -964,9 +953,8 @@ spec:
                                 content.
                               properties:
                                 configMapRef:
-                                  description: |-
-                                    ConfigMapRef names the ConfigMap and key that hold the piece. Text is in data, and is never split within a
-                                    character. Other content is in binaryData.
+                                  description: 'ConfigMapRef names the piece: in data
+                                    for text, in binaryData otherwise.'
                                   properties:
                                     key:
                                       description: Key in the object.
@@ -1024,8 +1012,8 @@ spec:
                             description: MediaType of the part.
                             type: string
                           name:
-                            description: Name is unique in the list and usable as
-                              a file name. It is made of the part's filename or the
+                            description: Name is unique in the list and safe as a
+                              file name. It derives from the part's filename or the
                               artifact's name.
                             type: string
                           size:
@@ -1037,8 +1025,8 @@ spec:
                               If truncated is true it is only the beginning.
                             type: string
                           title:
-                            description: Title is the agent's own name for the part,
-                              if it has characters that Name can't have.
+                            description: Title is the agent's name for the part, if
+                              it has characters that aren't allowed in name.
                             type: string
                           truncated:
                             description: Truncated is true if the cluster doesn't
@@ -1058,7 +1046,7 @@ spec:
                       x-kubernetes-list-type: map
                     digest:
                       description: Digest covers the task's id and the question's
-                        text, data and files. A reply names it in spec.continues.digest.
+                        content, but not the query of a link. See spec.continues.digest.
                       type: string
                     moreArtifacts:
                       description: |-
@@ -1085,35 +1073,34 @@ spec:
                       type: array
                       x-kubernetes-list-type: atomic
                     number:
-                      description: Number of the interruption, from 1.
+                      description: Number of the question, from 1.
                       format: int32
                       type: integer
                     omittedArtifacts:
-                      description: OmittedArtifacts says what is missing, why, and
-                        how to get it. It is absent if everything is there.
+                      description: OmittedArtifacts describes missing results. It
+                        is absent if they are complete.
                       properties:
                         fetch:
                           description: |-
-                            Fetch is the request that the agent answers with the complete task: method, URL and body. Add credentials and, for
-                            an agent of A2A 1.0 over JSON-RPC or HTTP+JSON, the header A2A-Version: 1.0. It is absent if there is no task.
+                            Fetch is the request for the complete task: method, URL and body. Add credentials and, for A2A 1.0, the header
+                            A2A-Version: 1.0. It is absent without a task, and for another namespace's RemoteAgent.
                           type: string
                         message:
-                          description: Message says why.
+                          description: Message gives the cause.
                           type: string
                         truncated:
                           description: Truncated is how many entries are marked truncated.
                           format: int32
                           type: integer
                         unlisted:
-                          description: Unlisted is how many parts have no entry, at
-                            least.
+                          description: Unlisted is a lower bound for the number of
+                            parts without an entry.
                           format: int64
                           type: integer
                       type: object
                     preview:
-                      description: Preview is the text of the question, at most 1
-                        KiB. If it is longer, the middle is left out and the preview
-                        says so.
+                      description: Preview is the question's text, shortened in the
+                        middle to 1 KiB.
                       type: string
                     time:
                       description: Time at which the operator first saw the question.
@@ -1135,7 +1122,7 @@ spec:
                 type: string
               repliesTo:
                 description: RepliesTo is the number of the question that this message
-                  is the reply to.
+                  replies to.
                 format: int32
                 type: integer
               reply:
@@ -1154,7 +1141,7 @@ spec:
                     - Abandon
                     type: string
                   attempt:
-                    description: Attempt that it is about.
+                    description: Attempt is the number of the attempt that was resolved.
                     format: int32
                     type: integer
                   manager:
@@ -1179,13 +1166,12 @@ spec:
                 format: int32
                 type: integer
               startTime:
-                description: StartTime is when the agent was first known to have the
-                  message.
+                description: StartTime is when the operator learned that the agent
+                  has the message.
                 format: date-time
                 type: string
               state:
-                description: State is the task's state in A2A's own spelling, such
-                  as TASK_STATE_WORKING.
+                description: State is the task's A2A state, such as TASK_STATE_WORKING.
                 type: string
               stateMessage:
                 description: StateMessage is a preview of the message that the agent

@@ -79,8 +79,8 @@ spec:
               concurrencyPolicy:
                 default: Allow
                 description: |-
-                  ConcurrencyPolicy says what happens when a run is due while an earlier one is not finished. An Unknown run counts as
-                  finished only if its resolution is Abandon.
+                  ConcurrencyPolicy applies if a run is due while another is active, which includes asking and Unknown. Allow starts
+                  it. Forbid waits for the other run. Replace cancels the other run and waits for its end.
                 enum:
                 - Allow
                 - Forbid
@@ -88,25 +88,23 @@ spec:
                 type: string
               failedRunsHistoryLimit:
                 default: 1
-                description: |-
-                  FailedRunsHistoryLimit is how many runs are kept that finished in another phase than Completed. The latest run is
-                  always kept. An Unknown run is kept until its resolution is Abandon.
+                description: FailedRunsHistoryLimit is how many other finished runs
+                  are kept. Unknown runs are kept until they are abandoned.
                 format: int32
                 maximum: 1000
                 minimum: 0
                 type: integer
               messageIdQualifier:
                 description: |-
-                  MessageIDQualifier becomes part of the messageIds, which are otherwise the same in every cluster. Set it if two
-                  clusters run this schedule at one agent and each needs its own tasks. It is immutable.
+                  MessageIDQualifier is added to the runs' messageIds, NAMESPACE/NAME/TIME. Set it if two clusters run this schedule
+                  at one agent and each needs its own tasks. It is immutable.
                 maxLength: 48
                 minLength: 1
                 pattern: ^[A-Za-z0-9]([A-Za-z0-9._-]*[A-Za-z0-9])?$
                 type: string
               schedule:
-                description: |-
-                  Schedule has cron's five fields (minute, hour, day of month, month, day of week), or is @hourly, @daily, @weekly,
-                  @monthly or @yearly. @every isn't supported: its times would differ in a rebuilt cluster.
+                description: Schedule has cron's five fields, or is @hourly, @daily,
+                  @weekly, @monthly or @yearly.
                 maxLength: 256
                 minLength: 1
                 type: string
@@ -118,8 +116,8 @@ spec:
                     +[0-9A-Za-z*?/,-]+){4})$')
               startingDeadlineSeconds:
                 description: |-
-                  StartingDeadlineSeconds is how many seconds late a run may start; no limit if absent. After that the run is missed.
-                  If several runs are late, only the latest starts.
+                  StartingDeadlineSeconds is how late a run may start; no limit if absent. Of several late runs only the latest
+                  starts. No run starts for a time before the schedule was created.
                 format: int64
                 maximum: 315360000
                 minimum: 1
@@ -133,9 +131,8 @@ spec:
                 minimum: 0
                 type: integer
               suspend:
-                description: |-
-                  Suspend stops new runs; it doesn't affect runs that have started. When it is unset, the latest run that was due
-                  starts, unless it is more than startingDeadlineSeconds late.
+                description: Suspend stops new runs. After it is unset, the latest
+                  due run starts, subject to startingDeadlineSeconds.
                 type: boolean
               template:
                 description: |-
@@ -171,9 +168,8 @@ spec:
                       is derived, nor continues, cancel, resolution or notAfter.
                     properties:
                       acceptedOutputModes:
-                        description: |-
-                          AcceptedOutputModes are the media types that the agent may answer in (A2A 1.0,
-                          SendMessageConfiguration.acceptedOutputModes). Empty means all that the agent has.
+                        description: AcceptedOutputModes are the media types wanted
+                          for results; any if absent. They are immutable.
                         items:
                           maxLength: 128
                           minLength: 1
@@ -184,15 +180,15 @@ spec:
                         x-kubernetes-list-type: atomic
                       activeDeadlineSeconds:
                         description: |-
-                          ActiveDeadlineSeconds is how long, in seconds, the task may take from status.startTime. Past it the task is canceled
-                          and the Delegation fails.
+                          ActiveDeadlineSeconds limits the task's time from status.startTime. After it the operator cancels the task. If the
+                          task still runs a minute later, the Delegation is Failed.
                         format: int64
                         maximum: 315360000
                         minimum: 1
                         type: integer
                       agentRef:
-                        description: AgentRef names the RemoteAgent that the message
-                          goes to.
+                        description: AgentRef names the RemoteAgent that receives
+                          the message. It is immutable.
                         properties:
                           name:
                             description: Name of the RemoteAgent.
@@ -202,9 +198,8 @@ spec:
                             type: string
                           namespace:
                             description: |-
-                              Namespace of the RemoteAgent; by default the Delegation's. A RemoteAgent in another namespace must allow this one in
-                              spec.allowedNamespaces. A messageId or contextId in the spec must then begin with the Delegation's namespace and a
-                              slash, such as books/m-71.
+                              Namespace of the RemoteAgent; the Delegation's by default. Another namespace's RemoteAgent must allow this one.
+                              messageId and contextId must then begin with the Delegation's namespace, as in books/m-71.
                             maxLength: 63
                             minLength: 1
                             pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
@@ -213,40 +208,38 @@ spec:
                         - name
                         type: object
                       attempted:
-                        description: |-
-                          Attempted says that the message may have been sent. Leave it out of manifests: the operator sets it with the first
-                          attempt. It can't be unset, so replacing the object can't erase the record of attempts.
+                        description: Attempted is set by the operator with the first
+                          attempt, and can't be unset. Leave it out of manifests.
                         type: boolean
                       author:
                         description: |-
-                          Author is the Kubernetes user who wrote the message, as kubectl auth whoami shows it. An admission policy accepts
-                          only the name of the user who creates the Delegation. It is immutable, and sent in the message's metadata.
+                          Author is the creating user, as kubectl auth whoami shows it; an admission policy refuses other names. It is
+                          immutable. The agent receives it in the message's metadata, as https://a2a.delegation.dev/author.
                         maxLength: 512
                         minLength: 1
                         type: string
                       cancel:
-                        description: Cancel asks the agent to cancel the task, or
-                          keeps a message that was not sent from being sent. It can't
-                          be undone.
+                        description: |-
+                          Cancel stops an unsent message, or asks the agent to cancel the task; for a reply, the continued task. If the agent
+                          refuses, the operator follows the task to its end. It can't be unset.
                         type: boolean
                       contextId:
                         description: |-
-                          ContextID names the conversation (A2A 1.0, Message.contextId), in printable ASCII without spaces. The operator uses
-                          it to look up a task after a lost response. If absent, the operator sets it before the first attempt: to that of the
-                          continued or refined task, or to one derived from the messageId.
+                          ContextID names the conversation. It defaults to the context of the continued or refined task, or else derives from
+                          the messageId. It is immutable once set.
                         maxLength: 256
                         minLength: 1
                         pattern: ^[!-~]+$
                         type: string
                       continues:
                         description: |-
-                          Continues names the Delegation whose question this message replies to (A2A 1.0, section 3.4.3). The message waits
-                          until the task asks. If a question has several replies, the operator sends only the oldest.
+                          Continues makes the message a reply to another Delegation's question. It waits until the agent asks. Of several
+                          replies to one question, the operator sends only the oldest.
                         properties:
                           digest:
                             description: |-
-                              Digest is that of the question in status.questions. The operator reads the task before it sends the reply. If the
-                              agent asks anything else by then, the reply is Rejected with the reason QuestionClosed.
+                              Digest is the question's digest in status.questions. The operator compares it with the task before each attempt. If
+                              the question has changed, the reply is Rejected with the reason QuestionClosed.
                             maxLength: 71
                             pattern: ^sha256:[0-9a-f]{64}$
                             type: string
@@ -259,8 +252,8 @@ spec:
                             type: string
                           question:
                             description: |-
-                              Question is the number that status.questions of the Delegation that made the task shows, from 1. It defaults to
-                              the question that is open when the operator first sees the reply, or else to the next one.
+                              Question is the number in status.questions of the Delegation that created the task. It defaults to the question that
+                              is open when the operator first sees the reply, or else to the next one.
                             format: int32
                             minimum: 1
                             type: integer
@@ -270,8 +263,8 @@ spec:
                       deletionPolicy:
                         default: Cancel
                         description: |-
-                          DeletionPolicy says what happens to the task when the Delegation is deleted: Cancel cancels it first, Orphan lets it
-                          run. Only the Delegation that created the task cancels it.
+                          DeletionPolicy says what deletion does to the task: Cancel cancels it, Orphan lets it run. Deletion waits 5 minutes
+                          at most. Deleting a reply cancels nothing.
                         enum:
                         - Cancel
                         - Orphan
@@ -279,8 +272,8 @@ spec:
                       deliveryDeadline:
                         default: 72h
                         description: |-
-                          DeliveryDeadline is how long after creation the operator tries to deliver, as a Go duration. After that the
-                          Delegation is Undelivered if the agent certainly didn't accept the message, and Unknown if it may have.
+                          DeliveryDeadline limits delivery, counted from creation, including time spent suspended or waiting. After it the
+                          Delegation is Undelivered, or Unknown if the agent may have the message.
                         type: string
                         x-kubernetes-validations:
                         - message: deliveryDeadline must be at least 1s, in hours,
@@ -288,7 +281,8 @@ spec:
                           rule: self.matches('^([0-9]+([.][0-9]+)?(ns|us|µs|ms|s|m|h))+$')
                             && duration(self) >= duration('1s')
                       message:
-                        description: Message is the content of the message.
+                        description: 'Message is the content: at most 1 MiB in the
+                          manifest, and 8 MiB with valueFrom. It is immutable.'
                         properties:
                           extensions:
                             description: Extensions are the URIs of the protocol extensions
@@ -314,9 +308,9 @@ spec:
                                 and valueFrom is set.
                               properties:
                                 data:
-                                  description: 'Data is structured content: a JSON
-                                    object. Write numbers of more than 64 bits as
-                                    strings.'
+                                  description: Data is a JSON object. The API server
+                                    rounds numbers to 64 bits, so write longer ones
+                                    as strings.
                                   type: object
                                   x-kubernetes-preserve-unknown-fields: true
                                 filename:
@@ -331,7 +325,6 @@ spec:
                                   type: string
                                 metadata:
                                   description: Metadata is sent as the part's metadata.
-                                    Protocol extensions use it to mark their parts.
                                   type: object
                                   x-kubernetes-preserve-unknown-fields: true
                                 raw:
@@ -352,9 +345,8 @@ spec:
                                   type: string
                                 valueFrom:
                                   description: |-
-                                    ValueFrom takes the content from an object in the Delegation's namespace. UTF-8 is sent as text, unless mediaType
-                                    names another format; everything else is sent as bytes. If the content changes after the first attempt, the
-                                    Delegation stops instead of sending another body.
+                                    ValueFrom takes the content from an object in the same namespace. UTF-8 is sent as text unless it has a binary
+                                    format, such as PDF. If the content changes between attempts, the Delegation stops: MessageSourceChanged.
                                   properties:
                                     artifactRef:
                                       description: |-
@@ -369,8 +361,7 @@ spec:
                                           pattern: ^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$
                                           type: string
                                         name:
-                                          description: Name of the result, as status.artifacts
-                                            has it.
+                                          description: Name of the result in status.artifacts.
                                           maxLength: 253
                                           minLength: 1
                                           type: string
@@ -435,18 +426,16 @@ spec:
                         type: object
                       messageId:
                         description: |-
-                          MessageID names the message to the agent (A2A 1.0, Message.messageId). Every attempt carries the same one, so that
-                          an agent that deduplicates makes one task of them. Set it in manifests that are kept in Git: then a rebuilt cluster
-                          finds its tasks again. When absent the operator writes one here before the agent sees anything. It never changes.
+                          MessageID names the message to the agent. It defaults to the object's UID. It never changes. Set it in manifests
+                          kept in Git: the operator then looks for an existing task before the first attempt.
                         maxLength: 200
                         minLength: 1
                         pattern: ^[A-Za-z0-9]([A-Za-z0-9._:/-]*[A-Za-z0-9])?$
                         type: string
                       notAfter:
                         description: |-
-                          NotAfter is the latest time for the first attempt; after it the Delegation is Undelivered. It keeps an old manifest
-                          from starting work when applied again. If the manifest sets a messageId, the operator still looks it up and binds
-                          its task.
+                          NotAfter is the latest time for the first attempt, so that an old manifest starts no work. After it the Delegation
+                          is Undelivered, unless a lookup of the manifest's messageId finds its task.
                         format: date-time
                         type: string
                       onUnknown:
@@ -460,11 +449,13 @@ spec:
                         type: string
                       output:
                         default: {}
-                        description: Output says where the task's artifacts are kept.
+                        description: Output says where results are stored.
                         properties:
                           store:
                             default: ConfigMap
-                            description: Store of the artifacts' content.
+                            description: |-
+                              Store is ConfigMap, Status or None. ConfigMap keeps texts up to 2 KiB in the status, and about 3.5 MiB in
+                              ConfigMaps. Status keeps up to 128 KiB in the status. None keeps only names, sizes, digests and links.
                             enum:
                             - Status
                             - ConfigMap
@@ -473,8 +464,8 @@ spec:
                         type: object
                       refines:
                         description: |-
-                          Refines names Delegations whose finished tasks this message follows up: a new task in the same context that refers
-                          to theirs (A2A 1.0, Message.referenceTaskIds). It waits for them to finish.
+                          Refines names Delegations to follow up. The message waits until they finish, however they end. It starts a new task
+                          in the context of the first, with their tasks as referenceTaskIds.
                         items:
                           description: DelegationReference names a Delegation in the
                             same namespace.
@@ -497,8 +488,8 @@ spec:
                           rule: self.all(a, self.exists_one(b, b.name == a.name))
                       resolution:
                         description: |-
-                          Resolution is a person's decision about the phase Unknown. Resend also applies to a message that waits for a
-                          corrected RemoteAgent. The operator records what it carried out in status.resolution.
+                          Resolution is a person's decision about the phase Unknown; Resend also applies to the reason WrongEndpoint. Once
+                          carried out it is immutable, unless a Resend left the Delegation Unknown or Pending.
                         properties:
                           action:
                             description: |-
@@ -510,15 +501,16 @@ spec:
                             - Abandon
                             type: string
                           attempt:
-                            description: |-
-                              Attempt is the number of the attempt that the decision is about. The operator ignores a decision about any but the
-                              latest attempt. Update it to request another Resend.
+                            description: Attempt limits the decision to this attempt,
+                              which must be the latest. Update it to request another
+                              Resend.
                             format: int32
                             minimum: 1
                             type: integer
                           taskId:
-                            description: TaskID is the task to adopt. If the agent
-                              shows its history, that must contain the messageId.
+                            description: |-
+                              TaskID is the task to adopt. Its history must contain the messageId. A task without history is accepted only if the
+                              RemoteAgent isn't shared.
                             maxLength: 512
                             minLength: 1
                             type: string
@@ -571,8 +563,8 @@ spec:
                         type: boolean
                       ttlSecondsAfterFinished:
                         description: |-
-                          TTLSecondsAfterFinished is how many seconds a finished Delegation is kept; forever if absent. An Unknown Delegation
-                          counts as finished only if its resolution is Abandon.
+                          TTLSecondsAfterFinished is how long a finished or abandoned Delegation is kept; forever if absent. Don't set it in
+                          manifests kept in Git: the next sync would create the Delegation again.
                         format: int32
                         minimum: 0
                         type: integer
@@ -619,8 +611,9 @@ spec:
                 - spec
                 type: object
               timeZone:
-                description: TimeZone is the IANA name of the time zone that the schedule
-                  is in, such as Europe/Berlin. UTC when absent.
+                description: |-
+                  TimeZone is an IANA name, such as Europe/Berlin; UTC if absent. A time that a clock change repeats runs twice. A
+                  skipped time runs at the end of the gap, unless another run follows within an hour.
                 maxLength: 64
                 minLength: 1
                 type: string
@@ -645,8 +638,7 @@ spec:
             description: DelegationScheduleStatus is the observed state of a schedule.
             properties:
               active:
-                description: Active are the runs that are not finished, the oldest
-                  first, at most 100 of them.
+                description: Active lists up to 100 unfinished runs, oldest first.
                 items:
                   description: ActiveRun names a run that is not finished.
                   properties:
@@ -736,7 +728,7 @@ spec:
                 format: date-time
                 type: string
               lastSuccessfulTime:
-                description: LastSuccessfulTime is when a run was Completed last.
+                description: LastSuccessfulTime is when a run last completed.
                 format: date-time
                 type: string
               nextLocalTime:
@@ -744,13 +736,12 @@ spec:
                   zone, such as 2026-12-24T02:30:00+01:00.
                 type: string
               nextScheduleTime:
-                description: NextScheduleTime is the next time of the schedule; absent
-                  while there is none.
+                description: NextScheduleTime is when the next run is due, if any.
                 format: date-time
                 type: string
               observedGeneration:
-                description: ObservedGeneration is the generation of the spec that
-                  this status describes; -1 until the operator has seen one.
+                description: ObservedGeneration is the generation that this status
+                  describes; -1 at first.
                 format: int64
                 type: integer
             type: object

@@ -72,14 +72,13 @@ spec:
             properties:
               allowedNamespaces:
                 default: {}
-                description: AllowedNamespaces are those whose Delegations may name
-                  this RemoteAgent. Its own namespace always may.
+                description: AllowedNamespaces selects the other namespaces that may
+                  use this RemoteAgent.
                 properties:
                   from:
                     default: Same
-                    description: |-
-                      From is Same for the RemoteAgent's namespace only, All for every namespace, or Selector for the RemoteAgent's
-                      namespace and those that match the selector.
+                    description: From is Same, All or Selector. The RemoteAgent's
+                      own namespace is always allowed.
                     enum:
                     - Same
                     - All
@@ -142,8 +141,7 @@ spec:
                   sends to the agent.
                 properties:
                   apiKey:
-                    description: APIKey sends a key in a header of its own (A2A 1.0,
-                      APIKeySecurityScheme with location header).
+                    description: APIKey sends a key in a header.
                     properties:
                       header:
                         description: Header that carries the key. It must not be a
@@ -159,8 +157,8 @@ spec:
                             header that the agent expects its key in, such as X-API-Key'
                           rule: '!self.matches(''(?i)^(accept|accept-encoding|connection|content-.*|cookie|date|expect|forwarded|grpc-.*|host|idempotency-key|keep-alive|proxy-.*|te|trailer|transfer-encoding|upgrade|user-agent|via|x-forwarded-.*|(x-)?a2a-.*)$'')'
                       secretRef:
-                        description: SecretRef names the Secret, in the RemoteAgent's
-                          namespace, and the key that holds the API key.
+                        description: SecretRef names the API key. Surrounding whitespace
+                          is ignored.
                         properties:
                           key:
                             description: Key in the object.
@@ -185,8 +183,8 @@ spec:
                       Basic (RFC 7617).'
                     properties:
                       secretRef:
-                        description: SecretRef names a Secret in the RemoteAgent's
-                          namespace with the keys username and password.
+                        description: SecretRef names a Secret with the keys username
+                          and password.
                         properties:
                           name:
                             description: Name of the Secret.
@@ -204,8 +202,8 @@ spec:
                       6750).'
                     properties:
                       secretRef:
-                        description: SecretRef names the Secret, in the RemoteAgent's
-                          namespace, and the key that holds the token.
+                        description: SecretRef names the token. Surrounding whitespace
+                          is ignored.
                         properties:
                           key:
                             description: Key in the object.
@@ -230,15 +228,16 @@ spec:
                     properties:
                       clientAuthentication:
                         default: Basic
-                        description: ClientAuthentication says how the client id and
-                          secret are sent.
+                        description: ClientAuthentication sends the client id and
+                          secret in the Authorization header (Basic) or in the body
+                          (Post).
                         enum:
                         - Basic
                         - Post
                         type: string
                       clientID:
-                        description: ClientID that the authorization server knows
-                          the operator by.
+                        description: ClientID identifies the operator to the authorization
+                          server.
                         maxLength: 256
                         minLength: 1
                         type: string
@@ -247,8 +246,7 @@ spec:
                             (RFC 6749, appendix A.1)
                           rule: self.matches('^[ -~]*$')
                       clientSecretRef:
-                        description: ClientSecretRef names the Secret, in the RemoteAgent's
-                          namespace, and the key that holds the client secret.
+                        description: ClientSecretRef names the client secret.
                         properties:
                           key:
                             description: Key in the object.
@@ -280,9 +278,8 @@ spec:
                         type: array
                         x-kubernetes-list-type: atomic
                       tokenURL:
-                        description: |-
-                          TokenURL is the authorization server's token endpoint. The client secret goes to its origin only, and redirects are
-                          not followed.
+                        description: TokenURL is the token endpoint. Redirects aren't
+                          followed.
                         maxLength: 2048
                         type: string
                         x-kubernetes-validations:
@@ -297,22 +294,20 @@ spec:
                     - tokenURL
                     type: object
                   serviceAccountToken:
-                    description: |-
-                      ServiceAccountToken sends a token of a ServiceAccount for one audience as Authorization: Bearer. The agent verifies
-                      it with the cluster's keys.
+                    description: 'ServiceAccountToken sends a ServiceAccount''s token
+                      as Authorization: Bearer.'
                     properties:
                       audience:
-                        description: |-
-                          Audience that the token is for: what the agent requires in aud. A token that the API server itself would accept is
-                          never sent.
+                        description: Audience is the aud that the agent requires.
+                          The operator never sends a token that the API server would
+                          accept.
                         maxLength: 1024
                         minLength: 1
                         type: string
                       expiration:
                         default: 1h
-                        description: |-
-                          Expiration is the requested lifetime of a token, as a Go duration; the API server may shorten it. The operator
-                          renews a token after 80% of its lifetime.
+                        description: Expiration is the requested lifetime of a token.
+                          The API server may shorten it.
                         type: string
                         x-kubernetes-validations:
                         - message: expiration must be from 10m, the least that Kubernetes
@@ -342,8 +337,8 @@ spec:
                     has(self.serviceAccountToken)].filter(x, x).size() == 1'
               cardURL:
                 description: |-
-                  CardURL is the agent's base URL or the URL of its agent card. Below a base URL the operator tries
-                  /.well-known/agent-card.json (A2A 1.0, section 8.2), then /.well-known/agent.json, which older agents use.
+                  CardURL is the URL of the agent card, or a base URL with /.well-known/agent-card.json or agent.json. The operator
+                  reads the card every 10 minutes, without authentication. It prefers JSONRPC, then HTTP+JSON, GRPC, and A2A 0.3.
                 maxLength: 2048
                 type: string
                 x-kubernetes-validations:
@@ -353,8 +348,8 @@ spec:
                     && url(self).getHostname() != '' && !self.matches('^[a-z]+://[^/?#]*@')
               contract:
                 default: {}
-                description: Contract is what the agent's owner promised. No field
-                  of the agent card carries it.
+                description: Contract is what the agent's owner guarantees. A guarantee
+                  that the agent breaks can cause duplicate tasks.
                 properties:
                   contextId:
                     default: Client
@@ -366,12 +361,13 @@ spec:
                     - Server
                     type: string
                   deduplication:
-                    description: Deduplication of messages by messageId.
+                    description: |-
+                      Deduplication says whether the agent recognizes repeated messages. If absent, the card's message-deduplication
+                      extension decides; without that the mode is None.
                     properties:
                       mode:
-                        description: |-
-                          Mode is MessageID if the agent makes one task of copies with the same messageId and body, otherwise None. With
-                          MessageID the operator resends after a lost response, which creates a second task if the agent doesn't deduplicate.
+                        description: Mode is MessageID if copies of a message create
+                          one task. The operator then resends after a lost response.
                         enum:
                         - None
                         - MessageID
@@ -379,7 +375,7 @@ spec:
                       retention:
                         default: 72h
                         description: Retention is how long the agent remembers a messageId,
-                          as a Go duration. After it the message is not sent again.
+                          counted from the first attempt.
                         type: string
                         x-kubernetes-validations:
                         - message: retention must be at least 1s, in hours, minutes
@@ -391,14 +387,14 @@ spec:
                     type: object
                   taskLookup:
                     default: {}
-                    description: TaskLookup is what ListTasks proves. Over A2A 0.3,
-                      which has no ListTasks, its mode counts as None.
+                    description: TaskLookup says what ListTasks proves. A lookup needs
+                      A2A 1.x and tasks that show their history.
                     properties:
                       mode:
                         default: BestEffort
                         description: |-
-                          Mode says what follows if no task is found. With Authoritative the message was never accepted, and the operator
-                          sends it again. With BestEffort nothing follows. With None the operator makes no lookup.
+                          Mode says what follows if no task is found. With Authoritative the operator sends the message again. With BestEffort
+                          the Delegation is Unknown. None disables lookups.
                         enum:
                         - None
                         - BestEffort
@@ -407,7 +403,7 @@ spec:
                       settle:
                         default: 60s
                         description: Settle is how long after an attempt's deadline
-                          a task may still appear in ListTasks, as a Go duration.
+                          its task may still appear in ListTasks.
                         type: string
                         x-kubernetes-validations:
                         - message: settle must not be negative, in hours, minutes
@@ -418,8 +414,8 @@ spec:
                   whileWorking:
                     default: Wait
                     description: |-
-                      WhileWorking says whether a message that continues a task may be sent while the agent works on it, or waits until
-                      the agent asks.
+                      WhileWorking applies to a message that continues a working task: Wait until the agent asks, or Send immediately.
+                      A reply with continues.question always waits.
                     enum:
                     - Wait
                     - Send
@@ -427,12 +423,12 @@ spec:
                 type: object
               delivery:
                 default: {}
-                description: Delivery limits what is sent to the agent.
+                description: Delivery limits the calls to the agent.
                 properties:
                   attemptTimeout:
                     default: 30s
-                    description: AttemptTimeout bounds one attempt, from just before
-                      the first byte to the answer, as a Go duration.
+                    description: AttemptTimeout limits one attempt, including the
+                      response.
                     type: string
                     x-kubernetes-validations:
                     - message: attemptTimeout must be from 100ms to 1h, in hours,
@@ -450,28 +446,28 @@ spec:
                     type: integer
                   requestsPerSecond:
                     default: 50
-                    description: RequestsPerSecond bounds the rate of calls to the
-                      agent.
+                    description: RequestsPerSecond limits the rate of calls. Polls
+                      use at most half of it.
                     format: int32
                     maximum: 100000
                     minimum: 1
                     type: integer
                 type: object
               fourEyes:
-                description: |-
-                  FourEyes requires that the reply to a question comes from another person than the work. Every Delegation to this
-                  agent then needs spec.author.
+                description: FourEyes rejects replies by the author of the work. Every
+                  Delegation to this agent then needs spec.author.
                 type: boolean
               interfaces:
-                description: Interfaces are the agent's endpoints, best first. They
-                  win over the card's; with them no card is needed.
+                description: Interfaces replace the card. The operator uses the first
+                  one.
                 items:
                   description: AgentInterface is one endpoint of an agent (A2A 1.0,
                     AgentInterface).
                   properties:
                     protocolBinding:
                       default: JSONRPC
-                      description: ProtocolBinding of the endpoint.
+                      description: ProtocolBinding of the endpoint. GRPC requires
+                        HTTP/2, also for http URLs.
                       enum:
                       - JSONRPC
                       - HTTP+JSON
@@ -479,8 +475,8 @@ spec:
                       type: string
                     protocolVersion:
                       default: "1.0"
-                      description: 'ProtocolVersion of the endpoint: 1.x, or 0.3 over
-                        JSONRPC.'
+                      description: ProtocolVersion is 1.x, or 0.3 over JSONRPC. 0.3
+                        has no lookups and no tenants, and media types only for files.
                       maxLength: 16
                       pattern: ^(1(\.[0-9]+){0,2}|0\.3(\.[0-9]+)?)$
                       type: string
@@ -539,8 +535,8 @@ spec:
                     type: object
                   caSecretRef:
                     description: |-
-                      CASecretRef names a Secret in the RemoteAgent's namespace, and its key with CA certificates in PEM. They replace the
-                      system's CAs for verifying the agent.
+                      CASecretRef names CA certificates in PEM. They replace the system's CAs for the agent, and add to them for tokenURL
+                      and jwksURL.
                     properties:
                       key:
                         description: Key in the object.
@@ -557,9 +553,8 @@ spec:
                     - name
                     type: object
                   clientCertSecretRef:
-                    description: |-
-                      ClientCertSecretRef names a Secret in the RemoteAgent's namespace with the keys tls.crt and tls.key in PEM. The
-                      operator also presents this certificate when it reads the agent's card.
+                    description: ClientCertSecretRef names a Secret with tls.crt and
+                      tls.key. The certificate is also used to read the card.
                     properties:
                       name:
                         description: Name of the Secret.
@@ -591,9 +586,8 @@ spec:
                 properties:
                   maxPollInterval:
                     default: 60s
-                    description: |-
-                      MaxPollInterval is the limit that the poll interval grows to, as a Go duration. If the agent lists which tasks
-                      changed, the operator may poll single tasks less often.
+                    description: MaxPollInterval is the limit of that growth, and
+                      the interval while a task has a stream.
                     type: string
                     x-kubernetes-validations:
                     - message: maxPollInterval must be at least 100ms, in hours, minutes
@@ -603,10 +597,8 @@ spec:
                   mode:
                     default: Auto
                     description: |-
-                      Mode says what the operator uses in addition to polls. Auto uses streams and push notifications if the agent's card
-                      offers them. Subscribe uses only streams, whatever the card says. Push uses only push notifications, if the card
-                      offers them or there is no card. Poll uses neither. Push notifications require the manager's --push-url. At most
-                      delivery.maxInFlight streams are open; further tasks are only polled.
+                      Mode says what triggers an early poll. Auto: streams and push notifications, if the card offers them. Subscribe:
+                      streams, whatever the card says. Push: push notifications, also without a card. Poll: neither.
                     enum:
                     - Auto
                     - Poll
@@ -615,9 +607,8 @@ spec:
                     type: string
                   pollInterval:
                     default: 2s
-                    description: |-
-                      PollInterval is the shortest time between two regular polls of a task, as a Go duration. The interval grows while
-                      nothing changes, and is maxPollInterval while the task has a stream.
+                    description: PollInterval is the initial time between polls of
+                      a task. It grows while nothing changes.
                     type: string
                     x-kubernetes-validations:
                     - message: pollInterval must be at least 100ms, in hours, minutes
@@ -631,9 +622,8 @@ spec:
                 properties:
                   jwksURL:
                     description: |-
-                      JWKSURL is the HTTPS URL of the public keys as a JWK set (RFC 7517) of at most 256 KiB. The operator fetches it
-                      without redirects or credentials, and caches it for 10 minutes. If a card fails verification, it fetches the keys
-                      again, at most every 10 seconds. It ignores key URLs in the card itself.
+                      JWKSURL is the HTTPS URL of a JWK set of at most 256 KiB. The operator caches it for 10 minutes, or until a card
+                      fails verification. Key URLs in the card are ignored.
                     maxLength: 2048
                     type: string
                     x-kubernetes-validations:
@@ -642,9 +632,8 @@ spec:
                       rule: isURL(self) && url(self).getScheme() == 'https' && url(self).getHostname()
                         != '' && !self.matches('^[a-z]+://[^/?#]*@')
                   secretRef:
-                    description: |-
-                      SecretRef names the Secret, in the RemoteAgent's namespace, and the key that holds the public keys: a JWK set (RFC
-                      7517), or public keys in PEM.
+                    description: 'SecretRef names public keys, as a JWK set or in
+                      PEM: RSA of 2048 to 8192 bits, P-256, P-384, P-521 or Ed25519.'
                     properties:
                       key:
                         description: Key in the object.
@@ -682,10 +671,10 @@ spec:
           status:
             default:
               observedGeneration: -1
-            description: RemoteAgentStatus is what is known of an agent.
+            description: RemoteAgentStatus is the observed state of an agent.
             properties:
               card:
-                description: Card is what the agent's card says.
+                description: Card summarizes the agent's card.
                 properties:
                   activeExtensions:
                     description: ActiveExtensions are URIs of the card's extensions
@@ -718,7 +707,7 @@ spec:
                     description: Name of the agent.
                     type: string
                   pushNotifications:
-                    description: PushNotifications says that the agent sends push
+                    description: PushNotifications is true if the agent sends push
                       notifications.
                     type: boolean
                   requiredExtensions:
@@ -753,14 +742,14 @@ spec:
                     description: 'Skills of the agent: the first 64, as far as they
                       fit into 64 KiB.'
                     items:
-                      description: Skill is something that the agent can do, in its
-                        own words (A2A 1.0, AgentSkill).
+                      description: Skill is an ability that the card lists (A2A 1.0,
+                        AgentSkill).
                       properties:
                         description:
                           description: Description of the skill; at most 1 KiB.
                           type: string
                         examples:
-                          description: Examples are messages that the skill is for.
+                          description: Examples are sample messages.
                           items:
                             type: string
                           type: array
@@ -797,8 +786,7 @@ spec:
                     type: array
                     x-kubernetes-list-type: atomic
                   streaming:
-                    description: Streaming says that the agent takes subscriptions
-                      to its tasks.
+                    description: Streaming is true if the agent streams task updates.
                     type: boolean
                   url:
                     description: URL that the card was read from, without its query.
@@ -809,8 +797,8 @@ spec:
                 type: object
               conditions:
                 description: |-
-                  Conditions: Ready, Reconciling and Stalled are about the configuration, and follow kstatus. Reachable and
-                  Authenticated say what the latest calls showed; they are absent before the first call.
+                  Conditions are kstatus's Ready, Reconciling and Stalled for the configuration, and Reachable and Authenticated for
+                  the latest calls. ContractHonored is False if an agent that should deduplicate created duplicate tasks.
                 items:
                   description: Condition contains details for one aspect of the current
                     state of this API Resource.
@@ -870,19 +858,21 @@ spec:
                 - type
                 x-kubernetes-list-type: map
               deduplication:
-                description: Deduplication in force.
+                description: Deduplication is the effective guarantee, from the spec
+                  or the card.
                 properties:
                   mode:
-                    description: Mode in force.
+                    description: Mode is MessageID or None.
                     enum:
                     - None
                     - MessageID
                     type: string
                   retention:
-                    description: Retention in force.
+                    description: Retention is how long the agent remembers a messageId.
                     type: string
                   source:
-                    description: Source of the mode.
+                    description: Source is Declared for spec.contract.deduplication,
+                      otherwise AgentCard.
                     enum:
                     - Declared
                     - AgentCard
@@ -896,7 +886,8 @@ spec:
                 properties:
                   protocolBinding:
                     default: JSONRPC
-                    description: ProtocolBinding of the endpoint.
+                    description: ProtocolBinding of the endpoint. GRPC requires HTTP/2,
+                      also for http URLs.
                     enum:
                     - JSONRPC
                     - HTTP+JSON
@@ -904,8 +895,8 @@ spec:
                     type: string
                   protocolVersion:
                     default: "1.0"
-                    description: 'ProtocolVersion of the endpoint: 1.x, or 0.3 over
-                      JSONRPC.'
+                    description: ProtocolVersion is 1.x, or 0.3 over JSONRPC. 0.3
+                      has no lookups and no tenants, and media types only for files.
                     maxLength: 16
                     pattern: ^(1(\.[0-9]+){0,2}|0\.3(\.[0-9]+)?)$
                     type: string
@@ -945,15 +936,14 @@ spec:
                 description: Limitations are the features that the agent is known
                   to lack at this endpoint.
                 items:
-                  description: Limitation is something that can't be done with an
-                    agent.
+                  description: Limitation is a feature that an agent lacks.
                   properties:
                     message:
                       description: Message gives the cause, the consequence and any
                         remedy.
                       type: string
                     reason:
-                      description: Reason names it.
+                      description: Reason names the limitation.
                       enum:
                       - ExtensionRequired
                       - NoTaskListing
@@ -970,8 +960,8 @@ spec:
                 - reason
                 x-kubernetes-list-type: map
               observedGeneration:
-                description: ObservedGeneration is the generation of the spec that
-                  this status describes; -1 until the operator has seen one.
+                description: ObservedGeneration is the generation that this status
+                  describes; -1 at first.
                 format: int64
                 type: integer
             type: object
