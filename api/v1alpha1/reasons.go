@@ -40,6 +40,7 @@ const (
 	ReasonMessageSourceChanged = "MessageSourceChanged"
 	ReasonJournalUnreadable    = "JournalUnreadable"
 	ReasonJournalForged        = "JournalForged"
+	ReasonEncodingUnknown      = "EncodingUnknown" // a newer manager began to send the message
 	ReasonJournalWriteFailed   = "JournalWriteFailed"
 	ReasonAgentUnreachable     = "AgentUnreachable"
 )
