@@ -22,8 +22,8 @@ const (
 	ConditionFinished = "Finished"
 )
 
-// Reasons why a message waits, or why the operator rejects it. docs/troubleshooting.md explains the reasons in this
-// file. A reason can also be the name of a protocol error or an HTTP status, such as InvalidParams or BadGateway.
+// Reasons why a message waits, or why the operator rejects it. See docs/troubleshooting.md.
+// A reason can also be the name of a protocol error or an HTTP status, such as InvalidParams or BadGateway.
 const (
 	ReasonSuspended            = "Suspended"
 	ReasonTargetNotFound       = "TargetNotFound"

@@ -92,7 +92,7 @@ serviceMonitor:
     insecureSkipVerify: true
 
 notifier:
-  # Runs the notifier, which sends a notification for each question, Unknown and failure. See docs/operate.md.
+  # Runs the notifier, which sends a notification for each question, Unknown and failure. See docs/notifications.md.
   enabled: false
   # The image that docker build --target notifier made, with its tag or digest.
   image: notifier:latest

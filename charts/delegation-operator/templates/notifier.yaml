@@ -1,6 +1,6 @@
 {{- if (.Values.notifier).enabled }}
 {{- if not .Values.notifier.subscriptions }}
-{{- fail "notifier.subscriptions is empty, so nobody would be notified: add one, as in docs/operate.md" }}
+{{- fail "notifier.subscriptions is empty, so nobody would be notified: add one, as in docs/notifications.md" }}
 {{- end }}
 {{- $name := printf "%s-notifier" (include "delegation-operator.fullname" .) }}
 {{- $state := printf "%s-state" $name }}
