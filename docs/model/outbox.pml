@@ -32,7 +32,7 @@
 #define CRASHES 2 // crashes of a replica, in sum
 #endif
 #ifndef FAULTS
-#define FAULTS 2 // things that go wrong on the way, in sum: see README.md
+#define FAULTS 2 // lost messages and responses, refusals, failed writes and timeouts, in sum
 #endif
 #ifndef HASTE
 #define HASTE 1 // replays while the attempt before is still in progress, in sum
@@ -74,7 +74,7 @@ inline wrote() { current[0] = false; current[1] = false; behind[r] = true }
 
 // ------------------------------------------------------------------- the replicas
 
-mtype = { Idle, Fenced, Checked, Awaiting, Looking };   // what the courier of a replica does
+mtype = { Idle, Fenced, Checked, Awaiting, Looking };   // the progress of a call
 mtype = { Nothing, Accepted, NotSent, Ambiguous, Absent }; // outbox.Outcome
 
 typedef Memory {
