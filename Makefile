@@ -74,7 +74,8 @@ fmt: $(GOLANGCI_LINT) ## Format the code.
 NOTIFIER_LINTERS := copyloopvar,cyclop,errcheck,errorlint,ineffassign,lll,misspell,revive,unconvert
 
 .PHONY: lint
-lint: $(GOLANGCI_LINT) ## Run the linters.
+lint: $(GOLANGCI_LINT) ## Run the linters, and check for the words of hack/words.txt.
+	hack/check-words.sh
 	$(GOLANGCI_LINT) run
 	cd notifier && $(abspath $(GOLANGCI_LINT)) run --enable-only=$(NOTIFIER_LINTERS)
 
