@@ -120,50 +120,24 @@ fuzz: ## Give each fuzz target FUZZTIME of what agents, card servers and token e
 test-faults: control-plane build ## Run all fault plans: crashes, distorted views, replicas, agents' faults, power loss.
 	go -C test/faults test -count=1 -timeout=40m -full
 
-.PHONY: bench-proxy
-bench-proxy: build ## Measure what the deduplicating proxy adds, against the bare agent in the same run.
-	go run ./hack/benchproxy
-
-# BENCH_FLAGS are added to these benchmarks, such as -batch=200; RATE is the share of what a batch reaches.
+# BENCH_FLAGS are passed to the benchmarks; -help lists them.
 BENCH_FLAGS ?=
-RATE ?= 0.7
-THROUGHPUT := go run ./test/bench/throughput
-
-.PHONY: bench-floor
-bench-floor: control-plane ## Measure what the machine gives to any operator: syncs, puts into etcd, status updates, a call.
-	$(THROUGHPUT) floor $(BENCH_FLAGS)
 
 .PHONY: bench
-bench: control-plane build ## Measure Delegations/s from creation to the end, in rounds beside that.
-	$(THROUGHPUT) bench $(BENCH_FLAGS)
-
-.PHONY: bench-check
-bench-check: control-plane build ## Run bench in short, and check that its ratios are in the ranges that are checked in.
-	$(THROUGHPUT) check $(BENCH_FLAGS)
-
-.PHONY: bench-sustained
-bench-sustained: control-plane build ## Measure latencies and backlog while Delegations come at RATE of what a batch reaches.
-	$(THROUGHPUT) sustained -rate=$(RATE) $(BENCH_FLAGS)
-
-.PHONY: bench-recovery
-bench-recovery: control-plane build ## Kill the manager while many messages are out, and measure how long recovery takes.
-	$(THROUGHPUT) recovery $(BENCH_FLAGS)
-
-.PHONY: bench-scale
-bench-scale: control-plane build ## Measure memory and start-up with 1,000, 10,000 and 100,000 finished Delegations.
-	go run ./test/bench/scale
-
-.PHONY: bench-starve
-bench-starve: control-plane build ## Measure whether 5,000 Delegations at a slow agent hold up another agent's.
-	go run ./test/bench/scale starve
+bench: control-plane build ## Measure throughput, latency, and the writes and Reconcile passes of a Delegation.
+	go run ./test/bench $(BENCH_FLAGS) throughput
 
 .PHONY: bench-crowd
-bench-crowd: control-plane build ## Measure a new message beside 20 agents that never respond, and beside 10,000 open tasks.
-	go run ./test/bench/scale crowd
+bench-crowd: control-plane build ## Measure the latency of a new message while another namespace keeps the manager busy.
+	go run ./test/bench $(BENCH_FLAGS) crowd
 
-.PHONY: bench-growth
-bench-growth: control-plane build ## Measure what Delegations take in etcd, and whether it stays bounded under a steady load.
-	go run ./test/bench/growth
+.PHONY: bench-scale
+bench-scale: control-plane build ## Measure time and memory of a start with 100,000 finished Delegations.
+	go run ./test/bench $(BENCH_FLAGS) scale
+
+.PHONY: bench-proxy
+bench-proxy: build ## Measure an agent with and without the deduplicating proxy.
+	go run ./test/bench $(BENCH_FLAGS) proxy
 
 .PHONY: audit
 audit: build $(AUDIT_TOOLS) ## Write what the programs are made of (SBOM) into dist/audit, and check it for known vulnerabilities.

@@ -1,0 +1,152 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package main
+
+import (
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+)
+
+// behavior is how the agent responds to a message. It is the first segment of the URL's path.
+type behavior string
+
+const (
+	instant behavior = "instant" // a completed task with a short result
+	polled  behavior = "polled"  // a working task, which the first poll finds completed
+	endless behavior = "endless" // a task that works forever
+	large   behavior = "large"   // a completed task of 15 MiB
+	silent  behavior = "silent"  // no response
+)
+
+// agent speaks the JSON-RPC binding of A2A 1.0. It uses no SDK, whose server would take CPU from the manager.
+type agent struct {
+	// onMessage receives the first word of each message.
+	onMessage func(name string)
+
+	mu sync.Mutex
+	// tasks are the polled ones, oldest first.
+	tasks []task
+}
+
+type object = map[string]any
+
+type task struct {
+	ID        string     `json:"id"`
+	ContextID string     `json:"contextId,omitempty"`
+	Status    taskStatus `json:"status"`
+	Artifacts []object   `json:"artifacts,omitempty"`
+}
+
+type taskStatus struct {
+	State     v1alpha1.TaskState `json:"state"`
+	Timestamp time.Time          `json:"timestamp,omitzero"`
+	Message   object             `json:"message,omitempty"`
+}
+
+// params has the parameters of SendMessage, GetTask and ListTasks.
+type params struct {
+	Message struct {
+		ContextID string
+		Parts     [1]struct{ Text string }
+	}
+	ID, ContextID, PageToken string
+	StatusTimestampAfter     time.Time
+}
+
+func (a *agent) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	var call struct {
+		ID     json.RawMessage
+		Method string
+		Params params
+	}
+	_ = json.NewDecoder(r.Body).Decode(&call) // a request for the card has no body
+	if name, _, isMessage := strings.Cut(call.Params.Message.Parts[0].Text, " "); isMessage {
+		a.onMessage(name)
+	}
+	w.Header().Set("Content-Type", "application/json")
+	response := object{"jsonrpc": "2.0", "id": call.ID}
+	switch b := behavior(strings.Split(r.URL.Path, "/")[1]); {
+	case b == silent:
+		<-r.Context().Done()
+		return
+	case b == large:
+		_, _ = fmt.Fprintf(w, `{"jsonrpc":"2.0","id":%s,"result":{"task":%s}}`, call.ID, largeTask())
+		return
+	case call.Method == "SendMessage":
+		response["result"] = object{"task": a.createTask(b, call.Params.Message.ContextID)}
+	case call.Method == "GetTask":
+		response["result"] = a.getTask(call.Params.ID)
+	case call.Method == "ListTasks" && b == polled:
+		response["result"] = a.listTasks(call.Params)
+	default:
+		response["error"] = object{"code": -32601, "message": "method not found"}
+	}
+	_ = json.NewEncoder(w).Encode(response)
+}
+
+func (a *agent) createTask(b behavior, contextID string) task {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	t := task{ID: uuid.NewString(), ContextID: contextID, Status: taskStatus{State: v1alpha1.TaskStateWorking}}
+	done := taskStatus{State: v1alpha1.TaskStateCompleted, Timestamp: time.Now().UTC().Truncate(time.Microsecond)}
+	switch b {
+	case instant:
+		summary := object{"text": "all accounts are reconciled"}
+		report := object{"text": strings.Repeat("account 1000: 4 bookings, balanced\n", 8), "mediaType": "text/plain"}
+		t.Status = done
+		t.Status.Message = object{"messageId": "r-1", "role": "ROLE_AGENT", "parts": []object{summary}}
+		t.Artifacts = []object{{"artifactId": "report", "name": "report.txt", "parts": []object{report}}}
+	case polled:
+		t.Status.Timestamp = done.Timestamp.Add(-time.Microsecond)
+		a.tasks = append(a.tasks, task{ID: t.ID, ContextID: contextID, Status: done})
+	}
+	return t
+}
+
+// getTask reports an unknown task as working, since cloned Delegations name tasks that the agent never created.
+func (a *agent) getTask(id string) task {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if i := slices.IndexFunc(a.tasks, func(t task) bool { return t.ID == id }); i >= 0 {
+		return a.tasks[i]
+	}
+	return task{ID: id, Status: taskStatus{State: v1alpha1.TaskStateWorking}}
+}
+
+// listTasks returns one page, newest first. The page token is the number of remaining tasks.
+func (a *agent) listTasks(p params) object {
+	const pageSize = 100
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	tasks := slices.DeleteFunc(append([]task{}, a.tasks...), func(t task) bool {
+		return t.Status.Timestamp.Before(p.StatusTimestampAfter) || p.ContextID != "" && t.ContextID != p.ContextID
+	})
+	page, next := tasks, ""
+	if remaining, err := strconv.Atoi(p.PageToken); err == nil {
+		page = tasks[:min(remaining, len(tasks))]
+	}
+	if remaining := len(page) - pageSize; remaining > 0 {
+		page, next = page[remaining:], strconv.Itoa(remaining)
+	}
+	slices.Reverse(page)
+	return object{"tasks": page, "nextPageToken": next, "pageSize": pageSize, "totalSize": len(tasks)}
+}
+
+// largeTask is half one text, and half a history of tiny messages, which are expensive to decode.
+var largeTask = sync.OnceValue(func() string {
+	const half, message = 15 << 20 / 2, `{"messageId":"m"},`
+	return fmt.Sprintf(`{"id":"t","status":{"state":"TASK_STATE_COMPLETED"},`+
+		`"artifacts":[{"artifactId":"a","parts":[{"text":"%s"}]}],"history":[%s{}]}`,
+		strings.Repeat("x", half), strings.Repeat(message, half/len(message)))
+})

@@ -1,0 +1,247 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"net/http/httptest"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/google/uuid"
+	clientv3 "go.etcd.io/etcd/client/v3"
+	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/watch"
+	"k8s.io/client-go/tools/cache"
+	toolswatch "k8s.io/client-go/tools/watch"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+)
+
+// event is a step in the life of a Delegation.
+type event string
+
+const (
+	created   event = "created"   // just before the request to the API server
+	received  event = "received"  // the agent has the message
+	bound     event = "bound"     // a watch shows the task's id
+	completed event = "completed" // a watch shows the phase Completed
+)
+
+// tenant is a namespace with its agents. It times the events of its Delegations.
+type tenant struct {
+	*lab
+	namespace string
+	agentURL  string
+	// text follows the Delegation's name in each message.
+	text string
+
+	mu    sync.Mutex
+	times map[event]map[string]time.Time
+}
+
+// newTenant creates the namespace and one RemoteAgent for each behavior, named after it.
+func (l *lab) newTenant(
+	ctx context.Context, namespace string, spec v1alpha1.RemoteAgentSpec, agents ...behavior,
+) (*tenant, error) {
+	t := &tenant{
+		lab: l, namespace: namespace,
+		text:  strings.Repeat("Reconcile the accounts of September 2026 with the bank's statement. ", 8),
+		times: map[event]map[string]time.Time{created: {}, received: {}, bound: {}, completed: {}},
+	}
+	server := httptest.NewServer(&agent{onMessage: func(name string) {
+		if !t.record(received, name) {
+			l.abort(fmt.Errorf("the agent received the message of %s/%s twice", namespace, name))
+		}
+	}})
+	l.cleanups = append(l.cleanups, func() error { server.Close(); return nil })
+	t.agentURL = server.URL + "/"
+	err := l.client.Create(ctx, &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: namespace}})
+	for _, b := range agents {
+		err = errors.Join(err, l.client.Create(ctx, t.newAgent(string(b), b, spec)))
+	}
+	return t, err
+}
+
+func (t *tenant) newAgent(name string, b behavior, spec v1alpha1.RemoteAgentSpec) *v1alpha1.RemoteAgent {
+	if spec.CardURL == "" {
+		spec.Interfaces = []v1alpha1.AgentInterface{{URL: t.agentURL + string(b)}}
+	}
+	return &v1alpha1.RemoteAgent{ObjectMeta: metav1.ObjectMeta{Namespace: t.namespace, Name: name}, Spec: spec}
+}
+
+// newDelegation sets no messageId, which the manager would look up first.
+func (t *tenant) newDelegation(name string, b behavior) *v1alpha1.Delegation {
+	d := &v1alpha1.Delegation{ObjectMeta: metav1.ObjectMeta{Namespace: t.namespace, Name: name}}
+	d.Spec.AgentRef.Name = string(b)
+	d.Spec.Message.Parts = []v1alpha1.Part{{Text: new(name + " " + t.text)}}
+	return d
+}
+
+func makeNames(prefix string, n int) []string {
+	names := make([]string, n)
+	for i := range names {
+		names[i] = fmt.Sprintf("%s-%06d", prefix, i)
+	}
+	return names
+}
+
+// delegate creates Delegations concurrently and waits until all have reached an event.
+func (t *tenant) delegate(ctx context.Context, b behavior, until event, names ...string) error {
+	if err := forEach(ctx, writers, len(names), func(i int) error {
+		t.record(created, names[i])
+		return t.client.Create(ctx, t.newDelegation(names[i], b))
+	}); err != nil {
+		return err
+	}
+	return t.awaitEvent(ctx, until, names)
+}
+
+// startWatch records the events bound and completed from now on, until ctx ends.
+func (t *tenant) startWatch(ctx context.Context) error {
+	list := &v1alpha1.DelegationList{}
+	if err := t.client.List(ctx, list, client.InNamespace(t.namespace), client.Limit(1)); err != nil {
+		return err
+	}
+	watcher, err := toolswatch.NewRetryWatcherWithContext(ctx, list.ResourceVersion, &cache.ListWatch{
+		WatchFuncWithContext: func(ctx context.Context, o metav1.ListOptions) (watch.Interface, error) {
+			return t.client.Watch(ctx, list, &client.ListOptions{Namespace: t.namespace, Raw: &o})
+		},
+	})
+	if err != nil {
+		return err
+	}
+	go func() {
+		for change := range watcher.ResultChan() {
+			switch d, ok := change.Object.(*v1alpha1.Delegation); {
+			case !ok:
+				t.abort(fmt.Errorf("watching %s: %w", t.namespace, apierrors.FromObject(change.Object)))
+			case d.Status.Phase == v1alpha1.PhaseCompleted:
+				t.record(bound, d.Name)
+				t.record(completed, d.Name)
+			case d.Status.Phase.Finished() || d.Status.Phase == v1alpha1.PhaseUnknown:
+				t.abort(fmt.Errorf("%s/%s is %s: %v", t.namespace, d.Name, d.Status.Phase, d.Status.Conditions))
+			case d.Status.TaskID != "":
+				t.record(bound, d.Name)
+			}
+		}
+	}()
+	return nil
+}
+
+// record notes the time of an event. It returns false if the event has happened before.
+func (t *tenant) record(e event, name string) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	_, isRepeated := t.times[e][name]
+	if !isRepeated {
+		t.times[e][name] = time.Now()
+	}
+	return !isRepeated
+}
+
+// getTimes returns the times of an event by the Delegations' names.
+func (t *tenant) getTimes(e event) map[string]time.Time {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return maps.Clone(t.times[e])
+}
+
+// getSpan returns when an event happened first and last.
+func (t *tenant) getSpan(e event) (first, last time.Time) {
+	times := slices.SortedFunc(maps.Values(t.getTimes(e)), time.Time.Compare)
+	return times[0], times[len(times)-1]
+}
+
+// getLatencies returns the milliseconds from each creation to an event.
+func (t *tenant) getLatencies(e event, names []string) []float64 {
+	from, to := t.getTimes(created), t.getTimes(e)
+	var latencies []float64
+	for _, name := range names {
+		latencies = append(latencies, toMillis(to[name].Sub(from[name])))
+	}
+	return latencies
+}
+
+func (t *tenant) awaitEvent(ctx context.Context, e event, names []string) error {
+	return await(ctx, fmt.Sprintf("the Delegations of %s are %s", t.namespace, e), func(context.Context) (bool, error) {
+		times := t.getTimes(e)
+		return !slices.ContainsFunc(names, func(name string) bool { return times[name].IsZero() }), nil
+	})
+}
+
+// etcdKey returns where the API server stores a Delegation.
+func (t *tenant) etcdKey(name string) string {
+	return "/registry/a2a.delegation.dev/delegations/" + t.namespace + "/" + name
+}
+
+// awaitLastWrite waits until the Delegations stop changing, and returns how often they were written after their
+// creation. etcd counts that in each key's version.
+func (t *tenant) awaitLastWrite(ctx context.Context) (int64, error) {
+	for previous := int64(-1); ; time.Sleep(t.scaleTime(time.Second)) {
+		response, err := t.etcd.Get(ctx, t.etcdKey(""), clientv3.WithPrefix(), clientv3.WithKeysOnly())
+		if err != nil {
+			return 0, err
+		}
+		var writes int64
+		for _, kv := range response.Kvs {
+			writes += kv.Version - 1
+		}
+		if writes == previous {
+			return writes, nil
+		}
+		previous = writes
+	}
+}
+
+// createTemplate creates a Delegation for clone, and waits until a manager has brought it into a phase.
+func (t *tenant) createTemplate(ctx context.Context, b behavior, phase v1alpha1.Phase) (*v1alpha1.Delegation, error) {
+	d := t.newDelegation("bench-template", b)
+	if err := t.client.Create(ctx, d); err != nil {
+		return nil, err
+	}
+	return d, await(ctx, "the template is "+string(phase), func(ctx context.Context) (bool, error) {
+		err := t.client.Get(ctx, client.ObjectKeyFromObject(d), d)
+		return d.Status.Phase == phase, err
+	})
+}
+
+// clone copies a bound Delegation in etcd, with new names and ids, and waits until the API server has the copies.
+// Through the API server and the manager, 100,000 would take half an hour.
+func (t *tenant) clone(ctx context.Context, d *v1alpha1.Delegation, names []string) error {
+	stored, err := t.etcd.Get(ctx, t.etcdKey(d.Name))
+	if err != nil {
+		return err
+	}
+	cached := &metav1.ListOptions{ResourceVersionMatch: metav1.ResourceVersionMatchNotOlderThan}
+	for chunk := range slices.Chunk(names, 100) { // etcd allows 128 operations in a transaction
+		var puts []clientv3.Op
+		for _, name := range chunk {
+			value := strings.ReplaceAll(string(stored.Kvs[0].Value), d.Name, name)
+			value = strings.ReplaceAll(value, string(d.UID), uuid.NewString()) // also in messageId and contextId
+			value = strings.ReplaceAll(value, d.Status.TaskID, uuid.NewString())
+			puts = append(puts, clientv3.OpPut(t.etcdKey(name), value))
+		}
+		response, err := t.etcd.Txn(ctx).Then(puts...).Commit()
+		if err != nil {
+			return err
+		}
+		cached.ResourceVersion = fmt.Sprint(response.Header.Revision)
+	}
+	return await(ctx, "the API server has cached the copies", func(ctx context.Context) (bool, error) {
+		err := t.client.List(ctx, &v1alpha1.DelegationList{}, &client.ListOptions{Namespace: "default", Raw: cached})
+		if apierrors.IsTimeout(err) || apierrors.IsTooManyRequests(err) {
+			return false, nil
+		}
+		return true, err
+	})
+}

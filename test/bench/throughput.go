@@ -1,0 +1,173 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/google/uuid"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+)
+
+// writers is the number of concurrent clients that saturates a server.
+const writers = 32
+
+const shortText = "Reconcile the ledger of September 2026, and list each posting that has no counterpart."
+
+// unlimitedAgent has the highest limits that the API allows, and is polled every second.
+var unlimitedAgent = v1alpha1.RemoteAgentSpec{
+	Delivery: v1alpha1.Delivery{MaxInFlight: 1000, RequestsPerSecond: 100_000},
+	Updates: v1alpha1.Updates{
+		Mode:            v1alpha1.UpdatesPoll,
+		PollInterval:    metav1.Duration{Duration: time.Second},
+		MaxPollInterval: metav1.Duration{Duration: time.Second},
+	},
+}
+
+// measureThroughput gives each manager one turn in each round. The machine's speed drifts, so the order alternates, and
+// a turn is compared with the API server's write rate before and after it.
+func (l *lab) measureThroughput(ctx context.Context) error {
+	if err := l.startControlPlane(withFsync); err != nil {
+		return err
+	}
+	type build struct{ column, path string }
+	builds := []build{{"bin/manager", l.binary("manager")}}
+	if l.against != "" {
+		builds = append(builds, build{"against " + l.against, l.against})
+	}
+	objects, err := l.createBaseline(ctx)
+	if err != nil {
+		return err
+	}
+	var before float64
+	for range 2 { // the first measurement warms up the API server
+		if before, err = l.measureWriteRate(ctx, objects); err != nil {
+			return err
+		}
+	}
+	for round := range l.rounds {
+		for i, b := range builds {
+			rate, err := l.measureTurn(ctx, b.path, b.column, fmt.Sprintf("turn-%d-%d", round, i))
+			if err != nil {
+				return err
+			}
+			after, err := l.measureWriteRate(ctx, objects)
+			if err != nil {
+				return err
+			}
+			baseline := (before + after) / 2
+			l.results.add("API server alone, writes/s", b.column, baseline)
+			l.results.add("share of that write rate", b.column, rate/baseline)
+			before = after
+		}
+		slices.Reverse(builds)
+	}
+	return nil
+}
+
+// measureTurn starts a manager for a new namespace, and has it deliver single Delegations and then a batch. It returns
+// the batch's writes per second, including the creations.
+func (l *lab) measureTurn(ctx context.Context, path, column, namespace string) (float64, error) {
+	t, err := l.newTenant(ctx, namespace, unlimitedAgent, polled, instant)
+	if err != nil {
+		return 0, err
+	}
+	t.text = shortText
+	manager, err := l.startManager(ctx, path, "--namespaces="+namespace)
+	if err := errors.Join(err, t.startWatch(ctx)); err != nil {
+		return 0, err
+	}
+	defer manager.stop()
+	if err := t.delegate(ctx, polled, completed, makeNames("warm-up", l.scale(20))...); err != nil {
+		return 0, err
+	}
+	singles, batch := makeNames("single", l.scale(40)), makeNames("batch", l.scale(600))
+	for _, name := range singles {
+		if err := t.delegate(ctx, instant, completed, name); err != nil {
+			return 0, err
+		}
+	}
+
+	writesBefore, writesErr := t.awaitLastWrite(ctx)
+	before, err := readUsage(ctx, manager)
+	if err := errors.Join(writesErr, err); err != nil {
+		return 0, err
+	}
+	start := time.Now()
+	if err := t.delegate(ctx, polled, completed, batch...); err != nil {
+		return 0, err
+	}
+	writesAfter, writesErr := t.awaitLastWrite(ctx)
+	after, err := readUsage(ctx, manager)
+	if err := errors.Join(writesErr, err); err != nil {
+		return 0, err
+	}
+
+	_, end := t.getSpan(completed)
+	n, writes, seconds := float64(len(batch)), float64(writesAfter-writesBefore), end.Sub(start).Seconds()
+	add := func(row string, value float64) { l.results.add(row, column, value) }
+	for _, e := range []event{received, bound} {
+		add(fmt.Sprintf("idle: %s after, median, ms", e), quantile(t.getLatencies(e, singles), 0.5))
+		add(fmt.Sprintf("idle: %s after, longest, ms", e), slices.Max(t.getLatencies(e, singles)))
+	}
+	add("batch: bound after, median, ms", quantile(t.getLatencies(bound, batch), 0.5))
+	add("batch: bound after, p99, ms", quantile(t.getLatencies(bound, batch), 0.99))
+	add("writes per Delegation", writes/n)
+	add("Reconcile passes per Delegation", (after.passes-before.passes)/n)
+	add("manager's CPU per Delegation, ms", (after.cpuSeconds-before.cpuSeconds)*1000/n)
+	add("peak memory, MiB", after.peakMiB)
+	add("Delegations/s", n/seconds)
+	return (n + writes) / seconds, nil
+}
+
+// createBaseline creates one Delegation for each writer that looks like a bound one. No manager watches them.
+func (l *lab) createBaseline(ctx context.Context) ([]*v1alpha1.Delegation, error) {
+	t := &tenant{namespace: metav1.NamespaceDefault, text: shortText}
+	now := metav1.Now()
+	var objects []*v1alpha1.Delegation
+	for _, name := range makeNames("baseline", min(writers, l.scale(writers))) {
+		d := t.newDelegation(name, polled)
+		d.Finalizers = []string{v1alpha1.DeliveryFinalizer}
+		d.Spec.MessageID, d.Spec.ContextID = name, name
+		if err := l.client.Create(ctx, d); err != nil {
+			return nil, err
+		}
+		d.Status = v1alpha1.DelegationStatus{
+			ObservedGeneration: d.Generation, Phase: v1alpha1.PhaseWorking, State: v1alpha1.TaskStateWorking,
+			TaskID: name, ContextID: uuid.NewString(), BodyDigest: "sha256:" + strings.Repeat("0", 64),
+			Attempts: 1, StartTime: &now, FirstAttemptTime: &now, LastAttemptTime: &now,
+		}
+		for _, kind := range []string{v1alpha1.ConditionDelivered, v1alpha1.ConditionReady, v1alpha1.ConditionReconciling} {
+			d.Status.Conditions = append(d.Status.Conditions,
+				metav1.Condition{Type: kind, Status: metav1.ConditionTrue, Reason: "Working", LastTransitionTime: now})
+		}
+		objects = append(objects, d)
+	}
+	return objects, nil
+}
+
+// measureWriteRate returns the status updates per second that the API server accepts from one writer per object.
+func (l *lab) measureWriteRate(ctx context.Context, objects []*v1alpha1.Delegation) (float64, error) {
+	var writes atomic.Int64
+	start := time.Now()
+	err := forEach(ctx, len(objects), len(objects), func(i int) error {
+		for d := objects[i]; writes.Load() < int64(l.scale(500)); writes.Add(1) {
+			d.Status.StateTimestamp = new(metav1.NowMicro())
+			d.ManagedFields = nil // the manager sends none either
+			if err := l.client.Status().Update(ctx, d); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	return float64(writes.Load()) / time.Since(start).Seconds(), err
+}
