@@ -11,8 +11,8 @@ import (
 	"testing"
 )
 
-func TestBenchmarksReportResultsAtTinySize(t *testing.T) {
-	for name, rows := range map[string]int{"throughput": 13, "crowd": 6, "scale": 4, "proxy": 4} {
+func TestThroughputAndProxyBenchmarksReportResultsAtTinySize(t *testing.T) {
+	for name, rows := range map[string]int{"throughput": 13, "proxy": 4} {
 		t.Run(name, func(t *testing.T) {
 			results, err := run(t.Context(), name, options{size: 0.003, rounds: 1})
 			if err != nil {

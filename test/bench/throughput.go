@@ -160,7 +160,7 @@ func (l *lab) measureWriteRate(ctx context.Context, objects []*v1alpha1.Delegati
 	var writes atomic.Int64
 	start := time.Now()
 	err := forEach(ctx, len(objects), len(objects), func(i int) error {
-		for d := objects[i]; writes.Load() < int64(l.scale(500)); writes.Add(1) {
+		for d := objects[i]; writes.Load() < int64(l.scale(1000)); writes.Add(1) {
 			d.Status.StateTimestamp = new(metav1.NowMicro())
 			d.ManagedFields = nil // the manager sends none either
 			if err := l.client.Status().Update(ctx, d); err != nil {
