@@ -16,34 +16,47 @@ import (
 
 // measureProxy sends messages to the finance agent, in turns directly and through the proxy. Both store in SQLite.
 func (l *lab) measureProxy(ctx context.Context) error {
-	upstream, err := l.startProcess(ctx, l.binary("finance-agent"), "--listen",
-		"--dedup=false", "--approval=false", "--log-level=error", "--data-dir="+filepath.Join(l.dir, "agent"))
-	if err != nil {
-		return err
-	}
-	proxy, err := l.startProcess(ctx, l.binary("dedup-proxy"), "--listen", "--upstream="+upstream.url,
-		"--principal=anonymous", "--log-level=error", "--store=sqlite:"+filepath.Join(l.dir, "proxy.db"))
-	if err != nil {
-		return err
-	}
-	if _, err := sendMessages(ctx, proxy.url, writers, l.scale(200)); err != nil { // warms up both
-		return err
-	}
 	for range l.rounds {
 		for _, clients := range []int{1, writers} {
-			for _, target := range []struct{ name, url string }{{"direct", upstream.url}, {"proxy", proxy.url}} {
-				start := time.Now()
-				latencies, err := sendMessages(ctx, target.url, clients, l.scale(500))
-				if err != nil {
+			for _, route := range []string{"direct", "proxy"} {
+				if err := l.measureRoute(ctx, route, clients); err != nil {
 					return err
 				}
-				row := fmt.Sprintf("%s, concurrency %d", target.name, clients)
-				l.results.add(row, "messages/s", float64(len(latencies))/time.Since(start).Seconds())
-				l.results.add(row, "median, ms", quantile(latencies, 0.5))
-				l.results.add(row, "p99, ms", quantile(latencies, 0.99))
 			}
 		}
 	}
+	return nil
+}
+
+// measureRoute starts new processes: the agent works on after it has responded, which would slow down the next turn.
+func (l *lab) measureRoute(ctx context.Context, route string, clients int) error {
+	data := filepath.Join(l.dir, uuid.NewString())
+	target, err := l.startProcess(ctx, l.binary("finance-agent"), "--listen",
+		"--dedup=false", "--approval=false", "--log-level=error", "--data-dir="+data)
+	if err != nil {
+		return err
+	}
+	defer target.stop()
+	if route == "proxy" {
+		target, err = l.startProcess(ctx, l.binary("dedup-proxy"), "--listen", "--upstream="+target.url,
+			"--principal=anonymous", "--log-level=error", "--store=sqlite:"+data+".db")
+		if err != nil {
+			return err
+		}
+		defer target.stop()
+	}
+	if _, err := sendMessages(ctx, target.url, clients, l.scale(50)); err != nil { // warm-up
+		return err
+	}
+	start := time.Now()
+	latencies, err := sendMessages(ctx, target.url, clients, l.scale(500))
+	if err != nil {
+		return err
+	}
+	row := fmt.Sprintf("%s, concurrency %d", route, clients)
+	l.results.add(row, "messages/s", float64(len(latencies))/time.Since(start).Seconds())
+	l.results.add(row, "median, ms", quantile(latencies, 0.5))
+	l.results.add(row, "p99, ms", quantile(latencies, 0.99))
 	return nil
 }
 
