@@ -1,7 +1,8 @@
-// Command finance-agent is an A2A 1.0 agent that reconciles a month's ledger with the bank statement. It
-// is the agent of the demonstration and of the tests, and so can be told to misbehave.
-//
-// It announces its address on standard error, in one line: listening on http://127.0.0.1:41234.
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+// Command finance-agent is an A2A 1.0 agent that reconciles a month's ledger with the bank statement. The demo and the
+// tests use it, so flags can make it misbehave.
 package main
 
 import (
@@ -9,13 +10,11 @@ import (
 	"errors"
 	"flag"
 	"fmt"
-	"io"
 	"log/slog"
 	"net"
 	"net/http"
 	"os"
 	"os/signal"
-	"strings"
 	"syscall"
 	"time"
 
@@ -23,87 +22,65 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/finance/server"
 )
 
-const (
-	// headerTimeout keeps idle connections from piling up before they have said anything.
-	headerTimeout = 10 * time.Second
-	// drainTimeout is how long a shutdown waits for answers under way.
-	drainTimeout = 5 * time.Second
-)
-
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	if err := run(ctx, os.Args[1:], os.Stderr); err != nil && !errors.Is(err, flag.ErrHelp) {
+	if err := run(ctx); err != nil {
 		fmt.Fprintln(os.Stderr, "finance-agent:", err)
 		os.Exit(1)
 	}
 }
 
-// run serves until ctx is done. It returns nil after an orderly shutdown.
-func run(ctx context.Context, args []string, stderr io.Writer) error {
-	o, err := parse(args, stderr)
+// run serves until ctx ends. It doesn't wait for open calls or tasks: clients retry, and the next process resumes.
+func run(ctx context.Context) error {
+	config, level := server.Defaults(), slog.LevelWarn
+	flags := flag.NewFlagSet("finance-agent", flag.ExitOnError)
+	address := flags.String("listen", "127.0.0.1:0", "address to listen on; port 0 takes a free port")
+	addressFile := flags.String("address-file", "", "file to write the agent's URL to")
+	flags.TextVar(&level, "log-level", level, "lowest level to log: debug, info, warn or error")
+	bindFlags(flags, &config)
+	_ = flags.Parse(os.Args[1:]) // exits on errors
+	if flags.NArg() > 0 {
+		return fmt.Errorf("unexpected argument %q: write flags as --name=value", flags.Arg(0))
+	}
+	slog.SetDefault(slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: level})))
+
+	listener, err := new(net.ListenConfig).Listen(ctx, "tcp", *address)
 	if err != nil {
 		return err
 	}
-	logger := slog.New(slog.NewTextHandler(stderr, &slog.HandlerOptions{Level: o.logLevel}))
-	slog.SetDefault(logger)
-	o.config.Logger = logger
-	o.config.Stopping = ctx.Done()
-
-	agent, err := server.New(ctx, o.config)
+	agent, err := server.New(ctx, config)
 	if err != nil {
 		return err
 	}
-	return errors.Join(listen(ctx, o, agent, stderr), agent.Close())
-}
-
-// listen announces the address and serves until ctx is done.
-func listen(ctx context.Context, o *options, handler http.Handler, stderr io.Writer) error {
-	listener, err := new(net.ListenConfig).Listen(ctx, "tcp", o.listen)
-	if err != nil {
+	if err := announce.URL("http://"+listener.Addr().String(), *addressFile, os.Stderr); err != nil {
 		return err
 	}
-	url := "http://" + listener.Addr().String()
-	if err := announce.URL(url, o.addressFile, stderr); err != nil {
-		return errors.Join(err, listener.Close())
-	}
-	return serve(ctx, listener, handler)
-}
-
-func serve(ctx context.Context, listener net.Listener, handler http.Handler) error {
-	srv := &http.Server{
-		Handler:           endStreams(ctx, handler),
-		ReadHeaderTimeout: headerTimeout,
-		ErrorLog:          slog.NewLogLogger(slog.Default().Handler(), slog.LevelWarn),
-	}
-	failed := make(chan error, 1)
-	go func() { failed <- srv.Serve(listener) }()
-	select {
-	case err := <-failed:
+	httpServer := &http.Server{Handler: agent, ReadHeaderTimeout: 10 * time.Second}
+	context.AfterFunc(ctx, func() { _ = httpServer.Close() })
+	if err := httpServer.Serve(listener); !errors.Is(err, http.ErrServerClosed) {
 		return err
-	case <-ctx.Done():
 	}
-	slog.Info("shutting down")
-	drain, cancel := context.WithTimeout(context.Background(), drainTimeout)
-	defer cancel()
-	if err := srv.Shutdown(drain); err != nil {
-		slog.Warn("answers cut off", "cause", err)
-		return srv.Close()
-	}
-	return nil
+	return agent.Close()
 }
 
-// endStreams ends open streams when the shutdown begins: they live as long as their tasks, and nobody can
-// wait for those.
-func endStreams(shutdown context.Context, next http.Handler) http.Handler {
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if strings.Contains(r.Header.Get("Accept"), "text/event-stream") {
-			ctx, end := context.WithCancel(r.Context())
-			defer end()
-			stop := context.AfterFunc(shutdown, end)
-			defer stop()
-			r = r.WithContext(ctx)
-		}
-		next.ServeHTTP(w, r)
-	})
+func bindFlags(flags *flag.FlagSet, c *server.Config) {
+	flags.StringVar(&c.DataDir, "data-dir", "", "directory for tasks, steps, messageIds and postings (default: memory)")
+	flags.StringVar(&c.Token, "bearer-token", "", "token that callers must send (default: no authentication)")
+	flags.BoolVar(&c.Dedup, "dedup", c.Dedup, "return the first copy's task for a repeated message")
+	flags.BoolVar(&c.History, "history", c.History, "show a task's messages in responses")
+	flags.BoolVar(&c.Approval, "approval", c.Approval, "ask for approval of unusual adjustments")
+	flags.BoolVar(&c.Push, "push", false, "send push notifications, also to private addresses")
+	flags.DurationVar(&c.Delay, "delay", 0, "time from a message to the result or the question")
+
+	f := &c.Faults
+	flags.IntVar(&f.LoseResponses, "lose-responses", 0, "number of accepted messages whose response is lost")
+	flags.IntVar(&f.FailAfterAccept, "fail-after-accept", 0, "number of accepted messages that get a 503")
+	flags.DurationVar(&f.DelayResponse, "delay-response", 0, "time to hold back each response to SendMessage")
+	flags.BoolVar(&f.DuplicateTasks, "duplicate-tasks", false, "promise deduplication in the card, but don't deduplicate")
+	flags.IntVar(&f.CrashInStep, "crash-in-step", 0, "exit after the posting of this step (5 or later), before recording it")
+	flags.Func("status-for", "HTTP error for a method's first N calls, or all with -1: `METHOD:CODE:N[:RETRY_AFTER]`",
+		f.AddStatus)
+	flags.Func("reject-first-with", "HTTP error for the first N messages: `CODE:N[:RETRY_AFTER]`",
+		func(value string) error { return f.AddStatus("SendMessage:" + value) })
 }

@@ -1,139 +1,99 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+// Package finance reconciles a month's ledger with the bank statement. It is the demo agent's business logic: it does
+// no I/O and knows nothing about A2A. Package server turns it into an agent.
 package finance
 
 import (
-	"bytes"
+	"cmp"
 	"encoding/csv"
-	"errors"
 	"fmt"
-	"io"
+	"regexp"
+	"slices"
+	"strconv"
 	"strings"
 	"time"
 )
 
-// KindAdjustment is the kind of a ledger entry made by hand to correct the books. Such entries move no
-// money, so the bank knows nothing of them.
-const KindAdjustment = "adjustment"
+// Cents is an amount of money in hundredths. Money that leaves the account is negative.
+type Cents int64
 
-// maxRows bounds a table: far above a month of the companies this is for, and low enough that a hostile
-// table can't keep the matching busy, which compares all rows where they are all alike.
-const maxRows = 5_000
+// String formats the amount as -1234.50.
+func (c Cents) String() string {
+	if c < 0 {
+		return "-" + (-c).String()
+	}
+	return fmt.Sprintf("%d.%02d", int64(c)/100, int64(c)%100)
+}
 
-// The columns of the two tables. Their order is free, and further columns are ignored.
-var (
-	LedgerColumns = []string{"entry_id", "date", "account", "counterparty", "reference", "description", "kind", "amount"}
-	BankColumns   = []string{"line_id", "date", "counterparty", "reference", "description", "amount"}
-)
-
-// ErrTable says that a table can't be read. The error around it names the table, the line and the reason.
-var ErrTable = errors.New("table can't be read")
-
-// Entry is one posting of the ledger.
-type Entry struct {
+// Row is an entry of the ledger or a line of the bank statement. Only entries have an Account and a Kind.
+type Row struct {
 	ID           string
-	Date         time.Time // of posting; midnight UTC
+	Date         time.Time
 	Account      string
 	Counterparty string
-	Reference    string // the document's number; may be empty
+	Reference    string
 	Description  string
 	Kind         string
 	Amount       Cents
 }
 
-// Line is one line of the bank statement.
-type Line struct {
-	ID           string
-	Date         time.Time // of booking; midnight UTC
-	Counterparty string
-	Reference    string // as the payment carried it; may be empty
-	Description  string
-	Amount       Cents
-}
+// Day formats the date as 2026-09-30.
+func (r Row) Day() string { return r.Date.Format(time.DateOnly) }
 
-// ParseLedger reads a ledger with the columns [LedgerColumns]. Its errors are ErrTable.
-func ParseLedger(data []byte) ([]Entry, error) {
-	var entries []Entry
-	err := eachRow("ledger", data, LedgerColumns, func(get func(string) string) error {
-		date, amount, err := dateAndAmount(get)
-		entries = append(entries, Entry{
-			ID: get("entry_id"), Date: date, Account: get("account"), Counterparty: get("counterparty"),
-			Reference: get("reference"), Description: get("description"), Kind: get("kind"), Amount: amount,
-		})
-		return err
-	})
-	return entries, err
-}
+func compareRows(a, b Row) int { return cmp.Or(a.Date.Compare(b.Date), cmp.Compare(a.ID, b.ID)) }
 
-// ParseBank reads a bank statement with the columns [BankColumns]. Its errors are ErrTable.
-func ParseBank(data []byte) ([]Line, error) {
-	var lines []Line
-	err := eachRow("bank statement", data, BankColumns, func(get func(string) string) error {
-		date, amount, err := dateAndAmount(get)
-		lines = append(lines, Line{
-			ID: get("line_id"), Date: date, Counterparty: get("counterparty"),
-			Reference: get("reference"), Description: get("description"), Amount: amount,
-		})
-		return err
-	})
-	return lines, err
-}
+// maxRows limits a table, because matching takes quadratic time.
+const maxRows = 5_000
 
-func dateAndAmount(get func(string) string) (time.Time, Cents, error) {
-	date, err := time.Parse(time.DateOnly, get("date"))
+var (
+	// The required columns, the id first. A table may order them differently and have more.
+	ledgerColumns = []string{"entry_id", "date", "account", "counterparty", "reference", "description", "kind", "amount"}
+	bankColumns   = []string{"line_id", "date", "counterparty", "reference", "description", "amount"}
+
+	// amountPattern limits the digits, so that the sum of a table can't overflow.
+	amountPattern = regexp.MustCompile(`^-?\d{1,12}\.\d\d$`)
+)
+
+// parseTable reads a CSV table and sorts it by date and id. Errors count the header as row 1.
+func parseTable(text string, columns []string) ([]Row, error) {
+	records, err := csv.NewReader(strings.NewReader(strings.TrimPrefix(text, "\ufeff"))).ReadAll()
 	if err != nil {
-		return time.Time{}, 0, fmt.Errorf("date %q is not in the form 2026-09-30", get("date"))
+		return nil, err
 	}
-	amount, err := ParseCents(get("amount"))
-	return date, amount, err
-}
-
-// eachRow calls row for every row of a CSV table (RFC 4180) whose first column, the id, is unique.
-func eachRow(name string, data []byte, columns []string, row func(get func(string) string) error) error {
-	fail := func(line int, problem any) error {
-		return fmt.Errorf("%w: %s, line %d: %v", ErrTable, name, line, problem)
-	}
-	reader := csv.NewReader(bytes.NewReader(bytes.TrimPrefix(data, []byte("\xef\xbb\xbf"))))
-	header, err := reader.Read()
-	if err != nil {
-		return fail(1, "no header: want "+strings.Join(columns, ","))
-	}
-	place, err := placeColumns(header, columns)
-	if err != nil {
-		return fail(1, err)
-	}
-	ids := make(map[string]bool)
-	for {
-		record, err := reader.Read()
-		if errors.Is(err, io.EOF) {
-			return nil
-		}
-		line, _ := reader.FieldPos(0)
-		if err != nil {
-			return fail(line, err)
-		}
-		get := func(column string) string { return strings.TrimSpace(record[place[column]]) }
-		id := get(columns[0])
-		switch {
-		case id == "" || ids[id]:
-			return fail(line, fmt.Sprintf("%s %q is empty or not unique", columns[0], id))
-		case len(ids) == maxRows:
-			return fail(line, fmt.Sprintf("more than %d rows", maxRows))
-		}
-		ids[id] = true
-		if err := row(get); err != nil {
-			return fail(line, err)
-		}
-	}
-}
-
-func placeColumns(header, columns []string) (map[string]int, error) {
-	place := make(map[string]int)
-	for i, name := range header {
-		place[strings.ToLower(strings.TrimSpace(name))] = i
+	if len(records) > maxRows+1 {
+		return nil, fmt.Errorf("more than %d rows: send a shorter period", maxRows)
 	}
 	for _, column := range columns {
-		if _, ok := place[column]; !ok {
+		if len(records) == 0 || !slices.Contains(records[0], column) {
 			return nil, fmt.Errorf("no column %s: want %s", column, strings.Join(columns, ","))
 		}
 	}
-	return place, nil
+	var rows []Row
+	ids := map[string]bool{}
+	for n, record := range records[1:] {
+		cells := map[string]string{}
+		for i, column := range records[0] {
+			cells[column] = strings.TrimSpace(record[i])
+		}
+		id := cells[columns[0]]
+		date, dateErr := time.Parse(time.DateOnly, cells["date"])
+		amount, amountErr := strconv.ParseInt(strings.Replace(cells["amount"], ".", "", 1), 10, 64)
+		switch {
+		case id == "" || ids[id]:
+			return nil, fmt.Errorf("row %d: %s %q is empty or not unique", n+2, columns[0], id)
+		case dateErr != nil:
+			return nil, fmt.Errorf("row %d: date %q is not in the form 2026-09-30", n+2, cells["date"])
+		case amountErr != nil || !amountPattern.MatchString(cells["amount"]):
+			return nil, fmt.Errorf("row %d: amount %q is not in the form -1234.50", n+2, cells["amount"])
+		}
+		ids[id] = true
+		rows = append(rows, Row{
+			ID: id, Date: date, Account: cells["account"], Counterparty: cells["counterparty"],
+			Reference: cells["reference"], Description: cells["description"], Kind: cells["kind"], Amount: Cents(amount),
+		})
+	}
+	slices.SortFunc(rows, compareRows)
+	return rows, nil
 }

@@ -1,147 +1,189 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
 package server
 
 import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"maps"
 	"net"
 	"net/http"
-	"reflect"
-	"sync/atomic"
+	"net/http/httptest"
+	"regexp"
+	"strconv"
+	"strings"
+	"sync"
 	"time"
+
+	"github.com/a2aproject/a2a-go/v2/a2a"
+	"github.com/a2aproject/a2a-go/v2/a2asrv"
 )
 
-// Faults are what goes wrong, to order. Those with a number hit the first so many calls, in the order in
-// which their turn comes; a call that one of them hits uses up none of the others.
-//
-// Hang, Status and Reject strike before the agent sees the call, in this order. LoseResponses,
-// FailAfterAccept and DelayResponse hit SendMessage only, not its streaming form, and strike after the
-// agent has taken the message; a send that was refused is answered as it is and uses no fault up.
+// Faults make the agent misbehave for tests and the demo. A fault with a count hits the first calls.
 type Faults struct {
-	// Hang leaves all sends without an answer, streaming ones too, until the client gives up or the
-	// server stops.
-	Hang bool
-	// Status are HTTP statuses that methods are answered with.
-	Status Statuses
-	// Reject turns sends away, streaming ones too.
-	Reject Reject
-	// LoseResponses is how many responses are lost: the connection is reset instead.
+	// Statuses replace the agent's response. The agent never sees these calls.
+	Statuses []Status
+	// LoseResponses is the number of accepted SendMessage calls whose connection is reset.
 	LoseResponses int
-	// FailAfterAccept is how many sends are answered with 503. Lost responses come first.
+	// FailAfterAccept is the number of accepted SendMessage calls that get a 503, after the lost responses.
 	FailAfterAccept int
-	// DelayResponse is how long the response of each send is held back.
+	// DelayResponse holds back each response to SendMessage.
 	DelayResponse time.Duration
-	// DuplicateTasks breaks the promise of an agent that deduplicates: the card still makes it, and a
-	// repeated message makes another task.
+	// DuplicateTasks turns deduplication off, although the card promises it.
 	DuplicateTasks bool
-	// ListLag is how long a new task is missing in listings.
-	ListLag time.Duration
+	// CrashInStep ends the process after the posting of that step, before the step's result is recorded.
+	CrashInStep int
 }
 
-// faults stands between the client and the transports. The agent behind it knows nothing of it: whatever
-// it does to a response, the work is done.
-type faults struct {
-	next     http.Handler
-	order    Faults
-	stopping <-chan struct{}
-	statuses []*statusFault
-	rejects  budget
-	losses   budget
-	fails    budget
+// Status is an HTTP error for the first calls of a method.
+type Status struct {
+	Method     string // SendMessage includes SendStreamingMessage
+	Code       int
+	Count      int    // -1 means all calls
+	RetryAfter string // the header's value, if any
 }
 
-// budget is how often a fault still strikes.
-type budget struct{ left atomic.Int64 }
+var statusPattern = regexp.MustCompile(
+	`^(SendMessage|GetTask|ListTasks|CancelTask|SubscribeToTask):([45]\d\d):(-1|\d{1,9})(?::(\d+))?$`)
 
-// take uses one up and reports whether there was one, to one caller each. A negative budget has no end.
-func (b *budget) take() bool {
-	for {
-		left := b.left.Load()
-		if left <= 0 {
-			return left < 0
-		}
-		if b.left.CompareAndSwap(left, left-1) {
-			return true
-		}
+// AddStatus adds a Status in the form METHOD:CODE:N[:RETRY_AFTER]. RETRY_AFTER defaults to 1 for 429 and 503.
+func (f *Faults) AddStatus(text string) error {
+	match := statusPattern.FindStringSubmatch(text)
+	if match == nil {
+		return fmt.Errorf("%q needs an A2A method, a status from 400 to 599 and a count, as in ListTasks:500:3", text)
 	}
-}
-
-func newFaults(order Faults, stopping <-chan struct{}, next http.Handler) http.Handler {
-	if reflect.DeepEqual(order, Faults{}) {
-		return next
+	s := Status{Method: match[1], RetryAfter: match[4]}
+	s.Code, _ = strconv.Atoi(match[2])
+	s.Count, _ = strconv.Atoi(match[3])
+	if s.RetryAfter == "" && (s.Code == http.StatusTooManyRequests || s.Code == http.StatusServiceUnavailable) {
+		s.RetryAfter = "1"
 	}
-	f := &faults{next: next, order: order, stopping: stopping, statuses: newStatusFaults(order.Status)}
-	f.rejects.left.Store(int64(order.Reject.N))
-	f.losses.left.Store(int64(order.LoseResponses))
-	f.fails.left.Store(int64(order.FailAfterAccept))
-	return f
+	f.Statuses = append(f.Statuses, s)
+	return nil
 }
 
-// ServeHTTP implements http.Handler.
-func (f *faults) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	c := callOf(r)
-	if f.order.Hang && c.send != nil {
-		hang(w, r, f.stopping)
+// faultInjector stands in front of the transports. It shows each message to the witness, then applies the faults.
+type faultInjector struct {
+	next    http.Handler
+	witness *witness
+	mu      sync.Mutex // guards the counts in faults
+	faults  Faults
+}
+
+// ServeHTTP implements [http.Handler].
+func (f *faultInjector) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	body, err := io.ReadAll(r.Body)
+	if err != nil {
+		code := http.StatusBadRequest
+		if len(body) == maxBodySize {
+			code = http.StatusRequestEntityTooLarge
+		}
+		http.Error(w, err.Error(), code)
 		return
 	}
-	for _, fault := range f.statuses {
-		if fault.Method == c.method && fault.left.take() {
-			answerStatus(w, r, fault.Code)
+	r.Body = io.NopCloser(bytes.NewReader(body))
+	method, params := parseCall(r, body)
+	f.witness.countReceived(params)
+	for i := range f.faults.Statuses {
+		if s := &f.faults.Statuses[i]; s.Method == strings.Replace(method, "Streaming", "", 1) && f.takeOne(&s.Count) {
+			if s.RetryAfter != "" {
+				w.Header().Set("Retry-After", s.RetryAfter)
+			}
+			http.Error(w, "injected fault", s.Code)
 			return
 		}
 	}
-	switch {
-	case c.send == nil:
+	if method != "SendMessage" {
 		f.next.ServeHTTP(w, r)
-	case f.rejects.take():
-		reject(w, f.order.Reject)
-	case c.method == sendStreamingMessage:
-		f.next.ServeHTTP(w, r)
-	default:
-		f.afterwards(w, r)
+		return
 	}
-}
 
-// afterwards lets the agent answer into a buffer, where the client sees nothing of it, and then decides
-// what becomes of the answer. An answer that refuses the message is passed on.
-func (f *faults) afterwards(w http.ResponseWriter, r *http.Request) {
-	answer := newBuffer()
-	f.next.ServeHTTP(answer, r)
-	if f.order.DelayResponse > 0 {
-		timer := time.NewTimer(f.order.DelayResponse)
-		defer timer.Stop()
-		select {
-		case <-timer.C:
-		case <-r.Context().Done(): // nobody waits for the answer any more
-			return
-		}
+	response := httptest.NewRecorder()
+	f.next.ServeHTTP(response, r)
+	if sleep(r.Context(), f.faults.DelayResponse) != nil {
+		panic(http.ErrAbortHandler)
 	}
-	taken := answer.accepts()
+	var envelope struct{ Error any } // both bindings have this member
+	isAccepted := json.Unmarshal(response.Body.Bytes(), &envelope) == nil && envelope.Error == nil
 	switch {
-	case taken && f.losses.take():
-		reset(w)
-	case taken && f.fails.take():
+	case isAccepted && f.takeOne(&f.faults.LoseResponses):
+		resetConnection(w)
+	case isAccepted && f.takeOne(&f.faults.FailAfterAccept):
 		http.Error(w, "failed after the message was accepted", http.StatusServiceUnavailable)
 	default:
-		answer.copyTo(w)
+		maps.Copy(w.Header(), response.Header())
+		w.WriteHeader(response.Code)
+		_, _ = response.Body.WriteTo(w)
 	}
 }
 
-// hang never answers. It ends with the client's patience, or by a reset when the server stops.
-func hang(w http.ResponseWriter, r *http.Request, stopping <-chan struct{}) {
-	select {
-	case <-r.Context().Done():
-	case <-stopping:
+// takeOne reports whether a fault hits this call, and counts it down.
+func (f *faultInjector) takeOne(count *int) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if *count <= 0 {
+		return *count < 0
 	}
-	reset(w)
+	*count--
+	return true
 }
 
-// reset ends the connection without a byte of HTTP, as a proxy does that is killed. With no time to linger
-// the kernel sends RST, so that the client can't take it for an orderly end.
-func reset(w http.ResponseWriter) {
+var restMethods = map[string]*regexp.Regexp{
+	"SendMessage":          regexp.MustCompile(`/message:send$`),
+	"SendStreamingMessage": regexp.MustCompile(`/message:stream$`),
+	"ListTasks":            regexp.MustCompile(`/tasks$`),
+	"GetTask":              regexp.MustCompile(`/tasks/[^/:]+$`),
+	"CancelTask":           regexp.MustCompile(`:cancel$`),
+	"SubscribeToTask":      regexp.MustCompile(`:subscribe$`),
+}
+
+// parseCall returns the A2A method and the parameters of a request in either binding.
+func parseCall(r *http.Request, body []byte) (string, []byte) {
+	for method, pattern := range restMethods {
+		if pattern.MatchString(r.URL.Path) {
+			return method, body
+		}
+	}
+	var call struct {
+		Method string
+		Params json.RawMessage
+	}
+	_ = json.Unmarshal(body, &call) // the transport refuses invalid JSON
+	return call.Method, call.Params
+}
+
+// resetConnection sends a TCP reset, as a load balancer does when it is killed.
+func resetConnection(w http.ResponseWriter) {
 	conn, _, err := http.NewResponseController(w).Hijack()
 	if err != nil {
-		panic(http.ErrAbortHandler) // net/http closes the connection then
+		panic(http.ErrAbortHandler)
 	}
 	if tcp, ok := conn.(*net.TCPConn); ok {
 		_ = tcp.SetLinger(0)
 	}
 	_ = conn.Close()
+}
+
+// historyHider removes the history from every task in a response, so that clients can't look a message up.
+type historyHider struct {
+	a2asrv.PassthroughCallInterceptor
+}
+
+// After implements [a2asrv.CallInterceptor].
+func (historyHider) After(_ context.Context, _ *a2asrv.CallContext, response *a2asrv.Response) error {
+	if task, ok := response.Payload.(*a2a.Task); ok && task != nil {
+		stripped := *task // subscribers share the event
+		stripped.History = nil
+		response.Payload = &stripped
+	}
+	if page, ok := response.Payload.(*a2a.ListTasksResponse); ok && page != nil {
+		for _, task := range page.Tasks {
+			task.History = nil
+		}
+	}
+	return nil
 }
