@@ -163,8 +163,10 @@ func newCandidates(rows []Row) []*candidate {
 }
 
 func (c *candidate) distanceTo(o *candidate) time.Duration { return c.Date.Sub(o.Date).Abs() }
-func (c *candidate) isNear(o *candidate) bool { return c.distanceTo(o) <= window }
-func (c *candidate) hasReferenceOf(o *candidate) bool { return c.reference != "" && c.reference == o.reference }
+func (c *candidate) isNear(o *candidate) bool              { return c.distanceTo(o) <= window }
+func (c *candidate) hasReferenceOf(o *candidate) bool {
+	return c.reference != "" && c.reference == o.reference
+}
 
 // normalize makes spellings comparable: "INV-10234" on the invoice is "Inv 10234" at the bank.
 func normalize(s string) string {

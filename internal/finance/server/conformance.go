@@ -16,6 +16,7 @@ import (
 	"github.com/a2aproject/a2a-go/v2/a2a"
 	"github.com/a2aproject/a2a-go/v2/a2aevent"
 	"github.com/a2aproject/a2a-go/v2/a2asrv"
+	"github.com/a2aproject/a2a-go/v2/a2asrv/push"
 )
 
 // A call that meets the start or the end of an execution is tried again, for about ten seconds.
@@ -28,14 +29,15 @@ const (
 // although it did nothing. After an internal error a client can't know whether its message was accepted.
 type conformingHandler struct {
 	a2asrv.RequestHandler
-	tasks *watchedTasks
+	tasks   *watchedTasks
+	canPush bool
 }
 
 // SendMessage implements [a2asrv.RequestHandler].
 func (h *conformingHandler) SendMessage(
 	ctx context.Context, req *a2a.SendMessageRequest,
 ) (result a2a.SendMessageResult, err error) {
-	err = h.checkAndSend(ctx, req.Message, func() error {
+	err = h.checkAndSend(ctx, req, func() error {
 		result, err = h.RequestHandler.SendMessage(ctx, req)
 		return err
 	})
@@ -47,7 +49,7 @@ func (h *conformingHandler) SendStreamingMessage(
 	ctx context.Context, req *a2a.SendMessageRequest,
 ) iter.Seq2[a2a.Event, error] {
 	return func(yield func(a2a.Event, error) bool) {
-		err := h.checkAndSend(ctx, req.Message, func() error {
+		err := h.checkAndSend(ctx, req, func() error {
 			for event, err := range h.RequestHandler.SendStreamingMessage(ctx, req) {
 				if err != nil || !yield(event, nil) {
 					return err
@@ -63,9 +65,18 @@ func (h *conformingHandler) SendStreamingMessage(
 
 // checkAndSend tries again while another execution occupies the task. A fast reply thus waits for the execution that
 // asked, and the second of two concurrent replies is refused.
-func (h *conformingHandler) checkAndSend(ctx context.Context, msg *a2a.Message, send func() error) error {
+func (h *conformingHandler) checkAndSend(ctx context.Context, req *a2a.SendMessageRequest, send func() error) error {
+	// The SDK would refuse a push configuration only after it has stored the reply.
+	if req.Config != nil && req.Config.PushConfig != nil {
+		if !h.canPush {
+			return a2a.ErrPushNotificationNotSupported
+		}
+		if _, err := push.NewInMemoryStore().Save(ctx, "trial", req.Config.PushConfig); err != nil {
+			return err
+		}
+	}
 	for try := 0; ; try++ {
-		if err := h.checkMessage(ctx, msg); err != nil {
+		if err := h.checkMessage(ctx, req.Message); err != nil {
 			return err
 		}
 		err := send()

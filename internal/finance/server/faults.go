@@ -9,10 +9,12 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"log/slog"
 	"maps"
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"os"
 	"regexp"
 	"strconv"
 	"strings"
@@ -64,6 +66,14 @@ func (f *Faults) AddStatus(text string) error {
 	}
 	f.Statuses = append(f.Statuses, s)
 	return nil
+}
+
+// crashAfter applies CrashInStep. It spares a repeated posting, so that a restart with the same flags gets further.
+func (f *Faults) crashAfter(r receipt) {
+	if r.Received == 1 && strings.HasSuffix(r.Key, fmt.Sprint(":step:", f.CrashInStep)) {
+		slog.Error("injected crash", "key", r.Key)
+		os.Exit(3)
+	}
 }
 
 // faultInjector stands in front of the transports. It shows each message to the witness, then applies the faults.

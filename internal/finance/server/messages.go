@@ -146,17 +146,15 @@ func parseLeaveOut(text string) (names []string) {
 // entryKey is the key in a question's metadata that names the ledger entry.
 const entryKey = "entryId"
 
-// newQuestion asks for a decision on an unusual adjustment.
-func newQuestion(task *a2a.Task, e finance.Row) *a2a.Message {
+// askAbout asks for a decision on an unusual adjustment.
+func askAbout(task *a2a.Task, e finance.Row) error {
 	text := fmt.Sprintf("The posting %.120s of %s on account %.120s (%.120s, reference %.120s) is an unusual adjustment "+
 		`of %s. Approve it? Answer "approve" or "reject", as text or as data: {"approve": true, "by": "your name"}.`,
 		e.ID, e.Day(), e.Account, e.Description, cmp.Or(e.Reference, "none"), e.Amount)
 	if slices.ContainsFunc(task.History, func(m *a2a.Message) bool { return m.Metadata[entryKey] == e.ID }) {
 		text = "The answer was not understood. " + text
 	}
-	question := newMessage(task, text)
-	question.SetMeta(entryKey, e.ID)
-	return question
+	return &ending{state: a2a.TaskStateInputRequired, text: text, metadata: map[string]any{entryKey: e.ID}}
 }
 
 // readDecisions pairs each question in a history with the reply that follows it.
@@ -198,8 +196,4 @@ func parseReply(reply *a2a.Message) (finance.Decision, bool) {
 	}
 	found[0].By = fmt.Sprintf("%.120s", cmp.Or(found[0].By, "the sender of "+reply.ID))
 	return found[0], true
-}
-
-func newMessage(task a2a.TaskInfoProvider, text string) *a2a.Message {
-	return a2a.NewMessageForTask(a2a.MessageRoleAgent, task, a2a.NewTextPart(text))
 }
