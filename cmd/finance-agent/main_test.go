@@ -198,7 +198,6 @@ func TestRefusedReplyLeavesQuestionOpen(t *testing.T) {
 	for name, spoil := range map[string]func(*a2a.SendMessageRequest){
 		"another context":  func(r *a2a.SendMessageRequest) { r.Message.ContextID = "other" },
 		"the agent's role": func(r *a2a.SendMessageRequest) { r.Message.Role = a2a.MessageRoleAgent },
-		"null in data":     func(r *a2a.SendMessageRequest) { r.Message.Metadata = map[string]any{"a": []any{nil}} },
 		"null part":        func(r *a2a.SendMessageRequest) { r.Message.Parts = []*a2a.Part{nil} },
 		"push without URL": func(r *a2a.SendMessageRequest) { r.Config = &a2a.SendMessageConfig{PushConfig: &a2a.PushConfig{}} },
 	} {
@@ -211,7 +210,7 @@ func TestRefusedReplyLeavesQuestionOpen(t *testing.T) {
 	conflict := newReply(task, "approve")
 	conflict.Parts = append(conflict.Parts, a2a.NewTextPart("reject"))
 	a.send(conflict, a2a.TaskStateInputRequired, "not understood")
-	reply.Parts = append(reply.Parts, a2a.NewDataPart(map[string]any{"approve": false, "by": "Ada"}))
+	reply.Parts = append(reply.Parts, a2a.NewDataPart(map[string]any{"approve": false, "by": "Ada", "note": nil}))
 	a.send(reply, a2a.TaskStateCompleted, "rejected by Ada")
 }
 

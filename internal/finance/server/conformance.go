@@ -5,11 +5,10 @@ package server
 
 import (
 	"context"
-	"encoding/gob"
 	"errors"
 	"fmt"
-	"io"
 	"iter"
+	"slices"
 	"strings"
 	"time"
 
@@ -92,8 +91,8 @@ func (h *conformingHandler) checkMessage(ctx context.Context, msg *a2a.Message) 
 	switch {
 	case msg == nil || msg.Role != a2a.MessageRoleUser:
 		return a2a.NewError(a2a.ErrInvalidParams, "send a message with the role ROLE_USER")
-	case gob.NewEncoder(io.Discard).Encode(msg) != nil: // the SDK copies tasks with gob
-		return a2a.NewError(a2a.ErrInvalidParams, "null in parts, data or metadata: leave the member out")
+	case slices.Contains(msg.Parts, nil):
+		return a2a.NewError(a2a.ErrInvalidParams, "message.parts contains null: leave it out")
 	case msg.TaskID == "":
 		return nil
 	}
