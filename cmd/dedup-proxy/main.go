@@ -1,37 +1,41 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
-// Command dedup-proxy is a reverse proxy that makes an A2A 1.0 agent safe to retry: a message that comes again returns
-// what the first copy made.
-//
-// It announces its address on standard error, in one line: listening on http://127.0.0.1:41234.
+// Command dedup-proxy is a reverse proxy that makes an A2A 1.0 agent safe to retry: a repeated message returns the
+// result of its first copy.
 package main
 
 import (
 	"context"
+	"crypto/tls"
+	"database/sql"
 	"errors"
 	"flag"
 	"fmt"
 	"io"
 	"log/slog"
+	"net"
+	"net/http"
 	"os"
 	"os/signal"
 	"runtime/debug"
+	"strings"
 	"syscall"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"github.com/delegation-dev/delegation-operator/internal/announce"
-	"github.com/delegation-dev/delegation-operator/internal/dedup"
 	"github.com/delegation-dev/delegation-operator/internal/dedupproxy"
+	"github.com/delegation-dev/delegation-operator/pkg/idempotency/dedup"
+	"github.com/delegation-dev/delegation-operator/pkg/idempotency/postgres"
+	"github.com/delegation-dev/delegation-operator/pkg/idempotency/sqlite"
 )
-
-// gcPercent has Go collect less often than by default: next to nothing stays of a message, so that the heap is small,
-// and would be collected after every few of them. GOGC overrides it, and GOMEMLIMIT bounds what large bodies make of
-// it.
-const gcPercent = 400
 
 func main() {
 	if os.Getenv("GOGC") == "" {
-		debug.SetGCPercent(gcPercent)
+		debug.SetGCPercent(400) // the live heap is so small that the default collects every few messages
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
@@ -41,45 +45,144 @@ func main() {
 	}
 }
 
-// run serves until ctx is done. It returns nil after an orderly shutdown.
+// run serves until ctx ends. It returns nil after an orderly shutdown.
 func run(ctx context.Context, args []string, stderr io.Writer) error {
 	o, err := parse(args, stderr)
 	if err != nil {
 		return err
 	}
-	logger := slog.New(slog.NewTextHandler(stderr, &slog.HandlerOptions{Level: o.logLevel}))
-	slog.SetDefault(logger)
-	store, err := open(ctx, o)
-	if err != nil {
+	slog.SetDefault(slog.New(slog.NewTextHandler(stderr, &slog.HandlerOptions{Level: o.logLevel})))
+	if o.Principal, err = o.newPrincipalFunc(ctx); err != nil {
 		return err
 	}
-	return errors.Join(serveWith(ctx, o, logger, store, stderr), store.Close())
+	if o.Transport, err = o.newTransport(); err != nil {
+		return err
+	}
+	db, err := o.openDatabase(ctx)
+	switch {
+	case err != nil:
+		return fmt.Errorf("--store, --store-file: %w", err)
+	case db == nil:
+		slog.Warn("With --store=memory a restart forgets all messages")
+		o.Table.Store = dedup.NewMemory()
+	default:
+		defer func() { _ = db.Close() }() // every write is committed
+		if o.Table.Store, err = dedup.NewSQL(ctx, db); err != nil {
+			return fmt.Errorf("--store: %w", err)
+		}
+	}
+	go o.Table.Sweep(ctx)
+	o.Metrics = dedupproxy.NewMetrics()
+	registry := prometheus.NewRegistry()
+	if err := o.Metrics.Register(registry); err != nil {
+		return err
+	}
+
+	admin := map[string]*http.ServeMux{o.metrics: {}, o.probes: {}} // one entry if they share the address
+	admin[o.metrics].Handle("GET /metrics",
+		promhttp.HandlerFor(prometheus.Gatherers{registry, prometheus.DefaultGatherer}, promhttp.HandlerOpts{}))
+	admin[o.probes].HandleFunc("GET /healthz", func(http.ResponseWriter, *http.Request) {})
+	admin[o.probes].HandleFunc("GET /readyz", func(w http.ResponseWriter, r *http.Request) {
+		ctx, cancel := context.WithTimeout(r.Context(), 2*time.Second)
+		defer cancel()
+		if err := o.Table.Store.Release(ctx, dedup.Key{}, "readiness"); err != nil { // a write that matches no row
+			slog.Warn("Not ready", "error", err)
+			http.Error(w, "the deduplication table is unavailable", http.StatusServiceUnavailable)
+		}
+	})
+	delete(admin, "0")
+	return o.serve(ctx, admin, stderr)
 }
 
-func serveWith(ctx context.Context, o *options, logger *slog.Logger, store table, stderr io.Writer) error {
-	upstream, err := transport(o)
+// serve runs the proxy and the admin pages. At the end it waits for forwarded messages, to record their outcomes.
+func (o *options) serve(ctx context.Context, admin map[string]*http.ServeMux, stderr io.Writer) error {
+	failed := make(chan error, len(admin)+1)
+	for address, mux := range admin {
+		server, _, err := startServer(ctx, address, mux, nil, failed)
+		if err != nil {
+			return fmt.Errorf("--metrics-bind-address, --health-probe-bind-address: %w", err)
+		}
+		defer func() { _ = server.Close() }()
+	}
+	config, err := o.newServerTLS()
 	if err != nil {
 		return err
 	}
-	principals, err := o.principal.build(ctx, o)
+	proxy := dedupproxy.New(ctx, o.Config)
+	server, url, err := startServer(ctx, o.listen, proxy, config, failed)
 	if err != nil {
+		return fmt.Errorf("--listen: %w", err)
+	}
+	defer func() { _ = server.Close() }()
+	if err := announce.URL(url, o.addressFile, stderr); err != nil {
 		return err
 	}
-	cfg := o.proxy
-	cfg.Transport, cfg.Principals, cfg.Logger, cfg.Metrics = upstream, principals, logger, dedupproxy.NewMetrics()
-	cfg.Table = dedup.NewTable(store, dedup.WithRetention(cfg.Retention),
-		dedup.WithLease(o.lease), dedup.WithLogger(logger))
-	proxy, err := dedupproxy.New(cfg)
-	if err != nil {
+	select {
+	case err := <-failed:
 		return err
+	case <-ctx.Done():
 	}
-	s, err := listen(ctx, o, proxy, store)
+	drain, cancel := context.WithTimeout(context.WithoutCancel(ctx), o.drainTimeout)
+	defer cancel()
+	if err := server.Shutdown(drain); err != nil {
+		slog.Warn("The shutdown interrupts messages; their next copies cause lookups", "error", err)
+	}
+	proxy.Wait()
+	return nil
+}
+
+// startServer returns a running server and its URL.
+func startServer(
+	ctx context.Context, address string, handler http.Handler, config *tls.Config, failed chan<- error,
+) (*http.Server, string, error) {
+	listener, err := new(net.ListenConfig).Listen(ctx, "tcp", address)
 	if err != nil {
-		return err
+		return nil, "", err
 	}
-	if err := announce.URL(s.url(), o.addressFile, stderr); err != nil {
-		return errors.Join(err, s.close())
+	scheme := "http://"
+	if config != nil {
+		scheme, listener = "https://", tls.NewListener(listener, config)
 	}
-	go cfg.Table.Sweep(ctx, 0)
-	return s.serve(ctx)
+	server := &http.Server{Handler: handler, ReadHeaderTimeout: 10 * time.Second, IdleTimeout: 2 * time.Minute,
+		ErrorLog: slog.NewLogLogger(slog.Default().Handler(), slog.LevelDebug)}
+	go func() { failed <- server.Serve(listener) }()
+	return server, scheme + listener.Addr().String(), nil
+}
+
+// newTransport returns the transport to the agent. It ignores HTTP_PROXY and leaves compression to client and agent.
+func (o *options) newTransport() (*http.Transport, error) {
+	roots, err := loadCAs("--upstream-ca", o.upstreamCA)
+	return &http.Transport{
+		DialContext:         (&net.Dialer{Timeout: o.connectTimeout}).DialContext,
+		TLSClientConfig:     &tls.Config{RootCAs: roots},
+		TLSHandshakeTimeout: o.connectTimeout,
+		MaxIdleConnsPerHost: 256,
+		// Some servers close idle connections after 5 seconds. A message written at that moment has an open outcome.
+		IdleConnTimeout:        3 * time.Second,
+		MaxResponseHeaderBytes: 256 << 10,
+		ForceAttemptHTTP2:      true,
+		DisableCompression:     true,
+		HTTP2:                  &http.HTTP2Config{SendPingTimeout: 15 * time.Second},
+	}, err
+}
+
+// openDatabase returns nil for --store=memory. Errors omit the location, which may hold a password.
+func (o *options) openDatabase(ctx context.Context) (*sql.DB, error) {
+	location := o.store
+	if o.storeFile != "" {
+		data, err := os.ReadFile(o.storeFile)
+		if err != nil {
+			return nil, err
+		}
+		location = strings.TrimSpace(string(data))
+	}
+	switch kind, path, _ := strings.Cut(location, ":"); {
+	case kind == "sqlite" && path != "":
+		return sqlite.Open(ctx, strings.TrimPrefix(path, "//"))
+	case kind == "postgres", kind == "postgresql":
+		return postgres.Open(location)
+	case location == "memory":
+		return nil, nil
+	}
+	return nil, errors.New("the value must be sqlite:PATH, postgres://… or memory")
 }

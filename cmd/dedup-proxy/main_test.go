@@ -4,28 +4,21 @@
 package main
 
 import (
-	"context"
 	"crypto/tls"
-	"crypto/x509"
 	"errors"
 	"flag"
 	"io"
-	"net"
 	"net/http"
 	"net/http/httptest"
-	"net/url"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/delegation-dev/delegation-operator/internal/testenv/pki"
 )
 
-const patience = 20 * time.Second
-
-func TestParse(t *testing.T) {
+func TestFlagErrorsNameTheFlag(t *testing.T) {
 	good := "--upstream=http://127.0.0.1:8090/ --store=memory "
 	for _, args := range []string{
 		"--principal=anonymous",
@@ -34,7 +27,7 @@ func TestParse(t *testing.T) {
 		"--principal=header --principal-header=X-P --trusted-proxies=10.0.0.0/8,::1/128",
 		"--principal=credential --principal-key-file=k",
 	} {
-		if o, err := parse(strings.Fields(good+args), io.Discard); err != nil || o.proxy.Upstream.String() != "http://127.0.0.1:8090" {
+		if o, err := parse(strings.Fields(good+args), io.Discard); err != nil || o.Upstream.String() != "http://127.0.0.1:8090" {
 			t.Errorf("%s: %v", args, err)
 		}
 	}
@@ -72,116 +65,74 @@ func TestParse(t *testing.T) {
 	}
 }
 
-func TestStores(t *testing.T) {
-	dir := t.TempDir()
-	secret := filepath.Join(dir, "store")
-	if err := os.WriteFile(secret, []byte("sqlite:"+filepath.Join(dir, "b.db")+"\n"), 0o600); err != nil {
+func writeFile(t *testing.T, content string) string {
+	t.Helper()
+	file := filepath.Join(t.TempDir(), "file")
+	if err := os.WriteFile(file, []byte(content), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	for _, o := range []*options{{store: "memory"}, {store: "sqlite:" + filepath.Join(dir, "a.db")}, {store: "sqlite://" + filepath.Join(dir, "c.db")}, {storeFile: secret}} {
-		s, err := open(t.Context(), o)
-		if err != nil {
-			t.Fatalf("%+v: %v", o, err)
-		}
-		if err := errors.Join(ping(t.Context(), s), s.Close()); err != nil {
-			t.Error(err)
-		}
-	}
-	for _, o := range []*options{{store: "sqlite:"}, {store: "mysql://secret"}, {storeFile: filepath.Join(dir, "none")}} {
-		if _, err := open(t.Context(), o); err == nil || strings.Contains(err.Error(), "secret") {
-			t.Errorf("%+v: error %v", o, err)
+	return file
+}
+
+func TestStartErrorsNameTheFlagAndHideSecrets(t *testing.T) {
+	junk := writeFile(t, "{}")
+	for _, args := range []string{
+		"--store=sqlite:", "--store=mysql://s3cret", "--store-file=/missing --store=", "--upstream-ca=" + junk, "--listen=nowhere",
+		"--tls-cert=" + junk + " --tls-key=" + junk, "--principal-key-file=" + junk + " --principal=credential",
+		"--jwks-file=" + junk + " --principal=jwt --jwt-issuer=i --jwt-audience=a",
+	} {
+		name, _, _ := strings.Cut(args, "=")
+		err := run(t.Context(), strings.Fields("--upstream=http://a --store=memory --principal=anonymous --listen=nowhere "+args), io.Discard)
+		if err == nil || !strings.Contains(err.Error(), name) || strings.Contains(err.Error(), "s3cret") {
+			t.Errorf("%s: error %v", args, err)
 		}
 	}
 }
 
-// The command serves TLS, wants a client's certificate, says what it counted, and ends in order.
-func TestServe(t *testing.T) {
-	authority, dir := pki.New(t, "ca"), t.TempDir()
-	file := func(name string) string { return filepath.Join(dir, name) }
+func TestMutualTLSSeparatesSenders(t *testing.T) {
+	authority, dir, a := pki.New(t, "ca"), t.TempDir(), startAgent(t, nil)
 	authority.Write(t, dir, "ca")
 	authority.Issue(t, "127.0.0.1").Write(t, dir, "server")
-	caller := authority.Issue(t, "orchestrator", func(c *x509.Certificate) {
-		c.URIs = []*url.URL{{Scheme: "spiffe", Host: "example.com", Path: "/orchestrator"}}
+	proxy := startProxy(t, a.url, "--principal=mtls", "--client-ca", dir+"/ca.crt", "--tls-cert", dir+"/server.crt", "--tls-key", dir+"/server.key")
+	newClient := func(own ...tls.Certificate) *http.Client {
+		transport := &http.Transport{TLSClientConfig: &tls.Config{RootCAs: authority.Pool(), Certificates: own}, Protocols: &http.Protocols{}}
+		transport.Protocols.SetHTTP2(true)
+		return &http.Client{Transport: transport, Timeout: patience}
+	}
+	for _, name := range []string{"alice", "alice", "bob"} {
+		callWith(t, newClient(authority.Issue(t, name).TLS), proxy+rest.path, hello).task(t)
+	}
+	a.wantExecutions(t, 2)
+	if resp, err := newClient().Get(proxy); err == nil {
+		t.Error("a client without a certificate got a response", resp.Body.Close())
+	}
+}
+
+func TestMetricsAndProbesShareAnAddress(t *testing.T) {
+	admin := httptest.NewServer(nil)
+	admin.Close()
+	address, store := admin.Listener.Addr().String(), writeFile(t, "sqlite://"+t.TempDir()+"/messages.db\n")
+	a := startAgent(t, func(x *intercepted) {
+		if x.message == 2 {
+			x.respond(200, `{"id":7,"error":{"code":-32004}}`)
+		}
 	})
-	agent := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		w.Header().Set("Content-Type", "application/json")
-		_, _ = io.WriteString(w, `{"jsonrpc":"2.0","id":1,"result":{"message":{"messageId":"r-1"}}}`)
-	}))
-	defer agent.Close()
-
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
-	defer cancel()
-	address, admin := file("address"), free(t)
-	done := make(chan error, 1)
-	go func() {
-		done <- run(ctx, []string{
-			"--listen=127.0.0.1:0", "--address-file", address, "--upstream", agent.URL, "--store", "sqlite:" + file("m.db"),
-			"--principal=mtls", "--client-ca", file("ca.crt"), "--tls-cert", file("server.crt"), "--tls-key", file("server.key"),
-			"--metrics-bind-address", admin, "--health-probe-bind-address", admin,
-		}, io.Discard)
-	}()
-	base := awaitFile(ctx, t, address)
-	if !strings.HasPrefix(base, "https://") {
-		t.Fatalf("listens on %s", base)
+	proxy := startProxy(t, a.url, "--store=", "--store-file", store, "--metrics-bind-address", address, "--health-probe-bind-address", address)
+	for _, params := range []string{hello, hello, message("m-1", "else"), message("m-2", "unsupported")} {
+		rpc.send(t, proxy, params)
 	}
-	send := `{"jsonrpc":"2.0","id":1,"method":"SendMessage","params":{"message":{"messageId":"m-1","parts":[{"text":"x"}]}}}`
-	known, stranger := client(t, authority, caller.TLS), client(t, authority)
-	for range 2 {
-		resp, err := known.Post(base+"/a2a", "application/json", strings.NewReader(send))
-		if err != nil {
-			t.Fatal(err)
-		}
-		body, err := io.ReadAll(resp.Body)
-		if err := errors.Join(err, resp.Body.Close()); err != nil || resp.ProtoMajor != 2 || !strings.Contains(string(body), "r-1") {
-			t.Errorf("%v: %s %s", err, resp.Proto, body)
+	metrics := call(t, admin.URL+"/metrics", "").body
+	for _, want := range []string{
+		`{result="first"} 1`, `{result="replay"} 1`, `{result="mismatch"} 1`, `{result="released"} 1`, "a2a_dedup_unsupported_operations_total{",
+		"a2a_dedup_rows_in_progress 0", "a2a_dedup_duplicate_tasks_total 0", "a2a_dedup_added_seconds_count 4", `a2a_dedup_upstream_seconds_count{method="SendMessage"} 2`, "go_goroutines",
+	} {
+		if !strings.Contains(metrics, want) {
+			t.Errorf("the metrics lack %s", want)
 		}
 	}
-	if resp, err := stranger.Post(base+"/a2a", "application/json", strings.NewReader(send)); err == nil {
-		_ = resp.Body.Close()
-		t.Error("a client without a certificate was served")
-	}
-	for path, want := range map[string]string{"/metrics": `a2a_dedup_sends_total{result="replay"} 1`, "/healthz": "", "/readyz": ""} {
-		resp, err := http.Get("http://" + admin + path)
-		if err != nil {
-			t.Fatal(err)
+	for _, path := range []string{"/healthz", "/readyz"} {
+		if r := call(t, admin.URL+path, ""); r.status != http.StatusOK {
+			t.Errorf("%s: %v", path, r)
 		}
-		body, err := io.ReadAll(resp.Body)
-		if err := errors.Join(err, resp.Body.Close()); err != nil || resp.StatusCode != http.StatusOK || !strings.Contains(string(body), want) {
-			t.Errorf("%s: %v, %d", path, err, resp.StatusCode)
-		}
-	}
-	cancel()
-	if err := <-done; err != nil {
-		t.Errorf("shutdown: %v", err)
-	}
-}
-
-func client(t *testing.T, authority *pki.Authority, own ...tls.Certificate) *http.Client {
-	t.Helper()
-	transport := &http.Transport{TLSClientConfig: &tls.Config{RootCAs: authority.Pool(), Certificates: own}, ForceAttemptHTTP2: true}
-	t.Cleanup(transport.CloseIdleConnections)
-	return &http.Client{Transport: transport, Timeout: patience}
-}
-
-func free(t *testing.T) string {
-	t.Helper()
-	l, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() { _ = l.Close() }()
-	return l.Addr().String()
-}
-
-func awaitFile(ctx context.Context, t *testing.T, file string) string {
-	t.Helper()
-	for {
-		if data, err := os.ReadFile(file); err == nil {
-			return strings.TrimSpace(string(data))
-		}
-		if ctx.Err() != nil {
-			t.Fatal("no address file")
-		}
-		time.Sleep(5 * time.Millisecond)
 	}
 }

@@ -46,6 +46,8 @@ type Config struct {
 	Namespace string
 	// Memory bounds the large responses of all clients that share it; nil for one that this client has alone.
 	Memory *ResponseMemory
+	// Transport replaces Network for HTTP calls other than messages and streams; usually nil.
+	Transport http.RoundTripper
 	// Now is the clock for deadlines and Retry-After dates; nil for time.Now.
 	Now func() time.Time
 }

@@ -5,6 +5,7 @@ package agent
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -98,14 +99,14 @@ func (c *Client) renewCredentials(ex outbox.Exchange, rejected http.Header) bool
 
 // exchangeHTTP makes an HTTP exchange. Redirects are not followed.
 func (c *Client) exchangeHTTP(ctx context.Context, req *request, header http.Header, memory *reservation) response {
-	transport := c.calls
+	transport := cmp.Or[http.RoundTripper](c.config.Transport, c.calls)
 	body := io.Reader(bytes.NewReader(req.body))
 	if req.isMessage() {
 		// The server may have closed a reused connection. net/http can't repeat a body that it can't rewind.
-		transport = newTransport(c.dialUntil(req.deadline))
-		transport.DisableKeepAlives = true
-		defer transport.CloseIdleConnections()
-		body = struct{ io.Reader }{body}
+		single := newTransport(c.dialUntil(req.deadline))
+		single.DisableKeepAlives = true
+		defer single.CloseIdleConnections()
+		transport, body = single, struct{ io.Reader }{body}
 	} else {
 		header["X-Idempotency-Key"] = nil // lets net/http repeat a POST; an empty list isn't sent
 	}
@@ -120,7 +121,7 @@ func (c *Client) exchangeHTTP(ctx context.Context, req *request, header http.Hea
 
 // roundTrip makes an HTTP request. The HTTP response is nil if there is none.
 func roundTrip(
-	ctx context.Context, transport *http.Transport, req *request, header http.Header, body io.Reader,
+	ctx context.Context, transport http.RoundTripper, req *request, header http.Header, body io.Reader,
 ) (*http.Response, response) {
 	var connection atomic.Pointer[net.Conn]
 	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{

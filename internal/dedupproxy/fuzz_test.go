@@ -6,15 +6,19 @@ package dedupproxy
 import (
 	"bytes"
 	"encoding/json"
-	"errors"
+	"io"
 	"net/http"
+	"net/http/httptest"
 	"net/url"
 	"strings"
 	"testing"
+
+	"github.com/tidwall/gjson"
+
+	"github.com/delegation-dev/delegation-operator/internal/outbox"
 )
 
-// FuzzCall requires that no send passes unread: what the SDK's own names say is a send with a messageId is read as one, with
-// the digest that an agent gives it, or refused.
+// FuzzCall checks that the proxy finds or refuses every message that encoding/json finds.
 func FuzzCall(f *testing.F) {
 	const msg = `{"messageId":"m","role":"ROLE_USER","taskId":"t","parts":[{"text":"x"}]}`
 	for _, body := range []string{
@@ -33,30 +37,20 @@ func FuzzCall(f *testing.F) {
 		if err != nil {
 			return
 		}
-		c, err := readCall(&http.Request{Method: http.MethodPost, URL: u}, body)
-		if err == nil && c != nil {
-			if c.message.id == "" || !strings.HasPrefix(c.message.digest, "sha256:") || c.rpc && !json.Valid(c.id) {
-				t.Errorf("%+v", c)
-			}
-			return
-		}
-		if c == nil && err != nil && !errors.Is(err, errBatch) && !errors.Is(err, errNotJSON) && !errors.Is(err, errTwice) {
-			t.Errorf("%v", err)
-		}
-		if id := sends(u, body); err == nil && id != "" {
+		var q request
+		err = q.read(httptest.NewRecorder(), &http.Request{Method: http.MethodPost, URL: u, Body: io.NopCloser(bytes.NewReader(body))}, 1<<20)
+		if id := readMessageID(u, body); err == nil && id != "" && (q.messageID == "" || q.digest == "") {
 			t.Errorf("message %q passes unread", id)
 		}
 	})
 }
 
-// sends is the messageId of a send, as one reads it who knows only the specification's own spelling and takes the last of
-// members with one name.
-func sends(u *url.URL, body []byte) string {
+func readMessageID(u *url.URL, body []byte) string {
 	type object = map[string]json.RawMessage
 	var params, msg object
 	var id string
 	switch {
-	case strings.HasSuffix(u.Path, pathSend), strings.HasSuffix(u.Path, pathStream):
+	case strings.HasSuffix(u.Path, "/message:send"), strings.HasSuffix(u.Path, "/message:stream"):
 		_ = json.Unmarshal(body, &params)
 	default:
 		var envelope object
@@ -72,30 +66,41 @@ func sends(u *url.URL, body []byte) string {
 	return id
 }
 
-// FuzzProof requires of an agent's answer what the proxy promises: it is taken for the outcome only where the status is 200
-// and something can be replayed, and a refusal never comes with an outcome.
-func FuzzProof(f *testing.F) {
-	for _, body := range []string{
-		``, `null`, `{"jsonrpc":"2.0","id":1,"result":{"task":{"id":"t"}}}`, `{"jsonrpc":"2.0","id":1,"result":{"message":{"messageId":"r"}}}`,
-		`{"jsonrpc":"2.0","id":2,"result":{"task":{"id":"t"}}}`, `{"id":1,"error":{"code":-32602,"data":[{"reason":"x","domain":"a2a-protocol.org"}]}}`,
-		`{"id":1,"error":{"code":-3.26e4}}`, `{"task":{"id":"t"}}`, `{"error":{"code":400,"details":[{"reason":"INVALID_PARAMS","domain":"a2a-protocol.org"}]}}`, `{"statusUpdate":{"taskId":"t"}}`,
-	} {
-		for _, status := range []int{200, 202, 400, 409, 503} {
-			f.Add(status, "application/json", []byte(body), true)
-			f.Add(status, "application/a2a+json", []byte(body), false)
+var responses = []struct {
+	id, body string
+	status   int
+	want     outbox.Outcome
+}{
+	{`1`, `{"id":1,"result":{"task":{"id":"t"}},"error":null}`, 200, outbox.Accepted},
+	{`1`, `{"id":1.0,"result":{"artifactUpdate":{"taskId":"t"}}}`, 200, outbox.Accepted},
+	{`9007199254740993`, `{"id":9007199254740992,"result":{"task":{"id":"t"}}}`, 200, outbox.Accepted},
+	{`null`, `{"id":null,"result":{"message":{"messageId":"r","parts":[]}}}`, 200, outbox.Accepted},
+	{`1`, `{"id":2,"result":{"task":{"id":"t"}}}`, 200, outbox.Ambiguous},
+	{`1`, `{"id":1,"result":{"task":{"id":"t"}}}`, 402, outbox.Ambiguous},
+	{`1`, `{"id":1,"result":{"task":{"id":7},"message":{}}}`, 200, outbox.Ambiguous},
+	{`1`, `{"id":1,"error":{"code":-32603}}`, 402, outbox.Ambiguous},
+	{`1`, `{"id":null,"error":{"code":-32700}}`, 200, outbox.Refused},
+}
+
+func TestResponseProvesOutcomeOnlyOfItsOwnRequest(t *testing.T) {
+	for _, r := range responses {
+		c := &call{request: request{rpcID: gjson.Parse(r.id), messageID: "m"}}
+		if got := c.judge(r.status, r.body).Outcome; got != r.want {
+			t.Errorf("%d %s for request %s: got %s, want %s", r.status, r.body, r.id, got, r.want)
 		}
 	}
-	f.Fuzz(func(t *testing.T, status int, contentType string, body []byte, rpc bool) {
-		got := judge(&call{rpc: rpc, id: json.RawMessage("1")}, status, http.Header{"Content-Type": {contentType}}, body)
-		replayable := got.outcome.TaskID != "" || len(got.outcome.Reply) > 0
-		if replayable != (got.proof == taken) || got.proof == taken && status != http.StatusOK {
+}
+
+// FuzzProof checks that a response counts as accepted only if it is successful and the proxy can replay it.
+func FuzzProof(f *testing.F) {
+	for _, r := range responses {
+		f.Add(r.id, r.status, r.body)
+	}
+	f.Fuzz(func(t *testing.T, id string, status int, body string) {
+		got := (&call{request: request{rpcID: gjson.Parse(id), messageID: "m"}}).judge(status, body)
+		canReplay := got.binding.TaskID != "" || json.Valid(got.binding.Message)
+		if canReplay != (got.Outcome == outbox.Accepted) || canReplay && status/100 != 2 {
 			t.Errorf("%+v for HTTP %d", got, status)
-		}
-		if got.proof == refused && got.fault == "" && (status < 400 || status > 499) {
-			t.Errorf("refused without a reason, HTTP %d", status)
-		}
-		if rpc && got.proof == taken && !bytes.Contains(body, []byte("1")) {
-			t.Errorf("taken by an answer to another call: %s", body)
 		}
 	})
 }

@@ -1,244 +1,197 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
+// Package dedupproxy is a reverse proxy that makes an A2A 1.0 agent safe to retry: a repeated message returns the
+// result of its first copy and executes nothing.
+//
+// The proxy reads a request (wire.go), forwards only the first copy of a message (send.go), and points cards and
+// redirects at itself (card.go). Everything else passes unchanged. It works on raw JSON, which keeps unknown members.
 package dedupproxy
 
 import (
-	"bytes"
 	"context"
 	"errors"
-	"io"
 	"log/slog"
 	"net/http"
 	"net/http/httputil"
+	"net/netip"
+	"net/url"
+	"regexp"
+	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
-	"github.com/delegation-dev/delegation-operator/internal/dedup"
+	"k8s.io/utils/lru"
+
+	"github.com/delegation-dev/delegation-operator/internal/agent"
+	"github.com/delegation-dev/delegation-operator/pkg/idempotency/dedup"
 )
 
-// maxMessageID bounds a messageId, which is kept for the retention, in bytes.
-const maxMessageID = 1024
+// Lookup is what the agent's owner promises about finding a task by its message.
+type Lookup string
 
-// bodyTimeout is how long a client may take to write a request.
-const bodyTimeout = time.Minute
+// The kinds of Lookup.
+const (
+	LookupNone          Lookup = "none"          // the proxy doesn't ask the agent
+	LookupBestEffort    Lookup = "best-effort"   // a missing task proves nothing
+	LookupAuthoritative Lookup = "authoritative" // a task that is missing after Config.Settle doesn't exist
+)
+
+// Config configures a Proxy. It has no defaults.
+type Config struct {
+	// Transport makes the requests to the agent. It must not repeat them.
+	Transport http.RoundTripper
+	Table     *dedup.Table
+	Metrics   *Metrics
+	// Principal returns the verified name of a request's sender.
+	Principal func(*http.Request) (string, error)
+
+	// The flags of cmd/dedup-proxy describe the other fields. URLs don't end with a slash.
+	Upstream, PublicURL     *url.URL
+	AgentURLs               []*url.URL
+	RESTPaths               []string
+	Lookup                  Lookup
+	Settle, SendTimeout     time.Duration
+	MaxRequest, MaxResponse int64
+	TrustedProxies          []netip.Prefix
+	PrincipalHeader         string
+}
+
+// IsTrusted reports whether a request comes from one of the TrustedProxies.
+func (c *Config) IsTrusted(r *http.Request) bool {
+	peer, _ := netip.ParseAddrPort(r.RemoteAddr) // no prefix contains an invalid address
+	return slices.ContainsFunc(c.TrustedProxies, func(p netip.Prefix) bool { return p.Contains(peer.Addr().Unmap()) })
+}
 
 // Proxy is an http.Handler in front of one agent.
 type Proxy struct {
 	Config
-	through *httputil.ReverseProxy
-	sends   *httputil.ReverseProxy
-	relay   cardRelay
-
-	// background is what goes on after its client was answered.
-	background sync.WaitGroup
-	// stopping is closed when a shutdown begins; life is a context that ends then.
-	stopping <-chan struct{}
-	life     context.Context
-	stop     context.CancelFunc
-
-	mu   sync.Mutex
-	open map[dedup.Key]time.Time
+	// running ends when the shutdown begins.
+	running context.Context
+	// lateBinds are the outcomes that wait for an unavailable table.
+	lateBinds sync.WaitGroup
+	// openSince maps a dedup.Key to the time since when its outcome is open. Losing an entry only prolongs a wait.
+	openSince *lru.Cache
+	// cardPaths are the paths of the HTTP+JSON interfaces in the agent's card.
+	cardPaths atomic.Pointer[[]string]
+	// loggedOmissions is what the last card lost, so that the log shows it once.
+	loggedOmissions atomic.Value
+	lookupMemory    agent.ResponseMemory
 }
 
-// New returns a proxy. It returns an error for a config that can't work, which names the field.
-func New(cfg Config) (*Proxy, error) {
-	if err := cfg.complete(); err != nil {
-		return nil, err
-	}
-	p := &Proxy{Config: cfg, open: map[dedup.Key]time.Time{}}
-	p.life, p.stop = context.WithCancel(context.Background())
-	p.stopping = p.life.Done()
-	p.relay.proxy = p
-	errorLog := slog.NewLogLogger(cfg.Logger.Handler(), slog.LevelDebug)
-	p.through = &httputil.ReverseProxy{
-		Rewrite: p.rewriteThrough, Transport: cfg.Transport, ModifyResponse: p.relay.modify,
-		ErrorHandler: p.unreachable, ErrorLog: errorLog,
-		BufferPool: &buffers{},
-	}
-	p.sends = &httputil.ReverseProxy{
-		Rewrite: p.rewrite, Transport: sender{}, ErrorHandler: p.unreachable, ErrorLog: errorLog, BufferPool: &buffers{},
-	}
-	return p, nil
+// New returns a proxy. The end of ctx ends its streams and waits; forwarded messages still get their responses.
+func New(ctx context.Context, config Config) *Proxy {
+	return &Proxy{Config: config, running: ctx, openSince: lru.New(10_000)}
 }
 
-// Hurry begins a shutdown: it ends the waits for a settle time, whose rows are given up, and open streams, which live
-// as long as their tasks. Sends that the agent has not answered go on.
-func (p *Proxy) Hurry() { p.stop() }
+// Wait waits for the last attempts to record outcomes. Call it after New's context and all requests have ended.
+func (p *Proxy) Wait() { p.lateBinds.Wait() }
 
-// Wait waits for what goes on in the background until ctx is done. To be called after Hurry, when no more requests are
-// served.
-func (p *Proxy) Wait(ctx context.Context) {
-	done := make(chan struct{})
-	go func() {
-		p.background.Wait()
-		close(done)
-	}()
-	select {
-	case <-done:
-	case <-ctx.Done():
-	}
+// call is one request on its way through the proxy.
+type call struct {
+	*Proxy
+	request
+	// in is the client's request, and out the same request as the agent gets it.
+	in, out *http.Request
+	// key and ticket are a message's row in the table.
+	key    dedup.Key
+	ticket *dedup.Ticket
+	// isBindPending says that retryBind has taken over the ticket.
+	isBindPending bool
+	// result and waited, the time spent on the agent, are for the metrics.
+	result string
+	waited time.Duration
 }
 
 // ServeHTTP implements http.Handler.
 func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	c := &call{Proxy: p, in: r}
+	if err := c.read(w, r, p.MaxRequest); err != nil {
+		c.writeError(w, r, err)
+		return
+	}
+	ctx, cancel := context.WithCancel(r.Context())
+	defer cancel()
+	if c.method == methodStream || strings.Contains(r.Header.Get("Accept"), typeStream) {
+		defer context.AfterFunc(p.running, cancel)()
+	}
+	reverse := httputil.ReverseProxy{
+		Rewrite: p.rewriteRequest, Transport: roundTripFunc(c.route), ModifyResponse: c.rewriteRedirect,
+		ErrorHandler: c.writeError, ErrorLog: slog.NewLogLogger(slog.Default().Handler(), slog.LevelDebug),
+	}
+	reverse.ServeHTTP(w, r.WithContext(ctx))
+}
+
+func (p *Proxy) rewriteRequest(r *httputil.ProxyRequest) {
+	r.SetURL(p.Upstream)
+	if p.IsTrusted(r.In) {
+		r.Out.Header["X-Forwarded-For"] = r.In.Header["X-Forwarded-For"]
+	} else {
+		r.Out.Header.Del(p.PrincipalHeader)
+	}
+	r.SetXForwarded()
+}
+
+func (c *call) route(out *http.Request) (*http.Response, error) {
+	c.out = out
+	var resp *response
+	var err error
 	switch {
-	case r.Method == http.MethodPost:
-		p.post(w, r)
-	case isCardPath(r.URL.Path) && (r.Method == http.MethodGet || r.Method == http.MethodHead):
-		p.relay.serve(w, r)
+	case c.messageID != "":
+		// A client that disconnects must not interrupt the send: its next copy needs the outcome.
+		resp, err = c.send(context.WithoutCancel(out.Context()))
+	case c.isCard():
+		resp, err = c.serveCard(out.Context())
 	default:
-		p.pass(w, r)
+		return c.Transport.RoundTrip(out)
 	}
-}
-
-// pass lets a request through. A stream ends when a shutdown begins.
-func (p *Proxy) pass(w http.ResponseWriter, r *http.Request) {
-	if strings.Contains(r.Header.Get("Accept"), sseType) {
-		ctx, end := context.WithCancel(r.Context())
-		defer end()
-		defer context.AfterFunc(p.life, end)()
-		r = r.WithContext(ctx)
-	}
-	p.through.ServeHTTP(w, r)
-}
-
-// post reads a request whole before anything is done about it: whether it sends a message is in its body, and a body
-// that breaks off must reach neither the table nor the agent.
-func (p *Proxy) post(w http.ResponseWriter, r *http.Request) {
-	start := time.Now()
-	if coding := r.Header.Get("Content-Encoding"); coding != "" && !strings.EqualFold(coding, "identity") {
-		w.Header().Set("Accept-Encoding", "identity")
-		p.refuse(w, shapeOf(r), problemCoded)
-		return
-	}
-	body, err := p.readBody(w, r)
-	tooLarge := new(http.MaxBytesError)
-	switch {
-	case errors.As(err, &tooLarge):
-		p.refuse(w, shapeOf(r), problemTooLarge(p.MaxRequest))
-		return
-	case err != nil:
-		p.refuse(w, shapeOf(r), problemRead)
-		return
-	}
-	r.Body, r.ContentLength, r.TransferEncoding = io.NopCloser(bytes.NewReader(body)), int64(len(body)), nil
-	c, err := readCall(r, body)
-	switch {
-	case errors.Is(err, errBatch):
-		p.refuse(w, &call{rpc: true}, problemBatch)
-	case errors.Is(err, errNotJSON):
-		p.refuse(w, shapeOf(r), problemParse)
-	case err != nil:
-		p.refuse(w, shapeOf(r), problemParams(err.Error()))
-	case c == nil:
-		p.pass(w, asked(r, body))
-	default:
-		p.send(w, r, c, start)
-	}
-}
-
-// readBody gives a client a while to write its request; afterwards reads only tell when it hangs up. The buffer is
-// sized by the announced length.
-func (p *Proxy) readBody(w http.ResponseWriter, r *http.Request) ([]byte, error) {
-	control := http.NewResponseController(w)
-	_ = control.SetReadDeadline(time.Now().Add(bodyTimeout)) // only tests have writers without deadlines
-	defer func() { _ = control.SetReadDeadline(time.Time{}) }()
-	var buf bytes.Buffer
-	if r.ContentLength > 0 {
-		buf.Grow(int(min(r.ContentLength, p.MaxRequest)) + bytes.MinRead)
-	}
-	_, err := buf.ReadFrom(http.MaxBytesReader(w, r.Body, p.MaxRequest))
-	return buf.Bytes(), err
-}
-
-// send decides about one copy of a message. Nothing is written or forwarded before its caller is verified.
-func (p *Proxy) send(w http.ResponseWriter, r *http.Request, c *call, start time.Time) {
-	principal, err := p.Principals.Of(r)
-	if err != nil || principal == "" {
-		p.Logger.InfoContext(r.Context(), "send without a verified principal", "messageId", c.message.id, "error", err)
-		w.Header().Set("WWW-Authenticate", "Bearer")
-		p.Metrics.countSend(ResultUnauthenticated)
-		p.refuse(w, c, problemPrincipal)
-		return
-	}
-	if len(c.message.id) > maxMessageID {
-		p.refuse(w, c, problemParams("message.messageId is longer than 1024 bytes"))
-		return
-	}
-	tenant, err := p.tenantOf(r.Context(), c)
 	if err != nil {
-		p.Logger.WarnContext(r.Context(), "tenant of a send unknown; give --rest-path", "error", err)
-		p.refuse(w, c, problemTenant)
-		return
+		return nil, err
 	}
-	r, upstream := stopwatch(r)
-	defer func() { p.Metrics.observeAdded(time.Since(start) - upstream.spent()) }()
-	p.decide(w, r, c, dedup.Key{Principal: within(tenant, principal), MessageID: c.message.id})
+	return resp.toHTTP(), nil
 }
 
-func (p *Proxy) decide(w http.ResponseWriter, r *http.Request, c *call, key dedup.Key) {
-	verdict, err := p.Table.Claim(r.Context(), key, c.message.digest)
-	switch {
-	case errors.Is(err, dedup.ErrMismatch):
-		p.Metrics.countSend(ResultMismatch)
-		p.refuse(w, c, problemMismatch)
-	case errors.Is(err, dedup.ErrInProgress):
-		p.Metrics.countSend(ResultInProgress)
-		p.refuse(w, c, problemInProgress)
-	case err != nil:
-		p.Logger.ErrorContext(r.Context(), "deduplication table failed", "messageId", key.MessageID, "error", err)
-		p.Metrics.countSend(ResultStoreFailed)
-		p.refuse(w, c, problemStore)
-	case verdict.Known != nil:
-		p.Metrics.countSend(ResultReplay)
-		p.replay(r.Context(), r, c, *verdict.Known).write(w)
-	case verdict.First != nil:
-		defer p.held(verdict.First)()
-		p.forward(w, r, c, verdict.First)
-	default:
-		defer p.held(verdict.Abandoned)()
-		p.resolve(w, r, c, verdict.Abandoned)
+// callAgent makes a read-only request with the client's credentials. It follows redirects within the agent.
+func (c *call) callAgent(ctx context.Context, method, address, body string) (*response, error) {
+	req, err := http.NewRequestWithContext(ctx, method, address, strings.NewReader(body))
+	if err != nil {
+		return nil, err
 	}
-}
-
-// held counts a row that is in progress. The function it returns gives the row up if a panic left it open; one whose
-// outcome is still to be written is left to the background.
-func (p *Proxy) held(ticket *dedup.Ticket) func() {
-	p.Metrics.inProgress.Inc()
-	return func() {
-		p.Metrics.inProgress.Dec()
-		if cause := recover(); cause != nil {
-			if cause != http.ErrAbortHandler { //nolint:errorlint // net/http compares it so
-				ticket.Leave()
-			}
-			panic(cause)
+	for name, values := range c.out.Header {
+		if !singleUseHeader.MatchString(name) {
+			req.Header[name] = values
 		}
 	}
-}
-
-func (p *Proxy) refuse(w http.ResponseWriter, c *call, say problem) { say.answer(c).write(w) }
-
-// unreachable answers for an agent that gave no response.
-func (p *Proxy) unreachable(w http.ResponseWriter, r *http.Request, err error) {
-	if errors.Is(err, context.Canceled) && r.Context().Err() != nil {
-		return // the client is gone
+	if body != "" {
+		req.Header["Content-Type"] = c.out.Header["Content-Type"]
 	}
-	p.Logger.WarnContext(r.Context(), "no answer from the agent", "method", r.Method, "path", r.URL.Path, "error", err)
-	w.WriteHeader(http.StatusBadGateway)
-}
-
-// buffers lends the copies of bodies their buffers.
-type buffers struct{ pool sync.Pool }
-
-// Get implements httputil.BufferPool.
-func (b *buffers) Get() []byte {
-	if buf, ok := b.pool.Get().(*[]byte); ok {
-		return *buf
+	if c.method == methodStream {
+		req.Header.Set("Accept", typeA2A+", "+typeJSON)
 	}
-	return make([]byte, 32<<10)
+	client := http.Client{Transport: c.Transport, Timeout: 30 * time.Second}
+	client.CheckRedirect = func(next *http.Request, via []*http.Request) error {
+		path, isAgent := c.cutAgentURL(next.URL)
+		if !isAgent || next.Method != method || len(via) > 5 {
+			return errRedirect
+		}
+		next.Header = req.Header
+		next.URL, err = url.Parse(c.Upstream.String() + path)
+		return err
+	}
+	resp, err := client.Do(req)
+	if err != nil {
+		return nil, errors.Unwrap(err) // without the URL, whose query may hold an API key
+	}
+	return readResponse(resp, c.MaxResponse)
 }
 
-// Put implements httputil.BufferPool.
-func (b *buffers) Put(buf []byte) { b.pool.Put(&buf) }
+// singleUseHeader matches the headers that describe one request or its response, and not the client.
+var singleUseHeader = regexp.MustCompile(
+	`^(Content-.*|If-.*|Accept-Encoding|Connection|Digest|Expect|(X-)?Idempotency-Key|Last-Event-Id|Range|Upgrade)$`)
+
+type roundTripFunc func(*http.Request) (*http.Response, error)
+
+// RoundTrip implements http.RoundTripper.
+func (f roundTripFunc) RoundTrip(r *http.Request) (*http.Response, error) { return f(r) }

@@ -18,8 +18,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/delegation-dev/delegation-operator/internal/dedup"
 	"github.com/delegation-dev/delegation-operator/internal/testenv"
+	"github.com/delegation-dev/delegation-operator/pkg/idempotency/dedup"
 	"github.com/delegation-dev/delegation-operator/test/harness"
 )
 

@@ -83,7 +83,7 @@ func newRun(t *testing.T, target, store string, flags ...string) *run {
 }
 
 // The proxy is killed at each point of its way to the agent and back, in each way to send, with each kind of table: one
-// task is made, and the client is told which.
+// task is made, and the client gets it.
 func TestCrashAtAgent(t *testing.T) {
 	agent := harness.StartAgent(t, "--dedup=false")
 	stores := map[string]func(t *testing.T) string{
@@ -184,7 +184,7 @@ func quiet(t *testing.T, table *tableRelay) {
 }
 
 // Where the agent's listing is not said to be complete, a message whose proxy was killed before it was forwarded is never
-// forwarded again: its client is told that the outcome is not known.
+// forwarded again: its client gets MESSAGE_OUTCOME_UNKNOWN.
 func TestCrashWithoutPromise(t *testing.T) {
 	agent := harness.StartAgent(t, "--dedup=false")
 	for _, lookup := range []string{"best-effort", "none"} {

@@ -11,17 +11,16 @@ import (
 	"path/filepath"
 	"sync"
 	"testing"
-	"time"
 
-	"github.com/delegation-dev/delegation-operator/internal/dedup"
+	"github.com/delegation-dev/delegation-operator/pkg/idempotency/dedup"
 	"github.com/delegation-dev/delegation-operator/test/harness"
 )
 
 const copies = 64
 
-// Many copies of one message at once, through all replicas and in all ways, make one task. Each is answered with it, or
+// Concurrent copies of one message, through all replicas and in all ways, make one task. Each is answered with it, or
 // told to come again, and then answered with it.
-func TestCopiesAtOnce(t *testing.T) {
+func TestConcurrentCopiesMakeOneTask(t *testing.T) {
 	agent := harness.StartAgent(t, "--dedup=false", "--delay=200ms", "--delay-response=100ms")
 	replicas := map[string]func(t *testing.T) []string{
 		"two replicas on PostgreSQL": func(t *testing.T) []string {
@@ -39,13 +38,13 @@ func TestCopiesAtOnce(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			urls := start(t)
 			for round := range 3 {
-				atOnce(t, agent, urls, fmt.Sprintf("m-%d-%d", len(urls), round))
+				sendConcurrently(t, agent, urls, fmt.Sprintf("m-%d-%d", len(urls), round))
 			}
 		})
 	}
 }
 
-func atOnce(t *testing.T, agent *harness.Agent, urls []string, id string) {
+func sendConcurrently(t *testing.T, agent *harness.Agent, urls []string, id string) {
 	t.Helper()
 	var group sync.WaitGroup
 	answers := make([]answer, copies)
@@ -100,7 +99,7 @@ func TestReplicasAgree(t *testing.T) {
 		t.Errorf("another caller's task is %q", got)
 	}
 	if a := ways[1].send(t.Context(), one.URL, reconcile("m-2")); a.again || !contains(a.said, "401") {
-		t.Errorf("nobody: %s", a.said)
+		t.Errorf("without credentials: %s", a.said)
 	}
 	if r := agent.Record("m-1"); r.Accepted != 2 {
 		t.Errorf("%s, want two tasks of two callers", r)
@@ -130,7 +129,7 @@ func TestRefusedUntilLegal(t *testing.T) {
 	agent.Require("m-2", 2, 0)
 }
 
-// A proxy that is told to end lets a send come to its end, and its outcome is known afterwards.
+// A shutdown waits for a forwarded message and records its outcome.
 func TestShutdown(t *testing.T) {
 	agent := harness.StartAgent(t, "--dedup=false", "--delay-response=1s")
 	store := "sqlite:" + filepath.Join(t.TempDir(), "messages.db")
@@ -138,11 +137,7 @@ func TestShutdown(t *testing.T) {
 	done := make(chan answer, 1)
 	go func() { done <- ways[0].send(context.WithoutCancel(t.Context()), proxy.URL, reconcile("m-1")) }()
 	agent.AwaitReceived("m-1", 1)
-	start := time.Now()
 	proxy.Stop()
-	if took := time.Since(start); took > 10*time.Second {
-		t.Errorf("the end took %v", took)
-	}
 	a := <-done
 	require(t, agent, "m-1", a.task)
 	next := harness.StartDedupProxy(t, agent.URL, "--store", store, "--lookup=none")

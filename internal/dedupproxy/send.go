@@ -1,0 +1,363 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package dedupproxy
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"maps"
+	"net/http"
+	"net/http/httptrace"
+	"net/url"
+	"path"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/a2aproject/a2a-go/v2/a2a"
+	"github.com/tidwall/gjson"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/agent"
+	"github.com/delegation-dev/delegation-operator/internal/outbox"
+	"github.com/delegation-dev/delegation-operator/pkg/idempotency/dedup"
+)
+
+// Waits for the agent or the table double from minPause to maxPause.
+const (
+	minPause = 100 * time.Millisecond
+	maxPause = 5 * time.Second
+)
+
+// send handles one copy of a message.
+func (c *call) send(ctx context.Context) (_ *response, err error) {
+	start := time.Now()
+	defer func() { c.Metrics.countSend(c.result, err, time.Since(start)-c.waited) }()
+	principal, err := c.Principal(c.in)
+	if err != nil {
+		c.log().Info("Refused a message without a verified sender", "error", err)
+		return nil, errPrincipal
+	}
+	tenant, err := c.findTenant(ctx)
+	if err != nil {
+		c.log().Warn("Can't read the agent card; set --rest-path", "error", err)
+		return nil, errTenant
+	}
+	c.key = dedup.Key{Tenant: tenant, Principal: principal, MessageID: c.messageID}
+	ticket, outcome, err := c.Table.Claim(ctx, c.key, c.digest)
+	switch {
+	case errors.Is(err, dedup.ErrMismatch):
+		return nil, errMismatch
+	case errors.Is(err, dedup.ErrInProgress):
+		return nil, errInProgress
+	case err != nil:
+		c.log().Error("The deduplication table failed", "error", err)
+		return nil, errStore
+	case ticket == nil:
+		c.result = "replay"
+		return c.replay(ctx, outcome)
+	}
+	c.ticket = ticket
+	c.Metrics.inProgress.Inc()
+	defer c.Metrics.inProgress.Dec()
+	defer func() {
+		if !c.isBindPending {
+			ticket.Leave()
+		}
+	}()
+	if ticket.IsTakeover() {
+		return c.recoverAbandoned(ctx)
+	}
+	return c.forward(ctx)
+}
+
+// forward sends the message to the agent, and records the outcome before the client gets the response.
+func (c *call) forward(ctx context.Context) (*response, error) {
+	if !c.ticket.IsHeld() { // this process was paused, and another one may have the row
+		return nil, errInProgress
+	}
+	c.openSince.Remove(c.key)
+	resp, got, err := c.exchange(ctx)
+	if got.Reason == "UnsupportedOperation" {
+		c.Metrics.countUnsupported(c.key.Principal)
+	}
+	switch got.Outcome {
+	case outbox.Accepted:
+		c.result = "first"
+		return resp, c.bind(ctx, got.binding)
+	case outbox.NotSent, outbox.WrongEndpoint, outbox.Refused, outbox.Unauthorized:
+		c.result = "released"
+		if err := c.ticket.Release(ctx); err != nil {
+			c.log().Warn("Can't forget a refused message; its next copy causes a lookup", "error", err)
+		}
+		return resp, err
+	}
+	c.result = "open"
+	c.log().Warn("The outcome of a message is open", "reason", got.Reason, "error", err)
+	c.openSince.Add(c.key, time.Now())
+	if c.Lookup != LookupNone {
+		if found, _ := c.lookUpTask(ctx); found.Outcome == outbox.Accepted {
+			return c.adoptTask(ctx, found.Task.ID)
+		}
+	}
+	switch {
+	case err == nil:
+		return resp, nil
+	case c.Lookup == LookupNone:
+		return nil, errOutcomeUnknown
+	}
+	return nil, errInProgress
+}
+
+// judgement is what a response proves about the message.
+type judgement struct {
+	outbox.Exchange
+	binding dedup.Outcome
+}
+
+// exchange makes the request and reads the response. It reads a stream up to the first result or error.
+func (c *call) exchange(ctx context.Context) (*response, judgement, error) {
+	defer c.observeAgent(c.method, time.Now())
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer time.AfterFunc(c.SendTimeout, func() { cancel(errors.New("no response within --send-timeout")) }).Stop()
+	defer context.AfterFunc(c.out.Context(), func() { cancel(nil) }) // the rest of a stream ends with the client
+
+	var isConnected atomic.Bool
+	trace := &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { isConnected.Store(true) }}
+	req := c.out.Clone(httptrace.WithClientTrace(ctx, trace))
+	req.Header.Set("Accept-Encoding", "identity")
+	// net/http sends a body in memory together with the header. Without GetBody it can't repeat the request.
+	req.Body, req.GetBody = io.NopCloser(strings.NewReader(c.body)), nil
+	raw, err := c.Transport.RoundTrip(req)
+	switch {
+	case err != nil && !isConnected.Load():
+		return nil, judgement{Exchange: outbox.Exchange{Outcome: outbox.NotSent}}, err
+	case err != nil:
+		return nil, judgement{}, err
+	case raw.StatusCode != http.StatusOK, !strings.HasPrefix(strings.ToLower(raw.Header.Get("Content-Type")), typeStream):
+		resp, err := readResponse(raw, c.MaxResponse)
+		if err != nil {
+			return nil, judgement{}, err
+		}
+		return resp, c.judge(resp.status, resp.body), nil
+	}
+	var head strings.Builder
+	stream := bufio.NewReader(io.TeeReader(io.LimitReader(raw.Body, c.MaxResponse), &head))
+	for {
+		event, err := readEvent(stream)
+		if err != nil {
+			return nil, judgement{}, errors.Join(err, raw.Body.Close())
+		}
+		if got := c.judge(raw.StatusCode, event); got.Outcome != outbox.Ambiguous || gjson.Get(event, "error").IsObject() {
+			return &response{status: raw.StatusCode, header: raw.Header, body: head.String(), rest: raw.Body}, got, nil
+		}
+	}
+}
+
+func (c *call) judge(status int, body string) judgement {
+	ex, reply := agent.JudgeForwarded(c.rpcID, c.messageID, status, body)
+	if ex.Task != nil {
+		return judgement{ex, dedup.Outcome{TaskID: a2a.TaskID(ex.Task.ID)}}
+	}
+	return judgement{ex, dedup.Outcome{Message: []byte(reply)}}
+}
+
+// bind records the outcome. If the table is unavailable, the client gets its response anyway.
+func (c *call) bind(ctx context.Context, outcome dedup.Outcome) error {
+	c.openSince.Remove(c.key)
+	err := c.ticket.Bind(ctx, outcome)
+	switch {
+	case errors.Is(err, dedup.ErrBound):
+		c.log().Error("The agent made two tasks of one message; the first one stays", "second", outcome.TaskID)
+		c.Metrics.duplicates.Inc()
+		return errInProgress
+	case errors.Is(err, dedup.ErrNoRow):
+		c.log().Error("The outcome came after its row expired; increase --retention")
+	case err != nil:
+		c.isBindPending = true
+		c.lateBinds.Go(func() { c.retryBind(ctx, outcome) })
+	}
+	return nil
+}
+
+// retryBind keeps the row for up to five minutes, because only this process knows the outcome.
+func (c *call) retryBind(ctx context.Context, outcome dedup.Outcome) {
+	defer c.ticket.Leave()
+	for pause, start := minPause, time.Now(); ; pause = min(2*pause, maxPause) {
+		isLast := !c.sleep(pause) || time.Since(start) > 5*time.Minute
+		switch err := c.ticket.Bind(ctx, outcome); {
+		case err == nil:
+			return
+		case isLast, errors.Is(err, dedup.ErrBound), errors.Is(err, dedup.ErrNoRow):
+			c.log().Error("Can't record the outcome of a message", "taskId", outcome.TaskID, "error", err)
+			return
+		}
+	}
+}
+
+// recoverAbandoned handles a message whose earlier copy ended with an open outcome.
+//
+// An authoritative lookup permits a second forward, but only Settle after this call took the row: the previous holder
+// could forward until then. The call keeps the row while it waits, so that no other replica forwards in between.
+func (c *call) recoverAbandoned(ctx context.Context) (*response, error) {
+	start := time.Now()
+	cached, _ := c.openSince.Get(c.key)
+	openSince, ok := cached.(time.Time)
+	if !ok {
+		openSince = start
+		c.openSince.Add(c.key, start)
+	}
+	if c.Lookup == LookupNone {
+		return nil, c.leaveOpen(errOutcomeUnknown, outbox.Exchange{Reason: v1alpha1.ReasonLookupUnsupported})
+	}
+	for pause := minPause; ; pause = min(2*pause, maxPause) {
+		now := time.Now() // a lookup proves something about its beginning only
+		found, challenge := c.lookUpTask(ctx)
+		provesAbsence := c.Lookup == LookupAuthoritative && found.Reason != v1alpha1.ReasonHistoryMissing
+		switch {
+		case found.Outcome == outbox.Accepted:
+			c.result = "replay"
+			return c.adoptTask(ctx, found.Task.ID)
+		case challenge != nil:
+			return c.passError(challenge), nil
+		case found.Outcome == outbox.Refused, found.Outcome == outbox.Unauthorized,
+			found.Reason == v1alpha1.ReasonEndpointNotFound:
+			return nil, c.leaveOpen(errOutcomeUnknown, found)
+		case found.Outcome != outbox.Absent:
+			return nil, c.leaveOpen(errInProgress, found)
+		case provesAbsence && now.Sub(start) >= c.Settle:
+			c.log().Info("The agent doesn't have the message; forwarding it again")
+			c.Metrics.recoveries.WithLabelValues("absent").Inc()
+			return c.forward(ctx)
+		case !provesAbsence && now.Sub(openSince) >= c.Settle:
+			return nil, c.leaveOpen(errOutcomeUnknown, found)
+		}
+		if c.Lookup != LookupAuthoritative || !c.sleep(min(pause, c.Settle-time.Since(start))) {
+			return nil, c.leaveOpen(errInProgress, found)
+		}
+		c.waited = time.Since(start)
+	}
+}
+
+// leaveOpen logs and counts a recovery without a result, and returns err.
+func (c *call) leaveOpen(err *proxyError, lookup outbox.Exchange) error {
+	c.log().Warn("The outcome of a message stays open", "response", err.reason, "lookup", lookup.Reason)
+	result := "later"
+	if err.reason == dedup.ReasonOutcomeUnknown {
+		result = "unknown"
+	}
+	c.Metrics.recoveries.WithLabelValues(result).Inc()
+	return err
+}
+
+// lookUpTask searches the agent for the message's task. challenge is a response that asks for other credentials.
+func (c *call) lookUpTask(ctx context.Context) (found outbox.Exchange, challenge *response) {
+	endpoint := v1alpha1.AgentInterface{URL: c.out.URL.String(), Tenant: c.tenant}
+	if !c.isRPC {
+		endpoint = v1alpha1.AgentInterface{URL: c.makeRESTURL("", nil), ProtocolBinding: "HTTP+JSON"}
+	}
+	asClient := roundTripFunc(func(r *http.Request) (*http.Response, error) {
+		body, _ := io.ReadAll(r.Body) // it is in memory
+		resp, err := c.callAgent(ctx, r.Method, r.URL.String(), string(body))
+		if err != nil {
+			return nil, err
+		}
+		if resp.status == http.StatusUnauthorized && resp.header.Get("WWW-Authenticate") != "" {
+			challenge = resp
+		}
+		return resp.toHTTP(), nil
+	})
+	client, err := agent.New(agent.Config{
+		Interface: endpoint, Transport: asClient, Memory: &c.lookupMemory, Namespace: c.key.Principal,
+	})
+	if err != nil {
+		return outbox.Exchange{Outcome: outbox.Refused, Reason: err.Error()}, nil
+	}
+	defer client.Close()
+	defer c.observeAgent("lookup", time.Now())
+	if c.taskID != "" {
+		found = client.FindInTask(ctx, c.taskID, c.messageID)
+	} else {
+		found = client.FindTask(ctx, outbox.Query{MessageID: c.messageID, ContextID: c.contextID})
+	}
+	return found, challenge
+}
+
+// adoptTask records a task that a lookup found, and responds with it.
+func (c *call) adoptTask(ctx context.Context, taskID string) (*response, error) {
+	c.log().Info("Found the task of a message with an open outcome", "taskId", taskID)
+	c.Metrics.recoveries.WithLabelValues("found").Inc()
+	outcome := dedup.Outcome{TaskID: a2a.TaskID(taskID)}
+	if err := c.bind(ctx, outcome); err != nil {
+		return nil, err
+	}
+	return c.replay(ctx, outcome)
+}
+
+// replay responds with the stored reply, or with the task as the agent shows it to this client now.
+func (c *call) replay(ctx context.Context, outcome dedup.Outcome) (*response, error) {
+	if outcome.TaskID == "" {
+		return c.makeResponse(http.StatusOK, "result", `{"message":`+string(outcome.Message)+`}`), nil
+	}
+	resp, err := c.getTask(ctx, string(outcome.TaskID))
+	if err != nil {
+		return nil, err
+	}
+	switch task := c.readResult(resp); {
+	case task != "":
+		return c.makeResponse(http.StatusOK, "result", `{"task":`+task+`}`), nil
+	case resp.status/100 == 4, gjson.Get(resp.body, "error").IsObject():
+		return c.passError(resp), nil
+	}
+	return nil, fmt.Errorf("GetTask returned HTTP %d without a task", resp.status)
+}
+
+// getTask reads a task as raw JSON, with as much history as the client asked for.
+func (c *call) getTask(ctx context.Context, id string) (*response, error) {
+	defer c.observeAgent("GetTask", time.Now())
+	params, query := a2a.GetTaskRequest{ID: a2a.TaskID(id), Tenant: c.tenant}, url.Values{}
+	if c.historyLength.Type != gjson.Null {
+		params.HistoryLength = new(int(c.historyLength.Int()))
+		query.Set("historyLength", c.historyLength.String())
+	}
+	if c.isRPC {
+		body := marshal(object{"jsonrpc": "2.0", "id": "dedup-proxy", "method": "GetTask", "params": params})
+		return c.callAgent(ctx, http.MethodPost, c.out.URL.String(), body)
+	}
+	escaped := strings.ReplaceAll(url.QueryEscape(id), "+", "%20") // PathEscape keeps the colon, which starts a verb
+	return c.callAgent(ctx, http.MethodGet, c.makeRESTURL("/tasks/"+escaped, query), "")
+}
+
+// makeRESTURL returns the URL of another operation at the message's endpoint. The query stays: it may hold an API key.
+func (c *call) makeRESTURL(operation string, params url.Values) string {
+	query := c.out.URL.Query()
+	maps.Copy(query, params)
+	if c.tenant != "" && !strings.HasSuffix(cutOperation(c.out.URL.Path), "/"+c.tenant) {
+		query.Set("tenant", c.tenant)
+	}
+	endpoint := c.Upstream.String() + cutOperation(c.in.URL.EscapedPath())
+	return strings.TrimSuffix(endpoint+operation+"?"+query.Encode(), "?")
+}
+
+// cutOperation removes the last segment of a path, such as /message:send.
+func cutOperation(p string) string {
+	endpoint, _ := path.Split(strings.TrimRight(p, "/"))
+	return strings.TrimSuffix(endpoint, "/")
+}
+
+// sleep waits, and returns false as soon as the shutdown begins.
+func (p *Proxy) sleep(d time.Duration) bool {
+	select {
+	case <-time.After(d):
+		return true
+	case <-p.running.Done():
+		return false
+	}
+}
+
+func (c *call) log() *slog.Logger { return slog.With("messageId", c.messageID) }

@@ -1,0 +1,349 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package dedupproxy
+
+import (
+	"bufio"
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"maps"
+	"net/http"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/a2aproject/a2a-go/v2/a2a"
+	"github.com/a2aproject/a2a-go/v2/errordetails"
+	"github.com/tidwall/gjson"
+
+	"github.com/delegation-dev/delegation-operator/pkg/idempotency/dedup"
+)
+
+const (
+	methodSend         = "SendMessage"
+	methodStream       = "SendStreamingMessage"
+	methodExtendedCard = "GetExtendedAgentCard"
+	methodCard         = "GetAgentCard" // not a method of JSON-RPC
+
+	cardPath = "/.well-known/agent-card.json"
+
+	typeJSON   = "application/json"
+	typeA2A    = "application/a2a+json"
+	typeStream = "text/event-stream"
+)
+
+// request is what the proxy understands of a request, in either binding.
+type request struct {
+	body   string
+	method string
+	isRPC  bool
+	rpcID  gjson.Result
+	// messageID is empty unless the request sends a message. The agent itself refuses a message without an id.
+	messageID, taskID, contextID, tenant, digest string
+	historyLength                                gjson.Result
+}
+
+func (q *request) isSend() bool { return q.method == methodSend || q.method == methodStream }
+func (q *request) isCard() bool {
+	return q.method == methodExtendedCard || q.method == methodCard && !q.isRPC
+}
+
+// nameRESTMethod returns the method that a path stands for (A2A 1.0, section 11.3), if the proxy handles it.
+func nameRESTMethod(verb, path string) string {
+	path = strings.TrimRight(path, "/")
+	switch isGet := verb == http.MethodGet || verb == http.MethodHead; {
+	case verb == http.MethodPost && strings.HasSuffix(path, "/message:send"):
+		return methodSend
+	case verb == http.MethodPost && strings.HasSuffix(path, "/message:stream"):
+		return methodStream
+	case isGet && strings.HasSuffix(path, "/extendedAgentCard"):
+		return methodExtendedCard
+	case isGet && strings.HasSuffix(path, cardPath):
+		return methodCard
+	}
+	return ""
+}
+
+// read reads a POST completely, so that a truncated message reaches neither the table nor the agent.
+func (q *request) read(w http.ResponseWriter, r *http.Request, limit int64) error {
+	q.method = nameRESTMethod(r.Method, r.URL.Path)
+	if r.Method != http.MethodPost {
+		return nil
+	}
+	q.isRPC = q.method == ""
+	control := http.NewResponseController(w)
+	_ = control.SetReadDeadline(time.Now().Add(time.Minute)) // every server of net/http supports deadlines
+	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, limit))
+	_ = control.SetReadDeadline(time.Time{})
+	q.body = string(body)
+	r.Body, r.ContentLength, r.TransferEncoding = io.NopCloser(strings.NewReader(q.body)), int64(len(body)), nil
+	if id := gjson.Get(q.body, "id"); q.isRPC && json.Valid([]byte(id.Raw)) {
+		q.rpcID = id
+	}
+	_, isTooLarge := errors.AsType[*http.MaxBytesError](err)
+	switch coding := r.Header.Get("Content-Encoding"); {
+	case coding != "" && !strings.EqualFold(coding, "identity"):
+		w.Header().Set("Accept-Encoding", "identity")
+		return errCompressed
+	case isTooLarge:
+		return fmt.Errorf("%w: send at most %d bytes", errTooLarge, limit)
+	case err != nil:
+		return errNotJSON
+	}
+	return q.parse(bytes.TrimPrefix(body, []byte("\uFEFF")))
+}
+
+// parse finds the message in a body. It refuses a body in which some agent could find a message that the proxy doesn't.
+func (q *request) parse(body []byte) error {
+	// Go's decoders ignore the bytes after the first value. Python accepts invalid JSON, such as NaN.
+	var first json.RawMessage
+	isValid := json.NewDecoder(bytes.NewReader(body)).Decode(&first) == nil
+	if isValid {
+		body = first
+	}
+	var members memberReader
+	params := gjson.ParseBytes(body)
+	if q.isRPC {
+		if isBatch(params) {
+			return errBatch
+		}
+		q.method, params = members.get(params, "method").Str, members.get(params, "params")
+	}
+	if !q.isSend() {
+		return members.err
+	}
+	if !isValid || !q.isRPC && !params.IsObject() {
+		return errNotJSON
+	}
+	message := members.get(params, "message")
+	q.messageID, q.tenant = members.get(message, "messageId").Str, members.get(params, "tenant").Str
+	q.taskID, q.contextID = members.get(message, "taskId").Str, members.get(message, "contextId").Str
+	q.historyLength = members.get(members.get(params, "configuration"), "historyLength")
+	var content []string
+	for _, name := range []string{"taskId", "contextId", "referenceTaskIds", "parts"} {
+		content = append(content, `"`+name+`":`+cmp.Or(members.get(message, name).Raw, "null"))
+	}
+	if members.err != nil || q.messageID == "" {
+		return members.err
+	}
+	if len(q.messageID) > 1024 {
+		return fmt.Errorf("%w: message.messageId must have at most 1024 bytes", errParams)
+	}
+	var err error
+	if q.digest, err = dedup.DigestJSON([]byte("{" + strings.Join(content, ",") + "}")); err != nil {
+		return fmt.Errorf("%w: %w", errParams, err)
+	}
+	return nil
+}
+
+// isBatch distinguishes a list of JSON-RPC calls from other arrays.
+func isBatch(value gjson.Result) (hasCall bool) {
+	if value.IsArray() {
+		value.ForEach(func(_, element gjson.Result) bool {
+			hasCall = new(memberReader).get(element, "method").Exists()
+			return !hasCall
+		})
+	}
+	return hasCall
+}
+
+// memberReader reads members in every spelling that agents accept: messageId, message_id, MessageID.
+// It sets err if a member has two values, because agents differ in which one they use.
+type memberReader struct{ err error }
+
+func (m *memberReader) get(object gjson.Result, name string) (found gjson.Result) {
+	object.ForEach(func(key, value gjson.Result) bool {
+		if strings.EqualFold(strings.ReplaceAll(key.Str, "_", ""), name) {
+			if found.Exists() && found.Raw != value.Raw {
+				m.err = fmt.Errorf("%w: %s occurs twice, or in two spellings: send it once", errParams, name)
+			}
+			found = value
+		}
+		return true
+	})
+	return found
+}
+
+// response is an HTTP response in memory. If it is a stream, rest is the part that follows body.
+type response struct {
+	status int
+	header http.Header
+	body   string
+	rest   io.ReadCloser
+}
+
+func readResponse(resp *http.Response, limit int64) (*response, error) {
+	defer func() { _ = resp.Body.Close() }()
+	body, err := io.ReadAll(io.LimitReader(resp.Body, limit+1))
+	if int64(len(body)) > limit {
+		err = errors.New("the response is larger than --max-response-bytes")
+	}
+	return &response{status: resp.StatusCode, header: resp.Header, body: string(body)}, err
+}
+
+func (r *response) toHTTP() *http.Response {
+	resp := &http.Response{StatusCode: r.status, Header: r.header, Body: io.NopCloser(strings.NewReader(r.body))}
+	if r.rest == nil {
+		resp.Header.Set("Content-Length", strconv.Itoa(len(r.body)))
+		return resp
+	}
+	resp.Body = struct {
+		io.Reader
+		io.Closer
+	}{io.MultiReader(resp.Body, r.rest), r.rest}
+	return resp
+}
+
+// readEvent returns the data of the next server-sent event. Lines end with LF, CR LF or CR (HTML, section 9.2.6).
+func readEvent(stream *bufio.Reader) (string, error) {
+	var data, line []byte
+	for previous := byte(0); ; {
+		b, err := stream.ReadByte()
+		switch {
+		case err != nil:
+			return "", err
+		case b == '\n' && previous == '\r':
+		case b != '\n' && b != '\r':
+			line = append(line, b)
+		case len(line) == 0 && data != nil:
+			return string(data), nil
+		default:
+			if value, ok := bytes.CutPrefix(line, []byte("data:")); ok {
+				data = append(append(data, value...), '\n')
+			}
+			line = line[:0]
+		}
+		previous = b
+	}
+}
+
+// makeResponse puts JSON into the envelope of the request's binding. member is "result" or "error".
+func (c *call) makeResponse(status int, member, value string) *response {
+	resp := &response{status: status, header: http.Header{"Content-Type": {typeJSON}}, body: value}
+	if c.isRPC {
+		resp.body = fmt.Sprintf(`{"jsonrpc":"2.0","id":%s,%q:%s}`, cmp.Or(c.rpcID.Raw, "null"), member, value)
+	} else if member == "error" {
+		resp.body = `{"error":` + value + `}`
+	}
+	accept := c.in.Header.Get("Accept")
+	if c.method == methodStream && status == http.StatusOK {
+		resp.header = http.Header{"Content-Type": {typeStream}, "Cache-Control": {"no-cache"}}
+		resp.body = "data: " + strings.NewReplacer("\n", " ", "\r", " ").Replace(resp.body) + "\n\n"
+	} else if strings.Contains(accept, typeA2A) && !strings.Contains(accept, typeJSON) {
+		resp.header.Set("Content-Type", typeA2A)
+	}
+	return resp
+}
+
+// readResult returns the object in a successful response of the agent, or "".
+func (c *call) readResult(resp *response) string {
+	body := strings.TrimPrefix(resp.body, "\uFEFF")
+	result := gjson.Parse(body)
+	if c.isRPC {
+		result = result.Get("result")
+	}
+	if resp.status != http.StatusOK || !result.IsObject() || result.Get("error").IsObject() || !json.Valid([]byte(body)) {
+		return ""
+	}
+	return result.Raw
+}
+
+// passError gives the client the agent's error about a call of the proxy, under the client's JSON-RPC id.
+func (c *call) passError(resp *response) *response {
+	if failure := gjson.Get(resp.body, "error"); failure.IsObject() {
+		own := c.makeResponse(resp.status, "error", failure.Raw)
+		maps.Copy(resp.header, own.header)
+		resp.body = own.body
+	}
+	return resp
+}
+
+// proxyError is an error that the client gets from the proxy itself.
+type proxyError struct {
+	status int
+	class  error // of A2A
+	reason string
+	text   string
+}
+
+// Error implements error.
+func (e *proxyError) Error() string { return e.text }
+
+const reasonUnavailable = "PROXY_UNAVAILABLE"
+
+var (
+	errNotJSON    = &proxyError{400, a2a.ErrParseError, "", "the request is not a complete JSON object"}
+	errParams     = &proxyError{400, a2a.ErrInvalidParams, "", "invalid params"}
+	errBatch      = &proxyError{400, a2a.ErrInvalidRequest, "", "batches aren't supported: send one call per request"}
+	errTooLarge   = &proxyError{413, a2a.ErrInvalidRequest, "", "the request is too large"}
+	errCompressed = &proxyError{415, a2a.ErrInvalidRequest, "", "send the request without Content-Encoding"}
+	errPrincipal  = &proxyError{401, a2a.ErrUnauthenticated, "PRINCIPAL_REQUIRED", "send valid credentials"}
+
+	errMismatch       = &proxyError{400, a2a.ErrInvalidParams, dedup.ReasonMismatch, dedup.ErrMismatch.Error()}
+	errInProgress     = &proxyError{409, a2a.ErrServerError, dedup.ReasonInProgress, dedup.ErrInProgress.Error()}
+	errOutcomeUnknown = &proxyError{409, a2a.ErrServerError, dedup.ReasonOutcomeUnknown, dedup.ErrOutcomeUnknown.Error()}
+
+	errStore = &proxyError{503, a2a.ErrServerError, reasonUnavailable,
+		"the deduplication table is unavailable: send the same message again later"}
+	errTenant = &proxyError{503, a2a.ErrServerError, reasonUnavailable,
+		"the proxy needs the agent card, or --rest-path, to find the tenant: send the same message again later"}
+	errAgent = &proxyError{502, a2a.ErrServerError, reasonUnavailable,
+		"the agent gave no usable response: send the same request again later"}
+	errRedirect = &proxyError{502, a2a.ErrServerError, reasonUnavailable,
+		"the agent redirects past the proxy: correct the proxy's --upstream or --agent-url"}
+
+	rpcCodes = map[error]int{a2a.ErrParseError: -32700, a2a.ErrInvalidRequest: -32600, a2a.ErrInvalidParams: -32602,
+		a2a.ErrServerError: -32000, a2a.ErrUnauthenticated: -31401}
+	statusNames = map[int]string{401: "UNAUTHENTICATED", 409: "ABORTED", 502: "UNAVAILABLE", 503: "UNAVAILABLE"}
+)
+
+// writeError responds with a proxyError. Other errors may name internal hosts, so only the log shows them.
+func (c *call) writeError(w http.ResponseWriter, r *http.Request, err error) {
+	e, ok := errors.AsType[*proxyError](err)
+	if !ok {
+		if r.Context().Err() == nil {
+			slog.Warn("No usable response from the agent", "path", r.URL.Path, "messageId", c.messageID, "error", err)
+		}
+		e, err = errAgent, errAgent
+	}
+	var details []any
+	if e.reason != "" { // the Go SDK's client drops an ErrorInfo of a foreign domain if it has the usual type URL
+		details = append(details, object{"@type": dedup.ReasonDomain + "/google.rpc.ErrorInfo",
+			"domain": dedup.ReasonDomain, "reason": e.reason, "metadata": object{"messageId": c.messageID}})
+	}
+	if e.reason == dedup.ReasonInProgress || e.reason == reasonUnavailable {
+		w.Header().Set("Retry-After", "1")
+		details = append(details, object{"@type": "type.googleapis.com/google.rpc.RetryInfo", "retryDelay": "1s"})
+	}
+	if e.status == http.StatusUnauthorized {
+		w.Header().Set("WWW-Authenticate", "Bearer")
+	}
+	details = append(details, errordetails.NewErrorInfo(a2a.ErrorReason(e.class), a2a.ProtocolDomain, nil))
+	status, name := e.status, cmp.Or(statusNames[e.status], "INVALID_ARGUMENT")
+	value := object{"code": status, "status": name, "message": err.Error(), "details": details}
+	// Other POSTs of HTTP+JSON were read as JSON-RPC only to find messages in them.
+	if c.isRPC = c.isRPC && (c.method != "" || !strings.Contains(c.in.URL.Path, "/tasks/")); c.isRPC {
+		value = object{"code": rpcCodes[e.class], "message": err.Error(), "data": details}
+		if status == http.StatusBadRequest || status == http.StatusConflict { // errors of the call, not of HTTP
+			status = http.StatusOK
+		}
+	}
+	resp := c.makeResponse(status, "error", marshal(value))
+	maps.Copy(w.Header(), resp.header)
+	w.WriteHeader(status)
+	_, _ = io.WriteString(w, resp.body)
+}
+
+type object = map[string]any
+
+// marshal encodes strings, numbers and decoded JSON, which can't fail.
+func marshal(value object) string {
+	text, _ := json.Marshal(value)
+	return string(text)
+}
