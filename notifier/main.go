@@ -17,11 +17,14 @@ import (
 
 	"k8s.io/klog/v2"
 	kubeconfig "sigs.k8s.io/controller-runtime/pkg/client/config"
+
+	"github.com/delegation-dev/delegation-operator/internal/version"
 )
 
 func main() {
 	configFile := flag.String("config", "", "File with the configuration, as the chart writes it.")
 	secretDir := flag.String("secret-dir", "", "Directory with a file for each $key in the configuration's services.")
+	version.AddFlag(flag.CommandLine)
 	flag.Parse()
 	if err := run(*configFile, *secretDir); err != nil {
 		fmt.Fprintln(os.Stderr, "notifier:", err)

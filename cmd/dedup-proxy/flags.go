@@ -17,6 +17,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/internal/dedup"
 	"github.com/delegation-dev/delegation-operator/internal/dedupproxy"
+	"github.com/delegation-dev/delegation-operator/internal/version"
 )
 
 const (
@@ -46,6 +47,7 @@ type options struct {
 func parse(args []string, stderr io.Writer) (*options, error) {
 	o := &options{logLevel: slog.LevelInfo, proxy: dedupproxy.Config{Lookup: dedupproxy.LookupBestEffort}}
 	flags := flag.NewFlagSet("dedup-proxy", flag.ContinueOnError)
+	version.AddFlag(flags)
 	flags.SetOutput(stderr)
 	o.bindServing(flags)
 	o.bindAgent(flags)

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/delegation-dev/delegation-operator/internal/finance/server"
+	"github.com/delegation-dev/delegation-operator/internal/version"
 )
 
 // options are what the command line says.
@@ -24,6 +25,7 @@ func parse(args []string, stderr io.Writer) (*options, error) {
 	o := &options{config: server.Defaults(), logLevel: slog.LevelWarn}
 	c, f := &o.config, &o.config.Faults
 	flags := flag.NewFlagSet("finance-agent", flag.ContinueOnError)
+	version.AddFlag(flags)
 	flags.SetOutput(stderr)
 
 	flags.StringVar(&o.listen, "listen", "127.0.0.1:0", "address to listen on; port 0 takes any free one")

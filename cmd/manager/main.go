@@ -26,6 +26,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/internal/auth"
 	"github.com/delegation-dev/delegation-operator/internal/tracing"
+	"github.com/delegation-dev/delegation-operator/internal/version"
 )
 
 func main() {
@@ -36,6 +37,7 @@ func main() {
 	o.bind(flag.CommandLine)
 	logging := zap.Options{}
 	logging.BindFlags(flag.CommandLine)
+	version.AddFlag(flag.CommandLine)
 	flag.Parse()
 	log := zap.New(zap.UseFlagOptions(&logging))
 	ctrl.SetLogger(log)

@@ -21,6 +21,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/internal/agent"
 	"github.com/delegation-dev/delegation-operator/internal/plugin/state"
+	"github.com/delegation-dev/delegation-operator/internal/version"
 )
 
 // Interrupted is the conventional exit code after SIGINT.
@@ -46,6 +47,8 @@ type plugin struct {
 // Run executes a command line without the program's name, and returns the exit code.
 func Run(ctx context.Context, called string, args []string, streams genericiooptions.IOStreams, terminal Terminal) int {
 	root := command(called, streams, terminal)
+	root.Version = version.String()
+	root.SetVersionTemplate("{{.Version}}\n")
 	root.SetArgs(args)
 	err := root.ExecuteContext(ctx)
 	var e *exitError
