@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/fluxcd/cli-utils/pkg/kstatus/status"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
-	"sigs.k8s.io/cli-utils/pkg/kstatus/status"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 	"sigs.k8s.io/yaml"
 
@@ -88,7 +88,7 @@ func TestRestoreFromABackup(t *testing.T) {
 			agent := harness.StartAgent(t, c.flags...)
 			manager := s.StartManager()
 			ra := s.RemoteAgent(agent.URL).AttemptTimeout(shortAttempt).Lookup(v1alpha1.LookupBestEffort, shortSettle).Build()
-			// Without a messageId in the manifest: it is in the backup all the same.
+			// Without a messageId in the manifest: the backup has it anyway.
 			s.Create(ra, s.Reconciliation("d").Build())
 			first := s.AwaitPhase("d", v1alpha1.PhaseCompleted)
 			manager.Stop()
@@ -108,7 +108,7 @@ func TestRestoreFromABackup(t *testing.T) {
 	}
 }
 
-// restore creates an object as a backup tool does, and its status where it is told to.
+// restore creates an object as a backup tool does, optionally with its status.
 func restore(t *testing.T, s *harness.Space, saved *unstructured.Unstructured, withStatus bool) {
 	t.Helper()
 	path := file(t, saved)

@@ -16,7 +16,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/test/harness"
 )
 
-// Applying what is there already writes nothing, by either way to apply, while the task runs and when it is done: the
+// Applying an unchanged manifest writes nothing, by either way to apply, while the task runs and when it is done: the
 // operator's status is no drift, and neither are the ids that it added to the spec.
 func TestApplyingAgainIsNoWrite(t *testing.T) {
 	t.Parallel()
@@ -28,7 +28,7 @@ func TestApplyingAgainIsNoWrite(t *testing.T) {
 		// minted are the fields of the spec that the operator wrote.
 		minted []string
 	}{
-		{name: "under way", delay: "10m", phase: v1alpha1.PhaseSubmitted, messageID: "m-71", minted: []string{"f:attempted", "f:contextId"}},
+		{name: "running", delay: "10m", phase: v1alpha1.PhaseSubmitted, messageID: "m-71", minted: []string{"f:attempted", "f:contextId"}},
 		{name: "done", delay: "0s", phase: v1alpha1.PhaseCompleted, messageID: "m-71", minted: []string{"f:attempted", "f:contextId"}},
 		{name: "without messageId", delay: "0s", phase: v1alpha1.PhaseCompleted, minted: []string{"f:attempted", "f:contextId", "f:messageId"}},
 	} {
@@ -182,7 +182,7 @@ func TestPruning(t *testing.T) {
 }
 
 // A commit that is reverted, and the revert reverted: the old messageId names the old message, and finds the task that the
-// prune has canceled. To have the work done anew takes a new messageId.
+// prune has canceled. Repeating the work takes a new messageId.
 func TestARevertedRevert(t *testing.T) {
 	t.Parallel()
 	for name, flags := range map[string][]string{"deduplication": {"--history=false"}, "history": {"--dedup=false"}} {

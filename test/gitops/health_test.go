@@ -4,22 +4,18 @@
 package gitops
 
 import (
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/a2aproject/a2a-go/v2/a2a"
 	"github.com/a2aproject/a2a-go/v2/a2asrv"
+	"github.com/fluxcd/cli-utils/pkg/kstatus/status"
 	"github.com/google/go-cmp/cmp"
-	"github.com/google/go-cmp/cmp/cmpopts"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime"
-	"sigs.k8s.io/cli-utils/pkg/kstatus/status"
 	"sigs.k8s.io/controller-runtime/pkg/client"
-	"sigs.k8s.io/yaml"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/test/harness"
@@ -39,7 +35,7 @@ const (
 // state is one that a Delegation can be seen in, and what Argo CD and kstatus make of it.
 type state struct {
 	name string
-	// agent starts the agent and returns its base URL; nil is an address where nobody listens.
+	// agent starts the agent and returns its base URL; nil is an address where nothing listens.
 	agent func(t *testing.T) string
 	// spec changes the Delegation.
 	spec func(*v1alpha1.DelegationSpec)
@@ -80,9 +76,9 @@ func patchSpec(patch string) func(*harness.Space) {
 var past = metav1.NewTime(time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC))
 
 var states = []state{
-	{name: "no-agent", reason: "AgentNotFound", spec: func(d *v1alpha1.DelegationSpec) { d.AgentRef.Name = "nobody" },
+	{name: "no-agent", reason: "AgentNotFound", spec: func(d *v1alpha1.DelegationSpec) { d.AgentRef.Name = "missing" },
 		phase: v1alpha1.PhasePending, argo: progressing, kstatus: status.InProgressStatus, actions: "cancel"},
-	{name: "nobody-listens", reason: "CardUnavailable",
+	{name: "agent-unreachable", reason: "CardUnavailable",
 		phase: v1alpha1.PhasePending, argo: progressing, kstatus: status.InProgressStatus, actions: "cancel"},
 	{name: "suspended", agent: ends(a2a.TaskStateWorking), reason: "Suspended", spec: func(d *v1alpha1.DelegationSpec) { d.Suspend = true },
 		phase: v1alpha1.PhasePending, argo: suspended, kstatus: status.InProgressStatus, actions: "cancel resume"},
@@ -124,8 +120,7 @@ var states = []state{
 		phase: v1alpha1.PhaseUnknown, argo: degraded, kstatus: status.FailedStatus},
 }
 
-// Every phase, seen on a real object, is what Argo CD and kstatus users expect; and the recorded objects, which the engines
-// that are too large for this module are tested with, are like it.
+// Argo CD, Flux and kstatus report the expected health for a real object in every phase.
 func TestHealth(t *testing.T) {
 	t.Parallel()
 	for _, c := range states {
@@ -141,7 +136,6 @@ func TestHealth(t *testing.T) {
 			if got := fluxHealth(t, d); got != want {
 				t.Errorf("Flux reads %s; want %s", got, want)
 			}
-			record(t, c.name, d)
 		})
 	}
 	t.Run("not seen yet", func(t *testing.T) {
@@ -209,44 +203,5 @@ func requireActions(t *testing.T, d *v1alpha1.Delegation, want string) {
 	}
 	if diff := cmp.Diff(wanted, got); diff != "" {
 		t.Errorf("actions, -want +got:\n%s", diff)
-	}
-}
-
-// recorded is what of an object decides about its health.
-func recorded(d *v1alpha1.Delegation) *v1alpha1.Delegation {
-	out := &v1alpha1.Delegation{TypeMeta: metav1.TypeMeta{APIVersion: v1alpha1.GroupVersion.String(), Kind: "Delegation"}}
-	out.Name, out.Generation, out.Spec = d.Name, 1, d.Spec
-	out.Status.ObservedGeneration, out.Status.Phase, out.Status.Attempts = 1, d.Status.Phase, d.Status.Attempts
-	for _, c := range d.Status.Conditions {
-		// What differs from run to run, and what no check reads.
-		c.ObservedGeneration, c.LastTransitionTime, c.Message = 1, past, "as the agent says"
-		out.Status.Conditions = append(out.Status.Conditions, c)
-	}
-	return out
-}
-
-// record holds an object against its record.
-func record(t *testing.T, name string, d *v1alpha1.Delegation) {
-	t.Helper()
-	path := filepath.Join(harness.Root(t), "test", "gitops", "testdata", "states", name+".yaml")
-	text, err := yaml.Marshal(recorded(d))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if *update {
-		if err := os.WriteFile(path, text, 0o600); err != nil {
-			t.Fatal(err)
-		}
-		return
-	}
-	was := &v1alpha1.Delegation{}
-	readYAML(t, filepath.Join("test", "gitops", "testdata", "states", name+".yaml"), was)
-	now := recorded(d)
-	// How often it was tried by now is a matter of time.
-	was.Status.Attempts, now.Status.Attempts = 0, 0
-	// In which order they came depends on what was seen before, such as an agent whose card had not been read yet.
-	byType := cmpopts.SortSlices(func(a, b metav1.Condition) bool { return a.Type < b.Type })
-	if diff := cmp.Diff(was.Status.Conditions, now.Status.Conditions, byType); diff != "" || was.Status.Phase != now.Status.Phase {
-		t.Errorf("%s is not what was seen; write it with -update. -recorded +seen:\n%s", path, diff)
 	}
 }

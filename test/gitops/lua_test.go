@@ -4,9 +4,12 @@
 package gitops
 
 import (
+	"bytes"
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	lua "github.com/yuin/gopher-lua"
@@ -15,6 +18,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 	"sigs.k8s.io/yaml"
 
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/test/harness"
 )
 
@@ -46,6 +50,10 @@ type health struct{ Status, Message string }
 // argoHealth runs a kind's health script as Argo CD does.
 func argoHealth(t *testing.T, kind string, o client.Object) health {
 	t.Helper()
+	if *argocd != "" {
+		status, message, _ := strings.Cut(runArgoCD(t, "health", kind, o), "\nMESSAGE:")
+		return health{Status: strings.TrimPrefix(status, "STATUS: "), Message: strings.TrimSpace(message)}
+	}
 	script := argoSettings(t)[customizations+"health.a2a.delegation.dev_"+kind]
 	if script == "" {
 		t.Fatalf("no health script for %s", kind)
@@ -77,6 +85,14 @@ func readActions(t *testing.T) argoActions {
 func (a argoActions) enabled(t *testing.T, o client.Object) map[string]bool {
 	t.Helper()
 	out := map[string]bool{}
+	if *argocd != "" {
+		for row := range strings.Lines(runArgoCD(t, "list-actions", "Delegation", o)) {
+			if name, disabled, _ := strings.Cut(row, " "); name != "NAME" {
+				out[name] = strings.TrimSpace(disabled) == "false"
+			}
+		}
+		return out
+	}
 	runLua(t, a.Discovery, o).ForEach(func(name, about lua.LValue) {
 		table, ok := about.(*lua.LTable)
 		out[lua.LVAsString(name)] = !ok || !lua.LVAsBool(table.RawGetString("disabled"))
@@ -98,6 +114,26 @@ func (a argoActions) patch(t *testing.T, name string, o client.Object) map[strin
 	}
 	t.Fatalf("no action %s", name)
 	return nil
+}
+
+// runArgoCD evaluates config/gitops for an object with Argo CD's own code, and returns the output.
+func runArgoCD(t *testing.T, command, kind string, o client.Object) string {
+	t.Helper()
+	typed := o.DeepCopyObject()
+	typed.GetObjectKind().SetGroupVersionKind(v1alpha1.GroupVersion.WithKind(kind))
+	text, err := yaml.Marshal(typed)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var stderr bytes.Buffer
+	cmd := exec.CommandContext(t.Context(), *argocd, "admin", "settings", "resource-overrides", command, "/dev/stdin",
+		"--argocd-cm-path", filepath.Join(harness.Root(t), "config", "gitops", "argocd", "argocd-cm.yaml"))
+	cmd.Stdin, cmd.Stderr = bytes.NewReader(text), &stderr
+	out, err := cmd.Output()
+	if err != nil {
+		t.Fatalf("argocd %s: %v\n%s", command, err, &stderr)
+	}
+	return string(out)
 }
 
 // runLua runs a script over an object with the libraries that Argo CD lets a custom script have.

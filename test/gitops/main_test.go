@@ -19,7 +19,7 @@ import (
 
 var cluster *harness.Cluster
 
-var update = flag.Bool("update", false, "write testdata/states from what the test sees")
+var argocd = flag.String("argocd", "", "path of Argo CD's CLI, which then runs the scripts for health and available actions")
 
 func TestMain(m *testing.M) {
 	flag.Parse()
@@ -27,7 +27,7 @@ func TestMain(m *testing.M) {
 	os.Exit(testenv.Run(m, func(config *rest.Config) { cluster = harness.NewCluster(config) }))
 }
 
-// waitTogether lets more tests run at once than there are CPUs, unless the command line says how many: they mostly wait.
+// waitTogether lets more tests run concurrently than there are CPUs, unless the command line says how many: they mostly wait.
 func waitTogether() {
 	given := false
 	flag.Visit(func(f *flag.Flag) { given = given || f.Name == "test.parallel" })

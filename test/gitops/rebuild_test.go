@@ -22,15 +22,15 @@ type outcome struct {
 }
 
 var (
-	found    = outcome{v1alpha1.PhaseCompleted, "Completed", v1alpha1.RecoveredByLookup}
-	sentAnew = outcome{v1alpha1.PhaseCompleted, "Completed", ""}
+	found     = outcome{v1alpha1.PhaseCompleted, "Completed", v1alpha1.RecoveredByLookup}
+	sentAgain = outcome{v1alpha1.PhaseCompleted, "Completed", ""}
 )
 
 // rebuild is one agent whose work is in Git.
 type rebuild struct {
 	name  string
 	flags []string
-	// work is what is in the repository besides the RemoteAgent.
+	// work is the content of the repository, except for the RemoteAgent.
 	work func(*harness.Space) []client.Object
 	// edit is a commit after the work was done.
 	edit func(*v1alpha1.DelegationSpec)
@@ -65,7 +65,7 @@ var rebuilds = []rebuild{
 	{name: "an agent that only keeps the history", flags: []string{"--dedup=false"}, work: conversation,
 		want: map[string]outcome{"reconcile": found, "approve": found, "revise": found}},
 	{name: "an agent that only deduplicates", flags: []string{"--history=false"}, work: single,
-		want: map[string]outcome{"reconcile": sentAnew}, received: map[string]int{"m-71": 1}},
+		want: map[string]outcome{"reconcile": sentAgain}, received: map[string]int{"m-71": 1}},
 	{name: "an agent that has forgotten the messageId and keeps the history", flags: []string{"--retention=1s"}, work: conversation,
 		want: map[string]outcome{"reconcile": found, "approve": found, "revise": found}},
 	{name: "an agent that has forgotten the messageId, with notAfter", flags: []string{"--retention=1s", "--history=false"}, work: single,
@@ -76,9 +76,9 @@ var rebuilds = []rebuild{
 		want: map[string]outcome{"reconcile": found}},
 	// What the guide warns of.
 	{name: "an agent that knows nothing any more, without notAfter", flags: []string{"--dedup=false", "--history=false"}, work: single,
-		want: map[string]outcome{"reconcile": sentAnew}, received: map[string]int{"m-71": 1}, more: 1},
+		want: map[string]outcome{"reconcile": sentAgain}, received: map[string]int{"m-71": 1}, more: 1},
 	{name: "a manifest without messageId", work: withoutMessageID,
-		want: map[string]outcome{"reconcile": sentAnew}, more: 1},
+		want: map[string]outcome{"reconcile": sentAgain}, more: 1},
 }
 
 // Rebuild from Git: etcd is gone, the manifests are applied to an empty cluster. With a deduplicating agent and with one that
@@ -159,7 +159,7 @@ func requireLedger(t *testing.T, before, after map[string]harness.Record, receiv
 	}
 }
 
-// A task that is under way is found as well, and followed to its end.
+// A running task is found as well, and followed to its end.
 func TestRebuildWhileATaskRuns(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)

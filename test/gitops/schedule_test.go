@@ -6,13 +6,13 @@ package gitops
 import (
 	"testing"
 
+	"github.com/fluxcd/cli-utils/pkg/kstatus/status"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"sigs.k8s.io/cli-utils/pkg/kstatus/status"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 )
 
-// A schedule is healthy while it goes on by itself.
+// A schedule is healthy while it needs no person.
 func TestHealthOfASchedule(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
