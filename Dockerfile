@@ -1,52 +1,55 @@
-# Build one program's image with --target manager, --target ui, --target dedup-proxy or --target finance-agent.
-FROM golang:1.26 AS builder
-ARG TARGETOS
-ARG TARGETARCH
-WORKDIR /workspace
+# Build one image with --target manager, ui, notifier, dedup-proxy or finance-agent.
+ARG BUILDER_IMAGE=docker.io/library/golang:1.26
+ARG BASE_IMAGE=gcr.io/distroless/static:nonroot
 
-# Dependencies change less often than the code: a layer of their own.
+# Go cross-compiles, so no stage needs emulation.
+FROM --platform=$BUILDPLATFORM $BUILDER_IMAGE AS source
+WORKDIR /workspace
 COPY go.mod go.sum ./
 RUN go mod download
+COPY . .
+ARG TARGETARCH
+ARG VERSION=dev
+ENV CGO_ENABLED=0 GOARCH=$TARGETARCH \
+    LDFLAGS="-s -w -X github.com/delegation-dev/delegation-operator/internal/version.release=$VERSION"
 
-COPY api/ api/
-COPY cmd/ cmd/
-COPY controllers/ controllers/
-COPY internal/ internal/
-# The paths here are the same in every build, so that it needs no -trimpath. test/install runs this line, and looks at what
-# comes of it.
-RUN mkdir /out && CGO_ENABLED=0 GOOS=${TARGETOS:-linux} GOARCH=${TARGETARCH} \
-    go build -ldflags="-s -w" -o /out/ ./cmd/...
-
-FROM gcr.io/distroless/static:nonroot AS finance-agent
-COPY --from=builder /out/finance-agent /finance-agent
+FROM $BASE_IMAGE AS base
+ARG VERSION=dev
+ARG REVISION=unknown
+LABEL org.opencontainers.image.source=https://github.com/delegation-dev/delegation-operator \
+      org.opencontainers.image.licenses=Apache-2.0 \
+      org.opencontainers.image.version=$VERSION \
+      org.opencontainers.image.revision=$REVISION
+COPY LICENSE /LICENSE
 USER 65532:65532
+
+FROM source AS build-finance-agent
+RUN --mount=type=cache,target=/root/.cache go build -ldflags="$LDFLAGS" -o /out/ ./cmd/finance-agent
+FROM base AS finance-agent
+COPY --from=build-finance-agent /out/finance-agent /
 ENTRYPOINT ["/finance-agent"]
 
-FROM gcr.io/distroless/static:nonroot AS ui
-COPY --from=builder /out/kubectl-delegation /kubectl-delegation
-USER 65532:65532
-ENTRYPOINT ["/kubectl-delegation", "ui"]
-
-# --target notifier: a module of its own, whose dependencies no other target needs.
-FROM builder AS notifier-builder
-ARG TARGETOS
-ARG TARGETARCH
-COPY notifier/ notifier/
-RUN CGO_ENABLED=0 GOOS=${TARGETOS:-linux} GOARCH=${TARGETARCH} go -C notifier build -ldflags="-s -w" -o /out/ .
-
-FROM gcr.io/distroless/static:nonroot AS notifier
-COPY --from=notifier-builder /out/notifier /notifier
-USER 65532:65532
-ENTRYPOINT ["/notifier"]
-
-# /var/lib/dedup-proxy is for a volume that the user may write, such as one for SQLite.
-FROM gcr.io/distroless/static:nonroot AS dedup-proxy
-COPY --from=builder /out/dedup-proxy /dedup-proxy
-USER 65532:65532
+FROM source AS build-dedup-proxy
+RUN --mount=type=cache,target=/root/.cache go build -ldflags="$LDFLAGS" -o /out/ ./cmd/dedup-proxy
+FROM base AS dedup-proxy
+COPY --from=build-dedup-proxy /out/dedup-proxy /
 ENTRYPOINT ["/dedup-proxy"]
 
-# The last stage is what a build without --target makes.
-FROM gcr.io/distroless/static:nonroot AS manager
-COPY --from=builder /out/manager /manager
-USER 65532:65532
+FROM source AS build-notifier
+RUN --mount=type=cache,target=/root/.cache go -C notifier build -ldflags="$LDFLAGS" -o /out/ .
+FROM base AS notifier
+COPY --from=build-notifier /out/notifier /
+ENTRYPOINT ["/notifier"]
+
+FROM source AS build-ui
+RUN --mount=type=cache,target=/root/.cache go build -ldflags="$LDFLAGS" -o /out/ ./cmd/kubectl-delegation
+FROM base AS ui
+COPY --from=build-ui /out/kubectl-delegation /
+ENTRYPOINT ["/kubectl-delegation", "ui"]
+
+# The last stage is the default target.
+FROM source AS build-manager
+RUN --mount=type=cache,target=/root/.cache go build -ldflags="$LDFLAGS" -o /out/ ./cmd/manager
+FROM base AS manager
+COPY --from=build-manager /out/manager /
 ENTRYPOINT ["/manager"]

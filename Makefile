@@ -10,8 +10,10 @@ SHELL := /usr/bin/env bash
 .DELETE_ON_ERROR:
 
 CONTROLLER_GEN_VERSION := v0.23.0
-# IMG is the manager's image in dist/install.yaml.
-IMG ?= controller:latest
+# IMG replaces the manager's image in dist/install.yaml.
+IMG ?=
+# K8S is the Kubernetes version of the local control plane, such as 1.30.
+export K8S ?=
 # TEST_PACKAGES are what make test runs, and TEST_FLAGS are added to go test. CI runs all packages.
 TEST_PACKAGES ?= $(if $(filter true,$(CI)),./...,$$(go list ./... | grep -vE '/test/(bench|browser|gitops|install|interop|plugin|proxy|security)'))
 TEST_FLAGS ?=
@@ -25,7 +27,8 @@ CRD_REF_DOCS := $(TOOLS)/crd-ref-docs
 GOLANGCI_LINT := $(TOOLS)/golangci-lint
 HELM := $(TOOLS)/helm
 KUSTOMIZE := $(TOOLS)/kustomize
-AUDIT_TOOLS := $(TOOLS)/govulncheck $(TOOLS)/cyclonedx-gomod $(TOOLS)/indexdb
+AUDIT_TOOLS := $(TOOLS)/govulncheck $(TOOLS)/indexdb
+RELEASE_TOOLS := $(HELM) $(KUSTOMIZE) $(addprefix $(TOOLS)/,cosign goreleaser syft yq)
 KUBECTL ?= $(if $(wildcard bin/k8s/kubectl),bin/k8s/kubectl,kubectl)
 
 BROWSER_MODULES := test/browser/node_modules/.package-lock.json
@@ -78,6 +81,11 @@ lint: $(GOLANGCI_LINT) ## Run the linters.
 	$(GOLANGCI_LINT) run
 	cd notifier && $(abspath $(GOLANGCI_LINT)) run --enable-only=$(NOTIFIER_LINTERS)
 
+.PHONY: lint-workflows
+lint-workflows: $(TOOLS)/actionlint $(TOOLS)/shellcheck ## Check the GitHub workflows and the scripts that they run.
+	$(TOOLS)/actionlint -shellcheck $(TOOLS)/shellcheck
+	$(TOOLS)/shellcheck .ci/run hack/{audit,control-plane,release,test-kubernetes}.sh
+
 .PHONY: verify
 verify: generate manifests docs-api ## Check that generated files, go.mod and formatting are up to date.
 	@unformatted=$$(gofmt -l .); \
@@ -102,6 +110,19 @@ test-all: interop-deps $(if $(shell command -v npm),$(BROWSER_MODULES)) ## Run a
 test-notifier: control-plane $(HELM) ## Run the tests of the notifier, which is a module of its own.
 	go build -o $(BIN)/ ./cmd/manager
 	go -C notifier test -vet=off -count=1 $(TEST_FLAGS) .
+
+.PHONY: test-kubernetes
+test-kubernetes: control-plane build $(HELM) ## Run the API, end-to-end and install tests on K8S, and write the table of docs/install.md.
+	hack/test-kubernetes.sh api e2e install
+
+.PHONY: test-argocd
+test-argocd: control-plane build $(TOOLS)/argocd ## Run the GitOps tests with Argo CD's own health code.
+	go -C test/gitops test -vet=off -count=1 -argocd=$(abspath $(TOOLS)/argocd) $(TEST_FLAGS)
+
+.PHONY: test-release
+test-release: control-plane build $(RELEASE_TOOLS) $(TOOLS)/kubectl-krew ## Release to a local registry, install from it and run the image. Needs root, buildah and docker-registry.
+	go mod download && go -C notifier mod download
+	go -C test/install test -vet=off -count=1 -timeout=60m -v -run TestRelease -release $(TEST_FLAGS)
 
 .PHONY: test-browser
 test-browser: control-plane build $(BROWSER_MODULES) ## Run all checks of the web page in Chromium, and write the screenshots of the docs.
@@ -165,7 +186,7 @@ bench-growth: control-plane build ## Measure what Delegations take in etcd, and 
 	go run ./test/bench/growth
 
 .PHONY: audit
-audit: build $(AUDIT_TOOLS) ## Write what the programs are made of (SBOM) into dist/audit, and check it for known vulnerabilities.
+audit: build build-notifier $(AUDIT_TOOLS) ## Check all programs for known vulnerabilities.
 	hack/audit.sh $(TOOLS) dist/audit
 
 .PHONY: model
@@ -215,11 +236,11 @@ chart: manifests $(HELM) ## Write the chart as a package into dist.
 .PHONY: build-installer
 build-installer: manifests $(KUSTOMIZE) ## Write dist/install.yaml, with the manager's image IMG.
 	@mkdir -p dist
-	$(KUSTOMIZE) build config/default | sed 's|image: controller:latest|image: $(IMG)|' > dist/install.yaml
+	$(KUSTOMIZE) build config/default $(if $(IMG),| sed 's|image: ghcr.io/.*|image: $(IMG)|') > dist/install.yaml
 
-.PHONY: krew
-krew: ## Build the kubectl plugin for all platforms, and its krew manifest, into dist/krew; VERSION=v1.2.3.
-	go run ./hack/krew --version=$(or $(VERSION),v0.0.0)
+.PHONY: release
+release: $(RELEASE_TOOLS) ## Publish images and chart of TAG to REGISTRY, and write dist/release. See hack/release.sh.
+	hack/release.sh "$$TAG"
 
 ##@ Local cluster
 
@@ -268,6 +289,24 @@ $(TOOLS)/indexdb: hack/tools/vulndb/go.mod hack/tools/vulndb/go.sum
 # conda-forge has the largest tools ready. Where micromamba is missing they are built, like the others.
 $(HELM): CONDA_PACKAGE := kubernetes-helm=4.2.0
 $(GOLANGCI_LINT): CONDA_PACKAGE := golangci-lint=2.12.2
+$(KUSTOMIZE): CONDA_PACKAGE := kustomize=5.8.1
+
+# These tools come from conda-forge only.
+$(TOOLS)/actionlint: CONDA_PACKAGE := actionlint=1.7.12
+$(TOOLS)/argocd: CONDA_PACKAGE := argocd-cli=3.4.3
+$(TOOLS)/cosign: CONDA_PACKAGE := cosign=2.6.0
+$(TOOLS)/goreleaser: CONDA_PACKAGE := goreleaser=2.11.2
+$(TOOLS)/shellcheck: CONDA_PACKAGE := shellcheck=0.11.0
+$(TOOLS)/syft: CONDA_PACKAGE := syft=1.44.0
+$(TOOLS)/yq: CONDA_PACKAGE := go-yq=4.53.2
+
+$(addprefix $(TOOLS)/,actionlint argocd cosign goreleaser shellcheck syft yq): $(TOOLS)/%:
+	micromamba create --yes --quiet --prefix $(abspath $(BIN)/conda-forge-$*) --override-channels --channel conda-forge $(CONDA_PACKAGE)
+	@mkdir -p $(@D) && ln -sf ../conda-forge-$*/bin/$* $@
+
+$(TOOLS)/kubectl-krew:
+	GOBIN=$(abspath $(@D)) go install sigs.k8s.io/krew/cmd/krew@v0.4.3
+	mv $(@D)/krew $@
 
 $(TOOLS)/%: hack/tools/%/go.mod hack/tools/%/go.sum
 	@mkdir -p $(@D)

@@ -3,28 +3,14 @@
 # SPDX-License-Identifier: Apache-2.0
 #
 # Usage: audit.sh TOOLS OUT
-# Writes into OUT what each program is made of (an SBOM in CycloneDX) and which
-# vulnerable functions are linked into it. The programs in TOOLS are govulncheck,
-# cyclonedx-gomod and indexdb.
-#
-# The exit code is 0 only where the programs were held against a vulnerability database:
-# 3 for vulnerabilities that were found, 2 where there was no database. The database
-# is the one of GOVULNDB or vuln.go.dev. Where that can't be reached, it is the
-# snapshot golang.org/x/vulndb that hack/tools/vulndb pins, which the Go module
-# proxy has; how old it is, is said.
+# Lists the vulnerable functions that are linked into each program, also in OUT/vulnerabilities.txt. TOOLS holds
+# govulncheck and indexdb. The database is GOVULNDB or vuln.go.dev; offline, the snapshot that hack/tools/vulndb pins.
+# The exit code is 3 for vulnerabilities, and 2 without a database.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 tools=$1 out=$2
 mkdir -p "$out"
-
-# From the programs as they were built: what is in go.mod and not in them is no part of them.
-version=$(git describe --always --dirty 2>/dev/null || echo unknown)
-for dir in cmd/*/; do
-	name=$(basename "$dir")
-	"$tools/cyclonedx-gomod" bin -json -version "$version" -output "$out/$name.cdx.json" "bin/$name"
-	echo "wrote $out/$name.cdx.json"
-done
 
 database=${GOVULNDB:-https://vuln.go.dev}
 report=$(timeout 60 "$tools/govulncheck" -db "$database" -version || true)
@@ -41,10 +27,9 @@ if ! grep -q '^DB updated:' <<<"$report"; then
 	echo "the snapshot is $(go -C hack/tools/vulndb list -m golang.org/x/vulndb): later findings are not in it"
 fi
 
-# The programs and not the source: it takes seconds and what is in them is what runs. Their symbols tell which
-# vulnerable functions are linked.
+# Scanning the programs takes seconds, the source minutes.
 status=0
-for dir in cmd/*/; do
+for dir in cmd/*/ notifier; do
 	name=$(basename "$dir")
 	echo "== $name"
 	"$tools/govulncheck" -db "$database" -show version -mode binary "bin/$name" || status=$?

@@ -4,16 +4,17 @@
 #
 # Links etcd, kube-apiserver, kube-controller-manager and kubectl into bin/k8s. They come from the first source that
 # works: KUBEBUILDER_ASSETS, what is linked already, conda-forge, setup-envtest, a build from source.
+# K8S chooses the Kubernetes version, such as 1.30.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
-kubernetes=1.34.3          # of conda-forge and setup-envtest
+kubernetes=${K8S:-1.34}    # of conda-forge and setup-envtest
 etcd=3.4.16                # of conda-forge
-setup_envtest=v0.25.2     # as go.mod has controller-runtime
+setup_envtest=v0.25.2      # as go.mod has controller-runtime
 from_source=v1.37.2        # as hack/localcluster/go.mod has it
 log=bin/control-plane.log
 
-# link SOURCE DIRECTORY links the programs, unless one that is needed doesn't run.
+# link SOURCE DIRECTORY links the programs, unless a required one doesn't run.
 link() {
 	local name directory
 	for name in etcd kube-apiserver; do "$2/$name" --version >/dev/null 2>&1 || return 1; done
@@ -24,6 +25,7 @@ link() {
 		rm -f "bin/k8s/$name"
 		if [[ -x $directory/$name ]]; then ln -s "$directory/$name" "bin/k8s/$name"; fi
 	done
+	echo "$kubernetes" >bin/k8s/.requested
 	echo "control plane: $(bin/k8s/kube-apiserver --version), from $1"
 	if [[ ! -e bin/k8s/kube-controller-manager ]]; then
 		echo "  without kube-controller-manager: namespaces are not deleted, nor objects whose owner is gone"
@@ -32,7 +34,7 @@ link() {
 
 download_from_conda_forge() {
 	command -v micromamba >/dev/null || return 1
-	micromamba create --yes --prefix "$PWD/bin/conda-forge" --override-channels --channel conda-forge \
+	micromamba create --yes --prefix "$PWD/bin/conda-forge-$kubernetes" --override-channels --channel conda-forge \
 		"kubernetes-server=$kubernetes" "kubernetes-client=$kubernetes" "etcd=$etcd" >"$log" 2>&1
 }
 
@@ -56,15 +58,18 @@ build_from_source() {
 }
 
 mkdir -p bin
-if [[ -n ${KUBEBUILDER_ASSETS:-} ]]; then
+if [[ -n ${KUBEBUILDER_ASSETS:-} && -z ${K8S:-} ]]; then
 	link "KUBEBUILDER_ASSETS" "$KUBEBUILDER_ASSETS" || { echo "KUBEBUILDER_ASSETS=$KUBEBUILDER_ASSETS has no etcd, kube-apiserver and kubectl that run" >&2; exit 1; }
-elif bin/k8s/etcd --version >/dev/null 2>&1 && bin/k8s/kube-apiserver --version >/dev/null 2>&1; then
+elif grep -qsxF "$kubernetes" bin/k8s/.requested && bin/k8s/etcd --version &>/dev/null && bin/k8s/kube-apiserver --version &>/dev/null; then
 	: # linked before
-elif download_from_conda_forge && link conda-forge bin/conda-forge/bin; then
+elif download_from_conda_forge && link conda-forge "bin/conda-forge-$kubernetes/bin"; then
 	:
 elif download_with_setup_envtest && link setup-envtest "$envtest"; then
 	:
-else
+elif [[ -z ${K8S:-} || $from_source. == v$K8S.* ]]; then
 	build_from_source
 	link "its source" bin/from-source
+else
+	echo "K8S=$K8S: neither conda-forge nor setup-envtest has this version, see $log. Name a version such as 1.30" >&2
+	exit 1
 fi

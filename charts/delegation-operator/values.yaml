@@ -1,20 +1,20 @@
-# Instead of a name made of the release's, for what belongs to one release. Alone a release delegation-operator has the names of config/default.
+# Prefix of the objects' names. Derived from the release's name if empty.
 fullnameOverride: ""
 
 image:
-  # Where the cluster pulls the image from that docker build --target manager made.
-  repository: controller
-  # The image's tag.
-  tag: latest
-  # Digest such as sha256:…, which counts instead of the tag.
+  # Repository of the manager's image.
+  repository: ghcr.io/delegation-dev/delegation-operator/manager
+  # The image's tag. The chart's appVersion if empty.
+  tag: ""
+  # Digest such as sha256:…, which overrides the tag.
   digest: ""
   # IfNotPresent, Always or Never; Kubernetes' own choice when empty.
   pullPolicy: ""
 
-# Secrets to pull the image with, as a pod has them.
+# Secrets for pulling the images.
 imagePullSecrets: []
 
-# Pods of the manager. One of them works, the others wait; all take pushes.
+# Number of manager pods. The leader does the work; all receive push notifications.
 replicas: 1
 
 leaderElection:
@@ -22,37 +22,41 @@ leaderElection:
   enabled: true
 
 podDisruptionBudget:
-  # Keeps evictions from taking all replicas at once.
+  # Creates a PodDisruptionBudget for the manager.
   enabled: false
-  # How many replicas may be away: a number or a percentage. Not 0, which would let no node be drained.
+  # Number or percentage of replicas that may be evicted. Not 0, which would block node drains.
   maxUnavailable: 1
 
-# How replicas are spread, as a pod has it; those without a labelSelector get the manager's.
+# Spread constraints of the pods. The labelSelector defaults to the manager's.
 topologySpreadConstraints: []
 
-# Namespaces to work in, all when empty. With some, the manager has Roles in these and no ClusterRole but for review; they have to be there.
+# Existing namespaces to work in, with Roles instead of a ClusterRole. All namespaces if empty.
 namespaces: []
 
 credentials:
-  # Whose Secrets the manager reads. Granted: of namespaces whose admin binds delegation-operator-secret-reader-role. All: of all that it works in, whose changes it then sees at once.
+  # Where the manager may read Secrets. Granted: in namespaces that bind delegation-operator-secret-reader-role. All: in
+  # every namespace it works in; it then sees changes immediately.
   secrets: Granted
-  # For whose ServiceAccounts it requests tokens. Granted: of namespaces whose admin binds delegation-operator-serviceaccount-token-role; with namespaces and without metrics the manager also needs a ClusterRoleBinding for create on tokenreviews.authentication.k8s.io. All: of all that it works in, which makes it as mighty as the mightiest of them.
+  # Where the manager may request ServiceAccount tokens. All: in every namespace it works in, which gives it the rights
+  # of every ServiceAccount there. Granted: in namespaces that bind delegation-operator-serviceaccount-token-role. With
+  # Granted, namespaces and no metrics, also allow it to create tokenreviews.authentication.k8s.io.
   serviceAccountTokens: Granted
 
 egress:
-  # CIDRs, IP addresses and host names that agents may be at, though denied by default or below. The most specific entry decides.
+  # CIDRs, IP addresses and host names that are exempt from denials. The most specific entry decides.
   allow: []
-  # The same, for where agents may not be.
+  # CIDRs, IP addresses and host names that the manager must not call.
   deny: []
 
 ui:
   # Runs the web page at port 8080 of a Service, for people without kubectl. Put an OIDC proxy in front of it.
   enabled: false
-  # The image that docker build --target ui made, with its tag or digest.
-  image: delegation-ui:latest
+  # The page's image, with tag or digest. The released image if empty.
+  image: ""
   # The address at which people open the page, such as https://agents.example.com. Notifications link to it.
   url: ""
-  # Namespaces that the page offers to the users who may read them; the value of namespaces if empty. Users can type other names.
+  # Namespaces that the page offers to the users who may read them; the value of namespaces if empty. Users can type
+  # other names.
   namespaces: []
   # Requests and limits of the page.
   resources:
@@ -73,9 +77,10 @@ push:
   serviceAnnotations: {}
 
 metrics:
-  # Serves metrics over HTTPS at port 8443 of a Service, to who has the ClusterRole delegation-operator-metrics-reader.
+  # Serves metrics over HTTPS at port 8443 of a Service. Readers need the ClusterRole
+  # delegation-operator-metrics-reader.
   enabled: false
-  # Secret with tls.crt and tls.key; a certificate that nobody signed when empty.
+  # Secret with tls.crt and tls.key. A self-signed certificate if empty.
   certSecret: ""
   # Annotations of the Service.
   serviceAnnotations: {}
@@ -87,15 +92,15 @@ serviceMonitor:
   interval: ""
   # Labels by which a Prometheus chooses it.
   labels: {}
-  # TLS as a ServiceMonitor has it. The default takes the certificate that nobody signed; with metrics.certSecret give the CA.
+  # TLS settings of the ServiceMonitor. The default accepts any certificate; with metrics.certSecret, set the CA.
   tlsConfig:
     insecureSkipVerify: true
 
 notifier:
-  # Runs the notifier, which sends a notification for each question, Unknown and failure. See docs/notifications.md.
+  # Runs the notifier, which sends a notification for each question, Unknown and failure.
   enabled: false
-  # The image that docker build --target notifier made, with its tag or digest.
-  image: notifier:latest
+  # The notifier's image, with tag or digest. The released image if empty.
+  image: ""
   # Secret in the release's namespace. Services refer to its keys as $key.
   secret: ""
   # Options of each service, by TYPE or TYPE.NAME, such as slack or webhook.audit.
@@ -113,7 +118,7 @@ notifier:
       memory: 512Mi
 
 networkPolicy:
-  # Says who may connect to the manager and where it may connect to. It has an effect where the cluster's network enforces it.
+  # Creates a NetworkPolicy for the manager.
   enabled: false
   # Labels of the namespaces that metrics are read from.
   metricsFrom:
@@ -121,21 +126,23 @@ networkPolicy:
   # Labels of the namespaces that pushes come from, those of the Ingress or Gateway.
   pushFrom:
     kubernetes.io/metadata.name: gateways
-  # Rules for where agents are, as a NetworkPolicy has them; when empty, anywhere in the cluster but its own namespace and kube-system.
+  # Egress rules for reaching agents. If empty, all namespaces except the manager's and kube-system.
   egress: []
 
 approverPolicy:
-  # Keeps answers to agents' questions to who has the verb approve on delegations, as config/policy does.
+  # Allows replies only from users with the verb approve on delegations.
   enabled: false
 
 authorPolicy:
-  # Accepts as spec.author only the requesting user. Without it anybody can write any name. The release with sharedRoles.create installs it for the whole cluster.
+  # Accepts as spec.author only the requesting user. Without it anybody can write any name. The release with
+  # sharedRoles.create installs it for the whole cluster.
   enabled: true
   # Group whose members may write any author, to restore backups. For Velero: system:serviceaccounts:velero.
   restoreGroup: a2a.delegation.dev:restorers
 
 sharedRoles:
-  # Makes what a cluster has once: the author policy, the ClusterRoles for people, for metrics, and those that admins bind for credentials. Switch it off in all releases but one.
+  # Creates the author policy and the ClusterRoles for people, metrics and credentials. Enable it in only one release
+  # per cluster.
   create: true
   # Makes the roles for people part of the cluster's view, edit and admin.
   aggregate: true
@@ -143,7 +150,7 @@ sharedRoles:
 crds:
   # Installs and upgrades the CRDs.
   install: true
-  # Leaves the CRDs, and so all Delegations, when the release is uninstalled. Needed where crds.install is false: an upgrade would delete those that were installed without it.
+  # Keeps the CRDs and all Delegations after helm uninstall. Required if crds.install is false.
   keep: true
 
 serviceAccount:
@@ -153,7 +160,7 @@ serviceAccount:
 # More flags of the manager; bin/manager --help lists them.
 extraArgs: []
 
-# Environment variables, as a container has them.
+# Environment variables of the manager.
 env: []
 
 # Requests and limits.
@@ -167,17 +174,17 @@ resources:
 # Annotations of the pods.
 podAnnotations: {}
 
-# Labels of the pods, besides the chart's.
+# Additional labels of the pods.
 podLabels: {}
 
-# As a pod has it.
+# Priority class of the pods.
 priorityClassName: ""
 
-# As a pod has it.
+# Node selector of the pods.
 nodeSelector: {}
 
-# As a pod has them.
+# Tolerations of the pods.
 tolerations: []
 
-# As a pod has it.
+# Affinity of the pods.
 affinity: {}

@@ -2,5 +2,5 @@ resources:
 - manager.yaml
 images:
 - name: controller
-  newName: controller
-  newTag: latest
+  newName: ghcr.io/delegation-dev/delegation-operator/manager
+  newTag: 0.1.0

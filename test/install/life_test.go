@@ -25,8 +25,7 @@ import (
 
 const deployment = "delegation-operator-controller-manager"
 
-// A release of the chart before this one is upgraded while it has Delegations, and uninstalled: what is there stays, the CRDs
-// get what they lacked, and nothing is sent again.
+// Delegations survive an upgrade, a downgrade and an uninstall, and nothing is sent again. The CRDs only move forward.
 func TestLifeOfARelease(t *testing.T) {
 	t.Parallel()
 	p := start(t)
@@ -58,7 +57,13 @@ func TestLifeOfARelease(t *testing.T) {
 	agent.Require("m-between", 1, 1)
 	manager.Stop()
 
-	p.helm("rollback", release, "1")
+	for range 2 { // the second run reads the version label that the first one wrote
+		p.helm("upgrade", release, previous, "--reset-then-reuse-values")
+		const suspend = "jsonpath={.spec.versions[0].schema.openAPIV3Schema.properties.spec.properties.suspend.type}"
+		if !strings.Contains(s.Kubectl("get", "crd", "delegations.a2a.delegation.dev", "-o", suspend), "boolean") {
+			t.Error("the downgrade removed spec.suspend from the CRD")
+		}
+	}
 	p.uninstall(s, true)
 	if s.Get("before").UID != before.UID {
 		t.Error("the Delegation is another one after helm uninstall")
@@ -131,7 +136,7 @@ func previousChart(t *testing.T) string {
 	if err := os.WriteFile(file, text, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	about := strings.Replace(string(read(t, "Chart.yaml")), "\nversion: ", "\nversion: 0.0.1-before-", 1)
+	about := regexp.MustCompile(`(?m)^(version|appVersion): .*`).ReplaceAllString(string(read(t, "Chart.yaml")), "$1: 0.0.1")
 	if err := os.WriteFile(filepath.Join(dir, "Chart.yaml"), []byte(about), 0o600); err != nil {
 		t.Fatal(err)
 	}

@@ -9,6 +9,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -92,65 +93,66 @@ func lease(t *testing.T, s *harness.Space) string {
 	return *l.Spec.HolderIdentity
 }
 
-var (
-	section = regexp.MustCompile(`(?m)^## (.*)$`)
-	block   = regexp.MustCompile("(?ms)^```sh\n(.*?)^```$")
-)
-
-// The commands of docs/install.md run as they are, section by section, each on a cluster of its own. Those that need a
-// container engine or a cluster's registry are not marked as sh.
+// The sh blocks of each section run on a new cluster. Local files replace the release; TestRelease uses a registry.
 func TestTheDocumentedCommands(t *testing.T) {
 	t.Parallel()
-	text, err := os.ReadFile(filepath.Join(harness.Root(t), "docs", "install.md"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	sections := section.FindAllStringSubmatchIndex(string(text), -1)
-	run := 0
-	for i, at := range sections {
-		end := len(text)
-		if i+1 < len(sections) {
-			end = sections[i+1][0]
-		}
-		var commands []string
-		for _, b := range block.FindAllStringSubmatch(string(text[at[1]:end]), -1) {
-			commands = append(commands, b[1])
-		}
-		if len(commands) == 0 {
-			continue
-		}
-		run++
-		t.Run(string(text[at[2]:at[3]]), func(t *testing.T) { runAll(t, commands) })
-	}
-	if run < 3 {
-		t.Errorf("docs/install.md has %d sections with commands", run)
+	local := strings.NewReplacer("oci://"+publicRegistry+"/", "", releases+"/latest/download/install.yaml",
+		write(t, "install.yaml", kustomized(t, "config/default")))
+	for _, c := range []struct{ page, heading string }{
+		{"docs/install.md", "Helm"},
+		{"docs/install.md", "One file"},
+		{"docs/install.md", "Kustomize"},
+		{"docs/install.md", "Build from source"},
+		{"charts/delegation-operator/README.md", "Selected namespaces"},
+	} {
+		t.Run(c.heading, func(t *testing.T) {
+			dir := t.TempDir()
+			for _, name := range []string{"charts", "config"} {
+				if err := os.CopyFS(filepath.Join(dir, name), os.DirFS(filepath.Join(harness.Root(t), name))); err != nil {
+					t.Fatal(err)
+				}
+			}
+			script := local.Replace(strings.Join(readCommands(t, c.page, c.heading), ""))
+			runShell(t, dir, script, "KUBECONFIG="+start(t).kubeconfig, "IMAGE=registry.example.com/manager")
+		})
 	}
 }
 
-// runAll runs commands in a directory that has what they name, one after the other.
-func runAll(t *testing.T, commands []string) {
-	p := start(t)
-	root, dir := harness.Root(t), t.TempDir()
-	for _, name := range []string{"charts", "config"} {
-		if err := os.CopyFS(filepath.Join(dir, name), os.DirFS(filepath.Join(root, name))); err != nil {
-			t.Fatal(err)
+func TestEveryProgramPrintsItsVersion(t *testing.T) {
+	for _, name := range []string{"manager", "kubectl-delegation", "dedup-proxy", "finance-agent"} {
+		out, err := exec.CommandContext(t.Context(), testenv.Binary(t, name), "--version").CombinedOutput()
+		if err != nil || !regexp.MustCompile(`^(v\d\S+|\(devel\))\n$`).Match(out) {
+			t.Errorf("%s --version: %v\n%s", name, err, out)
 		}
 	}
-	// As make build-installer writes it.
-	if err := os.Mkdir(filepath.Join(dir, "dist"), 0o750); err != nil {
-		t.Fatal(err)
+}
+
+// readCommands returns the sh blocks of a page's section.
+func readCommands(t *testing.T, page, heading string) []string {
+	t.Helper()
+	_, section, _ := strings.Cut(string(read(t, "../../"+page)), "\n## "+heading+"\n")
+	section, _, _ = strings.Cut(section, "\n## ")
+	var blocks []string
+	for _, match := range regexp.MustCompile("(?ms)^```sh\n(.*?)^```$").FindAllStringSubmatch(section, -1) {
+		blocks = append(blocks, match[1])
 	}
-	if err := os.WriteFile(filepath.Join(dir, "dist", "install.yaml"), []byte(kustomized(t, "config/default")), 0o600); err != nil {
-		t.Fatal(err)
+	if len(blocks) == 0 {
+		t.Fatalf("%s has no commands under %q", page, heading)
 	}
-	path := strings.Join([]string{filepath.Dir(helmBinary(t)), testenv.Assets(t), os.Getenv("PATH")}, string(os.PathListSeparator))
-	environment := append(os.Environ(), helmHome(t)...)
-	environment = append(environment, "PATH="+path, "KUBECONFIG="+p.kubeconfig, "IMAGE=registry.example.com/delegation-operator", "TAG=v1", "IMG=registry.example.com/delegation-operator:v1")
-	for _, c := range commands {
-		cmd := exec.CommandContext(t.Context(), "bash", "-euo", "pipefail", "-c", c)
-		cmd.Dir, cmd.Env = dir, environment
-		if out, err := cmd.CombinedOutput(); err != nil {
-			t.Fatalf("%s\n%v\n%s", c, err, out)
-		}
+	return blocks
+}
+
+// runShell runs a script with kubectl and bin/tools in its PATH, and returns its trimmed standard output.
+func runShell(t *testing.T, dir, script string, env ...string) string {
+	t.Helper()
+	var stderr strings.Builder
+	cmd := exec.CommandContext(t.Context(), "bash", "-euo", "pipefail", "-c", script)
+	cmd.Dir, cmd.Stderr = dir, &stderr
+	path := "PATH=" + filepath.Dir(helmBinary(t)) + ":" + testenv.Assets(t) + ":" + os.Getenv("PATH")
+	cmd.Env = slices.Concat(cmd.Environ(), helmHome(t), env, []string{path})
+	out, err := cmd.Output()
+	if err != nil {
+		t.Fatalf("%s\n%v\n%s\n%s", script, err, out, &stderr)
 	}
+	return strings.TrimSpace(string(out))
 }

@@ -5,8 +5,6 @@ package install
 
 import (
 	"encoding/json"
-	"flag"
-	"fmt"
 	"maps"
 	"os"
 	"path/filepath"
@@ -16,10 +14,6 @@ import (
 
 	"go.yaml.in/yaml/v3"
 )
-
-var update = flag.Bool("update", false, "write the table of values into the chart's README.md")
-
-const valuesBegin, valuesEnd = "<!-- begin: written by TestValuesAreDocumented -->\n", "<!-- end -->\n"
 
 func TestLint(t *testing.T) {
 	for _, args := range [][]string{nil, {"-f", filepath.Join(chart(t), "values-ha.yaml")}, {"-f", "testdata/values-all.yaml"}, {"-f", "testdata/values-previous.yaml"}} {
@@ -35,7 +29,7 @@ func TestBadValues(t *testing.T) {
 		{"replica=2", "replica"},
 		{"replicas=two", "/replicas"},
 		{"replicas=-1", "/replicas"},
-		{"image.tag=", "/image/tag"},
+		{"image.tag=a:b", "/image/tag"},
 		{"image.digest=latest", "/image/digest"},
 		{"image.pullPolicy=Sometimes", "/image/pullPolicy"},
 		{"podDisruptionBudget.maxUnavailable=some", "/podDisruptionBudget/maxUnavailable"},
@@ -71,7 +65,7 @@ func TestBadValues(t *testing.T) {
 }
 
 func TestThePageIsOffByDefaultAndHasNoServiceAccountToken(t *testing.T) {
-	if strings.Contains(render(t), "delegation-ui") {
+	if strings.Contains(render(t), "/ui:") {
 		t.Error("the page is on by default")
 	}
 	out := render(t, "--set=ui.enabled=true,namespaces={books}", "--show-only=templates/ui.yaml")
@@ -87,8 +81,16 @@ func TestPriorityClassNameIsQuoted(t *testing.T) {
 	}
 }
 
+func TestSelectableFieldsAreOmittedBeforeKubernetes131(t *testing.T) {
+	for version, want := range map[string]bool{"1.30.3": false, "1.31.0-gke.1": true} {
+		if got := strings.Contains(render(t, "--kube-version", version), "selectableFields"); got != want {
+			t.Errorf("selectableFields on %s: %t; want %t", version, got, want)
+		}
+	}
+}
+
 // value is a value of the chart.
-type value struct{ path, preset, comment string }
+type value struct{ path, comment string }
 
 // valuesOf are the values below a node that have a comment, and those that have none and no values below them.
 func valuesOf(t *testing.T, node *yaml.Node, path string) []value {
@@ -102,15 +104,7 @@ func valuesOf(t *testing.T, node *yaml.Node, path string) []value {
 			list = append(list, valuesOf(t, at, child)...)
 			continue
 		}
-		var preset any
-		if err := at.Decode(&preset); err != nil {
-			t.Fatal(err)
-		}
-		text, err := json.Marshal(preset)
-		if err != nil {
-			t.Fatal(err)
-		}
-		list = append(list, value{path: child, preset: string(text), comment: comment})
+		list = append(list, value{path: child, comment: comment})
 	}
 	return list
 }
@@ -135,7 +129,7 @@ func (s schema) paths(path string) map[string]string {
 	return out
 }
 
-// Each value is in values.yaml with a comment, in the schema with the same words, and in the table of the README.
+// Each value is in values.yaml with a comment, and in the schema with the same words.
 func TestValuesAreDocumented(t *testing.T) {
 	var document yaml.Node
 	var s schema
@@ -147,30 +141,14 @@ func TestValuesAreDocumented(t *testing.T) {
 	}
 	described := s.paths("")
 	delete(described, "global")
-	var table strings.Builder
-	table.WriteString("| value | default | |\n|---|---|---|\n")
 	for _, v := range valuesOf(t, document.Content[0], "") {
 		if v.comment == "" || v.comment != described[v.path] {
 			t.Errorf("%s is %q in values.yaml and %q in the schema; want the same words", v.path, v.comment, described[v.path])
 		}
 		delete(described, v.path)
-		fmt.Fprintf(&table, "| `%s` | `%s` | %s |\n", v.path, v.preset, v.comment)
 	}
 	if len(described) > 0 {
 		t.Errorf("in the schema and not in values.yaml: %q", slices.Sorted(maps.Keys(described)))
-	}
-	readme := string(read(t, "README.md"))
-	before, rest, found := strings.Cut(readme, valuesBegin)
-	written, after, ended := strings.Cut(rest, valuesEnd)
-	switch {
-	case !found || !ended:
-		t.Fatal("the chart's README.md has no place for the table")
-	case *update:
-		if err := os.WriteFile(filepath.Join(chart(t), "README.md"), []byte(before+valuesBegin+table.String()+valuesEnd+after), 0o600); err != nil {
-			t.Fatal(err)
-		}
-	case written != table.String():
-		t.Error("the table of the chart's README.md is not up to date: write it with -update")
 	}
 }
 

@@ -1,6 +1,6 @@
 {{- if (.Values.notifier).enabled }}
 {{- if not .Values.notifier.subscriptions }}
-{{- fail "notifier.subscriptions is empty, so nobody would be notified: add one, as in docs/notifications.md" }}
+{{- fail "notifier.subscriptions is empty: add an entry with recipients" }}
 {{- end }}
 {{- $name := printf "%s-notifier" (include "delegation-operator.fullname" .) }}
 {{- $state := printf "%s-state" $name }}
@@ -83,7 +83,7 @@ spec:
           type: RuntimeDefault
       containers:
       - name: notifier
-        image: {{ .Values.notifier.image | quote }}
+        image: {{ .Values.notifier.image | default (print "ghcr.io/delegation-dev/delegation-operator/notifier:" .Chart.AppVersion) | quote }}
         {{- with .Values.image.pullPolicy }}
         imagePullPolicy: {{ . }}
         {{- end }}

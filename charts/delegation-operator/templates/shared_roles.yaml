@@ -13,12 +13,12 @@ rules:
 - apiGroups: [""]
   resources: [serviceaccounts/token]
   verbs: [create]
-{{- /* For whoever reads the metrics, such as Prometheus. */}}
+{{- /* For readers of the metrics, such as Prometheus. */}}
 {{ include "delegation-operator.role" (dict "root" . "kind" "ClusterRole" "name" "delegation-operator-metrics-reader") -}}
 rules:
 - nonResourceURLs: [/metrics]
   verbs: [get]
-{{- /* Nobody has delegations/status or remoteagents/status: what agents accepted and said is on record there, and believed. */}}
+{{- /* No role may write a status: the manager trusts it as the record of what agents accepted. */}}
 {{ include "delegation-operator.role" (dict "root" . "kind" "ClusterRole" "name" "delegation-operator-view"
   "labels" (ternary (dict "rbac.authorization.k8s.io/aggregate-to-view" "true") (dict) $aggregate)) -}}
 rules:

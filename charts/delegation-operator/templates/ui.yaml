@@ -25,7 +25,7 @@ spec:
           type: RuntimeDefault
       containers:
       - name: ui
-        image: {{ .Values.ui.image | quote }}
+        image: {{ .Values.ui.image | default (print "ghcr.io/delegation-dev/delegation-operator/ui:" .Chart.AppVersion) | quote }}
         args:
         - --shared=:8080
         - --server=https://kubernetes.default.svc

@@ -22,7 +22,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       containers:
       - name: dedup-proxy
-        image: dedup-proxy:latest
+        image: ghcr.io/delegation-dev/delegation-operator/dedup-proxy:0.1.0
         args:
         - --listen=:8080
         - --upstream=http://finance:8090

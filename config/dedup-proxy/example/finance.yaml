@@ -20,7 +20,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       containers:
       - name: agent
-        image: finance-agent:latest
+        image: ghcr.io/delegation-dev/delegation-operator/finance-agent:0.1.0
         args: [--listen=127.0.0.1:8090, --dedup=false]
         securityContext:
           allowPrivilegeEscalation: false

@@ -12,7 +12,7 @@ spec:
         fsGroup: 65532
       containers:
       - name: dedup-proxy
-        image: dedup-proxy:latest
+        image: ghcr.io/delegation-dev/delegation-operator/dedup-proxy:0.1.0
         args:
         - --listen=:8080
         - --upstream=http://127.0.0.1:8090

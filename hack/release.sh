@@ -1,0 +1,96 @@
+#!/usr/bin/env bash
+# Copyright The Delegation Operator Authors.
+# SPDX-License-Identifier: Apache-2.0
+#
+# Pushes and signs the images and the chart. Writes the release's files into dist/release and its notes into
+# dist/notes.md. The release workflow runs it; make test-release rehearses it with a local registry and key.
+#
+# To release:
+# 1. Set the version in Chart.yaml and in the images of config/, and describe it in CHANGELOG.md.
+# 2. Push the tag vVERSION.
+# 3. Send the release's delegation.yaml to kubernetes-sigs/krew-index.
+# After the first release, make the packages public and add the chart to Artifact Hub.
+set -euo pipefail
+cd "$(dirname "${BASH_SOURCE[0]}")/.."
+PATH=$PWD/bin/tools:$PATH
+
+: "${REGISTRY:?set it to the place for images and chart, such as registry.example.com/team}"
+: "${IMAGES:=manager ui notifier dedup-proxy finance-agent}" "${ARCHITECTURES:=amd64 arm64}"
+read -ra buildah_flags <<<"${BUILDAH_FLAGS:-}"
+read -ra cosign_flags <<<"--yes ${COSIGN_FLAGS:-}"
+
+chart=charts/delegation-operator
+out=dist/release
+VERSION=$(yq .version $chart/Chart.yaml)
+export VERSION
+
+fail() { echo "$*" >&2; exit 1; }
+
+check_version() {
+	[[ $1 == "v$VERSION" ]] || fail "the tag is '$1', but $chart/Chart.yaml has the version $VERSION: change one of them"
+	[[ $(yq .appVersion $chart/Chart.yaml) == "$VERSION" ]] || fail "set appVersion in $chart/Chart.yaml to $VERSION"
+	if grep -rE 'newTag:|image: ghcr.io/delegation-dev/' config | grep -v "[: ]$VERSION\$"; then
+		fail "set these images to $VERSION"
+	fi
+}
+
+write_notes() {
+	awk -v version="$VERSION" '/^## / { found = $2 == version; next } found' CHANGELOG.md >dist/notes.md
+	[[ -s dist/notes.md ]] || fail "add the section '## $VERSION' to CHANGELOG.md"
+}
+
+write_manifests() {
+	kustomize build config/default >$out/install.yaml
+	helm package $chart --destination $out
+	for crd in config/crd/bases/*.yaml; do
+		yq -o json '.spec.versions[0].schema.openAPIV3Schema' "$crd" \
+			>"$out/$(yq '.spec.names.singular + "_" + .spec.versions[0].name' "$crd").json"
+	done
+}
+
+build_plugin() {
+	goreleaser release --snapshot --clean --config "${GORELEASER_CONFIG:-.goreleaser.yaml}"
+	cp dist/plugin/*.tar.gz dist/plugin/krew/delegation.yaml $out
+}
+
+build_image() {
+	buildah manifest create "localhost/$1:$VERSION"
+	for architecture in $ARCHITECTURES; do
+		buildah bud "${buildah_flags[@]}" --target "$1" --platform "linux/$architecture" --manifest "localhost/$1:$VERSION" \
+			--build-arg VERSION="v$VERSION" --build-arg REVISION="$(git rev-parse HEAD)" .
+	done
+}
+
+publish_image() {
+	local image=$REGISTRY/delegation-operator/$1 sbom
+	buildah manifest push --all --rm --digestfile dist/digest "localhost/$1:$VERSION" "docker://$image:$VERSION"
+	image+=@$(<dist/digest)
+	cosign sign "${cosign_flags[@]}" --recursive "$image"
+	for architecture in $ARCHITECTURES; do
+		sbom=$out/$1_linux_$architecture.spdx.json
+		SYFT_CHECK_FOR_APP_UPDATE=false syft scan "registry:$image" --platform "linux/$architecture" --output "spdx-json=$sbom"
+		cosign attest "${cosign_flags[@]}" --type spdxjson --predicate "$sbom" "$image"
+	done
+}
+
+publish_chart() {
+	helm push "$out/delegation-operator-$VERSION.tgz" "oci://$REGISTRY/charts" 2>&1 | tee dist/digest
+	cosign sign "${cosign_flags[@]}" "$REGISTRY/charts/delegation-operator@$(awk '/^Digest:/ { print $2 }' dist/digest)"
+}
+
+sign_files() {
+	(cd $out && sha256sum -- * >checksums.txt)
+	cosign sign-blob "${cosign_flags[@]}" --bundle $out/checksums.txt.bundle $out/checksums.txt
+}
+
+check_version "${1:-}"
+rm -rf $out
+mkdir -p $out
+write_notes
+write_manifests
+build_plugin
+for name in $IMAGES; do build_image "$name"; done
+# Nothing is published before everything is built.
+for name in $IMAGES; do publish_image "$name"; done
+publish_chart
+sign_files
