@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/delegation-dev/delegation-operator/internal/dedupproxy"
+	"github.com/delegation-dev/delegation-operator/internal/version"
 	"github.com/delegation-dev/delegation-operator/pkg/idempotency/dedup"
 )
 
@@ -34,6 +35,7 @@ type options struct {
 func parse(args []string, stderr io.Writer) (*options, error) {
 	o := &options{Config: dedupproxy.Config{Table: &dedup.Table{}}}
 	flags := flag.NewFlagSet("dedup-proxy", flag.ContinueOnError)
+	version.AddFlag(flags)
 	flags.SetOutput(stderr)
 	o.addFlags(flags)
 	if err := flags.Parse(args); err != nil {
