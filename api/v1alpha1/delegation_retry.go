@@ -15,14 +15,14 @@ type RetryPolicy struct {
 	// +kubebuilder:validation:Minimum=0
 	// +kubebuilder:validation:Maximum=100
 	Limit int32 `json:"limit"`
-	// On lists what is retried; both if absent. Failed: the agent reported the task as failed. Undelivered: the agent
-	// never accepted the message. In YAML write the key in quotes, or it is read as true.
+	// When lists what is retried; both if absent. Failed: the agent reported the task as failed. Undelivered: the agent
+	// never accepted the message.
 	//
 	// +optional
 	// +listType=set
 	// +kubebuilder:validation:MinItems=1
 	// +kubebuilder:validation:items:Enum=Failed;Undelivered
-	On []string `json:"on,omitempty"`
+	When []string `json:"when,omitempty"`
 	// Backoff is the pause before each retry, as a Go duration.
 	//
 	// +optional

@@ -80,7 +80,7 @@ func planRetry(original, latest *v1alpha1.Delegation) (time.Time, bool) {
 	due := latest.Status.CompletionTime.Add(policy.Backoff.Duration)
 	// A try has no notAfter. Without this check, an expired manifest would start work through its retry.
 	isExpired := original.Spec.NotAfter != nil && !due.Before(original.Spec.NotAfter.Time)
-	return due, !isExpired && (len(policy.On) == 0 || slices.Contains(policy.On, string(latest.Status.Phase)))
+	return due, !isExpired && (len(policy.When) == 0 || slices.Contains(policy.When, string(latest.Status.Phase)))
 }
 
 // hasFailedForCertain excludes failures after which the task may still run, such as TaskNotFound.

@@ -27,7 +27,7 @@ func TestDecideAfterTheFirstTry(t *testing.T) {
 		"waits for backoff":    {func(d *delegation) { d.Spec.Retry.Backoff.Duration = time.Hour }, Step{Wait: time.Hour}},
 		"skips lost task":      {edit: func(d *delegation) { d.Status.State = v1alpha1.TaskStateWorking }},
 		"skips unknown":        {edit: func(d *delegation) { d.Status.Phase = v1alpha1.PhaseUnknown }},
-		"skips unlisted phase": {edit: func(d *delegation) { d.Spec.Retry.On = []string{"Undelivered"} }},
+		"skips unlisted phase": {edit: func(d *delegation) { d.Spec.Retry.When = []string{"Undelivered"} }},
 		"skips expired":        {edit: func(d *delegation) { d.Spec.NotAfter = d.Status.CompletionTime }},
 		"skips suspended":      {edit: func(d *delegation) { d.Spec.Suspend = true }},
 		"skips canceled":       {edit: func(d *delegation) { d.Spec.Cancel = true }},

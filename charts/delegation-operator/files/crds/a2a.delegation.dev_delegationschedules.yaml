@@ -550,10 +550,10 @@ spec:
                             maximum: 100
                             minimum: 0
                             type: integer
-                          "on":
+                          when:
                             description: |-
-                              On lists what is retried; both if absent. Failed: the agent reported the task as failed. Undelivered: the agent
-                              never accepted the message. In YAML write the key in quotes, or it is read as true.
+                              When lists what is retried; both if absent. Failed: the agent reported the task as failed. Undelivered: the agent
+                              never accepted the message.
                             items:
                               enum:
                               - Failed
