@@ -5,144 +5,106 @@ package plugin
 
 import (
 	"context"
-	"encoding/json"
+	"crypto/rand"
 	"errors"
 	"fmt"
-	"path/filepath"
+	"os"
+	"path"
+	"slices"
 
 	"github.com/spf13/cobra"
-	"sigs.k8s.io/yaml"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/agent"
-	"github.com/delegation-dev/delegation-operator/internal/plugin/compose"
-	"github.com/delegation-dev/delegation-operator/internal/plugin/save"
 	"github.com/delegation-dev/delegation-operator/internal/plugin/screen"
 	"github.com/delegation-dev/delegation-operator/internal/results"
+	"github.com/delegation-dev/delegation-operator/internal/retry"
 )
 
-// artifactsCommand holds the flags and the client of the artifacts command.
+// artifactsCommand is kubectl delegation artifacts.
 type artifactsCommand struct {
 	*plugin
-	cluster   *cluster
-	selection selection
-	dir       string
-	show      string
-	format    string
-	overwrite bool
+	dir, show           string
+	overwrite, firstTry bool
 }
 
 func (p *plugin) artifacts() *cobra.Command {
-	f := &artifactsCommand{plugin: p}
+	a := &artifactsCommand{plugin: p}
 	c := &cobra.Command{
-		Use:   "artifacts (NAME | -l SELECTOR)",
-		Short: "List a Delegation's results, show one, or save them to files",
-		Long: "List the results, and what the agent sent with its questions. With --save they are read from the\n" +
-			"status and from ConfigMaps, checked against their digests, and written into a directory. Links are\n" +
-			"listed and never fetched. If a result can't be saved the exit code is 1, and the others are saved.\n" +
-			"With -l, results are named DELEGATION/NAME, and each Delegation is saved in its own subdirectory.",
-		Example: fmt.Sprintf("  %[1]s artifacts reconcile-2026-09 --save results\n"+
-			"  %[1]s artifacts reconcile-2026-09 --show report.md", p.called),
-		Args: p.checkArgCount(0, 1, "NAME"),
-		RunE: func(c *cobra.Command, args []string) error {
-			if err := f.check(c); err != nil {
-				return err
+		Use: "artifacts (NAME | -l SELECTOR)", Short: "List a Delegation's results, show one, or save them to files",
+		Long: `List the results of the latest try, and what the agent sent with its questions. --save checks their digests
+and writes them into a directory. Links are never fetched. If a result can't be saved the exit code is 1, and the
+others are saved. With -l, results are named DELEGATION/NAME.`,
+		Example: "  kubectl delegation artifacts reconcile-2026-09 --show report.md",
+		// Without this check, a script with an empty variable would save nothing and succeed.
+		PreRunE: func(c *cobra.Command, _ []string) error {
+			if a.dir+a.show == "" && (c.Flags().Changed("save") || c.Flags().Changed("show")) {
+				return errors.New("the value is empty; give a directory to --save, or a name to --show")
 			}
-			k, targets, err := p.findTargets(c, &f.selection, args)
-			if err != nil {
-				return err
-			}
-			f.cluster = k
-			if len(args) == 0 {
-				return f.runSelected(c.Context(), targets)
-			}
-			return f.run(c.Context(), &targets[0])
+			return nil
 		},
-		ValidArgsFunction: p.completeNames(delegations(func(d *v1alpha1.Delegation) bool {
-			return len(d.Status.Artifacts)+len(d.Status.Questions) > 0
-		}), 1),
+		RunE: p.action(0, 1, a.run), ValidArgsFunction: p.completeDelegations(1, nil),
 	}
-	c.Flags().StringVar(&f.dir, "save", "", "directory to save the results in; created if missing")
-	c.Flags().BoolVar(&f.overwrite, "overwrite", false, "replace existing files")
-	c.Flags().StringVar(&f.show, "show", "", "print the content of the result with this name, title or artifact id")
-	c.Flags().StringVarP(&f.format, "output", "o", "", "json, yaml or name: the list for a program")
-	f.selection.bindSelector(c)
+	c.Flags().StringVar(&a.dir, "save", "", "directory to save the results in; created if missing")
+	c.Flags().BoolVar(&a.overwrite, "overwrite", false, "replace existing files")
+	c.Flags().StringVar(&a.show, "show", "", "print the content of the result with this name, title or artifact id")
+	c.Flags().BoolVar(&a.firstTry, "first-try", false, "use the Delegation's own results, even if it was retried")
+	bindChoice(c, &p.format, "output", "o", "print the list for a program", "json", "yaml", "name")
+	p.bindSelector(c)
 	c.MarkFlagsMutuallyExclusive("selector", "show")
 	c.MarkFlagsMutuallyExclusive("save", "show", "output")
-	completeFlag(c, "output", completeValues("json", "yaml", "name"))
 	return c
 }
 
-// check refuses a flag without a value. Otherwise a script with an empty variable would save nothing and succeed.
-func (f *artifactsCommand) check(c *cobra.Command) error {
-	for flag, value := range map[string]string{"save": f.dir, "show": f.show} {
-		if c.Flags().Changed(flag) && value == "" {
-			return &compose.Error{Field: "--" + flag, Problem: "it is empty",
-				Remedy: "give a directory to --save, a name or id to --show"}
-		}
-	}
-	return nil
-}
-
-func (f *artifactsCommand) run(ctx context.Context, d *v1alpha1.Delegation) error {
-	reader := results.NewReader(f.cluster, d.Namespace)
-	entries, err := list(ctx, reader, d)
+func (a *artifactsCommand) run(ctx context.Context, names []string) error {
+	targets, err := a.findTargets(ctx, names)
 	if err != nil {
-		return explain(err)
+		return err
 	}
-	switch {
-	case f.dir != "":
-		return f.save(ctx, d, reader, entries, "")
-	case f.show != "":
-		return f.print(ctx, d, reader, entries)
-	case f.format != "":
-		return f.encode(entries)
-	case len(entries) == 0:
-		f.note("%s has no artifacts; it is in the phase %q.", d.Name, d.Status.Phase)
-	default:
-		f.printf("%s", screen.Artifacts(entries))
-	}
-	f.explainOmissions(d)
-	return nil
-}
-
-// runSelected lists or saves the results of several Delegations. An error of one doesn't stop the others.
-func (f *artifactsCommand) runSelected(ctx context.Context, targets []v1alpha1.Delegation) error {
-	var all []v1alpha1.ArtifactStatus
-	var errs []error
-	for i := range targets {
-		d := &targets[i]
-		reader := results.NewReader(f.cluster, d.Namespace)
-		entries, err := list(ctx, reader, d)
-		if err == nil && len(entries) == 0 {
-			f.note("%s has no artifacts; it is in the phase %q.", d.Name, d.Status.Phase)
-		}
-		if len(entries) > 0 && f.dir != "" {
-			err = f.save(ctx, d, reader, entries, d.Name+"/")
-		} else {
-			f.explainOmissions(d)
-		}
-		if err != nil {
-			errs = append(errs, fmt.Errorf("%s: %w", d.Name, explain(err)))
+	all := []v1alpha1.ArtifactStatus{}
+	for _, d := range omitTries(targets) {
+		entries, listErr := a.list(ctx, d)
+		if listErr != nil {
+			err = errors.Join(err, fmt.Errorf("%s: %w", d.Name, listErr)) // the others are still useful
 		}
 		for _, e := range entries {
-			e.Name = d.Name + "/" + e.Name
+			if len(names) == 0 {
+				e.Name = d.Name + "/" + e.Name
+			}
 			all = append(all, e)
 		}
 	}
 	switch {
-	case f.format != "":
-		errs = append(errs, f.encode(all))
-	case f.dir != "" && len(all) == 0:
-		errs = append(errs, errors.New("nothing was saved"))
-	case f.dir == "" && len(all) > 0:
-		f.printf("%s", screen.Artifacts(all))
+	case err != nil && len(all) == 0:
+	case a.dir != "":
+		err = errors.Join(err, a.save(ctx, all))
+	case a.show != "":
+		err = a.printOne(ctx, targets[0], all)
+	case a.format == "name":
+		for _, e := range all {
+			a.printf("%s\n", e.Name)
+		}
+	case a.format != "":
+		err = errors.Join(err, a.printValue(all))
+	case len(all) > 0:
+		a.printf("%s", screen.Artifacts(all))
 	}
-	return errors.Join(errs...)
+	return err
 }
 
-// list returns the entries of the results and those of the questions, whose names begin with "question-1-".
-func list(ctx context.Context, reader *results.Reader, d *v1alpha1.Delegation) ([]v1alpha1.ArtifactStatus, error) {
+// list returns the entries of the results and those of the questions, whose names begin like "question-1-". It tells
+// the user what is missing.
+func (a *artifactsCommand) list(ctx context.Context, d *v1alpha1.Delegation) ([]v1alpha1.ArtifactStatus, error) {
+	switch latest, err := a.findLatestTry(ctx, d); {
+	case a.firstTry:
+	case err != nil:
+		return nil, err
+	case latest == nil, retry.IsPending(d, latest):
+		return nil, errors.New("its latest try is still to come, or was deleted; name an earlier try, or give --first-try")
+	case latest != d:
+		a.note("%s was retried as %s.", d.Name, latest.Name)
+		d = latest
+	}
+	reader := results.NewReader(a.client, d.Namespace)
 	entries, err := reader.List(ctx, d.Status.Results)
 	if err != nil {
 		return nil, err
@@ -157,119 +119,85 @@ func list(ctx context.Context, reader *results.Reader, d *v1alpha1.Delegation) (
 			entries = append(entries, e)
 		}
 	}
+	if len(entries) == 0 {
+		a.note("%s has no artifacts; it is in the phase %q.", d.Name, d.Status.Phase)
+	}
+	if o := d.Status.OmittedArtifacts; o != nil {
+		a.note("%s: %d of the results are incomplete and %d aren't listed: %s", d.Name, o.Truncated, o.Unlisted, o.Message)
+		if o.Fetch != "" {
+			a.note("To fetch the complete task from the agent: %s", o.Fetch)
+		}
+	}
 	return entries, nil
 }
 
-// explainOmissions says why something is missing, and how to get it.
-func (f *artifactsCommand) explainOmissions(d *v1alpha1.Delegation) {
-	omitted := d.Status.OmittedArtifacts
-	if omitted == nil {
-		return
-	}
-	f.note("%s: %d of the results are incomplete and %d aren't listed: %s", d.Name, omitted.Truncated, omitted.Unlisted,
-		agent.CleanText(omitted.Message))
-	if omitted.Fetch != "" {
-		f.note("To fetch the complete task from the agent: %s", agent.CleanText(omitted.Fetch))
-	}
-}
-
-func (f *artifactsCommand) encode(entries []v1alpha1.ArtifactStatus) error {
-	if entries == nil {
-		entries = []v1alpha1.ArtifactStatus{}
-	}
-	switch f.format {
-	case "name":
-		for _, e := range entries {
-			f.printf("%s\n", e.Name)
-		}
-		return nil
-	case "yaml":
-		text, err := yaml.Marshal(entries)
-		f.printf("%s", f.cleanForTerminal(string(text)))
-		return err
-	case "json":
-		text, err := json.MarshalIndent(entries, "", "    ")
-		f.printf("%s\n", escapeControls(string(text)))
-		return err
-	}
-	return &compose.Error{Field: "--output", Problem: fmt.Sprintf("there is no %q", f.format),
-		Remedy: "give json, yaml or name"}
-}
-
-// find returns the entry with a name, or else the only one with this title or artifact id.
-func (f *artifactsCommand) find(
-	d *v1alpha1.Delegation, entries []v1alpha1.ArtifactStatus,
-) (v1alpha1.ArtifactStatus, error) {
-	var found []v1alpha1.ArtifactStatus
-	for _, e := range entries {
-		if e.Name == f.show {
-			return e, nil
-		}
-		if e.Title == f.show || e.ArtifactID == f.show {
-			found = append(found, e)
-		}
+// printOne prints the entry that --show names, or else the only one with this title or artifact id.
+func (a *artifactsCommand) printOne(ctx context.Context, d *v1alpha1.Delegation, all []v1alpha1.ArtifactStatus) error {
+	found := slices.DeleteFunc(slices.Clone(all), func(e v1alpha1.ArtifactStatus) bool { return e.Name != a.show })
+	if len(found) == 0 {
+		found = slices.DeleteFunc(all, func(e v1alpha1.ArtifactStatus) bool {
+			return e.Title != a.show && e.ArtifactID != a.show
+		})
 	}
 	if len(found) != 1 {
-		return v1alpha1.ArtifactStatus{},
-			&compose.Error{Field: "--show", Remedy: f.cluster.prompt.Command("artifacts", d) + " lists their names",
-				Problem: fmt.Sprintf("%s has %s %q", d.Name, screen.Count(len(found), "artifact", "artifacts"), f.show)}
+		return fmt.Errorf("--show: %s has %d artifacts %q; %s lists their names", d.Name, len(found), a.show,
+			a.prompt.Command("artifacts", d))
 	}
-	return found[0], nil
-}
-
-// print shows the content of one entry. A terminal gets it without control characters, a pipe gets it unchanged.
-func (f *artifactsCommand) print(
-	ctx context.Context, d *v1alpha1.Delegation, reader *results.Reader, entries []v1alpha1.ArtifactStatus,
-) error {
-	e, err := f.find(d, entries)
+	content, err := results.NewReader(a.client, a.namespace).Read(ctx, found[0])
 	if err != nil {
 		return err
 	}
-	content, err := reader.Read(ctx, e)
-	if err != nil {
-		f.explainOmissions(d)
-		return explain(err)
-	}
-	if f.terminal.Is {
-		content = []byte(agent.CleanText(string(content)))
-	}
-	_, err = f.Out.Write(content)
-	return err
+	return a.printContent(string(content), "")
 }
 
-// save writes every content that the cluster has. subdir is empty or ends with a slash.
-func (f *artifactsCommand) save(
-	ctx context.Context, d *v1alpha1.Delegation, reader *results.Reader, entries []v1alpha1.ArtifactStatus, subdir string,
-) (err error) {
-	dir, err := save.Open(filepath.Join(f.dir, subdir))
-	if err != nil {
-		return err
+// save writes every content that the cluster has.
+func (a *artifactsCommand) save(ctx context.Context, entries []v1alpha1.ArtifactStatus) error {
+	if len(entries) == 0 {
+		return errors.New("nothing was saved")
 	}
-	defer func() { err = errors.Join(err, dir.Close()) }()
-	dir.Overwrite = f.overwrite
 	missing := 0
-	for _, e := range entries {
+	var reader *results.Reader
+	for i, e := range entries {
+		if i == 0 || path.Dir(e.Name) != path.Dir(entries[i-1].Name) {
+			reader = results.NewReader(a.client, a.namespace) // it caches ConfigMaps, so each Delegation gets its own
+		}
 		content, err := reader.Read(ctx, e)
-		if errors.Is(err, results.ErrLink) {
-			f.printf("%s  not fetched: %s\n", subdir+e.Name, agent.CleanText(e.URL))
-			continue
-		}
 		if err == nil {
-			err = dir.Write(e.Name, content)
+			err = a.writeFile(e.Name, content)
 		}
-		if err != nil {
+		switch {
+		case errors.Is(err, results.ErrLink):
+			a.printf("%s  not fetched: %s\n", e.Name, e.URL)
+		case err != nil:
 			missing++
-			f.note("%s is not saved: %s", subdir+e.Name, agent.CleanText(err.Error()))
-			continue
+			a.note("%s is not saved: %v", e.Name, err)
+		default:
+			a.printf("%s  %s\n", e.Name, screen.Count(len(content), "byte"))
 		}
-		f.printf("%s  %s\n", subdir+e.Name, screen.Count(len(content), "byte", "bytes"))
 	}
-	f.explainOmissions(d)
-	switch {
-	case len(entries) == 0:
-		return fmt.Errorf("%s has no artifacts; it is in the phase %q", d.Name, d.Status.Phase)
-	case missing > 0:
-		return fmt.Errorf("%d of %s not saved", missing, screen.Count(len(entries), "artifact", "artifacts"))
+	if missing > 0 {
+		return fmt.Errorf("%d of %s not saved", missing, screen.Count(len(entries), "artifact"))
 	}
 	return nil
+}
+
+// writeFile writes a file atomically. os.Root refuses names and symbolic links that lead out of the directory.
+func (a *artifactsCommand) writeFile(name string, content []byte) error {
+	if err := os.MkdirAll(a.dir, 0o755); err != nil {
+		return err
+	}
+	root, err := os.OpenRoot(a.dir)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = root.Close() }()
+	if _, err := root.Lstat(name); err == nil && !a.overwrite {
+		return errors.New("the file exists; give --overwrite, or another directory")
+	}
+	temporary := ".part-" + rand.Text()
+	defer func() { _ = root.Remove(temporary) }() // it remains only after an error
+	if err := errors.Join(root.MkdirAll(path.Dir(name), 0o755), root.WriteFile(temporary, content, 0o644)); err != nil {
+		return err
+	}
+	return root.Rename(temporary, name)
 }

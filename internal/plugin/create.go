@@ -5,125 +5,201 @@ package plugin
 
 import (
 	"bytes"
+	"cmp"
 	"context"
+	"encoding/json"
+	"errors"
 	"fmt"
+	"io"
+	"os"
+	"path/filepath"
 	"slices"
+	"strings"
 	"time"
+	"unicode/utf8"
 
+	"github.com/google/uuid"
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+	"github.com/tidwall/gjson"
+	apiextensionsv1 "k8s.io/apiextensions-apiserver/pkg/apis/apiextensions/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
-	"k8s.io/apimachinery/pkg/util/json"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	utiljson "k8s.io/apimachinery/pkg/util/json"
+	utilruntime "k8s.io/apimachinery/pkg/util/runtime"
+	"k8s.io/client-go/tools/cache"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+	"sigs.k8s.io/yaml"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/message"
 	"github.com/delegation-dev/delegation-operator/internal/plugin/compose"
-	"github.com/delegation-dev/delegation-operator/internal/plugin/reply"
+	"github.com/delegation-dev/delegation-operator/internal/schedule"
 )
 
-// draft is a Delegation that is about to be created.
+// draft is a Delegation that is about to be created. Most flags write directly into it.
 type draft struct {
-	compose.Options
-	message compose.Message
-	output  *output
-	wait    bool
-	timeout time.Duration
+	*plugin
+	v1alpha1.Delegation
+	wait      bool
+	partsFile string
 	// schedule names the DelegationSchedule whose template replaces the flags.
 	schedule string
 }
 
-func newDraft() *draft { return &draft{output: newOutput("created")} }
-
-func (d *draft) bind(c *cobra.Command) {
-	bindMessage(c, &d.message)
-	bindOptions(c, &d.Options)
-	d.output.bind(c, true)
-	c.Flags().BoolVar(&d.wait, "wait", false, "wait until it has finished or needs a person; the exit code says which")
-	c.Flags().DurationVar(&d.timeout, "timeout", 0, "how long to wait at most with --wait; no limit by default")
-}
-
 const createExample = `  # Send a message with two tables that are in a ConfigMap
-  %[1]s create reconcile-2026-09 --agent finance --text 'Reconcile September 2026' \
+  kubectl delegation create reconcile-2026-09 --agent finance --text 'Reconcile September 2026' \
     --from-configmap september/ledger.csv --from-configmap september/bank.csv
 
   # Pass a result on to another agent, and wait. Running this again follows the same Delegation
-  %[1]s create review-2026-09 --agent audit --from-artifact reconcile-2026-09/report.md --wait
+  kubectl delegation create review-2026-09 --agent audit --from-artifact reconcile-2026-09/report.md --wait
 
   # A manifest for Git. Its messageId is in it, so it means this one message wherever it is applied
-  %[1]s create reconcile-2026-09 --agent finance --text 'Reconcile September 2026' --dry-run=client -o yaml`
+  kubectl delegation create reconcile-2026-09 --agent finance --text 'Reconcile September 2026' \
+    --dry-run=client -o yaml`
 
 func (p *plugin) create() *cobra.Command {
-	d := newDraft()
+	d := &draft{plugin: p}
 	c := &cobra.Command{
-		Use:     "create NAME --agent AGENT (--text TEXT | --data JSON | --file PATH | -f PARTS)",
-		Short:   "Create a Delegation, or print its manifest",
-		Example: fmt.Sprintf(createExample, p.called),
-		Args:    p.checkArgCount(1, 1, "NAME"),
-		RunE: func(c *cobra.Command, args []string) error {
-			d.Name = parseNames(args)[0]
-			return p.submit(c.Context(), d)
-		},
-		ValidArgsFunction: cobra.NoFileCompletions,
+		Use:   "create NAME --agent AGENT (--text TEXT | --data JSON | --file PATH | -f PARTS)",
+		Short: "Create a Delegation, or print its manifest",
+		Long: `Create a Delegation, or print its manifest. The message has its parts in the order of the flags.
+
+With --wait the command can be repeated. If the name exists with the same agent and message, or as a run of the same
+schedule, it follows that Delegation and changes nothing. New content in a ConfigMap needs a new name.`,
+		Example: createExample, PreRunE: d.checkScheduleFlags, ValidArgsFunction: cobra.NoFileCompletions,
+		RunE: p.action(1, 1, func(ctx context.Context, args []string) error {
+			d.Name = trimKind(args[0])
+			return d.submit(ctx)
+		}),
 	}
-	c.Flags().StringVar(&d.Agent, "agent", "",
-		"RemoteAgent that the message goes to; NAMESPACE/NAME for one of another namespace")
-	c.Flags().StringVar(&d.ContextID, "context-id", "",
-		"contextId, the conversation; a new one by default")
-	c.Flags().StringVar(&d.Continues, "continues", "", "Delegation whose question this replies to; see reply")
-	c.Flags().StringArrayVar(&d.Refines, "refines", nil, "Delegation that this follows up; may be repeated; see refine")
+	f := c.Flags()
+	f.Func("agent", "RemoteAgent that gets the message, as `[NAMESPACE/]NAME`", func(name string) (err error) {
+		d.Spec.AgentRef.Namespace, d.Spec.AgentRef.Name, err = cache.SplitMetaNamespaceKey(name)
+		return err
+	})
+	f.StringVar(&d.Spec.ContextID, "context-id", "", "contextId, the conversation; a new one by default")
+	f.Func("continues", "Delegation whose question this replies to; see reply", func(name string) error {
+		d.Spec.Continues = &v1alpha1.QuestionReference{Name: name}
+		return nil
+	})
+	f.StringVar(&d.schedule, "from-schedule", "", "DelegationSchedule to run now, even if it is suspended or busy")
+	d.bindRefines(c, "refines")
 	d.bind(c)
-	d.bindSchedule(c)
-	completeFlag(c, "agent", p.completeNames(remoteAgents, 0))
-	completeFlag(c, "continues", p.completeNames(delegations(nil), 0))
-	completeFlag(c, "refines", p.completeNames(delegations(nil), 0))
+	c.MarkFlagsMutuallyExclusive("continues", "refines")
+	utilruntime.Must(c.RegisterFlagCompletionFunc("agent", p.completeAgents(0)))
+	utilruntime.Must(c.RegisterFlagCompletionFunc("continues", p.completeDelegations(0, nil)))
 	return c
 }
 
-// submit creates the Delegation, or shows what would be created.
-func (p *plugin) submit(ctx context.Context, d *draft) error {
-	if err := d.output.check(); err != nil {
-		return err
-	}
-	var err error
-	if d.Namespace, d.Written, err = p.namespace(); err != nil {
-		return explain(err)
-	}
-	object, err := p.buildDelegation(ctx, d)
-	if err != nil {
-		return err
-	}
-	if d.output.isClientDryRun() {
-		return p.printObject(d.output, object)
-	}
-	k, err := p.connect()
-	if err != nil {
-		return err
-	}
-	object.Namespace = k.namespace
-	if object.Spec.Author, err = reply.FindAuthor(ctx, k); err != nil {
-		return explain(err)
-	}
-	err = k.Create(ctx, object, d.output.create()...)
-	if apierrors.IsAlreadyExists(err) {
-		return p.followExisting(ctx, k, d, object)
-	}
-	if err != nil {
-		return explain(err)
-	}
-	return p.showCreated(ctx, k, d, object)
+// checkScheduleFlags rejects the flags that would have no effect with --from-schedule.
+func (d *draft) checkScheduleFlags(c *cobra.Command, _ []string) (err error) {
+	allowed := []string{"from-schedule", "message-id", "wait", "timeout", "dry-run", "output", "template",
+		"allow-missing-template-keys", "show-managed-fields"}
+	c.LocalFlags().VisitAll(func(f *pflag.Flag) {
+		if d.schedule != "" && f.Changed && !slices.Contains(allowed, f.Name) {
+			err = fmt.Errorf("--%s can't be combined with --from-schedule: leave it out, "+
+				"or edit the output of --dry-run=client -o yaml", f.Name)
+		}
+	})
+	return err
 }
 
-// showCreated prints a new Delegation, and watches it if the user asked for that.
-func (p *plugin) showCreated(ctx context.Context, k *cluster, d *draft, object *v1alpha1.Delegation) error {
-	if err := p.printObject(d.output, object); err != nil || !d.wait || d.output.dryRun == "server" {
+func (p *plugin) refine() *cobra.Command {
+	d := &draft{plugin: p}
+	c := &cobra.Command{
+		Use: "refine NAME [TEXT]", Short: "Follow up a Delegation's result with a new task",
+		Long: "Create a Delegation that refines others: a new task in the same context that refers to theirs. It is\n" +
+			"sent once they are done.",
+		Example: "  kubectl delegation refine reconcile-2026-09 'Leave out bank fees' --name revise-2026-09",
+		RunE:    p.action(1, 2, d.submitRefinement), ValidArgsFunction: p.completeDelegations(1, nil),
+	}
+	c.Flags().StringVar(&d.Name, "name", "", "name of the new Delegation; NAME-refine-N by default")
+	d.bindRefines(c, "also")
+	d.bind(c)
+	return c
+}
+
+func (d *draft) submitRefinement(ctx context.Context, args []string) error {
+	target, err := d.getDelegation(ctx, args[0])
+	if err != nil {
 		return err
 	}
-	w := &watchCommand{plugin: p, cluster: k, names: []string{object.Name}, timeout: d.timeout,
-		quiet: d.output.isForProgram()}
-	return w.run(ctx)
+	d.Spec.AgentRef = target.Spec.AgentRef
+	d.Spec.Refines = slices.Insert(d.Spec.Refines, 0, v1alpha1.DelegationReference{Name: target.Name})
+	if d.Name == "" {
+		all, _, err := d.listDelegations(ctx, "")
+		if err != nil {
+			return err
+		}
+		d.Name = compose.NameRefinement(target.Name, all)
+	}
+	if len(args) > 1 {
+		part, err := parseText(args[1])
+		if err != nil {
+			return fmt.Errorf("TEXT: %w", err)
+		}
+		d.Spec.Message.Parts = slices.Insert(d.Spec.Message.Parts, 0, part)
+	}
+	if !target.Status.Phase.Finished() {
+		d.note("%s is not done; this is sent once it is.", target.Name)
+	}
+	return d.submit(ctx)
+}
+
+// submit creates the Delegation, or shows what would be created.
+func (d *draft) submit(ctx context.Context) error {
+	object, err := d.build(ctx)
+	if err != nil {
+		return err
+	}
+	if d.dryRun != "client" {
+		err = compose.Create(ctx, d.writer, object)
+	}
+	if apierrors.IsAlreadyExists(err) {
+		return d.followExisting(ctx, object)
+	} else if err != nil {
+		return err
+	}
+	return d.printAndWait(ctx, object, "created")
+}
+
+// build returns the Delegation of the flags, or that of a schedule's template.
+func (d *draft) build(ctx context.Context) (*v1alpha1.Delegation, error) {
+	if d.schedule != "" {
+		s := &v1alpha1.DelegationSchedule{}
+		if err := d.client.Get(ctx, client.ObjectKey{Namespace: d.namespace, Name: d.schedule}, s); err != nil {
+			return nil, fmt.Errorf("--from-schedule: %w", err)
+		}
+		// At a shared agent, ids must begin with the namespace.
+		return schedule.NewManualRun(s, d.Name, cmp.Or(d.Spec.MessageID, s.Namespace+"/"+uuid.NewString()), time.Now())
+	}
+	switch err := d.readPartsFile(); {
+	case err != nil:
+		return nil, err
+	case len(d.Spec.Message.Parts) == 0:
+		return nil, errors.New("message: there is nothing to send; " +
+			"give --text TEXT, --data JSON, --file PATH, --from-configmap NAME/KEY or -f PARTS.yaml")
+	case d.Spec.AgentRef.Name == "":
+		return nil, errors.New("--agent is missing; give one that kubectl get remoteagents shows, or NAMESPACE/NAME")
+	}
+	return compose.Complete(d.Delegation, d.namespace)
+}
+
+// printAndWait prints a Delegation, and watches it if the user asked for that.
+func (d *draft) printAndWait(ctx context.Context, object *v1alpha1.Delegation, operation string) error {
+	if d.dryRun == "client" && !d.hasNamespaceFlag && d.schedule == "" {
+		object.Namespace = ""
+	}
+	if err := d.printObject(object, operation); err != nil || !d.wait || cmp.Or(d.dryRun, "none") != "none" {
+		return err
+	}
+	return (&watcher{plugin: d.plugin}).run(ctx, []string{object.Name})
 }
 
 // followExisting makes create --wait repeatable: it watches the Delegation that already has this name and message.
-func (p *plugin) followExisting(ctx context.Context, k *cluster, d *draft, wanted *v1alpha1.Delegation) error {
-	existing, err := k.delegation(ctx, wanted.Name)
+func (d *draft) followExisting(ctx context.Context, wanted *v1alpha1.Delegation) error {
+	existing, err := d.getDelegation(ctx, wanted.Name)
 	if err != nil {
 		return err
 	}
@@ -132,26 +208,27 @@ func (p *plugin) followExisting(ctx context.Context, k *cluster, d *draft, wante
 		return fmt.Errorf("%s already exists and is being deleted: wait for that, or use another name", existing.Name)
 	case field != "":
 		return fmt.Errorf("%s already exists with a different spec.%s: use another name, or see %s", existing.Name,
-			field, k.prompt.Command("tree", existing))
+			field, d.prompt.Command("tree", existing))
 	case !d.wait:
 		return fmt.Errorf("%s already exists with this message: add --wait to follow it, or use another name to send "+
 			"the message again", existing.Name)
 	}
-	d.output.NamePrintFlags.Operation = "unchanged"
-	return p.showCreated(ctx, k, d, existing)
+	return d.printAndWait(ctx, existing, "unchanged")
 }
 
 // findDifference names a field of the spec that makes two Delegations different messages; empty if there is none.
 // Generated ids don't count.
 func (d *draft) findDifference(wanted, existing *v1alpha1.Delegation) string {
 	switch a, b := &wanted.Spec, &existing.Spec; {
+	case d.Spec.MessageID != "" && a.MessageID != b.MessageID:
+		return "messageId"
+	case schedule.IsRun(existing) && metav1.GetControllerOf(existing).Name == d.schedule:
+		return "" // the message may contain the time of the first command
 	case wanted.AgentKey() != existing.AgentKey():
 		return "agentRef"
 	case !isSameJSON(a.Message, b.Message):
 		return "message"
-	case d.MessageID != "" && d.MessageID != b.MessageID:
-		return "messageId"
-	case d.ContextID != "" && d.ContextID != b.ContextID:
+	case d.Spec.ContextID != "" && a.ContextID != b.ContextID:
 		return "contextId"
 	case !isSameJSON(a.Continues, b.Continues):
 		return "continues"
@@ -169,7 +246,7 @@ func isSameJSON(a, b any) bool {
 	for i, value := range []any{a, b} {
 		var decoded any
 		text, err := json.Marshal(value)
-		if err != nil || json.Unmarshal(text, &decoded) != nil {
+		if err != nil || utiljson.Unmarshal(text, &decoded) != nil {
 			return false
 		}
 		stored[i], _ = json.Marshal(decoded) // it came from JSON
@@ -177,15 +254,138 @@ func isSameJSON(a, b any) bool {
 	return bytes.Equal(stored[0], stored[1])
 }
 
-// checkArgCount checks the number of arguments. A negative most means no limit.
-func (p *plugin) checkArgCount(least, most int, what string) cobra.PositionalArgs {
-	return func(c *cobra.Command, args []string) error {
-		switch {
-		case len(args) < least:
-			return fmt.Errorf("%s is missing: %s", what, c.UseLine())
-		case most >= 0 && len(args) > most:
-			return fmt.Errorf("unexpected argument %q; quote texts that contain spaces: %s", args[most], c.UseLine())
+func (d *draft) bindRefines(c *cobra.Command, flag string) {
+	c.Flags().Func(flag, "a Delegation that the new task follows up; may be repeated", func(name string) error {
+		d.Spec.Refines = append(d.Spec.Refines, v1alpha1.DelegationReference{Name: trimKind(name)})
+		return nil
+	})
+	utilruntime.Must(c.RegisterFlagCompletionFunc(flag, d.completeDelegations(0, nil)))
+}
+
+// bind adds the flags that create, refine and reply share.
+func (d *draft) bind(c *cobra.Command) {
+	f, s := c.Flags(), &d.Spec
+	bindPart := func(name, usage string, parse func(string) (v1alpha1.Part, error)) {
+		f.Func(name, usage+"; may be repeated", func(value string) error {
+			part, err := parse(value)
+			s.Message.Parts = append(s.Message.Parts, part)
+			return err
+		})
+	}
+	bindPart("text", "send a `TEXT`", parseText)
+	bindPart("data", "send a `JSON` object", parseData)
+	bindPart("file", "embed the file at `PATH` in the manifest", readFilePart)
+	bindPart("from-configmap", "send `NAME/KEY` of a ConfigMap", compose.ReferToConfigMap)
+	bindPart("from-secret", "send `NAME/KEY` of a Secret", compose.ReferToSecret)
+	bindPart("from-artifact", "wait for the result `DELEGATION/NAME`, and send it", parseArtifact)
+	f.StringVarP(&d.partsFile, "parts-file", "f", "", "YAML with the first parts, or spec.message; - for standard input")
+	f.Func("metadata", "metadata of the message: a `JSON` object", func(value string) error {
+		part, err := parseData(value)
+		s.Message.Metadata = part.Data
+		return err
+	})
+	f.StringArrayVar(&s.Message.Extensions, "extension", nil, "URI of a protocol extension to use; may be repeated")
+
+	f.StringVar(&s.MessageID, "message-id", "", "messageId; a new UUID by default")
+	f.StringArrayVar(&s.AcceptedOutputModes, "accept", nil, "media type that the agent may return; may be repeated")
+	f.Func("not-after", "don't begin to send after this `time`, such as 2026-10-31T00:00:00Z or 48h", d.setNotAfter)
+	f.DurationVar(&s.DeliveryDeadline.Duration, "delivery-deadline", 0, "how long delivery is tried; 72h by default")
+	f.Func("active-deadline", "cancel the task after this `duration`", setSeconds(&s.ActiveDeadlineSeconds))
+	f.Func("ttl", "delete the finished Delegation after this `duration`", setSeconds(&s.TTLSecondsAfterFinished))
+	bindChoice(c, &s.OnUnknown, "on-unknown", "", "ask a person (default), or risk a second task", "Escalate", "Resend")
+	bindChoice(c, &s.DeletionPolicy, "deletion-policy", "", "what a deletion does to the task", "Cancel", "Orphan")
+	bindChoice(c, &s.Output.Store, "output-store", "", "where results are kept", "ConfigMap", "Status", "None")
+	f.BoolVar(&s.Suspend, "suspend", false, "don't send the message until spec.suspend is false")
+	f.StringToStringVar(&d.Labels, "label", nil, "label of the Delegation, `KEY=VALUE`; may be repeated")
+
+	f.BoolVar(&d.wait, "wait", false, "wait until it has finished or needs a person; the exit code says which")
+	f.DurationVar(&d.timeout, "timeout", 0, "how long to wait at most with --wait; no limit by default")
+	d.bindWrite(c)
+}
+
+func (d *draft) setNotAfter(value string) error {
+	if rest, err := time.ParseDuration(value); err == nil && rest > 0 {
+		value = time.Now().Add(rest).Format(time.RFC3339)
+	}
+	at, err := time.Parse(time.RFC3339, value)
+	if err != nil {
+		return errors.New("write a time such as 2026-10-31T00:00:00Z, or a duration such as 48h")
+	}
+	d.Spec.NotAfter = &metav1.Time{Time: at}
+	return nil
+}
+
+func setSeconds[T int32 | int64](field **T) func(string) error {
+	return func(value string) error {
+		d, err := time.ParseDuration(value)
+		if err != nil || d < time.Second || d > 87600*time.Hour {
+			return errors.New("give a duration from 1s to 87600h")
 		}
+		*field = new(T(d / time.Second))
 		return nil
 	}
+}
+
+// readPartsFile adds the content of --parts-file to the message.
+func (d *draft) readPartsFile() (err error) {
+	var text []byte
+	if d.partsFile == "-" {
+		text, err = io.ReadAll(d.In)
+	} else if d.partsFile != "" {
+		text, err = os.ReadFile(d.partsFile)
+	}
+	var file v1alpha1.MessageTemplate
+	var into any = &file
+	if isList := yaml.Unmarshal(text, &[]any{}) == nil; isList {
+		into = &file.Parts
+	}
+	if err := cmp.Or(err, yaml.UnmarshalStrict(text, into)); err != nil {
+		return fmt.Errorf("--parts-file: %w; give a list of parts such as [{text: Hello}], or spec.message", err)
+	}
+	flags := d.Spec.Message
+	file.Parts, file.Extensions = append(file.Parts, flags.Parts...), append(file.Extensions, flags.Extensions...)
+	file.Metadata = cmp.Or(flags.Metadata, file.Metadata)
+	d.Spec.Message = file
+	return nil
+}
+
+// parseText refuses invalid bytes. JSON would replace them, and the agent would get a different text.
+func parseText(text string) (v1alpha1.Part, error) {
+	if !utf8.ValidString(text) {
+		return v1alpha1.Part{}, errors.New("it is not UTF-8; convert it, or attach it with --file PATH")
+	}
+	return v1alpha1.Part{Text: &text}, nil
+}
+
+func parseData(text string) (v1alpha1.Part, error) {
+	if !utf8.ValidString(text) || !json.Valid([]byte(text)) || !gjson.Parse(text).IsObject() {
+		return v1alpha1.Part{}, errors.New(`write a JSON object in UTF-8, such as '{"approve": true}'`)
+	}
+	return v1alpha1.Part{Data: &apiextensionsv1.JSON{Raw: []byte(strings.TrimSpace(text))}}, nil
+}
+
+func parseArtifact(text string) (v1alpha1.Part, error) {
+	ref := &v1alpha1.ArtifactReference{}
+	if ref.Delegation, ref.Name, _ = strings.Cut(text, "/"); ref.Delegation == "" || ref.Name == "" {
+		return v1alpha1.Part{}, errors.New("write DELEGATION/NAME, such as extract/invoices.csv")
+	}
+	return v1alpha1.Part{ValueFrom: &v1alpha1.ValueSource{ArtifactRef: ref}}, nil
+}
+
+// readFilePart turns a file into a text or binary part, by the operator's rule for ConfigMaps.
+func readFilePart(path string) (v1alpha1.Part, error) {
+	const maxText, maxRaw = 256 << 10, 288 << 10 // the schema's limits
+	content, err := os.ReadFile(path)
+	name, limit := filepath.Base(path), maxRaw
+	part := v1alpha1.Part{Filename: name, MediaType: compose.GuessMediaType(name), Raw: content}
+	if message.IsText(part.MediaType, name, content) {
+		part.Text, part.Raw, limit = new(string(content)), nil, maxText
+	}
+	if len(content) > limit {
+		err = fmt.Errorf("a manifest takes %d bytes, not %d; run kubectl create configmap NAME --from-file=%s, "+
+			"and give --from-configmap NAME/%s", limit, len(content), path, name)
+	} else if len(content) == 0 {
+		err = cmp.Or(err, errors.New("the file is empty"))
+	}
+	return part, err
 }

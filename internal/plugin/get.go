@@ -6,12 +6,15 @@ package plugin
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
@@ -19,217 +22,218 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/plugin/compose"
 	"github.com/delegation-dev/delegation-operator/internal/plugin/screen"
 	"github.com/delegation-dev/delegation-operator/internal/plugin/state"
+	"github.com/delegation-dev/delegation-operator/internal/retry"
 )
 
-// selection selects Delegations by name or by label.
-type selection struct {
-	names    []string
-	selector string
-	all      bool
-}
-
-func (s *selection) bind(c *cobra.Command) {
-	s.bindSelector(c)
-	c.Flags().BoolVarP(&s.all, "all-namespaces", "A", false, "select Delegations of all namespaces")
-}
-
-func (s *selection) bindSelector(c *cobra.Command) {
-	c.Flags().StringVarP(&s.selector, "selector", "l", "", "select Delegations by label, such as month=2026-09")
-}
-
-// findTargets returns the Delegations that a command acts on. An empty selector is an error, so that an unset variable
-// in a script doesn't select the whole namespace.
-func (p *plugin) findTargets(c *cobra.Command, s *selection, args []string) (*cluster, []v1alpha1.Delegation, error) {
-	s.names = parseNames(args)
-	if len(args) == 0 && strings.TrimSpace(s.selector) == "" {
-		return nil, nil, fmt.Errorf("NAME or -l SELECTOR is missing: %s", c.UseLine())
-	}
-	if err := s.check(); err != nil {
-		return nil, nil, err
-	}
-	k, err := p.connect()
-	if err != nil {
-		return nil, nil, err
-	}
-	list, err := s.find(c.Context(), k)
-	if err == nil && len(list) == 0 {
-		err = fmt.Errorf("--selector: no Delegation in namespace %s matches %q; "+
-			"kubectl get delegations --show-labels lists the labels", k.namespace, s.selector)
-	}
-	return k, list, err
-}
-
-func (s *selection) check() error {
-	if len(s.names) > 0 && (s.selector != "" || s.all) {
-		return &compose.Error{Field: "NAME", Problem: "names can't be combined with -l or -A",
-			Remedy: "give either"}
-	}
-	return nil
-}
-
-// options returns the options of the list request.
-func (s *selection) options(namespace string) ([]client.ListOption, error) {
-	var out []client.ListOption
-	if !s.all {
-		out = append(out, client.InNamespace(namespace))
-	}
-	if s.selector != "" {
-		parsed, err := labels.Parse(s.selector)
-		if err != nil {
-			return nil, &compose.Error{Field: "--selector", Problem: err.Error(), Remedy: "write KEY=VALUE"}
-		}
-		out = append(out, client.MatchingLabelsSelector{Selector: parsed})
-	}
-	return out, nil
-}
-
-// find returns the selected Delegations, in the order of the names or of the list.
-func (s *selection) find(ctx context.Context, k *cluster) ([]v1alpha1.Delegation, error) {
-	if len(s.names) > 0 {
-		var out []v1alpha1.Delegation
-		for _, name := range s.names {
-			d, err := k.delegation(ctx, name)
-			if err != nil {
-				return nil, err
-			}
-			out = append(out, *d)
-		}
-		return out, nil
-	}
-	options, err := s.options(k.namespace)
-	if err != nil {
-		return nil, err
-	}
-	list := &v1alpha1.DelegationList{}
-	err = k.List(ctx, list, options...)
-	return list.Items, explain(err)
-}
+var phaseNames = []string{"Pending", "Sending", "Submitted", "Working", "InputRequired", "AuthRequired", "Completed",
+	"Canceled", "Failed", "Rejected", "Undelivered", "Unknown"}
 
 func (p *plugin) get() *cobra.Command {
-	s, o := &selection{}, newOutput("")
-	var code bool
-	var phaseNames []string
+	var hasExitCode bool
+	var phases []string
 	c := &cobra.Command{
 		Use: "get [NAME...]", Short: "Show Delegations, and what to do about each",
-		Example: fmt.Sprintf("  %s get -l month=2026-09 --phase Failed,Unknown", p.called),
-		Args:    p.checkArgCount(0, -1, "NAME"),
-		RunE: func(c *cobra.Command, args []string) error {
-			phases, err := compose.Phases(phaseNames)
-			if err != nil {
-				return err
+		Example: "  kubectl delegation get -l month=2026-09 --phase Failed,Unknown",
+		RunE: p.action(0, -1, func(ctx context.Context, names []string) (err error) {
+			for i, given := range phases {
+				if phases[i], err = parseChoice(given, phaseNames); err != nil {
+					return fmt.Errorf("--phase %s: %w", given, err)
+				}
 			}
-			s.names = parseNames(args)
-			if err := s.check(); err != nil {
-				return err
-			}
-			k, err := p.connect()
-			if err != nil {
-				return err
-			}
-			list, err := s.find(c.Context(), k)
+			list, err := p.findDelegations(ctx, names)
 			if err != nil {
 				return err
 			}
 			// A field selector takes only one phase, and needs Kubernetes 1.31.
-			list = slices.DeleteFunc(list, func(d v1alpha1.Delegation) bool {
-				return len(phases) > 0 && !slices.Contains(phases, cmp.Or(d.Status.Phase, v1alpha1.PhasePending))
+			list = slices.DeleteFunc(list, func(d *v1alpha1.Delegation) bool {
+				return len(phases) > 0 && !slices.Contains(phases, state.Phase(d))
 			})
-			current, err := k.dropVoidClaims(c.Context(), list)
-			if err != nil {
+			if err := p.printList(ctx, list, len(names) == 1); err != nil || !hasExitCode {
 				return err
 			}
-			if !o.isForProgram() {
-				list = current
-			}
-			if err := p.show(o, s, k, list); err != nil || !code {
-				return err
-			}
-			return exitWith(worstCode(current))
-		},
-		ValidArgsFunction: p.completeNames(delegations(nil), 0),
+			return p.exitWithOutcome(ctx, list)
+		}),
+		ValidArgsFunction: p.completeDelegations(0, nil),
 	}
-	s.bind(c)
-	o.bind(c, false)
-	c.Flags().BoolVar(&code, "exit-code", false, "exit with the code of their outcome; 5 if one is in progress")
-	c.Flags().StringSliceVar(&phaseNames, "phase", nil, "show only these phases, such as Failed,Unknown")
+	p.bindSelector(c)
+	p.bindAllNamespaces(c)
+	p.output.AddFlags(c)
+	c.Flags().BoolVar(&hasExitCode, "exit-code", false, "exit with the code of their latest tries; 5 if in progress")
+	c.Flags().StringSliceVar(&phases, "phase", nil, "show only these phases, such as Failed,Unknown")
 	return c
 }
 
-func (p *plugin) show(o *output, s *selection, k *cluster, list []v1alpha1.Delegation) error {
-	for i := range list {
-		list[i].SetGroupVersionKind(v1alpha1.GroupVersion.WithKind("Delegation"))
-	}
+func (p *plugin) printList(ctx context.Context, list []*v1alpha1.Delegation, isOneName bool) (err error) {
 	switch {
-	case !o.isForProgram() && len(list) == 0:
-		where := "in namespace " + k.namespace
-		if s.all {
-			where = "in any namespace"
+	case !p.isForProgram() && len(list) == 0 && p.allNamespaces:
+		p.note("No Delegations found in any namespace.")
+	case !p.isForProgram() && len(list) == 0:
+		p.note("No Delegations found in namespace %s.", p.namespace)
+	case !p.isForProgram():
+		err = p.dropVoidClaims(ctx, list...)
+		p.printf("%s", screen.List(p.prompt, list, p.allNamespaces, time.Now()))
+	case isOneName && len(list) == 1, *p.output.OutputFormat == "name": // the printer of names takes no lists
+		for _, d := range list {
+			err = errors.Join(err, p.printObject(d, ""))
 		}
-		p.note("No Delegations found %s.", where)
-		return nil
-	case !o.isForProgram():
-		p.printf("%s", screen.List(k.prompt, list, s.all, time.Now()))
-		return nil
-	case len(s.names) == 1 && len(list) == 1:
-		return p.printObject(o, &list[0])
-	case *o.OutputFormat == "name":
-		// The printer of names takes no lists.
-		for i := range list {
-			if err := p.printObject(o, &list[i]); err != nil {
-				return err
-			}
+	default:
+		all := &v1alpha1.DelegationList{Items: []v1alpha1.Delegation{}}
+		for _, d := range list {
+			d.SetGroupVersionKind(v1alpha1.GroupVersion.WithKind("Delegation"))
+			all.Items = append(all.Items, *d)
 		}
-		return nil
+		err = p.printObject(all, "")
 	}
-	return p.printObject(o, &v1alpha1.DelegationList{Items: list})
+	return err
 }
 
-func worstCode(list []v1alpha1.Delegation) state.Code {
-	var all []state.Code
-	for i := range list {
-		code, _ := state.ExitCode(&list[i])
-		all = append(all, code)
+func (p *plugin) exitWithOutcome(ctx context.Context, list []*v1alpha1.Delegation) error {
+	var codes []state.Code
+	for _, d := range omitTries(list) {
+		latest, err := p.findLatestTry(ctx, d)
+		if err := errors.Join(err, p.dropVoidClaims(ctx, cmp.Or(latest, d))); err != nil {
+			return err
+		}
+		codes = append(codes, state.ExitCodeOfTries(d, latest))
 	}
-	return state.Worst(all...)
+	return exitError(state.Worst(codes...))
 }
 
 func (p *plugin) tree() *cobra.Command {
 	return &cobra.Command{
-		Use: "tree NAME", Short: "Show the conversation that a Delegation is part of",
-		Long: "Show a conversation from its first Delegation on: messages, questions, replies, follow-ups and results.",
-		Args: p.checkArgCount(1, 1, "NAME"),
-		RunE: func(c *cobra.Command, args []string) error {
-			k, err := p.connect()
-			if err != nil {
+		Use: "tree NAME", Short: "Show a conversation: messages, questions, replies, follow-ups and results",
+		RunE: p.action(1, 1, func(ctx context.Context, names []string) error {
+			list, _, err := p.listDelegations(ctx, "")
+			if err := cmp.Or(err, p.checkListed(list, names)); err != nil {
 				return err
 			}
-			name := parseNames(args)[0]
-			list := &v1alpha1.DelegationList{}
-			if err := k.List(c.Context(), list, client.InNamespace(k.namespace)); err != nil {
-				return explain(err)
-			}
-			root := screen.Conversation(list.Items, name)
-			if root == nil {
-				return fmt.Errorf("there is no Delegation %q in namespace %s%s", name, k.namespace, suggestNames(list.Items, name))
-			}
-			p.printf("%s", screen.Tree(k.prompt, root))
+			p.printf("%s", screen.Tree(p.prompt, screen.Conversation(list, trimKind(names[0]))))
 			return nil
-		},
-		ValidArgsFunction: p.completeNames(delegations(nil), 1),
+		}),
+		ValidArgsFunction: p.completeDelegations(1, nil),
 	}
 }
 
-// suggestNames suggests Delegations with a similar name.
-func suggestNames(list []v1alpha1.Delegation, name string) string {
-	var names []string
-	for i := range list {
-		if strings.HasPrefix(list[i].Name, name) || strings.HasPrefix(name, list[i].Name) {
-			names = append(names, list[i].Name)
+// checkListed fails if the list lacks one of the names, and suggests a similar one.
+func (p *plugin) checkListed(list []*v1alpha1.Delegation, names []string) error {
+	byName := state.MapByName(list)
+	for _, name := range names {
+		if name = trimKind(name); byName[name] != nil {
+			continue
+		}
+		remedy := "-n selects another namespace"
+		for _, d := range slices.Backward(list) {
+			if strings.HasPrefix(d.Name, name) || strings.HasPrefix(name, d.Name) {
+				remedy = "there is " + d.Name
+			}
+		}
+		return fmt.Errorf("there is no Delegation %q in namespace %s; %s", name, p.namespace, remedy)
+	}
+	return nil
+}
+
+func (p *plugin) bindSelector(c *cobra.Command) {
+	c.Flags().StringVarP(&p.selector, "selector", "l", "", "select Delegations by label, such as month=2026-09")
+}
+
+func (p *plugin) bindAllNamespaces(c *cobra.Command) {
+	c.Flags().BoolVarP(&p.allNamespaces, "all-namespaces", "A", false, "include all namespaces")
+}
+
+var kindPrefix = regexp.MustCompile(`^(dlg|ra|(delegation|remoteagent)s?(\.a2a\.delegation\.dev)?)/`)
+
+// trimKind returns the name in an argument such as delegation/NAME, dlg/NAME or NAME.
+func trimKind(arg string) string { return kindPrefix.ReplaceAllString(arg, "") }
+
+func (p *plugin) getDelegation(ctx context.Context, name string) (*v1alpha1.Delegation, error) {
+	d := &v1alpha1.Delegation{}
+	return d, p.client.Get(ctx, client.ObjectKey{Namespace: p.namespace, Name: trimKind(name)}, d)
+}
+
+// listDelegations also returns the options for a watch that continues the list.
+func (p *plugin) listDelegations(
+	ctx context.Context, selector string,
+) (all []*v1alpha1.Delegation, options *client.ListOptions, err error) {
+	list, options := &v1alpha1.DelegationList{}, &client.ListOptions{}
+	if options.LabelSelector, err = labels.Parse(selector); err != nil {
+		return nil, nil, fmt.Errorf("--selector: %w; write KEY=VALUE", err)
+	}
+	if !p.allNamespaces {
+		options.Namespace = p.namespace
+	}
+	err = p.client.List(ctx, list, options)
+	for i := range list.Items {
+		all = append(all, &list.Items[i])
+	}
+	options.Raw = &metav1.ListOptions{ResourceVersion: list.ResourceVersion}
+	return all, options, err
+}
+
+// findDelegations returns the named Delegations, or else those that -l and -A select.
+func (p *plugin) findDelegations(ctx context.Context, names []string) (list []*v1alpha1.Delegation, err error) {
+	if len(names) == 0 {
+		list, _, err = p.listDelegations(ctx, p.selector)
+	}
+	for _, name := range names {
+		d, err := p.getDelegation(ctx, name)
+		if err != nil {
+			return nil, err
+		}
+		list = append(list, d)
+	}
+	return list, err
+}
+
+// findTargets returns the Delegations that a command acts on. An empty selector is an error, so that an unset variable
+// in a script doesn't select the whole namespace.
+func (p *plugin) findTargets(ctx context.Context, names []string) ([]*v1alpha1.Delegation, error) {
+	if len(names) == 0 && strings.TrimSpace(p.selector) == "" {
+		return nil, errors.New("NAME or -l SELECTOR is missing")
+	}
+	list, err := p.findDelegations(ctx, names)
+	if err == nil && len(list) == 0 {
+		err = fmt.Errorf("--selector: no Delegation in namespace %s matches %q; "+
+			"kubectl get delegations --show-labels lists the labels", p.namespace, p.selector)
+	}
+	return list, err
+}
+
+// findLatestTry returns d itself if it was never retried, and nil if the try doesn't exist.
+func (p *plugin) findLatestTry(ctx context.Context, d *v1alpha1.Delegation) (*v1alpha1.Delegation, error) {
+	if d.Status.Retries == 0 {
+		return d, nil
+	}
+	try, err := compose.Find(ctx, p.client, d.Namespace, retry.NameTry(d.Name, d.Status.Retries))
+	if try == nil || retry.IsCreating(d) && retry.NameOriginal(try) != d.Name { // other work may have the name
+		return nil, err
+	}
+	return try, nil
+}
+
+// omitTries returns the list without the tries whose original it has.
+func omitTries(list []*v1alpha1.Delegation) []*v1alpha1.Delegation {
+	isListed := map[string]bool{}
+	for _, d := range list {
+		isListed[d.Namespace+"/"+d.Name] = true
+	}
+	return slices.DeleteFunc(slices.Clone(list), func(d *v1alpha1.Delegation) bool {
+		return retry.NameOriginal(d) != d.Name && isListed[d.Namespace+"/"+retry.NameOriginal(d)]
+	})
+}
+
+// dropVoidClaims clears the claims of replies that were deleted or ended unaccepted. The operator gives their
+// questions to the next reply.
+func (p *plugin) dropVoidClaims(ctx context.Context, list ...*v1alpha1.Delegation) error {
+	for _, d := range list {
+		if claim := d.Status.AnsweredBy; claim != nil && state.IsAsking(d) {
+			holder, err := compose.Find(ctx, p.client, d.Namespace, claim.Name)
+			if err != nil {
+				return err
+			}
+			if !state.HasClaim(holder, claim) {
+				d.Status.AnsweredBy = nil
+			}
 		}
 	}
-	if len(names) == 0 {
-		return "; -n selects another namespace"
-	}
-	slices.Sort(names)
-	return "; there is " + strings.Join(names[:min(len(names), 3)], ", ")
+	return nil
 }

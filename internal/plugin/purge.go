@@ -21,11 +21,10 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
 )
 
-// purgeCommand holds the flags and the client of the purge command.
+// purgeCommand is kubectl delegation purge.
 type purgeCommand struct {
 	*plugin
-	cluster              *cluster
-	allNamespaces, force bool
+	force bool
 	// kept counts the objects that keep their finalizer.
 	kept int
 }
@@ -34,29 +33,24 @@ func (p *plugin) purge() *cobra.Command {
 	u := &purgeCommand{plugin: p}
 	c := &cobra.Command{
 		Use: "purge", Short: "Remove the operator's finalizers after it was uninstalled",
-		Long: "Remove the finalizers of finished Delegations and of unused RemoteAgents, so that their namespace\n" +
-			"can be deleted, and list the others. It deletes nothing, and refuses while a manager holds the lease.",
-		Args: cobra.NoArgs,
-		RunE: func(c *cobra.Command, _ []string) (err error) {
-			if u.cluster, err = p.connect(); err != nil {
-				return err
-			}
-			return explain(u.run(c.Context()))
-		},
+		Long: `Remove the finalizers of finished Delegations and of unused RemoteAgents, so that their namespace can be
+deleted, and list the others. It deletes nothing, and refuses while a manager holds the lease. It can't see a manager
+that runs without --leader-elect. You must be allowed to list Leases, Delegations and RemoteAgents in all namespaces.`,
+		RunE: p.action(0, 0, u.run),
 	}
-	c.Flags().BoolVarP(&u.allNamespaces, "all-namespaces", "A", false, "purge all namespaces")
+	p.bindAllNamespaces(c)
 	c.Flags().BoolVar(&u.force, "force", false, "include open Delegations and their RemoteAgents; no task is canceled")
 	return c
 }
 
-func (u *purgeCommand) run(ctx context.Context) error {
+func (u *purgeCommand) run(ctx context.Context, _ []string) error {
 	if err := u.checkNoManager(ctx); err != nil {
 		return err
 	}
 	// Delegations of any namespace may use a RemoteAgent of this one.
 	delegations, agents := &v1alpha1.DelegationList{}, &v1alpha1.RemoteAgentList{}
 	for _, list := range []client.ObjectList{delegations, agents} {
-		if err := u.cluster.List(ctx, list); err != nil {
+		if err := u.client.List(ctx, list); err != nil {
 			return err
 		}
 	}
@@ -92,7 +86,7 @@ func (u *purgeCommand) checkNoManager(ctx context.Context) error {
 	var firstSeen time.Time
 	return wait.PollUntilContextCancel(ctx, time.Second/2, true, func(ctx context.Context) (bool, error) {
 		leases, now := &coordinationv1.LeaseList{}, time.Now()
-		if err := u.cluster.List(ctx, leases, client.MatchingFields{"metadata.name": v1alpha1.LeaseName}); err != nil {
+		if err := u.client.List(ctx, leases, client.MatchingFields{"metadata.name": v1alpha1.LeaseName}); err != nil {
 			return false, fmt.Errorf("checking for a running manager: %w", err)
 		}
 		haveExpired := true
@@ -135,7 +129,7 @@ func describeOpenWork(d *v1alpha1.Delegation) string {
 
 // release removes a finalizer from an object of the selected namespaces. If there is an obstacle, that takes --force.
 func (u *purgeCommand) release(ctx context.Context, kind string, o client.Object, finalizer, obstacle string) error {
-	isSelected := u.allNamespaces || o.GetNamespace() == u.cluster.namespace
+	isSelected := u.allNamespaces || o.GetNamespace() == u.namespace
 	if !isSelected || !controllerutil.ContainsFinalizer(o, finalizer) {
 		return nil
 	}
@@ -148,7 +142,7 @@ func (u *purgeCommand) release(ctx context.Context, kind string, o client.Object
 	patch := client.MergeFromWithOptions(o.DeepCopyObject().(client.Object), client.MergeFromWithOptimisticLock{})
 	controllerutil.RemoveFinalizer(o, finalizer)
 	// The response for an object that goes away still has the finalizer, so it must not overwrite o.
-	if err := u.cluster.Patch(ctx, o.DeepCopyObject().(client.Object), patch); err != nil {
+	if err := u.client.Patch(ctx, o.DeepCopyObject().(client.Object), patch); err != nil {
 		return client.IgnoreNotFound(err)
 	}
 	if obstacle != "" {

@@ -4,27 +4,47 @@
 // Package plugin implements kubectl delegation. It reads and writes objects and leaves the sending to the operator.
 // Only agent probe calls an agent.
 //
-// In its subpackages, state derives exit codes, screen formats output, compose builds manifests, save writes files,
-// reply reads questions and creates replies, ui is the web page, and probe tests an agent.
+// In its subpackages, state derives exit codes, screen formats output, compose builds replies and decisions,
+// ui is the web page, and probe tests an agent.
 package plugin
 
 import (
+	"bufio"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"path/filepath"
+	"slices"
 	"strings"
+	"sync"
+	"time"
+	"unicode"
 
 	"github.com/spf13/cobra"
+	authenticationv1 "k8s.io/api/authentication/v1"
+	coordinationv1 "k8s.io/api/coordination/v1"
+	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/api/meta"
+	"k8s.io/apimachinery/pkg/runtime"
+	utilruntime "k8s.io/apimachinery/pkg/util/runtime"
 	"k8s.io/cli-runtime/pkg/genericclioptions"
 	"k8s.io/cli-runtime/pkg/genericiooptions"
+	clientgoscheme "k8s.io/client-go/kubernetes/scheme"
+	"k8s.io/client-go/rest"
+	"k8s.io/client-go/tools/clientcmd"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+	"sigs.k8s.io/yaml"
 
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/agent"
 	"github.com/delegation-dev/delegation-operator/internal/plugin/state"
 )
 
-// Interrupted is the conventional exit code after SIGINT.
-const Interrupted = 130
+// fieldManager identifies the plugin's writes, also in status.resolution.
+const fieldManager = "kubectl-delegation"
 
 // Terminal is where the output goes.
 type Terminal struct {
@@ -34,13 +54,26 @@ type Terminal struct {
 	Size func() (columns, rows int, ok bool)
 }
 
-// plugin is what the commands share.
+// plugin is what the commands share. A process runs one command, so common flags have one field each.
 type plugin struct {
 	genericiooptions.IOStreams
-	flags    *genericclioptions.ConfigFlags
 	terminal Terminal
-	// called is how this program is called, such as kubectl delegation.
-	called string
+	prompt   state.Prompt
+
+	flags  *genericclioptions.ConfigFlags
+	output *genericclioptions.PrintFlags
+	// format is -o of the commands that print something other than objects.
+	format             string
+	dryRun, selector   string
+	allNamespaces, yes bool
+	timeout            time.Duration
+
+	// connect sets the rest.
+	client client.WithWatch
+	// writer is the client, as a dry run if the user asked for one.
+	writer           client.Client
+	namespace        string
+	hasNamespaceFlag bool
 }
 
 // Run executes a command line without the program's name, and returns the exit code.
@@ -48,42 +81,43 @@ func Run(ctx context.Context, called string, args []string, streams genericioopt
 	root := command(called, streams, terminal)
 	root.SetArgs(args)
 	err := root.ExecuteContext(ctx)
-	var e *exitError
-	switch {
-	case err == nil:
-		return int(state.Done)
-	case errors.As(err, &e):
-		if e.err != nil {
-			printError(streams, e.err)
-		}
-		return int(e.code)
-	case ctx.Err() != nil:
-		return Interrupted
+	if code, ok := errors.AsType[exitError](err); ok || err == nil {
+		return int(code)
 	}
-	printError(streams, err)
+	if ctx.Err() != nil {
+		return int(state.Interrupted)
+	}
+	root.PrintErrln("error:", agent.CleanText(explain(err).Error())) // it may quote an agent
 	return int(state.Error)
 }
 
-// printError prints an error without control characters, since it may quote an agent.
-func printError(streams genericiooptions.IOStreams, err error) {
-	_, _ = fmt.Fprintf(streams.ErrOut, "error: %s\n", agent.CleanText(err.Error()))
-}
+// exitError ends the program with a code, and prints nothing.
+type exitError state.Code
 
-// exitError is an error with an exit code.
-type exitError struct {
-	code state.Code
-	// err is printed unless it is nil.
-	err error
-}
+func (e exitError) Error() string { return fmt.Sprintf("exit code %d", int(e)) }
 
-func (e *exitError) Error() string { return fmt.Sprintf("exit code %d: %v", e.code, e.err) }
-
-// exitWith returns the error for an exit code; nil for Done.
-func exitWith(code state.Code) error {
-	if code == state.Done {
-		return nil
+// explain adds a remedy to an error of the API server.
+func explain(err error) error {
+	var status apierrors.APIStatus
+	switch {
+	case clientcmd.IsEmptyConfig(err):
+		return fmt.Errorf("%w: name a kubeconfig by --kubeconfig or KUBECONFIG", err)
+	case !errors.As(err, &status):
+		return err
 	}
-	return &exitError{code: code}
+	details := status.Status().Details
+	switch {
+	case apierrors.IsNotFound(err) && (details == nil || details.Name == ""):
+		return fmt.Errorf("the cluster has no %s kind (%w): install the operator with "+
+			"kubectl apply --server-side -f dist/install.yaml", v1alpha1.GroupVersion.Group, err)
+	case apierrors.IsNotFound(err):
+		return fmt.Errorf("%w: kubectl get %s lists them; -n selects another namespace", err, details.Kind)
+	case apierrors.IsForbidden(err):
+		return fmt.Errorf("%w: ask for a role that grants it", err)
+	case apierrors.IsConflict(err):
+		return fmt.Errorf("%w: it changed meanwhile; check it, and run the command again", err)
+	}
+	return err
 }
 
 // Called returns the command for a plugin's file: kubectl-dlg is "kubectl dlg".
@@ -109,10 +143,15 @@ Exit codes, of watch, of --wait and of get --exit-code:
   5    still in progress at the timeout
   6    blocked until a person corrects something, such as an agent's name, a token or a missing ConfigMap
   130  interrupted
-If several apply, the first in the order 1, 2, 4, 6, 3, 5 counts.`
+If several apply, the first in the order 1, 2, 4, 6, 3, 5 counts. Of work that was retried, the latest try counts.
+
+For shell completion, put an executable file named kubectl_complete-delegation into your PATH:
+  #!/bin/sh
+  exec kubectl delegation __complete "$@"`
 
 func command(called string, streams genericiooptions.IOStreams, terminal Terminal) *cobra.Command {
-	p := &plugin{IOStreams: streams, flags: genericclioptions.NewConfigFlags(true), terminal: terminal, called: called}
+	p := &plugin{IOStreams: streams, flags: genericclioptions.NewConfigFlags(true), terminal: terminal,
+		prompt: state.Prompt{Called: called}, output: genericclioptions.NewPrintFlags("").WithTypeSetter(getScheme())}
 	root := &cobra.Command{
 		Use: "delegation", Short: "Hand work to A2A agents", Long: long,
 		Annotations:  map[string]string{cobra.CommandDisplayNameAnnotation: called},
@@ -138,4 +177,214 @@ func command(called string, streams genericiooptions.IOStreams, terminal Termina
 		return fmt.Errorf("%w: %s --help lists the flags", err, c.CommandPath())
 	})
 	return root
+}
+
+// action returns a command's RunE. It checks the number of arguments and -o, and connects. A negative most means no
+// limit.
+func (p *plugin) action(
+	least, most int, run func(context.Context, []string) error,
+) func(*cobra.Command, []string) error {
+	return func(c *cobra.Command, args []string) error {
+		switch {
+		case len(args) < least:
+			return fmt.Errorf("the name is missing: %s", c.UseLine())
+		case most >= 0 && len(args) > most:
+			return fmt.Errorf("unexpected argument %q; quote texts that contain spaces: %s", args[most], c.UseLine())
+		case len(args) > 0 && (p.selector != "" || p.allNamespaces):
+			return errors.New("names can't be combined with -l or -A; give either")
+		}
+		p.output.OutputFlagSpecified = p.isForProgram
+		if _, err := p.output.ToPrinter(); err != nil {
+			return err
+		}
+		if err := p.connect(); err != nil {
+			return err
+		}
+		return run(c.Context(), args)
+	}
+}
+
+// connect makes the client. It sends no request.
+func (p *plugin) connect() error {
+	config, err := p.flags.ToRESTConfig()
+	if err != nil {
+		return err
+	}
+	if p.client, err = newClient(config); err != nil {
+		return err
+	}
+	if p.writer = p.client; p.dryRun == "server" {
+		p.writer = client.NewDryRunClient(p.client)
+	}
+	// Suggested commands run without the -n and --context of this one. After an error they all name their namespace.
+	plain := genericclioptions.ConfigFlags{KubeConfig: p.flags.KubeConfig}
+	p.prompt.Namespace, _, _ = plain.ToRawKubeConfigLoader().Namespace()
+	p.namespace, p.hasNamespaceFlag, err = p.flags.ToRawKubeConfigLoader().Namespace()
+	return err
+}
+
+var getScheme = sync.OnceValue(func() *runtime.Scheme {
+	s := runtime.NewScheme()
+	utilruntime.Must(errors.Join(clientgoscheme.AddToScheme(s), v1alpha1.AddToScheme(s)))
+	return s
+})
+
+// newClient returns a client that knows the few kinds in use, and so needs no discovery.
+func newClient(config *rest.Config) (client.WithWatch, error) {
+	m := meta.NewDefaultRESTMapper(nil)
+	for _, kind := range []string{"Delegation", "DelegationSchedule", "RemoteAgent"} {
+		m.Add(v1alpha1.GroupVersion.WithKind(kind), meta.RESTScopeNamespace)
+	}
+	for _, kind := range []string{"ConfigMap", "Secret", "ServiceAccount"} {
+		m.Add(corev1.SchemeGroupVersion.WithKind(kind), meta.RESTScopeNamespace)
+	}
+	m.Add(authenticationv1.SchemeGroupVersion.WithKind("TokenReview"), meta.RESTScopeRoot)
+	m.Add(authenticationv1.SchemeGroupVersion.WithKind("SelfSubjectReview"), meta.RESTScopeRoot)
+	m.Add(coordinationv1.SchemeGroupVersion.WithKind("Lease"), meta.RESTScopeNamespace)
+	m.Add(corev1.SchemeGroupVersion.WithKind("Namespace"), meta.RESTScopeRoot)
+	config.UserAgent, config.QPS = fieldManager, -1 // requests are sequential, and purge makes one per object
+	return client.NewWithWatch(config,
+		client.Options{Scheme: getScheme(), Mapper: m, FieldOwner: fieldManager, FieldValidation: "Strict"})
+}
+
+// bindChoice adds a flag that takes one of some values.
+func bindChoice[T ~string](c *cobra.Command, to *T, name, short, usage string, values ...string) {
+	c.Flags().FuncP(name, short, usage+": "+strings.Join(values, ", "), func(given string) error {
+		value, err := parseChoice(given, values)
+		*to = T(value)
+		return err
+	})
+	utilruntime.Must(c.RegisterFlagCompletionFunc(name, cobra.FixedCompletions(values, noFiles)))
+}
+
+// parseChoice returns the value that matches, ignoring case.
+func parseChoice(given string, values []string) (string, error) {
+	for _, value := range values {
+		if strings.EqualFold(given, value) {
+			return value, nil
+		}
+	}
+	return "", errors.New("give one of " + strings.Join(values, ", "))
+}
+
+// bindWrite adds the flags of a command that writes objects.
+func (p *plugin) bindWrite(c *cobra.Command) {
+	p.output.AddFlags(c)
+	bindChoice(c, &p.dryRun, "dry-run", "", "only show what would be written", "none", "client", "server")
+}
+
+const noFiles = cobra.ShellCompDirectiveNoFileComp
+
+// completeNames completes the names of the objects that match, or of all if matches is nil. most limits the number of
+// arguments unless it is 0.
+func completeNames[T client.Object](
+	p *plugin, list client.ObjectList, most int, matches func(T) bool,
+) cobra.CompletionFunc {
+	return func(c *cobra.Command, args []string, prefix string) (names []string, _ cobra.ShellCompDirective) {
+		ctx, cancel := context.WithTimeout(c.Context(), 5*time.Second)
+		defer cancel()
+		isFull := most > 0 && len(args) >= most
+		if isFull || p.connect() != nil || p.client.List(ctx, list, client.InNamespace(p.namespace)) != nil {
+			return nil, noFiles
+		}
+		items, _ := meta.ExtractList(list) // fails only if it isn't a list
+		for _, item := range items {
+			name := item.(T).GetName()
+			if strings.HasPrefix(name, prefix) && !slices.Contains(args, name) && (matches == nil || matches(item.(T))) {
+				names = append(names, name)
+			}
+		}
+		return names, noFiles
+	}
+}
+
+func (p *plugin) completeDelegations(most int, matches func(*v1alpha1.Delegation) bool) cobra.CompletionFunc {
+	return completeNames(p, &v1alpha1.DelegationList{}, most, matches)
+}
+
+func (p *plugin) completeAgents(most int) cobra.CompletionFunc {
+	return completeNames[client.Object](p, &v1alpha1.RemoteAgentList{}, most, nil)
+}
+
+// isForProgram reports whether the user chose a format for objects.
+func (p *plugin) isForProgram() bool { return *p.output.OutputFormat != "" }
+
+// printObject prints an object as -o says. Without -o it prints the name and the operation, such as "created".
+func (p *plugin) printObject(object runtime.Object, operation string) error {
+	suffixes := map[string]string{"client": " (dry run)", "server": " (server dry run)"}
+	p.output.NamePrintFlags.Operation = operation + suffixes[p.dryRun]
+	printer, err := p.output.ToPrinter()
+	if err != nil {
+		return err
+	}
+	var text strings.Builder
+	if err := printer.PrintObj(object, &text); err != nil {
+		return err
+	}
+	return p.printContent(text.String(), *p.output.OutputFormat)
+}
+
+// printValue prints a value as YAML, or as JSON if -o says so.
+func (p *plugin) printValue(value any) error {
+	text, err := yaml.Marshal(value)
+	if p.format == "json" {
+		text, err = json.MarshalIndent(value, "", "    ")
+		text = append(text, '\n')
+	}
+	return errors.Join(err, p.printContent(string(text), p.format))
+}
+
+// printContent keeps an agent's control characters from a terminal. A pipe gets the content unchanged.
+func (p *plugin) printContent(text, format string) error {
+	if format == "json" {
+		text = escapeControls(text)
+	} else if p.terminal.Is {
+		text = agent.CleanText(text)
+	}
+	_, err := io.WriteString(p.Out, text)
+	return err
+}
+
+// escapeControls escapes the characters of a JSON text that a terminal would interpret.
+func escapeControls(text string) string {
+	var out strings.Builder
+	for _, r := range text {
+		if r > 0x7e && (unicode.IsControl(r) || unicode.Is(unicode.Cf, r)) && r <= 0xffff {
+			fmt.Fprintf(&out, `\u%04x`, r)
+			continue
+		}
+		out.WriteRune(r)
+	}
+	return out.String()
+}
+
+// printf prints to standard output, without control characters.
+func (p *plugin) printf(format string, args ...any) {
+	_, _ = io.WriteString(p.Out, agent.CleanText(fmt.Sprintf(format, args...)))
+}
+
+// note prints a line to standard error, without control characters.
+func (p *plugin) note(format string, args ...any) {
+	_, _ = fmt.Fprintln(p.ErrOut, agent.CleanText(fmt.Sprintf(format, args...)))
+}
+
+// askConfirmation asks the user for permission to send, unless --yes was given.
+func (p *plugin) askConfirmation(ctx context.Context, question string) error {
+	if p.yes {
+		return nil
+	}
+	_, _ = fmt.Fprint(p.ErrOut, question+" [y/N] ")
+	answers := make(chan string, 1)
+	go func() { // an interrupt doesn't end the read
+		line, _ := bufio.NewReader(p.In).ReadString('\n')
+		answers <- strings.ToLower(strings.TrimSpace(line))
+	}()
+	select {
+	case <-ctx.Done():
+	case answer := <-answers:
+		if answer == "y" || answer == "yes" {
+			return nil
+		}
+	}
+	return errors.New("nothing was sent; --yes skips the confirmation")
 }

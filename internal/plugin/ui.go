@@ -24,7 +24,8 @@ func (p *plugin) ui() *cobra.Command {
 	c := &cobra.Command{
 		Use: "ui", Short: "Read questions and results, and reply, in a browser",
 		Long: "Serve a web page on this machine, with your own rights, until you press Ctrl+C. The address that\n" +
-			"the command prints works once.",
+			"the command prints works once. Reading needs the role view, replying delegation-operator-approver,\n" +
+			"and deciding about Unknown edit.",
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if shared != "" {
@@ -44,17 +45,16 @@ func (p *plugin) ui() *cobra.Command {
 }
 
 func (p *plugin) serveLocalPage(ctx context.Context) error {
-	k, err := p.connect()
-	if err != nil {
+	if err := p.connect(); err != nil {
 		return err
 	}
 	listener, err := new(net.ListenConfig).Listen(ctx, "tcp", "127.0.0.1:0")
 	if err != nil {
 		return err
 	}
-	handler, address, err := ui.NewLocal(ctx, k, k.namespace, listener.Addr().String())
+	handler, address, err := ui.NewLocal(ctx, p.client, p.namespace, listener.Addr().String())
 	if err != nil {
-		return errors.Join(explain(err), listener.Close())
+		return errors.Join(err, listener.Close())
 	}
 	p.note("Open this address in a browser. It works once. Ctrl+C stops the page.")
 	_, _ = fmt.Fprintln(p.Out, address)
@@ -66,17 +66,16 @@ func (p *plugin) serveSharedPage(ctx context.Context, address string, namespaces
 	*p.flags.BearerToken = "unused"
 	config, err := p.flags.ToRESTConfig()
 	if err != nil {
-		return explain(err)
+		return err
 	}
 	listener, err := new(net.ListenConfig).Listen(ctx, "tcp", address)
 	if err != nil {
 		return fmt.Errorf("--shared: %w", err)
 	}
-	options := client.Options{Scheme: scheme(), Mapper: mapper(), FieldOwner: fieldManager, FieldValidation: "Strict"}
 	connect := func(token string) (client.WithWatch, error) {
 		user := rest.AnonymousClientConfig(config) // drops every credential of the kubeconfig
-		user.BearerToken, user.UserAgent, user.QPS = token, fieldManager, -1
-		return client.NewWithWatch(user, options)
+		user.BearerToken = token
+		return newClient(user)
 	}
 	p.note("Listening at http://%s/", listener.Addr())
 	return serve(ctx, listener, ui.NewShared(connect, namespaces))

@@ -4,249 +4,228 @@
 package plugin
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/wait"
 	"k8s.io/apimachinery/pkg/watch"
-	watchtools "k8s.io/client-go/tools/watch"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/plugin/screen"
 	"github.com/delegation-dev/delegation-operator/internal/plugin/state"
+	"github.com/delegation-dev/delegation-operator/internal/retry"
 )
 
-const (
-	// repaint is how often a terminal's elapsed times are updated.
-	repaint = time.Second
-	// relist is the pause between the end of a watch and the next list.
-	relist = time.Second
-	// blockedGrace is how long a watch waits before it ends because of a blocked Delegation. The missing object may be
-	// next in the same kubectl apply, or the operator may not have seen a correction yet.
-	blockedGrace = 5 * time.Second
-)
+// blockedGrace is how long a watch waits before it ends because of a blocked Delegation. The missing object may be
+// next in the same kubectl apply, or the operator may not have seen a correction yet.
+const blockedGrace = 5 * time.Second
 
-// errSettled ends a watch when all Delegations have settled.
-var errSettled = errors.New("all have settled")
-
-// watchCommand follows Delegations until each is finished or waits for a person.
-type watchCommand struct {
+// watcher follows Delegations until each is finished or waits for a person.
+type watcher struct {
 	*plugin
-	cluster   *cluster
-	names     []string
-	selection selection
-	timeout   time.Duration
-	quiet     bool
-	forever   bool
-	progress  progress
+	// names selects Delegations with their tries; all if empty.
+	names   []string
+	forever bool
+	painter screen.Painter
+	rows    map[client.ObjectKey]watchRow
 	// blockedSince is when all had settled and one was blocked; zero otherwise.
 	blockedSince time.Time
 }
 
+// watchRow is the last state of a Delegation. It still counts after a deletion.
+type watchRow struct {
+	delegation *v1alpha1.Delegation
+	isDeleted  bool
+	// printed is the last line that a pipe got.
+	printed string
+}
+
 func (p *plugin) watch() *cobra.Command {
-	w := &watchCommand{plugin: p}
+	w := &watcher{plugin: p}
 	c := &cobra.Command{
 		Use: "watch [NAME...]", Short: "Follow Delegations until each has finished or needs a person",
-		Long: "Show the progress of Delegations until each has finished or needs a person.\n" +
-			"Then list those that didn't complete. For the exit codes, see " + p.called + " --help.",
-		Args: p.checkArgCount(0, -1, "NAME"),
-		RunE: func(c *cobra.Command, args []string) error {
-			w.names = parseNames(args)
-			w.selection.names = w.names
-			if err := w.selection.check(); err != nil {
-				return err
-			}
-			var err error
-			if w.cluster, err = p.connect(); err != nil {
-				return err
-			}
-			return w.run(c.Context())
-		},
-		ValidArgsFunction: p.completeNames(delegations(nil), 0),
+		Long: `Show the progress of Delegations and their retries until each has finished or needs a person. Then list
+those that didn't complete. An outage of the agent counts as progress, so set --timeout in scripts.
+For the exit codes, see kubectl delegation --help.`,
+		RunE: p.action(0, -1, w.run), ValidArgsFunction: p.completeDelegations(0, nil),
 	}
-	w.selection.bind(c)
-	c.Flags().DurationVar(&w.timeout, "timeout", 0, "how long to watch at most; no limit by default")
-	c.Flags().BoolVar(&w.forever, "forever", false,
-		"keep watching after all have finished, and wait for new Delegations")
+	p.bindSelector(c)
+	p.bindAllNamespaces(c)
+	c.Flags().DurationVar(&p.timeout, "timeout", 0, "how long to watch at most; no limit by default")
+	c.Flags().BoolVar(&w.forever, "forever", false, "keep watching after all have finished, and wait for new Delegations")
 	return c
 }
 
-func (w *watchCommand) run(ctx context.Context) error {
-	bounded := ctx
+func (w *watcher) run(ctx context.Context, names []string) error {
 	if w.timeout > 0 {
 		var cancel context.CancelFunc
-		bounded, cancel = context.WithTimeout(ctx, w.timeout)
+		ctx, cancel = context.WithTimeout(ctx, w.timeout)
 		defer cancel()
 	}
-	w.progress = w.newProgress()
-	err := w.follow(bounded)
-	w.progress.finish()
-	list, codes := w.progress.listOutcomes()
-	switch {
-	case ctx.Err() != nil:
-		return ctx.Err()
-	case errors.Is(err, errSettled), bounded.Err() != nil && !w.blockedSince.IsZero():
-		w.printSummary(list)
-		return exitWith(state.Worst(codes...))
-	case bounded.Err() != nil:
-		w.printSummary(list)
-		return &exitError{code: state.Timeout, err: fmt.Errorf("timed out after %s; nothing was canceled", w.timeout)}
+	for _, name := range names {
+		w.names = append(w.names, trimKind(name))
 	}
-	return err
+	w.painter.Out = w.Out
+	err := wait.PollUntilContextCancel(ctx, time.Second, true, w.listAndWatch)
+	if err != nil && !errors.Is(ctx.Err(), context.DeadlineExceeded) {
+		return err
+	}
+	list, codes := w.listOutcomes()
+	w.printSummary(list)
+	if err != nil && w.blockedSince.IsZero() {
+		w.note("error: timed out after %s; nothing was canceled", w.timeout)
+		return exitError(state.Timeout)
+	}
+	return exitError(state.Worst(codes...))
+}
+
+// listAndWatch returns true when all have settled, and false if the caller should try again.
+func (w *watcher) listAndWatch(ctx context.Context) (bool, error) {
+	list, options, err := w.listDelegations(ctx, w.selector)
+	err = cmp.Or(err, w.dropVoidClaims(ctx, list...))
+	if isFirst := w.rows == nil; isFirst {
+		if err := cmp.Or(err, w.checkListed(list, w.names)); err != nil {
+			return false, err
+		}
+		if len(list) == 0 && !w.forever {
+			return false, errors.New("no Delegations found: --forever waits for new ones")
+		}
+		w.rows = map[client.ObjectKey]watchRow{}
+	}
+	if err != nil {
+		return false, ignoreOutage(err)
+	}
+	for _, row := range w.rows {
+		w.record(row.delegation, true) // unless the list has it
+	}
+	for _, d := range list {
+		w.record(d, false)
+	}
+	if w.printChanges(); w.hasSettled() {
+		return true, nil
+	}
+	stream, err := w.client.Watch(ctx, &v1alpha1.DelegationList{}, options)
+	if err != nil {
+		return false, ignoreOutage(err)
+	}
+	defer stream.Stop()
+	for ; !w.hasSettled(); w.printChanges() {
+		select {
+		case <-time.After(time.Second): // for the elapsed times and blockedGrace
+		case event := <-stream.ResultChan():
+			d, ok := event.Object.(*v1alpha1.Delegation)
+			if !ok { // the watch has ended or expired
+				return false, nil
+			}
+			w.record(d, event.Type == watch.Deleted)
+		}
+	}
+	return true, nil
+}
+
+// ignoreOutage returns only the errors that don't go away with time.
+func ignoreOutage(err error) error {
+	if apierrors.IsForbidden(err) || apierrors.IsUnauthorized(err) {
+		return err
+	}
+	return nil
+}
+
+func (w *watcher) record(d *v1alpha1.Delegation, isDeleted bool) {
+	if len(w.names) == 0 || slices.Contains(w.names, d.Name) || slices.Contains(w.names, retry.NameOriginal(d)) {
+		key := client.ObjectKeyFromObject(d)
+		w.rows[key] = watchRow{d, isDeleted, w.rows[key].printed}
+	}
+}
+
+func (w *watcher) isDeleted(d *v1alpha1.Delegation) bool {
+	return w.rows[client.ObjectKeyFromObject(d)].isDeleted
+}
+
+func (w *watcher) listOldestFirst() (list []*v1alpha1.Delegation) {
+	for _, row := range w.rows {
+		list = append(list, row.delegation)
+	}
+	slices.SortFunc(list, state.CompareAge)
+	return list
+}
+
+// listOutcomes returns the latest try of each Delegation, and its exit code.
+func (w *watcher) listOutcomes() (list []*v1alpha1.Delegation, codes []state.Code) {
+	for _, d := range omitTries(w.listOldestFirst()) {
+		latest := w.rows[client.ObjectKey{Namespace: d.Namespace, Name: retry.NameTry(d.Name, d.Status.Retries)}]
+		try, code := cmp.Or(latest.delegation, d), state.ExitCodeOfTries(d, latest.delegation)
+		if w.isDeleted(d) || latest.isDeleted {
+			code = state.ExitCode(try) // no further try follows
+		}
+		if w.isDeleted(try) && (code == state.Timeout || code == state.Blocked) {
+			code = state.Error
+		}
+		list, codes = append(list, try), append(codes, code)
+	}
+	return list, codes
+}
+
+func (w *watcher) hasSettled() bool {
+	switch _, codes := w.listOutcomes(); {
+	case w.forever, slices.Contains(codes, state.Timeout):
+		w.blockedSince = time.Time{}
+		return false
+	case !slices.Contains(codes, state.Blocked):
+		return true
+	}
+	w.blockedSince = cmp.Or(w.blockedSince, time.Now())
+	return time.Since(w.blockedSince) >= blockedGrace
+}
+
+// printChanges redraws all lines on a terminal. A pipe gets those that have changed.
+func (w *watcher) printChanges() {
+	if w.isForProgram() {
+		return
+	}
+	columns, height, isLive := w.terminal.Size()
+	var lines []string
+	for _, d := range w.listOldestFirst() {
+		key, line := client.ObjectKeyFromObject(d), screen.Progress(d, w.allNamespaces)
+		if w.isDeleted(d) {
+			line = d.Name + "  deleted"
+		} else if isLive {
+			lines = append(lines, screen.Live(d, w.allNamespaces, time.Now(), columns))
+		}
+		if !isLive && line != w.rows[key].printed {
+			w.rows[key] = watchRow{d, w.isDeleted(d), line}
+			w.printf("%s\n", line)
+		}
+	}
+	maps.DeleteFunc(w.rows, func(_ client.ObjectKey, row watchRow) bool { return w.forever && row.isDeleted })
+	if isLive {
+		_ = w.painter.Paint(screen.Fit(lines, height)) // a terminal that is gone ends the program by a signal
+	}
 }
 
 // printSummary prints what didn't complete, and the commands to run next. It also does so with -o, since nothing else
 // explains the exit code then.
-func (w *watchCommand) printSummary(list []*v1alpha1.Delegation) {
+func (w *watcher) printSummary(list []*v1alpha1.Delegation) {
 	_, _, isLive := w.terminal.Size()
 	// In a pipe, the last line about a single Delegation has said it all, unless a remedy is missing.
-	if len(list) != 1 || w.quiet || isLive || state.IsBlocked(list[0]) {
-		_, _ = fmt.Fprint(w.ErrOut, screen.Summary(list, w.selection.all))
+	if len(list) != 1 || w.isForProgram() || isLive || state.IsBlocked(list[0]) {
+		_, _ = fmt.Fprint(w.ErrOut, screen.Summary(list, w.allNamespaces))
 	}
 	for _, d := range list {
-		next := state.SuggestCommand(w.cluster.prompt, d)
+		next := state.SuggestCommand(w.prompt, d)
 		switch {
-		case w.progress.deleted[d]:
+		case w.isDeleted(d):
 			w.note("%s was deleted", d.Name)
-		case next != "" && !w.quiet && (len(list) == 1 || d.Status.Phase != v1alpha1.PhaseCompleted):
+		case next != "" && !w.isForProgram() && (len(list) == 1 || d.Status.Phase != v1alpha1.PhaseCompleted):
 			w.note("%s: %s", d.Name, next)
 		}
 	}
-}
-
-// follow lists and watches. When a watch ends it lists again, so that no change is missed.
-func (w *watchCommand) follow(ctx context.Context) error {
-	options, err := w.selection.options(w.cluster.namespace)
-	if err != nil {
-		return err
-	}
-	for first := true; ; first = false {
-		list := &v1alpha1.DelegationList{}
-		err := w.cluster.List(ctx, list, options...)
-		if err == nil {
-			list.Items, err = w.cluster.dropVoidClaims(ctx, list.Items)
-		}
-		switch {
-		case err != nil && first:
-			return explain(err)
-		case err == nil:
-			if err := w.applyList(list, first); err != nil {
-				return err
-			}
-			if err := w.stream(ctx, list.ResourceVersion, options); err != nil {
-				return err
-			}
-		}
-		if err := w.pause(ctx); err != nil {
-			return err
-		}
-	}
-}
-
-func (w *watchCommand) pause(ctx context.Context) error {
-	t := time.NewTimer(relist)
-	defer t.Stop()
-	select {
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-t.C:
-		return nil
-	}
-}
-
-// applyList applies the result of a list request.
-func (w *watchCommand) applyList(list *v1alpha1.DelegationList, first bool) error {
-	for _, name := range w.names {
-		found := false
-		for i := range list.Items {
-			found = found || list.Items[i].Name == name
-		}
-		if !found && first {
-			return fmt.Errorf("there is no Delegation %q in namespace %s%s", name, w.cluster.namespace,
-				suggestNames(list.Items, name))
-		}
-	}
-	w.progress.replace(list.Items)
-	if len(w.progress.all()) == 0 && first && !w.forever {
-		return errors.New("no Delegations found: --forever waits for new ones")
-	}
-	return w.endIfSettled()
-}
-
-func (w *watchCommand) endIfSettled() error {
-	switch _, codes := w.progress.listOutcomes(); {
-	case w.forever, slices.Contains(codes, state.Timeout):
-		w.blockedSince = time.Time{}
-	case !slices.Contains(codes, state.Blocked):
-		return errSettled
-	case w.blockedSince.IsZero():
-		w.blockedSince = time.Now()
-	case time.Since(w.blockedSince) >= blockedGrace:
-		return errSettled
-	}
-	return nil
-}
-
-// stream applies changes until all Delegations have settled. It returns nil if the watch ends first.
-func (w *watchCommand) stream(ctx context.Context, from string, options []client.ListOption) error {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	start := func(ctx context.Context, o metav1.ListOptions) (watch.Interface, error) {
-		return w.cluster.Watch(ctx, &v1alpha1.DelegationList{}, append(slices.Clip(options), &client.ListOptions{Raw: &o})...)
-	}
-	stream, err := watchtools.NewRetryWatcherWithContext(ctx, from, watchFunc(start))
-	if err != nil {
-		return err
-	}
-	tick := time.NewTicker(repaint)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-tick.C:
-			w.progress.tick()
-		case event, open := <-stream.ResultChan():
-			if !open {
-				return nil
-			}
-			if err := w.applyEvent(event); err != nil {
-				return err
-			}
-		}
-		if err := w.endIfSettled(); err != nil {
-			return err
-		}
-	}
-}
-
-type watchFunc func(context.Context, metav1.ListOptions) (watch.Interface, error)
-
-// WatchWithContext implements cache.WatcherWithContext.
-func (f watchFunc) WatchWithContext(ctx context.Context, o metav1.ListOptions) (watch.Interface, error) {
-	return f(ctx, o)
-}
-
-func (w *watchCommand) applyEvent(event watch.Event) error {
-	switch event.Type {
-	case watch.Error:
-		if err := apierrors.FromObject(event.Object); !apierrors.IsResourceExpired(err) && !apierrors.IsGone(err) {
-			return explain(err)
-		}
-	case watch.Added, watch.Modified:
-		if d, ok := event.Object.(*v1alpha1.Delegation); ok {
-			w.progress.set(d)
-		}
-	case watch.Deleted:
-		if d, ok := event.Object.(*v1alpha1.Delegation); ok {
-			w.progress.remove(d)
-		}
-	}
-	return nil
 }

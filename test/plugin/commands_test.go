@@ -111,7 +111,7 @@ func TestReplyAfterAnswerIsGone(t *testing.T) {
 }
 
 // What is wrong on a command line is named, with what to write instead, and nothing is written.
-func TestMistakes(t *testing.T) {
+func TestMistakesNameTheFlagAndWriteNothing(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
 	put(t, s, s.Delegation("done").Build(), v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseCompleted, Results: v1alpha1.Results{Artifacts: []v1alpha1.ArtifactStatus{
@@ -133,7 +133,7 @@ func TestMistakes(t *testing.T) {
 		{"create x --agent finance --text a --from-configmap september", []string{"--from-configmap", "NAME/KEY"}},
 		{"create x --agent finance --text a --not-after soon", []string{"--not-after", "48h"}},
 		{"create x --agent finance --text a --on-unknown hope", []string{"--on-unknown", "Resend"}},
-		{"create x --agent finance --text a --dry-run=maybe", []string{"--dry-run", "client or server"}},
+		{"create x --agent finance --text a --dry-run=maybe", []string{"--dry-run", "client, server"}},
 		{"create x --agent finance --text a -o yml", []string{"yml", "yaml"}},
 		{"refine done a -o yml", []string{"yml", "yaml"}},
 		{"reply asks a -o yml", []string{"yml", "yaml"}},
@@ -141,7 +141,7 @@ func TestMistakes(t *testing.T) {
 		{"resolve unknown --as resend -o yml", []string{"yml", "yaml"}},
 		{"create x --agent finance --text a --message-id -", []string{"spec.messageId"}},
 		{"create done --agent finance --text a", []string{"already exists", "another name"}},
-		{"create x --agent finance --text a --continues a --refines b", []string{"--continues, --refines"}},
+		{"create x --agent finance --text a --continues a --refines b", []string{"[continues refines]"}},
 		{"reply done a", []string{"refine done"}},
 		{"reply asks a --name b", []string{"--name", "--ahead"}},
 		{"reply asks", []string{"nothing to send", "reply asks --question 1 --digest sha256:"}},

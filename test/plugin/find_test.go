@@ -100,8 +100,8 @@ func TestDescribeAgent(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
 	agent := harness.StartAgent(t)
-	const nobody = "http://127.0.0.1:1"
-	s.Create(s.RemoteAgent(agent.URL).Build(), s.RemoteAgent(nobody).Endpoint(nobody).Named("down").Build())
+	const closedPort = "http://127.0.0.1:1"
+	s.Create(s.RemoteAgent(agent.URL).Build(), s.RemoteAgent(closedPort).Endpoint(closedPort).Named("down").Build())
 	expectOutput(t, s, "agent describe finance", 0, "hasn't checked")
 	manager := s.StartManager()
 	s.AwaitAgentReady("finance")

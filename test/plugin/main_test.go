@@ -18,7 +18,7 @@ import (
 
 var (
 	cluster *harness.Cluster
-	update  = flag.Bool("update", false, "write docs/screens and the screens of docs/kubectl.md")
+	update  = flag.Bool("update", false, "write the screens in testdata")
 )
 
 func TestMain(m *testing.M) {

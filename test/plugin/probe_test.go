@@ -104,7 +104,7 @@ func TestProbeAsksFirst(t *testing.T) {
 	if ran := s.Plugin("", "agent", "probe", "finance", "--yes", "--apply", "--retention=24h"); ran.Code != 0 {
 		t.Fatalf("%+v", ran)
 	}
-	if out := s.Kubectl("get", "ra", "finance", "-o", "jsonpath={.spec.contract.deduplication.mode} {.spec.contract.deduplication.retention} {.spec.contract.taskLookup.settle}"); out != "MessageID 24h 1m0s" {
+	if out := s.Kubectl("get", "ra", "finance", "-o", "jsonpath={.spec.contract.deduplication.mode} {.spec.contract.deduplication.retention} {.spec.contract.taskLookup.settle}"); out != "MessageID 24h0m0s 1m0s" {
 		t.Errorf("the contract is %s", out)
 	}
 }
@@ -127,7 +127,7 @@ func TestProbeOfOtherAgents(t *testing.T) {
 		"task":    {harness.StartInstantAgent(t, harness.AnswerCompletedTask), 0, "deduplicates by messageId no"},
 		"grpc":    {harness.StartInstantGRPCAgent(t, harness.AnswerCompletedTask), 0, "deduplicates by messageId no"},
 		"renames": {harness.StartInstantAgent(t, renames), 0, "takes the client's contextId open"},
-		"nobody":  {"http://127.0.0.1:1", 1, "spec.cardURL"},
+		"down":    {"http://127.0.0.1:1", 1, "spec.cardURL"},
 	} {
 		s.Create(s.RemoteAgent(c.url).Named(name).Build())
 		ran := s.Plugin("", "agent", "probe", name, "--yes", "--timeout=5s")
@@ -171,7 +171,7 @@ func TestProbeOfAVerifiedAgent(t *testing.T) {
 	s.Kubectl("patch", "ra", ra.Name, "--type=merge", `-p={"spec":{"verification":{"jwksURL":"https://keys.example.com/others.json"}}}`)
 	refused("the spec is another")
 	if len(agent.Ledger()) != 1 || len(other.Ledger()) != 0 {
-		t.Errorf("the agent got %v, and the one that nobody vouches for %v", agent.Ledger(), other.Ledger())
+		t.Errorf("the agent got %v, and the unverified one %v", agent.Ledger(), other.Ledger())
 	}
 }
 

@@ -21,7 +21,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/plugin/reply"
+	"github.com/delegation-dev/delegation-operator/internal/plugin/compose"
 	"github.com/delegation-dev/delegation-operator/test/harness"
 )
 
@@ -214,16 +214,16 @@ func TestConcurrentRepliesMakeOneDelegation(t *testing.T) {
 	requireOutput(t, s, "get pay --exit-code", 3, "reply pay TEXT --question 1")
 	requireOutput(t, s, "tree pay", 0, "reply pay TEXT --question 1")
 
-	slow, err := reply.Read(t.Context(), s.Client, s.Namespace, "pay")
+	slow, err := compose.ReadQuestion(t.Context(), s.Client, s.Namespace, "pay")
 	if err != nil {
 		t.Fatal(err)
 	}
-	second, err := slow.Build(reply.Answer{Decision: reply.Reject}, "")
+	second, err := slow.Build(compose.Answer{Decision: compose.Reject}, "")
 	if err != nil {
 		t.Fatal(err)
 	}
 	requireOutput(t, s, "reply pay --approve --as anna --as-group system:masters", 0, "pay-reply-1-2 created")
-	if err := slow.Create(t.Context(), s.Client, second); !errors.Is(err, reply.ErrReplied) || slow.Reply.Spec.Author != "anna" {
+	if err := slow.Create(t.Context(), s.Client, second); !errors.Is(err, compose.ErrReplied) || slow.Reply.Spec.Author != "anna" {
 		t.Errorf("the second reply: %v", err)
 	}
 	requireOutput(t, s, "reply pay --reject", 1, "has a reply: pay-reply-1-2 by anna")

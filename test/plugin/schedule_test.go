@@ -19,7 +19,7 @@ func TestManualRunOfScheduleWithRepliesAndRetry(t *testing.T) {
 	nightly := s.Schedule("@daily", s.Question("nightly").Build())
 	zone := "Asia/Kolkata"
 	nightly.Spec.Suspend, nightly.Spec.TimeZone = true, &zone
-	*nightly.Spec.Template.Spec.Message.Parts[0].Text += ` {{ .ScheduledTime.Format "MST" }}`
+	*nightly.Spec.Template.Spec.Message.Parts[0].Text += ` {{ .ScheduledTime.Format "MST .000000" }}`
 	s.Create(s.RemoteAgent(harness.StartAgent(t).URL).Build(), nightly, s.Question("plain").Build())
 	for _, c := range []struct {
 		args string
@@ -31,6 +31,8 @@ func TestManualRunOfScheduleWithRepliesAndRetry(t *testing.T) {
 		{"nightly-20991224-0130z --from-schedule nightly", 1, "reserved for a scheduled run"},
 		{"now --from-schedule nightly --dry-run=client -o yaml", 0, " IST"},
 		{"now --from-schedule nightly", 0, "now created"},
+		{"now --from-schedule nightly --wait", 3, "now unchanged"},
+		{"plain --from-schedule nightly --wait", 1, "different spec.message"},
 	} {
 		if ran := s.Plugin("", strings.Fields("create "+c.args)...); ran.Code != c.code || !strings.Contains(ran.Output, c.want) {
 			t.Fatalf("create %s: exit code %d, want %d and %q\n%s", c.args, ran.Code, c.code, c.want, ran.Output)
@@ -59,4 +61,7 @@ func TestManualRunOfScheduleWithRepliesAndRetry(t *testing.T) {
 	if table := s.Kubectl("get", "dls"); !strings.Contains(table, "-02-29T00:00:00+05:30") {
 		t.Errorf("NEXT isn't in the schedule's time zone:\n%s", table)
 	}
+	expectOutput(t, s, "get now --exit-code", 3)
+	expectOutput(t, s, "cancel now", 0, "now-retry-1 canceling")
+	s.AwaitPhase("now-retry-1", v1alpha1.PhaseCanceled)
 }

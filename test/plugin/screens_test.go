@@ -17,7 +17,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/test/harness"
 )
 
-// screens collects what a person saw, and holds it against docs/screens and docs/kubectl.md.
+// screens collects what a person saw, and compares it with testdata.
 type screens struct {
 	t *testing.T
 	s *harness.Space
@@ -83,30 +83,18 @@ var moving = regexp.MustCompile(`(?m)^\S+ +(Pending|Sending|Submitted|Working)\b
 // compare holds the screens against their files, or writes these.
 func (w *screens) compare() {
 	w.t.Helper()
-	root := harness.Root(w.t)
-	page := filepath.Join(root, "docs", "kubectl.md")
-	doc := read(w.t, page)
 	for _, name := range w.order {
 		got := w.settled(w.shown[name])
-		file := filepath.Join(root, "docs", "screens", name+".txt")
+		file := filepath.Join("testdata", name+".txt")
 		if *update {
 			if err := os.WriteFile(file, []byte(got), 0o644); err != nil {
 				w.t.Fatal(err)
 			}
-			doc = embed(w.t, doc, name, got)
 			continue
 		}
 		want := read(w.t, file)
 		if diff := cmp.Diff(moving.ReplaceAllString(want, ""), moving.ReplaceAllString(got, "")); diff != "" {
 			w.t.Errorf("%s is not what is shown; look at it, and write it with -update (-want +got):\n%s", file, diff)
-		}
-		if embed(w.t, doc, name, want) != doc {
-			w.t.Errorf("docs/kubectl.md has another screen %s than %s: write both with -update", name, file)
-		}
-	}
-	if *update {
-		if err := os.WriteFile(page, []byte(doc), 0o644); err != nil {
-			w.t.Fatal(err)
 		}
 	}
 }
@@ -118,17 +106,4 @@ func read(t *testing.T, path string) string {
 		t.Fatal(err)
 	}
 	return string(text)
-}
-
-// embed puts a screen into the page, between its mark and the end of the code block that follows it.
-func embed(t *testing.T, page, name, screen string) string {
-	t.Helper()
-	mark := "<!-- screens/" + name + ".txt -->\n```console\n"
-	at := strings.Index(page, mark)
-	if at < 0 {
-		t.Fatalf("docs/kubectl.md has no place for the screen %s: %s", name, mark)
-	}
-	at += len(mark)
-	end := strings.Index(page[at:], "```")
-	return page[:at] + screen + page[at+end:]
 }

@@ -4,7 +4,9 @@
 package plugin
 
 import (
+	"context"
 	"fmt"
+	"strings"
 	"sync/atomic"
 	"testing"
 
@@ -76,7 +78,41 @@ func TestWaitFollowsAutomaticRetries(t *testing.T) {
 	const step = "create x --agent finance --text Hello"
 	s.Create(s.RemoteAgent(url).Endpoint(url).Build())
 	expectOutput(t, s, step, 0)
-	s.Kubectl("patch", "dlg", "x", "--type=merge", "-p", `{"spec":{"retry":{"limit":2,"on":["Failed"],"backoff":"1s"}}}`)
+	s.Kubectl("patch", "dlg", "x", "--type=merge", "-p", `{"spec":{"retry":{"limit":2,"when":["Failed"],"backoff":"1s"}}}`)
 	s.StartManager()
 	expectOutput(t, s, step+" --wait", 0, "x-retry-1 Failed", "x-retry-2 Completed")
+	expectOutput(t, s, "get x --exit-code", 0, "kubectl delegation get x-retry-2")
+	expectOutput(t, s, "get --exit-code", 0)
+	expectOutput(t, s, "get x-retry-1 --exit-code", 2)
+	expectOutput(t, s, "artifacts x", 0, "x-retry-2 has no artifacts")
+	expectOutput(t, s, "artifacts x --first-try", 0, `x has no artifacts; it is in the phase "Failed"`)
+}
+
+func TestCancelStopsPlannedAndRequestedRetries(t *testing.T) {
+	t.Parallel()
+	s := cluster.Space(t)
+	d := s.Delegation("x").Build()
+	d.Spec.Retry = &v1alpha1.RetryPolicy{Limit: 1}
+	put(t, s, d, v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseUndelivered, CompletionTime: &d.CreationTimestamp})
+	for range 2 {
+		expectOutput(t, s, "get x --exit-code", 5)
+		expectOutput(t, s, "artifacts x", 1, "still to come")
+		expectOutput(t, s, "cancel x", 0, "x canceling")
+		expectOutput(t, s, "get x --exit-code", 2)
+		expectOutput(t, s, "retry x", 0)
+	}
+}
+
+func TestWatchFailsIfOpenWorkIsDeleted(t *testing.T) {
+	t.Parallel()
+	s := cluster.Space(t)
+	s.Create(s.Delegation("x").Build())
+	watch := s.StartPlugin("watch", "x")
+	harness.Eventually(t, harness.Patience, "the watch to begin", func(context.Context) (bool, string) {
+		return strings.Contains(watch.Output(), "Pending"), watch.Output()
+	})
+	s.Delete(s.Get("x"))
+	if watch.AwaitEnd(harness.Patience); watch.ExitCode() != 1 || !strings.Contains(watch.Output(), "x was deleted") {
+		t.Errorf("exit code %d, want 1\n%s", watch.ExitCode(), watch.Output())
+	}
 }

@@ -28,7 +28,7 @@ func Agent(prompt state.Prompt, ra *v1alpha1.RemoteAgent, namespace string, now 
 	}
 	var rows [][]string
 	add := func(label string, texts ...string) {
-		if text := strings.Join(compact(texts...), ", "); text != "" {
+		if text := join(", ", texts...); text != "" {
 			rows = append(rows, []string{label, text})
 		}
 	}

@@ -53,10 +53,10 @@ func (b *builder) with(change func(*v1alpha1.DelegationStatus)) *builder {
 	return b
 }
 
-func all(list ...*builder) []v1alpha1.Delegation {
-	var out []v1alpha1.Delegation
+func all(list ...*builder) []*v1alpha1.Delegation {
+	var out []*v1alpha1.Delegation
 	for _, b := range list {
-		out = append(out, b.d)
+		out = append(out, &b.d)
 	}
 	return out
 }

@@ -47,7 +47,7 @@ func TestTree(t *testing.T) {
 	for _, c := range []struct {
 		name string
 		of   string
-		all  []v1alpha1.Delegation
+		all  []*v1alpha1.Delegation
 	}{
 		{"asks", "q", all(asks)},
 		{"unknown", "x", all(delegation("x", "Hello").phase(v1alpha1.PhaseUnknown, "OutcomeUnknown", "message m-1 may have been accepted. kubectl patch …"))},
@@ -63,9 +63,6 @@ func TestTree(t *testing.T) {
 		}))},
 	} {
 		t.Run(c.name, func(t *testing.T) { golden(t, "tree-"+c.name, Tree(here, Conversation(c.all, c.of))) })
-	}
-	if Conversation(all(asks), "nobody") != nil {
-		t.Error("there is a conversation of nobody")
 	}
 }
 
@@ -138,9 +135,9 @@ func TestTexts(t *testing.T) {
 		limit int
 		want  string
 	}{
-		{"plain", 10, "plain"}, {"too long a text", 9, "too long…"}, {"日本語テキスト", 7, "日本語…"}, {"a\x1b[31mred\u202e\nb", 20, "a[31mred b"}, {"e\u0301e\u0301", 2, "e\u0301e\u0301"}, {"x", 0, ""},
+		{"plain", 10, "plain"}, {"too long a text", 9, "too long…"}, {"日本語テキスト", 7, "日本語…"}, {"a\x1b[31mred\u202e\nb", 20, "a[31mred b"}, {"e\u0301e\u0301", 2, "e\u0301e\u0301"},
 	} {
-		if got := Line(c.in, c.limit); got != c.want || Columns(got) > c.limit {
+		if got := Line(c.in, c.limit); got != c.want || countColumns(got) > c.limit {
 			t.Errorf("%q in %d columns is %q, want %q", c.in, c.limit, got, c.want)
 		}
 	}

@@ -6,6 +6,8 @@ package screen
 
 import (
 	"fmt"
+	"io"
+	"slices"
 	"strings"
 	"unicode"
 
@@ -15,71 +17,58 @@ import (
 )
 
 // Line makes one line of a text from outside: no control characters, at most limit columns wide.
-func Line(s string, limit int) string { return Cut(agent.CleanLine(s), limit) }
+func Line(s string, limit int) string { return cut(agent.CleanLine(s), limit) }
 
-// Cut shortens a line to at most limit columns, and shows by an ellipsis that it did.
-func Cut(s string, limit int) string {
-	if Columns(s) <= limit {
-		return s
-	}
-	var out strings.Builder
-	used := 0
-	for _, r := range s {
-		if used+columns(r) > limit-1 {
-			break
+// cut shortens a line to at most limit columns, and marks that with an ellipsis.
+func cut(s string, limit int) string {
+	used, short := 0, ""
+	for i, r := range s {
+		if used < limit {
+			short = s[:i]
 		}
-		used += columns(r)
-		out.WriteRune(r)
+		if used += countColumns(string(r)); used > limit {
+			return strings.TrimRight(short, " ") + "…"
+		}
 	}
-	if limit < 1 {
-		return ""
-	}
-	return strings.TrimRight(out.String(), " ") + "…"
+	return s
 }
 
-// Columns is how wide a terminal shows a line.
-func Columns(s string) int {
-	n := 0
+// countColumns returns how wide a terminal shows a line.
+func countColumns(s string) (n int) {
 	for _, r := range s {
-		n += columns(r)
+		switch kind := width.LookupRune(r).Kind(); {
+		case unicode.In(r, unicode.Mn, unicode.Me, unicode.Cf):
+		case kind == width.EastAsianWide, kind == width.EastAsianFullwidth:
+			n += 2
+		default:
+			n++
+		}
 	}
 	return n
 }
 
-func columns(r rune) int {
-	switch {
-	case unicode.In(r, unicode.Mn, unicode.Me, unicode.Cf):
-		return 0
-	case width.LookupRune(r).Kind() == width.EastAsianWide, width.LookupRune(r).Kind() == width.EastAsianFullwidth:
-		return 2
-	}
-	return 1
-}
-
-// Table aligns rows of cells by two spaces. Cells are made one line each.
+// Table makes one line of each cell and aligns the rows. Unlike text/tabwriter it knows wide characters.
 func Table(rows [][]string) string {
-	var widths []int
-	clean := make([][]string, len(rows))
-	for i, row := range rows {
-		for j, cell := range row {
-			cell = agent.CleanLine(cell)
-			clean[i] = append(clean[i], cell)
-			if j == len(widths) {
-				widths = append(widths, 0)
-			}
-			widths[j] = max(widths[j], Columns(cell))
+	widths := map[int]int{}
+	for _, row := range rows {
+		for i := range row {
+			row[i] = agent.CleanLine(row[i])
+			widths[i] = max(widths[i], countColumns(row[i]))
 		}
 	}
 	var out strings.Builder
-	for _, row := range clean {
-		var line strings.Builder
-		for j, cell := range row {
-			line.WriteString(cell)
-			line.WriteString(strings.Repeat(" ", widths[j]-Columns(cell)+2))
+	for _, row := range rows {
+		for i, cell := range row {
+			row[i] += strings.Repeat(" ", widths[i]-countColumns(cell))
 		}
-		out.WriteString(strings.TrimRight(line.String(), " ") + "\n")
+		out.WriteString(strings.TrimRight(strings.Join(row, "  "), " ") + "\n")
 	}
 	return out.String()
+}
+
+// join joins the texts that aren't empty.
+func join(separator string, texts ...string) string {
+	return strings.Join(slices.DeleteFunc(slices.Clone(texts), func(s string) bool { return s == "" }), separator)
 }
 
 // Size is a number of bytes for people; empty for none.
@@ -96,9 +85,43 @@ func Size(n int64) string {
 }
 
 // Count is a number with its noun.
-func Count(n int, one, many string) string {
+func Count(n int, noun string) string {
 	if n == 1 {
-		return "1 " + one
+		return "1 " + noun
 	}
-	return fmt.Sprintf("%d %s", n, many)
+	return fmt.Sprintf("%d %ss", n, noun)
+}
+
+// Painter rewrites a block of lines in place on a terminal.
+type Painter struct {
+	Out   io.Writer
+	shown int
+}
+
+// Paint replaces the previous lines. They must fit the terminal with a row to spare, since lines that have scrolled
+// away can't be rewritten.
+func (p *Painter) Paint(lines []string) error {
+	var out strings.Builder
+	if p.shown > 0 {
+		fmt.Fprintf(&out, "\x1b[%dA", p.shown)
+	}
+	for _, line := range lines {
+		out.WriteString("\r\x1b[K" + line + "\n")
+	}
+	if p.shown > len(lines) {
+		// Erase the rest of the previous, longer block.
+		out.WriteString("\x1b[J")
+	}
+	p.shown = len(lines)
+	_, err := io.WriteString(p.Out, out.String())
+	return err
+}
+
+// Fit keeps as many lines as a terminal can rewrite, and adds the number of the others.
+func Fit(lines []string, rows int) []string {
+	if len(lines) < rows || rows < 3 {
+		return lines
+	}
+	kept := rows - 2
+	return append(lines[:kept:kept], fmt.Sprintf("… and %d more", len(lines)-kept))
 }

@@ -4,13 +4,81 @@
 package screen
 
 import (
-	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 
+	"k8s.io/apimachinery/pkg/util/sets"
+
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/agent"
 	"github.com/delegation-dev/delegation-operator/internal/plugin/state"
 )
+
+// Node is one Delegation in its conversation.
+type Node struct {
+	// Name is set even if the Delegation doesn't exist.
+	Name       string
+	Delegation *v1alpha1.Delegation
+	// Parent names the node above; empty at the root.
+	Parent string
+	// HasTaskAbove says that the node above shows the task.
+	HasTaskAbove bool
+	// Children follow this one, the oldest first.
+	Children []*Node
+	// IsRepeated says that the Delegation is in the tree already.
+	IsRepeated bool
+}
+
+// Conversation returns the root of the named Delegation's conversation. all are the Delegations of one namespace.
+func Conversation(all []*v1alpha1.Delegation, name string) *Node {
+	byName, followers := state.MapByName(all), map[string][]*v1alpha1.Delegation{}
+	for _, d := range slices.SortedFunc(slices.Values(all), state.CompareAge) {
+		for _, target := range listTargets(d) {
+			followers[target] = append(followers[target], d)
+		}
+	}
+	for seen := sets.New(name); ; seen.Insert(name) {
+		targets := listTargets(byName[name])
+		if len(targets) == 0 || seen.Has(targets[0]) { // in a cycle, any member is the root
+			break
+		}
+		name = targets[0]
+	}
+	isPlaced := map[string]bool{}
+	var build func(name, parent string) *Node
+	build = func(name, parent string) *Node {
+		d := byName[name].DeepCopy()
+		n := &Node{Name: name, Parent: parent, Delegation: d, IsRepeated: isPlaced[name],
+			HasTaskAbove: byName[parent] != nil && d.Spec.Continues != nil}
+		if n.IsRepeated {
+			return n
+		}
+		isPlaced[name] = true
+		if d != nil && d.Status.AnsweredBy != nil && !state.HasClaim(byName[d.Status.AnsweredBy.Name], d.Status.AnsweredBy) {
+			d.Status.AnsweredBy = nil
+		}
+		for _, follower := range followers[name] {
+			n.Children = append(n.Children, build(follower.Name, name))
+		}
+		return n
+	}
+	return build(name, "")
+}
+
+// listTargets returns the names that a Delegation continues or refines.
+func listTargets(d *v1alpha1.Delegation) (names []string) {
+	if d == nil {
+		return nil
+	}
+	if d.Spec.Continues != nil {
+		return []string{d.Spec.Continues.Name}
+	}
+	for _, r := range d.Spec.Refines {
+		names = append(names, r.Name)
+	}
+	return names
+}
 
 // maxQuoted is how many columns of a message a tree shows.
 const maxQuoted = 160
@@ -23,15 +91,15 @@ func Tree(prompt state.Prompt, root *Node) string {
 }
 
 func drawTree(out *strings.Builder, prompt state.Prompt, n *Node, first, rest string) {
-	out.WriteString(first + heading(n) + "\n")
-	if n.Above {
+	out.WriteString(first + formatHeading(n) + "\n")
+	if n.IsRepeated {
 		return
 	}
 	bar := "   "
 	if len(n.Children) > 0 {
 		bar = "│  "
 	}
-	for _, line := range facts(prompt, n) {
+	for _, line := range listFacts(prompt, n) {
 		out.WriteString(strings.TrimRight(rest+bar+line, " ") + "\n")
 	}
 	for i, child := range n.Children {
@@ -43,33 +111,34 @@ func drawTree(out *strings.Builder, prompt state.Prompt, n *Node, first, rest st
 	}
 }
 
-func heading(n *Node) string {
-	text := ""
-	if n.Relation != "" {
-		text = n.Relation + ": "
-	}
-	text += n.Name
+func formatHeading(n *Node) string {
+	d, text := n.Delegation, n.Name
 	switch {
-	case n.Above:
-		return text + "  (see above)"
-	case n.Delegation == nil:
+	case d == nil:
 		return text + "  (not found)"
+	case n.Parent != "" && d.Spec.Continues != nil:
+		text = "continues: " + text
+	case n.Parent != "":
+		text = "refines: " + text
 	}
-	text += "  " + cmp.Or(string(n.Delegation.Status.Phase), "Pending")
-	if reason := omitIfEqual(state.ReadyReason(n.Delegation), string(n.Delegation.Status.Phase)); reason != "" {
+	if n.IsRepeated {
+		return text + "  (see above)"
+	}
+	text += "  " + state.Phase(d)
+	if reason := findReason(d); reason != "" {
 		text += " (" + Line(reason, maxQuoted) + ")"
 	}
-	if n.Relation == "" {
-		text += "  at " + agentOf(n.Delegation)
+	if n.Parent == "" {
+		return text + "  at " + nameAgent(d)
 	}
-	if len(n.Also) > 0 {
-		text += "  also refines " + strings.Join(n.Also, ", ")
+	if others := slices.DeleteFunc(listTargets(d), func(name string) bool { return name == n.Parent }); len(others) > 0 {
+		text += "  also refines " + strings.Join(others, ", ")
 	}
 	return text
 }
 
-// facts are the lines below a heading.
-func facts(prompt state.Prompt, n *Node) []string {
+// listFacts returns the lines below a heading.
+func listFacts(prompt state.Prompt, n *Node) []string {
 	d := n.Delegation
 	if d == nil {
 		return nil
@@ -96,13 +165,13 @@ func facts(prompt state.Prompt, n *Node) []string {
 	if !n.HasTaskAbove && d.Status.Question == "" {
 		add("says", d.Status.StateMessage)
 	}
-	if why := describeStop(d); why != "" {
-		// Don't cut this text: it may contain a command.
-		lines = append(lines, "why       "+Line(why, maxDetail))
+	isStopped := slices.Contains([]string{"Pending", "Rejected", "Undelivered", "Unknown"}, state.Phase(d))
+	if why := findMessage(d); isStopped && why != "" {
+		lines = append(lines, "why       "+agent.CleanLine(why)) // uncut, since it may contain a command
 	}
 	if !n.HasTaskAbove {
 		for _, a := range d.Status.Artifacts {
-			add("artifact", strings.Join(compact(a.Name, Size(a.Size), Where(a)), ", "))
+			add("artifact", join(", ", a.Name, Size(a.Size), locateContent(a)))
 		}
 	}
 	if state.HasOpenQuestion(d) && !n.HasTaskAbove || d.Status.Phase == v1alpha1.PhaseUnknown {
@@ -111,23 +180,21 @@ func facts(prompt state.Prompt, n *Node) []string {
 	return lines
 }
 
+// IsPlainText reports whether a part is a text and not a file.
+func IsPlainText(p v1alpha1.Part) bool { return p.Text != nil && p.Filename == "" }
+
 // describeMessage returns the message's first text and the number of other parts.
 func describeMessage(d *v1alpha1.Delegation) string {
-	text, more := "", 0
-	for _, p := range d.Spec.Message.Parts {
-		if p.Text != nil && p.Filename == "" && text == "" {
-			text = Line(*p.Text, maxQuoted)
-			continue
-		}
-		more++
+	parts := d.Spec.Message.Parts
+	at := slices.IndexFunc(parts, IsPlainText)
+	if at < 0 {
+		return Count(len(parts), "part")
 	}
-	switch {
-	case text == "":
-		return Count(more, "part", "parts")
-	case more > 0:
-		return fmt.Sprintf("“%s” and %s", text, Count(more, "part", "parts"))
+	text := "“" + Line(*parts[at].Text, maxQuoted) + "”"
+	if len(parts) > 1 {
+		text += " and " + Count(len(parts)-1, "part")
 	}
-	return "“" + text + "”"
+	return text
 }
 
 // describeDelivery says how the message reached the agent if the first attempt wasn't enough.
@@ -149,30 +216,9 @@ func describeQuestion(d *v1alpha1.Delegation) string {
 	if d.Status.Interruptions == 0 || d.Spec.Continues != nil {
 		return ""
 	}
-	text := Count(int(d.Status.Interruptions), "time", "times")
+	text := Count(int(d.Status.Interruptions), "time")
 	if by := d.Status.AnsweredBy; by != nil {
 		text += ", last reply " + by.Name
 	}
 	return text
-}
-
-// describeStop says why a message isn't at its agent.
-func describeStop(d *v1alpha1.Delegation) string {
-	switch d.Status.Phase {
-	case v1alpha1.PhasePending, v1alpha1.PhaseRejected, v1alpha1.PhaseUndelivered, "":
-		return state.ReadyMessage(d)
-	case v1alpha1.PhaseUnknown:
-		return describeUnknown(d)
-	}
-	return ""
-}
-
-func compact(texts ...string) []string {
-	var out []string
-	for _, t := range texts {
-		if t != "" {
-			out = append(out, t)
-		}
-	}
-	return out
 }

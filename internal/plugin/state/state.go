@@ -5,71 +5,67 @@
 package state
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/utils/ptr"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
+	"github.com/delegation-dev/delegation-operator/internal/retry"
 )
 
 // Code is an exit code. Scripts depend on the numbers.
 type Code int
 
-// The codes.
+// The exit codes.
 const (
-	// Done: all is completed.
-	Done Code = 0
-	// Error: the command itself failed, or was not understood.
-	Error Code = 1
-	// Unsuccessful: a task failed, was rejected or canceled, or its message will never be sent.
-	Unsuccessful Code = 2
-	// Waiting: an agent waits for input or for credentials.
-	Waiting Code = 3
-	// Unknown: a message may have been accepted, and a person has to decide.
-	Unknown Code = 4
-	// Timeout: the time is over and a Delegation is still in progress.
-	Timeout Code = 5
-	// Blocked: a person has to correct something before the operator can continue.
-	Blocked Code = 6
+	Done         Code = 0   // all completed
+	Error        Code = 1   // the command itself failed
+	Unsuccessful Code = 2   // a task failed, was rejected or canceled, or its message will never be sent
+	Waiting      Code = 3   // an agent waits for input or for credentials
+	Unknown      Code = 4   // a message may have been accepted, and a person has to decide
+	Timeout      Code = 5   // still in progress
+	Blocked      Code = 6   // a person has to correct something before the operator can continue
+	Interrupted  Code = 130 // by convention, after SIGINT
 )
-
-// severity orders the codes, the most severe first.
-var severity = []Code{Error, Unsuccessful, Unknown, Blocked, Waiting, Timeout, Done}
 
 // Worst returns the most severe code; Done if there is none.
 func Worst(codes ...Code) Code {
-	for _, c := range severity {
-		for _, has := range codes {
-			if has == c {
-				return c
-			}
+	for _, code := range []Code{Error, Unsuccessful, Unknown, Blocked, Waiting, Timeout} {
+		if slices.Contains(codes, code) {
+			return code
 		}
 	}
 	return Done
 }
 
-// ExitCode returns a Delegation's exit code, and whether it has settled: it is finished or waits for a person. The code
-// of one in progress is Timeout.
-func ExitCode(d *v1alpha1.Delegation) (code Code, isSettled bool) {
+// ExitCode returns the code of a single Delegation.
+func ExitCode(d *v1alpha1.Delegation) Code {
 	switch phase := d.Status.Phase; {
 	case phase == v1alpha1.PhaseCompleted:
-		return Done, true
+		return Done
 	case phase.Finished():
-		return Unsuccessful, true
-	case phase == v1alpha1.PhaseUnknown:
-		if hasPendingResolution(d) {
-			return Timeout, false
-		}
-		return Unknown, true
+		return Unsuccessful
+	case phase == v1alpha1.PhaseUnknown && !hasPendingResolution(d):
+		return Unknown
 	case HasOpenQuestion(d):
-		return Waiting, true
+		return Waiting
 	case IsBlocked(d):
-		return Blocked, true
+		return Blocked
 	}
-	return Timeout, false
+	return Timeout
+}
+
+// ExitCodeOfTries returns the code of the latest try, or Timeout if another follows. latest is nil if it doesn't exist.
+func ExitCodeOfTries(original, latest *v1alpha1.Delegation) Code {
+	if retry.IsPending(original, latest) {
+		return Timeout
+	}
+	return ExitCode(cmp.Or(latest, original))
 }
 
 // blockingReasons don't go away with time. An outage does, so the reasons of an unreachable agent aren't here.
@@ -91,7 +87,7 @@ var blockingReasons = []string{
 // operator has seen the edit.
 func IsBlocked(d *v1alpha1.Delegation) bool {
 	return !outbox.IsOver(&d.Status) && d.Status.ObservedGeneration == d.Generation &&
-		slices.Contains(blockingReasons, ReadyReason(d))
+		slices.Contains(blockingReasons, Ready(d).Reason)
 }
 
 // IsAsking reports whether the task waits for input or credentials.
@@ -132,13 +128,8 @@ func IsAbandoned(d *v1alpha1.Delegation) bool {
 		meta.IsStatusConditionTrue(d.Status.Conditions, v1alpha1.ConditionFinished)
 }
 
-// LatestAttempt returns the number of the latest attempt, from the journal or else from the status.
-func LatestAttempt(d *v1alpha1.Delegation) int32 {
-	if a, err := outbox.ReadJournal(d); err == nil && a != nil {
-		return a.Number
-	}
-	return d.Status.Attempts
-}
+// NeedsDecision reports whether an Unknown outcome waits for a person.
+func NeedsDecision(d *v1alpha1.Delegation) bool { return ExitCode(d) == Unknown && !IsAbandoned(d) }
 
 // Prompt describes the user's shell, for suggested commands.
 type Prompt struct {
@@ -167,26 +158,37 @@ func SuggestCommand(p Prompt, d *v1alpha1.Delegation) string {
 		return p.Command("reply", d) + " --from-secret SECRET/KEY" + question
 	case HasOpenQuestion(d):
 		return p.Command("reply", d) + " TEXT" + question
-	case d.Status.Phase == v1alpha1.PhaseUnknown && !IsAbandoned(d) && !hasPendingResolution(d):
+	case NeedsDecision(d):
 		return p.Command("resolve", d) + " --as adopt|resend|abandon"
+	case d.Status.LatestTry != nil:
+		return p.Command("get", &metav1.ObjectMeta{Namespace: d.Namespace, Name: d.Status.LatestTry.Name})
 	case len(d.Status.Artifacts) > 0:
 		return p.Command("artifacts", d)
 	}
 	return ""
 }
 
-// ReadyReason is the reason of the condition Ready.
-func ReadyReason(d *v1alpha1.Delegation) string {
-	if c := meta.FindStatusCondition(d.Status.Conditions, v1alpha1.ConditionReady); c != nil {
-		return c.Reason
-	}
-	return ""
+// Ready returns the condition Ready, which is empty at first. Its message has the command that ends a stop.
+func Ready(d *v1alpha1.Delegation) metav1.Condition {
+	return ptr.Deref(meta.FindStatusCondition(d.Status.Conditions, v1alpha1.ConditionReady), metav1.Condition{})
 }
 
-// ReadyMessage is the message of the condition Ready, with the command that ends a stop.
-func ReadyMessage(d *v1alpha1.Delegation) string {
-	if c := meta.FindStatusCondition(d.Status.Conditions, v1alpha1.ConditionReady); c != nil {
-		return c.Message
+// Phase returns the phase; Pending if the operator hasn't set one yet.
+func Phase(d *v1alpha1.Delegation) string {
+	return string(cmp.Or(d.Status.Phase, v1alpha1.PhasePending))
+}
+
+// CompareAge sorts Delegations, the oldest first.
+func CompareAge(a, b *v1alpha1.Delegation) int {
+	return cmp.Or(a.CreationTimestamp.Compare(b.CreationTimestamp.Time), cmp.Compare(a.Namespace, b.Namespace),
+		cmp.Compare(a.Name, b.Name))
+}
+
+// MapByName indexes the Delegations of one namespace.
+func MapByName(all []*v1alpha1.Delegation) map[string]*v1alpha1.Delegation {
+	byName := make(map[string]*v1alpha1.Delegation, len(all))
+	for _, d := range all {
+		byName[d.Name] = d
 	}
-	return ""
+	return byName
 }

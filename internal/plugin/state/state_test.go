@@ -11,58 +11,57 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 )
 
-func TestOf(t *testing.T) {
+func TestExitCodeAndSuggestedCommand(t *testing.T) {
 	resend := &v1alpha1.Resolution{Action: v1alpha1.ResolutionResend, Attempt: 2}
 	elsewhere := func(d *v1alpha1.Delegation) { d.Namespace = "other" }
 	for _, c := range []struct {
-		name      string
-		phase     v1alpha1.Phase
-		with      func(*v1alpha1.Delegation)
-		code      Code
-		isSettled bool
-		next      string
+		name  string
+		phase v1alpha1.Phase
+		with  func(*v1alpha1.Delegation)
+		code  Code
+		next  string
 	}{
-		{"new", "", nil, Timeout, false, ""},
-		{"sending", v1alpha1.PhaseSending, nil, Timeout, false, ""},
-		{"completed", v1alpha1.PhaseCompleted, nil, Done, true, ""},
-		{"completed with results", v1alpha1.PhaseCompleted, func(d *v1alpha1.Delegation) { d.Status.Artifacts = make([]v1alpha1.ArtifactStatus, 1) }, Done, true, "k artifacts x"},
-		{"failed", v1alpha1.PhaseFailed, nil, Unsuccessful, true, ""},
-		{"canceled", v1alpha1.PhaseCanceled, nil, Unsuccessful, true, ""},
-		{"rejected", v1alpha1.PhaseRejected, nil, Unsuccessful, true, ""},
-		{"asks", v1alpha1.PhaseInputRequired, func(d *v1alpha1.Delegation) { d.Status.Interruptions = 1 }, Waiting, true, "k reply x TEXT --question 1"},
-		{"asks for credentials", v1alpha1.PhaseAuthRequired, func(d *v1alpha1.Delegation) { d.Status.Interruptions = 1 }, Waiting, true, "k reply x --from-secret SECRET/KEY --question 1"},
+		{"new", "", nil, Timeout, ""},
+		{"sending", v1alpha1.PhaseSending, nil, Timeout, ""},
+		{"completed", v1alpha1.PhaseCompleted, nil, Done, ""},
+		{"completed with results", v1alpha1.PhaseCompleted, func(d *v1alpha1.Delegation) { d.Status.Artifacts = make([]v1alpha1.ArtifactStatus, 1) }, Done, "k artifacts x"},
+		{"failed", v1alpha1.PhaseFailed, nil, Unsuccessful, ""},
+		{"canceled", v1alpha1.PhaseCanceled, nil, Unsuccessful, ""},
+		{"rejected", v1alpha1.PhaseRejected, nil, Unsuccessful, ""},
+		{"asks", v1alpha1.PhaseInputRequired, func(d *v1alpha1.Delegation) { d.Status.Interruptions = 1 }, Waiting, "k reply x TEXT --question 1"},
+		{"asks for credentials", v1alpha1.PhaseAuthRequired, func(d *v1alpha1.Delegation) { d.Status.Interruptions = 1 }, Waiting, "k reply x --from-secret SECRET/KEY --question 1"},
 		{"answered", v1alpha1.PhaseInputRequired, func(d *v1alpha1.Delegation) {
 			d.Status.Interruptions, d.Status.AnsweredBy = 1, &v1alpha1.Claim{Interruption: 1}
-		}, Timeout, false, ""},
+		}, Timeout, ""},
 		{"asks again", v1alpha1.PhaseInputRequired, func(d *v1alpha1.Delegation) {
 			d.Status.Interruptions, d.Status.AnsweredBy = 2, &v1alpha1.Claim{Interruption: 1}
-		}, Waiting, true, "k reply x TEXT --question 2"},
-		{"asks, and is to be canceled", v1alpha1.PhaseInputRequired, func(d *v1alpha1.Delegation) { d.Spec.Cancel = true }, Timeout, false, ""},
-		{"unknown", v1alpha1.PhaseUnknown, nil, Unknown, true, "k resolve x --as adopt|resend|abandon"},
-		{"unknown, decided just now", v1alpha1.PhaseUnknown, func(d *v1alpha1.Delegation) { d.Spec.Resolution, d.Generation = resend, 2 }, Timeout, false, ""},
+		}, Waiting, "k reply x TEXT --question 2"},
+		{"asks, and is to be canceled", v1alpha1.PhaseInputRequired, func(d *v1alpha1.Delegation) { d.Spec.Cancel = true }, Timeout, ""},
+		{"unknown", v1alpha1.PhaseUnknown, nil, Unknown, "k resolve x --as adopt|resend|abandon"},
+		{"unknown, decided just now", v1alpha1.PhaseUnknown, func(d *v1alpha1.Delegation) { d.Spec.Resolution, d.Generation = resend, 2 }, Timeout, ""},
 		{"unknown, decision refused", v1alpha1.PhaseUnknown, func(d *v1alpha1.Delegation) {
 			d.Spec.Resolution, d.Generation, d.Status.ObservedGeneration = resend, 2, 2
-		}, Unknown, true, "k resolve x --as adopt|resend|abandon"},
+		}, Unknown, "k resolve x --as adopt|resend|abandon"},
 		{"unknown, decided before", v1alpha1.PhaseUnknown, func(d *v1alpha1.Delegation) {
 			d.Spec.Resolution, d.Generation, d.Status.Resolution = resend, 2, &v1alpha1.ResolutionStatus{Action: v1alpha1.ResolutionResend, Attempt: 2}
-		}, Unknown, true, "k resolve x --as adopt|resend|abandon"},
+		}, Unknown, "k resolve x --as adopt|resend|abandon"},
 		{"abandoned", v1alpha1.PhaseUnknown, func(d *v1alpha1.Delegation) {
 			d.Status.Conditions = []metav1.Condition{{Type: v1alpha1.ConditionFinished, Status: metav1.ConditionTrue}}
-		}, Unknown, true, ""},
-		{"asks in another namespace", v1alpha1.PhaseInputRequired, elsewhere, Waiting, true, "k reply -n other x TEXT"},
-		{"asks for credentials in another namespace", v1alpha1.PhaseAuthRequired, elsewhere, Waiting, true, "k reply -n other x --from-secret SECRET/KEY"},
-		{"unknown in another namespace", v1alpha1.PhaseUnknown, elsewhere, Unknown, true, "k resolve -n other x --as adopt|resend|abandon"},
+		}, Unknown, ""},
+		{"asks in another namespace", v1alpha1.PhaseInputRequired, elsewhere, Waiting, "k reply -n other x TEXT"},
+		{"asks for credentials in another namespace", v1alpha1.PhaseAuthRequired, elsewhere, Waiting, "k reply -n other x --from-secret SECRET/KEY"},
+		{"unknown in another namespace", v1alpha1.PhaseUnknown, elsewhere, Unknown, "k resolve -n other x --as adopt|resend|abandon"},
 		{"completed with results in another namespace", v1alpha1.PhaseCompleted, func(d *v1alpha1.Delegation) {
 			d.Namespace, d.Status.Artifacts = "other", make([]v1alpha1.ArtifactStatus, 1)
-		}, Done, true, "k artifacts -n other x"},
+		}, Done, "k artifacts -n other x"},
 	} {
 		d := &v1alpha1.Delegation{}
 		d.Namespace, d.Name, d.Status.Phase = "books", "x", c.phase
 		if c.with != nil {
 			c.with(d)
 		}
-		if code, isSettled := ExitCode(d); code != c.code || isSettled != c.isSettled {
-			t.Errorf("%s: code %d, rests %v; want %d, %v", c.name, code, isSettled, c.code, c.isSettled)
+		if code := ExitCode(d); code != c.code {
+			t.Errorf("%s: code %d, want %d", c.name, code, c.code)
 		}
 		if next := SuggestCommand(Prompt{Called: "k", Namespace: "books"}, d); next != c.next {
 			t.Errorf("%s: next is %q, want %q", c.name, next, c.next)

@@ -21,7 +21,6 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/plugin/compose"
-	"github.com/delegation-dev/delegation-operator/internal/plugin/reply"
 	"github.com/delegation-dev/delegation-operator/internal/plugin/state"
 )
 
@@ -56,7 +55,7 @@ type item struct {
 	NeedsDecision bool
 
 	// Question is nil unless it is open.
-	Question *reply.Question
+	Question *compose.Question
 	Words    []span
 	Evidence []evidence
 	Files    []file
@@ -84,10 +83,10 @@ func (v *visit) showInbox(ctx context.Context) (err error) {
 // fillQueues puts the longest wait first, so that a new question doesn't move the others.
 func fillQueues(all []*v1alpha1.Delegation) []queue {
 	var questions, unknown, answered []queueEntry
-	isListed, byName := map[string]bool{}, mapByName(all)
+	isListed, byName := map[string]bool{}, state.MapByName(all)
 	for _, d := range groupByStage(all)[waiting] {
 		isListed[d.Name] = true
-		if needsDecision(d) {
+		if state.NeedsDecision(d) {
 			unknown = append(unknown, queueEntry{d, findWaitStart(d), "“" + findTitle(d) + "” may have arrived, or not."})
 		} else {
 			questions = append(questions, queueEntry{d, findWaitStart(d), d.Status.Question})
@@ -116,11 +115,6 @@ func fillQueues(all []*v1alpha1.Delegation) []queue {
 	}
 }
 
-func needsDecision(d *v1alpha1.Delegation) bool {
-	code, _ := state.ExitCode(d)
-	return code == state.Unknown && !state.IsAbandoned(d)
-}
-
 func findWaitStart(d *v1alpha1.Delegation) metav1.Time {
 	if questions := d.Status.Questions; len(questions) > 0 {
 		return questions[len(questions)-1].Time
@@ -133,11 +127,12 @@ func (v *visit) readItem(ctx context.Context, name string, all []*v1alpha1.Deleg
 	if err != nil {
 		return nil, err
 	}
-	it := &item{Delegation: d, NeedsDecision: needsDecision(d)}
+	it := &item{Delegation: d, NeedsDecision: state.NeedsDecision(d)}
 	if it.NeedsDecision {
-		it.Refusal = describeRefusal(v.resolve(ctx, d, "abandon", "", client.DryRunAll))
+		trial := d.DeepCopy()
+		it.Refusal = describeRefusal(v.client.Patch(ctx, trial, compose.Resolve(trial, "abandon", ""), client.DryRunAll))
 	} else {
-		q, err := reply.Read(ctx, v.client, v.Namespace, name)
+		q, err := compose.ReadQuestion(ctx, v.client, v.Namespace, name)
 		if err != nil {
 			return nil, err
 		}
@@ -157,7 +152,7 @@ func (v *visit) readItem(ctx context.Context, name string, all []*v1alpha1.Deleg
 	it.Choices, it.Refusal = findChoices(q), describeRefusal(v.tryReply(ctx, *q))
 	it.Files = slices.DeleteFunc(v.listResults(ctx, it.Delegation, strconv.Itoa(int(q.Number))), func(f file) bool {
 		return f.IsMetadata ||
-			slices.ContainsFunc(q.Parts, func(p reply.Part) bool { return p.IsInQuestion && p.Name == f.Name })
+			slices.ContainsFunc(q.Parts, func(p compose.Part) bool { return p.IsInQuestion && p.Name == f.Name })
 	})
 	for _, earlier := range it.Spec.Refines {
 		if d, err := v.getDelegation(ctx, earlier.Name); err == nil {
@@ -175,7 +170,7 @@ func (it *item) Deadline() *time.Time {
 	return new(it.Status.StartTime.Add(time.Duration(*it.Spec.ActiveDeadlineSeconds) * time.Second))
 }
 
-func (it *item) findReplies(all []*v1alpha1.Delegation, q *reply.Question) {
+func (it *item) findReplies(all []*v1alpha1.Delegation, q *compose.Question) {
 	if q.IsAsked {
 		it.Reply = q.Reply // the index may not have it yet
 	}
@@ -199,9 +194,9 @@ var (
 )
 
 // findChoices returns the replies that get a button: the decisions, or the words in `Answer "yes" or "no"`.
-func findChoices(q *reply.Question) (choices []string) {
+func findChoices(q *compose.Question) (choices []string) {
 	if q.IsApproval {
-		return []string{string(reply.Approve), string(reply.Reject)}
+		return []string{string(compose.Approve), string(compose.Reject)}
 	}
 	if len(q.Fields) == 0 {
 		for _, match := range quotedWord.FindAllStringSubmatch(offer.FindString(q.Text), -1) {
@@ -212,9 +207,9 @@ func findChoices(q *reply.Question) (choices []string) {
 }
 
 // tryReply creates a reply as a dry run, which asks RBAC and the admission policies.
-func (v *visit) tryReply(ctx context.Context, q reply.Question) error {
-	q.Form = reply.Form{}
-	return v.createReply(ctx, &q, reply.Answer{Text: "dry run"}, client.DryRunAll)
+func (v *visit) tryReply(ctx context.Context, q compose.Question) error {
+	q.Form = compose.Form{}
+	return createReply(ctx, client.NewDryRunClient(v.client), &q, compose.Answer{Text: "dry run"})
 }
 
 func describeRefusal(err error) string {
@@ -252,7 +247,7 @@ func (v *visit) refuse(err error) {
 }
 
 func (v *visit) submitReply(ctx context.Context, name string, form url.Values) error {
-	q, err := reply.Read(ctx, v.client, v.Namespace, name)
+	q, err := compose.ReadQuestion(ctx, v.client, v.Namespace, name)
 	if err != nil {
 		return err
 	}
@@ -261,7 +256,7 @@ func (v *visit) submitReply(ctx context.Context, name string, form url.Values) e
 	}
 	if form.Get("question") != strconv.Itoa(int(q.Number)) || form.Get("digest") != q.Digest {
 		v.Request.PostForm = url.Values{"text": form["text"]} // no choice carries over to another question
-		return reply.ErrChanged
+		return compose.ErrChanged
 	}
 	if len(q.Warnings) > 0 && !form.Has("confirm") {
 		return errors.New("the question is incomplete; confirm that you want to reply anyway")
@@ -270,18 +265,19 @@ func (v *visit) submitReply(ctx context.Context, name string, form url.Values) e
 	if err != nil {
 		return err
 	}
-	return v.createReply(ctx, q, answer)
+	return createReply(ctx, v.client, q, answer)
 }
 
-func parseAnswer(q *reply.Question, form url.Values) (a reply.Answer, err error) {
+func parseAnswer(q *compose.Question, form url.Values) (a compose.Answer, err error) {
 	a.Text, a.Values = readText(form), map[string][]string{}
 	switch choice := form.Get("choice"); {
 	case q.IsApproval:
-		a.Decision = reply.Decision(choice)
+		a.Decision = compose.Decision(choice)
 	case choice != "":
 		a.Text = choice
 	case form.Get("secret") != "":
-		a.Message, err = compose.Message{Secrets: []string{form.Get("secret") + "/" + form.Get("key")}}.Template(nil)
+		a.Message.Parts = make([]v1alpha1.Part, 1)
+		a.Message.Parts[0], err = compose.ReferToSecret(form.Get("secret") + "/" + form.Get("key"))
 	}
 	// The form names fields and choices by position, because the page shows the agent's texts cleaned.
 	for i, field := range q.Fields {
@@ -307,8 +303,8 @@ func (v *visit) HasPosted(name, value string) bool {
 	return slices.Contains(v.Request.PostForm[name], value)
 }
 
-func (v *visit) createReply(ctx context.Context, q *reply.Question, a reply.Answer, o ...client.CreateOption) error {
-	author, err := reply.FindAuthor(ctx, v.client)
+func createReply(ctx context.Context, c client.Client, q *compose.Question, a compose.Answer) error {
+	author, err := compose.FindAuthor(ctx, c)
 	if err != nil {
 		return err
 	}
@@ -316,7 +312,7 @@ func (v *visit) createReply(ctx context.Context, q *reply.Question, a reply.Answ
 	if err != nil {
 		return err
 	}
-	return q.Create(ctx, v.client, d, o...)
+	return q.Create(ctx, c, d)
 }
 
 func (v *visit) submitDecision(ctx context.Context, name string, form url.Values) error {
@@ -324,7 +320,7 @@ func (v *visit) submitDecision(ctx context.Context, name string, form url.Values
 	if err != nil {
 		return err
 	}
-	if d.ResourceVersion != form.Get("resourceVersion") || !needsDecision(d) {
+	if d.ResourceVersion != form.Get("resourceVersion") || !state.NeedsDecision(d) {
 		return errors.New("the Delegation has changed since you opened it; read it again")
 	}
 	action, task := form.Get("action"), strings.TrimSpace(form.Get("task"))
@@ -333,16 +329,5 @@ func (v *visit) submitDecision(ctx context.Context, name string, form url.Values
 	} else if task == "" {
 		return errors.New("the task id is missing; ask the agent's owner for it")
 	}
-	return v.resolve(ctx, d, action, task)
-}
-
-// resolve writes spec.resolution, unless the Delegation has changed since it was read.
-func (v *visit) resolve(
-	ctx context.Context, d *v1alpha1.Delegation, action, task string, options ...client.PatchOption,
-) (err error) {
-	resolved := d.DeepCopy()
-	if resolved.Spec.Resolution, err = compose.Resolution(action, task, state.LatestAttempt(d)); err != nil {
-		return err
-	}
-	return v.client.Patch(ctx, resolved, client.MergeFromWithOptions(d, client.MergeFromWithOptimisticLock{}), options...)
+	return v.client.Patch(ctx, d, compose.Resolve(d, action, task))
 }

@@ -4,7 +4,6 @@
 package ui
 
 import (
-	"cmp"
 	"context"
 	"io"
 	"net/http"
@@ -22,6 +21,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/plugin/state"
 )
 
 const (
@@ -146,9 +146,7 @@ func (x *index) list() []*v1alpha1.Delegation {
 	for _, d := range x.delegations.List() {
 		list = append(list, d.(*v1alpha1.Delegation))
 	}
-	slices.SortFunc(list, func(a, b *v1alpha1.Delegation) int {
-		return cmp.Or(b.CreationTimestamp.Compare(a.CreationTimestamp.Time), cmp.Compare(b.Name, a.Name))
-	})
+	slices.SortFunc(list, func(a, b *v1alpha1.Delegation) int { return state.CompareAge(b, a) })
 	return list
 }
 

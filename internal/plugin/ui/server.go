@@ -129,7 +129,7 @@ func (s *server) routes() http.Handler {
 		"size":         screen.Size,
 		"title":        findTitle,
 		"latest":       describeLatest,
-		"readyMessage": state.ReadyMessage,
+		"readyMessage": func(d *v1alpha1.Delegation) string { return state.Ready(d).Message },
 	}).ParseFS(assets, "templates/*.html"))
 	mux := http.NewServeMux()
 	mux.Handle("GET /static/{file}", http.FileServerFS(assets))

@@ -12,9 +12,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
-	"github.com/google/uuid"
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -22,7 +20,6 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/plugin/compose"
-	"github.com/delegation-dev/delegation-operator/internal/plugin/reply"
 	"github.com/delegation-dev/delegation-operator/internal/plugin/screen"
 	"github.com/delegation-dev/delegation-operator/internal/plugin/state"
 )
@@ -44,7 +41,7 @@ var stages = []stage{waiting, inProgress, completed, unsuccessful}
 
 // groupByStage takes all Delegations of a namespace, because a question stops waiting as soon as its reply exists.
 func groupByStage(all []*v1alpha1.Delegation) map[stage][]*v1alpha1.Delegation {
-	byName, hasReply := mapByName(all), map[string]bool{}
+	byName, hasReply := state.MapByName(all), map[string]bool{}
 	for _, d := range all {
 		if claim := d.Status.AnsweredBy; claim != nil && claim.Interruption == d.Status.Interruptions &&
 			state.HasClaim(byName[claim.Name], claim) {
@@ -61,7 +58,7 @@ func groupByStage(all []*v1alpha1.Delegation) map[stage][]*v1alpha1.Delegation {
 	for _, d := range all {
 		at := inProgress
 		switch {
-		case needsDecision(d), state.IsAsking(d) && !d.Spec.Cancel && !hasReply[d.Name]:
+		case state.NeedsDecision(d), state.IsAsking(d) && !d.Spec.Cancel && !hasReply[d.Name]:
 			at = waiting
 		case d.Status.Phase == v1alpha1.PhaseCompleted:
 			at = completed
@@ -73,18 +70,10 @@ func groupByStage(all []*v1alpha1.Delegation) map[stage][]*v1alpha1.Delegation {
 	return groups
 }
 
-func mapByName(all []*v1alpha1.Delegation) map[string]*v1alpha1.Delegation {
-	byName := make(map[string]*v1alpha1.Delegation, len(all))
-	for _, d := range all {
-		byName[d.Name] = d
-	}
-	return byName
-}
-
 // findTitle returns the beginning of the message's first text, or else the Delegation's name.
 func findTitle(d *v1alpha1.Delegation) string {
 	for _, p := range d.Spec.Message.Parts {
-		if p.Text != nil && p.Filename == "" {
+		if screen.IsPlainText(p) {
 			return cmp.Or(screen.Line(*p.Text, 100), d.Name)
 		}
 	}
@@ -100,7 +89,7 @@ func describeLatest(d *v1alpha1.Delegation) string {
 	if words := cmp.Or(d.Status.Question, d.Status.StateMessage, d.Status.Reply); words != "" {
 		return "“" + screen.Line(words, 200) + "”"
 	}
-	return state.ReadyMessage(d)
+	return state.Ready(d).Message
 }
 
 // work is the page "Work".
@@ -187,7 +176,7 @@ func (v *visit) showConversation(ctx context.Context) error {
 	// The index may not have a revision that was just created.
 	all := append(slices.DeleteFunc(v.index.list(), func(d *v1alpha1.Delegation) bool { return d.Name == named.Name }),
 		named)
-	members, open := listConversation(all, named.Name), mapByName(groupByStage(all)[waiting])
+	members, open := listConversation(all, named.Name), state.MapByName(groupByStage(all)[waiting])
 	page := conversation{First: members[0], Omitted: max(0, len(members)-pageSize)}
 	at := slices.IndexFunc(members, func(d *v1alpha1.Delegation) bool { return d.Name == named.Name })
 	taskStart := 0
@@ -216,22 +205,16 @@ func (v *visit) showConversation(ctx context.Context) error {
 			page.Turns[i].Files = v.listResults(ctx, t.Delegation, t.Source)
 		}
 	}
-	for n, taken := 1, mapByName(all); page.RevisionName == "" || taken[page.RevisionName] != nil; n++ {
-		page.RevisionName = fmt.Sprintf("%s-refine-%d", page.Revisable, n)
-	}
+	page.RevisionName = compose.NameRefinement(page.Revisable, all)
 	return v.render("conversation", findTitle(page.First), page)
 }
 
 // listConversation returns the tasks of a conversation, the oldest first, each followed by its replies.
 func listConversation(all []*v1alpha1.Delegation, name string) []*v1alpha1.Delegation {
-	copies := make([]v1alpha1.Delegation, len(all))
-	for i, d := range all {
-		copies[i] = *d
-	}
 	var tasks [][]*v1alpha1.Delegation
 	var walk func(n *screen.Node, task int)
 	walk = func(n *screen.Node, task int) {
-		if n.Delegation != nil && !n.Above {
+		if n.Delegation != nil && !n.IsRepeated {
 			if !n.HasTaskAbove {
 				task, tasks = len(tasks), append(tasks, nil)
 			}
@@ -241,7 +224,7 @@ func listConversation(all []*v1alpha1.Delegation, name string) []*v1alpha1.Deleg
 			walk(child, task)
 		}
 	}
-	walk(screen.Conversation(copies, name), 0)
+	walk(screen.Conversation(all, name), 0)
 	slices.SortStableFunc(tasks, func(a, b []*v1alpha1.Delegation) int {
 		return a[0].CreationTimestamp.Compare(b[0].CreationTimestamp.Time)
 	})
@@ -286,17 +269,14 @@ func (v *visit) createRevision(ctx context.Context, form url.Values) error {
 	if err != nil {
 		return err
 	}
-	d, err := compose.Delegation(compose.Options{
-		Name: form.Get("name"), Namespace: v.Namespace, Written: true,
-		Agent: target.AgentKey().String(), Refines: []string{target.Name},
-	}, textMessage(readText(form)), time.Now(), uuid.NewString)
+	draft := v1alpha1.Delegation{ObjectMeta: metav1.ObjectMeta{Name: form.Get("name")}}
+	draft.Spec.AgentRef, draft.Spec.Message = target.Spec.AgentRef, textMessage(readText(form))
+	draft.Spec.Refines = []v1alpha1.DelegationReference{{Name: target.Name}}
+	d, err := compose.Complete(draft, v.Namespace)
 	if err != nil {
 		return err
 	}
-	if d.Spec.Author, err = reply.FindAuthor(ctx, v.client); err != nil {
-		return err
-	}
-	return v.client.Create(ctx, d)
+	return compose.Create(ctx, v.client, d)
 }
 
 // agentRow is a row of the page "Agents".

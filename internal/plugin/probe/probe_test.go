@@ -41,7 +41,7 @@ func TestJudge(t *testing.T) {
 			Open, No, No, Open, `{"contextId":"Server"}`},
 		{"one task for a context, which shows no history", Evidence{First: answered("t", "c"), Second: answered("t", "c"), Look: answered("t", "c"), Found: answered("t", "c"), Lists: true},
 			Open, No, Yes, Yes, `{"contextId":"Client","taskLookup":{"mode":"BestEffort"}}`},
-		{"one task, which can't be looked at", Evidence{First: answered("t", "c"), Second: answered("t", "c"), Look: lost, Found: lost, Lists: true},
+		{"one task, which can't be read", Evidence{First: answered("t", "c"), Second: answered("t", "c"), Look: lost, Found: lost, Lists: true},
 			Open, Open, Yes, Open, `{"contextId":"Client"}`},
 		{"replies", Evidence{First: replied, Second: replied, Lists: true}, Open, Open, Open, Open, `{}`},
 		{"the first answer is lost", Evidence{First: lost, Second: answered("t", "c"), Look: answered("t", "c", "m"), Found: answered("t", "c"), Lists: true},

@@ -1,11 +1,12 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
-package reply
+package compose
 
 import (
 	"cmp"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"regexp"
@@ -20,7 +21,6 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/agent"
-	"github.com/delegation-dev/delegation-operator/internal/plugin/compose"
 )
 
 // Form is what a structured question asks for. It is empty for a plain question, whose reply is a text.
@@ -78,8 +78,8 @@ type Answer struct {
 	Text string
 	// Message has further parts and metadata. If it lists the question's extension, it may bring its own payload.
 	Message v1alpha1.MessageTemplate
-	// Options are the rest of the spec.
-	Options compose.Options
+	// Draft has the name, the labels and the rest of the spec.
+	Draft v1alpha1.Delegation
 }
 
 // readForm reads the request of an extension, which the operator has stored as a part of the question.
@@ -130,7 +130,7 @@ func (f *Form) encodeAnswer(a Answer, author string) (v1alpha1.MessageTemplate, 
 		}
 	}
 	if len(a.Message.Parts) == 0 {
-		return a.Message, refuse("reply", "there is nothing to send", "")
+		return a.Message, errors.New("reply: there is nothing to send")
 	}
 	return a.Message, nil
 }
@@ -381,5 +381,5 @@ var errNoDecision = refuse("decision", "the agent asks for approval", "approve o
 func refuseMissing(name string) error { return refuse("field "+name, "it is required", "give a value") }
 
 func refuse(field, problem, remedy string) error {
-	return &compose.Error{Field: field, Problem: problem, Remedy: remedy}
+	return errors.New(field + ": " + problem + "; " + remedy)
 }

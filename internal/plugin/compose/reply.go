@@ -1,11 +1,7 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
-// Package reply reads an agent's question from the cluster and creates the reply to it, for the command line and the
-// web page. Call Read, show the question and its warnings, then call Check, Build and Create.
-//
-// All texts of a question are the agent's. Clean or escape them before you show them.
-package reply
+package compose
 
 import (
 	"cmp"
@@ -15,16 +11,12 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
-	"github.com/google/uuid"
-	authenticationv1 "k8s.io/api/authentication/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
-	"github.com/delegation-dev/delegation-operator/internal/plugin/compose"
 	"github.com/delegation-dev/delegation-operator/internal/plugin/state"
 	"github.com/delegation-dev/delegation-operator/internal/results"
 )
@@ -76,8 +68,8 @@ type Part struct {
 	IsInQuestion bool
 }
 
-// Read returns the question of a Delegation's task. The name may also be that of an earlier reply to the task.
-func Read(ctx context.Context, c client.Reader, namespace, name string) (*Question, error) {
+// ReadQuestion returns the question of a Delegation's task. The name may also be that of an earlier reply to the task.
+func ReadQuestion(ctx context.Context, c client.Reader, namespace, name string) (*Question, error) {
 	d, err := findMaker(ctx, c, client.ObjectKey{Namespace: namespace, Name: name})
 	if err != nil {
 		return nil, err
@@ -182,22 +174,15 @@ func (q *Question) readText() {
 // findReply sets Reply, or else freeName. Everybody tries the same names in the same order, so the API server accepts
 // only one of two concurrent replies. A reply that failed stays as a record, and the next one takes the next name.
 func (q *Question) findReply(ctx context.Context, c client.Reader) error {
-	get := func(name string) (*v1alpha1.Delegation, error) {
-		d := &v1alpha1.Delegation{}
-		if err := c.Get(ctx, client.ObjectKey{Namespace: q.Delegation.Namespace, Name: name}, d); err != nil {
-			return nil, client.IgnoreNotFound(err)
-		}
-		return d, nil
-	}
 	if claim := q.Delegation.Status.AnsweredBy; claim != nil && claim.Interruption == q.Number {
-		if holder, err := get(claim.Name); err != nil || state.HasClaim(holder, claim) {
+		if holder, err := Find(ctx, c, q.Delegation.Namespace, claim.Name); err != nil || state.HasClaim(holder, claim) {
 			q.Reply = holder
 			return err
 		}
 	}
 	for try := 1; ; try++ {
 		q.freeName = makeName(q.Delegation.Name, q.Number, try)
-		if d, err := get(q.freeName); d == nil || q.isReply(d) {
+		if d, err := Find(ctx, c, q.Delegation.Namespace, q.freeName); d == nil || q.isReply(d) {
 			q.Reply = d
 			return err
 		}
@@ -227,8 +212,7 @@ func makeName(name string, number int32, try int) string {
 // Check returns nil if the question is open and is the one that the person read. The digest may be abbreviated; 0 and
 // "" match any question. The error wraps ErrEnded, ErrChanged, ErrReplied or ErrNotAsked, the first that applies.
 func (q *Question) Check(number int32, digest string) error {
-	d := q.Delegation
-	phase := cmp.Or(d.Status.Phase, v1alpha1.PhasePending)
+	d, phase := q.Delegation, state.Phase(q.Delegation)
 	switch {
 	case outbox.IsOver(&d.Status):
 		return fmt.Errorf("%s is %s, and %w", d.Name, phase, ErrEnded)
@@ -253,32 +237,22 @@ func (q *Question) describeReply() error {
 	return fmt.Errorf("%w: %s", ErrReplied, q.Reply.Name)
 }
 
-// Build returns the reply's manifest. The author is empty in a manifest for Git. If the answer doesn't fit the form,
-// the error is a *compose.Error.
-func (q *Question) Build(a Answer, author string) (*v1alpha1.Delegation, error) {
-	message, err := q.encodeAnswer(a, author)
-	if err != nil {
+// Build returns the reply's manifest. The author is empty in a manifest for Git.
+func (q *Question) Build(a Answer, author string) (_ *v1alpha1.Delegation, err error) {
+	d := a.Draft
+	if d.Spec.Message, err = q.encodeAnswer(a, author); err != nil {
 		return nil, err
 	}
-	o := a.Options
-	o.Name, o.Namespace = cmp.Or(o.Name, q.freeName), q.Delegation.Namespace
-	o.Agent, o.Continues = q.Delegation.AgentKey().String(), q.Delegation.Name
-	d, err := compose.Delegation(o, message, time.Now(), uuid.NewString)
-	if err != nil {
-		return nil, err
-	}
-	d.Spec.Author, d.Spec.Continues.Question, d.Spec.Continues.Digest = author, q.Number, q.Digest
-	return d, nil
+	d.Name, d.Spec.AgentRef, d.Spec.Author = cmp.Or(d.Name, q.freeName), q.Delegation.Spec.AgentRef, author
+	d.Spec.Continues = &v1alpha1.QuestionReference{Name: q.Delegation.Name, Question: q.Number, Digest: q.Digest}
+	return Complete(d, q.Delegation.Namespace)
 }
 
 // Create creates the reply that Build returned. If another reply came first, it sets q.Reply and the error wraps
 // ErrReplied.
-func (q *Question) Create(
-	ctx context.Context, c client.Client, d *v1alpha1.Delegation, options ...client.CreateOption,
-) error {
-	d.Namespace = q.Delegation.Namespace
+func (q *Question) Create(ctx context.Context, c client.Client, d *v1alpha1.Delegation) error {
 	for q.Reply == nil {
-		if err := c.Create(ctx, d, options...); !apierrors.IsAlreadyExists(err) || d.Name != q.freeName {
+		if err := c.Create(ctx, d); !apierrors.IsAlreadyExists(err) || d.Name != q.freeName {
 			return err
 		}
 		if err := q.findReply(ctx, c); err != nil {
@@ -287,13 +261,4 @@ func (q *Question) Create(
 		d.Name = q.freeName
 	}
 	return q.describeReply()
-}
-
-// FindAuthor returns the client's user name, for spec.author. The client's mapper has to know SelfSubjectReview.
-func FindAuthor(ctx context.Context, c client.Writer) (string, error) {
-	review := &authenticationv1.SelfSubjectReview{}
-	if err := c.Create(ctx, review); err != nil {
-		return "", fmt.Errorf("find your user name for spec.author: %w", err)
-	}
-	return review.Status.UserInfo.Username, nil
 }

@@ -1,0 +1,128 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+// Package compose builds and writes what people enter on the command line or the web page: Delegations, replies and
+// decisions.
+//
+// To reply, call ReadQuestion, show the question and its warnings, then call its Check, Build and Create. All texts of
+// a question are the agent's. Clean or escape them before you show them.
+package compose
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"mime"
+	"path/filepath"
+	"strings"
+
+	"github.com/google/uuid"
+	authenticationv1 "k8s.io/api/authentication/v1"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/message"
+	"github.com/delegation-dev/delegation-operator/internal/outbox"
+	"github.com/delegation-dev/delegation-operator/internal/plugin/state"
+)
+
+// Complete checks a draft's message and returns its manifest. That includes the messageId, so that a manifest in Git
+// means the same message wherever and whenever it is applied.
+func Complete(d v1alpha1.Delegation, namespace string) (*v1alpha1.Delegation, error) {
+	d.Namespace = namespace
+	id := uuid.NewString()
+	if d.UsesForeignAgent() {
+		id = namespace + "/" + id // a shared agent requires that
+	} else {
+		d.Spec.AgentRef.Namespace = ""
+	}
+	d.Spec.MessageID = cmp.Or(d.Spec.MessageID, id)
+	// The operator checks this too, but only when the message is immutable and the API server has rounded its numbers.
+	skipContent := func(v1alpha1.ValueSource) ([]byte, error) { return nil, nil }
+	_, err := message.Build(&v1alpha1.Delegation{Spec: v1alpha1.DelegationSpec{Message: d.Spec.Message}},
+		outbox.Envelope{}, skipContent)
+	return &d, err
+}
+
+// Create creates a Delegation with the client's user as its author.
+func Create(ctx context.Context, c client.Writer, d *v1alpha1.Delegation) (err error) {
+	if d.Spec.Author, err = FindAuthor(ctx, c); err != nil {
+		return err
+	}
+	return c.Create(ctx, d)
+}
+
+// FindAuthor returns the client's user name, for spec.author. The client's mapper has to know SelfSubjectReview.
+func FindAuthor(ctx context.Context, c client.Writer) (string, error) {
+	review := &authenticationv1.SelfSubjectReview{}
+	if err := c.Create(ctx, review); err != nil {
+		return "", fmt.Errorf("find your user name for spec.author: %w", err)
+	}
+	return review.Status.UserInfo.Username, nil
+}
+
+// Find returns a Delegation; nil if it doesn't exist.
+func Find(ctx context.Context, c client.Reader, namespace, name string) (*v1alpha1.Delegation, error) {
+	d := &v1alpha1.Delegation{}
+	if err := c.Get(ctx, client.ObjectKey{Namespace: namespace, Name: name}, d); err != nil {
+		return nil, client.IgnoreNotFound(err)
+	}
+	return d, nil
+}
+
+// NameRefinement returns TARGET-refine-N with the first N that is free.
+func NameRefinement(target string, all []*v1alpha1.Delegation) string {
+	for n, taken := 1, state.MapByName(all); ; n++ {
+		if name := fmt.Sprintf("%s-refine-%d", target, n); taken[name] == nil {
+			return name
+		}
+	}
+}
+
+// actions are the decisions about an Unknown outcome, by the word that people enter.
+var actions = map[string]v1alpha1.ResolutionAction{
+	"adopt": v1alpha1.ResolutionAdopt, "resend": v1alpha1.ResolutionResend, "abandon": v1alpha1.ResolutionAbandon,
+}
+
+// Resolve sets spec.resolution, and returns a patch that fails if d has changed. The decision names the latest
+// attempt, so that a repeated one differs from the first and an outdated one has no effect.
+func Resolve(d *v1alpha1.Delegation, action, task string) client.Patch {
+	patch := client.MergeFromWithOptions(d.DeepCopy(), client.MergeFromWithOptimisticLock{})
+	d.Spec.Resolution = &v1alpha1.Resolution{Action: actions[action], TaskID: task, Attempt: d.Status.Attempts}
+	if attempt, err := outbox.ReadJournal(d); err == nil && attempt != nil {
+		d.Spec.Resolution.Attempt = attempt.Number
+	}
+	return patch
+}
+
+// ReferToConfigMap returns the part for NAME/KEY of a ConfigMap.
+func ReferToConfigMap(text string) (v1alpha1.Part, error) {
+	ref := &v1alpha1.KeyReference{}
+	part := v1alpha1.Part{ValueFrom: &v1alpha1.ValueSource{ConfigMapKeyRef: ref}}
+	if ref.Name, ref.Key, _ = strings.Cut(text, "/"); ref.Name == "" || ref.Key == "" {
+		return part, errors.New("the name or the key is missing; give NAME/KEY, such as september/ledger.csv")
+	}
+	if part.MediaType = GuessMediaType(ref.Key); part.MediaType != "" {
+		part.Filename = ref.Key
+	}
+	return part, nil
+}
+
+// ReferToSecret returns the part for NAME/KEY of a Secret.
+func ReferToSecret(text string) (v1alpha1.Part, error) {
+	part, err := ReferToConfigMap(text)
+	part.ValueFrom = &v1alpha1.ValueSource{SecretKeyRef: part.ValueFrom.ConfigMapKeyRef}
+	return part, err
+}
+
+// mediaTypes has the most common media types. Others come from the operating system.
+var mediaTypes = map[string]string{".csv": "text/csv", ".md": "text/markdown", ".txt": "text/plain",
+	".json": "application/json", ".yaml": "application/yaml", ".pdf": "application/pdf"}
+
+// GuessMediaType returns the media type for a file's name; empty if it isn't known.
+func GuessMediaType(name string) string {
+	extension := strings.ToLower(filepath.Ext(name))
+	system, _, _ := strings.Cut(mime.TypeByExtension(extension), ";")
+	return cmp.Or(mediaTypes[extension], system)
+}
