@@ -4,15 +4,21 @@
 package faults
 
 import (
+	"crypto/hmac"
+	"crypto/sha256"
 	"fmt"
 	"os"
 	"regexp"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 
+	"github.com/tidwall/gjson"
+	"k8s.io/apimachinery/pkg/labels"
 	"sigs.k8s.io/controller-runtime/pkg/client"
+	"sigs.k8s.io/yaml"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/testenv"
@@ -92,9 +98,32 @@ func TestEventRecipesMakeOneTaskEvenAfterDeletion(t *testing.T) {
 	s.Create(s.RemoteAgent(agent.URL).Named("finance").Build())
 	s.StartManager()
 	const text = "$(false)\"\nsuspend: true"
-	env := fmt.Sprintf(`unset -f kubectl; export KUBECONFIG=$CONFIG PATH="$(dirname %q):${KUBECTL%%/*}:$PATH"
-		EVENT_ID='A/1; x' GITHUB_REPOSITORY_ID=1 GITHUB_RUN_ID=2 TEXT='%s'; `, testenv.Binary(t, "kubectl-delegation"), text)
-	for _, recipe := range regexp.MustCompile("name=[^`]+").FindAllString(string(page), -1) {
+	signature := hmac.New(sha256.New, []byte("key"))
+	signature.Write([]byte(text))
+	env := fmt.Sprintf(`unset -f kubectl; export KUBECONFIG=%q PATH="$(dirname %q):%s:$PATH"
+		SECRET=key SIGNATURE=sha256=%x GITHUB_REPOSITORY_ID=1 GITHUB_RUN_ID=2 TEXT='%s'; printf %%s "$TEXT" >event.json; `,
+		s.Kubeconfig(), testenv.Binary(t, "kubectl-delegation"), testenv.Assets(t), signature.Sum(nil), text)
+	blocks := regexp.MustCompile("(?s)```\\w+\n(.*?)```").FindAllStringSubmatch(string(page), -1)
+	query := func(block int, path string) gjson.Result {
+		content, err := yaml.YAMLToJSONStrict([]byte(blocks[block][1]))
+		if err != nil {
+			t.Fatal(err)
+		}
+		return gjson.GetBytes(content, path)
+	}
+	webhook, step := blocks[0][1], query(3, "spec.templates.0.resource")
+	for _, forgery := range []string{"echo >>event.json", "SIGNATURE=", "SIGNATURE=sha256=; openssl() { false; }"} {
+		if out := s.Shell(env + forgery + "; ! (" + webhook + ")"); !strings.Contains(out, "invalid signature") {
+			t.Errorf("after %s the webhook printed %s", forgery, out)
+		}
+	}
+	event := fmt.Sprintf(`{"body": {"issue": {"id": 3456789012, "title": %q}}}`, text)
+	manifest := strings.NewReplacer("{{workflow.uid}}", "0a-1b", "{{=toJson(workflow.parameters.text)}}", strconv.Quote(text)).
+		Replace(step.Get("manifest").Str)
+	for _, recipe := range []string{
+		webhook, query(1, "0.run").Str, renderTrigger(query(2, "spec.triggers.0.template.k8s"), event),
+		"kubectl " + step.Get("action").Str + " -f - <<'EOF'\n" + manifest + "EOF",
+	} {
 		_, name, _ := strings.Cut(strings.Fields(s.Shell(env + recipe))[0], "/")
 		redeliver := func() *v1alpha1.Delegation {
 			s.Shell(env + recipe)
@@ -109,7 +138,28 @@ func TestEventRecipesMakeOneTaskEvenAfterDeletion(t *testing.T) {
 		redeliver()
 		agent.Require(name, 1, 1)
 	}
-	if n := len(agent.Ledger()); n != 2 {
-		t.Errorf("%d messages; want one for each of 2 recipes", n)
+	if n := len(agent.Ledger()); n != len(blocks) {
+		t.Errorf("%d messages; want one for each of %d recipes", n, len(blocks))
 	}
+	// Argo reads the conditions as label selectors.
+	for condition, want := range map[string]v1alpha1.Phase{"successCondition": v1alpha1.PhaseCompleted, "failureCondition": v1alpha1.PhaseRejected} {
+		selector, err := labels.Parse(step.Get(condition).Str)
+		if err != nil || !selector.Matches(labels.Set{"status.phase": string(want)}) || selector.Matches(labels.Set{"status.phase": "Working"}) {
+			t.Errorf("%s is %v (%v); want it to match %s and not Working", condition, selector, err, want)
+		}
+	}
+}
+
+// renderTrigger returns commands that do what a Kubernetes trigger of Argo Events does with an event.
+func renderTrigger(trigger gjson.Result, event string) string {
+	object := trigger.Get("source.resource").Raw
+	for _, parameter := range trigger.Get("parameters").Array() {
+		old, value := gjson.Get(object, parameter.Get("dest").Str), gjson.Get(event, parameter.Get("src.dataKey").Str).String()
+		if parameter.Get("operation").Str == "append" {
+			value = old.Str + value
+		}
+		object = object[:old.Index] + strconv.Quote(value) + object[old.Index+len(old.Raw):]
+	}
+	return "cat >o.json <<'EOF'\n" + object + "\nEOF\nif kubectl get -f o.json &>/dev/null; then kubectl " +
+		trigger.Get("operation").Str + " -f o.json --type merge --patch-file o.json; else kubectl create -f o.json; fi"
 }
