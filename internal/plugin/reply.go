@@ -46,7 +46,7 @@ func (p *plugin) reply() *cobra.Command {
 question. Of two replies to one question, only the first is created. Send credentials with --from-secret.
 
 If the agent asks through kagent's hitl/v1 or Structured Input, the command shows the calls and fields, and adds the
-ids that the agent needs. A decision covers all calls. For your own payload, give TEXT --extension URI --metadata JSON.`,
+ids that the agent needs. A decision covers all calls. For your own payload: TEXT --extension URI --metadata JSON.`,
 		Example: replyExample, RunE: p.action(1, 2, r.run),
 		ValidArgsFunction: p.completeDelegations(1, state.HasOpenQuestion),
 	}

@@ -95,7 +95,7 @@ func TestWatchOnATerminal(t *testing.T) {
 	}
 }
 
-// A terminal gets no commands from agents in any format, also one that can rewrite nothing. A pipe gets what is there.
+// A terminal gets no commands from agents in any format, also one that can rewrite nothing. A pipe gets the content unchanged.
 func TestHostileFormatsOnATerminal(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
