@@ -20,6 +20,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/internal/announce"
 	"github.com/delegation-dev/delegation-operator/internal/finance/server"
+	"github.com/delegation-dev/delegation-operator/internal/version"
 )
 
 func main() {
@@ -39,6 +40,7 @@ func run(ctx context.Context) error {
 	addressFile := flags.String("address-file", "", "file to write the agent's URL to")
 	flags.TextVar(&level, "log-level", level, "lowest level to log: debug, info, warn or error")
 	bindFlags(flags, &config)
+	version.AddFlag(flags)
 	_ = flags.Parse(os.Args[1:]) // exits on errors
 	if flags.NArg() > 0 {
 		return fmt.Errorf("unexpected argument %q: write flags as --name=value", flags.Arg(0))
