@@ -13,6 +13,7 @@ git ls-files --error-unmatch -- "${@:-.}" | awk -F ' +-> +' '
 	}
 	/\.(go|md|ya?ml|m?js|sh)$/ {
 		for (number = 1; (getline line < $0) > 0; number++) {
+			gsub(/[a-z][A-Z]/, "_", line) # part of an identifier, such as http.NoBody
 			line = " " tolower(line) " "
 			gsub(/["`][a-z:]+["`]/, "\"\"", line) # a single quoted word is a value, such as the name of a user
 			for (i = 1; i <= n; i++) {

@@ -13,7 +13,7 @@ start=$SECONDS
 said=$SECONDS
 "$@" &
 command=$!
-# An interrupt from the keyboard reaches the command by itself; a signal sent
+# An interrupt from the keyboard reaches the command directly; a signal sent
 # to this script alone has to be passed on.
 trap 'kill "$command" 2>/dev/null || true' INT TERM
 

@@ -68,7 +68,7 @@ func (d *Delegation) AgentKey() types.NamespacedName {
 func (d *Delegation) UsesForeignAgent() bool { return d.AgentKey().Namespace != d.Namespace }
 
 // DelegationSpec is the message and the agent it goes to.
-// +kubebuilder:validation:XValidation:rule="!has(self.continues) || !has(self.refines)",message="continues answers a task that waits and refines follows up one that is done: set one of them"
+// +kubebuilder:validation:XValidation:rule="!has(self.continues) || !has(self.refines)",message="continues replies to a waiting task and refines follows up a finished task: set one of them"
 // +kubebuilder:validation:XValidation:rule="!has(self.continues) || !has(self.retry)",message="a reply belongs to one question and can't be retried: set retry on the Delegation that asks",fieldPath=".retry"
 type DelegationSpec struct {
 	// AgentRef names the RemoteAgent that receives the message. It is immutable.

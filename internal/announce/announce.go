@@ -15,7 +15,7 @@ import (
 const Prefix = "listening on "
 
 // URL writes the line to w and, where file is not empty, the URL to file. The file appears complete or not at all, so
-// that whoever waits for it never reads half an address. It returns the errors of the file system and of w.
+// that a waiting process never reads half an address. It returns the errors of the file system and of w.
 func URL(url, file string, w io.Writer) error {
 	if file != "" {
 		half := filepath.Join(filepath.Dir(file), "."+filepath.Base(file)+".new")

@@ -14,7 +14,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/test/harness"
 )
 
-// A person decides about an unknown outcome, again and again, and each decision is about the latest attempt.
+// A person decides about an unknown outcome repeatedly, and each decision is about the latest attempt.
 func TestResolve(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)

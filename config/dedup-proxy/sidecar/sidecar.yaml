@@ -17,7 +17,7 @@ spec:
         - --listen=:8080
         - --upstream=http://127.0.0.1:8090
         - --store=sqlite:/var/lib/dedup-proxy/messages.db
-        # Callers are told apart by the credential that the agent verifies. With
+        # The proxy identifies callers by the credential that the agent verifies. With
         # tokens, --principal=jwt is better: a renewed token is the same caller.
         - --principal=credential
         - --principal-key-file=/etc/dedup-proxy/key
