@@ -65,11 +65,6 @@ func (r *DelegationReconciler) SetupWithManager(mgr ctrl.Manager) error {
 			builder.WithPredicates(predicate.LabelChangedPredicate{}))
 	}
 	r.Agents.watchSecrets(b, r.mapSource(auth.KindSecret))
-	// At the start there may be very many Delegations that need nothing.
-	needsPass := predicate.Funcs{CreateFunc: func(e event.CreateEvent) bool {
-		d, ok := e.Object.(*v1alpha1.Delegation)
-		return !ok || !e.IsInInitialList || !needsNoPass(d)
-	}}
 	backoff := workqueue.NewTypedItemExponentialFailureRateLimiter[reconcile.Request](5*time.Millisecond, maxWriteBackoff)
 	return b.Named("delegation").
 		For(&v1alpha1.Delegation{}, builder.WithPredicates(ignoreNotifier, needsPass)).
@@ -126,6 +121,17 @@ func (a *Agents) watchSecrets(b *builder.Builder, mapped handler.MapFunc) {
 	if !a.UnwatchedSecrets {
 		b.WatchesMetadata(&corev1.Secret{}, handler.EnqueueRequestsFromMapFunc(mapped))
 	}
+}
+
+// needsPass ignores Delegations that need nothing: very many at the start, and each one after its task's last write. If
+// another replica made that write, the next poll's pass cleans up here.
+var needsPass = predicate.Funcs{
+	CreateFunc: func(e event.CreateEvent) bool {
+		return !e.IsInInitialList || !needsNoPass(e.Object.(*v1alpha1.Delegation))
+	},
+	UpdateFunc: func(e event.UpdateEvent) bool {
+		return e.ObjectOld.(*v1alpha1.Delegation).Status.TaskID == "" || !needsNoPass(e.ObjectNew.(*v1alpha1.Delegation))
+	},
 }
 
 // afterStart ignores the objects that exist at the start. Each gets a pass of its own then.
