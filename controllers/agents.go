@@ -7,20 +7,18 @@ import (
 	"context"
 	"crypto/sha256"
 	"crypto/tls"
-	"encoding/hex"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
 	"sync"
 	"time"
 
-	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/utils/ptr"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 	"sigs.k8s.io/controller-runtime/pkg/controller/controllerutil"
 
@@ -30,7 +28,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
 )
 
-// unwatchedRetry is how soon to look again at something whose change isn't watched: a Secret that the operator may only
+// unwatchedRetry is how soon to recheck something whose change isn't watched: a Secret that the operator may only
 // get, or the labels of a Namespace for a manager that works in some namespaces only.
 const unwatchedRetry = time.Minute
 
@@ -57,8 +55,8 @@ type Agents struct {
 
 	mu      sync.Mutex
 	clients map[types.UID]*agentClient
-	// noPush has the agents that refused push notifications, with the version of the RemoteAgent and its card.
-	noPush map[types.UID]string
+	// noPush maps the UID of an agent that refused push notifications to its agentView.version at that time.
+	noPush sync.Map
 }
 
 type agentClient struct {
@@ -79,7 +77,7 @@ type agentView struct {
 	streams, pushes bool
 	// version names the RemoteAgent and its card.
 	version string
-	// recheck is how soon to look again although no change is watched; zero for never.
+	// recheck is how soon to check again although no change is watched; zero for never.
 	recheck time.Duration
 }
 
@@ -113,14 +111,14 @@ func (a *Agents) viewOf(ctx context.Context, ra *v1alpha1.RemoteAgent, d *v1alph
 		return agentView{Agent: outbox.Agent{Problem: &outbox.Problem{Reason: "AgentNotFound", Message: message}}}, nil
 	}
 	v := a.readContract(ra)
-	isLeaving := d.DeletionTimestamp != nil || ra.DeletionTimestamp != nil
+	isDeleting := d.DeletionTimestamp != nil || ra.DeletionTimestamp != nil
 	ready := meta.FindStatusCondition(ra.Status.Conditions, v1alpha1.ConditionReady)
 	switch {
 	case ready == nil || ra.Status.ObservedGeneration != ra.Generation:
 		message := fmt.Sprintf("RemoteAgent %q is being examined", ra.Name)
 		v.Problem = &outbox.Problem{Reason: "AgentNotReady", Message: message, Transient: true}
 		return v, nil
-	case ready.Status != metav1.ConditionTrue && isLeaving && a.useLastClient(ra, &v):
+	case ready.Status != metav1.ConditionTrue && isDeleting && a.useLastClient(ra, &v):
 		return v, nil
 	case ready.Status != metav1.ConditionTrue || ra.Status.Endpoint == nil:
 		message := fmt.Sprintf("RemoteAgent %q is not ready: %s", ra.Name, ready.Message)
@@ -128,7 +126,11 @@ func (a *Agents) viewOf(ctx context.Context, ra *v1alpha1.RemoteAgent, d *v1alph
 		return v, nil
 	}
 	v.Endpoint, v.Version = digestEndpoint(ra.Status.Endpoint), ra.Status.Endpoint.ProtocolVersion
-	return v, a.connect(ctx, ra, &v, isLeaving)
+	err := a.connect(ctx, ra, &v, isDeleting)
+	if v.Problem = explainAuth(err); v.Problem != nil {
+		v.recheck, err = a.recheck(v.Problem), nil
+	}
+	return v, err
 }
 
 // readContract copies what the RemoteAgent's owner promised and allows.
@@ -143,7 +145,7 @@ func (a *Agents) readContract(ra *v1alpha1.RemoteAgent) agentView {
 			NamesContexts:     contract.ContextID == v1alpha1.ContextIDServer,
 			TakesWhileWorking: contract.WhileWorking == v1alpha1.WhileWorkingSend,
 			NeedsFourEyes:     ra.Spec.FourEyes,
-			IsShared:          isOpenToOthers(ra), Identity: outbox.Identity(auth.Identify(ra)),
+			IsShared:          isShared(ra), Identity: outbox.Identity(auth.Identify(ra)),
 		},
 	}
 	if e := ra.Status.Endpoint; e != nil && !agent.CanListTasks(*e) {
@@ -160,75 +162,67 @@ func (a *Agents) readContract(ra *v1alpha1.RemoteAgent) agentView {
 		v.streams = v.streams || (card.Streaming && mode != v1alpha1.UpdatesPoll && mode != v1alpha1.UpdatesPush)
 		v.pushes = card.PushNotifications && (mode == v1alpha1.UpdatesAuto || mode == v1alpha1.UpdatesPush)
 	}
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	v.pushes = v.pushes && a.noPush[ra.UID] != v.version
+	refusedVersion, _ := a.noPush.Load(ra.UID)
+	v.pushes = v.pushes && refusedVersion != v.version
 	return v
 }
 
-// connect gives the view its client.
-func (a *Agents) connect(ctx context.Context, ra *v1alpha1.RemoteAgent, v *agentView, isLeaving bool) error {
-	credentials, problem, err := a.versionCredentials(ctx, ra)
-	v.recheck = a.recheck(problem)
-	if problem != nil && isLeaving && a.useLastClient(ra, v) {
-		return nil
-	}
-	if err != nil || problem != nil {
-		v.Problem = problem
+// connect gives the view its client. An error is an *auth.Error, or temporary.
+func (a *Agents) connect(ctx context.Context, ra *v1alpha1.RemoteAgent, v *agentView, isDeleting bool) (err error) {
+	if v.Credentials, err = a.readCredentialVersions(ctx, ra); err != nil {
+		if problem := explainAuth(err); problem != nil && isDeleting && a.useLastClient(ra, v) {
+			v.recheck, err = a.recheck(problem), nil
+		}
 		return err
 	}
-	v.Credentials = credentials
-	version := fmt.Sprintf("%s/%d/%s/%t/%s", v.Endpoint, ra.Generation, credentials, v.Deduplicates, v.Version)
-	version += fmt.Sprint(listActiveExtensions(ra))
-	a.mu.Lock()
-	held := a.clients[ra.UID]
-	a.mu.Unlock()
-	if held != nil && held.version == version {
+	extensions := ptr.Deref(ra.Status.Card, v1alpha1.CardStatus{}).ActiveExtensions
+	version := fmt.Sprintln(v.Endpoint, ra.Generation, v.Credentials, v.Deduplicates, v.Version, extensions)
+	if held := a.getClient(ra.UID); held != nil && held.version == version {
 		v.client = held.Client
 		return nil
 	}
-	made, problem, err := a.newClient(ctx, ra, v.Deduplicates)
-	v.recheck = a.recheck(problem)
-	if err != nil || problem != nil {
-		v.Problem = problem
+	creds, err := a.Credentials.For(ctx, ra)
+	if err != nil {
 		return err
 	}
-	v.client, err = a.share(ra.UID, held, &agentClient{Client: made, version: version, endpoint: v.Endpoint})
-	return err
+	made, err := agent.New(agent.Config{
+		Network: a.network(creds.TLS), Interface: *ra.Status.Endpoint, Authorize: creds.Authorize, Renew: creds.Renew,
+		Deduplicates: v.Deduplicates, Namespace: ra.Namespace, Memory: &a.responseMemory, Now: a.Now, Extensions: extensions,
+	})
+	if err != nil {
+		return &auth.Error{Reason: "EndpointUnusable", Message: agent.CleanLine(err.Error())}
+	}
+	v.client = a.storeClient(ra.UID, &agentClient{Client: made, version: version, endpoint: v.Endpoint})
+	return nil
 }
 
-// errAgentChanged says that another worker made a client of another version of a RemoteAgent concurrently.
-var errAgentChanged = errors.New("the RemoteAgent or its Secret changed while its client was made")
-
-// share replaces the client that all workers use, and returns the one to use. Of clients that were made concurrently
-// the first one stays: replacing it would close it while a worker uses it.
-func (a *Agents) share(uid types.UID, before, made *agentClient) (*agent.Client, error) {
+func (a *Agents) getClient(uid types.UID) *agentClient {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	held := a.clients[uid]
-	if held != before && held != nil {
-		made.Close()
-		if held.version != made.version {
-			return nil, errAgentChanged
-		}
-		return held.Client, nil
-	}
-	if a.clients == nil {
+	return a.clients[uid]
+}
+
+// storeClient returns the client that all workers use. If several make the same version concurrently, the first stays.
+func (a *Agents) storeClient(uid types.UID, made *agentClient) *agent.Client {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	switch held := a.clients[uid]; {
+	case a.clients == nil:
 		a.clients = map[types.UID]*agentClient{}
-	}
-	if held != nil {
+	case held != nil && held.version == made.version:
+		made.Close()
+		return held.Client
+	case held != nil:
 		held.Close()
 	}
 	a.clients[uid] = made
-	return made.Client, nil
+	return made.Client
 }
 
 // useLastClient gives the view the client that was made while the Secret existed: a deleted namespace loses its Secrets
 // first. It reports false if that client leads to another endpoint, or if the card's keys may be missing.
 func (a *Agents) useLastClient(ra *v1alpha1.RemoteAgent, v *agentView) bool {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	held := a.clients[ra.UID]
+	held := a.getClient(ra.UID)
 	isUnverified := ra.Spec.Verification != nil && ra.DeletionTimestamp == nil
 	if held == nil || ra.Status.Endpoint == nil || isUnverified || held.endpoint != digestEndpoint(ra.Status.Endpoint) {
 		return false
@@ -237,64 +231,31 @@ func (a *Agents) useLastClient(ra *v1alpha1.RemoteAgent, v *agentView) bool {
 	return true
 }
 
-func (a *Agents) newClient(
-	ctx context.Context, ra *v1alpha1.RemoteAgent, deduplicates bool,
-) (*agent.Client, *outbox.Problem, error) {
-	creds, err := a.Credentials.For(ctx, ra)
-	if problem := explainAuth(err); problem != nil {
-		return nil, problem, nil
-	}
-	if err != nil {
-		return nil, nil, err
-	}
-	c, err := agent.New(agent.Config{
-		Network: a.network(creds.TLS), Interface: *ra.Status.Endpoint, Authorize: creds.Authorize, Renew: creds.Renew,
-		Deduplicates: deduplicates, Namespace: ra.Namespace, Memory: &a.responseMemory, Now: a.Now,
-		Extensions: listActiveExtensions(ra),
-	})
-	if err != nil {
-		return nil, &outbox.Problem{Reason: "EndpointUnusable", Message: agent.CleanLine(err.Error())}, nil
-	}
-	return c, nil, nil
-}
-
-func listActiveExtensions(ra *v1alpha1.RemoteAgent) []string {
-	if ra.Status.Card == nil {
-		return nil
-	}
-	return ra.Status.Card.ActiveExtensions
-}
-
 // network makes connections only where the egress policy allows them.
 func (a *Agents) network(trust *tls.Config) agent.Network {
 	return agent.Network{DialContext: a.Egress.DialContext, TLS: trust}
 }
 
-// versionCredentials joins the resourceVersions of the objects that hold the agent's credentials.
-func (a *Agents) versionCredentials(ctx context.Context, ra *v1alpha1.RemoteAgent) (string, *outbox.Problem, error) {
+// readCredentialVersions joins the resourceVersions of the objects that hold the agent's credentials.
+func (a *Agents) readCredentialVersions(ctx context.Context, ra *v1alpha1.RemoteAgent) (string, error) {
 	var versions []string
 	for _, ref := range auth.References(ra) {
-		object := &metav1.PartialObjectMetadata{}
-		object.SetGroupVersionKind(corev1.SchemeGroupVersion.WithKind(ref.Kind))
-		reader := a.Client
-		if a.UnwatchedSecrets && ref.Kind == auth.KindSecret {
-			reader = a.Live
-		}
-		err := reader.Get(ctx, types.NamespacedName{Namespace: ra.Namespace, Name: ref.Name}, object)
+		isWatched := !a.UnwatchedSecrets || ref.Kind != auth.KindSecret
+		object, err := a.getMetadata(ctx, ref.Kind, types.NamespacedName{Namespace: ra.Namespace, Name: ref.Name}, isWatched)
 		switch {
 		case apierrors.IsNotFound(err):
-			return "", explainAuth(a.Credentials.Explain(ra, ref, auth.ErrNotFound)), nil
+			return "", a.Credentials.Explain(ra, ref, auth.ErrNotFound)
 		case apierrors.IsForbidden(err) && ref.Kind == auth.KindSecret:
-			return "", explainAuth(a.Credentials.Explain(ra, ref, auth.ErrUnreadable)), nil
+			return "", a.Credentials.Explain(ra, ref, auth.ErrUnreadable)
 		case err != nil:
-			return "", nil, err
+			return "", err
 		}
 		versions = append(versions, object.ResourceVersion)
 	}
-	return strings.Join(versions, "/"), nil, nil
+	return strings.Join(versions, "/"), nil
 }
 
-// recheck is how soon to look again at a problem with a Secret; zero if its change is watched.
+// recheck is how soon to recheck a problem with a Secret; zero if its change is watched.
 func (a *Agents) recheck(p *outbox.Problem) time.Duration {
 	if p == nil || !a.UnwatchedSecrets {
 		return 0
@@ -308,7 +269,7 @@ func (a *Agents) Forget(uid types.UID) {
 	a.Credentials.Forget(uid)
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	delete(a.noPush, uid)
+	a.noPush.Delete(uid)
 	if held := a.clients[uid]; held != nil {
 		held.Close()
 		delete(a.clients, uid)
@@ -318,7 +279,7 @@ func (a *Agents) Forget(uid types.UID) {
 // digestEndpoint names an endpoint without its text, which may have secrets in its query.
 func digestEndpoint(e *v1alpha1.AgentInterface) string {
 	sum := sha256.Sum256([]byte(e.URL + "\n" + e.ProtocolBinding + "\n" + e.Tenant))
-	return "sha256:" + hex.EncodeToString(sum[:16])
+	return fmt.Sprintf("sha256:%x", sum[:16])
 }
 
 // leadsTo reports whether a Delegation's RemoteAgent leads to an endpoint now.
@@ -359,42 +320,31 @@ func (a *Agents) allows(ctx context.Context, ra *v1alpha1.RemoteAgent, namespace
 	if namespace == ra.Namespace {
 		return true, nil
 	}
-	switch ra.Spec.AllowedNamespaces.From {
-	case v1alpha1.NamespacesFromAll:
-		return true, nil
-	case v1alpha1.NamespacesFromSelector:
-		selector, err := metav1.LabelSelectorAsSelector(ra.Spec.AllowedNamespaces.Selector)
-		if err != nil {
-			return false, nil //nolint:nilerr // the RemoteAgent's conditions say so
-		}
-		set, err := a.readLabels(ctx, namespace)
-		return set != nil && selector.Matches(set), err
+	if from := ra.Spec.AllowedNamespaces.From; from != v1alpha1.NamespacesFromSelector {
+		return from == v1alpha1.NamespacesFromAll, nil
 	}
-	return false, nil
+	// A manager of some namespaces may not list Namespaces, as the cache would.
+	ns, err := a.getMetadata(ctx, "Namespace", types.NamespacedName{Name: namespace}, a.worksEverywhere())
+	if apierrors.IsNotFound(err) || apierrors.IsForbidden(err) {
+		return false, nil
+	}
+	selector, invalid := metav1.LabelSelectorAsSelector(ra.Spec.AllowedNamespaces.Selector) // inspect reports it
+	return err == nil && invalid == nil && selector.Matches(labels.Set(ns.Labels)), err
 }
 
-// readLabels returns the labels of a namespace; nil if they may not be read, or if it doesn't exist.
-func (a *Agents) readLabels(ctx context.Context, namespace string) (labels.Set, error) {
-	reader := a.Client
-	if !a.worksEverywhere() {
-		reader = a.Live // a cache would have to list all Namespaces
+// getMetadata reads the metadata of a core object, from the cache if its kind is watched.
+func (a *Agents) getMetadata(
+	ctx context.Context, kind string, name types.NamespacedName, isWatched bool,
+) (*metav1.PartialObjectMetadata, error) {
+	object := &metav1.PartialObjectMetadata{TypeMeta: metav1.TypeMeta{APIVersion: "v1", Kind: kind}}
+	if isWatched {
+		return object, a.Client.Get(ctx, name, object)
 	}
-	ns := &metav1.PartialObjectMetadata{}
-	ns.SetGroupVersionKind(corev1.SchemeGroupVersion.WithKind("Namespace"))
-	switch err := reader.Get(ctx, types.NamespacedName{Name: namespace}, ns); {
-	case apierrors.IsNotFound(err), apierrors.IsForbidden(err):
-		return nil, nil
-	case err != nil:
-		return nil, err
-	}
-	if ns.Labels == nil {
-		return labels.Set{}, nil
-	}
-	return ns.Labels, nil
+	return object, a.Live.Get(ctx, name, object)
 }
 
-// isOpenToOthers reports whether other namespaces may use a RemoteAgent.
-func isOpenToOthers(ra *v1alpha1.RemoteAgent) bool {
+// isShared reports whether other namespaces may use a RemoteAgent.
+func isShared(ra *v1alpha1.RemoteAgent) bool {
 	from := ra.Spec.AllowedNamespaces.From
 	return from == v1alpha1.NamespacesFromAll || from == v1alpha1.NamespacesFromSelector
 }

@@ -287,7 +287,7 @@ func TestServiceAccountTokens(t *testing.T) {
 	t.Run("a missing ServiceAccount is named", func(t *testing.T) {
 		ra, _ := newAgent(audience, false)
 		_, err := check(t, c.Agents.Credentials, ra)
-		if p := explainAuth(err); p == nil || p.Reason != "ServiceAccountNotFound" || !(&RemoteAgentReconciler{Agents: c.Agents}).judgeAuth(err).mayPass {
+		if p := explainAuth(err); p == nil || p.Reason != "ServiceAccountNotFound" || !(&RemoteAgentReconciler{Agents: c.Agents}).judgeAuth(err).needsRetry {
 			t.Errorf("%v, explained %+v", err, p)
 		}
 	})

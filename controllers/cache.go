@@ -32,7 +32,7 @@ import (
 
 // The indexes of the cache.
 const (
-	// Finished Delegations are not in these: nothing that changes there concerns them.
+	// Finished Delegations aren't in these, since they no longer depend on these objects.
 	byAgent        = "spec.agentRef"
 	byForeignAgent = "spec.agentRef.namespace"
 	bySource       = "spec.message.parts.valueFrom"
@@ -66,22 +66,28 @@ func needsNoPass(d *v1alpha1.Delegation) bool {
 
 // delegationIndexes returns the key function of each index of Delegations.
 func delegationIndexes() map[string]func(*v1alpha1.Delegation) []string {
-	return map[string]func(*v1alpha1.Delegation) []string{
-		byAgent:        skipFinished(func(d *v1alpha1.Delegation) []string { return []string{d.AgentKey().String()} }),
-		byForeignAgent: skipFinished(listForeignKeys),
+	type object = *v1alpha1.Delegation
+	return map[string]func(object) []string{
+		byAgent:        skipFinished(func(d object) []string { return listIfSet(d.AgentKey().String()) }),
+		byForeignAgent: skipFinished(func(d object) []string { return listIf(d.UsesForeignAgent(), foreign) }),
 		bySource:       skipFinished(listSources),
-		byTask:         skipFinished(func(d *v1alpha1.Delegation) []string { return listIfSet(d.Status.TaskID) }),
-		byMessageID:    func(d *v1alpha1.Delegation) []string { return listIfSet(d.Spec.MessageID) },
-		byContextID:    listContextKeys,
-		byContinues: func(d *v1alpha1.Delegation) []string {
+		byTask:         skipFinished(func(d object) []string { return listIfSet(d.Status.TaskID) }),
+		byMessageID:    func(d object) []string { return listIfSet(d.Spec.MessageID) },
+		byRefines:      listRefined,
+		byDuplicates:   func(d object) []string { return listIf(len(d.Status.Duplicates) > 0, d.AgentKey().String()) },
+		byContinues: func(d object) []string {
 			return listIfSet(ptr.Deref(d.Spec.Continues, v1alpha1.QuestionReference{}).Name)
 		},
-		byRefines:    listRefined,
-		byDuplicates: listDuplicateKeys,
-		byController: func(d *v1alpha1.Delegation) []string {
+		byController: func(d object) []string {
 			return listIfSet(string(ptr.Deref(metav1.GetControllerOfNoCopy(d), metav1.OwnerReference{}).UID))
 		},
-		byUID: listUIDKeys,
+		// An entry takes as much memory as a stripped Delegation. So ids that byMessageID finds get none: a generated
+		// messageId is the UID, and a generated contextId contains the messageId.
+		byUID: func(d object) []string { return listIf(d.Spec.MessageID != string(d.UID), string(d.UID)) },
+		byContextID: func(d object) []string {
+			messageID, isGenerated := outbox.ParseContextID(d.Spec.ContextID)
+			return listIf(d.Spec.ContextID != "" && (!isGenerated || messageID != d.Spec.MessageID), d.Spec.ContextID)
+		},
 	}
 }
 
@@ -106,11 +112,13 @@ func skipFinished(values func(*v1alpha1.Delegation) []string) func(*v1alpha1.Del
 	}
 }
 
-func listIfSet(s string) []string {
-	if s == "" {
+func listIfSet(key string) []string { return listIf(key != "", key) }
+
+func listIf(isIndexed bool, key string) []string {
+	if !isIndexed {
 		return nil
 	}
-	return []string{s}
+	return []string{key}
 }
 
 func listRefined(d *v1alpha1.Delegation) []string {
@@ -119,20 +127,6 @@ func listRefined(d *v1alpha1.Delegation) []string {
 		names = append(names, ref.Name)
 	}
 	return names
-}
-
-func listDuplicateKeys(d *v1alpha1.Delegation) []string {
-	if len(d.Status.Duplicates) == 0 {
-		return nil
-	}
-	return []string{d.AgentKey().String()}
-}
-
-func listForeignKeys(d *v1alpha1.Delegation) []string {
-	if d.UsesForeignAgent() {
-		return []string{foreign}
-	}
-	return nil
 }
 
 // listSources lists the objects that a message takes content from, as kind/name.
@@ -207,16 +201,9 @@ func skip[T any]() *json.Unmarshalers {
 func trim(in any) (any, error) {
 	if o, err := meta.Accessor(in); err == nil {
 		o.SetManagedFields(nil)
-		dropManifest(o)
+		delete(o.GetAnnotations(), corev1.LastAppliedConfigAnnotation)
 	}
 	return in, nil
-}
-
-func dropManifest(o metav1.Object) {
-	if annotations := o.GetAnnotations(); annotations[corev1.LastAppliedConfigAnnotation] != "" {
-		delete(annotations, corev1.LastAppliedConfigAnnotation)
-		o.SetAnnotations(annotations)
-	}
 }
 
 // trimDelegation is trim for Delegations, and strips finished ones. An unfinished one with spec.resolution keeps its
@@ -231,7 +218,7 @@ func trimDelegation(in any) (any, error) {
 	case needsNoAgent(d):
 		return stripFinished(d), nil
 	}
-	dropManifest(d)
+	delete(d.Annotations, corev1.LastAppliedConfigAnnotation)
 	if d.Spec.Resolution == nil {
 		d.ManagedFields = nil
 	}
@@ -300,22 +287,3 @@ func shareEqualIDs(d *v1alpha1.Delegation) {
 
 // intern returns a shared copy of a string that many Delegations have.
 func intern[S ~string](s S) S { return unique.Make(s).Value() }
-
-// An index entry takes as much memory as a stripped Delegation. So ids that follow from the messageId get no entry: a
-// generated messageId is the UID, and a generated contextId contains the messageId.
-
-// listUIDKeys returns the keys for byUID; none if byMessageID finds the Delegation.
-func listUIDKeys(d *v1alpha1.Delegation) []string {
-	if d.Spec.MessageID == string(d.UID) {
-		return nil
-	}
-	return []string{string(d.UID)}
-}
-
-// listContextKeys returns the keys for byContextID; none if byMessageID finds the Delegation.
-func listContextKeys(d *v1alpha1.Delegation) []string {
-	if message, isGenerated := outbox.ParseContextID(d.Spec.ContextID); isGenerated && message == d.Spec.MessageID {
-		return nil
-	}
-	return listIfSet(d.Spec.ContextID)
-}

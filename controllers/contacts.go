@@ -101,8 +101,8 @@ func (c *contact) setCondition(kind string, status metav1.ConditionStatus, reaso
 	})
 }
 
-// wakeWaiting wakes one Delegation after the first success, and twice as many after each further one. An agent that has
-// only just started isn't met with all its work.
+// wakeWaiting wakes one Delegation after the first success, and twice as many after each further one. That protects an
+// agent that has just started.
 func (r *DelegationReconciler) wakeWaiting(c *contact) {
 	left := c.wakeCount
 	for name, m := range r.memories {

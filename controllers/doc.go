@@ -1,8 +1,8 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
-// Package controllers joins the API server and the agents to the decision in internal/outbox: it gathers what is known
-// of a Delegation, asks for the one next action, performs it, and asks again.
+// Package controllers has the reconcilers. The one for Delegations loads the state, asks internal/outbox for the next
+// step, performs it, and repeats. Start reading at delegation.go.
 package controllers
 
 // +kubebuilder:rbac:groups=a2a.delegation.dev,resources=delegations,verbs=get;list;watch;create;patch;delete

@@ -22,7 +22,7 @@ import (
 const (
 	// maxNote is the API server's limit for the note of an Event, in bytes.
 	maxNote = 1024
-	// maxLogged bounds what of an agent's words is logged, in bytes.
+	// maxLogged limits an agent's text in the log, in bytes.
 	maxLogged = 256
 	// eventBurst is how many Events of one type may be written immediately after a pause.
 	eventBurst = 100
@@ -67,7 +67,7 @@ func loggerOf(d *v1alpha1.Delegation) logr.Logger {
 		WithValues("namespace", d.Namespace, "delegation", d.Name, "agent", d.AgentKey().String())
 }
 
-// logCall logs a call at a higher verbosity. Of the agent's words, it has only the beginning of an error.
+// logCall logs a call at a higher verbosity. The only text from the agent is the beginning of an error.
 func logCall(d *v1alpha1.Delegation, r *outbox.Result) {
 	loggerOf(d).V(1).Info("called", "call", r.Operation, "attempt", r.Attempt.Number,
 		"outcome", r.Outcome, "reason", r.Reason, "detail", truncate(r.Detail, maxLogged))
@@ -89,12 +89,7 @@ func emit(to events.EventRecorder, about, related runtime.Object, action string,
 }
 
 // truncate cuts a text to n bytes without breaking a character.
-func truncate(s string, n int) string {
-	if len(s) <= n {
-		return s
-	}
-	return strings.ToValidUTF8(s[:n], "")
-}
+func truncate(s string, n int) string { return strings.ToValidUTF8(s[:min(len(s), n)], "") }
 
 // limitedRecorder drops Events beyond a rate; the status says the same. When thousands of Delegations change together,
 // Events would delay the writes that matter. Warnings have a rate of their own.

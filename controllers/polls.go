@@ -6,6 +6,7 @@ package controllers
 import (
 	"context"
 	"math/rand/v2"
+	"slices"
 	"sync"
 	"time"
 
@@ -28,7 +29,7 @@ const (
 	minListingPause, maxListingPause = 30 * time.Second, time.Hour
 	// A stream that ended is opened again after minStreamPause, then twice as long each time.
 	minStreamPause, maxStreamPause = time.Second, 5 * time.Minute
-	// noStreamPause is how long an agent isn't asked for streams that doesn't have the operation.
+	// noStreamPause is how long no stream is opened to an agent that lacks the operation.
 	noStreamPause = 10 * time.Minute
 )
 
@@ -42,14 +43,14 @@ type Polls struct {
 	Slots *Slots
 	// MaxStreams is how many streams may be open concurrently.
 	MaxStreams int
-	// Enqueue has the controller look at a Delegation after a time.
+	// Enqueue starts a pass over a Delegation after a delay.
 	Enqueue func(name types.NamespacedName, after time.Duration)
 
 	mu      sync.Mutex
 	tasks   map[types.UID]*openTask
 	agents  map[types.UID]*polledAgent
 	streams int
-	// hinted has the Delegations that a hint came for before their task was known.
+	// hinted has the Delegations that got a hint before their task was bound.
 	hinted map[types.UID]bool
 	// ctx ends with the manager.
 	ctx context.Context
@@ -148,13 +149,13 @@ func (p *Polls) add(t TaskToPoll) *openTask {
 	}
 	task := &openTask{TaskToPoll: t, interval: t.minInterval(), seen: taskMark{t.State, t.Timestamp}}
 	p.tasks[t.UID], a.tasks[t.UID] = task, task
-	a.learn(t.Timestamp)
-	task.next = a.reserve(p.Clock.Now(), spread(task.interval), t.Limits)
+	a.latest = maxTime(a.latest, t.Timestamp)
+	task.next = a.reservePoll(p.Clock.Now(), addJitter(task.interval), t.Limits)
 	if p.hinted[t.UID] {
 		delete(p.hinted, t.UID)
 		task.next = p.Clock.Now()
 	}
-	p.hintOthers(a, task) // this one is a reply that the agent accepted, which has changed the task
+	p.hintOthers(a, task) // if others have the task, this is a reply that changed it
 	return task
 }
 
@@ -164,26 +165,16 @@ func (t *TaskToPoll) maxInterval() time.Duration {
 	return max(t.Updates.MaxPollInterval.Duration, t.minInterval())
 }
 
-// reserve returns when a poll may take place that is wanted after a time. Many tasks take turns.
-func (a *polledAgent) reserve(now time.Time, after time.Duration, limits Limits) time.Time {
-	if a.nextPoll.Before(now) {
-		a.nextPoll = now
-	}
-	a.nextPoll = a.nextPoll.Add(2 * time.Second / time.Duration(max(limits.PerSecond, 1)))
-	if wanted := now.Add(after); wanted.After(a.nextPoll) {
-		return wanted
-	}
-	return a.nextPoll
+// reservePoll returns the time of a poll that is wanted after a delay. It is later if the agent's rate requires it.
+func (a *polledAgent) reservePoll(now time.Time, after time.Duration, limits Limits) time.Time {
+	a.nextPoll = maxTime(a.nextPoll, now).Add(2 * time.Second / time.Duration(max(limits.PerSecond, 1)))
+	return maxTime(a.nextPoll, now.Add(after))
 }
 
-func (a *polledAgent) learn(timestamp time.Time) {
-	if timestamp.After(a.latest) {
-		a.latest = timestamp
-	}
-}
+func maxTime(times ...time.Time) time.Time { return slices.MaxFunc(times, time.Time.Compare) }
 
-// spread returns d ± 10 %, so that tasks that began together aren't polled together for ever.
-func spread(d time.Duration) time.Duration {
+// addJitter returns d ± 10 %, so that tasks that began together aren't polled together for ever.
+func addJitter(d time.Duration) time.Duration {
 	return d*9/10 + time.Duration(rand.Int64N(int64(d)/5+1))
 }
 
@@ -205,7 +196,7 @@ func (p *Polls) Polled(uid types.UID, began time.Time, ex outbox.Exchange) {
 			p.hintOthers(a, t)
 		}
 		t.seen = seen
-		a.learn(seen.at)
+		a.latest = maxTime(a.latest, seen.at)
 		hasStream := t.endStream != nil && wantsStream(seen.state)
 		if t.endStream != nil && !hasStream {
 			t.endStream()
@@ -214,7 +205,7 @@ func (p *Polls) Polled(uid types.UID, began time.Time, ex outbox.Exchange) {
 			t.interval = t.maxInterval() // a hint comes if it changes
 		}
 	}
-	t.next = a.reserve(now, max(spread(t.interval), ex.RetryAfter), t.Limits)
+	t.next = a.reservePoll(now, max(addJitter(t.interval), ex.RetryAfter), t.Limits)
 	if !t.hinted.Before(began) { // the response may be from before the change
 		t.next = now.Add(max(hintInterval, ex.RetryAfter))
 	}
@@ -254,11 +245,7 @@ func (p *Polls) Hint(uid types.UID) {
 func (p *Polls) hint(t *openTask) {
 	now := p.Clock.Now()
 	t.hinted = now
-	soon := t.last.Add(hintInterval)
-	if soon.Before(now) {
-		soon = now
-	}
-	if soon.Before(t.next) {
+	if soon := maxTime(now, t.last.Add(hintInterval)); soon.Before(t.next) {
 		t.next = soon
 		p.Enqueue(t.Name, soon.Sub(now))
 	}
@@ -287,17 +274,17 @@ func (p *Polls) forget(uid types.UID) {
 	}
 }
 
-// planListing has an agent list the tasks that changed, once per interval, if that costs less than polling each task.
+// planListing plans one listing of changed tasks per interval, if that costs less than polling each task.
 func (p *Polls) planListing(t *openTask) {
 	a := p.agents[t.AgentID]
 	if a.isListing || len(a.tasks) < minListed || a.latest.IsZero() || p.ctx == nil {
 		return
 	}
 	a.isListing = true
-	time.AfterFunc(spread(t.minInterval())+a.listingPause, func() { p.listChanges(t.AgentID, a, t.TaskToPoll) })
+	time.AfterFunc(addJitter(t.minInterval())+a.listingPause, func() { p.listChanges(a, t.TaskToPoll) })
 }
 
-func (p *Polls) listChanges(agentID types.UID, a *polledAgent, t TaskToPoll) {
+func (p *Polls) listChanges(a *polledAgent, t TaskToPoll) {
 	p.mu.Lock()
 	ctx, since := p.ctx, a.latest.Add(-listingOverlap)
 	p.mu.Unlock()
@@ -306,10 +293,10 @@ func (p *Polls) listChanges(agentID types.UID, a *polledAgent, t TaskToPoll) {
 	var tasks []outbox.Task
 	ex := outbox.Exchange{Outcome: outbox.NotSent}
 	request := SlotRequest{
-		Holder: "listing of " + string(agentID), Agent: agentID, Limits: t.Limits, Priority: SlotForPoll,
+		Holder: "listing of " + string(t.AgentID), Agent: t.AgentID, Limits: t.Limits, Priority: SlotForPoll,
 	}
 	if p.Slots.Wait(ctx, request) == nil {
-		if p.Slots.AwaitPace(ctx, agentID, t.Limits) == nil {
+		if p.Slots.AwaitPace(ctx, t.AgentID, t.Limits) == nil {
 			tasks, ex = t.Client.ListChanges(ctx, since)
 		}
 		p.Slots.Release(request.Holder)
@@ -318,31 +305,31 @@ func (p *Polls) listChanges(agentID types.UID, a *polledAgent, t TaskToPoll) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	a.isListing = false
-	if p.agents[agentID] != a {
+	if p.agents[t.AgentID] != a {
 		return
 	}
-	p.takeListing(a, tasks, ex)
+	p.applyListing(a, tasks, ex)
 	for _, next := range a.tasks {
 		p.planListing(next)
 		break
 	}
 	if !a.isListing && a.listsChanges { // too few tasks are left
 		a.listsChanges = false
-		p.pollOften(a)
+		p.resetIntervals(a)
 	}
 }
 
-// pollOften polls the tasks of an agent at their shortest interval again. It was long while listings worked.
-func (p *Polls) pollOften(a *polledAgent) {
+// resetIntervals polls the tasks of an agent at their shortest interval again. It was long while listings worked.
+func (p *Polls) resetIntervals(a *polledAgent) {
 	for _, open := range a.tasks {
 		open.interval = open.minInterval()
-		open.next = a.reserve(p.Clock.Now(), spread(open.interval), open.Limits)
+		open.next = a.reservePoll(p.Clock.Now(), addJitter(open.interval), open.Limits)
 		p.Enqueue(open.Name, open.next.Sub(p.Clock.Now()))
 	}
 }
 
-// takeListing polls the tasks that a listing shows otherwise than they are known.
-func (p *Polls) takeListing(a *polledAgent, tasks []outbox.Task, ex outbox.Exchange) {
+// applyListing polls the tasks whose listed state differs from the last poll.
+func (p *Polls) applyListing(a *polledAgent, tasks []outbox.Task, ex outbox.Exchange) {
 	worked := a.listsChanges
 	a.listsChanges = ex.Outcome == outbox.Accepted
 	switch {
@@ -356,7 +343,7 @@ func (p *Polls) takeListing(a *polledAgent, tasks []outbox.Task, ex outbox.Excha
 	listed := map[string]taskMark{}
 	for i := range tasks {
 		listed[tasks[i].ID] = taskMark{tasks[i].State, tasks[i].Timestamp}
-		a.learn(tasks[i].Timestamp)
+		a.latest = maxTime(a.latest, tasks[i].Timestamp)
 	}
 	for _, open := range a.tasks {
 		now, isListed := listed[open.ID]
@@ -365,7 +352,7 @@ func (p *Polls) takeListing(a *polledAgent, tasks []outbox.Task, ex outbox.Excha
 		}
 	}
 	if worked && !a.listsChanges {
-		p.pollOften(a)
+		p.resetIntervals(a)
 	}
 }
 
@@ -408,14 +395,14 @@ func (p *Polls) stream(ctx context.Context, t *openTask, a *polledAgent, to Task
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	endedItself, now := ctx.Err() == nil, p.Clock.Now()
+	isEndedByAgent, now := ctx.Err() == nil, p.Clock.Now()
 	t.endStream()
 	t.endStream, t.interval = nil, t.minInterval()
 	p.streams--
 	a.streams--
-	if !endedItself {
+	if !isEndedByAgent {
 		if p.tasks[t.UID] == t && p.ctx.Err() == nil {
-			p.Enqueue(t.Name, 0) // the agent is called in another way now
+			p.Enqueue(t.Name, 0) // the next pass opens a stream with the new client
 		}
 		return
 	}
@@ -425,23 +412,23 @@ func (p *Polls) stream(ctx context.Context, t *openTask, a *polledAgent, to Task
 	}
 }
 
-// planStream decides when a stream is opened again that ended.
-func (p *Polls) planStream(t *openTask, a *polledAgent, ex outbox.Exchange, wasWorth bool) {
+// planStream decides when to reopen a stream.
+func (p *Polls) planStream(t *openTask, a *polledAgent, ex outbox.Exchange, wasStable bool) {
 	now := p.Clock.Now()
 	switch {
 	case ex.Reason == v1alpha1.ReasonEndpointNotFound, ex.Reason == v1alpha1.ReasonMethodNotFound:
 		a.streamsAfter = now.Add(noStreamPause)
 	case ex.Outcome == outbox.Refused, ex.Outcome == outbox.Absent:
-		t.noStream = t.State // agents also deny tasks that they only don't work on now
+		t.noStream = t.State // agents also say this of tasks that exist but aren't running
 		return
 	case ex.RetryAfter > 0:
 		a.streamsAfter = now.Add(ex.RetryAfter)
 	}
 	t.streamPause = min(2*t.streamPause, maxStreamPause)
-	if wasWorth || t.streamPause == 0 {
+	if wasStable || t.streamPause == 0 {
 		t.streamPause = minStreamPause
 	}
-	pause := spread(t.streamPause)
+	pause := addJitter(t.streamPause)
 	t.streamAfter = now.Add(pause)
 	time.AfterFunc(pause, func() {
 		p.mu.Lock()

@@ -14,6 +14,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/util/retry"
+	"k8s.io/utils/ptr"
 	ctrl "sigs.k8s.io/controller-runtime"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
@@ -32,22 +33,14 @@ func (r *DelegationReconciler) offerPush(p *pass) *a2a.PushConfig {
 
 // withPush returns a copy of a message that asks for push notifications. The digest doesn't cover that.
 func withPush(request *a2a.SendMessageRequest, offer *a2a.PushConfig) *a2a.SendMessageRequest {
-	out, config := *request, a2a.SendMessageConfig{}
-	if request.Config != nil {
-		config = *request.Config
-	}
+	out, config := *request, ptr.Deref(request.Config, a2a.SendMessageConfig{})
 	config.PushConfig, out.Config = offer, &config
 	return &out
 }
 
 // noteNoPush remembers that an agent refuses push notifications, until its RemoteAgent or its card changes.
 func (a *Agents) noteNoPush(p *pass) {
-	a.mu.Lock()
-	if a.noPush == nil {
-		a.noPush = map[types.UID]string{}
-	}
-	a.noPush[p.agent.id] = p.agent.version
-	a.mu.Unlock()
+	a.noPush.Store(p.agent.id, p.agent.version)
 	p.agent.pushes = false
 	name := p.delegation.AgentKey()
 	ctrl.Log.Info("the agent refuses push notifications; it is asked again when its RemoteAgent or its card changes",
@@ -59,7 +52,7 @@ func (a *Agents) noteNoPush(p *pass) {
 func (r *DelegationReconciler) configurePush(ctx context.Context, p *pass, old *v1alpha1.Delegation) {
 	was, is := &old.Status, &p.delegation.Status
 	switch {
-	case is.TaskID == "" || was.Phase.Finished():
+	case was.Phase.Finished():
 	case is.Phase.Finished():
 		r.deletePushConfig(ctx, p)
 	case was.TaskID == "" && is.RecoveredBy == v1alpha1.RecoveredByLookup:
@@ -72,20 +65,17 @@ func (r *DelegationReconciler) configurePush(ctx context.Context, p *pass, old *
 }
 
 func (r *DelegationReconciler) deletePushConfig(ctx context.Context, p *pass) {
-	task := p.delegation.Status.TaskID
-	if task == "" {
-		return
-	}
 	r.callAboutPush(ctx, p, func(ctx context.Context, offer *a2a.PushConfig) {
-		_ = p.agent.client.DeletePushConfig(ctx, task, offer.ID) // further pushes do no harm
+		_ = p.agent.client.DeletePushConfig(ctx, p.delegation.Status.TaskID, offer.ID) // further pushes do no harm
 	})
 }
 
+// callAboutPush makes a call if there is a task, an offer and a free slot.
 func (r *DelegationReconciler) callAboutPush(
 	ctx context.Context, p *pass, call func(context.Context, *a2a.PushConfig),
 ) {
 	offer := r.offerPush(p)
-	if offer == nil || !r.acquireSlot(p, outbox.Call{}) {
+	if offer == nil || p.delegation.Status.TaskID == "" || !r.acquireSlot(p, outbox.Call{}) {
 		return
 	}
 	defer r.Slots.Release(p.name().String())

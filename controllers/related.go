@@ -20,7 +20,7 @@ import (
 
 // This file reads the other Delegations that a decision depends on.
 
-// The ways in which spec.continues leads nowhere.
+// Errors of findRoot.
 var errCircle, errChainTooLong = errors.New("spec.continues is a circle"), errors.New("spec.continues is too far")
 
 // relate reads the Delegations that d depends on.
@@ -261,9 +261,9 @@ func matchMessageID(id string) []client.MatchingFields {
 	return []client.MatchingFields{{byUID: id[strings.LastIndex(id, "/")+1:]}, {byMessageID: id}}
 }
 
-// findAtEndpoint lists the Delegations to an endpoint that an index has under one of the entries. Those that are
-// relevant are read as this process's own writes left them, and have to match then. The lists don't wait for writes:
-// every new Delegation would wait for all writes in progress.
+// findAtEndpoint lists the Delegations to an endpoint under some index entries. The lists don't wait for this process's
+// writes, or every new Delegation would wait for all of them. So it reads each relevant item again, which does wait,
+// and keeps it if it still matches.
 func (r *DelegationReconciler) findAtEndpoint(
 	ctx context.Context, endpoint string, entries []client.MatchingFields,
 	isRelevant, matches func(*v1alpha1.Delegation) bool,

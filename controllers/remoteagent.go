@@ -52,9 +52,8 @@ type RemoteAgentReconciler struct {
 	// retries says when to read a card again that could not be read.
 	retries workqueue.TypedRateLimiter[types.NamespacedName]
 	queue   *delayedQueue
-
-	mu   sync.Mutex
-	uids map[types.NamespacedName]types.UID
+	// uids maps names to UIDs, since the pass after a deletion has only the name.
+	uids sync.Map
 }
 
 func newCardRetries() workqueue.TypedRateLimiter[types.NamespacedName] {
@@ -80,8 +79,10 @@ func (r *RemoteAgentReconciler) Reconcile(ctx context.Context, req ctrl.Request)
 		}
 		return ctrl.Result{}, client.IgnoreNotFound(err)
 	}
-	r.remember(req.NamespacedName, ra.UID)
-	users, hasWritten, err := r.protect(ctx, ra)
+	if old, ok := r.uids.Swap(req.NamespacedName, ra.UID); ok && old != ra.UID {
+		r.Agents.Forget(old.(types.UID))
+	}
+	users, hasWritten, err := r.syncFinalizer(ctx, ra)
 	if hasWritten || err != nil {
 		return ctrl.Result{}, client.IgnoreNotFound(err)
 	}
@@ -89,7 +90,6 @@ func (r *RemoteAgentReconciler) Reconcile(ctx context.Context, req ctrl.Request)
 	if err != nil || equality.Semantic.DeepEqual(ra.Status, *status) {
 		return ctrl.Result{RequeueAfter: retry}, err
 	}
-	ra = ra.DeepCopy()
 	ra.Status = *status
 	err = r.Client.Status().Update(ctx, ra)
 	if apierrors.IsConflict(err) {
@@ -98,9 +98,9 @@ func (r *RemoteAgentReconciler) Reconcile(ctx context.Context, req ctrl.Request)
 	return ctrl.Result{RequeueAfter: retry}, client.IgnoreNotFound(err)
 }
 
-// protect keeps a RemoteAgent until the tasks that are canceled through it are settled. It returns the Delegations that
-// the deletion waits for. If it has written the object, that event starts the next pass.
-func (r *RemoteAgentReconciler) protect(
+// syncFinalizer keeps a RemoteAgent while Delegations need it to cancel their tasks, and returns these Delegations.
+// If it writes the object, that event starts the next pass.
+func (r *RemoteAgentReconciler) syncFinalizer(
 	ctx context.Context, ra *v1alpha1.RemoteAgent,
 ) (users []v1alpha1.Delegation, hasWritten bool, err error) {
 	change := controllerutil.AddFinalizer
@@ -121,8 +121,8 @@ func (r *RemoteAgentReconciler) protect(
 	return nil, true, err
 }
 
-// listUsers lists the Delegations of all namespaces that need a RemoteAgent to settle what they sent. One that may not
-// use it doesn't hold it, whatever finalizer somebody gave it.
+// listUsers lists the unfinished Delegations that may have sent a message to a RemoteAgent. It skips those without
+// permission to use the agent, since anybody can add the finalizer.
 func (r *RemoteAgentReconciler) listUsers(
 	ctx context.Context, ra *v1alpha1.RemoteAgent,
 ) ([]v1alpha1.Delegation, error) {
@@ -149,8 +149,8 @@ func (r *RemoteAgentReconciler) listUsers(
 // verdict is the result of an examination.
 type verdict struct {
 	problem *outbox.Problem
-	// mayPass says that the problem may end without a change of the RemoteAgent or its Secret.
-	mayPass bool
+	// needsRetry says that the problem may end without a change of the RemoteAgent or its Secret.
+	needsRetry bool
 	// isCredentials says that it is about a Secret, a token or a key.
 	isCredentials bool
 }
@@ -183,7 +183,7 @@ func (r *RemoteAgentReconciler) examine(
 	}
 	name := client.ObjectKeyFromObject(ra)
 	switch {
-	case v.mayPass:
+	case v.needsRetry:
 		return s, r.retries.When(name), nil
 	case v.problem == nil:
 		r.retries.Forget(name)
@@ -233,7 +233,7 @@ func (r *RemoteAgentReconciler) inspect(
 	endpoint, err := agent.SelectInterface(card, ra)
 	if err != nil {
 		s.Endpoint, s.Limitations = nil, nil
-		return verdict{mayPass: true, problem: &outbox.Problem{Reason: "NoUsableInterface", Message: err.Error()}}, nil
+		return verdict{needsRetry: true, problem: &outbox.Problem{Reason: "NoUsableInterface", Message: err.Error()}}, nil
 	}
 	s.Endpoint, s.Limitations = &endpoint, listLimitations(endpoint, s.Card, ra.Spec.Updates.Mode)
 	return r.checkEgress(ctx, s.Endpoint), nil
@@ -242,7 +242,7 @@ func (r *RemoteAgentReconciler) inspect(
 // report writes the conditions by the rules of kstatus.
 func (r *RemoteAgentReconciler) report(s *v1alpha1.RemoteAgentStatus, v verdict) {
 	reconciling, stalled := (*outbox.Problem)(nil), v.problem
-	if v.mayPass {
+	if v.needsRetry {
 		reconciling, stalled = v.problem, nil
 	}
 	if v.problem == nil {
@@ -351,11 +351,11 @@ func (r *RemoteAgentReconciler) judgeAuth(err error) verdict {
 	case !ok:
 		return verdict{}
 	case e.Kind == "": // a denial or a signature, whose message quotes the card
-		return verdict{mayPass: true, problem: &outbox.Problem{Reason: e.Reason, Message: agent.CleanLine(e.Message)}}
+		return verdict{needsRetry: true, problem: &outbox.Problem{Reason: e.Reason, Message: agent.CleanLine(e.Message)}}
 	}
 	isWatched := e.Kind == auth.KindConfigMap ||
 		e.Kind == auth.KindSecret && !r.Agents.UnwatchedSecrets && !errors.Is(e, auth.ErrUnreadable)
-	return verdict{problem: explainAuth(e), mayPass: !isWatched, isCredentials: true}
+	return verdict{problem: explainAuth(e), needsRetry: !isWatched, isCredentials: true}
 }
 
 // refreshInterval is how often a RemoteAgent without a problem is examined again; zero for never. If Secrets aren't
@@ -372,27 +372,12 @@ func (r *RemoteAgentReconciler) refreshInterval(ra *v1alpha1.RemoteAgent) time.D
 	return 0
 }
 
-// remember keeps the UID of a name, so that the client can be dropped when the RemoteAgent was deleted.
-func (r *RemoteAgentReconciler) remember(name types.NamespacedName, uid types.UID) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.uids == nil {
-		r.uids = map[types.NamespacedName]types.UID{}
-	}
-	if old, ok := r.uids[name]; ok && old != uid {
-		r.Agents.Forget(old)
-	}
-	r.uids[name] = uid
-}
-
+// forget drops what this process holds for a deleted RemoteAgent.
 func (r *RemoteAgentReconciler) forget(name types.NamespacedName) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if uid, ok := r.uids[name]; ok {
-		r.Agents.Forget(uid)
+	if uid, ok := r.uids.LoadAndDelete(name); ok {
+		r.Agents.Forget(uid.(types.UID))
 	}
 	metrics.Forget(name)
-	delete(r.uids, name)
 	r.retries.Forget(name)
 }
 
@@ -442,13 +427,13 @@ func (r *RemoteAgentReconciler) judgeCard(ra *v1alpha1.RemoteAgent, err error) (
 	case ra.Spec.Verification == nil:
 		p.Message += ". Without a card, give the endpoint in spec.interfaces"
 	case errors.Is(err, agent.ErrCardInvalid), errors.Is(err, errKeyWithdrawn): // no valid signature is left
-		return verdict{mayPass: true, problem: p}, nil
+		return verdict{needsRetry: true, problem: p}, nil
 	}
 	if ra.Status.ObservedGeneration == ra.Generation && ra.Status.Endpoint != nil &&
 		meta.IsStatusConditionTrue(ra.Status.Conditions, v1alpha1.ConditionReady) {
-		return verdict{mayPass: true}, nil
+		return verdict{needsRetry: true}, nil
 	}
-	return verdict{mayPass: true, problem: p}, nil
+	return verdict{needsRetry: true, problem: p}, nil
 }
 
 // listLimitations lists what can't be done with an agent. The card is nil if the endpoint is from spec.interfaces.

@@ -142,8 +142,8 @@ func (e *examination) want(reason, endpoint string, names ...string) {
 			e.t.Errorf("%q does not name %s", ready.Message, name)
 		}
 	}
-	if hasCard := isReady || reason == "NoUsableInterface"; !v.mayPass && !isReady || hasCard != (s.Card != nil) {
-		e.t.Errorf("it is examined again: %t, card %+v", v.mayPass, s.Card)
+	if hasCard := isReady || reason == "NoUsableInterface"; !v.needsRetry && !isReady || hasCard != (s.Card != nil) {
+		e.t.Errorf("it is examined again: %t, card %+v", v.needsRetry, s.Card)
 	}
 	if isReady && (s.Card.Signature == nil || s.Card.Signature.Thumbprint == "") {
 		e.t.Errorf("the status doesn't name the key of the signature: %+v", s.Card)
@@ -278,8 +278,8 @@ func TestSecretsWithCardKeys(t *testing.T) {
 				e.want("Ready", w.URL+"/a2a")
 				s.change(e)
 				status, v := e.inspect()
-				if v.problem == nil || v.problem.Reason != s.reason || v.mayPass != isUnwatched || status.Endpoint == nil || strings.Contains(v.problem.Message, "s3cr3t") {
-					t.Errorf("%+v, examined again: %t, endpoint %v; want %s", v.problem, v.mayPass, status.Endpoint, s.reason)
+				if v.problem == nil || v.problem.Reason != s.reason || v.needsRetry != isUnwatched || status.Endpoint == nil || strings.Contains(v.problem.Message, "s3cr3t") {
+					t.Errorf("%+v, examined again: %t, endpoint %v; want %s", v.problem, v.needsRetry, status.Endpoint, s.reason)
 				}
 			})
 		}
@@ -310,7 +310,7 @@ func TestProblemsWithoutAWatchAreExaminedAgain(t *testing.T) {
 		{Kind: auth.KindSecret, Cause: auth.ErrUnreadable}:       true,
 		{Kind: auth.KindServiceAccount, Cause: auth.ErrNotFound}: true,
 	} {
-		if got := (&RemoteAgentReconciler{Agents: &Agents{}}).judgeAuth(&problem).mayPass; got != want {
+		if got := (&RemoteAgentReconciler{Agents: &Agents{}}).judgeAuth(&problem).needsRetry; got != want {
 			t.Errorf("%s, %v: examined again: %t", problem.Kind, problem.Cause, got)
 		}
 	}
@@ -395,8 +395,8 @@ func TestDeniedEndpoints(t *testing.T) {
 			}
 			r.report(status, v)
 			ready := meta.FindStatusCondition(status.Conditions, v1alpha1.ConditionReady)
-			if ready.Reason != s.reason || !strings.Contains(ready.Message, s.names) || v.mayPass != (s.reason != "Ready") {
-				t.Errorf("%+v, examined again: %t; want %s", ready, v.mayPass, s.reason)
+			if ready.Reason != s.reason || !strings.Contains(ready.Message, s.names) || v.needsRetry != (s.reason != "Ready") {
+				t.Errorf("%+v, examined again: %t; want %s", ready, v.needsRetry, s.reason)
 			}
 		})
 	}

@@ -48,9 +48,9 @@ type ScheduleReconciler struct {
 // hasChangedBeyondConditions filters out updates of conditions. Otherwise reporting a failed creation would start the
 // next attempt without a backoff.
 func hasChangedBeyondConditions(e event.UpdateEvent) bool {
-	was, ok := e.ObjectOld.DeepCopyObject().(*v1alpha1.DelegationSchedule)
-	is, isToo := e.ObjectNew.DeepCopyObject().(*v1alpha1.DelegationSchedule)
-	if !ok || !isToo || was.ResourceVersion == is.ResourceVersion {
+	was := e.ObjectOld.DeepCopyObject().(*v1alpha1.DelegationSchedule)
+	is := e.ObjectNew.DeepCopyObject().(*v1alpha1.DelegationSchedule)
+	if was.ResourceVersion == is.ResourceVersion {
 		return true // equal versions are a resync
 	}
 	for _, s := range []*v1alpha1.DelegationSchedule{was, is} {
@@ -210,20 +210,14 @@ func (r *ScheduleReconciler) addUncachedRuns(ctx context.Context, in *schedule.I
 	}
 	list := &v1alpha1.DelegationList{}
 	err := r.Live.List(ctx, list, client.InNamespace(s.Namespace), client.MatchingLabels{v1alpha1.ScheduleLabel: s.Name})
-	if err != nil {
-		return false, err
-	}
-	known := map[string]bool{}
-	for _, run := range in.Runs {
-		known[string(run.UID)] = true
-	}
-	found := false
-	for i := range list.Items {
-		if run := &list.Items[i]; metav1.IsControlledBy(run, s) && !known[string(run.UID)] {
-			in.Runs, found = append(in.Runs, run), true
+	cached := in.Runs
+	for _, run := range list.Items {
+		isCached := slices.ContainsFunc(cached, func(d *v1alpha1.Delegation) bool { return d.UID == run.UID })
+		if metav1.IsControlledBy(&run, s) && !isCached {
+			in.Runs = append(in.Runs, &run)
 		}
 	}
-	return found, nil
+	return len(in.Runs) > len(cached), err
 }
 
 // addExistingRun adds the Delegation that already has a run's name to the input.

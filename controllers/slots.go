@@ -12,7 +12,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 )
 
-// maxCallsPerNamespace is how many calls for the Delegations of one namespace may be out concurrently. A call occupies
+// maxCallsPerNamespace is how many calls for the Delegations of one namespace may run concurrently. A call occupies
 // a worker, so agents that never respond would otherwise stop the other namespaces.
 const maxCallsPerNamespace = 200
 
@@ -21,16 +21,15 @@ const maxCallsPerNamespace = 200
 type Slots struct {
 	mu     sync.Mutex
 	agents map[types.UID]*agentSlots
-	// held has the agent of each holder of a slot, and waiting has those that wait for one.
-	held    map[string]heldSlot
-	waiting map[string]*slotRequest
+	// held and waiting have the requests by holder. A queued request that isn't in waiting was withdrawn.
+	held, waiting map[string]*SlotRequest
 	// calls counts the slots of each namespace.
 	calls map[string]int
 }
 
 // Limits bound the calls to one agent. Its owner sets them.
 type Limits struct {
-	// InFlight is how many calls may be out concurrently.
+	// InFlight is how many calls may run concurrently.
 	InFlight int
 	// PerSecond is how many calls may begin in a second on average. After a pause as many may begin immediately.
 	PerSecond int
@@ -49,25 +48,15 @@ const (
 
 // SlotRequest asks for a slot.
 type SlotRequest struct {
-	// Holder names who asks. It has one slot at a time.
+	// Holder identifies the requester. It has one slot at a time.
 	Holder string
-	// Namespace of the Delegation that the call is for; empty for a call that is for all.
+	// Namespace of the Delegation that the call is for; empty for a call that serves all namespaces.
 	Namespace string
 	Agent     types.UID
 	Limits    Limits
 	Priority  SlotPriority
 	// Wake is called when a slot was reserved for a holder that had to wait.
 	Wake func()
-}
-
-type heldSlot struct {
-	agent     *agentSlots
-	namespace string
-}
-
-type slotRequest struct {
-	SlotRequest
-	isCanceled bool
 }
 
 type agentSlots struct {
@@ -81,7 +70,7 @@ type agentSlots struct {
 func NewSlots() *Slots {
 	return &Slots{
 		agents: map[types.UID]*agentSlots{}, calls: map[string]int{},
-		held: map[string]heldSlot{}, waiting: map[string]*slotRequest{},
+		held: map[string]*SlotRequest{}, waiting: map[string]*SlotRequest{},
 	}
 }
 
@@ -89,22 +78,17 @@ func NewSlots() *Slots {
 func (s *Slots) Acquire(request SlotRequest) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	a := s.agent(request.Agent, request.Limits)
-	if held, ok := s.held[request.Holder]; ok {
-		if held.agent == a {
-			return true
-		}
-		s.release(request.Holder)
+	a := s.configureAgent(request.Agent, request.Limits)
+	if held := s.held[request.Holder]; held != nil && held.Agent == request.Agent {
+		return true
 	}
+	s.release(request.Holder)
 	if w := s.waiting[request.Holder]; w == nil || w.Agent != request.Agent || w.Priority != request.Priority {
-		s.cancel(request.Holder)
-		w = &slotRequest{SlotRequest: request}
-		s.waiting[request.Holder] = w
-		a.queues[request.Priority].push(w)
+		s.waiting[request.Holder] = &request
+		a.queues[request.Priority].push(&request)
 	}
 	s.grant(a, request.Holder) // also for a request that waits already: the limit may be higher now
-	_, isHeld := s.held[request.Holder]
-	return isHeld
+	return s.held[request.Holder] != nil
 }
 
 // Wait returns when the holder has a slot, or with the error of the context. It is for callers that aren't a pass.
@@ -127,14 +111,14 @@ func (s *Slots) Wait(ctx context.Context, request SlotRequest) error {
 func (s *Slots) Release(holder string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.cancel(holder)
+	delete(s.waiting, holder)
 	s.release(holder)
 }
 
 // AwaitPace waits until another call to the agent may begin.
 func (s *Slots) AwaitPace(ctx context.Context, agent types.UID, limits Limits) error {
 	s.mu.Lock()
-	pace := s.agent(agent, limits).pace
+	pace := s.configureAgent(agent, limits).pace
 	s.mu.Unlock()
 	return pace.Wait(ctx)
 }
@@ -150,7 +134,7 @@ func (s *Slots) CountQueued() map[types.UID]int {
 	return queued
 }
 
-// Forget drops what is known of an agent that was deleted, unless it still has calls.
+// Forget drops the state of a deleted agent, unless it still has calls.
 func (s *Slots) Forget(agent types.UID) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -159,8 +143,8 @@ func (s *Slots) Forget(agent types.UID) {
 	}
 }
 
-// agent returns the slots of an agent and sets its limits. The caller holds the lock, as for all functions below.
-func (s *Slots) agent(uid types.UID, limits Limits) *agentSlots {
+// configureAgent sets an agent's limits and returns its slots. The caller holds the lock from here on.
+func (s *Slots) configureAgent(uid types.UID, limits Limits) *agentSlots {
 	limits.InFlight, limits.PerSecond = max(limits.InFlight, 1), max(limits.PerSecond, 1)
 	a := s.agents[uid]
 	if a == nil {
@@ -175,25 +159,18 @@ func (s *Slots) agent(uid types.UID, limits Limits) *agentSlots {
 	return a
 }
 
-func (s *Slots) cancel(holder string) {
-	if w := s.waiting[holder]; w != nil {
-		w.isCanceled = true
-		delete(s.waiting, holder)
-	}
-}
-
 func (s *Slots) release(holder string) {
 	held, ok := s.held[holder]
 	if !ok {
 		return
 	}
 	delete(s.held, holder)
-	held.agent.inUse--
-	wasFull := s.isFull(held.namespace)
-	if s.calls[held.namespace]--; s.calls[held.namespace] == 0 {
-		delete(s.calls, held.namespace)
+	s.agents[held.Agent].inUse--
+	wasFull := s.isFull(held.Namespace)
+	if s.calls[held.Namespace]--; s.calls[held.Namespace] == 0 {
+		delete(s.calls, held.Namespace)
 	}
-	s.grant(held.agent, "")
+	s.grant(s.agents[held.Agent], "")
 	if wasFull { // the namespace's calls to other agents may have waited for this
 		for _, a := range s.agents {
 			s.grant(a, "")
@@ -206,7 +183,7 @@ func (s *Slots) isFull(namespace string) bool {
 	return namespace != "" && s.calls[namespace] >= maxCallsPerNamespace
 }
 
-// grant reserves free slots for those that wait, and wakes them up. The caller of Acquire needs no waking.
+// grant reserves free slots for waiting holders, and wakes them. The caller of Acquire needs no waking.
 func (s *Slots) grant(a *agentSlots, caller string) {
 	for i := range a.queues {
 		for a.inUse < a.limits.InFlight {
@@ -214,8 +191,11 @@ func (s *Slots) grant(a *agentSlots, caller string) {
 			if w == nil {
 				break
 			}
+			if s.waiting[w.Holder] != w {
+				continue
+			}
 			delete(s.waiting, w.Holder)
-			s.held[w.Holder] = heldSlot{a, w.Namespace}
+			s.held[w.Holder] = w
 			s.calls[w.Namespace]++
 			a.inUse++
 			if w.Holder != caller {
@@ -225,43 +205,26 @@ func (s *Slots) grant(a *agentSlots, caller string) {
 	}
 }
 
-// slotQueue has the requests of one priority. Namespaces take turns, each with its oldest request.
-type slotQueue struct {
-	requests map[string][]*slotRequest
-	turns    []string
+// slotQueue has the requests of one priority: a list for each namespace, oldest first. The namespaces take turns.
+type slotQueue [][]*SlotRequest
+
+func (q *slotQueue) push(w *SlotRequest) {
+	if i := slices.IndexFunc(*q, func(list []*SlotRequest) bool { return list[0].Namespace == w.Namespace }); i >= 0 {
+		(*q)[i] = append((*q)[i], w)
+	} else {
+		*q = append(*q, []*SlotRequest{w})
+	}
 }
 
-func (q *slotQueue) push(w *slotRequest) {
-	if q.requests == nil {
-		q.requests = map[string][]*slotRequest{}
+// pop returns the next request of a namespace that isn't full; nil if there is none.
+func (q *slotQueue) pop(isFull func(namespace string) bool) *SlotRequest {
+	i := slices.IndexFunc(*q, func(list []*SlotRequest) bool { return !isFull(list[0].Namespace) })
+	if i < 0 {
+		return nil
 	}
-	if len(q.requests[w.Namespace]) == 0 {
-		q.turns = append(q.turns, w.Namespace)
+	list := (*q)[i]
+	if *q = slices.Delete(*q, i, i+1); len(list) > 1 {
+		*q = append(*q, list[1:])
 	}
-	q.requests[w.Namespace] = append(q.requests[w.Namespace], w)
-}
-
-// pop returns the next request, but none of a full namespace; nil if there is none.
-func (q *slotQueue) pop(isFull func(namespace string) bool) *slotRequest {
-	for i := 0; i < len(q.turns); {
-		namespace := q.turns[i]
-		if isFull(namespace) {
-			i++
-			continue
-		}
-		list := q.requests[namespace]
-		next := list[0]
-		list[0] = nil
-		q.turns = slices.Delete(q.turns, i, i+1)
-		if list = list[1:]; len(list) > 0 {
-			q.requests[namespace] = list
-			q.turns = append(q.turns, namespace)
-		} else {
-			delete(q.requests, namespace)
-		}
-		if !next.isCanceled {
-			return next
-		}
-	}
-	return nil
+	return list[0]
 }

@@ -38,7 +38,7 @@ const (
 var (
 	// ErrCardUnavailable says that no card could be read. The cause is wrapped too.
 	ErrCardUnavailable = errors.New("the agent card is not available")
-	// ErrCardInvalid says that the URL serves something else than an agent card.
+	// ErrCardInvalid says that the URL serves something other than an agent card.
 	ErrCardInvalid = errors.New("the agent card is not valid")
 )
 

@@ -83,7 +83,7 @@ func rejectResult(result gjson.Result) outbox.Exchange {
 	case has("task"), has("status"):
 		return ambiguous(v1alpha1.ReasonEmptyTask, "the response holds a task without a usable id or without a state")
 	case has("message"), has("parts"):
-		return ambiguous(v1alpha1.ReasonEmptyMessage, "the response holds a message that is no reply")
+		return ambiguous(v1alpha1.ReasonEmptyMessage, "the response holds a message that is empty or isn't from the agent")
 	}
 	return ambiguous(v1alpha1.ReasonInvalidResponse, "the response holds neither a task nor a message")
 }
@@ -320,9 +320,9 @@ func decodePart(value gjson.Result) []outbox.ArtifactPart {
 		content = file
 	}
 	filename := cleanName(cmp.Or(content.text("filename"), content.text("name")))
-	whole := []outbox.ArtifactPart{makeJSONPart(value, filename)}
+	asData := []outbox.ArtifactPart{makeJSONPart(value, filename)}
 	if !slices.Contains([]string{"", "text", "file", "data"}, cmp.Or(o.text("kind"), o.text("type"))) {
-		return whole
+		return asData
 	}
 	var parts []outbox.ArtifactPart
 	text := o.get("text")
@@ -334,14 +334,14 @@ func decodePart(value gjson.Result) []outbox.ArtifactPart {
 	}
 	if data, exists := o[normalizeName("data")]; exists && (data.Type != gjson.Null || parts == nil) {
 		if inner := data.Get("value"); o.object("metadata").get("data_part_compat").Bool() && inner.Exists() {
-			data = inner // the Go SDK puts what is no object into one for A2A 0.3
+			data = inner // the Go SDK wraps other values in an object for A2A 0.3
 		}
 		parts = append(parts, makeJSONPart(data, ""))
 	}
 	if content.has("raw") || content.has("bytes") {
 		raw, ok := decodeBase64(cmp.Or(content.get("raw").String(), content.get("bytes").String()))
 		if !ok {
-			return whole
+			return asData
 		}
 		parts = append(parts, outbox.ArtifactPart{MediaType: "application/octet-stream", Content: raw})
 	}
@@ -349,7 +349,7 @@ func decodePart(value gjson.Result) []outbox.ArtifactPart {
 		parts = append(parts, outbox.ArtifactPart{URL: strings.Clone(url)})
 	}
 	if len(parts) == 0 {
-		return whole
+		return asData
 	}
 	// Some serializers also write the members that have no value.
 	filled := slices.DeleteFunc(slices.Clone(parts), func(p outbox.ArtifactPart) bool {
@@ -409,15 +409,11 @@ func readPreview(message object, limit int) string {
 }
 
 // decodeState reads a state in any spelling: completed, CANCELLED, input-required, TASK_STATE_WORKING, or the number of
-// the protobuf enum. One that the specification doesn't know is kept as it is. It is "" if there is none.
+// the protobuf enum. An unknown state is kept unchanged. It is "" if there is none.
 func decodeState(value gjson.Result) v1alpha1.TaskState {
-	text := truncate(CleanLine(value.String()), maxState)
+	text := truncate(readName(value), maxState)
 	if value.Type == gjson.Number {
-		if name, ok := a2apb.TaskState_name[int32(value.Int())]; ok {
-			text = name
-		}
-	} else if value.Type != gjson.String {
-		return ""
+		text = cmp.Or(a2apb.TaskState_name[int32(value.Int())], text)
 	}
 	words := strings.FieldsFunc(text, func(r rune) bool { return !unicode.IsLetter(r) })
 	letters := strings.ToUpper(strings.Join(words, ""))
@@ -430,7 +426,7 @@ func decodeState(value gjson.Result) v1alpha1.TaskState {
 			return v1alpha1.TaskState(name)
 		}
 	}
-	return v1alpha1.TaskState(strings.Clone(text))
+	return v1alpha1.TaskState(text)
 }
 
 // decodeTime reads RFC 3339, or a time as Python and SQL write it; UTC by default. A number is Unix time in seconds or

@@ -72,7 +72,7 @@ func normalizeName(name string) string {
 	}, name)
 }
 
-// get returns a member; one that doesn't exist has the type Null.
+// get returns a member; a missing member has the type Null.
 func (o object) get(name string) gjson.Result { return o[normalizeName(name)] }
 
 // has reports whether the member exists and isn't null.

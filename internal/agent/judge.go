@@ -208,7 +208,7 @@ func parseResponse(resp response) (gjson.Result, error) {
 	return parseJSON(resp.body)
 }
 
-// isEventStream reports whether an agent streams although it was asked for one response.
+// isEventStream reports whether the body has server-sent events. Some agents stream even if asked for one response.
 func (r response) isEventStream() bool {
 	return strings.HasPrefix(strings.ToLower(r.header.Get("Content-Type")), "text/event-stream")
 }

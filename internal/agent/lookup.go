@@ -95,20 +95,18 @@ func (c *Client) searchTasks(ctx context.Context, q outbox.Query) (
 	if q.ContextID == "" {
 		params.StatusTimestampAfter = truncateToSecond(q.After)
 	}
-	ex = c.listTasks(ctx, params, func(tasks []outbox.Task) *outbox.Exchange {
-		for _, t := range tasks {
-			ids = append(ids, t.ID)
-			// Servers that ignore the filter also show older tasks. One that shows the message counts anyway: clocks differ.
-			isTooOld := q.ContextID == "" && !t.Timestamp.IsZero() && t.Timestamp.Before(q.After)
-			switch {
-			case q.ContextID != "" && t.ContextID != q.ContextID:
-			case slices.Contains(t.History, q.MessageID):
-				matches = append(matches, t)
-			case slices.Contains(t.Cited, q.MessageID), !c.showsAllMessages(&t) && !isTooOld:
-				unclear = append(unclear, t.ID)
-			}
+	ex = c.listTasks(ctx, params, func(t outbox.Task) bool {
+		ids = append(ids, t.ID)
+		// Servers that ignore the filter also show older tasks. One that shows the message counts anyway: clocks differ.
+		isTooOld := q.ContextID == "" && !t.Timestamp.IsZero() && t.Timestamp.Before(q.After)
+		switch {
+		case q.ContextID != "" && t.ContextID != q.ContextID:
+		case slices.Contains(t.History, q.MessageID):
+			matches = append(matches, t)
+		case slices.Contains(t.Cited, q.MessageID), !c.showsAllMessages(&t) && !isTooOld:
+			unclear = append(unclear, t.ID)
 		}
-		return nil
+		return true
 	})
 	return sortUnique(ids), matches, sortUnique(unclear), ex
 }
@@ -183,64 +181,39 @@ func (c *Client) searchUnclearTasks(ctx context.Context, q outbox.Query, unclear
 		Detail: fmt.Sprintf("none of the %d tasks that the agent lists has the message", listed)}
 }
 
-// getListedTask returns a task from the agent's listing, which has no results, or unread if it isn't listed.
-func (c *Client) getListedTask(ctx context.Context, taskID string, unread outbox.Exchange) outbox.Exchange {
-	ex := c.listTasks(ctx, a2a.ListTasksRequest{HistoryLength: new(0)}, func(tasks []outbox.Task) *outbox.Exchange {
-		at := slices.IndexFunc(tasks, func(t outbox.Task) bool { return t.ID == taskID })
-		if at < 0 || tasks[at].State == "" {
-			return nil
+// getListedTask returns a task from the agent's listing, which has no results, or ex if it isn't listed.
+func (c *Client) getListedTask(ctx context.Context, taskID string, ex outbox.Exchange) outbox.Exchange {
+	c.listTasks(ctx, a2a.ListTasksRequest{HistoryLength: new(0)}, func(t outbox.Task) bool {
+		if t.ID == taskID && t.State != "" {
+			t.MoreArtifacts = 1
+			ex = outbox.Exchange{Outcome: outbox.Accepted, Task: &t}
 		}
-		tasks[at].MoreArtifacts = 1
-		return &outbox.Exchange{Outcome: outbox.Accepted, Task: &tasks[at]}
+		return ex.Task == nil
 	})
-	if ex.Task == nil {
-		return unread
-	}
 	return ex
 }
 
 // ListChanges lists the tasks whose state changed after a time of the agent's clock, truncated to seconds. Each task
-// has only its id, its state and the state's timestamp, and comes once.
+// has only its id, its state and the state's timestamp, and may come twice.
 //
 // Accepted says that all pages were read. A task that isn't listed may have changed anyway. With other outcomes the
-// tasks of the pages before are returned. Refused has two reasons: LookupUnsupported, and FilterIgnored if the agent
-// also lists tasks that did not change. Then reading ends, since it would cost as many pages as there are tasks.
-func (c *Client) ListChanges(ctx context.Context, since time.Time) ([]outbox.Task, outbox.Exchange) {
-	after := truncateToSecond(since)
-	var tasks []outbox.Task
-	positions, withoutTime := map[string]int{}, 0
+// tasks read so far are returned. Refused has two reasons: LookupUnsupported, and FilterIgnored if the agent
+// also lists tasks that did not change. Then reading ends, since it would page through all tasks.
+func (c *Client) ListChanges(ctx context.Context, since time.Time) (tasks []outbox.Task, ex outbox.Exchange) {
+	after, withoutTime, isIgnored := truncateToSecond(since), 0, false
 	params := a2a.ListTasksRequest{HistoryLength: new(0), StatusTimestampAfter: after}
-	ex := c.listTasks(ctx, params, func(page []outbox.Task) *outbox.Exchange {
-		var old *outbox.Task
-		for _, t := range page {
-			t = outbox.Task{ID: t.ID, State: t.State, Timestamp: t.Timestamp}
-			if t.Timestamp.IsZero() {
-				withoutTime++
-			} else if after != nil && t.Timestamp.Before(*after) {
-				old = &t
-			}
-			if at, isKnown := positions[t.ID]; isKnown {
-				tasks[at] = t
-				continue
-			}
-			positions[t.ID] = len(tasks)
-			tasks = append(tasks, t)
+	ex = c.listTasks(ctx, params, func(t outbox.Task) bool {
+		tasks = append(tasks, outbox.Task{ID: t.ID, State: t.State, Timestamp: t.Timestamp})
+		if t.Timestamp.IsZero() { // the Go SDK lists these with any filter
+			withoutTime++
 		}
-		switch {
-		case old != nil:
-			return refuseFilter("statusTimestampAfter was %s, and task %s of %s is listed",
-				after.Format(time.RFC3339), truncate(old.ID, maxName), old.Timestamp.Format(time.RFC3339))
-		case after != nil && withoutTime > pageSizes[0]: // the Go SDK lists these in any case
-			return refuseFilter("statusTimestampAfter was given, and %d tasks without a timestamp are listed", withoutTime)
-		}
-		return nil
+		isIgnored = after != nil && (withoutTime > pageSizes[0] || !t.Timestamp.IsZero() && t.Timestamp.Before(*after))
+		return !isIgnored
 	})
+	if isIgnored {
+		ex = outbox.Exchange{Outcome: outbox.Refused, Reason: v1alpha1.ReasonFilterIgnored}
+	}
 	return tasks, ex
-}
-
-func refuseFilter(format string, args ...any) *outbox.Exchange {
-	detail := CleanLine(fmt.Sprintf(format, args...))
-	return &outbox.Exchange{Outcome: outbox.Refused, Reason: v1alpha1.ReasonFilterIgnored, Detail: detail}
 }
 
 // truncateToSecond returns a time to filter by, or nil for the zero time. Some servers read no fractions.
@@ -251,9 +224,9 @@ func truncateToSecond(t time.Time) *time.Time {
 	return new(t.UTC().Truncate(time.Second))
 }
 
-// listTasks passes each page to visit, which may stop it with an outcome. Accepted says that the last page was read.
+// listTasks passes each task to visit until that returns false. Accepted says that no page failed.
 func (c *Client) listTasks(
-	ctx context.Context, params a2a.ListTasksRequest, visit func([]outbox.Task) *outbox.Exchange,
+	ctx context.Context, params a2a.ListTasksRequest, visit func(outbox.Task) bool,
 ) outbox.Exchange {
 	seen, listed := map[string]bool{}, 0
 	for range maxPages {
@@ -261,8 +234,10 @@ func (c *Client) listTasks(
 		if ex.Outcome != outbox.Accepted {
 			return ex
 		}
-		if end := visit(tasks); end != nil {
-			return *end
+		for _, t := range tasks {
+			if !visit(t) {
+				return ex
+			}
 		}
 		if listed += len(tasks); listed > maxTasksListed {
 			break
@@ -330,8 +305,8 @@ func decodePage(result gjson.Result) (tasks []outbox.Task, next string, ex outbo
 	return tasks, strings.Clone(page.text("nextPageToken")), ex
 }
 
-// explainRefusedListing names the ways in which agents say that they list no tasks. Those on the Go SDK answer so to a
-// caller without a name, when its credentials are right.
+// explainRefusedListing names the ways in which agents say that they list no tasks. The Go SDK returns
+// Unauthenticated to an anonymous caller, even if the agent needs no credentials.
 func explainRefusedListing(ex outbox.Exchange) outbox.Exchange {
 	switch ex.Reason {
 	case v1alpha1.ReasonMethodNotFound, reasonUnsupportedOperation, nameStatus(http.StatusNotImplemented),

@@ -33,30 +33,23 @@ type ResponseMemory struct {
 
 // reserve waits until the namespace may read a large response.
 func (m *ResponseMemory) reserve(ctx context.Context, namespace string) error {
-	for {
-		released, ok := m.tryReserve(namespace)
-		if ok {
-			return nil
-		}
+	m.mu.Lock()
+	if m.holders == nil {
+		m.holders, m.released = map[string]bool{}, make(chan struct{})
+	}
+	for m.holders[namespace] || len(m.holders) == maxReservations {
+		released := m.released
+		m.mu.Unlock()
 		select {
 		case <-released:
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
-	}
-}
-
-func (m *ResponseMemory) tryReserve(namespace string) (released <-chan struct{}, ok bool) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if m.holders == nil {
-		m.holders, m.released = map[string]bool{}, make(chan struct{})
-	}
-	if m.holders[namespace] || len(m.holders) == maxReservations {
-		return m.released, false
+		m.mu.Lock()
 	}
 	m.holders[namespace] = true
-	return nil, true
+	m.mu.Unlock()
+	return nil
 }
 
 func (m *ResponseMemory) release(namespace string) {

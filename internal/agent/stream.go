@@ -8,7 +8,6 @@ import (
 	"context"
 	"errors"
 	"io"
-	"mime"
 	"net/http"
 	"time"
 
@@ -89,7 +88,7 @@ type subscription struct {
 	notify    func()
 	request   *request
 	transport *http.Transport
-	// keepAlive is called for each piece that comes. Without it the stream is ended.
+	// keepAlive resets the idle timer.
 	keepAlive func()
 	// event reads the body and ends it within an event that is too large. gRPC has its own limit.
 	event io.LimitedReader
@@ -160,8 +159,7 @@ func (s *subscription) open(ctx context.Context, req *request) (*http.Response, 
 				io.Reader
 				io.Closer
 			}{&s.event, resp.Body}
-			kind, _, _ := mime.ParseMediaType(resp.Header.Get("Content-Type"))
-			if resp.StatusCode == http.StatusOK && kind == "text/event-stream" {
+			if resp.StatusCode == http.StatusOK && evidence.isEventStream() {
 				s.refusal = nil
 				s.notify()
 				return resp, nil
@@ -177,7 +175,7 @@ func (s *subscription) open(ctx context.Context, req *request) (*http.Response, 
 	}
 }
 
-// reader returns a reader that keeps the stream open as long as something comes.
+// reader returns a reader that keeps the stream open while bytes arrive.
 func (s *subscription) reader(from io.Reader) io.Reader {
 	return readerFunc(func(b []byte) (int, error) {
 		n, err := from.Read(b)

@@ -11,7 +11,6 @@ import (
 	"regexp"
 	"strings"
 	"unicode"
-	"unicode/utf8"
 
 	"github.com/delegation-dev/delegation-operator/internal/auth"
 )
@@ -55,15 +54,7 @@ func shorten(s string, limit int) string {
 }
 
 // truncate shortens s to at most limit bytes and doesn't split a character.
-func truncate(s string, limit int) string {
-	if len(s) <= limit {
-		return s
-	}
-	for limit > 0 && !utf8.RuneStart(s[limit]) {
-		limit--
-	}
-	return s[:limit]
-}
+func truncate(s string, limit int) string { return strings.ToValidUTF8(s[:min(len(s), limit)], "") }
 
 const (
 	// minSecret keeps a password of one letter from removing that letter everywhere.

@@ -8,7 +8,6 @@ import (
 	"bytes"
 	"cmp"
 	"crypto/sha256"
-	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -59,7 +58,7 @@ func Build(d *v1alpha1.Delegation, to outbox.Envelope, source Source) (*Message,
 	}
 	size := 0
 	for i, p := range d.Spec.Message.Parts {
-		part, n, err := build(p, source)
+		part, n, err := buildPart(p, source)
 		if err == nil && p.Metadata != nil {
 			part.Metadata, err = decode[map[string]any](p.Metadata, "metadata")
 		}
@@ -91,7 +90,7 @@ func Build(d *v1alpha1.Delegation, to outbox.Envelope, source Source) (*Message,
 	}
 	config := &a2a.SendMessageConfig{AcceptedOutputModes: d.Spec.AcceptedOutputModes}
 	req := &a2a.SendMessageRequest{Message: m, Config: config}
-	digest, err := digest(req)
+	digest, err := digestBody(req)
 	if err != nil {
 		return nil, err
 	}
@@ -111,8 +110,8 @@ func checkInline(m *v1alpha1.MessageTemplate) error {
 	return nil
 }
 
-// build returns one part and the size of its content in bytes.
-func build(p v1alpha1.Part, source Source) (*a2a.Part, int, error) {
+// buildPart returns one part and the size of its content in bytes.
+func buildPart(p v1alpha1.Part, source Source) (*a2a.Part, int, error) {
 	out := &a2a.Part{MediaType: p.MediaType, Filename: p.Filename}
 	switch {
 	case p.Text != nil:
@@ -158,7 +157,7 @@ func decode[T any](in *apiextensionsv1.JSON, name string) (value T, err error) {
 }
 
 // canonical is the body in a form that only depends on its content: encoding/json sorts the keys of maps, and this
-// struct belongs to this package, so that a new SDK can't change the digest of a message that is on its way.
+// struct belongs to this package, so that a new SDK can't change the digest of a message between two attempts.
 type canonical struct {
 	Parts      []canonicalPart `json:"parts"`
 	TaskID     string          `json:"taskId,omitempty"`
@@ -179,7 +178,7 @@ type canonicalPart struct {
 	Metadata  map[string]any `json:"metadata,omitempty"`
 }
 
-func digest(req *a2a.SendMessageRequest) (string, error) {
+func digestBody(req *a2a.SendMessageRequest) (string, error) {
 	m := req.Message
 	c := canonical{
 		TaskID: string(m.TaskID), ContextID: m.ContextID, References: m.ReferenceTasks,
@@ -203,6 +202,5 @@ func digest(req *a2a.SendMessageRequest) (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("%w: %w", ErrInvalid, err)
 	}
-	sum := sha256.Sum256(text)
-	return "sha256:" + hex.EncodeToString(sum[:]), nil
+	return fmt.Sprintf("sha256:%x", sha256.Sum256(text)), nil
 }

@@ -46,11 +46,12 @@ func isExact(n json.Number) bool {
 		return true
 	}
 	f, err := n.Float64()
-	return err == nil && math.Abs(f) < 1<<63 && digits(n.String()) == digits(strconv.FormatFloat(f, 'e', -1, 64))
+	return err == nil && math.Abs(f) < 1<<63 &&
+		extractDigits(n.String()) == extractDigits(strconv.FormatFloat(f, 'e', -1, 64))
 }
 
-// digits returns a number's digits without sign, point, exponent and the zeros around them.
-func digits(number string) string {
+// extractDigits returns a number's digits without sign, point, exponent and the zeros around them.
+func extractDigits(number string) string {
 	mantissa, _, _ := strings.Cut(strings.ToLower(number), "e")
 	return strings.Trim(strings.Replace(mantissa, ".", "", 1), "-0")
 }

@@ -19,6 +19,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/delegation-dev/delegation-operator/internal/message"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
 )
 
@@ -49,14 +50,14 @@ func Collect(ex *outbox.Exchange) []Part {
 	for _, p := range artifacts {
 		texts[digestText(p)] = true
 	}
-	message := slices.DeleteFunc(Join(readParts("", "message", ex.Task.MessageParts)), func(p Part) bool {
+	messageParts := slices.DeleteFunc(Join(readParts("", "message", ex.Task.MessageParts)), func(p Part) bool {
 		return p.URL == "" && texts[digestText(p)]
 	})
 	metadata := readParts("", "", ex.Task.ResultMetadata)
 	if ex.Task.State.Interrupted() {
-		return slices.Concat(message, artifacts, metadata) // the question comes first
+		return slices.Concat(messageParts, artifacts, metadata) // the question comes first
 	}
-	return slices.Concat(artifacts, message, metadata)
+	return slices.Concat(artifacts, messageParts, metadata)
 }
 
 func readParts(artifactID, title string, parts []outbox.ArtifactPart) []Part {
@@ -104,7 +105,7 @@ func readLink(part outbox.ArtifactPart) outbox.ArtifactPart {
 	} else {
 		return part
 	}
-	part.Text = isText(part.MediaType)
+	part.Text = message.IsText(part.MediaType, part.Filename, part.Content)
 	return part
 }
 
@@ -192,10 +193,4 @@ func bareType(mediaType string) string {
 		return "application/json"
 	}
 	return kind
-}
-
-func isText(mediaType string) bool {
-	kind := bareType(mediaType)
-	return strings.HasPrefix(kind, "text/") || strings.HasSuffix(kind, "xml") ||
-		kind == "application/json" || kind == "application/yaml"
 }

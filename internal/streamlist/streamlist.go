@@ -6,22 +6,30 @@
 package streamlist
 
 import (
+	"bytes"
 	"context"
+	"fmt"
+	"io"
 	"net/http"
+	"strings"
 	"time"
 
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
-	"k8s.io/apimachinery/pkg/api/meta"
+	"github.com/go-json-experiment/json"
+	"github.com/go-json-experiment/json/jsontext"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/client-go/rest"
 	toolscache "k8s.io/client-go/tools/cache"
+	"k8s.io/client-go/tools/pager"
 )
 
-// defaultPage is how many objects one request lists.
-const defaultPage = 10000
+// defaultPageSize is larger than client-go's, but limited, since the API server copies each page.
+const defaultPageSize = 10000
 
-// Decode returns an object from its JSON, as the informer is to hold it.
+// Lenient accepts duplicate names and invalid UTF-8, as client-go does. One such object must not fail the whole list.
+var Lenient = json.JoinOptions(jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))
+
+// Decode turns the JSON of an object into what the informer stores. It must not keep the bytes.
 type Decode func([]byte) (runtime.Object, error)
 
 // NewInformer returns an informer that decodes listed objects with decode. Call Wrap on the configuration of lw's
@@ -29,71 +37,82 @@ type Decode func([]byte) (runtime.Object, error)
 func NewInformer(
 	lw toolscache.ListerWatcher, example runtime.Object, resync time.Duration, indexers toolscache.Indexers, decode Decode,
 ) toolscache.SharedIndexInformer {
-	return toolscache.NewSharedIndexInformer(listWatch(lw, decode, defaultPage), example, resync, indexers)
+	return toolscache.NewSharedIndexInformer(newListWatch(lw, decode, defaultPageSize), example, resync, indexers)
 }
 
-func listWatch(lw toolscache.ListerWatcher, decode Decode, page int64) toolscache.ListerWatcher {
-	l := lister{toolscache.ToListerWatcherWithContext(lw), decode, page}
-	out := &toolscache.ListWatch{ListWithContextFunc: l.list, WatchFuncWithContext: l.from.WatchWithContext}
+func newListWatch(lw toolscache.ListerWatcher, decode Decode, pageSize int64) toolscache.ListerWatcher {
+	l := lister{toolscache.ToListerWatcherWithContext(lw), decode, pageSize}
+	out := &toolscache.ListWatch{ListWithContextFunc: l.listAll, WatchFuncWithContext: l.from.WatchWithContext}
 	return toolscache.ToListWatcherWithWatchListSemantics(out, l)
 }
 
-// Wrap has the clients of a configuration stream the lists that informers of this package ask for.
+type lister struct {
+	from     toolscache.ListerWatcherWithContext
+	decode   Decode
+	pageSize int64
+}
+
+// IsWatchListSemanticsUnSupported turns WatchList off in client-go's Reflector.
+func (lister) IsWatchListSemanticsUnSupported() bool { return true }
+
+// listAll lists the newest version, since the API server may ignore the limit for other versions.
+func (l lister) listAll(ctx context.Context, options metav1.ListOptions) (runtime.Object, error) {
+	options.ResourceVersion, options.ResourceVersionMatch, options.Limit = "", "", l.pageSize
+	list, _, err := pager.New(l.listPage).ListWithAlloc(ctx, options)
+	return list, err
+}
+
+func (l lister) listPage(ctx context.Context, options metav1.ListOptions) (runtime.Object, error) {
+	p := &page{decode: l.decode}
+	list, err := l.from.ListWithContext(context.WithValue(ctx, pageKey{}, p), options)
+	if err != nil || p.list == nil {
+		return list, err
+	}
+	return p.list, nil
+}
+
+// page travels in a request's context. The transport fills in the list.
+type page struct {
+	decode Decode
+	list   *metav1.List
+}
+
+type pageKey struct{}
+
+// Wrap prepares the clients of a configuration for NewInformer. It doesn't affect their other requests.
 func Wrap(config *rest.Config) {
 	config.Wrap(func(next http.RoundTripper) http.RoundTripper { return transport{next} })
 }
 
-// lister lists by streaming.
-type lister struct {
-	from   toolscache.ListerWatcherWithContext
-	decode Decode
-	// page is how many objects one request lists.
-	page int64
-}
+type transport struct{ next http.RoundTripper }
 
-// IsWatchListSemanticsUnSupported has client-go's Reflector list.
-func (lister) IsWatchListSemanticsUnSupported() bool { return true }
-
-// list reads the newest version of the objects. Its pages are larger than client-go's, but limited, since the API
-// server copies each one. If the first page's version expires, it reads everything in one request, as client-go does.
-func (l lister) list(ctx context.Context, options metav1.ListOptions) (runtime.Object, error) {
-	options.ResourceVersion, options.ResourceVersionMatch = "", ""
-	options.Limit, options.Continue = l.page, ""
-	out := &metav1.List{}
-	for {
-		about, objects, err := l.read(ctx, options)
-		switch {
-		case apierrors.IsResourceExpired(err) && options.Continue != "":
-			options.Limit, options.Continue, out.Items = 0, "", nil
-			continue
-		case err != nil:
-			return nil, err
-		case options.Continue == "":
-			out.ResourceVersion = about.GetResourceVersion()
-		}
-		out.Items = append(out.Items, objects...)
-		if options.Continue = about.GetContinue(); options.Continue == "" {
-			return out, nil
-		}
+// RoundTrip decodes the response into the request's page, and gives client-go an empty list.
+func (t transport) RoundTrip(r *http.Request) (*http.Response, error) {
+	response, err := t.next.RoundTrip(r)
+	p, isPage := r.Context().Value(pageKey{}).(*page)
+	if !isPage || err != nil || response.StatusCode != http.StatusOK ||
+		!strings.HasPrefix(response.Header.Get("Content-Type"), runtime.ContentTypeJSON) {
+		return response, err
 	}
-}
-
-// read reads one page.
-func (l lister) read(
-	ctx context.Context, options metav1.ListOptions,
-) (metav1.ListInterface, []runtime.RawExtension, error) {
-	s := &sink{decode: l.decode}
-	list, err := l.from.ListWithContext(context.WithValue(ctx, sinkKey{}, s), options)
+	p.list, err = decodeList(response.Body, p.decode)
+	_ = response.Body.Close()
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
-	about, err := meta.ListAccessor(list)
-	if err != nil || s.used {
-		return about, s.objects, err
-	}
-	err = meta.EachListItemWithAlloc(list, func(o runtime.Object) error {
-		s.objects = append(s.objects, runtime.RawExtension{Object: o})
-		return nil
+	empty, _ := json.Marshal(p.list.TypeMeta, Lenient) // strings always have a JSON form
+	response.Body, response.ContentLength = io.NopCloser(bytes.NewReader(empty)), int64(len(empty))
+	return response, nil
+}
+
+// decodeList holds the JSON of only one object at a time.
+func decodeList(body io.Reader, decode Decode) (*metav1.List, error) {
+	decodeItem := json.UnmarshalFunc(func(text []byte, item *runtime.RawExtension) (err error) {
+		item.Object, err = decode(text)
+		return err
 	})
-	return about, s.objects, err
+	list := &metav1.List{}
+	if err := json.UnmarshalRead(body, list, Lenient, json.WithUnmarshalers(decodeItem)); err != nil {
+		return nil, fmt.Errorf("decoding the API server's list: %w", err)
+	}
+	return list, nil
 }

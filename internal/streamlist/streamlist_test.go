@@ -22,6 +22,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/apis/meta/internalversion"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/fields"
 	"k8s.io/apimachinery/pkg/runtime"
@@ -37,8 +38,8 @@ var config *rest.Config
 
 func TestMain(m *testing.M) { os.Exit(testenv.Run(m, func(c *rest.Config) { config = c })) }
 
-// patience is long against what a busy machine needs.
-const patience = time.Minute
+// timeout is long enough for a busy machine.
+const timeout = time.Minute
 
 // view is an informer of the ConfigMaps of a namespace.
 type view struct {
@@ -59,7 +60,7 @@ func watch(t *testing.T, namespace string, page int64, prepare func(*rest.Config
 		o := &corev1.ConfigMap{}
 		return o, json.UnmarshalCaseSensitivePreserveInts(text, o)
 	}
-	v.informer = toolscache.NewSharedIndexInformer(listWatch(lw, decode, page), &corev1.ConfigMap{}, 0, toolscache.Indexers{})
+	v.informer = toolscache.NewSharedIndexInformer(newListWatch(lw, decode, page), &corev1.ConfigMap{}, 0, toolscache.Indexers{})
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan struct{})
 	go func() {
@@ -73,12 +74,12 @@ func watch(t *testing.T, namespace string, page int64, prepare func(*rest.Config
 // await waits until the informer holds exactly these objects.
 func (v *view) await(t *testing.T, want ...string) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), timeout)
 	defer cancel()
 	if !toolscache.WaitForCacheSync(ctx.Done(), v.informer.HasSynced) {
-		t.Fatal("the informer did not come to hold a list")
+		t.Fatal("the informer didn't sync")
 	}
-	for deadline := time.Now().Add(patience); ; time.Sleep(5 * time.Millisecond) {
+	for deadline := time.Now().Add(timeout); ; time.Sleep(5 * time.Millisecond) {
 		got := []string{}
 		for _, o := range v.informer.GetStore().List() {
 			got = append(got, o.(*corev1.ConfigMap).Data["is"])
@@ -93,8 +94,8 @@ func (v *view) await(t *testing.T, want ...string) {
 	}
 }
 
-// at does something else with the n-th list that is asked for.
-func at(n int32, do func(http.RoundTripper, *http.Request) (*http.Response, error)) func(*rest.Config) {
+// interceptList passes the n-th list request to do.
+func interceptList(n int32, do func(http.RoundTripper, *http.Request) (*http.Response, error)) func(*rest.Config) {
 	asked := atomic.Int32{}
 	return func(c *rest.Config) {
 		c.Wrap(func(next http.RoundTripper) http.RoundTripper {
@@ -123,7 +124,7 @@ func cutOff(next http.RoundTripper, r *http.Request) (*http.Response, error) {
 	return response, err
 }
 
-// expired is what the API server says of a page whose version it has no more.
+// expired responds as the API server does for a compacted version.
 func expired(_ http.RoundTripper, r *http.Request) (*http.Response, error) {
 	text, err := stdjson.Marshal(apierrors.NewResourceExpired("too old").Status())
 	return &http.Response{StatusCode: http.StatusGone, Request: r, Header: http.Header{"Content-Type": {"application/json"}}, Body: io.NopCloser(bytes.NewReader(text))}, err
@@ -143,14 +144,14 @@ func TestInformer(t *testing.T) {
 		prepare  func(*rest.Config)
 		streamed bool
 	}{
-		{"a list", defaultPage, Wrap, true},
+		{"a list", defaultPageSize, Wrap, true},
 		{"pages", page, Wrap, true},
-		{"a list that breaks off", defaultPage, at(1, cutOff), true},
-		{"a second page that breaks off", page, at(2, cutOff), true},
-		{"pages that become too old", page, at(2, expired), true},
-		{"an API server that is away at first", defaultPage, at(1, unavailable), true},
+		{"a list that breaks off", defaultPageSize, interceptList(1, cutOff), true},
+		{"a second page that breaks off", page, interceptList(2, cutOff), true},
+		{"pages that become too old", page, interceptList(2, expired), true},
+		{"an API server that is unavailable at first", defaultPageSize, interceptList(1, unavailable), true},
 		{"a client that was not prepared", page, func(*rest.Config) {}, false},
-		{"an answer that is not JSON", page, protobuf, false},
+		{"a response that is not JSON", page, protobuf, false},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
@@ -198,11 +199,11 @@ func TestPagesOfALaterList(t *testing.T) {
 		}
 		return page, nil
 	}}
-	list, err := toolscache.ToListerWatcherWithContext(listWatch(lw, nil, 2)).ListWithContext(t.Context(), metav1.ListOptions{ResourceVersion: "5"})
+	list, err := toolscache.ToListerWatcherWithContext(newListWatch(lw, nil, 2)).ListWithContext(t.Context(), metav1.ListOptions{ResourceVersion: "5"})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got := list.(*metav1.List); len(got.Items) != 4 || got.ResourceVersion != "7" || got.Continue != "" {
+	if got := list.(*internalversion.List); len(got.Items) != 4 || got.ResourceVersion != "7" || got.Continue != "" {
 		t.Errorf("got %d objects at version %q, continue %q", len(got.Items), got.ResourceVersion, got.Continue)
 	}
 	if want := []metav1.ListOptions{{Limit: 2}, {Limit: 2, Continue: "more"}}; !cmp.Equal(asked, want) {
