@@ -94,7 +94,7 @@ func (a *Agents) view(ctx context.Context, d *v1alpha1.Delegation) (agentView, e
 	if p := v.Problem; p != nil && d.UsesForeignAgent() { // the message may name the owner's objects
 		key := d.AgentKey()
 		v.Problem = &outbox.Problem{Reason: p.Reason, Transient: p.Transient, Message: fmt.Sprintf(
-			"RemoteAgent %q in namespace %s can't be used now (%s): its conditions tell its owner why",
+			"RemoteAgent %q in namespace %s can't be used now (%s): ask its owner to check its conditions",
 			key.Name, key.Namespace, p.Reason)}
 	}
 	if v.Problem == nil {

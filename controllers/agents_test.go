@@ -26,7 +26,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/auth"
 )
 
-func TestViews(t *testing.T) {
+func TestAgentViewExplainsWhyAnAgentIsUnusable(t *testing.T) {
 	const extension = "https://orders.example.com/signed/v2"
 	c := newCluster(t)
 	// Each case has a RemoteAgent in the namespace owner, which another namespace may use, and a Delegation of that one.
@@ -48,7 +48,7 @@ func TestViews(t *testing.T) {
 		}, "SecretNotFound", "vault", ""},
 		{"others only learn the reason", func(ra *v1alpha1.RemoteAgent, _ *v1alpha1.Delegation) {
 			ra.Spec.Authentication = bearerFrom("vault", "token")
-		}, "SecretNotFound", "its conditions tell its owner", "vault"},
+		}, "SecretNotFound", "ask its owner", "vault"},
 		{"a message without an extension that the agent requires isn't sent", func(ra *v1alpha1.RemoteAgent, d *v1alpha1.Delegation) {
 			ra.Status.Card, d.Spec.Message.Extensions = &v1alpha1.CardStatus{RequiredExtensions: []string{extension}}, []string{"other"}
 		}, v1alpha1.ReasonExtensionRequired, extension, ""},
@@ -173,7 +173,7 @@ func TestWorkersShareAClient(t *testing.T) {
 }
 
 // The Secrets of a namespace that is deleted may go first, and its tasks have to be canceled anyway.
-func TestLastClients(t *testing.T) {
+func TestLastClientCancelsTasksAfterTheSecretIsDeleted(t *testing.T) {
 	now := metav1.Now()
 	verified := &v1alpha1.Verification{SecretRef: &v1alpha1.KeyReference{Name: "finance-keys", Key: "keys"}}
 	last := &v1alpha1.AgentInterface{URL: "https://finance.example.com/a2a", ProtocolBinding: "JSONRPC"}
@@ -206,7 +206,7 @@ func TestLastClients(t *testing.T) {
 	}
 }
 
-func TestContracts(t *testing.T) {
+func TestContractDecidesPushAndLookup(t *testing.T) {
 	pushes, silent := &v1alpha1.CardStatus{PushNotifications: true}, &v1alpha1.CardStatus{}
 	for _, s := range []struct {
 		name string

@@ -31,7 +31,7 @@ import (
 
 const journal = `{"number":1,"holder":"m","first":"2026-09-30T12:00:00Z","started":"2026-09-30T12:00:00Z","deadline":"2026-09-30T12:00:30Z","endpoint":"e","body":"sha256:b"}`
 
-// done is a Delegation whose task is done, with all that one can have.
+// done returns a completed Delegation with most fields set.
 func done() *v1alpha1.Delegation {
 	at := metav1.NewTime(time.Date(2026, 9, 30, 12, 1, 0, 0, time.UTC))
 	d := &v1alpha1.Delegation{
@@ -341,7 +341,7 @@ func TestFinishedDelegationsInTheCache(t *testing.T) {
 }
 
 // The cache drops two fields of the other kinds, which no write may erase.
-func TestOtherObjectsInTheCache(t *testing.T) {
+func TestStatusWriteKeepsFieldsThatTheCacheDrops(t *testing.T) {
 	c := newCluster(t)
 	ra := c.newAgent(c.newNamespace(), "http://127.0.0.1:1", nil)
 	ra.Annotations = map[string]string{corev1.LastAppliedConfigAnnotation: "{}", "note": "kept"}

@@ -206,7 +206,7 @@ func TestMessagesWaitForTheirTurn(t *testing.T) {
 }
 
 // A message may wait long for its slot. What was true of its agent before need not be true any more.
-func TestMessagesAreDecidedOnAgainWhenTheyGetTheirSlot(t *testing.T) {
+func TestQueuedMessageUsesTheCurrentAgent(t *testing.T) {
 	c := newCluster(t)
 	for _, s := range []struct {
 		name   string
@@ -323,7 +323,7 @@ func TestHintsOfOtherReplicas(t *testing.T) {
 	}
 }
 
-func TestClaims(t *testing.T) {
+func TestReplyClaimsItsQuestion(t *testing.T) {
 	c := newCluster(t)
 	root := newDelegation(c.newNamespace(), "")
 	c.create(root)

@@ -247,7 +247,7 @@ func (r *RemoteAgentReconciler) report(s *v1alpha1.RemoteAgentStatus, v verdict)
 	}
 	if v.problem == nil {
 		r.setCondition(s, v1alpha1.ConditionReady, metav1.ConditionTrue, &outbox.Problem{
-			Reason: "Ready", Message: "configured for " + s.Endpoint.URL + "; Reachable and Authenticated show how calls fare",
+			Reason: "Ready", Message: "configured for " + s.Endpoint.URL + "; see Reachable and Authenticated for calls",
 		})
 	} else {
 		r.setCondition(s, v1alpha1.ConditionReady, metav1.ConditionFalse, v.problem)

@@ -474,7 +474,7 @@ func TestLimitations(t *testing.T) {
 	}
 }
 
-func TestExamination(t *testing.T) {
+func TestRemoteAgentReconcile(t *testing.T) {
 	const extension = "https://orders.example.com/signed/v2"
 	c := newCluster(t)
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {

@@ -86,7 +86,7 @@ func TestSlots(t *testing.T) {
 }
 
 // Agents that never respond must not occupy all workers.
-func TestSlotsOfNamespaces(t *testing.T) {
+func TestSlotsLimitCallsPerNamespace(t *testing.T) {
 	var calls slotSteps
 	for i := range maxCallsPerNamespace {
 		calls += slotSteps(fmt.Sprintf("a%d@agent-%d ", i, i))

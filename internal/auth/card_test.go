@@ -50,8 +50,8 @@ func forged(t testing.TB, payload, header string, sign func(input string) []byte
 	return map[string]any{"protected": protected, "signature": encode(sign(protected + "." + encode(canonical)))}
 }
 
-// Each algorithm verifies by a JWK set and by PEM, and what comes of it is the card without its signatures.
-func TestAlgorithms(t *testing.T) {
+// Each algorithm verifies with a JWK set and with PEM. The payload is the card without its signatures.
+func TestCardVerifiesWithEachAlgorithm(t *testing.T) {
 	want, err := jcs.Transform([]byte(plain))
 	if err != nil {
 		t.Fatal(err)
@@ -72,7 +72,7 @@ func TestAlgorithms(t *testing.T) {
 }
 
 // No member of a card, at any depth, can be changed or taken away.
-func TestTampering(t *testing.T) {
+func TestTamperedCardIsRejected(t *testing.T) {
 	s := cardtest.NewSigner(t, jose.ES256, "k1")
 	entry, trusted := s.Entry(t, plain, nil), keys(t, cardtest.Set(t, s))
 	tried := 0
@@ -133,8 +133,8 @@ func tampered(t *testing.T, card string) map[string]string {
 	return out
 }
 
-// What is added to a card that its signature does not cover is not part of what comes of it.
-func TestAdditionsAreNotUsed(t *testing.T) {
+// The payload has no field that the signature doesn't cover.
+func TestUnsignedCardFieldsAreDropped(t *testing.T) {
 	want, err := jcs.Transform([]byte(plain))
 	if err != nil {
 		t.Fatal(err)
@@ -245,7 +245,7 @@ func TestSeveralSignatures(t *testing.T) {
 	}
 }
 
-// Keys come from who verifies, whatever the header says about where they are.
+// Only configured keys count, whatever keys the header offers.
 func TestKeysOfTheHeaderAreNotUsed(t *testing.T) {
 	good, evil := cardtest.NewSigner(t, jose.ES256, "k1"), cardtest.NewSigner(t, jose.ES256, "evil")
 	trusted := keys(t, cardtest.Set(t, good))
@@ -267,7 +267,7 @@ func TestKeysOfTheHeaderAreNotUsed(t *testing.T) {
 }
 
 // A signature without a kid may be of any of the keys.
-func TestNoKeyID(t *testing.T) {
+func TestSignatureWithoutKeyIDMatchesAnyKey(t *testing.T) {
 	first, second := cardtest.NewSigner(t, jose.ES256, "k1"), cardtest.NewSigner(t, jose.ES256, "k2")
 	nameless := second
 	nameless.ID = ""
@@ -329,7 +329,7 @@ func TestCanonicalForms(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			// What comes of it is what was signed: the signature is of it as it stands.
+			// The payload is exactly the signed form.
 			if again, err := verifyCard(cardtest.With(t, string(got.Payload), entry), trusted); err != nil || string(again.Payload) != string(got.Payload) {
 				t.Errorf("%s\n%s\n%v", got.Payload, again.Payload, err)
 			}
@@ -338,7 +338,7 @@ func TestCanonicalForms(t *testing.T) {
 }
 
 // A default that no rule removes can't be taken away.
-func TestDefaultsThatCount(t *testing.T) {
+func TestRemovingASignedDefaultInvalidatesTheCard(t *testing.T) {
 	s := cardtest.NewSigner(t, jose.ES256, "k1")
 	trusted := keys(t, cardtest.Set(t, s))
 	const signed = `{"name":"a","description":"","capabilities":{"streaming":false},"skills":[]}`

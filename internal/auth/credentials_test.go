@@ -92,7 +92,7 @@ func authorized(t *testing.T, c Credentials) http.Header {
 	return req.Header
 }
 
-// row is a Secret, and the header that comes of it or the error.
+// row is a Secret, and the expected header or error.
 type row struct {
 	name   string
 	secret *corev1.Secret
@@ -192,7 +192,7 @@ func TestNoAuthentication(t *testing.T) {
 }
 
 // The credentials of one reading stay as they are; a new reading brings the new ones.
-func TestRotation(t *testing.T) {
+func TestRotatedSecretAppliesAtTheNextRead(t *testing.T) {
 	before, err := keeper(holding("old")).For(t.Context(), bearer())
 	if err != nil {
 		t.Fatal(err)
@@ -211,8 +211,8 @@ func TestRotation(t *testing.T) {
 	}
 }
 
-// A failure of the API server is not the user's to mend: it is handed on, to be retried.
-func TestFailedReading(t *testing.T) {
+// An API server error is returned for a retry, and not shown as a problem of the user.
+func TestAPIServerErrorIsTemporary(t *testing.T) {
 	failure := errors.New("the API server is away")
 	broken := interceptor.NewClient(fake.NewClientBuilder().Build(), interceptor.Funcs{
 		Get: func(context.Context, client.WithWatch, client.ObjectKey, client.Object, ...client.GetOption) error {

@@ -40,7 +40,7 @@ func holds(t *testing.T, p *Policy, allowed, denied string) {
 	}
 }
 
-// What holds without a flag. A host is an address here, in one of its spellings, and needs no DNS.
+// The hosts are addresses in various spellings, so they need no DNS.
 func TestEgressDefaults(t *testing.T) {
 	for _, c := range []struct {
 		name, allowed, denied string
@@ -101,7 +101,7 @@ func TestEgressEntries(t *testing.T) {
 	}
 }
 
-func TestUnusableEntries(t *testing.T) {
+func TestInvalidEgressEntriesAreRejected(t *testing.T) {
 	for _, entry := range []string{
 		"*", "10.0.0.1/8", "10.0.0.0/33", "/", "https://example.com", "example.com/a", "example.com:443", "*example.com", "a.*.com", "*.", ".example.com", "a..b",
 		"2852039166", "0x7f000001", "10.0.0", "010.0.0.1", "fe80::1%eth0", "[::1]", "b\u00fccher.example", "a b", "::ffff:0:0/95",
@@ -117,8 +117,8 @@ func TestUnusableEntries(t *testing.T) {
 	}
 }
 
-// What users are told names what they wrote and the flag, and neither the address behind a name nor what else is denied.
-func TestDenialsTellTheWayOut(t *testing.T) {
+// A denial names the host and the flag, but neither the resolved address nor other entries.
+func TestEgressDenialNamesTheRemedy(t *testing.T) {
 	names := nameserver.Start(t, nameserver.Names{"inside.example.com.": {{"10.1.2.3"}}, "local.example.com.": {{"127.9.8.7"}}}).Resolver()
 	const byFlag = "is denied by the manager's flag --egress-deny; "
 	for _, c := range []struct{ name, host, deny, want string }{
@@ -231,7 +231,7 @@ func TestRebinding(t *testing.T) {
 }
 
 // Each address that is tried is decided on: a name with a denied one and an allowed one leads to the allowed one.
-func TestEveryAddressIsDecidedOn(t *testing.T) {
+func TestEgressChecksEachAddressOfAName(t *testing.T) {
 	names := nameserver.Start(t, nameserver.Names{
 		"first.example.com.": {{"127.0.0.2", "127.0.0.1"}}, "last.example.com.": {{"127.0.0.1", "127.0.0.2"}}, "none.example.com.": {{"127.0.0.2", "127.0.0.3"}},
 		"six.example.com.": {{"::1", "127.0.0.1"}}, "mapped.example.com.": {{"::ffff:127.0.0.2"}},
@@ -267,7 +267,7 @@ func TestNumbersAreNotResolved(t *testing.T) {
 }
 
 // No spelling of an address, and nothing that is no TCP address, gets around the decision.
-func TestOtherWaysToLoopback(t *testing.T) {
+func TestEgressDeniesEverySpellingOfLoopback(t *testing.T) {
 	l := listen(t, "127.0.0.1")
 	for _, c := range []struct{ network, host string }{
 		{"tcp", "127.0.0.1"}, {"tcp", "127.1"}, {"tcp", "2130706433"}, {"tcp", "0x7f.1"}, {"tcp", "::ffff:127.0.0.1"}, {"tcp6", "::ffff:7f00:1"}, {"tcp", "0.0.0.0"},
@@ -282,7 +282,7 @@ func TestOtherWaysToLoopback(t *testing.T) {
 	l.untouched(t)
 }
 
-// An error that is no denial is the network's own.
+// Other network errors are returned unchanged.
 func TestNetworkErrorsAreNotDenials(t *testing.T) {
 	names := nameserver.Start(t, nil)
 	p := policy(t, PolicyConfig{Allow: lists("127.0.0.0/8"), Resolver: names.Resolver()})

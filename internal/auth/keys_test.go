@@ -110,7 +110,7 @@ func TestKeys(t *testing.T) {
 }
 
 // A key that its owner has for one algorithm does not verify another.
-func TestNarrowedKeys(t *testing.T) {
+func TestKeyVerifiesOnlyItsAlgorithm(t *testing.T) {
 	pss, pkcs := cardtest.NewSigner(t, jose.PS256, "k"), cardtest.NewSigner(t, jose.RS256, "k")
 	narrowed := pss.JWK()
 	narrowed.Algorithm = "PS256"
@@ -307,7 +307,7 @@ func TestKeySetsAreNotShared(t *testing.T) {
 	get("uid-1", "", p.authority(), 6)
 }
 
-// What is no key set, or is not to be had, is an error of its own.
+// An invalid or unreachable key set has its own error.
 func TestUnavailableKeySets(t *testing.T) {
 	elsewhere := publish(t, "{}")
 	redirect := http.RedirectHandler(elsewhere.URL, http.StatusFound)
@@ -341,7 +341,7 @@ func TestUnavailableKeySets(t *testing.T) {
 	}
 }
 
-// Keys are not fetched from where the manager does not connect to, and not without TLS.
+// Keys aren't fetched from denied addresses, or without TLS.
 func TestDeniedKeySets(t *testing.T) {
 	text, _ := keySet(t)
 	p := publish(t, text)

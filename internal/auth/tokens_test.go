@@ -134,7 +134,7 @@ func requireToken(t *testing.T, c Credentials, want string) {
 	}
 }
 
-// awaitToken waits for a token that is got next to the one in use.
+// awaitToken waits for the background refresh.
 func awaitToken(t *testing.T, c Credentials, want string) {
 	t.Helper()
 	for end := time.Now().Add(20 * time.Second); authorized(t, c).Get("Authorization") != "Bearer "+want; time.Sleep(time.Millisecond) {
@@ -164,7 +164,7 @@ func TestOAuth2(t *testing.T) {
 	}
 }
 
-// One token serves all requests and readings until four fifths of its life are over. The next is got while it is in use.
+// A token is refreshed in the background after four fifths of its life.
 func TestATokenIsKeptAndRenewed(t *testing.T) {
 	i := newIssuer(t)
 	i.expiresIn = 1000
@@ -185,7 +185,7 @@ func TestATokenIsKeptAndRenewed(t *testing.T) {
 	}
 }
 
-func TestATokenWithoutEnd(t *testing.T) {
+func TestTokenWithoutExpiry(t *testing.T) {
 	i := newIssuer(t)
 	i.expiresIn = 0
 	k, clock := clocked(clientSecret)
@@ -195,8 +195,8 @@ func TestATokenWithoutEnd(t *testing.T) {
 	requireToken(t, creds, "t-1")
 }
 
-// Whatever the token is asked for with makes other tokens when it changes.
-func TestAChangeGetsAnotherToken(t *testing.T) {
+// A change of any parameter of the token request drops the cached token.
+func TestChangedOAuth2SettingsGetANewToken(t *testing.T) {
 	i := newIssuer(t)
 	k, _ := clocked(clientSecret)
 	requireToken(t, read(t, k, i.client(nil)), "t-1")
@@ -208,7 +208,7 @@ func TestAChangeGetsAnotherToken(t *testing.T) {
 }
 
 // Requests that find no token share one request for it.
-func TestManyWaitForOneToken(t *testing.T) {
+func TestConcurrentCallersShareOneTokenRequest(t *testing.T) {
 	i := newIssuer(t)
 	release := make(chan struct{})
 	asked := make(chan struct{}, 8)
@@ -242,7 +242,7 @@ func TestManyWaitForOneToken(t *testing.T) {
 	}
 }
 
-// A token that is not accepted is replaced once for all who had it, and not again and again.
+// A rejected token is replaced once for all callers.
 func TestARejectedTokenIsRenewed(t *testing.T) {
 	i := newIssuer(t)
 	k, clock := clocked(clientSecret)
@@ -350,7 +350,7 @@ func TestDeniedTokenEndpoint(t *testing.T) {
 	}
 }
 
-// While an issuer is away the token that is still good is used.
+// A valid token stays in use while its issuer is unavailable.
 func TestUnavailableIssuerDelaysNoCaller(t *testing.T) {
 	i := newIssuer(t)
 	i.expiresIn = 1000

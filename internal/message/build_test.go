@@ -70,7 +70,7 @@ func built(t *testing.T, d *v1alpha1.Delegation, c contents) *Message {
 	return m
 }
 
-// ledger is a message with all that there is.
+// ledger is a message with every field set.
 func ledger() *v1alpha1.Delegation {
 	d := delegation(
 		text("Reconcile September 2026 <now> & for ever"),
@@ -178,7 +178,7 @@ func TestValueFrom(t *testing.T) {
 }
 
 // A key made by kubectl create configmap --from-file is the file's name.
-func TestPDFByItsKey(t *testing.T) {
+func TestPDFIsRecognizedByItsKey(t *testing.T) {
 	m := built(t, delegation(source("statement.pdf")), contents{"statement.pdf": "%PDF-1.7"})
 	if got := m.Request.Message.Parts[0].Content; !reflect.DeepEqual(got, a2a.Raw("%PDF-1.7")) {
 		t.Errorf("the part is %#v, want bytes", got)
@@ -281,7 +281,7 @@ func TestMaxBytes(t *testing.T) {
 }
 
 // Other goroutines read the Delegation and other attempts send the request: building changes neither.
-func TestBuildChangesNothing(t *testing.T) {
+func TestBuildDoesNotModifyItsInput(t *testing.T) {
 	d := ledger()
 	first, second := built(t, d, ledgerContents), built(t, d, ledgerContents)
 	if !reflect.DeepEqual(d, ledger()) {
@@ -292,7 +292,7 @@ func TestBuildChangesNothing(t *testing.T) {
 	}
 }
 
-func TestSourceIsAskedForWhatThePartNames(t *testing.T) {
+func TestBuildPassesValueFromToTheSource(t *testing.T) {
 	var asked []v1alpha1.ValueSource
 	part := fromConfigMap("ledger", "september.csv")
 	_, err := Build(delegation(text("a"), part), outbox.Envelope{MessageID: "m-71", ContextID: "c-recon-09"}, func(v v1alpha1.ValueSource) ([]byte, error) {

@@ -86,7 +86,7 @@ func TestGoldenDigests(t *testing.T) {
 	}
 }
 
-// So is that of a message that names tasks.
+// The digest of a message that names tasks must never change either.
 func TestGoldenDigestWithTasks(t *testing.T) {
 	const (
 		canonical = `{"parts":[{"text":"a"}],"taskId":"t-5a","contextId":"c-recon-09","referenceTaskIds":["t-1","t-2"]}`
@@ -101,8 +101,8 @@ func TestGoldenDigestWithTasks(t *testing.T) {
 	}
 }
 
-// What the same content may look like in a manifest, and what only names the body, is not in the digest.
-func TestDigestIsTheSame(t *testing.T) {
+// The digest doesn't depend on how a manifest spells the content.
+func TestEquivalentManifestsHaveOneDigest(t *testing.T) {
 	plain := func() *v1alpha1.Delegation { return delegation(data(`{"a":{"x":1,"y":[1,2]},"b":1.10}`)) }
 	withMetadata := func(s string) *v1alpha1.Delegation {
 		d := plain()
@@ -155,7 +155,7 @@ func TestDigestDoesNotDependOnTheMessageID(t *testing.T) {
 }
 
 // Each change of each field is another body. All are compared with each other, so that no two changes look the same.
-func TestDigestOfEveryChange(t *testing.T) {
+func TestEveryChangeAltersTheDigest(t *testing.T) {
 	changes := map[string]func(*a2a.SendMessageRequest){
 		"no change":           func(*a2a.SendMessageRequest) {},
 		"context":             func(r *a2a.SendMessageRequest) { r.Message.ContextID = "c-recon-10" },

@@ -29,8 +29,8 @@ func event(state v1alpha1.TaskState, after int) Event {
 	return e
 }
 
-// known is a Delegation whose status has this.
-func known(phase v1alpha1.Phase, task string, state v1alpha1.TaskState, after int, hint string) *v1alpha1.Delegation {
+// withStatus returns a Delegation with this status and hint.
+func withStatus(phase v1alpha1.Phase, task string, state v1alpha1.TaskState, after int, hint string) *v1alpha1.Delegation {
 	d := &v1alpha1.Delegation{}
 	d.Status.Phase, d.Status.TaskID, d.Status.State = phase, task, state
 	if after >= 0 {
@@ -42,12 +42,12 @@ func known(phase v1alpha1.Phase, task string, state v1alpha1.TaskState, after in
 	return d
 }
 
-func TestMark(t *testing.T) {
+func TestMarkPassesOnOnlyNews(t *testing.T) {
 	const done = "TASK_STATE_COMPLETED 2026-09-30T12:00:09Z"
-	unsent := known(v1alpha1.PhaseSending, "", "", -1, "")
-	atWork := known(v1alpha1.PhaseWorking, "t-1", working, 5, "")
-	timeless := known(v1alpha1.PhaseWorking, "t-1", working, -1, "")
-	question := known(v1alpha1.PhaseInputRequired, "t-1", asking, 5, "")
+	unsent := withStatus(v1alpha1.PhaseSending, "", "", -1, "")
+	atWork := withStatus(v1alpha1.PhaseWorking, "t-1", working, 5, "")
+	timeless := withStatus(v1alpha1.PhaseWorking, "t-1", working, -1, "")
+	question := withStatus(v1alpha1.PhaseInputRequired, "t-1", asking, 5, "")
 	foreign := event(completed, 9)
 	foreign.TaskID = "t-2"
 	for _, c := range []struct {
@@ -62,21 +62,21 @@ func TestMark(t *testing.T) {
 		{"the end, where no time is known", timeless, event(completed, 9), done},
 		{"nothing", atWork, Event{}, ""},
 		{"a chunk, without a state", atWork, Event{TaskID: "t-1"}, ""},
-		{"what is known", atWork, event(working, 5), ""},
-		{"what is known, at a later time", atWork, event(working, 7), ""},
+		{"the recorded state", atWork, event(working, 5), ""},
+		{"the recorded state, at a later time", atWork, event(working, 7), ""},
 		{"something older", question, event(working, 3), ""},
 		{"the same question", question, event(asking, 5), ""},
 		{"another question", question, event(asking, 7), "TASK_STATE_INPUT_REQUIRED 2026-09-30T12:00:07Z"},
 		{"of another task", atWork, foreign, ""},
-		{"before the answer to the message: the answer tells", unsent, event(working, 1), ""},
-		{"before the answer to the message: the end", unsent, event(completed, 9), done},
-		{"after the end", known(v1alpha1.PhaseCompleted, "t-1", completed, 9, ""), event(working, 12), ""},
-		{"told already", known(v1alpha1.PhaseWorking, "t-1", working, 5, done), event(completed, 9), ""},
-		{"overtaken by what was told", known(v1alpha1.PhaseWorking, "t-1", working, 1, "TASK_STATE_INPUT_REQUIRED 2026-09-30T12:00:05Z"), event(v1alpha1.TaskStateAuthRequired, 3), ""},
-		{"later than what was told", known(v1alpha1.PhaseWorking, "t-1", working, 1, "TASK_STATE_INPUT_REQUIRED 2026-09-30T12:00:05Z"), event(completed, 9), done},
-		{"the end, with an older timestamp than the last hint", known(v1alpha1.PhaseWorking, "t-1", working, 1, "TASK_STATE_INPUT_REQUIRED 2026-09-30T12:00:12Z"), event(completed, 9), done},
-		{"after the end was told", known(v1alpha1.PhaseWorking, "t-1", working, 5, "TASK_STATE_COMPLETED"), event(asking, -1), ""},
-		{"after a note by hand", known(v1alpha1.PhaseWorking, "t-1", working, 5, "look"), event(completed, 9), done},
+		{"working, before the task is bound", unsent, event(working, 1), ""},
+		{"completed, before the task is bound", unsent, event(completed, 9), done},
+		{"after the end", withStatus(v1alpha1.PhaseCompleted, "t-1", completed, 9, ""), event(working, 12), ""},
+		{"already in the hint", withStatus(v1alpha1.PhaseWorking, "t-1", working, 5, done), event(completed, 9), ""},
+		{"older than the hint", withStatus(v1alpha1.PhaseWorking, "t-1", working, 1, "TASK_STATE_INPUT_REQUIRED 2026-09-30T12:00:05Z"), event(v1alpha1.TaskStateAuthRequired, 3), ""},
+		{"newer than the hint", withStatus(v1alpha1.PhaseWorking, "t-1", working, 1, "TASK_STATE_INPUT_REQUIRED 2026-09-30T12:00:05Z"), event(completed, 9), done},
+		{"the end, with an older timestamp than the last hint", withStatus(v1alpha1.PhaseWorking, "t-1", working, 1, "TASK_STATE_INPUT_REQUIRED 2026-09-30T12:00:12Z"), event(completed, 9), done},
+		{"after a terminal hint", withStatus(v1alpha1.PhaseWorking, "t-1", working, 5, "TASK_STATE_COMPLETED"), event(asking, -1), ""},
+		{"after a note by hand", withStatus(v1alpha1.PhaseWorking, "t-1", working, 5, "look"), event(completed, 9), done},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			if got := c.e.Mark(c.d); got != c.want {
@@ -86,7 +86,7 @@ func TestMark(t *testing.T) {
 	}
 }
 
-func TestRead(t *testing.T) {
+func TestParseEvent(t *testing.T) {
 	const at = `"timestamp":"2026-09-30T12:00:05Z"`
 	for _, c := range []struct {
 		name, body string
@@ -95,13 +95,13 @@ func TestRead(t *testing.T) {
 	}{
 		{"a task", `{"task":{"id":"t-1","status":{"state":"TASK_STATE_WORKING",` + at + `}}}`, event(working, 5), true},
 		{"a status", `{"statusUpdate":{"taskId":"t-1","contextId":"c","status":{"state":"TASK_STATE_COMPLETED",` + at + `}}}`, event(completed, 5), true},
-		{"a status without a time can't be told from another", `{"statusUpdate":{"taskId":"t-1","status":{"state":"TASK_STATE_WORKING"}}}`, event(working, -1), false},
-		{"a time that is none", `{"statusUpdate":{"taskId":"t-1","status":{"state":"TASK_STATE_WORKING","timestamp":"today"}}}`, event(working, -1), false},
+		{"a status without a time has no id", `{"statusUpdate":{"taskId":"t-1","status":{"state":"TASK_STATE_WORKING"}}}`, event(working, -1), false},
+		{"an invalid time", `{"statusUpdate":{"taskId":"t-1","status":{"state":"TASK_STATE_WORKING","timestamp":"today"}}}`, event(working, -1), false},
 		{"a chunk", `{"artifactUpdate":{"taskId":"t-1","artifact":{"artifactId":"a"},"lastChunk":true}}`, event("", -1), true},
 		{"a message", `{"message":{"taskId":"t-1","messageId":"m","role":"ROLE_AGENT","parts":[]}}`, event("", -1), true},
 		{"a task of 0.3", `{"kind":"task","id":"t-1","status":{"state":"input-required",` + at + `}}`, event(asking, 5), true},
 		{"a status of 0.3", `{"kind":"status-update","taskId":"t-1","final":true,"status":{"state":"completed",` + at + `}}`, event(completed, 5), true},
-		{"a state that is no word", `{"task":{"id":"t-1","status":{"state":"done!\n",` + at + `}}}`, event("", 5), true},
+		{"an invalid state", `{"task":{"id":"t-1","status":{"state":"done!\n",` + at + `}}}`, event("", 5), true},
 		{"members of other types", `{"task":{"id":"t-1","status":{"state":7,` + at + `}}}`, event("", 5), true},
 		{"an empty object", `{}`, Event{}, false},
 		{"no object", `[1]`, Event{}, false},

@@ -35,28 +35,28 @@ func FuzzPush(f *testing.F) {
 		if len(body) > push.MaxBody {
 			return
 		}
-		var told []push.Event
+		var triggered []push.Event
 		trigger := func(_ context.Context, _ types.UID, e push.Event) error {
-			told = append(told, e)
+			triggered = append(triggered, e)
 			return nil
 		}
 		r := push.NewReceiver(tokens(t, 1), endless, trigger)
-		if left, status := offered(r, body, wrong); status != http.StatusUnauthorized || left != len(body) || told != nil {
-			t.Fatalf("HTTP %d with another token, %d of %d bytes left unread, %v", status, left, len(body), told)
+		if left, status := offered(r, body, wrong); status != http.StatusUnauthorized || left != len(body) || triggered != nil {
+			t.Fatalf("HTTP %d with another token, %d of %d bytes left unread, %v", status, left, len(body), triggered)
 		}
-		if _, status := offered(r, body, tokens(t, 1).Of(mine)); status != http.StatusAccepted || len(told) != 1 {
-			t.Fatalf("HTTP %d, told %v", status, told)
+		if _, status := offered(r, body, tokens(t, 1).Of(mine)); status != http.StatusAccepted || len(triggered) != 1 {
+			t.Fatalf("HTTP %d, triggered %v", status, triggered)
 		}
-		if e := told[0]; !stateForm.MatchString(string(e.State)) || e.ID != "" && len(e.ID) != 64 || len(e.TaskID) > 3*len(body) {
+		if e := triggered[0]; !stateForm.MatchString(string(e.State)) || e.ID != "" && len(e.ID) != 64 || len(e.TaskID) > 3*len(body) {
 			t.Errorf("%+v", e)
 		}
-		if offered(r, body, tokens(t, 1).Of(mine)); (len(told) == 1) != (told[0].ID != "") {
-			t.Errorf("%+v was told %d times", told[0], len(told))
+		if offered(r, body, tokens(t, 1).Of(mine)); (len(triggered) == 1) != (triggered[0].ID != "") {
+			t.Errorf("%+v was triggered %d times", triggered[0], len(triggered))
 		}
 	})
 }
 
-// offered returns how much of a push was left unread, and the answer.
+// offered returns how much of a push was left unread, and the response.
 func offered(r http.Handler, body []byte, token string) (left, status int) {
 	from := bytes.NewReader(body)
 	req := httptest.NewRequest(http.MethodPost, "/push/"+string(mine), io.NopCloser(from))

@@ -29,7 +29,7 @@ const (
 	plenty = 1000
 )
 
-// post is a receiver over real HTTP, and what its trigger was told.
+// post is a receiver over real HTTP that records the triggered events.
 type post struct {
 	t      *testing.T
 	url    string
@@ -59,20 +59,20 @@ func (p *post) trigger(_ context.Context, uid types.UID, e push.Event) error {
 	return p.fail
 }
 
-func (p *post) told() int {
+func (p *post) triggered() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return len(p.events)
 }
 
-// answer is what came back of a request.
-type answer struct {
+// response is what came back of a request.
+type response struct {
 	status     int
 	retryAfter string
 }
 
 // send makes a request; its header holds the names and values in turn.
-func (p *post) send(method, path string, body io.Reader, header ...string) answer {
+func (p *post) send(method, path string, body io.Reader, header ...string) response {
 	p.t.Helper()
 	req, err := http.NewRequestWithContext(p.t.Context(), method, p.url+path, body)
 	if err != nil {
@@ -86,7 +86,7 @@ func (p *post) send(method, path string, body io.Reader, header ...string) answe
 		p.t.Fatal(err)
 	}
 	_ = resp.Body.Close()
-	return answer{resp.StatusCode, resp.Header.Get("Retry-After")}
+	return response{resp.StatusCode, resp.Header.Get("Retry-After")}
 }
 
 func TestReceiver(t *testing.T) {
@@ -95,7 +95,7 @@ func TestReceiver(t *testing.T) {
 	for _, c := range []struct {
 		name, method, path, body string
 		header                   []string
-		status, told             int
+		status, triggered        int
 	}{
 		{"a push", "POST", "/6f0c", body, []string{header, token}, 202, 1},
 		{"with the header of 0.3", "POST", "/6f0c", body, []string{"X-" + header, token}, 202, 1},
@@ -104,13 +104,13 @@ func TestReceiver(t *testing.T) {
 		{"a body that can't be read is a push", "POST", "/6f0c", "<xml/>", []string{header, token}, 202, 1},
 		{"without a body", "POST", "/6f0c", "", []string{header, token}, 202, 1},
 		{"an oversized push causes a poll and is read no further", "POST", "/6f0c", strings.Repeat("x", push.MaxBody+1), []string{header, token}, 413, 1},
-		{"as large as may be", "POST", "/6f0c", strings.Repeat("x", push.MaxBody), []string{header, token}, 202, 1},
+		{"a body of the maximum size", "POST", "/6f0c", strings.Repeat("x", push.MaxBody), []string{header, token}, 202, 1},
 		{"no token", "POST", "/6f0c", body, nil, 401, 0},
 		{"a wrong token", "POST", "/6f0c", body, []string{header, token[1:] + "A"}, 401, 0},
 		{"the token in another header", "POST", "/6f0c", body, []string{"Authorization", "Bearer " + token}, 401, 0},
 		{"another Delegation's token", "POST", "/6f0c", body, []string{header, tokens(t, 1).Of("7a7a")}, 401, 0},
-		{"no such Delegation, and no token: as for one that there is", "POST", "/7a7a", body, nil, 401, 0},
-		{"no such Delegation, and a wrong token: as for one that there is", "POST", "/7a7a", body, []string{header, token}, 401, 0},
+		{"no such Delegation, and no token: same as for an existing one", "POST", "/7a7a", body, nil, 401, 0},
+		{"no such Delegation, and a wrong token: same as for an existing one", "POST", "/7a7a", body, []string{header, token}, 401, 0},
 		{"a Delegation that is gone", "POST", "/7a7a", body, []string{header, tokens(t, 1).Of("7a7a")}, 404, 0},
 		{"no Delegation", "POST", "/", body, []string{header, token}, 401, 0},
 		{"GET", "GET", "/6f0c", "", []string{header, token}, 405, 0},
@@ -119,8 +119,8 @@ func TestReceiver(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			p := newPost(t, push.Pace{PerSecond: 1, Burst: plenty})
 			resp := p.send(c.method, c.path, strings.NewReader(c.body), c.header...)
-			if resp.status != c.status || p.told() != c.told {
-				t.Errorf("status %d, %d triggers; want %d, %d", resp.status, p.told(), c.status, c.told)
+			if resp.status != c.status || p.triggered() != c.triggered {
+				t.Errorf("status %d, %d triggers; want %d, %d", resp.status, p.triggered(), c.status, c.triggered)
 			}
 		})
 	}
@@ -131,7 +131,7 @@ func (p *post) push(body string) int {
 	return p.send(http.MethodPost, "/6f0c", strings.NewReader(body), "A2A-Notification-Token", tokens(p.t, 1).Of(mine)).status
 }
 
-func TestDuplicates(t *testing.T) {
+func TestDuplicatePushTriggersOnce(t *testing.T) {
 	p := newPost(t, push.Pace{PerSecond: 1, Burst: plenty})
 	p.fail = errors.New("the API server is away")
 	if got := p.push(body); got != http.StatusServiceUnavailable {
@@ -143,35 +143,35 @@ func TestDuplicates(t *testing.T) {
 			t.Errorf("status %d, want 202", got)
 		}
 	}
-	if p.told() != 2 {
-		t.Errorf("%d triggers; want the one that failed and one more", p.told())
+	if p.triggered() != 2 {
+		t.Errorf("%d triggers; want the one that failed and one more", p.triggered())
 	}
-	// What has no time may be another event that looks the same.
+	// Identical pushes without a timestamp may be different events.
 	const timeless = `{"statusUpdate":{"taskId":"t-1","status":{"state":"TASK_STATE_INPUT_REQUIRED"}}}`
 	p.push(timeless)
 	p.push(timeless)
-	if p.told() != 4 {
-		t.Errorf("%d triggers; want 2 more", p.told())
+	if p.triggered() != 4 {
+		t.Errorf("%d triggers; want 2 more", p.triggered())
 	}
 }
 
-func TestTooMany(t *testing.T) {
+func TestPushOverTheRateLimitGets429(t *testing.T) {
 	p := newPost(t, push.Pace{PerSecond: 0.001, Burst: 2})
 	p.push("1")
 	p.push("2")
 	resp := p.send(http.MethodPost, "/6f0c", strings.NewReader("3"), "A2A-Notification-Token", tokens(t, 1).Of(mine))
-	if resp.status != http.StatusTooManyRequests || resp.retryAfter == "" || p.told() != 2 {
-		t.Errorf("status %d, Retry-After %q, %d triggers; want 429 for the third", resp.status, resp.retryAfter, p.told())
+	if resp.status != http.StatusTooManyRequests || resp.retryAfter == "" || p.triggered() != 2 {
+		t.Errorf("status %d, Retry-After %q, %d triggers; want 429 for the third", resp.status, resp.retryAfter, p.triggered())
 	}
-	// A stranger uses up nothing.
+	// Another Delegation has its own limit.
 	other := p.send(http.MethodPost, "/7a7a", strings.NewReader(body), "A2A-Notification-Token", tokens(t, 1).Of("7a7a"))
 	if other.status != http.StatusNotFound {
 		t.Errorf("status %d for another Delegation, want 404", other.status)
 	}
 }
 
-// A body that breaks off is no push.
-func TestABodyThatBreaksOff(t *testing.T) {
+// A truncated body triggers no poll.
+func TestTruncatedPushGets400(t *testing.T) {
 	p := newPost(t, push.Pace{PerSecond: 1, Burst: plenty})
 	conn, err := new(net.Dialer).DialContext(t.Context(), "tcp", strings.TrimPrefix(p.url, "http://"))
 	if err != nil {
@@ -184,12 +184,12 @@ func TestABodyThatBreaksOff(t *testing.T) {
 		t.Fatal(err)
 	}
 	got, err := io.ReadAll(conn)
-	if err != nil || !strings.HasPrefix(string(got), "HTTP/1.1 400 ") || p.told() != 0 {
-		t.Errorf("answer %q, error %v, %d triggers; want 400 and none", got, err, p.told())
+	if err != nil || !strings.HasPrefix(string(got), "HTTP/1.1 400 ") || p.triggered() != 0 {
+		t.Errorf("response %q, error %v, %d triggers; want 400 and none", got, err, p.triggered())
 	}
 }
 
-func TestLimits(t *testing.T) {
+func TestLimiterBoundsEachDelegationAndTheTotal(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		allow := push.NewLimiter(push.Pace{PerSecond: 1, Burst: 2}, push.Pace{PerSecond: 100, Burst: 3})
 		for i, c := range []struct {
@@ -198,7 +198,7 @@ func TestLimits(t *testing.T) {
 			want  bool
 		}{
 			{"a", 0, true}, {"a", 0, true}, {"a", 0, false}, // its own share is used up
-			{"b", 0, true}, {"b", 0, false}, // all that there is is used up
+			{"b", 0, true}, {"b", 0, false}, // the shared limit is used up
 			{"b", time.Second, true}, {"a", 0, true}, {"a", 0, false},
 			{"a", 10 * time.Second, true}, {"a", 0, true}, {"a", 0, false},
 		} {

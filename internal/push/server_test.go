@@ -85,7 +85,7 @@ func TestCertificatesAreReadAgain(t *testing.T) {
 	certificate(t, dir, 1)
 	address := start(t, dir)
 	serial := func() int64 {
-		// Who serves it is not the question here, but which one.
+		// The test checks only which certificate is served.
 		dialer := &tls.Dialer{Config: &tls.Config{InsecureSkipVerify: true}}
 		conn, err := dialer.DialContext(t.Context(), "tcp", address)
 		if err != nil {
@@ -115,7 +115,7 @@ func TestPlainHTTP(t *testing.T) {
 	}
 }
 
-// Who dribbles in headers is cut off.
+// The server disconnects a client that sends its headers slowly.
 func TestASlowSenderIsCutOff(t *testing.T) {
 	address := start(t, "")
 	conn, err := new(net.Dialer).DialContext(t.Context(), "tcp", address)
@@ -129,7 +129,7 @@ func TestASlowSenderIsCutOff(t *testing.T) {
 	if err := conn.SetReadDeadline(time.Now().Add(patience)); err != nil {
 		t.Fatal(err)
 	}
-	// Whatever the server says at its end, it ends.
+	// Only the end of the connection matters, not the response.
 	if _, err := io.ReadAll(conn); errors.Is(err, os.ErrDeadlineExceeded) {
 		t.Errorf("the connection was still open after %s", patience)
 	}

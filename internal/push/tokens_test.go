@@ -57,13 +57,13 @@ func TestTokens(t *testing.T) {
 }
 
 // The tokens of a key must never change: agents hold them for as long as their tasks live.
-func TestATokenStays(t *testing.T) {
+func TestPushTokensNeverChange(t *testing.T) {
 	if got, want := tokens(t, 1).Of("6f0c"), "qbPYnYF3AjgSuqMvi7O36LsvhyqnhPErLxV4ZsTa7u4"; got != want {
 		t.Errorf("the token is %s, was %s", got, want)
 	}
 }
 
-func TestShortKeys(t *testing.T) {
+func TestShortPushKeyIsRejected(t *testing.T) {
 	for _, n := range []int{0, 1, push.KeyBytes - 1} {
 		if _, err := push.NewTokens(make([]byte, n)); !errors.Is(err, push.ErrKey) {
 			t.Errorf("a key of %d bytes: error %v, want %v", n, err, push.ErrKey)

@@ -90,7 +90,7 @@ type planner struct {
 	spec *v1alpha1.DelegationScheduleSpec
 	// active are the unfinished tries, and the runs that wait for their next try.
 	active []*v1alpha1.Delegation
-	// blockers are those that have to end before another begins.
+	// blockers have to end before the next run begins.
 	blockers []*v1alpha1.Delegation
 }
 
@@ -174,7 +174,7 @@ func (p *planner) planNextRun() {
 	settled, what := p.settledUntil()
 	switch next := t.next(p.Now); {
 	case p.spec.Suspend:
-		p.report(ReasonSuspended, "spec.suspend holds back further runs; to go on: %s", p.patchCommand(`"suspend":false`))
+		p.report(ReasonSuspended, "spec.suspend holds back further runs; to resume: %s", p.patchCommand(`"suspend":false`))
 	case next.IsZero():
 		p.report(ReasonNeverDue, "no day within five years fits the schedule; to correct it: %s", p.command("edit"))
 	case settled.Sub(p.Now) > maxSkew:
@@ -198,10 +198,10 @@ func (p *planner) planNextRun() {
 func (p *planner) settledUntil() (at time.Time, what string) {
 	at, what = p.Schedule.CreationTimestamp.Time, "the schedule was created at"
 	if t := p.Status.LastMissedTime; t != nil && !at.After(t.Time) {
-		at, what = t.Time, "the last run that was missed is that of"
+		at, what = t.Time, "the last missed run was due at"
 	}
 	if t := p.Status.LastScheduleTime; t != nil && !at.After(t.Time) {
-		at, what = t.Time, "the last run is that of"
+		at, what = t.Time, "the last run was due at"
 	}
 	return at, what
 }
@@ -237,7 +237,7 @@ func (p *planner) planDueRun(d due) {
 		p.report(ReasonRunRefused, "the API server refuses %s: %s; to correct spec.template: %s",
 			run, p.Refused.Message, p.command("edit"))
 	case p.Refused != nil:
-		p.report(ReasonRunNotCreated, "%s could not be created, which is tried again: %s", run, p.Refused.Message)
+		p.report(ReasonRunNotCreated, "%s could not be created, and the operator keeps trying: %s", run, p.Refused.Message)
 	default:
 		if d.count > 1 {
 			p.recordMissed(d.previous, d.count-1, "a later one begins instead")
@@ -263,7 +263,7 @@ func (p *planner) recordTakenName(d due) {
 	p.Status.LastScheduleTime = maxTime(p.Status.LastScheduleTime, d.latest)
 	if other.AgentRef != template.AgentRef || !equality.Semantic.DeepEqual(other.Message, template.Message) {
 		p.warn(ReasonOtherBody, "the run of %s began before this schedule was created, with another message: "+
-			"Delegation %s stays as it is; spec.template counts from the next run on", formatTime(d.latest), p.Taken.Name)
+			"Delegation %s stays as it is; spec.template applies from the next run", formatTime(d.latest), p.Taken.Name)
 	}
 }
 
@@ -276,7 +276,7 @@ func (p *planner) recordMissed(at time.Time, count int, why string) {
 	} else if count >= maxCounted {
 		runs = "at least " + runs
 	}
-	p.warn(ReasonRunMissed, "%s missed, the latest that of %s: %s", runs, formatTime(at), why)
+	p.warn(ReasonRunMissed, "%s missed, the latest due at %s: %s", runs, formatTime(at), why)
 }
 
 // pruneHistory deletes the oldest successful, or failed, runs beyond a limit. The latest run in the stored status

@@ -209,11 +209,11 @@ func TestDecideOnATakenName(t *testing.T) {
 	want{missed: "2026-03-02T07:00Z", next: "2026-03-02T08:00Z", event: ReasonRunMissed, reason: ReasonScheduled}.require(t, b, Decide(in))
 }
 
-// What stops the schedule is named, by the time that is ahead.
-func TestDecideNamesWhatIsAhead(t *testing.T) {
+// The message says which recorded time is ahead of the clock.
+func TestClockSkewMessageNamesTheFutureTime(t *testing.T) {
 	p := hourly(t).last("2026-03-02T07:00Z").missed("2027-03-02T07:00Z").decide("2026-03-02T08:00:01Z")
 	ready := meta.FindStatusCondition(p.Status.Conditions, v1alpha1.ConditionReady)
-	if want := "the last run that was missed is that of 2027-03-02T07:00:00Z, "; !strings.HasPrefix(ready.Message, want) {
+	if want := "the last missed run was due at 2027-03-02T07:00:00Z, "; !strings.HasPrefix(ready.Message, want) {
 		t.Errorf("%s", ready.Message)
 	}
 }

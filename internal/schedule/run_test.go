@@ -62,8 +62,8 @@ func TestNewRun(t *testing.T) {
 	}
 }
 
-// What is removed, and what never is.
-func TestHistory(t *testing.T) {
+// Only finished runs beyond the limits are deleted.
+func TestHistoryLimitsPruneRuns(t *testing.T) {
 	const h3, h4, h5, h6, h7 = "2026-03-02T03:00Z", "2026-03-02T04:00Z", "2026-03-02T05:00Z", "2026-03-02T06:00Z", "2026-03-02T07:00Z"
 	const done, failed = v1alpha1.PhaseCompleted, v1alpha1.PhaseFailed
 	type runs map[string]v1alpha1.Phase

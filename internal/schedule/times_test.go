@@ -102,7 +102,7 @@ func TestUnreadableSchedules(t *testing.T) {
 	}
 }
 
-// However many times have passed, the latest is found, with few looks and exactly.
+// between finds the latest time in few steps, however many have passed.
 func TestBetween(t *testing.T) {
 	for _, c := range []struct {
 		name, cron, after, now, latest, previous string

@@ -187,7 +187,7 @@ func TestInformer(t *testing.T) {
 }
 
 // A list that is not the first is read in pages too, whatever version and limit client-go asks for.
-func TestPagesOfALaterList(t *testing.T) {
+func TestRelistIsPaged(t *testing.T) {
 	t.Parallel()
 	var asked []metav1.ListOptions
 	lw := &toolscache.ListWatch{ListWithContextFunc: func(_ context.Context, options metav1.ListOptions) (runtime.Object, error) {
