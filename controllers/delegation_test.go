@@ -188,7 +188,7 @@ func TestMessagesWaitForTheirTurn(t *testing.T) {
 			d := newDelegation(ns, "")
 			d.Spec.NotAfter = &metav1.Time{Time: time.Now().Add(s.until)}
 			c.create(d)
-			pace := c.Slots.agent(ra.UID, limits).pace
+			pace := c.Slots.configureAgent(ra.UID, limits).pace
 			for range 5 { // the message has its turn in 5 s
 				pace.Reserve()
 			}

@@ -414,12 +414,12 @@ func TestDeniedEndpoints(t *testing.T) {
 			if v := r.checkEgress(t.Context(), ra.Status.Endpoint); s.policy != nil && v.problem != nil {
 				t.Errorf("it was denied early: %+v", v.problem)
 			}
-			client, problem, err := r.Agents.newClient(t.Context(), ra, false)
-			if err != nil || problem != nil {
-				t.Fatal(problem, err)
+			var v agentView
+			if err := r.Agents.connect(t.Context(), ra, &v, false); err != nil {
+				t.Fatal(err)
 			}
-			defer client.Close()
-			if ex := client.GetTask(t.Context(), "t-1"); ex.Outcome != outbox.NotSent || ex.Reason != v1alpha1.ReasonEgressDenied {
+			defer v.client.Close()
+			if ex := v.client.GetTask(t.Context(), "t-1"); ex.Outcome != outbox.NotSent || ex.Reason != v1alpha1.ReasonEgressDenied {
 				t.Errorf("%s %q", ex.Outcome, ex.Reason)
 			}
 		})

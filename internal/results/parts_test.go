@@ -12,6 +12,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/message"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
 )
 
@@ -24,7 +25,7 @@ func data(content string) outbox.ArtifactPart {
 }
 
 func file(name, mediaType, content string) outbox.ArtifactPart {
-	return outbox.ArtifactPart{Filename: name, MediaType: mediaType, Text: isText(mediaType), Content: []byte(content)}
+	return outbox.ArtifactPart{Filename: name, MediaType: mediaType, Text: message.IsText(mediaType, name, nil), Content: []byte(content)}
 }
 
 func link(url string) outbox.ArtifactPart {
@@ -35,7 +36,7 @@ func artifact(id, name string, parts ...outbox.ArtifactPart) outbox.Artifact {
 	return outbox.Artifact{ID: id, Name: name, Parts: parts}
 }
 
-func message(parts ...outbox.ArtifactPart) []outbox.ArtifactPart { return parts }
+func messageOf(parts ...outbox.ArtifactPart) []outbox.ArtifactPart { return parts }
 
 // summarize returns "name: content" for each entry.
 func summarize(entries []v1alpha1.ArtifactStatus) []string {
@@ -56,11 +57,11 @@ func TestCollect(t *testing.T) {
 		message   []outbox.ArtifactPart
 		want      []string
 	}{
-		{"the final message is a result", v1alpha1.TaskStateCompleted, nil, message(text("Five invoices are overdue.")),
+		{"the final message is a result", v1alpha1.TaskStateCompleted, nil, messageOf(text("Five invoices are overdue.")),
 			[]string{"message.txt: Five invoices are overdue."}},
 		{"a message that repeats an artifact is left out", v1alpha1.TaskStateCompleted,
-			[]outbox.Artifact{artifact("a", "summary", text("All paid."))}, message(text("All paid.\n")), []string{"summary.txt: All paid."}},
-		{"an empty message is left out", v1alpha1.TaskStateCompleted, []outbox.Artifact{artifact("a", "summary", text("All paid."))}, message(text("")),
+			[]outbox.Artifact{artifact("a", "summary", text("All paid."))}, messageOf(text("All paid.\n")), []string{"summary.txt: All paid."}},
+		{"an empty message is left out", v1alpha1.TaskStateCompleted, []outbox.Artifact{artifact("a", "summary", text("All paid."))}, messageOf(text("")),
 			[]string{"summary.txt: All paid."}},
 		{"text and data stay apart", v1alpha1.TaskStateCompleted, []outbox.Artifact{artifact("a", "flights", text("Three flights"), data(`{"flights":3}`), data(`{"seats":2}`))}, nil,
 			[]string{"flights.txt: Three flights", `flights.json: {"flights":3}`, `flights-2.json: {"seats":2}`}},
@@ -83,7 +84,7 @@ func TestCollect(t *testing.T) {
 			artifact("a", "chart", outbox.ArtifactPart{URL: "data:image/svg+xml;base64,PGcvPg=="}), artifact("b", "note", outbox.ArtifactPart{URL: "data:,50%25%20off"}),
 		}, nil, []string{"chart.svg: <g/>", "note.txt: 50% off"}},
 		{"a question comes before the artifacts", v1alpha1.TaskStateInputRequired, []outbox.Artifact{artifact("a", "draft", text("Dear Ms Lee"))},
-			message(text("Send it?"), data(`{"callId":"c-81","choices":["yes","no"]}`)),
+			messageOf(text("Send it?"), data(`{"callId":"c-81","choices":["yes","no"]}`)),
 			[]string{"message.txt: Send it?", `message.json: {"callId":"c-81","choices":["yes","no"]}`, "draft.txt: Dear Ms Lee"}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -95,7 +96,7 @@ func TestCollect(t *testing.T) {
 		})
 	}
 	t.Run("a direct response", func(t *testing.T) {
-		packed := Pack(Collect(&outbox.Exchange{ReplyParts: message(text("It is"), text(" open."))}), Space{Status: 1 << 20})
+		packed := Pack(Collect(&outbox.Exchange{ReplyParts: messageOf(text("It is"), text(" open."))}), Space{Status: 1 << 20})
 		if got := summarize(packed.Artifacts); !slices.Equal(got, []string{"reply.txt: It is open."}) {
 			t.Errorf("got %q", got)
 		}

@@ -252,7 +252,7 @@ func TestSave_responseUnderQuota(t *testing.T) {
 	s := newSpace(t)
 	s.limitConfigMaps("0")
 	d := s.delegation("d")
-	r := Returned{Exchange: &outbox.Exchange{ReplyParts: message(text(strings.Repeat("reply ", 100<<10)))}}
+	r := Returned{Exchange: &outbox.Exchange{ReplyParts: messageOf(text(strings.Repeat("reply ", 100<<10)))}}
 	_, err := s.store().Save(t.Context(), d, r)
 	s.must(err)
 	if e := d.Status.Artifacts[0]; len(e.Text) < 100<<10 || !e.Truncated || !strings.Contains(d.Status.OmittedArtifacts.Message, "no task to fetch the rest from") {
@@ -351,7 +351,7 @@ func (s *space) ask(d *v1alpha1.Delegation, number int32, letter string, kib int
 	d.Status.Interruptions = number
 	d.Status.Question = "Shall I?"
 	r := returned(v1alpha1.TaskStateInputRequired, letter, kib)
-	r.Task.MessageParts = message(text("Shall I?"), data(`{"callId":"c-81"}`))
+	r.Task.MessageParts = messageOf(text("Shall I?"), data(`{"callId":"c-81"}`))
 	used, err := s.store().Save(s.Context(), d, r)
 	s.must(err)
 	s.must(s.Status().Update(s.Context(), d))
