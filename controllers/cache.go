@@ -201,9 +201,16 @@ func skip[T any]() *json.Unmarshalers {
 func trim(in any) (any, error) {
 	if o, err := meta.Accessor(in); err == nil {
 		o.SetManagedFields(nil)
-		delete(o.GetAnnotations(), corev1.LastAppliedConfigAnnotation)
+		dropManifest(o.GetAnnotations())
 	}
 	return in, nil
+}
+
+// dropManifest doesn't write to the map a second time: a transform may get a cached object that workers are reading.
+func dropManifest(annotations map[string]string) {
+	if annotations[corev1.LastAppliedConfigAnnotation] != "" {
+		delete(annotations, corev1.LastAppliedConfigAnnotation)
+	}
 }
 
 // trimDelegation is trim for Delegations, and strips finished ones. An unfinished one with spec.resolution keeps its
@@ -218,7 +225,7 @@ func trimDelegation(in any) (any, error) {
 	case needsNoAgent(d):
 		return stripFinished(d), nil
 	}
-	delete(d.Annotations, corev1.LastAppliedConfigAnnotation)
+	dropManifest(d.Annotations)
 	if d.Spec.Resolution == nil {
 		d.ManagedFields = nil
 	}

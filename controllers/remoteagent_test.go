@@ -74,7 +74,7 @@ func cardOf(url string) string {
 	return fmt.Sprintf(`{"name":"finance","supportedInterfaces":[{"url":%q,"protocolBinding":"JSONRPC","protocolVersion":"1.0"}]}`, url)
 }
 
-// examination examines a RemoteAgent again and again, each time with the status of before.
+// examination examines a RemoteAgent repeatedly, each time with the status of before.
 type examination struct {
 	t     *testing.T
 	r     *RemoteAgentReconciler

@@ -525,8 +525,8 @@ spec:
                 at creation; create a new Delegation'
               rule: has(self.author) == has(oldSelf.author) && (!has(self.author)
                 || self.author == oldSelf.author)
-            - message: 'continues answers a task that waits and refines follows up
-                one that is done: set one of them'
+            - message: 'continues replies to a waiting task and refines follows up
+                a finished task: set one of them'
               rule: '!has(self.continues) || !has(self.refines)'
             - fieldPath: .retry
               message: 'a reply belongs to one question and can''t be retried: set

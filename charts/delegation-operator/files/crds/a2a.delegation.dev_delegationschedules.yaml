@@ -600,8 +600,8 @@ spec:
                         has to outlive the note that it began'
                       rule: '!has(self.ttlSecondsAfterFinished) || self.ttlSecondsAfterFinished
                         >= 60'
-                    - message: 'continues answers a task that waits and refines follows
-                        up one that is done: set one of them'
+                    - message: 'continues replies to a waiting task and refines follows
+                        up a finished task: set one of them'
                       rule: '!has(self.continues) || !has(self.refines)'
                     - fieldPath: .retry
                       message: 'a reply belongs to one question and can''t be retried:
