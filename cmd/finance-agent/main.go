@@ -68,6 +68,7 @@ func bindFlags(flags *flag.FlagSet, c *server.Config) {
 	flags.StringVar(&c.DataDir, "data-dir", "", "directory for tasks, steps, messageIds and postings (default: memory)")
 	flags.StringVar(&c.Token, "bearer-token", "", "token that callers must send (default: no authentication)")
 	flags.BoolVar(&c.Dedup, "dedup", c.Dedup, "return the first copy's task for a repeated message")
+	flags.DurationVar(&c.Retention, "retention", 0, "how long a messageId is remembered (default 72h)")
 	flags.BoolVar(&c.History, "history", c.History, "show a task's messages in responses")
 	flags.BoolVar(&c.Approval, "approval", c.Approval, "ask for approval of unusual adjustments")
 	flags.BoolVar(&c.Push, "push", false, "send push notifications, also to private addresses")

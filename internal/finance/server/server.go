@@ -45,14 +45,15 @@ var principal = dedup.SingleCaller
 
 // Config configures the agent. Start from [Defaults].
 type Config struct {
-	DataDir  string        // holds the agent's state; if empty, the state is in memory
-	Token    string        // the bearer token that callers must send, if any
-	Dedup    bool          // a repeated message returns the first copy's task
-	History  bool          // responses show a task's messages
-	Approval bool          // a task asks about each unusual adjustment
-	Push     bool          // the agent sends push notifications, also to private addresses
-	Delay    time.Duration // the time from a message to the result or the question
-	Faults   Faults
+	DataDir   string        // holds the agent's state; if empty, the state is in memory
+	Token     string        // the bearer token that callers must send, if any
+	Dedup     bool          // a repeated message returns the first copy's task
+	Retention time.Duration // how long a messageId is remembered; 0 means dedup.DefaultRetention
+	History   bool          // responses show a task's messages
+	Approval  bool          // a task asks about each unusual adjustment
+	Push      bool          // the agent sends push notifications, also to private addresses
+	Delay     time.Duration // the time from a message to the result or the question
+	Faults    Faults
 }
 
 // Defaults returns the configuration of a well-behaved agent.
@@ -68,8 +69,11 @@ type Server struct {
 // New opens the agent's storage and resumes the tasks that the previous process didn't finish.
 func New(ctx context.Context, config Config) (*Server, error) {
 	f := &config.Faults
-	if min(f.LoseResponses, f.FailAfterAccept, f.CrashInStep) < 0 || min(f.DelayResponse, config.Delay) < 0 {
-		return nil, errors.New("a count or a delay is negative: give 0 or more")
+	if min(f.LoseResponses, f.FailAfterAccept) < 0 || min(f.DelayResponse, config.Delay, config.Retention) < 0 {
+		return nil, errors.New("a count or a duration is negative: give 0 or more")
+	}
+	if f.CrashInStep != 0 && f.CrashInStep < 5 {
+		return nil, errors.New("--crash-in-step needs a step that posts: give 5 or more")
 	}
 	f.Statuses = slices.Clone(f.Statuses)
 	s := &Server{}
@@ -81,7 +85,7 @@ func New(ctx context.Context, config Config) (*Server, error) {
 	// The task store, from the inside out.
 	witness := newWitness(s.storage.tasks)
 	tasks := &watchedTasks{Store: witness, watchers: map[a2a.TaskID]map[chan struct{}]bool{}}
-	table := &dedup.Table{Store: s.storage.messages, Lease: 5 * time.Second}
+	table := &dedup.Table{Store: s.storage.messages, Retention: config.Retention, Lease: 5 * time.Second}
 	deduplicates := config.Dedup && !f.DuplicateTasks
 	if deduplicates {
 		tasks.Store = table.Track(witness)
