@@ -15,7 +15,6 @@ import (
 	"time"
 
 	"github.com/a2aproject/a2a-go/v2/a2a"
-	"github.com/a2aproject/a2a-go/v2/a2aevent"
 	"github.com/a2aproject/a2a-go/v2/a2asrv"
 
 	"github.com/delegation-dev/delegation-operator/internal/finance"
@@ -173,7 +172,7 @@ func (e *executor) startTask(
 		task = a2a.NewSubmittedTask(call, call.Message)
 		task.Status.Timestamp = new(time.Now())
 	} else if task.Status.State == a2a.TaskStateInputRequired {
-		task = acceptReply(task, call.Message) // the SDK skips applyEvent for a messageId that is in the history
+		task = acceptReply(task, call.Message) // the SDK doesn't store a reply whose messageId is in the history
 	}
 	// The SDK stores events in the background. If a crash left a posting but no task, the next copy would post again.
 	stored, stop := e.tasks.watchTask(task.ID)
@@ -186,15 +185,6 @@ func (e *executor) startTask(
 		return nil, false
 	}
 	return task, sleep(ctx, e.config.Delay/2) == nil
-}
-
-// applyEvent stores a reply and the working state in one write. By default the SDK puts the reply before its question
-// and leaves the task waiting, so that no restart would resume it.
-func applyEvent(task *a2a.Task, event a2a.Event) (*a2a.Task, error) {
-	if reply, ok := event.(*a2a.Message); ok && task.Status.State == a2a.TaskStateInputRequired {
-		return acceptReply(task, reply), nil
-	}
-	return a2aevent.ApplyShallowUpdate(task, event)
 }
 
 func acceptReply(waiting *a2a.Task, reply *a2a.Message) *a2a.Task {

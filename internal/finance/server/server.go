@@ -95,7 +95,7 @@ func New(ctx context.Context, config Config) (*Server, error) {
 	// The request handler, from the inside out.
 	options := []a2asrv.RequestHandlerOption{
 		a2asrv.WithTaskStore(tasks),
-		a2asrv.WithUpdateMaterializer(taskstore.NewFullUpdateMaterializer(applyEvent)),
+		dedup.WithDurableReplies(),
 	}
 	if config.Push {
 		sender := push.NewHTTPPushSender(&push.HTTPSenderConfig{Timeout: 5 * time.Second, AllowPrivateNetworks: true})
