@@ -54,6 +54,7 @@ build_plugin() {
 }
 
 build_image() {
+	buildah manifest rm "localhost/$1:$VERSION" &>/dev/null || true # left by a failed run
 	buildah manifest create "localhost/$1:$VERSION"
 	for architecture in $ARCHITECTURES; do
 		buildah bud "${buildah_flags[@]}" --target "$1" --platform "linux/$architecture" --manifest "localhost/$1:$VERSION" \

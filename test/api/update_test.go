@@ -189,5 +189,8 @@ func TestStatusSubresource(t *testing.T) {
 		t.Errorf("after a status update: phase %q, messageId %q", d.Status.Phase, d.Spec.MessageID)
 	}
 	d.Status.Phase = "Sleeping"
-	requireRefused(t, s.Client.Status().Update(t.Context(), d, client.DryRunAll), "status.phase")
+	// Kubernetes 1.30 calls the field phase, newer versions status.phase.
+	if err := s.Client.Status().Update(t.Context(), d, client.DryRunAll); err == nil || !strings.Contains(err.Error(), "phase: Unsupported value") {
+		t.Errorf("got %v; want the phase to be refused", err)
+	}
 }
