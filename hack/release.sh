@@ -57,9 +57,9 @@ build_image() {
 	buildah manifest rm "localhost/$1:$VERSION" &>/dev/null || true # left by a failed run
 	buildah manifest create "localhost/$1:$VERSION"
 	for architecture in $ARCHITECTURES; do
-		# buildah 1.28 needs BUILDPLATFORM as an argument.
-		buildah bud "${buildah_flags[@]}" --target "$1" --platform "linux/$architecture" --manifest "localhost/$1:$VERSION" \
-			--build-arg BUILDPLATFORM="linux/$(go env GOHOSTARCH)" \
+		# buildah 1.28 needs BUILDPLATFORM as an argument, and its layer cache confuses architectures.
+		buildah bud "${buildah_flags[@]}" --layers=false --target "$1" --platform "linux/$architecture" \
+			--manifest "localhost/$1:$VERSION" --build-arg BUILDPLATFORM="linux/$(go env GOHOSTARCH)" \
 			--build-arg VERSION="v$VERSION" --build-arg REVISION="$(git rev-parse HEAD)" .
 	done
 }
