@@ -54,7 +54,9 @@ func (h *handler) SendMessage(ctx context.Context, req *a2a.SendMessageRequest) 
 	}
 	defer ticket.Leave()
 	ctx, first := startFirstCopy(ctx, ticket, req.Message)
-	result, err = h.RequestHandler.SendMessage(ctx, req)
+	if req, err = h.saveReplyPushConfig(ctx, req); err == nil {
+		result, err = h.RequestHandler.SendMessage(ctx, req)
+	}
 	first.settle(ctx, result, err)
 	return result, err
 }
@@ -68,6 +70,12 @@ func (h *handler) SendStreamingMessage(ctx context.Context, req *a2a.SendMessage
 		}
 		defer ticket.Leave()
 		ctx, first := startFirstCopy(ctx, ticket, req.Message)
+		req, err := h.saveReplyPushConfig(ctx, req)
+		if err != nil {
+			first.settle(ctx, nil, err)
+			yield(nil, err)
+			return
+		}
 		for event, err := range h.RequestHandler.SendStreamingMessage(ctx, req) {
 			first.settle(ctx, event, err)
 			if !yield(event, err) {
@@ -75,6 +83,19 @@ func (h *handler) SendStreamingMessage(ctx context.Context, req *a2a.SendMessage
 			}
 		}
 	}
+}
+
+// saveReplyPushConfig saves a reply's push configuration and returns the request without it. The SDK refuses a
+// configuration only after it has stored the reply. The row would then be bound, and no copy of the reply would run.
+func (h *handler) saveReplyPushConfig(ctx context.Context, r *a2a.SendMessageRequest) (*a2a.SendMessageRequest, error) {
+	if h.table.tasks == nil || r.Message.TaskID == "" || r.Config == nil || r.Config.PushConfig == nil {
+		return r, nil
+	}
+	req, config, push := *r, *r.Config, *r.Config.PushConfig
+	req.Config, config.PushConfig = &config, nil
+	push.Tenant, push.TaskID = r.Tenant, r.Message.TaskID
+	_, err := h.CreateTaskPushConfig(ctx, &push)
+	return &req, err
 }
 
 // admit returns a ticket if this copy is to run. Otherwise it returns the response.
@@ -95,7 +116,7 @@ func (h *handler) admit(ctx context.Context, req *a2a.SendMessageRequest) (*Tick
 	key := Key{Tenant: req.Tenant, Principal: principal, MessageID: req.Message.ID}
 	ticket, outcome, err := h.table.Claim(ctx, key, digest)
 	if ticket != nil && ticket.IsTakeover() {
-		if outcome, err = h.recoverOutcome(ctx, ticket, req.Message); err != nil {
+		if outcome, err = h.recoverOutcome(ctx, ticket, req); err != nil {
 			ticket.Leave()
 		}
 	}
@@ -110,24 +131,25 @@ func (h *handler) admit(ctx context.Context, req *a2a.SendMessageRequest) (*Tick
 }
 
 // recoverOutcome binds the task that an earlier copy wrote. It returns the zero Outcome if that copy wrote none.
-func (h *handler) recoverOutcome(ctx context.Context, ticket *Ticket, message *a2a.Message) (Outcome, error) {
+func (h *handler) recoverOutcome(ctx context.Context, ticket *Ticket, req *a2a.SendMessageRequest) (Outcome, error) {
 	if h.table.tasks == nil {
 		return Outcome{}, ErrOutcomeUnknown
 	}
 	if ticket.row.PlannedTask == "" {
 		return Outcome{}, nil
 	}
-	stored, err := h.table.tasks.Get(ctx, ticket.row.PlannedTask)
-	isThisMessage := func(m *a2a.Message) bool { return m != nil && m.ID == message.ID }
+	// The SDK's handler puts the tenant into the context. Without it, a store may not find the task.
+	task, err := h.GetTask(ctx, &a2a.GetTaskRequest{ID: ticket.row.PlannedTask, Tenant: req.Tenant})
+	isThisMessage := func(m *a2a.Message) bool { return m != nil && m.ID == req.Message.ID }
 	switch {
 	case errors.Is(err, a2a.ErrTaskNotFound):
 		return Outcome{}, nil
 	case err != nil:
 		return Outcome{}, err
-	case message.TaskID != "" && !slices.ContainsFunc(stored.Task.History, isThisMessage):
+	case req.Message.TaskID != "" && !slices.ContainsFunc(task.History, isThisMessage):
 		return Outcome{}, nil // a reply that never reached its task
 	}
-	outcome := Outcome{TaskID: stored.Task.ID}
+	outcome := Outcome{TaskID: task.ID}
 	return outcome, ticket.Bind(ctx, outcome)
 }
 
@@ -230,7 +252,7 @@ func (f *firstCopy) bind(ctx context.Context, event a2a.Event) (err error) {
 // the executor must call [WaitForTask] before its first effect. Track doesn't restart interrupted tasks.
 //
 // One gap remains: a process that is paused between the two writes for longer than the lease can store a second task.
-// That task fails when the process finds the row bound.
+// That task fails when the process finds the row bound or released.
 //
 // The store creates tasks only for messages that came through Handler, which excludes the SDK's cluster mode.
 func (t *Table) Track(tasks taskstore.Store) taskstore.Store {
@@ -309,7 +331,7 @@ func (f *firstCopy) writeTask(
 		return 0, err
 	}
 	// After any other error the task goes on: settle or the next copy binds it.
-	if errors.Is(f.bind(ctx, task), ErrBound) && f.isNewTask {
+	if err := f.bind(ctx, task); (errors.Is(err, ErrBound) || errors.Is(err, ErrNoRow)) && f.isNewTask {
 		f.ticket.table.warn("stopping a message's second task", "messageId", f.ticket.Key().MessageID, "taskId", task.ID)
 		failed := *task // so that no restart resumes it
 		failed.Status.State = a2a.TaskStateFailed

@@ -17,6 +17,7 @@ import (
 
 	"github.com/a2aproject/a2a-go/v2/a2a"
 	"github.com/a2aproject/a2a-go/v2/a2asrv"
+	"github.com/a2aproject/a2a-go/v2/a2asrv/push"
 	"github.com/a2aproject/a2a-go/v2/a2asrv/taskstore"
 
 	"github.com/delegation-dev/delegation-operator/pkg/idempotency/dedup"
@@ -301,4 +302,79 @@ func TestRESTErrorsHaveTheExtensionsStatusAndReason(t *testing.T) {
 	check(strings.Replace(base, "a<b", "other", 1), http.StatusBadRequest, dedup.ReasonMismatch, "")
 	ticket.Leave()
 	check(base, http.StatusConflict, dedup.ReasonOutcomeUnknown, "")
+}
+
+// unconfirmedTasks stores each new task and reports an error, like a database whose response is lost.
+type unconfirmedTasks struct{ taskstore.Store }
+
+func (u unconfirmedTasks) Create(ctx context.Context, task *a2a.Task) (taskstore.TaskVersion, error) {
+	_, err := u.Store.Create(ctx, task)
+	return 0, errors.Join(err, errBroken)
+}
+
+func TestRecovery(t *testing.T) {
+	run(t, "finds the task in a store that separates tenants", tracked, func(t *testing.T, a *agent) {
+		a.tasks.Store = unconfirmedTasks{taskstore.NewInMemory(&taskstore.InMemoryStoreConfig{
+			Authenticator: func(ctx context.Context) (string, error) {
+				tenant, _ := a2a.TenantFrom(ctx)
+				return "tenant " + tenant, nil
+			},
+		})}
+		req := newRequest("m", "")
+		req.Tenant = "acme"
+		for range 2 {
+			_, _ = a.SendMessage(as("ann"), req)
+			synctest.Wait()
+		}
+		if all, err := a.ListTasks(as("ann"), &a2a.ListTasksRequest{Tenant: "acme"}); err != nil || len(all.Tasks) != 1 {
+			t.Errorf("got %+v and error %v, want one task", all, err)
+		}
+	})
+	run(t, "stops a paused copy whose row another copy released", tracked, func(t *testing.T, a *agent) {
+		a.table.Store = faultyStore{Store: a.table.Store}
+		a.tasks.createDelay.Store(int64(2 * dedup.DefaultLease))
+		var starts atomic.Int32
+		a.onStart = func() error {
+			if starts.Add(1) == 2 {
+				return errBroken
+			}
+			return nil
+		}
+		go func() { _, _ = a.SendMessage(as("ann"), newRequest("m", "")) }()
+		time.Sleep(dedup.DefaultLease + time.Second)
+		a.wantResponse(t, "m", "", errBroken)
+		time.Sleep(dedup.DefaultLease)
+		a.wantResponse(t, "m", "", nil)
+		a.wantEffects(t, 1)
+	})
+}
+
+func TestReplyRunsAfterItsPushConfigWasRefused(t *testing.T) {
+	for name, send := range map[string]func(*agent, *a2a.SendMessageRequest) error{
+		"call": func(a *agent, req *a2a.SendMessageRequest) error { _, err := a.SendMessage(as("ann"), req); return err },
+		"stream": func(a *agent, req *a2a.SendMessageRequest) (all error) {
+			for _, err := range a.SendStreamingMessage(as("ann"), req) {
+				all = errors.Join(all, err)
+			}
+			return all
+		},
+	} {
+		run(t, name, tracked, func(t *testing.T, a *agent) {
+			configs := push.NewInMemoryStore()
+			sdk := a2asrv.NewHandler(a2asrv.AgentExecutorFunc(a.execute), a2asrv.WithTaskStore(a.table.Track(&a.tasks)), a2asrv.WithPushNotifications(configs, push.NewHTTPPushSender(nil)))
+			a.RequestHandler = dedup.Handler(sdk, a.table, dedup.AuthenticatedUser)
+			reply := newRequest("reply", a.wantResponse(t, "m", "", nil))
+			for _, url := range []string{"invalid", "http://127.0.0.1:1"} {
+				reply.Config = &a2a.SendMessageConfig{PushConfig: &a2a.PushConfig{URL: url}}
+				if err := send(a, reply); (err != nil) != (url == "invalid") {
+					t.Errorf("URL %s: got error %v", url, err)
+				}
+				synctest.Wait()
+			}
+			a.wantEffects(t, 2)
+			if saved, err := configs.List(t.Context(), reply.Message.TaskID); len(saved) != 1 {
+				t.Errorf("got %v and error %v, want one push configuration", saved, err)
+			}
+		})
+	}
 }
