@@ -5,6 +5,7 @@ package dedup_test
 
 import (
 	"encoding/json"
+	"runtime"
 	"strings"
 	"testing"
 
@@ -134,5 +135,16 @@ func TestDigestJSONRefusesInvalidOrAmbiguousMessages(t *testing.T) {
 		if _, err := dedup.DigestJSON([]byte(wire)); err == nil || !strings.HasPrefix(err.Error(), "message") {
 			t.Errorf("%.60s: got error %v", wire, err)
 		}
+	}
+}
+
+func TestDigestOfManySmallValuesNeedsLittleMemory(t *testing.T) {
+	message := []byte(`{"parts":[{"data":[` + strings.Repeat("0,", 200_000) + `0]}]}`)
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	_, err := dedup.DigestJSON(message)
+	runtime.ReadMemStats(&after)
+	if factor := (after.TotalAlloc - before.TotalAlloc) / uint64(len(message)); err != nil || factor > 50 {
+		t.Errorf("allocated %d times the message's size; error %v", factor, err)
 	}
 }

@@ -4,6 +4,8 @@
 package dedup
 
 import (
+	"bytes"
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/json"
@@ -12,12 +14,13 @@ import (
 	"maps"
 	"net/http"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
 	"github.com/a2aproject/a2a-go/v2/a2a"
 	"github.com/a2aproject/a2a-go/v2/errordetails"
-	"github.com/gowebpki/jcs"
+	"github.com/go-json-experiment/json/jsontext"
 )
 
 // ExtensionURI names the card extension by which an agent promises to deduplicate. docs/extension.md specifies it.
@@ -50,7 +53,8 @@ func DigestJSON(message json.RawMessage) (string, error) {
 	if err := json.Unmarshal(message, &members); err != nil || members == nil {
 		return "", errors.Join(errors.New("message: must be a JSON object"), err)
 	}
-	canonical, err := jcs.Transform(message)
+	canonical := jsontext.Value(message).Clone()
+	err := cmp.Or(canonical.Canonicalize(), checkNumbers(message))
 	if err == nil {
 		err = json.Unmarshal(canonical, &members)
 	}
@@ -72,9 +76,23 @@ func DigestJSON(message json.RawMessage) (string, error) {
 		maps.DeleteFunc(part, isUnsetInPart)
 	}
 	if canonical, err = json.Marshal(body); err == nil {
-		canonical, err = jcs.Transform(canonical)
+		err = canonical.Canonicalize()
 	}
 	return fmt.Sprintf("sha256:%x", sha256.Sum256(canonical)), err
+}
+
+// checkNumbers refuses a number beyond the range of float64. Canonicalize would replace it with the largest one.
+func checkNumbers(text []byte) error {
+	for decoder := jsontext.NewDecoder(bytes.NewBuffer(text)); decoder.PeekKind() != 0; {
+		token, err := decoder.ReadToken()
+		if token.Kind() == '0' {
+			_, err = strconv.ParseFloat(token.String(), 64)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func isEmpty(value json.RawMessage) bool {
