@@ -177,3 +177,25 @@ func TestCardDescribesProxy(t *testing.T) {
 		}
 	}
 }
+
+// Some agent executes each of these requests, so forwarding one would skip the table and the check of the sender.
+func TestDisguisedMessageIsRefused(t *testing.T) {
+	utf16 := strings.Join(strings.Split(rpc.body(hello), ""), "\x00") + "\x00"
+	for _, test := range []struct{ name, path, body, charset string }{
+		{"JSON-RPC at a path of HTTP+JSON", "/message:send", rpc.body(hello), ""},
+		{"path in upper case", "/rest/MESSAGE:SEND", hello, ""},
+		{"path with a parameter", restStream.path + ";x", hello, ""},
+		{"number as messageId", rest.path, strings.Replace(hello, `"m-1"`, "1", 1), ""},
+		{"UTF-7", rpc.path, strings.Replace(rpc.body(hello), "Send", "+AFM-end", 1), "; charset=UTF-7"},
+		{"undeclared UTF-16", rpc.path, utf16, ""},
+		{"undeclared UTF-16 with a byte order mark", rpc.path, "\xFF\xFE" + utf16, ""},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			proxy := startProxy(t, serve(t, func(http.ResponseWriter, *http.Request) { t.Error("the agent got the request") }))
+			if r := call(t, proxy+test.path, test.body, "Content-Type", "application/json"+test.charset); r.get("error.message") == "" {
+				t.Errorf("got %v, want an error", r)
+			}
+		})
+	}
+	rpc.send(t, startProxy(t, startAgent(t, nil).url), hello, "Content-Type", `application/json; charset="UTF-8"`).task(t)
+}

@@ -326,3 +326,54 @@ func TestStreamIsUnchangedAndUnbufferedUntilShutdown(t *testing.T) {
 		})
 	}
 }
+
+func TestLookupFindsTaskInContextWithUnusualID(t *testing.T) {
+	for _, id := range []string{"two  spaces", "trailing ", strings.Repeat("c", 1025)} {
+		a := startAgent(t, func(x *intercepted) {
+			if x.message == 1 {
+				x.execute()
+				panic(http.ErrAbortHandler)
+			}
+		})
+		proxy := startProxy(t, a.url, "--lookup=authoritative", "--settle=0s")
+		rpc.deliver(t, proxy, message("m-1", "hello", `"contextId":"`+id+`"`)).task(t)
+		a.wantExecutions(t, 1)
+	}
+}
+
+func TestUnusualResultIsRecorded(t *testing.T) {
+	for name, result := range map[string]string{
+		"message with the request's id": `{"message":{"messageId":"m-1","role":"ROLE_AGENT","parts":[{"text":"paid"}]}}`,
+		"message without parts":         `{"message":{"messageId":"r","role":"ROLE_AGENT"}}`,
+		"task with a long id":           `{"task":{"id":"` + strings.Repeat("t", 1025) + `"}}`,
+	} {
+		t.Run(name, func(t *testing.T) {
+			a := startAgent(t, func(x *intercepted) {
+				if x.message > 0 {
+					x.respond(200, result)
+				}
+				if x.message > 1 {
+					t.Error("the agent got a second copy")
+				}
+			})
+			proxy := startProxy(t, a.url, "--lookup=authoritative", "--settle=0s")
+			for range 2 {
+				rest.send(t, proxy, hello).wantReason(t, "")
+			}
+		})
+	}
+}
+
+// A client takes a 4xx for proof that the agent doesn't have its message.
+func TestAcceptedFirstCopyNeverGetsRefusalOfGetTask(t *testing.T) {
+	a := startAgent(t, func(x *intercepted) {
+		if x.message > 0 {
+			x.execute()
+			panic(http.ErrAbortHandler)
+		}
+		if strings.Contains(x.request.URL.Path, "/tasks/") {
+			x.respond(429, "slow down")
+		}
+	})
+	rest.send(t, startProxy(t, a.url), hello).wantReason(t, "PROXY_UNAVAILABLE")
+}

@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/tidwall/gjson"
@@ -19,7 +20,7 @@ import (
 
 // JudgeForwarded decides what a response, or one event of a stream, proves about a message that a proxy forwarded.
 // rpcID is the request's JSON-RPC id, if any. Accepted comes with a Task that has only its id, or the reply's JSON.
-func JudgeForwarded(rpcID gjson.Result, messageID string, status int, body string) (ex outbox.Exchange, reply string) {
+func JudgeForwarded(rpcID gjson.Result, status int, body string) (ex outbox.Exchange, reply string) {
 	if id := gjson.Get(body, "id"); id.Type == gjson.Number && rpcID.Type == gjson.Number && id.Num == rpcID.Num {
 		rpcID = id // agents round large numbers
 	}
@@ -38,10 +39,10 @@ func JudgeForwarded(rpcID gjson.Result, messageID string, status int, body strin
 	id := cmp.Or(o.object("task").text("id"), o.object("statusUpdate").text("taskId"),
 		o.object("artifactUpdate").text("taskId"), findObject(result, isTask).text("id"))
 	switch {
-	case keepID(id) != "":
-		ex.Task = &outbox.Task{ID: keepID(id)}
+	case id != "":
+		ex.Task = &outbox.Task{ID: strings.Clone(id)}
 		return ex, ""
-	case isReply(o.object("message"), messageID):
+	case len(o.object("message")) > 0: // even a malformed reply proves that the agent ran, and no lookup finds it
 		return ex, o.get("message").Raw
 	}
 	return rejectResult(result), ""

@@ -101,7 +101,7 @@ func (c *Client) searchTasks(ctx context.Context, q outbox.Query) (
 			// Servers that ignore the filter also show older tasks. One that shows the message counts anyway: clocks differ.
 			isTooOld := q.ContextID == "" && !t.Timestamp.IsZero() && t.Timestamp.Before(q.After)
 			switch {
-			case q.ContextID != "" && t.ContextID != q.ContextID:
+			case q.ContextID != "" && t.ContextID != keepID(q.ContextID): // as decodeTask keeps it
 			case slices.Contains(t.History, q.MessageID):
 				matches = append(matches, t)
 			case slices.Contains(t.Cited, q.MessageID), !c.showsAllMessages(&t) && !isTooOld:

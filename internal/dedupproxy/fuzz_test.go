@@ -39,7 +39,7 @@ func FuzzCall(f *testing.F) {
 		}
 		var q request
 		err = q.read(httptest.NewRecorder(), &http.Request{Method: http.MethodPost, URL: u, Body: io.NopCloser(bytes.NewReader(body))}, 1<<20)
-		if id := readMessageID(u, body); err == nil && id != "" && (q.messageID == "" || q.digest == "") {
+		if id := readMessageID(u, body); err == nil && id != "" && (q.messageID == "" || q.content == "") {
 			t.Errorf("message %q passes unread", id)
 		}
 	})

@@ -43,13 +43,17 @@ func (c *call) send(ctx context.Context) (_ *response, err error) {
 		c.log().Info("Refused a message without a verified sender", "error", err)
 		return nil, errPrincipal
 	}
+	digest, err := dedup.DigestJSON([]byte(c.content))
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", errParams, err)
+	}
 	tenant, err := c.findTenant(ctx)
 	if err != nil {
 		c.log().Warn("Can't read the agent card; set --rest-path", "error", err)
 		return nil, errTenant
 	}
 	c.key = dedup.Key{Tenant: tenant, Principal: principal, MessageID: c.messageID}
-	ticket, outcome, err := c.Table.Claim(ctx, c.key, c.digest)
+	ticket, outcome, err := c.Table.Claim(ctx, c.key, digest)
 	switch {
 	case errors.Is(err, dedup.ErrMismatch):
 		return nil, errMismatch
@@ -160,7 +164,7 @@ func (c *call) exchange(ctx context.Context) (*response, judgement, error) {
 }
 
 func (c *call) judge(status int, body string) judgement {
-	ex, reply := agent.JudgeForwarded(c.rpcID, c.messageID, status, body)
+	ex, reply := agent.JudgeForwarded(c.rpcID, status, body)
 	if ex.Task != nil {
 		return judgement{ex, dedup.Outcome{TaskID: a2a.TaskID(ex.Task.ID)}}
 	}
@@ -311,6 +315,7 @@ func (c *call) replay(ctx context.Context, outcome dedup.Outcome) (*response, er
 	switch task := c.readResult(resp); {
 	case task != "":
 		return c.makeResponse(http.StatusOK, "result", `{"task":`+task+`}`), nil
+	case c.result == "open": // the client would take the error for a refusal of the copy that the agent just accepted
 	case resp.status/100 == 4, gjson.Get(resp.body, "error").IsObject():
 		return c.passError(resp), nil
 	}

@@ -14,6 +14,7 @@ import (
 	"log/slog"
 	"maps"
 	"net/http"
+	"regexp"
 	"strconv"
 	"strings"
 	"time"
@@ -45,8 +46,10 @@ type request struct {
 	isRPC  bool
 	rpcID  gjson.Result
 	// messageID is empty unless the request sends a message. The agent itself refuses a message without an id.
-	messageID, taskID, contextID, tenant, digest string
-	historyLength                                gjson.Result
+	messageID, taskID, contextID, tenant string
+	historyLength                        gjson.Result
+	// content is the JSON that copies must agree on. Its digest is costly, so only a verified sender gets it computed.
+	content string
 }
 
 func (q *request) isSend() bool { return q.method == methodSend || q.method == methodStream }
@@ -95,8 +98,28 @@ func (q *request) read(w http.ResponseWriter, r *http.Request, limit int64) erro
 		return fmt.Errorf("%w: send at most %d bytes", errTooLarge, limit)
 	case err != nil:
 		return errNotJSON
+	case hasForeignCharset(r.Header, body):
+		return errCharset
+	case q.isRPC && sendPath.MatchString(r.URL.Path):
+		q.isRPC = false
+		return errPath
 	}
 	return q.parse(bytes.TrimPrefix(body, []byte("\uFEFF")))
+}
+
+var (
+	// sendPath matches the paths that a router may take for a send: Express ignores case, and servlets ignore ";x".
+	sendPath     = regexp.MustCompile(`(?i)/message:(send|stream)`)
+	asciiCharset = regexp.MustCompile(`charset="?(utf-?8|us-ascii|iso-8859-)`)
+)
+
+// hasForeignCharset reports whether an agent may decode JSON that the proxy can't read.
+// Express follows the header, even to UTF-7. Python detects UTF-16 and UTF-32 by their zero bytes.
+func hasForeignCharset(header http.Header, body []byte) bool {
+	declared := strings.ToLower(strings.Join(header.Values("Content-Type"), ","))
+	start := bytes.TrimLeft(body, "\xFE\xFF\x00 \t\r\n")
+	isWide := bytes.Contains(body[:min(len(body), 4)], []byte{0}) && bytes.IndexAny(start, "{[") == 0
+	return isWide || strings.Contains(asciiCharset.ReplaceAllString(declared, ""), "charset")
 }
 
 // parse finds the message in a body. It refuses a body in which some agent could find a message that the proxy doesn't.
@@ -114,6 +137,8 @@ func (q *request) parse(body []byte) error {
 			return errBatch
 		}
 		q.method, params = members.get(params, "method").Str, members.get(params, "params")
+	} else if members.get(params, "method").Exists() { // a JSON-RPC server may listen on every path
+		return errPath
 	}
 	if !q.isSend() {
 		return members.err
@@ -121,25 +146,26 @@ func (q *request) parse(body []byte) error {
 	if !isValid || !q.isRPC && !params.IsObject() {
 		return errNotJSON
 	}
+	return q.readMessage(params, &members)
+}
+
+// readMessage reads the params of a send.
+func (q *request) readMessage(params gjson.Result, members *memberReader) error {
 	message := members.get(params, "message")
-	q.messageID, q.tenant = members.get(message, "messageId").Str, members.get(params, "tenant").Str
+	id := members.get(message, "messageId")
+	q.messageID, q.tenant = id.Str, members.get(params, "tenant").Str
 	q.taskID, q.contextID = members.get(message, "taskId").Str, members.get(message, "contextId").Str
 	q.historyLength = members.get(members.get(params, "configuration"), "historyLength")
 	var content []string
 	for _, name := range []string{"taskId", "contextId", "referenceTaskIds", "parts"} {
 		content = append(content, `"`+name+`":`+cmp.Or(members.get(message, name).Raw, "null"))
 	}
-	if members.err != nil || q.messageID == "" {
-		return members.err
+	q.content = "{" + strings.Join(content, ",") + "}"
+	// The JavaScript SDK converts any value to a string.
+	if len(id.Str) > 1024 || id.Type != gjson.String && id.Type != gjson.Null {
+		return fmt.Errorf("%w: message.messageId must be a string of at most 1024 bytes", errParams)
 	}
-	if len(q.messageID) > 1024 {
-		return fmt.Errorf("%w: message.messageId must have at most 1024 bytes", errParams)
-	}
-	var err error
-	if q.digest, err = dedup.DigestJSON([]byte("{" + strings.Join(content, ",") + "}")); err != nil {
-		return fmt.Errorf("%w: %w", errParams, err)
-	}
-	return nil
+	return members.err
 }
 
 // isBatch distinguishes a list of JSON-RPC calls from other arrays.
@@ -283,6 +309,8 @@ var (
 	errBatch      = &proxyError{400, a2a.ErrInvalidRequest, "", "batches aren't supported: send one call per request"}
 	errTooLarge   = &proxyError{413, a2a.ErrInvalidRequest, "", "the request is too large"}
 	errCompressed = &proxyError{415, a2a.ErrInvalidRequest, "", "send the request without Content-Encoding"}
+	errCharset    = &proxyError{415, a2a.ErrInvalidRequest, "", "send the request in UTF-8"}
+	errPath       = &proxyError{400, a2a.ErrInvalidRequest, "", "wrong path: use the URL and binding in the agent card"}
 	errPrincipal  = &proxyError{401, a2a.ErrUnauthenticated, "PRINCIPAL_REQUIRED", "send valid credentials"}
 
 	errMismatch       = &proxyError{400, a2a.ErrInvalidParams, dedup.ReasonMismatch, dedup.ErrMismatch.Error()}
