@@ -13,7 +13,8 @@ ARG VERSION=dev
 ENV CGO_ENABLED=0 GOARCH=$TARGETARCH \
     LDFLAGS="-s -w -X github.com/delegation-dev/delegation-operator/internal/version.release=$VERSION"
 
-FROM $BASE_IMAGE AS base
+# Without --platform, buildah 1.28 keeps the platform of the previous stage.
+FROM --platform=$TARGETPLATFORM $BASE_IMAGE AS base
 ARG VERSION=dev
 ARG REVISION=unknown
 LABEL org.opencontainers.image.source=https://github.com/delegation-dev/delegation-operator \

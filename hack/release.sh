@@ -53,11 +53,15 @@ build_plugin() {
 	cp dist/plugin/*.tar.gz dist/plugin/krew/delegation.yaml $out
 }
 
+# buildah 1.28 doesn't set the platform arguments for FROM, and its layer cache mixes up architectures.
 build_image() {
 	buildah manifest create "localhost/$1:$VERSION"
 	for architecture in $ARCHITECTURES; do
 		buildah bud "${buildah_flags[@]}" --target "$1" --platform "linux/$architecture" --manifest "localhost/$1:$VERSION" \
+			--layers=false --build-arg BUILDPLATFORM="linux/$(go env GOHOSTARCH)" --build-arg TARGETPLATFORM="linux/$architecture" \
 			--build-arg VERSION="v$VERSION" --build-arg REVISION="$(git rev-parse HEAD)" .
+		buildah manifest inspect "localhost/$1:$VERSION" | grep "\"architecture\": \"$architecture\"" ||
+			fail "buildah built no $architecture image of $1: try another version of buildah"
 	done
 }
 

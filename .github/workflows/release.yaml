@@ -37,7 +37,6 @@ jobs:
     - run: make release
       env:
         REGISTRY: ghcr.io/delegation-dev
-        BUILDAH_FLAGS: --layers
         GOFLAGS: -trimpath
     - run: gh release create "$TAG" --verify-tag --notes-file dist/notes.md --prerelease="$PRERELEASE" dist/release/*
       env:

@@ -129,7 +129,7 @@ func (r *rehearsal) publish() {
 		mkdir "$(buildah mount "$builder")/tmp"
 		buildah config --env PATH="$goroot/bin" --env GOMODCACHE="$modules" --env GOCACHE=/cache --env GOPROXY=off "$builder"
 		buildah commit "$builder" localhost/builder
-		export BUILDAH_FLAGS="--isolation chroot --layers --build-arg BUILDER_IMAGE=localhost/builder --build-arg BASE_IMAGE=scratch"
+		export BUILDAH_FLAGS="--isolation chroot --build-arg BUILDER_IMAGE=localhost/builder --build-arg BASE_IMAGE=scratch"
 		BUILDAH_FLAGS+=" -v $(go env GOCACHE):/cache"
 		for dir in /bin /lib* "$goroot" "$modules"; do BUILDAH_FLAGS+=" -v $dir:$dir:ro"; done
 
