@@ -180,7 +180,7 @@ func (c *call) callAgent(ctx context.Context, method, address, body string) (*re
 		next.URL, err = url.Parse(c.Upstream.String() + path)
 		return err
 	}
-	resp, err := client.Do(req)
+	resp, err := client.Do(req) //nolint:bodyclose // readResponse closes it
 	if err != nil {
 		return nil, errors.Unwrap(err) // without the URL, whose query may hold an API key
 	}
