@@ -56,8 +56,8 @@ func (o *options) addFlags(f *flag.FlagSet) {
 	f.StringVar(&o.probes, "health-probe-bind-address", "0", "address of /healthz and /readyz, such as :8081; 0 for none")
 	f.TextVar(&o.logLevel, "log-level", slog.LevelInfo, "lowest level logged: debug, info, warn or error")
 	f.DurationVar(&o.drainTimeout, "drain-timeout", 25*time.Second, "how long a shutdown waits for forwarded messages")
-	f.Int64Var(&o.MaxRequest, "max-request-bytes", 16<<20, "largest body of a POST")
-	f.Int64Var(&o.MaxResponse, "max-response-bytes", 64<<20, "largest response to a message, or first event of a stream")
+	f.Int64Var(&o.MaxRequest, "max-request-bytes", 12<<20, "largest body of a POST")
+	f.Int64Var(&o.MaxResponse, "max-response-bytes", 32<<20, "largest response to a message, or first event of a stream")
 	f.Func("public-url", "the proxy's base URL in cards and redirects (default: the request's host)",
 		parseBaseURL(func(u *url.URL) { o.PublicURL = u }))
 

@@ -199,3 +199,51 @@ func TestDisguisedMessageIsRefused(t *testing.T) {
 	}
 	rpc.send(t, startProxy(t, startAgent(t, nil).url), hello, "Content-Type", `application/json; charset="UTF-8"`).task(t)
 }
+
+func TestUpgradeOpensNoTunnel(t *testing.T) {
+	proxy := startProxy(t, serve(t, func(w http.ResponseWriter, r *http.Request) {
+		if protocol := r.Header.Get("Upgrade"); protocol != "" {
+			setHeaders(w.Header(), []string{"Connection", "Upgrade", "Upgrade", protocol})
+			w.WriteHeader(http.StatusSwitchingProtocols)
+		}
+	}))
+	req := newRequest(t.Context(), proxy, "", "Connection", "Upgrade", "Upgrade", "h2c")
+	if status := fetchStatus(t, req); status != http.StatusOK {
+		t.Errorf("got %d, want 200", status)
+	}
+}
+
+func TestRequestCannotLeaveUpstreamPath(t *testing.T) {
+	agent := serve(t, func(_ http.ResponseWriter, r *http.Request) { t.Error("the agent got", r.Method, r.RequestURI) })
+	proxy := startProxy(t, agent+"/base", "--rest-path=/rest", "--lookup=none")
+	for _, target := range []string{
+		"/..", "/../admin", "/%2e%2E/admin", "/..%2Fadmin", "/..;x/admin", "/..%5Cadmin", "/rest/./message:send",
+		"x:http://agent/base/rest/message:send",
+	} {
+		for _, body := range []string{"", hello} {
+			req := newRequest(t.Context(), proxy, body)
+			req.URL.Opaque = target
+			if status := fetchStatus(t, req); status != http.StatusBadRequest {
+				t.Errorf("%s %s: got %d, want 400", req.Method, target, status)
+			}
+		}
+	}
+}
+
+func fetchStatus(t *testing.T, req *http.Request) int {
+	t.Helper()
+	resp, err := http.DefaultClient.Do(req)
+	if err != nil {
+		t.Fatal(err)
+	}
+	_ = resp.Body.Close()
+	return resp.StatusCode
+}
+
+func TestMessageWithTooManyPartsIsRefused(t *testing.T) {
+	proxy := startProxy(t, startAgent(t, nil).url)
+	r := rest.send(t, proxy, strings.Replace(hello, "[", "["+strings.Repeat(`{"text":"x"},`, 10_000), 1))
+	if r.status != http.StatusBadRequest || !strings.Contains(r.body, "message.parts") {
+		t.Errorf("got %d %.200s, want an error that names the field", r.status, r.body)
+	}
+}

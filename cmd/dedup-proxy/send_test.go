@@ -377,3 +377,56 @@ func TestAcceptedFirstCopyNeverGetsRefusalOfGetTask(t *testing.T) {
 	})
 	rest.send(t, startProxy(t, a.url), hello).wantReason(t, "PROXY_UNAVAILABLE")
 }
+
+// An agent that fails during its work may pass on the status of a service that it called.
+func TestInternalErrorKeepsMessageOpenDespiteStatus(t *testing.T) {
+	const info = `{"@type":"type.googleapis.com/google.rpc.ErrorInfo","domain":"a2a-protocol.org","reason":"INTERNAL_ERROR"}`
+	for _, status := range []int{401, 403, 429} {
+		runEachWay(t, fmt.Sprint(status), func(t *testing.T, w way) {
+			gateway, internal := `{"id":7,"error":{"code":-32000}}`, `{"id":7,"error":{"code":-32603}}`
+			if w.method == "" {
+				gateway, internal = fmt.Sprintf(`{"error":{"code":%d}}`, status), `{"error":{"details":[`+info+`]}}`
+			}
+			a := startAgent(t, func(x *intercepted) {
+				switch x.message {
+				case 1:
+					x.respond(status, gateway)
+				case 2:
+					x.execute()
+					x.respond(status, internal)
+				}
+			})
+			proxy := startProxy(t, a.url, "--lookup=none")
+			for _, reason := range []string{"", "", "MESSAGE_OUTCOME_UNKNOWN"} {
+				w.send(t, proxy, hello).wantReason(t, reason)
+			}
+			a.wantExecutions(t, 1)
+		})
+	}
+}
+
+func TestTenantInPathWinsOverTenantInBody(t *testing.T) {
+	a := startAgent(t, nil)
+	proxy, other := startProxy(t, a.url), `{"tenant":"other",`+hello[1:]
+	for _, path := range []string{"/rest/acme/message:send", "/rest/eu/acme/message:send"} {
+		task := call(t, proxy+path, other).task(t)
+		call(t, proxy+path, hello).wantTask(t, task)
+	}
+	a.wantExecutions(t, 2)
+}
+
+func TestLookupDoesNotChooseBetweenTasksWithSameMessageID(t *testing.T) {
+	a := startAgent(t, func(x *intercepted) {
+		if x.message == 2 {
+			x.execute()
+			panic(http.ErrAbortHandler)
+		}
+	})
+	proxy := startProxy(t, a.url, "--principal=header", "--principal-header=X-User", "--trusted-proxies=127.0.0.0/8",
+		"--lookup=authoritative", "--settle=0s")
+	rpc.send(t, proxy, hello, "X-User", "alice").task(t)
+	for _, reason := range []string{"MESSAGE_IN_PROGRESS", "MESSAGE_OUTCOME_UNKNOWN"} {
+		rpc.send(t, proxy, hello, "X-User", "bob").wantReason(t, reason)
+	}
+	a.wantExecutions(t, 2)
+}

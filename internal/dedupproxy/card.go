@@ -165,19 +165,24 @@ func formatOrigin(u *url.URL) string {
 }
 
 // findTenant returns the tenant of a message. HTTP+JSON may have it between the interface's path and the operation.
+// That tenant wins over the body's, as in the Go SDK.
 func (c *call) findTenant(ctx context.Context) (string, error) {
 	endpoint := strings.Trim(cutOperation(c.in.URL.Path), "/")
-	if c.isRPC || c.tenant != "" || endpoint == "" {
+	if c.isRPC || endpoint == "" {
 		return c.tenant, nil
 	}
 	bases, err := c.loadRESTPaths(ctx)
-	tenant := endpoint
+	tenant, isKnownPath := endpoint, false
 	for _, base := range bases {
-		if rest, ok := strings.CutPrefix(endpoint+"/", strings.Trim(base, "/")+"/"); ok && len(rest) <= len(tenant) {
-			tenant = strings.Trim(rest, "/")
+		rest, ok := strings.CutPrefix(endpoint+"/", strings.TrimLeft(strings.Trim(base, "/")+"/", "/"))
+		if rest = strings.Trim(rest, "/"); ok && len(rest) <= len(tenant) {
+			tenant, isKnownPath = rest, true
 		}
 	}
-	return tenant, err
+	if !isKnownPath {
+		return cmp.Or(c.tenant, endpoint), err
+	}
+	return cmp.Or(tenant, c.tenant), nil
 }
 
 // loadRESTPaths returns the paths of the agent's HTTP+JSON interfaces. All clients share them, and the table's keys

@@ -126,6 +126,9 @@ func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 func (p *Proxy) rewriteRequest(r *httputil.ProxyRequest) {
 	r.SetURL(p.Upstream)
+	// A tunnel, such as h2c, would carry messages past the table and the check of the sender.
+	r.Out.Header.Del("Upgrade")
+	r.Out.Header.Del("Connection")
 	if p.IsTrusted(r.In) {
 		r.Out.Header["X-Forwarded-For"] = r.In.Header["X-Forwarded-For"]
 	} else {
@@ -189,7 +192,7 @@ func (c *call) callAgent(ctx context.Context, method, address, body string) (*re
 
 // singleUseHeader matches the headers that describe one request or its response, and not the client.
 var singleUseHeader = regexp.MustCompile(
-	`^(Content-.*|If-.*|Accept-Encoding|Connection|Digest|Expect|(X-)?Idempotency-Key|Last-Event-Id|Range|Upgrade)$`)
+	`^(Content-.*|If-.*|Accept-Encoding|Digest|Expect|(X-)?Idempotency-Key|Last-Event-Id|Range)$`)
 
 type roundTripFunc func(*http.Request) (*http.Response, error)
 

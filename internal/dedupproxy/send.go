@@ -165,6 +165,12 @@ func (c *call) exchange(ctx context.Context) (*response, judgement, error) {
 
 func (c *call) judge(status int, body string) judgement {
 	ex, reply := agent.JudgeForwarded(c.rpcID, status, body)
+	// A 401, 403 or 429 usually comes from a gateway. With an InternalError it may come from an agent that began to work.
+	if ex.Outcome == outbox.Unauthorized || ex.Outcome == outbox.NotSent {
+		if inBody, _ := agent.JudgeForwarded(c.rpcID, http.StatusOK, body); inBody.Reason == "InternalError" {
+			ex = inBody
+		}
+	}
 	if ex.Task != nil {
 		return judgement{ex, dedup.Outcome{TaskID: a2a.TaskID(ex.Task.ID)}}
 	}
@@ -288,6 +294,9 @@ func (c *call) lookUpTask(ctx context.Context) (found outbox.Exchange, challenge
 		found = client.FindInTask(ctx, c.taskID, c.messageID)
 	} else {
 		found = client.FindTask(ctx, outbox.Query{MessageID: c.messageID, ContextID: c.contextID})
+	}
+	if len(found.Others) > 0 { // the agent may list other senders' tasks, and nothing shows which task is this sender's
+		return outbox.Exchange{Outcome: outbox.Refused, Reason: "SeveralTasksHaveMessage"}, nil
 	}
 	return found, challenge
 }

@@ -34,6 +34,9 @@ const (
 
 	cardPath = "/.well-known/agent-card.json"
 
+	// maxParts bounds the digest's memory, which grows by a map for each part.
+	maxParts = 10_000
+
 	typeJSON   = "application/json"
 	typeA2A    = "application/a2a+json"
 	typeStream = "text/event-stream"
@@ -75,6 +78,10 @@ func nameRESTMethod(verb, path string) string {
 
 // read reads a POST completely, so that a truncated message reaches neither the table nor the agent.
 func (q *request) read(w http.ResponseWriter, r *http.Request, limit int64) error {
+	// An opaque target, such as "x:http://agent/message:send", has no Path and would reach the agent as it is.
+	if r.URL.Opaque != "" || dotSegment.MatchString(r.URL.Path) {
+		return errPath
+	}
 	q.method = nameRESTMethod(r.Method, r.URL.Path)
 	if r.Method != http.MethodPost {
 		return nil
@@ -108,6 +115,8 @@ func (q *request) read(w http.ResponseWriter, r *http.Request, limit int64) erro
 }
 
 var (
+	// dotSegment matches "." and "..", by which a path could leave --upstream or disguise its tenant.
+	dotSegment = regexp.MustCompile(`[/\\]\.\.?([/\\;]|$)`)
 	// sendPath matches the paths that a router may take for a send: Express ignores case, and servlets ignore ";x".
 	sendPath     = regexp.MustCompile(`(?i)/message:(send|stream)`)
 	asciiCharset = regexp.MustCompile(`charset="?(utf-?8|us-ascii|iso-8859-)`)
@@ -161,6 +170,9 @@ func (q *request) readMessage(params gjson.Result, members *memberReader) error 
 		content = append(content, `"`+name+`":`+cmp.Or(members.get(message, name).Raw, "null"))
 	}
 	q.content = "{" + strings.Join(content, ",") + "}"
+	if members.get(message, "parts").Get("#").Int() > maxParts {
+		return fmt.Errorf("%w: message.parts must have at most %d parts", errParams, maxParts)
+	}
 	// The JavaScript SDK converts any value to a string.
 	if len(id.Str) > 1024 || id.Type != gjson.String && id.Type != gjson.Null {
 		return fmt.Errorf("%w: message.messageId must be a string of at most 1024 bytes", errParams)
