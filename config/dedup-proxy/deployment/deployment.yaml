@@ -48,9 +48,9 @@ spec:
           capabilities: {drop: [ALL]}
         resources:
           requests: {cpu: 50m, memory: 64Mi}
-          limits: {memory: 256Mi}
+          limits: {memory: 512Mi}
         env:
-        - {name: GOMEMLIMIT, value: 230MiB} # nine tenths of the limit
+        - {name: GOMEMLIMIT, value: 256MiB} # half of the limit: a large body overshoots it
         volumeMounts:
         - {name: store, mountPath: /etc/dedup-proxy, readOnly: true}
       volumes:
