@@ -90,9 +90,10 @@ func MessageID(d *v1alpha1.Delegation) string {
 	return string(d.UID)
 }
 
-// makeContextID returns the id of the context that a message begins.
+// makeContextID returns the id of the context that a message begins. It keeps the namespace in front, as mayUseID
+// demands. The agent may be shared later, so this doesn't depend on the agent.
 func makeContextID(d *v1alpha1.Delegation, messageID string) string {
-	if rest, ok := strings.CutPrefix(messageID, d.Namespace+"/"); ok && d.UsesForeignAgent() {
+	if rest, ok := strings.CutPrefix(messageID, d.Namespace+"/"); ok {
 		return d.Namespace + "/c-" + rest
 	}
 	return "c-" + messageID

@@ -28,7 +28,7 @@ var update = flag.Bool("update", false, "write testdata/matrix.golden from what 
 func TestMatrix(t *testing.T) {
 	outcomes := constants(t, "exchange.go", "Outcome")
 	calls := constants(t, "exchange.go", "Operation")
-	phases := append([]string{""}, constants(t, filepath.Join("..", "..", "api", "v1alpha1", "vocabulary.go"), "Phase")...)
+	phases := append([]string{""}, constants(t, filepath.Join("..", "..", "api", "v1alpha1", "delegation_status.go"), "Phase")...)
 	var table strings.Builder
 	for _, phase := range phases {
 		world, ok := situations[v1alpha1.Phase(phase)]

@@ -52,6 +52,8 @@ func TestTenantIDs(t *testing.T) {
 		{name: "the owner's ids are sent without a namespace", world: owner("m-1", "c-1"), want: Call{Operation: SendMessage}},
 		{name: "ids that the operator creates for the owner have no namespace", world: owner("", ""), want: Call{Operation: SendMessage},
 			check: mints("uid-1", "c-uid-1")},
+		{name: "a run of the owner's schedule gets a contextId that the owner may use", world: owner("books/nightly/1", ""),
+			want: Call{Operation: SendMessage}, check: mints("books/nightly/1", "books/c-nightly/1")},
 		{name: "the owner's ids are sent with slashes and with its own namespace", world: owner("books/m-1", "Batch/9.1"), want: Call{Operation: SendMessage}},
 		refused("the owner's messageId with a tenant's namespace is rejected", owner("tenant/m-1", ""), "MessageIdNotNamespaced"),
 		refused("the owner's contextId with a tenant's namespace is rejected", owner("m-1", "tenant/c-1"), "ContextIdNotNamespaced"),
