@@ -30,6 +30,7 @@ jobs:
       with:
         micromamba-binary-path: /usr/local/bin/micromamba
         init-shell: none
+    - run: make audit
     # buildah, helm, cosign and syft all read Docker's credentials.
     - run: docker login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<<"$GH_TOKEN"
       env:

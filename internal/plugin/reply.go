@@ -126,6 +126,8 @@ func (r *replyCommand) readQuestion(ctx context.Context, name string) (*compose.
 // explainClosed adds the remedy if a question takes no reply.
 func (r *replyCommand) explainClosed(q *compose.Question, err error) error {
 	switch {
+	case errors.Is(err, compose.ErrEnded) && q.Delegation.Status.LatestTry != nil:
+		return fmt.Errorf("%w, and was retried: reply to %s instead", err, q.Delegation.Status.LatestTry.Name)
 	case errors.Is(err, compose.ErrEnded):
 		return fmt.Errorf("%w: %s TEXT follows it up with a new task", err, r.prompt.Command("refine", q.Delegation))
 	case errors.Is(err, compose.ErrChanged):

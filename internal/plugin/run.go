@@ -116,7 +116,7 @@ func explain(err error) error {
 	case apierrors.IsNotFound(err):
 		return fmt.Errorf("%w: kubectl get %s lists them; -n selects another namespace", err, details.Kind)
 	case apierrors.IsForbidden(err):
-		return fmt.Errorf("%w: ask for a role that grants it", err)
+		return fmt.Errorf("%w\nAsk an admin for a role that grants it", err)
 	case apierrors.IsConflict(err):
 		return fmt.Errorf("%w: it changed meanwhile; check it, and run the command again", err)
 	}
@@ -192,7 +192,8 @@ func (p *plugin) action(
 		case len(args) < least:
 			return fmt.Errorf("the name is missing: %s", c.UseLine())
 		case most >= 0 && len(args) > most:
-			return fmt.Errorf("unexpected argument %q; quote texts that contain spaces: %s", args[most], c.UseLine())
+			return fmt.Errorf("unexpected argument %q; quote texts that contain spaces, and see --help: %s",
+				args[most], c.UseLine())
 		case len(args) > 0 && (p.selector != "" || p.allNamespaces):
 			return errors.New("names can't be combined with -l or -A; give either")
 		}

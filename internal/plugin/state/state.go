@@ -162,6 +162,9 @@ func SuggestCommand(p Prompt, d *v1alpha1.Delegation) string {
 		return p.Command("resolve", d) + " --as adopt|resend|abandon"
 	case d.Status.LatestTry != nil:
 		return p.Command("get", &metav1.ObjectMeta{Namespace: d.Namespace, Name: d.Status.LatestTry.Name})
+	case d.Status.State == v1alpha1.TaskStateFailed && d.Spec.Continues == nil && d.Spec.Retry == nil &&
+		retry.NameOriginal(d) == d.Name:
+		return p.Command("retry", d)
 	case len(d.Status.Artifacts) > 0:
 		return p.Command("artifacts", d)
 	}
