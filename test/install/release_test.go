@@ -220,6 +220,7 @@ func (r *rehearsal) startPod(s *harness.Space, kubeconfig string) {
 	root := r.run(`buildah mount "$(buildah from --pull-always ` + container.Image + `)"`)
 	runShell(t, root, `
 		umask 022
+		mkdir -p etc && echo 127.0.0.1 localhost >etc/hosts
 		mkdir -p var/run/secrets/kubernetes.io/serviceaccount && cd "$_"
 		printf %s "$NAMESPACE" >namespace
 		printf %s "$CA" >ca.crt
