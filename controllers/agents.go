@@ -26,6 +26,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/agent"
 	"github.com/delegation-dev/delegation-operator/internal/auth"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
+	"github.com/delegation-dev/delegation-operator/internal/slots"
 )
 
 // unwatchedRetry is how soon to recheck something whose change isn't watched: a Secret that the operator may only
@@ -46,7 +47,7 @@ type Agents struct {
 	Egress *auth.Policy
 	// Namespaces are those that the manager works in; empty for all.
 	Namespaces []string
-	Slots      *Slots
+	Slots      *slots.Pool
 	// Now is the clock of the deadlines in journals; nil for time.Now.
 	Now func() time.Time
 
@@ -71,7 +72,7 @@ type agentView struct {
 	id         types.UID
 	generation int64
 	client     *agent.Client
-	limits     Limits
+	limits     slots.Limits
 	updates    v1alpha1.Updates
 	// streams says that the agent streams the changes of tasks, and pushes that it may push them.
 	streams, pushes bool
@@ -138,7 +139,7 @@ func (a *Agents) readContract(ra *v1alpha1.RemoteAgent) agentView {
 	delivery, contract, card := ra.Spec.Delivery, ra.Spec.Contract, ra.Status.Card
 	v := agentView{
 		id: ra.UID, generation: ra.Generation, updates: ra.Spec.Updates,
-		limits: Limits{InFlight: int(delivery.MaxInFlight), PerSecond: int(delivery.RequestsPerSecond)},
+		limits: slots.Limits{InFlight: int(delivery.MaxInFlight), PerSecond: int(delivery.RequestsPerSecond)},
 		Agent: outbox.Agent{
 			Lookup: contract.TaskLookup.Mode, Settle: contract.TaskLookup.Settle.Duration,
 			AttemptTimeout:    delivery.AttemptTimeout.Duration,

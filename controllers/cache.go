@@ -5,6 +5,7 @@ package controllers
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"time"
 	"unique"
@@ -12,6 +13,7 @@ import (
 	"github.com/go-json-experiment/json"
 	"github.com/go-json-experiment/json/jsontext"
 	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
@@ -28,7 +30,8 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/streamlist"
 )
 
-// This file says what the cache holds. Finished Delegations pile up, since they keep GitOps from sending again.
+// This file says what the cache holds, and how to read and write through it.
+// Finished Delegations pile up, since they keep GitOps from sending again.
 
 // The indexes of the cache.
 const (
@@ -294,3 +297,62 @@ func shareEqualIDs(d *v1alpha1.Delegation) {
 
 // intern returns a shared copy of a string that many Delegations have.
 func intern[S ~string](s S) S { return unique.Make(s).Value() }
+
+// findDelegation returns a Delegation; nil if there is none.
+func findDelegation(
+	ctx context.Context, c client.Reader, namespace, name string, opts ...client.GetOption,
+) (*v1alpha1.Delegation, error) {
+	d := &v1alpha1.Delegation{}
+	if err := c.Get(ctx, client.ObjectKey{Namespace: namespace, Name: name}, d, opts...); err != nil {
+		return nil, client.IgnoreNotFound(err)
+	}
+	return d, nil
+}
+
+// listCached lists the Delegations under a key of an index, in one namespace or, if that is empty, in all. They must
+// not be changed, and may lack this process's latest writes.
+func listCached(ctx context.Context, c client.Reader, namespace, index, key string) ([]v1alpha1.Delegation, error) {
+	list := &v1alpha1.DelegationList{}
+	err := c.List(ctx, list, client.InNamespace(namespace), client.MatchingFields{index: key},
+		client.UnsafeDisableDeepCopy, client.DisableReadYourWritesConsistency)
+	return list.Items, err
+}
+
+// getUncached returns a Delegation that may be written. The cache holds a stripped copy of a finished one, and updating
+// from it would erase fields. The error is a conflict if the Delegation has changed since it was cached.
+func getUncached(ctx context.Context, live client.Reader, cached *v1alpha1.Delegation) (*v1alpha1.Delegation, error) {
+	if !needsNoAgent(cached) {
+		return cached.DeepCopy(), nil
+	}
+	d := &v1alpha1.Delegation{}
+	if err := live.Get(ctx, client.ObjectKeyFromObject(cached), d); err != nil {
+		return nil, err
+	}
+	if d.UID != cached.UID || d.ResourceVersion != cached.ResourceVersion {
+		resource := v1alpha1.GroupVersion.WithResource("delegations").GroupResource()
+		return nil, apierrors.NewConflict(resource, d.Name, errors.New("the object has changed"))
+	}
+	return d, nil
+}
+
+// patchWithLock writes the differences between an object and the version that was read, except the status. It conflicts
+// if somebody else has written the object since.
+//
+// An Update would write every field in this program's spelling, such as 24h0m0s for a user's 24h, and take the fields
+// from the manager that applied the manifest.
+func patchWithLock(ctx context.Context, c client.Client, object, read client.Object) error {
+	return c.Patch(ctx, object, client.MergeFromWithOptions(read, client.MergeFromWithOptimisticLock{}))
+}
+
+// deleteUnchanged deletes a Delegation. It conflicts if somebody has written the object since it was read.
+func deleteUnchanged(ctx context.Context, c client.Client, d *v1alpha1.Delegation) error {
+	return c.Delete(ctx, d, client.Preconditions{UID: &d.UID, ResourceVersion: &d.ResourceVersion})
+}
+
+// requeueIfStale ends a pass after a write. A conflict or a missing object only shows that the cache is behind.
+func requeueIfStale(err error) (ctrl.Result, error) {
+	if apierrors.IsConflict(err) || apierrors.IsNotFound(err) {
+		return ctrl.Result{RequeueAfter: conflictRetry, Priority: new(0)}, nil
+	}
+	return ctrl.Result{}, err
+}

@@ -169,7 +169,7 @@ func readByOthers(d *v1alpha1.Delegation) []any {
 	s := &d.Status
 	wasSent := d.Annotations[v1alpha1.AttemptAnnotation] != "" || s.TaskID != "" || s.Attempts > 0
 	out := []any{
-		wasSent, isWaiting(d), d.AgentKey(), d.UsesForeignAgent(), d.Spec.MessageID, d.Spec.ContextID, d.CreationTimestamp, d.UID, d.Name, d.Namespace,
+		wasSent, outbox.IsWaiting(d), d.AgentKey(), d.UsesForeignAgent(), d.Spec.MessageID, d.Spec.ContextID, d.CreationTimestamp, d.UID, d.Name, d.Namespace,
 		d.ResourceVersion, d.Finalizers, d.OwnerReferences, s.Phase, s.TaskID, s.ContextID, s.State, s.Interruptions, s.AnsweredBy, s.Duplicates,
 		s.CompletionTime, s.Attempts,
 	}
@@ -314,7 +314,7 @@ func TestFinishedDelegationsInTheCache(t *testing.T) {
 	t.Run("a write that was decided on an older version conflicts", func(t *testing.T) {
 		old := c.cached(d)
 		c.touch(d)
-		if _, err := c.getUncached(t.Context(), old); !apierrors.IsConflict(err) {
+		if _, err := getUncached(t.Context(), c.Live, old); !apierrors.IsConflict(err) {
 			t.Errorf("error %v, want a conflict", err)
 		}
 	})

@@ -7,20 +7,18 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	ctrl "sigs.k8s.io/controller-runtime"
+	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
 )
-
-// Each call shows whether its agent is up and accepts the credentials. This file writes that into the RemoteAgent's
-// status, and ends the backoff of waiting Delegations when the agent is back.
 
 const (
 	// contactDelay collects the calls for one write, so that an agent that fails every other call costs few writes.
@@ -36,6 +34,20 @@ var unreachableReasons = []string{
 	v1alpha1.ReasonEndpointNotFound, v1alpha1.ReasonRedirected, "BadGateway", "ServiceUnavailable", "GatewayTimeout",
 }
 
+// ContactReconciler writes what calls have shown into a RemoteAgent's status: whether the agent is up and accepts the
+// credentials. It also ends the backoff of waiting Delegations when the agent is back.
+type ContactReconciler struct {
+	Client client.Client
+
+	// enqueue starts a pass over a RemoteAgent, and wake one over a Delegation.
+	enqueue, wake func(name types.NamespacedName, after time.Duration)
+
+	mu       sync.Mutex
+	contacts map[types.NamespacedName]*contact
+	// waiting maps the Delegations whose last call didn't reach an agent to that agent, or to nil once they are woken.
+	waiting map[types.NamespacedName]*contact
+}
+
 // contact is what this process's calls showed of one generation of a RemoteAgent.
 type contact struct {
 	uid          types.UID
@@ -46,26 +58,30 @@ type contact struct {
 	wakeCount int
 }
 
-// recordContact notes what a call showed of its agent.
-func (r *DelegationReconciler) recordContact(p *pass, result *outbox.Result) {
+// record notes what a Delegation's call showed of its agent.
+func (r *ContactReconciler) record(d *v1alpha1.Delegation, agent *agentView, result *outbox.Result) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	name, m := p.delegation.AgentKey(), p.memory
+	if r.contacts == nil {
+		r.contacts, r.waiting = map[types.NamespacedName]*contact{}, map[types.NamespacedName]*contact{}
+	}
+	name, caller := d.AgentKey(), client.ObjectKeyFromObject(d)
 	c := r.contacts[name]
-	if c == nil || c.uid != p.agent.id || c.generation < p.agent.generation {
-		c = &contact{uid: p.agent.id, generation: p.agent.generation}
+	if c == nil || c.uid != agent.id || c.generation < agent.generation {
+		c = &contact{uid: agent.id, generation: agent.generation}
 		r.contacts[name] = c
 	}
-	wasWoken := m.isWoken
-	m.waitsFor, m.isWoken = nil, false
+	waitsFor, hasWaited := r.waiting[caller]
+	wasWoken := hasWaited && waitsFor == nil
+	delete(r.waiting, caller)
 	switch {
-	case c.generation != p.agent.generation: // the call went to an earlier address
+	case c.generation != agent.generation: // the call went to an earlier address
 	case slices.Contains(unreachableReasons, result.Reason):
 		c.setCondition(v1alpha1.ConditionReachable, metav1.ConditionFalse, result.Reason, result)
 		c.wakeCount = 1
 		// A call that fails although others succeed keeps its backoff, and so does one with a Retry-After.
 		if !wasWoken && result.RetryAfter == 0 {
-			m.waitsFor = c
+			r.waiting[caller] = c
 		}
 	case result.Outcome == outbox.Unauthorized:
 		c.recordResponse(result)
@@ -77,7 +93,7 @@ func (r *DelegationReconciler) recordContact(p *pass, result *outbox.Result) {
 	case result.Outcome == outbox.Refused, result.Reason == v1alpha1.ReasonTooManyRequests:
 		c.recordResponse(result)
 	}
-	r.enqueueContact(name, contactDelay)
+	r.enqueue(name, contactDelay)
 }
 
 func (c *contact) recordResponse(result *outbox.Result) {
@@ -103,46 +119,50 @@ func (c *contact) setCondition(kind string, status metav1.ConditionStatus, reaso
 
 // wakeWaiting wakes one Delegation after the first success, and twice as many after each further one. That protects an
 // agent that has just started.
-func (r *DelegationReconciler) wakeWaiting(c *contact) {
+func (r *ContactReconciler) wakeWaiting(c *contact) {
 	left := c.wakeCount
-	for name, m := range r.memories {
+	for name, waitsFor := range r.waiting {
 		if left == 0 {
 			c.wakeCount *= 2
 			return
 		}
-		if m.waitsFor == c {
-			m.waitsFor, m.isWoken = nil, true
-			r.Polls.Enqueue(name, 0)
+		if waitsFor == c {
+			r.waiting[name] = nil
+			r.wake(name, 0)
 			left--
 		}
 	}
 	c.wakeCount = 0
 }
 
-func (r *DelegationReconciler) isWoken(m *memory) bool {
+// isWoken reports whether the agent that a Delegation's last call didn't reach has responded to another call since.
+func (r *ContactReconciler) isWoken(delegation types.NamespacedName) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return m.isWoken
+	waitsFor, hasWaited := r.waiting[delegation]
+	return hasWaited && waitsFor == nil
 }
 
-// writeContact writes a RemoteAgent's status if a condition changed, or if the last contact on record is old.
-func (r *DelegationReconciler) writeContact(ctx context.Context, req ctrl.Request) (ctrl.Result, error) {
+func (r *ContactReconciler) forget(delegation types.NamespacedName) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	delete(r.waiting, delegation)
+}
+
+// Reconcile writes a RemoteAgent's status if a condition changed, or if the last contact on record is old.
+func (r *ContactReconciler) Reconcile(ctx context.Context, req ctrl.Request) (ctrl.Result, error) {
 	ra := &v1alpha1.RemoteAgent{}
-	if err := r.Client.Get(ctx, req.NamespacedName, ra); err != nil && !apierrors.IsNotFound(err) {
+	if err := r.Client.Get(ctx, req.NamespacedName, ra); client.IgnoreNotFound(err) != nil {
 		return ctrl.Result{}, err
 	}
 	if !r.applyContact(req.NamespacedName, ra) {
 		return ctrl.Result{}, nil
 	}
-	err := r.Client.Status().Update(ctx, ra)
-	if apierrors.IsConflict(err) || apierrors.IsNotFound(err) {
-		return ctrl.Result{RequeueAfter: conflictRetry}, nil
-	}
-	return ctrl.Result{}, err
+	return requeueIfStale(r.Client.Status().Update(ctx, ra))
 }
 
 // applyContact reports whether it changed the status. The RemoteAgent is empty if it was deleted.
-func (r *DelegationReconciler) applyContact(name types.NamespacedName, ra *v1alpha1.RemoteAgent) (hasChanged bool) {
+func (r *ContactReconciler) applyContact(name types.NamespacedName, ra *v1alpha1.RemoteAgent) (hasChanged bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	c, s := r.contacts[name], &ra.Status

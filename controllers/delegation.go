@@ -10,7 +10,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/a2aproject/a2a-go/v2/a2a"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/tools/events"
@@ -23,8 +22,11 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/agent"
 	"github.com/delegation-dev/delegation-operator/internal/metrics"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
+	"github.com/delegation-dev/delegation-operator/internal/polls"
 	"github.com/delegation-dev/delegation-operator/internal/push"
 	"github.com/delegation-dev/delegation-operator/internal/results"
+	"github.com/delegation-dev/delegation-operator/internal/retry"
+	"github.com/delegation-dev/delegation-operator/internal/slots"
 	"github.com/delegation-dev/delegation-operator/internal/tracing"
 )
 
@@ -47,6 +49,11 @@ const (
 	deletionPatience = time.Minute
 )
 
+var (
+	errTooManySteps = fmt.Errorf("stopped after %d steps without a Wait: please report this as a bug", maxSteps)
+	errShutdown     = errors.New("the manager stops, and the next one makes the call")
+)
+
 // DelegationReconciler delivers the messages of Delegations and follows their tasks.
 type DelegationReconciler struct {
 	// Client reads from the cache, and waits until the cache shows this process's own writes.
@@ -58,19 +65,17 @@ type DelegationReconciler struct {
 	// Self names this process. Every start of a process has its own name.
 	Self   string
 	Agents *Agents
-	Slots  *Slots
-	Polls  *Polls
+	Slots  *slots.Pool
+	Polls  *polls.Planner
+	// Contacts receives what each call showed of its agent.
+	Contacts *ContactReconciler
 	// Push is where agents push the changes of tasks; nil if nothing takes their pushes.
 	Push push.Offer
 	// Tracer is nil without tracing.
 	Tracer *tracing.Tracer
 
-	// enqueueContact has writeContact called for a RemoteAgent after a time.
-	enqueueContact func(name types.NamespacedName, after time.Duration)
-
 	mu       sync.Mutex
 	memories map[types.NamespacedName]*memory
-	contacts map[types.NamespacedName]*contact
 }
 
 // memory is what this process keeps of a Delegation between passes. After a restart the journal takes its place.
@@ -79,155 +84,82 @@ type memory struct {
 	calls outbox.Calls
 	// lastNews is when this process last wrote news of the task.
 	lastNews time.Time
-	// hint is the latest annotation of another replica that was followed.
-	hint string
 	// endCall ends the call that is out; nil for none.
 	endCall context.CancelFunc
-	// waitsFor is the agent that the last call didn't reach. isWoken says that it has responded to another call since.
-	waitsFor *contact
-	isWoken  bool
 }
 
-// hasResponse reports whether the response to a message, or the outcome of the attempt, isn't written yet.
-func (m *memory) hasResponse() bool {
-	r := m.calls[outbox.CallKey{Operation: outbox.SendMessage}]
-	return r != nil && r.Reason != v1alpha1.ReasonJournalWriteFailed
-}
-
-// pass is what one Reconcile knows.
+// pass is one Reconcile of one Delegation.
 type pass struct {
-	// loaded is when this was read.
-	loaded     time.Time
-	delegation *v1alpha1.Delegation
-	// isStripped says that delegation is the cache's stripped copy. It may be patched, but not updated.
-	isStripped bool
-	agent      agentView
-	related    outbox.Related
-	// body and request are the message as it would be sent now. They aren't needed for an accepted message.
-	body    outbox.Body
-	request *a2a.SendMessageRequest
-	memory  *memory
+	scope
+	name types.NamespacedName
+	// manager ends when the shutdown begins. The context of the pass outlasts it, so that outcomes are written.
+	manager context.Context
+	// hasTurn says that the pass has waited for the agent's rate, and has made no call since.
+	hasTurn bool
+	// isQueued says that the pass ends with a place in the agent's queue.
+	isQueued bool
 }
 
-func (p *pass) name() types.NamespacedName { return client.ObjectKeyFromObject(p.delegation) }
-
-// Reconcile takes one step after the other until the Delegation has to wait. Calls to agents are steps too.
+// Reconcile advances a Delegation until it has to wait. It doesn't end while it has a response that isn't written.
 func (r *DelegationReconciler) Reconcile(ctx context.Context, req ctrl.Request) (ctrl.Result, error) {
-	// After a shutdown began, no step begins a call. Calls in progress may end, and after that their outcomes are written.
-	managerCtx := ctx
-	callCtx, cancelCall := extendContext(managerCtx, CallShutdownTimeout)
-	defer cancelCall()
-	ctx, cancel := extendContext(managerCtx, WriteShutdownTimeout)
+	p := &pass{name: req.NamespacedName, manager: ctx}
+	defer r.endPass(p)
+	ctx, cancel := extendContext(ctx, WriteShutdownTimeout)
 	defer cancel()
-	waitsForSlot := false
-	defer func() {
-		if !waitsForSlot {
-			r.Slots.Release(req.String())
-		}
-	}()
 
-	p, err := r.load(ctx, req.NamespacedName)
-	if p == nil || err != nil {
-		return ctrl.Result{}, err
+	for pause := minWriteRetry; ; pause = min(2*pause, maxWriteRetry) {
+		result, err := r.takeSteps(ctx, p)
+		switch {
+		case err == nil:
+			return result, nil
+		case !p.hasResponse() || errors.Is(err, errTooManySteps):
+			return r.retryLater(p, err)
+		case !apierrors.IsConflict(err) && !errors.Is(err, results.ErrWait):
+			loggerOf(p.delegation).Info("the outcome of an attempt can't be written; it is tried again", "error", err.Error())
+		}
+		select {
+		case <-time.After(pause):
+		case <-ctx.Done():
+			return ctrl.Result{}, fmt.Errorf("the outcome of an attempt is recovered after the next start: %w", err)
+		}
 	}
-	defer p.memory.calls.DropPayload()
-	pause, hasTurn := minWriteRetry, false
-	for steps := 0; steps < maxSteps; steps++ {
+}
+
+// takeSteps loads the Delegation, and then does what the decision says. Calls to agents are steps too.
+func (r *DelegationReconciler) takeSteps(ctx context.Context, p *pass) (ctrl.Result, error) {
+	err := r.load(ctx, p)
+	for steps := 0; err == nil; steps++ {
+		if steps == maxSteps {
+			return ctrl.Result{}, errTooManySteps
+		}
 		switch step := outbox.Next(r.state(p)).(type) {
 		case outbox.Call:
-			if !r.acquireSlot(p, step) {
-				waitsForSlot = true
+			if p.isQueued = !r.acquireSlot(p, step); p.isQueued {
 				return r.requeueAt(step.Until), nil
 			}
-			if !hasTurn && r.Slots.AwaitPace(managerCtx, p.agent.id, p.agent.limits) != nil {
-				return ctrl.Result{}, nil // the manager stops, and the next one makes the call
-			}
-			hasTurn = true
-			switch now := r.Clock.Now(); {
-			case !step.Until.IsZero() && !now.Before(step.Until): // it is too late for the call
-			case step.Operation == outbox.SendMessage && now.Sub(p.loaded) > maxAge: // the messageId may be taken by now
-				if p, err = r.load(ctx, req.NamespacedName); p == nil || err != nil {
-					return ctrl.Result{}, err
-				}
-			default:
-				err, hasTurn = r.call(callCtx, p, step), false
-			}
+			err = r.call(ctx, p, step)
 		case outbox.Update:
 			err = r.update(ctx, p, step)
 		case outbox.Claim:
 			err = r.claim(ctx, p, step)
 		case outbox.Release:
-			return r.releaseIfRecorded(ctx, p, step)
+			return ctrl.Result{}, r.release(ctx, p, step)
 		case outbox.Delete:
-			return r.deleteAfterTries(ctx, p)
+			return ctrl.Result{}, deleteUnchanged(ctx, r.Client, p.delegation)
 		case outbox.Wait:
 			return r.wait(p, step), nil
 		}
-		if err == nil {
-			continue
-		}
-		if !p.memory.hasResponse() {
-			return r.endPass(p, err)
-		}
-		// Only this pass has the agent's complete response. It reads and decides again until that is written.
-		if p, err = r.reload(ctx, p, err, pause); p == nil || err != nil {
-			return ctrl.Result{}, err
-		}
-		steps, pause = 0, min(2*pause, maxWriteRetry)
 	}
-	return ctrl.Result{}, fmt.Errorf("stopped after %d steps without a Wait: please report this as a bug", maxSteps)
+	return ctrl.Result{}, err
 }
 
-// extendContext returns a context that ends a time after the given one.
-func extendContext(ctx context.Context, by time.Duration) (context.Context, context.CancelFunc) {
-	longer, cancel := context.WithCancel(context.WithoutCancel(ctx))
-	stop := context.AfterFunc(ctx, func() { time.AfterFunc(by, cancel) })
-	return longer, func() { stop(); cancel() }
-}
-
-// load reads all that decisions about a Delegation need. It returns nil if the Delegation doesn't exist.
-func (r *DelegationReconciler) load(ctx context.Context, name types.NamespacedName) (*pass, error) {
-	d, loaded := &v1alpha1.Delegation{}, r.Clock.Now()
-	if err := r.Client.Get(ctx, name, d); err != nil {
-		if apierrors.IsNotFound(err) {
-			r.forget(name)
-		}
-		return nil, client.IgnoreNotFound(err)
+// hasResponse reports whether the response to a message, or the outcome of the attempt, isn't written yet.
+func (p *pass) hasResponse() bool {
+	if p.memory == nil {
+		return false
 	}
-	p := &pass{loaded: loaded, delegation: d, memory: r.remember(name, d.UID)}
-	if p.isStripped = needsNoAgent(d); p.isStripped {
-		return p, nil
-	}
-	var err error
-	if p.agent, err = r.Agents.view(ctx, d); err != nil {
-		return nil, err
-	}
-	if p.related, err = r.relate(ctx, d, p.agent.Endpoint); err != nil {
-		return nil, err
-	}
-	if d.Status.TaskID == "" {
-		err = r.buildMessage(ctx, p)
-	}
-	return p, err
-}
-
-// reload loads a Delegation again after a failed write and a pause.
-func (r *DelegationReconciler) reload(ctx context.Context, p *pass, cause error, pause time.Duration) (*pass, error) {
-	if !apierrors.IsConflict(cause) && !errors.Is(cause, results.ErrWait) {
-		loggerOf(p.delegation).Info("the outcome of an attempt can't be written; it is tried again", "error", cause.Error())
-	}
-	for {
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
-			return nil, fmt.Errorf("the outcome of an attempt was not written, and is recovered after the next start: %w", cause)
-		}
-		next, err := r.load(ctx, p.name())
-		if err == nil {
-			return next, nil
-		}
-		cause, pause = err, min(2*pause, maxWriteRetry)
-	}
+	r := p.memory.calls[outbox.CallKey{Operation: outbox.SendMessage}]
+	return r != nil && r.Reason != v1alpha1.ReasonJournalWriteFailed
 }
 
 // state returns what the next decision is made on.
@@ -235,7 +167,8 @@ func (r *DelegationReconciler) state(p *pass) outbox.State {
 	nextPoll := r.trackTask(p) // before Now is read, since a poll that is wanted immediately has the present time
 	return outbox.State{
 		Now: r.Clock.Now(), Self: r.Self, Delegation: p.delegation, Agent: p.agent.Agent, Related: p.related, Body: p.body,
-		Calls: p.memory.calls, NextPoll: nextPoll, LastNews: p.memory.lastNews, IsAgentBack: r.isWoken(p.memory),
+		Calls: p.memory.calls, NextPoll: nextPoll, LastNews: p.memory.lastNews, IsAgentBack: r.Contacts.isWoken(p.name),
+		HasOpenTries: retry.IsActive(p.delegation),
 	}
 }
 
@@ -245,74 +178,81 @@ func (r *DelegationReconciler) trackTask(p *pass) time.Time {
 	if status.TaskID == "" || outbox.IsOver(status) || p.agent.client == nil {
 		return time.Time{}
 	}
-	task := TaskToPoll{
-		Name: p.name(), UID: p.delegation.UID, ID: status.TaskID, State: status.State, AgentID: p.agent.id,
+	task := polls.Task{
+		Name: p.name, UID: p.delegation.UID, ID: status.TaskID, State: status.State, AgentID: p.agent.id,
 		Client: p.agent.client, Limits: p.agent.limits, Updates: p.agent.updates, HasStream: p.agent.streams,
+		RelayedHint: p.delegation.Annotations[v1alpha1.HintAnnotation],
 	}
 	if status.StateTimestamp != nil {
 		task.Timestamp = status.StateTimestamp.Time
-	}
-	if hint := p.delegation.Annotations[v1alpha1.HintAnnotation]; hint != "" && hint != p.memory.hint {
-		p.memory.hint = hint
-		r.Polls.Hint(p.delegation.UID)
 	}
 	return r.Polls.Track(task)
 }
 
 // acquireSlot reports whether the call may be made now. If not, the Delegation is woken up when it may.
 func (r *DelegationReconciler) acquireSlot(p *pass, c outbox.Call) bool {
-	name, priority := p.name(), SlotForMessage
+	priority := slots.ForMessage
 	switch {
 	case c.Operation == outbox.CancelTask:
-		priority = SlotForCancel
+		priority = slots.ForCancel
 	case p.delegation.Status.TaskID != "":
-		priority = SlotForPoll
+		priority = slots.ForPoll
 	}
-	return r.Slots.Acquire(SlotRequest{
+	name := p.name // the queue must not keep the whole pass in memory
+	return r.Slots.Acquire(slots.Request{
 		Holder: name.String(), Namespace: name.Namespace, Agent: p.agent.id, Limits: p.agent.limits, Priority: priority,
 		Wake: func() { r.Polls.Enqueue(name, 0) },
 	})
 }
 
-// call makes a call to the agent and keeps its result for the next decision.
+// call makes a call to the agent when its rate permits, and keeps the result for the next decision. After a long wait
+// for that turn it makes no call, so that the decision is made again.
 func (r *DelegationReconciler) call(ctx context.Context, p *pass, c outbox.Call) error {
-	ctx, cancel := context.WithCancel(ctx)
+	if p.manager.Err() != nil || !p.hasTurn && r.Slots.AwaitPace(p.manager, p.agent.id, p.agent.limits) != nil {
+		return errShutdown
+	}
+	p.hasTurn = true
+	switch now := r.Clock.Now(); {
+	case !c.Until.IsZero() && !now.Before(c.Until):
+		return nil
+	case c.Operation == outbox.SendMessage && now.Sub(p.loaded) > maxAge: // the messageId may be taken by now
+		return r.load(ctx, p)
+	}
+	p.hasTurn = false
+
+	ctx, cancel := extendContext(p.manager, CallShutdownTimeout)
 	defer cancel()
 	r.setEndCall(p.memory, cancel)
 	defer r.setEndCall(p.memory, nil)
 	result := &outbox.Result{Started: r.Clock.Now(), Credentials: p.agent.Credentials}
-	if c.Operation == outbox.SendMessage {
-		if err := r.send(ctx, p, c, result); err != nil {
-			return err
-		}
-	} else {
-		r.callAboutTask(ctx, p, c, result)
+	if c.Operation != outbox.SendMessage {
+		result.Exchange = r.callAboutTask(ctx, p, c)
+	} else if err := r.send(ctx, p, c, result); err != nil {
+		return err
 	}
 	p.memory.calls.Add(c.Key(), result, r.Clock.Now())
-	r.recordContact(p, result)
+	r.Contacts.record(p.delegation, &p.agent, result)
 	logCall(p.delegation, result)
 	return nil
 }
 
 // callAboutTask makes a call that sends no message. It may be repeated at will.
-func (r *DelegationReconciler) callAboutTask(ctx context.Context, p *pass, c outbox.Call, result *outbox.Result) {
+func (r *DelegationReconciler) callAboutTask(ctx context.Context, p *pass, c outbox.Call) (ex outbox.Exchange) {
 	ctx, cancel := context.WithTimeout(ctx, taskCallTimeout)
 	defer cancel()
 	ctx, end := r.Tracer.Call(ctx, p.delegation, c.Operation, 0)
-	defer func() { end(result.Exchange) }()
-	record := outbox.RecordTask(p.delegation, p.related)
-	switch c.Operation {
-	case outbox.ListTasks:
-		result.Exchange = p.agent.client.FindTask(ctx, c.Query)
-	case outbox.CancelTask:
-		// The agent may have given the id to another task, so a poll has to show the right one first.
-		if result.Exchange = record.Check(p.agent.client.GetTask(ctx, c.TaskID)); result.Outcome == outbox.Accepted {
-			result.Exchange = record.Check(p.agent.client.CancelTask(ctx, c.TaskID))
-		}
-	default:
-		result.Exchange = record.Check(p.agent.client.GetTask(ctx, c.TaskID))
-		r.Polls.Polled(p.delegation.UID, result.Started, result.Exchange)
+	defer func() { end(ex) }()
+	if c.Operation == outbox.ListTasks {
+		return p.agent.client.FindTask(ctx, c.Query)
 	}
+	record, began := outbox.RecordTask(p.delegation, p.related), r.Clock.Now()
+	ex = record.Check(p.agent.client.GetTask(ctx, c.TaskID))
+	if c.Operation == outbox.GetTask {
+		r.Polls.Polled(p.delegation.UID, began, ex)
+	} else if ex.Outcome == outbox.Accepted { // the agent may have given the id to another task
+		ex = record.Check(p.agent.client.CancelTask(ctx, c.TaskID))
+	}
+	return ex
 }
 
 // send writes an attempt into the journal and then sends the message. After a write conflict it sends nothing.
@@ -391,9 +331,9 @@ func (r *DelegationReconciler) verifyResponse(ctx context.Context, p *pass, c ou
 
 // update stores results, writes the status once, and then emits events and metrics.
 func (r *DelegationReconciler) update(ctx context.Context, p *pass, u outbox.Update) error {
-	r.Slots.Release(p.name().String()) // a write needs no slot at the agent
+	r.Slots.Release(p.name.String()) // a write needs no slot at the agent
 	if p.isStripped {
-		full, err := r.getUncached(ctx, p.delegation)
+		full, err := getUncached(ctx, r.Live, p.delegation)
 		if err == nil {
 			p.delegation, p.isStripped = full, false
 		}
@@ -432,18 +372,10 @@ func (r *DelegationReconciler) update(ctx context.Context, p *pass, u outbox.Upd
 	}
 	r.announce(p, old, u.Event)
 	r.configurePush(ctx, p, old)
-	needsAgent := needsNoAgent(old) && !needsNoAgent(d) // another task of the message was found, and has to be canceled
-	isBound := old.Status.TaskID == "" && d.Status.TaskID != ""
-	var err error
-	if needsAgent {
-		if p.agent, err = r.Agents.view(ctx, d); err != nil {
-			return err
-		}
+	if needsNoAgent(old) || old.Status.TaskID != d.Status.TaskID { // a task was found: the first one, or a duplicate
+		return r.loadSurroundings(ctx, p)
 	}
-	if needsAgent || isBound {
-		p.related, err = r.relate(ctx, d, p.agent.Endpoint)
-	}
-	return err
+	return nil
 }
 
 // writeStatus leaves the results out if the API server refuses the status for good: ids, phase and reason matter most.
@@ -483,7 +415,7 @@ func (r *DelegationReconciler) results() *results.Store {
 
 // claim writes a reply's claim into the status of the Delegation that asks. Of two concurrent claims one conflicts.
 func (r *DelegationReconciler) claim(ctx context.Context, p *pass, c outbox.Claim) error {
-	root, err := r.getUncached(ctx, c.Root)
+	root, err := getUncached(ctx, r.Live, c.Root)
 	if err != nil {
 		return err
 	}
@@ -496,25 +428,6 @@ func (r *DelegationReconciler) claim(ctx context.Context, p *pass, c outbox.Clai
 	}
 	p.related.Root, p.related.Replier = root, p.delegation
 	return nil
-}
-
-// getUncached returns a Delegation that may be written. The cache holds a stripped copy of a finished one, and updating
-// from it would erase fields. The error is a conflict if the Delegation has changed since it was cached.
-func (r *DelegationReconciler) getUncached(
-	ctx context.Context, cached *v1alpha1.Delegation,
-) (*v1alpha1.Delegation, error) {
-	if !needsNoAgent(cached) {
-		return cached.DeepCopy(), nil
-	}
-	d := &v1alpha1.Delegation{}
-	if err := r.Live.Get(ctx, client.ObjectKeyFromObject(cached), d); err != nil {
-		return nil, err
-	}
-	if d.UID != cached.UID || d.ResourceVersion != cached.ResourceVersion {
-		resource := v1alpha1.GroupVersion.WithResource("delegations").GroupResource()
-		return nil, apierrors.NewConflict(resource, d.Name, errors.New("the object has changed"))
-	}
-	return d, nil
 }
 
 // release removes the finalizer, after which the API server deletes the object.
@@ -533,21 +446,6 @@ func (r *DelegationReconciler) release(ctx context.Context, p *pass, step outbox
 	return nil
 }
 
-// delete deletes a Delegation whose time to live is over, unless it was edited since.
-func (r *DelegationReconciler) delete(ctx context.Context, p *pass) error {
-	d := p.delegation
-	return r.Client.Delete(ctx, d, client.Preconditions{UID: &d.UID, ResourceVersion: &d.ResourceVersion})
-}
-
-// patchWithLock writes the differences between an object and the version that was read, except the status. It conflicts
-// if somebody else has written the object since.
-//
-// An Update would write every field in this program's spelling, such as 24h0m0s for a user's 24h, and take the fields
-// from the manager that applied the manifest.
-func patchWithLock(ctx context.Context, c client.Client, object, read client.Object) error {
-	return c.Patch(ctx, object, client.MergeFromWithOptions(read, client.MergeFromWithOptimisticLock{}))
-}
-
 // wait ends the pass until a time or an event.
 func (r *DelegationReconciler) wait(p *pass, w outbox.Wait) ctrl.Result {
 	d := p.delegation
@@ -555,7 +453,7 @@ func (r *DelegationReconciler) wait(p *pass, w outbox.Wait) ctrl.Result {
 		r.Polls.Forget(d.UID)
 	}
 	if needsNoPass(d) {
-		r.forget(p.name())
+		r.forget(p.name)
 	}
 	if w.Poll {
 		r.Polls.PollAt(d.UID, w.Until)
@@ -567,20 +465,29 @@ func (r *DelegationReconciler) wait(p *pass, w outbox.Wait) ctrl.Result {
 	return result
 }
 
-// endPass ends a pass after a write. A failed write loses what a poll showed, so the task is polled again.
-func (r *DelegationReconciler) endPass(p *pass, err error) (ctrl.Result, error) {
-	if err != nil {
-		r.Polls.PollAt(p.delegation.UID, r.Clock.Now())
+// retryLater ends a pass after an error. A failed write loses what a poll showed, so the task is polled again.
+func (r *DelegationReconciler) retryLater(p *pass, err error) (ctrl.Result, error) {
+	if p.delegation == nil {
+		return ctrl.Result{}, client.IgnoreNotFound(err)
 	}
+	r.Polls.PollAt(p.delegation.UID, r.Clock.Now())
 	switch {
-	case apierrors.IsNotFound(err):
+	case errors.Is(err, errShutdown):
 		return ctrl.Result{}, nil
-	case apierrors.IsConflict(err):
-		return ctrl.Result{RequeueAfter: conflictRetry, Priority: new(0)}, nil
 	case errors.Is(err, results.ErrWait):
 		return ctrl.Result{RequeueAfter: time.Second, Priority: new(0)}, nil
 	}
-	return ctrl.Result{}, err
+	return requeueIfStale(err)
+}
+
+// endPass returns the slot in every case, and frees the memory of what the agent returned.
+func (r *DelegationReconciler) endPass(p *pass) {
+	if !p.isQueued {
+		r.Slots.Release(p.name.String())
+	}
+	if p.memory != nil {
+		p.memory.calls.DropPayload()
+	}
 }
 
 // requeueAt plans the next pass; none for the zero time. The queue would otherwise keep the low priority of the first
@@ -602,9 +509,10 @@ func (r *DelegationReconciler) remember(name types.NamespacedName, uid types.UID
 	}
 	if m != nil {
 		r.Polls.Forget(m.uid)
+		r.Contacts.forget(name)
 	}
 	if r.memories == nil {
-		r.memories, r.contacts = map[types.NamespacedName]*memory{}, map[types.NamespacedName]*contact{}
+		r.memories = map[types.NamespacedName]*memory{}
 	}
 	m = &memory{uid: uid, calls: outbox.Calls{}}
 	r.memories[name] = m
@@ -616,6 +524,7 @@ func (r *DelegationReconciler) forget(name types.NamespacedName) {
 	defer r.mu.Unlock()
 	if m := r.memories[name]; m != nil {
 		r.Polls.Forget(m.uid)
+		r.Contacts.forget(name)
 		delete(r.memories, name)
 	}
 }
@@ -636,4 +545,11 @@ func (r *DelegationReconciler) endCallAfterDeletion(d *v1alpha1.Delegation) {
 	if m := r.memories[client.ObjectKeyFromObject(d)]; m != nil && m.uid == d.UID && m.endCall != nil {
 		time.AfterFunc(deletionPatience, m.endCall)
 	}
+}
+
+// extendContext returns a context that ends a time after the given one.
+func extendContext(ctx context.Context, by time.Duration) (context.Context, context.CancelFunc) {
+	longer, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	stop := context.AfterFunc(ctx, func() { time.AfterFunc(by, cancel) })
+	return longer, func() { stop(); cancel() }
 }

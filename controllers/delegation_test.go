@@ -25,6 +25,9 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/agent"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
+	"github.com/delegation-dev/delegation-operator/internal/polls"
+	"github.com/delegation-dev/delegation-operator/internal/slots"
+	"github.com/delegation-dev/delegation-operator/internal/testenv/pipe"
 )
 
 // touch changes a Delegation as somebody else does, so that a write that was decided on before conflicts.
@@ -181,22 +184,29 @@ func TestMessagesWaitForTheirTurn(t *testing.T) {
 	} {
 		t.Run(s.name, func(t *testing.T) {
 			agent, ns := startAgent(t, nil), c.newNamespace()
-			limits := Limits{InFlight: 100, PerSecond: 1}
+			limits := slots.Limits{InFlight: 100, PerSecond: 1}
 			ra := c.newAgent(ns, agent.URL, func(spec *v1alpha1.RemoteAgentSpec) {
 				spec.Delivery.MaxInFlight, spec.Delivery.RequestsPerSecond = int32(limits.InFlight), int32(limits.PerSecond)
 			})
 			d := newDelegation(ns, "")
 			d.Spec.NotAfter = &metav1.Time{Time: time.Now().Add(s.until)}
 			c.create(d)
-			pace := c.Slots.configureAgent(ra.UID, limits).pace
-			for range 5 { // the message has its turn in 5 s
-				pace.Reserve()
-			}
-			time.AfterFunc(3*time.Second, func() {
-				for range 5 { // a message that lost its turn would have the next one too late
-					pace.Reserve()
+			// takeTurns returns when other calls have all turns within a time.
+			takeTurns := func(within time.Duration) {
+				ctx, cancel := context.WithTimeout(t.Context(), within)
+				t.Cleanup(cancel)
+				errs := make(chan error, 20)
+				for range cap(errs) {
+					go func() { errs <- c.Slots.AwaitPace(ctx, ra.UID, limits) }()
 				}
-			})
+				for range cap(errs) {
+					if <-errs != nil {
+						return
+					}
+				}
+			}
+			takeTurns(4500 * time.Millisecond)
+			time.AfterFunc(3*time.Second, func() { takeTurns(7 * time.Second) }) // a lost turn would come again too late
 			c.pass(d)
 			if n, phase := len(agent.received("SendMessage")), c.read(d).Status.Phase; n != s.sent || (phase == v1alpha1.PhaseUndelivered) != (n == 0) {
 				t.Errorf("%d messages were sent, and the phase is %s; want %d", n, phase, s.sent)
@@ -249,7 +259,8 @@ func TestQueuedMessageUsesTheCurrentAgent(t *testing.T) {
 			})
 			d := newDelegation(own, owner)
 			c.create(d)
-			c.Slots.Acquire(SlotRequest{Holder: "other", Agent: ra.UID, Limits: Limits{InFlight: 1, PerSecond: 100}})
+			other := slots.Request{Holder: "other", Agent: ra.UID, Limits: slots.Limits{InFlight: 1, PerSecond: 100}}
+			c.Slots.Acquire(other)
 			c.pass(d)
 			if n := len(agent.received("SendMessage")); n != 0 {
 				t.Fatal("the message was sent without a slot")
@@ -267,11 +278,10 @@ func TestQueuedMessageUsesTheCurrentAgent(t *testing.T) {
 			if len(calls) != 1 || calls[0].URL != agent.URL+s.path || calls[0].Authorization != s.token {
 				t.Errorf("sent: %+v; want path %q and token %q", calls, s.path, s.token)
 			}
-			c.Slots.mu.Lock()
-			defer c.Slots.mu.Unlock()
-			if c.Slots.agents[ra.UID].inUse != 0 {
+			if !c.Slots.Acquire(other) {
 				t.Error("the slot wasn't returned")
 			}
+			c.Slots.Release("other")
 		})
 	}
 }
@@ -328,7 +338,7 @@ func TestReplyClaimsItsQuestion(t *testing.T) {
 	root := newDelegation(c.newNamespace(), "")
 	c.create(root)
 	claim := func(name string) error {
-		return c.claim(t.Context(), &pass{delegation: newDelegation(root.Namespace, "")},
+		return c.claim(t.Context(), &pass{},
 			outbox.Claim{Root: root, Claim: v1alpha1.Claim{Name: name, UID: types.UID(name), Interruption: 1}})
 	}
 	if err := claim("first"); err != nil {
@@ -357,7 +367,7 @@ func TestCallsEndAfterADeletion(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				ctx, end := context.WithCancel(t.Context())
 				defer end()
-				r := &DelegationReconciler{Polls: &Polls{}}
+				r := &DelegationReconciler{Polls: &polls.Planner{}}
 				r.setEndCall(r.remember(types.NamespacedName{Name: "d"}, "uid-1"), end)
 				r.endCallAfterDeletion(&v1alpha1.Delegation{ObjectMeta: s.d})
 				time.Sleep(time.Minute - time.Second)
@@ -382,7 +392,7 @@ func TestCallsEndInAShutdown(t *testing.T) {
 		ra := &v1alpha1.RemoteAgent{ObjectMeta: metav1.ObjectMeta{Namespace: "books", Name: "agent", UID: "uid-1"}, Spec: specOf("http://finance.example.com")}
 		ra.Status.Endpoint = &ra.Spec.Interfaces[0]
 		ra.Status.Conditions = []metav1.Condition{{Type: v1alpha1.ConditionReady, Status: metav1.ConditionFalse, Reason: "SecretNotFound"}}
-		last, err := agent.New(agent.Config{Network: serveInMemory(t, silent), Interface: *ra.Status.Endpoint})
+		last, err := agent.New(agent.Config{Network: agent.Network{DialContext: pipe.Serve(t, silent)}, Interface: *ra.Status.Endpoint})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -394,11 +404,11 @@ func TestCallsEndInAShutdown(t *testing.T) {
 		for field, values := range delegationIndexes() {
 			api.WithIndex(d, field, func(o client.Object) []string { return values(o.(*v1alpha1.Delegation)) })
 		}
-		c, slots := api.Build(), NewSlots()
+		c, pool := api.Build(), slots.NewPool()
 		r := &DelegationReconciler{
-			Client: c, Live: c, Clock: clock.RealClock{}, Recorder: events.NewFakeRecorder(10), Slots: slots, Polls: &Polls{Clock: clock.RealClock{}},
-			Agents:         &Agents{Client: c, Live: c, Slots: slots, clients: map[types.UID]*agentClient{ra.UID: {Client: last, endpoint: digestEndpoint(ra.Status.Endpoint)}}},
-			enqueueContact: func(types.NamespacedName, time.Duration) {},
+			Client: c, Live: c, Clock: clock.RealClock{}, Recorder: events.NewFakeRecorder(10), Slots: pool, Polls: &polls.Planner{Clock: clock.RealClock{}},
+			Agents:   &Agents{Client: c, Live: c, Slots: pool, clients: map[types.UID]*agentClient{ra.UID: {Client: last, endpoint: digestEndpoint(ra.Status.Endpoint)}}},
+			Contacts: newContacts(),
 		}
 		ctx, stop := context.WithCancel(t.Context())
 		time.AfterFunc(time.Second, stop)

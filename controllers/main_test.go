@@ -30,6 +30,8 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/auth"
+	"github.com/delegation-dev/delegation-operator/internal/polls"
+	"github.com/delegation-dev/delegation-operator/internal/slots"
 	"github.com/delegation-dev/delegation-operator/internal/testenv"
 )
 
@@ -106,17 +108,22 @@ func newClusterOf(t *testing.T, mgr ctrl.Manager) *cluster {
 		t.Fatal(err)
 	}
 	c := &cluster{T: t, admin: admin, woken: make(chan types.NamespacedName, 100), beforeWrite: func() error { return nil }}
-	slots := NewSlots()
+	pool := slots.NewPool()
 	c.DelegationReconciler = &DelegationReconciler{
 		Client: &hookedClient{mgr.GetClient(), c}, Live: mgr.GetAPIReader(), Recorder: events.NewFakeRecorder(100), Clock: clock.RealClock{}, Self: "self",
 		Agents: &Agents{
-			Client: mgr.GetClient(), Live: mgr.GetAPIReader(), Slots: slots, Egress: allowLoopback(t),
+			Client: mgr.GetClient(), Live: mgr.GetAPIReader(), Slots: pool, Egress: allowLoopback(t),
 			Credentials: &auth.Keeper{Live: mgr.GetAPIReader(), Cluster: admin, Clock: clock.RealClock{}},
 		},
-		Slots: slots, enqueueContact: func(types.NamespacedName, time.Duration) {},
-		Polls: &Polls{Clock: clock.RealClock{}, Slots: slots, Enqueue: func(name types.NamespacedName, _ time.Duration) { c.woken <- name }},
+		Slots: pool, Contacts: newContacts(),
+		Polls: &polls.Planner{Clock: clock.RealClock{}, Slots: pool, Enqueue: func(name types.NamespacedName, _ time.Duration) { c.woken <- name }},
 	}
 	return c
+}
+
+// newContacts returns a ContactReconciler that gets no passes.
+func newContacts() *ContactReconciler {
+	return &ContactReconciler{enqueue: func(types.NamespacedName, time.Duration) {}}
 }
 
 func allowLoopback(t *testing.T) *auth.Policy {
@@ -272,11 +279,6 @@ func eventually(t *testing.T, isDone func() bool) {
 type agentCall struct {
 	Method string
 	ID     json.RawMessage
-	Params struct {
-		ID                   string
-		Message              struct{ MessageID, ContextID, TaskID string }
-		StatusTimestampAfter time.Time
-	}
 	// URL and Authorization are those of the HTTP request.
 	URL, Authorization string `json:"-"`
 }

@@ -20,8 +20,11 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
+	"github.com/delegation-dev/delegation-operator/internal/polls"
 	"github.com/delegation-dev/delegation-operator/internal/push"
 )
+
+// This file asks agents for push notifications, and receives them. Nothing depends on either: tasks are polled anyway.
 
 // offerPush returns where the agent may push the changes of a Delegation's task; nil if it isn't asked to.
 func (r *DelegationReconciler) offerPush(p *pass) *a2a.PushConfig {
@@ -48,7 +51,7 @@ func (a *Agents) noteNoPush(p *pass) {
 }
 
 // configurePush asks for push notifications of a task that was found by a lookup, and cancels those of a task that
-// has ended. Nothing depends on either: the task is polled anyway.
+// has ended.
 func (r *DelegationReconciler) configurePush(ctx context.Context, p *pass, old *v1alpha1.Delegation) {
 	was, is := &old.Status, &p.delegation.Status
 	switch {
@@ -78,7 +81,7 @@ func (r *DelegationReconciler) callAboutPush(
 	if offer == nil || p.delegation.Status.TaskID == "" || !r.acquireSlot(p, outbox.Call{}) {
 		return
 	}
-	defer r.Slots.Release(p.name().String())
+	defer r.Slots.Release(p.name.String())
 	ctx, cancel := context.WithTimeout(ctx, taskCallTimeout)
 	defer cancel()
 	if r.Slots.AwaitPace(ctx, p.agent.id, p.agent.limits) == nil {
@@ -91,7 +94,7 @@ type Pushes struct {
 	// Client reads from the cache; Live reads from the API server.
 	Client client.Client
 	Live   client.Reader
-	Polls  *Polls
+	Polls  *polls.Planner
 	// Elected is closed when this process leads.
 	Elected <-chan struct{}
 	// AllowRelay limits the writes that pass pushes on to the leader.
@@ -115,14 +118,13 @@ func (p *Pushes) Trigger(ctx context.Context, uid types.UID, e push.Event) error
 
 func (p *Pushes) findByUID(ctx context.Context, uid types.UID) (*v1alpha1.Delegation, error) {
 	for _, field := range []string{byUID, byMessageID} { // it moves from one to the other when it gets its messageId
-		list := &v1alpha1.DelegationList{}
-		if err := p.Client.List(ctx, list, client.MatchingFields{field: string(uid)},
-			client.UnsafeDisableDeepCopy, client.DisableReadYourWritesConsistency); err != nil {
+		listed, err := listCached(ctx, p.Client, metav1.NamespaceAll, field, string(uid))
+		if err != nil {
 			return nil, err
 		}
-		for i := range list.Items {
-			if list.Items[i].UID == uid {
-				return &list.Items[i], nil
+		for i := range listed {
+			if listed[i].UID == uid {
+				return &listed[i], nil
 			}
 		}
 	}

@@ -19,6 +19,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/polls"
 	"github.com/delegation-dev/delegation-operator/internal/push"
 )
 
@@ -62,7 +63,7 @@ func TestPushes(t *testing.T) {
 	}
 	t.Run("the leader polls the task, and writes nothing", func(t *testing.T) {
 		close(elected)
-		c.Polls.Track(TaskToPoll{Name: types.NamespacedName{Name: d.Name}, UID: d.UID, Updates: v1alpha1.Updates{PollInterval: metav1.Duration{Duration: time.Hour}}})
+		c.Polls.Track(polls.Task{Name: types.NamespacedName{Name: d.Name}, UID: d.UID, Updates: v1alpha1.Updates{PollInterval: metav1.Duration{Duration: time.Hour}}})
 		err := p.Trigger(t.Context(), d.UID, push.Event{TaskID: "t-1", State: v1alpha1.TaskStateCompleted})
 		if err != nil || (<-c.woken).Name != d.Name {
 			t.Errorf("the task isn't polled: error %v", err)
@@ -146,7 +147,7 @@ func TestPushOffers(t *testing.T) {
 	t.Run("an agent that refused is asked again when its RemoteAgent or card changes", func(t *testing.T) {
 		a, ra := &Agents{}, &v1alpha1.RemoteAgent{ObjectMeta: metav1.ObjectMeta{UID: "uid-1", Generation: 1}}
 		ra.Spec.Updates.Mode, ra.Status.Card = v1alpha1.UpdatesAuto, &v1alpha1.CardStatus{PushNotifications: true, Version: "1.0.0"}
-		refused := &pass{delegation: newDelegation("books", ""), agent: a.readContract(ra)}
+		refused := &pass{scope: scope{delegation: newDelegation("books", ""), agent: a.readContract(ra)}}
 		a.noteNoPush(refused)
 		newer, other := ra.DeepCopy(), ra.DeepCopy()
 		newer.Status.Card.Version, other.UID = "1.0.1", "uid-2"

@@ -30,6 +30,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/auth"
 	"github.com/delegation-dev/delegation-operator/internal/metrics"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
+	"github.com/delegation-dev/delegation-operator/internal/slots"
 )
 
 const (
@@ -63,9 +64,9 @@ func newCardRetries() workqueue.TypedRateLimiter[types.NamespacedName] {
 // Reconcile examines one RemoteAgent and writes its status if it changed.
 func (r *RemoteAgentReconciler) Reconcile(ctx context.Context, req ctrl.Request) (ctrl.Result, error) {
 	// Cards that never arrive must not occupy the workers of other namespaces.
-	slot := SlotRequest{
+	slot := slots.Request{
 		Holder: "examination of " + req.String(), Agent: types.UID("agents of " + req.Namespace),
-		Limits: Limits{InFlight: maxExaminations}, Wake: func() { r.queue.add(req.NamespacedName, 0) },
+		Limits: slots.Limits{InFlight: maxExaminations}, Wake: func() { r.queue.add(req.NamespacedName, 0) },
 	}
 	if !r.Agents.Slots.Acquire(slot) {
 		return ctrl.Result{}, nil
@@ -91,11 +92,10 @@ func (r *RemoteAgentReconciler) Reconcile(ctx context.Context, req ctrl.Request)
 		return ctrl.Result{RequeueAfter: retry}, err
 	}
 	ra.Status = *status
-	err = r.Client.Status().Update(ctx, ra)
-	if apierrors.IsConflict(err) {
-		return ctrl.Result{RequeueAfter: conflictRetry}, nil
+	if err := r.Client.Status().Update(ctx, ra); err != nil {
+		return requeueIfStale(err)
 	}
-	return ctrl.Result{RequeueAfter: retry}, client.IgnoreNotFound(err)
+	return ctrl.Result{RequeueAfter: retry}, nil
 }
 
 // syncFinalizer keeps a RemoteAgent while Delegations need it to cancel their tasks, and returns these Delegations.
@@ -290,19 +290,18 @@ func (r *RemoteAgentReconciler) checkDeduplication(
 		meta.RemoveStatusCondition(&s.Conditions, v1alpha1.ConditionContractHonored)
 		return nil
 	}
-	list := &v1alpha1.DelegationList{}
-	if err := r.Client.List(ctx, list, client.MatchingFields{byDuplicates: client.ObjectKeyFromObject(ra).String()},
-		client.UnsafeDisableDeepCopy, client.DisableReadYourWritesConsistency); err != nil {
+	duplicated, err := listCached(ctx, r.Client, metav1.NamespaceAll, byDuplicates, client.ObjectKeyFromObject(ra).String())
+	if err != nil {
 		return err
 	}
 	status := metav1.ConditionTrue
 	why := &outbox.Problem{Reason: "NoDuplicates", Message: "no message became several tasks"}
-	if len(list.Items) > 0 {
-		d := &list.Items[0]
+	if len(duplicated) > 0 {
+		d := &duplicated[0]
 		status, why = metav1.ConditionFalse, &outbox.Problem{Reason: "DuplicateTasks", Message: fmt.Sprintf(
 			"%d messages became several tasks, such as %s of Delegation %s in namespace %s: "+
 				"set spec.contract.deduplication.mode to None until the agent deduplicates",
-			len(list.Items), d.Spec.MessageID, d.Name, d.Namespace)}
+			len(duplicated), d.Spec.MessageID, d.Name, d.Namespace)}
 	}
 	r.setCondition(s, v1alpha1.ConditionContractHonored, status, why)
 	return nil

@@ -236,7 +236,7 @@ func (r *ScheduleReconciler) addExistingRun(ctx context.Context, in *schedule.In
 
 // setUpRunOwners registers the controller that makes a run the owner of its replies. The garbage collector
 // then removes them with the run, no matter who created them and what deletes the run.
-func (r *DelegationReconciler) setUpRunOwners(mgr ctrl.Manager) error {
+func (r *ScheduleReconciler) setUpRunOwners(mgr ctrl.Manager) error {
 	return ctrl.NewControllerManagedBy(mgr).Named("runowner").
 		For(&v1alpha1.Delegation{}, builder.WithPredicates(predicate.NewPredicateFuncs(canBelongToRun))).
 		Complete(reconcile.Func(r.setRunAsOwner))
@@ -248,16 +248,16 @@ func canBelongToRun(o client.Object) bool {
 	return d.Spec.Continues != nil && !isOwned && d.DeletionTimestamp == nil
 }
 
-func (r *DelegationReconciler) setRunAsOwner(ctx context.Context, req ctrl.Request) (ctrl.Result, error) {
-	d, err := r.find(ctx, req.Namespace, req.Name)
+func (r *ScheduleReconciler) setRunAsOwner(ctx context.Context, req ctrl.Request) (ctrl.Result, error) {
+	d, err := findDelegation(ctx, r.Client, req.Namespace, req.Name)
 	if d == nil || !canBelongToRun(d) {
 		return ctrl.Result{}, err
 	}
-	try, _ := r.findRoot(ctx, d) // the reply's own pass reports a broken chain
+	try, _ := findRoot(ctx, r.Client, d) // the reply's own pass reports a broken chain
 	if try == nil {
 		return ctrl.Result{}, nil
 	}
-	run, err := r.find(ctx, d.Namespace, retry.NameOriginal(try))
+	run, err := findDelegation(ctx, r.Client, d.Namespace, retry.NameOriginal(try))
 	if run == nil || !schedule.IsRun(run) || run.DeletionTimestamp != nil {
 		return ctrl.Result{}, err
 	}
@@ -268,8 +268,5 @@ func (r *DelegationReconciler) setRunAsOwner(ctx context.Context, req ctrl.Reque
 	if err = controllerutil.SetOwnerReference(run, owned, r.Client.Scheme()); err == nil {
 		err = patchWithLock(ctx, r.Client, owned, d)
 	}
-	if apierrors.IsConflict(err) {
-		return ctrl.Result{RequeueAfter: conflictRetry}, nil
-	}
-	return ctrl.Result{}, client.IgnoreNotFound(err)
+	return requeueIfStale(err)
 }

@@ -26,6 +26,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/auth"
+	"github.com/delegation-dev/delegation-operator/internal/outbox"
 	"github.com/delegation-dev/delegation-operator/internal/retry"
 )
 
@@ -35,6 +36,7 @@ const (
 	// A call to an agent occupies a worker, and so does the reading of a card. Slots limit both for each namespace.
 	delegationWorkers = 1000
 	agentWorkers      = 200
+	retryWorkers      = 4
 	scheduleWorkers   = 4
 	// maxWriteBackoff bounds the pause after failed writes. The default of 1,000 s would go on long after an outage.
 	maxWriteBackoff = 30 * time.Second
@@ -45,20 +47,8 @@ func (r *DelegationReconciler) SetupWithManager(mgr ctrl.Manager) error {
 	if err := indexDelegations(mgr); err != nil {
 		return err
 	}
-	if err := r.setUpRunOwners(mgr); err != nil {
-		return err
-	}
-	if err := r.setUpRetries(mgr); err != nil {
-		return err
-	}
-	queue, contacts := newDelayedQueue(), newDelayedQueue()
-	r.Polls.Enqueue, r.enqueueContact = queue.add, contacts.add
-	err := ctrl.NewControllerManagedBy(mgr).Named("contact").
-		For(&v1alpha1.RemoteAgent{}, builder.WithPredicates(predicate.GenerationChangedPredicate{})).
-		WatchesRawSource(contacts).Complete(reconcile.Func(r.writeContact))
-	if err != nil {
-		return err
-	}
+	queue := newDelayedQueue()
+	r.Polls.Enqueue, r.Contacts.wake = queue.add, queue.add
 	b := ctrl.NewControllerManagedBy(mgr)
 	if r.Agents.worksEverywhere() {
 		b.WatchesMetadata(&corev1.Namespace{}, handler.EnqueueRequestsFromMapFunc(r.mapNamespace),
@@ -105,8 +95,35 @@ func (r *RemoteAgentReconciler) SetupWithManager(mgr ctrl.Manager) error {
 		Complete(r)
 }
 
+// SetupWithManager registers the controller. Calls start its passes, and a deleted or edited RemoteAgent's cleans up.
+func (r *ContactReconciler) SetupWithManager(mgr ctrl.Manager) error {
+	queue := newDelayedQueue()
+	r.enqueue = queue.add
+	return ctrl.NewControllerManagedBy(mgr).Named("contact").
+		For(&v1alpha1.RemoteAgent{}, builder.WithPredicates(predicate.GenerationChangedPredicate{})).
+		WatchesRawSource(queue).
+		Complete(r)
+}
+
+// SetupWithManager registers the controller. A Delegation whose tries have ended gets no pass, unless it was edited.
+func (r *RetryReconciler) SetupWithManager(mgr ctrl.Manager) error {
+	needsPass := predicate.NewPredicateFuncs(func(o client.Object) bool {
+		d := o.(*v1alpha1.Delegation)
+		return retry.IsActive(d) || d.Status.Retries > 0 && d.Status.ObservedGeneration != d.Generation
+	})
+	backoff := workqueue.NewTypedItemExponentialFailureRateLimiter[reconcile.Request](minWriteRetry, maxWriteBackoff)
+	return ctrl.NewControllerManagedBy(mgr).Named("retry").
+		For(&v1alpha1.Delegation{}, builder.WithPredicates(needsPass)).
+		Owns(&v1alpha1.Delegation{}, builder.WithPredicates(afterStart)).
+		WithOptions(controller.Options{MaxConcurrentReconciles: retryWorkers, RateLimiter: backoff}).
+		Complete(r)
+}
+
 // SetupWithManager registers the controller and its watches. Its index is one of those of the Delegations.
 func (r *ScheduleReconciler) SetupWithManager(mgr ctrl.Manager) error {
+	if err := r.setUpRunOwners(mgr); err != nil {
+		return err
+	}
 	return ctrl.NewControllerManagedBy(mgr).Named("delegationschedule").
 		For(&v1alpha1.DelegationSchedule{}, builder.WithPredicates(predicate.Funcs{UpdateFunc: hasChangedBeyondConditions})).
 		Owns(&v1alpha1.Delegation{}, builder.WithPredicates(afterStart, ignoreNotifier)).
@@ -187,37 +204,35 @@ func (q *delayedQueue) add(name types.NamespacedName, after time.Duration) {
 	q.queue.AddAfter(reconcile.Request{NamespacedName: name}, after)
 }
 
-// listRequests lists Delegations. If it misses the latest write of this process, that write has its own event.
-func (r *DelegationReconciler) listRequests(ctx context.Context, opts ...client.ListOption) []reconcile.Request {
-	list := &v1alpha1.DelegationList{}
-	if err := r.list(ctx, list, opts...); err != nil {
+// listRequests is listCached for event handlers. If it misses a write of this process, that write has its own event.
+func (r *DelegationReconciler) listRequests(ctx context.Context, namespace, index, key string) []reconcile.Request {
+	listed, err := listCached(ctx, r.Client, namespace, index, key)
+	if err != nil {
 		ctrl.LoggerFrom(ctx).Error(err, "Can't list Delegations")
-		return nil
 	}
-	requests := make([]reconcile.Request, 0, len(list.Items))
-	for i := range list.Items {
-		requests = append(requests, reconcile.Request{NamespacedName: client.ObjectKeyFromObject(&list.Items[i])})
+	requests := make([]reconcile.Request, len(listed))
+	for i := range listed {
+		requests[i].NamespacedName = client.ObjectKeyFromObject(&listed[i])
 	}
 	return requests
 }
 
 // mapAgent returns the Delegations of all namespaces that name a RemoteAgent.
 func (r *DelegationReconciler) mapAgent(ctx context.Context, o client.Object) []reconcile.Request {
-	return r.listRequests(ctx, client.MatchingFields{byAgent: client.ObjectKeyFromObject(o).String()})
+	return r.listRequests(ctx, metav1.NamespaceAll, byAgent, client.ObjectKeyFromObject(o).String())
 }
 
 // mapNamespace returns the Delegations of a Namespace, whose labels changed, that name RemoteAgents of others.
 func (r *DelegationReconciler) mapNamespace(ctx context.Context, o client.Object) []reconcile.Request {
-	return r.listRequests(ctx, client.InNamespace(o.GetName()), client.MatchingFields{byForeignAgent: foreign})
+	return r.listRequests(ctx, o.GetName(), byForeignAgent, foreign)
 }
 
 // mapSource returns the Delegations whose message or whose agent's credentials come from a Secret or ConfigMap.
 func (r *DelegationReconciler) mapSource(kind string) handler.MapFunc {
 	return func(ctx context.Context, o client.Object) []reconcile.Request {
-		source := client.MatchingFields{bySource: kind + "/" + o.GetName()}
-		requests := r.listRequests(ctx, client.InNamespace(o.GetNamespace()), source)
+		requests := r.listRequests(ctx, o.GetNamespace(), bySource, kind+"/"+o.GetName())
 		for _, agent := range listAgentsWithReference(ctx, r.Client, kind, o) {
-			requests = append(requests, r.listRequests(ctx, client.MatchingFields{byAgent: agent.String()})...)
+			requests = append(requests, r.listRequests(ctx, metav1.NamespaceAll, byAgent, agent.String())...)
 		}
 		return requests
 	}
@@ -227,24 +242,22 @@ func (r *DelegationReconciler) mapSource(kind string) handler.MapFunc {
 func (r *DelegationReconciler) mapConversation(ctx context.Context, o client.Object) []reconcile.Request {
 	d := o.(*v1alpha1.Delegation)
 	r.endCallAfterDeletion(d)
-	inNamespace := client.InNamespace(d.Namespace)
-	requests := r.listRequests(ctx, inNamespace, client.MatchingFields{byRefines: d.Name})
+	requests := r.listRequests(ctx, d.Namespace, byRefines, d.Name)
 	for _, source := range slices.Compact([]string{d.Name, retry.NameOriginal(d)}) {
-		takers := client.MatchingFields{bySource: "Delegation/" + source}
-		requests = append(requests, r.listRequests(ctx, inNamespace, takers)...)
+		requests = append(requests, r.listRequests(ctx, d.Namespace, bySource, "Delegation/"+source)...)
 	}
 	// If d was deleted, nothing leads from the Delegation that made the task to those that continue d.
-	requests = append(requests, r.listRequests(ctx, inNamespace, client.MatchingFields{byContinues: d.Name})...)
+	requests = append(requests, r.listRequests(ctx, d.Namespace, byContinues, d.Name)...)
 	// A reply that still waits concerns only those that continue it. Otherwise n replies would cause n² passes.
 	// An event handler must not wait for writes: all later events would wait too.
 	first := d.Name
-	if now, _ := r.find(ctx, d.Namespace, d.Name, client.DisableReadYourWritesConsistency); now == nil ||
-		now.UID != d.UID || !isWaiting(now) || !isWaiting(d) {
-		if root, _ := r.findRoot(ctx, d, client.DisableReadYourWritesConsistency); root != nil {
+	if now, _ := findDelegation(ctx, r.Client, d.Namespace, d.Name, client.DisableReadYourWritesConsistency); now == nil ||
+		now.UID != d.UID || !outbox.IsWaiting(now) || !outbox.IsWaiting(d) {
+		if root, _ := findRoot(ctx, r.Client, d, client.DisableReadYourWritesConsistency); root != nil {
 			first = nameMaker(root)
 		}
 	}
-	replies, err := r.listReplies(ctx, d.Namespace, first)
+	replies, err := listReplies(ctx, r.Client, d.Namespace, first)
 	if err != nil {
 		ctrl.LoggerFrom(ctx).Error(err, "Can't list replies", "delegation", first)
 	}

@@ -30,6 +30,8 @@ import (
 	"github.com/delegation-dev/delegation-operator/controllers"
 	"github.com/delegation-dev/delegation-operator/internal/auth"
 	"github.com/delegation-dev/delegation-operator/internal/metrics"
+	"github.com/delegation-dev/delegation-operator/internal/polls"
+	"github.com/delegation-dev/delegation-operator/internal/slots"
 	"github.com/delegation-dev/delegation-operator/internal/streamlist"
 	"github.com/delegation-dev/delegation-operator/internal/tracing"
 )
@@ -101,15 +103,15 @@ func register(
 		ctrl.Log.Info("Secrets are not watched, since the operator may not list them: "+
 			"it reads those that it waits for once a minute", "user", own.user)
 	}
-	slots := controllers.NewSlots()
-	gauges.CountQueued = slots.CountQueued
-	polls := &controllers.Polls{Clock: wall, Slots: slots, MaxStreams: o.maxStreams}
-	offer, err := o.addPushServer(ctx, mgr, direct, polls)
+	pool := slots.NewPool()
+	gauges.CountQueued = pool.CountQueued
+	planner := &polls.Planner{Clock: wall, Slots: pool, MaxStreams: o.maxStreams}
+	offer, err := o.addPushServer(ctx, mgr, direct, planner)
 	if err != nil {
 		return err
 	}
 	agents := &controllers.Agents{
-		Client: cached, Live: live, Egress: policy, Slots: slots, Now: wall.Now,
+		Client: cached, Live: live, Egress: policy, Slots: pool, Now: wall.Now,
 		Namespaces: o.namespaceList(), UnwatchedSecrets: !own.canWatchSecrets,
 		Credentials: &auth.Keeper{
 			Live: live, Cluster: direct, Clock: wall, DialContext: policy.DialContext, Operator: own.user,
@@ -117,15 +119,18 @@ func register(
 	}
 	recorder := controllers.LimitEvents(mgr.GetEventRecorder("delegation-operator"), o.eventQPS)
 	host, _ := os.Hostname() // only for people; the UUID makes each start another holder of attempts
+	contacts := &controllers.ContactReconciler{Client: cached}
 	delegations := &controllers.DelegationReconciler{
 		Client: cached, Live: live, Recorder: recorder, Clock: wall, Self: host + "_" + uuid.NewString(),
-		Agents: agents, Slots: slots, Polls: polls, Push: offer, Tracer: tracer,
+		Agents: agents, Slots: pool, Polls: planner, Contacts: contacts, Push: offer, Tracer: tracer,
 	}
 	remoteAgents := &controllers.RemoteAgentReconciler{Client: cached, Clock: wall, Agents: agents}
 	schedules := &controllers.ScheduleReconciler{Client: cached, Live: live, Recorder: recorder, Clock: wall}
+	retries := &controllers.RetryReconciler{Client: cached, Live: live, Recorder: recorder, Clock: wall, Agents: agents}
 	return errors.Join(
 		delegations.SetupWithManager(mgr), remoteAgents.SetupWithManager(mgr), schedules.SetupWithManager(mgr),
-		mgr.Add(polls), mgr.Add(gauges), mgr.AddHealthzCheck("ping", healthz.Ping), mgr.AddReadyzCheck("ping", healthz.Ping))
+		contacts.SetupWithManager(mgr), retries.SetupWithManager(mgr), mgr.Add(planner), mgr.Add(gauges),
+		mgr.AddHealthzCheck("ping", healthz.Ping), mgr.AddReadyzCheck("ping", healthz.Ping))
 }
 
 // access is who the manager is and what it may do. Rights that are granted later take effect at the next start.

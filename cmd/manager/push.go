@@ -19,6 +19,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/controllers"
 	"github.com/delegation-dev/delegation-operator/internal/metrics"
+	"github.com/delegation-dev/delegation-operator/internal/polls"
 	"github.com/delegation-dev/delegation-operator/internal/push"
 )
 
@@ -37,7 +38,7 @@ func (o *pushOptions) bind(f *flag.FlagSet) {
 
 // addPushServer adds the receiver of push notifications to the manager. It returns nil if pushes are off.
 func (o *options) addPushServer(
-	ctx context.Context, mgr manager.Manager, direct client.Client, polls *controllers.Polls,
+	ctx context.Context, mgr manager.Manager, direct client.Client, planner *polls.Planner,
 ) (push.Offer, error) {
 	switch hasAddress, hasURL := o.push.address != "" && o.push.address != "0", o.push.url != ""; {
 	case hasAddress != hasURL:
@@ -58,7 +59,7 @@ func (o *options) addPushServer(
 		return nil, fmt.Errorf("--push-url: %w", err)
 	}
 	pushes := &controllers.Pushes{
-		Client: mgr.GetClient(), Live: mgr.GetAPIReader(), Polls: polls, Elected: mgr.Elected(),
+		Client: mgr.GetClient(), Live: mgr.GetAPIReader(), Polls: planner, Elected: mgr.Elected(),
 		AllowRelay: push.NewLimiter(push.Pace{PerSecond: 1, Burst: 5}, push.Pace{PerSecond: 50, Burst: 200}),
 	}
 	allow := push.NewLimiter(push.Pace{PerSecond: 20, Burst: 40}, push.Pace{PerSecond: 1000, Burst: 2000})

@@ -105,14 +105,13 @@ func (c *decision) isHarmless(other *v1alpha1.Delegation, id string) bool {
 
 // comesFirst reports whether another Delegation has the older right to an id: it may have been sent, or it is older.
 func (c *decision) comesFirst(other *v1alpha1.Delegation) bool {
-	d := c.Delegation
-	if other.Annotations[v1alpha1.AttemptAnnotation] != "" || other.Status.TaskID != "" || other.Status.Attempts > 0 {
-		return true
-	}
-	if !d.CreationTimestamp.Equal(&other.CreationTimestamp) {
-		return other.CreationTimestamp.Before(&d.CreationTimestamp)
-	}
-	return other.UID < d.UID
+	return other.Annotations[v1alpha1.AttemptAnnotation] != "" || other.Status.TaskID != "" || other.Status.Attempts > 0 ||
+		isOlder(other, c.Delegation)
+}
+
+// isOlder reports whether a was created before b. Within a second the UIDs decide, so that all replicas agree.
+func isOlder(a, b *v1alpha1.Delegation) bool {
+	return cmp.Or(a.CreationTimestamp.Compare(b.CreationTimestamp.Time), cmp.Compare(a.UID, b.UID)) < 0
 }
 
 // checkTargets checks that the Delegations that the message continues or refines exist, and have what it needs.
@@ -321,17 +320,4 @@ func (c *decision) explainCredentials(r *Result) *Problem {
 		return c.explain(textWrongToken, "reason", r.Reason, "account", id.ServiceAccount, "audience", id.Audience)
 	}
 	return c.explain(textNoCredentials, "reason", r.Reason)
-}
-
-// FindEarliest returns the earliest open Delegation with d's task, which may be d. It takes the place of the one that
-// made the task after that was deleted. The others are of d's namespace.
-func FindEarliest(d *v1alpha1.Delegation, others []v1alpha1.Delegation) *v1alpha1.Delegation {
-	for i := range others {
-		other := &others[i]
-		if other.Status.TaskID == d.Status.TaskID && other.AgentKey() == d.AgentKey() && !other.Status.Phase.Finished() &&
-			cmp.Or(other.CreationTimestamp.Compare(d.CreationTimestamp.Time), cmp.Compare(other.UID, d.UID)) < 0 {
-			d = other
-		}
-	}
-	return d
 }

@@ -292,3 +292,28 @@ func neverReplied() *world {
 	w.Delegation.CreationTimestamp = metav1.Time{Time: start}
 	return w
 }
+
+func TestOriginalsAndTriesOutliveEachOther(t *testing.T) {
+	expired := func(change func(*world)) *world {
+		w := newWorld().bound(v1alpha1.TaskStateFailed).at(time.Hour)
+		w.Delegation.Spec.TTLSecondsAfterFinished = ptr.To[int32](60)
+		change(w)
+		return w
+	}
+	triedUntil := func(end time.Duration) func(*world) {
+		return func(w *world) {
+			w.Delegation.Status.LatestTry = &v1alpha1.RetryStatus{CompletionTime: &metav1.Time{Time: start.Add(end)}}
+		}
+	}
+	unrecorded := newWorld().bound(v1alpha1.TaskStateFailed).deleted(0)
+	unrecorded.Related.IsUnrecordedTry = true
+	for _, r := range []row{
+		{name: "the time to live doesn't end while a try is open", world: expired(func(w *world) { w.HasOpenTries = true }), want: Wait{}},
+		{name: "the time to live counts from the end of the last try", world: expired(triedUntil(time.Hour)), want: Wait{}, check: waits(time.Hour + time.Minute)},
+		{name: "the original is deleted after that time", world: expired(triedUntil(time.Minute)), want: Delete{}},
+		{name: "a deleted try stays until its original has recorded it", world: unrecorded, want: Wait{}},
+	} {
+		r.phase, r.reason = v1alpha1.PhaseFailed, "Failed"
+		t.Run(r.name, r.run)
+	}
+}

@@ -48,10 +48,16 @@ func (w *world) claimedBy(holder *v1alpha1.Delegation, interruption int32) *worl
 
 func (w *world) claimed() *world { return w.claimedBy(w.Delegation, 1) }
 
-// otherReply is another reply to the same question.
+func (w *world) besideReply(other *v1alpha1.Delegation) *world {
+	w.Related.Replies = append(w.Related.Replies, other)
+	return w
+}
+
+// otherReply is an older reply to the same question.
 func otherReply(phase v1alpha1.Phase, task string) *v1alpha1.Delegation {
 	return &v1alpha1.Delegation{
-		ObjectMeta: metav1.ObjectMeta{Namespace: "books", Name: "other", UID: "uid-other"},
+		ObjectMeta: metav1.ObjectMeta{Namespace: "books", Name: "other", UID: "uid-0"},
+		Spec:       v1alpha1.DelegationSpec{Continues: &v1alpha1.QuestionReference{Name: "root"}},
 		Status:     v1alpha1.DelegationStatus{Phase: phase, TaskID: task},
 	}
 }
@@ -81,10 +87,8 @@ func continuationRows() []row {
 	missing.Related.Root = nil
 	other := replyTo(input)
 	other.Delegation.Spec.ContextID = "c-other"
-	ahead := replyTo(input)
-	ahead.Related.OlderReply = "older"
-	mine := replyTo(input).claimed()
-	mine.Related.OlderReply = "older"
+	ahead := replyTo(input).besideReply(otherReply(v1alpha1.PhasePending, ""))
+	mine := replyTo(input).claimed().besideReply(otherReply(v1alpha1.PhasePending, ""))
 	circle := replyTo(input)
 	circle.Related.Root, circle.Related.IsCircle = nil, true
 	foreign := replyTo(input)

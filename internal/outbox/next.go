@@ -42,6 +42,8 @@ const (
 	deadlineGrace = time.Minute
 	// releaseAfter is how long a deletion waits for an agent.
 	releaseAfter = 5 * time.Minute
+	// originalRecheck is how often a deleted try checks whether its original has recorded it.
+	originalRecheck = 2 * time.Second
 	// tieBreak is how long two Delegations of the same second and messageId wait for each other's first attempt.
 	tieBreak = 2 * time.Second
 )
@@ -480,12 +482,9 @@ func (c *decision) finish() Step {
 		}
 		return c.release()
 	}
-	wait := Wait{}
-	if ttl := c.spec.TTLSecondsAfterFinished; ttl != nil && c.status.CompletionTime != nil {
-		wait.Until = c.status.CompletionTime.Add(time.Duration(*ttl) * time.Second)
-		if !c.Now.Before(wait.Until) {
-			return Delete{}
-		}
+	wait := Wait{Until: c.expiry()}
+	if c.hasPassed(wait.Until) {
+		return Delete{}
 	}
 	if c.status.ObservedGeneration == c.Delegation.Generation {
 		return wait
@@ -493,6 +492,18 @@ func (c *decision) finish() Step {
 	s := c.newDraft()
 	s.ObservedGeneration = c.Delegation.Generation
 	return c.update(s, wait)
+}
+
+// expiry is when the time to live ends; zero for never. It counts from the end of the last try.
+func (c *decision) expiry() time.Time {
+	ttl, end := c.spec.TTLSecondsAfterFinished, c.status.CompletionTime
+	if try := c.status.LatestTry; try != nil {
+		end = cmp.Or(try.CompletionTime, end)
+	}
+	if ttl == nil || end == nil || c.HasOpenTries {
+		return time.Time{}
+	}
+	return end.Add(time.Duration(*ttl) * time.Second)
 }
 
 // settleDeletion ends what may have been started at the agent and releases the Delegation, within releaseAfter.
@@ -587,7 +598,7 @@ func (c *decision) cancelDeleted(limit time.Time) Step {
 // release lets a Delegation go, but not before the agent was asked to cancel its duplicate tasks.
 func (c *decision) release() Step {
 	if c.nextCancel.IsZero() {
-		return Release{}
+		return c.releaseWith(nil)
 	}
 	return Wait{Until: earliest(c.nextCancel, c.Delegation.DeletionTimestamp.Add(releaseAfter))}
 }
@@ -598,7 +609,15 @@ func (c *decision) releaseAsOrphan(why string) Step {
 	if c.status.TaskID != "" {
 		what = fmt.Sprintf("task %s of message %s", c.status.TaskID, c.envelope.MessageID)
 	}
-	return Release{Event: &Event{IsWarning: true, Reason: "Orphaned", Message: what + " may live on at the agent: " + why}}
+	return c.releaseWith(&Event{IsWarning: true, Reason: "Orphaned", Message: what + " may live on at the agent: " + why})
+}
+
+// releaseWith keeps a try until its original shows that it existed. Otherwise it would be created again.
+func (c *decision) releaseWith(event *Event) Step {
+	if c.Related.IsUnrecordedTry {
+		return Wait{Until: c.Now.Add(originalRecheck)}
+	}
+	return Release{Event: event}
 }
 
 // until makes a wait end at a limit.

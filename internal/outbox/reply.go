@@ -7,6 +7,7 @@ import (
 	"cmp"
 	"crypto/sha256"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
@@ -25,6 +26,19 @@ func FindQuestion(reply, root *v1alpha1.Delegation) int32 {
 		number++
 	}
 	return cmp.Or(reply.Spec.Continues.Question, reply.Status.RepliesTo, number)
+}
+
+// FindEarliest returns the earliest open Delegation with d's task, which may be d. It takes the place of a deleted root.
+// The others are of d's namespace.
+func FindEarliest(d *v1alpha1.Delegation, others []v1alpha1.Delegation) *v1alpha1.Delegation {
+	for i := range others {
+		other := &others[i]
+		hasSameTask := other.Status.TaskID == d.Status.TaskID && other.AgentKey() == d.AgentKey()
+		if hasSameTask && !other.Status.Phase.Finished() && isOlder(other, d) {
+			d = other
+		}
+	}
+	return d
 }
 
 // DigestOpenQuestion returns the digest that a reply names in spec.continues.digest.
@@ -74,21 +88,77 @@ func (c *decision) claimQuestion() Step {
 // checkQuestion returns why the task doesn't accept the reply now, as far as the root's status shows.
 func (c *decision) checkQuestion(root *v1alpha1.Delegation) *Problem {
 	task, state, number := root.Status.TaskID, string(root.Status.State), FindQuestion(c.Delegation, root)
-	switch {
+	switch earlier := c.checkEarlierReplies(root); {
 	case root.Status.State.Terminal():
 		return c.explain(textTaskEnded, "task", task, "state", state, "target", c.spec.Continues.Name)
 	case root.Status.Phase.Finished():
 		return c.explain(textLostTask, "target", root.Name, "task", task)
 	case c.isQuestionClosed(root):
 		return c.explainClosed(root.Status.State, root.Status.Question)
-	case c.Related.OlderReply != "" && !c.hasClaim(root):
-		return c.explain(textOlderReply, "other", c.Related.OlderReply)
+	case earlier != nil && !c.hasClaim(root):
+		return earlier
 	case number == root.Status.Interruptions:
 		return c.checkClaim(root)
 	case c.Agent.TakesWhileWorking && c.spec.Continues.Question == 0:
 		return nil
 	}
 	return c.explain(textNotAsking, "task", task, "state", state, "number", fmt.Sprint(number))
+}
+
+// checkEarlierReplies says which reply without a claim goes first: one that may have been sent, or else the oldest that
+// waits. A sent reply lacks its claim if the root was deleted, or if both were restored without their status.
+func (c *decision) checkEarlierReplies(root *v1alpha1.Delegation) *Problem {
+	oldest, question := c.Delegation, FindQuestion(c.Delegation, root)
+	for _, other := range c.Related.Replies {
+		switch claim := root.Status.AnsweredBy; {
+		case other.UID == c.Delegation.UID:
+		case isReplying(other, root) && (claim == nil || claim.UID != other.UID):
+			return c.explain(textReplied, "other", other.Name)
+		case IsWaiting(other) && isOlder(other, oldest) && FindQuestion(other, root) == question && c.leadsToTask(other):
+			oldest = other
+		}
+	}
+	if oldest == c.Delegation {
+		return nil
+	}
+	return c.explain(textOlderReply, "other", oldest.Name)
+}
+
+// IsWaiting reports whether a message is to be sent and never was.
+func IsWaiting(d *v1alpha1.Delegation) bool {
+	return !d.Status.Phase.Finished() && d.Annotations[v1alpha1.AttemptAnnotation] == "" && d.Status.TaskID == "" &&
+		d.DeletionTimestamp == nil && !d.Spec.Suspend
+}
+
+// isReplying reports whether the agent may have a reply to the question that root's task asks.
+func isReplying(reply, root *v1alpha1.Delegation) bool {
+	s := &reply.Status
+	if !root.Status.State.Interrupted() || s.State.Interrupted() || (IsOver(s) && !s.State.Terminal()) {
+		return false
+	}
+	if s.TaskID != "" {
+		return s.TaskID == root.Status.TaskID
+	}
+	if attempt, _ := ReadJournal(reply); attempt != nil {
+		return s.Attempts < attempt.Number || !s.Delivery.Failed()
+	}
+	return wasAttempted(reply)
+}
+
+// leadsToTask is false for a reply that only leads to a deleted Delegation. Such a reply is never sent.
+func (c *decision) leadsToTask(reply *v1alpha1.Delegation) bool {
+	for range MaxChain {
+		target := reply.Spec.Continues.Name
+		if target == c.Related.Root.Name || reply.Status.TaskID != "" {
+			return true
+		}
+		i := slices.IndexFunc(c.Related.Replies, func(d *v1alpha1.Delegation) bool { return d.Name == target })
+		if i < 0 {
+			break
+		}
+		reply = c.Related.Replies[i]
+	}
+	return false
 }
 
 // isQuestionClosed reports whether the task is past the reply's question. A question with a digest was read by

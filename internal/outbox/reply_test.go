@@ -96,3 +96,42 @@ func TestCopyOfAReplyIsWithheld(t *testing.T) {
 		})
 	}
 }
+
+// A backup leaves the status behind, and with it the claim of a reply that may have been sent.
+func TestReplyWaitsForASentReplyWithoutAClaim(t *testing.T) {
+	journalled := func(other *v1alpha1.Delegation) {
+		other.Annotations = newWorld().journalled(1).Delegation.Annotations
+	}
+	for name, c := range map[string]struct {
+		change func(*v1alpha1.Delegation)
+		waits  bool
+	}{
+		"it waits for a reply with a journal":      {journalled, true},
+		"it waits for a reply with spec.attempted": {func(other *v1alpha1.Delegation) { other.Spec.Attempted = true }, true},
+		"it waits for a reply that the task works on": {func(other *v1alpha1.Delegation) {
+			other.Status.TaskID, other.Status.State = "t-5a", v1alpha1.TaskStateWorking
+		}, true},
+		"it doesn't wait if the task asked again after that reply": {func(other *v1alpha1.Delegation) {
+			other.Status.TaskID, other.Status.State = "t-5a", v1alpha1.TaskStateInputRequired
+		}, false},
+		"it doesn't wait for a reply that the agent certainly didn't accept": {func(other *v1alpha1.Delegation) {
+			journalled(other)
+			other.Status.Attempts, other.Status.Delivery = 1, v1alpha1.DeliveryFailed
+		}, false},
+		"it doesn't wait for an abandoned reply": {func(other *v1alpha1.Delegation) {
+			journalled(other)
+			other.Status.Phase, other.Status.Resolution = v1alpha1.PhaseUnknown, &v1alpha1.ResolutionStatus{Action: v1alpha1.ResolutionAbandon}
+		}, false},
+		"it doesn't wait for a reply that only leads to a deleted Delegation": {func(other *v1alpha1.Delegation) {
+			other.Spec.Continues.Name = "deleted"
+		}, false},
+	} {
+		other := otherReply("", "")
+		c.change(other)
+		r := row{world: replyTo(v1alpha1.TaskStateInputRequired).besideReply(other), want: Claim{}}
+		if c.waits {
+			r.want, r.writes, r.phase, r.reason = Wait{}, 1, v1alpha1.PhasePending, v1alpha1.ReasonAnsweredByAnother
+		}
+		t.Run(name, r.run)
+	}
+}

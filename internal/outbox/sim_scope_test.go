@@ -139,14 +139,8 @@ func (r *simReplica) relateRoot(sc *simScope) bool {
 			sc.related.Replier = r.read(holder)
 		}
 	}
-	oldest := sc.d
 	for _, member := range r.members(root.Name) {
-		if other := r.read(member); simWaiting(other) && simOlder(other, oldest) && FindQuestion(other, root) == FindQuestion(sc.d, root) {
-			oldest = other
-		}
-	}
-	if oldest != sc.d {
-		sc.related.OlderReply = oldest.Name
+		sc.related.Replies = append(sc.related.Replies, r.read(member))
 	}
 	return true
 }
@@ -180,18 +174,6 @@ func (r *simReplica) members(root string) []int {
 		}
 	}
 	return out
-}
-
-func simWaiting(d *v1alpha1.Delegation) bool {
-	return !d.Status.Phase.Finished() && d.Annotations[v1alpha1.AttemptAnnotation] == "" && d.Status.TaskID == "" &&
-		d.DeletionTimestamp == nil && !d.Spec.Suspend
-}
-
-func simOlder(a, b *v1alpha1.Delegation) bool {
-	if !a.CreationTimestamp.Equal(&b.CreationTimestamp) {
-		return a.CreationTimestamp.Before(&b.CreationTimestamp)
-	}
-	return a.UID < b.UID
 }
 
 // conversation lists the Delegations that wait for a change of one: what refines it, and what continues the same task.

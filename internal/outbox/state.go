@@ -25,6 +25,8 @@ type State struct {
 	NextPoll, LastNews time.Time
 	// IsAgentBack ends a backoff: the last call didn't reach the agent, and another Delegation's call has since.
 	IsAgentBack bool
+	// HasOpenTries says that the work is being run again, or will be.
+	HasOpenTries bool
 }
 
 // Problem says why something can't be done.
@@ -86,8 +88,8 @@ type Related struct {
 	IsCircle, IsChainTooLong bool
 	// Replier is the Delegation that claimed the latest question of the task; nil if there is none.
 	Replier *v1alpha1.Delegation
-	// OlderReply names an older reply to the same question that waits to be sent; empty if there is none.
-	OlderReply string
+	// Replies continue the Delegation that made Root's task, also through others. Only an unaccepted reply needs them.
+	Replies []*v1alpha1.Delegation
 	// Refined are the Delegations of spec.refines, in order; nil for one that doesn't exist.
 	Refined []*v1alpha1.Delegation
 	// SameMessage are the other Delegations to the same endpoint with the same messageId. SameContext are those of other
@@ -95,6 +97,8 @@ type Related struct {
 	SameMessage, SameContext []*v1alpha1.Delegation
 	// SameTask are the other Delegations of the namespace that have the task of a deleted one.
 	SameTask []*v1alpha1.Delegation
+	// IsUnrecordedTry says that the Delegation is a try whose original doesn't show yet that it was created.
+	IsUnrecordedTry bool
 }
 
 // Body is the message as it would be sent now.

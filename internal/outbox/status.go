@@ -6,7 +6,6 @@ package outbox
 import (
 	"fmt"
 	"slices"
-	"time"
 
 	"k8s.io/apimachinery/pkg/api/equality"
 	"k8s.io/apimachinery/pkg/api/meta"
@@ -20,18 +19,11 @@ import (
 // draft is a status that is about to be written.
 type draft struct {
 	v1alpha1.DelegationStatus
-	now         time.Time
-	generation  int64
-	wantsCancel bool
-	// describeDelete returns the command that removes the Delegation.
-	describeDelete func() string
+	decision *decision
 }
 
 func (c *decision) newDraft() *draft {
-	s := &draft{
-		DelegationStatus: *c.status.DeepCopy(), now: c.Now, generation: c.Delegation.Generation, wantsCancel: c.spec.Cancel,
-		describeDelete: func() string { return c.fill(deleteCommand) },
-	}
+	s := &draft{DelegationStatus: *c.status.DeepCopy(), decision: c}
 	if c.attempt == nil && s.TaskID == "" {
 		s.Delivery = "" // it was never sent, whatever an earlier Delegation may have done
 	}
@@ -51,11 +43,11 @@ func (s *draft) report(p *Problem) {
 		// How an agent can't be reached changes from call to call, and from replica to replica. Each change would be a write.
 		reason, message = old.Reason, old.Message
 	}
-	s.Phase, s.ObservedGeneration = phase, s.generation
+	s.Phase, s.ObservedGeneration = phase, s.decision.Delegation.Generation
 	ready := metav1.ConditionFalse
 	class := s.classify(phase, reason)
 	if class == classFailed && phase.Finished() {
-		message += "; to remove it: " + s.describeDelete()
+		message += "; to remove it: " + s.decision.fill(deleteCommand)
 	}
 	if class == classCurrent {
 		ready = metav1.ConditionTrue
@@ -75,7 +67,7 @@ func (s *draft) finish(p *Problem) {
 	s.setCondition(v1alpha1.ConditionFinished, metav1.ConditionTrue, p.Reason, p.Message)
 	s.NextAttemptTime = nil
 	if s.CompletionTime == nil {
-		s.CompletionTime = stampTime(s.now)
+		s.CompletionTime = stampTime(s.decision.Now)
 	}
 }
 
@@ -95,7 +87,7 @@ func (s *draft) setDelivery(delivery v1alpha1.DeliveryState, reason, message str
 func (s *draft) setCondition(kind string, status metav1.ConditionStatus, reason, message string) {
 	meta.SetStatusCondition(&s.Conditions, metav1.Condition{
 		Type: kind, Status: status, Reason: reason, Message: message,
-		ObservedGeneration: s.generation, LastTransitionTime: *stampTime(s.now),
+		ObservedGeneration: s.decision.Delegation.Generation, LastTransitionTime: *stampTime(s.decision.Now),
 	})
 }
 
@@ -131,7 +123,7 @@ func (s *draft) classify(phase v1alpha1.Phase, reason string) class {
 	case v1alpha1.PhaseCompleted:
 		return classCurrent
 	case v1alpha1.PhaseCanceled:
-		if s.wantsCancel {
+		if s.decision.spec.Cancel {
 			return classCurrent
 		}
 		return classFailed

@@ -116,7 +116,7 @@ func (c *decision) isNews(t *Task) bool {
 	switch {
 	case t.State.Terminal():
 		return true
-	case c.isOlder(t, seen):
+	case c.isStale(t, seen):
 		return false
 	case t.State == c.status.State:
 		return t.Message != c.status.StateMessage ||
@@ -127,9 +127,9 @@ func (c *decision) isNews(t *Task) bool {
 	return true
 }
 
-// isOlder reports whether a snapshot is from before the state that was seen, by the agent's times. A time far ahead of
+// isStale reports whether a snapshot is from before the state that was seen, by the agent's times. A time far ahead of
 // our clock would hide all later news, so it only counts if both times are that far ahead.
-func (c *decision) isOlder(t *Task, seen *metav1.MicroTime) bool {
+func (c *decision) isStale(t *Task, seen *metav1.MicroTime) bool {
 	if seen == nil || t.Timestamp.IsZero() {
 		return false
 	}

@@ -1,7 +1,12 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
-package controllers
+// Package polls plans when each open task is polled. The interval grows while nothing changes, and with the number of
+// open tasks, so that polls use at most half of an agent's requestsPerSecond.
+//
+// Streams, push notifications and listings are hints that bring a poll forward. A forged, late or repeated hint only
+// costs a poll. The plan is in memory: after a restart every task is polled in its turn.
+package polls
 
 import (
 	"context"
@@ -16,6 +21,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/agent"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
+	"github.com/delegation-dev/delegation-operator/internal/slots"
 )
 
 const (
@@ -25,6 +31,8 @@ const (
 	minListed = 4
 	// listingOverlap is how far a listing reaches back: an agent's clocks differ, and it may list a change late.
 	listingOverlap = 10 * time.Second
+	// listingTimeout bounds a listing with all its pages.
+	listingTimeout = 30 * time.Second
 	// A listing that fails is repeated after minListingPause, then twice as long each time.
 	minListingPause, maxListingPause = 30 * time.Second, time.Hour
 	// A stream that ended is opened again after minStreamPause, then twice as long each time.
@@ -33,14 +41,10 @@ const (
 	noStreamPause = 10 * time.Minute
 )
 
-// Polls plans when each open task is polled. The interval grows while nothing changes, and with the number of open
-// tasks, so that polls use at most half of an agent's requestsPerSecond.
-//
-// Streams, push notifications and listings are hints that bring a poll forward. A forged, late or repeated hint only
-// costs a poll. The plan is in memory: after a restart every task is polled in its turn.
-type Polls struct {
+// Planner has the plan of all open tasks. It is safe for concurrent use.
+type Planner struct {
 	Clock clock.PassiveClock
-	Slots *Slots
+	Slots *slots.Pool
 	// MaxStreams is how many streams may be open concurrently.
 	MaxStreams int
 	// Enqueue starts a pass over a Delegation after a delay.
@@ -56,8 +60,8 @@ type Polls struct {
 	ctx context.Context
 }
 
-// TaskToPoll is the task of a Delegation and how to poll it.
-type TaskToPoll struct {
+// Task is the task of a Delegation and how to poll it.
+type Task struct {
 	Name types.NamespacedName
 	UID  types.UID
 	ID   string
@@ -66,16 +70,20 @@ type TaskToPoll struct {
 	Timestamp time.Time
 	AgentID   types.UID
 	Client    *agent.Client
-	Limits    Limits
+	Limits    slots.Limits
 	Updates   v1alpha1.Updates
 	HasStream bool
+	// RelayedHint is the annotation by which another replica passes a push on. Each new value is a hint.
+	RelayedHint string
 }
 
 type openTask struct {
-	TaskToPoll
+	Task
 	// next, last and hinted are the times of the next poll, the last poll and the last hint.
 	next, last, hinted time.Time
 	interval           time.Duration
+	// relayedHint is the latest RelayedHint that was followed.
+	relayedHint string
 	// seen is what the latest poll showed, or else the status.
 	seen taskMark
 	// endStream ends the stream that is open, or being opened; nil for none. noStream says that the agent refused one for
@@ -106,7 +114,7 @@ type polledAgent struct {
 }
 
 // Start ends the streams and the listings with the manager.
-func (p *Polls) Start(ctx context.Context) error {
+func (p *Planner) Start(ctx context.Context) error {
 	p.mu.Lock()
 	p.ctx = ctx
 	p.mu.Unlock()
@@ -115,7 +123,7 @@ func (p *Polls) Start(ctx context.Context) error {
 }
 
 // Track follows an open task from now on and returns when to poll it next.
-func (p *Polls) Track(t TaskToPoll) time.Time {
+func (p *Planner) Track(t Task) time.Time {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	task := p.tasks[t.UID]
@@ -132,13 +140,17 @@ func (p *Polls) Track(t TaskToPoll) time.Time {
 	if task.State != t.State {
 		task.noStream = ""
 	}
-	task.TaskToPoll = t
+	if t.RelayedHint != "" && t.RelayedHint != task.relayedHint {
+		task.relayedHint = t.RelayedHint
+		p.hint(task)
+	}
+	task.Task = t
 	p.openStream(task)
 	p.planListing(task)
 	return task.next
 }
 
-func (p *Polls) add(t TaskToPoll) *openTask {
+func (p *Planner) add(t Task) *openTask {
 	if p.tasks == nil {
 		p.tasks, p.agents = map[types.UID]*openTask{}, map[types.UID]*polledAgent{}
 	}
@@ -147,7 +159,7 @@ func (p *Polls) add(t TaskToPoll) *openTask {
 		a = &polledAgent{tasks: map[types.UID]*openTask{}}
 		p.agents[t.AgentID] = a
 	}
-	task := &openTask{TaskToPoll: t, interval: t.minInterval(), seen: taskMark{t.State, t.Timestamp}}
+	task := &openTask{Task: t, interval: t.minInterval(), seen: taskMark{t.State, t.Timestamp}}
 	p.tasks[t.UID], a.tasks[t.UID] = task, task
 	a.latest = maxTime(a.latest, t.Timestamp)
 	task.next = a.reservePoll(p.Clock.Now(), addJitter(task.interval), t.Limits)
@@ -159,14 +171,14 @@ func (p *Polls) add(t TaskToPoll) *openTask {
 	return task
 }
 
-func (t *TaskToPoll) minInterval() time.Duration { return t.Updates.PollInterval.Duration }
+func (t *Task) minInterval() time.Duration { return t.Updates.PollInterval.Duration }
 
-func (t *TaskToPoll) maxInterval() time.Duration {
+func (t *Task) maxInterval() time.Duration {
 	return max(t.Updates.MaxPollInterval.Duration, t.minInterval())
 }
 
 // reservePoll returns the time of a poll that is wanted after a delay. It is later if the agent's rate requires it.
-func (a *polledAgent) reservePoll(now time.Time, after time.Duration, limits Limits) time.Time {
+func (a *polledAgent) reservePoll(now time.Time, after time.Duration, limits slots.Limits) time.Time {
 	a.nextPoll = maxTime(a.nextPoll, now).Add(2 * time.Second / time.Duration(max(limits.PerSecond, 1)))
 	return maxTime(a.nextPoll, now.Add(after))
 }
@@ -179,7 +191,7 @@ func addJitter(d time.Duration) time.Duration {
 }
 
 // Polled plans the next poll after one that began at a time. A change is a hint for the task's other Delegations.
-func (p *Polls) Polled(uid types.UID, began time.Time, ex outbox.Exchange) {
+func (p *Planner) Polled(uid types.UID, began time.Time, ex outbox.Exchange) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	t := p.tasks[uid]
@@ -211,7 +223,7 @@ func (p *Polls) Polled(uid types.UID, began time.Time, ex outbox.Exchange) {
 	}
 }
 
-func (p *Polls) hintOthers(a *polledAgent, t *openTask) {
+func (p *Planner) hintOthers(a *polledAgent, t *openTask) {
 	for _, other := range a.tasks {
 		if other != t && other.ID == t.ID {
 			p.hint(other)
@@ -220,7 +232,7 @@ func (p *Polls) hintOthers(a *polledAgent, t *openTask) {
 }
 
 // PollAt plans the next poll of a Delegation's task for a time.
-func (p *Polls) PollAt(uid types.UID, at time.Time) {
+func (p *Planner) PollAt(uid types.UID, at time.Time) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if t := p.tasks[uid]; t != nil {
@@ -229,7 +241,7 @@ func (p *Polls) PollAt(uid types.UID, at time.Time) {
 }
 
 // Hint says that the task of a Delegation may have changed. The hint is kept until the task is known, or until Forget.
-func (p *Polls) Hint(uid types.UID) {
+func (p *Planner) Hint(uid types.UID) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if t := p.tasks[uid]; t != nil {
@@ -242,7 +254,7 @@ func (p *Polls) Hint(uid types.UID) {
 	p.hinted[uid] = true
 }
 
-func (p *Polls) hint(t *openTask) {
+func (p *Planner) hint(t *openTask) {
 	now := p.Clock.Now()
 	t.hinted = now
 	if soon := maxTime(now, t.last.Add(hintInterval)); soon.Before(t.next) {
@@ -252,14 +264,14 @@ func (p *Polls) hint(t *openTask) {
 }
 
 // Forget ends the polls of a Delegation's task.
-func (p *Polls) Forget(uid types.UID) {
+func (p *Planner) Forget(uid types.UID) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	delete(p.hinted, uid)
 	p.forget(uid)
 }
 
-func (p *Polls) forget(uid types.UID) {
+func (p *Planner) forget(uid types.UID) {
 	t := p.tasks[uid]
 	if t == nil {
 		return
@@ -275,25 +287,25 @@ func (p *Polls) forget(uid types.UID) {
 }
 
 // planListing plans one listing of changed tasks per interval, if that costs less than polling each task.
-func (p *Polls) planListing(t *openTask) {
+func (p *Planner) planListing(t *openTask) {
 	a := p.agents[t.AgentID]
 	if a.isListing || len(a.tasks) < minListed || a.latest.IsZero() || p.ctx == nil {
 		return
 	}
 	a.isListing = true
-	time.AfterFunc(addJitter(t.minInterval())+a.listingPause, func() { p.listChanges(a, t.TaskToPoll) })
+	time.AfterFunc(addJitter(t.minInterval())+a.listingPause, func() { p.listChanges(a, t.Task) })
 }
 
-func (p *Polls) listChanges(a *polledAgent, t TaskToPoll) {
+func (p *Planner) listChanges(a *polledAgent, t Task) {
 	p.mu.Lock()
 	ctx, since := p.ctx, a.latest.Add(-listingOverlap)
 	p.mu.Unlock()
-	ctx, cancel := context.WithTimeout(ctx, taskCallTimeout)
+	ctx, cancel := context.WithTimeout(ctx, listingTimeout)
 	defer cancel()
 	var tasks []outbox.Task
 	ex := outbox.Exchange{Outcome: outbox.NotSent}
-	request := SlotRequest{
-		Holder: "listing of " + string(t.AgentID), Agent: t.AgentID, Limits: t.Limits, Priority: SlotForPoll,
+	request := slots.Request{
+		Holder: "listing of " + string(t.AgentID), Agent: t.AgentID, Limits: t.Limits, Priority: slots.ForPoll,
 	}
 	if p.Slots.Wait(ctx, request) == nil {
 		if p.Slots.AwaitPace(ctx, t.AgentID, t.Limits) == nil {
@@ -320,7 +332,7 @@ func (p *Polls) listChanges(a *polledAgent, t TaskToPoll) {
 }
 
 // resetIntervals polls the tasks of an agent at their shortest interval again. It was long while listings worked.
-func (p *Polls) resetIntervals(a *polledAgent) {
+func (p *Planner) resetIntervals(a *polledAgent) {
 	for _, open := range a.tasks {
 		open.interval = open.minInterval()
 		open.next = a.reservePoll(p.Clock.Now(), addJitter(open.interval), open.Limits)
@@ -329,7 +341,7 @@ func (p *Polls) resetIntervals(a *polledAgent) {
 }
 
 // applyListing polls the tasks whose listed state differs from the last poll.
-func (p *Polls) applyListing(a *polledAgent, tasks []outbox.Task, ex outbox.Exchange) {
+func (p *Planner) applyListing(a *polledAgent, tasks []outbox.Task, ex outbox.Exchange) {
 	worked := a.listsChanges
 	a.listsChanges = ex.Outcome == outbox.Accepted
 	switch {
@@ -360,7 +372,7 @@ func (p *Polls) applyListing(a *polledAgent, tasks []outbox.Task, ex outbox.Exch
 func wantsStream(state v1alpha1.TaskState) bool { return !state.Terminal() && !state.Interrupted() }
 
 // openStream subscribes to a task's events, if its agent has streams and there is room.
-func (p *Polls) openStream(t *openTask) {
+func (p *Planner) openStream(t *openTask) {
 	a, now := p.agents[t.AgentID], p.Clock.Now()
 	isOpen := wantsStream(t.State) && wantsStream(t.seen.state) // a poll may know more than the status
 	isRefused := !t.HasStream || t.endStream != nil || !isOpen || t.noStream == t.State
@@ -377,10 +389,10 @@ func (p *Polls) openStream(t *openTask) {
 	a.streams++
 	ctx, cancel := context.WithCancel(p.ctx)
 	t.endStream = cancel
-	go p.stream(ctx, t, a, t.TaskToPoll)
+	go p.stream(ctx, t, a, t.Task)
 }
 
-func (p *Polls) stream(ctx context.Context, t *openTask, a *polledAgent, to TaskToPoll) {
+func (p *Planner) stream(ctx context.Context, t *openTask, a *polledAgent, to Task) {
 	var opened time.Time
 	ex := outbox.Exchange{Outcome: outbox.NotSent}
 	if p.Slots.AwaitPace(ctx, to.AgentID, to.Limits) == nil {
@@ -413,7 +425,7 @@ func (p *Polls) stream(ctx context.Context, t *openTask, a *polledAgent, to Task
 }
 
 // planStream decides when to reopen a stream.
-func (p *Polls) planStream(t *openTask, a *polledAgent, ex outbox.Exchange, wasStable bool) {
+func (p *Planner) planStream(t *openTask, a *polledAgent, ex outbox.Exchange, wasStable bool) {
 	now := p.Clock.Now()
 	switch {
 	case ex.Reason == v1alpha1.ReasonEndpointNotFound, ex.Reason == v1alpha1.ReasonMethodNotFound:

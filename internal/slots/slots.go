@@ -1,7 +1,9 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
-package controllers
+// Package slots bounds the calls to each agent. A pass that gets no slot ends. Its Delegation joins the agent's queue,
+// where namespaces take turns, and a free slot is reserved for it before it is woken up.
+package slots
 
 import (
 	"context"
@@ -16,13 +18,12 @@ import (
 // a worker, so agents that never respond would otherwise stop the other namespaces.
 const maxCallsPerNamespace = 200
 
-// Slots bounds the calls to each agent. A pass that gets no slot ends. Its Delegation joins the agent's queue, and a
-// free slot is reserved for it before it is woken up.
-type Slots struct {
+// Pool has the slots of all agents. It is safe for concurrent use.
+type Pool struct {
 	mu     sync.Mutex
 	agents map[types.UID]*agentSlots
 	// held and waiting have the requests by holder. A queued request that isn't in waiting was withdrawn.
-	held, waiting map[string]*SlotRequest
+	held, waiting map[string]*Request
 	// calls counts the slots of each namespace.
 	calls map[string]int
 }
@@ -35,26 +36,26 @@ type Limits struct {
 	PerSecond int
 }
 
-// SlotPriority orders the requests that wait for a slot.
-type SlotPriority int
+// Priority orders the requests that wait for a slot.
+type Priority int
 
 // The priorities, the most urgent first.
 const (
-	SlotForCancel SlotPriority = iota
-	SlotForMessage
-	SlotForPoll
-	slotPriorities
+	ForCancel Priority = iota
+	ForMessage
+	ForPoll
+	priorities
 )
 
-// SlotRequest asks for a slot.
-type SlotRequest struct {
+// Request asks for a slot.
+type Request struct {
 	// Holder identifies the requester. It has one slot at a time.
 	Holder string
 	// Namespace of the Delegation that the call is for; empty for a call that serves all namespaces.
 	Namespace string
 	Agent     types.UID
 	Limits    Limits
-	Priority  SlotPriority
+	Priority  Priority
 	// Wake is called when a slot was reserved for a holder that had to wait.
 	Wake func()
 }
@@ -63,93 +64,93 @@ type agentSlots struct {
 	limits Limits
 	pace   *rate.Limiter
 	inUse  int
-	queues [slotPriorities]slotQueue
+	queues [priorities]queue
 }
 
-// NewSlots returns Slots without any holder.
-func NewSlots() *Slots {
-	return &Slots{
+// NewPool returns a Pool without any holder.
+func NewPool() *Pool {
+	return &Pool{
 		agents: map[types.UID]*agentSlots{}, calls: map[string]int{},
-		held: map[string]*SlotRequest{}, waiting: map[string]*SlotRequest{},
+		held: map[string]*Request{}, waiting: map[string]*Request{},
 	}
 }
 
 // Acquire reports whether the holder has a slot at the agent now. If not, it has a place in the queue until Release.
-func (s *Slots) Acquire(request SlotRequest) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	a := s.configureAgent(request.Agent, request.Limits)
-	if held := s.held[request.Holder]; held != nil && held.Agent == request.Agent {
+func (p *Pool) Acquire(request Request) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	a := p.configureAgent(request.Agent, request.Limits)
+	if held := p.held[request.Holder]; held != nil && held.Agent == request.Agent {
 		return true
 	}
-	s.release(request.Holder)
-	if w := s.waiting[request.Holder]; w == nil || w.Agent != request.Agent || w.Priority != request.Priority {
-		s.waiting[request.Holder] = &request
+	p.release(request.Holder)
+	if w := p.waiting[request.Holder]; w == nil || w.Agent != request.Agent || w.Priority != request.Priority {
+		p.waiting[request.Holder] = &request
 		a.queues[request.Priority].push(&request)
 	}
-	s.grant(a, request.Holder) // also for a request that waits already: the limit may be higher now
-	return s.held[request.Holder] != nil
+	p.grant(a, request.Holder) // also for a request that waits already: the limit may be higher now
+	return p.held[request.Holder] != nil
 }
 
 // Wait returns when the holder has a slot, or with the error of the context. It is for callers that aren't a pass.
-func (s *Slots) Wait(ctx context.Context, request SlotRequest) error {
+func (p *Pool) Wait(ctx context.Context, request Request) error {
 	granted := make(chan struct{})
 	request.Wake = func() { close(granted) }
-	if s.Acquire(request) {
+	if p.Acquire(request) {
 		return nil
 	}
 	select {
 	case <-granted:
 		return nil
 	case <-ctx.Done():
-		s.Release(request.Holder)
+		p.Release(request.Holder)
 		return ctx.Err()
 	}
 }
 
 // Release returns the holder's slot, or its place in a queue.
-func (s *Slots) Release(holder string) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	delete(s.waiting, holder)
-	s.release(holder)
+func (p *Pool) Release(holder string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	delete(p.waiting, holder)
+	p.release(holder)
 }
 
 // AwaitPace waits until another call to the agent may begin.
-func (s *Slots) AwaitPace(ctx context.Context, agent types.UID, limits Limits) error {
-	s.mu.Lock()
-	pace := s.configureAgent(agent, limits).pace
-	s.mu.Unlock()
+func (p *Pool) AwaitPace(ctx context.Context, agent types.UID, limits Limits) error {
+	p.mu.Lock()
+	pace := p.configureAgent(agent, limits).pace
+	p.mu.Unlock()
 	return pace.Wait(ctx)
 }
 
 // CountQueued returns how many calls to each agent wait for a slot.
-func (s *Slots) CountQueued() map[types.UID]int {
-	s.mu.Lock()
-	defer s.mu.Unlock()
+func (p *Pool) CountQueued() map[types.UID]int {
+	p.mu.Lock()
+	defer p.mu.Unlock()
 	queued := map[types.UID]int{}
-	for _, w := range s.waiting {
+	for _, w := range p.waiting {
 		queued[w.Agent]++
 	}
 	return queued
 }
 
 // Forget drops the state of a deleted agent, unless it still has calls.
-func (s *Slots) Forget(agent types.UID) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if a := s.agents[agent]; a != nil && a.inUse == 0 {
-		delete(s.agents, agent)
+func (p *Pool) Forget(agent types.UID) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if a := p.agents[agent]; a != nil && a.inUse == 0 {
+		delete(p.agents, agent)
 	}
 }
 
 // configureAgent sets an agent's limits and returns its slots. The caller holds the lock from here on.
-func (s *Slots) configureAgent(uid types.UID, limits Limits) *agentSlots {
+func (p *Pool) configureAgent(uid types.UID, limits Limits) *agentSlots {
 	limits.InFlight, limits.PerSecond = max(limits.InFlight, 1), max(limits.PerSecond, 1)
-	a := s.agents[uid]
+	a := p.agents[uid]
 	if a == nil {
 		a = &agentSlots{pace: rate.NewLimiter(rate.Limit(limits.PerSecond), limits.PerSecond)}
-		s.agents[uid] = a
+		p.agents[uid] = a
 	}
 	if a.limits != limits {
 		a.limits = limits
@@ -159,44 +160,44 @@ func (s *Slots) configureAgent(uid types.UID, limits Limits) *agentSlots {
 	return a
 }
 
-func (s *Slots) release(holder string) {
-	held, ok := s.held[holder]
+func (p *Pool) release(holder string) {
+	held, ok := p.held[holder]
 	if !ok {
 		return
 	}
-	delete(s.held, holder)
-	s.agents[held.Agent].inUse--
-	wasFull := s.isFull(held.Namespace)
-	if s.calls[held.Namespace]--; s.calls[held.Namespace] == 0 {
-		delete(s.calls, held.Namespace)
+	delete(p.held, holder)
+	p.agents[held.Agent].inUse--
+	wasFull := p.isFull(held.Namespace)
+	if p.calls[held.Namespace]--; p.calls[held.Namespace] == 0 {
+		delete(p.calls, held.Namespace)
 	}
-	s.grant(s.agents[held.Agent], "")
+	p.grant(p.agents[held.Agent], "")
 	if wasFull { // the namespace's calls to other agents may have waited for this
-		for _, a := range s.agents {
-			s.grant(a, "")
+		for _, a := range p.agents {
+			p.grant(a, "")
 		}
 	}
 }
 
 // isFull reports whether a namespace has as many calls as it may have.
-func (s *Slots) isFull(namespace string) bool {
-	return namespace != "" && s.calls[namespace] >= maxCallsPerNamespace
+func (p *Pool) isFull(namespace string) bool {
+	return namespace != "" && p.calls[namespace] >= maxCallsPerNamespace
 }
 
 // grant reserves free slots for waiting holders, and wakes them. The caller of Acquire needs no waking.
-func (s *Slots) grant(a *agentSlots, caller string) {
+func (p *Pool) grant(a *agentSlots, caller string) {
 	for i := range a.queues {
 		for a.inUse < a.limits.InFlight {
-			w := a.queues[i].pop(s.isFull)
+			w := a.queues[i].pop(p.isFull)
 			if w == nil {
 				break
 			}
-			if s.waiting[w.Holder] != w {
+			if p.waiting[w.Holder] != w {
 				continue
 			}
-			delete(s.waiting, w.Holder)
-			s.held[w.Holder] = w
-			s.calls[w.Namespace]++
+			delete(p.waiting, w.Holder)
+			p.held[w.Holder] = w
+			p.calls[w.Namespace]++
 			a.inUse++
 			if w.Holder != caller {
 				w.Wake()
@@ -205,20 +206,20 @@ func (s *Slots) grant(a *agentSlots, caller string) {
 	}
 }
 
-// slotQueue has the requests of one priority: a list for each namespace, oldest first. The namespaces take turns.
-type slotQueue [][]*SlotRequest
+// queue has the requests of one priority: a list for each namespace, oldest first. The namespaces take turns.
+type queue [][]*Request
 
-func (q *slotQueue) push(w *SlotRequest) {
-	if i := slices.IndexFunc(*q, func(list []*SlotRequest) bool { return list[0].Namespace == w.Namespace }); i >= 0 {
+func (q *queue) push(w *Request) {
+	if i := slices.IndexFunc(*q, func(list []*Request) bool { return list[0].Namespace == w.Namespace }); i >= 0 {
 		(*q)[i] = append((*q)[i], w)
 	} else {
-		*q = append(*q, []*SlotRequest{w})
+		*q = append(*q, []*Request{w})
 	}
 }
 
 // pop returns the next request of a namespace that isn't full; nil if there is none.
-func (q *slotQueue) pop(isFull func(namespace string) bool) *SlotRequest {
-	i := slices.IndexFunc(*q, func(list []*SlotRequest) bool { return !isFull(list[0].Namespace) })
+func (q *queue) pop(isFull func(namespace string) bool) *Request {
+	i := slices.IndexFunc(*q, func(list []*Request) bool { return !isFull(list[0].Namespace) })
 	if i < 0 {
 		return nil
 	}

@@ -1,7 +1,7 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
-package controllers
+package slots
 
 import (
 	"context"
@@ -26,7 +26,7 @@ import (
 type slotSteps string
 
 // run returns the holders that got a slot, in order.
-func (steps slotSteps) run(s *Slots) string {
+func (steps slotSteps) run(s *Pool) string {
 	var granted []string
 	limits := Limits{InFlight: 1, PerSecond: 1}
 	for step := range strings.FieldsSeq(string(steps)) {
@@ -38,13 +38,13 @@ func (steps slotSteps) run(s *Slots) string {
 			s.Release(holder)
 			continue
 		}
-		request := SlotRequest{Agent: "finance", Limits: limits, Priority: SlotForMessage}
+		request := Request{Agent: "finance", Limits: limits, Priority: ForMessage}
 		name, agent, isOther := strings.Cut(step, "@")
 		if isOther {
 			request.Agent = types.UID(agent)
 		}
 		if kind, holder, ok := strings.Cut(name, ":"); ok {
-			request.Priority, name = map[string]SlotPriority{"cancel": SlotForCancel, "poll": SlotForPoll}[kind], holder
+			request.Priority, name = map[string]Priority{"cancel": ForCancel, "poll": ForPoll}[kind], holder
 		}
 		request.Holder, request.Namespace = name, name[:1]
 		request.Wake = func() { granted = append(granted, name) }
@@ -78,7 +78,7 @@ func TestSlots(t *testing.T) {
 		{"a higher limit lets those begin that wait", "a1 a2 a3 limit=3 a3", "a1 a2 a3"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			if got := c.steps.run(NewSlots()); got != c.want {
+			if got := c.steps.run(NewPool()); got != c.want {
 				t.Errorf("slots for %q, want %q", got, c.want)
 			}
 		})
@@ -101,7 +101,7 @@ func TestSlotsLimitCallsPerNamespace(t *testing.T) {
 		{"a namespace that waits gets the next free call, at whichever agent", "a999 -a0", "a999"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			s := NewSlots()
+			s := NewPool()
 			calls.run(s)
 			if got := c.steps.run(s); got != c.want {
 				t.Errorf("slots for %q, want %q", got, c.want)
@@ -111,7 +111,7 @@ func TestSlotsLimitCallsPerNamespace(t *testing.T) {
 }
 
 func TestSlotsCountQueued(t *testing.T) {
-	s := NewSlots()
+	s := NewPool()
 	slotSteps("limit=2 a1 a2 a3 a4 a5 -a4").run(s)
 	if waiting := s.CountQueued(); waiting["finance"] != 2 {
 		t.Errorf("%v calls wait, want 2", waiting)
@@ -120,9 +120,9 @@ func TestSlotsCountQueued(t *testing.T) {
 
 func TestSlotsWait(t *testing.T) {
 	one := Limits{InFlight: 1, PerSecond: 1}
-	listing := SlotRequest{Holder: "listing", Agent: "finance", Limits: one, Priority: SlotForPoll}
+	listing := Request{Holder: "listing", Agent: "finance", Limits: one, Priority: ForPoll}
 	synctest.Test(t, func(t *testing.T) {
-		s := NewSlots()
+		s := NewPool()
 		slotSteps("a1").run(s)
 		time.AfterFunc(time.Minute, func() { s.Release("a1") })
 		if err := s.Wait(t.Context(), listing); err != nil {
@@ -155,7 +155,7 @@ func TestSlotsAwaitPace(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				s := NewSlots()
+				s := NewPool()
 				call := func(rate int) {
 					if err := s.AwaitPace(t.Context(), "finance", Limits{PerSecond: rate}); err != nil {
 						t.Fatal(err)

@@ -1,13 +1,13 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
-package controllers
+package polls
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"maps"
-	"net"
 	"net/http"
 	"slices"
 	"strings"
@@ -24,15 +24,17 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/agent"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
+	"github.com/delegation-dev/delegation-operator/internal/slots"
+	"github.com/delegation-dev/delegation-operator/internal/testenv/pipe"
 )
 
 const minPoll, maxPoll = 2 * time.Second, 30 * time.Second
 
 // polledTask is a task of a Delegation with the given name.
-func polledTask(name, taskID string) TaskToPoll {
-	return TaskToPoll{
+func polledTask(name, taskID string) Task {
+	return Task{
 		Name: types.NamespacedName{Namespace: "books", Name: name}, UID: types.UID(name), ID: taskID, State: v1alpha1.TaskStateWorking,
-		AgentID: "finance", Limits: Limits{InFlight: 1000, PerSecond: 1000},
+		AgentID: "finance", Limits: slots.Limits{InFlight: 1000, PerSecond: 1000},
 		Updates: v1alpha1.Updates{PollInterval: metav1.Duration{Duration: minPoll}, MaxPollInterval: metav1.Duration{Duration: maxPoll}},
 	}
 }
@@ -58,7 +60,7 @@ func TestPollIntervals(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			now := clocktesting.NewFakePassiveClock(time.Unix(0, 0))
-			p := &Polls{Clock: now}
+			p := &Planner{Clock: now}
 			task := polledTask("reconcile", "t-1")
 			for i, want := range c.seconds {
 				next := p.Track(task)
@@ -76,13 +78,13 @@ func TestPollIntervals(t *testing.T) {
 // pollLoop polls tasks as the controller does, in a bubble whose time passes when every goroutine waits.
 type pollLoop struct {
 	*testing.T
-	*Polls
+	*Planner
 	agent  *taskAgent
 	client *agent.Client
 
 	mu      sync.Mutex
 	pending map[types.NamespacedName]*pendingPass
-	tasks   map[types.NamespacedName]*TaskToPoll
+	tasks   map[types.NamespacedName]*Task
 }
 
 type pendingPass struct {
@@ -91,14 +93,14 @@ type pendingPass struct {
 }
 
 // inPollLoop runs a test with an agent that has tasks t-0, t-1 and so on, which Delegations d-0, d-1 and so on follow.
-func inPollLoop(t *testing.T, tasks int, change func(*taskAgent, *TaskToPoll), test func(*pollLoop)) {
+func inPollLoop(t *testing.T, tasks int, change func(*taskAgent, *Task), test func(*pollLoop)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		l := &pollLoop{
-			T: t, agent: newTaskAgent(tasks), pending: map[types.NamespacedName]*pendingPass{}, tasks: map[types.NamespacedName]*TaskToPoll{},
+			T: t, agent: newTaskAgent(tasks), pending: map[types.NamespacedName]*pendingPass{}, tasks: map[types.NamespacedName]*Task{},
 		}
 		l.client = l.connect()
-		l.Polls = &Polls{Clock: clock.RealClock{}, Slots: NewSlots(), MaxStreams: 100, Enqueue: l.enqueue}
+		l.Planner = &Planner{Clock: clock.RealClock{}, Slots: slots.NewPool(), MaxStreams: 100, Enqueue: l.enqueue}
 		go func() { _ = l.Start(t.Context()) }()
 		synctest.Wait()
 		for i := range tasks {
@@ -115,7 +117,8 @@ func inPollLoop(t *testing.T, tasks int, change func(*taskAgent, *TaskToPoll), t
 // connect returns a new client of the agent.
 func (l *pollLoop) connect() *agent.Client {
 	l.Helper()
-	c, err := agent.New(agent.Config{Network: serveInMemory(l.T, l.agent), Interface: specOf("http://finance.example.com/a2a").Interfaces[0]})
+	endpoint := v1alpha1.AgentInterface{URL: "http://finance.example.com/a2a", ProtocolBinding: "JSONRPC", ProtocolVersion: "1.0"}
+	c, err := agent.New(agent.Config{Network: agent.Network{DialContext: pipe.Serve(l.T, l.agent)}, Interface: endpoint})
 	if err != nil {
 		l.Fatal(err)
 	}
@@ -123,7 +126,7 @@ func (l *pollLoop) connect() *agent.Client {
 	return c
 }
 
-func (l *pollLoop) follow(task TaskToPoll) {
+func (l *pollLoop) follow(task Task) {
 	task.Client = l.client
 	if state, at := l.agent.state(task.ID); !at.IsZero() {
 		task.State, task.Timestamp = state, at
@@ -202,7 +205,7 @@ func (l *pollLoop) latency(task string) time.Duration {
 
 func TestPollsTakeTurns(t *testing.T) {
 	const perSecond = 50
-	inPollLoop(t, 1000, func(a *taskAgent, task *TaskToPoll) {
+	inPollLoop(t, 1000, func(a *taskAgent, task *Task) {
 		a.cannotList, task.Limits.PerSecond = true, perSecond
 	}, func(l *pollLoop) {
 		l.wait(time.Minute)
@@ -252,7 +255,7 @@ func TestPollHints(t *testing.T) {
 	}
 	t.Run("a hint for a task that isn't followed any more polls nothing", func(t *testing.T) {
 		now := clocktesting.NewFakePassiveClock(time.Unix(0, 0))
-		p := &Polls{Clock: now, Enqueue: func(types.NamespacedName, time.Duration) { t.Error("a pass was added") }}
+		p := &Planner{Clock: now, Enqueue: func(types.NamespacedName, time.Duration) { t.Error("a pass was added") }}
 		p.Track(polledTask("reconcile", "t-1"))
 		p.Forget("reconcile")
 		p.Hint("reconcile")
@@ -263,7 +266,7 @@ func TestPollHints(t *testing.T) {
 	})
 	t.Run("a hint during a poll leads to another one, since the response may be older", func(t *testing.T) {
 		now := clocktesting.NewFakePassiveClock(time.Unix(0, 0))
-		p, task := &Polls{Clock: now, Enqueue: func(types.NamespacedName, time.Duration) {}}, polledTask("reconcile", "t-1")
+		p, task := &Planner{Clock: now, Enqueue: func(types.NamespacedName, time.Duration) {}}, polledTask("reconcile", "t-1")
 		p.Track(task)
 		now.SetTime(now.Now().Add(time.Second))
 		p.Hint(task.UID)
@@ -311,7 +314,7 @@ func TestPollsAreFrequentAgainAfterListingsStop(t *testing.T) {
 }
 
 func TestPollsWithStreams(t *testing.T) {
-	streams := func(_ *taskAgent, task *TaskToPoll) { task.HasStream = true }
+	streams := func(_ *taskAgent, task *Task) { task.HasStream = true }
 	t.Run("a task that has ended gets no further stream, also before the status says so", func(t *testing.T) {
 		inPollLoop(t, 1, streams, func(l *pollLoop) {
 			l.wait(time.Second)
@@ -375,7 +378,7 @@ func TestPollsWithStreams(t *testing.T) {
 		})
 	})
 	t.Run("an agent has at most as many streams as maxInFlight", func(t *testing.T) {
-		inPollLoop(t, 5, func(_ *taskAgent, task *TaskToPoll) { task.HasStream, task.Limits.InFlight = true, 2 }, func(l *pollLoop) {
+		inPollLoop(t, 5, func(_ *taskAgent, task *Task) { task.HasStream, task.Limits.InFlight = true, 2 }, func(l *pollLoop) {
 			l.wait(time.Second)
 			l.wantStreams(2)
 			l.agent.mu.Lock()
@@ -409,7 +412,7 @@ func TestPollsWithStreams(t *testing.T) {
 		{"a stream that the agent refuses isn't opened again for the same state", `{"code":-32004,"message":"no"}`, 1},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			inPollLoop(t, 1, func(a *taskAgent, task *TaskToPoll) {
+			inPollLoop(t, 1, func(a *taskAgent, task *Task) {
 				task.HasStream, a.streamError, a.endsStreams = true, c.respond, true
 			}, func(l *pollLoop) {
 				l.wait(11 * time.Minute)
@@ -435,14 +438,14 @@ func TestPollsWithListings(t *testing.T) {
 	for _, c := range []struct {
 		name   string
 		tasks  int
-		change func(*taskAgent, *TaskToPoll)
+		change func(*taskAgent, *Task)
 		// listings and polls are the most in 10 minutes without a change, and latency is the longest time until a change is polled.
 		listings, polls int
 		latency         time.Duration
 	}{
 		{"a listing shows the tasks that changed, and polls are rare meanwhile", tasks, nil, 335, 24 * tasks, 2 * minPoll},
 		{"three tasks aren't worth a listing", 3, nil, 0, 24 * 3, maxPoll * 11 / 10},
-		{"an agent that can't list changes is asked once an hour", tasks, func(a *taskAgent, _ *TaskToPoll) { a.cannotList = true },
+		{"an agent that can't list changes is asked once an hour", tasks, func(a *taskAgent, _ *Task) { a.cannotList = true },
 			1, 24 * tasks, maxPoll * 11 / 10},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -548,14 +551,25 @@ var stateNames = map[v1alpha1.TaskState]string{
 
 // ServeHTTP implements http.Handler.
 func (a *taskAgent) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	call := readCall(r)
+	var call struct {
+		Method string
+		ID     json.RawMessage
+		Params struct {
+			ID                   string
+			StatusTimestampAfter time.Time
+		}
+	}
+	if err := json.NewDecoder(r.Body).Decode(&call); err != nil {
+		panic(err)
+	}
+	respond := func(result string) { _, _ = fmt.Fprintf(w, `{"jsonrpc":"2.0","id":%s,"result":%s}`, call.ID, result) }
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.calls[call.Method]++
 	a.calls[call.Method+" "+call.Params.ID]++
 	switch {
 	case call.Method == "GetTask":
-		call.respond(w, a.describe(call.Params.ID))
+		respond(a.describe(call.Params.ID))
 	case call.Method == "SubscribeToTask" && a.streamError != "":
 		_, _ = fmt.Fprintf(w, `{"jsonrpc":"2.0","id":%s,"error":%s}`, call.ID, a.streamError)
 	case call.Method == "SubscribeToTask":
@@ -571,7 +585,7 @@ func (a *taskAgent) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 				changed = append(changed, a.describe(id))
 			}
 		}
-		call.respond(w, `{"nextPageToken":"","tasks":[`+strings.Join(changed, ",")+`]}`)
+		respond(`{"nextPageToken":"","tasks":[` + strings.Join(changed, ",") + `]}`)
 	}
 }
 
@@ -599,47 +613,3 @@ func (a *taskAgent) stream(ctx context.Context, w http.ResponseWriter, id string
 		}
 	}
 }
-
-// serveInMemory serves HTTP over pipes until the test ends. While a goroutine waits for a socket, the time of a bubble stands still.
-func serveInMemory(t *testing.T, h http.Handler) agent.Network {
-	l := &pipeListener{conns: make(chan net.Conn), closed: make(chan struct{})}
-	s := &http.Server{Handler: h, ReadHeaderTimeout: time.Minute}
-	go func() { _ = s.Serve(l) }()
-	t.Cleanup(func() { _ = s.Close() })
-	return agent.Network{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
-		near, far := net.Pipe()
-		select {
-		case l.conns <- far:
-			return near, nil
-		case <-l.closed:
-			return nil, net.ErrClosed
-		case <-ctx.Done():
-			return nil, ctx.Err()
-		}
-	}}
-}
-
-type pipeListener struct {
-	conns  chan net.Conn
-	closed chan struct{}
-	once   sync.Once
-}
-
-// Accept implements net.Listener.
-func (l *pipeListener) Accept() (net.Conn, error) {
-	select {
-	case conn := <-l.conns:
-		return conn, nil
-	case <-l.closed:
-		return nil, net.ErrClosed
-	}
-}
-
-// Close implements net.Listener.
-func (l *pipeListener) Close() error {
-	l.once.Do(func() { close(l.closed) })
-	return nil
-}
-
-// Addr implements net.Listener.
-func (l *pipeListener) Addr() net.Addr { return &net.UnixAddr{Name: "pipe"} }

@@ -1,0 +1,445 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package controllers
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/a2aproject/a2a-go/v2/a2a"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/auth"
+	"github.com/delegation-dev/delegation-operator/internal/message"
+	"github.com/delegation-dev/delegation-operator/internal/outbox"
+	"github.com/delegation-dev/delegation-operator/internal/results"
+	"github.com/delegation-dev/delegation-operator/internal/retry"
+)
+
+// This file reads all that a decision about a Delegation needs: its agent, related Delegations, and its message.
+
+// scope is what a pass knows.
+type scope struct {
+	// loaded is when this was read.
+	loaded     time.Time
+	delegation *v1alpha1.Delegation
+	// isStripped says that delegation is the cache's stripped copy. It may be patched, but not updated.
+	isStripped bool
+	agent      agentView
+	related    outbox.Related
+	// body and request are the message as it would be sent now. They aren't needed for an accepted message.
+	body    outbox.Body
+	request *a2a.SendMessageRequest
+	memory  *memory
+}
+
+// load replaces the scope of a pass. If the Delegation doesn't exist, the scope is empty and the error is NotFound.
+func (r *DelegationReconciler) load(ctx context.Context, p *pass) error {
+	d, loaded := &v1alpha1.Delegation{}, r.Clock.Now()
+	if err := r.Client.Get(ctx, p.name, d); err != nil {
+		if apierrors.IsNotFound(err) {
+			r.forget(p.name)
+			p.scope = scope{}
+		}
+		return err
+	}
+	p.scope = scope{loaded: loaded, delegation: d, isStripped: needsNoAgent(d), memory: r.remember(p.name, d.UID)}
+	if err := r.loadSurroundings(ctx, p); err != nil || p.isStripped || d.Status.TaskID != "" {
+		return err
+	}
+	return r.buildMessage(ctx, p)
+}
+
+// loadSurroundings reads the agent and the related Delegations.
+func (r *DelegationReconciler) loadSurroundings(ctx context.Context, p *pass) (err error) {
+	d := p.delegation
+	if !needsNoAgent(d) {
+		if p.agent, err = r.Agents.view(ctx, d); err != nil {
+			return err
+		}
+		if p.related, err = r.relate(ctx, d, p.agent.Endpoint); err != nil {
+			return err
+		}
+	}
+	if name := retry.NameOriginal(d); name != d.Name && d.DeletionTimestamp != nil {
+		original, err := findDelegation(ctx, r.Client, d.Namespace, name)
+		p.related.IsUnrecordedTry = original != nil && metav1.IsControlledBy(d, original) && retry.IsCreating(original) &&
+			original.Status.LatestTry.Name == d.Name
+		return err
+	}
+	return nil
+}
+
+// relate reads the Delegations that d depends on.
+func (r *DelegationReconciler) relate(
+	ctx context.Context, d *v1alpha1.Delegation, endpoint string,
+) (outbox.Related, error) {
+	var out outbox.Related
+	root, err := findRoot(ctx, r.Client, d)
+	out.IsCircle, out.IsChainTooLong = errors.Is(err, errCircle), errors.Is(err, errChainTooLong)
+	if out.IsCircle || out.IsChainTooLong {
+		return out, nil
+	} else if err != nil {
+		return out, err
+	}
+	if out.Replier, err = r.findReplier(ctx, root); err != nil {
+		return out, err
+	}
+	if root != nil && root.UID != d.UID {
+		out.Root = root
+	}
+	if d.Status.TaskID != "" {
+		if d.DeletionTimestamp != nil && d.Spec.Continues == nil {
+			out.SameTask, err = r.findSameTask(ctx, d, endpoint)
+		}
+		return out, err
+	}
+	if out.Root != nil {
+		if out.Replies, err = listReplies(ctx, r.Client, d.Namespace, nameMaker(root)); err != nil {
+			return out, err
+		}
+	}
+	out.Refined = make([]*v1alpha1.Delegation, len(d.Spec.Refines))
+	for i, ref := range d.Spec.Refines {
+		if out.Refined[i], err = findDelegation(ctx, r.Client, d.Namespace, ref.Name); err != nil {
+			return out, err
+		}
+	}
+	if endpoint == "" {
+		return out, nil
+	}
+	// The operator may not have made the ids yet, but somebody else may have written them already.
+	to := outbox.Address(d, out, false)
+	if out.SameMessage, err = r.findSameMessage(ctx, d, to.MessageID, endpoint); err != nil || to.ContextID == "" {
+		return out, err
+	}
+	out.SameContext, err = r.findSameContext(ctx, d, to.ContextID, endpoint)
+	return out, err
+}
+
+// Errors of findRoot.
+var errCircle, errChainTooLong = errors.New("spec.continues is a circle"), errors.New("spec.continues is too far")
+
+// findRoot follows spec.continues to the Delegation that made the task. If one on the way was deleted, it is the
+// earliest one that has the task. It returns nil if there is none. The error may be errCircle or errChainTooLong.
+func findRoot(
+	ctx context.Context, c client.Reader, d *v1alpha1.Delegation, opts ...client.GetOption,
+) (*v1alpha1.Delegation, error) {
+	for seen := map[string]bool{}; d.Spec.Continues != nil; {
+		switch {
+		case seen[d.Name]:
+			return nil, errCircle
+		case len(seen) == outbox.MaxChain:
+			return nil, errChainTooLong
+		}
+		seen[d.Name] = true
+		next, err := findDelegation(ctx, c, d.Namespace, d.Spec.Continues.Name, opts...)
+		if err != nil {
+			return nil, err
+		}
+		if next == nil {
+			return findEarliest(ctx, c, d, opts...)
+		}
+		d = next
+	}
+	return d, nil
+}
+
+// findEarliest returns the earliest open Delegation with d's task; nil if d has none.
+func findEarliest(
+	ctx context.Context, c client.Reader, d *v1alpha1.Delegation, opts ...client.GetOption,
+) (*v1alpha1.Delegation, error) {
+	if d.Status.TaskID == "" {
+		return nil, nil
+	}
+	sameTask, err := listCached(ctx, c, d.Namespace, byTask, d.Status.TaskID)
+	if earliest := outbox.FindEarliest(d, sameTask); err == nil && earliest != d {
+		return findDelegation(ctx, c, d.Namespace, earliest.Name, opts...)
+	}
+	return d, err
+}
+
+// findReplier returns the Delegation that claimed the latest question of root's task; nil if there is none.
+func (r *DelegationReconciler) findReplier(
+	ctx context.Context, root *v1alpha1.Delegation,
+) (*v1alpha1.Delegation, error) {
+	if root == nil || root.Status.AnsweredBy == nil {
+		return nil, nil
+	}
+	replier, err := findDelegation(ctx, r.Client, root.Namespace, root.Status.AnsweredBy.Name)
+	if replier == nil || replier.UID != root.Status.AnsweredBy.UID {
+		return nil, err
+	}
+	return replier, nil
+}
+
+// nameMaker names the Delegation that made root's task. If that was deleted, replies still continue its name.
+func nameMaker(root *v1alpha1.Delegation) string {
+	if root.Spec.Continues != nil {
+		return root.Spec.Continues.Name
+	}
+	return root.Name
+}
+
+// listReplies lists the Delegations that continue one, also through others.
+func listReplies(ctx context.Context, c client.Reader, namespace, name string) ([]*v1alpha1.Delegation, error) {
+	var out []*v1alpha1.Delegation
+	names := []string{name}
+	for range outbox.MaxChain {
+		var next []string
+		for _, name := range names {
+			replies, err := listCached(ctx, c, namespace, byContinues, name)
+			if err != nil {
+				return nil, err
+			}
+			for i := range replies {
+				out, next = append(out, &replies[i]), append(next, replies[i].Name)
+			}
+		}
+		names = next
+	}
+	return out, nil
+}
+
+// indexKey is a key of one of the cache's indexes.
+type indexKey struct{ index, key string }
+
+// findSameTask lists the other Delegations of the namespace that have the task of a deleted one.
+func (r *DelegationReconciler) findSameTask(
+	ctx context.Context, d *v1alpha1.Delegation, endpoint string,
+) ([]*v1alpha1.Delegation, error) {
+	return r.findAtEndpoint(ctx, endpoint, []indexKey{{byTask, d.Status.TaskID}}, func(other *v1alpha1.Delegation) bool {
+		return other.UID != d.UID && other.Namespace == d.Namespace && other.Status.TaskID == d.Status.TaskID
+	})
+}
+
+// findSameMessage lists the other Delegations to an endpoint whose messageId is this one, or will be.
+func (r *DelegationReconciler) findSameMessage(
+	ctx context.Context, d *v1alpha1.Delegation, id, endpoint string,
+) ([]*v1alpha1.Delegation, error) {
+	return r.findAtEndpoint(ctx, endpoint, listMessageKeys(id), func(other *v1alpha1.Delegation) bool {
+		return other.UID != d.UID && outbox.MessageID(other) == id
+	})
+}
+
+// findSameContext lists the Delegations of other namespaces to an endpoint with a contextId.
+func (r *DelegationReconciler) findSameContext(
+	ctx context.Context, d *v1alpha1.Delegation, id, endpoint string,
+) ([]*v1alpha1.Delegation, error) {
+	keys := []indexKey{{byContextID, id}}
+	if messageID, ok := outbox.ParseContextID(id); ok {
+		keys = append(listMessageKeys(messageID), keys...)
+	}
+	return r.findAtEndpoint(ctx, endpoint, keys, func(other *v1alpha1.Delegation) bool {
+		return other.Namespace != d.Namespace && outbox.Address(other, outbox.Related{}, false).ContextID == id
+	})
+}
+
+// listMessageKeys lists the keys of a messageId: of the Delegation whose UID it is made of, which may not have it yet,
+// and of those that have it. In this order, a Delegation that gets the id between the two lists isn't missed.
+func listMessageKeys(id string) []indexKey {
+	return []indexKey{{byUID, id[strings.LastIndex(id, "/")+1:]}, {byMessageID, id}}
+}
+
+// findAtEndpoint lists the matching Delegations to an endpoint under some keys. The lists don't wait for this process's
+// writes, or every new Delegation would wait for all of them. So it reads each match again, which does wait.
+func (r *DelegationReconciler) findAtEndpoint(
+	ctx context.Context, endpoint string, keys []indexKey, matches func(*v1alpha1.Delegation) bool,
+) ([]*v1alpha1.Delegation, error) {
+	var out []*v1alpha1.Delegation
+	for _, k := range keys {
+		listed, err := listCached(ctx, r.Client, metav1.NamespaceAll, k.index, k.key)
+		if err != nil {
+			return nil, err
+		}
+		for i := range listed {
+			if !matches(&listed[i]) {
+				continue
+			}
+			if leadsThere, err := r.Agents.leadsTo(ctx, &listed[i], endpoint); err != nil {
+				return nil, err
+			} else if !leadsThere {
+				continue
+			}
+			other, err := findDelegation(ctx, r.Client, listed[i].Namespace, listed[i].Name)
+			if err != nil {
+				return nil, err
+			}
+			if other != nil && matches(other) {
+				out = append(out, other)
+			}
+		}
+	}
+	return out, nil
+}
+
+// inputError is a problem that the user reads in a condition. Other errors are temporary.
+type inputError outbox.Problem
+
+func (e *inputError) Error() string { return e.Message }
+
+func newInputError(reason, format string, args ...any) error {
+	e := &inputError{Reason: reason, Message: fmt.Sprintf(format, args...)}
+	if reason == v1alpha1.ReasonInputFailed {
+		e.Phase = v1alpha1.PhaseRejected
+	}
+	return e
+}
+
+// buildMessage builds the message as it would be sent now, or notes why it can't be built.
+func (r *DelegationReconciler) buildMessage(ctx context.Context, p *pass) error {
+	built, err := r.readMessage(ctx, p)
+	switch input, isInput := errors.AsType[*inputError](err); {
+	case err == nil:
+		p.body.Digest, p.request = built.Digest, built.Request
+	case isInput:
+		p.body.Problem = &outbox.Problem{Reason: input.Reason, Phase: input.Phase, Message: err.Error()}
+	case errors.Is(err, message.ErrTooLarge), errors.Is(err, message.ErrInvalid):
+		p.body.Problem = &outbox.Problem{Reason: "MessageInvalid", Message: err.Error()}
+	default:
+		return err
+	}
+	p.agent.recheck = cmp.Or(p.agent.recheck, r.Agents.recheck(p.body.Problem))
+	return nil
+}
+
+func (r *DelegationReconciler) readMessage(ctx context.Context, p *pass) (*message.Message, error) {
+	d := *p.delegation
+	d.Spec.Message.Parts = slices.Clone(d.Spec.Message.Parts)
+	reader, entries := results.NewReader(r.Live, d.Namespace), map[v1alpha1.ArtifactReference]v1alpha1.ArtifactStatus{}
+	for i := range d.Spec.Message.Parts {
+		part := &d.Spec.Message.Parts[i]
+		if part.ValueFrom == nil || part.ValueFrom.ArtifactRef == nil {
+			continue
+		}
+		entry, err := r.findResult(ctx, p, reader, part.ValueFrom.ArtifactRef)
+		if err != nil {
+			return nil, fmt.Errorf("spec.message.parts[%d]: %w", i, err)
+		}
+		entries[*part.ValueFrom.ArtifactRef] = entry
+		part.MediaType, part.Filename = cmp.Or(part.MediaType, entry.MediaType), cmp.Or(part.Filename, entry.Name)
+		if entry.URL != "" && !entry.Truncated {
+			part.URL, part.ValueFrom = &entry.URL, nil
+		}
+	}
+	to := outbox.Address(&d, p.related, p.agent.NamesContexts)
+	return message.Build(&d, to, func(v v1alpha1.ValueSource) ([]byte, error) {
+		switch {
+		case v.ConfigMapKeyRef != nil:
+			return r.readKey(ctx, d.Namespace, auth.KindConfigMap, v.ConfigMapKeyRef)
+		case v.SecretKeyRef != nil:
+			return r.readKey(ctx, d.Namespace, auth.KindSecret, v.SecretKeyRef)
+		}
+		content, err := reader.Read(ctx, entries[*v.ArtifactRef])
+		return content, explainResult(d.Namespace, v.ArtifactRef, err)
+	})
+}
+
+// readKey reads one key of a ConfigMap or Secret.
+func (r *DelegationReconciler) readKey(
+	ctx context.Context, namespace, kind string, ref *v1alpha1.KeyReference,
+) ([]byte, error) {
+	from := auth.Reference{Kind: kind, Name: ref.Name, Keys: []string{ref.Key}}
+	values, err := r.Agents.Credentials.Read(ctx, namespace, from)
+	switch {
+	case errors.Is(err, auth.ErrUnreadable):
+		return nil, newInputError("MessageSourceForbidden",
+			"%s %q in namespace %s: the operator is not allowed to read it: %s",
+			kind, ref.Name, namespace, r.Agents.Credentials.Grant(auth.SecretReaderRole, namespace))
+	case errors.Is(err, auth.ErrNotFound):
+		return nil, newInputError("MessageSourceNotFound",
+			"%s %q not found in namespace %s: create it, and the message is sent%s",
+			kind, ref.Name, namespace, from.Creation(namespace))
+	case errors.Is(err, auth.ErrKeyNotFound):
+		return nil, newInputError("MessageSourceNotFound",
+			"key %q of %s %q not found in namespace %s: add it, and the message is sent%s",
+			ref.Key, kind, ref.Name, namespace, from.Correction(namespace))
+	case err != nil:
+		return nil, err
+	}
+	return values[0], nil
+}
+
+// findResult returns the entry of a result, and notes for the journal which try it is from.
+func (r *DelegationReconciler) findResult(
+	ctx context.Context, p *pass, reader *results.Reader, ref *v1alpha1.ArtifactReference,
+) (entry v1alpha1.ArtifactStatus, _ error) {
+	try, err := r.findCompletedTry(ctx, p.delegation, ref.Delegation)
+	if err != nil {
+		return entry, err
+	}
+	if try, err = getUncached(ctx, r.Live, try); err != nil {
+		return entry, err
+	}
+	entries, err := reader.List(ctx, try.Status.Results)
+	if err != nil {
+		return entry, explainResult(try.Namespace, ref, err)
+	}
+	i := slices.IndexFunc(entries, func(e v1alpha1.ArtifactStatus) bool { return e.Name == ref.Name })
+	if i < 0 {
+		return entry, newInputError(v1alpha1.ReasonInputFailed,
+			"Delegation %s has no result %q. Create this one again with a name from: kubectl delegation artifacts -n %s %[1]s",
+			try.Name, ref.Name, try.Namespace)
+	}
+	if p.body.Inputs == nil {
+		p.body.Inputs = map[string]string{}
+	}
+	p.body.Inputs[ref.Delegation] = try.Name
+	return entries[i], nil
+}
+
+// findCompletedTry returns the try of a source that d's first attempt used, or else the latest one.
+func (r *DelegationReconciler) findCompletedTry(
+	ctx context.Context, d *v1alpha1.Delegation, source string,
+) (*v1alpha1.Delegation, error) {
+	original, err := findDelegation(ctx, r.Client, d.Namespace, source)
+	if err != nil {
+		return nil, err
+	}
+	name, isFixed := source, false
+	if attempt, _ := outbox.ReadJournal(d); attempt != nil && attempt.Inputs[source] != "" {
+		name, isFixed = attempt.Inputs[source], true
+	} else if original != nil {
+		name = retry.NameTry(source, original.Status.Retries)
+	}
+	try, err := findDelegation(ctx, r.Client, d.Namespace, name)
+	switch {
+	case err != nil:
+		return nil, err
+	case try != nil && try.UID == d.UID:
+		return nil, newInputError(v1alpha1.ReasonInputFailed, "it takes its own result: name another Delegation")
+	case !isFixed && original != nil && retry.IsPending(original, try), try != nil && !outbox.IsOver(&try.Status):
+		return nil, newInputError(v1alpha1.ReasonInputNotReady, "the message is sent when Delegation %s completes", source)
+	case try == nil && name != source && !isFixed:
+		return nil, newInputError(v1alpha1.ReasonInputFailed, "Delegation %s was deleted. "+retryBoth,
+			name, d.Namespace, source)
+	case try == nil:
+		return nil, newInputError("MessageSourceNotFound",
+			"Delegation %q not found in namespace %s: create it, and the message is sent when it completes", name, d.Namespace)
+	case try.Status.Phase != v1alpha1.PhaseCompleted:
+		return nil, newInputError(v1alpha1.ReasonInputFailed, "Delegation %s ended as %s. "+retryBoth,
+			name, try.Status.Phase, d.Namespace, source)
+	}
+	return try, nil
+}
+
+const retryBoth = "To run both again: kubectl delegation retry -n %s %s --with-dependents"
+
+// explainResult makes an inputError of a lasting failure to read a result.
+func explainResult(namespace string, ref *v1alpha1.ArtifactReference, err error) error {
+	if errors.Is(err, results.ErrTruncated) || errors.Is(err, results.ErrChanged) || errors.Is(err, results.ErrLink) ||
+		apierrors.IsNotFound(err) {
+		return newInputError(v1alpha1.ReasonInputFailed, "result %q of Delegation %s: %v. "+retryBoth,
+			ref.Name, ref.Delegation, err, namespace, ref.Delegation)
+	}
+	return err
+}
