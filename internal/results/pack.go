@@ -44,41 +44,167 @@ type Space struct {
 	OmitContent bool
 }
 
-// Packed says what is kept where.
-type Packed struct {
-	v1alpha1.Results
-	ConfigMaps []*corev1.ConfigMap
-}
-
-// Pack finds a place for each part:
+// Pack finds a place for each part, and returns the status and the ConfigMaps:
 //
 //  1. The list comes first. What is too long for the status continues in ConfigMaps. Small texts are in the list.
 //  2. Contents that fit into one ConfigMap follow, and then those that have to be split.
 //  3. What has no place is truncated. The status keeps as much of its text as there is room for.
 //
 // It is deterministic, so that a manager that takes over after a crash writes the same ConfigMaps.
-func Pack(parts []Part, space Space) Packed {
-	p := newPacker(parts, space)
-	p.store(parts, max(0, len(p.used)-maxContentMaps)*maxStored)
+func Pack(parts []Part, space Space) (v1alpha1.Results, []*corev1.ConfigMap) {
+	entries, maps := storeContents(parts, space, max(0, len(space.ConfigMaps)-maxContentMaps)*maxStored)
+	inStatus, left := countInStatus(entries, space.Status)
 	// The list names the places of the contents, so its length is known only after they are stored.
-	inStatus, _ := p.countInStatus()
-	list, _ := encodeList(p.entries[inStatus:], len(p.used)*maxStored)
-	if needed := len(list) + len(list)/16 + maxBuffered; list != nil && needed > p.room(listKey) {
-		p = newPacker(parts, space)
-		p.store(parts, needed)
+	list, _ := encodeList(entries[inStatus:], len(maps)*maxStored)
+	if needed := len(list) + len(list)/16 + maxBuffered; list != nil && needed > maps.room(listKey) {
+		entries, maps = storeContents(parts, space, needed)
+		inStatus, left = countInStatus(entries, space.Status)
 	}
-	inStatus, left := p.countInStatus()
-	p.fillStatus(parts, inStatus, left)
-	list, listed := encodeList(p.entries[inStatus:], p.room(listKey))
-	out := v1alpha1.Results{Artifacts: p.entries[:inStatus]}
-	for _, chunk := range p.spread(listKey, list, false) {
+	out := v1alpha1.Results{Artifacts: entries[:inStatus]}
+	if !space.OmitContent {
+		fillStatus(out.Artifacts, parts, left)
+	}
+	list, listed := encodeList(entries[inStatus:], maps.room(listKey))
+	for _, chunk := range maps.spread(listKey, list, false) {
 		out.MoreArtifacts = append(out.MoreArtifacts, chunk.ConfigMapRef)
 	}
-	truncated, unlisted := countTruncated(p.entries[:inStatus+listed]), int64(len(parts)-inStatus-listed)
+	truncated, unlisted := countTruncated(entries[:inStatus+listed]), int64(len(parts)-inStatus-listed)
 	if truncated > 0 || unlisted > 0 {
 		out.OmittedArtifacts = &v1alpha1.OmittedArtifacts{Truncated: truncated, Unlisted: unlisted}
 	}
-	return Packed{Results: out, ConfigMaps: p.maps}
+	var used []*corev1.ConfigMap
+	for _, m := range maps {
+		if m.size > 0 {
+			used = append(used, &m.ConfigMap)
+		}
+	}
+	return out, used
+}
+
+// storeContents makes the entries and puts each content into ConfigMaps once. It leaves reserved bytes for the list.
+// Contents that need no splitting go first, so that a large one doesn't displace many small ones.
+func storeContents(parts []Part, space Space, reserved int) ([]v1alpha1.ArtifactStatus, configMaps) {
+	entries, maps := describeParts(parts, space.OmitContent), make(configMaps, len(space.ConfigMaps))
+	for i, name := range space.ConfigMaps {
+		maps[i] = &configMap{ConfigMap: corev1.ConfigMap{Data: map[string]string{}, BinaryData: map[string][]byte{}}}
+		maps[i].Name = name
+	}
+	stored := map[string]*v1alpha1.ArtifactStatus{} // by digest
+	for _, canSplit := range []bool{false, true} {
+		for i, part := range parts {
+			e, key := &entries[i], entries[i].Name
+			if i >= maxNamedKeys {
+				key = fmt.Sprintf(".%d", i) // no name begins with a dot
+			}
+			at := slices.IndexFunc(maps, func(m *configMap) bool { return len(part.Content) <= m.room(key) })
+			switch same := stored[e.Digest]; {
+			case e.Size == int64(len(e.Text)): // a link or a small text
+			case same != nil:
+				e.ConfigMapRef, e.Chunks = same.ConfigMapRef, same.Chunks
+			case len(part.Content) > maps.room(key)-reserved:
+				e.Truncated = canSplit
+			case at >= 0:
+				e.ConfigMapRef, stored[e.Digest] = new(maps[at].put(key, part.Content, isPlain(part))), e
+			case canSplit:
+				e.Chunks, stored[e.Digest] = maps.spread(key, part.Content, isPlain(part)), e
+			}
+		}
+	}
+	return entries, maps
+}
+
+// describeParts returns an entry for each part, with the small texts.
+func describeParts(parts []Part, omitContent bool) []v1alpha1.ArtifactStatus {
+	var entries []v1alpha1.ArtifactStatus
+	names := namer{}
+	for _, part := range parts {
+		e := v1alpha1.ArtifactStatus{ArtifactID: part.ArtifactID, MediaType: part.MediaType, URL: part.URL}
+		e.Name, e.Title = names.name(part)
+		if part.URL == "" {
+			e.Size, e.Digest = int64(len(part.Content)), digest(part.Content)
+		}
+		if len(part.Content) <= maxInline && isPlain(part) && !omitContent {
+			e.Text = string(part.Content)
+		}
+		entries = append(entries, e)
+	}
+	return entries
+}
+
+// configMap is a ConfigMap that is being filled.
+type configMap struct {
+	corev1.ConfigMap
+	// size is how many bytes it takes in etcd.
+	size int
+}
+
+// room returns how many bytes a new key may hold. The key itself is in the data and in the managed fields.
+func (m *configMap) room(key string) int { return maxStored - m.size - 2*len(key) - 20 }
+
+func (m *configMap) put(key string, content []byte, isText bool) v1alpha1.KeyReference {
+	if isText {
+		m.Data[key] = string(content)
+	} else {
+		m.BinaryData[key] = content
+	}
+	m.size = maxStored - m.room(key) + len(content)
+	return v1alpha1.KeyReference{Name: m.Name, Key: key}
+}
+
+type configMaps []*configMap
+
+// room returns how long a content may be that is spread over the ConfigMaps.
+func (maps configMaps) room(key string) (sum int) {
+	for _, m := range maps {
+		sum += max(0, m.room(key))
+	}
+	return sum
+}
+
+// spread splits a content over the remaining room. It splits a text between characters, and may exceed maxStored by a
+// few bytes to make up for that.
+func (maps configMaps) spread(key string, rest []byte, isText bool) []v1alpha1.ArtifactChunk {
+	var chunks []v1alpha1.ArtifactChunk
+	for _, m := range maps {
+		n := min(len(rest), m.room(key)+utf8.UTFMax)
+		for isText && n > 0 && n < len(rest) && !utf8.RuneStart(rest[n]) {
+			n--
+		}
+		if n > 0 {
+			ref := m.put(key, rest[:n], isText)
+			chunks = append(chunks, v1alpha1.ArtifactChunk{ConfigMapRef: ref, Size: int64(n), Digest: digest(rest[:n])})
+			rest = rest[n:]
+		}
+	}
+	return chunks
+}
+
+// countInStatus returns how many entries fit into limit bytes of JSON, and how many bytes are left.
+func countInStatus(entries []v1alpha1.ArtifactStatus, limit int) (count, left int) {
+	for i, e := range entries {
+		size := encodedLen(e) + len(",")
+		if size > limit {
+			return i, limit
+		}
+		limit -= size
+	}
+	return len(entries), limit
+}
+
+// fillStatus puts truncated texts into the rest of the status: first complete ones, then the beginning of others.
+func fillStatus(entries []v1alpha1.ArtifactStatus, parts []Part, left int) {
+	for _, canCut := range []bool{false, true} {
+		for i := range entries {
+			e := &entries[i]
+			if !e.Truncated || !isPlain(parts[i]) {
+				continue
+			}
+			if text := truncateText(parts[i].Content, left-len(`,"text":""`)); canCut || len(text) == int(e.Size) {
+				e.Text, e.Truncated = text, canCut
+				left -= encodedLen(text) + len(`,"text":`)
+			}
+		}
+	}
 }
 
 func countTruncated(entries []v1alpha1.ArtifactStatus) (count int32) {
@@ -88,143 +214,6 @@ func countTruncated(entries []v1alpha1.ArtifactStatus) (count int32) {
 		}
 	}
 	return count
-}
-
-type packer struct {
-	space   Space
-	entries []v1alpha1.ArtifactStatus
-	// keys are those of the contents in the ConfigMaps, by digest.
-	keys map[string]string
-	maps []*corev1.ConfigMap
-	// used is how many bytes of each of the space's ConfigMaps are taken.
-	used []int
-}
-
-// newPacker makes the entries, with the small texts.
-func newPacker(parts []Part, space Space) *packer {
-	p := &packer{space: space, keys: map[string]string{}, used: make([]int, len(space.ConfigMaps))}
-	names := namer{}
-	for i, part := range parts {
-		e := v1alpha1.ArtifactStatus{ArtifactID: part.ArtifactID, MediaType: part.MediaType, URL: part.URL}
-		e.Name, e.Title = names.name(part)
-		if part.URL == "" {
-			e.Size, e.Digest = int64(len(part.Content)), digest(part.Content)
-		}
-		if isPlain(part) && len(part.Content) <= maxInline && !space.OmitContent {
-			e.Text = string(part.Content)
-		}
-		if p.keys[e.Digest] == "" && i < maxNamedKeys {
-			p.keys[e.Digest] = e.Name
-		} else if p.keys[e.Digest] == "" {
-			p.keys[e.Digest] = fmt.Sprintf(".%d", i) // no name begins with a dot
-		}
-		p.entries = append(p.entries, e)
-	}
-	return p
-}
-
-// store puts each content into ConfigMaps once, and leaves reserved bytes for the list. Contents that need no
-// splitting go first, so that a large one doesn't displace many small ones.
-func (p *packer) store(parts []Part, reserved int) {
-	stored := map[string]*v1alpha1.ArtifactStatus{} // by digest
-	for _, canSplit := range []bool{false, true} {
-		for i, part := range parts {
-			e := &p.entries[i]
-			key := p.keys[e.Digest]
-			size := len(part.Content) + overhead(key)
-			at := slices.IndexFunc(p.used, func(used int) bool { return used+size <= maxStored })
-			switch same := stored[e.Digest]; {
-			case e.Size == int64(len(e.Text)): // a link or a small text
-			case same != nil:
-				e.ConfigMapRef, e.Chunks = same.ConfigMapRef, same.Chunks
-			case at >= 0 && size <= p.room(listKey)-reserved:
-				e.ConfigMapRef, stored[e.Digest] = new(p.put(at, key, part.Content, isPlain(part))), e
-			case canSplit && len(part.Content) <= p.room(key)-reserved:
-				e.Chunks, stored[e.Digest] = p.spread(key, part.Content, isPlain(part)), e
-			case canSplit:
-				e.Truncated = true
-			}
-		}
-	}
-}
-
-// room returns how long a content may be that is spread over the ConfigMaps.
-func (p *packer) room(key string) int {
-	room := 0
-	for _, used := range p.used {
-		room += max(0, maxStored-used-overhead(key))
-	}
-	return room
-}
-
-// overhead is how many bytes a key takes in etcd: in the data, and in the managed fields.
-func overhead(key string) int { return 2*len(key) + 20 }
-
-// spread splits a content over the remaining room. It splits a text between characters, and may exceed maxStored by a
-// few bytes to make up for that.
-func (p *packer) spread(key string, rest []byte, isText bool) []v1alpha1.ArtifactChunk {
-	var chunks []v1alpha1.ArtifactChunk
-	for at, used := range p.used {
-		n := min(len(rest), maxStored-used-overhead(key)+utf8.UTFMax)
-		for isText && n > 0 && n < len(rest) && !utf8.RuneStart(rest[n]) {
-			n--
-		}
-		if n > 0 {
-			ref := p.put(at, key, rest[:n], isText)
-			chunks = append(chunks, v1alpha1.ArtifactChunk{ConfigMapRef: ref, Size: int64(n), Digest: digest(rest[:n])})
-			rest = rest[n:]
-		}
-	}
-	return chunks
-}
-
-// put adds a key to the ConfigMap of this number.
-func (p *packer) put(at int, key string, content []byte, isText bool) v1alpha1.KeyReference {
-	name := p.space.ConfigMaps[at]
-	i := slices.IndexFunc(p.maps, func(m *corev1.ConfigMap) bool { return m.Name == name })
-	if i < 0 {
-		i = len(p.maps)
-		p.maps = append(p.maps, &corev1.ConfigMap{Data: map[string]string{}, BinaryData: map[string][]byte{}})
-		p.maps[i].Name = name
-	}
-	if isText {
-		p.maps[i].Data[key] = string(content)
-	} else {
-		p.maps[i].BinaryData[key] = content
-	}
-	p.used[at] += len(content) + overhead(key)
-	return v1alpha1.KeyReference{Name: name, Key: key}
-}
-
-// countInStatus returns how many entries the status has room for, and how many bytes are left.
-func (p *packer) countInStatus() (count, left int) {
-	left = p.space.Status
-	for i, e := range p.entries {
-		size := encodedLen(e) + len(",")
-		if size > left {
-			return i, left
-		}
-		left -= size
-	}
-	return len(p.entries), left
-}
-
-// fillStatus puts truncated texts into the rest of the status: first complete ones, then the beginning of others.
-func (p *packer) fillStatus(parts []Part, listed, left int) {
-	for _, isWhole := range []bool{true, false} {
-		for i := range listed {
-			e := &p.entries[i]
-			if !e.Truncated || e.Text != "" || !isPlain(parts[i]) || p.space.OmitContent {
-				continue
-			}
-			text := truncateText(parts[i].Content, left-len(`,"text":""`))
-			if isWhole && len(text) < len(parts[i].Content) {
-				continue
-			}
-			e.Text, e.Truncated = text, !isWhole
-			left -= encodedLen(text) + len(`,"text":`)
-		}
-	}
 }
 
 // encodeList returns entries as compressed lines of JSON, and how many of them fit into limit bytes.

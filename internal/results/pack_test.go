@@ -22,7 +22,18 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
 )
 
-// packedMaps reads the ConfigMaps of a Packed.
+// packed is what Pack returns.
+type packed struct {
+	v1alpha1.Results
+	ConfigMaps []*corev1.ConfigMap
+}
+
+func pack(parts []Part, space Space) (p packed) {
+	p.Results, p.ConfigMaps = Pack(parts, space)
+	return p
+}
+
+// packedMaps reads the ConfigMaps that Pack returned.
 type packedMaps struct {
 	client.Reader
 	maps []*corev1.ConfigMap
@@ -118,7 +129,7 @@ func TestPack(t *testing.T) {
 		{"1,000 texts without ConfigMaps", repeat(1000, func(int) outbox.ArtifactPart { return text(strings.Repeat("x", 828)) }), nil, 129, 0, 871, 0},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			packed := Pack(c.parts, Space{Status: maxStatus, ConfigMaps: c.names})
+			packed := pack(c.parts, Space{Status: maxStatus, ConfigMaps: c.names})
 			checkPacked(t, packed)
 			reader := NewReader(packedMaps{maps: packed.ConfigMaps}, "")
 			entries, err := reader.List(t.Context(), packed.Results)
@@ -152,7 +163,7 @@ func TestPack(t *testing.T) {
 }
 
 // checkPacked checks that the API server takes what was packed.
-func checkPacked(t *testing.T, p Packed) {
+func checkPacked(t *testing.T, p packed) {
 	t.Helper()
 	if size := encodedLen(p.Artifacts); size > maxStatus+2 {
 		t.Errorf("the entries take %d bytes of the status", size)
@@ -173,7 +184,7 @@ func checkPacked(t *testing.T, p Packed) {
 
 // A text that is split stays readable: no piece begins or ends within a character.
 func TestPack_splitsBetweenCharacters(t *testing.T) {
-	p := Pack(repeat(1, func(int) outbox.ArtifactPart { return text("x" + strings.Repeat("€", 1<<19)) }), Space{Status: maxStatus, ConfigMaps: []string{"a", "b"}})
+	p := pack(repeat(1, func(int) outbox.ArtifactPart { return text("x" + strings.Repeat("€", 1<<19)) }), Space{Status: maxStatus, ConfigMaps: []string{"a", "b"}})
 	for _, cm := range p.ConfigMaps {
 		for key, piece := range cm.Data {
 			if strings.ToValidUTF8(piece, "") != piece {
@@ -188,7 +199,7 @@ func TestPack_splitsBetweenCharacters(t *testing.T) {
 
 // The cluster must hold no content that spec.output.store keeps out.
 func TestPack_omitsContent(t *testing.T) {
-	p := Pack(repeat(3, func(int) outbox.ArtifactPart { return text("secret") }), Space{Status: maxStatus, OmitContent: true})
+	p := pack(repeat(3, func(int) outbox.ArtifactPart { return text("secret") }), Space{Status: maxStatus, OmitContent: true})
 	for _, e := range p.Artifacts {
 		if e.Text != "" || !e.Truncated || e.Size != 6 {
 			t.Errorf("got %+v", e)

@@ -81,13 +81,16 @@ func (s *Store) Save(ctx context.Context, d *v1alpha1.Delegation, r Returned) ([
 	if r.Task != nil {
 		d.Status.TaskMetadata = readMetadata(r.Task.Metadata)
 	}
-	if r.Maker != nil && r.Maker.Status.TaskID != d.Status.TaskID {
-		r.Maker = nil
-	}
+	hasMaker := r.Maker != nil && r.Maker.Status.TaskID == d.Status.TaskID
 	if r.Task != nil && r.Task.State.Interrupted() {
-		return nil, s.saveQuestion(ctx, d, r)
+		// A question has its own ConfigMap, so that the results are packed independently.
+		kept, _, err := s.writeParts(ctx, d, r, spaceFor(d, questionPurpose(d.Status.Interruptions), maxQuestion), 1, nil)
+		if err == nil {
+			recordQuestion(&d.Status, kept, r.At, hasMaker)
+		}
+		return nil, err
 	}
-	if r.Maker != nil {
+	if hasMaker {
 		if err := s.shareResults(ctx, d, r); !isUnusable(err) {
 			return nil, err
 		}
@@ -100,26 +103,18 @@ func (s *Store) Save(ctx context.Context, d *v1alpha1.Delegation, r Returned) ([
 	return used, err
 }
 
-// saveQuestion stores a question in its own ConfigMap, so that the results are packed independently.
-func (s *Store) saveQuestion(ctx context.Context, d *v1alpha1.Delegation, r Returned) error {
-	number := d.Status.Interruptions
-	kept, _, err := s.writeParts(ctx, d, r, spaceFor(d, questionPurpose(number), maxQuestion), 1, nil)
-	if err != nil {
-		return err
+// recordQuestion adds the open question to the status, or updates it.
+func recordQuestion(s *v1alpha1.DelegationStatus, parts v1alpha1.Results, at time.Time, hasMaker bool) {
+	if n := len(s.Questions); n == 0 || s.Questions[n-1].Number != s.Interruptions {
+		s.Questions = append(s.Questions, v1alpha1.Question{Number: s.Interruptions, Time: metav1.Unix(at.Unix(), 0)})
 	}
-	q := v1alpha1.Question{Number: number, Preview: d.Status.Question, Results: kept}
-	q.Time.Time, q.Digest = r.At.Truncate(time.Second), outbox.DigestOpenQuestion(&d.Status)
-	if last := len(d.Status.Questions) - 1; last >= 0 && d.Status.Questions[last].Number == number {
-		q.Time, q.AnsweredBy = d.Status.Questions[last].Time, d.Status.Questions[last].AnsweredBy
-		d.Status.Questions = d.Status.Questions[:last]
-	}
+	q := &s.Questions[len(s.Questions)-1]
+	q.Preview, q.Digest, q.Results = s.Question, outbox.DigestOpenQuestion(s), parts
 	limit := maxQuestions
-	if r.Maker != nil {
+	if hasMaker {
 		limit = 1 // the Delegation that made the task has the others, but it may be deleted before somebody replies
 	}
-	d.Status.Questions = append(d.Status.Questions, q)
-	d.Status.Questions = d.Status.Questions[max(0, len(d.Status.Questions)-limit):]
-	return nil
+	s.Questions = s.Questions[max(0, len(s.Questions)-limit):]
 }
 
 // questionPurpose is the part of a ConfigMap's name that tells the questions apart.
@@ -249,22 +244,17 @@ func listConfigMaps(entries []v1alpha1.ArtifactStatus, pages []v1alpha1.KeyRefer
 // readMetadata returns the members of a task's metadata that fit, the smallest first; nil if there are none. If it
 // drops a large or invalid member, it adds "truncated": true.
 func readMetadata(text []byte) *apiextensionsv1.JSON {
-	raw, members := map[string]json.RawMessage{}, map[string]any{}
+	var raw map[string]json.RawMessage
 	if json.Unmarshal(text, &raw) != nil || len(raw) == 0 {
 		return nil
 	}
-	for name, member := range raw {
+	bySize := func(a, b string) int { return cmp.Or(len(a)+len(raw[a])-len(b)-len(raw[b]), strings.Compare(a, b)) }
+	members, left := map[string]any{}, maxMetadata
+	for _, name := range slices.SortedFunc(maps.Keys(raw), bySize) {
 		var value any
-		if utiljson.Unmarshal(member, &value) == nil {
+		isValid := left > 0 && utiljson.Unmarshal(raw[name], &value) == nil
+		if left -= encodedLen(name) + encodedLen(value) + len(":,"); isValid && left >= 0 {
 			members[name] = value
-		}
-	}
-	size := func(name string) int { return encodedLen(name) + encodedLen(members[name]) + len(":,") }
-	bySize := func(a, b string) int { return cmp.Or(size(a)-size(b), strings.Compare(a, b)) }
-	left := maxMetadata
-	for _, name := range slices.SortedFunc(maps.Keys(members), bySize) {
-		if left -= size(name); left < 0 {
-			delete(members, name)
 		}
 	}
 	if len(members) < len(raw) {
@@ -287,9 +277,9 @@ func (s *Store) writeParts(
 pack:
 	for {
 		space.ConfigMaps = names[:min(len(names), count)]
-		packed := Pack(parts, space)
+		kept, configMaps := Pack(parts, space)
 		var used []string
-		for _, cm := range packed.ConfigMaps {
+		for _, cm := range configMaps {
 			switch err := write(ctx, d, cm); {
 			case err == nil:
 				used = append(used, cm.Name)
@@ -306,7 +296,7 @@ pack:
 				return v1alpha1.Results{}, nil, err
 			}
 		}
-		return explainOmissions(packed.Results, d, r, refusal), used, nil
+		return explainOmissions(kept, d, r, refusal), used, nil
 	}
 }
 
