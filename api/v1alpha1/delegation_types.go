@@ -4,6 +4,8 @@
 package v1alpha1
 
 import (
+	"time"
+
 	apiextensionsv1 "k8s.io/apiextensions-apiserver/pkg/apis/apiextensions/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
@@ -66,6 +68,14 @@ func (d *Delegation) AgentKey() types.NamespacedName {
 
 // UsesForeignAgent reports whether the RemoteAgent is in another namespace, whose owner has to allow it.
 func (d *Delegation) UsesForeignAgent() bool { return d.AgentKey().Namespace != d.Namespace }
+
+// AskedAt returns when the agent asked its latest question, or the creation time if no question could be stored.
+func (d *Delegation) AskedAt() time.Time {
+	if n := len(d.Status.Questions); n > 0 {
+		return d.Status.Questions[n-1].Time.Time
+	}
+	return d.CreationTimestamp.Time
+}
 
 // DelegationSpec is the message and the agent it goes to.
 // +kubebuilder:validation:XValidation:rule="!has(self.continues) || !has(self.refines)",message="continues replies to a waiting task and refines follows up a finished task: set one of them"

@@ -204,11 +204,7 @@ func (g gauges) addDelegation(agent types.NamespacedName, d *v1alpha1.Delegation
 	g[series{delegations, agent, d.Namespace, phase}]++
 	switch phase {
 	case v1alpha1.PhaseInputRequired, v1alpha1.PhaseAuthRequired:
-		asked := d.CreationTimestamp // if the API server refused the status with the question
-		if n := len(d.Status.Questions); n > 0 {
-			asked = d.Status.Questions[n-1].Time
-		}
-		keepEarliest(question, asked.Time)
+		keepEarliest(question, d.AskedAt())
 	case v1alpha1.PhasePending, v1alpha1.PhaseSending:
 		if !intendedWaits[outbox.ReadyReason(&d.Status)] {
 			keepEarliest(undelivered, d.CreationTimestamp.Time)

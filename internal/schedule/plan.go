@@ -90,19 +90,22 @@ type planner struct {
 	spec *v1alpha1.DelegationScheduleSpec
 	// active are the unfinished tries, and the runs that wait for their next try.
 	active []*v1alpha1.Delegation
-	// blockers have to end before the next run begins.
-	blockers []*v1alpha1.Delegation
+	// succeeded and failed are the runs that count for the history limits.
+	succeeded, failed []*v1alpha1.Delegation
 }
 
 // Decide returns the plan for a schedule.
 func Decide(in Input) Plan {
 	p := &planner{Input: in, Plan: Plan{Status: *in.Schedule.Status.DeepCopy()}, spec: &in.Schedule.Spec}
+	p.Status.ObservedGeneration, p.Status.Active = p.Schedule.Generation, nil
 	p.Runs = sortRuns(p.Schedule, p.Runs)
-	p.recordRuns()
+	for _, run := range p.Runs {
+		p.recordRun(run)
+	}
 	if p.Schedule.DeletionTimestamp == nil {
 		p.planNextRun()
-		p.pruneHistory(true, ptr.Deref(p.spec.SuccessfulRunsHistoryLimit, defaultSuccessful))
-		p.pruneHistory(false, ptr.Deref(p.spec.FailedRunsHistoryLimit, defaultFailed))
+		p.pruneHistory(p.succeeded, ptr.Deref(p.spec.SuccessfulRunsHistoryLimit, defaultSuccessful))
+		p.pruneHistory(p.failed, ptr.Deref(p.spec.FailedRunsHistoryLimit, defaultFailed))
 	}
 	return p.Plan
 }
@@ -113,43 +116,36 @@ func IsSerial(s *v1alpha1.DelegationSchedule) bool {
 	return policy == v1alpha1.ConcurrencyForbid || policy == v1alpha1.ConcurrencyReplace
 }
 
-// recordRuns updates the status from the runs, including one whose creator crashed before it recorded the run.
-func (p *planner) recordRuns() {
-	p.Status.ObservedGeneration, p.Status.Active = p.Schedule.Generation, nil
-	for _, run := range p.Runs {
-		if at, ok := timeOf(p.Schedule, run); ok {
-			p.Status.LastScheduleTime = maxTime(p.Status.LastScheduleTime, at)
+// recordRun updates the status from a run and its retries, also if its creator crashed before it recorded the run.
+func (p *planner) recordRun(run *v1alpha1.Delegation) {
+	if at, ok := timeOf(p.Schedule, run); ok {
+		p.Status.LastScheduleTime = maxTime(p.Status.LastScheduleTime, at)
+	}
+	tries := append([]*v1alpha1.Delegation{run}, p.Retries[run.Name]...)
+	newest := tries[len(tries)-1]
+	recorded := newest
+	if newest.Name != retry.NameTry(run.Name, run.Status.Retries) {
+		recorded = nil // not created yet, or deleted
+	}
+	before := len(p.active)
+	for _, try := range tries {
+		if done := try.Status.CompletionTime; try.Status.Phase == v1alpha1.PhaseCompleted && done != nil {
+			p.Status.LastSuccessfulTime = maxTime(p.Status.LastSuccessfulTime, done.Time)
 		}
-		before := len(p.active)
-		for _, try := range p.listTries(run) {
-			if done := try.Status.CompletionTime; try.Status.Phase == v1alpha1.PhaseCompleted && done != nil {
-				p.Status.LastSuccessfulTime = maxTime(p.Status.LastSuccessfulTime, done.Time)
-			}
-			if !outbox.IsOver(&try.Status) || try == run && p.isRetryPending(run) {
-				p.active = append(p.active, try)
-			}
-		}
-		if len(p.active) > before && len(p.Status.Active) < maxActive {
-			p.Status.Active = append(p.Status.Active, v1alpha1.ActiveRun{Name: run.Name, UID: run.UID})
+		if !outbox.IsOver(&try.Status) || try == run && retry.IsPending(run, recorded) {
+			p.active = append(p.active, try)
 		}
 	}
-	if IsSerial(p.Schedule) {
-		p.blockers = p.active
+	switch {
+	case len(p.active) > before:
+		active := append(p.Status.Active, v1alpha1.ActiveRun{Name: run.Name, UID: run.UID})
+		p.Status.Active = active[:min(len(active), maxActive)]
+	case slices.ContainsFunc(tries, isCleaningUp):
+	case newest.Status.Phase == v1alpha1.PhaseCompleted:
+		p.succeeded = append(p.succeeded, run)
+	default:
+		p.failed = append(p.failed, run)
 	}
-}
-
-// listTries returns a run and its retries, oldest first.
-func (p *planner) listTries(run *v1alpha1.Delegation) []*v1alpha1.Delegation {
-	return append([]*v1alpha1.Delegation{run}, p.Retries[run.Name]...)
-}
-
-func (p *planner) isRetryPending(run *v1alpha1.Delegation) bool {
-	for _, try := range p.listTries(run) {
-		if try.Name == retry.NameTry(run.Name, run.Status.Retries) {
-			return retry.IsPending(run, try)
-		}
-	}
-	return retry.IsPending(run, nil)
 }
 
 // planNextRun checks the spec and finds the times that are due.
@@ -187,7 +183,7 @@ func (p *planner) planNextRun() {
 			"delete the schedule and apply it again: %s --cascade=orphan", what, formatTime(settled), p.command("delete"))
 	default:
 		p.Status.NextScheduleTime, p.Until = &metav1.Time{Time: next}, next
-		p.planDueRun(t.between(settled, p.Now))
+		p.planDueRun(t, settled)
 	}
 	if next := p.Status.NextScheduleTime; next != nil {
 		p.Status.NextLocalTime = next.In(zone).Format(time.RFC3339)
@@ -207,88 +203,72 @@ func (p *planner) settledUntil() (at time.Time, what string) {
 }
 
 // planDueRun plans the run of the latest time that is due. When it begins, the earlier times count as missed.
-func (p *planner) planDueRun(d due) {
+func (p *planner) planDueRun(t times, settled time.Time) {
+	first, due := t.next(settled), t.last(settled, p.Now)
 	hasDeadline := p.spec.StartingDeadlineSeconds != nil
-	deadline := d.latest.Add(time.Duration(ptr.Deref(p.spec.StartingDeadlineSeconds, 0)) * time.Second)
-	run := "the run of " + formatTime(d.latest)
+	deadline := due.Add(time.Duration(ptr.Deref(p.spec.StartingDeadlineSeconds, 0)) * time.Second)
+	run := "the run of " + formatTime(due)
 	switch {
-	case d.count == 0:
-		p.reportScheduled()
+	case due.IsZero():
 	case hasDeadline && p.Now.After(deadline):
-		p.recordMissed(d.latest, d.count, "it was more than spec.startingDeadlineSeconds late")
-		p.reportScheduled()
-	case len(p.blockers) > 0:
+		p.recordMissed(first, due, "it was more than spec.startingDeadlineSeconds late")
+	case IsSerial(p.Schedule) && len(p.active) > 0:
 		if hasDeadline && deadline.Before(p.Until) {
 			p.Until = deadline.Add(time.Second)
 		}
 		// Replace waits too: the agent may refuse to cancel, and then both runs would work.
-		for _, old := range p.blockers {
+		for _, old := range p.active {
 			if p.spec.ConcurrencyPolicy == v1alpha1.ConcurrencyReplace && !old.Spec.Cancel && old.DeletionTimestamp == nil {
 				p.Cancel = append(p.Cancel, old)
 			}
 		}
-		if !p.reportUnknownBlocker(run) && !p.reportQuestion() {
-			p.report(ReasonWaitingForRun, "%s waits for the end of %s", run, p.blockers[0].Name)
+		p.reportRuns(ReasonWaitingForRun, run+" waits for the end of "+p.active[0].Name)
+		return
+	case p.Taken != nil && p.Taken.Spec.MessageID != MessageID(p.Schedule, due):
+		p.recordMissed(first, due, "another Delegation has the name "+p.Taken.Name)
+	case p.Taken != nil: // that is the run: the schedule was deleted without its runs, and created again
+		p.Status.LastScheduleTime = maxTime(p.Status.LastScheduleTime, due)
+		old, template := p.Taken.Spec, newRun(p.Schedule, due).Spec
+		if old.AgentRef != template.AgentRef || !equality.Semantic.DeepEqual(old.Message, template.Message) {
+			p.warn(ReasonOtherBody, "%s began before this schedule was created, with another message: "+
+				"Delegation %s stays as it is; spec.template applies from the next run", run, p.Taken.Name)
 		}
-	case p.Taken != nil:
-		p.recordTakenName(d)
-		p.reportScheduled()
 	case p.Refused != nil && p.Refused.Final:
 		p.report(ReasonRunRefused, "the API server refuses %s: %s; to correct spec.template: %s",
 			run, p.Refused.Message, p.command("edit"))
+		return
 	case p.Refused != nil:
 		p.report(ReasonRunNotCreated, "%s could not be created, and the operator keeps trying: %s", run, p.Refused.Message)
+		return
 	default:
-		if d.count > 1 {
-			p.recordMissed(d.previous, d.count-1, "a later one begins instead")
+		if first.Before(due) {
+			p.recordMissed(first, t.last(settled, due.Add(-time.Second)), "a later one begins instead")
 		}
-		p.Create = newRun(p.Schedule, d.latest)
+		p.Create = newRun(p.Schedule, due)
 		// An earlier failure stays in the status until an attempt succeeds, or each attempt would change it twice.
 		c := meta.FindStatusCondition(p.Status.Conditions, v1alpha1.ConditionReady)
 		hasFailed := c != nil && (c.Reason == ReasonRunRefused || c.Reason == ReasonRunNotCreated)
-		if !hasFailed || c.ObservedGeneration != p.Schedule.Generation {
-			p.reportScheduled()
+		if hasFailed && c.ObservedGeneration == p.Schedule.Generation {
+			return
 		}
 	}
+	p.reportRuns(ReasonScheduled, "runs begin as scheduled")
 }
 
-// recordTakenName settles a run whose name another Delegation has. If the messageId is the same, that is the run:
-// the schedule was deleted without its runs, and created again.
-func (p *planner) recordTakenName(d due) {
-	other, template := p.Taken.Spec, newRun(p.Schedule, d.latest).Spec
-	if other.MessageID != MessageID(p.Schedule, d.latest) {
-		p.recordMissed(d.latest, d.count, "another Delegation has the name "+p.Taken.Name)
-		return
+// recordMissed records that the runs from one time to another will not happen.
+func (p *planner) recordMissed(first, last time.Time, why string) {
+	p.Status.LastMissedTime = maxTime(p.Status.LastMissedTime, last)
+	earlier := ""
+	if first.Before(last) {
+		earlier = "; so were all runs since " + formatTime(first)
 	}
-	p.Status.LastScheduleTime = maxTime(p.Status.LastScheduleTime, d.latest)
-	if other.AgentRef != template.AgentRef || !equality.Semantic.DeepEqual(other.Message, template.Message) {
-		p.warn(ReasonOtherBody, "the run of %s began before this schedule was created, with another message: "+
-			"Delegation %s stays as it is; spec.template applies from the next run", formatTime(d.latest), p.Taken.Name)
-	}
+	p.warn(ReasonRunMissed, "the run of %s was missed: %s%s", formatTime(last), why, earlier)
 }
 
-// recordMissed records that count runs up to a time will not happen.
-func (p *planner) recordMissed(at time.Time, count int, why string) {
-	p.Status.LastMissedTime = maxTime(p.Status.LastMissedTime, at)
-	runs := fmt.Sprintf("%d runs were", min(count, maxCounted))
-	if count == 1 {
-		runs = "1 run was"
-	} else if count >= maxCounted {
-		runs = "at least " + runs
-	}
-	p.warn(ReasonRunMissed, "%s missed, the latest due at %s: %s", runs, formatTime(at), why)
-}
-
-// pruneHistory deletes the oldest successful, or failed, runs beyond a limit. The latest run in the stored status
-// always stays: its name keeps a manager with an old status from creating it again. A manual run stays until there
-// is a newer run, so that its results can be read.
-func (p *planner) pruneHistory(isSuccessful bool, limit int32) {
-	runs := slices.DeleteFunc(slices.Clone(p.Runs), func(run *v1alpha1.Delegation) bool {
-		tries := p.listTries(run)
-		isOpen := slices.ContainsFunc(tries, func(try *v1alpha1.Delegation) bool { return !canDelete(try) })
-		hasSucceeded := tries[len(tries)-1].Status.Phase == v1alpha1.PhaseCompleted
-		return isOpen || p.isRetryPending(run) || hasSucceeded != isSuccessful
-	})
+// pruneHistory deletes the oldest runs beyond a limit. The latest run in the stored status always stays: its name keeps
+// a manager with an old status from creating it again. A manual run stays until there is a newer run, so that its
+// results can be read.
+func (p *planner) pruneHistory(runs []*v1alpha1.Delegation, limit int32) {
 	last := p.Schedule.Status.LastScheduleTime
 	for _, run := range runs[:max(0, len(runs)-int(limit))] {
 		at, isScheduled := timeOf(p.Schedule, run)
@@ -298,35 +278,26 @@ func (p *planner) pruneHistory(isSuccessful bool, limit int32) {
 	}
 }
 
-// reportScheduled reports that nothing is wrong, unless a run needs a person.
-func (p *planner) reportScheduled() {
-	if !p.reportUnknownBlocker("the next run") && !p.reportQuestion() {
-		p.report(ReasonScheduled, "runs begin as scheduled")
-	}
-}
-
-// reportUnknownBlocker reports a blocker that needs a person's decision. It returns false if there is none.
-func (p *planner) reportUnknownBlocker(waiting string) bool {
-	for _, run := range p.blockers {
-		if run.Status.Phase == v1alpha1.PhaseUnknown {
-			p.report(ReasonRunUnknown, "%s waits for %s, whose outcome is unknown; its condition has the commands that "+
-				"decide: kubectl describe delegation -n %s %s", waiting, run.Name, run.Namespace, run.Name)
-			return true
+// reportRuns reports a reason, unless a run needs a person: one that blocks the schedule with an unknown outcome, or
+// the one that has waited longest for a reply.
+func (p *planner) reportRuns(reason, text string) {
+	var asking []*v1alpha1.Delegation
+	for _, run := range p.active {
+		switch phase := run.Status.Phase; {
+		case phase == v1alpha1.PhaseUnknown && IsSerial(p.Schedule):
+			p.report(ReasonRunUnknown, "the next run waits for %s, whose outcome is unknown; its condition has the commands "+
+				"that decide: kubectl describe delegation -n %s %s", run.Name, run.Namespace, run.Name)
+			return
+		case phase == v1alpha1.PhaseInputRequired, phase == v1alpha1.PhaseAuthRequired:
+			asking = append(asking, run)
 		}
 	}
-	return false
-}
-
-// reportQuestion reports the run that has waited longest for a reply. It returns false if none waits.
-func (p *planner) reportQuestion() bool {
-	asking := slices.DeleteFunc(slices.Clone(p.active), func(run *v1alpha1.Delegation) bool {
-		return run.Status.Phase != v1alpha1.PhaseInputRequired && run.Status.Phase != v1alpha1.PhaseAuthRequired
-	})
 	if len(asking) == 0 {
-		return false
+		p.report(reason, "%s", text)
+		return
 	}
-	run := slices.MinFunc(asking, func(a, b *v1alpha1.Delegation) int { return askedAt(a).Compare(askedAt(b)) })
-	text := fmt.Sprintf("%s has waited for a reply since %s", run.Name, formatTime(askedAt(run)))
+	run := slices.MinFunc(asking, func(a, b *v1alpha1.Delegation) int { return a.AskedAt().Compare(b.AskedAt()) })
+	text = fmt.Sprintf("%s has waited for a reply since %s", run.Name, formatTime(run.AskedAt()))
 	if len(asking) > 1 {
 		text += fmt.Sprintf(", the longest of %d runs that ask", len(asking))
 	}
@@ -341,15 +312,6 @@ func (p *planner) reportQuestion() bool {
 		content = "--from-secret SECRET/KEY"
 	}
 	p.report(ReasonRunAsks, "%s; to reply: kubectl delegation reply -n %s %s %s", text, run.Namespace, run.Name, content)
-	return true
-}
-
-// askedAt returns when a run asked its latest question, or its creation time if no question could be stored.
-func askedAt(run *v1alpha1.Delegation) time.Time {
-	if n := len(run.Status.Questions); n > 0 {
-		return run.Status.Questions[n-1].Time.Time
-	}
-	return run.CreationTimestamp.Time
 }
 
 // report sets the conditions by the rules of kstatus: Ready, and Reconciling or Stalled if Ready is False.
@@ -388,10 +350,10 @@ func (p *planner) patchCommand(field string) string {
 	return p.command("patch") + ` --type=merge -p '{"spec":{` + field + `}}'`
 }
 
-// canDelete reports whether a run has ended, its duplicate tasks are canceled, and its deletion hasn't begun.
-func canDelete(d *v1alpha1.Delegation) bool {
+// isCleaningUp reports whether a finished try is being deleted, or has duplicate tasks to cancel.
+func isCleaningUp(d *v1alpha1.Delegation) bool {
 	isOpen := func(t v1alpha1.DuplicateTask) bool { return !t.Canceled }
-	return outbox.IsOver(&d.Status) && !slices.ContainsFunc(d.Status.Duplicates, isOpen) && d.DeletionTimestamp == nil
+	return d.DeletionTimestamp != nil || slices.ContainsFunc(d.Status.Duplicates, isOpen)
 }
 
 // sortRuns returns the runs sorted by timeOf.

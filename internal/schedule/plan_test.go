@@ -218,6 +218,13 @@ func TestClockSkewMessageNamesTheFutureTime(t *testing.T) {
 	}
 }
 
+func TestEventNamesTheMissedRuns(t *testing.T) {
+	const want = "the run of 2026-03-02T08:00:00Z was missed: a later one begins instead; so were all runs since 2026-03-02T07:00:00Z"
+	if events := hourly(t).decide("2026-03-02T09:10Z").Events; len(events) != 1 || events[0].Message != want {
+		t.Errorf("%+v", events)
+	}
+}
+
 // The API server refuses the run.
 func TestDecideOnARefusedRun(t *testing.T) {
 	b := hourly(t)

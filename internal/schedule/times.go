@@ -5,14 +5,12 @@ package schedule
 
 import (
 	"fmt"
+	"sort"
 	"time"
 	_ "time/tzdata" // an image without a time zone database knows all zones
 
 	"github.com/robfig/cron/v3"
 )
-
-// maxCounted limits how many due times are counted one by one.
-const maxCounted = 100
 
 // times are the times of a schedule in a time zone.
 type times struct {
@@ -39,25 +37,23 @@ func parse(schedule string, zone *time.Location) (t times, err error) {
 }
 
 // next returns the first time after another; the zero time if none comes within five years.
-func (t times) next(after time.Time) time.Time {
-	return t.first(after.Truncate(time.Second).Add(time.Second)).UTC()
-}
+func (t times) next(after time.Time) time.Time { return t.search(after, after).UTC() }
 
-// first returns the first time that isn't before another. Between two clock changes it searches with a fixed offset,
-// because the library passes over a day whose midnight is skipped.
-func (t times) first(from time.Time) time.Time {
-	from = from.In(t.zone)
-	_, offset := from.Zone()
+// search finds the next time, beginning with the offset that the zone has at a moment. Between two clock changes it
+// searches with a fixed offset, because the library passes over a day whose midnight is skipped.
+func (t times) search(after, moment time.Time) time.Time {
+	moment = moment.In(t.zone)
+	_, offset := moment.Zone()
 	t.spec.Location = time.FixedZone("", offset)
-	at := t.spec.Next(from.Add(-time.Second))
-	_, change := from.ZoneBounds()
-	if !change.IsZero() && !change.After(from) {
+	at := t.spec.Next(after)
+	_, change := moment.ZoneBounds()
+	if !change.IsZero() && !change.After(moment) {
 		change = change.Add(24 * time.Hour) // beyond a zone's listed changes, ZoneBounds ends a leap year one day early
 	}
 	if at.IsZero() || change.IsZero() || at.Before(change) {
 		return at
 	}
-	following := t.first(change)
+	following := t.search(change.Add(-time.Second), change)
 	_, changed := change.Zone()
 	isSkipped := at.Before(change.Add(time.Duration(changed-offset) * time.Second))
 	if isSkipped && (following.IsZero() || following.Sub(change) >= time.Hour) {
@@ -66,39 +62,16 @@ func (t times) first(from time.Time) time.Time {
 	return following
 }
 
-// due summarizes the scheduled times in an interval.
-type due struct {
-	// latest is the last time and previous the one before it; zero if there is none.
-	latest, previous time.Time
-	// count is at most maxCounted+1.
-	count int
-}
-
-// between returns the times in (after, now]. Its work is bounded however many there are.
-func (t times) between(after, now time.Time) due {
-	var d due
-	for at := t.next(after); !at.IsZero() && !at.After(now); at = t.next(at) {
-		d.count++
-		if d.count > maxCounted {
-			d.latest = t.last(after, now)
-			d.previous = t.last(after, d.latest.Add(-time.Second))
-			return d
-		}
-		d.previous, d.latest = d.latest, at
+// last returns the latest time in (after, until]; the zero time if there is none. It bisects the seconds, since
+// millions of times may have passed.
+func (t times) last(after, until time.Time) time.Time {
+	second := func(n int) time.Time { return time.Unix(after.Unix()+int64(n), 0).UTC() }
+	n := sort.Search(int(until.Unix()-after.Unix()), func(n int) bool {
+		at := t.next(second(n))
+		return at.IsZero() || at.After(until)
+	})
+	if n == 0 {
+		return time.Time{}
 	}
-	return d
-}
-
-// last finds the latest time in (after, now] by bisection. There must be one.
-func (t times) last(after, now time.Time) time.Time {
-	low, high := after, now // one is after low, none is after high
-	for high.Sub(low) >= time.Minute {
-		middle := low.Add(high.Sub(low) / 2)
-		if at := t.next(middle); at.IsZero() || at.After(now) {
-			high = middle
-		} else {
-			low = middle
-		}
-	}
-	return t.next(low)
+	return second(n)
 }

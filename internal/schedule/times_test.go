@@ -4,7 +4,6 @@
 package schedule
 
 import (
-	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -71,6 +70,7 @@ func TestTimesAcrossSkippedHours(t *testing.T) {
 		{"skipped time and one at the end of the gap", "0 2,3 * * *", "Europe/Berlin", "2026-03-28T12:00Z", days, "Sun 29 03:00"},
 		{"skipped time and one within the next hour", "45 2,3 * * *", "Europe/Berlin", "2026-03-28T12:00Z", days, "Sun 29 03:45"},
 		{"every hour", "30 * * * *", "Europe/Berlin", "2026-03-29T00:00Z", 3 * time.Hour, "Sun 29 01:30, Sun 29 03:30, Sun 29 04:30"},
+		{"skipped time, from the last second before the gap", "30 2 * * *", "Europe/Berlin", "2026-03-29T00:59:59Z", days, "Sun 29 03:00, Mon 30 02:30"},
 		{"gap of half an hour", "10 2 * * *", "Australia/Lord_Howe", "2026-10-03T00:00Z", days, "Sun 04 02:30"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -102,19 +102,18 @@ func TestUnreadableSchedules(t *testing.T) {
 	}
 }
 
-// between finds the latest time in few steps, however many have passed.
-func TestBetween(t *testing.T) {
+// last finds the latest time in few steps, however many have passed.
+func TestLast(t *testing.T) {
 	for _, c := range []struct {
 		name, cron, after, now, latest, previous string
-		count                                    int
 	}{
 		{name: "none", cron: "0 * * * *", after: "2026-03-02T06:30Z", now: "2026-03-02T06:59Z"},
-		{name: "one, at the second", cron: "0 * * * *", after: "2026-03-02T06:30Z", now: "2026-03-02T07:00Z", latest: "2026-03-02T07:00Z", count: 1},
-		{name: "three", cron: "0 * * * *", after: "2026-03-02T06:30Z", now: "2026-03-02T09:10Z", latest: "2026-03-02T09:00Z", previous: "2026-03-02T08:00Z", count: 3},
-		{name: "100", cron: "0 * * * *", after: "2026-03-02T06:30Z", now: "2026-03-06T10:10Z", latest: "2026-03-06T10:00Z", previous: "2026-03-06T09:00Z", count: 100},
-		{name: "101", cron: "0 * * * *", after: "2026-03-02T06:30Z", now: "2026-03-06T11:10Z", latest: "2026-03-06T11:00Z", previous: "2026-03-06T10:00Z", count: 101},
-		{name: "26 million", cron: "* * * * *", after: "1976-01-01T00:00Z", now: "2026-03-02T06:30:59Z", latest: "2026-03-02T06:30Z", previous: "2026-03-02T06:29Z", count: 101},
-		{name: "in bursts, with a long gap at the end", cron: "* 6-8 1 * *", after: "2025-01-01T00:00Z", now: "2026-03-30T09:10Z", latest: "2026-03-01T08:59Z", previous: "2026-03-01T08:58Z", count: 101},
+		{name: "one, at the second", cron: "0 * * * *", after: "2026-03-02T06:30Z", now: "2026-03-02T07:00Z", latest: "2026-03-02T07:00Z"},
+		{name: "three", cron: "0 * * * *", after: "2026-03-02T06:30Z", now: "2026-03-02T09:10Z", latest: "2026-03-02T09:00Z", previous: "2026-03-02T08:00Z"},
+		{name: "100", cron: "0 * * * *", after: "2026-03-02T06:30Z", now: "2026-03-06T10:10Z", latest: "2026-03-06T10:00Z", previous: "2026-03-06T09:00Z"},
+		{name: "101", cron: "0 * * * *", after: "2026-03-02T06:30Z", now: "2026-03-06T11:10Z", latest: "2026-03-06T11:00Z", previous: "2026-03-06T10:00Z"},
+		{name: "26 million", cron: "* * * * *", after: "1976-01-01T00:00Z", now: "2026-03-02T06:30:59Z", latest: "2026-03-02T06:30Z", previous: "2026-03-02T06:29Z"},
+		{name: "in bursts, with a long gap at the end", cron: "* 6-8 1 * *", after: "2025-01-01T00:00Z", now: "2026-03-30T09:10Z", latest: "2026-03-01T08:59Z", previous: "2026-03-01T08:58Z"},
 		{name: "the clock is behind", cron: "0 * * * *", after: "2026-03-02T07:00Z", now: "2026-03-02T06:59Z"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -122,16 +121,11 @@ func TestBetween(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			want := due{count: c.count}
-			if c.latest != "" {
-				want.latest = at(t, c.latest)
-			}
-			if c.previous != "" {
-				want.previous = at(t, c.previous)
-			}
-			got := ts.between(at(t, c.after), at(t, c.now))
-			if fmt.Sprint(got.latest.UTC(), got.previous.UTC(), got.count) != fmt.Sprint(want.latest.UTC(), want.previous.UTC(), want.count) {
-				t.Errorf("got %v, %v, %d; want %v, %v, %d", got.latest, got.previous, got.count, want.latest, want.previous, want.count)
+			format := func(at time.Time) string { return strings.TrimPrefix(at.Format(idTime), "0001-01-01T00:00Z") }
+			latest := ts.last(at(t, c.after), at(t, c.now))
+			previous := ts.last(at(t, c.after), latest.Add(-time.Second))
+			if format(latest) != c.latest || format(previous) != c.previous || latest.Second() != 0 {
+				t.Errorf("got %v and %v; want %q and %q", latest, previous, c.latest, c.previous)
 			}
 		})
 	}
