@@ -120,6 +120,18 @@ type DelegationStatus struct {
 	Conditions []metav1.Condition `json:"conditions,omitempty"`
 }
 
+// RetryStatus describes the latest try of a Delegation.
+type RetryStatus struct {
+	// Name of the try.
+	Name string `json:"name"`
+	// Created is true once the try has existed. The operator doesn't create it again after that.
+	// +optional
+	Created bool `json:"created,omitempty"`
+	// CompletionTime is when the try finished or was deleted; absent if another try follows.
+	// +optional
+	CompletionTime *metav1.Time `json:"completionTime,omitempty"`
+}
+
 // Claim reserves one question for one reply.
 type Claim struct {
 	// Name of the reply.

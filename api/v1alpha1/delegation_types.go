@@ -381,6 +381,26 @@ type Resolution struct {
 	Attempt int32 `json:"attempt,omitempty"`
 }
 
+// RetryPolicy says when the operator runs failed work again.
+type RetryPolicy struct {
+	// Limit is the number of retries after which the operator stops. Manual retries count too.
+	// +kubebuilder:validation:Minimum=0
+	// +kubebuilder:validation:Maximum=100
+	Limit int32 `json:"limit"`
+	// When lists what is retried; both if absent. Failed: the agent reported the task as failed. Undelivered: the agent
+	// never accepted the message.
+	// +optional
+	// +listType=set
+	// +kubebuilder:validation:MinItems=1
+	// +kubebuilder:validation:items:Enum=Failed;Undelivered
+	When []string `json:"when,omitempty"`
+	// Backoff is the pause before each retry, as a Go duration.
+	// +optional
+	// +kubebuilder:default="30s"
+	// +kubebuilder:validation:XValidation:rule="self.matches('^([0-9]+([.][0-9]+)?(ns|us|µs|ms|s|m|h))+$') && duration(self) >= duration('1s')",message="backoff must be at least 1s, in hours, minutes and seconds such as 1h30m"
+	Backoff metav1.Duration `json:"backoff,omitzero"`
+}
+
 // OutputStore is a place for results.
 // +kubebuilder:validation:Enum=Status;ConfigMap;None
 type OutputStore string

@@ -33,6 +33,8 @@ const (
 	AttemptAnnotation = "a2a.delegation.dev/attempt"
 	// HintAnnotation passes a push notification from a replica to the leader. Each new value causes one poll.
 	HintAnnotation = "a2a.delegation.dev/hint"
+	// RetryAnnotation requests a try of a Delegation. Its value is the try's number: status.retries plus one.
+	RetryAnnotation = "a2a.delegation.dev/retry"
 	// TraceparentAnnotation is the W3C traceparent of a Delegation's spans. Its creator may set it.
 	TraceparentAnnotation = "a2a.delegation.dev/traceparent"
 	// DeliveryFinalizer keeps a Delegation until the operator has carried out its deletionPolicy.
