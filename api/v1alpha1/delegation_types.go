@@ -4,6 +4,8 @@
 package v1alpha1
 
 import (
+	"time"
+
 	apiextensionsv1 "k8s.io/apiextensions-apiserver/pkg/apis/apiextensions/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
@@ -66,6 +68,14 @@ func (d *Delegation) AgentKey() types.NamespacedName {
 
 // UsesForeignAgent reports whether the RemoteAgent is in another namespace, whose owner has to allow it.
 func (d *Delegation) UsesForeignAgent() bool { return d.AgentKey().Namespace != d.Namespace }
+
+// AskedAt returns when the agent asked its latest question, or the creation time if no question could be stored.
+func (d *Delegation) AskedAt() time.Time {
+	if n := len(d.Status.Questions); n > 0 {
+		return d.Status.Questions[n-1].Time.Time
+	}
+	return d.CreationTimestamp.Time
+}
 
 // DelegationSpec is the message and the agent it goes to.
 // +kubebuilder:validation:XValidation:rule="!has(self.continues) || !has(self.refines)",message="continues replies to a waiting task and refines follows up a finished task: set one of them"
@@ -369,6 +379,26 @@ type Resolution struct {
 	// +optional
 	// +kubebuilder:validation:Minimum=1
 	Attempt int32 `json:"attempt,omitempty"`
+}
+
+// RetryPolicy says when the operator runs failed work again.
+type RetryPolicy struct {
+	// Limit is the number of retries after which the operator stops. Manual retries count too.
+	// +kubebuilder:validation:Minimum=0
+	// +kubebuilder:validation:Maximum=100
+	Limit int32 `json:"limit"`
+	// When lists what is retried; both if absent. Failed: the agent reported the task as failed. Undelivered: the agent
+	// never accepted the message.
+	// +optional
+	// +listType=set
+	// +kubebuilder:validation:MinItems=1
+	// +kubebuilder:validation:items:Enum=Failed;Undelivered
+	When []string `json:"when,omitempty"`
+	// Backoff is the pause before each retry, as a Go duration.
+	// +optional
+	// +kubebuilder:default="30s"
+	// +kubebuilder:validation:XValidation:rule="self.matches('^([0-9]+([.][0-9]+)?(ns|us|µs|ms|s|m|h))+$') && duration(self) >= duration('1s')",message="backoff must be at least 1s, in hours, minutes and seconds such as 1h30m"
+	Backoff metav1.Duration `json:"backoff,omitzero"`
 }
 
 // OutputStore is a place for results.
