@@ -23,8 +23,7 @@ func run() int {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	streams := genericiooptions.IOStreams{In: os.Stdin, Out: os.Stdout, ErrOut: os.Stderr}
-	return plugin.Run(ctx, plugin.Called(os.Args[0]), os.Args[1:], streams,
-		plugin.Terminal{Is: term.IsTerminal(int(os.Stdout.Fd())), Size: size})
+	return plugin.Run(ctx, os.Args[1:], streams, plugin.Terminal{Is: term.IsTerminal(int(os.Stdout.Fd())), Size: size})
 }
 
 // size is that of the terminal that the output goes to; false where lines can't be rewritten.

@@ -46,7 +46,7 @@ others are saved. With -l, results are named DELEGATION/NAME.`,
 	}
 	c.Flags().StringVar(&a.dir, "save", "", "directory to save the results in; created if missing")
 	c.Flags().BoolVar(&a.overwrite, "overwrite", false, "replace existing files")
-	c.Flags().StringVar(&a.show, "show", "", "print the content of the result with this name, title or artifact id")
+	c.Flags().StringVar(&a.show, "show", "", "print the content of the result with this name")
 	c.Flags().BoolVar(&a.firstTry, "first-try", false, "use the Delegation's own results, even if it was retried")
 	bindChoice(c, &p.format, "output", "o", "print the list for a program", "json", "yaml", "name")
 	p.bindSelector(c)
@@ -131,19 +131,13 @@ func (a *artifactsCommand) list(ctx context.Context, d *v1alpha1.Delegation) ([]
 	return entries, nil
 }
 
-// printOne prints the entry that --show names, or else the only one with this title or artifact id.
+// printOne prints the entry that --show names.
 func (a *artifactsCommand) printOne(ctx context.Context, d *v1alpha1.Delegation, all []v1alpha1.ArtifactStatus) error {
-	found := slices.DeleteFunc(slices.Clone(all), func(e v1alpha1.ArtifactStatus) bool { return e.Name != a.show })
-	if len(found) == 0 {
-		found = slices.DeleteFunc(all, func(e v1alpha1.ArtifactStatus) bool {
-			return e.Title != a.show && e.ArtifactID != a.show
-		})
+	at := slices.IndexFunc(all, func(e v1alpha1.ArtifactStatus) bool { return e.Name == a.show })
+	if at < 0 {
+		return fmt.Errorf("--show: %s has no %q; %s lists the names", d.Name, a.show, a.prompt.Command("artifacts", d))
 	}
-	if len(found) != 1 {
-		return fmt.Errorf("--show: %s has %d artifacts %q; %s lists their names", d.Name, len(found), a.show,
-			a.prompt.Command("artifacts", d))
-	}
-	content, err := results.NewReader(a.client, a.namespace).Read(ctx, found[0])
+	content, err := results.NewReader(a.client, a.namespace).Read(ctx, all[at])
 	if err != nil {
 		return err
 	}

@@ -10,7 +10,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
 	"slices"
@@ -20,7 +19,6 @@ import (
 
 	"github.com/google/uuid"
 	"github.com/spf13/cobra"
-	"github.com/spf13/pflag"
 	"github.com/tidwall/gjson"
 	apiextensionsv1 "k8s.io/apiextensions-apiserver/pkg/apis/apiextensions/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -29,7 +27,6 @@ import (
 	utilruntime "k8s.io/apimachinery/pkg/util/runtime"
 	"k8s.io/client-go/tools/cache"
 	"sigs.k8s.io/controller-runtime/pkg/client"
-	"sigs.k8s.io/yaml"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/message"
@@ -41,8 +38,7 @@ import (
 type draft struct {
 	*plugin
 	v1alpha1.Delegation
-	wait      bool
-	partsFile string
+	wait bool
 	// schedule names the DelegationSchedule whose template replaces the flags.
 	schedule string
 }
@@ -61,13 +57,15 @@ const createExample = `  # Send a message with two tables that are in a ConfigMa
 func (p *plugin) create() *cobra.Command {
 	d := &draft{plugin: p}
 	c := &cobra.Command{
-		Use:   "create NAME --agent AGENT (--text TEXT | --data JSON | --file PATH | -f PARTS)",
+		Use:   "create NAME --agent AGENT (--text TEXT | --data JSON | --file PATH)...",
 		Short: "Create a Delegation, or print its manifest",
 		Long: `Create a Delegation, or print its manifest. The message has its parts in the order of the flags.
 
 With --wait the command can be repeated. If the name exists with the same agent and message, or as a run of the same
-schedule, it follows that Delegation and changes nothing. New content in a ConfigMap needs a new name.`,
-		Example: createExample, PreRunE: d.checkScheduleFlags, ValidArgsFunction: cobra.NoFileCompletions,
+schedule, it follows that Delegation and changes nothing. New content in a ConfigMap needs a new name.
+
+For deadlines, retries and other fields of the spec, edit the output of --dry-run=client -o yaml.`,
+		Example: createExample, ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: p.action(1, 1, func(ctx context.Context, args []string) error {
 			d.Name = trimKind(args[0])
 			return d.submit(ctx)
@@ -79,43 +77,25 @@ schedule, it follows that Delegation and changes nothing. New content in a Confi
 		return err
 	})
 	f.StringVar(&d.Spec.ContextID, "context-id", "", "contextId, the conversation; a new one by default")
-	f.Func("continues", "Delegation whose question this replies to; see reply", func(name string) error {
-		d.Spec.Continues = &v1alpha1.QuestionReference{Name: name}
-		return nil
-	})
 	f.StringVar(&d.schedule, "from-schedule", "", "DelegationSchedule to run now, even if it is suspended or busy")
-	d.bindRefines(c, "refines")
 	d.bind(c)
-	c.MarkFlagsMutuallyExclusive("continues", "refines")
+	for _, flag := range []string{"agent", "context-id", "text", "data", "file", "from-configmap", "from-secret",
+		"from-artifact", "metadata", "extension", "accept", "label"} {
+		c.MarkFlagsMutuallyExclusive("from-schedule", flag)
+	}
 	utilruntime.Must(c.RegisterFlagCompletionFunc("agent", p.completeAgents(0)))
-	utilruntime.Must(c.RegisterFlagCompletionFunc("continues", p.completeDelegations(0, nil)))
 	return c
-}
-
-// checkScheduleFlags rejects the flags that would have no effect with --from-schedule.
-func (d *draft) checkScheduleFlags(c *cobra.Command, _ []string) (err error) {
-	allowed := []string{"from-schedule", "message-id", "wait", "timeout", "dry-run", "output", "template",
-		"allow-missing-template-keys", "show-managed-fields"}
-	c.LocalFlags().VisitAll(func(f *pflag.Flag) {
-		if d.schedule != "" && f.Changed && !slices.Contains(allowed, f.Name) {
-			err = fmt.Errorf("--%s can't be combined with --from-schedule: leave it out, "+
-				"or edit the output of --dry-run=client -o yaml", f.Name)
-		}
-	})
-	return err
 }
 
 func (p *plugin) refine() *cobra.Command {
 	d := &draft{plugin: p}
 	c := &cobra.Command{
 		Use: "refine NAME [TEXT]", Short: "Follow up a Delegation's result with a new task",
-		Long: "Create a Delegation that refines others: a new task in the same context that refers to theirs. It is\n" +
-			"sent once they are done.",
+		Long:    "Create a new task in the same context that refers to a Delegation's. It is sent once that is done.",
 		Example: "  kubectl delegation refine reconcile-2026-09 'Leave out bank fees' --name revise-2026-09",
 		RunE:    p.action(1, 2, d.submitRefinement), ValidArgsFunction: p.completeDelegations(1, nil),
 	}
 	c.Flags().StringVar(&d.Name, "name", "", "name of the new Delegation; NAME-refine-N by default")
-	d.bindRefines(c, "also")
 	d.bind(c)
 	return c
 }
@@ -125,8 +105,7 @@ func (d *draft) submitRefinement(ctx context.Context, args []string) error {
 	if err != nil {
 		return err
 	}
-	d.Spec.AgentRef = target.Spec.AgentRef
-	d.Spec.Refines = slices.Insert(d.Spec.Refines, 0, v1alpha1.DelegationReference{Name: target.Name})
+	d.Spec.AgentRef, d.Spec.Refines = target.Spec.AgentRef, []v1alpha1.DelegationReference{{Name: target.Name}}
 	if d.Name == "" {
 		all, _, err := d.listDelegations(ctx, "")
 		if err != nil {
@@ -174,12 +153,9 @@ func (d *draft) build(ctx context.Context) (*v1alpha1.Delegation, error) {
 		// At a shared agent, ids must begin with the namespace.
 		return schedule.NewManualRun(s, d.Name, cmp.Or(d.Spec.MessageID, s.Namespace+"/"+uuid.NewString()), time.Now())
 	}
-	switch err := d.readPartsFile(); {
-	case err != nil:
-		return nil, err
+	switch {
 	case len(d.Spec.Message.Parts) == 0:
-		return nil, errors.New("message: there is nothing to send; " +
-			"give --text TEXT, --data JSON, --file PATH, --from-configmap NAME/KEY or -f PARTS.yaml")
+		return nil, errors.New("the message is empty; give --text TEXT, --data JSON, --file PATH or --from-configmap")
 	case d.Spec.AgentRef.Name == "":
 		return nil, errors.New("--agent is missing; give one that kubectl get remoteagents shows, or NAMESPACE/NAME")
 	}
@@ -230,7 +206,7 @@ func (d *draft) findDifference(wanted, existing *v1alpha1.Delegation) string {
 		return "message"
 	case d.Spec.ContextID != "" && a.ContextID != b.ContextID:
 		return "contextId"
-	case !isSameJSON(a.Continues, b.Continues):
+	case b.Continues != nil:
 		return "continues"
 	case !slices.Equal(a.Refines, b.Refines):
 		return "refines"
@@ -254,14 +230,6 @@ func isSameJSON(a, b any) bool {
 	return bytes.Equal(stored[0], stored[1])
 }
 
-func (d *draft) bindRefines(c *cobra.Command, flag string) {
-	c.Flags().Func(flag, "a Delegation that the new task follows up; may be repeated", func(name string) error {
-		d.Spec.Refines = append(d.Spec.Refines, v1alpha1.DelegationReference{Name: trimKind(name)})
-		return nil
-	})
-	utilruntime.Must(c.RegisterFlagCompletionFunc(flag, d.completeDelegations(0, nil)))
-}
-
 // bind adds the flags that create, refine and reply share.
 func (d *draft) bind(c *cobra.Command) {
 	f, s := c.Flags(), &d.Spec
@@ -278,7 +246,6 @@ func (d *draft) bind(c *cobra.Command) {
 	bindPart("from-configmap", "send `NAME/KEY` of a ConfigMap", compose.ReferToConfigMap)
 	bindPart("from-secret", "send `NAME/KEY` of a Secret", compose.ReferToSecret)
 	bindPart("from-artifact", "wait for the result `DELEGATION/NAME`, and send it", parseArtifact)
-	f.StringVarP(&d.partsFile, "parts-file", "f", "", "YAML with the first parts, or spec.message; - for standard input")
 	f.Func("metadata", "metadata of the message: a `JSON` object", func(value string) error {
 		part, err := parseData(value)
 		s.Message.Metadata = part.Data
@@ -288,65 +255,11 @@ func (d *draft) bind(c *cobra.Command) {
 
 	f.StringVar(&s.MessageID, "message-id", "", "messageId; a new UUID by default")
 	f.StringArrayVar(&s.AcceptedOutputModes, "accept", nil, "media type that the agent may return; may be repeated")
-	f.Func("not-after", "don't begin to send after this `time`, such as 2026-10-31T00:00:00Z or 48h", d.setNotAfter)
-	f.DurationVar(&s.DeliveryDeadline.Duration, "delivery-deadline", 0, "how long delivery is tried; 72h by default")
-	f.Func("active-deadline", "cancel the task after this `duration`", setSeconds(&s.ActiveDeadlineSeconds))
-	f.Func("ttl", "delete the finished Delegation after this `duration`", setSeconds(&s.TTLSecondsAfterFinished))
-	bindChoice(c, &s.OnUnknown, "on-unknown", "", "ask a person (default), or risk a second task", "Escalate", "Resend")
-	bindChoice(c, &s.DeletionPolicy, "deletion-policy", "", "what a deletion does to the task", "Cancel", "Orphan")
-	bindChoice(c, &s.Output.Store, "output-store", "", "where results are kept", "ConfigMap", "Status", "None")
-	f.BoolVar(&s.Suspend, "suspend", false, "don't send the message until spec.suspend is false")
 	f.StringToStringVar(&d.Labels, "label", nil, "label of the Delegation, `KEY=VALUE`; may be repeated")
 
 	f.BoolVar(&d.wait, "wait", false, "wait until it has finished or needs a person; the exit code says which")
 	f.DurationVar(&d.timeout, "timeout", 0, "how long to wait at most with --wait; no limit by default")
 	d.bindWrite(c)
-}
-
-func (d *draft) setNotAfter(value string) error {
-	if rest, err := time.ParseDuration(value); err == nil && rest > 0 {
-		value = time.Now().Add(rest).Format(time.RFC3339)
-	}
-	at, err := time.Parse(time.RFC3339, value)
-	if err != nil {
-		return errors.New("write a time such as 2026-10-31T00:00:00Z, or a duration such as 48h")
-	}
-	d.Spec.NotAfter = &metav1.Time{Time: at}
-	return nil
-}
-
-func setSeconds[T int32 | int64](field **T) func(string) error {
-	return func(value string) error {
-		d, err := time.ParseDuration(value)
-		if err != nil || d < time.Second || d > 87600*time.Hour {
-			return errors.New("give a duration from 1s to 87600h")
-		}
-		*field = new(T(d / time.Second))
-		return nil
-	}
-}
-
-// readPartsFile adds the content of --parts-file to the message.
-func (d *draft) readPartsFile() (err error) {
-	var text []byte
-	if d.partsFile == "-" {
-		text, err = io.ReadAll(d.In)
-	} else if d.partsFile != "" {
-		text, err = os.ReadFile(d.partsFile)
-	}
-	var file v1alpha1.MessageTemplate
-	var into any = &file
-	if isList := yaml.Unmarshal(text, &[]any{}) == nil; isList {
-		into = &file.Parts
-	}
-	if err := cmp.Or(err, yaml.UnmarshalStrict(text, into)); err != nil {
-		return fmt.Errorf("--parts-file: %w; give a list of parts such as [{text: Hello}], or spec.message", err)
-	}
-	flags := d.Spec.Message
-	file.Parts, file.Extensions = append(file.Parts, flags.Parts...), append(file.Extensions, flags.Extensions...)
-	file.Metadata = cmp.Or(flags.Metadata, file.Metadata)
-	d.Spec.Message = file
-	return nil
 }
 
 // parseText refuses invalid bytes. JSON would replace them, and the agent would get a different text.

@@ -16,7 +16,6 @@ func TestCreateBuildsManifestWithoutCluster(t *testing.T) {
 	t.Setenv("KUBECONFIG", "empty.txt")
 	for name, content := range map[string]string{
 		"ledger.csv": "1,2", "raw.pdf": "\xff\xfe", "plain.pdf": "%PDF-1.7", "empty.txt": "", "large.txt": strings.Repeat("x", 256<<10+1),
-		"list.yaml": "- text: one\n- data: {a: 1}\n", "message.yaml": "parts: [{text: one}]\nmetadata: {k: v}\n", "wrong.yaml": "- txt: one\n",
 	} {
 		if err := os.WriteFile(name, []byte(content), 0o600); err != nil {
 			t.Fatal(err)
@@ -33,20 +32,13 @@ func TestCreateBuildsManifestWithoutCluster(t *testing.T) {
 		{"--file plain.pdf", 0, `"raw":"JVBERi0xLjc="`},
 		{"--from-configmap c/bank.json", 0, `{"filename":"bank.json","mediaType":"application/json","valueFrom":{"configMapKeyRef":{"key":"bank.json","name":"c"}}}`},
 		{"--from-secret s/token", 0, `[{"valueFrom":{"secretKeyRef":{"key":"token","name":"s"}}}]`},
-		{"--text two -f list.yaml", 0, `[{"text":"one"},{"data":{"a":1}},{"text":"two"}]`},
-		{"-f message.yaml", 0, `{"metadata":{"k":"v"},"parts":[{"text":"one"}]}`},
 		{`--text a --metadata {"k":1} --extension u`, 0, `"extensions":["u"],"metadata":{"k":1}`},
 		{`--data {"n":9223372036854775807}`, 0, `"data":{"n":9`},
 		{"--text a --agent books/finance", 0, `"agentRef":{"name":"finance"}`},
 		{"--text a --agent shared/finance", 0, `"messageId":"books/`},
-		{"--text a --not-after 2026-10-31T00:00:00+01:00", 0, `"notAfter":"2026-10-30T23:00:00Z"`},
-		{"--text a --not-after 48h", 0, `"notAfter":"2`},
-		{"--text a --ttl 1ms", 1, "from 1s"},
 		{"--text \xff", 1, "UTF-8"},
 		{"--data {\"a\":\"\xff\"}", 1, "UTF-8"},
 		{"--text a --metadata null", 1, "JSON object"},
-		{"-f wrong.yaml", 1, `unknown field "txt"`},
-		{"--text a -f missing", 1, "no such file"},
 		{"--file large.txt", 1, "kubectl create configmap"},
 		{"--file empty.txt", 1, "is empty"},
 		{"--file missing", 1, "no such file"},
@@ -56,7 +48,7 @@ func TestCreateBuildsManifestWithoutCluster(t *testing.T) {
 	} {
 		var out strings.Builder
 		args := strings.Fields("create x -n books --agent finance --dry-run=client -o jsonpath={.spec} " + c.flags)
-		code := Run(t.Context(), "kubectl delegation", args, genericiooptions.IOStreams{Out: &out, ErrOut: &out}, Terminal{})
+		code := Run(t.Context(), args, genericiooptions.IOStreams{Out: &out, ErrOut: &out}, Terminal{})
 		if code != c.code || !strings.Contains(out.String(), c.want) {
 			t.Errorf("%s: exit code %d and %s; want %d and %s", c.flags, code, &out, c.code, c.want)
 		}

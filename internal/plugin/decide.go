@@ -221,9 +221,9 @@ func (p *plugin) findOriginals(ctx context.Context, names []string, onlyFailed b
 func orderSourcesFirst(originals, candidates []*v1alpha1.Delegation) []*v1alpha1.Delegation {
 	dependents := map[string][]*v1alpha1.Delegation{}
 	for _, d := range candidates {
-		for _, part := range d.Spec.Message.Parts {
-			if from := part.ValueFrom; from != nil && from.ArtifactRef != nil && retry.CanRetry(d) {
-				dependents[from.ArtifactRef.Delegation] = append(dependents[from.ArtifactRef.Delegation], d)
+		for _, source := range state.ListSources(d) {
+			if retry.CanRetry(d) {
+				dependents[source] = append(dependents[source], d)
 			}
 		}
 	}

@@ -88,48 +88,66 @@ func (p *plugin) printList(ctx context.Context, list []*v1alpha1.Delegation, isO
 }
 
 func (p *plugin) exitWithOutcome(ctx context.Context, list []*v1alpha1.Delegation) error {
-	var codes []state.Code
-	for _, d := range omitTries(list) {
-		latest, err := p.findLatestTry(ctx, d)
-		if err := errors.Join(err, p.dropVoidClaims(ctx, cmp.Or(latest, d))); err != nil {
-			return err
+	failure := p.dropVoidClaims(ctx, list...)
+	find := func(namespace, name string) *v1alpha1.Delegation {
+		d, err := compose.Find(ctx, p.client, namespace, name)
+		if d != nil {
+			err = p.dropVoidClaims(ctx, d)
 		}
-		codes = append(codes, state.ExitCodeOfTries(d, latest))
+		failure = cmp.Or(failure, err)
+		return d
 	}
-	return exitError(state.Worst(codes...))
+	worst := state.Done
+	for _, d := range omitTries(list) {
+		_, code := state.FindOutcome(d, find)
+		worst = state.Worst(worst, code)
+	}
+	return cmp.Or[error](failure, exitError(worst))
 }
 
 func (p *plugin) tree() *cobra.Command {
 	return &cobra.Command{
 		Use: "tree NAME", Short: "Show a conversation: messages, questions, replies, follow-ups and results",
 		RunE: p.action(1, 1, func(ctx context.Context, names []string) error {
-			list, _, err := p.listDelegations(ctx, "")
-			if err := cmp.Or(err, p.checkListed(list, names)); err != nil {
+			d, err := p.getDelegation(ctx, names[0])
+			if err != nil {
 				return err
 			}
-			p.printf("%s", screen.Tree(p.prompt, screen.Conversation(list, trimKind(names[0]))))
+			list, _, err := p.listDelegations(ctx, "")
+			if err != nil {
+				return err
+			}
+			p.printf("%s", screen.Tree(p.prompt, screen.Conversation(list, d.Name)))
 			return nil
 		}),
 		ValidArgsFunction: p.completeDelegations(1, nil),
 	}
 }
 
-// checkListed fails if the list lacks one of the names, and suggests a similar one.
-func (p *plugin) checkListed(list []*v1alpha1.Delegation, names []string) error {
-	byName := state.MapByName(list)
-	for _, name := range names {
-		if name = trimKind(name); byName[name] != nil {
-			continue
-		}
-		remedy := "-n selects another namespace"
-		for _, d := range slices.Backward(list) {
-			if strings.HasPrefix(d.Name, name) || strings.HasPrefix(name, d.Name) {
-				remedy = "there is " + d.Name
+func (p *plugin) agent() *cobra.Command {
+	c := &cobra.Command{Use: "agent", Short: "Describe or test an agent"}
+	c.AddCommand(p.probeAgent(), &cobra.Command{
+		Use: "describe [NAMESPACE/]REMOTEAGENT", Short: "Show an agent's health and skills, and whether it is safe to retry",
+		Long: "Show what the operator knows of an agent. This reads the RemoteAgent and doesn't call the agent.",
+		RunE: p.action(1, 1, func(ctx context.Context, args []string) error {
+			ra, err := p.getAgent(ctx, args[0])
+			if err == nil {
+				p.printf("%s", screen.Agent(p.prompt, ra, p.namespace, time.Now()))
 			}
-		}
-		return fmt.Errorf("there is no Delegation %q in namespace %s; %s", name, p.namespace, remedy)
+			return err
+		}),
+		ValidArgsFunction: p.completeAgents(1),
+	})
+	return c
+}
+
+// getAgent reads the RemoteAgent [NAMESPACE/]NAME.
+func (p *plugin) getAgent(ctx context.Context, arg string) (*v1alpha1.RemoteAgent, error) {
+	ra, key := &v1alpha1.RemoteAgent{}, client.ObjectKey{Namespace: p.namespace, Name: trimKind(arg)}
+	if namespace, name, ok := strings.Cut(key.Name, "/"); ok {
+		key = client.ObjectKey{Namespace: namespace, Name: name}
 	}
-	return nil
+	return ra, p.client.Get(ctx, key, ra)
 }
 
 func (p *plugin) bindSelector(c *cobra.Command) {

@@ -28,7 +28,6 @@ type replyCommand struct {
 	// number and digest identify the question that the user has read.
 	number int32
 	digest string
-	ahead  bool
 }
 
 const replyExample = `  # Show the question, and the command that replies to exactly this question
@@ -56,20 +55,17 @@ ids that the agent needs. A decision covers all calls. For your own payload: TEX
 	f.StringArrayVar(&r.choices, "choice", nil, "VALUE, or FIELD=VALUE if there are several fields; may be repeated")
 	f.Int32Var(&r.number, "question", 0, "reply only to the question of this number")
 	f.StringVar(&r.digest, "digest", "", "reply only if the question's digest begins with this")
-	f.BoolVar(&r.ahead, "ahead", false, "reply to the first question without a reply, even if it isn't asked yet")
 	f.BoolVar(&r.yes, "yes", false, "reply even if a part of the question is unreadable, changed or truncated")
-	f.StringVar(&r.Name, "name", "", "name of the new Delegation, with --ahead; NAME-reply-N by default")
 	c.MarkFlagsMutuallyExclusive("approve", "reject")
-	c.MarkFlagsMutuallyExclusive("ahead", "digest")
 	r.bind(c)
 	return c
 }
 
 func (r *replyCommand) run(ctx context.Context, args []string) error {
-	if r.Name != "" && !r.ahead {
-		return errors.New("--name: a reply is named after its question; leave the flag out, or give --ahead")
+	q, err := compose.ReadQuestion(ctx, r.client, r.namespace, trimKind(args[0]))
+	if err == nil {
+		err = q.Check(r.number, r.digest)
 	}
-	q, err := r.readQuestion(ctx, trimKind(args[0]))
 	if err != nil {
 		return r.explainClosed(q, err)
 	}
@@ -98,31 +94,6 @@ func (r *replyCommand) run(ctx context.Context, args []string) error {
 	return r.printAndWait(ctx, object, "created")
 }
 
-// readQuestion returns the question that the flags mean. If it takes no reply, it also returns an error.
-func (r *replyCommand) readQuestion(ctx context.Context, name string) (*compose.Question, error) {
-	q, err := compose.ReadQuestion(ctx, r.client, r.namespace, name)
-	if err != nil {
-		return nil, err
-	}
-	if !r.ahead {
-		return q, q.Check(r.number, r.digest)
-	}
-	number := r.number
-	if number == 0 && q.IsAsked && q.Reply != nil {
-		number = q.Number + 1
-	}
-	if number > q.Number {
-		if q, err = compose.ReadAhead(ctx, r.client, q.Delegation, number); err != nil {
-			return nil, err
-		}
-	}
-	q.Digest = "" // the reply was written without the question
-	if err := q.Check(number, ""); !errors.Is(err, compose.ErrNotAsked) {
-		return q, err
-	}
-	return q, nil
-}
-
 // explainClosed adds the remedy if a question takes no reply.
 func (r *replyCommand) explainClosed(q *compose.Question, err error) error {
 	switch {
@@ -133,20 +104,16 @@ func (r *replyCommand) explainClosed(q *compose.Question, err error) error {
 	case errors.Is(err, compose.ErrChanged):
 		return fmt.Errorf("%w: %s shows what the agent asks now", err, r.prompt.Command("reply", q.Delegation))
 	case errors.Is(err, compose.ErrNotAsked):
-		return fmt.Errorf("%w: --ahead creates a reply that is sent when it asks", err)
+		return fmt.Errorf("%w: %s waits for one", err, r.prompt.Command("watch", q.Delegation))
 	case errors.Is(err, compose.ErrReplied):
-		return fmt.Errorf("%w. --ahead --question %d replies to the next one. If that reply is done or stuck and the "+
-			"task still asks: kubectl delete delegation -n %s %s", err, q.Number+1, q.Reply.Namespace, q.Reply.Name)
+		return fmt.Errorf("%w. If that reply is done or stuck and the task still asks: kubectl delete delegation -n %s %s",
+			err, q.Reply.Namespace, q.Reply.Name)
 	}
 	return err
 }
 
 // showQuestion prints everything that the reply refers to. It shortens no text and no argument of a call.
 func (r *replyCommand) showQuestion(q *compose.Question) {
-	if !q.IsAsked {
-		r.note("The reply is sent when %s asks question %d.", q.Delegation.Name, q.Number)
-		return
-	}
 	lines := []string{fmt.Sprintf("%s asks: %s", q.Delegation.Name, q.Text)}
 	for _, call := range q.Calls {
 		lines = append(lines, fmt.Sprintf("  call   %s %s", call.Name, escapeControls(call.Arguments)))
@@ -175,12 +142,9 @@ func (r *replyCommand) showQuestion(q *compose.Question) {
 
 // readAnswer turns the flags into an answer to the question's form.
 func (r *replyCommand) readAnswer(q *compose.Question, texts []string) (a compose.Answer, err error) {
-	if err := r.readPartsFile(); err != nil {
-		return a, err
-	}
 	a = compose.Answer{Draft: r.Delegation, Message: r.Spec.Message, Text: cmp.Or(texts...), Values: url.Values{}}
 	// A leading --text is the same as TEXT.
-	if parts := a.Message.Parts; a.Text == "" && r.partsFile == "" && len(parts) > 0 && screen.IsPlainText(parts[0]) {
+	if parts := a.Message.Parts; a.Text == "" && len(parts) > 0 && screen.IsPlainText(parts[0]) {
 		a.Text, a.Message.Parts = *parts[0].Text, parts[1:]
 	}
 	if r.approve {
@@ -208,12 +172,7 @@ func (r *replyCommand) readAnswer(q *compose.Question, texts []string) (a compos
 
 // suggestReply returns the command that replies to exactly this question.
 func (r *replyCommand) suggestReply(q *compose.Question) string {
-	command := fmt.Sprintf("%s --question %d", r.prompt.Command("reply", q.Delegation), q.Number)
-	if !q.IsAsked {
-		command += " --ahead"
-	} else if q.Digest != "" {
-		command += fmt.Sprintf(" --digest %.23s", q.Digest)
-	}
+	command := fmt.Sprintf("%s --question %d --digest %.23s", r.prompt.Command("reply", q.Delegation), q.Number, q.Digest)
 	if len(q.Fields) > 0 {
 		command += " --choice FIELD=VALUE"
 	}

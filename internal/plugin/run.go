@@ -5,7 +5,7 @@
 // Only agent probe calls an agent.
 //
 // In its subpackages, state derives exit codes, screen formats output, compose builds replies and decisions,
-// ui is the web page, and probe tests an agent.
+// and ui is the web page.
 package plugin
 
 import (
@@ -15,7 +15,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -78,10 +77,8 @@ type plugin struct {
 }
 
 // Run executes a command line without the program's name, and returns the exit code.
-func Run(ctx context.Context, called string, args []string, streams genericiooptions.IOStreams, terminal Terminal) int {
-	root := command(called, streams, terminal)
-	root.Version = version.String()
-	root.SetVersionTemplate("{{.Version}}\n")
+func Run(ctx context.Context, args []string, streams genericiooptions.IOStreams, terminal Terminal) int {
+	root := command(streams, terminal)
 	root.SetArgs(args)
 	err := root.ExecuteContext(ctx)
 	if code, ok := errors.AsType[exitError](err); ok || err == nil {
@@ -123,15 +120,6 @@ func explain(err error) error {
 	return err
 }
 
-// Called returns the command for a plugin's file: kubectl-dlg is "kubectl dlg".
-func Called(path string) string {
-	name := strings.TrimSuffix(filepath.Base(path), ".exe")
-	if verb, ok := strings.CutPrefix(name, "kubectl-"); ok {
-		return "kubectl " + strings.ReplaceAll(verb, "_", "-")
-	}
-	return name
-}
-
 const long = `Hand work to A2A agents, reply to their questions, and fetch their results.
 
 A Delegation is one message to one agent. It is stored with its messageId before it is sent, so applying its
@@ -147,27 +135,22 @@ Exit codes, of watch, of --wait and of get --exit-code:
   6    blocked until a person corrects something, such as an agent's name, a token or a missing ConfigMap
   130  interrupted
 If several apply, the first in the order 1, 2, 4, 6, 3, 5 counts. Of work that was retried, the latest try counts.
+A Delegation that waits for another one's result has that one's code if it needs a person.
 
 For shell completion, put an executable file named kubectl_complete-delegation into your PATH:
   #!/bin/sh
   exec kubectl delegation __complete "$@"`
 
-func command(called string, streams genericiooptions.IOStreams, terminal Terminal) *cobra.Command {
+func command(streams genericiooptions.IOStreams, terminal Terminal) *cobra.Command {
 	p := &plugin{IOStreams: streams, flags: genericclioptions.NewConfigFlags(true), terminal: terminal,
-		prompt: state.Prompt{Called: called}, output: genericclioptions.NewPrintFlags("").WithTypeSetter(getScheme())}
+		output: genericclioptions.NewPrintFlags("").WithTypeSetter(getScheme())}
 	root := &cobra.Command{
-		Use: "delegation", Short: "Hand work to A2A agents", Long: long,
-		Annotations:  map[string]string{cobra.CommandDisplayNameAnnotation: called},
+		Use: "delegation", Short: "Hand work to A2A agents", Long: long, Version: version.String(),
+		Annotations:  map[string]string{cobra.CommandDisplayNameAnnotation: "kubectl delegation"},
 		SilenceUsage: true, SilenceErrors: true,
 		CompletionOptions: cobra.CompletionOptions{DisableDefaultCmd: true},
-		RunE: func(c *cobra.Command, args []string) error {
-			if len(args) > 0 {
-				return fmt.Errorf("there is no command %q: %s --help lists them", args[0], called)
-			}
-			return c.Help()
-		},
-		Args: cobra.ArbitraryArgs,
 	}
+	root.SetVersionTemplate("{{.Version}}\n")
 	root.SetIn(streams.In)
 	root.SetOut(streams.Out)
 	root.SetErr(streams.ErrOut)
@@ -252,10 +235,9 @@ func newClient(config *rest.Config) (client.WithWatch, error) {
 }
 
 // bindChoice adds a flag that takes one of some values.
-func bindChoice[T ~string](c *cobra.Command, to *T, name, short, usage string, values ...string) {
-	c.Flags().FuncP(name, short, usage+": "+strings.Join(values, ", "), func(given string) error {
-		value, err := parseChoice(given, values)
-		*to = T(value)
+func bindChoice(c *cobra.Command, to *string, name, short, usage string, values ...string) {
+	c.Flags().FuncP(name, short, usage+": "+strings.Join(values, ", "), func(given string) (err error) {
+		*to, err = parseChoice(given, values)
 		return err
 	})
 	utilruntime.Must(c.RegisterFlagCompletionFunc(name, cobra.FixedCompletions(values, noFiles)))

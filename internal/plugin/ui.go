@@ -4,9 +4,9 @@
 package plugin
 
 import (
+	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"net"
 	"net/http"
 	"time"
@@ -28,13 +28,27 @@ func (p *plugin) ui() *cobra.Command {
 			"and deciding about Unknown edit.",
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			if shared != "" {
-				return p.serveSharedPage(c.Context(), shared, namespaces)
-			}
-			if namespaces != nil {
+			if shared == "" && namespaces != nil {
 				return errors.New("--namespaces needs --shared: on your own machine, use -n NAMESPACE")
 			}
-			return p.serveLocalPage(c.Context())
+			listener, err := new(net.ListenConfig).Listen(c.Context(), "tcp", cmp.Or(shared, "127.0.0.1:0"))
+			if err != nil {
+				return err
+			}
+			server := &http.Server{ReadHeaderTimeout: 10 * time.Second, ReadTimeout: time.Minute, WriteTimeout: 5 * time.Minute}
+			if shared == "" {
+				server.Handler, err = p.newLocalPage(c.Context(), listener.Addr().String())
+			} else {
+				server.Handler, err = p.newSharedPage(listener.Addr().String(), namespaces)
+			}
+			if err != nil {
+				return errors.Join(err, listener.Close())
+			}
+			defer context.AfterFunc(c.Context(), func() { _ = server.Close() })()
+			if err := server.Serve(listener); !errors.Is(err, http.ErrServerClosed) {
+				return err
+			}
+			return nil
 		},
 	}
 	c.Flags().StringVar(&shared, "shared", "",
@@ -44,51 +58,29 @@ func (p *plugin) ui() *cobra.Command {
 	return c
 }
 
-func (p *plugin) serveLocalPage(ctx context.Context) error {
+func (p *plugin) newLocalPage(ctx context.Context, host string) (http.Handler, error) {
 	if err := p.connect(); err != nil {
-		return err
+		return nil, err
 	}
-	listener, err := new(net.ListenConfig).Listen(ctx, "tcp", "127.0.0.1:0")
-	if err != nil {
-		return err
+	handler, address, err := ui.NewLocal(ctx, p.client, p.namespace, host)
+	if err == nil {
+		p.note("Open this address in a browser. It works once. Ctrl+C stops the page.")
+		p.printf("%s\n", address)
 	}
-	handler, address, err := ui.NewLocal(ctx, p.client, p.namespace, listener.Addr().String())
-	if err != nil {
-		return errors.Join(err, listener.Close())
-	}
-	p.note("Open this address in a browser. It works once. Ctrl+C stops the page.")
-	_, _ = fmt.Fprintln(p.Out, address)
-	return serve(ctx, listener, handler)
+	return handler, err
 }
 
-func (p *plugin) serveSharedPage(ctx context.Context, address string, namespaces []string) error {
+func (p *plugin) newSharedPage(host string, namespaces []string) (http.Handler, error) {
 	// Without any credential, client-go would ask for a password on the terminal.
 	*p.flags.BearerToken = "unused"
 	config, err := p.flags.ToRESTConfig()
 	if err != nil {
-		return err
+		return nil, err
 	}
-	listener, err := new(net.ListenConfig).Listen(ctx, "tcp", address)
-	if err != nil {
-		return fmt.Errorf("--shared: %w", err)
-	}
-	connect := func(token string) (client.WithWatch, error) {
+	p.note("Listening at http://%s/", host)
+	return ui.NewShared(func(token string) (client.WithWatch, error) {
 		user := rest.AnonymousClientConfig(config) // drops every credential of the kubeconfig
 		user.BearerToken = token
 		return newClient(user)
-	}
-	p.note("Listening at http://%s/", listener.Addr())
-	return serve(ctx, listener, ui.NewShared(connect, namespaces))
-}
-
-// serve serves until the context ends.
-func serve(ctx context.Context, listener net.Listener, handler http.Handler) error {
-	server := &http.Server{
-		Handler: handler, ReadHeaderTimeout: 10 * time.Second, ReadTimeout: time.Minute, WriteTimeout: 5 * time.Minute,
-	}
-	defer context.AfterFunc(ctx, func() { _ = server.Close() })()
-	if err := server.Serve(listener); !errors.Is(err, http.ErrServerClosed) {
-		return err
-	}
-	return nil
+	}, namespaces), nil
 }

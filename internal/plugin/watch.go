@@ -8,7 +8,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"time"
 
@@ -33,17 +32,16 @@ type watcher struct {
 	*plugin
 	// names selects Delegations with their tries; all if empty.
 	names   []string
-	forever bool
 	painter screen.Painter
-	rows    map[client.ObjectKey]watchRow
+	// seen has the last state of each Delegation, also after a deletion. rows has the selected ones.
+	seen map[client.ObjectKey]*v1alpha1.Delegation
+	rows map[client.ObjectKey]watchRow
 	// blockedSince is when all had settled and one was blocked; zero otherwise.
 	blockedSince time.Time
 }
 
-// watchRow is the last state of a Delegation. It still counts after a deletion.
 type watchRow struct {
-	delegation *v1alpha1.Delegation
-	isDeleted  bool
+	isDeleted bool
 	// printed is the last line that a pipe got.
 	printed string
 }
@@ -60,7 +58,6 @@ For the exit codes, see kubectl delegation --help.`,
 	p.bindSelector(c)
 	p.bindAllNamespaces(c)
 	c.Flags().DurationVar(&p.timeout, "timeout", 0, "how long to watch at most; no limit by default")
-	c.Flags().BoolVar(&w.forever, "forever", false, "keep watching after all have finished, and wait for new Delegations")
 	return c
 }
 
@@ -70,11 +67,22 @@ func (w *watcher) run(ctx context.Context, names []string) error {
 		ctx, cancel = context.WithTimeout(ctx, w.timeout)
 		defer cancel()
 	}
+	targets, err := w.findDelegations(ctx, names)
+	if err != nil {
+		return err
+	}
+	if len(targets) == 0 {
+		return errors.New("no Delegations found: kubectl get delegations -A --show-labels lists them")
+	}
 	for _, name := range names {
 		w.names = append(w.names, trimKind(name))
 	}
 	w.painter.Out = w.Out
-	err := wait.PollUntilContextCancel(ctx, time.Second, true, w.listAndWatch)
+	w.seen, w.rows = map[client.ObjectKey]*v1alpha1.Delegation{}, map[client.ObjectKey]watchRow{}
+	for _, d := range targets {
+		w.record(d, false)
+	}
+	err = wait.PollUntilContextCancel(ctx, time.Second, true, w.listAndWatch)
 	if err != nil && !errors.Is(ctx.Err(), context.DeadlineExceeded) {
 		return err
 	}
@@ -90,21 +98,11 @@ func (w *watcher) run(ctx context.Context, names []string) error {
 // listAndWatch returns true when all have settled, and false if the caller should try again.
 func (w *watcher) listAndWatch(ctx context.Context) (bool, error) {
 	list, options, err := w.listDelegations(ctx, w.selector)
-	err = cmp.Or(err, w.dropVoidClaims(ctx, list...))
-	if isFirst := w.rows == nil; isFirst {
-		if err := cmp.Or(err, w.checkListed(list, w.names)); err != nil {
-			return false, err
-		}
-		if len(list) == 0 && !w.forever {
-			return false, errors.New("no Delegations found: --forever waits for new ones")
-		}
-		w.rows = map[client.ObjectKey]watchRow{}
-	}
-	if err != nil {
+	if err := cmp.Or(err, w.dropVoidClaims(ctx, list...)); err != nil {
 		return false, ignoreOutage(err)
 	}
-	for _, row := range w.rows {
-		w.record(row.delegation, true) // unless the list has it
+	for key := range w.rows {
+		w.record(w.seen[key], true) // unless the list has it
 	}
 	for _, d := range list {
 		w.record(d, false)
@@ -140,10 +138,15 @@ func ignoreOutage(err error) error {
 }
 
 func (w *watcher) record(d *v1alpha1.Delegation, isDeleted bool) {
+	key := client.ObjectKeyFromObject(d)
+	w.seen[key] = d
 	if len(w.names) == 0 || slices.Contains(w.names, d.Name) || slices.Contains(w.names, retry.NameOriginal(d)) {
-		key := client.ObjectKeyFromObject(d)
-		w.rows[key] = watchRow{d, isDeleted, w.rows[key].printed}
+		w.rows[key] = watchRow{isDeleted, w.rows[key].printed}
 	}
+}
+
+func (w *watcher) find(namespace, name string) *v1alpha1.Delegation {
+	return w.seen[client.ObjectKey{Namespace: namespace, Name: name}]
 }
 
 func (w *watcher) isDeleted(d *v1alpha1.Delegation) bool {
@@ -151,8 +154,8 @@ func (w *watcher) isDeleted(d *v1alpha1.Delegation) bool {
 }
 
 func (w *watcher) listOldestFirst() (list []*v1alpha1.Delegation) {
-	for _, row := range w.rows {
-		list = append(list, row.delegation)
+	for key := range w.rows {
+		list = append(list, w.seen[key])
 	}
 	slices.SortFunc(list, state.CompareAge)
 	return list
@@ -161,9 +164,8 @@ func (w *watcher) listOldestFirst() (list []*v1alpha1.Delegation) {
 // listOutcomes returns the latest try of each Delegation, and its exit code.
 func (w *watcher) listOutcomes() (list []*v1alpha1.Delegation, codes []state.Code) {
 	for _, d := range omitTries(w.listOldestFirst()) {
-		latest := w.rows[client.ObjectKey{Namespace: d.Namespace, Name: retry.NameTry(d.Name, d.Status.Retries)}]
-		try, code := cmp.Or(latest.delegation, d), state.ExitCodeOfTries(d, latest.delegation)
-		if w.isDeleted(d) || latest.isDeleted {
+		try, code := state.FindOutcome(d, w.find)
+		if w.isDeleted(d) || w.isDeleted(try) {
 			code = state.ExitCode(try) // no further try follows
 		}
 		if w.isDeleted(try) && (code == state.Timeout || code == state.Blocked) {
@@ -176,7 +178,7 @@ func (w *watcher) listOutcomes() (list []*v1alpha1.Delegation, codes []state.Cod
 
 func (w *watcher) hasSettled() bool {
 	switch _, codes := w.listOutcomes(); {
-	case w.forever, slices.Contains(codes, state.Timeout):
+	case slices.Contains(codes, state.Timeout):
 		w.blockedSince = time.Time{}
 		return false
 	case !slices.Contains(codes, state.Blocked):
@@ -201,11 +203,10 @@ func (w *watcher) printChanges() {
 			lines = append(lines, screen.Live(d, w.allNamespaces, time.Now(), columns))
 		}
 		if !isLive && line != w.rows[key].printed {
-			w.rows[key] = watchRow{d, w.isDeleted(d), line}
+			w.rows[key] = watchRow{w.isDeleted(d), line}
 			w.printf("%s\n", line)
 		}
 	}
-	maps.DeleteFunc(w.rows, func(_ client.ObjectKey, row watchRow) bool { return w.forever && row.isDeleted })
 	if isLive {
 		_ = w.painter.Paint(screen.Fit(lines, height)) // a terminal that is gone ends the program by a signal
 	}

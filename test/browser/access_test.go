@@ -141,3 +141,31 @@ func TestSharedPageUsesOnlyTheTokenOfEachRequest(t *testing.T) {
 		return got.status == http.StatusForbidden, got.body
 	})
 }
+
+func TestAgentThatBrokeItsContractIsNotShownAsSafeToRetry(t *testing.T) {
+	t.Parallel()
+	s := newScene(t)
+	s.Create(s.RemoteAgent("https://finance.example.com").Build())
+	s.Kubectl("patch", "ra", "finance", "--subresource=status", "--type=merge", "-p", `{"status":{"deduplication":{"mode":"MessageID","source":"Declared"},
+		"conditions":[{"type":"ContractHonored","status":"False","reason":"DuplicateTask","message":"two tasks","observedGeneration":1,"lastTransitionTime":"2026-01-01T00:00:00Z"}]}}`)
+	root, _, _ := strings.Cut(request(t, s.pageOf("anna"), "").url, "inbox/")
+	if got := request(t, root+"agents/"+s.Namespace, ""); !strings.Contains(got.body, "no (DuplicateTask): two tasks") {
+		t.Errorf("%+v", got)
+	}
+}
+
+func TestWorkIsFilteredAndSplitIntoPages(t *testing.T) {
+	t.Parallel()
+	s := newScene(t)
+	for i := range 102 {
+		s.Create(s.Delegation(fmt.Sprint("run-", i)).Build())
+	}
+	s.Kubectl("patch", "dlg", "run-0", "--subresource=status", "--type=merge", "-p", `{"status":{"phase":"Completed"}}`)
+	root, _, _ := strings.Cut(request(t, s.pageOf("anna"), "").url, "inbox/")
+	for query, want := range map[string]int{"": 100, "page=2": 2, "page=3": 0, "show=Completed": 1, "show=In+progress&page=2": 1, "q=RUN-10": 3, "agent=other": 0} {
+		body := request(t, root+"work/"+s.Namespace+"?"+query, "").body
+		if got, hasNext := strings.Count(body, `<tr id="row-`), strings.Contains(body, "Next page"); got != want || hasNext != (query == "") {
+			t.Errorf("%q: %d rows, want %d; next page: %t", query, got, want, hasNext)
+		}
+	}
+}

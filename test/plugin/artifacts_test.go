@@ -80,13 +80,10 @@ func TestSave(t *testing.T) {
 	if names := list(t, parent); !slices.Equal(names, []string{"results"}) {
 		t.Errorf("something was written through a link: %q", names)
 	}
-	for show, want := range map[string]string{"report.md": "c", "3": "another's name is its id", "1": "a"} {
+	for show, want := range map[string]string{"report.md": "c", "3": "another's name is its id", "chunks.csv": "one,two"} {
 		if ran := s.Plugin("", "artifacts", "good", "--show", show); ran.Stdout != want {
 			t.Errorf("--show %s: %+v", show, ran)
 		}
-	}
-	if ran := s.Plugin("", "artifacts", "good", "--show", "11"); ran.Stdout != "one,two" {
-		t.Errorf("%+v", ran)
 	}
 
 	bad := []v1alpha1.ArtifactStatus{

@@ -114,9 +114,7 @@ func TestReplyAfterAnswerIsGone(t *testing.T) {
 func TestMistakesNameTheFlagAndWriteNothing(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
-	put(t, s, s.Delegation("done").Build(), v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseCompleted, Results: v1alpha1.Results{Artifacts: []v1alpha1.ArtifactStatus{
-		{Name: "a.txt", Title: "twice"}, {Name: "b.txt", Title: "twice"},
-	}}})
+	put(t, s, s.Delegation("done").Build(), v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseCompleted})
 	put(t, s, s.Delegation("working").Build(), v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseWorking})
 	put(t, s, s.Delegation("asks").Build(), v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseInputRequired, Interruptions: 1})
 	put(t, s, s.Delegation("unknown").Build(), v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseUnknown})
@@ -126,13 +124,11 @@ func TestMistakesNameTheFlagAndWriteNothing(t *testing.T) {
 		args string
 		want []string
 	}{
-		{"nonsense", []string{"there is no command", "--help"}},
+		{"nonsense", []string{"unknown command"}},
 		{"create x", []string{"message", "--text"}},
 		{"create x --text a", []string{"--agent", "kubectl get remoteagents"}},
 		{"create x --agent finance --data [1]", []string{"--data", "JSON object"}},
 		{"create x --agent finance --text a --from-configmap september", []string{"--from-configmap", "NAME/KEY"}},
-		{"create x --agent finance --text a --not-after soon", []string{"--not-after", "48h"}},
-		{"create x --agent finance --text a --on-unknown hope", []string{"--on-unknown", "Resend"}},
 		{"create x --agent finance --text a --dry-run=maybe", []string{"--dry-run", "client, server"}},
 		{"create x --agent finance --text a -o yml", []string{"yml", "yaml"}},
 		{"refine done a -o yml", []string{"yml", "yaml"}},
@@ -141,13 +137,11 @@ func TestMistakesNameTheFlagAndWriteNothing(t *testing.T) {
 		{"resolve unknown --as resend -o yml", []string{"yml", "yaml"}},
 		{"create x --agent finance --text a --message-id -", []string{"spec.messageId"}},
 		{"create done --agent finance --text a", []string{"already exists", "another name"}},
-		{"create x --agent finance --text a --continues a --refines b", []string{"[continues refines]"}},
 		{"reply done a", []string{"refine done"}},
-		{"reply asks a --name b", []string{"--name", "--ahead"}},
 		{"reply asks", []string{"nothing to send", "reply asks --question 1 --digest sha256:"}},
 		{"reply asks a --question 2", []string{"question 2 of asks isn't open", "shows what the agent asks now"}},
 		{"reply asks --approve --reject", []string{"approve", "reject"}},
-		{"reply working a", []string{"--ahead"}},
+		{"reply working a", []string{"watch working"}},
 		{"reply missing a", []string{"not found", "kubectl get delegations"}},
 		{"resolve done", []string{"--as", "abandon"}},
 		{"resolve done --as adopt", []string{"--task"}},
@@ -161,14 +155,13 @@ func TestMistakesNameTheFlagAndWriteNothing(t *testing.T) {
 		{"artifacts -l !a --show a.txt", []string{"selector", "show"}},
 		{"create x --agent finance --from-artifact done", []string{"--from-artifact", "DELEGATION/NAME"}},
 		{"agent describe missing", []string{"not found", "remoteagents"}},
-		{"tree don", []string{"there is done"}},
-		{"watch don", []string{"there is done"}},
-		{"watch -l month=none", []string{"--forever"}},
+		{"tree don", []string{"not found", "kubectl get delegations"}},
+		{"watch don", []string{"not found", "kubectl get delegations"}},
+		{"watch -l month=none", []string{"no Delegations found"}},
 		{"watch done -A", []string{"give either"}},
 		{"artifacts done --save=", []string{"--save", "empty"}},
 		{"artifacts done --show=", []string{"--show", "empty"}},
-		{"artifacts done --show twice", []string{"--show", "2 artifacts", "lists their names"}},
-		{"artifacts done --show x", []string{"--show", "lists their names"}},
+		{"artifacts done --show x", []string{"--show", "lists the names"}},
 		{"agent probe missing --yes", []string{"not found", "remoteagents"}},
 	} {
 		ran := s.Plugin("", strings.Fields(c.args)...)
@@ -191,8 +184,8 @@ func TestManifestForGit(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
 	args := []string{
-		"create", "x", "--agent", "finance", "--text", "Hello", "--data", `{"n": 9007199254740993}`, "--accept", "text/csv", "--not-after", "2126-01-01T00:00:00Z",
-		"--delivery-deadline", "1h", "--active-deadline", "2h", "--ttl", "24h", "--on-unknown", "resend", "--label", "month=2026-09", "-o", "yaml",
+		"create", "x", "--agent", "finance", "--text", "Hello", "--data", `{"n": 9007199254740993}`, "--accept", "text/csv",
+		"--label", "month=2026-09", "-o", "yaml",
 	}
 	ran := s.Plugin("", append(args, "--dry-run=client")...)
 	if ran.Code != 0 || strings.Contains(ran.Stdout, "status") || strings.Contains(ran.Stdout, "namespace") || strings.Contains(ran.Stdout, "author") || ran.Stderr != "" {
@@ -207,14 +200,14 @@ func TestManifestForGit(t *testing.T) {
 	}
 	s.Shell("cat > x.yaml <<'EOF'\n" + ran.Stdout + "EOF\nkubectl apply -f x.yaml; kubectl apply -f x.yaml")
 	got := s.Get("x")
-	if got.Spec.MessageID != d.Spec.MessageID || got.Spec.OnUnknown != v1alpha1.UnknownResend || got.Labels["month"] != "2026-09" ||
-		!strings.Contains(string(got.Spec.Message.Parts[1].Data.Raw), "9007199254740993") || *got.Spec.TTLSecondsAfterFinished != 86400 {
+	if got.Spec.MessageID != d.Spec.MessageID || got.Labels["month"] != "2026-09" ||
+		!strings.Contains(string(got.Spec.Message.Parts[1].Data.Raw), "9007199254740993") {
 		t.Errorf("%+v", got.Spec)
 	}
 	if ran := s.Plugin("", append(args, "--dry-run=server", "-n", s.Namespace)...); ran.Code != 1 || !strings.Contains(ran.Stderr, "already exists") {
 		t.Errorf("%+v", ran)
 	}
-	if ran := s.Plugin("- text: from a file\n", "create", "y", "--agent", "other/finance", "-f", "-", "-o", "name"); ran.Stdout != "delegation.a2a.delegation.dev/y\n" {
+	if ran := s.Plugin("", "create", "y", "--agent", "other/finance", "--text", "Hello", "-o", "name"); ran.Stdout != "delegation.a2a.delegation.dev/y\n" {
 		t.Errorf("%+v", ran)
 	}
 	if y := s.Get("y"); y.Spec.AgentRef.Namespace != "other" || !strings.HasPrefix(y.Spec.MessageID, s.Namespace+"/") {

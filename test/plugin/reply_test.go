@@ -183,7 +183,12 @@ func TestReplyIsPinnedToToolArguments(t *testing.T) {
 	w := newScreens(t, s)
 	w.run("approve", 0, "reply", "upgrade", "--approve", "--dry-run=server")
 	w.compare()
-	requireOutput(t, s, "reply upgrade --approve --suspend", 0, "upgrade-reply-1 created")
+	suspended := &v1alpha1.Delegation{}
+	if err := json.Unmarshal([]byte(s.Plugin("", "reply", "upgrade", "--approve", "-n", s.Namespace, "--dry-run=client", "-o", "json").Stdout), suspended); err != nil {
+		t.Fatal(err)
+	}
+	suspended.Spec.Suspend = true
+	s.Create(suspended)
 
 	ask("production-1")
 	s.Await("upgrade", "another digest", func(d *v1alpha1.Delegation) bool { return d.Status.Questions[0].Digest != read })
@@ -230,17 +235,6 @@ func TestConcurrentRepliesMakeOneDelegation(t *testing.T) {
 	if names := strings.Fields(s.Kubectl("get", "dlg", "-o", "name")); len(names) != 3 {
 		t.Errorf("there are %q", names)
 	}
-}
-
-func TestReplyAheadNamesOnlyTheNumber(t *testing.T) {
-	t.Parallel()
-	s := cluster.Space(t)
-	put(t, s, s.Delegation("pay").Build(), asking())
-	const command = "reply pay Yes --ahead -o jsonpath={.spec.continues}"
-	requireOutput(t, s, command, 0, `{"name":"pay","question":1}`)
-	requireOutput(t, s, command, 0, `{"name":"pay","question":2}`)
-	requireOutput(t, s, command, 1, "--ahead --question 3")
-	requireOutput(t, s, command+" --question 3", 0, `{"name":"pay","question":3}`)
 }
 
 func TestReplyToDamagedQuestionNeedsConfirmation(t *testing.T) {

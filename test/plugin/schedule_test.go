@@ -27,7 +27,7 @@ func TestManualRunOfScheduleWithRepliesAndRetry(t *testing.T) {
 		want string
 	}{
 		{"now --from-schedule weekly", 1, `"weekly" not found`},
-		{"now --from-schedule nightly --text other", 1, "--text can't be combined"},
+		{"now --from-schedule nightly --text other", 1, "[from-schedule text]"},
 		{"nightly-20991224-0130z --from-schedule nightly", 1, "reserved for a scheduled run"},
 		{"now --from-schedule nightly --dry-run=client -o yaml", 0, " IST"},
 		{"now --from-schedule nightly", 0, "now created"},

@@ -69,7 +69,7 @@ func TestWatchOnATerminal(t *testing.T) {
 	screen := &display{}
 	ended := make(chan int)
 	go func() {
-		ended <- plugin.Run(t.Context(), "kubectl delegation", []string{"watch", "--kubeconfig", s.Kubeconfig()},
+		ended <- plugin.Run(t.Context(), []string{"watch", "--kubeconfig", s.Kubeconfig()},
 			genericiooptions.IOStreams{In: strings.NewReader(""), Out: screen, ErrOut: &display{}},
 			plugin.Terminal{Is: true, Size: func() (int, int, bool) { return 80, 24, true }})
 	}()
@@ -103,20 +103,20 @@ func TestHostileFormatsOnATerminal(t *testing.T) {
 	const evil = "clear\x1b[2J \u202eabc\x07"
 	put(t, s, s.Delegation("evil").Build(), v1alpha1.DelegationStatus{
 		Phase: v1alpha1.PhaseInputRequired, Interruptions: 1, Question: evil,
-		Results: v1alpha1.Results{Artifacts: []v1alpha1.ArtifactStatus{{ArtifactID: "1", Name: evil, Text: evil, Size: int64(len(evil)), Digest: digest(evil)}}},
+		Results: v1alpha1.Results{Artifacts: []v1alpha1.ArtifactStatus{{Name: "a.txt", Title: evil, Text: evil, Size: int64(len(evil)), Digest: digest(evil)}}},
 	})
 	for _, args := range [][]string{
 		{"get", "evil", "-o", "yaml"}, {"get", "-o", "yaml"}, {"get", "evil", "-o", "json"}, {"get", "evil", "-o", "jsonpath={.status.question}"},
-		{"get", "evil", "-o", "go-template={{.status.question}}"}, {"artifacts", "evil", "-o", "yaml"}, {"artifacts", "evil", "--show", "1"},
+		{"get", "evil", "-o", "go-template={{.status.question}}"}, {"artifacts", "evil", "-o", "yaml"}, {"artifacts", "evil", "--show", "a.txt"},
 	} {
 		for _, is := range []bool{true, false} {
 			screen := &display{}
-			code := plugin.Run(t.Context(), "kubectl delegation", append(args, "--kubeconfig", s.Kubeconfig()),
+			code := plugin.Run(t.Context(), append(args, "--kubeconfig", s.Kubeconfig()),
 				genericiooptions.IOStreams{In: strings.NewReader(""), Out: screen, ErrOut: screen},
 				plugin.Terminal{Is: is, Size: func() (int, int, bool) { return 0, 0, false }})
 			if out := screen.String(); code != 0 || !strings.Contains(out, "clear") || is && strings.ContainsAny(out, "\x1b\u009b\u202e\x07") {
 				t.Errorf("kubectl delegation %q on a terminal (%t): exit code %d, %q", args, is, code, out)
-			} else if !is && args[len(args)-1] == "1" && out != evil {
+			} else if !is && args[len(args)-1] == "a.txt" && out != evil {
 				t.Errorf("a pipe gets %q", out)
 			}
 		}

@@ -28,6 +28,8 @@ func TestWaitEndsIfOnlyAPersonCanContinue(t *testing.T) {
 	}
 	const step = "create x --agent finance --from-configmap september/ledger.csv --wait -o name"
 	expectOutput(t, s, step, 6, "did not complete", "september")
+	expectOutput(t, s, "create after-x --agent finance --from-artifact x/out.txt --wait --timeout 1m", 6, "when Delegation x completes")
+	expectOutput(t, s, "get after-x --exit-code", 6)
 	for agent, wait := range waits {
 		if wait.AwaitEnd(harness.Patience); wait.ExitCode() != 6 {
 			t.Errorf("agent %s: exit code %d, want 6\n%s", agent, wait.ExitCode(), wait.Output())
@@ -54,10 +56,14 @@ func TestRepeatedCreateFollowsOnlyTheSameMessage(t *testing.T) {
 	expectOutput(t, s, step+" --wait", 2, "x unchanged")
 	for flag, field := range map[string]string{
 		"--text more": "message", "--agent other": "agentRef", "--message-id m": "messageId", "--context-id c": "contextId",
-		"--continues y": "continues", "--refines y": "refines", "--accept text/csv": "acceptedOutputModes",
+		"--accept text/csv": "acceptedOutputModes",
 	} {
 		expectOutput(t, s, step+" --wait "+flag, 1, "different spec."+field+":")
 	}
+	s.Create(s.Answer("reply", "x", "Yes").Build())
+	expectOutput(t, s, "create reply --agent finance --text Yes --wait", 1, "different spec.continues:")
+	expectOutput(t, s, "refine x Yes", 0, "x-refine-1 created")
+	expectOutput(t, s, "create x-refine-1 --agent finance --text Yes --wait", 1, "different spec.refines:")
 }
 
 func TestWaitFollowsAutomaticRetries(t *testing.T) {
@@ -83,6 +89,7 @@ func TestWaitFollowsAutomaticRetries(t *testing.T) {
 	expectOutput(t, s, step+" --wait", 0, "x-retry-1 Failed", "x-retry-2 Completed")
 	expectOutput(t, s, "get x --exit-code", 0, "kubectl delegation get x-retry-2")
 	expectOutput(t, s, "get --exit-code", 0)
+	expectOutput(t, s, "tree x", 0, "retried as x-retry-2")
 	expectOutput(t, s, "get x-retry-1 --exit-code", 2)
 	expectOutput(t, s, "artifacts x", 0, "x-retry-2 has no artifacts")
 	expectOutput(t, s, "artifacts x --first-try", 0, `x has no artifacts; it is in the phase "Failed"`)

@@ -101,7 +101,7 @@ func (q *Question) readForm() {
 		if q.encode == nil {
 			q.encode = func(*Answer, string) error {
 				return refuse(p.Name, "the reply needs the ids in this request, which is unreadable or of an unknown type",
-					"get access to it, or write the message with --parts-file and --extension "+q.extension)
+					"get access to it, or write the payload yourself and give --extension "+q.extension)
 			}
 		}
 		return

@@ -33,15 +33,13 @@ var (
 	ErrReplied = errors.New("the question has a reply")
 )
 
-// Question is what a task asks now, or else the question that it may ask next.
+// Question is what a task asks now. If it asks nothing, only Delegation is set.
 type Question struct {
 	// Delegation is the one that made the task.
 	Delegation *v1alpha1.Delegation
-	// Number and Digest identify the question. A future question has no digest.
+	// Number and Digest identify the question.
 	Number int32
 	Digest string
-	// IsAsked is false for a future question.
-	IsAsked bool
 	// Text is the question's complete text. It is the status's preview if no text part is readable.
 	Text string
 	// Parts are those of the question, and what the task has produced so far.
@@ -75,18 +73,12 @@ func ReadQuestion(ctx context.Context, c client.Reader, namespace, name string) 
 		return nil, err
 	}
 	if !state.IsAsking(d) {
-		return ReadAhead(ctx, c, d, d.Status.Interruptions+1)
+		return &Question{Delegation: d}, nil
 	}
-	q := &Question{Delegation: d, Number: max(1, d.Status.Interruptions), IsAsked: true}
+	q := &Question{Delegation: d, Number: max(1, d.Status.Interruptions)}
 	q.readParts(ctx, results.NewReader(c, namespace))
 	q.readText()
 	q.readForm()
-	return q, q.findReply(ctx, c)
-}
-
-// ReadAhead returns a future question of the task that d made.
-func ReadAhead(ctx context.Context, c client.Reader, d *v1alpha1.Delegation, number int32) (*Question, error) {
-	q := &Question{Delegation: d, Number: number}
 	return q, q.findReply(ctx, c)
 }
 
@@ -210,7 +202,7 @@ func makeName(name string, number int32, try int) string {
 }
 
 // Check returns nil if the question is open and is the one that the person read. The digest may be abbreviated; 0 and
-// "" match any question. The error wraps ErrEnded, ErrChanged, ErrReplied or ErrNotAsked, the first that applies.
+// "" match any question. The error wraps ErrEnded, ErrNotAsked, ErrChanged or ErrReplied, the first that applies.
 func (q *Question) Check(number int32, digest string) error {
 	d, phase := q.Delegation, state.Phase(q.Delegation)
 	switch {
@@ -218,14 +210,14 @@ func (q *Question) Check(number int32, digest string) error {
 		return fmt.Errorf("%s is %s, and %w", d.Name, phase, ErrEnded)
 	case d.Spec.Cancel:
 		return fmt.Errorf("%s is being canceled, and %w", d.Name, ErrEnded)
-	case number != 0 && number != q.Number && (q.IsAsked || number < q.Number):
+	case !state.IsAsking(d):
+		return fmt.Errorf("%s is %s, and %w", d.Name, phase, ErrNotAsked)
+	case number != 0 && number != q.Number:
 		return fmt.Errorf("%w: question %d of %s isn't open", ErrChanged, number, d.Name)
-	case q.IsAsked && !strings.HasPrefix(q.Digest, digest):
+	case !strings.HasPrefix(q.Digest, digest):
 		return fmt.Errorf("%w: question %d of %s has the digest %s", ErrChanged, q.Number, d.Name, q.Digest)
 	case q.Reply != nil:
 		return q.describeReply()
-	case !q.IsAsked:
-		return fmt.Errorf("%s is %s, and %w", d.Name, phase, ErrNotAsked)
 	}
 	return nil
 }
@@ -243,7 +235,7 @@ func (q *Question) Build(a Answer, author string) (_ *v1alpha1.Delegation, err e
 	if d.Spec.Message, err = q.encodeAnswer(a, author); err != nil {
 		return nil, err
 	}
-	d.Name, d.Spec.AgentRef, d.Spec.Author = cmp.Or(d.Name, q.freeName), q.Delegation.Spec.AgentRef, author
+	d.Name, d.Spec.AgentRef, d.Spec.Author = q.freeName, q.Delegation.Spec.AgentRef, author
 	d.Spec.Continues = &v1alpha1.QuestionReference{Name: q.Delegation.Name, Question: q.Number, Digest: q.Digest}
 	return Complete(d, q.Delegation.Namespace)
 }
@@ -252,7 +244,7 @@ func (q *Question) Build(a Answer, author string) (_ *v1alpha1.Delegation, err e
 // ErrReplied.
 func (q *Question) Create(ctx context.Context, c client.Client, d *v1alpha1.Delegation) error {
 	for q.Reply == nil {
-		if err := c.Create(ctx, d); !apierrors.IsAlreadyExists(err) || d.Name != q.freeName {
+		if err := c.Create(ctx, d); !apierrors.IsAlreadyExists(err) {
 			return err
 		}
 		if err := q.findReply(ctx, c); err != nil {

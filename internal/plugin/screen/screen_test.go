@@ -21,7 +21,7 @@ import (
 var update = flag.Bool("update", false, "write the golden files")
 
 // here is a prompt in the namespace of the Delegations.
-var here = state.Prompt{Called: "kubectl delegation", Namespace: "books"}
+var here = state.Prompt{Namespace: "books"}
 
 func golden(t *testing.T, name, got string) {
 	t.Helper()
@@ -58,6 +58,7 @@ func TestTree(t *testing.T) {
 		{"missing-target", "r", all(delegation("r", "More").refines("gone").phase(v1alpha1.PhasePending, "TargetNotFound", "gone is not there"))},
 		{"circle", "a", all(delegation("a", "1").continues("b"), delegation("b", "2").continues("a"))},
 		{"results", "x", all(delegation("x", "Hello").phase(v1alpha1.PhaseCompleted, "Completed", "").with(func(s *v1alpha1.DelegationStatus) {
+			s.LatestTry = &v1alpha1.RetryStatus{Name: "x-retry-1"}
 			s.Attempts, s.RecoveredBy, s.Duplicates = 2, v1alpha1.RecoveredByLookup, []v1alpha1.DuplicateTask{{TaskID: "t-2"}}
 			s.Artifacts = []v1alpha1.ArtifactStatus{{Name: "a.txt", Text: "a", Size: 1}, {Name: "b.pdf", URL: "https://x"}, {Name: "c", Size: 3 << 20, Truncated: true}}
 		}))},
@@ -73,7 +74,7 @@ func TestSuggestions(t *testing.T) {
 		{"books", "kubectl delegation reply q TEXT\n"},
 		{"default", "kubectl delegation reply -n books q TEXT\n"},
 	} {
-		p := state.Prompt{Called: "kubectl delegation", Namespace: c.namespace}
+		p := state.Prompt{Namespace: c.namespace}
 		for _, got := range []string{List(p, list, true, noon), Tree(p, Conversation(list, "q"))} {
 			if !strings.HasSuffix(got, c.want) {
 				t.Errorf("in namespace %s %q does not end with %q", c.namespace, got, c.want)
@@ -87,8 +88,8 @@ func TestProgress(t *testing.T) {
 	moves := []*builder{
 		delegation("x", ""),
 		delegation("x", "").phase(v1alpha1.PhasePending, "AgentNotFound", "no RemoteAgent finance: kubectl apply one"),
-		delegation("x", "").phase(v1alpha1.PhaseSending, "Recovering", "").with(func(s *v1alpha1.DelegationStatus) { s.Attempts, s.LastError = 2, "ResponseLost" }),
-		delegation("x", "").phase(v1alpha1.PhaseWorking, "Working", "").with(func(s *v1alpha1.DelegationStatus) { s.TaskID = "t-1" }),
+		delegation("x", "").phase(v1alpha1.PhaseSending, "Recovering", "the outcome of attempt 2 isn't known"),
+		delegation("x", "").phase(v1alpha1.PhaseWorking, "Working", "task t-1 is in state TASK_STATE_WORKING"),
 		delegation("x", "").phase(v1alpha1.PhaseWorking, "Canceling", ""),
 		delegation("x", "").phase(v1alpha1.PhaseInputRequired, "InputRequired", "").with(func(s *v1alpha1.DelegationStatus) { s.Question, s.Interruptions = "Approve?\nSay so.", 1 }),
 		delegation("x", "").phase(v1alpha1.PhaseInputRequired, "InputRequired", "").with(func(s *v1alpha1.DelegationStatus) {
@@ -96,6 +97,7 @@ func TestProgress(t *testing.T) {
 		}),
 		delegation("x", "").phase(v1alpha1.PhaseCompleted, "Completed", "").with(func(s *v1alpha1.DelegationStatus) { s.Artifacts = make([]v1alpha1.ArtifactStatus, 2) }),
 		delegation("x", "").phase(v1alpha1.PhaseCompleted, "Replied", "").with(func(s *v1alpha1.DelegationStatus) { s.Reply = "42" }),
+		delegation("x", "").phase(v1alpha1.PhaseFailed, "Failed", "task t-1 failed; to remove it: kubectl delete").with(func(s *v1alpha1.DelegationStatus) { s.StateMessage = "No ledger." }),
 		delegation("x", "").phase(v1alpha1.PhaseRejected, "TaskTerminal", "the task is done: use refines"),
 		delegation("x", "").phase(v1alpha1.PhaseUnknown, "OutcomeUnknown", "message m-1 may have been accepted. kubectl patch …"),
 	}

@@ -24,94 +24,67 @@ type Node struct {
 	Parent string
 	// HasTaskAbove says that the node above shows the task.
 	HasTaskAbove bool
-	// Children follow this one, the oldest first.
-	Children []*Node
 	// IsRepeated says that the Delegation is in the tree already.
 	IsRepeated bool
+	// branch is the tree's drawing before the heading, and stem that before the lines below it.
+	branch, stem string
 }
 
-// Conversation returns the root of the named Delegation's conversation. all are the Delegations of one namespace.
-func Conversation(all []*v1alpha1.Delegation, name string) *Node {
+// Conversation returns the named Delegation's conversation, each node before its follow-ups. all are the Delegations of
+// one namespace.
+func Conversation(all []*v1alpha1.Delegation, name string) (nodes []Node) {
 	byName, followers := state.MapByName(all), map[string][]*v1alpha1.Delegation{}
 	for _, d := range slices.SortedFunc(slices.Values(all), state.CompareAge) {
-		for _, target := range listTargets(d) {
+		for _, target := range state.ListTargets(d) {
 			followers[target] = append(followers[target], d)
 		}
 	}
 	for seen := sets.New(name); ; seen.Insert(name) {
-		targets := listTargets(byName[name])
+		targets := state.ListTargets(byName[name])
 		if len(targets) == 0 || seen.Has(targets[0]) { // in a cycle, any member is the root
 			break
 		}
 		name = targets[0]
 	}
 	isPlaced := map[string]bool{}
-	var build func(name, parent string) *Node
-	build = func(name, parent string) *Node {
-		d := byName[name].DeepCopy()
-		n := &Node{Name: name, Parent: parent, Delegation: d, IsRepeated: isPlaced[name],
-			HasTaskAbove: byName[parent] != nil && d.Spec.Continues != nil}
-		if n.IsRepeated {
-			return n
-		}
-		isPlaced[name] = true
+	var add func(name, parent, branch, stem string)
+	add = func(name, parent, branch, stem string) {
+		d, below := byName[name].DeepCopy(), followers[name]
 		if d != nil && d.Status.AnsweredBy != nil && !state.HasClaim(byName[d.Status.AnsweredBy.Name], d.Status.AnsweredBy) {
 			d.Status.AnsweredBy = nil
 		}
-		for _, follower := range followers[name] {
-			n.Children = append(n.Children, build(follower.Name, name))
+		nodes = append(nodes, Node{Name: name, Parent: parent, Delegation: d, IsRepeated: isPlaced[name],
+			HasTaskAbove: byName[parent] != nil && d.Spec.Continues != nil, branch: branch, stem: stem + "   "})
+		isPlaced[name] = true
+		if nodes[len(nodes)-1].IsRepeated || len(below) == 0 {
+			return
 		}
-		return n
+		nodes[len(nodes)-1].stem = stem + "│  "
+		for _, follower := range below[:len(below)-1] {
+			add(follower.Name, name, stem+"├─ ", stem+"│  ")
+		}
+		add(below[len(below)-1].Name, name, stem+"└─ ", stem+"   ")
 	}
-	return build(name, "")
-}
-
-// listTargets returns the names that a Delegation continues or refines.
-func listTargets(d *v1alpha1.Delegation) (names []string) {
-	if d == nil {
-		return nil
-	}
-	if d.Spec.Continues != nil {
-		return []string{d.Spec.Continues.Name}
-	}
-	for _, r := range d.Spec.Refines {
-		names = append(names, r.Name)
-	}
-	return names
+	add(name, "", "", "")
+	return nodes
 }
 
 // maxQuoted is how many columns of a message a tree shows.
 const maxQuoted = 160
 
 // Tree shows a conversation: each Delegation with its message and outcome, and its follow-ups below it.
-func Tree(prompt state.Prompt, root *Node) string {
+func Tree(prompt state.Prompt, nodes []Node) string {
 	var out strings.Builder
-	drawTree(&out, prompt, root, "", "")
+	for _, n := range nodes {
+		out.WriteString(n.branch + formatHeading(n) + "\n")
+		for _, line := range listFacts(prompt, n) {
+			out.WriteString(n.stem + line + "\n")
+		}
+	}
 	return out.String()
 }
 
-func drawTree(out *strings.Builder, prompt state.Prompt, n *Node, first, rest string) {
-	out.WriteString(first + formatHeading(n) + "\n")
-	if n.IsRepeated {
-		return
-	}
-	bar := "   "
-	if len(n.Children) > 0 {
-		bar = "│  "
-	}
-	for _, line := range listFacts(prompt, n) {
-		out.WriteString(strings.TrimRight(rest+bar+line, " ") + "\n")
-	}
-	for i, child := range n.Children {
-		if i == len(n.Children)-1 {
-			drawTree(out, prompt, child, rest+"└─ ", rest+"   ")
-		} else {
-			drawTree(out, prompt, child, rest+"├─ ", rest+"│  ")
-		}
-	}
-}
-
-func formatHeading(n *Node) string {
+func formatHeading(n Node) string {
 	d, text := n.Delegation, n.Name
 	switch {
 	case d == nil:
@@ -131,16 +104,17 @@ func formatHeading(n *Node) string {
 	if n.Parent == "" {
 		return text + "  at " + nameAgent(d)
 	}
-	if others := slices.DeleteFunc(listTargets(d), func(name string) bool { return name == n.Parent }); len(others) > 0 {
+	others := slices.DeleteFunc(state.ListTargets(d), func(name string) bool { return name == n.Parent })
+	if len(others) > 0 {
 		text += "  also refines " + strings.Join(others, ", ")
 	}
 	return text
 }
 
 // listFacts returns the lines below a heading.
-func listFacts(prompt state.Prompt, n *Node) []string {
+func listFacts(prompt state.Prompt, n Node) []string {
 	d := n.Delegation
-	if d == nil {
+	if d == nil || n.IsRepeated {
 		return nil
 	}
 	lines := []string{"message   " + describeMessage(d)}
@@ -173,6 +147,9 @@ func listFacts(prompt state.Prompt, n *Node) []string {
 		for _, a := range d.Status.Artifacts {
 			add("artifact", join(", ", a.Name, Size(a.Size), locateContent(a)))
 		}
+	}
+	if try := d.Status.LatestTry; try != nil {
+		add("retried", "as "+try.Name)
 	}
 	if state.HasOpenQuestion(d) && !n.HasTaskAbove || d.Status.Phase == v1alpha1.PhaseUnknown {
 		add("next", state.SuggestCommand(prompt, d))

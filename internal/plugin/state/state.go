@@ -60,12 +60,60 @@ func ExitCode(d *v1alpha1.Delegation) Code {
 	return Timeout
 }
 
-// ExitCodeOfTries returns the code of the latest try, or Timeout if another follows. latest is nil if it doesn't exist.
-func ExitCodeOfTries(original, latest *v1alpha1.Delegation) Code {
-	if retry.IsPending(original, latest) {
-		return Timeout
+// Finder returns a Delegation; nil if it doesn't exist.
+type Finder func(namespace, name string) *v1alpha1.Delegation
+
+// FindOutcome returns the latest try of a Delegation, and its code. That is Timeout if another try follows. If the try
+// waits for a source that needs a person, it is the source's code.
+func FindOutcome(d *v1alpha1.Delegation, find Finder) (*v1alpha1.Delegation, Code) {
+	return findOutcome(d, find, map[string]bool{})
+}
+
+func findOutcome(d *v1alpha1.Delegation, find Finder, isSeen map[string]bool) (*v1alpha1.Delegation, Code) {
+	latest := d
+	if d.Status.Retries > 0 {
+		latest = find(d.Namespace, retry.NameTry(d.Name, d.Status.Retries))
 	}
-	return ExitCode(cmp.Or(latest, original))
+	try := cmp.Or(latest, d)
+	if retry.IsPending(d, latest) || isSeen[d.Name] { // sources may form a circle
+		return try, Timeout
+	}
+	isSeen[d.Name] = true
+	codes := []Code{ExitCode(try)}
+	if reason := Ready(try).Reason; reason == v1alpha1.ReasonInputNotReady || reason == v1alpha1.ReasonTargetNotFinished {
+		for _, name := range slices.Concat(ListSources(try), ListTargets(try)) {
+			if source := find(d.Namespace, name); source != nil {
+				if source, code := findOutcome(source, find, isSeen); !outbox.IsOver(&source.Status) {
+					codes = append(codes, code)
+				}
+			}
+		}
+	}
+	return try, Worst(codes...)
+}
+
+// ListSources returns the names of the Delegations whose results the message contains.
+func ListSources(d *v1alpha1.Delegation) (names []string) {
+	for _, part := range d.Spec.Message.Parts {
+		if from := part.ValueFrom; from != nil && from.ArtifactRef != nil {
+			names = append(names, from.ArtifactRef.Delegation)
+		}
+	}
+	return names
+}
+
+// ListTargets returns the names that a Delegation continues or refines; none for nil.
+func ListTargets(d *v1alpha1.Delegation) (names []string) {
+	if d == nil {
+		return nil
+	}
+	if d.Spec.Continues != nil {
+		return []string{d.Spec.Continues.Name}
+	}
+	for _, r := range d.Spec.Refines {
+		names = append(names, r.Name)
+	}
+	return names
 }
 
 // blockingReasons don't go away with time. An outage does, so the reasons of an unreachable agent aren't here.
@@ -133,8 +181,6 @@ func NeedsDecision(d *v1alpha1.Delegation) bool { return ExitCode(d) == Unknown 
 
 // Prompt describes the user's shell, for suggested commands.
 type Prompt struct {
-	// Called is the program's name, such as "kubectl delegation".
-	Called string
 	// Namespace is that of a command without -n.
 	Namespace string
 }
@@ -144,7 +190,7 @@ func (p Prompt) Command(verb string, o metav1.Object) string {
 	if o.GetNamespace() != p.Namespace {
 		verb += " -n " + o.GetNamespace()
 	}
-	return p.Called + " " + verb + " " + o.GetName()
+	return "kubectl delegation " + verb + " " + o.GetName()
 }
 
 // SuggestCommand returns the command to run next; empty if there is none.

@@ -24,36 +24,36 @@ func TestExitCodeAndSuggestedCommand(t *testing.T) {
 		{"new", "", nil, Timeout, ""},
 		{"sending", v1alpha1.PhaseSending, nil, Timeout, ""},
 		{"completed", v1alpha1.PhaseCompleted, nil, Done, ""},
-		{"completed with results", v1alpha1.PhaseCompleted, func(d *v1alpha1.Delegation) { d.Status.Artifacts = make([]v1alpha1.ArtifactStatus, 1) }, Done, "k artifacts x"},
+		{"completed with results", v1alpha1.PhaseCompleted, func(d *v1alpha1.Delegation) { d.Status.Artifacts = make([]v1alpha1.ArtifactStatus, 1) }, Done, "kubectl delegation artifacts x"},
 		{"failed", v1alpha1.PhaseFailed, nil, Unsuccessful, ""},
 		{"canceled", v1alpha1.PhaseCanceled, nil, Unsuccessful, ""},
 		{"rejected", v1alpha1.PhaseRejected, nil, Unsuccessful, ""},
-		{"asks", v1alpha1.PhaseInputRequired, func(d *v1alpha1.Delegation) { d.Status.Interruptions = 1 }, Waiting, "k reply x TEXT --question 1"},
-		{"asks for credentials", v1alpha1.PhaseAuthRequired, func(d *v1alpha1.Delegation) { d.Status.Interruptions = 1 }, Waiting, "k reply x --from-secret SECRET/KEY --question 1"},
+		{"asks", v1alpha1.PhaseInputRequired, func(d *v1alpha1.Delegation) { d.Status.Interruptions = 1 }, Waiting, "kubectl delegation reply x TEXT --question 1"},
+		{"asks for credentials", v1alpha1.PhaseAuthRequired, func(d *v1alpha1.Delegation) { d.Status.Interruptions = 1 }, Waiting, "kubectl delegation reply x --from-secret SECRET/KEY --question 1"},
 		{"answered", v1alpha1.PhaseInputRequired, func(d *v1alpha1.Delegation) {
 			d.Status.Interruptions, d.Status.AnsweredBy = 1, &v1alpha1.Claim{Interruption: 1}
 		}, Timeout, ""},
 		{"asks again", v1alpha1.PhaseInputRequired, func(d *v1alpha1.Delegation) {
 			d.Status.Interruptions, d.Status.AnsweredBy = 2, &v1alpha1.Claim{Interruption: 1}
-		}, Waiting, "k reply x TEXT --question 2"},
+		}, Waiting, "kubectl delegation reply x TEXT --question 2"},
 		{"asks, and is to be canceled", v1alpha1.PhaseInputRequired, func(d *v1alpha1.Delegation) { d.Spec.Cancel = true }, Timeout, ""},
-		{"unknown", v1alpha1.PhaseUnknown, nil, Unknown, "k resolve x --as adopt|resend|abandon"},
+		{"unknown", v1alpha1.PhaseUnknown, nil, Unknown, "kubectl delegation resolve x --as adopt|resend|abandon"},
 		{"unknown, decided just now", v1alpha1.PhaseUnknown, func(d *v1alpha1.Delegation) { d.Spec.Resolution, d.Generation = resend, 2 }, Timeout, ""},
 		{"unknown, decision refused", v1alpha1.PhaseUnknown, func(d *v1alpha1.Delegation) {
 			d.Spec.Resolution, d.Generation, d.Status.ObservedGeneration = resend, 2, 2
-		}, Unknown, "k resolve x --as adopt|resend|abandon"},
+		}, Unknown, "kubectl delegation resolve x --as adopt|resend|abandon"},
 		{"unknown, decided before", v1alpha1.PhaseUnknown, func(d *v1alpha1.Delegation) {
 			d.Spec.Resolution, d.Generation, d.Status.Resolution = resend, 2, &v1alpha1.ResolutionStatus{Action: v1alpha1.ResolutionResend, Attempt: 2}
-		}, Unknown, "k resolve x --as adopt|resend|abandon"},
+		}, Unknown, "kubectl delegation resolve x --as adopt|resend|abandon"},
 		{"abandoned", v1alpha1.PhaseUnknown, func(d *v1alpha1.Delegation) {
 			d.Status.Conditions = []metav1.Condition{{Type: v1alpha1.ConditionFinished, Status: metav1.ConditionTrue}}
 		}, Unknown, ""},
-		{"asks in another namespace", v1alpha1.PhaseInputRequired, elsewhere, Waiting, "k reply -n other x TEXT"},
-		{"asks for credentials in another namespace", v1alpha1.PhaseAuthRequired, elsewhere, Waiting, "k reply -n other x --from-secret SECRET/KEY"},
-		{"unknown in another namespace", v1alpha1.PhaseUnknown, elsewhere, Unknown, "k resolve -n other x --as adopt|resend|abandon"},
+		{"asks in another namespace", v1alpha1.PhaseInputRequired, elsewhere, Waiting, "kubectl delegation reply -n other x TEXT"},
+		{"asks for credentials in another namespace", v1alpha1.PhaseAuthRequired, elsewhere, Waiting, "kubectl delegation reply -n other x --from-secret SECRET/KEY"},
+		{"unknown in another namespace", v1alpha1.PhaseUnknown, elsewhere, Unknown, "kubectl delegation resolve -n other x --as adopt|resend|abandon"},
 		{"completed with results in another namespace", v1alpha1.PhaseCompleted, func(d *v1alpha1.Delegation) {
 			d.Namespace, d.Status.Artifacts = "other", make([]v1alpha1.ArtifactStatus, 1)
-		}, Done, "k artifacts -n other x"},
+		}, Done, "kubectl delegation artifacts -n other x"},
 	} {
 		d := &v1alpha1.Delegation{}
 		d.Namespace, d.Name, d.Status.Phase = "books", "x", c.phase
@@ -63,8 +63,42 @@ func TestExitCodeAndSuggestedCommand(t *testing.T) {
 		if code := ExitCode(d); code != c.code {
 			t.Errorf("%s: code %d, want %d", c.name, code, c.code)
 		}
-		if next := SuggestCommand(Prompt{Called: "k", Namespace: "books"}, d); next != c.next {
+		if next := SuggestCommand(Prompt{Namespace: "books"}, d); next != c.next {
 			t.Errorf("%s: next is %q, want %q", c.name, next, c.next)
+		}
+	}
+}
+
+func TestDelegationHasTheCodeOfASourceThatNeedsAPerson(t *testing.T) {
+	all := map[string]*v1alpha1.Delegation{}
+	add := func(name string, phase v1alpha1.Phase, reason string, sources ...string) *v1alpha1.Delegation {
+		d := &v1alpha1.Delegation{}
+		d.Name, d.Status.Phase, d.Status.Conditions = name, phase, []metav1.Condition{{Type: v1alpha1.ConditionReady, Reason: reason}}
+		for _, source := range sources {
+			d.Spec.Message.Parts = append(d.Spec.Message.Parts, v1alpha1.Part{ValueFrom: &v1alpha1.ValueSource{ArtifactRef: &v1alpha1.ArtifactReference{Delegation: source}}})
+		}
+		all[name] = d
+		return d
+	}
+	const pending, waits = v1alpha1.PhasePending, v1alpha1.ReasonInputNotReady
+	add("misspelled", pending, "AgentNotFound")
+	add("working", v1alpha1.PhaseWorking, "Working")
+	add("failed", v1alpha1.PhaseFailed, "Failed")
+	add("retried", v1alpha1.PhaseFailed, "Failed").Status.Retries = 1
+	add("retried-retry-1", v1alpha1.PhaseInputRequired, "InputRequired")
+	add("middle", pending, waits, "working", "misspelled")
+	add("last", pending, waits, "middle")
+	add("after-retry", pending, waits, "retried")
+	add("after-working", pending, waits, "working", "missing")
+	add("after-failed", pending, waits, "failed")
+	add("circle", pending, waits, "circle")
+	add("sent", v1alpha1.PhaseWorking, "Working", "retried")
+	add("revision", pending, v1alpha1.ReasonTargetNotFinished).Spec.Refines = []v1alpha1.DelegationReference{{Name: "misspelled"}}
+	for name, want := range map[string]Code{
+		"last": Blocked, "revision": Blocked, "after-retry": Waiting, "after-working": Timeout, "after-failed": Timeout, "circle": Timeout, "sent": Timeout,
+	} {
+		if _, got := FindOutcome(all[name], func(_, name string) *v1alpha1.Delegation { return all[name] }); got != want {
+			t.Errorf("%s: code %d, want %d", name, got, want)
 		}
 	}
 }

@@ -34,6 +34,7 @@ import (
 	"github.com/yuin/goldmark/util"
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/utils/ptr"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
@@ -66,23 +67,40 @@ type file struct {
 	// IsMetadata marks the operator's collection of metadata, which few readers need.
 	IsMetadata bool
 
-	mediaType string
-	content   []byte
+	// id is the last segment of Link.
+	id, mediaType string
+	read          func() ([]byte, error)
+	content       []byte
 }
 
-// listSent returns the parts of a Delegation's own message.
-func (v *visit) listSent(ctx context.Context, d *v1alpha1.Delegation) (files []file) {
-	for i, p := range d.Spec.Message.Parts {
-		f := file{Name: nameSent(p), mediaType: p.MediaType, IsMessage: p.Filename == "" && (p.Text != nil || p.Data != nil)}
-		if p.URL != nil {
-			f.URL = *p.URL
-		} else {
-			f.Link = v.Link("file", d.Name, sentParts, strconv.Itoa(i))
-			v.load(&f, func() ([]byte, error) { return v.readSent(ctx, p) })
+// listFiles returns the files of a source without their content. After an error it returns those that it could list.
+func (v *visit) listFiles(ctx context.Context, d *v1alpha1.Delegation, source string) (files []file, err error) {
+	if source == sentParts {
+		for i, p := range d.Spec.Message.Parts {
+			files = append(files, file{
+				id: strconv.Itoa(i), Name: nameSent(p), URL: ptr.Deref(p.URL, ""), mediaType: p.MediaType,
+				IsMessage: p.Filename == "" && (p.Text != nil || p.Data != nil),
+				read:      func() ([]byte, error) { return v.readSent(ctx, p) },
+			})
 		}
-		files = append(files, f)
+		return files, nil
 	}
-	return files
+	stored, reader := findResults(d, source), results.NewReader(v.client, v.Namespace)
+	entries, err := reader.List(ctx, stored)
+	if err != nil {
+		entries, _ = reader.List(ctx, v1alpha1.Results{Artifacts: stored.Artifacts}) // reads no ConfigMap
+	} else if stored.OmittedArtifacts != nil {
+		err = errors.New(stored.OmittedArtifacts.Message)
+	}
+	for _, e := range entries {
+		files = append(files, file{
+			id: e.Name, Name: e.Name, Size: e.Size, URL: e.URL, mediaType: e.MediaType,
+			IsMessage:  e.ArtifactID == "" && (e.Name == "message.txt" || e.Name == "reply.txt"),
+			IsMetadata: e.ArtifactID == "" && e.Name == "metadata.json",
+			read:       func() ([]byte, error) { return reader.Read(ctx, e) },
+		})
+	}
+	return files, err
 }
 
 func nameSent(p v1alpha1.Part) string {
@@ -132,26 +150,19 @@ func findResults(d *v1alpha1.Delegation, source string) v1alpha1.Results {
 	return v1alpha1.Results{}
 }
 
-// listResults returns what the agent sent with a question or at the end. The last entries say what is left out.
-func (v *visit) listResults(ctx context.Context, d *v1alpha1.Delegation, source string) (files []file) {
-	stored, reader := findResults(d, source), results.NewReader(v.client, v.Namespace)
-	entries, err := reader.List(ctx, stored)
-	if err != nil {
-		entries = stored.Artifacts
-	} else if len(entries) > pageSize {
-		err = fmt.Errorf("there are %d in all; use kubectl delegation artifacts", len(entries))
-	} else if stored.OmittedArtifacts != nil {
-		err = errors.New(stored.OmittedArtifacts.Message)
+// loadFiles returns the files of a source, with the content that fits the page. The last entry says what is left out.
+func (v *visit) loadFiles(ctx context.Context, d *v1alpha1.Delegation, source string) []file {
+	files, err := v.listFiles(ctx, d, source)
+	if len(files) > pageSize {
+		files, err = files[:pageSize], fmt.Errorf("there are %d in all; use kubectl delegation artifacts", len(files))
 	}
-	for _, e := range entries[:min(len(entries), pageSize)] {
-		f := file{Name: e.Name, Size: e.Size, URL: e.URL, mediaType: e.MediaType}
-		f.IsMetadata = e.ArtifactID == "" && e.Name == "metadata.json"
-		if e.URL == "" {
-			f.Link = v.Link("file", d.Name, source, url.PathEscape(e.Name))
-			v.load(&f, func() ([]byte, error) { return reader.Read(ctx, e) })
-			f.IsMessage = e.ArtifactID == "" && (e.Name == "message.txt" || e.Name == "reply.txt") && f.Text() != ""
+	for i := range files {
+		f := &files[i]
+		if f.URL == "" {
+			f.Link = v.Link("file", d.Name, source, url.PathEscape(f.id))
+			v.load(f)
 		}
-		files = append(files, f)
+		f.IsMessage = f.IsMessage && f.Text() != ""
 	}
 	if err != nil {
 		files = append(files, file{Name: "More files", Problem: err.Error()})
@@ -160,12 +171,11 @@ func (v *visit) listResults(ctx context.Context, d *v1alpha1.Delegation, source 
 }
 
 // load reads a file's content if the page has room for it.
-func (v *visit) load(f *file, read func() ([]byte, error)) {
+func (v *visit) load(f *file) {
 	if f.Size > maxFileBytes || v.previewBytes+f.Size > maxPageBytes {
-		f.IsMessage = false
 		return
 	}
-	switch content, err := read(); {
+	switch content, err := f.read(); {
 	case apierrors.IsForbidden(err):
 		f.Link, f.Problem = "", "you may not get configmaps here; ask for the role view"
 	case err != nil:
@@ -182,34 +192,22 @@ func (v *visit) sendFile(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	name, content, err := v.readFile(ctx, d, v.Request.PathValue("source"), v.Request.PathValue("file"))
+	id := v.Request.PathValue("file")
+	files, err := v.listFiles(ctx, d, v.Request.PathValue("source"))
+	at := slices.IndexFunc(files, func(f file) bool { return f.id == id })
+	if at < 0 {
+		return cmp.Or[error](err, apierrors.NewNotFound(corev1.Resource("file"), id))
+	}
+	content, err := files[at].read()
 	if err != nil {
 		return err
 	}
 	h := v.w.Header()
 	h.Set("Content-Type", cmp.Or(file{content: content}.ImageType(), "application/octet-stream"))
-	h.Set("Content-Disposition", mime.FormatMediaType("attachment", map[string]string{"filename": name}))
+	h.Set("Content-Disposition", mime.FormatMediaType("attachment", map[string]string{"filename": files[at].Name}))
 	h.Set("Content-Security-Policy", "default-src 'none'; sandbox")
 	_, _ = v.w.Write(content)
 	return nil
-}
-
-func (v *visit) readFile(ctx context.Context, d *v1alpha1.Delegation, source, id string) (string, []byte, error) {
-	for i, p := range d.Spec.Message.Parts {
-		if source == sentParts && id == strconv.Itoa(i) {
-			content, err := v.readSent(ctx, p)
-			return nameSent(p), content, err
-		}
-	}
-	reader := results.NewReader(v.client, v.Namespace)
-	entries, err := reader.List(ctx, findResults(d, source))
-	for _, e := range entries {
-		if e.Name == id {
-			content, err := reader.Read(ctx, e)
-			return e.Name, content, err
-		}
-	}
-	return "", nil, cmp.Or[error](err, apierrors.NewNotFound(corev1.Resource("file"), id))
 }
 
 func (f file) hasFormat(mediaType, extension string) bool {

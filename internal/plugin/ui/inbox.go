@@ -84,7 +84,7 @@ func (v *visit) showInbox(ctx context.Context) (err error) {
 func fillQueues(all []*v1alpha1.Delegation) []queue {
 	var questions, unknown, answered []queueEntry
 	isListed, byName := map[string]bool{}, state.MapByName(all)
-	for _, d := range groupByStage(all)[waiting] {
+	for _, d := range listWaiting(all) {
 		isListed[d.Name] = true
 		if state.NeedsDecision(d) {
 			unknown = append(unknown, queueEntry{d, findWaitStart(d), "“" + findTitle(d) + "” may have arrived, or not."})
@@ -142,21 +142,21 @@ func (v *visit) readItem(ctx context.Context, name string, all []*v1alpha1.Deleg
 			it.Question = q
 		}
 	}
-	it.Since, it.Sent = findWaitStart(it.Delegation), v.listSent(ctx, it.Delegation)
+	it.Since, it.Sent = findWaitStart(it.Delegation), v.loadFiles(ctx, it.Delegation, sentParts)
 	q := it.Question
 	if q == nil {
-		it.Results = v.listResults(ctx, it.Delegation, finalResults)
+		it.Results = v.loadFiles(ctx, it.Delegation, finalResults)
 		return it, nil
 	}
 	it.Words, it.Evidence = findEvidence(q.Text, it.Sent)
 	it.Choices, it.Refusal = findChoices(q), describeRefusal(v.tryReply(ctx, *q))
-	it.Files = slices.DeleteFunc(v.listResults(ctx, it.Delegation, strconv.Itoa(int(q.Number))), func(f file) bool {
+	it.Files = slices.DeleteFunc(v.loadFiles(ctx, it.Delegation, strconv.Itoa(int(q.Number))), func(f file) bool {
 		return f.IsMetadata ||
 			slices.ContainsFunc(q.Parts, func(p compose.Part) bool { return p.IsInQuestion && p.Name == f.Name })
 	})
 	for _, earlier := range it.Spec.Refines {
 		if d, err := v.getDelegation(ctx, earlier.Name); err == nil {
-			it.Results = append(it.Results, v.listResults(ctx, d, finalResults)...)
+			it.Results = append(it.Results, v.loadFiles(ctx, d, finalResults)...)
 		}
 	}
 	return it, nil
@@ -171,9 +171,7 @@ func (it *item) Deadline() *time.Time {
 }
 
 func (it *item) findReplies(all []*v1alpha1.Delegation, q *compose.Question) {
-	if q.IsAsked {
-		it.Reply = q.Reply // the index may not have it yet
-	}
+	it.Reply = q.Reply // the index may not have it yet
 	for _, d := range all {
 		switch {
 		case it.Reply != nil:
@@ -233,8 +231,7 @@ func (v *visit) submitInbox(ctx context.Context) error {
 		v.refuse(err)
 		return v.showInbox(ctx)
 	}
-	v.redirect(v.Link("inbox", name))
-	return nil
+	return v.redirect(v.Link("inbox", name))
 }
 
 // refuse makes the next page show why a form failed.

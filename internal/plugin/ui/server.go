@@ -129,6 +129,7 @@ func (s *server) routes() http.Handler {
 		"size":         screen.Size,
 		"title":        findTitle,
 		"latest":       describeLatest,
+		"retrySafety":  func(a *v1alpha1.RemoteAgent) string { return screen.DescribeRetrySafety(state.Prompt{}, a) },
 		"readyMessage": func(d *v1alpha1.Delegation) string { return state.Ready(d).Message },
 	}).ParseFS(assets, "templates/*.html"))
 	mux := http.NewServeMux()
@@ -215,15 +216,16 @@ func (v *visit) getDelegation(ctx context.Context, name string) (*v1alpha1.Deleg
 }
 
 // redirect keeps the link relative, which http.Redirect doesn't.
-func (v *visit) redirect(link string) {
+func (v *visit) redirect(link string) error {
 	v.w.Header().Set("Location", link)
 	v.w.WriteHeader(http.StatusSeeOther)
+	return nil
 }
 
 func (v *visit) render(page, title string, data any) error {
 	v.Page, v.Title, v.Data = page, title, data
 	if v.index != nil {
-		v.Waiting = len(groupByStage(v.index.list())[waiting])
+		v.Waiting = len(listWaiting(v.index.list()))
 	}
 	var html bytes.Buffer
 	if err := v.templates.ExecuteTemplate(&html, page+".html", v); err != nil {

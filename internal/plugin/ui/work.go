@@ -27,20 +27,24 @@ import (
 // pageSize limits every list on a page.
 const pageSize = 100
 
-// stage says whose turn it is. Its value is its heading.
-type stage string
+// group has the Delegations of one stage, which says whose turn it is.
+type group struct {
+	Stage string
+	Count int
+	Rows  []*v1alpha1.Delegation
+}
 
+// The stages, in the order of a page.
 const (
-	waiting      stage = "Waiting for you"
-	inProgress   stage = "In progress"
-	completed    stage = "Completed"
-	unsuccessful stage = "Ended without a result"
+	waiting = iota
+	inProgress
+	completed
+	unsuccessful
 )
 
-var stages = []stage{waiting, inProgress, completed, unsuccessful}
-
-// groupByStage takes all Delegations of a namespace, because a question stops waiting as soon as its reply exists.
-func groupByStage(all []*v1alpha1.Delegation) map[stage][]*v1alpha1.Delegation {
+// groupByStage groups the Delegations that match. It takes all of a namespace, because a question stops waiting as
+// soon as its reply exists.
+func groupByStage(all []*v1alpha1.Delegation, matches func(*v1alpha1.Delegation) bool) []group {
 	byName, hasReply := state.MapByName(all), map[string]bool{}
 	for _, d := range all {
 		if claim := d.Status.AnsweredBy; claim != nil && claim.Interruption == d.Status.Interruptions &&
@@ -54,10 +58,14 @@ func groupByStage(all []*v1alpha1.Delegation) map[stage][]*v1alpha1.Delegation {
 			}
 		}
 	}
-	groups := map[stage][]*v1alpha1.Delegation{}
+	groups := []group{
+		{Stage: "Waiting for you"}, {Stage: "In progress"}, {Stage: "Completed"}, {Stage: "Ended without a result"},
+	}
 	for _, d := range all {
 		at := inProgress
 		switch {
+		case !matches(d):
+			continue
 		case state.NeedsDecision(d), state.IsAsking(d) && !d.Spec.Cancel && !hasReply[d.Name]:
 			at = waiting
 		case d.Status.Phase == v1alpha1.PhaseCompleted:
@@ -65,9 +73,13 @@ func groupByStage(all []*v1alpha1.Delegation) map[stage][]*v1alpha1.Delegation {
 		case d.Status.Phase.Finished(), state.IsAbandoned(d):
 			at = unsuccessful
 		}
-		groups[at] = append(groups[at], d)
+		groups[at].Count, groups[at].Rows = groups[at].Count+1, append(groups[at].Rows, d)
 	}
 	return groups
+}
+
+func listWaiting(all []*v1alpha1.Delegation) []*v1alpha1.Delegation {
+	return groupByStage(all, func(*v1alpha1.Delegation) bool { return true })[waiting].Rows
 }
 
 // findTitle returns the beginning of the message's first text, or else the Delegation's name.
@@ -100,38 +112,25 @@ type work struct {
 	Previous, Next int
 }
 
-type group struct {
-	Stage stage
-	Count int
-	// Rows are those on this page.
-	Rows []*v1alpha1.Delegation
-}
-
 func (v *visit) showWork(context.Context) error {
 	query := v.Request.Form
-	show, agent, search := stage(query.Get("show")), query.Get("agent"), strings.ToLower(query.Get("q"))
 	number, _ := strconv.Atoi(query.Get("page"))
-	page := work{Previous: max(number, 1) - 1}
-	byStage, position := groupByStage(v.index.list()), 0
-	for _, at := range stages {
-		g := group{Stage: at}
-		for _, d := range byStage[at] {
-			if agent != "" && agent != d.Spec.AgentRef.Name ||
-				search != "" && !strings.Contains(strings.ToLower(d.Name+" "+d.Spec.AgentRef.Name+" "+findTitle(d)), search) {
-				continue
-			}
-			g.Count++
-			if show != "" && show != at {
-				continue
-			}
-			if position/pageSize == page.Previous {
-				g.Rows = append(g.Rows, d)
-			} else if position/pageSize > page.Previous {
-				page.Next = page.Previous + 2
-			}
-			position++
+	page := work{Previous: min(max(number, 1), 1<<20) - 1}
+	page.Groups = groupByStage(v.index.list(), func(d *v1alpha1.Delegation) bool {
+		agent, text := d.Spec.AgentRef.Name, strings.ToLower(d.Name+" "+d.Spec.AgentRef.Name+" "+findTitle(d))
+		return cmp.Or(query.Get("agent"), agent) == agent && strings.Contains(text, strings.ToLower(query.Get("q")))
+	})
+	start := page.Previous * pageSize // the page's first row, counted from the group's first
+	for i, g := range page.Groups {
+		if page.Total += g.Count; cmp.Or(query.Get("show"), g.Stage) != g.Stage {
+			g.Rows = nil
 		}
-		page.Groups, page.Total = append(page.Groups, g), page.Total+g.Count
+		clamp := func(row int) int { return min(max(row, 0), len(g.Rows)) }
+		page.Groups[i].Rows = g.Rows[clamp(start):clamp(start+pageSize)]
+		start -= len(g.Rows)
+	}
+	if start+pageSize < 0 {
+		page.Next = page.Previous + 2
 	}
 	return v.render("work", "Work", page)
 }
@@ -176,7 +175,7 @@ func (v *visit) showConversation(ctx context.Context) error {
 	// The index may not have a revision that was just created.
 	all := append(slices.DeleteFunc(v.index.list(), func(d *v1alpha1.Delegation) bool { return d.Name == named.Name }),
 		named)
-	members, open := listConversation(all, named.Name), state.MapByName(groupByStage(all)[waiting])
+	members, open := listConversation(all, named.Name), state.MapByName(listWaiting(all))
 	page := conversation{First: members[0], Omitted: max(0, len(members)-pageSize)}
 	at := slices.IndexFunc(members, func(d *v1alpha1.Delegation) bool { return d.Name == named.Name })
 	taskStart := 0
@@ -199,11 +198,7 @@ func (v *visit) showConversation(ctx context.Context) error {
 	}
 	// The latest results come first when the room for previews is shared out.
 	for i, t := range slices.Backward(page.Turns) {
-		if t.Source == sentParts {
-			page.Turns[i].Files = v.listSent(ctx, t.Delegation)
-		} else {
-			page.Turns[i].Files = v.listResults(ctx, t.Delegation, t.Source)
-		}
+		page.Turns[i].Files = v.loadFiles(ctx, t.Delegation, t.Source)
 	}
 	page.RevisionName = compose.NameRefinement(page.Revisable, all)
 	return v.render("conversation", findTitle(page.First), page)
@@ -212,19 +207,17 @@ func (v *visit) showConversation(ctx context.Context) error {
 // listConversation returns the tasks of a conversation, the oldest first, each followed by its replies.
 func listConversation(all []*v1alpha1.Delegation, name string) []*v1alpha1.Delegation {
 	var tasks [][]*v1alpha1.Delegation
-	var walk func(n *screen.Node, task int)
-	walk = func(n *screen.Node, task int) {
-		if n.Delegation != nil && !n.IsRepeated {
-			if !n.HasTaskAbove {
-				task, tasks = len(tasks), append(tasks, nil)
-			}
-			tasks[task] = append(tasks[task], n.Delegation)
+	taskOf := map[string]int{}
+	for _, n := range screen.Conversation(all, name) {
+		if n.Delegation == nil || n.IsRepeated {
+			continue
 		}
-		for _, child := range n.Children {
-			walk(child, task)
+		task := taskOf[n.Parent]
+		if !n.HasTaskAbove {
+			task, tasks = len(tasks), append(tasks, nil)
 		}
+		taskOf[n.Name], tasks[task] = task, append(tasks[task], n.Delegation)
 	}
-	walk(screen.Conversation(all, name), 0)
 	slices.SortStableFunc(tasks, func(a, b []*v1alpha1.Delegation) int {
 		return a[0].CreationTimestamp.Compare(b[0].CreationTimestamp.Time)
 	})
@@ -251,26 +244,26 @@ func listTurns(d *v1alpha1.Delegation, ownsTask, isWaiting bool) []turn {
 	return turns
 }
 
+// submitRevision takes the name from the form, so that a form that is posted twice makes one task.
 func (v *visit) submitRevision(ctx context.Context) error {
-	if err := v.createRevision(ctx, v.Request.PostForm); err != nil {
+	form := v.Request.PostForm
+	if err := v.createRevision(ctx, form.Get("name"), form.Get("refines"), readText(form)); err != nil {
 		v.refuse(err)
 		return v.showConversation(ctx)
 	}
-	v.redirect(v.Link("conversation", v.Request.PostForm.Get("name")))
-	return nil
+	return v.redirect(v.Link("conversation", form.Get("name")))
 }
 
-// createRevision takes the name from the form, so that a form that is posted twice makes one task.
-func (v *visit) createRevision(ctx context.Context, form url.Values) error {
-	if readText(form) == "" {
+func (v *visit) createRevision(ctx context.Context, name, refines, text string) error {
+	if text == "" {
 		return errors.New("the text is empty; write what the agent should change")
 	}
-	target, err := v.getDelegation(ctx, form.Get("refines"))
+	target, err := v.getDelegation(ctx, refines)
 	if err != nil {
 		return err
 	}
-	draft := v1alpha1.Delegation{ObjectMeta: metav1.ObjectMeta{Name: form.Get("name")}}
-	draft.Spec.AgentRef, draft.Spec.Message = target.Spec.AgentRef, textMessage(readText(form))
+	draft := v1alpha1.Delegation{ObjectMeta: metav1.ObjectMeta{Name: name}}
+	draft.Spec.AgentRef, draft.Spec.Message = target.Spec.AgentRef, textMessage(text)
 	draft.Spec.Refines = []v1alpha1.DelegationReference{{Name: target.Name}}
 	d, err := compose.Complete(draft, v.Namespace)
 	if err != nil {
@@ -281,10 +274,8 @@ func (v *visit) createRevision(ctx context.Context, form url.Values) error {
 
 // agentRow is a row of the page "Agents".
 type agentRow struct {
-	v1alpha1.RemoteAgent
+	*v1alpha1.RemoteAgent
 	Problems []metav1.Condition
-	// Recovery says what the operator does after a lost response.
-	Recovery string
 	Groups   []group
 }
 
@@ -294,23 +285,15 @@ func (v *visit) showAgents(ctx context.Context) error {
 		return err
 	}
 	var rows []agentRow
-	byStage := groupByStage(v.index.list())
+	all := v.index.list()
 	for _, a := range agents.Items {
-		row := agentRow{RemoteAgent: a, Recovery: describeRecovery(&a)}
+		usesAgent := func(d *v1alpha1.Delegation) bool { return d.AgentKey() == client.ObjectKeyFromObject(&a) }
+		row := agentRow{RemoteAgent: &a, Groups: groupByStage(all, usesAgent)}
 		for _, c := range a.Status.Conditions {
 			isFalseWhenWell := c.Type == v1alpha1.ConditionStalled || c.Type == v1alpha1.ConditionReconciling
 			if c.Status == metav1.ConditionFalse && !isFalseWhenWell {
 				row.Problems = append(row.Problems, c)
 			}
-		}
-		for _, at := range stages {
-			g := group{Stage: at}
-			for _, d := range byStage[at] {
-				if d.AgentKey() == client.ObjectKeyFromObject(&a) {
-					g.Count++
-				}
-			}
-			row.Groups = append(row.Groups, g)
 		}
 		rows = append(rows, row)
 	}
@@ -318,27 +301,11 @@ func (v *visit) showAgents(ctx context.Context) error {
 	return v.render("agents", "Agents", rows)
 }
 
-func describeRecovery(a *v1alpha1.RemoteAgent) string {
-	canList := !slices.ContainsFunc(a.Status.Limitations, func(l v1alpha1.Limitation) bool {
-		return l.Reason == v1alpha1.LimitationNoTaskListing
-	})
-	switch lookup := a.Spec.Contract.TaskLookup.Mode; {
-	case a.Status.Deduplication != nil && a.Status.Deduplication.Mode == v1alpha1.DeduplicationMessageID:
-		return "The operator sends the same message again. The agent recognizes it and makes only one task."
-	case lookup == v1alpha1.LookupNone || !canList:
-		return "The operator can't find out whether the message arrived. You decide."
-	case lookup == v1alpha1.LookupAuthoritative:
-		return "The operator searches the agent's tasks. If it finds none, it sends the message again."
-	}
-	return "The operator searches the agent's tasks. If it finds none, you decide."
-}
-
 // showNamespaces offers the namespaces that the user may read. Many users may not list namespaces, so the configured
 // ones are tried too, and any name can be typed.
 func (v *visit) showNamespaces(ctx context.Context) error {
 	if name := v.Request.Form.Get("namespace"); name != "" {
-		v.redirect(v.Root + "inbox/" + url.PathEscape(name))
-		return nil
+		return v.redirect(v.Root + "inbox/" + url.PathEscape(name))
 	}
 	var listed corev1.NamespaceList
 	if err := v.client.List(ctx, &listed); err != nil && !apierrors.IsForbidden(err) {
@@ -354,8 +321,7 @@ func (v *visit) showNamespaces(ctx context.Context) error {
 		names = slices.DeleteFunc(names, func(name string) bool { return checkAccess(ctx, v.client, name) != nil })
 	}
 	if len(names) == 1 && !v.Request.Form.Has("namespace") {
-		v.redirect(v.Root + "inbox/" + names[0])
-		return nil
+		return v.redirect(v.Root + "inbox/" + names[0])
 	}
 	return v.render("namespaces", "Namespaces", names)
 }

@@ -1,0 +1,68 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package plugin
+
+import (
+	"encoding/json"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/outbox"
+)
+
+func answered(id, contextID string, history ...string) outbox.Exchange {
+	return outbox.Exchange{Outcome: outbox.Accepted, Task: &outbox.Task{ID: id, ContextID: contextID, History: history}}
+}
+
+func TestProbeDerivesFindingsAndContract(t *testing.T) {
+	reply := "42"
+	replied, lost := outbox.Exchange{Outcome: outbox.Accepted, Reply: &reply}, outbox.Exchange{Outcome: outbox.Ambiguous, Reason: "ResponseLost"}
+	several := answered("t", "c", "m")
+	several.Others = []string{"u"}
+	refused := outbox.Exchange{Outcome: outbox.Refused, Reason: "InvalidParams"}
+	for _, c := range []struct {
+		name                            string
+		e                               evidence
+		dedup, history, context, lookup string
+		contract                        string
+	}{
+		{"all is well", evidence{first: answered("t", "c"), second: answered("t", "c"), poll: answered("t", "c", "m"), lookup: answered("t", "c"), canList: true},
+			yes, yes, yes, yes, `{"deduplication":{"mode":"MessageID","retention":"1h0m0s"},"taskLookup":{"mode":"BestEffort"},"contextId":"Client"}`},
+		{"two tasks", evidence{first: answered("t", "c"), second: answered("u", "c"), poll: answered("t", "c"), lookup: several, canList: true},
+			no, no, yes, yes, `{"deduplication":{"mode":"None"},"taskLookup":{"mode":"BestEffort"},"contextId":"Client"}`},
+		{"a second task is listed only", evidence{first: answered("t", "c"), second: answered("t", "c"), poll: answered("t", "c", "m"), lookup: several, canList: true},
+			no, yes, yes, yes, `{"deduplication":{"mode":"None"},"taskLookup":{"mode":"BestEffort"},"contextId":"Client"}`},
+		{"twice in one task", evidence{first: answered("t", "c"), second: answered("t", "c"), poll: answered("t", "c", "m", "m")},
+			no, yes, yes, no, `{"deduplication":{"mode":"None"},"taskLookup":{"mode":"None"},"contextId":"Client"}`},
+		{"the agent names contexts", evidence{first: answered("t", "its"), second: answered("t", "its"), poll: answered("t", "its", "m"), lookup: refused, canList: true},
+			yes, yes, no, no, `{"deduplication":{"mode":"MessageID","retention":"1h0m0s"},"taskLookup":{"mode":"None"},"contextId":"Server"}`},
+		{"contextIds are refused", evidence{contextRefusal: &refused, first: answered("t", "its"), second: answered("t", "its"), poll: answered("t", "its"), lookup: lost, canList: true},
+			open, no, no, open, `{"contextId":"Server"}`},
+		{"one task for a context, which shows no history", evidence{first: answered("t", "c"), second: answered("t", "c"), poll: answered("t", "c"), lookup: answered("t", "c"), canList: true},
+			open, no, yes, yes, `{"taskLookup":{"mode":"BestEffort"},"contextId":"Client"}`},
+		{"one task, which can't be read", evidence{first: answered("t", "c"), second: answered("t", "c"), poll: lost, lookup: lost, canList: true},
+			open, open, yes, open, `{"contextId":"Client"}`},
+		{"replies", evidence{first: replied, second: replied, canList: true}, open, open, open, open, `{}`},
+		{"the first answer is lost", evidence{first: lost, second: answered("t", "c"), poll: answered("t", "c", "m"), lookup: answered("t", "c"), canList: true},
+			open, yes, yes, yes, `{"taskLookup":{"mode":"BestEffort"},"contextId":"Client"}`},
+		{"the second is refused", evidence{first: answered("t", "c"), second: refused, poll: answered("t", "c", "m"), lookup: outbox.Exchange{Outcome: outbox.Absent}, canList: true},
+			open, yes, yes, open, `{"contextId":"Client"}`},
+	} {
+		c.e.messageID, c.e.contextID = "m", "c"
+		got := []string{judgeDeduplication(c.e).answer, judgeHistory(c.e).answer, judgeContext(c.e).answer, judgeLookup(c.e).answer}
+		if want := []string{c.dedup, c.history, c.context, c.lookup}; !slices.Equal(got, want) {
+			t.Errorf("%s: findings %q, want %q", c.name, got, want)
+		}
+		contract := deriveContract(c.e, v1alpha1.Contract{}, time.Hour)
+		if text, err := json.Marshal(contract); err != nil || string(text) != c.contract {
+			t.Errorf("%s: contract %s (%v), want %s", c.name, text, err, c.contract)
+		}
+	}
+	promised := v1alpha1.Contract{TaskLookup: v1alpha1.TaskLookup{Mode: v1alpha1.LookupAuthoritative}}
+	if contract := deriveContract(evidence{canList: true, lookup: several}, promised, time.Hour); contract.TaskLookup.Mode != "" {
+		t.Errorf("the owner's promise is taken back: %v", contract)
+	}
+}
