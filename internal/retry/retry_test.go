@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/google/go-cmp/cmp"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/validation"
 
@@ -72,5 +73,20 @@ func TestTryAtSharedAgentKeepsNamespaceAndChosenContext(t *testing.T) {
 		if s := BuildTry(d).Spec; s.MessageID != "books/uid-retry-2" || s.ContextID != want {
 			t.Errorf("%s: messageId %q, contextId %q", context, s.MessageID, s.ContextID)
 		}
+	}
+}
+
+func TestTryCopiesTheMessageButNoDecisions(t *testing.T) {
+	text := "Reconcile September"
+	want := v1alpha1.DelegationSpec{Message: v1alpha1.MessageTemplate{Parts: []v1alpha1.Part{{Text: &text}}}, MessageID: "m-71-retry-1"}
+	d := &delegation{Spec: v1alpha1.DelegationSpec{
+		Message: want.Message, MessageID: "m-71", Cancel: true, Attempted: true, Suspend: true, Author: "anna", NotAfter: &metav1.Time{},
+		Resolution: &v1alpha1.Resolution{}, Retry: &v1alpha1.RetryPolicy{}, TTLSecondsAfterFinished: new(int32(1)),
+	}}
+	d.Status.Retries = 1
+	d.Labels = map[string]string{"batch": "7", "app.kubernetes.io/instance": "books", "kustomize.toolkit.fluxcd.io/name": "books"}
+	try := BuildTry(d)
+	if diff := cmp.Diff(want, try.Spec) + cmp.Diff(map[string]string{"batch": "7"}, try.Labels); diff != "" {
+		t.Error(diff)
 	}
 }
