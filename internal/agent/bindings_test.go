@@ -198,6 +198,13 @@ func TestRequests(t *testing.T) {
 			""},
 		{"REST, a tenant of several segments", "", withTenant("locations/e u/7", withREST), get("t-1"),
 			"GET /locations/e%20u/7/tasks/t-1?historyLength=1000", ""},
+		{"REST, such a tenant and an id that would leave the path", "", withTenant("e u", withREST), get("../x"),
+			"GET /e%20u/tasks/..%2Fx?historyLength=1000", ""},
+		{"REST, a push configuration has the task's id unescaped in its body", "", withREST, func(c *Client) {
+			c.CreatePushConfig(t.Context(), "a/b", &a2a.PushConfig{ID: "p", URL: "https://x"})
+		}, "POST /tasks/a%2Fb/pushNotificationConfigs", `"taskId":"a/b"`},
+		{"a subscription", "", withTenant("acme", func(*Config) {}), func(c *Client) { c.Subscribe(t.Context(), "t-1", nil) },
+			"POST /", `"method":"SubscribeToTask","params":{"tenant":"acme","id":"t-1"}`},
 		{"REST, a cancellation", "/a2a", withREST, func(c *Client) { c.CancelTask(t.Context(), "a/b") },
 			"POST /a2a/tasks/a%2Fb:cancel", "{}"},
 		{"REST, a lookup", "", withREST, find, "GET /tasks?contextId=c-1&historyLength=1000&pageSize=100", ""},

@@ -100,7 +100,7 @@ func wasReadFrom(ra *v1alpha1.RemoteAgent, u *url.URL) bool {
 
 func fetchCardFrom(ctx context.Context, n Network, u *url.URL, verify VerifyFunc) (*Card, error) {
 	shown := auth.PublicURL(u.String())
-	document, err := auth.Fetcher{DialContext: n.dial, TLS: n.TLS, MaxBytes: maxCardBytes}.Get(ctx, u)
+	document, err := auth.Fetcher{Network: n, MaxBytes: maxCardBytes}.Get(ctx, u)
 	switch {
 	case errors.Is(err, auth.ErrTooLarge):
 		return nil, fmt.Errorf("%w: %s: %w", ErrCardInvalid, shown, err)

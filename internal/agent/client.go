@@ -25,8 +25,12 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/log"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/auth"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
 )
+
+// Network is how connections are made.
+type Network = auth.Network
 
 // Config describes an agent.
 type Config struct {
@@ -46,7 +50,7 @@ type Config struct {
 	Namespace string
 	// Memory bounds the large responses of all clients that share it; nil for one that this client has alone.
 	Memory *ResponseMemory
-	// Transport replaces Network for HTTP calls other than messages and streams; usually nil.
+	// Transport replaces Network for HTTP calls other than messages; usually nil.
 	Transport http.RoundTripper
 	// Now is the clock for deadlines and Retry-After dates; nil for time.Now.
 	Now func() time.Time
@@ -78,7 +82,7 @@ func New(c Config) (*Client, error) {
 		c.Now = time.Now
 	}
 	c.Memory = cmp.Or(c.Memory, &ResponseMemory{})
-	client := &Client{config: c, url: u, calls: newTransport(c.Network), streamIdle: defaultStreamIdle}
+	client := &Client{config: c, url: u, calls: c.NewTransport(), streamIdle: defaultStreamIdle}
 	client.closed, client.close = context.WithCancel(context.Background())
 	return client, nil
 }
@@ -123,7 +127,12 @@ func (c *Client) sendMessage(ctx context.Context, req *a2a.SendMessageRequest, d
 	out, config := *req, ptr.Deref(req.Config, a2a.SendMessageConfig{})
 	config.ReturnImmediately = true
 	out.Config = &config
-	ex := c.call(ctx, &out, deadline, func(result gjson.Result) outbox.Exchange {
+	encoded, err := c.encode(ctx, &out)
+	if err != nil {
+		return judgeEncoding(err)
+	}
+	encoded.deadline = deadline
+	ex := c.send(ctx, encoded, func(result gjson.Result) outbox.Exchange {
 		return decodeSendResult(result, req.Message.ID, string(req.Message.TaskID))
 	})
 	if ex.Reply != nil && ex.Task != nil {
@@ -191,9 +200,12 @@ func (c *Client) CancelTask(ctx context.Context, taskID string) outbox.Exchange 
 
 // callTask makes a call about one task that returns this task.
 func (c *Client) callTask(ctx context.Context, taskID string, params any) outbox.Exchange {
-	ex := c.call(ctx, params, time.Time{}, func(result gjson.Result) outbox.Exchange {
-		return decodeTaskResult(result, taskID)
-	})
+	decode := func(result gjson.Result) outbox.Exchange { return decodeTaskResult(result, taskID) }
+	return markAbsent(c.call(ctx, params, decode))
+}
+
+// markAbsent turns "task not found" into Absent. Only a call about one task may: in a listing it proves nothing.
+func markAbsent(ex outbox.Exchange) outbox.Exchange {
 	if ex.Outcome == outbox.Refused && ex.Reason == v1alpha1.ReasonTaskNotFound {
 		ex.Outcome = outbox.Absent
 	}
@@ -205,29 +217,32 @@ func (c *Client) callTask(ctx context.Context, taskID string, params any) outbox
 func (c *Client) CreatePushConfig(ctx context.Context, taskID string, config *a2a.PushConfig) outbox.Exchange {
 	params := *config
 	params.TaskID = a2a.TaskID(taskID)
-	return c.call(ctx, &params, time.Time{}, acceptAnyResult)
+	return c.call(ctx, &params, acceptAnyResult)
 }
 
 // DeletePushConfig removes a push configuration (A2A 1.0, section 3.1.10). Any result counts as Accepted.
 func (c *Client) DeletePushConfig(ctx context.Context, taskID, id string) outbox.Exchange {
-	return c.call(ctx, &a2a.DeleteTaskPushConfigRequest{TaskID: a2a.TaskID(taskID), ID: id}, time.Time{}, acceptAnyResult)
+	return c.call(ctx, &a2a.DeleteTaskPushConfigRequest{TaskID: a2a.TaskID(taskID), ID: id}, acceptAnyResult)
 }
 
 func acceptAnyResult(gjson.Result) outbox.Exchange { return outbox.Exchange{Outcome: outbox.Accepted} }
 
-// call makes a call, judges the response and decodes the result if there is one. The params are a request type of the
-// SDK. A message has a deadline and is sent once; other calls may be repeated.
-func (c *Client) call(
-	ctx context.Context, params any, deadline time.Time, decode func(gjson.Result) outbox.Exchange,
-) (ex outbox.Exchange) {
-	defer recoverDecoding(ctx, &ex)
+// decodeFunc decodes the result of a response.
+type decodeFunc func(result gjson.Result) outbox.Exchange
+
+// call makes a call that may be repeated. The params are one of the SDK's request types.
+func (c *Client) call(ctx context.Context, params any, decode decodeFunc) outbox.Exchange {
 	req, err := c.encode(ctx, params)
 	if err != nil {
 		return judgeEncoding(err)
 	}
-	req.deadline = deadline
+	return c.send(ctx, req, decode)
+}
+
+// send sends a request, judges the response and decodes the result if there is one. All calls go through here.
+func (c *Client) send(ctx context.Context, req *request, decode decodeFunc) (ex outbox.Exchange) {
+	defer recoverDecoding(ctx, &ex)
 	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
 	memory := &reservation{pool: c.config.Memory, namespace: c.config.Namespace, ctx: ctx, cancel: cancel}
 	defer memory.release()
 

@@ -4,11 +4,10 @@
 package agent
 
 import (
-	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
-	"io"
-	"maps"
+	"fmt"
 	"net/http"
 	"net/url"
 	"slices"
@@ -16,20 +15,19 @@ import (
 	"time"
 
 	"github.com/a2aproject/a2a-go/v2/a2a"
-	"github.com/a2aproject/a2a-go/v2/a2aclient"
 	"github.com/a2aproject/a2a-go/v2/a2acompat/a2av0"
-	a2agrpc "github.com/a2aproject/a2a-go/v2/a2agrpc/v1"
 	"github.com/a2aproject/a2a-go/v2/a2apb/v1"
+	"github.com/a2aproject/a2a-go/v2/a2apb/v1/pbconv"
+	"github.com/google/uuid"
 	"github.com/tidwall/gjson"
 	"go.opentelemetry.io/otel/propagation"
-	"google.golang.org/grpc"
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
-
-	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"google.golang.org/protobuf/reflect/protoreflect"
+	"google.golang.org/protobuf/reflect/protoregistry"
 )
 
-// request is a call as the SDK encodes it.
+// request is an encoded call.
 type request struct {
 	// method, url, header and body are the HTTP request. The body of a gRPC call is the JSON form of its message.
 	method string
@@ -40,113 +38,179 @@ type request struct {
 	id string
 	// message and response are those of a gRPC call; nil for other bindings.
 	message, response proto.Message
-	// deadline is the end of a message's attempt. It is zero for calls that may be repeated.
-	deadline time.Time
-	// operation is the path that HTTP+JSON adds to the endpoint's URL; empty for other bindings.
-	operation string
+	// path is what HTTP+JSON adds to the endpoint's URL; empty for other bindings.
+	path string
 	// isLegacy says that the request is one of A2A 0.3.
 	isLegacy bool
-	// fix says what to set in the RemoteAgent if the agent doesn't have the method or the version.
-	fix string
+	// deadline is the end of a message's attempt. It is zero for calls that may be repeated.
+	deadline time.Time
+	// stream receives the events of a subscription; nil for other calls.
+	stream *stream
 }
 
 // isMessage reports whether the request sends a message, which must not be repeated.
 func (r *request) isMessage() bool { return !r.deadline.IsZero() }
 
-// legacyVersion is the version of the protocol before 1.0.
-const legacyVersion = "0.3"
-
-// encode lets the SDK encode a call, and records the request instead of sending it. The SDK's own client hides what the
-// outcome depends on: the HTTP status, the headers, and whether anything was sent.
-func (c *Client) encode(ctx context.Context, params any) (*request, error) {
-	recorded := &recorder{}
-	err := c.callSDK(ctx, c.newSDKTransport(&http.Client{Transport: recorded}, recorded), params)
-	if !errors.Is(err, errRecorded) {
-		return nil, cmp.Or(err, errors.New("the SDK made no request"))
-	}
-	req := &recorded.request
-	req.header = c.makeHeader(ctx, params, req.header)
-	req.fix = "set spec.interfaces[] to a binding and a version that the agent supports"
-	switch c.config.Interface.ProtocolBinding {
-	case bindingGRPC: // has its methods at the root of a host
-		req.url = &url.URL{Scheme: c.url.Scheme, Host: c.url.Host, Path: req.url.Path}
-		req.body, err = protojson.Marshal(req.message)
-		return req, err
-	case bindingREST:
-		c.completeREST(req)
-	case bindingJSONRPC:
-		req.id = gjson.GetBytes(req.body, "id").String()
-		req.fix = `set spec.interfaces[].protocolVersion to "0.3"`
-		if c.config.Interface.ProtocolVersion == legacyVersion {
-			req.isLegacy, req.fix = true, `set spec.interfaces[].protocolVersion to "1.0"`
-		}
-	}
-	return req, nil
+// operation has the names of a call in each binding (A2A 1.0, section 5.3).
+type operation struct {
+	// name is the method of JSON-RPC and gRPC. legacyName is that of A2A 0.3; empty if it has none.
+	name, legacyName string
+	// method and path are those of HTTP+JSON. body is nil if the path and the query say everything.
+	method, path string
+	body         any
 }
 
-// newSDKTransport returns the SDK's client for the endpoint's binding and version. It sends over http or conn.
-func (c *Client) newSDKTransport(client *http.Client, conn grpc.ClientConnInterface) a2aclient.Transport {
-	switch {
-	case c.config.Interface.ProtocolVersion == legacyVersion:
-		return a2av0.NewJSONRPCTransport(a2av0.JSONRPCTransportConfig{URL: c.url.String(), Client: client})
-	case c.config.Interface.ProtocolBinding == bindingGRPC:
-		return a2agrpc.NewGRPCTransportFromClient(a2apb.NewA2AServiceClient(conn))
-	case c.config.Interface.ProtocolBinding == bindingREST:
-		return a2aclient.NewRESTTransport(c.url.JoinPath(c.config.Interface.Tenant), client)
-	}
-	return a2aclient.NewJSONRPCTransport(c.url.String(), client)
-}
-
-// callSDK calls the method that belongs to a request type, with a copy that is adapted to the binding.
-func (c *Client) callSDK(ctx context.Context, t a2aclient.Transport, params any) (err error) {
-	tenant, escape := c.adaptToPath()
+// findOperation returns the operation of one of the SDK's request types, and sets the tenant in it.
+func findOperation(params any, tenant string) operation {
+	const pushConfigs = "/pushNotificationConfigs"
+	task := func(id a2a.TaskID) string { return "tasks/" + escapeSegment(string(id)) }
+	empty := struct{}{} // some servers want a body with each POST
 	switch r := params.(type) {
 	case *a2a.SendMessageRequest:
-		out := *r
-		out.Tenant = tenant
-		if c.config.Interface.ProtocolVersion == legacyVersion {
-			out.Message = turnNamedTextsIntoFiles(r.Message)
-		}
-		_, err = t.SendMessage(ctx, nil, &out)
+		r.Tenant = tenant
+		return operation{"SendMessage", "message/send", http.MethodPost, "message:send", r}
 	case *a2a.GetTaskRequest:
-		_, err = t.GetTask(ctx, nil, &a2a.GetTaskRequest{Tenant: tenant, ID: escape(r.ID), HistoryLength: r.HistoryLength})
-	case *a2a.CancelTaskRequest:
-		_, err = t.CancelTask(ctx, nil, &a2a.CancelTaskRequest{Tenant: tenant, ID: escape(r.ID)})
+		r.Tenant = tenant
+		return operation{"GetTask", "tasks/get", http.MethodGet, task(r.ID), nil}
 	case *a2a.ListTasksRequest:
-		out := *r
-		out.Tenant = tenant
-		_, err = t.ListTasks(ctx, nil, &out)
+		r.Tenant = tenant
+		return operation{"ListTasks", "", http.MethodGet, "tasks", nil}
+	case *a2a.CancelTaskRequest:
+		r.Tenant = tenant
+		return operation{"CancelTask", "tasks/cancel", http.MethodPost, task(r.ID) + ":cancel", empty}
+	case *a2a.SubscribeToTaskRequest:
+		r.Tenant = tenant
+		return operation{"SubscribeToTask", "tasks/resubscribe", http.MethodPost, task(r.ID) + ":subscribe", empty}
 	case *a2a.PushConfig:
-		out := *r
-		out.Tenant, out.TaskID = tenant, escape(r.TaskID)
-		_, err = t.CreateTaskPushConfig(ctx, nil, &out)
+		r.Tenant = tenant
+		return operation{"CreateTaskPushNotificationConfig", "tasks/pushNotificationConfig/set",
+			http.MethodPost, task(r.TaskID) + pushConfigs, r}
 	case *a2a.DeleteTaskPushConfigRequest:
-		err = t.DeleteTaskPushConfig(ctx, nil, &a2a.DeleteTaskPushConfigRequest{
-			Tenant: tenant, TaskID: escape(r.TaskID), ID: string(escape(a2a.TaskID(r.ID))),
-		})
-	case *a2a.SubscribeToTaskRequest: // Subscribe has adapted it
-		for _, err = range t.SubscribeToTask(ctx, nil, r) {
-			break
+		r.Tenant = tenant
+		return operation{"DeleteTaskPushNotificationConfig", "tasks/pushNotificationConfig/delete",
+			http.MethodDelete, task(r.TaskID) + pushConfigs + "/" + escapeSegment(r.ID), nil}
+	}
+	panic(fmt.Sprintf("%T is not a request", params))
+}
+
+// escapeSegment keeps an id such as "../x" from changing the path.
+func escapeSegment(id string) string {
+	if strings.Trim(id, ".") == "" {
+		return strings.ReplaceAll(id, ".", "%2E")
+	}
+	return strings.ReplaceAll(url.QueryEscape(id), "+", "%20")
+}
+
+// encode returns the request for one of the SDK's request types, and may change it. The SDK's own client hides what
+// the outcome depends on: the HTTP status, the headers, and whether anything was sent.
+func (c *Client) encode(ctx context.Context, params any) (*request, error) {
+	endpoint := c.config.Interface
+	req := &request{
+		method: http.MethodPost, url: c.url, header: c.makeHeader(ctx, params),
+		isLegacy: endpoint.ProtocolVersion == legacyVersion,
+	}
+	switch endpoint.ProtocolBinding {
+	case bindingGRPC:
+		return req, req.encodeGRPC(params, endpoint.Tenant)
+	case bindingREST:
+		return req, req.encodeREST(params, endpoint.Tenant)
+	}
+	return req, req.encodeJSONRPC(params, endpoint.Tenant)
+}
+
+var errNoLegacyMethod = errors.New("A2A 0.3 has no such method over JSON-RPC")
+
+func (r *request) encodeJSONRPC(params any, tenant string) error {
+	op := findOperation(params, tenant)
+	if r.isLegacy {
+		op.name, params = op.legacyName, convertToLegacy(params)
+	}
+	if op.name == "" {
+		return errNoLegacyMethod
+	}
+	r.id = uuid.NewString()
+	return r.setBody(struct {
+		Version string `json:"jsonrpc"`
+		Method  string `json:"method"`
+		Params  any    `json:"params"`
+		ID      string `json:"id"`
+	}{"2.0", op.name, params, r.id})
+}
+
+// encodeREST puts the tenant and the ids into the path, and the other params of a GET into the query.
+func (r *request) encodeREST(params any, tenant string) error {
+	op := findOperation(params, "")
+	r.method, r.url = op.method, r.url.JoinPath(tenant).JoinPath(op.path) // in one step, ids would lose their escapes
+	r.path = (&url.URL{Path: "/"}).JoinPath(tenant, op.path).Path
+	r.header.Set("Accept", "application/a2a+json, application/json")
+	query := r.url.Query()
+	if op.method == http.MethodGet {
+		text, err := json.Marshal(params)
+		if err != nil {
+			return err
+		}
+		for name, value := range gjson.ParseBytes(text).ForEach {
+			if name.Str != "id" {
+				query.Set(name.Str, value.String())
+			}
 		}
 	}
+	r.url.RawQuery = query.Encode()
+	if op.body == nil {
+		return nil
+	}
+	return r.setBody(op.body)
+}
+
+func (r *request) setBody(value any) (err error) {
+	r.header.Set("Content-Type", "application/json")
+	r.body, err = json.Marshal(value)
 	return err
 }
 
-// adaptToPath returns the tenant of a request, and how to write its ids. HTTP+JSON has both in the path.
-func (c *Client) adaptToPath() (tenant string, escape func(a2a.TaskID) a2a.TaskID) {
-	if c.config.Interface.ProtocolBinding == bindingREST {
-		return "", escapeTaskID // newSDKTransport puts the tenant into the URL
+func (r *request) encodeGRPC(params any, tenant string) (err error) {
+	service := a2apb.File_a2av1_proto.Services().ByName("A2AService")
+	method := service.Methods().ByName(protoreflect.Name(findOperation(params, tenant).name))
+	path := fmt.Sprintf("/%s/%s", service.FullName(), method.Name())
+	r.url, r.response = &url.URL{Scheme: r.url.Scheme, Host: r.url.Host, Path: path}, newProtoMessage(method.Output())
+	if r.message, err = convertToProto(params, method.Input()); err != nil {
+		return err
 	}
-	return c.config.Interface.Tenant, func(id a2a.TaskID) a2a.TaskID { return id }
+	r.body, err = protojson.Marshal(r.message)
+	return err
 }
 
-// escapeTaskID keeps an id such as "../x" from changing the path. It escapes twice, since the SDK unescapes once.
-func escapeTaskID(id a2a.TaskID) a2a.TaskID {
-	escaped := strings.ReplaceAll(url.QueryEscape(string(id)), "+", "%20")
-	if strings.Trim(escaped, ".") == "" {
-		escaped = strings.ReplaceAll(escaped, ".", "%2E")
+// convertToProto converts by way of JSON, which A2A 1.0 derives from its protocol buffers.
+func convertToProto(params any, to protoreflect.MessageDescriptor) (proto.Message, error) {
+	if send, ok := params.(*a2a.SendMessageRequest); ok {
+		return pbconv.ToProtoSendMessageRequest(send) // JSON would drop empty metadata, and change the message's bytes
 	}
-	return a2a.TaskID(url.PathEscape(escaped))
+	text, err := json.Marshal(params)
+	if err != nil {
+		return nil, err
+	}
+	message := newProtoMessage(to)
+	return message, protojson.Unmarshal(text, message)
+}
+
+func newProtoMessage(d protoreflect.MessageDescriptor) proto.Message {
+	t, _ := protoregistry.GlobalTypes.FindMessageByName(d.FullName()) // a2apb registers all its types
+	return t.New().Interface()
+}
+
+// convertToLegacy returns the params of A2A 0.3. Those of the other calls are the same as in A2A 1.0.
+func convertToLegacy(params any) any {
+	switch r := params.(type) {
+	case *a2a.SendMessageRequest:
+		out := *r
+		out.Message = turnNamedTextsIntoFiles(r.Message)
+		return a2av0.FromV1SendMessageRequest(&out)
+	case *a2a.PushConfig:
+		return a2av0.FromV1PushConfig(r)
+	case *a2a.DeleteTaskPushConfigRequest:
+		return a2av0.FromV1DeleteTaskPushConfigRequest(r)
+	}
+	return params
 }
 
 // turnNamedTextsIntoFiles keeps filenames: in A2A 0.3 only files have one (section 6.5), and the SDK drops the others.
@@ -164,22 +228,9 @@ func turnNamedTextsIntoFiles(message *a2a.Message) *a2a.Message {
 	return &out
 }
 
-// completeREST adds what the SDK leaves out: the endpoint's query, and the body that some servers want with a POST.
-func (c *Client) completeREST(req *request) {
-	req.operation = strings.TrimPrefix(req.url.Path, strings.TrimRight(c.url.Path, "/"))
-	query := c.url.Query()
-	maps.Copy(query, req.url.Query())
-	req.url.RawQuery = query.Encode()
-	if req.method == http.MethodPost && len(req.body) == 0 {
-		req.body = []byte("{}")
-		req.header.Set("Content-Type", "application/json")
-	}
-}
-
 // makeHeader returns the header of a request, without credentials.
-func (c *Client) makeHeader(ctx context.Context, params any, sdk http.Header) http.Header {
+func (c *Client) makeHeader(ctx context.Context, params any) http.Header {
 	header := http.Header{"User-Agent": {"delegation-operator"}, "Accept": {"application/json"}}
-	maps.Copy(header, sdk)
 	extensions := "X-" + a2a.SvcParamExtensions
 	if c.config.Interface.ProtocolVersion != legacyVersion {
 		header[a2a.SvcParamVersion] = []string{string(a2a.Version)}
@@ -206,35 +257,6 @@ func isHeaderValue(value string) bool {
 	return !strings.ContainsFunc(value, func(r rune) bool { return r < ' ' || r > '~' })
 }
 
-// errRecorded ends a call of the SDK whose request is recorded.
-var errRecorded = errors.New("the request is recorded")
-
-// recorder stands in for the network under the SDK's client, for HTTP and for gRPC.
-type recorder struct {
-	grpc.ClientConnInterface // is nil, since streams are not recorded
-	request                  request
-}
-
-// RoundTrip implements http.RoundTripper.
-func (r *recorder) RoundTrip(req *http.Request) (*http.Response, error) {
-	r.request = request{method: req.Method, url: req.URL, header: req.Header}
-	if req.Body != nil {
-		var err error
-		if r.request.body, err = io.ReadAll(req.Body); err != nil {
-			return nil, err
-		}
-	}
-	return nil, errRecorded
-}
-
-// Invoke implements grpc.ClientConnInterface.
-func (r *recorder) Invoke(_ context.Context, method string, message, response any, _ ...grpc.CallOption) error {
-	r.request = request{method: http.MethodPost, url: &url.URL{Path: method}}
-	r.request.message, _ = message.(proto.Message)
-	r.request.response, _ = response.(proto.Message)
-	return errRecorded
-}
-
 // DescribeGetTask returns method, URL and body of a GetTask request, without credentials; "" if over 8 KiB.
 func (c *Client) DescribeGetTask(taskID string) string {
 	req, err := c.encode(context.Background(), &a2a.GetTaskRequest{ID: a2a.TaskID(taskID)})
@@ -250,20 +272,4 @@ func (c *Client) DescribeGetTask(taskID string) string {
 		return ""
 	}
 	return text
-}
-
-// normalizeEndpoint returns an interface of a RemoteAgent with the names that the API uses, and its URL.
-func normalizeEndpoint(i v1alpha1.AgentInterface) (v1alpha1.AgentInterface, *url.URL, error) {
-	u, err := url.Parse(i.URL)
-	if err != nil || u.Host == "" {
-		return i, nil, errors.New("its URL isn't absolute")
-	}
-	i.ProtocolVersion = cmp.Or(i.ProtocolVersion, "1.0")
-	return normalizeInterface(i, u)
-}
-
-// CanListTasks reports whether a protocol has ListTasks, which lookups need. A2A 0.3 over JSON-RPC doesn't.
-func CanListTasks(i v1alpha1.AgentInterface) bool {
-	i, _, err := normalizeEndpoint(i)
-	return err == nil && i.ProtocolVersion != legacyVersion
 }

@@ -99,42 +99,26 @@ func (c *Client) renewCredentials(ex outbox.Exchange, rejected http.Header) bool
 
 // exchangeHTTP makes an HTTP exchange. Redirects are not followed.
 func (c *Client) exchangeHTTP(ctx context.Context, req *request, header http.Header, memory *reservation) response {
-	transport := cmp.Or[http.RoundTripper](c.config.Transport, c.calls)
-	body := io.Reader(bytes.NewReader(req.body))
-	if req.isMessage() {
-		// The server may have closed a reused connection. net/http can't repeat a body that it can't rewind.
-		single := newTransport(c.dialUntil(req.deadline))
-		single.DisableKeepAlives = true
-		defer single.CloseIdleConnections()
-		transport, body = single, struct{ io.Reader }{body}
-	} else {
-		header["X-Idempotency-Key"] = nil // lets net/http repeat a POST; an empty list isn't sent
-	}
-	resp, out := roundTrip(ctx, transport, req, header, body)
-	if resp != nil {
-		// An error on close can't take back what was read.
-		defer func() { _ = resp.Body.Close() }()
-		out.read(ctx, memory.reader(resp.Body))
-	}
-	return out
-}
-
-// roundTrip makes an HTTP request. The HTTP response is nil if there is none.
-func roundTrip(
-	ctx context.Context, transport http.RoundTripper, req *request, header http.Header, body io.Reader,
-) (*http.Response, response) {
 	var connection atomic.Pointer[net.Conn]
 	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
 		GotConn: func(info httptrace.GotConnInfo) { connection.Store(&info.Conn) },
 	})
-	r, err := http.NewRequestWithContext(ctx, req.method, req.url.String(), body)
+	r, err := http.NewRequestWithContext(ctx, req.method, req.url.String(), bytes.NewReader(req.body))
 	if err != nil {
-		return nil, response{err: err, reason: v1alpha1.ReasonRequestNotEncodable}
+		return response{err: err, reason: v1alpha1.ReasonRequestNotEncodable}
 	}
-	r.Header, r.ContentLength = header, int64(len(req.body))
-	if len(req.body) == 0 {
-		r.Body = http.NoBody
+	r.Header = header
+	transport := cmp.Or[http.RoundTripper](c.config.Transport, c.calls)
+	if req.isMessage() {
+		// The server may have closed a reused connection. net/http can't repeat a body that it can't rewind.
+		single := c.dialUntil(req.deadline).NewTransport()
+		single.DisableKeepAlives = true
+		defer single.CloseIdleConnections()
+		transport, r.GetBody = single, nil
+	} else {
+		header["X-Idempotency-Key"] = nil // lets net/http repeat a POST; an empty list isn't sent
 	}
+
 	resp, err := transport.RoundTrip(r)
 	if err != nil {
 		sent := connection.Load() != nil
@@ -143,10 +127,17 @@ func roundTrip(
 				err, sent = refusal, false
 			}
 		}
-		return nil, response{err: err, sent: sent, reason: nameFailure(ctx, err, sent)}
+		return response{err: err, sent: sent, reason: nameFailure(ctx, err, sent)}
 	}
+	defer func() { _ = resp.Body.Close() }() // an error on close can't take back what was read
 	label := fmt.Sprintf("HTTP %d", resp.StatusCode)
-	return resp, response{sent: true, status: resp.StatusCode, label: label, header: resp.Header}
+	out := response{sent: true, status: resp.StatusCode, label: label, header: resp.Header}
+	if req.stream != nil && out.status == http.StatusOK && out.isEventStream() {
+		out.header, out.body = nil, req.stream.receiveHTTP(req, resp.Body)
+	} else {
+		out.read(ctx, memory.reader(resp.Body))
+	}
+	return out
 }
 
 // read reads the body, up to 32 MiB after decompression.
@@ -174,45 +165,13 @@ func (r *response) read(ctx context.Context, body io.Reader) {
 	}
 }
 
-// Network is how connections are made.
-type Network struct {
-	// DialContext makes all connections, such as auth.Policy.DialContext; nil for a net.Dialer that connects anywhere.
-	// No proxy is used, whatever the environment says, so DialContext sees the agent's own host.
-	DialContext auth.DialFunc
-	// TLS configures HTTPS; nil for the default.
-	TLS *tls.Config
-}
-
-const maxHeaderBytes = 256 << 10
-
-// newTransport returns a transport without a proxy. Only the context bounds the whole exchange.
-func newTransport(n Network) *http.Transport {
-	return &http.Transport{
-		DialContext:            n.dial,
-		TLSClientConfig:        n.TLS.Clone(), // net/http adds its protocols
-		TLSHandshakeTimeout:    10 * time.Second,
-		MaxIdleConnsPerHost:    32,
-		IdleConnTimeout:        3 * time.Second, // Node.js and uvicorn close an idle connection after 5
-		MaxResponseHeaderBytes: maxHeaderBytes,
-		ForceAttemptHTTP2:      true,
-		HTTP2:                  &http.HTTP2Config{SendPingTimeout: 15 * time.Second, PingTimeout: 10 * time.Second},
-	}
-}
-
-func (n Network) dial(ctx context.Context, network, address string) (net.Conn, error) {
-	if n.DialContext != nil {
-		return n.DialContext(ctx, network, address)
-	}
-	return (&net.Dialer{Timeout: 10 * time.Second}).DialContext(ctx, network, address)
-}
-
 var errAttemptExpired = errors.New("the attempt's deadline is over")
 
 // dialUntil returns a network whose connections write nothing after a deadline. With the context alone, a paused
 // process could still write after others have decided that the message never arrived.
 func (c *Client) dialUntil(deadline time.Time) Network {
 	return Network{TLS: c.config.TLS, DialContext: func(ctx context.Context, network, address string) (net.Conn, error) {
-		conn, err := c.config.dial(ctx, network, address)
+		conn, err := c.config.Dial(ctx, network, address)
 		if err != nil {
 			return nil, err
 		}
@@ -273,7 +232,7 @@ func nameFailure(ctx context.Context, err error, sent bool) string {
 }
 
 func nameCancellation(ctx context.Context) string {
-	if errors.Is(ctx.Err(), context.DeadlineExceeded) || errors.Is(context.Cause(ctx), errReservationExpired) {
+	if errors.Is(ctx.Err(), context.DeadlineExceeded) || errors.Is(context.Cause(ctx), context.DeadlineExceeded) {
 		return v1alpha1.ReasonTimeout
 	}
 	return v1alpha1.ReasonCanceled

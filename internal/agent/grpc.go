@@ -12,7 +12,6 @@ import (
 	"math"
 	"net"
 	"net/http"
-	"net/url"
 	"strings"
 	"sync/atomic"
 
@@ -26,7 +25,6 @@ import (
 	_ "google.golang.org/grpc/encoding/proto" // registers the codec that boundedCodec wraps
 	"google.golang.org/grpc/mem"
 	"google.golang.org/grpc/metadata"
-	"google.golang.org/grpc/stats"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/encoding/protowire"
@@ -37,25 +35,40 @@ import (
 	"google.golang.org/protobuf/types/known/structpb"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/auth"
 )
 
 // exchangeGRPC makes a gRPC call on a connection of its own. A kept one would also keep its last error for later calls.
 func (c *Client) exchangeGRPC(ctx context.Context, req *request, header http.Header, memory *reservation) response {
-	seen := &grpcEvidence{}
-	network := c.config.Network
+	network, reader, maxBytes := c.config.Network, memory.reader, maxResponseBytes
 	if req.isMessage() {
 		network = c.dialUntil(req.deadline)
+	} else if req.stream != nil {
+		reader, maxBytes = req.stream.reader, maxEventBytes
 	}
-	network = seen.observe(network, memory.reader)
-	conn, err := dialGRPC(c.url, network, maxResponseBytes, grpc.WithStatsHandler(seen))
+	var dialError atomic.Pointer[error] // grpc-go keeps only its text
+	conn, err := c.newGRPCClient(func(ctx context.Context, _ string) (net.Conn, error) {
+		conn, err := network.Dial(ctx, "tcp", net.JoinHostPort(c.url.Hostname(), portOf(c.url)))
+		if err != nil {
+			dialError.Store(&err)
+			return nil, err
+		}
+		return &readerConn{Conn: conn, reader: reader(conn)}, nil
+	})
 	if err != nil {
 		return response{err: err, reason: v1alpha1.ReasonRequestNotEncodable}
 	}
 	defer func() { _ = conn.Close() }()
+
+	// NewStream waits for a connection that speaks HTTP/2. If it fails, grpc-go never had the message.
 	var head, trailer metadata.MD
-	err = conn.Invoke(metadata.NewOutgoingContext(ctx, makeMetadata(header)), req.url.Path, req.message, req.response,
-		grpc.Header(&head), grpc.Trailer(&trailer))
-	resp := response{sent: seen.sent.Load(), status: http.StatusOK, label: "gRPC"}
+	call, err := conn.NewStream(metadata.NewOutgoingContext(ctx, makeMetadata(header)),
+		&grpc.StreamDesc{ServerStreams: req.stream != nil}, req.url.Path,
+		grpc.Header(&head), grpc.Trailer(&trailer), grpc.MaxCallRecvMsgSize(maxBytes))
+	resp := response{sent: err == nil, status: http.StatusOK, label: "gRPC"}
+	if resp.sent {
+		err = sendAndReceive(call, req)
+	}
 	resp.header = http.Header{"Retry-After": append(head["retry-after"], trailer["retry-after"]...)}
 	if err == nil {
 		resp.body, err = marshalJSON(req.response)
@@ -67,18 +80,26 @@ func (c *Client) exchangeGRPC(ctx context.Context, req *request, header http.Hea
 	switch status.Code(err) {
 	case codes.Unavailable, codes.DeadlineExceeded, codes.Canceled:
 		if len(trailer) == 0 { // the status is grpc-go's own
-			return c.explainGRPCFailure(ctx, err, seen)
+			return c.explainGRPCFailure(ctx, response{err: err, sent: resp.sent}, dialError.Load())
 		}
 	}
 	resp.readStatus(status.Convert(err), req)
 	return resp
 }
 
-// explainGRPCFailure returns the evidence of a call without a response.
-func (c *Client) explainGRPCFailure(ctx context.Context, err error, seen *grpcEvidence) response {
-	resp := response{err: err, sent: seen.sent.Load()}
-	dialError := seen.dialError.Load()
-	switch {
+func sendAndReceive(call grpc.ClientStream, req *request) error {
+	if err := call.SendMsg(req.message); err != nil {
+		return err
+	}
+	if req.stream != nil {
+		return req.stream.receiveGRPC(call)
+	}
+	return call.RecvMsg(req.response)
+}
+
+// explainGRPCFailure adds the reason to a call that got no response.
+func (c *Client) explainGRPCFailure(ctx context.Context, resp response, dialError *error) response {
+	switch err := resp.err; {
 	case dialError != nil && !resp.sent:
 		resp.err = *dialError
 		resp.reason = nameFailure(ctx, *dialError, false)
@@ -141,69 +162,33 @@ func (r *response) readStatus(s *status.Status, req *request) {
 	r.body = string(body)
 }
 
-// dialGRPC returns a gRPC client that connects on first use and never retries. maxBytes limits a response or an event.
-func dialGRPC(u *url.URL, n Network, maxBytes int, options ...grpc.DialOption) (*grpc.ClientConn, error) {
+// newGRPCClient returns a client that connects on first use and never retries.
+func (c *Client) newGRPCClient(dial func(context.Context, string) (net.Conn, error)) (*grpc.ClientConn, error) {
 	security := insecure.NewCredentials()
-	if u.Scheme == "https" {
-		security = credentials.NewTLS(n.TLS)
+	if c.url.Scheme == "https" {
+		security = credentials.NewTLS(c.config.TLS)
 	}
-	address := net.JoinHostPort(u.Hostname(), portOf(u))
-	if n.TLS == nil || n.TLS.ServerName == "" || u.Scheme == "http" { // else that name is the authority
-		options = append(options, grpc.WithAuthority(u.Host))
+	options := []grpc.DialOption{
+		grpc.WithContextDialer(dial), grpc.WithTransportCredentials(security), grpc.WithNoProxy(),
+		grpc.WithDisableRetry(), grpc.WithDisableServiceConfig(), grpc.WithMaxHeaderListSize(auth.MaxHeaderBytes),
+		grpc.WithDefaultCallOptions(grpc.ForceCodecV2(boundedCodec{encoding.GetCodecV2("proto")})),
 	}
-	return grpc.NewClient("passthrough:///agent", append(options, // the target's form doesn't allow every address
-		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return n.dial(ctx, "tcp", address) }),
-		grpc.WithTransportCredentials(security), grpc.WithNoProxy(), grpc.WithDisableRetry(), grpc.WithDisableServiceConfig(),
-		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(maxBytes),
-			grpc.ForceCodecV2(boundedCodec{encoding.GetCodecV2("proto")})),
-		grpc.WithMaxHeaderListSize(maxHeaderBytes),
-	)...)
+	if c.config.TLS == nil || c.config.TLS.ServerName == "" || c.url.Scheme == "http" { // else that name is the authority
+		options = append(options, grpc.WithAuthority(c.url.Host))
+	}
+	return grpc.NewClient("passthrough:///agent", options...) // the target's form doesn't allow every address
 }
 
 // makeMetadata returns a header as gRPC metadata.
 func makeMetadata(header http.Header) metadata.MD {
 	md := metadata.MD{}
 	for name, values := range header {
-		if name != "Accept" && name != "User-Agent" { // gRPC has its own
+		if !strings.HasPrefix(name, "Accept") && name != "User-Agent" { // gRPC has its own
 			md.Append(name, values...)
 		}
 	}
 	return md
 }
-
-// grpcEvidence notes whether the message was handed to a connection, and why none could be made.
-type grpcEvidence struct {
-	sent      atomic.Bool
-	dialError atomic.Pointer[error]
-}
-
-// observe returns a network that records dial errors and reads its connections through wrap.
-func (e *grpcEvidence) observe(n Network, wrap func(io.Reader) io.Reader) Network {
-	return Network{TLS: n.TLS, DialContext: func(ctx context.Context, network, address string) (net.Conn, error) {
-		conn, err := n.dial(ctx, network, address)
-		if err != nil {
-			e.dialError.Store(&err)
-			return nil, err
-		}
-		return &readerConn{Conn: conn, reader: wrap(conn)}, nil
-	}}
-}
-
-// TagRPC implements stats.Handler.
-func (*grpcEvidence) TagRPC(ctx context.Context, _ *stats.RPCTagInfo) context.Context { return ctx }
-
-// HandleRPC implements stats.Handler.
-func (e *grpcEvidence) HandleRPC(_ context.Context, event stats.RPCStats) {
-	if _, ok := event.(*stats.OutPayload); ok {
-		e.sent.Store(true)
-	}
-}
-
-// TagConn implements stats.Handler.
-func (*grpcEvidence) TagConn(ctx context.Context, _ *stats.ConnTagInfo) context.Context { return ctx }
-
-// HandleConn implements stats.Handler.
-func (*grpcEvidence) HandleConn(context.Context, stats.ConnStats) {}
 
 // readerConn is a connection whose bytes are read through another reader.
 type readerConn struct {

@@ -22,6 +22,8 @@ const (
 	bindingJSONRPC = string(a2a.TransportProtocolJSONRPC)
 	bindingREST    = string(a2a.TransportProtocolHTTPJSON)
 	bindingGRPC    = string(a2a.TransportProtocolGRPC)
+	// legacyVersion is the version of the protocol before 1.0.
+	legacyVersion = "0.3"
 )
 
 // protocols are what the operator speaks, best first. Most agents implement JSONRPC. A2A 0.3 has no ListTasks.
@@ -74,6 +76,22 @@ func describeInterface(i v1alpha1.AgentInterface) string {
 	return CleanLine(fmt.Sprintf("%.32s %.32s at %.256s", i.ProtocolBinding, i.ProtocolVersion, address))
 }
 
+// normalizeEndpoint returns an interface of a RemoteAgent with the names that the API uses, and its URL.
+func normalizeEndpoint(i v1alpha1.AgentInterface) (v1alpha1.AgentInterface, *url.URL, error) {
+	u, err := url.Parse(i.URL)
+	if err != nil || u.Host == "" {
+		return i, nil, errors.New("its URL isn't absolute")
+	}
+	i.ProtocolVersion = cmp.Or(i.ProtocolVersion, "1.0")
+	return normalizeInterface(i, u)
+}
+
+// CanListTasks reports whether a protocol has ListTasks, which lookups need. A2A 0.3 over JSON-RPC doesn't.
+func CanListTasks(i v1alpha1.AgentInterface) bool {
+	i, _, err := normalizeEndpoint(i)
+	return err == nil && i.ProtocolVersion != legacyVersion
+}
+
 // normalizeInterface returns a usable interface in the API's spelling, and its URL. source is the card's URL.
 func normalizeInterface(i v1alpha1.AgentInterface, source *url.URL) (v1alpha1.AgentInterface, *url.URL, error) {
 	i.ProtocolBinding, i.ProtocolVersion = normalizeBinding(i.ProtocolBinding), normalizeVersion(i.ProtocolVersion)
@@ -81,7 +99,7 @@ func normalizeInterface(i v1alpha1.AgentInterface, source *url.URL) (v1alpha1.Ag
 	case rankProtocol(i) < 0:
 		return i, nil, errors.New(
 			"the operator speaks JSONRPC, HTTP+JSON and GRPC of version 1.x, and JSONRPC of 0.2 and 0.3")
-	case i.Tenant != "" && i.ProtocolVersion == "0.3":
+	case i.Tenant != "" && i.ProtocolVersion == legacyVersion:
 		return i, nil, errors.New("A2A 0.3 has no tenants")
 	case len(i.Tenant) > maxName:
 		return i, nil, fmt.Errorf("its tenant is longer than %d bytes", maxName)

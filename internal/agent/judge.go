@@ -86,17 +86,46 @@ func judge(req *request, resp response, now time.Time) (gjson.Result, outbox.Exc
 	return outcome(outbox.Ambiguous, nameStatus(status))
 }
 
+// JudgeForwarded decides what a response, or one event of a stream, proves about a message that a proxy forwarded.
+// rpcID is the request's JSON-RPC id, if any. Accepted comes with a Task that has only its id, or the reply's JSON.
+func JudgeForwarded(rpcID gjson.Result, status int, body string) (ex outbox.Exchange, reply string) {
+	if id := gjson.Get(body, "id"); id.Type == gjson.Number && rpcID.Type == gjson.Number && id.Num == rpcID.Num {
+		rpcID = id // agents round large numbers
+	}
+	now := time.Now()
+	req := &request{id: rpcID.String(), url: &url.URL{}, deadline: now}
+	result, ex := judge(req, response{sent: true, status: status, body: body}, now)
+	// Other clients than the operator also get 402, 406 or 431, and can correct their request. 499 is nginx's.
+	isClientError := status >= 400 && status < 499 && status != http.StatusRequestTimeout
+	if ex.Outcome == outbox.Ambiguous && ex.Reason == nameStatus(status) && isClientError {
+		ex.Outcome = outbox.Refused
+	}
+	if ex.Outcome != outbox.Accepted {
+		return ex, ""
+	}
+	o := readObject(result)
+	id := cmp.Or(o.object("task").text("id"), o.object("statusUpdate").text("taskId"),
+		o.object("artifactUpdate").text("taskId"), findObject(result, isTask).text("id"))
+	switch {
+	case id != "":
+		ex.Task = &outbox.Task{ID: strings.Clone(id)}
+		return ex, ""
+	case len(o.object("message")) > 0: // even a malformed reply proves that the agent ran, and no lookup finds it
+		return ex, o.get("message").Raw
+	}
+	return rejectResult(result), ""
+}
+
 // saysRefused reports whether an HTTP status alone says that the request was not acted on.
 func saysRefused(status int) bool {
 	return status == http.StatusBadRequest || status == http.StatusRequestEntityTooLarge ||
 		status == http.StatusUnsupportedMediaType || status == http.StatusUnprocessableEntity
 }
 
-// judgeEncoding judges a call that the SDK didn't encode. ListTasks in A2A 0.3 is refused, as by an agent without it.
+// judgeEncoding judges a call that can't be encoded. ListTasks in A2A 0.3 is refused, as by an agent without it.
 func judgeEncoding(err error) outbox.Exchange {
-	if errors.Is(err, a2a.ErrUnsupportedOperation) {
-		return outbox.Exchange{Outcome: outbox.Refused, Reason: v1alpha1.ReasonMethodNotFound,
-			Detail: "A2A 0.3 has no such method over JSON-RPC"}
+	if errors.Is(err, errNoLegacyMethod) {
+		return outbox.Exchange{Outcome: outbox.Refused, Reason: v1alpha1.ReasonMethodNotFound, Detail: err.Error()}
 	}
 	return notSent(v1alpha1.ReasonRequestNotEncodable, err)
 }
@@ -217,14 +246,8 @@ func (r response) isEventStream() bool {
 // first. An error after other events doesn't say that the request was refused.
 func selectEvent(stream string) (gjson.Result, error) {
 	selected, priority := gjson.Result{}, -1
-	for event := range strings.SplitSeq(strings.ReplaceAll(stream, "\r\n", "\n"), "\n\n") {
-		var data strings.Builder
-		for line := range strings.SplitSeq(event, "\n") {
-			if text, ok := strings.CutPrefix(line, "data:"); ok {
-				data.WriteString(text + "\n")
-			}
-		}
-		value, err := parseJSON(data.String())
+	for data := range scanEvents(strings.NewReader(stream), len(stream)+1) {
+		value, err := parseJSON(data)
 		if err != nil {
 			continue
 		}
@@ -338,8 +361,12 @@ func describe(req *request, resp response, b body, outcome outbox.Outcome) strin
 	switch {
 	case isRedirect:
 		text += "; set spec.interfaces[].url to " + req.findNewURL(resp.header.Get("Location"))
+	case outcome == outbox.WrongEndpoint && req.isLegacy:
+		text += `; set spec.interfaces[].protocolVersion to "1.0"`
+	case outcome == outbox.WrongEndpoint && req.id != "":
+		text += `; set spec.interfaces[].protocolVersion to "0.3"`
 	case outcome == outbox.WrongEndpoint:
-		text += "; " + req.fix
+		text += "; set spec.interfaces[] to a binding and a version that the agent supports"
 	}
 	return CleanLine(text)
 }
@@ -350,7 +377,7 @@ func (r *request) findNewURL(location string) string {
 	if err != nil || location == "" {
 		return "the agent's final URL"
 	}
-	to = &url.URL{Scheme: to.Scheme, Host: to.Host, Path: strings.TrimSuffix(to.Path, r.operation)}
+	to = &url.URL{Scheme: to.Scheme, Host: to.Host, Path: strings.TrimSuffix(to.Path, r.path)}
 	return to.String()
 }
 

@@ -151,23 +151,31 @@ func reportOldest(matches []outbox.Task) outbox.Exchange {
 	return ex
 }
 
+// FindInTask searches one task's history for a message that was sent to this task. The outcomes are FindTask's.
+func (c *Client) FindInTask(ctx context.Context, taskID, messageID string) outbox.Exchange {
+	ex := c.GetTask(ctx, taskID)
+	switch {
+	case ex.Outcome != outbox.Accepted, slices.Contains(ex.Task.History, messageID):
+		return ex
+	case slices.Contains(ex.Task.Cited, messageID), !c.showsAllMessages(ex.Task):
+		return outbox.Exchange{Outcome: outbox.Absent, Reason: v1alpha1.ReasonHistoryMissing}
+	}
+	return outbox.Exchange{Outcome: outbox.Absent, Reason: v1alpha1.ReasonMessageNotFound}
+}
+
 // searchUnclearTasks reads the tasks that may have the message without showing it in the listing. Nothing is absent as
 // long as one of them may have it. With one match the others may fail.
 func (c *Client) searchUnclearTasks(ctx context.Context, q outbox.Query, unclear []string, listed int) outbox.Exchange {
 	isMissing := len(unclear) > maxTasksRead
 	var matches []outbox.Task
 	for _, id := range unclear[:min(len(unclear), maxTasksRead)] {
-		ex := c.GetTask(ctx, id)
-		switch {
-		case ex.Outcome == outbox.Absent, ex.Outcome == outbox.Refused:
-			isMissing = true
-		case ex.Outcome != outbox.Accepted && matches == nil:
-			return ex
-		case ex.Outcome != outbox.Accepted:
-		case slices.Contains(ex.Task.History, q.MessageID):
+		switch ex := c.FindInTask(ctx, id, q.MessageID); {
+		case ex.Outcome == outbox.Accepted:
 			matches = append(matches, *ex.Task)
-		case slices.Contains(ex.Task.Cited, q.MessageID), !c.showsAllMessages(ex.Task):
-			isMissing = true
+		case ex.Outcome == outbox.Absent, ex.Outcome == outbox.Refused:
+			isMissing = isMissing || ex.Reason != v1alpha1.ReasonMessageNotFound
+		case matches == nil:
+			return ex
 		}
 	}
 	switch {
@@ -260,7 +268,7 @@ func (c *Client) listPage(ctx context.Context, params a2a.ListTasksRequest) (
 ) {
 	call := func(length *int) outbox.Exchange {
 		params.HistoryLength = length
-		return c.call(ctx, &params, time.Time{}, func(result gjson.Result) (ex outbox.Exchange) {
+		return c.call(ctx, &params, func(result gjson.Result) (ex outbox.Exchange) {
 			tasks, next, ex = decodePage(result)
 			return ex
 		})

@@ -5,7 +5,6 @@ package agent
 
 import (
 	"context"
-	"errors"
 	"io"
 	"sync"
 	"time"
@@ -19,8 +18,6 @@ const (
 	// maxReservationTime keeps a slow agent from holding up the others.
 	maxReservationTime = time.Minute
 )
-
-var errReservationExpired = errors.New("a response of more than 256 KiB took longer than a minute")
 
 // ResponseMemory admits three large responses at a time, one per namespace. Its zero value is ready for use.
 type ResponseMemory struct {
@@ -68,34 +65,28 @@ type reservation struct {
 	// cancel ends the call when the reservation expires.
 	cancel context.CancelCauseFunc
 
-	mu    sync.Mutex
+	// once guards err and timer. The timer is nil unless the call has the memory.
+	once  sync.Once
+	err   error
 	timer *time.Timer
-	ended bool
 }
 
 // take reserves the memory unless the call has it already.
 func (r *reservation) take() error {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.timer != nil || r.ended {
-		return nil
-	}
-	if err := r.pool.reserve(r.ctx, r.namespace); err != nil {
-		return err
-	}
-	r.timer = time.AfterFunc(maxReservationTime, func() { r.cancel(errReservationExpired) })
-	return nil
+	r.once.Do(func() {
+		if r.err = r.pool.reserve(r.ctx, r.namespace); r.err == nil {
+			r.timer = time.AfterFunc(maxReservationTime, func() { r.cancel(context.DeadlineExceeded) })
+		}
+	})
+	return r.err
 }
 
-// release ends the reservation once the response is decoded.
+// release ends the call and its reservation, once the response is decoded.
 func (r *reservation) release() {
-	r.cancel(nil) // so that take doesn't wait any more
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.ended = true
+	r.cancel(nil)
+	r.once.Do(func() {}) // waits for a take in progress, and prevents later ones
 	if r.timer != nil {
 		r.timer.Stop()
-		r.timer = nil
 		r.pool.release(r.namespace)
 	}
 }

@@ -4,16 +4,19 @@
 package agent
 
 import (
+	"bufio"
 	"bytes"
 	"context"
 	"errors"
 	"io"
+	"iter"
 	"net/http"
+	"strings"
 	"time"
 
 	"github.com/a2aproject/a2a-go/v2/a2a"
+	"github.com/a2aproject/a2a-go/v2/a2apb/v1"
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/metadata"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
@@ -26,157 +29,85 @@ const (
 	maxEventBytes = maxFreeBytes
 )
 
-var (
-	errNoStream   = errors.New("the agent opened no stream")
-	errStreamIdle = errors.New("the stream was silent for too long")
-)
-
 // Subscribe opens a stream of a task's events (A2A 1.0, section 3.1.6) until the context, the client or the stream
 // ends. It calls notify when the stream is open, and for each event except pieces of artifacts. An event only says that
 // the task should be read: streams lose, repeat and reorder events, and end cleanly in the middle of a task.
 //
 // Accepted says that a stream was open and ended; without a reason if it ended cleanly. Other outcomes are the agent's
 // error, before or on the stream. Agents also say Absent of tasks that exist but aren't running.
-func (c *Client) Subscribe(ctx context.Context, taskID string, notify func()) (ex outbox.Exchange) {
-	defer recoverDecoding(ctx, &ex)
-	tenant, escape := c.adaptToPath()
-	params := &a2a.SubscribeToTaskRequest{Tenant: tenant, ID: escape(a2a.TaskID(taskID))}
+func (c *Client) Subscribe(ctx context.Context, taskID string, notify func()) outbox.Exchange {
+	req, err := c.encode(ctx, &a2a.SubscribeToTaskRequest{ID: a2a.TaskID(taskID)})
+	if err != nil {
+		return judgeEncoding(err)
+	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	defer context.AfterFunc(c.closed, func() { cancel(context.Canceled) })()
-	idle := time.AfterFunc(c.streamIdle, func() { cancel(errStreamIdle) })
+	defer context.AfterFunc(c.closed, func() { cancel(nil) })()
+	idle := time.AfterFunc(c.streamIdle, func() { cancel(context.DeadlineExceeded) })
 	defer idle.Stop()
-	s := &subscription{client: c, notify: notify, keepAlive: func() { idle.Reset(c.streamIdle) }}
-	conn := grpc.ClientConnInterface(nil)
-	if c.config.Interface.ProtocolBinding == bindingGRPC {
-		header, _, err := c.addCredentials(ctx, c.makeHeader(ctx, params, nil))
-		if err != nil {
-			return notSent(v1alpha1.ReasonCredentialsUnavailable, err)
-		}
-		ctx = metadata.NewOutgoingContext(ctx, makeMetadata(header))
-		dialed, err := dialGRPC(c.url, s.connection.observe(c.config.Network, s.reader), maxEventBytes)
-		if err != nil {
-			return notSent(v1alpha1.ReasonRequestNotEncodable, err)
-		}
-		defer func() { _ = dialed.Close() }()
-		conn = dialed
-	} else {
-		var err error
-		if s.request, err = c.encode(ctx, params); err != nil {
-			return judgeEncoding(err)
-		}
-		s.transport = newTransport(c.config.Network)
-		s.transport.DisableCompression = true // compressed events may wait in the compressor
-		defer s.transport.CloseIdleConnections()
+	req.stream = &stream{notify: notify, keepAlive: func() { idle.Reset(c.streamIdle) }}
+	req.id = "" // events are hints, so any id will do
+	req.header.Set("Accept", "text/event-stream, application/json")
+	req.header.Set("Accept-Encoding", "identity") // compressed events may wait in the compressor
+
+	ex := c.send(ctx, req, acceptAnyResult)
+	if ex.Reason == v1alpha1.ReasonEndpointNotFound && req.path != "" {
+		req.method, req.body = http.MethodGet, nil // over HTTP+JSON the SDKs have POST, the specification GET
+		ex = c.send(ctx, req, acceptAnyResult)
 	}
-	sdk := c.newSDKTransport(&http.Client{Transport: s}, conn)
-	for event, err := range sdk.SubscribeToTask(ctx, nil, params) {
-		if err != nil {
-			return s.judgeEnd(ctx, err)
-		}
-		s.event.N = maxEventBytes
-		if _, isPiece := event.(*a2a.TaskArtifactUpdateEvent); !isPiece {
-			notify()
-		}
+	if req.stream.wasOpen && ex.Outcome == outbox.Ambiguous {
+		ex = outbox.Exchange{Outcome: outbox.Accepted, Reason: v1alpha1.ReasonResponseTruncated}
 	}
-	return s.judgeEnd(ctx, nil)
+	if ctx.Err() != nil {
+		ex.Reason = nameCancellation(ctx)
+	}
+	return markAbsent(ex)
 }
 
-// subscription is the network under the SDK's client for one stream.
-type subscription struct {
-	client    *Client
-	notify    func()
-	request   *request
-	transport *http.Transport
-	// keepAlive resets the idle timer.
-	keepAlive func()
-	// event reads the body and ends it within an event that is too large. gRPC has its own limit.
-	event io.LimitedReader
-	// refusal is what the agent returned instead of a stream.
-	refusal *outbox.Exchange
-	// connection says why there is no gRPC connection.
-	connection grpcEvidence
+// stream receives the events of one subscription.
+type stream struct {
+	notify, keepAlive func()
+	wasOpen           bool
 }
 
-// judgeEnd says how a stream ended.
-func (s *subscription) judgeEnd(ctx context.Context, err error) outbox.Exchange {
-	ex := outbox.Exchange{Outcome: outbox.Accepted}
-	switch {
-	case s.refusal != nil:
-		ex = *s.refusal
-	case s.connection.dialError.Load() != nil:
-		cause := *s.connection.dialError.Load()
-		ex = notSent(nameFailure(ctx, cause, false), cause)
-	case err != nil:
-		ex.Reason = v1alpha1.ReasonResponseTruncated
-		details := errorDetails{names: []string{a2a.ErrorReason(err)}}
-		if known := details.find(""); known != nil && known.outcome != outbox.Ambiguous {
-			detail := "the agent ended the stream with " + known.reason
-			ex = outbox.Exchange{Outcome: known.outcome, Reason: known.reason, Detail: detail}
+// receiveHTTP reads server-sent events. It returns the body to judge: the first event that isn't a result, or an empty
+// result after a clean end.
+func (s *stream) receiveHTTP(req *request, body io.Reader) string {
+	s.wasOpen = true
+	s.notify()
+	for data := range scanEvents(s.reader(body), maxEventBytes) {
+		event := readBody(req, response{status: http.StatusOK, body: data}).result
+		if !event.Exists() {
+			return data
+		}
+		if findObject(event, func(o object) bool { return o.has("artifactUpdate") || o.has("artifact") }) == nil {
+			s.notify()
 		}
 	}
-	switch cause := context.Cause(ctx); {
-	case errors.Is(cause, errStreamIdle):
-		ex.Reason = v1alpha1.ReasonTimeout
-	case cause != nil:
-		ex.Reason = v1alpha1.ReasonCanceled
-	}
-	switch {
-	case ex.Outcome == outbox.WrongEndpoint:
-		ex.Outcome = outbox.Refused
-	case ex.Outcome == outbox.Refused && ex.Reason == v1alpha1.ReasonTaskNotFound:
-		ex.Outcome = outbox.Absent
-	}
-	return ex
+	return "{}"
 }
 
-// RoundTrip opens the stream with the client's own request. Over HTTP+JSON the SDK has POST, the specification GET.
-func (s *subscription) RoundTrip(r *http.Request) (*http.Response, error) {
-	resp, err := s.open(r.Context(), s.request)
-	isNotFound := s.refusal != nil && s.refusal.Reason == v1alpha1.ReasonEndpointNotFound
-	if resp == nil && isNotFound && s.request.operation != "" {
-		get := *s.request
-		get.method, get.body = http.MethodGet, nil
-		return s.open(r.Context(), &get)
+// receiveGRPC reads events, and returns the status that ended them; nil after a clean end.
+func (s *stream) receiveGRPC(call grpc.ClientStream) error {
+	if header, _ := call.Header(); header != nil { // else RecvMsg has the error
+		s.wasOpen = true
+		s.notify()
 	}
-	return resp, err
-}
-
-// open makes the request, again if the credentials could be renewed. It returns only a response that is a stream.
-func (s *subscription) open(ctx context.Context, req *request) (*http.Response, error) {
-	for isRenewed := false; ; isRenewed = true {
-		header, credentials, err := s.client.addCredentials(ctx, req.header)
-		if err != nil {
-			s.refusal = new(notSent(v1alpha1.ReasonCredentialsUnavailable, err))
-			return nil, err
-		}
-		header.Set("Accept", "text/event-stream, application/json")
-		resp, evidence := roundTrip(ctx, s.transport, req, header, bytes.NewReader(req.body))
-		evidence.credentials = credentials
-		if resp != nil {
-			s.event = io.LimitedReader{R: s.reader(resp.Body), N: maxEventBytes}
-			resp.Body = struct {
-				io.Reader
-				io.Closer
-			}{&s.event, resp.Body}
-			if resp.StatusCode == http.StatusOK && evidence.isEventStream() {
-				s.refusal = nil
-				s.notify()
-				return resp, nil
-			}
-			evidence.read(ctx, resp.Body)
-			_ = resp.Body.Close()
-		}
-		_, ex := judge(req, evidence, s.client.config.Now())
-		s.refusal = &ex
-		if isRenewed || !s.client.renewCredentials(ex, credentials) {
-			return nil, errNoStream
+	for {
+		var event a2apb.StreamResponse
+		switch err := call.RecvMsg(&event); {
+		case errors.Is(err, io.EOF):
+			return nil
+		case err != nil:
+			return err
+		case event.GetArtifactUpdate() == nil:
+			s.notify()
 		}
 	}
 }
 
 // reader returns a reader that keeps the stream open while bytes arrive.
-func (s *subscription) reader(from io.Reader) io.Reader {
+func (s *stream) reader(from io.Reader) io.Reader {
 	return readerFunc(func(b []byte) (int, error) {
 		n, err := from.Read(b)
 		if n > 0 {
@@ -184,4 +115,31 @@ func (s *subscription) reader(from io.Reader) io.Reader {
 		}
 		return n, err
 	})
+}
+
+// scanEvents returns the data of each server-sent event. The last is "" if reading fails or an event exceeds maxBytes.
+func scanEvents(from io.Reader, maxBytes int) iter.Seq[string] {
+	return func(yield func(string) bool) {
+		lines := bufio.NewScanner(from)
+		lines.Buffer(nil, maxBytes)
+		var data strings.Builder
+		endEvent := func() bool {
+			event := strings.TrimSpace(data.String())
+			data.Reset()
+			return event == "" || yield(event)
+		}
+		for data.Len() <= maxBytes && lines.Scan() {
+			if text, ok := bytes.CutPrefix(lines.Bytes(), []byte("data:")); ok {
+				data.Write(text)
+				data.WriteByte('\n')
+			} else if len(lines.Bytes()) == 0 && !endEvent() {
+				return
+			}
+		}
+		if lines.Err() != nil || data.Len() > maxBytes {
+			yield("")
+		} else {
+			endEvent()
+		}
+	}
 }

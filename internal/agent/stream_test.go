@@ -15,6 +15,10 @@ import (
 	"time"
 
 	"github.com/a2aproject/a2a-go/v2/a2asrv"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/structpb"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
@@ -77,6 +81,9 @@ func TestSubscribe(t *testing.T) {
 		{"no event", events(), func(*Config) {}, outbox.Accepted, "", 1},
 		{"pieces of artifacts are no news", events(artifactEvent, statusEvent, artifactEvent), func(*Config) {}, outbox.Accepted,
 			"", 2},
+		{"events in other spellings", events(`data: {"result":{"status_update":{"status":{"state":3}}}}`+"\r\n\r\n",
+			`data: {"result":{"kind":"artifact-update","artifact":{}}}`+"\n\n", `data: {"id":"t-1","status":{"state":"working"}}`),
+			func(*Config) {}, outbox.Accepted, "", 3},
 		{"an event that can't be read", events(statusEvent, "data: ping\n\n"), func(*Config) {}, outbox.Accepted,
 			"ResponseTruncated", 2},
 		{"an error on the stream", events(`data: {"id":"x","error":{"code":-32001,"message":"no"}}` + "\n\n"), func(*Config) {},
@@ -149,6 +156,31 @@ func TestSubscribe_renewsCredentials(t *testing.T) {
 	if ex.Outcome != outbox.Accepted || a.count() != 2 {
 		t.Errorf("got %+v after %d requests", ex, a.count())
 	}
+}
+
+// A stream over gRPC is judged like any other call.
+func TestSubscribe_GRPC(t *testing.T) {
+	requireNew := grpc.StreamInterceptor(func(srv any, s grpc.ServerStream, _ *grpc.StreamServerInfo, h grpc.StreamHandler) error {
+		if metadata.ValueFromIncomingContext(s.Context(), "authorization")[0] != "Bearer new" {
+			return status.Error(codes.Unauthenticated, "expired")
+		}
+		return h(srv, s)
+	})
+	t.Run("renews credentials", func(t *testing.T) {
+		token, notified := "old", 0
+		ex := connect(t, (&grpcAgent{task: grpcTask()}).serve(t, requireNew), func(c *Config) {
+			c.Authorize = func(r *http.Request) error { r.Header.Set("Authorization", "Bearer "+token); return nil }
+			c.Renew = func(http.Header) bool { token = "new"; return true }
+		}).Subscribe(t.Context(), "t-1", func() { notified++ })
+		expect(t, ex, outbox.Accepted, "")
+		if notified != 2 {
+			t.Errorf("got %d notifications, want the opening and the task", notified)
+		}
+	})
+	t.Run("a server without HTTP/2 opened no stream", func(t *testing.T) {
+		ex := connect(t, serveBody(t, 200, ""), withGRPC).Subscribe(t.Context(), "t-1", func() {})
+		expect(t, ex, outbox.NotSent, "HTTP2Unavailable")
+	})
 }
 
 // Agents on the Go SDK understand subscriptions, over each binding.

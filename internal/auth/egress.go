@@ -14,12 +14,9 @@ import (
 	"slices"
 	"strings"
 	"syscall"
-	"time"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 )
-
-const dialTimeout = 10 * time.Second
 
 // ErrDenied is the cause of the *Error for a connection that the Policy forbids. Nothing was sent.
 var ErrDenied = errors.New("egress denied")

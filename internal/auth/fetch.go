@@ -13,16 +13,51 @@ import (
 	"net"
 	"net/http"
 	"net/url"
+	"time"
+)
+
+const (
+	dialTimeout = 10 * time.Second
+	// MaxHeaderBytes limits the header of a response.
+	MaxHeaderBytes = 256 << 10
 )
 
 // DialFunc makes a connection, as Policy.DialContext does. A nil DialFunc connects anywhere.
 type DialFunc func(ctx context.Context, network, address string) (net.Conn, error)
 
-// Fetcher requests cards, keys and tokens from URLs that users chose. It uses no proxy, which would hide the address
-// from the egress policy. It follows no redirect, which could carry a secret elsewhere. The context bounds the time.
-type Fetcher struct {
+// Network is how connections are made to URLs that users chose.
+type Network struct {
 	DialContext DialFunc
-	TLS         *tls.Config
+	// TLS configures HTTPS; nil for the default.
+	TLS *tls.Config
+}
+
+// Dial makes a connection.
+func (n Network) Dial(ctx context.Context, network, address string) (net.Conn, error) {
+	if n.DialContext != nil {
+		return n.DialContext(ctx, network, address)
+	}
+	return (&net.Dialer{Timeout: dialTimeout}).DialContext(ctx, network, address)
+}
+
+// NewTransport returns a transport without a proxy, which would hide the address from the egress policy. Only the
+// context bounds a whole exchange.
+func (n Network) NewTransport() *http.Transport {
+	return &http.Transport{
+		DialContext:            n.Dial,
+		TLSClientConfig:        n.TLS.Clone(), // net/http adds its protocols
+		TLSHandshakeTimeout:    dialTimeout,
+		MaxIdleConnsPerHost:    32,
+		IdleConnTimeout:        3 * time.Second, // Node.js and uvicorn close an idle connection after 5
+		MaxResponseHeaderBytes: MaxHeaderBytes,
+		ForceAttemptHTTP2:      true,
+		HTTP2:                  &http.HTTP2Config{SendPingTimeout: 15 * time.Second, PingTimeout: 10 * time.Second},
+	}
+}
+
+// Fetcher requests cards, keys and tokens. It follows no redirect, which could carry a secret elsewhere.
+type Fetcher struct {
+	Network
 	// MaxBytes limits the body of a response, after decompression.
 	MaxBytes int64
 }
@@ -35,7 +70,7 @@ func (k *Keeper) newFetcher(authorities []byte) Fetcher {
 		pool = x509.NewCertPool()
 	}
 	pool.AppendCertsFromPEM(authorities)
-	return Fetcher{k.DialContext, &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: pool}, 256 << 10}
+	return Fetcher{Network{k.DialContext, &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: pool}}, 256 << 10}
 }
 
 // newClient returns the client for libraries.
@@ -46,10 +81,8 @@ func (f Fetcher) newClient() *http.Client {
 
 // RoundTrip implements http.RoundTripper. Requests are rare, so each has its own connection.
 func (f Fetcher) RoundTrip(req *http.Request) (*http.Response, error) {
-	transport := &http.Transport{
-		DialContext: f.DialContext, TLSClientConfig: f.TLS.Clone(), TLSHandshakeTimeout: dialTimeout,
-		ForceAttemptHTTP2: true, DisableKeepAlives: true, MaxResponseHeaderBytes: 256 << 10,
-	}
+	transport := f.NewTransport()
+	transport.DisableKeepAlives = true
 	resp, err := transport.RoundTrip(req)
 	if err == nil {
 		resp.Body = http.MaxBytesReader(nil, resp.Body, f.MaxBytes)
