@@ -29,9 +29,9 @@ import (
 // It returns the exit code. No controllers run, so there is no garbage collection and no namespace deletion.
 // flags are the API server's, as name=value.
 func Run(m *testing.M, setup func(*rest.Config), flags ...string) int {
-	environment, err := start(flags)
+	environment, err := Start(&envtest.Etcd{}, flags...)
 	if err != nil { // envtest waits only five seconds for the default namespace, which a busy machine can miss
-		environment, err = start(flags)
+		environment, err = Start(&envtest.Etcd{}, flags...)
 	}
 	if err != nil {
 		fmt.Fprintf(os.Stderr, "starting the test control plane: %v\n", err)
@@ -46,12 +46,15 @@ func Run(m *testing.M, setup func(*rest.Config), flags ...string) int {
 	return code
 }
 
-func start(flags []string) (*envtest.Environment, error) {
+// Start is Run for a caller that configures etcd and stops the environment itself.
+func Start(etcd *envtest.Etcd, flags ...string) (*envtest.Environment, error) {
 	assets, err := findAssets()
 	if err != nil {
 		return nil, err
 	}
 	environment := &envtest.Environment{
+		ControlPlane:             envtest.ControlPlane{Etcd: etcd},
+		UseExistingCluster:       new(false),
 		BinaryAssetsDirectory:    assets,
 		CRDDirectoryPaths:        []string{filepath.Join(assets, "../../config/crd/bases")},
 		CRDInstallOptions:        envtest.CRDInstallOptions{MaxTime: time.Minute},

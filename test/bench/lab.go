@@ -4,63 +4,89 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"os"
-	"os/exec"
+	"os/signal"
 	"path/filepath"
-	"slices"
 	"strings"
+	"syscall"
+	"testing"
 	"time"
 
+	"github.com/go-logr/logr"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"golang.org/x/sync/errgroup"
-	corev1 "k8s.io/api/core/v1"
-	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/util/wait"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 	"sigs.k8s.io/controller-runtime/pkg/envtest"
+	"sigs.k8s.io/controller-runtime/pkg/log"
 
-	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/testenv"
+	"github.com/delegation-dev/delegation-operator/test/harness"
 )
 
-// lab owns the processes, files and results of one run.
+// lab owns the processes and results of one run.
 type lab struct {
 	options
+	t       testing.TB
 	results table
-	// root is the repository, and dir a temporary directory.
-	root, dir string
-	// abort ends the run with an error from another goroutine.
-	abort    context.CancelCauseFunc
-	cleanups []func() error
+	// ctx ends with the run. Other goroutines call abort to end it with an error.
+	ctx   context.Context
+	abort context.CancelCauseFunc
 
-	// startControlPlane sets the clients.
-	client client.WithWatch
-	etcd   *clientv3.Client
+	// startControlPlane sets these.
+	client     client.WithWatch
+	etcd       *clientv3.Client
+	kubeconfig string
+	// manager is nil while no manager should run.
+	manager *manager
 }
 
-func newLab(o options, abort context.CancelCauseFunc) (*lab, error) {
-	root, err := testenv.Root()
+func newLab(t testing.TB, o options) *lab {
+	log.SetLogger(logr.Discard())
+	l := &lab{options: o, t: t, results: table{values: map[cell][]float64{}}}
+	ctx, stop := signal.NotifyContext(t.Context(), os.Interrupt, syscall.SIGTERM)
+	t.Cleanup(stop)
+	l.ctx, l.abort = context.WithCancelCause(ctx)
+	return l
+}
+
+// must ends the run if err isn't nil or the run was aborted. Only the run's own goroutine may call it.
+func (l *lab) must(err error) {
+	l.t.Helper()
+	if err := cmp.Or(context.Cause(l.ctx), err); err != nil {
+		l.t.Fatal(err)
+	}
+}
+
+// await polls a condition. No result depends on the interval, since events are timed where they happen.
+func (l *lab) await(what string, isDone func() bool) {
+	err := wait.PollUntilContextTimeout(l.ctx, 50*time.Millisecond, 10*time.Minute, true,
+		func(context.Context) (bool, error) {
+			if l.manager != nil && !l.manager.Running() {
+				return false, errors.New("the manager has ended")
+			}
+			return isDone(), nil
+		})
 	if err != nil {
-		return nil, err
+		l.must(fmt.Errorf("waiting until %s: %w", what, err))
 	}
-	dir, err := os.MkdirTemp("", "bench-")
-	return &lab{options: o, results: table{values: map[cell][]float64{}}, root: root, dir: dir, abort: abort}, err
 }
 
-func (l *lab) close() (err error) {
-	for _, cleanup := range slices.Backward(l.cleanups) {
-		err = errors.Join(err, cleanup())
+// forEach calls do concurrently for 0 to n-1, until a call fails.
+func (l *lab) forEach(workers, n int, do func(i int) error) error {
+	group, running := errgroup.WithContext(l.ctx)
+	group.SetLimit(workers)
+	for i := 0; i < n && running.Err() == nil; i++ {
+		group.Go(func() error { return do(i) })
 	}
-	return errors.Join(err, os.RemoveAll(l.dir))
+	return group.Wait()
 }
-
-func (l *lab) binary(name string) string { return filepath.Join(l.root, "bin", name) }
 
 // durability says whether etcd syncs each write to the disk, as it does in a cluster.
 type durability bool
@@ -68,124 +94,76 @@ type durability bool
 const withFsync, withoutFsync durability = true, false
 
 // startControlPlane starts etcd and an API server with the CRDs.
-func (l *lab) startControlPlane(d durability) error {
+func (l *lab) startControlPlane(d durability) {
 	etcd := &envtest.Etcd{}
 	if d == withFsync {
 		etcd.Configure().Disable("unsafe-no-fsync")
 	}
-	env := &envtest.Environment{
-		ControlPlane:             envtest.ControlPlane{Etcd: etcd},
-		UseExistingCluster:       new(false),
-		BinaryAssetsDirectory:    l.binary("k8s"),
-		CRDDirectoryPaths:        []string{filepath.Join(l.root, "config", "crd", "bases")},
-		CRDInstallOptions:        envtest.CRDInstallOptions{MaxTime: time.Minute},
-		ControlPlaneStartTimeout: time.Minute,
-		ControlPlaneStopTimeout:  time.Minute,
-	}
-	config, err := env.Start()
-	if env.Config != nil {
-		l.cleanups = append(l.cleanups, env.Stop)
-	}
+	env, err := testenv.Start(etcd)
 	if err != nil {
-		return fmt.Errorf("starting the binaries of `make control-plane`: %w", err)
+		l.t.Fatal(err)
 	}
-	config.QPS = -1
-	scheme := runtime.NewScheme()
-	if err := errors.Join(corev1.AddToScheme(scheme), v1alpha1.AddToScheme(scheme)); err != nil {
-		return err
-	}
-	if l.client, err = client.NewWithWatch(config, client.Options{Scheme: scheme}); err != nil {
-		return err
-	}
-	if l.etcd, err = clientv3.NewFromURL(etcd.URL.String()); err != nil {
-		return err
-	}
-	l.cleanups = append(l.cleanups, func() error { _ = l.etcd.Close(); return nil })
-	return os.WriteFile(filepath.Join(l.dir, "kubeconfig"), env.KubeConfig, 0o600)
+	l.t.Cleanup(func() { _ = env.Stop() })
+	env.Config.QPS = -1
+	l.client, err = client.NewWithWatch(env.Config, client.Options{Scheme: harness.Scheme})
+	l.must(err)
+	l.etcd, err = clientv3.NewFromURL(etcd.URL.String())
+	l.must(err)
+	l.t.Cleanup(func() { _ = l.etcd.Close() })
+	l.kubeconfig = filepath.Join(l.t.TempDir(), "kubeconfig")
+	l.must(os.WriteFile(l.kubeconfig, env.KubeConfig, 0o600))
 }
 
-// process is a running program that serves HTTP.
-type process struct {
-	pid     int
-	url     string
-	started time.Time
-	// stop kills the process and waits for its end. It may be called repeatedly.
-	stop func()
+// manager is a running operator.
+type manager struct {
+	*harness.Process
+	metricsURL string
+	started    time.Time
 }
 
-// startProcess runs a program, passes it a free address in listenFlag, and waits until it listens. If the program exits
-// before stop, the run is aborted with the end of its log.
-func (l *lab) startProcess(ctx context.Context, path, listenFlag string, flags ...string) (*process, error) {
-	listener, err := new(net.ListenConfig).Listen(ctx, "tcp", "127.0.0.1:0")
-	if err != nil {
-		return nil, err
-	}
-	address := listener.Addr().String()
-	_ = listener.Close()
-
-	ctx, kill := context.WithCancel(ctx)
-	var output strings.Builder
-	cmd := exec.CommandContext(ctx, path, append(flags, listenFlag+"="+address)...)
-	cmd.Stdout, cmd.Stderr = &output, &output
-	if err := cmd.Start(); err != nil {
-		kill()
-		return nil, err
-	}
-	exited := make(chan struct{})
-	go func() {
-		defer close(exited)
-		if _ = cmd.Wait(); ctx.Err() == nil {
-			l.abort(fmt.Errorf("%s: %s:\n%s", path, cmd.ProcessState, output.String()[max(0, output.Len()-4000):]))
-		}
-	}()
-	p := &process{pid: cmd.Process.Pid, url: "http://" + address, started: time.Now(), stop: func() { kill(); <-exited }}
-	l.cleanups = append(l.cleanups, func() error { p.stop(); return nil })
-	return p, await(ctx, path+" listens", func(ctx context.Context) (bool, error) {
-		conn, err := new(net.Dialer).DialContext(ctx, "tcp", address)
-		return err == nil && conn.Close() == nil, nil
+// startManager runs a manager as an administrator, and waits until it serves its metrics.
+func (l *lab) startManager(path string, flags ...string) {
+	address := harness.FreeAddress(l.t)
+	process := harness.StartProcess(l.t, path, append(flags, "--metrics-bind-address="+address, "--metrics-secure=false",
+		"--kubeconfig="+l.kubeconfig, "--health-probe-bind-address=0", "--egress-allow=127.0.0.0/8")...)
+	l.manager = &manager{Process: process, metricsURL: "http://" + address + "/metrics", started: time.Now()}
+	l.await(path+" listens", func() bool {
+		_, err := l.fetch(http.MethodGet, "http://"+address, "")
+		return err == nil
 	})
 }
 
-func (l *lab) startManager(ctx context.Context, path string, flags ...string) (*process, error) {
-	return l.startProcess(ctx, path, "--metrics-bind-address", append(flags, "--metrics-secure=false",
-		"--kubeconfig="+filepath.Join(l.dir, "kubeconfig"), "--health-probe-bind-address=0", "--egress-allow=127.0.0.0/8")...)
+func (l *lab) stopManager() {
+	l.manager.Kill()
+	l.manager = nil
 }
 
-// usage is what a manager has used since its start.
+// usage is what the manager has used since its start.
 type usage struct{ passes, cpuSeconds, peakMiB float64 }
 
-func readUsage(ctx context.Context, manager *process) (usage, error) {
-	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", manager.pid))
-	if err != nil {
-		return usage{}, err
+func (l *lab) readUsage() usage {
+	peak := l.manager.PeakMemory()
+	metrics, err := l.fetch(http.MethodGet, l.manager.metricsURL, "")
+	l.must(err)
+	read := func(name string) (value float64) {
+		_, rest, _ := strings.Cut(metrics, "\n"+name)
+		if _, err := fmt.Sscan(rest, &value); err != nil {
+			l.t.Fatalf("reading the manager's %s: %v", name, err)
+		}
+		return value
 	}
-	metrics, err := fetch(ctx, http.MethodGet, manager.url+"/metrics", "")
-	if err != nil {
-		return usage{}, err
+	return usage{
+		passes:     read(`controller_runtime_reconcile_time_seconds_count{controller="delegation"}`),
+		cpuSeconds: read("process_cpu_seconds_total"),
+		peakMiB:    float64(peak) / (1 << 20),
 	}
-	var u usage
-	err = errors.Join(
-		scanLine(string(status), "VmHWM:", &u.peakMiB),
-		scanLine(metrics, "process_cpu_seconds_total", &u.cpuSeconds),
-		scanLine(metrics, `controller_runtime_reconcile_time_seconds_count{controller="delegation"}`, &u.passes))
-	u.peakMiB /= 1024
-	return u, err
-}
-
-// scanLine reads the number from the line that begins with name.
-func scanLine(text, name string, value *float64) error {
-	_, rest, _ := strings.Cut(text, "\n"+name)
-	if _, err := fmt.Sscan(rest, value); err != nil {
-		return fmt.Errorf("reading the manager's %s: %w", name, err)
-	}
-	return nil
 }
 
 var httpClient = &http.Client{Timeout: time.Minute, Transport: &http.Transport{MaxIdleConnsPerHost: writers}}
 
 // fetch returns the body of a response, whatever its status.
-func fetch(ctx context.Context, method, url, body string) (string, error) {
-	request, err := http.NewRequestWithContext(ctx, method, url, strings.NewReader(body))
+func (l *lab) fetch(method, url, body string) (string, error) {
+	request, err := http.NewRequestWithContext(l.ctx, method, url, strings.NewReader(body))
 	if err != nil {
 		return "", err
 	}
@@ -198,22 +176,4 @@ func fetch(ctx context.Context, method, url, body string) (string, error) {
 	defer func() { _ = response.Body.Close() }()
 	text, err := io.ReadAll(response.Body)
 	return string(text), err
-}
-
-// forEach calls do concurrently for 0 to n-1, until a call fails.
-func forEach(ctx context.Context, workers, n int, do func(i int) error) error {
-	group, running := errgroup.WithContext(ctx)
-	group.SetLimit(workers)
-	for i := 0; i < n && running.Err() == nil; i++ {
-		group.Go(func() error { return do(i) })
-	}
-	return errors.Join(group.Wait(), ctx.Err())
-}
-
-// await polls a condition. No result depends on the interval, since events are timed where they happen.
-func await(ctx context.Context, what string, isDone wait.ConditionWithContextFunc) error {
-	if err := wait.PollUntilContextTimeout(ctx, 50*time.Millisecond, 10*time.Minute, true, isDone); err != nil {
-		return fmt.Errorf("waiting until %s: %w", what, err)
-	}
-	return nil
 }

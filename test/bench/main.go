@@ -6,23 +6,17 @@
 package main
 
 import (
-	"context"
-	"errors"
 	"flag"
 	"fmt"
+	"log"
 	"math"
-	"os"
-	"os/signal"
 	"slices"
 	"strings"
-	"syscall"
+	"testing"
 	"time"
-
-	"github.com/go-logr/logr"
-	"sigs.k8s.io/controller-runtime/pkg/log"
 )
 
-var benchmarks = map[string]func(*lab, context.Context) error{
+var benchmarks = map[string]func(*lab){
 	"throughput": (*lab).measureThroughput,
 	"crowd":      (*lab).measureCrowd,
 	"scale":      (*lab).measureScale,
@@ -47,38 +41,16 @@ func main() {
 	flag.IntVar(&o.rounds, "rounds", 3, "throughput, proxy: how often to measure")
 	flag.StringVar(&o.against, "against", "", "throughput: path of another manager, which takes turns with bin/manager")
 	flag.Parse()
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	results, err := run(ctx, strings.Join(flag.Args(), " "), o)
-	stop()
-	results.print()
-	if err != nil {
-		fmt.Fprintln(os.Stderr, "bench:", err)
-		os.Exit(1)
+	measure := benchmarks[flag.Arg(0)]
+	if measure == nil || flag.NArg() > 1 || o.size <= 0 || o.rounds <= 0 {
+		log.Fatal("usage: bench [FLAGS] throughput|crowd|scale|proxy; -size and -rounds must be greater than 0")
 	}
-}
-
-// run runs one benchmark. After an error the table has the results up to then.
-func run(ctx context.Context, name string, o options) (table, error) {
-	measure := benchmarks[name]
-	switch {
-	case measure == nil:
-		return table{}, fmt.Errorf("unknown benchmark %q: run bench [FLAGS] throughput|crowd|scale|proxy", name)
-	case o.size <= 0 || o.rounds <= 0:
-		return table{}, errors.New("-size and -rounds must be greater than 0")
-	}
-	log.SetLogger(logr.Discard())
-	ctx, abort := context.WithCancelCause(ctx)
-	defer abort(nil)
-	l, err := newLab(o, abort)
-	if err != nil {
-		return table{}, err
-	}
-	err = measure(l, ctx)
-	if ctx.Err() != nil {
-		err = context.Cause(ctx)
-	}
-	abort(nil) // open watches would delay the API server's shutdown
-	return l.results, errors.Join(err, l.close())
+	// A benchmark runs as a test, so that the tests' harness starts its programs and cleans up after a failure.
+	testing.Main(nil, []testing.InternalTest{{Name: flag.Arg(0), F: func(t *testing.T) {
+		l := newLab(t, o)
+		defer l.results.print()
+		measure(l)
+	}}}, nil, nil)
 }
 
 // table collects results. A cell has one value for each round.

@@ -9,15 +9,16 @@ import (
 	"math"
 	"slices"
 	"testing"
+
+	"github.com/delegation-dev/delegation-operator/internal/testenv"
 )
 
-func TestThroughputAndProxyBenchmarksReportResultsAtTinySize(t *testing.T) {
-	for name, rows := range map[string]int{"throughput": 13, "proxy": 4} {
+func TestBenchmarksReportResultsAtTinySize(t *testing.T) {
+	for name, rows := range map[string]int{"throughput": 13, "crowd": 6, "scale": 4, "proxy": 4} {
 		t.Run(name, func(t *testing.T) {
-			results, err := run(t.Context(), name, options{size: 0.003, rounds: 1})
-			if err != nil {
-				t.Fatal(err)
-			}
+			l := newLab(t, options{size: 0.003, rounds: 1, against: testenv.Binary(t, "manager")})
+			benchmarks[name](l)
+			results := l.results
 			if len(results.rows) != rows {
 				t.Errorf("rows = %q, want %d", results.rows, rows)
 			}

@@ -4,74 +4,58 @@
 package main
 
 import (
-	"context"
 	"fmt"
 	"net/http"
-	"path/filepath"
 	"strings"
 	"time"
 
 	"github.com/google/uuid"
+
+	"github.com/delegation-dev/delegation-operator/test/harness"
 )
 
 // measureProxy sends messages to the finance agent, in turns directly and through the proxy. Both store in SQLite.
-func (l *lab) measureProxy(ctx context.Context) error {
+func (l *lab) measureProxy() {
 	for range l.rounds {
 		for _, clients := range []int{1, writers} {
-			for _, route := range []string{"direct", "proxy"} {
-				if err := l.measureRoute(ctx, route, clients); err != nil {
-					return err
-				}
-			}
+			l.measureRoute("direct", clients)
+			l.measureRoute("proxy", clients)
 		}
 	}
-	return nil
 }
 
 // measureRoute starts new processes: the agent works on after it has responded, which would slow down the next turn.
-func (l *lab) measureRoute(ctx context.Context, route string, clients int) error {
-	data := filepath.Join(l.dir, uuid.NewString())
-	target, err := l.startProcess(ctx, l.binary("finance-agent"), "--listen",
-		"--dedup=false", "--approval=false", "--log-level=error", "--data-dir="+data)
-	if err != nil {
-		return err
-	}
-	defer target.stop()
+func (l *lab) measureRoute(route string, clients int) {
+	agent := harness.StartAgent(l.t, "--dedup=false", "--approval=false", "--log-level=error", "--data-dir", l.t.TempDir())
+	defer agent.Kill()
+	url := agent.URL
 	if route == "proxy" {
-		target, err = l.startProcess(ctx, l.binary("dedup-proxy"), "--listen", "--upstream="+target.url,
-			"--principal=anonymous", "--log-level=error", "--store=sqlite:"+data+".db")
-		if err != nil {
-			return err
-		}
-		defer target.stop()
+		proxy := harness.StartDedupProxy(l.t, url, "--log-level=error", "--store=sqlite:"+l.t.TempDir()+"/messages.db")
+		defer proxy.Kill()
+		url = proxy.URL
 	}
-	if _, err := sendMessages(ctx, target.url, clients, l.scale(50)); err != nil { // warm-up
-		return err
-	}
+	l.sendMessages(url, clients, l.scale(50)) // warm-up
 	start := time.Now()
-	latencies, err := sendMessages(ctx, target.url, clients, l.scale(500))
-	if err != nil {
-		return err
-	}
+	latencies := l.sendMessages(url, clients, l.scale(500))
 	row := fmt.Sprintf("%s, concurrency %d", route, clients)
 	l.results.add(row, "messages/s", float64(len(latencies))/time.Since(start).Seconds())
 	l.results.add(row, "median, ms", quantile(latencies, 0.5))
 	l.results.add(row, "p99, ms", quantile(latencies, 0.99))
-	return nil
 }
 
 // sendMessages sends n different messages and returns their latencies in milliseconds.
-func sendMessages(ctx context.Context, url string, clients, n int) ([]float64, error) {
+func (l *lab) sendMessages(url string, clients, n int) []float64 {
 	const call = `{"jsonrpc":"2.0","id":1,"method":"SendMessage","params":{"configuration":{"returnImmediately":true},` +
 		`"message":{"messageId":%q,"role":"ROLE_USER","parts":[{"text":"Reconcile September 2026"}]}}}`
 	latencies := make([]float64, n)
-	return latencies, forEach(ctx, clients, n, func(i int) error {
+	l.must(l.forEach(clients, n, func(i int) error {
 		start := time.Now()
-		response, err := fetch(ctx, http.MethodPost, url+"/a2a", fmt.Sprintf(call, uuid.NewString()))
+		response, err := l.fetch(http.MethodPost, url+"/a2a", fmt.Sprintf(call, uuid.NewString()))
 		latencies[i] = toMillis(time.Since(start))
 		if err == nil && !strings.Contains(response, `"task"`) {
 			return fmt.Errorf("%s responded without a task: %s", url, response)
 		}
 		return err
-	})
+	}))
+	return latencies
 }

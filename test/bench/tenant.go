@@ -5,7 +5,6 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"net/http/httptest"
@@ -50,9 +49,7 @@ type tenant struct {
 }
 
 // newTenant creates the namespace and one RemoteAgent for each behavior, named after it.
-func (l *lab) newTenant(
-	ctx context.Context, namespace string, spec v1alpha1.RemoteAgentSpec, agents ...behavior,
-) (*tenant, error) {
+func (l *lab) newTenant(namespace string, spec v1alpha1.RemoteAgentSpec, agents ...behavior) *tenant {
 	t := &tenant{
 		lab: l, namespace: namespace,
 		text:  strings.Repeat("Reconcile the accounts of September 2026 with the bank's statement. ", 8),
@@ -63,13 +60,13 @@ func (l *lab) newTenant(
 			l.abort(fmt.Errorf("the agent received the message of %s/%s twice", namespace, name))
 		}
 	}})
-	l.cleanups = append(l.cleanups, func() error { server.Close(); return nil })
+	l.t.Cleanup(server.Close)
 	t.agentURL = server.URL + "/"
-	err := l.client.Create(ctx, &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: namespace}})
+	l.must(l.client.Create(l.ctx, &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: namespace}}))
 	for _, b := range agents {
-		err = errors.Join(err, l.client.Create(ctx, t.newAgent(string(b), b, spec)))
+		l.must(l.client.Create(l.ctx, t.newAgent(string(b), b, spec)))
 	}
-	return t, err
+	return t
 }
 
 func (t *tenant) newAgent(name string, b behavior, spec v1alpha1.RemoteAgentSpec) *v1alpha1.RemoteAgent {
@@ -95,31 +92,27 @@ func makeNames(prefix string, n int) []string {
 	return names
 }
 
-// delegate creates Delegations concurrently and waits until all have reached an event.
-func (t *tenant) delegate(ctx context.Context, b behavior, until event, names ...string) error {
-	if err := forEach(ctx, writers, len(names), func(i int) error {
-		t.record(created, names[i])
-		return t.client.Create(ctx, t.newDelegation(names[i], b))
-	}); err != nil {
-		return err
-	}
-	return t.awaitEvent(ctx, until, names)
+func (t *tenant) create(b behavior, name string) error {
+	t.record(created, name)
+	return t.client.Create(t.ctx, t.newDelegation(name, b))
 }
 
-// startWatch records the events bound and completed from now on, until ctx ends.
-func (t *tenant) startWatch(ctx context.Context) error {
+// delegate creates Delegations concurrently and waits until all have reached an event.
+func (t *tenant) delegate(b behavior, until event, names ...string) {
+	t.must(t.forEach(writers, len(names), func(i int) error { return t.create(b, names[i]) }))
+	t.awaitEvent(until, names)
+}
+
+// startWatch records the events bound and completed from now on, until stop is called or the run ends.
+func (t *tenant) startWatch() (stop func()) {
 	list := &v1alpha1.DelegationList{}
-	if err := t.client.List(ctx, list, client.InNamespace(t.namespace), client.Limit(1)); err != nil {
-		return err
-	}
-	watcher, err := toolswatch.NewRetryWatcherWithContext(ctx, list.ResourceVersion, &cache.ListWatch{
+	t.must(t.client.List(t.ctx, list, client.InNamespace(t.namespace), client.Limit(1)))
+	watcher, err := toolswatch.NewRetryWatcherWithContext(t.ctx, list.ResourceVersion, &cache.ListWatch{
 		WatchFuncWithContext: func(ctx context.Context, o metav1.ListOptions) (watch.Interface, error) {
 			return t.client.Watch(ctx, list, &client.ListOptions{Namespace: t.namespace, Raw: &o})
 		},
 	})
-	if err != nil {
-		return err
-	}
+	t.must(err)
 	go func() {
 		for change := range watcher.ResultChan() {
 			switch d, ok := change.Object.(*v1alpha1.Delegation); {
@@ -135,7 +128,7 @@ func (t *tenant) startWatch(ctx context.Context) error {
 			}
 		}
 	}()
-	return nil
+	return watcher.Stop
 }
 
 // record notes the time of an event. It returns false if the event has happened before.
@@ -172,10 +165,10 @@ func (t *tenant) getLatencies(e event, names []string) []float64 {
 	return latencies
 }
 
-func (t *tenant) awaitEvent(ctx context.Context, e event, names []string) error {
-	return await(ctx, fmt.Sprintf("the Delegations of %s are %s", t.namespace, e), func(context.Context) (bool, error) {
+func (t *tenant) awaitEvent(e event, names []string) {
+	t.await(fmt.Sprintf("the Delegations of %s are %s", t.namespace, e), func() bool {
 		times := t.getTimes(e)
-		return !slices.ContainsFunc(names, func(name string) bool { return times[name].IsZero() }), nil
+		return !slices.ContainsFunc(names, func(name string) bool { return times[name].IsZero() })
 	})
 }
 
@@ -186,42 +179,37 @@ func (t *tenant) etcdKey(name string) string {
 
 // awaitLastWrite waits until the Delegations stop changing, and returns how often they were written after their
 // creation. etcd counts that in each key's version.
-func (t *tenant) awaitLastWrite(ctx context.Context) (int64, error) {
+func (t *tenant) awaitLastWrite() int64 {
 	for previous := int64(-1); ; time.Sleep(t.scaleTime(time.Second)) {
-		response, err := t.etcd.Get(ctx, t.etcdKey(""), clientv3.WithPrefix(), clientv3.WithKeysOnly())
-		if err != nil {
-			return 0, err
-		}
+		response, err := t.etcd.Get(t.ctx, t.etcdKey(""), clientv3.WithPrefix(), clientv3.WithKeysOnly())
+		t.must(err)
 		var writes int64
 		for _, kv := range response.Kvs {
 			writes += kv.Version - 1
 		}
 		if writes == previous {
-			return writes, nil
+			return writes
 		}
 		previous = writes
 	}
 }
 
 // createTemplate creates a Delegation for clone, and waits until a manager has brought it into a phase.
-func (t *tenant) createTemplate(ctx context.Context, b behavior, phase v1alpha1.Phase) (*v1alpha1.Delegation, error) {
+func (t *tenant) createTemplate(b behavior, phase v1alpha1.Phase) *v1alpha1.Delegation {
 	d := t.newDelegation("bench-template", b)
-	if err := t.client.Create(ctx, d); err != nil {
-		return nil, err
-	}
-	return d, await(ctx, "the template is "+string(phase), func(ctx context.Context) (bool, error) {
-		err := t.client.Get(ctx, client.ObjectKeyFromObject(d), d)
-		return d.Status.Phase == phase, err
+	t.must(t.client.Create(t.ctx, d))
+	t.await("the template is "+string(phase), func() bool {
+		t.must(t.client.Get(t.ctx, client.ObjectKeyFromObject(d), d))
+		return d.Status.Phase == phase
 	})
+	return d
 }
 
 // clone copies a bound Delegation in etcd, with new names and ids, and waits until the API server has the copies.
 // Through the API server and the manager, 100,000 would take half an hour.
-func (t *tenant) clone(ctx context.Context, d *v1alpha1.Delegation, names []string) error {
-	stored, err := t.etcd.Get(ctx, t.etcdKey(d.Name))
-	if err != nil {
-		return err
-	}
+func (t *tenant) clone(d *v1alpha1.Delegation, names []string) {
+	stored, err := t.etcd.Get(t.ctx, t.etcdKey(d.Name))
+	t.must(err)
 	cached := &metav1.ListOptions{ResourceVersionMatch: metav1.ResourceVersionMatchNotOlderThan}
 	for chunk := range slices.Chunk(names, 100) { // etcd allows 128 operations in a transaction
 		var puts []clientv3.Op
@@ -231,17 +219,15 @@ func (t *tenant) clone(ctx context.Context, d *v1alpha1.Delegation, names []stri
 			value = strings.ReplaceAll(value, d.Status.TaskID, uuid.NewString())
 			puts = append(puts, clientv3.OpPut(t.etcdKey(name), value))
 		}
-		response, err := t.etcd.Txn(ctx).Then(puts...).Commit()
-		if err != nil {
-			return err
-		}
+		response, err := t.etcd.Txn(t.ctx).Then(puts...).Commit()
+		t.must(err)
 		cached.ResourceVersion = fmt.Sprint(response.Header.Revision)
 	}
-	return await(ctx, "the API server has cached the copies", func(ctx context.Context) (bool, error) {
-		err := t.client.List(ctx, &v1alpha1.DelegationList{}, &client.ListOptions{Namespace: "default", Raw: cached})
-		if apierrors.IsTimeout(err) || apierrors.IsTooManyRequests(err) {
-			return false, nil
+	t.await("the API server has cached the copies", func() bool {
+		err := t.client.List(t.ctx, &v1alpha1.DelegationList{}, &client.ListOptions{Namespace: "default", Raw: cached})
+		if !apierrors.IsTimeout(err) && !apierrors.IsTooManyRequests(err) {
+			t.must(err)
 		}
-		return true, err
+		return err == nil
 	})
 }

@@ -4,8 +4,6 @@
 package main
 
 import (
-	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -16,6 +14,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/testenv"
 )
 
 // writers is the number of concurrent clients that saturates a server.
@@ -35,35 +34,20 @@ var unlimitedAgent = v1alpha1.RemoteAgentSpec{
 
 // measureThroughput gives each manager one turn in each round. The machine's speed drifts, so the order alternates, and
 // a turn is compared with the API server's write rate before and after it.
-func (l *lab) measureThroughput(ctx context.Context) error {
-	if err := l.startControlPlane(withFsync); err != nil {
-		return err
-	}
+func (l *lab) measureThroughput() {
+	l.startControlPlane(withFsync)
 	type build struct{ column, path string }
-	builds := []build{{"bin/manager", l.binary("manager")}}
+	builds := []build{{"bin/manager", testenv.Binary(l.t, "manager")}}
 	if l.against != "" {
 		builds = append(builds, build{"against " + l.against, l.against})
 	}
-	objects, err := l.createBaseline(ctx)
-	if err != nil {
-		return err
-	}
-	var before float64
-	for range 2 { // the first measurement warms up the API server
-		if before, err = l.measureWriteRate(ctx, objects); err != nil {
-			return err
-		}
-	}
+	objects := l.createBaseline()
+	l.measureWriteRate(objects) // warms up the API server
+	before := l.measureWriteRate(objects)
 	for round := range l.rounds {
 		for i, b := range builds {
-			rate, err := l.measureTurn(ctx, b.path, b.column, fmt.Sprintf("turn-%d-%d", round, i))
-			if err != nil {
-				return err
-			}
-			after, err := l.measureWriteRate(ctx, objects)
-			if err != nil {
-				return err
-			}
+			rate := l.measureTurn(b.path, b.column, fmt.Sprintf("turn-%d-%d", round, i))
+			after := l.measureWriteRate(objects)
 			baseline := (before + after) / 2
 			l.results.add("API server alone, writes/s", b.column, baseline)
 			l.results.add("share of that write rate", b.column, rate/baseline)
@@ -71,46 +55,26 @@ func (l *lab) measureThroughput(ctx context.Context) error {
 		}
 		slices.Reverse(builds)
 	}
-	return nil
 }
 
 // measureTurn starts a manager for a new namespace, and has it deliver single Delegations and then a batch. It returns
 // the batch's writes per second, including the creations.
-func (l *lab) measureTurn(ctx context.Context, path, column, namespace string) (float64, error) {
-	t, err := l.newTenant(ctx, namespace, unlimitedAgent, polled, instant)
-	if err != nil {
-		return 0, err
-	}
+func (l *lab) measureTurn(path, column, namespace string) float64 {
+	t := l.newTenant(namespace, unlimitedAgent, polled, instant)
 	t.text = shortText
-	manager, err := l.startManager(ctx, path, "--namespaces="+namespace)
-	if err := errors.Join(err, t.startWatch(ctx)); err != nil {
-		return 0, err
-	}
-	defer manager.stop()
-	if err := t.delegate(ctx, polled, completed, makeNames("warm-up", l.scale(20))...); err != nil {
-		return 0, err
-	}
+	l.startManager(path, "--namespaces="+namespace)
+	defer l.stopManager()
+	t.startWatch()
+	t.delegate(polled, completed, makeNames("warm-up", l.scale(20))...)
 	singles, batch := makeNames("single", l.scale(40)), makeNames("batch", l.scale(600))
 	for _, name := range singles {
-		if err := t.delegate(ctx, instant, completed, name); err != nil {
-			return 0, err
-		}
+		t.delegate(instant, completed, name)
 	}
 
-	writesBefore, writesErr := t.awaitLastWrite(ctx)
-	before, err := readUsage(ctx, manager)
-	if err := errors.Join(writesErr, err); err != nil {
-		return 0, err
-	}
+	writesBefore, before := t.awaitLastWrite(), l.readUsage()
 	start := time.Now()
-	if err := t.delegate(ctx, polled, completed, batch...); err != nil {
-		return 0, err
-	}
-	writesAfter, writesErr := t.awaitLastWrite(ctx)
-	after, err := readUsage(ctx, manager)
-	if err := errors.Join(writesErr, err); err != nil {
-		return 0, err
-	}
+	t.delegate(polled, completed, batch...)
+	writesAfter, after := t.awaitLastWrite(), l.readUsage()
 
 	_, end := t.getSpan(completed)
 	n, writes, seconds := float64(len(batch)), float64(writesAfter-writesBefore), end.Sub(start).Seconds()
@@ -126,11 +90,11 @@ func (l *lab) measureTurn(ctx context.Context, path, column, namespace string) (
 	add("manager's CPU per Delegation, ms", (after.cpuSeconds-before.cpuSeconds)*1000/n)
 	add("peak memory, MiB", after.peakMiB)
 	add("Delegations/s", n/seconds)
-	return (n + writes) / seconds, nil
+	return (n + writes) / seconds
 }
 
 // createBaseline creates one Delegation for each writer that looks like a bound one. No manager watches them.
-func (l *lab) createBaseline(ctx context.Context) ([]*v1alpha1.Delegation, error) {
+func (l *lab) createBaseline() []*v1alpha1.Delegation {
 	t := &tenant{namespace: metav1.NamespaceDefault, text: shortText}
 	now := metav1.Now()
 	var objects []*v1alpha1.Delegation
@@ -138,9 +102,7 @@ func (l *lab) createBaseline(ctx context.Context) ([]*v1alpha1.Delegation, error
 		d := t.newDelegation(name, polled)
 		d.Finalizers = []string{v1alpha1.DeliveryFinalizer}
 		d.Spec.MessageID, d.Spec.ContextID = name, name
-		if err := l.client.Create(ctx, d); err != nil {
-			return nil, err
-		}
+		l.must(l.client.Create(l.ctx, d))
 		d.Status = v1alpha1.DelegationStatus{
 			ObservedGeneration: d.Generation, Phase: v1alpha1.PhaseWorking, State: v1alpha1.TaskStateWorking,
 			TaskID: name, ContextID: uuid.NewString(), BodyDigest: "sha256:" + strings.Repeat("0", 64),
@@ -152,22 +114,22 @@ func (l *lab) createBaseline(ctx context.Context) ([]*v1alpha1.Delegation, error
 		}
 		objects = append(objects, d)
 	}
-	return objects, nil
+	return objects
 }
 
 // measureWriteRate returns the status updates per second that the API server accepts from one writer per object.
-func (l *lab) measureWriteRate(ctx context.Context, objects []*v1alpha1.Delegation) (float64, error) {
+func (l *lab) measureWriteRate(objects []*v1alpha1.Delegation) float64 {
 	var writes atomic.Int64
 	start := time.Now()
-	err := forEach(ctx, len(objects), len(objects), func(i int) error {
+	l.must(l.forEach(len(objects), len(objects), func(i int) error {
 		for d := objects[i]; writes.Load() < int64(l.scale(1000)); writes.Add(1) {
 			d.Status.StateTimestamp = new(metav1.NowMicro())
 			d.ManagedFields = nil // the manager sends none either
-			if err := l.client.Status().Update(ctx, d); err != nil {
+			if err := l.client.Status().Update(l.ctx, d); err != nil {
 				return err
 			}
 		}
 		return nil
-	})
-	return float64(writes.Load()) / time.Since(start).Seconds(), err
+	}))
+	return float64(writes.Load()) / time.Since(start).Seconds()
 }

@@ -9,7 +9,6 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -24,6 +23,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
+	utilruntime "k8s.io/apimachinery/pkg/util/runtime"
 	clientgoscheme "k8s.io/client-go/kubernetes/scheme"
 	"k8s.io/client-go/rest"
 	"k8s.io/client-go/tools/clientcmd"
@@ -45,6 +45,14 @@ const (
 	// Nothing is for tests that install the operator themselves and call StartDeployment.
 	Nothing = ""
 )
+
+// Scheme has the built-in kinds and this project's.
+var Scheme = runtime.NewScheme()
+
+func init() {
+	utilruntime.Must(clientgoscheme.AddToScheme(Scheme))
+	utilruntime.Must(v1alpha1.AddToScheme(Scheme))
+}
 
 // Cluster is the API server that the tests of a package share.
 type Cluster struct {
@@ -74,12 +82,8 @@ func NewClusterWith(config *rest.Config, manifests string) *Cluster {
 
 // install applies the manifests and requests a token of the manager's ServiceAccount.
 func (c *Cluster) install(t testing.TB) error {
-	scheme := runtime.NewScheme()
-	if err := errors.Join(clientgoscheme.AddToScheme(scheme), v1alpha1.AddToScheme(scheme)); err != nil {
-		return err
-	}
 	var err error
-	if c.admin, err = client.New(c.config, client.Options{Scheme: scheme}); err != nil {
+	if c.admin, err = client.New(c.config, client.Options{Scheme: Scheme}); err != nil {
 		return err
 	}
 	if c.manifests == Nothing {
