@@ -187,20 +187,17 @@ func AnswerMessage(*a2asrv.ExecutorContext) a2a.Event {
 	return a2a.NewMessage(a2a.MessageRoleAgent, a2a.NewTextPart("42"))
 }
 
-// Execute implements a2asrv.AgentExecutor.
-func (a Answer) Execute(_ context.Context, call *a2asrv.ExecutorContext) iter.Seq2[a2a.Event, error] {
-	return func(yield func(a2a.Event, error) bool) { yield(a(call), nil) }
-}
-
-// Cancel implements a2asrv.AgentExecutor. There is never anything to cancel.
-func (Answer) Cancel(context.Context, *a2asrv.ExecutorContext) iter.Seq2[a2a.Event, error] {
-	return func(func(a2a.Event, error) bool) {}
+func (a Answer) newHandler() a2asrv.RequestHandler {
+	execute := func(_ context.Context, call *a2asrv.ExecutorContext) iter.Seq2[a2a.Event, error] {
+		return func(yield func(a2a.Event, error) bool) { yield(a(call), nil) }
+	}
+	return a2asrv.NewHandler(a2asrv.AgentExecutorFunc(execute))
 }
 
 // StartInstantAgent runs an agent on the A2A SDK that finishes each message immediately. It returns the base URL.
 func StartInstantAgent(t testing.TB, answer Answer) string {
 	mux := http.NewServeMux()
-	mux.Handle("/a2a", a2asrv.NewJSONRPCHandler(a2asrv.NewHandler(answer)))
+	mux.Handle("/a2a", a2asrv.NewJSONRPCHandler(answer.newHandler()))
 	mux.HandleFunc(a2asrv.WellKnownAgentCardPath, func(w http.ResponseWriter, r *http.Request) {
 		// With the request's host, a card that is read through a relay names the relay.
 		instantCard("http://"+r.Host+"/a2a", a2a.TransportProtocolJSONRPC).ServeHTTP(w, r)
@@ -211,7 +208,7 @@ func StartInstantAgent(t testing.TB, answer Answer) string {
 // StartInstantGRPCAgent is StartInstantAgent for gRPC. It returns the base URL of the card.
 func StartInstantGRPCAgent(t testing.TB, answer Answer) string {
 	server := grpc.NewServer()
-	a2agrpc.NewHandler(a2asrv.NewHandler(answer)).RegisterWith(server)
+	a2agrpc.NewHandler(answer.newHandler()).RegisterWith(server)
 	return serveHTTP(t, instantCard(serveGRPC(t, server), a2a.TransportProtocolGRPC))
 }
 

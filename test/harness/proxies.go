@@ -10,6 +10,7 @@ import (
 	"encoding/pem"
 	"errors"
 	"io"
+	"log"
 	"maps"
 	"net"
 	"net/http"
@@ -41,6 +42,19 @@ func newServer(t testing.TB, handler http.Handler, around []Around) *httptest.Se
 	return server
 }
 
+// newReverseProxy forwards to target with the client's Host, so that an agent's card names the proxy.
+func newReverseProxy(t testing.TB, target string) *httputil.ReverseProxy {
+	base, err := url.Parse(target)
+	must(t, err)
+	return &httputil.ReverseProxy{
+		Rewrite: func(r *httputil.ProxyRequest) {
+			r.SetURL(base)
+			r.Out.Host = r.In.Host
+		},
+		ErrorLog: log.New(io.Discard, "", 0), // it would have every request of a killed manager
+	}
+}
+
 // SendMessage is the JSON-RPC method that carries a message.
 const SendMessage = "SendMessage"
 
@@ -49,7 +63,7 @@ type Relay struct {
 	// URL is the base URL. The card that it serves names the relay.
 	URL    string
 	t      testing.TB
-	target string
+	proxy  http.Handler
 	held   atomic.Pointer[HeldMessage]
 	toLose atomic.Int64
 	mu     sync.Mutex
@@ -59,7 +73,7 @@ type Relay struct {
 // StartRelay runs a relay until the test ends. Unless onRequest is nil, the relay calls it when a request begins to
 // arrive, before the agent gets any of it.
 func StartRelay(t testing.TB, agentURL string, onRequest func(), around ...Around) *Relay {
-	r := &Relay{t: t, target: agentURL, calls: map[string]int{}}
+	r := &Relay{t: t, proxy: newReverseProxy(t, agentURL), calls: map[string]int{}}
 	server := newServer(t, r, around)
 	server.Config.ConnState = func(_ net.Conn, state http.ConnState) {
 		if state == http.StateActive && onRequest != nil {
@@ -77,6 +91,7 @@ func (r *Relay) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 	if err != nil {
 		return // the manager was killed
 	}
+	req.Body = io.NopCloser(bytes.NewReader(body))
 	var call struct{ Method string }
 	if json.Unmarshal(body, &call) == nil && call.Method != "" {
 		r.mu.Lock()
@@ -94,44 +109,21 @@ func (r *Relay) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 			}
 		}
 		if r.toLose.Add(-1) >= 0 {
-			r.forward(httptest.NewRecorder(), req, body)
+			r.forward(httptest.NewRecorder(), req)
 			panic(http.ErrAbortHandler)
 		}
 	}
-	r.forward(w, req, body)
+	r.forward(w, req)
 }
 
-func (r *Relay) forward(w http.ResponseWriter, in *http.Request, body []byte) {
-	// A request reaches the agent even if its sender has died. Only a stream ends with its reader.
-	ctx, cancel := context.WithTimeout(context.Background(), Patience)
-	defer cancel()
-	if strings.Contains(in.Header.Get("Accept"), "text/event-stream") {
-		ctx, w = in.Context(), flushing{w}
+// forward lets a request reach the agent even if its sender has died. Only a stream ends with its reader.
+func (r *Relay) forward(w http.ResponseWriter, req *http.Request) {
+	if !strings.Contains(req.Header.Get("Accept"), "text/event-stream") {
+		ctx, cancel := context.WithTimeout(context.Background(), Patience)
+		defer cancel()
+		req = req.WithContext(ctx)
 	}
-	out, err := http.NewRequestWithContext(ctx, in.Method, r.target+in.URL.RequestURI(), bytes.NewReader(body))
-	if err != nil {
-		http.Error(w, err.Error(), http.StatusBadGateway)
-		return
-	}
-	out.Header, out.Host = in.Header.Clone(), in.Host
-	out.GetBody = nil // otherwise net/http may repeat a request that has an Idempotency-Key
-	resp, err := http.DefaultTransport.RoundTrip(out)
-	if err != nil {
-		http.Error(w, err.Error(), http.StatusBadGateway)
-		return
-	}
-	defer func() { _ = resp.Body.Close() }()
-	maps.Copy(w.Header(), resp.Header)
-	w.WriteHeader(resp.StatusCode)
-	_, _ = io.Copy(w, resp.Body) // the manager may be gone
-}
-
-// flushing flushes after each write.
-type flushing struct{ http.ResponseWriter }
-
-func (f flushing) Write(p []byte) (int, error) {
-	n, err := f.ResponseWriter.Write(p)
-	return n, errors.Join(err, http.NewResponseController(f.ResponseWriter).Flush())
+	r.proxy.ServeHTTP(w, req)
 }
 
 // Calls returns how often each JSON-RPC method was called.
@@ -207,18 +199,12 @@ type APIProxy struct {
 
 // StartAPIProxy runs a proxy in front of the cluster until the test ends.
 func (s *Space) StartAPIProxy(around ...Around) *APIProxy {
-	target, err := url.Parse(s.config.Host)
-	must(s.t, err)
 	transport, err := rest.TransportFor(rest.AnonymousClientConfig(s.config)) // the manager's token passes through
 	must(s.t, err)
 	p := &APIProxy{transport: transport, writes: map[Write]int{}}
-	server := newServer(s.t, &httputil.ReverseProxy{
-		Rewrite:       func(r *httputil.ProxyRequest) { r.SetURL(target) },
-		Transport:     p,
-		FlushInterval: -1, // for watches
-		// The default handler would log every request of a killed manager.
-		ErrorHandler: func(w http.ResponseWriter, _ *http.Request, _ error) { w.WriteHeader(http.StatusBadGateway) },
-	}, around)
+	proxy := newReverseProxy(s.t, s.config.Host)
+	proxy.Transport, proxy.FlushInterval = p, -1 // watches need each write flushed
+	server := newServer(s.t, proxy, around)
 	server.EnableHTTP2 = true
 	server.StartTLS()
 	p.url, p.Cut = server.URL, server.CloseClientConnections

@@ -34,103 +34,76 @@ var ErrMissing = errors.New("PostgreSQL is not installed: apt-get install postgr
 
 // Server is one PostgreSQL server with its data.
 type Server struct {
-	bin, dir  string
-	fsync     bool
-	user      *syscall.Credential // nil for the current user
-	process   *os.Process
-	ended     chan struct{}
+	dir       string
+	cmd       *exec.Cmd
 	databases atomic.Int64
 }
 
-// Option configures a Server.
-type Option func(*Server)
-
-// WithFsync makes commits reach the disk, for measurements.
-func WithFsync() Option { return func(s *Server) { s.fsync = true } }
-
 // Start runs a server until the test ends. It skips the test if PostgreSQL is not installed.
-func Start(t testing.TB, options ...Option) *Server {
+func Start(t testing.TB) *Server {
 	t.Helper()
-	s, err := New(t.Context(), options...)
+	s, err := New(t.Context())
 	if errors.Is(err, ErrMissing) {
 		need.Installed(t, err)
 	}
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() {
-		if err := s.Close(); err != nil {
-			t.Errorf("close PostgreSQL: %v", err)
-		}
-	})
+	t.Cleanup(func() { _ = s.Close() })
 	return s
 }
 
 // New is Start for a TestMain: the caller closes the server. It returns ErrMissing if PostgreSQL is not installed.
-func New(ctx context.Context, options ...Option) (*Server, error) {
+func New(ctx context.Context) (*Server, error) {
 	initdb, err := exec.LookPath("initdb")
 	if debian, _ := filepath.Glob("/usr/lib/postgresql/*/bin/initdb"); len(debian) > 0 {
 		initdb = slices.Max(debian)
 	} else if err != nil {
 		return nil, ErrMissing
 	}
-	s := &Server{bin: filepath.Dir(initdb)}
-	for _, option := range options {
-		option(s)
-	}
+	s := &Server{}
 	// Not t.TempDir: the path of a socket must be shorter than 108 bytes.
 	if s.dir, err = os.MkdirTemp("", "delegation-postgres-"); err != nil {
 		return nil, err
 	}
+	attributes := &syscall.SysProcAttr{}
+	child.SignalWhenOrphaned(attributes, syscall.SIGQUIT)
 	if os.Geteuid() == 0 { // PostgreSQL refuses to run as root
 		const unprivileged = 65534
-		s.user = &syscall.Credential{Uid: unprivileged, Gid: unprivileged}
+		attributes.Credential = &syscall.Credential{Uid: unprivileged, Gid: unprivileged}
 		if err := os.Chown(s.dir, unprivileged, unprivileged); err != nil {
 			return nil, err
 		}
 	}
-	cmd := s.newCommand(ctx, "initdb", "-U", "postgres", "-A", "trust", "-E", "UTF8", "--locale=C", "--no-sync")
+	newCommand := func(ctx context.Context, program string, args ...string) *exec.Cmd {
+		cmd := exec.CommandContext(ctx, filepath.Join(filepath.Dir(initdb), program), append(args, "-D", "data")...)
+		cmd.Dir, cmd.SysProcAttr = s.dir, attributes
+		return cmd
+	}
+	cmd := newCommand(ctx, "initdb", "-U", "postgres", "-A", "trust", "-E", "UTF8", "--locale=C", "--no-sync")
 	if output, err := cmd.CombinedOutput(); err != nil {
 		return nil, errors.Join(fmt.Errorf("initdb: %w: %s", err, output), os.RemoveAll(s.dir))
 	}
-	if err := s.Run(ctx); err != nil {
+	var output strings.Builder
+	s.cmd = newCommand(context.Background(), "postgres", "-k", s.dir,
+		"--listen_addresses=", "--max_connections=200", "--log_min_messages=fatal", "--fsync=off")
+	s.cmd.Stderr = &output
+	if err := s.cmd.Start(); err != nil {
 		return nil, errors.Join(err, os.RemoveAll(s.dir))
+	}
+	isReady := func(ctx context.Context) (bool, error) { return s.exec(ctx, "SELECT") == nil, nil }
+	if err := wait.PollUntilContextTimeout(ctx, 20*time.Millisecond, time.Minute, true, isReady); err != nil {
+		return nil, errors.Join(s.Close(), fmt.Errorf("waiting for PostgreSQL: %w: %s", err, &output))
 	}
 	return s, nil
 }
 
-// Run starts the server again after Kill, and waits until it accepts connections.
-func (s *Server) Run(ctx context.Context) error {
-	cmd := s.newCommand(context.Background(), "postgres", "-k", s.dir,
-		"--listen_addresses=", "--max_connections=200", "--log_min_messages=fatal", fmt.Sprint("--fsync=", s.fsync))
-	var output strings.Builder
-	cmd.Stderr = &output
-	if err := cmd.Start(); err != nil {
-		return err
-	}
-	s.process, s.ended = cmd.Process, make(chan struct{})
-	go func() {
-		_ = cmd.Wait()
-		close(s.ended)
-	}()
-	isReady := func(ctx context.Context) (bool, error) { return s.exec(ctx, "SELECT") == nil, nil }
-	if err := wait.PollUntilContextTimeout(ctx, 20*time.Millisecond, time.Minute, true, isReady); err != nil {
-		return errors.Join(s.Kill(), fmt.Errorf("waiting for PostgreSQL: %w: %s", err, &output))
-	}
-	return nil
+// Close ends the server immediately and removes its data.
+func (s *Server) Close() error {
+	_ = s.cmd.Process.Signal(syscall.SIGQUIT) // it may have ended
+	_ = s.cmd.Wait()
+	return os.RemoveAll(s.dir)
 }
-
-// Kill is PostgreSQL's immediate shutdown: nothing more is written, and the next start recovers as from a crash.
-func (s *Server) Kill() error {
-	if err := s.process.Signal(syscall.SIGQUIT); err != nil && !errors.Is(err, os.ErrProcessDone) {
-		return err
-	}
-	<-s.ended
-	return nil
-}
-
-// Close ends the server and removes its data.
-func (s *Server) Close() error { return errors.Join(s.Kill(), os.RemoveAll(s.dir)) }
 
 // Database creates an empty database and returns its URL.
 func (s *Server) Database(t testing.TB) string {
@@ -154,12 +127,4 @@ func (s *Server) exec(ctx context.Context, statement string) (err error) {
 	defer func() { err = errors.Join(err, db.Close()) }()
 	_, err = db.ExecContext(ctx, statement)
 	return err
-}
-
-func (s *Server) newCommand(ctx context.Context, program string, args ...string) *exec.Cmd {
-	cmd := exec.CommandContext(ctx, filepath.Join(s.bin, program), append(args, "-D", "data")...)
-	cmd.Dir = s.dir
-	cmd.SysProcAttr = &syscall.SysProcAttr{Credential: s.user}
-	child.SignalWhenOrphaned(cmd.SysProcAttr, syscall.SIGQUIT)
-	return cmd
 }
