@@ -5,13 +5,12 @@
 package play
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"io"
 	"maps"
-	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
@@ -72,7 +71,7 @@ func Up(ctx context.Context, o Options) error {
 	samples := d.patchSamples(agentURL)
 
 	d.printTitle("One message to the agent: reconcile September 2026")
-	d.kubectl("apply", "-k", samples, selectExample+"=month-end")
+	d.kubectl("apply", "-f", samples, selectExample+"=month-end")
 	d.watchUntil(v1alpha1.PhaseInputRequired, first)
 
 	d.printTitle("The first response was lost: what the operator did about it")
@@ -82,12 +81,12 @@ func Up(ctx context.Context, o Options) error {
 
 	d.printTitle("The agent asks, and m-72 replies")
 	d.showFields(first, "{.status.question}")
-	d.kubectl("apply", "-k", samples, selectExample+"=approval")
+	d.kubectl("apply", "-f", samples, selectExample+"=approval")
 	d.watchUntil(v1alpha1.PhaseCompleted, approval, first)
 	d.conclude(d.get(first).Status.TaskID == d.get(approval).Status.TaskID, "Both Delegations are about one task.")
 
 	d.printTitle("The agent's report")
-	d.showReport()
+	d.kubectl("delegation", "artifacts", first, "--show", "report.md")
 
 	d.printTitle("A message to a finished task, m-90, is never sent")
 	d.kubectl("apply", "-f", filepath.Join(d.Root, "config/samples/mistakes", lateQuestion+".yaml"))
@@ -95,12 +94,12 @@ func Up(ctx context.Context, o Options) error {
 	d.showFields(lateQuestion, `{.status.conditions[?(@.type=="Ready")].message}`)
 
 	d.printTitle("A revision is a new task that refers to the first; all samples again, which sends nothing twice")
-	d.kubectl("apply", "-k", samples)
+	d.kubectl("apply", "-f", samples)
 	d.watchUntil(v1alpha1.PhaseCompleted, revision)
 	d.kubectl("get", "delegations", "--output", "wide")
 
 	d.printTitle("What the agent counted")
-	d.showLedger(agentURL + "/admin/ledger")
+	d.showLedger(agentURL)
 
 	d.printTitle("One more reconciliation, for you to approve")
 	d.kubectl("delegation", "create", "your-turn", "--agent", "finance", "--text", "Reconcile September 2026 again",
@@ -176,49 +175,24 @@ func (d *demo) deleteEarlierDemo() {
 	d.check(d.programs.Stop(d.ctx, agent))
 }
 
-const kustomization = `# The samples, with the agent of this demo.
-resources: [samples.yaml]
-patches:
-- target: {kind: RemoteAgent, name: finance}
-  patch: |
-    - {op: replace, path: /spec/cardURL, value: "%s"}
-`
-
-// patchSamples writes a kustomization that points the samples at the agent, and returns its directory.
+// patchSamples writes the samples with the agent's URL into one file, and returns its path.
 func (d *demo) patchSamples(agentURL string) string {
-	dir := filepath.Join(d.StateDir, "samples")
 	samples := d.query("kustomize", filepath.Join(d.Root, "config/samples"))
-	d.check(os.MkdirAll(dir, 0o700))
-	d.check(os.WriteFile(filepath.Join(dir, "samples.yaml"), samples, 0o600))
-	d.check(os.WriteFile(filepath.Join(dir, "kustomization.yaml"), fmt.Appendf(nil, kustomization, agentURL), 0o600))
-	return dir
-}
-
-// showReport prints the report. The operator keeps a short one in the status, a long one in a ConfigMap.
-func (d *demo) showReport() {
-	for i, artifact := range d.get(first).Status.Artifacts {
-		if artifact.Name != "report.md" {
-			continue
-		}
-		if ref := artifact.ConfigMapRef; ref != nil {
-			d.kubectl("get", "configmap", ref.Name, "--output", fmt.Sprintf("go-template={{index .data %q}}", ref.Key))
-		} else {
-			d.showFields(first, fmt.Sprintf("{.status.artifacts[%d].text}", i))
-		}
-		return
-	}
-	d.check(errors.New("status.artifacts has no report.md"))
+	samples = bytes.ReplaceAll(samples, []byte("http://finance-agent.default.svc"), []byte(agentURL))
+	path := filepath.Join(d.StateDir, "samples.yaml")
+	d.check(os.WriteFile(path, samples, 0o600))
+	return path
 }
 
 // showLedger prints how many tasks the agent created for each message, and compares them with the Delegations.
-func (d *demo) showLedger(url string) {
+func (d *demo) showLedger(agentURL string) {
 	var records []struct {
 		MessageID string
 		Received  int
 		TaskIDs   []string
 	}
-	d.check(getJSON(d.ctx, url, &records))
-	d.printf("%s, as a table:\n%-38s TIMES RECEIVED   TASKS\n", url, "MESSAGE")
+	d.check(json.Unmarshal(d.query("get", "--server", agentURL, "--raw", "/admin/ledger"), &records))
+	d.printf("%s/admin/ledger, as a table:\n%-38s TIMES RECEIVED   TASKS\n", agentURL, "MESSAGE")
 	tasks := map[string]string{}
 	for _, record := range records {
 		d.printf("%-38s %-16d %d\n", record.MessageID, record.Received, len(record.TaskIDs))
@@ -230,17 +204,4 @@ func (d *demo) showLedger(url string) {
 	}
 	d.conclude(maps.Equal(tasks, want),
 		"One task for each message that asks for one, none for the reply, and m-90 never came.")
-}
-
-func getJSON(ctx context.Context, url string, into any) error {
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
-	if err != nil {
-		return err
-	}
-	response, err := http.DefaultClient.Do(request)
-	if err != nil {
-		return err
-	}
-	defer func() { _ = response.Body.Close() }()
-	return json.NewDecoder(response.Body).Decode(into)
 }

@@ -4,18 +4,14 @@
 package play
 
 import (
-	"bufio"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strings"
-	"time"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/hack/cluster/controlplane"
@@ -95,11 +91,12 @@ func (d *demo) awaitURL(program, file string) (url string) {
 }
 
 // newKubectl returns a kubectl command that finds the cluster and the plugin.
-func (d *demo) newKubectl(ctx context.Context, args ...string) *exec.Cmd {
+func (d *demo) newKubectl(args ...string) *exec.Cmd {
 	bin, err := filepath.Abs(filepath.Join(d.Root, "bin"))
 	d.check(err)
-	cmd := exec.CommandContext(ctx, filepath.Join(d.Cluster.Assets, "kubectl"), args...)
+	cmd := exec.CommandContext(d.ctx, filepath.Join(d.Cluster.Assets, "kubectl"), args...)
 	cmd.Env = append(os.Environ(), "KUBECONFIG="+d.Cluster.Kubeconfig, "PATH="+bin+":"+os.Getenv("PATH"))
+	cmd.Stderr = d.Out
 	return cmd
 }
 
@@ -111,11 +108,9 @@ func (d *demo) kubectl(args ...string) {
 
 // query runs kubectl and returns its output. It shows only errors and warnings.
 func (d *demo) query(args ...string) []byte {
-	cmd := d.newKubectl(d.ctx, args...)
-	cmd.Stderr = d.Out
-	output, err := cmd.Output()
+	output, err := d.newKubectl(args...).Output()
 	if err != nil {
-		d.check(fmt.Errorf("kubectl %s: %w", strings.Join(args, " "), err))
+		d.check(fmt.Errorf("kubectl %s: %w; the logs are in %s", strings.Join(args, " "), err, d.StateDir))
 	}
 	return output
 }
@@ -129,40 +124,12 @@ func (d *demo) showFields(name, jsonPath string) {
 	d.kubectl("get", "delegation", name, "--output", "jsonpath="+jsonPath+`{"\n"}`)
 }
 
-// watchUntil shows the table of Delegations as it changes, until the named ones have reached a phase.
+// watchUntil shows the progress of Delegations, and requires that they reach a phase.
 func (d *demo) watchUntil(want v1alpha1.Phase, names ...string) {
-	d.printf("waiting up to a minute for %s to be %s\n", strings.Join(names, " and "), want)
-	d.printCommand("kubectl get delegations --watch")
-	ctx, cancel := context.WithTimeout(d.ctx, time.Minute)
-	defer cancel()
-	cmd := d.newKubectl(ctx, "get", "delegations", "--watch")
-	output, err := cmd.StdoutPipe()
-	if d.check(errors.Join(err, cmd.Start())); d.err() != nil {
-		return
-	}
-	shown := map[string]string{}
-	for rows := bufio.NewScanner(output); len(names) > 0 && rows.Scan(); {
-		cells := strings.Fields(rows.Text())
-		switch len(cells) {
-		case 3: // no status yet
-			cells = slices.Insert(cells, 2, "", "", "")
-		case 5: // no task yet
-			cells = slices.Insert(cells, 3, "")
-		}
-		if len(cells) < 6 {
-			continue
-		}
-		// kubectl prints a row for every write, and shifts its columns when the first task id appears.
-		name, phase, age := cells[0], v1alpha1.Phase(cells[2]), cells[5]
-		if row := fmt.Sprintf("%-23s %-9s %-15s %-38s %-15s", name, cells[1], phase, cells[3], cells[4]); row != shown[name] {
-			shown[name] = row
-			d.printf("%s %s\n", row, age)
-		}
-		names = slices.DeleteFunc(names, func(n string) bool { return n == name && phase == want })
-	}
-	cancel()
-	_ = cmd.Wait() // killed by cancel
-	if len(names) > 0 {
-		d.check(fmt.Errorf("%s is not %s; see kubectl describe delegation %[1]s and %[3]s/*.log", names[0], want, d.StateDir))
-	}
+	args := append([]string{"delegation", "watch", "--timeout=1m"}, names...)
+	d.printCommand("kubectl", args...)
+	watch := d.newKubectl(args...)
+	watch.Stdout = d.Out
+	_ = watch.Run() // its exit code also reports a question or a rejection, which the story expects
+	d.query(append([]string{"wait", "delegation", "--for=jsonpath={.status.phase}=" + string(want)}, names...)...)
 }
