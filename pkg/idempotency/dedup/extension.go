@@ -128,8 +128,8 @@ const (
 // RetryAfter is how long a client should wait after ErrInProgress.
 const RetryAfter = time.Second
 
-// WireError returns the A2A error for ErrMismatch, ErrInProgress or ErrOutcomeUnknown, and nil for other errors.
-func WireError(key Key, err error) *a2a.Error {
+// newWireError returns the A2A error for ErrMismatch, ErrInProgress or ErrOutcomeUnknown, and nil for other errors.
+func newWireError(key Key, err error) *a2a.Error {
 	class := a2a.ErrServerError
 	info := map[string]any{"domain": ReasonDomain, "metadata": map[string]any{"messageId": key.MessageID}}
 	// The SDK overwrites reason and domain of an ErrorInfo under type.googleapis.com.

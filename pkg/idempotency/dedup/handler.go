@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"log/slog"
 	"slices"
 	"sync"
 
@@ -155,9 +156,9 @@ func (h *handler) recoverOutcome(ctx context.Context, ticket *Ticket, req *a2a.S
 
 // refuse returns the error for the client. A store's error may name machines, so only the log gets it.
 func (h *handler) refuse(ctx context.Context, key Key, err error) error {
-	wire := WireError(key, err)
+	wire := newWireError(key, err)
 	if wire == nil {
-		h.table.warn("can't deduplicate a message", "messageId", key.MessageID, "error", err)
+		slog.Warn("can't deduplicate a message", "messageId", key.MessageID, "error", err)
 		return errUnavailable
 	}
 	if w, ok := ctx.Value(conflictKey{}).(*conflictWriter); ok {
@@ -228,7 +229,7 @@ func (f *firstCopy) settle(ctx context.Context, event a2a.Event, failure error) 
 		err = f.ticket.Release(ctx)
 	}
 	if err != nil {
-		f.ticket.table.warn("can't record a message's outcome", "messageId", f.ticket.Key().MessageID, "error", err)
+		f.ticket.warn("can't record a message's outcome", err)
 	}
 }
 
@@ -322,7 +323,7 @@ func (f *firstCopy) writeTask(
 	default:
 	}
 	if err := f.ticket.renew(f.ticket.claim.Lease, task.ID); err != nil {
-		f.ticket.table.warn("can't record a message's task", "messageId", f.ticket.Key().MessageID, "error", err)
+		f.ticket.warn("can't record a message's task", err)
 		return 0, errUnavailable
 	}
 	f.mayHaveTask = true
@@ -332,7 +333,7 @@ func (f *firstCopy) writeTask(
 	}
 	// After any other error the task goes on: settle or the next copy binds it.
 	if err := f.bind(ctx, task); (errors.Is(err, ErrBound) || errors.Is(err, ErrNoRow)) && f.isNewTask {
-		f.ticket.table.warn("stopping a message's second task", "messageId", f.ticket.Key().MessageID, "taskId", task.ID)
+		f.ticket.warn("stopping a message's second task "+string(task.ID), err)
 		failed := *task // so that no restart resumes it
 		failed.Status.State = a2a.TaskStateFailed
 		update := &taskstore.UpdateRequest{Task: &failed, Event: &failed, PrevTask: task, PrevVersion: version}

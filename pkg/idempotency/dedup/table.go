@@ -43,7 +43,7 @@ const (
 const storeTimeout = 5 * time.Second
 
 // Table decides what happens to each copy of a message. It is safe for concurrent use, and tables in several
-// processes may share a store. Don't change it after its first use.
+// processes may share a store. Don't change it after its first use. The store's errors go to slog.Default.
 type Table struct {
 	// Store holds the rows. It is required.
 	Store Store
@@ -53,15 +53,11 @@ type Table struct {
 	// Lease is how long copies get ErrInProgress after the process with the first copy has died.
 	// Zero or less means DefaultLease.
 	Lease time.Duration
-	// Logger receives the store's errors. Nil means slog.Default.
-	Logger *slog.Logger
 
 	tasks taskstore.Store // set by Track
 }
 
 func (t *Table) retention() time.Duration { return cmp.Or(max(t.Retention, 0), DefaultRetention) }
-
-func (t *Table) warn(msg string, args ...any) { cmp.Or(t.Logger, slog.Default()).Warn(msg, args...) }
 
 // Claim decides about one copy of a message with the given [Digest]. It returns exactly one of:
 //   - a ticket: this copy owns the row. Check [Ticket.IsTakeover] before you run it, and always end the ticket.
@@ -101,7 +97,7 @@ func (t *Table) Sweep(ctx context.Context) {
 	for ctx.Err() == nil {
 		deleted, err := t.Store.DeleteExpired(ctx, batch)
 		if err != nil && ctx.Err() == nil {
-			t.warn("can't delete expired deduplication rows", "error", err)
+			slog.Warn("can't delete expired deduplication rows", "error", err)
 		}
 		if deleted < batch {
 			select {
@@ -125,8 +121,9 @@ type Ticket struct {
 	renewing sync.Mutex                // keeps a renewal from undoing Leave
 }
 
-// Key returns the message's key.
-func (t *Ticket) Key() Key { return t.claim.Key }
+func (t *Ticket) warn(what string, err error) {
+	slog.Warn(what, "messageId", t.claim.Key.MessageID, "error", err)
+}
 
 // IsTakeover reports whether an earlier copy owned the row and left no outcome. That copy may have created a task.
 func (t *Ticket) IsTakeover() bool { return t.row.IsTakeover }
@@ -167,7 +164,7 @@ func (t *Ticket) Release(ctx context.Context) error {
 // It does nothing to an ended ticket and can be deferred.
 func (t *Ticket) Leave() {
 	if err := t.renew(0, ""); err != nil && !errors.Is(err, ErrNotHeld) {
-		t.table.warn("can't end a deduplication lease early", "messageId", t.claim.Key.MessageID, "error", err)
+		t.warn("can't end a deduplication lease early", err)
 	}
 }
 
@@ -180,7 +177,7 @@ func (t *Ticket) keepLease() {
 		case <-time.After(t.claim.Lease / 3):
 		}
 		if err := t.renew(t.claim.Lease, ""); err != nil && !errors.Is(err, ErrNotHeld) {
-			t.table.warn("can't renew a deduplication lease", "messageId", t.claim.Key.MessageID, "error", err)
+			t.warn("can't renew a deduplication lease", err)
 		}
 	}
 }

@@ -7,8 +7,6 @@ import (
 	"context"
 	"database/sql"
 	"encoding/json"
-	"maps"
-	"slices"
 	"sync"
 
 	"github.com/a2aproject/a2a-go/v2/a2a"
@@ -30,8 +28,6 @@ type Step struct {
 type Store interface {
 	// Record atomically adds the step, or only its result if the stored step has none. It returns the stored step.
 	Record(ctx context.Context, task a2a.TaskID, step Step) (Step, error)
-	// List returns a task's steps, ordered by number.
-	List(ctx context.Context, task a2a.TaskID) ([]Step, error)
 	// Delete removes a task's steps. Steps never expire, so call it after the task's terminal state is stored.
 	Delete(ctx context.Context, task a2a.TaskID) error
 }
@@ -60,12 +56,6 @@ func (m *memoryStore) Record(_ context.Context, task a2a.TaskID, step Step) (Ste
 	return stored, nil
 }
 
-func (m *memoryStore) List(_ context.Context, task a2a.TaskID) ([]Step, error) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return slices.SortedFunc(maps.Values(m.tasks[task]), func(a, b Step) int { return a.Number - b.Number }), nil
-}
-
 func (m *memoryStore) Delete(_ context.Context, task a2a.TaskID) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -92,16 +82,6 @@ func (s sqlStore) Record(ctx context.Context, task a2a.TaskID, step Step) (Step,
 		RETURNING name, input, result`, task, step.Number, step.Name, []byte(step.Input), []byte(step.Result),
 	).Scan(&step.Name, (*[]byte)(&step.Input), (*[]byte)(&step.Result))
 	return step, err
-}
-
-func (s sqlStore) List(ctx context.Context, task a2a.TaskID) (all []Step, err error) {
-	err = s.db.Query(ctx, func(rows *sql.Rows) error {
-		var step Step
-		err := rows.Scan(&step.Number, &step.Name, (*[]byte)(&step.Input), (*[]byte)(&step.Result))
-		all = append(all, step)
-		return err
-	}, `SELECT number, name, input, result FROM a2a_steps WHERE task_id = $1 ORDER BY number`, task)
-	return all, err
 }
 
 func (s sqlStore) Delete(ctx context.Context, task a2a.TaskID) error {

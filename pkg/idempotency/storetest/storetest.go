@@ -15,6 +15,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/a2aproject/a2a-go/v2/a2a"
+
 	"github.com/delegation-dev/delegation-operator/pkg/idempotency/dedup"
 	"github.com/delegation-dev/delegation-operator/pkg/idempotency/seen"
 	"github.com/delegation-dev/delegation-operator/pkg/idempotency/steps"
@@ -145,14 +147,16 @@ func Steps(t *testing.T, store steps.Store) {
 	begun.Result = finished.Result
 	wantEqual(t, "replayed step", replayed, begun)
 
-	earlier := steps.Step{Number: 9, Name: "earlier", Input: random()}
-	agree(t, func() (steps.Step, error) { return store.Record(ctx, "task", earlier) })
-	agree(t, func() (steps.Step, error) { return store.Record(ctx, "other", earlier) })
-	list := func() ([]steps.Step, error) { return store.List(ctx, "task") }
-	wantError(t, "Delete of another task", store.Delete(ctx, "other"), nil)
-	wantEqual(t, "steps", agree(t, list), []steps.Step{earlier, finished})
+	fresh := steps.Step{Number: 10, Name: "fresh", Input: random()}
+	record := func(task a2a.TaskID, step steps.Step) steps.Step {
+		return agree(t, func() (steps.Step, error) { return store.Record(ctx, task, step) })
+	}
+	wantEqual(t, "step of another task", record("other", fresh), fresh)
+	wantEqual(t, "step with another number", record("task", steps.Step{Number: 9, Name: "9", Input: random()}).Name, "9")
+	wantError(t, "Delete", store.Delete(ctx, "other"), nil)
+	wantEqual(t, "step after Delete of another task", record("task", fresh), finished)
 	wantError(t, "Delete", store.Delete(ctx, "task"), nil)
-	wantEqual(t, "number of steps after Delete", len(agree(t, list)), 0)
+	wantEqual(t, "step after Delete", record("task", fresh), fresh)
 }
 
 // agree makes 16 concurrent calls. All must succeed with the same result, which it returns.
