@@ -239,6 +239,10 @@ func TestEmptyTaskListIsArray(t *testing.T) {
 	a.expectResponse("/a2a", newCall("ListTasks", `{}`), 200, `"tasks":[]`)
 }
 
+func TestJSONRPCEndpointAcceptsTrailingSlash(t *testing.T) {
+	startAgent(t).expectResponse("/a2a/", newCall("ListTasks", `{}`), 200, `"tasks"`)
+}
+
 func TestWrongPageTokenIsInvalidParams(t *testing.T) {
 	for _, dir := range []string{"", t.TempDir()} {
 		a := startAgent(t, "--data-dir="+dir)

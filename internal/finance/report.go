@@ -62,55 +62,45 @@ func sumItems(items []Item) (ledger, bank total) {
 	return ledger, bank
 }
 
-// sections are the tables of the Markdown report. Their order is also that of the CSV report.
-var sections = []struct {
-	title, columns string
-	categories     []Category
-}{
-	{"Duplicate postings", "Entry,Repeats,Date,Counterparty,Reference,Amount", []Category{duplicate}},
-	{"Different amounts", "Entry,Bank line,Counterparty,Reference,Ledger,Bank,Difference,Note",
-		[]Category{transposed, difference}},
-	{"Bank fees not posted", "Bank line,Date,Counterparty,Reference,Description,Amount", []Category{bankFee}},
-	{"Missing in the ledger", "Bank line,Date,Counterparty,Reference,Description,Amount", []Category{missingInLedger}},
-	{"Missing at the bank", "Entry,Date,Counterparty,Reference,Description,Amount", []Category{missingInBank}},
-	{"Adjustments", "Entry,Date,Account,Reference,Description,Amount,Note", []Category{adjustment, unusual, approved}},
-	{"Rejected adjustments", "Entry,Date,Account,Reference,Description,Amount,Note", []Category{rejected}},
-	{"Left out", "Entry,Bank line,Date,Counterparty,Reference,Description,Amount", []Category{leftOut}},
+// findingOrder is the order of the rows in both reports.
+var findingOrder = []Category{
+	duplicate, transposed, difference, bankFee, missingInLedger, missingInBank,
+	adjustment, unusual, approved, rejected, leftOut,
 }
 
-// formatCells returns the item's cells in the comma-separated columns.
-func (i Item) formatCells(columns string) []string {
-	row := i.row()
-	ledger, bank := sumItems([]Item{i})
-	all := map[string]string{
-		"Category": string(i.Category), "Entry": i.Entry.ID, "Bank line": i.Line.ID, "Date": row.Day(),
-		"Account": row.Account, "Counterparty": row.Counterparty, "Reference": row.Reference,
-		"Description": row.Description, "Amount": row.Amount.String(), "Difference": (ledger.sum - bank.sum).String(),
-		"CSV note": row.Description,
+// formatItems returns a row for each item in the categories.
+func (r *Report) formatItems(categories ...Category) (rows [][]string) {
+	for _, category := range categories {
+		for _, item := range r.selectItems(category) {
+			row := item.row()
+			ledger, bank := sumItems([]Item{item})
+			rows = append(rows, []string{
+				string(category), item.Entry.ID, item.Line.ID, row.Day(), row.Counterparty, row.Reference,
+				formatAmount(item.Entry), formatAmount(item.Line), (ledger.sum - bank.sum).String(), item.note(),
+			})
+		}
 	}
-	if i.Entry.ID != "" {
-		all["Ledger"] = i.Entry.Amount.String()
+	return rows
+}
+
+// formatAmount returns "" for the missing side of an item.
+func formatAmount(row Row) string {
+	if row.ID == "" {
+		return ""
 	}
-	if i.Line.ID != "" {
-		all["Bank"] = i.Line.Amount.String()
-	}
+	return row.Amount.String()
+}
+
+func (i Item) note() string {
 	switch i.Category {
-	case matched:
-		all["CSV note"] = i.Detail
+	case matched, transposed:
+		return i.Detail
 	case duplicate:
-		all["Repeats"], all["CSV note"] = i.Detail, "repeats "+i.Detail
-	case transposed:
-		all["Note"], all["CSV note"] = "transposed digits", ""
-	case unusual:
-		all["Note"] = "unusual: needs approval"
+		return "repeats " + i.Detail
 	case approved, rejected:
-		all["Note"], all["CSV note"] = "unusual: "+i.Detail, row.Description+"; "+i.Detail
+		return i.row().Description + "; " + i.Detail
 	}
-	var cells []string
-	for column := range strings.SplitSeq(columns, ",") {
-		cells = append(cells, all[column])
-	}
-	return cells
+	return i.row().Description
 }
 
 // Markdown returns the report for people: the totals, the findings and the postings.
@@ -127,28 +117,21 @@ func (r *Report) Markdown() string {
 		{"Bank", fmt.Sprint(bank.rows), bank.sum.String()},
 		{"Matched", fmt.Sprint(pairs.rows), pairs.sum.String()},
 	})
-	fmt.Fprintf(&b, "\nLedger less bank: %s. The findings below explain %[1]s of it, so nothing is left open.\n",
-		ledger.sum-bank.sum)
-	for _, section := range sections {
-		var rows [][]string
-		for _, item := range r.selectItems(section.categories...) {
-			rows = append(rows, item.formatCells(section.columns))
-		}
-		writeSection(&b, section.title, section.columns, rows)
+	fmt.Fprintf(&b, "\n## Findings\n\nThey explain the gap of %s between ledger and bank.\n\n", ledger.sum-bank.sum)
+	findings := r.formatItems(findingOrder...)
+	for _, cells := range findings {
+		cells[0] = strings.ReplaceAll(cells[0], "_", " ")
 	}
+	writeTable(&b, "Finding,Entry,Bank line,Date,Counterparty,Reference,Ledger,Bank,Difference,Note", findings)
 	var rows [][]string
 	for _, p := range r.Postings {
 		rows = append(rows, []string{p.About, p.Kind, p.Date, p.Account, p.Reference, p.Description, p.Amount.String()})
 	}
-	writeSection(&b, "Posted to the ledger", "Row,Why,Date,Account,Reference,Description,Amount", rows)
-	return b.String()
-}
-
-func writeSection(b *strings.Builder, title, columns string, rows [][]string) {
-	if len(rows) > 0 {
-		fmt.Fprintf(b, "\n## %s (%d)\n\n", title, len(rows))
-		writeTable(b, columns, rows)
+	if rows != nil {
+		b.WriteString("\n## Posted to the ledger\n\n")
+		writeTable(&b, "Row,Why,Date,Account,Reference,Description,Amount", rows)
 	}
+	return b.String()
 }
 
 // cellEscaper keeps a caller's text from ending the row or becoming markup.
@@ -167,19 +150,13 @@ func writeTable(b *strings.Builder, columns string, rows [][]string) {
 
 // CSV returns the report for programs: the findings, then the matched pairs. The differences add up to the gap.
 func (r *Report) CSV() string {
-	var items []Item
-	for _, section := range sections {
-		items = append(items, r.selectItems(section.categories...)...)
-	}
-	var rows [][]string
-	for _, item := range append(items, r.selectItems(matched)...) {
-		cells := item.formatCells("Category,Entry,Bank line,Date,Counterparty,Reference,Ledger,Bank,Difference,CSV note")
+	rows := append(r.formatItems(findingOrder...), r.formatItems(matched)...)
+	for _, cells := range rows {
 		for i, cell := range cells {
 			if strings.IndexAny(cell, "=+-@") == 0 && !amountPattern.MatchString(cell) {
 				cells[i] = "'" + cell // a spreadsheet would run it as a formula
 			}
 		}
-		rows = append(rows, cells)
 	}
 	var b strings.Builder
 	b.WriteString("category,entry_id,line_id,date,counterparty,reference,ledger_amount,bank_amount,difference,note\n")

@@ -148,8 +148,6 @@ func (h *conformingHandler) SubscribeToTask(
 	ctx context.Context, req *a2a.SubscribeToTaskRequest,
 ) iter.Seq2[a2a.Event, error] {
 	return func(yield func(a2a.Event, error) bool) {
-		changed, stop := h.tasks.watchTask(req.ID)
-		defer stop()
 		last, err := h.tasks.Get(ctx, req.ID)
 		if err != nil || last.Task.Status.State != a2a.TaskStateInputRequired {
 			h.RequestHandler.SubscribeToTask(ctx, req)(yield)
@@ -158,7 +156,8 @@ func (h *conformingHandler) SubscribeToTask(
 		if !yield(last.Task, nil) {
 			return
 		}
-		for receive(ctx, changed) == nil {
+		for {
+			written := h.tasks.nextWrite(req.ID) // before Get, so that no write is missed
 			current, err := h.tasks.Get(ctx, req.ID)
 			if err != nil {
 				yield(nil, err)
@@ -168,6 +167,9 @@ func (h *conformingHandler) SubscribeToTask(
 				if !yield(event, nil) || a2aevent.IsFinal(event) {
 					return
 				}
+			}
+			if receive(ctx, written) != nil {
+				return
 			}
 			last = current
 		}

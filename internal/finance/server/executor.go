@@ -175,8 +175,7 @@ func (e *executor) startTask(
 		task = acceptReply(task, call.Message) // the SDK doesn't store a reply whose messageId is in the history
 	}
 	// The SDK stores events in the background. If a crash left a posting but no task, the next copy would post again.
-	stored, stop := e.tasks.watchTask(task.ID)
-	defer stop()
+	stored := e.tasks.nextWrite(task.ID)
 	if !yield(task, nil) || receive(ctx, stored) != nil || sleep(ctx, e.config.Delay/2) != nil {
 		return nil, false
 	}

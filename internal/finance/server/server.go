@@ -84,7 +84,7 @@ func New(ctx context.Context, config Config) (*Server, error) {
 
 	// The task store, from the inside out.
 	witness := newWitness(s.storage.tasks)
-	tasks := &watchedTasks{Store: witness, watchers: map[a2a.TaskID]map[chan struct{}]bool{}}
+	tasks := &watchedTasks{Store: witness}
 	table := &dedup.Table{Store: s.storage.messages, Retention: config.Retention, Lease: 5 * time.Second}
 	deduplicates := config.Dedup && !f.DuplicateTasks
 	if deduplicates {
@@ -123,11 +123,12 @@ func New(ctx context.Context, config Config) (*Server, error) {
 	}
 
 	api := http.NewServeMux()
-	api.Handle(JSONRPCPath, a2asrv.NewJSONRPCHandler(outer))
+	api.Handle("/", a2asrv.NewJSONRPCHandler(outer))
 	api.Handle(RESTPath+"/", http.StripPrefix(RESTPath, dedup.ConflictStatus(a2asrv.NewRESTHandler(outer))))
 	protected := requireToken(config.Token, &faultInjector{next: api, witness: witness, faults: *f})
 	mux := http.NewServeMux()
 	mux.Handle(JSONRPCPath, protected)
+	mux.Handle(JSONRPCPath+"/{$}", protected) // the official compatibility kit appends a slash
 	mux.Handle(RESTPath+"/", protected)
 	mux.Handle("GET "+a2asrv.WellKnownAgentCardPath, serveCard(config, table))
 	mux.Handle("GET "+PostingsPath, requireToken(config.Token, s.storage.ledger))

@@ -82,35 +82,18 @@ func (s *storage) close() (err error) {
 // watchedTasks is a task store that signals its writes.
 type watchedTasks struct {
 	taskstore.Store
-	mu       sync.Mutex
-	watchers map[a2a.TaskID]map[chan struct{}]bool
+	watched sync.Map // task id to the channel of nextWrite
 }
 
-// watchTask signals writes to the task until stop is called. One signal may stand for several writes.
-func (w *watchedTasks) watchTask(id a2a.TaskID) (changed chan struct{}, stop func()) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if w.watchers[id] == nil {
-		w.watchers[id] = map[chan struct{}]bool{}
-	}
-	changed = make(chan struct{}, 1)
-	w.watchers[id][changed] = true
-	return changed, func() {
-		w.mu.Lock()
-		defer w.mu.Unlock()
-		if delete(w.watchers[id], changed); len(w.watchers[id]) == 0 {
-			delete(w.watchers, id)
-		}
-	}
+// nextWrite returns a channel that closes after the task's next write.
+func (w *watchedTasks) nextWrite(id a2a.TaskID) <-chan struct{} {
+	written, _ := w.watched.LoadOrStore(id, make(chan struct{}))
+	return written.(chan struct{})
 }
 
-func (w *watchedTasks) notifyWatchers(id a2a.TaskID) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	for changed := range w.watchers[id] {
-		if len(changed) == 0 {
-			changed <- struct{}{}
-		}
+func (w *watchedTasks) signalWrite(id a2a.TaskID) {
+	if written, ok := w.watched.LoadAndDelete(id); ok {
+		close(written.(chan struct{}))
 	}
 }
 
@@ -118,7 +101,7 @@ func (w *watchedTasks) notifyWatchers(id a2a.TaskID) {
 func (w *watchedTasks) Create(ctx context.Context, task *a2a.Task) (taskstore.TaskVersion, error) {
 	version, err := w.Store.Create(ctx, task)
 	if err == nil {
-		w.notifyWatchers(task.ID)
+		w.signalWrite(task.ID)
 	}
 	return version, err
 }
@@ -127,7 +110,7 @@ func (w *watchedTasks) Create(ctx context.Context, task *a2a.Task) (taskstore.Ta
 func (w *watchedTasks) Update(ctx context.Context, req *taskstore.UpdateRequest) (taskstore.TaskVersion, error) {
 	version, err := w.Store.Update(ctx, req)
 	if err == nil {
-		w.notifyWatchers(req.Task.ID)
+		w.signalWrite(req.Task.ID)
 	}
 	return version, err
 }
