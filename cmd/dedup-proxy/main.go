@@ -72,11 +72,8 @@ func run(ctx context.Context, args []string, stderr io.Writer) error {
 		}
 	}
 	go o.Table.Sweep(ctx)
-	o.Metrics = dedupproxy.NewMetrics()
 	registry := prometheus.NewRegistry()
-	if err := o.Metrics.Register(registry); err != nil {
-		return err
-	}
+	o.Registry = registry
 
 	admin := map[string]*http.ServeMux{o.metrics: {}, o.probes: {}} // one entry if they share the address
 	admin[o.metrics].Handle("GET /metrics",

@@ -12,10 +12,11 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promauto"
 )
 
-// Metrics are a proxy's Prometheus metrics.
-type Metrics struct {
+// metrics are a proxy's Prometheus metrics.
+type metrics struct {
 	sends, recoveries, unsupported *prometheus.CounterVec
 	duplicates                     prometheus.Counter
 	inProgress                     prometheus.Gauge
@@ -27,38 +28,32 @@ type Metrics struct {
 	labels map[string]string
 }
 
-// NewMetrics returns unregistered metrics.
-func NewMetrics() *Metrics {
+func newMetrics(registry prometheus.Registerer) *metrics {
+	with := promauto.With(registry)
 	counter := func(name, help string, labels ...string) *prometheus.CounterVec {
-		return prometheus.NewCounterVec(prometheus.CounterOpts{Name: name, Help: help}, labels)
+		return with.NewCounterVec(prometheus.CounterOpts{Name: name, Help: help}, labels)
 	}
-	return &Metrics{
+	return &metrics{
 		sends:      counter("a2a_dedup_sends_total", "Received messages.", "result"),
 		recoveries: counter("a2a_dedup_recoveries_total", "Recoveries of messages with an open outcome.", "result"),
 		unsupported: counter("a2a_dedup_unsupported_operations_total",
 			"Messages that the agent refused as UnsupportedOperation, by a hash of their sender.", "principal"),
 		duplicates: counter("a2a_dedup_duplicate_tasks_total", "Second tasks of one message.").WithLabelValues(),
-		inProgress: prometheus.NewGauge(prometheus.GaugeOpts{Name: "a2a_dedup_rows_in_progress",
+		inProgress: with.NewGauge(prometheus.GaugeOpts{Name: "a2a_dedup_rows_in_progress",
 			Help: "Messages that this process is forwarding or looking up."}),
-		upstream: prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: "a2a_dedup_upstream_seconds",
+		upstream: with.NewHistogramVec(prometheus.HistogramOpts{Name: "a2a_dedup_upstream_seconds",
 			Help: "Time until the agent responded.", Buckets: prometheus.ExponentialBuckets(0.001, 2, 18)}, []string{"method"}),
-		added: prometheus.NewHistogram(prometheus.HistogramOpts{Name: "a2a_dedup_added_seconds",
+		added: with.NewHistogram(prometheus.HistogramOpts{Name: "a2a_dedup_added_seconds",
 			Help: "Time that a message spent in the proxy.", Buckets: prometheus.ExponentialBuckets(0.0001, 2, 16)}),
 		labels: map[string]string{},
 	}
-}
-
-// Register adds the metrics to a registry.
-func (m *Metrics) Register(r prometheus.Registerer) error {
-	return errors.Join(r.Register(m.sends), r.Register(m.recoveries), r.Register(m.unsupported),
-		r.Register(m.duplicates), r.Register(m.inProgress), r.Register(m.upstream), r.Register(m.added))
 }
 
 var errorResults = map[*proxyError]string{errMismatch: "mismatch", errInProgress: "in_progress",
 	errOutcomeUnknown: "outcome_unknown", errPrincipal: "unauthenticated", errStore: "store_failed"}
 
 // countSend counts a message by its error, or else by the given result.
-func (m *Metrics) countSend(result string, err error, added time.Duration) {
+func (m *metrics) countSend(result string, err error, added time.Duration) {
 	own, _ := errors.AsType[*proxyError](err)
 	if result = cmp.Or(errorResults[own], result); result != "" {
 		m.sends.WithLabelValues(result).Inc()
@@ -66,7 +61,7 @@ func (m *Metrics) countSend(result string, err error, added time.Duration) {
 	m.added.Observe(added.Seconds())
 }
 
-func (m *Metrics) countUnsupported(principal string) {
+func (m *metrics) countUnsupported(principal string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if len(m.labels) < 100 {
@@ -77,5 +72,5 @@ func (m *Metrics) countUnsupported(principal string) {
 
 func (c *call) observeAgent(method string, start time.Time) {
 	c.waited += time.Since(start)
-	c.Metrics.upstream.WithLabelValues(method).Observe(time.Since(start).Seconds())
+	c.metrics.upstream.WithLabelValues(method).Observe(time.Since(start).Seconds())
 }

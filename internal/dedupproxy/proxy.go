@@ -23,6 +23,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
 	"k8s.io/utils/lru"
 
 	"github.com/delegation-dev/delegation-operator/internal/agent"
@@ -44,7 +45,7 @@ type Config struct {
 	// Transport makes the requests to the agent. It must not repeat them.
 	Transport http.RoundTripper
 	Table     *dedup.Table
-	Metrics   *Metrics
+	Registry  prometheus.Registerer
 	// Principal returns the verified name of a request's sender.
 	Principal func(*http.Request) (string, error)
 
@@ -68,6 +69,7 @@ func (c *Config) IsTrusted(r *http.Request) bool {
 // Proxy is an http.Handler in front of one agent.
 type Proxy struct {
 	Config
+	metrics *metrics
 	// running ends when the shutdown begins.
 	running context.Context
 	// lateBinds are the outcomes that wait for an unavailable table.
@@ -83,7 +85,7 @@ type Proxy struct {
 
 // New returns a proxy. The end of ctx ends its streams and waits; forwarded messages still get their responses.
 func New(ctx context.Context, config Config) *Proxy {
-	return &Proxy{Config: config, running: ctx, openSince: lru.New(10_000)}
+	return &Proxy{Config: config, metrics: newMetrics(config.Registry), running: ctx, openSince: lru.New(10_000)}
 }
 
 // Wait waits for the last attempts to record outcomes. Call it after New's context and all requests have ended.

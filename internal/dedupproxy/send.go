@@ -37,7 +37,7 @@ const (
 // send handles one copy of a message.
 func (c *call) send(ctx context.Context) (_ *response, err error) {
 	start := time.Now()
-	defer func() { c.Metrics.countSend(c.result, err, time.Since(start)-c.waited) }()
+	defer func() { c.metrics.countSend(c.result, err, time.Since(start)-c.waited) }()
 	principal, err := c.Principal(c.in)
 	if err != nil {
 		c.log().Info("Refused a message without a verified sender", "error", err)
@@ -67,8 +67,8 @@ func (c *call) send(ctx context.Context) (_ *response, err error) {
 		return c.replay(ctx, outcome)
 	}
 	c.ticket = ticket
-	c.Metrics.inProgress.Inc()
-	defer c.Metrics.inProgress.Dec()
+	c.metrics.inProgress.Inc()
+	defer c.metrics.inProgress.Dec()
 	defer func() {
 		if !c.isBindPending {
 			ticket.Leave()
@@ -88,7 +88,7 @@ func (c *call) forward(ctx context.Context) (*response, error) {
 	c.openSince.Remove(c.key)
 	resp, got, err := c.exchange(ctx)
 	if got.Reason == "UnsupportedOperation" {
-		c.Metrics.countUnsupported(c.key.Principal)
+		c.metrics.countUnsupported(c.key.Principal)
 	}
 	switch got.Outcome {
 	case outbox.Accepted:
@@ -184,7 +184,7 @@ func (c *call) bind(ctx context.Context, outcome dedup.Outcome) error {
 	switch {
 	case errors.Is(err, dedup.ErrBound):
 		c.log().Error("The agent made two tasks of one message; the first one stays", "second", outcome.TaskID)
-		c.Metrics.duplicates.Inc()
+		c.metrics.duplicates.Inc()
 		return errInProgress
 	case errors.Is(err, dedup.ErrNoRow):
 		c.log().Error("The outcome came after its row expired; increase --retention")
@@ -242,7 +242,7 @@ func (c *call) recoverAbandoned(ctx context.Context) (*response, error) {
 			return nil, c.leaveOpen(errInProgress, found)
 		case provesAbsence && now.Sub(start) >= c.Settle:
 			c.log().Info("The agent doesn't have the message; forwarding it again")
-			c.Metrics.recoveries.WithLabelValues("absent").Inc()
+			c.metrics.recoveries.WithLabelValues("absent").Inc()
 			return c.forward(ctx)
 		case !provesAbsence && now.Sub(openSince) >= c.Settle:
 			return nil, c.leaveOpen(errOutcomeUnknown, found)
@@ -261,7 +261,7 @@ func (c *call) leaveOpen(err *proxyError, lookup outbox.Exchange) error {
 	if err.reason == dedup.ReasonOutcomeUnknown {
 		result = "unknown"
 	}
-	c.Metrics.recoveries.WithLabelValues(result).Inc()
+	c.metrics.recoveries.WithLabelValues(result).Inc()
 	return err
 }
 
@@ -304,7 +304,7 @@ func (c *call) lookUpTask(ctx context.Context) (found outbox.Exchange, challenge
 // adoptTask records a task that a lookup found, and responds with it.
 func (c *call) adoptTask(ctx context.Context, taskID string) (*response, error) {
 	c.log().Info("Found the task of a message with an open outcome", "taskId", taskID)
-	c.Metrics.recoveries.WithLabelValues("found").Inc()
+	c.metrics.recoveries.WithLabelValues("found").Inc()
 	outcome := dedup.Outcome{TaskID: a2a.TaskID(taskID)}
 	if err := c.bind(ctx, outcome); err != nil {
 		return nil, err

@@ -84,7 +84,7 @@ func newRun(t *testing.T, target, store string, flags ...string) *run {
 
 // The proxy is killed at each point of its way to the agent and back, in each way to send, with each kind of table: one
 // task is made, and the client gets it.
-func TestCrashAtAgent(t *testing.T) {
+func TestProxyKilledAroundTheForwardMakesOneTask(t *testing.T) {
 	agent := harness.StartAgent(t, "--dedup=false")
 	stores := map[string]func(t *testing.T) string{
 		"SQLite":     func(t *testing.T) string { return "sqlite:" + filepath.Join(t.TempDir(), "messages.db") },
@@ -112,7 +112,7 @@ func TestCrashAtAgent(t *testing.T) {
 }
 
 // The proxy that goes on after a crash is killed as well, at each point.
-func TestCrashTwice(t *testing.T) {
+func TestProxyKilledTwiceMakesOneTask(t *testing.T) {
 	agent := harness.StartAgent(t, "--dedup=false")
 	for _, one := range []mode{before, late, lost} {
 		for _, two := range []mode{before, lost} {
@@ -134,7 +134,7 @@ func TestCrashTwice(t *testing.T) {
 
 // The proxy is killed at each of its round trips with PostgreSQL: before the table has the call, and before the answer is
 // back. Between insert, forward and bind there is nothing else that could be cut apart.
-func TestCrashAtTable(t *testing.T) {
+func TestProxyKilledAroundATableWriteMakesOneTask(t *testing.T) {
 	agent := harness.StartAgent(t, "--dedup=false")
 	for _, w := range ways[:2] {
 		for _, m := range []mode{before, lost} {
@@ -185,7 +185,7 @@ func quiet(t *testing.T, table *tableRelay) {
 
 // Where the agent's listing is not said to be complete, a message whose proxy was killed before it was forwarded is never
 // forwarded again: its client gets MESSAGE_OUTCOME_UNKNOWN.
-func TestCrashWithoutPromise(t *testing.T) {
+func TestKilledProxyNeverForwardsAgainWithoutAuthoritativeLookup(t *testing.T) {
 	agent := harness.StartAgent(t, "--dedup=false")
 	for _, lookup := range []string{"best-effort", "none"} {
 		for _, m := range []mode{before, lost} {

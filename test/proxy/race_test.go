@@ -78,7 +78,7 @@ func sendConcurrently(t *testing.T, agent *harness.Agent, urls []string, id stri
 }
 
 // Another body under a known id, and the same id of another caller, through another replica.
-func TestReplicasAgree(t *testing.T) {
+func TestProxyReplicasShareOutcomesAndSeparateSenders(t *testing.T) {
 	agent := harness.StartAgent(t, "--dedup=false")
 	url := database(t)
 	key := filepath.Join(t.TempDir(), "key")
@@ -108,7 +108,7 @@ func TestReplicasAgree(t *testing.T) {
 }
 
 // An answer that comes too early is refused, and is taken when its time has come: under the same id.
-func TestRefusedUntilLegal(t *testing.T) {
+func TestRefusedReplyIsForwardedAgainOnceTheTaskAsks(t *testing.T) {
 	agent := harness.StartAgent(t, "--dedup=false", "--delay=1s")
 	proxy := harness.StartDedupProxy(t, agent.URL, "--store", "sqlite:"+filepath.Join(t.TempDir(), "messages.db"))
 	task := ways[0].send(t.Context(), proxy.URL, september(t, "m-1")).task
@@ -130,7 +130,7 @@ func TestRefusedUntilLegal(t *testing.T) {
 }
 
 // A shutdown waits for a forwarded message and records its outcome.
-func TestShutdown(t *testing.T) {
+func TestProxyShutdownRecordsOutcomeOfForwardedMessage(t *testing.T) {
 	agent := harness.StartAgent(t, "--dedup=false", "--delay-response=1s")
 	store := "sqlite:" + filepath.Join(t.TempDir(), "messages.db")
 	proxy := harness.StartDedupProxy(t, agent.URL, "--store", store)
