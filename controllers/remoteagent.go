@@ -290,7 +290,8 @@ func (r *RemoteAgentReconciler) checkDeduplication(
 		meta.RemoveStatusCondition(&s.Conditions, v1alpha1.ConditionContractHonored)
 		return nil
 	}
-	duplicated, err := listCached(ctx, r.Client, metav1.NamespaceAll, byDuplicates, client.ObjectKeyFromObject(ra).String())
+	name := client.ObjectKeyFromObject(ra).String()
+	duplicated, err := listCached(ctx, r.Client, metav1.NamespaceAll, byDuplicates, name)
 	if err != nil {
 		return err
 	}

@@ -128,7 +128,8 @@ func (r *RetryReconciler) chooseAuthor(ctx context.Context, original *v1alpha1.D
 	if err := r.Client.Get(ctx, original.AgentKey(), ra); err != nil || !ra.Spec.FourEyes {
 		return "", client.IgnoreNotFound(err)
 	}
-	previous, err := findDelegation(ctx, r.Client, original.Namespace, retry.NameTry(original.Name, original.Status.Retries-1))
+	name := retry.NameTry(original.Name, original.Status.Retries-1)
+	previous, err := findDelegation(ctx, r.Client, original.Namespace, name)
 	if err != nil || !retry.CanKeepAuthor(original, previous) {
 		return "", err
 	}

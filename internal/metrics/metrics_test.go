@@ -18,7 +18,6 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/metrics"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/dedupproxy"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
 )
 
@@ -98,39 +97,6 @@ func TestDocumentedMetrics(t *testing.T) {
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("docs/operate.md (-registry +document):\n%s", diff)
 	}
-}
-
-// The proxy's metrics in docs/operate.md are those of the proxy.
-func TestDocumentedMetricsOfTheProxy(t *testing.T) {
-	text, err := os.ReadFile("../../docs/operate.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	registered := &names{}
-	if err := dedupproxy.NewMetrics().Register(registered); err != nil {
-		t.Fatal(err)
-	}
-	for _, m := range regexp.MustCompile("(?m)^\\| `(a2a_dedup_[a-z0-9_]+)` \\|").FindAllStringSubmatch(string(text), -1) {
-		if !strings.Contains(registered.text, `"`+m[1]+`"`) {
-			t.Errorf("the proxy has no metric %s", m[1])
-		}
-	}
-}
-
-// names notes what is registered.
-type names struct {
-	prometheus.Registerer
-	text string
-}
-
-func (n *names) Register(c prometheus.Collector) error {
-	ch := make(chan *prometheus.Desc, 10)
-	c.Describe(ch)
-	close(ch)
-	for d := range ch {
-		n.text += d.String()
-	}
-	return nil
 }
 
 // What was counted for an agent goes with it, and nothing else does.

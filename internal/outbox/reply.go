@@ -28,7 +28,7 @@ func FindQuestion(reply, root *v1alpha1.Delegation) int32 {
 	return cmp.Or(reply.Spec.Continues.Question, reply.Status.RepliesTo, number)
 }
 
-// FindEarliest returns the earliest open Delegation with d's task, which may be d. It takes the place of a deleted root.
+// FindEarliest returns the earliest open Delegation with d's task, which may be d. It replaces a deleted root.
 // The others are of d's namespace.
 func FindEarliest(d *v1alpha1.Delegation, others []v1alpha1.Delegation) *v1alpha1.Delegation {
 	for i := range others {
