@@ -114,6 +114,7 @@ func (c *decision) checkEarlierReplies(root *v1alpha1.Delegation) *Problem {
 		case other.UID == c.Delegation.UID:
 		case isReplying(other, root) && (claim == nil || claim.UID != other.UID):
 			return c.explain(textReplied, "other", other.Name)
+		case c.canSendWhileWorking(c.Delegation) && !c.canSendWhileWorking(other): // the other one waits for a question
 		case IsWaiting(other) && isOlder(other, oldest) && FindQuestion(other, root) == question && c.leadsToTask(other):
 			oldest = other
 		}
@@ -124,25 +125,34 @@ func (c *decision) checkEarlierReplies(root *v1alpha1.Delegation) *Problem {
 	return c.explain(textOlderReply, "other", oldest.Name)
 }
 
+// canSendWhileWorking reports whether the task doesn't ask, and the agent accepts a reply anyway.
+func (c *decision) canSendWhileWorking(reply *v1alpha1.Delegation) bool {
+	return c.Agent.TakesWhileWorking && reply.Spec.Continues.Question == 0 && !c.Related.Root.Status.State.Interrupted()
+}
+
 // IsWaiting reports whether a message is to be sent and never was.
 func IsWaiting(d *v1alpha1.Delegation) bool {
-	return !d.Status.Phase.Finished() && d.Annotations[v1alpha1.AttemptAnnotation] == "" && d.Status.TaskID == "" &&
+	return !IsOver(&d.Status) && d.Annotations[v1alpha1.AttemptAnnotation] == "" && d.Status.TaskID == "" &&
 		d.DeletionTimestamp == nil && !d.Spec.Suspend
 }
 
-// isReplying reports whether the agent may have a reply to the question that root's task asks.
+// isReplying reports whether the agent may have a reply to the question that root's task asks. Replies name their root,
+// so those to an earlier Delegation with that name are listed too.
 func isReplying(reply, root *v1alpha1.Delegation) bool {
 	s := &reply.Status
-	if !root.Status.State.Interrupted() || s.State.Interrupted() || (IsOver(s) && !s.State.Terminal()) {
+	switch {
+	case !root.Status.State.Interrupted(), s.State.Interrupted(), IsOver(s) && !s.State.Terminal():
 		return false
+	case reply.DeletionTimestamp != nil && !slices.Contains(reply.Finalizers, v1alpha1.DeliveryFinalizer):
+		return false // the operator has released it, and its status stays as it is
+	case s.TaskID != "": // some agents use an id again after a restart
+		return s.TaskID == root.Status.TaskID && !s.CompletionTime.Before(root.Status.StartTime)
 	}
-	if s.TaskID != "" {
-		return s.TaskID == root.Status.TaskID
+	attempt, _ := ReadJournal(reply)
+	if attempt == nil && wasAttempted(reply) {
+		attempt = restoreAttempt(reply, root.Status.TaskID)
 	}
-	if attempt, _ := ReadJournal(reply); attempt != nil {
-		return s.Attempts < attempt.Number || !s.Delivery.Failed()
-	}
-	return wasAttempted(reply)
+	return attempt != nil && attempt.Task == root.Status.TaskID && (s.Attempts < attempt.Number || !s.Delivery.Failed())
 }
 
 // leadsToTask is false for a reply that only leads to a deleted Delegation. Such a reply is never sent.

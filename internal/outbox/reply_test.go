@@ -5,6 +5,7 @@ package outbox
 
 import (
 	"testing"
+	"time"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 )
@@ -99,8 +100,22 @@ func TestCopyOfAReplyIsWithheld(t *testing.T) {
 
 // A backup leaves the status behind, and with it the claim of a reply that may have been sent.
 func TestReplyWaitsForASentReplyWithoutAClaim(t *testing.T) {
-	journalled := func(other *v1alpha1.Delegation) {
-		other.Annotations = newWorld().journalled(1).Delegation.Annotations
+	sentTo := func(task string) func(*v1alpha1.Delegation) {
+		return func(other *v1alpha1.Delegation) {
+			if err := WriteJournal(other, Attempt{Number: 1, Body: digest, Deadline: start, Task: task}); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	journalled := sentTo("t-5a")
+	abandon := func(other *v1alpha1.Delegation) {
+		other.Status.Phase, other.Status.Resolution = v1alpha1.PhaseUnknown, &v1alpha1.ResolutionStatus{Action: v1alpha1.ResolutionAbandon}
+	}
+	completed := func(after time.Duration) func(*v1alpha1.Delegation) {
+		return func(other *v1alpha1.Delegation) {
+			other.Status.TaskID, other.Status.State, other.Status.Phase = "t-5a", v1alpha1.TaskStateCompleted, v1alpha1.PhaseCompleted
+			other.Status.CompletionTime = stampTime(start.Add(after))
+		}
 	}
 	for name, c := range map[string]struct {
 		change func(*v1alpha1.Delegation)
@@ -120,7 +135,18 @@ func TestReplyWaitsForASentReplyWithoutAClaim(t *testing.T) {
 		}, false},
 		"it doesn't wait for an abandoned reply": {func(other *v1alpha1.Delegation) {
 			journalled(other)
-			other.Status.Phase, other.Status.Resolution = v1alpha1.PhaseUnknown, &v1alpha1.ResolutionStatus{Action: v1alpha1.ResolutionAbandon}
+			abandon(other)
+		}, false},
+		"it doesn't wait for an abandoned reply without a journal": {func(other *v1alpha1.Delegation) {
+			other.Spec.Attempted = true
+			abandon(other)
+		}, false},
+		"it waits for a reply that ended the task":                                {completed(0), true},
+		"it doesn't wait for a reply that ended an earlier task with the same id": {completed(-time.Hour), false},
+		"it doesn't wait for a reply that was sent to an earlier task":            {sentTo("t-earlier"), false},
+		"it doesn't wait for a deleted reply that only another finalizer keeps": {func(other *v1alpha1.Delegation) {
+			other.Status.TaskID, other.Status.State = "t-5a", v1alpha1.TaskStateWorking
+			other.DeletionTimestamp, other.Finalizers = stampTime(start), []string{"example.com/audit"}
 		}, false},
 		"it doesn't wait for a reply that only leads to a deleted Delegation": {func(other *v1alpha1.Delegation) {
 			other.Spec.Continues.Name = "deleted"
@@ -134,4 +160,30 @@ func TestReplyWaitsForASentReplyWithoutAClaim(t *testing.T) {
 		}
 		t.Run(name, r.run)
 	}
+}
+
+func TestRepliesDoNotWaitForEachOther(t *testing.T) {
+	older, newer := replyTo(v1alpha1.TaskStateInputRequired), replyTo(v1alpha1.TaskStateInputRequired)
+	older.Delegation.Name, older.Delegation.UID = "older", "uid-0"
+	// The newer reply never arrived. A restore dropped its journal and its claim.
+	newer.Delegation.Spec.Attempted = true
+	newer.Delegation.Status.Attempts, newer.Delegation.Status.Delivery = 1, v1alpha1.DeliveryNotFound
+	claims := 0
+	for _, w := range []*world{older.besideReply(newer.Delegation), newer.besideReply(older.Delegation)} {
+		step, _, _ := takeSteps(t, w.State)
+		if _, ok := step.(Claim); ok {
+			claims++
+		}
+	}
+	if claims != 1 {
+		t.Errorf("%d replies claim the question, want 1", claims)
+	}
+}
+
+func TestMessageToWorkingTaskPassesAReplyToALaterQuestion(t *testing.T) {
+	prepared := otherReply(v1alpha1.PhasePending, "")
+	prepared.Spec.Continues.Question = 1
+	w := replyTo(v1alpha1.TaskStateWorking).besideReply(prepared)
+	w.Agent.TakesWhileWorking = true
+	row{world: w, want: Call{Operation: SendMessage}}.run(t)
 }
