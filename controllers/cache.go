@@ -6,7 +6,6 @@ package controllers
 import (
 	"context"
 	"errors"
-	"slices"
 	"time"
 	"unique"
 
@@ -56,10 +55,7 @@ const (
 )
 
 // needsNoAgent reports whether a Delegation needs neither its agent nor its message any more.
-func needsNoAgent(d *v1alpha1.Delegation) bool {
-	isOpen := func(t v1alpha1.DuplicateTask) bool { return !t.Canceled }
-	return outbox.IsOver(&d.Status) && !slices.ContainsFunc(d.Status.Duplicates, isOpen)
-}
+func needsNoAgent(d *v1alpha1.Delegation) bool { return outbox.IsSettled(&d.Status) }
 
 // needsNoPass reports whether a Delegation needs nothing until somebody changes it.
 func needsNoPass(d *v1alpha1.Delegation) bool {

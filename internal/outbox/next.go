@@ -117,6 +117,11 @@ func IsOver(s *v1alpha1.DelegationStatus) bool {
 	return s.Phase.Finished() || (s.Phase == v1alpha1.PhaseUnknown && isAbandoned)
 }
 
+// IsSettled reports whether the message is over, and no duplicate task is left to cancel.
+func IsSettled(s *v1alpha1.DelegationStatus) bool {
+	return IsOver(s) && !slices.ContainsFunc(s.Duplicates, func(t v1alpha1.DuplicateTask) bool { return !t.Canceled })
+}
+
 // sendFirst sends a message that was never sent, unless something speaks against it. What ends the message for good is
 // checked first, then what it has to wait for.
 func (c *decision) sendFirst() Step {

@@ -54,7 +54,7 @@ func Decide(now time.Time, original, latest *v1alpha1.Delegation) Step {
 		return Step{}
 	case IsCreating(original):
 		return Step{Create: true}
-	case latest != nil && !outbox.IsOver(&latest.Status):
+	case latest != nil && !outbox.IsSettled(&latest.Status):
 		return Step{}
 	case IsRequested(original), isPlanned && !now.Before(due):
 		return Step{Record: true}

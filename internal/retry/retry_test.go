@@ -47,6 +47,20 @@ func TestDecideAfterTheFirstTry(t *testing.T) {
 	}
 }
 
+func TestRetryWaitsUntilDuplicateTasksAreCanceled(t *testing.T) {
+	now := time.Now()
+	d := &delegation{Status: v1alpha1.DelegationStatus{
+		Phase: v1alpha1.PhaseFailed, State: v1alpha1.TaskStateFailed, CompletionTime: &metav1.Time{Time: now},
+	}}
+	d.Spec.Retry = &v1alpha1.RetryPolicy{Limit: 1}
+	for _, isCanceled := range []bool{false, true} {
+		d.Status.Duplicates = []v1alpha1.DuplicateTask{{TaskID: "t-2", Canceled: isCanceled}}
+		if got := Decide(now, d, d); got != (Step{Record: isCanceled}) || !IsActive(d) {
+			t.Errorf("duplicate canceled: %t, got %+v, active %t", isCanceled, got, IsActive(d))
+		}
+	}
+}
+
 func TestLongNamesAndIDsStayValidAndDistinct(t *testing.T) {
 	seen := map[string]bool{}
 	for _, end := range []string{"a", "b"} {

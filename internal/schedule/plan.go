@@ -352,8 +352,7 @@ func (p *planner) patchCommand(field string) string {
 
 // isCleaningUp reports whether a finished try is being deleted, or has duplicate tasks to cancel.
 func isCleaningUp(d *v1alpha1.Delegation) bool {
-	isOpen := func(t v1alpha1.DuplicateTask) bool { return !t.Canceled }
-	return d.DeletionTimestamp != nil || slices.ContainsFunc(d.Status.Duplicates, isOpen)
+	return d.DeletionTimestamp != nil || !outbox.IsSettled(&d.Status)
 }
 
 // sortRuns returns the runs sorted by timeOf.
