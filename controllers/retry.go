@@ -32,7 +32,7 @@ type RetryReconciler struct {
 	Agents   *Agents
 }
 
-// Reconcile takes one step for an original. The event of its status write starts the next pass.
+// Reconcile takes one step for an original. The event of its write starts the next pass.
 func (r *RetryReconciler) Reconcile(ctx context.Context, req ctrl.Request) (ctrl.Result, error) {
 	original, err := findDelegation(ctx, r.Client, req.Namespace, req.Name)
 	if original == nil || err != nil {
@@ -45,6 +45,9 @@ func (r *RetryReconciler) Reconcile(ctx context.Context, req ctrl.Request) (ctrl
 	step := retry.Decide(r.Clock.Now(), original, latest)
 	if step == (retry.Step{Wait: step.Wait}) {
 		return ctrl.Result{RequeueAfter: step.Wait}, nil
+	}
+	if step.Adopt {
+		return requeueIfStale(r.setOwner(ctx, latest, original))
 	}
 	return requeueIfStale(r.applyStep(ctx, original, step))
 }
@@ -109,14 +112,18 @@ func (r *RetryReconciler) adoptTry(ctx context.Context, original, try *v1alpha1.
 		recordNextTry(original)
 		return nil
 	default:
-		adopted := found.DeepCopy()
-		adopted.OwnerReferences = try.OwnerReferences
-		if err := patchWithLock(ctx, r.Client, adopted, found); err != nil {
+		if err := r.setOwner(ctx, found, original); err != nil {
 			return err
 		}
 	}
 	original.Status.LatestTry.Created = true
 	return nil
+}
+
+func (r *RetryReconciler) setOwner(ctx context.Context, try, original *v1alpha1.Delegation) error {
+	owned := try.DeepCopy()
+	owned.OwnerReferences = retry.BuildTry(original).OwnerReferences
+	return patchWithLock(ctx, r.Client, owned, try)
 }
 
 // chooseAuthor returns the author of the recorded try. It has none, unless the agent rejects work without one.

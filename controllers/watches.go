@@ -105,11 +105,12 @@ func (r *ContactReconciler) SetupWithManager(mgr ctrl.Manager) error {
 		Complete(r)
 }
 
-// SetupWithManager registers the controller. A Delegation whose tries have ended gets no pass, unless it was edited.
+// SetupWithManager registers the controller. An original whose tries have ended gets a pass only below its limit:
+// an edit that no manager has handled may allow another try.
 func (r *RetryReconciler) SetupWithManager(mgr ctrl.Manager) error {
 	needsPass := predicate.NewPredicateFuncs(func(o client.Object) bool {
 		d := o.(*v1alpha1.Delegation)
-		return retry.IsActive(d) || d.Status.Retries > 0 && d.Status.ObservedGeneration != d.Generation
+		return retry.IsActive(d) || d.Status.Retries > 0 && d.Spec.Retry != nil && d.Status.Retries < d.Spec.Retry.Limit
 	})
 	backoff := workqueue.NewTypedItemExponentialFailureRateLimiter[reconcile.Request](minWriteRetry, maxWriteBackoff)
 	return ctrl.NewControllerManagedBy(mgr).Named("retry").

@@ -38,6 +38,8 @@ type Step struct {
 	Record bool
 	// Create has the recorded try created.
 	Create bool
+	// Adopt has the original made the owner of the latest try.
+	Adopt bool
 	// Finish is the time to record as the end of the tries.
 	Finish *metav1.Time
 	// Reopen has that time removed, because spec.retry was edited and allows another try.
@@ -54,6 +56,8 @@ func Decide(now time.Time, original, latest *v1alpha1.Delegation) Step {
 		return Step{}
 	case IsCreating(original):
 		return Step{Create: true}
+	case hasLostOwner(original, latest):
+		return Step{Adopt: true}
 	case latest != nil && !outbox.IsSettled(&latest.Status):
 		return Step{}
 	case IsRequested(original), isPlanned && !now.Before(due):
@@ -68,6 +72,14 @@ func Decide(now time.Time, original, latest *v1alpha1.Delegation) Step {
 		return Step{Finish: &metav1.Time{Time: now}}
 	}
 	return Step{Finish: cmp.Or(latest.Status.CompletionTime, &metav1.Time{Time: now})}
+}
+
+// hasLostOwner reports whether a restore removed the owner of the latest try. Only the owner learns of a try's end.
+// A generated messageId begins with the original's earlier UID, so only its end is compared.
+func hasLostOwner(original, latest *v1alpha1.Delegation) bool {
+	n := original.Status.Retries
+	return n > 0 && latest != nil && metav1.GetControllerOfNoCopy(latest) == nil &&
+		latest.AgentKey() == original.AgentKey() && strings.HasSuffix(latest.Spec.MessageID, addSuffix("", n, maxMessageID))
 }
 
 // planRetry returns when spec.retry starts the next try; false if it starts none.
