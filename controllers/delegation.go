@@ -175,7 +175,7 @@ func (r *DelegationReconciler) state(p *pass) outbox.State {
 // trackTask has an open task polled from now on and returns when to do it next; zero if there is none.
 func (r *DelegationReconciler) trackTask(p *pass) time.Time {
 	status := &p.delegation.Status
-	if status.TaskID == "" || outbox.IsOver(status) || p.agent.client == nil {
+	if status.TaskID == "" || outbox.IsOver(status) || p.agent.client == nil || p.agent.Problem != nil {
 		return time.Time{}
 	}
 	task := polls.Task{

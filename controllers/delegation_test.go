@@ -333,6 +333,30 @@ func TestHintsOfOtherReplicas(t *testing.T) {
 	}
 }
 
+func TestHintForAnUnusableAgentStartsNoPass(t *testing.T) {
+	c := newCluster(t)
+	ns := c.newNamespace()
+	ra := c.newAgent(ns, startAgent(t, nil).URL, nil)
+	d := newDelegation(ns, "")
+	c.create(d)
+	c.pass(d)
+	ra.Status.Card = &v1alpha1.CardStatus{RequiredExtensions: []string{"https://example.com/extension"}}
+	c.writeStatusOf(ra)
+	for range 2 { // the write that reports the problem adds the finalizer again
+		d = c.read(d)
+		d.Finalizers, d.Annotations[v1alpha1.HintAnnotation] = nil, "one"
+		c.update(d)
+		c.pass(d)
+	}
+	before := len(c.woken)
+	for range 5 {
+		c.pass(d)
+	}
+	if n := len(c.woken) - before; n > 0 {
+		t.Errorf("5 passes started %d more", n)
+	}
+}
+
 func TestReplyClaimsItsQuestion(t *testing.T) {
 	c := newCluster(t)
 	root := newDelegation(c.newNamespace(), "")
