@@ -128,7 +128,7 @@ type DelegationSpec struct {
 	// +kubebuilder:validation:MaxItems=16
 	// +kubebuilder:validation:XValidation:rule="self.all(a, self.exists_one(b, b.name == a.name))",message="refines names a Delegation twice"
 	Refines []DelegationReference `json:"refines,omitempty"`
-	// Suspend delays the first attempt. It has no effect after that attempt.
+	// Suspend delays the first attempt, and the tries of spec.retry. It has no effect on a message that was attempted.
 	// +optional
 	Suspend bool `json:"suspend,omitempty"`
 	// Cancel stops an unsent message, or asks the agent to cancel the task; for a reply, the continued task. If the agent

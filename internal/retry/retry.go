@@ -60,12 +60,12 @@ func Decide(now time.Time, original, latest *v1alpha1.Delegation) Step {
 		return Step{Adopt: true}
 	case latest != nil && !outbox.IsSettled(&latest.Status):
 		return Step{}
-	case IsRequested(original), isPlanned && !now.Before(due):
+	case IsRequested(original), isPlanned && !now.Before(due) && !IsSuspended(original, latest):
 		return Step{Record: true}
 	case isPlanned && !IsActive(original):
 		return Step{Reopen: true}
 	case isPlanned:
-		return Step{Wait: due.Sub(now)}
+		return Step{Wait: max(due.Sub(now), 0)}
 	case recorded == nil || recorded.CompletionTime != nil:
 		return Step{}
 	case latest == nil:
@@ -101,8 +101,12 @@ func hasFailedForCertain(d *v1alpha1.Delegation) bool {
 		d.Status.Phase == v1alpha1.PhaseFailed && d.Status.State == v1alpha1.TaskStateFailed
 }
 
-func isStopped(d *v1alpha1.Delegation) bool {
-	return d.Spec.Cancel || d.Spec.Suspend || d.DeletionTimestamp != nil
+func isStopped(d *v1alpha1.Delegation) bool { return d.Spec.Cancel || d.DeletionTimestamp != nil }
+
+// IsSuspended reports whether spec.suspend holds back the try that spec.retry starts next. That try is still pending.
+func IsSuspended(original, latest *v1alpha1.Delegation) bool {
+	_, isPlanned := planRetry(original, latest)
+	return isPlanned && (original.Spec.Suspend || latest.Spec.Suspend) && !IsRequested(original) && !IsCreating(original)
 }
 
 // CanRetry reports whether d can have tries. Replies, tries and Delegations that are being deleted can't.

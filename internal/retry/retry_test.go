@@ -30,7 +30,6 @@ func TestDecideAfterTheFirstTry(t *testing.T) {
 		"skips unknown":        {edit: func(d *delegation) { d.Status.Phase = v1alpha1.PhaseUnknown }},
 		"skips unlisted phase": {edit: func(d *delegation) { d.Spec.Retry.When = []string{"Undelivered"} }},
 		"skips expired":        {edit: func(d *delegation) { d.Spec.NotAfter = d.Status.CompletionTime }},
-		"skips suspended":      {edit: func(d *delegation) { d.Spec.Suspend = true }},
 		"skips canceled":       {edit: func(d *delegation) { d.Spec.Cancel = true }},
 		"skips reply":          {edit: func(d *delegation) { d.Spec.Continues = &v1alpha1.QuestionReference{} }},
 		"stops at limit":       {edit: func(d *delegation) { d.Spec.Retry.Limit = 0 }},
@@ -102,5 +101,19 @@ func TestTryCopiesTheMessageButNoDecisions(t *testing.T) {
 	try := BuildTry(d)
 	if diff := cmp.Diff(want, try.Spec) + cmp.Diff(map[string]string{"batch": "7"}, try.Labels); diff != "" {
 		t.Error(diff)
+	}
+}
+
+// Otherwise a pause would reject the Delegations that wait for the result, and start the time to live.
+func TestSuspendedRetryStaysPending(t *testing.T) {
+	now := time.Now()
+	d := &delegation{Status: v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseUndelivered, CompletionTime: &metav1.Time{Time: now.Add(-time.Hour)}}}
+	d.Spec.Retry, d.Spec.Suspend = &v1alpha1.RetryPolicy{Limit: 1}, true
+	if step := Decide(now, d, d); step != (Step{}) || !IsPending(d, d) || !IsActive(d) || !IsSuspended(d, d) {
+		t.Errorf("step %+v, pending %t, active %t, suspended %t", step, IsPending(d, d), IsActive(d), IsSuspended(d, d))
+	}
+	d.Spec.Suspend = false
+	if step := Decide(now, d, d); !step.Record {
+		t.Errorf("after the pause: %+v, want a new try", step)
 	}
 }

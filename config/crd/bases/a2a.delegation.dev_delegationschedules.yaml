@@ -558,8 +558,8 @@ spec:
                         - limit
                         type: object
                       suspend:
-                        description: Suspend delays the first attempt. It has no effect
-                          after that attempt.
+                        description: Suspend delays the first attempt, and the tries
+                          of spec.retry. It has no effect on a message that was attempted.
                         type: boolean
                       ttlSecondsAfterFinished:
                         description: |-

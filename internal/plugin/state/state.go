@@ -75,6 +75,9 @@ func findOutcome(d *v1alpha1.Delegation, find Finder, isSeen map[string]bool) (*
 		latest = find(d.Namespace, retry.NameTry(d.Name, d.Status.Retries))
 	}
 	try := cmp.Or(latest, d)
+	if retry.IsSuspended(d, latest) {
+		return try, Blocked
+	}
 	if retry.IsPending(d, latest) || isSeen[d.Name] { // sources may form a circle
 		return try, Timeout
 	}
