@@ -16,7 +16,7 @@ import (
 
 const url = "http://127.0.0.1:41234"
 
-func TestURL(t *testing.T) {
+func TestURLIsPrintedAndWritten(t *testing.T) {
 	dir := t.TempDir()
 	file := filepath.Join(dir, "address")
 	for _, c := range []struct {

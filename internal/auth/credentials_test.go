@@ -124,7 +124,7 @@ func requireHeader(t *testing.T, ra *v1alpha1.RemoteAgent, header string, rows [
 	}
 }
 
-func TestBearer(t *testing.T) {
+func TestBearerAuthentication(t *testing.T) {
 	requireHeader(t, bearer(), "Authorization", []row{
 		{"a token", holding("s3cr3t.to-ken_~+/="), "Bearer s3cr3t.to-ken_~+/=", nil},
 		{"a line break at the end", holding("s3cr3t\n"), "Bearer s3cr3t", nil},
@@ -147,7 +147,7 @@ func TestBearer(t *testing.T) {
 }
 
 // The example of RFC 7617, section 2, and that of UTF-8 in section 2.1.
-func TestBasic(t *testing.T) {
+func TestBasicAuthentication(t *testing.T) {
 	pair := func(user, password string) *corev1.Secret {
 		return secret("books", "finance-token", map[string]string{"username": user, "password": password})
 	}

@@ -61,7 +61,7 @@ func gathered(t *testing.T, r prometheus.Gatherer) map[string]*dto.MetricFamily 
 	return byName
 }
 
-func TestNames(t *testing.T) {
+func TestDocumentedMetricsMatchTheRegistry(t *testing.T) {
 	exercise(t)
 	registry := prometheus.NewPedanticRegistry()
 	registry.MustRegister(metrics.Registry.(*prometheus.Registry))
@@ -100,7 +100,7 @@ func TestDocumentedMetrics(t *testing.T) {
 }
 
 // What was counted for an agent goes with it, and nothing else does.
-func TestForget(t *testing.T) {
+func TestForgetDropsOneAgentsMetrics(t *testing.T) {
 	exercise(t)
 	other := types.NamespacedName{Namespace: "audit", Name: "finance"}
 	CountAttempt(other, outbox.Accepted)

@@ -384,3 +384,244 @@ func boundRows() []row {
 			reason: "Completed"},
 	}
 }
+
+// wrongEndpointRows are messages that an agent didn't act on because the RemoteAgent names a wrong URL or version.
+func wrongEndpointRows() []row {
+	sent := func() *world { return newWorld().recorded(1, WrongEndpoint).at(time.Hour) }
+	change := func(w *world, edit func(*world)) *world {
+		edit(w)
+		return w
+	}
+	resend := func(attempt int32) func(*world) {
+		return func(w *world) {
+			w.Delegation.Spec.Resolution = &v1alpha1.Resolution{Action: v1alpha1.ResolutionResend, Attempt: attempt}
+		}
+	}
+	notReady := func(w *world) { w.Agent = Agent{Problem: &Problem{Reason: "CardUnavailable", Message: "correct it"}} }
+	readyAgain := change(sent(), notReady)
+	readyAgain.write()
+	readyAgain.Agent = newWorld().Agent
+	resentOnce := change(sent(), resend(0))
+	resentOnce.write()
+	resentOnce.recorded(2, WrongEndpoint)
+	deadline := change(sent(), func(w *world) {
+		w.Delegation.CreationTimestamp, w.Delegation.Spec.DeliveryDeadline.Duration = metav1.Time{Time: start}, time.Hour
+	})
+	open := newWorld().recorded(1, Ambiguous).journalled(2).result(SendMessage, WrongEndpoint).attempt(2)
+	foreign := newWorld()
+	foreign.Delegation.Spec.AgentRef = v1alpha1.AgentReference{Name: "finance", Namespace: "agents"}
+	foreign.Delegation.Spec.MessageID, foreign.Delegation.Spec.ContextID = "books/m-71", "books/c-1"
+	foreign.journalled(1).result(SendMessage, WrongEndpoint)
+	responded := func() *world { return newWorld().journalled(1).result(SendMessage, WrongEndpoint) }
+
+	const pending, reason = v1alpha1.PhasePending, v1alpha1.ReasonWrongEndpoint
+	return []row{
+		{name: "WrongEndpoint waits for a correction", world: responded(),
+			want: Wait{}, writes: 1, phase: pending, reason: reason, check: delivered(metav1.ConditionFalse)},
+		{name: "WrongEndpoint shows the agent's response and the commands", world: responded(),
+			want: Wait{}, writes: 1, phase: pending, reason: reason,
+			check: names("the detail", "kubectl edit remoteagent -n books", `"action":"Resend"`)},
+		{name: "WrongEndpoint doesn't show the response of another namespace's agent", world: foreign,
+			want: Wait{}, writes: 1, phase: pending, reason: reason, check: namesNot("the detail")},
+		{name: "WrongEndpoint isn't sent again by a timer", world: sent(), want: Wait{}, phase: pending, reason: reason},
+		{name: "WrongEndpoint isn't sent again with new credentials", want: Wait{}, phase: pending, reason: reason,
+			world: change(sent(), func(w *world) { w.Agent.Credentials = "secret-2" })},
+		{name: "WrongEndpoint is sent again to a corrected URL", want: Call{Operation: SendMessage}, phase: pending, reason: reason, check: sends(2),
+			world: change(sent(), func(w *world) { w.Agent.Endpoint = "endpoint-2" })},
+		{name: "WrongEndpoint is sent again in a corrected version", want: Call{Operation: SendMessage}, phase: pending, reason: reason, check: sends(2),
+			world: change(sent(), func(w *world) { w.Agent.Version = "0.3" })},
+		{name: "WrongEndpoint says why its RemoteAgent isn't ready", world: change(sent(), notReady),
+			want: Wait{}, writes: 1, phase: pending, reason: "CardUnavailable"},
+		{name: "WrongEndpoint keeps waiting if its RemoteAgent is ready again but not corrected", world: readyAgain,
+			want: Wait{}, writes: 1, phase: pending, reason: reason, check: names("the detail")},
+		{name: "WrongEndpoint is sent again if a person decides so", world: change(sent(), resend(0)),
+			want: Call{Operation: SendMessage}, writes: 1, phase: v1alpha1.PhaseSending, reason: "Resending", check: sends(2)},
+		{name: "WrongEndpoint waits again after the copy that a person decided on", world: resentOnce, want: Wait{}, phase: pending, reason: reason,
+			check: names(`"action":"Resend","taskId":null,"attempt":2`)},
+		{name: "WrongEndpoint is sent a third time if a person decides so again", world: change(resentOnce.copy(), resend(2)),
+			want: Call{Operation: SendMessage}, writes: 1, phase: v1alpha1.PhaseSending, reason: "Resending", check: sends(3)},
+		{name: "WrongEndpoint ends at the delivery deadline", world: deadline,
+			want: Wait{}, writes: 1, phase: v1alpha1.PhaseUndelivered, reason: "DeliveryDeadlineExceeded"},
+		{name: "WrongEndpoint is released when it's deleted", world: sent().deleted(time.Hour),
+			want: Release{}, phase: pending, reason: reason},
+		{name: "WrongEndpoint of a copy leaves the message open if an earlier attempt is open", world: open, want: Call{}, writes: 1,
+			phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering, check: delivered(metav1.ConditionUnknown)},
+	}
+}
+
+func (w *world) copy() *world {
+	out := *w
+	out.Delegation = w.Delegation.DeepCopy()
+	return &out
+}
+
+// TestAnHourOfErrors counts the attempts at an agent that returns errors for an hour, and checks the time between the last two.
+func TestAnHourOfErrors(t *testing.T) {
+	for _, c := range []struct {
+		name       string
+		outcome    Outcome
+		retryAfter time.Duration
+		world      func() *world
+		// from and to bound the attempts of the hour: 1, 2, 4 … 32 s take a minute, then one a minute, ±20 %.
+		from, to int
+		// rest is the least time between the last two, and most the greatest.
+		rest, most time.Duration
+	}{
+		{name: "a deduplicating agent that returns 500 gets an attempt a minute", outcome: Ambiguous, world: func() *world { return minted().deduplicating() },
+			from: 55, to: 80, rest: 48 * time.Second, most: 74 * time.Second},
+		{name: "an agent that is down gets an attempt a minute", outcome: NotSent, world: minted, from: 55, to: 80, rest: 48 * time.Second, most: 74 * time.Second},
+		{name: "an agent that returns 429 with a Retry-After of five minutes gets an attempt every five minutes", outcome: NotSent, retryAfter: 5 * time.Minute,
+			world: minted, from: 12, to: 13, rest: 5 * time.Minute, most: 5*time.Minute + 2*time.Second},
+		{name: "an agent that returns 503 with a Retry-After of a day gets an attempt every 15 minutes", outcome: NotSent, retryAfter: 24 * time.Hour, world: minted,
+			from: 4, to: 5, rest: 15 * time.Minute, most: 15*time.Minute + 2*time.Second},
+		{name: "an agent that rejects the credentials gets an attempt every five minutes", outcome: Unauthorized, world: minted, from: 13, to: 22,
+			rest: 4 * time.Minute, most: 6*time.Minute + 2*time.Second},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			sent := anHour(t, c.world(), c.outcome, c.retryAfter)
+			if len(sent) < c.from || len(sent) > c.to {
+				t.Fatalf("%d attempts in an hour, want %d to %d", len(sent), c.from, c.to)
+			}
+			last := sent[len(sent)-1].Sub(sent[len(sent)-2])
+			if last < c.rest || last > c.most {
+				t.Errorf("%s between the last two attempts, want %s to %s", last, c.rest, c.most)
+			}
+			if even := sent[len(sent)-1].Sub(sent[len(sent)-2]) == sent[len(sent)-2].Sub(sent[len(sent)-3]); even && c.retryAfter == 0 {
+				t.Error("the last two pauses are equal, want jitter")
+			}
+		})
+	}
+}
+
+// anHour plays an hour of virtual time and returns when the attempts began.
+func anHour(t *testing.T, w *world, outcome Outcome, retryAfter time.Duration) []time.Time {
+	t.Helper()
+	var sent []time.Time
+	for w.Now.Before(start.Add(time.Hour)) {
+		switch step := Next(w.State).(type) {
+		case Call:
+			sent = append(sent, w.Now)
+			step.Attempt.Started, step.Attempt.Deadline = w.Now, w.Now.Add(step.Timeout)
+			if err := WriteJournal(w.Delegation, step.Attempt); err != nil {
+				t.Fatal(err)
+			}
+			w.result(SendMessage, outcome)
+			w.Result.Attempt, w.Result.RetryAfter = step.Attempt, retryAfter
+		case Update:
+			w.Delegation.Status = roundTrip(t, step.Status)
+			if step.WritesOutcome {
+				w.Calls = nil
+			}
+		case Wait:
+			if !step.Until.After(w.Now) {
+				t.Fatalf("the decision waits until %s, which isn't after %s", step.Until, w.Now)
+			}
+			w.Now = step.Until
+		default:
+			t.Fatalf("the next step is a %T, want a Call, an Update or a Wait", step)
+		}
+	}
+	return sent
+}
+
+// TestTwoManagersDontCorrectEachOther plays two managers whose calls get different responses. Each write of one wakes the other.
+// If each wrote what only its own last call showed, they would never stop.
+func TestTwoManagersDontCorrectEachOther(t *testing.T) {
+	canceled := edited(newWorld().bound(v1alpha1.TaskStateWorking), func(d *v1alpha1.Delegation) { d.Spec.Cancel = true })
+	adopting := newWorld().lookup(v1alpha1.LookupNone).recorded(1, Ambiguous).at(time.Hour)
+	adopting.write()
+	adopting.Delegation.Spec.Resolution = &v1alpha1.Resolution{Action: v1alpha1.ResolutionAdopt, TaskID: "t-9"}
+	unreachable := Exchange{Outcome: NotSent, Reason: "ConnectionFailed"}
+	for _, c := range []struct {
+		name  string
+		world *world
+		key   CallKey
+		// first and second are what the managers' calls showed.
+		first, second Exchange
+	}{
+		{"two managers write at most twice if only one can poll the task", newWorld().bound(v1alpha1.TaskStateWorking), CallKey{GetTask, "t-5a"},
+			Exchange{Outcome: Accepted}, unreachable},
+		{"two managers write at most twice if their requests to cancel fail in different ways", canceled, CallKey{CancelTask, "t-5a"},
+			Exchange{Outcome: Unauthorized, Reason: "HTTP401"}, unreachable},
+		{"two managers write at most twice if only one sees that a task can't be adopted", adopting, CallKey{GetTask, "t-9"},
+			Exchange{Outcome: Absent, Reason: "TaskNotFound"}, unreachable},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			c.world.at(2 * time.Hour)
+			managers := []State{c.world.State, c.world.State}
+			for i, ex := range []Exchange{c.first, c.second} {
+				managers[i].Calls = Calls{}
+				managers[i].Calls.Add(c.key, &Result{Exchange: ex}, c.world.Now.Add(-time.Hour))
+				managers[i].Calls.Add(c.key, &Result{Exchange: ex}, c.world.Now)
+			}
+			writes, d := 0, c.world.Delegation
+			for pass := range 100 {
+				s := managers[pass%2]
+				s.Now = s.Now.Add(time.Duration(pass) * 10 * time.Millisecond)
+				for s.Delegation = d; ; {
+					update, ok := Next(s).(Update)
+					if !ok {
+						break
+					}
+					writes++
+					d = d.DeepCopy()
+					d.Status, s.Delegation = update.Status, d
+					s.Delegation = d
+				}
+				s.Calls.DropPayload()
+			}
+			if writes > 2 {
+				t.Errorf("%d writes after one call of each manager, want at most 2", writes)
+			}
+		})
+	}
+}
+
+// TestFoundTaskIsNeverForgotten checks that a task is looked up again, and the message isn't sent, if the write that binds the task conflicts.
+func TestFoundTaskIsNeverForgotten(t *testing.T) {
+	for _, isCanceled := range []bool{false, true} {
+		w := newWorld().at(time.Second)
+		w.Delegation.Spec.Cancel = isCanceled
+		if call, ok := Next(w.State).(Call); !ok || call.Operation != ListTasks {
+			t.Fatalf("the first step is %+v, want ListTasks", Next(w.State))
+		}
+		w.task(ListTasks, "t-old", v1alpha1.TaskStateWorking, start)
+		if update, ok := Next(w.State).(Update); !ok || update.Status.TaskID != "t-old" {
+			t.Fatalf("the found task isn't bound: %+v", Next(w.State))
+		}
+		w.Calls.DropPayload() // the pass ends with the conflict
+		if call, ok := Next(w.at(2 * time.Second).State).(Call); !ok || call.Operation != ListTasks {
+			t.Errorf("canceled %t: the step after the conflict is %+v, want ListTasks", isCanceled, Next(w.State))
+		}
+	}
+}
+
+func TestDeletionWaitsForDuplicateTasks(t *testing.T) {
+	w := newWorld().bound(v1alpha1.TaskStateCompleted)
+	w.Delegation.Status.Duplicates = []v1alpha1.DuplicateTask{{TaskID: "t-duplicate"}}
+	w.deleted(0).at(time.Second)
+	w.Calls = Calls{}
+	w.Calls.Add(CallKey{CancelTask, "t-duplicate"}, &Result{Exchange: Exchange{Outcome: Ambiguous, Reason: "Timeout"}}, w.Now)
+	if _, ok := Next(w.State).(Wait); !ok {
+		t.Errorf("the next step is %+v, want a Wait, since the duplicate task may still run", Next(w.State))
+	}
+	w.at(releaseAfter)
+	if _, ok := Next(w.State).(Release); !ok {
+		t.Errorf("after %s the next step is %+v, want a Release", releaseAfter, Next(w.State))
+	}
+}
+
+// TestCallsThatWaitForASlotHaveAnEnd checks that each call has a time until which it may wait for a slot. Otherwise a busy agent would
+// delay deadlines.
+func TestCallsThatWaitForASlotHaveAnEnd(t *testing.T) {
+	seconds := int64(60)
+	open := newWorld().bound(v1alpha1.TaskStateWorking).at(10 * time.Second)
+	open.Delegation.Spec.ActiveDeadlineSeconds, open.NextPoll = &seconds, open.Now
+	unsent := newWorld()
+	unsent.Delegation.CreationTimestamp.Time, unsent.Delegation.Spec.DeliveryDeadline.Duration = start, time.Hour
+	for name, w := range map[string]*world{"a poll": open, "a lookup": unsent} {
+		if call, ok := Next(w.State).(Call); !ok || call.Until.IsZero() {
+			t.Errorf("%s: the next step is %+v, want a Call with Until", name, Next(w.State))
+		}
+	}
+}

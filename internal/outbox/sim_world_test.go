@@ -3,7 +3,16 @@
 
 package outbox
 
-import "time"
+import (
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"time"
+
+	"k8s.io/apimachinery/pkg/api/meta"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+)
 
 // sim is one schedule: a model of all that is around the decision, driven by one seed. Next and the types that it speaks
 // in are the product's own; how the actions are carried out repeats what the controllers do.
@@ -163,4 +172,331 @@ func (s *sim) setView(v simView) {
 			}
 		})
 	}
+}
+
+// simPlan is what kind of schedule a seed is: who takes part, and what goes wrong how often.
+type simPlan struct {
+	replicas int
+	agent    simAgentPlan
+	// calm is when the last fault is over, end when the schedule is.
+	calm, end time.Duration
+	// apiErrors, callErrors, crashes, pauses, lag and queues are how many of a hundred API writes, questions, crash points,
+	// sends, watch events and calls are hit.
+	apiErrors, callErrors, crashes, pauses, lags, queues int
+	// fresh says that the first list of a process is of the latest revision.
+	fresh bool
+	// questions is how often each task asks.
+	questions int
+	// meddling is how many Delegations a person changes before they finish, of a hundred.
+	meddling int
+}
+
+func (s *sim) drawPlan() simPlan {
+	p := simPlan{replicas: pick(s.simDice, 1, 1, 2, 2, 3), agent: s.drawAgent(), calm: s.between(5*time.Second, 20*time.Minute)}
+	p.end = p.calm + 50*time.Minute
+	if s.chance(1) && p.agent.listing != listFailing {
+		p.replicas, p.end = 1, p.calm+80*time.Hour
+	}
+	p.questions = pick(s.simDice, 0, 0, 1, 1, 2, 3)
+	p.meddling = pick(s.simDice, 0, 20, 60)
+	// Few schedules have all kinds of faults, since one kind may hide the effect of another.
+	weather := func(percent int) int {
+		if s.chance(40) {
+			return percent
+		}
+		return 0
+	}
+	p.apiErrors, p.callErrors = weather(15), weather(20)
+	p.crashes, p.pauses = weather(4), weather(20)
+	p.lags, p.queues = weather(30), weather(20)
+	return p
+}
+
+// drawAgent draws one of the kinds of contract, and an agent that keeps it or does not.
+func (s *sim) drawAgent() simAgentPlan {
+	p := simAgentPlan{
+		timeout: pick(s.simDice, 5*time.Second, 30*time.Second), settle: pick(s.simDice, 10*time.Second, time.Minute),
+		retention: pick(s.simDice, 2*time.Minute, 10*time.Minute, 72*time.Hour),
+		history:   !s.chance(15), stamps: !s.chance(10), namesContexts: s.chance(10),
+		takesAnything: s.chance(30), takesWhileWorking: s.chance(10),
+		cancels: pick(s.simDice, cancelImmediately, cancelImmediately, cancelSlowly, cancelIgnored, cancelRefused),
+		listing: pick(s.simDice, listComplete, listComplete, listLagging, listLagging, listFailing, listUnsupported),
+		lookup:  pick(s.simDice, v1alpha1.LookupBestEffort, v1alpha1.LookupBestEffort, v1alpha1.LookupNone),
+		faults:  pick(s.simDice, 0, 30, 60, 90),
+	}
+	if s.chance(20) {
+		p.replies = 30
+	}
+	p.takesAnything = p.takesAnything || p.takesWhileWorking
+	// What is not in the list was never taken: so there are no direct replies, and no task is lost.
+	authority := func(lag time.Duration) {
+		p.lookup, p.history, p.lag, p.replies, p.keeps = v1alpha1.LookupAuthoritative, true, lag, 0, true
+		p.listing = pick(s.simDice, listComplete, listLagging)
+	}
+	p.lag = s.between(time.Millisecond, p.settle)
+	switch kind := s.IntN(100); {
+	case kind < 40:
+		p.promisesDeduplication, p.deduplicates = true, true
+		if s.chance(30) {
+			authority(p.lag)
+		}
+	case kind < 60:
+		authority(p.lag)
+	case kind < 85:
+	case kind < 90:
+		// It deduplicates without declaring it.
+		p.deduplicates, p.retention = true, 72*time.Hour
+	case kind < 95:
+		p.promisesDeduplication, p.liar = true, true
+	default:
+		p.liar = true
+		authority(4 * p.settle)
+		p.listing = listLagging
+	}
+	return p
+}
+
+// faulty reports whether one of percent faults hits now.
+func (s *sim) faulty(percent int) bool { return s.elapsed < s.plan.calm && s.chance(percent) }
+
+func (s *sim) apiLatency() time.Duration { return s.between(time.Millisecond, 8*time.Millisecond) }
+
+func (s *sim) queueDelay() time.Duration { return s.between(time.Microsecond, 4*time.Millisecond) }
+
+// watchLag is how far a cache is behind: a moment, now and then seconds, and seldom a minute.
+func (s *sim) watchLag() time.Duration {
+	if s.faulty(s.plan.lags) {
+		return s.between(10*time.Millisecond, time.Minute)
+	}
+	return s.between(100*time.Microsecond, 10*time.Millisecond)
+}
+
+// pause is how long a process stands still between the journal and the wire.
+func (s *sim) pause() time.Duration {
+	if s.faulty(s.plan.pauses) {
+		return s.between(10*time.Millisecond, 2*s.plan.agent.timeout)
+	}
+	return s.between(time.Microsecond, 100*time.Microsecond)
+}
+
+// wireDelay is how long a message takes to the agent or back. With pauses it takes long now and then.
+func (s *sim) wireDelay() time.Duration {
+	if s.faulty(s.plan.pauses) {
+		return s.between(10*time.Millisecond, s.plan.agent.timeout)
+	}
+	return s.between(time.Millisecond, 50*time.Millisecond)
+}
+
+// mayCrash is called between any two effects of a replica.
+func (s *sim) mayCrash(r *simReplica) {
+	if r.up && s.faulty(s.plan.crashes) {
+		r.crash()
+	}
+}
+
+// simClock is virtual time. It jumps from one event to the next; nothing sleeps.
+type simClock struct {
+	elapsed time.Duration
+	events  uint64
+	queue   []simEvent
+}
+
+// simEvent runs at a time; of two at the same time the one that was planned first.
+type simEvent struct {
+	at  time.Duration
+	seq uint64
+	run func()
+}
+
+func (e *simEvent) before(o *simEvent) bool {
+	return e.at < o.at || (e.at == o.at && e.seq < o.seq)
+}
+
+// time is the virtual time of day.
+func (c *simClock) time() time.Time { return start.Add(c.elapsed) }
+
+// at plans an event. One in the past runs now.
+func (c *simClock) at(at time.Duration, run func()) {
+	c.events++
+	c.queue = append(c.queue, simEvent{at: max(at, c.elapsed), seq: c.events, run: run})
+	for i := len(c.queue) - 1; i > 0; {
+		parent := (i - 1) / 2
+		if !c.queue[i].before(&c.queue[parent]) {
+			return
+		}
+		c.queue[i], c.queue[parent] = c.queue[parent], c.queue[i]
+		i = parent
+	}
+}
+
+func (c *simClock) after(d time.Duration, run func()) { c.at(c.elapsed+d, run) }
+
+// step runs the next event up to an end, and reports whether there was one.
+func (c *simClock) step(end time.Duration) bool {
+	if len(c.queue) == 0 || c.queue[0].at > end {
+		return false
+	}
+	next := c.pop()
+	c.elapsed = next.at
+	next.run()
+	return true
+}
+
+func (c *simClock) pop() simEvent {
+	q := c.queue
+	top, last := q[0], len(q)-1
+	q[0], q[last] = q[last], simEvent{}
+	q = q[:last]
+	for i := 0; ; {
+		least := i
+		for _, child := range [2]int{2*i + 1, 2*i + 2} {
+			if child < last && q[child].before(&q[least]) {
+				least = child
+			}
+		}
+		if least == i {
+			break
+		}
+		q[i], q[least] = q[least], q[i]
+		i = least
+	}
+	c.queue = q
+	return top
+}
+
+// simDice is the only source of chance. Everything it draws is whole numbers, so that a seed is the same schedule on every
+// machine.
+type simDice struct{ *rand.Rand }
+
+func newSimDice(seed uint64) simDice { return simDice{rand.New(rand.NewPCG(seed, 0xa2a))} }
+
+func (d simDice) chance(percent int) bool { return percent > 0 && d.IntN(100) < percent }
+
+// between draws a duration of an order of magnitude that is as likely as any other: narrow windows are met as often as
+// wide ones.
+func (d simDice) between(lo, hi time.Duration) time.Duration {
+	if hi <= lo {
+		return lo
+	}
+	octaves := 1
+	for lo<<octaves < hi {
+		octaves++
+	}
+	base := lo << d.IntN(octaves)
+	return min(base+time.Duration(d.Int64N(int64(base))), hi)
+}
+
+// pick draws one of several.
+func pick[T any](d simDice, of ...T) T { return of[d.IntN(len(of))] }
+
+// tell adds a line to the transcript: when, who, about which Delegation, and what.
+func (s *sim) tell(who, object, format string, args ...any) {
+	if s.telling {
+		s.story = append(s.story, fmt.Sprintf("%14.6fs  %-7s %-6s %s", s.elapsed.Seconds(), who, object, fmt.Sprintf(format, args...)))
+	}
+}
+
+// transcript replays a seed and returns what happened.
+func transcript(seed uint64, hooks simHooks) (*simViolation, string) {
+	s := newSim(seed, hooks, true)
+	broken := s.run()
+	return broken, strings.Join(s.story, "\n")
+}
+
+func tellStep(step Step) string {
+	switch a := step.(type) {
+	case Call:
+		if a.Operation == SendMessage {
+			return fmt.Sprintf("SendMessage %s, attempt %d, task %q", a.Envelope.MessageID, a.Attempt.Number, a.Envelope.TaskID)
+		}
+		return fmt.Sprintf("%s %s%s", a.Operation, a.TaskID, a.Query.MessageID)
+	case Update:
+		text := "Update " + tellStatus(&v1alpha1.Delegation{Status: a.Status})
+		if a.WritesOutcome {
+			text += ", writes the outcome"
+		}
+		return text
+	case Claim:
+		return fmt.Sprintf("Claim question %d of %s", a.Claim.Interruption, a.Root.Name)
+	case Wait:
+		return "Wait" + tellUntil(a.Until.Sub(start).Seconds(), a.Until.IsZero())
+	case Release:
+		if a.Event != nil {
+			return "Release: " + a.Event.Message
+		}
+	}
+	return strings.TrimPrefix(fmt.Sprintf("%T", step), "outbox.")
+}
+
+func tellUntil(seconds float64, never bool) string {
+	if never {
+		return ""
+	}
+	return fmt.Sprintf(" until %.6fs", seconds)
+}
+
+func tellStatus(d *v1alpha1.Delegation) string {
+	s := &d.Status
+	text := fmt.Sprintf("%s/%s attempts=%d", s.Phase, tellReason(d), s.Attempts)
+	if c := meta.FindStatusCondition(s.Conditions, v1alpha1.ConditionDelivered); c != nil {
+		text += " delivered=" + string(c.Status)
+	}
+	if s.TaskID != "" {
+		text += fmt.Sprintf(" task=%s %s interruptions=%d", s.TaskID, s.State, s.Interruptions)
+	}
+	if s.AnsweredBy != nil {
+		text += fmt.Sprintf(" answeredBy=%s/%d", s.AnsweredBy.Name, s.AnsweredBy.Interruption)
+	}
+	if d.DeletionTimestamp != nil {
+		text += " deleted"
+	}
+	return text
+}
+
+func tellReason(d *v1alpha1.Delegation) string {
+	if c := meta.FindStatusCondition(d.Status.Conditions, v1alpha1.ConditionReady); c != nil {
+		return c.Reason
+	}
+	return ""
+}
+
+func tellResult(r *Result) string {
+	text := fmt.Sprintf("%s %s", r.Operation, tellExchange(r.Exchange))
+	if r.Operation == SendMessage {
+		text += fmt.Sprintf(" for attempt %d", r.Attempt.Number)
+	}
+	return text
+}
+
+func tellExchange(ex Exchange) string {
+	text := strings.TrimSpace(string(ex.Outcome) + " " + ex.Reason)
+	if ex.Task != nil {
+		text += fmt.Sprintf(" (task %s %s)", ex.Task.ID, ex.Task.State)
+	}
+	return text
+}
+
+func tellView(v simView) string {
+	text := fmt.Sprintf("endpoint-%d secret-%d", v.endpoint, v.credentials)
+	if v.problem != nil {
+		text += " " + v.problem.Reason
+	}
+	return text
+}
+
+func tellSpec(s *v1alpha1.DelegationSpec) string {
+	text := fmt.Sprintf("messageId=%q contextId=%q deadline=%s deletion=%s onUnknown=%s", s.MessageID, s.ContextID, s.DeliveryDeadline.Duration, s.DeletionPolicy, s.OnUnknown)
+	if s.Continues != nil {
+		text += " continues=" + s.Continues.Name
+	}
+	if len(s.Refines) > 0 {
+		text += fmt.Sprintf(" refines=%v", s.Refines)
+	}
+	if s.ActiveDeadlineSeconds != nil {
+		text += fmt.Sprintf(" active=%ds", *s.ActiveDeadlineSeconds)
+	}
+	if s.NotAfter != nil {
+		text += fmt.Sprintf(" notAfter=%.0fs", s.NotAfter.Sub(start).Seconds())
+	}
+	return text
 }

@@ -71,7 +71,7 @@ func TestShortPushKeyIsRejected(t *testing.T) {
 	}
 }
 
-func TestOffers(t *testing.T) {
+func TestPushOfferURLs(t *testing.T) {
 	for _, c := range []struct{ base, want string }{
 		{"https://push.example.com", "https://push.example.com/6f0c"},
 		{"https://push.example.com/", "https://push.example.com/6f0c"},

@@ -103,7 +103,7 @@ func TestUnreadableSchedules(t *testing.T) {
 }
 
 // last finds the latest time in few steps, however many have passed.
-func TestLast(t *testing.T) {
+func TestLastDueTime(t *testing.T) {
 	for _, c := range []struct {
 		name, cron, after, now, latest, previous string
 	}{

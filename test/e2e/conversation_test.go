@@ -13,7 +13,7 @@ import (
 )
 
 // The status shows the question. The reply goes to the same task, and both Delegations follow it to the end.
-func TestAnswer(t *testing.T) {
+func TestReplyGoesToTheTaskThatAsks(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
 	agent := harness.StartAgent(t)
@@ -38,7 +38,7 @@ func TestAnswer(t *testing.T) {
 }
 
 // Of two replies to one question, the operator sends one and rejects the other.
-func TestTwoAnswers(t *testing.T) {
+func TestOneOfTwoRepliesIsSent(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
 	agent := harness.StartAgent(t, "--delay=2s")
@@ -104,7 +104,7 @@ func TestOlderReplyCannotTakeAClaimedQuestion(t *testing.T) {
 }
 
 // The operator doesn't send a reply whose task is at another agent.
-func TestAnswerToAnotherAgentsTask(t *testing.T) {
+func TestReplyToAnotherAgentsTaskIsRejected(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
 	agent, other := harness.StartAgent(t), harness.StartAgent(t)
@@ -124,7 +124,7 @@ func TestAnswerToAnotherAgentsTask(t *testing.T) {
 }
 
 // m-90 of the worked example: a message to a finished task is never sent.
-func TestAnswerToAFinishedTask(t *testing.T) {
+func TestReplyToAFinishedTaskIsRejected(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
 	agent := harness.StartAgent(t)
@@ -137,7 +137,7 @@ func TestAnswerToAFinishedTask(t *testing.T) {
 }
 
 // The task ends before the operator notices. The agent's refusal also leads to TaskTerminal.
-func TestAnswerThatComesTooLate(t *testing.T) {
+func TestReplyThatComesTooLateIsRejected(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
 	// The first response is lost, so the second already shows the question. No poll follows.
@@ -151,7 +151,7 @@ func TestAnswerThatComesTooLate(t *testing.T) {
 }
 
 // The response to a reply is lost. The contract decides how the operator recovers.
-func TestLostAnswer(t *testing.T) {
+func TestLostResponseToAReplyIsRecovered(t *testing.T) {
 	t.Parallel()
 	for _, c := range contracts {
 		t.Run(c.name, func(t *testing.T) {

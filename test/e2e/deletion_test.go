@@ -66,7 +66,7 @@ func TestDeletionOfATaskThatWasFound(t *testing.T) {
 }
 
 // A RemoteAgent that is being deleted still takes replies to its open tasks, but no new work.
-func TestAnAnswerToAnAgentThatIsBeingDeleted(t *testing.T) {
+func TestAgentThatIsBeingDeletedAcceptsReplies(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
 	agent := harness.StartAgent(t)

@@ -31,7 +31,7 @@ func TestCancel(t *testing.T) {
 }
 
 // The operator keeps polling a task although CancelTask fails.
-func TestCancelIsNotAnswered(t *testing.T) {
+func TestTaskIsPolledWhileCancelFails(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
 	agent := harness.StartAgent(t, "--delay=2s", "--status-for=CancelTask:500:-1")
@@ -170,7 +170,7 @@ func TestOrphan(t *testing.T) {
 }
 
 // Deleting a reply cancels nothing: the task belongs to the Delegation that created it.
-func TestDeletionOfAnAnswer(t *testing.T) {
+func TestDeletingAReplyCancelsNothing(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
 	agent := harness.StartAgent(t, "--delay=3s")

@@ -35,7 +35,7 @@ func startTenants(t *testing.T) tenants {
 func id(s *harness.Space, name string) string { return s.Namespace + "/" + name }
 
 // A tenant uses another namespace's RemoteAgent and Secret: it sends, deletes and applies again, and refines.
-func TestTenant(t *testing.T) {
+func TestTenantUsesASharedAgent(t *testing.T) {
 	t.Parallel()
 	s := startTenants(t)
 	agent := harness.StartAgent(t, "--bearer-token=right")

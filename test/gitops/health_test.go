@@ -121,7 +121,7 @@ var states = []state{
 }
 
 // Argo CD, Flux and kstatus report the expected health for a real object in every phase.
-func TestHealth(t *testing.T) {
+func TestGitOpsHealthOfEachPhase(t *testing.T) {
 	t.Parallel()
 	for _, c := range states {
 		t.Run(c.name, func(t *testing.T) {

@@ -15,7 +15,7 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-func TestLint(t *testing.T) {
+func TestChartPassesHelmLint(t *testing.T) {
 	for _, args := range [][]string{nil, {"-f", filepath.Join(chart(t), "values-ha.yaml")}, {"-f", "testdata/values-all.yaml"}, {"-f", "testdata/values-previous.yaml"}} {
 		if out, err := runHelm(t, append([]string{"lint", "--strict", chart(t)}, args...)...); err != nil {
 			t.Errorf("helm lint --strict %q: %v\n%s", args, err, out)

@@ -59,10 +59,10 @@ func (f *flow) wanted(c *column) string {
 	return f.want
 }
 
-// TestFlows plays each flow with each agent through the operator. The agents don't deduplicate: each message may come to
+// TestFlowsWithAgentsOfOtherSDKs plays each flow with each agent through the operator. The agents don't deduplicate: each message may come to
 // them and be executed once, whatever is lost. Where a proxy is in front of one the operator repeats what was lost, and
 // learns from the proxy's card that it may. What came of it is held against the table of docs/agents.md.
-func TestFlows(t *testing.T) {
+func TestFlowsWithAgentsOfOtherSDKs(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
 	s.StartManager(takingPushes(t)...)

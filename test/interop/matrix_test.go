@@ -18,7 +18,7 @@ import (
 
 var update = flag.Bool("update", false, "write the table of docs/agents.md from what the test sees")
 
-const tableBegin, tableEnd = "<!-- begin: written by TestFlows -->\n", "<!-- end -->\n"
+const tableBegin, tableEnd = "<!-- begin: written by TestFlowsWithAgentsOfOtherSDKs -->\n", "<!-- end -->\n"
 
 // matrix collects the outcome of each flow for each column.
 type matrix struct {

@@ -18,7 +18,7 @@ import (
 func digest(s string) string { return fmt.Sprintf("sha256:%x", sha256.Sum256([]byte(s))) }
 
 // Results are put together and checked, and stay in the directory whatever the agent calls them.
-func TestSave(t *testing.T) {
+func TestSavedArtifactsAreCompleteAndStayInTheDirectory(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
 	text := func(id, name, content string) v1alpha1.ArtifactStatus {

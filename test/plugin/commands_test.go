@@ -83,7 +83,7 @@ func TestSuggestedNamespace(t *testing.T) {
 }
 
 // The command that a question names works again once the Delegation that answered it is gone, and nothing names that any more.
-func TestReplyAfterAnswerIsGone(t *testing.T) {
+func TestReplyWorksAgainAfterTheFirstReplyIsDeleted(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
 	first := s.Delegation("first").With(func(spec *v1alpha1.DelegationSpec) { spec.MessageID = "first" }).Build()

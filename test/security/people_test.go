@@ -196,7 +196,7 @@ func TestPermissionsOfUserRoles(t *testing.T) {
 }
 
 // An editor can't bypass the approver role with a forged journal that names the asking task.
-func TestAnEditorDoesNotAnswerByAJournal(t *testing.T) {
+func TestEditorCannotReplyWithAForgedJournal(t *testing.T) {
 	s := newSpaceWithUsers(t)
 	agent := harness.StartAgent(t)
 	s.StartManager()

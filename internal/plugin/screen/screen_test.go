@@ -131,7 +131,7 @@ func TestPainter(t *testing.T) {
 	}
 }
 
-func TestTexts(t *testing.T) {
+func TestTerminalTexts(t *testing.T) {
 	for _, c := range []struct {
 		in    string
 		limit int

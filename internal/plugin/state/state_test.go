@@ -103,7 +103,7 @@ func TestDelegationHasTheCodeOfASourceThatNeedsAPerson(t *testing.T) {
 	}
 }
 
-func TestWorst(t *testing.T) {
+func TestWorstExitCode(t *testing.T) {
 	for _, c := range []struct {
 		codes []Code
 		want  Code

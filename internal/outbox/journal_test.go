@@ -239,3 +239,100 @@ func TestZeroToken(t *testing.T) {
 		t.Errorf("the zero token is for %+v, want no attempt", got)
 	}
 }
+
+func TestUnknownEncodingIsNeverSent(t *testing.T) {
+	const sending, reason = v1alpha1.PhaseSending, v1alpha1.ReasonEncodingUnknown
+	rollBack := func(w *world, outcome Outcome) *world {
+		attempt, err := ReadJournal(w.recorded(1, outcome).Delegation)
+		if err != nil {
+			t.Fatal(err)
+		}
+		attempt.Encoding = LatestEncoding + 1
+		if err := WriteJournal(w.Delegation, *attempt); err != nil {
+			t.Fatal(err)
+		}
+		return w.at(time.Hour)
+	}
+	notFound := func(w *world) *world { return rollBack(w, Ambiguous).result(ListTasks, Absent) }
+	byOwner, byPerson := notFound(newWorld()), notFound(newWorld())
+	byOwner.Delegation.Spec.OnUnknown = v1alpha1.UnknownResend
+	byPerson.write()
+	byPerson.Delegation.Spec.Resolution = &v1alpha1.Resolution{Action: v1alpha1.ResolutionResend}
+	held := func(name string, w *world, writes int) row {
+		return row{name: name, world: w, want: Wait{}, writes: writes, phase: sending, reason: reason}
+	}
+	lookedUp := func(name string, w *world) row {
+		return row{name: name, world: w, want: Call{Operation: ListTasks}, writes: 1, phase: sending, reason: v1alpha1.ReasonRecovering}
+	}
+	for _, r := range []row{
+		lookedUp("an open attempt is looked up although the agent deduplicates", rollBack(newWorld().deduplicating(), Ambiguous)),
+		lookedUp("an attempt in progress is looked up", rollBack(newWorld(), InProgress)),
+		held("a message that isn't found waits for the newer manager", notFound(newWorld().deduplicating()), 1),
+		held("a message that never arrived waits", notFound(newWorld().lookup(v1alpha1.LookupAuthoritative)), 2),
+		held("a message that didn't leave waits", rollBack(newWorld(), NotSent), 1),
+		held("onUnknown Resend waits", byOwner, 1),
+		held("a person's Resend waits", byPerson, 2),
+		{name: "a message that no manager could send again is Unknown", world: notFound(newWorld()), want: Wait{}, writes: 1,
+			phase: v1alpha1.PhaseUnknown, reason: v1alpha1.ReasonOutcomeUnknown},
+	} {
+		t.Run(r.name, r.run)
+	}
+}
+
+// TestJournalAloneSendsNoReply checks that a journal reaches a task only if spec.continues leads to it. Otherwise a user who may create
+// Delegations, but no replies, could reply with a forged journal.
+func TestJournalAloneSendsNoReply(t *testing.T) {
+	question := func(task string) *v1alpha1.Delegation {
+		root := &v1alpha1.Delegation{}
+		root.Namespace, root.Name, root.UID = "books", "other", "uid-other"
+		root.Status = v1alpha1.DelegationStatus{TaskID: task, State: v1alpha1.TaskStateInputRequired, Phase: v1alpha1.PhaseInputRequired, Interruptions: 1}
+		return root
+	}
+	for _, c := range []struct {
+		name      string
+		continues bool
+		root      *v1alpha1.Delegation
+		reaches   bool
+	}{
+		{name: "a journal alone doesn't reach the task"},
+		{name: "a journal doesn't reach the task if spec.continues leads to another one", continues: true, root: question("t-other")},
+		{name: "a journal doesn't reach the task if the continued Delegation was restored without it", continues: true, root: question("")},
+		{name: "a journal reaches the task if spec.continues leads to it", continues: true, root: question("t-question"), reaches: true},
+		{name: "a journal reaches the task if the continued Delegation was deleted", continues: true, reaches: true},
+	} {
+		for _, deduplicates := range []bool{false, true} {
+			t.Run(c.name, func(t *testing.T) {
+				w := newWorld().at(2*timeout + settle)
+				if deduplicates {
+					w.deduplicating()
+				}
+				before, d := start.Truncate(time.Microsecond), w.Delegation
+				a := Attempt{Number: 1, Holder: "x", First: start, Started: start, Deadline: start.Add(timeout), Endpoint: w.Agent.Endpoint, Body: digest, Task: "t-question", Before: &before}
+				if err := WriteJournal(d, a); err != nil {
+					t.Fatal(err)
+				}
+				if c.continues {
+					d.Spec.Continues, w.Related.Root = &v1alpha1.QuestionReference{Name: "other"}, c.root
+				}
+				if reaches := reachesTask(w); reaches != c.reaches {
+					t.Errorf("deduplicates %t: the operator calls the agent: %t, want %t; the status is %+v", deduplicates, reaches, c.reaches, d.Status)
+				}
+			})
+		}
+	}
+}
+
+// reachesTask reports whether one of the next 8 steps calls the agent. A minute passes at each Wait.
+func reachesTask(w *world) bool {
+	for range 8 {
+		switch a := Next(w.State).(type) {
+		case Call:
+			return true
+		case Update:
+			w.Delegation.Status = a.Status
+		case Wait:
+			w.Now = w.Now.Add(time.Minute)
+		}
+	}
+	return false
+}

@@ -4,6 +4,7 @@
 package outbox
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -138,4 +139,78 @@ func questionRows() []row {
 		{name: "a reply that is being sent doesn't delay a request to cancel", world: canceled, want: Call{},
 			phase: v1alpha1.PhaseInputRequired, reason: "InputRequired", check: asksFor(CancelTask)},
 	}
+}
+
+func TestTaskRecordCheck(t *testing.T) {
+	record := TaskRecord{ContextID: "c-books", MessageIDs: []string{"m-reply", "m-71"}}
+	for _, c := range []struct {
+		name    string
+		record  TaskRecord
+		task    Task
+		another bool
+	}{
+		{"a task with another contextId and only other messages is another task", record, Task{ContextID: "c-payroll", History: []string{"m-9"}}, true},
+		{"a task with another contextId is the right one if its history has the message", record, Task{ContextID: "c-payroll", History: []string{"m-9", "m-71"}},
+			false},
+		{"a task with another contextId is the right one if its history has the reply", record, Task{ContextID: "c-payroll", History: []string{"m-reply"}}, false},
+		{"a task with another contextId is the right one if it cites the message from another task", record, Task{ContextID: "c-payroll", Cited: []string{"m-71"}},
+			false},
+		{"a task with the same contextId is the right one if its history has only other messages", record, Task{ContextID: "c-books", History: []string{"m-9"}},
+			false},
+		{"a task with another contextId is the right one if it has no history", record, Task{ContextID: "c-payroll"}, false},
+		{"a task without a contextId is the right one", record, Task{History: []string{"m-9"}}, false},
+		{"a task is the right one if no contextId is on record", TaskRecord{MessageIDs: []string{"m"}}, Task{ContextID: "c-payroll", History: []string{"m-9"}},
+			false},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			c.task.ID, c.task.Message = "1", "salaries"
+			got := c.record.Check(Exchange{Outcome: Accepted, Task: &c.task})
+			if !c.another {
+				if got.Outcome != Accepted || got.Task != &c.task {
+					t.Errorf("the exchange is %+v, want it unchanged", got)
+				}
+				return
+			}
+			absent := got.Outcome == Absent && got.Reason == v1alpha1.ReasonForeignTask
+			if !absent || got.Task != nil || strings.Contains(got.Detail, "payroll") {
+				t.Errorf("the exchange is %+v, want Absent without data of the other task", got)
+			}
+		})
+	}
+	if failed := (Exchange{Outcome: Ambiguous, Reason: v1alpha1.ReasonTimeout}); record.Check(failed).Reason != failed.Reason {
+		t.Error("a response without a task was changed")
+	}
+}
+
+// TestRecordTask checks that only a contextId that the agent returned is on record. Agents may replace the one that was sent.
+func TestRecordTask(t *testing.T) {
+	unnamed := newWorld().journalled(1).task(SendMessage, "1", v1alpha1.TaskStateWorking, start)
+	unnamed.Result.Task.ContextID = ""
+	unnamed.write()
+	reply := replyTo(v1alpha1.TaskStateInputRequired)
+	for _, c := range []struct {
+		name, context string
+		world         *world
+		messages      string
+	}{
+		{"the contextId that the agent returned is on record", "c-recon-09", newWorld().bound(v1alpha1.TaskStateWorking), "m-71"},
+		{"no contextId is on record if the agent returned none", "", unnamed, "m-71"},
+		{"a reply has the contextId of its task on record", "c-recon-09", reply, "uid-1 m-71"},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			got := RecordTask(c.world.Delegation, c.world.Related)
+			if got.ContextID != c.context || strings.Join(got.MessageIDs, " ") != c.messages {
+				t.Errorf("the record is %+v, want context %q, messages %q", got, c.context, c.messages)
+			}
+		})
+	}
+	if to := Address(continuationOf(unnamed.Delegation), Related{Root: unnamed.Delegation}, false); to.ContextID != "c-recon-09" {
+		t.Errorf("a reply is sent with context %q, want the context of the first message", to.ContextID)
+	}
+}
+
+func continuationOf(d *v1alpha1.Delegation) *v1alpha1.Delegation {
+	out := minted().Delegation
+	out.Spec.ContextID, out.Spec.Continues = "", &v1alpha1.QuestionReference{Name: d.Name}
+	return out
 }

@@ -1,0 +1,739 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package outbox
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/utils/ptr"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+)
+
+func TestLife(t *testing.T) {
+	for _, rows := range [][]row{continuationRows(), replyRows(), refinementRows(), rivalRows(), endRows(), resolutionRows(), duplicateRows(), foundRows(), refusedCopyRows()} {
+		for _, r := range rows {
+			t.Run(r.name, r.run)
+		}
+	}
+}
+
+// root is a Delegation whose task is in a state.
+func root(state v1alpha1.TaskState) *v1alpha1.Delegation {
+	w := newWorld()
+	w.Delegation.Name, w.Delegation.UID = "root", "uid-root"
+	w.bound(state)
+	return w.Delegation
+}
+
+// replyTo is a Delegation that continues a task in a state. It has no messageId, so it isn't looked up first.
+func replyTo(state v1alpha1.TaskState) *world {
+	w := minted()
+	w.Delegation.Spec.ContextID = ""
+	w.Delegation.Spec.Continues = &v1alpha1.QuestionReference{Name: "root"}
+	w.Related.Root = root(state)
+	return w
+}
+
+func (w *world) claimedBy(holder *v1alpha1.Delegation, interruption int32) *world {
+	w.Related.Root.Status.AnsweredBy = &v1alpha1.Claim{Name: holder.Name, UID: holder.UID, Interruption: interruption}
+	w.Related.Replier = holder
+	return w
+}
+
+func (w *world) claimed() *world { return w.claimedBy(w.Delegation, 1) }
+
+func (w *world) besideReply(other *v1alpha1.Delegation) *world {
+	w.Related.Replies = append(w.Related.Replies, other)
+	return w
+}
+
+// otherReply is an older reply to the same question.
+func otherReply(phase v1alpha1.Phase, task string) *v1alpha1.Delegation {
+	return &v1alpha1.Delegation{
+		ObjectMeta: metav1.ObjectMeta{Namespace: "books", Name: "other", UID: "uid-0"},
+		Spec:       v1alpha1.DelegationSpec{Continues: &v1alpha1.QuestionReference{Name: "root"}},
+		Status:     v1alpha1.DelegationStatus{Phase: phase, TaskID: task},
+	}
+}
+
+func names(parts ...string) func(*testing.T, Step, *v1alpha1.DelegationStatus) {
+	return func(t *testing.T, _ Step, s *v1alpha1.DelegationStatus) {
+		ready := meta.FindStatusCondition(s.Conditions, v1alpha1.ConditionReady)
+		for _, part := range parts {
+			if ready == nil || !strings.Contains(ready.Message, part) {
+				t.Errorf("the Ready condition doesn't contain %q: %+v", part, ready)
+			}
+		}
+	}
+}
+
+func namesNot(part string) func(*testing.T, Step, *v1alpha1.DelegationStatus) {
+	return func(t *testing.T, _ Step, s *v1alpha1.DelegationStatus) {
+		if ready := meta.FindStatusCondition(s.Conditions, v1alpha1.ConditionReady); ready == nil || strings.Contains(ready.Message, part) {
+			t.Errorf("the Ready condition contains %q: %+v", part, ready)
+		}
+	}
+}
+
+func continuationRows() []row {
+	const input = v1alpha1.TaskStateInputRequired
+	missing := replyTo(input)
+	missing.Related.Root = nil
+	other := replyTo(input)
+	other.Delegation.Spec.ContextID = "c-other"
+	ahead := replyTo(input).besideReply(otherReply(v1alpha1.PhasePending, ""))
+	mine := replyTo(input).claimed().besideReply(otherReply(v1alpha1.PhasePending, ""))
+	circle := replyTo(input)
+	circle.Related.Root, circle.Related.IsCircle = nil, true
+	foreign := replyTo(input)
+	foreign.Related.Root.Spec.AgentRef.Name = "elsewhere"
+	eager := replyTo(v1alpha1.TaskStateWorking)
+	eager.Agent.TakesWhileWorking = true
+	asksAgain := replyTo(input).claimedBy(otherReply(v1alpha1.PhaseWorking, "t-5a"), 1)
+	asksAgain.Related.Root.Status.Interruptions = 2
+	unknown := replyTo(input).claimedBy(otherReply(v1alpha1.PhaseUnknown, ""), 1)
+	unknown.Related.Root.Status.Interruptions = 2
+	gone := replyTo(input).claimedBy(otherReply(v1alpha1.PhaseSending, ""), 1)
+	gone.Related.Replier = nil
+	abandoned := otherReply(v1alpha1.PhaseUnknown, "")
+	abandoned.Status.Resolution = &v1alpha1.ResolutionStatus{Action: v1alpha1.ResolutionAbandon}
+	envelope := func(t *testing.T, a Step, _ *v1alpha1.DelegationStatus) {
+		if s, ok := a.(Call); ok && (s.Envelope.TaskID != "t-5a" || s.Envelope.ContextID != "c-recon-09" || s.Attempt.Task != "t-5a" || s.Attempt.Before == nil) {
+			t.Errorf("the reply is sent as %+v in attempt %+v", s.Envelope, s.Attempt)
+		}
+	}
+	coarse := replyTo(input).claimed()
+	coarse.Related.Root.Status.StateTimestamp = &metav1.MicroTime{Time: start.Truncate(time.Second)}
+	noProof := func(t *testing.T, a Step, _ *v1alpha1.DelegationStatus) {
+		if s, ok := a.(Call); ok && s.Attempt.Before != nil {
+			t.Error("the journal has the question's timestamp, which a later question of the same second has too")
+		}
+	}
+	pending := func(name string, w *world, reason string) row {
+		return row{name: name, world: w, want: Wait{}, writes: 1, phase: v1alpha1.PhasePending, reason: reason}
+	}
+	return []row{
+		{name: "a reply claims its question before it is sent", world: replyTo(input), want: Claim{}},
+		{name: "a reply that has the claim is sent with the task's id and contextId", world: replyTo(input).claimed(), want: Call{Operation: SendMessage},
+			check: envelope},
+		{name: "a question's timestamp in whole seconds isn't journaled as proof", world: coarse, want: Call{Operation: SendMessage}, check: noProof},
+		{name: "a reply claims a request for credentials before it is sent", world: replyTo(v1alpha1.TaskStateAuthRequired), want: Claim{}},
+		pending("a reply waits while the Delegation that it continues doesn't exist", missing, "TargetNotFound"),
+		pending("a reply waits until the task asks", replyTo(v1alpha1.TaskStateWorking), "TargetNotAsking"),
+		{name: "a reply to a working task is sent immediately if the agent accepts that", world: eager, want: Call{Operation: SendMessage}},
+		pending("a reply waits for an older reply to the same task", ahead, "OlderAnswerFirst"),
+		pending("a reply waits while another reply has the claim", replyTo(input).claimedBy(otherReply(v1alpha1.PhaseSending, ""), 1), "AnsweredByAnother"),
+		pending("a reply waits while the reply with the claim is Unknown, even if the agent asks again", unknown, "AnsweredByAnother"),
+		{name: "a reply takes over the claim of a deleted reply", world: gone, want: Claim{}},
+		{name: "a reply takes over the claim of a rejected reply", world: replyTo(input).claimedBy(otherReply(v1alpha1.PhaseRejected, ""), 1), want: Claim{}},
+		{name: "a reply takes over the claim of an abandoned reply", world: replyTo(input).claimedBy(abandoned, 1), want: Claim{}},
+		{name: "a reply is rejected once the agent accepted another one to its question",
+			world: replyTo(input).claimedBy(otherReply(v1alpha1.PhaseCompleted, ""), 1), want: Wait{}, writes: 1, phase: v1alpha1.PhaseRejected,
+			reason: "QuestionClosed", check: names("kubectl delete delegation -n books other")},
+		{name: "a reply takes over the claim of an earlier question", world: asksAgain, want: Claim{}},
+		{name: "a reply to a finished task is rejected and not sent", world: replyTo(v1alpha1.TaskStateCompleted), want: Wait{}, writes: 1,
+			phase: v1alpha1.PhaseRejected, reason: v1alpha1.ReasonTaskTerminal, check: names("refines", "kubectl delete delegation -n books reconcile")},
+		{name: "a reply that has the claim is sent even if another reply is older", world: mine, want: Call{Operation: SendMessage}},
+		{name: "a Delegation that continues itself is rejected", world: circle, want: Wait{}, writes: 1, phase: v1alpha1.PhaseRejected, reason: "TargetIsItself",
+			check: names("spec.continues")},
+		{name: "a reply to a task at another RemoteAgent is rejected", world: foreign, want: Wait{}, writes: 1, phase: v1alpha1.PhaseRejected,
+			reason: "AgentMismatch", check: names("spec.agentRef", "agentRef: {name: elsewhere}")},
+		{name: "a reply with another contextId than its task is rejected", world: other, want: Wait{}, writes: 1, phase: v1alpha1.PhaseRejected,
+			reason: "ContextMismatch"},
+	}
+}
+
+func replyRows() []row {
+	const input = v1alpha1.TaskStateInputRequired
+	sent := func() *world {
+		w := replyTo(input).claimed().journalled(1)
+		a, _ := ReadJournal(w.Delegation)
+		before := start.Truncate(time.Microsecond)
+		a.Task, a.Before = "t-5a", &before
+		if err := WriteJournal(w.Delegation, *a); err != nil {
+			panic(err)
+		}
+		return w
+	}
+	lost := func() *world {
+		w := sent().result(SendMessage, Ambiguous)
+		w.write()
+		w.Calls = nil
+		return w
+	}
+	forgotten := sent().deduplicating().result(SendMessage, Unresolved)
+	forgotten.write()
+	taken := lost().task(GetTask, "t-5a", v1alpha1.TaskStateWorking, start.Add(time.Second))
+	taken.Result.Task.History = []string{"m-71", "uid-1"}
+	refused := func(state v1alpha1.TaskState) *world {
+		w := sent().result(SendMessage, Refused)
+		w.Result.Task = &Task{ID: "t-5a", State: state}
+		return w
+	}
+	late := timeout + settle
+	asksStill := func(w *world, history ...string) *world {
+		w.at(late).task(GetTask, "t-5a", input, start)
+		w.Result.Task.History = history
+		return w
+	}
+	moved := asksStill(lost(), "m-70")
+	moved.Agent.Endpoint = "endpoint-2"
+	elsewhere := sent().result(SendMessage, Ambiguous)
+	elsewhere.Result.Reason = v1alpha1.ReasonForeignTask
+	elsewhere.write()
+	cited := asksStill(lost(), "m-70")
+	cited.Result.Task.Cited = []string{"uid-1"}
+	return []row{
+		{name: "a reply whose response was lost is recovered by a poll of its task", world: lost(), want: Call{}, phase: v1alpha1.PhaseSending,
+			reason: v1alpha1.ReasonRecovering},
+		{name: "a reply that the task's history shows was accepted", world: taken, want: Wait{}, writes: 1, phase: v1alpha1.PhaseWorking, reason: "Working",
+			check: recovered(v1alpha1.RecoveredByLookup)},
+		{name: "a reply is sent again if the task still asks the same question and its history lacks the reply", world: asksStill(lost(), "m-70"),
+			want: Call{Operation: SendMessage}, writes: 1, phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering, check: sends(2)},
+		{name: "a reply is Unknown if the task still asks and shows no history", world: asksStill(lost()), want: Wait{}, writes: 1, phase: v1alpha1.PhaseUnknown,
+			reason: v1alpha1.ReasonOutcomeUnknown},
+		{name: "a reply is Unknown if the task still asks and its history cites the reply from another task", world: cited, want: Wait{}, writes: 1,
+			phase: v1alpha1.PhaseUnknown, reason: v1alpha1.ReasonOutcomeUnknown},
+		{name: "a reply is Unknown if the task still asks and the response was another task", world: asksStill(elsewhere, "m-70"), want: Wait{}, writes: 1,
+			phase: v1alpha1.PhaseUnknown, reason: v1alpha1.ReasonOutcomeUnknown},
+		{name: "a reply is Unknown if the task still asks and the endpoint has changed", world: moved, want: Wait{}, writes: 1, phase: v1alpha1.PhaseUnknown,
+			reason: v1alpha1.ReasonOutcomeUnknown},
+		{name: "a reply that a deduplicating agent lost track of is Undelivered if the task's history lacks it", world: asksStill(forgotten, "m-70"), want: Wait{},
+			writes: 1, phase: v1alpha1.PhaseUndelivered, reason: v1alpha1.ReasonCopyUnresolved, check: names("without messageId")},
+		{name: "a reply is recovered further if the task still asks before the settle time", world: lost().at(time.Second).task(GetTask, "t-5a", input, start),
+			want: Wait{}, phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering},
+		{name: "a reply is Unknown if the task works again and shows no history",
+			world: lost().at(late).task(GetTask, "t-5a", v1alpha1.TaskStateWorking, start.Add(time.Minute)), want: Wait{}, writes: 1, phase: v1alpha1.PhaseUnknown,
+			reason: v1alpha1.ReasonOutcomeUnknown},
+		{name: "a reply that a finished task refuses is rejected", world: refused(v1alpha1.TaskStateCompleted), want: Wait{}, writes: 1,
+			phase: v1alpha1.PhaseRejected, reason: v1alpha1.ReasonTaskTerminal, check: names("refines")},
+		{name: "a reply that a working task refuses waits for the next attempt", world: refused(v1alpha1.TaskStateWorking), want: Wait{}, writes: 1,
+			phase: v1alpha1.PhasePending, reason: v1alpha1.ReasonTaskBusy},
+	}
+}
+
+func refinementRows() []row {
+	refining := func(states ...v1alpha1.TaskState) *world {
+		w := minted()
+		w.Delegation.Spec.ContextID = ""
+		for _, state := range states {
+			w.Delegation.Spec.Refines = append(w.Delegation.Spec.Refines, v1alpha1.DelegationReference{Name: "root"})
+			w.Related.Refined = append(w.Related.Refined, root(state))
+		}
+		return w
+	}
+	missing := refining(v1alpha1.TaskStateCompleted)
+	foreign := refining(v1alpha1.TaskStateCompleted, v1alpha1.TaskStateCompleted)
+	foreign.Related.Refined[1].Spec.AgentRef.Name = "elsewhere"
+	lost := refining(v1alpha1.TaskStateWorking)
+	lost.Related.Refined[0].Status.Phase = v1alpha1.PhaseFailed
+	missing.Related.Refined[0] = nil
+	envelope := func(t *testing.T, a Step, _ *v1alpha1.DelegationStatus) {
+		if s, ok := a.(Call); ok && (s.Envelope.TaskID != "" || s.Envelope.ContextID != "c-recon-09" || !slices.Equal(s.Attempt.References, []string{"t-5a", "t-5a"})) {
+			t.Errorf("the refinement is sent as %+v in attempt %+v", s.Envelope, s.Attempt)
+		}
+	}
+	return []row{
+		{name: "a refinement is sent with references to the finished tasks", world: refining(v1alpha1.TaskStateCompleted, v1alpha1.TaskStateFailed),
+			want: Call{Operation: SendMessage}, check: envelope},
+		{name: "a refinement waits until all its tasks have finished", world: refining(v1alpha1.TaskStateCompleted, v1alpha1.TaskStateWorking), want: Wait{},
+			writes: 1, phase: v1alpha1.PhasePending, reason: "TargetNotFinished"},
+		{name: "a refinement of a task that the agent lost is rejected", world: lost, want: Wait{}, writes: 1, phase: v1alpha1.PhaseRejected, reason: "NoTask"},
+		{name: "a refinement of a task at another RemoteAgent is rejected", world: foreign, want: Wait{}, writes: 1, phase: v1alpha1.PhaseRejected,
+			reason: "AgentMismatch"},
+		{name: "a refinement waits while a Delegation that it refines doesn't exist", world: missing, want: Wait{}, writes: 1, phase: v1alpha1.PhasePending,
+			reason: "TargetNotFound"},
+	}
+}
+
+// rival is a Delegation whose messageId another one has too. The other one was created so much later.
+func rival(after time.Duration, change func(*v1alpha1.Delegation)) *world {
+	w := newWorld().result(ListTasks, Absent)
+	w.Delegation.CreationTimestamp = metav1.Time{Time: start}
+	other := w.Delegation.DeepCopy()
+	other.UID, other.Name, other.CreationTimestamp = "uid-0", "other", metav1.Time{Time: start.Add(after)}
+	if change != nil {
+		change(other)
+	}
+	w.Related.SameMessage = []*v1alpha1.Delegation{other}
+	return w
+}
+
+func sent(d *v1alpha1.Delegation) { d.Status.Attempts = 1 }
+
+func rivalRows() []row {
+	never := func(d *v1alpha1.Delegation) {
+		d.Status.Phase = v1alpha1.PhaseUndelivered
+		d.Status.Conditions = []metav1.Condition{{Type: v1alpha1.ConditionDelivered, Status: metav1.ConditionFalse}}
+	}
+	tie := rival(0, func(d *v1alpha1.Delegation) { d.UID = "uid-2" })
+	context := newWorld().result(ListTasks, Absent)
+	other := context.Delegation.DeepCopy()
+	other.UID, other.Namespace, other.CreationTimestamp = "uid-0", "elsewhere", metav1.Time{Time: start.Add(-time.Hour)}
+	context.Delegation.CreationTimestamp = metav1.Time{Time: start}
+	context.Related.SameContext = []*v1alpha1.Delegation{other}
+	inUse := func(name string, w *world, reason string) row {
+		return row{name: name, world: w, want: Wait{}, writes: 1, phase: v1alpha1.PhaseRejected, reason: reason}
+	}
+	return []row{
+		inUse("a messageId that an older Delegation has is rejected", rival(-time.Hour, nil), "MessageIdInUse"),
+		inUse("a messageId that a younger Delegation has sent is rejected", rival(time.Hour, sent), "MessageIdInUse"),
+		{name: "the older of two Delegations with one messageId is sent", world: rival(time.Hour, nil), want: Call{Operation: SendMessage}},
+		{name: "a messageId is sent if the older Delegation that has it ended as Undelivered", world: rival(-time.Hour, never), want: Call{Operation: SendMessage}},
+		{name: "a Delegation waits if another one of the same second has its messageId", world: tie, want: Wait{}},
+		inUse("a contextId that another namespace uses is rejected", context, "ContextIdInUse"),
+	}
+}
+
+func endRows() []row {
+	edit := func(w *world, change func(*v1alpha1.DelegationSpec)) *world {
+		change(&w.Delegation.Spec)
+		return w
+	}
+	created := func(w *world) *world {
+		w.Delegation.CreationTimestamp = metav1.Time{Time: start}
+		return w
+	}
+	cancel := func(s *v1alpha1.DelegationSpec) { s.Cancel = true }
+	deadline := func(s *v1alpha1.DelegationSpec) { s.ActiveDeadlineSeconds = ptr.To[int64](60) }
+	delivery := func(s *v1alpha1.DelegationSpec) { s.DeliveryDeadline.Duration = time.Hour }
+	ttl := func(s *v1alpha1.DelegationSpec) { s.TTLSecondsAfterFinished = ptr.To[int32](60) }
+	notAfter := func(s *v1alpha1.DelegationSpec) { s.NotAfter = &metav1.Time{Time: start} }
+	working := func() *world { return newWorld().bound(v1alpha1.TaskStateWorking) }
+	asked := edit(working(), cancel).result(CancelTask, Accepted)
+	unanswered := edit(working(), cancel).result(CancelTask, Ambiguous)
+	canceling := func() *world { // after a request that the agent didn't respond to
+		w := edit(working(), cancel).result(CancelTask, Ambiguous)
+		w.write()
+		return w
+	}
+	ended := canceling().task(GetTask, "t-5a", v1alpha1.TaskStateCompleted, start.Add(time.Second))
+	accepted := edit(working(), cancel).result(CancelTask, Accepted)
+	accepted.write()
+	accepted.Calls = nil
+	orphan := edit(working().deleted(0), func(s *v1alpha1.DelegationSpec) { s.DeletionPolicy = v1alpha1.DeletionOrphan })
+	flying := edit(newWorld().recorded(1, Ambiguous).deleted(0), func(s *v1alpha1.DelegationSpec) { s.DeletionPolicy = v1alpha1.DeletionOrphan })
+	nowhere := minted()
+	nowhere.Agent.Problem = &Problem{Reason: "AgentNotFound", Message: "create it"}
+	withoutSource := newWorld().deduplicating().recorded(1, Ambiguous).deleted(0)
+	withoutSource.Body.Digest = "sha256:other"
+	return []row{
+		{name: "a deleted Delegation with an open attempt is looked up if its source changed", world: withoutSource, want: Call{}, phase: v1alpha1.PhaseSending,
+			reason: v1alpha1.ReasonRecovering},
+		{name: "a working Delegation notes the generation of an edited spec", world: edited(working(), func(d *v1alpha1.Delegation) { d.Generation++ }), want: Wait{},
+			writes: 1, phase: v1alpha1.PhaseWorking, reason: "Working"},
+		{name: "a suspended message waits, and the status names the command that resumes it",
+			world: edit(minted(), func(s *v1alpha1.DelegationSpec) { s.Suspend = true }), want: Wait{}, writes: 1, phase: v1alpha1.PhasePending, reason: "Suspended",
+			check: names(`kubectl patch delegation -n books reconcile --type=merge -p '{"spec":{"suspend":false}}'`)},
+		{name: "a message that is canceled before its first attempt is Canceled", world: edit(minted(), cancel), want: Wait{}, writes: 1,
+			phase: v1alpha1.PhaseCanceled, reason: "CanceledBeforeDelivery"},
+		{name: "a message that is canceled after NotSent is Canceled", world: edit(newWorld().recorded(1, NotSent), cancel), want: Wait{}, writes: 1,
+			phase: v1alpha1.PhaseCanceled, reason: "CanceledBeforeDelivery"},
+		{name: "a message that is canceled with an open attempt is recovered first", world: edit(newWorld().recorded(1, Ambiguous), cancel), want: Call{},
+			phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering},
+		{name: "a working Delegation that is canceled cancels its task", world: edit(working(), cancel), want: Call{}, phase: v1alpha1.PhaseWorking,
+			reason: "Working", check: asksFor(CancelTask)},
+		{name: "a request to cancel that the agent accepts is shown", world: asked, want: Wait{}, writes: 1, phase: v1alpha1.PhaseWorking,
+			reason: v1alpha1.ReasonCancelAccepted},
+		{name: "a request to cancel that the agent accepted isn't repeated", world: accepted, want: Wait{}, phase: v1alpha1.PhaseWorking,
+			reason: v1alpha1.ReasonCancelAccepted},
+		{name: "a request to cancel without a response is shown", world: unanswered, want: Wait{}, writes: 1, phase: v1alpha1.PhaseWorking,
+			reason: v1alpha1.ReasonCanceling, check: names("doesn't respond")},
+		{name: "a request to cancel without a response is repeated after 5 seconds", world: canceling().at(cancelRetry), want: Call{}, phase: v1alpha1.PhaseWorking,
+			reason: v1alpha1.ReasonCanceling, check: asksFor(CancelTask)},
+		{name: "a request to cancel without a response isn't repeated immediately", world: canceling().at(time.Second), want: Wait{}, phase: v1alpha1.PhaseWorking,
+			reason: v1alpha1.ReasonCanceling, check: waits(cancelRetry)},
+		{name: "a task that completes after a request to cancel is Completed", world: ended, want: Wait{}, writes: 1, phase: v1alpha1.PhaseCompleted,
+			reason: "Completed"},
+		{name: "another task under the taskId isn't canceled but polled", world: withForeignTask(canceling(), CancelTask, 0),
+			want: Wait{}, phase: v1alpha1.PhaseWorking, reason: v1alpha1.ReasonCanceling},
+		{name: "another task that a poll shows under the taskId isn't canceled", world: withForeignTask(canceling(), GetTask, time.Second),
+			want: Wait{}, phase: v1alpha1.PhaseWorking, reason: v1alpha1.ReasonCanceling},
+		{name: "a request to cancel that the agent refuses is shown", world: edit(working(), cancel).result(CancelTask, Refused), want: Wait{}, writes: 1,
+			phase: v1alpha1.PhaseWorking, reason: v1alpha1.ReasonCancelRefused},
+		{name: "a task that was canceled on request isn't Stalled",
+			world: edit(working(), cancel).task(CancelTask, "t-5a", v1alpha1.TaskStateCanceled, start.Add(time.Second)), want: Wait{}, writes: 1,
+			phase: v1alpha1.PhaseCanceled, reason: "Canceled", check: stalled(false)},
+		{name: "a task that the agent canceled without a request is Stalled",
+			world: working().task(GetTask, "t-5a", v1alpha1.TaskStateCanceled, start.Add(time.Second)), want: Wait{}, writes: 1, phase: v1alpha1.PhaseCanceled,
+			reason: "Canceled", check: stalled(true)},
+		{name: "a task past its activeDeadlineSeconds is canceled", world: edit(working(), deadline).at(time.Minute), want: Call{}, phase: v1alpha1.PhaseWorking,
+			reason: "Working", check: asksFor(CancelTask)},
+		{name: "a task that was canceled past its activeDeadlineSeconds has reason DeadlineExceeded",
+			world: edit(working(), deadline).at(time.Minute).task(CancelTask, "t-5a", v1alpha1.TaskStateCanceled, start.Add(time.Minute)), want: Wait{}, writes: 1,
+			phase: v1alpha1.PhaseCanceled, reason: v1alpha1.ReasonDeadlineExceeded},
+		{name: "a Delegation fails if its task still works a minute after activeDeadlineSeconds", world: edit(working(), deadline).at(3 * time.Minute), want: Wait{},
+			writes: 1, phase: v1alpha1.PhaseFailed, reason: v1alpha1.ReasonDeadlineExceeded},
+		{name: "a message after NotSent is Undelivered at the deliveryDeadline", world: edit(created(newWorld().recorded(1, NotSent)), delivery).at(time.Hour),
+			want: Wait{}, writes: 1, phase: v1alpha1.PhaseUndelivered, reason: "DeliveryDeadlineExceeded"},
+		{name: "a messageId from the manifest is looked up at the deliveryDeadline",
+			world: edit(created(newWorld()), delivery).at(time.Hour), want: Call{}, check: asksFor(ListTasks)},
+		{name: "a messageId from the manifest is Unknown at the deliveryDeadline if the agent is down",
+			world: edit(created(newWorld()), delivery).at(time.Hour).result(ListTasks, NotSent),
+			want:  Wait{}, writes: 1, phase: v1alpha1.PhaseUnknown, reason: v1alpha1.ReasonOutcomeUnknown, check: notSentHere},
+		{name: "a messageId from the manifest is Unknown at the deliveryDeadline if the agent has no taskLookup",
+			world: edit(created(newWorld().lookup(v1alpha1.LookupNone)), delivery).at(time.Hour),
+			want:  Wait{}, writes: 1, phase: v1alpha1.PhaseUnknown, reason: v1alpha1.ReasonOutcomeUnknown, check: notSentHere},
+		{name: "a messageId from the manifest is Undelivered at the deliveryDeadline if the agent doesn't have it",
+			world: edit(created(newWorld()), delivery).at(time.Hour).result(ListTasks, Absent),
+			want:  Wait{}, writes: 1, phase: v1alpha1.PhaseUndelivered, reason: "DeliveryDeadlineExceeded", check: names("safe to create it again")},
+		{name: "an Unknown message without an attempt is looked up again in tasks of all times", world: neverAsked().at(2 * time.Hour), want: Call{},
+			phase: v1alpha1.PhaseUnknown, reason: v1alpha1.ReasonOutcomeUnknown, check: searchesAllTime},
+		{name: "an Unknown message without an attempt is bound to the task that a lookup finds",
+			world: neverAsked().at(2*time.Hour).task(ListTasks, "t-5a", v1alpha1.TaskStateWorking, start),
+			want:  Wait{}, writes: 1, phase: v1alpha1.PhaseWorking, reason: "Working", check: recovered(v1alpha1.RecoveredByLookup)},
+		{name: "an Unknown message without an attempt is Undelivered if a lookup doesn't find it", world: neverAsked().at(2*time.Hour).result(ListTasks, Absent),
+			want: Wait{}, writes: 1, phase: v1alpha1.PhaseUndelivered, reason: "DeliveryDeadlineExceeded"},
+		{name: "Resend of a message without an attempt looks it up first", world: edit(neverAsked(), func(s *v1alpha1.DelegationSpec) {
+			s.Resolution = &v1alpha1.Resolution{Action: v1alpha1.ResolutionResend}
+		}), want: Call{}, writes: 1, phase: v1alpha1.PhaseSending, reason: "Resending", check: asksFor(ListTasks)},
+		{name: "Resend for attempt 1 is refused if there was no attempt", world: edit(neverAsked(), func(s *v1alpha1.DelegationSpec) {
+			s.Resolution = &v1alpha1.Resolution{Action: v1alpha1.ResolutionResend, Attempt: 1}
+		}), want: Wait{}, writes: 1, phase: v1alpha1.PhaseUnknown, reason: v1alpha1.ReasonResolutionRefused,
+			check: names(`"action":"Resend","taskId":null,"attempt":null`)},
+		{name: "Resend of a message without an attempt sends attempt 1 after the deliveryDeadline", world: resent(), want: Call{Operation: SendMessage},
+			phase: v1alpha1.PhaseSending, reason: "Resending", check: sends(1)},
+		{name: "a reply without an attempt is Undelivered at the deliveryDeadline", world: edit(neverReplied(), delivery).at(time.Hour),
+			want: Wait{}, writes: 1, phase: v1alpha1.PhaseUndelivered, reason: "DeliveryDeadlineExceeded"},
+		{name: "a message with an open attempt is Unknown at the deliveryDeadline", world: edit(created(newWorld().recorded(1, Ambiguous)), delivery).at(time.Hour),
+			want: Call{}, writes: 1, phase: v1alpha1.PhaseUnknown, reason: v1alpha1.ReasonOutcomeUnknown},
+		{name: "a message past notAfter isn't sent", world: edit(minted(), notAfter), want: Wait{}, writes: 1, phase: v1alpha1.PhaseUndelivered, reason: "Expired"},
+		{name: "a message past notAfter is Undelivered even if its RemoteAgent doesn't exist", world: edit(nowhere, notAfter), want: Wait{}, writes: 1,
+			phase: v1alpha1.PhaseUndelivered, reason: "Expired"},
+		{name: "a messageId from the manifest past notAfter isn't called safe to send again if the agent has no taskLookup",
+			world: edit(newWorld().lookup(v1alpha1.LookupNone), notAfter), want: Wait{}, writes: 1, phase: v1alpha1.PhaseUndelivered, reason: "Expired",
+			check: namesNot("safe")},
+		{name: "a messageId from the manifest is looked up even past notAfter", world: edit(newWorld(), notAfter), want: Call{}},
+		{name: "a finished Delegation is kept for ttlSecondsAfterFinished", world: edit(newWorld().bound(v1alpha1.TaskStateCompleted), ttl), want: Wait{},
+			phase: v1alpha1.PhaseCompleted, reason: "Completed"},
+		{name: "a finished Delegation is deleted after ttlSecondsAfterFinished", world: edit(newWorld().bound(v1alpha1.TaskStateCompleted), ttl).at(time.Minute),
+			want: Delete{}, phase: v1alpha1.PhaseCompleted, reason: "Completed"},
+		{name: "a deleted Delegation with policy Orphan is kept until the deadline of its open attempt", world: flying, want: Wait{}, phase: v1alpha1.PhaseSending,
+			reason: v1alpha1.ReasonRecovering, check: waits(timeout)},
+		{name: "a deleted Delegation with policy Orphan is released, and its task isn't canceled", world: orphan, want: Release{}, phase: v1alpha1.PhaseWorking,
+			reason: "Working"},
+	}
+}
+
+func stalled(want bool) func(*testing.T, Step, *v1alpha1.DelegationStatus) {
+	return func(t *testing.T, _ Step, s *v1alpha1.DelegationStatus) {
+		if got := meta.IsStatusConditionTrue(s.Conditions, v1alpha1.ConditionStalled); got != want {
+			t.Errorf("Stalled is %t, want %t", got, want)
+		}
+	}
+}
+
+func deletionRows() []row {
+	gone := newWorld().deleted(0)
+	released := func(t *testing.T, a Step, _ *v1alpha1.DelegationStatus) {
+		if r, ok := a.(Release); ok && r.Event == nil {
+			t.Error("no Event names what may still run at the agent")
+		}
+	}
+	joined := func(after time.Duration, change func(*v1alpha1.Delegation)) *world {
+		w := newWorld().bound(v1alpha1.TaskStateWorking)
+		other := w.Delegation.DeepCopy()
+		other.UID, other.Name = "uid-2", "other"
+		a, _ := ReadJournal(other)
+		a.First = start.Add(after)
+		if err := WriteJournal(other, *a); err != nil {
+			panic(err)
+		}
+		change(other)
+		w.Related.SameTask = []*v1alpha1.Delegation{other}
+		return w.deleted(0)
+	}
+	deleted := func() *world { return newWorld().bound(v1alpha1.TaskStateWorking).deleted(0).at(time.Minute) }
+	asIs := func(*v1alpha1.Delegation) {}
+	going := func(d *v1alpha1.Delegation) { d.DeletionTimestamp = &metav1.Time{Time: start} }
+	done := func(d *v1alpha1.Delegation) { d.Status.Phase = v1alpha1.PhaseFailed }
+	isReply := func(d *v1alpha1.Delegation) { d.Spec.Continues = &v1alpha1.QuestionReference{Name: "reconcile"} }
+	cancels := func(name string, w *world) row {
+		return row{name: name, world: w, want: Call{}, phase: v1alpha1.PhaseWorking, reason: "Working", check: asksFor(CancelTask)}
+	}
+	return []row{
+		{name: "a deleted Delegation doesn't cancel a task that another Delegation made", world: joined(-time.Second, asIs), want: Release{},
+			phase: v1alpha1.PhaseWorking, reason: "Working"},
+		cancels("a deleted Delegation cancels its task even if another Delegation joined it later", joined(time.Second, asIs)),
+		cancels("a deleted Delegation cancels a task that another Delegation made if that one is being deleted too", joined(-time.Second, going)),
+		cancels("a deleted Delegation cancels a task that another Delegation made if that one has finished", joined(-time.Second, done)),
+		cancels("a deleted Delegation cancels a task that an earlier reply uses, since replies make no task", joined(-time.Second, isReply)),
+		{name: "a deleted Delegation without a finalizer needs no step", world: gone, want: Wait{}},
+		{name: "a deleted Delegation is released after NotSent", world: newWorld().recorded(1, NotSent).deleted(0), want: Release{}, phase: v1alpha1.PhaseSending,
+			reason: "NotSentReason"},
+		{name: "a deleted Delegation cancels its working task", world: newWorld().bound(v1alpha1.TaskStateWorking).deleted(0), want: Call{},
+			phase: v1alpha1.PhaseWorking, reason: "Working"},
+		{name: "a deleted Delegation is released after the agent accepted the request to cancel",
+			world: newWorld().bound(v1alpha1.TaskStateWorking).deleted(0).result(CancelTask, Accepted), want: Release{}, phase: v1alpha1.PhaseWorking,
+			reason: "Working"},
+		{name: "a deleted Delegation is released after the agent refused to cancel",
+			world: newWorld().bound(v1alpha1.TaskStateWorking).deleted(0).result(CancelTask, Refused), want: Release{}, phase: v1alpha1.PhaseWorking, reason: "Working"},
+		{name: "a deleted Delegation repeats a request to cancel without a response",
+			world: newWorld().bound(v1alpha1.TaskStateWorking).deleted(0).result(CancelTask, Ambiguous).at(cancelRetry), want: Call{}, phase: v1alpha1.PhaseWorking,
+			reason: "Working"},
+		{name: "a deleted Delegation waits while the agent shows another task under the taskId",
+			world: withForeignTask(deleted(), CancelTask, 10*time.Second), want: Wait{}, writes: 1,
+			phase: v1alpha1.PhaseWorking, reason: v1alpha1.ReasonAgentUnreachable},
+		{name: "a deleted Delegation is released if the agent shows another task under the taskId for a minute",
+			world: withForeignTask(deleted(), CancelTask, time.Minute),
+			want:  Release{}, phase: v1alpha1.PhaseWorking, reason: "Working"},
+		{name: "a deleted Delegation is released with an Event after five minutes",
+			world: newWorld().bound(v1alpha1.TaskStateWorking).deleted(0).at(releaseAfter + time.Second), want: Release{}, phase: v1alpha1.PhaseWorking,
+			reason: "Working", check: released},
+		{name: "a deleted Delegation with an open attempt is recovered first", world: newWorld().journalledBy("other", 1).deleted(0), want: Call{}, writes: 1,
+			phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering},
+		{name: "a deleted Unknown Delegation is released with an Event", world: unknownFor(time.Second).deleted(0), want: Release{}, phase: v1alpha1.PhaseUnknown,
+			reason: v1alpha1.ReasonOutcomeUnknown, check: released},
+		{name: "a deleted Delegation with an unreadable journal is looked up",
+			world: deletedWith("x", v1alpha1.LookupBestEffort), want: Call{}, writes: 1, phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering,
+			check: asksFor(ListTasks)},
+		{name: "a deleted Delegation with an unreadable journal is released with an Event if the agent has no taskLookup",
+			world: deletedWith(`{"number":"1"}`, v1alpha1.LookupNone), want: Release{}, writes: 1, phase: v1alpha1.PhaseUnknown, reason: v1alpha1.ReasonOutcomeUnknown,
+			check: released},
+		{name: "a deleted Delegation with an unreadable journal is released with an Event if the agent is down for five minutes",
+			world: deletedWith(`{}`, v1alpha1.LookupBestEffort).at(releaseAfter).result(ListTasks, NotSent),
+			want:  Release{}, phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonJournalUnreadable, check: released},
+		{name: "a deleted Delegation with an unreadable journal cancels its known task",
+			world: spoiled(newWorld().bound(v1alpha1.TaskStateWorking)).deleted(0), want: Call{}, phase: v1alpha1.PhaseWorking, reason: "Working",
+			check: asksFor(CancelTask)},
+		{name: "a deleted reply with an unreadable journal is recovered before it is released",
+			world: deletedReply(), want: Call{}, writes: 1, phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering, check: asksFor(GetTask)},
+		{name: "a deleted finished Delegation is released", world: newWorld().bound(v1alpha1.TaskStateCompleted).deleted(0), want: Release{},
+			phase: v1alpha1.PhaseCompleted, reason: "Completed"},
+	}
+}
+
+// deletedWith is a deleted Delegation whose journal was replaced before. The status shows that already.
+func deletedWith(journal string, lookup v1alpha1.LookupMode) *world {
+	return withJournal(newWorld().lookup(lookup).journalled(1), journal)
+}
+
+// deletedReply is a deleted reply to a question, with an unreadable journal.
+func deletedReply() *world {
+	return withJournal(replyTo(v1alpha1.TaskStateInputRequired).claimed().journalled(1), "x")
+}
+
+func withJournal(w *world, journal string) *world {
+	w.Delegation.Annotations[v1alpha1.AttemptAnnotation] = journal
+	w.write()
+	return w.deleted(0)
+}
+
+// neverAsked has a messageId from its manifest and an agent that was down until the deliveryDeadline.
+func neverAsked() *world {
+	w := newWorld()
+	w.Delegation.Spec.ContextID, w.Agent.NamesContexts = "", true
+	expiring(w, time.Hour).at(time.Hour).result(ListTasks, NotSent)
+	w.write()
+	w.Calls = nil
+	return w
+}
+
+func notSentHere(t *testing.T, a Step, s *v1alpha1.DelegationStatus) {
+	t.Helper()
+	names("never sent message m-71", "an earlier one", `"action":"Resend"`)(t, a, s)
+	delivered(metav1.ConditionUnknown)(t, a, s)
+	if ready := meta.FindStatusCondition(s.Conditions, v1alpha1.ConditionReady); strings.Contains(ready.Message, "safe") {
+		t.Errorf("the status says that it's safe to create the message again: %s", ready.Message)
+	}
+	if s.Attempts != 0 || s.FirstAttemptTime != nil {
+		t.Errorf("%d attempts since %v; want none", s.Attempts, s.FirstAttemptTime)
+	}
+}
+
+// searchesAllTime: the message may have been sent long before the Delegation was created.
+func searchesAllTime(t *testing.T, a Step, _ *v1alpha1.DelegationStatus) {
+	if ask, ok := a.(Call); ok && (ask.Operation != ListTasks || !ask.Query.After.IsZero()) {
+		t.Errorf("the next call is %+v, want ListTasks without a limit on the time", ask)
+	}
+}
+
+// resent is a message that a person had sent after its deliveryDeadline, to an agent that is back and doesn't have it.
+func resent() *world {
+	w := neverAsked()
+	w.Delegation.Spec.Resolution = &v1alpha1.Resolution{Action: v1alpha1.ResolutionResend}
+	w.write()
+	return w.at(2*time.Hour).result(ListTasks, Absent)
+}
+
+func neverReplied() *world {
+	w := replyTo(v1alpha1.TaskStateWorking)
+	w.Delegation.Spec.MessageID = "m-72"
+	w.Delegation.CreationTimestamp = metav1.Time{Time: start}
+	return w
+}
+
+func TestOriginalsAndTriesOutliveEachOther(t *testing.T) {
+	expired := func(change func(*world)) *world {
+		w := newWorld().bound(v1alpha1.TaskStateFailed).at(time.Hour)
+		w.Delegation.Spec.TTLSecondsAfterFinished = ptr.To[int32](60)
+		change(w)
+		return w
+	}
+	triedUntil := func(end time.Duration) func(*world) {
+		return func(w *world) {
+			w.Delegation.Status.LatestTry = &v1alpha1.RetryStatus{CompletionTime: &metav1.Time{Time: start.Add(end)}}
+		}
+	}
+	unrecorded := newWorld().bound(v1alpha1.TaskStateFailed).deleted(0)
+	unrecorded.Related.IsUnrecordedTry = true
+	for _, r := range []row{
+		{name: "the time to live doesn't end while a try is open", world: expired(func(w *world) { w.HasOpenTries = true }), want: Wait{}},
+		{name: "the time to live counts from the end of the last try", world: expired(triedUntil(time.Hour)), want: Wait{}, check: waits(time.Hour + time.Minute)},
+		{name: "the original is deleted after that time", world: expired(triedUntil(time.Minute)), want: Delete{}},
+		{name: "a deleted try stays until its original has recorded it", world: unrecorded, want: Wait{}},
+	} {
+		r.phase, r.reason = v1alpha1.PhaseFailed, "Failed"
+		t.Run(r.name, r.run)
+	}
+}
+
+func resolutionRows() []row {
+	decided := func(action v1alpha1.ResolutionAction, task string) *world {
+		w := unknownFor(time.Second)
+		w.Delegation.Spec.Resolution = &v1alpha1.Resolution{Action: action, TaskID: task}
+		return w
+	}
+	adopting := func(history ...string) *world {
+		w := decided(v1alpha1.ResolutionAdopt, "t-5a").task(GetTask, "t-5a", v1alpha1.TaskStateWorking, start)
+		w.about("t-5a").Result.Task.History = history
+		return w
+	}
+	cited := adopting()
+	cited.Result.Task.Cited = []string{"m-71"}
+	again := decided(v1alpha1.ResolutionResend, "")
+	again.write()
+	again.journalled(2).at(time.Hour)
+	again.Delegation.Status.Phase, again.Delegation.Status.Attempts = v1alpha1.PhaseUnknown, 2
+	another := func(attempt int32) *world {
+		w := decided(v1alpha1.ResolutionResend, "")
+		w.write()
+		w.journalled(2).at(time.Hour)
+		w.Delegation.Status.Phase, w.Delegation.Status.Attempts = v1alpha1.PhaseUnknown, 2
+		w.Delegation.Spec.Resolution.Attempt = attempt
+		return w
+	}
+	resending := func(after time.Duration) *world {
+		w := unknownFor(0)
+		w.Delegation.Status = newWorld().recorded(1, Ambiguous).Delegation.Status
+		w.Delegation.Spec.OnUnknown = v1alpha1.UnknownResend
+		return w.at(after).result(ListTasks, Absent)
+	}
+	spent := newWorld().lookup(v1alpha1.LookupNone).recorded(6, Ambiguous).at(time.Hour)
+	spent.Delegation.Spec.OnUnknown = v1alpha1.UnknownResend
+	return []row{
+		{name: "Adopt binds a task whose history has the message", world: adopting("m-71"), want: Wait{}, writes: 1, phase: v1alpha1.PhaseWorking, reason: "Working",
+			check: recovered(v1alpha1.RecoveredByResolution)},
+		{name: "Adopt binds a task that shows no history", world: adopting(), want: Wait{}, writes: 1, phase: v1alpha1.PhaseWorking, reason: "Working"},
+		{name: "Adopt is refused if the task's history has only other messages", world: adopting("m-1"), want: Wait{}, writes: 1, phase: v1alpha1.PhaseUnknown,
+			reason: v1alpha1.ReasonResolutionRefused, check: names(`"action":"Resend","taskId":null`, `"action":"Abandon","taskId":null`)},
+		{name: "Adopt is refused if the task cites the message from another task", world: cited, want: Wait{}, writes: 1, phase: v1alpha1.PhaseUnknown,
+			reason: v1alpha1.ReasonResolutionRefused},
+		{name: "Adopt polls the task first", world: decided(v1alpha1.ResolutionAdopt, "t-5a"), want: Call{}, phase: v1alpha1.PhaseUnknown,
+			reason: v1alpha1.ReasonOutcomeUnknown},
+		{name: "Resend sends the message once more", world: decided(v1alpha1.ResolutionResend, ""), want: Call{Operation: SendMessage}, writes: 1,
+			phase: v1alpha1.PhaseSending, reason: "Resending", check: sends(2)},
+		{name: "Resend is carried out only once", world: again, want: Call{}, phase: v1alpha1.PhaseUnknown, reason: "Resending"},
+		{name: "Resend for attempt 2 sends attempt 3", world: another(2), want: Call{Operation: SendMessage}, writes: 1, phase: v1alpha1.PhaseSending,
+			reason: "Resending", check: sends(3)},
+		{name: "Resend for an earlier attempt isn't carried out", world: another(1), want: Call{}, phase: v1alpha1.PhaseUnknown, reason: "Resending"},
+		{name: "Resend for an attempt that was never made is refused", world: another(3), want: Wait{}, writes: 1, phase: v1alpha1.PhaseUnknown,
+			reason: v1alpha1.ReasonResolutionRefused, check: names(`"action":"Resend","taskId":null,"attempt":2`)},
+		{name: "the commands for an Unknown message remove the taskId of an earlier Adopt", world: refusedAdoption(), want: Call{}, writes: 1,
+			phase: v1alpha1.PhaseUnknown, reason: v1alpha1.ReasonOutcomeUnknown, check: names(`"action":"Resend","taskId":null`, `"action":"Abandon","taskId":null`)},
+		{name: "Abandon ends an Unknown message", world: decided(v1alpha1.ResolutionAbandon, ""), want: Wait{}, writes: 1, phase: v1alpha1.PhaseUnknown,
+			reason: v1alpha1.ReasonAbandoned},
+		{name: "with onUnknown Resend the message waits for a backoff", world: resending(3 * time.Second), want: Wait{}, phase: v1alpha1.PhaseSending,
+			reason: v1alpha1.ReasonRecovering},
+		{name: "with onUnknown Resend the message is Unknown after 6 attempts", world: spent, want: Wait{}, writes: 1, phase: v1alpha1.PhaseUnknown,
+			reason: v1alpha1.ReasonOutcomeUnknown},
+		{name: "with onUnknown Resend the message is sent again automatically", world: resending(time.Hour), want: Call{Operation: SendMessage},
+			phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering, check: sends(2)},
+	}
+}
+
+func duplicateRows() []row {
+	bound := func() *world { return newWorld().deduplicating().journalled(2) }
+	two := bound().task(SendMessage, "t-5a", v1alpha1.TaskStateWorking, start)
+	two.attempt(2).Result.Others = []string{"t-5b", "t-5a"}
+	late := newWorld().bound(v1alpha1.TaskStateWorking).task(SendMessage, "t-5b", v1alpha1.TaskStateWorking, start)
+	canceled := newWorld().bound(v1alpha1.TaskStateCompleted)
+	canceled.Delegation.Status.Duplicates = []v1alpha1.DuplicateTask{{TaskID: "t-5b"}}
+	canceled.result(CancelTask, Accepted).about("t-5b")
+	stubborn := newWorld().bound(v1alpha1.TaskStateWorking)
+	stubborn.Delegation.Status.Duplicates = []v1alpha1.DuplicateTask{{TaskID: "t-5b"}}
+	stubborn.result(CancelTask, Ambiguous).about("t-5b")
+	asks := func(t *testing.T, a Step, s *v1alpha1.DelegationStatus) {
+		if ask, ok := a.(Call); ok && (ask.Operation != CancelTask || ask.TaskID != "t-5b" || s.TaskID != "t-5a") {
+			t.Errorf("the next call is %+v for task %s, want CancelTask of t-5b for t-5a", ask, s.TaskID)
+		}
+	}
+	return []row{
+		{name: "a second task of the message is canceled, and the first stays bound", world: two, want: Call{}, writes: 1, phase: v1alpha1.PhaseWorking,
+			reason: "Working", check: asks},
+		{name: "a second task in a late response is canceled", world: late, want: Call{}, writes: 1, phase: v1alpha1.PhaseWorking, reason: "Working", check: asks},
+		{name: "a second task that can't be canceled doesn't delay the polls of the first", world: stubborn, want: Wait{}, phase: v1alpha1.PhaseWorking,
+			reason: "Working"},
+		{name: "a second task that was canceled isn't canceled again", world: canceled, want: Wait{}, writes: 1, phase: v1alpha1.PhaseCompleted, reason: "Completed"},
+	}
+}
+
+func asksFor(call Operation) func(*testing.T, Step, *v1alpha1.DelegationStatus) {
+	return func(t *testing.T, a Step, _ *v1alpha1.DelegationStatus) {
+		if ask, ok := a.(Call); ok && ask.Operation != call {
+			t.Errorf("the next call is %s, want %s", ask.Operation, call)
+		}
+	}
+}
+
+// refusedAdoption becomes Unknown with the taskId of an earlier decision in its spec.
+func refusedAdoption() *world {
+	w := newWorld().lookup(v1alpha1.LookupNone).recorded(1, Ambiguous).at(time.Hour)
+	w.Delegation.Spec.Resolution = &v1alpha1.Resolution{Action: v1alpha1.ResolutionAdopt, TaskID: "t-5b"}
+	return w
+}
+
+// refusedCopyRows are copies that an agent refused although it may have taken the first.
+func refusedCopyRows() []row {
+	refused := func(lookup v1alpha1.LookupMode, reason string) *world {
+		w := newWorld().lookup(lookup).deduplicating().recorded(1, Ambiguous).journalled(2).result(SendMessage, Refused).attempt(2)
+		w.Result.Reason = reason
+		return w
+	}
+	return []row{
+		{name: "a refused copy of a message with an open attempt is looked up", world: refused(v1alpha1.LookupBestEffort, "BadRequest"), want: Call{}, writes: 2,
+			phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering, check: asksFor(ListTasks)},
+		{name: "a refused copy of a message with an open attempt is Unknown if the agent has no taskLookup",
+			world: refused(v1alpha1.LookupNone, "BadRequest").at(time.Hour), want: Wait{}, writes: 2, phase: v1alpha1.PhaseUnknown,
+			reason: v1alpha1.ReasonOutcomeUnknown, check: delivered(metav1.ConditionUnknown)},
+		{name: "a refused copy is rejected if the agent has another body under the messageId",
+			world: refused(v1alpha1.LookupBestEffort, v1alpha1.ReasonDigestMismatch), want: Wait{}, writes: 1, phase: v1alpha1.PhaseRejected,
+			reason: v1alpha1.ReasonDigestMismatch},
+	}
+}
+
+// foundRows are tasks that the lookup before the first attempt found.
+func foundRows() []row {
+	found := func(state v1alpha1.TaskState) *world { return newWorld().task(ListTasks, "t-5a", state, start) }
+	protects := func(want bool) func(*testing.T, Step, *v1alpha1.DelegationStatus) {
+		return func(t *testing.T, _ Step, s *v1alpha1.DelegationStatus) {
+			w := found(s.State)
+			if record, ok := Next(w.State).(Update); !ok || record.AddsFinalizer != want {
+				t.Errorf("the next step is %+v, want AddsFinalizer %t", record, want)
+			}
+		}
+	}
+	return []row{
+		{name: "a working task that the lookup before the first attempt finds gets a finalizer", world: found(v1alpha1.TaskStateWorking), want: Wait{}, writes: 1,
+			phase: v1alpha1.PhaseWorking, reason: "Working", check: protects(true)},
+		{name: "a completed task that the lookup before the first attempt finds gets no finalizer", world: found(v1alpha1.TaskStateCompleted), want: Wait{},
+			writes: 1, phase: v1alpha1.PhaseCompleted, reason: "Completed", check: protects(false)},
+	}
+}
