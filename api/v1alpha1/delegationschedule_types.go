@@ -84,6 +84,7 @@ type DelegationScheduleSpec struct {
 	MessageIDQualifier string `json:"messageIdQualifier,omitempty"`
 	// Template describes the runs. A change applies to later runs only. In text and data parts,
 	// `{{ .ScheduledTime }}` and `{{ .ScheduledTime.Format "2006-01-02" }}` become the run's time in timeZone.
+	// Other braces are sent unchanged.
 	Template DelegationTemplate `json:"template"`
 }
 

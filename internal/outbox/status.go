@@ -241,6 +241,9 @@ func (c Changes) RecoveredEvent(s *v1alpha1.DelegationStatus) *Event {
 		message = "the identical message was sent again, and the agent responded with what it made of the first copy"
 	case v1alpha1.RecoveredByLookup:
 		message = "the message was found among the agent's tasks"
+		if s.Attempts == 0 {
+			message = "nothing was sent, since the agent already had the messageId; the contents weren't compared"
+		}
 	default:
 		return nil // nothing was found, or a person named the task, which has an event of its own
 	}

@@ -61,8 +61,8 @@ func (p *plugin) create() *cobra.Command {
 		Short: "Create a Delegation, or print its manifest",
 		Long: `Create a Delegation, or print its manifest. The message has its parts in the order of the flags.
 
-With --wait the command can be repeated. If the name exists with the same agent and message, or as a run of the same
-schedule, it follows that Delegation and changes nothing. New content in a ConfigMap needs a new name.
+With --wait or --message-id the command can be repeated. If the name exists with the same agent and message, or as a
+run of the same schedule, it changes nothing. New content in a ConfigMap needs a new name and messageId.
 
 For deadlines, retries and other fields of the spec, edit the output of --dry-run=client -o yaml.`,
 		Example: createExample, ValidArgsFunction: cobra.NoFileCompletions,
@@ -132,6 +132,11 @@ func (d *draft) submit(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if !d.isDryRun() {
+		// Only a manifest needs a generated messageId. The operator knows that one of its own was never sent before, so it
+		// can report Undelivered instead of Unknown.
+		object.Spec.MessageID = d.Spec.MessageID
+	}
 	if d.dryRun != "client" {
 		err = compose.Create(ctx, d.writer, object)
 	}
@@ -167,13 +172,13 @@ func (d *draft) printAndWait(ctx context.Context, object *v1alpha1.Delegation, o
 	if d.dryRun == "client" && !d.hasNamespaceFlag && d.schedule == "" {
 		object.Namespace = ""
 	}
-	if err := d.printObject(object, operation); err != nil || !d.wait || cmp.Or(d.dryRun, "none") != "none" {
+	if err := d.printObject(object, operation); err != nil || !d.wait || d.isDryRun() {
 		return err
 	}
 	return (&watcher{plugin: d.plugin}).run(ctx, []string{object.Name})
 }
 
-// followExisting makes create --wait repeatable: it watches the Delegation that already has this name and message.
+// followExisting makes create repeatable: it accepts the Delegation that already has this name and message.
 func (d *draft) followExisting(ctx context.Context, wanted *v1alpha1.Delegation) error {
 	existing, err := d.getDelegation(ctx, wanted.Name)
 	if err != nil {
@@ -185,7 +190,7 @@ func (d *draft) followExisting(ctx context.Context, wanted *v1alpha1.Delegation)
 	case field != "":
 		return fmt.Errorf("%s already exists with a different spec.%s: use another name, or see %s", existing.Name,
 			field, d.prompt.Command("tree", existing))
-	case !d.wait:
+	case !d.wait && d.Spec.MessageID == "":
 		return fmt.Errorf("%s already exists with this message: add --wait to follow it, or use another name to send "+
 			"the message again", existing.Name)
 	}
@@ -253,7 +258,7 @@ func (d *draft) bind(c *cobra.Command) {
 	})
 	f.StringArrayVar(&s.Message.Extensions, "extension", nil, "URI of a protocol extension to use; may be repeated")
 
-	f.StringVar(&s.MessageID, "message-id", "", "messageId; a new UUID by default")
+	f.StringVar(&s.MessageID, "message-id", "", "messageId, which finds the task again after a deletion; new by default")
 	f.StringArrayVar(&s.AcceptedOutputModes, "accept", nil, "media type that the agent may return; may be repeated")
 	f.StringToStringVar(&d.Labels, "label", nil, "label of the Delegation, `KEY=VALUE`; may be repeated")
 

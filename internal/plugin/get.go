@@ -28,11 +28,13 @@ import (
 var phaseNames = []string{"Pending", "Sending", "Submitted", "Working", "InputRequired", "AuthRequired", "Completed",
 	"Canceled", "Failed", "Rejected", "Undelivered", "Unknown"}
 
+var errNoDelegations = errors.New("no Delegations found: kubectl get delegations -A --show-labels lists them")
+
 func (p *plugin) get() *cobra.Command {
 	var hasExitCode bool
 	var phases []string
 	c := &cobra.Command{
-		Use: "get [NAME...]", Short: "Show Delegations, and what to do about each",
+		Use: "get [NAME...]", Short: "Show Delegations, and what to do about each", SuggestFor: []string{"list"},
 		Example: "  kubectl delegation get -l month=2026-09 --phase Failed,Unknown",
 		RunE: p.action(0, -1, func(ctx context.Context, names []string) (err error) {
 			for i, given := range phases {
@@ -43,6 +45,9 @@ func (p *plugin) get() *cobra.Command {
 			list, err := p.findDelegations(ctx, names)
 			if err != nil {
 				return err
+			}
+			if hasExitCode && len(list) == 0 { // otherwise a mistyped label would mean that all completed
+				return errNoDelegations
 			}
 			// A field selector takes only one phase, and needs Kubernetes 1.31.
 			list = slices.DeleteFunc(list, func(d *v1alpha1.Delegation) bool {
@@ -108,6 +113,7 @@ func (p *plugin) exitWithOutcome(ctx context.Context, list []*v1alpha1.Delegatio
 func (p *plugin) tree() *cobra.Command {
 	return &cobra.Command{
 		Use: "tree NAME", Short: "Show a conversation: messages, questions, replies, follow-ups and results",
+		SuggestFor: []string{"describe", "logs"},
 		RunE: p.action(1, 1, func(ctx context.Context, names []string) error {
 			d, err := p.getDelegation(ctx, names[0])
 			if err != nil {
@@ -125,7 +131,12 @@ func (p *plugin) tree() *cobra.Command {
 }
 
 func (p *plugin) agent() *cobra.Command {
-	c := &cobra.Command{Use: "agent", Short: "Describe or test an agent"}
+	c := &cobra.Command{
+		Use: "agent", Short: "Describe or test an agent",
+		RunE: func(*cobra.Command, []string) error {
+			return errors.New("give describe or probe; kubectl get remoteagents lists the agents")
+		},
+	}
 	c.AddCommand(p.probeAgent(), &cobra.Command{
 		Use: "describe [NAMESPACE/]REMOTEAGENT", Short: "Show an agent's health and skills, and whether it is safe to retry",
 		Long: "Show what the operator knows of an agent. This reads the RemoteAgent and doesn't call the agent.",

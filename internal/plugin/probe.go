@@ -272,7 +272,7 @@ func (t *probeCommand) proposeContract(ctx context.Context, ra *v1alpha1.RemoteA
 		t.note("No finding is certain enough for spec.contract.")
 		return nil
 	}
-	if t.format != "json" {
+	if t.format != "json" && !t.apply {
 		t.printf("# Seen in one trial. Review it, then: kubectl patch remoteagent -n %s %s --type=merge --patch-file FILE\n",
 			ra.Namespace, ra.Name)
 	}

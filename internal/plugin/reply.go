@@ -11,6 +11,7 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -62,7 +63,7 @@ ids that the agent needs. A decision covers all calls. For your own payload: TEX
 }
 
 func (r *replyCommand) run(ctx context.Context, args []string) error {
-	q, err := compose.ReadQuestion(ctx, r.client, r.namespace, trimKind(args[0]))
+	q, err := r.readLatestQuestion(ctx, trimKind(args[0]))
 	if err == nil {
 		err = q.Check(r.number, r.digest)
 	}
@@ -92,6 +93,17 @@ func (r *replyCommand) run(ctx context.Context, args []string) error {
 		return r.explainClosed(q, err)
 	}
 	return r.printAndWait(ctx, object, "created")
+}
+
+// readLatestQuestion waits a moment if the last reply already shows the next question. The Delegation that made the task
+// shows it one poll later.
+func (r *replyCommand) readLatestQuestion(ctx context.Context, name string) (*compose.Question, error) {
+	for end := time.Now().Add(5 * time.Second); ; time.Sleep(time.Second / 4) {
+		q, err := compose.ReadQuestion(ctx, r.client, r.namespace, name)
+		if err != nil || q.Reply == nil || q.Reply.Status.Interruptions <= q.Number || time.Now().After(end) {
+			return q, err
+		}
+	}
 }
 
 // explainClosed adds the remedy if a question takes no reply.

@@ -259,6 +259,8 @@ func (p *plugin) bindWrite(c *cobra.Command) {
 	bindChoice(c, &p.dryRun, "dry-run", "", "only show what would be written", "none", "client", "server")
 }
 
+func (p *plugin) isDryRun() bool { return p.dryRun == "client" || p.dryRun == "server" }
+
 const noFiles = cobra.ShellCompDirectiveNoFileComp
 
 // completeNames completes the names of the objects that match, or of all if matches is nil. most limits the number of

@@ -72,7 +72,7 @@ func (w *watcher) run(ctx context.Context, names []string) error {
 		return err
 	}
 	if len(targets) == 0 {
-		return errors.New("no Delegations found: kubectl get delegations -A --show-labels lists them")
+		return errNoDelegations
 	}
 	for _, name := range names {
 		w.names = append(w.names, trimKind(name))
@@ -221,6 +221,10 @@ func (w *watcher) printSummary(list []*v1alpha1.Delegation) {
 		_, _ = fmt.Fprint(w.ErrOut, screen.Summary(list, w.allNamespaces))
 	}
 	for _, d := range list {
+		if state.HasEarlierTask(d) {
+			w.note("warning: %s sent nothing: this is the task that the agent already had for messageId %s. "+
+				"A changed message needs a new messageId", d.Name, d.Spec.MessageID)
+		}
 		next := state.SuggestCommand(w.prompt, d)
 		switch {
 		case w.isDeleted(d):

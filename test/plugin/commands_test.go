@@ -55,7 +55,7 @@ func TestExitCodes(t *testing.T) {
 			}
 		}
 	}
-	if ran := s.Plugin("", "get", "-l", "month=none", "--exit-code"); ran.Code != 0 {
+	if ran := s.Plugin("", "get", "-l", "month=none", "--exit-code"); ran.Code != 1 {
 		t.Errorf("where nothing matches the exit code is %d\n%s", ran.Code, ran.Output)
 	}
 	if ran := s.Plugin("", "get", "-o", "name"); ran.Code != 0 || strings.Count(ran.Stdout, "delegation.a2a.delegation.dev/") != 9 {
@@ -210,9 +210,10 @@ func TestManifestForGit(t *testing.T) {
 	if ran := s.Plugin("", "create", "y", "--agent", "other/finance", "--text", "Hello", "-o", "name"); ran.Stdout != "delegation.a2a.delegation.dev/y\n" {
 		t.Errorf("%+v", ran)
 	}
-	if y := s.Get("y"); y.Spec.AgentRef.Namespace != "other" || !strings.HasPrefix(y.Spec.MessageID, s.Namespace+"/") {
-		t.Errorf("the messageId to an agent that is shared is %q", y.Spec.MessageID)
+	if y := s.Get("y"); y.Spec.AgentRef.Namespace != "other" || y.Spec.MessageID != "" {
+		t.Errorf("want the agent's namespace, and the messageId left to the operator: %+v", y.Spec)
 	}
+	expectOutput(t, s, "create z --agent other/finance --text Hello --dry-run=client -o yaml", 0, "messageId: "+s.Namespace+"/")
 }
 
 // Shells complete what there is in the cluster.

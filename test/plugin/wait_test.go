@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/test/harness"
@@ -60,6 +61,9 @@ func TestRepeatedCreateFollowsOnlyTheSameMessage(t *testing.T) {
 	} {
 		expectOutput(t, s, step+" --wait "+flag, 1, "different spec."+field+":")
 	}
+	for _, operation := range []string{"created", "unchanged"} {
+		expectOutput(t, s, "create event-1 --message-id event-1 --agent finance --text Hello", 0, "event-1 "+operation)
+	}
 	s.Create(s.Answer("reply", "x", "Yes").Build())
 	expectOutput(t, s, "create reply --agent finance --text Yes --wait", 1, "different spec.continues:")
 	expectOutput(t, s, "refine x Yes", 0, "x-refine-1 created")
@@ -87,7 +91,7 @@ func TestWaitFollowsAutomaticRetries(t *testing.T) {
 	s.Kubectl("patch", "dlg", "x", "--type=merge", "-p", `{"spec":{"retry":{"limit":2,"when":["Failed"],"backoff":"1s"}}}`)
 	s.StartManager()
 	expectOutput(t, s, step+" --wait", 0, "x-retry-1 Failed", "x-retry-2 Completed")
-	expectOutput(t, s, "get x --exit-code", 0, "kubectl delegation get x-retry-2")
+	expectOutput(t, s, "get x --exit-code", 0, "(retried)", "kubectl delegation get x-retry-2")
 	expectOutput(t, s, "get --exit-code", 0)
 	expectOutput(t, s, "tree x", 0, "retried as x-retry-2")
 	expectOutput(t, s, "get x-retry-1 --exit-code", 2)
@@ -121,5 +125,46 @@ func TestWatchFailsIfOpenWorkIsDeleted(t *testing.T) {
 	s.Delete(s.Get("x"))
 	if watch.AwaitEnd(harness.Patience); watch.ExitCode() != 1 || !strings.Contains(watch.Output(), "x was deleted") {
 		t.Errorf("exit code %d, want 1\n%s", watch.ExitCode(), watch.Output())
+	}
+}
+
+func TestWaitWarnsIfTheTaskIsFromAnEarlierDelegation(t *testing.T) {
+	t.Parallel()
+	s := cluster.Space(t)
+	s.StartManager()
+	s.Create(s.RemoteAgent(harness.StartAgent(t).URL).Build())
+	const step, warning = "create x --message-id m-1 --agent finance --wait --text ", "A changed message needs a new messageId"
+	if ran := s.Plugin("", strings.Fields(step+"First")...); strings.Contains(ran.Stderr, warning) {
+		t.Errorf("a new message gets the warning:\n%s", ran.Stderr)
+	}
+	s.Kubectl("delete", "dlg", "x")
+	if ran := s.Plugin("", strings.Fields(step+"Second")...); !strings.Contains(ran.Stderr, warning) {
+		t.Errorf("no warning:\n%s", ran.Stderr)
+	}
+	expectOutput(t, s, "tree x", 0, "from an earlier Delegation")
+}
+
+func TestCreatedMessageIsUndeliveredAfterAnOutage(t *testing.T) {
+	t.Parallel()
+	s := cluster.Space(t)
+	s.Create(s.RemoteAgent("").Endpoint("http://" + harness.FreeAddress(t)).Build())
+	expectOutput(t, s, "create x --agent finance --text Hello", 0)
+	s.Kubectl("patch", "dlg", "x", "--type=merge", "-p", `{"spec":{"deliveryDeadline":"2s"}}`)
+	s.StartManager()
+	expectOutput(t, s, "watch x", 2, "Undelivered")
+}
+
+func TestReplyWaitsUntilTheNextQuestionShows(t *testing.T) {
+	t.Parallel()
+	s := cluster.Space(t)
+	asking := v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseInputRequired, State: v1alpha1.TaskStateInputRequired, TaskID: "t-1", Interruptions: 1}
+	put(t, s, s.Delegation("x").Build(), asking)
+	asking.Interruptions, asking.RepliesTo = 2, 1
+	put(t, s, s.Answer("x-reply-1", "x", "Maybe").Build(), asking)
+	reply := s.StartPlugin("reply", "x", "Yes", "--yes")
+	harness.Throughout(t, time.Second, "the command to wait", func(context.Context) (bool, string) { return reply.Output() == "", reply.Output() })
+	s.Kubectl("patch", "dlg", "x", "--subresource=status", "--type=merge", "-p", `{"status":{"interruptions":2}}`)
+	if reply.AwaitEnd(harness.Patience); !strings.Contains(reply.Output(), "x-reply-2 created") {
+		t.Error(reply.Output())
 	}
 }

@@ -138,6 +138,7 @@ spec:
                 description: |-
                   Template describes the runs. A change applies to later runs only. In text and data parts,
                   `{{ .ScheduledTime }}` and `{{ .ScheduledTime.Format "2006-01-02" }}` become the run's time in timeZone.
+                  Other braces are sent unchanged.
                 properties:
                   metadata:
                     description: Metadata of the runs. The operator adds its own.

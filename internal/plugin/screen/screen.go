@@ -36,9 +36,13 @@ func List(prompt state.Prompt, list []*v1alpha1.Delegation, namespaces bool, now
 	}
 	rows := [][]string{[]string{"NAMESPACE", "NAME", "AGENT", "PHASE", "AGE", "REASON", "NEXT"}[first:]}
 	for _, d := range list {
+		reason := cmp.Or(explainPhase(d), "-")
+		if d.Status.Retries > 0 {
+			reason = "(retried) " + reason
+		}
 		rows = append(rows, []string{
 			d.Namespace, d.Name, nameAgent(d), state.Phase(d), duration.HumanDuration(now.Sub(d.CreationTimestamp.Time)),
-			Line(cmp.Or(explainPhase(d), "-"), maxReason), state.SuggestCommand(prompt, d),
+			Line(reason, maxReason), state.SuggestCommand(prompt, d),
 		}[first:])
 	}
 	return Table(rows)
@@ -169,6 +173,9 @@ func Agent(prompt state.Prompt, ra *v1alpha1.RemoteAgent, namespace string, now 
 	add("Agent:", cmp.Or(card.Name, ra.Name), card.Version)
 	if e := ra.Status.Endpoint; e != nil {
 		add("Endpoint:", auth.PublicURL(e.URL), e.ProtocolBinding+" "+e.ProtocolVersion)
+	}
+	if c := meta.FindStatusCondition(ra.Status.Conditions, v1alpha1.ConditionReconciling); ra.DeletionTimestamp != nil {
+		add("Being deleted:", ptr.Deref(c, metav1.Condition{Message: "yes"}).Message)
 	}
 	add("Configured:", describeCondition(ra, v1alpha1.ConditionReady))
 	add("Reachable:", describeCondition(ra, v1alpha1.ConditionReachable))

@@ -183,6 +183,9 @@ func describeDelivery(d *v1alpha1.Delegation) string {
 	if d.Status.RecoveredBy != "" {
 		facts = append(facts, "recovered by "+string(d.Status.RecoveredBy))
 	}
+	if state.HasEarlierTask(d) {
+		facts = append(facts, "from an earlier Delegation with this messageId; the messages weren't compared")
+	}
 	for _, dup := range d.Status.Duplicates {
 		facts = append(facts, "the agent made a second task of it: "+dup.TaskID)
 	}

@@ -141,6 +141,12 @@ func IsBlocked(d *v1alpha1.Delegation) bool {
 		slices.Contains(blockingReasons, Ready(d).Reason)
 }
 
+// HasEarlierTask reports whether the agent had the messageId before this Delegation sent anything. The operator can't
+// compare the two messages then.
+func HasEarlierTask(d *v1alpha1.Delegation) bool {
+	return d.Status.RecoveredBy == v1alpha1.RecoveredByLookup && d.Status.Attempts == 0
+}
+
 // IsAsking reports whether the task waits for input or credentials.
 func IsAsking(d *v1alpha1.Delegation) bool {
 	return d.Status.Phase == v1alpha1.PhaseInputRequired || d.Status.Phase == v1alpha1.PhaseAuthRequired
