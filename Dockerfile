@@ -1,5 +1,6 @@
 # Build one image with --target manager, ui, notifier, dedup-proxy or finance-agent.
-ARG BUILDER_IMAGE=docker.io/library/golang:1.26
+# make audit and make release read their Go version from the next line.
+ARG BUILDER_IMAGE=docker.io/library/golang:1.26.12
 ARG BASE_IMAGE=gcr.io/distroless/static:nonroot
 
 # Go cross-compiles, so no stage needs emulation.

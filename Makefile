@@ -10,6 +10,8 @@ SHELL := /usr/bin/env bash
 .DELETE_ON_ERROR:
 
 CONTROLLER_GEN_VERSION := v0.23.0
+# RELEASE_GO builds what is audited and released; Go downloads it. Everything else uses the installed Go.
+RELEASE_GO := go$(shell sed -n 's/^ARG BUILDER_IMAGE=.*golang://p' Dockerfile)
 # IMG replaces the manager's image in dist/install.yaml.
 IMG ?=
 # K8S is the Kubernetes version of the local control plane, such as 1.30.
@@ -123,7 +125,7 @@ test-argocd: control-plane build $(TOOLS)/argocd ## Run the GitOps tests with Ar
 .PHONY: test-release
 test-release: control-plane build $(RELEASE_TOOLS) $(TOOLS)/kubectl-krew ## Release to a local registry, install from it and run the image. Needs root, buildah and docker-registry.
 	go mod download && go -C notifier mod download
-	go -C test/install test -vet=off -count=1 -timeout=60m -v -run TestRelease -release $(TEST_FLAGS)
+	go -C test/install test -vet=off -count=1 -timeout=60m -v -run TestRelease -release=$(RELEASE_GO) $(TEST_FLAGS)
 
 .PHONY: test-browser
 test-browser: control-plane build $(BROWSER_MODULES) ## Run all checks of the web page in Chromium, and write the screenshots of the docs.
@@ -161,7 +163,8 @@ bench-proxy: build ## Measure an agent with and without the deduplicating proxy.
 	go run ./test/bench $(BENCH_FLAGS) proxy
 
 .PHONY: audit
-audit: build build-notifier $(AUDIT_TOOLS) ## Check all programs for known vulnerabilities.
+audit: $(AUDIT_TOOLS) ## Build all programs with the Go of releases, and check them for known vulnerabilities.
+	GOTOOLCHAIN=$(RELEASE_GO) $(MAKE) --no-print-directory build build-notifier BIN=dist/audit/bin
 	hack/audit.sh $(TOOLS) dist/audit
 
 .PHONY: model
@@ -215,7 +218,7 @@ build-installer: manifests $(KUSTOMIZE) ## Write dist/install.yaml, with the man
 
 .PHONY: release
 release: $(RELEASE_TOOLS) ## Publish images and chart of TAG to REGISTRY, and write dist/release. See hack/release.sh.
-	hack/release.sh "$$TAG"
+	GOTOOLCHAIN=$(RELEASE_GO) hack/release.sh "$$TAG"
 
 ##@ Local cluster
 

@@ -3,14 +3,14 @@
 # SPDX-License-Identifier: Apache-2.0
 #
 # Usage: audit.sh TOOLS OUT
-# Lists the vulnerable functions that are linked into each program, also in OUT/vulnerabilities.txt. TOOLS holds
-# govulncheck and indexdb. The database is GOVULNDB or vuln.go.dev; offline, the snapshot that hack/tools/vulndb pins.
+# Lists the vulnerable functions that are linked into each program of OUT/bin, also in OUT/vulnerabilities.txt.
+# TOOLS holds govulncheck and indexdb.
+# The database is GOVULNDB or vuln.go.dev; offline, the snapshot that hack/tools/vulndb pins.
 # The exit code is 3 for vulnerabilities, and 2 without a database.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 tools=$1 out=$2
-mkdir -p "$out"
 
 database=${GOVULNDB:-https://vuln.go.dev}
 report=$(timeout 60 "$tools/govulncheck" -db "$database" -version || true)
@@ -29,9 +29,8 @@ fi
 
 # Scanning the programs takes seconds, the source minutes.
 status=0
-for dir in cmd/*/ notifier; do
-	name=$(basename "$dir")
-	echo "== $name"
-	"$tools/govulncheck" -db "$database" -show version -mode binary "bin/$name" || status=$?
+for program in "$out"/bin/*; do
+	echo "== $(go version "$program")"
+	"$tools/govulncheck" -db "$database" -show version -mode binary "$program" || status=$?
 done > >(tee "$out/vulnerabilities.txt") 2>&1
 exit "$status"

@@ -3,10 +3,11 @@
 # SPDX-License-Identifier: Apache-2.0
 #
 # Pushes and signs the images and the chart. Writes the release's files into dist/release and its notes into
-# dist/notes.md. The release workflow runs it; make test-release rehearses it with a local registry and key.
+# dist/notes.md. Run it with make release; make test-release rehearses that with a local registry and key.
 #
 # To release:
 # 1. Set the version in Chart.yaml and in the images of config/, and describe it in CHANGELOG.md.
+#    Before the first release, remove the notes that there is none from CHANGELOG.md, the READMEs, SECURITY.md and docs/.
 # 2. Push the tag vVERSION.
 # 3. Send the release's delegation.yaml to kubernetes-sigs/krew-index.
 # After the first release, make the packages public and add the chart to Artifact Hub.

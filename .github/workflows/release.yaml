@@ -5,7 +5,7 @@ on:
 permissions:
   contents: read
 jobs:
-  ci:
+  ci: # includes make audit
     uses: ./.github/workflows/ci.yaml
   release:
     needs: ci
@@ -24,13 +24,11 @@ jobs:
     - uses: actions/setup-go@v6
       with:
         go-version: "1.26"
-        check-latest: true
         cache: false
     - uses: mamba-org/setup-micromamba@v2
       with:
         micromamba-binary-path: /usr/local/bin/micromamba
         init-shell: none
-    - run: make audit
     # buildah, helm, cosign and syft all read Docker's credentials.
     - run: docker login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<<"$GH_TOKEN"
       env:

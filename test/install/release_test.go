@@ -39,7 +39,7 @@ const (
 	imageUser      = "65532:65532"
 )
 
-var rehearse = flag.Bool("release", false, "run TestRelease, which needs root, buildah and docker-registry")
+var releaseGo = flag.String("release", "", "the Go version of TestRelease, which needs root, buildah and docker-registry")
 
 // rehearsal is a release to a local registry, signed with a local key.
 type rehearsal struct {
@@ -47,10 +47,10 @@ type rehearsal struct {
 	dir, registry, version string
 }
 
-// TestRelease runs hack/release.sh, installs the result as the README says, and completes a Delegation with the image.
+// TestRelease runs make release, installs the result as the README says, and completes a Delegation with the image.
 // It builds the manager for this machine, unless the variables IMAGES and ARCHITECTURES name more.
 func TestRelease(t *testing.T) {
-	if !*rehearse {
+	if *releaseGo == "" {
 		t.Skip("run make test-release")
 	}
 	t.Setenv("IMAGES", cmp.Or(os.Getenv("IMAGES"), "manager"))
@@ -78,9 +78,14 @@ func TestRelease(t *testing.T) {
 	r.startPod(s, p.kubeconfig)
 	s.Create(s.RemoteAgent(agent.URL).Build(), s.Reconciliation("first").MessageID("m-1").Build())
 	s.AwaitPhase("first", v1alpha1.PhaseCompleted)
-	t.Logf("from helm install to a completed Delegation: %s", time.Since(began).Round(time.Second))
+	elapsed := time.Since(began).Round(time.Second)
+	t.Logf("from helm install to a completed Delegation: %s", elapsed)
+	if elapsed >= 2*time.Minute {
+		t.Error("the installation took 2 minutes or more")
+	}
 	agent.Require("m-1", 1, 1)
 	r.expect(`PATH=$KREW_ROOT/bin:$PATH kubectl delegation --version`, "v"+r.version)
+	r.expect(`go version "$KREW_ROOT/bin/kubectl-delegation" | cut -d ' ' -f 2`, *releaseGo)
 }
 
 // run runs a script, with the local registry in place of the public one.
@@ -119,12 +124,12 @@ http: {addr: %q, relativeurls: true}`, t.TempDir(), backend.Host)))
 	return server.Listener.Addr().String()
 }
 
-// publish pulls no base image. The builder image is empty, and mounts this machine's shell, Go and caches.
+// publish pulls no base image. The builder image is empty, and mounts this machine's shell, caches and releaseGo.
 func (r *rehearsal) publish() {
 	r.t.Setenv("CONTAINERS_STORAGE_CONF", write(r.t, "storage.conf",
 		fmt.Sprintf("[storage]\ndriver = 'vfs'\ngraphroot = %q\nrunroot = %q\n", r.t.TempDir(), r.t.TempDir())))
 	r.run(`
-		goroot=$(go env GOROOT) modules=$(go env GOMODCACHE)
+		goroot=$(GOTOOLCHAIN=` + *releaseGo + ` go env GOROOT) modules=$(go env GOMODCACHE)
 		builder=$(buildah from scratch)
 		mkdir "$(buildah mount "$builder")/tmp"
 		buildah config --env PATH="$goroot/bin" --env GOMODCACHE="$modules" --env GOCACHE=/cache --env GOPROXY=off "$builder"
@@ -139,7 +144,7 @@ func (r *rehearsal) publish() {
 		export GORELEASER_CONFIG=$PWD/goreleaser.yaml
 		yq ".builds[0].targets = [\"linux_$(go env GOARCH)\"]" "$ROOT/.goreleaser.yaml" >"$GORELEASER_CONFIG"
 
-		"$ROOT/hack/release.sh" "v$VERSION"
+		TAG=v$VERSION make -C "$ROOT" release
 		cp "$ROOT"/dist/release/* .`)
 }
 
