@@ -489,9 +489,9 @@ spec:
               rule: '!has(oldSelf.contextId) || (has(self.contextId) && self.contextId
                 == oldSelf.contextId)'
             - fieldPath: .message
-              message: 'message is immutable: a messageId names one body; create a
-                new Delegation without this messageId, with refines to follow up a
-                result, and delete this one if it still waits'
+              message: 'message is immutable: a messageId names one body, so never
+                reuse it; create a new Delegation, with refines to follow up a result,
+                and delete this one if it still waits'
               rule: self.message == oldSelf.message
             - fieldPath: .acceptedOutputModes
               message: 'acceptedOutputModes is immutable: it is part of the request
