@@ -4,6 +4,7 @@
 package agent
 
 import (
+	"context"
 	"encoding/base64"
 	"fmt"
 	"net/http"
@@ -338,6 +339,23 @@ func TestResponseMemory(t *testing.T) {
 	m.release("c")
 	if len(m.holders) != 0 {
 		t.Errorf("%v keep their reservations", m.holders)
+	}
+}
+
+func TestWaitingResponseHasNoBuffer(t *testing.T) {
+	m := &ResponseMemory{}
+	if err := m.reserve(t.Context(), "a"); err != nil {
+		t.Fatal(err)
+	}
+	ctx, cancel := context.WithCancelCause(t.Context())
+	cancel(nil) // ends the wait for the reservation
+	memory := &reservation{pool: m, namespace: "a", ctx: ctx, cancel: cancel}
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	(&response{}).read(ctx, memory.reader(strings.NewReader(strings.Repeat("x", 2*maxFreeBytes))))
+	runtime.ReadMemStats(&after)
+	if allocated := after.TotalAlloc - before.TotalAlloc; allocated >= maxResponseBytes {
+		t.Errorf("%d MiB were allocated without a reservation", allocated>>20)
 	}
 }
 

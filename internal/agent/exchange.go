@@ -146,10 +146,10 @@ func (r *response) read(ctx context.Context, body io.Reader) {
 		return // the body is the connection, which has no end
 	}
 	var text strings.Builder
-	_, err := io.CopyN(&text, body, maxFreeBytes)
+	_, err := io.CopyN(&text, body, maxFreeBytes+1) // the last byte waits for the reservation
 	if err == nil {
 		text.Grow(maxResponseBytes) // as reserved: a buffer that grows would take twice as much
-		_, err = io.Copy(&text, io.LimitReader(body, maxResponseBytes-maxFreeBytes+1))
+		_, err = io.Copy(&text, io.LimitReader(body, maxResponseBytes-maxFreeBytes))
 	}
 	if errors.Is(err, io.EOF) {
 		err = nil
