@@ -95,8 +95,8 @@ func (r *replyCommand) run(ctx context.Context, args []string) error {
 	return r.printAndWait(ctx, object, "created")
 }
 
-// readLatestQuestion waits a moment if the last reply already shows the next question. The Delegation that made the task
-// shows it one poll later.
+// readLatestQuestion waits a moment if the last reply already shows the next question. The Delegation that made the
+// task shows it one poll later.
 func (r *replyCommand) readLatestQuestion(ctx context.Context, name string) (*compose.Question, error) {
 	for end := time.Now().Add(5 * time.Second); ; time.Sleep(time.Second / 4) {
 		q, err := compose.ReadQuestion(ctx, r.client, r.namespace, name)
