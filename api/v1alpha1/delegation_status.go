@@ -9,7 +9,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 )
 
-// DelegationStatus is the observed state of the message and its task.
+// DelegationStatus is the observed state of the message and its task. After a retry it describes the latest ones.
 type DelegationStatus struct {
 	// ObservedGeneration is the generation that this status describes; -1 at first.
 	// +optional
@@ -20,13 +20,16 @@ type DelegationStatus struct {
 	// Delivery says what is certain about the delivery of the message.
 	// +optional
 	Delivery DeliveryState `json:"delivery,omitempty"`
-	// TaskID is the agent's id of the task. Once set it never changes.
+	// MessageID is the id under which the message is sent. After a retry it may differ from spec.messageId.
+	// +optional
+	MessageID string `json:"messageId,omitempty"`
+	// TaskID is the agent's id of the task. Only a retry changes it.
 	// +optional
 	TaskID string `json:"taskId,omitempty"`
 	// ContextID is the agent's id of the conversation.
 	// +optional
 	ContextID string `json:"contextId,omitempty"`
-	// State is the task's A2A state, such as TASK_STATE_WORKING.
+	// State is the task's A2A state, such as TASK_STATE_WORKING. A reply keeps the state in which it was accepted.
 	// +optional
 	State TaskState `json:"state,omitempty"`
 	// StateTimestamp is the agent's timestamp of the state, if it gives one.
@@ -41,22 +44,23 @@ type DelegationStatus struct {
 	// BodyDigest is the SHA-256 of the body that every attempt carries.
 	// +optional
 	BodyDigest string `json:"bodyDigest,omitempty"`
-	// Attempts counts the attempts to send the message.
+	// Attempts counts the attempts to send the message, across all retries.
 	// +optional
 	Attempts int32 `json:"attempts,omitempty"`
-	// Retries is the number of the latest try, manual or automatic. The phase and the results stay those of the first.
+	// Retries is the number of the retry that this status describes; absent before the first retry.
 	// +optional
 	Retries int32 `json:"retries,omitempty"`
-	// LatestTry is the try with that number.
+	// RetryHistory says how the job had ended before each of its last 100 retries, the oldest first.
 	// +optional
-	LatestTry *RetryStatus `json:"latestTry,omitempty"`
+	// +listType=atomic
+	RetryHistory []RetryRecord `json:"retryHistory,omitempty"`
 	// FirstAttemptTime is when the first attempt began.
 	// +optional
 	FirstAttemptTime *metav1.Time `json:"firstAttemptTime,omitempty"`
 	// LastAttemptTime is when the latest attempt began.
 	// +optional
 	LastAttemptTime *metav1.Time `json:"lastAttemptTime,omitempty"`
-	// NextAttemptTime is the earliest time of the next attempt; absent when none is planned.
+	// NextAttemptTime is the earliest time of the next attempt or retry; absent when none is planned.
 	// +optional
 	NextAttemptTime *metav1.Time `json:"nextAttemptTime,omitempty"`
 	// LastError is the latest error, at most 1 KiB. It is cleared when the problem ends.
@@ -68,25 +72,13 @@ type DelegationStatus struct {
 	// Question is a preview of the open question, shortened in the middle to 1 KiB. Questions has all of it.
 	// +optional
 	Question string `json:"question,omitempty"`
-	// QuestionDigest is the SHA-256 of the complete open question. It shows whether the question changed.
-	// +optional
-	QuestionDigest string `json:"questionDigest,omitempty"`
-	// QuestionArtifactsDigest is the SHA-256 of the artifacts that came with the open question.
-	// +optional
-	QuestionArtifactsDigest string `json:"questionArtifactsDigest,omitempty"`
-	// Questions are the agent's last 20 questions. A reply has only the last one.
+	// Questions are the last 20 questions of the task, the oldest first.
 	// +optional
 	// +listType=atomic
 	Questions []Question `json:"questions,omitempty"`
-	// Interruptions counts the agent's questions.
+	// RepliesTo is the question that a reply is for.
 	// +optional
-	Interruptions int32 `json:"interruptions,omitempty"`
-	// RepliesTo is the number of the question that this message replies to.
-	// +optional
-	RepliesTo int32 `json:"repliesTo,omitempty"`
-	// AnsweredBy is the reply that claimed the latest question. No other reply to that question is sent.
-	// +optional
-	AnsweredBy *Claim `json:"answeredBy,omitempty"`
+	RepliesTo QuestionPosition `json:"repliesTo,omitzero"`
 	// Duplicates are extra tasks that the agent created for this message. The operator cancels them.
 	// +optional
 	// +listType=map
@@ -120,29 +112,58 @@ type DelegationStatus struct {
 	Conditions []metav1.Condition `json:"conditions,omitempty"`
 }
 
-// RetryStatus describes the latest try of a Delegation.
-type RetryStatus struct {
-	// Name of the try.
-	Name string `json:"name"`
-	// Created is true once the try has existed. The operator doesn't create it again after that.
-	// +optional
-	Created bool `json:"created,omitempty"`
-	// CompletionTime is when the try finished or was deleted; absent if another try follows.
-	// +optional
-	CompletionTime *metav1.Time `json:"completionTime,omitempty"`
+// LatestQuestion returns the last question of the task, open or not; nil if the task has asked none.
+func (s *DelegationStatus) LatestQuestion() *Question {
+	if len(s.Questions) == 0 {
+		return nil
+	}
+	return &s.Questions[len(s.Questions)-1]
 }
 
-// Claim reserves one question for one reply.
-type Claim struct {
-	// Name of the reply.
+// OpenQuestion returns the question to which the agent has accepted no reply yet; nil if the task doesn't ask one.
+func (s *DelegationStatus) OpenQuestion() *Question {
+	q := s.LatestQuestion()
+	if q == nil || q.IsReplied() || !s.State.Interrupted() || s.Phase.Finished() {
+		return nil
+	}
+	return q
+}
+
+// RetryRecord says how a job had ended before a retry.
+type RetryRecord struct {
+	// MessageID is the id under which the message was sent.
+	MessageID string `json:"messageId"`
+	// TaskID is the agent's id of the task; absent if the agent made none.
+	// +optional
+	TaskID string `json:"taskId,omitempty"`
+	// Reason is the reason with which the job had ended.
+	Reason string `json:"reason"`
+	// Time is when the retry began.
+	Time metav1.Time `json:"time"`
+}
+
+// QuestionPosition identifies one question of a job.
+type QuestionPosition struct {
+	// Number of the question, from 1.
+	Number int32 `json:"number"`
+	// TaskID is the task that asked the question. It is absent while the reply waits for a future question.
+	// +optional
+	TaskID string `json:"taskId,omitempty"`
+}
+
+// Reply is the Delegation that has claimed a question. No other reply to that question is sent while the claim lasts.
+type Reply struct {
+	// Name of the Delegation.
 	Name string `json:"name"`
-	// UID of the reply.
+	// UID of the Delegation.
 	UID types.UID `json:"uid"`
-	// Interruption is the number of the question, from 1.
-	Interruption int32 `json:"interruption"`
-	// Author of the reply.
+	// Author of the Delegation.
 	// +optional
 	Author string `json:"author,omitempty"`
+	// Time is when the operator learned that the agent has accepted the reply. Until then it is absent, and the claim
+	// ends if the reply finishes or is deleted.
+	// +optional
+	Time *metav1.Time `json:"time,omitempty"`
 }
 
 // DuplicateTask is an extra task for the same message.
@@ -179,14 +200,37 @@ type Question struct {
 	// Preview is the question's text, shortened in the middle to 1 KiB.
 	// +optional
 	Preview string `json:"preview,omitempty"`
-	// Digest covers the task's id and the question's content, but not the query of a link. See spec.continues.digest.
+	// Digest covers the task's id, the number and the content, but not the query of a link. See spec.continues.digest.
 	// +optional
 	Digest string `json:"digest,omitempty"`
-	// AnsweredBy is the reply that claimed the question last. Its own status says whether the agent accepted it.
+	// Fingerprint tells this question from the next one.
 	// +optional
-	AnsweredBy *Claim `json:"answeredBy,omitempty"`
+	Fingerprint QuestionFingerprint `json:"fingerprint,omitzero"`
+	// Repeated is true if the task still asked the previous question 30 seconds after it accepted the reply. The agent may
+	// only be slow, so the operator sends only a reply that has this question's digest.
+	// +optional
+	Repeated bool `json:"repeated,omitempty"`
+	// Reply is the reply that claimed the question last.
+	// +optional
+	Reply *Reply `json:"reply,omitempty"`
 	// Results are all parts of the question, and what the task had produced by then.
 	Results `json:",inline"`
+}
+
+// IsReplied reports whether the agent has accepted a reply to the question.
+func (q *Question) IsReplied() bool { return q.Reply != nil && q.Reply.Time != nil }
+
+// QuestionFingerprint identifies what the agent asked. A member is absent if no response of the agent has shown it.
+type QuestionFingerprint struct {
+	// MessageID is the agent's id of the message that asks.
+	// +optional
+	MessageID string `json:"messageId,omitempty"`
+	// Message is the SHA-256 of that message's parts.
+	// +optional
+	Message string `json:"message,omitempty"`
+	// Artifacts is the SHA-256 of the artifacts that came with the question.
+	// +optional
+	Artifacts string `json:"artifacts,omitempty"`
 }
 
 // Results are what an agent returned, part by part.
@@ -277,7 +321,7 @@ type Phase string
 
 // The phases of a Delegation.
 const (
-	// PhasePending: not accepted; the condition Reconciling says what it waits for.
+	// PhasePending: not accepted, or between two retries; the condition Reconciling says what it waits for.
 	PhasePending Phase = "Pending"
 	// PhaseSending: an attempt is queued, in progress or being recovered.
 	PhaseSending Phase = "Sending"
@@ -289,7 +333,7 @@ const (
 	PhaseInputRequired Phase = "InputRequired"
 	// PhaseAuthRequired: the agent waits for credentials.
 	PhaseAuthRequired Phase = "AuthRequired"
-	// PhaseCompleted: the task is done, or the agent responded without a task.
+	// PhaseCompleted: the task is done, the agent responded without a task, or it accepted the reply.
 	PhaseCompleted Phase = "Completed"
 	// PhaseCanceled: the task or the unsent message was canceled.
 	PhaseCanceled Phase = "Canceled"
@@ -297,7 +341,7 @@ const (
 	PhaseFailed Phase = "Failed"
 	// PhaseRejected: the agent, or the operator before sending, refused the message.
 	PhaseRejected Phase = "Rejected"
-	// PhaseUndelivered: the message was never accepted and will not be sent again.
+	// PhaseUndelivered: this Delegation didn't deliver the message, and sends it again only on request.
 	PhaseUndelivered Phase = "Undelivered"
 	// PhaseUnknown: the agent may have the message. It isn't resent automatically; a lookup or a person decides.
 	PhaseUnknown Phase = "Unknown"
@@ -310,6 +354,11 @@ func (p Phase) Finished() bool {
 		return true
 	}
 	return false
+}
+
+// Retryable reports whether a person may request a retry of a job in this phase. The other terminal phases never change.
+func (p Phase) Retryable() bool {
+	return p == PhaseFailed || p == PhaseRejected || p == PhaseUndelivered
 }
 
 // TaskState is the state of a task, spelled as in A2A 1.0, section 4.1.3. Unknown values are kept unchanged.

@@ -11,8 +11,8 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 )
 
-// Delegation is one message to one A2A agent. The operator stores its messageId before sending, and uses it to find the
-// task after a lost response or a crash.
+// Delegation is one job for one A2A agent, including its retries, or a reply to a job's question. The operator stores
+// the messageId before sending, and uses it to find the task after a lost response or a crash.
 //
 // +kubebuilder:object:root=true
 // +kubebuilder:subresource:status
@@ -29,7 +29,7 @@ import (
 // +kubebuilder:selectablefield:JSONPath=`.spec.agentRef.name`
 // +kubebuilder:validation:XValidation:rule="!has(self.spec.continues) || self.spec.continues.name != self.metadata.name",message="a Delegation can't continue itself: name the one whose task asks",fieldPath=".spec.continues"
 // +kubebuilder:validation:XValidation:rule="!has(self.spec.refines) || self.spec.refines.all(r, r.name != self.metadata.name)",message="a Delegation can't refine itself: name the one whose task is done",fieldPath=".spec.refines"
-// +kubebuilder:validation:XValidation:rule="!has(oldSelf.spec.resolution) || (has(self.spec.resolution) && self.spec.resolution == oldSelf.spec.resolution) || !has(oldSelf.status) || !has(oldSelf.status.resolution) || (oldSelf.status.resolution.action == 'Resend' && oldSelf.status.phase in ['Unknown', 'Pending'])",message="the resolution was carried out and is on record in status.resolution; it can't be changed any more",fieldPath=".spec.resolution"
+// +kubebuilder:validation:XValidation:rule="!has(oldSelf.spec.resolution) || (has(self.spec.resolution) && self.spec.resolution == oldSelf.spec.resolution) || !has(oldSelf.status) || !has(oldSelf.status.resolution) || (oldSelf.status.resolution.action != 'Abandon' && oldSelf.status.phase in ['Unknown', 'Pending'])",message="the resolution was carried out and is on record in status.resolution; it can't be changed any more",fieldPath=".spec.resolution"
 type Delegation struct {
 	metav1.TypeMeta   `json:",inline"`
 	metav1.ObjectMeta `json:"metadata,omitempty"`
@@ -69,10 +69,10 @@ func (d *Delegation) AgentKey() types.NamespacedName {
 // UsesForeignAgent reports whether the RemoteAgent is in another namespace, whose owner has to allow it.
 func (d *Delegation) UsesForeignAgent() bool { return d.AgentKey().Namespace != d.Namespace }
 
-// AskedAt returns when the agent asked its latest question, or the creation time if no question could be stored.
+// AskedAt returns when the agent asked its latest question, or the creation time if it asked none.
 func (d *Delegation) AskedAt() time.Time {
-	if n := len(d.Status.Questions); n > 0 {
-		return d.Status.Questions[n-1].Time.Time
+	if q := d.Status.LatestQuestion(); q != nil {
+		return q.Time.Time
 	}
 	return d.CreationTimestamp.Time
 }
@@ -80,14 +80,17 @@ func (d *Delegation) AskedAt() time.Time {
 // DelegationSpec is the message and the agent it goes to.
 // +kubebuilder:validation:XValidation:rule="!has(self.continues) || !has(self.refines)",message="continues replies to a waiting task and refines follows up a finished task: set one of them"
 // +kubebuilder:validation:XValidation:rule="!has(self.continues) || !has(self.retry)",message="a reply belongs to one question and can't be retried: set retry on the Delegation that asks",fieldPath=".retry"
+// +kubebuilder:validation:XValidation:rule="!has(self.continues) || !has(self.retryRequest)",message="a reply belongs to one question and can't be retried: create a new reply",fieldPath=".retryRequest"
 type DelegationSpec struct {
 	// AgentRef names the RemoteAgent that receives the message. It is immutable.
 	AgentRef AgentReference `json:"agentRef"`
 	// MessageID names the message to the agent. It defaults to the object's UID. It never changes. Set it in manifests
-	// kept in Git: the operator then looks for an existing task before the first attempt.
+	// kept in Git: the operator then looks for an existing task before the first attempt. A retry after a task that
+	// has ended is sent as `<messageId>-retry-<n>`, where n counts the job's earlier tasks.
 	// +optional
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=200
+	// +kubebuilder:validation:XValidation:rule="!self.matches('-retry-[0-9]+$')",message="messageId must not end in -retry-<n>, because the operator sends retries under such ids: choose another ending"
 	// +kubebuilder:validation:Pattern=`^[A-Za-z0-9]([A-Za-z0-9._:/-]*[A-Za-z0-9])?$`
 	MessageID string `json:"messageId,omitempty"`
 	// ContextID names the conversation. It defaults to the context of the continued or refined task, or else derives from
@@ -116,8 +119,9 @@ type DelegationSpec struct {
 	// +kubebuilder:validation:items:MinLength=1
 	// +kubebuilder:validation:items:MaxLength=128
 	AcceptedOutputModes []string `json:"acceptedOutputModes,omitempty"`
-	// Continues makes the message a reply to another Delegation's question. It waits until the agent asks. Of several
-	// replies to one question, the operator sends only the oldest.
+	// Continues makes the message a reply to a job's question. It waits until the agent asks. Of several replies to one
+	// question, the operator sends only the oldest. A reply is Completed when the agent has accepted it; the job has the
+	// further questions and the results.
 	// +optional
 	Continues *QuestionReference `json:"continues,omitempty"`
 	// Refines names Delegations to follow up. The message waits until they finish, however they end. It starts a new task
@@ -128,14 +132,14 @@ type DelegationSpec struct {
 	// +kubebuilder:validation:MaxItems=16
 	// +kubebuilder:validation:XValidation:rule="self.all(a, self.exists_one(b, b.name == a.name))",message="refines names a Delegation twice"
 	Refines []DelegationReference `json:"refines,omitempty"`
-	// Suspend delays the first attempt, and the tries of spec.retry. It has no effect on a message that was attempted.
+	// Suspend delays the first attempt of the job and of each retry. It has no effect on a message that was attempted.
 	// +optional
 	Suspend bool `json:"suspend,omitempty"`
-	// Cancel stops an unsent message, or asks the agent to cancel the task; for a reply, the continued task. If the agent
-	// refuses, the operator follows the task to its end. It can't be unset.
+	// Cancel stops an unsent message and all further retries, and asks the agent to cancel the task. If the agent refuses,
+	// the operator follows the task to its end. Canceling a reply only withdraws the reply. It can't be unset.
 	// +optional
 	Cancel bool `json:"cancel,omitempty"`
-	// ActiveDeadlineSeconds limits the task's time from status.startTime. After it the operator cancels the task. If the
+	// ActiveDeadlineSeconds limits each task's time from status.startTime. After it the operator cancels the task. If the
 	// task still runs a minute later, the Delegation is Failed.
 	// +optional
 	// +kubebuilder:validation:Minimum=1
@@ -146,14 +150,15 @@ type DelegationSpec struct {
 	// +optional
 	// +kubebuilder:validation:Minimum=0
 	TTLSecondsAfterFinished *int32 `json:"ttlSecondsAfterFinished,omitempty"`
-	// DeliveryDeadline limits delivery, counted from creation, including time spent suspended or waiting. After it the
-	// Delegation is Undelivered, or Unknown if the agent may have the message.
+	// DeliveryDeadline limits delivery, counted from the creation or from the start of a retry, including time spent
+	// suspended or waiting. After it the Delegation is Undelivered, or Unknown if the agent may have the message.
 	// +optional
 	// +kubebuilder:default="72h"
 	// +kubebuilder:validation:XValidation:rule="self.matches('^([0-9]+([.][0-9]+)?(ns|us|µs|ms|s|m|h))+$') && duration(self) >= duration('1s')",message="deliveryDeadline must be at least 1s, in hours, minutes and seconds such as 1h30m"
 	DeliveryDeadline metav1.Duration `json:"deliveryDeadline,omitzero"`
 	// NotAfter is the latest time for the first attempt, so that an old manifest starts no work. After it the Delegation
-	// is Undelivered, unless a lookup of the manifest's messageId finds its task.
+	// is Undelivered, unless a lookup of the manifest's messageId finds its task. After it no retry is sent either, unless
+	// a person requests the retry.
 	// +optional
 	NotAfter *metav1.Time `json:"notAfter,omitempty"`
 	// DeletionPolicy says what deletion does to the task: Cancel cancels it, Orphan lets it run. Deletion waits 5 minutes
@@ -167,12 +172,17 @@ type DelegationSpec struct {
 	// +kubebuilder:default=Escalate
 	OnUnknown UnknownPolicy `json:"onUnknown,omitempty"`
 	// Resolution is a person's decision about the phase Unknown; Resend also applies to the reason WrongEndpoint. Once
-	// carried out it is immutable, unless a Resend left the Delegation Unknown or Pending.
+	// carried out it is immutable, unless the Delegation is Unknown or Pending again.
 	// +optional
 	Resolution *Resolution `json:"resolution,omitempty"`
-	// Retry runs failed work again. Each try is a Delegation NAME-retry-N with the same message and a new messageId.
+	// Retry runs the job again if the agent reports its task as failed. The Delegation is Pending in between, and Failed
+	// only after the last retry. Changing it doesn't restart a Delegation that has finished.
 	// +optional
 	Retry *RetryPolicy `json:"retry,omitempty"`
+	// RetryRequest is a person's request to run a Failed, Rejected or Undelivered job again. The command
+	// kubectl delegation retry sets it.
+	// +optional
+	RetryRequest *RetryRequest `json:"retryRequest,omitempty"`
 	// Output says where results are stored.
 	// +optional
 	// +kubebuilder:default={}
@@ -273,7 +283,8 @@ type ValueSource struct {
 	// +optional
 	SecretKeyRef *KeyReference `json:"secretKeyRef,omitempty"`
 	// ArtifactRef takes a result of another Delegation, with its media type and its name as the filename. The message
-	// waits for that Delegation and its retries. If they fail, it is Rejected with the reason InputFailed.
+	// waits until that Delegation completes. If that Delegation has failed, the message waits for a retry until its own
+	// deliveryDeadline. If that Delegation was canceled, the message is Rejected with the reason InputFailed.
 	// +optional
 	ArtifactRef *ArtifactReference `json:"artifactRef,omitempty"`
 }
@@ -314,13 +325,13 @@ type DelegationReference struct {
 
 // QuestionReference names the question that a reply is for.
 type QuestionReference struct {
-	// Name of the Delegation whose task asks, in the same namespace.
+	// Name of the job whose task asks, in the same namespace. It can't be another reply.
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=253
 	// +kubebuilder:validation:Pattern=`^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$`
 	Name string `json:"name"`
-	// Question is the number in status.questions of the Delegation that created the task. It defaults to the question that
-	// is open when the operator first sees the reply, or else to the next one.
+	// Question is the number in the job's status.questions. It defaults to the question that is open when the operator
+	// first sees the reply, or else to the next one. The numbers start again with each task of the job.
 	// +optional
 	// +kubebuilder:validation:Minimum=1
 	Question int32 `json:"question,omitempty"`
@@ -381,24 +392,40 @@ type Resolution struct {
 	Attempt int32 `json:"attempt,omitempty"`
 }
 
-// RetryPolicy says when the operator runs failed work again.
+// RetryPolicy says how often the operator runs a job again whose task the agent reported as failed.
 type RetryPolicy struct {
-	// Limit is the number of retries after which the operator stops. Manual retries count too.
+	// Limit is how many tasks may follow the first one. The tasks of requested retries count too.
 	// +kubebuilder:validation:Minimum=0
 	// +kubebuilder:validation:Maximum=100
 	Limit int32 `json:"limit"`
-	// When lists what is retried; both if absent. Failed: the agent reported the task as failed. Undelivered: the agent
-	// never accepted the message.
-	// +optional
-	// +listType=set
-	// +kubebuilder:validation:MinItems=1
-	// +kubebuilder:validation:items:Enum=Failed;Undelivered
-	When []string `json:"when,omitempty"`
 	// Backoff is the pause before each retry, as a Go duration.
 	// +optional
 	// +kubebuilder:default="30s"
 	// +kubebuilder:validation:XValidation:rule="self.matches('^([0-9]+([.][0-9]+)?(ns|us|µs|ms|s|m|h))+$') && duration(self) >= duration('1s')",message="backoff must be at least 1s, in hours, minutes and seconds such as 1h30m"
 	Backoff metav1.Duration `json:"backoff,omitzero"`
+}
+
+// RetryRequest asks the operator to run a job once more. The operator carries out each request at most once.
+type RetryRequest struct {
+	// Number counts the requests, from 1. The operator ignores a number that isn't above the last one it carried out.
+	// +kubebuilder:validation:Minimum=1
+	// +kubebuilder:validation:Maximum=1000000
+	Number int32 `json:"number"`
+	// MessageID is the id, as it was sent, whose failure the person saw. The operator ignores the request if a later
+	// retry has another id.
+	// +kubebuilder:validation:MinLength=1
+	// +kubebuilder:validation:MaxLength=300
+	MessageID string `json:"messageId"`
+	// Force accepts that the work may be done twice. The operator demands it if the agent never reported the end of the
+	// task, or if another Delegation may have sent the message.
+	// +optional
+	Force bool `json:"force,omitempty"`
+	// Author is the requesting user, as kubectl auth whoami shows it; an admission policy refuses other names. At a
+	// RemoteAgent with fourEyes it is required, and this user can't reply to the retry's questions.
+	// +optional
+	// +kubebuilder:validation:MinLength=1
+	// +kubebuilder:validation:MaxLength=512
+	Author string `json:"author,omitempty"`
 }
 
 // OutputStore is a place for results.

@@ -1,8 +1,9 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
-// Package v1alpha1 defines the API group a2a.delegation.dev. A Delegation is one message to one A2A agent. A
-// RemoteAgent says where that agent is and what it guarantees. A DelegationSchedule creates Delegations on a schedule.
+// Package v1alpha1 defines the API group a2a.delegation.dev. A Delegation is one job for one A2A agent, or a reply to
+// a job's question. A RemoteAgent says where that agent is and what it guarantees. A DelegationSchedule creates
+// Delegations on a schedule.
 //
 // +kubebuilder:object:generate=true
 // +groupName=a2a.delegation.dev
@@ -29,12 +30,10 @@ var schemeBuilder = runtime.NewSchemeBuilder(func(s *runtime.Scheme) error {
 
 // Names that other programs rely on.
 const (
-	// AttemptAnnotation is the journal: the latest attempt as JSON, written before it is sent. Never edit it.
+	// AttemptAnnotation is the journal: the latest attempt and retry as JSON, written before they begin. Never edit it.
 	AttemptAnnotation = "a2a.delegation.dev/attempt"
 	// HintAnnotation passes a push notification from a replica to the leader. Each new value causes one poll.
 	HintAnnotation = "a2a.delegation.dev/hint"
-	// RetryAnnotation requests a try of a Delegation. Its value is the try's number: status.retries plus one.
-	RetryAnnotation = "a2a.delegation.dev/retry"
 	// TraceparentAnnotation is the W3C traceparent of a Delegation's spans. Its creator may set it.
 	TraceparentAnnotation = "a2a.delegation.dev/traceparent"
 	// DeliveryFinalizer keeps a Delegation until the operator has carried out its deletionPolicy.

@@ -30,6 +30,7 @@ const (
 	ReasonTargetNotBound       = "TargetNotBound"
 	ReasonTargetNotFinished    = "TargetNotFinished"
 	ReasonTargetNotAsking      = "TargetNotAsking"
+	ReasonDependencyFailed     = "DependencyFailed"
 	ReasonOlderAnswerFirst     = "OlderAnswerFirst"
 	ReasonAnsweredByAnother    = "AnsweredByAnother"
 	ReasonQuestionClosed       = "QuestionClosed"
@@ -38,6 +39,7 @@ const (
 	ReasonInputFailed          = "InputFailed"
 	ReasonExtensionRequired    = "ExtensionRequired"
 	ReasonMessageSourceChanged = "MessageSourceChanged"
+	ReasonMessageIDInUse       = "MessageIdInUse"
 	ReasonJournalUnreadable    = "JournalUnreadable"
 	ReasonJournalForged        = "JournalForged"
 	ReasonEncodingUnknown      = "EncodingUnknown" // a newer manager began to send the message
@@ -118,4 +120,9 @@ const (
 	ReasonCancelAccepted   = "CancelAccepted"
 	ReasonCancelRefused    = "CancelRefused"
 	ReasonDeadlineExceeded = "DeadlineExceeded"
+	ReasonReplyAccepted    = "ReplyAccepted"
+	// ReasonEarlierDeliveryUnknown says that an earlier Delegation may have sent the message, and the agent can't tell.
+	ReasonEarlierDeliveryUnknown = "EarlierDeliveryUnknown"
+	ReasonRetryScheduled         = "RetryScheduled"
+	ReasonRetrying               = "Retrying"
 )

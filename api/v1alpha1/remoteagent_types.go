@@ -117,11 +117,6 @@ type Contract struct {
 	// +optional
 	// +kubebuilder:default=Client
 	ContextID ContextIDOwner `json:"contextId,omitempty"`
-	// WhileWorking applies to a message that continues a working task: Wait until the agent asks, or Send immediately.
-	// A reply with continues.question always waits.
-	// +optional
-	// +kubebuilder:default=Wait
-	WhileWorking WhileWorking `json:"whileWorking,omitempty"`
 }
 
 // ContextIDOwner says who chooses a contextId.
@@ -132,16 +127,6 @@ type ContextIDOwner string
 const (
 	ContextIDClient ContextIDOwner = "Client"
 	ContextIDServer ContextIDOwner = "Server"
-)
-
-// WhileWorking says whether a message to a working task is sent or waits.
-// +kubebuilder:validation:Enum=Wait;Send
-type WhileWorking string
-
-// The values of WhileWorking.
-const (
-	WhileWorkingWait WhileWorking = "Wait"
-	WhileWorkingSend WhileWorking = "Send"
 )
 
 // DeduplicationMode says how an agent treats a repeated messageId.

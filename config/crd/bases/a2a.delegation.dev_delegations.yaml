@@ -50,8 +50,8 @@ spec:
     schema:
       openAPIV3Schema:
         description: |-
-          Delegation is one message to one A2A agent. The operator stores its messageId before sending, and uses it to find the
-          task after a lost response or a crash.
+          Delegation is one job for one A2A agent, including its retries, or a reply to a job's question. The operator stores
+          the messageId before sending, and uses it to find the task after a lost response or a crash.
         properties:
           apiVersion:
             description: |-
@@ -86,7 +86,7 @@ spec:
                 x-kubernetes-list-type: atomic
               activeDeadlineSeconds:
                 description: |-
-                  ActiveDeadlineSeconds limits the task's time from status.startTime. After it the operator cancels the task. If the
+                  ActiveDeadlineSeconds limits each task's time from status.startTime. After it the operator cancels the task. If the
                   task still runs a minute later, the Delegation is Failed.
                 format: int64
                 maximum: 315360000
@@ -126,8 +126,8 @@ spec:
                 type: string
               cancel:
                 description: |-
-                  Cancel stops an unsent message, or asks the agent to cancel the task; for a reply, the continued task. If the agent
-                  refuses, the operator follows the task to its end. It can't be unset.
+                  Cancel stops an unsent message and all further retries, and asks the agent to cancel the task. If the agent refuses,
+                  the operator follows the task to its end. Canceling a reply only withdraws the reply. It can't be unset.
                 type: boolean
               contextId:
                 description: |-
@@ -139,8 +139,9 @@ spec:
                 type: string
               continues:
                 description: |-
-                  Continues makes the message a reply to another Delegation's question. It waits until the agent asks. Of several
-                  replies to one question, the operator sends only the oldest.
+                  Continues makes the message a reply to a job's question. It waits until the agent asks. Of several replies to one
+                  question, the operator sends only the oldest. A reply is Completed when the agent has accepted it; the job has the
+                  further questions and the results.
                 properties:
                   digest:
                     description: |-
@@ -150,16 +151,16 @@ spec:
                     pattern: ^sha256:[0-9a-f]{64}$
                     type: string
                   name:
-                    description: Name of the Delegation whose task asks, in the same
-                      namespace.
+                    description: Name of the job whose task asks, in the same namespace.
+                      It can't be another reply.
                     maxLength: 253
                     minLength: 1
                     pattern: ^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$
                     type: string
                   question:
                     description: |-
-                      Question is the number in status.questions of the Delegation that created the task. It defaults to the question that
-                      is open when the operator first sees the reply, or else to the next one.
+                      Question is the number in the job's status.questions. It defaults to the question that is open when the operator
+                      first sees the reply, or else to the next one. The numbers start again with each task of the job.
                     format: int32
                     minimum: 1
                     type: integer
@@ -178,8 +179,8 @@ spec:
               deliveryDeadline:
                 default: 72h
                 description: |-
-                  DeliveryDeadline limits delivery, counted from creation, including time spent suspended or waiting. After it the
-                  Delegation is Undelivered, or Unknown if the agent may have the message.
+                  DeliveryDeadline limits delivery, counted from the creation or from the start of a retry, including time spent
+                  suspended or waiting. After it the Delegation is Undelivered, or Unknown if the agent may have the message.
                 type: string
                 x-kubernetes-validations:
                 - message: deliveryDeadline must be at least 1s, in hours, minutes
@@ -256,7 +257,8 @@ spec:
                             artifactRef:
                               description: |-
                                 ArtifactRef takes a result of another Delegation, with its media type and its name as the filename. The message
-                                waits for that Delegation and its retries. If they fail, it is Rejected with the reason InputFailed.
+                                waits until that Delegation completes. If that Delegation has failed, the message waits for a retry until its own
+                                deliveryDeadline. If that Delegation was canceled, the message is Rejected with the reason InputFailed.
                               properties:
                                 delegation:
                                   description: Delegation that produces the result.
@@ -329,15 +331,21 @@ spec:
               messageId:
                 description: |-
                   MessageID names the message to the agent. It defaults to the object's UID. It never changes. Set it in manifests
-                  kept in Git: the operator then looks for an existing task before the first attempt.
+                  kept in Git: the operator then looks for an existing task before the first attempt. A retry after a task that
+                  has ended is sent as `<messageId>-retry-<n>`, where n counts the job's earlier tasks.
                 maxLength: 200
                 minLength: 1
                 pattern: ^[A-Za-z0-9]([A-Za-z0-9._:/-]*[A-Za-z0-9])?$
                 type: string
+                x-kubernetes-validations:
+                - message: 'messageId must not end in -retry-<n>, because the operator
+                    sends retries under such ids: choose another ending'
+                  rule: '!self.matches(''-retry-[0-9]+$'')'
               notAfter:
                 description: |-
                   NotAfter is the latest time for the first attempt, so that an old manifest starts no work. After it the Delegation
-                  is Undelivered, unless a lookup of the manifest's messageId finds its task.
+                  is Undelivered, unless a lookup of the manifest's messageId finds its task. After it no retry is sent either, unless
+                  a person requests the retry.
                 format: date-time
                 type: string
               onUnknown:
@@ -391,7 +399,7 @@ spec:
               resolution:
                 description: |-
                   Resolution is a person's decision about the phase Unknown; Resend also applies to the reason WrongEndpoint. Once
-                  carried out it is immutable, unless a Resend left the Delegation Unknown or Pending.
+                  carried out it is immutable, unless the Delegation is Unknown or Pending again.
                 properties:
                   action:
                     description: |-
@@ -423,8 +431,9 @@ spec:
                     another action set taskId to null
                   rule: 'self.action == ''Adopt'' ? has(self.taskId) : !has(self.taskId)'
               retry:
-                description: Retry runs failed work again. Each try is a Delegation
-                  NAME-retry-N with the same message and a new messageId.
+                description: |-
+                  Retry runs the job again if the agent reports its task as failed. The Delegation is Pending in between, and Failed
+                  only after the last retry. Changing it doesn't restart a Delegation that has finished.
                 properties:
                   backoff:
                     default: 30s
@@ -436,30 +445,53 @@ spec:
                       rule: self.matches('^([0-9]+([.][0-9]+)?(ns|us|µs|ms|s|m|h))+$')
                         && duration(self) >= duration('1s')
                   limit:
-                    description: Limit is the number of retries after which the operator
-                      stops. Manual retries count too.
+                    description: Limit is how many tasks may follow the first one.
+                      The tasks of requested retries count too.
                     format: int32
                     maximum: 100
                     minimum: 0
                     type: integer
-                  when:
-                    description: |-
-                      When lists what is retried; both if absent. Failed: the agent reported the task as failed. Undelivered: the agent
-                      never accepted the message.
-                    items:
-                      enum:
-                      - Failed
-                      - Undelivered
-                      type: string
-                    minItems: 1
-                    type: array
-                    x-kubernetes-list-type: set
                 required:
                 - limit
                 type: object
+              retryRequest:
+                description: |-
+                  RetryRequest is a person's request to run a Failed, Rejected or Undelivered job again. The command
+                  kubectl delegation retry sets it.
+                properties:
+                  author:
+                    description: |-
+                      Author is the requesting user, as kubectl auth whoami shows it; an admission policy refuses other names. At a
+                      RemoteAgent with fourEyes it is required, and this user can't reply to the retry's questions.
+                    maxLength: 512
+                    minLength: 1
+                    type: string
+                  force:
+                    description: |-
+                      Force accepts that the work may be done twice. The operator demands it if the agent never reported the end of the
+                      task, or if another Delegation may have sent the message.
+                    type: boolean
+                  messageId:
+                    description: |-
+                      MessageID is the id, as it was sent, whose failure the person saw. The operator ignores the request if a later
+                      retry has another id.
+                    maxLength: 300
+                    minLength: 1
+                    type: string
+                  number:
+                    description: Number counts the requests, from 1. The operator
+                      ignores a number that isn't above the last one it carried out.
+                    format: int32
+                    maximum: 1000000
+                    minimum: 1
+                    type: integer
+                required:
+                - messageId
+                - number
+                type: object
               suspend:
-                description: Suspend delays the first attempt, and the tries of spec.retry.
-                  It has no effect on a message that was attempted.
+                description: Suspend delays the first attempt of the job and of each
+                  retry. It has no effect on a message that was attempted.
                 type: boolean
               ttlSecondsAfterFinished:
                 description: |-
@@ -532,35 +564,16 @@ spec:
               message: 'a reply belongs to one question and can''t be retried: set
                 retry on the Delegation that asks'
               rule: '!has(self.continues) || !has(self.retry)'
+            - fieldPath: .retryRequest
+              message: 'a reply belongs to one question and can''t be retried: create
+                a new reply'
+              rule: '!has(self.continues) || !has(self.retryRequest)'
           status:
             default:
               observedGeneration: -1
             description: DelegationStatus is the observed state of the message and
-              its task.
+              its task. After a retry it describes the latest ones.
             properties:
-              answeredBy:
-                description: AnsweredBy is the reply that claimed the latest question.
-                  No other reply to that question is sent.
-                properties:
-                  author:
-                    description: Author of the reply.
-                    type: string
-                  interruption:
-                    description: Interruption is the number of the question, from
-                      1.
-                    format: int32
-                    type: integer
-                  name:
-                    description: Name of the reply.
-                    type: string
-                  uid:
-                    description: UID of the reply.
-                    type: string
-                required:
-                - interruption
-                - name
-                - uid
-                type: object
               artifacts:
                 description: |-
                   Artifacts lists each part of the agent's artifacts and of the accompanying message. Consecutive unnamed pieces of
@@ -669,7 +682,8 @@ spec:
                 - name
                 x-kubernetes-list-type: map
               attempts:
-                description: Attempts counts the attempts to send the message.
+                description: Attempts counts the attempts to send the message, across
+                  all retries.
                 format: int32
                 type: integer
               bodyDigest:
@@ -790,10 +804,6 @@ spec:
                 description: FirstAttemptTime is when the first attempt began.
                 format: date-time
                 type: string
-              interruptions:
-                description: Interruptions counts the agent's questions.
-                format: int32
-                type: integer
               lastAttemptTime:
                 description: LastAttemptTime is when the latest attempt began.
                 format: date-time
@@ -802,24 +812,10 @@ spec:
                 description: LastError is the latest error, at most 1 KiB. It is cleared
                   when the problem ends.
                 type: string
-              latestTry:
-                description: LatestTry is the try with that number.
-                properties:
-                  completionTime:
-                    description: CompletionTime is when the try finished or was deleted;
-                      absent if another try follows.
-                    format: date-time
-                    type: string
-                  created:
-                    description: Created is true once the try has existed. The operator
-                      doesn't create it again after that.
-                    type: boolean
-                  name:
-                    description: Name of the try.
-                    type: string
-                required:
-                - name
-                type: object
+              messageId:
+                description: MessageID is the id under which the message is sent.
+                  After a retry it may differ from spec.messageId.
+                type: string
               moreArtifacts:
                 description: |-
                   MoreArtifacts names the ConfigMap keys with the entries that don't fit into the status. Joined in order, their
@@ -845,8 +841,8 @@ spec:
                 type: array
                 x-kubernetes-list-type: atomic
               nextAttemptTime:
-                description: NextAttemptTime is the earliest time of the next attempt;
-                  absent when none is planned.
+                description: NextAttemptTime is the earliest time of the next attempt
+                  or retry; absent when none is planned.
                 format: date-time
                 type: string
               observedGeneration:
@@ -896,43 +892,12 @@ spec:
                 description: Question is a preview of the open question, shortened
                   in the middle to 1 KiB. Questions has all of it.
                 type: string
-              questionArtifactsDigest:
-                description: QuestionArtifactsDigest is the SHA-256 of the artifacts
-                  that came with the open question.
-                type: string
-              questionDigest:
-                description: QuestionDigest is the SHA-256 of the complete open question.
-                  It shows whether the question changed.
-                type: string
               questions:
-                description: Questions are the agent's last 20 questions. A reply
-                  has only the last one.
+                description: Questions are the last 20 questions of the task, the
+                  oldest first.
                 items:
                   description: Question is one request of the agent for input or credentials.
                   properties:
-                    answeredBy:
-                      description: AnsweredBy is the reply that claimed the question
-                        last. Its own status says whether the agent accepted it.
-                      properties:
-                        author:
-                          description: Author of the reply.
-                          type: string
-                        interruption:
-                          description: Interruption is the number of the question,
-                            from 1.
-                          format: int32
-                          type: integer
-                        name:
-                          description: Name of the reply.
-                          type: string
-                        uid:
-                          description: UID of the reply.
-                          type: string
-                      required:
-                      - interruption
-                      - name
-                      - uid
-                      type: object
                     artifacts:
                       description: |-
                         Artifacts lists each part of the agent's artifacts and of the accompanying message. Consecutive unnamed pieces of
@@ -1045,9 +1010,24 @@ spec:
                       - name
                       x-kubernetes-list-type: map
                     digest:
-                      description: Digest covers the task's id and the question's
+                      description: Digest covers the task's id, the number and the
                         content, but not the query of a link. See spec.continues.digest.
                       type: string
+                    fingerprint:
+                      description: Fingerprint tells this question from the next one.
+                      properties:
+                        artifacts:
+                          description: Artifacts is the SHA-256 of the artifacts that
+                            came with the question.
+                          type: string
+                        message:
+                          description: Message is the SHA-256 of that message's parts.
+                          type: string
+                        messageId:
+                          description: MessageID is the agent's id of the message
+                            that asks.
+                          type: string
+                      type: object
                     moreArtifacts:
                       description: |-
                         MoreArtifacts names the ConfigMap keys with the entries that don't fit into the status. Joined in order, their
@@ -1102,6 +1082,33 @@ spec:
                       description: Preview is the question's text, shortened in the
                         middle to 1 KiB.
                       type: string
+                    repeated:
+                      description: |-
+                        Repeated is true if the task still asked the previous question 30 seconds after it accepted the reply. The agent may
+                        only be slow, so the operator sends only a reply that has this question's digest.
+                      type: boolean
+                    reply:
+                      description: Reply is the reply that claimed the question last.
+                      properties:
+                        author:
+                          description: Author of the Delegation.
+                          type: string
+                        name:
+                          description: Name of the Delegation.
+                          type: string
+                        time:
+                          description: |-
+                            Time is when the operator learned that the agent has accepted the reply. Until then it is absent, and the claim
+                            ends if the reply finishes or is deleted.
+                          format: date-time
+                          type: string
+                        uid:
+                          description: UID of the Delegation.
+                          type: string
+                      required:
+                      - name
+                      - uid
+                      type: object
                     time:
                       description: Time at which the operator first saw the question.
                       format: date-time
@@ -1121,10 +1128,19 @@ spec:
                 - Resolution
                 type: string
               repliesTo:
-                description: RepliesTo is the number of the question that this message
-                  replies to.
-                format: int32
-                type: integer
+                description: RepliesTo is the question that a reply is for.
+                properties:
+                  number:
+                    description: Number of the question, from 1.
+                    format: int32
+                    type: integer
+                  taskId:
+                    description: TaskID is the task that asked the question. It is
+                      absent while the reply waits for a future question.
+                    type: string
+                required:
+                - number
+                type: object
               reply:
                 description: 'Reply is a preview of the agent''s direct response,
                   if it made no task: at most 4 KiB. Artifacts has all of it.'
@@ -1161,10 +1177,38 @@ spec:
                 - time
                 type: object
               retries:
-                description: Retries is the number of the latest try, manual or automatic.
-                  The phase and the results stay those of the first.
+                description: Retries is the number of the retry that this status describes;
+                  absent before the first retry.
                 format: int32
                 type: integer
+              retryHistory:
+                description: RetryHistory says how the job had ended before each of
+                  its last 100 retries, the oldest first.
+                items:
+                  description: RetryRecord says how a job had ended before a retry.
+                  properties:
+                    messageId:
+                      description: MessageID is the id under which the message was
+                        sent.
+                      type: string
+                    reason:
+                      description: Reason is the reason with which the job had ended.
+                      type: string
+                    taskId:
+                      description: TaskID is the agent's id of the task; absent if
+                        the agent made none.
+                      type: string
+                    time:
+                      description: Time is when the retry began.
+                      format: date-time
+                      type: string
+                  required:
+                  - messageId
+                  - reason
+                  - time
+                  type: object
+                type: array
+                x-kubernetes-list-type: atomic
               startTime:
                 description: StartTime is when the operator learned that the agent
                   has the message.
@@ -1172,6 +1216,7 @@ spec:
                 type: string
               state:
                 description: State is the task's A2A state, such as TASK_STATE_WORKING.
+                  A reply keeps the state in which it was accepted.
                 type: string
               stateMessage:
                 description: StateMessage is a preview of the message that the agent
@@ -1183,8 +1228,8 @@ spec:
                 format: date-time
                 type: string
               taskId:
-                description: TaskID is the agent's id of the task. Once set it never
-                  changes.
+                description: TaskID is the agent's id of the task. Only a retry changes
+                  it.
                 type: string
               taskMetadata:
                 description: |-
@@ -1210,7 +1255,7 @@ spec:
             it can't be changed any more
           rule: '!has(oldSelf.spec.resolution) || (has(self.spec.resolution) && self.spec.resolution
             == oldSelf.spec.resolution) || !has(oldSelf.status) || !has(oldSelf.status.resolution)
-            || (oldSelf.status.resolution.action == ''Resend'' && oldSelf.status.phase
+            || (oldSelf.status.resolution.action != ''Abandon'' && oldSelf.status.phase
             in [''Unknown'', ''Pending''])'
     selectableFields:
     - jsonPath: .status.phase

@@ -165,8 +165,9 @@ spec:
                           rule: '!(''a2a.delegation.dev/schedule'' in self)'
                     type: object
                   spec:
-                    description: Spec of the runs. It must not set messageId, which
-                      is derived, nor continues, cancel, resolution or notAfter.
+                    description: |-
+                      Spec of the runs. It must not set messageId, which is derived, nor continues, cancel, resolution, retryRequest or
+                      notAfter.
                     properties:
                       acceptedOutputModes:
                         description: AcceptedOutputModes are the media types wanted
@@ -181,7 +182,7 @@ spec:
                         x-kubernetes-list-type: atomic
                       activeDeadlineSeconds:
                         description: |-
-                          ActiveDeadlineSeconds limits the task's time from status.startTime. After it the operator cancels the task. If the
+                          ActiveDeadlineSeconds limits each task's time from status.startTime. After it the operator cancels the task. If the
                           task still runs a minute later, the Delegation is Failed.
                         format: int64
                         maximum: 315360000
@@ -221,8 +222,8 @@ spec:
                         type: string
                       cancel:
                         description: |-
-                          Cancel stops an unsent message, or asks the agent to cancel the task; for a reply, the continued task. If the agent
-                          refuses, the operator follows the task to its end. It can't be unset.
+                          Cancel stops an unsent message and all further retries, and asks the agent to cancel the task. If the agent refuses,
+                          the operator follows the task to its end. Canceling a reply only withdraws the reply. It can't be unset.
                         type: boolean
                       contextId:
                         description: |-
@@ -234,8 +235,9 @@ spec:
                         type: string
                       continues:
                         description: |-
-                          Continues makes the message a reply to another Delegation's question. It waits until the agent asks. Of several
-                          replies to one question, the operator sends only the oldest.
+                          Continues makes the message a reply to a job's question. It waits until the agent asks. Of several replies to one
+                          question, the operator sends only the oldest. A reply is Completed when the agent has accepted it; the job has the
+                          further questions and the results.
                         properties:
                           digest:
                             description: |-
@@ -245,16 +247,16 @@ spec:
                             pattern: ^sha256:[0-9a-f]{64}$
                             type: string
                           name:
-                            description: Name of the Delegation whose task asks, in
-                              the same namespace.
+                            description: Name of the job whose task asks, in the same
+                              namespace. It can't be another reply.
                             maxLength: 253
                             minLength: 1
                             pattern: ^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$
                             type: string
                           question:
                             description: |-
-                              Question is the number in status.questions of the Delegation that created the task. It defaults to the question that
-                              is open when the operator first sees the reply, or else to the next one.
+                              Question is the number in the job's status.questions. It defaults to the question that is open when the operator
+                              first sees the reply, or else to the next one. The numbers start again with each task of the job.
                             format: int32
                             minimum: 1
                             type: integer
@@ -273,8 +275,8 @@ spec:
                       deliveryDeadline:
                         default: 72h
                         description: |-
-                          DeliveryDeadline limits delivery, counted from creation, including time spent suspended or waiting. After it the
-                          Delegation is Undelivered, or Unknown if the agent may have the message.
+                          DeliveryDeadline limits delivery, counted from the creation or from the start of a retry, including time spent
+                          suspended or waiting. After it the Delegation is Undelivered, or Unknown if the agent may have the message.
                         type: string
                         x-kubernetes-validations:
                         - message: deliveryDeadline must be at least 1s, in hours,
@@ -352,7 +354,8 @@ spec:
                                     artifactRef:
                                       description: |-
                                         ArtifactRef takes a result of another Delegation, with its media type and its name as the filename. The message
-                                        waits for that Delegation and its retries. If they fail, it is Rejected with the reason InputFailed.
+                                        waits until that Delegation completes. If that Delegation has failed, the message waits for a retry until its own
+                                        deliveryDeadline. If that Delegation was canceled, the message is Rejected with the reason InputFailed.
                                       properties:
                                         delegation:
                                           description: Delegation that produces the
@@ -428,15 +431,22 @@ spec:
                       messageId:
                         description: |-
                           MessageID names the message to the agent. It defaults to the object's UID. It never changes. Set it in manifests
-                          kept in Git: the operator then looks for an existing task before the first attempt.
+                          kept in Git: the operator then looks for an existing task before the first attempt. A retry after a task that
+                          has ended is sent as `<messageId>-retry-<n>`, where n counts the job's earlier tasks.
                         maxLength: 200
                         minLength: 1
                         pattern: ^[A-Za-z0-9]([A-Za-z0-9._:/-]*[A-Za-z0-9])?$
                         type: string
+                        x-kubernetes-validations:
+                        - message: 'messageId must not end in -retry-<n>, because
+                            the operator sends retries under such ids: choose another
+                            ending'
+                          rule: '!self.matches(''-retry-[0-9]+$'')'
                       notAfter:
                         description: |-
                           NotAfter is the latest time for the first attempt, so that an old manifest starts no work. After it the Delegation
-                          is Undelivered, unless a lookup of the manifest's messageId finds its task.
+                          is Undelivered, unless a lookup of the manifest's messageId finds its task. After it no retry is sent either, unless
+                          a person requests the retry.
                         format: date-time
                         type: string
                       onUnknown:
@@ -490,7 +500,7 @@ spec:
                       resolution:
                         description: |-
                           Resolution is a person's decision about the phase Unknown; Resend also applies to the reason WrongEndpoint. Once
-                          carried out it is immutable, unless a Resend left the Delegation Unknown or Pending.
+                          carried out it is immutable, unless the Delegation is Unknown or Pending again.
                         properties:
                           action:
                             description: |-
@@ -523,8 +533,9 @@ spec:
                             it; for another action set taskId to null
                           rule: 'self.action == ''Adopt'' ? has(self.taskId) : !has(self.taskId)'
                       retry:
-                        description: Retry runs failed work again. Each try is a Delegation
-                          NAME-retry-N with the same message and a new messageId.
+                        description: |-
+                          Retry runs the job again if the agent reports its task as failed. The Delegation is Pending in between, and Failed
+                          only after the last retry. Changing it doesn't restart a Delegation that has finished.
                         properties:
                           backoff:
                             default: 30s
@@ -537,30 +548,54 @@ spec:
                               rule: self.matches('^([0-9]+([.][0-9]+)?(ns|us|µs|ms|s|m|h))+$')
                                 && duration(self) >= duration('1s')
                           limit:
-                            description: Limit is the number of retries after which
-                              the operator stops. Manual retries count too.
+                            description: Limit is how many tasks may follow the first
+                              one. The tasks of requested retries count too.
                             format: int32
                             maximum: 100
                             minimum: 0
                             type: integer
-                          when:
-                            description: |-
-                              When lists what is retried; both if absent. Failed: the agent reported the task as failed. Undelivered: the agent
-                              never accepted the message.
-                            items:
-                              enum:
-                              - Failed
-                              - Undelivered
-                              type: string
-                            minItems: 1
-                            type: array
-                            x-kubernetes-list-type: set
                         required:
                         - limit
                         type: object
+                      retryRequest:
+                        description: |-
+                          RetryRequest is a person's request to run a Failed, Rejected or Undelivered job again. The command
+                          kubectl delegation retry sets it.
+                        properties:
+                          author:
+                            description: |-
+                              Author is the requesting user, as kubectl auth whoami shows it; an admission policy refuses other names. At a
+                              RemoteAgent with fourEyes it is required, and this user can't reply to the retry's questions.
+                            maxLength: 512
+                            minLength: 1
+                            type: string
+                          force:
+                            description: |-
+                              Force accepts that the work may be done twice. The operator demands it if the agent never reported the end of the
+                              task, or if another Delegation may have sent the message.
+                            type: boolean
+                          messageId:
+                            description: |-
+                              MessageID is the id, as it was sent, whose failure the person saw. The operator ignores the request if a later
+                              retry has another id.
+                            maxLength: 300
+                            minLength: 1
+                            type: string
+                          number:
+                            description: Number counts the requests, from 1. The operator
+                              ignores a number that isn't above the last one it carried
+                              out.
+                            format: int32
+                            maximum: 1000000
+                            minimum: 1
+                            type: integer
+                        required:
+                        - messageId
+                        - number
+                        type: object
                       suspend:
-                        description: Suspend delays the first attempt, and the tries
-                          of spec.retry. It has no effect on a message that was attempted.
+                        description: Suspend delays the first attempt of the job and
+                          of each retry. It has no effect on a message that was attempted.
                         type: boolean
                       ttlSecondsAfterFinished:
                         description: |-
@@ -591,6 +626,10 @@ spec:
                     - fieldPath: .resolution
                       message: 'resolution is about one run: set it there'
                       rule: '!has(self.resolution)'
+                    - fieldPath: .retryRequest
+                      message: 'retryRequest is about one run: use kubectl delegation
+                        retry'
+                      rule: '!has(self.retryRequest)'
                     - fieldPath: .notAfter
                       message: notAfter is about one message; how late a run may begin
                         is in startingDeadlineSeconds, how long it is delivered in
@@ -608,6 +647,10 @@ spec:
                       message: 'a reply belongs to one question and can''t be retried:
                         set retry on the Delegation that asks'
                       rule: '!has(self.continues) || !has(self.retry)'
+                    - fieldPath: .retryRequest
+                      message: 'a reply belongs to one question and can''t be retried:
+                        create a new reply'
+                      rule: '!has(self.continues) || !has(self.retryRequest)'
                 required:
                 - spec
                 type: object

@@ -411,15 +411,6 @@ spec:
                           rule: self.matches('^([0-9]+([.][0-9]+)?(ns|us|µs|ms|s|m|h))+$')
                             && duration(self) >= duration('0s')
                     type: object
-                  whileWorking:
-                    default: Wait
-                    description: |-
-                      WhileWorking applies to a message that continues a working task: Wait until the agent asks, or Send immediately.
-                      A reply with continues.question always waits.
-                    enum:
-                    - Wait
-                    - Send
-                    type: string
                 type: object
               delivery:
                 default: {}
