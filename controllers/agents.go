@@ -142,11 +142,10 @@ func (a *Agents) readContract(ra *v1alpha1.RemoteAgent) agentView {
 		limits: slots.Limits{InFlight: int(delivery.MaxInFlight), PerSecond: int(delivery.RequestsPerSecond)},
 		Agent: outbox.Agent{
 			Lookup: contract.TaskLookup.Mode, Settle: contract.TaskLookup.Settle.Duration,
-			AttemptTimeout:    delivery.AttemptTimeout.Duration,
-			NamesContexts:     contract.ContextID == v1alpha1.ContextIDServer,
-			TakesWhileWorking: contract.WhileWorking == v1alpha1.WhileWorkingSend,
-			NeedsFourEyes:     ra.Spec.FourEyes,
-			IsShared:          isShared(ra), Identity: outbox.Identity(auth.Identify(ra)),
+			AttemptTimeout: delivery.AttemptTimeout.Duration,
+			NamesContexts:  contract.ContextID == v1alpha1.ContextIDServer,
+			NeedsFourEyes:  ra.Spec.FourEyes,
+			IsShared:       isShared(ra), Identity: outbox.Identity(auth.Identify(ra)),
 		},
 	}
 	if e := ra.Status.Endpoint; e != nil && !agent.CanListTasks(*e) {

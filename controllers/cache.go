@@ -25,7 +25,6 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/auth"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
-	"github.com/delegation-dev/delegation-operator/internal/retry"
 	"github.com/delegation-dev/delegation-operator/internal/streamlist"
 )
 
@@ -39,11 +38,11 @@ const (
 	byForeignAgent = "spec.agentRef.namespace"
 	bySource       = "spec.message.parts.valueFrom"
 	byTask         = "status.taskId"
-	// Finished Delegations are in these: they keep their ids and their place in the conversation.
+	byContinues    = "spec.continues.name"
+	byRefines      = "spec.refines.name"
+	// Finished Delegations are in these: they keep their ids and their owner.
 	byMessageID  = "spec.messageId"
 	byContextID  = "spec.contextId"
-	byContinues  = "spec.continues.name"
-	byRefines    = "spec.refines.name"
 	byDuplicates = "status.duplicates"
 	byUID        = "metadata.uid"
 
@@ -55,7 +54,7 @@ const (
 )
 
 // needsNoAgent reports whether a Delegation needs neither its agent nor its message any more.
-func needsNoAgent(d *v1alpha1.Delegation) bool { return outbox.IsSettled(&d.Status) }
+func needsNoAgent(d *v1alpha1.Delegation) bool { return outbox.IsSettled(d) }
 
 // needsNoPass reports whether a Delegation needs nothing until somebody changes it.
 func needsNoPass(d *v1alpha1.Delegation) bool {
@@ -72,21 +71,18 @@ func delegationIndexes() map[string]func(*v1alpha1.Delegation) []string {
 		bySource:       skipFinished(listSources),
 		byTask:         skipFinished(func(d object) []string { return listIfSet(d.Status.TaskID) }),
 		byMessageID:    func(d object) []string { return listIfSet(d.Spec.MessageID) },
-		byRefines:      listRefined,
+		byRefines:      skipFinished(listRefined),
 		byDuplicates:   func(d object) []string { return listIf(len(d.Status.Duplicates) > 0, d.AgentKey().String()) },
-		byContinues: func(d object) []string {
+		byContinues: skipFinished(func(d object) []string {
 			return listIfSet(ptr.Deref(d.Spec.Continues, v1alpha1.QuestionReference{}).Name)
-		},
+		}),
 		byController: func(d object) []string {
 			return listIfSet(string(ptr.Deref(metav1.GetControllerOfNoCopy(d), metav1.OwnerReference{}).UID))
 		},
 		// An entry takes as much memory as a stripped Delegation. So ids that byMessageID finds get none: a generated
 		// messageId is the UID, and a generated contextId contains the messageId.
-		byUID: func(d object) []string { return listIf(d.Spec.MessageID != string(d.UID), string(d.UID)) },
-		byContextID: func(d object) []string {
-			messageID, isGenerated := outbox.ParseContextID(d.Spec.ContextID)
-			return listIf(d.Spec.ContextID != "" && (!isGenerated || messageID != d.Spec.MessageID), d.Spec.ContextID)
-		},
+		byUID:       func(d object) []string { return listIf(d.Spec.MessageID != string(d.UID), string(d.UID)) },
+		byContextID: func(d object) []string { return listIfSet(d.Spec.ContextID) },
 	}
 }
 
@@ -188,7 +184,7 @@ func decodeDelegation(text []byte) (runtime.Object, error) {
 // skipLargeFields saves decoding the large fields that stripFinished drops.
 var skipLargeFields = json.JoinOptions(streamlist.Lenient, json.WithUnmarshalers(json.JoinUnmarshalers(
 	skip[v1alpha1.MessageTemplate](), skip[[]v1alpha1.ArtifactStatus](),
-	skip[[]v1alpha1.Question](), skip[[]metav1.ManagedFieldsEntry](),
+	skip[[]metav1.ManagedFieldsEntry](),
 )))
 
 func skip[T any]() *json.Unmarshalers {
@@ -247,12 +243,6 @@ func stripFinished(d *v1alpha1.Delegation) *v1alpha1.Delegation {
 	}
 	out.Spec.AgentRef.Namespace, out.Spec.AgentRef.Name = intern(d.Spec.AgentRef.Namespace), intern(d.Spec.AgentRef.Name)
 	out.Spec.MessageID, out.Spec.ContextID, out.Spec.Attempted = d.Spec.MessageID, d.Spec.ContextID, d.Spec.Attempted
-	if retry.IsRequested(d) {
-		metav1.SetMetaDataAnnotation(&out.ObjectMeta, v1alpha1.RetryAnnotation, d.Annotations[v1alpha1.RetryAnnotation])
-	}
-	if d.Spec.Retry != nil {
-		out.Spec.Retry, out.Spec.NotAfter = d.Spec.Retry, d.Spec.NotAfter
-	}
 	out.Spec.Continues, out.Spec.Refines = d.Spec.Continues, d.Spec.Refines
 	out.Spec.Suspend, out.Spec.Cancel = d.Spec.Suspend, d.Spec.Cancel
 	out.Spec.TTLSecondsAfterFinished, out.Spec.Author = d.Spec.TTLSecondsAfterFinished, intern(d.Spec.Author)
@@ -261,10 +251,10 @@ func stripFinished(d *v1alpha1.Delegation) *v1alpha1.Delegation {
 	return out
 }
 
-// needsJournal reports whether a stripped copy keeps the journal: the message was abandoned, or the status doesn't show
-// the attempt.
+// needsJournal reports whether a stripped copy keeps the journal: the job was retried, the message was abandoned, or
+// the status doesn't show the attempt.
 func needsJournal(s *v1alpha1.DelegationStatus) bool {
-	return !s.Phase.Finished() || (s.TaskID == "" && s.Attempts == 0)
+	return s.Retries > 0 || !s.Phase.Finished() || (s.TaskID == "" && s.Attempts == 0)
 }
 
 func stripStatus(s *v1alpha1.DelegationStatus) v1alpha1.DelegationStatus {
@@ -272,11 +262,13 @@ func stripStatus(s *v1alpha1.DelegationStatus) v1alpha1.DelegationStatus {
 		ObservedGeneration: s.ObservedGeneration, Phase: intern(s.Phase), CompletionTime: s.CompletionTime,
 		Delivery: intern(s.Delivery), Attempts: s.Attempts, Resolution: s.Resolution,
 		TaskID: s.TaskID, ContextID: s.ContextID, State: intern(s.State), Duplicates: s.Duplicates,
-		Interruptions: s.Interruptions, AnsweredBy: s.AnsweredBy,
+		Retries: s.Retries, RetryHistory: s.RetryHistory,
 	}
-	out.Retries, out.LatestTry = s.Retries, s.LatestTry
-	if !s.State.Terminal() {
-		out.StateTimestamp = s.StateTimestamp // of the open question
+	for _, q := range s.Questions { // a reply completes from its mark
+		out.Questions = append(out.Questions, v1alpha1.Question{Number: q.Number, Reply: q.Reply})
+	}
+	if s.Phase.Retryable() { // the reason says whether a retry needs force
+		out.Conditions = []metav1.Condition{{Type: v1alpha1.ConditionReady, Reason: intern(outbox.ReadyReason(s))}}
 	}
 	return out
 }

@@ -35,17 +35,15 @@ var unreachableReasons = []string{
 }
 
 // ContactReconciler writes what calls have shown into a RemoteAgent's status: whether the agent is up and accepts the
-// credentials. It also ends the backoff of waiting Delegations when the agent is back.
+// credentials.
 type ContactReconciler struct {
 	Client client.Client
 
-	// enqueue starts a pass over a RemoteAgent, and wake one over a Delegation.
-	enqueue, wake func(name types.NamespacedName, after time.Duration)
+	// enqueue starts a pass over a RemoteAgent.
+	enqueue func(name types.NamespacedName, after time.Duration)
 
 	mu       sync.Mutex
 	contacts map[types.NamespacedName]*contact
-	// waiting maps the Delegations whose last call didn't reach an agent to that agent, or to nil once they are woken.
-	waiting map[types.NamespacedName]*contact
 }
 
 // contact is what this process's calls showed of one generation of a RemoteAgent.
@@ -54,8 +52,6 @@ type contact struct {
 	generation   int64
 	conditions   []metav1.Condition
 	lastResponse time.Time
-	// wakeCount is how many Delegations the next success wakes; zero if none waits.
-	wakeCount int
 }
 
 // record notes what a Delegation's call showed of its agent.
@@ -63,33 +59,24 @@ func (r *ContactReconciler) record(d *v1alpha1.Delegation, agent *agentView, res
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.contacts == nil {
-		r.contacts, r.waiting = map[types.NamespacedName]*contact{}, map[types.NamespacedName]*contact{}
+		r.contacts = map[types.NamespacedName]*contact{}
 	}
-	name, caller := d.AgentKey(), client.ObjectKeyFromObject(d)
+	name := d.AgentKey()
 	c := r.contacts[name]
 	if c == nil || c.uid != agent.id || c.generation < agent.generation {
 		c = &contact{uid: agent.id, generation: agent.generation}
 		r.contacts[name] = c
 	}
-	waitsFor, hasWaited := r.waiting[caller]
-	wasWoken := hasWaited && waitsFor == nil
-	delete(r.waiting, caller)
 	switch {
 	case c.generation != agent.generation: // the call went to an earlier address
 	case slices.Contains(unreachableReasons, result.Reason):
 		c.setCondition(v1alpha1.ConditionReachable, metav1.ConditionFalse, result.Reason, result)
-		c.wakeCount = 1
-		// A call that fails although others succeed keeps its backoff, and so does one with a Retry-After.
-		if !wasWoken && result.RetryAfter == 0 {
-			r.waiting[caller] = c
-		}
 	case result.Outcome == outbox.Unauthorized:
 		c.recordResponse(result)
 		c.setCondition(v1alpha1.ConditionAuthenticated, metav1.ConditionFalse, result.Reason, result)
 	case result.Outcome == outbox.Accepted, result.Outcome == outbox.Absent:
 		c.recordResponse(result)
 		c.setCondition(v1alpha1.ConditionAuthenticated, metav1.ConditionTrue, "Accepted", result)
-		r.wakeWaiting(c)
 	case result.Outcome == outbox.Refused, result.Reason == v1alpha1.ReasonTooManyRequests:
 		c.recordResponse(result)
 	}
@@ -115,38 +102,6 @@ func (c *contact) setCondition(kind string, status metav1.ConditionStatus, reaso
 		Type: kind, Status: status, Reason: reason, Message: message,
 		ObservedGeneration: c.generation, LastTransitionTime: metav1.NewTime(result.At),
 	})
-}
-
-// wakeWaiting wakes one Delegation after the first success, and twice as many after each further one. That protects an
-// agent that has just started.
-func (r *ContactReconciler) wakeWaiting(c *contact) {
-	left := c.wakeCount
-	for name, waitsFor := range r.waiting {
-		if left == 0 {
-			c.wakeCount *= 2
-			return
-		}
-		if waitsFor == c {
-			r.waiting[name] = nil
-			r.wake(name, 0)
-			left--
-		}
-	}
-	c.wakeCount = 0
-}
-
-// isWoken reports whether the agent that a Delegation's last call didn't reach has responded to another call since.
-func (r *ContactReconciler) isWoken(delegation types.NamespacedName) bool {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	waitsFor, hasWaited := r.waiting[delegation]
-	return hasWaited && waitsFor == nil
-}
-
-func (r *ContactReconciler) forget(delegation types.NamespacedName) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	delete(r.waiting, delegation)
 }
 
 // Reconcile writes a RemoteAgent's status if a condition changed, or if the last contact on record is old.

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -25,7 +26,6 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/polls"
 	"github.com/delegation-dev/delegation-operator/internal/push"
 	"github.com/delegation-dev/delegation-operator/internal/results"
-	"github.com/delegation-dev/delegation-operator/internal/retry"
 	"github.com/delegation-dev/delegation-operator/internal/slots"
 	"github.com/delegation-dev/delegation-operator/internal/tracing"
 )
@@ -80,12 +80,24 @@ type DelegationReconciler struct {
 
 // memory is what this process keeps of a Delegation between passes. After a restart the journal takes its place.
 type memory struct {
-	uid   types.UID
+	uid types.UID
+	// calls are those for the retry with that number.
 	calls outbox.Calls
+	retry int32
+	// isSending is true from before the journal write of an attempt until its response is written. The pass over a
+	// reply's job reads it.
+	isSending atomic.Bool
 	// lastNews is when this process last wrote news of the task.
 	lastNews time.Time
 	// endCall ends the call that is out; nil for none.
 	endCall context.CancelFunc
+}
+
+// forgetEarlierRetry drops the results of calls if a further retry has begun, since they are about another message.
+func (m *memory) forgetEarlierRetry(d *v1alpha1.Delegation) {
+	if journal, _ := outbox.ReadJournal(d); journal.Retry.Number != m.retry {
+		m.calls, m.retry = outbox.Calls{}, journal.Retry.Number
+	}
 }
 
 // pass is one Reconcile of one Delegation.
@@ -114,7 +126,7 @@ func (r *DelegationReconciler) Reconcile(ctx context.Context, req ctrl.Request) 
 			return result, nil
 		case !p.hasResponse() || errors.Is(err, errTooManySteps):
 			return r.retryLater(p, err)
-		case !apierrors.IsConflict(err) && !errors.Is(err, results.ErrWait):
+		case !apierrors.IsConflict(err):
 			loggerOf(p.delegation).Info("the outcome of an attempt can't be written; it is tried again", "error", err.Error())
 		}
 		select {
@@ -140,8 +152,10 @@ func (r *DelegationReconciler) takeSteps(ctx context.Context, p *pass) (ctrl.Res
 			err = r.call(ctx, p, step)
 		case outbox.Update:
 			err = r.update(ctx, p, step)
-		case outbox.Claim:
-			err = r.claim(ctx, p, step)
+		case outbox.UpdateJob:
+			err = r.updateJob(ctx, p, step)
+		case outbox.BeginRetry:
+			err = r.beginRetry(ctx, p, step)
 		case outbox.Release:
 			return ctrl.Result{}, r.release(ctx, p, step)
 		case outbox.Delete:
@@ -165,28 +179,28 @@ func (p *pass) hasResponse() bool {
 // state returns what the next decision is made on.
 func (r *DelegationReconciler) state(p *pass) outbox.State {
 	nextPoll := r.trackTask(p) // before Now is read, since a poll that is wanted immediately has the present time
+	p.related.IsReplySending = p.related.Replier != nil && r.isSending(p.related.Replier)
 	return outbox.State{
 		Now: r.Clock.Now(), Self: r.Self, Delegation: p.delegation, Agent: p.agent.Agent, Related: p.related, Body: p.body,
-		Calls: p.memory.calls, NextPoll: nextPoll, LastNews: p.memory.lastNews, IsAgentBack: r.Contacts.isWoken(p.name),
-		HasOpenTries: retry.IsActive(p.delegation),
+		Calls: p.memory.calls, NextPoll: nextPoll, LastNews: p.memory.lastNews,
 	}
+}
+
+func hasOpenTask(d *v1alpha1.Delegation) bool {
+	return d.Status.TaskID != "" && !d.Status.State.Terminal() && !d.Status.Phase.Finished()
 }
 
 // trackTask has an open task polled from now on and returns when to do it next; zero if there is none.
 func (r *DelegationReconciler) trackTask(p *pass) time.Time {
 	status := &p.delegation.Status
-	if status.TaskID == "" || outbox.IsOver(status) || p.agent.client == nil || p.agent.Problem != nil {
+	if !hasOpenTask(p.delegation) || p.agent.client == nil || p.agent.Problem != nil {
 		return time.Time{}
 	}
-	task := polls.Task{
-		Name: p.name, UID: p.delegation.UID, ID: status.TaskID, State: status.State, AgentID: p.agent.id,
-		Client: p.agent.client, Limits: p.agent.limits, Updates: p.agent.updates, HasStream: p.agent.streams,
-		RelayedHint: p.delegation.Annotations[v1alpha1.HintAnnotation],
-	}
-	if status.StateTimestamp != nil {
-		task.Timestamp = status.StateTimestamp.Time
-	}
-	return r.Polls.Track(task)
+	return r.Polls.Track(polls.Task{
+		Name: p.name, UID: p.delegation.UID, ID: status.TaskID, State: status.State, Message: status.StateMessage,
+		AgentID: p.agent.id, Client: p.agent.client, Limits: p.agent.limits, Updates: p.agent.updates,
+		HasStream: p.agent.streams, RelayedHint: p.delegation.Annotations[v1alpha1.HintAnnotation],
+	})
 }
 
 // acquireSlot reports whether the call may be made now. If not, the Delegation is woken up when it may.
@@ -233,7 +247,16 @@ func (r *DelegationReconciler) call(ctx context.Context, p *pass, c outbox.Call)
 	p.memory.calls.Add(c.Key(), result, r.Clock.Now())
 	r.Contacts.record(p.delegation, &p.agent, result)
 	logCall(p.delegation, result)
-	return nil
+	return r.refreshReplier(ctx, p)
+}
+
+// refreshReplier reads the reply that has claimed the job's question from the API server. The job's call may have seen
+// the effect of an attempt that the cache doesn't show yet.
+func (r *DelegationReconciler) refreshReplier(ctx context.Context, p *pass) (err error) {
+	if p.related.Replier != nil && p.delegation.Spec.Continues == nil {
+		p.related.Replier, err = findReplier(ctx, r.Live, p.delegation)
+	}
+	return err
 }
 
 // callAboutTask makes a call that sends no message. It may be repeated at will.
@@ -260,7 +283,8 @@ func (r *DelegationReconciler) send(ctx context.Context, p *pass, c outbox.Call,
 	result.Attempt = c.Attempt
 	result.Attempt.Started = r.Clock.Now().UTC()
 	result.Attempt.Deadline = result.Attempt.Started.Add(c.Timeout)
-	d, token, err := r.writeJournal(ctx, p.delegation, c.Envelope, result.Attempt)
+	p.memory.isSending.Store(true)
+	d, token, err := r.writeJournal(ctx, p.delegation, outbox.Journal{Attempt: &result.Attempt, Retry: c.Retry})
 	switch {
 	case apierrors.IsConflict(err), apierrors.IsNotFound(err):
 		return err
@@ -278,15 +302,15 @@ func (r *DelegationReconciler) send(ctx context.Context, p *pass, c outbox.Call,
 	return nil
 }
 
-// writeJournal writes the attempt and the message's ids, with the resourceVersion that was decided on. It returns the
+// writeJournal writes the attempt and the messageId, with the resourceVersion that was decided on. It returns the
 // Delegation as it is now, and the right to send the attempt.
 func (r *DelegationReconciler) writeJournal(
-	ctx context.Context, read *v1alpha1.Delegation, to outbox.Envelope, attempt outbox.Attempt,
+	ctx context.Context, read *v1alpha1.Delegation, journal outbox.Journal,
 ) (*v1alpha1.Delegation, outbox.Token, error) {
 	d := read.DeepCopy()
-	d.Spec.MessageID, d.Spec.ContextID, d.Spec.Attempted = to.MessageID, to.ContextID, true
+	d.Spec.MessageID, d.Spec.Attempted = outbox.MessageID(d), true
 	controllerutil.AddFinalizer(d, v1alpha1.DeliveryFinalizer)
-	if err := outbox.WriteJournal(d, attempt); err != nil {
+	if err := outbox.WriteJournal(d, journal); err != nil {
 		return nil, outbox.Token{}, err
 	}
 	root := r.Tracer.StartTrace(ctx, d)
@@ -294,14 +318,14 @@ func (r *DelegationReconciler) writeJournal(
 		return nil, outbox.Token{}, err
 	}
 	root.End()
-	token, err := outbox.Fence(d, read.ResourceVersion, attempt)
+	token, err := outbox.Fence(d, read.ResourceVersion, *journal.Attempt)
 	return d, token, err
 }
 
 // sendMessage sends the message of a journalled attempt, with the address for push notifications if there is one. An
 // agent that refuses the address has not acted on the message, so it gets the message without, in the same attempt.
 func (r *DelegationReconciler) sendMessage(ctx context.Context, p *pass, token outbox.Token) outbox.Exchange {
-	if offer := r.offerPush(p); offer != nil {
+	if offer := r.offerPush(p, p.delegation); offer != nil {
 		ex := p.agent.client.SendMessage(ctx, token, withPush(p.request, offer))
 		if ex.Outcome != outbox.Refused || ex.Reason != v1alpha1.ReasonPushNotSupported {
 			return ex
@@ -317,7 +341,7 @@ func (r *DelegationReconciler) verifyResponse(ctx context.Context, p *pass, c ou
 	ctx, cancel := context.WithTimeout(ctx, taskCallTimeout)
 	defer cancel()
 	to := c.Envelope
-	isAcceptedCopy := c.Attempt.Number > 1 && result.Outcome == outbox.Accepted && result.Task != nil
+	isAcceptedCopy := c.Attempt.Number > c.Retry.EarlierAttempts+1 && result.Outcome == outbox.Accepted && result.Task != nil
 	switch {
 	case result.Outcome == outbox.Refused && to.TaskID != "":
 		result.Task = outbox.RecordTask(p.delegation, p.related).Check(p.agent.client.GetTask(ctx, to.TaskID)).Task
@@ -329,9 +353,23 @@ func (r *DelegationReconciler) verifyResponse(ctx context.Context, p *pass, c ou
 	}
 }
 
-// update stores results, writes the status once, and then emits events and metrics.
+// beginRetry writes a retry into the journal, with the resourceVersion that was decided on.
+func (r *DelegationReconciler) beginRetry(ctx context.Context, p *pass, step outbox.BeginRetry) error {
+	d := p.delegation.DeepCopy()
+	delete(d.Annotations, v1alpha1.HintAnnotation) // it is about the earlier task
+	if err := outbox.WriteJournal(d, outbox.Journal{Retry: step.Retry}); err != nil {
+		return err
+	}
+	if err := patchWithLock(ctx, r.Client, d, p.delegation); err != nil {
+		return err
+	}
+	p.delegation = d
+	p.memory.forgetEarlierRetry(d)
+	return nil
+}
+
+// update writes the status of the pass's Delegation.
 func (r *DelegationReconciler) update(ctx context.Context, p *pass, u outbox.Update) error {
-	r.Slots.Release(p.name.String()) // a write needs no slot at the agent
 	if p.isStripped {
 		full, err := getUncached(ctx, r.Live, p.delegation)
 		if err == nil {
@@ -339,43 +377,69 @@ func (r *DelegationReconciler) update(ctx context.Context, p *pass, u outbox.Upd
 		}
 		return err // the next step is decided on the full object
 	}
-	old, d := p.delegation, p.delegation.DeepCopy()
+	old := p.delegation
+	d, err := r.applyUpdate(ctx, p, old, u)
+	if err != nil {
+		return err
+	}
+	p.delegation = d
+	if u.WritesOutcome {
+		delete(p.memory.calls, outbox.CallKey{Operation: outbox.SendMessage})
+		p.memory.isSending.Store(false)
+	}
+	if d.Status.State != old.Status.State || d.Status.StateMessage != old.Status.StateMessage {
+		p.memory.lastNews = r.Clock.Now()
+	}
+	// The job may have held news back during the reply's attempt, or the reply has seen another question.
+	if job := p.related.Job; job != nil && hasOpenTask(job) && (u.WritesOutcome || d.Status.Phase.Finished()) {
+		r.Polls.Hint(job.UID)
+	}
+	switch {
+	case d.Status.Retries != old.Status.Retries:
+		return r.load(ctx, p) // a retry reads its inputs again
+	case needsNoAgent(old) || old.Status.TaskID != d.Status.TaskID: // a task was found: the first one, or a duplicate
+		return r.loadSurroundings(ctx, p)
+	}
+	return nil
+}
+
+// updateJob writes a reply's claim, or the agent's response to the reply, into the status of its job.
+func (r *DelegationReconciler) updateJob(ctx context.Context, p *pass, step outbox.UpdateJob) error {
+	job, err := r.applyUpdate(ctx, p, step.Job, step.Update)
+	if err == nil {
+		p.related.Job, p.related.Replier = job, p.delegation
+	}
+	return err
+}
+
+// applyUpdate stores results, writes the status once, and then emits events and metrics. It returns the new version.
+func (r *DelegationReconciler) applyUpdate(
+	ctx context.Context, p *pass, old *v1alpha1.Delegation, u outbox.Update,
+) (_ *v1alpha1.Delegation, err error) {
+	r.Slots.Release(p.name.String()) // a write needs no slot at the agent
+	d := old.DeepCopy()
 	if u.AddsFinalizer {
 		controllerutil.AddFinalizer(d, v1alpha1.DeliveryFinalizer)
 		if err := patchWithLock(ctx, r.Client, d, old); err != nil {
-			return err
+			return nil, err
 		}
 	}
 	d.Status = u.Status
 	var stored []string
 	if u.Returned != nil {
-		var err error
 		if stored, err = r.storeResults(ctx, p, d, u.Returned); err != nil {
-			return err
+			return nil, err
 		}
 	}
 	if err := r.writeStatus(ctx, d); err != nil {
-		return err
+		return nil, err
 	}
-	if u.Returned != nil {
-		r.results().Prune(ctx, d, stored)
+	if u.Returned != nil || d.Status.Retries != old.Status.Retries {
+		r.results().Prune(ctx, d, &old.Status, stored)
 	}
-	p.delegation = d
-	if u.WritesOutcome {
-		delete(p.memory.calls, outbox.CallKey{Operation: outbox.SendMessage})
-	}
-	if d.Status.State != old.Status.State || d.Status.StateMessage != old.Status.StateMessage {
-		p.memory.lastNews = r.Clock.Now()
-	}
-	if root := p.related.Root; root != nil && d.Status.Phase.Finished() && !outbox.IsOver(&root.Status) {
-		r.Polls.Hint(root.UID) // the reply may have ended the task, or found another question
-	}
-	r.announce(p, old, u.Event)
-	r.configurePush(ctx, p, old)
-	if needsNoAgent(old) || old.Status.TaskID != d.Status.TaskID { // a task was found: the first one, or a duplicate
-		return r.loadSurroundings(ctx, p)
-	}
-	return nil
+	r.announce(p, old, d, u.Event)
+	r.configurePush(ctx, p, old, d)
+	return d, nil
 }
 
 // writeStatus leaves the results out if the API server refuses the status for good: ids, phase and reason matter most.
@@ -387,7 +451,10 @@ func (r *DelegationReconciler) writeStatus(ctx context.Context, d *v1alpha1.Dele
 	loggerOf(d).Error(err, "the API server refuses the status; it is written without results")
 	why := "the API server refused the status: " + truncate(err.Error(), maxLogged)
 	d.Status.Results = v1alpha1.Results{OmittedArtifacts: &v1alpha1.OmittedArtifacts{Message: why}}
-	d.Status.Questions, d.Status.TaskMetadata = nil, nil
+	d.Status.TaskMetadata = nil
+	for i := range d.Status.Questions {
+		d.Status.Questions[i].Results = d.Status.Results
+	}
 	return r.Client.Status().Update(ctx, d)
 }
 
@@ -395,39 +462,15 @@ func (r *DelegationReconciler) writeStatus(ctx context.Context, d *v1alpha1.Dele
 func (r *DelegationReconciler) storeResults(
 	ctx context.Context, p *pass, d *v1alpha1.Delegation, from *outbox.Result,
 ) ([]string, error) {
-	returned := results.Returned{Exchange: &from.Exchange, At: from.At, Now: r.Clock.Now()}
+	returned := results.Returned{Exchange: &from.Exchange}
 	if p.agent.client != nil && from.Task != nil && !d.UsesForeignAgent() { // only its owner may see the URL
 		returned.Fetch = p.agent.client.DescribeGetTask(from.Task.ID)
 	}
-	if d.Spec.Continues != nil && from.Task != nil {
-		returned.Maker = p.related.Root
-	}
-	stored, err := r.results().Save(ctx, d, returned)
-	if errors.Is(err, results.ErrWait) {
-		r.Polls.Hint(returned.Maker.UID)
-	}
-	return stored, err
+	return r.results().Save(ctx, d, returned)
 }
 
 func (r *DelegationReconciler) results() *results.Store {
 	return &results.Store{Client: r.Client, Live: r.Live}
-}
-
-// claim writes a reply's claim into the status of the Delegation that asks. Of two concurrent claims one conflicts.
-func (r *DelegationReconciler) claim(ctx context.Context, p *pass, c outbox.Claim) error {
-	root, err := getUncached(ctx, r.Live, c.Root)
-	if err != nil {
-		return err
-	}
-	root.Status.AnsweredBy = &c.Claim
-	if n := len(root.Status.Questions); n > 0 {
-		root.Status.Questions[n-1].AnsweredBy = &c.Claim
-	}
-	if err := r.Client.Status().Update(ctx, root); err != nil {
-		return err
-	}
-	p.related.Root, p.related.Replier = root, p.delegation
-	return nil
 }
 
 // release removes the finalizer, after which the API server deletes the object.
@@ -439,8 +482,8 @@ func (r *DelegationReconciler) release(ctx context.Context, p *pass, step outbox
 	if err := patchWithLock(ctx, r.Client, d, p.delegation); err != nil {
 		return err
 	}
-	if !d.Status.Phase.Finished() {
-		r.deletePushConfig(ctx, p)
+	if hasOpenTask(d) {
+		r.deletePushConfig(ctx, p, d)
 	}
 	r.emit(d, step.Event)
 	return nil
@@ -449,7 +492,8 @@ func (r *DelegationReconciler) release(ctx context.Context, p *pass, step outbox
 // wait ends the pass until a time or an event.
 func (r *DelegationReconciler) wait(p *pass, w outbox.Wait) ctrl.Result {
 	d := p.delegation
-	if isUnusable := p.agent.Problem != nil && !p.agent.Problem.Transient; isUnusable || outbox.IsOver(&d.Status) {
+	if isUnusable := p.agent.Problem != nil && !p.agent.Problem.Transient; isUnusable || outbox.IsOver(d) ||
+		d.Status.State.Terminal() {
 		r.Polls.Forget(d.UID)
 	}
 	if needsNoPass(d) {
@@ -471,11 +515,8 @@ func (r *DelegationReconciler) retryLater(p *pass, err error) (ctrl.Result, erro
 		return ctrl.Result{}, client.IgnoreNotFound(err)
 	}
 	r.Polls.PollAt(p.delegation.UID, r.Clock.Now())
-	switch {
-	case errors.Is(err, errShutdown):
+	if errors.Is(err, errShutdown) {
 		return ctrl.Result{}, nil
-	case errors.Is(err, results.ErrWait):
-		return ctrl.Result{RequeueAfter: time.Second, Priority: new(0)}, nil
 	}
 	return requeueIfStale(err)
 }
@@ -487,6 +528,7 @@ func (r *DelegationReconciler) endPass(p *pass) {
 	}
 	if p.memory != nil {
 		p.memory.calls.DropPayload()
+		p.memory.isSending.Store(false)
 	}
 }
 
@@ -509,7 +551,6 @@ func (r *DelegationReconciler) remember(name types.NamespacedName, uid types.UID
 	}
 	if m != nil {
 		r.Polls.Forget(m.uid)
-		r.Contacts.forget(name)
 	}
 	if r.memories == nil {
 		r.memories = map[types.NamespacedName]*memory{}
@@ -524,9 +565,16 @@ func (r *DelegationReconciler) forget(name types.NamespacedName) {
 	defer r.mu.Unlock()
 	if m := r.memories[name]; m != nil {
 		r.Polls.Forget(m.uid)
-		r.Contacts.forget(name)
 		delete(r.memories, name)
 	}
+}
+
+// isSending reports whether this process is sending the message of a Delegation, or has yet to write the response.
+func (r *DelegationReconciler) isSending(d *v1alpha1.Delegation) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	m := r.memories[client.ObjectKeyFromObject(d)]
+	return m != nil && m.uid == d.UID && m.isSending.Load()
 }
 
 func (r *DelegationReconciler) setEndCall(m *memory, end context.CancelFunc) {

@@ -29,8 +29,8 @@ const (
 )
 
 // announce emits the events of a status write, and logs, counts and traces what it changed.
-func (r *DelegationReconciler) announce(p *pass, old *v1alpha1.Delegation, event *outbox.Event) {
-	d, now := p.delegation, r.Clock.Now()
+func (r *DelegationReconciler) announce(p *pass, old, d *v1alpha1.Delegation, event *outbox.Event) {
+	now := r.Clock.Now()
 	changes := outbox.Compare(&old.Status, &d.Status)
 	r.emit(d, changes.RecoveredEvent(&d.Status))
 	r.emit(d, event)

@@ -22,7 +22,6 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/message"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
 	"github.com/delegation-dev/delegation-operator/internal/results"
-	"github.com/delegation-dev/delegation-operator/internal/retry"
 )
 
 // This file reads all that a decision about a Delegation needs: its agent, related Delegations, and its message.
@@ -53,6 +52,7 @@ func (r *DelegationReconciler) load(ctx context.Context, p *pass) error {
 		return err
 	}
 	p.scope = scope{loaded: loaded, delegation: d, isStripped: needsNoAgent(d), memory: r.remember(p.name, d.UID)}
+	p.memory.forgetEarlierRetry(d)
 	if err := r.loadSurroundings(ctx, p); err != nil || p.isStripped || d.Status.TaskID != "" {
 		return err
 	}
@@ -61,52 +61,38 @@ func (r *DelegationReconciler) load(ctx context.Context, p *pass) error {
 
 // loadSurroundings reads the agent and the related Delegations.
 func (r *DelegationReconciler) loadSurroundings(ctx context.Context, p *pass) (err error) {
-	d := p.delegation
-	if !needsNoAgent(d) {
-		if p.agent, err = r.Agents.view(ctx, d); err != nil {
-			return err
-		}
-		if p.related, err = r.relate(ctx, d, p.agent.Endpoint); err != nil {
-			return err
-		}
+	if needsNoAgent(p.delegation) {
+		return nil
 	}
-	if name := retry.NameOriginal(d); name != d.Name && d.DeletionTimestamp != nil {
-		original, err := findDelegation(ctx, r.Client, d.Namespace, name)
-		p.related.IsUnrecordedTry = original != nil && metav1.IsControlledBy(d, original) && retry.IsCreating(original) &&
-			original.Status.LatestTry.Name == d.Name
+	if p.agent, err = r.Agents.view(ctx, p.delegation); err != nil {
 		return err
 	}
-	return nil
+	p.related, err = r.relate(ctx, p.delegation, p.agent.Endpoint)
+	return err
 }
 
 // relate reads the Delegations that d depends on.
 func (r *DelegationReconciler) relate(
 	ctx context.Context, d *v1alpha1.Delegation, endpoint string,
-) (outbox.Related, error) {
-	var out outbox.Related
-	root, err := findRoot(ctx, r.Client, d)
-	out.IsCircle, out.IsChainTooLong = errors.Is(err, errCircle), errors.Is(err, errChainTooLong)
-	if out.IsCircle || out.IsChainTooLong {
-		return out, nil
-	} else if err != nil {
-		return out, err
+) (out outbox.Related, err error) {
+	job := d
+	if d.Spec.Continues != nil {
+		if job, err = findDelegation(ctx, r.Client, d.Namespace, d.Spec.Continues.Name); err != nil {
+			return out, err
+		}
+		out.Job = job
+		if out.Replies, err = listReplies(ctx, r.Client, d.Namespace, d.Spec.Continues.Name); err != nil {
+			return out, err
+		}
 	}
-	if out.Replier, err = r.findReplier(ctx, root); err != nil {
+	if out.Replier, err = findReplier(ctx, r.Client, job); err != nil {
 		return out, err
-	}
-	if root != nil && root.UID != d.UID {
-		out.Root = root
 	}
 	if d.Status.TaskID != "" {
-		if d.DeletionTimestamp != nil && d.Spec.Continues == nil {
+		if d.DeletionTimestamp != nil {
 			out.SameTask, err = r.findSameTask(ctx, d, endpoint)
 		}
 		return out, err
-	}
-	if out.Root != nil {
-		if out.Replies, err = listReplies(ctx, r.Client, d.Namespace, nameMaker(root)); err != nil {
-			return out, err
-		}
 	}
 	out.Refined = make([]*v1alpha1.Delegation, len(d.Spec.Refines))
 	for i, ref := range d.Spec.Refines {
@@ -118,96 +104,40 @@ func (r *DelegationReconciler) relate(
 		return out, nil
 	}
 	// The operator may not have made the ids yet, but somebody else may have written them already.
-	to := outbox.Address(d, out, false)
-	if out.SameMessage, err = r.findSameMessage(ctx, d, to.MessageID, endpoint); err != nil || to.ContextID == "" {
+	if out.SameMessage, err = r.findSameMessage(ctx, d, outbox.MessageID(d), endpoint); err != nil {
 		return out, err
 	}
-	out.SameContext, err = r.findSameContext(ctx, d, to.ContextID, endpoint)
+	if contextID := outbox.Address(d, out, false).ContextID; contextID != "" {
+		out.SameContext, err = r.findSameContext(ctx, d, contextID, endpoint)
+	}
 	return out, err
 }
 
-// Errors of findRoot.
-var errCircle, errChainTooLong = errors.New("spec.continues is a circle"), errors.New("spec.continues is too far")
-
-// findRoot follows spec.continues to the Delegation that made the task. If one on the way was deleted, it is the
-// earliest one that has the task. It returns nil if there is none. The error may be errCircle or errChainTooLong.
-func findRoot(
-	ctx context.Context, c client.Reader, d *v1alpha1.Delegation, opts ...client.GetOption,
-) (*v1alpha1.Delegation, error) {
-	for seen := map[string]bool{}; d.Spec.Continues != nil; {
-		switch {
-		case seen[d.Name]:
-			return nil, errCircle
-		case len(seen) == outbox.MaxChain:
-			return nil, errChainTooLong
-		}
-		seen[d.Name] = true
-		next, err := findDelegation(ctx, c, d.Namespace, d.Spec.Continues.Name, opts...)
-		if err != nil {
-			return nil, err
-		}
-		if next == nil {
-			return findEarliest(ctx, c, d, opts...)
-		}
-		d = next
-	}
-	return d, nil
-}
-
-// findEarliest returns the earliest open Delegation with d's task; nil if d has none.
-func findEarliest(
-	ctx context.Context, c client.Reader, d *v1alpha1.Delegation, opts ...client.GetOption,
-) (*v1alpha1.Delegation, error) {
-	if d.Status.TaskID == "" {
+// findReplier returns the reply that has the latest claim on a question of the job; nil if there is none, or if the
+// agent has accepted it.
+func findReplier(ctx context.Context, c client.Reader, job *v1alpha1.Delegation) (*v1alpha1.Delegation, error) {
+	if job == nil {
 		return nil, nil
 	}
-	sameTask, err := listCached(ctx, c, d.Namespace, byTask, d.Status.TaskID)
-	if earliest := outbox.FindEarliest(d, sameTask); err == nil && earliest != d {
-		return findDelegation(ctx, c, d.Namespace, earliest.Name, opts...)
-	}
-	return d, err
-}
-
-// findReplier returns the Delegation that claimed the latest question of root's task; nil if there is none.
-func (r *DelegationReconciler) findReplier(
-	ctx context.Context, root *v1alpha1.Delegation,
-) (*v1alpha1.Delegation, error) {
-	if root == nil || root.Status.AnsweredBy == nil {
+	claim := outbox.FindClaim(job)
+	if claim == nil || claim.Time != nil {
 		return nil, nil
 	}
-	replier, err := findDelegation(ctx, r.Client, root.Namespace, root.Status.AnsweredBy.Name)
-	if replier == nil || replier.UID != root.Status.AnsweredBy.UID {
+	replier, err := findDelegation(ctx, c, job.Namespace, claim.Name)
+	if replier == nil || replier.UID != claim.UID {
 		return nil, err
 	}
 	return replier, nil
 }
 
-// nameMaker names the Delegation that made root's task. If that was deleted, replies still continue its name.
-func nameMaker(root *v1alpha1.Delegation) string {
-	if root.Spec.Continues != nil {
-		return root.Spec.Continues.Name
+// listReplies lists the unfinished replies to a job.
+func listReplies(ctx context.Context, c client.Reader, namespace, job string) ([]*v1alpha1.Delegation, error) {
+	listed, err := listCached(ctx, c, namespace, byContinues, job)
+	replies := make([]*v1alpha1.Delegation, len(listed))
+	for i := range listed {
+		replies[i] = &listed[i]
 	}
-	return root.Name
-}
-
-// listReplies lists the Delegations that continue one, also through others.
-func listReplies(ctx context.Context, c client.Reader, namespace, name string) ([]*v1alpha1.Delegation, error) {
-	var out []*v1alpha1.Delegation
-	names := []string{name}
-	for range outbox.MaxChain {
-		var next []string
-		for _, name := range names {
-			replies, err := listCached(ctx, c, namespace, byContinues, name)
-			if err != nil {
-				return nil, err
-			}
-			for i := range replies {
-				out, next = append(out, &replies[i]), append(next, replies[i].Name)
-			}
-		}
-		names = next
-	}
-	return out, nil
+	return replies, err
 }
 
 // indexKey is a key of one of the cache's indexes.
@@ -236,11 +166,14 @@ func (r *DelegationReconciler) findSameContext(
 	ctx context.Context, d *v1alpha1.Delegation, id, endpoint string,
 ) ([]*v1alpha1.Delegation, error) {
 	keys := []indexKey{{byContextID, id}}
-	if messageID, ok := outbox.ParseContextID(id); ok {
+	messageID, isGenerated := outbox.ParseContextID(id)
+	if isGenerated {
+		messageID, _ = outbox.SplitMessageID(messageID)
 		keys = append(listMessageKeys(messageID), keys...)
 	}
 	return r.findAtEndpoint(ctx, endpoint, keys, func(other *v1alpha1.Delegation) bool {
-		return other.Namespace != d.Namespace && outbox.Address(other, outbox.Related{}, false).ContextID == id
+		hasGenerated := isGenerated && other.Spec.ContextID == "" && outbox.MessageID(other) == messageID
+		return other.Namespace != d.Namespace && (hasGenerated || other.Spec.ContextID == id)
 	})
 }
 
@@ -369,77 +302,62 @@ func (r *DelegationReconciler) readKey(
 	return values[0], nil
 }
 
-// findResult returns the entry of a result, and notes for the journal which try it is from.
+// findResult returns the entry of a result.
 func (r *DelegationReconciler) findResult(
 	ctx context.Context, p *pass, reader *results.Reader, ref *v1alpha1.ArtifactReference,
 ) (entry v1alpha1.ArtifactStatus, _ error) {
-	try, err := r.findCompletedTry(ctx, p.delegation, ref.Delegation)
+	source, err := r.findCompletedSource(ctx, p.delegation, ref.Delegation)
 	if err != nil {
 		return entry, err
 	}
-	if try, err = getUncached(ctx, r.Live, try); err != nil {
+	if source, err = getUncached(ctx, r.Live, source); err != nil {
 		return entry, err
 	}
-	entries, err := reader.List(ctx, try.Status.Results)
+	entries, err := reader.List(ctx, source.Status.Results)
 	if err != nil {
-		return entry, explainResult(try.Namespace, ref, err)
+		return entry, explainResult(source.Namespace, ref, err)
 	}
 	i := slices.IndexFunc(entries, func(e v1alpha1.ArtifactStatus) bool { return e.Name == ref.Name })
 	if i < 0 {
 		return entry, newInputError(v1alpha1.ReasonInputFailed,
 			"Delegation %s has no result %q. Create this one again with a name from: kubectl delegation artifacts -n %s %[1]s",
-			try.Name, ref.Name, try.Namespace)
+			source.Name, ref.Name, source.Namespace)
 	}
-	if p.body.Inputs == nil {
-		p.body.Inputs = map[string]string{}
-	}
-	p.body.Inputs[ref.Delegation] = try.Name
 	return entries[i], nil
 }
 
-// findCompletedTry returns the try of a source that d's first attempt used, or else the latest one.
-func (r *DelegationReconciler) findCompletedTry(
-	ctx context.Context, d *v1alpha1.Delegation, source string,
+// findCompletedSource returns the Delegation whose results d takes. Unless it is Completed, the error says what d waits
+// for, or why d is rejected.
+func (r *DelegationReconciler) findCompletedSource(
+	ctx context.Context, d *v1alpha1.Delegation, name string,
 ) (*v1alpha1.Delegation, error) {
-	original, err := findDelegation(ctx, r.Client, d.Namespace, source)
-	if err != nil {
-		return nil, err
-	}
-	name, isFixed := source, false
-	if attempt, _ := outbox.ReadJournal(d); attempt != nil && attempt.Inputs[source] != "" {
-		name, isFixed = attempt.Inputs[source], true
-	} else if original != nil {
-		name = retry.NameTry(source, original.Status.Retries)
-	}
-	try, err := findDelegation(ctx, r.Client, d.Namespace, name)
-	switch {
+	switch source, err := findDelegation(ctx, r.Client, d.Namespace, name); {
 	case err != nil:
 		return nil, err
-	case try != nil && try.UID == d.UID:
-		return nil, newInputError(v1alpha1.ReasonInputFailed, "it takes its own result: name another Delegation")
-	case !isFixed && original != nil && retry.IsPending(original, try), try != nil && !outbox.IsOver(&try.Status):
-		return nil, newInputError(v1alpha1.ReasonInputNotReady, "the message is sent when Delegation %s completes", source)
-	case try == nil && name != source && !isFixed:
-		return nil, newInputError(v1alpha1.ReasonInputFailed, "Delegation %s was deleted. "+retryBoth,
-			name, d.Namespace, source)
-	case try == nil:
+	case source == nil:
 		return nil, newInputError("MessageSourceNotFound",
 			"Delegation %q not found in namespace %s: create it, and the message is sent when it completes", name, d.Namespace)
-	case try.Status.Phase != v1alpha1.PhaseCompleted:
-		return nil, newInputError(v1alpha1.ReasonInputFailed, "Delegation %s ended as %s. "+retryBoth,
-			name, try.Status.Phase, d.Namespace, source)
+	case source.UID == d.UID:
+		return nil, newInputError(v1alpha1.ReasonInputFailed, "it takes its own result: name another Delegation")
+	case !outbox.IsOver(source):
+		return nil, newInputError(v1alpha1.ReasonInputNotReady, "the message is sent when Delegation %s completes", name)
+	case outbox.CanRetry(source):
+		return nil, (*inputError)(outbox.ExplainFailedDependency(source))
+	case source.Status.Phase != v1alpha1.PhaseCompleted:
+		return nil, newInputError(v1alpha1.ReasonInputFailed,
+			"Delegation %s ended as %s and can't be retried, so it has no results", name, source.Status.Phase)
+	default:
+		return source, nil
 	}
-	return try, nil
 }
-
-const retryBoth = "To run both again: kubectl delegation retry -n %s %s --with-dependents"
 
 // explainResult makes an inputError of a lasting failure to read a result.
 func explainResult(namespace string, ref *v1alpha1.ArtifactReference, err error) error {
 	if errors.Is(err, results.ErrTruncated) || errors.Is(err, results.ErrChanged) || errors.Is(err, results.ErrLink) ||
 		apierrors.IsNotFound(err) {
-		return newInputError(v1alpha1.ReasonInputFailed, "result %q of Delegation %s: %v. "+retryBoth,
-			ref.Name, ref.Delegation, err, namespace, ref.Delegation)
+		return newInputError(v1alpha1.ReasonInputFailed,
+			"result %q of Delegation %s: %v. To do that work a second time: kubectl delegation create -n %s --from %[2]s",
+			ref.Name, ref.Delegation, err, namespace)
 	}
 	return err
 }

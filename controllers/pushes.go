@@ -27,11 +27,12 @@ import (
 // This file asks agents for push notifications, and receives them. Nothing depends on either: tasks are polled anyway.
 
 // offerPush returns where the agent may push the changes of a Delegation's task; nil if it isn't asked to.
-func (r *DelegationReconciler) offerPush(p *pass) *a2a.PushConfig {
-	if r.Push == nil || !p.agent.pushes || p.agent.client == nil {
+// A reply asks for none, since only its job follows the task.
+func (r *DelegationReconciler) offerPush(p *pass, d *v1alpha1.Delegation) *a2a.PushConfig {
+	if r.Push == nil || !p.agent.pushes || p.agent.client == nil || d.Spec.Continues != nil {
 		return nil
 	}
-	return r.Push(p.delegation.UID)
+	return r.Push(d.UID)
 }
 
 // withPush returns a copy of a message that asks for push notifications. The digest doesn't cover that.
@@ -52,14 +53,14 @@ func (a *Agents) noteNoPush(p *pass) {
 
 // configurePush asks for push notifications of a task that was found by a lookup, and cancels those of a task that
 // has ended.
-func (r *DelegationReconciler) configurePush(ctx context.Context, p *pass, old *v1alpha1.Delegation) {
-	was, is := &old.Status, &p.delegation.Status
+func (r *DelegationReconciler) configurePush(ctx context.Context, p *pass, old, d *v1alpha1.Delegation) {
+	was, is := &old.Status, &d.Status
 	switch {
-	case was.Phase.Finished():
-	case is.Phase.Finished():
-		r.deletePushConfig(ctx, p)
+	case was.Phase.Finished(), was.State.Terminal():
+	case is.Phase.Finished(), is.State.Terminal():
+		r.deletePushConfig(ctx, p, d)
 	case was.TaskID == "" && is.RecoveredBy == v1alpha1.RecoveredByLookup:
-		r.callAboutPush(ctx, p, func(ctx context.Context, offer *a2a.PushConfig) {
+		r.callAboutPush(ctx, p, d, func(ctx context.Context, offer *a2a.PushConfig) {
 			if ex := p.agent.client.CreatePushConfig(ctx, is.TaskID, offer); ex.Reason == v1alpha1.ReasonPushNotSupported {
 				r.Agents.noteNoPush(p)
 			}
@@ -67,18 +68,18 @@ func (r *DelegationReconciler) configurePush(ctx context.Context, p *pass, old *
 	}
 }
 
-func (r *DelegationReconciler) deletePushConfig(ctx context.Context, p *pass) {
-	r.callAboutPush(ctx, p, func(ctx context.Context, offer *a2a.PushConfig) {
-		_ = p.agent.client.DeletePushConfig(ctx, p.delegation.Status.TaskID, offer.ID) // further pushes do no harm
+func (r *DelegationReconciler) deletePushConfig(ctx context.Context, p *pass, d *v1alpha1.Delegation) {
+	r.callAboutPush(ctx, p, d, func(ctx context.Context, offer *a2a.PushConfig) {
+		_ = p.agent.client.DeletePushConfig(ctx, d.Status.TaskID, offer.ID) // further pushes do no harm
 	})
 }
 
 // callAboutPush makes a call if there is a task, an offer and a free slot.
 func (r *DelegationReconciler) callAboutPush(
-	ctx context.Context, p *pass, call func(context.Context, *a2a.PushConfig),
+	ctx context.Context, p *pass, d *v1alpha1.Delegation, call func(context.Context, *a2a.PushConfig),
 ) {
-	offer := r.offerPush(p)
-	if offer == nil || p.delegation.Status.TaskID == "" || !r.acquireSlot(p, outbox.Call{}) {
+	offer := r.offerPush(p, d)
+	if offer == nil || d.Status.TaskID == "" || !r.acquireSlot(p, outbox.Call{}) {
 		return
 	}
 	defer r.Slots.Release(p.name.String())

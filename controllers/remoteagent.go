@@ -37,7 +37,7 @@ const (
 	// cardRefresh is how often a card is read again, and cardTimeout bounds one reading.
 	cardRefresh, cardTimeout = 10 * time.Minute, 10 * time.Second
 	// A card that can't be read is read again after firstCardRetry, then twice as long each time.
-	firstCardRetry, maxCardRetry = 2 * time.Second, time.Minute
+	firstCardRetry, maxCardRetry = 2 * time.Second, 30 * time.Second
 	// lookupTimeout bounds how long it may take to find out early that an endpoint is denied.
 	lookupTimeout = 5 * time.Second
 	// maxExaminations is how many RemoteAgents of one namespace are examined concurrently.

@@ -26,7 +26,6 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/agent"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
-	"github.com/delegation-dev/delegation-operator/internal/retry"
 	"github.com/delegation-dev/delegation-operator/internal/schedule"
 )
 
@@ -108,41 +107,7 @@ func (r *ScheduleReconciler) loadInput(ctx context.Context, s *v1alpha1.Delegati
 	for i := range list.Items {
 		in.Runs = append(in.Runs, &list.Items[i])
 	}
-	if err == nil {
-		in.Retries, err = r.loadRetries(ctx, in.Runs)
-	}
 	return in, err
-}
-
-// loadRetries reads the later tries of runs from the cache.
-func (r *ScheduleReconciler) loadRetries(
-	ctx context.Context, runs []*v1alpha1.Delegation,
-) (map[string][]*v1alpha1.Delegation, error) {
-	retries := map[string][]*v1alpha1.Delegation{}
-	for _, run := range runs {
-		for n := range run.Status.Retries {
-			try, key := &v1alpha1.Delegation{}, client.ObjectKey{Namespace: run.Namespace, Name: retry.NameTry(run.Name, n+1)}
-			if err := r.Client.Get(ctx, key, try); client.IgnoreNotFound(err) != nil {
-				return nil, err
-			}
-			if retry.NameOriginal(try) == run.Name {
-				retries[run.Name] = append(retries[run.Name], try)
-			}
-		}
-	}
-	return retries, nil
-}
-
-// mapRetry returns the schedule whose run a Delegation retries.
-func (r *ScheduleReconciler) mapRetry(ctx context.Context, o client.Object) []reconcile.Request {
-	run := &v1alpha1.Delegation{}
-	key := client.ObjectKey{Namespace: o.GetNamespace(), Name: retry.NameOriginal(o.(*v1alpha1.Delegation))}
-	if key.Name == o.GetName() || r.Client.Get(ctx, key, run, client.DisableReadYourWritesConsistency) != nil ||
-		!schedule.IsRun(run) {
-		return nil
-	}
-	key.Name = metav1.GetControllerOfNoCopy(run).Name
-	return []reconcile.Request{{NamespacedName: key}}
 }
 
 // applyPlan carries out a plan. Before any action it writes the status, even if unchanged: that write fails if the plan
@@ -253,16 +218,9 @@ func (r *ScheduleReconciler) setRunAsOwner(ctx context.Context, req ctrl.Request
 	if d == nil || !canBelongToRun(d) {
 		return ctrl.Result{}, err
 	}
-	try, _ := findRoot(ctx, r.Client, d) // the reply's own pass reports a broken chain
-	if try == nil {
-		return ctrl.Result{}, nil
-	}
-	run, err := findDelegation(ctx, r.Client, d.Namespace, retry.NameOriginal(try))
+	run, err := findDelegation(ctx, r.Client, d.Namespace, d.Spec.Continues.Name)
 	if run == nil || !schedule.IsRun(run) || run.DeletionTimestamp != nil {
 		return ctrl.Result{}, err
-	}
-	if try.Spec.DeletionPolicy == v1alpha1.DeletionOrphan && !outbox.IsOver(&d.Status) {
-		return ctrl.Result{}, nil // deleting the reply could cancel the task that has to outlive the run
 	}
 	owned := d.DeepCopy()
 	if err = controllerutil.SetOwnerReference(run, owned, r.Client.Scheme()); err == nil {

@@ -27,7 +27,6 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/auth"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
-	"github.com/delegation-dev/delegation-operator/internal/retry"
 )
 
 // This file says which events start a pass over which object.
@@ -36,7 +35,6 @@ const (
 	// A call to an agent occupies a worker, and so does the reading of a card. Slots limit both for each namespace.
 	delegationWorkers = 1000
 	agentWorkers      = 200
-	retryWorkers      = 4
 	scheduleWorkers   = 4
 	// maxWriteBackoff bounds the pause after failed writes. The default of 1,000 s would go on long after an outage.
 	maxWriteBackoff = 30 * time.Second
@@ -48,7 +46,7 @@ func (r *DelegationReconciler) SetupWithManager(mgr ctrl.Manager) error {
 		return err
 	}
 	queue := newDelayedQueue()
-	r.Polls.Enqueue, r.Contacts.wake = queue.add, queue.add
+	r.Polls.Enqueue = queue.add
 	b := ctrl.NewControllerManagedBy(mgr)
 	if r.Agents.worksEverywhere() {
 		b.WatchesMetadata(&corev1.Namespace{}, handler.EnqueueRequestsFromMapFunc(r.mapNamespace),
@@ -105,21 +103,6 @@ func (r *ContactReconciler) SetupWithManager(mgr ctrl.Manager) error {
 		Complete(r)
 }
 
-// SetupWithManager registers the controller. An original whose tries have ended gets a pass only below its limit:
-// an edit that no manager has handled may allow another try.
-func (r *RetryReconciler) SetupWithManager(mgr ctrl.Manager) error {
-	needsPass := predicate.NewPredicateFuncs(func(o client.Object) bool {
-		d := o.(*v1alpha1.Delegation)
-		return retry.IsActive(d) || d.Status.Retries > 0 && d.Spec.Retry != nil && d.Status.Retries < d.Spec.Retry.Limit
-	})
-	backoff := workqueue.NewTypedItemExponentialFailureRateLimiter[reconcile.Request](minWriteRetry, maxWriteBackoff)
-	return ctrl.NewControllerManagedBy(mgr).Named("retry").
-		For(&v1alpha1.Delegation{}, builder.WithPredicates(needsPass)).
-		Owns(&v1alpha1.Delegation{}, builder.WithPredicates(afterStart)).
-		WithOptions(controller.Options{MaxConcurrentReconciles: retryWorkers, RateLimiter: backoff}).
-		Complete(r)
-}
-
 // SetupWithManager registers the controller and its watches. Its index is one of those of the Delegations.
 func (r *ScheduleReconciler) SetupWithManager(mgr ctrl.Manager) error {
 	if err := r.setUpRunOwners(mgr); err != nil {
@@ -128,7 +111,6 @@ func (r *ScheduleReconciler) SetupWithManager(mgr ctrl.Manager) error {
 	return ctrl.NewControllerManagedBy(mgr).Named("delegationschedule").
 		For(&v1alpha1.DelegationSchedule{}, builder.WithPredicates(predicate.Funcs{UpdateFunc: hasChangedBeyondConditions})).
 		Owns(&v1alpha1.Delegation{}, builder.WithPredicates(afterStart, ignoreNotifier)).
-		Watches(&v1alpha1.Delegation{}, handler.EnqueueRequestsFromMapFunc(r.mapRetry), builder.WithPredicates(afterStart)).
 		WithOptions(controller.Options{MaxConcurrentReconciles: scheduleWorkers}).
 		Complete(r)
 }
@@ -239,35 +221,25 @@ func (r *DelegationReconciler) mapSource(kind string) handler.MapFunc {
 	}
 }
 
-// mapConversation returns the Delegations that refine a Delegation or continue the same task.
+// mapConversation returns the Delegations that wait for a change of one: those that refine it, take its results or
+// reply to it, and for a reply the other replies to its job.
 func (r *DelegationReconciler) mapConversation(ctx context.Context, o client.Object) []reconcile.Request {
 	d := o.(*v1alpha1.Delegation)
 	r.endCallAfterDeletion(d)
-	requests := r.listRequests(ctx, d.Namespace, byRefines, d.Name)
-	for _, source := range slices.Compact([]string{d.Name, retry.NameOriginal(d)}) {
-		requests = append(requests, r.listRequests(ctx, d.Namespace, bySource, "Delegation/"+source)...)
+	requests := slices.Concat(
+		r.listRequests(ctx, d.Namespace, byRefines, d.Name),
+		r.listRequests(ctx, d.Namespace, bySource, "Delegation/"+d.Name),
+		r.listRequests(ctx, d.Namespace, byContinues, d.Name))
+	if d.Spec.Continues == nil {
+		return requests
 	}
-	// If d was deleted, nothing leads from the Delegation that made the task to those that continue d.
-	requests = append(requests, r.listRequests(ctx, d.Namespace, byContinues, d.Name)...)
-	// A reply that still waits concerns only those that continue it. Otherwise n replies would cause n² passes.
+	// A reply that still waits doesn't concern the others. Otherwise n replies would cause n² passes.
 	// An event handler must not wait for writes: all later events would wait too.
-	first := d.Name
-	if now, _ := findDelegation(ctx, r.Client, d.Namespace, d.Name, client.DisableReadYourWritesConsistency); now == nil ||
-		now.UID != d.UID || !outbox.IsWaiting(now) || !outbox.IsWaiting(d) {
-		if root, _ := findRoot(ctx, r.Client, d, client.DisableReadYourWritesConsistency); root != nil {
-			first = nameMaker(root)
-		}
+	now, _ := findDelegation(ctx, r.Client, d.Namespace, d.Name, client.DisableReadYourWritesConsistency)
+	if now != nil && now.UID == d.UID && outbox.IsWaiting(now) && outbox.IsWaiting(d) {
+		return requests
 	}
-	replies, err := listReplies(ctx, r.Client, d.Namespace, first)
-	if err != nil {
-		ctrl.LoggerFrom(ctx).Error(err, "Can't list replies", "delegation", first)
-	}
-	for _, other := range replies {
-		if other.UID != d.UID && !other.Status.Phase.Finished() {
-			requests = append(requests, reconcile.Request{NamespacedName: client.ObjectKeyFromObject(other)})
-		}
-	}
-	return requests
+	return append(requests, r.listRequests(ctx, d.Namespace, byContinues, d.Spec.Continues.Name)...)
 }
 
 // mapDelegation returns the RemoteAgent of a Delegation, if that concerns it: the message became several tasks, the

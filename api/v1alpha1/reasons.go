@@ -108,7 +108,6 @@ const (
 	ReasonListingChanged    = "ListingChanged" // two passes saw different tasks
 	ReasonListingEndless    = "ListingEndless" // too many pages, or a cycle
 	ReasonLookupUnsupported = "LookupUnsupported"
-	ReasonFilterIgnored     = "FilterIgnored"
 	ReasonResolutionRefused = "ResolutionRefused"
 	ReasonAbandoned         = "Abandoned"
 )

@@ -126,10 +126,9 @@ func register(
 	}
 	remoteAgents := &controllers.RemoteAgentReconciler{Client: cached, Clock: wall, Agents: agents}
 	schedules := &controllers.ScheduleReconciler{Client: cached, Live: live, Recorder: recorder, Clock: wall}
-	retries := &controllers.RetryReconciler{Client: cached, Live: live, Recorder: recorder, Clock: wall, Agents: agents}
 	return errors.Join(
 		delegations.SetupWithManager(mgr), remoteAgents.SetupWithManager(mgr), schedules.SetupWithManager(mgr),
-		contacts.SetupWithManager(mgr), retries.SetupWithManager(mgr), mgr.Add(planner), mgr.Add(gauges),
+		contacts.SetupWithManager(mgr), mgr.Add(planner), mgr.Add(gauges),
 		mgr.AddHealthzCheck("ping", healthz.Ping), mgr.AddReadyzCheck("ping", healthz.Ping))
 }
 

@@ -1,5 +1,5 @@
-# Accepts as spec.author only the user who makes the request. The CRD keeps a Delegation's
-# author immutable, so its updates need no check. One policy serves all managers of a cluster.
+# Accepts as an author only the user who makes the request. The CRD keeps a Delegation's spec.author
+# immutable, so that field needs no check in an update. One policy serves all managers of a cluster.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -10,12 +10,7 @@ spec:
     resourceRules:
     - apiGroups: [a2a.delegation.dev]
       apiVersions: ["*"]
-      resources: [delegations]
-      operations: [CREATE]
-      scope: Namespaced
-    - apiGroups: [a2a.delegation.dev]
-      apiVersions: ["*"]
-      resources: [delegationschedules]
+      resources: [delegations, delegationschedules]
       operations: [CREATE, UPDATE]
       scope: Namespaced
     # Defaults, written out: matchConstraints is atomic, so server-side apply would see them as a conflict.
@@ -42,11 +37,20 @@ spec:
       .namespace(request.namespace).check('update').allowed()
   validations:
   - expression: >-
-      !has(variables.spec.author) || variables.spec.author == variables.user
+      request.operation == 'UPDATE' || !has(variables.spec.author) || variables.spec.author == variables.user
       || variables.isRestore || variables.isRun
     reason: Forbidden
     messageExpression: >-
       'spec.author has to be the user who creates the Delegation: set it to "' + variables.user +
+      '", or leave it out. To restore a backup, use an account in the group ' + variables.restoreGroup
+  - expression: >-
+      !has(variables.spec.retryRequest) || !has(variables.spec.retryRequest.author)
+      || variables.spec.retryRequest.author == variables.user || variables.isRestore
+      || (request.operation == 'UPDATE' && has(dyn(oldObject.spec).retryRequest)
+      && variables.spec.retryRequest == dyn(oldObject.spec).retryRequest)
+    reason: Forbidden
+    messageExpression: >-
+      'spec.retryRequest.author has to be the user who requests the retry: set it to "' + variables.user +
       '", or leave it out. To restore a backup, use an account in the group ' + variables.restoreGroup
   - expression: >-
       !has(variables.spec.template) || !has(variables.spec.template.spec.author)

@@ -174,6 +174,7 @@ func decodeResults(o object, task *outbox.Task) {
 	left := maxParts
 	message, about := readContent(o.object("status").get("message")), resultMetadata{}
 	task.MessageParts, left = decodeParts(message, left)
+	task.MessageID = keepID(message.text("messageId"))
 	if task.State.Interrupted() {
 		task.MessageParts = addRequests(task.MessageParts, message)
 	}

@@ -201,29 +201,6 @@ func (c *Client) getListedTask(ctx context.Context, taskID string, ex outbox.Exc
 	return ex
 }
 
-// ListChanges lists the tasks whose state changed after a time of the agent's clock, truncated to seconds. Each task
-// has only its id, its state and the state's timestamp, and may come twice.
-//
-// Accepted says that all pages were read. A task that isn't listed may have changed anyway. With other outcomes the
-// tasks read so far are returned. Refused has two reasons: LookupUnsupported, and FilterIgnored if the agent
-// also lists tasks that did not change. Then reading ends, since it would page through all tasks.
-func (c *Client) ListChanges(ctx context.Context, since time.Time) (tasks []outbox.Task, ex outbox.Exchange) {
-	after, withoutTime, isIgnored := truncateToSecond(since), 0, false
-	params := a2a.ListTasksRequest{HistoryLength: new(0), StatusTimestampAfter: after}
-	ex = c.listTasks(ctx, params, func(t outbox.Task) bool {
-		tasks = append(tasks, outbox.Task{ID: t.ID, State: t.State, Timestamp: t.Timestamp})
-		if t.Timestamp.IsZero() { // the Go SDK lists these with any filter
-			withoutTime++
-		}
-		isIgnored = after != nil && (withoutTime > pageSizes[0] || !t.Timestamp.IsZero() && t.Timestamp.Before(*after))
-		return !isIgnored
-	})
-	if isIgnored {
-		ex = outbox.Exchange{Outcome: outbox.Refused, Reason: v1alpha1.ReasonFilterIgnored}
-	}
-	return tasks, ex
-}
-
 // truncateToSecond returns a time to filter by, or nil for the zero time. Some servers read no fractions.
 func truncateToSecond(t time.Time) *time.Time {
 	if t.IsZero() {

@@ -75,7 +75,7 @@ func CountAttempt(agent types.NamespacedName, outcome outbox.Outcome) {
 // CountChanges counts what a successful status write changed.
 func CountChanges(agent types.NamespacedName, old, d *v1alpha1.Delegation, now time.Time) {
 	changes := outbox.Compare(&old.Status, &d.Status)
-	if changes.IsDelivered {
+	if changes.IsDelivered && d.Status.Retries == 0 { // the time since the creation would include the earlier tasks
 		delivery.WithLabelValues(agent.Namespace, agent.Name).Observe(max(now.Sub(d.CreationTimestamp.Time), 0).Seconds())
 	}
 	if changes.HasMismatch {
@@ -223,4 +223,5 @@ var intendedWaits = map[string]bool{
 	v1alpha1.ReasonSuspended: true, v1alpha1.ReasonOlderAnswerFirst: true, v1alpha1.ReasonAnsweredByAnother: true,
 	v1alpha1.ReasonTargetNotFound: true, v1alpha1.ReasonTargetNotBound: true,
 	v1alpha1.ReasonTargetNotFinished: true, v1alpha1.ReasonTargetNotAsking: true, v1alpha1.ReasonInputNotReady: true,
+	v1alpha1.ReasonRetryScheduled: true, v1alpha1.ReasonDependencyFailed: true,
 }

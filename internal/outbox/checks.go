@@ -45,25 +45,45 @@ func (c *decision) checkSuspend() *Problem {
 	return nil
 }
 
-// checkExpiry keeps an old manifest from being sent: after notAfter there is no first attempt.
+// checkExpiry keeps an old manifest from being sent.
 func (c *decision) checkExpiry() *Problem {
-	switch {
-	case c.spec.NotAfter == nil || c.Now.Before(c.spec.NotAfter.Time):
+	if !c.hasPassed(c.notAfter()) {
 		return nil
-	case c.mayExistAlready():
-		return c.explain(textExpiredUnclear)
 	}
-	return c.explain(textExpired)
+	return c.explainUndelivered(c.explain(textExpired))
+}
+
+// notAfter is when spec.notAfter stops the message; zero for never. It stops the job's first attempt, and an automatic
+// retry as long as the agent certainly doesn't have it. It doesn't stop a retry that a person has requested.
+func (c *decision) notAfter() time.Time {
+	isUnsent := c.attempt == nil || (c.retry.isAutomatic() && c.allFailed(c.attempt.Number))
+	if c.spec.NotAfter == nil || c.retry.IsRequested || !isUnsent {
+		return time.Time{}
+	}
+	return c.spec.NotAfter.Time
+}
+
+// explainUndelivered adds to the end of an unsent message that an earlier Delegation may have sent it. If the agent can
+// look it up, a retry finds out. Otherwise a retry may repeat the work.
+func (c *decision) explainUndelivered(p *Problem) *Problem {
+	if c.attempt != nil || !c.mayExistAlready() {
+		return p
+	}
+	r := c.Calls[CallKey{Operation: ListTasks}]
+	if c.canLookUp() && (r == nil || (r.Outcome != Refused && r.Outcome != Absent)) {
+		return c.explain(textUndeliveredUnasked, "why", p.Message).withReason(p.Reason)
+	}
+	return c.explain(textEarlierDeliveryUnknown, "why", p.Message)
 }
 
 // checkMessageID refuses a messageId that another Delegation to the same endpoint uses. If both are of the same second,
 // they wait until a first attempt of the other would show.
 func (c *decision) checkMessageID() (*Problem, time.Time) {
 	for _, other := range c.Related.SameMessage {
-		if c.isHarmless(other, c.envelope.MessageID) {
+		if c.retry.EarlierTasks > 0 || c.isHarmless(other, c.envelope.MessageID) { // a job with a task keeps its id
 			continue
 		}
-		if c.comesFirst(other) {
+		if c.retry.Number > 0 || c.comesFirst(other) { // a job gives its id up when it ends without a task
 			holder := "a Delegation of another namespace"
 			if other.Namespace == c.Delegation.Namespace {
 				holder = fmt.Sprintf("Delegation %s/%s", other.Namespace, other.Name)
@@ -100,7 +120,9 @@ func (c *decision) isHarmless(other *v1alpha1.Delegation, id string) bool {
 	case other.UsesForeignAgent() && !mayUseID(other, id) && other.Status.TaskID == "":
 		return true // it is never sent with this id
 	}
-	return other.Status.Phase.Finished() && (other.Status.Delivery == "" || other.Status.Delivery.Failed())
+	s := &other.Status
+	return s.Phase.Finished() && IsOver(other) && (s.Delivery == "" || s.Delivery.Failed()) &&
+		readRetry(other).EarlierTasks == 0
 }
 
 // comesFirst reports whether another Delegation has the older right to an id: it may have been sent, or it is older.
@@ -118,31 +140,14 @@ func isOlder(a, b *v1alpha1.Delegation) bool {
 func (c *decision) checkTargets() *Problem {
 	switch {
 	case c.spec.Continues != nil:
-		return c.checkContinues(c.spec.Continues.Name)
+		return c.checkJob()
 	case len(c.spec.Refines) > 0:
 		return c.checkRefines()
 	}
 	return nil
 }
 
-func (c *decision) checkContinues(name string) *Problem {
-	root := c.Related.Root
-	switch {
-	case c.Related.IsCircle:
-		return c.explain(textCircle, "target", name)
-	case c.Related.IsChainTooLong:
-		return c.explain(textChainTooLong, "count", fmt.Sprint(MaxChain))
-	case root == nil:
-		return c.explain(textNotFound, "field", "continues", "target", name, "event", "asks")
-	case root.Status.TaskID == "" && IsOver(&root.Status):
-		return c.explain(textNoTask, "target", name)
-	case root.Status.TaskID == "":
-		return c.explain(textNotBound, "target", name)
-	}
-	return c.checkContext(root, name)
-}
-
-// checkRefines waits until every task that the message refines has ended.
+// checkRefines waits until every job that the message refines has finished, including its retries.
 func (c *decision) checkRefines() *Problem {
 	names := c.spec.Refines
 	for i, ref := range names {
@@ -150,13 +155,17 @@ func (c *decision) checkRefines() *Problem {
 		switch {
 		case target == nil:
 			return c.explain(textNotFound, "field", "refines", "target", ref.Name, "event", "is finished")
-		case target.Status.TaskID == "" && IsOver(&target.Status):
-			return c.explain(textNoTask, "target", ref.Name)
-		case target.Status.State.Terminal():
-		case target.Status.Phase.Finished():
-			return c.explain(textLostTask, "target", ref.Name, "task", target.Status.TaskID)
-		default:
+		case !IsOver(target):
 			return c.explain(textNotFinished, "target", ref.Name)
+		case target.Spec.Continues != nil:
+			return c.explain(textRefinesReply, "target", ref.Name, "job", target.Spec.Continues.Name)
+		case target.Status.State.Terminal():
+		case CanRetry(target):
+			return ExplainFailedDependency(target)
+		case target.Status.TaskID == "":
+			return c.explain(textNoTask, "target", ref.Name)
+		default:
+			return c.explain(textLostTask, "target", ref.Name, "task", target.Status.TaskID)
 		}
 	}
 	for i, target := range c.Related.Refined[1:] {
@@ -185,7 +194,7 @@ func (c *decision) checkContext(target *v1alpha1.Delegation, name string) *Probl
 	if p := c.checkSameAgent(target, name); p != nil {
 		return p
 	}
-	given, context := c.spec.ContextID, contextOf(target)
+	given, context := c.spec.ContextID, target.Status.ContextID
 	if given == "" || given == context {
 		return nil
 	}
@@ -202,7 +211,7 @@ func (c *decision) lookupCall() Call {
 	if c.Agent.NamesContexts && len(c.envelope.References) == 0 {
 		q.ContextID = "" // the agent may have put the message into any context
 	}
-	if q.ContextID == "" && c.attempt != nil && c.attempt.Number > 0 {
+	if q.ContextID == "" && c.attempt != nil {
 		q.After = c.attempt.First.Add(-maxClockSkew)
 	}
 	return Call{Operation: ListTasks, Query: q, Until: c.capAtDeadline(time.Time{})}
@@ -211,7 +220,8 @@ func (c *decision) lookupCall() Call {
 // mayExistAlready reports whether the agent may have the message from an earlier Delegation with the same messageId, as
 // after a cluster was rebuilt. Only a messageId of the manifest has such a past, and a reply makes no task.
 func (c *decision) mayExistAlready() bool {
-	if c.spec.MessageID == "" || c.spec.Continues != nil {
+	isFromUID := strings.HasSuffix(MessageID(c.Delegation), string(c.Delegation.UID))
+	if isFromUID || c.spec.Continues != nil {
 		return false
 	}
 	r := c.Calls[CallKey{Operation: ListTasks}]
@@ -239,15 +249,16 @@ func (c *decision) lookUpOldTask() Step {
 		return call
 	case r.isConclusive() || r.Outcome == Refused:
 		return nil
-	case c.IsAgentBack:
-		return call
 	}
 	// The time on record is for all replicas. If each wrote its own, they would go on writing.
 	planned := c.status.NextAttemptTime
 	if planned != nil && planned.After(c.Now) && r.Credentials == c.Agent.Credentials {
 		return Wait{Until: earliest(planned.Time, c.deliveryDeadline())}
 	}
-	next := r.At.Add(min(max(r.At.Sub(r.Since)/2, minLookupInterval), maxAuthBackoff))
+	next := r.At.Add(lookupInterval(r.At.Sub(r.Since)))
+	if r.Outcome == Unauthorized {
+		next = r.At.Add(min(max(r.At.Sub(r.Since)/2, minLookupInterval), maxAuthBackoff))
+	}
 	switch {
 	case !c.Now.Before(next) || r.Credentials != c.Agent.Credentials:
 		return call

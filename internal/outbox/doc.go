@@ -1,19 +1,23 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
-// Package outbox decides what happens to a Delegation, which is one row of an outbox: one message to one A2A agent.
+// Package outbox decides what happens to a Delegation, which is one row of an outbox: one job or one reply.
 //
 // Next maps a State, which is all that is known, to the next Step. It does no I/O, reads no clock and keeps nothing, so
 // the same state always leads to the same step. The caller takes the step and calls Next again, until it gets a Wait.
 //
-// Next first cancels duplicate tasks and binds a task that was found. Then the first position that applies decides:
+// Next first brings a status up to date that is behind the journal's retry, and cancels duplicate tasks. Then the first
+// position that applies decides:
 //
 //	finished      a terminal phase, or abandoned by a person  finish
+//	retry asked   a valid spec.retryRequest                   beginRetry
+//	found         a call has shown the task                   bind
 //	deleting      a deletion timestamp                        settleDeletion
+//	retry due     the task has failed, and the job hasn't     awaitRetry
 //	accepted      status.taskId                               followTask
-//	not sent      no trace of an attempt                      sendFirst
+//	not sent      no trace of an attempt in this retry        sendFirst
 //	unknown       the phase Unknown                           awaitDecision
-//	not accepted  every attempt is known to have failed       retryFailed
+//	not accepted  every attempt is known to have failed       sendAfterFailure
 //	open          the agent may have the message              recover
 //
 // A function with a parameter ifUnchanged returns an Update if the status has to change, and ifUnchanged otherwise.
@@ -26,6 +30,7 @@
 //  3. Send every write with the resourceVersion that was decided on. After a conflict, read and decide again.
 //  4. Make one decision at a time per Delegation, and read related ones as this process's own writes left them.
 //  5. Store what Update.Returned holds before writing the status that refers to it.
+//  6. Forget State.Calls when the journal shows another retry. They are about an earlier message.
 //
 // If a crash loses State.Calls, Next recovers the open attempt as the agent's contract permits. Without deduplication
 // and lookup the message becomes Unknown.

@@ -6,6 +6,7 @@ package outbox
 import (
 	"cmp"
 	"slices"
+	"strconv"
 	"strings"
 
 	"k8s.io/apimachinery/pkg/util/validation"
@@ -25,20 +26,17 @@ type Envelope struct {
 	Encoding int32
 }
 
-// Address returns the envelope of a Delegation's message. The first attempt fixes it. Before that, it comes from the
-// spec, from the Delegations that the message continues or refines, and from ids that are made of the object's UID: if
-// two replicas make an id concurrently, it is the same one.
+// Address returns the envelope of a Delegation's message. The first attempt of each retry fixes it. Before that, it
+// comes from the spec, from the Delegations that the message continues or refines, and from ids that are made of the
+// object's UID: if two replicas make an id concurrently, it is the same one.
 func Address(d *v1alpha1.Delegation, related Related, agentNamesContexts bool) Envelope {
-	attempt, err := ReadJournal(d)
-	if err != nil {
-		attempt = nil
-	}
-	return address(d, attempt, related, agentNamesContexts)
+	c, _ := newDecision(State{Delegation: d, Related: related, Agent: Agent{NamesContexts: agentNamesContexts}})
+	return c.envelope
 }
 
-func address(d *v1alpha1.Delegation, attempt *Attempt, related Related, agentNamesContexts bool) Envelope {
-	e := Envelope{MessageID: MessageID(d), ContextID: d.Spec.ContextID, Encoding: LatestEncoding}
-	if attempt != nil {
+func address(d *v1alpha1.Delegation, journal Journal, related Related, agentNamesContexts bool) Envelope {
+	e := Envelope{MessageID: journal.Retry.messageID(d), ContextID: d.Spec.ContextID, Encoding: LatestEncoding}
+	if attempt := journal.Attempt; attempt != nil {
 		e.TaskID, e.References, e.Encoding = attempt.Task, attempt.References, max(attempt.Encoding, 1)
 		if attempt.Context != nil {
 			e.ContextID = *attempt.Context
@@ -47,9 +45,8 @@ func address(d *v1alpha1.Delegation, attempt *Attempt, related Related, agentNam
 	}
 	switch {
 	case d.Spec.Continues != nil:
-		if related.Root != nil {
-			e.TaskID = related.Root.Status.TaskID
-			e.ContextID = cmp.Or(e.ContextID, contextOf(related.Root))
+		if job := related.Job; job != nil {
+			e.TaskID, e.ContextID = job.Status.TaskID, cmp.Or(e.ContextID, job.Status.ContextID)
 		}
 	case len(d.Spec.Refines) > 0:
 		for i, target := range related.Refined {
@@ -58,7 +55,7 @@ func address(d *v1alpha1.Delegation, attempt *Attempt, related Related, agentNam
 			}
 			e.References = append(e.References, target.Status.TaskID)
 			if i == 0 {
-				e.ContextID = cmp.Or(e.ContextID, contextOf(target))
+				e.ContextID = cmp.Or(e.ContextID, target.Status.ContextID)
 			}
 		}
 	case e.ContextID == "" && !agentNamesContexts:
@@ -67,19 +64,10 @@ func address(d *v1alpha1.Delegation, attempt *Attempt, related Related, agentNam
 	return e
 }
 
-// contextOf returns the contextId of a Delegation's task: the one that the agent gave, or else the one that was sent.
-// The spec isn't used, since a user could name another namespace's context there.
-func contextOf(d *v1alpha1.Delegation) string {
-	if d.Status.ContextID == "" && mayUseID(d, d.Spec.ContextID) {
-		return d.Spec.ContextID
-	}
-	return d.Status.ContextID
-}
-
 // Namespaces that share a RemoteAgent are one caller to the agent. The form of their ids keeps them apart: an id that
 // one of them sends or looks up begins with its name.
 
-// MessageID returns the messageId that d has, or will have with its first attempt.
+// MessageID returns the spec.messageId that d has, or will have with its first attempt.
 func MessageID(d *v1alpha1.Delegation) string {
 	switch {
 	case d.Spec.MessageID != "":
@@ -88,6 +76,33 @@ func MessageID(d *v1alpha1.Delegation) string {
 		return d.Namespace + "/" + string(d.UID)
 	}
 	return string(d.UID)
+}
+
+// retryInfix stands between a job's messageId and the number of its earlier tasks.
+const retryInfix = "-retry-"
+
+// SentMessageID returns the id under which the message of d's latest retry is sent.
+func SentMessageID(d *v1alpha1.Delegation) string { return readRetry(d).messageID(d) }
+
+// messageID depends only on the number of earlier tasks, so a cluster that is rebuilt from Git arrives at the same ids.
+func (r Retry) messageID(d *v1alpha1.Delegation) string {
+	if r.EarlierTasks == 0 {
+		return MessageID(d)
+	}
+	return MessageID(d) + retryInfix + strconv.Itoa(int(r.EarlierTasks))
+}
+
+// SplitMessageID splits an id as it was sent into the job's messageId and the number of its earlier tasks.
+func SplitMessageID(sent string) (messageID string, earlierTasks int32) {
+	i := strings.LastIndex(sent, retryInfix)
+	if i < 0 {
+		return sent, 0
+	}
+	n, err := strconv.ParseUint(sent[i+len(retryInfix):], 10, 31)
+	if err != nil {
+		return sent, 0
+	}
+	return sent[:i], int32(n)
 }
 
 // makeContextID returns the id of the context that a message begins. It keeps the namespace in front, as mayUseID
@@ -129,7 +144,7 @@ func (c *decision) checkIDs() *Problem {
 		return c.explain(textJournalForged, "task", c.envelope.TaskID)
 	case !c.isShared():
 		return nil
-	case c.attempt != nil && (c.hasOtherAgent(c.Related.Root) || slices.ContainsFunc(c.Related.Refined, c.hasOtherAgent)):
+	case c.attempt != nil && (c.hasOtherAgent(c.Related.Job) || slices.ContainsFunc(c.Related.Refined, c.hasOtherAgent)):
 		return c.explain(textJournalForged, "task", c.envelope.TaskID)
 	case !mayUseID(c.Delegation, c.envelope.MessageID):
 		return c.explainID(textMessageIDNotNamespaced, textMessageIDOfOthers, c.envelope.MessageID)
@@ -157,37 +172,29 @@ func (c *decision) explainID(tenant, owner text, id string) *Problem {
 // usesTargetContext reports whether the message's context is that of the Delegation that it continues or refines.
 // Before the first attempt checkTargets compares them.
 func (c *decision) usesTargetContext() bool {
-	target := c.Related.Root
+	target := c.Related.Job
 	if len(c.spec.Refines) > 0 && len(c.Related.Refined) > 0 {
 		target = c.Related.Refined[0]
 	}
 	if c.attempt == nil {
 		return c.spec.Continues != nil || len(c.spec.Refines) > 0
 	}
-	return target != nil && contextOf(target) == c.envelope.ContextID
+	return target != nil && target.Status.ContextID == c.envelope.ContextID
 }
 
 // namesForeignTask reports whether the journal names a task that spec.continues doesn't lead to. The operator never
 // writes such a journal. It would let somebody reply to a question who may write Delegations but not replies.
 func (c *decision) namesForeignTask() bool {
-	root := c.Related.Root
+	job := c.Related.Job
 	if c.attempt == nil || c.envelope.TaskID == "" {
 		return false
 	}
-	return c.spec.Continues == nil || (root != nil && root.Status.TaskID != c.envelope.TaskID)
+	return c.spec.Continues == nil || (job != nil && (job.Spec.Continues != nil || !hasTask(job, c.envelope.TaskID)))
 }
 
 // namesTargetTasks reports whether the tasks in the journal are those of the Delegations that the spec names.
 func (c *decision) namesTargetTasks() bool {
-	task, references := "", []string(nil)
-	if root := c.Related.Root; root != nil {
-		task = root.Status.TaskID
-	}
-	for _, target := range c.Related.Refined {
-		if target != nil {
-			references = append(references, target.Status.TaskID)
-		}
-	}
-	return (c.envelope.TaskID == "" || c.envelope.TaskID == task) &&
-		(len(c.envelope.References) == 0 || slices.Equal(c.envelope.References, references))
+	isTaskOf := func(task string, target *v1alpha1.Delegation) bool { return target != nil && hasTask(target, task) }
+	return (c.envelope.TaskID == "" || isTaskOf(c.envelope.TaskID, c.Related.Job)) &&
+		(len(c.envelope.References) == 0 || slices.EqualFunc(c.envelope.References, c.Related.Refined, isTaskOf))
 }

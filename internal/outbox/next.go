@@ -16,8 +16,9 @@ import (
 )
 
 const (
-	// A message that the agent didn't get is sent again after firstBackoff, then twice as long each time.
-	firstBackoff, maxBackoff = time.Second, time.Minute
+	// A message that the agent didn't get is sent again after firstBackoff, then twice as long each time. With
+	// its spread and the rounding to seconds, the longest pause stays below 30 seconds.
+	firstBackoff, maxBackoff = time.Second, 24 * time.Second
 	// Rejected credentials are rarely corrected soon. A changed Secret ends the wait immediately.
 	firstAuthBackoff, maxAuthBackoff = 15 * time.Second, 5 * time.Minute
 	// maxRetryAfter bounds what an agent can ask for with Retry-After.
@@ -28,7 +29,7 @@ const (
 	maxResends = 5
 
 	// Lookups are frequent at first and rare later.
-	minLookupInterval, maxLookupInterval = time.Second, 30 * time.Second
+	minLookupInterval, maxLookupInterval = time.Second, maxBackoff
 	// unknownLookupInterval is the time between lookups of an Unknown message, whose task may show up late.
 	unknownLookupInterval = 10 * time.Minute
 	// maxClockSkew is how far the agent's clock may be behind.
@@ -42,8 +43,6 @@ const (
 	deadlineGrace = time.Minute
 	// releaseAfter is how long a deletion waits for an agent.
 	releaseAfter = 5 * time.Minute
-	// originalRecheck is how often a deleted try checks whether its original has recorded it.
-	originalRecheck = 2 * time.Second
 	// tieBreak is how long two Delegations of the same second and messageId wait for each other's first attempt.
 	tieBreak = 2 * time.Second
 )
@@ -53,8 +52,8 @@ type decision struct {
 	State
 	spec   *v1alpha1.DelegationSpec
 	status *v1alpha1.DelegationStatus
-	// attempt is the latest one; nil if there was none. Number 0 stands for an attempt that an earlier Delegation with the
-	// same messageId may have made.
+	// retry is the latest one, and attempt is the latest one of that retry; nil if there was none.
+	retry    Retry
 	attempt  *Attempt
 	envelope Envelope
 	// hasForeignIDs says that the ids or the journal of a message that may have been sent lead to another namespace. No
@@ -67,17 +66,26 @@ type decision struct {
 // Next returns the next step for a Delegation.
 func Next(s State) Step {
 	c, journalErr := newDecision(s)
+	if c.isJournalAhead() {
+		return c.resetStatus()
+	}
 	if step := c.cancelDuplicates(); step != nil {
 		return step
 	}
 	accepted := c.findAcceptance()
 	switch {
-	case IsOver(c.status):
+	case IsOver(c.Delegation):
 		return c.finish()
+	case c.status.Phase.Finished():
+		return c.beginRetry(c.spec.RetryRequest)
 	case accepted != nil:
 		return c.bind(accepted)
+	case c.isMarked():
+		return c.completeReply(c.newDraft(), nil)
 	case c.Delegation.DeletionTimestamp != nil:
 		return c.settleDeletion()
+	case c.status.State.Terminal():
+		return c.awaitRetry()
 	case c.status.TaskID != "":
 		return c.followTask()
 	case journalErr != nil:
@@ -93,15 +101,15 @@ func Next(s State) Step {
 // have been sent. The error says that the journal is unreadable.
 func newDecision(s State) (*decision, error) {
 	c := &decision{State: s, spec: &s.Delegation.Spec, status: &s.Delegation.Status}
-	attempt, err := ReadJournal(s.Delegation)
-	c.attempt = attempt
-	c.envelope = address(s.Delegation, attempt, s.Related, s.Agent.NamesContexts)
-	switch {
-	case attempt != nil:
-	case wasAttempted(s.Delegation) || err != nil:
+	journal, err := ReadJournal(s.Delegation)
+	isLost := journal == Journal{} || journal.Retry.Number < c.status.Retries
+	if isLost {
+		journal = Journal{Retry: restoreRetry(s.Delegation, journal.Retry)}
+	}
+	c.retry, c.attempt = journal.Retry, journal.Attempt
+	c.envelope = address(s.Delegation, journal, s.Related, s.Agent.NamesContexts)
+	if isLost && (wasAttempted(s.Delegation) || err != nil) {
 		c.attempt = restoreAttempt(s.Delegation, c.envelope.TaskID)
-	case c.status.Phase == v1alpha1.PhaseUnknown && c.mayExistAlready():
-		c.attempt = &Attempt{}
 	}
 	if c.attempt != nil && c.status.TaskID == "" {
 		if p := c.checkIDs(); p != nil {
@@ -111,19 +119,24 @@ func newDecision(s State) (*decision, error) {
 	return c, err
 }
 
-// IsOver reports whether nothing more will happen: the phase is final, or a person abandoned the message.
-func IsOver(s *v1alpha1.DelegationStatus) bool {
+// IsOver reports whether nothing more will happen, unless a person requests a retry.
+func IsOver(d *v1alpha1.Delegation) bool { return isFinal(&d.Status) && !IsRetryPending(d) }
+
+// isFinal reports whether the phase is terminal, or a person abandoned the message.
+func isFinal(s *v1alpha1.DelegationStatus) bool {
 	isAbandoned := s.Resolution != nil && s.Resolution.Action == v1alpha1.ResolutionAbandon
 	return s.Phase.Finished() || (s.Phase == v1alpha1.PhaseUnknown && isAbandoned)
 }
 
-// IsSettled reports whether the message is over, and no duplicate task is left to cancel.
-func IsSettled(s *v1alpha1.DelegationStatus) bool {
-	return IsOver(s) && !slices.ContainsFunc(s.Duplicates, func(t v1alpha1.DuplicateTask) bool { return !t.Canceled })
+// IsSettled reports whether the Delegation is over, and no duplicate task is left to cancel.
+func IsSettled(d *v1alpha1.Delegation) bool { return IsOver(d) && !hasUncanceledDuplicates(&d.Status) }
+
+func hasUncanceledDuplicates(s *v1alpha1.DelegationStatus) bool {
+	return slices.ContainsFunc(s.Duplicates, func(t v1alpha1.DuplicateTask) bool { return !t.Canceled })
 }
 
-// sendFirst sends a message that was never sent, unless something speaks against it. What ends the message for good is
-// checked first, then what it has to wait for.
+// sendFirst makes the first attempt of the job or of a retry, unless something speaks against it. What ends the message
+// for good is checked first, then what it has to wait for.
 func (c *decision) sendFirst() Step {
 	if p := c.checkIDs(); p != nil {
 		return c.hold(p, Wait{})
@@ -140,7 +153,7 @@ func (c *decision) sendFirst() Step {
 	if c.hasPassed(c.deliveryDeadline()) {
 		return c.endUnsent()
 	}
-	if c.spec.MessageID == "" { // with a messageId of the manifest, an old message finds its task first
+	if !c.mayExistAlready() { // with a messageId of the manifest, an old message finds its task first
 		if p := c.checkExpiry(); p != nil {
 			return c.hold(p, Wait{})
 		}
@@ -157,7 +170,7 @@ func (c *decision) sendFirst() Step {
 	if p := c.checkExpiry(); p != nil {
 		return c.hold(p, Wait{})
 	}
-	return c.planAttempt(1, c.Now)
+	return c.planAttempt(c.retry.EarlierAttempts+1, c.Now)
 }
 
 // deliver goes on with a message that was attempted and has no task.
@@ -169,7 +182,7 @@ func (c *decision) deliver() Step {
 	case c.status.Phase == v1alpha1.PhaseUnknown:
 		return c.awaitDecision()
 	case c.allFailed(c.attempt.Number):
-		return c.retryFailed()
+		return c.sendAfterFailure()
 	case c.isResendWanted():
 		return c.sendRequestedCopy()
 	default:
@@ -177,22 +190,22 @@ func (c *decision) deliver() Step {
 	}
 }
 
-// retryFailed sends a message again that the agent certainly didn't accept.
-func (c *decision) retryFailed() Step {
+// sendAfterFailure sends a message again that the agent certainly didn't accept.
+func (c *decision) sendAfterFailure() Step {
 	switch {
 	case c.spec.Cancel:
 		return c.hold(c.explain(textCanceled), Wait{})
 	case c.hasPassed(c.deliveryDeadline()):
 		return c.endUnsent()
+	case c.hasPassed(c.notAfter()):
+		return c.hold(c.checkExpiry(), Wait{})
 	case c.status.Delivery == v1alpha1.DeliveryWrongEndpoint && !c.isResendWanted():
 		if step := c.awaitCorrection(); step != nil {
 			return step
 		}
 	}
-	if c.spec.Continues != nil && c.Related.Root != nil { // the question may have another reply by now
-		if step := c.claimQuestion(); step != nil {
-			return step
-		}
+	if step := c.claimQuestion(); step != nil { // the question may have another reply by now
+		return step
 	}
 	return c.sendNextAttempt()
 }
@@ -220,9 +233,9 @@ func (c *decision) recover() Step {
 // canSendCopy reports whether the agent deduplicates, and still remembers the first copy when the next one ends. An
 // agent that refused a copy, or lost track of it, gets a lookup instead.
 func (c *decision) canSendCopy() bool {
-	isDeletedReply := c.spec.Continues != nil && c.Delegation.DeletionTimestamp != nil
+	isWithdrawn := c.spec.Continues != nil && isStopped(c.Delegation)
 	delivery := c.status.Delivery
-	if isDeletedReply || delivery == v1alpha1.DeliveryCopyRefused || delivery == v1alpha1.DeliveryCopyUnresolved {
+	if isWithdrawn || delivery == v1alpha1.DeliveryCopyRefused || delivery == v1alpha1.DeliveryCopyUnresolved {
 		return false
 	}
 	return c.Agent.Deduplicates && c.canEncode() &&
@@ -246,8 +259,8 @@ func (c *decision) sendNextAttempt() Step {
 		}
 		return c.noteRecovery(Wait{Until: c.capAtDeadline(due)})
 	}
-	if root := c.Related.Root; root != nil && !c.allFailed(c.attempt.Number) && root.Status.State.Interrupted() &&
-		c.checkClaim(root) != nil {
+	if job := c.Related.Job; job != nil && !c.allFailed(c.attempt.Number) && job.Status.OpenQuestion() != nil &&
+		c.checkClaim() != nil {
 		return c.withholdCopy() // a reply that was created with a journal has never claimed its question
 	}
 	if step := c.verifyQuestion(); step != nil {
@@ -261,7 +274,7 @@ func (c *decision) sendNextAttempt() Step {
 func (c *decision) nextAttempt() time.Time {
 	hasRecord := c.status.Attempts >= c.attempt.Number
 	isCorrected := c.Agent.Credentials != c.attempt.Credentials || (!c.wentTo(&c.Agent) && c.allFailed(c.attempt.Number))
-	if hasRecord && (isCorrected || c.IsAgentBack) {
+	if hasRecord && isCorrected {
 		return c.Now
 	}
 	if !hasRecord || c.status.NextAttemptTime == nil {
@@ -279,30 +292,32 @@ func (c *decision) planAttempt(n int32, first time.Time) Step {
 			switch {
 			case isFirst: // the API server may have written the attempt, so a write of the status would conflict
 				return Wait{Until: retry}
-			case n == 1:
+			case c.attempt == nil:
 				return c.hold(p, Wait{Until: retry})
 			}
 			return until(c.holdAttempt(p), retry)
 		}
 	}
 	a := Attempt{
-		Number: n, Holder: c.Self, First: first, Body: c.Body.Digest, Encoding: c.envelope.Encoding, Inputs: c.Body.Inputs,
+		Number: n, Holder: c.Self, First: first, Body: c.Body.Digest, Encoding: c.envelope.Encoding,
 		Endpoint: c.Agent.Endpoint, Version: c.Agent.Version, Credentials: c.Agent.Credentials,
 		Context: &c.envelope.ContextID, Task: c.envelope.TaskID, References: c.envelope.References,
 	}
-	switch root := c.Related.Root; {
+	switch job := c.Related.Job; {
 	case c.attempt != nil:
-		a.Before = c.attempt.Before
+		a.Before, a.Question = c.attempt.Before, c.attempt.Question
 		wentElsewhere := !c.wentToEndpoint() || c.status.Delivery == v1alpha1.DeliveryOtherTask
 		a.Elsewhere = !c.allFailed(c.attempt.Number) && wentElsewhere
-	case root != nil && root.Status.StateTimestamp != nil:
+	case job != nil:
+		a.Question = job.Status.OpenQuestion().Fingerprint.Message
 		// If the agent counts in seconds, the next question could have the same time.
-		if asked := root.Status.StateTimestamp.Time; asked.Nanosecond() != 0 || c.Now.Sub(asked) > maxClockSkew {
-			a.Before = &asked
+		if at := job.Status.StateTimestamp; at != nil && (at.Nanosecond() != 0 || c.Now.Sub(at.Time) > maxClockSkew) {
+			a.Before = &at.Time
 		}
 	}
 	return Call{
-		Operation: SendMessage, Attempt: a, Envelope: c.envelope, Timeout: c.Agent.AttemptTimeout, Until: c.sendUntil(),
+		Operation: SendMessage, Attempt: a, Retry: c.retry, Envelope: c.envelope,
+		Timeout: c.Agent.AttemptTimeout, Until: c.sendUntil(),
 	}
 }
 
@@ -312,10 +327,8 @@ func (c *decision) sendUntil() time.Time {
 	switch {
 	case c.hasPassed(end):
 		return time.Time{}
-	case c.attempt == nil && c.spec.NotAfter != nil:
-		return earliest(end, c.spec.NotAfter.Time)
 	case c.attempt == nil || c.allFailed(c.attempt.Number) || !c.canSendCopy():
-		return end
+		return earliest(end, c.notAfter())
 	}
 	return earliest(end, c.attempt.First.Add(c.Agent.Retention-c.Agent.AttemptTimeout)) // the agent forgets the first copy
 }
@@ -375,7 +388,7 @@ func (c *decision) lookUpAgain(r *Result, settled time.Time, call Call) Step {
 	if r.isConclusive() && next.After(settled) {
 		next = settled
 	}
-	if !c.Now.Before(next) || c.IsAgentBack {
+	if !c.Now.Before(next) {
 		return call
 	}
 	wait := Wait{Until: c.capAtDeadline(next)}
@@ -405,18 +418,15 @@ func (c *decision) endRecoveryAfterDeadline() Step {
 // endRecovery makes a message Unknown: the agent may have it, and nothing more can be found out now. With onUnknown:
 // Resend the owner of the Delegation accepts a second task instead.
 func (c *decision) endRecovery() Step {
-	isWanted := c.Delegation.DeletionTimestamp == nil && !c.hasPassed(c.deliveryDeadline())
+	isWanted := !isStopped(c.Delegation) && !c.hasPassed(c.deliveryDeadline())
 	if p := c.checkEncoding(); p != nil && isWanted && c.Agent.Deduplicates {
 		return c.holdAttempt(p) // a newer manager can still send a copy, and needs no person for that
 	}
-	if isWanted && c.spec.OnUnknown == v1alpha1.UnknownResend && c.attempt.Number > 0 && c.attempt.Number <= maxResends {
+	if isWanted && c.spec.OnUnknown == v1alpha1.UnknownResend && c.countAttempts() <= maxResends {
 		if due := c.attempt.Started.Add(c.backoff(2*firstBackoff, maxBackoff)); c.Now.Before(due) {
 			return c.noteRecovery(Wait{Until: c.capAtDeadline(due)})
 		}
 		return c.sendRequestedCopy()
-	}
-	if c.attempt.Number == 0 {
-		return c.recordUnknown(textNeverSent)
 	}
 	return c.recordUnknown(textUnknown)
 }
@@ -452,22 +462,22 @@ func (c *decision) describeEvidence() string {
 
 // endUnsent ends a message at its deadline. If an earlier Delegation may have sent it, a lookup comes first.
 func (c *decision) endUnsent() Step {
-	if c.attempt == nil && c.mayExistAlready() {
-		c.attempt = &Attempt{}
-		call := c.lookupCall()
-		if c.Calls[call.Key()] == nil && c.canLookUp() && c.Agent.Problem == nil {
-			return call
-		}
-		return c.endRecovery()
+	if call := c.lookupCall(); c.attempt == nil && c.canAskForOldTask(call) {
+		return call
 	}
-	return c.hold(c.explain(textDeadline, "deadline", c.spec.DeliveryDeadline.Duration.String()), Wait{})
+	p := c.explain(textDeadline, "deadline", c.spec.DeliveryDeadline.Duration.String())
+	return c.hold(c.explainUndelivered(p), Wait{})
+}
+
+// canAskForOldTask reports whether a lookup that wasn't made yet may show the task of an earlier Delegation.
+func (c *decision) canAskForOldTask(lookup Call) bool {
+	return c.mayExistAlready() && c.canLookUp() && c.Agent.Problem == nil && c.Calls[lookup.Key()] == nil
 }
 
 // cancelUnsent ends a message that was canceled before its first attempt. If the agent can be asked now, it is asked
 // first whether it has the message from an earlier Delegation, whose task would have to be canceled.
 func (c *decision) cancelUnsent() Step {
-	call := c.lookupCall()
-	if c.mayExistAlready() && c.canLookUp() && c.Agent.Problem == nil && c.Calls[call.Key()] == nil {
+	if call := c.lookupCall(); c.canAskForOldTask(call) {
 		return call
 	}
 	if c.mayExistAlready() {
@@ -496,16 +506,13 @@ func (c *decision) finish() Step {
 	}
 	s := c.newDraft()
 	s.ObservedGeneration = c.Delegation.Generation
-	return c.update(s, wait)
+	return Update{Status: s.DelegationStatus, Event: c.describeRefusedRequest()}
 }
 
-// expiry is when the time to live ends; zero for never. It counts from the end of the last try.
+// expiry is when the time to live ends; zero for never.
 func (c *decision) expiry() time.Time {
 	ttl, end := c.spec.TTLSecondsAfterFinished, c.status.CompletionTime
-	if try := c.status.LatestTry; try != nil {
-		end = cmp.Or(try.CompletionTime, end)
-	}
-	if ttl == nil || end == nil || c.HasOpenTries {
+	if ttl == nil || end == nil {
 		return time.Time{}
 	}
 	return end.Add(time.Duration(*ttl) * time.Second)
@@ -521,14 +528,14 @@ func (c *decision) settleDeletion() Step {
 	switch {
 	case !slices.Contains(c.Delegation.Finalizers, v1alpha1.DeliveryFinalizer):
 		return Wait{}
-	case c.attempt == nil, c.status.TaskID == "" && c.allFailed(c.attempt.Number):
+	case c.status.State.Terminal(), c.status.TaskID == "" && (c.attempt == nil || c.allFailed(c.attempt.Number)):
 		return c.release()
 	case c.spec.Continues != nil:
 		return c.withdrawReply(limit)
 	case c.spec.DeletionPolicy == v1alpha1.DeletionOrphan:
 		// A successor with the same messageId and another body must not overtake an attempt.
-		if end := c.attempt.Deadline; c.status.TaskID == "" && c.Now.Before(end) && !isLate {
-			return Wait{Until: earliest(end, limit)}
+		if c.status.TaskID == "" && c.Now.Before(c.attempt.Deadline) && !isLate {
+			return Wait{Until: earliest(c.attempt.Deadline, limit)}
 		}
 		return c.releaseAsOrphan("spec.deletionPolicy is Orphan")
 	case c.hasTaskOfOther():
@@ -543,18 +550,11 @@ func (c *decision) settleDeletion() Step {
 	return until(c.recover(), limit)
 }
 
-// withdrawReply lets a reply go. It cancels nothing, since the task belongs to the Delegation that made it. But its
-// claim lasts as long as the reply exists: without it, another reply could go to the same question.
+// withdrawReply keeps a deleted reply until its outcome is known. Its claim lasts as long as it exists, and without the
+// claim another reply could go to the same question. It cancels nothing, since the task belongs to the job.
 func (c *decision) withdrawReply(limit time.Time) Step {
-	isBound, isLate := c.status.TaskID != "", !c.Now.Before(limit)
-	root := c.Related.Root
-	isQuestionOpen := root != nil && root.Status.State.Interrupted() && c.hasClaim(root)
 	switch {
-	case isBound && (isLate || !isQuestionOpen):
-		return c.release()
-	case isBound:
-		return Wait{Until: limit}
-	case isLate:
+	case !c.Now.Before(limit):
 		return c.releaseAsOrphan(fmt.Sprintf("its outcome wasn't found out within %s", releaseAfter))
 	case c.status.Phase == v1alpha1.PhaseUnknown:
 		return c.releaseAsOrphan("its outcome isn't known")
@@ -567,14 +567,14 @@ func (c *decision) withdrawReply(limit time.Time) Step {
 func (c *decision) hasTaskOfOther() bool {
 	return slices.ContainsFunc(c.Related.SameTask, func(other *v1alpha1.Delegation) bool {
 		isOtherOlder := !firstSent(c.Delegation).Before(firstSent(other))
-		return isOtherOlder && other.DeletionTimestamp == nil && other.Spec.Continues == nil && !IsOver(&other.Status)
+		return isOtherOlder && other.DeletionTimestamp == nil && !IsOver(other)
 	})
 }
 
 // firstSent is when the first attempt was journalled. Without a journal the message is as old as its Delegation.
 func firstSent(d *v1alpha1.Delegation) time.Time {
-	if a, err := ReadJournal(d); err == nil && a != nil {
-		return a.First
+	if journal, _ := ReadJournal(d); journal.Attempt != nil {
+		return journal.Attempt.First
 	}
 	return d.CreationTimestamp.Time
 }
@@ -603,7 +603,7 @@ func (c *decision) cancelDeleted(limit time.Time) Step {
 // release lets a Delegation go, but not before the agent was asked to cancel its duplicate tasks.
 func (c *decision) release() Step {
 	if c.nextCancel.IsZero() {
-		return c.releaseWith(nil)
+		return Release{}
 	}
 	return Wait{Until: earliest(c.nextCancel, c.Delegation.DeletionTimestamp.Add(releaseAfter))}
 }
@@ -614,15 +614,7 @@ func (c *decision) releaseAsOrphan(why string) Step {
 	if c.status.TaskID != "" {
 		what = fmt.Sprintf("task %s of message %s", c.status.TaskID, c.envelope.MessageID)
 	}
-	return c.releaseWith(&Event{IsWarning: true, Reason: "Orphaned", Message: what + " may live on at the agent: " + why})
-}
-
-// releaseWith keeps a try until its original shows that it existed. Otherwise it would be created again.
-func (c *decision) releaseWith(event *Event) Step {
-	if c.Related.IsUnrecordedTry {
-		return Wait{Until: c.Now.Add(originalRecheck)}
-	}
-	return Release{Event: event}
+	return Release{Event: &Event{IsWarning: true, Reason: "Orphaned", Message: what + " may live on at the agent: " + why}}
 }
 
 // until makes a wait end at a limit.
@@ -649,11 +641,14 @@ func earliest(times ...time.Time) time.Time {
 	return first
 }
 
-// backoff returns first·2^(n-1) for attempt n, at most limit, spread by ±20 % so that messages that failed together
+// countAttempts returns how many attempts the latest retry has made.
+func (c *decision) countAttempts() int32 { return c.attempt.Number - c.retry.EarlierAttempts }
+
+// backoff returns first·2^(n-1) after n attempts, at most limit, spread by ±20 % so that messages that failed together
 // aren't repeated together. The spread is made of the message and the attempt, which keeps the decision repeatable.
 func (c *decision) backoff(first, limit time.Duration) time.Duration {
 	d := first
-	for i := int32(1); i < c.attempt.Number && d < limit; i++ {
+	for i := int32(1); i < c.countAttempts() && d < limit; i++ {
 		d *= 2
 	}
 	d = min(d, limit)
@@ -662,14 +657,12 @@ func (c *decision) backoff(first, limit time.Duration) time.Duration {
 	return d*4/5 + d*2/5*time.Duration(h.Sum32()%1024)/1024
 }
 
-// deliveryDeadline is when the operator stops trying to deliver the message; zero for never, as after a person decided
-// to send a message that was never sent before the deadline.
+// deliveryDeadline is when the operator stops trying to deliver the message; zero for never.
 func (c *decision) deliveryDeadline() time.Time {
-	resolution := c.status.Resolution
-	if c.spec.DeliveryDeadline.Duration <= 0 || (resolution != nil && resolution.Attempt == 0) {
+	if c.spec.DeliveryDeadline.Duration <= 0 {
 		return time.Time{}
 	}
-	return c.Delegation.CreationTimestamp.Add(c.spec.DeliveryDeadline.Duration)
+	return cmp.Or(c.retry.Started, c.Delegation.CreationTimestamp.Time).Add(c.spec.DeliveryDeadline.Duration)
 }
 
 // hasPassed reports whether a time is now or earlier. The zero time never passes.
@@ -686,8 +679,8 @@ func (c *decision) capAtDeadline(t time.Time) time.Time {
 // waitForDeadline waits until a message that is held back can't be sent any more.
 func (c *decision) waitForDeadline() Wait {
 	end := c.capAtDeadline(time.Time{})
-	if after := c.spec.NotAfter; after != nil && c.attempt == nil && after.After(c.Now) {
-		end = earliest(end, after.Time)
+	if notAfter := c.notAfter(); notAfter.After(c.Now) {
+		end = earliest(end, notAfter)
 	}
 	return Wait{Until: end}
 }

@@ -41,12 +41,12 @@ func (c *decision) bind(r *Result) Step {
 	switch {
 	case r.Operation != SendMessage:
 		s.RecoveredBy = v1alpha1.RecoveredByLookup
-	case c.status.Resolution != nil:
+	case c.status.Resolution != nil && c.status.Resolution.Attempt > c.retry.EarlierAttempts:
 		s.RecoveredBy = v1alpha1.RecoveredByResolution
 	case !c.allFailed(r.Attempt.Number - 1):
 		s.RecoveredBy = v1alpha1.RecoveredByReplay
 	}
-	if r.Task != nil {
+	if r.Task != nil || c.spec.Continues != nil {
 		return c.bindTask(s, r)
 	}
 	c.copyJournal(s)
@@ -57,13 +57,14 @@ func (c *decision) bind(r *Result) Step {
 	return c.updateWith(s, r)
 }
 
-// bindTask binds the task for good. Others that the agent made of the same message are canceled.
+// bindTask binds the task until a retry. Others that the agent made of the same message are canceled.
 func (c *decision) bindTask(s *draft, r *Result) Step {
-	c.copyJournal(s)
-	s.LastError, s.StartTime, s.TaskID, s.ContextID = "", stampTime(c.Now), r.Task.ID, r.Task.ContextID
-	if root := c.Related.Root; root != nil { // it counts on from here, since it may take the place of a deleted root
-		s.Interruptions = min(s.RepliesTo, root.Status.Interruptions)
+	if c.spec.Continues != nil {
+		return c.completeReply(s, r)
 	}
+	c.copyJournal(s)
+	s.LastError, s.StartTime, s.NextAttemptTime = "", stampTime(c.Now), nil
+	s.TaskID, s.ContextID = r.Task.ID, cmp.Or(r.Task.ContextID, c.envelope.ContextID)
 	for _, other := range r.Others {
 		s.addDuplicate(other)
 	}
@@ -77,10 +78,10 @@ func (c *decision) bindTask(s *draft, r *Result) Step {
 	return c.applyTask(s, r)
 }
 
-// allFailed reports whether it is on record that the agent accepted none of the attempts up to a number. An attempt
-// that is in the journal and not in the status has no known outcome.
+// allFailed reports whether it is on record that the agent accepted none of this retry's attempts up to a number. An
+// attempt that is in the journal and not in the status has no known outcome.
 func (c *decision) allFailed(number int32) bool {
-	return number == 0 || (c.status.Attempts >= number && c.status.Delivery.Failed())
+	return number <= c.retry.EarlierAttempts || (c.status.Attempts >= number && c.status.Delivery.Failed())
 }
 
 // recordOutcome writes what this process's SendMessage proved, unless the agent accepted the message or the status has
@@ -110,7 +111,7 @@ func (c *decision) recordOutcome() Step {
 	case r.Outcome == InProgress:
 		s.setDelivery(v1alpha1.DeliveryInProgress, v1alpha1.ReasonInProgress,
 			"the agent is working on the first copy of the message")
-		c.planRetry(s, r, firstBackoff, maxBackoff)
+		c.planNextAttempt(s, r, firstBackoff, maxBackoff)
 		s.report(c.explain(textInProgress))
 	case r.Outcome == Unresolved:
 		s.setDelivery(v1alpha1.DeliveryCopyUnresolved, v1alpha1.ReasonCopyUnresolved,
@@ -119,14 +120,14 @@ func (c *decision) recordOutcome() Step {
 	case earlierFailed && r.Outcome == Unauthorized:
 		s.setDelivery(v1alpha1.DeliveryFailed, v1alpha1.ReasonAuthenticationFailed,
 			"the agent doesn't accept the operator's credentials")
-		c.planRetry(s, r, firstAuthBackoff, maxAuthBackoff)
+		c.planNextAttempt(s, r, firstAuthBackoff, maxAuthBackoff)
 		s.report(c.explainCredentials(r))
 	case earlierFailed && r.Outcome == WrongEndpoint:
 		s.setDelivery(v1alpha1.DeliveryWrongEndpoint, v1alpha1.ReasonWrongEndpoint, "the agent did not act on the message")
 		s.report(c.explainCorrection(r.Detail))
 	case earlierFailed && r.Outcome == NotSent:
 		s.setDelivery(v1alpha1.DeliveryFailed, r.Reason, "the message did not reach the agent")
-		c.planRetry(s, r, firstBackoff, maxBackoff)
+		c.planNextAttempt(s, r, firstBackoff, maxBackoff)
 		s.report(c.explainNotReached(r))
 	default:
 		s.setDelivery(v1alpha1.DeliveryOpen, v1alpha1.ReasonRecovering, "the outcome of an attempt isn't known")
@@ -134,7 +135,7 @@ func (c *decision) recordOutcome() Step {
 			s.setDelivery(v1alpha1.DeliveryOtherTask, r.Reason, "the agent may have the message: "+r.Detail)
 		}
 		if c.canSendCopy() {
-			c.planRetry(s, r, firstBackoff, maxBackoff)
+			c.planNextAttempt(s, r, firstBackoff, maxBackoff)
 		}
 		s.report(c.explainRecovery())
 	}
@@ -158,7 +159,7 @@ func (c *decision) recordRefusal(s *draft, r *Result, earlierFailed bool) {
 			failed = v1alpha1.DeliveryOpen
 		}
 		s.setDelivery(failed, v1alpha1.ReasonTaskBusy, "the agent accepts no message for the task now")
-		c.planRetry(s, r, firstBackoff, maxBackoff)
+		c.planNextAttempt(s, r, firstBackoff, maxBackoff)
 		p := c.explain(textTaskBusy, "task", c.envelope.TaskID, "reason", r.Reason)
 		if !earlierFailed {
 			p.Phase = v1alpha1.PhaseSending
@@ -170,20 +171,17 @@ func (c *decision) recordRefusal(s *draft, r *Result, earlierFailed bool) {
 		s.report(c.explain(textCopyRefused, "reason", r.Reason))
 	default:
 		s.setDelivery(failed, r.Reason, "the agent refused the message")
-		p := c.explain(textRefused, "detail", r.Detail)
-		p.Reason = r.Reason
-		s.report(p)
+		s.report(c.explain(textRefused, "detail", r.Detail).withReason(r.Reason))
 	}
 }
 
 // maxBusyAttempts is how many attempts an agent gets to accept a reply that its task waits for: about five minutes.
-const maxBusyAttempts = 10
+const maxBusyAttempts = 16
 
 // isBusy reports whether a reply was refused because the agent was working. A task may ask a moment before it accepts
 // replies. An agent that still refuses after many attempts has refused the message.
 func (c *decision) isBusy(r *Result) bool {
-	takesReplies := r.Task.State.Interrupted() || c.Agent.TakesWhileWorking
-	return !takesReplies || r.Attempt.Number < maxBusyAttempts
+	return !r.Task.State.Interrupted() || r.Attempt.Number < maxBusyAttempts
 }
 
 // recordNotFound writes that the agent accepted none of the attempts, so that the message may be sent again. An agent
@@ -201,8 +199,8 @@ func (c *decision) recordNotFound(why string) Step {
 	return c.update(s, Wait{})
 }
 
-// planRetry sets the time of the next attempt, which is at least what the agent asked for.
-func (c *decision) planRetry(s *draft, r *Result, first, limit time.Duration) {
+// planNextAttempt sets the time of the next attempt, which is at least what the agent asked for.
+func (c *decision) planNextAttempt(s *draft, r *Result, first, limit time.Duration) {
 	wait := max(c.backoff(first, limit), min(r.RetryAfter, maxRetryAfter))
 	s.NextAttemptTime = stampTime(r.At.Add(wait + time.Second - 1))
 }
@@ -228,9 +226,7 @@ func (c *decision) explainNotReached(r *Result) *Problem {
 			t = textNotReachedURL
 		}
 	}
-	p := c.explain(t, "detail", detail)
-	p.Reason = r.Reason
-	return p
+	return c.explain(t, "detail", detail).withReason(r.Reason)
 }
 
 func (c *decision) explainRecovery() *Problem {
@@ -255,7 +251,7 @@ func (c *decision) describeRecovery() string {
 
 // copyJournal copies the latest attempt into the status.
 func (c *decision) copyJournal(s *draft) {
-	if c.attempt == nil || c.attempt.Number == 0 {
+	if c.attempt == nil {
 		return
 	}
 	s.Attempts = max(s.Attempts, c.attempt.Number)

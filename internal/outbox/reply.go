@@ -5,7 +5,6 @@ package outbox
 
 import (
 	"cmp"
-	"crypto/sha256"
 	"fmt"
 	"slices"
 	"time"
@@ -13,68 +12,134 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 )
 
-// A reply belongs to one question. It waits for that question, checks that the agent still asks it, and claims it. Only
-// then is it sent. The root is the Delegation that made the task: it counts the questions and holds the claim.
+// A reply is one message to one question of a job's task. It waits for that question, checks that the agent still asks
+// it, and claims it in the job's status. Only then is it sent. The agent's response is written to the job, and the same
+// write marks the question as replied. After that the reply is Completed, and only the job follows the task.
 
-// FindQuestion returns the number of the question that a reply is for. Unless the spec names one, it is the question
-// that is open, or else the next one. The reply's claim or first status write fixes it.
-func FindQuestion(reply, root *v1alpha1.Delegation) int32 {
-	number := root.Status.Interruptions
-	if claim := root.Status.AnsweredBy; claim != nil && claim.UID == reply.UID {
-		number = claim.Interruption
-	} else if !root.Status.State.Interrupted() {
-		number++
+// findQuestion returns the question that a reply is for. Unless the spec names one, it is the question that is open, or
+// else the next one. The reply's claim or first status write fixes the number. The task is fixed once it has asked that
+// question, so a reply that was written in advance can wait for the task of a retry.
+func findQuestion(reply, job *v1alpha1.Delegation) v1alpha1.QuestionPosition {
+	position := reply.Status.RepliesTo
+	if position.TaskID != "" {
+		return position
 	}
-	return cmp.Or(reply.Spec.Continues.Question, reply.Status.RepliesTo, number)
+	if q := findClaimOf(job, reply); q != nil {
+		return v1alpha1.QuestionPosition{Number: q.Number, TaskID: job.Status.TaskID}
+	}
+	asked, open := countQuestions(&job.Status), job.Status.OpenQuestion()
+	if hasTaskEnded(job) {
+		asked = 0 // only the questions of a later task can get a reply
+	}
+	fallback := asked + 1
+	if open != nil {
+		fallback = open.Number
+	}
+	position.Number = cmp.Or(reply.Spec.Continues.Question, position.Number, fallback)
+	if open != nil && open.Number == position.Number && acceptsReply(open, reply) {
+		position.TaskID = job.Status.TaskID
+	}
+	return position
 }
 
-// FindEarliest returns the earliest open Delegation with d's task, which may be d. It replaces a deleted root.
-// The others are of d's namespace.
-func FindEarliest(d *v1alpha1.Delegation, others []v1alpha1.Delegation) *v1alpha1.Delegation {
-	for i := range others {
-		other := &others[i]
-		hasSameTask := other.Status.TaskID == d.Status.TaskID && other.AgentKey() == d.AgentKey()
-		if hasSameTask && !other.Status.Phase.Finished() && isOlder(other, d) {
-			d = other
+// acceptsReply is false for a repeated question and a reply without a digest, whose author can't have seen it.
+func acceptsReply(q *v1alpha1.Question, reply *v1alpha1.Delegation) bool {
+	return !q.Repeated || reply.Spec.Continues.Digest != ""
+}
+
+// hasTaskEnded reports whether the job's latest task takes no more replies.
+func hasTaskEnded(job *v1alpha1.Delegation) bool {
+	return job.Status.State.Terminal() || job.Status.Phase.Finished()
+}
+
+// FindClaim returns the latest reply that has claimed a question of the job's task; nil if there is none.
+func FindClaim(job *v1alpha1.Delegation) *v1alpha1.Reply {
+	for _, q := range slices.Backward(job.Status.Questions) {
+		if q.Reply != nil {
+			return q.Reply
 		}
 	}
-	return d
+	return nil
 }
 
-// DigestOpenQuestion returns the digest that a reply names in spec.continues.digest.
-func DigestOpenQuestion(s *v1alpha1.DelegationStatus) string {
-	return combineDigests(s.TaskID, s.QuestionDigest, s.QuestionArtifactsDigest)
+// findClaimOf returns the question that a reply has claimed; nil if there is none.
+func findClaimOf(job, reply *v1alpha1.Delegation) *v1alpha1.Question {
+	for i := range job.Status.Questions {
+		if q := &job.Status.Questions[i]; isClaimOf(q, reply) {
+			return q
+		}
+	}
+	return nil
 }
 
-func combineDigests(task, question, artifacts string) string {
-	return fmt.Sprintf("sha256:%x", sha256.Sum256(fmt.Appendf(nil, "%q %q %q", task, question, artifacts)))
+func isClaimOf(q *v1alpha1.Question, reply *v1alpha1.Delegation) bool {
+	return q.Reply != nil && q.Reply.UID == reply.UID
 }
 
-// checkFourEyes refuses a reply by the work's author. Work needs an author, or omitting it would evade the check.
+// checkFourEyes refuses a reply by an author of the work: the user who created the job, or who requested its retry.
+// Work needs its authors, or omitting them would evade the check.
 func (c *decision) checkFourEyes() *Problem {
-	root := c.Related.Root
+	job := c.Related.Job
 	switch {
 	case !c.Agent.NeedsFourEyes, c.spec.Continues == nil && c.attempt != nil:
 		return nil
 	case c.spec.Author == "":
 		return c.explain(textNoAuthor)
+	case c.retry.lacksAuthor():
+		return c.explain(textNoRetryAuthor)
 	case c.spec.Continues == nil:
 		return nil
-	case root == nil || c.hasOtherAgent(root) || root.Spec.Author == "" || root.Spec.Continues != nil:
+	case job == nil || c.hasOtherAgent(job) || job.Spec.Author == "" || readRetry(job).lacksAuthor():
 		return c.explain(textAskerUnknown, "target", c.spec.Continues.Name)
-	case root.Spec.Author == c.spec.Author:
-		return c.explain(textOwnWork, "author", c.spec.Author, "target", root.Name)
+	case job.Spec.Author == c.spec.Author || readRetry(job).Author == c.spec.Author:
+		return c.explain(textOwnWork, "author", c.spec.Author, "target", job.Name)
 	}
 	return nil
 }
 
+// checkJob checks that the job exists, and has a task or may still get one.
+func (c *decision) checkJob() *Problem {
+	job, name := c.Related.Job, c.spec.Continues.Name
+	switch {
+	case job == nil:
+		return c.explain(textNotFound, "field", "continues", "target", name, "event", "asks")
+	case job.Spec.Continues != nil:
+		return c.explain(textTargetIsReply, "target", name, "job", job.Spec.Continues.Name)
+	case c.hasOtherAgent(job):
+		return c.checkSameAgent(job, name)
+	case job.Status.TaskID == "" || hasTaskEnded(job):
+		return c.explainNoOpenTask(job)
+	}
+	return c.checkContext(job, name)
+}
+
+// explainNoOpenTask says why a job has no task that takes the reply, and whether a later task may take it.
+func (c *decision) explainNoOpenTask(job *v1alpha1.Delegation) *Problem {
+	isInAdvance := c.attempt == nil && c.spec.Continues.Digest == "" && findQuestion(c.Delegation, job).TaskID == ""
+	switch {
+	case isInAdvance && !IsOver(job), job.Status.TaskID == "" && !IsOver(job) && c.isJobUnseen(job):
+		return c.explain(textNotBound, "target", job.Name)
+	case isInAdvance && CanRetry(job):
+		return ExplainFailedDependency(job)
+	case job.Status.Phase == v1alpha1.PhaseCompleted && job.Status.TaskID != "":
+		return c.explain(textTaskEnded, "task", job.Status.TaskID, "state", string(job.Status.State), "target", job.Name)
+	case isInAdvance && job.Status.TaskID == "":
+		return c.explain(textNoTask, "target", job.Name)
+	}
+	return c.explain(textTaskGone, "target", job.Name)
+}
+
+// isJobUnseen reports whether a job without a task may still find the task that the reply is for, as after a restore.
+func (c *decision) isJobUnseen(job *v1alpha1.Delegation) bool {
+	return !slices.ContainsFunc(job.Status.RetryHistory, func(r v1alpha1.RetryRecord) bool { return r.TaskID != "" })
+}
+
 // claimQuestion waits for the question that the message replies to, and claims it. It returns nil if it may be sent.
 func (c *decision) claimQuestion() Step {
-	root := c.Related.Root
 	if c.spec.Continues == nil {
 		return nil
 	}
-	if p := c.checkQuestion(root); p != nil {
+	if p := firstProblem(c.checkJob, c.checkQuestion); p != nil {
 		return c.hold(p, c.waitForDeadline())
 	}
 	if c.attempt == nil { // later attempts verify it when their backoff is over
@@ -82,40 +147,74 @@ func (c *decision) claimQuestion() Step {
 			return step
 		}
 	}
-	return c.claim(root)
+	return c.claim()
 }
 
-// checkQuestion returns why the task doesn't accept the reply now, as far as the root's status shows.
-func (c *decision) checkQuestion(root *v1alpha1.Delegation) *Problem {
-	task, state, number := root.Status.TaskID, string(root.Status.State), FindQuestion(c.Delegation, root)
-	switch earlier := c.checkEarlierReplies(root); {
-	case root.Status.State.Terminal():
-		return c.explain(textTaskEnded, "task", task, "state", state, "target", c.spec.Continues.Name)
-	case root.Status.Phase.Finished():
-		return c.explain(textLostTask, "target", root.Name, "task", task)
-	case c.isQuestionClosed(root):
-		return c.explainClosed(root.Status.State, root.Status.Question)
-	case earlier != nil && !c.hasClaim(root):
-		return earlier
-	case number == root.Status.Interruptions:
-		return c.checkClaim(root)
-	case c.Agent.TakesWhileWorking && c.spec.Continues.Question == 0:
+// checkQuestion returns why the job's task doesn't accept the reply now, as far as the job's status shows.
+func (c *decision) checkQuestion() *Problem {
+	job := c.Related.Job
+	position := findQuestion(c.Delegation, job)
+	switch {
+	case c.isQuestionClosed():
+		return c.explainClosed(position)
+	case position.TaskID == "":
+		return c.explain(textNotAsking,
+			"task", job.Status.TaskID, "state", string(job.Status.State), "number", fmt.Sprint(position.Number))
+	case findClaimOf(job, c.Delegation) != nil:
 		return nil
 	}
-	return c.explain(textNotAsking, "task", task, "state", state, "number", fmt.Sprint(number))
+	return firstProblem(c.checkClaim, c.checkEarlierReplies)
+}
+
+// isQuestionClosed reports whether the job is past the reply's question. A person has read a question that is named
+// by its digest, so it can't be a future question.
+func (c *decision) isQuestionClosed() bool {
+	job := c.Related.Job
+	position, open := findQuestion(c.Delegation, job), job.Status.OpenQuestion()
+	switch {
+	case cmp.Or(position.TaskID, job.Status.TaskID) != job.Status.TaskID, c.envelope.TaskID != job.Status.TaskID:
+		return true // the reply stays with an earlier task
+	case open != nil && open.Number == position.Number:
+		return false
+	}
+	return position.Number <= countQuestions(&job.Status) || position.TaskID != "" || c.spec.Continues.Digest != ""
+}
+
+// explainClosed says what the job does instead of asking the reply's question.
+func (c *decision) explainClosed(position v1alpha1.QuestionPosition) *Problem {
+	job := c.Related.Job
+	for i := range job.Status.Questions {
+		q := &job.Status.Questions[i]
+		if q.Number == position.Number && q.IsReplied() && cmp.Or(position.TaskID, job.Status.TaskID) == job.Status.TaskID {
+			return c.explain(textLostQuestion, "other", q.Reply.Name)
+		}
+	}
+	if open := job.Status.OpenQuestion(); open != nil {
+		return c.explain(textOtherQuestion, "question", open.Preview, "target", job.Name)
+	}
+	return c.explain(textNoQuestion, "state", string(job.Status.State))
+}
+
+// checkClaim says which other reply has the claim and may still arrive, even if it was for an earlier question.
+func (c *decision) checkClaim() *Problem {
+	claim, replier := FindClaim(c.Related.Job), c.Related.Replier
+	if claim == nil || claim.Time != nil || claim.UID == c.Delegation.UID || replier == nil || IsOver(replier) {
+		return nil
+	}
+	return c.explain(textReplied, "other", claim.Name)
 }
 
 // checkEarlierReplies says which reply without a claim goes first: one that may have been sent, or else the oldest that
-// waits. A sent reply lacks its claim if the root was deleted, or if both were restored without their status.
-func (c *decision) checkEarlierReplies(root *v1alpha1.Delegation) *Problem {
-	oldest, question := c.Delegation, FindQuestion(c.Delegation, root)
+// waits. A sent reply lacks its claim if the job was restored without its status.
+func (c *decision) checkEarlierReplies() *Problem {
+	job, oldest := c.Related.Job, c.Delegation
+	position := findQuestion(c.Delegation, job)
 	for _, other := range c.Related.Replies {
-		switch claim := root.Status.AnsweredBy; {
+		switch {
 		case other.UID == c.Delegation.UID:
-		case isReplying(other, root) && (claim == nil || claim.UID != other.UID):
+		case hasOpenAttempt(other, job.Status.TaskID):
 			return c.explain(textReplied, "other", other.Name)
-		case c.canSendWhileWorking(c.Delegation) && !c.canSendWhileWorking(other): // the other one waits for a question
-		case IsWaiting(other) && isOlder(other, oldest) && FindQuestion(other, root) == question && c.leadsToTask(other):
+		case IsWaiting(other) && isOlder(other, oldest) && findQuestion(other, job) == position:
 			oldest = other
 		}
 	}
@@ -125,68 +224,26 @@ func (c *decision) checkEarlierReplies(root *v1alpha1.Delegation) *Problem {
 	return c.explain(textOlderReply, "other", oldest.Name)
 }
 
-// canSendWhileWorking reports whether the task doesn't ask, and the agent accepts a reply anyway.
-func (c *decision) canSendWhileWorking(reply *v1alpha1.Delegation) bool {
-	return c.Agent.TakesWhileWorking && reply.Spec.Continues.Question == 0 && !c.Related.Root.Status.State.Interrupted()
-}
-
 // IsWaiting reports whether a message is to be sent and never was.
 func IsWaiting(d *v1alpha1.Delegation) bool {
-	return !IsOver(&d.Status) && d.Annotations[v1alpha1.AttemptAnnotation] == "" && d.Status.TaskID == "" &&
-		d.DeletionTimestamp == nil && !d.Spec.Suspend
+	return !IsOver(d) && d.Annotations[v1alpha1.AttemptAnnotation] == "" && d.DeletionTimestamp == nil && !d.Spec.Suspend
 }
 
-// isReplying reports whether the agent may have a reply to the question that root's task asks. Replies name their root,
-// so those to an earlier Delegation with that name are listed too.
-func isReplying(reply, root *v1alpha1.Delegation) bool {
-	s := &reply.Status
-	switch {
-	case !root.Status.State.Interrupted(), s.State.Interrupted(), IsOver(s) && !s.State.Terminal():
+// hasOpenAttempt reports whether a reply may have reached a task, and the operator is still finding out.
+func hasOpenAttempt(reply *v1alpha1.Delegation, task string) bool {
+	isReleased := reply.DeletionTimestamp != nil && !slices.Contains(reply.Finalizers, v1alpha1.DeliveryFinalizer)
+	if IsOver(reply) || isReleased {
 		return false
-	case reply.DeletionTimestamp != nil && !slices.Contains(reply.Finalizers, v1alpha1.DeliveryFinalizer):
-		return false // the operator has released it, and its status stays as it is
-	case s.TaskID != "": // some agents use an id again after a restart
-		return s.TaskID == root.Status.TaskID && !s.CompletionTime.Before(root.Status.StartTime)
 	}
-	attempt, _ := ReadJournal(reply)
+	journal, _ := ReadJournal(reply)
+	attempt, s := journal.Attempt, &reply.Status
 	if attempt == nil && wasAttempted(reply) {
-		attempt = restoreAttempt(reply, root.Status.TaskID)
+		attempt = restoreAttempt(reply, task)
 	}
-	return attempt != nil && attempt.Task == root.Status.TaskID && (s.Attempts < attempt.Number || !s.Delivery.Failed())
+	return attempt != nil && attempt.Task == task && (s.Attempts < attempt.Number || !s.Delivery.Failed())
 }
 
-// leadsToTask is false for a reply that only leads to a deleted Delegation. Such a reply is never sent.
-func (c *decision) leadsToTask(reply *v1alpha1.Delegation) bool {
-	for range MaxChain {
-		target := reply.Spec.Continues.Name
-		if target == c.Related.Root.Name || reply.Status.TaskID != "" {
-			return true
-		}
-		i := slices.IndexFunc(c.Related.Replies, func(d *v1alpha1.Delegation) bool { return d.Name == target })
-		if i < 0 {
-			break
-		}
-		reply = c.Related.Replies[i]
-	}
-	return false
-}
-
-// isQuestionClosed reports whether the task is past the reply's question. A question with a digest was read by
-// somebody, so it can't be a future question.
-func (c *decision) isQuestionClosed(root *v1alpha1.Delegation) bool {
-	number, latest := FindQuestion(c.Delegation, root), root.Status.Interruptions
-	isOpen := number == latest && root.Status.State.Interrupted()
-	return !isOpen && (number <= latest || c.spec.Continues.Digest != "")
-}
-
-func (c *decision) explainClosed(state v1alpha1.TaskState, question string) *Problem {
-	if state.Interrupted() {
-		return c.explain(textOtherQuestion, "question", question, "target", c.spec.Continues.Name)
-	}
-	return c.explain(textNoQuestion, "state", string(state))
-}
-
-// verifyQuestion compares spec.continues.digest with what the agent asks now, since the root's status is as old as its
+// verifyQuestion compares spec.continues.digest with what the agent asks now, since the job's status is as old as its
 // last poll. It returns nil if the reply may be sent.
 func (c *decision) verifyQuestion() Step {
 	if c.spec.Continues == nil || c.spec.Continues.Digest == "" {
@@ -195,7 +252,7 @@ func (c *decision) verifyQuestion() Step {
 	call := Call{Operation: GetTask, TaskID: c.envelope.TaskID, Until: c.capAtDeadline(time.Time{})}
 	r, isUnsent := c.Calls[call.Key()], c.attempt == nil || c.allFailed(c.attempt.Number)
 	switch {
-	case r == nil || c.IsAgentBack || (r.isOld && r.Outcome == Accepted):
+	case r == nil || (r.isOld && r.Outcome == Accepted):
 		return call
 	case r.Task == nil:
 		next := r.At.Add(max(lookupInterval(r.At.Sub(r.Since)), min(r.RetryAfter, maxRetryAfter)))
@@ -207,25 +264,29 @@ func (c *decision) verifyQuestion() Step {
 			return wait
 		}
 		return c.hold(c.explain(textCantVerify, "reason", r.Reason), wait)
-	case r.Task.State.Interrupted() && c.digestPolled(r.Task) == c.spec.Continues.Digest &&
-		(c.Related.Root == nil || !c.isQuestionClosed(c.Related.Root)):
+	case c.asksQuestion(r.Task):
 		return nil
+	case isUnsent && r.Task.State.Interrupted():
+		return c.hold(c.explain(textOtherQuestion, "question", r.Task.Message, "target", c.spec.Continues.Name), Wait{})
 	case isUnsent:
-		return c.hold(c.explainClosed(r.Task.State, r.Task.Message), Wait{})
+		return c.hold(c.explain(textNoQuestion, "state", string(r.Task.State)), Wait{})
 	case r.Task.State.Interrupted(), !r.Task.State.Terminal() && len(r.Task.History) > 0:
 		return c.withholdCopy() // if the first copy never arrived, this one would reply to another question
 	}
 	return nil
 }
 
-// digestPolled returns the digest of the question that a poll showed. Omitted parts don't count as a change.
-func (c *decision) digestPolled(t *Task) string {
-	question, artifacts := t.DigestQuestion()
-	if root := c.Related.Root; root != nil {
-		question = cmp.Or(question, root.Status.QuestionDigest)
-		artifacts = cmp.Or(artifacts, root.Status.QuestionArtifactsDigest)
+// asksQuestion reports whether a polled task asks the question that spec.continues.digest names.
+func (c *decision) asksQuestion(t *Task) bool {
+	number, shown := cmp.Or(c.spec.Continues.Question, c.status.RepliesTo.Number), t.fingerprint()
+	if job := c.Related.Job; job != nil {
+		open := job.Status.OpenQuestion()
+		if open == nil || c.isQuestionClosed() {
+			return false
+		}
+		number, shown = open.Number, mergeFingerprints(shown, open.Fingerprint)
 	}
-	return combineDigests(t.ID, question, artifacts)
+	return t.State.Interrupted() && digestQuestion(t.ID, number, shown) == c.spec.Continues.Digest
 }
 
 // withholdCopy makes a reply Unknown that the agent may have, and whose question is closed.
@@ -236,45 +297,91 @@ func (c *decision) withholdCopy() Step {
 	return c.recordUnknown(textUnknownReply)
 }
 
-// checkClaim says which other Delegation replies to the question. If the agent accepted that reply, this one lost.
-func (c *decision) checkClaim(root *v1alpha1.Delegation) *Problem {
-	claim, replier := root.Status.AnsweredBy, c.Related.Replier
-	if claim == nil || claim.UID == c.Delegation.UID || replier == nil || replier.UID != claim.UID {
+// claim returns the write that reserves the job's open question for this reply; nil if the reply has the claim.
+func (c *decision) claim() Step {
+	job := c.Related.Job
+	if isClaimOf(job.Status.OpenQuestion(), c.Delegation) {
 		return nil
 	}
-	isAccepted := replier.Status.TaskID != "" || replier.Status.Phase == v1alpha1.PhaseCompleted
+	status := job.Status.DeepCopy()
+	status.LatestQuestion().Reply = c.describeReply()
+	return UpdateJob{Job: job, Update: Update{Status: *status}}
+}
+
+func (c *decision) describeReply() *v1alpha1.Reply {
+	return &v1alpha1.Reply{Name: c.Delegation.Name, UID: c.Delegation.UID, Author: c.spec.Author}
+}
+
+// isMarked reports whether the job's status says that the agent has accepted this reply.
+func (c *decision) isMarked() bool {
+	if c.Related.Job == nil {
+		return false
+	}
+	q := findClaimOf(c.Related.Job, c.Delegation)
+	return q != nil && q.IsReplied()
+}
+
+// completeReply finishes a reply that the agent has accepted. The response is nil if only the job's mark shows that.
+func (c *decision) completeReply(s *draft, r *Result) Step {
+	if r != nil {
+		if step := c.passResponseToJob(r); step != nil {
+			return step
+		}
+	}
+	c.copyJournal(s)
+	s.LastError, s.StartTime, s.TaskID, s.ContextID = "", stampTime(c.Now), c.envelope.TaskID, c.envelope.ContextID
+	switch job := c.Related.Job; {
+	case r != nil && r.Task != nil:
+		s.State = r.Task.State
+	case job != nil && job.Status.TaskID == s.TaskID:
+		s.State = job.Status.State
+	}
+	p := c.explain(textReplyAccepted, "task", s.TaskID, "target", c.spec.Continues.Name)
+	s.setDelivery(v1alpha1.DeliveryAccepted, p.Reason, "the message is with task "+s.TaskID)
+	s.report(p)
 	switch {
-	case isAccepted && claim.Interruption == root.Status.Interruptions:
-		return c.explain(textLostQuestion, "other", claim.Name, "target", root.Name)
-	case isAccepted, IsOver(&replier.Status):
-		return nil
+	case r != nil && r.Reply != nil:
+		s.Reply = *r.Reply
+		return c.updateWith(s, r)
+	case r != nil && r.Operation == SendMessage && len(r.Task.Artifacts) > 0 && !c.isMarked():
+		return c.updateWith(s, r) // the job has finished or is gone, and the results would be lost
 	}
-	return c.explain(textReplied, "other", claim.Name) // it may still arrive, even if it was for an earlier question
+	return c.updateOutcome(s)
 }
 
-// restoreClaim gives the claim of an accepted reply to the Delegation that took the place of a deleted root. Without it
-// the question would get a second reply. It returns nil if nothing is to be done.
-func (c *decision) restoreClaim() Step {
-	root := c.Related.Root
-	if root == nil || root.Spec.Continues == nil || root.Status.AnsweredBy != nil || c.Agent.TakesWhileWorking ||
-		root.Status.Interruptions != c.status.RepliesTo {
+// passResponseToJob writes a response to the job like the result of a poll, and marks the question as replied. It
+// returns nil if the job has both already, or doesn't follow that task any more.
+func (c *decision) passResponseToJob(r *Result) Step {
+	job := c.Related.Job
+	if job == nil || job.Status.TaskID != c.envelope.TaskID || hasTaskEnded(job) || c.isMarked() {
 		return nil
 	}
-	return c.claim(root)
-}
-
-// hasClaim reports whether this Delegation has claimed the question that the task asks now.
-func (c *decision) hasClaim(root *v1alpha1.Delegation) bool {
-	claim := root.Status.AnsweredBy
-	return claim != nil && claim.UID == c.Delegation.UID && claim.Interruption == root.Status.Interruptions
-}
-
-// claim returns the write of the claim; nil if it isn't needed.
-func (c *decision) claim(root *v1alpha1.Delegation) Step {
-	if !root.Status.State.Interrupted() || c.hasClaim(root) {
+	marked := job.DeepCopy()
+	q := findClaimOf(marked, c.Delegation)
+	if open := marked.Status.OpenQuestion(); q == nil && open != nil && c.mayHaveReached(open, r) {
+		q, open.Reply = open, c.describeReply()
+	}
+	if q == nil {
 		return nil
 	}
-	return Claim{Root: root, Claim: v1alpha1.Claim{
-		Name: c.Delegation.Name, UID: c.Delegation.UID, Author: c.spec.Author, Interruption: root.Status.Interruptions,
-	}}
+	q.Reply.Time = stampTime(c.Now)
+
+	forJob, _ := newDecision(State{Now: c.Now, Self: c.Self, Delegation: marked, Agent: c.Agent})
+	s, isStored := forJob.newDraft(), false
+	isCurrent := r.Task != nil && q == marked.Status.LatestQuestion() // the response to a copy may be old
+	if isCurrent && forJob.isNews(r) {
+		isStored = forJob.recordTask(s, r)
+	} else {
+		s.report(forJob.describeTask(s))
+	}
+	update := Update{Status: s.DelegationStatus, Event: describeChange(&job.Status, &s.DelegationStatus)}
+	if isStored || (isCurrent && len(r.Task.Artifacts) > 0 && !r.Task.State.Interrupted()) {
+		update.Returned = r
+	}
+	return UpdateJob{Job: job, Update: update}
+}
+
+// mayHaveReached reports whether a reply that lost its claim in a restore may just have reached the open question.
+func (c *decision) mayHaveReached(open *v1alpha1.Question, r *Result) bool {
+	return r.Operation == SendMessage && open.Reply == nil && !differs(open.Fingerprint.Message, r.Attempt.Question)
 }

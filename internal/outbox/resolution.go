@@ -110,6 +110,9 @@ func (c *decision) adoptTask(resolution *v1alpha1.Resolution) Step {
 }
 
 func (c *decision) mayAdopt(t *Task) bool {
+	if c.spec.Continues != nil && t.ID != c.envelope.TaskID {
+		return false // a reply belongs to the job's task
+	}
 	return slices.Contains(t.History, c.envelope.MessageID) || (len(t.History)+len(t.Cited) == 0 && !c.isShared())
 }
 
@@ -158,10 +161,7 @@ func (c *decision) describeDecision(action v1alpha1.ResolutionAction) string {
 	if action == v1alpha1.ResolutionAdopt {
 		rest = `,"taskId":"TASK"`
 	}
-	switch {
-	case c.attempt.Number == 0:
-		rest += `,"attempt":null`
-	case c.status.Resolution != nil || (last != nil && last.Attempt != 0):
+	if c.status.Resolution != nil || (last != nil && last.Attempt != 0) {
 		rest += fmt.Sprintf(`,"attempt":%d`, c.attempt.Number)
 	}
 	return c.fill(patchCommand) + fmt.Sprintf(`'{"spec":{"resolution":{"action":"%s"%s}}}'`, action, rest)
@@ -170,16 +170,17 @@ func (c *decision) describeDecision(action v1alpha1.ResolutionAction) string {
 // sendRequestedCopy sends one more copy of a message that the agent may have, because its owner or a person wants it. A
 // copy of a reply is one more reply, so its question has to be open.
 func (c *decision) sendRequestedCopy() Step {
-	root := c.Related.Root
-	if c.spec.Continues == nil || root == nil || root.Status.Phase.Finished() {
+	job := c.Related.Job
+	if job == nil || hasTaskEnded(job) {
 		return c.sendNextAttempt()
 	}
-	if p := c.checkClaim(root); c.isQuestionClosed(root) || (p != nil && p.Phase.Finished()) {
+	if c.isQuestionClosed() {
 		return c.withholdCopy()
-	} else if p != nil {
+	}
+	if p := c.checkQuestion(); p != nil {
 		return c.noteAttempt(p, Wait{Until: c.capAtDeadline(time.Time{})})
 	}
-	if step := c.claim(root); step != nil {
+	if step := c.claim(); step != nil {
 		return step
 	}
 	return c.sendNextAttempt()

@@ -23,10 +23,6 @@ type State struct {
 	Calls      Calls
 	// NextPoll is when to poll an accepted task, and LastNews when this process last wrote news of it.
 	NextPoll, LastNews time.Time
-	// IsAgentBack ends a backoff: the last call didn't reach the agent, and another Delegation's call has since.
-	IsAgentBack bool
-	// HasOpenTries says that the work is being run again, or will be.
-	HasOpenTries bool
 }
 
 // Problem says why something can't be done.
@@ -39,6 +35,11 @@ type Problem struct {
 	Phase v1alpha1.Phase
 	// Transient says that the problem ends within moments. It isn't written for a message that may have been sent.
 	Transient bool
+}
+
+func (p *Problem) withReason(reason string) *Problem {
+	p.Reason = reason
+	return p
 }
 
 // Agent is what a decision needs to know of a RemoteAgent.
@@ -60,8 +61,6 @@ type Agent struct {
 	Identity    Identity
 	// NamesContexts says that the agent, not the operator, chooses contextIds.
 	NamesContexts bool
-	// TakesWhileWorking says that the agent accepts a reply although the task doesn't ask.
-	TakesWhileWorking bool
 	// NeedsFourEyes says that a reply needs another author than the Delegation that asks.
 	NeedsFourEyes bool
 	// IsShared says that Delegations of several namespaces may use the agent. To the agent they are one caller.
@@ -76,19 +75,16 @@ type Identity struct {
 	ServiceAccount, Audience string
 }
 
-// MaxChain is how many steps spec.continues is followed. Each pass over a reply reads all of them.
-const MaxChain = 32
-
 // Related are the other Delegations that a decision depends on.
 type Related struct {
-	// Root is the Delegation whose task spec.continues leads to; nil if there is none.
-	Root *v1alpha1.Delegation
-	// IsCircle says that spec.continues leads back to the Delegation itself, and IsChainTooLong that it leads through
-	// more than MaxChain others.
-	IsCircle, IsChainTooLong bool
-	// Replier is the Delegation that claimed the latest question of the task; nil if there is none.
+	// Job is the Delegation that spec.continues names; nil if there is none.
+	Job *v1alpha1.Delegation
+	// Replier is the Delegation that FindClaim names for the job; nil if there is none. After a poll of the job it has to
+	// be read from the API server, so that it shows every attempt that the poll may have seen.
 	Replier *v1alpha1.Delegation
-	// Replies continue the Delegation that made Root's task, also through others. Only an unaccepted reply needs them.
+	// IsReplySending says that this process is sending Replier's message, or hasn't written the response yet.
+	IsReplySending bool
+	// Replies are the Delegations that continue Job.
 	Replies []*v1alpha1.Delegation
 	// Refined are the Delegations of spec.refines, in order; nil for one that doesn't exist.
 	Refined []*v1alpha1.Delegation
@@ -97,8 +93,6 @@ type Related struct {
 	SameMessage, SameContext []*v1alpha1.Delegation
 	// SameTask are the other Delegations of the namespace that have the task of a deleted one.
 	SameTask []*v1alpha1.Delegation
-	// IsUnrecordedTry says that the Delegation is a try whose original doesn't show yet that it was created.
-	IsUnrecordedTry bool
 }
 
 // Body is the message as it would be sent now.
@@ -107,11 +101,9 @@ type Body struct {
 	Problem *Problem
 	// Digest is the SHA-256 of the canonical body.
 	Digest string
-	// Inputs has the try that is used of each Delegation whose results the message takes.
-	Inputs map[string]string
 }
 
-// Step is what to do next: a Call, Update, Claim, Release, Delete or Wait.
+// Step is what to do next: a Call, Update, UpdateJob, BeginRetry, Release, Delete or Wait.
 type Step interface{ isStep() }
 
 // Call calls the agent. SendMessage needs a journal write first. The others may be repeated at will.
@@ -121,8 +113,10 @@ type Call struct {
 	TaskID string
 	// Query is what ListTasks looks for.
 	Query Query
-	// Attempt and Envelope are for SendMessage. The caller sets Attempt.Started, and Attempt.Deadline Timeout later.
+	// Attempt, Retry and Envelope are for SendMessage. The caller sets Attempt.Started, and Attempt.Deadline Timeout
+	// later. The journal is Attempt and Retry.
 	Attempt  Attempt
+	Retry    Retry
 	Envelope Envelope
 	Timeout  time.Duration
 	// Until is when to decide again if the call had to wait for its turn. If zero, it may wait for any time.
@@ -146,12 +140,16 @@ type Update struct {
 	WritesOutcome bool
 }
 
-// Claim writes the claim on a question into the status of the Delegation that asks, with its resourceVersion. If two
-// replies claim concurrently, one of the writes conflicts.
-type Claim struct {
-	Root  *v1alpha1.Delegation
-	Claim v1alpha1.Claim
+// UpdateJob is a reply's write to the status of its job, with the job's resourceVersion. It claims a question, or it
+// records the agent's response. If two replies claim concurrently, one of the writes conflicts. So does the write of a
+// poll that began before the response was recorded.
+type UpdateJob struct {
+	Job    *v1alpha1.Delegation
+	Update Update
 }
+
+// BeginRetry replaces the journal by one that has this retry and no attempt.
+type BeginRetry struct{ Retry Retry }
 
 // Release removes the finalizer, so that the API server deletes the Delegation.
 type Release struct{ Event *Event }
@@ -166,12 +164,13 @@ type Wait struct {
 	Poll bool
 }
 
-func (Call) isStep()    {}
-func (Update) isStep()  {}
-func (Claim) isStep()   {}
-func (Release) isStep() {}
-func (Delete) isStep()  {}
-func (Wait) isStep()    {}
+func (Call) isStep()       {}
+func (Update) isStep()     {}
+func (UpdateJob) isStep()  {}
+func (BeginRetry) isStep() {}
+func (Release) isStep()    {}
+func (Delete) isStep()     {}
+func (Wait) isStep()       {}
 
 // Event is a Kubernetes Event.
 type Event struct {

@@ -27,8 +27,11 @@ func (c *decision) newDraft() *draft {
 	if c.attempt == nil && s.TaskID == "" {
 		s.Delivery = "" // it was never sent, whatever an earlier Delegation may have done
 	}
-	if root := c.Related.Root; root != nil && c.spec.Continues != nil && s.TaskID == "" && !IsOver(c.status) {
-		s.RepliesTo = FindQuestion(c.Delegation, root)
+	if !isFinal(c.status) {
+		s.MessageID = c.envelope.MessageID
+		if job := c.Related.Job; job != nil {
+			s.RepliesTo = findQuestion(c.Delegation, job)
+		}
 	}
 	return s
 }
@@ -47,7 +50,7 @@ func (s *draft) report(p *Problem) {
 	ready := metav1.ConditionFalse
 	class := s.classify(phase, reason)
 	if class == classFailed && phase.Finished() {
-		message += "; to remove it: " + s.decision.fill(deleteCommand)
+		message += ". " + s.describeRemedy(reason)
 	}
 	if class == classCurrent {
 		ready = metav1.ConditionTrue
@@ -55,11 +58,27 @@ func (s *draft) report(p *Problem) {
 	s.setCondition(v1alpha1.ConditionReady, ready, reason, message)
 	s.setTrueIf(class == classInProgress, v1alpha1.ConditionReconciling, reason, message)
 	s.setTrueIf(class == classFailed, v1alpha1.ConditionStalled, reason, message)
-	isAsking := s.State.Interrupted() && !phase.Finished()
-	s.setTrueIf(isAsking, v1alpha1.ConditionInputRequired, string(phaseOf(s.State)), message)
+	s.Question = ""
+	open := s.OpenQuestion()
+	if open != nil {
+		s.Question = open.Preview
+	}
+	s.setTrueIf(open != nil, v1alpha1.ConditionInputRequired, string(phaseOf(s.State)), message)
 	if phase.Finished() {
 		s.finish(&Problem{Reason: reason, Message: message})
 	}
+}
+
+// describeRemedy returns the command for a Delegation that has failed with a reason.
+func (s *draft) describeRemedy(reason string) string {
+	c, failed := s.decision, *s.decision.Delegation
+	failed.Status = s.DelegationStatus
+	failed.Status.Conditions = []metav1.Condition{{Type: v1alpha1.ConditionReady, Reason: reason}}
+	// A retry can't change the spec, which is why the operator has refused a message itself.
+	if isRefused := s.Phase == v1alpha1.PhaseRejected && s.Delivery == ""; isRefused || !CanRetry(&failed) {
+		return c.fill("To remove it: " + deleteCommand)
+	}
+	return c.describeRetryCommand(&failed)
 }
 
 // finish writes that nothing more will happen.
@@ -132,7 +151,7 @@ func (s *draft) classify(phase v1alpha1.Phase, reason string) class {
 	}
 	switch reason {
 	case v1alpha1.ReasonMessageSourceChanged, v1alpha1.ReasonJournalUnreadable, v1alpha1.ReasonJournalForged,
-		v1alpha1.ReasonEncodingUnknown:
+		v1alpha1.ReasonEncodingUnknown, v1alpha1.ReasonDependencyFailed:
 		return classFailed
 	}
 	return classInProgress
@@ -184,7 +203,7 @@ func describeChange(old, next *v1alpha1.DelegationStatus) *Event {
 			next.Duplicates[n-1].TaskID, next.TaskID)}
 	}
 	if is == nil || (was != nil && old.Phase == next.Phase && was.Reason == is.Reason &&
-		old.Interruptions == next.Interruptions) {
+		countQuestions(old) == countQuestions(next)) {
 		return nil
 	}
 	needsPerson := meta.IsStatusConditionTrue(next.Conditions, v1alpha1.ConditionStalled) ||
@@ -198,7 +217,7 @@ var progressReasons = []string{
 	v1alpha1.ReasonRecovering, v1alpha1.ReasonInProgress, v1alpha1.ReasonTaskBusy, v1alpha1.ReasonSuspended,
 	v1alpha1.ReasonCancelAccepted, v1alpha1.ReasonTargetNotBound, v1alpha1.ReasonTargetNotFinished,
 	v1alpha1.ReasonTargetNotAsking, v1alpha1.ReasonOlderAnswerFirst, v1alpha1.ReasonAnsweredByAnother,
-	v1alpha1.ReasonInputNotReady,
+	v1alpha1.ReasonInputNotReady, v1alpha1.ReasonRetrying,
 }
 
 // Changes is what one status write changed, for logs, metrics and traces. Each change is in one write of one process.
@@ -225,7 +244,7 @@ func Compare(old, next *v1alpha1.DelegationStatus) Changes {
 		IsDelivered: next.Delivery == v1alpha1.DeliveryAccepted && old.Delivery != next.Delivery,
 		IsUnknown:   next.Phase == v1alpha1.PhaseUnknown && old.Phase != v1alpha1.PhaseUnknown,
 		HasMismatch: is == v1alpha1.ReasonDigestMismatch && was != is,
-		IsFinished:  IsOver(next) && !IsOver(old),
+		IsFinished:  isFinal(next) && !isFinal(old),
 	}
 	if old.RecoveredBy == "" {
 		c.RecoveredBy = next.RecoveredBy
@@ -241,7 +260,7 @@ func (c Changes) RecoveredEvent(s *v1alpha1.DelegationStatus) *Event {
 		message = "the identical message was sent again, and the agent responded with what it made of the first copy"
 	case v1alpha1.RecoveredByLookup:
 		message = "the message was found among the agent's tasks"
-		if s.Attempts == 0 {
+		if s.FirstAttemptTime == nil {
 			message = "nothing was sent, since the agent already had the messageId; the contents weren't compared"
 		}
 	default:

@@ -5,11 +5,8 @@ package outbox
 
 import (
 	"cmp"
-	"crypto/sha256"
-	"encoding/hex"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -22,8 +19,6 @@ const (
 	maxClockLead = 24 * time.Hour
 	// newsInterval is the least time between two writes of a task that goes on.
 	newsInterval = time.Second
-	// questionInterval is the time between two polls of a question that can't be told from the last one yet.
-	questionInterval = time.Second
 )
 
 // followTask polls an accepted task until it ends, and cancels it if the spec says so.
@@ -38,12 +33,9 @@ func (c *decision) followTask() Step {
 		}
 		return c.reportTask(&Problem{Reason: p.Reason, Message: p.Message}, wait)
 	}
-	if step := c.restoreClaim(); step != nil {
-		return step
-	}
 	news := c.findNews()
-	isUnclear := news != nil && news.Task.State.Interrupted() && c.compareQuestion(news.Task) == unclearQuestion
-	if news != nil && !isUnclear {
+	isHeld := news != nil && (news.Task.State.Terminal() || news.Task.State.Interrupted()) && c.isReplyInFlight()
+	if news != nil && !isHeld {
 		if next := c.LastNews.Add(newsInterval); c.isMinor(news.Task) && c.Now.Before(next) {
 			return Wait{Until: next, Poll: true}
 		}
@@ -52,13 +44,17 @@ func (c *decision) followTask() Step {
 	if step := c.cancelTask(); step != nil {
 		return step
 	}
-	if isUnclear {
-		return Wait{Until: c.Now.Add(questionInterval), Poll: true}
-	}
-	if !c.Now.Before(c.NextPoll) || c.IsAgentBack {
+	if !c.Now.Before(c.NextPoll) {
 		return Call{Operation: GetTask, TaskID: c.status.TaskID, Until: c.nextDeadline()}
 	}
 	wait.Until = earliest(wait.Until, c.NextPoll)
+	due := c.repeatTime()
+	if isHeld {
+		due = c.replyDeadline()
+	}
+	if due.After(c.Now) && due.Before(wait.Until) {
+		wait = Wait{Until: due, Poll: true}
+	}
 	return c.reportPolls(wait)
 }
 
@@ -101,7 +97,7 @@ func (c *decision) findNews() *Result {
 	var latest *Result
 	for _, operation := range []Operation{GetTask, CancelTask} {
 		r := c.Calls[CallKey{operation, c.status.TaskID}]
-		hasNews := r != nil && r.Task != nil && r.Task.ID == c.status.TaskID && c.isNews(r.Task)
+		hasNews := r != nil && r.Task != nil && r.Task.ID == c.status.TaskID && c.isNews(r)
 		if hasNews && (latest == nil || r.At.After(latest.At)) {
 			latest = r
 		}
@@ -111,16 +107,17 @@ func (c *decision) findNews() *Result {
 
 // isNews reports whether a snapshot of the task says more than the status. Old and repeated ones don't. The end of a
 // task is final, so it counts whatever its time says: the clocks of an agent's replicas differ.
-func (c *decision) isNews(t *Task) bool {
-	seen := c.status.StateTimestamp
+func (c *decision) isNews(r *Result) bool {
+	t, seen := r.Task, c.status.StateTimestamp
 	switch {
 	case t.State.Terminal():
 		return true
 	case c.isStale(t, seen):
 		return false
+	case t.State.Interrupted():
+		return c.hasQuestionNews(r)
 	case t.State == c.status.State:
-		return t.Message != c.status.StateMessage ||
-			(t.State.Interrupted() && (hasNewContent(c.status, t) || c.compareQuestion(t) != sameQuestion))
+		return t.Message != c.status.StateMessage
 	case t.State == v1alpha1.TaskStateSubmitted && !isNewer(t, seen):
 		return false
 	}
@@ -143,47 +140,51 @@ func isNewer(t *Task, seen *metav1.MicroTime) bool {
 
 // isMinor reports whether news can wait for a moment. The end of a task and the beginning of a question can't.
 func (c *decision) isMinor(t *Task) bool {
-	return !t.State.Terminal() && (!t.State.Interrupted() || c.status.State.Interrupted())
+	return !t.State.Terminal() && (!t.State.Interrupted() || c.status.OpenQuestion() != nil)
 }
 
 // applyTask writes a snapshot of the task.
 func (c *decision) applyTask(s *draft, r *Result) Step {
+	if c.recordTask(s, r) {
+		return c.updateWith(s, r)
+	}
+	return c.updateOutcome(s)
+}
+
+// recordTask puts a snapshot of the task into a draft. It reports whether the response has content to store.
+func (c *decision) recordTask(s *draft, r *Result) bool {
 	t := r.Task
-	isAnother := t.State.Interrupted() && c.compareQuestion(t) == anotherQuestion
-	if isAnother || !t.State.Interrupted() { // a question keeps its first time, since some agents stamp each response
+	// A question keeps its first time, since some agents put the current time on each response.
+	if isFurtherQuestion := c.recordQuestion(s, r); isFurtherQuestion || !t.State.Interrupted() {
 		s.StateTimestamp = nil
 		if !t.Timestamp.IsZero() {
 			s.StateTimestamp = &metav1.MicroTime{Time: t.Timestamp.Truncate(time.Microsecond)}
 		}
 	}
 	s.State, s.StateMessage = t.State, t.Message
-	s.Question, s.QuestionDigest, s.QuestionArtifactsDigest = "", "", ""
-	if t.State.Interrupted() {
-		s.Question = t.Message
-		s.QuestionDigest, s.QuestionArtifactsDigest = t.DigestQuestion()
-		if isAnother {
-			s.Interruptions++
-		}
+	if !c.scheduleRetry(s) {
+		s.report(c.describeTask(s))
 	}
-	s.report(c.describeTask(s))
-	if t.State.Terminal() || t.State.Interrupted() {
-		return c.updateWith(s, r)
-	}
-	return c.updateOutcome(s)
+	return t.State.Terminal() || t.State.Interrupted()
 }
 
 // describeTask returns the phase, reason and message for a task's state and for what became of a request to cancel it.
 func (c *decision) describeTask(s *draft) *Problem {
 	p, detail := &Problem{Phase: phaseOf(s.State)}, ""
-	p.Reason = string(p.Phase)
 	if s.StateMessage != "" {
 		detail = ": " + s.StateMessage
 	}
 	p.Message = fmt.Sprintf("task %s is in state %s%s", s.TaskID, s.State, detail)
-	if s.State.Interrupted() {
+	switch q := s.LatestQuestion(); {
+	case !s.State.Interrupted():
+	case q != nil && q.IsReplied():
+		p.Phase = v1alpha1.PhaseWorking
+		p.Message = fmt.Sprintf("task %s has accepted the reply %s", s.TaskID, q.Reply.Name)
+	default:
 		p.Message = c.fill(textQuestion.message,
 			"task", s.TaskID, "state", string(s.State), "question", detail, "content", replyContent(s.State))
 	}
+	p.Reason = string(p.Phase)
 	switch {
 	case p.Phase == v1alpha1.PhaseCanceled && c.isOverdue() && !c.spec.Cancel:
 		p.Reason = v1alpha1.ReasonDeadlineExceeded
@@ -305,7 +306,7 @@ func (c *decision) cancelTask() Step {
 // It returns nil if nothing is to be done now.
 func (c *decision) cancelDuplicates() Step {
 	sent := c.Calls[CallKey{Operation: SendMessage}]
-	if sent != nil && sent.Task != nil && c.status.TaskID != "" && sent.Task.ID != c.status.TaskID {
+	if sent != nil && sent.Task != nil && c.spec.Continues == nil && c.status.TaskID != "" && sent.Task.ID != c.status.TaskID {
 		s := c.newDraft()
 		s.addDuplicate(sent.Task.ID) // the response to an earlier attempt was late
 		return c.updateOutcome(s)
@@ -336,101 +337,16 @@ func (c *decision) cancelDuplicates() Step {
 		}
 	}
 	c.nextCancel = wait.Until
-	if IsOver(c.status) && !wait.Until.IsZero() && deleted == nil {
+	if IsOver(c.Delegation) && !wait.Until.IsZero() && deleted == nil {
 		return wait
 	}
 	return nil
 }
 
-// comparison says whether a task that asks, asks something that isn't on record yet.
-type comparison string
-
-const (
-	sameQuestion    comparison = "same"
-	anotherQuestion comparison = "another"
-	// unclearQuestion needs another poll: it changed while a reply is on its way, or only its time did after one.
-	unclearQuestion comparison = "unclear"
-)
-
-func (c *decision) compareQuestion(t *Task) comparison {
-	return compareQuestion(c.status, t, c.Related.Replier, c.Now)
-}
-
-// compareQuestion compares the question of a task with the last one in the status. Another question has a newer
-// timestamp and other content. Agents without timestamps ask another question if the content changed after they took a
-// reply to the last one. Without a reply, changed content is the same question in other words.
-//
-// A newer timestamp alone proves nothing, since some agents stamp each response. It is that of another question if the
-// agent took a reply and hasOwnTime. The replier is the Delegation that replies to the last question; nil for none.
-func compareQuestion(
-	status *v1alpha1.DelegationStatus, t *Task, replier *v1alpha1.Delegation, now time.Time,
-) comparison {
-	claim := status.AnsweredBy
-	hasReply := claim != nil && claim.Interruption == status.Interruptions && replier != nil && replier.UID == claim.UID
-	isNewer := isNewer(t, status.StateTimestamp)
-	question, _ := t.DigestQuestion()
-	hasSameContent := t.State == status.State && t.Message == status.StateMessage && question == status.QuestionDigest
-	switch {
-	case !status.State.Interrupted() || (isNewer && !hasSameContent):
-		return anotherQuestion
-	case !hasReply || (hasSameContent && !isNewer):
-		return sameQuestion
-	case replier.Status.TaskID != "", replier.Status.Phase == v1alpha1.PhaseCompleted,
-		slices.Contains(t.History, MessageID(replier)):
-		if hasSameContent && !hasOwnTime(t, replier, now) {
-			return unclearQuestion
-		}
-		return anotherQuestion
-	}
-	if attempt, err := ReadJournal(replier); err == nil && attempt != nil && now.Before(attempt.Deadline) {
-		return unclearQuestion
-	}
-	return sameQuestion
-}
-
-// hasOwnTime reports whether a timestamp is the question's, not the response's: it is old, or the Delegation that
-// replied to the last question saw the same. Two responses can share a time in whole seconds.
-func hasOwnTime(t *Task, replier *v1alpha1.Delegation, now time.Time) bool {
-	seen := replier.Status.StateTimestamp
-	return now.Sub(t.Timestamp) > maxClockSkew ||
-		(seen != nil && seen.Nanosecond() != 0 && seen.Time.Equal(t.Timestamp.Truncate(time.Microsecond)))
-}
-
-// hasNewContent reports whether a task that asks shows parts or artifacts that aren't on record. Some responses leave
-// them out, which is no news.
-func hasNewContent(status *v1alpha1.DelegationStatus, t *Task) bool {
-	question, artifacts := t.DigestQuestion()
-	return (question != "" && question != status.QuestionDigest) ||
-		(artifacts != "" && artifacts != status.QuestionArtifactsDigest)
-}
-
-// DigestQuestion returns the SHA-256 of the state's message and of the artifacts; "" for what has no parts.
-func (t *Task) DigestQuestion() (question, artifacts string) {
-	var parts []ArtifactPart
-	for _, artifact := range t.Artifacts {
-		parts = append(parts, artifact.Parts...)
-	}
-	return digestParts(t.MessageParts), digestParts(parts)
-}
-
-// digestParts leaves out the query of a URL, since signed URLs differ in each response.
-func digestParts(parts []ArtifactPart) string {
-	if len(parts) == 0 {
-		return ""
-	}
-	hash := sha256.New()
-	for _, part := range parts {
-		url, _, _ := strings.Cut(part.URL, "?")
-		_, _ = fmt.Fprintf(hash, "%q %q %q %d\n", part.MediaType, part.Filename, url, len(part.Content))
-		hash.Write(part.Content)
-	}
-	return hex.EncodeToString(hash.Sum(nil))
-}
-
 // TaskRecord tells a Delegation's task from another one with the same id. Some agents count their tasks, and start
 // again at 1 after a restart. Then a poll or a cancellation would reach somebody else's task.
 type TaskRecord struct {
-	// ContextID is the one that the agent gave when it first named the task; empty if it gave none.
+	// ContextID is the one that the status has; empty if there is none.
 	ContextID string
 	// MessageIDs are those of the messages that were sent to the task.
 	MessageIDs []string
@@ -438,10 +354,10 @@ type TaskRecord struct {
 
 // RecordTask returns what is on record of the task that a Delegation made or continues.
 func RecordTask(d *v1alpha1.Delegation, related Related) TaskRecord {
-	r := TaskRecord{ContextID: d.Status.ContextID, MessageIDs: []string{MessageID(d)}}
-	if root := related.Root; root != nil {
-		r.ContextID = cmp.Or(r.ContextID, root.Status.ContextID)
-		r.MessageIDs = append(r.MessageIDs, MessageID(root))
+	r := TaskRecord{ContextID: d.Status.ContextID, MessageIDs: []string{SentMessageID(d)}}
+	if job := related.Job; job != nil && job.Status.TaskID == Address(d, related, false).TaskID {
+		r.ContextID = cmp.Or(r.ContextID, job.Status.ContextID)
+		r.MessageIDs = append(r.MessageIDs, SentMessageID(job))
 	}
 	if related.Replier != nil {
 		r.MessageIDs = append(r.MessageIDs, MessageID(related.Replier))

@@ -30,6 +30,7 @@ const (
 	patchCommand     = "kubectl patch delegation -n {namespace} {name} --type=merge -p "
 	editAgentCommand = "kubectl edit remoteagent -n {agentNamespace} {agent}"
 	replyCommand     = "kubectl delegation reply -n {namespace} {name} {content}"
+	retryCommand     = "kubectl delegation retry -n {namespace} {name}"
 	resolveCommands  = "{adopt}; or with {resend} to send it once more; or with {abandon} to leave it"
 )
 
@@ -40,15 +41,21 @@ var (
 	textCanceledUnclear = newText("CanceledBeforeDelivery", v1alpha1.PhaseCanceled,
 		"canceled before this Delegation sent the message. "+
 			"The agent may have it from an earlier one: look there before you create it again")
+	textCanceledRetry = newText("CanceledBeforeDelivery", v1alpha1.PhaseCanceled,
+		"canceled before the retry of task {task}, which has failed")
 	textDeadline = newText("DeliveryDeadlineExceeded", v1alpha1.PhaseUndelivered,
-		"the agent did not accept the message within {deadline}. "+
-			"It will not be sent again, and it is safe to create it again")
+		"the agent did not accept the message within {deadline}")
 	textExpired = newText("Expired", v1alpha1.PhaseUndelivered,
-		"spec.notAfter has passed and the message was never sent. It is safe to create it again")
-	textExpiredUnclear = newText("Expired", v1alpha1.PhaseUndelivered,
-		"spec.notAfter has passed and this Delegation never sent the message. The agent may have it from an earlier one: "+
-			"look there before you create it again")
-	textMessageIDInUse = newText("MessageIdInUse", v1alpha1.PhaseRejected,
+		"spec.notAfter has passed before the agent accepted the message")
+	textUndeliveredUnasked = newText("DeliveryDeadlineExceeded", v1alpha1.PhaseUndelivered,
+		"{why}. The agent may have it from an earlier Delegation, so a retry looks it up first")
+	textEarlierDeliveryUnknown = newText(v1alpha1.ReasonEarlierDeliveryUnknown, v1alpha1.PhaseUndelivered,
+		"{why}. An earlier Delegation with this messageId may have sent it, and the agent can't tell")
+	textRetryScheduled = newText(v1alpha1.ReasonRetryScheduled, v1alpha1.PhasePending,
+		"retry {number} of {limit} begins at status.nextAttemptTime, because {failure}")
+	textRetrying = newText(v1alpha1.ReasonRetrying, v1alpha1.PhasePending,
+		"retry {number} has begun, with messageId {message}")
+	textMessageIDInUse = newText(v1alpha1.ReasonMessageIDInUse, v1alpha1.PhaseRejected,
 		"{holder} uses messageId {id} at the same endpoint: create this one again without messageId, or with another")
 	textContextIDInUse = newText("ContextIdInUse", v1alpha1.PhaseRejected,
 		"another namespace uses contextId {id}: create this one again without contextId, or with another")
@@ -87,19 +94,22 @@ var (
 
 // Texts of messages that depend on other Delegations.
 var (
-	textCircle = newText("TargetIsItself", v1alpha1.PhaseRejected,
-		"spec.continues: Delegation {target} leads back to this one, so there is no task: "+
-			"create a Delegation that continues another one")
-	textChainTooLong = newText("ChainTooLong", v1alpha1.PhaseRejected,
-		"spec.continues leads through more than {count} Delegations: create this one again, "+
-			"and name the Delegation that made the task")
+	textTargetIsReply = newText("TargetIsReply", v1alpha1.PhaseRejected,
+		"spec.continues: Delegation {target} is a reply, and only a job asks questions: "+
+			"create this one again with continues: {name: {job}}")
+	textRefinesReply = newText("TargetIsReply", v1alpha1.PhaseRejected,
+		"spec.refines: Delegation {target} is a reply, and only a job has results: "+
+			"create this one again with refines: [{name: {job}}]")
+	textDependencyFailed = newText(v1alpha1.ReasonDependencyFailed, v1alpha1.PhasePending,
+		"the message waits for a retry of Delegation {name}, which ended as {phase}. {retry}")
 	textNotFound = newText(v1alpha1.ReasonTargetNotFound, v1alpha1.PhasePending,
 		"spec.{field}: Delegation {target} doesn't exist. Create it, and the message is sent when it {event}. "+
 			"If the name is wrong, create this one again after: "+deleteCommand)
 	textNoTask   = newText("NoTask", v1alpha1.PhaseRejected, "Delegation {target} ended without a task")
 	textLostTask = newText("NoTask", v1alpha1.PhaseRejected,
 		"Delegation {target} ended, and the result of its task {task} isn't known")
-	textNotBound    = newText(v1alpha1.ReasonTargetNotBound, v1alpha1.PhasePending, "Delegation {target} has no task yet")
+	textNotBound = newText(v1alpha1.ReasonTargetNotBound, v1alpha1.PhasePending,
+		"the reply waits for the next task of Delegation {target}")
 	textNotFinished = newText(v1alpha1.ReasonTargetNotFinished, v1alpha1.PhasePending,
 		"Delegation {target} isn't finished yet")
 	textOtherAgent = newText("AgentMismatch", v1alpha1.PhaseRejected,
@@ -118,8 +128,11 @@ var (
 		"the reply of Delegation {other} is on its way, and this one waits for its outcome. If the other one is stuck: "+
 			"kubectl delete delegation -n {namespace} {other}")
 	textLostQuestion = newText(v1alpha1.ReasonQuestionClosed, v1alpha1.PhaseRejected,
-		"nothing was sent: Delegation {other} has replied to the question. If the agent ignored that reply, "+
-			"reply to {target} again after: kubectl delete delegation -n {namespace} {other}")
+		"nothing was sent: Delegation {other} has replied to the question")
+	textTaskGone = newText(v1alpha1.ReasonQuestionClosed, v1alpha1.PhaseRejected,
+		"nothing was sent: the task of Delegation {target} that the reply is for has ended")
+	textReplyAccepted = newText(v1alpha1.ReasonReplyAccepted, v1alpha1.PhaseCompleted,
+		"task {task} has accepted the reply. Delegation {target} shows how the work goes on")
 	textOtherQuestion = newText(v1alpha1.ReasonQuestionClosed, v1alpha1.PhaseRejected,
 		"nothing was sent: the agent asks something else now: {question}. "+
 			"To reply to that: kubectl delegation reply -n {namespace} {target} TEXT")
@@ -129,11 +142,13 @@ var (
 		"the task can't be read ({reason}). The reply is sent when the agent shows that it still asks the question")
 	textNoAuthor = newText(v1alpha1.ReasonFourEyes, v1alpha1.PhaseRejected,
 		"RemoteAgent {agent} has spec.fourEyes: create this one again with your user name in spec.author")
+	textNoRetryAuthor = newText(v1alpha1.ReasonFourEyes, v1alpha1.PhaseRejected,
+		"RemoteAgent {agent} has spec.fourEyes, and spec.retryRequest has no author. Request it again: "+retryCommand)
 	textAskerUnknown = newText(v1alpha1.ReasonFourEyes, v1alpha1.PhaseRejected,
 		"RemoteAgent {agent} has spec.fourEyes, and the author of the work isn't known. "+
 			"Start it again with spec.author after: kubectl delegation cancel -n {namespace} {target}")
 	textOwnWork = newText(v1alpha1.ReasonFourEyes, v1alpha1.PhaseRejected,
-		"RemoteAgent {agent} has spec.fourEyes, and {author} is also the author of {target}. "+
+		"RemoteAgent {agent} has spec.fourEyes, and {author} is also an author of {target}. "+
 			"Ask a colleague to run: kubectl delegation reply -n {namespace} {target} TEXT")
 	textTaskBusy = newText(v1alpha1.ReasonTaskBusy, v1alpha1.PhasePending,
 		"task {task} accepts no message now ({reason}). It is sent again")
@@ -160,7 +175,7 @@ var (
 		"the agent doesn't accept the operator's credentials ({reason}): "+
 			"the owner of RemoteAgent {agent} in namespace {agentNamespace} has to correct them")
 	textRefused = newText("InvalidParams", v1alpha1.PhaseRejected,
-		"the agent refused the message: {detail}. Create a new Delegation with what it asks for")
+		"the agent refused the message: {detail}. If the message is wrong, create a new Delegation")
 	textInProgress = newText(v1alpha1.ReasonInProgress, v1alpha1.PhaseSending,
 		"the agent is working on the first copy of the message. It is sent again at status.nextAttemptTime")
 	textRecovering = newText(v1alpha1.ReasonRecovering, v1alpha1.PhaseSending,
@@ -190,9 +205,6 @@ var (
 	textUnknownReply = newText(v1alpha1.ReasonOutcomeUnknown, v1alpha1.PhaseUnknown,
 		"the agent may have reply {message}. Its question is closed, so it is never sent again. "+
 			"To free the task for the next reply: {abandon}")
-	textNeverSent = newText(v1alpha1.ReasonOutcomeUnknown, v1alpha1.PhaseUnknown,
-		"this Delegation never sent message {message}, and the agent may have it from an earlier one. "+
-			"The operator doesn't send it. Look at the agent, and then decide: "+resolveCommands)
 	textRefusedDecision = newText(v1alpha1.ReasonResolutionRefused, v1alpha1.PhaseUnknown,
 		"{why}. Decide again: "+resolveCommands)
 	textResending = newText("Resending", v1alpha1.PhaseSending, "sent once more, as {manager} decided")

@@ -4,8 +4,8 @@
 // Package polls plans when each open task is polled. The interval grows while nothing changes, and with the number of
 // open tasks, so that polls use at most half of an agent's requestsPerSecond.
 //
-// Streams, push notifications and listings are hints that bring a poll forward. A forged, late or repeated hint only
-// costs a poll. The plan is in memory: after a restart every task is polled in its turn.
+// Streams and push notifications are hints that bring a poll forward. A forged, late or repeated hint only costs a
+// poll. The plan is in memory: after a restart every task is polled in its turn.
 package polls
 
 import (
@@ -27,14 +27,8 @@ import (
 const (
 	// hintInterval is the least time between two polls of a task that hints ask for. Many hints are one poll.
 	hintInterval = 250 * time.Millisecond
-	// minListed is how many open tasks an agent needs before one listing costs less than a poll of each.
-	minListed = 4
-	// listingOverlap is how far a listing reaches back: an agent's clocks differ, and it may list a change late.
-	listingOverlap = 10 * time.Second
-	// listingTimeout bounds a listing with all its pages.
-	listingTimeout = 30 * time.Second
-	// A listing that fails is repeated after minListingPause, then twice as long each time.
-	minListingPause, maxListingPause = 30 * time.Second, time.Hour
+	// maxFailurePause bounds the interval after a failed poll, so that work continues soon after an outage.
+	maxFailurePause = 27 * time.Second // 30 seconds with the jitter
 	// A stream that ended is opened again after minStreamPause, then twice as long each time.
 	minStreamPause, maxStreamPause = time.Second, 5 * time.Minute
 	// noStreamPause is how long no stream is opened to an agent that lacks the operation.
@@ -65,9 +59,9 @@ type Task struct {
 	Name types.NamespacedName
 	UID  types.UID
 	ID   string
-	// State and Timestamp are those that the status has.
+	// State and Message are those that the status has.
 	State     v1alpha1.TaskState
-	Timestamp time.Time
+	Message   string
 	AgentID   types.UID
 	Client    *agent.Client
 	Limits    slots.Limits
@@ -94,26 +88,23 @@ type openTask struct {
 	noStream    v1alpha1.TaskState
 }
 
-// taskMark is a task's state as a response showed it.
+// taskMark is a task's state as a response showed it. It has no timestamp, since some agents put the current time on
+// each response.
 type taskMark struct {
-	state v1alpha1.TaskState
-	at    time.Time
+	state   v1alpha1.TaskState
+	message string
 }
 
 type polledAgent struct {
-	tasks map[types.UID]*openTask
+	// tasks counts the open tasks.
+	tasks int
 	// nextPoll spreads the polls of all tasks.
-	nextPoll time.Time
-	// latest is the latest timestamp that the agent gave. Listings begin before it, by the agent's own clock.
-	latest time.Time
-	// isListing says that listings are planned, and listsChanges that the latest one worked.
-	isListing, listsChanges bool
-	listingPause            time.Duration
-	streams                 int
-	streamsAfter            time.Time
+	nextPoll     time.Time
+	streams      int
+	streamsAfter time.Time
 }
 
-// Start ends the streams and the listings with the manager.
+// Start ends the streams with the manager.
 func (p *Planner) Start(ctx context.Context) error {
 	p.mu.Lock()
 	p.ctx = ctx
@@ -146,7 +137,6 @@ func (p *Planner) Track(t Task) time.Time {
 	}
 	task.Task = t
 	p.openStream(task)
-	p.planListing(task)
 	return task.next
 }
 
@@ -156,18 +146,17 @@ func (p *Planner) add(t Task) *openTask {
 	}
 	a := p.agents[t.AgentID]
 	if a == nil {
-		a = &polledAgent{tasks: map[types.UID]*openTask{}}
+		a = &polledAgent{}
 		p.agents[t.AgentID] = a
 	}
-	task := &openTask{Task: t, interval: t.minInterval(), seen: taskMark{t.State, t.Timestamp}}
-	p.tasks[t.UID], a.tasks[t.UID] = task, task
-	a.latest = maxTime(a.latest, t.Timestamp)
+	task := &openTask{Task: t, interval: t.minInterval(), seen: taskMark{t.State, t.Message}}
+	p.tasks[t.UID] = task
+	a.tasks++
 	task.next = a.reservePoll(p.Clock.Now(), addJitter(task.interval), t.Limits)
 	if p.hinted[t.UID] {
 		delete(p.hinted, t.UID)
 		task.next = p.Clock.Now()
 	}
-	p.hintOthers(a, task) // if others have the task, this is a reply that changed it
 	return task
 }
 
@@ -190,7 +179,7 @@ func addJitter(d time.Duration) time.Duration {
 	return d*9/10 + time.Duration(rand.Int64N(int64(d)/5+1))
 }
 
-// Polled plans the next poll after one that began at a time. A change is a hint for the task's other Delegations.
+// Polled plans the next poll after one that began at a time.
 func (p *Planner) Polled(uid types.UID, began time.Time, ex outbox.Exchange) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -202,32 +191,24 @@ func (p *Planner) Polled(uid types.UID, began time.Time, ex outbox.Exchange) {
 	t.last = now
 	t.interval = min(t.interval*3/2, t.maxInterval())
 	if ex.Task != nil {
-		seen := taskMark{ex.Task.State, ex.Task.Timestamp}
+		seen := taskMark{ex.Task.State, ex.Task.Message}
 		if seen != t.seen {
 			t.interval = t.minInterval()
-			p.hintOthers(a, t)
 		}
 		t.seen = seen
-		a.latest = maxTime(a.latest, seen.at)
 		hasStream := t.endStream != nil && wantsStream(seen.state)
 		if t.endStream != nil && !hasStream {
 			t.endStream()
 		}
-		if hasStream || a.listsChanges {
+		if hasStream {
 			t.interval = t.maxInterval() // a hint comes if it changes
 		}
+	} else {
+		t.interval = min(t.interval, maxFailurePause)
 	}
 	t.next = a.reservePoll(now, max(addJitter(t.interval), ex.RetryAfter), t.Limits)
 	if !t.hinted.Before(began) { // the response may be from before the change
 		t.next = now.Add(max(hintInterval, ex.RetryAfter))
-	}
-}
-
-func (p *Planner) hintOthers(a *polledAgent, t *openTask) {
-	for _, other := range a.tasks {
-		if other != t && other.ID == t.ID {
-			p.hint(other)
-		}
 	}
 }
 
@@ -281,90 +262,8 @@ func (p *Planner) forget(uid types.UID) {
 	}
 	a := p.agents[t.AgentID]
 	delete(p.tasks, uid)
-	if delete(a.tasks, uid); len(a.tasks) == 0 {
+	if a.tasks--; a.tasks == 0 {
 		delete(p.agents, t.AgentID)
-	}
-}
-
-// planListing plans one listing of changed tasks per interval, if that costs less than polling each task.
-func (p *Planner) planListing(t *openTask) {
-	a := p.agents[t.AgentID]
-	if a.isListing || len(a.tasks) < minListed || a.latest.IsZero() || p.ctx == nil {
-		return
-	}
-	a.isListing = true
-	time.AfterFunc(addJitter(t.minInterval())+a.listingPause, func() { p.listChanges(a, t.Task) })
-}
-
-func (p *Planner) listChanges(a *polledAgent, t Task) {
-	p.mu.Lock()
-	ctx, since := p.ctx, a.latest.Add(-listingOverlap)
-	p.mu.Unlock()
-	ctx, cancel := context.WithTimeout(ctx, listingTimeout)
-	defer cancel()
-	var tasks []outbox.Task
-	ex := outbox.Exchange{Outcome: outbox.NotSent}
-	request := slots.Request{
-		Holder: "listing of " + string(t.AgentID), Agent: t.AgentID, Limits: t.Limits, Priority: slots.ForPoll,
-	}
-	if p.Slots.Wait(ctx, request) == nil {
-		if p.Slots.AwaitPace(ctx, t.AgentID, t.Limits) == nil {
-			tasks, ex = t.Client.ListChanges(ctx, since)
-		}
-		p.Slots.Release(request.Holder)
-	}
-
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	a.isListing = false
-	if p.agents[t.AgentID] != a {
-		return
-	}
-	p.applyListing(a, tasks, ex)
-	for _, next := range a.tasks {
-		p.planListing(next)
-		break
-	}
-	if !a.isListing && a.listsChanges { // too few tasks are left
-		a.listsChanges = false
-		p.resetIntervals(a)
-	}
-}
-
-// resetIntervals polls the tasks of an agent at their shortest interval again. It was long while listings worked.
-func (p *Planner) resetIntervals(a *polledAgent) {
-	for _, open := range a.tasks {
-		open.interval = open.minInterval()
-		open.next = a.reservePoll(p.Clock.Now(), addJitter(open.interval), open.Limits)
-		p.Enqueue(open.Name, open.next.Sub(p.Clock.Now()))
-	}
-}
-
-// applyListing polls the tasks whose listed state differs from the last poll.
-func (p *Planner) applyListing(a *polledAgent, tasks []outbox.Task, ex outbox.Exchange) {
-	worked := a.listsChanges
-	a.listsChanges = ex.Outcome == outbox.Accepted
-	switch {
-	case a.listsChanges:
-		a.listingPause = 0
-	case ex.Outcome == outbox.Refused:
-		a.listingPause = maxListingPause // it lists no tasks to this caller, or not those that changed
-	default:
-		a.listingPause = min(max(2*a.listingPause, minListingPause), maxListingPause)
-	}
-	listed := map[string]taskMark{}
-	for i := range tasks {
-		listed[tasks[i].ID] = taskMark{tasks[i].State, tasks[i].Timestamp}
-		a.latest = maxTime(a.latest, tasks[i].Timestamp)
-	}
-	for _, open := range a.tasks {
-		now, isListed := listed[open.ID]
-		if isListed && (now.state != open.seen.state || now.at.Truncate(time.Microsecond).After(open.seen.at)) {
-			p.hint(open)
-		}
-	}
-	if worked && !a.listsChanges {
-		p.resetIntervals(a)
 	}
 }
 
@@ -379,11 +278,6 @@ func (p *Planner) openStream(t *openTask) {
 	isFull := p.streams >= p.MaxStreams || a.streams >= max(t.Limits.InFlight, 1)
 	if isRefused || isFull || p.ctx == nil || now.Before(t.streamAfter) || now.Before(a.streamsAfter) {
 		return
-	}
-	for _, other := range a.tasks {
-		if other.ID == t.ID && other.endStream != nil {
-			return // another Delegation of the task has one, and shares its hints
-		}
 	}
 	p.streams++
 	a.streams++

@@ -15,7 +15,6 @@ import (
 	"net/http"
 	"slices"
 	"strings"
-	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	apiextensionsv1 "k8s.io/apiextensions-apiserver/pkg/apis/apiextensions/v1"
@@ -25,7 +24,6 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/utils/ptr"
 	"sigs.k8s.io/controller-runtime/pkg/client"
-	"sigs.k8s.io/controller-runtime/pkg/controller/controllerutil"
 	"sigs.k8s.io/controller-runtime/pkg/log"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
@@ -39,30 +37,20 @@ const (
 	maxConfigMaps = 2 * maxContentMaps
 	// maxNames is how many names are tried for them. Some may be taken.
 	maxNames = 2 * maxConfigMaps
-	// maxQuestions is how many questions a status has, and maxQuestion how much each takes, in bytes of JSON.
-	maxQuestions = 20
-	maxQuestion  = 8 << 10
+	// maxQuestion is how much each question takes in the status, in bytes of JSON.
+	maxQuestion = 8 << 10
 	// maxMetadata is how much of a task's metadata is kept, in bytes of JSON.
 	maxMetadata = 8 << 10
-	// maxWait is how long a Delegation waits for the results of the one that made its task.
-	maxWait = time.Minute
 )
 
-// ErrWait says that the Delegation that made the task hasn't stored its results yet. Save succeeds within a minute.
-var ErrWait = errors.New("waits for the results of the Delegation that made the task")
-
-// errUnusable says that a ConfigMap, or the results of another Delegation, can't be used.
+// errUnusable says that a ConfigMap can't be used.
 var errUnusable = errors.New("the object can't be used")
 
-// Returned is what an agent returned with a question or with the end of a task.
+// Returned is what an agent returned with a question, with the end of a task, or in its response to a reply.
 type Returned struct {
 	*outbox.Exchange
-	// At is when the response came, and Now the present time.
-	At, Now time.Time
 	// Fetch is the request that the agent answers with the task; empty if there is none.
 	Fetch string
-	// Maker is the Delegation that made the task; nil if it's the same one, or gone.
-	Maker *v1alpha1.Delegation
 }
 
 // Store keeps results in ConfigMaps that belong to Delegations.
@@ -74,87 +62,69 @@ type Store struct {
 }
 
 // Save stores what an agent returned and describes it in the status of d, which the caller writes next. It returns the
-// names of the ConfigMaps with the results.
+// names of the ConfigMaps with the results. A response without artifacts removes none that were stored before, since
+// some agents show them only once.
 //
 // An error is temporary: call Save again. If the API server refuses for good, the status says what is missing.
 func (s *Store) Save(ctx context.Context, d *v1alpha1.Delegation, r Returned) ([]string, error) {
-	if r.Task != nil {
-		d.Status.TaskMetadata = readMetadata(r.Task.Metadata)
+	into, space, count, spare := &d.Status.Results, spaceFor(d, "artifacts", maxStatus), maxConfigMaps, listQuestionMaps(d)
+	q := d.Status.OpenQuestion()
+	if q != nil { // a question has its own ConfigMap, so that the results are packed independently
+		into, space, count, spare = &q.Results, spaceFor(d, questionPurpose(q.Number), maxQuestion), 1, nil
 	}
-	hasMaker := r.Maker != nil && r.Maker.Status.TaskID == d.Status.TaskID
-	if r.Task != nil && r.Task.State.Interrupted() {
-		// A question has its own ConfigMap, so that the results are packed independently.
-		kept, _, err := s.writeParts(ctx, d, r, spaceFor(d, questionPurpose(d.Status.Interruptions), maxQuestion), 1, nil)
-		if err == nil {
-			recordQuestion(&d.Status, kept, r.At, hasMaker)
+	var earlier v1alpha1.Results
+	if r.Task != nil {
+		d.Status.TaskMetadata = cmp.Or(readMetadata(r.Task.Metadata), d.Status.TaskMetadata)
+		if len(r.Task.Artifacts) == 0 && r.Task.MoreArtifacts == 0 {
+			earlier = *into
 		}
+	}
+	if q != nil {
+		earlier = dropMessage(earlier) // the response has the question in its latest words
+	}
+	taken := listConfigMaps(earlier.Artifacts, earlier.MoreArtifacts)
+	space.ConfigMaps = slices.DeleteFunc(space.ConfigMaps, func(name string) bool { return slices.Contains(taken, name) })
+	kept, used, err := s.writeParts(ctx, d, r, space, count, spare)
+	if err != nil {
 		return nil, err
 	}
-	if hasMaker {
-		if err := s.shareResults(ctx, d, r); !isUnusable(err) {
-			return nil, err
-		}
-	}
-	kept, used, err := s.writeParts(ctx, d, r, spaceFor(d, "artifacts", maxStatus), maxConfigMaps, listQuestionMaps(d))
-	if err == nil {
+	if q == nil {
 		truncateQuestions(d, used)
-		d.Status.Results = kept
 	}
-	return used, err
+	*into = joinResults(earlier, kept)
+	return append(used, taken...), nil
 }
 
-// recordQuestion adds the open question to the status, or updates it.
-func recordQuestion(s *v1alpha1.DelegationStatus, parts v1alpha1.Results, at time.Time, hasMaker bool) {
-	if n := len(s.Questions); n == 0 || s.Questions[n-1].Number != s.Interruptions {
-		s.Questions = append(s.Questions, v1alpha1.Question{Number: s.Interruptions, Time: metav1.Unix(at.Unix(), 0)})
+// dropMessage returns the results without the parts of the message that came with them.
+func dropMessage(r v1alpha1.Results) v1alpha1.Results {
+	r.Artifacts = slices.DeleteFunc(slices.Clone(r.Artifacts), func(e v1alpha1.ArtifactStatus) bool {
+		return e.ArtifactID == ""
+	})
+	if len(r.Artifacts) == 0 {
+		return v1alpha1.Results{}
 	}
-	q := &s.Questions[len(s.Questions)-1]
-	q.Preview, q.Digest, q.Results = s.Question, outbox.DigestOpenQuestion(s), parts
-	limit := maxQuestions
-	if hasMaker {
-		limit = 1 // the Delegation that made the task has the others, but it may be deleted before somebody replies
+	return r
+}
+
+// joinResults appends the parts of a later response to earlier artifacts.
+func joinResults(earlier, later v1alpha1.Results) v1alpha1.Results {
+	if len(earlier.Artifacts) == 0 {
+		return later
 	}
-	s.Questions = s.Questions[max(0, len(s.Questions)-limit):]
+	joined := v1alpha1.Results{
+		Artifacts:        slices.Concat(earlier.Artifacts, later.Artifacts),
+		MoreArtifacts:    slices.Concat(earlier.MoreArtifacts, later.MoreArtifacts),
+		OmittedArtifacts: cmp.Or(earlier.OmittedArtifacts, later.OmittedArtifacts),
+	}
+	names := namer{}
+	for i := range joined.Artifacts {
+		joined.Artifacts[i].Name, _ = names.name(Part{Title: joined.Artifacts[i].Name})
+	}
+	return joined
 }
 
 // questionPurpose is the part of a ConfigMap's name that tells the questions apart.
 func questionPurpose(number int32) string { return fmt.Sprintf("question-%d", number) }
-
-// shareResults refers d to the results of the Delegation that made the task, and makes d an owner of their ConfigMaps.
-func (s *Store) shareResults(ctx context.Context, d *v1alpha1.Delegation, r Returned) error {
-	maker := &v1alpha1.Delegation{} // the cached copy may lack the results
-	switch err := s.Live.Get(ctx, client.ObjectKeyFromObject(r.Maker), maker); {
-	case err != nil:
-		return err
-	case maker.UID != r.Maker.UID, maker.DeletionTimestamp != nil, maker.Spec.Output != d.Spec.Output:
-		return errUnusable
-	case !maker.Status.Phase.Finished() && r.Now.Sub(r.At) < maxWait:
-		return ErrWait
-	case maker.Status.State != d.Status.State:
-		return errUnusable
-	}
-	entries, err := NewReader(s.Live, d.Namespace).List(ctx, maker.Status.Results)
-	if err != nil {
-		return err
-	}
-	for _, name := range listConfigMaps(entries, maker.Status.MoreArtifacts) {
-		cm, err := s.getConfigMap(ctx, d, name)
-		if err != nil || cm.DeletionTimestamp != nil {
-			return cmp.Or(err, errUnusable)
-		}
-		if isOwned(cm, d) {
-			continue
-		}
-		if err := controllerutil.SetOwnerReference(d, cm, s.Client.Scheme()); err != nil {
-			return err
-		}
-		if err := s.Client.Update(ctx, cm, client.DisableReadYourWritesConsistency); err != nil {
-			return logIfInvalid(ctx, cm, err)
-		}
-	}
-	d.Status.Results = maker.Status.Results
-	return nil
-}
 
 func spaceFor(d *v1alpha1.Delegation, purpose string, status int) Space {
 	space := Space{Status: status, OmitContent: d.Spec.Output.Store == v1alpha1.OutputNone}
@@ -300,7 +270,7 @@ pack:
 	}
 }
 
-// create creates a ConfigMap, unless an earlier try did. An exhausted quota refuses even one that exists.
+// create creates a ConfigMap, unless an earlier pass did. An exhausted quota refuses even one that exists.
 func (s *Store) create(ctx context.Context, d *v1alpha1.Delegation, cm *corev1.ConfigMap) error {
 	cm.Namespace = d.Namespace
 	cm.OwnerReferences = []metav1.OwnerReference{*metav1.NewControllerRef(d, v1alpha1.GroupVersion.WithKind("Delegation"))}
@@ -356,15 +326,20 @@ func (s *Store) getConfigMap(ctx context.Context, d *v1alpha1.Delegation, name s
 	return cm, s.Live.Get(ctx, client.ObjectKey{Namespace: d.Namespace, Name: name}, cm)
 }
 
-// Prune deletes d's ConfigMaps of earlier tries and outdated questions. used is what Save returned. Call it after the
-// status write, when no other manager can refer to them. If it fails, they are deleted with d.
-func (s *Store) Prune(ctx context.Context, d *v1alpha1.Delegation, used []string) {
+// Prune deletes d's ConfigMaps that its status no longer refers to: those of earlier tasks, earlier passes and outdated
+// questions. old is the status before the write, and used is what Save returned. Call it after the status write, when
+// no other manager can refer to them. If it fails, they are deleted with d.
+func (s *Store) Prune(ctx context.Context, d *v1alpha1.Delegation, old *v1alpha1.DelegationStatus, used []string) {
 	var names []string
-	if d.Status.Phase.Finished() {
+	if d.Status.Phase.Finished() || d.Status.Retries != old.Retries {
 		names = configMapNames(d.Name, "artifacts")
 	}
-	for n := max(0, d.Status.Interruptions-maxQuestions); n <= d.Status.Interruptions; n++ {
-		names = append(names, configMapNames(d.Name, questionPurpose(n))...)
+	numbers := sets.New[int32]()
+	for _, q := range slices.Concat(old.Questions, d.Status.Questions) {
+		numbers.Insert(q.Number)
+	}
+	for number := range numbers {
+		names = append(names, configMapNames(d.Name, questionPurpose(number))...)
 	}
 	used = slices.Concat(used, listQuestionMaps(d))
 	for _, name := range names {

@@ -21,7 +21,6 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
-	"github.com/delegation-dev/delegation-operator/internal/retry"
 )
 
 // The reasons of conditions and events.
@@ -58,8 +57,6 @@ type Input struct {
 	Schedule *v1alpha1.DelegationSchedule
 	// Runs are the Delegations that the schedule controls.
 	Runs []*v1alpha1.Delegation
-	// Retries has the existing later tries of each run, oldest first, by the name of the run.
-	Retries map[string][]*v1alpha1.Delegation
 	// Taken is another Delegation that has the name of the run that is due.
 	Taken *v1alpha1.Delegation
 	// Refused is why the API server didn't create that run.
@@ -88,7 +85,7 @@ type planner struct {
 	Input
 	Plan
 	spec *v1alpha1.DelegationScheduleSpec
-	// active are the unfinished tries, and the runs that wait for their next try.
+	// active are the unfinished runs.
 	active []*v1alpha1.Delegation
 	// succeeded and failed are the runs that count for the history limits.
 	succeeded, failed []*v1alpha1.Delegation
@@ -116,32 +113,21 @@ func IsSerial(s *v1alpha1.DelegationSchedule) bool {
 	return policy == v1alpha1.ConcurrencyForbid || policy == v1alpha1.ConcurrencyReplace
 }
 
-// recordRun updates the status from a run and its retries, also if its creator crashed before it recorded the run.
+// recordRun updates the status from a run, also if its creator crashed before it recorded the run.
 func (p *planner) recordRun(run *v1alpha1.Delegation) {
 	if at, ok := timeOf(p.Schedule, run); ok {
 		p.Status.LastScheduleTime = maxTime(p.Status.LastScheduleTime, at)
 	}
-	tries := append([]*v1alpha1.Delegation{run}, p.Retries[run.Name]...)
-	newest := tries[len(tries)-1]
-	recorded := newest
-	if newest.Name != retry.NameTry(run.Name, run.Status.Retries) {
-		recorded = nil // not created yet, or deleted
-	}
-	before := len(p.active)
-	for _, try := range tries {
-		if done := try.Status.CompletionTime; try.Status.Phase == v1alpha1.PhaseCompleted && done != nil {
-			p.Status.LastSuccessfulTime = maxTime(p.Status.LastSuccessfulTime, done.Time)
-		}
-		if !outbox.IsOver(&try.Status) || try == run && retry.IsPending(run, recorded) {
-			p.active = append(p.active, try)
-		}
+	if done := run.Status.CompletionTime; run.Status.Phase == v1alpha1.PhaseCompleted && done != nil {
+		p.Status.LastSuccessfulTime = maxTime(p.Status.LastSuccessfulTime, done.Time)
 	}
 	switch {
-	case len(p.active) > before:
+	case !outbox.IsOver(run):
+		p.active = append(p.active, run)
 		active := append(p.Status.Active, v1alpha1.ActiveRun{Name: run.Name, UID: run.UID})
 		p.Status.Active = active[:min(len(active), maxActive)]
-	case slices.ContainsFunc(tries, isCleaningUp):
-	case newest.Status.Phase == v1alpha1.PhaseCompleted:
+	case isCleaningUp(run):
+	case run.Status.Phase == v1alpha1.PhaseCompleted:
 		p.succeeded = append(p.succeeded, run)
 	default:
 		p.failed = append(p.failed, run)
@@ -350,9 +336,9 @@ func (p *planner) patchCommand(field string) string {
 	return p.command("patch") + ` --type=merge -p '{"spec":{` + field + `}}'`
 }
 
-// isCleaningUp reports whether a finished try is being deleted, or has duplicate tasks to cancel.
+// isCleaningUp reports whether a finished run is being deleted, or has duplicate tasks to cancel.
 func isCleaningUp(d *v1alpha1.Delegation) bool {
-	return d.DeletionTimestamp != nil || !outbox.IsSettled(&d.Status)
+	return d.DeletionTimestamp != nil || !outbox.IsSettled(d)
 }
 
 // sortRuns returns the runs sorted by timeOf.

@@ -127,5 +127,5 @@ func describe(d *v1alpha1.Delegation) trace.SpanStartOption {
 	return trace.WithAttributes(
 		attribute.String("k8s.namespace.name", d.Namespace), attribute.String("delegation.name", d.Name),
 		attribute.String("delegation.uid", string(d.UID)), attribute.String("delegation.agent", d.AgentKey().String()),
-		attribute.String("a2a.message.id", d.Spec.MessageID), attribute.String("a2a.task.id", d.Status.TaskID))
+		attribute.String("a2a.message.id", outbox.SentMessageID(d)), attribute.String("a2a.task.id", d.Status.TaskID))
 }

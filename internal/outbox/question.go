@@ -1,0 +1,190 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package outbox
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+)
+
+// This file is the job's side of a conversation: it tells the questions of a task apart, and numbers them.
+// reply.go is the side of the replies.
+
+const (
+	// maxQuestions is how many entries status.questions keeps.
+	maxQuestions = 20
+	// repeatAfter is how long a task may still show a question after the agent has accepted the reply.
+	repeatAfter = 30 * time.Second
+)
+
+// questionKind says how the question that a task shows relates to the latest one in the status.
+type questionKind int
+
+const (
+	// sameQuestion is the latest question, perhaps in other words.
+	sameQuestion questionKind = iota
+	// newQuestion is the next question.
+	newQuestion
+	// repeatedQuestion is the latest question, long after its reply. The agent asks again, or it is slow.
+	repeatedQuestion
+)
+
+// classifyQuestion compares the question in a response with the latest one in the status. A newer timestamp alone
+// proves nothing, since some agents put the current time on each response.
+func (c *decision) classifyQuestion(r *Result) questionKind {
+	t, latest := r.Task, c.status.LatestQuestion()
+	if latest == nil {
+		return newQuestion
+	}
+	shown := t.fingerprint()
+	hasOtherContent := differs(shown.Message, latest.Fingerprint.Message) ||
+		(c.status.State.Interrupted() && t.State != c.status.State)
+	// An agent may add an artifact before it leaves the state. So artifacts count only if they are all that it asks with.
+	hasChanged := hasOtherContent || differs(shown.MessageID, latest.Fingerprint.MessageID) ||
+		(shown.Message == "" && differs(shown.Artifacts, latest.Fingerprint.Artifacts))
+	replier := c.Related.Replier
+	isReplied := latest.IsReplied() ||
+		(replier != nil && isClaimOf(latest, replier) && slices.Contains(t.History, MessageID(replier)))
+	switch {
+	case isReplied && hasChanged, hasOtherContent && isNewer(t, c.status.StateTimestamp):
+		return newQuestion
+	case !c.status.State.Interrupted() && (r.Operation != SendMessage || hasChanged):
+		// The task has worked in between. The response to a reply doesn't prove that: it may be older than the last poll.
+		return newQuestion
+	case latest.IsReplied() && !r.Started.Before(latest.Reply.Time.Add(repeatAfter)):
+		return repeatedQuestion
+	}
+	return sameQuestion
+}
+
+// differs compares two members of fingerprints. Some responses leave a member out, which isn't a difference.
+func differs(a, b string) bool { return a != "" && b != "" && a != b }
+
+// hasQuestionNews reports whether a task that asks shows something that status.questions lacks.
+func (c *decision) hasQuestionNews(r *Result) bool {
+	if c.classifyQuestion(r) != sameQuestion {
+		return true
+	}
+	latest, shown := c.status.LatestQuestion(), r.Task.fingerprint()
+	return !latest.IsReplied() && (r.Task.State != c.status.State ||
+		(shown.Message != "" && shown.Message != latest.Fingerprint.Message) ||
+		(shown.Artifacts != "" && shown.Artifacts != latest.Fingerprint.Artifacts))
+}
+
+// recordQuestion brings status.questions up to date with a response. It reports whether the task asks a further
+// question.
+func (c *decision) recordQuestion(s *draft, r *Result) bool {
+	t, kind := r.Task, newQuestion
+	if t.State.Interrupted() {
+		kind = c.classifyQuestion(r)
+	}
+	// If the task moves on from a repeated question without a reply, the agent was only slow. That entry must not count,
+	// or a reply that was written for question 3 would reach question 2.
+	if q := s.LatestQuestion(); q != nil && q.Repeated && q.Reply == nil && kind == newQuestion {
+		s.Questions = s.Questions[:len(s.Questions)-1]
+	}
+	if !t.State.Interrupted() {
+		return false
+	}
+	if kind != sameQuestion {
+		next := v1alpha1.Question{Number: countQuestions(&s.DelegationStatus) + 1, Time: *stampTime(r.At)}
+		if kind == repeatedQuestion { // a poll may show less of the question than the response that first had it
+			latest := s.LatestQuestion().DeepCopy()
+			next.Repeated, next.Preview, next.Fingerprint, next.Results = true, latest.Preview, latest.Fingerprint, latest.Results
+		}
+		s.Questions = append(s.Questions[max(0, len(s.Questions)+1-maxQuestions):], next)
+	}
+	q := s.LatestQuestion()
+	q.Preview, q.Fingerprint = cmp.Or(t.Message, q.Preview), mergeFingerprints(t.fingerprint(), q.Fingerprint)
+	q.Digest = digestQuestion(t.ID, q.Number, q.Fingerprint)
+	return kind != sameQuestion
+}
+
+// countQuestions returns how many questions the task has asked.
+func countQuestions(s *v1alpha1.DelegationStatus) int32 {
+	if q := s.LatestQuestion(); q != nil {
+		return q.Number
+	}
+	return 0
+}
+
+// repeatTime is when a poll shows whether the task repeats the question that has its reply; zero if it doesn't matter.
+func (c *decision) repeatTime() time.Time {
+	if q := c.status.LatestQuestion(); q != nil && q.IsReplied() && c.status.State.Interrupted() {
+		return q.Reply.Time.Add(repeatAfter)
+	}
+	return time.Time{}
+}
+
+// isReplyInFlight reports whether the response to a reply may still be written to the job. Until then the job records
+// neither an end nor a question, since some agents show the result or the question only in that response.
+func (c *decision) isReplyInFlight() bool {
+	return c.Related.IsReplySending || c.Now.Before(c.replyDeadline())
+}
+
+// replyDeadline is when the open attempt of the reply that has the claim ends; zero if there is none.
+func (c *decision) replyDeadline() time.Time {
+	replier := c.Related.Replier
+	if replier == nil || IsOver(replier) {
+		return time.Time{}
+	}
+	journal, _ := ReadJournal(replier)
+	switch a := journal.Attempt; {
+	case a == nil:
+		return time.Time{}
+	case replier.Status.Attempts < a.Number:
+		return a.Deadline
+	case replier.Status.Delivery.Open():
+		// A copy may still bring the response. Counting from the first attempt keeps endless copies from holding the job.
+		return a.First.Add(a.Deadline.Sub(a.Started))
+	}
+	return time.Time{}
+}
+
+// fingerprint identifies the question that the task asks.
+func (t *Task) fingerprint() v1alpha1.QuestionFingerprint {
+	var parts []ArtifactPart
+	for _, artifact := range t.Artifacts {
+		parts = append(parts, artifact.Parts...)
+	}
+	return v1alpha1.QuestionFingerprint{
+		MessageID: t.MessageID, Message: digestParts(t.MessageParts), Artifacts: digestParts(parts),
+	}
+}
+
+// mergeFingerprints takes from the recorded fingerprint what a response has left out.
+func mergeFingerprints(shown, recorded v1alpha1.QuestionFingerprint) v1alpha1.QuestionFingerprint {
+	return v1alpha1.QuestionFingerprint{
+		MessageID: cmp.Or(shown.MessageID, recorded.MessageID),
+		Message:   cmp.Or(shown.Message, recorded.Message),
+		Artifacts: cmp.Or(shown.Artifacts, recorded.Artifacts),
+	}
+}
+
+// digestQuestion returns what a reply names in spec.continues.digest. It leaves out the id of the agent's message,
+// since some agents make a new one for each response.
+func digestQuestion(task string, number int32, f v1alpha1.QuestionFingerprint) string {
+	return fmt.Sprintf("sha256:%x", sha256.Sum256(fmt.Appendf(nil, "%q %d %q %q", task, number, f.Message, f.Artifacts)))
+}
+
+// digestParts returns "" for no parts. It leaves out the query of a URL, since signed URLs differ in each response.
+func digestParts(parts []ArtifactPart) string {
+	if len(parts) == 0 {
+		return ""
+	}
+	hash := sha256.New()
+	for _, part := range parts {
+		url, _, _ := strings.Cut(part.URL, "?")
+		_, _ = fmt.Fprintf(hash, "%q %q %q %d\n", part.MediaType, part.Filename, url, len(part.Content))
+		hash.Write(part.Content)
+	}
+	return hex.EncodeToString(hash.Sum(nil))
+}

@@ -1,0 +1,201 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package outbox
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"k8s.io/utils/ptr"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+)
+
+// A retry runs a failed job again, inside the same Delegation. It begins with one write of the journal. The status
+// follows in a second write, and from there the message takes the same path as a new one.
+
+// maxRetryHistory is how many entries status.retryHistory keeps.
+const maxRetryHistory = 100
+
+// CanRetry reports whether a person may request a retry of d.
+func CanRetry(d *v1alpha1.Delegation) bool {
+	return d.Status.Phase.Retryable() && d.Spec.Continues == nil && !isStopped(d)
+}
+
+// isStopped reports whether a person has canceled or deleted d.
+func isStopped(d *v1alpha1.Delegation) bool { return d.Spec.Cancel || d.DeletionTimestamp != nil }
+
+// NeedsForce reports whether the work of a failed job may have been done, so that a retry could repeat it. That is so
+// if the agent never reported the end of the task, or if the agent may have the message from any Delegation.
+func NeedsForce(d *v1alpha1.Delegation) bool {
+	if d.Status.TaskID != "" {
+		return !d.Status.State.Terminal()
+	}
+	reason := ReadyReason(&d.Status)
+	return d.Status.Delivery.Open() ||
+		reason == v1alpha1.ReasonMessageIDInUse || reason == v1alpha1.ReasonEarlierDeliveryUnknown
+}
+
+// NextRetryRequest returns the request that runs d once more. The caller adds Force and Author.
+func NextRetryRequest(d *v1alpha1.Delegation) v1alpha1.RetryRequest {
+	retry := readRetry(d)
+	last := max(retry.Request, ptr.Deref(d.Spec.RetryRequest, v1alpha1.RetryRequest{}).Number)
+	return v1alpha1.RetryRequest{Number: last + 1, MessageID: retry.messageID(d)}
+}
+
+// IsRetryPending reports whether a job is unfinished although its phase says that it has failed. Either the operator
+// has yet to carry out a request, or the journal has a retry that the status doesn't show yet.
+func IsRetryPending(d *v1alpha1.Delegation) bool {
+	if !d.Status.Phase.Retryable() {
+		return false
+	}
+	retry := readRetry(d)
+	return retry.Number > d.Status.Retries || (hasNewRequest(d, retry) && explainRefusedRequest(d, retry) == "")
+}
+
+func hasNewRequest(d *v1alpha1.Delegation, retry Retry) bool {
+	return d.Spec.RetryRequest != nil && d.Spec.RetryRequest.Number > retry.Request
+}
+
+// explainRefusedRequest says why the operator doesn't carry out spec.retryRequest; empty if it does.
+func explainRefusedRequest(d *v1alpha1.Delegation, retry Retry) string {
+	switch request := d.Spec.RetryRequest; {
+	case isStopped(d):
+		return "the job was canceled"
+	case !CanRetry(d):
+		return fmt.Sprintf("the job is %s", d.Status.Phase)
+	case request.MessageID != retry.messageID(d):
+		return fmt.Sprintf("it is about message %s, and the latest one is %s", request.MessageID, retry.messageID(d))
+	case NeedsForce(d) && !request.Force:
+		return "the work may have been done, and the request lacks force"
+	}
+	return ""
+}
+
+// describeRefusedRequest returns the Event for a request that a finished Delegation ignores; nil if there is none.
+func (c *decision) describeRefusedRequest() *Event {
+	if !hasNewRequest(c.Delegation, c.retry) {
+		return nil
+	}
+	message := "spec.retryRequest is ignored: " + explainRefusedRequest(c.Delegation, c.retry)
+	return &Event{IsWarning: true, Reason: "RetryRefused", Message: message}
+}
+
+// canRetryAutomatically reports whether spec.retry allows a further task that starts at a time.
+func (c *decision) canRetryAutomatically(at time.Time) bool {
+	policy, notAfter := c.spec.Retry, c.spec.NotAfter
+	return policy != nil && c.retry.EarlierTasks < policy.Limit && !isStopped(c.Delegation) &&
+		(notAfter == nil || at.Before(notAfter.Time))
+}
+
+// scheduleRetry keeps a job Pending whose task has just failed, if spec.retry allows a further task. So the phase never
+// shows a failure that isn't final. It reports whether it has scheduled a retry.
+func (c *decision) scheduleRetry(s *draft) bool {
+	if s.State != v1alpha1.TaskStateFailed || c.spec.Retry == nil {
+		return false
+	}
+	due := stampTime(c.Now.Add(c.spec.Retry.Backoff.Duration + time.Second - 1))
+	if !c.canRetryAutomatically(due.Time) {
+		return false
+	}
+	s.NextAttemptTime = due
+	s.report(c.explainScheduledRetry(s))
+	return true
+}
+
+func (c *decision) explainScheduledRetry(s *draft) *Problem {
+	return c.explain(textRetryScheduled, "failure", c.describeTask(s).Message,
+		"number", fmt.Sprint(c.retry.EarlierTasks+1), "limit", fmt.Sprint(c.spec.Retry.Limit))
+}
+
+// awaitRetry is the step between a failed task and the retry that scheduleRetry has planned.
+func (c *decision) awaitRetry() Step {
+	s, due := c.newDraft(), c.Now
+	if planned := c.status.NextAttemptTime; planned != nil && planned.After(due) {
+		due = planned.Time
+	}
+	switch {
+	case c.spec.Cancel:
+		s.report(c.explain(textCanceledRetry, "task", s.TaskID))
+	case !c.canRetryAutomatically(due): // spec.notAfter has passed, or spec.retry was edited
+		s.report(c.describeTask(s))
+	case c.Now.Before(due):
+		s.report(c.explainScheduledRetry(s))
+	default:
+		return c.beginRetry(nil)
+	}
+	return c.update(s, Wait{Until: earliest(due, c.nextCancel)})
+}
+
+// beginRetry writes the next retry into the journal. The request is nil for an automatic retry.
+func (c *decision) beginRetry(request *v1alpha1.RetryRequest) Step {
+	if hasUncanceledDuplicates(c.status) { // such a task may still do the work
+		return Wait{Until: c.nextCancel}
+	}
+	next := c.retry
+	next.Number++
+	next.Started, next.IsRequested = c.Now.UTC(), request != nil
+	next.EarlierAttempts = max(next.EarlierAttempts, c.status.Attempts)
+	if c.attempt != nil {
+		next.EarlierAttempts = max(next.EarlierAttempts, c.attempt.Number)
+	}
+	if c.status.TaskID != "" { // a message that the agent never accepted keeps its messageId
+		next.EarlierTasks++
+	}
+	if request != nil {
+		next.Request, next.Author = request.Number, request.Author
+	}
+	return BeginRetry{Retry: next}
+}
+
+// isJournalAhead reports whether the status describes an earlier retry than the journal, and so proves nothing about
+// the latest one. Completed and Canceled never change, whatever a journal says.
+func (c *decision) isJournalAhead() bool {
+	phase := c.status.Phase
+	return c.retry.Number > c.status.Retries && phase != v1alpha1.PhaseCompleted && phase != v1alpha1.PhaseCanceled
+}
+
+// resetStatus replaces the status by that of the journal's retry. It keeps only what belongs to the whole job.
+func (c *decision) resetStatus() Step {
+	old := c.newDraft()
+	s := &draft{decision: c, DelegationStatus: v1alpha1.DelegationStatus{
+		MessageID: c.envelope.MessageID, Retries: c.retry.Number, Attempts: c.retry.EarlierAttempts,
+		RetryHistory: old.RetryHistory, Duplicates: old.Duplicates, Resolution: old.Resolution,
+	}}
+	if c.status.MessageID != "" { // a restore may have dropped the status
+		reason := ReadyReason(c.status)
+		if reason == v1alpha1.ReasonRetryScheduled {
+			reason = string(v1alpha1.PhaseFailed)
+		}
+		s.RetryHistory = append(s.RetryHistory, v1alpha1.RetryRecord{
+			MessageID: c.status.MessageID, TaskID: c.status.TaskID, Reason: reason,
+			Time: *stampTime(cmp.Or(c.retry.Started, c.Now)),
+		})
+		s.RetryHistory = s.RetryHistory[max(0, len(s.RetryHistory)-maxRetryHistory):]
+	}
+	s.report(c.explain(textRetrying, "number", fmt.Sprint(c.retry.Number), "message", c.envelope.MessageID))
+	return c.update(s, Wait{})
+}
+
+// hasTask reports whether a task is the job's latest one or one of its earlier ones.
+func hasTask(job *v1alpha1.Delegation, task string) bool {
+	return job.Status.TaskID == task ||
+		slices.ContainsFunc(job.Status.RetryHistory, func(r v1alpha1.RetryRecord) bool { return r.TaskID == task })
+}
+
+// ExplainFailedDependency returns why a message waits for a job that has failed: a person may still retry that job.
+func ExplainFailedDependency(job *v1alpha1.Delegation) *Problem {
+	c := &decision{State: State{Delegation: job}}
+	return c.explain(textDependencyFailed, "phase", string(job.Status.Phase), "retry", c.describeRetryCommand(job))
+}
+
+// describeRetryCommand returns the command that retries a failed job. If that may repeat work, the text says so.
+func (c *decision) describeRetryCommand(job *v1alpha1.Delegation) string {
+	if NeedsForce(job) {
+		return c.fill("The work may have been done. To run it again, perhaps for the second time: " + retryCommand + " --force")
+	}
+	return c.fill("To run it again: " + retryCommand)
+}
