@@ -75,8 +75,8 @@ func CountAttempt(agent types.NamespacedName, outcome outbox.Outcome) {
 // CountChanges counts what a successful status write changed.
 func CountChanges(agent types.NamespacedName, old, d *v1alpha1.Delegation, now time.Time) {
 	changes := outbox.Compare(&old.Status, &d.Status)
-	if changes.IsDelivered && d.Status.Retries == 0 { // the time since the creation would include the earlier tasks
-		delivery.WithLabelValues(agent.Namespace, agent.Name).Observe(max(now.Sub(d.CreationTimestamp.Time), 0).Seconds())
+	if changes.IsDelivered {
+		delivery.WithLabelValues(agent.Namespace, agent.Name).Observe(max(now.Sub(outbox.DeliveryStart(d)), 0).Seconds())
 	}
 	if changes.HasMismatch {
 		mismatches.WithLabelValues(agent.Namespace, agent.Name).Inc()
@@ -206,11 +206,15 @@ func (g gauges) addDelegation(agent types.NamespacedName, d *v1alpha1.Delegation
 	case v1alpha1.PhaseInputRequired, v1alpha1.PhaseAuthRequired:
 		keepEarliest(question, d.AskedAt())
 	case v1alpha1.PhasePending, v1alpha1.PhaseSending:
+		if d.Status.TaskID != "" {
+			return // it waits for its retry, whose message isn't due yet
+		}
+		start := outbox.DeliveryStart(d)
 		if !intendedWaits[outbox.ReadyReason(&d.Status)] {
-			keepEarliest(undelivered, d.CreationTimestamp.Time)
+			keepEarliest(undelivered, start)
 		}
 		if limit := d.Spec.DeliveryDeadline.Duration; limit > 0 {
-			keepEarliest(deadline, d.CreationTimestamp.Add(limit))
+			keepEarliest(deadline, start.Add(limit))
 		}
 		if d.Spec.NotAfter != nil && d.Annotations[v1alpha1.AttemptAnnotation] == "" {
 			keepEarliest(deadline, d.Spec.NotAfter.Time)
@@ -223,5 +227,5 @@ var intendedWaits = map[string]bool{
 	v1alpha1.ReasonSuspended: true, v1alpha1.ReasonOlderAnswerFirst: true, v1alpha1.ReasonAnsweredByAnother: true,
 	v1alpha1.ReasonTargetNotFound: true, v1alpha1.ReasonTargetNotBound: true,
 	v1alpha1.ReasonTargetNotFinished: true, v1alpha1.ReasonTargetNotAsking: true, v1alpha1.ReasonInputNotReady: true,
-	v1alpha1.ReasonRetryScheduled: true, v1alpha1.ReasonDependencyFailed: true,
+	v1alpha1.ReasonDependencyFailed: true,
 }

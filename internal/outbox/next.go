@@ -662,7 +662,16 @@ func (c *decision) deliveryDeadline() time.Time {
 	if c.spec.DeliveryDeadline.Duration <= 0 {
 		return time.Time{}
 	}
-	return cmp.Or(c.retry.Started, c.Delegation.CreationTimestamp.Time).Add(c.spec.DeliveryDeadline.Duration)
+	return c.retry.deliveryStart(c.Delegation).Add(c.spec.DeliveryDeadline.Duration)
+}
+
+// DeliveryStart returns when the delivery of d's latest message began: at the creation, or with the latest retry.
+func DeliveryStart(d *v1alpha1.Delegation) time.Time {
+	return readRetry(d).deliveryStart(d)
+}
+
+func (r Retry) deliveryStart(d *v1alpha1.Delegation) time.Time {
+	return cmp.Or(r.Started, d.CreationTimestamp.Time)
 }
 
 // hasPassed reports whether a time is now or earlier. The zero time never passes.
