@@ -83,7 +83,8 @@ func Up(ctx context.Context, o Options) error {
 	d.showFields(first, "{.status.question}")
 	d.kubectl("apply", "-f", samples, selectExample+"=approval")
 	d.watchUntil(v1alpha1.PhaseCompleted, approval, first)
-	d.conclude(d.get(first).Status.TaskID == d.get(approval).Status.TaskID, "Both Delegations are about one task.")
+	d.conclude(d.get(first).Status.TaskID == d.get(approval).Status.TaskID,
+		"The reply went to the job's task, and the job has the results.")
 
 	d.printTitle("The agent's report")
 	d.kubectl("delegation", "artifacts", first, "--show", "report.md")
