@@ -87,13 +87,13 @@ func TestRepliesDontRepeatTheQuestionsAndFailureOfTheirTask(t *testing.T) {
 	s.StartManager()
 	s.Create(s.RemoteAgent(url).Endpoint(url).Build(), s.Delegation("d").Build())
 	webhook.require(t, "d/question-1")
-	s.Create(s.Answer("first", "d", "yes").Build())
+	s.Create(s.Reply("first", "d", "yes").Build())
 	webhook.require(t, "d/question-1", "d/question-2")
-	s.Create(s.Answer("second", "first", "yes").Build())
+	s.Create(s.Reply("second", "first", "yes").Build())
 	for _, name := range []string{"d", "first", "second"} {
 		s.AwaitPhase(name, v1alpha1.PhaseFailed)
 	}
-	s.Create(s.Answer("last", "d", "too late").Build())
+	s.Create(s.Reply("last", "d", "too late").Build())
 	webhook.require(t, "d/question-1", "d/question-2", "d/failure", "last/failure")
 }
 
@@ -199,7 +199,7 @@ func TestEachUnknownAndFailureIsSentOnce(t *testing.T) {
 	} {
 		setStatus(t, s, name, ended(phase, 0))
 	}
-	s.Create(s.Answer("orphan", "deleted", "yes").Build())
+	s.Create(s.Reply("orphan", "deleted", "yes").Build())
 	setStatus(t, s, "orphan", asking(0, "anybody?"))
 
 	awaitRecord(s, "rejected", "failure", 1)

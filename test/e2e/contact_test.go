@@ -42,7 +42,7 @@ func TestEndOfAReplyWakesTheDelegationThatAsked(t *testing.T) {
 	s.StartManager()
 	s.Create(s.RemoteAgent(url).Endpoint(url).Poll(10*time.Minute, 10*time.Minute).Build(), s.Delegation("d").Build())
 	s.AwaitPhase("d", v1alpha1.PhaseInputRequired)
-	s.Create(s.Answer("reply", "d", "yes").Build())
+	s.Create(s.Reply("reply", "d", "yes").Build())
 	s.AwaitPhase("d", v1alpha1.PhaseCompleted)
 }
 

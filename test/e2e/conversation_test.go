@@ -23,7 +23,7 @@ func TestReplyGoesToTheTaskThatAsks(t *testing.T) {
 	if q.Status.Question == "" || q.Status.Interruptions != 1 || harness.Condition(q, v1alpha1.ConditionInputRequired).Status != "True" {
 		t.Errorf("the question is not in the status: %s", harness.Describe(q))
 	}
-	s.Create(s.Answer("a", "q", "approve by Ada").MessageID("m-72").Build())
+	s.Create(s.Reply("a", "q", "approve by Ada").MessageID("m-72").Build())
 	for _, name := range []string{"a", "q"} {
 		d := s.AwaitPhase(name, v1alpha1.PhaseCompleted)
 		if d.Status.TaskID != q.Status.TaskID || d.Status.Question != "" {
@@ -45,7 +45,7 @@ func TestOneOfTwoRepliesIsSent(t *testing.T) {
 	s.StartManager()
 	s.StartManager()
 	s.Create(s.RemoteAgent(agent.URL).Build(), s.Question("q").MessageID("m-71").Build())
-	s.Create(s.Answer("a1", "q", "approve").MessageID("m-a1").Build(), s.Answer("a2", "q", "reject").MessageID("m-a2").Build())
+	s.Create(s.Reply("a1", "q", "approve").MessageID("m-a1").Build(), s.Reply("a2", "q", "reject").MessageID("m-a2").Build())
 	s.AwaitPhase("q", v1alpha1.PhaseCompleted)
 	// The other manager may send a copy of the winning reply, because the agent deduplicates.
 	first, second := agent.Record("m-a1"), agent.Record("m-a2")
@@ -75,9 +75,9 @@ func TestSecondQuestion(t *testing.T) {
 	s.StartManager()
 	s.Create(s.RemoteAgent(agent.URL).Build(), s.Question("q").MessageID("m-71").Build())
 	s.AwaitPhase("q", v1alpha1.PhaseInputRequired)
-	s.Create(s.Answer("a1", "q", "perhaps").MessageID("m-a1").Build())
+	s.Create(s.Reply("a1", "q", "perhaps").MessageID("m-a1").Build())
 	s.Await("q", "to ask again", func(d *v1alpha1.Delegation) bool { return d.Status.Interruptions == 2 })
-	s.Create(s.Answer("a2", "a1", "approve").MessageID("m-a2").Build())
+	s.Create(s.Reply("a2", "a1", "approve").MessageID("m-a2").Build())
 	for _, name := range []string{"q", "a1", "a2"} {
 		s.AwaitPhase(name, v1alpha1.PhaseCompleted)
 	}
@@ -93,9 +93,9 @@ func TestOlderReplyCannotTakeAClaimedQuestion(t *testing.T) {
 	s.StartManager()
 	s.Create(s.RemoteAgent(agent.URL).Build(), s.Question("q").MessageID("m-1").Build())
 	s.AwaitPhase("q", v1alpha1.PhaseInputRequired)
-	s.Create(s.Answer("old", "q", "approve").MessageID("m-old").With(func(spec *v1alpha1.DelegationSpec) { spec.Suspend = true }).Build())
+	s.Create(s.Reply("old", "q", "approve").MessageID("m-old").With(func(spec *v1alpha1.DelegationSpec) { spec.Suspend = true }).Build())
 	s.AwaitReason("old", "Suspended")
-	s.Create(s.Answer("young", "q", "approve").MessageID("m-young").Build())
+	s.Create(s.Reply("young", "q", "approve").MessageID("m-young").Build())
 	s.Await("young", "to have its first attempt", func(d *v1alpha1.Delegation) bool { return d.Status.Attempts == 1 })
 	s.RunRemedy("old")
 	s.AwaitPhase("young", v1alpha1.PhaseCompleted)
@@ -113,8 +113,8 @@ func TestReplyToAnotherAgentsTaskIsRejected(t *testing.T) {
 	elsewhere.Name = "elsewhere"
 	s.Create(s.RemoteAgent(agent.URL).Build(), elsewhere, s.Question("q").MessageID("m-1").Build())
 	s.AwaitPhase("q", v1alpha1.PhaseInputRequired)
-	s.Create(s.Answer("a", "q", "approve").Agent("elsewhere").MessageID("m-2").Build(),
-		s.Answer("x", "y", "approve").Build(), s.Answer("y", "x", "approve").Build())
+	s.Create(s.Reply("a", "q", "approve").Agent("elsewhere").MessageID("m-2").Build(),
+		s.Reply("x", "y", "approve").Build(), s.Reply("y", "x", "approve").Build())
 	s.AwaitReason("a", "AgentMismatch")
 	s.AwaitReason("x", "TargetIsItself")
 	other.Require("m-2", 0, 0)
@@ -131,7 +131,7 @@ func TestReplyToAFinishedTaskIsRejected(t *testing.T) {
 	s.StartManager()
 	s.Create(s.RemoteAgent(agent.URL).Build(), s.Reconciliation("done").MessageID("m-71").Build())
 	s.AwaitPhase("done", v1alpha1.PhaseCompleted)
-	s.Create(s.Answer("late", "done", "and the fees?").MessageID("m-90").Build())
+	s.Create(s.Reply("late", "done", "and the fees?").MessageID("m-90").Build())
 	requireTaskTerminal(t, s.AwaitPhase("late", v1alpha1.PhaseRejected))
 	agent.Require("m-90", 0, 0)
 }
@@ -146,7 +146,7 @@ func TestReplyThatComesTooLateIsRejected(t *testing.T) {
 	s.Create(s.RemoteAgent(agent.URL).Poll(10*time.Minute, 10*time.Minute).Build(), s.Question("q").MessageID("m-71").Build())
 	q := s.AwaitPhase("q", v1alpha1.PhaseInputRequired)
 	agent.CancelTask(q.Status.TaskID)
-	s.Create(s.Answer("late", "q", "approve").Build())
+	s.Create(s.Reply("late", "q", "approve").Build())
 	requireTaskTerminal(t, s.AwaitPhase("late", v1alpha1.PhaseRejected))
 }
 
@@ -163,7 +163,7 @@ func TestLostResponseToAReplyIsRecovered(t *testing.T) {
 			s.Create(c.remoteAgent(s, relay.URL), s.Question("q").MessageID("m-71").Build())
 			s.AwaitPhase("q", v1alpha1.PhaseInputRequired)
 			relay.LoseAnswers(1)
-			s.Create(s.Answer("a", "q", "approve").MessageID("m-72").Build())
+			s.Create(s.Reply("a", "q", "approve").MessageID("m-72").Build())
 			d := s.Await("a", "to be recovered", func(d *v1alpha1.Delegation) bool { return d.Status.Phase == c.phase })
 			if d.Status.RecoveredBy != c.by {
 				t.Errorf("recoveredBy = %q; want %q", d.Status.RecoveredBy, c.by)
@@ -195,7 +195,7 @@ func TestDirectReply(t *testing.T) {
 	s := cluster.Space(t)
 	agent := harness.StartAgent(t)
 	s.StartManager()
-	d := s.Answer("ping", "missing", "ping").With(func(spec *v1alpha1.DelegationSpec) { spec.Continues = nil }).Build()
+	d := s.Reply("ping", "missing", "ping").With(func(spec *v1alpha1.DelegationSpec) { spec.Continues = nil }).Build()
 	s.Create(s.RemoteAgent(agent.URL).Build(), d)
 	if d := s.AwaitPhase("ping", v1alpha1.PhaseCompleted); d.Status.Reply == "" || d.Status.TaskID != "" {
 		t.Errorf("unexpected status: %s", harness.Describe(d))

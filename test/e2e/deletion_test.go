@@ -76,7 +76,7 @@ func TestAgentThatIsBeingDeletedAcceptsReplies(t *testing.T) {
 	s.AwaitPhase("q", v1alpha1.PhaseInputRequired)
 	s.Delete(ra)
 	s.AwaitAgentReason(harness.AgentName, v1alpha1.ConditionReconciling, "InUse")
-	s.Create(s.Answer("a", "q", "approve").Build(), s.Reconciliation("new").MessageID("m-73").Build())
+	s.Create(s.Reply("a", "q", "approve").Build(), s.Reconciliation("new").MessageID("m-73").Build())
 	s.AwaitPhase("q", v1alpha1.PhaseCompleted)
 	s.AwaitPhase("a", v1alpha1.PhaseCompleted)
 	s.AwaitGone(ra)

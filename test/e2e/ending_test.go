@@ -40,7 +40,7 @@ func TestTaskIsPolledWhileCancelFails(t *testing.T) {
 	s.Await("d", "to be bound", func(d *v1alpha1.Delegation) bool { return d.Status.TaskID != "" })
 	s.Kubectl("patch", "delegation", "d", "--type=merge", "--patch", `{"spec":{"cancel":true}}`)
 	s.AwaitPhase("d", v1alpha1.PhaseInputRequired)
-	s.Create(s.Answer("a", "d", "approve").Build())
+	s.Create(s.Reply("a", "d", "approve").Build())
 	s.AwaitPhase("d", v1alpha1.PhaseCompleted)
 }
 
@@ -175,7 +175,7 @@ func TestDeletingAReplyCancelsNothing(t *testing.T) {
 	s := cluster.Space(t)
 	agent := harness.StartAgent(t, "--delay=3s")
 	s.StartManager()
-	s.Create(s.RemoteAgent(agent.URL).Build(), s.Question("q").MessageID("m-71").Build(), s.Answer("a", "q", "approve").MessageID("m-72").Build())
+	s.Create(s.RemoteAgent(agent.URL).Build(), s.Question("q").MessageID("m-71").Build(), s.Reply("a", "q", "approve").MessageID("m-72").Build())
 	a := s.Await("a", "to be bound", func(d *v1alpha1.Delegation) bool { return d.Status.TaskID != "" })
 	s.Delete(a)
 	s.AwaitGone(a)

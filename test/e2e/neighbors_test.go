@@ -19,7 +19,7 @@ func TestLongChainOfRepliesIsRejected(t *testing.T) {
 	s.Create(s.RemoteAgent("").Endpoint("http://127.0.0.1:1").Build(),
 		s.Delegation("d-0").With(func(d *v1alpha1.DelegationSpec) { d.Suspend = true }).Build())
 	for i := range 33 {
-		s.Create(s.Answer(fmt.Sprint("d-", i+1), fmt.Sprint("d-", i), "yes").Build())
+		s.Create(s.Reply(fmt.Sprint("d-", i+1), fmt.Sprint("d-", i), "yes").Build())
 	}
 	s.StartManager()
 	s.AwaitReason("d-32", v1alpha1.ReasonTargetNotBound)

@@ -35,7 +35,7 @@ func TestMetricsLogAndEventsOfAConversation(t *testing.T) {
 		text := grep(page(ctx, "http://"+address+"/metrics"), "oldest_question_timestamp_seconds{")
 		return strings.HasSuffix(text, fmt.Sprintf("} %g", float64(asked.Unix()))), text
 	})
-	s.Create(s.Answer("a", "q", "approve").MessageID("m-72").Build())
+	s.Create(s.Reply("a", "q", "approve").MessageID("m-72").Build())
 	s.AwaitPhase("a", v1alpha1.PhaseCompleted)
 	s.AwaitPhase("q", v1alpha1.PhaseCompleted)
 	requireMetrics(t, s, "http://"+address+"/metrics")

@@ -47,7 +47,7 @@ func TestRemedies(t *testing.T) {
 			s.Create(s.ConfigMap("ledger", map[string]string{"ledger.csv": harness.LedgerTable}),
 				s.RemoteAgent(agent.URL).AttemptTimeout(shortAttempt).Lookup(v1alpha1.LookupBestEffort, shortSettle).Build())
 			if c.reason == "NoTask" {
-				s.Create(s.Answer("reply", "missing", "ping").With(func(d *v1alpha1.DelegationSpec) { d.Continues = nil }).Build())
+				s.Create(s.Reply("reply", "missing", "ping").With(func(d *v1alpha1.DelegationSpec) { d.Continues = nil }).Build())
 			}
 			s.Create(d.Build())
 			if c.spoil != nil {

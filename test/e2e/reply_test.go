@@ -125,7 +125,7 @@ func TestOneReplyPerQuestion(t *testing.T) {
 				agent.mu.Unlock()
 			}
 			c.play(t, scene{s, agent, func(name string) *v1alpha1.Delegation {
-				d := s.Answer(name, "d", "approve").Build()
+				d := s.Reply(name, "d", "approve").Build()
 				d.Spec.Continues.Question, d.Spec.Continues.Digest = read.Number, read.Digest
 				return d
 			}})

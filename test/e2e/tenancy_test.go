@@ -84,7 +84,7 @@ func attacks(s tenants, victim *v1alpha1.Delegation) []attack {
 	open := func(name string) *harness.DelegationBuilder {
 		return s.b.Reconciliation(name).AgentIn(s.owner.Namespace, harness.AgentName)
 	}
-	answer := s.b.Answer("continues", "q", "approve by Mallory").AgentIn(s.owner.Namespace, harness.AgentName)
+	answer := s.b.Reply("continues", "q", "approve by Mallory").AgentIn(s.owner.Namespace, harness.AgentName)
 	follow := s.b.Refinement("refines", "q", "summarize").AgentIn(s.owner.Namespace, harness.AgentName)
 	secret := v1alpha1.Part{ValueFrom: &v1alpha1.ValueSource{SecretKeyRef: &v1alpha1.KeyReference{Name: "credentials", Key: "token"}}}
 	adopts := func(name string) {
@@ -163,7 +163,7 @@ func TestTenantCannotReachAnotherTenantsTask(t *testing.T) {
 			t.Errorf("the agent was sent %s", sent)
 		}
 	}
-	s.a.Create(s.a.Answer("a", "q", "approve by Ada").AgentIn(s.owner.Namespace, harness.AgentName).MessageID(id(s.a, "m-72")).Build())
+	s.a.Create(s.a.Reply("a", "q", "approve by Ada").AgentIn(s.owner.Namespace, harness.AgentName).MessageID(id(s.a, "m-72")).Build())
 	s.a.AwaitPhase("q", v1alpha1.PhaseCompleted)
 }
 
@@ -202,7 +202,7 @@ func TestRevokedNamespaceCanCancelButNotSend(t *testing.T) {
 	s.owner.Kubectl("annotate", "remoteagent", harness.AgentName, "changed=since") // otherwise the new label takes up to a minute
 	q := s.a.AwaitPhase("q", v1alpha1.PhaseInputRequired)
 	s.a.Kubectl("label", "namespace", s.a.Namespace, "team-")
-	s.a.Create(s.a.Answer("a", "q", "approve by Ada").AgentIn(s.owner.Namespace, harness.AgentName).Build())
+	s.a.Create(s.a.Reply("a", "q", "approve by Ada").AgentIn(s.owner.Namespace, harness.AgentName).Build())
 	s.a.AwaitReason("a", "AgentNotFound")
 	s.owner.Delete(ra)
 	s.owner.AwaitAgentReason(harness.AgentName, v1alpha1.ConditionReconciling, "InUse")

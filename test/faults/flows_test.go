@@ -65,7 +65,7 @@ var flows = []flow{
 		r.space.Create(r.space.Question("d").MessageID(r.message("d")).Build())
 		r.space.AwaitPhase("d", v1alpha1.PhaseInputRequired)
 	}, begin: func(r *run) {
-		r.space.Create(r.space.Answer("a", "d", "approve").MessageID(r.message("a")).Build())
+		r.space.Create(r.space.Reply("a", "d", "approve").MessageID(r.message("a")).Build())
 	}, objects: []string{"a", "d"}, cut: "a"},
 	{name: "refine", prepare: func(r *run) {
 		begins("d")(r)

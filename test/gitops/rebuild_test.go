@@ -46,7 +46,7 @@ type rebuild struct {
 func conversation(s *harness.Space) []client.Object {
 	return []client.Object{
 		s.Question("reconcile").MessageID("m-71").Build(),
-		s.Answer("approve", "reconcile", "Approve").Data(`{"approve":true}`).MessageID("m-72").Build(),
+		s.Reply("approve", "reconcile", "Approve").Data(`{"approve":true}`).MessageID("m-72").Build(),
 		s.Refinement("revise", "reconcile", "Leave out bank fees").MessageID("m-73").Build(),
 	}
 }

@@ -52,8 +52,8 @@ func (s *Space) Question(name string) *DelegationBuilder {
 	return s.Delegation(name).File("ledger.csv", UnusualLedger).File("bank.csv", BankTable)
 }
 
-// Answer begins a Delegation that replies to the question of another.
-func (s *Space) Answer(name, target, text string) *DelegationBuilder {
+// Reply begins a Delegation that replies to the question of a job.
+func (s *Space) Reply(name, target, text string) *DelegationBuilder {
 	return s.bare(name).Text(text).With(func(spec *v1alpha1.DelegationSpec) {
 		spec.Continues = &v1alpha1.QuestionReference{Name: target}
 	})

@@ -63,7 +63,7 @@ func (b *bench) ask(t *testing.T, what, suffix string) *v1alpha1.Delegation {
 // answer replies to the question and waits until both Delegations have ended.
 func (b *bench) answer(t *testing.T, what, target, suffix string) string {
 	t.Helper()
-	b.space.Create(b.to(b.space.Answer(b.name(what), b.name(target), "June"), what, suffix).Build())
+	b.space.Create(b.to(b.space.Reply(b.name(what), b.name(target), "June"), what, suffix).Build())
 	a, q := b.ended(what), b.ended(target)
 	requireArtifact(t, q, "The answer is: June")
 	if a.Status.TaskID != q.Status.TaskID {

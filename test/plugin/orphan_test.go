@@ -73,7 +73,7 @@ func TestTwoRepliesAfterMakerIsDeleted(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
 	for _, name := range []string{"r1", "r2"} {
-		put(t, s, s.Answer(name, "deleted", "perhaps").MessageID(name).Build(), v1alpha1.DelegationStatus{
+		put(t, s, s.Reply(name, "deleted", "perhaps").MessageID(name).Build(), v1alpha1.DelegationStatus{
 			Phase: v1alpha1.PhaseInputRequired, TaskID: "t-1", Interruptions: 1, Question: "Approve?",
 		})
 	}

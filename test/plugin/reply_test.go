@@ -212,7 +212,7 @@ func asking(parts ...v1alpha1.ArtifactStatus) v1alpha1.DelegationStatus {
 func TestConcurrentRepliesMakeOneDelegation(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
-	canceled, status := s.Answer("pay-reply-1", "pay", "No").Build(), asking()
+	canceled, status := s.Reply("pay-reply-1", "pay", "No").Build(), asking()
 	put(t, s, canceled, v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseCanceled})
 	status.AnsweredBy = &v1alpha1.Claim{Name: canceled.Name, UID: canceled.UID, Interruption: 1}
 	put(t, s, s.Delegation("pay").Build(), status)

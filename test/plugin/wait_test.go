@@ -64,7 +64,7 @@ func TestRepeatedCreateFollowsOnlyTheSameMessage(t *testing.T) {
 	for _, operation := range []string{"created", "unchanged"} {
 		expectOutput(t, s, "create event-1 --message-id event-1 --agent finance --text Hello", 0, "event-1 "+operation)
 	}
-	s.Create(s.Answer("reply", "x", "Yes").Build())
+	s.Create(s.Reply("reply", "x", "Yes").Build())
 	expectOutput(t, s, "create reply --agent finance --text Yes --wait", 1, "different spec.continues:")
 	expectOutput(t, s, "refine x Yes", 0, "x-refine-1 created")
 	expectOutput(t, s, "create x-refine-1 --agent finance --text Yes --wait", 1, "different spec.refines:")
@@ -160,7 +160,7 @@ func TestReplyWaitsUntilTheNextQuestionShows(t *testing.T) {
 	asking := v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseInputRequired, State: v1alpha1.TaskStateInputRequired, TaskID: "t-1", Interruptions: 1}
 	put(t, s, s.Delegation("x").Build(), asking)
 	asking.Interruptions, asking.RepliesTo = 2, 1
-	put(t, s, s.Answer("x-reply-1", "x", "Maybe").Build(), asking)
+	put(t, s, s.Reply("x-reply-1", "x", "Maybe").Build(), asking)
 	reply := s.StartPlugin("reply", "x", "Yes", "--yes")
 	harness.Throughout(t, time.Second, "the command to wait", func(context.Context) (bool, string) { return reply.Output() == "", reply.Output() })
 	s.Kubectl("patch", "dlg", "x", "--subresource=status", "--type=merge", "-p", `{"status":{"interruptions":2}}`)

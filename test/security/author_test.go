@@ -75,7 +75,7 @@ func TestAuthorIsTheRequestingUser(t *testing.T) {
 	}{
 		{"create work without an author", create(s.Reconciliation("new").Build()), "all"},
 		{"create work by anna", create(work), "anna restorer manager"},
-		{"create a reply by anna", create(s.Answer("reply", "stored", "approve").With(byAnna).Build()), "anna restorer"},
+		{"create a reply by anna", create(s.Reply("reply", "stored", "approve").With(byAnna).Build()), "anna restorer"},
 		{"cancel work by anna", patch(stored, `{"cancel":true}`), "all"},
 		{"create a schedule without an author", create(s.Schedule("@daily", s.Reconciliation("new").Build())), "all"},
 		{"create a schedule by anna", create(s.Schedule("@daily", work)), "anna restorer"},

@@ -73,7 +73,7 @@ func newSpaceWithUsers(t *testing.T) *harness.Space {
 	}
 	bind(t, s, "arno", "delegation-operator-approver")
 	s.Kubectl("apply", "-k", harness.Root(t)+"/config/policy")
-	waiting := s.Answer("waiting", "asks", "approve").Build()
+	waiting := s.Reply("waiting", "asks", "approve").Build()
 	waiting.Spec.Suspend = true
 	s.Create(s.RemoteAgent("https://finance.example.com").Build(), s.Reconciliation("asks").Build(), waiting)
 	awaitPolicy(t, s)
@@ -85,7 +85,7 @@ func awaitPolicy(t *testing.T, s *harness.Space) {
 	t.Helper()
 	edda := as(t, s, "edda")
 	harness.Eventually(t, harness.Patience, "the policy to be in force", func(ctx context.Context) (bool, string) {
-		err := edda.Create(ctx, s.Answer("early", "asks", "approve").Build(), client.DryRunAll)
+		err := edda.Create(ctx, s.Reply("early", "asks", "approve").Build(), client.DryRunAll)
 		return byPolicy(err), verdict(err)
 	})
 }
@@ -152,7 +152,7 @@ func TestPermissionsOfUserRoles(t *testing.T) {
 		}, "all"},
 		{"create a Delegation", creates(s.Reconciliation("new").Build()), "edda adam anna arno"},
 		{"create a Delegation that refines", creates(s.Refinement("more", "asks", "summarize").Build()), "edda adam anna arno"},
-		{"create a Delegation that continues", creates(s.Answer("answer", "asks", "approve").Build()), "anna arno"},
+		{"create a Delegation that continues", creates(s.Reply("answer", "asks", "approve").Build()), "anna arno"},
 		{"resend a reply", sends(func(d *v1alpha1.Delegation) {
 			d.Spec.Resolution = &v1alpha1.Resolution{Action: v1alpha1.ResolutionResend}
 		}), "arno"},
@@ -203,14 +203,14 @@ func TestEditorCannotReplyWithAForgedJournal(t *testing.T) {
 	ra := s.RemoteAgent(agent.URL).Named("asking").Build()
 	s.Create(ra, s.Question("q").Agent("asking").MessageID("m-71").Build())
 	q := s.AwaitPhase("q", v1alpha1.PhaseInputRequired)
-	d := s.Answer("forged", "q", "approve by Edda").Agent("asking").MessageID("m-forged").ContextID(q.Status.ContextID).Build()
+	d := s.Reply("forged", "q", "approve by Edda").Agent("asking").MessageID("m-forged").ContextID(q.Status.ContextID).Build()
 	d.Spec.Continues = nil
 	harness.ForgeJournal(d, q.Status.TaskID)
 	if err := as(t, s, "edda").Create(t.Context(), d); err != nil {
 		t.Fatal(err)
 	}
 	s.AwaitReason("forged", v1alpha1.ReasonJournalForged)
-	honest := s.Answer("answer", "q", "approve").Agent("asking").MessageID("m-72").Build()
+	honest := s.Reply("answer", "q", "approve").Agent("asking").MessageID("m-72").Build()
 	if err := as(t, s, "anna").Create(t.Context(), honest); err != nil {
 		t.Fatal(err)
 	}
@@ -229,7 +229,7 @@ func elsewhere(d *v1alpha1.Delegation) *v1alpha1.Delegation {
 func TestApproverPolicyNamesTheRemedy(t *testing.T) {
 	s := newSpaceWithUsers(t)
 	edda := as(t, s, "edda")
-	answer := s.Answer("answer", "asks", "approve").Build()
+	answer := s.Reply("answer", "asks", "approve").Build()
 	err := edda.Create(t.Context(), answer.DeepCopy())
 	if !byPolicy(err) {
 		t.Fatalf("%v; want a refusal of the policy", err)
