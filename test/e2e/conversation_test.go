@@ -12,7 +12,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/test/harness"
 )
 
-// The status shows the question. The reply goes to the same task, and both Delegations follow it to the end.
+// The status shows the question. The reply goes to the same task, and the job follows that task to the end.
 func TestReplyGoesToTheTaskThatAsks(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
@@ -20,7 +20,7 @@ func TestReplyGoesToTheTaskThatAsks(t *testing.T) {
 	s.StartManager()
 	s.Create(s.RemoteAgent(agent.URL).Build(), s.Question("q").MessageID("m-71").Build())
 	q := s.AwaitPhase("q", v1alpha1.PhaseInputRequired)
-	if q.Status.Question == "" || q.Status.Interruptions != 1 || harness.Condition(q, v1alpha1.ConditionInputRequired).Status != "True" {
+	if q.Status.Question == "" || len(q.Status.Questions) != 1 || harness.Condition(q, v1alpha1.ConditionInputRequired).Status != "True" {
 		t.Errorf("the question is not in the status: %s", harness.Describe(q))
 	}
 	s.Create(s.Reply("a", "q", "approve by Ada").MessageID("m-72").Build())
@@ -30,8 +30,11 @@ func TestReplyGoesToTheTaskThatAsks(t *testing.T) {
 			t.Errorf("unexpected status: %s", harness.Describe(d))
 		}
 	}
-	if by := s.Get("q").Status.AnsweredBy; by == nil || by.Name != "a" || by.Interruption != 1 {
-		t.Errorf("answeredBy = %+v", by)
+	if got := s.Get("q").Status.Questions; len(got) != 1 || !got[0].IsReplied() || got[0].Reply.Name != "a" {
+		t.Errorf("the job has the questions %+v; want one, with the reply a", got)
+	}
+	if a := s.Get("a"); harness.Ready(a).Reason != v1alpha1.ReasonReplyAccepted || len(a.Status.Questions)+len(a.Status.Artifacts) > 0 {
+		t.Errorf("%s; want an accepted reply without questions and results", harness.Describe(a))
 	}
 	agent.Require("m-71", 1, 1)
 	agent.Require("m-72", 1, 0)
@@ -76,8 +79,8 @@ func TestSecondQuestion(t *testing.T) {
 	s.Create(s.RemoteAgent(agent.URL).Build(), s.Question("q").MessageID("m-71").Build())
 	s.AwaitPhase("q", v1alpha1.PhaseInputRequired)
 	s.Create(s.Reply("a1", "q", "perhaps").MessageID("m-a1").Build())
-	s.Await("q", "to ask again", func(d *v1alpha1.Delegation) bool { return d.Status.Interruptions == 2 })
-	s.Create(s.Reply("a2", "a1", "approve").MessageID("m-a2").Build())
+	s.Await("q", "to ask again", asksAgain)
+	s.Create(s.Reply("a2", "q", "approve").MessageID("m-a2").Build())
 	for _, name := range []string{"q", "a1", "a2"} {
 		s.AwaitPhase(name, v1alpha1.PhaseCompleted)
 	}
@@ -113,14 +116,27 @@ func TestReplyToAnotherAgentsTaskIsRejected(t *testing.T) {
 	elsewhere.Name = "elsewhere"
 	s.Create(s.RemoteAgent(agent.URL).Build(), elsewhere, s.Question("q").MessageID("m-1").Build())
 	s.AwaitPhase("q", v1alpha1.PhaseInputRequired)
-	s.Create(s.Reply("a", "q", "approve").Agent("elsewhere").MessageID("m-2").Build(),
-		s.Reply("x", "y", "approve").Build(), s.Reply("y", "x", "approve").Build())
+	s.Create(s.Reply("a", "q", "approve").Agent("elsewhere").MessageID("m-2").Build())
 	s.AwaitReason("a", "AgentMismatch")
-	s.AwaitReason("x", "TargetIsItself")
 	other.Require("m-2", 0, 0)
-	if by := s.Get("q").Status.AnsweredBy; by != nil {
-		t.Errorf("answeredBy = %+v", by)
+	if claim := s.Get("q").Status.Questions[0].Reply; claim != nil {
+		t.Errorf("the question is claimed by %+v", claim)
 	}
+}
+
+// spec.continues must name the job, not an earlier reply.
+func TestReplyToAReplyIsRejected(t *testing.T) {
+	t.Parallel()
+	s := cluster.Space(t)
+	agent := harness.StartAgent(t)
+	s.StartManager()
+	s.Create(s.RemoteAgent(agent.URL).Build(), s.Question("q").Build(), s.Reply("a1", "q", "perhaps").Build())
+	s.Await("q", "to ask again", asksAgain)
+	s.Create(s.Reply("a2", "a1", "approve").MessageID("m-a2").Build())
+	if d := s.AwaitPhase("a2", v1alpha1.PhaseRejected); harness.Ready(d).Reason != "TargetIsReply" {
+		t.Errorf("unexpected status: %s", harness.Describe(d))
+	}
+	agent.Require("m-a2", 0, 0)
 }
 
 // m-90 of the worked example: a message to a finished task is never sent.

@@ -45,7 +45,7 @@ func TestQuestionsWithoutTimestamps(t *testing.T) {
 	asks := func(question string, n int32) {
 		t.Helper()
 		s.Await("d", "to ask "+question, func(d *v1alpha1.Delegation) bool {
-			return d.Status.Question == question && d.Status.Interruptions == n
+			return d.Status.Question == question && d.Status.LatestQuestion().Number == n
 		})
 	}
 	reply := func(text string) {

@@ -16,9 +16,8 @@ import (
 	"github.com/delegation-dev/delegation-operator/test/harness"
 )
 
-func toQuestion(number int32) func(*v1alpha1.DelegationSpec) {
-	return func(spec *v1alpha1.DelegationSpec) { spec.Continues.Question = number }
-}
+// asksAgain reports whether the job's task has asked its second question.
+func asksAgain(d *v1alpha1.Delegation) bool { return len(d.Status.Questions) == 2 }
 
 // askingAgent has one task, which asks for twice the amount after each reply. Its timestamp never changes.
 type askingAgent struct {
@@ -68,6 +67,12 @@ func TestOneReplyPerQuestion(t *testing.T) {
 			t.Errorf("%s; want it to show %q", harness.Describe(d), open)
 		}
 	}
+	requireLost := func(t *testing.T, s scene, name, winner string) {
+		t.Helper()
+		if d := s.AwaitPhase(name, v1alpha1.PhaseRejected); !strings.Contains(harness.Ready(d).Message, winner) {
+			t.Errorf("%s; want it to name the reply %s", harness.Describe(d), winner)
+		}
+	}
 	for _, c := range []struct {
 		name     string
 		prepare  func(*askingAgent)
@@ -76,14 +81,15 @@ func TestOneReplyPerQuestion(t *testing.T) {
 	}{
 		{name: "two people reply at the same time", approved: []int{100}, play: func(t *testing.T, s scene) {
 			s.Create(s.reply("anna"), s.reply("ben"))
-			d := s.Await("d", "to ask again", func(d *v1alpha1.Delegation) bool { return d.Status.Interruptions == 2 })
-			requireClosed(t, s, map[string]string{"anna": "ben", "ben": "anna"}[d.Status.Questions[0].AnsweredBy.Name], "")
+			d := s.Await("d", "to ask again", asksAgain)
+			winner := d.Status.Questions[0].Reply.Name
+			requireLost(t, s, map[string]string{"anna": "ben", "ben": "anna"}[winner], winner)
 		}},
 		{name: "a stale page replies", approved: []int{100}, play: func(t *testing.T, s scene) {
 			s.Create(s.reply("anna"))
-			s.Await("d", "to ask again", func(d *v1alpha1.Delegation) bool { return d.Status.Interruptions == 2 })
+			s.Await("d", "to ask again", asksAgain)
 			s.Create(s.reply("ben"))
-			requireClosed(t, s, "ben", "Pay 200?")
+			requireLost(t, s, "ben", "anna")
 		}},
 		{name: "the agent changes its question without a new timestamp", prepare: func(a *askingAgent) { a.amount = 9000 },
 			play: func(t *testing.T, s scene) {
@@ -103,7 +109,7 @@ func TestOneReplyPerQuestion(t *testing.T) {
 			prepare: func(a *askingAgent) { a.onReply = func(accept func()) int { accept(); return http.StatusBadGateway } },
 			play: func(_ *testing.T, s scene) {
 				s.Create(s.reply("anna"))
-				s.AwaitPhase("anna", v1alpha1.PhaseInputRequired)
+				s.AwaitPhase("anna", v1alpha1.PhaseCompleted)
 			}},
 		{name: "a reply is lost and the question changes",
 			prepare: func(a *askingAgent) { a.onReply = func(func()) int { a.amount = 9000; return http.StatusBadGateway } },
@@ -160,8 +166,8 @@ func TestFourEyesSendOnlyAColleaguesReply(t *testing.T) {
 	runAs("anna", "reply", "d", "approve")
 	s.AwaitReason("d-reply-1", v1alpha1.ReasonFourEyes)
 	runAs("ben", "reply", "d", "approve")
-	d := s.Await("d", "to ask again", func(d *v1alpha1.Delegation) bool { return d.Status.Interruptions == 2 })
-	if sent, shown := <-authors, d.Status.Questions[0].AnsweredBy.Author; sent != "ben" || shown != "ben" {
+	d := s.Await("d", "to ask again", asksAgain)
+	if sent, shown := <-authors, d.Status.Questions[0].Reply.Author; sent != "ben" || shown != "ben" {
 		t.Errorf("the agent got a reply of %v, and the status shows %q; want ben", sent, shown)
 	}
 }
