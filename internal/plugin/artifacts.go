@@ -15,23 +15,24 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/outbox"
 	"github.com/delegation-dev/delegation-operator/internal/plugin/screen"
+	"github.com/delegation-dev/delegation-operator/internal/plugin/state"
 	"github.com/delegation-dev/delegation-operator/internal/results"
-	"github.com/delegation-dev/delegation-operator/internal/retry"
 )
 
 // artifactsCommand is kubectl delegation artifacts.
 type artifactsCommand struct {
 	*plugin
-	dir, show           string
-	overwrite, firstTry bool
+	dir, show string
+	overwrite bool
 }
 
 func (p *plugin) artifacts() *cobra.Command {
 	a := &artifactsCommand{plugin: p}
 	c := &cobra.Command{
 		Use: "artifacts (NAME | -l SELECTOR)", Short: "List a Delegation's results, show one, or save them to files",
-		Long: `List the results of the latest try, and what the agent sent with its questions. --save checks their digests
+		Long: `List the results of the latest task, and what the agent sent with its questions. --save checks their digests
 and writes them into a directory. Links are never fetched. If a result can't be saved the exit code is 1, and the
 others are saved. With -l, results are named DELEGATION/NAME.`,
 		Example: "  kubectl delegation artifacts reconcile-2026-09 --show report.md",
@@ -47,7 +48,6 @@ others are saved. With -l, results are named DELEGATION/NAME.`,
 	c.Flags().StringVar(&a.dir, "save", "", "directory to save the results in; created if missing")
 	c.Flags().BoolVar(&a.overwrite, "overwrite", false, "replace existing files")
 	c.Flags().StringVar(&a.show, "show", "", "print the content of the result with this name")
-	c.Flags().BoolVar(&a.firstTry, "first-try", false, "use the Delegation's own results, even if it was retried")
 	bindChoice(c, &p.format, "output", "o", "print the list for a program", "json", "yaml", "name")
 	p.bindSelector(c)
 	c.MarkFlagsMutuallyExclusive("selector", "show")
@@ -61,7 +61,7 @@ func (a *artifactsCommand) run(ctx context.Context, names []string) error {
 		return err
 	}
 	all := []v1alpha1.ArtifactStatus{}
-	for _, d := range omitTries(targets) {
+	for _, d := range targets {
 		entries, listErr := a.list(ctx, d)
 		if listErr != nil {
 			err = errors.Join(err, fmt.Errorf("%s: %w", d.Name, listErr)) // the others are still useful
@@ -94,15 +94,8 @@ func (a *artifactsCommand) run(ctx context.Context, names []string) error {
 // list returns the entries of the results and those of the questions, whose names begin like "question-1-". It tells
 // the user what is missing.
 func (a *artifactsCommand) list(ctx context.Context, d *v1alpha1.Delegation) ([]v1alpha1.ArtifactStatus, error) {
-	switch latest, err := a.findLatestTry(ctx, d); {
-	case a.firstTry:
-	case err != nil:
-		return nil, err
-	case latest == nil, retry.IsPending(d, latest):
-		return nil, errors.New("its latest try is still to come, or was deleted; name an earlier try, or give --first-try")
-	case latest != d:
-		a.note("%s was retried as %s.", d.Name, latest.Name)
-		d = latest
+	if outbox.IsRetryPending(d) || state.Ready(d).Reason == v1alpha1.ReasonRetryScheduled {
+		a.note("%s waits for a retry; these are the results of the task that failed.", d.Name)
 	}
 	reader := results.NewReader(a.client, d.Namespace)
 	entries, err := reader.List(ctx, d.Status.Results)

@@ -30,6 +30,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/message"
+	"github.com/delegation-dev/delegation-operator/internal/outbox"
 	"github.com/delegation-dev/delegation-operator/internal/plugin/compose"
 	"github.com/delegation-dev/delegation-operator/internal/schedule"
 )
@@ -41,6 +42,8 @@ type draft struct {
 	wait bool
 	// schedule names the DelegationSchedule whose template replaces the flags.
 	schedule string
+	// from names the Delegation whose message and settings replace the flags.
+	from string
 }
 
 const createExample = `  # Send a message with two tables that are in a ConfigMap
@@ -49,6 +52,9 @@ const createExample = `  # Send a message with two tables that are in a ConfigMa
 
   # Pass a result on to another agent, and wait. Running this again follows the same Delegation
   kubectl delegation create review-2026-09 --agent audit --from-artifact reconcile-2026-09/report.md --wait
+
+  # Do completed work once more, under a new messageId
+  kubectl delegation create reconcile-again --from reconcile-2026-09
 
   # A manifest for Git. Its messageId is in it, so it means this one message wherever it is applied
   kubectl delegation create reconcile-2026-09 --agent finance --text 'Reconcile September 2026' \
@@ -78,11 +84,16 @@ For deadlines, retries and other fields of the spec, edit the output of --dry-ru
 	})
 	f.StringVar(&d.Spec.ContextID, "context-id", "", "contextId, the conversation; a new one by default")
 	f.StringVar(&d.schedule, "from-schedule", "", "DelegationSchedule to run now, even if it is suspended or busy")
+	f.StringVar(&d.from, "from", "", "Delegation whose message and settings to copy, to do its work once more")
 	d.bind(c)
 	for _, flag := range []string{"agent", "context-id", "text", "data", "file", "from-configmap", "from-secret",
-		"from-artifact", "metadata", "extension", "accept", "label"} {
+		"from-artifact", "metadata", "extension", "accept"} {
 		c.MarkFlagsMutuallyExclusive("from-schedule", flag)
+		c.MarkFlagsMutuallyExclusive("from", flag)
 	}
+	c.MarkFlagsMutuallyExclusive("from-schedule", "label")
+	c.MarkFlagsMutuallyExclusive("from-schedule", "from")
+	utilruntime.Must(c.RegisterFlagCompletionFunc("from", p.completeDelegations(0, nil)))
 	utilruntime.Must(c.RegisterFlagCompletionFunc("agent", p.completeAgents(0)))
 	return c
 }
@@ -120,7 +131,7 @@ func (d *draft) submitRefinement(ctx context.Context, args []string) error {
 		}
 		d.Spec.Message.Parts = slices.Insert(d.Spec.Message.Parts, 0, part)
 	}
-	if !target.Status.Phase.Finished() {
+	if !outbox.IsOver(target) {
 		d.note("%s is not done; this is sent once it is.", target.Name)
 	}
 	return d.submit(ctx)
@@ -133,8 +144,8 @@ func (d *draft) submit(ctx context.Context) error {
 		return err
 	}
 	if !d.isDryRun() {
-		// Only a manifest needs a generated messageId. The operator knows that one of its own was never sent before, so it
-		// can report Undelivered instead of Unknown.
+		// Only a manifest needs a generated messageId. The operator knows that one of its own was never sent before, so a
+		// retry after an outage needs no --force.
 		object.Spec.MessageID = d.Spec.MessageID
 	}
 	if d.dryRun != "client" {
@@ -148,7 +159,7 @@ func (d *draft) submit(ctx context.Context) error {
 	return d.printAndWait(ctx, object, "created")
 }
 
-// build returns the Delegation of the flags, or that of a schedule's template.
+// build returns the Delegation of the flags, of a schedule's template, or of --from.
 func (d *draft) build(ctx context.Context) (*v1alpha1.Delegation, error) {
 	if d.schedule != "" {
 		s := &v1alpha1.DelegationSchedule{}
@@ -159,12 +170,32 @@ func (d *draft) build(ctx context.Context) (*v1alpha1.Delegation, error) {
 		return schedule.NewManualRun(s, d.Name, cmp.Or(d.Spec.MessageID, s.Namespace+"/"+uuid.NewString()), time.Now())
 	}
 	switch {
+	case d.from != "":
+		return d.buildCopy(ctx)
 	case len(d.Spec.Message.Parts) == 0:
 		return nil, errors.New("the message is empty; give --text TEXT, --data JSON, --file PATH or --from-configmap")
 	case d.Spec.AgentRef.Name == "":
 		return nil, errors.New("--agent is missing; give one that kubectl get remoteagents shows, or NAMESPACE/NAME")
 	}
 	return compose.Complete(d.Delegation, d.namespace)
+}
+
+// buildCopy returns a new job with the message and the settings of another. It omits labels, because schedules and
+// GitOps tools would take the copy for their own.
+func (d *draft) buildCopy(ctx context.Context) (*v1alpha1.Delegation, error) {
+	source, err := d.getDelegation(ctx, d.from)
+	if err != nil {
+		return nil, fmt.Errorf("--from: %w", err)
+	}
+	if to := source.Spec.Continues; to != nil {
+		return nil, fmt.Errorf("--from: %s is a reply to one question; give its job, %s", source.Name, to.Name)
+	}
+	job := v1alpha1.Delegation{ObjectMeta: d.ObjectMeta, Spec: source.Spec}
+	s := &job.Spec
+	s.MessageID, s.Author = d.Spec.MessageID, ""
+	s.Attempted, s.Suspend, s.Cancel = false, false, false
+	s.NotAfter, s.Resolution, s.RetryRequest = nil, nil, nil
+	return compose.Complete(job, d.namespace)
 }
 
 // printAndWait prints a Delegation, and watches it if the user asked for that.
@@ -175,7 +206,11 @@ func (d *draft) printAndWait(ctx context.Context, object *v1alpha1.Delegation, o
 	if err := d.printObject(object, operation); err != nil || !d.wait || d.isDryRun() {
 		return err
 	}
-	return (&watcher{plugin: d.plugin}).run(ctx, []string{object.Name})
+	w := &watcher{plugin: d.plugin}
+	if to := object.Spec.Continues; to != nil {
+		w.job = to.Name
+	}
+	return w.run(ctx, []string{object.Name})
 }
 
 // followExisting makes create repeatable: it accepts the Delegation that already has this name and message.

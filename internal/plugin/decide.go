@@ -8,31 +8,26 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strconv"
-	"time"
 
 	"github.com/spf13/cobra"
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/util/wait"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
 	"github.com/delegation-dev/delegation-operator/internal/plugin/compose"
 	"github.com/delegation-dev/delegation-operator/internal/plugin/state"
-	"github.com/delegation-dev/delegation-operator/internal/retry"
 )
 
 func (p *plugin) cancel() *cobra.Command {
 	c := &cobra.Command{
 		Use: "cancel (NAME... | -l SELECTOR)", Short: "Cancel messages and their tasks",
 		Long: `Set spec.cancel. The operator stops sending the message, and asks the agent to cancel its task.
-This also cancels the latest try and ends automatic retries. It can't be undone.`,
+A canceled job is never retried, also if it has failed already. Canceling a reply only withdraws the reply.
+It can't be undone.`,
 		RunE: p.action(0, -1, func(ctx context.Context, names []string) error {
 			list, err := p.findTargets(ctx, names)
-			for _, d := range omitTries(list) {
-				err = errors.Join(err, p.cancelWithTries(ctx, d))
+			for _, d := range list {
+				err = errors.Join(err, p.cancelOne(ctx, d))
 			}
 			return err
 		}),
@@ -43,10 +38,9 @@ This also cancels the latest try and ends automatic retries. It can't be undone.
 	return c
 }
 
-func canCancel(d *v1alpha1.Delegation) bool { return !d.Status.Phase.Finished() || retry.IsActive(d) }
+func canCancel(d *v1alpha1.Delegation) bool { return !d.Status.Phase.Finished() || outbox.CanRetry(d) }
 
-// cancelWithTries cancels the original first. After that write the operator records no further try.
-func (p *plugin) cancelWithTries(ctx context.Context, d *v1alpha1.Delegation) error {
+func (p *plugin) cancelOne(ctx context.Context, d *v1alpha1.Delegation) error {
 	if !canCancel(d) {
 		p.note("%s is %s: there is nothing to cancel", d.Name, d.Status.Phase)
 		return nil
@@ -54,24 +48,7 @@ func (p *plugin) cancelWithTries(ctx context.Context, d *v1alpha1.Delegation) er
 	// The patch has the UID and no resourceVersion: a task's progress must not prevent its cancellation.
 	before := d.DeepCopy()
 	before.UID, d.Spec.Cancel = "", true
-	if retry.IsRequested(d) {
-		d.Annotations[v1alpha1.RetryAnnotation] = strconv.Itoa(int(d.Status.Retries))
-	}
-	if err := p.patch(ctx, d, client.MergeFrom(before), "canceling"); err != nil || d.Status.Retries == 0 {
-		return err
-	}
-	var try *v1alpha1.Delegation
-	isCreated := func(ctx context.Context) (_ bool, err error) {
-		try, err = p.findLatestTry(ctx, d)
-		return try != nil || !retry.IsCreating(d), err
-	}
-	if err := wait.PollUntilContextTimeout(ctx, time.Second/4, 10*time.Second, true, isCreated); err != nil {
-		return fmt.Errorf("the latest try of %s isn't canceled: %w; check that the operator runs, and repeat", d.Name, err)
-	}
-	if try == nil {
-		return nil
-	}
-	return p.cancelWithTries(ctx, try)
+	return p.patch(ctx, d, client.MergeFrom(before), "canceling")
 }
 
 // patch writes a changed Delegation and prints it.
@@ -143,135 +120,4 @@ func (p *plugin) checkResolvable(d *v1alpha1.Delegation, action string) error {
 			d.Namespace, name)
 	}
 	return nil
-}
-
-func (p *plugin) retry() *cobra.Command {
-	var onlyFailed, withDependents bool
-	c := &cobra.Command{
-		Use: "retry (NAME... | -l SELECTOR --failed)", Short: "Run finished work again",
-		Long: `Request another try. The operator creates the Delegation NAME-retry-<n>, with the same message and labels
-and a new messageId. The original keeps its phase and results. Deleting it deletes its tries.
-
-Work that is in progress gets no further try, and concurrent commands make one. Replies can't be retried.
-At an agent with fourEyes, only work that failed or was never sent can.`,
-		Example: "  kubectl delegation retry -l batch=september --failed",
-		RunE: p.action(0, -1, func(ctx context.Context, names []string) error {
-			if len(names) == 0 && (p.selector == "" || !onlyFailed) {
-				return errors.New("give either names, or -l SELECTOR --failed")
-			}
-			originals, err := p.findOriginals(ctx, names, onlyFailed)
-			candidates := originals
-			if err == nil && withDependents {
-				candidates, _, err = p.listDelegations(ctx, "")
-			}
-			if err != nil {
-				return err
-			}
-			if len(originals) == 0 {
-				p.note("Nothing to retry: no matching Delegation in namespace %s has failed.", p.namespace)
-			}
-			for _, d := range orderSourcesFirst(originals, candidates) {
-				if err := p.requestTry(ctx, d); err != nil {
-					return err
-				}
-			}
-			return nil
-		}),
-		ValidArgsFunction: p.completeDelegations(0, func(d *v1alpha1.Delegation) bool {
-			return outbox.IsOver(&d.Status) && retry.CanRetry(d)
-		}),
-	}
-	c.Flags().BoolVar(&onlyFailed, "failed", false, "only work whose latest try is Failed, Rejected or Undelivered")
-	c.Flags().BoolVar(&withDependents, "with-dependents", false, "also all work that builds on its results")
-	p.bindSelector(c)
-	p.bindWrite(c)
-	return c
-}
-
-// findOriginals returns the work to retry. The name of a try stands for its original.
-func (p *plugin) findOriginals(ctx context.Context, names []string, onlyFailed bool) ([]*v1alpha1.Delegation, error) {
-	failures := []v1alpha1.Phase{v1alpha1.PhaseFailed, v1alpha1.PhaseRejected, v1alpha1.PhaseUndelivered}
-	var originals []*v1alpha1.Delegation
-	list, err := p.findDelegations(ctx, names)
-	for _, d := range list {
-		if len(names) == 0 && !retry.CanRetry(d) {
-			continue
-		}
-		if name := retry.NameOriginal(d); name != d.Name {
-			if d, err = p.getDelegation(ctx, name); err != nil {
-				return nil, err
-			}
-		}
-		switch latest, err := p.findLatestTry(ctx, d); {
-		case err != nil:
-			return nil, err
-		case d.Spec.Continues != nil:
-			return nil, fmt.Errorf("%s is a reply to one question: retry %s instead", d.Name, d.Spec.Continues.Name)
-		case d.DeletionTimestamp != nil:
-			return nil, fmt.Errorf("%s is being deleted: create a new Delegation", d.Name)
-		case !onlyFailed, latest != nil && slices.Contains(failures, latest.Status.Phase):
-			originals = append(originals, d)
-		}
-	}
-	return originals, err
-}
-
-// orderSourcesFirst returns the originals and the candidates that depend on them, each after all its sources. A try
-// that is requested before its source's would take the old result.
-func orderSourcesFirst(originals, candidates []*v1alpha1.Delegation) []*v1alpha1.Delegation {
-	dependents := map[string][]*v1alpha1.Delegation{}
-	for _, d := range candidates {
-		for _, source := range state.ListSources(d) {
-			if retry.CanRetry(d) {
-				dependents[source] = append(dependents[source], d)
-			}
-		}
-	}
-	var order []*v1alpha1.Delegation
-	var visit func([]*v1alpha1.Delegation)
-	seen := map[string]bool{}
-	visit = func(list []*v1alpha1.Delegation) {
-		for _, d := range slices.Backward(list) {
-			if !seen[d.Name] {
-				seen[d.Name] = true
-				visit(dependents[d.Name])
-				order = append(order, d)
-			}
-		}
-	}
-	visit(originals)
-	slices.Reverse(order)
-	return order
-}
-
-// requestTry requests the next try, unless the latest one is unfinished.
-func (p *plugin) requestTry(ctx context.Context, d *v1alpha1.Delegation) error {
-	latest, err := p.findLatestTry(ctx, d)
-	isRunning := latest != nil && !outbox.IsOver(&latest.Status)
-	switch {
-	case err != nil:
-		return err
-	case isRunning && latest.Status.Phase == v1alpha1.PhaseUnknown:
-		return fmt.Errorf("%s is Unknown, so its task may be running. Decide first: %s --as adopt|resend|abandon",
-			latest.Name, p.prompt.Command("resolve", latest))
-	case isRunning, latest == nil && retry.IsCreating(d):
-		p.note("%s is in progress and isn't retried", retry.NameTry(d.Name, d.Status.Retries))
-		return nil
-	case latest != nil && latest.Status.TaskID != "" && !latest.Status.State.Terminal():
-		p.note("warning: task %q of %s may still be running", latest.Status.TaskID, latest.Name)
-	}
-	// After a conflict the number stays the same, so concurrent commands make one try.
-	n := d.Status.Retries + 1
-	operation := "retried as " + retry.NameTry(d.Name, n)
-	for d.Status.Retries < n && !retry.IsRequested(d) {
-		patch := client.MergeFromWithOptions(d.DeepCopy(), client.MergeFromWithOptimisticLock{})
-		metav1.SetMetaDataAnnotation(&d.ObjectMeta, v1alpha1.RetryAnnotation, strconv.Itoa(int(n)))
-		if err := p.patch(ctx, d, patch, operation); !apierrors.IsConflict(err) {
-			return err
-		}
-		if d, err = p.getDelegation(ctx, d.Name); err != nil {
-			return err
-		}
-	}
-	return p.printObject(d, operation)
 }

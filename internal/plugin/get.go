@@ -22,7 +22,6 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/plugin/compose"
 	"github.com/delegation-dev/delegation-operator/internal/plugin/screen"
 	"github.com/delegation-dev/delegation-operator/internal/plugin/state"
-	"github.com/delegation-dev/delegation-operator/internal/retry"
 )
 
 var phaseNames = []string{"Pending", "Sending", "Submitted", "Working", "InputRequired", "AuthRequired", "Completed",
@@ -63,7 +62,7 @@ func (p *plugin) get() *cobra.Command {
 	p.bindSelector(c)
 	p.bindAllNamespaces(c)
 	p.output.AddFlags(c)
-	c.Flags().BoolVar(&hasExitCode, "exit-code", false, "exit with the code of their latest tries; 5 if in progress")
+	c.Flags().BoolVar(&hasExitCode, "exit-code", false, "exit with their code; 5 if in progress")
 	c.Flags().StringSliceVar(&phases, "phase", nil, "show only these phases, such as Failed,Unknown")
 	return c
 }
@@ -103,9 +102,8 @@ func (p *plugin) exitWithOutcome(ctx context.Context, list []*v1alpha1.Delegatio
 		return d
 	}
 	worst := state.Done
-	for _, d := range omitTries(list) {
-		_, code := state.FindOutcome(d, find)
-		worst = state.Worst(worst, code)
+	for _, d := range list {
+		worst = state.Worst(worst, state.FindExitCode(d, find))
 	}
 	return cmp.Or[error](failure, exitError(worst))
 }
@@ -227,40 +225,17 @@ func (p *plugin) findTargets(ctx context.Context, names []string) ([]*v1alpha1.D
 	return list, err
 }
 
-// findLatestTry returns d itself if it was never retried, and nil if the try doesn't exist.
-func (p *plugin) findLatestTry(ctx context.Context, d *v1alpha1.Delegation) (*v1alpha1.Delegation, error) {
-	if d.Status.Retries == 0 {
-		return d, nil
-	}
-	try, err := compose.Find(ctx, p.client, d.Namespace, retry.NameTry(d.Name, d.Status.Retries))
-	if try == nil || retry.IsCreating(d) && retry.NameOriginal(try) != d.Name { // other work may have the name
-		return nil, err
-	}
-	return try, nil
-}
-
-// omitTries returns the list without the tries whose original it has.
-func omitTries(list []*v1alpha1.Delegation) []*v1alpha1.Delegation {
-	isListed := map[string]bool{}
-	for _, d := range list {
-		isListed[d.Namespace+"/"+d.Name] = true
-	}
-	return slices.DeleteFunc(slices.Clone(list), func(d *v1alpha1.Delegation) bool {
-		return retry.NameOriginal(d) != d.Name && isListed[d.Namespace+"/"+retry.NameOriginal(d)]
-	})
-}
-
 // dropVoidClaims clears the claims of replies that were deleted or ended unaccepted. The operator gives their
 // questions to the next reply.
 func (p *plugin) dropVoidClaims(ctx context.Context, list ...*v1alpha1.Delegation) error {
 	for _, d := range list {
-		if claim := d.Status.AnsweredBy; claim != nil && state.IsAsking(d) {
+		if claim := state.FindClaim(d); claim != nil {
 			holder, err := compose.Find(ctx, p.client, d.Namespace, claim.Name)
 			if err != nil {
 				return err
 			}
 			if !state.HasClaim(holder, claim) {
-				d.Status.AnsweredBy = nil
+				d.Status.LatestQuestion().Reply = nil
 			}
 		}
 	}

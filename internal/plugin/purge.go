@@ -113,11 +113,11 @@ func (u *purgeCommand) checkNoManager(ctx context.Context) error {
 func describeOpenWork(d *v1alpha1.Delegation) string {
 	var work []string
 	switch {
-	case outbox.IsOver(&d.Status):
+	case outbox.IsOver(d):
 	case d.Status.TaskID != "":
 		work = append(work, fmt.Sprintf("task %s stays at agent %s", d.Status.TaskID, d.AgentKey()))
 	default:
-		work = append(work, fmt.Sprintf("message %s may have a task at agent %s", d.Spec.MessageID, d.AgentKey()))
+		work = append(work, fmt.Sprintf("message %s may have a task at agent %s", outbox.SentMessageID(d), d.AgentKey()))
 	}
 	for _, task := range d.Status.Duplicates {
 		if !task.Canceled {

@@ -11,7 +11,6 @@ import (
 	"net/url"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -42,8 +41,9 @@ func (p *plugin) reply() *cobra.Command {
 	r := &replyCommand{draft: draft{plugin: p}}
 	c := &cobra.Command{
 		Use: "reply NAME [--approve | --reject] [--choice VALUE] [TEXT]", Short: "Reply to an agent's question",
-		Long: `Show the question of a Delegation's task, and create the reply to it. The reply is sent only to this
+		Long: `Show the question of a job's task, and create the reply to it. The reply is sent only to this
 question. Of two replies to one question, only the first is created. Send credentials with --from-secret.
+With --wait, the command follows the job after the agent has accepted the reply.
 
 If the agent asks through kagent's hitl/v1 or Structured Input, the command shows the calls and fields, and adds the
 ids that the agent needs. A decision covers all calls. For your own payload: TEXT --extension URI --metadata JSON.`,
@@ -63,7 +63,7 @@ ids that the agent needs. A decision covers all calls. For your own payload: TEX
 }
 
 func (r *replyCommand) run(ctx context.Context, args []string) error {
-	q, err := r.readLatestQuestion(ctx, trimKind(args[0]))
+	q, err := compose.ReadQuestion(ctx, r.client, r.namespace, trimKind(args[0]))
 	if err == nil {
 		err = q.Check(r.number, r.digest)
 	}
@@ -95,22 +95,9 @@ func (r *replyCommand) run(ctx context.Context, args []string) error {
 	return r.printAndWait(ctx, object, "created")
 }
 
-// readLatestQuestion waits a moment if the last reply already shows the next question. The Delegation that made the
-// task shows it one poll later.
-func (r *replyCommand) readLatestQuestion(ctx context.Context, name string) (*compose.Question, error) {
-	for end := time.Now().Add(5 * time.Second); ; time.Sleep(time.Second / 4) {
-		q, err := compose.ReadQuestion(ctx, r.client, r.namespace, name)
-		if err != nil || q.Reply == nil || q.Reply.Status.Interruptions <= q.Number || time.Now().After(end) {
-			return q, err
-		}
-	}
-}
-
 // explainClosed adds the remedy if a question takes no reply.
 func (r *replyCommand) explainClosed(q *compose.Question, err error) error {
 	switch {
-	case errors.Is(err, compose.ErrEnded) && q.Delegation.Status.LatestTry != nil:
-		return fmt.Errorf("%w, and was retried: reply to %s instead", err, q.Delegation.Status.LatestTry.Name)
 	case errors.Is(err, compose.ErrEnded):
 		return fmt.Errorf("%w: %s TEXT follows it up with a new task", err, r.prompt.Command("refine", q.Delegation))
 	case errors.Is(err, compose.ErrChanged):
@@ -118,7 +105,7 @@ func (r *replyCommand) explainClosed(q *compose.Question, err error) error {
 	case errors.Is(err, compose.ErrNotAsked):
 		return fmt.Errorf("%w: %s waits for one", err, r.prompt.Command("watch", q.Delegation))
 	case errors.Is(err, compose.ErrReplied):
-		return fmt.Errorf("%w. If that reply is done or stuck and the task still asks: kubectl delete delegation -n %s %s",
+		return fmt.Errorf("%w. If that reply is stuck and the task still asks: kubectl delete delegation -n %s %s",
 			err, q.Reply.Namespace, q.Reply.Name)
 	}
 	return err
@@ -145,6 +132,9 @@ func (r *replyCommand) showQuestion(q *compose.Question) {
 			show := fmt.Sprintf("%s --show question-%d-%s", r.prompt.Command("artifacts", q.Delegation), q.Number, part.Name)
 			lines = append(lines, "  part   "+cmp.Or(part.URL, show))
 		}
+	}
+	if q.IsRepeated {
+		lines = append(lines, "note: the agent has accepted a reply to this question, and still asks it. It may be slow.")
 	}
 	for _, warning := range q.Warnings {
 		lines = append(lines, "warning: "+warning)

@@ -122,8 +122,8 @@ func explain(err error) error {
 
 const long = `Hand work to A2A agents, reply to their questions, and fetch their results.
 
-A Delegation is one message to one agent. It is stored with its messageId before it is sent, so applying its
-manifest again sends nothing.
+A Delegation is one job for one agent, or a reply to a question. It is stored with its messageId before it is sent,
+so applying its manifest again sends nothing.
 
 Exit codes, of watch, of --wait and of get --exit-code:
   0    all completed
@@ -132,9 +132,9 @@ Exit codes, of watch, of --wait and of get --exit-code:
   3    an agent waits for a reply or for credentials
   4    the outcome is Unknown, and a person has to decide
   5    still in progress at the timeout
-  6    blocked until a person corrects something, such as an agent's name, a token or a missing ConfigMap
+  6    blocked until a person corrects something, such as an agent's name, a token, or a source that has failed
   130  interrupted
-If several apply, the first in the order 1, 2, 4, 6, 3, 5 counts. Of work that was retried, the latest try counts.
+If several apply, the first in the order 1, 2, 4, 6, 3, 5 counts. A job is in progress between its retries.
 A Delegation that waits for another one's result has that one's code if it needs a person.
 
 For shell completion, put an executable file named kubectl_complete-delegation into your PATH:

@@ -20,7 +20,6 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/plugin/screen"
 	"github.com/delegation-dev/delegation-operator/internal/plugin/state"
-	"github.com/delegation-dev/delegation-operator/internal/retry"
 )
 
 // blockedGrace is how long a watch waits before it ends because of a blocked Delegation. The missing object may be
@@ -30,7 +29,9 @@ const blockedGrace = 5 * time.Second
 // watcher follows Delegations until each is finished or waits for a person.
 type watcher struct {
 	*plugin
-	// names selects Delegations with their tries; all if empty.
+	// job names the Delegation to follow after the one named reply was accepted; empty for none.
+	job string
+	// names selects Delegations; all if empty.
 	names   []string
 	painter screen.Painter
 	// seen has the last state of each Delegation, also after a deletion. rows has the selected ones.
@@ -50,7 +51,7 @@ func (p *plugin) watch() *cobra.Command {
 	w := &watcher{plugin: p}
 	c := &cobra.Command{
 		Use: "watch [NAME...]", Short: "Follow Delegations until each has finished or needs a person",
-		Long: `Show the progress of Delegations and their retries until each has finished or needs a person. Then list
+		Long: `Show the progress of Delegations until each has finished or needs a person. Then list
 those that didn't complete. An outage of the agent counts as progress, so set --timeout in scripts.
 For the exit codes, see kubectl delegation --help.`,
 		RunE: p.action(0, -1, w.run), ValidArgsFunction: p.completeDelegations(0, nil),
@@ -77,12 +78,16 @@ func (w *watcher) run(ctx context.Context, names []string) error {
 	for _, name := range names {
 		w.names = append(w.names, trimKind(name))
 	}
-	w.painter.Out = w.Out
-	w.seen, w.rows = map[client.ObjectKey]*v1alpha1.Delegation{}, map[client.ObjectKey]watchRow{}
-	for _, d := range targets {
-		w.record(d, false)
+	w.seen = map[client.ObjectKey]*v1alpha1.Delegation{}
+	err = w.follow(ctx, targets...)
+	if err == nil && w.job != "" && w.find(w.namespace, w.names[0]).Status.Phase == v1alpha1.PhaseCompleted {
+		job := w.find(w.namespace, w.job) // also if its time to live has deleted it meanwhile
+		if job == nil {
+			return fmt.Errorf("the agent has accepted the reply, but %s was deleted", w.job)
+		}
+		w.names = []string{w.job}
+		err = w.follow(ctx, job)
 	}
-	err = wait.PollUntilContextCancel(ctx, time.Second, true, w.listAndWatch)
 	if err != nil && !errors.Is(ctx.Err(), context.DeadlineExceeded) {
 		return err
 	}
@@ -93,6 +98,15 @@ func (w *watcher) run(ctx context.Context, names []string) error {
 		return exitError(state.Timeout)
 	}
 	return exitError(state.Worst(codes...))
+}
+
+// follow shows the selected Delegations in a new block of lines, until all have settled.
+func (w *watcher) follow(ctx context.Context, targets ...*v1alpha1.Delegation) error {
+	w.painter, w.rows = screen.Painter{Out: w.Out}, map[client.ObjectKey]watchRow{}
+	for _, d := range targets {
+		w.record(d, false)
+	}
+	return wait.PollUntilContextCancel(ctx, time.Second, true, w.listAndWatch)
 }
 
 // listAndWatch returns true when all have settled, and false if the caller should try again.
@@ -140,7 +154,7 @@ func ignoreOutage(err error) error {
 func (w *watcher) record(d *v1alpha1.Delegation, isDeleted bool) {
 	key := client.ObjectKeyFromObject(d)
 	w.seen[key] = d
-	if len(w.names) == 0 || slices.Contains(w.names, d.Name) || slices.Contains(w.names, retry.NameOriginal(d)) {
+	if len(w.names) == 0 || slices.Contains(w.names, d.Name) {
 		w.rows[key] = watchRow{isDeleted, w.rows[key].printed}
 	}
 }
@@ -161,17 +175,16 @@ func (w *watcher) listOldestFirst() (list []*v1alpha1.Delegation) {
 	return list
 }
 
-// listOutcomes returns the latest try of each Delegation, and its exit code.
+// listOutcomes returns the selected Delegations and their exit codes.
 func (w *watcher) listOutcomes() (list []*v1alpha1.Delegation, codes []state.Code) {
-	for _, d := range omitTries(w.listOldestFirst()) {
-		try, code := state.FindOutcome(d, w.find)
-		if w.isDeleted(d) || w.isDeleted(try) {
-			code = state.ExitCode(try) // no further try follows
+	for _, d := range w.listOldestFirst() {
+		code := state.FindExitCode(d, w.find)
+		if w.isDeleted(d) {
+			if code = state.ExitCode(d); code == state.Timeout || code == state.Blocked {
+				code = state.Error
+			}
 		}
-		if w.isDeleted(try) && (code == state.Timeout || code == state.Blocked) {
-			code = state.Error
-		}
-		list, codes = append(list, try), append(codes, code)
+		list, codes = append(list, d), append(codes, code)
 	}
 	return list, codes
 }
@@ -223,7 +236,7 @@ func (w *watcher) printSummary(list []*v1alpha1.Delegation) {
 	for _, d := range list {
 		if state.HasEarlierTask(d) {
 			w.note("warning: %s sent nothing: this is the task that the agent already had for messageId %s. "+
-				"A changed message needs a new messageId", d.Name, d.Spec.MessageID)
+				"A changed message needs a new messageId", d.Name, d.Status.MessageID)
 		}
 		next := state.SuggestCommand(w.prompt, d)
 		switch {

@@ -90,8 +90,8 @@ var actions = map[string]v1alpha1.ResolutionAction{
 func Resolve(d *v1alpha1.Delegation, action, task string) client.Patch {
 	patch := client.MergeFromWithOptions(d.DeepCopy(), client.MergeFromWithOptimisticLock{})
 	d.Spec.Resolution = &v1alpha1.Resolution{Action: actions[action], TaskID: task, Attempt: d.Status.Attempts}
-	if attempt, err := outbox.ReadJournal(d); err == nil && attempt != nil {
-		d.Spec.Resolution.Attempt = attempt.Number
+	if journal, err := outbox.ReadJournal(d); err == nil && journal.Attempt != nil {
+		d.Spec.Resolution.Attempt = journal.Attempt.Number
 	}
 	return patch
 }

@@ -9,7 +9,6 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -35,11 +34,13 @@ var (
 
 // Question is what a task asks now. If it asks nothing, only Delegation is set.
 type Question struct {
-	// Delegation is the one that made the task.
+	// Delegation is the job.
 	Delegation *v1alpha1.Delegation
 	// Number and Digest identify the question.
 	Number int32
 	Digest string
+	// IsRepeated says that the task still asks a question to which the agent has accepted a reply.
+	IsRepeated bool
 	// Text is the question's complete text. It is the status's preview if no text part is readable.
 	Text string
 	// Parts are those of the question, and what the task has produced so far.
@@ -66,62 +67,31 @@ type Part struct {
 	IsInQuestion bool
 }
 
-// ReadQuestion returns the question of a Delegation's task. The name may also be that of an earlier reply to the task.
+// ReadQuestion returns the question of a job's task. The name may also be that of a reply to the job.
 func ReadQuestion(ctx context.Context, c client.Reader, namespace, name string) (*Question, error) {
-	d, err := findMaker(ctx, c, client.ObjectKey{Namespace: namespace, Name: name})
-	if err != nil {
+	d := &v1alpha1.Delegation{}
+	if err := c.Get(ctx, client.ObjectKey{Namespace: namespace, Name: name}, d); err != nil {
 		return nil, err
 	}
-	if !state.IsAsking(d) {
+	if to := d.Spec.Continues; to != nil {
+		d = &v1alpha1.Delegation{}
+		if err := c.Get(ctx, client.ObjectKey{Namespace: namespace, Name: to.Name}, d); err != nil {
+			return nil, fmt.Errorf("spec.continues of %s: %w", name, err)
+		}
+	}
+	stored := d.Status.LatestQuestion()
+	if stored == nil || !state.IsAsking(d) {
 		return &Question{Delegation: d}, nil
 	}
-	q := &Question{Delegation: d, Number: max(1, d.Status.Interruptions)}
-	q.readParts(ctx, results.NewReader(c, namespace))
+	q := &Question{Delegation: d, Number: stored.Number, Digest: stored.Digest, IsRepeated: stored.Repeated}
+	q.readParts(ctx, results.NewReader(c, namespace), stored)
 	q.readText()
 	q.readForm()
 	return q, q.findReply(ctx, c)
 }
 
-// maxChain limits how many replies are followed back to the Delegation that made the task.
-const maxChain = 64
-
-// findMaker follows spec.continues to the Delegation that made the task. If one on the way was deleted, it returns the
-// earliest remaining Delegation of the task.
-func findMaker(ctx context.Context, c client.Reader, key client.ObjectKey) (*v1alpha1.Delegation, error) {
-	d := &v1alpha1.Delegation{}
-	if err := c.Get(ctx, key, d); err != nil {
-		return nil, err
-	}
-	for range maxChain {
-		if d.Spec.Continues == nil {
-			return d, nil
-		}
-		next := &v1alpha1.Delegation{}
-		err := c.Get(ctx, client.ObjectKey{Namespace: d.Namespace, Name: d.Spec.Continues.Name}, next)
-		if apierrors.IsNotFound(err) && d.Status.TaskID != "" {
-			list := &v1alpha1.DelegationList{}
-			err = c.List(ctx, list, client.InNamespace(d.Namespace))
-			return outbox.FindEarliest(d, list.Items), err
-		}
-		if err != nil {
-			return nil, fmt.Errorf("spec.continues of %s: %w", d.Name, err)
-		}
-		d = next
-	}
-	return nil, fmt.Errorf("spec.continues of %s leads through more than %d replies, or in a circle", d.Name, maxChain)
-}
-
 // readParts reads each part and checks it against its digest in the status.
-func (q *Question) readParts(ctx context.Context, reader *results.Reader) {
-	all := q.Delegation.Status.Questions
-	at := slices.IndexFunc(all, func(stored v1alpha1.Question) bool { return stored.Number == q.Number })
-	if at < 0 {
-		q.Digest = outbox.DigestOpenQuestion(&q.Delegation.Status)
-		q.warn("the cluster has only a preview of the question")
-		return
-	}
-	stored := all[at]
-	q.Digest = stored.Digest
+func (q *Question) readParts(ctx context.Context, reader *results.Reader, stored *v1alpha1.Question) {
 	entries, err := reader.List(ctx, stored.Results)
 	if err != nil {
 		q.warn("the list of parts can't be read completely: %v", err)
@@ -164,41 +134,33 @@ func (q *Question) readText() {
 }
 
 // findReply sets Reply, or else freeName. Everybody tries the same names in the same order, so the API server accepts
-// only one of two concurrent replies. A reply that failed stays as a record, and the next one takes the next name.
+// only one of two concurrent replies. A reply that failed or was for an earlier task keeps its name.
 func (q *Question) findReply(ctx context.Context, c client.Reader) error {
-	if claim := q.Delegation.Status.AnsweredBy; claim != nil && claim.Interruption == q.Number {
+	if claim := state.FindClaim(q.Delegation); claim != nil {
 		if holder, err := Find(ctx, c, q.Delegation.Namespace, claim.Name); err != nil || state.HasClaim(holder, claim) {
 			q.Reply = holder
 			return err
 		}
 	}
-	for try := 1; ; try++ {
-		q.freeName = makeName(q.Delegation.Name, q.Number, try)
-		if d, err := Find(ctx, c, q.Delegation.Namespace, q.freeName); d == nil || q.isReply(d) {
+	for n := 1; ; n++ {
+		q.freeName = makeName(q.Delegation.Name, q.Number, n)
+		if d, err := Find(ctx, c, q.Delegation.Namespace, q.freeName); d == nil || state.IsReplyTo(d, q.Delegation) {
 			q.Reply = d
 			return err
 		}
 	}
 }
 
-// isReply reports whether d replies to the question and hasn't failed. It may also be left over from a deleted
-// Delegation of the same name.
-func (q *Question) isReply(d *v1alpha1.Delegation) bool {
-	to, task := d.Spec.Continues, q.Delegation.Status.TaskID
-	return to != nil && to.Name == q.Delegation.Name && cmp.Or(to.Question, d.Status.RepliesTo, q.Number) == q.Number &&
-		cmp.Or(d.Status.TaskID, task) == task && !state.HasEndedUnaccepted(d)
-}
-
-// makeName returns NAME-reply-N for the first try, then NAME-reply-N-2 and so on. It shortens a long name.
-func makeName(name string, number int32, try int) string {
+// makeName returns NAME-reply-N if n is 1, then NAME-reply-N-2 and so on. It shortens a long name.
+func makeName(name string, number int32, n int) string {
 	if len(name) > 220 {
 		sum := sha256.Sum256([]byte(name))
 		name = fmt.Sprintf("%s-%x", strings.TrimRight(name[:200], ".-"), sum[:6])
 	}
-	if try == 1 {
+	if n == 1 {
 		return fmt.Sprintf("%s-reply-%d", name, number)
 	}
-	return fmt.Sprintf("%s-reply-%d-%d", name, number, try)
+	return fmt.Sprintf("%s-reply-%d-%d", name, number, n)
 }
 
 // Check returns nil if the question is open and is the one that the person read. The digest may be abbreviated; 0 and
@@ -206,11 +168,11 @@ func makeName(name string, number int32, try int) string {
 func (q *Question) Check(number int32, digest string) error {
 	d, phase := q.Delegation, state.Phase(q.Delegation)
 	switch {
-	case outbox.IsOver(&d.Status):
+	case outbox.IsOver(d):
 		return fmt.Errorf("%s is %s, and %w", d.Name, phase, ErrEnded)
 	case d.Spec.Cancel:
 		return fmt.Errorf("%s is being canceled, and %w", d.Name, ErrEnded)
-	case !state.IsAsking(d):
+	case q.Number == 0:
 		return fmt.Errorf("%s is %s, and %w", d.Name, phase, ErrNotAsked)
 	case number != 0 && number != q.Number:
 		return fmt.Errorf("%w: question %d of %s isn't open", ErrChanged, number, d.Name)

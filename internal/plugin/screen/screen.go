@@ -22,6 +22,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/agent"
 	"github.com/delegation-dev/delegation-operator/internal/auth"
+	"github.com/delegation-dev/delegation-operator/internal/outbox"
 	"github.com/delegation-dev/delegation-operator/internal/plugin/state"
 )
 
@@ -38,7 +39,7 @@ func List(prompt state.Prompt, list []*v1alpha1.Delegation, namespaces bool, now
 	for _, d := range list {
 		reason := cmp.Or(explainPhase(d), "-")
 		if d.Status.Retries > 0 {
-			reason = "(retried) " + reason
+			reason = fmt.Sprintf("(retry %d) %s", d.Status.Retries, reason)
 		}
 		rows = append(rows, []string{
 			d.Namespace, d.Name, nameAgent(d), state.Phase(d), duration.HumanDuration(now.Sub(d.CreationTimestamp.Time)),
@@ -112,8 +113,10 @@ func describeProgress(d *v1alpha1.Delegation) string {
 func explainPhase(d *v1alpha1.Delegation) string {
 	switch st := &d.Status; {
 	case state.IsBlocked(d):
-	case state.IsAsking(d) && st.AnsweredBy != nil && !state.HasOpenQuestion(d):
-		return "has the reply " + st.AnsweredBy.Name
+	case outbox.IsRetryPending(d):
+		return "a retry is requested"
+	case state.FindClaim(d) != nil:
+		return "has the reply " + state.FindClaim(d).Name
 	case state.IsAsking(d):
 		return "asks: " + cmp.Or(st.Question, "(no text)")
 	case st.Phase == v1alpha1.PhaseCompleted && len(st.Artifacts) > 0:
@@ -142,7 +145,7 @@ func Summary(list []*v1alpha1.Delegation, namespaces bool) string {
 
 // findReason returns the reason of the condition Ready, unless it repeats the phase.
 func findReason(d *v1alpha1.Delegation) string {
-	if reason := state.Ready(d).Reason; reason != string(d.Status.Phase) {
+	if reason := state.Ready(d).Reason; reason != string(d.Status.Phase) && !outbox.IsRetryPending(d) {
 		return reason
 	}
 	return ""

@@ -12,6 +12,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/agent"
+	"github.com/delegation-dev/delegation-operator/internal/outbox"
 	"github.com/delegation-dev/delegation-operator/internal/plugin/state"
 )
 
@@ -20,10 +21,8 @@ type Node struct {
 	// Name is set even if the Delegation doesn't exist.
 	Name       string
 	Delegation *v1alpha1.Delegation
-	// Parent names the node above; empty at the root.
+	// Parent names the node above; empty at the top.
 	Parent string
-	// HasTaskAbove says that the node above shows the task.
-	HasTaskAbove bool
 	// IsRepeated says that the Delegation is in the tree already.
 	IsRepeated bool
 	// branch is the tree's drawing before the heading, and stem that before the lines below it.
@@ -41,7 +40,7 @@ func Conversation(all []*v1alpha1.Delegation, name string) (nodes []Node) {
 	}
 	for seen := sets.New(name); ; seen.Insert(name) {
 		targets := state.ListTargets(byName[name])
-		if len(targets) == 0 || seen.Has(targets[0]) { // in a cycle, any member is the root
+		if len(targets) == 0 || seen.Has(targets[0]) { // in a cycle, any member is the top
 			break
 		}
 		name = targets[0]
@@ -50,11 +49,13 @@ func Conversation(all []*v1alpha1.Delegation, name string) (nodes []Node) {
 	var add func(name, parent, branch, stem string)
 	add = func(name, parent, branch, stem string) {
 		d, below := byName[name].DeepCopy(), followers[name]
-		if d != nil && d.Status.AnsweredBy != nil && !state.HasClaim(byName[d.Status.AnsweredBy.Name], d.Status.AnsweredBy) {
-			d.Status.AnsweredBy = nil
+		if d != nil {
+			if claim := state.FindClaim(d); claim != nil && !state.HasClaim(byName[claim.Name], claim) {
+				d.Status.LatestQuestion().Reply = nil
+			}
 		}
-		nodes = append(nodes, Node{Name: name, Parent: parent, Delegation: d, IsRepeated: isPlaced[name],
-			HasTaskAbove: byName[parent] != nil && d.Spec.Continues != nil, branch: branch, stem: stem + "   "})
+		nodes = append(nodes,
+			Node{Name: name, Parent: parent, Delegation: d, IsRepeated: isPlaced[name], branch: branch, stem: stem + "   "})
 		isPlaced[name] = true
 		if nodes[len(nodes)-1].IsRepeated || len(below) == 0 {
 			return
@@ -124,37 +125,43 @@ func listFacts(prompt state.Prompt, n Node) []string {
 		}
 	}
 	add("author", d.Spec.Author)
-	if !n.HasTaskAbove {
+	for _, earlier := range d.Status.RetryHistory {
+		add("earlier", DescribeRetryRecord(earlier))
+	}
+	if d.Spec.Continues == nil {
 		add("task", d.Status.TaskID)
 	}
 	add("sent", describeDelivery(d))
 	add("asks", d.Status.Question)
 	if d.Status.Question == "" {
 		add("asked", describeQuestion(d))
-	} else if by := d.Status.AnsweredBy; by != nil && !state.HasOpenQuestion(d) {
-		add("reply", by.Name)
+	} else if claim := state.FindClaim(d); claim != nil {
+		add("reply", claim.Name)
 	}
 	add("response", d.Status.Reply)
 	// Show the task's status message once, and not if it repeats the question.
-	if !n.HasTaskAbove && d.Status.Question == "" {
+	if d.Status.Question == "" {
 		add("says", d.Status.StateMessage)
 	}
 	isStopped := slices.Contains([]string{"Pending", "Rejected", "Undelivered", "Unknown"}, state.Phase(d))
 	if why := findMessage(d); isStopped && why != "" {
 		lines = append(lines, "why       "+agent.CleanLine(why)) // uncut, since it may contain a command
 	}
-	if !n.HasTaskAbove {
-		for _, a := range d.Status.Artifacts {
-			add("artifact", join(", ", a.Name, Size(a.Size), locateContent(a)))
-		}
+	for _, a := range d.Status.Artifacts {
+		add("artifact", join(", ", a.Name, Size(a.Size), locateContent(a)))
 	}
-	if try := d.Status.LatestTry; try != nil {
-		add("retried", "as "+try.Name)
-	}
-	if state.HasOpenQuestion(d) && !n.HasTaskAbove || d.Status.Phase == v1alpha1.PhaseUnknown {
+	if state.HasOpenQuestion(d) || d.Status.Phase == v1alpha1.PhaseUnknown {
 		add("next", state.SuggestCommand(prompt, d))
 	}
 	return lines
+}
+
+// DescribeRetryRecord says how a job had ended before a retry.
+func DescribeRetryRecord(r v1alpha1.RetryRecord) string {
+	if r.TaskID == "" {
+		return r.Reason + ", without a task"
+	}
+	return r.Reason + ", task " + r.TaskID
 }
 
 // IsPlainText reports whether a part is a text and not a file.
@@ -177,7 +184,7 @@ func describeMessage(d *v1alpha1.Delegation) string {
 // describeDelivery says how the message reached the agent if the first attempt wasn't enough.
 func describeDelivery(d *v1alpha1.Delegation) string {
 	var facts []string
-	if d.Status.Attempts > 1 {
+	if d.Status.Attempts > d.Status.Retries+1 { // the attempts count on across retries
 		facts = append(facts, fmt.Sprintf("%d attempts", d.Status.Attempts))
 	}
 	if d.Status.RecoveredBy != "" {
@@ -193,12 +200,13 @@ func describeDelivery(d *v1alpha1.Delegation) string {
 }
 
 func describeQuestion(d *v1alpha1.Delegation) string {
-	if d.Status.Interruptions == 0 || d.Spec.Continues != nil {
+	q := d.Status.LatestQuestion()
+	if q == nil {
 		return ""
 	}
-	text := Count(int(d.Status.Interruptions), "time")
-	if by := d.Status.AnsweredBy; by != nil {
-		text += ", last reply " + by.Name
+	text := Count(int(q.Number), "time")
+	if reply := outbox.FindClaim(d); reply != nil && reply.Time != nil {
+		text += ", last reply " + reply.Name
 	}
 	return text
 }

@@ -15,7 +15,6 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
-	"github.com/delegation-dev/delegation-operator/internal/retry"
 )
 
 // Code is an exit code. Scripts depend on the numbers.
@@ -46,6 +45,8 @@ func Worst(codes ...Code) Code {
 // ExitCode returns the code of a single Delegation.
 func ExitCode(d *v1alpha1.Delegation) Code {
 	switch phase := d.Status.Phase; {
+	case outbox.IsRetryPending(d):
+		return Timeout
 	case phase == v1alpha1.PhaseCompleted:
 		return Done
 	case phase.Finished():
@@ -63,40 +64,29 @@ func ExitCode(d *v1alpha1.Delegation) Code {
 // Finder returns a Delegation; nil if it doesn't exist.
 type Finder func(namespace, name string) *v1alpha1.Delegation
 
-// FindOutcome returns the latest try of a Delegation, and its code. That is Timeout if another try follows. If the try
-// waits for a source that needs a person, it is the source's code.
-func FindOutcome(d *v1alpha1.Delegation, find Finder) (*v1alpha1.Delegation, Code) {
-	return findOutcome(d, find, map[string]bool{})
+// FindExitCode returns the code of a Delegation. If it waits for a source that needs a person, it is the source's code.
+func FindExitCode(d *v1alpha1.Delegation, find Finder) Code {
+	return findExitCode(d, find, map[string]bool{})
 }
 
-func findOutcome(d *v1alpha1.Delegation, find Finder, isSeen map[string]bool) (*v1alpha1.Delegation, Code) {
-	latest := d
-	if d.Status.Retries > 0 {
-		latest = find(d.Namespace, retry.NameTry(d.Name, d.Status.Retries))
-	}
-	try := cmp.Or(latest, d)
-	if retry.IsSuspended(d, latest) {
-		return try, Blocked
-	}
-	if retry.IsPending(d, latest) || isSeen[d.Name] { // sources may form a circle
-		return try, Timeout
+func findExitCode(d *v1alpha1.Delegation, find Finder, isSeen map[string]bool) Code {
+	if isSeen[d.Name] { // sources may form a circle
+		return Timeout
 	}
 	isSeen[d.Name] = true
-	codes := []Code{ExitCode(try)}
-	if reason := Ready(try).Reason; reason == v1alpha1.ReasonInputNotReady || reason == v1alpha1.ReasonTargetNotFinished {
-		for _, name := range slices.Concat(ListSources(try), ListTargets(try)) {
-			if source := find(d.Namespace, name); source != nil {
-				if source, code := findOutcome(source, find, isSeen); !outbox.IsOver(&source.Status) {
-					codes = append(codes, code)
-				}
+	code := ExitCode(d)
+	if reason := Ready(d).Reason; reason == v1alpha1.ReasonInputNotReady || reason == v1alpha1.ReasonTargetNotFinished {
+		for _, name := range slices.Concat(listSources(d), ListTargets(d)) {
+			if source := find(d.Namespace, name); source != nil && !outbox.IsOver(source) {
+				code = Worst(code, findExitCode(source, find, isSeen))
 			}
 		}
 	}
-	return try, Worst(codes...)
+	return code
 }
 
-// ListSources returns the names of the Delegations whose results the message contains.
-func ListSources(d *v1alpha1.Delegation) (names []string) {
+// listSources returns the names of the Delegations whose results the message contains.
+func listSources(d *v1alpha1.Delegation) (names []string) {
 	for _, part := range d.Spec.Message.Parts {
 		if from := part.ValueFrom; from != nil && from.ArtifactRef != nil {
 			names = append(names, from.ArtifactRef.Delegation)
@@ -132,12 +122,13 @@ var blockingReasons = []string{
 	"MessageSourceNotFound", "MessageSourceForbidden", "MessageInvalid", v1alpha1.ReasonMessageSourceChanged,
 	v1alpha1.ReasonExtensionRequired, v1alpha1.ReasonTargetNotFound, v1alpha1.ReasonSuspended,
 	v1alpha1.ReasonJournalUnreadable, v1alpha1.ReasonJournalForged, v1alpha1.ReasonEncodingUnknown,
+	v1alpha1.ReasonDependencyFailed,
 }
 
 // IsBlocked reports whether only a person's correction lets a Delegation continue. After an edit it is false until the
 // operator has seen the edit.
 func IsBlocked(d *v1alpha1.Delegation) bool {
-	return !outbox.IsOver(&d.Status) && d.Status.ObservedGeneration == d.Generation &&
+	return !outbox.IsOver(d) && d.Status.ObservedGeneration == d.Generation &&
 		slices.Contains(blockingReasons, Ready(d).Reason)
 }
 
@@ -154,18 +145,36 @@ func IsAsking(d *v1alpha1.Delegation) bool {
 
 // HasOpenQuestion reports whether the agent has a question that no reply has claimed.
 func HasOpenQuestion(d *v1alpha1.Delegation) bool {
-	by := d.Status.AnsweredBy
-	return IsAsking(d) && !d.Spec.Cancel && (by == nil || by.Interruption != d.Status.Interruptions)
+	return IsAsking(d) && !d.Spec.Cancel && FindClaim(d) == nil
+}
+
+// FindClaim returns the reply that has claimed the question that a job asks now; nil if there is none.
+func FindClaim(job *v1alpha1.Delegation) *v1alpha1.Reply {
+	if q := job.Status.LatestQuestion(); q != nil && IsAsking(job) {
+		return q.Reply
+	}
+	return nil
 }
 
 // HasClaim reports whether a claim still counts. holder is the Delegation of the claim's name, or nil if there is none.
-func HasClaim(holder *v1alpha1.Delegation, claim *v1alpha1.Claim) bool {
+func HasClaim(holder *v1alpha1.Delegation, claim *v1alpha1.Reply) bool {
 	return holder != nil && holder.UID == claim.UID && !HasEndedUnaccepted(holder)
 }
 
-// HasEndedUnaccepted reports whether a Delegation has ended, and the agent isn't known to have accepted its message.
-func HasEndedUnaccepted(d *v1alpha1.Delegation) bool {
-	return outbox.IsOver(&d.Status) && d.Status.TaskID == "" && d.Status.Phase != v1alpha1.PhaseCompleted
+// HasEndedUnaccepted reports whether a reply has ended, and the agent isn't known to have accepted it.
+func HasEndedUnaccepted(reply *v1alpha1.Delegation) bool {
+	return outbox.IsOver(reply) && reply.Status.Phase != v1alpha1.PhaseCompleted
+}
+
+// IsReplyTo reports whether d is a reply to the latest question of a job, and hasn't failed. The number alone doesn't
+// show that, because the numbers start again with each task.
+func IsReplyTo(d, job *v1alpha1.Delegation) bool {
+	to, q, task := d.Spec.Continues, job.Status.LatestQuestion(), job.Status.TaskID
+	if to == nil || q == nil || to.Name != job.Name || HasEndedUnaccepted(d) || (q.Repeated && to.Digest == "") {
+		return false
+	}
+	return cmp.Or(to.Question, d.Status.RepliesTo.Number, q.Number) == q.Number &&
+		cmp.Or(d.Status.TaskID, d.Status.RepliesTo.TaskID, task) == task
 }
 
 // hasPendingResolution reports whether the operator has yet to process spec.resolution.
@@ -205,8 +214,8 @@ func (p Prompt) Command(verb string, o metav1.Object) string {
 // SuggestCommand returns the command to run next; empty if there is none.
 func SuggestCommand(p Prompt, d *v1alpha1.Delegation) string {
 	question := ""
-	if d.Spec.Continues == nil && d.Status.Interruptions > 0 { // only the Delegation that made the task counts them all
-		question = fmt.Sprintf(" --question %d", d.Status.Interruptions)
+	if q := d.Status.LatestQuestion(); q != nil {
+		question = fmt.Sprintf(" --question %d", q.Number)
 	}
 	switch {
 	case HasOpenQuestion(d) && d.Status.Phase == v1alpha1.PhaseAuthRequired:
@@ -215,10 +224,9 @@ func SuggestCommand(p Prompt, d *v1alpha1.Delegation) string {
 		return p.Command("reply", d) + " TEXT" + question
 	case NeedsDecision(d):
 		return p.Command("resolve", d) + " --as adopt|resend|abandon"
-	case d.Status.LatestTry != nil:
-		return p.Command("get", &metav1.ObjectMeta{Namespace: d.Namespace, Name: d.Status.LatestTry.Name})
-	case d.Status.State == v1alpha1.TaskStateFailed && d.Spec.Continues == nil && d.Spec.Retry == nil &&
-		retry.NameOriginal(d) == d.Name:
+	case outbox.IsRetryPending(d), Ready(d).Reason == v1alpha1.ReasonRetryScheduled:
+		return "" // the results are those of the failed task
+	case outbox.CanRetry(d) && !outbox.NeedsForce(d) && d.Status.Phase != v1alpha1.PhaseRejected:
 		return p.Command("retry", d)
 	case len(d.Status.Artifacts) > 0:
 		return p.Command("artifacts", d)
@@ -231,8 +239,11 @@ func Ready(d *v1alpha1.Delegation) metav1.Condition {
 	return ptr.Deref(meta.FindStatusCondition(d.Status.Conditions, v1alpha1.ConditionReady), metav1.Condition{})
 }
 
-// Phase returns the phase; Pending if the operator hasn't set one yet.
+// Phase returns the phase; Pending if the operator hasn't set one yet, or has yet to begin a requested retry.
 func Phase(d *v1alpha1.Delegation) string {
+	if outbox.IsRetryPending(d) {
+		return string(v1alpha1.PhasePending)
+	}
 	return string(cmp.Or(d.Status.Phase, v1alpha1.PhasePending))
 }
 

@@ -6,6 +6,7 @@ package ui
 import (
 	"context"
 	"io"
+	"maps"
 	"net/http"
 	"slices"
 	"sync"
@@ -130,7 +131,11 @@ func (x *index) watch(
 // summarize removes the large fields of a Delegation, which no list shows.
 func summarize(object any) (any, error) {
 	if d, ok := object.(*v1alpha1.Delegation); ok {
-		d.ManagedFields, d.Annotations = nil, nil
+		d.ManagedFields = nil
+		// The journal shows whether a failed job waits for a retry.
+		maps.DeleteFunc(d.Annotations, func(key, _ string) bool {
+			return key != v1alpha1.AttemptAnnotation || !d.Status.Phase.Retryable()
+		})
 		d.Spec.Message = textMessage(findTitle(d))
 		d.Status.Results, d.Status.TaskMetadata = v1alpha1.Results{}, nil
 		for i := range d.Status.Questions {

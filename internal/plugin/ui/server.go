@@ -127,6 +127,7 @@ func (s *server) routes() http.Handler {
 	s.templates = template.Must(template.New("").Funcs(template.FuncMap{
 		"age":          func(t metav1.Time) string { return duration.ShortHumanDuration(max(0, time.Since(t.Time))) },
 		"size":         screen.Size,
+		"retryRecord":  screen.DescribeRetryRecord,
 		"title":        findTitle,
 		"latest":       describeLatest,
 		"retrySafety":  func(a *v1alpha1.RemoteAgent) string { return screen.DescribeRetrySafety(state.Prompt{}, a) },

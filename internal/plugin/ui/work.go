@@ -19,6 +19,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/outbox"
 	"github.com/delegation-dev/delegation-operator/internal/plugin/compose"
 	"github.com/delegation-dev/delegation-operator/internal/plugin/screen"
 	"github.com/delegation-dev/delegation-operator/internal/plugin/state"
@@ -47,15 +48,12 @@ const (
 func groupByStage(all []*v1alpha1.Delegation, matches func(*v1alpha1.Delegation) bool) []group {
 	byName, hasReply := state.MapByName(all), map[string]bool{}
 	for _, d := range all {
-		if claim := d.Status.AnsweredBy; claim != nil && claim.Interruption == d.Status.Interruptions &&
-			state.HasClaim(byName[claim.Name], claim) {
+		if claim := state.FindClaim(d); claim != nil && state.HasClaim(byName[claim.Name], claim) {
 			hasReply[d.Name] = true
 		}
-		if to := d.Spec.Continues; to != nil && byName[to.Name] != nil {
-			hasReply[d.Name] = true // a reply repeats the task's next question, which is listed only once
-			if to.Question == byName[to.Name].Status.Interruptions && !d.Status.Phase.Finished() && !state.IsAbandoned(d) {
-				hasReply[to.Name] = true
-			}
+		if to := d.Spec.Continues; to != nil && to.Question != 0 && byName[to.Name] != nil && !outbox.IsOver(d) &&
+			state.IsReplyTo(d, byName[to.Name]) {
+			hasReply[to.Name] = true
 		}
 	}
 	groups := []group{
@@ -70,7 +68,7 @@ func groupByStage(all []*v1alpha1.Delegation, matches func(*v1alpha1.Delegation)
 			at = waiting
 		case d.Status.Phase == v1alpha1.PhaseCompleted:
 			at = completed
-		case d.Status.Phase.Finished(), state.IsAbandoned(d):
+		case outbox.IsOver(d):
 			at = unsuccessful
 		}
 		groups[at].Count, groups[at].Rows = groups[at].Count+1, append(groups[at].Rows, d)
@@ -186,14 +184,18 @@ func (v *visit) showConversation(ctx context.Context) error {
 		} else if err != nil {
 			return err
 		}
-		ownsTask := d.Spec.Continues == nil || len(page.Turns) == 0
-		if ownsTask {
+		if d.Spec.Continues == nil {
 			taskStart = len(page.Turns)
 			if d.Status.Phase == v1alpha1.PhaseCompleted {
 				page.Revisable = d.Name
 			}
 		}
-		page.Turns = append(page.Turns, listTurns(d, ownsTask, open[d.Name] != nil)...)
+		turns := listTurns(d, open[d.Name] != nil)
+		if task := d.Status.RepliesTo.TaskID; task != "" && taskStart < len(page.Turns) &&
+			task != page.Turns[taskStart].Status.TaskID {
+			turns[0].order = 0 // the reply is for an earlier task, whose questions the job doesn't list any more
+		}
+		page.Turns = append(page.Turns, turns...)
 		slices.SortStableFunc(page.Turns[taskStart:], func(a, b turn) int { return cmp.Compare(a.order, b.order) })
 	}
 	// The latest results come first when the room for previews is shared out.
@@ -212,8 +214,8 @@ func listConversation(all []*v1alpha1.Delegation, name string) []*v1alpha1.Deleg
 		if n.Delegation == nil || n.IsRepeated {
 			continue
 		}
-		task := taskOf[n.Parent]
-		if !n.HasTaskAbove {
+		task, hasParent := taskOf[n.Parent]
+		if !hasParent || n.Delegation.Spec.Continues == nil {
 			task, tasks = len(tasks), append(tasks, nil)
 		}
 		taskOf[n.Name], tasks[task] = task, append(tasks[task], n.Delegation)
@@ -224,20 +226,24 @@ func listConversation(all []*v1alpha1.Delegation, name string) []*v1alpha1.Deleg
 	return slices.Concat(tasks...)
 }
 
-// listTurns returns a Delegation's message and, if it owns the task, the questions and the outcome.
-func listTurns(d *v1alpha1.Delegation, ownsTask, isWaiting bool) []turn {
+// listTurns returns a Delegation's message, and the questions and the outcome of a job's latest task. A reply has an
+// outcome only if the job couldn't take the agent's response.
+func listTurns(d *v1alpha1.Delegation, isWaiting bool) []turn {
 	const last = 1 << 30
 	turns := []turn{{Delegation: d, Time: d.CreationTimestamp, Source: sentParts}}
-	if !ownsTask {
-		turns[0].order = cmp.Or(d.Status.RepliesTo, d.Spec.Continues.Question, last+1)
-	} else {
-		for _, q := range d.Status.Questions {
-			turns = append(turns,
-				turn{Delegation: d, Time: q.Time, Source: strconv.Itoa(int(q.Number)), Preview: q.Preview, order: q.Number})
-		}
-		if since := cmp.Or(d.Status.CompletionTime, d.Status.StartTime); d.Status.StartTime != nil && !state.IsAsking(d) {
-			turns = append(turns,
-				turn{Delegation: d, Time: *since, Source: finalResults, Preview: d.Status.StateMessage, order: last})
+	for _, q := range d.Status.Questions {
+		turns = append(turns,
+			turn{Delegation: d, Time: q.Time, Source: strconv.Itoa(int(q.Number)), Preview: q.Preview, order: q.Number})
+	}
+	to := d.Spec.Continues
+	if d.Status.StartTime != nil && !state.IsAsking(d) && (to == nil || len(d.Status.Artifacts) > 0) {
+		since := cmp.Or(d.Status.CompletionTime, d.Status.StartTime)
+		turns = append(turns,
+			turn{Delegation: d, Time: *since, Source: finalResults, Preview: d.Status.StateMessage, order: last})
+	}
+	if to != nil {
+		for i := range turns {
+			turns[i].order = cmp.Or(d.Status.RepliesTo.Number, to.Question, last+1)
 		}
 	}
 	turns[len(turns)-1].IsWaiting = isWaiting
