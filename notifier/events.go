@@ -29,7 +29,7 @@ var allTriggers = []trigger{onQuestion, onUnknown, onFailure}
 
 // event is something that happened to a Delegation.
 type event struct {
-	// key is unique among the events of one Delegation, such as question-2.
+	// key is unique among the events of one Delegation, such as question-2 or retry-1-failure.
 	key     string
 	trigger trigger
 	// title has nothing that an agent wrote; text may.
@@ -44,12 +44,21 @@ type event struct {
 func listEvents(d *v1alpha1.Delegation) []event {
 	var events []event
 	status, agent := &d.Status, d.Spec.AgentRef.Name
+	// With each retry the numbers of the questions start again, and the job can fail again.
+	prefix := ""
+	if status.Retries > 0 {
+		prefix = fmt.Sprintf("retry-%d-", status.Retries)
+	}
+	open := status.OpenQuestion()
 	for _, q := range status.Questions {
 		e := event{
-			key: fmt.Sprintf("question-%d", q.Number), trigger: onQuestion, time: q.Time.Time,
+			key: fmt.Sprintf("%squestion-%d", prefix, q.Number), trigger: onQuestion, time: q.Time.Time,
 			title: "agent " + agent + " asked a question that is closed now", text: q.Preview,
 		}
-		if q.Number == status.Interruptions && status.State.Interrupted() && !status.Phase.Finished() {
+		if q.Repeated { // if the agent was only slow, its next question takes this number
+			e.key += "-repeated"
+		}
+		if open != nil && open.Number == q.Number {
 			e.title, e.isWaiting = "agent "+agent+" waits for a reply", true
 		}
 		events = append(events, e)
@@ -64,7 +73,7 @@ func listEvents(d *v1alpha1.Delegation) []event {
 		})
 	case hasFailed(d):
 		events = append(events, event{
-			key: "failure", trigger: onFailure, time: ptr.Deref(status.CompletionTime, d.CreationTimestamp).Time,
+			key: prefix + "failure", trigger: onFailure, time: ptr.Deref(status.CompletionTime, d.CreationTimestamp).Time,
 			title: fmt.Sprintf("the work for agent %s ended as %s", agent, status.Phase), text: ready.Message,
 		})
 	}

@@ -47,7 +47,6 @@ type notifier struct {
 	// since says when each route was first configured.
 	since  map[route]time.Time
 	queues map[string]queue
-	stores []cache.Store
 }
 
 type queue = workqueue.TypedRateLimitingInterface[*notification]
@@ -71,8 +70,7 @@ type notification struct {
 // summary is what the cache keeps of a Delegation, since there may be very many.
 type summary struct {
 	metav1.PartialObjectMetadata
-	continues, taskID string
-	unrecorded        []*notification
+	unrecorded []*notification
 }
 
 func newNotifier(ctx context.Context, cluster *rest.Config, c *config) (*notifier, error) {
@@ -145,7 +143,7 @@ func (n *notifier) run(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		n.stores, synced = append(n.stores, informer.GetStore()), append(synced, informer.HasSynced)
+		synced = append(synced, informer.HasSynced)
 		go informer.RunWithContext(ctx)
 	}
 	if !cache.WaitForCacheSync(ctx.Done(), synced...) {
@@ -185,11 +183,8 @@ func (n *notifier) newInformer(namespace string) (cache.SharedIndexInformer, err
 }
 
 func (n *notifier) summarize(d *v1alpha1.Delegation) *summary {
-	s := &summary{taskID: d.Status.TaskID}
+	s := &summary{}
 	s.Namespace, s.Name, s.UID, s.ResourceVersion = d.Namespace, d.Name, d.UID, d.ResourceVersion
-	if d.Spec.Continues != nil {
-		s.continues = d.Spec.Continues.Name
-	}
 	record := readRecord(d)
 	for _, e := range listEvents(d) {
 		for recipient := range n.queues {
@@ -236,10 +231,9 @@ func (n *notifier) processQueue(ctx context.Context, q queue) {
 	}
 }
 
-// deliver sends first and records then, so a crash repeats a notification instead of losing it. A mirrored event is
-// recorded too; otherwise it would be sent after the deletion of the Delegation that made the task.
+// deliver sends first and records then, so a crash repeats a notification instead of losing it.
 func (n *notifier) deliver(ctx context.Context, m *notification, log *slog.Logger) error {
-	if !m.isSent && !n.isMirror(m.delegation) {
+	if !m.isSent {
 		if err := n.config.send(m.recipient, m.describe(m.delegation, n.config.UIURL)); err != nil {
 			return err
 		}
@@ -251,15 +245,6 @@ func (n *notifier) deliver(ctx context.Context, m *notification, log *slog.Logge
 		return fmt.Errorf("recording that it was sent: %w", err)
 	}
 	return nil
-}
-
-// isMirror reports whether a Delegation is an accepted reply whose task another Delegation reports on.
-func (n *notifier) isMirror(d *summary) bool {
-	return d.taskID != "" && d.continues != "" && slices.ContainsFunc(n.stores, func(store cache.Store) bool {
-		object, _, _ := store.GetByKey(d.Namespace + "/" + d.continues)
-		continued, ok := object.(*summary)
-		return ok && continued.taskID == d.taskID
-	})
 }
 
 // readRecord returns the keys of the events that were sent, by recordKey. An unreadable record counts as empty.
