@@ -4,173 +4,312 @@
 package e2e
 
 import (
-	"maps"
+	"context"
+	"fmt"
 	"net/http"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
+	"github.com/a2aproject/a2a-go/v2/a2a"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"sigs.k8s.io/cli-utils/pkg/kstatus/status"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/test/harness"
 )
 
-// startFlakyAgent registers an agent that fails the given messageIds. The result checks which ones it has received.
-func startFlakyAgent(t *testing.T, s *harness.Space, failing ...string) func(...string) {
+const (
+	// longBackoff leaves a test the time to act between two retries.
+	longBackoff = 5 * time.Second
+	// quietPeriod is how long a test watches for a retry that must not begin.
+	quietPeriod = 2 * time.Second
+)
+
+// startScripted returns a namespace with a manager and a scripted agent that is Ready.
+func startScripted(t *testing.T, switches harness.Switches) (*harness.Space, *harness.ScriptedAgent, *harness.Process) {
 	t.Helper()
-	var mu sync.Mutex
-	var received []string
-	url := harness.StartRPCAgent(t, func(call harness.RPCCall) harness.RPCResponse {
-		mu.Lock()
-		defer mu.Unlock()
-		id := call.Params.Message.MessageID
-		if call.Method == harness.SendMessage {
-			received = append(received, id)
-		}
-		if slices.Contains(failing, id) {
-			return respondWithTask(call, id, v1alpha1.TaskStateFailed)
-		}
-		return respondWithTask(call, id, v1alpha1.TaskStateCompleted)
-	})
-	s.Create(s.RemoteAgent(url).Endpoint(url).Lookup(v1alpha1.LookupNone, shortSettle).Build())
-	return func(want ...string) {
-		t.Helper()
-		mu.Lock()
-		defer mu.Unlock()
-		if slices.Sort(received); !slices.Equal(received, want) {
-			t.Errorf("the agent received %q, want %q", received, want)
-		}
+	s, agent := cluster.Space(t), harness.StartScriptedAgent(t, switches)
+	ra := s.RemoteAgent(agent.URL)
+	if switches.Deduplicate {
+		ra.Deduplicates()
 	}
-}
-
-func awaitLastTry(s *harness.Space, name string, n int32) {
-	s.Await(name, "to end its tries", func(d *v1alpha1.Delegation) bool {
-		return d.Status.Retries == n && d.Status.LatestTry.CompletionTime != nil
-	})
-}
-
-func runRetry(t *testing.T, s *harness.Space, want string, args ...string) {
-	t.Helper()
-	if ran := s.Plugin("", append([]string{"retry"}, args...)...); !strings.Contains(ran.Output, want) {
-		t.Fatalf("retry %q printed %q, want %q", args, ran.Output, want)
-	}
-}
-
-func TestTimeToLiveWaitsForAutomaticRetries(t *testing.T) {
-	t.Parallel()
-	s := cluster.Space(t)
-	requireReceived := startFlakyAgent(t, s, "m", "m-retry-1")
-	d := s.Delegation("d").MessageID("m").Build()
-	d.Spec.Retry = &v1alpha1.RetryPolicy{Limit: 5, Backoff: metav1.Duration{Duration: time.Second}}
-	d.Spec.TTLSecondsAfterFinished = new(int32(0))
-	s.Create(d)
-	s.StartManager()
-	s.AwaitGone(d)
-	requireReceived("m", "m-retry-1", "m-retry-2")
-}
-
-func TestManualAndAutomaticRetriesShareOneSequence(t *testing.T) {
-	t.Parallel()
-	s := cluster.Space(t)
-	requireReceived := startFlakyAgent(t, s, "m", "m-retry-1")
-	d := s.Delegation("d").MessageID("m").Build()
-	d.Labels = map[string]string{"batch": "a", "kustomize.toolkit.fluxcd.io/name": "books"}
-	d.Spec.Retry = &v1alpha1.RetryPolicy{Limit: 1, Backoff: metav1.Duration{Duration: time.Second}}
-	// Other work has the name of try 2, and try 4 comes from a backup.
-	s.Create(d, s.Delegation("d-retry-2").MessageID("other").Build(), s.Delegation("d-retry-4").MessageID("m-retry-4").Build())
-	s.StartManager()
-	awaitLastTry(s, "d", 1)
-	runRetry(t, s, "d retried", "-l", "batch=a", "--failed")
-	awaitLastTry(s, "d", 3)
-	if try := s.Get("d-retry-3"); !maps.Equal(try.Labels, map[string]string{"batch": "a"}) || try.Spec.ContextID != "c-m-retry-3" {
-		t.Errorf("labels %v, contextId %s", try.Labels, try.Spec.ContextID)
-	}
-	runRetry(t, s, "Nothing to retry", "-l", "batch=a", "--failed")
-	runRetry(t, s, "d retried as d-retry-4", "d-retry-1")
-	awaitLastTry(s, "d", 4)
-	s.AwaitPhase("d-retry-2", v1alpha1.PhaseCompleted)
-	requireReceived("m", "m-retry-1", "m-retry-3", "m-retry-4", "other")
-}
-
-func TestConcurrentRetriesAndCrashesMakeOneTry(t *testing.T) {
-	t.Parallel()
-	s := cluster.Space(t)
-	requireReceived := startFlakyAgent(t, s, "m")
-	s.Create(s.Delegation("d").MessageID("m").Build())
+	s.Create(ra.Build())
 	manager := s.StartManager()
-	s.AwaitPhase("d", v1alpha1.PhaseFailed)
-	manager.Kill()
-	for _, p := range []*harness.Process{s.StartPlugin("retry", "d"), s.StartPlugin("retry", "d")} {
-		if p.AwaitEnd(harness.Patience); p.ExitCode() != 0 {
-			t.Fatal(p.Output())
-		}
+	s.AwaitAgentReady(harness.AgentName)
+	return s, agent, manager
+}
+
+func writeRetryRequest(s *harness.Space, name string, request v1alpha1.RetryRequest) {
+	s.Patch(name, fmt.Sprintf(`{"spec":{"retryRequest":{"number":%d,"messageId":%q,"force":%t}}}`,
+		request.Number, request.MessageID, request.Force))
+}
+
+// awaitEndOfRetry waits until the retry with a number has finished, and requires its phase.
+func awaitEndOfRetry(s *harness.Space, name string, number int32, phase v1alpha1.Phase) *v1alpha1.Delegation {
+	s.Await(name, fmt.Sprint("to begin retry ", number), func(d *v1alpha1.Delegation) bool { return d.Status.Retries == number })
+	return s.AwaitPhase(name, phase)
+}
+
+// requireNoRetry requires a finished job to stay as it is for a duration.
+func requireNoRetry(s *harness.Space, job *v1alpha1.Delegation, duration time.Duration) {
+	s.Remains(job.Name, duration, "stays finished", func(d *v1alpha1.Delegation) bool {
+		return d.Status.Phase == job.Status.Phase && d.Status.Retries == job.Status.Retries
+	})
+}
+
+func awaitRetryRefused(t *testing.T, s *harness.Space, why string) {
+	t.Helper()
+	harness.Eventually(t, harness.Patience, "the Event RetryRefused to say "+why, func(context.Context) (bool, string) {
+		notes := s.Kubectl("get", "events.events.k8s.io", "-o", `jsonpath={.items[?(@.reason=="RetryRefused")].note}`)
+		return strings.Contains(notes, why), notes
+	})
+}
+
+func TestJobThatFailsTwiceAndThenCompletesNeverShowsAFailure(t *testing.T) {
+	t.Parallel()
+	s, agent, _ := startScripted(t, harness.Switches{})
+	readVersions := s.WatchVersions("pay")
+	s.Create(s.Script("pay", "fail=2").MessageID("m").Retry(5, time.Second).Build())
+	versions := readVersions(func(d *v1alpha1.Delegation) bool { return d.Status.Phase.Finished() })
+	job := versions[len(versions)-1]
+	if job.Status.Phase != v1alpha1.PhaseCompleted {
+		t.Fatalf("the first end is %s; want Completed", harness.Describe(job))
 	}
-	crashAfter := func(write harness.Write) {
-		// Without a journal nothing is sent, so the crash can't make the try Unknown.
-		proxy := s.StartAPIProxy(func(next http.Handler) http.Handler {
-			return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-				if kind, _ := harness.WriteOf(r); kind == harness.AmendDelegation {
-					w.WriteHeader(http.StatusConflict)
-					return
-				}
-				next.ServeHTTP(w, r)
-			})
+	for _, d := range versions[:len(versions)-1] {
+		requireStatus(t, d, status.InProgressStatus)
+	}
+	requireStatus(t, job, status.CurrentStatus)
+	requireResult(t, s, "pay", "result of m-retry-2")
+	agent.RequireTasks("pay", "m", "m-retry-1", "m-retry-2")
+
+	tasks, history := agent.Tasks("pay"), job.Status.RetryHistory
+	if got := job.Status; got.Retries != 2 || got.Attempts != 3 || got.MessageID != "m-retry-2" || got.TaskID != tasks[2].ID {
+		t.Errorf("the status is %+v; want retry 2, attempt 3 and the last task", got)
+	}
+	isRecordOf := func(record v1alpha1.RetryRecord, task harness.StartedTask) bool {
+		return record.MessageID == task.MessageID && record.TaskID == task.ID && record.Reason == "Failed"
+	}
+	if !slices.EqualFunc(history, tasks[:2], isRecordOf) {
+		t.Errorf("retryHistory is %+v; want the two failed tasks", history)
+	}
+	if n := len(s.Delegations()); n != 1 {
+		t.Errorf("the namespace has %d Delegations; want 1", n)
+	}
+}
+
+func TestRaisingTheLimitDoesNotRestartAFailedJob(t *testing.T) {
+	t.Parallel()
+	s, agent, _ := startScripted(t, harness.Switches{})
+	s.Create(s.Script("pay", "fail=2").MessageID("m").Retry(1, time.Second).Build())
+	job := awaitEndOfRetry(s, "pay", 1, v1alpha1.PhaseFailed)
+	requireStatus(t, job, status.FailedStatus)
+	s.Patch("pay", `{"spec":{"retry":{"limit":5}}}`)
+	requireNoRetry(s, job, time.Second+quietPeriod)
+	agent.RequireTasks("pay", "m", "m-retry-1")
+}
+
+func TestCancelBetweenTwoRetriesStartsNoFurtherTask(t *testing.T) {
+	t.Parallel()
+	s, agent, _ := startScripted(t, harness.Switches{})
+	s.Create(s.Script("pay", "fail=2").MessageID("m").Retry(5, longBackoff).Build())
+	due := s.Await("pay", "to wait for retry 2", func(d *v1alpha1.Delegation) bool {
+		return d.Status.Retries == 1 && harness.Ready(d).Reason == v1alpha1.ReasonRetryScheduled
+	}).Status.NextAttemptTime
+	s.Patch("pay", `{"spec":{"cancel":true}}`)
+	requireNoRetry(s, s.AwaitPhase("pay", v1alpha1.PhaseCanceled), time.Until(due.Time)+quietPeriod)
+	agent.RequireTasks("pay", "m", "m-retry-1")
+}
+
+func TestStoppingAJobDuringARetryCancelsTheRunningTask(t *testing.T) {
+	t.Parallel()
+	for name, stop := range map[string]func(*harness.Space, *v1alpha1.Delegation){
+		"by spec.cancel": func(s *harness.Space, job *v1alpha1.Delegation) {
+			s.Patch(job.Name, `{"spec":{"cancel":true}}`)
+			requireNoRetry(s, s.AwaitPhase(job.Name, v1alpha1.PhaseCanceled), time.Second+quietPeriod)
+		},
+		"by deletion": func(s *harness.Space, job *v1alpha1.Delegation) {
+			s.Delete(job)
+			s.AwaitGone(job)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s, agent, _ := startScripted(t, harness.Switches{})
+			s.Create(s.Script("pay", "fail=2 hold").MessageID("m").Retry(5, time.Second).Build())
+			agent.Release("pay")
+			stop(s, s.Await("pay", "to work on retry 1", func(d *v1alpha1.Delegation) bool {
+				return d.Status.Retries == 1 && d.Status.Phase == v1alpha1.PhaseWorking
+			}))
+			agent.RequireTasks("pay", "m", "m-retry-1")
+			if state := agent.Tasks("pay")[1].State; state != a2a.TaskStateCanceled {
+				t.Errorf("the retry's task is in state %s; want it canceled", state)
+			}
 		})
-		written := proxy.KeepBack(write)
-		doomed := s.StartManagerBehind(proxy)
-		harness.AwaitClosed(t, written, "the write")
-		doomed.Kill()
-		if try := s.Get("d").Status.LatestTry; try == nil || try.Created {
-			t.Fatalf("after %v, latestTry is %+v", write, try)
-		}
 	}
-	crashAfter(harness.UpdateStatus)
-	crashAfter(harness.Write{Verb: http.MethodPost, Resource: "delegations"})
-	manager = s.StartManager()
-	try := s.AwaitPhase("d-retry-1", v1alpha1.PhaseCompleted)
-	s.Delete(try)
-	s.AwaitGone(try)
+}
+
+func TestRebuildFromGitAfterTheLastRetryStartsNoFurtherTask(t *testing.T) {
+	t.Parallel()
+	for name, switches := range map[string]harness.Switches{
+		"the agent deduplicates and lists its tasks": {Deduplicate: true},
+		"the agent only deduplicates":                {Deduplicate: true, NoList: true},
+		"the agent only lists its tasks":             {},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s, agent, manager := startScripted(t, switches)
+			inGit := s.Script("pay", "fail=2").MessageID("m").Retry(5, time.Second)
+			s.Create(inGit.Build())
+			s.AwaitPhase("pay", v1alpha1.PhaseCompleted)
+			manager.Kill()
+			s.Wipe()
+			s.Create(inGit.Build())
+			s.StartManager()
+			requireResult(t, s, "pay", "result of m-retry-2")
+			agent.RequireTasks("pay", "m", "m-retry-1", "m-retry-2")
+		})
+	}
+}
+
+func TestRefinementAndReplyWaitForTheTaskOfTheRetry(t *testing.T) {
+	t.Parallel()
+	s, agent, _ := startScripted(t, harness.Switches{})
+	s.Create(
+		s.Refinement("publish", "draft", "publish").Build(), s.Script("draft", "fail=1").Retry(1, time.Second).Build(),
+		s.Reply("approve", "post", "Yes").Build(), s.Script("post", "fail=1 ask=Sure?").Retry(1, time.Second).Build(),
+	)
+	for _, name := range []string{"publish", "approve", "post"} {
+		s.AwaitPhase(name, v1alpha1.PhaseCompleted)
+	}
+	draft, publish := agent.Tasks("draft")[1], agent.Tasks("publish")[0]
+	if !slices.Equal(publish.References, []string{draft.ID}) || publish.ContextID != draft.ContextID {
+		t.Errorf("the refinement is %+v; want it to follow up %+v", publish, draft)
+	}
+	if replies := agent.Ledger().Replies; len(replies) != 1 || replies[0].TaskID != agent.Tasks("post")[1].ID {
+		t.Errorf("the agent accepted the replies %+v; want one, to the retry's task", replies)
+	}
+}
+
+func TestRetriesRunUnderAFullQuotaAndTheTimeToLiveWaitsForThem(t *testing.T) {
+	t.Parallel()
+	s, agent, _ := startScripted(t, harness.Switches{})
+	// This cluster has no quota controller, so the test writes the status that the API server enforces.
+	const count = "count/delegations.a2a.delegation.dev"
+	s.Kubectl("create", "quota", "jobs", "--hard="+count+"=1")
+	s.Kubectl("patch", "quota", "jobs", "--subresource=status", "--type=merge",
+		"-p", fmt.Sprintf(`{"status":{"hard":{%[1]q:"1"},"used":{%[1]q:"0"}}}`, count))
+	job := s.Script("pay", "fail=2").MessageID("m").Retry(5, time.Second).Build()
+	job.Spec.TTLSecondsAfterFinished = new(int32(0))
+	s.Create(job)
+	s.AwaitGone(job)
+	agent.RequireTasks("pay", "m", "m-retry-1", "m-retry-2")
+}
+
+func TestNoRetryStartsAfterNotAfter(t *testing.T) {
+	t.Parallel()
+	// Each case delays the retry, and returns the function that ends the delay.
+	for name, delay := range map[string]func(*harness.Space, *harness.ScriptedAgent, *harness.Process) func(){
+		"the manager is away": func(s *harness.Space, _ *harness.ScriptedAgent, manager *harness.Process) func() {
+			manager.Kill()
+			return func() { s.StartManager() }
+		},
+		"the job is suspended": func(s *harness.Space, _ *harness.ScriptedAgent, _ *harness.Process) func() {
+			s.Patch("bid", `{"spec":{"suspend":true}}`)
+			return func() { s.Patch("bid", `{"spec":{"suspend":false}}`) }
+		},
+		"the agent is down": func(_ *harness.Space, agent *harness.ScriptedAgent, _ *harness.Process) func() {
+			agent.Down()
+			return agent.Up
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s, agent, manager := startScripted(t, harness.Switches{})
+			job := s.Script("bid", "fail=1 now").Retry(1, longBackoff).Build()
+			job.Spec.NotAfter = &metav1.Time{Time: time.Now().Add(longBackoff + 7*time.Second)}
+			s.Create(job)
+			s.AwaitReason("bid", v1alpha1.ReasonRetryScheduled)
+			resume := delay(s, agent, manager)
+			time.Sleep(time.Until(job.Spec.NotAfter.Add(time.Second)))
+			resume()
+			job = s.Await("bid", "to finish", func(d *v1alpha1.Delegation) bool {
+				return d.Status.Phase.Finished() && d.Status.ObservedGeneration == d.Generation
+			})
+			requireStatus(t, job, status.FailedStatus)
+			agent.RequireTasks("bid", string(job.UID))
+		})
+	}
+}
+
+func TestRequestedRetryKeepsAMessageIDThatTheAgentNeverAccepted(t *testing.T) {
+	t.Parallel()
+	s, agent, _ := startScripted(t, harness.Switches{SendStatus: http.StatusBadRequest})
+	s.Create(s.Script("pay", "").MessageID("m").Build())
+	s.AwaitPhase("pay", v1alpha1.PhaseRejected)
+	agent.Set(harness.Switches{})
+	writeRetryRequest(s, "pay", v1alpha1.RetryRequest{Number: 1, MessageID: "m"})
+	awaitEndOfRetry(s, "pay", 1, v1alpha1.PhaseCompleted)
+	agent.RequireTasks("pay", "m")
+}
+
+func TestEachRetryRequestStartsOneTaskAndAStaleRequestNone(t *testing.T) {
+	t.Parallel()
+	s, agent, manager := startScripted(t, harness.Switches{})
+	s.Create(s.Script("pay", "fail=2").MessageID("m").Build())
+	s.AwaitPhase("pay", v1alpha1.PhaseFailed)
+	writeRetryRequest(s, "pay", v1alpha1.RetryRequest{Number: 1, MessageID: "m"})
+	job := awaitEndOfRetry(s, "pay", 1, v1alpha1.PhaseFailed)
+
+	// A new manager finds the request still in the spec. Then a colleague reacts late to the first failure.
 	manager.Kill()
 	s.StartManager()
-	runRetry(t, s, "d retried as d-retry-2", "d")
-	awaitLastTry(s, "d", 2)
-	requireReceived("m", "m-retry-1", "m-retry-2")
+	requireNoRetry(s, job, quietPeriod)
+	writeRetryRequest(s, "pay", v1alpha1.RetryRequest{Number: 2, MessageID: "m"})
+	awaitRetryRefused(t, s, "the latest one is m-retry-1")
+	agent.RequireTasks("pay", "m", "m-retry-1")
+
+	writeRetryRequest(s, "pay", v1alpha1.RetryRequest{Number: 3, MessageID: "m-retry-1"})
+	job = awaitEndOfRetry(s, "pay", 2, v1alpha1.PhaseCompleted)
+	writeRetryRequest(s, "pay", v1alpha1.RetryRequest{Number: 4, MessageID: "m-retry-2", Force: true})
+	requireNoRetry(s, job, quietPeriod)
+	agent.RequireTasks("pay", "m", "m-retry-1", "m-retry-2")
 }
 
-func TestFourEyesKeepTheAuthorOnlyForFailedWork(t *testing.T) {
+func TestRetryNeedsForceIfTheAgentNeverReportedTheEndOfTheTask(t *testing.T) {
 	t.Parallel()
-	s := cluster.Space(t)
-	requireReceived := startFlakyAgent(t, s, "m")
-	s.Kubectl("patch", "remoteagent", harness.AgentName, "--type=merge", "-p", `{"spec":{"fourEyes":true}}`)
-	d := s.Delegation("d").MessageID("m").Build()
-	d.Spec.Author = strings.TrimSpace(s.Kubectl("auth", "whoami", "-o", "jsonpath={.status.userInfo.username}"))
-	s.Create(d)
+	s, agent, _ := startScripted(t, harness.Switches{})
+	s.Create(s.Script("pay", "hold").MessageID("m").Retry(5, time.Second).Build())
+	s.AwaitPhase("pay", v1alpha1.PhaseWorking)
+	agent.Forget()
+	s.AwaitPhase("pay", v1alpha1.PhaseFailed)
+	writeRetryRequest(s, "pay", v1alpha1.RetryRequest{Number: 1, MessageID: "m"})
+	awaitRetryRefused(t, s, "lacks force")
+	agent.RequireTasks("pay", "m")
+
+	writeRetryRequest(s, "pay", v1alpha1.RetryRequest{Number: 2, MessageID: "m", Force: true})
+	agent.Release("pay")
+	awaitEndOfRetry(s, "pay", 1, v1alpha1.PhaseCompleted)
+	agent.RequireTasks("pay", "m", "m-retry-1")
+}
+
+func TestFourEyesRejectARetryRequestWithoutAnAuthor(t *testing.T) {
+	t.Parallel()
+	s, agent := cluster.Space(t), harness.StartScriptedAgent(t, harness.Switches{})
+	ra, job := s.RemoteAgent(agent.URL).Build(), s.Script("pay", "fail=2").MessageID("m").Retry(1, time.Second).Build()
+	ra.Spec.FourEyes = true
+	job.Spec.Author = strings.TrimSpace(s.Kubectl("auth", "whoami", "-o", "jsonpath={.status.userInfo.username}"))
+	s.Create(ra, job)
 	s.StartManager()
-	s.AwaitPhase("d", v1alpha1.PhaseFailed)
-	for n := range int32(3) {
-		runRetry(t, s, "d retried", "d")
-		awaitLastTry(s, "d", n+1)
+	awaitEndOfRetry(s, "pay", 1, v1alpha1.PhaseFailed)
+	writeRetryRequest(s, "pay", v1alpha1.RetryRequest{Number: 1, MessageID: "m-retry-1"})
+	if job = awaitEndOfRetry(s, "pay", 2, v1alpha1.PhaseRejected); harness.Ready(job).Reason != v1alpha1.ReasonFourEyes {
+		t.Errorf("%s; want the reason FourEyes", harness.Describe(job))
 	}
-	s.AwaitReason("d-retry-3", v1alpha1.ReasonFourEyes)
-	requireReceived("m", "m-retry-1")
-}
+	agent.RequireTasks("pay", "m", "m-retry-1")
 
-func TestRetryWithDependentsRequestsSourcesFirst(t *testing.T) {
-	t.Parallel()
-	s := cluster.Space(t)
-	for name, sources := range map[string][]string{"z": nil, "other": nil, "b": {"z"}, "a": {"z", "b"}, "c": {"a"}} {
-		b := s.Delegation(name)
-		for _, source := range sources {
-			b.Part(v1alpha1.Part{ValueFrom: &v1alpha1.ValueSource{ArtifactRef: &v1alpha1.ArtifactReference{Delegation: source, Name: "x"}}})
-		}
-		s.Create(b.Build())
-		s.Kubectl("patch", "delegation", name, "--subresource=status", "--type=merge", "-p", `{"status":{"phase":"Completed"}}`)
-	}
-	ran := s.Plugin("", "retry", "z", "--with-dependents", "-o", "jsonpath={.metadata.name}")
-	if ran.Output != "zbac" || s.Get("c").Annotations[v1alpha1.RetryAnnotation] != "1" {
-		t.Errorf("retried %q, want zbac", ran.Output)
-	}
+	s.Patch("pay", fmt.Sprintf(`{"spec":{"retryRequest":{"number":2,"messageId":"m-retry-2","author":%q}}}`, job.Spec.Author))
+	awaitEndOfRetry(s, "pay", 3, v1alpha1.PhaseCompleted)
+	agent.RequireTasks("pay", "m", "m-retry-1", "m-retry-2")
 }

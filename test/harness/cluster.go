@@ -61,7 +61,7 @@ type Cluster struct {
 	prepare   sync.Once
 	// err is the result of install.
 	err   error
-	admin client.Client
+	admin client.WithWatch
 	// token is the manager's. It has only the manifests' permissions, so a missing one fails the tests.
 	token string
 }
@@ -83,7 +83,7 @@ func NewClusterWith(config *rest.Config, manifests string) *Cluster {
 // install applies the manifests and requests a token of the manager's ServiceAccount.
 func (c *Cluster) install(t testing.TB) error {
 	var err error
-	if c.admin, err = client.New(c.config, client.Options{Scheme: Scheme}); err != nil {
+	if c.admin, err = client.NewWithWatch(c.config, client.Options{Scheme: Scheme}); err != nil {
 		return err
 	}
 	if c.manifests == Nothing {

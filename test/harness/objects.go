@@ -124,6 +124,12 @@ func (b *DelegationBuilder) Part(p v1alpha1.Part) *DelegationBuilder {
 	return b
 }
 
+// Retry sets the policy for automatic retries.
+func (b *DelegationBuilder) Retry(limit int32, backoff time.Duration) *DelegationBuilder {
+	b.d.Spec.Retry = &v1alpha1.RetryPolicy{Limit: limit, Backoff: metav1.Duration{Duration: backoff}}
+	return b
+}
+
 // With changes the spec.
 func (b *DelegationBuilder) With(change func(*v1alpha1.DelegationSpec)) *DelegationBuilder {
 	change(&b.d.Spec)

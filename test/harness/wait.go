@@ -237,3 +237,27 @@ func Describe(d *v1alpha1.Delegation) string {
 		d.Status.Phase, ready.Reason, d.Status.TaskID, d.Status.Attempts, d.Status.RecoveredBy, d.Status.NextAttemptTime,
 		d.DeletionTimestamp, d.Status.LastError, ready.Message)
 }
+
+// WatchVersions watches a Delegation from now on. The result reads each version, up to the first that isLast accepts.
+func (s *Space) WatchVersions(name string) func(isLast func(*v1alpha1.Delegation) bool) []*v1alpha1.Delegation {
+	s.t.Helper()
+	ctx, cancel := context.WithTimeout(s.t.Context(), Patience)
+	s.t.Cleanup(cancel)
+	// Version 0 starts from the API server's cache. An unset version fails if that cache lags behind etcd.
+	watcher, err := s.admin.Watch(ctx, &v1alpha1.DelegationList{}, client.InNamespace(s.Namespace),
+		client.MatchingFields{"metadata.name": name}, &client.ListOptions{Raw: &metav1.ListOptions{ResourceVersion: "0"}})
+	must(s.t, err)
+	s.t.Cleanup(watcher.Stop)
+	return func(isLast func(*v1alpha1.Delegation) bool) (versions []*v1alpha1.Delegation) {
+		s.t.Helper()
+		for event := range watcher.ResultChan() {
+			if d, ok := event.Object.(*v1alpha1.Delegation); ok {
+				if versions = append(versions, d); isLast(d) {
+					return versions
+				}
+			}
+		}
+		s.t.Fatalf("the watch of %s ended after %d versions: %s", name, len(versions), Describe(s.Get(name)))
+		return nil
+	}
+}
