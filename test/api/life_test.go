@@ -5,6 +5,7 @@ package api
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
@@ -64,6 +65,28 @@ func TestDelegationLifecycleSchema(t *testing.T) {
 	})
 }
 
+func retryRequest(number int64) map[string]any { return part("number", number, "messageId", "m-71") }
+
+func TestDelegationRetrySchema(t *testing.T) {
+	policy := func(pairs ...any) change { return set(part(pairs...), "spec", "retry") }
+	request := func(field string, value any) change {
+		return both(set(retryRequest(1), "spec", "retryRequest"), set(value, "spec", "retryRequest", field))
+	}
+	reply := set(part("name", "job"), "spec", "continues")
+	run(t, []row{
+		{name: "retry with a limit and a backoff", manifest: delegation(policy("limit", int64(100), "backoff", "1m"))},
+		{name: "retry without a limit", manifest: delegation(policy()), field: "spec.retry.limit"},
+		{name: "retry with a limit of 101", manifest: delegation(policy("limit", int64(101))), field: "spec.retry.limit"},
+		{name: "retry on a reply", manifest: delegation(reply, policy("limit", int64(1))), field: "spec.retry"},
+		{name: "retryRequest with force", manifest: delegation(request("force", true))},
+		{name: "retryRequest for the longest id of a retry", manifest: delegation(request("messageId", strings.Repeat("m", 200)+"-retry-1000000"))},
+		{name: "retryRequest with number 0", manifest: delegation(request("number", int64(0))), field: "spec.retryRequest.number"},
+		{name: "retryRequest with an empty author", manifest: delegation(request("author", "")), field: "spec.retryRequest.author"},
+		{name: "retryRequest without a messageId", manifest: delegation(set(part("number", int64(1)), "spec", "retryRequest")), field: "spec.retryRequest.messageId"},
+		{name: "retryRequest on a reply", manifest: delegation(reply, request("number", int64(1))), field: "spec.retryRequest"},
+	})
+}
+
 // named gives a manifest a name of its own.
 func named(name string) change {
 	return func(u *unstructured.Unstructured) { u.SetGenerateName(""); u.SetName(name) }
@@ -100,12 +123,10 @@ func TestRemoteAgentContract(t *testing.T) {
 		{name: "0.3 with a tenant", manifest: endpoint("protocolVersion", "0.3", "tenant", "acme"), field: "spec.interfaces[0]"},
 		{name: "1.0 with a tenant", manifest: endpoint("protocolVersion", "1.0", "protocolBinding", "GRPC", "tenant", "acme")},
 		{name: "unknown contextId", manifest: contract("contextId", "Other"), field: "spec.contract.contextId"},
-		{name: "whileWorking", manifest: contract("whileWorking", "Send")},
-		{name: "unknown whileWorking", manifest: contract("whileWorking", "Maybe"), field: "spec.contract.whileWorking"},
 	})
 }
 
-// A resolution can change until the operator carries it out, and again after a resend that didn't deliver.
+// A resolution can change until the operator carries it out, and again after a resend that didn't deliver or a retry.
 func TestResolutionUpdates(t *testing.T) {
 	adopt := part("action", "Adopt", "taskId", "t-5a")
 	s := cluster.Space(t)
@@ -129,6 +150,12 @@ func TestResolutionUpdates(t *testing.T) {
 			update: set(part("action", "Abandon"), "spec", "resolution")},
 		{name: "changed after a resend to a wrong endpoint", carried: v1alpha1.ResolutionResend, phase: v1alpha1.PhasePending,
 			update: set(part("action", "Resend", "attempt", int64(2)), "spec", "resolution")},
+		{name: "changed when a retry of the adopted task is Unknown", carried: v1alpha1.ResolutionAdopt, phase: v1alpha1.PhaseUnknown,
+			update: set(part("action", "Resend", "attempt", int64(2)), "spec", "resolution")},
+		{name: "changed when a retry of the adopted task is Pending", carried: v1alpha1.ResolutionAdopt, phase: v1alpha1.PhasePending,
+			update: set(part("action", "Resend", "attempt", int64(2)), "spec", "resolution")},
+		{name: "changed after the adopted task has failed", carried: v1alpha1.ResolutionAdopt, phase: v1alpha1.PhaseFailed,
+			update: set(part("action", "Resend"), "spec", "resolution"), field: "spec.resolution"},
 		{name: "label changed after Adopt", carried: v1alpha1.ResolutionAdopt, phase: v1alpha1.PhaseWorking, update: set("b", "metadata", "labels", "a")},
 	} {
 		t.Run(caseName(c.name, c.field), func(t *testing.T) {

@@ -84,6 +84,8 @@ func TestScheduleTemplate(t *testing.T) {
 		{name: "cancel true", manifest: spec(true, "cancel"), field: template + "cancel"},
 		{name: "cancel false", manifest: spec(false, "cancel")},
 		{name: "a resolution in advance", manifest: spec(part("action", "Abandon"), "resolution"), field: template + "resolution"},
+		{name: "retry", manifest: spec(part("limit", int64(2)), "retry")},
+		{name: "retryRequest", manifest: spec(retryRequest(1), "retryRequest"), field: template + "retryRequest"},
 		{name: "notAfter", manifest: spec("2026-10-01T00:00:00Z", "notAfter"), field: template + "notAfter"},
 		{name: "a TTL of 59 seconds", manifest: spec(int64(59), "ttlSecondsAfterFinished"), field: template + "ttlSecondsAfterFinished"},
 		{name: "a TTL of 60 seconds", manifest: spec(int64(60), "ttlSecondsAfterFinished")},

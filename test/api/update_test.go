@@ -63,6 +63,8 @@ func TestDelegationUpdates(t *testing.T) {
 		{name: "refines extended", from: []change{set([]any{part("name", "a")}, "spec", "refines")},
 			update: set([]any{part("name", "a"), part("name", "b")}, "spec", "refines"), field: "spec.refines"},
 		{name: "refines removed", from: []change{set([]any{part("name", "a")}, "spec", "refines")}, update: unset("spec", "refines"), field: "spec.refines"},
+		{name: "retry requested", update: set(retryRequest(1), "spec", "retryRequest")},
+		{name: "retry requested again", from: []change{set(retryRequest(1), "spec", "retryRequest")}, update: set(retryRequest(2), "spec", "retryRequest")},
 		{name: "suspend set", update: set(true, "spec", "suspend")},
 		{name: "suspend taken back", from: []change{set(true, "spec", "suspend")}, update: set(false, "spec", "suspend")},
 		{name: "cancel set", update: set(true, "spec", "cancel")},
@@ -111,7 +113,9 @@ func TestUnknownFieldsAreNamed(t *testing.T) {
 	s := cluster.Space(t)
 	for _, u := range []*unstructured.Unstructured{
 		delegation(set("m-71", "spec", "mesageId")),
+		delegation(set(part("limit", int64(1), "when", []any{"Undelivered"}), "spec", "retry")),
 		remoteAgent(set("https://a.example.com", "spec", "cardUrl")),
+		remoteAgent(set("Send", "spec", "contract", "whileWorking")),
 	} {
 		err := try(t, s, u)
 		if !apierrors.IsBadRequest(err) || !strings.Contains(err.Error(), "unknown field") {

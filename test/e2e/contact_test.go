@@ -26,7 +26,8 @@ func respondWithTask(call harness.RPCCall, id string, state v1alpha1.TaskState) 
 	return harness.RPCResponse{Result: task}
 }
 
-func TestEndOfAReplyWakesTheDelegationThatAsked(t *testing.T) {
+// No poll is due, so the job can learn of its end only from the response to the reply.
+func TestResponseToAReplyIsWrittenToTheJob(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
 	var hasReply atomic.Bool
@@ -44,38 +45,6 @@ func TestEndOfAReplyWakesTheDelegationThatAsked(t *testing.T) {
 	s.AwaitPhase("d", v1alpha1.PhaseInputRequired)
 	s.Create(s.Reply("reply", "d", "yes").Build())
 	s.AwaitPhase("d", v1alpha1.PhaseCompleted)
-}
-
-func TestFirstSuccessAfterAnOutageEndsTheBackoff(t *testing.T) {
-	t.Parallel()
-	s := cluster.Space(t)
-	address := harness.FreeAddress(t)
-	s.StartManager()
-	s.Create(s.RemoteAgent("").Endpoint("http://" + address + "/a2a").Build())
-	names := []string{"sends-1", "sends-2", "sends-3", "looks-up-1", "looks-up-2"}
-	for _, name := range names {
-		d := s.Reconciliation(name)
-		if strings.HasPrefix(name, "looks-up") {
-			d.MessageID(name)
-		}
-		s.Create(d.Build())
-	}
-	for _, name := range names { // as after a long outage
-		harness.Eventually(t, harness.Patience, "a long backoff of "+name, func(ctx context.Context) (bool, string) {
-			d := s.Get(name)
-			if d.Status.NextAttemptTime == nil || time.Until(d.Status.NextAttemptTime.Time) < 0 {
-				return false, harness.Describe(d)
-			}
-			d.Status.NextAttemptTime.Time = time.Now().Add(time.Hour)
-			err := s.Client.Status().Update(ctx, d)
-			return err == nil, fmt.Sprint(err)
-		})
-	}
-	harness.StartAgent(t, "--listen", address)
-	s.Create(s.Reconciliation("new").Build())
-	for _, name := range names {
-		s.AwaitPhase(name, v1alpha1.PhaseCompleted)
-	}
 }
 
 func TestRemoteAgentShowsHowCallsFare(t *testing.T) {

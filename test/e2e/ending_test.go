@@ -105,8 +105,8 @@ func TestDeliveryDeadline(t *testing.T) {
 	}
 }
 
-// The agent may know a manifest's messageId from an earlier cluster. If it is down until the deadline, the outcome is
-// Unknown, and a person can request the send.
+// The agent may know a manifest's messageId from an earlier cluster. If it is down until the deadline, the message is
+// Undelivered. The retry that the condition suggests keeps the messageId.
 func TestDeliveryDeadlineBeforeTheAgentCouldBeAsked(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
@@ -115,12 +115,13 @@ func TestDeliveryDeadlineBeforeTheAgentCouldBeAsked(t *testing.T) {
 	s.Create(s.RemoteAgent("").Endpoint("http://"+address+"/a2a").Build(), s.Reconciliation("d").MessageID("m-1").With(func(d *v1alpha1.DelegationSpec) {
 		d.DeliveryDeadline = metav1.Duration{Duration: 4 * time.Second}
 	}).Build())
-	if d := s.AwaitPhase("d", v1alpha1.PhaseUnknown); d.Status.Attempts != 0 || !strings.Contains(harness.Ready(d).Message, "never sent") {
-		t.Errorf("%s; want to read that it was never sent", harness.Describe(d))
+	if d := s.AwaitPhase("d", v1alpha1.PhaseUndelivered); d.Status.Attempts != 0 || !strings.Contains(harness.Ready(d).Message, "may have it") {
+		t.Errorf("%s; want to read that the agent may have the message", harness.Describe(d))
 	}
 	agent := harness.StartAgent(t, "--listen="+address)
-	s.RunCommand("d", "Resend")
-	s.AwaitPhase("d", v1alpha1.PhaseCompleted)
+	s.Kubectl("patch", "delegation", "d", "--type=merge", "--patch", `{"spec":{"deliveryDeadline":"1h"}}`)
+	s.RunRemedy("d")
+	s.AwaitReason("d", string(v1alpha1.PhaseCompleted))
 	agent.Require("m-1", 1, 1)
 }
 

@@ -17,8 +17,8 @@ import (
 
 // journal is what the API server has stored about a message.
 type journal struct {
-	messageID, contextID, finalizer string
-	attempt                         harness.Journal
+	messageID, finalizer string
+	attempt              harness.Journal
 }
 
 // readJournal reads from the API server, without a cache.
@@ -27,7 +27,7 @@ func readJournal(ctx context.Context, s *harness.Space, name string) (journal, e
 	if err := s.Client.Get(ctx, client.ObjectKey{Namespace: s.Namespace, Name: name}, d); err != nil {
 		return journal{}, err
 	}
-	j := journal{messageID: d.Spec.MessageID, contextID: d.Spec.ContextID}
+	j := journal{messageID: d.Spec.MessageID}
 	if len(d.Finalizers) > 0 {
 		j.finalizer = d.Finalizers[0]
 	}
@@ -36,7 +36,7 @@ func readJournal(ctx context.Context, s *harness.Space, name string) (journal, e
 	return j, err
 }
 
-func TestTheIdsAreStoredBeforeTheFirstByte(t *testing.T) {
+func TestTheMessageIDIsStoredBeforeTheFirstByte(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
 	agent := harness.StartAgent(t, "--delay=500ms")
@@ -58,12 +58,15 @@ func TestTheIdsAreStoredBeforeTheFirstByte(t *testing.T) {
 
 	mu.Lock()
 	defer mu.Unlock()
-	if first.messageID == "" || first.contextID == "" || first.finalizer != v1alpha1.DeliveryFinalizer ||
+	if first.messageID == "" || first.finalizer != v1alpha1.DeliveryFinalizer ||
 		first.attempt.Number != 1 || first.attempt.Body == "" {
-		t.Errorf("at the first byte the API server held %v; want the ids, the finalizer and attempt 1", seen)
+		t.Errorf("at the first byte the API server held %v; want the messageId, the finalizer and attempt 1", seen)
 	}
-	if d.Spec.MessageID != first.messageID || d.Spec.ContextID != first.contextID {
-		t.Errorf("the ids became %q and %q; they were %q and %q", d.Spec.MessageID, d.Spec.ContextID, first.messageID, first.contextID)
+	if d.Spec.MessageID != first.messageID || d.Status.MessageID != first.messageID {
+		t.Errorf("the messageId is %q in the spec and %q in the status; it was %q", d.Spec.MessageID, d.Status.MessageID, first.messageID)
+	}
+	if d.Spec.ContextID != "" || d.Status.ContextID == "" {
+		t.Errorf("the contextId is %q in the spec and %q in the status; want it only in the status", d.Spec.ContextID, d.Status.ContextID)
 	}
 	agent.Require(d.Spec.MessageID, 1, 1)
 	if len(agent.Ledger()) != 1 {

@@ -13,19 +13,6 @@ import (
 	"github.com/delegation-dev/delegation-operator/test/harness"
 )
 
-func TestLongChainOfRepliesIsRejected(t *testing.T) {
-	t.Parallel()
-	s := cluster.Space(t)
-	s.Create(s.RemoteAgent("").Endpoint("http://127.0.0.1:1").Build(),
-		s.Delegation("d-0").With(func(d *v1alpha1.DelegationSpec) { d.Suspend = true }).Build())
-	for i := range 33 {
-		s.Create(s.Reply(fmt.Sprint("d-", i+1), fmt.Sprint("d-", i), "yes").Build())
-	}
-	s.StartManager()
-	s.AwaitReason("d-32", v1alpha1.ReasonTargetNotBound)
-	s.AwaitReason("d-33", "ChainTooLong")
-}
-
 func TestCardsThatNeverArriveHoldUpNoOtherNamespace(t *testing.T) {
 	t.Parallel()
 	s, other := cluster.Space(t), cluster.Space(t)

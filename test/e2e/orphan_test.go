@@ -10,7 +10,6 @@ import (
 	"github.com/delegation-dev/delegation-operator/test/harness"
 )
 
-
 // A job is deleted with deletionPolicy Orphan while a reply is on its way. That reply completes. The task asks again,
 // but no further reply is sent, since only the job knows the questions.
 func TestTaskIsOrphanedDuringAReply(t *testing.T) {

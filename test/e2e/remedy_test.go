@@ -23,10 +23,12 @@ func TestRemedies(t *testing.T) {
 		change func(*v1alpha1.DelegationSpec)
 		// spoil stalls the Delegation after its first attempt.
 		spoil func(s *harness.Space)
+		// isRetry says that the command retries the job. Otherwise it deletes the Delegation.
+		isRetry bool
 	}{
-		{reason: "BadRequest", flags: []string{"--reject-first-with=400:1"}},
-		{reason: "Expired", change: func(d *v1alpha1.DelegationSpec) { d.NotAfter = &metav1.Time{Time: time.Unix(0, 0)} }},
-		{reason: "DeliveryDeadlineExceeded", flags: []string{"--reject-first-with=429:1000"}, change: func(d *v1alpha1.DelegationSpec) {
+		{reason: "BadRequest", isRetry: true, flags: []string{"--reject-first-with=400:1"}},
+		{reason: "Expired", isRetry: true, change: func(d *v1alpha1.DelegationSpec) { d.NotAfter = &metav1.Time{Time: time.Unix(0, 0)} }},
+		{reason: "DeliveryDeadlineExceeded", isRetry: true, flags: []string{"--reject-first-with=429:1:60"}, change: func(d *v1alpha1.DelegationSpec) {
 			d.DeliveryDeadline.Duration = 3 * time.Second
 		}},
 		{reason: "NoTask", change: func(d *v1alpha1.DelegationSpec) { d.Continues = &v1alpha1.QuestionReference{Name: "reply"} }},
@@ -58,7 +60,14 @@ func TestRemedies(t *testing.T) {
 				t.Errorf("unexpected status: %s", harness.Describe(stopped))
 			}
 			s.RunRemedy("d")
-			s.AwaitGone(stopped)
+			if !c.isRetry {
+				s.AwaitGone(stopped)
+				return
+			}
+			s.AwaitReason("d", string(v1alpha1.PhaseCompleted))
+			if r := agent.Record(s.Get("d").Spec.MessageID); r.Accepted != 1 {
+				t.Errorf("%s; want one task under the first messageId", r)
+			}
 		})
 	}
 }

@@ -47,8 +47,8 @@ func TestTenantUsesASharedAgent(t *testing.T) {
 	})
 	s.a.Create(object.Build())
 	first := s.a.AwaitPhase("d", v1alpha1.PhaseCompleted)
-	if first.Spec.ContextID != id(s.a, "c-m-71") {
-		t.Errorf("contextId is %q", first.Spec.ContextID)
+	if first.Status.ContextID != id(s.a, "c-m-71") {
+		t.Errorf("contextId is %q", first.Status.ContextID)
 	}
 	s.a.Delete(first)
 	s.a.AwaitGone(first)
@@ -94,11 +94,11 @@ func attacks(s tenants, victim *v1alpha1.Delegation) []attack {
 	beside := func(name string) *harness.DelegationBuilder { return s.owner.Reconciliation(name) }
 	return []attack{
 		{name: "the owner copies the messageId", from: s.owner, object: beside("message-id").MessageID(victim.Spec.MessageID).Build(), phase: v1alpha1.PhaseRejected, reason: "MessageIdNotNamespaced"},
-		{name: "the owner copies the contextId", from: s.owner, object: beside("context-id").ContextID(victim.Spec.ContextID).Build(), phase: v1alpha1.PhaseRejected, reason: "ContextIdNotNamespaced"},
+		{name: "the owner copies the contextId", from: s.owner, object: beside("context-id").ContextID(victim.Status.ContextID).Build(), phase: v1alpha1.PhaseRejected, reason: "ContextIdNotNamespaced"},
 		{name: "the owner writes a journal with the task", from: s.owner, object: harness.ForgeJournal(beside("journal-task").Build(), victim.Status.TaskID), phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonJournalForged},
 		{name: "a copied messageId", object: open("message-id").MessageID(victim.Spec.MessageID).Build(), phase: v1alpha1.PhaseRejected, reason: "MessageIdNotNamespaced"},
 		{name: "the owner's messageId", object: open("owners-id").MessageID("m-owner").Build(), phase: v1alpha1.PhaseRejected, reason: "MessageIdNotNamespaced"},
-		{name: "a copied contextId", object: open("context-id").ContextID(victim.Spec.ContextID).Build(), phase: v1alpha1.PhaseRejected, reason: "ContextIdNotNamespaced"},
+		{name: "a copied contextId", object: open("context-id").ContextID(victim.Status.ContextID).Build(), phase: v1alpha1.PhaseRejected, reason: "ContextIdNotNamespaced"},
 		{name: "continues by name", object: answer.Build(), phase: v1alpha1.PhasePending, reason: "TargetNotFound"},
 		{name: "refines by name", object: follow.Build(), phase: v1alpha1.PhasePending, reason: "TargetNotFound"},
 		{name: "a journal with the messageId", object: harness.ForgeJournal(open("journal-id").MessageID(victim.Spec.MessageID).Build(), ""), phase: v1alpha1.PhaseSending, reason: "MessageIdNotNamespaced"},

@@ -28,9 +28,9 @@ func TestApplyingAgainIsNoWrite(t *testing.T) {
 		// minted are the fields of the spec that the operator wrote.
 		minted []string
 	}{
-		{name: "running", delay: "10m", phase: v1alpha1.PhaseSubmitted, messageID: "m-71", minted: []string{"f:attempted", "f:contextId"}},
-		{name: "done", delay: "0s", phase: v1alpha1.PhaseCompleted, messageID: "m-71", minted: []string{"f:attempted", "f:contextId"}},
-		{name: "without messageId", delay: "0s", phase: v1alpha1.PhaseCompleted, minted: []string{"f:attempted", "f:contextId", "f:messageId"}},
+		{name: "running", delay: "10m", phase: v1alpha1.PhaseSubmitted, messageID: "m-71", minted: []string{"f:attempted"}},
+		{name: "done", delay: "0s", phase: v1alpha1.PhaseCompleted, messageID: "m-71", minted: []string{"f:attempted"}},
+		{name: "without messageId", delay: "0s", phase: v1alpha1.PhaseCompleted, minted: []string{"f:attempted", "f:messageId"}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
@@ -132,10 +132,6 @@ func TestAChangedManifestIsRefused(t *testing.T) {
 	git.commit(s.Reconciliation("d").MessageID("m-71").Text("and October").Build())
 	refused(t, s, []string{"apply", "--server-side", "--field-manager=gitops", "-f", git.dir}, "create a new Delegation, with refines to follow up")
 	// Argo CD's Replace=true sends the manifest as the whole object, without what the operator added.
-	git.commit(d)
-	refused(t, s, []string{"replace", "-f", git.path(d)}, "contextId is immutable once set")
-	// With both ids in the manifest it would still lack the finalizer and the journal.
-	d.Spec.ContextID = sent.Spec.ContextID
 	git.commit(d)
 	refused(t, s, []string{"replace", "-f", git.path(d)}, "would lose the journal")
 	if now := s.Get("d"); now.ResourceVersion != sent.ResourceVersion {

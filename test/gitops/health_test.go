@@ -4,6 +4,7 @@
 package gitops
 
 import (
+	"context"
 	"strings"
 	"testing"
 	"time"
@@ -15,6 +16,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/watch"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
@@ -144,6 +146,59 @@ func TestGitOpsHealthOfEachPhase(t *testing.T) {
 		s.Create(s.Delegation("d").Build())
 		requireHealth(t, "Delegation", s.Get("d"), progressing, status.InProgressStatus)
 	})
+}
+
+// A job fails twice and then completes. Each version of the object is in progress, and only the last one is healthy.
+func TestRetriedJobIsProgressingUntilItCompletes(t *testing.T) {
+	t.Parallel()
+	s := cluster.Space(t)
+	agent := harness.StartScriptedAgent(t, harness.Switches{})
+	s.StartManager()
+	versions := watchDelegations(t, s)
+	s.Create(s.RemoteAgent(agent.URL).Poll(100*time.Millisecond, time.Second).Build(),
+		s.Script("d", "fail=2").MessageID("m-1").With(func(spec *v1alpha1.DelegationSpec) {
+			spec.Retry = &v1alpha1.RetryPolicy{Limit: 2, Backoff: metav1.Duration{Duration: time.Second}}
+		}).Build())
+	waitedAfter := map[string]bool{}
+	for {
+		event := <-versions.ResultChan()
+		d, ok := event.Object.(*v1alpha1.Delegation)
+		if !ok {
+			t.Fatalf("the watch ended before the job completed: %s", harness.Describe(s.Get("d")))
+		}
+		if d.Status.Phase == v1alpha1.PhaseCompleted {
+			requireHealth(t, "Delegation", d, healthy, status.CurrentStatus)
+			break
+		}
+		requireHealth(t, "Delegation", d, progressing, status.InProgressStatus)
+		if fluxHealth(t, d) == status.FailedStatus {
+			t.Errorf("Flux reads a failure: %s", harness.Describe(d))
+		}
+		if harness.Ready(d).Reason == v1alpha1.ReasonRetryScheduled {
+			waitedAfter[d.Status.MessageID] = true
+			requireActions(t, d, "cancel")
+		}
+	}
+	if !waitedAfter["m-1"] || !waitedAfter["m-1-retry-1"] {
+		t.Errorf("the job waited for a retry after the messages %v; want m-1 and m-1-retry-1", waitedAfter)
+	}
+	agent.RequireTasks("d", "m-1", "m-1-retry-1", "m-1-retry-2")
+}
+
+// watchDelegations shows each version of the namespace's Delegations, for at most harness.Patience.
+func watchDelegations(t *testing.T, s *harness.Space) watch.Interface {
+	t.Helper()
+	c, err := client.NewWithWatch(admin, client.Options{Scheme: harness.Scheme})
+	if err != nil {
+		t.Fatal(err)
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), harness.Patience)
+	t.Cleanup(cancel)
+	versions, err := c.Watch(ctx, &v1alpha1.DelegationList{}, client.InNamespace(s.Namespace))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return versions
 }
 
 // reach brings a Delegation into a state.

@@ -17,14 +17,18 @@ import (
 	"github.com/delegation-dev/delegation-operator/test/harness"
 )
 
-var cluster *harness.Cluster
+var (
+	cluster *harness.Cluster
+	// admin may do everything.
+	admin *rest.Config
+)
 
 var argocd = flag.String("argocd", "", "path of Argo CD's CLI, which then runs the scripts for health and available actions")
 
 func TestMain(m *testing.M) {
 	flag.Parse()
 	waitTogether()
-	os.Exit(testenv.Run(m, func(config *rest.Config) { cluster = harness.NewCluster(config) }))
+	os.Exit(testenv.Run(m, func(config *rest.Config) { admin, cluster = config, harness.NewCluster(config) }))
 }
 
 // waitTogether lets more tests run concurrently than there are CPUs, unless the command line says how many: they mostly wait.

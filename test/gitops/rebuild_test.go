@@ -22,8 +22,9 @@ type outcome struct {
 }
 
 var (
-	found     = outcome{v1alpha1.PhaseCompleted, "Completed", v1alpha1.RecoveredByLookup}
-	sentAgain = outcome{v1alpha1.PhaseCompleted, "Completed", ""}
+	found      = outcome{v1alpha1.PhaseCompleted, "Completed", v1alpha1.RecoveredByLookup}
+	foundReply = outcome{v1alpha1.PhaseCompleted, v1alpha1.ReasonReplyAccepted, v1alpha1.RecoveredByLookup}
+	sentAgain  = outcome{v1alpha1.PhaseCompleted, "Completed", ""}
 )
 
 // rebuild is one agent whose work is in Git.
@@ -61,16 +62,16 @@ func withoutMessageID(s *harness.Space) []client.Object {
 
 var rebuilds = []rebuild{
 	{name: "an agent that deduplicates and keeps the history", work: conversation,
-		want: map[string]outcome{"reconcile": found, "approve": found, "revise": found}},
+		want: map[string]outcome{"reconcile": found, "approve": foundReply, "revise": found}},
 	{name: "an agent that only keeps the history", flags: []string{"--dedup=false"}, work: conversation,
-		want: map[string]outcome{"reconcile": found, "approve": found, "revise": found}},
+		want: map[string]outcome{"reconcile": found, "approve": foundReply, "revise": found}},
 	{name: "an agent that only deduplicates", flags: []string{"--history=false"}, work: single,
 		want: map[string]outcome{"reconcile": sentAgain}, received: map[string]int{"m-71": 1}},
 	{name: "an agent that has forgotten the messageId and keeps the history", flags: []string{"--retention=1s"}, work: conversation,
-		want: map[string]outcome{"reconcile": found, "approve": found, "revise": found}},
+		want: map[string]outcome{"reconcile": found, "approve": foundReply, "revise": found}},
 	{name: "an agent that has forgotten the messageId, with notAfter", flags: []string{"--retention=1s", "--history=false"}, work: single,
 		edit: func(d *v1alpha1.DelegationSpec) { d.NotAfter = &past },
-		want: map[string]outcome{"reconcile": {v1alpha1.PhaseUndelivered, "Expired", ""}}},
+		want: map[string]outcome{"reconcile": {v1alpha1.PhaseUndelivered, v1alpha1.ReasonEarlierDeliveryUnknown, ""}}},
 	{name: "an agent that only keeps the history, with notAfter", flags: []string{"--dedup=false"}, work: single,
 		edit: func(d *v1alpha1.DelegationSpec) { d.NotAfter = &past },
 		want: map[string]outcome{"reconcile": found}},

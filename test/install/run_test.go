@@ -57,6 +57,18 @@ spec: {author: anna, agentRef: {name: finance}, message: {parts: [{text: Reconci
 	})
 	s.Kubectl("create", "-f", file, "--as=system:serviceaccount:second:second-"+deployment)
 	s.Kubectl("create", "-f", file, "--as=rita", "--as-group=backup", "--as-group=system:masters")
+
+	retried := write(t, "retried.yaml", `apiVersion: a2a.delegation.dev/v1alpha1
+kind: Delegation
+metadata: {generateName: retried-}
+spec:
+  retryRequest: {number: 1, messageId: m-1, author: anna}
+  agentRef: {name: finance}
+  message: {parts: [{text: Reconcile}]}`)
+	if out, err := s.TryKubectl("create", "-f", retried); err == nil || !strings.Contains(out, "spec.retryRequest.author") {
+		t.Errorf("the admin requested a retry in the name of anna: %v: %s", err, out)
+	}
+	s.Kubectl("create", "-f", retried, "--as=rita", "--as-group=backup", "--as-group=system:masters")
 }
 
 // Two replicas hold one lease. The one that works ends, and the other goes on.

@@ -57,8 +57,12 @@ func TestAuthorIsTheRequestingUser(t *testing.T) {
 	})
 	stored := s.Reconciliation("stored").With(byAnna).Build()
 	signed, unsigned := s.Schedule("@daily", stored), s.Schedule("@daily", s.Reconciliation("unsigned").Build())
+	retriedByAnna := func(spec *v1alpha1.DelegationSpec) {
+		spec.RetryRequest = &v1alpha1.RetryRequest{Number: 1, MessageID: "m-1", Author: "anna"}
+	}
+	retried := s.Reconciliation("retried").With(retriedByAnna).Build()
 	anna := as(t, s, "anna")
-	for _, o := range []client.Object{stored, signed, unsigned} {
+	for _, o := range []client.Object{stored, retried, signed, unsigned} {
 		if err := anna.Create(t.Context(), o); err != nil {
 			t.Fatal(err)
 		}
@@ -70,13 +74,20 @@ func TestAuthorIsTheRequestingUser(t *testing.T) {
 
 	for _, c := range []struct {
 		name    string
-		try     func(client.Client) error
+		write   func(client.Client) error
 		allowed string
 	}{
 		{"create work without an author", create(s.Reconciliation("new").Build()), "all"},
 		{"create work by anna", create(work), "anna restorer manager"},
 		{"create a reply by anna", create(s.Reply("reply", "stored", "approve").With(byAnna).Build()), "anna restorer"},
 		{"cancel work by anna", patch(stored, `{"cancel":true}`), "all"},
+		{"request a retry without an author", patch(stored, `{"retryRequest":{"number":1,"messageId":"m-1"}}`), "all"},
+		{"request a retry by ben", patch(stored, `{"retryRequest":{"number":1,"messageId":"m-1","author":"ben"}}`), "ben restorer"},
+		{"create work with a retry request by anna", create(s.Reconciliation("new").With(retriedByAnna).Build()), "anna restorer"},
+		{"cancel work with a retry request by anna", patch(retried, `{"cancel":true}`), "all"},
+		{"raise the number of a retry request by anna", patch(retried, `{"retryRequest":{"number":2}}`), "anna restorer"},
+		{"add force to a retry request by anna", patch(retried, `{"retryRequest":{"force":true}}`), "anna restorer"},
+		{"change the author of a retry request to ben", patch(retried, `{"retryRequest":{"author":"ben"}}`), "ben restorer"},
 		{"create a schedule without an author", create(s.Schedule("@daily", s.Reconciliation("new").Build())), "all"},
 		{"create a schedule by anna", create(s.Schedule("@daily", work)), "anna restorer"},
 		{"suspend a schedule by anna", patch(signed, `{"suspend":true}`), "all"},
@@ -89,7 +100,7 @@ func TestAuthorIsTheRequestingUser(t *testing.T) {
 	} {
 		for name, account := range accounts {
 			t.Run(c.name+"/as "+name, func(t *testing.T) {
-				err := c.try(clients[name])
+				err := c.write(clients[name])
 				if c.allowed == "all" || slices.Contains(strings.Fields(c.allowed), name) {
 					if err != nil {
 						t.Error(err)
@@ -99,5 +110,42 @@ func TestAuthorIsTheRequestingUser(t *testing.T) {
 				}
 			})
 		}
+	}
+}
+
+// Anna's job fails, and Ben requests the retry. Both are now authors of the work, so only Cleo's reply is sent. Ben
+// can't change that by removing his request.
+func TestRequesterOfARetryCannotReplyUnderFourEyes(t *testing.T) {
+	s := cluster.Space(t)
+	agent := harness.StartScriptedAgent(t, harness.Switches{})
+	s.StartManager()
+	s.Kubectl("create", "role", "all", "--verb=*", "--resource=delegations")
+	s.Kubectl("create", "rolebinding", "all", "--role=all", "--group=system:authenticated")
+	s.Create(s.RemoteAgent(agent.URL).With(func(spec *v1alpha1.RemoteAgentSpec) { spec.FourEyes = true }).Build())
+	createAs := func(user string, b *harness.DelegationBuilder) {
+		t.Helper()
+		d := b.With(func(spec *v1alpha1.DelegationSpec) { spec.Author = user }).Build()
+		harness.Eventually(t, harness.Patience, "the role to be in force", func(ctx context.Context) (bool, string) {
+			err := as(t, s, user).Create(ctx, d)
+			return err == nil, verdict(err)
+		})
+	}
+	requestAsBen := func(request string) {
+		t.Helper()
+		s.Kubectl("patch", "delegation", "job", "--as=ben", "--type=merge", "--patch", `{"spec":{"retryRequest":`+request+`}}`)
+	}
+	createAs("anna", s.Script("job", "fail=1 ask=Pay?").MessageID("m-1"))
+	s.AwaitPhase("job", v1alpha1.PhaseFailed)
+	requestAsBen(`{"number":1,"messageId":"m-1","author":"ben"}`)
+	s.Await("job", "to ask", func(d *v1alpha1.Delegation) bool { return d.Status.OpenQuestion() != nil })
+	requestAsBen("null")
+	for _, user := range []string{"anna", "ben"} {
+		createAs(user, s.Reply(user, "job", "yes from "+user))
+		s.AwaitReason(user, v1alpha1.ReasonFourEyes)
+	}
+	createAs("cleo", s.Reply("cleo", "job", "yes from cleo"))
+	s.AwaitPhase("job", v1alpha1.PhaseCompleted)
+	if got := agent.Ledger().Replies; len(got) != 1 || got[0].Text != "yes from cleo" {
+		t.Errorf("the agent accepted %+v; want only Cleo's reply", got)
 	}
 }
