@@ -97,7 +97,8 @@ func (c *decision) checkFourEyes() *Problem {
 	return nil
 }
 
-// checkJob checks that the job exists, and has a task or may still get one.
+// checkJob checks that the job exists, and has a task or may still get one. A task that has ended passes, because its
+// history may show the reply, as after a rebuild from Git.
 func (c *decision) checkJob() *Problem {
 	job, name := c.Related.Job, c.spec.Continues.Name
 	switch {
@@ -107,8 +108,10 @@ func (c *decision) checkJob() *Problem {
 		return c.explain(textTargetIsReply, "target", name, "job", job.Spec.Continues.Name)
 	case c.hasOtherAgent(job):
 		return c.checkSameAgent(job, name)
-	case job.Status.TaskID == "" || hasTaskEnded(job):
+	case job.Status.TaskID == "":
 		return c.explainNoOpenTask(job)
+	case hasTaskEnded(job):
+		return nil
 	}
 	return c.checkContext(job, name)
 }
@@ -155,6 +158,8 @@ func (c *decision) checkQuestion() *Problem {
 	job := c.Related.Job
 	position := findQuestion(c.Delegation, job)
 	switch {
+	case hasTaskEnded(job):
+		return c.explainNoOpenTask(job)
 	case c.isQuestionClosed():
 		return c.explainClosed(position)
 	case position.TaskID == "":
