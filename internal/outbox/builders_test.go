@@ -66,11 +66,29 @@ func (w *world) journalledBy(holder string, n int32) *world {
 		Number: n, Holder: holder, First: start, Started: start, Deadline: start.Add(timeout),
 		Endpoint: "endpoint-1", Body: digest,
 	}
-	if err := WriteJournal(w.Delegation, a); err != nil {
-		panic(err)
+	if job := w.Related.Job; job != nil {
+		a.Task = job.Status.TaskID
 	}
+	journal, _ := ReadJournal(w.Delegation)
+	mustWriteJournal(w.Delegation, Journal{Attempt: &a, Retry: journal.Retry})
 	w.Delegation.Finalizers = []string{v1alpha1.DeliveryFinalizer}
 	return w
+}
+
+func mustWriteJournal(d *v1alpha1.Delegation, j Journal) {
+	if err := WriteJournal(d, j); err != nil {
+		panic(err)
+	}
+}
+
+// editAttempt changes the attempt in the journal of d.
+func editAttempt(d *v1alpha1.Delegation, change func(*Attempt)) {
+	journal, err := ReadJournal(d)
+	if err != nil {
+		panic(err)
+	}
+	change(journal.Attempt)
+	mustWriteJournal(d, journal)
 }
 
 // recorded writes the outcome of attempt n into the status, as the decision itself does.
@@ -100,6 +118,27 @@ func (w *world) write() {
 		panic("the next step is no Update")
 	}
 	w.Delegation.Status = update.Status
+}
+
+// advance carries out each write that is next: to the status, to the job's status and to the journal's retry.
+func (w *world) advance() *world {
+	for range 8 {
+		switch step := Next(w.State).(type) {
+		case Update:
+			w.Delegation.Status = step.Status
+			if step.WritesOutcome {
+				w.Calls = withoutSend(w.Calls)
+			}
+		case UpdateJob:
+			w.Related.Job.Status = step.Update.Status
+		case BeginRetry:
+			mustWriteJournal(w.Delegation, Journal{Retry: step.Retry})
+			w.Calls = nil
+		default:
+			return w
+		}
+	}
+	panic("after 8 writes the decision still writes")
 }
 
 // result makes a call the only one that was made. CancelTask and GetTask are about task t-5a.

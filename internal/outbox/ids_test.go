@@ -190,11 +190,12 @@ func TestTargetsAreAtTheSameAgent(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			w := tenant("tenant/m-2", "")
-			root := w.Delegation.DeepCopy()
-			root.Name, root.UID, root.Spec.AgentRef = "root", types.UID("uid-root"), c.ref
-			root.Status.TaskID, root.Status.ContextID, root.Status.State = "t-own", "c-own", v1alpha1.TaskStateCompleted
-			w.Delegation.Spec.Refines = []v1alpha1.DelegationReference{{Name: "root"}}
-			w.Related.Refined = []*v1alpha1.Delegation{root}
+			job := w.Delegation.DeepCopy()
+			job.Name, job.UID, job.Spec.AgentRef = "job", types.UID("uid-job"), c.ref
+			job.Status.TaskID, job.Status.ContextID, job.Status.State = "t-own", "c-own", v1alpha1.TaskStateCompleted
+			job.Status.Phase = v1alpha1.PhaseCompleted
+			w.Delegation.Spec.Refines = []v1alpha1.DelegationReference{{Name: "job"}}
+			w.Related.Refined = []*v1alpha1.Delegation{job}
 			if _, status, _ := takeSteps(t, w.State); status.Phase != c.want {
 				t.Errorf("phase %q, want %q", status.Phase, c.want)
 			}
@@ -236,29 +237,28 @@ func forgeries() []forgery {
 	return all
 }
 
-func (f forgery) world(t *testing.T, results int, deduplicates bool) *world {
+func (f forgery) world(results int, deduplicates bool) *world {
 	w := tenant(f.messageID, f.contextID).at(timeout + settle)
 	d := w.Delegation
 	if f.journal != nil {
 		a := *f.journal
 		a.Number, a.Holder, a.First, a.Started, a.Deadline = 1, self, start, start, start.Add(timeout)
 		a.Endpoint, a.Body = w.Agent.Endpoint, digest
-		if err := WriteJournal(d, a); err != nil {
-			t.Fatal(err)
-		}
+		mustWriteJournal(d, Journal{Attempt: &a})
 	}
 	if f.finalizer {
 		d.Finalizers = []string{v1alpha1.DeliveryFinalizer}
 	}
 	own := &v1alpha1.Delegation{}
 	own.Namespace, own.Name, own.UID, own.Spec.AgentRef = d.Namespace, "own", "uid-own", d.Spec.AgentRef
-	own.Status = v1alpha1.DelegationStatus{TaskID: ownTask, ContextID: ownContext, State: v1alpha1.TaskStateInputRequired, Phase: v1alpha1.PhaseInputRequired, Interruptions: 1}
+	own.Status = v1alpha1.DelegationStatus{TaskID: ownTask, ContextID: ownContext, State: v1alpha1.TaskStateInputRequired, Phase: v1alpha1.PhaseInputRequired}
+	own.Status.Questions = []v1alpha1.Question{{Number: 1}}
 	switch f.target {
 	case "continues", "continues nothing":
 		d.Spec.Continues = &v1alpha1.QuestionReference{Name: "own"}
 		if f.target == "continues" {
-			own.Status.AnsweredBy = &v1alpha1.Claim{Name: d.Name, UID: d.UID, Interruption: 1}
-			w.Related.Root, w.Related.Replier = own, d
+			own.Status.Questions[0].Reply = &v1alpha1.Reply{Name: d.Name, UID: d.UID}
+			w.Related.Job, w.Related.Replier = own, d
 		}
 	case "refines":
 		own.Status.State, own.Status.Phase = v1alpha1.TaskStateCompleted, v1alpha1.PhaseCompleted
@@ -293,7 +293,7 @@ func TestNothingThatATenantWritesReachesAnother(t *testing.T) {
 	for _, f := range forgeries() {
 		for results := range 3 {
 			for _, deduplicates := range []bool{false, true} {
-				w := f.world(t, results, deduplicates)
+				w := f.world(results, deduplicates)
 				cases++
 				for n := range 6 {
 					step := Next(w.State)

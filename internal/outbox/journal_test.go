@@ -40,13 +40,13 @@ func journal(text string) *v1alpha1.Delegation {
 func written(t *testing.T, a Attempt) *v1alpha1.Delegation {
 	t.Helper()
 	d := journal("")
-	if err := WriteJournal(d, a); err != nil {
+	if err := WriteJournal(d, Journal{Attempt: &a}); err != nil {
 		t.Fatal(err)
 	}
 	return d
 }
 
-func TestAnnotate(t *testing.T) {
+func TestWriteJournal(t *testing.T) {
 	cases := []struct {
 		name         string
 		before, want map[string]string
@@ -59,7 +59,7 @@ func TestAnnotate(t *testing.T) {
 	for _, c := range cases {
 		t.Run(c.name, func(t *testing.T) {
 			d := &v1alpha1.Delegation{ObjectMeta: metav1.ObjectMeta{Annotations: c.before}}
-			if err := WriteJournal(d, fullAttempt()); err != nil {
+			if err := WriteJournal(d, Journal{Attempt: new(fullAttempt())}); err != nil {
 				t.Fatal(err)
 			}
 			if !reflect.DeepEqual(d.Annotations, c.want) {
@@ -69,13 +69,13 @@ func TestAnnotate(t *testing.T) {
 	}
 }
 
-// TestAnnotateFails checks that a time that JSON can't hold leaves the earlier journal as it was.
-func TestAnnotateFails(t *testing.T) {
+// TestWriteJournalFails checks that a time that JSON can't hold leaves the earlier journal as it was.
+func TestWriteJournalFails(t *testing.T) {
 	a := fullAttempt()
 	a.Deadline = time.Date(10_000, 1, 1, 0, 0, 0, 0, time.UTC)
 	d := journal(fullJournal)
 	var want *json.MarshalerError
-	if err := WriteJournal(d, a); !errors.As(err, &want) {
+	if err := WriteJournal(d, Journal{Attempt: &a}); !errors.As(err, &want) {
 		t.Errorf("error %v, want a %T", err, want)
 	}
 	if d.Annotations[v1alpha1.AttemptAnnotation] != fullJournal {
@@ -97,10 +97,34 @@ func TestReadJournal(t *testing.T) {
 	for _, c := range cases {
 		t.Run(c.name, func(t *testing.T) {
 			got, err := ReadJournal(journal(c.text))
-			if err != nil || !reflect.DeepEqual(got, &c.want) {
+			if err != nil || !reflect.DeepEqual(got, Journal{Attempt: &c.want}) {
 				t.Errorf("%+v and error %v, want %+v", got, err, c.want)
 			}
 		})
+	}
+}
+
+// TestJournalOfARetry fixes the JSON of a retry, which other releases have to read.
+func TestJournalOfARetry(t *testing.T) {
+	const member = `"retry":{"number":2,"earlierTasks":1,"earlierAttempts":1,"started":"2026-09-30T12:00:00.123456789Z",` +
+		`"requested":true,"request":3,"author":"anna"}`
+	retry := Retry{Number: 2, EarlierTasks: 1, EarlierAttempts: 1, Started: start, IsRequested: true, Request: 3, Author: "anna"}
+	for text, want := range map[string]Journal{
+		"{" + member + "}": {Retry: retry},
+		fullJournal[:len(fullJournal)-1] + "," + member + "}": {Attempt: new(fullAttempt()), Retry: retry},
+	} {
+		d := journal("")
+		mustWriteJournal(d, want)
+		if got := d.Annotations[v1alpha1.AttemptAnnotation]; got != text {
+			t.Errorf("the journal is %s, want %s", got, text)
+		}
+		if got, err := ReadJournal(d); err != nil || !reflect.DeepEqual(got, want) {
+			t.Errorf("%+v and error %v, want %+v", got, err, want)
+		}
+		d.Spec.Continues = &v1alpha1.QuestionReference{Name: "job"}
+		if _, err := ReadJournal(d); err == nil {
+			t.Errorf("the journal %s of a reply is readable, although a reply has no retries", text)
+		}
 	}
 }
 
@@ -108,10 +132,11 @@ func TestJournalledRoundTrip(t *testing.T) {
 	a := fullAttempt()
 	// The clock of a process has a zone and a monotonic reading; the journal has neither.
 	a.Started = a.Started.In(time.FixedZone("", 2*60*60))
-	got, err := ReadJournal(written(t, a))
+	read, err := ReadJournal(written(t, a))
 	if err != nil {
 		t.Fatal(err)
 	}
+	got := read.Attempt
 	if !got.Started.Equal(a.Started) {
 		t.Errorf("started %s, want %s", got.Started, a.Started)
 	}
@@ -127,7 +152,7 @@ func TestNotReadJournal(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			got, err := ReadJournal(&v1alpha1.Delegation{ObjectMeta: metav1.ObjectMeta{Annotations: annotations}})
-			if got != nil || err != nil {
+			if got != (Journal{}) || err != nil {
 				t.Errorf("%+v and error %v, want neither", got, err)
 			}
 		})
@@ -136,27 +161,30 @@ func TestNotReadJournal(t *testing.T) {
 
 // unreadable are journals that have to give an error, never "no attempt": the message may have been sent.
 var unreadable = map[string]string{
-	"an empty journal is unreadable":                      ``,
-	"a journal that isn't JSON is unreadable":             `attempt 2`,
-	"a journal that was cut off is unreadable":            fullJournal[:len(fullJournal)-1],
-	"two journals in one annotation are unreadable":       fullJournal + fullJournal,
-	"a journal that is null is unreadable":                `null`,
-	"a journal that is a list is unreadable":              `[]`,
-	"a journal without fields is unreadable":              `{}`,
-	"a journal without a number is unreadable":            `{"body":"sha256:body"}`,
-	"a journal with number 0 is unreadable":               `{"number":0,"body":"sha256:body"}`,
-	"a journal with number -1 is unreadable":              `{"number":-1,"body":"sha256:body"}`,
-	"a journal with a fractional number is unreadable":    `{"number":1.5,"body":"sha256:body"}`,
-	"a journal with a number above 32 bits is unreadable": `{"number":2147483648,"body":"sha256:body"}`,
-	"a journal without a body is unreadable":              `{"number":2}`,
-	"a journal without a deadline is unreadable":          `{"number":2,"body":"sha256:body"}`,
-	"a journal with an invalid time is unreadable":        `{"number":2,"body":"sha256:body","deadline":"today"}`,
+	"an empty journal is unreadable":                               ``,
+	"a journal that isn't JSON is unreadable":                      `attempt 2`,
+	"a journal that was cut off is unreadable":                     fullJournal[:len(fullJournal)-1],
+	"two journals in one annotation are unreadable":                fullJournal + fullJournal,
+	"a journal that is null is unreadable":                         `null`,
+	"a journal that is a list is unreadable":                       `[]`,
+	"a journal without fields is unreadable":                       `{}`,
+	"a journal without a number is unreadable":                     `{"body":"sha256:body"}`,
+	"a journal with number 0 is unreadable":                        `{"number":0,"body":"sha256:body"}`,
+	"a journal with number -1 is unreadable":                       `{"number":-1,"body":"sha256:body"}`,
+	"a journal with a fractional number is unreadable":             `{"number":1.5,"body":"sha256:body"}`,
+	"a journal with a number above 32 bits is unreadable":          `{"number":2147483648,"body":"sha256:body"}`,
+	"a journal without a body is unreadable":                       `{"number":2}`,
+	"a journal without a deadline is unreadable":                   `{"number":2,"body":"sha256:body"}`,
+	"a journal with an invalid time is unreadable":                 `{"number":2,"body":"sha256:body","deadline":"today"}`,
+	"a journal with retry -1 is unreadable":                        `{"retry":{"number":-1}}`,
+	"a journal with a retry without a number is unreadable":        `{"retry":{"earlierTasks":1},` + fullJournal[1:],
+	"a journal whose attempt is of an earlier retry is unreadable": `{"retry":{"number":1,"earlierAttempts":2},` + fullJournal[1:],
 }
 
 func TestUnreadableJournal(t *testing.T) {
 	for name, text := range unreadable {
 		t.Run(name, func(t *testing.T) {
-			if got, err := ReadJournal(journal(text)); got != nil || err == nil {
+			if got, err := ReadJournal(journal(text)); got != (Journal{}) || err == nil {
 				t.Errorf("read %+v, want an error", got)
 			}
 			token, err := Fence(journal(text), "6", fullAttempt())
@@ -202,6 +230,7 @@ func TestFence(t *testing.T) {
 		{"a Delegation without a resourceVersion gives no token", notWritten, ErrNotInJournal},
 		{"a Delegation from before the write gives no token", before, ErrNotInJournal},
 		{"a Delegation without a journal gives no token", &v1alpha1.Delegation{ObjectMeta: metav1.ObjectMeta{ResourceVersion: "7"}}, ErrNotInJournal},
+		{"the journal of a retry without an attempt gives no token", journal(`{"retry":{"number":1}}`), ErrNotInJournal},
 		{"the journal of another process gives no token", written(t, another(func(a *Attempt) { a.Holder = "manager-1_b" })), ErrNotInJournal},
 		{"the journal of the earlier attempt gives no token", written(t, another(func(a *Attempt) { a.Number = 1 })), ErrNotInJournal},
 		{"the journal of a later attempt gives no token", written(t, another(func(a *Attempt) { a.Number = 3 })), ErrNotInJournal},
@@ -243,14 +272,7 @@ func TestZeroToken(t *testing.T) {
 func TestUnknownEncodingIsNeverSent(t *testing.T) {
 	const sending, reason = v1alpha1.PhaseSending, v1alpha1.ReasonEncodingUnknown
 	rollBack := func(w *world, outcome Outcome) *world {
-		attempt, err := ReadJournal(w.recorded(1, outcome).Delegation)
-		if err != nil {
-			t.Fatal(err)
-		}
-		attempt.Encoding = LatestEncoding + 1
-		if err := WriteJournal(w.Delegation, *attempt); err != nil {
-			t.Fatal(err)
-		}
+		editAttempt(w.recorded(1, outcome).Delegation, func(a *Attempt) { a.Encoding = LatestEncoding + 1 })
 		return w.at(time.Hour)
 	}
 	notFound := func(w *world) *world { return rollBack(w, Ambiguous).result(ListTasks, Absent) }
@@ -283,21 +305,22 @@ func TestUnknownEncodingIsNeverSent(t *testing.T) {
 // Delegations, but no replies, could reply with a forged journal.
 func TestJournalAloneSendsNoReply(t *testing.T) {
 	question := func(task string) *v1alpha1.Delegation {
-		root := &v1alpha1.Delegation{}
-		root.Namespace, root.Name, root.UID = "books", "other", "uid-other"
-		root.Status = v1alpha1.DelegationStatus{TaskID: task, State: v1alpha1.TaskStateInputRequired, Phase: v1alpha1.PhaseInputRequired, Interruptions: 1}
-		return root
+		job := &v1alpha1.Delegation{}
+		job.Namespace, job.Name, job.UID = "books", "other", "uid-other"
+		job.Status = v1alpha1.DelegationStatus{TaskID: task, State: v1alpha1.TaskStateInputRequired, Phase: v1alpha1.PhaseInputRequired}
+		job.Status.Questions = []v1alpha1.Question{{Number: 1}}
+		return job
 	}
 	for _, c := range []struct {
 		name      string
 		continues bool
-		root      *v1alpha1.Delegation
+		job       *v1alpha1.Delegation
 		reaches   bool
 	}{
 		{name: "a journal alone doesn't reach the task"},
-		{name: "a journal doesn't reach the task if spec.continues leads to another one", continues: true, root: question("t-other")},
-		{name: "a journal doesn't reach the task if the continued Delegation was restored without it", continues: true, root: question("")},
-		{name: "a journal reaches the task if spec.continues leads to it", continues: true, root: question("t-question"), reaches: true},
+		{name: "a journal doesn't reach the task if spec.continues leads to another one", continues: true, job: question("t-other")},
+		{name: "a journal doesn't reach the task if the continued Delegation was restored without it", continues: true, job: question("")},
+		{name: "a journal reaches the task if spec.continues leads to it", continues: true, job: question("t-question"), reaches: true},
 		{name: "a journal reaches the task if the continued Delegation was deleted", continues: true, reaches: true},
 	} {
 		for _, deduplicates := range []bool{false, true} {
@@ -308,11 +331,11 @@ func TestJournalAloneSendsNoReply(t *testing.T) {
 				}
 				before, d := start.Truncate(time.Microsecond), w.Delegation
 				a := Attempt{Number: 1, Holder: "x", First: start, Started: start, Deadline: start.Add(timeout), Endpoint: w.Agent.Endpoint, Body: digest, Task: "t-question", Before: &before}
-				if err := WriteJournal(d, a); err != nil {
+				if err := WriteJournal(d, Journal{Attempt: &a}); err != nil {
 					t.Fatal(err)
 				}
 				if c.continues {
-					d.Spec.Continues, w.Related.Root = &v1alpha1.QuestionReference{Name: "other"}, c.root
+					d.Spec.Continues, w.Related.Job = &v1alpha1.QuestionReference{Name: "other"}, c.job
 				}
 				if reaches := reachesTask(w); reaches != c.reaches {
 					t.Errorf("deduplicates %t: the operator calls the agent: %t, want %t; the status is %+v", deduplicates, reaches, c.reaches, d.Status)

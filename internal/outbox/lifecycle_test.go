@@ -24,10 +24,10 @@ func TestLife(t *testing.T) {
 	}
 }
 
-// root is a Delegation whose task is in a state.
-func root(state v1alpha1.TaskState) *v1alpha1.Delegation {
+// jobIn is a job whose task is in a state.
+func jobIn(state v1alpha1.TaskState) *v1alpha1.Delegation {
 	w := newWorld()
-	w.Delegation.Name, w.Delegation.UID = "root", "uid-root"
+	w.Delegation.Name, w.Delegation.UID = "job", "uid-job"
 	w.bound(state)
 	return w.Delegation
 }
@@ -36,18 +36,32 @@ func root(state v1alpha1.TaskState) *v1alpha1.Delegation {
 func replyTo(state v1alpha1.TaskState) *world {
 	w := minted()
 	w.Delegation.Spec.ContextID = ""
-	w.Delegation.Spec.Continues = &v1alpha1.QuestionReference{Name: "root"}
-	w.Related.Root = root(state)
+	w.Delegation.Spec.Continues = &v1alpha1.QuestionReference{Name: "job"}
+	w.Related.Job = jobIn(state)
 	return w
 }
 
-func (w *world) claimedBy(holder *v1alpha1.Delegation, interruption int32) *world {
-	w.Related.Root.Status.AnsweredBy = &v1alpha1.Claim{Name: holder.Name, UID: holder.UID, Interruption: interruption}
-	w.Related.Replier = holder
+// claimedBy gives the job's latest question to a reply.
+func (w *world) claimedBy(reply *v1alpha1.Delegation) *world {
+	w.Related.Job.Status.LatestQuestion().Reply = &v1alpha1.Reply{Name: reply.Name, UID: reply.UID}
+	w.Related.Replier = reply
 	return w
 }
 
-func (w *world) claimed() *world { return w.claimedBy(w.Delegation, 1) }
+func (w *world) claimed() *world { return w.claimedBy(w.Delegation) }
+
+// marked has the job's mark that the agent accepted the reply with the claim.
+func (w *world) marked() *world {
+	w.Related.Job.Status.LatestQuestion().Reply.Time = stampTime(start)
+	return w
+}
+
+// askedAgain adds a further question to the job.
+func (w *world) askedAgain() *world {
+	s := &w.Related.Job.Status
+	s.Questions = append(s.Questions, v1alpha1.Question{Number: countQuestions(s) + 1})
+	return w
+}
 
 func (w *world) besideReply(other *v1alpha1.Delegation) *world {
 	w.Related.Replies = append(w.Related.Replies, other)
@@ -55,11 +69,11 @@ func (w *world) besideReply(other *v1alpha1.Delegation) *world {
 }
 
 // otherReply is an older reply to the same question.
-func otherReply(phase v1alpha1.Phase, task string) *v1alpha1.Delegation {
+func otherReply(phase v1alpha1.Phase) *v1alpha1.Delegation {
 	return &v1alpha1.Delegation{
 		ObjectMeta: metav1.ObjectMeta{Namespace: "books", Name: "other", UID: "uid-0"},
-		Spec:       v1alpha1.DelegationSpec{Continues: &v1alpha1.QuestionReference{Name: "root"}},
-		Status:     v1alpha1.DelegationStatus{Phase: phase, TaskID: task},
+		Spec:       v1alpha1.DelegationSpec{Continues: &v1alpha1.QuestionReference{Name: "job"}},
+		Status:     v1alpha1.DelegationStatus{Phase: phase},
 	}
 }
 
@@ -70,6 +84,15 @@ func names(parts ...string) func(*testing.T, Step, *v1alpha1.DelegationStatus) {
 			if ready == nil || !strings.Contains(ready.Message, part) {
 				t.Errorf("the Ready condition doesn't contain %q: %+v", part, ready)
 			}
+		}
+	}
+}
+
+// all combines checks.
+func all(checks ...func(*testing.T, Step, *v1alpha1.DelegationStatus)) func(*testing.T, Step, *v1alpha1.DelegationStatus) {
+	return func(t *testing.T, step Step, s *v1alpha1.DelegationStatus) {
+		for _, check := range checks {
+			check(t, step, s)
 		}
 	}
 }
@@ -85,24 +108,22 @@ func namesNot(part string) func(*testing.T, Step, *v1alpha1.DelegationStatus) {
 func continuationRows() []row {
 	const input = v1alpha1.TaskStateInputRequired
 	missing := replyTo(input)
-	missing.Related.Root = nil
+	missing.Related.Job = nil
 	other := replyTo(input)
 	other.Delegation.Spec.ContextID = "c-other"
-	ahead := replyTo(input).besideReply(otherReply(v1alpha1.PhasePending, ""))
-	mine := replyTo(input).claimed().besideReply(otherReply(v1alpha1.PhasePending, ""))
-	circle := replyTo(input)
-	circle.Related.Root, circle.Related.IsCircle = nil, true
+	ahead := replyTo(input).besideReply(otherReply(v1alpha1.PhasePending))
+	mine := replyTo(input).claimed().besideReply(otherReply(v1alpha1.PhasePending))
+	chain := replyTo(input)
+	chain.Related.Job.Spec.Continues = &v1alpha1.QuestionReference{Name: "first"}
 	foreign := replyTo(input)
-	foreign.Related.Root.Spec.AgentRef.Name = "elsewhere"
-	eager := replyTo(v1alpha1.TaskStateWorking)
-	eager.Agent.TakesWhileWorking = true
-	asksAgain := replyTo(input).claimedBy(otherReply(v1alpha1.PhaseWorking, "t-5a"), 1)
-	asksAgain.Related.Root.Status.Interruptions = 2
-	unknown := replyTo(input).claimedBy(otherReply(v1alpha1.PhaseUnknown, ""), 1)
-	unknown.Related.Root.Status.Interruptions = 2
-	gone := replyTo(input).claimedBy(otherReply(v1alpha1.PhaseSending, ""), 1)
+	foreign.Related.Job.Spec.AgentRef.Name = "elsewhere"
+	asksAgain := replyTo(input).claimedBy(otherReply(v1alpha1.PhaseSending)).marked().askedAgain()
+	unknown := replyTo(input).claimedBy(otherReply(v1alpha1.PhaseUnknown)).askedAgain()
+	second := replyTo(input).claimedBy(otherReply(v1alpha1.PhaseCompleted)).marked()
+	second.Delegation.Spec.Continues.Question = 1
+	gone := replyTo(input).claimedBy(otherReply(v1alpha1.PhaseSending))
 	gone.Related.Replier = nil
-	abandoned := otherReply(v1alpha1.PhaseUnknown, "")
+	abandoned := otherReply(v1alpha1.PhaseUnknown)
 	abandoned.Status.Resolution = &v1alpha1.ResolutionStatus{Action: v1alpha1.ResolutionAbandon}
 	envelope := func(t *testing.T, a Step, _ *v1alpha1.DelegationStatus) {
 		if s, ok := a.(Call); ok && (s.Envelope.TaskID != "t-5a" || s.Envelope.ContextID != "c-recon-09" || s.Attempt.Task != "t-5a" || s.Attempt.Before == nil) {
@@ -110,7 +131,7 @@ func continuationRows() []row {
 		}
 	}
 	coarse := replyTo(input).claimed()
-	coarse.Related.Root.Status.StateTimestamp = &metav1.MicroTime{Time: start.Truncate(time.Second)}
+	coarse.Related.Job.Status.StateTimestamp = &metav1.MicroTime{Time: start.Truncate(time.Second)}
 	noProof := func(t *testing.T, a Step, _ *v1alpha1.DelegationStatus) {
 		if s, ok := a.(Call); ok && s.Attempt.Before != nil {
 			t.Error("the journal has the question's timestamp, which a later question of the same second has too")
@@ -120,29 +141,27 @@ func continuationRows() []row {
 		return row{name: name, world: w, want: Wait{}, writes: 1, phase: v1alpha1.PhasePending, reason: reason}
 	}
 	return []row{
-		{name: "a reply claims its question before it is sent", world: replyTo(input), want: Claim{}},
+		{name: "a reply claims its question before it is sent", world: replyTo(input), want: UpdateJob{}},
 		{name: "a reply that has the claim is sent with the task's id and contextId", world: replyTo(input).claimed(), want: Call{Operation: SendMessage},
 			check: envelope},
 		{name: "a question's timestamp in whole seconds isn't journaled as proof", world: coarse, want: Call{Operation: SendMessage}, check: noProof},
-		{name: "a reply claims a request for credentials before it is sent", world: replyTo(v1alpha1.TaskStateAuthRequired), want: Claim{}},
+		{name: "a reply claims a request for credentials before it is sent", world: replyTo(v1alpha1.TaskStateAuthRequired), want: UpdateJob{}},
 		pending("a reply waits while the Delegation that it continues doesn't exist", missing, "TargetNotFound"),
 		pending("a reply waits until the task asks", replyTo(v1alpha1.TaskStateWorking), "TargetNotAsking"),
-		{name: "a reply to a working task is sent immediately if the agent accepts that", world: eager, want: Call{Operation: SendMessage}},
 		pending("a reply waits for an older reply to the same task", ahead, "OlderAnswerFirst"),
-		pending("a reply waits while another reply has the claim", replyTo(input).claimedBy(otherReply(v1alpha1.PhaseSending, ""), 1), "AnsweredByAnother"),
+		pending("a reply waits while another reply has the claim", replyTo(input).claimedBy(otherReply(v1alpha1.PhaseSending)), "AnsweredByAnother"),
 		pending("a reply waits while the reply with the claim is Unknown, even if the agent asks again", unknown, "AnsweredByAnother"),
-		{name: "a reply takes over the claim of a deleted reply", world: gone, want: Claim{}},
-		{name: "a reply takes over the claim of a rejected reply", world: replyTo(input).claimedBy(otherReply(v1alpha1.PhaseRejected, ""), 1), want: Claim{}},
-		{name: "a reply takes over the claim of an abandoned reply", world: replyTo(input).claimedBy(abandoned, 1), want: Claim{}},
+		{name: "a reply takes over the claim of a deleted reply", world: gone, want: UpdateJob{}},
+		{name: "a reply takes over the claim of a rejected reply", world: replyTo(input).claimedBy(otherReply(v1alpha1.PhaseRejected)), want: UpdateJob{}},
+		{name: "a reply takes over the claim of an abandoned reply", world: replyTo(input).claimedBy(abandoned), want: UpdateJob{}},
 		{name: "a reply is rejected once the agent accepted another one to its question",
-			world: replyTo(input).claimedBy(otherReply(v1alpha1.PhaseCompleted, ""), 1), want: Wait{}, writes: 1, phase: v1alpha1.PhaseRejected,
-			reason: "QuestionClosed", check: names("kubectl delete delegation -n books other")},
-		{name: "a reply takes over the claim of an earlier question", world: asksAgain, want: Claim{}},
+			world: second, want: Wait{}, writes: 1, phase: v1alpha1.PhaseRejected, reason: "QuestionClosed", check: names("Delegation other has replied")},
+		{name: "a reply claims the next question once the reply to the last one was accepted", world: asksAgain, want: UpdateJob{}},
 		{name: "a reply to a finished task is rejected and not sent", world: replyTo(v1alpha1.TaskStateCompleted), want: Wait{}, writes: 1,
 			phase: v1alpha1.PhaseRejected, reason: v1alpha1.ReasonTaskTerminal, check: names("refines", "kubectl delete delegation -n books reconcile")},
 		{name: "a reply that has the claim is sent even if another reply is older", world: mine, want: Call{Operation: SendMessage}},
-		{name: "a Delegation that continues itself is rejected", world: circle, want: Wait{}, writes: 1, phase: v1alpha1.PhaseRejected, reason: "TargetIsItself",
-			check: names("spec.continues")},
+		{name: "a reply to a reply is rejected, and the status names the job", world: chain, want: Wait{}, writes: 1, phase: v1alpha1.PhaseRejected,
+			reason: "TargetIsReply", check: names("continues: {name: first}")},
 		{name: "a reply to a task at another RemoteAgent is rejected", world: foreign, want: Wait{}, writes: 1, phase: v1alpha1.PhaseRejected,
 			reason: "AgentMismatch", check: names("spec.agentRef", "agentRef: {name: elsewhere}")},
 		{name: "a reply with another contextId than its task is rejected", world: other, want: Wait{}, writes: 1, phase: v1alpha1.PhaseRejected,
@@ -154,12 +173,7 @@ func replyRows() []row {
 	const input = v1alpha1.TaskStateInputRequired
 	sent := func() *world {
 		w := replyTo(input).claimed().journalled(1)
-		a, _ := ReadJournal(w.Delegation)
-		before := start.Truncate(time.Microsecond)
-		a.Task, a.Before = "t-5a", &before
-		if err := WriteJournal(w.Delegation, *a); err != nil {
-			panic(err)
-		}
+		editAttempt(w.Delegation, func(a *Attempt) { a.Before = new(start.Truncate(time.Microsecond)) })
 		return w
 	}
 	lost := func() *world {
@@ -193,8 +207,9 @@ func replyRows() []row {
 	return []row{
 		{name: "a reply whose response was lost is recovered by a poll of its task", world: lost(), want: Call{}, phase: v1alpha1.PhaseSending,
 			reason: v1alpha1.ReasonRecovering},
-		{name: "a reply that the task's history shows was accepted", world: taken, want: Wait{}, writes: 1, phase: v1alpha1.PhaseWorking, reason: "Working",
-			check: recovered(v1alpha1.RecoveredByLookup)},
+		{name: "a reply that the task's history shows was accepted", world: taken.advance(), want: Wait{}, phase: v1alpha1.PhaseCompleted,
+			reason: v1alpha1.ReasonReplyAccepted,
+			check:  recovered(v1alpha1.RecoveredByLookup)},
 		{name: "a reply is sent again if the task still asks the same question and its history lacks the reply", world: asksStill(lost(), "m-70"),
 			want: Call{Operation: SendMessage}, writes: 1, phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering, check: sends(2)},
 		{name: "a reply is Unknown if the task still asks and shows no history", world: asksStill(lost()), want: Wait{}, writes: 1, phase: v1alpha1.PhaseUnknown,
@@ -224,8 +239,8 @@ func refinementRows() []row {
 		w := minted()
 		w.Delegation.Spec.ContextID = ""
 		for _, state := range states {
-			w.Delegation.Spec.Refines = append(w.Delegation.Spec.Refines, v1alpha1.DelegationReference{Name: "root"})
-			w.Related.Refined = append(w.Related.Refined, root(state))
+			w.Delegation.Spec.Refines = append(w.Delegation.Spec.Refines, v1alpha1.DelegationReference{Name: "job"})
+			w.Related.Refined = append(w.Related.Refined, jobIn(state))
 		}
 		return w
 	}
@@ -234,6 +249,10 @@ func refinementRows() []row {
 	foreign.Related.Refined[1].Spec.AgentRef.Name = "elsewhere"
 	lost := refining(v1alpha1.TaskStateWorking)
 	lost.Related.Refined[0].Status.Phase = v1alpha1.PhaseFailed
+	canceled := refining(v1alpha1.TaskStateWorking)
+	canceled.Related.Refined[0].Status.Phase, canceled.Related.Refined[0].Spec.Cancel = v1alpha1.PhaseFailed, true
+	ofReply := refining(v1alpha1.TaskStateCompleted)
+	ofReply.Related.Refined[0].Spec.Continues = &v1alpha1.QuestionReference{Name: "first"}
 	missing.Related.Refined[0] = nil
 	envelope := func(t *testing.T, a Step, _ *v1alpha1.DelegationStatus) {
 		if s, ok := a.(Call); ok && (s.Envelope.TaskID != "" || s.Envelope.ContextID != "c-recon-09" || !slices.Equal(s.Attempt.References, []string{"t-5a", "t-5a"})) {
@@ -245,7 +264,12 @@ func refinementRows() []row {
 			want: Call{Operation: SendMessage}, check: envelope},
 		{name: "a refinement waits until all its tasks have finished", world: refining(v1alpha1.TaskStateCompleted, v1alpha1.TaskStateWorking), want: Wait{},
 			writes: 1, phase: v1alpha1.PhasePending, reason: "TargetNotFinished"},
-		{name: "a refinement of a task that the agent lost is rejected", world: lost, want: Wait{}, writes: 1, phase: v1alpha1.PhaseRejected, reason: "NoTask"},
+		{name: "a refinement of a task that the agent lost waits for a retry", world: lost, want: Wait{}, writes: 1, phase: v1alpha1.PhasePending,
+			reason: v1alpha1.ReasonDependencyFailed, check: all(stalled(true), names("kubectl delegation retry -n books job --force"))},
+		{name: "a refinement of a lost task is rejected if that job was canceled", world: canceled, want: Wait{}, writes: 1, phase: v1alpha1.PhaseRejected,
+			reason: "NoTask"},
+		{name: "a refinement of a reply is rejected, and the status names the job", world: ofReply, want: Wait{}, writes: 1, phase: v1alpha1.PhaseRejected,
+			reason: "TargetIsReply", check: names("refines: [{name: first}]")},
 		{name: "a refinement of a task at another RemoteAgent is rejected", world: foreign, want: Wait{}, writes: 1, phase: v1alpha1.PhaseRejected,
 			reason: "AgentMismatch"},
 		{name: "a refinement waits while a Delegation that it refines doesn't exist", world: missing, want: Wait{}, writes: 1, phase: v1alpha1.PhasePending,
@@ -320,6 +344,8 @@ func endRows() []row {
 	accepted.Calls = nil
 	orphan := edit(working().deleted(0), func(s *v1alpha1.DelegationSpec) { s.DeletionPolicy = v1alpha1.DeletionOrphan })
 	flying := edit(newWorld().recorded(1, Ambiguous).deleted(0), func(s *v1alpha1.DelegationSpec) { s.DeletionPolicy = v1alpha1.DeletionOrphan })
+	anyContext := newWorld()
+	anyContext.Delegation.Spec.ContextID, anyContext.Agent.NamesContexts = "", true
 	nowhere := minted()
 	nowhere.Agent.Problem = &Problem{Reason: "AgentNotFound", Message: "create it"}
 	withoutSource := newWorld().deduplicating().recorded(1, Ambiguous).deleted(0)
@@ -375,31 +401,20 @@ func endRows() []row {
 			want: Wait{}, writes: 1, phase: v1alpha1.PhaseUndelivered, reason: "DeliveryDeadlineExceeded"},
 		{name: "a messageId from the manifest is looked up at the deliveryDeadline",
 			world: edit(created(newWorld()), delivery).at(time.Hour), want: Call{}, check: asksFor(ListTasks)},
-		{name: "a messageId from the manifest is Unknown at the deliveryDeadline if the agent is down",
+		{name: "a messageId from the manifest is Undelivered at the deliveryDeadline if the agent is down, and a retry needs no force",
 			world: edit(created(newWorld()), delivery).at(time.Hour).result(ListTasks, NotSent),
-			want:  Wait{}, writes: 1, phase: v1alpha1.PhaseUnknown, reason: v1alpha1.ReasonOutcomeUnknown, check: notSentHere},
-		{name: "a messageId from the manifest is Unknown at the deliveryDeadline if the agent has no taskLookup",
+			want:  Wait{}, writes: 1, phase: v1alpha1.PhaseUndelivered, reason: "DeliveryDeadlineExceeded",
+			check: all(names("a retry looks it up first", "kubectl delegation retry"), namesNot("--force"))},
+		{name: "a messageId from the manifest is Undelivered at the deliveryDeadline if the agent has no taskLookup, and a retry needs force",
 			world: edit(created(newWorld().lookup(v1alpha1.LookupNone)), delivery).at(time.Hour),
-			want:  Wait{}, writes: 1, phase: v1alpha1.PhaseUnknown, reason: v1alpha1.ReasonOutcomeUnknown, check: notSentHere},
+			want:  Wait{}, writes: 1, phase: v1alpha1.PhaseUndelivered, reason: v1alpha1.ReasonEarlierDeliveryUnknown, check: names("--force")},
+		{name: "a messageId from the manifest is Undelivered at the deliveryDeadline if the agent refuses lookups, and a retry needs force",
+			world: edit(created(newWorld()), delivery).at(time.Hour).result(ListTasks, Refused),
+			want:  Wait{}, writes: 1, phase: v1alpha1.PhaseUndelivered, reason: v1alpha1.ReasonEarlierDeliveryUnknown, check: names("--force")},
 		{name: "a messageId from the manifest is Undelivered at the deliveryDeadline if the agent doesn't have it",
 			world: edit(created(newWorld()), delivery).at(time.Hour).result(ListTasks, Absent),
-			want:  Wait{}, writes: 1, phase: v1alpha1.PhaseUndelivered, reason: "DeliveryDeadlineExceeded", check: names("safe to create it again")},
-		{name: "an Unknown message without an attempt is looked up again in tasks of all times", world: neverAsked().at(2 * time.Hour), want: Call{},
-			phase: v1alpha1.PhaseUnknown, reason: v1alpha1.ReasonOutcomeUnknown, check: searchesAllTime},
-		{name: "an Unknown message without an attempt is bound to the task that a lookup finds",
-			world: neverAsked().at(2*time.Hour).task(ListTasks, "t-5a", v1alpha1.TaskStateWorking, start),
-			want:  Wait{}, writes: 1, phase: v1alpha1.PhaseWorking, reason: "Working", check: recovered(v1alpha1.RecoveredByLookup)},
-		{name: "an Unknown message without an attempt is Undelivered if a lookup doesn't find it", world: neverAsked().at(2*time.Hour).result(ListTasks, Absent),
-			want: Wait{}, writes: 1, phase: v1alpha1.PhaseUndelivered, reason: "DeliveryDeadlineExceeded"},
-		{name: "Resend of a message without an attempt looks it up first", world: edit(neverAsked(), func(s *v1alpha1.DelegationSpec) {
-			s.Resolution = &v1alpha1.Resolution{Action: v1alpha1.ResolutionResend}
-		}), want: Call{}, writes: 1, phase: v1alpha1.PhaseSending, reason: "Resending", check: asksFor(ListTasks)},
-		{name: "Resend for attempt 1 is refused if there was no attempt", world: edit(neverAsked(), func(s *v1alpha1.DelegationSpec) {
-			s.Resolution = &v1alpha1.Resolution{Action: v1alpha1.ResolutionResend, Attempt: 1}
-		}), want: Wait{}, writes: 1, phase: v1alpha1.PhaseUnknown, reason: v1alpha1.ReasonResolutionRefused,
-			check: names(`"action":"Resend","taskId":null,"attempt":null`)},
-		{name: "Resend of a message without an attempt sends attempt 1 after the deliveryDeadline", world: resent(), want: Call{Operation: SendMessage},
-			phase: v1alpha1.PhaseSending, reason: "Resending", check: sends(1)},
+			want:  Wait{}, writes: 1, phase: v1alpha1.PhaseUndelivered, reason: "DeliveryDeadlineExceeded", check: namesNot("earlier")},
+		{name: "the lookup before the first attempt searches tasks of all times", world: anyContext, want: Call{}, check: searchesAllTime},
 		{name: "a reply without an attempt is Undelivered at the deliveryDeadline", world: edit(neverReplied(), delivery).at(time.Hour),
 			want: Wait{}, writes: 1, phase: v1alpha1.PhaseUndelivered, reason: "DeliveryDeadlineExceeded"},
 		{name: "a message with an open attempt is Unknown at the deliveryDeadline", world: edit(created(newWorld().recorded(1, Ambiguous)), delivery).at(time.Hour),
@@ -407,9 +422,9 @@ func endRows() []row {
 		{name: "a message past notAfter isn't sent", world: edit(minted(), notAfter), want: Wait{}, writes: 1, phase: v1alpha1.PhaseUndelivered, reason: "Expired"},
 		{name: "a message past notAfter is Undelivered even if its RemoteAgent doesn't exist", world: edit(nowhere, notAfter), want: Wait{}, writes: 1,
 			phase: v1alpha1.PhaseUndelivered, reason: "Expired"},
-		{name: "a messageId from the manifest past notAfter isn't called safe to send again if the agent has no taskLookup",
-			world: edit(newWorld().lookup(v1alpha1.LookupNone), notAfter), want: Wait{}, writes: 1, phase: v1alpha1.PhaseUndelivered, reason: "Expired",
-			check: namesNot("safe")},
+		{name: "a messageId from the manifest past notAfter needs force for a retry if the agent has no taskLookup",
+			world: edit(newWorld().lookup(v1alpha1.LookupNone), notAfter), want: Wait{}, writes: 1, phase: v1alpha1.PhaseUndelivered,
+			reason: v1alpha1.ReasonEarlierDeliveryUnknown, check: names("spec.notAfter", "--force")},
 		{name: "a messageId from the manifest is looked up even past notAfter", world: edit(newWorld(), notAfter), want: Call{}},
 		{name: "a finished Delegation is kept for ttlSecondsAfterFinished", world: edit(newWorld().bound(v1alpha1.TaskStateCompleted), ttl), want: Wait{},
 			phase: v1alpha1.PhaseCompleted, reason: "Completed"},
@@ -441,11 +456,7 @@ func deletionRows() []row {
 		w := newWorld().bound(v1alpha1.TaskStateWorking)
 		other := w.Delegation.DeepCopy()
 		other.UID, other.Name = "uid-2", "other"
-		a, _ := ReadJournal(other)
-		a.First = start.Add(after)
-		if err := WriteJournal(other, *a); err != nil {
-			panic(err)
-		}
+		editAttempt(other, func(a *Attempt) { a.First = start.Add(after) })
 		change(other)
 		w.Related.SameTask = []*v1alpha1.Delegation{other}
 		return w.deleted(0)
@@ -454,7 +465,6 @@ func deletionRows() []row {
 	asIs := func(*v1alpha1.Delegation) {}
 	going := func(d *v1alpha1.Delegation) { d.DeletionTimestamp = &metav1.Time{Time: start} }
 	done := func(d *v1alpha1.Delegation) { d.Status.Phase = v1alpha1.PhaseFailed }
-	isReply := func(d *v1alpha1.Delegation) { d.Spec.Continues = &v1alpha1.QuestionReference{Name: "reconcile"} }
 	cancels := func(name string, w *world) row {
 		return row{name: name, world: w, want: Call{}, phase: v1alpha1.PhaseWorking, reason: "Working", check: asksFor(CancelTask)}
 	}
@@ -464,7 +474,6 @@ func deletionRows() []row {
 		cancels("a deleted Delegation cancels its task even if another Delegation joined it later", joined(time.Second, asIs)),
 		cancels("a deleted Delegation cancels a task that another Delegation made if that one is being deleted too", joined(-time.Second, going)),
 		cancels("a deleted Delegation cancels a task that another Delegation made if that one has finished", joined(-time.Second, done)),
-		cancels("a deleted Delegation cancels a task that an earlier reply uses, since replies make no task", joined(-time.Second, isReply)),
 		{name: "a deleted Delegation without a finalizer needs no step", world: gone, want: Wait{}},
 		{name: "a deleted Delegation is released after NotSent", world: newWorld().recorded(1, NotSent).deleted(0), want: Release{}, phase: v1alpha1.PhaseSending,
 			reason: "NotSentReason"},
@@ -526,28 +535,6 @@ func withJournal(w *world, journal string) *world {
 	return w.deleted(0)
 }
 
-// neverAsked has a messageId from its manifest and an agent that was down until the deliveryDeadline.
-func neverAsked() *world {
-	w := newWorld()
-	w.Delegation.Spec.ContextID, w.Agent.NamesContexts = "", true
-	expiring(w, time.Hour).at(time.Hour).result(ListTasks, NotSent)
-	w.write()
-	w.Calls = nil
-	return w
-}
-
-func notSentHere(t *testing.T, a Step, s *v1alpha1.DelegationStatus) {
-	t.Helper()
-	names("never sent message m-71", "an earlier one", `"action":"Resend"`)(t, a, s)
-	delivered(metav1.ConditionUnknown)(t, a, s)
-	if ready := meta.FindStatusCondition(s.Conditions, v1alpha1.ConditionReady); strings.Contains(ready.Message, "safe") {
-		t.Errorf("the status says that it's safe to create the message again: %s", ready.Message)
-	}
-	if s.Attempts != 0 || s.FirstAttemptTime != nil {
-		t.Errorf("%d attempts since %v; want none", s.Attempts, s.FirstAttemptTime)
-	}
-}
-
 // searchesAllTime: the message may have been sent long before the Delegation was created.
 func searchesAllTime(t *testing.T, a Step, _ *v1alpha1.DelegationStatus) {
 	if ask, ok := a.(Call); ok && (ask.Operation != ListTasks || !ask.Query.After.IsZero()) {
@@ -555,44 +542,11 @@ func searchesAllTime(t *testing.T, a Step, _ *v1alpha1.DelegationStatus) {
 	}
 }
 
-// resent is a message that a person had sent after its deliveryDeadline, to an agent that is back and doesn't have it.
-func resent() *world {
-	w := neverAsked()
-	w.Delegation.Spec.Resolution = &v1alpha1.Resolution{Action: v1alpha1.ResolutionResend}
-	w.write()
-	return w.at(2*time.Hour).result(ListTasks, Absent)
-}
-
 func neverReplied() *world {
 	w := replyTo(v1alpha1.TaskStateWorking)
 	w.Delegation.Spec.MessageID = "m-72"
 	w.Delegation.CreationTimestamp = metav1.Time{Time: start}
 	return w
-}
-
-func TestOriginalsAndTriesOutliveEachOther(t *testing.T) {
-	expired := func(change func(*world)) *world {
-		w := newWorld().bound(v1alpha1.TaskStateFailed).at(time.Hour)
-		w.Delegation.Spec.TTLSecondsAfterFinished = ptr.To[int32](60)
-		change(w)
-		return w
-	}
-	triedUntil := func(end time.Duration) func(*world) {
-		return func(w *world) {
-			w.Delegation.Status.LatestTry = &v1alpha1.RetryStatus{CompletionTime: &metav1.Time{Time: start.Add(end)}}
-		}
-	}
-	unrecorded := newWorld().bound(v1alpha1.TaskStateFailed).deleted(0)
-	unrecorded.Related.IsUnrecordedTry = true
-	for _, r := range []row{
-		{name: "the time to live doesn't end while a try is open", world: expired(func(w *world) { w.HasOpenTries = true }), want: Wait{}},
-		{name: "the time to live counts from the end of the last try", world: expired(triedUntil(time.Hour)), want: Wait{}, check: waits(time.Hour + time.Minute)},
-		{name: "the original is deleted after that time", world: expired(triedUntil(time.Minute)), want: Delete{}},
-		{name: "a deleted try stays until its original has recorded it", world: unrecorded, want: Wait{}},
-	} {
-		r.phase, r.reason = v1alpha1.PhaseFailed, "Failed"
-		t.Run(r.name, r.run)
-	}
 }
 
 func resolutionRows() []row {

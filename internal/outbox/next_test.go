@@ -60,7 +60,7 @@ func describeStep(s Step) string {
 
 func TestNext(t *testing.T) {
 	for _, rows := range [][]row{
-		unsentRows(), sendRows(), wrongEndpointRows(), recoveryRows(), boundRows(), questionRows(), deletionRows(),
+		unsentRows(), sendRows(), wrongEndpointRows(), recoveryRows(), boundRows(), deletionRows(),
 	} {
 		for _, r := range rows {
 			t.Run(r.name, r.run)
@@ -150,7 +150,7 @@ func sendRows() []row {
 		{name: "a finished task in the response finishes the Delegation in one write",
 			world: out(Accepted).task(SendMessage, "t-5a", v1alpha1.TaskStateCompleted, start), want: Wait{}, writes: 1, phase: v1alpha1.PhaseCompleted,
 			reason: "Completed", check: delivered(metav1.ConditionTrue)},
-		{name: "a direct reply finishes the Delegation", world: reply, want: Wait{}, writes: 1, phase: v1alpha1.PhaseCompleted, reason: v1alpha1.ReasonReplied},
+		{name: "a direct response finishes the Delegation", world: reply, want: Wait{}, writes: 1, phase: v1alpha1.PhaseCompleted, reason: v1alpha1.ReasonReplied},
 		{name: "a task in a late response to an earlier attempt is bound", world: earlier, want: Wait{}, writes: 1, phase: v1alpha1.PhaseWorking, reason: "Working"},
 		{name: "NotSent waits for a backoff", world: out(NotSent), want: Wait{}, writes: 1, phase: v1alpha1.PhaseSending, reason: "NotSentReason",
 			check: delivered(metav1.ConditionFalse)},
@@ -462,14 +462,14 @@ func TestAnHourOfErrors(t *testing.T) {
 		outcome    Outcome
 		retryAfter time.Duration
 		world      func() *world
-		// from and to bound the attempts of the hour: 1, 2, 4 … 32 s take a minute, then one a minute, ±20 %.
+		// from and to bound the attempts of the hour: 1, 2, 4 … 16 s take half a minute, then one every 24 s, ±20 %.
 		from, to int
 		// rest is the least time between the last two, and most the greatest.
 		rest, most time.Duration
 	}{
-		{name: "a deduplicating agent that returns 500 gets an attempt a minute", outcome: Ambiguous, world: func() *world { return minted().deduplicating() },
-			from: 55, to: 80, rest: 48 * time.Second, most: 74 * time.Second},
-		{name: "an agent that is down gets an attempt a minute", outcome: NotSent, world: minted, from: 55, to: 80, rest: 48 * time.Second, most: 74 * time.Second},
+		{name: "a deduplicating agent that returns 500 gets two or three attempts a minute", outcome: Ambiguous, world: func() *world { return minted().deduplicating() },
+			from: 120, to: 190, rest: 19 * time.Second, most: 30 * time.Second},
+		{name: "an agent that is down gets two or three attempts a minute", outcome: NotSent, world: minted, from: 120, to: 190, rest: 19 * time.Second, most: 30 * time.Second},
 		{name: "an agent that returns 429 with a Retry-After of five minutes gets an attempt every five minutes", outcome: NotSent, retryAfter: 5 * time.Minute,
 			world: minted, from: 12, to: 13, rest: 5 * time.Minute, most: 5*time.Minute + 2*time.Second},
 		{name: "an agent that returns 503 with a Retry-After of a day gets an attempt every 15 minutes", outcome: NotSent, retryAfter: 24 * time.Hour, world: minted,
@@ -502,7 +502,7 @@ func anHour(t *testing.T, w *world, outcome Outcome, retryAfter time.Duration) [
 		case Call:
 			sent = append(sent, w.Now)
 			step.Attempt.Started, step.Attempt.Deadline = w.Now, w.Now.Add(step.Timeout)
-			if err := WriteJournal(w.Delegation, step.Attempt); err != nil {
+			if err := WriteJournal(w.Delegation, Journal{Attempt: &step.Attempt}); err != nil {
 				t.Fatal(err)
 			}
 			w.result(SendMessage, outcome)

@@ -5,33 +5,30 @@ package outbox
 
 import (
 	"testing"
-	"time"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 )
 
 func TestReplyBelongsToItsQuestion(t *testing.T) {
 	const input, closed = v1alpha1.TaskStateInputRequired, v1alpha1.ReasonQuestionClosed
-	reply := func(change func(w *world, root *v1alpha1.Delegation)) *world {
+	reply := func(change func(w *world, job *v1alpha1.Delegation)) *world {
 		w := replyTo(input)
-		change(w, w.Related.Root)
+		change(w, w.Related.Job)
 		return w
 	}
-	// read is a reply to the question as the root's status shows it.
+	// read is a reply to the question as the job's status shows it.
 	read := func() *world {
-		return reply(func(w *world, root *v1alpha1.Delegation) {
-			w.Delegation.Spec.Continues.Digest = DigestOpenQuestion(&root.Status)
+		return reply(func(w *world, job *v1alpha1.Delegation) {
+			w.Delegation.Spec.Continues.Digest = job.Status.OpenQuestion().Digest
 		})
 	}
 	otherDraft := read().task(GetTask, "t-5a", input, start)
 	otherDraft.Result.Task.Artifacts = []Artifact{{Parts: []ArtifactPart{{Content: []byte("pay 9000")}}}}
 	fourEyes := func(asker, replier string) *world {
-		return reply(func(w *world, root *v1alpha1.Delegation) {
-			w.Agent.NeedsFourEyes, root.Spec.Author, w.Delegation.Spec.Author = true, asker, replier
+		return reply(func(w *world, job *v1alpha1.Delegation) {
+			w.Agent.NeedsFourEyes, job.Spec.Author, w.Delegation.Spec.Author = true, asker, replier
 		})
 	}
-	standIn := fourEyes("ben", "anna")
-	standIn.Related.Root.Spec.Continues = &v1alpha1.QuestionReference{Name: "deleted"}
 	anonymous := minted()
 	anonymous.Agent.NeedsFourEyes = true
 	rejected := func(name string, w *world, reason string) row {
@@ -39,27 +36,25 @@ func TestReplyBelongsToItsQuestion(t *testing.T) {
 	}
 	for _, r := range []row{
 		{name: "a reply with a digest reads the task first", world: read(), want: Call{Operation: GetTask}},
-		{name: "a reply with a digest claims the unchanged question", world: read().task(GetTask, "t-5a", input, start), want: Claim{}},
+		{name: "a reply with a digest claims the unchanged question", world: read().task(GetTask, "t-5a", input, start), want: UpdateJob{}},
 		{name: "a reply with a digest waits while the task can't be read", world: read().result(GetTask, NotSent), want: Wait{}, writes: 1,
 			phase: v1alpha1.PhasePending, reason: v1alpha1.ReasonAgentUnreachable},
 		{name: "a reply to a later question leaves the open one alone", want: Wait{}, writes: 1, phase: v1alpha1.PhasePending,
 			reason: v1alpha1.ReasonTargetNotAsking, world: reply(func(w *world, _ *v1alpha1.Delegation) { w.Delegation.Spec.Continues.Question = 2 })},
 		rejected("a changed file closes the question", otherDraft, closed),
 		rejected("a task that went on closes the question", read().task(GetTask, "t-5a", v1alpha1.TaskStateWorking, start), closed),
-		rejected("a reply that waited isn't sent to the next question", reply(func(w *world, root *v1alpha1.Delegation) {
+		rejected("a reply that waited isn't sent to the next question", reply(func(w *world, _ *v1alpha1.Delegation) {
 			w.Delegation.Spec.Suspend = true
 			w.write()
-			w.Delegation.Spec.Suspend, root.Status.Interruptions = false, 2
+			w.askedAgain().Delegation.Spec.Suspend = false
 		}), closed),
-		rejected("a reply that claimed before a crash isn't sent to the next question", reply(func(w *world, root *v1alpha1.Delegation) {
-			w.claimed()
-			root.Status.Interruptions = 2
+		rejected("a reply that claimed before a crash isn't sent to the next question", reply(func(w *world, _ *v1alpha1.Delegation) {
+			w.claimed().askedAgain()
 		}), closed),
-		{name: "four eyes let a colleague reply", world: fourEyes("anna", "ben"), want: Claim{}},
+		{name: "four eyes let a colleague reply", world: fourEyes("anna", "ben"), want: UpdateJob{}},
 		rejected("four eyes refuse the author of the work", fourEyes("anna", "anna"), v1alpha1.ReasonFourEyes),
 		rejected("four eyes refuse a reply without an author", fourEyes("anna", ""), v1alpha1.ReasonFourEyes),
 		rejected("four eyes refuse a reply to work without an author", fourEyes("", "anna"), v1alpha1.ReasonFourEyes),
-		rejected("four eyes refuse a reply after the first Delegation was deleted", standIn, v1alpha1.ReasonFourEyes),
 		rejected("four eyes refuse work without an author", anonymous, v1alpha1.ReasonFourEyes),
 		{name: "four eyes hold a reply with a forged journal", world: fourEyes("anna", "anna").deduplicating().journalled(1).at(timeout),
 			want: Wait{}, writes: 1, phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonFourEyes},
@@ -71,7 +66,7 @@ func TestReplyBelongsToItsQuestion(t *testing.T) {
 func TestCopyOfAReplyIsWithheld(t *testing.T) {
 	const input = v1alpha1.TaskStateInputRequired
 	read := func(w *world, state v1alpha1.TaskState) {
-		w.Delegation.Spec.Continues.Question, w.Delegation.Spec.Continues.Digest = 1, DigestOpenQuestion(&w.Related.Root.Status)
+		w.Delegation.Spec.Continues.Question, w.Delegation.Spec.Continues.Digest = 1, w.Related.Job.Status.OpenQuestion().Digest
 		w.task(GetTask, "t-5a", state, start).Result.Task.History = []string{"m-71"}
 	}
 	for name, c := range map[string]struct {
@@ -79,11 +74,11 @@ func TestCopyOfAReplyIsWithheld(t *testing.T) {
 		isSent bool
 	}{
 		"not while its question is open":       {func(w *world) { read(w, input); w.Agent.IsShared = true }, true},
-		"if another reply has the claim":       {func(w *world) { w.claimedBy(otherReply(v1alpha1.PhaseSending, ""), 1) }, false},
+		"if another reply has the claim":       {func(w *world) { w.claimedBy(otherReply(v1alpha1.PhaseSending)) }, false},
 		"if the task went on without it":       {func(w *world) { read(w, v1alpha1.TaskStateWorking) }, false},
-		"if the same words are a new question": {func(w *world) { read(w, input); w.Related.Root.Status.Interruptions = 2 }, false},
+		"if the same words are a new question": {func(w *world) { read(w, input); w.askedAgain() }, false},
 		"if the task's ids are from the tenant's own agent": {func(w *world) {
-			w.Agent.IsShared, w.Related.Root.Spec.AgentRef.Name = true, "decoy"
+			w.Agent.IsShared, w.Related.Job.Spec.AgentRef.Name = true, "decoy"
 		}, false},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -102,20 +97,12 @@ func TestCopyOfAReplyIsWithheld(t *testing.T) {
 func TestReplyWaitsForASentReplyWithoutAClaim(t *testing.T) {
 	sentTo := func(task string) func(*v1alpha1.Delegation) {
 		return func(other *v1alpha1.Delegation) {
-			if err := WriteJournal(other, Attempt{Number: 1, Body: digest, Deadline: start, Task: task}); err != nil {
-				t.Fatal(err)
-			}
+			mustWriteJournal(other, Journal{Attempt: &Attempt{Number: 1, Body: digest, Deadline: start, Task: task}})
 		}
 	}
 	journalled := sentTo("t-5a")
 	abandon := func(other *v1alpha1.Delegation) {
 		other.Status.Phase, other.Status.Resolution = v1alpha1.PhaseUnknown, &v1alpha1.ResolutionStatus{Action: v1alpha1.ResolutionAbandon}
-	}
-	completed := func(after time.Duration) func(*v1alpha1.Delegation) {
-		return func(other *v1alpha1.Delegation) {
-			other.Status.TaskID, other.Status.State, other.Status.Phase = "t-5a", v1alpha1.TaskStateCompleted, v1alpha1.PhaseCompleted
-			other.Status.CompletionTime = stampTime(start.Add(after))
-		}
 	}
 	for name, c := range map[string]struct {
 		change func(*v1alpha1.Delegation)
@@ -123,11 +110,9 @@ func TestReplyWaitsForASentReplyWithoutAClaim(t *testing.T) {
 	}{
 		"it waits for a reply with a journal":      {journalled, true},
 		"it waits for a reply with spec.attempted": {func(other *v1alpha1.Delegation) { other.Spec.Attempted = true }, true},
-		"it waits for a reply that the task works on": {func(other *v1alpha1.Delegation) {
-			other.Status.TaskID, other.Status.State = "t-5a", v1alpha1.TaskStateWorking
-		}, true},
-		"it doesn't wait if the task asked again after that reply": {func(other *v1alpha1.Delegation) {
-			other.Status.TaskID, other.Status.State = "t-5a", v1alpha1.TaskStateInputRequired
+		"it doesn't wait for a reply that has completed": {func(other *v1alpha1.Delegation) {
+			journalled(other)
+			other.Status.Phase = v1alpha1.PhaseCompleted
 		}, false},
 		"it doesn't wait for a reply that the agent certainly didn't accept": {func(other *v1alpha1.Delegation) {
 			journalled(other)
@@ -141,20 +126,15 @@ func TestReplyWaitsForASentReplyWithoutAClaim(t *testing.T) {
 			other.Spec.Attempted = true
 			abandon(other)
 		}, false},
-		"it waits for a reply that ended the task":                                {completed(0), true},
-		"it doesn't wait for a reply that ended an earlier task with the same id": {completed(-time.Hour), false},
-		"it doesn't wait for a reply that was sent to an earlier task":            {sentTo("t-earlier"), false},
+		"it doesn't wait for a reply that was sent to an earlier task": {sentTo("t-earlier"), false},
 		"it doesn't wait for a deleted reply that only another finalizer keeps": {func(other *v1alpha1.Delegation) {
-			other.Status.TaskID, other.Status.State = "t-5a", v1alpha1.TaskStateWorking
+			journalled(other)
 			other.DeletionTimestamp, other.Finalizers = stampTime(start), []string{"example.com/audit"}
 		}, false},
-		"it doesn't wait for a reply that only leads to a deleted Delegation": {func(other *v1alpha1.Delegation) {
-			other.Spec.Continues.Name = "deleted"
-		}, false},
 	} {
-		other := otherReply("", "")
+		other := otherReply("")
 		c.change(other)
-		r := row{world: replyTo(v1alpha1.TaskStateInputRequired).besideReply(other), want: Claim{}}
+		r := row{world: replyTo(v1alpha1.TaskStateInputRequired).besideReply(other), want: UpdateJob{}}
 		if c.waits {
 			r.want, r.writes, r.phase, r.reason = Wait{}, 1, v1alpha1.PhasePending, v1alpha1.ReasonAnsweredByAnother
 		}
@@ -171,19 +151,11 @@ func TestRepliesDoNotWaitForEachOther(t *testing.T) {
 	claims := 0
 	for _, w := range []*world{older.besideReply(newer.Delegation), newer.besideReply(older.Delegation)} {
 		step, _, _ := takeSteps(t, w.State)
-		if _, ok := step.(Claim); ok {
+		if _, ok := step.(UpdateJob); ok {
 			claims++
 		}
 	}
 	if claims != 1 {
 		t.Errorf("%d replies claim the question, want 1", claims)
 	}
-}
-
-func TestMessageToWorkingTaskPassesAReplyToALaterQuestion(t *testing.T) {
-	prepared := otherReply(v1alpha1.PhasePending, "")
-	prepared.Spec.Continues.Question = 1
-	w := replyTo(v1alpha1.TaskStateWorking).besideReply(prepared)
-	w.Agent.TakesWhileWorking = true
-	row{world: w, want: Call{Operation: SendMessage}}.run(t)
 }

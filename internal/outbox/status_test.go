@@ -70,7 +70,7 @@ func TestCompare(t *testing.T) {
 }
 
 func TestRecoveredEvent(t *testing.T) {
-	s := &v1alpha1.DelegationStatus{TaskID: "t-5a", Attempts: 1}
+	s := &v1alpha1.DelegationStatus{TaskID: "t-5a", FirstAttemptTime: stampTime(start)}
 	for by, want := range map[v1alpha1.Recovery]string{
 		"":                             "",
 		v1alpha1.RecoveredByResolution: "",
