@@ -47,9 +47,8 @@ func setStatus(t *testing.T, s *harness.Space, name string, status v1alpha1.Dele
 
 func asking(age time.Duration, questions ...string) v1alpha1.DelegationStatus {
 	s := v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseInputRequired, State: v1alpha1.TaskStateInputRequired, TaskID: "t-1"}
-	for _, text := range questions {
-		s.Interruptions++
-		s.Questions = append(s.Questions, v1alpha1.Question{Number: s.Interruptions, Time: metav1.NewTime(time.Now().Add(-age)), Preview: text})
+	for i, text := range questions {
+		s.Questions = append(s.Questions, v1alpha1.Question{Number: int32(i + 1), Time: metav1.NewTime(time.Now().Add(-age)), Preview: text})
 	}
 	return s
 }
@@ -64,37 +63,55 @@ func awaitRecord(s *harness.Space, name, key string, recipients int) {
 	})
 }
 
-func TestRepliesDontRepeatTheQuestionsAndFailureOfTheirTask(t *testing.T) {
-	t.Parallel()
+// startWithOperator runs the notifier, the operator and a scripted agent.
+func startWithOperator(t *testing.T) (*harness.Space, *inbox) {
 	s, webhook := cluster.Space(t), startWebhook(t, nil)
-	var messages atomic.Int32
-	url := harness.StartRPCAgent(t, func(call harness.RPCCall) harness.RPCResponse {
-		task := map[string]any{"id": "t-1", "contextId": "c-1", "status": map[string]any{"state": v1alpha1.TaskStateFailed}}
-		response := harness.RPCResponse{Result: task}
-		if call.Method == harness.SendMessage {
-			messages.Add(1)
-			response.Result = map[string]any{"task": task}
-		}
-		if n := messages.Load(); n < 3 {
-			task["status"] = map[string]any{"state": v1alpha1.TaskStateInputRequired, "message": map[string]any{
-				"messageId": "q", "role": "ROLE_AGENT", "parts": []any{map[string]any{"text": fmt.Sprint("Question ", n)}},
-			}}
-		}
-		return response
-	})
 	subscribe(t, s, webhook)
 	startNotifier(t, s)
 	s.StartManager()
-	s.Create(s.RemoteAgent(url).Endpoint(url).Build(), s.Delegation("d").Build())
+	s.Create(s.RemoteAgent(harness.StartScriptedAgent(t, harness.Switches{}).URL).Build())
+	return s, webhook
+}
+
+func TestJobThatFailsTwiceAndThenCompletesIsNoFailure(t *testing.T) {
+	t.Parallel()
+	s, webhook := startWithOperator(t)
+	s.Create(s.Script("d", "fail=2").With(func(spec *v1alpha1.DelegationSpec) {
+		spec.Retry = &v1alpha1.RetryPolicy{Limit: 2, Backoff: metav1.Duration{Duration: time.Second}}
+	}).Build())
+	if d := s.AwaitPhase("d", v1alpha1.PhaseCompleted); d.Status.Retries != 2 {
+		t.Error(harness.Describe(d))
+	}
+	s.Create(s.Script("last", "fail=1").Build())
+	webhook.require(t, "last/failure")
+}
+
+func TestEachTaskHasItsQuestionAndFailureAndAcceptedRepliesHaveNone(t *testing.T) {
+	t.Parallel()
+	s, webhook := startWithOperator(t)
+	s.Create(s.Script("d", "ask=Sure? failLate=2").MessageID("m").Build())
 	webhook.require(t, "d/question-1")
 	s.Create(s.Reply("first", "d", "yes").Build())
-	webhook.require(t, "d/question-1", "d/question-2")
-	s.Create(s.Reply("second", "first", "yes").Build())
-	for _, name := range []string{"d", "first", "second"} {
-		s.AwaitPhase(name, v1alpha1.PhaseFailed)
-	}
-	s.Create(s.Reply("last", "d", "too late").Build())
-	webhook.require(t, "d/question-1", "d/question-2", "d/failure", "last/failure")
+	webhook.require(t, "d/question-1", "d/failure")
+	s.Patch("d", `{"spec":{"retryRequest":{"number":1,"messageId":"m"}}}`)
+	webhook.require(t, "d/question-1", "d/failure", "d/retry-1-question-1")
+	s.Create(s.Reply("second", "d", "yes").Build())
+	s.AwaitPhase("d", v1alpha1.PhaseFailed)
+	s.AwaitPhase("second", v1alpha1.PhaseCompleted)
+	s.Create(s.Reply("last", "second", "a reply can't name a reply").Build())
+	webhook.require(t, "d/question-1", "d/failure", "d/retry-1-question-1", "d/retry-1-failure", "last/failure")
+}
+
+func TestQuestionThatReplacesARepeatedOneIsSent(t *testing.T) {
+	t.Parallel()
+	s, webhook := cluster.Space(t), startWebhook(t, nil)
+	subscribe(t, s, webhook)
+	startNotifier(t, s)
+	repeated := asking(0, "one", "one")
+	repeated.Questions[1].Repeated = true
+	setStatus(t, s, "d", repeated)
+	setStatus(t, s, "d", asking(0, "one", "two"))
+	webhook.require(t, "d/question-1", "d/question-2-repeated", "d/question-2")
 }
 
 func TestKillBetweenTwoNotificationsLosesNone(t *testing.T) {
@@ -199,8 +216,6 @@ func TestEachUnknownAndFailureIsSentOnce(t *testing.T) {
 	} {
 		setStatus(t, s, name, ended(phase, 0))
 	}
-	s.Create(s.Reply("orphan", "deleted", "yes").Build())
-	setStatus(t, s, "orphan", asking(0, "anybody?"))
 
 	awaitRecord(s, "rejected", "failure", 1)
 	for name, record := range map[string]string{"copy": s.Get("rejected").Annotations[v1alpha1.NotifiedAnnotation], "garbled": "null"} {
@@ -211,5 +226,5 @@ func TestEachUnknownAndFailureIsSentOnce(t *testing.T) {
 		awaitRecord(s, name, recordKey(d, "w0"), 1)
 	}
 	webhook.require(t, "resent/unknown-1", "resent/unknown-2", "overdue/failure", "rejected/failure", "undelivered/failure",
-		"orphan/question-1", "copy/failure", "garbled/failure")
+		"copy/failure", "garbled/failure")
 }

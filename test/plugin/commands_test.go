@@ -29,7 +29,7 @@ func TestExitCodes(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
 	reply := s.Delegation("a").With(func(spec *v1alpha1.DelegationSpec) { spec.MessageID = "a" }).Build()
-	put(t, s, reply, v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseCompleted})
+	put(t, s, reply, v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseSending})
 	for _, c := range []struct {
 		name   string
 		status v1alpha1.DelegationStatus
@@ -38,14 +38,10 @@ func TestExitCodes(t *testing.T) {
 		{"completed", v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseCompleted}, 0},
 		{"failed", v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseFailed}, 2},
 		{"undelivered", v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseUndelivered}, 2},
-		{"asks", v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseInputRequired, Interruptions: 1, Question: "Which month?"}, 3},
+		{"asks", asking(), 3},
 		{"unknown", v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseUnknown}, 4},
-		{"answered", v1alpha1.DelegationStatus{
-			Phase: v1alpha1.PhaseInputRequired, Interruptions: 1, AnsweredBy: &v1alpha1.Claim{Name: "a", UID: reply.UID, Interruption: 1},
-		}, 5},
-		{"reply-deleted", v1alpha1.DelegationStatus{
-			Phase: v1alpha1.PhaseInputRequired, Interruptions: 1, AnsweredBy: &v1alpha1.Claim{Name: "a", UID: "deleted", Interruption: 1},
-		}, 3},
+		{"claimed", claimedBy("a", reply.UID), 5},
+		{"reply-deleted", claimedBy("a", "deleted"), 3},
 		{"working", v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseWorking, TaskID: "t-1"}, 5},
 	} {
 		put(t, s, s.Delegation(c.name).With(func(spec *v1alpha1.DelegationSpec) { spec.MessageID = c.name }).Build(), c.status)
@@ -70,7 +66,7 @@ func TestExitCodes(t *testing.T) {
 func TestSuggestedNamespace(t *testing.T) {
 	t.Parallel()
 	s, other := cluster.Space(t), cluster.Space(t)
-	put(t, s, s.Delegation("asks").Build(), v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseInputRequired, Interruptions: 1})
+	put(t, s, s.Delegation("asks").Build(), asking())
 	for _, command := range []string{"get", "tree asks", "watch"} {
 		args := append(strings.Fields(command), "-n", s.Namespace)
 		if ran := s.Plugin("", args...); !strings.Contains(ran.Output, "kubectl delegation reply asks TEXT") {
@@ -87,19 +83,15 @@ func TestReplyWorksAgainAfterTheFirstReplyIsDeleted(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
 	first := s.Delegation("first").With(func(spec *v1alpha1.DelegationSpec) { spec.MessageID = "first" }).Build()
-	put(t, s, first, v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseCompleted})
-	claim := &v1alpha1.Claim{Name: "first", UID: first.UID, Interruption: 1}
-	put(t, s, s.Delegation("asks").Build(), v1alpha1.DelegationStatus{
-		Phase: v1alpha1.PhaseInputRequired, Interruptions: 1, Question: "Approve?", AnsweredBy: claim,
-	})
-	put(t, s, s.Delegation("done").Build(), v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseCompleted, Interruptions: 1, AnsweredBy: claim})
+	put(t, s, first, v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseSending})
+	put(t, s, s.Delegation("asks").Build(), claimedBy("first", first.UID))
 	remedy := "kubectl delete delegation -n " + s.Namespace + " first"
 	if ran := s.Plugin("", "reply", "asks", "Yes"); ran.Code != 1 || !strings.Contains(ran.Stderr, remedy) {
 		t.Errorf("exit code %d, want 1 and %q\n%s", ran.Code, remedy, ran.Output)
 	}
 	s.Kubectl(strings.Fields(remedy)[1:]...)
 	for command, want := range map[string]string{
-		"get asks": "reply asks TEXT", "tree asks": "reply asks TEXT", "watch asks --timeout=9s": "asks: Approve?", "tree done": "1 time",
+		"get asks": "reply asks TEXT", "tree asks": "reply asks TEXT", "watch asks --timeout=9s": "asks: Pay?",
 	} {
 		if ran := s.Plugin("", strings.Fields(command)...); !strings.Contains(ran.Output, want) || strings.Contains(ran.Output, "first") {
 			t.Errorf("%s: want %q, and not the reply that was deleted\n%s", command, want, ran.Output)
@@ -116,7 +108,7 @@ func TestMistakesNameTheFlagAndWriteNothing(t *testing.T) {
 	s := cluster.Space(t)
 	put(t, s, s.Delegation("done").Build(), v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseCompleted})
 	put(t, s, s.Delegation("working").Build(), v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseWorking})
-	put(t, s, s.Delegation("asks").Build(), v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseInputRequired, Interruptions: 1})
+	put(t, s, s.Delegation("asks").Build(), asking())
 	put(t, s, s.Delegation("unknown").Build(), v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseUnknown})
 	const stored = "jsonpath={range .items[*]}{.metadata.name} {.metadata.resourceVersion}\n{end}"
 	before := s.Kubectl("get", "dlg", "-o", stored)
@@ -147,6 +139,11 @@ func TestMistakesNameTheFlagAndWriteNothing(t *testing.T) {
 		{"resolve done --as adopt", []string{"--task"}},
 		{"resolve done --as resend", []string{"only Unknown is resolved"}},
 		{"get --phase Failed,Broken", []string{"--phase", "Broken", "Undelivered"}},
+		{"retry -l a=b", []string{"--failed"}},
+		{"retry done", []string{"done is Completed", "kubectl delegation create NEW-NAME --from done"}},
+		{"retry unknown", []string{"resolve unknown"}},
+		{"create x --from missing", []string{"--from", "not found"}},
+		{"create x --from done --text a", []string{"[from text]"}},
 		{"cancel", []string{"NAME or -l SELECTOR"}},
 		{"cancel --selector=", []string{"NAME or -l SELECTOR"}},
 		{"cancel working -l a=b", []string{"give either"}},
@@ -222,7 +219,7 @@ func TestCompletion(t *testing.T) {
 	s := cluster.Space(t)
 	s.Create(s.RemoteAgent("https://finance.example.com").Build())
 	put(t, s, s.Delegation("done").Build(), v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseCompleted})
-	put(t, s, s.Delegation("asks").Build(), v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseInputRequired, Interruptions: 1})
+	put(t, s, s.Delegation("asks").Build(), asking())
 	put(t, s, s.Delegation("unknown").Build(), v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseUnknown})
 	for _, c := range []struct{ args, want string }{
 		{"tree,", "asks,done,unknown"}, {"tree,d", "done"}, {"tree,done,", ""}, {"watch,done,", "asks,unknown"}, {"reply,", "asks"}, {"cancel,", "asks,unknown"},
@@ -242,7 +239,7 @@ func TestHostileTexts(t *testing.T) {
 	s := cluster.Space(t)
 	const evil = "clear\x1b[2J\u009b2J \u202eabc\x07"
 	put(t, s, s.Delegation("evil").Text(evil).Build(), v1alpha1.DelegationStatus{
-		Phase: v1alpha1.PhaseInputRequired, Interruptions: 1, Question: evil, StateMessage: evil, TaskID: evil,
+		Phase: v1alpha1.PhaseInputRequired, Questions: []v1alpha1.Question{{Number: 1, Time: metav1.Now(), Preview: evil}}, Question: evil, StateMessage: evil, TaskID: evil,
 		Results: v1alpha1.Results{Artifacts: []v1alpha1.ArtifactStatus{{ArtifactID: evil, Name: evil, Title: evil, URL: evil, MediaType: evil}}},
 		Conditions: []metav1.Condition{{
 			Type: v1alpha1.ConditionReady, Status: metav1.ConditionFalse, Reason: "InputRequired", Message: evil, LastTransitionTime: metav1.Now(),

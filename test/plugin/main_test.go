@@ -17,10 +17,11 @@ import (
 )
 
 var (
+	config  *rest.Config
 	cluster *harness.Cluster
 	update  = flag.Bool("update", false, "write the screens in testdata")
 )
 
 func TestMain(m *testing.M) {
-	os.Exit(testenv.Run(m, func(config *rest.Config) { cluster = harness.NewCluster(config) }))
+	os.Exit(testenv.Run(m, func(c *rest.Config) { config, cluster = c, harness.NewCluster(c) }))
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/tidwall/gjson"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/plugin/compose"
@@ -205,17 +206,57 @@ func TestReplyIsPinnedToToolArguments(t *testing.T) {
 // asking returns the status of a task whose first question has these parts.
 func asking(parts ...v1alpha1.ArtifactStatus) v1alpha1.DelegationStatus {
 	question := v1alpha1.Question{Number: 1, Time: metav1.Now(), Digest: digest("question"), Results: v1alpha1.Results{Artifacts: parts}}
-	return v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseInputRequired, TaskID: "t-1", Interruptions: 1, Question: "Pay?", Questions: []v1alpha1.Question{question}}
+	return v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseInputRequired, TaskID: "t-1", Question: "Pay?", Questions: []v1alpha1.Question{question}}
+}
+
+// claimedBy returns the status of a task whose first question a reply has claimed.
+func claimedBy(name string, uid types.UID) v1alpha1.DelegationStatus {
+	status := asking()
+	status.Questions[0].Reply = &v1alpha1.Reply{Name: name, UID: uid}
+	return status
+}
+
+func TestReplyWaitsForTheJobsNextQuestionAndItsEnd(t *testing.T) {
+	t.Parallel()
+	s := cluster.Space(t)
+	agent := startScripted(t, s)
+	s.Create(s.Script("x", "ask=One?|Two? failLate=1").Build())
+	requireOutput(t, s, "watch x", 3, "asks: One?")
+	requireOutput(t, s, "reply x a --wait", 3, "x: kubectl delegation reply x TEXT --question 2")
+	requireOutput(t, s, "reply x b --wait", 2, "x: kubectl delegation retry x")
+	requireOutput(t, s, "get x-reply-1 x-reply-2 --exit-code", 0, "Completed")
+	requireOutput(t, s, "retry x-reply-2", 1, "retry its job x")
+
+	// The next task numbers its questions from 1 again, and the earlier replies don't count for them.
+	requireOutput(t, s, "retry x", 0, "x retrying")
+	requireOutput(t, s, "watch x", 3, "reply x TEXT --question 1")
+	requireOutput(t, s, "reply x c --wait", 3, "x-reply-1-2 created")
+	requireOutput(t, s, "reply x d --wait", 0, "x: kubectl delegation artifacts x")
+	if replies := agent.Ledger().Replies; len(replies) != 4 {
+		t.Errorf("the agent accepted %+v", replies)
+	}
+}
+
+func TestRepeatedQuestionGetsAReply(t *testing.T) {
+	t.Parallel()
+	s := cluster.Space(t)
+	agent := startScripted(t, s)
+	s.Create(s.Script("x", "now ask=Sure?|Sure?").Build())
+	requireOutput(t, s, "watch x", 3, "asks: Sure?")
+	requireOutput(t, s, "reply x yes --wait", 3, "reply x TEXT --question 2")
+	requireOutput(t, s, "reply x really --wait", 0, "still asks it")
+	if replies := agent.Ledger().Replies; len(replies) != 2 {
+		t.Errorf("the agent accepted %+v", replies)
+	}
 }
 
 // Both people have read the question before either creates a reply. A canceled reply has the claim and the first name.
 func TestConcurrentRepliesMakeOneDelegation(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
-	canceled, status := s.Reply("pay-reply-1", "pay", "No").Build(), asking()
+	canceled := s.Reply("pay-reply-1", "pay", "No").Build()
 	put(t, s, canceled, v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseCanceled})
-	status.AnsweredBy = &v1alpha1.Claim{Name: canceled.Name, UID: canceled.UID, Interruption: 1}
-	put(t, s, s.Delegation("pay").Build(), status)
+	put(t, s, s.Delegation("pay").Build(), claimedBy(canceled.Name, canceled.UID))
 	requireOutput(t, s, "get pay --exit-code", 3, "reply pay TEXT --question 1")
 	requireOutput(t, s, "tree pay", 0, "reply pay TEXT --question 1")
 

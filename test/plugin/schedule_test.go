@@ -12,7 +12,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/test/harness"
 )
 
-func TestManualRunOfScheduleWithRepliesAndRetry(t *testing.T) {
+func TestManualRunOfScheduleWithReplies(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
 	s.StartManager()
@@ -41,7 +41,7 @@ func TestManualRunOfScheduleWithRepliesAndRetry(t *testing.T) {
 	run := s.AwaitPhase("now", v1alpha1.PhaseInputRequired)
 	s.AwaitSchedule("nightly", "to count the run", func(o *v1alpha1.DelegationSchedule) bool { return len(o.Status.Active) == 1 })
 
-	for _, names := range [][2]string{{"other", "plain"}, {"first", "now"}, {"second", "first"}} {
+	for _, names := range [][2]string{{"other", "plain"}, {"first", "now"}, {"second", "now"}} {
 		reply := s.Delegation(names[0]).Build()
 		reply.Spec.Continues = &v1alpha1.QuestionReference{Name: names[1]}
 		s.Create(reply)
@@ -54,14 +54,8 @@ func TestManualRunOfScheduleWithRepliesAndRetry(t *testing.T) {
 	s.Kubectl("patch", "delegation", "now", "--type=merge", "-p", `{"spec":{"cancel":true}}`)
 	s.AwaitSchedule("nightly", "to have no active run", func(o *v1alpha1.DelegationSchedule) bool { return len(o.Status.Active) == 0 })
 	s.Kubectl("patch", "dls", "nightly", "--type=merge", "-p", `{"spec":{"suspend":false,"schedule":"0 0 29 2 *"}}`)
-	s.Kubectl("annotate", "delegation", "now", v1alpha1.RetryAnnotation+"=1")
-	s.AwaitSchedule("nightly", "to show the question of the retry", func(o *v1alpha1.DelegationSchedule) bool {
-		return len(o.Status.Active) == 1 && strings.HasPrefix(o.Status.Conditions[0].Message, "now-retry-1 has waited")
-	})
+	s.AwaitSchedule("nightly", "to see the edit", func(o *v1alpha1.DelegationSchedule) bool { return o.Status.ObservedGeneration == o.Generation })
 	if table := s.Kubectl("get", "dls"); !strings.Contains(table, "-02-29T00:00:00+05:30") {
 		t.Errorf("NEXT isn't in the schedule's time zone:\n%s", table)
 	}
-	expectOutput(t, s, "get now --exit-code", 3)
-	expectOutput(t, s, "cancel now", 0, "now-retry-1 canceling")
-	s.AwaitPhase("now-retry-1", v1alpha1.PhaseCanceled)
 }

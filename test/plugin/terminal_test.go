@@ -102,7 +102,7 @@ func TestHostileFormatsOnATerminal(t *testing.T) {
 	// Without U+009B, which the library for YAML refuses to write.
 	const evil = "clear\x1b[2J \u202eabc\x07"
 	put(t, s, s.Delegation("evil").Build(), v1alpha1.DelegationStatus{
-		Phase: v1alpha1.PhaseInputRequired, Interruptions: 1, Question: evil,
+		Phase: v1alpha1.PhaseInputRequired, Question: evil,
 		Results: v1alpha1.Results{Artifacts: []v1alpha1.ArtifactStatus{{Name: "a.txt", Title: evil, Text: evil, Size: int64(len(evil)), Digest: digest(evil)}}},
 	})
 	for _, args := range [][]string{

@@ -5,11 +5,8 @@ package plugin
 
 import (
 	"context"
-	"fmt"
 	"strings"
-	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/test/harness"
@@ -70,50 +67,6 @@ func TestRepeatedCreateFollowsOnlyTheSameMessage(t *testing.T) {
 	expectOutput(t, s, "create x-refine-1 --agent finance --text Yes --wait", 1, "different spec.refines:")
 }
 
-func TestWaitFollowsAutomaticRetries(t *testing.T) {
-	t.Parallel()
-	s := cluster.Space(t)
-	var sent atomic.Int32
-	url := harness.StartRPCAgent(t, func(call harness.RPCCall) harness.RPCResponse {
-		if call.Method != harness.SendMessage {
-			return harness.RPCResponse{Result: map[string]any{"tasks": []any{}}}
-		}
-		n, state := sent.Add(1), "TASK_STATE_FAILED"
-		if n == 3 {
-			state = "TASK_STATE_COMPLETED"
-		}
-		task := map[string]any{"id": fmt.Sprint("t-", n), "contextId": "c-1", "status": map[string]any{"state": state}}
-		return harness.RPCResponse{Result: map[string]any{"task": task}}
-	})
-	const step = "create x --agent finance --text Hello"
-	s.Create(s.RemoteAgent(url).Endpoint(url).Build())
-	expectOutput(t, s, step, 0)
-	s.Kubectl("patch", "dlg", "x", "--type=merge", "-p", `{"spec":{"retry":{"limit":2,"when":["Failed"],"backoff":"1s"}}}`)
-	s.StartManager()
-	expectOutput(t, s, step+" --wait", 0, "x-retry-1 Failed", "x-retry-2 Completed")
-	expectOutput(t, s, "get x --exit-code", 0, "(retried)", "kubectl delegation get x-retry-2")
-	expectOutput(t, s, "get --exit-code", 0)
-	expectOutput(t, s, "tree x", 0, "retried as x-retry-2")
-	expectOutput(t, s, "get x-retry-1 --exit-code", 2)
-	expectOutput(t, s, "artifacts x", 0, "x-retry-2 has no artifacts")
-	expectOutput(t, s, "artifacts x --first-try", 0, `x has no artifacts; it is in the phase "Failed"`)
-}
-
-func TestCancelStopsPlannedAndRequestedRetries(t *testing.T) {
-	t.Parallel()
-	s := cluster.Space(t)
-	d := s.Delegation("x").Build()
-	d.Spec.Retry = &v1alpha1.RetryPolicy{Limit: 1}
-	put(t, s, d, v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseUndelivered, CompletionTime: &d.CreationTimestamp})
-	for range 2 {
-		expectOutput(t, s, "get x --exit-code", 5)
-		expectOutput(t, s, "artifacts x", 1, "still to come")
-		expectOutput(t, s, "cancel x", 0, "x canceling")
-		expectOutput(t, s, "get x --exit-code", 2)
-		expectOutput(t, s, "retry x", 0)
-	}
-}
-
 func TestWatchFailsIfOpenWorkIsDeleted(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
@@ -152,19 +105,4 @@ func TestCreatedMessageIsUndeliveredAfterAnOutage(t *testing.T) {
 	s.Kubectl("patch", "dlg", "x", "--type=merge", "-p", `{"spec":{"deliveryDeadline":"2s"}}`)
 	s.StartManager()
 	expectOutput(t, s, "watch x", 2, "Undelivered")
-}
-
-func TestReplyWaitsUntilTheNextQuestionShows(t *testing.T) {
-	t.Parallel()
-	s := cluster.Space(t)
-	asking := v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseInputRequired, State: v1alpha1.TaskStateInputRequired, TaskID: "t-1", Interruptions: 1}
-	put(t, s, s.Delegation("x").Build(), asking)
-	asking.Interruptions, asking.RepliesTo = 2, 1
-	put(t, s, s.Reply("x-reply-1", "x", "Maybe").Build(), asking)
-	reply := s.StartPlugin("reply", "x", "Yes", "--yes")
-	harness.Throughout(t, time.Second, "the command to wait", func(context.Context) (bool, string) { return reply.Output() == "", reply.Output() })
-	s.Kubectl("patch", "dlg", "x", "--subresource=status", "--type=merge", "-p", `{"status":{"interruptions":2}}`)
-	if reply.AwaitEnd(harness.Patience); !strings.Contains(reply.Output(), "x-reply-2 created") {
-		t.Error(reply.Output())
-	}
 }

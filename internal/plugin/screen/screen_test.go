@@ -42,7 +42,7 @@ func golden(t *testing.T, name, got string) {
 
 func TestTree(t *testing.T) {
 	asks := delegation("q", "Reconcile").phase(v1alpha1.PhaseInputRequired, "InputRequired", "").with(func(s *v1alpha1.DelegationStatus) {
-		s.TaskID, s.Question, s.StateMessage, s.Interruptions = "t-1", "Approve?\nAnswer approve.", "Approve?", 1
+		s.TaskID, s.Question, s.StateMessage, s.Questions = "t-1", "Approve?\nAnswer approve.", "Approve?", []v1alpha1.Question{{Number: 1}}
 	})
 	for _, c := range []struct {
 		name string
@@ -52,14 +52,14 @@ func TestTree(t *testing.T) {
 		{"asks", "q", all(asks)},
 		{"unknown", "x", all(delegation("x", "Hello").phase(v1alpha1.PhaseUnknown, "OutcomeUnknown", "message m-1 may have been accepted. kubectl patch …"))},
 		{"waits", "a", all(asks, delegation("a", "Approve").continues("q").later(time.Second).phase(v1alpha1.PhasePending, "AnsweredByAnother", "b has the question: kubectl delete dlg a"),
-			delegation("b", "Reject").continues("a").later(2*time.Second).phase(v1alpha1.PhaseWorking, "Working", ""))},
+			delegation("b", "Reject").continues("q").later(2*time.Second).phase(v1alpha1.PhaseSending, "Sending", ""))},
 		{"two-targets", "r", all(delegation("one", "1").phase(v1alpha1.PhaseCompleted, "Completed", ""), delegation("two", "2").phase(v1alpha1.PhaseFailed, "Failed", ""),
 			delegation("r", "Merge them").refines("one", "two").phase(v1alpha1.PhasePending, "TargetNotFinished", "waits for two"))},
 		{"missing-target", "r", all(delegation("r", "More").refines("gone").phase(v1alpha1.PhasePending, "TargetNotFound", "gone is not there"))},
 		{"circle", "a", all(delegation("a", "1").continues("b"), delegation("b", "2").continues("a"))},
 		{"results", "x", all(delegation("x", "Hello").phase(v1alpha1.PhaseCompleted, "Completed", "").with(func(s *v1alpha1.DelegationStatus) {
-			s.LatestTry = &v1alpha1.RetryStatus{Name: "x-retry-1"}
-			s.Attempts, s.RecoveredBy, s.Duplicates = 2, v1alpha1.RecoveredByLookup, []v1alpha1.DuplicateTask{{TaskID: "t-2"}}
+			s.Retries, s.RetryHistory = 2, []v1alpha1.RetryRecord{{Reason: "DeliveryDeadlineExceeded"}, {Reason: "Failed", TaskID: "t-0"}}
+			s.Attempts, s.RecoveredBy, s.Duplicates = 4, v1alpha1.RecoveredByLookup, []v1alpha1.DuplicateTask{{TaskID: "t-2"}}
 			s.Artifacts = []v1alpha1.ArtifactStatus{{Name: "a.txt", Text: "a", Size: 1}, {Name: "b.pdf", URL: "https://x"}, {Name: "c", Size: 3 << 20, Truncated: true}}
 		}))},
 	} {
@@ -91,9 +91,9 @@ func TestProgress(t *testing.T) {
 		delegation("x", "").phase(v1alpha1.PhaseSending, "Recovering", "the outcome of attempt 2 isn't known"),
 		delegation("x", "").phase(v1alpha1.PhaseWorking, "Working", "task t-1 is in state TASK_STATE_WORKING"),
 		delegation("x", "").phase(v1alpha1.PhaseWorking, "Canceling", ""),
-		delegation("x", "").phase(v1alpha1.PhaseInputRequired, "InputRequired", "").with(func(s *v1alpha1.DelegationStatus) { s.Question, s.Interruptions = "Approve?\nSay so.", 1 }),
+		delegation("x", "").phase(v1alpha1.PhaseInputRequired, "InputRequired", "").with(func(s *v1alpha1.DelegationStatus) { s.Question = "Approve?\nSay so." }),
 		delegation("x", "").phase(v1alpha1.PhaseInputRequired, "InputRequired", "").with(func(s *v1alpha1.DelegationStatus) {
-			s.Question, s.Interruptions, s.AnsweredBy = "Approve?", 1, &v1alpha1.Claim{Name: "a", Interruption: 1}
+			s.Question, s.Questions = "Approve?", []v1alpha1.Question{{Number: 1, Reply: &v1alpha1.Reply{Name: "a"}}}
 		}),
 		delegation("x", "").phase(v1alpha1.PhaseCompleted, "Completed", "").with(func(s *v1alpha1.DelegationStatus) { s.Artifacts = make([]v1alpha1.ArtifactStatus, 2) }),
 		delegation("x", "").phase(v1alpha1.PhaseCompleted, "Replied", "").with(func(s *v1alpha1.DelegationStatus) { s.Reply = "42" }),

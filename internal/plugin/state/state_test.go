@@ -13,6 +13,10 @@ import (
 
 func TestExitCodeAndSuggestedCommand(t *testing.T) {
 	resend := &v1alpha1.Resolution{Action: v1alpha1.ResolutionResend, Attempt: 2}
+	asked := func(questions ...v1alpha1.Question) func(*v1alpha1.Delegation) {
+		return func(d *v1alpha1.Delegation) { d.Status.Questions = questions }
+	}
+	open, claimed := v1alpha1.Question{Number: 1}, v1alpha1.Question{Number: 1, Reply: &v1alpha1.Reply{Name: "r"}}
 	elsewhere := func(d *v1alpha1.Delegation) { d.Namespace = "other" }
 	for _, c := range []struct {
 		name  string
@@ -25,17 +29,22 @@ func TestExitCodeAndSuggestedCommand(t *testing.T) {
 		{"sending", v1alpha1.PhaseSending, nil, Timeout, ""},
 		{"completed", v1alpha1.PhaseCompleted, nil, Done, ""},
 		{"completed with results", v1alpha1.PhaseCompleted, func(d *v1alpha1.Delegation) { d.Status.Artifacts = make([]v1alpha1.ArtifactStatus, 1) }, Done, "kubectl delegation artifacts x"},
-		{"failed", v1alpha1.PhaseFailed, nil, Unsuccessful, ""},
+		{"failed", v1alpha1.PhaseFailed, nil, Unsuccessful, "kubectl delegation retry x"},
+		{"failed while the task may still run", v1alpha1.PhaseFailed, func(d *v1alpha1.Delegation) {
+			d.Status.TaskID, d.Status.State = "t-1", v1alpha1.TaskStateWorking
+		}, Unsuccessful, ""},
+		{"failed with a requested retry", v1alpha1.PhaseFailed, func(d *v1alpha1.Delegation) {
+			d.Spec.MessageID, d.Spec.RetryRequest = "m", &v1alpha1.RetryRequest{Number: 1, MessageID: "m"}
+		}, Timeout, ""},
+		{"waits for a failed source", v1alpha1.PhasePending, func(d *v1alpha1.Delegation) {
+			d.Status.Conditions = []metav1.Condition{{Type: v1alpha1.ConditionReady, Reason: v1alpha1.ReasonDependencyFailed}}
+		}, Blocked, ""},
 		{"canceled", v1alpha1.PhaseCanceled, nil, Unsuccessful, ""},
 		{"rejected", v1alpha1.PhaseRejected, nil, Unsuccessful, ""},
-		{"asks", v1alpha1.PhaseInputRequired, func(d *v1alpha1.Delegation) { d.Status.Interruptions = 1 }, Waiting, "kubectl delegation reply x TEXT --question 1"},
-		{"asks for credentials", v1alpha1.PhaseAuthRequired, func(d *v1alpha1.Delegation) { d.Status.Interruptions = 1 }, Waiting, "kubectl delegation reply x --from-secret SECRET/KEY --question 1"},
-		{"answered", v1alpha1.PhaseInputRequired, func(d *v1alpha1.Delegation) {
-			d.Status.Interruptions, d.Status.AnsweredBy = 1, &v1alpha1.Claim{Interruption: 1}
-		}, Timeout, ""},
-		{"asks again", v1alpha1.PhaseInputRequired, func(d *v1alpha1.Delegation) {
-			d.Status.Interruptions, d.Status.AnsweredBy = 2, &v1alpha1.Claim{Interruption: 1}
-		}, Waiting, "kubectl delegation reply x TEXT --question 2"},
+		{"asks", v1alpha1.PhaseInputRequired, asked(open), Waiting, "kubectl delegation reply x TEXT --question 1"},
+		{"asks for credentials", v1alpha1.PhaseAuthRequired, asked(open), Waiting, "kubectl delegation reply x --from-secret SECRET/KEY --question 1"},
+		{"has a reply", v1alpha1.PhaseInputRequired, asked(claimed), Timeout, ""},
+		{"asks again", v1alpha1.PhaseInputRequired, asked(claimed, v1alpha1.Question{Number: 2}), Waiting, "kubectl delegation reply x TEXT --question 2"},
 		{"asks, and is to be canceled", v1alpha1.PhaseInputRequired, func(d *v1alpha1.Delegation) { d.Spec.Cancel = true }, Timeout, ""},
 		{"unknown", v1alpha1.PhaseUnknown, nil, Unknown, "kubectl delegation resolve x --as adopt|resend|abandon"},
 		{"unknown, decided just now", v1alpha1.PhaseUnknown, func(d *v1alpha1.Delegation) { d.Spec.Resolution, d.Generation = resend, 2 }, Timeout, ""},
@@ -84,21 +93,40 @@ func TestDelegationHasTheCodeOfASourceThatNeedsAPerson(t *testing.T) {
 	add("misspelled", pending, "AgentNotFound")
 	add("working", v1alpha1.PhaseWorking, "Working")
 	add("failed", v1alpha1.PhaseFailed, "Failed")
-	add("retried", v1alpha1.PhaseFailed, "Failed").Status.Retries = 1
-	add("retried-retry-1", v1alpha1.PhaseInputRequired, "InputRequired")
+	add("asks", v1alpha1.PhaseInputRequired, "InputRequired")
 	add("middle", pending, waits, "working", "misspelled")
 	add("last", pending, waits, "middle")
-	add("after-retry", pending, waits, "retried")
+	add("after-question", pending, waits, "asks")
 	add("after-working", pending, waits, "working", "missing")
 	add("after-failed", pending, waits, "failed")
 	add("circle", pending, waits, "circle")
-	add("sent", v1alpha1.PhaseWorking, "Working", "retried")
+	add("sent", v1alpha1.PhaseWorking, "Working", "asks")
 	add("revision", pending, v1alpha1.ReasonTargetNotFinished).Spec.Refines = []v1alpha1.DelegationReference{{Name: "misspelled"}}
 	for name, want := range map[string]Code{
-		"last": Blocked, "revision": Blocked, "after-retry": Waiting, "after-working": Timeout, "after-failed": Timeout, "circle": Timeout, "sent": Timeout,
+		"last": Blocked, "revision": Blocked, "after-question": Waiting, "after-working": Timeout, "after-failed": Timeout, "circle": Timeout, "sent": Timeout,
 	} {
-		if _, got := FindOutcome(all[name], func(_, name string) *v1alpha1.Delegation { return all[name] }); got != want {
+		if got := FindExitCode(all[name], func(_, name string) *v1alpha1.Delegation { return all[name] }); got != want {
 			t.Errorf("%s: code %d, want %d", name, got, want)
+		}
+	}
+}
+
+func TestReplyBelongsOnlyToTheQuestionItWasWrittenFor(t *testing.T) {
+	for name, c := range map[string]struct {
+		change func(reply, job *v1alpha1.Delegation)
+		want   bool
+	}{
+		"same question":                   {func(_, _ *v1alpha1.Delegation) {}, true},
+		"other number":                    {func(reply, _ *v1alpha1.Delegation) { reply.Spec.Continues.Question = 1 }, false},
+		"earlier task":                    {func(reply, _ *v1alpha1.Delegation) { reply.Status.RepliesTo.TaskID = "t-1" }, false},
+		"canceled reply":                  {func(reply, _ *v1alpha1.Delegation) { reply.Status.Phase = v1alpha1.PhaseCanceled }, false},
+		"repeated question and no digest": {func(_, job *v1alpha1.Delegation) { job.Status.Questions[0].Repeated = true }, false},
+	} {
+		reply, job := &v1alpha1.Delegation{}, &v1alpha1.Delegation{}
+		job.Name, job.Status.TaskID, job.Status.Questions = "job", "t-2", []v1alpha1.Question{{Number: 2}}
+		reply.Spec.Continues = &v1alpha1.QuestionReference{Name: "job", Question: 2}
+		if c.change(reply, job); IsReplyTo(reply, job) != c.want {
+			t.Errorf("%s: want %t", name, c.want)
 		}
 	}
 }
