@@ -123,6 +123,8 @@ func explainPhase(d *v1alpha1.Delegation) string {
 		return Count(len(st.Artifacts), "artifact")
 	case st.Phase == v1alpha1.PhaseCompleted && st.Reply != "":
 		return "response: " + st.Reply
+	case findReason(d) == v1alpha1.ReasonReplyAccepted:
+		return "accepted"
 	case findReason(d) == "" && st.StateMessage != "": // the agent reported this phase
 		return st.StateMessage
 	}
