@@ -44,7 +44,8 @@ func TestCrash(t *testing.T) {
 
 // quick reports whether a plan runs without -full.
 func (f *flow) quick(c contract) bool {
-	return f.name == "send" && c.name != "Authoritative" || f.name == "continue" && c.name == "None"
+	return f.name == "send" && c.name != "Authoritative" || f.name == "reply" && c.name == "None" ||
+		f.name == "retry" && c.name == "Authoritative"
 }
 
 // pairs reports whether a plan also kills the second manager.

@@ -6,10 +6,14 @@ package faults
 import (
 	"context"
 	"fmt"
+	"net/http"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
 
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
@@ -56,12 +60,17 @@ type flow struct {
 	cut string
 	// loses is the number of responses that the relay drops.
 	loses int
+	// retries is how often the job "d" runs again.
+	retries int32
+	// holdsPolls is whether polls get no response until the flow begins.
+	holdsPolls bool
 }
 
 var flows = []flow{
 	{name: "send", begin: begins("d"), objects: []string{"d"}, cut: "d"},
 	{name: "recover", begin: begins("d"), objects: []string{"d"}, cut: "d", loses: 1},
-	{name: "continue", prepare: func(r *run) {
+	// The writes are the claim, the journal, the mark on the job, the reply's completion and the job's completion.
+	{name: "reply", prepare: func(r *run) {
 		r.space.Create(r.space.Question("d").MessageID(r.message("d")).Build())
 		r.space.AwaitPhase("d", v1alpha1.PhaseInputRequired)
 	}, begin: func(r *run) {
@@ -73,6 +82,22 @@ var flows = []flow{
 	}, begin: func(r *run) {
 		r.space.Create(r.space.Refinement("r", "d", "leave out bank fees").MessageID(r.message("r")).Build())
 	}, objects: []string{"r"}, cut: "r"},
+	// The first write schedules the retry. The retry completes only if it reads the corrected input.
+	{name: "retry", holdsPolls: true, prepare: func(r *run) {
+		r.createFailingJob(&v1alpha1.RetryPolicy{Limit: 2, Backoff: metav1.Duration{Duration: time.Second}})
+		r.space.Await("d", "to be bound", func(d *v1alpha1.Delegation) bool { return d.Status.TaskID != "" })
+		if err := r.space.Client.Update(r.t.Context(), r.ledgerInput(harness.LedgerTable)); err != nil {
+			r.t.Fatal(err)
+		}
+	}, begin: func(*run) {}, objects: []string{"d"}, cut: "d", retries: 1},
+	// The retry fails too, so a request that is carried out twice would start a third task.
+	{name: "request", prepare: func(r *run) {
+		r.createFailingJob(nil)
+		r.space.AwaitPhase("d", v1alpha1.PhaseFailed)
+	}, begin: func(r *run) {
+		request := fmt.Sprintf(`{"spec":{"retryRequest":{"number":1,"messageId":%q}}}`, r.message("d"))
+		r.space.Kubectl("patch", "delegation", "d", "--type=merge", "--patch", request)
+	}, objects: []string{"d"}, cut: "d", retries: 1},
 	{name: "cancel", slow: true, prepare: working, begin: func(r *run) {
 		r.space.Kubectl("patch", "delegation", "d", "--type=merge", "--patch", `{"spec":{"cancel":true}}`)
 	}, objects: []string{"d"}},
@@ -86,6 +111,32 @@ func begins(name string) func(*run) {
 func working(r *run) {
 	begins("d")(r)
 	r.task = r.space.Await("d", "to be bound", func(d *v1alpha1.Delegation) bool { return d.Status.TaskID != "" }).Status.TaskID
+}
+
+// createFailingJob creates the job "d", whose tasks fail until its input is corrected.
+func (r *run) createFailingJob(policy *v1alpha1.RetryPolicy) {
+	r.space.Create(r.ledgerInput(strings.Replace(harness.LedgerTable, "-100.00", "unknown", 1)))
+	r.space.Create(r.space.Delegation("d").FileFrom("input", "ledger.csv").File("bank.csv", harness.BankTable).
+		MessageID(r.message("d")).With(func(spec *v1alpha1.DelegationSpec) { spec.Retry = policy }).Build())
+}
+
+func (r *run) ledgerInput(table string) *corev1.ConfigMap {
+	return r.space.ConfigMap("input", map[string]string{"ledger.csv": table})
+}
+
+// holdPolls is middleware that delays each poll until a channel is closed.
+func holdPolls(t testing.TB, until <-chan struct{}) harness.Around {
+	return func(next http.Handler) http.Handler {
+		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if site, _ := agentCall(t)(r); site == agentSite("GetTask") {
+				select {
+				case <-until:
+				case <-r.Context().Done():
+				}
+			}
+			next.ServeHTTP(w, r)
+		})
+	}
 }
 
 // run is one play of a flow.
@@ -153,6 +204,10 @@ func (f *flow) playWithFault(t testing.TB, agent *harness.Agent, c contract, cra
 	if wrong.agent != nil {
 		before = append([]harness.Around{wrong.agent(r)}, before...)
 	}
+	begun := make(chan struct{})
+	if f.holdsPolls {
+		before = append(before, holdPolls(t, begun))
+	}
 	r.relay = harness.StartRelay(t, agent.URL, nil, before...)
 	r.history = watch(t, r.space.Namespace)
 	ra := r.space.RemoteAgent(r.relay.URL).AttemptTimeout(prepareTimeout).Poll(poll, poll).Lookup(c.lookup, settle)
@@ -177,6 +232,7 @@ func (f *flow) playWithFault(t testing.TB, agent *harness.Agent, c contract, cra
 	r.script.begin(manager.Kill)
 	f.begin(r)
 	r.begun.Store(true)
+	close(begun)
 	if wrong.during != nil {
 		wrong.during(r)
 	}
@@ -209,7 +265,8 @@ func (r *run) shortenAttempts() {
 func (r *run) over() bool {
 	for _, name := range r.flow.objects {
 		d := r.find(name)
-		if d != nil && (r.flow.deleted || (!d.Status.Phase.Finished() && d.Status.Phase != v1alpha1.PhaseUnknown)) {
+		if d != nil && (r.flow.deleted || d.Status.Retries < r.flow.retries ||
+			(!d.Status.Phase.Finished() && d.Status.Phase != v1alpha1.PhaseUnknown)) {
 			return r.cutOff(name, d)
 		}
 	}

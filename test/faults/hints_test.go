@@ -28,7 +28,7 @@ const rarely = 8 * poll
 func TestCrashWithStreamsAndPushes(t *testing.T) {
 	agents := newAgents(t)
 	t.Run("plans", func(t *testing.T) {
-		for _, name := range []string{"send", "continue"} {
+		for _, name := range []string{"send", "reply"} {
 			f := &flows[slices.IndexFunc(flows, func(f flow) bool { return f.name == name })]
 			for _, c := range contracts {
 				if !*full && !f.quickHinted(c) {
@@ -45,7 +45,7 @@ func TestCrashWithStreamsAndPushes(t *testing.T) {
 
 // quickHinted reports whether a plan runs without -full.
 func (f *flow) quickHinted(c contract) bool {
-	return f.name == "send" && c.deduplicates || f.name == "continue" && c.name == "None"
+	return f.name == "send" && c.deduplicates || f.name == "reply" && c.name == "None"
 }
 
 func (f *flow) crashHinted(t *testing.T, agent *harness.Agent, c contract) {

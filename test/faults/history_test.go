@@ -71,26 +71,35 @@ func (h *history) add(d *v1alpha1.Delegation) {
 	}
 }
 
-// compare checks that a status never goes backwards (P5) and that ids never change.
+// compare checks that a status never goes backwards (P5) and that ids change only with a retry.
 func (h *history) compare(old, d *v1alpha1.Delegation) {
 	was, is := &old.Status, &d.Status
 	back := func(what string, from, to any) {
 		h.broken = append(h.broken, fmt.Sprintf("%s: %s went from %v to %v", d.Name, what, from, to))
 	}
 	switch {
+	case is.Attempts < was.Attempts:
+		back("attempts", was.Attempts, is.Attempts)
+	case old.Spec.MessageID != "" && d.Spec.MessageID != old.Spec.MessageID:
+		back("messageId", old.Spec.MessageID, d.Spec.MessageID)
+	case is.Retries != was.Retries:
+		isRequested := was.Phase == v1alpha1.PhaseFailed && d.Spec.RetryRequest != nil
+		if is.Retries != was.Retries+1 || (!isRequested && !isRetryScheduled(was)) {
+			back("retries of a job that was "+string(was.Phase), was.Retries, is.Retries)
+		}
 	case was.Phase.Finished() && (is.Phase != was.Phase || is.State != was.State):
 		back("a finished phase", was.Phase, is.Phase)
 	case was.TaskID != "" && is.TaskID != was.TaskID:
 		back("taskId", was.TaskID, is.TaskID)
-	case is.Attempts < was.Attempts:
-		back("attempts", was.Attempts, is.Attempts)
 	case was.BodyDigest != "" && is.BodyDigest != was.BodyDigest:
 		back("bodyDigest", was.BodyDigest, is.BodyDigest)
-	case was.TaskID != "" && (is.Phase == v1alpha1.PhasePending || is.Phase == v1alpha1.PhaseSending):
+	case was.TaskID != "" && (is.Phase == v1alpha1.PhasePending || is.Phase == v1alpha1.PhaseSending) && !isRetryScheduled(is):
 		back("the phase of a task", was.Phase, is.Phase)
-	case old.Spec.MessageID != "" && d.Spec.MessageID != old.Spec.MessageID:
-		back("messageId", old.Spec.MessageID, d.Spec.MessageID)
 	}
+}
+
+func isRetryScheduled(s *v1alpha1.DelegationStatus) bool {
+	return s.Phase == v1alpha1.PhasePending && s.State == v1alpha1.TaskStateFailed
 }
 
 // silent reports whether nothing has changed for a time.

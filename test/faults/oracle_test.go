@@ -76,24 +76,65 @@ func (r *run) judge(ref *reference, crashes []crash) row {
 // judgeLedger is P2, P3 and P4 as the agent sees them.
 func (r *run) judgeLedger(out *row, complain func(string, ...any)) {
 	ledger := r.agent.Ledger()
-	for _, name := range []string{"d", "a", "r"} {
-		record := ledger[r.message(name)]
+	ids := []string{r.message("d"), r.message("a"), r.message("r")}
+	for n := range r.flow.retries {
+		ids = append(ids, fmt.Sprintf("%s-retry-%d", r.message("d"), n+1))
+	}
+	for id, record := range ledger {
+		if !strings.HasPrefix(id, r.message("")) {
+			continue
+		}
 		out.tasks += record.Accepted
-		if record.Accepted > 1 {
+		switch {
+		case !slices.Contains(ids, id):
+			out.duplicates += record.Accepted
+			complain("the flow has no such message: %s", record)
+		case record.Accepted > 1:
 			out.duplicates += record.Accepted - 1
 			complain("%s", record)
-		}
-		if record.Bodies > 1 {
+		case record.Bodies > 1:
 			complain("%s", record)
-		}
-		if copies := record.Received; !r.contract.deduplicates && copies > 1 && r.contract.canStayUnknown && r.flow.name != "continue" {
+		case !r.contract.deduplicates && record.Received > 1 && r.contract.canStayUnknown:
 			complain("an agent that does not deduplicate got a message again: %s", record)
 		}
-		d := r.find(name)
-		if d != nil && name == r.flow.cut && d.Status.Phase == v1alpha1.PhaseCompleted && record.Received == 0 {
-			out.lost++
-			complain("%s is Completed and the agent never got it", name)
+	}
+	if r.flow.cut == "" {
+		return
+	}
+	switch d := r.find(r.flow.cut); {
+	case d.Spec.Continues == nil:
+		r.judgeTasks(d, ledger, complain)
+	case d.Status.Phase == v1alpha1.PhaseCompleted:
+		r.judgeReply(d, complain)
+	}
+}
+
+// judgeTasks checks that a job names the task that the agent made of each of its messages.
+func (r *run) judgeTasks(job *v1alpha1.Delegation, ledger map[string]harness.Record, complain func(string, ...any)) {
+	s := &job.Status
+	if s.Retries != r.flow.retries || len(s.RetryHistory) != int(r.flow.retries) {
+		complain("%d retries with the history %v; want %d", s.Retries, s.RetryHistory, r.flow.retries)
+	}
+	for n, named := range append(s.RetryHistory, v1alpha1.RetryRecord{MessageID: s.MessageID, TaskID: s.TaskID}) {
+		id := job.Spec.MessageID
+		if n > 0 {
+			id += fmt.Sprintf("-retry-%d", n)
 		}
+		if named.MessageID != id || (named.TaskID != "" && !slices.Contains(ledger[id].TaskIDs, named.TaskID)) {
+			complain("the status names task %q of message %q, but the agent has: %s", named.TaskID, named.MessageID, ledger[id])
+		}
+	}
+}
+
+// judgeReply checks that the job's task has a completed reply once, and that the job's only question names it.
+func (r *run) judgeReply(reply *v1alpha1.Delegation, complain func(string, ...any)) {
+	job := r.find(reply.Spec.Continues.Name)
+	want := []string{job.Spec.MessageID, reply.Spec.MessageID}
+	if got := r.agent.TaskMessages(job.Status.TaskID); !slices.Equal(got, want) {
+		complain("the task has the messages %q; want %q", got, want)
+	}
+	if q := job.Status.Questions; len(q) != 1 || !q[0].IsReplied() || q[0].Reply.UID != reply.UID {
+		complain("the job has the questions %+v; want one that is marked as replied by %s", q, reply.Name)
 	}
 }
 
