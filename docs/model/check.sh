@@ -46,15 +46,15 @@ complete() {
 
 stored() { awk '/states, stored/ { print $1 + 0; exit }' "$1"; }
 
-# search NAME CONTRACT DEADLINE PROPERTY CRASHES FAULTS HASTE
+# search NAME CONTRACT DEADLINE PROPERTY CRASHES FAULTS HASTE [LIMIT REQUESTS]
 search() {
 	local dir=$work/$1 contract=$2 deadline=$3 property=$4 result=holds
-	local defines="-D$2 -DCRASHES=$5 -DFAULTS=$6 -DHASTE=$7" mode=(-DSAFETY) run=()
+	local defines="-D$2 -DCRASHES=$5 -DFAULTS=$6 -DHASTE=$7 -DLIMIT=${8:-0} -DREQUESTS=${9:-0}" mode=(-DSAFETY) run=()
 	[ "$deadline" = no ] || defines+=" -DDELIVERY_END"
 	if [ "$property" = done ]; then
 		defines+=" -DP_DONE" mode=(-DNFAIR=3) run=(-a -f)
 	else
-		defines+=" -DP_TASK -DP_OPEN -DP_TRUTH"
+		defines+=" -DP_TASK -DP_OPEN -DP_TRUTH -DP_RETRY"
 	fi
 	# To compile with -O2 takes longer than most searches do.
 	case $1 in s1 | s2) mode+=(-O2) ;; *) mode+=(-O1) ;; esac
@@ -73,25 +73,25 @@ search() {
 			result="END STATES NOT CHECKED"
 		fi
 	fi
-	printf '%-13s  %-8s  %-8s  %7d  %6d  %5d  %8s  %5s  %s\n' "$contract" "$deadline" "$property" "$5" "$6" "$7" \
+	printf '%-13s  %-8s  %-8s  %7d  %6d  %5d  %5d  %8d  %8s  %5s  %s\n' \
+		"$contract" "$deadline" "$property" "$5" "$6" "$7" "${8:-0}" "${9:-0}" \
 		"$(stored "$dir/out")" "$(sed -n 's/.*depth reached \([0-9]*\).*/\1/p' "$dir/out")" "$result" >"$dir/row"
 }
 
 # replay DIR "DEFINES": the steps of the counterexample in words.
 replay() {
 	# shellcheck disable=SC2086
-	(cd "$1" && spin -t $2 outbox.pml 2>/dev/null) | grep -E '^ *(replica|agent|network|time)' | sed -E 's/^ */    /'
+	(cd "$1" && spin -t $2 outbox.pml 2>/dev/null) | grep -E '^ *(replica|agent|network|time|person)' | sed -E 's/^ */    /'
 }
 
-# mutant NAME DEFINE CONTRACT PROPERTY EXPECTED
+# mutant NAME DEFINE CONTRACT PROPERTY EXPECTED ["BOUNDS"]
 mutant() {
-	local dir=$work/$1 defines="-D$2 -D$3 -DCRASHES=1 -DFAULTS=2 -DHASTE=0" mode=(-DSAFETY -DBFS) run=() result
+	local dir=$work/$1 defines="-D$2 -D$3 -DHASTE=0 ${6:--DCRASHES=1 -DFAULTS=2}" mode=(-DSAFETY -DBFS) run=() result
 	case $4 in
 	stuck) ;;
 	P_DONE) defines+=" -DP_DONE" mode=(-DNFAIR=3) run=(-a -f) ;;
 	*) defines+=" -D$4" run=(-E) ;;
 	esac
-	[ "${6:-no}" = no ] || defines+=" -DDELIVERY_END"
 	if ! build "$dir" "$defines" "${mode[@]}"; then
 		result="DOES NOT COMPILE"
 	else
@@ -106,10 +106,9 @@ mutant() {
 	fi
 }
 
-# witness NAME CONTRACT CONDITION WHAT [DELIVERY_END]: a state that has to be reachable.
+# witness NAME CONTRACT CONDITION WHAT ["MORE DEFINES"]: a state that has to be reachable.
 witness() {
-	local dir=$work/$1 defines="-D$2 -DCRASHES=1 -DFAULTS=2 -DHASTE=1" result="NOT FOUND"
-	[ -z "${5:-}" ] || defines+=" -D$5"
+	local dir=$work/$1 defines="-D$2 -DCRASHES=1 -DFAULTS=2 -DHASTE=1 ${5:-}" result="NOT FOUND"
 	mkdir -p "$dir"
 	{
 		echo "#define WITNESS ($3)"
@@ -148,11 +147,13 @@ report() {
 }
 
 cat <<'TEXT'
-safety: at most one task; no message leaves while an earlier one may have been accepted (without
-deduplication); the status is true; no state is stuck. done: every fair run ends.
+safety: at most one task per messageId; no message leaves while an earlier one may have been accepted
+(without deduplication); the status is true; a retry begins only when it may; no state is stuck.
+done: every fair run ends.
 TEXT
-echo "Searches. The bounds are crashes, faults, and replays in haste."
-printf '%-13s  %-8s  %-8s  %7s  %6s  %5s  %8s  %5s  %s\n' contract deadline property crashes faults haste states depth result
+echo "Searches. The bounds are crashes, faults, replays in haste, spec.retry.limit, and requests for a retry."
+printf '%-13s  %-8s  %-8s  %7s  %6s  %5s  %5s  %8s  %8s  %5s  %s\n' \
+	contract deadline property crashes faults haste limit requests states depth result
 go search s1 DEDUP no safety 2 1 1
 go search s2 AUTHORITATIVE no safety 2 2 0
 go search s3 BESTEFFORT no safety 2 2 0
@@ -161,6 +162,12 @@ go search s5 DEDUP yes safety 1 1 0
 go search s6 AUTHORITATIVE yes safety 1 1 0
 go search s7 BESTEFFORT yes safety 1 1 0
 go search s8 NONE yes safety 2 2 0
+go search r1 DEDUP no safety 1 0 1 1 0
+go search r2 DEDUP no safety 0 1 0 1 0
+go search r3 AUTHORITATIVE no safety 1 0 0 1 0
+go search r4 BESTEFFORT no safety 1 0 0 1 0
+go search r5 NONE no safety 1 1 0 1 1
+go search r6 NONE yes safety 1 0 0 0 2
 go search l1 DEDUP no "done" 1 1 0
 go search l2 AUTHORITATIVE no "done" 1 1 0
 go search l3 BESTEFFORT no "done" 1 1 0
@@ -169,17 +176,22 @@ go search l5 DEDUP yes "done" 1 1 0
 go search l6 AUTHORITATIVE yes "done" 1 1 0
 go search l7 BESTEFFORT yes "done" 1 1 0
 go search l8 NONE yes "done" 2 2 0
+go search l9 DEDUP no "done" 1 0 0 1 0
+go search l10 NONE no "done" 1 0 0 1 1
 report holds
 
 names=()
 echo "Witnesses. What has to be possible, or the searches show nothing."
-go witness w1 DEDUP "tasks==1&&sent>=3&&object.phase==Bound" "three copies leave, the agent makes one task, it is bound"
+go witness w1 DEDUP "tasks[0]==1&&sent>=3&&object.phase==Bound" "three copies leave, the agent makes one task, it is bound"
 go witness w2 AUTHORITATIVE "sent==2&&object.phase==Bound" "a lost message is sent again after a search, and bound"
 go witness w3 BESTEFFORT "object.phase==Bound&&looked[0]" "an Unknown message is found later"
-go witness w4 BESTEFFORT "object.phase==Unknown&&tasks==1" "Unknown although there is a task"
-go witness w5 NONE "object.phase==Unknown&&tasks==0&&FLYING==0" "Unknown although there is none"
+go witness w4 BESTEFFORT "object.phase==Unknown&&tasks[0]==1" "Unknown although there is a task"
+go witness w5 NONE "object.phase==Unknown&&tasks[0]==0&&FLYING==0" "Unknown although there is none"
 go witness w6 NONE "sent==2&&object.phase==Bound" "a message that was turned down is sent again, and bound"
-go witness w7 NONE "object.phase==Undelivered&&sent==1" "Undelivered after a message that was turned down" DELIVERY_END
+go witness w7 NONE "object.phase==Undelivered&&sent==1" "Undelivered after a message that was turned down" -DDELIVERY_END
+go witness w8 NONE "object.task==3&&object.attempts==3" "an automatic and a requested retry make a third task" "-DLIMIT=1 -DREQUESTS=1"
+go witness w9 NONE "object.task==1&&object.retries==1" "an Undelivered message is retried with its messageId, and bound" "-DREQUESTS=1 -DDELIVERY_END"
+go witness w10 NONE "object.phase==Canceled&&object.task==1" "a job is canceled between two tasks" -DLIMIT=1
 report found
 
 names=()
@@ -196,6 +208,13 @@ go mutant m8 TAKES_OTHERS NONE P_TRUTH "$asserted"
 go mutant m9 STALE_OWN NONE P_TASK "$asserted"
 go mutant m10 WAITS_FOR_HOLDER NONE stuck 'invalid end state'
 go mutant m11 WAITS_FOR_HOLDER NONE P_DONE 'acceptance cycle'
+plain='-DCRASHES=0 -DFAULTS=0'
+go mutant m12 BLIND_RETRY NONE P_TASK "$asserted" "$plain -DLIMIT=1"
+go mutant m13 BELIEVES_STATUS NONE P_RETRY "$asserted" "$plain -DLIMIT=2"
+go mutant m14 KEEPS_RESULTS BESTEFFORT P_TRUTH "$asserted" "$plain -DLIMIT=1"
+go mutant m15 IGNORES_CANCEL NONE P_RETRY "$asserted" "$plain -DLIMIT=1"
+go mutant m16 FORGETS_REQUEST NONE P_RETRY "$asserted" "$plain -DREQUESTS=1 -DDELIVERY_END"
+go mutant m17 ALWAYS_NEW_ID NONE P_RETRY "$asserted" "$plain -DREQUESTS=1 -DDELIVERY_END"
 report caught
 for name in "${names[@]}"; do
 	[ -s "$work/$name/trail" ] || continue

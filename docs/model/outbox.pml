@@ -12,13 +12,15 @@
 //   NONE           there is no search
 //
 // One property may be defined:
-//   P_TASK   at most one task
+//   P_TASK   at most one task per messageId
 //   P_OPEN   a message leaves only if no earlier one may have been accepted
 //   P_TRUTH  what the status says is so
+//   P_RETRY  a retry begins only when it may, and has the right messageId and attempt numbers
 //   P_DONE   the formula "done", to be searched with weak fairness
 // Without one, the search is for states in which the protocol is stuck.
 //
 // DELIVERY_END lets spec.deliveryDeadline pass at any time.
+// LIMIT or REQUESTS turn retries on. Then every task fails, and a person may cancel the job.
 
 #if defined(DEDUP) + defined(AUTHORITATIVE) + defined(BESTEFFORT) + defined(NONE) != 1
 #error "define one of DEDUP, AUTHORITATIVE, BESTEFFORT, NONE"
@@ -37,16 +39,35 @@
 #ifndef HASTE
 #define HASTE 1 // replays while the attempt before is still in progress, in sum
 #endif
+#ifndef LIMIT
+#define LIMIT 0 // spec.retry.limit
+#endif
+#ifndef REQUESTS
+#define REQUESTS 0 // how often a person may set spec.retryRequest
+#endif
+#if LIMIT + REQUESTS > 0
+#define RETRIES
+#endif
 #define MAX 8 // attempts; an assertion shows that no run needs more
+#define IDS 4 // messageIds. Id n is <messageId>-retry-<n>, and its task is n + 1
 
 // ---------------------------------------------------------------- the API server
 
 mtype = { Pending, Bound, Unknown, Undelivered }; // status.phase. Pending stands for Sending, too
+mtype = { Scheduled, Failed, Canceled };          // Scheduled is Pending with the reason RetryScheduled
 mtype = { No, Maybe, Yes };                       // the condition Delivered: False, Unknown, True
 
 typedef Delegation {
 	byte number;     // the journal: the latest attempt ...
 	byte holder;     // ... and the process that made it
+	byte retry;      // the journal: the latest retry ...
+	byte before;     // ... the attempts before it; equal to number until the retry has an attempt
+	byte id;         // ... the tasks before it, which give its messageId
+	byte served;     // ... and the last request that was carried out
+	bool cancel;     // spec.cancel
+	byte request;    // spec.retryRequest: its number ...
+	byte requestId;  // ... and its messageId
+	byte retries;    // status.retries
 	byte attempts;   // status.attempts
 	mtype delivered; // the condition Delivered
 	mtype phase;     // status.phase
@@ -80,6 +101,8 @@ mtype = { Nothing, Accepted, NotSent, Ambiguous, Absent }; // outbox.Outcome
 typedef Memory {
 	mtype step;    // the call that is out
 	byte number;   // its attempt
+	byte id;       // its messageId
+	byte retry;    // the retry that the results belong to
 	mtype outcome; // outbox.Result: what the last call proved ...
 	byte about;      // ... about which attempt
 	byte task;     // ... and the task that it brought
@@ -87,19 +110,20 @@ typedef Memory {
 };
 
 Memory mem[2];   // lost in a crash
-mtype reply[2];  // the agent's answer on its way to a replica
+mtype response[2];  // the agent's response on its way to a replica
 bool looked[2];  // the replica has made its late search of an Unknown message
 
 // -------------------------------------------------------- the network and the agent
 
 byte flight[MAX + 1];  // copies of each attempt that are on their way to the agent
-byte tasks;            // tasks that the agent made of the message
-bool seen[MAX + 1];    // messageIds that a deduplicating agent remembers
+byte idOf[MAX + 1];    // the messageId of each attempt that has left
+byte tasks[IDS];       // tasks that the agent made of each message
+byte failures;         // tasks that the agent has reported as failed
 
 #ifdef NEW_ID
-#define ID(n) (n) // mutant: each attempt has its own messageId
+#define SEEN(n) false // mutant: each attempt has its own messageId
 #else
-#define ID(n) 1
+#define SEEN(n) (tasks[idOf[n]] > 0) // a deduplicating agent remembers the messageId
 #endif
 
 // ----------------------------------------------------------------------- the time
@@ -107,7 +131,7 @@ bool seen[MAX + 1];    // messageIds that a deduplicating agent remembers
 byte last;     // the latest attempt that anybody has begun
 byte over;     // the attempts whose deadline is over
 byte settled;  // the attempts whose deadline and settle time are over
-bool ended;    // deliveryDeadline is over
+byte ended;    // deliveryDeadline is over for the retries below this number
 
 // ---------------------------------------------------------------------- the bounds
 
@@ -120,10 +144,21 @@ inline fault() { faults++ }
 
 bool unproved[MAX + 1]; // the attempt left, and nothing has proved that it was not accepted
 byte sent;          // messages that left
+byte carried;       // the last request that has begun a retry
 
 #define FLYING (flight[1] + flight[2] + flight[3] + flight[4] + flight[5] + flight[6] + flight[7] + flight[8])
-#define OPEN   (unproved[1] || unproved[2] || unproved[3] || unproved[4] || unproved[5] || unproved[6] || unproved[7] || unproved[8])
-#define DONE   (object.phase == Bound || object.phase == Unknown || object.phase == Undelivered)
+// ANY: an attempt with messageId i has an entry in flight or unproved.
+#define HAS(a, i, n) (a[n] && idOf[n] == i)
+#define ANY(a, i)    (HAS(a, i, 1) || HAS(a, i, 2) || HAS(a, i, 3) || HAS(a, i, 4) || HAS(a, i, 5) || HAS(a, i, 6) || HAS(a, i, 7) || HAS(a, i, 8))
+#define UNUSED(i)    (tasks[i] == 0 && !ANY(flight, i))
+// The status says that the agent doesn't have the message, and never will.
+#define DENIED       (object.task == 0 && (object.phase == Undelivered || object.phase == Canceled))
+#define DONE         (object.phase == Bound || object.phase == Unknown || object.phase == Undelivered)
+
+// IsRetryPending and IsOver, retry.go and next.go. They apply to the object and to a copy.
+#define RETRYABLE(d) ((d.phase == Failed || d.phase == Undelivered) && !d.cancel)
+#define REQUESTED(d) (RETRYABLE(d) && d.request > d.served && d.requestId == d.id)
+#define OVER(d)      (d.phase != Pending && d.phase != Bound && d.phase != Scheduled && !REQUESTED(d) && d.retry == d.retries)
 
 #ifdef P_TASK
 #define ASSERT_TASK(x) assert(x)
@@ -140,6 +175,11 @@ byte sent;          // messages that left
 #else
 #define ASSERT_TRUTH(x) skip
 #endif
+#ifdef P_RETRY
+#define ASSERT_RETRY(x) assert(x)
+#else
+#define ASSERT_RETRY(x) skip
+#endif
 // A witness is a state that has to be reachable, or the model shows nothing.
 #ifdef WITNESS
 #define LOOK_FOR assert(!(WITNESS))
@@ -154,7 +194,10 @@ byte sent;          // messages that left
 #define M mem[r]
 
 // allFailed, outcome.go
-#define REFUTED(n) ((n) == 0 || (C.attempts >= (n) && C.delivered == No))
+#define REFUTED(n) ((n) <= C.before || (C.attempts >= (n) && C.delivered == No))
+// The latest retry has an attempt, and its deliveryDeadline is over.
+#define ATTEMPTED (C.number > C.before)
+#define ENDED     (ended > C.retry)
 // recordOutcome, outcome.go: saysMore
 #define UNRECORDED (C.attempts < M.about || (M.outcome != Ambiguous && C.delivered == Maybe))
 // recordOutcome, outcome.go: only for the attempt on record, by its holder
@@ -170,12 +213,19 @@ byte sent;          // messages that left
 // Somebody who is alive is busy with attempt n, or is about to bind what it brought.
 #define BUSY(q, n) ((mem[q].number == (n) && (mem[q].step == Fenced || mem[q].step == Checked || mem[q].step == Awaiting)) || mem[q].outcome == Accepted)
 #define UNDERWAY(n) (BUSY(0, n) || BUSY(1, n))
-// The message has no end yet, and this replica has nothing to write first.
 #ifdef STALE_OWN
-#define IDLE (M.step == Idle) // mutant: a decision on a copy that lacks one's own write
+#define LOADED (M.step == Idle) // mutant: a decision on a copy that lacks one's own write
 #else
-#define IDLE (M.step == Idle && !behind[r])
+#define LOADED (M.step == Idle && !behind[r])
 #endif
+// isJournalAhead, retry.go
+#ifdef BELIEVES_STATUS
+#define JOURNAL_AHEAD false // mutant: the status of the earlier retry counts for the latest one
+#else
+#define JOURNAL_AHEAD (C.retry > C.retries)
+#endif
+#define IDLE (LOADED && M.retry == C.retry && !JOURNAL_AHEAD)
+// The message has no end yet, and this replica has nothing to write first.
 #define FREE (IDLE && C.phase == Pending && !HELD && M.outcome != Accepted)
 
 #ifdef BELIEVES_EARLY
@@ -191,7 +241,7 @@ byte sent;          // messages that left
 #endif
 
 #ifdef LOST_IS_NOT_SENT
-#define PROVES_NOTHING false // mutant: a lost answer counts as not sent
+#define PROVES_NOTHING false // mutant: a lost response counts as not sent
 #else
 #define PROVES_NOTHING (M.outcome == Ambiguous)
 #endif
@@ -202,12 +252,18 @@ byte sent;          // messages that left
 #define EARLIER_REFUTED REFUTED(M.about - 1)
 #endif
 
+#ifdef IGNORES_CANCEL
+#define STOPPED false // mutant: a scheduled retry begins although the job is canceled
+#else
+#define STOPPED C.cancel
+#endif
+
 // What recover() is for: an attempt is on record, and not what became of it.
-#define RECOVER (FREE && MAY_RECOVER && C.number > 0 && !REFUTED(C.number))
+#define RECOVER (FREE && MAY_RECOVER && !REFUTED(C.number))
 
 inline forget() { M.outcome = Nothing; M.about = 0; M.task = 0; M.since = 0 }
 
-inline holds(what, which) { M.about = which; M.outcome = what; M.step = Idle; M.number = 0; LOOK_FOR }
+inline holds(what, which) { M.about = which; M.outcome = what; M.step = Idle; M.number = 0; M.id = 0; LOOK_FOR }
 
 // copyJournal, outcome.go: the journal goes into the status.
 inline stamp() {
@@ -220,7 +276,7 @@ inline stamp() {
 // The condition Delivered becomes False: nothing was accepted, and nothing will be.
 inline refuted() {
 	object.delivered = No;
-	ASSERT_TRUTH(tasks == 0 && FLYING == 0)
+	ASSERT_TRUTH(UNUSED(object.id))
 }
 
 inline conflict() { skip }
@@ -234,7 +290,7 @@ inline journal(which) {
 #ifdef NO_JOURNAL
 	:: true -> // mutant: the message leaves without a journal entry
 		printf("replica %d sends attempt %d and writes nothing down\n", r, which);
-		M.step = Fenced; M.number = which;
+		M.step = Fenced; M.number = which; M.id = C.id;
 		if :: last < which -> last = which :: else fi
 #else
 #ifdef BLIND_JOURNAL
@@ -242,6 +298,7 @@ inline journal(which) {
 #else
 	:: CAS(r) ->
 #endif
+		ASSERT_RETRY(which == last + 1 && (ATTEMPTED || !object.cancel));
 		object.number = which; object.holder = r;
 		if :: last < which -> last = which :: else fi;
 		wrote();
@@ -249,11 +306,11 @@ inline journal(which) {
 		:: true -> // Fence, journal.go: the token
 			printf("replica %d journals attempt %d\n", r, which);
 			forget();
-			M.step = Fenced; M.number = which
+			M.step = Fenced; M.number = which; M.id = C.id
 		:: FAULT -> // JournalWriteFailed although it was written: no token
 			fault();
 			behind[r] = false;
-			printf("replica %d journals attempt %d, the API server's answer is lost\n", r, which);
+			printf("replica %d journals attempt %d, the API server's response is lost\n", r, which);
 			forget();
 			holds(NotSent, which)
 		fi
@@ -291,17 +348,86 @@ inline undelivered() {
 	fi
 }
 
+// A status write that only changes the phase.
+inline report(what) {
+	printf("replica %d writes: %e\n", r, what);
+	object.phase = what; wrote(); LOOK_FOR
+}
+
+// beginRetry, retry.go and controllers/delegation.go: one patch of the journal, which drops the attempt.
+inline beginRetry(isRequested) {
+	if
+#ifdef BLIND_RETRY
+	:: true -> // mutant: a patch without a resourceVersion
+#else
+	:: !CAS(r) -> conflict()
+	:: CAS(r) ->
+#endif
+		printf("replica %d begins retry %d\n", r, C.retry + 1);
+		ASSERT_RETRY(!object.cancel);
+		object.retry = C.retry + 1; object.before = C.number; object.number = C.number; object.holder = STRANGER;
+#ifdef ALWAYS_NEW_ID
+		object.id = C.id + 1; // mutant: a message that was never accepted gets a new messageId too
+#else
+		object.id = C.id + (C.task != 0);
+#endif
+		ASSERT_RETRY(object.id == failures);
+		if
+		:: isRequested ->
+			ASSERT_RETRY(C.request > carried);
+			carried = C.request;
+#ifndef FORGETS_REQUEST
+			object.served = C.request // the mutant doesn't record the request
+#endif
+		:: else -> ASSERT_RETRY(object.id <= LIMIT)
+		fi;
+		wrote(); LOOK_FOR
+	fi
+}
+
 proctype Replica(byte r) {
 	do
+#ifdef RETRIES
+	// -------------------------------- forgetEarlierRetry, controllers/delegation.go
+	:: atomic { LOADED && M.retry != C.retry ->
+#ifndef KEEPS_RESULTS
+		forget(); // the mutant keeps the results of the earlier retry's calls
+#endif
+		M.retry = C.retry }
+
+	// --------------------------------------------------------------------- retry.go
+	// resetStatus
+	:: atomic { LOADED && M.retry == C.retry && JOURNAL_AHEAD && CAS(r) ->
+		printf("replica %d resets the status for retry %d\n", r, C.retry);
+		object.retries = C.retry; object.attempts = C.before;
+		object.phase = Pending; object.delivered = Maybe; object.task = 0;
+		wrote() }
+	// A poll finds the task failed, and scheduleRetry decides on the phase.
+	:: atomic { IDLE && C.phase == Bound && CAS(r) ->
+		printf("agent: task %d fails\n", C.task);
+		failures = C.task;
+		if
+		:: C.id < LIMIT && !C.cancel -> report(Scheduled)
+		:: else -> report(Failed)
+		fi }
+	// awaitRetry
+	:: atomic { IDLE && C.phase == Scheduled && STOPPED && CAS(r) -> report(Canceled) }
+	:: atomic { IDLE && C.phase == Scheduled && !STOPPED && C.id < LIMIT -> beginRetry(false) }
+	// Next, next.go: a finished phase with a valid request.
+	:: atomic { IDLE && REQUESTED(C) -> beginRetry(true) }
+	// cancelUnsent and sendAfterFailure, next.go
+	:: atomic { FREE && REFUTED(C.number) && C.cancel && CAS(r) -> refuted(); report(Canceled) }
+#endif
+
 	// ---------------------------------------------------------- bind, outcome.go
-	// The answer of a send or of a search, of whatever attempt; also where a
+	// The response of a send or of a search, of whatever attempt; also where a
 	// person already reads Unknown.
 	:: atomic { IDLE && M.outcome == Accepted && C.task == 0 ->
 		if
 		:: CAS(r) ->
 			printf("replica %d writes: bound to task %d\n", r, M.task);
 			assert(object.task == 0);
-			ASSERT_TRUTH(M.task >= 1 && M.task <= tasks && object.phase != Undelivered);
+			ASSERT_TRUTH(M.task == object.id + 1 && tasks[object.id] > 0 && !DENIED);
 			stamp(); object.task = M.task; object.phase = Bound; object.delivered = Yes;
 			wrote(); forget(); LOOK_FOR
 		:: else -> conflict()
@@ -326,13 +452,9 @@ proctype Replica(byte r) {
 	// What says nothing about the attempt on record any more.
 	:: atomic { IDLE && (M.outcome == NotSent || M.outcome == Ambiguous) && (C.phase != Pending || (!AHEAD && !HELD)) -> forget() }
 
-	// ---------------------------------------------------------- sendFirst, next.go
-	:: atomic { FREE && C.number == 0 && !ended -> journal(1) }
-	:: atomic { FREE && C.number == 0 && ended -> undelivered() }
-
-	// ---------------------------------------------------------- retryFailed, next.go
-	:: atomic { FREE && C.number > 0 && REFUTED(C.number) && !ended -> journal(C.number + 1) }
-	:: atomic { FREE && C.number > 0 && REFUTED(C.number) && ended -> undelivered() }
+	// --------------------------------------- sendFirst and sendAfterFailure, next.go
+	:: atomic { FREE && REFUTED(C.number) && !C.cancel && !ENDED -> journal(C.number + 1) }
+	:: atomic { FREE && REFUTED(C.number) && !C.cancel && ENDED -> undelivered() }
 
 	// ------------------------------------------------------------ recover, next.go
 	// The attempt on record has no known outcome: it ended so, its holder crashed,
@@ -341,11 +463,11 @@ proctype Replica(byte r) {
 		printf("replica %d writes: attempt %d is open\n", r, C.number);
 		stamp(); object.delivered = Maybe; wrote() }
 	// recover, next.go: after the end of delivery nothing is searched for.
-	:: atomic { RECOVER && ended && over >= C.number -> unknown() }
+	:: atomic { RECOVER && ENDED && over >= C.number -> unknown() }
 #ifdef DEDUP
 	// sendNextAttempt, next.go: the identical message goes once more.
-	:: atomic { RECOVER && !ended && !UNDERWAY(C.number) -> journal(C.number + 1) }
-	:: atomic { RECOVER && !ended && UNDERWAY(C.number) && haste < HASTE && CAS(r) ->
+	:: atomic { RECOVER && !ENDED && !UNDERWAY(C.number) -> journal(C.number + 1) }
+	:: atomic { RECOVER && !ENDED && UNDERWAY(C.number) && haste < HASTE && CAS(r) ->
 		haste++; journal(C.number + 1) }
 #endif
 #ifdef NONE
@@ -354,8 +476,8 @@ proctype Replica(byte r) {
 #endif
 #ifdef SEARCH
 	// lookUp, next.go
-	:: atomic { RECOVER && M.outcome != Absent && !(ended && over >= C.number) ->
-		forget(); M.step = Looking; M.since = settled;
+	:: atomic { RECOVER && M.outcome != Absent && !(ENDED && over >= C.number) ->
+		forget(); M.step = Looking; M.id = C.id; M.since = settled;
 		if
 		:: settled >= C.number -> printf("replica %d begins a search, attempt %d has settled\n", r, C.number)
 		:: else -> printf("replica %d begins a search, attempt %d has not settled\n", r, C.number)
@@ -373,18 +495,19 @@ proctype Replica(byte r) {
 #else
 		unknown() }
 #endif
-	// The search was about a message that has its answer by now.
+	// The search was about a message that has its response by now.
 	:: atomic { IDLE && M.outcome == Absent && (C.phase != Pending || REFUTED(C.number)) -> forget() }
 	// awaitDecision, resolution.go: every ten minutes; once here.
 	:: atomic { IDLE && C.phase == Unknown && M.outcome == Nothing && !looked[r] ->
-		looked[r] = true; M.step = Looking; M.since = settled;
+		looked[r] = true; M.step = Looking; M.id = C.id; M.since = settled;
 		printf("replica %d searches for the Unknown message again\n", r) }
 	// FindTask, internal/agent/lookup.go. What a search has to show is one instant here.
-	:: atomic { M.step == Looking && tasks > 0 ->
-		printf("replica %d finds task 1\n", r);
-		M.task = 1; holds(Accepted, 0) }
+	:: atomic { M.step == Looking && tasks[M.id] > 0 ->
+		M.task = M.id + 1;
+		printf("replica %d finds task %d\n", r, M.task);
+		holds(Accepted, 0) }
 #ifdef AUTHORITATIVE
-	:: atomic { M.step == Looking && (tasks == 0 || M.since < last) ->
+	:: atomic { M.step == Looking && (tasks[M.id] == 0 || M.since < last) ->
 		// Of what had settled when the search began, and has no task, it is proved now.
 		byte i = 1;
 		do :: i <= M.since -> unproved[i] = false; i++ :: else -> break od;
@@ -411,47 +534,48 @@ proctype Replica(byte r) {
 	:: atomic { M.step == Checked ->
 		printf("replica %d: attempt %d leaves\n", r, M.number);
 #ifndef DEDUP
-		ASSERT_OPEN(!OPEN);                      // by what is proved
-		ASSERT_OPEN(tasks == 0 && FLYING == 0);  // by what is so
+		ASSERT_OPEN(!ANY(unproved, M.id)); // by what is proved
+		ASSERT_OPEN(UNUSED(M.id));         // by what is so
 #endif
-		ASSERT_TRUTH(object.phase != Undelivered);
-		unproved[M.number] = true; flight[M.number]++;
+		ASSERT_TRUTH(M.id != object.id || !DENIED);
+		idOf[M.number] = M.id; unproved[M.number] = true; flight[M.number]++;
 		if :: sent < 9 -> sent++ :: else fi;
 		M.step = Awaiting; LOOK_FOR }
-	:: atomic { M.step == Awaiting && reply[r] == Accepted ->
-		printf("replica %d has the agent's answer: a task\n", r);
-		reply[r] = Nothing; M.task = 1;
-#ifdef NEW_ID
-		M.task = tasks;
-#endif
+	:: atomic { M.step == Awaiting && response[r] == Accepted ->
+		printf("replica %d has the agent's response: a task\n", r);
+		response[r] = Nothing; M.task = M.id + 1;
 		holds(Accepted, M.number) }
-	:: atomic { M.step == Awaiting && reply[r] == NotSent ->
-		printf("replica %d has the agent's answer: not taken\n", r);
-		reply[r] = Nothing; unproved[M.number] = false;
+	:: atomic { M.step == Awaiting && response[r] == NotSent ->
+		printf("replica %d has the agent's response: not taken\n", r);
+		response[r] = Nothing; unproved[M.number] = false;
 		holds(NotSent, M.number) }
 	// The attempt ends at its deadline.
 	:: atomic { M.step == Awaiting && over >= M.number ->
-		printf("replica %d: attempt %d has no answer\n", r, M.number);
-		reply[r] = Nothing;
+		printf("replica %d: attempt %d has no response\n", r, M.number);
+		response[r] = Nothing;
 		holds(Ambiguous, M.number) }
 	// The connection breaks; what is on its way may still arrive.
 	:: atomic { M.step == Awaiting && FAULT ->
 		fault();
 		printf("replica %d: the connection of attempt %d breaks\n", r, M.number);
-		reply[r] = Nothing;
+		response[r] = Nothing;
 		holds(Ambiguous, M.number) }
 
 	// ------------------------------------------------------------------ the crash
 	:: atomic { crashes < CRASHES && (M.step != Idle || M.outcome != Nothing) ->
 		crashes++;
 		printf("replica %d crashes and starts again\n", r);
-		M.step = Idle; M.number = 0; forget(); reply[r] = Nothing; behind[r] = false;
+		M.step = Idle; M.number = 0; M.id = 0; forget(); response[r] = Nothing; behind[r] = false;
 		if :: object.holder == r -> object.holder = STRANGER :: else fi;
 		if :: cache[0].holder == r -> cache[0].holder = STRANGER :: else fi;
 		if :: cache[1].holder == r -> cache[1].holder = STRANGER :: else fi }
 
 	// --------------------------------------------------------------------- at rest
+#ifdef RETRIES
+	:: atomic { timeout && IDLE && M.outcome == Nothing && OVER(C) -> break } // only when no request can come any more
+#else
 	:: atomic { IDLE && M.outcome == Nothing && C.phase != Pending -> break }
+#endif
 	od
 }
 
@@ -459,6 +583,8 @@ proctype Replica(byte r) {
 inline refresh(r) {
 	C.number = object.number; C.holder = object.holder; C.attempts = object.attempts;
 	C.delivered = object.delivered; C.phase = object.phase; C.task = object.task;
+	C.retry = object.retry; C.before = object.before; C.id = object.id; C.served = object.served;
+	C.cancel = object.cancel; C.request = object.request; C.requestId = object.requestId; C.retries = object.retries;
 	current[r] = true; behind[r] = false
 }
 
@@ -470,11 +596,31 @@ end:
 	od
 }
 
+// A person cancels the job, requests a retry of the failure that the phase shows, or leaves. The request may come late,
+// and name the messageId of an earlier failure.
+proctype Person() {
+	do
+	:: atomic { object.request < REQUESTS && RETRYABLE(object) ->
+		object.request++;
+		if
+		:: true -> object.requestId = object.id
+		:: object.id > 0 -> object.requestId = object.id - 1
+		fi;
+		printf("person: request %d is about messageId %d\n", object.request, object.requestId);
+		current[0] = false; current[1] = false }
+	:: atomic { object.phase != Pending || object.retry > 0 -> // an earlier cancel has nothing to do with retries
+		printf("person: cancels the job\n");
+		object.cancel = true; current[0] = false; current[1] = false;
+		break }
+	:: break
+	od
+}
+
 // The agent and the network before it. A copy arrives, is lost, or is turned down.
-inline answer(what, which) {
+inline respond(what, which) {
 	if
-	:: mem[0].step == Awaiting && mem[0].number == which && reply[0] == Nothing -> reply[0] = what
-	:: mem[1].step == Awaiting && mem[1].number == which && reply[1] == Nothing -> reply[1] = what
+	:: mem[0].step == Awaiting && mem[0].number == which && response[0] == Nothing -> response[0] = what
+	:: mem[1].step == Awaiting && mem[1].number == which && response[1] == Nothing -> response[1] = what
 	:: else // its sender has given up or crashed
 	fi
 }
@@ -482,31 +628,28 @@ inline answer(what, which) {
 inline accept(which) {
 	if
 #ifdef DEDUP
-	:: seen[ID(which)] -> printf("agent: has attempt %d's message already\n", which)
+	:: SEEN(which) -> printf("agent: has attempt %d's message already\n", which)
 #endif
-	:: !seen[ID(which)] ->
-		if :: tasks < 3 -> tasks++ :: else fi;
-		printf("agent: attempt %d makes task %d\n", which, tasks);
-#ifdef DEDUP
-		seen[ID(which)] = true;
-#endif
-		ASSERT_TASK(tasks <= 1);
-		ASSERT_TRUTH(object.phase != Undelivered)
+	:: else ->
+		if :: tasks[idOf[which]] < 3 -> tasks[idOf[which]]++ :: else fi;
+		printf("agent: attempt %d makes a task of messageId %d\n", which, idOf[which]);
+		ASSERT_TASK(tasks[idOf[which]] <= 1);
+		ASSERT_TRUTH(!DENIED)
 	fi
 }
 
 inline arrives(which) {
 	flight[which]--;
 	if
-	:: true -> accept(which); answer(Accepted, which)
-	:: FAULT -> fault(); accept(which); printf("network: the answer to attempt %d is lost\n", which)
+	:: true -> accept(which); respond(Accepted, which)
+	:: FAULT -> fault(); accept(which); printf("network: the response to attempt %d is lost\n", which)
 	:: FAULT -> fault(); printf("network: attempt %d is lost\n", which)
 #ifdef DEDUP
-	:: FAULT && !seen[ID(which)] -> // a 429; it says nothing about other copies
+	:: FAULT && !SEEN(which) -> // a 429; it says nothing about other copies
 #else
 	:: FAULT ->
 #endif
-		fault(); printf("agent: turns attempt %d down\n", which); answer(NotSent, which)
+		fault(); printf("agent: turns attempt %d down\n", which); respond(NotSent, which)
 	fi;
 	LOOK_FOR
 }
@@ -531,7 +674,7 @@ end:
 // write (see README.md). That it passes before somebody who is alive is done is a
 // fault. It has settled when nothing of it is on its way any more.
 #define BETWEEN(q, n) (mem[q].step == Checked && mem[q].number == (n))
-#define SLOW(q, n)    (mem[q].number == (n) && (mem[q].step == Fenced || (mem[q].step == Awaiting && (flight[n] > 0 || reply[q] != Nothing))))
+#define SLOW(q, n)    (mem[q].number == (n) && (mem[q].step == Fenced || (mem[q].step == Awaiting && (flight[n] > 0 || response[q] != Nothing))))
 #define PASSES        (over < last && !BETWEEN(0, over + 1) && !BETWEEN(1, over + 1))
 #define LATE          (SLOW(0, over + 1) || SLOW(1, over + 1))
 
@@ -544,7 +687,7 @@ end:
 	:: atomic { settled < over && flight[settled + 1] == 0 -> settled++; printf("time: attempt %d has settled\n", settled) }
 #endif
 #ifdef DELIVERY_END
-	:: atomic { !ended -> ended = true; printf("time: deliveryDeadline is over\n") }
+	:: atomic { ended <= object.retry -> ended = object.retry + 1; printf("time: deliveryDeadline is over\n") }
 #endif
 	od
 }
@@ -555,16 +698,21 @@ init {
 		refresh(0); refresh(1);
 		byte r = 0;
 		do
-		:: r < 2 -> M.step = Idle; M.outcome = Nothing; reply[r] = Nothing; r++
+		:: r < 2 -> M.step = Idle; M.outcome = Nothing; response[r] = Nothing; r++
 		:: else -> break
 		od;
 		r = 0;
-		run Replica(0); run Replica(1); run Informer(); run Agent(); run Clock()
+		run Replica(0); run Replica(1); run Informer(); run Agent(); run Clock();
+#ifdef RETRIES
+		run Person()
+#endif
 	}
 }
 
 #ifdef P_DONE
-#if (defined(DEDUP) || defined(AUTHORITATIVE)) && !defined(DELIVERY_END)
+#ifdef RETRIES
+ltl done { <> [] OVER(object) }
+#elif (defined(DEDUP) || defined(AUTHORITATIVE)) && !defined(DELIVERY_END)
 ltl done { <> (object.phase == Bound) }
 #else
 ltl done { <> DONE }
