@@ -100,14 +100,14 @@ func (r *run) countPushes(next *httputil.ReverseProxy) http.Handler {
 	return next
 }
 
-// requireHints checks that a run used both streams and pushes, and deleted its push configurations.
+// requireHints checks that a run used both streams and pushes, and deleted the job's push configuration.
 func (r *run) requireHints() {
 	r.t.Helper()
 	if n := r.relay.Calls()["SubscribeToTask"]; n == 0 || r.pushes.Load() == 0 {
 		r.t.Errorf("%s: %d streams and %d pushes; want at least one of each", r.describe(nil), n, r.pushes.Load())
 	}
-	harness.Eventually(r.t, harness.Patience, "the push configurations to be deleted", func(context.Context) (bool, string) {
+	harness.Eventually(r.t, harness.Patience, "the push configuration to be deleted", func(context.Context) (bool, string) {
 		calls := r.relay.Calls()
-		return calls["DeleteTaskPushNotificationConfig"] == len(r.flow.objects), fmt.Sprint(calls)
+		return calls["DeleteTaskPushNotificationConfig"] == 1, fmt.Sprint(calls)
 	})
 }
