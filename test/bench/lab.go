@@ -34,7 +34,7 @@ import (
 type lab struct {
 	options
 	t       testing.TB
-	results table
+	results *table
 	// ctx ends with the run. Other goroutines call abort to end it with an error.
 	ctx   context.Context
 	abort context.CancelCauseFunc
@@ -49,7 +49,7 @@ type lab struct {
 
 func newLab(t testing.TB, o options) *lab {
 	log.SetLogger(logr.Discard())
-	l := &lab{options: o, t: t, results: table{values: map[cell][]float64{}}}
+	l := &lab{options: o, t: t, results: &table{values: map[cell][]float64{}}}
 	ctx, stop := signal.NotifyContext(t.Context(), os.Interrupt, syscall.SIGTERM)
 	t.Cleanup(stop)
 	l.ctx, l.abort = context.WithCancelCause(ctx)
@@ -93,8 +93,8 @@ type durability bool
 
 const withFsync, withoutFsync durability = true, false
 
-// startControlPlane starts etcd and an API server with the CRDs.
-func (l *lab) startControlPlane(d durability) {
+// startControlPlane starts etcd and an API server with the CRDs. Those in the directories otherCRDs replace them.
+func (l *lab) startControlPlane(d durability, otherCRDs ...string) {
 	etcd := &envtest.Etcd{}
 	if d == withFsync {
 		etcd.Configure().Disable("unsafe-no-fsync")
@@ -105,6 +105,8 @@ func (l *lab) startControlPlane(d durability) {
 	}
 	l.t.Cleanup(func() { _ = env.Stop() })
 	env.Config.QPS = -1
+	_, err = envtest.InstallCRDs(env.Config, envtest.CRDInstallOptions{Paths: otherCRDs, ErrorIfPathMissing: true})
+	l.must(err)
 	l.client, err = client.NewWithWatch(env.Config, client.Options{Scheme: harness.Scheme})
 	l.must(err)
 	l.etcd, err = clientv3.NewFromURL(etcd.URL.String())

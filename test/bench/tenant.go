@@ -18,6 +18,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/watch"
 	"k8s.io/client-go/tools/cache"
 	toolswatch "k8s.io/client-go/tools/watch"
@@ -103,11 +104,13 @@ func (t *tenant) delegate(b behavior, until event, names ...string) {
 	t.awaitEvent(until, names)
 }
 
-// startWatch records the events bound and completed from now on, until stop is called or the run ends.
+// startWatch records the events bound and completed from now on, until stop is called or the run ends. It uses no Go
+// types, since the manager of another checkout may write another status.
 func (t *tenant) startWatch() (stop func()) {
-	list := &v1alpha1.DelegationList{}
+	list := &unstructured.UnstructuredList{}
+	list.SetGroupVersionKind(v1alpha1.GroupVersion.WithKind("DelegationList"))
 	t.must(t.client.List(t.ctx, list, client.InNamespace(t.namespace), client.Limit(1)))
-	watcher, err := toolswatch.NewRetryWatcherWithContext(t.ctx, list.ResourceVersion, &cache.ListWatch{
+	watcher, err := toolswatch.NewRetryWatcherWithContext(t.ctx, list.GetResourceVersion(), &cache.ListWatch{
 		WatchFuncWithContext: func(ctx context.Context, o metav1.ListOptions) (watch.Interface, error) {
 			return t.client.Watch(ctx, list, &client.ListOptions{Namespace: t.namespace, Raw: &o})
 		},
@@ -115,16 +118,21 @@ func (t *tenant) startWatch() (stop func()) {
 	t.must(err)
 	go func() {
 		for change := range watcher.ResultChan() {
-			switch d, ok := change.Object.(*v1alpha1.Delegation); {
-			case !ok:
+			d, ok := change.Object.(*unstructured.Unstructured)
+			if !ok || change.Type == watch.Error {
 				t.abort(fmt.Errorf("watching %s: %w", t.namespace, apierrors.FromObject(change.Object)))
-			case d.Status.Phase == v1alpha1.PhaseCompleted:
-				t.record(bound, d.Name)
-				t.record(completed, d.Name)
-			case d.Status.Phase.Finished() || d.Status.Phase == v1alpha1.PhaseUnknown:
-				t.abort(fmt.Errorf("%s/%s is %s: %v", t.namespace, d.Name, d.Status.Phase, d.Status.Conditions))
-			case d.Status.TaskID != "":
-				t.record(bound, d.Name)
+				continue
+			}
+			status, _ := d.Object["status"].(object)
+			text, _ := status["phase"].(string)
+			switch phase := v1alpha1.Phase(text); {
+			case phase == v1alpha1.PhaseCompleted:
+				t.record(bound, d.GetName())
+				t.record(completed, d.GetName())
+			case phase.Finished() || phase == v1alpha1.PhaseUnknown:
+				t.abort(fmt.Errorf("%s/%s is %s: %v", t.namespace, d.GetName(), phase, status["conditions"]))
+			case status["taskId"] != nil:
+				t.record(bound, d.GetName())
 			}
 		}
 	}()

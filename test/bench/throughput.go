@@ -5,6 +5,7 @@ package main
 
 import (
 	"fmt"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -36,17 +37,22 @@ var unlimitedAgent = v1alpha1.RemoteAgentSpec{
 // a turn is compared with the API server's write rate before and after it.
 func (l *lab) measureThroughput() {
 	l.startControlPlane(withFsync)
-	type build struct{ column, path string }
-	builds := []build{{"bin/manager", testenv.Binary(l.t, "manager")}}
-	if l.against != "" {
-		builds = append(builds, build{"against " + l.against, l.against})
+	type build struct {
+		column, path string
+		lab          *lab
+	}
+	builds := []build{{"bin/manager", testenv.Binary(l.t, "manager"), l}}
+	if l.against != "" { // a manager works as it should only with the CRDs of its own checkout
+		other := *l
+		other.startControlPlane(withFsync, filepath.Join(filepath.Dir(l.against), "../config/crd/bases"))
+		builds = append(builds, build{"against " + l.against, l.against, &other})
 	}
 	objects := l.createBaseline()
 	l.measureWriteRate(objects) // warms up the API server
 	before := l.measureWriteRate(objects)
 	for round := range l.rounds {
 		for i, b := range builds {
-			rate := l.measureTurn(b.path, b.column, fmt.Sprintf("turn-%d-%d", round, i))
+			rate := b.lab.measureTurn(b.path, b.column, fmt.Sprintf("turn-%d-%d", round, i))
 			after := l.measureWriteRate(objects)
 			baseline := (before + after) / 2
 			l.results.add("API server alone, writes/s", b.column, baseline)
