@@ -97,7 +97,8 @@ func (r *retryCommand) requestRetry(ctx context.Context, d *v1alpha1.Delegation)
 
 // checkRetryable says why a Delegation gets no retry, and what to do instead. It accepts a job that is in progress.
 func (r *retryCommand) checkRetryable(d *v1alpha1.Delegation) error {
-	create := r.prompt.Command("create", &metav1.ObjectMeta{Namespace: d.Namespace, Name: "NEW-NAME"}) + " --from " + d.Name
+	newJob := &metav1.ObjectMeta{Namespace: d.Namespace, Name: "NEW-NAME"}
+	create := r.prompt.Command("create", newJob) + " --from " + d.Name
 	switch {
 	case d.Spec.Continues != nil:
 		return fmt.Errorf("%s is a reply to one question: reply again, or retry its job %s", d.Name, d.Spec.Continues.Name)

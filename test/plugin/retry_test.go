@@ -156,6 +156,17 @@ func TestChainContinuesAfterItsSourceIsRetried(t *testing.T) {
 	}
 }
 
+func TestCancelOfAFailedSourceEndsTheWaitForIt(t *testing.T) {
+	t.Parallel()
+	s := cluster.Space(t)
+	startScripted(t, s)
+	s.Create(batchJob(s, "source", "fail=1"))
+	expectOutput(t, s, "create next --agent finance --text next --from-artifact source/out.txt", 0)
+	s.AwaitReason("next", v1alpha1.ReasonDependencyFailed)
+	expectOutput(t, s, "cancel source", 0, "source canceling")
+	s.AwaitReason("next", v1alpha1.ReasonInputFailed)
+}
+
 // One job has completed in its second retry. Another was refused, because it has the messageId of completed work.
 func TestRetryOfAllFailedJobsRepeatsNoWorkAfterARestore(t *testing.T) {
 	t.Parallel()
