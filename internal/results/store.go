@@ -79,7 +79,7 @@ func (s *Store) Save(ctx context.Context, d *v1alpha1.Delegation, r Returned) ([
 			earlier = *into
 		}
 	}
-	if q != nil {
+	if q != nil && r.Task != nil && len(r.Task.MessageParts) > 0 {
 		earlier = dropMessage(earlier) // the response has the question in its latest words
 	}
 	taken := listConfigMaps(earlier.Artifacts, earlier.MoreArtifacts)

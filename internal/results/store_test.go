@@ -13,12 +13,12 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/go-logr/logr/funcr"
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/api/resource"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	clientgoscheme "k8s.io/client-go/kubernetes/scheme"
@@ -125,8 +125,7 @@ func returned(state v1alpha1.TaskState, letter string, sizes ...int) Returned {
 	for i, kib := range sizes {
 		task.Artifacts = append(task.Artifacts, artifact(fmt.Sprint(letter, i), fmt.Sprint(letter, i), text(strings.Repeat(letter, kib<<10))))
 	}
-	now := time.Now()
-	return Returned{Exchange: &outbox.Exchange{Outcome: outbox.Accepted, Task: task}, At: now, Now: now, Fetch: "POST https://agent.example.com"}
+	return Returned{Exchange: &outbox.Exchange{Outcome: outbox.Accepted, Task: task}, Fetch: "POST https://agent.example.com"}
 }
 
 // failing is a client of a process that ends after so many writes, or whose writes fail with an error.
@@ -171,7 +170,7 @@ func TestSave_afterCrash(t *testing.T) {
 				used, err := s.store().Save(t.Context(), d, next)
 				s.must(err)
 				s.must(s.Status().Update(t.Context(), d))
-				s.store().Prune(t.Context(), d, used)
+				s.store().Prune(t.Context(), d, &v1alpha1.DelegationStatus{}, used)
 				if marked := s.checkResults(d.Status.Results); marked > 0 || !slices.Equal(s.listConfigMaps(), used) {
 					t.Errorf("after %d writes: %d entries are marked; the ConfigMaps are %q, want %q", writes, marked, s.listConfigMaps(), used)
 				}
@@ -345,17 +344,37 @@ func TestSave_refusedConfigMap(t *testing.T) {
 	}
 }
 
-// ask saves a question with a text of so many KiB.
-func (s *space) ask(d *v1alpha1.Delegation, number int32, letter string, kib int) {
+// write changes the status as a decision does. Like the controller, it then saves what the agent returned, if anything, and prunes.
+func (s *space) write(d *v1alpha1.Delegation, r *Returned, change func(*v1alpha1.DelegationStatus)) {
 	s.Helper()
-	d.Status.Interruptions = number
-	d.Status.Question = "Shall I?"
-	r := returned(v1alpha1.TaskStateInputRequired, letter, kib)
-	r.Task.MessageParts = messageOf(text("Shall I?"), data(`{"callId":"c-81"}`))
-	used, err := s.store().Save(s.Context(), d, r)
-	s.must(err)
+	old := d.Status.DeepCopy()
+	change(&d.Status)
+	var used []string
+	if r != nil {
+		var err error
+		d.Status.State = r.Task.State
+		used, err = s.store().Save(s.Context(), d, *r)
+		s.must(err)
+	}
 	s.must(s.Status().Update(s.Context(), d))
-	s.store().Prune(s.Context(), d, used)
+	s.store().Prune(s.Context(), d, old, used)
+}
+
+func setPhase(phase v1alpha1.Phase) func(*v1alpha1.DelegationStatus) {
+	return func(s *v1alpha1.DelegationStatus) { s.Phase = phase }
+}
+
+// ask saves a question with artifacts of so many KiB. The status keeps the last 20 questions.
+func (s *space) ask(d *v1alpha1.Delegation, number int32, letter string, sizes ...int) {
+	s.Helper()
+	r := returned(v1alpha1.TaskStateInputRequired, letter, sizes...)
+	r.Task.MessageParts = messageOf(text("Shall I?"), data(`{"callId":"c-81"}`))
+	s.write(d, &r, func(status *v1alpha1.DelegationStatus) {
+		if q := status.LatestQuestion(); q == nil || q.Number != number {
+			next := v1alpha1.Question{Number: number, Time: metav1.Now()}
+			status.Questions = append(status.Questions[max(0, len(status.Questions)-19):], next)
+		}
+	})
 }
 
 func TestSave_question(t *testing.T) {
@@ -364,11 +383,8 @@ func TestSave_question(t *testing.T) {
 	for i := range 23 {
 		s.ask(d, int32(i+1), string(rune('a'+i)), 20)
 	}
-	if n := len(d.Status.Questions); n != 20 || d.Status.Questions[0].Number != 4 || d.Status.Questions[19].Number != 23 {
-		t.Fatalf("%d questions from number %d", n, d.Status.Questions[0].Number)
-	}
 	for _, q := range d.Status.Questions {
-		if marked := s.checkResults(q.Results); marked > 0 || len(q.Artifacts) != 3 || q.Artifacts[1].Text != `{"callId":"c-81"}` || q.Preview != "Shall I?" {
+		if marked := s.checkResults(q.Results); marked > 0 || len(q.Artifacts) != 3 || q.Artifacts[1].Text != `{"callId":"c-81"}` {
 			t.Errorf("question %d: %+v", q.Number, q)
 		}
 	}
@@ -389,24 +405,6 @@ func TestSave_changingQuestion(t *testing.T) {
 	}
 }
 
-// The Delegation that made the task may be deleted while it asks. One that continues the task has the question then.
-func TestSave_questionOfContinuation(t *testing.T) {
-	s := newSpace(t)
-	maker, d := s.delegation("maker"), s.delegation("reply")
-	maker.Status.TaskID, d.Status.TaskID = "t-1", "t-1"
-	for number, letter := range []string{"a", "b"} {
-		d.Status.Interruptions = int32(number + 1)
-		r := returned(v1alpha1.TaskStateInputRequired, letter, 20)
-		r.Maker = maker
-		_, err := s.store().Save(t.Context(), d, r)
-		s.must(err)
-	}
-	s.must(s.Delete(t.Context(), maker))
-	if q := d.Status.Questions; len(q) != 1 || q[0].Number != 2 || s.checkResults(q[0].Results) != 0 {
-		t.Errorf("the questions are %+v", q)
-	}
-}
-
 // The results take the place of the oldest question if the quota is used up, and the question says so.
 func TestSave_resultsBeforeQuestions(t *testing.T) {
 	s := newSpace(t)
@@ -414,9 +412,7 @@ func TestSave_resultsBeforeQuestions(t *testing.T) {
 	d := s.delegation("d")
 	s.ask(d, 1, "a", 20)
 	s.ask(d, 2, "b", 20)
-	_, err := s.store().Save(t.Context(), d, returned(v1alpha1.TaskStateCompleted, "r", 500))
-	s.must(err)
-	s.must(s.Status().Update(t.Context(), d))
+	s.write(d, new(returned(v1alpha1.TaskStateCompleted, "r", 500)), setPhase(v1alpha1.PhaseCompleted))
 	first, second := d.Status.Questions[0], d.Status.Questions[1]
 	if marked := s.checkResults(d.Status.Results); marked != 0 {
 		t.Errorf("%d results are marked", marked)
@@ -429,76 +425,75 @@ func TestSave_resultsBeforeQuestions(t *testing.T) {
 	}
 }
 
-func TestSave_continuation(t *testing.T) {
-	type makerOf func(s *space) *v1alpha1.Delegation
-	finished := func(state v1alpha1.TaskState, phase v1alpha1.Phase) makerOf {
-		return func(s *space) *v1alpha1.Delegation {
-			maker := s.delegation("maker")
-			maker.Status.TaskID, maker.Status.State, maker.Status.Phase = "t-1", state, phase
-			_, err := s.store().Save(s.Context(), maker, returned(state, "a", 1200))
-			s.must(err)
-			s.must(s.Status().Update(s.Context(), maker))
-			return maker
-		}
+func listNames(r v1alpha1.Results) []string {
+	var names []string
+	for _, e := range r.Artifacts {
+		names = append(names, e.Name)
 	}
-	completed := finished(v1alpha1.TaskStateCompleted, v1alpha1.PhaseCompleted)
-	working := func(s *space) *v1alpha1.Delegation {
-		maker := s.delegation("maker")
-		maker.Status.TaskID, maker.Status.Phase = "t-1", v1alpha1.PhaseWorking
-		s.must(s.Status().Update(s.Context(), maker))
-		return maker
-	}
+	return names
+}
+
+// Some agents show artifacts only in the response to a reply, while the task still works.
+func TestSave_afterEarlierArtifacts(t *testing.T) {
+	withMessage := returned(v1alpha1.TaskStateCompleted, "b")
+	withMessage.Task.MessageParts = messageOf(text(strings.Repeat("m", 500<<10)))
 	for _, c := range []struct {
-		name     string
-		maker    makerOf
-		waited   time.Duration
-		isShared bool
-		err      error
+		name       string
+		last       Returned
+		want       []string
+		configMaps int
 	}{
-		{"the maker has the results", completed, 0, true, nil},
-		{"the maker is still working", working, 30 * time.Second, false, ErrWait},
-		{"the maker doesn't get there", working, time.Minute, false, nil},
-		{"the maker saw another end", finished(v1alpha1.TaskStateFailed, v1alpha1.PhaseFailed), 0, false, nil},
-		{"the maker was deleted", func(s *space) *v1alpha1.Delegation {
-			maker := completed(s)
-			s.must(s.Delete(s.Context(), maker))
-			return maker
-		}, 0, false, nil},
-		{"the maker's ConfigMap was deleted", func(s *space) *v1alpha1.Delegation {
-			maker := completed(s)
-			s.must(s.DeleteAllOf(s.Context(), &corev1.ConfigMap{}, client.InNamespace(s.namespace)))
-			return maker
-		}, 0, false, nil},
-		{"the maker's list was changed", func(s *space) *v1alpha1.Delegation {
-			maker := completed(s)
-			maker.Status.MoreArtifacts = []v1alpha1.KeyReference{{Name: "maker-artifacts", Key: "no-list"}}
-			s.must(s.Status().Update(s.Context(), maker))
-			return maker
-		}, 0, false, nil},
+		{"a poll without artifacts removes none", returned(v1alpha1.TaskStateCompleted, "b"), []string{"a0.txt"}, 1},
+		{"a poll with only a message adds it", withMessage, []string{"a0.txt", "message.txt"}, 2},
+		{"a poll with artifacts replaces them", returned(v1alpha1.TaskStateCompleted, "b", 500), []string{"b0.txt"}, 1},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			s := newSpace(t)
-			r := returned(v1alpha1.TaskStateCompleted, "a", 1200)
-			r.Maker, r.Now = c.maker(s), r.At.Add(c.waited)
-			d := s.delegation("reply")
-			d.Status.TaskID, d.Status.State = "t-1", v1alpha1.TaskStateCompleted
-			if _, err := s.store().Save(t.Context(), d, r); !errors.Is(err, c.err) {
-				t.Fatalf("got %v, want %v", err, c.err)
-			}
-			if c.err != nil {
-				return
-			}
-			if marked := s.checkResults(d.Status.Results); marked != 0 || len(d.Status.Artifacts) != 1 {
-				t.Errorf("%d of %d entries are marked", marked, len(d.Status.Artifacts))
-			}
-			for _, name := range listConfigMaps(d.Status.Artifacts, nil) {
-				cm := &corev1.ConfigMap{}
-				s.must(s.Get(t.Context(), client.ObjectKey{Namespace: s.namespace, Name: name}, cm))
-				if isShared := len(cm.OwnerReferences) == 2; !isOwned(cm, d) || isShared != c.isShared {
-					t.Errorf("%s has the owners %+v", name, cm.OwnerReferences)
-				}
+			d := s.delegation("d")
+			s.write(d, new(returned(v1alpha1.TaskStateWorking, "a", 500)), setPhase(v1alpha1.PhaseWorking))
+			s.write(d, &c.last, setPhase(v1alpha1.PhaseCompleted))
+			names, maps := listNames(d.Status.Results), s.listConfigMaps()
+			if marked := s.checkResults(d.Status.Results); marked > 0 || !slices.Equal(names, c.want) || len(maps) != c.configMaps {
+				t.Errorf("the results are %q in %q, and %d are marked; want %q in %d ConfigMaps", names, maps, marked, c.want, c.configMaps)
 			}
 		})
+	}
+}
+
+func TestSave_questionKeepsWhatAPollLacks(t *testing.T) {
+	for name, poll := range map[string]func(*space, *v1alpha1.Delegation){
+		"a poll without artifacts": func(s *space, d *v1alpha1.Delegation) { s.ask(d, 1, "b") },
+		"a poll without artifacts and message": func(s *space, d *v1alpha1.Delegation) {
+			s.write(d, new(returned(v1alpha1.TaskStateInputRequired, "b")), setPhase(v1alpha1.PhaseInputRequired))
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newSpace(t)
+			d := s.delegation("d")
+			s.ask(d, 1, "a", 20)
+			want := listNames(d.Status.Questions[0].Results)
+			poll(s, d)
+			kept := d.Status.Questions[0].Results
+			if got := listNames(kept); s.checkResults(kept) > 0 || !slices.Equal(slices.Sorted(slices.Values(got)), slices.Sorted(slices.Values(want))) {
+				t.Errorf("the question has %q, want %q", got, want)
+			}
+		})
+	}
+}
+
+func TestPrune_retry(t *testing.T) {
+	s := newSpace(t)
+	d := s.delegation("d")
+	s.ask(d, 1, "a", 20)
+	s.write(d, new(returned(v1alpha1.TaskStateFailed, "b", 1200)), setPhase(v1alpha1.PhasePending))
+	if maps := s.listConfigMaps(); len(maps) != 3 || s.checkResults(d.Status.Results) > 0 {
+		t.Fatalf("before the retry the ConfigMaps are %q, want those of the question and the results", maps)
+	}
+	foreign := &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Namespace: s.namespace, Name: "d-artifacts-3"}}
+	s.must(s.Create(t.Context(), foreign))
+	s.write(d, nil, func(status *v1alpha1.DelegationStatus) { *status = v1alpha1.DelegationStatus{Retries: 1} })
+	if maps := s.listConfigMaps(); !slices.Equal(maps, []string{foreign.Name}) {
+		t.Errorf("after the retry has begun the ConfigMaps are %q, want only %s, which isn't the job's", maps, foreign.Name)
 	}
 }
 
