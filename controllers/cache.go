@@ -264,6 +264,9 @@ func stripStatus(s *v1alpha1.DelegationStatus) v1alpha1.DelegationStatus {
 		TaskID: s.TaskID, ContextID: s.ContextID, State: intern(s.State), Duplicates: s.Duplicates,
 		Retries: s.Retries, RetryHistory: s.RetryHistory,
 	}
+	if s.Retries > 0 { // if the journal is lost, the id shows how many tasks the job had
+		out.MessageID = s.MessageID
+	}
 	for _, q := range s.Questions { // a reply completes from its mark
 		out.Questions = append(out.Questions, v1alpha1.Question{Number: q.Number, Reply: q.Reply})
 	}

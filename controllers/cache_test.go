@@ -31,6 +31,9 @@ import (
 
 const journal = `{"number":1,"holder":"m","first":"2026-09-30T12:00:00Z","started":"2026-09-30T12:00:00Z","deadline":"2026-09-30T12:00:30Z","endpoint":"e","body":"sha256:b"}`
 
+// retryJournal is the journal of a requested retry after one task, before its first attempt.
+const retryJournal = `{"retry":{"number":1,"earlierTasks":1,"earlierAttempts":1,"started":"2026-09-30T12:00:00Z","requested":true,"request":1,"author":"ben"}}`
+
 // done returns a completed Delegation with most fields set.
 func done() *v1alpha1.Delegation {
 	at := metav1.NewTime(time.Date(2026, 9, 30, 12, 1, 0, 0, time.UTC))
@@ -51,8 +54,8 @@ func done() *v1alpha1.Delegation {
 		Status: v1alpha1.DelegationStatus{
 			ObservedGeneration: 2, Phase: v1alpha1.PhaseCompleted, TaskID: "t-1", ContextID: "c-uid-1", State: v1alpha1.TaskStateCompleted,
 			StateMessage: "done", StateTimestamp: &metav1.MicroTime{Time: at.Time}, BodyDigest: "sha256:b", Attempts: 1,
-			FirstAttemptTime: &at, LastAttemptTime: &at, StartTime: &at, CompletionTime: &at, Interruptions: 1,
-			AnsweredBy: &v1alpha1.Claim{Name: "answer", UID: "uid-2", Interruption: 1},
+			FirstAttemptTime: &at, LastAttemptTime: &at, StartTime: &at, CompletionTime: &at, MessageID: "uid-1",
+			Questions:  []v1alpha1.Question{{Number: 1, Time: at, Preview: "Which account?", Reply: &v1alpha1.Reply{Name: "reply", UID: "uid-2", Time: &at}}},
 			Results:    v1alpha1.Results{Artifacts: []v1alpha1.ArtifactStatus{{Name: "report", Text: "balanced"}}},
 			Duplicates: []v1alpha1.DuplicateTask{{TaskID: "t-2", Canceled: true}},
 			Conditions: []metav1.Condition{
@@ -65,13 +68,26 @@ func done() *v1alpha1.Delegation {
 	return d
 }
 
+// fail makes the job of done one whose task has failed.
+func fail(d *v1alpha1.Delegation) {
+	d.Status.Phase, d.Status.State = v1alpha1.PhaseFailed, v1alpha1.TaskStateFailed
+}
+
+// failRetry makes the job of done one whose second message was never delivered.
+func failRetry(d *v1alpha1.Delegation) {
+	d.Annotations[v1alpha1.AttemptAnnotation], d.Spec.RetryRequest = retryJournal, &v1alpha1.RetryRequest{Number: 1, MessageID: "uid-1"}
+	s := &d.Status
+	s.Phase, s.TaskID, s.State, s.Questions = v1alpha1.PhaseUndelivered, "", "", nil
+	s.Retries, s.MessageID, s.RetryHistory = 1, "uid-1-retry-1", []v1alpha1.RetryRecord{{MessageID: "uid-1", TaskID: "t-1", Time: d.CreationTimestamp}}
+}
+
 // finishedVariants are finished Delegations, by what is special about them.
 var finishedVariants = map[string]func(*v1alpha1.Delegation){
 	"completed":    func(*v1alpha1.Delegation) {},
 	"without TTL":  func(d *v1alpha1.Delegation) { d.Spec.TTLSecondsAfterFinished = nil },
 	"edited later": func(d *v1alpha1.Delegation) { d.Generation = 3 },
 	"continues another": func(d *v1alpha1.Delegation) {
-		d.Spec.Refines, d.Spec.Continues = nil, &v1alpha1.QuestionReference{Name: "root"}
+		d.Spec.Refines, d.Spec.Continues = nil, &v1alpha1.QuestionReference{Name: "job"}
 	},
 	"another messageId":   func(d *v1alpha1.Delegation) { d.Spec.MessageID = "m-71" },
 	"own contextId":       func(d *v1alpha1.Delegation) { d.Spec.ContextID = "recon-09" },
@@ -79,11 +95,19 @@ var finishedVariants = map[string]func(*v1alpha1.Delegation){
 	"being deleted":       func(d *v1alpha1.Delegation) { d.DeletionTimestamp = &metav1.Time{Time: time.Unix(1e9, 0)} },
 	"never sent": func(d *v1alpha1.Delegation) {
 		d.Annotations, d.Finalizers, d.Status.TaskID, d.Status.Attempts, d.Status.Phase = nil, nil, "", 0, v1alpha1.PhaseRejected
-		d.Status.Conditions[0].Status, d.Status.Conditions[0].Reason = metav1.ConditionFalse, "MessageIdInUse"
+		d.Status.Conditions[1].Status, d.Status.Conditions[1].Reason = metav1.ConditionFalse, v1alpha1.ReasonMessageIDInUse
 	},
 	"journalled without an outcome": func(d *v1alpha1.Delegation) {
 		d.Status.TaskID, d.Status.Attempts, d.Status.Phase = "", 0, v1alpha1.PhaseUndelivered
 	},
+	"failed":              fail,
+	"failed and canceled": func(d *v1alpha1.Delegation) { fail(d); d.Spec.Cancel = true },
+	"with a refused request for a retry": func(d *v1alpha1.Delegation) {
+		fail(d)
+		d.Generation, d.Spec.RetryRequest = 3, &v1alpha1.RetryRequest{Number: 1, MessageID: "another"}
+	},
+	"retried":                    failRetry,
+	"retried, without a journal": func(d *v1alpha1.Delegation) { failRetry(d); d.Annotations = nil },
 	"lost while it asked": func(d *v1alpha1.Delegation) {
 		d.Status.Phase, d.Status.State = v1alpha1.PhaseFailed, v1alpha1.TaskStateInputRequired
 	},
@@ -156,7 +180,7 @@ func TestStrippedCopiesLeadToTheSameDecisions(t *testing.T) {
 			if diff := cmp.Diff(copied, strip(t, copied)); diff != "" {
 				t.Errorf("stripped again it is another: %s", diff)
 			}
-			if copied.ManagedFields != nil || copied.Labels != nil || copied.Spec.Message.Parts != nil || copied.Status.Artifacts != nil || copied.Status.Conditions != nil {
+			if copied.ManagedFields != nil || copied.Labels != nil || copied.Spec.Message.Parts != nil || copied.Status.Artifacts != nil || len(copied.Status.Conditions) > 1 {
 				t.Errorf("the copy has fields that nothing reads: %+v", copied)
 			}
 			wantSameFromList(t, d)
@@ -170,11 +194,15 @@ func readByOthers(d *v1alpha1.Delegation) []any {
 	wasSent := d.Annotations[v1alpha1.AttemptAnnotation] != "" || s.TaskID != "" || s.Attempts > 0
 	out := []any{
 		wasSent, outbox.IsWaiting(d), d.AgentKey(), d.UsesForeignAgent(), d.Spec.MessageID, d.Spec.ContextID, d.CreationTimestamp, d.UID, d.Name, d.Namespace,
-		d.ResourceVersion, d.Finalizers, d.OwnerReferences, s.Phase, s.TaskID, s.ContextID, s.State, s.Interruptions, s.AnsweredBy, s.Duplicates,
-		s.CompletionTime, s.Attempts,
+		d.ResourceVersion, d.Finalizers, d.OwnerReferences, s.Phase, s.TaskID, s.ContextID, s.State, s.RetryHistory, s.Duplicates,
+		s.CompletionTime, s.Attempts, s.Delivery, d.Spec.Author, outbox.SentMessageID(d), outbox.FindClaim(d),
+		outbox.CanRetry(d), outbox.CanRetry(d) && outbox.NeedsForce(d),
 	}
-	if !s.State.Terminal() {
-		out = append(out, s.StateTimestamp)
+	if s.Retries > 0 { // the journal names who requested the retry
+		out = append(out, d.Annotations[v1alpha1.AttemptAnnotation])
+	}
+	if q := s.LatestQuestion(); q != nil {
+		out = append(out, q.Number)
 	}
 	return out
 }
@@ -188,6 +216,14 @@ func TestUnfinishedDelegationsAreCachedWhole(t *testing.T) {
 		"the task is in progress":    {change: func(d *v1alpha1.Delegation) { d.Status.Phase = v1alpha1.PhaseWorking }},
 		"a duplicate isn't canceled": {change: func(d *v1alpha1.Delegation) { d.Status.Duplicates[0].Canceled = false }},
 		"the outcome is unknown":     {change: func(d *v1alpha1.Delegation) { d.Status.Phase, d.Status.Conditions = v1alpha1.PhaseUnknown, nil }},
+		"a retry is requested": {change: func(d *v1alpha1.Delegation) {
+			fail(d)
+			d.Spec.RetryRequest = new(outbox.NextRetryRequest(d))
+		}},
+		"the journal has a retry that the status lacks": {change: func(d *v1alpha1.Delegation) {
+			fail(d)
+			d.Annotations[v1alpha1.AttemptAnnotation] = retryJournal
+		}},
 		"a person decides what to do": {hasManagers: true, change: func(d *v1alpha1.Delegation) {
 			d.Status.Phase, d.Status.Conditions = v1alpha1.PhaseUnknown, nil
 			d.Spec.Resolution = &v1alpha1.Resolution{Action: v1alpha1.ResolutionResend}
@@ -281,11 +317,6 @@ func TestWritesToFinishedDelegationsEraseNothing(t *testing.T) {
 			c.pass(d)
 		}, func(want *v1alpha1.Delegation) {
 			want.Status.Duplicates = append(want.Status.Duplicates, v1alpha1.DuplicateTask{TaskID: "task-1", Canceled: true})
-		}},
-		{"when a question is claimed", func(d *v1alpha1.Delegation) {
-			c.must(c.claim(t.Context(), &pass{}, outbox.Claim{Root: c.cached(d), Claim: v1alpha1.Claim{Name: "another", UID: "uid-3", Interruption: 1}}))
-		}, func(want *v1alpha1.Delegation) {
-			want.Status.AnsweredBy = &v1alpha1.Claim{Name: "another", UID: "uid-3", Interruption: 1}
 		}},
 		{"when nothing is to be written", func(d *v1alpha1.Delegation) { c.pass(d) }, func(*v1alpha1.Delegation) {}},
 	} {

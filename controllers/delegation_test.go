@@ -357,22 +357,32 @@ func TestHintForAnUnusableAgentStartsNoPass(t *testing.T) {
 	}
 }
 
-func TestReplyClaimsItsQuestion(t *testing.T) {
+func TestSecondClaimOfAQuestionConflicts(t *testing.T) {
 	c := newCluster(t)
-	root := newDelegation(c.newNamespace(), "")
-	c.create(root)
+	job := newDelegation(c.newNamespace(), "")
+	c.create(job)
 	claim := func(name string) error {
-		return c.claim(t.Context(), &pass{},
-			outbox.Claim{Root: root, Claim: v1alpha1.Claim{Name: name, UID: types.UID(name), Interruption: 1}})
+		question := v1alpha1.Question{Number: 1, Time: metav1.Now(), Reply: &v1alpha1.Reply{Name: name, UID: types.UID(name)}}
+		status := v1alpha1.DelegationStatus{Questions: []v1alpha1.Question{question}}
+		return c.updateJob(t.Context(), &pass{}, outbox.UpdateJob{Job: job, Update: outbox.Update{Status: status}})
 	}
-	if err := claim("first"); err != nil {
-		t.Fatal(err)
-	}
+	c.must(claim("first"))
 	if err := claim("second"); !apierrors.IsConflict(err) {
 		t.Errorf("the second claim: %v, want a conflict", err)
 	}
-	if is := c.read(root).Status.AnsweredBy; is == nil || is.Name != "first" {
+	if is := outbox.FindClaim(c.read(job)); is == nil || is.Name != "first" {
 		t.Errorf("the question is claimed by %+v, want first", is)
+	}
+}
+
+func TestCallsOfAnEarlierRetryAreForgotten(t *testing.T) {
+	d, m := done(), &memory{calls: outbox.Calls{{Operation: outbox.ListTasks}: {}}}
+	if m.forgetEarlierRetry(d); len(m.calls) != 1 {
+		t.Error("the lookup was forgotten without a retry")
+	}
+	d.Annotations[v1alpha1.AttemptAnnotation] = retryJournal
+	if m.forgetEarlierRetry(d); len(m.calls) != 0 {
+		t.Error("the lookup of the earlier messageId would count for the retry")
 	}
 }
 

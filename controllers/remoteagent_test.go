@@ -501,6 +501,15 @@ func TestRemoteAgentReconcile(t *testing.T) {
 	}
 }
 
+func TestNoPauseForAnUnreadableCardExceeds30Seconds(t *testing.T) {
+	retries := newCardRetries()
+	for range 100 {
+		if pause := retries.When(client.ObjectKey{Name: "finance"}); pause > 30*time.Second {
+			t.Fatalf("the card is read again after %s", pause)
+		}
+	}
+}
+
 func TestDeletionsWaitForUsers(t *testing.T) {
 	c := newCluster(t)
 	owner, books, travel := c.newNamespace(), c.newNamespace("team", "books"), c.newNamespace()
