@@ -143,6 +143,9 @@ func restoreRetry(d *v1alpha1.Delegation, journalled Retry) Retry {
 	}
 	if request := d.Spec.RetryRequest; request != nil {
 		retry.Author = request.Author
+		if s.ObservedGeneration == d.Generation { // the operator has seen the request, and may have carried it out
+			retry.Request = request.Number
+		}
 	}
 	return retry
 }

@@ -625,3 +625,50 @@ func TestCallsThatWaitForASlotHaveAnEnd(t *testing.T) {
 		}
 	}
 }
+
+// TestNoPauseForAnUnreachableAgentExceeds30Seconds plays an outage of an hour. Nothing wakes a Delegation when its agent is back.
+func TestNoPauseForAnUnreachableAgentExceeds30Seconds(t *testing.T) {
+	verifying := replyToJob(askingJob())
+	verifying.Delegation.Spec.Continues.Digest = verifying.Related.Job.Status.OpenQuestion().Digest
+	duplicate := newWorld().bound(v1alpha1.TaskStateCompleted)
+	duplicate.Delegation.Status.Duplicates = []v1alpha1.DuplicateTask{{TaskID: "t-5b"}}
+	adopting := unknownFor(0).withSpec(func(s *v1alpha1.DelegationSpec) {
+		s.Resolution = &v1alpha1.Resolution{Action: v1alpha1.ResolutionAdopt, TaskID: "t-5a"}
+	})
+	for name, w := range map[string]*world{
+		"attempts":                         minted(),
+		"copies after a lost response":     minted().deduplicating().recorded(1, Ambiguous),
+		"lookups before the first attempt": newWorld(),
+		"lookups after a lost response":    newWorld().recorded(1, Ambiguous),
+		"polls that look for a reply":      replyToJob(askingJob()).sendNext(Ambiguous).advance(),
+		"polls that verify a question":     verifying,
+		"polls of a task to adopt":         adopting,
+		"requests to cancel a task":        newWorld().bound(v1alpha1.TaskStateWorking).withCancel(),
+		"requests to cancel a duplicate":   duplicate,
+	} {
+		t.Run(name, func(t *testing.T) {
+			w.Calls = Calls{}
+			for last, calls := w.Now, 0; w.Now.Before(start.Add(time.Hour)); {
+				switch step := Next(w.advance().State).(type) {
+				case Call:
+					if last, calls = w.Now, calls+1; calls > 1000 {
+						t.Fatal("the calls have no backoff")
+					}
+					if step.Operation == SendMessage {
+						w.sendNext(NotSent)
+					} else {
+						w.Calls.Add(step.Key(), &Result{Started: w.Now, Exchange: Exchange{Outcome: NotSent, Reason: "ConnectionFailed"}}, w.Now)
+					}
+				case Wait:
+					if !step.Until.After(w.Now) || step.Until.Sub(last) > 30*time.Second {
+						t.Fatalf("after the call at %s the next pass is at %s", last, step.Until)
+					}
+					w.Calls.DropPayload()
+					w.Now = step.Until
+				default:
+					t.Fatalf("the next step is %+v, want a Call or a Wait", step)
+				}
+			}
+		})
+	}
+}

@@ -51,7 +51,7 @@ func (c *decision) classifyQuestion(r *Result) questionKind {
 	hasChanged := hasOtherContent || differs(shown.MessageID, latest.Fingerprint.MessageID) ||
 		(shown.Message == "" && differs(shown.Artifacts, latest.Fingerprint.Artifacts))
 	replier := c.Related.Replier
-	isReplied := latest.IsReplied() ||
+	isReplied := latest.IsReplied() || isUnclaimedRepeat(latest) ||
 		(replier != nil && isClaimOf(latest, replier) && slices.Contains(t.History, MessageID(replier)))
 	switch {
 	case isReplied && hasChanged, hasOtherContent && isNewer(t, c.status.StateTimestamp):
@@ -64,6 +64,10 @@ func (c *decision) classifyQuestion(r *Result) questionKind {
 	}
 	return sameQuestion
 }
+
+// isUnclaimedRepeat reports whether a question is repeated and has no reply of its own. It may still be the
+// question before it, whose reply a slow agent works on.
+func isUnclaimedRepeat(q *v1alpha1.Question) bool { return q.Repeated && q.Reply == nil }
 
 // differs compares two members of fingerprints. Some responses leave a member out, which isn't a difference.
 func differs(a, b string) bool { return a != "" && b != "" && a != b }
@@ -88,7 +92,7 @@ func (c *decision) recordQuestion(s *draft, r *Result) bool {
 	}
 	// If the task moves on from a repeated question without a reply, the agent was only slow. That entry must not count,
 	// or a reply that was written for question 3 would reach question 2.
-	if q := s.LatestQuestion(); q != nil && q.Repeated && q.Reply == nil && kind == newQuestion {
+	if q := s.LatestQuestion(); q != nil && isUnclaimedRepeat(q) && kind == newQuestion {
 		s.Questions = s.Questions[:len(s.Questions)-1]
 	}
 	if !t.State.Interrupted() {

@@ -5,6 +5,7 @@ package outbox
 
 import (
 	"testing"
+	"time"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 )
@@ -158,4 +159,238 @@ func TestRepliesDoNotWaitForEachOther(t *testing.T) {
 	if claims != 1 {
 		t.Errorf("%d replies claim the question, want 1", claims)
 	}
+}
+
+// replyToJob is a new reply to a job. Both share the job's Delegation, so the reply sees what becomes of it.
+func replyToJob(job *world) *world {
+	w := minted()
+	w.Now, w.Delegation.Name, w.Related.Job = job.Now, "reply", job.Delegation
+	w.Delegation.Spec.ContextID, w.Delegation.Spec.Continues = "", &v1alpha1.QuestionReference{Name: job.Delegation.Name}
+	return w
+}
+
+// respondedWith makes the next attempt, to which the agent responds with the task.
+func (w *world) respondedWith(t *Task) *world {
+	w.sendNext(Accepted).Result.Task = t
+	return w
+}
+
+func TestResponseToAReplyIsWrittenToTheJob(t *testing.T) {
+	const completed, working = v1alpha1.TaskStateCompleted, v1alpha1.TaskStateWorking
+	for _, c := range []struct {
+		name     string
+		response *Task
+		phase    v1alpha1.Phase
+		// isStored says that the response has content for the job, and questions is how many the job has afterwards.
+		isStored  bool
+		questions int32
+	}{
+		{"a working task makes the job Working", taskIn(working), v1alpha1.PhaseWorking, false, 1},
+		{"the artifacts of a working task are stored", taskIn(working, withDraft("report")), v1alpha1.PhaseWorking, true, 1},
+		{"a completed task completes the job with its results", taskIn(completed, withDraft("report")), v1alpha1.PhaseCompleted, true, 1},
+		{"a failed task schedules the job's retry", taskIn(v1alpha1.TaskStateFailed), v1alpha1.PhasePending, true, 1},
+		{"the same question makes the job Working", askingTask(firstQuestion), v1alpha1.PhaseWorking, false, 1},
+		{"another question is the job's next one", askingTask(nextQuestion), v1alpha1.PhaseInputRequired, true, 2},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			w := replyToJob(askingJob()).respondedWith(c.response)
+			if claim := w.Related.Job.Status.Questions[0].Reply; claim == nil || claim.Name != "reply" || claim.Time != nil {
+				t.Fatalf("the reply was sent with the claim %+v", claim)
+			}
+			mark, ok := Next(w.State).(UpdateJob)
+			if !ok {
+				t.Fatalf("the step after the response is %+v, want an UpdateJob", Next(w.State))
+			}
+			job := &mark.Update.Status
+			if isStored := mark.Update.Returned != nil; job.Phase != c.phase || isStored != c.isStored || countQuestions(job) != c.questions ||
+				!job.Questions[0].IsReplied() {
+				t.Errorf("the job is %s with the questions %+v; the response is stored: %t", job.Phase, job.Questions, isStored)
+			}
+			w.Related.Job.Status = *job
+			own, _ := Next(w.State).(Update)
+			s, question := own.Status, v1alpha1.QuestionPosition{Number: 1, TaskID: "t-5a"}
+			if s.Phase != v1alpha1.PhaseCompleted || ReadyReason(&s) != v1alpha1.ReasonReplyAccepted || s.TaskID != "t-5a" ||
+				s.State != c.response.State || s.RepliesTo != question || s.Questions != nil || own.Returned != nil {
+				t.Errorf("the reply's own write is %+v", own)
+			}
+		})
+	}
+}
+
+func TestResponseThatTheJobCannotTake(t *testing.T) {
+	result := taskIn(v1alpha1.TaskStateCompleted, withDraft("report"))
+	orphan := replyToJob(askingJob()).respondedWith(result)
+	orphan.Related.Job = nil
+	job := askingJob()
+	late := replyToJob(job).respondedWith(result)
+	job.polled(taskIn(v1alpha1.TaskStateCompleted)).advance()
+	direct := replyToJob(askingJob()).respondedWith(nil)
+	direct.Result.Reply = new("noted")
+	direct.Related.Job.Status = Next(direct.State).(UpdateJob).Update.Status
+	for name, w := range map[string]*world{
+		"the reply keeps the results if the job is gone":      orphan,
+		"the reply keeps the results if the job has finished": late,
+		"the reply keeps a response without a task":           direct,
+	} {
+		t.Run(name, func(t *testing.T) {
+			if u, _ := Next(w.State).(Update); u.Status.Phase != v1alpha1.PhaseCompleted || u.Returned == nil {
+				t.Errorf("the next step is %+v, want the reply's last write with the response", Next(w.State))
+			}
+		})
+	}
+}
+
+func TestLateResponseDoesNotReplaceTheNextQuestion(t *testing.T) {
+	job := askingJob()
+	w := replyToJob(job).respondedWith(taskIn(v1alpha1.TaskStateWorking))
+	job.polled(taskIn(v1alpha1.TaskStateWorking)).advance().polled(askingTask(nextQuestion)).advance()
+	w.advance()
+	if s := job.Delegation.Status; s.Question != nextQuestion || !s.Questions[0].IsReplied() || s.Questions[1].Reply != nil {
+		t.Errorf("the job asks %q, and has the questions %+v", s.Question, s.Questions)
+	}
+}
+
+func TestReplyCompletesFromTheMark(t *testing.T) {
+	// crashed has written the response to the job, and nothing to its own status.
+	crashed := func(state v1alpha1.TaskState) *world {
+		w := replyToJob(askingJob()).respondedWith(taskIn(state))
+		w.Related.Job.Status, w.Calls, w.Self = Next(w.State).(UpdateJob).Update.Status, nil, "manager-2"
+		return w
+	}
+	completes := func(name string, w *world, want Step) row {
+		return row{name: name, world: w, want: want, writes: 1, phase: v1alpha1.PhaseCompleted, reason: v1alpha1.ReasonReplyAccepted}
+	}
+	runRows(t,
+		completes("a reply completes without a call after a crash", crashed(v1alpha1.TaskStateWorking), Wait{}),
+		completes("a reply completes although the job has finished", crashed(v1alpha1.TaskStateCompleted), Wait{}),
+		completes("a canceled reply completes, and doesn't cancel the task", crashed(v1alpha1.TaskStateWorking).withCancel(), Wait{}),
+		completes("a deleted reply is released, and doesn't cancel the task", crashed(v1alpha1.TaskStateWorking).deleted(0), Release{}),
+	)
+}
+
+func TestCancelWithdrawsAReply(t *testing.T) {
+	after := func(outcome Outcome) *world {
+		return replyToJob(askingJob()).deduplicating().sendNext(outcome).advance().at(time.Minute).withCancel()
+	}
+	runRows(t,
+		row{name: "a reply that has only claimed its question is Canceled", world: replyToJob(askingJob()).advance().withCancel(), want: Wait{}, writes: 1,
+			phase: v1alpha1.PhaseCanceled, reason: "CanceledBeforeDelivery"},
+		row{name: "a reply that didn't reach the agent is Canceled", world: after(NotSent), want: Wait{}, writes: 1, phase: v1alpha1.PhaseCanceled,
+			reason: "CanceledBeforeDelivery"},
+		row{name: "a reply that the agent may have is looked up, and no copy is sent", world: after(Ambiguous), want: Call{}, writes: 1,
+			phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering, check: asksFor(GetTask)},
+	)
+}
+
+func TestReplyToARepeatedQuestion(t *testing.T) {
+	withDigestOf := func(question int) *world {
+		job := repeatingJob()
+		w := replyToJob(job).polled(askingTask(firstQuestion))
+		w.Delegation.UID, w.Delegation.Spec.Continues.Digest = "uid-2", job.Delegation.Status.Questions[question].Digest
+		return w
+	}
+	inAdvance := func(job *world) *world {
+		w := replyToJob(job)
+		w.Delegation.UID, w.Delegation.Spec.Continues.Question = "uid-2", 2
+		return w
+	}
+	runRows(t,
+		row{name: "a reply with the new digest claims the repeated question", world: withDigestOf(1), want: UpdateJob{}},
+		row{name: "a reply with the first digest is rejected", world: withDigestOf(0), want: Wait{}, writes: 1, phase: v1alpha1.PhaseRejected,
+			reason: v1alpha1.ReasonQuestionClosed},
+		row{name: "a reply without a digest waits", world: inAdvance(repeatingJob()), want: Wait{}, writes: 1, phase: v1alpha1.PhasePending,
+			reason: v1alpha1.ReasonTargetNotAsking},
+		row{name: "a reply without a digest claims the question that a slow agent asks next",
+			world: inAdvance(repeatingJob().polled(askingTask(nextQuestion, withOtherID)).advance()), want: UpdateJob{}},
+	)
+}
+
+func TestRepliesAndRetries(t *testing.T) {
+	const pending, closed = v1alpha1.PhasePending, v1alpha1.ReasonQuestionClosed
+	fail := func(job *world) *world { return job.polled(taskIn(v1alpha1.TaskStateFailed)).advance() }
+	askAgain := func(job *world) { fail(job).at(retryDue).runTask("t-5b", v1alpha1.TaskStateInputRequired) }
+	// play writes a reply to a job, and then lets the job go on.
+	play := func(job *world, reply func(*world), then func(job *world)) *world {
+		w := replyToJob(job)
+		reply(w)
+		then(job)
+		w.Now = job.Now
+		return w
+	}
+	working := func(limit int32) *world { return retryingJob(limit).runTask("t-5a", v1alpha1.TaskStateWorking) }
+	wait := func(w *world) { w.advance() }
+	suspended := func(w *world) {
+		w.Delegation.Spec.Suspend = true
+		w.advance().Delegation.Spec.Suspend = false
+	}
+	attempted := func(outcome Outcome) func(*world) {
+		return func(w *world) { w.deduplicating().sendNext(outcome).advance() }
+	}
+	rejected := func(name string, w *world) row {
+		return row{name: name, world: w, want: Wait{}, writes: 1, phase: v1alpha1.PhaseRejected, reason: closed}
+	}
+	reaches := func(task string) func(*testing.T, Step, *v1alpha1.DelegationStatus) {
+		return func(t *testing.T, step Step, _ *v1alpha1.DelegationStatus) {
+			if call, _ := step.(Call); call.Envelope.TaskID != task {
+				t.Errorf("the reply is sent to task %q, want %s", call.Envelope.TaskID, task)
+			}
+		}
+	}
+	runRows(t,
+		row{name: "a reply that was written in advance waits between two retries", world: play(working(2), wait, func(job *world) { fail(job) }), want: Wait{},
+			writes: 1, phase: pending, reason: v1alpha1.ReasonTargetNotBound},
+		row{name: "a reply that was written in advance is sent to the next task", world: play(working(2), wait, askAgain).advance(),
+			want: Call{Operation: SendMessage}, phase: pending, reason: v1alpha1.ReasonTargetNotAsking, check: reaches("t-5b")},
+		row{name: "a reply that was written in advance waits for a retry of a Failed job", world: play(working(0), wait, func(job *world) { fail(job) }),
+			want: Wait{}, writes: 1, phase: pending, reason: v1alpha1.ReasonDependencyFailed, check: all(stalled(true), names("kubectl delegation retry"))},
+		rejected("a reply that was written in advance is rejected if the job is canceled",
+			play(working(2), wait, func(job *world) { fail(job).withCancel().advance() })),
+		rejected("a reply that saw its question is rejected when that task fails", play(askingJob(), suspended, func(job *world) { fail(job) })),
+		rejected("a reply that saw its question isn't sent to the next task", play(askingJob(), suspended, askAgain)),
+		rejected("a reply that didn't reach the agent isn't sent to the next task", play(askingJob(), attempted(NotSent), askAgain)),
+		row{name: "a copy of a reply is sent to the task of its first attempt", world: play(askingJob(), attempted(Ambiguous), askAgain),
+			want: Call{Operation: SendMessage}, phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering, check: reaches("t-5a")},
+	)
+}
+
+func TestResponseOfAnEarlierTaskIsNotWrittenToTheJob(t *testing.T) {
+	job := askingJob()
+	w := replyToJob(job).respondedWith(taskIn(v1alpha1.TaskStateFailed))
+	job.polled(taskIn(v1alpha1.TaskStateFailed)).advance().at(retryDue).runTask("t-5b", v1alpha1.TaskStateInputRequired)
+	row{world: w, want: Wait{}, writes: 1, phase: v1alpha1.PhaseCompleted, reason: v1alpha1.ReasonReplyAccepted}.run(t)
+}
+
+// A restore without the status drops the claim of a reply, which then recovers by a copy.
+func TestReplyThatLostItsClaim(t *testing.T) {
+	for name, c := range map[string]struct {
+		asked    string
+		isMarked bool
+	}{
+		"the response marks the question that the reply was sent to": {firstQuestion, true},
+		"the response doesn't mark another question":                 {nextQuestion, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := replyToJob(askingJob()).deduplicating().sendNext(Ambiguous).advance().at(time.Minute)
+			w.Related.Job = askingJob().polled(askingTask(c.asked)).advance().Delegation
+			w.respondedWith(askingTask(c.asked)).advance()
+			if q := w.Related.Job.Status.LatestQuestion(); q.IsReplied() != c.isMarked || w.Delegation.Status.Phase != v1alpha1.PhaseCompleted {
+				t.Errorf("the reply is %s, and the question has the reply %+v", w.Delegation.Status.Phase, q.Reply)
+			}
+		})
+	}
+}
+
+func TestReplyToAJobWithoutATask(t *testing.T) {
+	withDigest := func(job *world) *world {
+		return replyToJob(job).withSpec(func(s *v1alpha1.DelegationSpec) { s.Continues.Digest = "sha256:question" })
+	}
+	ends := func(name string, w *world, phase v1alpha1.Phase, reason string) row {
+		return row{name: name, world: w, want: Wait{}, writes: 1, phase: phase, reason: reason}
+	}
+	runRows(t,
+		ends("a reply with a digest waits while a restored job may find its task", withDigest(retryingJob(0)), v1alpha1.PhasePending, v1alpha1.ReasonTargetNotBound),
+		ends("a reply with a digest is rejected if the job has begun a retry", withDigest(jobBeforeRetry().at(retryDue).advance()), v1alpha1.PhaseRejected,
+			v1alpha1.ReasonQuestionClosed),
+		ends("a reply is rejected if the job was canceled before its first attempt", replyToJob(retryingJob(0).withCancel().advance()), v1alpha1.PhaseRejected, "NoTask"),
+	)
 }

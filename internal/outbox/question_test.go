@@ -1,0 +1,198 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package outbox
+
+import (
+	"testing"
+	"time"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+)
+
+const firstQuestion, nextQuestion = "Which account?", "Which month?"
+
+// askingTask is task t-5a with a question, and without a timestamp.
+func askingTask(text string, changes ...func(*Task)) *Task {
+	t := &Task{
+		ID: "t-5a", State: v1alpha1.TaskStateInputRequired, Message: text, MessageID: "q-1",
+		MessageParts: []ArtifactPart{{Text: true, Content: []byte(text)}},
+	}
+	for _, change := range changes {
+		change(t)
+	}
+	return t
+}
+
+func withDraft(text string) func(*Task) {
+	return func(t *Task) { t.Artifacts = []Artifact{{Parts: []ArtifactPart{{Text: true, Content: []byte(text)}}}} }
+}
+
+func withTime(after time.Duration) func(*Task) {
+	return func(t *Task) { t.Timestamp = start.Add(after) }
+}
+
+func withOtherID(t *Task) { t.MessageID = "q-2" }
+
+func withoutMessage(t *Task) { t.Message, t.MessageID, t.MessageParts = "", "", nil }
+
+func taskIn(state v1alpha1.TaskState, changes ...func(*Task)) *Task {
+	return askingTask("", append(changes, withoutMessage, func(t *Task) { t.State = state })...)
+}
+
+// askingJob is a job with retries whose task asks the first question.
+func askingJob(changes ...func(*Task)) *world {
+	w := retryingJob(2)
+	w.Delegation.Name, w.Delegation.UID = "job", "uid-job"
+	w.sendNext(Accepted).Result.Task = askingTask(firstQuestion, changes...)
+	return w.advance()
+}
+
+// polled makes a poll that shows the task the only call that was made.
+func (w *world) polled(t *Task) *world {
+	w.result(GetTask, Accepted).about(t.ID).Result.Task = t
+	return w
+}
+
+// repliedJob is an askingJob whose reply the agent has accepted at start. The response showed the same question.
+func repliedJob(changes ...func(*Task)) *world {
+	job := askingJob(changes...)
+	replyToJob(job).respondedWith(askingTask(firstQuestion, changes...)).advance()
+	return job
+}
+
+// repeatingJob is a repliedJob whose task has still asked the same 30 seconds later.
+func repeatingJob() *world {
+	return repliedJob().at(repeatAfter).polled(askingTask(firstQuestion)).advance()
+}
+
+// showsQuestion checks the number of the latest question, and the preview of the open one.
+func showsQuestion(number int32, preview string, isRepeated bool) func(*testing.T, Step, *v1alpha1.DelegationStatus) {
+	return func(t *testing.T, _ Step, s *v1alpha1.DelegationStatus) {
+		if q := s.LatestQuestion(); q.Number != number || s.Question != preview || q.Repeated != isRepeated {
+			t.Errorf("question %d is %q, repeated: %t; want %d, %q, %t", q.Number, s.Question, q.Repeated, number, preview, isRepeated)
+		}
+	}
+}
+
+// jobRow is a job that waits after so many writes, and whose reason is its phase.
+func jobRow(name string, w *world, writes int, phase v1alpha1.Phase, check func(*testing.T, Step, *v1alpha1.DelegationStatus)) row {
+	return row{name: name, world: w, want: Wait{}, writes: writes, phase: phase, reason: string(phase), check: check}
+}
+
+func TestQuestionWithoutAReply(t *testing.T) {
+	const asks = v1alpha1.PhaseInputRequired
+	first := showsQuestion(1, firstQuestion, false)
+	longer := func(t *Task) { t.MessageParts[0].Content = []byte(firstQuestion + " EUR 9999") }
+	link := func(query string) func(*Task) {
+		return func(t *Task) {
+			t.MessageParts = append(t.MessageParts, ArtifactPart{URL: "https://example.com/draft?" + query})
+		}
+	}
+	runRows(t,
+		jobRow("the same question isn't written again", askingJob().polled(askingTask(firstQuestion)), 0, asks, first),
+		jobRow("a newer timestamp isn't written", askingJob(withTime(0)).polled(askingTask(firstQuestion, withTime(time.Second))), 0, asks, first),
+		jobRow("another id of the message isn't written", askingJob().polled(askingTask(firstQuestion, withOtherID)), 0, asks, first),
+		jobRow("another query of a link isn't written", askingJob(link("signature=1")).polled(askingTask(firstQuestion, link("signature=2"))), 0, asks, first),
+		jobRow("a poll that lacks the artifacts isn't written", askingJob(withDraft("one")).polled(askingTask(firstQuestion)), 0, asks, first),
+		jobRow("a poll that lacks the message isn't written", askingJob().polled(askingTask("", withoutMessage)), 0, asks, first),
+		jobRow("a change beyond the preview is written to the same question", askingJob().polled(askingTask(firstQuestion, longer)), 1, asks, first),
+		jobRow("other artifacts are written to the same question", askingJob(withDraft("one")).polled(askingTask(firstQuestion, withDraft("two"))), 1, asks, first),
+		jobRow("another text without a timestamp is the same question in other words", askingJob().polled(askingTask(nextQuestion)), 1, asks,
+			showsQuestion(1, nextQuestion, false)),
+		jobRow("another text with a newer timestamp is the next question", askingJob(withTime(0)).polled(askingTask(nextQuestion, withTime(time.Second))), 1, asks,
+			showsQuestion(2, nextQuestion, false)),
+		jobRow("the same text after the task has worked is the next question",
+			askingJob().polled(taskIn(v1alpha1.TaskStateWorking)).advance().polled(askingTask(firstQuestion)), 1, asks, showsQuestion(2, firstQuestion, false)),
+	)
+}
+
+func TestQuestionAfterAReply(t *testing.T) {
+	const asks, works = v1alpha1.PhaseInputRequired, v1alpha1.PhaseWorking
+	closed := showsQuestion(1, "", false)
+	due := start.Add(repeatAfter).Truncate(time.Second).Sub(start)
+	pollsAtRepeat := func(t *testing.T, step Step, _ *v1alpha1.DelegationStatus) {
+		if wait, _ := step.(Wait); !wait.Poll || !wait.Until.Equal(start.Add(due)) {
+			t.Errorf("the next step is %+v, want a poll 30 seconds after the reply", step)
+		}
+	}
+	slowPoll := repliedJob().at(time.Minute).polled(askingTask(firstQuestion))
+	slowPoll.Result.Started = start.Add(time.Second)
+	wantsCredentials := func(t *Task) { t.State = v1alpha1.TaskStateAuthRequired }
+	runRows(t,
+		jobRow("the job is Working while the task still shows the question", repliedJob().at(due-time.Second).polled(askingTask(firstQuestion)), 0, works,
+			all(closed, pollsAtRepeat)),
+		jobRow("a newer timestamp isn't a new question", repliedJob(withTime(0)).polled(askingTask(firstQuestion, withTime(time.Second))), 0, works, closed),
+		jobRow("a further artifact isn't a new question", repliedJob(withDraft("one")).polled(askingTask(firstQuestion, withDraft("two"))), 0, works, closed),
+		jobRow("another text is a new question", repliedJob().polled(askingTask(nextQuestion)), 1, asks, showsQuestion(2, nextQuestion, false)),
+		jobRow("another id of the message is a new question", repliedJob().polled(askingTask(firstQuestion, withOtherID)), 1, asks,
+			showsQuestion(2, firstQuestion, false)),
+		jobRow("other artifacts are a new question if the task asks without a message",
+			repliedJob(withoutMessage, withDraft("one")).polled(askingTask("", withoutMessage, withDraft("two"))), 1, asks, showsQuestion(2, "", false)),
+		jobRow("a request for credentials is a new question", repliedJob().polled(askingTask(firstQuestion, wantsCredentials)), 1, v1alpha1.PhaseAuthRequired,
+			showsQuestion(2, firstQuestion, false)),
+		jobRow("the same question is repeated after 30 seconds", repliedJob().at(due).polled(askingTask(firstQuestion)), 1, asks,
+			showsQuestion(2, firstQuestion, true)),
+		jobRow("a repeated question keeps the text that the poll lacks", repliedJob().at(due).polled(askingTask("", withoutMessage)), 1, asks,
+			showsQuestion(2, firstQuestion, true)),
+		jobRow("a poll that began before the 30 seconds doesn't repeat the question", slowPoll, 0, works, closed),
+		jobRow("a repeated question isn't repeated again without a reply", repeatingJob().at(time.Hour).polled(askingTask(firstQuestion)), 0, asks,
+			showsQuestion(2, firstQuestion, true)),
+		jobRow("a repeated question is dropped when the task works", repeatingJob().polled(taskIn(v1alpha1.TaskStateWorking)), 1, works, closed),
+		jobRow("a slow agent's next question replaces the repeated one", repeatingJob().polled(askingTask(nextQuestion, withOtherID)), 1, asks,
+			showsQuestion(2, nextQuestion, false)),
+	)
+}
+
+func TestRepeatedQuestionHasAnotherDigest(t *testing.T) {
+	if q := repeatingJob().Delegation.Status.Questions; q[0].Digest == q[1].Digest {
+		t.Error("a reply to the first question would also fit the repeated one")
+	}
+}
+
+func TestStatusKeepsTheLatestQuestions(t *testing.T) {
+	w := askingJob()
+	for range maxQuestions + 2 {
+		w.polled(taskIn(v1alpha1.TaskStateWorking)).advance().polled(askingTask(nextQuestion)).advance()
+	}
+	if q := w.Delegation.Status.Questions; len(q) != maxQuestions || q[0].Number != 4 {
+		t.Errorf("the status has %d questions from number %d, want %d from 4", len(q), q[0].Number, maxQuestions)
+	}
+}
+
+// Some agents show the result or the next question only in the response to the reply.
+func TestJobWaitsForTheResponseToAReply(t *testing.T) {
+	const asks, completed = v1alpha1.PhaseInputRequired, v1alpha1.PhaseCompleted
+	// during is the job after its reply has claimed the question, and has got so far.
+	during := func(progress func(reply *world)) *world {
+		job := askingJob()
+		reply := replyToJob(job).deduplicating().advance()
+		progress(reply)
+		job.Related.Replier = reply.Delegation
+		return job
+	}
+	inFlight := func() *world { return during(func(reply *world) { reply.sendNext(Accepted) }) }
+	after := func(outcome Outcome) *world { return during(func(reply *world) { reply.sendNext(outcome).advance() }) }
+	copies := during(func(reply *world) {
+		reply.sendNext(Ambiguous).advance().at(20 * time.Second).sendNext(Ambiguous).advance()
+	})
+	unwritten := inFlight().at(time.Minute)
+	unwritten.Related.IsReplySending = true
+	done, first := taskIn(v1alpha1.TaskStateCompleted), showsQuestion(1, firstQuestion, false)
+	withReply := func(t *Task) { t.History = []string{"m-71", "uid-1"} }
+	runRows(t,
+		jobRow("the job doesn't finish during the reply's attempt, and polls again at its deadline", inFlight().polled(done), 0, asks, waits(timeout)),
+		jobRow("the job records no question during the reply's attempt", inFlight().polled(askingTask(nextQuestion, withReply)), 0, asks, first),
+		jobRow("the job records that the task works during the reply's attempt", inFlight().polled(taskIn(v1alpha1.TaskStateWorking)), 1, v1alpha1.PhaseWorking, nil),
+		jobRow("the job doesn't finish while this process has to write the response", unwritten.polled(done), 0, asks, nil),
+		jobRow("the job doesn't finish while a copy may bring the lost response", after(Ambiguous).polled(done), 0, asks, nil),
+		jobRow("the job finishes after the deadline of the reply's attempt", inFlight().at(timeout).polled(done), 1, completed, nil),
+		jobRow("further copies don't delay the end of the job", copies.at(timeout).polled(done), 1, completed, nil),
+		jobRow("the job finishes if the reply has only claimed the question", during(func(*world) {}).polled(done), 1, completed, nil),
+		jobRow("the job finishes if the reply didn't reach the agent", after(NotSent).polled(done), 1, completed, nil),
+		jobRow("another text is the next question if the history shows the reply", inFlight().at(timeout).polled(askingTask(nextQuestion, withReply)), 1, asks,
+			showsQuestion(2, nextQuestion, false)),
+		row{name: "the reply's attempt doesn't delay a request to cancel", world: inFlight().withCancel().polled(askingTask(nextQuestion)), want: Call{},
+			phase: asks, reason: string(asks), check: asksFor(CancelTask)},
+	)
+}
