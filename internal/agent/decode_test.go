@@ -151,7 +151,7 @@ func TestGetTask_results(t *testing.T) {
 	want := &outbox.Task{
 		ID: "t-1", ContextID: "c-1", State: v1alpha1.TaskStateCompleted, Timestamp: time.Date(2026, 11, 3, 14, 5, 6, 0, time.UTC),
 		Message: shorten(long+"\n"+`{"id":"call-5"}`, maxPreview), Metadata: []byte(`{"tokens":512}`), History: []string{"m-1", "m-2"}, Cited: []string{"m-0"},
-		MessageParts: []outbox.ArtifactPart{text(long), {MediaType: "application/json", Text: true, Content: []byte(`{"id":"call-5"}`)}},
+		MessageID: "s", MessageParts: []outbox.ArtifactPart{text(long), {MediaType: "application/json", Text: true, Content: []byte(`{"id":"call-5"}`)}},
 		Artifacts: []outbox.Artifact{
 			{ID: "r", Name: "report", Parts: []outbox.ArtifactPart{text("a"), text("c")}}, {ID: "artifact-2",
 				Parts: []outbox.ArtifactPart{text("b")}},

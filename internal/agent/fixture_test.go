@@ -165,7 +165,7 @@ func tokenUntil(t testing.TB, deadline time.Time) outbox.Token {
 	d := &v1alpha1.Delegation{}
 	d.ResourceVersion = "1"
 	attempt := outbox.Attempt{Number: 1, Holder: "test", Deadline: deadline, Body: "sha256:0"}
-	if err := outbox.WriteJournal(d, attempt); err != nil {
+	if err := outbox.WriteJournal(d, outbox.Journal{Attempt: &attempt}); err != nil {
 		t.Fatal(err)
 	}
 	token, err := outbox.Fence(d, "", attempt)

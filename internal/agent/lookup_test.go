@@ -311,40 +311,6 @@ func TestHistoryLength(t *testing.T) {
 	}
 }
 
-func TestListChanges(t *testing.T) {
-	since := time.Date(2026, 11, 3, 14, 0, 0, 500, time.UTC)
-	changed := listedTask{id: "t-1", state: "completed", timestamp: "2026-11-03T14:00:00Z"}
-	old := listedTask{id: "t-2", timestamp: "2026-11-03T13:59:59Z"}
-	for _, c := range []struct {
-		name    string
-		agent   *listingAgent
-		since   time.Time
-		outcome outbox.Outcome
-		reason  string
-		tasks   int
-	}{
-		{"changed tasks", &listingAgent{tasks: []listedTask{changed}}, since, outbox.Accepted, "", 1},
-		{"all tasks", &listingAgent{tasks: []listedTask{changed, old}}, time.Time{}, outbox.Accepted, "", 2},
-		{"the filter is ignored", &listingAgent{tasks: []listedTask{changed, old, {id: "t-3"}}}, since, outbox.Refused,
-			"FilterIgnored", 2},
-		{"many tasks have no time", &listingAgent{tasks: otherTasks(150), pageSize: 150}, since, outbox.Refused, "FilterIgnored",
-			101},
-		{"no such method", &listingAgent{responses: map[string]string{"ListTasks": rpcError(`{"code":-32601}`)}}, since,
-			outbox.Refused, "LookupUnsupported", 0},
-	} {
-		t.Run(c.name, func(t *testing.T) {
-			tasks, ex := connect(t, c.agent.open(t)).ListChanges(t.Context(), c.since)
-			if ex.Outcome != c.outcome || ex.Reason != c.reason || len(tasks) != c.tasks {
-				t.Errorf("got %+v and %d tasks", ex, len(tasks))
-			}
-			if first := c.agent.requests[0]; first.param("historyLength").Int() != 0 || !first.param("historyLength").Exists() ||
-				!c.since.IsZero() && first.param("statusTimestampAfter").String() != "2026-11-03T14:00:00.000Z" {
-				t.Errorf("asked with %s", first.body)
-			}
-		})
-	}
-}
-
 // A listing of many small tasks must not take much memory, and what is left out must not count as absent.
 func TestFindTask_manySmallTasks(t *testing.T) {
 	task := `{"id":"t"},`

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/http/httptest"
 	"regexp"
+	"strings"
 	"testing"
 	"time"
 
@@ -108,6 +109,23 @@ a2a_delegation_oldest_undelivered_timestamp_seconds{agent="finance",client="team
 `
 	if diff := cmp.Diff(want, scrape(newCollector(t))); diff != "" {
 		t.Error(diff)
+	}
+}
+
+func TestGaugesCountFromTheStartOfARetry(t *testing.T) {
+	between, retrying := delegationTo("finance", v1alpha1.PhasePending, "RetryScheduled", 10), delegationTo("finance", v1alpha1.PhasePending, "Retrying", 20)
+	between.Status.TaskID, retrying.Status.Retries = "t-1", 1
+	retrying.Annotations = map[string]string{v1alpha1.AttemptAnnotation: `{"retry":{"number":1,"started":"1970-01-01T00:10:00Z"}}`}
+	c := newCollector(t)
+	c.delegations = []toolscache.Store{newStore(t, between, retrying)}
+	page := scrape(c)
+	for _, want := range []string{
+		`oldest_undelivered_timestamp_seconds{agent="finance",client="team",namespace="books"} 600` + "\n",
+		`next_deadline_timestamp_seconds{agent="finance",client="team",namespace="books"} 259800` + "\n",
+	} {
+		if !strings.Contains(page, want) {
+			t.Errorf("the page lacks %s%s", want, page)
+		}
 	}
 }
 

@@ -10,7 +10,6 @@ import (
 	"maps"
 	"net/http"
 	"slices"
-	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -43,6 +42,7 @@ func TestPollIntervals(t *testing.T) {
 	working := outbox.Exchange{Outcome: outbox.Accepted, Task: &outbox.Task{State: v1alpha1.TaskStateWorking}}
 	asking := outbox.Exchange{Outcome: outbox.Accepted, Task: &outbox.Task{State: v1alpha1.TaskStateInputRequired}}
 	later := outbox.Exchange{Outcome: outbox.Accepted, Task: &outbox.Task{State: v1alpha1.TaskStateWorking, Timestamp: time.Unix(1, 0)}}
+	halfDone := outbox.Exchange{Outcome: outbox.Accepted, Task: &outbox.Task{State: v1alpha1.TaskStateWorking, Message: "50 %"}}
 	failed := outbox.Exchange{Outcome: outbox.Ambiguous}
 	busy := outbox.Exchange{Outcome: outbox.NotSent, RetryAfter: 5 * time.Minute}
 	for _, c := range []struct {
@@ -54,7 +54,8 @@ func TestPollIntervals(t *testing.T) {
 		{"while nothing changes the interval grows by half up to the maximum",
 			slices.Repeat([]outbox.Exchange{working}, 9), []float64{2, 3, 4.5, 6.75, 10.1, 15.2, 22.8, 30, 30, 30}},
 		{"a new state makes polls frequent again", []outbox.Exchange{working, working, asking, asking}, []float64{2, 3, 4.5, 2, 3}},
-		{"a new timestamp makes polls frequent again", []outbox.Exchange{working, working, later, later}, []float64{2, 3, 4.5, 2, 3}},
+		{"a new message makes polls frequent again", []outbox.Exchange{working, working, halfDone, halfDone}, []float64{2, 3, 4.5, 2, 3}},
+		{"a new timestamp alone doesn't make polls frequent", []outbox.Exchange{working, working, later, later}, []float64{2, 3, 4.5, 6.75, 10.1}},
 		{"a poll that fails makes polls rarer", []outbox.Exchange{failed, failed, failed}, []float64{2, 3, 4.5, 6.75}},
 		{"an agent gets the time that it asks for", []outbox.Exchange{busy, working}, []float64{2, 300, 4.5}},
 	} {
@@ -72,6 +73,21 @@ func TestPollIntervals(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+func TestNoPauseAfterAFailedPollExceeds30Seconds(t *testing.T) {
+	now := clocktesting.NewFakePassiveClock(time.Unix(0, 0))
+	p, task := &Planner{Clock: now}, polledTask("reconcile", "t-1")
+	task.Updates.PollInterval.Duration, task.Updates.MaxPollInterval.Duration = time.Minute, time.Hour
+	now.SetTime(p.Track(task))
+	for range 100 {
+		p.Polled(task.UID, now.Now(), outbox.Exchange{Outcome: outbox.NotSent})
+		next := p.Track(task)
+		if pause := next.Sub(now.Now()); pause > 30*time.Second {
+			t.Fatalf("the next poll is after %s", pause)
+		}
+		now.SetTime(next)
 	}
 }
 
@@ -128,9 +144,6 @@ func (l *pollLoop) connect() *agent.Client {
 
 func (l *pollLoop) follow(task Task) {
 	task.Client = l.client
-	if state, at := l.agent.state(task.ID); !at.IsZero() {
-		task.State, task.Timestamp = state, at
-	}
 	l.mu.Lock()
 	l.tasks[task.Name] = &task
 	l.mu.Unlock()
@@ -164,7 +177,7 @@ func (l *pollLoop) pass(name types.NamespacedName) {
 		l.Polled(task.UID, began, ex)
 		if ex.Task != nil {
 			l.mu.Lock()
-			l.tasks[name].State, l.tasks[name].Timestamp = ex.Task.State, ex.Task.Timestamp
+			l.tasks[name].State = ex.Task.State
 			task = *l.tasks[name]
 			l.mu.Unlock()
 		}
@@ -205,9 +218,7 @@ func (l *pollLoop) latency(task string) time.Duration {
 
 func TestPollsTakeTurns(t *testing.T) {
 	const perSecond = 50
-	inPollLoop(t, 1000, func(a *taskAgent, task *Task) {
-		a.cannotList, task.Limits.PerSecond = true, perSecond
-	}, func(l *pollLoop) {
+	inPollLoop(t, 1000, func(_ *taskAgent, task *Task) { task.Limits.PerSecond = perSecond }, func(l *pollLoop) {
 		l.wait(time.Minute)
 		polls := l.count(time.Minute)
 		if n := polls["GetTask"]; n < 60*perSecond*4/10 || n > 60*perSecond/2+perSecond {
@@ -275,42 +286,6 @@ func TestPollHints(t *testing.T) {
 			t.Errorf("the next poll is after %s, want %s", after, hintInterval)
 		}
 	})
-	t.Run("a reply that was accepted polls the task for the Delegation that asked", func(t *testing.T) {
-		inPollLoop(t, 1, nil, func(l *pollLoop) {
-			l.wait(time.Minute) // polls are rare now
-			l.agent.takeCalls()
-			l.follow(polledTask("reply", "t-0"))
-			l.wait(hintInterval)
-			if n := l.agent.takeCalls()["GetTask"]; n != 1 {
-				t.Errorf("%d polls, want 1", n)
-			}
-		})
-	})
-	t.Run("a change polls the task for all Delegations that follow it", func(t *testing.T) {
-		inPollLoop(t, 1, nil, func(l *pollLoop) {
-			l.follow(polledTask("reply", "t-0"))
-			l.wait(time.Minute) // polls are rare now
-			l.agent.change("t-0", v1alpha1.TaskStateAuthRequired)
-			l.Hint("reply")
-			if n := l.count(100 * time.Millisecond)["GetTask"]; n != 2 {
-				t.Errorf("%d polls, want 2", n)
-			}
-		})
-	})
-}
-
-func TestPollsAreFrequentAgainAfterListingsStop(t *testing.T) {
-	inPollLoop(t, minListed, nil, func(l *pollLoop) {
-		l.wait(time.Minute)
-		l.agent.change("t-0", v1alpha1.TaskStateCompleted) // too few tasks are left to list them
-		l.wait(2 * time.Minute)
-		l.agent.change("t-new", v1alpha1.TaskStateWorking)
-		l.follow(polledTask("new", "t-new"))
-		l.wait(5 * time.Second)
-		if took := l.latency("t-new"); took > 5*time.Second {
-			t.Errorf("the change of a new task was polled after %s", took)
-		}
-	})
 }
 
 func TestPollsWithStreams(t *testing.T) {
@@ -350,15 +325,6 @@ func TestPollsWithStreams(t *testing.T) {
 			l.agent.change("t-0", v1alpha1.TaskStateInputRequired)
 			l.wait(time.Second)
 			l.wantStreams(0)
-		})
-	})
-	t.Run("two Delegations of a task share a stream", func(t *testing.T) {
-		inPollLoop(t, 1, streams, func(l *pollLoop) {
-			reply := polledTask("reply", "t-0")
-			reply.HasStream = true
-			l.follow(reply)
-			l.wait(time.Second)
-			l.wantStreams(1)
 		})
 	})
 	t.Run("a stream moves to the new client of an agent, and ends with the task", func(t *testing.T) {
@@ -433,62 +399,13 @@ func (l *pollLoop) wantStreams(want int) {
 	}
 }
 
-func TestPollsWithListings(t *testing.T) {
-	const tasks = 20
-	for _, c := range []struct {
-		name   string
-		tasks  int
-		change func(*taskAgent, *Task)
-		// listings and polls are the most in 10 minutes without a change, and latency is the longest time until a change is polled.
-		listings, polls int
-		latency         time.Duration
-	}{
-		{"a listing shows the tasks that changed, and polls are rare meanwhile", tasks, nil, 335, 24 * tasks, 2 * minPoll},
-		{"three tasks aren't worth a listing", 3, nil, 0, 24 * 3, maxPoll * 11 / 10},
-		{"an agent that can't list changes is asked once an hour", tasks, func(a *taskAgent, _ *Task) { a.cannotList = true },
-			1, 24 * tasks, maxPoll * 11 / 10},
-	} {
-		t.Run(c.name, func(t *testing.T) {
-			inPollLoop(t, c.tasks, c.change, func(l *pollLoop) {
-				l.wait(5 * time.Minute)
-				calls := l.count(10 * time.Minute)
-				if calls["ListTasks"] > c.listings || calls["GetTask"] > c.polls {
-					t.Errorf("%d listings and %d polls in 10 minutes, want at most %d and %d", calls["ListTasks"], calls["GetTask"], c.listings, c.polls)
-				}
-				for _, task := range []string{"t-0", "t-1", "t-2"} {
-					if took := l.latency(task); took > c.latency {
-						t.Errorf("a change of %s was polled after %s, want at most %s", task, took, c.latency)
-					}
-				}
-			})
-		})
-	}
-	t.Run("a listing that fails makes polls frequent again", func(t *testing.T) {
-		inPollLoop(t, tasks, nil, func(l *pollLoop) {
-			l.wait(5 * time.Minute)
-			l.agent.setOutage(true)
-			l.wait(2 * minPoll)
-			if polls := l.count(2 * minPoll)["GetTask"]; polls < tasks {
-				t.Errorf("%d polls of %d tasks soon after the listing failed", polls, tasks)
-			}
-			l.agent.setOutage(false)
-			l.wait(5 * time.Minute)
-			if took := l.latency("t-0"); took > 2*minPoll {
-				t.Errorf("after the outage a change was polled after %s", took)
-			}
-		})
-	})
-}
-
-// taskAgent is an agent with tasks that a test changes. It lists them, and streams their changes.
+// taskAgent is an agent with tasks that a test changes. It streams their changes.
 type taskAgent struct {
 	mu    sync.Mutex
 	tasks map[string]agentTask
 	calls map[string]int
 	// streams has the open ones by the task's id.
 	streams map[string]chan struct{}
-	// cannotList says that there is no ListTasks, and hasOutage that it fails.
-	cannotList, hasOutage bool
 	// streamError is the JSON-RPC error instead of a stream, and endsStreams says that streams end immediately.
 	streamError string
 	endsStreams bool
@@ -507,12 +424,6 @@ func newTaskAgent(tasks int) *taskAgent {
 	return a
 }
 
-func (a *taskAgent) state(task string) (v1alpha1.TaskState, time.Time) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	return a.tasks[task].state, a.tasks[task].at
-}
-
 func (a *taskAgent) change(task string, to v1alpha1.TaskState) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -520,12 +431,6 @@ func (a *taskAgent) change(task string, to v1alpha1.TaskState) {
 	if events := a.streams[task]; events != nil {
 		events <- struct{}{}
 	}
-}
-
-func (a *taskAgent) setOutage(has bool) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	a.hasOutage = has
 }
 
 // takeCalls returns how many calls there were since the last time, by method, and by method and task.
@@ -554,10 +459,7 @@ func (a *taskAgent) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	var call struct {
 		Method string
 		ID     json.RawMessage
-		Params struct {
-			ID                   string
-			StatusTimestampAfter time.Time
-		}
+		Params struct{ ID string }
 	}
 	if err := json.NewDecoder(r.Body).Decode(&call); err != nil {
 		panic(err)
@@ -574,18 +476,6 @@ func (a *taskAgent) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		_, _ = fmt.Fprintf(w, `{"jsonrpc":"2.0","id":%s,"error":%s}`, call.ID, a.streamError)
 	case call.Method == "SubscribeToTask":
 		a.stream(r.Context(), w, call.Params.ID)
-	case a.hasOutage:
-		w.WriteHeader(http.StatusBadGateway)
-	case a.cannotList:
-		_, _ = fmt.Fprintf(w, `{"jsonrpc":"2.0","id":%s,"error":{"code":-32601,"message":"no"}}`, call.ID)
-	default:
-		var changed []string
-		for id, t := range a.tasks {
-			if !t.at.Before(call.Params.StatusTimestampAfter) {
-				changed = append(changed, a.describe(id))
-			}
-		}
-		respond(`{"nextPageToken":"","tasks":[` + strings.Join(changed, ",") + `]}`)
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/outbox"
 )
 
 // The same firing is the same message, whatever cluster it is in, and no two firings share one.
@@ -171,36 +172,18 @@ func TestManualRunDelaysButDoesNotReplaceScheduledRun(t *testing.T) {
 	}
 }
 
-func TestTriesCountAsOneRun(t *testing.T) {
-	b := hourly(t).policy(v1alpha1.ConcurrencyReplace).history(1, 0).last("2026-03-02T08:00Z")
-	run, try := b.run("2026-03-02T07:00Z", v1alpha1.PhaseFailed), b.run("2026-03-02T07:20Z", v1alpha1.PhaseFailed)
-	run.Status.Retries, try.Name = 1, run.Name+"-retry-1"
-	decide := func(phase v1alpha1.Phase) Plan {
-		try.Status.Phase = phase
-		return Decide(Input{Now: at(t, "2026-03-02T09:00Z"), Schedule: b.s, Runs: []*v1alpha1.Delegation{run},
-			Retries: map[string][]*v1alpha1.Delegation{run.Name: {try}}})
-	}
-	if p := decide(v1alpha1.PhaseInputRequired); p.Create != nil || len(p.Delete) > 0 || len(p.Status.Active) != 1 ||
-		names(p.Cancel) != "["+try.Name+"]" || !strings.HasPrefix(p.Status.Conditions[0].Message, try.Name+" has waited") {
-		t.Errorf("the try asks: %+v", p)
-	}
-	if p := decide(v1alpha1.PhaseCompleted); p.Create == nil || len(p.Delete) > 0 || !p.Status.LastSuccessfulTime.Equal(try.Status.CompletionTime) {
-		t.Errorf("the try completed: %+v", p)
-	}
-	if p := decide(v1alpha1.PhaseFailed); p.Create == nil || names(p.Delete) != "["+run.Name+"]" {
-		t.Errorf("the try failed: %+v", p)
-	}
-}
-
-func TestRunIsActiveBetweenTriesUntilReplaced(t *testing.T) {
+func TestRunIsActiveUntilItsRetriesHaveEnded(t *testing.T) {
 	b := hourly(t).policy(v1alpha1.ConcurrencyReplace).history(0, 0).last("2026-03-02T08:00Z")
-	b.s.Spec.Template.Spec.Retry = &v1alpha1.RetryPolicy{Limit: 1}
-	run := b.run("2026-03-02T07:00Z", v1alpha1.PhaseUndelivered)
-	if p := b.decide("2026-03-02T09:00Z", run); p.Create != nil || len(p.Delete) > 0 || len(p.Cancel) != 1 {
-		t.Errorf("a try is pending: %+v", p)
+	between, requested := b.run("2026-03-02T07:00Z", v1alpha1.PhasePending), b.run("2026-03-02T07:00Z", v1alpha1.PhaseFailed)
+	between.Status.TaskID, between.Status.State = "t-1", v1alpha1.TaskStateFailed
+	requested.Spec.RetryRequest = new(outbox.NextRetryRequest(requested))
+	for name, run := range map[string]*v1alpha1.Delegation{"between two retries": between, "after a request for a retry": requested} {
+		if p := b.decide("2026-03-02T09:00Z", run); p.Create != nil || len(p.Delete) > 0 || len(p.Cancel) != 1 || len(p.Status.Active) != 1 {
+			t.Errorf("%s: %+v", name, p)
+		}
 	}
-	run.Spec.Cancel = true
-	if p := b.decide("2026-03-02T09:00Z", run); p.Create == nil || len(p.Delete) != 1 {
-		t.Errorf("the run is canceled: %+v", p)
+	requested.Spec.Cancel = true
+	if p := b.decide("2026-03-02T09:00Z", requested); p.Create == nil || len(p.Delete) != 1 {
+		t.Errorf("after the requested retry was canceled: %+v", p)
 	}
 }
