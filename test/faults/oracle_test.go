@@ -134,7 +134,7 @@ func (r *run) judgeReply(reply *v1alpha1.Delegation, complain func(string, ...an
 		complain("the task has the messages %q; want %q", got, want)
 	}
 	if q := job.Status.Questions; len(q) != 1 || !q[0].IsReplied() || q[0].Reply.UID != reply.UID {
-		complain("the job has the questions %+v; want one that is marked as replied by %s", q, reply.Name)
+		complain("the job has the questions %+v; want a single question, marked as replied by %s", q, reply.Name)
 	}
 }
 
