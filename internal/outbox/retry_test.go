@@ -403,7 +403,7 @@ func TestRetryWithALostJournal(t *testing.T) {
 }
 
 func TestRetryAndAnotherDelegationWithItsMessageID(t *testing.T) {
-	besides := func(w *world, other *world) *world {
+	withRival := func(w *world, other *world) *world {
 		other.Delegation.UID, other.Delegation.Name = "uid-2", "other"
 		w.Related.SameMessage = []*v1alpha1.Delegation{other.Delegation}
 		return w
@@ -417,10 +417,10 @@ func TestRetryAndAnotherDelegationWithItsMessageID(t *testing.T) {
 		return row{name: name, world: w.advance(), want: Wait{}, phase: v1alpha1.PhaseRejected, reason: v1alpha1.ReasonMessageIDInUse}
 	}
 	runRows(t,
-		inUse("a job that ended without a task doesn't take its messageId back, even with force", besides(undeliveredJob().requestRetry(withForce), younger())),
-		inUse("a messageId is in use while the retry of its job is pending", besides(younger(), undeliveredJob().requestRetry())),
-		inUse("a messageId stays in use if a later retry of its job was refused", besides(younger(), failedJob().requestRetry().sendNext(Refused).advance())),
-		row{name: "a job that had a task keeps its messageId", world: besides(failedJob().requestRetry(), younger()).advance(), want: Call{Operation: SendMessage},
+		inUse("a job that ended without a task doesn't take its messageId back, even with force", withRival(undeliveredJob().requestRetry(withForce), younger())),
+		inUse("a messageId is in use while the retry of its job is pending", withRival(younger(), undeliveredJob().requestRetry())),
+		inUse("a messageId stays in use if a later retry of its job was refused", withRival(younger(), failedJob().requestRetry().sendNext(Refused).advance())),
+		row{name: "a job that had a task keeps its messageId", world: withRival(failedJob().requestRetry(), younger()).advance(), want: Call{Operation: SendMessage},
 			phase: v1alpha1.PhasePending, reason: v1alpha1.ReasonRetrying},
 	)
 }
