@@ -129,6 +129,8 @@ func (r *DelegationReconciler) Reconcile(ctx context.Context, req ctrl.Request) 
 		case !apierrors.IsConflict(err):
 			loggerOf(p.delegation).Info("the outcome of an attempt can't be written; it is tried again", "error", err.Error())
 		}
+		p.memory.calls.DropSnapshots()
+		r.Polls.PollAt(p.delegation.UID, r.Clock.Now())
 		select {
 		case <-time.After(pause):
 		case <-ctx.Done():

@@ -299,7 +299,7 @@ func (c *decision) hasOtherBody() bool {
 // anyway. No timer sends it, since the agent would respond the same. It returns nil if the message may be sent.
 func (c *decision) awaitCorrection() Step {
 	wantsResend := c.isDecisionNew() && c.spec.Resolution.Action == v1alpha1.ResolutionResend &&
-		(c.spec.Resolution.Attempt == 0 || c.spec.Resolution.Attempt == c.attempt.Number)
+		c.isAboutLatestAttempt(c.spec.Resolution)
 	switch {
 	case wantsResend:
 		return c.carryOutDecision(c.spec.Resolution)

@@ -172,8 +172,17 @@ func (c Calls) Add(key CallKey, r *Result, at time.Time) {
 }
 
 // DropPayload forgets what agents returned, which may take much memory, and keeps the outcomes.
-func (c Calls) DropPayload() {
+func (c Calls) DropPayload() { c.dropPayloadExcept("") }
+
+// DropSnapshots is DropPayload that keeps the response to the message. Call it before deciding again after a failed
+// write: a poll may be older than the newer version of the Delegation, and must not be written over it.
+func (c Calls) DropSnapshots() { c.dropPayloadExcept(SendMessage) }
+
+func (c Calls) dropPayloadExcept(operation Operation) {
 	for key, r := range c {
+		if key.Operation == operation {
+			continue
+		}
 		if key.Operation == ListTasks && r.Task != nil {
 			delete(c, key) // it was found, and that isn't on record: the next pass has to find it again
 			continue

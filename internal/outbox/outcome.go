@@ -29,7 +29,7 @@ func (c *decision) findAcceptance() *Result {
 	case listed != nil && listed.Task != nil:
 		return listed
 	case polled != nil && polled.Task != nil && c.envelope.TaskID != "" &&
-		slices.Contains(polled.Task.History, c.envelope.MessageID):
+		slices.Contains(polled.Task.History, c.envelope.MessageID) && !c.awaitsResponse(polled.Task):
 		return polled
 	}
 	return nil
@@ -45,6 +45,9 @@ func (c *decision) bind(r *Result) Step {
 		s.RecoveredBy = v1alpha1.RecoveredByResolution
 	case !c.allFailed(r.Attempt.Number - 1):
 		s.RecoveredBy = v1alpha1.RecoveredByReplay
+	}
+	if r.Operation == GetTask && c.status.RecoveredBy == "" && c.mayLackAttempt() {
+		return c.update(s, nil) // this write conflicts if the reply is out of date, which a write of the job wouldn't
 	}
 	if r.Task != nil || c.spec.Continues != nil {
 		return c.bindTask(s, r)

@@ -51,10 +51,11 @@ func (c *decision) classifyQuestion(r *Result) questionKind {
 	hasChanged := hasOtherContent || differs(shown.MessageID, latest.Fingerprint.MessageID) ||
 		(shown.Message == "" && differs(shown.Artifacts, latest.Fingerprint.Artifacts))
 	replier := c.Related.Replier
-	isReplied := latest.IsReplied() || isUnclaimedRepeat(latest) ||
+	isReplied := latest.IsReplied() ||
 		(replier != nil && isClaimOf(latest, replier) && slices.Contains(t.History, MessageID(replier)))
 	switch {
-	case isReplied && hasChanged, hasOtherContent && isNewer(t, c.status.StateTimestamp):
+	case (isReplied || latest.Repeated) && hasChanged,
+		hasOtherContent && (isNewer(t, c.status.StateTimestamp) || c.mayHaveReply(latest)):
 		return newQuestion
 	case !c.status.State.Interrupted() && (r.Operation != SendMessage || hasChanged):
 		// The task has worked in between. The response to a reply doesn't prove that: it may be older than the last poll.
@@ -64,10 +65,6 @@ func (c *decision) classifyQuestion(r *Result) questionKind {
 	}
 	return sameQuestion
 }
-
-// isUnclaimedRepeat reports whether a question is repeated and has no reply of its own. It may still be the
-// question before it, whose reply a slow agent works on.
-func isUnclaimedRepeat(q *v1alpha1.Question) bool { return q.Repeated && q.Reply == nil }
 
 // differs compares two members of fingerprints. Some responses leave a member out, which isn't a difference.
 func differs(a, b string) bool { return a != "" && b != "" && a != b }
@@ -92,7 +89,7 @@ func (c *decision) recordQuestion(s *draft, r *Result) bool {
 	}
 	// If the task moves on from a repeated question without a reply, the agent was only slow. That entry must not count,
 	// or a reply that was written for question 3 would reach question 2.
-	if q := s.LatestQuestion(); q != nil && isUnclaimedRepeat(q) && kind == newQuestion {
+	if q := s.LatestQuestion(); q != nil && q.Repeated && kind == newQuestion && !c.mayHaveReply(q) {
 		s.Questions = s.Questions[:len(s.Questions)-1]
 	}
 	if !t.State.Interrupted() {
@@ -110,6 +107,12 @@ func (c *decision) recordQuestion(s *draft, r *Result) bool {
 	q.Preview, q.Fingerprint = cmp.Or(t.Message, q.Preview), mergeFingerprints(t.fingerprint(), q.Fingerprint)
 	q.Digest = digestQuestion(t.ID, q.Number, q.Fingerprint)
 	return kind != sameQuestion
+}
+
+// mayHaveReply reports whether the agent may have accepted a reply to the latest question. A claim alone isn't enough.
+func (c *decision) mayHaveReply(q *v1alpha1.Question) bool {
+	replier := c.Related.Replier
+	return q.IsReplied() || (replier != nil && isClaimOf(q, replier) && hasOpenAttempt(replier, c.status.TaskID))
 }
 
 // countQuestions returns how many questions the task has asked.

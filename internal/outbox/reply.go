@@ -259,6 +259,8 @@ func (c *decision) verifyQuestion() Step {
 	switch {
 	case r == nil || (r.isOld && r.Outcome == Accepted):
 		return call
+	case r.Outcome == Absent && !isUnsent && r.At.Sub(r.Since) >= taskLostAfter:
+		return c.withholdCopy() // a person's Resend has no deadline, and would wait for ever
 	case r.Task == nil:
 		next := r.At.Add(max(lookupInterval(r.At.Sub(r.Since)), min(r.RetryAfter, maxRetryAfter)))
 		if !c.Now.Before(next) {
@@ -324,6 +326,25 @@ func (c *decision) isMarked() bool {
 	}
 	q := findClaimOf(c.Related.Job, c.Delegation)
 	return q != nil && q.IsReplied()
+}
+
+// awaitsResponse reports whether another process may still get a response to the reply that shows more than a poll.
+// A mark from the poll would let the job finish without the result, if the agent returns it only in that response.
+func (c *decision) awaitsResponse(polled *Task) bool {
+	a := c.attempt
+	if a == nil || a.Holder == c.Self || !c.Now.Before(a.Deadline) {
+		return false
+	}
+	asksNext := polled.State.Interrupted() && differs(polled.fingerprint().Message, a.Question)
+	return len(polled.Artifacts) == 0 && !asksNext
+}
+
+// mayLackAttempt reports whether a reply that the task shows has its claim, and no attempt that may have arrived. Most
+// likely another process is making an attempt that this version of the reply doesn't show yet.
+func (c *decision) mayLackAttempt() bool {
+	job := c.Related.Job
+	return job != nil && findClaimOf(job, c.Delegation) != nil && !c.isMarked() &&
+		(c.attempt == nil || c.allFailed(c.attempt.Number))
 }
 
 // completeReply finishes a reply that the agent has accepted. The response is nil if only the job's mark shows that.

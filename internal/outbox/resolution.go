@@ -49,8 +49,18 @@ func (c *decision) isResendWanted() bool {
 	return done != nil && done.Action == v1alpha1.ResolutionResend && done.Attempt == c.attempt.Number
 }
 
+// isAboutLatestAttempt reports whether a decision applies. After a retry it has to name the attempt, since the spec may
+// still have a decision about an earlier message that a lookup made needless.
+func (c *decision) isAboutLatestAttempt(r *v1alpha1.Resolution) bool {
+	return r.Attempt == c.attempt.Number || (r.Attempt == 0 && c.retry.EarlierAttempts == 0)
+}
+
 func (c *decision) carryOutDecision(r *v1alpha1.Resolution) Step {
-	if r.Attempt != 0 && r.Attempt != c.attempt.Number {
+	switch {
+	case c.isAboutLatestAttempt(r):
+	case r.Attempt == 0:
+		return c.refuseDecision("spec.resolution names no attempt, so it may be about the message before the retry")
+	default:
 		return c.refuseDecision(
 			fmt.Sprintf("spec.resolution is about attempt %d, and the latest is %d", r.Attempt, c.attempt.Number))
 	}
@@ -154,14 +164,14 @@ func (c *decision) describeDecisions() []string {
 	}
 }
 
-// describeDecision returns the command of one decision. It also removes what an earlier decision left in the spec. If
-// the same decision was made about another attempt, it names the attempt.
+// describeDecision returns the command of one decision. It also removes what an earlier decision left in the spec.
+// After an earlier decision or a retry, it names the attempt.
 func (c *decision) describeDecision(action v1alpha1.ResolutionAction) string {
 	rest, last := `,"taskId":null`, c.spec.Resolution
 	if action == v1alpha1.ResolutionAdopt {
 		rest = `,"taskId":"TASK"`
 	}
-	if c.status.Resolution != nil || (last != nil && last.Attempt != 0) {
+	if c.status.Resolution != nil || c.retry.EarlierAttempts > 0 || (last != nil && last.Attempt != 0) {
 		rest += fmt.Sprintf(`,"attempt":%d`, c.attempt.Number)
 	}
 	return c.fill(patchCommand) + fmt.Sprintf(`'{"spec":{"resolution":{"action":"%s"%s}}}'`, action, rest)
