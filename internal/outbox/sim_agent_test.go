@@ -7,6 +7,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
@@ -30,7 +31,6 @@ type simAgentPlan struct {
 	lookup                v1alpha1.LookupMode
 	settle, timeout       time.Duration
 	namesContexts         bool
-	takesWhileWorking     bool
 
 	deduplicates bool
 	// liar breaks a promise: it makes a second task of a message, or does not show one.
@@ -39,15 +39,34 @@ type simAgentPlan struct {
 	lag     time.Duration
 	history bool
 	stamps  bool
-	// takesAnything accepts a message to a task that works, whatever its owner said.
+	// stampsResponses puts the time of the response on a task, and not the time of its state.
+	stampsResponses bool
+	// namesQuestions gives the message of each question an id.
+	namesQuestions bool
+	// repeats is how many questions in a hundred have the words of the previous one.
+	repeats int
+	resumes simResume
+	// takesAnything accepts a message to a task that works.
 	takesAnything bool
 	// keeps says that it never loses a task.
 	keeps   bool
 	cancels simCancel
-	replies int
+	// directs is how many messages in a hundred get a direct response, and no task.
+	directs int
 	// faults is how many sends in a hundred go wrong.
 	faults int
 }
+
+// simResume is how a task goes on after a reply.
+type simResume int
+
+const (
+	resumeImmediately simResume = iota
+	// resumeSlowly shows the question for a while after the reply.
+	resumeSlowly
+	// resumeInCall reaches the next question or the end within the call. Only the response to the reply has the result.
+	resumeInCall
+)
 
 type simCancel int
 
@@ -61,7 +80,7 @@ const (
 // contract is the owner's promise as the decision sees it.
 func (p *simAgentPlan) contract() Agent {
 	a := Agent{
-		Lookup: p.lookup, Settle: p.settle, AttemptTimeout: p.timeout, NamesContexts: p.namesContexts, TakesWhileWorking: p.takesWhileWorking,
+		Lookup: p.lookup, Settle: p.settle, AttemptTimeout: p.timeout, NamesContexts: p.namesContexts,
 	}
 	if p.promisesDeduplication {
 		a.Deduplicates, a.Retention = true, p.retention
@@ -84,7 +103,7 @@ type simAgent struct {
 type simMessage struct {
 	id, context, task, body string
 	object                  int
-	attempt                 int32
+	attempt, earlierTasks   int32
 	credentials             int
 }
 
@@ -94,8 +113,10 @@ type simCopy struct {
 	at      time.Duration
 	// busy is when the agent's response is ready.
 	busy time.Duration
-	// task that it made or went to; nil for a direct reply.
+	// task that it made or went to; nil for a direct response.
 	task *simTask
+	// result is the id of an artifact that only the response to this message has; empty if there is none.
+	result string
 }
 
 // receive takes a message and returns the response, and how long the agent takes to send it.
@@ -131,7 +152,10 @@ func (a *simAgent) receive(m simMessage) (Exchange, time.Duration) {
 	switch {
 	case c.task != nil:
 		c.task.take(m)
-	case !s.chance(a.p.replies):
+		if a.p.resumes == resumeInCall && c.task.now().state == v1alpha1.TaskStateCompleted {
+			c.result = "result-of-" + c.task.id
+		}
+	case !s.chance(a.p.directs):
 		c.task = a.begin(m)
 	}
 	return a.lose(fault, a.respond(c)), slow
@@ -204,7 +228,11 @@ func (a *simAgent) respond(c *simCopy) Exchange {
 		text := "done"
 		return Exchange{Outcome: Accepted, Reply: &text}
 	}
-	return Exchange{Outcome: Accepted, Task: c.task.shown(a.s.elapsed)}
+	task := c.task.shown(a.s.elapsed)
+	if c.result != "" {
+		task.Artifacts = []Artifact{{ID: c.result, Parts: []ArtifactPart{{Content: []byte("done")}}}}
+	}
+	return Exchange{Outcome: Accepted, Task: task}
 }
 
 func (a *simAgent) task(id string) *simTask {
@@ -294,12 +322,18 @@ type simTask struct {
 	// asked counts the questions, replies are the messages that were accepted for each.
 	asked   int
 	replies []simReply
+	// words is the text of the latest question.
+	words string
+	// isMiscounted says that a reply was sent to a repeated question, which the task may only have seemed to ask.
+	isMiscounted bool
 }
 
 type simState struct {
 	at      time.Duration
 	state   v1alpha1.TaskState
 	message string
+	// question is the number of the question that the state asks; 0 for none.
+	question int
 	// history is how many messages the history held then.
 	history int
 }
@@ -324,6 +358,10 @@ func (s *sim) drawScript() []v1alpha1.TaskState {
 	}
 	end := pick(s.simDice, v1alpha1.TaskStateCompleted, v1alpha1.TaskStateCompleted, v1alpha1.TaskStateCompleted, v1alpha1.TaskStateCompleted,
 		v1alpha1.TaskStateFailed, v1alpha1.TaskStateRejected, v1alpha1.TaskStateCanceled, simVanished, v1alpha1.TaskState("completed"), "")
+	if s.chance(s.plan.failures) {
+		// A task may fail before it has asked all its questions.
+		return append(script[:1+s.IntN(len(script))], v1alpha1.TaskStateFailed)
+	}
 	if end == "" || (end == simVanished && s.plan.agent.keeps) {
 		return script
 	}
@@ -338,6 +376,7 @@ func (t *simTask) set(state v1alpha1.TaskState) {
 	if len(t.states) > 0 && (t.now().state.Terminal() || t.gone) {
 		return
 	}
+	s.extend()
 	if state == simVanished {
 		t.gone = true
 		s.stir()
@@ -346,11 +385,14 @@ func (t *simTask) set(state v1alpha1.TaskState) {
 	next := simState{at: s.elapsed, state: state, history: len(t.history)}
 	if state.Interrupted() {
 		t.asked++
-		next.message = fmt.Sprintf("question %d?", t.asked)
+		if t.asked == 1 || !s.chance(t.a.p.repeats) {
+			t.words = fmt.Sprintf("question %d?", t.asked)
+		}
+		next.message, next.question = t.words, t.asked
 	}
 	t.states = append(t.states, next)
 	if s.telling {
-		s.tell("agent", "", "task %s is %s", t.id, state)
+		s.tell("agent", "", "task %s is %s %s", t.id, state, next.message)
 	}
 	s.stir()
 }
@@ -367,26 +409,49 @@ func (t *simTask) proceed() {
 		if len(t.script) == 0 || t.now().state.Interrupted() {
 			return
 		}
-		next := t.script[0]
-		t.script = t.script[1:]
-		t.set(next)
+		t.advance()
 		t.proceed()
 	})
 }
 
+// advance takes the next step of the script.
+func (t *simTask) advance() {
+	next := t.script[0]
+	t.script = t.script[1:]
+	t.set(next)
+}
+
 // take takes a message that continues the task.
 func (t *simTask) take(m simMessage) {
+	s, isAsking := t.a.s, t.now().state.Interrupted() && !t.hasReply()
 	t.history = append(t.history, m.id)
-	if t.asked > 0 {
-		t.replies = append(t.replies, simReply{question: t.asked, message: m.id})
-	}
-	if t.now().state.Interrupted() {
+	t.replies = append(t.replies, simReply{question: t.asked, message: m.id})
+	resume := func() {
+		t.moving = false
 		t.set(v1alpha1.TaskStateWorking)
-	} else {
-		t.now().history = len(t.history)
+		t.proceed()
 	}
-	t.proceed()
+	switch {
+	case !isAsking:
+		t.now().history = len(t.history)
+	case t.a.p.resumes == resumeSlowly:
+		t.moving, t.now().history = true, len(t.history)
+		s.after(s.between(time.Second, 2*time.Minute), resume)
+	case t.a.p.resumes == resumeInCall && len(t.script) > 0 && t.script[0] != simVanished:
+		t.advance()
+		t.proceed()
+	default:
+		resume()
+	}
 }
+
+// hasReply reports whether the task has accepted a reply to its latest question.
+func (t *simTask) hasReply() bool {
+	return slices.ContainsFunc(t.replies, func(r simReply) bool { return r.question == t.asked })
+}
+
+// isAsking reports whether the task waits for a reply.
+func (t *simTask) isAsking() bool { return !t.gone && t.now().state.Interrupted() && !t.hasReply() }
 
 // shown is the task as it was at a time.
 func (t *simTask) shown(as time.Duration) *Task {
@@ -398,6 +463,15 @@ func (t *simTask) shown(as time.Duration) *Task {
 	out := &Task{ID: t.id, ContextID: t.context, State: st.state, Message: st.message}
 	if t.a.p.stamps {
 		out.Timestamp = start.Add(st.at)
+		if t.a.p.stampsResponses {
+			out.Timestamp = start.Add(max(as, st.at))
+		}
+	}
+	if st.question > 0 {
+		out.MessageParts = []ArtifactPart{{Text: true, Content: []byte(st.message)}}
+		if t.a.p.namesQuestions {
+			out.MessageID = "q" + strconv.Itoa(st.question)
+		}
 	}
 	if t.a.p.history {
 		out.History = t.history[:st.history]

@@ -4,6 +4,7 @@
 package outbox
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -15,7 +16,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 )
 
-// The promises that the simulation checks. P1 to P7 are the main ones. The others are what they depend on.
+// The promises that the simulation checks. Those with a number are the main ones. The others are what they depend on.
 const (
 	promiseEnds      = "P1: every Delegation ends, or says what it waits for"
 	promiseOneTask   = "P2: one task for one intent"
@@ -31,6 +32,12 @@ const (
 	promiseTruth     = "what the status says is true"
 	promiseInTime    = "nothing is sent after its deadline"
 	promiseCanceled  = "a deleted Delegation's task is canceled"
+	promiseQuestion  = "P9: a reply reaches only its question"
+	promiseResult    = "P8: a result in the response to a reply is kept"
+	promiseOnePoller = "only the job follows its task"
+	promiseNewID     = "a new messageId follows only a task that has ended, or force"
+	promiseRetries   = "every retry is allowed by spec.retry or by one request"
+	promiseStopped   = "P12: nothing begins after a cancel or a deletion"
 )
 
 // simViolation is a promise that was broken.
@@ -99,31 +106,43 @@ func (s *sim) checkCall(r *simReplica, id int, call Operation) {
 	}
 }
 
-// checkSend runs right before the first byte of an attempt is sent.
-func (s *sim) checkSend(j *simJob) {
-	d := s.server.objects[j.id].last()
-	if s.telling {
-		s.tell(j.r.name, d.Name, "sends %s, attempt %d", j.message.id, j.number)
+// checkCaller checks that a reply never cancels the task, and asks about it only until the agent has accepted the reply.
+func (s *sim) checkCaller(d *v1alpha1.Delegation, c Call) {
+	if d.Spec.Continues != nil && (c.Operation == CancelTask || d.Status.Delivery == v1alpha1.DeliveryAccepted) {
+		s.violate(promiseOnePoller, "reply %s calls %s; it is %s", d.Name, c.Operation, tellStatus(d))
 	}
-	s.checkCall(j.r, j.id, SendMessage)
-	if !s.server.holdsAttempt(j.id, j.journal) {
-		s.violate(promiseFence, "attempt %d of %s is sent and isn't in the journal", j.number, d.Name)
-	}
-	s.checkOneBody(j)
-	s.checkOneOpen(j, d)
-	s.checkInTime(j, d)
 }
 
-// checkOneBody is P4. A Delegation has one body for ever; another of the same messageId may have its own if no agent ever
-// took the first, or the first is gone.
-func (s *sim) checkOneBody(j *simJob) {
+// checkSend runs right before the first byte of an attempt is sent.
+func (s *sim) checkSend(a *simAttempt) {
+	d := s.server.objects[a.id].last()
+	if s.telling {
+		s.tell(a.r.name, d.Name, "sends %s, attempt %d", a.message.id, a.Number)
+	}
+	s.checkCall(a.r, a.id, SendMessage)
+	if !s.server.holdsAttempt(a.id, a.journal) {
+		s.violate(promiseFence, "attempt %d of %s is sent and isn't in the journal", a.Number, d.Name)
+	}
+	s.checkOneBody(a)
+	s.checkOneOpen(a, d)
+	s.checkInTime(a, d)
+	s.checkNewID(a, d)
+	if t, read := s.agents[a.endpoint].task(a.message.task), s.facts[a.id].read; t != nil && read != nil && read.Repeated {
+		t.isMiscounted = true
+	}
+}
+
+// checkOneBody is P4. All attempts of a retry have one body. A later retry or another Delegation with the same messageId may have its
+// own if no agent ever took the first, or the first is gone.
+func (s *sim) checkOneBody(a *simAttempt) {
 	for id, f := range s.facts {
-		for _, other := range f.jobs {
-			if other == j || other.message.id != j.message.id || other.message.body == j.message.body || !other.left {
+		for _, other := range f.attempts {
+			if other == a || other.message.id != a.message.id || other.message.body == a.message.body || !other.left {
 				continue
 			}
-			if id == j.id || (s.server.now(id) != nil && (len(f.accepted) > 0 || f.open(nil))) {
-				s.violate(promiseOneBody, "%s is sent with body %s and was sent with body %s", j.message.id, j.message.body, other.message.body)
+			isTaken := f.findAccepted(a.message.id) != nil || f.isOpen(a.message.id, a)
+			if (id == a.id && other.retry.Number == a.retry.Number) || (s.server.now(id) != nil && isTaken && !s.plan.agent.liar) {
+				s.violate(promiseOneBody, "%s is sent with body %s and was sent with body %s", a.message.id, a.message.body, other.message.body)
 			}
 		}
 	}
@@ -131,28 +150,114 @@ func (s *sim) checkOneBody(j *simJob) {
 
 // checkOneOpen is P3: to an agent that does not deduplicate, a second copy goes only when the first was certainly not
 // taken. The exceptions are the owner's, and an agent whose owner gave his word for it and was wrong.
-func (s *sim) checkOneOpen(j *simJob, d *v1alpha1.Delegation) {
-	f := s.facts[j.id]
-	if s.plan.agent.deduplicates || s.plan.agent.liar || f.resends {
+func (s *sim) checkOneOpen(a *simAttempt, d *v1alpha1.Delegation) {
+	f := s.facts[a.id]
+	if s.plan.agent.deduplicates || s.plan.agent.liar || s.mayRepeat(a.id, a.message.id) {
 		return
 	}
-	if len(f.accepted) > 0 {
-		s.violate(promiseOneOpen, "attempt %d of %s is sent, and the agent accepted attempt %d", j.number, d.Name, f.accepted[0].message.attempt)
+	if c := f.findAccepted(a.message.id); c != nil {
+		s.violate(promiseOneOpen, "attempt %d of %s is sent, and the agent accepted attempt %d", a.Number, d.Name, c.message.attempt)
 	}
-	if f.open(j) {
-		s.violate(promiseOneOpen, "attempt %d of %s is sent while another is in progress", j.number, d.Name)
+	if f.isOpen(a.message.id, a) {
+		s.violate(promiseOneOpen, "attempt %d of %s is sent while another is in progress", a.Number, d.Name)
 	}
 }
 
 // checkInTime watches over notAfter and deliveryDeadline.
-func (s *sim) checkInTime(j *simJob, d *v1alpha1.Delegation) {
-	begun := j.attempt.Started
-	if after := d.Spec.NotAfter; after != nil && j.number == 1 && !begun.Before(after.Time) {
-		s.violate(promiseInTime, "the first attempt of %s begins %s after notAfter", d.Name, begun.Sub(after.Time))
+func (s *sim) checkInTime(a *simAttempt, d *v1alpha1.Delegation) {
+	retry, before := s.findRetry(a.id, a.retry.Number), &a.decidedOn.Status
+	isFirst := a.Number == a.retry.EarlierAttempts+1
+	isUnsentRetry := a.retry.Number > 0 && before.Attempts == a.Number-1 && before.Delivery.Failed()
+	if after := d.Spec.NotAfter; after != nil && !retry.isRequested && (isFirst || isUnsentRetry) && !a.Started.Before(after.Time) {
+		s.violate(promiseInTime, "attempt %d of %s begins %s after notAfter", a.Number, d.Name, a.Started.Sub(after.Time))
 	}
-	end := d.CreationTimestamp.Add(d.Spec.DeliveryDeadline.Duration)
-	if resolution := d.Spec.Resolution; resolution == nil && !begun.Before(end) {
-		s.violate(promiseInTime, "attempt %d of %s begins %s after the deliveryDeadline", j.number, d.Name, begun.Sub(end))
+	end := retry.started.Add(d.Spec.DeliveryDeadline.Duration)
+	if !slices.Contains(s.facts[a.id].resent, a.message.id) && !a.Started.Before(end) {
+		s.violate(promiseInTime, "attempt %d of %s begins %s after the deliveryDeadline", a.Number, d.Name, a.Started.Sub(end))
+	}
+}
+
+// findRetry returns a retry of a job by its number. Number 0 is the job's first run.
+func (s *sim) findRetry(id int, number int32) simRetry {
+	if number == 0 {
+		return simRetry{started: s.server.objects[id].last().CreationTimestamp.Time}
+	}
+	return s.facts[id].retries[number-1]
+}
+
+// checkNewID checks in the agent's ledger that the task before a retry has ended, and that the job has no more tasks than it may.
+func (s *sim) checkNewID(a *simAttempt, d *v1alpha1.Delegation) {
+	f := s.facts[a.id]
+	previous, n := SplitMessageID(a.message.id)
+	if n == 0 {
+		return
+	}
+	if int(n) > int(f.limit)+f.requests {
+		s.violate(promiseRetries, "%s is sent with a limit of %d and %d requests", a.message.id, f.limit, f.requests)
+	}
+	if n > 1 {
+		previous = fmt.Sprintf("%s-retry-%d", previous, n-1)
+	}
+	hasEnded := func(t *simTask) bool { return t.history[0] == previous && t.now().state.Terminal() }
+	if !slices.Contains(f.forced, previous) && !slices.ContainsFunc(s.agents, func(a *simAgent) bool { return slices.ContainsFunc(a.tasks, hasEnded) }) {
+		s.violate(promiseNewID, "%s sends %s, and no task of %s has ended", d.Name, a.message.id, previous)
+	}
+}
+
+// checkRetry runs when a retry is written to the journal. A finished job needs a request, and any other needs a failed task and spec.retry.
+func (s *sim) checkRetry(id int, old *v1alpha1.Delegation, retry Retry) {
+	f, request := s.facts[id], old.Spec.RetryRequest
+	_, earlierTasks := SplitMessageID(old.Status.MessageID)
+	switch t := s.taskOf(old); {
+	case old.Spec.Cancel || old.DeletionTimestamp != nil:
+		s.violate(promiseStopped, "retry %d of %s begins after it was canceled or deleted", retry.Number, old.Name)
+	case !old.Status.Phase.Finished():
+		if t == nil || t.now().state != v1alpha1.TaskStateFailed || old.Spec.Retry == nil || earlierTasks >= old.Spec.Retry.Limit {
+			s.violate(promiseRetries, "%s is retried with spec.retry %v; it is %s", old.Name, old.Spec.Retry, tellStatus(old))
+		}
+	case !old.Status.Phase.Retryable() || request == nil || request.MessageID != old.Status.MessageID:
+		s.violate(promiseRetries, "%s is retried with request %v; it is %s", old.Name, request, tellStatus(old))
+	case f.hasLostJournal && old.Status.ObservedGeneration < old.Generation:
+		// Without the journal, any edit of a finished job looks like a new request.
+	case slices.Contains(f.carriedOut, request.Number) && int(retry.Number) > len(f.retries):
+		s.violate(promiseRetries, "request %d of %s is carried out twice", request.Number, old.Name)
+	default:
+		f.carriedOut = append(f.carriedOut, request.Number)
+	}
+	// A retry begins again if its journal is removed before the status shows it.
+	f.retries = append(f.retries[:retry.Number-1], simRetry{started: s.time(), isRequested: old.Status.Phase.Finished()})
+	s.extend()
+}
+
+// checkStopped runs when an attempt is written to the journal. After a cancel or a deletion only a job may send, and only a copy that
+// finds the task to cancel.
+func (s *sim) checkStopped(old *v1alpha1.Delegation, c Call) {
+	isFirst := c.Attempt.Number == c.Retry.EarlierAttempts+1
+	if (old.Spec.Cancel || old.DeletionTimestamp != nil) && (isFirst || old.Spec.Continues != nil) {
+		s.violate(promiseStopped, "attempt %d of %s begins after it was canceled or deleted", c.Attempt.Number, old.Name)
+	}
+}
+
+// checkResultKept runs at the end of a pass that received a result in the response to a reply. The job has to have it. The reply may keep
+// it instead if the job couldn't wait for the response.
+func (s *sim) checkResultKept(a *simAttempt) {
+	hasResult := func(id int) bool {
+		return slices.ContainsFunc(s.server.objects[id].versions, func(v simVersion) bool {
+			return v.d != nil && len(v.d.Status.Artifacts) > 0 && v.d.Status.Artifacts[0].ArtifactID == a.result
+		})
+	}
+	reply, job := s.server.now(a.id), s.server.now(0)
+	hasOtherSender := slices.ContainsFunc(s.facts[a.id].attempts, func(other *simAttempt) bool { return other.r != a.r && other.left })
+	isCopy := s.facts[a.id].findAccepted(a.message.id).message.attempt != a.Number
+	switch {
+	case hasResult(0), reply == nil:
+	case hasOtherSender, len(s.replicas) > 1 && (isCopy || !s.time().Before(a.Deadline)):
+		// Another replica waits for the response only until the attempt's deadline, and only if it makes no attempt of its own.
+	case !hasResult(a.id):
+		s.violate(promiseResult, "%s received %s, which is in no status", reply.Name, a.result)
+	case job != nil && job.Status.Phase == v1alpha1.PhaseCompleted && !isCopy &&
+		(len(s.replicas) == 1 || job.Status.CompletionTime.Add(time.Second).Before(a.Deadline)):
+		s.violate(promiseResult, "%s completed without %s while %s was being sent", job.Name, a.result, reply.Name)
 	}
 }
 
@@ -163,38 +268,44 @@ func (s *sim) checkAccepted(a *simAgent, c *simCopy) {
 	s.checkOneTask(a, c)
 	f.accepted = append(f.accepted, c)
 	if c.task != nil {
-		s.checkOneReply(c)
+		s.checkReply(c)
 	}
 }
 
 // checkOneTask is P2: an agent that deduplicates makes one task of one message, and one intent is one message.
 func (s *sim) checkOneTask(a *simAgent, c *simCopy) {
-	f := s.facts[c.message.object]
-	if !a.p.deduplicates || f.resends {
+	if !a.p.deduplicates || s.mayRepeat(c.message.object, c.message.id) {
 		return
 	}
 	for _, other := range a.copies {
-		if other.message.object == c.message.object && other != c {
+		if other.message.object == c.message.object && other != c && other.message.earlierTasks == c.message.earlierTasks {
 			s.violate(promiseOneTask, "the agent accepts attempt %d of %s, and accepted attempt %d %s before",
 				c.message.attempt, s.server.objects[c.message.object].name, other.message.attempt, s.elapsed-other.at)
 		}
 	}
 }
 
-// checkOneReply checks that an agent never accepts two replies to one question. Without timestamps, concurrent replicas can't tell a late
-// response from a new question.
-func (s *sim) checkOneReply(c *simCopy) {
-	t := c.task
-	if !s.plan.agent.stamps && s.plan.replicas > 1 {
+// checkReply checks that a reply reaches the question that it is for, and that no question gets two replies.
+func (s *sim) checkReply(c *simCopy) {
+	t, f, d := c.task, s.facts[c.message.object], s.server.objects[c.message.object].last()
+	if s.plan.agent.liar || len(f.accepted) > 1 {
 		return
 	}
-	if s.plan.agent.takesWhileWorking || s.plan.agent.liar || t.asked == 0 {
-		return
+	if f.read != nil && f.read.Repeated && t.words == f.read.Preview && t.id == f.readTask && t.hasReply() {
+		return // the operator can't tell a slow agent from an agent that repeats its question, so the person decides
 	}
 	for _, reply := range t.replies {
 		if reply.question == t.asked && reply.message != c.message.id {
 			s.violate(promiseOneReply, "question %d of task %s has the replies %s and %s", t.asked, t.id, reply.message, c.message.id)
 		}
+	}
+	position := d.Status.RepliesTo
+	number, task := cmp.Or(d.Spec.Continues.Question, position.Number), position.TaskID
+	if f.read != nil {
+		number, task = f.read.Number, f.readTask
+	}
+	if cmp.Or(task, t.id) != t.id || (number != 0 && int(number) != t.asked && !t.isMiscounted) || (f.read != nil && f.read.Preview != t.words) {
+		s.violate(promiseQuestion, "%s is for question %d of task %q, and reaches question %d of task %s", d.Name, number, task, t.asked, t.id)
 	}
 }
 
@@ -221,10 +332,11 @@ func (s *sim) checkWrite(w *simWrite, old, next *v1alpha1.Delegation, same bool)
 	}
 	s.checkForward(w, &old.Status, &next.Status)
 	switch w.verb {
-	case verbRecord:
-		if next.Status.Interruptions > old.Status.Interruptions {
-			s.asked()
-		}
+	case verbRetry:
+		s.checkRetry(w.id, old, w.step.(BeginRetry).Retry)
+	case verbJournal:
+		s.checkStopped(old, w.step.(Call))
+	case verbRecord, verbJob:
 		s.checkTruth(w.id, next)
 		s.checkWayOut(next)
 	case verbRelease:
@@ -232,30 +344,46 @@ func (s *sim) checkWrite(w *simWrite, old, next *v1alpha1.Delegation, same bool)
 	}
 }
 
-// checkForward is P5: what is certain stays so.
+func countReplies(s *v1alpha1.DelegationStatus) int {
+	n := 0
+	for i := range s.Questions {
+		if s.Questions[i].IsReplied() {
+			n++
+		}
+	}
+	return n
+}
+
+// checkForward is P5: what is certain stays so, until a retry.
 func (s *sim) checkForward(w *simWrite, old, next *v1alpha1.DelegationStatus) {
 	name := s.server.objects[w.id].name
 	late := func(what string, was, is any) {
 		s.violate(promiseForward, "%s of %s changes %s from %v to %v", w.verb, name, what, was, is)
 	}
 	switch {
+	case next.Attempts < old.Attempts:
+		late("attempts", old.Attempts, next.Attempts)
+	case next.Retries < old.Retries || int(next.Retries) > len(s.facts[w.id].retries):
+		late("retries", old.Retries, next.Retries)
+	case next.Retries > old.Retries:
+		if old.Phase.Finished() && (!old.Phase.Retryable() || !s.findRetry(w.id, next.Retries).isRequested) {
+			late("a finished phase", old.Phase, next.Phase)
+		}
 	case old.Phase.Finished() && (next.Phase != old.Phase || next.State != old.State):
 		late("a finished phase", old.Phase, next.Phase)
 	case old.Phase.Finished() && !old.CompletionTime.Equal(next.CompletionTime):
 		late("completionTime", old.CompletionTime, next.CompletionTime)
 	case old.TaskID != "" && next.TaskID != old.TaskID:
 		late("taskId", old.TaskID, next.TaskID)
-	case next.Attempts < old.Attempts:
-		late("attempts", old.Attempts, next.Attempts)
-	case next.Interruptions < old.Interruptions:
-		late("interruptions", old.Interruptions, next.Interruptions)
+	case countReplies(next) < countReplies(old):
+		late("the number of replies", countReplies(old), countReplies(next))
 	case old.FirstAttemptTime != nil && !old.FirstAttemptTime.Equal(next.FirstAttemptTime):
 		late("firstAttemptTime", old.FirstAttemptTime, next.FirstAttemptTime)
 	case old.BodyDigest != "" && next.BodyDigest != old.BodyDigest:
 		late("bodyDigest", old.BodyDigest, next.BodyDigest)
 	case old.StartTime != nil && !old.StartTime.Equal(next.StartTime):
 		late("startTime", old.StartTime, next.StartTime)
-	case old.Resolution != nil && (next.Resolution == nil || *next.Resolution != *old.Resolution):
+	case old.Resolution != nil && (next.Resolution == nil || next.Resolution.Attempt < old.Resolution.Attempt):
 		late("resolution", old.Resolution, next.Resolution)
 	case old.StateTimestamp != nil && next.StateTimestamp != nil && next.StateTimestamp.Time.Before(old.StateTimestamp.Time):
 		late("stateTimestamp", old.StateTimestamp, next.StateTimestamp)
@@ -266,23 +394,26 @@ func (s *sim) checkForward(w *simWrite, old, next *v1alpha1.DelegationStatus) {
 func (s *sim) checkTruth(id int, d *v1alpha1.Delegation) {
 	f := s.facts[id]
 	cond := meta.FindStatusCondition(d.Status.Conditions, v1alpha1.ConditionDelivered)
-	switch phase := d.Status.Phase; {
-	case s.plan.agent.liar:
+	switch phase, t := d.Status.Phase, s.taskOf(d); {
+	case t != nil && !slices.Contains(t.history, d.Status.MessageID) && d.Status.Resolution == nil,
+		t != nil && d.Spec.Continues == nil && t.history[0] != d.Status.MessageID:
+		s.violate(promiseTruth, "%s has task %s, which doesn't have message %s", d.Name, t.id, d.Status.MessageID)
+	case s.plan.agent.liar, tellReason(d) == v1alpha1.ReasonRetryScheduled:
 	case cond != nil && cond.Status == metav1.ConditionFalse:
 		s.checkNotTaken(id, d, "Delivered is False")
 	case phase == v1alpha1.PhasePending || phase == v1alpha1.PhaseUndelivered:
 		s.checkNotTaken(id, d, "the phase is "+string(phase))
-	case cond != nil && cond.Status == metav1.ConditionTrue && len(f.accepted) == 0 && !f.shared && d.Spec.Resolution == nil:
+	case cond != nil && cond.Status == metav1.ConditionTrue && f.findAccepted(d.Status.MessageID) == nil && !f.shared && d.Spec.Resolution == nil:
 		s.violate(promiseTruth, "Delivered of %s is True, and the agent accepted nothing", d.Name)
 	}
 }
 
 func (s *sim) checkNotTaken(id int, d *v1alpha1.Delegation, says string) {
 	f := s.facts[id]
-	if len(f.accepted) > 0 {
-		s.violate(promiseTruth, "%s of %s, and the agent accepted attempt %d", says, d.Name, f.accepted[0].message.attempt)
+	if c := f.findAccepted(d.Status.MessageID); c != nil {
+		s.violate(promiseTruth, "%s of %s, and the agent accepted attempt %d", says, d.Name, c.message.attempt)
 	}
-	if f.open(nil) {
+	if f.isOpen(d.Status.MessageID, nil) {
 		s.violate(promiseTruth, "%s of %s, and an attempt is in progress", says, d.Name)
 	}
 	if cond := meta.FindStatusCondition(d.Status.Conditions, v1alpha1.ConditionDelivered); cond != nil && cond.Status == metav1.ConditionUnknown {
@@ -310,7 +441,8 @@ func (s *sim) checkFinalizer(w *simWrite, d *v1alpha1.Delegation) {
 	if release.Event != nil {
 		return
 	}
-	if d.Status.TaskID == "" && d.Status.Phase != v1alpha1.PhaseCompleted && (len(f.accepted) > 0 || f.open(nil)) && !s.plan.agent.liar {
+	sent := SentMessageID(d)
+	if d.Status.TaskID == "" && d.Status.Phase != v1alpha1.PhaseCompleted && (f.findAccepted(sent) != nil || f.isOpen(sent, nil)) && !s.plan.agent.liar {
 		s.violate(promiseFinalizer, "%s is released as %s %s without an Event, and its message may have been accepted", d.Name, d.Status.Phase, tellReason(d))
 	}
 	if d.Status.TaskID == "" || d.Spec.Continues != nil || d.Spec.DeletionPolicy == v1alpha1.DeletionOrphan || d.Status.State.Terminal() || d.Status.Phase.Finished() {
@@ -393,7 +525,10 @@ func (s *sim) resting() []simResting {
 	timed := false
 	for id := range s.server.objects {
 		d := s.server.now(id)
-		timed = timed || (d != nil && !d.Status.Phase.Finished() && (d.Spec.ActiveDeadlineSeconds != nil || d.Status.Phase == v1alpha1.PhaseSending))
+		if d != nil && !d.Status.Phase.Finished() {
+			expires := d.Status.TaskID == "" && d.Status.Phase != v1alpha1.PhaseUnknown && s.left(id, d) <= 2*simQuietTime
+			timed = timed || expires || d.Spec.ActiveDeadlineSeconds != nil || d.Status.Phase == v1alpha1.PhaseSending
+		}
 	}
 	for id := range s.server.objects {
 		d := s.server.now(id)
@@ -403,7 +538,7 @@ func (s *sim) resting() []simResting {
 		}
 		over, t := d.Status.Phase.Finished(), s.taskOf(d)
 		// A waiting Delegation notices only before its attempt that another one has its messageId.
-		waits := d.Status.TaskID == "" && s.left(d) > 2*simQuietTime && !s.facts[id].shared
+		waits := d.Status.TaskID == "" && s.left(id, d) > 2*simQuietTime && !s.facts[id].shared
 		if over || (!timed && (waits || (t != nil && !t.moving && tellReason(d) != v1alpha1.ReasonAgentUnreachable))) {
 			out = append(out, simResting{id: id, d: d})
 		}
@@ -412,8 +547,8 @@ func (s *sim) resting() []simResting {
 }
 
 // left is how long the delivery of a message is tried still.
-func (s *sim) left(d *v1alpha1.Delegation) time.Duration {
-	return d.CreationTimestamp.Add(d.Spec.DeliveryDeadline.Duration).Sub(s.time())
+func (s *sim) left(id int, d *v1alpha1.Delegation) time.Duration {
+	return s.findRetry(id, d.Status.Retries).started.Add(d.Spec.DeliveryDeadline.Duration).Sub(s.time())
 }
 
 // unexplained says what is wrong with the state that a Delegation is in at the end; "" if nothing is.
@@ -432,7 +567,7 @@ func (s *sim) unexplained(id int, d *v1alpha1.Delegation) string {
 		return s.unexplainedUnknown(id, d, view)
 	}
 	again := d.Status.Resolution != nil && d.Status.Resolution.Action == v1alpha1.ResolutionResend
-	if d.Status.TaskID == "" && s.left(d) < -time.Minute && !again {
+	if d.Status.TaskID == "" && s.left(id, d) < -time.Minute && !again {
 		return "its deliveryDeadline has passed"
 	}
 	switch d.Status.Phase {
@@ -447,24 +582,40 @@ func (s *sim) unexplained(id int, d *v1alpha1.Delegation) string {
 }
 
 // unexplainedEnd says what is wrong with a finished Delegation; "" if nothing is.
-func (s *sim) unexplainedEnd(_ int, d *v1alpha1.Delegation) string {
+func (s *sim) unexplainedEnd(id int, d *v1alpha1.Delegation) string {
 	t := s.taskOf(d)
 	switch {
 	case tellReason(d) == v1alpha1.ReasonTaskNotFound && t != nil && !t.gone && s.agents[len(s.agents)-1].task(t.id) != nil:
 		return "the agent has the task"
 	case slices.ContainsFunc(d.Status.Duplicates, func(t v1alpha1.DuplicateTask) bool { return !t.Canceled }):
 		return "a duplicate task isn't canceled"
+	case IsRetryPending(d):
+		return "a request for a retry isn't carried out"
+	case d.Status.State == v1alpha1.TaskStateFailed && s.isRetryOwed(id, d):
+		return "spec.retry allows a further task"
 	}
 	return ""
 }
 
-// hasClosedQuestion reports whether the agent is past the question of a reply. P9 then forbids any copy of the reply.
-func (s *sim) hasClosedQuestion(d *v1alpha1.Delegation) bool {
-	journal, _ := ReadJournal(d)
-	return journal != nil && journal.Task != "" && slices.ContainsFunc(s.agents, func(a *simAgent) bool {
-		t := a.task(journal.Task)
-		return t != nil && (!t.now().state.Interrupted() || t.asked > int(d.Status.RepliesTo))
+// isRetryOwed reports whether spec.retry has allowed a further task at all times.
+func (s *sim) isRetryOwed(id int, d *v1alpha1.Delegation) bool {
+	_, earlierTasks := SplitMessageID(d.Status.MessageID)
+	return !slices.ContainsFunc(s.server.objects[id].versions, func(v simVersion) bool {
+		spec := &v.d.Spec
+		return spec.Retry == nil || spec.Retry.Limit <= earlierTasks || spec.Cancel || spec.NotAfter != nil
 	})
+}
+
+// hasClosedQuestion reports whether the job or the agent is past the question of a reply. P9 then forbids any copy of the reply.
+func (s *sim) hasClosedQuestion(d *v1alpha1.Delegation) bool {
+	position := d.Status.RepliesTo
+	if job := s.jobOf(d); job != nil {
+		if open := job.Status.OpenQuestion(); open == nil || open.Number != position.Number || job.Status.TaskID != position.TaskID {
+			return true
+		}
+	}
+	t := s.agents[len(s.agents)-1].task(position.TaskID)
+	return d.Spec.Continues != nil && (t == nil || !t.isAsking() || t.asked != int(position.Number))
 }
 
 // unexplainedUnknown: what can be found is found.
@@ -477,12 +628,12 @@ func (s *sim) unexplainedUnknown(id int, d *v1alpha1.Delegation, view simView) s
 	case asked != nil && done == nil && tellReason(d) != v1alpha1.ReasonResolutionRefused:
 		return "a person's resolution isn't carried out"
 	case done != nil && done.Action == v1alpha1.ResolutionResend && !s.attemptedAfter(id, done.Attempt) && s.facts[id].source == 1 &&
-		!s.hasClosedQuestion(d):
+		!s.hasClosedQuestion(d) && (d.Spec.Continues == nil || !d.Spec.Cancel):
 		return "a person's Resend sent nothing"
 	}
 	searched := p.history && (d.Spec.Continues != nil || p.listing == listComplete || p.listing == listLagging) && p.lookup != v1alpha1.LookupNone
 	for _, c := range s.facts[id].accepted {
-		if searched && c.task != nil && !c.task.gone && c.task.a.n == view.endpoint && asked == nil {
+		if searched && c.message.id == d.Status.MessageID && c.task != nil && !c.task.gone && c.task.a.n == view.endpoint && asked == nil {
 			return "the agent shows task " + c.task.id
 		}
 	}
@@ -491,12 +642,13 @@ func (s *sim) unexplainedUnknown(id int, d *v1alpha1.Delegation, view simView) s
 
 // attemptedAfter reports whether an attempt after the n-th was made.
 func (s *sim) attemptedAfter(id int, n int32) bool {
-	return slices.ContainsFunc(s.facts[id].jobs, func(j *simJob) bool { return j.number > n && j.state != jobQueued })
+	return slices.ContainsFunc(s.facts[id].attempts, func(a *simAttempt) bool { return a.Number > n && a.state != attemptQueued })
 }
 
 func (s *sim) unexplainedSending(id int, d *v1alpha1.Delegation) string {
 	p := &s.plan.agent
-	a, _ := ReadJournal(d)
+	journal, _ := ReadJournal(d)
+	a := journal.Attempt
 	switch reason := tellReason(d); {
 	case reason == v1alpha1.ReasonMessageSourceChanged && a == nil:
 		// Without its journal a reply doesn't know its task once the Delegation that it continues is gone.
@@ -524,6 +676,8 @@ func (s *sim) unexplainedTask(d *v1alpha1.Delegation) string {
 		return "its task is gone"
 	case d.Status.State != t.now().state:
 		return "its task is " + string(t.now().state)
+	case t.isAsking() && (d.Status.OpenQuestion() == nil || d.Status.Question != t.words):
+		return "it doesn't show its task's question"
 	case reason == v1alpha1.ReasonAgentUnreachable && s.plan.apiErrors > 0:
 		// The API server may apply a write that its client gave up on, long after a later poll succeeded.
 		return ""
@@ -561,10 +715,13 @@ func (s *sim) unexplainedPending(id int, d *v1alpha1.Delegation) string {
 	case "TargetNotFinished":
 		for _, ref := range d.Spec.Refines {
 			target := s.byName(ref.Name)
-			so = so || (target != nil && !target.Status.State.Terminal())
+			so = so || (target != nil && !IsOver(target))
 		}
+	case v1alpha1.ReasonDependencyFailed:
+		hasFailed := func(target *v1alpha1.Delegation) bool { return target != nil && CanRetry(target) }
+		so = hasFailed(s.jobOf(d)) || slices.ContainsFunc(d.Spec.Refines, func(ref v1alpha1.DelegationReference) bool { return hasFailed(s.byName(ref.Name)) })
 	case "TargetNotFound":
-		so = s.rootOf(d) == nil || slices.ContainsFunc(d.Spec.Refines, func(ref v1alpha1.DelegationReference) bool { return s.byName(ref.Name) == nil })
+		so = (d.Spec.Continues != nil && s.jobOf(d) == nil) || slices.ContainsFunc(d.Spec.Refines, func(ref v1alpha1.DelegationReference) bool { return s.byName(ref.Name) == nil })
 	default:
 		return s.unexplainedReply(d, reason)
 	}
@@ -576,34 +733,29 @@ func (s *sim) unexplainedPending(id int, d *v1alpha1.Delegation) string {
 
 // unexplainedReply checks why a reply waits for its question.
 func (s *sim) unexplainedReply(d *v1alpha1.Delegation, reason string) string {
-	root := s.rootOf(d)
-	if root == nil {
+	job := s.jobOf(d)
+	if job == nil || IsOver(job) {
 		return "it waits for nothing"
 	}
-	t := s.taskOf(root)
-	asks := t != nil && !t.gone && t.now().state.Interrupted() && !root.Status.Phase.Finished()
-	held := root.Status.AnsweredBy
-	switch reason {
-	case "TargetNotBound":
-		if root.Status.TaskID != "" {
-			return "its target is bound"
-		}
-		return ""
-	case "TargetNotAsking", v1alpha1.ReasonTaskBusy:
-		if asks {
-			return "its target asks"
-		}
-		return ""
-	case "OlderAnswerFirst":
-		return ""
-	case "AnsweredByAnother":
-		// Without timestamps a repeated question looks like the earlier one.
-		if asks && held != nil && held.Interruption < root.Status.Interruptions && s.plan.agent.stamps && s.byName(held.Name) == nil {
-			return "the claim is void"
-		}
-		return ""
+	open, number := job.Status.OpenQuestion(), d.Status.RepliesTo.Number
+	isUnfinished := func(other *v1alpha1.Delegation) bool {
+		return other != nil && other != d && other.Spec.Continues != nil && !IsOver(other)
 	}
-	return "it waits for nothing"
+	so := false
+	switch reason {
+	case v1alpha1.ReasonTargetNotBound:
+		so = job.Status.TaskID == ""
+	case v1alpha1.ReasonTargetNotAsking:
+		so = open == nil || open.Number < number || (open.Repeated && d.Spec.Continues.Digest == "")
+	case v1alpha1.ReasonTaskBusy:
+		so = open == nil
+	case v1alpha1.ReasonOlderAnswerFirst, v1alpha1.ReasonAnsweredByAnother:
+		so = slices.ContainsFunc(s.server.objects, func(o *simObject) bool { return isUnfinished(o.asOf(s.server.rev)) })
+	}
+	if !so {
+		return "its reason isn't true"
+	}
+	return ""
 }
 
 func (s *sim) byName(name string) *v1alpha1.Delegation {
@@ -615,10 +767,10 @@ func (s *sim) byName(name string) *v1alpha1.Delegation {
 	return nil
 }
 
-// rootOf is the Delegation whose task a continuation goes to.
-func (s *sim) rootOf(d *v1alpha1.Delegation) *v1alpha1.Delegation {
-	for d != nil && d.Spec.Continues != nil {
-		d = s.byName(d.Spec.Continues.Name)
+// jobOf returns the Delegation that a reply continues; nil if there is none.
+func (s *sim) jobOf(d *v1alpha1.Delegation) *v1alpha1.Delegation {
+	if d.Spec.Continues == nil {
+		return nil
 	}
-	return d
+	return s.byName(d.Spec.Continues.Name)
 }

@@ -61,13 +61,25 @@ func (s *sim) submit(name string, shape func(*v1alpha1.Delegation)) int {
 	if shape != nil {
 		shape(d)
 	}
-	s.facts = append(s.facts, &simFacts{source: 1, rejects: s.chance(5), resends: spec.OnUnknown == v1alpha1.UnknownResend})
+	facts := &simFacts{source: 1, rejects: s.chance(5)}
+	if spec.Continues == nil && s.chance(20+s.plan.failures/2) {
+		backoff := pick(s.simDice, time.Second, 30*time.Second, 3*time.Minute)
+		spec.Retry = &v1alpha1.RetryPolicy{Limit: s.Int32N(3), Backoff: metav1.Duration{Duration: backoff}}
+		facts.limit = spec.Retry.Limit
+		if s.chance(20) { // it passes between two tasks, or near the start of one
+			spec.NotAfter = &metav1.Time{Time: s.time().Add(s.between(10*time.Second, 5*time.Minute)).Truncate(time.Second)}
+		}
+	}
+	s.facts = append(s.facts, facts)
 	id := s.server.create(d)
 	if s.telling {
 		s.tell("person", name, "creates %s", tellSpec(spec))
 	}
 	s.meddle(id)
 	s.resolveAtSomeTime(id)
+	if spec.Continues == nil && s.chance(10) {
+		s.after(s.between(time.Second, s.plan.calm), func() { s.requestRetry(id) }) // whether it has failed or not
+	}
 	return id
 }
 
@@ -78,7 +90,7 @@ func (s *sim) drawPolicies(spec *v1alpha1.DelegationSpec) {
 	if s.chance(10) {
 		spec.ActiveDeadlineSeconds = ptr.To(int64(s.between(10*time.Second, 30*time.Minute).Seconds()))
 	}
-	if s.chance(10) {
+	if s.chance(15) {
 		spec.NotAfter = &metav1.Time{Time: s.time().Add(s.between(time.Second, 10*time.Minute)).Truncate(time.Second)}
 	}
 	if s.chance(5) {
@@ -86,25 +98,131 @@ func (s *sim) drawPolicies(spec *v1alpha1.DelegationSpec) {
 	}
 }
 
-// converse creates a Delegation, and two or three replies to its task's questions.
+// converse creates a job and up to three replies that are written without a look at the question. Further replies come from people who
+// read a question.
 func (s *sim) converse() {
 	s.submit("a", nil)
-	target := "a"
-	for i := range 2 + s.IntN(2) {
-		name := fmt.Sprintf("b%d", i+1)
-		continues := target
-		if s.chance(20) {
-			// The next one continues the continuation.
-			target = name
+	s.plan.questions = max(s.plan.questions, s.IntN(3))
+	s.plan.readers = pick(s.simDice, 0, 50, 90)
+	for range s.IntN(4) {
+		continues := v1alpha1.QuestionReference{Name: "a", Question: pick[int32](s.simDice, 0, 0, 0, 1, 2, 3)}
+		if s.chance(3) {
+			continues.Name = "b1" // a reply can't be continued
 		}
 		s.after(s.between(time.Millisecond, s.plan.calm), func() {
 			eager := s.chance(20)
-			s.facts[s.submit(name, func(d *v1alpha1.Delegation) {
-				d.Spec.Continues = &v1alpha1.QuestionReference{Name: continues}
-				d.Spec.Suspend = eager
-			})].eager = eager
+			s.facts[s.reply(continues, eager)].eager = eager
 		})
 	}
+}
+
+// simMaxReplies bounds a conversation.
+const simMaxReplies = 6
+
+func (s *sim) reply(continues v1alpha1.QuestionReference, isSuspended bool) int {
+	name := fmt.Sprintf("b%d", len(s.facts))
+	if continues.Name == name {
+		continues.Name = "a"
+	}
+	s.extend()
+	return s.submit(name, func(d *v1alpha1.Delegation) { d.Spec.Continues, d.Spec.Suspend = &continues, isSuspended })
+}
+
+// react plans what people do about a change that they see.
+func (s *sim) react(id int, old, next *v1alpha1.Delegation) {
+	was, is := old.Status.OpenQuestion(), next.Status.OpenQuestion()
+	if is != nil && !s.quiet && (was == nil || was.Digest != is.Digest) {
+		s.resumeEagerReplies()
+		for range 2 {
+			s.replyWithDigest(next, is)
+		}
+	}
+	if next.Spec.Continues != nil || tellReason(old) == tellReason(next) {
+		return
+	}
+	if next.Status.Phase.Retryable() && s.chance(40) {
+		at := s.between(time.Millisecond, 5*time.Minute)
+		for range 1 + s.IntN(2) {
+			s.after(at+s.between(time.Microsecond, time.Second), func() { s.requestRetry(id) })
+		}
+	}
+	isBetweenTasks := next.Status.Phase.Retryable() || tellReason(next) == v1alpha1.ReasonRetryScheduled || tellReason(next) == v1alpha1.ReasonRetrying
+	if isBetweenTasks && s.chance(s.plan.meddling/2) {
+		s.after(s.between(time.Millisecond, time.Minute), pick(s.simDice, s.cancel(id), s.delete(id), s.changeLimit(id)))
+	}
+}
+
+// replyWithDigest plans the reply of a person who has read a question. The job may have moved on when the reply is created.
+func (s *sim) replyWithDigest(job *v1alpha1.Delegation, q *v1alpha1.Question) {
+	if !s.chance(s.plan.readers) {
+		return
+	}
+	s.after(s.between(10*time.Millisecond, 5*time.Minute), func() {
+		if len(s.facts) > simMaxReplies || s.quiet {
+			return
+		}
+		f := s.facts[s.reply(v1alpha1.QuestionReference{Name: job.Name, Question: pick(s.simDice, 0, q.Number), Digest: q.Digest}, false)]
+		f.read, f.readTask = q, job.Status.TaskID
+	})
+}
+
+// simMaxRequests is how often people request a retry of one job.
+const simMaxRequests = 3
+
+// requestRetry reads a job and writes a request for it. Some people write late and without a resourceVersion, as a manifest does.
+func (s *sim) requestRetry(id int) {
+	read, f := s.server.now(id), s.facts[id]
+	if read == nil || f.requests == simMaxRequests || s.quiet {
+		return
+	}
+	f.requests++
+	s.extend()
+	request, isBlind := NextRetryRequest(read), s.chance(30)
+	request.Force = s.chance(40)
+	delay := s.apiLatency()
+	if isBlind {
+		delay = s.between(time.Millisecond, 5*time.Minute)
+	}
+	s.after(delay, func() {
+		s.extend()
+		done := (isBlind || s.server.now(id) == read) && s.server.edit(id, func(d *v1alpha1.Delegation) { d.Spec.RetryRequest = &request })
+		if done && request.Force {
+			f.forced = append(f.forced, request.MessageID)
+		}
+		if s.telling {
+			s.tell("person", read.Name, "requests a retry %+v: %t", request, done)
+		}
+	})
+}
+
+// change returns a person's edit of a Delegation.
+func (s *sim) change(id int, what string, edit func(*v1alpha1.Delegation)) func() {
+	return func() {
+		s.extend()
+		if done := s.server.edit(id, edit); s.telling {
+			s.tell("person", s.server.objects[id].name, "%s: %t", what, done)
+		}
+	}
+}
+
+func (s *sim) cancel(id int) func() {
+	return s.change(id, "cancels", func(d *v1alpha1.Delegation) { d.Spec.Cancel = true })
+}
+
+func (s *sim) delete(id int) func() {
+	return func() {
+		s.extend()
+		s.tell("person", s.server.objects[id].name, "deletes")
+		_ = s.server.remove(id)
+	}
+}
+
+func (s *sim) changeLimit(id int) func() {
+	limit := s.Int32N(4)
+	return s.change(id, fmt.Sprintf("sets the retry limit to %d", limit), func(d *v1alpha1.Delegation) {
+		d.Spec.Retry = &v1alpha1.RetryPolicy{Limit: limit, Backoff: metav1.Duration{Duration: time.Second}}
+		s.facts[id].limit = max(s.facts[id].limit, limit)
+	})
 }
 
 func (s *sim) refine() {
@@ -129,8 +247,9 @@ func (s *sim) rivals() {
 
 // rebuild deletes a Delegation and applies its manifest again, as if the cluster was rebuilt from Git.
 func (s *sim) rebuild() {
+	context := pick(s.simDice, "", "c-a")
 	shape := func(d *v1alpha1.Delegation) {
-		d.Spec.MessageID, d.Spec.ContextID, d.Spec.DeletionPolicy = "m-a", "c-a", v1alpha1.DeletionOrphan
+		d.Spec.MessageID, d.Spec.ContextID, d.Spec.DeletionPolicy = "m-a", context, v1alpha1.DeletionOrphan
 	}
 	s.facts[s.submit("a", shape)].shared = true
 	s.after(s.between(time.Second, s.plan.calm), func() {
@@ -150,25 +269,15 @@ func (s *sim) meddle(id int) {
 	}
 	at := s.between(time.Millisecond, s.plan.calm+10*time.Minute)
 	later := s.between(time.Millisecond, s.plan.calm)
-	change := func(what string, run func(*v1alpha1.Delegation)) func() {
-		return func() {
-			if done := s.server.edit(id, run); s.telling {
-				s.tell("person", s.server.objects[id].name, "%s: %t", what, done)
-			}
-		}
-	}
 	switch s.IntN(6) {
 	case 0:
-		s.after(at, change("cancels", func(d *v1alpha1.Delegation) { d.Spec.Cancel = true }))
+		s.after(at, s.cancel(id))
 	case 1, 2:
-		s.after(at, func() {
-			s.tell("person", s.server.objects[id].name, "deletes")
-			_ = s.server.remove(id)
-		})
+		s.after(at, s.delete(id))
 	case 3:
-		s.after(0, change("suspends", func(d *v1alpha1.Delegation) { d.Spec.Suspend = true }))
+		s.after(0, s.change(id, "suspends", func(d *v1alpha1.Delegation) { d.Spec.Suspend = true }))
 		if s.chance(80) {
-			s.after(later, change("lets go", func(d *v1alpha1.Delegation) { d.Spec.Suspend = false }))
+			s.after(later, s.change(id, "lets go", func(d *v1alpha1.Delegation) { d.Spec.Suspend = false }))
 		}
 	case 4:
 		s.after(at, func() { s.setSource(id, s.IntN(3)) })
@@ -176,12 +285,12 @@ func (s *sim) meddle(id int) {
 			s.after(at+later, func() { s.setSource(id, 1) })
 		}
 	default:
-		s.after(at, change("drops the journal", func(d *v1alpha1.Delegation) { s.dropJournal(id, d) }))
+		s.after(at, s.change(id, "drops the journal", func(d *v1alpha1.Delegation) { s.dropJournal(id, d) }))
 	}
 }
 
-// asked resumes the suspended replies that wait for a question, while other replies may be claiming it.
-func (s *sim) asked() {
+// resumeEagerReplies resumes the suspended replies that wait for a question, while other replies may be claiming it.
+func (s *sim) resumeEagerReplies() {
 	for id, f := range s.facts {
 		if !f.eager {
 			continue
@@ -195,11 +304,12 @@ func (s *sim) asked() {
 
 // dropJournal takes the annotation off, as a tool might that does not know it. No manager is sending then.
 func (s *sim) dropJournal(id int, d *v1alpha1.Delegation) {
-	for _, j := range s.facts[id].jobs {
-		if j.open() || j.state == jobQueued || s.time().Before(j.attempt.Deadline) {
+	for _, a := range s.facts[id].attempts {
+		if a.open() || a.state == attemptQueued || s.time().Before(a.Deadline) {
 			return
 		}
 	}
+	s.facts[id].hasLostJournal = true
 	delete(d.Annotations, v1alpha1.AttemptAnnotation)
 }
 
@@ -234,17 +344,20 @@ func (s *sim) resolve(id int) {
 		return
 	}
 	res := &v1alpha1.Resolution{Action: pick(s.simDice, v1alpha1.ResolutionAdopt, v1alpha1.ResolutionResend, v1alpha1.ResolutionAbandon)}
+	if d.Status.Resolution != nil || d.Status.Retries > 0 { // as in the command that the condition shows
+		res.Attempt = d.Status.Attempts
+	}
 	if res.Action == v1alpha1.ResolutionAdopt {
 		res.TaskID = "t-wrong"
 		for _, c := range s.facts[id].accepted {
-			if c.task != nil && !s.chance(20) {
+			if c.task != nil && c.message.id == d.Status.MessageID && !s.chance(20) {
 				res.TaskID = c.task.id
 			}
 		}
 	}
 	done := s.server.edit(id, func(d *v1alpha1.Delegation) { d.Spec.Resolution = res })
 	if done && res.Action == v1alpha1.ResolutionResend {
-		s.facts[id].resends = true
+		s.facts[id].resent = append(s.facts[id].resent, d.Status.MessageID)
 	}
 	if s.telling {
 		s.tell("person", d.Name, "decides %s %s: %t", res.Action, res.TaskID, done)

@@ -17,10 +17,11 @@ import (
 )
 
 const (
-	// These are maxSteps, conflictRetry and minWriteRetry of the controller.
-	simMaxSteps   = 20
-	simStaleRetry = 2 * time.Second
-	simWriteRetry = 200 * time.Millisecond
+	// These are maxSteps, conflictRetry, minWriteRetry and maxWriteRetry of the controller.
+	simMaxSteps      = 20
+	simStaleRetry    = 2 * time.Second
+	simWriteRetry    = 200 * time.Millisecond
+	simMaxWriteRetry = 5 * time.Second
 )
 
 // simReplica is one process of the operator: a cache that lags behind, a queue, and what it remembers of its calls. All of it is lost in a
@@ -47,12 +48,23 @@ type simDesk struct {
 	queued, busy, dirty bool
 	timer               time.Duration
 	failures            int
-	calls               Calls
-	poll                simPoll
-	pace                simPace
-	// envelope is that of the version addressed.
-	envelope  Envelope
-	addressed *v1alpha1.Delegation
+	// calls are those for the retry with that number.
+	calls Calls
+	retry int32
+	// isSending is true from before the journal write of an attempt until its response is written.
+	isSending bool
+	// received is the reply's attempt whose response in this pass had a result; nil if there is none.
+	received *simAttempt
+	poll     simPoll
+	pace     simPace
+}
+
+// forgetEarlierRetry drops the results of calls if a further retry has begun.
+func (r *simReplica) forgetEarlierRetry(id int, d *v1alpha1.Delegation) {
+	desk := r.desk(id)
+	if journal, _ := ReadJournal(d); journal.Retry.Number != desk.retry {
+		desk.calls, desk.retry = nil, journal.Retry.Number
+	}
 }
 
 func (r *simReplica) desk(id int) *simDesk {
@@ -125,7 +137,7 @@ func (r *simReplica) publish(id, rev int) {
 	s.at(r.watchAt, r.guard(func() {
 		r.seen = max(r.seen, rev)
 		r.enqueue(id)
-		for _, other := range r.conversation(id) {
+		for _, other := range r.conversation(id, rev) {
 			r.enqueue(other)
 		}
 	}))
@@ -176,6 +188,7 @@ func (r *simReplica) reconcile(id int) {
 	}
 	sc := r.open(id, d)
 	if sc == nil {
+		r.wakeAt(id, r.watchAt)
 		return
 	}
 	desk.busy = true
@@ -185,7 +198,10 @@ func (r *simReplica) reconcile(id int) {
 // rest ends one pass.
 func (r *simReplica) rest(id int, w Wait) {
 	desk := r.desk(id)
-	desk.busy, desk.failures = false, 0
+	if desk.received != nil {
+		r.s.checkResultKept(desk.received)
+	}
+	desk.busy, desk.failures, desk.isSending, desk.received = false, 0, false, nil
 	desk.calls.DropPayload()
 	if w.Poll {
 		desk.poll.next, desk.poll.dormant = w.Until, false
@@ -209,8 +225,11 @@ func (r *simReplica) act(sc *simScope, n int) {
 	state := State{
 		Now: s.time(), Self: r.name, Delegation: sc.d, Agent: sc.agent, Related: sc.related, Body: sc.body, Calls: desk.calls, LastNews: desk.poll.lastNews,
 	}
-	if sc.d.Status.TaskID != "" && !sc.d.Status.Phase.Finished() {
+	if status := &sc.d.Status; status.TaskID != "" && !status.State.Terminal() && !status.Phase.Finished() {
 		state.NextPoll = r.nextPoll(sc)
+	}
+	if replier := sc.related.Replier; replier != nil {
+		state.Related.IsReplySending = r.desk(s.idOf(replier.UID)).isSending
 	}
 	step := s.decide(state)
 	if s.telling {
@@ -243,25 +262,22 @@ func (r *simReplica) write(sc *simScope, step Step, n int) {
 			}
 			break
 		}
-		d := *sc.d
-		d.Status = a.Status
-		w.verb, w.d = verbRecord, &d
-		then = func(d *v1alpha1.Delegation) {
-			if d.Status.State != sc.d.Status.State || d.Status.StateMessage != sc.d.Status.StateMessage {
-				r.desk(sc.id).poll.lastNews = r.s.time()
-			}
-			sc.d = d
-			if a.WritesOutcome {
-				delete(r.desk(sc.id).calls, CallKey{Operation: SendMessage})
-			}
+		w.verb, w.d = verbRecord, applyUpdate(sc.d, a)
+		then = func(d *v1alpha1.Delegation) { r.updated(sc, d, a, n) }
+	case UpdateJob:
+		w.verb, w.d, w.blind, w.id = verbJob, applyUpdate(a.Job, a.Update), r.s.hooks.blindJobUpdate, r.s.idOf(a.Job.UID)
+		then = func(job *v1alpha1.Delegation) {
+			sc.related.Job, sc.related.Replier = job, sc.d
 			r.act(sc, n+1)
 		}
-	case Claim:
-		root := *a.Root
-		root.Status.AnsweredBy = &a.Claim
-		w.verb, w.d, w.blind, w.id = verbClaim, &root, r.s.hooks.blindClaim, r.s.idOf(a.Root.UID)
-		then = func(root *v1alpha1.Delegation) {
-			sc.related.Root, sc.related.Replier = root, sc.d
+	case BeginRetry:
+		w.verb, w.d, w.blind = verbRetry, sc.d.DeepCopy(), r.s.hooks.blindJournal
+		if err := WriteJournal(w.d, Journal{Retry: a.Retry}); err != nil {
+			panic(err)
+		}
+		then = func(d *v1alpha1.Delegation) {
+			sc.d = d
+			r.forgetEarlierRetry(sc.id, d)
 			r.act(sc, n+1)
 		}
 	case Release:
@@ -274,6 +290,38 @@ func (r *simReplica) write(sc *simScope, step Step, n int) {
 	r.s.server.request(w, func(d *v1alpha1.Delegation, err error) {
 		r.wrote(sc, w, d, err, then)
 	})
+}
+
+// applyUpdate returns a Delegation with the status of an update and the artifacts that the agent returned. As in package results, a
+// response without artifacts removes none.
+func applyUpdate(old *v1alpha1.Delegation, u Update) *v1alpha1.Delegation {
+	d := *old
+	d.Status = u.Status
+	if r := u.Returned; r != nil && r.Task != nil && len(r.Task.Artifacts) > 0 {
+		d.Status.Artifacts = []v1alpha1.ArtifactStatus{{ArtifactID: r.Task.Artifacts[0].ID}}
+	}
+	return &d
+}
+
+// updated goes on after a write of the Delegation's own status.
+func (r *simReplica) updated(sc *simScope, d *v1alpha1.Delegation, u Update, n int) {
+	old, desk := sc.d, r.desk(sc.id)
+	sc.d = d
+	if u.WritesOutcome {
+		delete(desk.calls, CallKey{Operation: SendMessage})
+		desk.isSending = false
+	}
+	if d.Status.State != old.Status.State || d.Status.StateMessage != old.Status.StateMessage {
+		desk.poll.lastNews = r.s.time()
+	}
+	if job := sc.related.Job; job != nil && job.Status.TaskID != "" && !hasTaskEnded(job) && (u.WritesOutcome || d.Status.Phase.Finished()) {
+		r.hint(r.s.idOf(job.UID))
+	}
+	if d.Status.Retries != old.Status.Retries || d.Status.TaskID != old.Status.TaskID || IsSettled(old) {
+		r.reload(sc.id, n+1)
+		return
+	}
+	r.act(sc, n+1)
 }
 
 func (r *simReplica) wrote(sc *simScope, w *simWrite, d *v1alpha1.Delegation, err error, then func(*v1alpha1.Delegation)) {
@@ -289,7 +337,10 @@ func (r *simReplica) wrote(sc *simScope, w *simWrite, d *v1alpha1.Delegation, er
 		then(d)
 	case outcome != nil && outcome.Reason != v1alpha1.ReasonJournalWriteFailed:
 		// The response to a message is never dropped: the object is read again, and decided on again.
-		r.s.after(simWriteRetry, r.guard(func() { r.reload(sc) }))
+		r.desk(id).failures++
+		r.desk(id).calls.DropSnapshots()
+		r.desk(id).poll.next, r.desk(id).poll.dormant = r.s.time(), false
+		r.s.after(min(simWriteRetry<<min(failures, 5), simMaxWriteRetry), r.guard(func() { r.reload(id, 0) }))
 	case errors.Is(err, errSimGone):
 		r.rest(id, Wait{})
 	case errors.Is(err, errSimConflict):
@@ -300,15 +351,20 @@ func (r *simReplica) wrote(sc *simScope, w *simWrite, d *v1alpha1.Delegation, er
 	}
 }
 
-// reload reads the object from the API server and goes on.
-func (r *simReplica) reload(sc *simScope) {
-	now := r.s.server.now(sc.id)
-	if now == nil {
-		r.rest(sc.id, Wait{})
-		return
+// reload reads a Delegation and what it depends on again, and goes on with the pass. It waits until the cache shows this process's writes.
+func (r *simReplica) reload(id, n int) {
+	if r.seen >= r.desk(id).own {
+		d := r.read(id)
+		if d == nil {
+			r.rest(id, Wait{})
+			return
+		}
+		if sc := r.open(id, d); sc != nil {
+			r.act(sc, n)
+			return
+		}
 	}
-	sc.d = now
-	r.act(sc, 0)
+	r.s.at(max(r.watchAt, r.s.elapsed+time.Millisecond), r.guard(func() { r.reload(id, n) }))
 }
 
 // ownWrite notes the revision of a write: nothing older is read from now on.
@@ -326,7 +382,6 @@ type simScope struct {
 	endpoint int
 	related  Related
 	body     Body
-	envelope Envelope
 	// read is when the replica read all this.
 	read time.Duration
 }
@@ -341,8 +396,8 @@ type simView struct {
 // open reads what a decision needs; nil while the cache doesn't show a write of this process.
 func (r *simReplica) open(id int, d *v1alpha1.Delegation) *simScope {
 	sc := &simScope{id: id, d: d, read: r.s.elapsed}
-	open := func(t v1alpha1.DuplicateTask) bool { return !t.Canceled }
-	if d.Status.Phase.Finished() && !slices.ContainsFunc(d.Status.Duplicates, open) {
+	r.forgetEarlierRetry(id, d)
+	if IsSettled(d) {
 		return sc
 	}
 	view := r.s.views[r.view]
@@ -351,32 +406,13 @@ func (r *simReplica) open(id int, d *v1alpha1.Delegation) *simScope {
 	sc.agent.Problem = view.problem
 	sc.agent.Endpoint = fmt.Sprintf("endpoint-%d", view.endpoint)
 	sc.agent.Credentials = fmt.Sprintf("secret-%d", view.credentials)
-	if d.Status.TaskID != "" && (d.DeletionTimestamp == nil || d.Spec.Continues == nil) {
-		if held := d.Status.AnsweredBy; held != nil {
-			if holder, _ := r.named(held.Name); holder >= 0 && r.read(holder).UID == held.UID {
-				sc.related.Replier = r.read(holder)
-			}
-		}
-		return sc
-	}
 	if !r.relate(sc) {
 		return nil
 	}
-	sc.envelope = r.address(sc)
-	sc.body = r.s.body(id, sc.envelope)
-	return sc
-}
-
-// address asks for the envelope. Once there is a journal it depends on nothing but the object, and is asked for once.
-func (r *simReplica) address(sc *simScope) Envelope {
-	desk := r.desk(sc.id)
-	if desk.addressed != sc.d {
-		desk.envelope, desk.addressed = Address(sc.d, sc.related, sc.agent.NamesContexts), nil
-		if sc.d.Annotations[v1alpha1.AttemptAnnotation] != "" {
-			desk.addressed = sc.d
-		}
+	if d.Status.TaskID == "" {
+		sc.body = r.s.body(id, Address(d, sc.related, sc.agent.NamesContexts))
 	}
-	return desk.envelope
+	return sc
 }
 
 // body is the message as it would be sent now.
@@ -389,120 +425,87 @@ func (s *sim) body(id int, to Envelope) Body {
 		s.server.objects[id].name, source, to.ContextID, to.TaskID, strings.Join(to.References, ","))}
 }
 
-// named finds a Delegation in the cache; -1 without one. It reports false while a write to it doesn't show.
-func (r *simReplica) named(name string) (int, bool) {
+// named finds a Delegation in the cache; nil without one. It reports false while a write to it doesn't show.
+func (r *simReplica) named(name string) (*v1alpha1.Delegation, bool) {
 	for id, o := range r.s.server.objects {
-		if o.name == name && o.asOf(r.seen) != nil {
-			return id, r.seen >= r.desk(id).own
+		if d := r.read(id); o.name == name && d != nil {
+			return d, r.seen >= r.desk(id).own
 		}
 	}
-	return -1, true
+	return nil, true
 }
 
-// relate reads the Delegations that an unbound one depends on.
+// relate reads the Delegations that a decision depends on. It reports false while a write to one of them doesn't show.
 func (r *simReplica) relate(sc *simScope) bool {
-	d := sc.d
-	if d.Spec.Continues != nil && !r.relateRoot(sc) {
-		return false
+	d, isFresh := sc.d, true
+	find := func(name string) *v1alpha1.Delegation {
+		found, ok := r.named(name)
+		isFresh = isFresh && ok
+		return found
+	}
+	job := d
+	if d.Spec.Continues != nil {
+		job = find(d.Spec.Continues.Name)
+		sc.related.Job = job
+		for _, id := range r.listReplies(d.Spec.Continues.Name) {
+			sc.related.Replies = append(sc.related.Replies, r.read(id))
+		}
+	}
+	sc.related.Replier = findReplier(job, find)
+	if d.Status.TaskID != "" {
+		return isFresh
 	}
 	for _, ref := range d.Spec.Refines {
-		id, fresh := r.named(ref.Name)
-		if !fresh {
-			return false
-		}
-		var target *v1alpha1.Delegation
-		if id >= 0 {
-			target = r.read(id)
-		}
-		sc.related.Refined = append(sc.related.Refined, target)
-	}
-	if d.Spec.MessageID == "" {
-		return true
+		sc.related.Refined = append(sc.related.Refined, find(ref.Name))
 	}
 	for id := range r.s.server.objects {
-		if other := r.read(id); other != nil && id != sc.id && other.Spec.MessageID == d.Spec.MessageID {
+		if other := r.read(id); other != nil && id != sc.id && MessageID(other) == MessageID(d) {
 			sc.related.SameMessage = append(sc.related.SameMessage, other)
 		}
 	}
-	return true
+	return isFresh
 }
 
-func (r *simReplica) relateRoot(sc *simScope) bool {
-	id, fresh := r.root(sc.id)
-	if id < 0 || !fresh {
-		return fresh
-	}
-	root := r.read(id)
-	sc.related.Root = root
-	if held := root.Status.AnsweredBy; held != nil {
-		holder, fresh := r.named(held.Name)
-		if !fresh {
-			return false
-		}
-		if holder >= 0 && r.read(holder).UID == held.UID {
-			sc.related.Replier = r.read(holder)
-		}
-	}
-	for _, member := range r.members(root.Name) {
-		sc.related.Replies = append(sc.related.Replies, r.read(member))
-	}
-	return true
-}
-
-// root returns the Delegation that made the task, by way of spec.continues; -1 if one is missing.
-func (r *simReplica) root(id int) (int, bool) {
-	for id >= 0 {
-		// What it continues never changes, and the event of a deletion brings it too.
-		continues := r.s.server.objects[id].last().Spec.Continues
-		if continues == nil {
-			break
-		}
-		var fresh bool
-		if id, fresh = r.named(continues.Name); !fresh {
-			return -1, false
-		}
-	}
-	return id, true
-}
-
-// members lists the continuations of root's task, as the cache shows them.
-func (r *simReplica) members(root string) []int {
-	var out []int
-	names := []string{root}
-	for i := 0; i < len(names); i++ {
-		for id := range r.s.server.objects {
-			if d := r.read(id); d != nil && d.Spec.Continues != nil && d.Spec.Continues.Name == names[i] {
-				out = append(out, id)
-				names = append(names, d.Name)
-			}
-		}
-	}
-	return out
-}
-
-// conversation lists the Delegations that wait for a change of one: what refines it, and what continues the same task.
-func (r *simReplica) conversation(id int) []int {
-	if len(r.s.server.objects) == 1 {
+// findReplier returns the reply that has the latest claim on a question of the job, unless the agent has accepted it.
+func findReplier(job *v1alpha1.Delegation, find func(name string) *v1alpha1.Delegation) *v1alpha1.Delegation {
+	if job == nil {
 		return nil
 	}
-	name := r.s.server.objects[id].name
-	var out []int
-	for other := range r.s.server.objects {
-		d := r.read(other)
-		if d != nil && slices.ContainsFunc(d.Spec.Refines, func(ref v1alpha1.DelegationReference) bool { return ref.Name == name }) {
-			out = append(out, other)
+	if claim := FindClaim(job); claim != nil && claim.Time == nil {
+		if replier := find(claim.Name); replier != nil && replier.UID == claim.UID {
+			return replier
 		}
 	}
-	members := r.members(name)
-	if root, _ := r.root(id); root >= 0 {
-		members = append(members, r.members(r.s.server.objects[root].name)...)
-	}
-	for _, other := range members {
-		if other != id && !r.read(other).Status.Phase.Finished() {
-			out = append(out, other)
+	return nil
+}
+
+// listReplies lists the unfinished replies to a job, as the cache shows them.
+func (r *simReplica) listReplies(job string) []int {
+	var out []int
+	for id := range r.s.server.objects {
+		if d := r.read(id); d != nil && d.Spec.Continues != nil && d.Spec.Continues.Name == job && !IsSettled(d) {
+			out = append(out, id)
 		}
 	}
 	return out
+}
+
+// conversation lists the Delegations that wait for a change of one: those that refine it or reply to it, and for a reply the other
+// replies to its job.
+func (r *simReplica) conversation(id, rev int) []int {
+	o := r.s.server.objects[id]
+	out := r.listReplies(o.name)
+	for other := range r.s.server.objects {
+		d := r.read(other)
+		if d != nil && slices.ContainsFunc(d.Spec.Refines, func(ref v1alpha1.DelegationReference) bool { return ref.Name == o.name }) {
+			out = append(out, other)
+		}
+	}
+	continues := o.last().Spec.Continues
+	if old, now := o.asOf(rev-1), r.read(id); continues == nil || (now != nil && IsWaiting(now) && (old == nil || IsWaiting(old))) {
+		return out
+	}
+	return append(out, r.listReplies(continues.Name)...)
 }
 
 // idOf is the number of the object with a UID.
@@ -515,19 +518,6 @@ const simAskTimeout = 30 * time.Second
 
 // simMaxAge is how old the state may be that a message is sent on.
 const simMaxAge = time.Second
-
-// decideAgain reads a Delegation and what it depends on again, and goes on with the pass.
-func (r *simReplica) decideAgain(sc *simScope, n int) {
-	if r.seen >= r.desk(sc.id).own {
-		if d := r.read(sc.id); d != nil {
-			if now := r.open(sc.id, d); now != nil {
-				r.act(now, n+1)
-				return
-			}
-		}
-	}
-	r.rest(sc.id, Wait{Until: r.s.time().Add(simStaleRetry)})
-}
 
 // call makes a call within a pass, if the agent has a slot. Otherwise the pass ends, and the next one decides again.
 func (r *simReplica) call(sc *simScope, c Call, n int) {
@@ -554,17 +544,26 @@ func (r *simReplica) call(sc *simScope, c Call, n int) {
 		if c.Operation == GetTask {
 			r.planPoll(sc, result)
 		}
-		r.act(sc, n+1)
+		if sc.related.Replier == nil || sc.d.Spec.Continues != nil {
+			r.act(sc, n+1)
+			return
+		}
+		// The job's call may have seen the effect of an attempt that the cache doesn't show yet.
+		s.after(s.apiLatency(), r.guard(func() {
+			sc.related.Replier = findReplier(sc.d, s.byName)
+			r.act(sc, n+1)
+		}))
 	}
 	if c.Operation == SendMessage {
 		if s.elapsed-sc.read > simMaxAge {
-			r.decideAgain(sc, n)
+			r.reload(sc.id, n+1)
 			return
 		}
 		r.send(sc, c, done)
 		return
 	}
 	s.checkCall(r, sc.id, c.Operation)
+	s.checkCaller(sc.d, c)
 	agent := s.agents[sc.endpoint]
 	s.exchange(r, func() Exchange {
 		switch c.Operation {
@@ -579,155 +578,162 @@ func (r *simReplica) call(sc *simScope, c Call, n int) {
 	}, func(ex Exchange) { done(&Result{Exchange: ex}) })
 }
 
-// simJob is one attempt on its way.
-type simJob struct {
-	r       *simReplica
-	life    int
-	id      int
-	number  int32
-	attempt Attempt
-	journal string
-	message simMessage
+// simAttempt is one attempt on its way.
+type simAttempt struct {
+	r    *simReplica
+	life int
+	id   int
+	Attempt
+	// retry is the one that the attempt belongs to, and decidedOn is the Delegation as the decision saw it.
+	retry     Retry
+	decidedOn *v1alpha1.Delegation
+	journal   string
+	message   simMessage
 	// promised says that the agent is said to deduplicate.
 	promised bool
 	endpoint int
-	state    simJobState
+	state    simAttemptState
 	// left says that bytes of it were on the wire.
 	left bool
-	done func(*Result)
+	// result is the id of the artifact in its response; empty if there is none.
+	result string
+	done   func(*Result)
 }
 
-type simJobState int
+type simAttemptState int
 
 const (
-	// jobQueued: nothing is in the journal.
-	jobQueued simJobState = iota
-	// jobFenced: the journal has it, and the process may send.
-	jobFenced
-	// jobWritten: bytes are on the wire.
-	jobWritten
-	// jobOver: the agent has acted on it, or it will never leave.
-	jobOver
+	// attemptQueued: nothing is in the journal.
+	attemptQueued simAttemptState = iota
+	// attemptFenced: the journal has it, and the process may send.
+	attemptFenced
+	// attemptWritten: bytes are on the wire.
+	attemptWritten
+	// attemptOver: the agent has acted on it, or it will never leave.
+	attemptOver
 )
 
 // open reports whether the message may still arrive.
-func (j *simJob) open() bool {
-	return j.state == jobWritten || (j.state == jobFenced && j.r.up && j.r.life == j.life && j.r.s.time().Before(j.attempt.Deadline))
+func (a *simAttempt) open() bool {
+	return a.state == attemptWritten || (a.state == attemptFenced && a.r.up && a.r.life == a.life && a.r.s.time().Before(a.Deadline))
 }
 
 // send writes the journal, and then sends what it permits.
 func (r *simReplica) send(sc *simScope, c Call, done func(*Result)) {
 	s := r.s
-	j := &simJob{
-		r: r, life: r.life, id: sc.id, number: c.Attempt.Number, promised: sc.agent.Deduplicates, endpoint: sc.endpoint, done: done,
+	a := &simAttempt{
+		r: r, life: r.life, id: sc.id, retry: c.Retry, decidedOn: sc.d, promised: sc.agent.Deduplicates, endpoint: sc.endpoint, done: done,
 		message: simMessage{
 			id: c.Envelope.MessageID, context: c.Envelope.ContextID, task: c.Envelope.TaskID, body: sc.body.Digest, object: sc.id, attempt: c.Attempt.Number,
-			credentials: s.views[r.view].credentials,
+			earlierTasks: c.Retry.EarlierTasks, credentials: s.views[r.view].credentials,
 		},
 	}
 	d := sc.d.DeepCopy()
 	attempt := c.Attempt
 	attempt.Started = s.time().UTC()
 	attempt.Deadline = attempt.Started.Add(c.Timeout)
-	j.attempt = attempt
-	d.Spec.MessageID, d.Spec.ContextID = c.Envelope.MessageID, c.Envelope.ContextID
+	a.Attempt = attempt
+	r.desk(sc.id).isSending = true
+	d.Spec.MessageID, d.Spec.Attempted = MessageID(d), true
 	if len(d.Finalizers) == 0 {
 		d.Finalizers = []string{v1alpha1.DeliveryFinalizer}
 	}
-	if err := WriteJournal(d, attempt); err != nil {
+	if err := WriteJournal(d, Journal{Attempt: &attempt, Retry: c.Retry}); err != nil {
 		panic(err)
 	}
-	j.journal = d.Annotations[v1alpha1.AttemptAnnotation]
-	s.facts[j.id].jobs = append(s.facts[j.id].jobs, j)
-	s.hooks.tamper(j)
-	w := &simWrite{verb: verbJournal, id: j.id, by: r, d: d, step: c, blind: s.hooks.blindJournal, applied: func() { j.state = jobFenced }}
+	a.journal = d.Annotations[v1alpha1.AttemptAnnotation]
+	s.facts[a.id].attempts = append(s.facts[a.id].attempts, a)
+	s.hooks.tamper(a)
+	w := &simWrite{verb: verbJournal, id: a.id, by: r, d: d, step: c, blind: s.hooks.blindJournal, applied: func() { a.state = attemptFenced }}
 	if s.hooks.sendFirst {
-		j.state = jobFenced
-		r.transmit(j)
+		a.state = attemptFenced
+		r.transmit(a)
 		return
 	}
 	s.server.request(w, func(written *v1alpha1.Delegation, err error) {
 		if err == nil {
 			sc.d = written
 		}
-		r.journalled(j, written, err)
+		r.journalled(a, written, err)
 	})
 }
 
 // journalled goes on with a send once the API server has responded to the journal write.
-func (r *simReplica) journalled(j *simJob, written *v1alpha1.Delegation, err error) {
+func (r *simReplica) journalled(a *simAttempt, written *v1alpha1.Delegation, err error) {
 	if err == nil {
-		r.ownWrite(j.id, written)
-		_, err = Fence(written, "", j.attempt)
+		r.ownWrite(a.id, written)
+		_, err = Fence(written, "", a.Attempt)
 	}
 	switch {
 	case errors.Is(err, errSimConflict), errors.Is(err, errSimGone):
 		if r.s.telling {
-			r.s.tell(r.name, r.s.server.objects[j.id].name, "attempt %d is not journalled: %v", j.number, err)
+			r.s.tell(r.name, r.s.server.objects[a.id].name, "attempt %d is not journalled: %v", a.Number, err)
 		}
-		j.end(nil)
+		a.end(nil)
 	case err != nil:
-		j.end(&Exchange{Outcome: NotSent, Reason: v1alpha1.ReasonJournalWriteFailed, Detail: err.Error()})
+		a.end(&Exchange{Outcome: NotSent, Reason: v1alpha1.ReasonJournalWriteFailed, Detail: err.Error()})
 	default:
-		r.s.after(r.s.pause(), r.guard(func() { r.transmit(j) }))
+		r.s.after(r.s.pause(), r.guard(func() { r.transmit(a) }))
 	}
 }
 
-// end ends the job with what it proved; nil for nothing at all.
-func (j *simJob) end(ex *Exchange) {
-	if j.state != jobWritten {
-		j.state = jobOver
+// end ends the attempt with what it proved; nil for nothing at all.
+func (a *simAttempt) end(ex *Exchange) {
+	if a.state != attemptWritten {
+		a.state = attemptOver
 	}
-	if j.done == nil {
+	if a.done == nil {
 		return
 	}
-	done := j.done
-	j.done = nil
+	done := a.done
+	a.done = nil
 	if ex == nil {
 		done(nil)
 		return
 	}
-	done(&Result{Attempt: j.attempt, Exchange: *ex})
+	done(&Result{Attempt: a.Attempt, Exchange: *ex})
 }
 
 // transmit writes the message to the wire, unless the attempt's deadline is over. Nothing comes between this check and the write.
-func (r *simReplica) transmit(j *simJob) {
+func (r *simReplica) transmit(a *simAttempt) {
 	s := r.s
-	left := j.attempt.Deadline.Sub(s.time())
+	left := a.Deadline.Sub(s.time())
 	if left <= 0 {
-		j.end(&Exchange{Outcome: NotSent, Reason: "AttemptExpired", Detail: "the deadline is over"})
+		a.end(&Exchange{Outcome: NotSent, Reason: "AttemptExpired", Detail: "the deadline is over"})
 		return
 	}
-	s.checkSend(j)
-	j.state, j.left = jobWritten, true
+	s.checkSend(a)
+	a.state, a.left = attemptWritten, true
 	s.mayCrash(r)
-	agent := s.agents[j.endpoint]
+	agent := s.agents[a.endpoint]
 	s.after(min(s.wireDelay(), left-1), func() {
-		ex, late := agent.receive(j.message)
-		j.state = jobOver
+		ex, late := agent.receive(a.message)
+		a.state = attemptOver
 		if s.telling {
-			s.tell("agent", s.server.objects[j.id].name, "gets %s, attempt %d: %s", j.message.id, j.number, tellExchange(ex))
+			s.tell("agent", s.server.objects[a.id].name, "gets %s, attempt %d: %s", a.message.id, a.Number, tellExchange(ex))
 		}
-		s.after(late+s.wireDelay(), r.guard(func() { r.handleResponse(j, agent, ex) }))
+		s.after(late+s.wireDelay(), r.guard(func() { r.handleResponse(a, agent, ex) }))
 	})
-	s.after(left, r.guard(func() { j.end(&Exchange{Outcome: Ambiguous, Reason: "Timeout", Detail: "no response"}) }))
+	s.after(left, r.guard(func() { a.end(&Exchange{Outcome: Ambiguous, Reason: "Timeout", Detail: "no response"}) }))
 }
 
 // handleResponse takes the agent's response. As in the product, a second call may add the task's state or duplicate tasks.
-func (r *simReplica) handleResponse(j *simJob, agent *simAgent, ex Exchange) {
+func (r *simReplica) handleResponse(a *simAttempt, agent *simAgent, ex Exchange) {
 	r.s.mayCrash(r)
-	if j.done == nil || !r.up {
+	if a.done == nil || !r.up {
 		return
 	}
 	switch {
-	case ex.Outcome == Refused && j.message.task != "":
-		ex.Task = agent.get(j.message.task).Task
-	case j.promised && ex.Outcome == Accepted && ex.Task != nil && j.number > 1 && j.message.task == "" && j.message.context != "":
-		if found := agent.find(Query{MessageID: j.message.id, ContextID: j.message.context}); found.Task != nil {
+	case ex.Task != nil && len(ex.Task.Artifacts) > 0:
+		a.result, r.desk(a.id).received = ex.Task.Artifacts[0].ID, a
+	case ex.Outcome == Refused && a.message.task != "":
+		ex.Task = agent.get(a.message.task).Task
+	case a.promised && ex.Outcome == Accepted && ex.Task != nil && a.Number > a.retry.EarlierAttempts+1 && a.message.task == "" && a.message.context != "":
+		if found := agent.find(Query{MessageID: a.message.id, ContextID: a.message.context}); found.Task != nil {
 			ex.Others = append(found.Others, found.Task.ID)
 		}
 	}
-	j.end(&ex)
+	a.end(&ex)
 }
 
 // exchange makes a call to the agent. The call or its response may get lost.
@@ -758,29 +764,37 @@ func (s *sim) exchange(r *simReplica, ask func() Exchange, done func(Exchange)) 
 const (
 	simFirstPoll = 2 * time.Second
 	simPollMax   = time.Minute
+	simHintDelay = time.Second
 )
 
 // simPoll is when a replica polls a task. A dormant task isn't polled, since it doesn't change any more. Otherwise a schedule would
 // end with nothing but polls.
 type simPoll struct {
-	next, lastNews time.Time
-	interval       time.Duration
-	seen           simSeen
-	dormant        bool
+	// task is the id of the polled task.
+	task                   string
+	next, lastNews, hinted time.Time
+	interval               time.Duration
+	seen                   simSeen
+	dormant                bool
 }
 
 // simSeen is what has to differ for a poll to bring news.
 type simSeen struct {
-	state, message string
-	at             time.Time
+	state   v1alpha1.TaskState
+	message string
 }
 
 // nextPoll returns when the task of a Delegation is polled next.
 func (r *simReplica) nextPoll(sc *simScope) time.Time {
 	p, status := &r.desk(sc.id).poll, &sc.d.Status
-	isOutdated := status.Cancellation == "" && ReadyReason(status) != string(status.Phase) // the next poll corrects it
+	if p.task != status.TaskID {
+		*p = simPoll{task: status.TaskID, lastNews: p.lastNews}
+	}
+	// In these cases a later poll changes the status, although the task doesn't change.
+	isOutdated := (status.Cancellation == "" && ReadyReason(status) != string(status.Phase)) || status.Phase != phaseOf(status.State) ||
+		p.seen != simSeen{status.State, status.StateMessage}
 	if p.next.IsZero() || (p.dormant && isOutdated) {
-		p.interval, p.dormant = simFirstPoll, false
+		p.interval, p.dormant = max(p.interval, simFirstPoll), false
 		p.next = r.s.time().Add(r.s.spread(p.interval))
 	}
 	return p.next
@@ -795,19 +809,30 @@ func (r *simReplica) planPoll(sc *simScope, result *Result) {
 	s, p := r.s, &r.desk(sc.id).poll
 	p.interval = min(p.interval*3/2, simPollMax)
 	if t := result.Task; t != nil {
-		now := simSeen{state: string(t.State), message: t.Message, at: t.Timestamp}
+		now := simSeen{t.State, t.Message}
 		if now != p.seen {
 			p.interval = simFirstPoll
 		}
 		agent := s.agents[sc.endpoint]
 		task := agent.task(t.ID)
-		p.dormant = now == p.seen && s.elapsed > s.plan.calm && task != nil && !task.gone && start.Add(task.now().at+agent.p.lag).Before(result.Started)
+		p.dormant = now == p.seen && s.elapsed > s.plan.calm && sc.endpoint == len(s.agents)-1 && task != nil && !task.gone && start.Add(task.now().at+agent.p.lag).Before(result.Started)
 		p.seen = now
 	}
 	p.next = s.time().Add(max(s.spread(max(p.interval, simFirstPoll)), result.RetryAfter))
-	if p.dormant {
+	switch {
+	case !p.hinted.Before(result.Started): // the response may be from before the change
+		p.next, p.dormant = s.time().Add(max(simHintDelay, result.RetryAfter)), false
+	case p.dormant:
 		p.next = s.time().AddDate(1, 0, 0)
 	}
+}
+
+// hint polls the task of a job soon.
+func (r *simReplica) hint(id int) {
+	p := &r.desk(id).poll
+	p.hinted, p.dormant = r.s.time(), false
+	p.next = earliest(p.next, p.hinted.Add(r.s.between(time.Millisecond, simHintDelay)))
+	r.wakeAt(id, p.next.Sub(start))
 }
 
 // stir has the replicas poll a task that changed.

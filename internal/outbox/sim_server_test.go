@@ -12,6 +12,7 @@ import (
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/utils/ptr"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 )
@@ -71,7 +72,8 @@ type simVerb string
 const (
 	verbJournal simVerb = "journal"
 	verbRecord  simVerb = "record"
-	verbClaim   simVerb = "claim"
+	verbJob     simVerb = "job"
+	verbRetry   simVerb = "retry"
 	verbProtect simVerb = "protect"
 	verbRelease simVerb = "release"
 	verbDelete  simVerb = "delete"
@@ -106,7 +108,7 @@ func (a *simServer) apply(w *simWrite) (*v1alpha1.Delegation, error) {
 	}
 	next := *old
 	var text []byte
-	if w.verb == verbRecord || w.verb == verbClaim {
+	if w.verb == verbRecord || w.verb == verbJob {
 		next.Status, text = throughJSON(&w.d.Status)
 	} else {
 		// Nothing but text changes here, so that no round trip is needed.
@@ -119,6 +121,7 @@ func (a *simServer) apply(w *simWrite) (*v1alpha1.Delegation, error) {
 		}
 	}
 	a.s.checkWrite(w, old, &next, text != nil && bytes.Equal(text, a.objects[w.id].status))
+	a.s.react(w.id, old, &next)
 	if text != nil {
 		a.objects[w.id].status = text
 	}
@@ -151,8 +154,9 @@ func admitted(old, next *v1alpha1.Delegation) bool {
 		return false
 	case o.Cancel && !n.Cancel:
 		return false
-	case o.Resolution != nil && old.Status.Resolution != nil && (n.Resolution == nil || *n.Resolution != *o.Resolution):
-		return false
+	case o.Resolution != nil && old.Status.Resolution != nil && !ptr.Equal(o.Resolution, n.Resolution):
+		phase := old.Status.Phase
+		return old.Status.Resolution.Action != v1alpha1.ResolutionAbandon && (phase == v1alpha1.PhaseUnknown || phase == v1alpha1.PhasePending)
 	}
 	return old.DeletionTimestamp == nil || len(next.Finalizers) <= len(old.Finalizers)
 }
@@ -160,7 +164,7 @@ func admitted(old, next *v1alpha1.Delegation) bool {
 // changed compares what may change in a spec.
 func changed(o, n *v1alpha1.DelegationSpec) bool {
 	return o.MessageID != n.MessageID || o.ContextID != n.ContextID || o.Suspend != n.Suspend || o.Cancel != n.Cancel ||
-		(o.Resolution == nil) != (n.Resolution == nil) || (o.Resolution != nil && *o.Resolution != *n.Resolution)
+		o.Attempted != n.Attempted || !ptr.Equal(o.Resolution, n.Resolution) || !ptr.Equal(o.Retry, n.Retry) || !ptr.Equal(o.RetryRequest, n.RetryRequest)
 }
 
 // put stores a version and sends it to the watches.

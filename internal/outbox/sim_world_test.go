@@ -6,6 +6,7 @@ package outbox
 import (
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"time"
 
@@ -39,13 +40,27 @@ type sim struct {
 type simFacts struct {
 	// accepted are the copies of its message that the agent took.
 	accepted []*simCopy
-	jobs     []*simJob
+	attempts []*simAttempt
+	// retries are those that the journal has had, the first one at index 0.
+	retries []simRetry
+	// requests counts the retries that people asked for. carriedOut are the numbers of the requests that began one.
+	requests   int
+	carriedOut []int32
+	// forced are the messageIds that a person gave up with force.
+	forced []string
+	// limit is the highest that spec.retry.limit has been.
+	limit int32
+	// hasLostJournal says that a person has removed the journal.
+	hasLostJournal bool
+	// read is the question that the author of a reply with a digest has read, and readTask is its task.
+	read     *v1alpha1.Question
+	readTask string
 	// source is the version of the content; 0 while there is none.
 	source int
 	// rejects says that the agent never takes this message.
 	rejects bool
-	// resends says that its owner or a person accepts a second copy.
-	resends bool
+	// resent are the messageIds of which a person accepts a second copy.
+	resent []string
 	// shared says that another Delegation has the same messageId.
 	shared bool
 	// canceled are the tasks that the agent was asked to cancel for it.
@@ -59,31 +74,47 @@ type simFacts struct {
 	asked int
 }
 
-// open reports whether a copy of the message may still arrive.
-func (f *simFacts) open(but *simJob) bool {
-	for _, j := range f.jobs {
-		if j != but && j.open() {
-			return true
+// simRetry is a retry as the API server saw it begin.
+type simRetry struct {
+	started     time.Time
+	isRequested bool
+}
+
+// isOpen reports whether a copy of a message may still arrive.
+func (f *simFacts) isOpen(messageID string, but *simAttempt) bool {
+	return slices.ContainsFunc(f.attempts, func(a *simAttempt) bool { return a != but && a.message.id == messageID && a.open() })
+}
+
+// findAccepted returns the first copy of a message that the agent took; nil if there is none.
+func (f *simFacts) findAccepted(messageID string) *simCopy {
+	for _, c := range f.accepted {
+		if c.message.id == messageID {
+			return c
 		}
 	}
-	return false
+	return nil
+}
+
+// mayRepeat reports whether the owner of a Delegation, or a person, accepts a second copy of a message.
+func (s *sim) mayRepeat(id int, messageID string) bool {
+	return s.server.objects[id].last().Spec.OnUnknown == v1alpha1.UnknownResend || slices.Contains(s.facts[id].resent, messageID)
 }
 
 // simHooks are where a test breaks the product on purpose. The zero value breaks nothing.
 type simHooks struct {
 	// next decides instead of Next.
 	next func(State) Step
-	// blindJournal and blindClaim leave out the resourceVersion, sendFirst the journal write.
-	blindJournal, blindClaim, sendFirst bool
+	// blindJournal and blindJobUpdate leave out the resourceVersion, sendFirst the journal write.
+	blindJournal, blindJobUpdate, sendFirst bool
 	// wire changes a message that is about to leave.
-	wire func(*simJob)
+	wire func(*simAttempt)
 	// checked are the promises that are checked; nil means all.
 	checked []string
 }
 
-func (h *simHooks) tamper(j *simJob) {
+func (h *simHooks) tamper(a *simAttempt) {
 	if h.wire != nil {
-		h.wire(j)
+		h.wire(a)
 	}
 }
 
@@ -168,6 +199,7 @@ func (s *sim) setView(v simView) {
 	for _, r := range s.replicas {
 		s.after(s.watchLag(), func() {
 			if r.view = max(r.view, n); r.up {
+				s.stir()
 				r.relist()
 			}
 		})
@@ -189,6 +221,10 @@ type simPlan struct {
 	questions int
 	// meddling is how many Delegations a person changes before they finish, of a hundred.
 	meddling int
+	// failures is how many tasks in a hundred fail, in addition to the rare ones of every schedule.
+	failures int
+	// readers is how many questions in a hundred a person reads and replies to.
+	readers int
 }
 
 func (s *sim) drawPlan() simPlan {
@@ -199,6 +235,7 @@ func (s *sim) drawPlan() simPlan {
 	}
 	p.questions = pick(s.simDice, 0, 0, 1, 1, 2, 3)
 	p.meddling = pick(s.simDice, 0, 20, 60)
+	p.failures = pick(s.simDice, 0, 0, 50, 80)
 	// Few schedules have all kinds of faults, since one kind may hide the effect of another.
 	weather := func(percent int) int {
 		if s.chance(40) {
@@ -218,19 +255,19 @@ func (s *sim) drawAgent() simAgentPlan {
 		timeout: pick(s.simDice, 5*time.Second, 30*time.Second), settle: pick(s.simDice, 10*time.Second, time.Minute),
 		retention: pick(s.simDice, 2*time.Minute, 10*time.Minute, 72*time.Hour),
 		history:   !s.chance(15), stamps: !s.chance(10), namesContexts: s.chance(10),
-		takesAnything: s.chance(30), takesWhileWorking: s.chance(10),
+		takesAnything: s.chance(30), stampsResponses: s.chance(20), namesQuestions: s.chance(50), repeats: pick(s.simDice, 0, 0, 50),
+		resumes: pick(s.simDice, resumeImmediately, resumeImmediately, resumeSlowly, resumeInCall),
 		cancels: pick(s.simDice, cancelImmediately, cancelImmediately, cancelSlowly, cancelIgnored, cancelRefused),
 		listing: pick(s.simDice, listComplete, listComplete, listLagging, listLagging, listFailing, listUnsupported),
 		lookup:  pick(s.simDice, v1alpha1.LookupBestEffort, v1alpha1.LookupBestEffort, v1alpha1.LookupNone),
 		faults:  pick(s.simDice, 0, 30, 60, 90),
 	}
 	if s.chance(20) {
-		p.replies = 30
+		p.directs = 30
 	}
-	p.takesAnything = p.takesAnything || p.takesWhileWorking
-	// What is not in the list was never taken: so there are no direct replies, and no task is lost.
+	// What is not in the list was never taken: so there are no direct responses, and no task is lost.
 	authority := func(lag time.Duration) {
-		p.lookup, p.history, p.lag, p.replies, p.keeps = v1alpha1.LookupAuthoritative, true, lag, 0, true
+		p.lookup, p.history, p.lag, p.directs, p.keeps = v1alpha1.LookupAuthoritative, true, lag, 0, true
 		p.listing = pick(s.simDice, listComplete, listLagging)
 	}
 	p.lag = s.between(time.Millisecond, p.settle)
@@ -254,6 +291,16 @@ func (s *sim) drawAgent() simAgentPlan {
 		p.listing = listLagging
 	}
 	return p
+}
+
+// simRestTime is how long after the last change at the agent, or the last retry, everything has to be at rest.
+const simRestTime = 20 * time.Minute
+
+// extend postpones the end of the schedule, since each retry and each reply starts further work.
+func (s *sim) extend() {
+	if !s.quiet {
+		s.plan.end = max(s.plan.end, s.elapsed+simRestTime)
+	}
 }
 
 // faulty reports whether one of percent faults hits now.
@@ -416,8 +463,10 @@ func tellStep(step Step) string {
 			text += ", writes the outcome"
 		}
 		return text
-	case Claim:
-		return fmt.Sprintf("Claim question %d of %s", a.Claim.Interruption, a.Root.Name)
+	case UpdateJob:
+		return fmt.Sprintf("UpdateJob %s: %s", a.Job.Name, tellStatus(&v1alpha1.Delegation{Status: a.Update.Status}))
+	case BeginRetry:
+		return fmt.Sprintf("BeginRetry %d after %d tasks, request %d", a.Retry.Number, a.Retry.EarlierTasks, a.Retry.Request)
 	case Wait:
 		return "Wait" + tellUntil(a.Until.Sub(start).Seconds(), a.Until.IsZero())
 	case Release:
@@ -441,11 +490,29 @@ func tellStatus(d *v1alpha1.Delegation) string {
 	if c := meta.FindStatusCondition(s.Conditions, v1alpha1.ConditionDelivered); c != nil {
 		text += " delivered=" + string(c.Status)
 	}
-	if s.TaskID != "" {
-		text += fmt.Sprintf(" task=%s %s interruptions=%d", s.TaskID, s.State, s.Interruptions)
+	if s.Retries > 0 {
+		text += fmt.Sprintf(" retries=%d", s.Retries)
 	}
-	if s.AnsweredBy != nil {
-		text += fmt.Sprintf(" answeredBy=%s/%d", s.AnsweredBy.Name, s.AnsweredBy.Interruption)
+	if s.TaskID != "" {
+		text += fmt.Sprintf(" task=%s %s", s.TaskID, s.State)
+	}
+	for _, q := range s.Questions {
+		text += fmt.Sprintf(" %d:%q", q.Number, q.Preview)
+		if q.Repeated {
+			text += "/repeated"
+		}
+		switch {
+		case q.IsReplied():
+			text += "/replied:" + q.Reply.Name
+		case q.Reply != nil:
+			text += "/claimed:" + q.Reply.Name
+		}
+	}
+	if s.RepliesTo.Number > 0 {
+		text += fmt.Sprintf(" repliesTo=%s/%d", s.RepliesTo.TaskID, s.RepliesTo.Number)
+	}
+	for _, artifact := range s.Artifacts {
+		text += " " + artifact.ArtifactID
 	}
 	if d.DeletionTimestamp != nil {
 		text += " deleted"
@@ -453,12 +520,7 @@ func tellStatus(d *v1alpha1.Delegation) string {
 	return text
 }
 
-func tellReason(d *v1alpha1.Delegation) string {
-	if c := meta.FindStatusCondition(d.Status.Conditions, v1alpha1.ConditionReady); c != nil {
-		return c.Reason
-	}
-	return ""
-}
+func tellReason(d *v1alpha1.Delegation) string { return ReadyReason(&d.Status) }
 
 func tellResult(r *Result) string {
 	text := fmt.Sprintf("%s %s", r.Operation, tellExchange(r.Exchange))
@@ -471,7 +533,7 @@ func tellResult(r *Result) string {
 func tellExchange(ex Exchange) string {
 	text := strings.TrimSpace(string(ex.Outcome) + " " + ex.Reason)
 	if ex.Task != nil {
-		text += fmt.Sprintf(" (task %s %s)", ex.Task.ID, ex.Task.State)
+		text += fmt.Sprintf(" (task %s %s %q, %d artifacts)", ex.Task.ID, ex.Task.State, ex.Task.Message, len(ex.Task.Artifacts))
 	}
 	return text
 }
@@ -487,7 +549,10 @@ func tellView(v simView) string {
 func tellSpec(s *v1alpha1.DelegationSpec) string {
 	text := fmt.Sprintf("messageId=%q contextId=%q deadline=%s deletion=%s onUnknown=%s", s.MessageID, s.ContextID, s.DeliveryDeadline.Duration, s.DeletionPolicy, s.OnUnknown)
 	if s.Continues != nil {
-		text += " continues=" + s.Continues.Name
+		text += fmt.Sprintf(" continues=%s/%d/%.13s", s.Continues.Name, s.Continues.Question, s.Continues.Digest)
+	}
+	if s.Retry != nil {
+		text += fmt.Sprintf(" retry=%d/%s", s.Retry.Limit, s.Retry.Backoff.Duration)
 	}
 	if len(s.Refines) > 0 {
 		text += fmt.Sprintf(" refines=%v", s.Refines)
