@@ -35,14 +35,15 @@ func findQuestion(reply, job *v1alpha1.Delegation) v1alpha1.QuestionPosition {
 	if open != nil {
 		fallback = open.Number
 	}
-	position.Number = cmp.Or(reply.Spec.Continues.Question, position.Number, fallback)
-	if open != nil && open.Number == position.Number && acceptsReply(open, reply) {
+	named := cmp.Or(reply.Spec.Continues.Question, position.Number)
+	position.Number = cmp.Or(named, fallback)
+	if open != nil && open.Number == position.Number && (named == 0 || acceptsReply(open, reply)) {
 		position.TaskID = job.Status.TaskID
 	}
 	return position
 }
 
-// acceptsReply is false for a repeated question and a reply without a digest, whose author can't have seen it.
+// acceptsReply is false for a repeated question and a reply without a digest, whose author may not have seen it.
 func acceptsReply(q *v1alpha1.Question, reply *v1alpha1.Delegation) bool {
 	return !q.Repeated || reply.Spec.Continues.Digest != ""
 }
@@ -180,7 +181,7 @@ func (c *decision) isQuestionClosed() bool {
 	case cmp.Or(position.TaskID, job.Status.TaskID) != job.Status.TaskID, c.envelope.TaskID != job.Status.TaskID:
 		return true // the reply stays with an earlier task
 	case open != nil && open.Number == position.Number:
-		return false
+		return position.TaskID != "" && !acceptsReply(open, c.Delegation) // waiting would bring it to the next question
 	}
 	return position.Number <= countQuestions(&job.Status) || position.TaskID != "" || c.spec.Continues.Digest != ""
 }
@@ -194,7 +195,10 @@ func (c *decision) explainClosed(position v1alpha1.QuestionPosition) *Problem {
 			return c.explain(textLostQuestion, "other", q.Reply.Name)
 		}
 	}
-	if open := job.Status.OpenQuestion(); open != nil {
+	switch open := job.Status.OpenQuestion(); {
+	case open != nil && !acceptsReply(open, c.Delegation):
+		return c.explain(textRepeatedQuestion, "target", job.Name)
+	case open != nil:
 		return c.explain(textOtherQuestion, "question", open.Preview, "target", job.Name)
 	}
 	return c.explain(textNoQuestion, "state", string(job.Status.State))

@@ -294,10 +294,17 @@ func TestReplyToARepeatedQuestion(t *testing.T) {
 		w.Delegation.UID, w.Delegation.Spec.Continues.Question = "uid-2", 2
 		return w
 	}
+	unnumbered := func(job *world) *world {
+		w := inAdvance(job)
+		w.Delegation.Spec.Continues.Question, w.Delegation.Status.RepliesTo = 0, v1alpha1.QuestionPosition{}
+		return w
+	}
 	runRows(t,
 		row{name: "a reply with the new digest claims the repeated question", world: withDigestOf(1), want: UpdateJob{}},
 		row{name: "a reply with the first digest is rejected", world: withDigestOf(0), want: Wait{}, writes: 1, phase: v1alpha1.PhaseRejected,
 			reason: v1alpha1.ReasonQuestionClosed},
+		row{name: "a reply with neither number nor digest is rejected, since it would reach the next question", world: unnumbered(repeatingJob()),
+			want: Wait{}, writes: 1, phase: v1alpha1.PhaseRejected, reason: v1alpha1.ReasonQuestionClosed, check: names("spec.continues.digest")},
 		row{name: "a reply without a digest waits", world: inAdvance(repeatingJob()), want: Wait{}, writes: 1, phase: v1alpha1.PhasePending,
 			reason: v1alpha1.ReasonTargetNotAsking},
 		row{name: "a reply without a digest claims the question that a slow agent asks next",

@@ -74,8 +74,10 @@ func (s *draft) describeRemedy(reason string) string {
 	c, failed := s.decision, *s.decision.Delegation
 	failed.Status = s.DelegationStatus
 	failed.Status.Conditions = []metav1.Condition{{Type: v1alpha1.ConditionReady, Reason: reason}}
-	// A retry can't change the spec, which is why the operator has refused a message itself.
-	if isRefused := s.Phase == v1alpha1.PhaseRejected && s.Delivery == ""; isRefused || !CanRetry(&failed) {
+	// A retry has the same spec and, without a task, the same messageId. So it doesn't help if the operator has refused
+	// the spec, or if the agent accepts no further copy under that id.
+	isRefused := s.Phase == v1alpha1.PhaseRejected && s.Delivery == ""
+	if isRefused || reason == v1alpha1.ReasonCopyUnresolved || !CanRetry(&failed) {
 		return c.fill("To remove it: " + deleteCommand)
 	}
 	return c.describeRetryCommand(&failed)

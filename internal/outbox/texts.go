@@ -136,6 +136,9 @@ var (
 	textOtherQuestion = newText(v1alpha1.ReasonQuestionClosed, v1alpha1.PhaseRejected,
 		"nothing was sent: the agent asks something else now: {question}. "+
 			"To reply to that: kubectl delegation reply -n {namespace} {target} TEXT")
+	textRepeatedQuestion = newText(v1alpha1.ReasonQuestionClosed, v1alpha1.PhaseRejected,
+		"nothing was sent: the agent repeats a question that has a reply, so a further reply needs spec.continues.digest. "+
+			"To reply again: kubectl delegation reply -n {namespace} {target} TEXT")
 	textNoQuestion = newText(v1alpha1.ReasonQuestionClosed, v1alpha1.PhaseRejected,
 		"nothing was sent: the task is in state {state} and doesn't ask the question any more")
 	textCantVerify = newText(v1alpha1.ReasonAgentUnreachable, v1alpha1.PhasePending,

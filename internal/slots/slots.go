@@ -92,22 +92,6 @@ func (p *Pool) Acquire(request Request) bool {
 	return p.held[request.Holder] != nil
 }
 
-// Wait returns when the holder has a slot, or with the error of the context. It is for callers that aren't a pass.
-func (p *Pool) Wait(ctx context.Context, request Request) error {
-	granted := make(chan struct{})
-	request.Wake = func() { close(granted) }
-	if p.Acquire(request) {
-		return nil
-	}
-	select {
-	case <-granted:
-		return nil
-	case <-ctx.Done():
-		p.Release(request.Holder)
-		return ctx.Err()
-	}
-}
-
 // Release returns the holder's slot, or its place in a queue.
 func (p *Pool) Release(holder string) {
 	p.mu.Lock()

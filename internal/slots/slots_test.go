@@ -4,8 +4,6 @@
 package slots
 
 import (
-	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -116,29 +114,6 @@ func TestSlotsCountQueued(t *testing.T) {
 	if waiting := s.CountQueued(); waiting["finance"] != 2 {
 		t.Errorf("%v calls wait, want 2", waiting)
 	}
-}
-
-func TestSlotsWait(t *testing.T) {
-	one := Limits{InFlight: 1, PerSecond: 1}
-	listing := Request{Holder: "listing", Agent: "finance", Limits: one, Priority: ForPoll}
-	synctest.Test(t, func(t *testing.T) {
-		s := NewPool()
-		slotSteps("a1").run(s)
-		time.AfterFunc(time.Minute, func() { s.Release("a1") })
-		if err := s.Wait(t.Context(), listing); err != nil {
-			t.Errorf("it got no slot after one was free: %v", err)
-		}
-		s.Release("listing")
-		slotSteps("a1").run(s)
-		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-		defer cancel()
-		if err := s.Wait(ctx, listing); !errors.Is(err, context.DeadlineExceeded) {
-			t.Errorf("without a free slot: %v, want %v", err, context.DeadlineExceeded)
-		}
-		if waiting := s.CountQueued(); len(waiting) > 0 {
-			t.Errorf("%v wait after the context ended", waiting)
-		}
-	})
 }
 
 func TestSlotsAwaitPace(t *testing.T) {
