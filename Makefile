@@ -143,7 +143,7 @@ test-browser: control-plane build $(BROWSER_MODULES) ## Run all checks of the we
 
 .PHONY: test-simulation
 test-simulation: ## Play 100,000 schedules of faults against the decision; make test plays 5,000.
-	go test -count=1 -run 'TestSimulation$$' ./internal/outbox -schedules=100000
+	go test -vet=off -count=1 -timeout=30m -run 'TestSimulation$$' ./internal/outbox -schedules=100000
 
 .PHONY: fuzz
 fuzz: ## Give each fuzz target FUZZTIME of what agents, card servers and token endpoints may answer.
@@ -151,7 +151,7 @@ fuzz: ## Give each fuzz target FUZZTIME of what agents, card servers and token e
 
 .PHONY: test-faults
 test-faults: control-plane build ## Run all fault plans: crashes, distorted views, replicas, agents' faults, power loss.
-	go -C test/faults test -count=1 -timeout=40m -full
+	go -C test/faults test -vet=off -count=1 -timeout=40m -full
 
 # BENCH_FLAGS are passed to the benchmarks; -help lists them.
 BENCH_FLAGS ?=

@@ -138,6 +138,9 @@ type RetryRecord struct {
 	TaskID string `json:"taskId,omitempty"`
 	// Reason is the reason with which the job had ended.
 	Reason string `json:"reason"`
+	// Message is the beginning of what the agent said about the task's end, or else of the last error; at most 256 bytes.
+	// +optional
+	Message string `json:"message,omitempty"`
 	// Time is when the retry began.
 	Time metav1.Time `json:"time"`
 }

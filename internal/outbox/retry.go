@@ -7,6 +7,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"k8s.io/utils/ptr"
@@ -17,8 +18,8 @@ import (
 // A retry runs a failed job again, inside the same Delegation. It begins with one write of the journal. The status
 // follows in a second write, and from there the message takes the same path as a new one.
 
-// maxRetryHistory is how many entries status.retryHistory keeps.
-const maxRetryHistory = 100
+// maxRetryHistory is how many entries status.retryHistory keeps, and maxRetryMessage how many bytes of each message.
+const maxRetryHistory, maxRetryMessage = 100, 256
 
 // CanRetry reports whether a person may request a retry of d.
 func CanRetry(d *v1alpha1.Delegation) bool {
@@ -108,6 +109,7 @@ func (c *decision) scheduleRetry(s *draft) bool {
 
 func (c *decision) explainScheduledRetry(s *draft) *Problem {
 	return c.explain(textRetryScheduled, "failure", c.describeTask(s).Message,
+		"time", cmp.Or(s.NextAttemptTime, stampTime(c.Now)).UTC().Format(time.RFC3339),
 		"number", fmt.Sprint(c.retry.EarlierTasks+1), "limit", fmt.Sprint(c.spec.Retry.Limit))
 }
 
@@ -170,9 +172,11 @@ func (c *decision) resetStatus() Step {
 		if reason == v1alpha1.ReasonRetryScheduled {
 			reason = string(v1alpha1.PhaseFailed)
 		}
+		message := cmp.Or(c.status.StateMessage, c.status.LastError)
 		s.RetryHistory = append(s.RetryHistory, v1alpha1.RetryRecord{
 			MessageID: c.status.MessageID, TaskID: c.status.TaskID, Reason: reason,
-			Time: *stampTime(cmp.Or(c.retry.Started, c.Now)),
+			Message: strings.ToValidUTF8(message[:min(len(message), maxRetryMessage)], ""),
+			Time:    *stampTime(cmp.Or(c.retry.Started, c.Now)),
 		})
 		s.RetryHistory = s.RetryHistory[max(0, len(s.RetryHistory)-maxRetryHistory):]
 	}

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 	"time"
+	"unicode/utf8"
 
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -191,6 +192,16 @@ func TestJobThatFailsTwiceAndCompletes(t *testing.T) {
 	}
 	if !slices.Equal(s.RetryHistory, want) {
 		t.Errorf("the history is %+v, want %+v", s.RetryHistory, want)
+	}
+}
+
+func TestRetryHistoryKeepsTheBeginningOfTheFailure(t *testing.T) {
+	w := failedJob()
+	w.Delegation.Status.StateMessage = "no column line_id" + strings.Repeat("ä", maxRetryMessage)
+	w.requestRetry().runTask("t-5a", v1alpha1.TaskStateCompleted)
+	got := w.Delegation.Status.RetryHistory[0].Message
+	if !strings.HasPrefix(got, "no column line_id") || len(got) > maxRetryMessage || !utf8.ValidString(got) {
+		t.Errorf("the message in the history is %q", got)
 	}
 }
 

@@ -6,6 +6,7 @@ package outbox
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"k8s.io/apimachinery/pkg/api/equality"
 	"k8s.io/apimachinery/pkg/api/meta"
@@ -50,7 +51,7 @@ func (s *draft) report(p *Problem) {
 	ready := metav1.ConditionFalse
 	class := s.classify(phase, reason)
 	if class == classFailed && phase.Finished() {
-		message += ". " + s.describeRemedy(reason)
+		message = strings.TrimSuffix(message, ".") + ". " + s.describeRemedy(reason)
 	}
 	if class == classCurrent {
 		ready = metav1.ConditionTrue

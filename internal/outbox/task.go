@@ -181,7 +181,7 @@ func (c *decision) describeTask(s *draft) *Problem {
 		p.Phase = v1alpha1.PhaseWorking
 		p.Message = fmt.Sprintf("task %s has accepted the reply %s", s.TaskID, q.Reply.Name)
 	default:
-		p.Message = c.fill(textQuestion.message,
+		p.Message = c.fill(textQuestion.message, "number", fmt.Sprint(countQuestions(&s.DelegationStatus)),
 			"task", s.TaskID, "state", string(s.State), "question", detail, "content", replyContent(s.State))
 	}
 	p.Reason = string(p.Phase)

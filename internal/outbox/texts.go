@@ -29,7 +29,7 @@ const (
 	deleteCommand    = "kubectl delete delegation -n {namespace} {name}"
 	patchCommand     = "kubectl patch delegation -n {namespace} {name} --type=merge -p "
 	editAgentCommand = "kubectl edit remoteagent -n {agentNamespace} {agent}"
-	replyCommand     = "kubectl delegation reply -n {namespace} {name} {content}"
+	replyCommand     = "kubectl delegation reply -n {namespace} {name} {content} --question {number}"
 	retryCommand     = "kubectl delegation retry -n {namespace} {name}"
 	resolveCommands  = "{adopt}; or with {resend} to send it once more; or with {abandon} to leave it"
 )
@@ -52,7 +52,7 @@ var (
 	textEarlierDeliveryUnknown = newText(v1alpha1.ReasonEarlierDeliveryUnknown, v1alpha1.PhaseUndelivered,
 		"{why}. An earlier Delegation with this messageId may have sent it, and the agent can't tell")
 	textRetryScheduled = newText(v1alpha1.ReasonRetryScheduled, v1alpha1.PhasePending,
-		"retry {number} of {limit} begins at status.nextAttemptTime, because {failure}")
+		"retry {number} of {limit} begins at {time}, because {failure}")
 	textRetrying = newText(v1alpha1.ReasonRetrying, v1alpha1.PhasePending,
 		"retry {number} has begun, with messageId {message}")
 	textMessageIDInUse = newText(v1alpha1.ReasonMessageIDInUse, v1alpha1.PhaseRejected,
@@ -239,7 +239,7 @@ var (
 		"task {task} can't be canceled: {reason}. The request is repeated until {until}, then the task is left to the agent")
 	textQuestion = newText("InputRequired", v1alpha1.PhaseInputRequired,
 		"task {task} is in state {state}{question}. "+
-			"To reply, create a Delegation with continues: {name: {name}}, or: "+replyCommand)
+			"To reply, create a Delegation with continues: {name: {name}, question: {number}}, or: "+replyCommand)
 )
 
 // explain fills in a text. The pairs are words and their values. Namespace and name are those of the Delegation,

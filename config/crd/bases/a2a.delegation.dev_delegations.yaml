@@ -1187,6 +1187,11 @@ spec:
                 items:
                   description: RetryRecord says how a job had ended before a retry.
                   properties:
+                    message:
+                      description: Message is the beginning of what the agent said
+                        about the task's end, or else of the last error; at most 256
+                        bytes.
+                      type: string
                     messageId:
                       description: MessageID is the id under which the message was
                         sent.
