@@ -343,7 +343,8 @@ func (r *DelegationReconciler) verifyResponse(ctx context.Context, p *pass, c ou
 	ctx, cancel := context.WithTimeout(ctx, taskCallTimeout)
 	defer cancel()
 	to := c.Envelope
-	isAcceptedCopy := c.Attempt.Number > c.Retry.EarlierAttempts+1 && result.Outcome == outbox.Accepted && result.Task != nil
+	isCopy := c.Attempt.Number > c.Retry.EarlierAttempts+1
+	isAcceptedCopy := isCopy && result.Outcome == outbox.Accepted && result.Task != nil
 	switch {
 	case result.Outcome == outbox.Refused && to.TaskID != "":
 		result.Task = outbox.RecordTask(p.delegation, p.related).Check(p.agent.client.GetTask(ctx, to.TaskID)).Task

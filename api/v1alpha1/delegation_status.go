@@ -359,7 +359,7 @@ func (p Phase) Finished() bool {
 	return false
 }
 
-// Retryable reports whether a person may request a retry of a job in this phase. The other terminal phases never change.
+// Retryable reports whether a person may request a retry of a job in this phase. Completed and Canceled never change.
 func (p Phase) Retryable() bool {
 	return p == PhaseFailed || p == PhaseRejected || p == PhaseUndelivered
 }

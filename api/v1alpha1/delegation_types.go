@@ -387,6 +387,7 @@ type Resolution struct {
 	// +kubebuilder:validation:MaxLength=512
 	TaskID string `json:"taskId,omitempty"`
 	// Attempt limits the decision to this attempt, which must be the latest. Update it to request another Resend.
+	// After a retry it is required, so that a decision about an earlier message doesn't apply again.
 	// +optional
 	// +kubebuilder:validation:Minimum=1
 	Attempt int32 `json:"attempt,omitempty"`

@@ -99,7 +99,8 @@ func (c *decision) recordQuestion(s *draft, r *Result) bool {
 		next := v1alpha1.Question{Number: countQuestions(&s.DelegationStatus) + 1, Time: *stampTime(r.At)}
 		if kind == repeatedQuestion { // a poll may show less of the question than the response that first had it
 			latest := s.LatestQuestion().DeepCopy()
-			next.Repeated, next.Preview, next.Fingerprint, next.Results = true, latest.Preview, latest.Fingerprint, latest.Results
+			next.Repeated = true
+			next.Preview, next.Fingerprint, next.Results = latest.Preview, latest.Fingerprint, latest.Results
 		}
 		s.Questions = append(s.Questions[max(0, len(s.Questions)+1-maxQuestions):], next)
 	}

@@ -10,8 +10,6 @@ import (
 	"strings"
 	"time"
 
-	"k8s.io/utils/ptr"
-
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 )
 
@@ -43,7 +41,10 @@ func NeedsForce(d *v1alpha1.Delegation) bool {
 // NextRetryRequest returns the request that runs d once more. The caller adds Force and Author.
 func NextRetryRequest(d *v1alpha1.Delegation) v1alpha1.RetryRequest {
 	retry := readRetry(d)
-	last := max(retry.Request, ptr.Deref(d.Spec.RetryRequest, v1alpha1.RetryRequest{}).Number)
+	last := retry.Request
+	if hasNewRequest(d, retry) {
+		last = d.Spec.RetryRequest.Number
+	}
 	return v1alpha1.RetryRequest{Number: last + 1, MessageID: retry.messageID(d)}
 }
 
@@ -199,7 +200,8 @@ func ExplainFailedDependency(job *v1alpha1.Delegation) *Problem {
 // describeRetryCommand returns the command that retries a failed job. If that may repeat work, the text says so.
 func (c *decision) describeRetryCommand(job *v1alpha1.Delegation) string {
 	if NeedsForce(job) {
-		return c.fill("The work may have been done. To run it again, perhaps for the second time: " + retryCommand + " --force")
+		return c.fill("The work may have been done. To run it again, perhaps for the second time: " +
+			retryCommand + " --force")
 	}
 	return c.fill("To run it again: " + retryCommand)
 }

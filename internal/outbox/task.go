@@ -306,7 +306,8 @@ func (c *decision) cancelTask() Step {
 // It returns nil if nothing is to be done now.
 func (c *decision) cancelDuplicates() Step {
 	sent := c.Calls[CallKey{Operation: SendMessage}]
-	if sent != nil && sent.Task != nil && c.spec.Continues == nil && c.status.TaskID != "" && sent.Task.ID != c.status.TaskID {
+	hasBoundTask := c.spec.Continues == nil && c.status.TaskID != ""
+	if hasBoundTask && sent != nil && sent.Task != nil && sent.Task.ID != c.status.TaskID {
 		s := c.newDraft()
 		s.addDuplicate(sent.Task.ID) // the response to an earlier attempt was late
 		return c.updateOutcome(s)

@@ -512,9 +512,9 @@ spec:
                             - Abandon
                             type: string
                           attempt:
-                            description: Attempt limits the decision to this attempt,
-                              which must be the latest. Update it to request another
-                              Resend.
+                            description: |-
+                              Attempt limits the decision to this attempt, which must be the latest. Update it to request another Resend.
+                              After a retry it is required, so that a decision about an earlier message doesn't apply again.
                             format: int32
                             minimum: 1
                             type: integer
