@@ -231,11 +231,12 @@ func (c *decision) recover() Step {
 }
 
 // canSendCopy reports whether the agent deduplicates, and still remembers the first copy when the next one ends. An
-// agent that refused a copy, or lost track of it, gets a lookup instead.
+// agent that refused a copy, or lost track of it, gets a lookup instead. So does a reply that must not arrive now.
 func (c *decision) canSendCopy() bool {
 	isWithdrawn := c.spec.Continues != nil && isStopped(c.Delegation)
 	delivery := c.status.Delivery
-	if isWithdrawn || delivery == v1alpha1.DeliveryCopyRefused || delivery == v1alpha1.DeliveryCopyUnresolved {
+	if isWithdrawn || c.asksOtherQuestion() ||
+		delivery == v1alpha1.DeliveryCopyRefused || delivery == v1alpha1.DeliveryCopyUnresolved {
 		return false
 	}
 	return c.Agent.Deduplicates && c.canEncode() &&

@@ -186,6 +186,17 @@ func (c *decision) isQuestionClosed() bool {
 	return position.Number <= countQuestions(&job.Status) || position.TaskID != "" || c.spec.Continues.Digest != ""
 }
 
+// asksOtherQuestion reports whether the task of an attempted reply has moved on to another question. If the first copy
+// never arrived, a further one would reply to that question. The content counts too: a restore resets the numbers.
+func (c *decision) asksOtherQuestion() bool {
+	job := c.Related.Job
+	if job == nil || job.Status.TaskID != c.envelope.TaskID {
+		return false
+	}
+	open := job.Status.OpenQuestion()
+	return open != nil && (c.isQuestionClosed() || differs(open.Fingerprint.Message, c.attempt.Question))
+}
+
 // explainClosed says what the job does instead of asking the reply's question.
 func (c *decision) explainClosed(position v1alpha1.QuestionPosition) *Problem {
 	job := c.Related.Job
@@ -371,7 +382,7 @@ func (c *decision) completeReply(s *draft, r *Result) Step {
 	s.report(p)
 	switch {
 	case r != nil && r.Reply != nil:
-		s.Reply = *r.Reply
+		s.Reply = *r.Reply // the job has it too, until its task shows artifacts
 		return c.updateWith(s, r)
 	case r != nil && r.Operation == SendMessage && len(r.Task.Artifacts) > 0 && !c.isMarked():
 		return c.updateWith(s, r) // the job has finished or is gone, and the results would be lost
@@ -398,14 +409,15 @@ func (c *decision) passResponseToJob(r *Result) Step {
 
 	forJob, _ := newDecision(State{Now: c.Now, Self: c.Self, Delegation: marked, Agent: c.Agent})
 	s, isStored := forJob.newDraft(), false
-	isCurrent := r.Task != nil && q == marked.Status.LatestQuestion() // the response to a copy may be old
-	if isCurrent && forJob.isNews(r) {
+	isCurrent := q == marked.Status.LatestQuestion() // the response to a copy may be old
+	if isCurrent && r.Task != nil && forJob.isNews(r) {
 		isStored = forJob.recordTask(s, r)
 	} else {
 		s.report(forJob.describeTask(s))
 	}
 	update := Update{Status: s.DelegationStatus, Event: describeChange(&job.Status, &s.DelegationStatus)}
-	if isStored || (isCurrent && len(r.Task.Artifacts) > 0 && !r.Task.State.Interrupted()) {
+	hasResults := r.Task == nil || (len(r.Task.Artifacts) > 0 && !r.Task.State.Interrupted())
+	if isStored || (isCurrent && hasResults) {
 		update.Returned = r
 	}
 	return UpdateJob{Job: job, Update: update}

@@ -367,6 +367,40 @@ func TestResponseOfAnEarlierTaskIsNotWrittenToTheJob(t *testing.T) {
 	row{world: w, want: Wait{}, writes: 1, phase: v1alpha1.PhaseCompleted, reason: v1alpha1.ReasonReplyAccepted}.run(t)
 }
 
+func TestNoCopyOfAReplyIsSentWhileTheJobShowsAnotherQuestion(t *testing.T) {
+	// lost is a reply without a digest that may not have arrived.
+	lost := func(job *world) *world {
+		return replyToJob(job).deduplicating().sendNext(Ambiguous).advance().at(time.Minute)
+	}
+	job := askingJob()
+	next := lost(job)
+	job.polled(taskIn(v1alpha1.TaskStateWorking)).advance().polled(askingTask(nextQuestion)).advance()
+	restored := lost(askingJob())
+	restored.Related.Job = askingJob().polled(askingTask(nextQuestion)).advance().Delegation
+	for name, c := range map[string]struct {
+		world *world
+		want  Operation
+	}{
+		"a copy is sent while the job shows the same question":             {lost(askingJob()), SendMessage},
+		"the reply is looked up if the job shows the next question":        {next, GetTask},
+		"the reply is looked up if its number has another question's text": {restored, GetTask},
+	} {
+		t.Run(name, func(t *testing.T) {
+			if call, _ := Next(c.world.advance().State).(Call); call.Operation != c.want {
+				t.Errorf("the next call is %q, want %s", call.Operation, c.want)
+			}
+		})
+	}
+}
+
+func TestResponseWithoutATaskIsStoredAtTheJob(t *testing.T) {
+	w := replyToJob(askingJob()).respondedWith(nil)
+	w.Result.Reply = new("invoice 4711 is paid")
+	if mark, _ := Next(w.State).(UpdateJob); mark.Update.Returned == nil {
+		t.Errorf("the next step is %+v, want the job's write with the response", Next(w.State))
+	}
+}
+
 // A restore without the status drops the claim of a reply, which then recovers by a copy.
 func TestReplyThatLostItsClaim(t *testing.T) {
 	for name, c := range map[string]struct {
@@ -378,8 +412,9 @@ func TestReplyThatLostItsClaim(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := replyToJob(askingJob()).deduplicating().sendNext(Ambiguous).advance().at(time.Minute)
+			w.respondedWith(askingTask(c.asked))
 			w.Related.Job = askingJob().polled(askingTask(c.asked)).advance().Delegation
-			w.respondedWith(askingTask(c.asked)).advance()
+			w.advance()
 			if q := w.Related.Job.Status.LatestQuestion(); q.IsReplied() != c.isMarked || w.Delegation.Status.Phase != v1alpha1.PhaseCompleted {
 				t.Errorf("the reply is %s, and the question has the reply %+v", w.Delegation.Status.Phase, q.Reply)
 			}

@@ -19,6 +19,9 @@ import (
 // maxRetryHistory is how many entries status.retryHistory keeps, and maxRetryMessage how many bytes of each message.
 const maxRetryHistory, maxRetryMessage = 100, 256
 
+// maxRetries is the limit of spec.retryRequest.number. It also keeps the number in an edited journal from overflowing.
+const maxRetries = 1_000_000
+
 // CanRetry reports whether a person may request a retry of d.
 func CanRetry(d *v1alpha1.Delegation) bool {
 	return d.Status.Phase.Retryable() && d.Spec.Continues == nil && !isStopped(d)
@@ -69,6 +72,8 @@ func explainRefusedRequest(d *v1alpha1.Delegation, retry Retry) string {
 		return "the job was canceled"
 	case !CanRetry(d):
 		return fmt.Sprintf("the job is %s", d.Status.Phase)
+	case retry.Number >= maxRetries:
+		return "the job has had too many retries"
 	case request.MessageID != retry.messageID(d):
 		return fmt.Sprintf("it is about message %s, and the latest one is %s", request.MessageID, retry.messageID(d))
 	case NeedsForce(d) && !request.Force:
@@ -89,8 +94,8 @@ func (c *decision) describeRefusedRequest() *Event {
 // canRetryAutomatically reports whether spec.retry allows a further task that starts at a time.
 func (c *decision) canRetryAutomatically(at time.Time) bool {
 	policy, notAfter := c.spec.Retry, c.spec.NotAfter
-	return policy != nil && c.retry.EarlierTasks < policy.Limit && !isStopped(c.Delegation) &&
-		(notAfter == nil || at.Before(notAfter.Time))
+	return policy != nil && c.retry.EarlierTasks < policy.Limit && c.retry.Number < maxRetries &&
+		!isStopped(c.Delegation) && (notAfter == nil || at.Before(notAfter.Time))
 }
 
 // scheduleRetry keeps a job Pending whose task has just failed, if spec.retry allows a further task. So the phase never

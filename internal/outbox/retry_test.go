@@ -4,6 +4,7 @@
 package outbox
 
 import (
+	"math"
 	"slices"
 	"strings"
 	"testing"
@@ -303,11 +304,15 @@ func TestRequestedRetry(t *testing.T) {
 func TestRefusedRetryRequest(t *testing.T) {
 	earlierID := func(r *v1alpha1.RetryRequest) { r.MessageID = "m-71" }
 	openCopy := retryingJob(0).deduplicating().sendNext(Ambiguous).advance().at(time.Minute).sendNext(Refused).reason(v1alpha1.ReasonDigestMismatch).advance()
+	edited := failedJob()
+	mustWriteJournal(edited.Delegation, Journal{Retry: Retry{Number: math.MaxInt32, Started: start}})
+	edited.Delegation.Status.Retries = math.MaxInt32
 	for _, c := range []struct {
 		name  string
 		world *world
 		why   string
 	}{
+		{"the number in an edited journal doesn't overflow", edited.requestRetry(), "too many retries"},
 		{"a request about an earlier messageId is refused", failedJob().requestRetry().runTask("t-5b", v1alpha1.TaskStateFailed).requestRetry(earlierID),
 			"the latest one is m-71-retry-1"},
 		{"a lost task needs force", jobWithLostTask().requestRetry(), "lacks force"},

@@ -75,9 +75,9 @@ func (s *Store) Save(ctx context.Context, d *v1alpha1.Delegation, r Returned) ([
 	var earlier v1alpha1.Results
 	if r.Task != nil {
 		d.Status.TaskMetadata = cmp.Or(readMetadata(r.Task.Metadata), d.Status.TaskMetadata)
-		if len(r.Task.Artifacts) == 0 && r.Task.MoreArtifacts == 0 {
-			earlier = *into
-		}
+	}
+	if r.Task == nil || (len(r.Task.Artifacts) == 0 && r.Task.MoreArtifacts == 0) {
+		earlier = *into
 	}
 	if q != nil && r.Task != nil && len(r.Task.MessageParts) > 0 {
 		earlier = dropMessage(earlier) // the response has the question in its latest words
