@@ -645,7 +645,7 @@ func earliest(times ...time.Time) time.Time {
 // countAttempts returns how many attempts the latest retry has made.
 func (c *decision) countAttempts() int32 { return c.attempt.Number - c.retry.EarlierAttempts }
 
-// backoff returns first·2^(n-1) after n attempts, at most limit, spread by ±20 % so that messages that failed together
+// backoff returns first·2^(n-1) for attempt n, at most limit, spread by ±20 % so that messages that failed together
 // aren't repeated together. The spread is made of the message and the attempt, which keeps the decision repeatable.
 func (c *decision) backoff(first, limit time.Duration) time.Duration {
 	d := first
