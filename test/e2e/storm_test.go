@@ -29,7 +29,9 @@ const (
 // TestStorm gives two managers retries, chains, competing replies, deletions and streams. Meanwhile it kills them, and
 // the agents lose responses and refuse messages. No work may be done twice, and no manager may report a data race.
 func TestStorm(t *testing.T) {
-	t.Parallel()
+	if *stormManager == "" {
+		t.Skip("make test-race runs the storm")
+	}
 	s := cluster.Space(t)
 	s.ManagerBinary = *stormManager
 	// The first agent deduplicates. At the second one, only a lookup can tell whether a message has arrived.
