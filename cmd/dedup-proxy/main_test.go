@@ -9,12 +9,12 @@ import (
 	"flag"
 	"io"
 	"net/http"
-	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
+	"github.com/delegation-dev/delegation-operator/internal/testenv/child"
 	"github.com/delegation-dev/delegation-operator/internal/testenv/pki"
 )
 
@@ -109,9 +109,11 @@ func TestMutualTLSSeparatesSenders(t *testing.T) {
 }
 
 func TestMetricsAndProbesShareAnAddress(t *testing.T) {
-	admin := httptest.NewServer(nil)
-	admin.Close()
-	address, store := admin.Listener.Addr().String(), writeFile(t, "sqlite://"+t.TempDir()+"/messages.db\n")
+	address, err := child.FreeAddress(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	admin, store := "http://"+address, writeFile(t, "sqlite://"+t.TempDir()+"/messages.db\n")
 	a := startAgent(t, func(x *intercepted) {
 		if x.message == 2 {
 			x.respond(200, `{"id":7,"error":{"code":-32004}}`)
@@ -121,7 +123,7 @@ func TestMetricsAndProbesShareAnAddress(t *testing.T) {
 	for _, params := range []string{hello, hello, message("m-1", "else"), message("m-2", "unsupported")} {
 		rpc.send(t, proxy, params)
 	}
-	metrics := call(t, admin.URL+"/metrics", "").body
+	metrics := call(t, admin+"/metrics", "").body
 	for _, want := range []string{
 		`{result="first"} 1`, `{result="replay"} 1`, `{result="mismatch"} 1`, `{result="released"} 1`, "a2a_dedup_unsupported_operations_total{",
 		"a2a_dedup_rows_in_progress 0", "a2a_dedup_duplicate_tasks_total 0", "a2a_dedup_added_seconds_count 4", `a2a_dedup_upstream_seconds_count{method="SendMessage"} 2`, "go_goroutines",
@@ -131,7 +133,7 @@ func TestMetricsAndProbesShareAnAddress(t *testing.T) {
 		}
 	}
 	for _, path := range []string{"/healthz", "/readyz"} {
-		if r := call(t, admin.URL+path, ""); r.status != http.StatusOK {
+		if r := call(t, admin+path, ""); r.status != http.StatusOK {
 			t.Errorf("%s: %v", path, r)
 		}
 	}
