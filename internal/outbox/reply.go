@@ -272,8 +272,8 @@ func (c *decision) verifyQuestion() Step {
 	call := Call{Operation: GetTask, TaskID: c.envelope.TaskID, Until: c.capAtDeadline(time.Time{})}
 	r, isUnsent := c.Calls[call.Key()], c.attempt == nil || c.allFailed(c.attempt.Number)
 	switch {
-	case r == nil || (r.isOld && r.Outcome == Accepted):
-		return call
+	case r == nil, r.Outcome == Accepted && (r.isOld || (c.attempt != nil && r.Started.Before(c.attempt.Started))):
+		return call // each attempt needs a poll of its own
 	case r.Outcome == Absent && !isUnsent && r.At.Sub(r.Since) >= taskLostAfter:
 		return c.withholdCopy() // a person's Resend has no deadline, and would wait for ever
 	case r.Task == nil:

@@ -393,6 +393,21 @@ func TestNoCopyOfAReplyIsSentWhileTheJobShowsAnotherQuestion(t *testing.T) {
 	}
 }
 
+// If writes are slow, the backoff of an attempt ends within the pass that has polled the task before that attempt.
+func TestEachAttemptOfAReplyWithADigestNeedsItsOwnPoll(t *testing.T) {
+	job := askingJob()
+	w := replyToJob(job).deduplicating()
+	w.Delegation.Spec.Continues.Digest = job.Delegation.Status.Questions[0].Digest
+	key, poll := CallKey{GetTask, "t-5a"}, &Result{Started: w.Now, Exchange: Exchange{Outcome: Accepted, Task: askingTask(firstQuestion)}}
+	w.Calls = Calls{}
+	w.Calls.Add(key, poll, w.Now)
+	w.at(time.Second).sendNext(Ambiguous).advance().at(time.Minute)
+	w.Calls = Calls{key: poll}
+	if call, _ := Next(w.State).(Call); call.Operation != GetTask {
+		t.Errorf("the next step is %+v, want a further poll", Next(w.State))
+	}
+}
+
 func TestResponseWithoutATaskIsStoredAtTheJob(t *testing.T) {
 	w := replyToJob(askingJob()).respondedWith(nil)
 	w.Result.Reply = new("invoice 4711 is paid")

@@ -29,7 +29,7 @@ func TestRemedies(t *testing.T) {
 		{reason: "BadRequest", isRetry: true, flags: []string{"--reject-first-with=400:1"}},
 		{reason: "Expired", isRetry: true, change: func(d *v1alpha1.DelegationSpec) { d.NotAfter = &metav1.Time{Time: time.Unix(0, 0)} }},
 		{reason: "DeliveryDeadlineExceeded", isRetry: true, flags: []string{"--reject-first-with=429:1:60"}, change: func(d *v1alpha1.DelegationSpec) {
-			d.DeliveryDeadline.Duration = 3 * time.Second
+			d.DeliveryDeadline.Duration = 6 * time.Second
 		}},
 		{reason: "NoTask", change: func(d *v1alpha1.DelegationSpec) { d.Continues = &v1alpha1.QuestionReference{Name: "reply"} }},
 		{reason: v1alpha1.ReasonMessageSourceChanged, flags: []string{"--reject-first-with=503:1:20"}, spoil: func(s *harness.Space) {
@@ -48,6 +48,7 @@ func TestRemedies(t *testing.T) {
 			}
 			s.Create(s.ConfigMap("ledger", map[string]string{"ledger.csv": harness.LedgerTable}),
 				s.RemoteAgent(agent.URL).AttemptTimeout(shortAttempt).Lookup(v1alpha1.LookupBestEffort, shortSettle).Build())
+			s.AwaitAgentReady(harness.AgentName) // or the start of the manager would use up the deliveryDeadline
 			if c.reason == "NoTask" {
 				s.Create(s.Reply("reply", "missing", "ping").With(func(d *v1alpha1.DelegationSpec) { d.Continues = nil }).Build())
 			}
