@@ -93,6 +93,7 @@ linters:
           - $gostd
           - k8s.io/apimachinery
           - github.com/delegation-dev/delegation-operator/api
+          - github.com/delegation-dev/delegation-operator/internal/conditions
           deny:
           - {pkg: net/http, desc: the decision does no I/O}
           - {pkg: os, desc: the decision does no I/O}

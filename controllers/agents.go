@@ -109,7 +109,8 @@ func (a *Agents) viewOf(ctx context.Context, ra *v1alpha1.RemoteAgent, d *v1alph
 	isNewWork := d.Spec.Continues == nil && !controllerutil.ContainsFinalizer(d, v1alpha1.DeliveryFinalizer)
 	if ra.DeletionTimestamp != nil && isNewWork {
 		message := fmt.Sprintf("RemoteAgent %q in namespace %s is being deleted", ra.Name, ra.Namespace)
-		return agentView{Agent: outbox.Agent{Problem: &outbox.Problem{Reason: "AgentNotFound", Message: message}}}, nil
+		problem := &outbox.Problem{Reason: v1alpha1.ReasonAgentNotFound, Message: message}
+		return agentView{Agent: outbox.Agent{Problem: problem}}, nil
 	}
 	v := a.readContract(ra)
 	isDeleting := d.DeletionTimestamp != nil || ra.DeletionTimestamp != nil
@@ -117,13 +118,13 @@ func (a *Agents) viewOf(ctx context.Context, ra *v1alpha1.RemoteAgent, d *v1alph
 	switch {
 	case ready == nil || ra.Status.ObservedGeneration != ra.Generation:
 		message := fmt.Sprintf("RemoteAgent %q is being examined", ra.Name)
-		v.Problem = &outbox.Problem{Reason: "AgentNotReady", Message: message, Transient: true}
+		v.Problem = &outbox.Problem{Reason: v1alpha1.ReasonWaitingForObjects, Message: message, Transient: true}
 		return v, nil
 	case ready.Status != metav1.ConditionTrue && isDeleting && a.useLastClient(ra, &v):
 		return v, nil
 	case ready.Status != metav1.ConditionTrue || ra.Status.Endpoint == nil:
 		message := fmt.Sprintf("RemoteAgent %q is not ready: %s", ra.Name, ready.Message)
-		v.Problem = &outbox.Problem{Reason: ready.Reason, Message: message}
+		v.Problem = &outbox.Problem{Reason: v1alpha1.ReadyReason(ra.Status.Conditions), Message: message}
 		return v, nil
 	}
 	v.Endpoint, v.Version = digestEndpoint(ra.Status.Endpoint), ra.Status.Endpoint.ProtocolVersion
@@ -190,7 +191,7 @@ func (a *Agents) connect(ctx context.Context, ra *v1alpha1.RemoteAgent, v *agent
 		Deduplicates: v.Deduplicates, Namespace: ra.Namespace, Memory: &a.responseMemory, Now: a.Now, Extensions: extensions,
 	})
 	if err != nil {
-		return &auth.Error{Reason: "EndpointUnusable", Message: agent.CleanLine(err.Error())}
+		return &auth.Error{Reason: v1alpha1.ReasonWrongEndpoint, Message: agent.CleanLine(err.Error())}
 	}
 	v.client = a.storeClient(ra.UID, &agentClient{Client: made, version: version, endpoint: v.Endpoint})
 	return nil
@@ -355,9 +356,10 @@ func (a *Agents) explainNotFound(d *v1alpha1.Delegation) agentView {
 	key := d.AgentKey()
 	remedy := fmt.Sprintf("if the name is wrong, create the Delegation again after: kubectl delete delegation -n %s %s",
 		d.Namespace, d.Name)
-	v := agentView{Agent: outbox.Agent{Problem: &outbox.Problem{Reason: "AgentNotFound", Message: fmt.Sprintf(
+	v := agentView{Agent: outbox.Agent{Problem: &outbox.Problem{Reason: v1alpha1.ReasonAgentNotFound}}}
+	v.Problem.Message = fmt.Sprintf(
 		"spec.agentRef: RemoteAgent %q is not in namespace %s. Create it, and the message is sent; %s",
-		key.Name, key.Namespace, remedy)}}}
+		key.Name, key.Namespace, remedy)
 	if d.UsesForeignAgent() {
 		v.Problem.Message = fmt.Sprintf("spec.agentRef: namespace %s has no RemoteAgent %q that namespace %s may use. "+
 			"When it exists and its owner allows %s in its spec.allowedNamespaces, the message is sent; %s",

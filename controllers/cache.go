@@ -43,7 +43,7 @@ const (
 	// Finished Delegations are in these: they keep their ids and their owner.
 	byMessageID  = "spec.messageId"
 	byContextID  = "spec.contextId"
-	byDuplicates = "status.duplicates"
+	byDuplicates = "status.delivery.duplicates"
 	byUID        = "metadata.uid"
 
 	// This one lists RemoteAgents by the objects that hold their credentials.
@@ -70,18 +70,17 @@ func delegationIndexes() map[string]func(*v1alpha1.Delegation) []string {
 		byForeignAgent: skipFinished(func(d object) []string { return listIf(d.UsesForeignAgent(), foreign) }),
 		bySource:       skipFinished(listSources),
 		byTask:         skipFinished(func(d object) []string { return listIfSet(d.Status.TaskID) }),
-		byMessageID:    func(d object) []string { return listIfSet(d.Spec.MessageID) },
+		byMessageID:    func(d object) []string { return []string{outbox.MessageID(d)} },
 		byRefines:      skipFinished(listRefined),
-		byDuplicates:   func(d object) []string { return listIf(len(d.Status.Duplicates) > 0, d.AgentKey().String()) },
+		byDuplicates:   func(d object) []string { return listIf(len(d.Status.Delivery.Duplicates) > 0, d.AgentKey().String()) },
 		byContinues: skipFinished(func(d object) []string {
 			return listIfSet(ptr.Deref(d.Spec.Continues, v1alpha1.QuestionReference{}).Name)
 		}),
 		byController: func(d object) []string {
 			return listIfSet(string(ptr.Deref(metav1.GetControllerOfNoCopy(d), metav1.OwnerReference{}).UID))
 		},
-		// An entry takes as much memory as a stripped Delegation. So ids that byMessageID finds get none: a generated
-		// messageId is the UID, and a generated contextId contains the messageId.
-		byUID:       func(d object) []string { return listIf(d.Spec.MessageID != string(d.UID), string(d.UID)) },
+		// An entry takes as much memory as a stripped Delegation. So a UID that byMessageID finds gets none.
+		byUID:       func(d object) []string { return listIf(outbox.MessageID(d) != string(d.UID), string(d.UID)) },
 		byContextID: func(d object) []string { return listIfSet(d.Spec.ContextID) },
 	}
 }
@@ -254,24 +253,27 @@ func stripFinished(d *v1alpha1.Delegation) *v1alpha1.Delegation {
 // needsJournal reports whether a stripped copy keeps the journal: the job was retried, the message was abandoned, or
 // the status doesn't show the attempt.
 func needsJournal(s *v1alpha1.DelegationStatus) bool {
-	return s.Retries > 0 || !s.Phase.Finished() || (s.TaskID == "" && s.Attempts == 0)
+	return s.Delivery.Retry > 0 || !s.Phase.Finished() || (s.TaskID == "" && s.Attempts == 0)
 }
 
 func stripStatus(s *v1alpha1.DelegationStatus) v1alpha1.DelegationStatus {
 	out := v1alpha1.DelegationStatus{
 		ObservedGeneration: s.ObservedGeneration, Phase: intern(s.Phase), CompletionTime: s.CompletionTime,
-		Delivery: intern(s.Delivery), Attempts: s.Attempts, Resolution: s.Resolution,
-		TaskID: s.TaskID, ContextID: s.ContextID, State: intern(s.State), Duplicates: s.Duplicates,
-		Retries: s.Retries, RetryHistory: s.RetryHistory,
+		TaskID: s.TaskID, ContextID: s.ContextID, State: intern(s.State),
+		Attempts: s.Attempts, RetryHistory: s.RetryHistory,
+		Delivery: v1alpha1.DeliveryStatus{
+			State: intern(s.Delivery.State), Retry: s.Delivery.Retry,
+			Resolution: s.Delivery.Resolution, Duplicates: s.Delivery.Duplicates,
+		},
 	}
-	if s.Retries > 0 { // if the journal is lost, the id shows how many tasks the job had
-		out.MessageID = s.MessageID
+	if s.Delivery.Retry > 0 { // if the journal is lost, the id shows how many tasks the job had
+		out.Delivery.MessageID = s.Delivery.MessageID
 	}
 	for _, q := range s.Questions { // a reply completes from its mark
 		out.Questions = append(out.Questions, v1alpha1.Question{Number: q.Number, Reply: q.Reply})
 	}
 	if s.Phase.Retryable() { // the reason says whether a retry needs force
-		out.Conditions = []metav1.Condition{{Type: v1alpha1.ConditionReady, Reason: intern(outbox.ReadyReason(s))}}
+		out.Conditions = []metav1.Condition{{Type: v1alpha1.ConditionReady, Reason: intern(string(s.Reason()))}}
 	}
 	return out
 }

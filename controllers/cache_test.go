@@ -53,7 +53,7 @@ func done() *v1alpha1.Delegation {
 		},
 		Status: v1alpha1.DelegationStatus{
 			ObservedGeneration: 2, Phase: v1alpha1.PhaseCompleted, TaskID: "t-1", ContextID: "c-uid-1", State: v1alpha1.TaskStateCompleted,
-			StateMessage: "done", StateTimestamp: &metav1.MicroTime{Time: at.Time}, BodyDigest: "sha256:b", Attempts: 1,
+			StateMessage: "done", StateTime: &metav1.MicroTime{Time: at.Time}, BodyDigest: "sha256:b", Attempts: 1,
 			FirstAttemptTime: &at, LastAttemptTime: &at, StartTime: &at, CompletionTime: &at, MessageID: "uid-1",
 			Questions:  []v1alpha1.Question{{Number: 1, Time: at, Preview: "Which account?", Reply: &v1alpha1.Reply{Name: "reply", UID: "uid-2", Time: &at}}},
 			Results:    v1alpha1.Results{Artifacts: []v1alpha1.ArtifactStatus{{Name: "report", Text: "balanced"}}},
@@ -78,7 +78,7 @@ func failRetry(d *v1alpha1.Delegation) {
 	d.Annotations[v1alpha1.AttemptAnnotation], d.Spec.RetryRequest = retryJournal, &v1alpha1.RetryRequest{Number: 1, MessageID: "uid-1"}
 	s := &d.Status
 	s.Phase, s.TaskID, s.State, s.Questions = v1alpha1.PhaseUndelivered, "", "", nil
-	s.Retries, s.MessageID, s.RetryHistory = 1, "uid-1-retry-1", []v1alpha1.RetryRecord{{MessageID: "uid-1", TaskID: "t-1", Time: d.CreationTimestamp}}
+	s.Delivery.Retry, s.Delivery.MessageID, s.RetryHistory = 1, "uid-1-retry-1", []v1alpha1.RetryRecord{{MessageID: "uid-1", TaskID: "t-1", Time: d.CreationTimestamp}}
 }
 
 // finishedVariants are finished Delegations, by what is special about them.
@@ -113,12 +113,12 @@ var finishedVariants = map[string]func(*v1alpha1.Delegation){
 	},
 	"abandoned by a person": func(d *v1alpha1.Delegation) {
 		d.Status.Phase, d.Status.TaskID, d.Status.State = v1alpha1.PhaseUnknown, "", ""
-		d.Status.Resolution = &v1alpha1.ResolutionStatus{Action: v1alpha1.ResolutionAbandon}
+		d.Status.Delivery.Resolution = &v1alpha1.ResolutionStatus{Action: v1alpha1.ResolutionAbandon}
 		d.Status.Conditions[0].Status = metav1.ConditionUnknown
 	},
 	"abandoned, with an unreadable journal": func(d *v1alpha1.Delegation) {
 		d.Status.Phase, d.Status.TaskID = v1alpha1.PhaseUnknown, ""
-		d.Status.Resolution = &v1alpha1.ResolutionStatus{Action: v1alpha1.ResolutionAbandon}
+		d.Status.Delivery.Resolution = &v1alpha1.ResolutionStatus{Action: v1alpha1.ResolutionAbandon}
 		d.Annotations[v1alpha1.AttemptAnnotation] = "{"
 	},
 }
@@ -194,11 +194,11 @@ func readByOthers(d *v1alpha1.Delegation) []any {
 	wasSent := d.Annotations[v1alpha1.AttemptAnnotation] != "" || s.TaskID != "" || s.Attempts > 0
 	out := []any{
 		wasSent, outbox.IsWaiting(d), d.AgentKey(), d.UsesForeignAgent(), d.Spec.MessageID, d.Spec.ContextID, d.CreationTimestamp, d.UID, d.Name, d.Namespace,
-		d.ResourceVersion, d.Finalizers, d.OwnerReferences, s.Phase, s.TaskID, s.ContextID, s.State, s.RetryHistory, s.Duplicates,
-		s.CompletionTime, s.Attempts, s.Delivery, d.Spec.Author, outbox.SentMessageID(d), outbox.FindClaim(d),
+		d.ResourceVersion, d.Finalizers, d.OwnerReferences, s.Phase, s.TaskID, s.ContextID, s.State, s.RetryHistory, s.Delivery.Duplicates,
+		s.CompletionTime, s.Attempts, s.Delivery.State, d.Spec.Author, outbox.SentMessageID(d), outbox.FindClaim(d),
 		outbox.CanRetry(d), outbox.CanRetry(d) && outbox.NeedsForce(d),
 	}
-	if s.Retries > 0 { // the journal names who requested the retry
+	if s.Delivery.Retry > 0 { // the journal names who requested the retry
 		out = append(out, d.Annotations[v1alpha1.AttemptAnnotation])
 	}
 	if q := s.LatestQuestion(); q != nil {
@@ -214,7 +214,7 @@ func TestUnfinishedDelegationsAreCachedWhole(t *testing.T) {
 		hasManagers bool
 	}{
 		"the task is in progress":    {change: func(d *v1alpha1.Delegation) { d.Status.Phase = v1alpha1.PhaseWorking }},
-		"a duplicate isn't canceled": {change: func(d *v1alpha1.Delegation) { d.Status.Duplicates[0].Canceled = false }},
+		"a duplicate isn't canceled": {change: func(d *v1alpha1.Delegation) { d.Status.Delivery.Duplicates[0].Canceled = false }},
 		"the outcome is unknown":     {change: func(d *v1alpha1.Delegation) { d.Status.Phase, d.Status.Conditions = v1alpha1.PhaseUnknown, nil }},
 		"a retry is requested": {change: func(d *v1alpha1.Delegation) {
 			fail(d)
@@ -316,7 +316,7 @@ func TestWritesToFinishedDelegationsEraseNothing(t *testing.T) {
 			c.remember(client.ObjectKeyFromObject(d), d.UID).calls.Add(key, &outbox.Result{Attempt: outbox.Attempt{Number: 1}, Exchange: late}, time.Now())
 			c.pass(d)
 		}, func(want *v1alpha1.Delegation) {
-			want.Status.Duplicates = append(want.Status.Duplicates, v1alpha1.DuplicateTask{TaskID: "task-1", Canceled: true})
+			want.Status.Delivery.Duplicates = append(want.Status.Delivery.Duplicates, v1alpha1.DuplicateTask{TaskID: "task-1", Canceled: true})
 		}},
 		{"when nothing is to be written", func(d *v1alpha1.Delegation) { c.pass(d) }, func(*v1alpha1.Delegation) {}},
 	} {

@@ -17,6 +17,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/conditions"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
 )
 
@@ -27,11 +28,11 @@ const (
 	lastContactInterval = time.Minute
 )
 
-// unreachableReasons say that no agent responded, though a gateway in front of it may have.
-var unreachableReasons = []string{
-	v1alpha1.ReasonNameNotResolved, v1alpha1.ReasonConnectionFailed, v1alpha1.ReasonTLSFailed, v1alpha1.ReasonTimeout,
-	v1alpha1.ReasonHTTP2Unavailable, v1alpha1.ReasonEgressDenied, v1alpha1.ReasonResponseLost,
-	v1alpha1.ReasonEndpointNotFound, v1alpha1.ReasonRedirected, "BadGateway", "ServiceUnavailable", "GatewayTimeout",
+// unreachableCodes say that no agent responded, though a gateway in front of it may have.
+var unreachableCodes = []outbox.Code{
+	outbox.CodeNameNotResolved, outbox.CodeConnectionFailed, outbox.CodeTLSFailed, outbox.CodeTimeout,
+	outbox.CodeHTTP2Unavailable, outbox.CodeEgressDenied, outbox.CodeResponseLost,
+	outbox.CodeEndpointNotFound, outbox.CodeRedirected, "BadGateway", "ServiceUnavailable", "GatewayTimeout",
 }
 
 // ContactReconciler writes what calls have shown into a RemoteAgent's status: whether the agent is up and accepts the
@@ -67,41 +68,29 @@ func (r *ContactReconciler) record(d *v1alpha1.Delegation, agent *agentView, res
 		c = &contact{uid: agent.id, generation: agent.generation}
 		r.contacts[name] = c
 	}
+	w := conditions.Writer{Conditions: &c.conditions, Generation: c.generation, Now: result.At}
 	switch {
 	case c.generation != agent.generation: // the call went to an earlier address
-	case slices.Contains(unreachableReasons, result.Reason):
-		c.setCondition(v1alpha1.ConditionReachable, metav1.ConditionFalse, result.Reason, result)
+	case slices.Contains(unreachableCodes, result.Code):
+		// The agent's own words are left out, since they may be about another namespace's message.
+		w.Set(v1alpha1.ConditionReachable, metav1.ConditionFalse, v1alpha1.ReasonAgentUnreachable, fmt.Sprintf(
+			"%s failed (%s). Check that the agent runs at status.endpoint.url", result.Operation, result.Code))
 	case result.Outcome == outbox.Unauthorized:
-		c.recordResponse(result)
-		c.setCondition(v1alpha1.ConditionAuthenticated, metav1.ConditionFalse, result.Reason, result)
+		c.recordResponse(w)
+		w.Set(v1alpha1.ConditionAuthenticated, metav1.ConditionFalse, v1alpha1.ReasonAuthenticationFailed,
+			"the agent doesn't accept the operator's credentials. Correct spec.authentication or its Secret")
 	case result.Outcome == outbox.Accepted, result.Outcome == outbox.Absent:
-		c.recordResponse(result)
-		c.setCondition(v1alpha1.ConditionAuthenticated, metav1.ConditionTrue, "Accepted", result)
-	case result.Outcome == outbox.Refused, result.Reason == v1alpha1.ReasonTooManyRequests:
-		c.recordResponse(result)
+		c.recordResponse(w)
+		w.Set(v1alpha1.ConditionAuthenticated, metav1.ConditionTrue, v1alpha1.ReasonAsExpected, "")
+	case result.Outcome == outbox.Refused, result.Code == outbox.CodeTooManyRequests:
+		c.recordResponse(w)
 	}
 	r.enqueue(name, contactDelay)
 }
 
-func (c *contact) recordResponse(result *outbox.Result) {
-	c.lastResponse = result.At
-	c.setCondition(v1alpha1.ConditionReachable, metav1.ConditionTrue, "Responded", result)
-}
-
-// setCondition leaves the agent's own words out, since they may be about another namespace's message.
-func (c *contact) setCondition(kind string, status metav1.ConditionStatus, reason string, result *outbox.Result) {
-	message := ""
-	switch {
-	case status == metav1.ConditionTrue:
-	case kind == v1alpha1.ConditionReachable:
-		message = fmt.Sprintf("%s failed. Check that the agent runs at status.endpoint.url", result.Operation)
-	default:
-		message = "the agent doesn't accept the operator's credentials. Correct spec.authentication or its Secret"
-	}
-	meta.SetStatusCondition(&c.conditions, metav1.Condition{
-		Type: kind, Status: status, Reason: reason, Message: message,
-		ObservedGeneration: c.generation, LastTransitionTime: metav1.NewTime(result.At),
-	})
+func (c *contact) recordResponse(w conditions.Writer) {
+	c.lastResponse = w.Now
+	w.Set(v1alpha1.ConditionReachable, metav1.ConditionTrue, v1alpha1.ReasonAsExpected, "")
 }
 
 // Reconcile writes a RemoteAgent's status if a condition changed, or if the last contact on record is old.

@@ -175,7 +175,7 @@ func (p *pass) hasResponse() bool {
 		return false
 	}
 	r := p.memory.calls[outbox.CallKey{Operation: outbox.SendMessage}]
-	return r != nil && r.Reason != v1alpha1.ReasonJournalWriteFailed
+	return r != nil && r.Code != outbox.CodeJournalWriteFailed
 }
 
 // state returns what the next decision is made on.
@@ -292,7 +292,7 @@ func (r *DelegationReconciler) send(ctx context.Context, p *pass, c outbox.Call,
 		return err
 	case err != nil: // the API server may have written it, but this process sends nothing
 		detail := agent.CleanLine(err.Error())
-		result.Exchange = outbox.Exchange{Outcome: outbox.NotSent, Reason: v1alpha1.ReasonJournalWriteFailed, Detail: detail}
+		result.Exchange = outbox.Exchange{Outcome: outbox.NotSent, Code: outbox.CodeJournalWriteFailed, Detail: detail}
 		return nil
 	}
 	p.delegation = d
@@ -310,7 +310,7 @@ func (r *DelegationReconciler) writeJournal(
 	ctx context.Context, read *v1alpha1.Delegation, journal outbox.Journal,
 ) (*v1alpha1.Delegation, outbox.Token, error) {
 	d := read.DeepCopy()
-	d.Spec.MessageID, d.Spec.Attempted = outbox.MessageID(d), true
+	d.Spec.MessageID, d.Spec.Attempted = outbox.SpecMessageID(d), true
 	controllerutil.AddFinalizer(d, v1alpha1.DeliveryFinalizer)
 	if err := outbox.WriteJournal(d, journal); err != nil {
 		return nil, outbox.Token{}, err
@@ -329,7 +329,7 @@ func (r *DelegationReconciler) writeJournal(
 func (r *DelegationReconciler) sendMessage(ctx context.Context, p *pass, token outbox.Token) outbox.Exchange {
 	if offer := r.offerPush(p, p.delegation); offer != nil {
 		ex := p.agent.client.SendMessage(ctx, token, withPush(p.request, offer))
-		if ex.Outcome != outbox.Refused || ex.Reason != v1alpha1.ReasonPushNotSupported {
+		if ex.Outcome != outbox.Refused || ex.Code != outbox.CodePushNotSupported {
 			return ex
 		}
 		r.Agents.noteNoPush(p)
@@ -398,7 +398,7 @@ func (r *DelegationReconciler) update(ctx context.Context, p *pass, u outbox.Upd
 		r.Polls.Hint(job.UID)
 	}
 	switch {
-	case d.Status.Retries != old.Status.Retries:
+	case d.Status.Delivery.Retry != old.Status.Delivery.Retry:
 		return r.load(ctx, p) // a retry reads its inputs again
 	case needsNoAgent(old) || old.Status.TaskID != d.Status.TaskID: // a task was found: the first one, or a duplicate
 		return r.loadSurroundings(ctx, p)
@@ -437,7 +437,7 @@ func (r *DelegationReconciler) applyUpdate(
 	if err := r.writeStatus(ctx, d); err != nil {
 		return nil, err
 	}
-	if u.Returned != nil || d.Status.Retries != old.Status.Retries {
+	if u.Returned != nil || d.Status.Delivery.Retry != old.Status.Delivery.Retry {
 		r.results().Prune(ctx, d, &old.Status, stored)
 	}
 	r.announce(p, old, d, u.Event)
@@ -454,7 +454,7 @@ func (r *DelegationReconciler) writeStatus(ctx context.Context, d *v1alpha1.Dele
 	loggerOf(d).Error(err, "the API server refuses the status; it is written without results")
 	why := "the API server refused the status: " + truncate(err.Error(), maxLogged)
 	d.Status.Results = v1alpha1.Results{OmittedArtifacts: &v1alpha1.OmittedArtifacts{Message: why}}
-	d.Status.TaskMetadata = nil
+	d.Status.TaskMetadata, d.Status.Result = nil, v1alpha1.Result{}
 	for i := range d.Status.Questions {
 		d.Status.Questions[i].Results = d.Status.Results
 	}

@@ -460,7 +460,7 @@ func TestPassesAtTheStart(t *testing.T) {
 	states := map[string]func(*v1alpha1.Delegation){
 		"finished":                     func(*v1alpha1.Delegation) {},
 		"finished-with-a-time-to-live": func(d *v1alpha1.Delegation) { d.Spec.TTLSecondsAfterFinished = new(int32(1e9)) },
-		"finished-with-a-duplicate":    func(d *v1alpha1.Delegation) { d.Status.Duplicates[0].Canceled = false },
+		"finished-with-a-duplicate":    func(d *v1alpha1.Delegation) { d.Status.Delivery.Duplicates[0].Canceled = false },
 		"finished-and-edited-later":    func(d *v1alpha1.Delegation) { d.Status.ObservedGeneration = 0 },
 		"in-progress":                  func(d *v1alpha1.Delegation) { d.Status.Phase = v1alpha1.PhaseWorking },
 	}

@@ -58,7 +58,7 @@ func (r *DelegationReconciler) announce(p *pass, old, d *v1alpha1.Delegation, ev
 	case changes.IsDelivered:
 		message = "delivered"
 	}
-	log.Info(message, "phase", d.Status.Phase, "reason", outbox.ReadyReason(&d.Status))
+	log.Info(message, "phase", d.Status.Phase, "reason", d.Status.Reason())
 }
 
 // loggerOf returns a Delegation's logger. Unlike the logger of a pass, it has no id that differs each time.
@@ -70,7 +70,7 @@ func loggerOf(d *v1alpha1.Delegation) logr.Logger {
 // logCall logs a call at a higher verbosity. The only text from the agent is the beginning of an error.
 func logCall(d *v1alpha1.Delegation, r *outbox.Result) {
 	loggerOf(d).V(1).Info("called", "call", r.Operation, "attempt", r.Attempt.Number,
-		"outcome", r.Outcome, "reason", r.Reason, "detail", truncate(r.Detail, maxLogged))
+		"outcome", r.Outcome, "code", r.Code, "detail", truncate(r.Detail, maxLogged))
 }
 
 func (r *DelegationReconciler) emit(d *v1alpha1.Delegation, e *outbox.Event) {

@@ -9,7 +9,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/a2aproject/a2a-go/v2/a2a"
@@ -103,12 +102,11 @@ func (r *DelegationReconciler) relate(
 	if endpoint == "" {
 		return out, nil
 	}
-	// The operator may not have made the ids yet, but somebody else may have written them already.
-	if out.SameMessage, err = r.findSameMessage(ctx, d, outbox.MessageID(d), endpoint); err != nil {
+	if out.SameMessage, err = r.findSameMessage(ctx, d, endpoint); err != nil {
 		return out, err
 	}
-	if contextID := outbox.Address(d, out, false).ContextID; contextID != "" {
-		out.SameContext, err = r.findSameContext(ctx, d, contextID, endpoint)
+	if d.Spec.ContextID != "" && !d.UsesForeignAgent() { // all other contextIds derive from the namespace
+		out.SameContext, err = r.findSameContext(ctx, d, endpoint)
 	}
 	return out, err
 }
@@ -140,76 +138,59 @@ func listReplies(ctx context.Context, c client.Reader, namespace, job string) ([
 	return replies, err
 }
 
-// indexKey is a key of one of the cache's indexes.
-type indexKey struct{ index, key string }
-
 // findSameTask lists the other Delegations of the namespace that have the task of a deleted one.
 func (r *DelegationReconciler) findSameTask(
 	ctx context.Context, d *v1alpha1.Delegation, endpoint string,
 ) ([]*v1alpha1.Delegation, error) {
-	return r.findAtEndpoint(ctx, endpoint, []indexKey{{byTask, d.Status.TaskID}}, func(other *v1alpha1.Delegation) bool {
+	return r.findAtEndpoint(ctx, endpoint, byTask, d.Status.TaskID, func(other *v1alpha1.Delegation) bool {
 		return other.UID != d.UID && other.Namespace == d.Namespace && other.Status.TaskID == d.Status.TaskID
 	})
 }
 
-// findSameMessage lists the other Delegations to an endpoint whose messageId is this one, or will be.
+// findSameMessage lists the other Delegations to an endpoint whose messageId is that of d, or will be.
 func (r *DelegationReconciler) findSameMessage(
-	ctx context.Context, d *v1alpha1.Delegation, id, endpoint string,
+	ctx context.Context, d *v1alpha1.Delegation, endpoint string,
 ) ([]*v1alpha1.Delegation, error) {
-	return r.findAtEndpoint(ctx, endpoint, listMessageKeys(id), func(other *v1alpha1.Delegation) bool {
+	id := outbox.MessageID(d)
+	return r.findAtEndpoint(ctx, endpoint, byMessageID, id, func(other *v1alpha1.Delegation) bool {
 		return other.UID != d.UID && outbox.MessageID(other) == id
 	})
 }
 
-// findSameContext lists the Delegations of other namespaces to an endpoint with a contextId.
+// findSameContext lists the Delegations of other namespaces that send d's spec.contextId to an endpoint.
 func (r *DelegationReconciler) findSameContext(
-	ctx context.Context, d *v1alpha1.Delegation, id, endpoint string,
+	ctx context.Context, d *v1alpha1.Delegation, endpoint string,
 ) ([]*v1alpha1.Delegation, error) {
-	keys := []indexKey{{byContextID, id}}
-	messageID, isGenerated := outbox.ParseContextID(id)
-	if isGenerated {
-		messageID, _ = outbox.SplitMessageID(messageID)
-		keys = append(listMessageKeys(messageID), keys...)
-	}
-	return r.findAtEndpoint(ctx, endpoint, keys, func(other *v1alpha1.Delegation) bool {
-		hasGenerated := isGenerated && other.Spec.ContextID == "" && outbox.MessageID(other) == messageID
-		return other.Namespace != d.Namespace && (hasGenerated || other.Spec.ContextID == id)
+	return r.findAtEndpoint(ctx, endpoint, byContextID, d.Spec.ContextID, func(other *v1alpha1.Delegation) bool {
+		return other.Namespace != d.Namespace && !other.UsesForeignAgent() && other.Spec.ContextID == d.Spec.ContextID
 	})
 }
 
-// listMessageKeys lists the keys of a messageId: of the Delegation whose UID it is made of, which may not have it yet,
-// and of those that have it. In this order, a Delegation that gets the id between the two lists isn't missed.
-func listMessageKeys(id string) []indexKey {
-	return []indexKey{{byUID, id[strings.LastIndex(id, "/")+1:]}, {byMessageID, id}}
-}
-
-// findAtEndpoint lists the matching Delegations to an endpoint under some keys. The lists don't wait for this process's
-// writes, or every new Delegation would wait for all of them. So it reads each match again, which does wait.
+// findAtEndpoint lists the matching Delegations to an endpoint under a key of an index. The list doesn't wait for this
+// process's writes, or every new Delegation would wait for all of them. So it reads each match again, which does wait.
 func (r *DelegationReconciler) findAtEndpoint(
-	ctx context.Context, endpoint string, keys []indexKey, matches func(*v1alpha1.Delegation) bool,
+	ctx context.Context, endpoint, index, key string, matches func(*v1alpha1.Delegation) bool,
 ) ([]*v1alpha1.Delegation, error) {
+	listed, err := listCached(ctx, r.Client, metav1.NamespaceAll, index, key)
+	if err != nil {
+		return nil, err
+	}
 	var out []*v1alpha1.Delegation
-	for _, k := range keys {
-		listed, err := listCached(ctx, r.Client, metav1.NamespaceAll, k.index, k.key)
+	for i := range listed {
+		if !matches(&listed[i]) {
+			continue
+		}
+		if leadsThere, err := r.Agents.leadsTo(ctx, &listed[i], endpoint); err != nil {
+			return nil, err
+		} else if !leadsThere {
+			continue
+		}
+		other, err := findDelegation(ctx, r.Client, listed[i].Namespace, listed[i].Name)
 		if err != nil {
 			return nil, err
 		}
-		for i := range listed {
-			if !matches(&listed[i]) {
-				continue
-			}
-			if leadsThere, err := r.Agents.leadsTo(ctx, &listed[i], endpoint); err != nil {
-				return nil, err
-			} else if !leadsThere {
-				continue
-			}
-			other, err := findDelegation(ctx, r.Client, listed[i].Namespace, listed[i].Name)
-			if err != nil {
-				return nil, err
-			}
-			if other != nil && matches(other) {
-				out = append(out, other)
-			}
+		if other != nil && matches(other) {
+			out = append(out, other)
 		}
 	}
 	return out, nil
@@ -220,9 +201,9 @@ type inputError outbox.Problem
 
 func (e *inputError) Error() string { return e.Message }
 
-func newInputError(reason, format string, args ...any) error {
+func newInputError(reason v1alpha1.Reason, format string, args ...any) error {
 	e := &inputError{Reason: reason, Message: fmt.Sprintf(format, args...)}
-	if reason == v1alpha1.ReasonInputFailed {
+	if reason.Class() == v1alpha1.ClassFailed {
 		e.Phase = v1alpha1.PhaseRejected
 	}
 	return e
@@ -237,7 +218,7 @@ func (r *DelegationReconciler) buildMessage(ctx context.Context, p *pass) error 
 	case isInput:
 		p.body.Problem = &outbox.Problem{Reason: input.Reason, Phase: input.Phase, Message: err.Error()}
 	case errors.Is(err, message.ErrTooLarge), errors.Is(err, message.ErrInvalid):
-		p.body.Problem = &outbox.Problem{Reason: "MessageInvalid", Message: err.Error()}
+		p.body.Problem = &outbox.Problem{Reason: v1alpha1.ReasonInvalidSpec, Message: err.Error()}
 	default:
 		return err
 	}
@@ -254,7 +235,7 @@ func (r *DelegationReconciler) readMessage(ctx context.Context, p *pass) (*messa
 		if part.ValueFrom == nil || part.ValueFrom.ArtifactRef == nil {
 			continue
 		}
-		entry, err := r.findResult(ctx, p, reader, part.ValueFrom.ArtifactRef)
+		entry, err := r.findResult(ctx, p, part.ValueFrom.ArtifactRef)
 		if err != nil {
 			return nil, fmt.Errorf("spec.message.parts[%d]: %w", i, err)
 		}
@@ -285,15 +266,15 @@ func (r *DelegationReconciler) readKey(
 	values, err := r.Agents.Credentials.Read(ctx, namespace, from)
 	switch {
 	case errors.Is(err, auth.ErrUnreadable):
-		return nil, newInputError("MessageSourceForbidden",
+		return nil, newInputError(v1alpha1.ReasonAccessDenied,
 			"%s %q in namespace %s: the operator is not allowed to read it: %s",
 			kind, ref.Name, namespace, r.Agents.Credentials.Grant(auth.SecretReaderRole, namespace))
 	case errors.Is(err, auth.ErrNotFound):
-		return nil, newInputError("MessageSourceNotFound",
+		return nil, newInputError(v1alpha1.ReasonObjectNotFound,
 			"%s %q not found in namespace %s: create it, and the message is sent%s",
 			kind, ref.Name, namespace, from.Creation(namespace))
 	case errors.Is(err, auth.ErrKeyNotFound):
-		return nil, newInputError("MessageSourceNotFound",
+		return nil, newInputError(v1alpha1.ReasonObjectNotFound,
 			"key %q of %s %q not found in namespace %s: add it, and the message is sent%s",
 			ref.Key, kind, ref.Name, namespace, from.Correction(namespace))
 	case err != nil:
@@ -304,7 +285,7 @@ func (r *DelegationReconciler) readKey(
 
 // findResult returns the entry of a result.
 func (r *DelegationReconciler) findResult(
-	ctx context.Context, p *pass, reader *results.Reader, ref *v1alpha1.ArtifactReference,
+	ctx context.Context, p *pass, ref *v1alpha1.ArtifactReference,
 ) (entry v1alpha1.ArtifactStatus, _ error) {
 	source, err := r.findCompletedSource(ctx, p.delegation, ref.Delegation)
 	if err != nil {
@@ -313,13 +294,10 @@ func (r *DelegationReconciler) findResult(
 	if source, err = getUncached(ctx, r.Live, source); err != nil {
 		return entry, err
 	}
-	entries, err := reader.List(ctx, source.Status.Results)
-	if err != nil {
-		return entry, explainResult(source.Namespace, ref, err)
-	}
+	entries := source.Status.Artifacts
 	i := slices.IndexFunc(entries, func(e v1alpha1.ArtifactStatus) bool { return e.Name == ref.Name })
 	if i < 0 {
-		return entry, newInputError(v1alpha1.ReasonInputFailed,
+		return entry, newInputError(v1alpha1.ReasonInvalidReference,
 			"Delegation %s has no result %q. Create this one again with a name from: kubectl delegation artifacts -n %s %[1]s",
 			source.Name, ref.Name, source.Namespace)
 	}
@@ -335,16 +313,17 @@ func (r *DelegationReconciler) findCompletedSource(
 	case err != nil:
 		return nil, err
 	case source == nil:
-		return nil, newInputError("MessageSourceNotFound",
+		return nil, newInputError(v1alpha1.ReasonObjectNotFound,
 			"Delegation %q not found in namespace %s: create it, and the message is sent when it completes", name, d.Namespace)
 	case source.UID == d.UID:
-		return nil, newInputError(v1alpha1.ReasonInputFailed, "it takes its own result: name another Delegation")
+		return nil, newInputError(v1alpha1.ReasonInvalidReference, "it takes its own result: name another Delegation")
 	case !outbox.IsOver(source):
-		return nil, newInputError(v1alpha1.ReasonInputNotReady, "the message is sent when Delegation %s completes", name)
+		return nil, newInputError(v1alpha1.ReasonWaitingForDelegation,
+			"the message is sent when Delegation %s completes", name)
 	case outbox.CanRetry(source):
 		return nil, (*inputError)(outbox.ExplainFailedDependency(source))
 	case source.Status.Phase != v1alpha1.PhaseCompleted:
-		return nil, newInputError(v1alpha1.ReasonInputFailed,
+		return nil, newInputError(v1alpha1.ReasonInvalidReference,
 			"Delegation %s ended as %s and can't be retried, so it has no results", name, source.Status.Phase)
 	default:
 		return source, nil
@@ -355,7 +334,7 @@ func (r *DelegationReconciler) findCompletedSource(
 func explainResult(namespace string, ref *v1alpha1.ArtifactReference, err error) error {
 	if errors.Is(err, results.ErrTruncated) || errors.Is(err, results.ErrChanged) || errors.Is(err, results.ErrLink) ||
 		apierrors.IsNotFound(err) {
-		return newInputError(v1alpha1.ReasonInputFailed,
+		return newInputError(v1alpha1.ReasonInvalidReference,
 			"result %q of Delegation %s: %v. To do that work a second time: kubectl delegation create -n %s --from %[2]s",
 			ref.Name, ref.Delegation, err, namespace)
 	}

@@ -61,7 +61,7 @@ func (r *DelegationReconciler) configurePush(ctx context.Context, p *pass, old, 
 		r.deletePushConfig(ctx, p, d)
 	case was.TaskID == "" && is.RecoveredBy == v1alpha1.RecoveredByLookup:
 		r.callAboutPush(ctx, p, d, func(ctx context.Context, offer *a2a.PushConfig) {
-			if ex := p.agent.client.CreatePushConfig(ctx, is.TaskID, offer); ex.Reason == v1alpha1.ReasonPushNotSupported {
+			if ex := p.agent.client.CreatePushConfig(ctx, is.TaskID, offer); ex.Code == outbox.CodePushNotSupported {
 				r.Agents.noteNoPush(p)
 			}
 		})
@@ -118,7 +118,7 @@ func (p *Pushes) Trigger(ctx context.Context, uid types.UID, e push.Event) error
 }
 
 func (p *Pushes) findByUID(ctx context.Context, uid types.UID) (*v1alpha1.Delegation, error) {
-	for _, field := range []string{byUID, byMessageID} { // it moves from one to the other when it gets its messageId
+	for _, field := range []string{byUID, byMessageID} { // each Delegation has its UID in one of them
 		listed, err := listCached(ctx, p.Client, metav1.NamespaceAll, field, string(uid))
 		if err != nil {
 			return nil, err

@@ -35,7 +35,7 @@ func TestPushes(t *testing.T) {
 	begin := time.Date(2026, 9, 30, 12, 0, 0, 0, time.UTC)
 	d := newDelegation(c.newNamespace(), "")
 	c.create(d)
-	d.Status.Phase, d.Status.TaskID, d.Status.State, d.Status.StateTimestamp = v1alpha1.PhaseWorking, "t-1", v1alpha1.TaskStateWorking, &metav1.MicroTime{Time: begin}
+	d.Status.Phase, d.Status.TaskID, d.Status.State, d.Status.StateTime = v1alpha1.PhaseWorking, "t-1", v1alpha1.TaskStateWorking, &metav1.MicroTime{Time: begin}
 	c.writeStatusOf(d)
 	c.cached(d) // Trigger doesn't wait for the cache
 	for _, s := range []struct {

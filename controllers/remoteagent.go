@@ -4,6 +4,7 @@
 package controllers
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -28,6 +29,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/agent"
 	"github.com/delegation-dev/delegation-operator/internal/auth"
+	"github.com/delegation-dev/delegation-operator/internal/conditions"
 	"github.com/delegation-dev/delegation-operator/internal/metrics"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
 	"github.com/delegation-dev/delegation-operator/internal/slots"
@@ -169,27 +171,41 @@ func (r *RemoteAgentReconciler) examine(
 	case ra.DeletionTimestamp != nil && v.problem != nil:
 		s = ra.Status.DeepCopy()
 		s.ObservedGeneration = ra.Generation
+	case v.problem != nil:
+		r.newWriter(s).Report(v.problem.Reason, v.problem.Message)
 	default:
-		r.report(s, v)
+		r.newWriter(s).Report(v1alpha1.ReasonAsExpected,
+			"configured for "+s.Endpoint.URL+"; see Reachable and Authenticated for calls")
 	}
 	if ra.Status.ObservedGeneration != ra.Generation {
 		removeContact(s) // the calls may have gone to another address, or with other credentials
 	}
-	if ra.DeletionTimestamp != nil {
-		r.setCondition(s, v1alpha1.ConditionReconciling, metav1.ConditionTrue, explainUse(users))
+	if len(users) > 0 {
+		r.newWriter(s).Set(v1alpha1.ConditionReconciling, metav1.ConditionTrue,
+			v1alpha1.ReasonWaitingForDelegation, describeUsers(users))
 	}
 	if err := r.checkDeduplication(ctx, ra, s); err != nil {
 		return nil, 0, err
 	}
-	name := client.ObjectKeyFromObject(ra)
-	switch {
+	return s, r.planExamination(ra, s, v), nil
+}
+
+// planExamination returns when to examine a RemoteAgent again although nothing has changed; zero for never.
+func (r *RemoteAgentReconciler) planExamination(
+	ra *v1alpha1.RemoteAgent, s *v1alpha1.RemoteAgentStatus, v verdict,
+) (after time.Duration) {
+	switch name := client.ObjectKeyFromObject(ra); {
 	case v.needsRetry:
-		return s, r.retries.When(name), nil
+		after = r.retries.When(name)
 	case v.problem == nil:
 		r.retries.Forget(name)
-		return s, r.refreshInterval(ra), nil
+		after = r.refreshInterval(ra)
 	}
-	return s, 0, nil
+	if end := conditions.GraceEnd(s.Conditions); !end.IsZero() {
+		grace := max(end.Sub(r.Clock.Now()), time.Second)
+		return min(cmp.Or(after, grace), grace)
+	}
+	return after
 }
 
 // inspect fills in the endpoint, the card and the deduplication.
@@ -199,7 +215,7 @@ func (r *RemoteAgentReconciler) inspect(
 	// The schema doesn't check the selector's operators.
 	if _, err := metav1.LabelSelectorAsSelector(ra.Spec.AllowedNamespaces.Selector); err != nil {
 		message := fmt.Sprintf("spec.allowedNamespaces.selector can't be used, correct it: %v", err)
-		return verdict{problem: &outbox.Problem{Reason: "SelectorInvalid", Message: message}}, nil
+		return verdict{problem: &outbox.Problem{Reason: v1alpha1.ReasonInvalidSpec, Message: message}}, nil
 	}
 	creds, err := r.Agents.Credentials.For(ctx, ra)
 	if err == nil {
@@ -233,53 +249,22 @@ func (r *RemoteAgentReconciler) inspect(
 	endpoint, err := agent.SelectInterface(card, ra)
 	if err != nil {
 		s.Endpoint, s.Limitations = nil, nil
-		return verdict{needsRetry: true, problem: &outbox.Problem{Reason: "NoUsableInterface", Message: err.Error()}}, nil
+		problem := &outbox.Problem{Reason: v1alpha1.ReasonWrongEndpoint, Message: err.Error()}
+		return verdict{needsRetry: true, problem: problem}, nil
 	}
 	s.Endpoint, s.Limitations = &endpoint, listLimitations(endpoint, s.Card, ra.Spec.Updates.Mode)
 	return r.checkEgress(ctx, s.Endpoint), nil
 }
 
-// report writes the conditions by the rules of kstatus.
-func (r *RemoteAgentReconciler) report(s *v1alpha1.RemoteAgentStatus, v verdict) {
-	reconciling, stalled := (*outbox.Problem)(nil), v.problem
-	if v.needsRetry {
-		reconciling, stalled = v.problem, nil
-	}
-	if v.problem == nil {
-		r.setCondition(s, v1alpha1.ConditionReady, metav1.ConditionTrue, &outbox.Problem{
-			Reason: "Ready", Message: "configured for " + s.Endpoint.URL + "; see Reachable and Authenticated for calls",
-		})
-	} else {
-		r.setCondition(s, v1alpha1.ConditionReady, metav1.ConditionFalse, v.problem)
-	}
-	r.setCondition(s, v1alpha1.ConditionReconciling, metav1.ConditionTrue, reconciling)
-	r.setCondition(s, v1alpha1.ConditionStalled, metav1.ConditionTrue, stalled)
+func (r *RemoteAgentReconciler) newWriter(s *v1alpha1.RemoteAgentStatus) conditions.Writer {
+	return conditions.Writer{Conditions: &s.Conditions, Generation: s.ObservedGeneration, Now: r.Clock.Now()}
 }
 
-// setCondition sets a condition, or removes it if there is no reason for it.
-func (r *RemoteAgentReconciler) setCondition(
-	s *v1alpha1.RemoteAgentStatus, kind string, status metav1.ConditionStatus, why *outbox.Problem,
-) {
-	if why == nil {
-		meta.RemoveStatusCondition(&s.Conditions, kind)
-		return
-	}
-	meta.SetStatusCondition(&s.Conditions, metav1.Condition{
-		Type: kind, Status: status, Reason: why.Reason, Message: why.Message,
-		ObservedGeneration: s.ObservedGeneration, LastTransitionTime: metav1.NewTime(r.Clock.Now()),
-	})
-}
-
-// explainUse says what a deletion waits for; nil for nothing.
-func explainUse(users []v1alpha1.Delegation) *outbox.Problem {
-	if len(users) == 0 {
-		return nil
-	}
+// describeUsers says what the deletion of a RemoteAgent waits for.
+func describeUsers(users []v1alpha1.Delegation) string {
 	d := &users[0]
-	return &outbox.Problem{Reason: "InUse", Message: fmt.Sprintf(
-		"the deletion waits for %d Delegations that are in progress, such as %s in namespace %s; "+
-			"to end that one: kubectl delete delegation -n %s %s",
-		len(users), d.Name, d.Namespace, d.Namespace, d.Name)}
+	return fmt.Sprintf("the deletion waits for %d Delegations that are in progress, such as %s in namespace %s; "+
+		"to end that one: kubectl delete delegation -n %s %s", len(users), d.Name, d.Namespace, d.Namespace, d.Name)
 }
 
 // checkDeduplication says whether an agent that promised to deduplicate does, as far as the existing Delegations show.
@@ -296,15 +281,15 @@ func (r *RemoteAgentReconciler) checkDeduplication(
 		return err
 	}
 	status := metav1.ConditionTrue
-	why := &outbox.Problem{Reason: "NoDuplicates", Message: "no message became several tasks"}
+	why := &outbox.Problem{Reason: v1alpha1.ReasonAsExpected, Message: "no message became several tasks"}
 	if len(duplicated) > 0 {
 		d := &duplicated[0]
-		status, why = metav1.ConditionFalse, &outbox.Problem{Reason: "DuplicateTasks", Message: fmt.Sprintf(
+		status, why = metav1.ConditionFalse, &outbox.Problem{Reason: v1alpha1.ReasonDuplicateTasks, Message: fmt.Sprintf(
 			"%d messages became several tasks, such as %s of Delegation %s in namespace %s: "+
 				"set spec.contract.deduplication.mode to None until the agent deduplicates",
-			len(duplicated), d.Spec.MessageID, d.Name, d.Namespace)}
+			len(duplicated), outbox.SentMessageID(d), d.Name, d.Namespace)}
 	}
-	r.setCondition(s, v1alpha1.ConditionContractHonored, status, why)
+	r.newWriter(s).Set(v1alpha1.ConditionContractHonored, status, why.Reason, why.Message)
 	return nil
 }
 
@@ -417,16 +402,21 @@ func (r *RemoteAgentReconciler) judgeCard(ra *v1alpha1.RemoteAgent, err error) (
 	if v := r.judgeAuth(err); v.problem != nil {
 		return v, nil
 	}
-	p := &outbox.Problem{Reason: "CardUnavailable", Message: agent.CleanLine(err.Error()) + "; it is tried again"}
+	p := &outbox.Problem{
+		Reason: v1alpha1.ReasonAgentUnreachable, Message: agent.CleanLine(err.Error()) + "; it is tried again",
+	}
+	if errors.Is(err, agent.ErrCardInvalid) {
+		p.Reason = v1alpha1.ReasonWrongEndpoint
+	}
 	switch {
 	case errors.Is(err, auth.ErrKeysUnavailable):
-		p.Reason = "CardKeysUnavailable"
 		p.Message += ". Correct spec.verification.jwksURL, or give the keys in a Secret by spec.verification.secretRef"
 	case !errors.Is(err, agent.ErrCardUnavailable) && !errors.Is(err, agent.ErrCardInvalid):
 		return verdict{}, err
 	case ra.Spec.Verification == nil:
 		p.Message += ". Without a card, give the endpoint in spec.interfaces"
 	case errors.Is(err, agent.ErrCardInvalid), errors.Is(err, errKeyWithdrawn): // no valid signature is left
+		p.Reason = v1alpha1.ReasonCardUntrusted
 		return verdict{needsRetry: true, problem: p}, nil
 	}
 	if ra.Status.ObservedGeneration == ra.Generation && ra.Status.Endpoint != nil &&
@@ -483,7 +473,7 @@ func findMissingExtension(ra *v1alpha1.RemoteAgent, d *v1alpha1.Delegation) *out
 	}
 	for _, uri := range ra.Status.Card.RequiredExtensions {
 		if !slices.Contains(d.Spec.Message.Extensions, uri) {
-			return &outbox.Problem{Reason: v1alpha1.ReasonExtensionRequired, Message: fmt.Sprintf(
+			return &outbox.Problem{Reason: v1alpha1.ReasonInvalidSpec, Message: fmt.Sprintf(
 				"the agent requires the protocol extension %s, and spec.message.extensions doesn't list it: "+
 					"kubectl delete delegation -n %s %s, and create it again with the extension", uri, d.Namespace, d.Name)}
 		}

@@ -419,8 +419,8 @@ func TestDeniedEndpoints(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer v.client.Close()
-			if ex := v.client.GetTask(t.Context(), "t-1"); ex.Outcome != outbox.NotSent || ex.Reason != v1alpha1.ReasonEgressDenied {
-				t.Errorf("%s %q", ex.Outcome, ex.Reason)
+			if ex := v.client.GetTask(t.Context(), "t-1"); ex.Outcome != outbox.NotSent || ex.Code != v1alpha1.ReasonEgressDenied {
+				t.Errorf("%s %q", ex.Outcome, ex.Code)
 			}
 		})
 	}

@@ -153,7 +153,7 @@ func (r *ScheduleReconciler) createRun(ctx context.Context, in *schedule.Input, 
 	switch {
 	case err == nil:
 		emit(r.Recorder, in.Schedule, run, scheduleAction,
-			outbox.Event{Reason: schedule.ReasonRunCreated, Message: "created Delegation " + run.Name})
+			outbox.Event{Reason: schedule.EventRunCreated, Message: "created Delegation " + run.Name})
 		in.Runs = append(in.Runs, run)
 	case apierrors.IsAlreadyExists(err):
 		return r.addExistingRun(ctx, in, run)

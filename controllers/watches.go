@@ -11,7 +11,6 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/equality"
-	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/util/workqueue"
@@ -250,9 +249,8 @@ func (r *RemoteAgentReconciler) mapDelegation(ctx context.Context, o client.Obje
 	if !r.Agents.worksIn(name.Namespace) {
 		return nil
 	}
-	delivered := meta.FindStatusCondition(d.Status.Conditions, v1alpha1.ConditionDelivered)
-	isDenied := delivered != nil && delivered.Reason == v1alpha1.ReasonEgressDenied
-	if len(d.Status.Duplicates) == 0 && !isDenied {
+	isDenied := d.Status.Reason() == v1alpha1.ReasonEgressDenied
+	if len(d.Status.Delivery.Duplicates) == 0 && !isDenied {
 		ra := &v1alpha1.RemoteAgent{}
 		err := r.Client.Get(ctx, name, ra, client.DisableReadYourWritesConsistency)
 		if err != nil || ra.DeletionTimestamp == nil {

@@ -46,8 +46,8 @@ func listEvents(d *v1alpha1.Delegation) []event {
 	status, agent := &d.Status, d.Spec.AgentRef.Name
 	// With each retry the numbers of the questions start again, and the job can fail again.
 	prefix := ""
-	if status.Retries > 0 {
-		prefix = fmt.Sprintf("retry-%d-", status.Retries)
+	if status.Delivery.Retry > 0 {
+		prefix = fmt.Sprintf("retry-%d-", status.Delivery.Retry)
 	}
 	open := status.OpenQuestion()
 	for _, q := range status.Questions {

@@ -79,7 +79,7 @@ func TestJobThatFailsTwiceAndThenCompletesIsNoFailure(t *testing.T) {
 	s.Create(s.Script("d", "fail=2").With(func(spec *v1alpha1.DelegationSpec) {
 		spec.Retry = &v1alpha1.RetryPolicy{Limit: 2, Backoff: metav1.Duration{Duration: time.Second}}
 	}).Build())
-	if d := s.AwaitPhase("d", v1alpha1.PhaseCompleted); d.Status.Retries != 2 {
+	if d := s.AwaitPhase("d", v1alpha1.PhaseCompleted); d.Status.Delivery.Retry != 2 {
 		t.Error(harness.Describe(d))
 	}
 	s.Create(s.Script("last", "fail=1").Build())

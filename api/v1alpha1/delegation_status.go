@@ -17,12 +17,18 @@ type DelegationStatus struct {
 	// Phase summarizes the state of the message and its task.
 	// +optional
 	Phase Phase `json:"phase,omitempty"`
-	// Delivery says what is certain about the delivery of the message.
+	// Conditions are Succeeded, Delivered and InputRequired, and kstatus's Ready, Reconciling and Stalled.
 	// +optional
-	Delivery DeliveryState `json:"delivery,omitempty"`
-	// MessageID is the id under which the message is sent. After a retry it may differ from spec.messageId.
+	// +listType=map
+	// +listMapKey=type
+	Conditions []metav1.Condition `json:"conditions,omitempty"`
+	// StartTime is when the operator learned that the agent has the message.
 	// +optional
-	MessageID string `json:"messageId,omitempty"`
+	StartTime *metav1.Time `json:"startTime,omitempty"`
+	// CompletionTime is when the Delegation finished.
+	// +optional
+	CompletionTime *metav1.Time `json:"completionTime,omitempty"`
+
 	// TaskID is the agent's id of the task. Only a retry changes it.
 	// +optional
 	TaskID string `json:"taskId,omitempty"`
@@ -32,28 +38,82 @@ type DelegationStatus struct {
 	// State is the task's A2A state, such as TASK_STATE_WORKING. A reply keeps the state in which it was accepted.
 	// +optional
 	State TaskState `json:"state,omitempty"`
-	// StateTimestamp is the agent's timestamp of the state, if it gives one.
+	// StateTime is the agent's timestamp of the state, if it gives one.
 	// +optional
-	StateTimestamp *metav1.MicroTime `json:"stateTimestamp,omitempty"`
-	// StateMessage is a preview of the message that the agent sent with that state, at most 1 KiB.
+	StateTime *metav1.MicroTime `json:"stateTime,omitempty"`
+	// StateMessage is a preview of the message that the agent sent with that state, at most 1 KiB. While the task asks,
+	// that message is in question instead.
 	// +optional
 	StateMessage string `json:"stateMessage,omitempty"`
-	// Cancellation is the agent's response to the request to cancel the task.
+	// TaskMetadata is the metadata that the agent gave the task, such as token counts and costs. Above 8 KiB only the
+	// smallest members are kept, and its member "truncated" is true.
 	// +optional
-	Cancellation Cancellation `json:"cancellation,omitempty"`
-	// BodyDigest is the SHA-256 of the body that every attempt carries.
+	// +kubebuilder:pruning:PreserveUnknownFields
+	// +kubebuilder:validation:Schemaless
+	// +kubebuilder:validation:Type=object
+	TaskMetadata *apiextensionsv1.JSON `json:"taskMetadata,omitempty"`
+
+	// Result is the main result: the last text that the work has produced. It is absent if there is no text, and if the
+	// task has ended without completing.
 	// +optional
-	BodyDigest string `json:"bodyDigest,omitempty"`
+	Result Result `json:"result,omitzero"`
+	// Results are the task's output, or the agent's direct response.
+	Results `json:",inline"`
+
+	// Question is a preview of the open question, shortened in the middle to 1 KiB. All of it is in questions.
+	// +optional
+	Question string `json:"question,omitempty"`
+	// Questions are the last 20 questions of the task, the oldest first.
+	// +optional
+	// +listType=atomic
+	Questions []Question `json:"questions,omitempty"`
+
 	// Attempts counts the attempts to send the message, across all retries.
 	// +optional
 	Attempts int32 `json:"attempts,omitempty"`
-	// Retries is the number of the retry that this status describes; absent before the first retry.
+	// RecoveredBy says how the operator found the task after the first response was lost.
 	// +optional
-	Retries int32 `json:"retries,omitempty"`
+	RecoveredBy Recovery `json:"recoveredBy,omitempty"`
+	// Delivery says under which id the message is sent, and what is known about its attempts.
+	// +optional
+	Delivery DeliveryStatus `json:"delivery,omitzero"`
 	// RetryHistory says how the job had ended before each of its last 100 retries, the oldest first.
 	// +optional
 	// +listType=atomic
 	RetryHistory []RetryRecord `json:"retryHistory,omitempty"`
+}
+
+// Reason returns the reason of the condition Ready; empty if the operator hasn't written that condition yet.
+func (s *DelegationStatus) Reason() Reason { return ReadyReason(s.Conditions) }
+
+// IsFinished reports whether the phase is terminal, or a person has abandoned the message.
+func (s *DelegationStatus) IsFinished() bool {
+	done := s.Delivery.Resolution
+	return s.Phase.Finished() || (s.Phase == PhaseUnknown && done != nil && done.Action == ResolutionAbandon)
+}
+
+// Result is the main result of a job.
+type Result struct {
+	// Artifact is the name of the result in status.artifacts.
+	Artifact string `json:"artifact"`
+	// Preview is the beginning of the result, at most 1 KiB. It is absent if spec.output.store is None.
+	// +optional
+	Preview string `json:"preview,omitempty"`
+}
+
+// DeliveryStatus describes the delivery of the latest message of a Delegation.
+type DeliveryStatus struct {
+	// MessageID is the id under which the message is sent. It is spec.messageId, with the namespace in front of it at a
+	// RemoteAgent of another namespace, and with -retry-<n> behind it after earlier tasks.
+	// +optional
+	MessageID string `json:"messageId,omitempty"`
+	// Retry is the number of the retry that the status describes; absent before the first retry.
+	// +optional
+	Retry int32 `json:"retry,omitempty"`
+	// State is Accepted if the agent has the message, NotAccepted if it has accepted no attempt, and Open if it may have
+	// the message. It is absent before the first attempt.
+	// +optional
+	State DeliveryState `json:"state,omitempty"`
 	// FirstAttemptTime is when the first attempt began.
 	// +optional
 	FirstAttemptTime *metav1.Time `json:"firstAttemptTime,omitempty"`
@@ -63,22 +123,15 @@ type DelegationStatus struct {
 	// NextAttemptTime is the earliest time of the next attempt or retry; absent when none is planned.
 	// +optional
 	NextAttemptTime *metav1.Time `json:"nextAttemptTime,omitempty"`
-	// LastError is the latest error, at most 1 KiB. It is cleared when the problem ends.
+	// LastError says why the latest attempt or lookup didn't deliver the message. It is absent once the agent has it.
 	// +optional
-	LastError string `json:"lastError,omitempty"`
-	// RecoveredBy says how the operator found the task after the first response was lost.
-	// +optional
-	RecoveredBy Recovery `json:"recoveredBy,omitempty"`
-	// Question is a preview of the open question, shortened in the middle to 1 KiB. Questions has all of it.
-	// +optional
-	Question string `json:"question,omitempty"`
-	// Questions are the last 20 questions of the task, the oldest first.
-	// +optional
-	// +listType=atomic
-	Questions []Question `json:"questions,omitempty"`
+	LastError DeliveryError `json:"lastError,omitzero"`
 	// RepliesTo is the question that a reply is for.
 	// +optional
 	RepliesTo QuestionPosition `json:"repliesTo,omitzero"`
+	// Cancellation is the agent's response to the request to cancel the task.
+	// +optional
+	Cancellation Cancellation `json:"cancellation,omitempty"`
 	// Duplicates are extra tasks that the agent created for this message. The operator cancels them.
 	// +optional
 	// +listType=map
@@ -87,29 +140,15 @@ type DelegationStatus struct {
 	// Resolution is the spec.resolution that the operator carried out.
 	// +optional
 	Resolution *ResolutionStatus `json:"resolution,omitempty"`
-	// Reply is a preview of the agent's direct response, if it made no task: at most 4 KiB. Artifacts has all of it.
+}
+
+// DeliveryError says why a call didn't deliver a message.
+type DeliveryError struct {
+	// Code names the cause in one word, such as ConnectionFailed, Unauthorized or BadGateway. New codes may appear.
+	Code string `json:"code"`
+	// Message has the details, at most 1 KiB. At a RemoteAgent of another namespace only a refusal has them.
 	// +optional
-	Reply string `json:"reply,omitempty"`
-	// TaskMetadata is the metadata that the agent gave the task, such as token counts and costs. Above 8 KiB only the
-	// smallest members are kept, and its member "truncated" is true.
-	// +optional
-	// +kubebuilder:pruning:PreserveUnknownFields
-	// +kubebuilder:validation:Schemaless
-	// +kubebuilder:validation:Type=object
-	TaskMetadata *apiextensionsv1.JSON `json:"taskMetadata,omitempty"`
-	// Results are the task's output, or the agent's direct response.
-	Results `json:",inline"`
-	// StartTime is when the operator learned that the agent has the message.
-	// +optional
-	StartTime *metav1.Time `json:"startTime,omitempty"`
-	// CompletionTime is when the Delegation finished.
-	// +optional
-	CompletionTime *metav1.Time `json:"completionTime,omitempty"`
-	// Conditions are Delivered, InputRequired and Finished, and kstatus's Ready, Reconciling and Stalled.
-	// +optional
-	// +listType=map
-	// +listMapKey=type
-	Conditions []metav1.Condition `json:"conditions,omitempty"`
+	Message string `json:"message,omitempty"`
 }
 
 // LatestQuestion returns the last question of the task, open or not; nil if the task has asked none.
@@ -137,7 +176,7 @@ type RetryRecord struct {
 	// +optional
 	TaskID string `json:"taskId,omitempty"`
 	// Reason is the reason with which the job had ended.
-	Reason string `json:"reason"`
+	Reason Reason `json:"reason"`
 	// Message is the beginning of what the agent said about the task's end, or else of the last error; at most 256 bytes.
 	// +optional
 	Message string `json:"message,omitempty"`
@@ -163,6 +202,9 @@ type Reply struct {
 	// Author of the Delegation.
 	// +optional
 	Author string `json:"author,omitempty"`
+	// Preview is the beginning of the text or data in the reply's spec, at most 256 bytes. It never shows a valueFrom.
+	// +optional
+	Preview string `json:"preview,omitempty"`
 	// Time is when the operator learned that the agent has accepted the reply. Until then it is absent, and the claim
 	// ends if the reply finishes or is deleted.
 	// +optional
@@ -239,16 +281,12 @@ type QuestionFingerprint struct {
 // Results are what an agent returned, part by part.
 type Results struct {
 	// Artifacts lists each part of the agent's artifacts and of the accompanying message. Consecutive unnamed pieces of
-	// plain text or Markdown are joined. Any metadata and descriptions are in the last entry, metadata.json.
+	// plain text or Markdown are joined. Any metadata and descriptions are in the last entry, metadata.json. If there
+	// are more parts than the status can list, the last entry is more.zip, which has the rest.
 	// +optional
 	// +listType=map
 	// +listMapKey=name
 	Artifacts []ArtifactStatus `json:"artifacts,omitempty"`
-	// MoreArtifacts names the ConfigMap keys with the entries that don't fit into the status. Joined in order, their
-	// values are a gzip file with one JSON entry per line.
-	// +optional
-	// +listType=atomic
-	MoreArtifacts []KeyReference `json:"moreArtifacts,omitempty"`
 	// OmittedArtifacts describes missing results. It is absent if they are complete.
 	// +optional
 	OmittedArtifacts *OmittedArtifacts `json:"omittedArtifacts,omitempty"`
@@ -394,40 +432,18 @@ func (s TaskState) Interrupted() bool {
 }
 
 // DeliveryState says what is certain about the delivery of a message. It is empty before the first attempt.
-// +kubebuilder:validation:Enum=Open;InProgress;CopyRefused;CopyUnresolved;OtherTask;Failed;WrongEndpoint;NotFound;Accepted
+// +kubebuilder:validation:Enum=Open;NotAccepted;Accepted
 type DeliveryState string
 
-// The delivery states. The agent may have the message in the first five.
+// The delivery states.
 const (
-	// DeliveryOpen: the outcome of an attempt isn't known.
+	// DeliveryOpen: the agent may have the message, because the outcome of an attempt isn't known.
 	DeliveryOpen DeliveryState = "Open"
-	// DeliveryInProgress: the agent still processes the first copy. The operator sends it again later.
-	DeliveryInProgress DeliveryState = "InProgress"
-	// DeliveryCopyRefused: the agent refused a copy of the message, but may have accepted an earlier one.
-	DeliveryCopyRefused DeliveryState = "CopyRefused"
-	// DeliveryCopyUnresolved: the agent received the message before, but lost its outcome.
-	DeliveryCopyUnresolved DeliveryState = "CopyUnresolved"
-	// DeliveryOtherTask: the agent responded to a reply with another task than the one that the reply continues.
-	DeliveryOtherTask DeliveryState = "OtherTask"
-	// DeliveryFailed: the agent accepted none of the attempts.
-	DeliveryFailed DeliveryState = "Failed"
-	// DeliveryWrongEndpoint: like Failed, and the RemoteAgent has to be corrected before the next attempt.
-	DeliveryWrongEndpoint DeliveryState = "WrongEndpoint"
-	// DeliveryNotFound: a lookup at an authoritative agent showed that it accepted none of the attempts.
-	DeliveryNotFound DeliveryState = "NotFound"
+	// DeliveryNotAccepted: the agent has accepted none of the attempts.
+	DeliveryNotAccepted DeliveryState = "NotAccepted"
 	// DeliveryAccepted: the agent has the message.
 	DeliveryAccepted DeliveryState = "Accepted"
 )
-
-// Failed reports whether the agent accepted none of the attempts.
-func (d DeliveryState) Failed() bool {
-	return d == DeliveryFailed || d == DeliveryWrongEndpoint || d == DeliveryNotFound
-}
-
-// Open reports whether the agent may have the message.
-func (d DeliveryState) Open() bool {
-	return d != "" && d != DeliveryAccepted && !d.Failed()
-}
 
 // Cancellation is the agent's response to the request to cancel the task. It is empty if there was no request.
 // +kubebuilder:validation:Enum=Requested;Accepted;Refused

@@ -22,19 +22,17 @@ import (
 // +kubebuilder:printcolumn:name="Task",type=string,JSONPath=`.status.taskId`
 // +kubebuilder:printcolumn:name="Reason",type=string,JSONPath=`.status.conditions[?(@.type=="Ready")].reason`
 // +kubebuilder:printcolumn:name="Age",type=date,JSONPath=`.metadata.creationTimestamp`
-// +kubebuilder:printcolumn:name="Message-ID",type=string,priority=1,JSONPath=`.spec.messageId`
+// +kubebuilder:printcolumn:name="Message-ID",type=string,priority=1,JSONPath=`.status.delivery.messageId`
 // +kubebuilder:printcolumn:name="Context",type=string,priority=1,JSONPath=`.status.contextId`
 // +kubebuilder:printcolumn:name="Attempts",type=integer,priority=1,JSONPath=`.status.attempts`
 // +kubebuilder:selectablefield:JSONPath=`.status.phase`
 // +kubebuilder:selectablefield:JSONPath=`.spec.agentRef.name`
 // +kubebuilder:validation:XValidation:rule="!has(self.spec.continues) || self.spec.continues.name != self.metadata.name",message="a Delegation can't continue itself: name the one whose task asks",fieldPath=".spec.continues"
 // +kubebuilder:validation:XValidation:rule="!has(self.spec.refines) || self.spec.refines.all(r, r.name != self.metadata.name)",message="a Delegation can't refine itself: name the one whose task is done",fieldPath=".spec.refines"
-// +kubebuilder:validation:XValidation:rule="!has(oldSelf.spec.resolution) || (has(self.spec.resolution) && self.spec.resolution == oldSelf.spec.resolution) || !has(oldSelf.status) || !has(oldSelf.status.resolution) || (oldSelf.status.resolution.action != 'Abandon' && oldSelf.status.phase in ['Unknown', 'Pending'])",message="the resolution was carried out and is on record in status.resolution; it can't be changed any more",fieldPath=".spec.resolution"
+// +kubebuilder:validation:XValidation:rule="!has(oldSelf.spec.resolution) || (has(self.spec.resolution) && self.spec.resolution == oldSelf.spec.resolution) || !has(oldSelf.status) || !has(oldSelf.status.delivery) || !has(oldSelf.status.delivery.resolution) || (oldSelf.status.delivery.resolution.action != 'Abandon' && oldSelf.status.phase in ['Unknown', 'Pending'])",message="the resolution was carried out and is on record in status.delivery.resolution; it can't be changed any more",fieldPath=".spec.resolution"
 type Delegation struct {
 	metav1.TypeMeta   `json:",inline"`
 	metav1.ObjectMeta `json:"metadata,omitempty"`
-
-	// The immutability rules are on the field, not the type, because a schedule's template is editable.
 
 	// Spec is the message and the agent it goes to.
 	// +kubebuilder:validation:XValidation:rule="self.agentRef == oldSelf.agentRef",message="agentRef is immutable: the message may be with that agent already; create a new Delegation for another agent, and delete this one if it still waits",fieldPath=".agentRef"
@@ -42,7 +40,7 @@ type Delegation struct {
 	// +kubebuilder:validation:XValidation:rule="!has(oldSelf.contextId) || (has(self.contextId) && self.contextId == oldSelf.contextId)",message="contextId is immutable once set: it is part of the message that may have been sent; create a new Delegation for another conversation",fieldPath=".contextId"
 	// +kubebuilder:validation:XValidation:rule="self.message == oldSelf.message",message="message is immutable: a messageId names one body, so never reuse it; create a new Delegation, with refines to follow up a result, and delete this one if it still waits",fieldPath=".message"
 	// +kubebuilder:validation:XValidation:rule="has(self.acceptedOutputModes) == has(oldSelf.acceptedOutputModes) && (!has(self.acceptedOutputModes) || self.acceptedOutputModes == oldSelf.acceptedOutputModes)",message="acceptedOutputModes is immutable: it is part of the request that may have been sent; create a new Delegation",fieldPath=".acceptedOutputModes"
-	// +kubebuilder:validation:XValidation:rule="has(self.continues) == has(oldSelf.continues) && (!has(self.continues) || self.continues == oldSelf.continues)",message="continues is immutable: the answer may be with the agent already; create a new Delegation",fieldPath=".continues"
+	// +kubebuilder:validation:XValidation:rule="has(self.continues) == has(oldSelf.continues) && (!has(self.continues) || self.continues == oldSelf.continues)",message="continues is immutable: the reply may be with the agent already; create a new Delegation",fieldPath=".continues"
 	// +kubebuilder:validation:XValidation:rule="has(self.refines) == has(oldSelf.refines) && (!has(self.refines) || self.refines == oldSelf.refines)",message="refines is immutable: it is part of the message that may have been sent; create a new Delegation",fieldPath=".refines"
 	// +kubebuilder:validation:XValidation:rule="!has(oldSelf.cancel) || !oldSelf.cancel || (has(self.cancel) && self.cancel)",message="a cancel can't be taken back: the agent may have it already; create a new Delegation",fieldPath=".cancel"
 	// +kubebuilder:validation:XValidation:rule="!has(oldSelf.attempted) || !oldSelf.attempted || (has(self.attempted) && self.attempted)",message="the message may have been sent, and a replaced object would lose the journal of that: use kubectl apply, edit or patch, or create a new Delegation",fieldPath=".attempted"
@@ -81,28 +79,60 @@ func (d *Delegation) AskedAt() time.Time {
 // +kubebuilder:validation:XValidation:rule="!has(self.continues) || !has(self.refines)",message="continues replies to a waiting task and refines follows up a finished task: set one of them"
 // +kubebuilder:validation:XValidation:rule="!has(self.continues) || !has(self.retry)",message="a reply belongs to one question and can't be retried: set retry on the Delegation that asks",fieldPath=".retry"
 // +kubebuilder:validation:XValidation:rule="!has(self.continues) || !has(self.retryRequest)",message="a reply belongs to one question and can't be retried: create a new reply",fieldPath=".retryRequest"
+// +kubebuilder:validation:XValidation:rule="!has(self.attempted) || !self.attempted || has(self.messageId)",message="attempted says that the message may have been sent, which needs its messageId: remove attempted to send a new message, or add the messageId of the Delegation that this is a copy of",fieldPath=".attempted"
 type DelegationSpec struct {
-	// AgentRef names the RemoteAgent that receives the message. It is immutable.
-	AgentRef AgentReference `json:"agentRef"`
+	JobSpec `json:",inline"`
+
 	// MessageID names the message to the agent. It defaults to the object's UID. It never changes. Set it in manifests
 	// kept in Git: the operator then looks for an existing task before the first attempt. A retry after a task that
-	// has ended is sent as `<messageId>-retry-<n>`, where n counts the job's earlier tasks.
+	// has ended is sent as `<messageId>-retry-<n>`, where n counts the job's earlier tasks. At a RemoteAgent of another
+	// namespace, the operator sends `<namespace>/<messageId>`.
 	// +optional
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=200
 	// +kubebuilder:validation:XValidation:rule="!self.matches('-retry-[0-9]+$')",message="messageId must not end in -retry-<n>, because the operator sends retries under such ids: choose another ending"
 	// +kubebuilder:validation:Pattern=`^[A-Za-z0-9]([A-Za-z0-9._:/-]*[A-Za-z0-9])?$`
 	MessageID string `json:"messageId,omitempty"`
-	// ContextID names the conversation. It defaults to the context of the continued or refined task, or else derives from
-	// the messageId. It is immutable once set.
+	// Attempted is set by the operator with the first attempt, and can't be unset. Leave it out of manifests.
+	// +optional
+	Attempted bool `json:"attempted,omitempty"`
+	// Continues makes the message a reply to a job's question. It waits until the agent asks. Of several replies to one
+	// question, the operator sends only the oldest. A reply is Completed when the agent has accepted it; the job has the
+	// further questions and the results.
+	// +optional
+	Continues *QuestionReference `json:"continues,omitempty"`
+	// Cancel stops an unsent message and all further retries, and asks the agent to cancel the task. If the agent refuses,
+	// the operator follows the task to its end. Canceling a reply only withdraws the reply. It can't be unset.
+	// +optional
+	Cancel bool `json:"cancel,omitempty"`
+	// NotAfter is the latest time for the first attempt, so that an old manifest starts no work. After it the Delegation
+	// is Undelivered, unless a lookup of the manifest's messageId finds its task. After it no retry is sent either, unless
+	// a person requests the retry.
+	// +optional
+	NotAfter *metav1.Time `json:"notAfter,omitempty"`
+	// Resolution is a person's decision about the phase Unknown; Resend also applies to the reason WrongEndpoint. Once
+	// carried out it is immutable, unless the Delegation is Unknown or Pending again.
+	// +optional
+	Resolution *Resolution `json:"resolution,omitempty"`
+	// RetryRequest is a person's request to run a Failed, Rejected or Undelivered job again. The command
+	// kubectl delegation retry sets it.
+	// +optional
+	RetryRequest *RetryRequest `json:"retryRequest,omitempty"`
+}
+
+// JobSpec has the fields that describe work, and not one particular message. A Delegation has them, and so has the
+// template of a DelegationSchedule.
+type JobSpec struct {
+	// AgentRef names the RemoteAgent that receives the message. It is immutable.
+	AgentRef AgentReference `json:"agentRef"`
+	// ContextID names the conversation. It defaults to the context of the continued or refined task, or else to a
+	// UUID that derives from the namespace and the messageId. At a RemoteAgent of another namespace, the operator sends a
+	// UUID that derives from the namespace and this value. It is immutable once set.
 	// +optional
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=256
 	// +kubebuilder:validation:Pattern=`^[!-~]+$`
 	ContextID string `json:"contextId,omitempty"`
-	// Attempted is set by the operator with the first attempt, and can't be unset. Leave it out of manifests.
-	// +optional
-	Attempted bool `json:"attempted,omitempty"`
 	// Author is the creating user, as kubectl auth whoami shows it; an admission policy refuses other names. It is
 	// immutable. The agent receives it in the message's metadata, as https://a2a.delegation.dev/author.
 	// +optional
@@ -119,11 +149,6 @@ type DelegationSpec struct {
 	// +kubebuilder:validation:items:MinLength=1
 	// +kubebuilder:validation:items:MaxLength=128
 	AcceptedOutputModes []string `json:"acceptedOutputModes,omitempty"`
-	// Continues makes the message a reply to a job's question. It waits until the agent asks. Of several replies to one
-	// question, the operator sends only the oldest. A reply is Completed when the agent has accepted it; the job has the
-	// further questions and the results.
-	// +optional
-	Continues *QuestionReference `json:"continues,omitempty"`
 	// Refines names Delegations to follow up. The message waits until they finish, however they end. It starts a new task
 	// in the context of the first, with their tasks as referenceTaskIds.
 	// +optional
@@ -135,10 +160,6 @@ type DelegationSpec struct {
 	// Suspend delays the first attempt of the job and of each retry. It has no effect on a message that was attempted.
 	// +optional
 	Suspend bool `json:"suspend,omitempty"`
-	// Cancel stops an unsent message and all further retries, and asks the agent to cancel the task. If the agent refuses,
-	// the operator follows the task to its end. Canceling a reply only withdraws the reply. It can't be unset.
-	// +optional
-	Cancel bool `json:"cancel,omitempty"`
 	// ActiveDeadlineSeconds limits each task's time from status.startTime. After it the operator cancels the task. If the
 	// task still runs a minute later, the Delegation is Failed.
 	// +optional
@@ -156,11 +177,6 @@ type DelegationSpec struct {
 	// +kubebuilder:default="72h"
 	// +kubebuilder:validation:XValidation:rule="self.matches('^([0-9]+([.][0-9]+)?(ns|us|µs|ms|s|m|h))+$') && duration(self) >= duration('1s')",message="deliveryDeadline must be at least 1s, in hours, minutes and seconds such as 1h30m"
 	DeliveryDeadline metav1.Duration `json:"deliveryDeadline,omitzero"`
-	// NotAfter is the latest time for the first attempt, so that an old manifest starts no work. After it the Delegation
-	// is Undelivered, unless a lookup of the manifest's messageId finds its task. After it no retry is sent either, unless
-	// a person requests the retry.
-	// +optional
-	NotAfter *metav1.Time `json:"notAfter,omitempty"`
 	// DeletionPolicy says what deletion does to the task: Cancel cancels it, Orphan lets it run. Deletion waits 5 minutes
 	// at most. Deleting a reply cancels nothing.
 	// +optional
@@ -171,18 +187,10 @@ type DelegationSpec struct {
 	// +optional
 	// +kubebuilder:default=Escalate
 	OnUnknown UnknownPolicy `json:"onUnknown,omitempty"`
-	// Resolution is a person's decision about the phase Unknown; Resend also applies to the reason WrongEndpoint. Once
-	// carried out it is immutable, unless the Delegation is Unknown or Pending again.
-	// +optional
-	Resolution *Resolution `json:"resolution,omitempty"`
 	// Retry runs the job again if the agent reports its task as failed. The Delegation is Pending in between, and Failed
 	// only after the last retry. Changing it doesn't restart a Delegation that has finished.
 	// +optional
 	Retry *RetryPolicy `json:"retry,omitempty"`
-	// RetryRequest is a person's request to run a Failed, Rejected or Undelivered job again. The command
-	// kubectl delegation retry sets it.
-	// +optional
-	RetryRequest *RetryRequest `json:"retryRequest,omitempty"`
 	// Output says where results are stored.
 	// +optional
 	// +kubebuilder:default={}
@@ -192,7 +200,6 @@ type DelegationSpec struct {
 // AgentReference names a RemoteAgent.
 type AgentReference struct {
 	// Namespace of the RemoteAgent; the Delegation's by default. Another namespace's RemoteAgent must allow this one.
-	// messageId and contextId must then begin with the Delegation's namespace, as in books/m-71.
 	// +optional
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=63
@@ -252,7 +259,7 @@ type Part struct {
 	// +kubebuilder:validation:MaxLength=393216
 	Raw []byte `json:"raw,omitempty"`
 	// ValueFrom takes the content from an object in the same namespace. UTF-8 is sent as text unless it has a binary
-	// format, such as PDF. If the content changes between attempts, the Delegation stops: MessageSourceChanged.
+	// format, such as PDF. If the content changes between attempts, the Delegation stops: InputChanged.
 	// +optional
 	ValueFrom *ValueSource `json:"valueFrom,omitempty"`
 	// MediaType of the content, such as text/csv.
@@ -284,7 +291,7 @@ type ValueSource struct {
 	SecretKeyRef *KeyReference `json:"secretKeyRef,omitempty"`
 	// ArtifactRef takes a result of another Delegation, with its media type and its name as the filename. The message
 	// waits until that Delegation completes. If that Delegation has failed, the message waits for a retry until its own
-	// deliveryDeadline. If that Delegation was canceled, the message is Rejected with the reason InputFailed.
+	// deliveryDeadline. If that Delegation was canceled, the message is Rejected with the reason InvalidReference.
 	// +optional
 	ArtifactRef *ArtifactReference `json:"artifactRef,omitempty"`
 }
@@ -430,20 +437,19 @@ type RetryRequest struct {
 }
 
 // OutputStore is a place for results.
-// +kubebuilder:validation:Enum=Status;ConfigMap;None
+// +kubebuilder:validation:Enum=ConfigMap;None
 type OutputStore string
 
 // The stores.
 const (
-	OutputStatus    OutputStore = "Status"
 	OutputConfigMap OutputStore = "ConfigMap"
 	OutputNone      OutputStore = "None"
 )
 
 // Output says where results are stored.
 type Output struct {
-	// Store is ConfigMap, Status or None. ConfigMap keeps texts up to 2 KiB in the status, and about 3.5 MiB in
-	// ConfigMaps. Status keeps up to 128 KiB in the status. None keeps only names, sizes, digests and links.
+	// Store is ConfigMap or None. ConfigMap keeps texts up to 2 KiB in the status, and about 3.5 MiB in
+	// ConfigMaps. None keeps only names, sizes, digests and links.
 	// +optional
 	// +kubebuilder:default=ConfigMap
 	Store OutputStore `json:"store,omitempty"`

@@ -104,17 +104,10 @@ type DelegationTemplate struct {
 	// Metadata of the runs. The operator adds its own.
 	// +optional
 	Metadata RunMetadata `json:"metadata,omitzero"`
-	// Spec of the runs. It must not set messageId, which is derived, nor continues, cancel, resolution, retryRequest or
-	// notAfter.
-	// +kubebuilder:validation:XValidation:rule="!has(self.messageId)",message="messageId is derived from the schedule and the time: leave it out",fieldPath=".messageId"
-	// +kubebuilder:validation:XValidation:rule="!has(self.attempted)",message="attempted is the operator's: leave it out",fieldPath=".attempted"
-	// +kubebuilder:validation:XValidation:rule="!has(self.continues)",message="an answer belongs to one question and can't be scheduled",fieldPath=".continues"
-	// +kubebuilder:validation:XValidation:rule="!has(self.cancel) || !self.cancel",message="cancel is about one run: set it there, or suspend the schedule",fieldPath=".cancel"
-	// +kubebuilder:validation:XValidation:rule="!has(self.resolution)",message="resolution is about one run: set it there",fieldPath=".resolution"
-	// +kubebuilder:validation:XValidation:rule="!has(self.retryRequest)",message="retryRequest is about one run: use kubectl delegation retry",fieldPath=".retryRequest"
-	// +kubebuilder:validation:XValidation:rule="!has(self.notAfter)",message="notAfter is about one message; how late a run may begin is in startingDeadlineSeconds, how long it is delivered in deliveryDeadline",fieldPath=".notAfter"
+	// Spec of the runs. It has the fields of a Delegation's spec, except those that are about one particular message.
+	// The messageId derives from the schedule and the time.
 	// +kubebuilder:validation:XValidation:rule="!has(self.ttlSecondsAfterFinished) || self.ttlSecondsAfterFinished >= 60",message="ttlSecondsAfterFinished must be at least 60: a run has to outlive the note that it began",fieldPath=".ttlSecondsAfterFinished"
-	Spec DelegationSpec `json:"spec"`
+	Spec JobSpec `json:"spec"`
 }
 
 // RunMetadata is the metadata of a schedule's runs.

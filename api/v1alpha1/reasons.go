@@ -3,11 +3,18 @@
 
 package v1alpha1
 
-// Condition types. Ready, Reconciling and Stalled follow kstatus.
+import (
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+)
+
+// Condition types. Ready, Reconciling and Stalled follow kstatus, and the Class of the reason decides all three.
 const (
 	ConditionReady       = "Ready"
 	ConditionReconciling = "Reconciling"
 	ConditionStalled     = "Stalled"
+	// ConditionSucceeded is True for a Completed Delegation, False after any other end, and Unknown until the end.
+	ConditionSucceeded = "Succeeded"
 	// ConditionDelivered says whether the agent has the message. It is Unknown while an attempt is open.
 	ConditionDelivered = "Delivered"
 	// ConditionInputRequired is True while the agent waits for a reply.
@@ -18,110 +25,207 @@ const (
 	ConditionReachable = "Reachable"
 	// ConditionAuthenticated of a RemoteAgent says whether the agent accepted the operator's credentials.
 	ConditionAuthenticated = "Authenticated"
-	// ConditionFinished is True once nothing more will happen to the Delegation.
-	ConditionFinished = "Finished"
 )
 
-// Reasons why a message waits, or why the operator rejects it. See docs/troubleshooting.md.
-// A reason can also be the name of a protocol error or an HTTP status, such as InvalidParams or BadGateway.
+// Reason is the reason of a condition of any kind in this group. The condition's message has the details, and the
+// command that helps.
+type Reason string
+
+// Class says what a reason means for people and for other programs. They need no list of reasons of their own.
+type Class string
+
+// The classes of reasons.
 const (
-	ReasonSuspended            = "Suspended"
-	ReasonTargetNotFound       = "TargetNotFound"
-	ReasonTargetNotBound       = "TargetNotBound"
-	ReasonTargetNotFinished    = "TargetNotFinished"
-	ReasonTargetNotAsking      = "TargetNotAsking"
-	ReasonDependencyFailed     = "DependencyFailed"
-	ReasonOlderAnswerFirst     = "OlderAnswerFirst"
-	ReasonAnsweredByAnother    = "AnsweredByAnother"
-	ReasonQuestionClosed       = "QuestionClosed"
-	ReasonFourEyes             = "FourEyes"
-	ReasonInputNotReady        = "InputNotReady"
-	ReasonInputFailed          = "InputFailed"
-	ReasonExtensionRequired    = "ExtensionRequired"
-	ReasonMessageSourceChanged = "MessageSourceChanged"
-	ReasonMessageIDInUse       = "MessageIdInUse"
-	ReasonJournalUnreadable    = "JournalUnreadable"
-	ReasonJournalForged        = "JournalForged"
-	ReasonEncodingUnknown      = "EncodingUnknown" // a newer manager began to send the message
-	ReasonJournalWriteFailed   = "JournalWriteFailed"
-	ReasonAgentUnreachable     = "AgentUnreachable"
+	// ClassInProgress says that the operator or the agent goes on without help. Reconciling is True.
+	ClassInProgress Class = "InProgress"
+	// ClassPaused says that the work waits for a person, and that nothing is wrong. Ready is False.
+	ClassPaused Class = "Paused"
+	// ClassNeedsPerson says that the operator continues when a person has corrected something. Stalled is True.
+	ClassNeedsPerson Class = "NeedsPerson"
+	// ClassReady says that the object is as its spec asks. For a Delegation this is final. Ready is True.
+	ClassReady Class = "Ready"
+	// ClassFailed says that a Delegation has ended without its result. Only a retry changes that. Stalled is True.
+	ClassFailed Class = "Failed"
 )
 
-// Reasons why a request didn't reach the agent.
+// Reasons of ClassInProgress.
 const (
-	ReasonNotSent                = "NotSent"
-	ReasonNoToken                = "NoToken" // the caller has no proof of a journal write
-	ReasonNoMessage              = "NoMessage"
-	ReasonAttemptExpired         = "AttemptExpired"
-	ReasonRequestNotEncodable    = "RequestNotEncodable"
-	ReasonCredentialsUnavailable = "CredentialsUnavailable"
-	ReasonEgressDenied           = "EgressDenied"
-	ReasonNameNotResolved        = "NameNotResolved"
-	ReasonConnectionFailed       = "ConnectionFailed"
-	ReasonTLSFailed              = "TLSFailed"
-	ReasonHTTP2Unavailable       = "HTTP2Unavailable"
-	ReasonEndpointNotFound       = "EndpointNotFound"
-	ReasonTooManyRequests        = "TooManyRequests"
+	// ReasonSubmitted says that the agent has made a task and has not begun it.
+	ReasonSubmitted Reason = "Submitted"
+	// ReasonWorking says that the agent works on the task.
+	ReasonWorking Reason = "Working"
+	// ReasonRecovering says that the operator finds out whether the agent has the message.
+	ReasonRecovering Reason = "Recovering"
+	// ReasonAgentUnreachable says that calls to the agent, or for its card, fail. The operator repeats them.
+	ReasonAgentUnreachable Reason = "AgentUnreachable"
+	// ReasonAgentBusy says that the agent has asked the operator to come back later.
+	ReasonAgentBusy Reason = "AgentBusy"
+	// ReasonWaitingForObjects says that an object or a permission has been missing for less than a minute.
+	ReasonWaitingForObjects Reason = "WaitingForObjects"
+	// ReasonWaitingForDelegation says that another Delegation has to finish or to ask first.
+	ReasonWaitingForDelegation Reason = "WaitingForDelegation"
+	// ReasonRetrying says that the task has failed, and a retry is planned or has just begun.
+	ReasonRetrying Reason = "Retrying"
+	// ReasonCanceling says that the operator has asked the agent to cancel the task.
+	ReasonCanceling Reason = "Canceling"
+	// ReasonCancelRefused says that the agent will not cancel the task, so the operator follows it to its end.
+	ReasonCancelRefused Reason = "CancelRefused"
+	// ReasonWriteRefused says that the API server didn't accept a write. The operator repeats it.
+	ReasonWriteRefused Reason = "WriteRefused"
 )
 
-// Reasons why the agent refused a request.
+// Reasons of ClassPaused.
 const (
-	ReasonAuthenticationFailed = "AuthenticationFailed"
-	ReasonWrongEndpoint        = "WrongEndpoint"
-	ReasonMethodNotFound       = "MethodNotFound"
-	ReasonRequestRefused       = "RequestRefused"
-	ReasonDigestMismatch       = "DigestMismatch" // the agent knows the messageId with another body
-	ReasonPushNotSupported     = "PushNotificationNotSupported"
-	ReasonTaskNotFound         = "TaskNotFound"
-	ReasonTaskTerminal         = "TaskTerminal"
-	ReasonTaskBusy             = "TaskBusy"
-	ReasonTaskNotCancelable    = "TaskNotCancelable"
+	// ReasonInputRequired says that the agent waits for a reply.
+	ReasonInputRequired Reason = "InputRequired"
+	// ReasonAuthRequired says that the agent waits for a reply with credentials.
+	ReasonAuthRequired Reason = "AuthRequired"
+	// ReasonSuspended says that spec.suspend holds the message back.
+	ReasonSuspended Reason = "Suspended"
 )
 
-// Reasons why a call has no usable response.
+// Reasons of ClassNeedsPerson.
 const (
-	ReasonCanceled              = "Canceled" // the caller gave up
-	ReasonTimeout               = "Timeout"
-	ReasonResponseLost          = "ResponseLost"
-	ReasonResponseTruncated     = "ResponseTruncated"
-	ReasonResponseTooLarge      = "ResponseTooLarge"
-	ReasonUnexpectedContentType = "UnexpectedContentType"
-	ReasonUnexpectedStatus      = "UnexpectedStatus"
-	ReasonRedirected            = "Redirected"
-	ReasonInvalidResponse       = "InvalidResponse"
-	ReasonForeignResponse       = "ForeignResponse" // it has another request's id
-	ReasonEmptyTask             = "EmptyTask"
-	ReasonEmptyMessage          = "EmptyMessage"
-	ReasonForeignTask           = "ForeignTask" // it has another task than the requested one
-	ReasonServerError           = "ServerError"
+	// ReasonAgentNotFound says that the RemoteAgent doesn't exist, or the namespace may not use it.
+	ReasonAgentNotFound Reason = "AgentNotFound"
+	// ReasonObjectNotFound says that a Secret, ConfigMap, ServiceAccount or Delegation, or one of its keys, doesn't
+	// exist.
+	ReasonObjectNotFound Reason = "ObjectNotFound"
+	// ReasonAccessDenied says that the operator may not read a Secret or request a token.
+	ReasonAccessDenied Reason = "AccessDenied"
+	// ReasonAuthenticationFailed says that the credentials are unusable, or the agent doesn't accept them.
+	ReasonAuthenticationFailed Reason = "AuthenticationFailed"
+	// ReasonEgressDenied says that the manager's egress policy forbids the connection.
+	ReasonEgressDenied Reason = "EgressDenied"
+	// ReasonWrongEndpoint says that the RemoteAgent names a URL or protocol version at which the agent doesn't respond.
+	ReasonWrongEndpoint Reason = "WrongEndpoint"
+	// ReasonCardUntrusted says that the agent's card has no valid signature of a trusted key.
+	ReasonCardUntrusted Reason = "CardUntrusted"
+	// ReasonInvalidSpec says that the spec can't be carried out as it is.
+	ReasonInvalidSpec Reason = "InvalidSpec"
+	// ReasonInputChanged says that an input has changed since the message may have been sent.
+	ReasonInputChanged Reason = "InputChanged"
+	// ReasonJournalInvalid says that the journal was edited, or a newer manager has written it.
+	ReasonJournalInvalid Reason = "JournalInvalid"
+	// ReasonDependencyFailed says that another Delegation has failed or is Unknown, and a person may still resolve that.
+	ReasonDependencyFailed Reason = "DependencyFailed"
+	// ReasonOutcomeUnknown says that the agent may have the message, and the operator can't find out.
+	ReasonOutcomeUnknown Reason = "OutcomeUnknown"
+	// ReasonClockSkew says that a schedule has recorded a time that is ahead of the manager's clock.
+	ReasonClockSkew Reason = "ClockSkew"
+	// ReasonDuplicateTasks says that an agent that promised to deduplicate has made several tasks of one message.
+	ReasonDuplicateTasks Reason = "DuplicateTasks"
 )
 
-// Reasons about recovery and lookups.
+// Reasons of ClassReady.
 const (
-	ReasonRecovering        = "Recovering"
-	ReasonInProgress        = "InProgress"
-	ReasonCopyRefused       = "CopyRefused"
-	ReasonCopyUnresolved    = "CopyUnresolved"
-	ReasonOutcomeUnknown    = "OutcomeUnknown"
-	ReasonMessageNotFound   = "MessageNotFound"
-	ReasonHistoryMissing    = "HistoryMissing"
-	ReasonListingChanged    = "ListingChanged" // two passes saw different tasks
-	ReasonListingEndless    = "ListingEndless" // too many pages, or a cycle
-	ReasonLookupUnsupported = "LookupUnsupported"
-	ReasonResolutionRefused = "ResolutionRefused"
-	ReasonAbandoned         = "Abandoned"
+	// ReasonCompleted says that the task is done, the agent has responded without a task, or it has accepted the reply.
+	ReasonCompleted Reason = "Completed"
+	// ReasonCanceled says that spec.cancel has stopped the task or the unsent message.
+	ReasonCanceled Reason = "Canceled"
+	// ReasonAccepted says that the agent has the message.
+	ReasonAccepted Reason = "Accepted"
+	// ReasonAsExpected says that a RemoteAgent's configuration or its latest calls show no problem.
+	ReasonAsExpected Reason = "AsExpected"
+	// ReasonScheduled says that a schedule's runs begin when they are due, or when the active run has ended.
+	ReasonScheduled Reason = "Scheduled"
+	// ReasonScheduleSuspended says that spec.suspend holds a schedule's further runs back.
+	ReasonScheduleSuspended Reason = "ScheduleSuspended"
+	// ReasonRunAsks says that a schedule's run waits for a reply.
+	ReasonRunAsks Reason = "RunAsks"
 )
 
-// Reasons about the end of the work.
+// Reasons of ClassFailed.
 const (
-	ReasonReplied          = "Replied" // the agent responded without a task
-	ReasonCanceling        = "Canceling"
-	ReasonCancelAccepted   = "CancelAccepted"
-	ReasonCancelRefused    = "CancelRefused"
-	ReasonDeadlineExceeded = "DeadlineExceeded"
-	ReasonReplyAccepted    = "ReplyAccepted"
-	// ReasonEarlierDeliveryUnknown says that an earlier Delegation may have sent the message, and the agent can't tell.
-	ReasonEarlierDeliveryUnknown = "EarlierDeliveryUnknown"
-	ReasonRetryScheduled         = "RetryScheduled"
-	ReasonRetrying               = "Retrying"
+	// ReasonFailed says that the agent has reported that the task failed.
+	ReasonFailed Reason = "Failed"
+	// ReasonRejected says that the agent or the operator has refused the message.
+	ReasonRejected Reason = "Rejected"
+	// ReasonCanceledByAgent says that the agent has canceled the task, although spec.cancel is not set.
+	ReasonCanceledByAgent Reason = "CanceledByAgent"
+	// ReasonTaskNotFound says that the agent doesn't have the task any more.
+	ReasonTaskNotFound Reason = "TaskNotFound"
+	// ReasonDeadlineExceeded says that the task took longer than spec.activeDeadlineSeconds.
+	ReasonDeadlineExceeded Reason = "DeadlineExceeded"
+	// ReasonUndelivered says that the agent didn't accept the message before spec.deliveryDeadline or spec.notAfter.
+	ReasonUndelivered Reason = "Undelivered"
+	// ReasonEarlierDeliveryUnknown says that this Delegation didn't deliver the message, but an earlier one may have.
+	ReasonEarlierDeliveryUnknown Reason = "EarlierDeliveryUnknown"
+	// ReasonMessageIDInUse says that the messageId belongs to another message.
+	ReasonMessageIDInUse Reason = "MessageIDInUse"
+	// ReasonInvalidReference says that continues, refines or artifactRef names a Delegation that can't provide what is
+	// needed.
+	ReasonInvalidReference Reason = "InvalidReference"
+	// ReasonQuestionClosed says that the task doesn't ask the reply's question any more.
+	ReasonQuestionClosed Reason = "QuestionClosed"
+	// ReasonFourEyes says that the RemoteAgent's spec.fourEyes forbids the message.
+	ReasonFourEyes Reason = "FourEyes"
+	// ReasonAbandoned says that a person has decided to leave the outcome unknown.
+	ReasonAbandoned Reason = "Abandoned"
 )
+
+// reasonClasses is the table of all reasons.
+var reasonClasses = map[Reason]Class{
+	ReasonSubmitted:            ClassInProgress,
+	ReasonWorking:              ClassInProgress,
+	ReasonRecovering:           ClassInProgress,
+	ReasonAgentUnreachable:     ClassInProgress,
+	ReasonAgentBusy:            ClassInProgress,
+	ReasonWaitingForObjects:    ClassInProgress,
+	ReasonWaitingForDelegation: ClassInProgress,
+	ReasonRetrying:             ClassInProgress,
+	ReasonCanceling:            ClassInProgress,
+	ReasonCancelRefused:        ClassInProgress,
+	ReasonWriteRefused:         ClassInProgress,
+
+	ReasonInputRequired: ClassPaused,
+	ReasonAuthRequired:  ClassPaused,
+	ReasonSuspended:     ClassPaused,
+
+	ReasonAgentNotFound:        ClassNeedsPerson,
+	ReasonObjectNotFound:       ClassNeedsPerson,
+	ReasonAccessDenied:         ClassNeedsPerson,
+	ReasonAuthenticationFailed: ClassNeedsPerson,
+	ReasonEgressDenied:         ClassNeedsPerson,
+	ReasonWrongEndpoint:        ClassNeedsPerson,
+	ReasonCardUntrusted:        ClassNeedsPerson,
+	ReasonInvalidSpec:          ClassNeedsPerson,
+	ReasonInputChanged:         ClassNeedsPerson,
+	ReasonJournalInvalid:       ClassNeedsPerson,
+	ReasonDependencyFailed:     ClassNeedsPerson,
+	ReasonOutcomeUnknown:       ClassNeedsPerson,
+	ReasonClockSkew:            ClassNeedsPerson,
+	ReasonDuplicateTasks:       ClassNeedsPerson,
+
+	ReasonCompleted:         ClassReady,
+	ReasonCanceled:          ClassReady,
+	ReasonAccepted:          ClassReady,
+	ReasonAsExpected:        ClassReady,
+	ReasonScheduled:         ClassReady,
+	ReasonScheduleSuspended: ClassReady,
+	ReasonRunAsks:           ClassReady,
+
+	ReasonFailed:                 ClassFailed,
+	ReasonRejected:               ClassFailed,
+	ReasonCanceledByAgent:        ClassFailed,
+	ReasonTaskNotFound:           ClassFailed,
+	ReasonDeadlineExceeded:       ClassFailed,
+	ReasonUndelivered:            ClassFailed,
+	ReasonEarlierDeliveryUnknown: ClassFailed,
+	ReasonMessageIDInUse:         ClassFailed,
+	ReasonInvalidReference:       ClassFailed,
+	ReasonQuestionClosed:         ClassFailed,
+	ReasonFourEyes:               ClassFailed,
+	ReasonAbandoned:              ClassFailed,
+}
+
+// Class returns the class of a reason. It is empty for a reason that this version doesn't know.
+func (r Reason) Class() Class { return reasonClasses[r] }
+
+// ReadyReason returns the reason of the condition Ready; empty if the operator hasn't written that condition yet.
+func ReadyReason(conditions []metav1.Condition) Reason {
+	if ready := meta.FindStatusCondition(conditions, ConditionReady); ready != nil {
+		return Reason(ready.Reason)
+	}
+	return ""
+}

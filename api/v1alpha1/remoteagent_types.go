@@ -322,8 +322,8 @@ type OAuth2Authentication struct {
 	// ClientID identifies the operator to the authorization server.
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=256
-	// +kubebuilder:validation:XValidation:rule="self.matches('^[ -~]*$')",message="clientID must be of printable ASCII characters (RFC 6749, appendix A.1)"
-	ClientID string `json:"clientID"`
+	// +kubebuilder:validation:XValidation:rule="self.matches('^[ -~]*$')",message="clientId must be of printable ASCII characters (RFC 6749, appendix A.1)"
+	ClientID string `json:"clientId"`
 	// ClientSecretRef names the client secret.
 	ClientSecretRef KeyReference `json:"clientSecretRef"`
 	// Scopes to request. If empty, the authorization server's default applies.
@@ -469,7 +469,7 @@ type CardSignature struct {
 	Algorithm string `json:"algorithm"`
 	// KeyID is the key's kid; empty for a key without one, as in PEM.
 	// +optional
-	KeyID string `json:"keyID,omitempty"`
+	KeyID string `json:"keyId,omitempty"`
 	// Thumbprint of the key by RFC 7638, in SHA-256 and base64url.
 	Thumbprint string `json:"thumbprint"`
 }

@@ -99,9 +99,9 @@ func (c *Client) SendMessage(ctx context.Context, token outbox.Token, req *a2a.S
 	attempt := token.Attempt()
 	switch {
 	case attempt.Number < 1:
-		return notSent(v1alpha1.ReasonNoToken, errors.New("the attempt is not in the journal"))
+		return notSent(outbox.CodeNoToken, errors.New("the attempt is not in the journal"))
 	case req == nil || req.Message == nil:
-		return notSent(v1alpha1.ReasonNoMessage, errors.New("the request holds no message"))
+		return notSent(outbox.CodeNoMessage, errors.New("the request holds no message"))
 	}
 	return c.sendMessage(ctx, req, attempt.Deadline)
 }
@@ -114,7 +114,7 @@ const ProbeText = "This is a test of the connection, sent by kubectl delegation 
 func (c *Client) SendProbe(ctx context.Context, messageID, contextID string) outbox.Exchange {
 	deadline, ok := ctx.Deadline()
 	if !ok {
-		return notSent(v1alpha1.ReasonRequestNotEncodable, errors.New("a probe needs a deadline"))
+		return notSent(outbox.CodeRequestNotEncodable, errors.New("a probe needs a deadline"))
 	}
 	message := a2a.NewMessage(a2a.MessageRoleUser, a2a.NewTextPart(ProbeText))
 	message.ID, message.ContextID = messageID, contextID
@@ -135,7 +135,7 @@ func (c *Client) sendMessage(ctx context.Context, req *a2a.SendMessageRequest, d
 	ex := c.send(ctx, encoded, func(result gjson.Result) outbox.Exchange {
 		return decodeSendResult(result, req.Message.ID, string(req.Message.TaskID))
 	})
-	if ex.Reply != nil && ex.Task != nil {
+	if ex.Response != nil && ex.Task != nil {
 		return c.chooseTaskOrReply(ctx, ex)
 	}
 	return ex
@@ -149,14 +149,14 @@ func (c *Client) chooseTaskOrReply(ctx context.Context, ex outbox.Exchange) outb
 	now := c.GetTask(ctx, ex.Task.ID)
 	hasResults := now.Task != nil && len(now.Task.Artifacts)+now.Task.MoreArtifacts+len(now.Task.MessageParts) > 0
 	switch {
-	case now.Outcome == outbox.Absent, now.Outcome == outbox.Refused, now.Reason == v1alpha1.ReasonEndpointNotFound,
+	case now.Outcome == outbox.Absent, now.Outcome == outbox.Refused, now.Code == outbox.CodeEndpointNotFound,
 		now.Outcome == outbox.Accepted && now.Task.State == v1alpha1.TaskStateCompleted && !hasResults:
 		ex.Task = nil
 		return ex
 	case now.Outcome == outbox.Accepted:
 		return now
 	}
-	ex.Reply, ex.ReplyParts = nil, nil // the task will be polled
+	ex.Response, ex.ResponseParts = nil, nil // the task will be polled
 	return ex
 }
 
@@ -166,7 +166,7 @@ func (c *Client) GetTask(ctx context.Context, taskID string) outbox.Exchange {
 	ex := c.askForHistory(func(length *int) outbox.Exchange {
 		return c.callTask(ctx, taskID, &a2a.GetTaskRequest{ID: a2a.TaskID(taskID), HistoryLength: length})
 	})
-	if ex.Reason == v1alpha1.ReasonResponseTooLarge {
+	if ex.Code == outbox.CodeResponseTooLarge {
 		return c.getListedTask(ctx, taskID, ex)
 	}
 	return ex
@@ -179,7 +179,7 @@ func (c *Client) GetTask(ctx context.Context, taskID string) outbox.Exchange {
 //   - Ambiguous with the reason TaskNotCancelable says that the task goes on: ask again.
 func (c *Client) CancelTask(ctx context.Context, taskID string) outbox.Exchange {
 	ex := c.callTask(ctx, taskID, &a2a.CancelTaskRequest{ID: a2a.TaskID(taskID)})
-	if ex.Outcome != outbox.Refused || ex.Reason != v1alpha1.ReasonTaskNotCancelable {
+	if ex.Outcome != outbox.Refused || ex.Code != outbox.CodeTaskNotCancelable {
 		return ex
 	}
 	// Agents on the Go SDK also refuse while they work on the step that led to a question. The task itself decides.
@@ -195,7 +195,7 @@ func (c *Client) CancelTask(ctx context.Context, taskID string) outbox.Exchange 
 	case now.Outcome == outbox.Accepted:
 		now.Detail = "it is in the state " + string(now.Task.State)
 	}
-	return ambiguous(ex.Reason, ex.Detail+"; GetTask: "+now.Detail)
+	return ambiguous(ex.Code, ex.Detail+"; GetTask: "+now.Detail)
 }
 
 // callTask makes a call about one task that returns this task.
@@ -206,7 +206,7 @@ func (c *Client) callTask(ctx context.Context, taskID string, params any) outbox
 
 // markAbsent turns "task not found" into Absent. Only a call about one task may: in a listing it proves nothing.
 func markAbsent(ex outbox.Exchange) outbox.Exchange {
-	if ex.Outcome == outbox.Refused && ex.Reason == v1alpha1.ReasonTaskNotFound {
+	if ex.Outcome == outbox.Refused && ex.Code == outbox.CodeTaskNotFound {
 		ex.Outcome = outbox.Absent
 	}
 	return ex
@@ -266,11 +266,11 @@ func (c *Client) send(ctx context.Context, req *request, decode decodeFunc) (ex 
 func recoverDecoding(ctx context.Context, ex *outbox.Exchange) {
 	if p := recover(); p != nil {
 		log.FromContext(ctx).Error(fmt.Errorf("panic: %T", p), "A response can't be decoded", "stack", string(debug.Stack()))
-		*ex = ambiguous(v1alpha1.ReasonInvalidResponse, "the response can't be decoded")
+		*ex = ambiguous(outbox.CodeInvalidResponse, "the response can't be decoded")
 	}
 }
 
 // ambiguous is the outcome of a call that proved nothing.
 func ambiguous(reason, detail string) outbox.Exchange {
-	return outbox.Exchange{Outcome: outbox.Ambiguous, Reason: reason, Detail: CleanLine(detail)}
+	return outbox.Exchange{Outcome: outbox.Ambiguous, Code: reason, Detail: CleanLine(detail)}
 }

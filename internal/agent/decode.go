@@ -49,7 +49,7 @@ func decodeSendResult(result gjson.Result, messageID, taskID string) outbox.Exch
 	var about resultMetadata
 	about.add(reply, "")
 	parts = append(parts, about.encode()...)
-	ex := outbox.Exchange{Outcome: outbox.Accepted, Reply: new(readPreview(reply, maxReply)), ReplyParts: parts}
+	ex := outbox.Exchange{Outcome: outbox.Accepted, Response: new(readPreview(reply, maxReply)), ResponseParts: parts}
 	if id := keepID(reply.text("taskId")); id != "" && taskID == "" {
 		ex.Task = &outbox.Task{ID: id, ContextID: keepID(reply.text("contextId")), State: v1alpha1.TaskStateSubmitted,
 			Message: readPreview(reply, maxPreview), MessageParts: parts}
@@ -72,7 +72,7 @@ func decodeTaskResult(result gjson.Result, taskID string) outbox.Exchange {
 }
 
 func rejectTask(named, returned string) outbox.Exchange {
-	return ambiguous(v1alpha1.ReasonForeignTask,
+	return ambiguous(outbox.CodeForeignTask,
 		"the request named task "+truncate(named, maxName)+" and the response is about task "+truncate(returned, maxName))
 }
 
@@ -81,11 +81,11 @@ func rejectResult(result gjson.Result) outbox.Exchange {
 	has := func(name string) bool { return findObject(result, func(o object) bool { return o.has(name) }) != nil }
 	switch {
 	case has("task"), has("status"):
-		return ambiguous(v1alpha1.ReasonEmptyTask, "the response holds a task without a usable id or without a state")
+		return ambiguous(outbox.CodeEmptyTask, "the response holds a task without a usable id or without a state")
 	case has("message"), has("parts"):
-		return ambiguous(v1alpha1.ReasonEmptyMessage, "the response holds a message that is empty or isn't from the agent")
+		return ambiguous(outbox.CodeEmptyMessage, "the response holds a message that is empty or isn't from the agent")
 	}
-	return ambiguous(v1alpha1.ReasonInvalidResponse, "the response holds neither a task nor a message")
+	return ambiguous(outbox.CodeInvalidResponse, "the response holds neither a task nor a message")
 }
 
 // wrappers are the members in which agents and gateways put a result.
@@ -288,7 +288,7 @@ func findReport(task object, taskID string) object {
 // beginning are right. An unfinished history would prove the absence of messages.
 func dropPartialResults(ex outbox.Exchange) outbox.Exchange {
 	if ex.Outcome != outbox.Accepted || ex.Task == nil {
-		return ambiguous(v1alpha1.ReasonResponseTooLarge, "the response is larger than 32 MiB")
+		return ambiguous(outbox.CodeResponseTooLarge, "the response is larger than 32 MiB")
 	}
 	ex.Task.MoreArtifacts = max(1, len(ex.Task.Artifacts)+ex.Task.MoreArtifacts)
 	ex.Task.Artifacts, ex.Task.MessageParts, ex.Task.ResultMetadata = nil, nil, nil

@@ -178,7 +178,7 @@ func TestResultMetadata(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			ex := decodeSendResult(gjson.Parse(c.result), "m-1", "")
-			parts := ex.ReplyParts
+			parts := ex.ResponseParts
 			if ex.Task != nil {
 				parts = ex.Task.ResultMetadata
 			}
@@ -380,7 +380,7 @@ func FuzzDecode(f *testing.F) {
 			return
 		}
 		for _, ex := range []outbox.Exchange{decodeSendResult(result, "m-1", ""), decodeTaskResult(result, "")} {
-			if ex.Outcome == outbox.Accepted && ex.Reply == nil && (ex.Task == nil || ex.Task.ID == "" || ex.Task.State == "") {
+			if ex.Outcome == outbox.Accepted && ex.Response == nil && (ex.Task == nil || ex.Task.ID == "" || ex.Task.State == "") {
 				t.Errorf("accepted %+v", ex)
 			}
 		}

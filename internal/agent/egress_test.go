@@ -55,7 +55,7 @@ func TestEgressDenials(t *testing.T) {
 				a := serveBody(t, 200, rpcResult(working))
 				a.url = scheme + strings.TrimPrefix(a.url, "http")
 				for call, ex := range makeEachCall(t, connect(t, a, adapt, withLoopbackOnly(t, names, "agent.example.com"))) {
-					if ex.Outcome != outbox.NotSent || ex.Reason != "EgressDenied" || !strings.Contains(ex.Detail,
+					if ex.Outcome != outbox.NotSent || ex.Code != "EgressDenied" || !strings.Contains(ex.Detail,
 						"--egress-allow=127.0.0.0/8") ||
 						strings.Contains(ex.Detail, "127.0.0.2") {
 						t.Errorf("%s: got %+v", call, ex)
@@ -94,7 +94,7 @@ func TestEgressDenials_metadataAddresses(t *testing.T) {
 				policy(c)
 				c.Interface = endpoint
 			}))
-			if ex.Outcome != outbox.NotSent || ex.Reason != "EgressDenied" && ex.Reason != "NameNotResolved" {
+			if ex.Outcome != outbox.NotSent || ex.Code != "EgressDenied" && ex.Code != "NameNotResolved" {
 				t.Errorf("%s at %s: got %+v", binding, host, ex)
 			}
 		}

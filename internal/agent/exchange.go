@@ -21,7 +21,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/auth"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
 )
@@ -47,11 +46,13 @@ type response struct {
 // exchange sends a request and reads the response.
 func (c *Client) exchange(ctx context.Context, req *request, memory *reservation) response {
 	if req.isMessage() && !c.config.Now().Before(req.deadline) {
-		return response{err: errAttemptExpired, reason: v1alpha1.ReasonAttemptExpired}
+		return response{err: errAttemptExpired, reason: outbox.CodeAttemptExpired}
 	}
 	header, credentials, err := c.addCredentials(ctx, req.header)
-	if err != nil {
-		return response{err: err, reason: v1alpha1.ReasonCredentialsUnavailable}
+	if errors.Is(err, auth.ErrClientRefused) {
+		return response{err: err, reason: outbox.CodeCredentialsRefused}
+	} else if err != nil {
+		return response{err: err, reason: outbox.CodeCredentialsUnavailable}
 	}
 	var resp response
 	if req.message != nil {
@@ -60,7 +61,7 @@ func (c *Client) exchange(ctx context.Context, req *request, memory *reservation
 		resp = c.exchangeHTTP(ctx, req, header, memory)
 	}
 	if !resp.sent && req.isMessage() && !c.config.Now().Before(req.deadline) && resp.err != nil {
-		resp.reason = v1alpha1.ReasonAttemptExpired
+		resp.reason = outbox.CodeAttemptExpired
 	}
 	resp.credentials = credentials
 	return resp
@@ -93,7 +94,7 @@ func (c *Client) addCredentials(ctx context.Context, header http.Header) (all, c
 // renewCredentials reports whether new credentials replace the rejected ones. They don't help after a 403.
 func (c *Client) renewCredentials(ex outbox.Exchange, rejected http.Header) bool {
 	isUnauthenticated := ex.Outcome == outbox.Unauthorized &&
-		(ex.Reason == nameStatus(http.StatusUnauthorized) || ex.Reason == reasonUnauthenticated)
+		(ex.Code == nameStatus(http.StatusUnauthorized) || ex.Code == reasonUnauthenticated)
 	return isUnauthenticated && rejected != nil && c.config.Renew != nil && c.config.Renew(rejected)
 }
 
@@ -105,7 +106,7 @@ func (c *Client) exchangeHTTP(ctx context.Context, req *request, header http.Hea
 	})
 	r, err := http.NewRequestWithContext(ctx, req.method, req.url.String(), bytes.NewReader(req.body))
 	if err != nil {
-		return response{err: err, reason: v1alpha1.ReasonRequestNotEncodable}
+		return response{err: err, reason: outbox.CodeRequestNotEncodable}
 	}
 	r.Header = header
 	transport := cmp.Or[http.RoundTripper](c.config.Transport, c.calls)
@@ -161,7 +162,7 @@ func (r *response) read(ctx context.Context, body io.Reader) {
 	case err != nil && ctx.Err() != nil:
 		r.incomplete = nameCancellation(ctx)
 	case err != nil:
-		r.incomplete = v1alpha1.ReasonResponseTruncated
+		r.incomplete = outbox.CodeResponseTruncated
 	}
 }
 
@@ -220,20 +221,20 @@ func nameFailure(ctx context.Context, err error, sent bool) string {
 	case ctx.Err() != nil:
 		return nameCancellation(ctx)
 	case sent:
-		return v1alpha1.ReasonResponseLost
+		return outbox.CodeResponseLost
 	case errors.Is(err, auth.ErrDenied):
-		return v1alpha1.ReasonEgressDenied
+		return outbox.CodeEgressDenied
 	case errors.As(err, &dns):
-		return v1alpha1.ReasonNameNotResolved
+		return outbox.CodeNameNotResolved
 	case errors.As(err, &dial) && dial.Op == "dial":
-		return v1alpha1.ReasonConnectionFailed
+		return outbox.CodeConnectionFailed
 	}
-	return v1alpha1.ReasonTLSFailed
+	return outbox.CodeTLSFailed
 }
 
 func nameCancellation(ctx context.Context) string {
 	if errors.Is(ctx.Err(), context.DeadlineExceeded) || errors.Is(context.Cause(ctx), context.DeadlineExceeded) {
-		return v1alpha1.ReasonTimeout
+		return outbox.CodeTimeout
 	}
-	return v1alpha1.ReasonCanceled
+	return outbox.CodeCanceled
 }

@@ -34,8 +34,8 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/types/known/structpb"
 
-	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/auth"
+	"github.com/delegation-dev/delegation-operator/internal/outbox"
 )
 
 // exchangeGRPC makes a gRPC call on a connection of its own. A kept one would also keep its last error for later calls.
@@ -56,7 +56,7 @@ func (c *Client) exchangeGRPC(ctx context.Context, req *request, header http.Hea
 		return &readerConn{Conn: conn, reader: reader(conn)}, nil
 	})
 	if err != nil {
-		return response{err: err, reason: v1alpha1.ReasonRequestNotEncodable}
+		return response{err: err, reason: outbox.CodeRequestNotEncodable}
 	}
 	defer func() { _ = conn.Close() }()
 
@@ -73,7 +73,7 @@ func (c *Client) exchangeGRPC(ctx context.Context, req *request, header http.Hea
 	if err == nil {
 		resp.body, err = marshalJSON(req.response)
 		if err != nil {
-			resp.incomplete = v1alpha1.ReasonInvalidResponse
+			resp.incomplete = outbox.CodeInvalidResponse
 		}
 		return resp
 	}
@@ -104,13 +104,13 @@ func (c *Client) explainGRPCFailure(ctx context.Context, resp response, dialErro
 		resp.err = *dialError
 		resp.reason = nameFailure(ctx, *dialError, false)
 	case status.Code(err) == codes.DeadlineExceeded: // the agent may see its end first
-		resp.reason = v1alpha1.ReasonTimeout
+		resp.reason = outbox.CodeTimeout
 	case resp.sent || ctx.Err() != nil:
 		resp.reason = nameFailure(ctx, err, true)
 	case c.url.Scheme == "https" && !strings.Contains(err.Error(), "ALPN"):
-		resp.reason = v1alpha1.ReasonTLSFailed
+		resp.reason = outbox.CodeTLSFailed
 	default:
-		resp.reason = v1alpha1.ReasonHTTP2Unavailable
+		resp.reason = outbox.CodeHTTP2Unavailable
 	}
 	return resp
 }
@@ -146,7 +146,7 @@ func (r *response) readStatus(s *status.Status, req *request) {
 	// grpc-go's words, here or at the agent. With these two codes they only say more about a status that proves nothing.
 	isOwnCode := s.Code() == codes.ResourceExhausted || s.Code() == codes.Internal
 	if isOwnCode && strings.Contains(s.Message(), "larger than max") {
-		r.status, r.incomplete = http.StatusOK, v1alpha1.ReasonResponseTooLarge
+		r.status, r.incomplete = http.StatusOK, outbox.CodeResponseTooLarge
 		return
 	}
 	// A status without details has a meaning in response to a call about tasks (A2A 1.0, section 5.4).

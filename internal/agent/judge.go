@@ -16,7 +16,6 @@ import (
 	"github.com/a2aproject/a2a-go/v2/a2a"
 	"github.com/tidwall/gjson"
 
-	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
 )
 
@@ -25,7 +24,7 @@ import (
 func judge(req *request, resp response, now time.Time) (gjson.Result, outbox.Exchange) {
 	body := readBody(req, resp)
 	if resp.tooLarge && !body.result.Exists() {
-		body.reason = v1alpha1.ReasonResponseTooLarge
+		body.reason = outbox.CodeResponseTooLarge
 	}
 	protocol, status := body.err, resp.status
 	outcome := func(o outbox.Outcome, reason string) (gjson.Result, outbox.Exchange) {
@@ -39,7 +38,7 @@ func judge(req *request, resp response, now time.Time) (gjson.Result, outbox.Exc
 			}
 		}
 		return body.result, outbox.Exchange{
-			Outcome: o, Reason: reason, Detail: describe(req, resp, body, o),
+			Outcome: o, Code: reason, Detail: describe(req, resp, body, o),
 			RetryAfter: max(readRetryAfter(resp.header, now), body.retryDelay),
 		}
 	}
@@ -47,7 +46,7 @@ func judge(req *request, resp response, now time.Time) (gjson.Result, outbox.Exc
 	case resp.err != nil:
 		return outcome(outbox.Ambiguous, resp.reason)
 	case body.result.Exists() && (status < 200 || status >= 300): // contradicts itself
-		return outcome(outbox.Ambiguous, v1alpha1.ReasonUnexpectedStatus)
+		return outcome(outbox.Ambiguous, outbox.CodeUnexpectedStatus)
 
 	// Proxies in front of the agent give these, and then the agent was not asked. If it is the agent, its error says why.
 	case status == http.StatusUnauthorized, status == http.StatusForbidden:
@@ -56,13 +55,13 @@ func judge(req *request, resp response, now time.Time) (gjson.Result, outbox.Exc
 		}
 		return outcome(outbox.Unauthorized, nameStatus(status))
 	case status == http.StatusTooManyRequests:
-		return outcome(outbox.NotSent, v1alpha1.ReasonTooManyRequests)
+		return outcome(outbox.NotSent, outbox.CodeTooManyRequests)
 
 	// An error of the protocol that proves something counts more than the status.
 	case protocol != nil && protocol.outcome != outbox.Ambiguous:
 		return outcome(protocol.outcome, protocol.reason)
 	case status == http.StatusConflict, status == http.StatusTooEarly:
-		return outcome(outbox.InProgress, v1alpha1.ReasonInProgress)
+		return outcome(outbox.InProgress, outbox.CodeInProgress)
 	case protocol != nil:
 		return outcome(outbox.Ambiguous, protocol.reason)
 
@@ -71,15 +70,15 @@ func judge(req *request, resp response, now time.Time) (gjson.Result, outbox.Exc
 	case status == http.StatusOK:
 		return outcome(outbox.Ambiguous, body.reason)
 	case status < 300:
-		return outcome(outbox.Ambiguous, v1alpha1.ReasonUnexpectedStatus)
+		return outcome(outbox.Ambiguous, outbox.CodeUnexpectedStatus)
 
 	// These two ask for the same request elsewhere (RFC 9110, section 15.4). Other redirects may follow finished work.
 	case status == http.StatusTemporaryRedirect, status == http.StatusPermanentRedirect:
-		return outcome(outbox.WrongEndpoint, v1alpha1.ReasonRedirected)
+		return outcome(outbox.WrongEndpoint, outbox.CodeRedirected)
 	case status < 400:
-		return outcome(outbox.Ambiguous, v1alpha1.ReasonRedirected)
+		return outcome(outbox.Ambiguous, outbox.CodeRedirected)
 	case status == http.StatusNotFound, status == http.StatusMethodNotAllowed:
-		return outcome(outbox.NotSent, v1alpha1.ReasonEndpointNotFound)
+		return outcome(outbox.NotSent, outbox.CodeEndpointNotFound)
 	case saysRefused(status):
 		return outcome(outbox.Refused, nameStatus(status))
 	}
@@ -97,7 +96,7 @@ func JudgeForwarded(rpcID gjson.Result, status int, body string) (ex outbox.Exch
 	result, ex := judge(req, response{sent: true, status: status, body: body}, now)
 	// Other clients than the operator also get 402, 406 or 431, and can correct their request. 499 is nginx's.
 	isClientError := status >= 400 && status < 499 && status != http.StatusRequestTimeout
-	if ex.Outcome == outbox.Ambiguous && ex.Reason == nameStatus(status) && isClientError {
+	if ex.Outcome == outbox.Ambiguous && ex.Code == nameStatus(status) && isClientError {
 		ex.Outcome = outbox.Refused
 	}
 	if ex.Outcome != outbox.Accepted {
@@ -125,14 +124,14 @@ func saysRefused(status int) bool {
 // judgeEncoding judges a call that can't be encoded. ListTasks in A2A 0.3 is refused, as by an agent without it.
 func judgeEncoding(err error) outbox.Exchange {
 	if errors.Is(err, errNoLegacyMethod) {
-		return outbox.Exchange{Outcome: outbox.Refused, Reason: v1alpha1.ReasonMethodNotFound, Detail: err.Error()}
+		return outbox.Exchange{Outcome: outbox.Refused, Code: outbox.CodeMethodNotFound, Detail: err.Error()}
 	}
-	return notSent(v1alpha1.ReasonRequestNotEncodable, err)
+	return notSent(outbox.CodeRequestNotEncodable, err)
 }
 
 // notSent is the outcome of a call that failed before there was a connection.
 func notSent(reason string, err error) outbox.Exchange {
-	return outbox.Exchange{Outcome: outbox.NotSent, Reason: reason, Detail: redactError(err, nil)}
+	return outbox.Exchange{Outcome: outbox.NotSent, Code: reason, Detail: redactError(err, nil)}
 }
 
 // protocolError is an error of A2A or JSON-RPC and what it proves. The reason is its name in CamelCase.
@@ -148,13 +147,13 @@ type protocolError struct {
 var protocolErrors = []protocolError{
 	{-32700, "PARSE_ERROR", outbox.Refused, "ParseError"},
 	{-32600, "INVALID_REQUEST", outbox.Refused, "InvalidRequest"},
-	{-32601, "METHOD_NOT_FOUND", outbox.WrongEndpoint, v1alpha1.ReasonMethodNotFound},
+	{-32601, "METHOD_NOT_FOUND", outbox.WrongEndpoint, outbox.CodeMethodNotFound},
 	{-32602, "INVALID_PARAMS", outbox.Refused, reasonInvalidParams},
 	{-32603, "INTERNAL_ERROR", outbox.Ambiguous, "InternalError"},
-	{0, "SERVER_ERROR", outbox.Ambiguous, v1alpha1.ReasonServerError},
-	{-32001, "TASK_NOT_FOUND", outbox.Refused, v1alpha1.ReasonTaskNotFound},
-	{-32002, "TASK_NOT_CANCELABLE", outbox.Refused, v1alpha1.ReasonTaskNotCancelable},
-	{-32003, "PUSH_NOTIFICATION_NOT_SUPPORTED", outbox.Refused, v1alpha1.ReasonPushNotSupported},
+	{0, "SERVER_ERROR", outbox.Ambiguous, outbox.CodeServerError},
+	{-32001, "TASK_NOT_FOUND", outbox.Refused, outbox.CodeTaskNotFound},
+	{-32002, "TASK_NOT_CANCELABLE", outbox.Refused, outbox.CodeTaskNotCancelable},
+	{-32003, "PUSH_NOTIFICATION_NOT_SUPPORTED", outbox.Refused, outbox.CodePushNotSupported},
 	{-32004, "UNSUPPORTED_OPERATION", outbox.Refused, reasonUnsupportedOperation},
 	{-32005, "CONTENT_TYPE_NOT_SUPPORTED", outbox.Refused, "ContentTypeNotSupported"},
 	// A gateway may say this of the response to a message that the agent took.
@@ -166,9 +165,9 @@ var protocolErrors = []protocolError{
 	{-31401, "UNAUTHENTICATED", outbox.Unauthorized, reasonUnauthenticated},
 	{-31403, "UNAUTHORIZED", outbox.Unauthorized, reasonPermissionDenied},
 	// A deduplicating agent says these of a messageId that it has.
-	{0, "MESSAGE_IN_PROGRESS", outbox.InProgress, v1alpha1.ReasonInProgress},
-	{0, "MESSAGE_ID_MISMATCH", outbox.Refused, v1alpha1.ReasonDigestMismatch},
-	{0, "MESSAGE_OUTCOME_UNKNOWN", outbox.Unresolved, v1alpha1.ReasonOutcomeUnknown},
+	{0, "MESSAGE_IN_PROGRESS", outbox.InProgress, outbox.CodeInProgress},
+	{0, "MESSAGE_ID_MISMATCH", outbox.Refused, outbox.CodeDigestMismatch},
+	{0, "MESSAGE_OUTCOME_UNKNOWN", outbox.Unresolved, outbox.CodeCopyUnresolved},
 }
 
 const (
@@ -197,31 +196,31 @@ func readBody(req *request, resp response) body {
 	case resp.incomplete != "" && (err != nil || !resp.isEventStream()): // a stream's events are complete before it ends
 		return body{reason: resp.incomplete}
 	case err != nil && !strings.Contains(resp.header.Get("Content-Type"), "json") && resp.header.Get("Content-Type") != "":
-		return body{reason: v1alpha1.ReasonUnexpectedContentType}
+		return body{reason: outbox.CodeUnexpectedContentType}
 	case err != nil:
-		return body{reason: v1alpha1.ReasonInvalidResponse}
+		return body{reason: outbox.CodeInvalidResponse}
 	}
 	envelope := readObject(value)
 	isResponse := envelope.has("jsonrpc") || envelope.has("result") || envelope.has("error")
 	id := envelope.get("id")
 	if req.id != "" && isResponse && id.Type != gjson.Null && id.String() != req.id {
-		return body{reason: v1alpha1.ReasonForeignResponse}
+		return body{reason: outbox.CodeForeignResponse}
 	}
 	failed := envelope.get("error")
 	switch hasError := len(readObject(failed)) > 0 || failed.Type == gjson.String; {
 	case hasError && envelope.has("result"):
-		return body{reason: v1alpha1.ReasonInvalidResponse}
+		return body{reason: outbox.CodeInvalidResponse}
 	case hasError:
 		return readError(req, resp.status, failed)
 	case envelope.has("result"):
 		return body{result: envelope.get("result")}
 	case envelope.has("jsonrpc"):
-		return body{reason: v1alpha1.ReasonInvalidResponse}
+		return body{reason: outbox.CodeInvalidResponse}
 	case resp.status >= 200 && resp.status < 300 && (value.IsObject() && (len(envelope) > 0 || req.id == "")),
 		findObject(value, isTask) != nil:
 		return body{result: value}
 	case resp.status == http.StatusOK:
-		return body{reason: v1alpha1.ReasonInvalidResponse}
+		return body{reason: outbox.CodeInvalidResponse}
 	}
 	return readError(req, resp.status, value)
 }
@@ -270,7 +269,7 @@ func selectEvent(stream string) (gjson.Result, error) {
 // readError reads an error of JSON-RPC or AIP-193. If it isn't a protocol error, err is nil and the status decides.
 func readError(req *request, status int, value gjson.Result) body {
 	o := readObject(value)
-	out := body{reason: v1alpha1.ReasonInvalidResponse, text: o.text("message"), code: o.get("code").Int()}
+	out := body{reason: outbox.CodeInvalidResponse, text: o.text("message"), code: o.get("code").Int()}
 	if value.Type == gjson.String {
 		out.text = value.String()
 	}
@@ -293,9 +292,9 @@ func readError(req *request, status int, value gjson.Result) body {
 	out.err = details.find("")
 	switch {
 	case out.code >= -32700 && out.code <= -32600, out.err == nil && details.isA2A && saysRefused(status):
-		out.err = &protocolError{outcome: outbox.Refused, reason: v1alpha1.ReasonRequestRefused}
+		out.err = &protocolError{outcome: outbox.Refused, reason: outbox.CodeRequestRefused}
 	case out.err == nil && (isRPC || details.isA2A):
-		out.err = &protocolError{outcome: outbox.Ambiguous, reason: v1alpha1.ReasonServerError}
+		out.err = &protocolError{outcome: outbox.Ambiguous, reason: outbox.CodeServerError}
 	}
 	return out
 }
@@ -353,7 +352,7 @@ func describe(req *request, resp response, b body, outcome outbox.Outcome) strin
 	switch said := req.redact(b.text, resp.credentials); {
 	case said != "":
 		text += ": " + said
-	case resp.status == http.StatusOK && b.reason == v1alpha1.ReasonUnexpectedContentType:
+	case resp.status == http.StatusOK && b.reason == outbox.CodeUnexpectedContentType:
 		text += ", content type " + req.redact(resp.header.Get("Content-Type"), resp.credentials)
 	case isRedirect:
 		text += ": redirects are not followed"

@@ -15,7 +15,6 @@ import (
 	"github.com/a2aproject/a2a-go/v2/a2a"
 	"github.com/tidwall/gjson"
 
-	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
 )
 
@@ -46,7 +45,7 @@ func (c *Client) askForHistory(call func(length *int) outbox.Exchange) outbox.Ex
 		}
 		ex := call(length)
 		isRefused := ex.Outcome == outbox.Refused &&
-			(ex.Reason == reasonInvalidParams || ex.Reason == nameStatus(http.StatusBadRequest))
+			(ex.Code == reasonInvalidParams || ex.Code == nameStatus(http.StatusBadRequest))
 		if !isRefused && step > first {
 			c.historyStep.Store(int32(step))
 		}
@@ -82,7 +81,7 @@ func (c *Client) FindTask(ctx context.Context, q outbox.Query) outbox.Exchange {
 		}
 		previous = ids
 	}
-	return ambiguous(v1alpha1.ReasonListingChanged,
+	return ambiguous(outbox.CodeListingChanged,
 		fmt.Sprintf("the agent's tasks changed during each of %d passes", maxPasses))
 }
 
@@ -129,7 +128,7 @@ func (c *Client) readFoundTask(ctx context.Context, matches []outbox.Task) outbo
 			found.Task.History = listed.History
 		}
 	case listed.State == "", listed.State.Terminal() && ex.Outcome != outbox.Refused && ex.Outcome != outbox.Absent:
-		unread := ambiguous(ex.Reason, "task "+listed.ID+" has the message and can't be read: "+ex.Detail)
+		unread := ambiguous(ex.Code, "task "+listed.ID+" has the message and can't be read: "+ex.Detail)
 		unread.RetryAfter = ex.RetryAfter
 		return unread
 	}
@@ -158,9 +157,9 @@ func (c *Client) FindInTask(ctx context.Context, taskID, messageID string) outbo
 	case ex.Outcome != outbox.Accepted, slices.Contains(ex.Task.History, messageID):
 		return ex
 	case slices.Contains(ex.Task.Cited, messageID), !c.showsAllMessages(ex.Task):
-		return outbox.Exchange{Outcome: outbox.Absent, Reason: v1alpha1.ReasonHistoryMissing}
+		return outbox.Exchange{Outcome: outbox.Absent, Code: outbox.CodeHistoryMissing}
 	}
-	return outbox.Exchange{Outcome: outbox.Absent, Reason: v1alpha1.ReasonMessageNotFound}
+	return outbox.Exchange{Outcome: outbox.Absent, Code: outbox.CodeMessageNotFound}
 }
 
 // searchUnclearTasks reads the tasks that may have the message without showing it in the listing. Nothing is absent as
@@ -173,7 +172,7 @@ func (c *Client) searchUnclearTasks(ctx context.Context, q outbox.Query, unclear
 		case ex.Outcome == outbox.Accepted:
 			matches = append(matches, *ex.Task)
 		case ex.Outcome == outbox.Absent, ex.Outcome == outbox.Refused:
-			isMissing = isMissing || ex.Reason != v1alpha1.ReasonMessageNotFound
+			isMissing = isMissing || ex.Code != outbox.CodeMessageNotFound
 		case matches == nil:
 			return ex
 		}
@@ -182,10 +181,10 @@ func (c *Client) searchUnclearTasks(ctx context.Context, q outbox.Query, unclear
 	case matches != nil:
 		return reportOldest(matches)
 	case isMissing:
-		return outbox.Exchange{Outcome: outbox.Absent, Reason: v1alpha1.ReasonHistoryMissing,
+		return outbox.Exchange{Outcome: outbox.Absent, Code: outbox.CodeHistoryMissing,
 			Detail: "no task shows the message, and not all of them show their whole history"}
 	}
-	return outbox.Exchange{Outcome: outbox.Absent, Reason: v1alpha1.ReasonMessageNotFound,
+	return outbox.Exchange{Outcome: outbox.Absent, Code: outbox.CodeMessageNotFound,
 		Detail: fmt.Sprintf("none of the %d tasks that the agent lists has the message", listed)}
 }
 
@@ -235,7 +234,7 @@ func (c *Client) listTasks(
 		}
 		params.PageToken, seen[next] = next, true
 	}
-	return ambiguous(v1alpha1.ReasonListingEndless,
+	return ambiguous(outbox.CodeListingEndless,
 		fmt.Sprintf("the listing doesn't end within %d pages and %d tasks, or repeats itself", maxPages, maxTasksListed))
 }
 
@@ -257,7 +256,7 @@ func (c *Client) listPage(ctx context.Context, params a2a.ListTasksRequest) (
 		} else {
 			ex = c.askForHistory(call)
 		}
-		if ex.Reason != v1alpha1.ReasonResponseTooLarge || int(step) == len(pageSizes)-1 {
+		if ex.Code != outbox.CodeResponseTooLarge || int(step) == len(pageSizes)-1 {
 			return tasks, next, explainRefusedListing(ex)
 		}
 		c.pageStep.Store(step + 1)
@@ -276,13 +275,13 @@ func decodePage(result gjson.Result) (tasks []outbox.Task, next string, ex outbo
 		}
 	}
 	if page == nil || page.has("tasks") && !page.get("tasks").IsArray() {
-		return nil, "", ambiguous(v1alpha1.ReasonInvalidResponse, "the response is not a list of tasks")
+		return nil, "", ambiguous(outbox.CodeInvalidResponse, "the response is not a list of tasks")
 	}
 	ex = outbox.Exchange{Outcome: outbox.Accepted}
 	page.forEach("tasks", func(value gjson.Result) bool {
 		task := decodeTask(readObject(value))
 		if task.ID == "" {
-			ex = ambiguous(v1alpha1.ReasonEmptyTask, "the list holds a task without a usable id")
+			ex = ambiguous(outbox.CodeEmptyTask, "the list holds a task without a usable id")
 		}
 		tasks = append(tasks, task)
 		return task.ID != "" && len(tasks) <= maxTasksListed
@@ -293,10 +292,10 @@ func decodePage(result gjson.Result) (tasks []outbox.Task, next string, ex outbo
 // explainRefusedListing names the ways in which agents say that they list no tasks. The Go SDK returns
 // Unauthenticated to an anonymous caller, even if the agent needs no credentials.
 func explainRefusedListing(ex outbox.Exchange) outbox.Exchange {
-	switch ex.Reason {
-	case v1alpha1.ReasonMethodNotFound, reasonUnsupportedOperation, nameStatus(http.StatusNotImplemented),
+	switch ex.Code {
+	case outbox.CodeMethodNotFound, reasonUnsupportedOperation, nameStatus(http.StatusNotImplemented),
 		reasonUnauthenticated, reasonPermissionDenied:
-		ex.Outcome, ex.Reason = outbox.Refused, v1alpha1.ReasonLookupUnsupported
+		ex.Outcome, ex.Code = outbox.Refused, outbox.CodeLookupUnsupported
 	}
 	return ex
 }

@@ -141,8 +141,8 @@ func TestSendMessage_reply(t *testing.T) {
 				return
 			}
 			expect(t, ex, outbox.Accepted, "")
-			if ex.Reply == nil || *ex.Reply != c.text {
-				t.Errorf("got reply %v, want %q", ex.Reply, c.text)
+			if ex.Response == nil || *ex.Response != c.text {
+				t.Errorf("got reply %v, want %q", ex.Response, c.text)
 			}
 		})
 	}
@@ -175,8 +175,8 @@ func TestSendMessage_replyNamesTask(t *testing.T) {
 			ex := send(t, connect(t, a))
 			expect(t, ex, outbox.Accepted, "")
 			switch {
-			case (ex.Task == nil) == (ex.Reply == nil):
-				t.Errorf("got task %+v and reply %v, want one of them", ex.Task, ex.Reply)
+			case (ex.Task == nil) == (ex.Response == nil):
+				t.Errorf("got task %+v and reply %v, want one of them", ex.Task, ex.Response)
 			case c.state == "" && ex.Task != nil:
 				t.Errorf("got task %+v, want the reply", ex.Task)
 			case c.state != "" && (ex.Task == nil || ex.Task.ID != "t-1" || ex.Task.ContextID != "c-1" || ex.Task.State != c.state):

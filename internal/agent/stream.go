@@ -18,7 +18,6 @@ import (
 	"github.com/a2aproject/a2a-go/v2/a2apb/v1"
 	"google.golang.org/grpc"
 
-	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
 )
 
@@ -51,15 +50,15 @@ func (c *Client) Subscribe(ctx context.Context, taskID string, notify func()) ou
 	req.header.Set("Accept-Encoding", "identity") // compressed events may wait in the compressor
 
 	ex := c.send(ctx, req, acceptAnyResult)
-	if ex.Reason == v1alpha1.ReasonEndpointNotFound && req.path != "" {
+	if ex.Code == outbox.CodeEndpointNotFound && req.path != "" {
 		req.method, req.body = http.MethodGet, nil // over HTTP+JSON the SDKs have POST, the specification GET
 		ex = c.send(ctx, req, acceptAnyResult)
 	}
 	if req.stream.wasOpen && ex.Outcome == outbox.Ambiguous {
-		ex = outbox.Exchange{Outcome: outbox.Accepted, Reason: v1alpha1.ReasonResponseTruncated}
+		ex = outbox.Exchange{Outcome: outbox.Accepted, Code: outbox.CodeResponseTruncated}
 	}
 	if ctx.Err() != nil {
-		ex.Reason = nameCancellation(ctx)
+		ex.Code = nameCancellation(ctx)
 	}
 	return markAbsent(ex)
 }

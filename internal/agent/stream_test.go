@@ -109,7 +109,7 @@ func TestSubscribe(t *testing.T) {
 			client.streamIdle = 100 * time.Millisecond
 			var notified atomic.Int32
 			ex := client.Subscribe(t.Context(), "t-1", func() { notified.Add(1) })
-			if ex.Outcome != c.outcome || ex.Reason != c.reason || notified.Load() != c.notified || strings.Contains(ex.Detail,
+			if ex.Outcome != c.outcome || ex.Code != c.reason || notified.Load() != c.notified || strings.Contains(ex.Detail,
 				secret) {
 				t.Errorf("got %+v and %d notifications, want %s %q and %d", ex, notified.Load(), c.outcome, c.reason, c.notified)
 			}
@@ -133,7 +133,7 @@ func TestSubscribe_ends(t *testing.T) {
 			defer cancel()
 			c := connect(t, a)
 			ex := c.Subscribe(ctx, "t-1", func() { end(c, cancel) })
-			if ex.Outcome != outbox.Accepted || ex.Reason != "Canceled" {
+			if ex.Outcome != outbox.Accepted || ex.Code != "Canceled" {
 				t.Errorf("got %+v", ex)
 			}
 		})
@@ -194,7 +194,7 @@ func TestSubscribe_SDKAgents(t *testing.T) {
 			// It has ended, which these agents say with an error or with an empty stream: they understand the request.
 			ex = c.Subscribe(t.Context(), ex.Task.ID, func() {})
 			if ex.Outcome != outbox.Absent && ex.Outcome != outbox.Refused && ex.Outcome != outbox.Accepted ||
-				ex.Reason == "MethodNotFound" {
+				ex.Code == "MethodNotFound" {
 				t.Errorf("got %+v", ex)
 			}
 		})
@@ -233,7 +233,7 @@ func TestSubscribe_largeEvents(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 			defer cancel()
 			ex := connect(t, a).Subscribe(ctx, "t-1", func() {})
-			if ex.Outcome != outbox.Accepted || ex.Reason != "ResponseTruncated" {
+			if ex.Outcome != outbox.Accepted || ex.Code != "ResponseTruncated" {
 				t.Errorf("got %+v", ex)
 			}
 		})

@@ -59,16 +59,16 @@ func (k *Keeper) VerifyCard(
 	if ref := ra.Spec.Verification.SecretRef; ref != nil {
 		source = fmt.Sprintf("key %q of Secret %q in namespace %s", ref.Key, ref.Name, ra.Namespace)
 	}
-	reason, remedy := "CardSignatureInvalid", "whether the card was changed, and to sign it with a key from "+source
+	remedy := "whether the card was changed, and to sign it with a key from " + source
 	switch {
 	case err == nil:
 		return card, nil
 	case errors.Is(err, errUnsigned):
-		reason, remedy = "CardUnsigned", "to sign it, or remove spec.verification"
+		remedy = "to sign it, or remove spec.verification"
 	case errors.Is(err, errKeyUnknown):
-		reason, remedy = "CardKeyUnknown", "whether the key is theirs, and add it to "+source
+		remedy = "whether the key is theirs, and add it to " + source
 	}
-	return SignedCard{}, &Error{Reason: reason, Cause: err, Message: fmt.Sprintf(
+	return SignedCard{}, &Error{Reason: v1alpha1.ReasonCardUntrusted, Cause: err, Message: fmt.Sprintf(
 		"%.512v. Ask the agent's owner %s. Nothing is sent meanwhile, and the card is read again", err, remedy)}
 }
 

@@ -37,7 +37,8 @@ import (
 // Error is a problem that a person has to solve. Other errors are temporary.
 type Error struct {
 	// Reason and Message are for a condition. The message ends with the remedy.
-	Reason, Message string
+	Reason  v1alpha1.Reason
+	Message string
 	// Kind is the kind of the object that can't be used; empty if the problem isn't about an object.
 	Kind  string
 	Cause error
@@ -327,16 +328,17 @@ func (k *Keeper) Explain(ra *v1alpha1.RemoteAgent, ref *Reference, cause error) 
 	case cause == nil:
 		return nil
 	case errors.Is(cause, ErrUnreadable):
-		return ref.newError(ra, "Forbidden", cause, k.Grant(SecretReaderRole, ra.Namespace))
+		return ref.newError(ra, v1alpha1.ReasonAccessDenied, cause, k.Grant(SecretReaderRole, ra.Namespace))
 	case errors.Is(cause, ErrNotFound):
-		return ref.newError(ra, "NotFound", cause, "create it with "+named+ref.Creation(ra.Namespace))
+		return ref.newError(ra, v1alpha1.ReasonObjectNotFound, cause, "create it with "+named+ref.Creation(ra.Namespace))
+	case errors.Is(cause, ErrKeyNotFound):
+		return ref.newError(ra, v1alpha1.ReasonObjectNotFound, cause, "correct "+named+ref.Correction(ra.Namespace))
 	}
-	return ref.newError(ra, "Invalid", cause, "correct "+named+ref.Correction(ra.Namespace))
+	return ref.newError(ra, v1alpha1.ReasonAuthenticationFailed, cause, "correct "+named+ref.Correction(ra.Namespace))
 }
 
-// newError returns an *Error whose reason is the kind followed by the state, such as SecretNotFound.
-func (r Reference) newError(ra *v1alpha1.RemoteAgent, state string, cause error, remedy string) error {
-	return &Error{Reason: r.Kind + state, Kind: r.Kind, Cause: cause, Message: fmt.Sprintf(
+func (r Reference) newError(ra *v1alpha1.RemoteAgent, reason v1alpha1.Reason, cause error, remedy string) error {
+	return &Error{Reason: reason, Kind: r.Kind, Cause: cause, Message: fmt.Sprintf(
 		"%s %q of RemoteAgent %q in namespace %s: %v: %s", r.Kind, r.Name, ra.Name, ra.Namespace, cause, remedy)}
 }
 

@@ -128,6 +128,9 @@ func (c *tokenCache) refresh() (any, error) {
 	return c.token, nil
 }
 
+// ErrClientRefused says that a token endpoint will issue no token until a person corrects the client or its secret.
+var ErrClientRefused = errors.New("it refuses the client")
+
 var errTokenEndpoint = errors.New("the token endpoint gave no token")
 
 // cacheOAuth2Tokens returns the tokens of the client credentials grant (RFC 6749, section 4.4).
@@ -178,7 +181,8 @@ func redactTokenError(err error, secret v1alpha1.KeyReference) error {
 		case status >= 300 && status < 400:
 			text += ": redirects are not followed, give its final URL in spec.authentication.oauth2.tokenURL"
 		case status < 500 && status != http.StatusTooManyRequests:
-			text += fmt.Sprintf(": check spec.authentication.oauth2 and key %s of Secret %s", secret.Key, secret.Name)
+			return fmt.Errorf("%s: %w: check spec.authentication.oauth2 and key %s of Secret %s",
+				text, ErrClientRefused, secret.Key, secret.Name)
 		}
 		return errors.New(text)
 	}
@@ -232,13 +236,15 @@ func (k *Keeper) explainServiceAccount(ra *v1alpha1.RemoteAgent, err error) erro
 	ref := Reference{Kind: KindServiceAccount, Name: ra.Spec.Authentication.ServiceAccountToken.ServiceAccountName}
 	switch {
 	case errors.Is(err, ErrAudience):
-		return ref.newError(ra, "TokenRefused", err, "name the agent's own audience in "+field+".audience")
+		return ref.newError(ra, v1alpha1.ReasonAuthenticationFailed, err,
+			"name the agent's own audience in "+field+".audience")
 	case apierrors.IsInvalid(err), apierrors.IsBadRequest(err):
-		return ref.newError(ra, "TokenRefused", errTokenRequest, "correct "+field)
+		return ref.newError(ra, v1alpha1.ReasonAuthenticationFailed, errTokenRequest, "correct "+field)
 	case apierrors.IsNotFound(err):
-		return ref.newError(ra, "NotFound", ErrNotFound, "kubectl create serviceaccount -n "+ra.Namespace+" "+ref.Name)
+		return ref.newError(ra, v1alpha1.ReasonObjectNotFound, ErrNotFound,
+			"kubectl create serviceaccount -n "+ra.Namespace+" "+ref.Name)
 	case apierrors.IsForbidden(err):
-		return ref.newError(ra, "TokenForbidden", ErrForbidden, k.Grant(tokenRole, ra.Namespace)+
+		return ref.newError(ra, v1alpha1.ReasonAccessDenied, ErrForbidden, k.Grant(tokenRole, ra.Namespace)+
 			", which grants create on serviceaccounts/token. An installation for some namespaces also needs "+
 			"a ClusterRole with create on tokenreviews.authentication.k8s.io, and a ClusterRoleBinding")
 	}

@@ -87,7 +87,7 @@ func (c *call) forward(ctx context.Context) (*response, error) {
 	}
 	c.openSince.Remove(c.key)
 	resp, got, err := c.exchange(ctx)
-	if got.Reason == "UnsupportedOperation" {
+	if got.Code == "UnsupportedOperation" {
 		c.metrics.countUnsupported(c.key.Principal)
 	}
 	switch got.Outcome {
@@ -102,7 +102,7 @@ func (c *call) forward(ctx context.Context) (*response, error) {
 		return resp, err
 	}
 	c.result = "open"
-	c.log().Warn("The outcome of a message is open", "reason", got.Reason, "error", err)
+	c.log().Warn("The outcome of a message is open", "reason", got.Code, "error", err)
 	c.openSince.Add(c.key, time.Now())
 	if c.Lookup != LookupNone {
 		if found, _ := c.lookUpTask(ctx); found.Outcome == outbox.Accepted {
@@ -167,7 +167,7 @@ func (c *call) judge(status int, body string) judgement {
 	ex, reply := agent.JudgeForwarded(c.rpcID, status, body)
 	// A 401, 403 or 429 usually comes from a gateway. With an InternalError it may come from an agent that began to work.
 	if ex.Outcome == outbox.Unauthorized || ex.Outcome == outbox.NotSent {
-		if inBody, _ := agent.JudgeForwarded(c.rpcID, http.StatusOK, body); inBody.Reason == "InternalError" {
+		if inBody, _ := agent.JudgeForwarded(c.rpcID, http.StatusOK, body); inBody.Code == "InternalError" {
 			ex = inBody
 		}
 	}
@@ -223,12 +223,12 @@ func (c *call) recoverAbandoned(ctx context.Context) (*response, error) {
 		c.openSince.Add(c.key, start)
 	}
 	if c.Lookup == LookupNone {
-		return nil, c.leaveOpen(errOutcomeUnknown, outbox.Exchange{Reason: v1alpha1.ReasonLookupUnsupported})
+		return nil, c.leaveOpen(errOutcomeUnknown, outbox.Exchange{Code: outbox.CodeLookupUnsupported})
 	}
 	for pause := minPause; ; pause = min(2*pause, maxPause) {
 		now := time.Now() // a lookup proves something about its beginning only
 		found, challenge := c.lookUpTask(ctx)
-		provesAbsence := c.Lookup == LookupAuthoritative && found.Reason != v1alpha1.ReasonHistoryMissing
+		provesAbsence := c.Lookup == LookupAuthoritative && found.Code != outbox.CodeHistoryMissing
 		switch {
 		case found.Outcome == outbox.Accepted:
 			c.result = "replay"
@@ -236,7 +236,7 @@ func (c *call) recoverAbandoned(ctx context.Context) (*response, error) {
 		case challenge != nil:
 			return c.passError(challenge), nil
 		case found.Outcome == outbox.Refused, found.Outcome == outbox.Unauthorized,
-			found.Reason == v1alpha1.ReasonEndpointNotFound:
+			found.Code == outbox.CodeEndpointNotFound:
 			return nil, c.leaveOpen(errOutcomeUnknown, found)
 		case found.Outcome != outbox.Absent:
 			return nil, c.leaveOpen(errInProgress, found)
@@ -256,7 +256,7 @@ func (c *call) recoverAbandoned(ctx context.Context) (*response, error) {
 
 // leaveOpen logs and counts a recovery without a result, and returns err.
 func (c *call) leaveOpen(err *proxyError, lookup outbox.Exchange) error {
-	c.log().Warn("The outcome of a message stays open", "response", err.reason, "lookup", lookup.Reason)
+	c.log().Warn("The outcome of a message stays open", "response", err.reason, "lookup", lookup.Code)
 	result := "later"
 	if err.reason == dedup.ReasonOutcomeUnknown {
 		result = "unknown"
@@ -286,7 +286,7 @@ func (c *call) lookUpTask(ctx context.Context) (found outbox.Exchange, challenge
 		Interface: endpoint, Transport: asClient, Memory: &c.lookupMemory, Namespace: c.key.Principal,
 	})
 	if err != nil {
-		return outbox.Exchange{Outcome: outbox.Refused, Reason: err.Error()}, nil
+		return outbox.Exchange{Outcome: outbox.Refused, Code: err.Error()}, nil
 	}
 	defer client.Close()
 	defer c.observeAgent("lookup", time.Now())
@@ -296,7 +296,7 @@ func (c *call) lookUpTask(ctx context.Context) (found outbox.Exchange, challenge
 		found = client.FindTask(ctx, outbox.Query{MessageID: c.messageID, ContextID: c.contextID})
 	}
 	if len(found.Others) > 0 { // the agent may list other senders' tasks, and nothing shows which task is this sender's
-		return outbox.Exchange{Outcome: outbox.Refused, Reason: "SeveralTasksHaveMessage"}, nil
+		return outbox.Exchange{Outcome: outbox.Refused, Code: "SeveralTasksHaveMessage"}, nil
 	}
 	return found, challenge
 }

@@ -114,7 +114,7 @@ a2a_delegation_oldest_undelivered_timestamp_seconds{agent="finance",client="team
 
 func TestGaugesCountFromTheStartOfARetry(t *testing.T) {
 	between, retrying := delegationTo("finance", v1alpha1.PhasePending, "RetryScheduled", 10), delegationTo("finance", v1alpha1.PhasePending, "Retrying", 20)
-	between.Status.TaskID, retrying.Status.Retries = "t-1", 1
+	between.Status.TaskID, retrying.Status.Delivery.Retry = "t-1", 1
 	retrying.Annotations = map[string]string{v1alpha1.AttemptAnnotation: `{"retry":{"number":1,"started":"1970-01-01T00:10:00Z"}}`}
 	c := newCollector(t)
 	c.delegations = []toolscache.Store{newStore(t, between, retrying)}

@@ -81,7 +81,7 @@ func CountChanges(agent types.NamespacedName, old, d *v1alpha1.Delegation, now t
 	if changes.HasMismatch {
 		mismatches.WithLabelValues(agent.Namespace, agent.Name).Inc()
 	}
-	if n := len(d.Status.Duplicates) - len(old.Status.Duplicates); n > 0 {
+	if n := len(d.Status.Delivery.Duplicates) - len(old.Status.Delivery.Duplicates); n > 0 {
 		duplicates.WithLabelValues(agent.Namespace, agent.Name).Add(float64(n))
 	}
 	if changes.IsFinished {
@@ -210,7 +210,7 @@ func (g gauges) addDelegation(agent types.NamespacedName, d *v1alpha1.Delegation
 			return // it waits for its retry, whose message isn't due yet
 		}
 		start := outbox.DeliveryStart(d)
-		if !intendedWaits[outbox.ReadyReason(&d.Status)] {
+		if !isWaitIntended(d.Status.Reason()) {
 			keepEarliest(undelivered, start)
 		}
 		if limit := d.Spec.DeliveryDeadline.Duration; limit > 0 {
@@ -222,10 +222,7 @@ func (g gauges) addDelegation(agent types.NamespacedName, d *v1alpha1.Delegation
 	}
 }
 
-// intendedWaits are the reasons of a message that waits because its author wants it to.
-var intendedWaits = map[string]bool{
-	v1alpha1.ReasonSuspended: true, v1alpha1.ReasonOlderAnswerFirst: true, v1alpha1.ReasonAnsweredByAnother: true,
-	v1alpha1.ReasonTargetNotFound: true, v1alpha1.ReasonTargetNotBound: true,
-	v1alpha1.ReasonTargetNotFinished: true, v1alpha1.ReasonTargetNotAsking: true, v1alpha1.ReasonInputNotReady: true,
-	v1alpha1.ReasonDependencyFailed: true,
+// isWaitIntended reports whether a message waits because its author wants it to.
+func isWaitIntended(reason v1alpha1.Reason) bool {
+	return reason.Class() == v1alpha1.ClassPaused || reason == v1alpha1.ReasonWaitingForDelegation
 }

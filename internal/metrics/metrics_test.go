@@ -25,9 +25,9 @@ var finance = types.NamespacedName{Namespace: "books", Name: "finance"}
 
 // exercise makes a series of each metric.
 func exercise(t *testing.T) {
-	d := delegationTo("finance", v1alpha1.PhaseRejected, v1alpha1.ReasonDigestMismatch, 0)
+	d := delegationTo("finance", v1alpha1.PhaseRejected, outbox.CodeDigestMismatch, 0)
 	d.Labels = map[string]string{v1alpha1.ScheduleLabel: "nightly"}
-	d.Status.Delivery, d.Status.Duplicates = v1alpha1.DeliveryAccepted, make([]v1alpha1.DuplicateTask, 2)
+	d.Status.Delivery.State, d.Status.Delivery.Duplicates = v1alpha1.DeliveryAccepted, make([]v1alpha1.DuplicateTask, 2)
 	CountChanges(finance, &v1alpha1.Delegation{}, d, time.Unix(90, 0))
 	CountChanges(finance, d, d, time.Unix(99, 0))
 	CountAttempt(finance, outbox.Refused)

@@ -145,7 +145,7 @@ func (w *world) advance() *world {
 func (w *world) result(operation Operation, outcome Outcome) *world {
 	r := &Result{Operation: operation, Started: w.Now, At: w.Now, Since: w.Now, Exchange: Exchange{Outcome: outcome}}
 	if outcome != Accepted {
-		r.Reason, r.Detail = string(outcome)+"Reason", "the detail"
+		r.Code, r.Detail = string(outcome)+"Reason", "the detail"
 	}
 	key := CallKey{Operation: operation}
 	switch operation {

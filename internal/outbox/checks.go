@@ -71,7 +71,7 @@ func (c *decision) explainUndelivered(p *Problem) *Problem {
 	}
 	r := c.Calls[CallKey{Operation: ListTasks}]
 	if c.canLookUp() && (r == nil || (r.Outcome != Refused && r.Outcome != Absent)) {
-		return c.explain(textUndeliveredUnasked, "why", p.Message).withReason(p.Reason)
+		return c.explain(textUndeliveredUnasked, "why", p.Message)
 	}
 	return c.explain(textEarlierDeliveryUnknown, "why", p.Message)
 }
@@ -115,14 +115,12 @@ func (c *decision) isHarmless(other *v1alpha1.Delegation, id string) bool {
 	switch {
 	case other.UID == d.UID:
 		return true
-	case other.Namespace != d.Namespace && (d.UsesForeignAgent() || strings.HasPrefix(id, d.Namespace+"/")):
+	case other.Namespace != d.Namespace && strings.HasPrefix(id, d.Namespace+"/"):
 		return true // the id begins with the own namespace, so the other one was never sent with it
-	case other.UsesForeignAgent() && !mayUseID(other, id) && other.Status.TaskID == "":
-		return true // it is never sent with this id
 	}
 	s := &other.Status
-	return s.Phase.Finished() && IsOver(other) && (s.Delivery == "" || s.Delivery.Failed()) &&
-		readRetry(other).EarlierTasks == 0
+	return s.Phase.Finished() && IsOver(other) &&
+		(s.Delivery.State == "" || s.Delivery.State == v1alpha1.DeliveryNotAccepted) && readRetry(other).EarlierTasks == 0
 }
 
 // comesFirst reports whether another Delegation has the older right to an id: it may have been sent, or it is older.
@@ -195,7 +193,7 @@ func (c *decision) checkContext(target *v1alpha1.Delegation, name string) *Probl
 		return p
 	}
 	given, context := c.spec.ContextID, target.Status.ContextID
-	if given == "" || given == context {
+	if given == "" || given == context || mapContextID(c.Delegation) == context {
 		return nil
 	}
 	return c.explain(textOtherContext, "target", name, "given", given, "context", context)
@@ -225,7 +223,7 @@ func (c *decision) mayExistAlready() bool {
 		return false
 	}
 	r := c.Calls[CallKey{Operation: ListTasks}]
-	return r == nil || r.Outcome != Absent || r.Reason == v1alpha1.ReasonHistoryMissing
+	return r == nil || r.Outcome != Absent || r.Code == CodeHistoryMissing
 }
 
 // lookUpOldTask looks up a messageId of the manifest before its first attempt. So a cluster that was rebuilt from Git
@@ -251,7 +249,7 @@ func (c *decision) lookUpOldTask() Step {
 		return nil
 	}
 	// The time on record is for all replicas. If each wrote its own, they would go on writing.
-	planned := c.status.NextAttemptTime
+	planned := c.status.Delivery.NextAttemptTime
 	if planned != nil && planned.After(c.Now) && r.Credentials == c.Agent.Credentials {
 		return Wait{Until: earliest(planned.Time, c.deliveryDeadline())}
 	}
@@ -265,18 +263,14 @@ func (c *decision) lookUpOldTask() Step {
 	case r.isOld:
 		return Wait{Until: earliest(next, c.deliveryDeadline())}
 	}
-	p := c.explain(textCanNeverAsk, "reason", r.Reason)
-	switch {
-	case r.Outcome == Unauthorized:
-		p = c.explainCredentials(r)
-	case r.Outcome == NotSent && r.Reason != v1alpha1.ReasonEndpointNotFound:
-		p = c.explain(textCantAsk, "reason", r.Reason) // an agent that is down accepts no message either
+	p := c.explain(textCanNeverAsk, "code", r.Code)
+	if r.Outcome == NotSent && r.Code != CodeEndpointNotFound {
+		p = c.explain(textCantAsk, "code", r.Code) // an agent that is down accepts no message either
 	}
 	s := c.newDraft()
-	s.LastError = c.describeError(r)
-	s.NextAttemptTime = stampTime(next.Add(time.Second - 1))
-	s.setDelivery(s.Delivery, p.Reason, "the agent has not accepted the message")
-	s.report(p)
+	s.Delivery.LastError = c.describeError(r)
+	s.Delivery.NextAttemptTime = stampTime(next.Add(time.Second - 1))
+	s.report(c.explainFailedCall(r, p))
 	return until(c.update(s, c.waitForDeadline()), next)
 }
 
@@ -308,7 +302,7 @@ func (c *decision) awaitCorrection() Step {
 	case !c.wentTo(&c.Agent):
 		return nil
 	}
-	return c.hold(c.explainCorrection(c.status.LastError), Wait{Until: c.capAtDeadline(time.Time{})})
+	return c.hold(c.explainCorrection(c.status.Delivery.LastError.Message), Wait{Until: c.capAtDeadline(time.Time{})})
 }
 
 // explainCorrection says what to correct in the RemoteAgent. The detail is the agent's, and names a URL or version.
@@ -320,15 +314,17 @@ func (c *decision) explainCorrection(detail string) *Problem {
 }
 
 // explainCredentials says how to correct rejected credentials. It doesn't name those of another namespace.
-func (c *decision) explainCredentials(r *Result) *Problem {
+func (c *decision) explainCredentials(code Code) *Problem {
 	id := c.Agent.Identity
 	switch {
 	case c.Delegation.UsesForeignAgent():
-		return c.explain(textForeignCredentials, "reason", r.Reason)
+		return c.explain(textForeignCredentials, "code", code)
+	case code == CodeCredentialsRefused:
+		return c.explain(textTokenRefused)
 	case id.SecretCommand != "":
-		return c.explain(textWrongSecret, "reason", r.Reason, "command", id.SecretCommand)
+		return c.explain(textWrongSecret, "code", code, "command", id.SecretCommand)
 	case id.ServiceAccount != "":
-		return c.explain(textWrongToken, "reason", r.Reason, "account", id.ServiceAccount, "audience", id.Audience)
+		return c.explain(textWrongToken, "code", code, "account", id.ServiceAccount, "audience", id.Audience)
 	}
-	return c.explain(textNoCredentials, "reason", r.Reason)
+	return c.explain(textNoCredentials, "code", code)
 }

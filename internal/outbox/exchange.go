@@ -40,8 +40,8 @@ const (
 type Exchange struct {
 	// Outcome is what it proved.
 	Outcome Outcome
-	// Reason is a CamelCase word for the cause, fit for a condition's reason; empty when Accepted.
-	Reason string
+	// Code names the cause; empty when Accepted.
+	Code Code
 	// Detail is for people: one line without control characters, credentials or payload, at most 1 KiB.
 	Detail string
 	// RetryAfter is how long the agent asked to be left alone (RFC 9110, section 10.2.3); 0 where it did not.
@@ -51,9 +51,9 @@ type Exchange struct {
 	Task *Task
 	// Others are further tasks that the agent made of the same message.
 	Others []string
-	// Reply is the text of the agent's direct Message, where it made no task. ReplyParts are all parts of it, complete.
-	Reply      *string
-	ReplyParts []ArtifactPart
+	// Response is the text of the agent's direct Message, if it made no task. ResponseParts are all parts of it.
+	Response      *string
+	ResponseParts []ArtifactPart
 }
 
 // Task is a snapshot of an agent's task.
@@ -145,7 +145,7 @@ func (r *Result) isConclusive() bool { return r.Outcome == Accepted || r.Outcome
 // isResponse reports whether the agent responded to a request to cancel. If it shows another task under the id, that
 // counts after a minute, as in polls: each replica of an agent may have a task of that id.
 func (r *Result) isResponse() bool {
-	if r.Reason == v1alpha1.ReasonForeignTask && r.At.Sub(r.Since) < taskLostAfter {
+	if r.Code == CodeForeignTask && r.At.Sub(r.Since) < taskLostAfter {
 		return false
 	}
 	return r.isConclusive() || r.Outcome == Refused
@@ -188,7 +188,7 @@ func (c Calls) dropPayloadExcept(operation Operation) {
 			continue
 		}
 		kept := *r
-		kept.Task, kept.Reply, kept.ReplyParts, kept.Others, kept.isOld = nil, nil, nil, nil, true
+		kept.Task, kept.Response, kept.ResponseParts, kept.Others, kept.isOld = nil, nil, nil, nil, true
 		c[key] = &kept
 	}
 }

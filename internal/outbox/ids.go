@@ -5,6 +5,9 @@ package outbox
 
 import (
 	"cmp"
+	"crypto/sha256"
+	"fmt"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -35,7 +38,7 @@ func Address(d *v1alpha1.Delegation, related Related, agentNamesContexts bool) E
 }
 
 func address(d *v1alpha1.Delegation, journal Journal, related Related, agentNamesContexts bool) Envelope {
-	e := Envelope{MessageID: journal.Retry.messageID(d), ContextID: d.Spec.ContextID, Encoding: LatestEncoding}
+	e := Envelope{MessageID: journal.Retry.messageID(d), ContextID: mapContextID(d), Encoding: LatestEncoding}
 	if attempt := journal.Attempt; attempt != nil {
 		e.TaskID, e.References, e.Encoding = attempt.Task, attempt.References, max(attempt.Encoding, 1)
 		if attempt.Context != nil {
@@ -46,7 +49,7 @@ func address(d *v1alpha1.Delegation, journal Journal, related Related, agentName
 	switch {
 	case d.Spec.Continues != nil:
 		if job := related.Job; job != nil {
-			e.TaskID, e.ContextID = job.Status.TaskID, cmp.Or(e.ContextID, job.Status.ContextID)
+			e.TaskID, e.ContextID = job.Status.TaskID, cmp.Or(job.Status.ContextID, e.ContextID)
 		}
 	case len(d.Spec.Refines) > 0:
 		for i, target := range related.Refined {
@@ -55,27 +58,27 @@ func address(d *v1alpha1.Delegation, journal Journal, related Related, agentName
 			}
 			e.References = append(e.References, target.Status.TaskID)
 			if i == 0 {
-				e.ContextID = cmp.Or(e.ContextID, target.Status.ContextID)
+				e.ContextID = cmp.Or(target.Status.ContextID, e.ContextID)
 			}
 		}
 	case e.ContextID == "" && !agentNamesContexts:
-		e.ContextID = makeContextID(d, e.MessageID)
+		e.ContextID = makeContextID(d.Namespace, "message", e.MessageID)
 	}
 	return e
 }
 
-// Namespaces that share a RemoteAgent are one caller to the agent. The form of their ids keeps them apart: an id that
-// one of them sends or looks up begins with its name.
+// Namespaces that share a RemoteAgent are one caller to the agent. The form of their ids keeps them apart: a tenant's
+// messageIds begin with the name of its namespace, and its contextIds with a hash of that name.
 
-// MessageID returns the spec.messageId that d has, or will have with its first attempt.
+// SpecMessageID returns the spec.messageId that d has, or will have with its first attempt.
+func SpecMessageID(d *v1alpha1.Delegation) string { return cmp.Or(d.Spec.MessageID, string(d.UID)) }
+
+// MessageID returns the id under which the message of d's first task is sent.
 func MessageID(d *v1alpha1.Delegation) string {
-	switch {
-	case d.Spec.MessageID != "":
-		return d.Spec.MessageID
-	case d.UsesForeignAgent():
-		return d.Namespace + "/" + string(d.UID)
+	if d.UsesForeignAgent() {
+		return d.Namespace + "/" + SpecMessageID(d)
 	}
-	return string(d.UID)
+	return SpecMessageID(d)
 }
 
 // retryInfix stands between a job's messageId and the number of its earlier tasks.
@@ -105,32 +108,57 @@ func SplitMessageID(sent string) (messageID string, earlierTasks int32) {
 	return sent[:i], int32(n)
 }
 
-// makeContextID returns the id of the context that a message begins. It keeps the namespace in front, as mayUseID
-// demands. The agent may be shared later, so this doesn't depend on the agent.
-func makeContextID(d *v1alpha1.Delegation, messageID string) string {
-	if rest, ok := strings.CutPrefix(messageID, d.Namespace+"/"); ok {
-		return d.Namespace + "/c-" + rest
-	}
-	return "c-" + messageID
+// makeContextID returns a version 8 UUID (RFC 9562), since some agents accept only UUIDs. Its first half is a hash of
+// the namespace, and its second half a hash of a name. The kind keeps messageIds and users' contextIds apart.
+func makeContextID(namespace, kind, name string) string {
+	owner, rest := sha256.Sum256([]byte(namespace)), sha256.Sum256([]byte(namespace+"/"+kind+"/"+name))
+	id := slices.Concat(owner[:8], rest[:8])
+	id[6], id[8] = id[6]&0x0f|0x80, id[8]&0x3f|0x80 // the version and the variant
+	return fmt.Sprintf("%x-%x-%x-%x-%x", id[:4], id[4:6], id[6:8], id[8:10], id[10:])
 }
 
-// ParseContextID returns the messageId that the operator made a contextId of; false for one of another form.
-func ParseContextID(contextID string) (messageID string, ok bool) {
-	namespace, rest, isShared := strings.Cut(contextID, "/c-")
-	if isShared && !strings.Contains(namespace, "/") {
-		return namespace + "/" + rest, true
+var (
+	// version8 matches the digits of a version 8 UUID, and captures the first half.
+	version8 = regexp.MustCompile(`^([0-9a-f]{12}8[0-9a-f]{3})[89ab][0-9a-f]{15}$`)
+	// uuidDecoration is what parsers of UUIDs ignore, so that an agent may take several spellings for one id.
+	uuidDecoration = regexp.MustCompile(`urn:|uuid:|[^0-9a-z]`)
+)
+
+// readContextOwner returns the half of a version 8 UUID that stands for a namespace; empty for any other id.
+func readContextOwner(id string) string {
+	if match := version8.FindStringSubmatch(uuidDecoration.ReplaceAllString(strings.ToLower(id), "")); match != nil {
+		return match[1]
 	}
-	return strings.CutPrefix(contextID, "c-")
+	return ""
 }
 
-// mayUseID reports whether d's namespace may use an id at an agent that it shares. In the RemoteAgent's own namespace
-// these are all ids that don't begin with the name of another one.
-func mayUseID(d *v1alpha1.Delegation, id string) bool {
-	namespace, _, isNamed := strings.Cut(id, "/")
-	if d.UsesForeignAgent() {
-		return id == "" || (isNamed && namespace == d.Namespace)
+// isContextOf reports whether a contextId has the form that makeContextID gives those of a namespace.
+func isContextOf(namespace, id string) bool {
+	const firstHalf = len("00000000-0000-8000-")
+	return readContextOwner(id) != "" && strings.HasPrefix(id, makeContextID(namespace, "", "")[:firstHalf])
+}
+
+// mapContextID returns spec.contextId as it is sent. A tenant's own name for a conversation becomes a UUID of its
+// namespace. A version 8 UUID stays: it is copied from a status, and mayUseContextID checks whose it is.
+func mapContextID(d *v1alpha1.Delegation) string {
+	id := d.Spec.ContextID
+	if id == "" || !d.UsesForeignAgent() || readContextOwner(id) != "" {
+		return id
 	}
-	return !isNamed || namespace == d.Namespace || len(validation.IsDNS1123Label(namespace)) > 0
+	return makeContextID(d.Namespace, "context", id)
+}
+
+// mayUseContextID reports whether d may send a contextId. Each namespace has its own version 8 UUIDs, and all other ids
+// belong to the RemoteAgent's namespace.
+func mayUseContextID(d *v1alpha1.Delegation, id string) bool {
+	return id == "" || isContextOf(d.Namespace, id) || (!d.UsesForeignAgent() && readContextOwner(id) == "")
+}
+
+// mayUseMessageID reports whether d may send a messageId to a shared agent. The RemoteAgent's own namespace may use all
+// ids that don't begin with the name of another namespace.
+func mayUseMessageID(d *v1alpha1.Delegation, id string) bool {
+	namespace, _, hasPrefix := strings.Cut(id, "/")
+	return !hasPrefix || namespace == d.Namespace || len(validation.IsDNS1123Label(namespace)) > 0
 }
 
 // isShared reports whether Delegations of several namespaces use the agent.
@@ -142,14 +170,15 @@ func (c *decision) checkIDs() *Problem {
 	switch {
 	case c.namesForeignTask():
 		return c.explain(textJournalForged, "task", c.envelope.TaskID)
+	case (c.isShared() || c.attempt == nil) &&
+		!mayUseContextID(c.Delegation, c.envelope.ContextID) && !c.usesTargetContext():
+		return c.explain(textContextIDOfOthers, "id", c.envelope.ContextID)
 	case !c.isShared():
 		return nil
 	case c.attempt != nil && (c.hasOtherAgent(c.Related.Job) || slices.ContainsFunc(c.Related.Refined, c.hasOtherAgent)):
 		return c.explain(textJournalForged, "task", c.envelope.TaskID)
-	case !mayUseID(c.Delegation, c.envelope.MessageID):
-		return c.explainID(textMessageIDNotNamespaced, textMessageIDOfOthers, c.envelope.MessageID)
-	case !mayUseID(c.Delegation, c.envelope.ContextID) && !c.usesTargetContext():
-		return c.explainID(textContextIDNotNamespaced, textContextIDOfOthers, c.envelope.ContextID)
+	case !mayUseMessageID(c.Delegation, c.envelope.MessageID):
+		return c.explain(textMessageIDOfOthers, "id", c.envelope.MessageID)
 	case c.attempt != nil && !c.namesTargetTasks():
 		return c.explain(textJournalUnconfirmed)
 	}
@@ -159,14 +188,6 @@ func (c *decision) checkIDs() *Problem {
 // hasOtherAgent reports whether a target is at another agent. A tenant's own agent can give its task any ids.
 func (c *decision) hasOtherAgent(target *v1alpha1.Delegation) bool {
 	return target != nil && target.AgentKey() != c.Delegation.AgentKey()
-}
-
-// explainID tells a tenant of an agent how its ids have to begin, and the agent's own namespace how they must not.
-func (c *decision) explainID(tenant, owner text, id string) *Problem {
-	if c.Delegation.UsesForeignAgent() {
-		return c.explain(tenant, "id", id, "suggestion", c.Delegation.Namespace+"/"+id[strings.LastIndex(id, "/")+1:])
-	}
-	return c.explain(owner, "id", id)
 }
 
 // usesTargetContext reports whether the message's context is that of the Delegation that it continues or refines.

@@ -133,11 +133,11 @@ func readRetry(d *v1alpha1.Delegation) Retry {
 
 func restoreRetry(d *v1alpha1.Delegation, journalled Retry) Retry {
 	s := &d.Status
-	if journalled.Number >= s.Retries {
+	if journalled.Number >= s.Delivery.Retry {
 		return journalled
 	}
-	retry := Retry{Number: s.Retries}
-	_, retry.EarlierTasks = SplitMessageID(s.MessageID)
+	retry := Retry{Number: s.Delivery.Retry}
+	_, retry.EarlierTasks = SplitMessageID(s.Delivery.MessageID)
 	if n := len(s.RetryHistory); n > 0 {
 		retry.Started = s.RetryHistory[n-1].Time.Time
 	}
@@ -162,16 +162,16 @@ func wasAttempted(d *v1alpha1.Delegation) bool {
 // who removes a journal isn't sending.
 func restoreAttempt(d *v1alpha1.Delegation, task string) *Attempt {
 	status := &d.Status
-	a := &Attempt{Number: max(status.Attempts, 1), Body: status.BodyDigest, First: d.CreationTimestamp.Time, Task: task}
-	if status.FirstAttemptTime != nil {
-		a.First = status.FirstAttemptTime.Time
+	a := &Attempt{Number: max(status.Attempts, 1), First: d.CreationTimestamp.Time, Task: task}
+	if status.Delivery.FirstAttemptTime != nil {
+		a.First = status.Delivery.FirstAttemptTime.Time
 	}
 	a.Started = a.First
-	if status.LastAttemptTime != nil {
-		a.Started = status.LastAttemptTime.Time
+	if status.Delivery.LastAttemptTime != nil {
+		a.Started = status.Delivery.LastAttemptTime.Time
 	}
 	a.Deadline = a.Started
-	if status.Attempts > 0 && status.Delivery.Failed() && status.Delivery != v1alpha1.DeliveryNotFound {
+	if d := status.Delivery; d.State == v1alpha1.DeliveryNotAccepted && d.LastError.Code != CodeMessageNotFound {
 		a.Number++ // the status has the outcome of all its attempts, but the journal may have had one more
 	}
 	return a

@@ -124,14 +124,14 @@ func continuationRows() []row {
 	gone := replyTo(input).claimedBy(otherReply(v1alpha1.PhaseSending))
 	gone.Related.Replier = nil
 	abandoned := otherReply(v1alpha1.PhaseUnknown)
-	abandoned.Status.Resolution = &v1alpha1.ResolutionStatus{Action: v1alpha1.ResolutionAbandon}
+	abandoned.Status.Delivery.Resolution = &v1alpha1.ResolutionStatus{Action: v1alpha1.ResolutionAbandon}
 	envelope := func(t *testing.T, a Step, _ *v1alpha1.DelegationStatus) {
 		if s, ok := a.(Call); ok && (s.Envelope.TaskID != "t-5a" || s.Envelope.ContextID != "c-recon-09" || s.Attempt.Task != "t-5a" || s.Attempt.Before == nil) {
 			t.Errorf("the reply is sent as %+v in attempt %+v", s.Envelope, s.Attempt)
 		}
 	}
 	coarse := replyTo(input).claimed()
-	coarse.Related.Job.Status.StateTimestamp = &metav1.MicroTime{Time: start.Truncate(time.Second)}
+	coarse.Related.Job.Status.StateTime = &metav1.MicroTime{Time: start.Truncate(time.Second)}
 	noProof := func(t *testing.T, a Step, _ *v1alpha1.DelegationStatus) {
 		if s, ok := a.(Call); ok && s.Attempt.Before != nil {
 			t.Error("the journal has the question's timestamp, which a later question of the same second has too")
@@ -200,7 +200,7 @@ func replyRows() []row {
 	moved := asksStill(lost(), "m-70")
 	moved.Agent.Endpoint = "endpoint-2"
 	elsewhere := sent().result(SendMessage, Ambiguous)
-	elsewhere.Result.Reason = v1alpha1.ReasonForeignTask
+	elsewhere.Result.Code = CodeForeignTask
 	elsewhere.write()
 	cited := asksStill(lost(), "m-70")
 	cited.Result.Task.Cited = []string{"uid-1"}
@@ -619,10 +619,10 @@ func duplicateRows() []row {
 	two.attempt(2).Result.Others = []string{"t-5b", "t-5a"}
 	late := newWorld().bound(v1alpha1.TaskStateWorking).task(SendMessage, "t-5b", v1alpha1.TaskStateWorking, start)
 	canceled := newWorld().bound(v1alpha1.TaskStateCompleted)
-	canceled.Delegation.Status.Duplicates = []v1alpha1.DuplicateTask{{TaskID: "t-5b"}}
+	canceled.Delegation.Status.Delivery.Duplicates = []v1alpha1.DuplicateTask{{TaskID: "t-5b"}}
 	canceled.result(CancelTask, Accepted).about("t-5b")
 	stubborn := newWorld().bound(v1alpha1.TaskStateWorking)
-	stubborn.Delegation.Status.Duplicates = []v1alpha1.DuplicateTask{{TaskID: "t-5b"}}
+	stubborn.Delegation.Status.Delivery.Duplicates = []v1alpha1.DuplicateTask{{TaskID: "t-5b"}}
 	stubborn.result(CancelTask, Ambiguous).about("t-5b")
 	asks := func(t *testing.T, a Step, s *v1alpha1.DelegationStatus) {
 		if ask, ok := a.(Call); ok && (ask.Operation != CancelTask || ask.TaskID != "t-5b" || s.TaskID != "t-5a") {
@@ -658,7 +658,7 @@ func refusedAdoption() *world {
 func refusedCopyRows() []row {
 	refused := func(lookup v1alpha1.LookupMode, reason string) *world {
 		w := newWorld().lookup(lookup).deduplicating().recorded(1, Ambiguous).journalled(2).result(SendMessage, Refused).attempt(2)
-		w.Result.Reason = reason
+		w.Result.Code = reason
 		return w
 	}
 	return []row{
@@ -668,8 +668,8 @@ func refusedCopyRows() []row {
 			world: refused(v1alpha1.LookupNone, "BadRequest").at(time.Hour), want: Wait{}, writes: 2, phase: v1alpha1.PhaseUnknown,
 			reason: v1alpha1.ReasonOutcomeUnknown, check: delivered(metav1.ConditionUnknown)},
 		{name: "a refused copy is rejected if the agent has another body under the messageId",
-			world: refused(v1alpha1.LookupBestEffort, v1alpha1.ReasonDigestMismatch), want: Wait{}, writes: 1, phase: v1alpha1.PhaseRejected,
-			reason: v1alpha1.ReasonDigestMismatch},
+			world: refused(v1alpha1.LookupBestEffort, CodeDigestMismatch), want: Wait{}, writes: 1, phase: v1alpha1.PhaseRejected,
+			reason: CodeDigestMismatch},
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/conditions"
 )
 
 const (
@@ -65,6 +66,14 @@ type decision struct {
 
 // Next returns the next step for a Delegation.
 func Next(s State) Step {
+	step := decide(s)
+	if end := conditions.GraceEnd(s.Delegation.Status.Conditions); end.After(s.Now) {
+		return until(step, end)
+	}
+	return step
+}
+
+func decide(s State) Step {
 	c, journalErr := newDecision(s)
 	if c.isJournalAhead() {
 		return c.resetStatus()
@@ -102,7 +111,7 @@ func Next(s State) Step {
 func newDecision(s State) (*decision, error) {
 	c := &decision{State: s, spec: &s.Delegation.Spec, status: &s.Delegation.Status}
 	journal, err := ReadJournal(s.Delegation)
-	isLost := journal == Journal{} || journal.Retry.Number < c.status.Retries
+	isLost := journal == Journal{} || journal.Retry.Number < c.status.Delivery.Retry
 	if isLost {
 		journal = Journal{Retry: restoreRetry(s.Delegation, journal.Retry)}
 	}
@@ -120,19 +129,13 @@ func newDecision(s State) (*decision, error) {
 }
 
 // IsOver reports whether nothing more will happen, unless a person requests a retry.
-func IsOver(d *v1alpha1.Delegation) bool { return isFinal(&d.Status) && !IsRetryPending(d) }
-
-// isFinal reports whether the phase is terminal, or a person abandoned the message.
-func isFinal(s *v1alpha1.DelegationStatus) bool {
-	isAbandoned := s.Resolution != nil && s.Resolution.Action == v1alpha1.ResolutionAbandon
-	return s.Phase.Finished() || (s.Phase == v1alpha1.PhaseUnknown && isAbandoned)
-}
+func IsOver(d *v1alpha1.Delegation) bool { return d.Status.IsFinished() && !IsRetryPending(d) }
 
 // IsSettled reports whether the Delegation is over, and no duplicate task is left to cancel.
 func IsSettled(d *v1alpha1.Delegation) bool { return IsOver(d) && !hasUncanceledDuplicates(&d.Status) }
 
 func hasUncanceledDuplicates(s *v1alpha1.DelegationStatus) bool {
-	return slices.ContainsFunc(s.Duplicates, func(t v1alpha1.DuplicateTask) bool { return !t.Canceled })
+	return slices.ContainsFunc(s.Delivery.Duplicates, func(t v1alpha1.DuplicateTask) bool { return !t.Canceled })
 }
 
 // sendFirst makes the first attempt of the job or of a retry, unless something speaks against it. What ends the message
@@ -199,7 +202,7 @@ func (c *decision) sendAfterFailure() Step {
 		return c.endUnsent()
 	case c.hasPassed(c.notAfter()):
 		return c.hold(c.checkExpiry(), Wait{})
-	case c.status.Delivery == v1alpha1.DeliveryWrongEndpoint && !c.isResendWanted():
+	case c.hasError(CodeWrongEndpoint) && !c.isResendWanted():
 		if step := c.awaitCorrection(); step != nil {
 			return step
 		}
@@ -215,7 +218,7 @@ func (c *decision) recover() Step {
 	switch {
 	case c.hasPassed(c.deliveryDeadline()) && !c.Now.Before(c.attempt.Deadline):
 		return c.endRecovery()
-	case c.status.Delivery == v1alpha1.DeliveryInProgress && c.canEncode() && (c.canSendCopy() || !c.Agent.Deduplicates):
+	case c.hasError(CodeInProgress) && c.canEncode() && (c.canSendCopy() || !c.Agent.Deduplicates):
 		return c.sendNextAttempt()
 	case c.Agent.Problem != nil:
 		return c.holdAttempt(c.Agent.Problem)
@@ -234,9 +237,7 @@ func (c *decision) recover() Step {
 // agent that refused a copy, or lost track of it, gets a lookup instead. So does a reply that must not arrive now.
 func (c *decision) canSendCopy() bool {
 	isWithdrawn := c.spec.Continues != nil && isStopped(c.Delegation)
-	delivery := c.status.Delivery
-	if isWithdrawn || c.asksOtherQuestion() ||
-		delivery == v1alpha1.DeliveryCopyRefused || delivery == v1alpha1.DeliveryCopyUnresolved {
+	if isWithdrawn || c.asksOtherQuestion() || c.hasError(CodeCopyRefused) || c.hasError(CodeCopyUnresolved) {
 		return false
 	}
 	return c.Agent.Deduplicates && c.canEncode() &&
@@ -255,7 +256,7 @@ func (c *decision) sendNextAttempt() Step {
 		return c.holdAttempt(c.explain(textSourceChange, "digest", c.attempt.Body))
 	}
 	if due := c.nextAttempt(); c.Now.Before(due) {
-		if c.allFailed(c.attempt.Number) || c.status.Delivery == v1alpha1.DeliveryInProgress {
+		if c.allFailed(c.attempt.Number) || c.hasError(CodeInProgress) {
 			return Wait{Until: c.capAtDeadline(due)}
 		}
 		return c.noteRecovery(Wait{Until: c.capAtDeadline(due)})
@@ -278,16 +279,16 @@ func (c *decision) nextAttempt() time.Time {
 	if hasRecord && isCorrected {
 		return c.Now
 	}
-	if !hasRecord || c.status.NextAttemptTime == nil {
+	if !hasRecord || c.status.Delivery.NextAttemptTime == nil {
 		return earliest(c.attempt.Started.Add(c.backoff(2*firstBackoff, maxBackoff)), c.attempt.Deadline)
 	}
-	return c.status.NextAttemptTime.Time
+	return c.status.Delivery.NextAttemptTime.Time
 }
 
 // planAttempt returns the call for attempt n.
 func (c *decision) planAttempt(n int32, first time.Time) Step {
 	r := c.Calls[CallKey{Operation: SendMessage}]
-	if r != nil && r.Attempt.Number == n && r.Reason == v1alpha1.ReasonJournalWriteFailed {
+	if r != nil && r.Attempt.Number == n && r.Code == CodeJournalWriteFailed {
 		if retry := r.At.Add(journalRetry); c.Now.Before(retry) {
 			p, isFirst := c.explain(textJournalFailed, "detail", r.Detail), r.Since.Equal(r.At)
 			switch {
@@ -307,12 +308,12 @@ func (c *decision) planAttempt(n int32, first time.Time) Step {
 	switch job := c.Related.Job; {
 	case c.attempt != nil:
 		a.Before, a.Question = c.attempt.Before, c.attempt.Question
-		wentElsewhere := !c.wentToEndpoint() || c.status.Delivery == v1alpha1.DeliveryOtherTask
+		wentElsewhere := !c.wentToEndpoint() || c.hasError(CodeForeignTask)
 		a.Elsewhere = !c.allFailed(c.attempt.Number) && wentElsewhere
 	case job != nil:
 		a.Question = job.Status.OpenQuestion().Fingerprint.Message
 		// If the agent counts in seconds, the next question could have the same time.
-		if at := job.Status.StateTimestamp; at != nil && (at.Nanosecond() != 0 || c.Now.Sub(at.Time) > maxClockSkew) {
+		if at := job.Status.StateTime; at != nil && (at.Nanosecond() != 0 || c.Now.Sub(at.Time) > maxClockSkew) {
 			a.Before = &at.Time
 		}
 	}
@@ -345,7 +346,7 @@ func (c *decision) lookUp() Step {
 	case r.Outcome == Refused: // the agent doesn't list tasks, and another lookup can't help
 		return c.endRecoveryAfterDeadline()
 	case r.Outcome == Absent && !r.Started.Before(settled):
-		isProof := c.Agent.Lookup == v1alpha1.LookupAuthoritative && r.Reason != v1alpha1.ReasonHistoryMissing
+		isProof := c.Agent.Lookup == v1alpha1.LookupAuthoritative && r.Code != CodeHistoryMissing
 		if isProof && c.wentToEndpoint() {
 			return c.recordNotFound("the agent's tasks don't show the message, and its owner promised that they would")
 		}
@@ -366,7 +367,7 @@ func (c *decision) pollContinuedTask() Step {
 		if r.Task == nil && r.Outcome == Accepted {
 			return call // the task is kept for one pass only
 		}
-		if r.Task != nil && c.wentToEndpoint() && c.status.Delivery != v1alpha1.DeliveryOtherTask && c.lacksMessage(r.Task) {
+		if r.Task != nil && c.wentToEndpoint() && !c.hasError(CodeForeignTask) && c.lacksMessage(r.Task) {
 			return c.recordNotFound(
 				"the task still asks the question that it asked before the attempt, and its history doesn't have the message")
 		}
@@ -400,8 +401,8 @@ func (c *decision) lookUpAgain(r *Result, settled time.Time, call Call) Step {
 		return c.noteRecovery(wait)
 	}
 	attempt := fmt.Sprint(c.attempt.Number)
-	p := c.explain(textLookupFailed, "attempt", attempt, "how", c.describeRecovery(), "reason", r.Reason)
-	return c.noteAttempt(p, wait)
+	p := c.explain(textLookupFailed, "attempt", attempt, "how", c.describeRecovery(), "code", r.Code)
+	return c.noteAttempt(c.explainFailedCall(r, p), wait)
 }
 
 func lookupInterval(since time.Duration) time.Duration {
@@ -435,12 +436,7 @@ func (c *decision) endRecovery() Step {
 func (c *decision) recordUnknown(t text) Step {
 	s := c.newDraft()
 	c.copyJournal(s)
-	s.NextAttemptTime = nil
-	delivery, reason := v1alpha1.DeliveryOpen, v1alpha1.ReasonOutcomeUnknown
-	if c.status.Delivery == v1alpha1.DeliveryOtherTask {
-		delivery, reason = v1alpha1.DeliveryOtherTask, v1alpha1.ReasonForeignTask
-	}
-	s.setDelivery(delivery, reason, "the agent may have the message")
+	s.Delivery.State = v1alpha1.DeliveryOpen
 	s.report(c.explain(t, append(c.describeDecisions(), "evidence", c.describeEvidence())...))
 	return c.update(s, Wait{})
 }
@@ -458,7 +454,7 @@ func (c *decision) describeEvidence() string {
 	case r.Outcome == Accepted:
 		return "the task's history doesn't show the message"
 	}
-	return "the last search failed with " + r.Reason
+	return "the last search failed with " + r.Code
 }
 
 // endUnsent ends a message at its deadline. If an earlier Delegation may have sent it, a lookup comes first.
@@ -493,7 +489,7 @@ func (c *decision) finish() Step {
 		switch {
 		case !slices.Contains(c.Delegation.Finalizers, v1alpha1.DeliveryFinalizer):
 			return Wait{}
-		case c.status.Delivery.Open():
+		case c.status.Delivery.State == v1alpha1.DeliveryOpen:
 			return c.releaseAsOrphan("its outcome isn't known")
 		}
 		return c.release()
@@ -507,6 +503,9 @@ func (c *decision) finish() Step {
 	}
 	s := c.newDraft()
 	s.ObservedGeneration = c.Delegation.Generation
+	for i := range s.Conditions { // kubectl wait ignores a condition of an earlier generation
+		s.Conditions[i].ObservedGeneration = s.ObservedGeneration
+	}
 	return Update{Status: s.DelegationStatus, Event: c.describeRefusedRequest()}
 }
 
@@ -597,8 +596,8 @@ func (c *decision) cancelDeleted(limit time.Time) Step {
 	case !c.Now.Before(r.At.Add(cancelRetry)):
 		return call
 	}
-	p = c.explain(textCantCancel, "task", c.status.TaskID, "reason", r.Reason, "until", limit.UTC().Format(time.RFC3339))
-	return c.reportTask(p, Wait{Until: earliest(r.At.Add(cancelRetry), limit)})
+	p = c.explain(textCantCancel, "task", c.status.TaskID, "code", r.Code, "until", limit.UTC().Format(time.RFC3339))
+	return c.reportTask(c.explainFailedCall(r, p), Wait{Until: earliest(r.At.Add(cancelRetry), limit)})
 }
 
 // release lets a Delegation go, but not before the agent was asked to cancel its duplicate tasks.

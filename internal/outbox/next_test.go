@@ -142,7 +142,7 @@ func sendRows() []row {
 	out := func(o Outcome) *world { return newWorld().journalled(1).result(SendMessage, o) }
 	reply := out(Accepted)
 	text := "done"
-	reply.Result.Reply = &text
+	reply.Result.Response = &text
 	earlier := newWorld().deduplicating().journalled(2).task(SendMessage, "t-5a", v1alpha1.TaskStateWorking, start)
 	return []row{
 		{name: "a task in the response is bound", world: out(Accepted).task(SendMessage, "t-5a", v1alpha1.TaskStateSubmitted, start), want: Wait{}, writes: 1,
@@ -163,14 +163,14 @@ func sendRows() []row {
 		{name: "NotSent is sent immediately to a corrected URL", world: moved(NotSent), want: Call{Operation: SendMessage}, phase: v1alpha1.PhaseSending,
 			reason: "NotSentReason"},
 		{name: "InProgress isn't sent immediately to a corrected URL", world: moved(InProgress), want: Wait{}, phase: v1alpha1.PhaseSending,
-			reason: v1alpha1.ReasonInProgress},
+			reason: CodeInProgress},
 		{name: "Unauthorized is sent again immediately with new credentials", world: newCredentials(), want: Call{Operation: SendMessage},
 			phase: v1alpha1.PhasePending, reason: v1alpha1.ReasonAuthenticationFailed},
-		{name: "InProgress waits for a backoff", world: out(InProgress), want: Wait{}, writes: 1, phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonInProgress,
+		{name: "InProgress waits for a backoff", world: out(InProgress), want: Wait{}, writes: 1, phase: v1alpha1.PhaseSending, reason: CodeInProgress,
 			check: delivered(metav1.ConditionUnknown)},
 		{name: "InProgress is sent again after the backoff, even if the agent doesn't promise to deduplicate",
 			world: newWorld().lookup(v1alpha1.LookupNone).recorded(1, InProgress).at(3 * time.Second), want: Call{Operation: SendMessage}, phase: v1alpha1.PhaseSending,
-			reason: v1alpha1.ReasonInProgress, check: sends(2)},
+			reason: CodeInProgress, check: sends(2)},
 		{name: "Unresolved is looked up and not sent again", world: out(Unresolved), want: Call{}, writes: 2, phase: v1alpha1.PhaseSending,
 			reason: v1alpha1.ReasonRecovering, check: delivered(metav1.ConditionUnknown)},
 		{name: "a message whose source changed after the first attempt isn't sent again", world: changedSource(), want: Wait{}, writes: 1,
@@ -279,7 +279,7 @@ func spoiled(w *world) *world {
 
 func historyMissing() *world {
 	w := newWorld().lookup(v1alpha1.LookupAuthoritative).recorded(1, Ambiguous).at(timeout+settle).result(ListTasks, Absent)
-	w.Result.Reason = v1alpha1.ReasonHistoryMissing
+	w.Result.Code = CodeHistoryMissing
 	return w
 }
 
@@ -300,7 +300,7 @@ func unknownFor(d time.Duration) *world {
 
 // withForeignTask has an agent that has shown another task under the Delegation's taskId for some time.
 func withForeignTask(w *world, call Operation, since time.Duration) *world {
-	w.result(call, Absent).reason(v1alpha1.ReasonForeignTask)
+	w.result(call, Absent).reason(CodeForeignTask)
 	w.Result.Detail, w.Result.Since = "the agent shows another task", w.Now.Add(-since)
 	return w
 }
@@ -315,7 +315,7 @@ func boundRows() []row {
 	}
 	ahead := func() *world {
 		w := working()
-		w.Delegation.Status.StateTimestamp = &metav1.MicroTime{Time: start.AddDate(1, 0, 0)}
+		w.Delegation.Status.StateTime = &metav1.MicroTime{Time: start.AddDate(1, 0, 0)}
 		return w.task(GetTask, "t-5a", v1alpha1.TaskStateInputRequired, later)
 	}
 	away := working()
@@ -531,7 +531,7 @@ func TestTwoManagersDontCorrectEachOther(t *testing.T) {
 	adopting := newWorld().lookup(v1alpha1.LookupNone).recorded(1, Ambiguous).at(time.Hour)
 	adopting.write()
 	adopting.Delegation.Spec.Resolution = &v1alpha1.Resolution{Action: v1alpha1.ResolutionAdopt, TaskID: "t-9"}
-	unreachable := Exchange{Outcome: NotSent, Reason: "ConnectionFailed"}
+	unreachable := Exchange{Outcome: NotSent, Code: "ConnectionFailed"}
 	for _, c := range []struct {
 		name  string
 		world *world
@@ -542,9 +542,9 @@ func TestTwoManagersDontCorrectEachOther(t *testing.T) {
 		{"two managers write at most twice if only one can poll the task", newWorld().bound(v1alpha1.TaskStateWorking), CallKey{GetTask, "t-5a"},
 			Exchange{Outcome: Accepted}, unreachable},
 		{"two managers write at most twice if their requests to cancel fail in different ways", canceled, CallKey{CancelTask, "t-5a"},
-			Exchange{Outcome: Unauthorized, Reason: "HTTP401"}, unreachable},
+			Exchange{Outcome: Unauthorized, Code: "HTTP401"}, unreachable},
 		{"two managers write at most twice if only one sees that a task can't be adopted", adopting, CallKey{GetTask, "t-9"},
-			Exchange{Outcome: Absent, Reason: "TaskNotFound"}, unreachable},
+			Exchange{Outcome: Absent, Code: "TaskNotFound"}, unreachable},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			c.world.at(2 * time.Hour)
@@ -598,10 +598,10 @@ func TestFoundTaskIsNeverForgotten(t *testing.T) {
 
 func TestDeletionWaitsForDuplicateTasks(t *testing.T) {
 	w := newWorld().bound(v1alpha1.TaskStateCompleted)
-	w.Delegation.Status.Duplicates = []v1alpha1.DuplicateTask{{TaskID: "t-duplicate"}}
+	w.Delegation.Status.Delivery.Duplicates = []v1alpha1.DuplicateTask{{TaskID: "t-duplicate"}}
 	w.deleted(0).at(time.Second)
 	w.Calls = Calls{}
-	w.Calls.Add(CallKey{CancelTask, "t-duplicate"}, &Result{Exchange: Exchange{Outcome: Ambiguous, Reason: "Timeout"}}, w.Now)
+	w.Calls.Add(CallKey{CancelTask, "t-duplicate"}, &Result{Exchange: Exchange{Outcome: Ambiguous, Code: "Timeout"}}, w.Now)
 	if _, ok := Next(w.State).(Wait); !ok {
 		t.Errorf("the next step is %+v, want a Wait, since the duplicate task may still run", Next(w.State))
 	}
@@ -631,7 +631,7 @@ func TestNoPauseForAnUnreachableAgentExceeds30Seconds(t *testing.T) {
 	verifying := replyToJob(askingJob())
 	verifying.Delegation.Spec.Continues.Digest = verifying.Related.Job.Status.OpenQuestion().Digest
 	duplicate := newWorld().bound(v1alpha1.TaskStateCompleted)
-	duplicate.Delegation.Status.Duplicates = []v1alpha1.DuplicateTask{{TaskID: "t-5b"}}
+	duplicate.Delegation.Status.Delivery.Duplicates = []v1alpha1.DuplicateTask{{TaskID: "t-5b"}}
 	adopting := unknownFor(0).withSpec(func(s *v1alpha1.DelegationSpec) {
 		s.Resolution = &v1alpha1.Resolution{Action: v1alpha1.ResolutionAdopt, TaskID: "t-5a"}
 	})
@@ -657,7 +657,7 @@ func TestNoPauseForAnUnreachableAgentExceeds30Seconds(t *testing.T) {
 					if step.Operation == SendMessage {
 						w.sendNext(NotSent)
 					} else {
-						w.Calls.Add(step.Key(), &Result{Started: w.Now, Exchange: Exchange{Outcome: NotSent, Reason: "ConnectionFailed"}}, w.Now)
+						w.Calls.Add(step.Key(), &Result{Started: w.Now, Exchange: Exchange{Outcome: NotSent, Code: "ConnectionFailed"}}, w.Now)
 					}
 				case Wait:
 					if !step.Until.After(w.Now) || step.Until.Sub(last) > 30*time.Second {

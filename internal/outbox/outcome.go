@@ -22,7 +22,7 @@ func (c *decision) findAcceptance() *Result {
 	sent, listed := c.Calls[CallKey{Operation: SendMessage}], c.Calls[CallKey{Operation: ListTasks}]
 	polled := c.Calls[CallKey{GetTask, c.envelope.TaskID}]
 	switch {
-	case sent != nil && (sent.Task != nil || sent.Reply != nil) && sent.Outcome == Accepted:
+	case sent != nil && (sent.Task != nil || sent.Response != nil) && sent.Outcome == Accepted:
 		return sent
 	case c.hasForeignIDs:
 		return nil // what was found may belong to another namespace
@@ -41,7 +41,7 @@ func (c *decision) bind(r *Result) Step {
 	switch {
 	case r.Operation != SendMessage:
 		s.RecoveredBy = v1alpha1.RecoveredByLookup
-	case c.status.Resolution != nil && c.status.Resolution.Attempt > c.retry.EarlierAttempts:
+	case c.status.Delivery.Resolution != nil && c.status.Delivery.Resolution.Attempt > c.retry.EarlierAttempts:
 		s.RecoveredBy = v1alpha1.RecoveredByResolution
 	case !c.allFailed(r.Attempt.Number - 1):
 		s.RecoveredBy = v1alpha1.RecoveredByReplay
@@ -52,11 +52,11 @@ func (c *decision) bind(r *Result) Step {
 	if r.Task != nil || c.spec.Continues != nil {
 		return c.bindTask(s, r)
 	}
-	c.copyJournal(s)
-	s.LastError, s.StartTime, s.ContextID, s.Reply = "", stampTime(c.Now), c.envelope.ContextID, *r.Reply
-	const message = "the agent responded without a task"
-	s.setDelivery(v1alpha1.DeliveryAccepted, v1alpha1.ReasonReplied, message)
-	s.report(&Problem{Reason: v1alpha1.ReasonReplied, Phase: v1alpha1.PhaseCompleted, Message: message})
+	c.recordAcceptance(s)
+	s.ContextID = c.envelope.ContextID
+	s.report(&Problem{
+		Reason: v1alpha1.ReasonCompleted, Phase: v1alpha1.PhaseCompleted, Message: "the agent responded without a task",
+	})
 	return c.updateWith(s, r)
 }
 
@@ -65,26 +65,28 @@ func (c *decision) bindTask(s *draft, r *Result) Step {
 	if c.spec.Continues != nil {
 		return c.completeReply(s, r)
 	}
-	c.copyJournal(s)
-	s.LastError, s.StartTime, s.NextAttemptTime = "", stampTime(c.Now), nil
+	c.recordAcceptance(s)
 	s.TaskID, s.ContextID = r.Task.ID, cmp.Or(r.Task.ContextID, c.envelope.ContextID)
 	for _, other := range r.Others {
 		s.addDuplicate(other)
 	}
-	if c.attempt == nil {
-		s.setDelivery(v1alpha1.DeliveryAccepted, "Found", fmt.Sprintf(
-			"the agent had message %s with task %s before this Delegation sent anything. "+
-				"The content of that message wasn't compared", c.envelope.MessageID, r.Task.ID))
-	} else {
-		s.setDelivery(v1alpha1.DeliveryAccepted, "Bound", "the message is with task "+r.Task.ID)
-	}
 	return c.applyTask(s, r)
 }
+
+// recordAcceptance writes that the agent has the message.
+func (c *decision) recordAcceptance(s *draft) {
+	c.copyJournal(s)
+	s.StartTime, s.Delivery.State = stampTime(c.Now), v1alpha1.DeliveryAccepted
+	s.Delivery.LastError, s.Delivery.NextAttemptTime = v1alpha1.DeliveryError{}, nil
+}
+
+// hasError reports whether the latest outcome on record has a code.
+func (c *decision) hasError(code Code) bool { return c.status.Delivery.LastError.Code == code }
 
 // allFailed reports whether it is on record that the agent accepted none of this retry's attempts up to a number. An
 // attempt that is in the journal and not in the status has no known outcome.
 func (c *decision) allFailed(number int32) bool {
-	return number <= c.retry.EarlierAttempts || (c.status.Attempts >= number && c.status.Delivery.Failed())
+	return number <= c.retry.EarlierAttempts || (c.status.Attempts >= number && c.status.Delivery.State == v1alpha1.DeliveryNotAccepted)
 }
 
 // recordOutcome writes what this process's SendMessage proved, unless the agent accepted the message or the status has
@@ -100,81 +102,64 @@ func (c *decision) recordOutcome() Step {
 	}
 	// Another manager may have written that this attempt is open, since it can't see the response. A definite outcome
 	// replaces that. But an Unknown message stays as it is, since a person may have acted on it.
-	isDefinite := r.Outcome != Ambiguous || r.Reason == v1alpha1.ReasonForeignTask
-	isOpen := c.status.Delivery == v1alpha1.DeliveryOpen && c.status.Phase != v1alpha1.PhaseUnknown
+	isDefinite := r.Outcome != Ambiguous || r.Code == CodeForeignTask
+	isOpen := c.status.Delivery.State == v1alpha1.DeliveryOpen && c.status.Phase != v1alpha1.PhaseUnknown
 	if c.status.Attempts >= r.Attempt.Number && (!isOpen || !isDefinite) {
 		return nil
 	}
 	s, earlierFailed := c.newDraft(), c.allFailed(r.Attempt.Number-1)
 	c.copyJournal(s)
-	s.LastError = c.describeError(r)
+	s.Delivery.LastError, s.Delivery.State = c.describeError(r), v1alpha1.DeliveryOpen
+	if earlierFailed && r.Outcome != Ambiguous && r.Outcome != InProgress && r.Outcome != Unresolved {
+		s.Delivery.State = v1alpha1.DeliveryNotAccepted
+	}
 	switch {
 	case r.Outcome == Refused:
 		c.recordRefusal(s, r, earlierFailed)
 	case r.Outcome == InProgress:
-		s.setDelivery(v1alpha1.DeliveryInProgress, v1alpha1.ReasonInProgress,
-			"the agent is working on the first copy of the message")
 		c.planNextAttempt(s, r, firstBackoff, maxBackoff)
 		s.report(c.explain(textInProgress))
 	case r.Outcome == Unresolved:
-		s.setDelivery(v1alpha1.DeliveryCopyUnresolved, v1alpha1.ReasonCopyUnresolved,
-			"the agent had the message and doesn't know what became of it")
 		s.report(c.explain(textCopyLost))
 	case earlierFailed && r.Outcome == Unauthorized:
-		s.setDelivery(v1alpha1.DeliveryFailed, v1alpha1.ReasonAuthenticationFailed,
-			"the agent doesn't accept the operator's credentials")
 		c.planNextAttempt(s, r, firstAuthBackoff, maxAuthBackoff)
-		s.report(c.explainCredentials(r))
+		s.report(c.explainCredentials(r.Code))
 	case earlierFailed && r.Outcome == WrongEndpoint:
-		s.setDelivery(v1alpha1.DeliveryWrongEndpoint, v1alpha1.ReasonWrongEndpoint, "the agent did not act on the message")
 		s.report(c.explainCorrection(r.Detail))
 	case earlierFailed && r.Outcome == NotSent:
-		s.setDelivery(v1alpha1.DeliveryFailed, r.Reason, "the message did not reach the agent")
 		c.planNextAttempt(s, r, firstBackoff, maxBackoff)
 		s.report(c.explainNotReached(r))
 	default:
-		s.setDelivery(v1alpha1.DeliveryOpen, v1alpha1.ReasonRecovering, "the outcome of an attempt isn't known")
-		if r.Reason == v1alpha1.ReasonForeignTask {
-			s.setDelivery(v1alpha1.DeliveryOtherTask, r.Reason, "the agent may have the message: "+r.Detail)
-		}
+		s.Delivery.State = v1alpha1.DeliveryOpen
 		if c.canSendCopy() {
 			c.planNextAttempt(s, r, firstBackoff, maxBackoff)
 		}
-		s.report(c.explainRecovery())
+		s.report(c.explainRecovery(s.Delivery.LastError.Code))
 	}
 	return c.updateOutcome(s)
 }
 
 // recordRefusal writes what a refusal proved. If the message is a reply, this depends on the task that it continues.
 func (c *decision) recordRefusal(s *draft, r *Result, earlierFailed bool) {
-	failed := v1alpha1.DeliveryFailed
-	if !earlierFailed {
-		failed = v1alpha1.DeliveryCopyRefused
-	}
 	isReply := c.spec.Continues != nil && r.Task != nil
 	switch {
 	case isReply && r.Task.State.Terminal(): // agents name this error differently, so the task decides
-		s.setDelivery(failed, v1alpha1.ReasonTaskTerminal, "the agent refused the message")
 		target := c.spec.Continues.Name
 		s.report(c.explain(textTaskEnded, "task", c.envelope.TaskID, "state", string(r.Task.State), "target", target))
 	case isReply && c.isBusy(r):
-		if !earlierFailed {
-			failed = v1alpha1.DeliveryOpen
-		}
-		s.setDelivery(failed, v1alpha1.ReasonTaskBusy, "the agent accepts no message for the task now")
 		c.planNextAttempt(s, r, firstBackoff, maxBackoff)
-		p := c.explain(textTaskBusy, "task", c.envelope.TaskID, "reason", r.Reason)
+		p := c.explain(textTaskBusy, "task", c.envelope.TaskID, "code", r.Code)
 		if !earlierFailed {
 			p.Phase = v1alpha1.PhaseSending
 		}
 		s.report(p)
-	case !earlierFailed && r.Reason != v1alpha1.ReasonDigestMismatch:
-		s.setDelivery(failed, v1alpha1.ReasonCopyRefused,
-			"the agent refused a copy of the message, and may have accepted an earlier one")
-		s.report(c.explain(textCopyRefused, "reason", r.Reason))
+	case r.Code == CodeDigestMismatch:
+		s.report(c.explain(textOtherBody, "message", c.envelope.MessageID))
+	case !earlierFailed:
+		s.Delivery.LastError.Code = CodeCopyRefused
+		s.report(c.explain(textCopyRefused, "code", r.Code))
 	default:
-		s.setDelivery(failed, r.Reason, "the agent refused the message")
-		s.report(c.explain(textRefused, "detail", r.Detail).withReason(r.Reason))
+		s.report(c.explain(textRefused, "detail", r.Detail))
 	}
 }
 
@@ -192,12 +177,12 @@ func (c *decision) isBusy(r *Result) bool {
 func (c *decision) recordNotFound(why string) Step {
 	s := c.newDraft()
 	c.copyJournal(s)
-	if c.status.Delivery == v1alpha1.DeliveryCopyUnresolved {
-		s.setDelivery(v1alpha1.DeliveryFailed, v1alpha1.ReasonCopyUnresolved, why)
+	s.Delivery.State = v1alpha1.DeliveryNotAccepted
+	if c.hasError(CodeCopyUnresolved) {
 		s.report(c.explain(textCopyUnresolved, "message", c.envelope.MessageID))
 		return c.update(s, Wait{})
 	}
-	s.setDelivery(v1alpha1.DeliveryNotFound, v1alpha1.ReasonNotSent, why)
+	s.Delivery.LastError = v1alpha1.DeliveryError{Code: CodeMessageNotFound, Message: why}
 	s.report(c.explain(textNeverArrived))
 	return c.update(s, Wait{})
 }
@@ -205,35 +190,73 @@ func (c *decision) recordNotFound(why string) Step {
 // planNextAttempt sets the time of the next attempt, which is at least what the agent asked for.
 func (c *decision) planNextAttempt(s *draft, r *Result, first, limit time.Duration) {
 	wait := max(c.backoff(first, limit), min(r.RetryAfter, maxRetryAfter))
-	s.NextAttemptTime = stampTime(r.At.Add(wait + time.Second - 1))
+	s.Delivery.NextAttemptTime = stampTime(r.At.Add(wait + time.Second - 1))
 }
 
-// describeError returns status.lastError. Other namespaces get only the reason of a failure on the way to the agent,
-// since the detail names addresses and objects of the RemoteAgent's owner.
-func (c *decision) describeError(r *Result) string {
-	if r.Outcome != Refused && c.Delegation.UsesForeignAgent() {
-		return r.Reason
+// describeError returns status.delivery.lastError. If later decisions depend on the outcome, the code names it. Other
+// namespaces get no detail of a failure on the way to the agent, since it names addresses and objects of the owner.
+func (c *decision) describeError(r *Result) v1alpha1.DeliveryError {
+	e := v1alpha1.DeliveryError{Code: r.Code, Message: r.Detail}
+	switch r.Outcome {
+	case Unauthorized:
+		e.Code = CodeUnauthorized
+	case WrongEndpoint:
+		e.Code = CodeWrongEndpoint
+	case InProgress:
+		e.Code = CodeInProgress
+	case Unresolved:
+		e.Code = CodeCopyUnresolved
 	}
-	return r.Detail
+	if r.Outcome != Refused && c.Delegation.UsesForeignAgent() {
+		e.Message = ""
+	}
+	return e
 }
 
 // explainNotReached says why a message didn't reach the agent. Only the RemoteAgent's namespace gets the detail.
 func (c *decision) explainNotReached(r *Result) *Problem {
-	t, detail := textNotReached, ""
+	t, detail := textNotReached, " ("+r.Code+")"
 	if !c.Delegation.UsesForeignAgent() {
 		if r.Detail != "" {
-			detail = " (" + r.Detail + ")"
+			detail = " (" + r.Code + ": " + r.Detail + ")"
 		}
-		switch r.Reason {
-		case v1alpha1.ReasonNameNotResolved, v1alpha1.ReasonConnectionFailed, v1alpha1.ReasonEndpointNotFound:
+		switch r.Code {
+		case CodeNameNotResolved, CodeConnectionFailed, CodeEndpointNotFound:
 			t = textNotReachedURL
 		}
 	}
-	return c.explain(t, "detail", detail).withReason(r.Reason)
+	p := c.explain(t, "detail", detail)
+	if r.Code == CodeTooManyRequests {
+		p.Reason = v1alpha1.ReasonAgentBusy
+	}
+	return c.explainFailedCall(r, p)
 }
 
-func (c *decision) explainRecovery() *Problem {
-	return c.explain(textRecovering, "attempt", fmt.Sprint(c.attempt.Number), "how", c.describeRecovery())
+// explainFailedCall returns p, which says that the operator repeats a call, unless only a person can make that call
+// succeed.
+func (c *decision) explainFailedCall(r *Result, p *Problem) *Problem {
+	return c.explainError(c.describeError(r).Code, p)
+}
+
+func (c *decision) explainError(code Code, p *Problem) *Problem {
+	switch code {
+	case CodeUnauthorized, CodeCredentialsRefused:
+		denial := c.explainCredentials(code)
+		return &Problem{Reason: denial.Reason, Message: denial.Message, Phase: p.Phase}
+	case CodeEgressDenied:
+		return &Problem{Reason: v1alpha1.ReasonEgressDenied, Message: p.Message, Phase: p.Phase}
+	}
+	return p
+}
+
+// explainRecovery says how the operator goes on after an attempt whose outcome isn't known. The code is that of the
+// latest copy's error.
+func (c *decision) explainRecovery(code Code) *Problem {
+	p := c.explain(textRecovering, "attempt", fmt.Sprint(c.attempt.Number), "how", c.describeRecovery())
+	if !c.canSendCopy() {
+		return p
+	}
+	return c.explainError(code, p)
 }
 
 // describeRecovery says how the operator finds out the outcome of an attempt.
@@ -258,24 +281,16 @@ func (c *decision) copyJournal(s *draft) {
 		return
 	}
 	s.Attempts = max(s.Attempts, c.attempt.Number)
-	s.BodyDigest = c.attempt.Body
-	s.FirstAttemptTime = stampTime(c.attempt.First)
-	s.LastAttemptTime = stampTime(c.attempt.Started)
-	s.NextAttemptTime = nil
+	s.Delivery.FirstAttemptTime = stampTime(c.attempt.First)
+	s.Delivery.LastAttemptTime = stampTime(c.attempt.Started)
+	s.Delivery.NextAttemptTime = nil
 }
 
 // hold writes why a message that the agent certainly doesn't have isn't sent. A final phase ends the Delegation.
 func (c *decision) hold(p *Problem, ifUnchanged Step) Step {
 	s := c.newDraft()
 	if c.attempt == nil {
-		s.NextAttemptTime = nil
-	}
-	message := "the agent has not accepted the message"
-	if p.Phase.Finished() {
-		message = "the agent accepted no attempt"
-	}
-	if s.Delivery != v1alpha1.DeliveryWrongEndpoint || p.Phase.Finished() {
-		s.setDelivery(s.Delivery, p.Reason, message)
+		s.Delivery.NextAttemptTime = nil
 	}
 	s.report(&Problem{Reason: p.Reason, Message: p.Message, Phase: cmp.Or(p.Phase, v1alpha1.PhasePending)})
 	return c.update(s, ifUnchanged)
@@ -303,20 +318,20 @@ func (c *decision) holdAttempt(p *Problem) Step {
 
 // noteRecovery writes that the outcome of the latest attempt is being found out.
 func (c *decision) noteRecovery(ifUnchanged Step) Step {
-	return c.noteAttempt(c.explainRecovery(), ifUnchanged)
+	return c.noteAttempt(c.explainRecovery(c.status.Delivery.LastError.Code), ifUnchanged)
 }
 
 // noteAttempt writes the state of a message that the agent may have.
 func (c *decision) noteAttempt(p *Problem, ifUnchanged Step) Step {
 	s := c.newDraft()
-	planned, hasRecord := s.NextAttemptTime, s.Attempts >= c.attempt.Number
-	isOpen := c.status.Delivery.Open() || c.allFailed(c.attempt.Number)
+	planned, hasRecord := s.Delivery.NextAttemptTime, s.Attempts >= c.attempt.Number
+	isOpen := c.status.Delivery.State == v1alpha1.DeliveryOpen || c.allFailed(c.attempt.Number)
 	c.copyJournal(s)
 	if hasRecord {
-		s.NextAttemptTime = planned
+		s.Delivery.NextAttemptTime = planned
 	}
 	if !isOpen {
-		s.setDelivery(v1alpha1.DeliveryOpen, v1alpha1.ReasonRecovering, "the outcome of an attempt isn't known")
+		s.Delivery.State, s.Delivery.LastError = v1alpha1.DeliveryOpen, v1alpha1.DeliveryError{}
 	}
 	s.report(&Problem{Reason: p.Reason, Message: p.Message, Phase: v1alpha1.PhaseSending})
 	return c.update(s, ifUnchanged)

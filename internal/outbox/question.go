@@ -55,7 +55,7 @@ func (c *decision) classifyQuestion(r *Result) questionKind {
 		(replier != nil && isClaimOf(latest, replier) && slices.Contains(t.History, MessageID(replier)))
 	switch {
 	case (isReplied || latest.Repeated) && hasChanged,
-		hasOtherContent && (isNewer(t, c.status.StateTimestamp) || c.mayHaveReply(latest)):
+		hasOtherContent && (isNewer(t, c.status.StateTime) || c.mayHaveReply(latest)):
 		return newQuestion
 	case !c.status.State.Interrupted() && (r.Operation != SendMessage || hasChanged):
 		// The task has worked in between. The response to a reply doesn't prove that: it may be older than the last poll.
@@ -150,7 +150,7 @@ func (c *decision) replyDeadline() time.Time {
 		return time.Time{}
 	case replier.Status.Attempts < a.Number:
 		return a.Deadline
-	case replier.Status.Delivery.Open():
+	case replier.Status.Delivery.State == v1alpha1.DeliveryOpen:
 		// A copy may still bring the response. Counting from the first attempt keeps endless copies from holding the job.
 		return a.First.Add(a.Deadline.Sub(a.Started))
 	}

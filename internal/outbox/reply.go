@@ -7,6 +7,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
@@ -20,7 +21,7 @@ import (
 // else the next one. The reply's claim or first status write fixes the number. The task is fixed once it has asked that
 // question, so a reply that was written in advance can wait for the task of a retry.
 func findQuestion(reply, job *v1alpha1.Delegation) v1alpha1.QuestionPosition {
-	position := reply.Status.RepliesTo
+	position := reply.Status.Delivery.RepliesTo
 	if position.TaskID != "" {
 		return position
 	}
@@ -260,7 +261,7 @@ func hasOpenAttempt(reply *v1alpha1.Delegation, task string) bool {
 	if attempt == nil && wasAttempted(reply) {
 		attempt = restoreAttempt(reply, task)
 	}
-	return attempt != nil && attempt.Task == task && (s.Attempts < attempt.Number || !s.Delivery.Failed())
+	return attempt != nil && attempt.Task == task && (s.Attempts < attempt.Number || s.Delivery.State != v1alpha1.DeliveryNotAccepted)
 }
 
 // verifyQuestion compares spec.continues.digest with what the agent asks now, since the job's status is as old as its
@@ -285,7 +286,7 @@ func (c *decision) verifyQuestion() Step {
 		if r.isOld || !isUnsent {
 			return wait
 		}
-		return c.hold(c.explain(textCantVerify, "reason", r.Reason), wait)
+		return c.hold(c.explainFailedCall(r, c.explain(textCantVerify, "code", r.Code)), wait)
 	case c.asksQuestion(r.Task):
 		return nil
 	case isUnsent && r.Task.State.Interrupted():
@@ -300,7 +301,7 @@ func (c *decision) verifyQuestion() Step {
 
 // asksQuestion reports whether a polled task asks the question that spec.continues.digest names.
 func (c *decision) asksQuestion(t *Task) bool {
-	number, shown := cmp.Or(c.spec.Continues.Question, c.status.RepliesTo.Number), t.fingerprint()
+	number, shown := cmp.Or(c.spec.Continues.Question, c.status.Delivery.RepliesTo.Number), t.fingerprint()
 	if job := c.Related.Job; job != nil {
 		open := job.Status.OpenQuestion()
 		if open == nil || c.isQuestionClosed() {
@@ -331,7 +332,18 @@ func (c *decision) claim() Step {
 }
 
 func (c *decision) describeReply() *v1alpha1.Reply {
-	return &v1alpha1.Reply{Name: c.Delegation.Name, UID: c.Delegation.UID, Author: c.spec.Author}
+	var texts []string
+	for _, part := range c.spec.Message.Parts {
+		switch {
+		case part.Text != nil:
+			texts = append(texts, shorten(*part.Text))
+		case part.Data != nil:
+			texts = append(texts, shorten(string(part.Data.Raw)))
+		}
+	}
+	return &v1alpha1.Reply{
+		Name: c.Delegation.Name, UID: c.Delegation.UID, Author: c.spec.Author, Preview: shorten(strings.Join(texts, " ")),
+	}
 }
 
 // isMarked reports whether the job's status says that the agent has accepted this reply.
@@ -369,21 +381,18 @@ func (c *decision) completeReply(s *draft, r *Result) Step {
 			return step
 		}
 	}
-	c.copyJournal(s)
-	s.LastError, s.StartTime, s.TaskID, s.ContextID = "", stampTime(c.Now), c.envelope.TaskID, c.envelope.ContextID
+	c.recordAcceptance(s)
+	s.TaskID, s.ContextID = c.envelope.TaskID, c.envelope.ContextID
 	switch job := c.Related.Job; {
 	case r != nil && r.Task != nil:
 		s.State = r.Task.State
 	case job != nil && job.Status.TaskID == s.TaskID:
 		s.State = job.Status.State
 	}
-	p := c.explain(textReplyAccepted, "task", s.TaskID, "target", c.spec.Continues.Name)
-	s.setDelivery(v1alpha1.DeliveryAccepted, p.Reason, "the message is with task "+s.TaskID)
-	s.report(p)
+	s.report(c.explain(textReplyAccepted, "task", s.TaskID, "target", c.spec.Continues.Name))
 	switch {
-	case r != nil && r.Reply != nil:
-		s.Reply = *r.Reply // the job has it too, until its task shows artifacts
-		return c.updateWith(s, r)
+	case r != nil && r.Response != nil:
+		return c.updateWith(s, r) // the job has the response too, until its task shows artifacts
 	case r != nil && r.Operation == SendMessage && len(r.Task.Artifacts) > 0 && !c.isMarked():
 		return c.updateWith(s, r) // the job has finished or is gone, and the results would be lost
 	}

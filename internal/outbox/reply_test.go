@@ -103,7 +103,7 @@ func TestReplyWaitsForASentReplyWithoutAClaim(t *testing.T) {
 	}
 	journalled := sentTo("t-5a")
 	abandon := func(other *v1alpha1.Delegation) {
-		other.Status.Phase, other.Status.Resolution = v1alpha1.PhaseUnknown, &v1alpha1.ResolutionStatus{Action: v1alpha1.ResolutionAbandon}
+		other.Status.Phase, other.Status.Delivery.Resolution = v1alpha1.PhaseUnknown, &v1alpha1.ResolutionStatus{Action: v1alpha1.ResolutionAbandon}
 	}
 	for name, c := range map[string]struct {
 		change func(*v1alpha1.Delegation)
@@ -117,7 +117,7 @@ func TestReplyWaitsForASentReplyWithoutAClaim(t *testing.T) {
 		}, false},
 		"it doesn't wait for a reply that the agent certainly didn't accept": {func(other *v1alpha1.Delegation) {
 			journalled(other)
-			other.Status.Attempts, other.Status.Delivery = 1, v1alpha1.DeliveryFailed
+			other.Status.Attempts, other.Status.Delivery.State = 1, v1alpha1.DeliveryFailed
 		}, false},
 		"it doesn't wait for an abandoned reply": {func(other *v1alpha1.Delegation) {
 			journalled(other)
@@ -148,7 +148,7 @@ func TestRepliesDoNotWaitForEachOther(t *testing.T) {
 	older.Delegation.Name, older.Delegation.UID = "older", "uid-0"
 	// The newer reply never arrived. A restore dropped its journal and its claim.
 	newer.Delegation.Spec.Attempted = true
-	newer.Delegation.Status.Attempts, newer.Delegation.Status.Delivery = 1, v1alpha1.DeliveryNotFound
+	newer.Delegation.Status.Attempts, newer.Delegation.Status.Delivery.State = 1, v1alpha1.DeliveryNotFound
 	claims := 0
 	for _, w := range []*world{older.besideReply(newer.Delegation), newer.besideReply(older.Delegation)} {
 		step, _, _ := takeSteps(t, w.State)
@@ -210,7 +210,7 @@ func TestResponseToAReplyIsWrittenToTheJob(t *testing.T) {
 			own, _ := Next(w.State).(Update)
 			s, question := own.Status, v1alpha1.QuestionPosition{Number: 1, TaskID: "t-5a"}
 			if s.Phase != v1alpha1.PhaseCompleted || ReadyReason(&s) != v1alpha1.ReasonReplyAccepted || s.TaskID != "t-5a" ||
-				s.State != c.response.State || s.RepliesTo != question || s.Questions != nil || own.Returned != nil {
+				s.State != c.response.State || s.Delivery.RepliesTo != question || s.Questions != nil || own.Returned != nil {
 				t.Errorf("the reply's own write is %+v", own)
 			}
 		})
@@ -225,7 +225,7 @@ func TestResponseThatTheJobCannotTake(t *testing.T) {
 	late := replyToJob(job).respondedWith(result)
 	job.polled(taskIn(v1alpha1.TaskStateCompleted)).advance()
 	direct := replyToJob(askingJob()).respondedWith(nil)
-	direct.Result.Reply = new("noted")
+	direct.Result.Response = new("noted")
 	direct.Related.Job.Status = Next(direct.State).(UpdateJob).Update.Status
 	for name, w := range map[string]*world{
 		"the reply keeps the results if the job is gone":      orphan,
@@ -296,7 +296,7 @@ func TestReplyToARepeatedQuestion(t *testing.T) {
 	}
 	unnumbered := func(job *world) *world {
 		w := inAdvance(job)
-		w.Delegation.Spec.Continues.Question, w.Delegation.Status.RepliesTo = 0, v1alpha1.QuestionPosition{}
+		w.Delegation.Spec.Continues.Question, w.Delegation.Status.Delivery.RepliesTo = 0, v1alpha1.QuestionPosition{}
 		return w
 	}
 	runRows(t,
@@ -410,7 +410,7 @@ func TestEachAttemptOfAReplyWithADigestNeedsItsOwnPoll(t *testing.T) {
 
 func TestResponseWithoutATaskIsStoredAtTheJob(t *testing.T) {
 	w := replyToJob(askingJob()).respondedWith(nil)
-	w.Result.Reply = new("invoice 4711 is paid")
+	w.Result.Response = new("invoice 4711 is paid")
 	if mark, _ := Next(w.State).(UpdateJob); mark.Update.Returned == nil {
 		t.Errorf("the next step is %+v, want the job's write with the response", Next(w.State))
 	}

@@ -35,7 +35,7 @@ func (c *decision) awaitDecision() Step {
 // isDecisionNew reports whether spec.resolution wasn't carried out yet. A Resend is carried out once, whatever its
 // outcome: the next one names the attempt that it is about.
 func (c *decision) isDecisionNew() bool {
-	want, done := c.spec.Resolution, c.status.Resolution
+	want, done := c.spec.Resolution, c.status.Delivery.Resolution
 	if want == nil || done == nil {
 		return want != nil
 	}
@@ -45,7 +45,7 @@ func (c *decision) isDecisionNew() bool {
 
 // isResendWanted reports whether a person decided to send the message of the latest attempt once more.
 func (c *decision) isResendWanted() bool {
-	done := c.status.Resolution
+	done := c.status.Delivery.Resolution
 	return done != nil && done.Action == v1alpha1.ResolutionResend && done.Attempt == c.attempt.Number
 }
 
@@ -68,13 +68,11 @@ func (c *decision) carryOutDecision(r *v1alpha1.Resolution) Step {
 	switch r.Action {
 	case v1alpha1.ResolutionAbandon:
 		c.recordDecision(s, r)
-		p := c.explain(textAbandoned, "manager", s.Resolution.Manager)
-		s.report(p)
-		s.finish(p)
+		s.report(c.explain(textAbandoned, "manager", s.Delivery.Resolution.Manager))
 		return c.update(s, Wait{})
 	case v1alpha1.ResolutionResend:
 		c.recordDecision(s, r)
-		s.report(c.explain(textResending, "manager", s.Resolution.Manager))
+		s.report(c.explain(textResending, "manager", s.Delivery.Resolution.Manager))
 		return c.update(s, Wait{})
 	}
 	return c.adoptTask(r)
@@ -111,10 +109,11 @@ func (c *decision) adoptTask(resolution *v1alpha1.Resolution) Step {
 	case r.Outcome == Accepted:
 		return c.refuseDecision(fmt.Sprintf("task %s doesn't have message %s", resolution.TaskID, c.envelope.MessageID))
 	case r.Outcome == Absent || r.Outcome == Refused:
-		return c.refuseDecision(fmt.Sprintf("the agent doesn't show task %s (%s)", resolution.TaskID, r.Reason))
+		return c.refuseDecision(fmt.Sprintf("the agent doesn't show task %s (%s)", resolution.TaskID, r.Code))
 	}
 	if next := r.At.Add(lookupInterval(r.At.Sub(r.Since))); c.Now.Before(next) {
-		return c.reportUnknown(c.explain(textCantPoll, "task", resolution.TaskID, "reason", r.Reason), Wait{Until: next})
+		p := c.explain(textCantPoll, "task", resolution.TaskID, "code", r.Code)
+		return c.reportUnknown(c.explainFailedCall(r, p), Wait{Until: next})
 	}
 	return call
 }
@@ -138,7 +137,7 @@ func (c *decision) reportUnknown(p *Problem, ifUnchanged Step) Step {
 }
 
 func (c *decision) recordDecision(s *draft, r *v1alpha1.Resolution) {
-	s.Resolution = &v1alpha1.ResolutionStatus{
+	s.Delivery.Resolution = &v1alpha1.ResolutionStatus{
 		Action: r.Action, TaskID: r.TaskID, Attempt: c.attempt.Number,
 		Time: *stampTime(c.Now), Manager: findDecisionMaker(c.Delegation),
 	}
@@ -171,7 +170,7 @@ func (c *decision) describeDecision(action v1alpha1.ResolutionAction) string {
 	if action == v1alpha1.ResolutionAdopt {
 		rest = `,"taskId":"TASK"`
 	}
-	if c.status.Resolution != nil || c.retry.EarlierAttempts > 0 || (last != nil && last.Attempt != 0) {
+	if c.status.Delivery.Resolution != nil || c.retry.EarlierAttempts > 0 || (last != nil && last.Attempt != 0) {
 		rest += fmt.Sprintf(`,"attempt":%d`, c.attempt.Number)
 	}
 	return c.fill(patchCommand) + fmt.Sprintf(`'{"spec":{"resolution":{"action":"%s"%s}}}'`, action, rest)

@@ -7,7 +7,6 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
@@ -16,8 +15,8 @@ import (
 // A retry runs a failed job again, inside the same Delegation. It begins with one write of the journal. The status
 // follows in a second write, and from there the message takes the same path as a new one.
 
-// maxRetryHistory is how many entries status.retryHistory keeps, and maxRetryMessage how many bytes of each message.
-const maxRetryHistory, maxRetryMessage = 100, 256
+// maxRetryHistory is how many entries status.retryHistory keeps.
+const maxRetryHistory = 100
 
 // maxRetries is the limit of spec.retryRequest.number. It also keeps the number in an edited journal from overflowing.
 const maxRetries = 1_000_000
@@ -36,8 +35,8 @@ func NeedsForce(d *v1alpha1.Delegation) bool {
 	if d.Status.TaskID != "" {
 		return !d.Status.State.Terminal()
 	}
-	reason := ReadyReason(&d.Status)
-	return d.Status.Delivery.Open() ||
+	reason := d.Status.Reason()
+	return d.Status.Delivery.State == v1alpha1.DeliveryOpen ||
 		reason == v1alpha1.ReasonMessageIDInUse || reason == v1alpha1.ReasonEarlierDeliveryUnknown
 }
 
@@ -58,7 +57,7 @@ func IsRetryPending(d *v1alpha1.Delegation) bool {
 		return false
 	}
 	retry := readRetry(d)
-	return retry.Number > d.Status.Retries || (hasNewRequest(d, retry) && explainRefusedRequest(d, retry) == "")
+	return retry.Number > d.Status.Delivery.Retry || (hasNewRequest(d, retry) && explainRefusedRequest(d, retry) == "")
 }
 
 func hasNewRequest(d *v1alpha1.Delegation, retry Retry) bool {
@@ -108,21 +107,21 @@ func (c *decision) scheduleRetry(s *draft) bool {
 	if !c.canRetryAutomatically(due.Time) {
 		return false
 	}
-	s.NextAttemptTime = due
+	s.Delivery.NextAttemptTime = due
 	s.report(c.explainScheduledRetry(s))
 	return true
 }
 
 func (c *decision) explainScheduledRetry(s *draft) *Problem {
 	return c.explain(textRetryScheduled, "failure", c.describeTask(s).Message,
-		"time", cmp.Or(s.NextAttemptTime, stampTime(c.Now)).UTC().Format(time.RFC3339),
+		"time", cmp.Or(s.Delivery.NextAttemptTime, stampTime(c.Now)).UTC().Format(time.RFC3339),
 		"number", fmt.Sprint(c.retry.EarlierTasks+1), "limit", fmt.Sprint(c.spec.Retry.Limit))
 }
 
 // awaitRetry is the step between a failed task and the retry that scheduleRetry has planned.
 func (c *decision) awaitRetry() Step {
 	s, due := c.newDraft(), c.Now
-	if planned := c.status.NextAttemptTime; planned != nil && planned.After(due) {
+	if planned := c.status.Delivery.NextAttemptTime; planned != nil && planned.After(due) {
 		due = planned.Time
 	}
 	switch {
@@ -163,25 +162,28 @@ func (c *decision) beginRetry(request *v1alpha1.RetryRequest) Step {
 // the latest one. Completed and Canceled never change, whatever a journal says.
 func (c *decision) isJournalAhead() bool {
 	phase := c.status.Phase
-	return c.retry.Number > c.status.Retries && phase != v1alpha1.PhaseCompleted && phase != v1alpha1.PhaseCanceled
+	return c.retry.Number > c.status.Delivery.Retry && phase != v1alpha1.PhaseCompleted && phase != v1alpha1.PhaseCanceled
 }
 
 // resetStatus replaces the status by that of the journal's retry. It keeps only what belongs to the whole job.
 func (c *decision) resetStatus() Step {
 	old := c.newDraft()
 	s := &draft{decision: c, DelegationStatus: v1alpha1.DelegationStatus{
-		MessageID: c.envelope.MessageID, Retries: c.retry.Number, Attempts: c.retry.EarlierAttempts,
-		RetryHistory: old.RetryHistory, Duplicates: old.Duplicates, Resolution: old.Resolution,
+		Attempts: c.retry.EarlierAttempts, RetryHistory: old.RetryHistory,
+		Delivery: v1alpha1.DeliveryStatus{
+			MessageID: c.envelope.MessageID, Retry: c.retry.Number,
+			Duplicates: old.Delivery.Duplicates, Resolution: old.Delivery.Resolution,
+		},
 	}}
-	if c.status.MessageID != "" { // a restore may have dropped the status
-		reason := ReadyReason(c.status)
-		if reason == v1alpha1.ReasonRetryScheduled {
-			reason = string(v1alpha1.PhaseFailed)
+	if c.status.Delivery.MessageID != "" { // a restore may have dropped the status
+		reason := c.status.Reason()
+		if reason == v1alpha1.ReasonRetrying {
+			reason = v1alpha1.ReasonFailed
 		}
-		message := cmp.Or(c.status.StateMessage, c.status.LastError)
+		message := cmp.Or(c.status.StateMessage, c.status.Delivery.LastError.Message, c.status.Delivery.LastError.Code)
 		s.RetryHistory = append(s.RetryHistory, v1alpha1.RetryRecord{
-			MessageID: c.status.MessageID, TaskID: c.status.TaskID, Reason: reason,
-			Message: strings.ToValidUTF8(message[:min(len(message), maxRetryMessage)], ""),
+			MessageID: c.status.Delivery.MessageID, TaskID: c.status.TaskID, Reason: reason,
+			Message: shorten(message),
 			Time:    *stampTime(cmp.Or(c.retry.Started, c.Now)),
 		})
 		s.RetryHistory = s.RetryHistory[max(0, len(s.RetryHistory)-maxRetryHistory):]

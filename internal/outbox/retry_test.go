@@ -97,9 +97,9 @@ func undeliveredJob() *world {
 func sendsMessage(id string, attempt int32) func(*testing.T, Step, *v1alpha1.DelegationStatus) {
 	return func(t *testing.T, step Step, s *v1alpha1.DelegationStatus) {
 		call, _ := step.(Call)
-		if call.Envelope.MessageID != id || s.MessageID != id || call.Attempt.Number != attempt {
+		if call.Envelope.MessageID != id || s.Delivery.MessageID != id || call.Attempt.Number != attempt {
 			t.Errorf("attempt %d sends message %q, and the status has %q; want attempt %d of %s",
-				call.Attempt.Number, call.Envelope.MessageID, s.MessageID, attempt, id)
+				call.Attempt.Number, call.Envelope.MessageID, s.Delivery.MessageID, attempt, id)
 		}
 	}
 }
@@ -136,7 +136,7 @@ func TestAutomaticRetry(t *testing.T) {
 		return func(s *v1alpha1.DelegationSpec) { s.Retry.Limit = n }
 	}
 	duplicate := jobBeforeRetry().at(retryDue).result(CancelTask, NotSent).about("t-5b")
-	duplicate.Delegation.Status.Duplicates = []v1alpha1.DuplicateTask{{TaskID: "t-5b"}}
+	duplicate.Delegation.Status.Delivery.Duplicates = []v1alpha1.DuplicateTask{{TaskID: "t-5b"}}
 	runRows(t,
 		row{name: "the write that sees a failed task makes the job Pending, not Failed", world: polled(v1alpha1.TaskStateFailed), want: Wait{}, writes: 1,
 			phase: pending, reason: scheduled, check: all(waits(retryDue), isUnfinished, stalled(false), names("retry 1 of 2", "task t-5a"))},
@@ -183,8 +183,8 @@ func TestJobThatFailsTwiceAndCompletes(t *testing.T) {
 	w := retryingJob(2).withSpec(func(s *v1alpha1.DelegationSpec) { s.ContextID = "" }).runTask("t-1", v1alpha1.TaskStateFailed)
 	w.at(time.Minute).runTask("t-2", v1alpha1.TaskStateFailed).at(2*time.Minute).runTask("t-3", v1alpha1.TaskStateCompleted)
 	s := w.Delegation.Status
-	if s.Phase != v1alpha1.PhaseCompleted || s.TaskID != "t-3" || s.MessageID != "m-71-retry-2" || s.ContextID != "c-m-71-retry-2" ||
-		s.Retries != 2 || s.Attempts != 3 || s.RecoveredBy != "" {
+	if s.Phase != v1alpha1.PhaseCompleted || s.TaskID != "t-3" || s.Delivery.MessageID != "m-71-retry-2" || s.ContextID != "c-m-71-retry-2" ||
+		s.Delivery.Retry != 2 || s.Attempts != 3 || s.RecoveredBy != "" {
 		t.Errorf("the status is %+v", s)
 	}
 	want := []v1alpha1.RetryRecord{
@@ -270,7 +270,7 @@ func TestRequestedRetry(t *testing.T) {
 			check: all(sendsMessage(id, attempt), isUnfinished)}
 	}
 	manyAttempts := retryingJob(0).recorded(20, Refused)
-	manyAttempts.Delegation.Status.Phase, manyAttempts.Delegation.Status.Delivery = v1alpha1.PhaseUndelivered, v1alpha1.DeliveryFailed
+	manyAttempts.Delegation.Status.Phase, manyAttempts.Delegation.Status.Delivery.State = v1alpha1.PhaseUndelivered, v1alpha1.DeliveryFailed
 	byAnna := func(r *v1alpha1.RetryRequest) { r.Author = "anna" }
 	runRows(t,
 		row{name: "the journal records the request and its author", world: failedJob().requestRetry(byAnna), want: BeginRetry{}, phase: v1alpha1.PhaseFailed,
@@ -303,10 +303,10 @@ func TestRequestedRetry(t *testing.T) {
 
 func TestRefusedRetryRequest(t *testing.T) {
 	earlierID := func(r *v1alpha1.RetryRequest) { r.MessageID = "m-71" }
-	openCopy := retryingJob(0).deduplicating().sendNext(Ambiguous).advance().at(time.Minute).sendNext(Refused).reason(v1alpha1.ReasonDigestMismatch).advance()
+	openCopy := retryingJob(0).deduplicating().sendNext(Ambiguous).advance().at(time.Minute).sendNext(Refused).reason(CodeDigestMismatch).advance()
 	edited := failedJob()
 	mustWriteJournal(edited.Delegation, Journal{Retry: Retry{Number: math.MaxInt32, Started: start}})
-	edited.Delegation.Status.Retries = math.MaxInt32
+	edited.Delegation.Status.Delivery.Retry = math.MaxInt32
 	for _, c := range []struct {
 		name  string
 		world *world
@@ -369,7 +369,7 @@ func TestJournalAheadOfStatus(t *testing.T) {
 	asked := retryingJob(2).runTask("t-5a", v1alpha1.TaskStateInputRequired)
 	asked.task(GetTask, "t-5a", v1alpha1.TaskStateFailed, start).advance().Delegation.Status.Artifacts = []v1alpha1.ArtifactStatus{{Name: "log"}}
 	forgetsTask := func(t *testing.T, _ Step, s *v1alpha1.DelegationStatus) {
-		if s.TaskID != "" || s.State != "" || s.Delivery != "" || s.Questions != nil || s.Artifacts != nil || s.StartTime != nil || s.Retries != 1 {
+		if s.TaskID != "" || s.State != "" || s.Delivery.State != "" || s.Questions != nil || s.Artifacts != nil || s.StartTime != nil || s.Delivery.Retry != 1 {
 			t.Errorf("the status still describes the earlier task: %+v", s)
 		}
 	}

@@ -131,7 +131,7 @@ func (a *simAgent) receive(m simMessage) (Exchange, time.Duration) {
 	}
 	if c := a.remembers(m); c != nil {
 		if s.elapsed < c.busy {
-			return Exchange{Outcome: InProgress, Reason: "Conflict", RetryAfter: s.between(time.Second, 20*time.Second)}, 0
+			return Exchange{Outcome: InProgress, Code: "Conflict", RetryAfter: s.between(time.Second, 20*time.Second)}, 0
 		}
 		return a.lose(fault, a.respond(c)), 0
 	}
@@ -165,21 +165,21 @@ func (a *simAgent) receive(m simMessage) (Exchange, time.Duration) {
 func (a *simAgent) turnsAway(m simMessage, fault int) (Exchange, bool) {
 	switch {
 	case m.credentials < a.secret:
-		return Exchange{Outcome: Unauthorized, Reason: "Unauthorized", Detail: "401"}, true
+		return Exchange{Outcome: Unauthorized, Code: "Unauthorized", Detail: "401"}, true
 	case a.s.facts[m.object].rejects:
-		return Exchange{Outcome: Refused, Reason: "InvalidParams", Detail: "no such skill"}, true
+		return Exchange{Outcome: Refused, Code: "InvalidParams", Detail: "no such skill"}, true
 	}
 	switch fault {
 	case 0:
-		return Exchange{Outcome: NotSent, Reason: "ConnectionRefused", Detail: "dial"}, true
+		return Exchange{Outcome: NotSent, Code: "ConnectionRefused", Detail: "dial"}, true
 	case 1:
-		return Exchange{Outcome: NotSent, Reason: "TooManyRequests", Detail: "429", RetryAfter: a.s.between(time.Second, 20*time.Minute)}, true
+		return Exchange{Outcome: NotSent, Code: "TooManyRequests", Detail: "429", RetryAfter: a.s.between(time.Second, 20*time.Minute)}, true
 	case 2:
-		return Exchange{Outcome: Ambiguous, Reason: "HTTP503", Detail: "503"}, true
+		return Exchange{Outcome: Ambiguous, Code: "HTTP503", Detail: "503"}, true
 	case 3:
 		// One of ten is a gateway that refuses for a moment.
 		if a.s.chance(10) {
-			return Exchange{Outcome: Refused, Reason: "HTTP413", Detail: "413"}, true
+			return Exchange{Outcome: Refused, Code: "HTTP413", Detail: "413"}, true
 		}
 	}
 	return Exchange{}, false
@@ -189,9 +189,9 @@ func (a *simAgent) turnsAway(m simMessage, fault int) (Exchange, bool) {
 func (a *simAgent) lose(fault int, ex Exchange) Exchange {
 	switch fault {
 	case 4, 5:
-		return Exchange{Outcome: Ambiguous, Reason: "ConnectionReset", Detail: "EOF"}
+		return Exchange{Outcome: Ambiguous, Code: "ConnectionReset", Detail: "EOF"}
 	case 6:
-		return Exchange{Outcome: Ambiguous, Reason: "HTTP500", Detail: "500"}
+		return Exchange{Outcome: Ambiguous, Code: "HTTP500", Detail: "500"}
 	}
 	return ex
 }
@@ -214,19 +214,19 @@ func (a *simAgent) refuses(m simMessage) (Exchange, bool) {
 	t := a.task(m.task)
 	switch {
 	case t == nil || t.gone:
-		return Exchange{Outcome: Refused, Reason: "TaskNotFound", Detail: "no such task"}, true
+		return Exchange{Outcome: Refused, Code: "TaskNotFound", Detail: "no such task"}, true
 	case t.now().state.Terminal():
-		return Exchange{Outcome: Refused, Reason: "UnsupportedOperation", Detail: "the task has ended"}, true
+		return Exchange{Outcome: Refused, Code: "UnsupportedOperation", Detail: "the task has ended"}, true
 	case t.now().state.Interrupted() || a.p.takesAnything:
 		return Exchange{}, false
 	}
-	return Exchange{Outcome: Refused, Reason: "InternalError", Detail: "the task is busy"}, true
+	return Exchange{Outcome: Refused, Code: "InternalError", Detail: "the task is busy"}, true
 }
 
 func (a *simAgent) respond(c *simCopy) Exchange {
 	if c.task == nil {
 		text := "done"
-		return Exchange{Outcome: Accepted, Reply: &text}
+		return Exchange{Outcome: Accepted, Response: &text}
 	}
 	task := c.task.shown(a.s.elapsed)
 	if c.result != "" {
@@ -248,9 +248,9 @@ func (a *simAgent) task(id string) *simTask {
 func (a *simAgent) find(q Query) Exchange {
 	switch a.p.listing {
 	case listUnsupported:
-		return Exchange{Outcome: Refused, Reason: "LookupUnsupported"}
+		return Exchange{Outcome: Refused, Code: "LookupUnsupported"}
 	case listFailing:
-		return Exchange{Outcome: Ambiguous, Reason: "HTTP500"}
+		return Exchange{Outcome: Ambiguous, Code: "HTTP500"}
 	}
 	for _, t := range a.tasks {
 		switch {
@@ -261,14 +261,14 @@ func (a *simAgent) find(q Query) Exchange {
 			return Exchange{Outcome: Accepted, Task: t.shown(a.s.elapsed)}
 		}
 	}
-	return Exchange{Outcome: Absent, Reason: "MessageNotFound"}
+	return Exchange{Outcome: Absent, Code: "MessageNotFound"}
 }
 
 // get shows a task, perhaps as it was a moment ago: snapshots come late and out of order.
 func (a *simAgent) get(id string) Exchange {
 	t := a.task(id)
 	if t == nil || t.gone {
-		return Exchange{Outcome: Absent, Reason: "TaskNotFound"}
+		return Exchange{Outcome: Absent, Code: "TaskNotFound"}
 	}
 	as := a.s.elapsed
 	if a.p.lag > 0 && a.p.stamps && a.s.chance(30) {
@@ -281,9 +281,9 @@ func (a *simAgent) cancel(id string) Exchange {
 	t := a.task(id)
 	switch {
 	case t == nil || t.gone:
-		return Exchange{Outcome: Absent, Reason: "TaskNotFound"}
+		return Exchange{Outcome: Absent, Code: "TaskNotFound"}
 	case t.now().state.Terminal() || a.p.cancels == cancelRefused:
-		return Exchange{Outcome: Refused, Reason: "TaskNotCancelable"}
+		return Exchange{Outcome: Refused, Code: "TaskNotCancelable"}
 	case a.p.cancels == cancelImmediately:
 		t.set(v1alpha1.TaskStateCanceled)
 	case a.p.cancels == cancelSlowly:

@@ -35,7 +35,7 @@ func expiring(w *world, after time.Duration) *world {
 }
 
 func (w *world) reason(text string) *world {
-	w.Result.Reason = text
+	w.Result.Code = text
 	return w
 }
 
@@ -49,7 +49,7 @@ func foundOutcomes() []row {
 	held.Agent.Problem = &Problem{Reason: "AgentNotFound", Message: "create it"}
 	changed := newWorld().deduplicating().recorded(1, NotSent).journalledBy("other", 2)
 	changed.Body.Digest = "sha256:other"
-	refused := newWorld().deduplicating().recorded(1, Ambiguous).journalled(2).result(SendMessage, Refused).reason(v1alpha1.ReasonDigestMismatch).attempt(2)
+	refused := newWorld().deduplicating().recorded(1, Ambiguous).journalled(2).result(SendMessage, Refused).reason(CodeDigestMismatch).attempt(2)
 	refused.write()
 	named := func(t *testing.T, a Step, _ *v1alpha1.DelegationStatus) {
 		if r, ok := a.(Release); ok && r.Event == nil {
@@ -68,7 +68,7 @@ func foundOutcomes() []row {
 		{name: "an open attempt isn't shown as undelivered if its source changed", world: changed, want: Wait{}, writes: 1, phase: v1alpha1.PhaseSending,
 			reason: v1alpha1.ReasonMessageSourceChanged, check: delivered(metav1.ConditionUnknown)},
 		{name: "a deleted Delegation whose copy was refused is released with an Event if an earlier attempt is open", world: refused.deleted(0), want: Release{},
-			phase: v1alpha1.PhaseRejected, reason: v1alpha1.ReasonDigestMismatch, check: named},
+			phase: v1alpha1.PhaseRejected, reason: CodeDigestMismatch, check: named},
 		{name: "a lookup that fails in another way isn't written again", world: unreachable().result(ListTasks, Ambiguous).reason("HTTP502"), want: Wait{},
 			phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonAgentUnreachable},
 		{name: "a lookup that works doesn't overwrite the failed lookup of another replica", world: unreachable().result(ListTasks, Absent), want: Wait{},
@@ -133,11 +133,11 @@ func foundReplies() []row {
 	under := replyTo(input).claimed().journalledBy("other", 1).deleted(0)
 	orphan := edited(replyTo(input).claimed().journalledBy("other", 1).deleted(0), func(d *v1alpha1.Delegation) { d.Spec.DeletionPolicy = v1alpha1.DeletionOrphan })
 	again := replyTo(input).claimed().lookup(v1alpha1.LookupNone).recorded(1, Ambiguous)
-	again.Delegation.Status.Resolution = &v1alpha1.ResolutionStatus{Action: v1alpha1.ResolutionResend, Attempt: 1}
+	again.Delegation.Status.Delivery.Resolution = &v1alpha1.ResolutionStatus{Action: v1alpha1.ResolutionResend, Attempt: 1}
 	again.askedAgain()
 	lost := replyTo(input).claimed().lookup(v1alpha1.LookupNone).recorded(1, Ambiguous).at(time.Hour).result(GetTask, Absent)
 	lost.Delegation.Spec.Continues.Digest, lost.Result.Since = lost.Related.Job.Status.OpenQuestion().Digest, lost.Now.Add(-taskLostAfter)
-	lost.Delegation.Status.Resolution = again.Delegation.Status.Resolution
+	lost.Delegation.Status.Delivery.Resolution = again.Delegation.Status.Delivery.Resolution
 	return []row{
 		{name: "a reply that a working task refuses isn't shown as unsent if an earlier attempt is open", world: open, want: Wait{}, writes: 2,
 			phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering, check: delivered(metav1.ConditionUnknown)},
@@ -174,7 +174,7 @@ func foundTasks() []row {
 	failing := newWorld().bound(v1alpha1.TaskStateWorking).at(time.Hour).result(GetTask, NotSent)
 	failing.Result.Since = failing.Now.Add(-time.Minute)
 	failing.write()
-	failing.Result.Reason = "HTTP502"
+	failing.Result.Code = "HTTP502"
 	return []row{
 		{name: "a canceled duplicate doesn't count as a request to cancel the first task", world: other, want: Call{}, phase: v1alpha1.PhaseWorking,
 			reason: "Working", check: asksFor(CancelTask)},
@@ -195,7 +195,7 @@ func foundJournals() []row {
 		return w
 	}
 	old := newWorld().deduplicating().recorded(1, Ambiguous)
-	old.Delegation.Status.FirstAttemptTime = &metav1.Time{Time: start.Add(-time.Hour)}
+	old.Delegation.Status.Delivery.FirstAttemptTime = &metav1.Time{Time: start.Add(-time.Hour)}
 	old.Agent.Retention = 30 * time.Minute
 	moved := newWorld().lookup(v1alpha1.LookupAuthoritative).recorded(1, Ambiguous)
 	editAttempt(moved.Delegation, func(a *Attempt) { a.Number, a.Elsewhere = 2, true })
@@ -337,7 +337,7 @@ func TestQuestionsFoundBySimulation(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld().bound(v1alpha1.TaskStateWorking)
-			w.Delegation.Status.StateTimestamp = nil
+			w.Delegation.Status.StateTime = nil
 			poll(w, input, "q1", "pay?")
 			c.play(w)
 			if q := w.Delegation.Status.LatestQuestion(); q.Number != c.want || q.Repeated {

@@ -108,7 +108,7 @@ func (s *sim) checkCall(r *simReplica, id int, call Operation) {
 
 // checkCaller checks that a reply never cancels the task, and asks about it only until the agent has accepted the reply.
 func (s *sim) checkCaller(d *v1alpha1.Delegation, c Call) {
-	if d.Spec.Continues != nil && (c.Operation == CancelTask || d.Status.Delivery == v1alpha1.DeliveryAccepted) {
+	if d.Spec.Continues != nil && (c.Operation == CancelTask || d.Status.Delivery.State == v1alpha1.DeliveryAccepted) {
 		s.violate(promiseOnePoller, "reply %s calls %s; it is %s", d.Name, c.Operation, tellStatus(d))
 	}
 }
@@ -167,7 +167,7 @@ func (s *sim) checkOneOpen(a *simAttempt, d *v1alpha1.Delegation) {
 func (s *sim) checkInTime(a *simAttempt, d *v1alpha1.Delegation) {
 	retry, before := s.findRetry(a.id, a.retry.Number), &a.decidedOn.Status
 	isFirst := a.Number == a.retry.EarlierAttempts+1
-	isUnsentRetry := a.retry.Number > 0 && before.Attempts == a.Number-1 && before.Delivery.Failed()
+	isUnsentRetry := a.retry.Number > 0 && before.Attempts == a.Number-1 && before.Delivery.State.Failed()
 	if after := d.Spec.NotAfter; after != nil && !retry.isRequested && (isFirst || isUnsentRetry) && !a.Started.Before(after.Time) {
 		s.violate(promiseInTime, "attempt %d of %s begins %s after notAfter", a.Number, d.Name, a.Started.Sub(after.Time))
 	}
@@ -207,7 +207,7 @@ func (s *sim) checkNewID(a *simAttempt, d *v1alpha1.Delegation) {
 // checkRetry runs when a retry is written to the journal. A finished job needs a request, and any other needs a failed task and spec.retry.
 func (s *sim) checkRetry(id int, old *v1alpha1.Delegation, retry Retry) {
 	f, request := s.facts[id], old.Spec.RetryRequest
-	_, earlierTasks := SplitMessageID(old.Status.MessageID)
+	_, earlierTasks := SplitMessageID(old.Status.Delivery.MessageID)
 	switch t := s.taskOf(old); {
 	case old.Spec.Cancel || old.DeletionTimestamp != nil:
 		s.violate(promiseStopped, "retry %d of %s begins after it was canceled or deleted", retry.Number, old.Name)
@@ -215,7 +215,7 @@ func (s *sim) checkRetry(id int, old *v1alpha1.Delegation, retry Retry) {
 		if t == nil || t.now().state != v1alpha1.TaskStateFailed || old.Spec.Retry == nil || earlierTasks >= old.Spec.Retry.Limit {
 			s.violate(promiseRetries, "%s is retried with spec.retry %v; it is %s", old.Name, old.Spec.Retry, tellStatus(old))
 		}
-	case !old.Status.Phase.Retryable() || request == nil || request.MessageID != old.Status.MessageID:
+	case !old.Status.Phase.Retryable() || request == nil || request.MessageID != old.Status.Delivery.MessageID:
 		s.violate(promiseRetries, "%s is retried with request %v; it is %s", old.Name, request, tellStatus(old))
 	case f.hasLostJournal && old.Status.ObservedGeneration < old.Generation:
 		// Without the journal, any edit of a finished job looks like a new request.
@@ -299,7 +299,7 @@ func (s *sim) checkReply(c *simCopy) {
 			s.violate(promiseOneReply, "question %d of task %s has the replies %s and %s", t.asked, t.id, reply.message, c.message.id)
 		}
 	}
-	position := d.Status.RepliesTo
+	position := d.Status.Delivery.RepliesTo
 	number, task := cmp.Or(d.Spec.Continues.Question, position.Number), position.TaskID
 	if f.read != nil {
 		number, task = f.read.Number, f.readTask
@@ -363,10 +363,10 @@ func (s *sim) checkForward(w *simWrite, old, next *v1alpha1.DelegationStatus) {
 	switch {
 	case next.Attempts < old.Attempts:
 		late("attempts", old.Attempts, next.Attempts)
-	case next.Retries < old.Retries || int(next.Retries) > len(s.facts[w.id].retries):
-		late("retries", old.Retries, next.Retries)
-	case next.Retries > old.Retries:
-		if old.Phase.Finished() && (!old.Phase.Retryable() || !s.findRetry(w.id, next.Retries).isRequested) {
+	case next.Delivery.Retry < old.Delivery.Retry || int(next.Delivery.Retry) > len(s.facts[w.id].retries):
+		late("retries", old.Delivery.Retry, next.Delivery.Retry)
+	case next.Delivery.Retry > old.Delivery.Retry:
+		if old.Phase.Finished() && (!old.Phase.Retryable() || !s.findRetry(w.id, next.Delivery.Retry).isRequested) {
 			late("a finished phase", old.Phase, next.Phase)
 		}
 	case old.Phase.Finished() && (next.Phase != old.Phase || next.State != old.State):
@@ -377,16 +377,16 @@ func (s *sim) checkForward(w *simWrite, old, next *v1alpha1.DelegationStatus) {
 		late("taskId", old.TaskID, next.TaskID)
 	case countReplies(next) < countReplies(old):
 		late("the number of replies", countReplies(old), countReplies(next))
-	case old.FirstAttemptTime != nil && !old.FirstAttemptTime.Equal(next.FirstAttemptTime):
-		late("firstAttemptTime", old.FirstAttemptTime, next.FirstAttemptTime)
+	case old.Delivery.FirstAttemptTime != nil && !old.Delivery.FirstAttemptTime.Equal(next.Delivery.FirstAttemptTime):
+		late("firstAttemptTime", old.Delivery.FirstAttemptTime, next.Delivery.FirstAttemptTime)
 	case old.BodyDigest != "" && next.BodyDigest != old.BodyDigest:
 		late("bodyDigest", old.BodyDigest, next.BodyDigest)
 	case old.StartTime != nil && !old.StartTime.Equal(next.StartTime):
 		late("startTime", old.StartTime, next.StartTime)
-	case old.Resolution != nil && (next.Resolution == nil || next.Resolution.Attempt < old.Resolution.Attempt):
-		late("resolution", old.Resolution, next.Resolution)
-	case old.StateTimestamp != nil && next.StateTimestamp != nil && next.StateTimestamp.Time.Before(old.StateTimestamp.Time):
-		late("stateTimestamp", old.StateTimestamp, next.StateTimestamp)
+	case old.Delivery.Resolution != nil && (next.Delivery.Resolution == nil || next.Delivery.Resolution.Attempt < old.Delivery.Resolution.Attempt):
+		late("resolution", old.Delivery.Resolution, next.Delivery.Resolution)
+	case old.StateTime != nil && next.StateTime != nil && next.StateTime.Time.Before(old.StateTime.Time):
+		late("stateTimestamp", old.StateTime, next.StateTime)
 	}
 }
 
@@ -395,25 +395,25 @@ func (s *sim) checkTruth(id int, d *v1alpha1.Delegation) {
 	f := s.facts[id]
 	cond := meta.FindStatusCondition(d.Status.Conditions, v1alpha1.ConditionDelivered)
 	switch phase, t := d.Status.Phase, s.taskOf(d); {
-	case t != nil && !slices.Contains(t.history, d.Status.MessageID) && d.Status.Resolution == nil,
-		t != nil && d.Spec.Continues == nil && t.history[0] != d.Status.MessageID:
-		s.violate(promiseTruth, "%s has task %s, which doesn't have message %s", d.Name, t.id, d.Status.MessageID)
+	case t != nil && !slices.Contains(t.history, d.Status.Delivery.MessageID) && d.Status.Delivery.Resolution == nil,
+		t != nil && d.Spec.Continues == nil && t.history[0] != d.Status.Delivery.MessageID:
+		s.violate(promiseTruth, "%s has task %s, which doesn't have message %s", d.Name, t.id, d.Status.Delivery.MessageID)
 	case s.plan.agent.liar, tellReason(d) == v1alpha1.ReasonRetryScheduled:
 	case cond != nil && cond.Status == metav1.ConditionFalse:
 		s.checkNotTaken(id, d, "Delivered is False")
 	case phase == v1alpha1.PhasePending || phase == v1alpha1.PhaseUndelivered:
 		s.checkNotTaken(id, d, "the phase is "+string(phase))
-	case cond != nil && cond.Status == metav1.ConditionTrue && f.findAccepted(d.Status.MessageID) == nil && !f.shared && d.Spec.Resolution == nil:
+	case cond != nil && cond.Status == metav1.ConditionTrue && f.findAccepted(d.Status.Delivery.MessageID) == nil && !f.shared && d.Spec.Resolution == nil:
 		s.violate(promiseTruth, "Delivered of %s is True, and the agent accepted nothing", d.Name)
 	}
 }
 
 func (s *sim) checkNotTaken(id int, d *v1alpha1.Delegation, says string) {
 	f := s.facts[id]
-	if c := f.findAccepted(d.Status.MessageID); c != nil {
+	if c := f.findAccepted(d.Status.Delivery.MessageID); c != nil {
 		s.violate(promiseTruth, "%s of %s, and the agent accepted attempt %d", says, d.Name, c.message.attempt)
 	}
-	if f.isOpen(d.Status.MessageID, nil) {
+	if f.isOpen(d.Status.Delivery.MessageID, nil) {
 		s.violate(promiseTruth, "%s of %s, and an attempt is in progress", says, d.Name)
 	}
 	if cond := meta.FindStatusCondition(d.Status.Conditions, v1alpha1.ConditionDelivered); cond != nil && cond.Status == metav1.ConditionUnknown {
@@ -533,7 +533,7 @@ func (s *sim) resting() []simResting {
 	for id := range s.server.objects {
 		d := s.server.now(id)
 		// What has a next attempt is not at rest.
-		if d == nil || d.Spec.TTLSecondsAfterFinished != nil || d.DeletionTimestamp != nil || d.Status.NextAttemptTime != nil {
+		if d == nil || d.Spec.TTLSecondsAfterFinished != nil || d.DeletionTimestamp != nil || d.Status.Delivery.NextAttemptTime != nil {
 			continue
 		}
 		over, t := d.Status.Phase.Finished(), s.taskOf(d)
@@ -548,7 +548,7 @@ func (s *sim) resting() []simResting {
 
 // left is how long the delivery of a message is tried still.
 func (s *sim) left(id int, d *v1alpha1.Delegation) time.Duration {
-	return s.findRetry(id, d.Status.Retries).started.Add(d.Spec.DeliveryDeadline.Duration).Sub(s.time())
+	return s.findRetry(id, d.Status.Delivery.Retry).started.Add(d.Spec.DeliveryDeadline.Duration).Sub(s.time())
 }
 
 // unexplained says what is wrong with the state that a Delegation is in at the end; "" if nothing is.
@@ -566,7 +566,7 @@ func (s *sim) unexplained(id int, d *v1alpha1.Delegation) string {
 	if d.Status.Phase == v1alpha1.PhaseUnknown {
 		return s.unexplainedUnknown(id, d, view)
 	}
-	again := d.Status.Resolution != nil && d.Status.Resolution.Action == v1alpha1.ResolutionResend
+	again := d.Status.Delivery.Resolution != nil && d.Status.Delivery.Resolution.Action == v1alpha1.ResolutionResend
 	if d.Status.TaskID == "" && s.left(id, d) < -time.Minute && !again {
 		return "its deliveryDeadline has passed"
 	}
@@ -587,7 +587,7 @@ func (s *sim) unexplainedEnd(id int, d *v1alpha1.Delegation) string {
 	switch {
 	case tellReason(d) == v1alpha1.ReasonTaskNotFound && t != nil && !t.gone && s.agents[len(s.agents)-1].task(t.id) != nil:
 		return "the agent has the task"
-	case slices.ContainsFunc(d.Status.Duplicates, func(t v1alpha1.DuplicateTask) bool { return !t.Canceled }):
+	case slices.ContainsFunc(d.Status.Delivery.Duplicates, func(t v1alpha1.DuplicateTask) bool { return !t.Canceled }):
 		return "a duplicate task isn't canceled"
 	case IsRetryPending(d):
 		return "a request for a retry isn't carried out"
@@ -599,7 +599,7 @@ func (s *sim) unexplainedEnd(id int, d *v1alpha1.Delegation) string {
 
 // isRetryOwed reports whether spec.retry has allowed a further task at all times.
 func (s *sim) isRetryOwed(id int, d *v1alpha1.Delegation) bool {
-	_, earlierTasks := SplitMessageID(d.Status.MessageID)
+	_, earlierTasks := SplitMessageID(d.Status.Delivery.MessageID)
 	return !slices.ContainsFunc(s.server.objects[id].versions, func(v simVersion) bool {
 		spec := &v.d.Spec
 		return spec.Retry == nil || spec.Retry.Limit <= earlierTasks || spec.Cancel || spec.NotAfter != nil
@@ -608,7 +608,7 @@ func (s *sim) isRetryOwed(id int, d *v1alpha1.Delegation) bool {
 
 // hasClosedQuestion reports whether the job or the agent is past the question of a reply. P9 then forbids any copy of the reply.
 func (s *sim) hasClosedQuestion(d *v1alpha1.Delegation) bool {
-	position := d.Status.RepliesTo
+	position := d.Status.Delivery.RepliesTo
 	if job := s.jobOf(d); job != nil {
 		if open := job.Status.OpenQuestion(); open == nil || open.Number != position.Number || job.Status.TaskID != position.TaskID {
 			return true
@@ -621,7 +621,7 @@ func (s *sim) hasClosedQuestion(d *v1alpha1.Delegation) bool {
 // unexplainedUnknown: what can be found is found.
 func (s *sim) unexplainedUnknown(id int, d *v1alpha1.Delegation, view simView) string {
 	p := &s.plan.agent
-	asked, done := d.Spec.Resolution, d.Status.Resolution
+	asked, done := d.Spec.Resolution, d.Status.Delivery.Resolution
 	switch {
 	case tellReason(d) == v1alpha1.ReasonAbandoned:
 		return ""
@@ -633,7 +633,7 @@ func (s *sim) unexplainedUnknown(id int, d *v1alpha1.Delegation, view simView) s
 	}
 	searched := p.history && (d.Spec.Continues != nil || p.listing == listComplete || p.listing == listLagging) && p.lookup != v1alpha1.LookupNone
 	for _, c := range s.facts[id].accepted {
-		if searched && c.message.id == d.Status.MessageID && c.task != nil && !c.task.gone && c.task.a.n == view.endpoint && asked == nil {
+		if searched && c.message.id == d.Status.Delivery.MessageID && c.task != nil && !c.task.gone && c.task.a.n == view.endpoint && asked == nil {
 			return "the agent shows task " + c.task.id
 		}
 	}
@@ -737,7 +737,7 @@ func (s *sim) unexplainedReply(d *v1alpha1.Delegation, reason string) string {
 	if job == nil || IsOver(job) {
 		return "it waits for nothing"
 	}
-	open, number := job.Status.OpenQuestion(), d.Status.RepliesTo.Number
+	open, number := job.Status.OpenQuestion(), d.Status.Delivery.RepliesTo.Number
 	isUnfinished := func(other *v1alpha1.Delegation) bool {
 		return other != nil && other != d && other.Spec.Continues != nil && !IsOver(other)
 	}

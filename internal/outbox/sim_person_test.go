@@ -344,20 +344,20 @@ func (s *sim) resolve(id int) {
 		return
 	}
 	res := &v1alpha1.Resolution{Action: pick(s.simDice, v1alpha1.ResolutionAdopt, v1alpha1.ResolutionResend, v1alpha1.ResolutionAbandon)}
-	if d.Status.Resolution != nil || d.Status.Retries > 0 { // as in the command that the condition shows
+	if d.Status.Delivery.Resolution != nil || d.Status.Delivery.Retry > 0 { // as in the command that the condition shows
 		res.Attempt = d.Status.Attempts
 	}
 	if res.Action == v1alpha1.ResolutionAdopt {
 		res.TaskID = "t-wrong"
 		for _, c := range s.facts[id].accepted {
-			if c.task != nil && c.message.id == d.Status.MessageID && !s.chance(20) {
+			if c.task != nil && c.message.id == d.Status.Delivery.MessageID && !s.chance(20) {
 				res.TaskID = c.task.id
 			}
 		}
 	}
 	done := s.server.edit(id, func(d *v1alpha1.Delegation) { d.Spec.Resolution = res })
 	if done && res.Action == v1alpha1.ResolutionResend {
-		s.facts[id].resent = append(s.facts[id].resent, d.Status.MessageID)
+		s.facts[id].resent = append(s.facts[id].resent, d.Status.Delivery.MessageID)
 	}
 	if s.telling {
 		s.tell("person", d.Name, "decides %s %s: %t", res.Action, res.TaskID, done)

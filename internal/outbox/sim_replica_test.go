@@ -317,7 +317,7 @@ func (r *simReplica) updated(sc *simScope, d *v1alpha1.Delegation, u Update, n i
 	if job := sc.related.Job; job != nil && job.Status.TaskID != "" && !hasTaskEnded(job) && (u.WritesOutcome || d.Status.Phase.Finished()) {
 		r.hint(r.s.idOf(job.UID))
 	}
-	if d.Status.Retries != old.Status.Retries || d.Status.TaskID != old.Status.TaskID || IsSettled(old) {
+	if d.Status.Delivery.Retry != old.Status.Delivery.Retry || d.Status.TaskID != old.Status.TaskID || IsSettled(old) {
 		r.reload(sc.id, n+1)
 		return
 	}
@@ -335,7 +335,7 @@ func (r *simReplica) wrote(sc *simScope, w *simWrite, d *v1alpha1.Delegation, er
 	case err == nil:
 		r.ownWrite(w.id, d)
 		then(d)
-	case outcome != nil && outcome.Reason != v1alpha1.ReasonJournalWriteFailed:
+	case outcome != nil && outcome.Code != v1alpha1.ReasonJournalWriteFailed:
 		// The response to a message is never dropped: the object is read again, and decided on again.
 		r.desk(id).failures++
 		r.desk(id).calls.DropSnapshots()
@@ -671,7 +671,7 @@ func (r *simReplica) journalled(a *simAttempt, written *v1alpha1.Delegation, err
 		}
 		a.end(nil)
 	case err != nil:
-		a.end(&Exchange{Outcome: NotSent, Reason: v1alpha1.ReasonJournalWriteFailed, Detail: err.Error()})
+		a.end(&Exchange{Outcome: NotSent, Code: v1alpha1.ReasonJournalWriteFailed, Detail: err.Error()})
 	default:
 		r.s.after(r.s.pause(), r.guard(func() { r.transmit(a) }))
 	}
@@ -699,7 +699,7 @@ func (r *simReplica) transmit(a *simAttempt) {
 	s := r.s
 	left := a.Deadline.Sub(s.time())
 	if left <= 0 {
-		a.end(&Exchange{Outcome: NotSent, Reason: "AttemptExpired", Detail: "the deadline is over"})
+		a.end(&Exchange{Outcome: NotSent, Code: "AttemptExpired", Detail: "the deadline is over"})
 		return
 	}
 	s.checkSend(a)
@@ -714,7 +714,7 @@ func (r *simReplica) transmit(a *simAttempt) {
 		}
 		s.after(late+s.wireDelay(), r.guard(func() { r.handleResponse(a, agent, ex) }))
 	})
-	s.after(left, r.guard(func() { a.end(&Exchange{Outcome: Ambiguous, Reason: "Timeout", Detail: "no response"}) }))
+	s.after(left, r.guard(func() { a.end(&Exchange{Outcome: Ambiguous, Code: "Timeout", Detail: "no response"}) }))
 }
 
 // handleResponse takes the agent's response. As in the product, a second call may add the task's state or duplicate tasks.
@@ -742,13 +742,13 @@ func (s *sim) exchange(r *simReplica, ask func() Exchange, done func(Exchange)) 
 	switch {
 	case s.faulty(s.plan.callErrors):
 		ex := pick(s.simDice,
-			Exchange{Outcome: NotSent, Reason: "ConnectionRefused"}, Exchange{Outcome: NotSent, Reason: "TooManyRequests", RetryAfter: s.between(time.Second, time.Minute)},
-			Exchange{Outcome: Ambiguous, Reason: "HTTP502"}, Exchange{Outcome: Unauthorized, Reason: "Unauthorized"})
+			Exchange{Outcome: NotSent, Code: "ConnectionRefused"}, Exchange{Outcome: NotSent, Code: "TooManyRequests", RetryAfter: s.between(time.Second, time.Minute)},
+			Exchange{Outcome: Ambiguous, Code: "HTTP502"}, Exchange{Outcome: Unauthorized, Code: "Unauthorized"})
 		s.after(there, r.guard(func() { done(ex) }))
 	case s.faulty(s.plan.callErrors):
 		// The agent acts, and its response is lost.
 		s.after(there, func() { ask() })
-		s.after(simAskTimeout, r.guard(func() { done(Exchange{Outcome: Ambiguous, Reason: "Timeout"}) }))
+		s.after(simAskTimeout, r.guard(func() { done(Exchange{Outcome: Ambiguous, Code: "Timeout"}) }))
 	default:
 		s.after(there, func() {
 			ex := ask()
@@ -791,7 +791,7 @@ func (r *simReplica) nextPoll(sc *simScope) time.Time {
 		*p = simPoll{task: status.TaskID, lastNews: p.lastNews}
 	}
 	// In these cases a later poll changes the status, although the task doesn't change.
-	isOutdated := (status.Cancellation == "" && ReadyReason(status) != string(status.Phase)) || status.Phase != phaseOf(status.State) ||
+	isOutdated := (status.Delivery.Cancellation == "" && ReadyReason(status) != string(status.Phase)) || status.Phase != phaseOf(status.State) ||
 		p.seen != simSeen{status.State, status.StateMessage}
 	if p.next.IsZero() || (p.dormant && isOutdated) {
 		p.interval, p.dormant = max(p.interval, simFirstPoll), false

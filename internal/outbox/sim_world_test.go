@@ -490,8 +490,8 @@ func tellStatus(d *v1alpha1.Delegation) string {
 	if c := meta.FindStatusCondition(s.Conditions, v1alpha1.ConditionDelivered); c != nil {
 		text += " delivered=" + string(c.Status)
 	}
-	if s.Retries > 0 {
-		text += fmt.Sprintf(" retries=%d", s.Retries)
+	if s.Delivery.Retry > 0 {
+		text += fmt.Sprintf(" retries=%d", s.Delivery.Retry)
 	}
 	if s.TaskID != "" {
 		text += fmt.Sprintf(" task=%s %s", s.TaskID, s.State)
@@ -508,8 +508,8 @@ func tellStatus(d *v1alpha1.Delegation) string {
 			text += "/claimed:" + q.Reply.Name
 		}
 	}
-	if s.RepliesTo.Number > 0 {
-		text += fmt.Sprintf(" repliesTo=%s/%d", s.RepliesTo.TaskID, s.RepliesTo.Number)
+	if s.Delivery.RepliesTo.Number > 0 {
+		text += fmt.Sprintf(" repliesTo=%s/%d", s.Delivery.RepliesTo.TaskID, s.Delivery.RepliesTo.Number)
 	}
 	for _, artifact := range s.Artifacts {
 		text += " " + artifact.ArtifactID
@@ -531,7 +531,7 @@ func tellResult(r *Result) string {
 }
 
 func tellExchange(ex Exchange) string {
-	text := strings.TrimSpace(string(ex.Outcome) + " " + ex.Reason)
+	text := strings.TrimSpace(string(ex.Outcome) + " " + ex.Code)
 	if ex.Task != nil {
 		text += fmt.Sprintf(" (task %s %s %q, %d artifacts)", ex.Task.ID, ex.Task.State, ex.Task.Message, len(ex.Task.Artifacts))
 	}

@@ -182,8 +182,8 @@ func forgetsEarlierAttempts(s State) Step {
 	step := Next(s)
 	update, ok := step.(Update)
 	if r := s.Calls[CallKey{Operation: SendMessage}]; ok && r != nil && r.Outcome == NotSent {
-		update.Status.Delivery = v1alpha1.DeliveryFailed
-		meta.SetStatusCondition(&update.Status.Conditions, metav1.Condition{Type: v1alpha1.ConditionDelivered, Status: metav1.ConditionFalse, Reason: v1alpha1.ReasonNotSent})
+		update.Status.Delivery.State = v1alpha1.DeliveryFailed
+		meta.SetStatusCondition(&update.Status.Conditions, metav1.Condition{Type: v1alpha1.ConditionDelivered, Status: metav1.ConditionFalse, Reason: CodeNotSent})
 		return update
 	}
 	return step
@@ -203,18 +203,18 @@ func writesAnySnapshot(s State) Step {
 	}
 	status := *d.Status.DeepCopy()
 	status.State, status.Phase = r.Task.State, phaseOf(r.Task.State)
-	status.StateTimestamp = &metav1.MicroTime{Time: r.Task.Timestamp}
+	status.StateTime = &metav1.MicroTime{Time: r.Task.Timestamp}
 	return Update{Status: status}
 }
 
 func writesEveryPoll(s State) Step {
 	step := Next(s)
 	r := s.Calls[CallKey{GetTask, s.Delegation.Status.TaskID}]
-	if _, waits := step.(Wait); !waits || r == nil || r.Task == nil || s.Delegation.Status.LastError == "seen at "+r.At.String() {
+	if _, waits := step.(Wait); !waits || r == nil || r.Task == nil || s.Delegation.Status.Delivery.LastError.Message == "seen at "+r.At.String() {
 		return step
 	}
 	status := *s.Delegation.Status.DeepCopy()
-	status.LastError = "seen at " + r.At.String()
+	status.Delivery.LastError.Message = "seen at " + r.At.String()
 	return Update{Status: status}
 }
 
@@ -242,7 +242,7 @@ func ignoreDeadlines(d *v1alpha1.Delegation) {
 }
 
 func ignoreNotAfterOfRetry(d *v1alpha1.Delegation) {
-	if d.Status.Retries > 0 {
+	if d.Status.Delivery.Retry > 0 {
 		d.Spec.NotAfter = nil
 	}
 }
@@ -271,7 +271,7 @@ func refreshRequest(d *v1alpha1.Delegation) {
 
 func ignoreQuestion(d *v1alpha1.Delegation) {
 	if d.Spec.Continues != nil {
-		d.Spec.Continues.Digest, d.Status.RepliesTo.TaskID = "", ""
+		d.Spec.Continues.Digest, d.Status.Delivery.RepliesTo.TaskID = "", ""
 	}
 }
 
@@ -320,7 +320,7 @@ func writesWithoutEnd(s State) Step {
 		return Next(s)
 	}
 	status := *s.Delegation.Status.DeepCopy()
-	status.LastError += "."
+	status.Delivery.LastError.Message += "."
 	return Update{Status: status}
 }
 

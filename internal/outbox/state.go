@@ -28,18 +28,13 @@ type State struct {
 // Problem says why something can't be done.
 type Problem struct {
 	// Reason is the reason of a condition.
-	Reason string
+	Reason v1alpha1.Reason
 	// Message says what happened and what ends it.
 	Message string
 	// Phase is the phase that the problem leads to. If empty, the message is Pending until the problem is solved.
 	Phase v1alpha1.Phase
 	// Transient says that the problem ends within moments. It isn't written for a message that may have been sent.
 	Transient bool
-}
-
-func (p *Problem) withReason(reason string) *Problem {
-	p.Reason = reason
-	return p
 }
 
 // Agent is what a decision needs to know of a RemoteAgent.

@@ -19,10 +19,10 @@ import (
 func statusIn(phase v1alpha1.Phase, reason string, conditions ...string) *v1alpha1.DelegationStatus {
 	s := &v1alpha1.DelegationStatus{Phase: phase}
 	if slices.Contains(conditions, v1alpha1.ConditionDelivered) {
-		s.Delivery = v1alpha1.DeliveryAccepted
+		s.Delivery.State = v1alpha1.DeliveryAccepted
 	}
 	if reason == v1alpha1.ReasonAbandoned {
-		s.Resolution = &v1alpha1.ResolutionStatus{Action: v1alpha1.ResolutionAbandon}
+		s.Delivery.Resolution = &v1alpha1.ResolutionStatus{Action: v1alpha1.ResolutionAbandon}
 	}
 	meta.SetStatusCondition(&s.Conditions, metav1.Condition{Type: v1alpha1.ConditionReady, Status: metav1.ConditionFalse, Reason: reason})
 	for _, c := range conditions {
@@ -56,7 +56,7 @@ func TestCompare(t *testing.T) {
 		{"a message that a person abandons counts as finished", asked, abandoned, Changes{HasMoved: true, IsFinished: true}},
 		{"an Unknown message whose task is found counts as delivered and recovered", asked, found,
 			Changes{HasMoved: true, IsDelivered: true, RecoveredBy: v1alpha1.RecoveredByLookup}},
-		{"another body under the messageId counts as a mismatch", sending, statusIn(v1alpha1.PhaseRejected, v1alpha1.ReasonDigestMismatch, finished),
+		{"another body under the messageId counts as a mismatch", sending, statusIn(v1alpha1.PhaseRejected, CodeDigestMismatch, finished),
 			Changes{HasMoved: true, HasMismatch: true, IsFinished: true}},
 		{"a message that the first response completes counts as delivered and finished", none, statusIn(v1alpha1.PhaseCompleted, "Completed", delivered, finished),
 			Changes{HasMoved: true, IsDelivered: true, IsFinished: true}},
@@ -114,7 +114,7 @@ func TestWrongCredentials(t *testing.T) {
 }
 
 func TestLastErrorHidesDetailsOfAnotherNamespace(t *testing.T) {
-	const unavailable, detail = v1alpha1.ReasonCredentialsUnavailable, "ServiceAccount robot has no token"
+	const unavailable, detail = CodeCredentialsUnavailable, "ServiceAccount robot has no token"
 	sent := func() *world { return newWorld().journalled(1).result(SendMessage, NotSent) }
 	for _, c := range []struct {
 		name                         string
@@ -130,10 +130,10 @@ func TestLastErrorHidesDetailsOfAnotherNamespace(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			spec := &c.world.Delegation.Spec
 			spec.AgentRef.Namespace, spec.MessageID, spec.ContextID = c.agentNamespace, "books/m-71", "books/c-71"
-			c.world.Result.Reason, c.world.Result.Detail = c.reason, detail
+			c.world.Result.Code, c.world.Result.Detail = c.reason, detail
 			_, status, _ := takeSteps(t, c.world.State)
-			if status.LastError != c.want {
-				t.Errorf("lastError is %q, want %q", status.LastError, c.want)
+			if status.Delivery.LastError.Message != c.want {
+				t.Errorf("lastError is %q, want %q", status.Delivery.LastError.Message, c.want)
 			}
 			if c.want != detail && strings.Contains(fmt.Sprint(status), detail) {
 				t.Errorf("the status shows the detail: %+v", status)

@@ -72,12 +72,13 @@ func (c *decision) reportPolls(ifUnchanged Wait) Step {
 	switch failing := r.At.Sub(r.Since); {
 	case r.Outcome == Absent && failing >= taskLostAfter:
 		detail := ""
-		if r.Reason == v1alpha1.ReasonForeignTask {
+		if r.Code == CodeForeignTask {
 			detail = ": " + r.Detail
 		}
 		return c.reportTask(c.explain(textTaskLost, "task", c.status.TaskID, "detail", detail), ifUnchanged)
-	case failing >= taskLostAfter/2 && c.status.Cancellation == "":
-		return c.reportTask(c.explain(textCantPoll, "task", c.status.TaskID, "reason", r.Reason), ifUnchanged)
+	case failing >= taskLostAfter/2 && c.status.Delivery.Cancellation == "":
+		p := c.explain(textCantPoll, "task", c.status.TaskID, "code", r.Code)
+		return c.reportTask(c.explainFailedCall(r, p), ifUnchanged)
 	}
 	return ifUnchanged
 }
@@ -108,7 +109,7 @@ func (c *decision) findNews() *Result {
 // isNews reports whether a snapshot of the task says more than the status. Old and repeated ones don't. The end of a
 // task is final, so it counts whatever its time says: the clocks of an agent's replicas differ.
 func (c *decision) isNews(r *Result) bool {
-	t, seen := r.Task, c.status.StateTimestamp
+	t, seen := r.Task, c.status.StateTime
 	switch {
 	case t.State.Terminal():
 		return true
@@ -156,12 +157,15 @@ func (c *decision) recordTask(s *draft, r *Result) bool {
 	t := r.Task
 	// A question keeps its first time, since some agents put the current time on each response.
 	if isFurtherQuestion := c.recordQuestion(s, r); isFurtherQuestion || !t.State.Interrupted() {
-		s.StateTimestamp = nil
+		s.StateTime = nil
 		if !t.Timestamp.IsZero() {
-			s.StateTimestamp = &metav1.MicroTime{Time: t.Timestamp.Truncate(time.Microsecond)}
+			s.StateTime = &metav1.MicroTime{Time: t.Timestamp.Truncate(time.Microsecond)}
 		}
 	}
 	s.State, s.StateMessage = t.State, t.Message
+	if t.State.Interrupted() {
+		s.StateMessage = "" // the message is the question
+	}
 	if !c.scheduleRetry(s) {
 		s.report(c.describeTask(s))
 	}
@@ -170,7 +174,7 @@ func (c *decision) recordTask(s *draft, r *Result) bool {
 
 // describeTask returns the phase, reason and message for a task's state and for what became of a request to cancel it.
 func (c *decision) describeTask(s *draft) *Problem {
-	p, detail := &Problem{Phase: phaseOf(s.State)}, ""
+	p, detail := &Problem{Phase: phaseOf(s.State), Reason: reasonOf(s.State)}, ""
 	if s.StateMessage != "" {
 		detail = ": " + s.StateMessage
 	}
@@ -178,17 +182,18 @@ func (c *decision) describeTask(s *draft) *Problem {
 	switch q := s.LatestQuestion(); {
 	case !s.State.Interrupted():
 	case q != nil && q.IsReplied():
-		p.Phase = v1alpha1.PhaseWorking
+		p.Phase, p.Reason = v1alpha1.PhaseWorking, v1alpha1.ReasonWorking
 		p.Message = fmt.Sprintf("task %s has accepted the reply %s", s.TaskID, q.Reply.Name)
 	default:
 		p.Message = c.fill(textQuestion.message, "number", fmt.Sprint(countQuestions(&s.DelegationStatus)),
-			"task", s.TaskID, "state", string(s.State), "question", detail, "content", replyContent(s.State))
+			"content", replyContent(s.State))
 	}
-	p.Reason = string(p.Phase)
 	switch {
-	case p.Phase == v1alpha1.PhaseCanceled && c.isOverdue() && !c.spec.Cancel:
+	case p.Phase == v1alpha1.PhaseCanceled && c.spec.Cancel:
+		p.Reason = v1alpha1.ReasonCanceled
+	case p.Phase == v1alpha1.PhaseCanceled && c.isOverdue():
 		p.Reason = v1alpha1.ReasonDeadlineExceeded
-	case p.Phase.Finished() || s.Cancellation == "":
+	case p.Phase.Finished() || s.Delivery.Cancellation == "":
 	default:
 		cancel := c.explainCancellation(s)
 		p.Reason, p.Message = cancel.Reason, cancel.Message+". "+p.Message
@@ -199,12 +204,12 @@ func (c *decision) describeTask(s *draft) *Problem {
 func (c *decision) explainCancellation(s *draft) *Problem {
 	r := c.Calls[CallKey{CancelTask, s.TaskID}]
 	switch {
-	case s.Cancellation == v1alpha1.CancellationAccepted:
+	case s.Delivery.Cancellation == v1alpha1.CancellationAccepted:
 		return c.explain(textCancelAccepted, "task", s.TaskID)
-	case s.Cancellation == v1alpha1.CancellationRefused:
+	case s.Delivery.Cancellation == v1alpha1.CancellationRefused:
 		return c.explain(textCancelRefused, "task", s.TaskID)
-	case r != nil && r.Outcome == Unauthorized:
-		return &Problem{Reason: v1alpha1.ReasonCanceling, Message: c.explainCredentials(r).Message}
+	case r != nil:
+		return c.explainFailedCall(r, c.explain(textCanceling, "task", s.TaskID))
 	}
 	return c.explain(textCanceling, "task", s.TaskID)
 }
@@ -238,6 +243,27 @@ func phaseOf(state v1alpha1.TaskState) v1alpha1.Phase {
 	return v1alpha1.PhaseWorking
 }
 
+// reasonOf returns the reason of a task in a state, if nobody has asked to cancel it.
+func reasonOf(state v1alpha1.TaskState) v1alpha1.Reason {
+	switch state {
+	case v1alpha1.TaskStateSubmitted:
+		return v1alpha1.ReasonSubmitted
+	case v1alpha1.TaskStateInputRequired:
+		return v1alpha1.ReasonInputRequired
+	case v1alpha1.TaskStateAuthRequired:
+		return v1alpha1.ReasonAuthRequired
+	case v1alpha1.TaskStateCompleted:
+		return v1alpha1.ReasonCompleted
+	case v1alpha1.TaskStateCanceled:
+		return v1alpha1.ReasonCanceledByAgent
+	case v1alpha1.TaskStateFailed:
+		return v1alpha1.ReasonFailed
+	case v1alpha1.TaskStateRejected:
+		return v1alpha1.ReasonRejected
+	}
+	return v1alpha1.ReasonWorking
+}
+
 // activeEnd is when the task is canceled automatically; zero for never.
 func (c *decision) activeEnd() time.Time {
 	if c.spec.ActiveDeadlineSeconds == nil || c.status.StartTime == nil {
@@ -258,14 +284,14 @@ func (c *decision) nextDeadline() time.Time {
 		end = end.Add(deadlineGrace)
 	}
 	r := c.Calls[CallKey{CancelTask, c.status.TaskID}]
-	if r != nil && c.status.Cancellation == v1alpha1.CancellationRequested && r.At.Add(cancelRetry).After(c.Now) {
+	if r != nil && c.status.Delivery.Cancellation == v1alpha1.CancellationRequested && r.At.Add(cancelRetry).After(c.Now) {
 		end = earliest(end, r.At.Add(cancelRetry))
 	}
 	return earliest(end, c.nextCancel)
 }
 
 func (c *decision) isCancelAnswered() bool {
-	return c.status.Cancellation == v1alpha1.CancellationAccepted || c.status.Cancellation == v1alpha1.CancellationRefused
+	return c.status.Delivery.Cancellation == v1alpha1.CancellationAccepted || c.status.Delivery.Cancellation == v1alpha1.CancellationRefused
 }
 
 // cancelTask asks the agent to cancel the task if the spec or the deadline says so, until it responds. It returns nil
@@ -288,15 +314,15 @@ func (c *decision) cancelTask() Step {
 		}
 		return call
 	case r.Outcome == Accepted:
-		s.Cancellation = v1alpha1.CancellationAccepted
+		s.Delivery.Cancellation = v1alpha1.CancellationAccepted
 	case r.Outcome == Refused:
-		s.Cancellation = v1alpha1.CancellationRefused
+		s.Delivery.Cancellation = v1alpha1.CancellationRefused
 	case !c.Now.Before(r.At.Add(cancelRetry)):
 		return call
-	case r.isOld && c.status.Cancellation == v1alpha1.CancellationRequested:
+	case r.isOld && c.status.Delivery.Cancellation == v1alpha1.CancellationRequested:
 		return nil // another process may describe it in other words
 	default:
-		s.Cancellation = v1alpha1.CancellationRequested
+		s.Delivery.Cancellation = v1alpha1.CancellationRequested
 	}
 	s.report(c.describeTask(s))
 	return c.update(s, nil)
@@ -317,7 +343,7 @@ func (c *decision) cancelDuplicates() Step {
 		return nil
 	}
 	var wait Wait
-	for i, duplicate := range c.status.Duplicates {
+	for i, duplicate := range c.status.Delivery.Duplicates {
 		call := Call{Operation: CancelTask, TaskID: duplicate.TaskID}
 		if deleted != nil {
 			call.Until = deleted.Add(releaseAfter)
@@ -329,7 +355,7 @@ func (c *decision) cancelDuplicates() Step {
 			return call
 		case r.isResponse():
 			s := c.newDraft()
-			s.Duplicates[i].Canceled = true
+			s.Delivery.Duplicates[i].Canceled = true
 			return c.update(s, nil)
 		case !c.Now.Before(r.At.Add(maxBackoff)):
 			return call
@@ -367,12 +393,12 @@ func RecordTask(d *v1alpha1.Delegation, related Related) TaskRecord {
 }
 
 // Check returns what a response about the task proves. If it shows another task, the agent doesn't have this one: the
-// outcome is Absent with the reason ForeignTask, and nothing of the other task is passed on.
+// outcome is Absent with the code ForeignTask, and nothing of the other task is passed on.
 func (r TaskRecord) Check(ex Exchange) Exchange {
 	if ex.Task == nil || !r.isAnother(ex.Task) {
 		return ex
 	}
-	return Exchange{Outcome: Absent, Reason: v1alpha1.ReasonForeignTask, Detail: fmt.Sprintf(
+	return Exchange{Outcome: Absent, Code: CodeForeignTask, Detail: fmt.Sprintf(
 		"the agent shows another task under the id %s: its contextId is not %q, and its history does not have message %s",
 		ex.Task.ID, r.ContextID, r.MessageIDs[0])}
 }

@@ -40,13 +40,13 @@ func TestTaskRecordCheck(t *testing.T) {
 				}
 				return
 			}
-			absent := got.Outcome == Absent && got.Reason == v1alpha1.ReasonForeignTask
+			absent := got.Outcome == Absent && got.Code == CodeForeignTask
 			if !absent || got.Task != nil || strings.Contains(got.Detail, "payroll") {
 				t.Errorf("the exchange is %+v, want Absent without data of the other task", got)
 			}
 		})
 	}
-	if failed := (Exchange{Outcome: Ambiguous, Reason: v1alpha1.ReasonTimeout}); record.Check(failed).Reason != failed.Reason {
+	if failed := (Exchange{Outcome: Ambiguous, Code: CodeTimeout}); record.Check(failed).Code != failed.Code {
 		t.Error("a response without a task was changed")
 	}
 }

@@ -11,7 +11,7 @@ import (
 
 // text is what a condition says: the reason, what happened, and the command that ends it. {Words} are filled in.
 type text struct {
-	reason  string
+	reason  v1alpha1.Reason
 	phase   v1alpha1.Phase
 	message string
 }
@@ -19,7 +19,7 @@ type text struct {
 // texts are all that a decision can tell a user. The table in docs/troubleshooting.md is made of them.
 var texts []text
 
-func newText(reason string, phase v1alpha1.Phase, message string) text {
+func newText(reason v1alpha1.Reason, phase v1alpha1.Phase, message string) text {
 	t := text{reason, phase, message}
 	texts = append(texts, t)
 	return t
@@ -36,51 +36,48 @@ const (
 
 // Texts of messages that were never sent, or never accepted.
 var (
-	textCanceled = newText("CanceledBeforeDelivery", v1alpha1.PhaseCanceled,
+	textCanceled = newText(v1alpha1.ReasonCanceled, v1alpha1.PhaseCanceled,
 		"canceled before the agent accepted the message")
-	textCanceledUnclear = newText("CanceledBeforeDelivery", v1alpha1.PhaseCanceled,
+	textCanceledUnclear = newText(v1alpha1.ReasonCanceled, v1alpha1.PhaseCanceled,
 		"canceled before this Delegation sent the message. "+
 			"The agent may have it from an earlier one: look there before you create it again")
-	textCanceledRetry = newText("CanceledBeforeDelivery", v1alpha1.PhaseCanceled,
+	textCanceledRetry = newText(v1alpha1.ReasonCanceled, v1alpha1.PhaseCanceled,
 		"canceled before the retry of task {task}, which has failed")
-	textDeadline = newText("DeliveryDeadlineExceeded", v1alpha1.PhaseUndelivered,
+	textDeadline = newText(v1alpha1.ReasonUndelivered, v1alpha1.PhaseUndelivered,
 		"the agent did not accept the message within {deadline}")
-	textExpired = newText("Expired", v1alpha1.PhaseUndelivered,
+	textExpired = newText(v1alpha1.ReasonUndelivered, v1alpha1.PhaseUndelivered,
 		"spec.notAfter has passed before the agent accepted the message")
-	textUndeliveredUnasked = newText("DeliveryDeadlineExceeded", v1alpha1.PhaseUndelivered,
+	textUndeliveredUnasked = newText(v1alpha1.ReasonUndelivered, v1alpha1.PhaseUndelivered,
 		"{why}. The agent may have it from an earlier Delegation, so a retry looks it up first")
 	textEarlierDeliveryUnknown = newText(v1alpha1.ReasonEarlierDeliveryUnknown, v1alpha1.PhaseUndelivered,
 		"{why}. An earlier Delegation with this messageId may have sent it, and the agent can't tell")
-	textRetryScheduled = newText(v1alpha1.ReasonRetryScheduled, v1alpha1.PhasePending,
+	textRetryScheduled = newText(v1alpha1.ReasonRetrying, v1alpha1.PhasePending,
 		"retry {number} of {limit} begins at {time}, because {failure}")
 	textRetrying = newText(v1alpha1.ReasonRetrying, v1alpha1.PhasePending,
 		"retry {number} has begun, with messageId {message}")
 	textMessageIDInUse = newText(v1alpha1.ReasonMessageIDInUse, v1alpha1.PhaseRejected,
 		"{holder} uses messageId {id} at the same endpoint: create this one again without messageId, or with another")
-	textContextIDInUse = newText("ContextIdInUse", v1alpha1.PhaseRejected,
+	textContextIDInUse = newText(v1alpha1.ReasonRejected, v1alpha1.PhaseRejected,
 		"another namespace uses contextId {id}: create this one again without contextId, or with another")
-	textMessageIDNotNamespaced = newText("MessageIdNotNamespaced", v1alpha1.PhaseRejected,
-		"messageId {id} does not begin with \"{namespace}/\", as it has to at a RemoteAgent of another namespace: "+
-			"create this one again with messageId: {suggestion}, or without messageId")
-	textContextIDNotNamespaced = newText("ContextIdNotNamespaced", v1alpha1.PhaseRejected,
-		"contextId {id} does not begin with \"{namespace}/\", as it has to at a RemoteAgent of another namespace: "+
-			"create this one again with contextId: {suggestion}, or without contextId")
-	textMessageIDOfOthers = newText("MessageIdNotNamespaced", v1alpha1.PhaseRejected,
+	textOtherBody = newText(v1alpha1.ReasonMessageIDInUse, v1alpha1.PhaseRejected,
+		"the agent knows messageId {message} with another content: create this one again with another messageId")
+	textMessageIDOfOthers = newText(v1alpha1.ReasonRejected, v1alpha1.PhaseRejected,
 		"messageId {id} begins like those of another namespace, and the RemoteAgent is open to others: "+
 			"create this one again with another messageId, or without")
-	textContextIDOfOthers = newText("ContextIdNotNamespaced", v1alpha1.PhaseRejected,
-		"contextId {id} begins like those of another namespace, and the RemoteAgent is open to others: "+
+	textContextIDOfOthers = newText(v1alpha1.ReasonRejected, v1alpha1.PhaseRejected,
+		"contextId {id} is a version 8 UUID, which the operator reserves for the namespace that it derives from: "+
 			"create this one again with another contextId, or without")
 	textSuspended = newText(v1alpha1.ReasonSuspended, v1alpha1.PhasePending,
 		"spec.suspend holds the message back. To send it: "+patchCommand+`'{"spec":{"suspend":false}}'`)
 	textCantAsk = newText(v1alpha1.ReasonAgentUnreachable, v1alpha1.PhasePending,
-		"the agent can't be asked whether it already has the message ({reason}). It is asked again at status.nextAttemptTime")
+		"the agent can't be asked whether it already has the message ({code}). "+
+			"It is asked again at status.delivery.nextAttemptTime")
 	textCanNeverAsk = newText(v1alpha1.ReasonAgentUnreachable, v1alpha1.PhasePending,
-		"the agent can't be asked whether it already has the message ({reason}). "+
-			"It is asked again at status.nextAttemptTime. If it can never be asked, send the message without: "+
+		"the agent can't be asked whether it already has the message ({code}). "+
+			"It is asked again at status.delivery.nextAttemptTime. If it can never be asked, send the message without: "+
 			"kubectl patch remoteagent -n {agentNamespace} {agent} --type=merge -p "+
 			`'{"spec":{"contract":{"taskLookup":{"mode":"None"}}}}'`)
-	textJournalFailed = newText(v1alpha1.ReasonJournalWriteFailed, v1alpha1.PhasePending,
+	textJournalFailed = newText(v1alpha1.ReasonWriteRefused, v1alpha1.PhasePending,
 		"the API server did not take the attempt into the journal, and nothing is sent without it: {detail}")
 	textWrongEndpoint = newText(v1alpha1.ReasonWrongEndpoint, v1alpha1.PhasePending,
 		"the agent did not act on the message ({detail}). "+
@@ -94,44 +91,44 @@ var (
 
 // Texts of messages that depend on other Delegations.
 var (
-	textTargetIsReply = newText("TargetIsReply", v1alpha1.PhaseRejected,
+	textTargetIsReply = newText(v1alpha1.ReasonInvalidReference, v1alpha1.PhaseRejected,
 		"spec.continues: Delegation {target} is a reply, and only a job asks questions: "+
 			"create this one again with continues: {name: {job}}")
-	textRefinesReply = newText("TargetIsReply", v1alpha1.PhaseRejected,
+	textRefinesReply = newText(v1alpha1.ReasonInvalidReference, v1alpha1.PhaseRejected,
 		"spec.refines: Delegation {target} is a reply, and only a job has results: "+
 			"create this one again with refines: [{name: {job}}]")
 	textDependencyFailed = newText(v1alpha1.ReasonDependencyFailed, v1alpha1.PhasePending,
 		"the message waits for a retry of Delegation {name}, which ended as {phase}. {retry}")
-	textNotFound = newText(v1alpha1.ReasonTargetNotFound, v1alpha1.PhasePending,
+	textNotFound = newText(v1alpha1.ReasonObjectNotFound, v1alpha1.PhasePending,
 		"spec.{field}: Delegation {target} doesn't exist. Create it, and the message is sent when it {event}. "+
 			"If the name is wrong, create this one again after: "+deleteCommand)
-	textNoTask   = newText("NoTask", v1alpha1.PhaseRejected, "Delegation {target} ended without a task")
-	textLostTask = newText("NoTask", v1alpha1.PhaseRejected,
+	textNoTask   = newText(v1alpha1.ReasonInvalidReference, v1alpha1.PhaseRejected, "Delegation {target} ended without a task")
+	textLostTask = newText(v1alpha1.ReasonInvalidReference, v1alpha1.PhaseRejected,
 		"Delegation {target} ended, and the result of its task {task} isn't known")
-	textNotBound = newText(v1alpha1.ReasonTargetNotBound, v1alpha1.PhasePending,
+	textNotBound = newText(v1alpha1.ReasonWaitingForDelegation, v1alpha1.PhasePending,
 		"the reply waits for the next task of Delegation {target}")
-	textNotFinished = newText(v1alpha1.ReasonTargetNotFinished, v1alpha1.PhasePending,
+	textNotFinished = newText(v1alpha1.ReasonWaitingForDelegation, v1alpha1.PhasePending,
 		"Delegation {target} isn't finished yet")
-	textOtherAgent = newText("AgentMismatch", v1alpha1.PhaseRejected,
+	textOtherAgent = newText(v1alpha1.ReasonInvalidReference, v1alpha1.PhaseRejected,
 		"spec.agentRef differs from that of Delegation {target}: create this one again with agentRef: {{agentRef}}")
-	textOtherContext = newText("ContextMismatch", v1alpha1.PhaseRejected,
+	textOtherContext = newText(v1alpha1.ReasonInvalidReference, v1alpha1.PhaseRejected,
 		"spec.contextId is {given}, and the task of Delegation {target} is in {context}: "+
 			"create this one again without contextId")
-	textTaskEnded = newText(v1alpha1.ReasonTaskTerminal, v1alpha1.PhaseRejected,
+	textTaskEnded = newText(v1alpha1.ReasonQuestionClosed, v1alpha1.PhaseRejected,
 		"task {task} is in state {state} and accepts no more messages: "+
 			"create a Delegation with refines: [{name: {target}}] instead of continues")
-	textOlderReply = newText(v1alpha1.ReasonOlderAnswerFirst, v1alpha1.PhasePending,
+	textOlderReply = newText(v1alpha1.ReasonWaitingForDelegation, v1alpha1.PhasePending,
 		"Delegation {other} is an older reply to the same task and is sent first")
-	textNotAsking = newText(v1alpha1.ReasonTargetNotAsking, v1alpha1.PhasePending,
+	textNotAsking = newText(v1alpha1.ReasonWaitingForDelegation, v1alpha1.PhasePending,
 		"task {task} is in state {state}. The message is sent when the task asks question {number}")
-	textReplied = newText(v1alpha1.ReasonAnsweredByAnother, v1alpha1.PhasePending,
+	textReplied = newText(v1alpha1.ReasonWaitingForDelegation, v1alpha1.PhasePending,
 		"the reply of Delegation {other} is on its way, and this one waits for its outcome. If the other one is stuck: "+
 			"kubectl delete delegation -n {namespace} {other}")
 	textLostQuestion = newText(v1alpha1.ReasonQuestionClosed, v1alpha1.PhaseRejected,
 		"nothing was sent: Delegation {other} has replied to the question")
 	textTaskGone = newText(v1alpha1.ReasonQuestionClosed, v1alpha1.PhaseRejected,
 		"nothing was sent: the task of Delegation {target} that the reply is for has ended")
-	textReplyAccepted = newText(v1alpha1.ReasonReplyAccepted, v1alpha1.PhaseCompleted,
+	textReplyAccepted = newText(v1alpha1.ReasonCompleted, v1alpha1.PhaseCompleted,
 		"task {task} has accepted the reply. Delegation {target} shows how the work goes on")
 	textOtherQuestion = newText(v1alpha1.ReasonQuestionClosed, v1alpha1.PhaseRejected,
 		"nothing was sent: the agent asks something else now: {question}. "+
@@ -142,7 +139,7 @@ var (
 	textNoQuestion = newText(v1alpha1.ReasonQuestionClosed, v1alpha1.PhaseRejected,
 		"nothing was sent: the task is in state {state} and doesn't ask the question any more")
 	textCantVerify = newText(v1alpha1.ReasonAgentUnreachable, v1alpha1.PhasePending,
-		"the task can't be read ({reason}). The reply is sent when the agent shows that it still asks the question")
+		"the task can't be read ({code}). The reply is sent when the agent shows that it still asks the question")
 	textNoAuthor = newText(v1alpha1.ReasonFourEyes, v1alpha1.PhaseRejected,
 		"RemoteAgent {agent} has spec.fourEyes: create this one again with your user name in spec.author")
 	textNoRetryAuthor = newText(v1alpha1.ReasonFourEyes, v1alpha1.PhaseRejected,
@@ -153,53 +150,56 @@ var (
 	textOwnWork = newText(v1alpha1.ReasonFourEyes, v1alpha1.PhaseRejected,
 		"RemoteAgent {agent} has spec.fourEyes, and {author} is also an author of {target}. "+
 			"Ask a colleague to run: kubectl delegation reply -n {namespace} {target} TEXT")
-	textTaskBusy = newText(v1alpha1.ReasonTaskBusy, v1alpha1.PhasePending,
-		"task {task} accepts no message now ({reason}). It is sent again")
+	textTaskBusy = newText(v1alpha1.ReasonAgentBusy, v1alpha1.PhasePending,
+		"task {task} accepts no message now ({code}). It is sent again")
 )
 
 // Texts of messages that are being sent, or that the agent may have.
 var (
-	textNotReached = newText("ConnectionFailed", v1alpha1.PhaseSending,
-		"the message did not reach the agent{detail}. It is sent again at status.nextAttemptTime")
-	textNotReachedURL = newText("ConnectionFailed", v1alpha1.PhaseSending,
-		"the message did not reach the agent{detail}. It is sent again at status.nextAttemptTime. "+
+	textNotReached = newText(v1alpha1.ReasonAgentUnreachable, v1alpha1.PhaseSending,
+		"the message did not reach the agent{detail}. It is sent again at status.delivery.nextAttemptTime")
+	textNotReachedURL = newText(v1alpha1.ReasonAgentUnreachable, v1alpha1.PhaseSending,
+		"the message did not reach the agent{detail}. It is sent again at status.delivery.nextAttemptTime. "+
 			"Is the agent up, and its URL right? kubectl get remoteagent -n {agentNamespace} {agent} -o wide")
 	textWrongSecret = newText(v1alpha1.ReasonAuthenticationFailed, v1alpha1.PhasePending,
-		"the agent doesn't accept the operator's credentials ({reason}): "+
+		"the agent doesn't accept the operator's credentials ({code}): "+
 			"correct the Secret that the RemoteAgent names, and it is used immediately{command}")
 	textWrongToken = newText(v1alpha1.ReasonAuthenticationFailed, v1alpha1.PhasePending,
-		"the agent doesn't accept the operator's credentials ({reason}): "+
+		"the agent doesn't accept the operator's credentials ({code}): "+
 			"configure it to accept tokens of ServiceAccount {account} for audience {audience}, "+
 			"or name another ServiceAccount or audience: "+editAgentCommand)
 	textNoCredentials = newText(v1alpha1.ReasonAuthenticationFailed, v1alpha1.PhasePending,
-		"the agent doesn't accept the operator's credentials ({reason}): the RemoteAgent names none. "+
+		"the agent doesn't accept the operator's credentials ({code}): the RemoteAgent names none. "+
 			"Set spec.authentication: "+editAgentCommand)
 	textForeignCredentials = newText(v1alpha1.ReasonAuthenticationFailed, v1alpha1.PhasePending,
-		"the agent doesn't accept the operator's credentials ({reason}): "+
+		"the agent doesn't accept the operator's credentials ({code}): "+
 			"the owner of RemoteAgent {agent} in namespace {agentNamespace} has to correct them")
-	textRefused = newText("InvalidParams", v1alpha1.PhaseRejected,
+	textTokenRefused = newText(v1alpha1.ReasonAuthenticationFailed, v1alpha1.PhasePending,
+		"the token endpoint doesn't accept the operator's client. "+
+			"Correct spec.authentication.oauth2 or its Secret: "+editAgentCommand)
+	textRefused = newText(v1alpha1.ReasonRejected, v1alpha1.PhaseRejected,
 		"the agent refused the message: {detail}. If the message is wrong, create a new Delegation")
-	textInProgress = newText(v1alpha1.ReasonInProgress, v1alpha1.PhaseSending,
-		"the agent is working on the first copy of the message. It is sent again at status.nextAttemptTime")
+	textInProgress = newText(v1alpha1.ReasonAgentBusy, v1alpha1.PhaseSending,
+		"the agent is working on the first copy of the message. It is sent again at status.delivery.nextAttemptTime")
 	textRecovering = newText(v1alpha1.ReasonRecovering, v1alpha1.PhaseSending,
 		"the outcome of attempt {attempt} isn't known: {how}")
 	textCopyLost = newText(v1alpha1.ReasonRecovering, v1alpha1.PhaseSending,
 		"the agent had the message and doesn't know what became of it. "+
 			"The operator looks it up if it can, and doesn't send it again")
 	textCopyRefused = newText(v1alpha1.ReasonRecovering, v1alpha1.PhaseSending,
-		"the agent refused a copy of the message ({reason}) and may have accepted an earlier one. "+
+		"the agent refused a copy of the message ({code}) and may have accepted an earlier one. "+
 			"The operator looks it up if it can")
 	textNeverArrived = newText(v1alpha1.ReasonRecovering, v1alpha1.PhaseSending,
 		"the agent never accepted the message. It is sent again")
 	textLookupFailed = newText(v1alpha1.ReasonAgentUnreachable, v1alpha1.PhaseSending,
-		"the outcome of attempt {attempt} isn't known: {how}. The last lookup failed: {reason}")
-	textSourceChange = newText(v1alpha1.ReasonMessageSourceChanged, v1alpha1.PhaseSending,
+		"the outcome of attempt {attempt} isn't known: {how}. The last lookup failed: {code}")
+	textSourceChange = newText(v1alpha1.ReasonInputChanged, v1alpha1.PhaseSending,
 		"the content of a part changed after the first attempt, and a messageId stands for one content: "+
 			"restore the content with digest {digest}, or give up with: "+deleteCommand)
-	textNewerEncoding = newText(v1alpha1.ReasonEncodingUnknown, v1alpha1.PhaseSending,
+	textNewerEncoding = newText(v1alpha1.ReasonJournalInvalid, v1alpha1.PhaseSending,
 		"a newer manager made the first attempt, with encoding {encoding}, so this one can't send an identical copy. "+
 			"Upgrade the manager again, or give up with: "+deleteCommand)
-	textCopyUnresolved = newText(v1alpha1.ReasonCopyUnresolved, v1alpha1.PhaseUndelivered,
+	textCopyUnresolved = newText(v1alpha1.ReasonUndelivered, v1alpha1.PhaseUndelivered,
 		"the agent never accepted message {message}, and accepts no further copy of it: "+
 			"create this one again without messageId, or with another")
 	textUnknown = newText(v1alpha1.ReasonOutcomeUnknown, v1alpha1.PhaseUnknown,
@@ -208,18 +208,18 @@ var (
 	textUnknownReply = newText(v1alpha1.ReasonOutcomeUnknown, v1alpha1.PhaseUnknown,
 		"the agent may have reply {message}. Its question is closed, so it is never sent again. "+
 			"To free the task for the next reply: {abandon}")
-	textRefusedDecision = newText(v1alpha1.ReasonResolutionRefused, v1alpha1.PhaseUnknown,
+	textRefusedDecision = newText(v1alpha1.ReasonOutcomeUnknown, v1alpha1.PhaseUnknown,
 		"{why}. Decide again: "+resolveCommands)
-	textResending = newText("Resending", v1alpha1.PhaseSending, "sent once more, as {manager} decided")
+	textResending = newText(v1alpha1.ReasonRecovering, v1alpha1.PhaseSending, "sent once more, as {manager} decided")
 	textAbandoned = newText(v1alpha1.ReasonAbandoned, v1alpha1.PhaseUnknown,
 		"left Unknown by {manager}. To remove it: "+deleteCommand)
-	textJournalBroken = newText(v1alpha1.ReasonJournalUnreadable, v1alpha1.PhaseSending,
+	textJournalBroken = newText(v1alpha1.ReasonJournalInvalid, v1alpha1.PhaseSending,
 		"{error}. Restore it. Or remove it, and the message is looked up: "+
 			"kubectl annotate delegation -n {namespace} {name} "+v1alpha1.AttemptAnnotation+"-")
-	textJournalForged = newText(v1alpha1.ReasonJournalForged, v1alpha1.PhaseSending,
+	textJournalForged = newText(v1alpha1.ReasonJournalInvalid, v1alpha1.PhaseSending,
 		"the journal names task {task}, which doesn't belong to the Delegation that spec.continues leads to. "+
 			"The operator never writes this, and calls the agent no more for this message. To give it up: "+deleteCommand)
-	textJournalUnconfirmed = newText(v1alpha1.ReasonJournalForged, v1alpha1.PhaseSending,
+	textJournalUnconfirmed = newText(v1alpha1.ReasonJournalInvalid, v1alpha1.PhaseSending,
 		"the journal names a task of a Delegation that doesn't exist any more. Other namespaces use the agent, "+
 			"so the operator doesn't ask it about such a task. To give the message up: "+deleteCommand)
 )
@@ -228,17 +228,17 @@ var (
 var (
 	textTaskLost = newText(v1alpha1.ReasonTaskNotFound, v1alpha1.PhaseFailed,
 		"the agent doesn't have task {task} any more{detail}. Only its owner can tell what became of it")
-	textCantPoll  = newText(v1alpha1.ReasonAgentUnreachable, "", "task {task} can't be polled: {reason}")
+	textCantPoll  = newText(v1alpha1.ReasonAgentUnreachable, "", "task {task} can't be polled: {code}")
 	textCanceling = newText(v1alpha1.ReasonCanceling, "",
 		"the agent doesn't respond to the request to cancel task {task}. The request is repeated until it does")
-	textCancelAccepted = newText(v1alpha1.ReasonCancelAccepted, "", "the agent was asked to cancel task {task}")
+	textCancelAccepted = newText(v1alpha1.ReasonCanceling, "", "the agent was asked to cancel task {task}")
 	textCancelRefused  = newText(v1alpha1.ReasonCancelRefused, "", "the agent will not cancel task {task}")
 	textTooLong        = newText(v1alpha1.ReasonDeadlineExceeded, v1alpha1.PhaseFailed,
 		"task {task} took longer than spec.activeDeadlineSeconds and did not stop")
 	textCantCancel = newText(v1alpha1.ReasonAgentUnreachable, "",
-		"task {task} can't be canceled: {reason}. The request is repeated until {until}, then the task is left to the agent")
-	textQuestion = newText("InputRequired", v1alpha1.PhaseInputRequired,
-		"task {task} is in state {state}{question}. "+
+		"task {task} can't be canceled: {code}. The request is repeated until {until}, then the task is left to the agent")
+	textQuestion = newText(v1alpha1.ReasonInputRequired, v1alpha1.PhaseInputRequired,
+		"the agent asks question {number}, which status.question shows. "+
 			"To reply, create a Delegation with continues: {name: {name}, question: {number}}, or: "+replyCommand)
 )
 

@@ -107,7 +107,7 @@ func (p *plugin) resolve() *cobra.Command {
 // checkResolvable says why a decision doesn't apply to a Delegation.
 func (p *plugin) checkResolvable(d *v1alpha1.Delegation, action string) error {
 	switch name := d.Name; {
-	case d.Status.Phase == v1alpha1.PhasePending && d.Status.Delivery == v1alpha1.DeliveryWrongEndpoint:
+	case d.Status.Phase == v1alpha1.PhasePending && d.Status.Delivery.State == v1alpha1.DeliveryWrongEndpoint:
 		if action != "resend" {
 			return fmt.Errorf("--as: the agent did not act on %s, so only resend applies. To give up: %s", name,
 				p.prompt.Command("cancel", d))

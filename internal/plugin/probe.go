@@ -337,7 +337,7 @@ func judgeDeduplication(e evidence) finding {
 			"both copies returned the same task, and it shows no messageId: the second may have become part of it"}
 	case one != nil && two != nil:
 		return finding{yes, "both copies returned the same task, one after the other; concurrent copies were not tried"}
-	case e.first.Reply != nil || e.second.Reply != nil:
+	case e.first.Response != nil || e.second.Response != nil:
 		return finding{open, "the agent responds without a task, so there are no task ids to compare"}
 	case one == nil && two != nil:
 		return finding{open, "there was no usable response to the first copy: " + describeExchange(e.first)}
@@ -399,7 +399,7 @@ func judgeLookup(e evidence) finding {
 
 func describeExchange(ex outbox.Exchange) string {
 	if ex.Detail == "" {
-		return ex.Reason
+		return ex.Code
 	}
-	return ex.Reason + ", " + agent.CleanLine(ex.Detail)
+	return ex.Code + ", " + agent.CleanLine(ex.Detail)
 }

@@ -19,10 +19,10 @@ func answered(id, contextID string, history ...string) outbox.Exchange {
 
 func TestProbeDerivesFindingsAndContract(t *testing.T) {
 	reply := "42"
-	replied, lost := outbox.Exchange{Outcome: outbox.Accepted, Reply: &reply}, outbox.Exchange{Outcome: outbox.Ambiguous, Reason: "ResponseLost"}
+	replied, lost := outbox.Exchange{Outcome: outbox.Accepted, Response: &reply}, outbox.Exchange{Outcome: outbox.Ambiguous, Code: "ResponseLost"}
 	several := answered("t", "c", "m")
 	several.Others = []string{"u"}
-	refused := outbox.Exchange{Outcome: outbox.Refused, Reason: "InvalidParams"}
+	refused := outbox.Exchange{Outcome: outbox.Refused, Code: "InvalidParams"}
 	for _, c := range []struct {
 		name                            string
 		e                               evidence

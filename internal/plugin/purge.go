@@ -119,7 +119,7 @@ func describeOpenWork(d *v1alpha1.Delegation) string {
 	default:
 		work = append(work, fmt.Sprintf("message %s may have a task at agent %s", outbox.SentMessageID(d), d.AgentKey()))
 	}
-	for _, task := range d.Status.Duplicates {
+	for _, task := range d.Status.Delivery.Duplicates {
 		if !task.Canceled {
 			work = append(work, fmt.Sprintf("duplicate task %s stays at agent %s", task.TaskID, d.AgentKey()))
 		}

@@ -236,7 +236,7 @@ func (w *watcher) printSummary(list []*v1alpha1.Delegation) {
 	for _, d := range list {
 		if state.HasEarlierTask(d) {
 			w.note("warning: %s sent nothing: this is the task that the agent already had for messageId %s. "+
-				"A changed message needs a new messageId", d.Name, d.Status.MessageID)
+				"A changed message needs a new messageId", d.Name, d.Status.Delivery.MessageID)
 		}
 		next := state.SuggestCommand(w.prompt, d)
 		switch {

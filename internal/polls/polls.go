@@ -322,7 +322,7 @@ func (p *Planner) stream(ctx context.Context, t *openTask, a *polledAgent, to Ta
 func (p *Planner) planStream(t *openTask, a *polledAgent, ex outbox.Exchange, wasStable bool) {
 	now := p.Clock.Now()
 	switch {
-	case ex.Reason == v1alpha1.ReasonEndpointNotFound, ex.Reason == v1alpha1.ReasonMethodNotFound:
+	case ex.Code == outbox.CodeEndpointNotFound, ex.Code == outbox.CodeMethodNotFound:
 		a.streamsAfter = now.Add(noStreamPause)
 	case ex.Outcome == outbox.Refused, ex.Outcome == outbox.Absent:
 		t.noStream = t.State // agents also say this of tasks that exist but aren't running

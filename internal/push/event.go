@@ -75,7 +75,7 @@ func (e Event) Mark(d *v1alpha1.Delegation) string {
 
 func (e Event) isNews(s *v1alpha1.DelegationStatus) bool {
 	switch {
-	case e.State == "", s.Phase.Finished(), s.StateTimestamp != nil && e.isBefore(s.StateTimestamp.Time):
+	case e.State == "", s.Phase.Finished(), s.StateTime != nil && e.isBefore(s.StateTime.Time):
 		return false
 	case s.TaskID == "": // the response to the message is on its way, and shows that the task runs
 		return e.State.Terminal() || e.State.Interrupted()
@@ -83,7 +83,7 @@ func (e Event) isNews(s *v1alpha1.DelegationStatus) bool {
 		return false
 	}
 	// The API server keeps microseconds.
-	isLater := s.StateTimestamp != nil && e.Timestamp.Truncate(time.Microsecond).After(s.StateTimestamp.Time)
+	isLater := s.StateTime != nil && e.Timestamp.Truncate(time.Microsecond).After(s.StateTime.Time)
 	return e.State != s.State || e.State.Interrupted() && isLater
 }
 

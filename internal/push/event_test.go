@@ -34,7 +34,7 @@ func withStatus(phase v1alpha1.Phase, task string, state v1alpha1.TaskState, aft
 	d := &v1alpha1.Delegation{}
 	d.Status.Phase, d.Status.TaskID, d.Status.State = phase, task, state
 	if after >= 0 {
-		d.Status.StateTimestamp = &metav1.MicroTime{Time: noon.Add(time.Duration(after) * time.Second)}
+		d.Status.StateTime = &metav1.MicroTime{Time: noon.Add(time.Duration(after) * time.Second)}
 	}
 	if hint != "" {
 		d.Annotations = map[string]string{v1alpha1.HintAnnotation: hint}

@@ -4,8 +4,8 @@
 package results
 
 import (
+	"archive/zip"
 	"bytes"
-	"compress/gzip"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -15,6 +15,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/outbox"
 )
 
 const (
@@ -22,22 +23,18 @@ const (
 	maxInline = 2 << 10
 	// maxStored is how much one ConfigMap holds, in bytes. The API server allows 1 MiB.
 	maxStored = 900 << 10
-	// maxContentMaps is how many ConfigMaps' worth of contents is stored. The list may take more.
-	maxContentMaps = 4
 	// maxNamedKeys is how many contents have their names as keys. The others have numbers, which take less space.
 	maxNamedKeys = 100
-	// listKey holds the entries that the status has no room for. No part has this name.
-	listKey = ".artifacts.jsonl.gz"
-	// maxList limits the uncompressed list, in bytes, and so the memory of its readers.
-	maxList = 32 << 20
-	// maxBuffered is how many bytes the gzip writer may hold back.
-	maxBuffered = 128 << 10
+	// archiveName is the name of the zip file with the parts that the status has no room for.
+	archiveName = "more.zip"
+	// archiveOverhead is what a zip file takes for each file and for its end, beyond names, comments and contents.
+	archiveOverhead = 128
 )
 
 // Space is where results may be kept.
 type Space struct {
-	// Status is how many bytes of JSON the entries may take in the status.
-	Status int
+	// Status is how many bytes of JSON the entries may take in the status, and Entries how many there may be.
+	Status, Entries int
 	// ConfigMaps are the names of the ConfigMaps that may be written, in the order of their use.
 	ConfigMaps []string
 	// OmitContent says that only names, sizes and digests are wanted.
@@ -46,31 +43,31 @@ type Space struct {
 
 // Pack finds a place for each part, and returns the status and the ConfigMaps:
 //
-//  1. The list comes first. What is too long for the status continues in ConfigMaps. Small texts are in the list.
-//  2. Contents that fit into one ConfigMap follow, and then those that have to be split.
+//  1. Each part gets an entry, with its content if that is a small text. The parts that the status has no room for
+//     become one zip file.
+//  2. Contents that fit into one ConfigMap are stored first, and then those that have to be split.
 //  3. What has no place is truncated. The status keeps as much of its text as there is room for.
 //
 // It is deterministic, so that a manager that takes over after a crash writes the same ConfigMaps.
-func Pack(parts []Part, space Space) (v1alpha1.Results, []*corev1.ConfigMap) {
-	entries, maps := storeContents(parts, space, max(0, len(space.ConfigMaps)-maxContentMaps)*maxStored)
-	inStatus, left := countInStatus(entries, space.Status)
-	// The list names the places of the contents, so its length is known only after they are stored.
-	list, _ := encodeList(entries[inStatus:], len(maps)*maxStored)
-	if needed := len(list) + len(list)/16 + maxBuffered; list != nil && needed > maps.room(listKey) {
-		entries, maps = storeContents(parts, space, needed)
-		inStatus, left = countInStatus(entries, space.Status)
+func Pack(all []Part, space Space) (v1alpha1.Results, []*corev1.ConfigMap) {
+	parts, unlisted := all, 0
+	entries, maps := storeContents(parts, space)
+	fitting, left := countInStatus(entries, space)
+	for listed := len(all); fitting < len(entries); fitting, left = countInStatus(entries, space) {
+		if listed == 0 { // not even the entry of the zip file fits
+			parts, unlisted = nil, len(all)
+		} else {
+			listed = max(0, min(listed, fitting)-1)
+			parts, unlisted = archiveRest(all, listed, space)
+		}
+		entries, maps = storeContents(parts, space)
 	}
-	out := v1alpha1.Results{Artifacts: entries[:inStatus]}
 	if !space.OmitContent {
-		fillStatus(out.Artifacts, parts, left)
+		fillStatus(entries, parts, left)
 	}
-	list, listed := encodeList(entries[inStatus:], maps.room(listKey))
-	for _, chunk := range maps.spread(listKey, list, false) {
-		out.MoreArtifacts = append(out.MoreArtifacts, chunk.ConfigMapRef)
-	}
-	truncated, unlisted := countTruncated(entries[:inStatus+listed]), int64(len(parts)-inStatus-listed)
-	if truncated > 0 || unlisted > 0 {
-		out.OmittedArtifacts = &v1alpha1.OmittedArtifacts{Truncated: truncated, Unlisted: unlisted}
+	out := v1alpha1.Results{Artifacts: entries}
+	if truncated := countTruncated(entries); truncated > 0 || unlisted > 0 {
+		out.OmittedArtifacts = &v1alpha1.OmittedArtifacts{Truncated: truncated, Unlisted: int64(unlisted)}
 	}
 	var used []*corev1.ConfigMap
 	for _, m := range maps {
@@ -81,9 +78,43 @@ func Pack(parts []Part, space Space) (v1alpha1.Results, []*corev1.ConfigMap) {
 	return out, used
 }
 
-// storeContents makes the entries and puts each content into ConfigMaps once. It leaves reserved bytes for the list.
+// archiveRest returns the first parts, and a zip file with the others. It also returns how many parts are left out,
+// because the ConfigMaps have no room for them. A link becomes a file whose name ends in .url.
+func archiveRest(all []Part, listed int, space Space) (parts []Part, unlisted int) {
+	parts = slices.Clone(all[:listed])
+	_, maps := storeContents(parts, space)
+	var out bytes.Buffer
+	archive, names, room := zip.NewWriter(&out), namer{}, maps.room(archiveName)-archiveOverhead
+	for i, part := range all {
+		name, _ := names.name(part)
+		content := part.Content
+		if part.URL != "" {
+			name, _ = names.name(Part{Title: name + ".url"})
+			content = []byte(part.URL)
+		}
+		// Deflate adds less than a thousandth to a content that it can't compress.
+		switch size := len(content) + len(content)/1000 + 2*len(name) + len(part.MediaType) + archiveOverhead; {
+		case i < listed:
+		case size > room:
+			unlisted++
+		default:
+			room -= size
+			// A buffer accepts everything, and the name and the media type are short.
+			file, _ := archive.CreateHeader(&zip.FileHeader{Name: name, Comment: part.MediaType, Method: zip.Deflate})
+			_, _ = file.Write(content)
+		}
+	}
+	_ = archive.Close()
+	if listed+unlisted == len(all) {
+		return parts, unlisted
+	}
+	file := outbox.ArtifactPart{MediaType: "application/zip", Content: out.Bytes()}
+	return append(parts, Part{ArtifactPart: file, Title: archiveName}), unlisted
+}
+
+// storeContents makes the entries and puts each content into ConfigMaps once.
 // Contents that need no splitting go first, so that a large one doesn't displace many small ones.
-func storeContents(parts []Part, space Space, reserved int) ([]v1alpha1.ArtifactStatus, configMaps) {
+func storeContents(parts []Part, space Space) ([]v1alpha1.ArtifactStatus, configMaps) {
 	entries, maps := describeParts(parts, space.OmitContent), make(configMaps, len(space.ConfigMaps))
 	for i, name := range space.ConfigMaps {
 		maps[i] = &configMap{ConfigMap: corev1.ConfigMap{Data: map[string]string{}, BinaryData: map[string][]byte{}}}
@@ -101,7 +132,7 @@ func storeContents(parts []Part, space Space, reserved int) ([]v1alpha1.Artifact
 			case e.Size == int64(len(e.Text)): // a link or a small text
 			case same != nil:
 				e.ConfigMapRef, e.Chunks = same.ConfigMapRef, same.Chunks
-			case len(part.Content) > maps.room(key)-reserved:
+			case len(part.Content) > maps.room(key):
 				e.Truncated = canSplit
 			case at >= 0:
 				e.ConfigMapRef, stored[e.Digest] = new(maps[at].put(key, part.Content, isPlain(part))), e
@@ -179,11 +210,12 @@ func (maps configMaps) spread(key string, rest []byte, isText bool) []v1alpha1.A
 	return chunks
 }
 
-// countInStatus returns how many entries fit into limit bytes of JSON, and how many bytes are left.
-func countInStatus(entries []v1alpha1.ArtifactStatus, limit int) (count, left int) {
+// countInStatus returns how many entries fit into the status, and how many bytes are left.
+func countInStatus(entries []v1alpha1.ArtifactStatus, space Space) (count, left int) {
+	limit := space.Status
 	for i, e := range entries {
 		size := encodedLen(e) + len(",")
-		if size > limit {
+		if size > limit || i >= space.Entries {
 			return i, limit
 		}
 		limit -= size
@@ -214,25 +246,6 @@ func countTruncated(entries []v1alpha1.ArtifactStatus) (count int32) {
 		}
 	}
 	return count
-}
-
-// encodeList returns entries as compressed lines of JSON, and how many of them fit into limit bytes.
-func encodeList(entries []v1alpha1.ArtifactStatus, limit int) (list []byte, count int) {
-	var out bytes.Buffer
-	compressor, left := gzip.NewWriter(&out), maxList
-	for _, e := range entries {
-		line, _ := json.Marshal(e) // strings and numbers always have a JSON form
-		if left -= len(line) + 1; left < 0 || out.Len()+maxBuffered > limit {
-			break
-		}
-		_, _ = compressor.Write(append(line, '\n')) // a buffer takes everything
-		count++
-	}
-	if count == 0 {
-		return nil, 0
-	}
-	_ = compressor.Close()
-	return out.Bytes(), count
 }
 
 // isPlain reports whether a part is a text that JSON can hold unchanged.

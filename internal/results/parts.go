@@ -39,7 +39,7 @@ const maxLink = 8 << 10
 // leaves out a message that repeats an artifact.
 func Collect(ex *outbox.Exchange) []Part {
 	if ex.Task == nil {
-		return Join(readParts("", "reply", ex.ReplyParts))
+		return Join(readParts("", "response", ex.ResponseParts))
 	}
 	var artifacts []Part
 	for _, a := range ex.Task.Artifacts {

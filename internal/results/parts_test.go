@@ -96,7 +96,7 @@ func TestCollect(t *testing.T) {
 		})
 	}
 	t.Run("a direct response", func(t *testing.T) {
-		packed := pack(Collect(&outbox.Exchange{ReplyParts: messageOf(text("It is"), text(" open."))}), Space{Status: 1 << 20})
+		packed := pack(Collect(&outbox.Exchange{ResponseParts: messageOf(text("It is"), text(" open."))}), Space{Status: 1 << 20})
 		if got := summarize(packed.Artifacts); !slices.Equal(got, []string{"reply.txt: It is open."}) {
 			t.Errorf("got %q", got)
 		}

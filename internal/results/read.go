@@ -4,13 +4,9 @@
 package results
 
 import (
-	"bytes"
-	"compress/gzip"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"slices"
 
 	corev1 "k8s.io/api/core/v1"
@@ -41,25 +37,13 @@ func NewReader(c client.Reader, namespace string) *Reader {
 	return &Reader{client: c, namespace: namespace, maps: map[string]*corev1.ConfigMap{}}
 }
 
-// List returns all entries, including those in ConfigMaps. Their names are safe as file names, even if forged.
-func (r *Reader) List(ctx context.Context, results v1alpha1.Results) ([]v1alpha1.ArtifactStatus, error) {
-	entries := slices.Clone(results.Artifacts)
-	if results.MoreArtifacts != nil {
-		list, err := r.join(ctx, results.MoreArtifacts)
-		if err != nil {
-			return nil, err
-		}
-		more, err := decodeList(list)
-		if err != nil {
-			return nil, fmt.Errorf("%w: the list in ConfigMap %s: %w", ErrChanged, results.MoreArtifacts[0].Name, err)
-		}
-		entries = append(entries, more...)
-	}
-	names := namer{}
+// List returns the entries of results. Their names are safe as file names, even if the status is forged.
+func List(results v1alpha1.Results) []v1alpha1.ArtifactStatus {
+	entries, names := slices.Clone(results.Artifacts), namer{}
 	for i := range entries {
 		entries[i].Name, _ = names.name(Part{Title: entries[i].Name})
 	}
-	return entries, nil
+	return entries
 }
 
 // Read returns the content of an entry. It checks size and digest.
@@ -80,23 +64,6 @@ func (r *Reader) Read(ctx context.Context, e v1alpha1.ArtifactStatus) ([]byte, e
 			e.Size, e.Digest)
 	}
 	return content, nil
-}
-
-func decodeList(list []byte) ([]v1alpha1.ArtifactStatus, error) {
-	text, err := gzip.NewReader(bytes.NewReader(list))
-	if err != nil {
-		return nil, err
-	}
-	var entries []v1alpha1.ArtifactStatus
-	for lines := json.NewDecoder(io.LimitReader(text, maxList)); ; {
-		var e v1alpha1.ArtifactStatus
-		if err := lines.Decode(&e); errors.Is(err, io.EOF) {
-			return entries, nil
-		} else if err != nil {
-			return nil, err
-		}
-		entries = append(entries, e)
-	}
 }
 
 // join returns the concatenated values of the keys.

@@ -33,10 +33,14 @@ import (
 const (
 	// maxStatus is how much the entries of the results take in the status, in bytes of JSON.
 	maxStatus = 128 << 10
-	// maxConfigMaps is how many ConfigMaps hold the results of one Delegation.
-	maxConfigMaps = 2 * maxContentMaps
+	// maxEntries is how many entries the results of one response have.
+	maxEntries = 1000
+	// maxPreview is the length of status.result.preview, in bytes.
+	maxPreview = 1 << 10
+	// maxConfigMaps is how many ConfigMaps hold the results of one response.
+	maxConfigMaps = 4
 	// maxNames is how many names are tried for them. Some may be taken.
-	maxNames = 2 * maxConfigMaps
+	maxNames = 4 * maxConfigMaps
 	// maxQuestion is how much each question takes in the status, in bytes of JSON.
 	maxQuestion = 8 << 10
 	// maxMetadata is how much of a task's metadata is kept, in bytes of JSON.
@@ -82,17 +86,60 @@ func (s *Store) Save(ctx context.Context, d *v1alpha1.Delegation, r Returned) ([
 	if q != nil && r.Task != nil && len(r.Task.MessageParts) > 0 {
 		earlier = dropMessage(earlier) // the response has the question in its latest words
 	}
-	taken := listConfigMaps(earlier.Artifacts, earlier.MoreArtifacts)
+	// The parts of many responses add up, to twice the limits of one response at most.
+	space.Status = min(space.Status, 2*space.Status-encodedLen(earlier.Artifacts))
+	space.Entries = min(space.Entries, 2*space.Entries-len(earlier.Artifacts))
+	taken := listConfigMaps(earlier.Artifacts)
 	space.ConfigMaps = slices.DeleteFunc(space.ConfigMaps, func(name string) bool { return slices.Contains(taken, name) })
 	kept, used, err := s.writeParts(ctx, d, r, space, count, spare)
 	if err != nil {
 		return nil, err
 	}
+	*into = joinResults(earlier, kept)
 	if q == nil {
 		truncateQuestions(d, used)
+		d.Status.Result = chooseResult(d, r.Exchange, earlier)
 	}
-	*into = joinResults(earlier, kept)
 	return append(used, taken...), nil
+}
+
+// chooseResult returns the main result among the entries in d's status: the last text of the task's artifacts, or else
+// of the message that came with them. earlier are the entries from before this response.
+func chooseResult(d *v1alpha1.Delegation, ex *outbox.Exchange, earlier v1alpha1.Results) v1alpha1.Result {
+	if ex.Task != nil {
+		if ex.Task.State.Terminal() && ex.Task.State != v1alpha1.TaskStateCompleted {
+			return v1alpha1.Result{}
+		}
+		task := *ex.Task
+		task.ResultMetadata = nil
+		ex = &outbox.Exchange{Task: &task}
+	}
+	var main *Part
+	for _, part := range Collect(ex) {
+		if isPlain(part) && len(part.Content) > 0 && (main == nil || part.ArtifactID != "" || main.ArtifactID == "") {
+			main = &part
+		}
+	}
+	i := slices.IndexFunc(earlier.Artifacts, func(e v1alpha1.ArtifactStatus) bool {
+		return e.Name == d.Status.Result.Artifact
+	})
+	switch entries := d.Status.Artifacts; {
+	case i >= 0 && (main == nil || earlier.Artifacts[i].ArtifactID != ""):
+		return d.Status.Result
+	case main == nil || len(entries) == 0:
+		return v1alpha1.Result{}
+	}
+	result := v1alpha1.Result{Artifact: d.Status.Artifacts[len(d.Status.Artifacts)-1].Name} // the zip file has the rest
+	want := digest(main.Content)
+	for _, e := range d.Status.Artifacts {
+		if e.Digest == want && e.ArtifactID == main.ArtifactID {
+			result.Artifact = e.Name
+		}
+	}
+	if d.Spec.Output.Store != v1alpha1.OutputNone {
+		result.Preview = truncateText(main.Content, maxPreview)
+	}
+	return result
 }
 
 // dropMessage returns the results without the parts of the message that came with them.
@@ -113,7 +160,6 @@ func joinResults(earlier, later v1alpha1.Results) v1alpha1.Results {
 	}
 	joined := v1alpha1.Results{
 		Artifacts:        slices.Concat(earlier.Artifacts, later.Artifacts),
-		MoreArtifacts:    slices.Concat(earlier.MoreArtifacts, later.MoreArtifacts),
 		OmittedArtifacts: cmp.Or(earlier.OmittedArtifacts, later.OmittedArtifacts),
 	}
 	names := namer{}
@@ -127,8 +173,8 @@ func joinResults(earlier, later v1alpha1.Results) v1alpha1.Results {
 func questionPurpose(number int32) string { return fmt.Sprintf("question-%d", number) }
 
 func spaceFor(d *v1alpha1.Delegation, purpose string, status int) Space {
-	space := Space{Status: status, OmitContent: d.Spec.Output.Store == v1alpha1.OutputNone}
-	if store := d.Spec.Output.Store; store == "" || store == v1alpha1.OutputConfigMap {
+	space := Space{Status: status, Entries: maxEntries, OmitContent: d.Spec.Output.Store == v1alpha1.OutputNone}
+	if !space.OmitContent {
 		space.ConfigMaps = configMapNames(d.Name, purpose)
 	}
 	return space
@@ -154,8 +200,8 @@ func explainOmissions(r v1alpha1.Results, d *v1alpha1.Delegation, returned Retur
 	switch {
 	case refusal != nil:
 		omitted.Message = "the API server refused a ConfigMap: " + refusal.Error()
-	case d.Spec.Output.Store != "" && d.Spec.Output.Store != v1alpha1.OutputConfigMap:
-		omitted.Message = "spec.output.store is " + string(d.Spec.Output.Store)
+	case d.Spec.Output.Store == v1alpha1.OutputNone:
+		omitted.Message = "spec.output.store is None"
 	case unread > 0:
 		omitted.Message = "the agent's response is too large to be read completely"
 	default:
@@ -176,7 +222,7 @@ func explainOmissions(r v1alpha1.Results, d *v1alpha1.Delegation, returned Retur
 func listQuestionMaps(d *v1alpha1.Delegation) []string {
 	var names []string
 	for _, q := range d.Status.Questions {
-		names = append(names, listConfigMaps(q.Artifacts, q.MoreArtifacts)...)
+		names = append(names, listConfigMaps(q.Artifacts)...)
 	}
 	return names
 }
@@ -186,7 +232,7 @@ func truncateQuestions(d *v1alpha1.Delegation, used []string) {
 	isUsed := func(name string) bool { return slices.Contains(used, name) }
 	for i := range d.Status.Questions {
 		q := &d.Status.Questions[i]
-		if !slices.ContainsFunc(listConfigMaps(q.Artifacts, q.MoreArtifacts), isUsed) {
+		if !slices.ContainsFunc(listConfigMaps(q.Artifacts), isUsed) {
 			continue
 		}
 		for j := range q.Artifacts {
@@ -197,15 +243,14 @@ func truncateQuestions(d *v1alpha1.Delegation, used []string) {
 		omitted := ptr.Deref(q.OmittedArtifacts, v1alpha1.OmittedArtifacts{})
 		omitted.Message, omitted.Fetch = "the quota of ConfigMaps was needed for the final results", ""
 		omitted.Truncated = countTruncated(q.Artifacts)
-		omitted.Unlisted += int64(len(q.MoreArtifacts)) // at least
-		q.MoreArtifacts, q.OmittedArtifacts = nil, &omitted
+		q.OmittedArtifacts = &omitted
 	}
 }
 
-// listConfigMaps returns the names of the ConfigMaps that entries and the pages of a list refer to.
-func listConfigMaps(entries []v1alpha1.ArtifactStatus, pages []v1alpha1.KeyReference) []string {
+// listConfigMaps returns the names of the ConfigMaps that entries refer to.
+func listConfigMaps(entries []v1alpha1.ArtifactStatus) []string {
 	names := sets.New[string]()
-	for _, ref := range append(listKeys(entries...), pages...) {
+	for _, ref := range listKeys(entries...) {
 		names.Insert(ref.Name)
 	}
 	return sets.List(names)
@@ -331,7 +376,7 @@ func (s *Store) getConfigMap(ctx context.Context, d *v1alpha1.Delegation, name s
 // no other manager can refer to them. If it fails, they are deleted with d.
 func (s *Store) Prune(ctx context.Context, d *v1alpha1.Delegation, old *v1alpha1.DelegationStatus, used []string) {
 	var names []string
-	if d.Status.Phase.Finished() || d.Status.Retries != old.Retries {
+	if d.Status.Phase.Finished() || d.Status.Delivery.Retry != old.Delivery.Retry {
 		names = configMapNames(d.Name, "artifacts")
 	}
 	numbers := sets.New[int32]()

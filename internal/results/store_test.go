@@ -251,7 +251,7 @@ func TestSave_responseUnderQuota(t *testing.T) {
 	s := newSpace(t)
 	s.limitConfigMaps("0")
 	d := s.delegation("d")
-	r := Returned{Exchange: &outbox.Exchange{ReplyParts: messageOf(text(strings.Repeat("reply ", 100<<10)))}}
+	r := Returned{Exchange: &outbox.Exchange{ResponseParts: messageOf(text(strings.Repeat("reply ", 100<<10)))}}
 	_, err := s.store().Save(t.Context(), d, r)
 	s.must(err)
 	if e := d.Status.Artifacts[0]; len(e.Text) < 100<<10 || !e.Truncated || !strings.Contains(d.Status.OmittedArtifacts.Message, "no task to fetch the rest from") {

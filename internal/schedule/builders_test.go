@@ -106,7 +106,7 @@ func (b *builder) decide(now string, runs ...*v1alpha1.Delegation) Plan {
 // abandoned is a run that a person gave up.
 func abandoned(d *v1alpha1.Delegation) *v1alpha1.Delegation {
 	d.Status.Phase = v1alpha1.PhaseUnknown
-	d.Status.Resolution = &v1alpha1.ResolutionStatus{Action: v1alpha1.ResolutionAbandon}
+	d.Status.Delivery.Resolution = &v1alpha1.ResolutionStatus{Action: v1alpha1.ResolutionAbandon}
 	return d
 }
 

@@ -20,26 +20,15 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/conditions"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
 )
 
-// The reasons of conditions and events.
+// The reasons of Events.
 const (
-	ReasonScheduled       = "Scheduled"
-	ReasonSuspended       = "Suspended"
-	ReasonWaitingForRun   = "WaitingForRun"
-	ReasonRunAsks         = "RunAsks"
-	ReasonRunUnknown      = "RunUnknown"
-	ReasonUnknownTimeZone = "UnknownTimeZone"
-	ReasonInvalidSchedule = "InvalidSchedule"
-	ReasonInvalidTemplate = "InvalidTemplate"
-	ReasonNeverDue        = "NeverDue"
-	ReasonClockSkew       = "ClockSkew"
-	ReasonRunRefused      = "RunRefused"
-	ReasonRunNotCreated   = "RunNotCreated"
-	ReasonRunCreated      = "RunCreated"
-	ReasonRunMissed       = "RunMissed"
-	ReasonOtherBody       = "OtherBody"
+	EventRunCreated = "RunCreated"
+	EventRunMissed  = "RunMissed"
+	EventOtherBody  = "OtherBody"
 )
 
 const (
@@ -139,34 +128,37 @@ func (p *planner) planNextRun() {
 	p.Status.NextScheduleTime, p.Status.NextLocalTime = nil, ""
 	zone, err := time.LoadLocation(ptr.Deref(p.spec.TimeZone, "UTC"))
 	if err != nil {
-		p.report(ReasonUnknownTimeZone, "no time zone has the name %q; to correct it: %s",
+		p.report(v1alpha1.ReasonInvalidSpec, "no time zone has the name %q; to correct it: %s",
 			*p.spec.TimeZone, p.patchCommand(`"timeZone":"Europe/Berlin"`))
 		return
 	}
 	t, err := parse(p.spec.Schedule, zone)
 	if err != nil {
-		p.report(ReasonInvalidSchedule, "the schedule %q can't be read: %v; to correct it: %s",
+		p.report(v1alpha1.ReasonInvalidSpec, "the schedule %q can't be read: %v; to correct it: %s",
 			p.spec.Schedule, err, p.patchCommand(`"schedule":"30 6 * * 1-5"`))
 		return
 	}
 	if _, err := renderMessage(p.Schedule, p.Now); err != nil {
-		p.report(ReasonInvalidTemplate, "%v; to correct it: %s", err, p.command("edit"))
+		p.report(v1alpha1.ReasonInvalidSpec, "%v; to correct it: %s", err, p.command("edit"))
 		return
 	}
 	settled, what := p.settledUntil()
 	switch next := t.next(p.Now); {
 	case p.spec.Suspend:
-		p.report(ReasonSuspended, "spec.suspend holds back further runs; to resume: %s", p.patchCommand(`"suspend":false`))
+		p.report(v1alpha1.ReasonScheduleSuspended,
+			"spec.suspend holds back further runs; to resume: %s", p.patchCommand(`"suspend":false`))
 	case next.IsZero():
-		p.report(ReasonNeverDue, "no day within five years fits the schedule; to correct it: %s", p.command("edit"))
+		p.report(v1alpha1.ReasonInvalidSpec,
+			"no day within five years fits the schedule; to correct it: %s", p.command("edit"))
 	case settled.Sub(p.Now) > maxSkew:
 		// A clock is or was wrong. Starting over could repeat a run, and going on would silently skip runs.
 		p.Until = settled.Add(-maxSkew)
 		if next = t.next(settled); !next.IsZero() {
 			p.Status.NextScheduleTime = &metav1.Time{Time: next}
 		}
-		p.report(ReasonClockSkew, "%s %s, which is ahead of the manager's clock; if the clock was wrong then and not now, "+
-			"delete the schedule and apply it again: %s --cascade=orphan", what, formatTime(settled), p.command("delete"))
+		p.report(v1alpha1.ReasonClockSkew,
+			"%s %s, which is ahead of the manager's clock; if the clock was wrong then and not now, "+
+				"delete the schedule and apply it again: %s --cascade=orphan", what, formatTime(settled), p.command("delete"))
 	default:
 		p.Status.NextScheduleTime, p.Until = &metav1.Time{Time: next}, next
 		p.planDueRun(t, settled)
@@ -208,7 +200,7 @@ func (p *planner) planDueRun(t times, settled time.Time) {
 				p.Cancel = append(p.Cancel, old)
 			}
 		}
-		p.reportRuns(ReasonWaitingForRun, run+" waits for the end of "+p.active[0].Name)
+		p.reportRuns(run + " waits for the end of " + p.active[0].Name)
 		return
 	case p.Taken != nil && p.Taken.Spec.MessageID != MessageID(p.Schedule, due):
 		p.recordMissed(first, due, "another Delegation has the name "+p.Taken.Name)
@@ -216,15 +208,16 @@ func (p *planner) planDueRun(t times, settled time.Time) {
 		p.Status.LastScheduleTime = maxTime(p.Status.LastScheduleTime, due)
 		old, template := p.Taken.Spec, newRun(p.Schedule, due).Spec
 		if old.AgentRef != template.AgentRef || !equality.Semantic.DeepEqual(old.Message, template.Message) {
-			p.warn(ReasonOtherBody, "%s began before this schedule was created, with another message: "+
+			p.warn(EventOtherBody, "%s began before this schedule was created, with another message: "+
 				"Delegation %s stays as it is; spec.template applies from the next run", run, p.Taken.Name)
 		}
 	case p.Refused != nil && p.Refused.Final:
-		p.report(ReasonRunRefused, "the API server refuses %s: %s; to correct spec.template: %s",
+		p.report(v1alpha1.ReasonInvalidSpec, "the API server refuses %s: %s; to correct spec.template: %s",
 			run, p.Refused.Message, p.command("edit"))
 		return
 	case p.Refused != nil:
-		p.report(ReasonRunNotCreated, "%s could not be created, and the operator keeps trying: %s", run, p.Refused.Message)
+		p.report(v1alpha1.ReasonWriteRefused,
+			"%s could not be created, and the operator keeps trying: %s", run, p.Refused.Message)
 		return
 	default:
 		if first.Before(due) {
@@ -233,12 +226,13 @@ func (p *planner) planDueRun(t times, settled time.Time) {
 		p.Create = newRun(p.Schedule, due)
 		// An earlier failure stays in the status until an attempt succeeds, or each attempt would change it twice.
 		c := meta.FindStatusCondition(p.Status.Conditions, v1alpha1.ConditionReady)
-		hasFailed := c != nil && (c.Reason == ReasonRunRefused || c.Reason == ReasonRunNotCreated)
+		reason := v1alpha1.ReadyReason(p.Status.Conditions)
+		hasFailed := (reason == v1alpha1.ReasonInvalidSpec || reason == v1alpha1.ReasonWriteRefused)
 		if hasFailed && c.ObservedGeneration == p.Schedule.Generation {
 			return
 		}
 	}
-	p.reportRuns(ReasonScheduled, "runs begin as scheduled")
+	p.reportRuns("runs begin as scheduled")
 }
 
 // recordMissed records that the runs from one time to another will not happen.
@@ -248,7 +242,7 @@ func (p *planner) recordMissed(first, last time.Time, why string) {
 	if first.Before(last) {
 		earlier = "; so were all runs since " + formatTime(first)
 	}
-	p.warn(ReasonRunMissed, "the run of %s was missed: %s%s", formatTime(last), why, earlier)
+	p.warn(EventRunMissed, "the run of %s was missed: %s%s", formatTime(last), why, earlier)
 }
 
 // pruneHistory deletes the oldest runs beyond a limit. The latest run in the stored status always stays: its name keeps
@@ -264,22 +258,23 @@ func (p *planner) pruneHistory(runs []*v1alpha1.Delegation, limit int32) {
 	}
 }
 
-// reportRuns reports a reason, unless a run needs a person: one that blocks the schedule with an unknown outcome, or
+// reportRuns reports that runs begin, unless a run needs a person: one that blocks the schedule with an unknown outcome, or
 // the one that has waited longest for a reply.
-func (p *planner) reportRuns(reason, text string) {
+func (p *planner) reportRuns(text string) {
 	var asking []*v1alpha1.Delegation
 	for _, run := range p.active {
 		switch phase := run.Status.Phase; {
 		case phase == v1alpha1.PhaseUnknown && IsSerial(p.Schedule):
-			p.report(ReasonRunUnknown, "the next run waits for %s, whose outcome is unknown; its condition has the commands "+
-				"that decide: kubectl describe delegation -n %s %s", run.Name, run.Namespace, run.Name)
+			p.report(v1alpha1.ReasonDependencyFailed,
+				"the next run waits for %s, whose outcome is unknown; its condition has the commands "+
+					"that decide: kubectl describe delegation -n %s %s", run.Name, run.Namespace, run.Name)
 			return
 		case phase == v1alpha1.PhaseInputRequired, phase == v1alpha1.PhaseAuthRequired:
 			asking = append(asking, run)
 		}
 	}
 	if len(asking) == 0 {
-		p.report(reason, "%s", text)
+		p.report(v1alpha1.ReasonScheduled, "%s", text)
 		return
 	}
 	run := slices.MinFunc(asking, func(a, b *v1alpha1.Delegation) int { return a.AskedAt().Compare(b.AskedAt()) })
@@ -297,31 +292,13 @@ func (p *planner) reportRuns(reason, text string) {
 	if run.Status.Phase == v1alpha1.PhaseAuthRequired {
 		content = "--from-secret SECRET/KEY"
 	}
-	p.report(ReasonRunAsks, "%s; to reply: kubectl delegation reply -n %s %s %s", text, run.Namespace, run.Name, content)
+	p.report(v1alpha1.ReasonRunAsks,
+		"%s; to reply: kubectl delegation reply -n %s %s %s", text, run.Namespace, run.Name, content)
 }
 
-// report sets the conditions by the rules of kstatus: Ready, and Reconciling or Stalled if Ready is False.
-func (p *planner) report(reason, format string, args ...any) {
-	c := metav1.Condition{
-		Type: v1alpha1.ConditionReady, Status: metav1.ConditionFalse, Reason: reason, Message: fmt.Sprintf(format, args...),
-		ObservedGeneration: p.Schedule.Generation, LastTransitionTime: metav1.NewTime(p.Now.Truncate(time.Second)),
-	}
-	obstacle := v1alpha1.ConditionStalled
-	switch reason {
-	case ReasonScheduled, ReasonSuspended, ReasonWaitingForRun, ReasonRunAsks:
-		c.Status, obstacle = metav1.ConditionTrue, ""
-	case ReasonRunNotCreated:
-		obstacle = v1alpha1.ConditionReconciling
-	}
-	meta.SetStatusCondition(&p.Status.Conditions, c)
-	for _, kind := range []string{v1alpha1.ConditionReconciling, v1alpha1.ConditionStalled} {
-		if kind == obstacle {
-			c.Type, c.Status = kind, metav1.ConditionTrue
-			meta.SetStatusCondition(&p.Status.Conditions, c)
-		} else {
-			meta.RemoveStatusCondition(&p.Status.Conditions, kind)
-		}
-	}
+func (p *planner) report(reason v1alpha1.Reason, format string, args ...any) {
+	w := conditions.Writer{Conditions: &p.Status.Conditions, Generation: p.Schedule.Generation, Now: p.Now}
+	w.Report(reason, fmt.Sprintf(format, args...))
 }
 
 func (p *planner) warn(reason, format string, args ...any) {

@@ -46,9 +46,12 @@ func timeOf(s *v1alpha1.DelegationSchedule, run *v1alpha1.Delegation) (time.Time
 }
 
 // MessageID returns the messageId of the run for a time. It has no UID and no time zone, so that it is the same in a
-// rebuilt cluster. It begins with the namespace, as shared agents require.
+// rebuilt cluster. It is sent with the namespace in front, which the operator adds itself at another namespace's agent.
 func MessageID(s *v1alpha1.DelegationSchedule, at time.Time) string {
-	parts := []string{s.Namespace}
+	var parts []string
+	if owner := s.Spec.Template.Spec.AgentRef.Namespace; owner == "" || owner == s.Namespace {
+		parts = append(parts, s.Namespace)
+	}
 	if q := s.Spec.MessageIDQualifier; q != "" {
 		parts = append(parts, q)
 	}
@@ -65,7 +68,7 @@ func newRun(s *v1alpha1.DelegationSchedule, at time.Time) *v1alpha1.Delegation {
 		Annotations:     labels.Merge(metadata.Annotations, labels.Set{v1alpha1.ScheduledTimeAnnotation: formatTime(at)}),
 		OwnerReferences: []metav1.OwnerReference{*metav1.NewControllerRef(s, v1alpha1.GroupVersion.WithKind(ownerKind))},
 	}}
-	s.Spec.Template.Spec.DeepCopyInto(&d.Spec)
+	s.Spec.Template.Spec.DeepCopyInto(&d.Spec.JobSpec)
 	d.Spec.MessageID = MessageID(s, at)
 	d.Spec.Message, _ = renderMessage(s, at)
 	return d

@@ -90,7 +90,7 @@ func TestHistoryLimitsPruneRuns(t *testing.T) {
 		}, want: []string{h4}},
 		{name: "at work is not", successful: 0, failed: 0, last: h7, runs: runs{h4: v1alpha1.PhaseWorking, h5: v1alpha1.PhaseInputRequired, h6: v1alpha1.PhasePending, h7: done}},
 		{name: "with a duplicate to cancel it is not", successful: 0, failed: 0, last: h7, runs: runs{h4: done, h7: done}, change: func(d *v1alpha1.Delegation) {
-			d.Status.Duplicates = []v1alpha1.DuplicateTask{{TaskID: "t-2"}}
+			d.Status.Delivery.Duplicates = []v1alpha1.DuplicateTask{{TaskID: "t-2"}}
 		}},
 		{name: "deleted already", successful: 0, failed: 0, last: h7, runs: runs{h4: done, h7: done}, change: func(d *v1alpha1.Delegation) {
 			d.DeletionTimestamp = &metav1.Time{Time: d.CreationTimestamp.Time}

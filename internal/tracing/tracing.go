@@ -89,9 +89,9 @@ func (t *Tracer) Call(
 	ctx, span := t.startChild(ctx, d, string(operation), trace.WithSpanKind(trace.SpanKindClient))
 	return ctx, func(ex outbox.Exchange) {
 		span.SetAttributes(attribute.Int("a2a.attempt", int(attempt)),
-			attribute.String("a2a.outcome", string(ex.Outcome)), attribute.String("a2a.reason", ex.Reason))
+			attribute.String("a2a.outcome", string(ex.Outcome)), attribute.String("a2a.reason", ex.Code))
 		if ex.Outcome != outbox.Accepted && ex.Outcome != outbox.Absent {
-			span.SetStatus(codes.Error, ex.Reason)
+			span.SetStatus(codes.Error, ex.Code)
 		}
 		span.End()
 	}

@@ -129,7 +129,7 @@ func (l *lab) measureWriteRate(objects []*v1alpha1.Delegation) float64 {
 	start := time.Now()
 	l.must(l.forEach(len(objects), len(objects), func(i int) error {
 		for d := objects[i]; writes.Load() < int64(l.scale(1000)); writes.Add(1) {
-			d.Status.StateTimestamp = new(metav1.NowMicro())
+			d.Status.StateTime = new(metav1.NowMicro())
 			d.ManagedFields = nil // the manager sends none either
 			if err := l.client.Status().Update(l.ctx, d); err != nil {
 				return err

@@ -47,7 +47,7 @@ func TestPageTakesAReplyToTheFirstQuestionOfEachTask(t *testing.T) {
 	inbox := request(t, s.pageOf("anna"), "").url
 	for retries := range int32(2) {
 		d := s.Await("mine", "to ask", func(d *v1alpha1.Delegation) bool {
-			return d.Status.Retries == retries && d.Status.Phase == v1alpha1.PhaseInputRequired
+			return d.Status.Delivery.Retry == retries && d.Status.Phase == v1alpha1.PhaseInputRequired
 		})
 		digest := d.Status.Questions[0].Digest
 		harness.Eventually(t, harness.Patience, "the inbox to show the question", func(context.Context) (bool, string) {

@@ -213,7 +213,7 @@ func TestDirectReply(t *testing.T) {
 	s.StartManager()
 	d := s.Reply("ping", "missing", "ping").With(func(spec *v1alpha1.DelegationSpec) { spec.Continues = nil }).Build()
 	s.Create(s.RemoteAgent(agent.URL).Build(), d)
-	if d := s.AwaitPhase("ping", v1alpha1.PhaseCompleted); d.Status.Reply == "" || d.Status.TaskID != "" {
+	if d := s.AwaitPhase("ping", v1alpha1.PhaseCompleted); d.Status.Result.Preview == "" || d.Status.TaskID != "" {
 		t.Errorf("unexpected status: %s", harness.Describe(d))
 	}
 }

@@ -164,7 +164,7 @@ func TestMutualTLS(t *testing.T) {
 	mu.Unlock()
 	front.CloseClientConnections()
 	s.Create(s.Reconciliation("after").MessageID("m-2").Build())
-	s.Await("after", "an attempt that failed", func(d *v1alpha1.Delegation) bool { return d.Status.LastError != "" })
+	s.Await("after", "an attempt that failed", func(d *v1alpha1.Delegation) bool { return d.Status.Delivery.LastError.Message != "" })
 	agent.Require("m-2", 0, 0)
 	changeSecret(t, s, secret, certificate(next))
 	s.AwaitPhase("after", v1alpha1.PhaseCompleted)

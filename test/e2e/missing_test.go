@@ -95,16 +95,16 @@ func TestWrongToken(t *testing.T) {
 	s.StartManager()
 	s.Create(s.Secret("credentials", map[string]string{"token": "wrong"}), s.RemoteAgent(agent.URL).Bearer("credentials", "token").Build(), s.Reconciliation("d").Build())
 	refused := requirePending(t, s, "d", "AuthenticationFailed", "Secret")
-	if refused.Status.NextAttemptTime == nil {
+	if refused.Status.Delivery.NextAttemptTime == nil {
 		t.Fatalf("%s; want a next attempt", harness.Describe(refused))
 	}
 	agent.Require(refused.Spec.MessageID, 0, 0)
 
 	s.RunRemedy("d", "FILE", "<(printf right)")
 	d := s.AwaitPhase("d", v1alpha1.PhaseCompleted)
-	if !d.Status.LastAttemptTime.Before(refused.Status.NextAttemptTime) {
+	if !d.Status.Delivery.LastAttemptTime.Before(refused.Status.Delivery.NextAttemptTime) {
 		t.Errorf("delivered by the attempt at %v, planned before the Secret changed for %v; want it immediately",
-			d.Status.LastAttemptTime, refused.Status.NextAttemptTime)
+			d.Status.Delivery.LastAttemptTime, refused.Status.Delivery.NextAttemptTime)
 	}
 	if d.Status.RecoveredBy != "" {
 		t.Errorf("recoveredBy = %q, though no response was lost", d.Status.RecoveredBy)

@@ -48,14 +48,14 @@ func writeRetryRequest(s *harness.Space, name string, request v1alpha1.RetryRequ
 
 // awaitEndOfRetry waits until the retry with a number has finished, and requires its phase.
 func awaitEndOfRetry(s *harness.Space, name string, number int32, phase v1alpha1.Phase) *v1alpha1.Delegation {
-	s.Await(name, fmt.Sprint("to begin retry ", number), func(d *v1alpha1.Delegation) bool { return d.Status.Retries == number })
+	s.Await(name, fmt.Sprint("to begin retry ", number), func(d *v1alpha1.Delegation) bool { return d.Status.Delivery.Retry == number })
 	return s.AwaitPhase(name, phase)
 }
 
 // requireNoRetry requires a finished job to stay as it is for a duration.
 func requireNoRetry(s *harness.Space, job *v1alpha1.Delegation, duration time.Duration) {
 	s.Remains(job.Name, duration, "stays finished", func(d *v1alpha1.Delegation) bool {
-		return d.Status.Phase == job.Status.Phase && d.Status.Retries == job.Status.Retries
+		return d.Status.Phase == job.Status.Phase && d.Status.Delivery.Retry == job.Status.Delivery.Retry
 	})
 }
 
@@ -85,7 +85,7 @@ func TestJobThatFailsTwiceAndThenCompletesNeverShowsAFailure(t *testing.T) {
 	agent.RequireTasks("pay", "m", "m-retry-1", "m-retry-2")
 
 	tasks, history := agent.Tasks("pay"), job.Status.RetryHistory
-	if got := job.Status; got.Retries != 2 || got.Attempts != 3 || got.MessageID != "m-retry-2" || got.TaskID != tasks[2].ID {
+	if got := job.Status; got.Delivery.Retry != 2 || got.Attempts != 3 || got.Delivery.MessageID != "m-retry-2" || got.TaskID != tasks[2].ID {
 		t.Errorf("the status is %+v; want retry 2, attempt 3 and the last task", got)
 	}
 	isRecordOf := func(record v1alpha1.RetryRecord, task harness.StartedTask) bool {
@@ -115,8 +115,8 @@ func TestCancelBetweenTwoRetriesStartsNoFurtherTask(t *testing.T) {
 	s, agent, _ := startScripted(t, harness.Switches{})
 	s.Create(s.Script("pay", "fail=2").MessageID("m").Retry(5, longBackoff).Build())
 	due := s.Await("pay", "to wait for retry 2", func(d *v1alpha1.Delegation) bool {
-		return d.Status.Retries == 1 && harness.Ready(d).Reason == v1alpha1.ReasonRetryScheduled
-	}).Status.NextAttemptTime
+		return d.Status.Delivery.Retry == 1 && harness.Ready(d).Reason == v1alpha1.ReasonRetryScheduled
+	}).Status.Delivery.NextAttemptTime
 	s.Patch("pay", `{"spec":{"cancel":true}}`)
 	requireNoRetry(s, s.AwaitPhase("pay", v1alpha1.PhaseCanceled), time.Until(due.Time)+quietPeriod)
 	agent.RequireTasks("pay", "m", "m-retry-1")
@@ -140,7 +140,7 @@ func TestStoppingAJobDuringARetryCancelsTheRunningTask(t *testing.T) {
 			s.Create(s.Script("pay", "fail=2 hold").MessageID("m").Retry(5, time.Second).Build())
 			agent.Release("pay")
 			stop(s, s.Await("pay", "to work on retry 1", func(d *v1alpha1.Delegation) bool {
-				return d.Status.Retries == 1 && d.Status.Phase == v1alpha1.PhaseWorking
+				return d.Status.Delivery.Retry == 1 && d.Status.Phase == v1alpha1.PhaseWorking
 			}))
 			agent.RequireTasks("pay", "m", "m-retry-1")
 			if state := agent.Tasks("pay")[1].State; state != a2a.TaskStateCanceled {

@@ -115,7 +115,7 @@ func requireStormJobsDoneOnce(t *testing.T, s *harness.Space, agent *harness.Scr
 		job := s.AwaitPhase(name(kind), v1alpha1.PhaseCompleted).Name
 		agent.RequireTasks(job, []string{job, job + "-retry-1", job + "-retry-2"}[:failures+1]...)
 	}
-	requireInput(t, agent, name("chained"), "result of "+s.Get(name("source")).Status.MessageID+strings.Repeat("x", 4000))
+	requireInput(t, agent, name("chained"), "result of "+s.Get(name("source")).Status.Delivery.MessageID+strings.Repeat("x", 4000))
 	if tasks := agent.Tasks(name("deleted")); len(tasks) > 1 || (len(tasks) == 1 && tasks[0].State != a2a.TaskStateCanceled) {
 		t.Errorf("the deleted job has the tasks %+v; want no task, or one canceled task", tasks)
 	}

@@ -33,7 +33,7 @@ func TestAdopt(t *testing.T) {
 	s.AwaitReason("d", v1alpha1.ReasonResolutionRefused)
 	s.RunCommand("d", "Adopt", "TASK", task)
 	d := s.AwaitPhase("d", v1alpha1.PhaseCompleted)
-	res := d.Status.Resolution
+	res := d.Status.Delivery.Resolution
 	if d.Status.TaskID != task || d.Status.RecoveredBy != v1alpha1.RecoveredByResolution || res == nil || res.Manager == "" || res.Time.IsZero() {
 		t.Errorf("unexpected status: %s", harness.Describe(d))
 	}
@@ -104,9 +104,9 @@ func TestDuplicateTaskIsCanceledAndReported(t *testing.T) {
 	s.StartManager()
 	s.Create(s.RemoteAgent(agent.URL).Build(), s.Reconciliation("d").MessageID("m-1").Build())
 	d := s.Await("d", "to have a canceled duplicate", func(d *v1alpha1.Delegation) bool {
-		return len(d.Status.Duplicates) == 1 && d.Status.Duplicates[0].Canceled
+		return len(d.Status.Delivery.Duplicates) == 1 && d.Status.Delivery.Duplicates[0].Canceled
 	})
-	if state := agent.TaskState(d.Status.Duplicates[0].TaskID); state != string(v1alpha1.TaskStateCanceled) {
+	if state := agent.TaskState(d.Status.Delivery.Duplicates[0].TaskID); state != string(v1alpha1.TaskStateCanceled) {
 		t.Errorf("the duplicate is in state %s", state)
 	}
 	s.AwaitPhase("d", v1alpha1.PhaseCompleted)

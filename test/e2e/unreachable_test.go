@@ -36,7 +36,7 @@ func TestAgentDown(t *testing.T) {
 	if d.Status.RecoveredBy != "" {
 		t.Errorf("recoveredBy = %q, though no response was lost", d.Status.RecoveredBy)
 	}
-	if d.Status.NextAttemptTime != nil || d.Status.LastError != "" {
+	if d.Status.Delivery.NextAttemptTime != nil || d.Status.Delivery.LastError.Message != "" {
 		t.Errorf("nextAttemptTime or lastError is still set: %s", harness.Describe(d))
 	}
 	agent.Require("m-1", 1, 1)
@@ -54,8 +54,8 @@ func requireWaiting(t *testing.T, d *v1alpha1.Delegation) harness.Journal {
 	if delivered := harness.Condition(d, v1alpha1.ConditionDelivered); delivered.Status != metav1.ConditionFalse {
 		t.Errorf("condition Delivered: %+v; want False: nothing listens there", delivered)
 	}
-	if d.Status.NextAttemptTime == nil || !d.Status.NextAttemptTime.After(d.Status.LastAttemptTime.Time) {
-		t.Errorf("nextAttemptTime = %v after an attempt at %v; want a later time", d.Status.NextAttemptTime, d.Status.LastAttemptTime)
+	if d.Status.Delivery.NextAttemptTime == nil || !d.Status.Delivery.NextAttemptTime.After(d.Status.Delivery.LastAttemptTime.Time) {
+		t.Errorf("nextAttemptTime = %v after an attempt at %v; want a later time", d.Status.Delivery.NextAttemptTime, d.Status.Delivery.LastAttemptTime)
 	}
 	attempt, err := harness.ReadJournal(d)
 	if err != nil {
@@ -87,7 +87,7 @@ func TestRetryAfterIsHonoured(t *testing.T) {
 	s.StartManager()
 	s.Create(s.RemoteAgent(agent.URL).Build(), s.Reconciliation("d").MessageID("m-1").Build())
 	d := s.AwaitReason("d", "TooManyRequests")
-	if wait := d.Status.NextAttemptTime.Sub(d.Status.LastAttemptTime.Time); wait < 4*time.Second {
+	if wait := d.Status.Delivery.NextAttemptTime.Sub(d.Status.Delivery.LastAttemptTime.Time); wait < 4*time.Second {
 		t.Errorf("the next attempt is after %s; the agent asked for 4s", wait)
 	}
 	if d := s.AwaitPhase("d", v1alpha1.PhaseCompleted); d.Status.RecoveredBy != "" || d.Status.Attempts != 2 {

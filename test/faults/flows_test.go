@@ -265,7 +265,7 @@ func (r *run) shortenAttempts() {
 func (r *run) over() bool {
 	for _, name := range r.flow.objects {
 		d := r.find(name)
-		if d != nil && (r.flow.deleted || d.Status.Retries < r.flow.retries ||
+		if d != nil && (r.flow.deleted || d.Status.Delivery.Retry < r.flow.retries ||
 			(!d.Status.Phase.Finished() && d.Status.Phase != v1alpha1.PhaseUnknown)) {
 			return r.cutOff(name, d)
 		}

@@ -82,10 +82,10 @@ func (h *history) compare(old, d *v1alpha1.Delegation) {
 		back("attempts", was.Attempts, is.Attempts)
 	case old.Spec.MessageID != "" && d.Spec.MessageID != old.Spec.MessageID:
 		back("messageId", old.Spec.MessageID, d.Spec.MessageID)
-	case is.Retries != was.Retries:
+	case is.Delivery.Retry != was.Delivery.Retry:
 		isRequested := was.Phase == v1alpha1.PhaseFailed && d.Spec.RetryRequest != nil
-		if is.Retries != was.Retries+1 || (!isRequested && !isRetryScheduled(was)) {
-			back("retries of a job that was "+string(was.Phase), was.Retries, is.Retries)
+		if is.Delivery.Retry != was.Delivery.Retry+1 || (!isRequested && !isRetryScheduled(was)) {
+			back("retries of a job that was "+string(was.Phase), was.Delivery.Retry, is.Delivery.Retry)
 		}
 	case was.Phase.Finished() && (is.Phase != was.Phase || is.State != was.State):
 		back("a finished phase", was.Phase, is.Phase)

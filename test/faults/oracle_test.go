@@ -112,10 +112,10 @@ func (r *run) judgeLedger(out *row, complain func(string, ...any)) {
 // judgeTasks checks that a job names the task that the agent made of each of its messages.
 func (r *run) judgeTasks(job *v1alpha1.Delegation, ledger map[string]harness.Record, complain func(string, ...any)) {
 	s := &job.Status
-	if s.Retries != r.flow.retries || len(s.RetryHistory) != int(r.flow.retries) {
-		complain("%d retries with the history %v; want %d", s.Retries, s.RetryHistory, r.flow.retries)
+	if s.Delivery.Retry != r.flow.retries || len(s.RetryHistory) != int(r.flow.retries) {
+		complain("%d retries with the history %v; want %d", s.Delivery.Retry, s.RetryHistory, r.flow.retries)
 	}
-	for n, named := range append(s.RetryHistory, v1alpha1.RetryRecord{MessageID: s.MessageID, TaskID: s.TaskID}) {
+	for n, named := range append(s.RetryHistory, v1alpha1.RetryRecord{MessageID: s.Delivery.MessageID, TaskID: s.TaskID}) {
 		id := job.Spec.MessageID
 		if n > 0 {
 			id += fmt.Sprintf("-retry-%d", n)

@@ -175,7 +175,7 @@ func TestRetriedJobIsProgressingUntilItCompletes(t *testing.T) {
 			t.Errorf("Flux reads a failure: %s", harness.Describe(d))
 		}
 		if harness.Ready(d).Reason == v1alpha1.ReasonRetryScheduled {
-			waitedAfter[d.Status.MessageID] = true
+			waitedAfter[d.Status.Delivery.MessageID] = true
 			requireActions(t, d, "cancel")
 		}
 	}

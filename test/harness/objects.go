@@ -244,7 +244,7 @@ func (s *Space) Schedule(cron string, d *v1alpha1.Delegation) *v1alpha1.Delegati
 	out := &v1alpha1.DelegationSchedule{}
 	out.Namespace, out.Name = s.Namespace, d.Name
 	out.Spec.Schedule = cron
-	out.Spec.Template.Spec = *d.Spec.DeepCopy()
+	out.Spec.Template.Spec = *d.Spec.JobSpec.DeepCopy()
 	return out
 }
 

@@ -152,9 +152,10 @@ func (s *Space) AwaitPhase(name string, phase v1alpha1.Phase) *v1alpha1.Delegati
 }
 
 // AwaitReason waits until a Delegation's condition Ready has a reason, and returns it.
-func (s *Space) AwaitReason(name, reason string) *v1alpha1.Delegation {
+func (s *Space) AwaitReason(name string, reason v1alpha1.Reason) *v1alpha1.Delegation {
 	s.t.Helper()
-	return s.Await(name, "to have reason "+reason, func(d *v1alpha1.Delegation) bool { return Ready(d).Reason == reason })
+	hasReason := func(d *v1alpha1.Delegation) bool { return d.Status.Reason() == reason }
+	return s.Await(name, "to have reason "+string(reason), hasReason)
 }
 
 // AwaitJournal waits until a Delegation has a journal, and returns it.
@@ -187,15 +188,15 @@ func (s *Space) AwaitGoneWithin(patience time.Duration, o client.Object) {
 // AwaitAgentReady waits until a RemoteAgent is Ready.
 func (s *Space) AwaitAgentReady(name string) {
 	s.t.Helper()
-	s.AwaitAgentReason(name, v1alpha1.ConditionReady, "Ready")
+	s.AwaitAgentReason(name, v1alpha1.ConditionReady, v1alpha1.ReasonAsExpected)
 }
 
 // AwaitAgentReason waits until a RemoteAgent has a condition with a reason.
-func (s *Space) AwaitAgentReason(name, kind, reason string) {
+func (s *Space) AwaitAgentReason(name, kind string, reason v1alpha1.Reason) {
 	s.t.Helper()
 	awaitObject(s, Patience, name, "to have "+kind+" with reason "+reason, func(ra *v1alpha1.RemoteAgent) (bool, string) {
 		condition := meta.FindStatusCondition(ra.Status.Conditions, kind)
-		return condition != nil && condition.Reason == reason, fmt.Sprintf("%+v", ra.Status.Conditions)
+		return condition != nil && condition.Reason == string(reason), fmt.Sprintf("%+v", ra.Status.Conditions)
 	})
 }
 
@@ -234,8 +235,9 @@ func Describe(d *v1alpha1.Delegation) string {
 	ready := Ready(d)
 	return fmt.Sprintf("phase %q, reason %q, task %q, %d attempts, recovered by %q, "+
 		"next attempt %v, deleted %v, last error %q: %s",
-		d.Status.Phase, ready.Reason, d.Status.TaskID, d.Status.Attempts, d.Status.RecoveredBy, d.Status.NextAttemptTime,
-		d.DeletionTimestamp, d.Status.LastError, ready.Message)
+		d.Status.Phase, ready.Reason, d.Status.TaskID, d.Status.Attempts, d.Status.RecoveredBy,
+		d.Status.Delivery.NextAttemptTime,
+		d.DeletionTimestamp, d.Status.Delivery.LastError.Message, ready.Message)
 }
 
 // WatchVersions watches a Delegation from now on. The result reads each version, up to the first that isLast accepts.

@@ -43,8 +43,8 @@ func refuse(t *testing.T, b *bench) string {
 func directReply(t *testing.T, b *bench) string {
 	b.space.Create(b.message("reply", direct, "reply").Build())
 	d := b.ended("reply")
-	if d.Status.Reply != "pong" || d.Status.TaskID != "" {
-		t.Errorf("reply %q, task %q; want the reply pong and no task", d.Status.Reply, d.Status.TaskID)
+	if d.Status.Result.Preview != "pong" || d.Status.TaskID != "" {
+		t.Errorf("reply %q, task %q; want the reply pong and no task", d.Status.Result.Preview, d.Status.TaskID)
 	}
 	return b.outcome(d)
 }

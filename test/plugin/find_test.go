@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/outbox"
 	"github.com/delegation-dev/delegation-operator/test/harness"
 )
 
@@ -108,7 +109,7 @@ func TestDescribeAgent(t *testing.T) {
 	expectOutput(t, s, "agent describe finance", 0, "Credentials accepted: not known yet")
 	s.Create(s.Delegation("x").Build(), s.Delegation("y").Agent("down").Build())
 	s.AwaitAgentReason("finance", v1alpha1.ConditionAuthenticated, "Accepted")
-	s.AwaitAgentReason("down", v1alpha1.ConditionReachable, v1alpha1.ReasonConnectionFailed)
+	s.AwaitAgentReason("down", v1alpha1.ConditionReachable, outbox.CodeConnectionFailed)
 	manager.Kill()
 	agent.Kill() // the description needs only the status
 	w := newScreens(t, s)

@@ -214,7 +214,7 @@ func TestRetryOfATaskThatMayStillRunNeedsForce(t *testing.T) {
 		t.Fatalf("a retry is requested without --force: %+v", request)
 	}
 	expectOutput(t, s, "retry lost --force", 0, "lost retrying")
-	s.Await("lost", "to have a second task", func(d *v1alpha1.Delegation) bool { return d.Status.Retries == 1 && d.Status.TaskID != "" })
+	s.Await("lost", "to have a second task", func(d *v1alpha1.Delegation) bool { return d.Status.Delivery.Retry == 1 && d.Status.TaskID != "" })
 	agent.RequireTasks("lost", "lost", "lost-retry-1")
 }
 

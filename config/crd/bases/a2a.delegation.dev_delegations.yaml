@@ -34,7 +34,7 @@ spec:
     - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
-    - jsonPath: .spec.messageId
+    - jsonPath: .status.delivery.messageId
       name: Message-ID
       priority: 1
       type: string
@@ -103,9 +103,8 @@ spec:
                     pattern: ^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$
                     type: string
                   namespace:
-                    description: |-
-                      Namespace of the RemoteAgent; the Delegation's by default. Another namespace's RemoteAgent must allow this one.
-                      messageId and contextId must then begin with the Delegation's namespace, as in books/m-71.
+                    description: Namespace of the RemoteAgent; the Delegation's by
+                      default. Another namespace's RemoteAgent must allow this one.
                     maxLength: 63
                     minLength: 1
                     pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
@@ -131,8 +130,9 @@ spec:
                 type: boolean
               contextId:
                 description: |-
-                  ContextID names the conversation. It defaults to the context of the continued or refined task, or else derives from
-                  the messageId. It is immutable once set.
+                  ContextID names the conversation. It defaults to the context of the continued or refined task, or else to a
+                  UUID that derives from the namespace and the messageId. At a RemoteAgent of another namespace, the operator sends a
+                  UUID that derives from the namespace and this value. It is immutable once set.
                 maxLength: 256
                 minLength: 1
                 pattern: ^[!-~]+$
@@ -252,13 +252,13 @@ spec:
                         valueFrom:
                           description: |-
                             ValueFrom takes the content from an object in the same namespace. UTF-8 is sent as text unless it has a binary
-                            format, such as PDF. If the content changes between attempts, the Delegation stops: MessageSourceChanged.
+                            format, such as PDF. If the content changes between attempts, the Delegation stops: InputChanged.
                           properties:
                             artifactRef:
                               description: |-
                                 ArtifactRef takes a result of another Delegation, with its media type and its name as the filename. The message
                                 waits until that Delegation completes. If that Delegation has failed, the message waits for a retry until its own
-                                deliveryDeadline. If that Delegation was canceled, the message is Rejected with the reason InputFailed.
+                                deliveryDeadline. If that Delegation was canceled, the message is Rejected with the reason InvalidReference.
                               properties:
                                 delegation:
                                   description: Delegation that produces the result.
@@ -332,7 +332,8 @@ spec:
                 description: |-
                   MessageID names the message to the agent. It defaults to the object's UID. It never changes. Set it in manifests
                   kept in Git: the operator then looks for an existing task before the first attempt. A retry after a task that
-                  has ended is sent as `<messageId>-retry-<n>`, where n counts the job's earlier tasks.
+                  has ended is sent as `<messageId>-retry-<n>`, where n counts the job's earlier tasks. At a RemoteAgent of another
+                  namespace, the operator sends `<namespace>/<messageId>`.
                 maxLength: 200
                 minLength: 1
                 pattern: ^[A-Za-z0-9]([A-Za-z0-9._:/-]*[A-Za-z0-9])?$
@@ -364,10 +365,9 @@ spec:
                   store:
                     default: ConfigMap
                     description: |-
-                      Store is ConfigMap, Status or None. ConfigMap keeps texts up to 2 KiB in the status, and about 3.5 MiB in
-                      ConfigMaps. Status keeps up to 128 KiB in the status. None keeps only names, sizes, digests and links.
+                      Store is ConfigMap or None. ConfigMap keeps texts up to 2 KiB in the status, and about 3.5 MiB in
+                      ConfigMaps. None keeps only names, sizes, digests and links.
                     enum:
-                    - Status
                     - ConfigMap
                     - None
                     type: string
@@ -533,7 +533,7 @@ spec:
                 && (!has(self.acceptedOutputModes) || self.acceptedOutputModes ==
                 oldSelf.acceptedOutputModes)
             - fieldPath: .continues
-              message: 'continues is immutable: the answer may be with the agent already;
+              message: 'continues is immutable: the reply may be with the agent already;
                 create a new Delegation'
               rule: has(self.continues) == has(oldSelf.continues) && (!has(self.continues)
                 || self.continues == oldSelf.continues)
@@ -569,6 +569,11 @@ spec:
               message: 'a reply belongs to one question and can''t be retried: create
                 a new reply'
               rule: '!has(self.continues) || !has(self.retryRequest)'
+            - fieldPath: .attempted
+              message: 'attempted says that the message may have been sent, which
+                needs its messageId: remove attempted to send a new message, or add
+                the messageId of the Delegation that this is a copy of'
+              rule: '!has(self.attempted) || !self.attempted || has(self.messageId)'
           status:
             default:
               observedGeneration: -1
@@ -578,7 +583,8 @@ spec:
               artifacts:
                 description: |-
                   Artifacts lists each part of the agent's artifacts and of the accompanying message. Consecutive unnamed pieces of
-                  plain text or Markdown are joined. Any metadata and descriptions are in the last entry, metadata.json.
+                  plain text or Markdown are joined. Any metadata and descriptions are in the last entry, metadata.json. If there
+                  are more parts than the status can list, the last entry is more.zip, which has the rest.
                 items:
                   description: ArtifactStatus describes one part of the results. Its
                     content is in one of text, configMapRef and chunks.
@@ -687,24 +693,12 @@ spec:
                   all retries.
                 format: int32
                 type: integer
-              bodyDigest:
-                description: BodyDigest is the SHA-256 of the body that every attempt
-                  carries.
-                type: string
-              cancellation:
-                description: Cancellation is the agent's response to the request to
-                  cancel the task.
-                enum:
-                - Requested
-                - Accepted
-                - Refused
-                type: string
               completionTime:
                 description: CompletionTime is when the Delegation finished.
                 format: date-time
                 type: string
               conditions:
-                description: Conditions are Delivered, InputRequired and Finished,
+                description: Conditions are Succeeded, Delivered and InputRequired,
                   and kstatus's Ready, Reconciling and Stalled.
                 items:
                   description: Condition contains details for one aspect of the current
@@ -768,84 +762,131 @@ spec:
                 description: ContextID is the agent's id of the conversation.
                 type: string
               delivery:
-                description: Delivery says what is certain about the delivery of the
-                  message.
-                enum:
-                - Open
-                - InProgress
-                - CopyRefused
-                - CopyUnresolved
-                - OtherTask
-                - Failed
-                - WrongEndpoint
-                - NotFound
-                - Accepted
-                type: string
-              duplicates:
-                description: Duplicates are extra tasks that the agent created for
-                  this message. The operator cancels them.
-                items:
-                  description: DuplicateTask is an extra task for the same message.
-                  properties:
-                    canceled:
-                      description: Canceled is true once the agent has responded to
-                        the cancellation.
-                      type: boolean
-                    taskId:
-                      description: TaskID of the task.
-                      type: string
-                  required:
-                  - taskId
-                  type: object
-                type: array
-                x-kubernetes-list-map-keys:
-                - taskId
-                x-kubernetes-list-type: map
-              firstAttemptTime:
-                description: FirstAttemptTime is when the first attempt began.
-                format: date-time
-                type: string
-              lastAttemptTime:
-                description: LastAttemptTime is when the latest attempt began.
-                format: date-time
-                type: string
-              lastError:
-                description: LastError is the latest error, at most 1 KiB. It is cleared
-                  when the problem ends.
-                type: string
-              messageId:
-                description: MessageID is the id under which the message is sent.
-                  After a retry it may differ from spec.messageId.
-                type: string
-              moreArtifacts:
-                description: |-
-                  MoreArtifacts names the ConfigMap keys with the entries that don't fit into the status. Joined in order, their
-                  values are a gzip file with one JSON entry per line.
-                items:
-                  description: KeyReference names one key of a ConfigMap or Secret
-                    in the same namespace.
-                  properties:
-                    key:
-                      description: Key in the object.
-                      maxLength: 253
-                      minLength: 1
-                      type: string
-                    name:
-                      description: Name of the object.
-                      maxLength: 253
-                      minLength: 1
-                      type: string
-                  required:
-                  - key
-                  - name
-                  type: object
-                type: array
-                x-kubernetes-list-type: atomic
-              nextAttemptTime:
-                description: NextAttemptTime is the earliest time of the next attempt
-                  or retry; absent when none is planned.
-                format: date-time
-                type: string
+                description: Delivery says under which id the message is sent, and
+                  what is known about its attempts.
+                properties:
+                  cancellation:
+                    description: Cancellation is the agent's response to the request
+                      to cancel the task.
+                    enum:
+                    - Requested
+                    - Accepted
+                    - Refused
+                    type: string
+                  duplicates:
+                    description: Duplicates are extra tasks that the agent created
+                      for this message. The operator cancels them.
+                    items:
+                      description: DuplicateTask is an extra task for the same message.
+                      properties:
+                        canceled:
+                          description: Canceled is true once the agent has responded
+                            to the cancellation.
+                          type: boolean
+                        taskId:
+                          description: TaskID of the task.
+                          type: string
+                      required:
+                      - taskId
+                      type: object
+                    type: array
+                    x-kubernetes-list-map-keys:
+                    - taskId
+                    x-kubernetes-list-type: map
+                  firstAttemptTime:
+                    description: FirstAttemptTime is when the first attempt began.
+                    format: date-time
+                    type: string
+                  lastAttemptTime:
+                    description: LastAttemptTime is when the latest attempt began.
+                    format: date-time
+                    type: string
+                  lastError:
+                    description: LastError says why the latest attempt or lookup didn't
+                      deliver the message. It is absent once the agent has it.
+                    properties:
+                      code:
+                        description: Code names the cause in one word, such as ConnectionFailed,
+                          Unauthorized or BadGateway. New codes may appear.
+                        type: string
+                      message:
+                        description: Message has the details, at most 1 KiB. At a
+                          RemoteAgent of another namespace only a refusal has them.
+                        type: string
+                    required:
+                    - code
+                    type: object
+                  messageId:
+                    description: |-
+                      MessageID is the id under which the message is sent. It is spec.messageId, with the namespace in front of it at a
+                      RemoteAgent of another namespace, and with -retry-<n> behind it after earlier tasks.
+                    type: string
+                  nextAttemptTime:
+                    description: NextAttemptTime is the earliest time of the next
+                      attempt or retry; absent when none is planned.
+                    format: date-time
+                    type: string
+                  repliesTo:
+                    description: RepliesTo is the question that a reply is for.
+                    properties:
+                      number:
+                        description: Number of the question, from 1.
+                        format: int32
+                        type: integer
+                      taskId:
+                        description: TaskID is the task that asked the question. It
+                          is absent while the reply waits for a future question.
+                        type: string
+                    required:
+                    - number
+                    type: object
+                  resolution:
+                    description: Resolution is the spec.resolution that the operator
+                      carried out.
+                    properties:
+                      action:
+                        description: Action that was taken.
+                        enum:
+                        - Adopt
+                        - Resend
+                        - Abandon
+                        type: string
+                      attempt:
+                        description: Attempt is the number of the attempt that was
+                          resolved.
+                        format: int32
+                        type: integer
+                      manager:
+                        description: Manager is the field manager that wrote spec.resolution;
+                          the API server's audit log has the user.
+                        type: string
+                      taskId:
+                        description: TaskID is the task that was adopted.
+                        type: string
+                      time:
+                        description: Time at which it was carried out.
+                        format: date-time
+                        type: string
+                    required:
+                    - action
+                    - attempt
+                    - time
+                    type: object
+                  retry:
+                    description: Retry is the number of the retry that the status
+                      describes; absent before the first retry.
+                    format: int32
+                    type: integer
+                  state:
+                    description: |-
+                      State is Accepted if the agent has the message, NotAccepted if it has accepted no attempt, and Open if it may have
+                      the message. It is absent before the first attempt.
+                    enum:
+                    - Open
+                    - NotAccepted
+                    - Accepted
+                    type: string
+                type: object
               observedGeneration:
                 description: ObservedGeneration is the generation that this status
                   describes; -1 at first.
@@ -891,7 +932,7 @@ spec:
                 type: string
               question:
                 description: Question is a preview of the open question, shortened
-                  in the middle to 1 KiB. Questions has all of it.
+                  in the middle to 1 KiB. All of it is in questions.
                 type: string
               questions:
                 description: Questions are the last 20 questions of the task, the
@@ -902,7 +943,8 @@ spec:
                     artifacts:
                       description: |-
                         Artifacts lists each part of the agent's artifacts and of the accompanying message. Consecutive unnamed pieces of
-                        plain text or Markdown are joined. Any metadata and descriptions are in the last entry, metadata.json.
+                        plain text or Markdown are joined. Any metadata and descriptions are in the last entry, metadata.json. If there
+                        are more parts than the status can list, the last entry is more.zip, which has the rest.
                       items:
                         description: ArtifactStatus describes one part of the results.
                           Its content is in one of text, configMapRef and chunks.
@@ -1029,30 +1071,6 @@ spec:
                             that asks.
                           type: string
                       type: object
-                    moreArtifacts:
-                      description: |-
-                        MoreArtifacts names the ConfigMap keys with the entries that don't fit into the status. Joined in order, their
-                        values are a gzip file with one JSON entry per line.
-                      items:
-                        description: KeyReference names one key of a ConfigMap or
-                          Secret in the same namespace.
-                        properties:
-                          key:
-                            description: Key in the object.
-                            maxLength: 253
-                            minLength: 1
-                            type: string
-                          name:
-                            description: Name of the object.
-                            maxLength: 253
-                            minLength: 1
-                            type: string
-                        required:
-                        - key
-                        - name
-                        type: object
-                      type: array
-                      x-kubernetes-list-type: atomic
                     number:
                       description: Number of the question, from 1.
                       format: int32
@@ -1097,6 +1115,11 @@ spec:
                         name:
                           description: Name of the Delegation.
                           type: string
+                        preview:
+                          description: Preview is the beginning of the text or data
+                            in the reply's spec, at most 256 bytes. It never shows
+                            a valueFrom.
+                          type: string
                         time:
                           description: |-
                             Time is when the operator learned that the agent has accepted the reply. Until then it is absent, and the claim
@@ -1128,60 +1151,21 @@ spec:
                 - Lookup
                 - Resolution
                 type: string
-              repliesTo:
-                description: RepliesTo is the question that a reply is for.
+              result:
+                description: |-
+                  Result is the main result: the last text that the work has produced. It is absent if there is no text, and if the
+                  task has ended without completing.
                 properties:
-                  number:
-                    description: Number of the question, from 1.
-                    format: int32
-                    type: integer
-                  taskId:
-                    description: TaskID is the task that asked the question. It is
-                      absent while the reply waits for a future question.
+                  artifact:
+                    description: Artifact is the name of the result in status.artifacts.
+                    type: string
+                  preview:
+                    description: Preview is the beginning of the result, at most 1
+                      KiB. It is absent if spec.output.store is None.
                     type: string
                 required:
-                - number
+                - artifact
                 type: object
-              reply:
-                description: 'Reply is a preview of the agent''s direct response,
-                  if it made no task: at most 4 KiB. Artifacts has all of it.'
-                type: string
-              resolution:
-                description: Resolution is the spec.resolution that the operator carried
-                  out.
-                properties:
-                  action:
-                    description: Action that was taken.
-                    enum:
-                    - Adopt
-                    - Resend
-                    - Abandon
-                    type: string
-                  attempt:
-                    description: Attempt is the number of the attempt that was resolved.
-                    format: int32
-                    type: integer
-                  manager:
-                    description: Manager is the field manager that wrote spec.resolution;
-                      the API server's audit log has the user.
-                    type: string
-                  taskId:
-                    description: TaskID is the task that was adopted.
-                    type: string
-                  time:
-                    description: Time at which it was carried out.
-                    format: date-time
-                    type: string
-                required:
-                - action
-                - attempt
-                - time
-                type: object
-              retries:
-                description: Retries is the number of the retry that this status describes;
-                  absent before the first retry.
-                format: int32
-                type: integer
               retryHistory:
                 description: RetryHistory says how the job had ended before each of
                   its last 100 retries, the oldest first.
@@ -1225,12 +1209,13 @@ spec:
                   A reply keeps the state in which it was accepted.
                 type: string
               stateMessage:
-                description: StateMessage is a preview of the message that the agent
-                  sent with that state, at most 1 KiB.
+                description: |-
+                  StateMessage is a preview of the message that the agent sent with that state, at most 1 KiB. While the task asks,
+                  that message is in question instead.
                 type: string
-              stateTimestamp:
-                description: StateTimestamp is the agent's timestamp of the state,
-                  if it gives one.
+              stateTime:
+                description: StateTime is the agent's timestamp of the state, if it
+                  gives one.
                 format: date-time
                 type: string
               taskId:
@@ -1257,12 +1242,12 @@ spec:
             done'
           rule: '!has(self.spec.refines) || self.spec.refines.all(r, r.name != self.metadata.name)'
         - fieldPath: .spec.resolution
-          message: the resolution was carried out and is on record in status.resolution;
+          message: the resolution was carried out and is on record in status.delivery.resolution;
             it can't be changed any more
           rule: '!has(oldSelf.spec.resolution) || (has(self.spec.resolution) && self.spec.resolution
-            == oldSelf.spec.resolution) || !has(oldSelf.status) || !has(oldSelf.status.resolution)
-            || (oldSelf.status.resolution.action != ''Abandon'' && oldSelf.status.phase
-            in [''Unknown'', ''Pending''])'
+            == oldSelf.spec.resolution) || !has(oldSelf.status) || !has(oldSelf.status.delivery)
+            || !has(oldSelf.status.delivery.resolution) || (oldSelf.status.delivery.resolution.action
+            != ''Abandon'' && oldSelf.status.phase in [''Unknown'', ''Pending''])'
     selectableFields:
     - jsonPath: .status.phase
     - jsonPath: .spec.agentRef.name

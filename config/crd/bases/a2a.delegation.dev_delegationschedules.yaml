@@ -166,8 +166,8 @@ spec:
                     type: object
                   spec:
                     description: |-
-                      Spec of the runs. It must not set messageId, which is derived, nor continues, cancel, resolution, retryRequest or
-                      notAfter.
+                      Spec of the runs. It has the fields of a Delegation's spec, except those that are about one particular message.
+                      The messageId derives from the schedule and the time.
                     properties:
                       acceptedOutputModes:
                         description: AcceptedOutputModes are the media types wanted
@@ -199,9 +199,9 @@ spec:
                             pattern: ^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$
                             type: string
                           namespace:
-                            description: |-
-                              Namespace of the RemoteAgent; the Delegation's by default. Another namespace's RemoteAgent must allow this one.
-                              messageId and contextId must then begin with the Delegation's namespace, as in books/m-71.
+                            description: Namespace of the RemoteAgent; the Delegation's
+                              by default. Another namespace's RemoteAgent must allow
+                              this one.
                             maxLength: 63
                             minLength: 1
                             pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
@@ -209,10 +209,6 @@ spec:
                         required:
                         - name
                         type: object
-                      attempted:
-                        description: Attempted is set by the operator with the first
-                          attempt, and can't be unset. Leave it out of manifests.
-                        type: boolean
                       author:
                         description: |-
                           Author is the creating user, as kubectl auth whoami shows it; an admission policy refuses other names. It is
@@ -220,49 +216,15 @@ spec:
                         maxLength: 512
                         minLength: 1
                         type: string
-                      cancel:
-                        description: |-
-                          Cancel stops an unsent message and all further retries, and asks the agent to cancel the task. If the agent refuses,
-                          the operator follows the task to its end. Canceling a reply only withdraws the reply. It can't be unset.
-                        type: boolean
                       contextId:
                         description: |-
-                          ContextID names the conversation. It defaults to the context of the continued or refined task, or else derives from
-                          the messageId. It is immutable once set.
+                          ContextID names the conversation. It defaults to the context of the continued or refined task, or else to a
+                          UUID that derives from the namespace and the messageId. At a RemoteAgent of another namespace, the operator sends a
+                          UUID that derives from the namespace and this value. It is immutable once set.
                         maxLength: 256
                         minLength: 1
                         pattern: ^[!-~]+$
                         type: string
-                      continues:
-                        description: |-
-                          Continues makes the message a reply to a job's question. It waits until the agent asks. Of several replies to one
-                          question, the operator sends only the oldest. A reply is Completed when the agent has accepted it; the job has the
-                          further questions and the results.
-                        properties:
-                          digest:
-                            description: |-
-                              Digest is the question's digest in status.questions. The operator compares it with the task before each attempt. If
-                              the question has changed, the reply is Rejected with the reason QuestionClosed.
-                            maxLength: 71
-                            pattern: ^sha256:[0-9a-f]{64}$
-                            type: string
-                          name:
-                            description: Name of the job whose task asks, in the same
-                              namespace. It can't be another reply.
-                            maxLength: 253
-                            minLength: 1
-                            pattern: ^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$
-                            type: string
-                          question:
-                            description: |-
-                              Question is the number in the job's status.questions. It defaults to the question that is open when the operator
-                              first sees the reply, or else to the next one. The numbers start again with each task of the job.
-                            format: int32
-                            minimum: 1
-                            type: integer
-                        required:
-                        - name
-                        type: object
                       deletionPolicy:
                         default: Cancel
                         description: |-
@@ -349,13 +311,13 @@ spec:
                                 valueFrom:
                                   description: |-
                                     ValueFrom takes the content from an object in the same namespace. UTF-8 is sent as text unless it has a binary
-                                    format, such as PDF. If the content changes between attempts, the Delegation stops: MessageSourceChanged.
+                                    format, such as PDF. If the content changes between attempts, the Delegation stops: InputChanged.
                                   properties:
                                     artifactRef:
                                       description: |-
                                         ArtifactRef takes a result of another Delegation, with its media type and its name as the filename. The message
                                         waits until that Delegation completes. If that Delegation has failed, the message waits for a retry until its own
-                                        deliveryDeadline. If that Delegation was canceled, the message is Rejected with the reason InputFailed.
+                                        deliveryDeadline. If that Delegation was canceled, the message is Rejected with the reason InvalidReference.
                                       properties:
                                         delegation:
                                           description: Delegation that produces the
@@ -428,27 +390,6 @@ spec:
                         required:
                         - parts
                         type: object
-                      messageId:
-                        description: |-
-                          MessageID names the message to the agent. It defaults to the object's UID. It never changes. Set it in manifests
-                          kept in Git: the operator then looks for an existing task before the first attempt. A retry after a task that
-                          has ended is sent as `<messageId>-retry-<n>`, where n counts the job's earlier tasks.
-                        maxLength: 200
-                        minLength: 1
-                        pattern: ^[A-Za-z0-9]([A-Za-z0-9._:/-]*[A-Za-z0-9])?$
-                        type: string
-                        x-kubernetes-validations:
-                        - message: 'messageId must not end in -retry-<n>, because
-                            the operator sends retries under such ids: choose another
-                            ending'
-                          rule: '!self.matches(''-retry-[0-9]+$'')'
-                      notAfter:
-                        description: |-
-                          NotAfter is the latest time for the first attempt, so that an old manifest starts no work. After it the Delegation
-                          is Undelivered, unless a lookup of the manifest's messageId finds its task. After it no retry is sent either, unless
-                          a person requests the retry.
-                        format: date-time
-                        type: string
                       onUnknown:
                         default: Escalate
                         description: |-
@@ -465,10 +406,9 @@ spec:
                           store:
                             default: ConfigMap
                             description: |-
-                              Store is ConfigMap, Status or None. ConfigMap keeps texts up to 2 KiB in the status, and about 3.5 MiB in
-                              ConfigMaps. Status keeps up to 128 KiB in the status. None keeps only names, sizes, digests and links.
+                              Store is ConfigMap or None. ConfigMap keeps texts up to 2 KiB in the status, and about 3.5 MiB in
+                              ConfigMaps. None keeps only names, sizes, digests and links.
                             enum:
-                            - Status
                             - ConfigMap
                             - None
                             type: string
@@ -497,41 +437,6 @@ spec:
                         x-kubernetes-validations:
                         - message: refines names a Delegation twice
                           rule: self.all(a, self.exists_one(b, b.name == a.name))
-                      resolution:
-                        description: |-
-                          Resolution is a person's decision about the phase Unknown; Resend also applies to the reason WrongEndpoint. Once
-                          carried out it is immutable, unless the Delegation is Unknown or Pending again.
-                        properties:
-                          action:
-                            description: |-
-                              Action is Adopt, Resend or Abandon. Adopt binds the task in taskId. Resend sends the message once more, which may
-                              create a second task. Abandon leaves the Delegation Unknown and stops the lookups.
-                            enum:
-                            - Adopt
-                            - Resend
-                            - Abandon
-                            type: string
-                          attempt:
-                            description: |-
-                              Attempt limits the decision to this attempt, which must be the latest. Update it to request another Resend.
-                              After a retry it is required, so that a decision about an earlier message doesn't apply again.
-                            format: int32
-                            minimum: 1
-                            type: integer
-                          taskId:
-                            description: |-
-                              TaskID is the task to adopt. Its history must contain the messageId. A task without history is accepted only if the
-                              RemoteAgent isn't shared.
-                            maxLength: 512
-                            minLength: 1
-                            type: string
-                        required:
-                        - action
-                        type: object
-                        x-kubernetes-validations:
-                        - message: taskId goes with action Adopt, and Adopt needs
-                            it; for another action set taskId to null
-                          rule: 'self.action == ''Adopt'' ? has(self.taskId) : !has(self.taskId)'
                       retry:
                         description: |-
                           Retry runs the job again if the agent reports its task as failed. The Delegation is Pending in between, and Failed
@@ -557,42 +462,6 @@ spec:
                         required:
                         - limit
                         type: object
-                      retryRequest:
-                        description: |-
-                          RetryRequest is a person's request to run a Failed, Rejected or Undelivered job again. The command
-                          kubectl delegation retry sets it.
-                        properties:
-                          author:
-                            description: |-
-                              Author is the requesting user, as kubectl auth whoami shows it; an admission policy refuses other names. At a
-                              RemoteAgent with fourEyes it is required, and this user can't reply to the retry's questions.
-                            maxLength: 512
-                            minLength: 1
-                            type: string
-                          force:
-                            description: |-
-                              Force accepts that the work may be done twice. The operator demands it if the agent never reported the end of the
-                              task, or if another Delegation may have sent the message.
-                            type: boolean
-                          messageId:
-                            description: |-
-                              MessageID is the id, as it was sent, whose failure the person saw. The operator ignores the request if a later
-                              retry has another id.
-                            maxLength: 300
-                            minLength: 1
-                            type: string
-                          number:
-                            description: Number counts the requests, from 1. The operator
-                              ignores a number that isn't above the last one it carried
-                              out.
-                            format: int32
-                            maximum: 1000000
-                            minimum: 1
-                            type: integer
-                        required:
-                        - messageId
-                        - number
-                        type: object
                       suspend:
                         description: Suspend delays the first attempt of the job and
                           of each retry. It has no effect on a message that was attempted.
@@ -609,48 +478,11 @@ spec:
                     - message
                     type: object
                     x-kubernetes-validations:
-                    - fieldPath: .messageId
-                      message: 'messageId is derived from the schedule and the time:
-                        leave it out'
-                      rule: '!has(self.messageId)'
-                    - fieldPath: .attempted
-                      message: 'attempted is the operator''s: leave it out'
-                      rule: '!has(self.attempted)'
-                    - fieldPath: .continues
-                      message: an answer belongs to one question and can't be scheduled
-                      rule: '!has(self.continues)'
-                    - fieldPath: .cancel
-                      message: 'cancel is about one run: set it there, or suspend
-                        the schedule'
-                      rule: '!has(self.cancel) || !self.cancel'
-                    - fieldPath: .resolution
-                      message: 'resolution is about one run: set it there'
-                      rule: '!has(self.resolution)'
-                    - fieldPath: .retryRequest
-                      message: 'retryRequest is about one run: use kubectl delegation
-                        retry'
-                      rule: '!has(self.retryRequest)'
-                    - fieldPath: .notAfter
-                      message: notAfter is about one message; how late a run may begin
-                        is in startingDeadlineSeconds, how long it is delivered in
-                        deliveryDeadline
-                      rule: '!has(self.notAfter)'
                     - fieldPath: .ttlSecondsAfterFinished
                       message: 'ttlSecondsAfterFinished must be at least 60: a run
                         has to outlive the note that it began'
                       rule: '!has(self.ttlSecondsAfterFinished) || self.ttlSecondsAfterFinished
                         >= 60'
-                    - message: 'continues replies to a waiting task and refines follows
-                        up a finished task: set one of them'
-                      rule: '!has(self.continues) || !has(self.refines)'
-                    - fieldPath: .retry
-                      message: 'a reply belongs to one question and can''t be retried:
-                        set retry on the Delegation that asks'
-                      rule: '!has(self.continues) || !has(self.retry)'
-                    - fieldPath: .retryRequest
-                      message: 'a reply belongs to one question and can''t be retried:
-                        create a new reply'
-                      rule: '!has(self.continues) || !has(self.retryRequest)'
                 required:
                 - spec
                 type: object

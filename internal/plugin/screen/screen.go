@@ -38,8 +38,8 @@ func List(prompt state.Prompt, list []*v1alpha1.Delegation, namespaces bool, now
 	rows := [][]string{[]string{"NAMESPACE", "NAME", "AGENT", "PHASE", "AGE", "REASON", "NEXT"}[first:]}
 	for _, d := range list {
 		reason := cmp.Or(explainPhase(d), "-")
-		if d.Status.Retries > 0 {
-			reason = fmt.Sprintf("(retry %d) %s", d.Status.Retries, reason)
+		if d.Status.Delivery.Retry > 0 {
+			reason = fmt.Sprintf("(retry %d) %s", d.Status.Delivery.Retry, reason)
 		}
 		rows = append(rows, []string{
 			d.Namespace, d.Name, nameAgent(d), state.Phase(d), duration.HumanDuration(now.Sub(d.CreationTimestamp.Time)),
@@ -121,8 +121,8 @@ func explainPhase(d *v1alpha1.Delegation) string {
 		return "asks: " + cmp.Or(st.Question, "(no text)")
 	case st.Phase == v1alpha1.PhaseCompleted && len(st.Artifacts) > 0:
 		return Count(len(st.Artifacts), "artifact")
-	case st.Phase == v1alpha1.PhaseCompleted && st.Reply != "":
-		return "response: " + st.Reply
+	case st.Phase == v1alpha1.PhaseCompleted && st.Result.Preview != "":
+		return "response: " + st.Result.Preview
 	case findReason(d) == v1alpha1.ReasonReplyAccepted:
 		return "accepted"
 	case findReason(d) == "" && st.StateMessage != "": // the agent reported this phase

@@ -58,8 +58,8 @@ func TestTree(t *testing.T) {
 		{"missing-target", "r", all(delegation("r", "More").refines("gone").phase(v1alpha1.PhasePending, "TargetNotFound", "gone is not there"))},
 		{"circle", "a", all(delegation("a", "1").continues("b"), delegation("b", "2").continues("a"))},
 		{"results", "x", all(delegation("x", "Hello").phase(v1alpha1.PhaseCompleted, "Completed", "").with(func(s *v1alpha1.DelegationStatus) {
-			s.Retries, s.RetryHistory = 2, []v1alpha1.RetryRecord{{Reason: "DeliveryDeadlineExceeded"}, {Reason: "Failed", TaskID: "t-0"}}
-			s.Attempts, s.RecoveredBy, s.Duplicates = 4, v1alpha1.RecoveredByLookup, []v1alpha1.DuplicateTask{{TaskID: "t-2"}}
+			s.Delivery.Retry, s.RetryHistory = 2, []v1alpha1.RetryRecord{{Reason: "DeliveryDeadlineExceeded"}, {Reason: "Failed", TaskID: "t-0"}}
+			s.Attempts, s.RecoveredBy, s.Delivery.Duplicates = 4, v1alpha1.RecoveredByLookup, []v1alpha1.DuplicateTask{{TaskID: "t-2"}}
 			s.Artifacts = []v1alpha1.ArtifactStatus{{Name: "a.txt", Text: "a", Size: 1}, {Name: "b.pdf", URL: "https://x"}, {Name: "c", Size: 3 << 20, Truncated: true}}
 		}))},
 	} {
@@ -96,7 +96,7 @@ func TestProgress(t *testing.T) {
 			s.Question, s.Questions = "Approve?", []v1alpha1.Question{{Number: 1, Reply: &v1alpha1.Reply{Name: "a"}}}
 		}),
 		delegation("x", "").phase(v1alpha1.PhaseCompleted, "Completed", "").with(func(s *v1alpha1.DelegationStatus) { s.Artifacts = make([]v1alpha1.ArtifactStatus, 2) }),
-		delegation("x", "").phase(v1alpha1.PhaseCompleted, "Replied", "").with(func(s *v1alpha1.DelegationStatus) { s.Reply = "42" }),
+		delegation("x", "").phase(v1alpha1.PhaseCompleted, "Replied", "").with(func(s *v1alpha1.DelegationStatus) { s.Result.Preview = "42" }),
 		delegation("x", "").phase(v1alpha1.PhaseFailed, "Failed", "task t-1 failed; to remove it: kubectl delete").with(func(s *v1alpha1.DelegationStatus) { s.StateMessage = "No ledger." }),
 		delegation("x", "").phase(v1alpha1.PhaseRejected, "TaskTerminal", "the task is done: use refines"),
 		delegation("x", "").phase(v1alpha1.PhaseUnknown, "OutcomeUnknown", "message m-1 may have been accepted. kubectl patch …"),

@@ -138,7 +138,7 @@ func listFacts(prompt state.Prompt, n Node) []string {
 	} else if claim := state.FindClaim(d); claim != nil {
 		add("reply", claim.Name)
 	}
-	add("response", d.Status.Reply)
+	add("response", d.Status.Result.Preview)
 	// Show the task's status message once, and not if it repeats the question.
 	if d.Status.Question == "" {
 		add("says", d.Status.StateMessage)
@@ -184,7 +184,7 @@ func describeMessage(d *v1alpha1.Delegation) string {
 // describeDelivery says how the message reached the agent if the first attempt wasn't enough.
 func describeDelivery(d *v1alpha1.Delegation) string {
 	var facts []string
-	if d.Status.Attempts > d.Status.Retries+1 { // the attempts count on across retries
+	if d.Status.Attempts > d.Status.Delivery.Retry+1 { // the attempts count on across retries
 		facts = append(facts, fmt.Sprintf("%d attempts", d.Status.Attempts))
 	}
 	if d.Status.RecoveredBy != "" {
@@ -193,7 +193,7 @@ func describeDelivery(d *v1alpha1.Delegation) string {
 	if state.HasEarlierTask(d) {
 		facts = append(facts, "from an earlier Delegation with this messageId; the messages weren't compared")
 	}
-	for _, dup := range d.Status.Duplicates {
+	for _, dup := range d.Status.Delivery.Duplicates {
 		facts = append(facts, "the agent made a second task of it: "+dup.TaskID)
 	}
 	return strings.Join(facts, ", ")

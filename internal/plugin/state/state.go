@@ -75,7 +75,7 @@ func findExitCode(d *v1alpha1.Delegation, find Finder, isSeen map[string]bool) C
 	}
 	isSeen[d.Name] = true
 	code := ExitCode(d)
-	if reason := Ready(d).Reason; reason == v1alpha1.ReasonInputNotReady || reason == v1alpha1.ReasonTargetNotFinished {
+	if d.Status.Reason() == v1alpha1.ReasonWaitingForDelegation && d.Spec.Continues == nil {
 		for _, name := range slices.Concat(listSources(d), ListTargets(d)) {
 			if source := find(d.Namespace, name); source != nil && !outbox.IsOver(source) {
 				code = Worst(code, findExitCode(source, find, isSeen))
@@ -109,27 +109,12 @@ func ListTargets(d *v1alpha1.Delegation) (names []string) {
 	return names
 }
 
-// blockingReasons don't go away with time. An outage does, so the reasons of an unreachable agent aren't here.
-var blockingReasons = []string{
-	// The RemoteAgent.
-	"AgentNotFound", "SelectorInvalid", "NoUsableInterface", "EndpointUnusable",
-	"CardUnsigned", "CardSignatureInvalid", "CardKeyUnknown", v1alpha1.ReasonWrongEndpoint, v1alpha1.ReasonEgressDenied,
-	// Its credentials.
-	v1alpha1.ReasonAuthenticationFailed, "SecretNotFound", "SecretForbidden", "SecretInvalid",
-	"ConfigMapNotFound", "ConfigMapForbidden", "ConfigMapInvalid",
-	"ServiceAccountNotFound", "ServiceAccountTokenRefused", "ServiceAccountTokenForbidden",
-	// The Delegation.
-	"MessageSourceNotFound", "MessageSourceForbidden", "MessageInvalid", v1alpha1.ReasonMessageSourceChanged,
-	v1alpha1.ReasonExtensionRequired, v1alpha1.ReasonTargetNotFound, v1alpha1.ReasonSuspended,
-	v1alpha1.ReasonJournalUnreadable, v1alpha1.ReasonJournalForged, v1alpha1.ReasonEncodingUnknown,
-	v1alpha1.ReasonDependencyFailed,
-}
-
 // IsBlocked reports whether only a person's correction lets a Delegation continue. After an edit it is false until the
 // operator has seen the edit.
 func IsBlocked(d *v1alpha1.Delegation) bool {
-	return !outbox.IsOver(d) && d.Status.ObservedGeneration == d.Generation &&
-		slices.Contains(blockingReasons, Ready(d).Reason)
+	class := d.Status.Reason().Class()
+	return d.Status.ObservedGeneration == d.Generation && d.Status.Phase != v1alpha1.PhaseUnknown &&
+		(class == v1alpha1.ClassNeedsPerson || (class == v1alpha1.ClassPaused && !IsAsking(d)))
 }
 
 // HasEarlierTask reports whether the agent had the messageId before this Delegation sent anything. The operator can't
@@ -173,15 +158,14 @@ func IsReplyTo(d, job *v1alpha1.Delegation) bool {
 	if to == nil || q == nil || to.Name != job.Name || HasEndedUnaccepted(d) || (q.Repeated && to.Digest == "") {
 		return false
 	}
-	return cmp.Or(to.Question, d.Status.RepliesTo.Number, q.Number) == q.Number &&
-		cmp.Or(d.Status.TaskID, d.Status.RepliesTo.TaskID, task) == task
+	return cmp.Or(to.Question, d.Status.Delivery.RepliesTo.Number, q.Number) == q.Number &&
+		cmp.Or(d.Status.TaskID, d.Status.Delivery.RepliesTo.TaskID, task) == task
 }
 
 // hasPendingResolution reports whether the operator has yet to process spec.resolution.
 func hasPendingResolution(d *v1alpha1.Delegation) bool {
-	want, done := d.Spec.Resolution, d.Status.Resolution
-	if want == nil || d.Status.ObservedGeneration == d.Generation ||
-		meta.IsStatusConditionTrue(d.Status.Conditions, v1alpha1.ConditionFinished) {
+	want, done := d.Spec.Resolution, d.Status.Delivery.Resolution
+	if want == nil || d.Status.ObservedGeneration == d.Generation || d.Status.IsFinished() {
 		return false
 	}
 	return done == nil || done.Action != want.Action || done.TaskID != want.TaskID ||
@@ -190,8 +174,7 @@ func hasPendingResolution(d *v1alpha1.Delegation) bool {
 
 // IsAbandoned reports whether a person decided to leave an Unknown message as it is.
 func IsAbandoned(d *v1alpha1.Delegation) bool {
-	return d.Status.Phase == v1alpha1.PhaseUnknown &&
-		meta.IsStatusConditionTrue(d.Status.Conditions, v1alpha1.ConditionFinished)
+	return d.Status.Phase == v1alpha1.PhaseUnknown && d.Status.IsFinished()
 }
 
 // NeedsDecision reports whether an Unknown outcome waits for a person.
@@ -224,7 +207,7 @@ func SuggestCommand(p Prompt, d *v1alpha1.Delegation) string {
 		return p.Command("reply", d) + " TEXT" + question
 	case NeedsDecision(d):
 		return p.Command("resolve", d) + " --as adopt|resend|abandon"
-	case outbox.IsRetryPending(d), Ready(d).Reason == v1alpha1.ReasonRetryScheduled:
+	case outbox.IsRetryPending(d), d.Status.Reason() == v1alpha1.ReasonRetrying:
 		return "" // the results are those of the failed task
 	case outbox.CanRetry(d) && !outbox.NeedsForce(d) && d.Status.Phase != v1alpha1.PhaseRejected:
 		return p.Command("retry", d)

@@ -52,7 +52,7 @@ func TestExitCodeAndSuggestedCommand(t *testing.T) {
 			d.Spec.Resolution, d.Generation, d.Status.ObservedGeneration = resend, 2, 2
 		}, Unknown, "kubectl delegation resolve x --as adopt|resend|abandon"},
 		{"unknown, decided before", v1alpha1.PhaseUnknown, func(d *v1alpha1.Delegation) {
-			d.Spec.Resolution, d.Generation, d.Status.Resolution = resend, 2, &v1alpha1.ResolutionStatus{Action: v1alpha1.ResolutionResend, Attempt: 2}
+			d.Spec.Resolution, d.Generation, d.Status.Delivery.Resolution = resend, 2, &v1alpha1.ResolutionStatus{Action: v1alpha1.ResolutionResend, Attempt: 2}
 		}, Unknown, "kubectl delegation resolve x --as adopt|resend|abandon"},
 		{"abandoned", v1alpha1.PhaseUnknown, func(d *v1alpha1.Delegation) {
 			d.Status.Conditions = []metav1.Condition{{Type: v1alpha1.ConditionFinished, Status: metav1.ConditionTrue}}
@@ -118,7 +118,7 @@ func TestReplyBelongsOnlyToTheQuestionItWasWrittenFor(t *testing.T) {
 	}{
 		"same question":                   {func(_, _ *v1alpha1.Delegation) {}, true},
 		"other number":                    {func(reply, _ *v1alpha1.Delegation) { reply.Spec.Continues.Question = 1 }, false},
-		"earlier task":                    {func(reply, _ *v1alpha1.Delegation) { reply.Status.RepliesTo.TaskID = "t-1" }, false},
+		"earlier task":                    {func(reply, _ *v1alpha1.Delegation) { reply.Status.Delivery.RepliesTo.TaskID = "t-1" }, false},
 		"canceled reply":                  {func(reply, _ *v1alpha1.Delegation) { reply.Status.Phase = v1alpha1.PhaseCanceled }, false},
 		"repeated question and no digest": {func(_, job *v1alpha1.Delegation) { job.Status.Questions[0].Repeated = true }, false},
 	} {

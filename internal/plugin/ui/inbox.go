@@ -119,7 +119,7 @@ func findWaitStart(d *v1alpha1.Delegation) metav1.Time {
 	if questions := d.Status.Questions; len(questions) > 0 {
 		return questions[len(questions)-1].Time
 	}
-	return *cmp.Or(d.Status.LastAttemptTime, &d.CreationTimestamp)
+	return *cmp.Or(d.Status.Delivery.LastAttemptTime, &d.CreationTimestamp)
 }
 
 func (v *visit) readItem(ctx context.Context, name string, all []*v1alpha1.Delegation) (*item, error) {

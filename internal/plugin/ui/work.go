@@ -96,7 +96,7 @@ func textMessage(text string) v1alpha1.MessageTemplate {
 
 // describeLatest returns the agent's last words in quotation marks, or else the operator's.
 func describeLatest(d *v1alpha1.Delegation) string {
-	if words := cmp.Or(d.Status.Question, d.Status.StateMessage, d.Status.Reply); words != "" {
+	if words := cmp.Or(d.Status.Question, d.Status.StateMessage, d.Status.Result.Preview); words != "" {
 		return "“" + screen.Line(words, 200) + "”"
 	}
 	return state.Ready(d).Message
@@ -191,7 +191,7 @@ func (v *visit) showConversation(ctx context.Context) error {
 			}
 		}
 		turns := listTurns(d, open[d.Name] != nil)
-		if task := d.Status.RepliesTo.TaskID; task != "" && taskStart < len(page.Turns) &&
+		if task := d.Status.Delivery.RepliesTo.TaskID; task != "" && taskStart < len(page.Turns) &&
 			task != page.Turns[taskStart].Status.TaskID {
 			turns[0].order = 0 // the reply is for an earlier task, whose questions the job doesn't list any more
 		}
@@ -243,7 +243,7 @@ func listTurns(d *v1alpha1.Delegation, isWaiting bool) []turn {
 	}
 	if to != nil {
 		for i := range turns {
-			turns[i].order = cmp.Or(d.Status.RepliesTo.Number, to.Question, last+1)
+			turns[i].order = cmp.Or(d.Status.Delivery.RepliesTo.Number, to.Question, last+1)
 		}
 	}
 	turns[len(turns)-1].IsWaiting = isWaiting

@@ -235,14 +235,14 @@ spec:
                         - Basic
                         - Post
                         type: string
-                      clientID:
+                      clientId:
                         description: ClientID identifies the operator to the authorization
                           server.
                         maxLength: 256
                         minLength: 1
                         type: string
                         x-kubernetes-validations:
-                        - message: clientID must be of printable ASCII characters
+                        - message: clientId must be of printable ASCII characters
                             (RFC 6749, appendix A.1)
                           rule: self.matches('^[ -~]*$')
                       clientSecretRef:
@@ -289,7 +289,7 @@ spec:
                             && url(self).getHostname() != '' && !self.matches('^[a-z]+://[^/?#]*@')
                             && !self.contains('#')
                     required:
-                    - clientID
+                    - clientId
                     - clientSecretRef
                     - tokenURL
                     type: object
@@ -717,7 +717,7 @@ spec:
                         description: Algorithm of the signature (RFC 7518), such as
                           ES256.
                         type: string
-                      keyID:
+                      keyId:
                         description: KeyID is the key's kid; empty for a key without
                           one, as in PEM.
                         type: string

@@ -1,0 +1,68 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package outbox
+
+// Code names the cause of an Outcome. It can also be the name of a protocol error or of an HTTP status, such as
+// InvalidParams or BadGateway. Users see it in the message of a condition, and in status.delivery.lastError.
+type Code = string
+
+// Codes of a request that didn't reach the agent.
+const (
+	CodeJournalWriteFailed     Code = "JournalWriteFailed"
+	CodeNoToken                Code = "NoToken" // the caller has no proof of a journal write
+	CodeNoMessage              Code = "NoMessage"
+	CodeAttemptExpired         Code = "AttemptExpired"
+	CodeRequestNotEncodable    Code = "RequestNotEncodable"
+	CodeCredentialsUnavailable Code = "CredentialsUnavailable"
+	CodeCredentialsRefused     Code = "CredentialsRefused" // the token endpoint doesn't accept the client
+	CodeEgressDenied           Code = "EgressDenied"
+	CodeNameNotResolved        Code = "NameNotResolved"
+	CodeConnectionFailed       Code = "ConnectionFailed"
+	CodeTLSFailed              Code = "TLSFailed"
+	CodeHTTP2Unavailable       Code = "HTTP2Unavailable"
+	CodeEndpointNotFound       Code = "EndpointNotFound"
+	CodeTooManyRequests        Code = "TooManyRequests"
+)
+
+// Codes of a request that the agent refused.
+const (
+	CodeUnauthorized      Code = "Unauthorized"
+	CodeWrongEndpoint     Code = "WrongEndpoint"
+	CodeMethodNotFound    Code = "MethodNotFound"
+	CodeRequestRefused    Code = "RequestRefused"
+	CodeDigestMismatch    Code = "DigestMismatch" // the agent knows the messageId with another body
+	CodePushNotSupported  Code = "PushNotificationNotSupported"
+	CodeTaskNotFound      Code = "TaskNotFound"
+	CodeTaskNotCancelable Code = "TaskNotCancelable"
+)
+
+// Codes of a call without a usable response.
+const (
+	CodeCanceled              Code = "Canceled" // the caller gave up
+	CodeTimeout               Code = "Timeout"
+	CodeResponseLost          Code = "ResponseLost"
+	CodeResponseTruncated     Code = "ResponseTruncated"
+	CodeResponseTooLarge      Code = "ResponseTooLarge"
+	CodeUnexpectedContentType Code = "UnexpectedContentType"
+	CodeUnexpectedStatus      Code = "UnexpectedStatus"
+	CodeRedirected            Code = "Redirected"
+	CodeInvalidResponse       Code = "InvalidResponse"
+	CodeForeignResponse       Code = "ForeignResponse" // it has another request's id
+	CodeEmptyTask             Code = "EmptyTask"
+	CodeEmptyMessage          Code = "EmptyMessage"
+	CodeForeignTask           Code = "ForeignTask" // it has another task than the requested one
+	CodeServerError           Code = "ServerError"
+)
+
+// Codes of a copy of a message, and of a lookup.
+const (
+	CodeInProgress        Code = "InProgress"     // the agent still processes the first copy
+	CodeCopyRefused       Code = "CopyRefused"    // the agent refused a copy, but may have accepted an earlier one
+	CodeCopyUnresolved    Code = "CopyUnresolved" // the agent received the message before, but lost its outcome
+	CodeMessageNotFound   Code = "MessageNotFound"
+	CodeHistoryMissing    Code = "HistoryMissing"
+	CodeListingChanged    Code = "ListingChanged" // two passes saw different tasks
+	CodeListingEndless    Code = "ListingEndless" // too many pages, or a cycle
+	CodeLookupUnsupported Code = "LookupUnsupported"
+)
