@@ -194,7 +194,7 @@ func (s *Space) AwaitAgentReady(name string) {
 // AwaitAgentReason waits until a RemoteAgent has a condition with a reason.
 func (s *Space) AwaitAgentReason(name, kind string, reason v1alpha1.Reason) {
 	s.t.Helper()
-	awaitObject(s, Patience, name, "to have "+kind+" with reason "+reason, func(ra *v1alpha1.RemoteAgent) (bool, string) {
+	awaitObject(s, Patience, name, "to have "+kind+" with reason "+string(reason), func(ra *v1alpha1.RemoteAgent) (bool, string) {
 		condition := meta.FindStatusCondition(ra.Status.Conditions, kind)
 		return condition != nil && condition.Reason == string(reason), fmt.Sprintf("%+v", ra.Status.Conditions)
 	})
