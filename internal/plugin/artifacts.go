@@ -17,7 +17,6 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
 	"github.com/delegation-dev/delegation-operator/internal/plugin/screen"
-	"github.com/delegation-dev/delegation-operator/internal/plugin/state"
 	"github.com/delegation-dev/delegation-operator/internal/results"
 )
 
@@ -62,11 +61,7 @@ func (a *artifactsCommand) run(ctx context.Context, names []string) error {
 	}
 	all := []v1alpha1.ArtifactStatus{}
 	for _, d := range targets {
-		entries, listErr := a.list(ctx, d)
-		if listErr != nil {
-			err = errors.Join(err, fmt.Errorf("%s: %w", d.Name, listErr)) // the others are still useful
-		}
-		for _, e := range entries {
+		for _, e := range a.list(d) {
 			if len(names) == 0 {
 				e.Name = d.Name + "/" + e.Name
 			}
@@ -74,40 +69,31 @@ func (a *artifactsCommand) run(ctx context.Context, names []string) error {
 		}
 	}
 	switch {
-	case err != nil && len(all) == 0:
 	case a.dir != "":
-		err = errors.Join(err, a.save(ctx, all))
+		return a.save(ctx, all)
 	case a.show != "":
-		err = a.printOne(ctx, targets[0], all)
+		return a.printOne(ctx, targets[0], all)
 	case a.format == "name":
 		for _, e := range all {
 			a.printf("%s\n", e.Name)
 		}
 	case a.format != "":
-		err = errors.Join(err, a.printValue(all))
+		return a.printValue(all)
 	case len(all) > 0:
 		a.printf("%s", screen.Artifacts(all))
 	}
-	return err
+	return nil
 }
 
 // list returns the entries of the results and those of the questions, whose names begin like "question-1-". It tells
 // the user what is missing.
-func (a *artifactsCommand) list(ctx context.Context, d *v1alpha1.Delegation) ([]v1alpha1.ArtifactStatus, error) {
-	if outbox.IsRetryPending(d) || state.Ready(d).Reason == v1alpha1.ReasonRetryScheduled {
+func (a *artifactsCommand) list(d *v1alpha1.Delegation) []v1alpha1.ArtifactStatus {
+	if outbox.IsRetryPending(d) || d.Status.Reason() == v1alpha1.ReasonRetrying && d.Status.TaskID != "" {
 		a.note("%s waits for a retry; these are the results of the task that failed.", d.Name)
 	}
-	reader := results.NewReader(a.client, d.Namespace)
-	entries, err := reader.List(ctx, d.Status.Results)
-	if err != nil {
-		return nil, err
-	}
+	entries := results.List(d.Status.Results)
 	for _, q := range d.Status.Questions {
-		asked, err := reader.List(ctx, q.Results)
-		if err != nil {
-			return nil, err
-		}
-		for _, e := range asked {
+		for _, e := range results.List(q.Results) {
 			e.Name = fmt.Sprintf("question-%d-%s", q.Number, e.Name)
 			entries = append(entries, e)
 		}
@@ -121,7 +107,7 @@ func (a *artifactsCommand) list(ctx context.Context, d *v1alpha1.Delegation) ([]
 			a.note("To fetch the complete task from the agent: %s", o.Fetch)
 		}
 	}
-	return entries, nil
+	return entries
 }
 
 // printOne prints the entry that --show names.

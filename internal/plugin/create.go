@@ -166,8 +166,7 @@ func (d *draft) build(ctx context.Context) (*v1alpha1.Delegation, error) {
 		if err := d.client.Get(ctx, client.ObjectKey{Namespace: d.namespace, Name: d.schedule}, s); err != nil {
 			return nil, fmt.Errorf("--from-schedule: %w", err)
 		}
-		// At a shared agent, ids must begin with the namespace.
-		return schedule.NewManualRun(s, d.Name, cmp.Or(d.Spec.MessageID, s.Namespace+"/"+uuid.NewString()), time.Now())
+		return schedule.NewManualRun(s, d.Name, cmp.Or(d.Spec.MessageID, uuid.NewString()), time.Now())
 	}
 	switch {
 	case d.from != "":

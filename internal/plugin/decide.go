@@ -68,8 +68,8 @@ func (p *plugin) resolve() *cobra.Command {
 		Short: "Decide about Delegations whose outcome is unknown",
 		Long: "Set spec.resolution of a Delegation in the phase Unknown, after checking the agent: adopt the task\n" +
 			"that it has for the message; resend the same message, if it has none or a second task does no harm;\n" +
-			"or abandon it. The decision is about the latest attempt and stays on record in status.resolution. A\n" +
-			"Delegation that is Pending with WrongEndpoint can be resent too. With -l, all others are skipped.",
+			"or abandon it. The decision is about the latest attempt and stays on record in status.delivery.\n" +
+			"A Delegation that is Pending with WrongEndpoint can be resent too. With -l, all others are skipped.",
 		Example: "  kubectl delegation resolve reconcile-2026-09 --as adopt --task 01a22b91-cbb8-792a-aad4-c430924ac390",
 		RunE: p.action(0, 1, func(ctx context.Context, names []string) error {
 			switch {
@@ -107,7 +107,7 @@ func (p *plugin) resolve() *cobra.Command {
 // checkResolvable says why a decision doesn't apply to a Delegation.
 func (p *plugin) checkResolvable(d *v1alpha1.Delegation, action string) error {
 	switch name := d.Name; {
-	case d.Status.Phase == v1alpha1.PhasePending && d.Status.Delivery.State == v1alpha1.DeliveryWrongEndpoint:
+	case d.Status.Phase == v1alpha1.PhasePending && d.Status.Delivery.LastError.Code == outbox.CodeWrongEndpoint:
 		if action != "resend" {
 			return fmt.Errorf("--as: the agent did not act on %s, so only resend applies. To give up: %s", name,
 				p.prompt.Command("cancel", d))

@@ -43,7 +43,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/version"
 )
 
-// fieldManager identifies the plugin's writes, also in status.resolution.
+// fieldManager identifies the plugin's writes, also in status.delivery.resolution.
 const fieldManager = "kubectl-delegation"
 
 // Terminal is where the output goes.

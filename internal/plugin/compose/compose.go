@@ -31,17 +31,15 @@ import (
 // means the same message wherever and whenever it is applied.
 func Complete(d v1alpha1.Delegation, namespace string) (*v1alpha1.Delegation, error) {
 	d.Namespace = namespace
-	id := uuid.NewString()
-	if d.UsesForeignAgent() {
-		id = namespace + "/" + id // a shared agent requires that
-	} else {
+	if !d.UsesForeignAgent() {
 		d.Spec.AgentRef.Namespace = ""
 	}
-	d.Spec.MessageID = cmp.Or(d.Spec.MessageID, id)
+	d.Spec.MessageID = cmp.Or(d.Spec.MessageID, uuid.NewString())
 	// The operator checks this too, but only when the message is immutable and the API server has rounded its numbers.
 	skipContent := func(v1alpha1.ValueSource) ([]byte, error) { return nil, nil }
-	_, err := message.Build(&v1alpha1.Delegation{Spec: v1alpha1.DelegationSpec{Message: d.Spec.Message}},
-		outbox.Envelope{}, skipContent)
+	var onlyMessage v1alpha1.Delegation
+	onlyMessage.Spec.Message = d.Spec.Message
+	_, err := message.Build(&onlyMessage, outbox.Envelope{}, skipContent)
 	return &d, err
 }
 

@@ -92,12 +92,7 @@ func ReadQuestion(ctx context.Context, c client.Reader, namespace, name string) 
 
 // readParts reads each part and checks it against its digest in the status.
 func (q *Question) readParts(ctx context.Context, reader *results.Reader, stored *v1alpha1.Question) {
-	entries, err := reader.List(ctx, stored.Results)
-	if err != nil {
-		q.warn("the list of parts can't be read completely: %v", err)
-		entries, _ = reader.List(ctx, v1alpha1.Results{Artifacts: stored.Artifacts}) // reads no ConfigMap
-	}
-	for _, entry := range entries {
+	for _, entry := range results.List(stored.Results) {
 		part := Part{ArtifactStatus: entry}
 		if entry.URL == "" {
 			part.Content, part.Err = reader.Read(ctx, entry)

@@ -119,16 +119,24 @@ func explainPhase(d *v1alpha1.Delegation) string {
 		return "has the reply " + state.FindClaim(d).Name
 	case state.IsAsking(d):
 		return "asks: " + cmp.Or(st.Question, "(no text)")
+	case findResponse(d) != "":
+		return "response: " + findResponse(d)
 	case st.Phase == v1alpha1.PhaseCompleted && len(st.Artifacts) > 0:
 		return Count(len(st.Artifacts), "artifact")
-	case st.Phase == v1alpha1.PhaseCompleted && st.Result.Preview != "":
-		return "response: " + st.Result.Preview
-	case findReason(d) == v1alpha1.ReasonReplyAccepted:
+	case st.Phase == v1alpha1.PhaseCompleted && d.Spec.Continues != nil:
 		return "accepted"
 	case findReason(d) == "" && st.StateMessage != "": // the agent reported this phase
 		return st.StateMessage
 	}
 	return cmp.Or(findMessage(d), findReason(d))
+}
+
+// findResponse returns the beginning of the text with which the agent responded instead of making a task.
+func findResponse(d *v1alpha1.Delegation) string {
+	if d.Status.TaskID != "" {
+		return ""
+	}
+	return d.Status.Result.Preview
 }
 
 // Summary lists the Delegations that didn't complete, with their reasons; empty if all completed.

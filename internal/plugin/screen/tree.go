@@ -138,11 +138,8 @@ func listFacts(prompt state.Prompt, n Node) []string {
 	} else if claim := state.FindClaim(d); claim != nil {
 		add("reply", claim.Name)
 	}
-	add("response", d.Status.Result.Preview)
-	// Show the task's status message once, and not if it repeats the question.
-	if d.Status.Question == "" {
-		add("says", d.Status.StateMessage)
-	}
+	add("response", findResponse(d))
+	add("says", d.Status.StateMessage)
 	isStopped := slices.Contains([]string{"Pending", "Rejected", "Undelivered", "Unknown"}, state.Phase(d))
 	if why := findMessage(d); isStopped && why != "" {
 		lines = append(lines, "why       "+agent.CleanLine(why)) // uncut, since it may contain a command
@@ -159,9 +156,9 @@ func listFacts(prompt state.Prompt, n Node) []string {
 // DescribeRetryRecord says how a job had ended before a retry.
 func DescribeRetryRecord(r v1alpha1.RetryRecord) string {
 	if r.TaskID == "" {
-		return r.Reason + ", without a task"
+		return string(r.Reason) + ", without a task"
 	}
-	return r.Reason + ", task " + r.TaskID
+	return string(r.Reason) + ", task " + r.TaskID
 }
 
 // IsPlainText reports whether a part is a text and not a file.

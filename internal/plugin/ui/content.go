@@ -86,16 +86,13 @@ func (v *visit) listFiles(ctx context.Context, d *v1alpha1.Delegation, source st
 		return files, nil
 	}
 	stored, reader := findResults(d, source), results.NewReader(v.client, v.Namespace)
-	entries, err := reader.List(ctx, stored)
-	if err != nil {
-		entries, _ = reader.List(ctx, v1alpha1.Results{Artifacts: stored.Artifacts}) // reads no ConfigMap
-	} else if stored.OmittedArtifacts != nil {
+	if stored.OmittedArtifacts != nil {
 		err = errors.New(stored.OmittedArtifacts.Message)
 	}
-	for _, e := range entries {
+	for _, e := range results.List(stored) {
 		files = append(files, file{
 			id: e.Name, Name: e.Name, Size: e.Size, URL: e.URL, mediaType: e.MediaType,
-			IsMessage:  e.ArtifactID == "" && (e.Name == "message.txt" || e.Name == "reply.txt"),
+			IsMessage:  e.ArtifactID == "" && (e.Name == "message.txt" || e.Name == "response.txt"),
 			IsMetadata: e.ArtifactID == "" && e.Name == "metadata.json",
 			read:       func() ([]byte, error) { return reader.Read(ctx, e) },
 		})
