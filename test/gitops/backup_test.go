@@ -98,7 +98,7 @@ func TestRestoreFromABackup(t *testing.T) {
 			restore(t, s, saved, c.status)
 			s.StartManager()
 			d := s.AwaitWithin(time.Minute, "d", "to settle", settled)
-			if got := (outcome{d.Status.Phase, harness.Ready(d).Reason, d.Status.RecoveredBy}); got != c.want {
+			if got := (outcome{d.Status.Phase, d.Status.Reason(), d.Status.RecoveredBy}); got != c.want {
 				t.Errorf("%+v; want %+v: %s", got, c.want, harness.Describe(d))
 			}
 			requireHealth(t, "Delegation", d, map[status.Status]string{status.CurrentStatus: healthy, status.FailedStatus: degraded}[c.read], c.read)

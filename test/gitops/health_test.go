@@ -13,6 +13,7 @@ import (
 	"github.com/a2aproject/a2a-go/v2/a2asrv"
 	"github.com/fluxcd/cli-utils/pkg/kstatus/status"
 	"github.com/google/go-cmp/cmp"
+	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime"
@@ -20,6 +21,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/conditions"
 	"github.com/delegation-dev/delegation-operator/test/harness"
 )
 
@@ -78,13 +80,13 @@ func patchSpec(patch string) func(*harness.Space) {
 var past = metav1.NewTime(time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC))
 
 var states = []state{
-	{name: "no-agent", reason: "AgentNotFound", spec: func(d *v1alpha1.DelegationSpec) { d.AgentRef.Name = "missing" },
+	{name: "no-agent", reason: "WaitingForObjects", spec: func(d *v1alpha1.DelegationSpec) { d.AgentRef.Name = "missing" },
 		phase: v1alpha1.PhasePending, argo: progressing, kstatus: status.InProgressStatus, actions: "cancel"},
-	{name: "agent-unreachable", reason: "CardUnavailable",
+	{name: "agent-unreachable", reason: "AgentUnreachable",
 		phase: v1alpha1.PhasePending, argo: progressing, kstatus: status.InProgressStatus, actions: "cancel"},
 	{name: "suspended", agent: ends(a2a.TaskStateWorking), reason: "Suspended", spec: func(d *v1alpha1.DelegationSpec) { d.Suspend = true },
 		phase: v1alpha1.PhasePending, argo: suspended, kstatus: status.InProgressStatus, actions: "cancel resume"},
-	{name: "answer-without-question", agent: ends(a2a.TaskStateWorking), reason: "TargetNotFound",
+	{name: "reply-without-job", agent: ends(a2a.TaskStateWorking), reason: "WaitingForObjects",
 		spec:  func(d *v1alpha1.DelegationSpec) { d.Continues = &v1alpha1.QuestionReference{Name: "other"} },
 		phase: v1alpha1.PhasePending, argo: progressing, kstatus: status.InProgressStatus, actions: "cancel"},
 	{name: "sending", agent: finance("--reject-first-with=503:1000"), reason: "Recovering",
@@ -99,21 +101,21 @@ var states = []state{
 		phase: v1alpha1.PhaseAuthRequired, argo: suspended, kstatus: status.InProgressStatus, handedOver: true, actions: "cancel"},
 	{name: "completed", agent: ends(a2a.TaskStateCompleted), reason: "Completed",
 		phase: v1alpha1.PhaseCompleted, argo: healthy, kstatus: status.CurrentStatus},
-	{name: "replied", agent: func(t *testing.T) string { return harness.StartInstantAgent(t, harness.AnswerMessage) }, reason: "Replied",
+	{name: "direct-response", agent: func(t *testing.T) string { return harness.StartInstantAgent(t, harness.AnswerMessage) }, reason: "Completed",
 		phase: v1alpha1.PhaseCompleted, argo: healthy, kstatus: status.CurrentStatus},
 	{name: "canceled-as-asked", agent: finance("--delay=10m"), then: patchSpec(`{"cancel":true}`), reason: "Canceled",
 		phase: v1alpha1.PhaseCanceled, argo: healthy, kstatus: status.CurrentStatus},
-	{name: "called-off", reason: "CanceledBeforeDelivery", spec: func(d *v1alpha1.DelegationSpec) { d.Cancel = true },
+	{name: "called-off", reason: "Canceled", spec: func(d *v1alpha1.DelegationSpec) { d.Cancel = true },
 		phase: v1alpha1.PhaseCanceled, argo: healthy, kstatus: status.CurrentStatus},
-	{name: "canceled-by-the-agent", agent: ends(a2a.TaskStateCanceled), reason: "Canceled",
+	{name: "canceled-by-the-agent", agent: ends(a2a.TaskStateCanceled), reason: "CanceledByAgent",
 		phase: v1alpha1.PhaseCanceled, argo: degraded, kstatus: status.FailedStatus},
 	{name: "failed", agent: ends(a2a.TaskStateFailed), reason: "Failed",
 		phase: v1alpha1.PhaseFailed, argo: degraded, kstatus: status.FailedStatus},
 	{name: "rejected-by-the-agent", agent: ends(a2a.TaskStateRejected), reason: "Rejected",
 		phase: v1alpha1.PhaseRejected, argo: degraded, kstatus: status.FailedStatus},
-	{name: "refused", agent: finance("--reject-first-with=400:1"), reason: "BadRequest",
+	{name: "refused", agent: finance("--reject-first-with=400:1"), reason: "Rejected",
 		phase: v1alpha1.PhaseRejected, argo: degraded, kstatus: status.FailedStatus},
-	{name: "expired", reason: "Expired", spec: func(d *v1alpha1.DelegationSpec) { d.NotAfter = &past },
+	{name: "expired", reason: "Undelivered", spec: func(d *v1alpha1.DelegationSpec) { d.NotAfter = &past },
 		agent: finance(), phase: v1alpha1.PhaseUndelivered, argo: degraded, kstatus: status.FailedStatus},
 	{name: "unknown", agent: finance("--dedup=false", "--history=false", "--lose-responses=1"), reason: "OutcomeUnknown",
 		phase: v1alpha1.PhaseUnknown, argo: degraded, kstatus: status.FailedStatus, actions: "abandon resend"},
@@ -148,6 +150,83 @@ func TestGitOpsHealthOfEachPhase(t *testing.T) {
 	})
 }
 
+func TestHealthMessageHasTheOpenQuestion(t *testing.T) {
+	t.Parallel()
+	s := cluster.Space(t)
+	s.StartManager()
+	s.Create(s.RemoteAgent(harness.StartScriptedAgent(t, harness.Switches{}).URL).Build(), s.Script("d", "ask=Sure?").Build())
+	got := argoHealth(t, "Delegation", s.AwaitPhase("d", v1alpha1.PhaseInputRequired))
+	if got.Status != suspended || strings.Count(got.Message, "Sure?") != 1 {
+		t.Errorf("Argo CD reads %+v; want Suspended, with the question once", got)
+	}
+}
+
+func TestWrongTokenIsDegradedUntilItIsCorrected(t *testing.T) {
+	t.Parallel()
+	s := cluster.Space(t)
+	s.StartManager()
+	s.Create(s.Secret("credentials", map[string]string{"token": "wrong"}))
+	agent := delegateWithToken(t, s)
+	awaitHealth(t, s, v1alpha1.ReasonAuthenticationFailed, degraded, status.FailedStatus)
+
+	s.Kubectl("patch", "secret", "credentials", "-p", `{"stringData":{"token":"right"}}`)
+	awaitHealth(t, s, v1alpha1.ReasonCompleted, healthy, status.CurrentStatus)
+	agent.Require("m-1", 1, 1)
+}
+
+// The test waits for the real grace period, so it also shows that the operator wakes up at its end.
+func TestMissingSecretIsProgressingForAMinuteAndThenDegraded(t *testing.T) {
+	t.Parallel()
+	s := cluster.Space(t)
+	s.StartManager()
+	agent := delegateWithToken(t, s)
+	waiting := awaitHealth(t, s, v1alpha1.ReasonWaitingForObjects, progressing, status.InProgressStatus)
+	awaitAgentHealth(t, s, v1alpha1.ReasonWaitingForObjects, progressing, status.InProgressStatus)
+
+	end := conditions.GraceEnd(waiting.Status.Conditions)
+	time.Sleep(time.Until(end))
+	stalled := awaitHealth(t, s, v1alpha1.ReasonObjectNotFound, degraded, status.FailedStatus)
+	if since := meta.FindStatusCondition(stalled.Status.Conditions, v1alpha1.ConditionStalled).LastTransitionTime; since.Time.Before(end) {
+		t.Errorf("Stalled since %s; want Progressing until %s", since, end)
+	}
+	awaitAgentHealth(t, s, v1alpha1.ReasonObjectNotFound, degraded, status.FailedStatus)
+
+	s.Create(s.Secret("credentials", map[string]string{"token": "right"}))
+	awaitHealth(t, s, v1alpha1.ReasonCompleted, healthy, status.CurrentStatus)
+	agent.Require("m-1", 1, 1)
+}
+
+// delegateWithToken creates the Delegation d for an agent that expects the token "right" from the Secret credentials.
+func delegateWithToken(t *testing.T, s *harness.Space) *harness.Agent {
+	t.Helper()
+	agent := harness.StartAgent(t, "--bearer-token=right")
+	s.Create(s.RemoteAgent(agent.URL).Bearer("credentials", "token").Build(), s.Reconciliation("d").MessageID("m-1").Build())
+	return agent
+}
+
+// awaitHealth waits until the Delegation d has a reason, and checks what Argo CD, kstatus and Flux read then.
+func awaitHealth(t *testing.T, s *harness.Space, reason v1alpha1.Reason, argo string, kstatus status.Status) *v1alpha1.Delegation {
+	t.Helper()
+	d := s.Await("d", "to have the reason "+string(reason), func(d *v1alpha1.Delegation) bool {
+		return d.Status.Reason() == reason && d.Status.ObservedGeneration == d.Generation
+	})
+	requireHealth(t, "Delegation", d, argo, kstatus)
+	if got := fluxHealth(t, d); got != kstatus {
+		t.Errorf("Flux reads %s; want %s", got, kstatus)
+	}
+	return d
+}
+
+func awaitAgentHealth(t *testing.T, s *harness.Space, reason v1alpha1.Reason, argo string, kstatus status.Status) {
+	t.Helper()
+	s.AwaitAgentReason(harness.AgentName, v1alpha1.ConditionReady, reason)
+	ra := &v1alpha1.RemoteAgent{}
+	if err := s.Client.Get(t.Context(), client.ObjectKey{Namespace: s.Namespace, Name: harness.AgentName}, ra); err != nil {
+		t.Fatal(err)
+	}
+	requireHealth(t, "RemoteAgent", ra, argo, kstatus)
+}
+
 // A job fails twice and then completes. Each version of the object is in progress, and only the last one is healthy.
 func TestRetriedJobIsProgressingUntilItCompletes(t *testing.T) {
 	t.Parallel()
@@ -174,7 +253,7 @@ func TestRetriedJobIsProgressingUntilItCompletes(t *testing.T) {
 		if fluxHealth(t, d) == status.FailedStatus {
 			t.Errorf("Flux reads a failure: %s", harness.Describe(d))
 		}
-		if harness.Ready(d).Reason == v1alpha1.ReasonRetryScheduled {
+		if d.Status.Reason() == v1alpha1.ReasonRetrying && d.Status.TaskID != "" {
 			waitedAfter[d.Status.Delivery.MessageID] = true
 			requireActions(t, d, "cancel")
 		}

@@ -50,6 +50,8 @@ type health struct{ Status, Message string }
 // argoHealth runs a kind's health script as Argo CD does.
 func argoHealth(t *testing.T, kind string, o client.Object) health {
 	t.Helper()
+	o = o.DeepCopyObject().(client.Object)
+	o.GetObjectKind().SetGroupVersionKind(v1alpha1.GroupVersion.WithKind(kind))
 	if *argocd != "" {
 		status, message, _ := strings.Cut(runArgoCD(t, "health", kind, o), "\nMESSAGE:")
 		return health{Status: strings.TrimPrefix(status, "STATUS: "), Message: strings.TrimSpace(message)}

@@ -17,14 +17,13 @@ import (
 // outcome is what a Delegation says after the cluster was rebuilt.
 type outcome struct {
 	phase       v1alpha1.Phase
-	reason      string
+	reason      v1alpha1.Reason
 	recoveredBy v1alpha1.Recovery
 }
 
 var (
-	found      = outcome{v1alpha1.PhaseCompleted, "Completed", v1alpha1.RecoveredByLookup}
-	foundReply = outcome{v1alpha1.PhaseCompleted, v1alpha1.ReasonReplyAccepted, v1alpha1.RecoveredByLookup}
-	sentAgain  = outcome{v1alpha1.PhaseCompleted, "Completed", ""}
+	found     = outcome{v1alpha1.PhaseCompleted, "Completed", v1alpha1.RecoveredByLookup}
+	sentAgain = outcome{v1alpha1.PhaseCompleted, "Completed", ""}
 )
 
 // rebuild is one agent whose work is in Git.
@@ -62,13 +61,13 @@ func withoutMessageID(s *harness.Space) []client.Object {
 
 var rebuilds = []rebuild{
 	{name: "an agent that deduplicates and keeps the history", work: conversation,
-		want: map[string]outcome{"reconcile": found, "approve": foundReply, "revise": found}},
+		want: map[string]outcome{"reconcile": found, "approve": found, "revise": found}},
 	{name: "an agent that only keeps the history", flags: []string{"--dedup=false"}, work: conversation,
-		want: map[string]outcome{"reconcile": found, "approve": foundReply, "revise": found}},
+		want: map[string]outcome{"reconcile": found, "approve": found, "revise": found}},
 	{name: "an agent that only deduplicates", flags: []string{"--history=false"}, work: single,
 		want: map[string]outcome{"reconcile": sentAgain}, received: map[string]int{"m-71": 1}},
 	{name: "an agent that has forgotten the messageId and keeps the history", flags: []string{"--retention=1s"}, work: conversation,
-		want: map[string]outcome{"reconcile": found, "approve": foundReply, "revise": found}},
+		want: map[string]outcome{"reconcile": found, "approve": found, "revise": found}},
 	{name: "an agent that has forgotten the messageId, with notAfter", flags: []string{"--retention=1s", "--history=false"}, work: single,
 		edit: func(d *v1alpha1.DelegationSpec) { d.NotAfter = &past },
 		want: map[string]outcome{"reconcile": {v1alpha1.PhaseUndelivered, v1alpha1.ReasonEarlierDeliveryUnknown, ""}}},
@@ -128,7 +127,7 @@ func TestRebuildFromGit(t *testing.T) {
 			s := spaces[i].In(t)
 			for name, want := range x.want {
 				d := s.AwaitWithin(time.Minute, name, "to settle", settled)
-				if got := (outcome{d.Status.Phase, harness.Ready(d).Reason, d.Status.RecoveredBy}); got != want {
+				if got := (outcome{d.Status.Phase, d.Status.Reason(), d.Status.RecoveredBy}); got != want {
 					t.Errorf("%s: %+v; want %+v: %s", name, got, want, harness.Describe(d))
 				}
 			}

@@ -10,31 +10,27 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/conditions"
 )
 
 // A schedule is healthy while it needs no person.
 func TestHealthOfASchedule(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
-		reason, obstacle, argo string
-		kstatus                status.Status
+		reason  v1alpha1.Reason
+		argo    string
+		kstatus status.Status
 	}{
-		{reason: "Scheduled", argo: healthy, kstatus: status.CurrentStatus},
-		{reason: "RunAsks", argo: healthy, kstatus: status.CurrentStatus},
-		{reason: "WaitingForRun", argo: healthy, kstatus: status.CurrentStatus},
-		{reason: "Suspended", argo: suspended, kstatus: status.CurrentStatus},
-		{reason: "RunNotCreated", obstacle: v1alpha1.ConditionReconciling, argo: progressing, kstatus: status.InProgressStatus},
-		{reason: "RunUnknown", obstacle: v1alpha1.ConditionStalled, argo: degraded, kstatus: status.FailedStatus},
+		{v1alpha1.ReasonScheduled, healthy, status.CurrentStatus},
+		{v1alpha1.ReasonRunAsks, healthy, status.CurrentStatus},
+		{v1alpha1.ReasonScheduleSuspended, suspended, status.CurrentStatus},
+		{v1alpha1.ReasonWriteRefused, progressing, status.InProgressStatus},
+		{v1alpha1.ReasonDependencyFailed, degraded, status.FailedStatus},
 	} {
-		t.Run(c.reason, func(t *testing.T) {
+		t.Run(string(c.reason), func(t *testing.T) {
 			s := &v1alpha1.DelegationSchedule{ObjectMeta: metav1.ObjectMeta{Namespace: "books", Name: "s", Generation: 2}}
-			s.Status.ObservedGeneration = 2
-			ready := metav1.Condition{Type: v1alpha1.ConditionReady, Status: metav1.ConditionTrue, Reason: c.reason, Message: "as it is"}
-			if c.obstacle != "" {
-				ready.Status = metav1.ConditionFalse
-				s.Status.Conditions = []metav1.Condition{{Type: c.obstacle, Status: metav1.ConditionTrue, Reason: c.reason, Message: "as it is"}}
-			}
-			s.Status.Conditions = append(s.Status.Conditions, ready)
+			s.Spec.Suspend, s.Status.ObservedGeneration = c.reason == v1alpha1.ReasonScheduleSuspended, 2
+			conditions.Writer{Conditions: &s.Status.Conditions, Generation: 2}.Report(c.reason, "the details")
 			requireHealth(t, "DelegationSchedule", s, c.argo, c.kstatus)
 			s.Generation++
 			requireHealth(t, "DelegationSchedule", s, progressing, status.InProgressStatus)

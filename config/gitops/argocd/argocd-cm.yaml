@@ -9,80 +9,32 @@ metadata:
   labels:
     app.kubernetes.io/part-of: argocd
 data:
-  # Healthy: done. Suspended: waits for a reply, or is suspended. Degraded: needs a person.
-  resource.customizations.health.a2a.delegation.dev_Delegation: |
-    local health = { status = "Progressing", message = "Not seen by the operator yet" }
-    if obj.status == nil or obj.status.conditions == nil then
-      return health
+  # The conditions decide the health. Degraded: has failed, or needs a person. Suspended: waits for a reply, or is suspended.
+  resource.customizations.health.a2a.delegation.dev_Delegation: &health |
+    if obj.status == nil or obj.status.conditions == nil or obj.status.observedGeneration ~= obj.metadata.generation then
+      return { status = "Progressing", message = "The operator hasn't seen this version yet" }
     end
-    if obj.status.observedGeneration ~= nil and obj.status.observedGeneration ~= obj.metadata.generation then
-      health.message = "The operator has not seen the latest change yet"
-      return health
-    end
-    local conditions = {}
+    local isTrue, message = {}, ""
     for _, condition in ipairs(obj.status.conditions) do
-      conditions[condition.type] = condition
-    end
-    local ready = conditions["Ready"]
-    if ready == nil then
-      return health
-    end
-    health.message = ready.reason .. ": " .. ready.message
-    local phase = obj.status.phase
-    if conditions["Stalled"] ~= nil and conditions["Stalled"].status == "True" then
-      health.status = "Degraded"
-    elseif ready.status == "True" then
-      health.status = "Healthy"
-    elseif phase == "InputRequired" or phase == "AuthRequired" or (phase == "Pending" and ready.reason == "Suspended") then
-      health.status = "Suspended"
-    end
-    return health
-  resource.customizations.health.a2a.delegation.dev_RemoteAgent: |
-    local health = { status = "Progressing", message = "Not seen by the operator yet" }
-    if obj.status == nil or obj.status.conditions == nil then
-      return health
-    end
-    if obj.status.observedGeneration ~= nil and obj.status.observedGeneration ~= obj.metadata.generation then
-      health.message = "The operator has not seen the latest change yet"
-      return health
-    end
-    for _, condition in ipairs(obj.status.conditions) do
-      if condition.type == "Stalled" and condition.status == "True" then
-        return { status = "Degraded", message = condition.reason .. ": " .. condition.message }
-      end
+      isTrue[condition.type] = condition.status == "True"
       if condition.type == "Ready" then
-        health.message = condition.reason .. ": " .. condition.message
-        if condition.status == "True" then
-          health.status = "Healthy"
-        end
+        message = condition.reason .. ": " .. condition.message
       end
     end
-    return health
+    if isTrue["Stalled"] then
+      return { status = "Degraded", message = message }
+    elseif isTrue["Reconciling"] or isTrue["Ready"] == nil then
+      return { status = "Progressing", message = message }
+    elseif isTrue["Ready"] and not (obj.kind == "DelegationSchedule" and obj.spec.suspend) then
+      return { status = "Healthy", message = message }
+    end
+    if obj.status.question ~= nil then
+      message = message .. "\n" .. obj.status.question
+    end
+    return { status = "Suspended", message = message }
+  resource.customizations.health.a2a.delegation.dev_RemoteAgent: *health
   # A schedule's health doesn't include that of its runs.
-  resource.customizations.health.a2a.delegation.dev_DelegationSchedule: |
-    local health = { status = "Progressing", message = "Not seen by the operator yet" }
-    if obj.status == nil or obj.status.conditions == nil then
-      return health
-    end
-    if obj.status.observedGeneration ~= nil and obj.status.observedGeneration ~= obj.metadata.generation then
-      health.message = "The operator has not seen the latest change yet"
-      return health
-    end
-    for _, condition in ipairs(obj.status.conditions) do
-      if condition.type == "Stalled" and condition.status == "True" then
-        return { status = "Degraded", message = condition.reason .. ": " .. condition.message }
-      end
-      if condition.type == "Ready" then
-        health.message = condition.reason .. ": " .. condition.message
-        if condition.status == "True" then
-          health.status = "Healthy"
-          if condition.reason == "Suspended" then
-            health.status = "Suspended"
-          end
-        end
-      end
-    end
-    return health
+  resource.customizations.health.a2a.delegation.dev_DelegationSchedule: *health
   # Adopt isn't an action, because it needs the task's id. Use the command in the condition.
   resource.customizations.actions.a2a.delegation.dev_Delegation: |
     discovery.lua: |
@@ -90,13 +42,7 @@ data:
       if obj.status ~= nil then
         unknown = obj.status.phase == "Unknown"
         attempted = obj.status.attempts ~= nil and obj.status.attempts > 0
-        if obj.status.conditions ~= nil then
-          for _, condition in ipairs(obj.status.conditions) do
-            if condition.type == "Finished" and condition.status == "True" then
-              finished = true
-            end
-          end
-        end
+        finished = obj.status.completionTime ~= nil
       end
       local actions = {}
       actions["cancel"] = { ["disabled"] = finished or unknown or obj.spec.cancel == true }
