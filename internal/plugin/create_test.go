@@ -35,7 +35,7 @@ func TestCreateBuildsManifestWithoutCluster(t *testing.T) {
 		{`--text a --metadata {"k":1} --extension u`, 0, `"extensions":["u"],"metadata":{"k":1}`},
 		{`--data {"n":9223372036854775807}`, 0, `"data":{"n":9`},
 		{"--text a --agent books/finance", 0, `"agentRef":{"name":"finance"}`},
-		{"--text a --agent shared/finance", 0, `"messageId":"books/`},
+		{"--text a --agent shared/finance", 0, `"agentRef":{"name":"finance","namespace":"shared"}`},
 		{"--text \xff", 1, "UTF-8"},
 		{"--data {\"a\":\"\xff\"}", 1, "UTF-8"},
 		{"--text a --metadata null", 1, "JSON object"},

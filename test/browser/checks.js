@@ -63,7 +63,7 @@ const checks = {
     await choose(page, 'Approve');
     await press(page, 'Send “approve”');
     await see(page.locator('#receipt'), /^Completed$/);
-    await see(page.getByRole('region', { name: 'Answered' }), 'ben replied “approve”');
+    await see(page.getByRole('region', { name: 'Replied' }), 'ben replied “approve”');
     await page.getByRole('heading', { name: 'Reconciliation of 2026-09' }).waitFor();
     assert.equal(await page.title(), 'Waiting for you');
   },

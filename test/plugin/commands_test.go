@@ -210,7 +210,7 @@ func TestManifestForGit(t *testing.T) {
 	if y := s.Get("y"); y.Spec.AgentRef.Namespace != "other" || y.Spec.MessageID != "" {
 		t.Errorf("want the agent's namespace, and the messageId left to the operator: %+v", y.Spec)
 	}
-	expectOutput(t, s, "create z --agent other/finance --text Hello --dry-run=client -o yaml", 0, "messageId: "+s.Namespace+"/")
+	expectOutput(t, s, "create z --agent other/finance --text Hello --dry-run=client -o yaml", 0, "namespace: other", "messageId: ")
 }
 
 // Shells complete what there is in the cluster.

@@ -30,7 +30,9 @@ func TestResolve(t *testing.T) {
 	if ran := s.Plugin("", "resolve", "x", "--as", "adopt", "--task", "no-such-task"); ran.Code != 0 {
 		t.Fatalf("%+v", ran)
 	}
-	s.AwaitReason("x", "ResolutionRefused")
+	s.Await("x", "to refuse the task", func(d *v1alpha1.Delegation) bool {
+		return d.Status.Reason() == v1alpha1.ReasonOutcomeUnknown && strings.Contains(harness.Ready(d).Message, "no-such-task")
+	})
 	task := agent.Record("m-1").TaskIDs[1]
 	if ran := s.Plugin("", "resolve", "x", "--as", "adopt", "--task", task); ran.Code != 0 {
 		t.Fatalf("%+v", ran)

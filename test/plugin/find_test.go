@@ -9,7 +9,6 @@ import (
 	"testing"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/outbox"
 	"github.com/delegation-dev/delegation-operator/test/harness"
 )
 
@@ -108,14 +107,14 @@ func TestDescribeAgent(t *testing.T) {
 	s.AwaitAgentReady("finance")
 	expectOutput(t, s, "agent describe finance", 0, "Credentials accepted: not known yet")
 	s.Create(s.Delegation("x").Build(), s.Delegation("y").Agent("down").Build())
-	s.AwaitAgentReason("finance", v1alpha1.ConditionAuthenticated, "Accepted")
-	s.AwaitAgentReason("down", v1alpha1.ConditionReachable, outbox.CodeConnectionFailed)
+	s.AwaitAgentReason("finance", v1alpha1.ConditionAuthenticated, v1alpha1.ReasonAsExpected)
+	s.AwaitAgentReason("down", v1alpha1.ConditionReachable, v1alpha1.ReasonAgentUnreachable)
 	manager.Kill()
 	agent.Kill() // the description needs only the status
 	w := newScreens(t, s)
 	w.run("describe", 0, "agent", "describe", "finance")
 	w.compare()
-	expectOutput(t, s, "agent describe down", 0, "Reachable: no (ConnectionFailed)", "Safe to retry: no", "agent probe down")
+	expectOutput(t, s, "agent describe down", 0, "Reachable: no (AgentUnreachable)", "ConnectionFailed", "Safe to retry: no", "agent probe down")
 	expectOutput(t, s, "get y --exit-code", 5) // an outage needs no person
 	expectOutput(t, cluster.Space(t), "agent describe "+s.Namespace+"/finance", 0, "create my-task --agent "+s.Namespace+"/finance")
 

@@ -50,9 +50,10 @@ func TestPurge(t *testing.T) {
 	// A killed manager leaves its name in the lease. The shorter duration only saves the test time.
 	manager.Kill()
 	s.Kubectl("patch", "lease", "-n", harness.OperatorNamespace, v1alpha1.LeaseName, "-p", `{"spec":{"leaseDurationSeconds":1}}`)
-	twice, lost := s.Delegation("twice").Agent("busy").Build(), other.Delegation("lost").AgentIn(s.Namespace, "shared").MessageID(other.Namespace+"/m-1").Build()
+	twice, lost := s.Delegation("twice").Agent("busy").Build(), other.Delegation("lost").AgentIn(s.Namespace, "shared").Build()
 	twice.Finalizers, lost.Finalizers = []string{v1alpha1.DeliveryFinalizer}, []string{v1alpha1.DeliveryFinalizer}
-	put(t, s, twice, v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseCompleted, TaskID: "t-1", Duplicates: []v1alpha1.DuplicateTask{{TaskID: "t-2"}}})
+	put(t, s, twice, v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseCompleted, TaskID: "t-1",
+		Delivery: v1alpha1.DeliveryStatus{Duplicates: []v1alpha1.DuplicateTask{{TaskID: "t-2"}}}})
 	put(t, other, lost, v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseUnknown})
 	s.Delete(open)
 

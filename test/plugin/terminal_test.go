@@ -65,7 +65,8 @@ func TestWatchOnATerminal(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
 	put(t, s, s.Delegation("x").Build(), v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseWorking, TaskID: "t-1"})
-	put(t, s, s.Delegation("y").Build(), v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseCompleted, Reply: strings.Repeat("long ", 100)})
+	put(t, s, s.Delegation("y").Build(), v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseCompleted,
+		Result: v1alpha1.Result{Artifact: "response.txt", Preview: strings.Repeat("long ", 100)}})
 	screen := &display{}
 	ended := make(chan int)
 	go func() {

@@ -5,8 +5,12 @@ package plugin
 
 import (
 	"context"
+	"fmt"
+	"slices"
 	"strings"
 	"testing"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/test/harness"
@@ -25,6 +29,10 @@ func TestWaitEndsIfOnlyAPersonCanContinue(t *testing.T) {
 		waits[agent] = s.StartPlugin("create", agent, "--agent", agent, "--text", "Hello", "--wait")
 	}
 	const step = "create x --agent finance --from-configmap september/ledger.csv --wait -o name"
+	expectOutput(t, s, step+" --timeout 2s", 5) // the ConfigMap may only be applied later
+	for _, name := range []string{"x", "misspelled", "no-secret"} {
+		endGracePeriod(s, name)
+	}
 	expectOutput(t, s, step, 6, "did not complete", "september")
 	expectOutput(t, s, "create after-x --agent finance --from-artifact x/out.txt --wait --timeout 1m", 6, "when Delegation x completes")
 	expectOutput(t, s, "get after-x --exit-code", 6)
@@ -33,11 +41,20 @@ func TestWaitEndsIfOnlyAPersonCanContinue(t *testing.T) {
 			t.Errorf("agent %s: exit code %d, want 6\n%s", agent, wait.ExitCode(), wait.Output())
 		}
 	}
-	s.AwaitAgentReason("locked", v1alpha1.ConditionReachable, "Responded")
+	s.AwaitAgentReason("locked", v1alpha1.ConditionReachable, v1alpha1.ReasonAsExpected)
 	expectOutput(t, s, "agent describe locked", 0, "Credentials accepted: no (")
 
 	s.Create(s.ConfigMap("september", map[string]string{"ledger.csv": "a,b"}))
 	expectOutput(t, s, step, 0)
+}
+
+// endGracePeriod pretends that a Delegation has waited for a missing object for long.
+func endGracePeriod(s *harness.Space, name string) {
+	s.AwaitReason(name, v1alpha1.ReasonWaitingForObjects)
+	at := slices.IndexFunc(s.Get(name).Status.Conditions, func(c metav1.Condition) bool { return c.Type == v1alpha1.ConditionReconciling })
+	s.Kubectl("patch", "dlg", name, "--subresource=status", "--type=json", "-p",
+		fmt.Sprintf(`[{"op":"replace","path":"/status/conditions/%d/lastTransitionTime","value":"2020-01-01T00:00:00Z"}]`, at))
+	s.Kubectl("annotate", "dlg", name, "example.com/reconcile=now")
 }
 
 func TestRepeatedCreateFollowsOnlyTheSameMessage(t *testing.T) {

@@ -42,7 +42,7 @@ func golden(t *testing.T, name, got string) {
 
 func TestTree(t *testing.T) {
 	asks := delegation("q", "Reconcile").phase(v1alpha1.PhaseInputRequired, "InputRequired", "").with(func(s *v1alpha1.DelegationStatus) {
-		s.TaskID, s.Question, s.StateMessage, s.Questions = "t-1", "Approve?\nAnswer approve.", "Approve?", []v1alpha1.Question{{Number: 1}}
+		s.TaskID, s.Question, s.Questions = "t-1", "Approve?\nAnswer approve.", []v1alpha1.Question{{Number: 1}}
 	})
 	for _, c := range []struct {
 		name string
@@ -51,14 +51,14 @@ func TestTree(t *testing.T) {
 	}{
 		{"asks", "q", all(asks)},
 		{"unknown", "x", all(delegation("x", "Hello").phase(v1alpha1.PhaseUnknown, "OutcomeUnknown", "message m-1 may have been accepted. kubectl patch …"))},
-		{"waits", "a", all(asks, delegation("a", "Approve").continues("q").later(time.Second).phase(v1alpha1.PhasePending, "AnsweredByAnother", "b has the question: kubectl delete dlg a"),
+		{"waits", "a", all(asks, delegation("a", "Approve").continues("q").later(time.Second).phase(v1alpha1.PhasePending, "WaitingForDelegation", "b has the question: kubectl delete dlg a"),
 			delegation("b", "Reject").continues("q").later(2*time.Second).phase(v1alpha1.PhaseSending, "Sending", ""))},
 		{"two-targets", "r", all(delegation("one", "1").phase(v1alpha1.PhaseCompleted, "Completed", ""), delegation("two", "2").phase(v1alpha1.PhaseFailed, "Failed", ""),
-			delegation("r", "Merge them").refines("one", "two").phase(v1alpha1.PhasePending, "TargetNotFinished", "waits for two"))},
-		{"missing-target", "r", all(delegation("r", "More").refines("gone").phase(v1alpha1.PhasePending, "TargetNotFound", "gone is not there"))},
+			delegation("r", "Merge them").refines("one", "two").phase(v1alpha1.PhasePending, "WaitingForDelegation", "waits for two"))},
+		{"missing-target", "r", all(delegation("r", "More").refines("gone").phase(v1alpha1.PhasePending, "ObjectNotFound", "gone is not there"))},
 		{"circle", "a", all(delegation("a", "1").continues("b"), delegation("b", "2").continues("a"))},
 		{"results", "x", all(delegation("x", "Hello").phase(v1alpha1.PhaseCompleted, "Completed", "").with(func(s *v1alpha1.DelegationStatus) {
-			s.Delivery.Retry, s.RetryHistory = 2, []v1alpha1.RetryRecord{{Reason: "DeliveryDeadlineExceeded"}, {Reason: "Failed", TaskID: "t-0"}}
+			s.Delivery.Retry, s.RetryHistory = 2, []v1alpha1.RetryRecord{{Reason: "Undelivered"}, {Reason: "Failed", TaskID: "t-0"}}
 			s.Attempts, s.RecoveredBy, s.Delivery.Duplicates = 4, v1alpha1.RecoveredByLookup, []v1alpha1.DuplicateTask{{TaskID: "t-2"}}
 			s.Artifacts = []v1alpha1.ArtifactStatus{{Name: "a.txt", Text: "a", Size: 1}, {Name: "b.pdf", URL: "https://x"}, {Name: "c", Size: 3 << 20, Truncated: true}}
 		}))},
@@ -95,10 +95,14 @@ func TestProgress(t *testing.T) {
 		delegation("x", "").phase(v1alpha1.PhaseInputRequired, "InputRequired", "").with(func(s *v1alpha1.DelegationStatus) {
 			s.Question, s.Questions = "Approve?", []v1alpha1.Question{{Number: 1, Reply: &v1alpha1.Reply{Name: "a"}}}
 		}),
-		delegation("x", "").phase(v1alpha1.PhaseCompleted, "Completed", "").with(func(s *v1alpha1.DelegationStatus) { s.Artifacts = make([]v1alpha1.ArtifactStatus, 2) }),
-		delegation("x", "").phase(v1alpha1.PhaseCompleted, "Replied", "").with(func(s *v1alpha1.DelegationStatus) { s.Result.Preview = "42" }),
+		delegation("x", "").phase(v1alpha1.PhaseCompleted, "Completed", "").with(func(s *v1alpha1.DelegationStatus) {
+			s.TaskID, s.Result.Preview, s.Artifacts = "t-1", "The report", make([]v1alpha1.ArtifactStatus, 2)
+		}),
+		delegation("x", "").phase(v1alpha1.PhaseCompleted, "Completed", "").with(func(s *v1alpha1.DelegationStatus) {
+			s.Result.Preview, s.Artifacts = "42", make([]v1alpha1.ArtifactStatus, 1)
+		}),
 		delegation("x", "").phase(v1alpha1.PhaseFailed, "Failed", "task t-1 failed; to remove it: kubectl delete").with(func(s *v1alpha1.DelegationStatus) { s.StateMessage = "No ledger." }),
-		delegation("x", "").phase(v1alpha1.PhaseRejected, "TaskTerminal", "the task is done: use refines"),
+		delegation("x", "").phase(v1alpha1.PhaseRejected, "QuestionClosed", "the task is done: use refines"),
 		delegation("x", "").phase(v1alpha1.PhaseUnknown, "OutcomeUnknown", "message m-1 may have been accepted. kubectl patch …"),
 	}
 	var lines []string

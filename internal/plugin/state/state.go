@@ -109,12 +109,22 @@ func ListTargets(d *v1alpha1.Delegation) (names []string) {
 	return names
 }
 
-// IsBlocked reports whether only a person's correction lets a Delegation continue. After an edit it is false until the
-// operator has seen the edit.
+// IsBlocked reports whether a Delegation continues only after a correction, or after a person has resumed it.
 func IsBlocked(d *v1alpha1.Delegation) bool {
-	class := d.Status.Reason().Class()
-	return d.Status.ObservedGeneration == d.Generation && d.Status.Phase != v1alpha1.PhaseUnknown &&
-		(class == v1alpha1.ClassNeedsPerson || (class == v1alpha1.ClassPaused && !IsAsking(d)))
+	return NeedsCorrection(d) || (findClass(d) == v1alpha1.ClassPaused && !IsAsking(d))
+}
+
+// NeedsCorrection reports whether a Delegation needs a person for something other than a decision or a reply.
+func NeedsCorrection(d *v1alpha1.Delegation) bool {
+	return findClass(d) == v1alpha1.ClassNeedsPerson && d.Status.Phase != v1alpha1.PhaseUnknown && !HasOpenQuestion(d)
+}
+
+// findClass returns the class of a Delegation's reason; empty after an edit that the operator hasn't seen yet.
+func findClass(d *v1alpha1.Delegation) v1alpha1.Class {
+	if d.Status.ObservedGeneration != d.Generation {
+		return ""
+	}
+	return d.Status.Reason().Class()
 }
 
 // HasEarlierTask reports whether the agent had the messageId before this Delegation sent anything. The operator can't

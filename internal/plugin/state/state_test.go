@@ -37,7 +37,7 @@ func TestExitCodeAndSuggestedCommand(t *testing.T) {
 			d.Spec.MessageID, d.Spec.RetryRequest = "m", &v1alpha1.RetryRequest{Number: 1, MessageID: "m"}
 		}, Timeout, ""},
 		{"waits for a failed source", v1alpha1.PhasePending, func(d *v1alpha1.Delegation) {
-			d.Status.Conditions = []metav1.Condition{{Type: v1alpha1.ConditionReady, Reason: v1alpha1.ReasonDependencyFailed}}
+			d.Status.Conditions = []metav1.Condition{{Type: v1alpha1.ConditionReady, Reason: "DependencyFailed"}}
 		}, Blocked, ""},
 		{"canceled", v1alpha1.PhaseCanceled, nil, Unsuccessful, ""},
 		{"rejected", v1alpha1.PhaseRejected, nil, Unsuccessful, ""},
@@ -55,7 +55,7 @@ func TestExitCodeAndSuggestedCommand(t *testing.T) {
 			d.Spec.Resolution, d.Generation, d.Status.Delivery.Resolution = resend, 2, &v1alpha1.ResolutionStatus{Action: v1alpha1.ResolutionResend, Attempt: 2}
 		}, Unknown, "kubectl delegation resolve x --as adopt|resend|abandon"},
 		{"abandoned", v1alpha1.PhaseUnknown, func(d *v1alpha1.Delegation) {
-			d.Status.Conditions = []metav1.Condition{{Type: v1alpha1.ConditionFinished, Status: metav1.ConditionTrue}}
+			d.Status.Delivery.Resolution = &v1alpha1.ResolutionStatus{Action: v1alpha1.ResolutionAbandon}
 		}, Unknown, ""},
 		{"asks in another namespace", v1alpha1.PhaseInputRequired, elsewhere, Waiting, "kubectl delegation reply -n other x TEXT"},
 		{"asks for credentials in another namespace", v1alpha1.PhaseAuthRequired, elsewhere, Waiting, "kubectl delegation reply -n other x --from-secret SECRET/KEY"},
@@ -78,6 +78,22 @@ func TestExitCodeAndSuggestedCommand(t *testing.T) {
 	}
 }
 
+func TestExitCodeOfAPendingDelegationFollowsTheClassOfItsReason(t *testing.T) {
+	for reason, want := range map[v1alpha1.Reason]Code{
+		v1alpha1.ReasonAgentUnreachable: Timeout, v1alpha1.ReasonWaitingForObjects: Timeout, "OfANewerOperator": Timeout,
+		v1alpha1.ReasonObjectNotFound: Blocked, v1alpha1.ReasonAuthenticationFailed: Blocked, v1alpha1.ReasonSuspended: Blocked,
+	} {
+		d := &v1alpha1.Delegation{}
+		d.Status.Phase, d.Status.Conditions = v1alpha1.PhasePending, []metav1.Condition{{Type: v1alpha1.ConditionReady, Reason: string(reason)}}
+		if got := ExitCode(d); got != want {
+			t.Errorf("%s: code %d, want %d", reason, got, want)
+		}
+		if d.Generation++; ExitCode(d) != Timeout {
+			t.Errorf("%s: code %d after an edit that the operator hasn't seen, want %d", reason, ExitCode(d), Timeout)
+		}
+	}
+}
+
 func TestDelegationHasTheCodeOfASourceThatNeedsAPerson(t *testing.T) {
 	all := map[string]*v1alpha1.Delegation{}
 	add := func(name string, phase v1alpha1.Phase, reason string, sources ...string) *v1alpha1.Delegation {
@@ -89,7 +105,7 @@ func TestDelegationHasTheCodeOfASourceThatNeedsAPerson(t *testing.T) {
 		all[name] = d
 		return d
 	}
-	const pending, waits = v1alpha1.PhasePending, v1alpha1.ReasonInputNotReady
+	const pending, waits = v1alpha1.PhasePending, "WaitingForDelegation"
 	add("misspelled", pending, "AgentNotFound")
 	add("working", v1alpha1.PhaseWorking, "Working")
 	add("failed", v1alpha1.PhaseFailed, "Failed")
@@ -101,7 +117,7 @@ func TestDelegationHasTheCodeOfASourceThatNeedsAPerson(t *testing.T) {
 	add("after-failed", pending, waits, "failed")
 	add("circle", pending, waits, "circle")
 	add("sent", v1alpha1.PhaseWorking, "Working", "asks")
-	add("revision", pending, v1alpha1.ReasonTargetNotFinished).Spec.Refines = []v1alpha1.DelegationReference{{Name: "misspelled"}}
+	add("revision", pending, waits).Spec.Refines = []v1alpha1.DelegationReference{{Name: "misspelled"}}
 	for name, want := range map[string]Code{
 		"last": Blocked, "revision": Blocked, "after-question": Waiting, "after-working": Timeout, "after-failed": Timeout, "circle": Timeout, "sent": Timeout,
 	} {

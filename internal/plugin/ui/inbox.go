@@ -16,7 +16,9 @@ import (
 	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/utils/ptr"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
@@ -24,10 +26,10 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/plugin/state"
 )
 
-// recentReplies is the length of the inbox's list of answered questions.
+// recentReplies is the length of the inbox's list of questions that have a reply.
 const recentReplies = 5
 
-// inbox is the page "Waiting for you": three lists, and one item beside them.
+// inbox is the page "Waiting for you": four lists, and one item beside them.
 type inbox struct {
 	Queues []queue
 	Item   *item
@@ -45,14 +47,14 @@ type queueEntry struct {
 	Text  string
 }
 
-// item is an open question, an unknown outcome, or what came of either.
+// item is an open question, an unknown outcome, something to correct, or what came of one of them.
 type item struct {
 	*v1alpha1.Delegation
 	Since         metav1.Time
 	Sent, Results []file
 	// Refusal is why the API server wouldn't accept this user's reply or decision.
-	Refusal       string
-	NeedsDecision bool
+	Refusal                        string
+	NeedsDecision, NeedsCorrection bool
 
 	// Question is nil unless it is open.
 	Question *compose.Question
@@ -69,7 +71,8 @@ func (v *visit) showInbox(ctx context.Context) (err error) {
 	page := inbox{Queues: fillQueues(all)}
 	// The script names the item that it shows, so that an update doesn't move on to the next one.
 	name := cmp.Or(v.Request.PathValue("name"), v.Request.Form.Get("item"))
-	if open := slices.Concat(page.Queues[0].Entries, page.Queues[1].Entries); name == "" && len(open) > 0 {
+	open := slices.Concat(page.Queues[0].Entries, page.Queues[1].Entries, page.Queues[2].Entries)
+	if name == "" && len(open) > 0 {
 		name = open[0].Name
 	}
 	if name != "" {
@@ -82,13 +85,16 @@ func (v *visit) showInbox(ctx context.Context) (err error) {
 
 // fillQueues puts the longest wait first, so that a new question doesn't move the others.
 func fillQueues(all []*v1alpha1.Delegation) []queue {
-	var questions, unknown, answered []queueEntry
+	var questions, unknown, stalled, replied []queueEntry
 	isListed, byName := map[string]bool{}, state.MapByName(all)
 	for _, d := range listWaiting(all) {
 		isListed[d.Name] = true
-		if state.NeedsDecision(d) {
+		switch {
+		case state.NeedsDecision(d):
 			unknown = append(unknown, queueEntry{d, findWaitStart(d), "“" + findTitle(d) + "” may have arrived, or not."})
-		} else {
+		case state.NeedsCorrection(d):
+			stalled = append(stalled, queueEntry{d, findWaitStart(d), state.Ready(d).Message})
+		default:
 			questions = append(questions, queueEntry{d, findWaitStart(d), d.Status.Question})
 		}
 	}
@@ -100,7 +106,7 @@ func fillQueues(all []*v1alpha1.Delegation) []queue {
 		if asker := byName[to.Name]; asker != nil {
 			isListed[to.Name] = true
 			text := cmp.Or(d.Spec.Author, "Somebody") + " replied “" + findTitle(d) + "”."
-			if answered = append(answered, queueEntry{asker, d.CreationTimestamp, text}); len(answered) == recentReplies {
+			if replied = append(replied, queueEntry{asker, d.CreationTimestamp, text}); len(replied) == recentReplies {
 				break
 			}
 		}
@@ -111,11 +117,16 @@ func fillQueues(all []*v1alpha1.Delegation) []queue {
 		return queue{name, len(list), list[:min(len(list), pageSize)]}
 	}
 	return []queue{
-		oldestFirst("Questions", questions), oldestFirst("Outcome unknown", unknown), {"Answered", len(answered), answered},
+		oldestFirst("Questions", questions), oldestFirst("Outcome unknown", unknown),
+		oldestFirst("Needs a correction", stalled), {"Replied", len(replied), replied},
 	}
 }
 
 func findWaitStart(d *v1alpha1.Delegation) metav1.Time {
+	if state.NeedsCorrection(d) {
+		return ptr.Deref(meta.FindStatusCondition(d.Status.Conditions, v1alpha1.ConditionStalled), state.Ready(d)).
+			LastTransitionTime
+	}
 	if questions := d.Status.Questions; len(questions) > 0 {
 		return questions[len(questions)-1].Time
 	}
@@ -127,11 +138,11 @@ func (v *visit) readItem(ctx context.Context, name string, all []*v1alpha1.Deleg
 	if err != nil {
 		return nil, err
 	}
-	it := &item{Delegation: d, NeedsDecision: state.NeedsDecision(d)}
+	it := &item{Delegation: d, NeedsDecision: state.NeedsDecision(d), NeedsCorrection: state.NeedsCorrection(d)}
 	if it.NeedsDecision {
 		trial := d.DeepCopy()
 		it.Refusal = describeRefusal(v.client.Patch(ctx, trial, compose.Resolve(trial, "abandon", ""), client.DryRunAll))
-	} else {
+	} else if !it.NeedsCorrection {
 		q, err := compose.ReadQuestion(ctx, v.client, v.Namespace, name)
 		if err != nil {
 			return nil, err

@@ -125,13 +125,14 @@ func protect(next http.HandlerFunc) http.Handler {
 
 func (s *server) routes() http.Handler {
 	s.templates = template.Must(template.New("").Funcs(template.FuncMap{
-		"age":          func(t metav1.Time) string { return duration.ShortHumanDuration(max(0, time.Since(t.Time))) },
-		"size":         screen.Size,
-		"retryRecord":  screen.DescribeRetryRecord,
-		"title":        findTitle,
-		"latest":       describeLatest,
-		"retrySafety":  func(a *v1alpha1.RemoteAgent) string { return screen.DescribeRetrySafety(state.Prompt{}, a) },
-		"readyMessage": func(d *v1alpha1.Delegation) string { return state.Ready(d).Message },
+		"age":             func(t metav1.Time) string { return duration.ShortHumanDuration(max(0, time.Since(t.Time))) },
+		"size":            screen.Size,
+		"retryRecord":     screen.DescribeRetryRecord,
+		"title":           findTitle,
+		"needsCorrection": state.NeedsCorrection,
+		"latest":          describeLatest,
+		"retrySafety":     func(a *v1alpha1.RemoteAgent) string { return screen.DescribeRetrySafety(state.Prompt{}, a) },
+		"readyMessage":    func(d *v1alpha1.Delegation) string { return state.Ready(d).Message },
 	}).ParseFS(assets, "templates/*.html"))
 	mux := http.NewServeMux()
 	mux.Handle("GET /static/{file}", http.FileServerFS(assets))

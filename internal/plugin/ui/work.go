@@ -64,7 +64,7 @@ func groupByStage(all []*v1alpha1.Delegation, matches func(*v1alpha1.Delegation)
 		switch {
 		case !matches(d):
 			continue
-		case state.NeedsDecision(d), state.IsAsking(d) && !d.Spec.Cancel && !hasReply[d.Name]:
+		case state.NeedsDecision(d), state.NeedsCorrection(d), state.IsAsking(d) && !d.Spec.Cancel && !hasReply[d.Name]:
 			at = waiting
 		case d.Status.Phase == v1alpha1.PhaseCompleted:
 			at = completed
@@ -96,7 +96,8 @@ func textMessage(text string) v1alpha1.MessageTemplate {
 
 // describeLatest returns the agent's last words in quotation marks, or else the operator's.
 func describeLatest(d *v1alpha1.Delegation) string {
-	if words := cmp.Or(d.Status.Question, d.Status.StateMessage, d.Status.Result.Preview); words != "" {
+	words := cmp.Or(d.Status.Question, d.Status.StateMessage, d.Status.Result.Preview)
+	if words != "" && !state.NeedsCorrection(d) {
 		return "“" + screen.Line(words, 200) + "”"
 	}
 	return state.Ready(d).Message
@@ -161,6 +162,8 @@ type turn struct {
 	Preview   string
 	Files     []file
 	IsWaiting bool
+	// DeletedReply is what the job remembers of the question's reply, if that Delegation doesn't exist any more.
+	DeletedReply *v1alpha1.Reply
 	// order sorts the turns of one task. Times can't, because they are whole seconds.
 	order int32
 }
@@ -176,7 +179,7 @@ func (v *visit) showConversation(ctx context.Context) error {
 	members, open := listConversation(all, named.Name), state.MapByName(listWaiting(all))
 	page := conversation{First: members[0], Omitted: max(0, len(members)-pageSize)}
 	at := slices.IndexFunc(members, func(d *v1alpha1.Delegation) bool { return d.Name == named.Name })
-	taskStart := 0
+	taskStart, byName := 0, state.MapByName(all)
 	for _, summary := range members[min(at, page.Omitted):][:len(members)-page.Omitted] {
 		d, err := v.getDelegation(ctx, summary.Name)
 		if apierrors.IsNotFound(err) {
@@ -190,7 +193,7 @@ func (v *visit) showConversation(ctx context.Context) error {
 				page.Revisable = d.Name
 			}
 		}
-		turns := listTurns(d, open[d.Name] != nil)
+		turns := listTurns(d, open[d.Name] != nil, byName)
 		if task := d.Status.Delivery.RepliesTo.TaskID; task != "" && taskStart < len(page.Turns) &&
 			task != page.Turns[taskStart].Status.TaskID {
 			turns[0].order = 0 // the reply is for an earlier task, whose questions the job doesn't list any more
@@ -228,12 +231,15 @@ func listConversation(all []*v1alpha1.Delegation, name string) []*v1alpha1.Deleg
 
 // listTurns returns a Delegation's message, and the questions and the outcome of a job's latest task. A reply has an
 // outcome only if the job couldn't take the agent's response.
-func listTurns(d *v1alpha1.Delegation, isWaiting bool) []turn {
+func listTurns(d *v1alpha1.Delegation, isWaiting bool, byName map[string]*v1alpha1.Delegation) []turn {
 	const last = 1 << 30
 	turns := []turn{{Delegation: d, Time: d.CreationTimestamp, Source: sentParts}}
 	for _, q := range d.Status.Questions {
-		turns = append(turns,
-			turn{Delegation: d, Time: q.Time, Source: strconv.Itoa(int(q.Number)), Preview: q.Preview, order: q.Number})
+		t := turn{Delegation: d, Time: q.Time, Source: strconv.Itoa(int(q.Number)), Preview: q.Preview, order: q.Number}
+		if q.IsReplied() && !state.HasClaim(byName[q.Reply.Name], q.Reply) {
+			t.DeletedReply = q.Reply
+		}
+		turns = append(turns, t)
 	}
 	to := d.Spec.Continues
 	if d.Status.StartTime != nil && !state.IsAsking(d) && (to == nil || len(d.Status.Artifacts) > 0) {

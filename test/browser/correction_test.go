@@ -1,0 +1,52 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package browser
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/test/harness"
+)
+
+// awaitPage waits until a page has all the texts.
+func awaitPage(t *testing.T, url string, texts ...string) {
+	t.Helper()
+	harness.Eventually(t, harness.Patience, url+" to show "+strings.Join(texts, ", "), func(context.Context) (bool, string) {
+		body := request(t, url, "").body
+		return !slices.ContainsFunc(texts, func(text string) bool { return !strings.Contains(body, text) }), body
+	})
+}
+
+func TestInboxShowsAWrongTokenUntilItIsCorrected(t *testing.T) {
+	t.Parallel()
+	s := newScene(t)
+	s.StartManager()
+	s.Create(s.Secret("credentials", map[string]string{"token": "wrong"}),
+		s.RemoteAgent(harness.StartAgent(t, "--bearer-token=right").URL).Bearer("credentials", "token").Build(),
+		s.Reconciliation("mine").Build())
+	inbox := request(t, s.pageOf("anna"), "").url
+	awaitPage(t, inbox, `aria-label="Needs a correction"`, "<h3>AuthenticationFailed</h3>", "credentials")
+	awaitPage(t, strings.Replace(inbox, "/inbox/", "/conversation/", 1)+"/mine", "See what to correct")
+
+	s.Kubectl("patch", "secret", "credentials", "-p", `{"stringData":{"token":"right"}}`)
+	awaitPage(t, inbox, "Nothing is waiting for you")
+}
+
+func TestPageShowsTheBeginningOfADeletedReply(t *testing.T) {
+	t.Parallel()
+	s := newScene(t)
+	s.StartManager()
+	s.Create(s.RemoteAgent(harness.StartScriptedAgent(t, harness.Switches{}).URL).Build(), s.Script("mine", "ask=Sure?").Build(),
+		s.Reply("reply", "mine", "Go ahead").Build())
+	s.AwaitPhase("mine", v1alpha1.PhaseCompleted)
+	s.Kubectl("delete", "dlg", "reply")
+	inbox := request(t, s.pageOf("anna"), "").url
+	for _, page := range []string{inbox, strings.Replace(inbox, "/inbox/", "/conversation/", 1)} {
+		awaitPage(t, page+"/mine", "replied “Go ahead”")
+	}
+}
