@@ -18,8 +18,6 @@ import (
 	"testing"
 
 	"github.com/tidwall/gjson"
-
-	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 )
 
 const hostileText = "<!channel> \"}] [Open](https://evil.example) & {{ .id }}\n.\nBcc: x@evil.example"
@@ -68,7 +66,7 @@ func runExample(t *testing.T, uiURL string) {
 
 	// The first two would be the first notification of a recipient who isn't subscribed to them.
 	setStatus(t, other, "other-namespace", asking(0, "?"))
-	setStatus(t, s, "failed", ended(v1alpha1.PhaseFailed, 0))
+	setStatus(t, s, "failed", failed(0))
 	setStatus(t, s, "d", asking(0, hostileText, strings.Repeat("&", 1024), ""))
 	awaitRecord(s, "failed", "failure", 2)
 	awaitRecord(s, "d", "question-3", 4)

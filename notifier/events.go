@@ -21,11 +21,11 @@ type trigger string
 
 const (
 	onQuestion trigger = "on-question"
-	onUnknown  trigger = "on-unknown"
+	onStalled  trigger = "on-stalled"
 	onFailure  trigger = "on-failure"
 )
 
-var allTriggers = []trigger{onQuestion, onUnknown, onFailure}
+var allTriggers = []trigger{onQuestion, onStalled, onFailure}
 
 // event is something that happened to a Delegation.
 type event struct {
@@ -36,7 +36,7 @@ type event struct {
 	title, text string
 	// isWaiting says that the Delegation waits for a person.
 	isWaiting bool
-	// time is zero for Unknown, which is an event only while it waits.
+	// time is zero for onStalled, which is an event only while it waits.
 	time time.Time
 }
 
@@ -65,27 +65,25 @@ func listEvents(d *v1alpha1.Delegation) []event {
 	}
 
 	ready := ptr.Deref(meta.FindStatusCondition(status.Conditions, v1alpha1.ConditionReady), metav1.Condition{})
-	switch {
-	case status.Phase == v1alpha1.PhaseUnknown && status.CompletionTime == nil:
+	switch reason := status.Reason(); {
+	case reason.Class() == v1alpha1.ClassNeedsPerson:
+		// The operator repeats other attempts without being asked, such as those with a wrong token. After an unknown
+		// outcome only a person can, and then has to decide again.
+		key := prefix + "stalled-" + string(reason)
+		if status.Phase == v1alpha1.PhaseUnknown {
+			key += fmt.Sprintf("-%d", status.Attempts)
+		}
 		events = append(events, event{
-			key: fmt.Sprintf("unknown-%d", status.Attempts), trigger: onUnknown, isWaiting: true,
-			title: "it is unknown whether agent " + agent + " has the message", text: ready.Message,
+			key: key, trigger: onStalled, isWaiting: true,
+			title: fmt.Sprintf("the work for agent %s needs a person (%s)", agent, reason), text: ready.Message,
 		})
-	case hasFailed(d):
+	case reason.Class() == v1alpha1.ClassFailed && reason != v1alpha1.ReasonAbandoned: // a person has decided that
 		events = append(events, event{
 			key: prefix + "failure", trigger: onFailure, time: ptr.Deref(status.CompletionTime, d.CreationTimestamp).Time,
-			title: fmt.Sprintf("the work for agent %s ended as %s", agent, status.Phase), text: ready.Message,
+			title: fmt.Sprintf("the work for agent %s has failed (%s)", agent, reason), text: ready.Message,
 		})
 	}
 	return events
-}
-
-// hasFailed reports whether a Delegation ended without a result although its owner still wanted one.
-func hasFailed(d *v1alpha1.Delegation) bool {
-	if d.Status.Phase == v1alpha1.PhaseCanceled {
-		return !d.Spec.Cancel && d.DeletionTimestamp == nil
-	}
-	return d.Status.Phase.Finished() && d.Status.Phase != v1alpha1.PhaseCompleted
 }
 
 // describe returns the variables for templates. docs/operate.md lists them.

@@ -33,8 +33,9 @@ const (
 	resource = "delegations"
 
 	minBackoff, maxBackoff = time.Second, 5 * time.Minute
-	// maxRecorded is how many events the record keeps for each recipient. A status shows 21 at most.
-	maxRecorded = 32
+	// maxRecorded is how many events the record keeps for each recipient. It has room for the 20 questions that a
+	// status shows, and for each reason of a stall between them.
+	maxRecorded = 48
 )
 
 // notifier watches Delegations, sends their events, and then records them in an annotation.

@@ -17,6 +17,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/conditions"
 	"github.com/delegation-dev/delegation-operator/test/harness"
 )
 
@@ -53,8 +54,16 @@ func asking(age time.Duration, questions ...string) v1alpha1.DelegationStatus {
 	return s
 }
 
-func ended(phase v1alpha1.Phase, age time.Duration) v1alpha1.DelegationStatus {
-	return v1alpha1.DelegationStatus{Phase: phase, CompletionTime: new(metav1.NewTime(time.Now().Add(-age)))}
+func reporting(phase v1alpha1.Phase, reason v1alpha1.Reason) v1alpha1.DelegationStatus {
+	s := v1alpha1.DelegationStatus{Phase: phase}
+	conditions.Writer{Conditions: &s.Conditions, Now: time.Now()}.Report(reason, "the details")
+	return s
+}
+
+func failed(age time.Duration) v1alpha1.DelegationStatus {
+	s := reporting(v1alpha1.PhaseFailed, v1alpha1.ReasonFailed)
+	s.CompletionTime = new(metav1.NewTime(time.Now().Add(-age)))
+	return s
 }
 
 func awaitRecord(s *harness.Space, name, key string, recipients int) {
@@ -157,7 +166,7 @@ func TestFailingRecipientNeitherBlocksNorRepeatsOthers(t *testing.T) {
 	subscribe(t, s, hanging, failing, healthy)
 	p := startNotifier(t, s)
 	setStatus(t, s, "d", asking(0, "confidential"))
-	setStatus(t, s, "deleted", ended(v1alpha1.PhaseFailed, 0))
+	setStatus(t, s, "deleted", failed(0))
 	s.Delete(s.Get("deleted"))
 	healthy.require(t, "d/question-1", "deleted/failure")
 	awaitLog(t, p, "error code 403")
@@ -166,7 +175,7 @@ func TestFailingRecipientNeitherBlocksNorRepeatsOthers(t *testing.T) {
 	isRepaired.Store(true)
 	failing.require(t, "d/question-1", "deleted/failure")
 	awaitRecord(s, "d", "question-1", 2)
-	setStatus(t, s, "last", ended(v1alpha1.PhaseFailed, 0))
+	setStatus(t, s, "last", failed(0))
 	healthy.require(t, "d/question-1", "deleted/failure", "last/failure")
 	failing.require(t, "d/question-1", "deleted/failure", "last/failure")
 	if log := p.Output(); strings.Contains(log, "password") || strings.Contains(log, "confidential") {
@@ -179,7 +188,7 @@ func TestNewRecipientGetsWhatWaitsButNoHistory(t *testing.T) {
 	s, first, second := cluster.Space(t), startWebhook(t, nil), startWebhook(t, nil)
 	const day = 24 * time.Hour
 	setStatus(t, s, "asks", asking(30*day, "closed", "open"))
-	setStatus(t, s, "history", ended(v1alpha1.PhaseFailed, 30*day))
+	setStatus(t, s, "history", failed(30*day))
 	subscribe(t, s, first)
 	p := startNotifier(t, s)
 	first.require(t, "asks/question-2")
@@ -192,29 +201,42 @@ func TestNewRecipientGetsWhatWaitsButNoHistory(t *testing.T) {
 		state.Data[key] = time.Now().Add(-7 * day).Format(time.RFC3339)
 	}
 	check(t, s.Client.Update(t.Context(), &state))
-	setStatus(t, s, "missed", ended(v1alpha1.PhaseFailed, 6*day))
+	setStatus(t, s, "missed", failed(6*day))
 
 	subscribe(t, s, first, second)
 	startNotifier(t, s)
-	setStatus(t, s, "last", ended(v1alpha1.PhaseFailed, 0))
+	setStatus(t, s, "last", failed(0))
 	first.require(t, "asks/question-2", "missed/failure", "last/failure")
 	second.require(t, "asks/question-2", "last/failure")
 }
 
-func TestEachUnknownAndFailureIsSentOnce(t *testing.T) {
+func TestEachStallAndFailureIsSentOnce(t *testing.T) {
 	t.Parallel()
 	s, webhook := cluster.Space(t), startWebhook(t, nil)
 	subscribe(t, s, webhook)
 	startNotifier(t, s)
 	for i, attempts := range []int32{1, 1, 2} {
-		setStatus(t, s, "resent", v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseUnknown, Attempts: attempts, LastError: fmt.Sprint(i)})
+		for name, status := range map[string]v1alpha1.DelegationStatus{
+			"resent":      reporting(v1alpha1.PhaseUnknown, v1alpha1.ReasonOutcomeUnknown),
+			"wrong-token": reporting(v1alpha1.PhasePending, v1alpha1.ReasonAuthenticationFailed),
+		} {
+			status.Attempts, status.StateMessage = attempts, fmt.Sprint(i)
+			setStatus(t, s, name, status)
+		}
 	}
-	s.Create(s.Delegation("called-off").With(func(spec *v1alpha1.DelegationSpec) { spec.Cancel = true }).Build())
-	for name, phase := range map[string]v1alpha1.Phase{
-		"completed": v1alpha1.PhaseCompleted, "abandoned": v1alpha1.PhaseUnknown, "called-off": v1alpha1.PhaseCanceled,
-		"overdue": v1alpha1.PhaseCanceled, "rejected": v1alpha1.PhaseRejected, "undelivered": v1alpha1.PhaseUndelivered,
+	setStatus(t, s, "wrong-token", reporting(v1alpha1.PhasePending, v1alpha1.ReasonEgressDenied))
+	setStatus(t, s, "unreachable", reporting(v1alpha1.PhasePending, v1alpha1.ReasonAgentUnreachable))
+	setStatus(t, s, "suspended", reporting(v1alpha1.PhasePending, v1alpha1.ReasonSuspended))
+	for name, status := range map[string]v1alpha1.DelegationStatus{
+		"completed":   reporting(v1alpha1.PhaseCompleted, v1alpha1.ReasonCompleted),
+		"abandoned":   reporting(v1alpha1.PhaseUnknown, v1alpha1.ReasonAbandoned),
+		"canceled":    reporting(v1alpha1.PhaseCanceled, v1alpha1.ReasonCanceled),
+		"overdue":     reporting(v1alpha1.PhaseCanceled, v1alpha1.ReasonDeadlineExceeded),
+		"rejected":    reporting(v1alpha1.PhaseRejected, v1alpha1.ReasonRejected),
+		"undelivered": reporting(v1alpha1.PhaseUndelivered, v1alpha1.ReasonUndelivered),
 	} {
-		setStatus(t, s, name, ended(phase, 0))
+		status.CompletionTime = new(metav1.Now())
+		setStatus(t, s, name, status)
 	}
 
 	awaitRecord(s, "rejected", "failure", 1)
@@ -222,9 +244,10 @@ func TestEachUnknownAndFailureIsSentOnce(t *testing.T) {
 		d := s.Delegation(name).Build()
 		d.Annotations = map[string]string{v1alpha1.NotifiedAnnotation: record}
 		s.Create(d)
-		setStatus(t, s, name, ended(v1alpha1.PhaseFailed, 0))
+		setStatus(t, s, name, failed(0))
 		awaitRecord(s, name, recordKey(d, "w0"), 1)
 	}
-	webhook.require(t, "resent/unknown-1", "resent/unknown-2", "overdue/failure", "rejected/failure", "undelivered/failure",
-		"copy/failure", "garbled/failure")
+	webhook.require(t, "resent/stalled-OutcomeUnknown-1", "resent/stalled-OutcomeUnknown-2",
+		"wrong-token/stalled-AuthenticationFailed", "wrong-token/stalled-EgressDenied",
+		"overdue/failure", "rejected/failure", "undelivered/failure", "copy/failure", "garbled/failure")
 }

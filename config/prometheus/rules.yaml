@@ -8,15 +8,15 @@ spec:
   groups:
   - name: delegation-operator
     rules:
-    - alert: DelegationUnknown
-      expr: max by (namespace, agent, client) (a2a_delegation_delegations{phase="Unknown"}) > 0
+    - alert: DelegationNeedsPerson
+      expr: max by (namespace, agent, client, reason) (a2a_delegation_needs_person) > 0
       for: 15m
       labels:
         severity: warning
       annotations:
-        summary: '{{ $value }} Delegations in {{ $labels.client }} to agent {{ $labels.namespace }}/{{ $labels.agent }} are Unknown'
-        description: The agent may have their messages. The operator does not resend them. A lookup or a person must decide.
-        runbook_url: https://github.com/delegation-dev/delegation-operator/blob/main/docs/troubleshooting.md#alert-delegationunknown
+        summary: '{{ $value }} Delegations in {{ $labels.client }} need a person: {{ $labels.reason }}'
+        description: The operator continues after a correction or a decision. The condition Stalled has the command for it.
+        runbook_url: https://github.com/delegation-dev/delegation-operator/blob/main/docs/troubleshooting.md#alert-delegationneedsperson
     - alert: RemoteAgentNotReady
       expr: min by (namespace, agent) (a2a_delegation_agent_ready) == 0
       for: 10m
@@ -33,7 +33,7 @@ spec:
         severity: warning
       annotations:
         summary: A message to agent {{ $labels.namespace }}/{{ $labels.agent }} was not delivered in {{ $value | humanizeDuration }}
-        description: The Delegation is not suspended, and waits for no other Delegation.
+        description: The operator repeats its attempts. The Delegation waits neither for a person nor for another Delegation.
         runbook_url: https://github.com/delegation-dev/delegation-operator/blob/main/docs/troubleshooting.md#alert-deliverystuck
     - alert: DeliveryDeadlineNear
       expr: min by (namespace, agent) (a2a_delegation_next_deadline_timestamp_seconds) - time() < 3600
@@ -63,9 +63,9 @@ spec:
     - alert: ScheduledRunFailed
       expr: |
         sum by (namespace, agent, client) (
-          a2a_delegation_finished_total{scheduled="true",phase=~"Failed|Rejected|Undelivered"}
+          a2a_delegation_finished_total{scheduled="true",class="Failed"}
             unless last_over_time(a2a_delegation_finished_total[1d] offset 1h)
-          or increase(a2a_delegation_finished_total{scheduled="true",phase=~"Failed|Rejected|Undelivered"}[1h])
+          or increase(a2a_delegation_finished_total{scheduled="true",class="Failed"}[1h])
         ) > 0
       labels:
         severity: warning

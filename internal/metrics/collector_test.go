@@ -55,15 +55,15 @@ func newStore(t testing.TB, objects ...any) toolscache.Store {
 }
 
 func newCollector(t testing.TB) *Collector {
-	expires := delegationTo("finance", v1alpha1.PhasePending, "AgentNotReady", 700)
+	expires := delegationTo("finance", v1alpha1.PhasePending, "AgentUnreachable", 700)
 	expires.Spec.NotAfter = new(metav1.Unix(1000, 0))
 	return &Collector{
 		CountQueued: func() map[types.UID]int { return map[types.UID]int{"finance": 5} },
 		agents:      []toolscache.Store{newStore(t, agentIs("finance", metav1.ConditionTrue), agentIs("audit", metav1.ConditionFalse))},
 		delegations: []toolscache.Store{newStore(t,
 			delegationTo("finance", v1alpha1.PhasePending, "Suspended", 100),
-			delegationTo("finance", v1alpha1.PhasePending, "TargetNotFinished", 200),
-			delegationTo("finance", v1alpha1.PhaseSending, "ConnectionRefused", 500),
+			delegationTo("finance", v1alpha1.PhasePending, "WaitingForDelegation", 200),
+			delegationTo("finance", v1alpha1.PhaseSending, "AgentUnreachable", 500),
 			expires,
 			delegationTo("finance", v1alpha1.PhaseCompleted, "Completed", 50),
 			delegationTo("finance", v1alpha1.PhaseCompleted, "Completed", 60),
@@ -100,11 +100,13 @@ a2a_delegation_delegations{agent="finance",client="team",namespace="books",phase
 a2a_delegation_delegations{agent="finance",client="team",namespace="books",phase="Sending"} 1
 a2a_delegation_delegations{agent="finance",client="team",namespace="books",phase="Unknown"} 1
 a2a_delegation_delegations{agent="finance",client="team",namespace="books",phase="Working"} 1
+a2a_delegation_needs_person{agent="",client="team",namespace="",reason="AgentNotFound"} 1
+a2a_delegation_needs_person{agent="finance",client="team",namespace="books",reason="OutcomeUnknown"} 1
 a2a_delegation_next_deadline_timestamp_seconds{agent="",client="team",namespace=""} 260000
 a2a_delegation_next_deadline_timestamp_seconds{agent="finance",client="team",namespace="books"} 1000
 a2a_delegation_oldest_question_timestamp_seconds{agent="audit",client="team",namespace="books"} 40
 a2a_delegation_oldest_question_timestamp_seconds{agent="finance",client="team",namespace="books"} 300
-a2a_delegation_oldest_undelivered_timestamp_seconds{agent="",client="team",namespace=""} 800
+a2a_delegation_oldest_undelivered_timestamp_seconds{agent="",client="team",namespace=""} 900
 a2a_delegation_oldest_undelivered_timestamp_seconds{agent="finance",client="team",namespace="books"} 500
 `
 	if diff := cmp.Diff(want, scrape(newCollector(t))); diff != "" {
@@ -113,7 +115,7 @@ a2a_delegation_oldest_undelivered_timestamp_seconds{agent="finance",client="team
 }
 
 func TestGaugesCountFromTheStartOfARetry(t *testing.T) {
-	between, retrying := delegationTo("finance", v1alpha1.PhasePending, "RetryScheduled", 10), delegationTo("finance", v1alpha1.PhasePending, "Retrying", 20)
+	between, retrying := delegationTo("finance", v1alpha1.PhasePending, "Retrying", 10), delegationTo("finance", v1alpha1.PhasePending, "Retrying", 20)
 	between.Status.TaskID, retrying.Status.Delivery.Retry = "t-1", 1
 	retrying.Annotations = map[string]string{v1alpha1.AttemptAnnotation: `{"retry":{"number":1,"started":"1970-01-01T00:10:00Z"}}`}
 	c := newCollector(t)

@@ -34,8 +34,9 @@ var (
 	Pushes        = newCounter("pushes_total", "Push notifications received, by HTTP status.", "code")
 	DroppedEvents = newCounter("events_dropped_total", "Events that exceeded --event-qps.", "type")
 
-	attempts   = newCounter("attempts_total", "Attempts to deliver a message.", withAgent("outcome")...)
-	finished   = newCounter("finished_total", "Delegations that finished.", withAgent("client", "phase", "scheduled")...)
+	attempts = newCounter("attempts_total", "Attempts to deliver a message.", withAgent("outcome")...)
+	finished = newCounter("finished_total", "Delegations that finished.",
+		withAgent("client", "phase", "class", "scheduled")...)
 	duplicates = newCounter("duplicate_tasks_total", "Extra tasks that an agent made of one message.", withAgent()...)
 	mismatches = newCounter("digest_mismatches_total", "Messages refused for a reused messageId.", withAgent()...)
 	delivery   = factory.NewHistogramVec(prometheus.HistogramOpts{
@@ -52,6 +53,7 @@ var (
 	ready       = newDesc("agent_ready", "1 if the RemoteAgent is Ready, else 0.")
 	queued      = newDesc("calls_queued", "Calls that wait for a slot at the agent.")
 	delegations = newDesc("delegations", "Delegations that exist.", "client", "phase")
+	needsPerson = newDesc("needs_person", "Delegations that need a correction or a decision.", "client", "reason")
 	undelivered = newDesc("oldest_undelivered_timestamp_seconds", "Creation of the oldest due message.", "client")
 	deadline    = newDesc("next_deadline_timestamp_seconds", "Next deadline of an undelivered message.", "client")
 	question    = newDesc("oldest_question_timestamp_seconds", "Start of the oldest open question.", "client")
@@ -86,7 +88,8 @@ func CountChanges(agent types.NamespacedName, old, d *v1alpha1.Delegation, now t
 	}
 	if changes.IsFinished {
 		scheduled := strconv.FormatBool(d.Labels[v1alpha1.ScheduleLabel] != "") // a tenant could make up names
-		finished.WithLabelValues(agent.Namespace, agent.Name, d.Namespace, string(d.Status.Phase), scheduled).Inc()
+		phase, class := string(d.Status.Phase), string(d.Status.Reason().Class())
+		finished.WithLabelValues(agent.Namespace, agent.Name, d.Namespace, phase, class, scheduled).Inc()
 	}
 }
 
@@ -142,7 +145,7 @@ func (c *Collector) Start(context.Context) error { return metrics.Registry.Regis
 
 // Describe implements prometheus.Collector.
 func (*Collector) Describe(ch chan<- *prometheus.Desc) {
-	for _, desc := range []*prometheus.Desc{ready, queued, delegations, undelivered, deadline, question} {
+	for _, desc := range []*prometheus.Desc{ready, queued, delegations, needsPerson, undelivered, deadline, question} {
 		ch <- desc
 	}
 }
@@ -174,7 +177,7 @@ func (c *Collector) Collect(ch chan<- prometheus.Metric) {
 	}
 	for s, value := range values {
 		labels := []string{s.agent.Namespace, s.agent.Name}
-		for _, label := range []string{s.client, string(s.phase)} {
+		for _, label := range []string{s.client, s.state} {
 			if label != "" {
 				labels = append(labels, label)
 			}
@@ -183,12 +186,12 @@ func (c *Collector) Collect(ch chan<- prometheus.Metric) {
 	}
 }
 
-// series identifies one value of a gauge. Client and phase are empty if the gauge has no such label.
+// series identifies one value of a gauge. Client and state are empty if the gauge has no such label.
 type series struct {
 	desc   *prometheus.Desc
 	agent  types.NamespacedName
 	client string
-	phase  v1alpha1.Phase
+	state  string // a phase or a reason
 }
 
 type gauges map[series]int64
@@ -201,7 +204,11 @@ func (g gauges) addDelegation(agent types.NamespacedName, d *v1alpha1.Delegation
 		}
 	}
 	phase := cmp.Or(d.Status.Phase, v1alpha1.PhasePending)
-	g[series{delegations, agent, d.Namespace, phase}]++
+	g[series{delegations, agent, d.Namespace, string(phase)}]++
+	reason := d.Status.Reason()
+	if reason.Class() == v1alpha1.ClassNeedsPerson {
+		g[series{needsPerson, agent, d.Namespace, string(reason)}]++
+	}
 	switch phase {
 	case v1alpha1.PhaseInputRequired, v1alpha1.PhaseAuthRequired:
 		keepEarliest(question, d.AskedAt())
@@ -210,7 +217,7 @@ func (g gauges) addDelegation(agent types.NamespacedName, d *v1alpha1.Delegation
 			return // it waits for its retry, whose message isn't due yet
 		}
 		start := outbox.DeliveryStart(d)
-		if !isWaitIntended(d.Status.Reason()) {
+		if !isWaitingForOthers(reason) {
 			keepEarliest(undelivered, start)
 		}
 		if limit := d.Spec.DeliveryDeadline.Duration; limit > 0 {
@@ -222,7 +229,9 @@ func (g gauges) addDelegation(agent types.NamespacedName, d *v1alpha1.Delegation
 	}
 }
 
-// isWaitIntended reports whether a message waits because its author wants it to.
-func isWaitIntended(reason v1alpha1.Reason) bool {
-	return reason.Class() == v1alpha1.ClassPaused || reason == v1alpha1.ReasonWaitingForDelegation
+// isWaitingForOthers reports whether a message waits for a person or another Delegation, and not for its agent.
+func isWaitingForOthers(reason v1alpha1.Reason) bool {
+	class := reason.Class()
+	return class == v1alpha1.ClassPaused || class == v1alpha1.ClassNeedsPerson ||
+		reason == v1alpha1.ReasonWaitingForDelegation
 }

@@ -2,28 +2,26 @@
 rule_files: [rules.yaml]
 evaluation_interval: 1m
 tests:
-- name: Unknown for a quarter of an hour, reported by two replicas
+- name: a wrong token for a quarter of an hour, reported by two replicas
   interval: 1m
   input_series:
-  - series: a2a_delegation_delegations{namespace="books",agent="finance",client="team",phase="Unknown",pod="a"}
+  - series: a2a_delegation_needs_person{namespace="books",agent="finance",client="team",reason="AuthenticationFailed",pod="a"}
     values: 2x30
-  - series: a2a_delegation_delegations{namespace="books",agent="finance",client="team",phase="Unknown",pod="b"}
+  - series: a2a_delegation_needs_person{namespace="books",agent="finance",client="team",reason="AuthenticationFailed",pod="b"}
     values: 2x30
-  - series: a2a_delegation_delegations{namespace="books",agent="finance",client="team",phase="Completed"}
-    values: 9x30
   alert_rule_test:
-  - {alertname: DelegationUnknown, eval_time: 14m, exp_alerts: []}
-  - alertname: DelegationUnknown
+  - {alertname: DelegationNeedsPerson, eval_time: 14m, exp_alerts: []}
+  - alertname: DelegationNeedsPerson
     eval_time: 16m
     exp_alerts:
-    - exp_labels: {namespace: books, agent: finance, client: team, severity: warning}
+    - exp_labels: {namespace: books, agent: finance, client: team, reason: AuthenticationFailed, severity: warning}
 - name: Unknown, and found by a lookup
   interval: 1m
   input_series:
-  - series: a2a_delegation_delegations{namespace="books",agent="finance",client="team",phase="Unknown"}
+  - series: a2a_delegation_needs_person{namespace="books",agent="finance",client="team",reason="OutcomeUnknown"}
     values: 1x10 _x20
   alert_rule_test:
-  - {alertname: DelegationUnknown, eval_time: 20m, exp_alerts: []}
+  - {alertname: DelegationNeedsPerson, eval_time: 20m, exp_alerts: []}
 - name: an unavailable and an available agent
   interval: 1m
   input_series:
@@ -155,13 +153,13 @@ tests:
 - name: the first and the second failed run of a schedule, among other Delegations
   interval: 1m
   input_series:
-  - series: a2a_delegation_finished_total{namespace="books",agent="finance",client="team",phase="Failed",scheduled="true"}
+  - series: a2a_delegation_finished_total{namespace="books",agent="finance",client="team",class="Failed",phase="Failed",scheduled="true"}
     values: _x10 1x90 2x90
-  - series: a2a_delegation_finished_total{namespace="books",agent="finance",client="team",phase="Failed",scheduled="false"}
+  - series: a2a_delegation_finished_total{namespace="books",agent="finance",client="team",class="Failed",phase="Failed",scheduled="false"}
     values: 1+1x190
-  - series: a2a_delegation_finished_total{namespace="books",agent="finance",client="team",phase="Completed",scheduled="true"}
+  - series: a2a_delegation_finished_total{namespace="books",agent="finance",client="team",class="Ready",phase="Completed",scheduled="true"}
     values: 1+1x190
-  - series: a2a_delegation_finished_total{namespace="books",agent="finance",client="team",phase="Canceled",scheduled="true"}
+  - series: a2a_delegation_finished_total{namespace="books",agent="finance",client="team",class="Ready",phase="Canceled",scheduled="true"}
     values: 1+1x190
   alert_rule_test:
   - {alertname: ScheduledRunFailed, eval_time: 9m, exp_alerts: []}

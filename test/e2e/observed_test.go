@@ -50,7 +50,7 @@ func requireMetrics(t *testing.T, s *harness.Space, url string) {
 	want := []string{
 		with("a2a_delegation_attempts_total", "") + `,outcome="Ambiguous"} 1`,
 		with("a2a_delegation_attempts_total", "") + `,outcome="Accepted"} 2`,
-		with("a2a_delegation_finished_total", fmt.Sprintf("client=%q,", s.Namespace)) + `,phase="Completed",scheduled="false"} 2`,
+		with("a2a_delegation_finished_total", fmt.Sprintf(`class="Ready",client=%q,`, s.Namespace)) + `,phase="Completed",scheduled="false"} 2`,
 		with("a2a_delegation_delivery_duration_seconds_count", "") + "} 2",
 		with("a2a_delegation_delegations", fmt.Sprintf("client=%q,", s.Namespace)) + `,phase="Completed"} 2`,
 		with("a2a_delegation_agent_ready", "") + "} 1",
