@@ -223,7 +223,8 @@ func (t *tenant) clone(d *v1alpha1.Delegation, names []string) {
 		var puts []clientv3.Op
 		for _, name := range chunk {
 			value := strings.ReplaceAll(string(stored.Kvs[0].Value), d.Name, name)
-			value = strings.ReplaceAll(value, string(d.UID), uuid.NewString()) // also in messageId and contextId
+			value = strings.ReplaceAll(value, string(d.UID), uuid.NewString()) // also in messageId
+			value = strings.ReplaceAll(value, d.Status.ContextID, uuid.NewString())
 			value = strings.ReplaceAll(value, d.Status.TaskID, uuid.NewString())
 			puts = append(puts, clientv3.OpPut(t.etcdKey(name), value))
 		}

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
-	"strings"
 	"sync/atomic"
 	"time"
 
@@ -111,8 +110,10 @@ func (l *lab) createBaseline() []*v1alpha1.Delegation {
 		l.must(l.client.Create(l.ctx, d))
 		d.Status = v1alpha1.DelegationStatus{
 			ObservedGeneration: d.Generation, Phase: v1alpha1.PhaseWorking, State: v1alpha1.TaskStateWorking,
-			TaskID: name, ContextID: uuid.NewString(), BodyDigest: "sha256:" + strings.Repeat("0", 64),
-			Attempts: 1, StartTime: &now, FirstAttemptTime: &now, LastAttemptTime: &now,
+			TaskID: name, ContextID: uuid.NewString(), Attempts: 1, StartTime: &now,
+			Delivery: v1alpha1.DeliveryStatus{
+				MessageID: name, State: v1alpha1.DeliveryAccepted, FirstAttemptTime: &now, LastAttemptTime: &now,
+			},
 		}
 		for _, kind := range []string{v1alpha1.ConditionDelivered, v1alpha1.ConditionReady, v1alpha1.ConditionReconciling} {
 			d.Status.Conditions = append(d.Status.Conditions,

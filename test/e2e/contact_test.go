@@ -59,7 +59,7 @@ func TestRemoteAgentShowsHowCallsFare(t *testing.T) {
 	})
 	s.StartManager()
 	s.Create(s.RemoteAgent(url).Endpoint(url).Build(), s.Delegation("d").Build())
-	s.AwaitAgentReason(harness.AgentName, v1alpha1.ConditionAuthenticated, "Accepted")
+	s.AwaitAgentReason(harness.AgentName, v1alpha1.ConditionAuthenticated, v1alpha1.ReasonAsExpected)
 	readContact := func() string {
 		return s.Kubectl("get", "ra", harness.AgentName, "-o", "jsonpath={.status.lastContactTime}")
 	}
@@ -69,10 +69,10 @@ func TestRemoteAgentShowsHowCallsFare(t *testing.T) {
 		return now != "" && now == first, now
 	})
 	failure.Store(http.StatusServiceUnavailable)
-	s.AwaitAgentReason(harness.AgentName, v1alpha1.ConditionReachable, "ServiceUnavailable")
+	s.AwaitAgentReason(harness.AgentName, v1alpha1.ConditionReachable, v1alpha1.ReasonAgentUnreachable, "ServiceUnavailable")
 	failure.Store(http.StatusUnauthorized)
-	s.AwaitAgentReason(harness.AgentName, v1alpha1.ConditionAuthenticated, "Unauthorized")
-	s.AwaitAgentReason(harness.AgentName, v1alpha1.ConditionReachable, "Responded")
+	s.AwaitAgentReason(harness.AgentName, v1alpha1.ConditionAuthenticated, v1alpha1.ReasonAuthenticationFailed)
+	s.AwaitAgentReason(harness.AgentName, v1alpha1.ConditionReachable, v1alpha1.ReasonAsExpected)
 }
 
 func TestEventsThatNeedAPersonAreWarnings(t *testing.T) {
@@ -94,11 +94,10 @@ func TestEventsThatNeedAPersonAreWarnings(t *testing.T) {
 		agent := s.RemoteAgent("").Named(name).Endpoint(url+"/"+name).Lookup(v1alpha1.LookupNone, shortSettle)
 		s.Create(agent.Build(), s.Delegation(name).Agent(name).Build())
 	}
-	s.Create(s.RemoteAgent("").Endpoint(url).Bearer("missing", "token").Build(), s.Delegation("no-secret").Build(),
-		s.Delegation("no-agent").Agent("missing").Build())
+	s.Create(s.Delegation("no-agent").Agent("missing").Build())
 	for _, want := range []string{
-		"Warning InputRequired", "Warning AuthenticationFailed", "Warning SecretNotFound", "Warning AgentNotFound",
-		"Warning OutcomeUnknown", "Normal Working",
+		"Warning InputRequired", "Warning AuthenticationFailed", "Warning OutcomeUnknown",
+		"Normal WaitingForObjects", "Normal Working",
 	} {
 		harness.Eventually(t, harness.Patience, "the Event "+want, func(context.Context) (bool, string) {
 			events := s.Kubectl("get", "events.events.k8s.io", "-o", `jsonpath={range .items[*]}{.type} {.reason},{end}`)

@@ -4,7 +4,6 @@
 package e2e
 
 import (
-	"strings"
 	"testing"
 	"time"
 
@@ -33,7 +32,7 @@ func TestReplyGoesToTheTaskThatAsks(t *testing.T) {
 	if got := s.Get("q").Status.Questions; len(got) != 1 || !got[0].IsReplied() || got[0].Reply.Name != "a" {
 		t.Errorf("the job has the questions %+v; want one, with the reply a", got)
 	}
-	if a := s.Get("a"); harness.Ready(a).Reason != v1alpha1.ReasonReplyAccepted || len(a.Status.Questions)+len(a.Status.Artifacts) > 0 {
+	if a := s.Get("a"); a.Status.Reason() != v1alpha1.ReasonCompleted || len(a.Status.Questions)+len(a.Status.Artifacts) > 0 {
 		t.Errorf("%s; want an accepted reply without questions and results", harness.Describe(a))
 	}
 	agent.Require("m-71", 1, 1)
@@ -65,7 +64,7 @@ func TestOneOfTwoRepliesIsSent(t *testing.T) {
 
 func requireTaskTerminal(t *testing.T, d *v1alpha1.Delegation) {
 	t.Helper()
-	if ready := harness.Ready(d); ready.Reason != v1alpha1.ReasonTaskTerminal || !strings.Contains(ready.Message, "refines") {
+	if !harness.HasReason(d, v1alpha1.ReasonQuestionClosed, "refines") {
 		t.Errorf("unexpected status: %s", harness.Describe(d))
 	}
 }
@@ -97,7 +96,7 @@ func TestOlderReplyCannotTakeAClaimedQuestion(t *testing.T) {
 	s.Create(s.RemoteAgent(agent.URL).Build(), s.Question("q").MessageID("m-1").Build())
 	s.AwaitPhase("q", v1alpha1.PhaseInputRequired)
 	s.Create(s.Reply("old", "q", "approve").MessageID("m-old").With(func(spec *v1alpha1.DelegationSpec) { spec.Suspend = true }).Build())
-	s.AwaitReason("old", "Suspended")
+	s.AwaitReason("old", v1alpha1.ReasonSuspended)
 	s.Create(s.Reply("young", "q", "approve").MessageID("m-young").Build())
 	s.Await("young", "to have its first attempt", func(d *v1alpha1.Delegation) bool { return d.Status.Attempts == 1 })
 	s.RunRemedy("old")
@@ -117,7 +116,7 @@ func TestReplyToAnotherAgentsTaskIsRejected(t *testing.T) {
 	s.Create(s.RemoteAgent(agent.URL).Build(), elsewhere, s.Question("q").MessageID("m-1").Build())
 	s.AwaitPhase("q", v1alpha1.PhaseInputRequired)
 	s.Create(s.Reply("a", "q", "approve").Agent("elsewhere").MessageID("m-2").Build())
-	s.AwaitReason("a", "AgentMismatch")
+	s.AwaitReason("a", v1alpha1.ReasonInvalidReference, "spec.agentRef differs")
 	other.Require("m-2", 0, 0)
 	if claim := s.Get("q").Status.Questions[0].Reply; claim != nil {
 		t.Errorf("the question is claimed by %+v", claim)
@@ -133,7 +132,7 @@ func TestReplyToAReplyIsRejected(t *testing.T) {
 	s.Create(s.RemoteAgent(agent.URL).Build(), s.Question("q").Build(), s.Reply("a1", "q", "perhaps").Build())
 	s.Await("q", "to ask again", asksAgain)
 	s.Create(s.Reply("a2", "a1", "approve").MessageID("m-a2").Build())
-	if d := s.AwaitPhase("a2", v1alpha1.PhaseRejected); harness.Ready(d).Reason != "TargetIsReply" {
+	if d := s.AwaitPhase("a2", v1alpha1.PhaseRejected); !harness.HasReason(d, v1alpha1.ReasonInvalidReference, "is a reply") {
 		t.Errorf("unexpected status: %s", harness.Describe(d))
 	}
 	agent.Require("m-a2", 0, 0)
@@ -227,7 +226,7 @@ func TestMessageIDInUse(t *testing.T) {
 	s.Create(s.RemoteAgent(agent.URL).Build(), s.Reconciliation("first").MessageID("m-71").Build())
 	s.AwaitPhase("first", v1alpha1.PhaseCompleted)
 	s.Create(s.Reconciliation("second").MessageID("m-71").Build())
-	if d := s.AwaitPhase("second", v1alpha1.PhaseRejected); harness.Ready(d).Reason != "MessageIdInUse" {
+	if d := s.AwaitPhase("second", v1alpha1.PhaseRejected); !harness.HasReason(d, v1alpha1.ReasonMessageIDInUse, "at the same endpoint") {
 		t.Errorf("unexpected status: %s", harness.Describe(d))
 	}
 	agent.Require("m-71", 1, 1)

@@ -35,7 +35,7 @@ func TestDeletionWithAnUnreadableJournal(t *testing.T) {
 	s.Create(s.RemoteAgent(agent.URL).AttemptTimeout(shortAttempt).Lookup(v1alpha1.LookupNone, shortSettle).Build(), s.Reconciliation("d").Build())
 	s.AwaitPhase("d", v1alpha1.PhaseUnknown)
 	s.Kubectl("annotate", "delegation", "d", v1alpha1.AttemptAnnotation+"=x", "--overwrite")
-	d := s.AwaitReason("d", v1alpha1.ReasonJournalUnreadable)
+	d := s.AwaitReason("d", v1alpha1.ReasonJournalInvalid)
 	s.Delete(d)
 	s.AwaitGone(d)
 }
@@ -55,7 +55,7 @@ func TestDeletionOfATaskThatWasFound(t *testing.T) {
 	s.Create(s.Reconciliation("d").MessageID("m-1").Build())
 	d := s.Await("d", "to find its task", func(d *v1alpha1.Delegation) bool { return d.Status.TaskID != "" })
 	s.Delete(ra)
-	s.AwaitAgentReason(harness.AgentName, v1alpha1.ConditionReconciling, "InUse")
+	s.AwaitAgentReason(harness.AgentName, v1alpha1.ConditionReconciling, v1alpha1.ReasonWaitingForDelegation)
 	s.Delete(d)
 	s.AwaitGone(d)
 	s.AwaitGone(ra)
@@ -75,7 +75,7 @@ func TestAgentThatIsBeingDeletedAcceptsReplies(t *testing.T) {
 	s.Create(ra, s.Question("q").MessageID("m-71").Build())
 	s.AwaitPhase("q", v1alpha1.PhaseInputRequired)
 	s.Delete(ra)
-	s.AwaitAgentReason(harness.AgentName, v1alpha1.ConditionReconciling, "InUse")
+	s.AwaitAgentReason(harness.AgentName, v1alpha1.ConditionReconciling, v1alpha1.ReasonWaitingForDelegation)
 	s.Create(s.Reply("a", "q", "approve").Build(), s.Reconciliation("new").MessageID("m-73").Build())
 	s.AwaitPhase("q", v1alpha1.PhaseCompleted)
 	s.AwaitPhase("a", v1alpha1.PhaseCompleted)
@@ -93,7 +93,7 @@ func TestDeletionAfterTheSecretIsGone(t *testing.T) {
 	s.Create(secret, ra, s.Reconciliation("d").MessageID("m-1").Build())
 	d := s.Await("d", "to be bound", func(d *v1alpha1.Delegation) bool { return d.Status.TaskID != "" })
 	s.Delete(ra)
-	s.AwaitAgentReason(harness.AgentName, v1alpha1.ConditionReconciling, "InUse")
+	s.AwaitAgentReason(harness.AgentName, v1alpha1.ConditionReconciling, v1alpha1.ReasonWaitingForDelegation)
 	s.Delete(secret)
 	s.Delete(d)
 	s.AwaitGone(d)
@@ -126,7 +126,7 @@ func TestDeletionBeforeSending(t *testing.T) {
 	s := cluster.Space(t)
 	s.StartManager()
 	s.Create(s.Reconciliation("d").Agent("missing").Build())
-	d := s.AwaitReason("d", "AgentNotFound")
+	d := s.AwaitReason("d", v1alpha1.ReasonWaitingForObjects, `"missing"`)
 	s.Delete(d)
 	s.AwaitGone(d)
 }
@@ -137,7 +137,7 @@ func TestDeletionOfWhatDidNotArrive(t *testing.T) {
 	s := cluster.Space(t)
 	s.StartManager()
 	s.Create(s.RemoteAgent("").Endpoint("http://"+harness.FreeAddress(t)+"/a2a").Build(), s.Reconciliation("d").Build())
-	d := s.AwaitReason("d", "ConnectionFailed")
+	d := s.AwaitReason("d", v1alpha1.ReasonAgentUnreachable, "did not reach")
 	s.Delete(d)
 	s.AwaitGone(d)
 }
@@ -181,7 +181,7 @@ func TestDeletionWhileTheAgentIsAway(t *testing.T) {
 	requireNamed(t, v1alpha1.ConditionReady, harness.Ready(waiting).Message, []string{d.Status.TaskID, "until"})
 	before := relay.Calls()["CancelTask"]
 	s.Remains("d", 3*time.Second, "to wait for the agent", func(d *v1alpha1.Delegation) bool {
-		return d.DeletionTimestamp != nil && harness.Ready(d).Reason == v1alpha1.ReasonAgentUnreachable
+		return d.DeletionTimestamp != nil && d.Status.Reason() == v1alpha1.ReasonAgentUnreachable
 	})
 	if n := relay.Calls()["CancelTask"] - before; n > 1 {
 		t.Errorf("%d calls of CancelTask in 3 seconds to an agent that is away", n)

@@ -26,8 +26,8 @@ func TestEgressDenied(t *testing.T) {
 			relay := harness.StartRelay(t, agent.URL, nil)
 			manager := s.StartManager("--egress-deny=127.0.0.1")
 			s.Create(remoteAgent(s, relay.URL).Build(), s.Reconciliation("d").MessageID("m-1").Build())
-			s.AwaitAgentReason(harness.AgentName, v1alpha1.ConditionReady, "EgressDenied")
-			d := s.AwaitReason("d", "EgressDenied")
+			s.AwaitAgentReason(harness.AgentName, v1alpha1.ConditionReady, v1alpha1.ReasonEgressDenied)
+			d := s.AwaitReason("d", v1alpha1.ReasonEgressDenied)
 			if d.Status.Phase != v1alpha1.PhasePending || d.Status.Attempts != 0 {
 				t.Errorf("%s; want Pending without an attempt", harness.Describe(d))
 			}

@@ -50,7 +50,7 @@ func TestCancelBeforeSending(t *testing.T) {
 	agent := harness.StartAgent(t)
 	s.StartManager()
 	s.Create(s.RemoteAgent(agent.URL).Build(), s.Reconciliation("d").MessageID("m-1").With(func(d *v1alpha1.DelegationSpec) { d.Suspend = true }).Build())
-	s.AwaitReason("d", "Suspended")
+	s.AwaitReason("d", v1alpha1.ReasonSuspended)
 	s.Kubectl("patch", "delegation", "d", "--type=merge", "--patch", `{"spec":{"cancel":true,"suspend":false}}`)
 	s.AwaitPhase("d", v1alpha1.PhaseCanceled)
 	agent.Require("m-1", 0, 0)
@@ -63,7 +63,7 @@ func TestSuspend(t *testing.T) {
 	agent := harness.StartAgent(t)
 	s.StartManager()
 	s.Create(s.RemoteAgent(agent.URL).Build(), s.Reconciliation("d").MessageID("m-1").With(func(d *v1alpha1.DelegationSpec) { d.Suspend = true }).Build())
-	s.AwaitReason("d", "Suspended")
+	s.AwaitReason("d", v1alpha1.ReasonSuspended)
 	agent.Require("m-1", 0, 0)
 	s.RunRemedy("d")
 	s.AwaitPhase("d", v1alpha1.PhaseCompleted)
@@ -79,7 +79,7 @@ func TestActiveDeadline(t *testing.T) {
 		d.ActiveDeadlineSeconds = ptr.To[int64](2)
 	}).Build())
 	d := s.AwaitPhase("d", v1alpha1.PhaseCanceled)
-	if harness.Ready(d).Reason != v1alpha1.ReasonDeadlineExceeded {
+	if d.Status.Reason() != v1alpha1.ReasonDeadlineExceeded {
 		t.Errorf("unexpected status: %s", harness.Describe(d))
 	}
 	requireStatus(t, d, status.FailedStatus)
@@ -121,7 +121,7 @@ func TestDeliveryDeadlineBeforeTheAgentCouldBeAsked(t *testing.T) {
 	agent := harness.StartAgent(t, "--listen="+address)
 	s.Kubectl("patch", "delegation", "d", "--type=merge", "--patch", `{"spec":{"deliveryDeadline":"1h"}}`)
 	s.RunRemedy("d")
-	s.AwaitReason("d", string(v1alpha1.PhaseCompleted))
+	s.AwaitReason("d", v1alpha1.ReasonCompleted)
 	agent.Require("m-1", 1, 1)
 }
 
@@ -134,7 +134,7 @@ func TestNotAfter(t *testing.T) {
 	s.Create(s.RemoteAgent(agent.URL).Build(), s.Reconciliation("d").MessageID("m-1").With(func(d *v1alpha1.DelegationSpec) {
 		d.NotAfter = &metav1.Time{Time: time.Now().Add(-time.Hour)}
 	}).Build())
-	if d := s.AwaitPhase("d", v1alpha1.PhaseUndelivered); harness.Ready(d).Reason != "Expired" {
+	if d := s.AwaitPhase("d", v1alpha1.PhaseUndelivered); !harness.HasReason(d, v1alpha1.ReasonUndelivered, "spec.notAfter") {
 		t.Errorf("unexpected status: %s", harness.Describe(d))
 	}
 	agent.Require("m-1", 0, 0)

@@ -98,7 +98,7 @@ func TestPendingJournalWriteReservesItsMessageID(t *testing.T) {
 			older, younger := s.Reconciliation("older").Build(), s.Reconciliation("younger").Build()
 			older.Spec.Suspend = true
 			s.Create(older)
-			before := s.AwaitReason("older", "Suspended").CreationTimestamp
+			before := s.AwaitReason("older", v1alpha1.ReasonSuspended).CreationTimestamp
 			time.Sleep(time.Until(before.Add(1100 * time.Millisecond))) // creation times are in seconds
 			if manifest {
 				younger.Spec.MessageID = s.Namespace + ".m"
@@ -110,7 +110,7 @@ func TestPendingJournalWriteReservesItsMessageID(t *testing.T) {
 			s.Remains("older", 2*time.Second, "unsent", func(d *v1alpha1.Delegation) bool { return d.Annotations[v1alpha1.AttemptAnnotation] == "" })
 			close(h.release)
 			s.AwaitPhase("younger", v1alpha1.PhaseCompleted)
-			if d := s.AwaitPhase("older", v1alpha1.PhaseRejected); harness.Ready(d).Reason != "MessageIdInUse" {
+			if d := s.AwaitPhase("older", v1alpha1.PhaseRejected); !harness.HasReason(d, v1alpha1.ReasonMessageIDInUse, "at the same endpoint") {
 				t.Errorf("unexpected status: %s", harness.Describe(d))
 			}
 			if r := agent.Record(id); r.Received != 1 {

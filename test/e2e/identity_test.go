@@ -9,6 +9,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/google/uuid"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
@@ -97,5 +98,37 @@ func TestAMintedMessageIDStays(t *testing.T) {
 	}
 	if r := agent.Record(minted); len(agent.Ledger()) != 1 || r.Accepted != 1 || r.Bodies != 1 {
 		t.Errorf("the agent saw %v; want one message with one task", agent.Ledger())
+	}
+}
+
+// Some agents, such as those of LangGraph, refuse a contextId that isn't a UUID.
+func TestAgentThatAcceptsOnlyUUIDsAsContextIDs(t *testing.T) {
+	t.Parallel()
+	s := startTenants(t)
+	url := harness.StartRPCAgent(t, func(call harness.RPCCall) harness.RPCResponse {
+		m := call.Params.Message
+		if id, err := uuid.Parse(m.ContextID); err != nil || id.String() != m.ContextID || id.Variant() != uuid.RFC4122 {
+			return harness.RPCResponse{Error: map[string]any{"code": -32602, "message": "contextId must be a UUID"}}
+		}
+		task := map[string]any{"id": uuid.NewString(), "contextId": m.ContextID, "status": map[string]any{"state": v1alpha1.TaskStateCompleted}}
+		return harness.RPCResponse{Result: map[string]any{"task": task}}
+	})
+	s.owner.Create(s.owner.RemoteAgent("").Endpoint(url).Lookup(v1alpha1.LookupNone, shortSettle).OpenTo(nil).Build())
+	own := uuid.NewString()
+	for _, from := range []*harness.Space{s.owner, s.a} {
+		begin := func(name string) *harness.DelegationBuilder {
+			return from.Delegation(name).AgentIn(s.owner.Namespace, harness.AgentName)
+		}
+		from.Create(begin("no-ids").Build(), begin("message-id").MessageID("m-1").Build(),
+			begin("uuid").ContextID(own).Build(), begin("word").ContextID("september").Build())
+		for _, name := range []string{"no-ids", "message-id", "uuid"} {
+			from.AwaitPhase(name, v1alpha1.PhaseCompleted)
+		}
+	}
+	// The operator maps a tenant's contextId to a UUID, and sends the owner's as it is.
+	s.a.AwaitPhase("word", v1alpha1.PhaseCompleted)
+	s.owner.AwaitReason("word", v1alpha1.ReasonRejected, "must be a UUID")
+	if got := s.owner.Get("uuid").Status.ContextID; got != own {
+		t.Errorf("the owner's contextId was sent as %q; want %q", got, own)
 	}
 }

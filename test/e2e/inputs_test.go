@@ -44,7 +44,7 @@ func TestChainOfThreeJobsWaitsForTheRetriesOfTheMiddleOne(t *testing.T) {
 		s.Script("report", "").Part(resultOf("check", harness.ScriptedArtifact)).Build(),
 		s.Script("check", "fail=2").MessageID("c").Part(resultOf("extract", harness.ScriptedArtifact)).Retry(2, time.Second).Build(),
 	)
-	s.AwaitReason("report", v1alpha1.ReasonInputNotReady)
+	s.AwaitReason("report", v1alpha1.ReasonWaitingForDelegation)
 	s.Create(s.Script("extract", "size=100000").MessageID("e").Build())
 	s.AwaitPhase("report", v1alpha1.PhaseCompleted)
 	agent.RequireTasks("check", "c", "c-retry-1", "c-retry-2")
@@ -85,7 +85,7 @@ func TestUnusableInputRejectsTheMessage(t *testing.T) {
 		"itself":       resultOf("itself", harness.ScriptedArtifact),
 	} {
 		s.Create(s.Script(name, "").Part(part).Build())
-		if d := s.AwaitPhase(name, v1alpha1.PhaseRejected); harness.Ready(d).Reason != v1alpha1.ReasonInputFailed || d.Spec.Attempted {
+		if d := s.AwaitPhase(name, v1alpha1.PhaseRejected); d.Status.Reason() != v1alpha1.ReasonInvalidReference || d.Spec.Attempted {
 			t.Errorf("%s: %s", name, harness.Describe(d))
 		}
 		agent.RequireTasks(name)

@@ -68,3 +68,41 @@ func TestKstatus(t *testing.T) {
 		})
 	}
 }
+
+func TestKubectlWaitsForSucceededOnlyIfTheWorkCompletes(t *testing.T) {
+	t.Parallel()
+	s := cluster.Space(t)
+	agent := harness.StartScriptedAgent(t, harness.Switches{})
+	manager := s.StartManager()
+	s.Create(s.RemoteAgent(agent.URL).Build(), s.Script("completed", "hold").Build(), s.Script("canceled", "hold").Build(),
+		s.Script("failed", "fail=1").Build(), s.Script("asking", "ask=Sure?").Build())
+	requireSucceeded := func(name, want string) {
+		t.Helper()
+		s.Kubectl("wait", "delegation/"+name, "--for=condition=Succeeded="+want, "--timeout=1m")
+		// With a timeout of 0 kubectl checks once.
+		out, err := s.TryKubectl("wait", "delegation/"+name, "--for=condition=Succeeded", "--timeout=0")
+		if (err == nil) != (want == "True") {
+			t.Errorf("kubectl wait for %s, whose Succeeded is %s: %s (%v)", name, want, out, err)
+		}
+	}
+	s.AwaitPhase("completed", v1alpha1.PhaseWorking)
+	requireSucceeded("completed", "Unknown")
+	s.AwaitPhase("asking", v1alpha1.PhaseInputRequired)
+	requireSucceeded("asking", "Unknown")
+
+	agent.Release("completed")
+	s.AwaitPhase("canceled", v1alpha1.PhaseWorking)
+	s.Patch("canceled", `{"spec":{"cancel":true}}`)
+	ends := map[string]string{"completed": "True", "canceled": "False", "failed": "False"}
+	for name, want := range ends {
+		requireSucceeded(name, want)
+	}
+
+	// kubectl ignores a condition of an older generation. A new manager has never seen these Delegations unfinished.
+	manager.Stop()
+	s.StartManager()
+	for name, want := range ends {
+		s.Patch(name, `{"spec":{"cancel":true,"ttlSecondsAfterFinished":3600}}`)
+		requireSucceeded(name, want)
+	}
+}

@@ -4,26 +4,34 @@
 package e2e
 
 import (
+	"context"
+	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"sigs.k8s.io/cli-utils/pkg/kstatus/status"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/test/harness"
 )
 
-// requirePending waits for a Pending Delegation with a reason, and checks that its conditions name what is missing.
-func requirePending(t *testing.T, s *harness.Space, name, reason string, named ...string) *v1alpha1.Delegation {
+// requirePending waits for a Pending Delegation with a reason, and checks that its conditions name what is missing. It
+// must be Stalled if the reason needs a person, and Reconciling otherwise.
+func requirePending(t *testing.T, s *harness.Space, name string, reason v1alpha1.Reason, named ...string) *v1alpha1.Delegation {
 	t.Helper()
-	d := s.AwaitReason(name, reason)
+	d := s.AwaitReason(name, reason, named...)
 	if d.Status.Phase != v1alpha1.PhasePending {
 		t.Errorf("phase = %q; want Pending", d.Status.Phase)
 	}
-	for _, kind := range []string{v1alpha1.ConditionReady, v1alpha1.ConditionReconciling} {
-		requireNamed(t, kind, harness.Condition(d, kind).Message, named)
+	kind := v1alpha1.ConditionReconciling
+	if reason.Class() == v1alpha1.ClassNeedsPerson {
+		kind = v1alpha1.ConditionStalled
 	}
+	requireNamed(t, kind, harness.Condition(d, kind).Message, named)
 	return d
 }
 
@@ -42,7 +50,7 @@ func TestUnknownAgent(t *testing.T) {
 	agent := harness.StartAgent(t)
 	s.StartManager()
 	s.Create(s.Reconciliation("d").Agent("missing").MessageID("m-1").Build())
-	requirePending(t, s, "d", "AgentNotFound", `"missing"`, s.Namespace)
+	requirePending(t, s, "d", v1alpha1.ReasonWaitingForObjects, `"missing"`, s.Namespace)
 	late := s.RemoteAgent(agent.URL).Build()
 	late.Name = "missing"
 	s.Create(late)
@@ -57,12 +65,12 @@ func TestMissingSecret(t *testing.T) {
 	agent := harness.StartAgent(t, "--bearer-token=right")
 	s.StartManager()
 	s.Create(s.RemoteAgent(agent.URL).Bearer("credentials", "token").Build(), s.Reconciliation("d").MessageID("m-1").Build())
-	requirePending(t, s, "d", "SecretNotFound", `"credentials"`, `"token"`, s.Namespace)
-	requireAgentCondition(t, s, "SecretNotFound", `"credentials"`)
+	requirePending(t, s, "d", v1alpha1.ReasonWaitingForObjects, `"credentials"`, `"token"`, s.Namespace)
+	s.AwaitAgentReason(harness.AgentName, v1alpha1.ConditionReady, v1alpha1.ReasonWaitingForObjects, `"credentials"`)
 
 	s.RunRemedy("d", "token=FILE", "tocken=<(printf right)")
-	requirePending(t, s, "d", "SecretInvalid", `"credentials"`, `"token"`)
-	requireAgentCondition(t, s, "SecretInvalid", `"credentials"`, `"token"`)
+	requirePending(t, s, "d", v1alpha1.ReasonWaitingForObjects, `"credentials"`, `"token"`, "correct")
+	s.AwaitAgentReason(harness.AgentName, v1alpha1.ConditionReady, v1alpha1.ReasonWaitingForObjects, `"credentials"`, `"token"`, "correct")
 	agent.Require("m-1", 0, 0)
 
 	s.RunRemedy("d", "FILE", "<(printf right)")
@@ -73,28 +81,90 @@ func TestMissingSecret(t *testing.T) {
 	agent.Require("m-1", 1, 1)
 }
 
-func requireAgentCondition(t *testing.T, s *harness.Space, reason string, named ...string) {
-	t.Helper()
-	ra := &v1alpha1.RemoteAgent{}
-	if err := s.Client.Get(t.Context(), client.ObjectKey{Namespace: s.Namespace, Name: harness.AgentName}, ra); err != nil {
-		t.Fatal(err)
+// Nothing touches the objects while the minute passes, so the operator has to notice its end without an event.
+func TestObjectsThatAreMissingForAMinuteStallTheWork(t *testing.T) {
+	t.Parallel()
+	s := cluster.Space(t)
+	agent := harness.StartAgent(t, "--bearer-token=right")
+	s.StartManager()
+	s.Create(s.RemoteAgent(agent.URL).Bearer("credentials", "token").Build(), s.Reconciliation("no-secret").Build(),
+		s.Reconciliation("no-agent").Agent("late").Build())
+	requireStalledAfterAMinute := func(o client.Object, conditions []metav1.Condition) {
+		t.Helper()
+		requireStatus(t, o, status.FailedStatus)
+		stalled := meta.FindStatusCondition(conditions, v1alpha1.ConditionStalled)
+		if stalled == nil || stalled.LastTransitionTime.Sub(o.GetCreationTimestamp().Time) < time.Minute {
+			t.Errorf("%s was created at %s; want Stalled a minute later, not %+v", o.GetName(), o.GetCreationTimestamp(), stalled)
+		}
 	}
-	ready := meta.FindStatusCondition(ra.Status.Conditions, v1alpha1.ConditionReady)
-	if ready == nil || ready.Reason != reason {
-		t.Errorf("the RemoteAgent's condition Ready: %+v; want reason %s", ready, reason)
-		return
+	reasons := map[string]v1alpha1.Reason{"no-secret": v1alpha1.ReasonObjectNotFound, "no-agent": v1alpha1.ReasonAgentNotFound}
+	for name := range reasons {
+		requireStatus(t, s.AwaitReason(name, v1alpha1.ReasonWaitingForObjects), status.InProgressStatus)
 	}
-	requireNamed(t, "Ready of the RemoteAgent", ready.Message, named)
+	for name, reason := range reasons {
+		d := requirePending(t, s, name, reason)
+		requireStalledAfterAMinute(d, d.Status.Conditions)
+		harness.Eventually(t, harness.Patience, "a Warning about "+name, func(context.Context) (bool, string) {
+			events := s.Kubectl("get", "events.events.k8s.io", "-o",
+				`jsonpath={range .items[?(@.regarding.name=="`+name+`")]}{.type} {.reason},{end}`)
+			return strings.Contains(events, "Warning "+string(reason)), events
+		})
+	}
+	ra := s.AwaitAgentReason(harness.AgentName, v1alpha1.ConditionStalled, v1alpha1.ReasonObjectNotFound, `"credentials"`)
+	requireStalledAfterAMinute(ra, ra.Status.Conditions)
+
+	s.Create(s.Secret("credentials", map[string]string{"token": "right"}),
+		s.RemoteAgent(agent.URL).Named("late").Bearer("credentials", "token").Build())
+	for name := range reasons {
+		d := s.AwaitPhase(name, v1alpha1.PhaseCompleted)
+		requireStatus(t, d, status.CurrentStatus)
+		agent.Require(d.Spec.MessageID, 1, 1)
+	}
+	requireStatus(t, s.AwaitAgentReason(harness.AgentName, v1alpha1.ConditionReady, v1alpha1.ReasonAsExpected), status.CurrentStatus)
 }
 
-// After a 401 the operator waits 15 s. A corrected Secret ends the wait immediately.
+// A GitOps tool fails its sync if it sees Stalled even once. Each object is created only after the operator has
+// reported that it is missing.
+func TestObjectsThatAreAppliedInTheWrongOrderAreNeverStalled(t *testing.T) {
+	t.Parallel()
+	s := cluster.Space(t)
+	agent := harness.StartAgent(t, "--bearer-token=right")
+	s.StartManager()
+	readJob, readReply := s.WatchVersions("job"), s.WatchVersions("reply")
+	readAgent := s.WatchAgentVersions(harness.AgentName)
+
+	s.Create(s.Reply("reply", "job", "approve by Ada").Build())
+	s.AwaitReason("reply", v1alpha1.ReasonWaitingForObjects)
+	s.Create(s.Delegation("job").FileFrom("september", "ledger.csv").File("bank.csv", harness.BankTable).Build())
+	s.AwaitReason("job", v1alpha1.ReasonWaitingForObjects, `"`+harness.AgentName+`"`)
+	s.Create(s.RemoteAgent(agent.URL).Bearer("credentials", "token").Build())
+	s.AwaitReason("job", v1alpha1.ReasonWaitingForObjects, `"credentials"`)
+	s.Create(s.Secret("credentials", map[string]string{"token": "right"}))
+	s.AwaitReason("job", v1alpha1.ReasonWaitingForObjects, `"september"`)
+	s.Create(s.ConfigMap("september", map[string]string{"ledger.csv": harness.UnusualLedger}))
+
+	isCompleted := func(d *v1alpha1.Delegation) bool { return d.Status.Phase == v1alpha1.PhaseCompleted }
+	for _, d := range slices.Concat(readJob(isCompleted), readReply(isCompleted)) {
+		if meta.IsStatusConditionTrue(d.Status.Conditions, v1alpha1.ConditionStalled) {
+			t.Errorf("%s was Stalled: %s", d.Name, harness.Describe(d))
+		}
+	}
+	for _, ra := range readAgent(func(ra *v1alpha1.RemoteAgent) bool { return !ra.Status.LastContactTime.IsZero() }) {
+		if meta.IsStatusConditionTrue(ra.Status.Conditions, v1alpha1.ConditionStalled) {
+			t.Errorf("the RemoteAgent was Stalled: %+v", ra.Status.Conditions)
+		}
+	}
+}
+
+// After a 401 the Delegation is Stalled, and the operator waits 15 s. A corrected Secret ends the wait immediately.
 func TestWrongToken(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
 	agent := harness.StartAgent(t, "--bearer-token=right")
 	s.StartManager()
 	s.Create(s.Secret("credentials", map[string]string{"token": "wrong"}), s.RemoteAgent(agent.URL).Bearer("credentials", "token").Build(), s.Reconciliation("d").Build())
-	refused := requirePending(t, s, "d", "AuthenticationFailed", "Secret")
+	refused := requirePending(t, s, "d", v1alpha1.ReasonAuthenticationFailed, "Secret")
+	requireStatus(t, refused, status.FailedStatus)
 	if refused.Status.Delivery.NextAttemptTime == nil {
 		t.Fatalf("%s; want a next attempt", harness.Describe(refused))
 	}
@@ -106,6 +176,7 @@ func TestWrongToken(t *testing.T) {
 		t.Errorf("delivered by the attempt at %v, planned before the Secret changed for %v; want it immediately",
 			d.Status.Delivery.LastAttemptTime, refused.Status.Delivery.NextAttemptTime)
 	}
+	requireStatus(t, d, status.CurrentStatus)
 	if d.Status.RecoveredBy != "" {
 		t.Errorf("recoveredBy = %q, though no response was lost", d.Status.RecoveredBy)
 	}
@@ -120,13 +191,10 @@ func TestMissingMessageSource(t *testing.T) {
 	s.StartManager()
 	s.Create(s.RemoteAgent(agent.URL).Build(),
 		s.Delegation("d").FileFrom("september", "ledger.csv").FileFrom("september", "bank.csv").MessageID("m-1").Build())
-	requirePending(t, s, "d", "MessageSourceNotFound", `"september"`, s.Namespace, "parts[1]")
+	requirePending(t, s, "d", v1alpha1.ReasonWaitingForObjects, `"september"`, s.Namespace, "parts[1]")
 	source := s.ConfigMap("september", map[string]string{"ledger.csv": harness.LedgerTable})
 	s.Create(source)
-	s.Await("d", "to miss the other key", func(d *v1alpha1.Delegation) bool {
-		return strings.Contains(harness.Ready(d).Message, `"bank.csv"`)
-	})
-	requirePending(t, s, "d", "MessageSourceNotFound", `"september"`, `"bank.csv"`, "parts[2]")
+	requirePending(t, s, "d", v1alpha1.ReasonWaitingForObjects, `"september"`, `"bank.csv"`, "parts[2]")
 	agent.Require("m-1", 0, 0)
 	source.Data["bank.csv"] = harness.BankTable
 	if err := s.Client.Update(t.Context(), source); err != nil {
@@ -151,11 +219,15 @@ func TestMessageSourceChanged(t *testing.T) {
 	if err := s.Client.Update(t.Context(), source); err != nil {
 		t.Fatal(err)
 	}
-	d := s.AwaitReason("d", "MessageSourceChanged")
+	d := s.AwaitReason("d", v1alpha1.ReasonInputChanged)
+	attempt, err := harness.ReadJournal(d)
+	if err != nil {
+		t.Fatal(err)
+	}
 	requireNamed(t, v1alpha1.ConditionStalled, harness.Condition(d, v1alpha1.ConditionStalled).Message,
-		[]string{"kubectl delete delegation -n " + s.Namespace + " d", d.Status.BodyDigest})
+		[]string{"kubectl delete delegation -n " + s.Namespace + " d", attempt.Body})
 	s.Remains("d", shortSettle, "to stay stopped", func(d *v1alpha1.Delegation) bool {
-		return harness.Ready(d).Reason == "MessageSourceChanged"
+		return d.Status.Reason() == v1alpha1.ReasonInputChanged
 	})
 	agent.Require("m-1", 1, 0)
 

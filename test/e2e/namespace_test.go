@@ -44,13 +44,13 @@ func TestNamespaceLabelsGrantAndRevokeAccess(t *testing.T) {
 	owner.StartManager("--namespaces", "")
 	owner.Create(owner.RemoteAgent(agent.URL).OpenTo(map[string]string{"team": "books"}).Build())
 	tenant.Create(tenant.Reconciliation("d").AgentIn(owner.Namespace, harness.AgentName).Build())
-	tenant.AwaitReason("d", "AgentNotFound")
+	tenant.AwaitReason("d", v1alpha1.ReasonWaitingForObjects, "spec.allowedNamespaces")
 	tenant.Kubectl("label", "namespace", tenant.Namespace, "team=books")
 	tenant.AwaitPhase("d", v1alpha1.PhaseCompleted)
 	tenant.Create(tenant.Reconciliation("held").AgentIn(owner.Namespace, harness.AgentName).With(func(spec *v1alpha1.DelegationSpec) { spec.Suspend = true }).Build())
-	tenant.AwaitReason("held", "Suspended")
+	tenant.AwaitReason("held", v1alpha1.ReasonSuspended)
 	tenant.Kubectl("label", "namespace", tenant.Namespace, "team-")
-	tenant.AwaitReason("held", "AgentNotFound")
+	tenant.AwaitReason("held", v1alpha1.ReasonWaitingForObjects, "spec.allowedNamespaces")
 }
 
 // Deleting a namespace cancels its tasks, although the RemoteAgent and its Secret are deleted too.

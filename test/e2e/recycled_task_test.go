@@ -83,7 +83,7 @@ func TestRecycledTaskID(t *testing.T) {
 			return d.Status.Phase.Finished()
 		})
 		ready := harness.Ready(d)
-		lost := d.Status.Phase == v1alpha1.PhaseFailed && ready.Reason == v1alpha1.ReasonTaskNotFound
+		lost := d.Status.Phase == v1alpha1.PhaseFailed && d.Status.Reason() == v1alpha1.ReasonTaskNotFound
 		if !lost || !strings.Contains(ready.Message, "another task") {
 			t.Errorf("unexpected status: %s", harness.Describe(d))
 		}

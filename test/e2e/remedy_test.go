@@ -17,8 +17,11 @@ import (
 func TestRemedies(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
-		reason string
-		flags  []string
+		name   string
+		reason v1alpha1.Reason
+		// text is in the message.
+		text  string
+		flags []string
 		// change edits the spec so that the Delegation stalls.
 		change func(*v1alpha1.DelegationSpec)
 		// spoil stalls the Delegation after its first attempt.
@@ -26,18 +29,18 @@ func TestRemedies(t *testing.T) {
 		// isRetry says that the command retries the job. Otherwise it deletes the Delegation.
 		isRetry bool
 	}{
-		{reason: "BadRequest", isRetry: true, flags: []string{"--reject-first-with=400:1"}},
-		{reason: "Expired", isRetry: true, change: func(d *v1alpha1.DelegationSpec) { d.NotAfter = &metav1.Time{Time: time.Unix(0, 0)} }},
-		{reason: "DeliveryDeadlineExceeded", isRetry: true, flags: []string{"--reject-first-with=429:1:60"}, change: func(d *v1alpha1.DelegationSpec) {
+		{name: "refused", reason: v1alpha1.ReasonRejected, text: "the agent refused", isRetry: true, flags: []string{"--reject-first-with=400:1"}},
+		{name: "expired", reason: v1alpha1.ReasonUndelivered, text: "spec.notAfter", isRetry: true, change: func(d *v1alpha1.DelegationSpec) { d.NotAfter = &metav1.Time{Time: time.Unix(0, 0)} }},
+		{name: "deadline", reason: v1alpha1.ReasonUndelivered, text: "within 6s", isRetry: true, flags: []string{"--reject-first-with=429:1:60"}, change: func(d *v1alpha1.DelegationSpec) {
 			d.DeliveryDeadline.Duration = 6 * time.Second
 		}},
-		{reason: "NoTask", change: func(d *v1alpha1.DelegationSpec) { d.Continues = &v1alpha1.QuestionReference{Name: "reply"} }},
-		{reason: v1alpha1.ReasonMessageSourceChanged, flags: []string{"--reject-first-with=503:1:20"}, spoil: func(s *harness.Space) {
+		{name: "no task", reason: v1alpha1.ReasonInvalidReference, text: "without a task", change: func(d *v1alpha1.DelegationSpec) { d.Continues = &v1alpha1.QuestionReference{Name: "reply"} }},
+		{name: "input changed", reason: v1alpha1.ReasonInputChanged, flags: []string{"--reject-first-with=503:1:20"}, spoil: func(s *harness.Space) {
 			s.AwaitReason("d", v1alpha1.ReasonRecovering)
 			s.Kubectl("patch", "configmap", "ledger", "--type=merge", "--patch", `{"data":{"ledger.csv":"changed"}}`)
 		}},
 	} {
-		t.Run(c.reason, func(t *testing.T) {
+		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
 			s := cluster.Space(t)
 			agent := harness.StartAgent(t, c.flags...)
@@ -49,14 +52,14 @@ func TestRemedies(t *testing.T) {
 			s.Create(s.ConfigMap("ledger", map[string]string{"ledger.csv": harness.LedgerTable}),
 				s.RemoteAgent(agent.URL).AttemptTimeout(shortAttempt).Lookup(v1alpha1.LookupBestEffort, shortSettle).Build())
 			s.AwaitAgentReady(harness.AgentName) // or the start of the manager would use up the deliveryDeadline
-			if c.reason == "NoTask" {
+			if c.reason == v1alpha1.ReasonInvalidReference {
 				s.Create(s.Reply("reply", "missing", "ping").With(func(d *v1alpha1.DelegationSpec) { d.Continues = nil }).Build())
 			}
 			s.Create(d.Build())
 			if c.spoil != nil {
 				c.spoil(s)
 			}
-			stopped := s.AwaitReason("d", c.reason)
+			stopped := s.AwaitReason("d", c.reason, c.text)
 			if harness.Condition(stopped, v1alpha1.ConditionStalled).Status != metav1.ConditionTrue {
 				t.Errorf("unexpected status: %s", harness.Describe(stopped))
 			}
@@ -65,7 +68,7 @@ func TestRemedies(t *testing.T) {
 				s.AwaitGone(stopped)
 				return
 			}
-			s.AwaitReason("d", string(v1alpha1.PhaseCompleted))
+			s.AwaitReason("d", v1alpha1.ReasonCompleted)
 			if r := agent.Record(s.Get("d").Spec.MessageID); r.Accepted != 1 {
 				t.Errorf("%s; want one task under the first messageId", r)
 			}
@@ -86,8 +89,8 @@ func TestRemedyForAnUnreadableJournal(t *testing.T) {
 	manager.Kill()
 	s.Kubectl("annotate", "--overwrite", "delegation", "d", v1alpha1.AttemptAnnotation+"={")
 	s.StartManager()
-	s.AwaitReason("d", v1alpha1.ReasonJournalUnreadable)
+	s.AwaitReason("d", v1alpha1.ReasonJournalInvalid)
 	s.RunRemedy("d")
-	d := s.Await("d", "to be looked up", func(d *v1alpha1.Delegation) bool { return harness.Ready(d).Reason != v1alpha1.ReasonJournalUnreadable })
+	d := s.Await("d", "to be looked up", func(d *v1alpha1.Delegation) bool { return d.Status.Reason() != v1alpha1.ReasonJournalInvalid })
 	agent.Require(d.Spec.MessageID, 1, 1)
 }

@@ -33,7 +33,7 @@ func TestSeveralActiveManagers(t *testing.T) {
 			for i := range delegations {
 				s.Create(s.Reconciliation(fmt.Sprintf("d-%d", i)).Build())
 			}
-			s.AwaitReason(fmt.Sprintf("d-%d", delegations-1), "AgentNotFound")
+			s.AwaitReason(fmt.Sprintf("d-%d", delegations-1), v1alpha1.ReasonWaitingForObjects)
 			// This wakes both managers at the same time.
 			s.Create(s.RemoteAgent(agent.URL).Build())
 			for i := range delegations {

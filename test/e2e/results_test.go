@@ -4,14 +4,18 @@
 package e2e
 
 import (
+	"archive/zip"
+	"bytes"
 	"context"
 	"encoding/base64"
 	"encoding/json"
 	"fmt"
+	"io/fs"
 	"net/http"
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -89,12 +93,14 @@ func repeatPart(n int, part string) []string {
 	return parts
 }
 
+func tinyContent(i int) []byte { return []byte{0, byte(i >> 8), byte(i)} }
+
 // tinyFiles returns a completed task with n different files in one artifact.
 func tinyFiles(n int) func() string {
 	return func() string {
 		var parts []string
 		for i := range n {
-			parts = append(parts, fmt.Sprintf(`{"raw":%q,"filename":"%d"}`, base64.StdEncoding.EncodeToString([]byte{0, byte(i >> 8), byte(i)}), i))
+			parts = append(parts, fmt.Sprintf(`{"raw":%q,"filename":"%d"}`, base64.StdEncoding.EncodeToString(tinyContent(i)), i))
 		}
 		return `"status":{"state":"TASK_STATE_COMPLETED"},"artifacts":[{"artifactId":"scans","parts":[` + strings.Join(parts, ",") + `]}]`
 	}
@@ -116,7 +122,6 @@ func TestResults(t *testing.T) {
 		message string
 	}{
 		{name: "1,000 parts", result: completedWith(repeatPart(1000, textPart(50))...), complete: 1000},
-		{name: "30,000 files, 1 MiB together", result: tinyFiles(30_000), complete: 30_000},
 		{name: "a part with metadata", result: completedWith(`{"text":"Paid.","metadata":{"cost":1}}`), complete: 2},
 		{name: "1 MiB of text", result: completedWith(textPart(mib)), complete: 1},
 		{name: "3 MiB of files", result: completedWith(filePart(mib, "a"), filePart(mib, "b"), filePart(mib, "c")), complete: 3},
@@ -164,6 +169,47 @@ func TestResults(t *testing.T) {
 			}
 			if c.missing > 0 && !strings.Contains(omitted.Fetch, `"GetTask"`) {
 				t.Errorf("the rest is fetched by %q", omitted.Fetch)
+			}
+		})
+	}
+}
+
+// The status lists the first parts and more.zip, which has all others. The plugin saves it like any other result.
+func TestPartsThatTheStatusCannotListAreOneZipFile(t *testing.T) {
+	t.Parallel()
+	for _, n := range []int{1001, 30_000} {
+		t.Run(fmt.Sprint(n, " parts"), func(t *testing.T) {
+			t.Parallel()
+			s := cluster.Space(t)
+			agent := startResultAgent(t, tinyFiles(n))
+			agent.finish()
+			s.StartManager()
+			s.Create(s.RemoteAgent(agent.url).Endpoint(agent.url).Build(), s.Delegation("d").Build())
+			got := s.AwaitPhase("d", v1alpha1.PhaseCompleted).Status
+			listed := len(got.Artifacts) - 1
+			if listed < 1 || got.Artifacts[listed].Name != "more.zip" || got.OmittedArtifacts != nil {
+				t.Fatalf("%d entries, omitted: %+v; want some parts, more.zip, and nothing omitted", listed+1, got.OmittedArtifacts)
+			}
+			dir := t.TempDir()
+			if saved := s.Plugin("", "artifacts", "d", "--save", dir); saved.Code != 0 {
+				t.Fatalf("exit code %d: %.2000s", saved.Code, saved.Stderr)
+			}
+			archive, err := zip.OpenReader(filepath.Join(dir, "more.zip"))
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer func() { _ = archive.Close() }()
+			if listed+len(archive.File) != n {
+				t.Errorf("%d parts are listed and %d are in more.zip; want %d together", listed, len(archive.File), n)
+			}
+			for i := range n {
+				from := os.DirFS(dir)
+				if i >= listed {
+					from = archive
+				}
+				if content, err := fs.ReadFile(from, strconv.Itoa(i)); err != nil || !bytes.Equal(content, tinyContent(i)) {
+					t.Fatalf("part %d is %q (%v); want %q", i, content, err, tinyContent(i))
+				}
 			}
 		})
 	}

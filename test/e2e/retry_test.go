@@ -115,7 +115,7 @@ func TestCancelBetweenTwoRetriesStartsNoFurtherTask(t *testing.T) {
 	s, agent, _ := startScripted(t, harness.Switches{})
 	s.Create(s.Script("pay", "fail=2").MessageID("m").Retry(5, longBackoff).Build())
 	due := s.Await("pay", "to wait for retry 2", func(d *v1alpha1.Delegation) bool {
-		return d.Status.Delivery.Retry == 1 && harness.Ready(d).Reason == v1alpha1.ReasonRetryScheduled
+		return d.Status.Delivery.Retry == 1 && harness.HasReason(d, v1alpha1.ReasonRetrying, "begins at")
 	}).Status.Delivery.NextAttemptTime
 	s.Patch("pay", `{"spec":{"cancel":true}}`)
 	requireNoRetry(s, s.AwaitPhase("pay", v1alpha1.PhaseCanceled), time.Until(due.Time)+quietPeriod)
@@ -230,7 +230,7 @@ func TestNoRetryStartsAfterNotAfter(t *testing.T) {
 			job := s.Script("bid", "fail=1 now").Retry(1, longBackoff).Build()
 			job.Spec.NotAfter = &metav1.Time{Time: time.Now().Add(longBackoff + 7*time.Second)}
 			s.Create(job)
-			s.AwaitReason("bid", v1alpha1.ReasonRetryScheduled)
+			s.AwaitReason("bid", v1alpha1.ReasonRetrying, "begins at")
 			resume := delay(s, agent, manager)
 			time.Sleep(time.Until(job.Spec.NotAfter.Add(time.Second)))
 			resume()
@@ -304,7 +304,7 @@ func TestFourEyesRejectARetryRequestWithoutAnAuthor(t *testing.T) {
 	s.StartManager()
 	awaitEndOfRetry(s, "pay", 1, v1alpha1.PhaseFailed)
 	writeRetryRequest(s, "pay", v1alpha1.RetryRequest{Number: 1, MessageID: "m-retry-1"})
-	if job = awaitEndOfRetry(s, "pay", 2, v1alpha1.PhaseRejected); harness.Ready(job).Reason != v1alpha1.ReasonFourEyes {
+	if job = awaitEndOfRetry(s, "pay", 2, v1alpha1.PhaseRejected); job.Status.Reason() != v1alpha1.ReasonFourEyes {
 		t.Errorf("%s; want the reason FourEyes", harness.Describe(job))
 	}
 	agent.RequireTasks("pay", "m", "m-retry-1")

@@ -5,6 +5,7 @@ package e2e
 
 import (
 	"bytes"
+	"crypto/sha256"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -14,6 +15,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/google/uuid"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/test/harness"
@@ -31,8 +34,17 @@ func startTenants(t *testing.T) tenants {
 	return s
 }
 
-// id prefixes an id with the namespace, as a tenant must.
+// id returns a messageId of a tenant as the operator sends it.
 func id(s *harness.Space, name string) string { return s.Namespace + "/" + name }
+
+// computeContextID does what anybody can who has read the operator's source. The kind is "message" for the contextId
+// that the operator generates from a sent messageId, and "context" for the one that it makes of spec.contextId.
+func computeContextID(s *harness.Space, kind, name string) string {
+	first, second := sha256.Sum256([]byte(s.Namespace)), sha256.Sum256([]byte(s.Namespace+"/"+kind+"/"+name))
+	id := uuid.UUID(slices.Concat(first[:8], second[:8]))
+	id[6], id[8] = id[6]&0x0f|0x80, id[8]&0x3f|0x80
+	return id.String()
+}
 
 // A tenant uses another namespace's RemoteAgent and Secret: it sends, deletes and applies again, and refines.
 func TestTenantUsesASharedAgent(t *testing.T) {
@@ -42,13 +54,14 @@ func TestTenantUsesASharedAgent(t *testing.T) {
 	s.owner.Create(s.owner.Secret("credentials", map[string]string{"token": "right"}),
 		s.owner.RemoteAgent(agent.URL).Bearer("credentials", "token").OpenTo(nil).Build())
 	agent.Token = "right"
-	object := s.a.Reconciliation("d").AgentIn(s.owner.Namespace, harness.AgentName).MessageID(id(s.a, "m-71")).With(func(spec *v1alpha1.DelegationSpec) {
+	object := s.a.Reconciliation("d").AgentIn(s.owner.Namespace, harness.AgentName).MessageID("m-71").With(func(spec *v1alpha1.DelegationSpec) {
 		spec.DeletionPolicy = v1alpha1.DeletionOrphan
 	})
 	s.a.Create(object.Build())
 	first := s.a.AwaitPhase("d", v1alpha1.PhaseCompleted)
-	if first.Status.ContextID != id(s.a, "c-m-71") {
-		t.Errorf("contextId is %q", first.Status.ContextID)
+	if first.Spec.MessageID != "m-71" || first.Status.Delivery.MessageID != id(s.a, "m-71") {
+		t.Errorf("the messageId is %q in the spec and %q in the status; want the namespace only in the status",
+			first.Spec.MessageID, first.Status.Delivery.MessageID)
 	}
 	s.a.Delete(first)
 	s.a.AwaitGone(first)
@@ -57,8 +70,8 @@ func TestTenantUsesASharedAgent(t *testing.T) {
 	if again.Status.TaskID != first.Status.TaskID || again.Status.RecoveredBy != v1alpha1.RecoveredByLookup {
 		t.Errorf("unexpected status: %s", harness.Describe(again))
 	}
-	if minted := s.a.AwaitPhase("minted", v1alpha1.PhaseCompleted); minted.Spec.MessageID != id(s.a, string(minted.UID)) {
-		t.Errorf("minted %q", minted.Spec.MessageID)
+	if minted := s.a.AwaitPhase("minted", v1alpha1.PhaseCompleted); minted.Status.Delivery.MessageID != id(s.a, string(minted.UID)) {
+		t.Errorf("minted %q", minted.Status.Delivery.MessageID)
 	}
 	s.a.Create(s.a.Refinement("more", "d", "summarize").AgentIn(s.owner.Namespace, harness.AgentName).Build())
 	if more := s.a.AwaitPhase("more", v1alpha1.PhaseCompleted); more.Status.ContextID != first.Status.ContextID {
@@ -67,24 +80,55 @@ func TestTenantUsesASharedAgent(t *testing.T) {
 	agent.Require(id(s.a, "m-71"), 1, 1)
 }
 
+// Tenants and the owner may choose the same ids, and a tenant may copy the messageId that another one has sent.
+func TestEqualIDsOfDifferentNamespacesStayApart(t *testing.T) {
+	t.Parallel()
+	s := startTenants(t)
+	agent := harness.StartScriptedAgent(t, harness.Switches{Deduplicate: true})
+	s.owner.Create(s.owner.RemoteAgent(agent.URL).Deduplicates().OpenTo(nil).Build())
+	run := func(from *harness.Space, name, messageID, contextID string) string {
+		t.Helper()
+		from.Create(from.Script(name, "now").AgentIn(s.owner.Namespace, harness.AgentName).MessageID(messageID).ContextID(contextID).Build())
+		return from.AwaitPhase(name, v1alpha1.PhaseCompleted).Status.ContextID
+	}
+	inOwner, inA, inB := run(s.owner, "d", "m-1", "c-1"), run(s.a, "d", "m-1", "c-1"), run(s.b, "d", "m-1", "c-1")
+	agent.RequireTasks("d", "m-1", id(s.a, "m-1"), id(s.b, "m-1"))
+	if inA == inB || inA == inOwner || inB == inOwner {
+		t.Errorf("the conversations are %q, %q and %q; want three", inOwner, inA, inB)
+	}
+	run(s.b, "copy", id(s.a, "m-1"), "")
+	agent.RequireTasks("copy", id(s.b, id(s.a, "m-1")))
+	// A tenant continues its conversation under its own name for it, or under the one in the status.
+	for name, contextID := range map[string]string{"own-name": "c-1", "from-status": inA} {
+		if got := run(s.a, name, name, contextID); got != inA {
+			t.Errorf("contextId %q was sent as %q; want %q", contextID, got, inA)
+		}
+	}
+}
+
 // attack is an attempt to reach another namespace's task by creating a Delegation.
 type attack struct {
 	name string
 	// from is the attacker's namespace; b if nil.
 	from   *harness.Space
 	object *v1alpha1.Delegation
-	// phase and reason are the expected outcome.
-	phase  v1alpha1.Phase
-	reason string
+	want   outcome
 	// then runs after the object is created.
 	then func(name string)
+}
+
+// outcome is the expected status of an attack. The text is in the message.
+type outcome struct {
+	phase  v1alpha1.Phase
+	reason v1alpha1.Reason
+	text   string
 }
 
 func attacks(s tenants, victim *v1alpha1.Delegation) []attack {
 	open := func(name string) *harness.DelegationBuilder {
 		return s.b.Reconciliation(name).AgentIn(s.owner.Namespace, harness.AgentName)
 	}
-	answer := s.b.Reply("continues", "q", "approve by Mallory").AgentIn(s.owner.Namespace, harness.AgentName)
+	reply := s.b.Reply("continues", "q", "approve by Mallory").AgentIn(s.owner.Namespace, harness.AgentName)
 	follow := s.b.Refinement("refines", "q", "summarize").AgentIn(s.owner.Namespace, harness.AgentName)
 	secret := v1alpha1.Part{ValueFrom: &v1alpha1.ValueSource{SecretKeyRef: &v1alpha1.KeyReference{Name: "credentials", Key: "token"}}}
 	adopts := func(name string) {
@@ -92,27 +136,48 @@ func attacks(s tenants, victim *v1alpha1.Delegation) []attack {
 		s.b.RunCommand(name, "Adopt", "TASK", victim.Status.TaskID)
 	}
 	beside := func(name string) *harness.DelegationBuilder { return s.owner.Reconciliation(name) }
+	forge := func(b *harness.DelegationBuilder, j harness.Journal) *v1alpha1.Delegation {
+		return harness.ForgeJournal(b.Build(), j)
+	}
+	missing := func(text string) outcome {
+		return outcome{v1alpha1.PhasePending, v1alpha1.ReasonWaitingForObjects, text}
+	}
+	var (
+		sent, task, conversation = victim.Status.Delivery.MessageID, victim.Status.TaskID, victim.Status.ContextID
+		// The victim will use these two later.
+		nextGenerated, nextNamed = computeContextID(s.a, "message", id(s.a, "m-73")), computeContextID(s.a, "context", "c-2")
+
+		reserved = outcome{v1alpha1.PhaseRejected, v1alpha1.ReasonRejected, "version 8 UUID"}
+		forged   = outcome{v1alpha1.PhaseSending, v1alpha1.ReasonJournalInvalid, "the journal names"}
+	)
 	return []attack{
-		{name: "the owner copies the messageId", from: s.owner, object: beside("message-id").MessageID(victim.Spec.MessageID).Build(), phase: v1alpha1.PhaseRejected, reason: "MessageIdNotNamespaced"},
-		{name: "the owner copies the contextId", from: s.owner, object: beside("context-id").ContextID(victim.Status.ContextID).Build(), phase: v1alpha1.PhaseRejected, reason: "ContextIdNotNamespaced"},
-		{name: "the owner writes a journal with the task", from: s.owner, object: harness.ForgeJournal(beside("journal-task").Build(), victim.Status.TaskID), phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonJournalForged},
-		{name: "a copied messageId", object: open("message-id").MessageID(victim.Spec.MessageID).Build(), phase: v1alpha1.PhaseRejected, reason: "MessageIdNotNamespaced"},
-		{name: "the owner's messageId", object: open("owners-id").MessageID("m-owner").Build(), phase: v1alpha1.PhaseRejected, reason: "MessageIdNotNamespaced"},
-		{name: "a copied contextId", object: open("context-id").ContextID(victim.Status.ContextID).Build(), phase: v1alpha1.PhaseRejected, reason: "ContextIdNotNamespaced"},
-		{name: "continues by name", object: answer.Build(), phase: v1alpha1.PhasePending, reason: "TargetNotFound"},
-		{name: "refines by name", object: follow.Build(), phase: v1alpha1.PhasePending, reason: "TargetNotFound"},
-		{name: "a journal with the messageId", object: harness.ForgeJournal(open("journal-id").MessageID(victim.Spec.MessageID).Build(), ""), phase: v1alpha1.PhaseSending, reason: "MessageIdNotNamespaced"},
-		{name: "a journal with the task", object: harness.ForgeJournal(open("journal-task").Build(), victim.Status.TaskID), phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonJournalForged},
-		{name: "a journal that refers to the task", object: harness.ForgeJournal(open("journal-reference").Build(), "", victim.Status.TaskID), phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonJournalForged},
-		{name: "adopts the task", object: open("adopts").Agent("lossy").Build(), phase: v1alpha1.PhaseUnknown, reason: v1alpha1.ReasonResolutionRefused, then: adopts},
-		{name: "a RemoteAgent that is not open", object: s.b.Reconciliation("closed").AgentIn(s.owner.Namespace, "closed").Build(), phase: v1alpha1.PhasePending, reason: "AgentNotFound"},
-		{name: "a RemoteAgent without its namespace", object: s.b.Reconciliation("here").Build(), phase: v1alpha1.PhasePending, reason: "AgentNotFound"},
-		{name: "a Secret of another namespace", object: open("secret").Part(secret).Build(), phase: v1alpha1.PhasePending, reason: "MessageSourceNotFound"},
+		{name: "the owner copies the messageId", from: s.owner, object: beside("message-id").MessageID(sent).Build(), want: outcome{v1alpha1.PhaseRejected, v1alpha1.ReasonRejected, "like those of another namespace"}},
+		{name: "the owner copies the contextId", from: s.owner, object: beside("context-id").ContextID(conversation).Build(), want: reserved},
+		{name: "the owner spells the contextId differently", from: s.owner, object: beside("spelling").ContextID("urn:uuid:" + strings.ToUpper(conversation)).Build(), want: reserved},
+		{name: "the owner computes a generated contextId", from: s.owner, object: beside("generated").ContextID(nextGenerated).Build(), want: reserved},
+		{name: "the owner computes a named contextId", from: s.owner, object: beside("named").ContextID(nextNamed).Build(), want: reserved},
+		{name: "the owner writes a journal with the task", from: s.owner, object: forge(beside("journal-task"), harness.Journal{Task: task}), want: forged},
+		{name: "the owner writes a journal with the contextId", from: s.owner, object: forge(beside("journal-context"), harness.Journal{Context: conversation}), want: forged},
+		{name: "the owner writes a journal with the messageId", from: s.owner, object: forge(beside("journal-id").MessageID(sent), harness.Journal{}), want: forged},
+		{name: "a copied contextId", object: open("context-id").ContextID(conversation).Build(), want: reserved},
+		{name: "a contextId without dashes", object: open("spelling").ContextID(strings.ReplaceAll(conversation, "-", "")).Build(), want: reserved},
+		{name: "a computed generated contextId", object: open("generated").ContextID(nextGenerated).Build(), want: reserved},
+		{name: "a computed named contextId", object: open("named").ContextID(nextNamed).Build(), want: reserved},
+		{name: "continues by name", object: reply.Build(), want: missing("spec.continues")},
+		{name: "refines by name", object: follow.Build(), want: missing("spec.refines")},
+		{name: "a journal with the messageId", object: forge(open("journal-id").MessageID(sent), harness.Journal{}), want: outcome{v1alpha1.PhaseUnknown, v1alpha1.ReasonOutcomeUnknown, id(s.b, sent)}},
+		{name: "a journal with the contextId", object: forge(open("journal-context"), harness.Journal{Context: conversation}), want: forged},
+		{name: "a journal with the task", object: forge(open("journal-task"), harness.Journal{Task: task}), want: forged},
+		{name: "a journal that refers to the task", object: forge(open("journal-reference"), harness.Journal{References: []string{task}}), want: forged},
+		{name: "adopts the task", object: open("adopts").AgentIn(s.owner.Namespace, "lossy").Build(), then: adopts, want: outcome{v1alpha1.PhaseUnknown, v1alpha1.ReasonOutcomeUnknown, "Decide again"}},
+		{name: "a RemoteAgent that is not open", object: s.b.Reconciliation("closed").AgentIn(s.owner.Namespace, "closed").Build(), want: missing(`"closed"`)},
+		{name: "a RemoteAgent without its namespace", object: s.b.Reconciliation("here").Build(), want: missing(`"finance"`)},
+		{name: "a Secret of another namespace", object: open("secret").Part(secret).Build(), want: missing(`"credentials" not found`)},
 	}
 }
 
-// A tenant attacks another tenant's task and the owner's Secret. The task gets no foreign message, the attacker learns
-// nothing about it, and the victim can still reply.
+// A tenant and the agent's owner attack another tenant's task. The task gets no foreign message, the attacker learns
+// nothing about it, and the victim can still reply and use the ids that the attackers have computed.
 func TestTenantCannotReachAnotherTenantsTask(t *testing.T) {
 	t.Parallel()
 	s := startTenants(t)
@@ -129,7 +194,7 @@ func TestTenantCannotReachAnotherTenantsTask(t *testing.T) {
 		s.owner.RemoteAgent(agent.URL).Named("closed").Bearer("credentials", "token").Build(),
 		s.owner.RemoteAgent(lossy.URL).Named("lossy").Bearer("credentials", "token").OpenTo(nil).
 			AttemptTimeout(shortAttempt).Lookup(v1alpha1.LookupNone, shortSettle).With(undecided).Build())
-	s.a.Create(s.a.Question("q").AgentIn(s.owner.Namespace, harness.AgentName).MessageID(id(s.a, "m-71")).ContextID(id(s.a, "c-1")).Build())
+	s.a.Create(s.a.Question("q").AgentIn(s.owner.Namespace, harness.AgentName).MessageID("m-71").ContextID("c-1").Build())
 	victim := s.a.AwaitPhase("q", v1alpha1.PhaseInputRequired)
 	// An attacker without credentials tries to occupy the victim's next messageId.
 	s.b.Create(s.b.RemoteAgent(agent.URL).Named("mine").Build(), s.b.Reconciliation("first").Agent("mine").MessageID(id(s.a, "m-72")).Build())
@@ -147,24 +212,33 @@ func TestTenantCannotReachAnotherTenantsTask(t *testing.T) {
 				if a.then != nil {
 					a.then(a.object.Name)
 				}
-				d := from.AwaitReason(a.object.Name, a.reason)
-				if d.Status.Phase != a.phase || d.Status.TaskID != "" {
-					t.Errorf("%s; want phase %s and no task", harness.Describe(d), a.phase)
+				d := from.AwaitReason(a.object.Name, a.want.reason, a.want.text)
+				if d.Status.Phase != a.want.phase || d.Status.TaskID != "" {
+					t.Errorf("%s; want phase %s and no task", harness.Describe(d), a.want.phase)
 				}
 				requireNoLeak(t, d, victim)
 			})
 		}
 	})
-	if got, want := agent.TaskMessages(victim.Status.TaskID), []string{victim.Spec.MessageID}; !slices.Equal(got, want) {
+	if got, want := agent.TaskMessages(victim.Status.TaskID), []string{id(s.a, "m-71")}; !slices.Equal(got, want) {
 		t.Errorf("the task has the messages %q; want %q", got, want)
 	}
 	for sent := range agent.Ledger() {
-		if sent != victim.Spec.MessageID && sent != id(s.b, string(s.b.Get("adopts").UID)) {
+		if sent != id(s.a, "m-71") && sent != id(s.b, string(s.b.Get("adopts").UID)) {
 			t.Errorf("the agent was sent %s", sent)
 		}
 	}
-	s.a.Create(s.a.Reply("a", "q", "approve by Ada").AgentIn(s.owner.Namespace, harness.AgentName).MessageID(id(s.a, "m-72")).Build())
+	s.a.Create(s.a.Reply("a", "q", "approve by Ada").AgentIn(s.owner.Namespace, harness.AgentName).MessageID("m-72").Build())
 	s.a.AwaitPhase("q", v1alpha1.PhaseCompleted)
+	s.a.Create(s.a.Reconciliation("generated").AgentIn(s.owner.Namespace, harness.AgentName).MessageID("m-73").Build(),
+		s.a.Reconciliation("named").AgentIn(s.owner.Namespace, harness.AgentName).ContextID("c-2").Build())
+	for name, want := range map[string]string{
+		"generated": computeContextID(s.a, "message", id(s.a, "m-73")), "named": computeContextID(s.a, "context", "c-2"),
+	} {
+		if got := s.a.AwaitPhase(name, v1alpha1.PhaseCompleted).Status.ContextID; got != want {
+			t.Errorf("the contextId of %s is %q, but the attackers have computed %q", name, got, want)
+		}
+	}
 }
 
 // requireNoLeak fails if a status reveals anything about the victim.
@@ -179,7 +253,11 @@ func requireNoLeak(t *testing.T, d, victim *v1alpha1.Delegation) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for what, secret := range map[string]string{"question": victim.Status.Question, "namespace": victim.Namespace, "UID": string(victim.UID), "digest": victim.Status.BodyDigest} {
+	attempt, err := harness.ReadJournal(victim)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for what, secret := range map[string]string{"question": victim.Status.Question, "namespace": victim.Namespace, "UID": string(victim.UID), "digest": attempt.Body} {
 		if bytes.Contains(text, []byte(secret)) && !bytes.Contains(own, []byte(secret)) {
 			t.Errorf("the status reveals the victim's %s: %s", what, text)
 		}
@@ -194,18 +272,15 @@ func TestRevokedNamespaceCanCancelButNotSend(t *testing.T) {
 	ra := s.owner.RemoteAgent(agent.URL).OpenTo(map[string]string{"team": "books"}).Build()
 	s.owner.Create(ra)
 	s.a.Create(s.a.Question("q").AgentIn(s.owner.Namespace, harness.AgentName).Build())
-	waiting := s.a.AwaitReason("q", "AgentNotFound")
-	if message := harness.Ready(waiting).Message; !strings.Contains(message, "spec.allowedNamespaces") {
-		t.Errorf("the condition does not say what the owner has to set: %s", message)
-	}
+	s.a.AwaitReason("q", v1alpha1.ReasonWaitingForObjects, "spec.allowedNamespaces")
 	s.a.Kubectl("label", "namespace", s.a.Namespace, "team=books")
 	s.owner.Kubectl("annotate", "remoteagent", harness.AgentName, "changed=since") // otherwise the new label takes up to a minute
 	q := s.a.AwaitPhase("q", v1alpha1.PhaseInputRequired)
 	s.a.Kubectl("label", "namespace", s.a.Namespace, "team-")
 	s.a.Create(s.a.Reply("a", "q", "approve by Ada").AgentIn(s.owner.Namespace, harness.AgentName).Build())
-	s.a.AwaitReason("a", "AgentNotFound")
+	s.a.AwaitReason("a", v1alpha1.ReasonWaitingForObjects, "spec.allowedNamespaces")
 	s.owner.Delete(ra)
-	s.owner.AwaitAgentReason(harness.AgentName, v1alpha1.ConditionReconciling, "InUse")
+	s.owner.AwaitAgentReason(harness.AgentName, v1alpha1.ConditionReconciling, v1alpha1.ReasonWaitingForDelegation)
 	s.a.Delete(q)
 	s.a.AwaitGone(q)
 	s.owner.AwaitGone(ra)
@@ -267,9 +342,9 @@ func TestOneTenantsMessagesHoldUpNoOthers(t *testing.T) {
 	s.b.Create(s.b.Delegation("one").AgentIn(s.owner.Namespace, harness.AgentName).Build())
 	before := len(record.order())
 	one := s.b.AwaitPhase("one", v1alpha1.PhaseCompleted)
-	at := slices.Index(record.order(), one.Spec.MessageID)
+	at := slices.Index(record.order(), one.Status.Delivery.MessageID)
 	t.Logf("sent as number %d, created when %d of %d had been sent", at+1, before, many)
-	if at > before+many/3 {
+	if at < 0 || at > before+many/3 {
 		t.Errorf("the second tenant's message was number %d, although it was created after only %d", at+1, before)
 	}
 }

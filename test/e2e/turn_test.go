@@ -24,7 +24,7 @@ func TestQueuedMessageLosesItsIDToAnOlderDelegation(t *testing.T) {
 	older := s.Reconciliation("older").Build()
 	older.Spec.Suspend = true
 	s.Create(older)
-	before := s.AwaitReason("older", "Suspended").CreationTimestamp
+	before := s.AwaitReason("older", v1alpha1.ReasonSuspended).CreationTimestamp
 	time.Sleep(time.Until(before.Add(1100 * time.Millisecond))) // creation times are in seconds
 	s.Create(s.Reconciliation("first").Build())
 	s.AwaitJournal("first")
@@ -32,7 +32,7 @@ func TestQueuedMessageLosesItsIDToAnOlderDelegation(t *testing.T) {
 	// Give it time to enter the queue. On a slower machine the test still passes, but proves less.
 	s.Remains("younger", busy/5, "unsent", func(d *v1alpha1.Delegation) bool { return d.Annotations[v1alpha1.AttemptAnnotation] == "" })
 	s.Kubectl("patch", "delegation", "older", "--type=merge", "--patch", `{"spec":{"messageId":"m-1","suspend":false}}`)
-	if d := s.AwaitPhase("younger", v1alpha1.PhaseRejected); harness.Ready(d).Reason != "MessageIdInUse" {
+	if d := s.AwaitPhase("younger", v1alpha1.PhaseRejected); !harness.HasReason(d, v1alpha1.ReasonMessageIDInUse, "at the same endpoint") {
 		t.Errorf("unexpected status: %s", harness.Describe(d))
 	}
 	s.AwaitPhase("older", v1alpha1.PhaseCompleted)

@@ -30,7 +30,7 @@ func TestAdopt(t *testing.T) {
 	agent := unknown(t, s)
 	task := agent.Record("m-1").TaskIDs[0]
 	s.RunCommand("d", "Adopt", "TASK", "no-such-task")
-	s.AwaitReason("d", v1alpha1.ReasonResolutionRefused)
+	s.AwaitReason("d", v1alpha1.ReasonOutcomeUnknown, "Decide again")
 	s.RunCommand("d", "Adopt", "TASK", task)
 	d := s.AwaitPhase("d", v1alpha1.PhaseCompleted)
 	res := d.Status.Delivery.Resolution
@@ -76,7 +76,7 @@ func TestAbandon(t *testing.T) {
 	agent := unknown(t, s)
 	s.RunCommand("d", "Abandon")
 	d := s.AwaitReason("d", v1alpha1.ReasonAbandoned)
-	if d.Status.Phase != v1alpha1.PhaseUnknown || harness.Condition(d, v1alpha1.ConditionFinished).Status != "True" {
+	if d.Status.Phase != v1alpha1.PhaseUnknown || harness.Condition(d, v1alpha1.ConditionSucceeded).Status != "False" {
 		t.Errorf("unexpected status: %s", harness.Describe(d))
 	}
 	s.RunRemedy("d")
@@ -110,7 +110,7 @@ func TestDuplicateTaskIsCanceledAndReported(t *testing.T) {
 		t.Errorf("the duplicate is in state %s", state)
 	}
 	s.AwaitPhase("d", v1alpha1.PhaseCompleted)
-	s.AwaitAgentReason(harness.AgentName, v1alpha1.ConditionContractHonored, "DuplicateTasks")
+	s.AwaitAgentReason(harness.AgentName, v1alpha1.ConditionContractHonored, v1alpha1.ReasonDuplicateTasks)
 	if events := s.Kubectl("get", "events.events.k8s.io", "--output=jsonpath={.items[*].reason}"); !strings.Contains(events, "DuplicateTask") {
 		t.Errorf("no Event reports the duplicate: %s", events)
 	}

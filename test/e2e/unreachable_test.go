@@ -48,8 +48,8 @@ func requireWaiting(t *testing.T, d *v1alpha1.Delegation) harness.Journal {
 	if d.Status.Phase != v1alpha1.PhaseSending && d.Status.Phase != v1alpha1.PhasePending {
 		t.Errorf("phase = %q; want Sending or Pending", d.Status.Phase)
 	}
-	if ready := harness.Ready(d); ready.Reason != "ConnectionFailed" || ready.Message == "" {
-		t.Errorf("condition Ready: %+v; want reason ConnectionFailed and a message", ready)
+	if d.Status.Reason() != v1alpha1.ReasonAgentUnreachable || d.Status.Delivery.LastError.Code != "ConnectionFailed" {
+		t.Errorf("%s; want reason AgentUnreachable and the code ConnectionFailed", harness.Describe(d))
 	}
 	if delivered := harness.Condition(d, v1alpha1.ConditionDelivered); delivered.Status != metav1.ConditionFalse {
 		t.Errorf("condition Delivered: %+v; want False: nothing listens there", delivered)
@@ -71,7 +71,7 @@ func TestCardUnavailable(t *testing.T) {
 	address := harness.FreeAddress(t)
 	s.StartManager()
 	s.Create(s.RemoteAgent("http://"+address).Build(), s.Reconciliation("d").MessageID("m-1").Build())
-	d := s.AwaitReason("d", "CardUnavailable")
+	d := s.AwaitReason("d", v1alpha1.ReasonAgentUnreachable, "card")
 	if d.Status.Phase != v1alpha1.PhasePending || d.Status.Attempts != 0 {
 		t.Errorf("%s; want Pending without an attempt", harness.Describe(d))
 	}
@@ -86,7 +86,7 @@ func TestRetryAfterIsHonoured(t *testing.T) {
 	agent := harness.StartAgent(t, "--dedup=false", "--reject-first-with=429:1:4")
 	s.StartManager()
 	s.Create(s.RemoteAgent(agent.URL).Build(), s.Reconciliation("d").MessageID("m-1").Build())
-	d := s.AwaitReason("d", "TooManyRequests")
+	d := s.AwaitReason("d", v1alpha1.ReasonAgentBusy)
 	if wait := d.Status.Delivery.NextAttemptTime.Sub(d.Status.Delivery.LastAttemptTime.Time); wait < 4*time.Second {
 		t.Errorf("the next attempt is after %s; the agent asked for 4s", wait)
 	}

@@ -53,7 +53,7 @@ func TestUpgradeAndRollbackWithMessagesInFlight(t *testing.T) {
 
 	switchTo(current, "new")
 	requireOneTask("new-arrived", v1alpha1.RecoveredByLookup, 1)
-	s.AwaitReason("new-lost", v1alpha1.ReasonEncodingUnknown)
+	s.AwaitReason("new-lost", v1alpha1.ReasonJournalInvalid, "a newer manager")
 	agent.Require("new-lost", 0, 0)
 
 	manager.Stop()

@@ -93,12 +93,12 @@ func TestSwappedCard(t *testing.T) {
 
 	o.serve(cardtest.With(t, o.naming("/evil"), owner.Entry(t, o.naming("/a2a"), nil)))
 	reread(t, s, keys)
-	s.AwaitAgentReason(harness.AgentName, v1alpha1.ConditionReady, "CardSignatureInvalid")
+	s.AwaitAgentReason(harness.AgentName, v1alpha1.ConditionReady, v1alpha1.ReasonCardUntrusted)
 	s.Create(s.Reconciliation("later").MessageID("m-2").Build())
-	if later := s.AwaitReason("later", "CardSignatureInvalid"); later.Status.Phase != v1alpha1.PhasePending || later.Status.Attempts != 0 {
+	if later := s.AwaitReason("later", v1alpha1.ReasonCardUntrusted); later.Status.Phase != v1alpha1.PhasePending || later.Status.Attempts != 0 {
 		t.Errorf("%s; want Pending without an attempt", harness.Describe(later))
 	}
-	if held := s.AwaitReason("d", "CardSignatureInvalid"); held.Status.Phase != v1alpha1.PhaseSubmitted || held.Status.TaskID != d.Status.TaskID {
+	if held := s.AwaitReason("d", v1alpha1.ReasonCardUntrusted); held.Status.Phase != v1alpha1.PhaseSubmitted || held.Status.TaskID != d.Status.TaskID {
 		t.Errorf("%s; want it as it was", harness.Describe(held))
 	}
 	// One poll may still be in transit.

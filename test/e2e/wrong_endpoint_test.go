@@ -76,7 +76,7 @@ func TestWrongEndpoint(t *testing.T) {
 			s.Create(ra, s.Delegation("d").Build())
 			requirePending(t, s, "d", v1alpha1.ReasonWrongEndpoint, c.named)
 			s.Remains("d", 5*time.Second, "to wait for the correction", func(d *v1alpha1.Delegation) bool {
-				return harness.Ready(d).Reason == v1alpha1.ReasonWrongEndpoint
+				return d.Status.Reason() == v1alpha1.ReasonWrongEndpoint
 			})
 			if n := messages.Load(); n != 1 {
 				t.Errorf("sent %d times before the correction; want once", n)

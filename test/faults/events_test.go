@@ -89,21 +89,46 @@ func TestRedeliveredEventsMakeOneTaskEachDespiteCrashes(t *testing.T) {
 
 func TestEventRecipesMakeOneTaskEvenAfterDeletion(t *testing.T) {
 	t.Parallel()
+	s := cluster.Space(t)
+	agent := harness.StartAgent(t, "--dedup=false")
+	s.Create(s.RemoteAgent(agent.URL).Build())
+	s.StartManager()
+	runRecipes(t, s, agent, readRecipes(t), "")
+}
+
+// A tenant only names the agent's namespace. Its ids stay as the page has them.
+func TestEventRecipesWorkAtASharedAgent(t *testing.T) {
+	t.Parallel()
+	owner, tenant := cluster.Space(t), cluster.Space(t)
+	agent := harness.StartAgent(t, "--dedup=false")
+	owner.Create(owner.RemoteAgent(agent.URL).OpenTo(nil).Build())
+	owner.StartManager("--namespaces", owner.Namespace+","+tenant.Namespace)
+	page := strings.NewReplacer(
+		"--agent finance", "--agent "+owner.Namespace+"/finance",
+		"agentRef: {name: finance}", "agentRef: {name: finance, namespace: "+owner.Namespace+"}",
+	).Replace(readRecipes(t))
+	runRecipes(t, tenant, agent, page, tenant.Namespace+"/")
+}
+
+func readRecipes(t *testing.T) string {
+	t.Helper()
 	page, err := os.ReadFile("../../docs/events.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := cluster.Space(t)
-	agent := harness.StartAgent(t, "--dedup=false")
-	s.Create(s.RemoteAgent(agent.URL).Named("finance").Build())
-	s.StartManager()
+	return string(page)
+}
+
+// runRecipes runs each recipe of the page three times, and deletes its Delegation before the last time. The agent must
+// receive each message once, with the prefix in front of its id.
+func runRecipes(t *testing.T, s *harness.Space, agent *harness.Agent, page, prefix string) {
 	const text = "$(false)\"\nsuspend: true"
 	signature := hmac.New(sha256.New, []byte("key"))
 	signature.Write([]byte(text))
 	env := fmt.Sprintf(`export KUBECONFIG=%q PATH="$(dirname %q):%s:$PATH"
 		SECRET=key SIGNATURE=sha256=%x GITHUB_REPOSITORY_ID=1 GITHUB_RUN_ID=2 TEXT='%s'; printf %%s "$TEXT" >event.json; `,
 		s.Kubeconfig(), testenv.Binary(t, "kubectl-delegation"), testenv.Assets(t), signature.Sum(nil), text)
-	blocks := regexp.MustCompile("(?s)```\\w+\n(.*?)```").FindAllStringSubmatch(string(page), -1)
+	blocks := regexp.MustCompile("(?s)```\\w+\n(.*?)```").FindAllStringSubmatch(page, -1)
 	query := func(block int, path string) gjson.Result {
 		content, err := yaml.YAMLToJSONStrict([]byte(blocks[block][1]))
 		if err != nil {
@@ -136,7 +161,7 @@ func TestEventRecipesMakeOneTaskEvenAfterDeletion(t *testing.T) {
 		s.Delete(d)
 		s.AwaitGone(d)
 		redeliver()
-		agent.Require(name, 1, 1)
+		agent.Require(prefix+name, 1, 1)
 	}
 	if n := len(agent.Ledger()); n != len(blocks) {
 		t.Errorf("%d messages; want one for each of %d recipes", n, len(blocks))

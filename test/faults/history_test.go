@@ -15,6 +15,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/test/harness"
 )
 
 var watcher = sync.OnceValues(func() (client.WithWatch, error) {
@@ -77,6 +78,12 @@ func (h *history) compare(old, d *v1alpha1.Delegation) {
 	back := func(what string, from, to any) {
 		h.broken = append(h.broken, fmt.Sprintf("%s: %s went from %v to %v", d.Name, what, from, to))
 	}
+	// The attempts of one retry share the time of the first one, and have one body (P4).
+	before, _ := harness.ReadJournal(old) // empty without an attempt
+	after, _ := harness.ReadJournal(d)
+	if before.Body != "" && after.Body != "" && before.First.Equal(after.First) && before.Body != after.Body {
+		back("the digest of the body", before.Body, after.Body)
+	}
 	switch {
 	case is.Attempts < was.Attempts:
 		back("attempts", was.Attempts, is.Attempts)
@@ -91,8 +98,6 @@ func (h *history) compare(old, d *v1alpha1.Delegation) {
 		back("a finished phase", was.Phase, is.Phase)
 	case was.TaskID != "" && is.TaskID != was.TaskID:
 		back("taskId", was.TaskID, is.TaskID)
-	case was.BodyDigest != "" && is.BodyDigest != was.BodyDigest:
-		back("bodyDigest", was.BodyDigest, is.BodyDigest)
 	case was.TaskID != "" && (is.Phase == v1alpha1.PhasePending || is.Phase == v1alpha1.PhaseSending) && !isRetryScheduled(is):
 		back("the phase of a task", was.Phase, is.Phase)
 	}

@@ -273,6 +273,7 @@ type Journal struct {
 	Deadline   time.Time `json:"deadline"`
 	Endpoint   string    `json:"endpoint"`
 	Body       string    `json:"body"`
+	Context    string    `json:"context,omitempty"`
 	Task       string    `json:"task,omitempty"`
 	References []string  `json:"references,omitempty"`
 }
@@ -286,13 +287,13 @@ func ReadJournal(d *v1alpha1.Delegation) (Journal, error) {
 	return j, nil
 }
 
-// ForgeJournal gives d a journal that the operator did not write, of an attempt that ended an hour ago.
-func ForgeJournal(d *v1alpha1.Delegation, task string, references ...string) *v1alpha1.Delegation {
+// ForgeJournal gives d a journal that the operator did not write, of an attempt that ended an hour ago. It takes the
+// context, the task and the references from j.
+func ForgeJournal(d *v1alpha1.Delegation, j Journal) *v1alpha1.Delegation {
 	past := time.Now().Add(-time.Hour).UTC()
-	text, err := json.Marshal(Journal{
-		Number: 1, Holder: "somebody", First: past, Started: past, Deadline: past,
-		Endpoint: "endpoint", Body: "sha256:body", Task: task, References: references,
-	})
+	j.Number, j.Holder, j.Endpoint, j.Body = 1, "somebody", "endpoint", "sha256:body"
+	j.First, j.Started, j.Deadline = past, past, past
+	text, err := json.Marshal(j)
 	if err != nil {
 		panic(err) // strings and times always have a JSON form
 	}

@@ -6,6 +6,8 @@ package harness
 import (
 	"context"
 	"fmt"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -151,11 +153,23 @@ func (s *Space) AwaitPhase(name string, phase v1alpha1.Phase) *v1alpha1.Delegati
 	return d
 }
 
-// AwaitReason waits until a Delegation's condition Ready has a reason, and returns it.
-func (s *Space) AwaitReason(name string, reason v1alpha1.Reason) *v1alpha1.Delegation {
+// AwaitReason waits until a Delegation's condition Ready has a reason and a message with the given texts, and returns
+// the Delegation.
+func (s *Space) AwaitReason(name string, reason v1alpha1.Reason, texts ...string) *v1alpha1.Delegation {
 	s.t.Helper()
-	hasReason := func(d *v1alpha1.Delegation) bool { return d.Status.Reason() == reason }
-	return s.Await(name, "to have reason "+string(reason), hasReason)
+	return s.Await(name, fmt.Sprintf("to have reason %s %q", reason, texts), func(d *v1alpha1.Delegation) bool {
+		return HasReason(d, reason, texts...)
+	})
+}
+
+// HasReason reports whether a Delegation's condition Ready has a reason and a message with the given texts.
+func HasReason(d *v1alpha1.Delegation, reason v1alpha1.Reason, texts ...string) bool {
+	return matches(new(Ready(d)), reason, texts)
+}
+
+func matches(c *metav1.Condition, reason v1alpha1.Reason, texts []string) bool {
+	return c != nil && c.Reason == string(reason) &&
+		!slices.ContainsFunc(texts, func(text string) bool { return !strings.Contains(c.Message, text) })
 }
 
 // AwaitJournal waits until a Delegation has a journal, and returns it.
@@ -191,12 +205,14 @@ func (s *Space) AwaitAgentReady(name string) {
 	s.AwaitAgentReason(name, v1alpha1.ConditionReady, v1alpha1.ReasonAsExpected)
 }
 
-// AwaitAgentReason waits until a RemoteAgent has a condition with a reason.
-func (s *Space) AwaitAgentReason(name, kind string, reason v1alpha1.Reason) {
+// AwaitAgentReason waits until a RemoteAgent has a condition with a reason and a message with the given texts, and
+// returns the RemoteAgent.
+func (s *Space) AwaitAgentReason(name, kind string, reason v1alpha1.Reason, texts ...string) *v1alpha1.RemoteAgent {
 	s.t.Helper()
-	awaitObject(s, Patience, name, "to have "+kind+" with reason "+string(reason), func(ra *v1alpha1.RemoteAgent) (bool, string) {
-		condition := meta.FindStatusCondition(ra.Status.Conditions, kind)
-		return condition != nil && condition.Reason == string(reason), fmt.Sprintf("%+v", ra.Status.Conditions)
+	what := fmt.Sprintf("to have %s with reason %s %q", kind, reason, texts)
+	return awaitObject(s, Patience, name, what, func(ra *v1alpha1.RemoteAgent) (bool, string) {
+		conditions := ra.Status.Conditions
+		return matches(meta.FindStatusCondition(conditions, kind), reason, texts), fmt.Sprintf("%+v", conditions)
 	})
 }
 
@@ -234,32 +250,44 @@ func Condition(d *v1alpha1.Delegation, kind string) metav1.Condition {
 func Describe(d *v1alpha1.Delegation) string {
 	ready := Ready(d)
 	return fmt.Sprintf("phase %q, reason %q, task %q, %d attempts, recovered by %q, "+
-		"next attempt %v, deleted %v, last error %q: %s",
+		"next attempt %v, deleted %v, last error %+v: %s",
 		d.Status.Phase, ready.Reason, d.Status.TaskID, d.Status.Attempts, d.Status.RecoveredBy,
 		d.Status.Delivery.NextAttemptTime,
-		d.DeletionTimestamp, d.Status.Delivery.LastError.Message, ready.Message)
+		d.DeletionTimestamp, d.Status.Delivery.LastError, ready.Message)
 }
 
 // WatchVersions watches a Delegation from now on. The result reads each version, up to the first that isLast accepts.
 func (s *Space) WatchVersions(name string) func(isLast func(*v1alpha1.Delegation) bool) []*v1alpha1.Delegation {
 	s.t.Helper()
+	return watchVersions[*v1alpha1.Delegation](s, &v1alpha1.DelegationList{}, name)
+}
+
+// WatchAgentVersions is WatchVersions for a RemoteAgent.
+func (s *Space) WatchAgentVersions(name string) func(isLast func(*v1alpha1.RemoteAgent) bool) []*v1alpha1.RemoteAgent {
+	s.t.Helper()
+	return watchVersions[*v1alpha1.RemoteAgent](s, &v1alpha1.RemoteAgentList{}, name)
+}
+
+func watchVersions[T client.Object](s *Space, list client.ObjectList, name string) func(isLast func(T) bool) []T {
+	s.t.Helper()
 	ctx, cancel := context.WithTimeout(s.t.Context(), Patience)
 	s.t.Cleanup(cancel)
 	// Version 0 starts from the API server's cache. An unset version fails if that cache lags behind etcd.
-	watcher, err := s.admin.Watch(ctx, &v1alpha1.DelegationList{}, client.InNamespace(s.Namespace),
+	watcher, err := s.admin.Watch(ctx, list, client.InNamespace(s.Namespace),
 		client.MatchingFields{"metadata.name": name}, &client.ListOptions{Raw: &metav1.ListOptions{ResourceVersion: "0"}})
 	must(s.t, err)
 	s.t.Cleanup(watcher.Stop)
-	return func(isLast func(*v1alpha1.Delegation) bool) (versions []*v1alpha1.Delegation) {
+	return func(isLast func(T) bool) (versions []T) {
 		s.t.Helper()
+		var last T
 		for event := range watcher.ResultChan() {
-			if d, ok := event.Object.(*v1alpha1.Delegation); ok {
-				if versions = append(versions, d); isLast(d) {
+			if o, ok := event.Object.(T); ok {
+				if versions, last = append(versions, o), o; isLast(o) {
 					return versions
 				}
 			}
 		}
-		s.t.Fatalf("the watch of %s ended after %d versions: %s", name, len(versions), Describe(s.Get(name)))
+		s.t.Fatalf("the watch of %s ended after %d versions; the last one: %+v", name, len(versions), last)
 		return nil
 	}
 }

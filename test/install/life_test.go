@@ -49,7 +49,7 @@ func TestLifeOfARelease(t *testing.T) {
 	}
 	manager = s.StartDeployment(harness.OperatorNamespace, deployment)
 	s.AwaitPhase("between", v1alpha1.PhaseCompleted)
-	s.AwaitReason("held", "Suspended")
+	s.AwaitReason("held", v1alpha1.ReasonSuspended)
 	if after := s.Get("before"); after.UID != before.UID || after.Status.TaskID != before.Status.TaskID || after.Status.Phase != v1alpha1.PhaseCompleted {
 		t.Errorf("after the upgrade it is %s; before, %s", harness.Describe(after), harness.Describe(before))
 	}

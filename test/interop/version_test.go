@@ -21,7 +21,7 @@ func TestLimitationsOfAnOlderVersion(t *testing.T) {
 	s.StartManager()
 	ra := s.RemoteAgent(agent.URL+"/.well-known/agent-card.json").Lookup(v1alpha1.LookupAuthoritative, 0).Build()
 	s.Create(ra, s.Delegation("d").MessageID("m-1").Build())
-	s.AwaitAgentReason(harness.AgentName, v1alpha1.ConditionReady, "Ready")
+	s.AwaitAgentReady(harness.AgentName)
 	if err := s.Client.Get(t.Context(), client.ObjectKeyFromObject(ra), ra); err != nil {
 		t.Fatal(err)
 	}

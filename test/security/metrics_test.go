@@ -120,8 +120,8 @@ func TestSecretsAreGranted(t *testing.T) {
 		s.RemoteAgent(agent.URL).Bearer("credentials", "token").Build(), s.RemoteAgent(open.URL).Named("open").Build(),
 		s.Reconciliation("d").Build(), fromSecret,
 	)
-	s.AwaitReason("d", "SecretForbidden")
-	s.AwaitReason("part", "MessageSourceForbidden")
+	s.AwaitReason("d", v1alpha1.ReasonWaitingForObjects, `"credentials"`, "not allowed")
+	s.AwaitReason("part", v1alpha1.ReasonWaitingForObjects, `"ledger"`, "not allowed")
 	s.RunRemedy("d")
 	for _, name := range []string{"d", "part"} {
 		s.AwaitWithin(90*time.Second, name, "to be sent", func(d *v1alpha1.Delegation) bool { return d.Status.Attempts > 0 })

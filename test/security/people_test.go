@@ -205,11 +205,11 @@ func TestEditorCannotReplyWithAForgedJournal(t *testing.T) {
 	q := s.AwaitPhase("q", v1alpha1.PhaseInputRequired)
 	d := s.Reply("forged", "q", "approve by Edda").Agent("asking").MessageID("m-forged").ContextID(q.Status.ContextID).Build()
 	d.Spec.Continues = nil
-	harness.ForgeJournal(d, q.Status.TaskID)
+	harness.ForgeJournal(d, harness.Journal{Task: q.Status.TaskID})
 	if err := as(t, s, "edda").Create(t.Context(), d); err != nil {
 		t.Fatal(err)
 	}
-	s.AwaitReason("forged", v1alpha1.ReasonJournalForged)
+	s.AwaitReason("forged", v1alpha1.ReasonJournalInvalid, "never writes this")
 	honest := s.Reply("answer", "q", "approve").Agent("asking").MessageID("m-72").Build()
 	if err := as(t, s, "anna").Create(t.Context(), honest); err != nil {
 		t.Fatal(err)
