@@ -94,7 +94,7 @@ func (c *Client) Close() {
 }
 
 // SendMessage sends an attempt's message (A2A 1.0, section 3.1.1) and asks the agent to respond immediately. No byte is
-// sent after the attempt's deadline. The request isn't changed. Accepted comes with a Task or a Reply.
+// sent after the attempt's deadline. The request isn't changed. Accepted comes with a Task or a Response.
 func (c *Client) SendMessage(ctx context.Context, token outbox.Token, req *a2a.SendMessageRequest) outbox.Exchange {
 	attempt := token.Attempt()
 	switch {
@@ -136,14 +136,14 @@ func (c *Client) sendMessage(ctx context.Context, req *a2a.SendMessageRequest, d
 		return decodeSendResult(result, req.Message.ID, string(req.Message.TaskID))
 	})
 	if ex.Response != nil && ex.Task != nil {
-		return c.chooseTaskOrReply(ctx, ex)
+		return c.chooseTaskOrMessage(ctx, ex)
 	}
 	return ex
 }
 
-// chooseTaskOrReply returns either the task or the reply of a response that has both. If the task exists, its result is
-// still to come. But some SDKs put an id into each reply, and keep no task: then the reply is the result.
-func (c *Client) chooseTaskOrReply(ctx context.Context, ex outbox.Exchange) outbox.Exchange {
+// chooseTaskOrMessage returns either the task or the message of a response that has both. If the task exists, its
+// result is still to come. But some SDKs put an id into each message, and keep no task: then the message is the result.
+func (c *Client) chooseTaskOrMessage(ctx context.Context, ex outbox.Exchange) outbox.Exchange {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
 	now := c.GetTask(ctx, ex.Task.ID)
@@ -174,9 +174,9 @@ func (c *Client) GetTask(ctx context.Context, taskID string) outbox.Exchange {
 
 // CancelTask asks the agent to cancel a task (A2A 1.0, section 3.1.5).
 //   - Accepted comes with the task as it is now, which need not be canceled yet.
-//   - Refused with the reason TaskNotCancelable says that it has ended, and comes with the task if the agent shows it.
+//   - Refused with the code TaskNotCancelable says that it has ended, and comes with the task if the agent shows it.
 //   - Absent says that the agent doesn't have it.
-//   - Ambiguous with the reason TaskNotCancelable says that the task goes on: ask again.
+//   - Ambiguous with the code TaskNotCancelable says that the task goes on: ask again.
 func (c *Client) CancelTask(ctx context.Context, taskID string) outbox.Exchange {
 	ex := c.callTask(ctx, taskID, &a2a.CancelTaskRequest{ID: a2a.TaskID(taskID)})
 	if ex.Outcome != outbox.Refused || ex.Code != outbox.CodeTaskNotCancelable {
@@ -213,7 +213,7 @@ func markAbsent(ex outbox.Exchange) outbox.Exchange {
 }
 
 // CreatePushConfig asks the agent to push the changes of a task (A2A 1.0, section 3.1.7). It replaces a configuration
-// of the same id. Refused with the reason PushNotificationNotSupported says that the agent never pushes.
+// of the same id. Refused with the code PushNotificationNotSupported says that the agent never pushes.
 func (c *Client) CreatePushConfig(ctx context.Context, taskID string, config *a2a.PushConfig) outbox.Exchange {
 	params := *config
 	params.TaskID = a2a.TaskID(taskID)
@@ -271,6 +271,6 @@ func recoverDecoding(ctx context.Context, ex *outbox.Exchange) {
 }
 
 // ambiguous is the outcome of a call that proved nothing.
-func ambiguous(reason, detail string) outbox.Exchange {
-	return outbox.Exchange{Outcome: outbox.Ambiguous, Code: reason, Detail: CleanLine(detail)}
+func ambiguous(code, detail string) outbox.Exchange {
+	return outbox.Exchange{Outcome: outbox.Ambiguous, Code: code, Detail: CleanLine(detail)}
 }

@@ -24,35 +24,36 @@ import (
 
 // The limits of what is kept. Content is never cut.
 const (
-	maxID        = 1024 // bytes
-	maxState     = 64
-	maxMediaType = 128
-	maxPreview   = 1024 // of a state's message
-	maxReply     = 4096 // of a direct reply
-	maxParts     = 100_000
+	maxID             = 1024 // bytes
+	maxState          = 64
+	maxMediaType      = 128
+	maxPreview        = 1024 // of a state's message
+	maxDirectResponse = 4096 // of a message that comes instead of a task
+	maxParts          = 100_000
 )
 
 // decodeSendResult decodes the response to the message messageID, which continues taskID unless that is empty. A task
-// wins over a reply, so that the id of begun work isn't lost. A reply that names a new task yields both.
+// wins over a message, so that the id of begun work isn't lost. A message that names a new task yields both.
 func decodeSendResult(result gjson.Result, messageID, taskID string) outbox.Exchange {
 	if task := findObject(result, isTask); task != nil {
 		return decodeTaskResult(result, taskID)
 	}
-	reply := findObject(result, func(o object) bool { return isReply(o, messageID) })
+	direct := findObject(result, func(o object) bool { return isAgentMessage(o, messageID) })
 	switch {
-	case reply == nil:
+	case direct == nil:
 		return rejectResult(result)
-	case taskID != "" && reply.text("taskId") != "" && reply.text("taskId") != taskID:
-		return rejectTask(taskID, reply.text("taskId"))
+	case taskID != "" && direct.text("taskId") != "" && direct.text("taskId") != taskID:
+		return rejectTask(taskID, direct.text("taskId"))
 	}
-	parts, _ := decodeParts(reply, maxParts)
+	parts, _ := decodeParts(direct, maxParts)
 	var about resultMetadata
-	about.add(reply, "")
+	about.add(direct, "")
 	parts = append(parts, about.encode()...)
-	ex := outbox.Exchange{Outcome: outbox.Accepted, Response: new(readPreview(reply, maxReply)), ResponseParts: parts}
-	if id := keepID(reply.text("taskId")); id != "" && taskID == "" {
-		ex.Task = &outbox.Task{ID: id, ContextID: keepID(reply.text("contextId")), State: v1alpha1.TaskStateSubmitted,
-			Message: readPreview(reply, maxPreview), MessageParts: parts}
+	preview := readPreview(direct, maxDirectResponse)
+	ex := outbox.Exchange{Outcome: outbox.Accepted, Response: &preview, ResponseParts: parts}
+	if id := keepID(direct.text("taskId")); id != "" && taskID == "" {
+		ex.Task = &outbox.Task{ID: id, ContextID: keepID(direct.text("contextId")), State: v1alpha1.TaskStateSubmitted,
+			Message: readPreview(direct, maxPreview), MessageParts: parts}
 	}
 	return ex
 }
@@ -116,8 +117,8 @@ func isTask(o object) bool {
 	return keepID(o.text("id")) != "" && decodeState(o.object("status").get("state")) != ""
 }
 
-// isReply reports whether an object is a message of the agent. Agents also return the message that they were sent.
-func isReply(o object, sentID string) bool {
+// isAgentMessage reports whether an object is a message of the agent. Agents also return the sent message.
+func isAgentMessage(o object, sentID string) bool {
 	id, parts := o.text("messageId"), o.get("parts")
 	hasParts := parts.IsArray() && (id != "" || parts.Get("#").Int() > 0) || parts.IsObject() && id != ""
 	return hasParts && !isOfUser(o) && (id == "" || id != sentID)

@@ -277,7 +277,7 @@ func TestGetTask_tooLarge(t *testing.T) {
 	for _, c := range []struct {
 		name, task, list string
 		outcome          outbox.Outcome
-		reason           string
+		code             string
 	}{
 		{"the state comes first", `{"id":"t-1",` + status + `,` + artifacts + `}`, `[]`, outbox.Accepted, ""},
 		{"the agent lists the task", `{"id":"t-1",` + artifacts + `,` + status + `}`, `[{"id":"t-1",` + status + `}]`,
@@ -293,7 +293,7 @@ func TestGetTask_tooLarge(t *testing.T) {
 				_, _ = w.Write([]byte(strings.Replace(body, "$ID", r.id(), 1)))
 			})
 			ex := connect(t, a).GetTask(t.Context(), "t-1")
-			expect(t, ex, c.outcome, c.reason)
+			expect(t, ex, c.outcome, c.code)
 			if ex.Task != nil && (ex.Task.State != v1alpha1.TaskStateCompleted || ex.Task.MoreArtifacts == 0 ||
 				ex.Task.Artifacts != nil) {
 				t.Errorf("got state %s, %d artifacts and %d more", ex.Task.State, len(ex.Task.Artifacts), ex.Task.MoreArtifacts)

@@ -27,10 +27,10 @@ import (
 
 // response is what is known after a request: evidence for judge.
 type response struct {
-	// err and reason say why there is no response. sent says that the agent may have the request anyway.
-	err    error
-	reason string
-	sent   bool
+	// err and code say why there is no response. sent says that the agent may have the request anyway.
+	err  error
+	code outbox.Code
+	sent bool
 	// status is the HTTP status, or the one that httpStatuses gives for a gRPC status. label names either.
 	status int
 	label  string
@@ -46,13 +46,13 @@ type response struct {
 // exchange sends a request and reads the response.
 func (c *Client) exchange(ctx context.Context, req *request, memory *reservation) response {
 	if req.isMessage() && !c.config.Now().Before(req.deadline) {
-		return response{err: errAttemptExpired, reason: outbox.CodeAttemptExpired}
+		return response{err: errAttemptExpired, code: outbox.CodeAttemptExpired}
 	}
 	header, credentials, err := c.addCredentials(ctx, req.header)
 	if errors.Is(err, auth.ErrClientRefused) {
-		return response{err: err, reason: outbox.CodeCredentialsRefused}
+		return response{err: err, code: outbox.CodeCredentialsRefused}
 	} else if err != nil {
-		return response{err: err, reason: outbox.CodeCredentialsUnavailable}
+		return response{err: err, code: outbox.CodeCredentialsUnavailable}
 	}
 	var resp response
 	if req.message != nil {
@@ -61,7 +61,7 @@ func (c *Client) exchange(ctx context.Context, req *request, memory *reservation
 		resp = c.exchangeHTTP(ctx, req, header, memory)
 	}
 	if !resp.sent && req.isMessage() && !c.config.Now().Before(req.deadline) && resp.err != nil {
-		resp.reason = outbox.CodeAttemptExpired
+		resp.code = outbox.CodeAttemptExpired
 	}
 	resp.credentials = credentials
 	return resp
@@ -94,7 +94,7 @@ func (c *Client) addCredentials(ctx context.Context, header http.Header) (all, c
 // renewCredentials reports whether new credentials replace the rejected ones. They don't help after a 403.
 func (c *Client) renewCredentials(ex outbox.Exchange, rejected http.Header) bool {
 	isUnauthenticated := ex.Outcome == outbox.Unauthorized &&
-		(ex.Code == nameStatus(http.StatusUnauthorized) || ex.Code == reasonUnauthenticated)
+		(ex.Code == nameStatus(http.StatusUnauthorized) || ex.Code == codeUnauthenticated)
 	return isUnauthenticated && rejected != nil && c.config.Renew != nil && c.config.Renew(rejected)
 }
 
@@ -106,7 +106,7 @@ func (c *Client) exchangeHTTP(ctx context.Context, req *request, header http.Hea
 	})
 	r, err := http.NewRequestWithContext(ctx, req.method, req.url.String(), bytes.NewReader(req.body))
 	if err != nil {
-		return response{err: err, reason: outbox.CodeRequestNotEncodable}
+		return response{err: err, code: outbox.CodeRequestNotEncodable}
 	}
 	r.Header = header
 	transport := cmp.Or[http.RoundTripper](c.config.Transport, c.calls)
@@ -128,7 +128,7 @@ func (c *Client) exchangeHTTP(ctx context.Context, req *request, header http.Hea
 				err, sent = refusal, false
 			}
 		}
-		return response{err: err, sent: sent, reason: nameFailure(ctx, err, sent)}
+		return response{err: err, sent: sent, code: nameFailure(ctx, err, sent)}
 	}
 	defer func() { _ = resp.Body.Close() }() // an error on close can't take back what was read
 	label := fmt.Sprintf("HTTP %d", resp.StatusCode)
@@ -213,7 +213,7 @@ func readCertificateRefusal(conn net.Conn) error {
 // certificateAlert matches the texts of TLS alerts about a certificate. crypto/tls doesn't export their type.
 var certificateAlert = regexp.MustCompile("certificate|handshake failure|access denied|decrypting")
 
-// nameFailure returns the reason for an exchange that ended without a response.
+// nameFailure returns the code for an exchange that ended without a response.
 func nameFailure(ctx context.Context, err error, sent bool) string {
 	var dns *net.DNSError
 	var dial *net.OpError

@@ -188,10 +188,10 @@ func send(t testing.TB, c *Client) outbox.Exchange {
 }
 
 // expect checks an outcome, and that its detail is fit to be shown.
-func expect(t testing.TB, ex outbox.Exchange, outcome outbox.Outcome, reason string) {
+func expect(t testing.TB, ex outbox.Exchange, outcome outbox.Outcome, code string) {
 	t.Helper()
-	if ex.Outcome != outcome || ex.Code != reason {
-		t.Errorf("got %s %q (%s), want %s %q", ex.Outcome, ex.Code, ex.Detail, outcome, reason)
+	if ex.Outcome != outcome || ex.Code != code {
+		t.Errorf("got %s %q (%s), want %s %q", ex.Outcome, ex.Code, ex.Detail, outcome, code)
 	}
 	if strings.Contains(ex.Detail, secret) || strings.Contains(ex.Detail, "invoice") || strings.ContainsAny(ex.Detail,
 		"\n\x1b") || len(ex.Detail) > maxDetail {

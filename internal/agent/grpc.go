@@ -56,7 +56,7 @@ func (c *Client) exchangeGRPC(ctx context.Context, req *request, header http.Hea
 		return &readerConn{Conn: conn, reader: reader(conn)}, nil
 	})
 	if err != nil {
-		return response{err: err, reason: outbox.CodeRequestNotEncodable}
+		return response{err: err, code: outbox.CodeRequestNotEncodable}
 	}
 	defer func() { _ = conn.Close() }()
 
@@ -97,20 +97,20 @@ func sendAndReceive(call grpc.ClientStream, req *request) error {
 	return call.RecvMsg(req.response)
 }
 
-// explainGRPCFailure adds the reason to a call that got no response.
+// explainGRPCFailure adds the code to a call that got no response.
 func (c *Client) explainGRPCFailure(ctx context.Context, resp response, dialError *error) response {
 	switch err := resp.err; {
 	case dialError != nil && !resp.sent:
 		resp.err = *dialError
-		resp.reason = nameFailure(ctx, *dialError, false)
+		resp.code = nameFailure(ctx, *dialError, false)
 	case status.Code(err) == codes.DeadlineExceeded: // the agent may see its end first
-		resp.reason = outbox.CodeTimeout
+		resp.code = outbox.CodeTimeout
 	case resp.sent || ctx.Err() != nil:
-		resp.reason = nameFailure(ctx, err, true)
+		resp.code = nameFailure(ctx, err, true)
 	case c.url.Scheme == "https" && !strings.Contains(err.Error(), "ALPN"):
-		resp.reason = outbox.CodeTLSFailed
+		resp.code = outbox.CodeTLSFailed
 	default:
-		resp.reason = outbox.CodeHTTP2Unavailable
+		resp.code = outbox.CodeHTTP2Unavailable
 	}
 	return resp
 }

@@ -81,10 +81,10 @@ func TestGRPCStatuses(t *testing.T) {
 	}
 	retry := &errdetails.RetryInfo{RetryDelay: durationpb.New(2 * time.Second)}
 	for _, c := range []struct {
-		code    codes.Code
-		detail  protoadapt.MessageV1
-		outcome outbox.Outcome
-		reason  string
+		grpcCode codes.Code
+		detail   protoadapt.MessageV1
+		outcome  outbox.Outcome
+		code     string
 	}{
 		{codes.InvalidArgument, nil, outbox.Refused, "BadRequest"},
 		{codes.FailedPrecondition, nil, outbox.Refused, "BadRequest"},
@@ -109,8 +109,8 @@ func TestGRPCStatuses(t *testing.T) {
 		{codes.Aborted, &errdetails.ErrorInfo{Reason: "MESSAGE_IN_PROGRESS", Domain: "a2a.delegation.dev"}, outbox.InProgress,
 			"InProgress"},
 	} {
-		name := c.code.String()
-		s := status.New(c.code, "no: "+content+" with Bearer "+secret)
+		name := c.grpcCode.String()
+		s := status.New(c.grpcCode, "no: "+content+" with Bearer "+secret)
 		if c.detail != nil {
 			var err error
 			if s, err = s.WithDetails(c.detail); err != nil {
@@ -121,7 +121,7 @@ func TestGRPCStatuses(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			a := &grpcAgent{err: s.Err()}
 			ex := send(t, connect(t, a.serve(t)))
-			expect(t, ex, c.outcome, c.reason)
+			expect(t, ex, c.outcome, c.code)
 			if (ex.RetryAfter == 2*time.Second) != (c.detail == retry) || a.messages.Load() != 1 {
 				t.Errorf("got Retry-After %s and %d messages", ex.RetryAfter, a.messages.Load())
 			}
@@ -138,19 +138,19 @@ func TestGRPCStatuses_textDecidesNothing(t *testing.T) {
 // A plain status has a meaning of its own in response to a call about tasks.
 func TestGRPCStatuses_ofReads(t *testing.T) {
 	for _, c := range []struct {
-		code                  codes.Code
-		get, list             outbox.Outcome
-		getReason, listReason string
+		grpcCode          codes.Code
+		get, list         outbox.Outcome
+		getCode, listCode string
 	}{
 		{codes.NotFound, outbox.Absent, outbox.Ambiguous, "TaskNotFound", "InternalServerError"},
 		{codes.Unimplemented, outbox.NotSent, outbox.Refused, "EndpointNotFound", "LookupUnsupported"},
 		{codes.Unauthenticated, outbox.Unauthorized, outbox.Unauthorized, "Unauthorized", "Unauthorized"},
 		{codes.ResourceExhausted, outbox.NotSent, outbox.NotSent, "TooManyRequests", "TooManyRequests"},
 	} {
-		t.Run(c.code.String(), func(t *testing.T) {
-			client := connect(t, (&grpcAgent{err: status.Error(c.code, "no")}).serve(t))
-			expect(t, client.GetTask(t.Context(), "t-1"), c.get, c.getReason)
-			expect(t, client.FindTask(t.Context(), query), c.list, c.listReason)
+		t.Run(c.grpcCode.String(), func(t *testing.T) {
+			client := connect(t, (&grpcAgent{err: status.Error(c.grpcCode, "no")}).serve(t))
+			expect(t, client.GetTask(t.Context(), "t-1"), c.get, c.getCode)
+			expect(t, client.FindTask(t.Context(), query), c.list, c.listCode)
 		})
 	}
 }
@@ -217,7 +217,7 @@ func TestGRPCConnections(t *testing.T) {
 		agent   *testAgent
 		adapt   func(*Config)
 		outcome outbox.Outcome
-		reason  string
+		code    string
 	}{
 		{"over TLS", secure(&tls.Config{}), trust, outbox.Accepted, ""},
 		{"a certificate that isn't trusted", secure(&tls.Config{}), withGRPC, outbox.NotSent, "TLSFailed"},
@@ -226,7 +226,7 @@ func TestGRPCConnections(t *testing.T) {
 		{"an HTTP/1 server", serveBody(t, 200, ""), withGRPC, outbox.NotSent, "HTTP2Unavailable"},
 		{"a load balancer without a server", closing, withGRPC, outbox.NotSent, "HTTP2Unavailable"},
 	} {
-		t.Run(c.name, func(t *testing.T) { expect(t, send(t, connect(t, c.agent, c.adapt)), c.outcome, c.reason) })
+		t.Run(c.name, func(t *testing.T) { expect(t, send(t, connect(t, c.agent, c.adapt)), c.outcome, c.code) })
 	}
 	t.Run("the connection ends after the message", func(t *testing.T) {
 		var server *grpc.Server
@@ -275,7 +275,7 @@ func TestGRPCBehindProxy(t *testing.T) {
 	for _, c := range []struct {
 		status  int
 		outcome outbox.Outcome
-		reason  string
+		code    string
 	}{
 		{401, outbox.Unauthorized, "Unauthorized"}, {403, outbox.Unauthorized, "Forbidden"}, {404, outbox.NotSent,
 			"EndpointNotFound"},
@@ -285,6 +285,6 @@ func TestGRPCBehindProxy(t *testing.T) {
 			_, _ = io.Copy(io.Discard, r.Body)
 			w.WriteHeader(c.status)
 		})
-		expect(t, send(t, connect(t, a)), c.outcome, c.reason)
+		expect(t, send(t, connect(t, a)), c.outcome, c.code)
 	}
 }

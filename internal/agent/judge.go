@@ -24,10 +24,10 @@ import (
 func judge(req *request, resp response, now time.Time) (gjson.Result, outbox.Exchange) {
 	body := readBody(req, resp)
 	if resp.tooLarge && !body.result.Exists() {
-		body.reason = outbox.CodeResponseTooLarge
+		body.code = outbox.CodeResponseTooLarge
 	}
 	protocol, status := body.err, resp.status
-	outcome := func(o outbox.Outcome, reason string) (gjson.Result, outbox.Exchange) {
+	outcome := func(o outbox.Outcome, code outbox.Code) (gjson.Result, outbox.Exchange) {
 		if o == outbox.Ambiguous && !resp.sent {
 			o = outbox.NotSent
 		}
@@ -38,20 +38,20 @@ func judge(req *request, resp response, now time.Time) (gjson.Result, outbox.Exc
 			}
 		}
 		return body.result, outbox.Exchange{
-			Outcome: o, Code: reason, Detail: describe(req, resp, body, o),
+			Outcome: o, Code: code, Detail: describe(req, resp, body, o),
 			RetryAfter: max(readRetryAfter(resp.header, now), body.retryDelay),
 		}
 	}
 	switch {
 	case resp.err != nil:
-		return outcome(outbox.Ambiguous, resp.reason)
+		return outcome(outbox.Ambiguous, resp.code)
 	case body.result.Exists() && (status < 200 || status >= 300): // contradicts itself
 		return outcome(outbox.Ambiguous, outbox.CodeUnexpectedStatus)
 
 	// Proxies in front of the agent give these, and then the agent was not asked. If it is the agent, its error says why.
 	case status == http.StatusUnauthorized, status == http.StatusForbidden:
 		if protocol != nil && protocol.outcome == outbox.Unauthorized {
-			return outcome(outbox.Unauthorized, protocol.reason)
+			return outcome(outbox.Unauthorized, protocol.code)
 		}
 		return outcome(outbox.Unauthorized, nameStatus(status))
 	case status == http.StatusTooManyRequests:
@@ -59,16 +59,16 @@ func judge(req *request, resp response, now time.Time) (gjson.Result, outbox.Exc
 
 	// An error of the protocol that proves something counts more than the status.
 	case protocol != nil && protocol.outcome != outbox.Ambiguous:
-		return outcome(protocol.outcome, protocol.reason)
+		return outcome(protocol.outcome, protocol.code)
 	case status == http.StatusConflict, status == http.StatusTooEarly:
 		return outcome(outbox.InProgress, outbox.CodeInProgress)
 	case protocol != nil:
-		return outcome(outbox.Ambiguous, protocol.reason)
+		return outcome(outbox.Ambiguous, protocol.code)
 
 	case body.result.Exists():
 		return body.result, outbox.Exchange{Outcome: outbox.Accepted}
 	case status == http.StatusOK:
-		return outcome(outbox.Ambiguous, body.reason)
+		return outcome(outbox.Ambiguous, body.code)
 	case status < 300:
 		return outcome(outbox.Ambiguous, outbox.CodeUnexpectedStatus)
 
@@ -86,8 +86,8 @@ func judge(req *request, resp response, now time.Time) (gjson.Result, outbox.Exc
 }
 
 // JudgeForwarded decides what a response, or one event of a stream, proves about a message that a proxy forwarded.
-// rpcID is the request's JSON-RPC id, if any. Accepted comes with a Task that has only its id, or the reply's JSON.
-func JudgeForwarded(rpcID gjson.Result, status int, body string) (ex outbox.Exchange, reply string) {
+// rpcID is the request's JSON-RPC id, if any. Accepted comes with a Task that has only its id, or the message's JSON.
+func JudgeForwarded(rpcID gjson.Result, status int, body string) (ex outbox.Exchange, message string) {
 	if id := gjson.Get(body, "id"); id.Type == gjson.Number && rpcID.Type == gjson.Number && id.Num == rpcID.Num {
 		rpcID = id // agents round large numbers
 	}
@@ -109,7 +109,7 @@ func JudgeForwarded(rpcID gjson.Result, status int, body string) (ex outbox.Exch
 	case id != "":
 		ex.Task = &outbox.Task{ID: strings.Clone(id)}
 		return ex, ""
-	case len(o.object("message")) > 0: // even a malformed reply proves that the agent ran, and no lookup finds it
+	case len(o.object("message")) > 0: // even a malformed message proves that the agent ran, and no lookup finds it
 		return ex, o.get("message").Raw
 	}
 	return rejectResult(result), ""
@@ -130,16 +130,16 @@ func judgeEncoding(err error) outbox.Exchange {
 }
 
 // notSent is the outcome of a call that failed before there was a connection.
-func notSent(reason string, err error) outbox.Exchange {
-	return outbox.Exchange{Outcome: outbox.NotSent, Code: reason, Detail: redactError(err, nil)}
+func notSent(code outbox.Code, err error) outbox.Exchange {
+	return outbox.Exchange{Outcome: outbox.NotSent, Code: code, Detail: redactError(err, nil)}
 }
 
-// protocolError is an error of A2A or JSON-RPC and what it proves. The reason is its name in CamelCase.
+// protocolError is an error of A2A or JSON-RPC and what it proves. The code is its name in CamelCase.
 type protocolError struct {
-	code    int64
+	rpcCode int64
 	name    string
 	outcome outbox.Outcome
-	reason  string
+	code    outbox.Code
 }
 
 // protocolErrors are the errors of JSON-RPC 2.0 (section 5.1) and A2A 1.0 (section 5.4). JSON-RPC identifies them by
@@ -148,13 +148,13 @@ var protocolErrors = []protocolError{
 	{-32700, "PARSE_ERROR", outbox.Refused, "ParseError"},
 	{-32600, "INVALID_REQUEST", outbox.Refused, "InvalidRequest"},
 	{-32601, "METHOD_NOT_FOUND", outbox.WrongEndpoint, outbox.CodeMethodNotFound},
-	{-32602, "INVALID_PARAMS", outbox.Refused, reasonInvalidParams},
+	{-32602, "INVALID_PARAMS", outbox.Refused, codeInvalidParams},
 	{-32603, "INTERNAL_ERROR", outbox.Ambiguous, "InternalError"},
 	{0, "SERVER_ERROR", outbox.Ambiguous, outbox.CodeServerError},
 	{-32001, "TASK_NOT_FOUND", outbox.Refused, outbox.CodeTaskNotFound},
 	{-32002, "TASK_NOT_CANCELABLE", outbox.Refused, outbox.CodeTaskNotCancelable},
 	{-32003, "PUSH_NOTIFICATION_NOT_SUPPORTED", outbox.Refused, outbox.CodePushNotSupported},
-	{-32004, "UNSUPPORTED_OPERATION", outbox.Refused, reasonUnsupportedOperation},
+	{-32004, "UNSUPPORTED_OPERATION", outbox.Refused, codeUnsupportedOperation},
 	{-32005, "CONTENT_TYPE_NOT_SUPPORTED", outbox.Refused, "ContentTypeNotSupported"},
 	// A gateway may say this of the response to a message that the agent took.
 	{-32006, "INVALID_AGENT_RESPONSE", outbox.Ambiguous, "InvalidAgentResponse"},
@@ -162,8 +162,8 @@ var protocolErrors = []protocolError{
 	{-32008, "EXTENSION_SUPPORT_REQUIRED", outbox.Refused, "ExtensionSupportRequired"},
 	{-32009, "VERSION_NOT_SUPPORTED", outbox.WrongEndpoint, "VersionNotSupported"},
 	// The specification leaves these codes open. They are the Go SDK's.
-	{-31401, "UNAUTHENTICATED", outbox.Unauthorized, reasonUnauthenticated},
-	{-31403, "UNAUTHORIZED", outbox.Unauthorized, reasonPermissionDenied},
+	{-31401, "UNAUTHENTICATED", outbox.Unauthorized, codeUnauthenticated},
+	{-31403, "UNAUTHORIZED", outbox.Unauthorized, codePermissionDenied},
 	// A deduplicating agent says these of a messageId that it has.
 	{0, "MESSAGE_IN_PROGRESS", outbox.InProgress, outbox.CodeInProgress},
 	{0, "MESSAGE_ID_MISMATCH", outbox.Refused, outbox.CodeDigestMismatch},
@@ -171,21 +171,21 @@ var protocolErrors = []protocolError{
 }
 
 const (
-	reasonInvalidParams        = "InvalidParams"
-	reasonUnsupportedOperation = "UnsupportedOperation"
-	reasonUnauthenticated      = "Unauthenticated"
-	reasonPermissionDenied     = "PermissionDenied"
+	codeInvalidParams        = "InvalidParams"
+	codeUnsupportedOperation = "UnsupportedOperation"
+	codeUnauthenticated      = "Unauthenticated"
+	codePermissionDenied     = "PermissionDenied"
 )
 
 // body is what a response says: a result, an error of the protocol, or neither.
 type body struct {
 	result gjson.Result
 	err    *protocolError
-	// reason says what is wrong with a body that has neither.
-	reason string
-	// text is what the agent says in an error, and code its JSON-RPC code.
+	// code says what is wrong with a body that has neither.
+	code outbox.Code
+	// text is what the agent says in an error, and rpcCode its JSON-RPC code.
 	text       string
-	code       int64
+	rpcCode    int64
 	retryDelay time.Duration
 }
 
@@ -194,33 +194,33 @@ func readBody(req *request, resp response) body {
 	value, err := parseResponse(resp)
 	switch {
 	case resp.incomplete != "" && (err != nil || !resp.isEventStream()): // a stream's events are complete before it ends
-		return body{reason: resp.incomplete}
+		return body{code: resp.incomplete}
 	case err != nil && !strings.Contains(resp.header.Get("Content-Type"), "json") && resp.header.Get("Content-Type") != "":
-		return body{reason: outbox.CodeUnexpectedContentType}
+		return body{code: outbox.CodeUnexpectedContentType}
 	case err != nil:
-		return body{reason: outbox.CodeInvalidResponse}
+		return body{code: outbox.CodeInvalidResponse}
 	}
 	envelope := readObject(value)
 	isResponse := envelope.has("jsonrpc") || envelope.has("result") || envelope.has("error")
 	id := envelope.get("id")
 	if req.id != "" && isResponse && id.Type != gjson.Null && id.String() != req.id {
-		return body{reason: outbox.CodeForeignResponse}
+		return body{code: outbox.CodeForeignResponse}
 	}
 	failed := envelope.get("error")
 	switch hasError := len(readObject(failed)) > 0 || failed.Type == gjson.String; {
 	case hasError && envelope.has("result"):
-		return body{reason: outbox.CodeInvalidResponse}
+		return body{code: outbox.CodeInvalidResponse}
 	case hasError:
 		return readError(req, resp.status, failed)
 	case envelope.has("result"):
 		return body{result: envelope.get("result")}
 	case envelope.has("jsonrpc"):
-		return body{reason: outbox.CodeInvalidResponse}
+		return body{code: outbox.CodeInvalidResponse}
 	case resp.status >= 200 && resp.status < 300 && (value.IsObject() && (len(envelope) > 0 || req.id == "")),
 		findObject(value, isTask) != nil:
 		return body{result: value}
 	case resp.status == http.StatusOK:
-		return body{reason: outbox.CodeInvalidResponse}
+		return body{code: outbox.CodeInvalidResponse}
 	}
 	return readError(req, resp.status, value)
 }
@@ -253,7 +253,7 @@ func selectEvent(stream string) (gjson.Result, error) {
 		next := 0
 		if findObject(value, isTask) != nil {
 			next = 2
-		} else if findObject(value, func(o object) bool { return isReply(o, "") }) != nil {
+		} else if findObject(value, func(o object) bool { return isAgentMessage(o, "") }) != nil {
 			next = 1
 		}
 		if next > priority || next > 0 && next == priority {
@@ -269,7 +269,7 @@ func selectEvent(stream string) (gjson.Result, error) {
 // readError reads an error of JSON-RPC or AIP-193. If it isn't a protocol error, err is nil and the status decides.
 func readError(req *request, status int, value gjson.Result) body {
 	o := readObject(value)
-	out := body{reason: outbox.CodeInvalidResponse, text: o.text("message"), code: o.get("code").Int()}
+	out := body{code: outbox.CodeInvalidResponse, text: o.text("message"), rpcCode: o.get("code").Int()}
 	if value.Type == gjson.String {
 		out.text = value.String()
 	}
@@ -281,20 +281,20 @@ func readError(req *request, status int, value gjson.Result) body {
 	if out.err = details.find("MESSAGE_"); out.err != nil {
 		return out
 	}
-	isLegacy := req.isLegacy && (out.code == -32008 || out.code == -32009) // free codes in A2A 0.3
+	isLegacy := req.isLegacy && (out.rpcCode == -32008 || out.rpcCode == -32009) // free codes in A2A 0.3
 	for _, known := range protocolErrors {
-		if known.code != 0 && known.code == out.code && !isLegacy {
+		if known.rpcCode != 0 && known.rpcCode == out.rpcCode && !isLegacy {
 			out.err = &known
 			return out
 		}
 	}
-	isRPC := out.code < 0 || req.id != "" && status == http.StatusOK
+	isRPC := out.rpcCode < 0 || req.id != "" && status == http.StatusOK
 	out.err = details.find("")
 	switch {
-	case out.code >= -32700 && out.code <= -32600, out.err == nil && details.isA2A && saysRefused(status):
-		out.err = &protocolError{outcome: outbox.Refused, reason: outbox.CodeRequestRefused}
+	case out.rpcCode >= -32700 && out.rpcCode <= -32600, out.err == nil && details.isA2A && saysRefused(status):
+		out.err = &protocolError{outcome: outbox.Refused, code: outbox.CodeRequestRefused}
 	case out.err == nil && (isRPC || details.isA2A):
-		out.err = &protocolError{outcome: outbox.Ambiguous, reason: outbox.CodeServerError}
+		out.err = &protocolError{outcome: outbox.Ambiguous, code: outbox.CodeServerError}
 	}
 	return out
 }
@@ -343,16 +343,16 @@ func describe(req *request, resp response, b body, outcome outbox.Outcome) strin
 		return redactError(resp.err, resp.credentials)
 	}
 	text := resp.label
-	if b.err != nil && b.code < 0 {
-		text += fmt.Sprintf(", JSON-RPC error %d (%s)", b.code, b.err.reason)
+	if b.err != nil && b.rpcCode < 0 {
+		text += fmt.Sprintf(", JSON-RPC error %d (%s)", b.rpcCode, b.err.code)
 	} else if b.err != nil {
-		text += ", A2A error " + b.err.reason
+		text += ", A2A error " + b.err.code
 	}
 	isRedirect := resp.status >= 300 && resp.status < 400
 	switch said := req.redact(b.text, resp.credentials); {
 	case said != "":
 		text += ": " + said
-	case resp.status == http.StatusOK && b.reason == outbox.CodeUnexpectedContentType:
+	case resp.status == http.StatusOK && b.code == outbox.CodeUnexpectedContentType:
 		text += ", content type " + req.redact(resp.header.Get("Content-Type"), resp.credentials)
 	case isRedirect:
 		text += ": redirects are not followed"

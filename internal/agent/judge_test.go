@@ -19,9 +19,9 @@ import (
 // JSON-RPC identifies an error by its code (A2A 1.0, section 5.4). Agents repeat the message in the text.
 func TestJSONRPCErrors(t *testing.T) {
 	for _, c := range []struct {
-		code    int
+		rpcCode int
 		outcome outbox.Outcome
-		reason  string
+		code    string
 	}{
 		{-32700, outbox.Refused, "ParseError"},
 		{-32600, outbox.Refused, "InvalidRequest"},
@@ -44,18 +44,18 @@ func TestJSONRPCErrors(t *testing.T) {
 		{-31403, outbox.Unauthorized, "PermissionDenied"},
 		{1, outbox.Ambiguous, "ServerError"},
 	} {
-		body := rpcError(fmt.Sprintf(`{"code":%d,"message":"no: %s with Bearer %s\n\u001b[31m"}`, c.code, content, secret))
+		body := rpcError(fmt.Sprintf(`{"code":%d,"message":"no: %s with Bearer %s\n\u001b[31m"}`, c.rpcCode, content, secret))
 		for _, legacy := range []bool{false, true} {
-			if legacy && (c.code == -32008 || c.code == -32009) {
-				c.outcome, c.reason = outbox.Ambiguous, "ServerError" // A2A 0.3 leaves these codes to the agent
+			if legacy && (c.rpcCode == -32008 || c.rpcCode == -32009) {
+				c.outcome, c.code = outbox.Ambiguous, "ServerError" // A2A 0.3 leaves these codes to the agent
 			}
-			t.Run(fmt.Sprintf("%d, A2A 0.3 %t", c.code, legacy), func(t *testing.T) {
+			t.Run(fmt.Sprintf("%d, A2A 0.3 %t", c.rpcCode, legacy), func(t *testing.T) {
 				ex := send(t, connect(t, serveBody(t, 200, body), func(config *Config) {
 					if legacy {
 						withLegacy(config)
 					}
 				}))
-				expect(t, ex, c.outcome, c.reason)
+				expect(t, ex, c.outcome, c.code)
 				if c.outcome == outbox.WrongEndpoint && !strings.Contains(ex.Detail, "set spec.interfaces[].protocolVersion to") {
 					t.Errorf("detail %q doesn't say what to set", ex.Detail)
 				}
@@ -84,14 +84,14 @@ func TestErrorPrecedence(t *testing.T) {
 		status  int
 		body    string
 		outcome outbox.Outcome
-		reason  string
+		code    string
 	}{
 		{"the first copy is being processed", false, 200, rpc(-32000, errorInfo("SERVER_ERROR", a2aDomain),
 			errorInfo("MESSAGE_IN_PROGRESS", ours), retry), outbox.InProgress, "InProgress"},
 		{"the messageId is known with another body", false, 200, rpc(-32602, errorInfo("MESSAGE_ID_MISMATCH", ours)),
 			outbox.Refused, "DigestMismatch"},
 		{"the first copy's outcome is unknown", false, 200, rpc(-32000, errorInfo("MESSAGE_OUTCOME_UNKNOWN", ours)),
-			outbox.Unresolved, "OutcomeUnknown"},
+			outbox.Unresolved, "CopyUnresolved"},
 		{"the details name what the code doesn't", false, 200, rpc(-32000, errorInfo("UNSUPPORTED_OPERATION", a2aDomain)),
 			outbox.Refused, "UnsupportedOperation"},
 		{"the details are of another domain", false, 200, rpc(-32000, errorInfo("UNSUPPORTED_OPERATION", "example.com")),
@@ -145,7 +145,7 @@ func TestErrorPrecedence(t *testing.T) {
 					withREST(config)
 				}
 			}))
-			expect(t, ex, c.outcome, c.reason)
+			expect(t, ex, c.outcome, c.code)
 			if want := strings.Contains(c.body, "retryDelay"); want != (ex.RetryAfter == 2*time.Second) {
 				t.Errorf("got Retry-After %s", ex.RetryAfter)
 			}
@@ -198,7 +198,7 @@ func TestGetTaskAndCancelTask(t *testing.T) {
 		status  int
 		body    string
 		outcome outbox.Outcome
-		reason  string
+		code    string
 	}{
 		{"the task", 200, rpcResult(working), outbox.Accepted, ""},
 		{"the task in a wrapper", 200, rpcResult(`{"task":` + working + `}`), outbox.Accepted, ""},
@@ -212,8 +212,8 @@ func TestGetTaskAndCancelTask(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			client := connect(t, serveBody(t, c.status, c.body))
-			expect(t, client.GetTask(t.Context(), "t-1"), c.outcome, c.reason)
-			expect(t, client.CancelTask(t.Context(), "t-1"), c.outcome, c.reason)
+			expect(t, client.GetTask(t.Context(), "t-1"), c.outcome, c.code)
+			expect(t, client.CancelTask(t.Context(), "t-1"), c.outcome, c.code)
 		})
 	}
 }
@@ -224,7 +224,7 @@ func TestCancelTask_notCancelable(t *testing.T) {
 	for _, c := range []struct {
 		name, get string
 		outcome   outbox.Outcome
-		reason    string
+		code      string
 		hasTask   bool
 	}{
 		{"it has ended", state("TASK_STATE_COMPLETED"), outbox.Refused, "TaskNotCancelable", true},
@@ -242,7 +242,7 @@ func TestCancelTask_notCancelable(t *testing.T) {
 				_, _ = w.Write([]byte(strings.ReplaceAll(body, "$ID", r.id())))
 			})
 			ex := connect(t, a).CancelTask(t.Context(), "t-1")
-			expect(t, ex, c.outcome, c.reason)
+			expect(t, ex, c.outcome, c.code)
 			if (ex.Task != nil) != c.hasTask {
 				t.Errorf("got task %+v", ex.Task)
 			}

@@ -25,9 +25,9 @@ func (e endlessReader) Read(b []byte) (int, error) { return copy(b, e), nil }
 // Whatever an agent sends, a call ends and takes no more than its share of memory.
 func TestEndlessResponses(t *testing.T) {
 	for _, c := range []struct {
-		name   string
-		agent  *testAgent
-		reason string
+		name  string
+		agent *testAgent
+		code  string
 	}{
 		{"a body without an end", serve(t, func(w http.ResponseWriter, _ received) {
 			_, _ = io.Copy(w,
@@ -47,7 +47,7 @@ func TestEndlessResponses(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			var before, after runtime.MemStats
 			runtime.ReadMemStats(&before)
-			expect(t, send(t, connect(t, c.agent)), outbox.Ambiguous, c.reason)
+			expect(t, send(t, connect(t, c.agent)), outbox.Ambiguous, c.code)
 			runtime.ReadMemStats(&after)
 			if allocated := after.TotalAlloc - before.TotalAlloc; allocated > 10*maxResponseBytes {
 				t.Errorf("%d MiB were allocated", allocated>>20)

@@ -45,7 +45,7 @@ func (c *Client) askForHistory(call func(length *int) outbox.Exchange) outbox.Ex
 		}
 		ex := call(length)
 		isRefused := ex.Outcome == outbox.Refused &&
-			(ex.Code == reasonInvalidParams || ex.Code == nameStatus(http.StatusBadRequest))
+			(ex.Code == codeInvalidParams || ex.Code == nameStatus(http.StatusBadRequest))
 		if !isRefused && step > first {
 			c.historyStep.Store(int32(step))
 		}
@@ -64,9 +64,9 @@ func (c *Client) showsAllMessages(t *outbox.Task) bool {
 // the query's context, or without one the tasks that changed after the query's time.
 //   - Accepted comes with the task and its results. Of several it is the oldest, and Others has the ids of the rest.
 //   - Absent says that two passes in a row over all pages saw the same tasks, and none with the message. A listing that
-//     changes while it is read loses entries. The reason is HistoryMissing if a task could have the message without
+//     changes while it is read loses entries. The code is HistoryMissing if a task could have the message without
 //     showing it.
-//   - Refused with the reason LookupUnsupported says that the agent lists no tasks to this caller.
+//   - Refused with the code LookupUnsupported says that the agent lists no tasks to this caller.
 func (c *Client) FindTask(ctx context.Context, q outbox.Query) outbox.Exchange {
 	var previous []string
 	for pass := range maxPasses {
@@ -293,8 +293,8 @@ func decodePage(result gjson.Result) (tasks []outbox.Task, next string, ex outbo
 // Unauthenticated to an anonymous caller, even if the agent needs no credentials.
 func explainRefusedListing(ex outbox.Exchange) outbox.Exchange {
 	switch ex.Code {
-	case outbox.CodeMethodNotFound, reasonUnsupportedOperation, nameStatus(http.StatusNotImplemented),
-		reasonUnauthenticated, reasonPermissionDenied:
+	case outbox.CodeMethodNotFound, codeUnsupportedOperation, nameStatus(http.StatusNotImplemented),
+		codeUnauthenticated, codePermissionDenied:
 		ex.Outcome, ex.Code = outbox.Refused, outbox.CodeLookupUnsupported
 	}
 	return ex

@@ -136,7 +136,7 @@ func TestFindTask(t *testing.T) {
 		agent   *listingAgent
 		query   outbox.Query
 		outcome outbox.Outcome
-		reason  string
+		code    string
 		task    string
 		// lists and gets are how many calls it takes.
 		lists, gets int
@@ -184,7 +184,7 @@ func TestFindTask(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			ex := connect(t, c.agent.open(t)).FindTask(t.Context(), c.query)
 			if c.outcome != outbox.Accepted || ex.Outcome != outbox.Accepted {
-				expect(t, ex, c.outcome, c.reason)
+				expect(t, ex, c.outcome, c.code)
 			} else if ex.Task.ID != c.task || ex.Others != nil || len(ex.Task.Artifacts) != 1 {
 				t.Errorf("got task %+v and others %v, want %s with its artifact", ex.Task, ex.Others, c.task)
 			}
@@ -290,7 +290,7 @@ func TestHistoryLength(t *testing.T) {
 		name    string
 		cap     int
 		history []string
-		reason  string
+		code    string
 		asked   []int64
 	}{
 		{"a cap of 100, shorter histories", 100, history(3), "MessageNotFound", []int64{1000, 100, 100}},
@@ -299,7 +299,7 @@ func TestHistoryLength(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			l := &listingAgent{tasks: []listedTask{{id: "t-1", context: "c-1", history: c.history}}, maxHistory: c.cap}
-			expect(t, connect(t, l.open(t)).FindTask(t.Context(), query), outbox.Absent, c.reason)
+			expect(t, connect(t, l.open(t)).FindTask(t.Context(), query), outbox.Absent, c.code)
 			var asked []int64
 			for _, r := range l.requests {
 				asked = append(asked, r.param("historyLength").Int())

@@ -86,7 +86,7 @@ func TestSendMessage_eventStream(t *testing.T) {
 	for _, c := range []struct {
 		name, body string
 		outcome    outbox.Outcome
-		reason     string
+		code       string
 		hasTask    bool
 	}{
 		{"a task", task, outbox.Accepted, "", true},
@@ -107,7 +107,7 @@ func TestSendMessage_eventStream(t *testing.T) {
 				_, _ = w.Write([]byte(strings.ReplaceAll(c.body, "$ID", r.id())))
 			})
 			ex := send(t, connect(t, a))
-			expect(t, ex, c.outcome, c.reason)
+			expect(t, ex, c.outcome, c.code)
 			if (ex.Task != nil) != c.hasTask {
 				t.Errorf("got task %+v", ex.Task)
 			}
@@ -117,7 +117,7 @@ func TestSendMessage_eventStream(t *testing.T) {
 
 // A direct reply ends a Delegation. So it has to be a message, of the agent, and not the one that was sent.
 func TestSendMessage_reply(t *testing.T) {
-	for _, c := range []struct{ name, result, text, reason string }{
+	for _, c := range []struct{ name, result, text, code string }{
 		{"of A2A 1.0", `{"message":{"messageId":"r-1","role":"ROLE_AGENT","parts":[{"text":"Posted."},{"text":"Bye."}]}}`,
 			"Posted.\nBye.", ""},
 		{"of A2A 0.3", `{"kind":"message","messageId":"r-1","role":"agent","parts":[{"kind":"text","text":"Posted."}]}`,
@@ -136,8 +136,8 @@ func TestSendMessage_reply(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			ex := send(t, connect(t, serveBody(t, 200, rpcResult(c.result))))
-			if c.reason != "" {
-				expect(t, ex, outbox.Ambiguous, c.reason)
+			if c.code != "" {
+				expect(t, ex, outbox.Ambiguous, c.code)
 				return
 			}
 			expect(t, ex, outbox.Accepted, "")
@@ -188,7 +188,7 @@ func TestSendMessage_replyNamesTask(t *testing.T) {
 
 // What names no task and no reply proves nothing: the agent may work.
 func TestSendMessage_unusableResults(t *testing.T) {
-	for _, c := range []struct{ name, body, taskID, reason string }{
+	for _, c := range []struct{ name, body, taskID, code string }{
 		{"the id is another request's", `{"jsonrpc":"2.0","id":"other","result":` + working + `}`, "", "ForeignResponse"},
 		{"the id is a number", `{"jsonrpc":"2.0","id":1,"result":` + working + `}`, "", "ForeignResponse"},
 		{"the task is another than the message's", rpcResult(working), "t-9", "ForeignTask"},
@@ -211,7 +211,7 @@ func TestSendMessage_unusableResults(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			client := connect(t, serveBody(t, 200, c.body))
 			ex := client.SendMessage(t.Context(), tokenUntil(t, time.Now().Add(patience)), newMessage(c.taskID))
-			expect(t, ex, outbox.Ambiguous, c.reason)
+			expect(t, ex, outbox.Ambiguous, c.code)
 		})
 	}
 }
@@ -221,7 +221,7 @@ func TestSendMessage_statuses(t *testing.T) {
 	for _, c := range []struct {
 		status  int
 		outcome outbox.Outcome
-		reason  string
+		code    string
 	}{
 		{202, outbox.Ambiguous, "UnexpectedStatus"},
 		{204, outbox.Ambiguous, "UnexpectedStatus"},
@@ -246,7 +246,7 @@ func TestSendMessage_statuses(t *testing.T) {
 			t.Run(fmt.Sprintf("%d over %s", c.status, name), func(t *testing.T) {
 				a := serveBody(t, c.status, "<html>"+content+"</html>", "Content-Type", "text/html", "Retry-After", "7")
 				ex := send(t, connect(t, a, adapt))
-				expect(t, ex, c.outcome, c.reason)
+				expect(t, ex, c.outcome, c.code)
 				if ex.RetryAfter != 7*time.Second || a.count() != 1 {
 					t.Errorf("got Retry-After %s and %d messages", ex.RetryAfter, a.count())
 				}
@@ -318,7 +318,7 @@ func TestSendMessage_connections(t *testing.T) {
 		agent   *testAgent
 		adapt   func(*Config)
 		outcome outbox.Outcome
-		reason  string
+		code    string
 	}{
 		{"the port is closed", unused(t), nil, outbox.NotSent, "ConnectionFailed"},
 		{"the host is unknown", unused(t), dial(&net.OpError{Op: "dial", Err: &net.DNSError{Err: "no such host"}}),
@@ -340,7 +340,7 @@ func TestSendMessage_connections(t *testing.T) {
 			if adapt == nil {
 				adapt = func(*Config) {}
 			}
-			expect(t, send(t, connect(t, c.agent, adapt)), c.outcome, c.reason)
+			expect(t, send(t, connect(t, c.agent, adapt)), c.outcome, c.code)
 		})
 	}
 }
@@ -431,7 +431,7 @@ func TestSendMessage_clientCertificates(t *testing.T) {
 		issuer  *pki.Authority
 		trusted *pki.Authority
 		outcome outbox.Outcome
-		reason  string
+		code    string
 	}{
 		{"accepted", ours, ours, outbox.Accepted, ""},
 		{"missing", nil, ours, outbox.NotSent, "TLSFailed"},
@@ -459,7 +459,7 @@ func TestSendMessage_clientCertificates(t *testing.T) {
 							config.TLS.Certificates = []tls.Certificate{c.issuer.Issue(t, "operator").TLS}
 						}
 					}
-					expect(t, send(t, connect(t, a)), c.outcome, c.reason)
+					expect(t, send(t, connect(t, a)), c.outcome, c.code)
 				})
 			}
 		}
@@ -542,6 +542,10 @@ func TestSendMessage_credentials(t *testing.T) {
 				"CredentialsUnavailable")
 		})
 	}
+	t.Run("are refused by the token endpoint", func(t *testing.T) {
+		refuse := func(*http.Request) error { return fmt.Errorf("HTTP 401: %w", auth.ErrClientRefused) }
+		expect(t, send(t, connect(t, a, func(c *Config) { c.Authorize = refuse })), outbox.NotSent, outbox.CodeCredentialsRefused)
+	})
 	t.Run("can't change where the message goes", func(t *testing.T) {
 		ex := send(t, connect(t, a, func(c *Config) {
 			c.Authorize = func(r *http.Request) error {

@@ -32,7 +32,7 @@ const (
 // ends. It calls notify when the stream is open, and for each event except pieces of artifacts. An event only says that
 // the task should be read: streams lose, repeat and reorder events, and end cleanly in the middle of a task.
 //
-// Accepted says that a stream was open and ended; without a reason if it ended cleanly. Other outcomes are the agent's
+// Accepted says that a stream was open and ended; without a code if it ended cleanly. Other outcomes are the agent's
 // error, before or on the stream. Agents also say Absent of tasks that exist but aren't running.
 func (c *Client) Subscribe(ctx context.Context, taskID string, notify func()) outbox.Exchange {
 	req, err := c.encode(ctx, &a2a.SubscribeToTaskRequest{ID: a2a.TaskID(taskID)})

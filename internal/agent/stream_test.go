@@ -73,7 +73,7 @@ func TestSubscribe(t *testing.T) {
 		agent   *testAgent
 		adapt   func(*Config)
 		outcome outbox.Outcome
-		reason  string
+		code    string
 		// notified counts the opening too.
 		notified int32
 	}{
@@ -109,9 +109,9 @@ func TestSubscribe(t *testing.T) {
 			client.streamIdle = 100 * time.Millisecond
 			var notified atomic.Int32
 			ex := client.Subscribe(t.Context(), "t-1", func() { notified.Add(1) })
-			if ex.Outcome != c.outcome || ex.Code != c.reason || notified.Load() != c.notified || strings.Contains(ex.Detail,
+			if ex.Outcome != c.outcome || ex.Code != c.code || notified.Load() != c.notified || strings.Contains(ex.Detail,
 				secret) {
-				t.Errorf("got %+v and %d notifications, want %s %q and %d", ex, notified.Load(), c.outcome, c.reason, c.notified)
+				t.Errorf("got %+v and %d notifications, want %s %q and %d", ex, notified.Load(), c.outcome, c.code, c.notified)
 			}
 		})
 	}
