@@ -235,20 +235,20 @@ func TestExplain(t *testing.T) {
 	cases := []struct {
 		reference Reference
 		cause     error
-		reason    string
+		reason    v1alpha1.Reason
 		named     []string
 	}{
-		{ofSecret, ErrNotFound, "SecretNotFound", []string{`Secret "finance-token"`, `key "token"`, "kubectl create secret generic -n books finance-token --from-file=token=FILE"}},
-		{ofSecret, ErrKeyNotFound, "SecretInvalid", []string{`Secret "finance-token"`, `key "token"`, ": kubectl create secret generic -n books finance-token --from-file=token=FILE --dry-run=client -o json | kubectl patch secret -n books finance-token --patch-file=/dev/stdin"}},
-		{ofSecret, errValueInvalid, "SecretInvalid", []string{`Secret "finance-token"`, `key "token"`, "line break"}},
-		{ofConfigMap, ErrNotFound, "ConfigMapNotFound", []string{`ConfigMap "ca"`, `key "ca.crt"`, "kubectl create configmap -n books ca --from-file=ca.crt=FILE"}},
-		{Reference{Kind: KindSecret, Name: "x $(reboot)", Keys: []string{"token"}}, ErrNotFound, "SecretNotFound", []string{"no Secret can have this name"}},
-		{Reference{Kind: KindSecret, Name: "x", Keys: []string{"t; reboot"}}, ErrKeyNotFound, "SecretInvalid", []string{"no Secret can have this name and key"}},
-		{ofConfigMap, errAuthoritiesInvalid, "ConfigMapInvalid", []string{`ConfigMap "ca"`, "PEM", "| kubectl patch configmap -n books ca --patch-file=/dev/stdin"}},
-		{ofAccount, apierrors.NewNotFound(corev1.Resource("serviceaccounts"), "robot"), "ServiceAccountNotFound", []string{"kubectl create serviceaccount -n books robot"}},
-		{ofSecret, ErrUnreadable, "SecretForbidden", []string{`Secret "finance-token"`, "kubectl create rolebinding -n books", SecretReaderRole, defaultOperator}},
-		{ofAccount, apierrors.NewForbidden(corev1.Resource("serviceaccounts"), "robot", nil), "ServiceAccountTokenForbidden", []string{`"robot"`, "serviceaccounts/token", "kubectl create rolebinding -n books", tokenRole}},
-		{ofAccount, ErrAudience, "ServiceAccountTokenRefused", []string{`"robot"`, "audience"}},
+		{ofSecret, ErrNotFound, v1alpha1.ReasonObjectNotFound, []string{`Secret "finance-token"`, `key "token"`, "kubectl create secret generic -n books finance-token --from-file=token=FILE"}},
+		{ofSecret, ErrKeyNotFound, v1alpha1.ReasonObjectNotFound, []string{`Secret "finance-token"`, `key "token"`, ": kubectl create secret generic -n books finance-token --from-file=token=FILE --dry-run=client -o json | kubectl patch secret -n books finance-token --patch-file=/dev/stdin"}},
+		{ofSecret, errValueInvalid, v1alpha1.ReasonAuthenticationFailed, []string{`Secret "finance-token"`, `key "token"`, "line break"}},
+		{ofConfigMap, ErrNotFound, v1alpha1.ReasonObjectNotFound, []string{`ConfigMap "ca"`, `key "ca.crt"`, "kubectl create configmap -n books ca --from-file=ca.crt=FILE"}},
+		{Reference{Kind: KindSecret, Name: "x $(reboot)", Keys: []string{"token"}}, ErrNotFound, v1alpha1.ReasonObjectNotFound, []string{"no Secret can have this name"}},
+		{Reference{Kind: KindSecret, Name: "x", Keys: []string{"t; reboot"}}, ErrKeyNotFound, v1alpha1.ReasonObjectNotFound, []string{"no Secret can have this name and key"}},
+		{ofConfigMap, errAuthoritiesInvalid, v1alpha1.ReasonAuthenticationFailed, []string{`ConfigMap "ca"`, "PEM", "| kubectl patch configmap -n books ca --patch-file=/dev/stdin"}},
+		{ofAccount, apierrors.NewNotFound(corev1.Resource("serviceaccounts"), "robot"), v1alpha1.ReasonObjectNotFound, []string{"kubectl create serviceaccount -n books robot"}},
+		{ofSecret, ErrUnreadable, v1alpha1.ReasonAccessDenied, []string{`Secret "finance-token"`, "kubectl create rolebinding -n books", SecretReaderRole, defaultOperator}},
+		{ofAccount, apierrors.NewForbidden(corev1.Resource("serviceaccounts"), "robot", nil), v1alpha1.ReasonAccessDenied, []string{`"robot"`, "serviceaccounts/token", "kubectl create rolebinding -n books", tokenRole}},
+		{ofAccount, ErrAudience, v1alpha1.ReasonAuthenticationFailed, []string{`"robot"`, "audience"}},
 	}
 	for _, c := range cases {
 		err := keeper().Explain(bearer(), &c.reference, c.cause)

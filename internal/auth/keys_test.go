@@ -135,13 +135,13 @@ func TestPublicKeys(t *testing.T) {
 	for _, c := range []struct {
 		name, namespace, key, value string
 		want                        error
-		reason                      string
+		reason                      v1alpha1.Reason
 	}{
 		{"a JWK set", "books", "token", cardtest.Set(t, s), nil, ""},
 		{"PEM", "books", "token", s.PEM(t), nil, ""},
-		{"no keys", "books", "token", "s3cr3t", errKeys, "SecretInvalid"},
-		{"another key of the Secret", "books", "Token", s.PEM(t), ErrKeyNotFound, "SecretInvalid"},
-		{"another namespace", "hr", "token", s.PEM(t), ErrNotFound, "SecretNotFound"},
+		{"no keys", "books", "token", "s3cr3t", errKeys, v1alpha1.ReasonAuthenticationFailed},
+		{"another key of the Secret", "books", "Token", s.PEM(t), ErrKeyNotFound, v1alpha1.ReasonObjectNotFound},
+		{"another namespace", "hr", "token", s.PEM(t), ErrNotFound, v1alpha1.ReasonObjectNotFound},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			k := keeper(secret(c.namespace, "finance-token", map[string]string{c.key: c.value}))

@@ -180,7 +180,7 @@ func redactTokenError(err error, secret v1alpha1.KeyReference) error {
 		switch {
 		case status >= 300 && status < 400:
 			text += ": redirects are not followed, give its final URL in spec.authentication.oauth2.tokenURL"
-		case status < 500 && status != http.StatusTooManyRequests:
+		case status < 500 && status != http.StatusRequestTimeout && status != http.StatusTooManyRequests:
 			return fmt.Errorf("%s: %w: check spec.authentication.oauth2 and key %s of Secret %s",
 				text, ErrClientRefused, secret.Key, secret.Name)
 		}

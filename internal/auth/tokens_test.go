@@ -164,6 +164,26 @@ func TestOAuth2(t *testing.T) {
 	}
 }
 
+// Only a refusal of the client needs a person. The other failures of a token endpoint can end without one.
+func TestOAuth2ReportsARefusedClient(t *testing.T) {
+	for status, want := range map[int]bool{
+		http.StatusBadRequest: true, http.StatusUnauthorized: true, http.StatusForbidden: true,
+		http.StatusRequestTimeout: false, http.StatusTooManyRequests: false, http.StatusServiceUnavailable: false,
+	} {
+		t.Run(http.StatusText(status), func(t *testing.T) {
+			i := newIssuer(t)
+			i.answer = func(w http.ResponseWriter, _ *http.Request) { refuse(w, status, "invalid_client") }
+			k, _ := clocked(clientSecret)
+			creds := read(t, k, i.client(nil))
+			for range 2 { // the second call gets the cached error
+				if err := creds.Authorize(request(t)); err == nil || errors.Is(err, ErrClientRefused) != want {
+					t.Errorf("got %v; want a refusal of the client: %t", err, want)
+				}
+			}
+		})
+	}
+}
+
 // A token is refreshed in the background after four fifths of its life.
 func TestATokenIsKeptAndRenewed(t *testing.T) {
 	i := newIssuer(t)
