@@ -49,6 +49,24 @@ func TestMessageID(t *testing.T) {
 	}
 }
 
+func TestSentMessageIDHasTheNamespaceOnce(t *testing.T) {
+	for name, owner := range map[string]string{
+		"agentRef has no namespace": "", "agentRef names the schedule's namespace": "books", "agentRef names another namespace": "agents",
+	} {
+		t.Run(name, func(t *testing.T) {
+			b := hourly(t)
+			b.s.Spec.Template.Spec.AgentRef.Namespace = owner
+			run := b.decide("2026-03-02T07:00Z").Create
+			if got, want := outbox.SentMessageID(run), "books/month/2026-03-02T07:00Z"; got != want {
+				t.Errorf("the run is sent as %q, want %q", got, want)
+			}
+			if plan := Decide(Input{Now: at(t, "2026-03-02T07:20Z"), Schedule: b.s, Taken: run}); len(plan.Events) > 0 {
+				t.Errorf("a schedule that was created again doesn't recognize the run: %v", plan.Events)
+			}
+		})
+	}
+}
+
 func TestNewRun(t *testing.T) {
 	b := hourly(t).with(func(s *v1alpha1.DelegationSchedule) {
 		s.Spec.Template.Metadata = v1alpha1.RunMetadata{Labels: map[string]string{"team": "books"}, Annotations: map[string]string{"why": "close"}}
@@ -58,7 +76,7 @@ func TestNewRun(t *testing.T) {
 		d.Annotations["why"] != "close" || d.Annotations[v1alpha1.ScheduledTimeAnnotation] != "2026-03-02T07:00:00Z" || !metav1.IsControlledBy(d, b.s) {
 		t.Errorf("%+v", d.ObjectMeta)
 	}
-	if _, shared := b.s.Spec.Template.Metadata.Labels[v1alpha1.ScheduleLabel]; shared || b.s.Spec.Template.Spec.MessageID != "" {
+	if _, shared := b.s.Spec.Template.Metadata.Labels[v1alpha1.ScheduleLabel]; shared {
 		t.Error("the template was changed")
 	}
 }
@@ -120,14 +138,15 @@ func TestHistoryLimitsPruneRuns(t *testing.T) {
 }
 
 func TestScheduledTimeInText(t *testing.T) {
+	const invalid = string(v1alpha1.ReasonInvalidSpec)
 	const others = `{"a":{"b":1}} {{ .Values.x }} ${{ github.sha }} {{range 9999999999}}x{{end}} {{ .ScheduledTimeout }} {{`
 	for text, want := range map[string]string{
 		`at {{ .ScheduledTime }}`: "at 2026-03-02T08:00:00+01:00",
 		`{{.ScheduledTime.Format "January 2006"}}, {{ .ScheduledTime.Format "15:04" }}`: "March 2026, 08:00",
 		others:                               others,
-		`{{ .ScheduledTime | date "2006" }}`: ReasonInvalidTemplate,
-		`{{ (.ScheduledTime.AddDate 0 -1 0).Format "2006" }}`: ReasonInvalidTemplate,
-		`{{ .scheduledTime }}`:                                ReasonInvalidTemplate,
+		`{{ .ScheduledTime | date "2006" }}`: invalid,
+		`{{ (.ScheduledTime.AddDate 0 -1 0).Format "2006" }}`: invalid,
+		`{{ .scheduledTime }}`:                                invalid,
 	} {
 		b := hourly(t).cron("@hourly", "Europe/Berlin")
 		template := b.s.Spec.Template.Spec.Message.Parts[0].Text
