@@ -19,11 +19,13 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/rest"
 	"k8s.io/utils/clock"
+	clocktesting "k8s.io/utils/clock/testing"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/agent"
 	"github.com/delegation-dev/delegation-operator/internal/auth"
+	"github.com/delegation-dev/delegation-operator/internal/conditions"
 )
 
 func TestAgentViewExplainsWhyAnAgentIsUnusable(t *testing.T) {
@@ -34,7 +36,8 @@ func TestAgentViewExplainsWhyAnAgentIsUnusable(t *testing.T) {
 		name   string
 		change func(*v1alpha1.RemoteAgent, *v1alpha1.Delegation)
 		// reason is why the agent can't be used; empty if it can. The message to the user has to name some words, and no others.
-		reason, names, hides string
+		reason       v1alpha1.Reason
+		names, hides string
 	}{
 		{"a Delegation may use an agent of another namespace", func(*v1alpha1.RemoteAgent, *v1alpha1.Delegation) {}, "", "", ""},
 		{"it may not after the owner withdrew the permission", func(ra *v1alpha1.RemoteAgent, _ *v1alpha1.Delegation) {
@@ -45,13 +48,13 @@ func TestAgentViewExplainsWhyAnAgentIsUnusable(t *testing.T) {
 		}, "", "", ""},
 		{"the owner learns what is wrong with the agent", func(ra *v1alpha1.RemoteAgent, d *v1alpha1.Delegation) {
 			ra.Spec.Authentication, d.Namespace = bearerFrom("vault", "token"), ra.Namespace
-		}, "SecretNotFound", "vault", ""},
+		}, "ObjectNotFound", "vault", ""},
 		{"others only learn the reason", func(ra *v1alpha1.RemoteAgent, _ *v1alpha1.Delegation) {
 			ra.Spec.Authentication = bearerFrom("vault", "token")
-		}, "SecretNotFound", "ask its owner", "vault"},
+		}, "ObjectNotFound", "ask its owner", "vault"},
 		{"a message without an extension that the agent requires isn't sent", func(ra *v1alpha1.RemoteAgent, d *v1alpha1.Delegation) {
 			ra.Status.Card, d.Spec.Message.Extensions = &v1alpha1.CardStatus{RequiredExtensions: []string{extension}}, []string{"other"}
-		}, v1alpha1.ReasonExtensionRequired, extension, ""},
+		}, v1alpha1.ReasonInvalidSpec, extension, ""},
 		{"a message with the extension is sent", func(ra *v1alpha1.RemoteAgent, d *v1alpha1.Delegation) {
 			ra.Status.Card, d.Spec.Message.Extensions = &v1alpha1.CardStatus{RequiredExtensions: []string{extension}}, []string{extension}
 		}, "", "", ""},
@@ -73,7 +76,7 @@ func TestAgentViewExplainsWhyAnAgentIsUnusable(t *testing.T) {
 			switch {
 			case err != nil:
 				t.Fatal(err)
-			case (v.Problem == nil) != (s.reason == "") || (v.client == nil) != (s.reason != "" && s.reason != v1alpha1.ReasonExtensionRequired):
+			case (v.Problem == nil) != (s.reason == "") || (v.client == nil) != (s.reason != "" && s.reason != v1alpha1.ReasonInvalidSpec):
 				t.Fatalf("problem %+v, client %p; want %q", v.Problem, v.client, s.reason)
 			case v.Problem == nil && !v.IsShared && ra.Spec.AllowedNamespaces.From == v1alpha1.NamespacesFromAll:
 				t.Error("the agent isn't known to be shared")
@@ -131,11 +134,14 @@ func TestForbiddenAgentsLookLikeMissingOnes(t *testing.T) {
 	c.newAgent(forbidden, "http://127.0.0.1:1", nil)
 	// No watch tells a manager of some namespaces about the others.
 	c.Agents.Namespaces = []string{forbidden, empty, own}
-	status := map[string]string{}
+	status, now := map[string]string{}, clocktesting.NewFakeClock(time.Now())
+	c.Clock = now
 	for _, ns := range []string{forbidden, empty} {
 		d := newDelegation(own, ns)
 		d.Name = ns
 		c.create(d)
+		c.pass(d)
+		now.Step(conditions.MissingGrace)
 		if again := c.pass(d).RequeueAfter; again != unwatchedRetry {
 			t.Errorf("the RemoteAgent is looked for again after %s, want %s", again, unwatchedRetry)
 		}
@@ -196,7 +202,7 @@ func TestLastClientCancelsTasksAfterTheSecretIsDeleted(t *testing.T) {
 			a := &Agents{clients: map[types.UID]*agentClient{"uid-1": {Client: &agent.Client{}, endpoint: digestEndpoint(last)}}}
 			ra := &v1alpha1.RemoteAgent{ObjectMeta: metav1.ObjectMeta{UID: "uid-1", DeletionTimestamp: s.deleted, Finalizers: []string{"f"}}}
 			ra.Spec.Verification, ra.Status.Endpoint = s.verification, s.endpoint
-			meta.SetStatusCondition(&ra.Status.Conditions, metav1.Condition{Type: v1alpha1.ConditionReady, Status: metav1.ConditionFalse, Reason: "SecretNotFound"})
+			meta.SetStatusCondition(&ra.Status.Conditions, metav1.Condition{Type: v1alpha1.ConditionReady, Status: metav1.ConditionFalse, Reason: "ObjectNotFound"})
 			d := &v1alpha1.Delegation{ObjectMeta: metav1.ObjectMeta{DeletionTimestamp: &now, Finalizers: []string{v1alpha1.DeliveryFinalizer}}}
 			v, err := a.viewOf(t.Context(), ra, d)
 			if err != nil || (v.client != nil) != s.want || (v.Problem == nil) != s.want {
@@ -287,7 +293,7 @@ func TestServiceAccountTokens(t *testing.T) {
 	t.Run("a missing ServiceAccount is named", func(t *testing.T) {
 		ra, _ := newAgent(audience, false)
 		_, err := check(t, c.Agents.Credentials, ra)
-		if p := explainAuth(err); p == nil || p.Reason != "ServiceAccountNotFound" || !(&RemoteAgentReconciler{Agents: c.Agents}).judgeAuth(err).needsRetry {
+		if p := explainAuth(err); p == nil || p.Reason != v1alpha1.ReasonObjectNotFound || !strings.Contains(p.Message, `ServiceAccount "robot"`) || !(&RemoteAgentReconciler{Agents: c.Agents}).judgeAuth(err).needsRetry {
 			t.Errorf("%v, explained %+v", err, p)
 		}
 	})

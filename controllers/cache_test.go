@@ -46,22 +46,28 @@ func done() *v1alpha1.Delegation {
 			ManagedFields:   []metav1.ManagedFieldsEntry{{Manager: "kubectl"}},
 		},
 		Spec: v1alpha1.DelegationSpec{
-			AgentRef: v1alpha1.AgentReference{Namespace: "ledger", Name: "reconciler"}, MessageID: "uid-1", ContextID: "c-uid-1",
-			Message:                 v1alpha1.MessageTemplate{Parts: []v1alpha1.Part{{Text: ptr.To("Reconcile")}, {ValueFrom: &v1alpha1.ValueSource{SecretKeyRef: &v1alpha1.KeyReference{Name: "s", Key: "k"}}}}},
-			Refines:                 []v1alpha1.DelegationReference{{Name: "before"}},
-			TTLSecondsAfterFinished: ptr.To[int32](60),
+			MessageID: "uid-1",
+			JobSpec: v1alpha1.JobSpec{
+				AgentRef: v1alpha1.AgentReference{Namespace: "ledger", Name: "reconciler"}, ContextID: "c-uid-1",
+				Message:                 v1alpha1.MessageTemplate{Parts: []v1alpha1.Part{{Text: ptr.To("Reconcile")}, {ValueFrom: &v1alpha1.ValueSource{SecretKeyRef: &v1alpha1.KeyReference{Name: "s", Key: "k"}}}}},
+				Refines:                 []v1alpha1.DelegationReference{{Name: "before"}},
+				TTLSecondsAfterFinished: ptr.To[int32](60),
+			},
 		},
 		Status: v1alpha1.DelegationStatus{
 			ObservedGeneration: 2, Phase: v1alpha1.PhaseCompleted, TaskID: "t-1", ContextID: "c-uid-1", State: v1alpha1.TaskStateCompleted,
-			StateMessage: "done", StateTime: &metav1.MicroTime{Time: at.Time}, BodyDigest: "sha256:b", Attempts: 1,
-			FirstAttemptTime: &at, LastAttemptTime: &at, StartTime: &at, CompletionTime: &at, MessageID: "uid-1",
-			Questions:  []v1alpha1.Question{{Number: 1, Time: at, Preview: "Which account?", Reply: &v1alpha1.Reply{Name: "reply", UID: "uid-2", Time: &at}}},
-			Results:    v1alpha1.Results{Artifacts: []v1alpha1.ArtifactStatus{{Name: "report", Text: "balanced"}}},
-			Duplicates: []v1alpha1.DuplicateTask{{TaskID: "t-2", Canceled: true}},
+			StateMessage: "done", StateTime: &metav1.MicroTime{Time: at.Time}, Attempts: 1,
+			StartTime: &at, CompletionTime: &at, Result: v1alpha1.Result{Artifact: "report", Preview: "balanced"},
+			Questions: []v1alpha1.Question{{Number: 1, Time: at, Preview: "Which account?", Reply: &v1alpha1.Reply{Name: "reply", UID: "uid-2", Time: &at}}},
+			Results:   v1alpha1.Results{Artifacts: []v1alpha1.ArtifactStatus{{Name: "report", Text: "balanced"}}},
+			Delivery: v1alpha1.DeliveryStatus{
+				MessageID: "books/uid-1", State: v1alpha1.DeliveryAccepted, FirstAttemptTime: &at, LastAttemptTime: &at,
+				Duplicates: []v1alpha1.DuplicateTask{{TaskID: "t-2", Canceled: true}},
+			},
 			Conditions: []metav1.Condition{
-				{Type: v1alpha1.ConditionDelivered, Status: metav1.ConditionTrue, Reason: "Bound", Message: "the message is with task t-1", LastTransitionTime: at},
+				{Type: v1alpha1.ConditionDelivered, Status: metav1.ConditionTrue, Reason: "Accepted", Message: "the message is with task t-1", LastTransitionTime: at},
 				{Type: v1alpha1.ConditionReady, Status: metav1.ConditionTrue, Reason: "Completed", LastTransitionTime: at},
-				{Type: v1alpha1.ConditionFinished, Status: metav1.ConditionTrue, Reason: "Completed", LastTransitionTime: at},
+				{Type: v1alpha1.ConditionSucceeded, Status: metav1.ConditionTrue, Reason: "Completed", LastTransitionTime: at},
 			},
 		},
 	}
@@ -75,10 +81,10 @@ func fail(d *v1alpha1.Delegation) {
 
 // failRetry makes the job of done one whose second message was never delivered.
 func failRetry(d *v1alpha1.Delegation) {
-	d.Annotations[v1alpha1.AttemptAnnotation], d.Spec.RetryRequest = retryJournal, &v1alpha1.RetryRequest{Number: 1, MessageID: "uid-1"}
+	d.Annotations[v1alpha1.AttemptAnnotation], d.Spec.RetryRequest = retryJournal, &v1alpha1.RetryRequest{Number: 1, MessageID: "books/uid-1"}
 	s := &d.Status
 	s.Phase, s.TaskID, s.State, s.Questions = v1alpha1.PhaseUndelivered, "", "", nil
-	s.Delivery.Retry, s.Delivery.MessageID, s.RetryHistory = 1, "uid-1-retry-1", []v1alpha1.RetryRecord{{MessageID: "uid-1", TaskID: "t-1", Time: d.CreationTimestamp}}
+	s.Delivery.Retry, s.Delivery.MessageID, s.RetryHistory = 1, "books/uid-1-retry-1", []v1alpha1.RetryRecord{{MessageID: "books/uid-1", TaskID: "t-1", Time: d.CreationTimestamp}}
 }
 
 // finishedVariants are finished Delegations, by what is special about them.
@@ -95,7 +101,8 @@ var finishedVariants = map[string]func(*v1alpha1.Delegation){
 	"being deleted":       func(d *v1alpha1.Delegation) { d.DeletionTimestamp = &metav1.Time{Time: time.Unix(1e9, 0)} },
 	"never sent": func(d *v1alpha1.Delegation) {
 		d.Annotations, d.Finalizers, d.Status.TaskID, d.Status.Attempts, d.Status.Phase = nil, nil, "", 0, v1alpha1.PhaseRejected
-		d.Status.Conditions[1].Status, d.Status.Conditions[1].Reason = metav1.ConditionFalse, v1alpha1.ReasonMessageIDInUse
+		d.Status.Delivery = v1alpha1.DeliveryStatus{}
+		d.Status.Conditions[1].Status, d.Status.Conditions[1].Reason = metav1.ConditionFalse, string(v1alpha1.ReasonMessageIDInUse)
 	},
 	"journalled without an outcome": func(d *v1alpha1.Delegation) {
 		d.Status.TaskID, d.Status.Attempts, d.Status.Phase = "", 0, v1alpha1.PhaseUndelivered
@@ -304,6 +311,9 @@ func TestWritesToFinishedDelegationsEraseNothing(t *testing.T) {
 			c.pass(d)
 		}, func(want *v1alpha1.Delegation) {
 			want.Spec.Suspend, want.Generation, want.Status.ObservedGeneration = true, 2, 2
+			for i := range want.Status.Conditions {
+				want.Status.Conditions[i].ObservedGeneration = 2
+			}
 		}},
 		{"after a deletion", func(d *v1alpha1.Delegation) {
 			c.must(c.Client.Delete(t.Context(), d))

@@ -231,7 +231,7 @@ func TestQueuedMessageUsesTheCurrentAgent(t *testing.T) {
 			c.makeReady(ra)
 		}, "", ""},
 		{"the card isn't signed any more", func(ra *v1alpha1.RemoteAgent, _ *corev1.Secret) {
-			ra.Status.Conditions[0].Status, ra.Status.Conditions[0].Reason = metav1.ConditionFalse, "CardUnsigned"
+			ra.Status.Conditions[0].Status, ra.Status.Conditions[0].Reason = metav1.ConditionFalse, "CardUntrusted"
 			c.writeStatusOf(ra)
 		}, "", ""},
 		{"the agent has another endpoint", func(ra *v1alpha1.RemoteAgent, _ *corev1.Secret) {
@@ -425,7 +425,7 @@ func TestCallsEndInAShutdown(t *testing.T) {
 		})
 		ra := &v1alpha1.RemoteAgent{ObjectMeta: metav1.ObjectMeta{Namespace: "books", Name: "agent", UID: "uid-1"}, Spec: specOf("http://finance.example.com")}
 		ra.Status.Endpoint = &ra.Spec.Interfaces[0]
-		ra.Status.Conditions = []metav1.Condition{{Type: v1alpha1.ConditionReady, Status: metav1.ConditionFalse, Reason: "SecretNotFound"}}
+		ra.Status.Conditions = []metav1.Condition{{Type: v1alpha1.ConditionReady, Status: metav1.ConditionFalse, Reason: "ObjectNotFound"}}
 		last, err := agent.New(agent.Config{Network: agent.Network{DialContext: pipe.Serve(t, silent)}, Interface: *ra.Status.Endpoint})
 		if err != nil {
 			t.Fatal(err)

@@ -246,7 +246,7 @@ func (c *cluster) newAgent(namespace, url string, change func(*v1alpha1.RemoteAg
 func (c *cluster) makeReady(ra *v1alpha1.RemoteAgent) {
 	c.Helper()
 	ra.Status.ObservedGeneration, ra.Status.Endpoint = ra.Generation, &ra.Spec.Interfaces[0]
-	ra.Status.Conditions = []metav1.Condition{{Type: v1alpha1.ConditionReady, Status: metav1.ConditionTrue, Reason: "Ready", LastTransitionTime: metav1.Now()}}
+	ra.Status.Conditions = []metav1.Condition{{Type: v1alpha1.ConditionReady, Status: metav1.ConditionTrue, Reason: "AsExpected", LastTransitionTime: metav1.Now()}}
 	c.writeStatusOf(ra)
 }
 
@@ -260,9 +260,9 @@ func specOfCard(url string) v1alpha1.RemoteAgentSpec { return v1alpha1.RemoteAge
 // newDelegation returns a Delegation to the RemoteAgent agent of a namespace, which isn't created.
 func newDelegation(namespace, agentNamespace string) *v1alpha1.Delegation {
 	text := "Reconcile"
-	return &v1alpha1.Delegation{ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: "d"}, Spec: v1alpha1.DelegationSpec{
+	return &v1alpha1.Delegation{ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: "d"}, Spec: v1alpha1.DelegationSpec{JobSpec: v1alpha1.JobSpec{
 		AgentRef: v1alpha1.AgentReference{Name: "agent", Namespace: agentNamespace}, Message: v1alpha1.MessageTemplate{Parts: []v1alpha1.Part{{Text: &text}}},
-	}}
+	}}}
 }
 
 // eventually waits for what another goroutine brings about.

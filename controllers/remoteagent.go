@@ -201,7 +201,7 @@ func (r *RemoteAgentReconciler) planExamination(
 		r.retries.Forget(name)
 		after = r.refreshInterval(ra)
 	}
-	if end := conditions.GraceEnd(s.Conditions); !end.IsZero() {
+	if end := conditions.GraceEnd(s.Conditions); !end.IsZero() && ra.DeletionTimestamp == nil {
 		grace := max(end.Sub(r.Clock.Now()), time.Second)
 		return min(cmp.Or(after, grace), grace)
 	}

@@ -121,19 +121,29 @@ func (e *examination) inspect() (*v1alpha1.RemoteAgentStatus, verdict) {
 	return s, v
 }
 
-// want examines the RemoteAgent a minute later. Ready means that messages go to the endpoint. Any other reason means that there is none, and
+// examine gives the RemoteAgent its next status, and returns when the reconciler examines it again.
+func (e *examination) examine() time.Duration {
+	e.t.Helper()
+	s, after, err := e.r.examine(e.t.Context(), e.ra, nil)
+	if err != nil {
+		e.t.Fatal(err)
+	}
+	e.ra.Status = *s
+	return after
+}
+
+// want examines the RemoteAgent a minute later. AsExpected means that messages go to the endpoint. Any other reason means that there is none, and
 // that the message names what ends it.
 func (e *examination) want(reason, endpoint string, names ...string) {
 	e.t.Helper()
 	e.clock.SetTime(e.clock.Now().Add(time.Minute))
-	s, v := e.inspect()
-	e.r.report(s, v)
-	e.ra.Status = *s
+	after := e.examine()
+	s := &e.ra.Status
 	ready, got := meta.FindStatusCondition(s.Conditions, v1alpha1.ConditionReady), ""
 	if s.Endpoint != nil {
 		got = s.Endpoint.URL
 	}
-	isReady := reason == "Ready"
+	isReady := reason == "AsExpected"
 	if ready.Reason != reason || got != endpoint || (ready.Status == metav1.ConditionTrue) != isReady {
 		e.t.Fatalf("%s %q: %s; endpoint %q, want %s, %q", ready.Status, ready.Reason, ready.Message, got, reason, endpoint)
 	}
@@ -142,8 +152,8 @@ func (e *examination) want(reason, endpoint string, names ...string) {
 			e.t.Errorf("%q does not name %s", ready.Message, name)
 		}
 	}
-	if hasCard := isReady || reason == "NoUsableInterface"; !v.needsRetry && !isReady || hasCard != (s.Card != nil) {
-		e.t.Errorf("it is examined again: %t, card %+v", v.needsRetry, s.Card)
+	if hasCard := isReady || reason == "WrongEndpoint"; !isReady && (after == 0 || after > maxCardRetry) || hasCard != (s.Card != nil) {
+		e.t.Errorf("it is examined again after %s, card %+v", after, s.Card)
 	}
 	if isReady && (s.Card.Signature == nil || s.Card.Signature.Thumbprint == "") {
 		e.t.Errorf("the status doesn't name the key of the signature: %+v", s.Card)
@@ -156,25 +166,25 @@ func TestInvalidSignatures(t *testing.T) {
 	good, evil := cardOf(w.URL+"/a2a"), cardOf(w.URL+"/evil")
 	twice := append([]byte(`{"supportedInterfaces":[{"url":"`+w.URL+`/evil"}],`), owner.Signed(t, good)[1:]...)
 	for _, s := range []struct {
-		name   string
-		card   []byte
-		reason string
+		name string
+		card []byte
+		says string
 	}{
-		{"an unsigned card", []byte(evil), "CardUnsigned"},
-		{"a card with the signature of another one", cardtest.With(t, evil, owner.Entry(t, good, nil)), "CardSignatureInvalid"},
-		{"a card that a stranger signed", stranger.Signed(t, evil), "CardSignatureInvalid"},
-		{"a signed card with a second list of interfaces", twice, "CardSignatureInvalid"},
-		{"a document that isn't a card", []byte("<html>"), "CardUnavailable"},
-		{"a document that is too large", []byte(strings.Repeat("x", 1<<20+1)), "CardUnavailable"},
+		{"an unsigned card", []byte(evil), "is not signed"},
+		{"a card with the signature of another one", cardtest.With(t, evil, owner.Entry(t, good, nil)), "whether the card was changed"},
+		{"a card that a stranger signed", stranger.Signed(t, evil), "whether the card was changed"},
+		{"a signed card with a second list of interfaces", twice, "whether the card was changed"},
+		{"a document that isn't a card", []byte("<html>"), "JSON"},
+		{"a document that is too large", []byte(strings.Repeat("x", 1<<20+1)), "is not valid"},
 	} {
 		for format, keys := range map[string]string{"JWK set": cardtest.Set(t, owner), "PEM": owner.PEM(t)} {
 			t.Run(s.name+", with keys as "+format, func(t *testing.T) {
 				e := newExamination(t, w, keys, false)
 				for range 2 { // before and after a valid one
 					w.serveCard(s.card)
-					e.want(s.reason, "")
+					e.want("CardUntrusted", "", s.says)
 					w.serveCard(owner.Signed(t, good))
-					e.want("Ready", w.URL+"/a2a")
+					e.want("AsExpected", w.URL+"/a2a")
 				}
 			})
 		}
@@ -183,7 +193,7 @@ func TestInvalidSignatures(t *testing.T) {
 		e := newExamination(t, w, cardtest.Set(t, owner), false)
 		// The SDKs sign a card without the fields that they don't know, such as the url of an older card.
 		w.serveCard(cardtest.With(t, `{"name":"finance","url":"`+w.URL+`/evil"}`, owner.Entry(t, `{"name":"finance"}`, nil)))
-		e.want("NoUsableInterface", "")
+		e.want("WrongEndpoint", "")
 	})
 }
 
@@ -194,57 +204,57 @@ func TestCardKeys(t *testing.T) {
 	t.Run("a key is replaced by adding the new one first", func(t *testing.T) {
 		e := newExamination(t, w, cardtest.Set(t, old), false)
 		w.serveCard(old.Signed(t, card))
-		e.want("Ready", endpoint)
+		e.want("AsExpected", endpoint)
 		w.serveCard(renewed.Signed(t, card))
-		e.want("CardKeyUnknown", "", `"k2"`, `key "keys" of Secret "finance-keys" in namespace books`)
+		e.want("CardUntrusted", "", "unknown key", `"k2"`, `key "keys" of Secret "finance-keys" in namespace books`)
 		e.trust(cardtest.Set(t, old, renewed))
-		e.want("Ready", endpoint)
+		e.want("AsExpected", endpoint)
 		e.trust(cardtest.Set(t, renewed))
-		e.want("Ready", endpoint)
+		e.want("AsExpected", endpoint)
 		w.serveCard(nil)
-		e.want("Ready", endpoint) // the card is unavailable for a while
+		e.want("AsExpected", endpoint) // the card is unavailable for a while
 		e.trust(cardtest.Set(t, old))
-		e.want("CardUnavailable", "") // its key isn't trusted any more
+		e.want("CardUntrusted", "", "isn't trusted any more")
 	})
 	t.Run("published keys that were replaced are found immediately", func(t *testing.T) {
 		e := newExamination(t, w, "", true)
 		w.serveKeys("")
 		w.serveCard(old.Signed(t, card))
-		e.want("CardKeysUnavailable", "", "spec.verification.jwksURL")
+		e.want("AgentUnreachable", "", "spec.verification.jwksURL")
 		w.serveKeys(cardtest.Set(t, old))
-		e.want("Ready", endpoint)
+		e.want("AsExpected", endpoint)
 		w.serveCard(renewed.Signed(t, card))
 		w.serveKeys(cardtest.Set(t, renewed))
-		e.want("Ready", endpoint)
+		e.want("AsExpected", endpoint)
 	})
 	t.Run("while published keys are unavailable the endpoint stays, unless a kept key shows that the card is another one", func(t *testing.T) {
 		e := newExamination(t, w, "", true)
 		w.serveKeys(cardtest.Set(t, old))
 		w.serveCard(old.Signed(t, card))
-		e.want("Ready", endpoint)
+		e.want("AsExpected", endpoint)
 		w.serveKeys("")
 		for range 11 { // keys are kept for 10 minutes
-			e.want("Ready", endpoint)
+			e.want("AsExpected", endpoint)
 		}
 		w.serveCard([]byte(cardOf(w.URL + "/evil")))
-		e.want("Ready", endpoint)
+		e.want("AsExpected", endpoint)
 		w.serveKeys(cardtest.Set(t, old))
-		e.want("CardUnsigned", "")
+		e.want("CardUntrusted", "", "is not signed")
 		w.serveKeys("")
 		w.serveCard(renewed.Signed(t, cardOf(w.URL+"/evil")))
-		e.want("CardKeyUnknown", "", "spec.verification.jwksURL")
+		e.want("CardUntrusted", "", "unknown key", "spec.verification.jwksURL")
 	})
 	for name, set := range map[string]string{"an empty set": `{"keys":[]}`, "a set without public keys": `{"keys":[{"kty":"oct","k":"AAAA","kid":"k1"}]}`} {
 		t.Run(name+" withdraws the published keys after 10 minutes", func(t *testing.T) {
 			e := newExamination(t, w, "", true)
 			w.serveKeys(cardtest.Set(t, old))
 			w.serveCard(old.Signed(t, card))
-			e.want("Ready", endpoint)
+			e.want("AsExpected", endpoint)
 			w.serveKeys(set)
 			for range 9 {
-				e.want("Ready", endpoint)
+				e.want("AsExpected", endpoint)
 			}
-			e.want("CardKeyUnknown", "")
+			e.want("CardUntrusted", "", "unknown key")
 		})
 	}
 	t.Run("keys aren't fetched from where the card says", func(t *testing.T) {
@@ -253,9 +263,9 @@ func TestCardKeys(t *testing.T) {
 		e, header := newExamination(t, w, "", true), map[jose.HeaderKey]any{"jku": evil.URL + "/jwks.json"}
 		w.serveKeys(cardtest.Set(t, old))
 		w.serveCard(cardtest.With(t, card, renewed.Entry(t, card, header)))
-		e.want("CardKeyUnknown", "")
+		e.want("CardUntrusted", "", "unknown key")
 		w.serveCard(cardtest.With(t, card, old.Entry(t, card, header)))
-		e.want("Ready", endpoint)
+		e.want("AsExpected", endpoint)
 	})
 }
 
@@ -266,16 +276,16 @@ func TestSecretsWithCardKeys(t *testing.T) {
 	for _, s := range []struct {
 		name   string
 		change func(*examination)
-		reason string
+		reason v1alpha1.Reason
 	}{
-		{"a Secret without public keys", func(e *examination) { e.trust("s3cr3t") }, "SecretInvalid"},
-		{"a Secret that was deleted", func(e *examination) { e.ra.Spec.Verification.SecretRef.Name = "missing" }, "SecretNotFound"},
+		{"a Secret without public keys", func(e *examination) { e.trust("s3cr3t") }, v1alpha1.ReasonAuthenticationFailed},
+		{"a Secret that was deleted", func(e *examination) { e.ra.Spec.Verification.SecretRef.Name = "missing" }, v1alpha1.ReasonObjectNotFound},
 	} {
 		for how, isUnwatched := range map[string]bool{"waits for its watch": false, "is read again if it isn't watched": true} {
 			t.Run(s.name+" "+how, func(t *testing.T) {
 				e := newExamination(t, w, cardtest.Set(t, owner), false)
 				e.r.Agents.UnwatchedSecrets = isUnwatched
-				e.want("Ready", w.URL+"/a2a")
+				e.want("AsExpected", w.URL+"/a2a")
 				s.change(e)
 				status, v := e.inspect()
 				if v.problem == nil || v.problem.Reason != s.reason || v.needsRetry != isUnwatched || status.Endpoint == nil || strings.Contains(v.problem.Message, "s3cr3t") {
@@ -301,6 +311,46 @@ func TestSecretsWithCardKeys(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestMissingSecretStallsARemoteAgentAfterAMinute(t *testing.T) {
+	begin := func(t *testing.T) *examination {
+		e := newExamination(t, newCardServer(t), "t0ken", false)
+		e.ra.Spec = specOf("https://127.0.0.1:1")
+		e.ra.Spec.Authentication = bearerFrom("token", "token")
+		return e
+	}
+	// step examines the RemoteAgent after a pause, and checks when the next examination is planned.
+	step := func(e *examination, pause time.Duration, reason v1alpha1.Reason, next time.Duration) {
+		e.t.Helper()
+		e.clock.SetTime(e.clock.Now().Add(pause))
+		after, all := e.examine(), e.ra.Status.Conditions
+		isStalled := meta.IsStatusConditionTrue(all, v1alpha1.ConditionStalled)
+		if v1alpha1.ReadyReason(all) != reason || isStalled != (reason == v1alpha1.ReasonObjectNotFound) || after != next {
+			e.t.Fatalf("%+v, examined again after %s; want %s and %s", all, after, reason, next)
+		}
+	}
+	t.Run("a watched Secret causes one examination at the end of the minute", func(t *testing.T) {
+		e := begin(t)
+		step(e, 0, v1alpha1.ReasonWaitingForObjects, time.Minute)
+		step(e, 45*time.Second, v1alpha1.ReasonWaitingForObjects, 15*time.Second)
+		step(e, 15*time.Second, v1alpha1.ReasonObjectNotFound, 0)
+		e.ra.Spec.Authentication = bearerFrom("finance-keys", "keys")
+		step(e, time.Hour, v1alpha1.ReasonAsExpected, 0)
+	})
+	t.Run("the backoff for a Secret that isn't watched doesn't skip the end of the minute", func(t *testing.T) {
+		e := begin(t)
+		e.r.Agents.UnwatchedSecrets = true
+		step(e, 0, v1alpha1.ReasonWaitingForObjects, firstCardRetry)
+		step(e, 59*time.Second, v1alpha1.ReasonWaitingForObjects, time.Second)
+		step(e, time.Second, v1alpha1.ReasonObjectNotFound, 4*firstCardRetry)
+	})
+	t.Run("a RemoteAgent that is being deleted keeps its status and isn't examined every second", func(t *testing.T) {
+		e := begin(t)
+		step(e, 0, v1alpha1.ReasonWaitingForObjects, time.Minute)
+		e.ra.DeletionTimestamp = &metav1.Time{Time: e.clock.Now()}
+		step(e, time.Hour, v1alpha1.ReasonWaitingForObjects, 0)
+	})
 }
 
 func TestProblemsWithoutAWatchAreExaminedAgain(t *testing.T) {
@@ -338,7 +388,7 @@ func TestCredentialsStayAtTheOriginOfTheCard(t *testing.T) {
 			for _, url := range []string{plain.URL + "/a2a", elsewhere} {
 				w.serveCard([]byte(cardOf(url)))
 				status, v := e.inspect()
-				isRefused := v.problem != nil && v.problem.Reason == "NoUsableInterface" && status.Endpoint == nil
+				isRefused := v.problem != nil && v.problem.Reason == "WrongEndpoint" && status.Endpoint == nil
 				if isRefused != (s.stays && url == elsewhere) || !isRefused && (v.problem != nil || status.Endpoint.URL != url) {
 					t.Errorf("a card that names %s: %+v, endpoint %+v", url, v.problem, status.Endpoint)
 				}
@@ -376,27 +426,25 @@ func TestDeniedEndpoints(t *testing.T) {
 		{"a card that writes the address as a number", withCard("http://2852039166/"), "EgressDenied", "2852039166"},
 		{"a card that names a name with a denied address", withCard("http://metadata.example.com/"), "EgressDenied", "metadata.example.com"},
 		{"a card at a denied address", specOfCard("http://metadata.example.com/card.json"), "EgressDenied", "metadata.example.com"},
-		{"a card behind a redirect", redirected, "CardUnavailable", "169.254.169.254"},
-		{"an interface that also has an allowed address", specOf("http://agent.example.com/"), "Ready", ""},
-		{"an interface whose name doesn't exist yet", specOf("http://unknown.example.com/"), "Ready", ""},
-		{"a card that names an allowed address", withCard("http://agent.example.com"), "Ready", ""},
+		{"a card behind a redirect", redirected, "AgentUnreachable", "169.254.169.254"},
+		{"an interface that also has an allowed address", specOf("http://agent.example.com/"), "AsExpected", ""},
+		{"an interface whose name doesn't exist yet", specOf("http://unknown.example.com/"), "AsExpected", ""},
+		{"a card that names an allowed address", withCard("http://agent.example.com"), "AsExpected", ""},
 	} {
 		t.Run(s.name, func(t *testing.T) {
-			r := &RemoteAgentReconciler{Clock: clock.RealClock{}, Agents: &Agents{Egress: policy}}
+			r := &RemoteAgentReconciler{Clock: clock.RealClock{}, retries: newCardRetries(), Agents: &Agents{Egress: policy}}
 			ra := &v1alpha1.RemoteAgent{Spec: s.spec}
 			if s.reason == "EgressDenied" { // it was ready before, which doesn't matter
 				ra.Status.Endpoint = &specOf("http://finance.example.com").Interfaces[0]
 				ra.Status.Conditions = []metav1.Condition{{Type: v1alpha1.ConditionReady, Status: metav1.ConditionTrue}}
 			}
-			status := ra.Status.DeepCopy()
-			v, err := r.inspect(t.Context(), ra, status)
+			status, after, err := r.examine(t.Context(), ra, nil)
 			if err != nil {
 				t.Fatal(err)
 			}
-			r.report(status, v)
 			ready := meta.FindStatusCondition(status.Conditions, v1alpha1.ConditionReady)
-			if ready.Reason != s.reason || !strings.Contains(ready.Message, s.names) || v.needsRetry != (s.reason != "Ready") {
-				t.Errorf("%+v, examined again: %t; want %s", ready, v.needsRetry, s.reason)
+			if ready.Reason != s.reason || !strings.Contains(ready.Message, s.names) || (after == firstCardRetry) != (s.reason != "AsExpected") {
+				t.Errorf("%+v, examined again after %s; want %s", ready, after, s.reason)
 			}
 		})
 	}
@@ -419,14 +467,14 @@ func TestDeniedEndpoints(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer v.client.Close()
-			if ex := v.client.GetTask(t.Context(), "t-1"); ex.Outcome != outbox.NotSent || ex.Code != v1alpha1.ReasonEgressDenied {
+			if ex := v.client.GetTask(t.Context(), "t-1"); ex.Outcome != outbox.NotSent || ex.Code != outbox.CodeEgressDenied {
 				t.Errorf("%s %q", ex.Outcome, ex.Code)
 			}
 		})
 	}
 	t.Run("an attempt that was denied has the RemoteAgent examined", func(t *testing.T) {
 		d := newDelegation("books", "")
-		meta.SetStatusCondition(&d.Status.Conditions, metav1.Condition{Type: v1alpha1.ConditionDelivered, Status: metav1.ConditionFalse, Reason: v1alpha1.ReasonEgressDenied})
+		meta.SetStatusCondition(&d.Status.Conditions, metav1.Condition{Type: v1alpha1.ConditionReady, Status: metav1.ConditionFalse, Reason: string(v1alpha1.ReasonEgressDenied)})
 		got := (&RemoteAgentReconciler{Agents: &Agents{}}).mapDelegation(t.Context(), d)
 		if want := []ctrl.Request{{NamespacedName: d.AgentKey()}}; !slices.Equal(got, want) {
 			t.Errorf("%v, want %v", got, want)

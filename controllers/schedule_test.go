@@ -37,7 +37,7 @@ type scheduling struct {
 func newScheduling(c *cluster, change func(*v1alpha1.DelegationScheduleSpec)) *scheduling {
 	c.Helper()
 	s := &v1alpha1.DelegationSchedule{ObjectMeta: metav1.ObjectMeta{Namespace: c.newNamespace(), Name: "s"}}
-	s.Spec.Schedule, s.Spec.Template.Spec = "@hourly", newDelegation("", "").Spec
+	s.Spec.Schedule, s.Spec.Template.Spec = "@hourly", newDelegation("", "").Spec.JobSpec
 	if change != nil {
 		change(&s.Spec)
 	}
@@ -69,12 +69,7 @@ func (w *scheduling) passUntil(isSo func() bool) {
 	})
 }
 
-func (w *scheduling) reason() string {
-	if c := meta.FindStatusCondition(w.s.Status.Conditions, v1alpha1.ConditionReady); c != nil {
-		return c.Reason
-	}
-	return ""
-}
+func (w *scheduling) reason() v1alpha1.Reason { return v1alpha1.ReadyReason(w.s.Status.Conditions) }
 
 // hasRun reports whether the latest run is that of a time.
 func (w *scheduling) hasRun(at time.Time) func() bool {
@@ -143,7 +138,7 @@ func TestSchedules(t *testing.T) {
 		w.clock.SetTime(next.Add(time.Second))
 		w.passUntil(func() bool {
 			first = w.runs()[0]
-			return first.Spec.Cancel && w.reason() == schedule.ReasonWaitingForRun
+			return first.Spec.Cancel && strings.Contains(meta.FindStatusCondition(w.s.Status.Conditions, v1alpha1.ConditionReady).Message, "waits for the end of")
 		})
 		if n := len(w.runs()); n != 1 {
 			t.Fatalf("%d runs while the first is in progress", n)
@@ -157,12 +152,12 @@ func TestSchedules(t *testing.T) {
 		run, asked := w.runs()[0], w.due.Add(time.Minute).UTC()
 		run.Status.Questions = []v1alpha1.Question{{Number: 1, Time: metav1.NewTime(asked)}}
 		w.setPhase(&run, v1alpha1.PhaseInputRequired)
-		w.passUntil(func() bool { return w.reason() == schedule.ReasonRunAsks })
+		w.passUntil(func() bool { return w.reason() == v1alpha1.ReasonRunAsks })
 		if text := w.s.Status.Conditions[0].Message; run.Spec.Author != "anna" || !strings.Contains(text, asked.Format(time.RFC3339)) {
 			t.Errorf("the author is %q, and the schedule says: %s", run.Spec.Author, text)
 		}
 		w.setPhase(&run, v1alpha1.PhaseWorking)
-		w.passUntil(func() bool { return w.reason() == schedule.ReasonScheduled })
+		w.passUntil(func() bool { return w.reason() == v1alpha1.ReasonScheduled })
 	})
 	t.Run("Forbid asks the API server for runs that the cache doesn't have yet", func(t *testing.T) {
 		w := newScheduling(c, func(spec *v1alpha1.DelegationScheduleSpec) { spec.ConcurrencyPolicy = v1alpha1.ConcurrencyForbid })
@@ -222,7 +217,7 @@ func TestRefusedRuns(t *testing.T) {
 			w := newScheduling(c, func(spec *v1alpha1.DelegationScheduleSpec) {
 				spec.Template.Metadata.Labels = map[string]string{"team": label}
 			})
-			w.passUntil(func() bool { return w.reason() == schedule.ReasonRunRefused })
+			w.passUntil(func() bool { return w.reason() == v1alpha1.ReasonInvalidSpec })
 			before := w.s.ResourceVersion
 			for range 3 {
 				_ = w.pass()
@@ -238,7 +233,7 @@ func TestRefusedRuns(t *testing.T) {
 	t.Run("another refusal is written, and isn't an event", func(t *testing.T) {
 		w := newScheduling(c, nil)
 		w.r.Client = &refusingClient{Client: w.r.Client}
-		w.passUntil(func() bool { return w.reason() == schedule.ReasonRunNotCreated })
+		w.passUntil(func() bool { return w.reason() == v1alpha1.ReasonWriteRefused })
 		was := w.s.DeepCopy()
 		if err := w.pass(); err == nil || w.s.ResourceVersion == was.ResourceVersion {
 			t.Errorf("error %v, and the status was written: %t; want both", err, w.s.ResourceVersion != was.ResourceVersion)
