@@ -8,6 +8,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
+	"hash/crc32"
 	"slices"
 	"strings"
 	"unicode/utf8"
@@ -27,7 +28,11 @@ const (
 	maxNamedKeys = 100
 	// archiveName is the name of the zip file with the parts that the status has no room for.
 	archiveName = "more.zip"
-	// archiveOverhead is what a zip file takes for each file and for its end, beyond names, comments and contents.
+	// zipVersion is 2.0, which every program can read.
+	zipVersion = 20
+	// fileOverhead is how many bytes the two headers of a file take in a zip file, without its name and comment.
+	fileOverhead = 30 + 46
+	// archiveOverhead is enough for the end of a zip file, and for a longer key if the agent has taken archiveName.
 	archiveOverhead = 128
 )
 
@@ -57,7 +62,7 @@ func Pack(all []Part, space Space) (v1alpha1.Results, []*corev1.ConfigMap) {
 		if listed == 0 { // not even the entry of the zip file fits
 			parts, unlisted = nil, len(all)
 		} else {
-			listed = max(0, min(listed, fitting)-1)
+			listed = min(listed-1, fitting)
 			parts, unlisted = archiveRest(all, listed, space)
 		}
 		entries, maps = storeContents(parts, space)
@@ -80,6 +85,8 @@ func Pack(all []Part, space Space) (v1alpha1.Results, []*corev1.ConfigMap) {
 
 // archiveRest returns the first parts, and a zip file with the others. It also returns how many parts are left out,
 // because the ConfigMaps have no room for them. A link becomes a file whose name ends in .url.
+//
+// The files aren't compressed, so the size is known in advance, and every version of Go writes the same bytes.
 func archiveRest(all []Part, listed int, space Space) (parts []Part, unlisted int) {
 	parts = slices.Clone(all[:listed])
 	_, maps := storeContents(parts, space)
@@ -92,15 +99,18 @@ func archiveRest(all []Part, listed int, space Space) (parts []Part, unlisted in
 			name, _ = names.name(Part{Title: name + ".url"})
 			content = []byte(part.URL)
 		}
-		// Deflate adds less than a thousandth to a content that it can't compress.
-		switch size := len(content) + len(content)/1000 + 2*len(name) + len(part.MediaType) + archiveOverhead; {
+		switch size := len(content) + 2*len(name) + len(part.MediaType) + fileOverhead; {
 		case i < listed:
 		case size > room:
 			unlisted++
 		default:
 			room -= size
 			// A buffer accepts everything, and the name and the media type are short.
-			file, _ := archive.CreateHeader(&zip.FileHeader{Name: name, Comment: part.MediaType, Method: zip.Deflate})
+			file, _ := archive.CreateRaw(&zip.FileHeader{
+				Name: name, Comment: part.MediaType, CreatorVersion: zipVersion, ReaderVersion: zipVersion,
+				CRC32:            crc32.ChecksumIEEE(content),
+				CompressedSize64: uint64(len(content)), UncompressedSize64: uint64(len(content)),
+			})
 			_, _ = file.Write(content)
 		}
 	}

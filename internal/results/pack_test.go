@@ -4,12 +4,19 @@
 package results
 
 import (
+	"archive/zip"
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
+	"io"
 	"math/rand/v2"
+	"reflect"
+	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/google/uuid"
 	corev1 "k8s.io/api/core/v1"
@@ -97,24 +104,25 @@ func TestPack(t *testing.T) {
 		name  string
 		parts []Part
 		names []string
-		// complete, truncated and unlisted are how many parts are so. maps is how many ConfigMaps are needed.
+		// complete, truncated and unlisted are how many parts are so, in the status or in the zip file.
+		// maps is how many ConfigMaps are needed.
 		complete, truncated, unlisted, maps int
 	}{
 		{"nothing", nil, all, 0, 0, 0, 0},
 		{"a small text", repeat(1, lines(1000)), all, 1, 0, 0, 0},
 		{"a text of 3 KiB", repeat(1, lines(3<<10)), all, 1, 0, 0, 1},
 		{"1,000 small texts", repeat(1000, lines(100)), all, 1000, 0, 0, 1},
-		{"1,000 texts, 1 MiB together", repeat(1000, lines(1<<10)), all, 1000, 0, 0, 1},
+		{"1,000 texts, 1 MiB together", repeat(1000, lines(1<<10)), all, 1000, 0, 0, 2},
 		{"1,000 small files", repeat(1000, binary(1<<10)), all, 1000, 0, 0, 2},
-		{"10,000 short texts", repeat(10_000, lines(40)), all, 10_000, 0, 0, 1},
-		{"10,000 texts, 1 MiB together", repeat(10_000, func(i int) outbox.ArtifactPart { return data(fmt.Sprintf(`"%0102d"`, i)) }), all, 10_000, 0, 0, 1},
+		{"10,000 short texts", repeat(10_000, lines(40)), all, 10_000, 0, 0, 2},
+		{"10,000 texts, 1 MiB together", repeat(10_000, func(i int) outbox.ArtifactPart { return data(fmt.Sprintf(`"%0102d"`, i)) }), all, 10_000, 0, 0, 3},
 		{"10,000 images, 1 MB together", images(10_000, "scan-%05d.png"), all, 10_000, 0, 0, 3},
-		{"5,000 images with long names", images(5000, strings.Repeat("x", 190)+"%05d.png"), all, 5000, 0, 0, 2},
-		{"30,000 files, 1 MiB in the response", files(30_000, 3, "%d"), all, 30_000, 0, 0, 3},
-		{"10,000 files with long names, 1 MiB in the response", files(10_000, 9, strings.Repeat("x", 60)+"%d"), all, 10_000, 0, 0, 1},
-		{"70,000 files without names, 1 MiB in the response", repeat(70_000, binary(3)), all, 70_000, 0, 0, 7},
-		{"2 MiB in 2 of 30,002 files", append(files(30_000, 3, "%d"), repeat(2, binary(1<<20))...), all, 30_002, 0, 0, 5},
-		{"the list comes before the contents", files(3000, 1000, "%d"), all[:1], 670, 2330, 0, 1},
+		{"5,000 images with long names", images(5000, strings.Repeat("x", 190)+"%05d.png"), all, 5000, 0, 0, 4},
+		{"30,000 files, 1 MiB in the response", files(30_000, 3, "%d"), all, 30_000, 0, 0, 4},
+		{"10,000 files with long names, 1 MiB in the response", files(10_000, 9, strings.Repeat("x", 60)+"%d"), all, 10_000, 0, 0, 3},
+		{"50,000 tiny files, whose headers fill the ConfigMaps", repeat(50_000, binary(3)), all, 36_405, 0, 13_595, 4},
+		{"2 MiB in 2 of 10,002 files", append(files(10_000, 3, "%d"), repeat(2, binary(1<<20))...), all, 10_002, 0, 0, 4},
+		{"3,000 files and one ConfigMap", files(3000, 1000, "%d"), all[:1], 875, 0, 2125, 1},
 		{"one file with a long name 5,000 times", append(repeat(1, func(int) outbox.ArtifactPart {
 			return outbox.ArtifactPart{Filename: strings.Repeat("x", 190), Content: []byte("same")}
 		}), repeat(4999, func(int) outbox.ArtifactPart { return outbox.ArtifactPart{Content: []byte("same")} })...), all, 5000, 0, 0, 1},
@@ -129,14 +137,11 @@ func TestPack(t *testing.T) {
 		{"1,000 texts without ConfigMaps", repeat(1000, func(int) outbox.ArtifactPart { return text(strings.Repeat("x", 828)) }), nil, 129, 0, 871, 0},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			packed := pack(c.parts, Space{Status: maxStatus, ConfigMaps: c.names})
+			packed := pack(c.parts, Space{Status: maxStatus, Entries: maxEntries, ConfigMaps: c.names})
 			checkPacked(t, packed)
+			entries, files := splitArchive(t, packed)
 			reader := NewReader(packedMaps{maps: packed.ConfigMaps}, "")
-			entries, err := reader.List(t.Context(), packed.Results)
-			if err != nil {
-				t.Fatal(err)
-			}
-			complete, truncated := 0, 0
+			complete, truncated := len(files), 0
 			for i, e := range entries {
 				content := c.parts[i].Content
 				if e.Truncated {
@@ -151,6 +156,14 @@ func TestPack(t *testing.T) {
 				}
 				complete++
 			}
+			for i, file := range files {
+				if got := readFile(t, file); got != string(c.parts[len(entries)+i].Content) {
+					t.Fatalf("%s in the zip file isn't part %d", file.Name, len(entries)+i)
+				}
+			}
+			if complete+truncated+c.unlisted != len(c.parts) {
+				t.Errorf("%d of %d parts are neither kept nor marked", len(c.parts)-complete-truncated-c.unlisted, len(c.parts))
+			}
 			omitted := v1alpha1.OmittedArtifacts{}
 			if packed.OmittedArtifacts != nil {
 				omitted = *packed.OmittedArtifacts
@@ -162,11 +175,113 @@ func TestPack(t *testing.T) {
 	}
 }
 
+// splitArchive returns the entries of the parts, and the files of the zip file that follows them.
+func splitArchive(t *testing.T, p packed) ([]v1alpha1.ArtifactStatus, []*zip.File) {
+	t.Helper()
+	entries := List(p.Results)
+	last := len(entries) - 1
+	if last < 0 || entries[last].MediaType != "application/zip" {
+		return entries, nil
+	}
+	content, err := NewReader(packedMaps{maps: p.ConfigMaps}, "").Read(t.Context(), entries[last])
+	if err != nil {
+		t.Fatal(err)
+	}
+	archive, err := zip.NewReader(bytes.NewReader(content), int64(len(content)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return entries[:last], archive.File
+}
+
+// readFile returns the content of a file in a zip file. It fails if the checksum is wrong.
+func readFile(t *testing.T, file *zip.File) string {
+	t.Helper()
+	reader, err := file.Open()
+	if err != nil {
+		t.Fatal(err)
+	}
+	content, err := io.ReadAll(reader)
+	if err := errors.Join(err, reader.Close()); err != nil {
+		t.Fatal(err)
+	}
+	return string(content)
+}
+
+func TestPack_archivesTheRest(t *testing.T) {
+	named := func(title string, part outbox.ArtifactPart) Part {
+		return Part{ArtifactPart: part, ArtifactID: "a", Title: title}
+	}
+	first, second, long := named("a", text("one")), named("b", text("two")), "https://example.com/"+strings.Repeat("x", 2000)
+	for _, c := range []struct {
+		name            string
+		parts           []Part
+		status, entries int
+		// listed are the names in the status, and archived the name, comment and content of each file in the zip file.
+		listed, archived []string
+	}{
+		{"as many parts as entries need no zip file", []Part{first, second}, maxStatus, 2, []string{"a.txt", "b.txt"}, nil},
+		{"the zip file counts as an entry", []Part{first, second, named("c", data("{}"))}, maxStatus, 2,
+			[]string{"a.txt", "more.zip"}, []string{"b.txt text/plain two", "c.json application/json {}"}},
+		{"a link that exceeds the bytes becomes a file", []Part{first, named("minutes", link(long)), second}, 1000, maxEntries,
+			[]string{"a.txt", "more.zip"}, []string{"minutes.pdf.url application/pdf " + long, "b.txt text/plain two"}},
+		{"names are safe and differ from the listed names", []Part{first, named("../A", text("up")), named(`C:\nul`, text(""))}, maxStatus, 2,
+			[]string{"a.txt", "more.zip"}, []string{"A-2.txt text/plain up", "artifact-nul.txt text/plain "}},
+		{"a part keeps the name more.zip", []Part{named("more.zip", text("mine")), first, second}, maxStatus, 2,
+			[]string{"more.zip", "more-2.zip"}, []string{"a.txt text/plain one", "b.txt text/plain two"}},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			p := pack(c.parts, Space{Status: c.status, Entries: c.entries, ConfigMaps: []string{"results"}})
+			_, files := splitArchive(t, p)
+			var archived []string
+			for _, file := range files {
+				archived = append(archived, file.Name+" "+file.Comment+" "+readFile(t, file))
+			}
+			if listed := listNames(p.Results); !slices.Equal(listed, c.listed) || !slices.Equal(archived, c.archived) || p.OmittedArtifacts != nil {
+				t.Errorf("listed %q, archived %q, omitted %+v", listed, archived, p.OmittedArtifacts)
+			}
+		})
+	}
+}
+
+func TestPack_countsWhatHasNoEntry(t *testing.T) {
+	parts := repeat(3, func(i int) outbox.ArtifactPart { return data(fmt.Sprint(i)) })
+	for _, c := range []struct {
+		name   string
+		space  Space
+		listed int
+	}{
+		{"without ConfigMaps no entry gives way to a zip file", Space{Status: maxStatus, Entries: 2}, 2},
+		{"the status has no room for the zip file's entry", Space{Status: 10, Entries: maxEntries, ConfigMaps: []string{"results"}}, 0},
+		{"earlier responses have taken all entries", Space{Status: maxStatus, ConfigMaps: []string{"results"}}, 0},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			p := pack(parts, c.space)
+			if len(p.Artifacts) != c.listed || int(p.OmittedArtifacts.Unlisted) != len(parts)-c.listed || p.ConfigMaps != nil {
+				t.Errorf("listed %q, omitted %+v, %d ConfigMaps", listNames(p.Results), p.OmittedArtifacts, len(p.ConfigMaps))
+			}
+		})
+	}
+}
+
+// A manager that takes over after a crash finds its own ConfigMaps again.
+func TestPack_isDeterministic(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		parts := repeat(2000, func(i int) outbox.ArtifactPart { return outbox.ArtifactPart{Content: randomBytes(uint64(i), 500)} })
+		space := Space{Status: maxStatus, Entries: maxEntries, ConfigMaps: []string{"a", "b"}}
+		first := pack(parts, space)
+		time.Sleep(time.Hour) // a zip file can record the time
+		if !reflect.DeepEqual(first, pack(parts, space)) {
+			t.Error("the same parts are packed differently an hour later")
+		}
+	})
+}
+
 // checkPacked checks that the API server takes what was packed.
 func checkPacked(t *testing.T, p packed) {
 	t.Helper()
-	if size := encodedLen(p.Artifacts); size > maxStatus+2 {
-		t.Errorf("the entries take %d bytes of the status", size)
+	if size := encodedLen(p.Artifacts); size > maxStatus+2 || len(p.Artifacts) > maxEntries {
+		t.Errorf("%d entries take %d bytes of the status", len(p.Artifacts), size)
 	}
 	for _, cm := range p.ConfigMaps {
 		size := 0
@@ -184,7 +299,7 @@ func checkPacked(t *testing.T, p packed) {
 
 // A text that is split stays readable: no piece begins or ends within a character.
 func TestPack_splitsBetweenCharacters(t *testing.T) {
-	p := pack(repeat(1, func(int) outbox.ArtifactPart { return text("x" + strings.Repeat("€", 1<<19)) }), Space{Status: maxStatus, ConfigMaps: []string{"a", "b"}})
+	p := pack(repeat(1, func(int) outbox.ArtifactPart { return text("x" + strings.Repeat("€", 1<<19)) }), Space{Status: maxStatus, Entries: maxEntries, ConfigMaps: []string{"a", "b"}})
 	for _, cm := range p.ConfigMaps {
 		for key, piece := range cm.Data {
 			if strings.ToValidUTF8(piece, "") != piece {
@@ -199,7 +314,7 @@ func TestPack_splitsBetweenCharacters(t *testing.T) {
 
 // The cluster must hold no content that spec.output.store keeps out.
 func TestPack_omitsContent(t *testing.T) {
-	p := pack(repeat(3, func(int) outbox.ArtifactPart { return text("secret") }), Space{Status: maxStatus, OmitContent: true})
+	p := pack(repeat(3, func(int) outbox.ArtifactPart { return text("secret") }), Space{Status: maxStatus, Entries: maxEntries, OmitContent: true})
 	for _, e := range p.Artifacts {
 		if e.Text != "" || !e.Truncated || e.Size != 6 {
 			t.Errorf("got %+v", e)

@@ -89,15 +89,15 @@ func TestCollect(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			ex := &outbox.Exchange{Task: &outbox.Task{State: c.state, Artifacts: c.artifacts, MessageParts: c.message}}
-			packed := pack(Collect(ex), Space{Status: 1 << 20})
+			packed := pack(Collect(ex), Space{Status: 1 << 20, Entries: maxEntries})
 			if diff := cmp.Diff(c.want, summarize(packed.Artifacts)); diff != "" {
 				t.Error(diff)
 			}
 		})
 	}
 	t.Run("a direct response", func(t *testing.T) {
-		packed := pack(Collect(&outbox.Exchange{ResponseParts: messageOf(text("It is"), text(" open."))}), Space{Status: 1 << 20})
-		if got := summarize(packed.Artifacts); !slices.Equal(got, []string{"reply.txt: It is open."}) {
+		packed := pack(Collect(&outbox.Exchange{ResponseParts: messageOf(text("It is"), text(" open."))}), Space{Status: 1 << 20, Entries: maxEntries})
+		if got := summarize(packed.Artifacts); !slices.Equal(got, []string{"response.txt: It is open."}) {
 			t.Errorf("got %q", got)
 		}
 	})

@@ -37,6 +37,8 @@ const (
 	maxEntries = 1000
 	// maxPreview is the length of status.result.preview, in bytes.
 	maxPreview = 1 << 10
+	// metadataName is the file name of the part with the metadata of a task or a response.
+	metadataName = "metadata.json"
 	// maxConfigMaps is how many ConfigMaps hold the results of one response.
 	maxConfigMaps = 4
 	// maxNames is how many names are tried for them. Some may be taken.
@@ -98,46 +100,43 @@ func (s *Store) Save(ctx context.Context, d *v1alpha1.Delegation, r Returned) ([
 	*into = joinResults(earlier, kept)
 	if q == nil {
 		truncateQuestions(d, used)
-		d.Status.Result = chooseResult(d, r.Exchange, earlier)
+		d.Status.Result = chooseResult(d, r.Exchange, kept)
 	}
 	return append(used, taken...), nil
 }
 
-// chooseResult returns the main result among the entries in d's status: the last text of the task's artifacts, or else
-// of the message that came with them. earlier are the entries from before this response.
-func chooseResult(d *v1alpha1.Delegation, ex *outbox.Exchange, earlier v1alpha1.Results) v1alpha1.Result {
-	if ex.Task != nil {
-		if ex.Task.State.Terminal() && ex.Task.State != v1alpha1.TaskStateCompleted {
-			return v1alpha1.Result{}
-		}
-		task := *ex.Task
-		task.ResultMetadata = nil
-		ex = &outbox.Exchange{Task: &task}
-	}
-	var main *Part
-	for _, part := range Collect(ex) {
-		if isPlain(part) && len(part.Content) > 0 && (main == nil || part.ArtifactID != "" || main.ArtifactID == "") {
-			main = &part
-		}
-	}
-	i := slices.IndexFunc(earlier.Artifacts, func(e v1alpha1.ArtifactStatus) bool {
-		return e.Name == d.Status.Result.Artifact
-	})
-	switch entries := d.Status.Artifacts; {
-	case i >= 0 && (main == nil || earlier.Artifacts[i].ArtifactID != ""):
-		return d.Status.Result
-	case main == nil || len(entries) == 0:
+// chooseResult returns the main result: the last text of the task's artifacts, or else of the message that came with
+// them. kept is what was stored of this response. Its entries are the last ones in d's status, which has their names.
+func chooseResult(d *v1alpha1.Delegation, ex *outbox.Exchange, kept v1alpha1.Results) v1alpha1.Result {
+	if ex.Task != nil && ex.Task.State.Terminal() && ex.Task.State != v1alpha1.TaskStateCompleted {
 		return v1alpha1.Result{}
 	}
-	result := v1alpha1.Result{Artifact: d.Status.Artifacts[len(d.Status.Artifacts)-1].Name} // the zip file has the rest
-	want := digest(main.Content)
-	for _, e := range d.Status.Artifacts {
-		if e.Digest == want && e.ArtifactID == main.ArtifactID {
-			result.Artifact = e.Name
+	parts, main := Collect(ex), -1
+	for i, part := range parts {
+		isMetadata := part.ArtifactID == "" && part.Filename == metadataName
+		isText := isPlain(part) && len(part.Content) > 0 && !isMetadata
+		if isText && (main < 0 || part.ArtifactID != "" || parts[main].ArtifactID == "") {
+			main = i
 		}
 	}
+	first := len(d.Status.Artifacts) - len(kept.Artifacts)
+	earlier, added := d.Status.Artifacts[:first], d.Status.Artifacts[first:]
+	old := slices.IndexFunc(earlier, func(e v1alpha1.ArtifactStatus) bool { return e.Name == d.Status.Result.Artifact })
+	switch {
+	case old >= 0 && (main < 0 || earlier[old].ArtifactID != ""):
+		return d.Status.Result
+	case main < 0:
+		return v1alpha1.Result{}
+	}
+	// The entries are in the order of the parts. The last entry is the zip file if there are more parts.
+	entry := min(main, len(added)-1)
+	isListed := entry == main && added[entry].Digest == digest(parts[main].Content)
+	if !isListed && kept.OmittedArtifacts != nil && kept.OmittedArtifacts.Unlisted > 0 {
+		return v1alpha1.Result{} // the zip file may lack the text
+	}
+	result := v1alpha1.Result{Artifact: added[entry].Name}
 	if d.Spec.Output.Store != v1alpha1.OutputNone {
-		result.Preview = truncateText(main.Content, maxPreview)
+		result.Preview = truncateText(parts[main].Content, maxPreview)
 	}
 	return result
 }
@@ -160,7 +159,11 @@ func joinResults(earlier, later v1alpha1.Results) v1alpha1.Results {
 	}
 	joined := v1alpha1.Results{
 		Artifacts:        slices.Concat(earlier.Artifacts, later.Artifacts),
-		OmittedArtifacts: cmp.Or(earlier.OmittedArtifacts, later.OmittedArtifacts),
+		OmittedArtifacts: cmp.Or(later.OmittedArtifacts, earlier.OmittedArtifacts).DeepCopy(),
+	}
+	if earlier.OmittedArtifacts != nil && later.OmittedArtifacts != nil {
+		joined.OmittedArtifacts.Truncated = countTruncated(joined.Artifacts)
+		joined.OmittedArtifacts.Unlisted += earlier.OmittedArtifacts.Unlisted
 	}
 	names := namer{}
 	for i := range joined.Artifacts {

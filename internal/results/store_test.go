@@ -70,9 +70,9 @@ func (s *space) must(err error) {
 func (s *space) delegation(name string) *v1alpha1.Delegation {
 	s.Helper()
 	hello := "Hello"
-	d := &v1alpha1.Delegation{Spec: v1alpha1.DelegationSpec{
+	d := &v1alpha1.Delegation{Spec: v1alpha1.DelegationSpec{JobSpec: v1alpha1.JobSpec{
 		AgentRef: v1alpha1.AgentReference{Name: "finance"}, Message: v1alpha1.MessageTemplate{Parts: []v1alpha1.Part{{Text: &hello}}},
-	}}
+	}}}
 	d.Namespace, d.Name = s.namespace, name
 	s.must(s.Create(s.Context(), d))
 	return d
@@ -96,9 +96,7 @@ func (s *space) limitConfigMaps(count string) {
 func (s *space) checkResults(r v1alpha1.Results) (truncated int) {
 	s.Helper()
 	reader := NewReader(s.Client, s.namespace)
-	entries, err := reader.List(s.Context(), r)
-	s.must(err)
-	for _, e := range entries {
+	for _, e := range List(r) {
 		if _, err := reader.Read(s.Context(), e); errors.Is(err, ErrTruncated) {
 			truncated++
 		} else if err != nil {
@@ -251,7 +249,7 @@ func TestSave_responseUnderQuota(t *testing.T) {
 	s := newSpace(t)
 	s.limitConfigMaps("0")
 	d := s.delegation("d")
-	r := Returned{Exchange: &outbox.Exchange{ResponseParts: messageOf(text(strings.Repeat("reply ", 100<<10)))}}
+	r := Returned{Exchange: &outbox.Exchange{ResponseParts: messageOf(text(strings.Repeat("words ", 100<<10)))}}
 	_, err := s.store().Save(t.Context(), d, r)
 	s.must(err)
 	if e := d.Status.Artifacts[0]; len(e.Text) < 100<<10 || !e.Truncated || !strings.Contains(d.Status.OmittedArtifacts.Message, "no task to fetch the rest from") {
@@ -259,19 +257,124 @@ func TestSave_responseUnderQuota(t *testing.T) {
 	}
 }
 
-// A response of 1 MiB has at most 70,000 different files. Their keys take more room in etcd than their contents.
+// withFiles adds so many files of three bytes to a task's artifacts.
+func withFiles(r Returned, count int) Returned {
+	for i := range count {
+		r.Task.Artifacts = append(r.Task.Artifacts, artifact(fmt.Sprint("f", i), "", outbox.ArtifactPart{Content: randomBytes(uint64(i), 3)}))
+	}
+	return r
+}
+
+// The keys and headers of tiny files take more room in etcd than their contents.
 func TestSave_tinyFiles(t *testing.T) {
 	s := newSpace(t)
 	d := s.delegation("d")
-	r := returned(v1alpha1.TaskStateCompleted, "a")
-	for _, part := range repeat(70_000, func(i int) outbox.ArtifactPart { return outbox.ArtifactPart{Content: randomBytes(uint64(i), 3)} }) {
-		r.Task.Artifacts = append(r.Task.Artifacts, artifact(part.ArtifactID, "", part.ArtifactPart))
-	}
-	_, err := s.store().Save(t.Context(), d, r)
-	s.must(err)
-	s.must(s.Status().Update(t.Context(), d))
+	s.write(d, new(withFiles(returned(v1alpha1.TaskStateCompleted, "a"), 30_000)), setPhase(v1alpha1.PhaseCompleted))
 	if marked := s.checkResults(d.Status.Results); marked != 0 || d.Status.OmittedArtifacts != nil {
 		t.Errorf("%d entries are marked: %+v", marked, d.Status.OmittedArtifacts)
+	}
+}
+
+func TestSave_storeNoneWritesNoArchive(t *testing.T) {
+	s := newSpace(t)
+	d := s.delegation("d")
+	d.Spec.Output.Store = v1alpha1.OutputNone
+	s.write(d, new(withFiles(returned(v1alpha1.TaskStateCompleted, "a", 1), 2000)), setPhase(v1alpha1.PhaseCompleted))
+	omitted := d.Status.OmittedArtifacts
+	if int(omitted.Truncated) != len(d.Status.Artifacts) || int64(omitted.Truncated)+omitted.Unlisted != 2001 || !strings.Contains(omitted.Message, "store is None") {
+		t.Errorf("%d entries, omitted %+v", len(d.Status.Artifacts), omitted)
+	}
+	if maps := s.listConfigMaps(); maps != nil || d.Status.Result != (v1alpha1.Result{Artifact: "a0.txt"}) {
+		t.Errorf("the ConfigMaps are %q, and the result is %+v; want only the result's name", maps, d.Status.Result)
+	}
+}
+
+func TestSave_questionWithManyParts(t *testing.T) {
+	s := newSpace(t)
+	d := s.delegation("d")
+	s.ask(d, 1, "a", slices.Repeat([]int{1}, 100)...)
+	q := d.Status.Questions[0]
+	names := listNames(q.Results)
+	if s.checkResults(q.Results) > 0 || q.OmittedArtifacts != nil || encodedLen(q.Artifacts) > maxQuestion+2 || q.Artifacts[0].Text != "Shall I?" || names[len(names)-1] != archiveName {
+		t.Errorf("the question has %q in %d bytes, omitted %+v", names, encodedLen(q.Artifacts), q.OmittedArtifacts)
+	}
+	if d.Status.Result != (v1alpha1.Result{}) {
+		t.Errorf("the question counts as the result: %+v", d.Status.Result)
+	}
+}
+
+// The response to each reply can add parts. The status has to stay writable, and has to count what it lacks.
+func TestSave_manyResponsesStayWithinTheLimits(t *testing.T) {
+	for name, part := range map[string]outbox.ArtifactPart{"of entries": link("h:x"), "of bytes": data(`"` + strings.Repeat("x", 1000) + `"`)} {
+		t.Run(name, func(t *testing.T) {
+			s := newSpace(t)
+			d := s.delegation("d")
+			d.Spec.Output.Store = v1alpha1.OutputNone
+			s.must(s.Update(t.Context(), d))
+			const responses, parts = 5, 900
+			for range responses {
+				r := returned(v1alpha1.TaskStateWorking, "a")
+				r.Task.MessageParts = slices.Repeat(messageOf(part), parts)
+				s.write(d, &r, setPhase(v1alpha1.PhaseWorking))
+			}
+			entries, omitted := d.Status.Artifacts, d.Status.OmittedArtifacts
+			// The numbers that make the names unique are added after the packing.
+			if size := encodedLen(entries); len(entries) > 2*maxEntries || size > 2*maxStatus+len("-1")*len(entries) {
+				t.Errorf("%d entries take %d bytes", len(entries), size)
+			}
+			if len(entries)+int(omitted.Unlisted) != responses*parts || omitted.Truncated != countTruncated(entries) {
+				t.Errorf("%d entries, of which %d are marked; omitted %+v", len(entries), countTruncated(entries), omitted)
+			}
+		})
+	}
+}
+
+func TestSave_choosesTheResult(t *testing.T) {
+	const completed, working = v1alpha1.TaskStateCompleted, v1alpha1.TaskStateWorking
+	type exchanges = []*outbox.Exchange
+	task := func(state v1alpha1.TaskState, message string, artifacts ...outbox.Artifact) *outbox.Exchange {
+		return &outbox.Exchange{Task: &outbox.Task{
+			ID: "t-1", State: state, MessageParts: messageOf(text(message)), Artifacts: artifacts,
+			ResultMetadata: messageOf(file(metadataName, "application/json", "[]")),
+		}}
+	}
+	draft, report := artifact("a", "draft", text("Dear")), artifact("b", "report", text("All paid."))
+	chart := artifact("c", "chart", file("", "image/png", "\x89PNG"))
+	many := slices.Repeat([]outbox.Artifact{chart}, maxEntries)
+	huge := artifact("b", "report", text(strings.Repeat("x", 4<<20)))
+	for _, c := range []struct {
+		name              string
+		responses         exchanges
+		artifact, preview string
+	}{
+		{"the last text of the artifacts", exchanges{task(completed, "Done.", draft, report, chart)}, "report.txt", "All paid."},
+		{"the message if no artifact is a text", exchanges{task(completed, "Done.", chart)}, "message.txt", "Done."},
+		{"none without a text", exchanges{task(completed, "", chart, artifact("d", "minutes", link("https://example.com")))}, "", ""},
+		{"a direct response and not its metadata",
+			exchanges{{ResponseParts: messageOf(text("It is open."), file(metadataName, "application/json", "[]"))}}, "response.txt", "It is open."},
+		{"the preview ends between characters",
+			exchanges{task(completed, strings.Repeat("€", maxPreview))}, "message.txt", strings.Repeat("€", maxPreview/3)},
+		{"a truncated text", exchanges{task(completed, "", huge)}, "report.txt", strings.Repeat("x", maxPreview)},
+		{"none after the task has failed", exchanges{task(working, "", report), task(v1alpha1.TaskStateFailed, "No ledger.")}, "", ""},
+		{"an earlier artifact and not a later message", exchanges{task(working, "", report), task(completed, "Done.")}, "report.txt", "All paid."},
+		{"a later artifact and not an earlier one", exchanges{task(working, "", draft), task(completed, "", report)}, "report.txt", "All paid."},
+		{"a later message and not an earlier one", exchanges{task(working, "Begun."), task(completed, "Done.")}, "message-2.txt", "Done."},
+		{"an earlier message if no text follows", exchanges{task(working, "Booked."), task(completed, "")}, "message.txt", "Booked."},
+		{"the zip file if the text is in it", exchanges{task(completed, "", slices.Concat(many, []outbox.Artifact{report})...)}, archiveName, "All paid."},
+		{"none if the text is left out of the zip file", exchanges{task(completed, "", slices.Concat(many, []outbox.Artifact{huge})...)}, "", ""},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			s := newSpace(t)
+			d := s.delegation("d")
+			for _, ex := range c.responses {
+				_, err := s.store().Save(t.Context(), d, Returned{Exchange: ex})
+				s.must(err)
+				s.must(s.Status().Update(t.Context(), d))
+			}
+			if want := (v1alpha1.Result{Artifact: c.artifact, Preview: c.preview}); d.Status.Result != want {
+				t.Errorf("got %+v, want %+v", d.Status.Result, want)
+			}
+		})
 	}
 }
 
@@ -491,7 +594,9 @@ func TestPrune_retry(t *testing.T) {
 	}
 	foreign := &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Namespace: s.namespace, Name: "d-artifacts-3"}}
 	s.must(s.Create(t.Context(), foreign))
-	s.write(d, nil, func(status *v1alpha1.DelegationStatus) { *status = v1alpha1.DelegationStatus{Retries: 1} })
+	s.write(d, nil, func(status *v1alpha1.DelegationStatus) {
+		*status = v1alpha1.DelegationStatus{Delivery: v1alpha1.DeliveryStatus{Retry: 1}}
+	})
 	if maps := s.listConfigMaps(); !slices.Equal(maps, []string{foreign.Name}) {
 		t.Errorf("after the retry has begun the ConfigMaps are %q, want only %s, which isn't the job's", maps, foreign.Name)
 	}
