@@ -342,7 +342,7 @@ func (c *decision) lookUp() Step {
 	settled := c.attempt.Deadline.Add(c.Agent.Settle)
 	switch {
 	case r == nil:
-		return c.noteRecovery(call)
+		return c.beginLookup(call)
 	case r.Outcome == Refused: // the agent doesn't list tasks, and another lookup can't help
 		return c.endRecoveryAfterDeadline()
 	case r.Outcome == Absent && !r.Started.Before(settled):
@@ -362,7 +362,7 @@ func (c *decision) pollContinuedTask() Step {
 	settled := c.attempt.Deadline.Add(c.Agent.Settle)
 	switch {
 	case r == nil:
-		return c.noteRecovery(call)
+		return c.beginLookup(call)
 	case r.isConclusive() && !r.Started.Before(settled):
 		if r.Task == nil && r.Outcome == Accepted {
 			return call // the task is kept for one pass only
@@ -374,6 +374,17 @@ func (c *decision) pollContinuedTask() Step {
 		return c.endRecovery()
 	}
 	return c.lookUpAgain(r, settled, call)
+}
+
+// beginLookup returns the first lookup of this process. If another process has found that only a person can make calls
+// succeed, the status says so until the lookup shows otherwise. So a restart doesn't clear Stalled for a moment.
+func (c *decision) beginLookup(call Call) Step {
+	reason := c.status.Reason()
+	isDenied := reason == v1alpha1.ReasonAuthenticationFailed || reason == v1alpha1.ReasonEgressDenied
+	if isDenied && c.status.Attempts >= c.attempt.Number {
+		return call
+	}
+	return c.noteRecovery(call)
 }
 
 // lacksMessage reports whether a task proves that it didn't get the message. The same question alone proves nothing: an

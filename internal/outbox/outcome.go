@@ -226,8 +226,11 @@ func (c *decision) explainNotReached(r *Result) *Problem {
 		}
 	}
 	p := c.explain(t, "detail", detail)
-	if r.Code == CodeTooManyRequests {
+	switch r.Code {
+	case CodeTooManyRequests:
 		p.Reason = v1alpha1.ReasonAgentBusy
+	case CodeJournalWriteFailed:
+		p.Reason = v1alpha1.ReasonWriteRefused
 	}
 	return c.explainFailedCall(r, p)
 }
