@@ -33,7 +33,7 @@ type world struct {
 func newWorld() *world {
 	d := &v1alpha1.Delegation{
 		ObjectMeta: metav1.ObjectMeta{Namespace: "books", Name: "reconcile", UID: "uid-1", Generation: 1},
-		Spec:       v1alpha1.DelegationSpec{MessageID: "m-71", ContextID: "c-recon-09"},
+		Spec:       v1alpha1.DelegationSpec{MessageID: "m-71", JobSpec: v1alpha1.JobSpec{ContextID: "c-recon-09"}},
 	}
 	return &world{State: State{
 		Now: start, Self: self, Delegation: d, Body: Body{Digest: digest}, NextPoll: start.AddDate(1, 0, 0),

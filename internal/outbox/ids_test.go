@@ -5,12 +5,14 @@ package outbox
 
 import (
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/utils/ptr"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 )
@@ -32,36 +34,129 @@ func owner(messageID, contextID string) *world {
 	return w
 }
 
+// contextOf returns the contextId that the operator sends for a tenant's own name of a conversation.
+func contextOf(namespace, name string) string { return makeContextID(namespace, "context", name) }
+
 func TestTenantIDs(t *testing.T) {
-	refused := func(name string, w *world, reason string) row {
-		return row{name: name, world: w, want: Wait{}, writes: 1, phase: v1alpha1.PhaseRejected, reason: reason}
+	sent := func(name string, w *world, messageID, contextID string) row {
+		return row{name: name, world: w, want: Call{Operation: SendMessage}, check: mints(messageID, contextID)}
 	}
-	alone := owner("tenant/m-1", "tenant/c-1")
+	alone := owner("tenant/m-1", "c-1")
 	alone.Agent.IsShared = false
+	mapped, generated := contextOf("tenant", "c-1"), makeContextID("tenant", "message", "tenant/m-1")
+	const version4 = "01a22a8f-6c94-464a-8466-f4f6f8eeaf80"
 	for _, r := range []row{
-		{name: "a tenant's ids that begin with its namespace are sent", world: tenant("tenant/m-1", "tenant/c-1"), want: Call{Operation: SendMessage}},
-		{name: "ids that the operator creates for a tenant begin with its namespace", world: tenant("", ""), want: Call{Operation: SendMessage},
-			check: mints("tenant/uid-1", "tenant/c-uid-1")},
-		{name: "a contextId that the operator creates for a tenant's messageId begins with its namespace", world: tenant("tenant/m-1", ""),
-			want: Call{Operation: SendMessage}, check: mints("tenant/m-1", "tenant/c-m-1")},
-		refused("a tenant's messageId without a namespace is rejected", tenant("m-1", ""), "MessageIdNotNamespaced"),
-		refused("a tenant's messageId with another tenant's namespace is rejected", tenant("other/m-1", ""), "MessageIdNotNamespaced"),
-		refused("a tenant's messageId with a namespace that only begins like its own is rejected", tenant("tenant-2/m-1", ""), "MessageIdNotNamespaced"),
-		refused("a tenant's messageId that is only its namespace is rejected", tenant("tenant", ""), "MessageIdNotNamespaced"),
-		refused("a tenant's messageId that is the UID of another object is rejected", tenant("01a22a8f-6c94-764a-8466-f4f6f8eeaf80", ""), "MessageIdNotNamespaced"),
-		refused("a tenant's contextId without a namespace is rejected", tenant("tenant/m-1", "c-1"), "ContextIdNotNamespaced"),
-		refused("a tenant's contextId with another tenant's namespace is rejected", tenant("", "other/c-1"), "ContextIdNotNamespaced"),
-		{name: "the owner's ids are sent without a namespace", world: owner("m-1", "c-1"), want: Call{Operation: SendMessage}},
-		{name: "ids that the operator creates for the owner have no namespace", world: owner("", ""), want: Call{Operation: SendMessage},
-			check: mints("uid-1", "c-uid-1")},
-		{name: "a run of the owner's schedule gets a contextId that the owner may use", world: owner("books/nightly/1", ""),
-			want: Call{Operation: SendMessage}, check: mints("books/nightly/1", "books/c-nightly/1")},
-		{name: "the owner's ids are sent with slashes and with its own namespace", world: owner("books/m-1", "Batch/9.1"), want: Call{Operation: SendMessage}},
-		refused("the owner's messageId with a tenant's namespace is rejected", owner("tenant/m-1", ""), "MessageIdNotNamespaced"),
-		refused("the owner's contextId with a tenant's namespace is rejected", owner("m-1", "tenant/c-1"), "ContextIdNotNamespaced"),
-		{name: "the owner's ids with another namespace are sent if the RemoteAgent isn't shared", world: alone, want: Call{Operation: SendMessage}},
+		sent("a tenant's messageId gets its namespace, and its contextId is mapped", tenant("m-1", "c-1"), "tenant/m-1", mapped),
+		sent("a tenant's generated ids derive from its namespace and the UID", tenant("", ""), "tenant/uid-1", makeContextID("tenant", "message", "tenant/uid-1")),
+		sent("a tenant's generated contextId derives from the messageId that is sent", tenant("m-1", ""), "tenant/m-1", generated),
+		sent("a tenant's messageId that names another namespace stays behind its own", tenant("other/m-1", "c-1"), "tenant/other/m-1", mapped),
+		sent("a tenant's messageId that names its own namespace gets it once more", tenant("tenant/m-1", "c-1"), "tenant/tenant/m-1", mapped),
+		sent("a tenant's contextId is mapped if it is a UUID of another version", tenant("m-1", version4), "tenant/m-1", contextOf("tenant", version4)),
+		sent("a tenant's contextId isn't mapped again if it is copied from a status", tenant("m-2", generated), "tenant/m-2", generated),
+		sent("the owner's ids are sent as they are", owner("m-1", "c-1"), "m-1", "c-1"),
+		sent("the owner's generated messageId is the UID", owner("", ""), "uid-1", makeContextID("books", "message", "uid-1")),
+		sent("the owner's ids are sent with slashes and with its own namespace", owner("books/m-1", "Batch/9.1"), "books/m-1", "Batch/9.1"),
+		sent("the owner's contextId may be a UUID of its own namespace", owner("m-1", contextOf("books", "c-1")), "m-1", contextOf("books", "c-1")),
+		sent("the owner's messageId may name another namespace if the RemoteAgent isn't shared", alone, "tenant/m-1", "c-1"),
+		{name: "the owner's messageId with a tenant's namespace is rejected", world: owner("tenant/m-1", ""), want: Wait{}, writes: 1,
+			phase: v1alpha1.PhaseRejected, reason: v1alpha1.ReasonRejected, message: "begins like those of another namespace"},
 	} {
 		t.Run(r.name, r.run)
+	}
+}
+
+func TestTenantSeesTheMessageIDThatIsSent(t *testing.T) {
+	d := tenant("m-1", "").bound(v1alpha1.TaskStateWorking).Delegation
+	if SpecMessageID(d) != "m-1" || d.Status.Delivery.MessageID != "tenant/m-1" {
+		t.Errorf("the spec has %s and the status %s, want m-1 and tenant/m-1", SpecMessageID(d), d.Status.Delivery.MessageID)
+	}
+}
+
+func TestContextIDsAreDistinctUUIDs(t *testing.T) {
+	uuid := regexp.MustCompile(`^[0-9a-f]{8}-[0-9a-f]{4}-8[0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}$`)
+	seen := map[string]bool{}
+	for _, namespace := range []string{"books", "tenant", "tenant-2"} {
+		for _, kind := range []string{"message", "context"} {
+			for n := range 50 {
+				id := makeContextID(namespace, kind, fmt.Sprint(n))
+				if !uuid.MatchString(id) || seen[id] || isContextOf("tenant", id) != (namespace == "tenant") {
+					t.Fatalf("%s %d of %s has the contextId %s, want a new version 8 UUID of that namespace", kind, n, namespace, id)
+				}
+				seen[id] = true
+			}
+		}
+	}
+}
+
+// TestGeneratedContextIDNeverChanges protects rebuilt clusters: they look for their old tasks under the contextId that they compute.
+func TestGeneratedContextIDNeverChanges(t *testing.T) {
+	for id, w := range map[string]*world{"e9da86d3-51cf-8a76-9f05-2ce406d94a4f": tenant("m-1", ""), "e9da86d3-51cf-8a76-ad8e-a7b97684e905": tenant("m-1", "c-1")} {
+		if got := Address(w.Delegation, Related{}, false).ContextID; got != id {
+			t.Errorf("the contextId is %s, want %s", got, id)
+		}
+	}
+}
+
+// TestContextOfAnotherNamespaceIsNeverUsed has somebody compute a contextId of namespace other. An agent that parses UUIDs takes all of
+// these spellings for that id.
+func TestContextOfAnotherNamespaceIsNeverUsed(t *testing.T) {
+	id := contextOf("other", "c-1")
+	alone := func(messageID, contextID string) *world {
+		w := owner(messageID, contextID)
+		w.Agent.IsShared = false
+		return w
+	}
+	for _, spelling := range []string{
+		id, strings.ToUpper(id), strings.ReplaceAll(id, "-", ""), "{" + id + "}", "urn:uuid:" + id, "URN:UUID:" + id, " " + id + "\n",
+	} {
+		for who, user := range map[string]func(string, string) *world{"a tenant": tenant, "the owner": owner, "the owner of an unshared agent": alone} {
+			t.Run(fmt.Sprintf("%s is rejected with %q in the spec", who, spelling), row{
+				world: user("m-1", spelling), want: Wait{}, writes: 1,
+				phase: v1alpha1.PhaseRejected, reason: v1alpha1.ReasonRejected, message: "is a version 8 UUID",
+			}.run)
+			forged := user("m-1", "").deduplicating().journalled(1).at(time.Hour)
+			if !forged.Agent.IsShared {
+				continue // the journal of an unshared agent is trusted
+			}
+			editAttempt(forged.Delegation, func(a *Attempt) { a.Context = &spelling })
+			t.Run(fmt.Sprintf("%s causes no call with %q in the journal", who, spelling), row{
+				world: forged, want: Wait{}, writes: 1,
+				phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonInvalidSpec, message: "is a version 8 UUID",
+			}.run)
+		}
+	}
+}
+
+// TestTenantGoesOnInAMappedContext checks that a reply and a refinement may repeat the spec.contextId of their job.
+func TestTenantGoesOnInAMappedContext(t *testing.T) {
+	mapped := contextOf("tenant", "c-1")
+	job := func(state v1alpha1.TaskState) *v1alpha1.Delegation {
+		w := tenant("m-1", "c-1").journalled(1).task(SendMessage, "t-5a", state, start)
+		w.Delegation.Name, w.Delegation.UID, w.Result.Task.ContextID = "job", "uid-job", mapped
+		return w.advance().Delegation
+	}
+	for kind, follow := range map[string]func(*world) *world{
+		"a reply": func(w *world) *world {
+			w.Delegation.Spec.Continues, w.Related.Job = &v1alpha1.QuestionReference{Name: "job"}, job(v1alpha1.TaskStateInputRequired)
+			return w.claimed()
+		},
+		"a refinement": func(w *world) *world {
+			w.Delegation.Spec.Refines = []v1alpha1.DelegationReference{{Name: "job"}}
+			w.Related.Refined = []*v1alpha1.Delegation{job(v1alpha1.TaskStateCompleted)}
+			return w
+		},
+	} {
+		for given, contextID := range map[string]string{"no contextId": "", "the contextId of the job's spec": "c-1", "the contextId of the job's status": mapped} {
+			t.Run(kind+" is sent with "+given, row{
+				world: follow(tenant("", contextID)), want: Call{Operation: SendMessage}, check: mints("tenant/uid-1", mapped),
+			}.run)
+		}
+		for given, contextID := range map[string]string{"another contextId": "c-2", "a contextId of another namespace": contextOf("other", "c-1")} {
+			t.Run(kind+" is rejected with "+given, row{
+				world: follow(tenant("", contextID)), want: Wait{}, writes: 1,
+				phase: v1alpha1.PhaseRejected, reason: v1alpha1.ReasonInvalidReference, message: "spec.contextId is",
+			}.run)
+		}
 	}
 }
 
@@ -78,38 +173,28 @@ func TestTenantRivals(t *testing.T) {
 	against := func(w *world, change func(*v1alpha1.Delegation)) *world {
 		other := w.Delegation.DeepCopy()
 		other.Namespace, other.UID, other.CreationTimestamp.Time = "elsewhere", "uid-0", start.Add(-time.Hour)
-		other.Spec.AgentRef = v1alpha1.AgentReference{Name: "finance", Namespace: "books"}
+		other.Spec.AgentRef, other.Spec.MessageID = v1alpha1.AgentReference{Name: "finance"}, MessageID(w.Delegation)
 		w.Delegation.CreationTimestamp.Time = start
 		if change != nil {
 			change(other)
 		}
-		w.Related.SameMessage, w.Related.SameContext = []*v1alpha1.Delegation{other}, []*v1alpha1.Delegation{other}
+		w.Related.SameMessage = []*v1alpha1.Delegation{other}
 		return w
 	}
 	journals := func(d *v1alpha1.Delegation) { d.Annotations = map[string]string{v1alpha1.AttemptAnnotation: "forged"} }
-	elsewhere := func(d *v1alpha1.Delegation) { d.Spec.AgentRef.Namespace = "" }
-	neighbour := func(d *v1alpha1.Delegation) { d.Namespace = "tenant" }
-	converses := func(d *v1alpha1.Delegation) {
-		d.Spec.MessageID, d.Status.TaskID = "elsewhere/m-1", "t-1"
-	}
-	inContext := against(owner("m-1", "c-named-by-agent"), converses)
-	inContext.Related.SameMessage = nil
+	neighbour := func(d *v1alpha1.Delegation) { d.Namespace, d.Spec = "tenant", tenant("m-1", "").Delegation.Spec }
 	for _, r := range []row{
-		{name: "a tenant's message is sent even if another namespace uses its ids", world: against(tenant("tenant/m-1", "tenant/c-1"), nil),
+		{name: "a tenant's message is sent even if another namespace uses its ids", world: against(tenant("m-1", "c-1"), nil),
 			want: Call{Operation: SendMessage}},
-		{name: "a tenant's message is sent even if another namespace forged a journal for its ids", world: against(tenant("tenant/m-1", "tenant/c-1"), journals),
-			want: Call{Operation: SendMessage}},
-		{name: "the owner's message is sent even if a tenant forged a journal for its ids", world: against(owner("m-1", "c-1"), journals),
+		{name: "a tenant's message is sent even if another namespace forged a journal for its ids", world: against(tenant("m-1", "c-1"), journals),
 			want: Call{Operation: SendMessage}},
 		{name: "the owner's message with its own namespace is sent even if another RemoteAgent at the endpoint uses its ids",
-			world: against(owner("books/m-1", "books/c-1"), elsewhere), want: Call{Operation: SendMessage}},
+			world: against(owner("books/m-1", "books/c-1"), nil), want: Call{Operation: SendMessage}},
 		{name: "the owner's message without a namespace is rejected if another RemoteAgent at the endpoint uses its ids",
-			world: against(owner("m-1", "c-1"), elsewhere),
-			want:  Wait{}, writes: 1, phase: v1alpha1.PhaseRejected, reason: "MessageIdInUse"},
-		{name: "a tenant's messageId is rejected if the same tenant has used it", world: against(tenant("tenant/m-1", "tenant/c-1"), neighbour),
-			want: Wait{}, writes: 1, phase: v1alpha1.PhaseRejected, reason: "MessageIdInUse"},
-		{name: "the owner's contextId is rejected if the agent created it for a tenant", world: inContext, want: Wait{}, writes: 1, phase: v1alpha1.PhaseRejected,
-			reason: "ContextIdInUse"},
+			world: against(owner("m-1", "c-1"), nil),
+			want:  Wait{}, writes: 1, phase: v1alpha1.PhaseRejected, reason: v1alpha1.ReasonMessageIDInUse, message: "uses messageId"},
+		{name: "a tenant's messageId is rejected if the same tenant has used it", world: against(tenant("m-1", "c-1"), neighbour),
+			want: Wait{}, writes: 1, phase: v1alpha1.PhaseRejected, reason: v1alpha1.ReasonMessageIDInUse, message: "uses messageId"},
 	} {
 		t.Run(r.name, r.run)
 	}
@@ -145,13 +230,13 @@ func TestTenantAdopts(t *testing.T) {
 		return w
 	}
 	adopting := func(outcome Outcome, history ...string) *world {
-		return adoptingAs(tenant("tenant/m-1", "tenant/c-1"), outcome, history...)
+		return adoptingAs(tenant("m-1", "c-1"), outcome, history...)
 	}
 	alone := adoptingAs(owner("m-1", "c-1"), Accepted)
 	alone.Agent.IsShared = false
 	refused := func(name string, w *world) row {
-		return row{name: name, world: w, want: Wait{}, writes: 1, phase: v1alpha1.PhaseUnknown, reason: v1alpha1.ReasonResolutionRefused,
-			check: says("shows no task t-1 that has message " + w.Delegation.Spec.MessageID)}
+		return row{name: name, world: w, want: Wait{}, writes: 1, phase: v1alpha1.PhaseUnknown, reason: v1alpha1.ReasonOutcomeUnknown, message: "Decide again",
+			check: names("shows no task t-1 that has message " + MessageID(w.Delegation))}
 	}
 	for _, r := range []row{
 		{name: "a tenant adopts a task whose history has its message", world: adopting(Accepted, "tenant/m-1"), want: Wait{}, writes: 1, phase: v1alpha1.PhaseWorking,
@@ -168,16 +253,6 @@ func TestTenantAdopts(t *testing.T) {
 	}
 }
 
-func says(text string) func(*testing.T, Step, *v1alpha1.DelegationStatus) {
-	return func(t *testing.T, _ Step, s *v1alpha1.DelegationStatus) {
-		for _, c := range s.Conditions {
-			if c.Type == v1alpha1.ConditionReady && !strings.Contains(c.Message, text) {
-				t.Errorf("the Ready condition says %q, want %q in it", c.Message, text)
-			}
-		}
-	}
-}
-
 // TestTargetsAreAtTheSameAgent checks that a message refines a task only at the RemoteAgent that has the task.
 func TestTargetsAreAtTheSameAgent(t *testing.T) {
 	for _, c := range []struct {
@@ -189,7 +264,7 @@ func TestTargetsAreAtTheSameAgent(t *testing.T) {
 		{"a task at a RemoteAgent of the same name in another namespace can't be refined", v1alpha1.AgentReference{Name: "finance"}, v1alpha1.PhaseRejected},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			w := tenant("tenant/m-2", "")
+			w := tenant("m-2", "")
 			job := w.Delegation.DeepCopy()
 			job.Name, job.UID, job.Spec.AgentRef = "job", types.UID("uid-job"), c.ref
 			job.Status.TaskID, job.Status.ContextID, job.Status.State = "t-own", "c-own", v1alpha1.TaskStateCompleted
@@ -221,9 +296,10 @@ const (
 
 func forgeries() []forgery {
 	var all []forgery
-	journals := []*Attempt{nil, {}, {Task: otherTask}, {References: []string{otherTask}}, {References: []string{ownTask, otherTask}}, {Task: ownTask}}
-	for _, messageID := range []string{"", "tenant/m-1", "m-1", "other/m-1"} {
-		for _, contextID := range []string{"", "tenant/c-1", "other/c-1", ownContext} {
+	journals := []*Attempt{nil, {}, {Task: otherTask}, {References: []string{otherTask}}, {References: []string{ownTask, otherTask}}, {Task: ownTask},
+		{Context: ptr.To(contextOf("other", "c-1"))}, {Context: ptr.To("c-1")}, {Context: ptr.To(ownContext)}}
+	for _, messageID := range []string{"", "m-1", "other/m-1"} {
+		for _, contextID := range []string{"", "c-1", contextOf("tenant", "c-1"), contextOf("other", "c-1"), ownContext} {
 			for _, journal := range journals {
 				for _, target := range []string{"", "continues", "continues nothing", "refines", "refines nothing"} {
 					for flags := range 4 {
@@ -326,7 +402,7 @@ func reachesByCall(f forgery, a Call, own, conversation func(string) bool) strin
 func reaches(f forgery, step Step) string {
 	own := func(id string) bool { return strings.HasPrefix(id, "tenant/") }
 	conversation := func(id string) bool {
-		return id == "" || own(id) || (id == ownContext && (f.target == "continues" || f.target == "refines"))
+		return id == "" || strings.HasPrefix(id, contextOf("tenant", "")[:18]) || (id == ownContext && (f.target == "continues" || f.target == "refines"))
 	}
 	switch a := step.(type) {
 	case Call:

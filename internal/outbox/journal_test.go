@@ -270,7 +270,7 @@ func TestZeroToken(t *testing.T) {
 }
 
 func TestUnknownEncodingIsNeverSent(t *testing.T) {
-	const sending, reason = v1alpha1.PhaseSending, v1alpha1.ReasonEncodingUnknown
+	const sending, reason = v1alpha1.PhaseSending, v1alpha1.ReasonJournalInvalid
 	rollBack := func(w *world, outcome Outcome) *world {
 		editAttempt(w.recorded(1, outcome).Delegation, func(a *Attempt) { a.Encoding = LatestEncoding + 1 })
 		return w.at(time.Hour)

@@ -137,8 +137,8 @@ func continuationRows() []row {
 			t.Error("the journal has the question's timestamp, which a later question of the same second has too")
 		}
 	}
-	pending := func(name string, w *world, reason string) row {
-		return row{name: name, world: w, want: Wait{}, writes: 1, phase: v1alpha1.PhasePending, reason: reason}
+	pending := func(name string, w *world, reason v1alpha1.Reason, message string) row {
+		return row{name: name, world: w, want: Wait{}, writes: 1, phase: v1alpha1.PhasePending, reason: reason, message: message}
 	}
 	return []row{
 		{name: "a reply claims its question before it is sent", world: replyTo(input), want: UpdateJob{}},
@@ -146,11 +146,11 @@ func continuationRows() []row {
 			check: envelope},
 		{name: "a question's timestamp in whole seconds isn't journaled as proof", world: coarse, want: Call{Operation: SendMessage}, check: noProof},
 		{name: "a reply claims a request for credentials before it is sent", world: replyTo(v1alpha1.TaskStateAuthRequired), want: UpdateJob{}},
-		pending("a reply waits while the Delegation that it continues doesn't exist", missing, "TargetNotFound"),
-		pending("a reply waits until the task asks", replyTo(v1alpha1.TaskStateWorking), "TargetNotAsking"),
-		pending("a reply waits for an older reply to the same task", ahead, "OlderAnswerFirst"),
-		pending("a reply waits while another reply has the claim", replyTo(input).claimedBy(otherReply(v1alpha1.PhaseSending)), "AnsweredByAnother"),
-		pending("a reply waits while the reply with the claim is Unknown, even if the agent asks again", unknown, "AnsweredByAnother"),
+		pending("a reply waits while the Delegation that it continues doesn't exist", missing, v1alpha1.ReasonWaitingForObjects, "doesn't exist"),
+		pending("a reply waits until the task asks", replyTo(v1alpha1.TaskStateWorking), v1alpha1.ReasonWaitingForDelegation, "when the task asks"),
+		pending("a reply waits for an older reply to the same task", ahead, v1alpha1.ReasonWaitingForDelegation, "an older reply"),
+		pending("a reply waits while another reply has the claim", replyTo(input).claimedBy(otherReply(v1alpha1.PhaseSending)), v1alpha1.ReasonWaitingForDelegation, "is on its way"),
+		pending("a reply waits while the reply with the claim is Unknown, even if the agent asks again", unknown, v1alpha1.ReasonWaitingForDelegation, "is on its way"),
 		{name: "a reply takes over the claim of a deleted reply", world: gone, want: UpdateJob{}},
 		{name: "a reply takes over the claim of a rejected reply", world: replyTo(input).claimedBy(otherReply(v1alpha1.PhaseRejected)), want: UpdateJob{}},
 		{name: "a reply takes over the claim of an abandoned reply", world: replyTo(input).claimedBy(abandoned), want: UpdateJob{}},
@@ -158,14 +158,14 @@ func continuationRows() []row {
 			world: second, want: Wait{}, writes: 1, phase: v1alpha1.PhaseRejected, reason: "QuestionClosed", check: names("Delegation other has replied")},
 		{name: "a reply claims the next question once the reply to the last one was accepted", world: asksAgain, want: UpdateJob{}},
 		{name: "a reply to a finished task is rejected and not sent", world: replyTo(v1alpha1.TaskStateCompleted), want: Wait{}, writes: 1,
-			phase: v1alpha1.PhaseRejected, reason: v1alpha1.ReasonTaskTerminal, check: names("refines", "kubectl delete delegation -n books reconcile")},
+			phase: v1alpha1.PhaseRejected, reason: v1alpha1.ReasonQuestionClosed, message: "accepts no more messages", check: names("refines", "kubectl delete delegation -n books reconcile")},
 		{name: "a reply that has the claim is sent even if another reply is older", world: mine, want: Call{Operation: SendMessage}},
 		{name: "a reply to a reply is rejected, and the status names the job", world: chain, want: Wait{}, writes: 1, phase: v1alpha1.PhaseRejected,
-			reason: "TargetIsReply", check: names("continues: {name: first}")},
+			reason: v1alpha1.ReasonInvalidReference, message: "is a reply", check: names("continues: {name: first}")},
 		{name: "a reply to a task at another RemoteAgent is rejected", world: foreign, want: Wait{}, writes: 1, phase: v1alpha1.PhaseRejected,
-			reason: "AgentMismatch", check: names("spec.agentRef", "agentRef: {name: elsewhere}")},
+			reason: v1alpha1.ReasonInvalidReference, message: "spec.agentRef differs", check: names("spec.agentRef", "agentRef: {name: elsewhere}")},
 		{name: "a reply with another contextId than its task is rejected", world: other, want: Wait{}, writes: 1, phase: v1alpha1.PhaseRejected,
-			reason: "ContextMismatch"},
+			reason: v1alpha1.ReasonInvalidReference, message: "spec.contextId is"},
 	}
 }
 
@@ -208,8 +208,8 @@ func replyRows() []row {
 		{name: "a reply whose response was lost is recovered by a poll of its task", world: lost(), want: Call{}, phase: v1alpha1.PhaseSending,
 			reason: v1alpha1.ReasonRecovering},
 		{name: "a reply that the task's history shows was accepted", world: taken.advance(), want: Wait{}, phase: v1alpha1.PhaseCompleted,
-			reason: v1alpha1.ReasonReplyAccepted,
-			check:  recovered(v1alpha1.RecoveredByLookup)},
+			reason: v1alpha1.ReasonCompleted, message: "has accepted the reply",
+			check: recovered(v1alpha1.RecoveredByLookup)},
 		{name: "a reply is sent again if the task still asks the same question and its history lacks the reply", world: asksStill(lost(), "m-70"),
 			want: Call{Operation: SendMessage}, writes: 1, phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering, check: sends(2)},
 		{name: "a reply is Unknown if the task still asks and shows no history", world: asksStill(lost()), want: Wait{}, writes: 1, phase: v1alpha1.PhaseUnknown,
@@ -221,16 +221,16 @@ func replyRows() []row {
 		{name: "a reply is Unknown if the task still asks and the endpoint has changed", world: moved, want: Wait{}, writes: 1, phase: v1alpha1.PhaseUnknown,
 			reason: v1alpha1.ReasonOutcomeUnknown},
 		{name: "a reply that a deduplicating agent lost track of is Undelivered if the task's history lacks it", world: asksStill(forgotten, "m-70"), want: Wait{},
-			writes: 1, phase: v1alpha1.PhaseUndelivered, reason: v1alpha1.ReasonCopyUnresolved, check: names("without messageId")},
+			writes: 1, phase: v1alpha1.PhaseUndelivered, reason: v1alpha1.ReasonUndelivered, message: "no further copy", check: names("without messageId")},
 		{name: "a reply is recovered further if the task still asks before the settle time", world: lost().at(time.Second).task(GetTask, "t-5a", input, start),
 			want: Wait{}, phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering},
 		{name: "a reply is Unknown if the task works again and shows no history",
 			world: lost().at(late).task(GetTask, "t-5a", v1alpha1.TaskStateWorking, start.Add(time.Minute)), want: Wait{}, writes: 1, phase: v1alpha1.PhaseUnknown,
 			reason: v1alpha1.ReasonOutcomeUnknown},
 		{name: "a reply that a finished task refuses is rejected", world: refused(v1alpha1.TaskStateCompleted), want: Wait{}, writes: 1,
-			phase: v1alpha1.PhaseRejected, reason: v1alpha1.ReasonTaskTerminal, check: names("refines")},
+			phase: v1alpha1.PhaseRejected, reason: v1alpha1.ReasonQuestionClosed, message: "accepts no more messages", check: names("refines")},
 		{name: "a reply that a working task refuses waits for the next attempt", world: refused(v1alpha1.TaskStateWorking), want: Wait{}, writes: 1,
-			phase: v1alpha1.PhasePending, reason: v1alpha1.ReasonTaskBusy},
+			phase: v1alpha1.PhasePending, reason: v1alpha1.ReasonAgentBusy, message: "accepts no message now"},
 	}
 }
 
@@ -263,17 +263,17 @@ func refinementRows() []row {
 		{name: "a refinement is sent with references to the finished tasks", world: refining(v1alpha1.TaskStateCompleted, v1alpha1.TaskStateFailed),
 			want: Call{Operation: SendMessage}, check: envelope},
 		{name: "a refinement waits until all its tasks have finished", world: refining(v1alpha1.TaskStateCompleted, v1alpha1.TaskStateWorking), want: Wait{},
-			writes: 1, phase: v1alpha1.PhasePending, reason: "TargetNotFinished"},
+			writes: 1, phase: v1alpha1.PhasePending, reason: v1alpha1.ReasonWaitingForDelegation, message: "isn't finished yet"},
 		{name: "a refinement of a task that the agent lost waits for a retry", world: lost, want: Wait{}, writes: 1, phase: v1alpha1.PhasePending,
 			reason: v1alpha1.ReasonDependencyFailed, check: all(stalled(true), names("kubectl delegation retry -n books job --force"))},
 		{name: "a refinement of a lost task is rejected if that job was canceled", world: canceled, want: Wait{}, writes: 1, phase: v1alpha1.PhaseRejected,
-			reason: "NoTask"},
+			reason: v1alpha1.ReasonInvalidReference, message: "isn't known"},
 		{name: "a refinement of a reply is rejected, and the status names the job", world: ofReply, want: Wait{}, writes: 1, phase: v1alpha1.PhaseRejected,
-			reason: "TargetIsReply", check: names("refines: [{name: first}]")},
+			reason: v1alpha1.ReasonInvalidReference, message: "is a reply", check: names("refines: [{name: first}]")},
 		{name: "a refinement of a task at another RemoteAgent is rejected", world: foreign, want: Wait{}, writes: 1, phase: v1alpha1.PhaseRejected,
-			reason: "AgentMismatch"},
+			reason: v1alpha1.ReasonInvalidReference, message: "spec.agentRef differs"},
 		{name: "a refinement waits while a Delegation that it refines doesn't exist", world: missing, want: Wait{}, writes: 1, phase: v1alpha1.PhasePending,
-			reason: "TargetNotFound"},
+			reason: v1alpha1.ReasonWaitingForObjects, message: "doesn't exist"},
 	}
 }
 
@@ -303,16 +303,16 @@ func rivalRows() []row {
 	other.UID, other.Namespace, other.CreationTimestamp = "uid-0", "elsewhere", metav1.Time{Time: start.Add(-time.Hour)}
 	context.Delegation.CreationTimestamp = metav1.Time{Time: start}
 	context.Related.SameContext = []*v1alpha1.Delegation{other}
-	inUse := func(name string, w *world, reason string) row {
-		return row{name: name, world: w, want: Wait{}, writes: 1, phase: v1alpha1.PhaseRejected, reason: reason}
+	inUse := func(name string, w *world, reason v1alpha1.Reason, message string) row {
+		return row{name: name, world: w, want: Wait{}, writes: 1, phase: v1alpha1.PhaseRejected, reason: reason, message: message}
 	}
 	return []row{
-		inUse("a messageId that an older Delegation has is rejected", rival(-time.Hour, nil), "MessageIdInUse"),
-		inUse("a messageId that a younger Delegation has sent is rejected", rival(time.Hour, sent), "MessageIdInUse"),
+		inUse("a messageId that an older Delegation has is rejected", rival(-time.Hour, nil), v1alpha1.ReasonMessageIDInUse, "uses messageId"),
+		inUse("a messageId that a younger Delegation has sent is rejected", rival(time.Hour, sent), v1alpha1.ReasonMessageIDInUse, "uses messageId"),
 		{name: "the older of two Delegations with one messageId is sent", world: rival(time.Hour, nil), want: Call{Operation: SendMessage}},
 		{name: "a messageId is sent if the older Delegation that has it ended as Undelivered", world: rival(-time.Hour, never), want: Call{Operation: SendMessage}},
 		{name: "a Delegation waits if another one of the same second has its messageId", world: tie, want: Wait{}},
-		inUse("a contextId that another namespace uses is rejected", context, "ContextIdInUse"),
+		inUse("a contextId that another namespace uses is rejected", context, v1alpha1.ReasonRejected, "uses contextId"),
 	}
 }
 
@@ -347,7 +347,7 @@ func endRows() []row {
 	anyContext := newWorld()
 	anyContext.Delegation.Spec.ContextID, anyContext.Agent.NamesContexts = "", true
 	nowhere := minted()
-	nowhere.Agent.Problem = &Problem{Reason: "AgentNotFound", Message: "create it"}
+	nowhere.Agent.Problem = &Problem{Reason: v1alpha1.ReasonAgentNotFound, Message: "create it"}
 	withoutSource := newWorld().deduplicating().recorded(1, Ambiguous).deleted(0)
 	withoutSource.Body.Digest = "sha256:other"
 	return []row{
@@ -359,17 +359,17 @@ func endRows() []row {
 			world: edit(minted(), func(s *v1alpha1.DelegationSpec) { s.Suspend = true }), want: Wait{}, writes: 1, phase: v1alpha1.PhasePending, reason: "Suspended",
 			check: names(`kubectl patch delegation -n books reconcile --type=merge -p '{"spec":{"suspend":false}}'`)},
 		{name: "a message that is canceled before its first attempt is Canceled", world: edit(minted(), cancel), want: Wait{}, writes: 1,
-			phase: v1alpha1.PhaseCanceled, reason: "CanceledBeforeDelivery"},
+			phase: v1alpha1.PhaseCanceled, reason: v1alpha1.ReasonCanceled, message: "canceled before"},
 		{name: "a message that is canceled after NotSent is Canceled", world: edit(newWorld().recorded(1, NotSent), cancel), want: Wait{}, writes: 1,
-			phase: v1alpha1.PhaseCanceled, reason: "CanceledBeforeDelivery"},
+			phase: v1alpha1.PhaseCanceled, reason: v1alpha1.ReasonCanceled, message: "canceled before"},
 		{name: "a message that is canceled with an open attempt is recovered first", world: edit(newWorld().recorded(1, Ambiguous), cancel), want: Call{},
 			phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering},
 		{name: "a working Delegation that is canceled cancels its task", world: edit(working(), cancel), want: Call{}, phase: v1alpha1.PhaseWorking,
 			reason: "Working", check: asksFor(CancelTask)},
 		{name: "a request to cancel that the agent accepts is shown", world: asked, want: Wait{}, writes: 1, phase: v1alpha1.PhaseWorking,
-			reason: v1alpha1.ReasonCancelAccepted},
+			reason: v1alpha1.ReasonCanceling, message: "was asked to cancel"},
 		{name: "a request to cancel that the agent accepted isn't repeated", world: accepted, want: Wait{}, phase: v1alpha1.PhaseWorking,
-			reason: v1alpha1.ReasonCancelAccepted},
+			reason: v1alpha1.ReasonCanceling, message: "was asked to cancel"},
 		{name: "a request to cancel without a response is shown", world: unanswered, want: Wait{}, writes: 1, phase: v1alpha1.PhaseWorking,
 			reason: v1alpha1.ReasonCanceling, check: names("doesn't respond")},
 		{name: "a request to cancel without a response is repeated after 5 seconds", world: canceling().at(cancelRetry), want: Call{}, phase: v1alpha1.PhaseWorking,
@@ -379,9 +379,9 @@ func endRows() []row {
 		{name: "a task that completes after a request to cancel is Completed", world: ended, want: Wait{}, writes: 1, phase: v1alpha1.PhaseCompleted,
 			reason: "Completed"},
 		{name: "another task under the taskId isn't canceled but polled", world: withForeignTask(canceling(), CancelTask, 0),
-			want: Wait{}, phase: v1alpha1.PhaseWorking, reason: v1alpha1.ReasonCanceling},
+			want: Wait{}, phase: v1alpha1.PhaseWorking, reason: v1alpha1.ReasonCanceling, message: "doesn't respond"},
 		{name: "another task that a poll shows under the taskId isn't canceled", world: withForeignTask(canceling(), GetTask, time.Second),
-			want: Wait{}, phase: v1alpha1.PhaseWorking, reason: v1alpha1.ReasonCanceling},
+			want: Wait{}, phase: v1alpha1.PhaseWorking, reason: v1alpha1.ReasonCanceling, message: "doesn't respond"},
 		{name: "a request to cancel that the agent refuses is shown", world: edit(working(), cancel).result(CancelTask, Refused), want: Wait{}, writes: 1,
 			phase: v1alpha1.PhaseWorking, reason: v1alpha1.ReasonCancelRefused},
 		{name: "a task that was canceled on request isn't Stalled",
@@ -389,7 +389,7 @@ func endRows() []row {
 			phase: v1alpha1.PhaseCanceled, reason: "Canceled", check: stalled(false)},
 		{name: "a task that the agent canceled without a request is Stalled",
 			world: working().task(GetTask, "t-5a", v1alpha1.TaskStateCanceled, start.Add(time.Second)), want: Wait{}, writes: 1, phase: v1alpha1.PhaseCanceled,
-			reason: "Canceled", check: stalled(true)},
+			reason: v1alpha1.ReasonCanceledByAgent, check: stalled(true)},
 		{name: "a task past its activeDeadlineSeconds is canceled", world: edit(working(), deadline).at(time.Minute), want: Call{}, phase: v1alpha1.PhaseWorking,
 			reason: "Working", check: asksFor(CancelTask)},
 		{name: "a task that was canceled past its activeDeadlineSeconds has reason DeadlineExceeded",
@@ -398,12 +398,12 @@ func endRows() []row {
 		{name: "a Delegation fails if its task still works a minute after activeDeadlineSeconds", world: edit(working(), deadline).at(3 * time.Minute), want: Wait{},
 			writes: 1, phase: v1alpha1.PhaseFailed, reason: v1alpha1.ReasonDeadlineExceeded},
 		{name: "a message after NotSent is Undelivered at the deliveryDeadline", world: edit(created(newWorld().recorded(1, NotSent)), delivery).at(time.Hour),
-			want: Wait{}, writes: 1, phase: v1alpha1.PhaseUndelivered, reason: "DeliveryDeadlineExceeded"},
+			want: Wait{}, writes: 1, phase: v1alpha1.PhaseUndelivered, reason: v1alpha1.ReasonUndelivered, message: "did not accept the message within"},
 		{name: "a messageId from the manifest is looked up at the deliveryDeadline",
 			world: edit(created(newWorld()), delivery).at(time.Hour), want: Call{}, check: asksFor(ListTasks)},
 		{name: "a messageId from the manifest is Undelivered at the deliveryDeadline if the agent is down, and a retry needs no force",
 			world: edit(created(newWorld()), delivery).at(time.Hour).result(ListTasks, NotSent),
-			want:  Wait{}, writes: 1, phase: v1alpha1.PhaseUndelivered, reason: "DeliveryDeadlineExceeded",
+			want:  Wait{}, writes: 1, phase: v1alpha1.PhaseUndelivered, reason: v1alpha1.ReasonUndelivered, message: "did not accept the message within",
 			check: all(names("a retry looks it up first", "kubectl delegation retry"), namesNot("--force"))},
 		{name: "a messageId from the manifest is Undelivered at the deliveryDeadline if the agent has no taskLookup, and a retry needs force",
 			world: edit(created(newWorld().lookup(v1alpha1.LookupNone)), delivery).at(time.Hour),
@@ -413,15 +413,15 @@ func endRows() []row {
 			want:  Wait{}, writes: 1, phase: v1alpha1.PhaseUndelivered, reason: v1alpha1.ReasonEarlierDeliveryUnknown, check: names("--force")},
 		{name: "a messageId from the manifest is Undelivered at the deliveryDeadline if the agent doesn't have it",
 			world: edit(created(newWorld()), delivery).at(time.Hour).result(ListTasks, Absent),
-			want:  Wait{}, writes: 1, phase: v1alpha1.PhaseUndelivered, reason: "DeliveryDeadlineExceeded", check: namesNot("earlier")},
+			want:  Wait{}, writes: 1, phase: v1alpha1.PhaseUndelivered, reason: v1alpha1.ReasonUndelivered, message: "did not accept the message within", check: namesNot("earlier")},
 		{name: "the lookup before the first attempt searches tasks of all times", world: anyContext, want: Call{}, check: searchesAllTime},
 		{name: "a reply without an attempt is Undelivered at the deliveryDeadline", world: edit(neverReplied(), delivery).at(time.Hour),
-			want: Wait{}, writes: 1, phase: v1alpha1.PhaseUndelivered, reason: "DeliveryDeadlineExceeded"},
+			want: Wait{}, writes: 1, phase: v1alpha1.PhaseUndelivered, reason: v1alpha1.ReasonUndelivered, message: "did not accept the message within"},
 		{name: "a message with an open attempt is Unknown at the deliveryDeadline", world: edit(created(newWorld().recorded(1, Ambiguous)), delivery).at(time.Hour),
 			want: Call{}, writes: 1, phase: v1alpha1.PhaseUnknown, reason: v1alpha1.ReasonOutcomeUnknown},
-		{name: "a message past notAfter isn't sent", world: edit(minted(), notAfter), want: Wait{}, writes: 1, phase: v1alpha1.PhaseUndelivered, reason: "Expired"},
+		{name: "a message past notAfter isn't sent", world: edit(minted(), notAfter), want: Wait{}, writes: 1, phase: v1alpha1.PhaseUndelivered, reason: v1alpha1.ReasonUndelivered, message: "spec.notAfter"},
 		{name: "a message past notAfter is Undelivered even if its RemoteAgent doesn't exist", world: edit(nowhere, notAfter), want: Wait{}, writes: 1,
-			phase: v1alpha1.PhaseUndelivered, reason: "Expired"},
+			phase: v1alpha1.PhaseUndelivered, reason: v1alpha1.ReasonUndelivered, message: "spec.notAfter"},
 		{name: "a messageId from the manifest past notAfter needs force for a retry if the agent has no taskLookup",
 			world: edit(newWorld().lookup(v1alpha1.LookupNone), notAfter), want: Wait{}, writes: 1, phase: v1alpha1.PhaseUndelivered,
 			reason: v1alpha1.ReasonEarlierDeliveryUnknown, check: names("spec.notAfter", "--force")},
@@ -476,7 +476,7 @@ func deletionRows() []row {
 		cancels("a deleted Delegation cancels a task that another Delegation made if that one has finished", joined(-time.Second, done)),
 		{name: "a deleted Delegation without a finalizer needs no step", world: gone, want: Wait{}},
 		{name: "a deleted Delegation is released after NotSent", world: newWorld().recorded(1, NotSent).deleted(0), want: Release{}, phase: v1alpha1.PhaseSending,
-			reason: "NotSentReason"},
+			reason: v1alpha1.ReasonAgentUnreachable, message: "NotSentReason"},
 		{name: "a deleted Delegation cancels its working task", world: newWorld().bound(v1alpha1.TaskStateWorking).deleted(0), want: Call{},
 			phase: v1alpha1.PhaseWorking, reason: "Working"},
 		{name: "a deleted Delegation is released after the agent accepted the request to cancel",
@@ -508,7 +508,7 @@ func deletionRows() []row {
 			check: released},
 		{name: "a deleted Delegation with an unreadable journal is released with an Event if the agent is down for five minutes",
 			world: deletedWith(`{}`, v1alpha1.LookupBestEffort).at(releaseAfter).result(ListTasks, NotSent),
-			want:  Release{}, phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonJournalUnreadable, check: released},
+			want:  Release{}, phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonJournalInvalid, message: "Restore it", check: released},
 		{name: "a deleted Delegation with an unreadable journal cancels its known task",
 			world: spoiled(newWorld().bound(v1alpha1.TaskStateWorking)).deleted(0), want: Call{}, phase: v1alpha1.PhaseWorking, reason: "Working",
 			check: asksFor(CancelTask)},
@@ -587,19 +587,19 @@ func resolutionRows() []row {
 			check: recovered(v1alpha1.RecoveredByResolution)},
 		{name: "Adopt binds a task that shows no history", world: adopting(), want: Wait{}, writes: 1, phase: v1alpha1.PhaseWorking, reason: "Working"},
 		{name: "Adopt is refused if the task's history has only other messages", world: adopting("m-1"), want: Wait{}, writes: 1, phase: v1alpha1.PhaseUnknown,
-			reason: v1alpha1.ReasonResolutionRefused, check: names(`"action":"Resend","taskId":null`, `"action":"Abandon","taskId":null`)},
+			reason: v1alpha1.ReasonOutcomeUnknown, message: "Decide again", check: names(`"action":"Resend","taskId":null`, `"action":"Abandon","taskId":null`)},
 		{name: "Adopt is refused if the task cites the message from another task", world: cited, want: Wait{}, writes: 1, phase: v1alpha1.PhaseUnknown,
-			reason: v1alpha1.ReasonResolutionRefused},
+			reason: v1alpha1.ReasonOutcomeUnknown, message: "Decide again"},
 		{name: "Adopt polls the task first", world: decided(v1alpha1.ResolutionAdopt, "t-5a"), want: Call{}, phase: v1alpha1.PhaseUnknown,
 			reason: v1alpha1.ReasonOutcomeUnknown},
 		{name: "Resend sends the message once more", world: decided(v1alpha1.ResolutionResend, ""), want: Call{Operation: SendMessage}, writes: 1,
-			phase: v1alpha1.PhaseSending, reason: "Resending", check: sends(2)},
-		{name: "Resend is carried out only once", world: again, want: Call{}, phase: v1alpha1.PhaseUnknown, reason: "Resending"},
+			phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering, message: "sent once more", check: sends(2)},
+		{name: "Resend is carried out only once", world: again, want: Call{}, phase: v1alpha1.PhaseUnknown, reason: v1alpha1.ReasonRecovering, message: "sent once more"},
 		{name: "Resend for attempt 2 sends attempt 3", world: another(2), want: Call{Operation: SendMessage}, writes: 1, phase: v1alpha1.PhaseSending,
-			reason: "Resending", check: sends(3)},
-		{name: "Resend for an earlier attempt isn't carried out", world: another(1), want: Call{}, phase: v1alpha1.PhaseUnknown, reason: "Resending"},
+			reason: v1alpha1.ReasonRecovering, message: "sent once more", check: sends(3)},
+		{name: "Resend for an earlier attempt isn't carried out", world: another(1), want: Call{}, phase: v1alpha1.PhaseUnknown, reason: v1alpha1.ReasonRecovering, message: "sent once more"},
 		{name: "Resend for an attempt that was never made is refused", world: another(3), want: Wait{}, writes: 1, phase: v1alpha1.PhaseUnknown,
-			reason: v1alpha1.ReasonResolutionRefused, check: names(`"action":"Resend","taskId":null,"attempt":2`)},
+			reason: v1alpha1.ReasonOutcomeUnknown, message: "Decide again", check: names(`"action":"Resend","taskId":null,"attempt":2`)},
 		{name: "the commands for an Unknown message remove the taskId of an earlier Adopt", world: refusedAdoption(), want: Call{}, writes: 1,
 			phase: v1alpha1.PhaseUnknown, reason: v1alpha1.ReasonOutcomeUnknown, check: names(`"action":"Resend","taskId":null`, `"action":"Abandon","taskId":null`)},
 		{name: "Abandon ends an Unknown message", world: decided(v1alpha1.ResolutionAbandon, ""), want: Wait{}, writes: 1, phase: v1alpha1.PhaseUnknown,
@@ -669,7 +669,7 @@ func refusedCopyRows() []row {
 			reason: v1alpha1.ReasonOutcomeUnknown, check: delivered(metav1.ConditionUnknown)},
 		{name: "a refused copy is rejected if the agent has another body under the messageId",
 			world: refused(v1alpha1.LookupBestEffort, CodeDigestMismatch), want: Wait{}, writes: 1, phase: v1alpha1.PhaseRejected,
-			reason: CodeDigestMismatch},
+			reason: v1alpha1.ReasonMessageIDInUse, message: "another content"},
 	}
 }
 

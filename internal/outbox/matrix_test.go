@@ -127,7 +127,7 @@ func describeRest(t *testing.T, s State) string {
 	if call, ok := step.(Call); ok {
 		name = string(call.Operation)
 	}
-	return fmt.Sprintf("%s, %d writes, %s/%s", name, writes, status.Phase, ReadyReason(&status))
+	return fmt.Sprintf("%s, %d writes, %s/%s", name, writes, status.Phase, status.Reason())
 }
 
 // constants returns the values of the string constants of a type in a source file.

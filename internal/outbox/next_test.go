@@ -22,7 +22,9 @@ type row struct {
 	want   Step
 	writes int
 	phase  v1alpha1.Phase
-	reason string
+	reason v1alpha1.Reason
+	// message is a part of the message of Ready. It tells situations with the same reason apart.
+	message string
 	// check tests what the other fields don't cover.
 	check func(*testing.T, Step, *v1alpha1.DelegationStatus)
 }
@@ -38,12 +40,11 @@ func (r row) run(t *testing.T) {
 	if status.Phase != r.phase {
 		t.Errorf("phase %q, want %q", status.Phase, r.phase)
 	}
-	reason := ""
-	if ready := meta.FindStatusCondition(status.Conditions, v1alpha1.ConditionReady); ready != nil {
-		reason = ready.Reason
+	if status.Reason() != r.reason {
+		t.Errorf("reason %q, want %q", status.Reason(), r.reason)
 	}
-	if reason != r.reason {
-		t.Errorf("reason %q, want %q", reason, r.reason)
+	if r.message != "" {
+		names(r.message)(t, step, &status)
 	}
 	if r.check != nil {
 		r.check(t, step, &status)
@@ -108,11 +109,11 @@ func minted() *world {
 
 func unsentRows() []row {
 	noAgent, noBody := newWorld(), newWorld()
-	unconfirmed := minted().result(SendMessage, NotSent).reason(v1alpha1.ReasonJournalWriteFailed)
-	failed := minted().result(SendMessage, NotSent).reason(v1alpha1.ReasonJournalWriteFailed)
+	unconfirmed := minted().result(SendMessage, NotSent).code(CodeJournalWriteFailed)
+	failed := minted().result(SendMessage, NotSent).code(CodeJournalWriteFailed)
 	failed.Result.Since = failed.Now.Add(-journalRetry)
-	noAgent.Agent.Problem = &Problem{Reason: "AgentNotFound", Message: "create it"}
-	noBody.Body.Problem = &Problem{Reason: "MessageSourceNotFound", Message: "create it"}
+	noAgent.Agent.Problem = &Problem{Reason: v1alpha1.ReasonAgentNotFound, Message: "create it"}
+	noBody.Body.Problem = &Problem{Reason: v1alpha1.ReasonObjectNotFound, Message: "create it"}
 	return []row{
 		{name: "a new message is sent without a status write", world: minted(), want: Call{Operation: SendMessage}, check: sends(1)},
 		{name: "a messageId from the manifest is looked up before it is sent", world: newWorld(), want: Call{}},
@@ -128,13 +129,13 @@ func unsentRows() []row {
 		{name: "a task that the lookup before the first attempt finds is bound, and nothing is sent",
 			world: newWorld().task(ListTasks, "t-5a", v1alpha1.TaskStateWorking, start), want: Wait{}, writes: 1, phase: v1alpha1.PhaseWorking, reason: "Working",
 			check: recovered(v1alpha1.RecoveredByLookup)},
-		{name: "a message waits while its RemoteAgent doesn't exist", world: noAgent, want: Wait{}, writes: 1, phase: v1alpha1.PhasePending, reason: "AgentNotFound",
+		{name: "a message waits while its RemoteAgent doesn't exist", world: noAgent, want: Wait{}, writes: 1, phase: v1alpha1.PhasePending, reason: v1alpha1.ReasonWaitingForObjects, message: "create it",
 			check: delivered(metav1.ConditionFalse)},
 		{name: "a message waits while the source of its content doesn't exist", world: noBody, want: Wait{}, writes: 1, phase: v1alpha1.PhasePending,
-			reason: "MessageSourceNotFound"},
+			reason: v1alpha1.ReasonWaitingForObjects, message: "create it"},
 		{name: "after one journal write that failed nothing is written, since the Delegation may have changed", world: unconfirmed, want: Wait{}},
 		{name: "a message whose journal write failed twice isn't sent, and waits for the next attempt", world: failed, want: Wait{}, writes: 1,
-			phase: v1alpha1.PhasePending, reason: v1alpha1.ReasonJournalWriteFailed},
+			phase: v1alpha1.PhasePending, reason: v1alpha1.ReasonWriteRefused},
 	}
 }
 
@@ -150,31 +151,31 @@ func sendRows() []row {
 		{name: "a finished task in the response finishes the Delegation in one write",
 			world: out(Accepted).task(SendMessage, "t-5a", v1alpha1.TaskStateCompleted, start), want: Wait{}, writes: 1, phase: v1alpha1.PhaseCompleted,
 			reason: "Completed", check: delivered(metav1.ConditionTrue)},
-		{name: "a direct response finishes the Delegation", world: reply, want: Wait{}, writes: 1, phase: v1alpha1.PhaseCompleted, reason: v1alpha1.ReasonReplied},
+		{name: "a direct response finishes the Delegation", world: reply, want: Wait{}, writes: 1, phase: v1alpha1.PhaseCompleted, reason: v1alpha1.ReasonCompleted, message: "without a task"},
 		{name: "a task in a late response to an earlier attempt is bound", world: earlier, want: Wait{}, writes: 1, phase: v1alpha1.PhaseWorking, reason: "Working"},
-		{name: "NotSent waits for a backoff", world: out(NotSent), want: Wait{}, writes: 1, phase: v1alpha1.PhaseSending, reason: "NotSentReason",
+		{name: "NotSent waits for a backoff", world: out(NotSent), want: Wait{}, writes: 1, phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonAgentUnreachable, message: "NotSentReason",
 			check: delivered(metav1.ConditionFalse)},
 		{name: "NotSent is sent again after the backoff", world: newWorld().recorded(1, NotSent).at(3 * time.Second), want: Call{Operation: SendMessage},
-			phase: v1alpha1.PhaseSending, reason: "NotSentReason", check: sends(2)},
-		{name: "Refused ends the Delegation as Rejected", world: out(Refused), want: Wait{}, writes: 1, phase: v1alpha1.PhaseRejected, reason: "RefusedReason",
+			phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonAgentUnreachable, message: "NotSentReason", check: sends(2)},
+		{name: "Refused ends the Delegation as Rejected", world: out(Refused), want: Wait{}, writes: 1, phase: v1alpha1.PhaseRejected, reason: v1alpha1.ReasonRejected, message: "the agent refused the message",
 			check: delivered(metav1.ConditionFalse)},
 		{name: "Unauthorized waits for new credentials", world: out(Unauthorized), want: Wait{}, writes: 1, phase: v1alpha1.PhasePending,
 			reason: v1alpha1.ReasonAuthenticationFailed, check: delivered(metav1.ConditionFalse)},
 		{name: "NotSent is sent immediately to a corrected URL", world: moved(NotSent), want: Call{Operation: SendMessage}, phase: v1alpha1.PhaseSending,
-			reason: "NotSentReason"},
+			reason: v1alpha1.ReasonAgentUnreachable, message: "NotSentReason"},
 		{name: "InProgress isn't sent immediately to a corrected URL", world: moved(InProgress), want: Wait{}, phase: v1alpha1.PhaseSending,
-			reason: CodeInProgress},
+			reason: v1alpha1.ReasonAgentBusy, message: "first copy"},
 		{name: "Unauthorized is sent again immediately with new credentials", world: newCredentials(), want: Call{Operation: SendMessage},
 			phase: v1alpha1.PhasePending, reason: v1alpha1.ReasonAuthenticationFailed},
-		{name: "InProgress waits for a backoff", world: out(InProgress), want: Wait{}, writes: 1, phase: v1alpha1.PhaseSending, reason: CodeInProgress,
+		{name: "InProgress waits for a backoff", world: out(InProgress), want: Wait{}, writes: 1, phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonAgentBusy, message: "first copy",
 			check: delivered(metav1.ConditionUnknown)},
 		{name: "InProgress is sent again after the backoff, even if the agent doesn't promise to deduplicate",
 			world: newWorld().lookup(v1alpha1.LookupNone).recorded(1, InProgress).at(3 * time.Second), want: Call{Operation: SendMessage}, phase: v1alpha1.PhaseSending,
-			reason: CodeInProgress, check: sends(2)},
+			reason: v1alpha1.ReasonAgentBusy, message: "first copy", check: sends(2)},
 		{name: "Unresolved is looked up and not sent again", world: out(Unresolved), want: Call{}, writes: 2, phase: v1alpha1.PhaseSending,
 			reason: v1alpha1.ReasonRecovering, check: delivered(metav1.ConditionUnknown)},
 		{name: "a message whose source changed after the first attempt isn't sent again", world: changedSource(), want: Wait{}, writes: 1,
-			phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonMessageSourceChanged},
+			phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonInputChanged},
 	}
 }
 
@@ -219,7 +220,7 @@ func recoveryRows() []row {
 			phase: v1alpha1.PhaseUnknown, reason: v1alpha1.ReasonOutcomeUnknown, check: delivered(metav1.ConditionUnknown)},
 		{name: "a message that a deduplicating agent lost track of is Undelivered if an Authoritative lookup doesn't find it",
 			world: newWorld().deduplicating().lookup(v1alpha1.LookupAuthoritative).recorded(1, Unresolved).at(timeout+settle).result(ListTasks, Absent), want: Wait{},
-			writes: 1, phase: v1alpha1.PhaseUndelivered, reason: v1alpha1.ReasonCopyUnresolved, check: names("without messageId")},
+			writes: 1, phase: v1alpha1.PhaseUndelivered, reason: v1alpha1.ReasonUndelivered, message: "no further copy", check: names("without messageId")},
 		{name: "an open attempt is looked up and not sent again after the agent's retention", world: ambiguous(newWorld().deduplicating()).at(72 * time.Hour),
 			want: Call{}, writes: 1, phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering},
 		{name: "a task in the response to an identical copy is bound as recovered by replay",
@@ -268,7 +269,7 @@ func recoveryRows() []row {
 		{name: "a Delegation with a task ignores an unreadable journal", world: spoiled(newWorld().bound(v1alpha1.TaskStateWorking)), want: Wait{},
 			phase: v1alpha1.PhaseWorking, reason: "Working"},
 		{name: "a message with an unreadable journal isn't sent", world: unreadable, want: Wait{}, writes: 1, phase: v1alpha1.PhaseSending,
-			reason: v1alpha1.ReasonJournalUnreadable},
+			reason: v1alpha1.ReasonJournalInvalid, message: "Restore it"},
 	}
 }
 
@@ -300,7 +301,7 @@ func unknownFor(d time.Duration) *world {
 
 // withForeignTask has an agent that has shown another task under the Delegation's taskId for some time.
 func withForeignTask(w *world, call Operation, since time.Duration) *world {
-	w.result(call, Absent).reason(CodeForeignTask)
+	w.result(call, Absent).code(CodeForeignTask)
 	w.Result.Detail, w.Result.Since = "the agent shows another task", w.Now.Add(-since)
 	return w
 }
@@ -319,9 +320,9 @@ func boundRows() []row {
 		return w.task(GetTask, "t-5a", v1alpha1.TaskStateInputRequired, later)
 	}
 	away := working()
-	away.Agent.Problem = &Problem{Reason: "AgentNotFound", Message: "create it"}
+	away.Agent.Problem = &Problem{Reason: v1alpha1.ReasonAgentNotFound, Message: "create it"}
 	examined := working()
-	examined.Agent.Problem = &Problem{Reason: "AgentNotReady", Message: "wait", Transient: true}
+	examined.Agent.Problem = &Problem{Reason: v1alpha1.ReasonWaitingForObjects, Message: "wait", Transient: true}
 	done := newWorld().bound(v1alpha1.TaskStateCompleted).at(time.Hour)
 	edited := newWorld().bound(v1alpha1.TaskStateCompleted)
 	edited.Delegation.Generation = 2
@@ -357,7 +358,7 @@ func boundRows() []row {
 		{name: "a rejected task ends the Delegation as Rejected", world: working().task(GetTask, "t-5a", v1alpha1.TaskStateRejected, later), want: Wait{}, writes: 1,
 			phase: v1alpha1.PhaseRejected, reason: "Rejected"},
 		{name: "a canceled task ends the Delegation as Canceled", world: working().task(GetTask, "t-5a", v1alpha1.TaskStateCanceled, later), want: Wait{}, writes: 1,
-			phase: v1alpha1.PhaseCanceled, reason: "Canceled"},
+			phase: v1alpha1.PhaseCanceled, reason: v1alpha1.ReasonCanceledByAgent},
 		{name: "a completed task ends the Delegation even if its timestamp is older",
 			world: working().task(GetTask, "t-5a", v1alpha1.TaskStateCompleted, start.Add(-time.Hour)), want: Wait{}, writes: 1, phase: v1alpha1.PhaseCompleted,
 			reason: "Completed"},
@@ -373,7 +374,7 @@ func boundRows() []row {
 		{name: "a Delegation fails if the agent shows another task under the taskId for a minute", world: withForeignTask(working(), GetTask, time.Minute),
 			want: Wait{}, writes: 1, phase: v1alpha1.PhaseFailed, reason: v1alpha1.ReasonTaskNotFound, check: names("shows another task")},
 		{name: "a working Delegation shows that its RemoteAgent doesn't exist", world: away, want: Wait{}, writes: 1, phase: v1alpha1.PhaseWorking,
-			reason: "AgentNotFound"},
+			reason: v1alpha1.ReasonWaitingForObjects, message: "create it"},
 		{name: "a working Delegation doesn't show that its RemoteAgent is being examined", world: examined, want: Wait{}, phase: v1alpha1.PhaseWorking,
 			reason: "Working"},
 		{name: "a finished Delegation causes no call and no write", world: done, want: Wait{}, phase: v1alpha1.PhaseCompleted, reason: "Completed"},
@@ -397,7 +398,9 @@ func wrongEndpointRows() []row {
 			w.Delegation.Spec.Resolution = &v1alpha1.Resolution{Action: v1alpha1.ResolutionResend, Attempt: attempt}
 		}
 	}
-	notReady := func(w *world) { w.Agent = Agent{Problem: &Problem{Reason: "CardUnavailable", Message: "correct it"}} }
+	notReady := func(w *world) {
+		w.Agent = Agent{Problem: &Problem{Reason: v1alpha1.ReasonAgentUnreachable, Message: "correct it"}}
+	}
 	readyAgain := change(sent(), notReady)
 	readyAgain.write()
 	readyAgain.Agent = newWorld().Agent
@@ -410,7 +413,6 @@ func wrongEndpointRows() []row {
 	open := newWorld().recorded(1, Ambiguous).journalled(2).result(SendMessage, WrongEndpoint).attempt(2)
 	foreign := newWorld()
 	foreign.Delegation.Spec.AgentRef = v1alpha1.AgentReference{Name: "finance", Namespace: "agents"}
-	foreign.Delegation.Spec.MessageID, foreign.Delegation.Spec.ContextID = "books/m-71", "books/c-1"
 	foreign.journalled(1).result(SendMessage, WrongEndpoint)
 	responded := func() *world { return newWorld().journalled(1).result(SendMessage, WrongEndpoint) }
 
@@ -431,17 +433,17 @@ func wrongEndpointRows() []row {
 		{name: "WrongEndpoint is sent again in a corrected version", want: Call{Operation: SendMessage}, phase: pending, reason: reason, check: sends(2),
 			world: change(sent(), func(w *world) { w.Agent.Version = "0.3" })},
 		{name: "WrongEndpoint says why its RemoteAgent isn't ready", world: change(sent(), notReady),
-			want: Wait{}, writes: 1, phase: pending, reason: "CardUnavailable"},
+			want: Wait{}, writes: 1, phase: pending, reason: v1alpha1.ReasonAgentUnreachable, message: "correct it"},
 		{name: "WrongEndpoint keeps waiting if its RemoteAgent is ready again but not corrected", world: readyAgain,
 			want: Wait{}, writes: 1, phase: pending, reason: reason, check: names("the detail")},
 		{name: "WrongEndpoint is sent again if a person decides so", world: change(sent(), resend(0)),
-			want: Call{Operation: SendMessage}, writes: 1, phase: v1alpha1.PhaseSending, reason: "Resending", check: sends(2)},
+			want: Call{Operation: SendMessage}, writes: 1, phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering, message: "sent once more", check: sends(2)},
 		{name: "WrongEndpoint waits again after the copy that a person decided on", world: resentOnce, want: Wait{}, phase: pending, reason: reason,
 			check: names(`"action":"Resend","taskId":null,"attempt":2`)},
 		{name: "WrongEndpoint is sent a third time if a person decides so again", world: change(resentOnce.copy(), resend(2)),
-			want: Call{Operation: SendMessage}, writes: 1, phase: v1alpha1.PhaseSending, reason: "Resending", check: sends(3)},
+			want: Call{Operation: SendMessage}, writes: 1, phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering, message: "sent once more", check: sends(3)},
 		{name: "WrongEndpoint ends at the delivery deadline", world: deadline,
-			want: Wait{}, writes: 1, phase: v1alpha1.PhaseUndelivered, reason: "DeliveryDeadlineExceeded"},
+			want: Wait{}, writes: 1, phase: v1alpha1.PhaseUndelivered, reason: v1alpha1.ReasonUndelivered, message: "did not accept the message within"},
 		{name: "WrongEndpoint is released when it's deleted", world: sent().deleted(time.Hour),
 			want: Release{}, phase: pending, reason: reason},
 		{name: "WrongEndpoint of a copy leaves the message open if an earlier attempt is open", world: open, want: Call{}, writes: 1,

@@ -77,7 +77,7 @@ func showsQuestion(number int32, preview string, isRepeated bool) func(*testing.
 
 // jobRow is a job that waits after so many writes, and whose reason is its phase.
 func jobRow(name string, w *world, writes int, phase v1alpha1.Phase, check func(*testing.T, Step, *v1alpha1.DelegationStatus)) row {
-	return row{name: name, world: w, want: Wait{}, writes: writes, phase: phase, reason: string(phase), check: check}
+	return row{name: name, world: w, want: Wait{}, writes: writes, phase: phase, reason: v1alpha1.Reason(phase), check: check}
 }
 
 func TestQuestionWithoutAReply(t *testing.T) {
@@ -193,6 +193,6 @@ func TestJobWaitsForTheResponseToAReply(t *testing.T) {
 		jobRow("another text is the next question if the history shows the reply", inFlight().at(timeout).polled(askingTask(nextQuestion, withReply)), 1, asks,
 			showsQuestion(2, nextQuestion, false)),
 		row{name: "the reply's attempt doesn't delay a request to cancel", world: inFlight().withCancel().polled(askingTask(nextQuestion)), want: Call{},
-			phase: asks, reason: string(asks), check: asksFor(CancelTask)},
+			phase: asks, reason: v1alpha1.ReasonInputRequired, check: asksFor(CancelTask)},
 	)
 }

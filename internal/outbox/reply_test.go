@@ -4,8 +4,11 @@
 package outbox
 
 import (
+	"strings"
 	"testing"
 	"time"
+
+	apiextensionsv1 "k8s.io/apiextensions-apiserver/pkg/apis/apiextensions/v1"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 )
@@ -32,7 +35,7 @@ func TestReplyBelongsToItsQuestion(t *testing.T) {
 	}
 	anonymous := minted()
 	anonymous.Agent.NeedsFourEyes = true
-	rejected := func(name string, w *world, reason string) row {
+	rejected := func(name string, w *world, reason v1alpha1.Reason) row {
 		return row{name: name, world: w, want: Wait{}, writes: 1, phase: v1alpha1.PhaseRejected, reason: reason}
 	}
 	for _, r := range []row{
@@ -41,7 +44,7 @@ func TestReplyBelongsToItsQuestion(t *testing.T) {
 		{name: "a reply with a digest waits while the task can't be read", world: read().result(GetTask, NotSent), want: Wait{}, writes: 1,
 			phase: v1alpha1.PhasePending, reason: v1alpha1.ReasonAgentUnreachable},
 		{name: "a reply to a later question leaves the open one alone", want: Wait{}, writes: 1, phase: v1alpha1.PhasePending,
-			reason: v1alpha1.ReasonTargetNotAsking, world: reply(func(w *world, _ *v1alpha1.Delegation) { w.Delegation.Spec.Continues.Question = 2 })},
+			reason: v1alpha1.ReasonWaitingForDelegation, message: "when the task asks", world: reply(func(w *world, _ *v1alpha1.Delegation) { w.Delegation.Spec.Continues.Question = 2 })},
 		rejected("a changed file closes the question", otherDraft, closed),
 		rejected("a task that went on closes the question", read().task(GetTask, "t-5a", v1alpha1.TaskStateWorking, start), closed),
 		rejected("a reply that waited isn't sent to the next question", reply(func(w *world, _ *v1alpha1.Delegation) {
@@ -58,7 +61,7 @@ func TestReplyBelongsToItsQuestion(t *testing.T) {
 		rejected("four eyes refuse a reply to work without an author", fourEyes("", "anna"), v1alpha1.ReasonFourEyes),
 		rejected("four eyes refuse work without an author", anonymous, v1alpha1.ReasonFourEyes),
 		{name: "four eyes hold a reply with a forged journal", world: fourEyes("anna", "anna").deduplicating().journalled(1).at(timeout),
-			want: Wait{}, writes: 1, phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonFourEyes},
+			want: Wait{}, writes: 1, phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonInvalidSpec, message: "spec.fourEyes"},
 	} {
 		t.Run(r.name, r.run)
 	}
@@ -117,7 +120,7 @@ func TestReplyWaitsForASentReplyWithoutAClaim(t *testing.T) {
 		}, false},
 		"it doesn't wait for a reply that the agent certainly didn't accept": {func(other *v1alpha1.Delegation) {
 			journalled(other)
-			other.Status.Attempts, other.Status.Delivery.State = 1, v1alpha1.DeliveryFailed
+			other.Status.Attempts, other.Status.Delivery.State = 1, v1alpha1.DeliveryNotAccepted
 		}, false},
 		"it doesn't wait for an abandoned reply": {func(other *v1alpha1.Delegation) {
 			journalled(other)
@@ -137,7 +140,7 @@ func TestReplyWaitsForASentReplyWithoutAClaim(t *testing.T) {
 		c.change(other)
 		r := row{world: replyTo(v1alpha1.TaskStateInputRequired).besideReply(other), want: UpdateJob{}}
 		if c.waits {
-			r.want, r.writes, r.phase, r.reason = Wait{}, 1, v1alpha1.PhasePending, v1alpha1.ReasonAnsweredByAnother
+			r.want, r.writes, r.phase, r.reason = Wait{}, 1, v1alpha1.PhasePending, v1alpha1.ReasonWaitingForDelegation
 		}
 		t.Run(name, r.run)
 	}
@@ -148,7 +151,8 @@ func TestRepliesDoNotWaitForEachOther(t *testing.T) {
 	older.Delegation.Name, older.Delegation.UID = "older", "uid-0"
 	// The newer reply never arrived. A restore dropped its journal and its claim.
 	newer.Delegation.Spec.Attempted = true
-	newer.Delegation.Status.Attempts, newer.Delegation.Status.Delivery.State = 1, v1alpha1.DeliveryNotFound
+	newer.Delegation.Status.Attempts, newer.Delegation.Status.Delivery.State = 1, v1alpha1.DeliveryNotAccepted
+	newer.Delegation.Status.Delivery.LastError.Code = CodeMessageNotFound
 	claims := 0
 	for _, w := range []*world{older.besideReply(newer.Delegation), newer.besideReply(older.Delegation)} {
 		step, _, _ := takeSteps(t, w.State)
@@ -209,7 +213,7 @@ func TestResponseToAReplyIsWrittenToTheJob(t *testing.T) {
 			w.Related.Job.Status = *job
 			own, _ := Next(w.State).(Update)
 			s, question := own.Status, v1alpha1.QuestionPosition{Number: 1, TaskID: "t-5a"}
-			if s.Phase != v1alpha1.PhaseCompleted || ReadyReason(&s) != v1alpha1.ReasonReplyAccepted || s.TaskID != "t-5a" ||
+			if s.Phase != v1alpha1.PhaseCompleted || s.Reason() != v1alpha1.ReasonCompleted || s.TaskID != "t-5a" ||
 				s.State != c.response.State || s.Delivery.RepliesTo != question || s.Questions != nil || own.Returned != nil {
 				t.Errorf("the reply's own write is %+v", own)
 			}
@@ -258,7 +262,7 @@ func TestReplyCompletesFromTheMark(t *testing.T) {
 		return w
 	}
 	completes := func(name string, w *world, want Step) row {
-		return row{name: name, world: w, want: want, writes: 1, phase: v1alpha1.PhaseCompleted, reason: v1alpha1.ReasonReplyAccepted}
+		return row{name: name, world: w, want: want, writes: 1, phase: v1alpha1.PhaseCompleted, reason: v1alpha1.ReasonCompleted, message: "has accepted the reply"}
 	}
 	runRows(t,
 		completes("a reply completes without a call after a crash", crashed(v1alpha1.TaskStateWorking), Wait{}),
@@ -274,9 +278,9 @@ func TestCancelWithdrawsAReply(t *testing.T) {
 	}
 	runRows(t,
 		row{name: "a reply that has only claimed its question is Canceled", world: replyToJob(askingJob()).advance().withCancel(), want: Wait{}, writes: 1,
-			phase: v1alpha1.PhaseCanceled, reason: "CanceledBeforeDelivery"},
+			phase: v1alpha1.PhaseCanceled, reason: v1alpha1.ReasonCanceled, message: "canceled before"},
 		row{name: "a reply that didn't reach the agent is Canceled", world: after(NotSent), want: Wait{}, writes: 1, phase: v1alpha1.PhaseCanceled,
-			reason: "CanceledBeforeDelivery"},
+			reason: v1alpha1.ReasonCanceled, message: "canceled before"},
 		row{name: "a reply that the agent may have is looked up, and no copy is sent", world: after(Ambiguous), want: Call{}, writes: 1,
 			phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering, check: asksFor(GetTask)},
 	)
@@ -306,7 +310,7 @@ func TestReplyToARepeatedQuestion(t *testing.T) {
 		row{name: "a reply with neither number nor digest is rejected, since it would reach the next question", world: unnumbered(repeatingJob()),
 			want: Wait{}, writes: 1, phase: v1alpha1.PhaseRejected, reason: v1alpha1.ReasonQuestionClosed, check: names("spec.continues.digest")},
 		row{name: "a reply without a digest waits", world: inAdvance(repeatingJob()), want: Wait{}, writes: 1, phase: v1alpha1.PhasePending,
-			reason: v1alpha1.ReasonTargetNotAsking},
+			reason: v1alpha1.ReasonWaitingForDelegation, message: "when the task asks"},
 		row{name: "a reply without a digest claims the question that a slow agent asks next",
 			world: inAdvance(repeatingJob().polled(askingTask(nextQuestion, withOtherID)).advance()), want: UpdateJob{}},
 	)
@@ -345,9 +349,9 @@ func TestRepliesAndRetries(t *testing.T) {
 	}
 	runRows(t,
 		row{name: "a reply that was written in advance waits between two retries", world: play(working(2), wait, func(job *world) { fail(job) }), want: Wait{},
-			writes: 1, phase: pending, reason: v1alpha1.ReasonTargetNotBound},
+			writes: 1, phase: pending, reason: v1alpha1.ReasonWaitingForDelegation, message: "next task"},
 		row{name: "a reply that was written in advance is sent to the next task", world: play(working(2), wait, askAgain).advance(),
-			want: Call{Operation: SendMessage}, phase: pending, reason: v1alpha1.ReasonTargetNotAsking, check: reaches("t-5b")},
+			want: Call{Operation: SendMessage}, phase: pending, reason: v1alpha1.ReasonWaitingForDelegation, message: "when the task asks", check: reaches("t-5b")},
 		row{name: "a reply that was written in advance waits for a retry of a Failed job", world: play(working(0), wait, func(job *world) { fail(job) }),
 			want: Wait{}, writes: 1, phase: pending, reason: v1alpha1.ReasonDependencyFailed, check: all(stalled(true), names("kubectl delegation retry"))},
 		rejected("a reply that was written in advance is rejected if the job is canceled",
@@ -364,7 +368,7 @@ func TestResponseOfAnEarlierTaskIsNotWrittenToTheJob(t *testing.T) {
 	job := askingJob()
 	w := replyToJob(job).respondedWith(taskIn(v1alpha1.TaskStateFailed))
 	job.polled(taskIn(v1alpha1.TaskStateFailed)).advance().at(retryDue).runTask("t-5b", v1alpha1.TaskStateInputRequired)
-	row{world: w, want: Wait{}, writes: 1, phase: v1alpha1.PhaseCompleted, reason: v1alpha1.ReasonReplyAccepted}.run(t)
+	row{world: w, want: Wait{}, writes: 1, phase: v1alpha1.PhaseCompleted, reason: v1alpha1.ReasonCompleted, message: "has accepted the reply"}.run(t)
 }
 
 func TestNoCopyOfAReplyIsSentWhileTheJobShowsAnotherQuestion(t *testing.T) {
@@ -441,13 +445,41 @@ func TestReplyToAJobWithoutATask(t *testing.T) {
 	withDigest := func(job *world) *world {
 		return replyToJob(job).withSpec(func(s *v1alpha1.DelegationSpec) { s.Continues.Digest = "sha256:question" })
 	}
-	ends := func(name string, w *world, phase v1alpha1.Phase, reason string) row {
-		return row{name: name, world: w, want: Wait{}, writes: 1, phase: phase, reason: reason}
+	ends := func(name string, w *world, phase v1alpha1.Phase, reason v1alpha1.Reason, message string) row {
+		return row{name: name, world: w, want: Wait{}, writes: 1, phase: phase, reason: reason, message: message}
 	}
 	runRows(t,
-		ends("a reply with a digest waits while a restored job may find its task", withDigest(retryingJob(0)), v1alpha1.PhasePending, v1alpha1.ReasonTargetNotBound),
+		ends("a reply with a digest waits while a restored job may find its task", withDigest(retryingJob(0)), v1alpha1.PhasePending, v1alpha1.ReasonWaitingForDelegation, "next task"),
 		ends("a reply with a digest is rejected if the job has begun a retry", withDigest(jobBeforeRetry().at(retryDue).advance()), v1alpha1.PhaseRejected,
-			v1alpha1.ReasonQuestionClosed),
-		ends("a reply is rejected if the job was canceled before its first attempt", replyToJob(retryingJob(0).withCancel().advance()), v1alpha1.PhaseRejected, "NoTask"),
+			v1alpha1.ReasonQuestionClosed, ""),
+		ends("a reply is rejected if the job was canceled before its first attempt", replyToJob(retryingJob(0).withCancel().advance()), v1alpha1.PhaseRejected, v1alpha1.ReasonInvalidReference, "without a task"),
 	)
+}
+
+func TestClaimHasAPreviewOfTheReply(t *testing.T) {
+	text := func(s string) v1alpha1.Part { return v1alpha1.Part{Text: &s} }
+	data := v1alpha1.Part{Data: &apiextensionsv1.JSON{Raw: []byte(`{"approved":true}`)}}
+	secret := v1alpha1.Part{ValueFrom: &v1alpha1.ValueSource{SecretKeyRef: &v1alpha1.KeyReference{Name: "login", Key: "password"}}}
+	for _, c := range []struct {
+		name  string
+		parts []v1alpha1.Part
+		want  string
+	}{
+		{"texts and data are joined", []v1alpha1.Part{text("yes"), data}, `yes {"approved":true}`},
+		{"a valueFrom isn't shown", []v1alpha1.Part{secret, text("use this")}, "use this"},
+		{"all parts together have at most 256 bytes", []v1alpha1.Part{text(strings.Repeat("a", 255)), text("bc")}, strings.Repeat("a", 255) + " "},
+		{"no character is broken", []v1alpha1.Part{text(strings.Repeat("€", 100))}, strings.Repeat("€", 85)},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			w := replyTo(v1alpha1.TaskStateInputRequired)
+			w.Delegation.Spec.Message.Parts = c.parts
+			if claim := w.advance().Related.Job.Status.LatestQuestion().Reply; claim == nil || claim.Preview != c.want {
+				t.Fatalf("the claim is %+v, want the preview %q", claim, c.want)
+			}
+			w.journalled(1).task(SendMessage, "t-5a", v1alpha1.TaskStateWorking, start.Add(time.Second)).advance()
+			if q := w.Related.Job.Status.LatestQuestion(); !q.IsReplied() || q.Reply.Preview != c.want {
+				t.Errorf("the accepted reply is %+v, want the preview %q", q.Reply, c.want)
+			}
+		})
+	}
 }

@@ -114,7 +114,7 @@ func beginsRetry(want Retry) func(*testing.T, Step, *v1alpha1.DelegationStatus) 
 }
 
 func isUnfinished(t *testing.T, _ Step, s *v1alpha1.DelegationStatus) {
-	if s.CompletionTime != nil || meta.IsStatusConditionTrue(s.Conditions, v1alpha1.ConditionFinished) ||
+	if s.CompletionTime != nil || !meta.IsStatusConditionPresentAndEqual(s.Conditions, v1alpha1.ConditionSucceeded, metav1.ConditionUnknown) ||
 		!meta.IsStatusConditionTrue(s.Conditions, v1alpha1.ConditionReconciling) {
 		t.Errorf("the job doesn't look unfinished: completed at %v, with conditions %+v", s.CompletionTime, s.Conditions)
 	}
@@ -128,7 +128,7 @@ func runRows(t *testing.T, rows ...row) {
 }
 
 func TestAutomaticRetry(t *testing.T) {
-	const failed, pending, scheduled = v1alpha1.PhaseFailed, v1alpha1.PhasePending, v1alpha1.ReasonRetryScheduled
+	const failed, pending, scheduled = v1alpha1.PhaseFailed, v1alpha1.PhasePending, v1alpha1.ReasonRetrying
 	polled := func(state v1alpha1.TaskState) *world {
 		return retryingJob(2).runTask("t-5a", v1alpha1.TaskStateWorking).task(GetTask, "t-5a", state, start)
 	}
@@ -139,8 +139,8 @@ func TestAutomaticRetry(t *testing.T) {
 	duplicate.Delegation.Status.Delivery.Duplicates = []v1alpha1.DuplicateTask{{TaskID: "t-5b"}}
 	runRows(t,
 		row{name: "the write that sees a failed task makes the job Pending, not Failed", world: polled(v1alpha1.TaskStateFailed), want: Wait{}, writes: 1,
-			phase: pending, reason: scheduled, check: all(waits(retryDue), isUnfinished, stalled(false), names("retry 1 of 2", "task t-5a"))},
-		row{name: "the retry begins in the journal after the backoff", world: jobBeforeRetry().at(retryDue), want: BeginRetry{}, phase: pending, reason: scheduled,
+			phase: pending, reason: scheduled, message: "begins at", check: all(waits(retryDue), isUnfinished, stalled(false), names("retry 1 of 2", "task t-5a"))},
+		row{name: "the retry begins in the journal after the backoff", world: jobBeforeRetry().at(retryDue), want: BeginRetry{}, phase: pending, reason: scheduled, message: "begins at",
 			check: beginsRetry(Retry{Number: 1, EarlierTasks: 1, EarlierAttempts: 1})},
 		row{name: "the retry has a new messageId, and its attempts count on", world: jobBeforeRetry().at(retryDue).advance(), want: Call{Operation: SendMessage},
 			phase: pending, reason: v1alpha1.ReasonRetrying, check: sendsMessage("m-71-retry-1", 2)},
@@ -156,10 +156,10 @@ func TestAutomaticRetry(t *testing.T) {
 			phase: failed, reason: "Failed", check: names("kubectl delegation retry -n books reconcile")},
 		row{name: "a rejected task isn't retried", world: polled(v1alpha1.TaskStateRejected), want: Wait{}, writes: 1, phase: v1alpha1.PhaseRejected, reason: "Rejected"},
 		row{name: "a task that the agent canceled isn't retried", world: polled(v1alpha1.TaskStateCanceled), want: Wait{}, writes: 1, phase: v1alpha1.PhaseCanceled,
-			reason: "Canceled"},
+			reason: v1alpha1.ReasonCanceledByAgent},
 		row{name: "a task that the agent lost isn't retried", world: jobWithLostTask().at(time.Hour), want: Wait{}, phase: failed, reason: v1alpha1.ReasonTaskNotFound},
 		row{name: "an undelivered message isn't retried", world: undeliveredJob().at(2 * time.Hour), want: Wait{}, phase: v1alpha1.PhaseUndelivered,
-			reason: "DeliveryDeadlineExceeded"},
+			reason: v1alpha1.ReasonUndelivered, message: "did not accept the message within"},
 		row{name: "a limit that is lowered before the retry makes the job Failed", world: jobBeforeRetry().withSpec(limit(0)), want: Wait{}, writes: 1,
 			phase: failed, reason: "Failed"},
 		row{name: "a policy that is removed before the retry makes the job Failed", want: Wait{}, writes: 1, phase: failed, reason: "Failed",
@@ -169,9 +169,9 @@ func TestAutomaticRetry(t *testing.T) {
 			world: failedJob().withSpec(limit(1)).requestRetry().runTask("t-5b", v1alpha1.TaskStateFailed)},
 		row{name: "spec.suspend holds the message of a retry back", want: Wait{}, phase: pending, reason: v1alpha1.ReasonSuspended,
 			world: jobBeforeRetry().withSpec(func(s *v1alpha1.DelegationSpec) { s.Suspend = true }).at(retryDue).advance()},
-		row{name: "the retry waits until a duplicate task is canceled", world: duplicate, want: Wait{}, phase: pending, reason: scheduled,
+		row{name: "the retry waits until a duplicate task is canceled", world: duplicate, want: Wait{}, phase: pending, reason: scheduled, message: "begins at",
 			check: waits(retryDue + maxBackoff)},
-		row{name: "the time to live doesn't run between two retries", want: Wait{}, phase: pending, reason: scheduled,
+		row{name: "the time to live doesn't run between two retries", want: Wait{}, phase: pending, reason: scheduled, message: "begins at",
 			world: jobBeforeRetry().withSpec(func(s *v1alpha1.DelegationSpec) { s.TTLSecondsAfterFinished = new(int32(0)) }).at(time.Second)},
 		row{name: "activeDeadlineSeconds counts from the start of each task", want: Wait{}, phase: v1alpha1.PhaseWorking, reason: "Working",
 			world: jobBeforeRetry().withSpec(func(s *v1alpha1.DelegationSpec) { s.ActiveDeadlineSeconds = new(int64(60)) }).
@@ -183,7 +183,7 @@ func TestJobThatFailsTwiceAndCompletes(t *testing.T) {
 	w := retryingJob(2).withSpec(func(s *v1alpha1.DelegationSpec) { s.ContextID = "" }).runTask("t-1", v1alpha1.TaskStateFailed)
 	w.at(time.Minute).runTask("t-2", v1alpha1.TaskStateFailed).at(2*time.Minute).runTask("t-3", v1alpha1.TaskStateCompleted)
 	s := w.Delegation.Status
-	if s.Phase != v1alpha1.PhaseCompleted || s.TaskID != "t-3" || s.Delivery.MessageID != "m-71-retry-2" || s.ContextID != "c-m-71-retry-2" ||
+	if s.Phase != v1alpha1.PhaseCompleted || s.TaskID != "t-3" || s.Delivery.MessageID != "m-71-retry-2" || s.ContextID != makeContextID("books", "message", "m-71-retry-2") ||
 		s.Delivery.Retry != 2 || s.Attempts != 3 || s.RecoveredBy != "" {
 		t.Errorf("the status is %+v", s)
 	}
@@ -198,10 +198,10 @@ func TestJobThatFailsTwiceAndCompletes(t *testing.T) {
 
 func TestRetryHistoryKeepsTheBeginningOfTheFailure(t *testing.T) {
 	w := failedJob()
-	w.Delegation.Status.StateMessage = "no column line_id" + strings.Repeat("ä", maxRetryMessage)
+	w.Delegation.Status.StateMessage = "no column line_id" + strings.Repeat("ä", 256)
 	w.requestRetry().runTask("t-5a", v1alpha1.TaskStateCompleted)
 	got := w.Delegation.Status.RetryHistory[0].Message
-	if !strings.HasPrefix(got, "no column line_id") || len(got) > maxRetryMessage || !utf8.ValidString(got) {
+	if !strings.HasPrefix(got, "no column line_id") || len(got) > 256 || !utf8.ValidString(got) {
 		t.Errorf("the message in the history is %q", got)
 	}
 }
@@ -217,7 +217,7 @@ func TestRetryHistoryKeepsTheLatestEntries(t *testing.T) {
 }
 
 func TestCancelAndDeletionStopRetries(t *testing.T) {
-	const canceled, unsent = v1alpha1.PhaseCanceled, "CanceledBeforeDelivery"
+	const canceled, unsent = v1alpha1.PhaseCanceled, v1alpha1.ReasonCanceled
 	retryWorks := func() *world { return jobBeforeRetry().at(retryDue).runTask("t-5b", v1alpha1.TaskStateWorking) }
 	cancelsRetry := func(t *testing.T, step Step, _ *v1alpha1.DelegationStatus) {
 		if call, _ := step.(Call); call.Operation != CancelTask || call.TaskID != "t-5b" {
@@ -226,16 +226,16 @@ func TestCancelAndDeletionStopRetries(t *testing.T) {
 	}
 	runRows(t,
 		row{name: "a job that is canceled between two retries is Canceled", world: jobBeforeRetry().withCancel().at(retryDue), want: Wait{}, writes: 1,
-			phase: canceled, reason: unsent, check: stalled(false)},
+			phase: canceled, reason: unsent, message: "canceled before", check: stalled(false)},
 		row{name: "a job that is canceled after the journal write of its retry sends nothing", world: jobBeforeRetry().at(retryDue).beginRetry().withCancel(),
-			want: Wait{}, writes: 2, phase: canceled, reason: unsent},
+			want: Wait{}, writes: 2, phase: canceled, reason: unsent, message: "canceled before"},
 		row{name: "a job that is canceled during a retry cancels the task of that retry", world: retryWorks().withCancel(), want: Call{},
 			phase: v1alpha1.PhaseWorking, reason: "Working", check: cancelsRetry},
 		row{name: "a task that fails after a cancel isn't retried", want: Wait{}, writes: 1, phase: v1alpha1.PhaseFailed, reason: "Failed",
 			world: retryingJob(2).runTask("t-5a", v1alpha1.TaskStateWorking).withCancel().task(GetTask, "t-5a", v1alpha1.TaskStateFailed, start),
 			check: namesNot("kubectl delegation retry")},
 		row{name: "a job that is deleted between two retries is released", world: jobBeforeRetry().deleted(0).at(retryDue), want: Release{},
-			phase: v1alpha1.PhasePending, reason: v1alpha1.ReasonRetryScheduled},
+			phase: v1alpha1.PhasePending, reason: v1alpha1.ReasonRetrying, message: "begins at"},
 		row{name: "a job that is deleted after the journal write of its retry is released", world: jobBeforeRetry().at(retryDue).beginRetry().deleted(retryDue),
 			want: Release{}, writes: 1, phase: v1alpha1.PhasePending, reason: v1alpha1.ReasonRetrying},
 		row{name: "a job that is deleted during a retry cancels the task of that retry", world: retryWorks().deleted(retryDue), want: Call{},
@@ -256,7 +256,7 @@ func TestNotAfterStopsAutomaticRetries(t *testing.T) {
 		row{name: "a retry that has begun isn't sent after notAfter", world: begun().at(time.Minute), want: Wait{}, writes: 1, phase: undelivered,
 			reason: v1alpha1.ReasonEarlierDeliveryUnknown},
 		row{name: "a retry that didn't reach the agent isn't sent again after notAfter", world: begun().sendNext(NotSent).advance().at(time.Minute), want: Wait{},
-			writes: 1, phase: undelivered, reason: "Expired"},
+			writes: 1, phase: undelivered, reason: v1alpha1.ReasonUndelivered, message: "spec.notAfter"},
 		row{name: "a retry that the agent may have is recovered after notAfter", world: begun().deduplicating().sendNext(Ambiguous).advance().at(time.Minute),
 			want: Call{Operation: SendMessage}, phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering, check: sendsMessage("m-71-retry-1", 3)},
 		row{name: "a requested retry is sent after notAfter", world: failedJob().withNotAfter(time.Minute).at(time.Hour).requestRetry().advance(),
@@ -270,7 +270,7 @@ func TestRequestedRetry(t *testing.T) {
 			check: all(sendsMessage(id, attempt), isUnfinished)}
 	}
 	manyAttempts := retryingJob(0).recorded(20, Refused)
-	manyAttempts.Delegation.Status.Phase, manyAttempts.Delegation.Status.Delivery.State = v1alpha1.PhaseUndelivered, v1alpha1.DeliveryFailed
+	manyAttempts.Delegation.Status.Phase, manyAttempts.Delegation.Status.Delivery.State = v1alpha1.PhaseUndelivered, v1alpha1.DeliveryNotAccepted
 	byAnna := func(r *v1alpha1.RetryRequest) { r.Author = "anna" }
 	runRows(t,
 		row{name: "the journal records the request and its author", world: failedJob().requestRetry(byAnna), want: BeginRetry{}, phase: v1alpha1.PhaseFailed,
@@ -286,12 +286,12 @@ func TestRequestedRetry(t *testing.T) {
 			undeliveredJob().requestRetry().runTask("t-5a", v1alpha1.TaskStateRejected).requestRetry(), "m-71-retry-1", 3),
 		retried("a request wins against the time to live",
 			failedJob().withSpec(func(s *v1alpha1.DelegationSpec) { s.TTLSecondsAfterFinished = new(int32(0)) }).requestRetry(), "m-71-retry-1", 2),
-		row{name: "a request is carried out once, even if the messageId is still the latest", want: Wait{}, phase: v1alpha1.PhaseRejected, reason: "RefusedReason",
+		row{name: "a request is carried out once, even if the messageId is still the latest", want: Wait{}, phase: v1alpha1.PhaseRejected, reason: v1alpha1.ReasonRejected, message: "the agent refused the message",
 			world: undeliveredJob().requestRetry().sendNext(Refused).advance()},
-		row{name: "an automatic retry doesn't forget the last request", want: BeginRetry{}, phase: v1alpha1.PhasePending, reason: v1alpha1.ReasonRetryScheduled,
+		row{name: "an automatic retry doesn't forget the last request", want: BeginRetry{}, phase: v1alpha1.PhasePending, reason: v1alpha1.ReasonRetrying, message: "begins at",
 			world: undeliveredJob().requestRetry(byAnna).runTask("t-5a", v1alpha1.TaskStateFailed).at(2 * time.Hour),
 			check: beginsRetry(Retry{Number: 2, EarlierTasks: 1, EarlierAttempts: 2, Request: 1, Author: "anna"})},
-		row{name: "the backoff of a retry's attempts starts again", want: Wait{}, phase: v1alpha1.PhaseSending, reason: "NotSentReason",
+		row{name: "the backoff of a retry's attempts starts again", want: Wait{}, phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonAgentUnreachable, message: "NotSentReason",
 			world: manyAttempts.requestRetry().sendNext(NotSent).advance(),
 			check: func(t *testing.T, step Step, _ *v1alpha1.DelegationStatus) {
 				if wait, _ := step.(Wait); wait.Until.Sub(start) > 3*time.Second {
@@ -303,7 +303,7 @@ func TestRequestedRetry(t *testing.T) {
 
 func TestRefusedRetryRequest(t *testing.T) {
 	earlierID := func(r *v1alpha1.RetryRequest) { r.MessageID = "m-71" }
-	openCopy := retryingJob(0).deduplicating().sendNext(Ambiguous).advance().at(time.Minute).sendNext(Refused).reason(CodeDigestMismatch).advance()
+	openCopy := retryingJob(0).deduplicating().sendNext(Ambiguous).advance().at(time.Minute).sendNext(Refused).code(CodeDigestMismatch).advance()
 	edited := failedJob()
 	mustWriteJournal(edited.Delegation, Journal{Retry: Retry{Number: math.MaxInt32, Started: start}})
 	edited.Delegation.Status.Delivery.Retry = math.MaxInt32
@@ -410,7 +410,7 @@ func TestRetryWithALostJournal(t *testing.T) {
 			want: Call{Operation: SendMessage}, phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering, check: sendsMessage("m-71-retry-1", 3)},
 		row{name: "a retry may have been sent although the status shows no attempt of it", world: withoutJournal(jobBeforeRetry().at(retryDue).advance()),
 			want: Wait{}, writes: 1, phase: v1alpha1.PhaseUnknown, reason: v1alpha1.ReasonOutcomeUnknown},
-		row{name: "the next retry counts on from the status", want: BeginRetry{}, phase: v1alpha1.PhasePending, reason: v1alpha1.ReasonRetryScheduled,
+		row{name: "the next retry counts on from the status", want: BeginRetry{}, phase: v1alpha1.PhasePending, reason: v1alpha1.ReasonRetrying, message: "begins at",
 			world: withoutJournal(jobBeforeRetry().at(retryDue).runTask("t-5b", v1alpha1.TaskStateFailed)).at(time.Hour),
 			check: beginsRetry(Retry{Number: 2, EarlierTasks: 2, EarlierAttempts: 2})},
 		row{name: "a request that was carried out isn't carried out again", world: failedAgain(), want: Wait{}, phase: v1alpha1.PhaseRejected, reason: "Rejected"},
@@ -471,15 +471,15 @@ func TestRefinementOfARetriedJob(t *testing.T) {
 		w.Related.Refined = []*v1alpha1.Delegation{job.Delegation}
 		return w
 	}
-	waiting := func(name string, job *world, reason string) row {
-		return row{name: name, world: refining(job), want: Wait{}, writes: 1, phase: v1alpha1.PhasePending, reason: reason}
+	waiting := func(name string, job *world, reason v1alpha1.Reason, message string) row {
+		return row{name: name, world: refining(job), want: Wait{}, writes: 1, phase: v1alpha1.PhasePending, reason: reason, message: message}
 	}
 	runRows(t,
-		waiting("a refinement waits between two retries", jobBeforeRetry(), v1alpha1.ReasonTargetNotFinished),
-		waiting("a refinement waits while a retry is requested", failedJob().requestRetry(), v1alpha1.ReasonTargetNotFinished),
-		waiting("a refinement waits for a retry of a job without a task", undeliveredJob(), v1alpha1.ReasonDependencyFailed),
+		waiting("a refinement waits between two retries", jobBeforeRetry(), v1alpha1.ReasonWaitingForDelegation, "isn't finished yet"),
+		waiting("a refinement waits while a retry is requested", failedJob().requestRetry(), v1alpha1.ReasonWaitingForDelegation, "isn't finished yet"),
+		waiting("a refinement waits for a retry of a job without a task", undeliveredJob(), v1alpha1.ReasonDependencyFailed, "waits for a retry"),
 		row{name: "a refinement waits for a retry only until its own deadline", world: expiring(refining(undeliveredJob()), time.Hour).at(time.Hour), want: Wait{},
-			writes: 1, phase: v1alpha1.PhaseUndelivered, reason: "DeliveryDeadlineExceeded"},
+			writes: 1, phase: v1alpha1.PhaseUndelivered, reason: v1alpha1.ReasonUndelivered, message: "did not accept the message within"},
 		row{name: "a refinement refers to the task of the last retry", world: refining(jobBeforeRetry().at(retryDue).runTask("t-5b", v1alpha1.TaskStateCompleted)),
 			want: Call{Operation: SendMessage}, check: func(t *testing.T, step Step, _ *v1alpha1.DelegationStatus) {
 				if call, _ := step.(Call); !slices.Equal(call.Envelope.References, []string{"t-5b"}) {

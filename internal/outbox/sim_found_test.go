@@ -34,8 +34,8 @@ func expiring(w *world, after time.Duration) *world {
 	})
 }
 
-func (w *world) reason(text string) *world {
-	w.Result.Code = text
+func (w *world) code(code Code) *world {
+	w.Result.Code = code
 	return w
 }
 
@@ -46,10 +46,10 @@ func foundOutcomes() []row {
 	noted := newWorld().recorded(1, Ambiguous).result(SendMessage, Refused)
 	held := newWorld().journalledBy("other", 1)
 	held.Delegation.Status = v1alpha1.DelegationStatus{Phase: v1alpha1.PhasePending, Conditions: []metav1.Condition{{Type: v1alpha1.ConditionDelivered, Status: metav1.ConditionFalse, Reason: "AgentNotFound"}}}
-	held.Agent.Problem = &Problem{Reason: "AgentNotFound", Message: "create it"}
+	held.Agent.Problem = &Problem{Reason: v1alpha1.ReasonAgentNotFound, Message: "create it"}
 	changed := newWorld().deduplicating().recorded(1, NotSent).journalledBy("other", 2)
 	changed.Body.Digest = "sha256:other"
-	refused := newWorld().deduplicating().recorded(1, Ambiguous).journalled(2).result(SendMessage, Refused).reason(CodeDigestMismatch).attempt(2)
+	refused := newWorld().deduplicating().recorded(1, Ambiguous).journalled(2).result(SendMessage, Refused).code(CodeDigestMismatch).attempt(2)
 	refused.write()
 	named := func(t *testing.T, a Step, _ *v1alpha1.DelegationStatus) {
 		if r, ok := a.(Release); ok && r.Event == nil {
@@ -62,14 +62,14 @@ func foundOutcomes() []row {
 		{name: "a failed journal write doesn't release a deleted Delegation with an attempt of another process", world: deleted, want: Call{}, writes: 1,
 			phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering},
 		{name: "an outcome is written even if another replica wrote that the attempt is open", world: noted, want: Wait{}, writes: 1, phase: v1alpha1.PhaseRejected,
-			reason: "RefusedReason"},
+			reason: v1alpha1.ReasonRejected, message: "the agent refused the message"},
 		{name: "an open attempt isn't shown as undelivered if its RemoteAgent doesn't exist", world: held, want: Wait{}, writes: 1, phase: v1alpha1.PhaseSending,
-			reason: "AgentNotFound", check: delivered(metav1.ConditionUnknown)},
+			reason: v1alpha1.ReasonWaitingForObjects, message: "create it", check: delivered(metav1.ConditionUnknown)},
 		{name: "an open attempt isn't shown as undelivered if its source changed", world: changed, want: Wait{}, writes: 1, phase: v1alpha1.PhaseSending,
-			reason: v1alpha1.ReasonMessageSourceChanged, check: delivered(metav1.ConditionUnknown)},
+			reason: v1alpha1.ReasonInputChanged, check: delivered(metav1.ConditionUnknown)},
 		{name: "a deleted Delegation whose copy was refused is released with an Event if an earlier attempt is open", world: refused.deleted(0), want: Release{},
-			phase: v1alpha1.PhaseRejected, reason: CodeDigestMismatch, check: named},
-		{name: "a lookup that fails in another way isn't written again", world: unreachable().result(ListTasks, Ambiguous).reason("HTTP502"), want: Wait{},
+			phase: v1alpha1.PhaseRejected, reason: v1alpha1.ReasonMessageIDInUse, message: "another content", check: named},
+		{name: "a lookup that fails in another way isn't written again", world: unreachable().result(ListTasks, Ambiguous).code("HTTP502"), want: Wait{},
 			phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonAgentUnreachable},
 		{name: "a lookup that works doesn't overwrite the failed lookup of another replica", world: unreachable().result(ListTasks, Absent), want: Wait{},
 			phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonAgentUnreachable},
@@ -102,7 +102,7 @@ func foundDeadlines() []row {
 	}
 	return []row{
 		{name: "a person's Resend is sent even after the deliveryDeadline", world: resent, want: Call{Operation: SendMessage}, writes: 1,
-			phase: v1alpha1.PhaseSending, reason: "Resending", check: sends(2)},
+			phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering, message: "sent once more", check: sends(2)},
 		{name: "an identical message isn't sent again after the deliveryDeadline",
 			world: expiring(newWorld().deduplicating().recorded(1, Ambiguous), 5*time.Second).at(10 * time.Second), want: Wait{}, phase: v1alpha1.PhaseSending,
 			reason: v1alpha1.ReasonRecovering, check: waits(timeout)},
@@ -110,7 +110,7 @@ func foundDeadlines() []row {
 			world: expiring(newWorld().recorded(1, Ambiguous), 5*time.Second).at(6*time.Second).result(ListTasks, Absent), want: Wait{}, phase: v1alpha1.PhaseSending,
 			reason: v1alpha1.ReasonRecovering, check: waits(9 * time.Second)},
 		{name: "a message whose source changed waits until the deliveryDeadline", world: source, want: Wait{}, writes: 1, phase: v1alpha1.PhaseSending,
-			reason: v1alpha1.ReasonMessageSourceChanged, check: waits(time.Hour)},
+			reason: v1alpha1.ReasonInputChanged, check: waits(time.Hour)},
 		{name: "a first attempt that waits for a slot has to begin before notAfter", world: queued, want: Call{Operation: SendMessage}, check: begins(time.Minute)},
 		{name: "an identical message that waits for a slot has to begin within the agent's retention", world: forgotten, want: Call{Operation: SendMessage},
 			phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering, check: begins(10*time.Minute - timeout)},
@@ -142,9 +142,9 @@ func foundReplies() []row {
 		{name: "a reply that a working task refuses isn't shown as unsent if an earlier attempt is open", world: open, want: Wait{}, writes: 2,
 			phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering, check: delivered(metav1.ConditionUnknown)},
 		{name: "a reply that an asking task refuses 15 times waits for the next attempt", world: refused(input, 15), want: Wait{}, writes: 1,
-			phase: v1alpha1.PhasePending, reason: v1alpha1.ReasonTaskBusy},
+			phase: v1alpha1.PhasePending, reason: v1alpha1.ReasonAgentBusy, message: "accepts no message now"},
 		{name: "a reply that an asking task refuses 16 times is rejected", world: refused(input, 16), want: Wait{}, writes: 1, phase: v1alpha1.PhaseRejected,
-			reason: "RefusedReason"},
+			reason: v1alpha1.ReasonRejected, message: "the agent refused the message"},
 		{name: "a deleted reply with an open attempt is recovered before it is released", world: under, want: Call{}, writes: 1, phase: v1alpha1.PhaseSending,
 			reason: v1alpha1.ReasonRecovering},
 		{name: "a deleted reply with an open attempt is recovered even with policy Orphan", world: orphan, want: Call{}, writes: 1, phase: v1alpha1.PhaseSending,
@@ -167,7 +167,7 @@ func foundTasks() []row {
 	lost.at(time.Hour).result(GetTask, Absent)
 	lost.Result.Since = lost.Now.Add(-time.Minute)
 	back := newWorld().bound(v1alpha1.TaskStateWorking).at(time.Hour)
-	back.Agent.Problem = &Problem{Reason: "AgentNotFound", Message: "create it"}
+	back.Agent.Problem = &Problem{Reason: v1alpha1.ReasonAgentNotFound, Message: "create it"}
 	back.write()
 	back.Agent.Problem = nil
 	back.result(GetTask, Accepted)
@@ -239,15 +239,15 @@ func foundJournals() []row {
 
 // foundStale are decisions on an object that doesn't show this process's own writes. In docs/model that is STALE_OWN.
 func foundStale() []row {
-	replaced := newWorld().lookup(v1alpha1.LookupNone).journalled(1).result(SendMessage, NotSent).reason(v1alpha1.ReasonJournalWriteFailed)
+	replaced := newWorld().lookup(v1alpha1.LookupNone).journalled(1).result(SendMessage, NotSent).code(CodeJournalWriteFailed)
 	replaced.Result.Attempt.Started = start.Add(time.Second)
-	own := newWorld().journalled(1).result(SendMessage, NotSent).reason(v1alpha1.ReasonJournalWriteFailed)
+	own := newWorld().journalled(1).result(SendMessage, NotSent).code(CodeJournalWriteFailed)
 	foreign := newWorld().deduplicating().journalledBy("other", 1)
 	return []row{
 		{name: "a failed journal write proves nothing about another attempt with the same number", world: replaced, want: Wait{}, writes: 1,
 			phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering, check: delivered(metav1.ConditionUnknown)},
 		{name: "an attempt counts as not sent if its journal write returned an error, even if the journal has it", world: own, want: Wait{}, writes: 1,
-			phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonJournalWriteFailed, check: delivered(metav1.ConditionFalse)},
+			phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonWriteRefused, check: delivered(metav1.ConditionFalse)},
 		{name: "an attempt of another process gets time before a copy is sent", world: foreign, want: Wait{}, writes: 1, phase: v1alpha1.PhaseSending,
 			reason: v1alpha1.ReasonRecovering},
 	}
@@ -278,7 +278,7 @@ func foundRetries() []row {
 	requested := func(number int32, generation int64) *world {
 		return edited(newWorld(), func(d *v1alpha1.Delegation) {
 			d.Generation, d.Spec.RetryRequest = generation, &v1alpha1.RetryRequest{Number: number, MessageID: "m-71"}
-			d.Status = v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseUndelivered, MessageID: "m-71", Retries: 1, ObservedGeneration: 2}
+			d.Status = v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseUndelivered, Delivery: v1alpha1.DeliveryStatus{MessageID: "m-71", Retry: 1}, ObservedGeneration: 2}
 		})
 	}
 	// decided has a person's Resend, and the first attempt of its retry is Unknown.
@@ -293,9 +293,9 @@ func foundRetries() []row {
 		{name: "a request isn't carried out again if the journal was removed", world: requested(1, 2), want: Wait{}, phase: v1alpha1.PhaseUndelivered},
 		{name: "a new request is carried out if the journal was removed", world: requested(2, 3), want: BeginRetry{}, phase: v1alpha1.PhaseUndelivered},
 		{name: "a resolution without an attempt doesn't apply to the message of a retry", world: decided(0), want: Wait{}, writes: 1,
-			phase: v1alpha1.PhaseUnknown, reason: v1alpha1.ReasonResolutionRefused, check: names(`"attempt":2`)},
+			phase: v1alpha1.PhaseUnknown, reason: v1alpha1.ReasonOutcomeUnknown, message: "Decide again", check: names(`"attempt":2`)},
 		{name: "a resolution that names the attempt applies to the message of a retry", world: decided(2), want: Call{Operation: SendMessage}, writes: 1,
-			phase: v1alpha1.PhaseSending, reason: "Resending"},
+			phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering, message: "sent once more"},
 	}
 }
 

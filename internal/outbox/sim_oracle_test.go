@@ -38,6 +38,8 @@ const (
 	promiseNewID     = "a new messageId follows only a task that has ended, or force"
 	promiseRetries   = "every retry is allowed by spec.retry or by one request"
 	promiseStopped   = "P12: nothing begins after a cancel or a deletion"
+	promiseClass     = "every reason has a class, which is final exactly if the Delegation is finished"
+	promiseSucceeded = "Succeeded is True exactly for completed work"
 )
 
 // simViolation is a promise that was broken.
@@ -167,7 +169,7 @@ func (s *sim) checkOneOpen(a *simAttempt, d *v1alpha1.Delegation) {
 func (s *sim) checkInTime(a *simAttempt, d *v1alpha1.Delegation) {
 	retry, before := s.findRetry(a.id, a.retry.Number), &a.decidedOn.Status
 	isFirst := a.Number == a.retry.EarlierAttempts+1
-	isUnsentRetry := a.retry.Number > 0 && before.Attempts == a.Number-1 && before.Delivery.State.Failed()
+	isUnsentRetry := a.retry.Number > 0 && before.Attempts == a.Number-1 && before.Delivery.State == v1alpha1.DeliveryNotAccepted
 	if after := d.Spec.NotAfter; after != nil && !retry.isRequested && (isFirst || isUnsentRetry) && !a.Started.Before(after.Time) {
 		s.violate(promiseInTime, "attempt %d of %s begins %s after notAfter", a.Number, d.Name, a.Started.Sub(after.Time))
 	}
@@ -339,6 +341,8 @@ func (s *sim) checkWrite(w *simWrite, old, next *v1alpha1.Delegation, same bool)
 	case verbRecord, verbJob:
 		s.checkTruth(w.id, next)
 		s.checkWayOut(next)
+		s.checkClass(next)
+		s.checkSucceeded(next)
 	case verbRelease:
 		s.checkFinalizer(w, old)
 	}
@@ -379,14 +383,12 @@ func (s *sim) checkForward(w *simWrite, old, next *v1alpha1.DelegationStatus) {
 		late("the number of replies", countReplies(old), countReplies(next))
 	case old.Delivery.FirstAttemptTime != nil && !old.Delivery.FirstAttemptTime.Equal(next.Delivery.FirstAttemptTime):
 		late("firstAttemptTime", old.Delivery.FirstAttemptTime, next.Delivery.FirstAttemptTime)
-	case old.BodyDigest != "" && next.BodyDigest != old.BodyDigest:
-		late("bodyDigest", old.BodyDigest, next.BodyDigest)
 	case old.StartTime != nil && !old.StartTime.Equal(next.StartTime):
 		late("startTime", old.StartTime, next.StartTime)
 	case old.Delivery.Resolution != nil && (next.Delivery.Resolution == nil || next.Delivery.Resolution.Attempt < old.Delivery.Resolution.Attempt):
 		late("resolution", old.Delivery.Resolution, next.Delivery.Resolution)
 	case old.StateTime != nil && next.StateTime != nil && next.StateTime.Time.Before(old.StateTime.Time):
-		late("stateTimestamp", old.StateTime, next.StateTime)
+		late("stateTime", old.StateTime, next.StateTime)
 	}
 }
 
@@ -398,7 +400,7 @@ func (s *sim) checkTruth(id int, d *v1alpha1.Delegation) {
 	case t != nil && !slices.Contains(t.history, d.Status.Delivery.MessageID) && d.Status.Delivery.Resolution == nil,
 		t != nil && d.Spec.Continues == nil && t.history[0] != d.Status.Delivery.MessageID:
 		s.violate(promiseTruth, "%s has task %s, which doesn't have message %s", d.Name, t.id, d.Status.Delivery.MessageID)
-	case s.plan.agent.liar, tellReason(d) == v1alpha1.ReasonRetryScheduled:
+	case s.plan.agent.liar, d.Status.Reason() == v1alpha1.ReasonRetrying && d.Status.State == v1alpha1.TaskStateFailed:
 	case cond != nil && cond.Status == metav1.ConditionFalse:
 		s.checkNotTaken(id, d, "Delivered is False")
 	case phase == v1alpha1.PhasePending || phase == v1alpha1.PhaseUndelivered:
@@ -434,6 +436,39 @@ func (s *sim) checkWayOut(d *v1alpha1.Delegation) {
 	s.violate(promiseWayOut, "%s is Stalled with reason %s and names no command: %s", d.Name, stalled.Reason, stalled.Message)
 }
 
+// checkClass checks that other programs can rely on the class of a reason.
+func (s *sim) checkClass(d *v1alpha1.Delegation) {
+	for _, c := range d.Status.Conditions {
+		if v1alpha1.Reason(c.Reason).Class() == "" {
+			s.violate(promiseClass, "%s of %s has the reason %q, which has no class", c.Type, d.Name, c.Reason)
+		}
+	}
+	class := d.Status.Reason().Class()
+	if isFinal := class == v1alpha1.ClassReady || class == v1alpha1.ClassFailed; isFinal != d.Status.IsFinished() {
+		s.violate(promiseClass, "%s has a reason of class %q; it is %s", d.Name, class, tellStatus(d))
+	}
+}
+
+func (s *sim) checkSucceeded(d *v1alpha1.Delegation) {
+	want := metav1.ConditionUnknown
+	switch {
+	case d.Status.Phase == v1alpha1.PhaseCompleted:
+		want = metav1.ConditionTrue
+	case d.Status.IsFinished():
+		want = metav1.ConditionFalse
+	}
+	if !meta.IsStatusConditionPresentAndEqual(d.Status.Conditions, v1alpha1.ConditionSucceeded, want) {
+		s.violate(promiseSucceeded, "Succeeded of %s isn't %s; it is %s", d.Name, want, tellStatus(d))
+	}
+}
+
+// isReadyMessage reports whether the message of Ready was made of a text. Several texts have the same reason.
+func isReadyMessage(d *v1alpha1.Delegation, t text) bool {
+	ready := meta.FindStatusCondition(d.Status.Conditions, v1alpha1.ConditionReady)
+	isMissing := func(part string) bool { return !strings.Contains(ready.Message, part) }
+	return d.Status.Reason() == t.reason && !slices.ContainsFunc(wordToFill.Split(t.message, -1), isMissing)
+}
+
 // checkFinalizer runs when a Delegation is released. An Event has to name what may still run at the agent.
 func (s *sim) checkFinalizer(w *simWrite, d *v1alpha1.Delegation) {
 	f := s.facts[w.id]
@@ -443,7 +478,7 @@ func (s *sim) checkFinalizer(w *simWrite, d *v1alpha1.Delegation) {
 	}
 	sent := SentMessageID(d)
 	if d.Status.TaskID == "" && d.Status.Phase != v1alpha1.PhaseCompleted && (f.findAccepted(sent) != nil || f.isOpen(sent, nil)) && !s.plan.agent.liar {
-		s.violate(promiseFinalizer, "%s is released as %s %s without an Event, and its message may have been accepted", d.Name, d.Status.Phase, tellReason(d))
+		s.violate(promiseFinalizer, "%s is released as %s %s without an Event, and its message may have been accepted", d.Name, d.Status.Phase, d.Status.Reason())
 	}
 	if d.Status.TaskID == "" || d.Spec.Continues != nil || d.Spec.DeletionPolicy == v1alpha1.DeletionOrphan || d.Status.State.Terminal() || d.Status.Phase.Finished() {
 		return
@@ -539,7 +574,7 @@ func (s *sim) resting() []simResting {
 		over, t := d.Status.Phase.Finished(), s.taskOf(d)
 		// A waiting Delegation notices only before its attempt that another one has its messageId.
 		waits := d.Status.TaskID == "" && s.left(id, d) > 2*simQuietTime && !s.facts[id].shared
-		if over || (!timed && (waits || (t != nil && !t.moving && tellReason(d) != v1alpha1.ReasonAgentUnreachable))) {
+		if over || (!timed && (waits || (t != nil && !t.moving && d.Status.Reason() != v1alpha1.ReasonAgentUnreachable))) {
 			out = append(out, simResting{id: id, d: d})
 		}
 	}
@@ -554,7 +589,7 @@ func (s *sim) left(id int, d *v1alpha1.Delegation) time.Duration {
 // unexplained says what is wrong with the state that a Delegation is in at the end; "" if nothing is.
 func (s *sim) unexplained(id int, d *v1alpha1.Delegation) string {
 	view := s.views[len(s.views)-1]
-	reason := tellReason(d)
+	reason := d.Status.Reason()
 	switch {
 	case d.DeletionTimestamp != nil:
 		return "its deletion doesn't end"
@@ -585,7 +620,7 @@ func (s *sim) unexplained(id int, d *v1alpha1.Delegation) string {
 func (s *sim) unexplainedEnd(id int, d *v1alpha1.Delegation) string {
 	t := s.taskOf(d)
 	switch {
-	case tellReason(d) == v1alpha1.ReasonTaskNotFound && t != nil && !t.gone && s.agents[len(s.agents)-1].task(t.id) != nil:
+	case d.Status.Reason() == v1alpha1.ReasonTaskNotFound && t != nil && !t.gone && s.agents[len(s.agents)-1].task(t.id) != nil:
 		return "the agent has the task"
 	case slices.ContainsFunc(d.Status.Delivery.Duplicates, func(t v1alpha1.DuplicateTask) bool { return !t.Canceled }):
 		return "a duplicate task isn't canceled"
@@ -623,9 +658,9 @@ func (s *sim) unexplainedUnknown(id int, d *v1alpha1.Delegation, view simView) s
 	p := &s.plan.agent
 	asked, done := d.Spec.Resolution, d.Status.Delivery.Resolution
 	switch {
-	case tellReason(d) == v1alpha1.ReasonAbandoned:
+	case d.Status.Reason() == v1alpha1.ReasonAbandoned:
 		return ""
-	case asked != nil && done == nil && tellReason(d) != v1alpha1.ReasonResolutionRefused:
+	case asked != nil && done == nil && !isReadyMessage(d, textRefusedDecision):
 		return "a person's resolution isn't carried out"
 	case done != nil && done.Action == v1alpha1.ResolutionResend && !s.attemptedAfter(id, done.Attempt) && s.facts[id].source == 1 &&
 		!s.hasClosedQuestion(d) && (d.Spec.Continues == nil || !d.Spec.Cancel):
@@ -649,18 +684,18 @@ func (s *sim) unexplainedSending(id int, d *v1alpha1.Delegation) string {
 	p := &s.plan.agent
 	journal, _ := ReadJournal(d)
 	a := journal.Attempt
-	switch reason := tellReason(d); {
-	case reason == v1alpha1.ReasonMessageSourceChanged && a == nil:
+	switch reason := d.Status.Reason(); {
+	case reason == v1alpha1.ReasonInputChanged && a == nil:
 		// Without its journal a reply doesn't know its task once the Delegation that it continues is gone.
 		return ""
-	case reason == v1alpha1.ReasonMessageSourceChanged && s.body(id, Address(d, Related{}, p.namesContexts)).Digest != a.Body:
+	case reason == v1alpha1.ReasonInputChanged && s.body(id, Address(d, Related{}, p.namesContexts)).Digest != a.Body:
 		return ""
-	case reason == "MessageSourceNotFound" && s.facts[id].source == 0:
+	case reason == v1alpha1.ReasonObjectNotFound && s.facts[id].source == 0:
 		return ""
 	case reason == v1alpha1.ReasonAgentUnreachable && p.listing == listFailing && d.Spec.Continues == nil:
 		return ""
-	case reason == "TargetNotAsking" || reason == "AnsweredByAnother":
-		return s.unexplainedReply(d, reason)
+	case isReadyMessage(d, textNotAsking), isReadyMessage(d, textReplied):
+		return s.unexplainedReply(d)
 	case reason == v1alpha1.ReasonRecovering && (p.liar || d.Spec.OnUnknown == v1alpha1.UnknownResend) && d.Spec.Continues != nil:
 		// The agent accepted the message and refuses each further copy.
 		return ""
@@ -671,7 +706,7 @@ func (s *sim) unexplainedSending(id int, d *v1alpha1.Delegation) string {
 // unexplainedTask: the status is what the agent says.
 func (s *sim) unexplainedTask(d *v1alpha1.Delegation) string {
 	t := s.taskOf(d)
-	switch reason := tellReason(d); {
+	switch reason := d.Status.Reason(); {
 	case t == nil || t.gone:
 		return "its task is gone"
 	case d.Status.State != t.now().state:
@@ -681,11 +716,11 @@ func (s *sim) unexplainedTask(d *v1alpha1.Delegation) string {
 	case reason == v1alpha1.ReasonAgentUnreachable && s.plan.apiErrors > 0:
 		// The API server may apply a write that its client gave up on, long after a later poll succeeded.
 		return ""
-	case !slices.Contains([]string{string(d.Status.Phase), v1alpha1.ReasonCanceling, v1alpha1.ReasonCancelAccepted, v1alpha1.ReasonCancelRefused}, reason):
+	case !slices.Contains([]v1alpha1.Reason{v1alpha1.Reason(d.Status.Phase), v1alpha1.ReasonCanceling, v1alpha1.ReasonCancelRefused}, reason):
 		return "its reason is out of date"
 	case d.Spec.ActiveDeadlineSeconds != nil && s.time().Sub(d.Status.StartTime.Time) > time.Duration(*d.Spec.ActiveDeadlineSeconds)*time.Second+2*deadlineGrace:
 		return "its activeDeadlineSeconds have passed"
-	case d.Spec.Cancel && reason != v1alpha1.ReasonCancelAccepted && reason != v1alpha1.ReasonCancelRefused:
+	case d.Spec.Cancel && !isReadyMessage(d, textCancelAccepted) && reason != v1alpha1.ReasonCancelRefused:
 		return "its task wasn't asked to cancel"
 	}
 	return ""
@@ -704,26 +739,26 @@ func (s *sim) taskOf(d *v1alpha1.Delegation) *simTask {
 // unexplainedPending checks that a Pending Delegation waits for something that is true.
 func (s *sim) unexplainedPending(id int, d *v1alpha1.Delegation) string {
 	so := false
-	switch reason := tellReason(d); reason {
-	case "Suspended":
+	switch reason := d.Status.Reason(); {
+	case reason == v1alpha1.ReasonSuspended:
 		so = d.Spec.Suspend
-	case "MessageSourceNotFound":
+	case isReadyMessage(d, textNotFound):
+		so = (d.Spec.Continues != nil && s.jobOf(d) == nil) || slices.ContainsFunc(d.Spec.Refines, func(ref v1alpha1.DelegationReference) bool { return s.byName(ref.Name) == nil })
+	case reason == v1alpha1.ReasonObjectNotFound:
 		so = s.facts[id].source == 0
-	case v1alpha1.ReasonAgentUnreachable:
+	case reason == v1alpha1.ReasonAgentUnreachable:
 		// The lookup before the first attempt never succeeds.
 		so = s.plan.agent.listing == listFailing && d.Spec.Continues == nil
-	case "TargetNotFinished":
+	case isReadyMessage(d, textNotFinished):
 		for _, ref := range d.Spec.Refines {
 			target := s.byName(ref.Name)
 			so = so || (target != nil && !IsOver(target))
 		}
-	case v1alpha1.ReasonDependencyFailed:
+	case reason == v1alpha1.ReasonDependencyFailed:
 		hasFailed := func(target *v1alpha1.Delegation) bool { return target != nil && CanRetry(target) }
 		so = hasFailed(s.jobOf(d)) || slices.ContainsFunc(d.Spec.Refines, func(ref v1alpha1.DelegationReference) bool { return hasFailed(s.byName(ref.Name)) })
-	case "TargetNotFound":
-		so = (d.Spec.Continues != nil && s.jobOf(d) == nil) || slices.ContainsFunc(d.Spec.Refines, func(ref v1alpha1.DelegationReference) bool { return s.byName(ref.Name) == nil })
 	default:
-		return s.unexplainedReply(d, reason)
+		return s.unexplainedReply(d)
 	}
 	if !so {
 		return "its reason isn't true"
@@ -732,7 +767,7 @@ func (s *sim) unexplainedPending(id int, d *v1alpha1.Delegation) string {
 }
 
 // unexplainedReply checks why a reply waits for its question.
-func (s *sim) unexplainedReply(d *v1alpha1.Delegation, reason string) string {
+func (s *sim) unexplainedReply(d *v1alpha1.Delegation) string {
 	job := s.jobOf(d)
 	if job == nil || IsOver(job) {
 		return "it waits for nothing"
@@ -742,14 +777,14 @@ func (s *sim) unexplainedReply(d *v1alpha1.Delegation, reason string) string {
 		return other != nil && other != d && other.Spec.Continues != nil && !IsOver(other)
 	}
 	so := false
-	switch reason {
-	case v1alpha1.ReasonTargetNotBound:
+	switch {
+	case isReadyMessage(d, textNotBound):
 		so = job.Status.TaskID == ""
-	case v1alpha1.ReasonTargetNotAsking:
+	case isReadyMessage(d, textNotAsking):
 		so = open == nil || open.Number < number || (open.Repeated && d.Spec.Continues.Digest == "")
-	case v1alpha1.ReasonTaskBusy:
+	case isReadyMessage(d, textTaskBusy):
 		so = open == nil
-	case v1alpha1.ReasonOlderAnswerFirst, v1alpha1.ReasonAnsweredByAnother:
+	case isReadyMessage(d, textOlderReply), isReadyMessage(d, textReplied):
 		so = slices.ContainsFunc(s.server.objects, func(o *simObject) bool { return isUnfinished(o.asOf(s.server.rev)) })
 	}
 	if !so {

@@ -137,7 +137,7 @@ func (s *sim) react(id int, old, next *v1alpha1.Delegation) {
 			s.replyWithDigest(next, is)
 		}
 	}
-	if next.Spec.Continues != nil || tellReason(old) == tellReason(next) {
+	if next.Spec.Continues != nil || old.Status.Reason() == next.Status.Reason() {
 		return
 	}
 	if next.Status.Phase.Retryable() && s.chance(40) {
@@ -146,7 +146,7 @@ func (s *sim) react(id int, old, next *v1alpha1.Delegation) {
 			s.after(at+s.between(time.Microsecond, time.Second), func() { s.requestRetry(id) })
 		}
 	}
-	isBetweenTasks := next.Status.Phase.Retryable() || tellReason(next) == v1alpha1.ReasonRetryScheduled || tellReason(next) == v1alpha1.ReasonRetrying
+	isBetweenTasks := next.Status.Phase.Retryable() || next.Status.Reason() == v1alpha1.ReasonRetrying
 	if isBetweenTasks && s.chance(s.plan.meddling/2) {
 		s.after(s.between(time.Millisecond, time.Minute), pick(s.simDice, s.cancel(id), s.delete(id), s.changeLimit(id)))
 	}

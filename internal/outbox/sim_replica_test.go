@@ -335,7 +335,7 @@ func (r *simReplica) wrote(sc *simScope, w *simWrite, d *v1alpha1.Delegation, er
 	case err == nil:
 		r.ownWrite(w.id, d)
 		then(d)
-	case outcome != nil && outcome.Code != v1alpha1.ReasonJournalWriteFailed:
+	case outcome != nil && outcome.Code != CodeJournalWriteFailed:
 		// The response to a message is never dropped: the object is read again, and decided on again.
 		r.desk(id).failures++
 		r.desk(id).calls.DropSnapshots()
@@ -419,7 +419,7 @@ func (r *simReplica) open(id int, d *v1alpha1.Delegation) *simScope {
 func (s *sim) body(id int, to Envelope) Body {
 	source := s.facts[id].source
 	if source == 0 {
-		return Body{Problem: &Problem{Reason: "MessageSourceNotFound", Message: "create it"}}
+		return Body{Problem: &Problem{Reason: v1alpha1.ReasonObjectNotFound, Message: "create it with kubectl apply"}}
 	}
 	return Body{Digest: fmt.Sprintf("sha256:%s.%d/%s/%s/%s",
 		s.server.objects[id].name, source, to.ContextID, to.TaskID, strings.Join(to.References, ","))}
@@ -671,7 +671,7 @@ func (r *simReplica) journalled(a *simAttempt, written *v1alpha1.Delegation, err
 		}
 		a.end(nil)
 	case err != nil:
-		a.end(&Exchange{Outcome: NotSent, Code: v1alpha1.ReasonJournalWriteFailed, Detail: err.Error()})
+		a.end(&Exchange{Outcome: NotSent, Code: CodeJournalWriteFailed, Detail: err.Error()})
 	default:
 		r.s.after(r.s.pause(), r.guard(func() { r.transmit(a) }))
 	}
@@ -791,8 +791,8 @@ func (r *simReplica) nextPoll(sc *simScope) time.Time {
 		*p = simPoll{task: status.TaskID, lastNews: p.lastNews}
 	}
 	// In these cases a later poll changes the status, although the task doesn't change.
-	isOutdated := (status.Delivery.Cancellation == "" && ReadyReason(status) != string(status.Phase)) || status.Phase != phaseOf(status.State) ||
-		p.seen != simSeen{status.State, status.StateMessage}
+	isOutdated := (status.Delivery.Cancellation == "" && status.Reason() != reasonOf(status.State)) || status.Phase != phaseOf(status.State) ||
+		p.seen != simSeen{status.State, status.StateMessage + status.Question}
 	if p.next.IsZero() || (p.dormant && isOutdated) {
 		p.interval, p.dormant = max(p.interval, simFirstPoll), false
 		p.next = r.s.time().Add(r.s.spread(p.interval))

@@ -157,7 +157,7 @@ func (s *sim) run() *simViolation {
 func (s *sim) tamperWithAgent() {
 	if s.chance(20) {
 		view := s.views[0]
-		view.problem = pick(s.simDice, &Problem{Reason: "AgentNotFound", Message: "create it"}, &Problem{Reason: "AgentNotReady", Message: "wait", Transient: true})
+		view.problem = pick(s.simDice, &Problem{Reason: v1alpha1.ReasonAgentNotFound, Message: "create it with kubectl apply"}, &Problem{Reason: v1alpha1.ReasonWaitingForObjects, Message: "wait", Transient: true})
 		at := s.between(time.Millisecond, s.plan.calm)
 		s.after(at, func() { s.setView(view) })
 		s.after(at+s.between(time.Second, 10*time.Minute), func() { s.setView(simView{endpoint: len(s.agents) - 1, credentials: s.agents[len(s.agents)-1].secret}) })
@@ -486,7 +486,7 @@ func tellUntil(seconds float64, never bool) string {
 
 func tellStatus(d *v1alpha1.Delegation) string {
 	s := &d.Status
-	text := fmt.Sprintf("%s/%s attempts=%d", s.Phase, tellReason(d), s.Attempts)
+	text := fmt.Sprintf("%s/%s attempts=%d", s.Phase, d.Status.Reason(), s.Attempts)
 	if c := meta.FindStatusCondition(s.Conditions, v1alpha1.ConditionDelivered); c != nil {
 		text += " delivered=" + string(c.Status)
 	}
@@ -520,8 +520,6 @@ func tellStatus(d *v1alpha1.Delegation) string {
 	return text
 }
 
-func tellReason(d *v1alpha1.Delegation) string { return ReadyReason(&d.Status) }
-
 func tellResult(r *Result) string {
 	text := fmt.Sprintf("%s %s", r.Operation, tellExchange(r.Exchange))
 	if r.Operation == SendMessage {
@@ -541,7 +539,7 @@ func tellExchange(ex Exchange) string {
 func tellView(v simView) string {
 	text := fmt.Sprintf("endpoint-%d secret-%d", v.endpoint, v.credentials)
 	if v.problem != nil {
-		text += " " + v.problem.Reason
+		text += " " + string(v.problem.Reason)
 	}
 	return text
 }

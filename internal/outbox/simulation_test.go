@@ -112,6 +112,9 @@ var simBreaks = []struct {
 	{"a call that failed isn't repeated", promiseEnds, simHooks{next: givesUp}},
 	{"the decision writes the status without end", promiseEnds, simHooks{next: writesWithoutEnd}},
 	{"a stalled Delegation names no command", promiseWayOut, simHooks{next: namesNoCommand}},
+	{"a reason isn't in the table", promiseClass, simHooks{next: rewritesCondition(v1alpha1.ConditionReady, func(c *metav1.Condition) { c.Reason = CodeTimeout })}},
+	{"unfinished work has a final reason", promiseClass, simHooks{next: rewritesCondition(v1alpha1.ConditionReady, func(c *metav1.Condition) { c.Reason = "Failed" })}},
+	{"every end counts as a success", promiseSucceeded, simHooks{next: rewritesCondition(v1alpha1.ConditionSucceeded, countEndAsSuccess)}},
 	{"a job is retried once more than its limit", promiseRetries, simHooks{next: misreads(raiseLimit)}},
 	{"a request about an earlier message is carried out", promiseRetries, simHooks{next: misreads(refreshRequest)}},
 	{"every request counts as forced", promiseNewID, simHooks{next: misreads(forceRequest)}},
@@ -182,8 +185,8 @@ func forgetsEarlierAttempts(s State) Step {
 	step := Next(s)
 	update, ok := step.(Update)
 	if r := s.Calls[CallKey{Operation: SendMessage}]; ok && r != nil && r.Outcome == NotSent {
-		update.Status.Delivery.State = v1alpha1.DeliveryFailed
-		meta.SetStatusCondition(&update.Status.Conditions, metav1.Condition{Type: v1alpha1.ConditionDelivered, Status: metav1.ConditionFalse, Reason: CodeNotSent})
+		update.Status.Delivery.State = v1alpha1.DeliveryNotAccepted
+		meta.SetStatusCondition(&update.Status.Conditions, metav1.Condition{Type: v1alpha1.ConditionDelivered, Status: metav1.ConditionFalse, Reason: "AgentUnreachable"})
 		return update
 	}
 	return step
@@ -332,4 +335,21 @@ func namesNoCommand(s State) Step {
 		}
 	}
 	return step
+}
+
+// rewritesCondition returns a decision that changes one condition of each status that it writes.
+func rewritesCondition(kind string, change func(*metav1.Condition)) func(State) Step {
+	return func(s State) Step {
+		step := Next(s)
+		if update, ok := step.(Update); ok {
+			change(meta.FindStatusCondition(update.Status.Conditions, kind))
+		}
+		return step
+	}
+}
+
+func countEndAsSuccess(c *metav1.Condition) {
+	if c.Status == metav1.ConditionFalse {
+		c.Status = metav1.ConditionTrue
+	}
 }

@@ -8,38 +8,43 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
+	"k8s.io/apimachinery/pkg/api/equality"
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/conditions"
 )
 
 // statusIn is a status in a phase for a reason, with the conditions named that are True.
-func statusIn(phase v1alpha1.Phase, reason string, conditions ...string) *v1alpha1.DelegationStatus {
+func statusIn(phase v1alpha1.Phase, reason v1alpha1.Reason, kinds ...string) *v1alpha1.DelegationStatus {
 	s := &v1alpha1.DelegationStatus{Phase: phase}
-	if slices.Contains(conditions, v1alpha1.ConditionDelivered) {
+	if slices.Contains(kinds, v1alpha1.ConditionDelivered) {
 		s.Delivery.State = v1alpha1.DeliveryAccepted
 	}
 	if reason == v1alpha1.ReasonAbandoned {
 		s.Delivery.Resolution = &v1alpha1.ResolutionStatus{Action: v1alpha1.ResolutionAbandon}
 	}
-	meta.SetStatusCondition(&s.Conditions, metav1.Condition{Type: v1alpha1.ConditionReady, Status: metav1.ConditionFalse, Reason: reason})
-	for _, c := range conditions {
-		meta.SetStatusCondition(&s.Conditions, metav1.Condition{Type: c, Status: metav1.ConditionTrue, Reason: reason})
+	meta.SetStatusCondition(&s.Conditions, metav1.Condition{Type: v1alpha1.ConditionReady, Status: metav1.ConditionFalse, Reason: string(reason)})
+	for _, c := range kinds {
+		meta.SetStatusCondition(&s.Conditions, metav1.Condition{Type: c, Status: metav1.ConditionTrue, Reason: string(reason)})
 	}
 	return s
 }
 
 func TestCompare(t *testing.T) {
-	const delivered, finished = v1alpha1.ConditionDelivered, v1alpha1.ConditionFinished
+	const delivered = v1alpha1.ConditionDelivered
 	none := &v1alpha1.DelegationStatus{}
 	sending := statusIn(v1alpha1.PhaseSending, v1alpha1.ReasonRecovering)
 	working := statusIn(v1alpha1.PhaseWorking, "Working", delivered)
 	found := statusIn(v1alpha1.PhaseWorking, "Working", delivered)
 	found.RecoveredBy = v1alpha1.RecoveredByLookup
 	asked := statusIn(v1alpha1.PhaseUnknown, v1alpha1.ReasonOutcomeUnknown)
-	abandoned := statusIn(v1alpha1.PhaseUnknown, v1alpha1.ReasonAbandoned, finished)
+	mismatch := statusIn(v1alpha1.PhaseRejected, v1alpha1.ReasonMessageIDInUse)
+	mismatch.Delivery.LastError.Code = CodeDigestMismatch
+	abandoned := statusIn(v1alpha1.PhaseUnknown, v1alpha1.ReasonAbandoned)
 	for _, c := range []struct {
 		name      string
 		old, next *v1alpha1.DelegationStatus
@@ -56,9 +61,11 @@ func TestCompare(t *testing.T) {
 		{"a message that a person abandons counts as finished", asked, abandoned, Changes{HasMoved: true, IsFinished: true}},
 		{"an Unknown message whose task is found counts as delivered and recovered", asked, found,
 			Changes{HasMoved: true, IsDelivered: true, RecoveredBy: v1alpha1.RecoveredByLookup}},
-		{"another body under the messageId counts as a mismatch", sending, statusIn(v1alpha1.PhaseRejected, CodeDigestMismatch, finished),
+		{"another body under the messageId counts as a mismatch", sending, mismatch,
 			Changes{HasMoved: true, HasMismatch: true, IsFinished: true}},
-		{"a message that the first response completes counts as delivered and finished", none, statusIn(v1alpha1.PhaseCompleted, "Completed", delivered, finished),
+		{"a messageId of another Delegation isn't a mismatch", none, statusIn(v1alpha1.PhaseRejected, v1alpha1.ReasonMessageIDInUse),
+			Changes{HasMoved: true, IsFinished: true}},
+		{"a message that the first response completes counts as delivered and finished", none, statusIn(v1alpha1.PhaseCompleted, "Completed", delivered),
 			Changes{HasMoved: true, IsDelivered: true, IsFinished: true}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -70,7 +77,7 @@ func TestCompare(t *testing.T) {
 }
 
 func TestRecoveredEvent(t *testing.T) {
-	s := &v1alpha1.DelegationStatus{TaskID: "t-5a", FirstAttemptTime: stampTime(start)}
+	s := &v1alpha1.DelegationStatus{TaskID: "t-5a", Delivery: v1alpha1.DeliveryStatus{FirstAttemptTime: stampTime(start)}}
 	for by, want := range map[v1alpha1.Recovery]string{
 		"":                             "",
 		v1alpha1.RecoveredByResolution: "",
@@ -106,7 +113,7 @@ func TestWrongCredentials(t *testing.T) {
 		w.Delegation.Spec.AgentRef.Name, w.Delegation.Spec.AgentRef.Namespace = "finance", c.namespace
 		w.Agent.Identity = c.identity
 		decision, _ := newDecision(w.State)
-		got := decision.explainCredentials(&Result{}).Message
+		got := decision.explainCredentials(CodeUnauthorized).Message
 		if !strings.Contains(got, c.says) || c.keeps != "" && strings.Contains(got, c.keeps) {
 			t.Errorf("%s: the message is %q, want %q in it and not %q", c.name, got, c.says, c.keeps)
 		}
@@ -117,27 +124,200 @@ func TestLastErrorHidesDetailsOfAnotherNamespace(t *testing.T) {
 	const unavailable, detail = CodeCredentialsUnavailable, "ServiceAccount robot has no token"
 	sent := func() *world { return newWorld().journalled(1).result(SendMessage, NotSent) }
 	for _, c := range []struct {
-		name                         string
-		world                        *world
-		agentNamespace, reason, want string
+		name                       string
+		world                      *world
+		agentNamespace, code, want string
 	}{
 		{"the owner sees the detail", sent(), "books", unavailable, detail},
-		{"a tenant sees only the reason after an attempt", sent(), "agents", unavailable, unavailable},
-		{"a tenant sees only the reason after a lookup", newWorld().result(ListTasks, NotSent), "agents", unavailable, unavailable},
-		{"a tenant doesn't see the address that failed", sent(), "agents", "ConnectionFailed", "ConnectionFailed"},
+		{"a tenant sees only the code after an attempt", sent(), "agents", unavailable, ""},
+		{"a tenant sees only the code after a lookup", newWorld().result(ListTasks, NotSent), "agents", unavailable, ""},
+		{"a tenant doesn't see the address that failed", sent(), "agents", CodeConnectionFailed, ""},
 		{"a tenant sees why the agent refused its message", sent().result(SendMessage, Refused), "agents", "InvalidParams", detail},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			spec := &c.world.Delegation.Spec
-			spec.AgentRef.Namespace, spec.MessageID, spec.ContextID = c.agentNamespace, "books/m-71", "books/c-71"
-			c.world.Result.Code, c.world.Result.Detail = c.reason, detail
+			c.world.Delegation.Spec.AgentRef.Namespace = c.agentNamespace
+			c.world.Result.Code, c.world.Result.Detail = c.code, detail
 			_, status, _ := takeSteps(t, c.world.State)
-			if status.Delivery.LastError.Message != c.want {
-				t.Errorf("lastError is %q, want %q", status.Delivery.LastError.Message, c.want)
+			if want := (v1alpha1.DeliveryError{Code: c.code, Message: c.want}); status.Delivery.LastError != want {
+				t.Errorf("lastError is %+v, want %+v", status.Delivery.LastError, want)
 			}
 			if c.want != detail && strings.Contains(fmt.Sprint(status), detail) {
 				t.Errorf("the status shows the detail: %+v", status)
 			}
 		})
 	}
+}
+
+func TestSucceeded(t *testing.T) {
+	abandoned := unknownFor(0)
+	abandoned.Delegation.Spec.Resolution = &v1alpha1.Resolution{Action: v1alpha1.ResolutionAbandon}
+	check := func(name string, w *world, want metav1.ConditionStatus) {
+		t.Run(name, func(t *testing.T) {
+			s := w.Delegation.Status
+			if c := meta.FindStatusCondition(s.Conditions, v1alpha1.ConditionSucceeded); c == nil || c.Status != want || c.Reason != string(s.Reason()) {
+				t.Errorf("Succeeded is %+v, want %s with reason %s", c, want, s.Reason())
+			}
+		})
+	}
+	for phase, situation := range situations {
+		switch {
+		case phase == v1alpha1.PhaseCompleted:
+			check("True in phase Completed", situation(), metav1.ConditionTrue)
+		case phase.Finished():
+			check("False in phase "+string(phase), situation(), metav1.ConditionFalse)
+		case phase != "":
+			check("Unknown in phase "+string(phase), situation(), metav1.ConditionUnknown)
+		}
+	}
+	check("False after spec.cancel, although Ready is True", minted().withCancel().advance(), metav1.ConditionFalse)
+	check("False for an abandoned message", abandoned.advance(), metav1.ConditionFalse)
+	check("Unknown between two tasks", jobBeforeRetry(), metav1.ConditionUnknown)
+	check("Unknown again after a person's retry", failedJob().requestRetry().advance(), metav1.ConditionUnknown)
+}
+
+// TestConditionsFollowAnEditOfAFinishedDelegation is for kubectl wait, which ignores the conditions of an earlier generation.
+func TestConditionsFollowAnEditOfAFinishedDelegation(t *testing.T) {
+	for _, state := range []v1alpha1.TaskState{v1alpha1.TaskStateCompleted, v1alpha1.TaskStateFailed} {
+		w := newWorld().bound(state).at(time.Hour)
+		want := roundTrip(t, w.Delegation.Status)
+		w.Delegation.Generation, want.ObservedGeneration = 2, 2
+		for i := range want.Conditions {
+			want.Conditions[i].ObservedGeneration = 2
+		}
+		if _, got, writes := takeSteps(t, w.State); writes != 1 || !equality.Semantic.DeepEqual(got, want) {
+			t.Errorf("after %d writes the status is\n%+v\nwant one write of\n%+v", writes, got, want)
+		}
+	}
+}
+
+func TestMissingObjectStallsAfterTheGracePeriod(t *testing.T) {
+	missing := func(reason v1alpha1.Reason) *Problem { return &Problem{Reason: reason, Message: "create it"} }
+	withoutAgent := func(w *world, reason v1alpha1.Reason) *world {
+		w.Agent.Problem = missing(reason)
+		return w
+	}
+	noInput, noJob := minted(), replyTo(v1alpha1.TaskStateInputRequired)
+	noInput.Body.Problem, noJob.Related.Job = missing(v1alpha1.ReasonObjectNotFound), nil
+	for _, c := range []struct {
+		name   string
+		world  *world
+		phase  v1alpha1.Phase
+		reason v1alpha1.Reason
+	}{
+		{"the RemoteAgent of an unsent message", withoutAgent(minted(), v1alpha1.ReasonAgentNotFound), v1alpha1.PhasePending, v1alpha1.ReasonAgentNotFound},
+		{"the input of an unsent message", noInput, v1alpha1.PhasePending, v1alpha1.ReasonObjectNotFound},
+		{"the job of a reply", noJob, v1alpha1.PhasePending, v1alpha1.ReasonObjectNotFound},
+		{"a permission during a recovery", withoutAgent(newWorld().recorded(1, Ambiguous), v1alpha1.ReasonAccessDenied), v1alpha1.PhaseSending, v1alpha1.ReasonAccessDenied},
+		{"the Secret for a working task", withoutAgent(newWorld().bound(v1alpha1.TaskStateWorking), v1alpha1.ReasonObjectNotFound), v1alpha1.PhaseWorking,
+			v1alpha1.ReasonObjectNotFound},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			// The period begins with the write, not with the Delegation. The API server keeps whole seconds.
+			const begin = time.Hour
+			end := begin + conditions.MissingGrace - time.Duration(start.Nanosecond())
+			expect := func(at time.Duration, r row) {
+				r.world, r.want, r.phase = c.world.at(at), Wait{}, c.phase
+				r.run(t)
+				c.world.advance()
+			}
+			expect(begin, row{writes: 1, reason: v1alpha1.ReasonWaitingForObjects, check: all(stalled(false), waits(end))})
+			expect(end-1, row{reason: v1alpha1.ReasonWaitingForObjects, check: waits(end)})
+			expect(end, row{writes: 1, reason: c.reason, check: stalled(true)})
+			expect(end+time.Hour, row{reason: c.reason, check: stalled(true)})
+		})
+	}
+}
+
+func TestMessageIsSentWhenItsMissingObjectAppears(t *testing.T) {
+	for _, after := range []time.Duration{time.Second, time.Hour} {
+		w := minted()
+		w.Agent.Problem = &Problem{Reason: v1alpha1.ReasonAgentNotFound, Message: "create it"}
+		w.advance().at(after).advance().Agent.Problem = nil
+		if step := Next(w.State); describeStep(step) != "SendMessage" {
+			t.Errorf("after %s the next step is %+v, want SendMessage", after, step)
+		}
+	}
+}
+
+// TestWrongTokenNeedsPerson plays an agent that rejects the token of every call. Wherever the Delegation is, it becomes Stalled and stays
+// so, also across a restart of the manager. Only attempts and the times of lookups before the first attempt are written then.
+func TestWrongTokenNeedsPerson(t *testing.T) {
+	working := func() *world { return newWorld().bound(v1alpha1.TaskStateWorking) }
+	withDigest := replyTo(v1alpha1.TaskStateInputRequired).claimed()
+	withDigest.Delegation.Spec.Continues.Digest = withDigest.Related.Job.Status.OpenQuestion().Digest
+	for _, c := range []struct {
+		name      string
+		world     *world
+		operation Operation
+		phase     v1alpha1.Phase
+		isQuiet   bool
+	}{
+		{"the first attempt", minted(), SendMessage, v1alpha1.PhasePending, false},
+		{"the lookup before the first attempt", newWorld(), ListTasks, v1alpha1.PhasePending, false},
+		{"the poll before a reply", withDigest, GetTask, v1alpha1.PhasePending, true},
+		{"a copy after a lost response", newWorld().deduplicating().recorded(1, Ambiguous), SendMessage, v1alpha1.PhaseSending, false},
+		{"the lookup after a lost response", newWorld().recorded(1, Ambiguous), ListTasks, v1alpha1.PhaseSending, true},
+		{"the poll after a reply's lost response", replyTo(v1alpha1.TaskStateInputRequired).claimed().recorded(1, Ambiguous), GetTask, v1alpha1.PhaseSending, true},
+		{"the poll of a task", working(), GetTask, v1alpha1.PhaseWorking, true},
+		{"the request to cancel a task", working().withCancel(), CancelTask, v1alpha1.PhaseWorking, true},
+		{"the request to cancel the task of a deleted Delegation", working().deleted(0), CancelTask, v1alpha1.PhaseWorking, true},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			w := c.world
+			w.Calls, w.NextPoll = Calls{}, start
+			rejectCalls(t, w, time.Minute)
+			if s := w.Delegation.Status; s.Phase != c.phase || s.Reason() != v1alpha1.ReasonAuthenticationFailed {
+				t.Fatalf("the Delegation is %s with reason %s, want %s with AuthenticationFailed", s.Phase, s.Reason(), c.phase)
+			}
+			all(stalled(true), names("kubectl edit remoteagent"))(t, nil, &w.Delegation.Status)
+			before := w.Delegation.Status.Conditions
+			calls, writes := rejectCalls(t, w, 2*time.Minute)
+			w.Calls, w.Self = Calls{}, "manager-2"
+			laterCalls, laterWrites := rejectCalls(t, w, 4*time.Minute)
+			if !slices.Contains(append(calls, laterCalls...), c.operation) {
+				t.Errorf("the operator gave up: it made no further %s", c.operation)
+			}
+			for _, s := range append(writes, laterWrites...) {
+				if c.isQuiet || !equality.Semantic.DeepEqual(s.Conditions, before) {
+					t.Fatalf("the conditions were\n%+v\nand are written as\n%+v", before, s.Conditions)
+				}
+			}
+		})
+	}
+}
+
+// rejectCalls plays until a time after start, and responds to every call with 401. It returns the calls and the writes.
+func rejectCalls(t *testing.T, w *world, until time.Duration) (calls []Operation, writes []v1alpha1.DelegationStatus) {
+	t.Helper()
+	for range 1000 {
+		switch step := Next(w.State).(type) {
+		case Update:
+			w.Delegation.Status = roundTrip(t, step.Status)
+			writes = append(writes, w.Delegation.Status)
+			if step.WritesOutcome {
+				w.Calls = withoutSend(w.Calls)
+			}
+		case Call:
+			r := &Result{Started: w.Now, Exchange: Exchange{Outcome: Unauthorized, Code: CodeUnauthorized, Detail: "401"}}
+			if step.Operation == SendMessage {
+				r.Attempt = step.Attempt
+				r.Attempt.Started, r.Attempt.Deadline = w.Now, w.Now.Add(step.Timeout)
+				mustWriteJournal(w.Delegation, Journal{Attempt: &r.Attempt})
+			}
+			if step.Operation == GetTask {
+				w.NextPoll = w.Now.Add(10 * time.Second)
+			}
+			w.Calls.Add(step.Key(), r, w.Now)
+			calls = append(calls, step.Operation)
+		case Wait:
+			w.Calls.DropPayload()
+			if w.Now = earliest(step.Until, start.Add(until)); w.Now.Equal(start.Add(until)) {
+				return calls, writes
+			}
+		default:
+			t.Fatalf("the next step is %T", step)
+		}
+	}
+	t.Fatal("the decision doesn't come to rest")
+	return nil, nil
 }
