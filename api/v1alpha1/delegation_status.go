@@ -9,43 +9,52 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 )
 
+// The API server refuses a status that exceeds a bound, and the Delegation would stop. So each bound in this file is at
+// or above the limit at which internal/agent, internal/outbox or internal/results cuts the value.
+
 // DelegationStatus is the observed state of the message and its task. After a retry it describes the latest ones.
 type DelegationStatus struct {
-	// ObservedGeneration is the generation that this status describes; -1 at first.
+	// observedGeneration is the generation that this status describes; -1 at first.
 	// +optional
+	// +kubebuilder:validation:Minimum=-1
+	// +kubebuilder:validation:Maximum=9007199254740991
 	ObservedGeneration int64 `json:"observedGeneration,omitempty"`
-	// Phase summarizes the state of the message and its task.
+	// phase summarizes the state of the message and its task.
 	// +optional
 	Phase Phase `json:"phase,omitempty"`
-	// Conditions are Succeeded, Delivered and InputRequired, and kstatus's Ready, Reconciling and Stalled.
+	// conditions are Succeeded, Delivered and InputRequired, and kstatus's Ready, Reconciling and Stalled.
 	// +optional
 	// +listType=map
 	// +listMapKey=type
+	// +kubebuilder:validation:MaxItems=32
 	Conditions []metav1.Condition `json:"conditions,omitempty"`
-	// StartTime is when the operator learned that the agent has the message.
+	// startTime is when the operator learned that the agent has the message.
 	// +optional
 	StartTime *metav1.Time `json:"startTime,omitempty"`
-	// CompletionTime is when the Delegation finished.
+	// completionTime is when the Delegation finished.
 	// +optional
 	CompletionTime *metav1.Time `json:"completionTime,omitempty"`
 
-	// TaskID is the agent's id of the task. Only a retry changes it.
+	// taskId is the agent's id of the task. Only a retry changes it.
 	// +optional
+	// +kubebuilder:validation:MaxLength=1024
 	TaskID string `json:"taskId,omitempty"`
-	// ContextID is the agent's id of the conversation.
+	// contextId is the agent's id of the conversation.
 	// +optional
+	// +kubebuilder:validation:MaxLength=1024
 	ContextID string `json:"contextId,omitempty"`
-	// State is the task's A2A state, such as TASK_STATE_WORKING. A reply keeps the state in which it was accepted.
+	// state is the task's A2A state, such as TASK_STATE_WORKING. A reply keeps the state in which it was accepted.
 	// +optional
 	State TaskState `json:"state,omitempty"`
-	// StateTime is the agent's timestamp of the state, if it gives one.
+	// stateTime is the agent's timestamp of the state, if it gives one.
 	// +optional
 	StateTime *metav1.MicroTime `json:"stateTime,omitempty"`
-	// StateMessage is a preview of the message that the agent sent with that state, at most 1 KiB. While the task asks,
-	// that message is in question instead.
+	// stateMessage is a preview of the message that the agent sent with that state, at most 1 KiB. While the task asks,
+	// that message is in status.question instead.
 	// +optional
+	// +kubebuilder:validation:MaxLength=4096
 	StateMessage string `json:"stateMessage,omitempty"`
-	// TaskMetadata is the metadata that the agent gave the task, such as token counts and costs. Above 8 KiB only the
+	// taskMetadata is the metadata that the agent gave the task, such as token counts and costs. Above 8 KiB only the
 	// smallest members are kept, and its member "truncated" is true.
 	// +optional
 	// +kubebuilder:pruning:PreserveUnknownFields
@@ -53,33 +62,38 @@ type DelegationStatus struct {
 	// +kubebuilder:validation:Type=object
 	TaskMetadata *apiextensionsv1.JSON `json:"taskMetadata,omitempty"`
 
-	// Result is the main result: the last text that the work has produced. It is absent if there is no text, and if the
+	// result is the main result: the last text that the work has produced. It is absent if there is no text, and if the
 	// task has ended without completing.
 	// +optional
 	Result Result `json:"result,omitzero"`
 	// Results are the task's output, or the agent's direct response.
 	Results `json:",inline"`
 
-	// Question is a preview of the open question, shortened in the middle to 1 KiB. All of it is in questions.
+	// question is a preview of the open question, shortened in the middle to 1 KiB. All of it is in status.questions.
 	// +optional
+	// +kubebuilder:validation:MaxLength=4096
 	Question string `json:"question,omitempty"`
-	// Questions are the last 20 questions of the task, the oldest first.
+	// questions are the last 20 questions of the task, the oldest first.
 	// +optional
 	// +listType=atomic
+	// +kubebuilder:validation:MaxItems=64
 	Questions []Question `json:"questions,omitempty"`
 
-	// Attempts counts the attempts to send the message, across all retries.
+	// attempts counts the attempts to send the message, across all retries.
 	// +optional
+	// +kubebuilder:validation:Minimum=0
+	// +kubebuilder:validation:Maximum=2147483647
 	Attempts int32 `json:"attempts,omitempty"`
-	// RecoveredBy says how the operator found the task after the first response was lost.
+	// recoveredBy says how the operator found the task after the first response was lost.
 	// +optional
 	RecoveredBy Recovery `json:"recoveredBy,omitempty"`
-	// Delivery says under which id the message is sent, and what is known about its attempts.
+	// delivery says under which id the message is sent, and what is known about its attempts.
 	// +optional
 	Delivery DeliveryStatus `json:"delivery,omitzero"`
-	// RetryHistory says how the job had ended before each of its last 100 retries, the oldest first.
+	// retryHistory says how the job had ended before each of its last 100 retries, the oldest first.
 	// +optional
 	// +listType=atomic
+	// +kubebuilder:validation:MaxItems=256
 	RetryHistory []RetryRecord `json:"retryHistory,omitempty"`
 }
 
@@ -94,60 +108,71 @@ func (s *DelegationStatus) IsFinished() bool {
 
 // Result is the main result of a job.
 type Result struct {
-	// Artifact is the name of the result in status.artifacts.
+	// artifact is the name of the result in status.artifacts.
+	// +required
+	// +kubebuilder:validation:MaxLength=253
 	Artifact string `json:"artifact"`
-	// Preview is the beginning of the result, at most 1 KiB. It is absent if spec.output.store is None.
+	// preview is the beginning of the result, at most 1 KiB. It is absent if spec.output.store is None.
 	// +optional
+	// +kubebuilder:validation:MaxLength=4096
 	Preview string `json:"preview,omitempty"`
 }
 
 // DeliveryStatus describes the delivery of the latest message of a Delegation.
 type DeliveryStatus struct {
-	// MessageID is the id under which the message is sent. It is spec.messageId, with the namespace in front of it at a
+	// messageId is the id under which the message is sent. It is spec.messageId, with the namespace in front of it at a
 	// RemoteAgent of another namespace, and with -retry-<n> behind it after earlier tasks.
 	// +optional
+	// +kubebuilder:validation:MaxLength=512
 	MessageID string `json:"messageId,omitempty"`
-	// Retry is the number of the retry that the status describes; absent before the first retry.
+	// retry is the number of the retry that the status describes; absent before the first retry.
 	// +optional
+	// +kubebuilder:validation:Minimum=0
+	// +kubebuilder:validation:Maximum=2147483647
 	Retry int32 `json:"retry,omitempty"`
-	// State is Accepted if the agent has the message, NotAccepted if it has accepted no attempt, and Open if it may have
-	// the message. It is absent before the first attempt.
+	// state is Accepted if the agent has the message, NotAccepted if it has accepted no attempt, and Open if it may
+	// have the message. It is absent before the first attempt.
 	// +optional
 	State DeliveryState `json:"state,omitempty"`
-	// FirstAttemptTime is when the first attempt began.
+	// firstAttemptTime is when the first attempt began.
 	// +optional
 	FirstAttemptTime *metav1.Time `json:"firstAttemptTime,omitempty"`
-	// LastAttemptTime is when the latest attempt began.
+	// lastAttemptTime is when the latest attempt began.
 	// +optional
 	LastAttemptTime *metav1.Time `json:"lastAttemptTime,omitempty"`
-	// NextAttemptTime is the earliest time of the next attempt or retry; absent when none is planned.
+	// nextAttemptTime is the earliest time of the next attempt or retry; absent when none is planned.
 	// +optional
 	NextAttemptTime *metav1.Time `json:"nextAttemptTime,omitempty"`
-	// LastError says why the latest attempt or lookup didn't deliver the message. It is absent once the agent has it.
+	// lastError says why the latest attempt or lookup didn't deliver the message. It is absent once the agent has it.
 	// +optional
 	LastError DeliveryError `json:"lastError,omitzero"`
-	// RepliesTo is the question that a reply is for.
+	// repliesTo is the question that a reply is for.
 	// +optional
 	RepliesTo QuestionPosition `json:"repliesTo,omitzero"`
-	// Cancellation is the agent's response to the request to cancel the task.
+	// cancellation is the agent's response to the request to cancel the task.
 	// +optional
 	Cancellation Cancellation `json:"cancellation,omitempty"`
-	// Duplicates are extra tasks that the agent created for this message. The operator cancels them.
+	// duplicates are extra tasks that the agent created for this message. The operator cancels them. It lists
+	// and cancels only the first 100.
 	// +optional
 	// +listType=map
 	// +listMapKey=taskId
+	// +kubebuilder:validation:MaxItems=256
 	Duplicates []DuplicateTask `json:"duplicates,omitempty"`
-	// Resolution is the spec.resolution that the operator carried out.
+	// resolution is the spec.resolution that the operator carried out.
 	// +optional
 	Resolution *ResolutionStatus `json:"resolution,omitempty"`
 }
 
 // DeliveryError says why a call didn't deliver a message.
 type DeliveryError struct {
-	// Code names the cause in one word, such as ConnectionFailed, Unauthorized or BadGateway. New codes may appear.
+	// code names the cause in one word, such as ConnectionFailed, Unauthorized or BadGateway. New codes may appear.
+	// +required
+	// +kubebuilder:validation:MaxLength=256
 	Code string `json:"code"`
-	// Message has the details, at most 1 KiB. At a RemoteAgent of another namespace only a refusal has them.
+	// message has the details, at most 1 KiB. At a RemoteAgent of another namespace only a refusal has them.
 	// +optional
+	// +kubebuilder:validation:MaxLength=4096
 	Message string `json:"message,omitempty"`
 }
 
@@ -170,42 +195,61 @@ func (s *DelegationStatus) OpenQuestion() *Question {
 
 // RetryRecord says how a job had ended before a retry.
 type RetryRecord struct {
-	// MessageID is the id under which the message was sent.
+	// messageId is the id under which the message was sent.
+	// +required
+	// +kubebuilder:validation:MaxLength=512
 	MessageID string `json:"messageId"`
-	// TaskID is the agent's id of the task; absent if the agent made none.
+	// taskId is the agent's id of the task; absent if the agent made none.
 	// +optional
+	// +kubebuilder:validation:MaxLength=1024
 	TaskID string `json:"taskId,omitempty"`
-	// Reason is the reason with which the job had ended.
+	// reason is the reason with which the job had ended.
+	// +required
+	// +kubebuilder:validation:MaxLength=1024
 	Reason Reason `json:"reason"`
-	// Message is the beginning of what the agent said about the task's end, or else of the last error; at most 256 bytes.
+	// message is the beginning of what the agent said about the task's end, or else of the last error; at most 256
+	// bytes.
 	// +optional
+	// +kubebuilder:validation:MaxLength=1024
 	Message string `json:"message,omitempty"`
-	// Time is when the retry began.
+	// time is when the retry began.
+	// +required
 	Time metav1.Time `json:"time"`
 }
 
 // QuestionPosition identifies one question of a job.
 type QuestionPosition struct {
-	// Number of the question, from 1.
+	// number is the question's position in its task, from 1.
+	// +required
+	// +kubebuilder:validation:Minimum=0
+	// +kubebuilder:validation:Maximum=2147483647
 	Number int32 `json:"number"`
-	// TaskID is the task that asked the question. It is absent while the reply waits for a future question.
+	// taskId is the task that asked the question. It is absent while the reply waits for a future question.
 	// +optional
+	// +kubebuilder:validation:MaxLength=1024
 	TaskID string `json:"taskId,omitempty"`
 }
 
 // Reply is the Delegation that has claimed a question. No other reply to that question is sent while the claim lasts.
 type Reply struct {
-	// Name of the Delegation.
+	// name is the name of the Delegation that replies.
+	// +required
+	// +kubebuilder:validation:MaxLength=253
 	Name string `json:"name"`
-	// UID of the Delegation.
+	// uid is the UID of that Delegation.
+	// +required
+	// +kubebuilder:validation:Type=string
+	// +kubebuilder:validation:MaxLength=128
 	UID types.UID `json:"uid"`
-	// Author of the Delegation.
+	// author is that Delegation's spec.author.
 	// +optional
+	// +kubebuilder:validation:MaxLength=512
 	Author string `json:"author,omitempty"`
-	// Preview is the beginning of the text or data in the reply's spec, at most 256 bytes. It never shows a valueFrom.
+	// preview is the beginning of the text or data in the reply's spec, at most 256 bytes. It never shows a valueFrom.
 	// +optional
+	// +kubebuilder:validation:MaxLength=1024
 	Preview string `json:"preview,omitempty"`
-	// Time is when the operator learned that the agent has accepted the reply. Until then it is absent, and the claim
+	// time is when the operator learned that the agent has accepted the reply. Until then it is absent, and the claim
 	// ends if the reply finishes or is deleted.
 	// +optional
 	Time *metav1.Time `json:"time,omitempty"`
@@ -213,49 +257,64 @@ type Reply struct {
 
 // DuplicateTask is an extra task for the same message.
 type DuplicateTask struct {
-	// TaskID of the task.
+	// taskId is the agent's id of the extra task.
+	// +required
+	// +kubebuilder:validation:MaxLength=1024
 	TaskID string `json:"taskId"`
-	// Canceled is true once the agent has responded to the cancellation.
+	// canceled is true once the agent has responded to the cancellation.
 	// +optional
 	Canceled bool `json:"canceled,omitempty"`
 }
 
 // ResolutionStatus is a resolution that was carried out.
 type ResolutionStatus struct {
-	// Action that was taken.
+	// action is what the person decided.
+	// +required
 	Action ResolutionAction `json:"action"`
-	// TaskID is the task that was adopted.
+	// taskId is the task that was adopted.
 	// +optional
+	// +kubebuilder:validation:MaxLength=1024
 	TaskID string `json:"taskId,omitempty"`
-	// Time at which it was carried out.
+	// time is when the operator carried it out.
+	// +required
 	Time metav1.Time `json:"time"`
-	// Manager is the field manager that wrote spec.resolution; the API server's audit log has the user.
+	// manager is the field manager that wrote spec.resolution; the API server's audit log has the user.
 	// +optional
+	// +kubebuilder:validation:MaxLength=1024
 	Manager string `json:"manager,omitempty"`
-	// Attempt is the number of the attempt that was resolved.
+	// attempt is the number of the attempt that was resolved.
+	// +required
+	// +kubebuilder:validation:Minimum=0
+	// +kubebuilder:validation:Maximum=2147483647
 	Attempt int32 `json:"attempt"`
 }
 
 // Question is one request of the agent for input or credentials.
 type Question struct {
-	// Number of the question, from 1.
+	// number is the question's position in its task, from 1.
+	// +required
+	// +kubebuilder:validation:Minimum=0
+	// +kubebuilder:validation:Maximum=2147483647
 	Number int32 `json:"number"`
-	// Time at which the operator first saw the question.
+	// time is when the operator first saw the question.
+	// +required
 	Time metav1.Time `json:"time"`
-	// Preview is the question's text, shortened in the middle to 1 KiB.
+	// preview is the question's text, shortened in the middle to 1 KiB.
 	// +optional
+	// +kubebuilder:validation:MaxLength=4096
 	Preview string `json:"preview,omitempty"`
-	// Digest covers the task's id, the number and the content, but not the query of a link. See spec.continues.digest.
+	// digest covers the task's id, the number and the content, but not the query of a link. See spec.continues.digest.
 	// +optional
+	// +kubebuilder:validation:MaxLength=128
 	Digest string `json:"digest,omitempty"`
-	// Fingerprint tells this question from the next one.
+	// fingerprint tells this question from the next one.
 	// +optional
 	Fingerprint QuestionFingerprint `json:"fingerprint,omitzero"`
-	// Repeated is true if the task still asked the previous question 30 seconds after it accepted the reply. The agent may
-	// only be slow, so the operator sends only a reply that has this question's digest.
+	// repeated is true if the task still asked the previous question 30 seconds after it accepted the reply. The agent
+	// may only be slow, so the operator sends only a reply that has this question's digest.
 	// +optional
 	Repeated bool `json:"repeated,omitempty"`
-	// Reply is the reply that claimed the question last.
+	// reply is the reply that claimed the question last.
 	// +optional
 	Reply *Reply `json:"reply,omitempty"`
 	// Results are all parts of the question, and what the task had produced by then.
@@ -267,92 +326,119 @@ func (q *Question) IsReplied() bool { return q.Reply != nil && q.Reply.Time != n
 
 // QuestionFingerprint identifies what the agent asked. A member is absent if no response of the agent has shown it.
 type QuestionFingerprint struct {
-	// MessageID is the agent's id of the message that asks.
+	// messageId is the agent's id of the message that asks.
 	// +optional
+	// +kubebuilder:validation:MaxLength=1024
 	MessageID string `json:"messageId,omitempty"`
-	// Message is the SHA-256 of that message's parts.
+	// message is the SHA-256 of that message's parts.
 	// +optional
+	// +kubebuilder:validation:MaxLength=128
 	Message string `json:"message,omitempty"`
-	// Artifacts is the SHA-256 of the artifacts that came with the question.
+	// artifacts is the SHA-256 of the artifacts that came with the question.
 	// +optional
+	// +kubebuilder:validation:MaxLength=128
 	Artifacts string `json:"artifacts,omitempty"`
 }
 
 // Results are what an agent returned, part by part.
 type Results struct {
-	// Artifacts lists each part of the agent's artifacts and of the accompanying message. Consecutive unnamed pieces of
+	// artifacts lists each part of the agent's artifacts and of the accompanying message. Consecutive unnamed pieces of
 	// plain text or Markdown are joined. Any metadata and descriptions are in the last entry, metadata.json. If there
 	// are more parts than the status can list, the last entry is more.zip, which has the rest.
 	// +optional
 	// +listType=map
 	// +listMapKey=name
+	// +kubebuilder:validation:MaxItems=4096
 	Artifacts []ArtifactStatus `json:"artifacts,omitempty"`
-	// OmittedArtifacts describes missing results. It is absent if they are complete.
+	// omittedArtifacts describes missing results. It is absent if they are complete.
 	// +optional
 	OmittedArtifacts *OmittedArtifacts `json:"omittedArtifacts,omitempty"`
 }
 
 // OmittedArtifacts says which results the cluster lacks, and how to get them from the agent.
 type OmittedArtifacts struct {
-	// Truncated is how many entries are marked truncated.
+	// truncated is how many entries are marked truncated.
 	// +optional
+	// +kubebuilder:validation:Minimum=0
+	// +kubebuilder:validation:Maximum=2147483647
 	Truncated int32 `json:"truncated,omitempty"`
-	// Unlisted is a lower bound for the number of parts without an entry.
+	// unlisted is a lower bound for the number of parts without an entry.
 	// +optional
+	// +kubebuilder:validation:Minimum=0
+	// +kubebuilder:validation:Maximum=9007199254740991
 	Unlisted int64 `json:"unlisted,omitempty"`
-	// Message gives the cause.
+	// message gives the cause.
 	// +optional
+	// +kubebuilder:validation:MaxLength=8192
 	Message string `json:"message,omitempty"`
-	// Fetch is the request for the complete task: method, URL and body. Add credentials and, for A2A 1.0, the header
+	// fetch is the request for the complete task: method, URL and body. Add credentials and, for A2A 1.0, the header
 	// A2A-Version: 1.0. It is absent without a task, and for another namespace's RemoteAgent.
 	// +optional
+	// +kubebuilder:validation:MaxLength=16384
 	Fetch string `json:"fetch,omitempty"`
 }
 
 // ArtifactStatus describes one part of the results. Its content is in one of text, configMapRef and chunks.
 type ArtifactStatus struct {
-	// Name is unique in the list and safe as a file name. It derives from the part's filename or the artifact's name.
+	// name is unique in the list and safe as a file name. It derives from the part's filename or the artifact's name.
+	// +required
+	// +kubebuilder:validation:MaxLength=253
 	Name string `json:"name"`
-	// Title is the agent's name for the part, if it has characters that aren't allowed in name.
+	// title is the agent's name for the part, if it has characters that aren't allowed in name.
 	// +optional
+	// +kubebuilder:validation:MaxLength=1024
 	Title string `json:"title,omitempty"`
-	// ArtifactID is the agent's id of the artifact. It is absent for a part of a message.
+	// artifactId is the agent's id of the artifact. It is absent for a part of a message.
 	// +optional
+	// +kubebuilder:validation:MaxLength=1024
 	ArtifactID string `json:"artifactId,omitempty"`
-	// MediaType of the part.
+	// mediaType is the media type of the part.
 	// +optional
+	// +kubebuilder:validation:MaxLength=256
 	MediaType string `json:"mediaType,omitempty"`
-	// Size of the content in bytes.
+	// size is the size of the content in bytes.
 	// +optional
+	// +kubebuilder:validation:Minimum=0
+	// +kubebuilder:validation:Maximum=9007199254740991
 	Size int64 `json:"size,omitempty"`
-	// Digest is the SHA-256 of the content, as sha256: and 64 hexadecimal digits.
+	// digest is the SHA-256 of the content, as sha256: and 64 hexadecimal digits.
 	// +optional
+	// +kubebuilder:validation:MaxLength=128
 	Digest string `json:"digest,omitempty"`
-	// Text is the content if it is a small text. If truncated is true it is only the beginning.
+	// text is the content if it is a small text. If truncated is true it is only the beginning.
 	// +optional
+	// +kubebuilder:validation:MaxLength=262144
 	Text string `json:"text,omitempty"`
-	// ConfigMapRef names the ConfigMap and key that hold the content. Parts with the same content share them.
+	// configMapRef names the ConfigMap and key that hold the content. Parts with the same content share them.
 	// +optional
 	ConfigMapRef *KeyReference `json:"configMapRef,omitempty"`
-	// Chunks are the pieces, in order, of content that is too large for one ConfigMap.
+	// chunks are the pieces, in order, of content that is too large for one ConfigMap.
 	// +optional
 	// +listType=atomic
+	// +kubebuilder:validation:MaxItems=16
 	Chunks []ArtifactChunk `json:"chunks,omitempty"`
-	// URL of the content, if the agent returned a link. The operator doesn't follow it.
+	// url is where the content is, if the agent returned a link. The operator doesn't follow it.
 	// +optional
+	// +kubebuilder:validation:MaxLength=16384
 	URL string `json:"url,omitempty"`
-	// Truncated is true if the cluster doesn't have the complete content. OmittedArtifacts says how to get it.
+	// truncated is true if the cluster doesn't have the complete content. omittedArtifacts says how to get it.
 	// +optional
 	Truncated bool `json:"truncated,omitempty"`
 }
 
 // ArtifactChunk is a piece of an artifact's content.
 type ArtifactChunk struct {
-	// ConfigMapRef names the piece: in data for text, in binaryData otherwise.
+	// configMapRef names the piece: in data for text, in binaryData otherwise.
+	// +required
 	ConfigMapRef KeyReference `json:"configMapRef"`
-	// Size of the piece in bytes.
+	// size is the size of the piece in bytes.
+	// +required
+	// +kubebuilder:validation:Minimum=0
+	// +kubebuilder:validation:Maximum=9007199254740991
 	Size int64 `json:"size"`
-	// Digest is the SHA-256 of the piece, as sha256: and 64 hexadecimal digits.
+	// digest is the SHA-256 of the piece, as sha256: and 64 hexadecimal digits.
+	// +required
+	// +kubebuilder:validation:MaxLength=128
 	Digest string `json:"digest"`
 }
 
@@ -403,6 +489,7 @@ func (p Phase) Retryable() bool {
 }
 
 // TaskState is the state of a task, spelled as in A2A 1.0, section 4.1.3. Unknown values are kept unchanged.
+// +kubebuilder:validation:MaxLength=256
 type TaskState string
 
 // The task states of A2A 1.0.

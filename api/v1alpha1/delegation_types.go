@@ -31,10 +31,13 @@ import (
 // +kubebuilder:validation:XValidation:rule="!has(self.spec.refines) || self.spec.refines.all(r, r.name != self.metadata.name)",message="a Delegation can't refine itself: name the one whose task is done",fieldPath=".spec.refines"
 // +kubebuilder:validation:XValidation:rule="!has(oldSelf.spec.resolution) || (has(self.spec.resolution) && self.spec.resolution == oldSelf.spec.resolution) || !has(oldSelf.status) || !has(oldSelf.status.delivery) || !has(oldSelf.status.delivery.resolution) || (oldSelf.status.delivery.resolution.action != 'Abandon' && oldSelf.status.phase in ['Unknown', 'Pending'])",message="the resolution was carried out and is on record in status.delivery.resolution; it can't be changed any more",fieldPath=".spec.resolution"
 type Delegation struct {
-	metav1.TypeMeta   `json:",inline"`
+	metav1.TypeMeta `json:",inline"`
+	// metadata is the standard metadata of an object.
+	// +optional
 	metav1.ObjectMeta `json:"metadata,omitempty"`
 
-	// Spec is the message and the agent it goes to.
+	// spec is the message and the agent it goes to.
+	// +required
 	// +kubebuilder:validation:XValidation:rule="self.agentRef == oldSelf.agentRef",message="agentRef is immutable: the message may be with that agent already; create a new Delegation for another agent, and delete this one if it still waits",fieldPath=".agentRef"
 	// +kubebuilder:validation:XValidation:rule="!has(oldSelf.messageId) || (has(self.messageId) && self.messageId == oldSelf.messageId)",message="messageId is immutable once set: it names the message that may have been sent; create a new Delegation for a new message",fieldPath=".messageId"
 	// +kubebuilder:validation:XValidation:rule="!has(oldSelf.contextId) || (has(self.contextId) && self.contextId == oldSelf.contextId)",message="contextId is immutable once set: it is part of the message that may have been sent; create a new Delegation for another conversation",fieldPath=".contextId"
@@ -49,6 +52,7 @@ type Delegation struct {
 
 	// The status is atomic to keep managedFields small. Only the operator writes it.
 
+	// status is the observed state of the message and its task. After a retry it describes the latest ones.
 	// +optional
 	// +structType=atomic
 	// +kubebuilder:default:={"observedGeneration":-1}
@@ -83,7 +87,7 @@ func (d *Delegation) AskedAt() time.Time {
 type DelegationSpec struct {
 	JobSpec `json:",inline"`
 
-	// MessageID names the message to the agent. It defaults to the object's UID. It never changes. Set it in manifests
+	// messageId names the message to the agent. It defaults to the object's UID. It never changes. Set it in manifests
 	// kept in Git: the operator then looks for an existing task before the first attempt. A retry after a task that
 	// has ended is sent as `<messageId>-retry-<n>`, where n counts the job's earlier tasks. At a RemoteAgent of another
 	// namespace, the operator sends `<namespace>/<messageId>`.
@@ -93,28 +97,28 @@ type DelegationSpec struct {
 	// +kubebuilder:validation:XValidation:rule="!self.matches('-retry-[0-9]+$')",message="messageId must not end in -retry-<n>, because the operator sends retries under such ids: choose another ending"
 	// +kubebuilder:validation:Pattern=`^[A-Za-z0-9]([A-Za-z0-9._:/-]*[A-Za-z0-9])?$`
 	MessageID string `json:"messageId,omitempty"`
-	// Attempted is set by the operator with the first attempt, and can't be unset. Leave it out of manifests.
+	// attempted is set by the operator with the first attempt, and can't be unset. Leave it out of manifests.
 	// +optional
 	Attempted bool `json:"attempted,omitempty"`
-	// Continues makes the message a reply to a job's question. It waits until the agent asks. Of several replies to one
-	// question, the operator sends only the oldest. A reply is Completed when the agent has accepted it; the job has the
-	// further questions and the results.
+	// continues makes the message a reply to a job's question. It waits until the agent asks. Of several replies to one
+	// question, the operator sends only the oldest. A reply is Completed when the agent has accepted it; the job has
+	// the further questions and the results.
 	// +optional
 	Continues *QuestionReference `json:"continues,omitempty"`
-	// Cancel stops an unsent message and all further retries, and asks the agent to cancel the task. If the agent refuses,
-	// the operator follows the task to its end. Canceling a reply only withdraws the reply. It can't be unset.
+	// cancel stops an unsent message and all further retries, and asks the agent to cancel the task. If the agent
+	// refuses, the operator follows the task to its end. Canceling a reply only withdraws the reply. It can't be unset.
 	// +optional
 	Cancel bool `json:"cancel,omitempty"`
-	// NotAfter is the latest time for the first attempt, so that an old manifest starts no work. After it the Delegation
-	// is Undelivered, unless a lookup of the manifest's messageId finds its task. After it no retry is sent either, unless
-	// a person requests the retry.
+	// notAfter is the latest time for the first attempt, so that an old manifest starts no work. After it the
+	// Delegation is Undelivered, unless a lookup of the manifest's messageId finds its task. After it no retry is sent
+	// either, unless a person requests the retry.
 	// +optional
 	NotAfter *metav1.Time `json:"notAfter,omitempty"`
-	// Resolution is a person's decision about the phase Unknown; Resend also applies to the reason WrongEndpoint. Once
+	// resolution is a person's decision about the phase Unknown; Resend also applies to the reason WrongEndpoint. Once
 	// carried out it is immutable, unless the Delegation is Unknown or Pending again.
 	// +optional
 	Resolution *Resolution `json:"resolution,omitempty"`
-	// RetryRequest is a person's request to run a Failed, Rejected or Undelivered job again. The command
+	// retryRequest is a person's request to run a Failed, Rejected or Undelivered job again. The command
 	// kubectl delegation retry sets it.
 	// +optional
 	RetryRequest *RetryRequest `json:"retryRequest,omitempty"`
@@ -123,25 +127,27 @@ type DelegationSpec struct {
 // JobSpec has the fields that describe work, and not one particular message. A Delegation has them, and so has the
 // template of a DelegationSchedule.
 type JobSpec struct {
-	// AgentRef names the RemoteAgent that receives the message. It is immutable.
+	// agentRef names the RemoteAgent that receives the message. It is immutable.
+	// +required
 	AgentRef AgentReference `json:"agentRef"`
-	// ContextID names the conversation. It defaults to the context of the continued or refined task, or else to a
-	// UUID that derives from the namespace and the messageId. At a RemoteAgent of another namespace, the operator sends a
+	// contextId names the conversation. It defaults to the context of the continued or refined task, or else to a UUID
+	// that derives from the namespace and the messageId. At a RemoteAgent of another namespace, the operator sends a
 	// UUID that derives from the namespace and this value. It is immutable once set.
 	// +optional
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=256
 	// +kubebuilder:validation:Pattern=`^[!-~]+$`
 	ContextID string `json:"contextId,omitempty"`
-	// Author is the creating user, as kubectl auth whoami shows it; an admission policy refuses other names. It is
+	// author is the creating user, as kubectl auth whoami shows it; an admission policy refuses other names. It is
 	// immutable. The agent receives it in the message's metadata, as https://a2a.delegation.dev/author.
 	// +optional
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=512
 	Author string `json:"author,omitempty"`
-	// Message is the content: at most 1 MiB in the manifest, and 8 MiB with valueFrom. It is immutable.
+	// message is the content: at most 1 MiB in the manifest, and 8 MiB with valueFrom. It is immutable.
+	// +required
 	Message MessageTemplate `json:"message"`
-	// AcceptedOutputModes are the media types wanted for results; any if absent. They are immutable.
+	// acceptedOutputModes are the media types wanted for results; any if absent. They are immutable.
 	// +optional
 	// +listType=atomic
 	// +kubebuilder:validation:MinItems=1
@@ -149,49 +155,52 @@ type JobSpec struct {
 	// +kubebuilder:validation:items:MinLength=1
 	// +kubebuilder:validation:items:MaxLength=128
 	AcceptedOutputModes []string `json:"acceptedOutputModes,omitempty"`
-	// Refines names Delegations to follow up. The message waits until they finish, however they end. It starts a new task
-	// in the context of the first, with their tasks as referenceTaskIds.
+	// refines names Delegations to follow up. The message waits until they finish, however they end. It starts a new
+	// task in the context of the first, with their tasks as referenceTaskIds.
 	// +optional
 	// +listType=atomic
 	// +kubebuilder:validation:MinItems=1
 	// +kubebuilder:validation:MaxItems=16
 	// +kubebuilder:validation:XValidation:rule="self.all(a, self.exists_one(b, b.name == a.name))",message="refines names a Delegation twice"
 	Refines []DelegationReference `json:"refines,omitempty"`
-	// Suspend delays the first attempt of the job and of each retry. It has no effect on a message that was attempted.
+	// suspend delays the first attempt of the job and of each retry. It has no effect on a message that was attempted.
 	// +optional
 	Suspend bool `json:"suspend,omitempty"`
-	// ActiveDeadlineSeconds limits each task's time from status.startTime. After it the operator cancels the task. If the
-	// task still runs a minute later, the Delegation is Failed.
+	// activeDeadlineSeconds limits each task's time from status.startTime. After it the operator cancels the task. If
+	// the task still runs a minute later, the Delegation is Failed.
 	// +optional
 	// +kubebuilder:validation:Minimum=1
 	// +kubebuilder:validation:Maximum=315360000
 	ActiveDeadlineSeconds *int64 `json:"activeDeadlineSeconds,omitempty"`
-	// TTLSecondsAfterFinished is how long a finished or abandoned Delegation is kept; forever if absent. Don't set it in
-	// manifests kept in Git: the next sync would create the Delegation again.
+	// ttlSecondsAfterFinished is how long a finished or abandoned Delegation is kept; forever if absent. Don't set it
+	// in manifests kept in Git: the next sync would create the Delegation again.
 	// +optional
 	// +kubebuilder:validation:Minimum=0
+	// +kubebuilder:validation:Maximum=2147483647
 	TTLSecondsAfterFinished *int32 `json:"ttlSecondsAfterFinished,omitempty"`
-	// DeliveryDeadline limits delivery, counted from the creation or from the start of a retry, including time spent
+	// deliveryDeadline limits delivery, counted from the creation or from the start of a retry, including time spent
 	// suspended or waiting. After it the Delegation is Undelivered, or Unknown if the agent may have the message.
 	// +optional
 	// +kubebuilder:default="72h"
+	// +kubebuilder:validation:Type=string
+	// +kubebuilder:validation:MaxLength=64
 	// +kubebuilder:validation:XValidation:rule="self.matches('^([0-9]+([.][0-9]+)?(ns|us|µs|ms|s|m|h))+$') && duration(self) >= duration('1s')",message="deliveryDeadline must be at least 1s, in hours, minutes and seconds such as 1h30m"
 	DeliveryDeadline metav1.Duration `json:"deliveryDeadline,omitzero"`
-	// DeletionPolicy says what deletion does to the task: Cancel cancels it, Orphan lets it run. Deletion waits 5 minutes
-	// at most. Deleting a reply cancels nothing.
+	// deletionPolicy says what deletion does to the task: Cancel cancels it, Orphan lets it run. Deletion waits 5
+	// minutes at most. Deleting a reply cancels nothing.
 	// +optional
 	// +kubebuilder:default=Cancel
 	DeletionPolicy DeletionPolicy `json:"deletionPolicy,omitempty"`
-	// OnUnknown says what happens if an attempt's outcome can't be determined. Escalate waits for a person. Resend sends
-	// the message again, up to five times; each time may create another task.
+	// onUnknown says what happens if an attempt's outcome can't be determined. Escalate waits for a person. Resend
+	// sends the message again, up to five times; each time may create another task.
 	// +optional
 	// +kubebuilder:default=Escalate
 	OnUnknown UnknownPolicy `json:"onUnknown,omitempty"`
-	// Retry runs the job again if the agent reports its task as failed. The Delegation is Pending in between, and Failed
-	// only after the last retry. Changing it doesn't restart a Delegation that has finished.
+	// retry runs the job again if the agent reports its task as failed. The Delegation is Pending in between, and
+	// Failed only after the last retry. Changing it doesn't restart a Delegation that has finished.
 	// +optional
 	Retry *RetryPolicy `json:"retry,omitempty"`
-	// Output says where results are stored.
+	// output says where results are stored.
 	// +optional
 	// +kubebuilder:default={}
 	Output Output `json:"output,omitzero"`
@@ -199,13 +208,15 @@ type JobSpec struct {
 
 // AgentReference names a RemoteAgent.
 type AgentReference struct {
-	// Namespace of the RemoteAgent; the Delegation's by default. Another namespace's RemoteAgent must allow this one.
+	// namespace is the namespace of the RemoteAgent; the Delegation's by default. Another namespace's RemoteAgent must
+	// allow this one.
 	// +optional
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=63
 	// +kubebuilder:validation:Pattern=`^[a-z0-9]([-a-z0-9]*[a-z0-9])?$`
 	Namespace string `json:"namespace,omitempty"`
-	// Name of the RemoteAgent.
+	// name is the name of the RemoteAgent.
+	// +required
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=253
 	// +kubebuilder:validation:Pattern=`^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$`
@@ -214,18 +225,19 @@ type AgentReference struct {
 
 // MessageTemplate is the content of an A2A message (A2A 1.0, section 4.1.4).
 type MessageTemplate struct {
-	// Parts are the content, in order.
+	// parts are the content, in order.
+	// +required
 	// +listType=atomic
 	// +kubebuilder:validation:MinItems=1
 	// +kubebuilder:validation:MaxItems=64
 	Parts []Part `json:"parts"`
-	// Metadata is sent as the message's metadata. Prefer URIs as keys.
+	// metadata is sent as the message's metadata. Prefer URIs as keys.
 	// +optional
 	// +kubebuilder:pruning:PreserveUnknownFields
 	// +kubebuilder:validation:Schemaless
 	// +kubebuilder:validation:Type=object
 	Metadata *apiextensionsv1.JSON `json:"metadata,omitempty"`
-	// Extensions are the URIs of the protocol extensions that the message uses.
+	// extensions are the URIs of the protocol extensions that the message uses.
 	// +optional
 	// +listType=atomic
 	// +kubebuilder:validation:MinItems=1
@@ -238,41 +250,41 @@ type MessageTemplate struct {
 // Part is one piece of content (A2A 1.0, section 4.1.6). Exactly one of text, data, url, raw and valueFrom is set.
 // +kubebuilder:validation:ExactlyOneOf=text;data;url;raw;valueFrom
 type Part struct {
-	// Text is plain text.
+	// text is plain text.
 	// +optional
 	// +kubebuilder:validation:MaxLength=262144
 	Text *string `json:"text,omitempty"`
-	// Data is a JSON object. The API server rounds numbers to 64 bits, so write longer ones as strings.
+	// data is a JSON object. The API server rounds numbers to 64 bits, so write longer ones as strings.
 	// +optional
 	// +kubebuilder:pruning:PreserveUnknownFields
 	// +kubebuilder:validation:Schemaless
 	// +kubebuilder:validation:Type=object
 	Data *apiextensionsv1.JSON `json:"data,omitempty"`
-	// URL points at the content. The agent fetches it; the operator never does.
+	// url points at the content. The agent fetches it; the operator never does.
 	// +optional
 	// +kubebuilder:validation:MaxLength=4096
 	// +kubebuilder:validation:Pattern=`^[a-zA-Z][a-zA-Z0-9+.-]*:`
 	URL *string `json:"url,omitempty"`
-	// Raw is binary content, in base64.
+	// raw is binary content, in base64.
 	// +optional
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=393216
 	Raw []byte `json:"raw,omitempty"`
-	// ValueFrom takes the content from an object in the same namespace. UTF-8 is sent as text unless it has a binary
-	// format, such as PDF. If the content changes between attempts, the Delegation stops: InputChanged.
+	// valueFrom takes the content from an object in the same namespace. UTF-8 is sent as text unless it has a binary
+	// format, such as PDF. If the content changes between attempts, the Delegation stops with the reason InputChanged.
 	// +optional
 	ValueFrom *ValueSource `json:"valueFrom,omitempty"`
-	// MediaType of the content, such as text/csv.
+	// mediaType is the media type of the content, such as text/csv.
 	// +optional
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=128
 	MediaType string `json:"mediaType,omitempty"`
-	// Filename of the content.
+	// filename is the file name of the content.
 	// +optional
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=256
 	Filename string `json:"filename,omitempty"`
-	// Metadata is sent as the part's metadata.
+	// metadata is sent as the part's metadata.
 	// +optional
 	// +kubebuilder:pruning:PreserveUnknownFields
 	// +kubebuilder:validation:Schemaless
@@ -283,13 +295,13 @@ type Part struct {
 // ValueSource is the source of a part's content.
 // +kubebuilder:validation:ExactlyOneOf=configMapKeyRef;secretKeyRef;artifactRef
 type ValueSource struct {
-	// ConfigMapKeyRef takes one key of a ConfigMap.
+	// configMapKeyRef takes one key of a ConfigMap.
 	// +optional
 	ConfigMapKeyRef *KeyReference `json:"configMapKeyRef,omitempty"`
-	// SecretKeyRef takes one key of a Secret.
+	// secretKeyRef takes one key of a Secret.
 	// +optional
 	SecretKeyRef *KeyReference `json:"secretKeyRef,omitempty"`
-	// ArtifactRef takes a result of another Delegation, with its media type and its name as the filename. The message
+	// artifactRef takes a result of another Delegation, with its media type and its name as the filename. The message
 	// waits until that Delegation completes. If that Delegation has failed, the message waits for a retry until its own
 	// deliveryDeadline. If that Delegation was canceled, the message is Rejected with the reason InvalidReference.
 	// +optional
@@ -298,12 +310,14 @@ type ValueSource struct {
 
 // ArtifactReference names one result of a Delegation in the same namespace.
 type ArtifactReference struct {
-	// Delegation that produces the result.
+	// delegation names the Delegation that produces the result.
+	// +required
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=253
 	// +kubebuilder:validation:Pattern=`^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$`
 	Delegation string `json:"delegation"`
-	// Name of the result in status.artifacts.
+	// name is the name of the result in that Delegation's status.artifacts.
+	// +required
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=253
 	Name string `json:"name"`
@@ -311,11 +325,13 @@ type ArtifactReference struct {
 
 // KeyReference names one key of a ConfigMap or Secret in the same namespace.
 type KeyReference struct {
-	// Name of the object.
+	// name is the name of the ConfigMap or Secret.
+	// +required
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=253
 	Name string `json:"name"`
-	// Key in the object.
+	// key is the key in that object.
+	// +required
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=253
 	Key string `json:"key"`
@@ -323,7 +339,8 @@ type KeyReference struct {
 
 // DelegationReference names a Delegation in the same namespace.
 type DelegationReference struct {
-	// Name of the Delegation.
+	// name is the name of the Delegation.
+	// +required
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=253
 	// +kubebuilder:validation:Pattern=`^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$`
@@ -332,18 +349,20 @@ type DelegationReference struct {
 
 // QuestionReference names the question that a reply is for.
 type QuestionReference struct {
-	// Name of the job whose task asks, in the same namespace. It can't be another reply.
+	// name is the name of the job whose task asks, in the same namespace. It can't be another reply.
+	// +required
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=253
 	// +kubebuilder:validation:Pattern=`^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$`
 	Name string `json:"name"`
-	// Question is the number in the job's status.questions. It defaults to the question that is open when the operator
+	// question is the number in the job's status.questions. It defaults to the question that is open when the operator
 	// first sees the reply, or else to the next one. The numbers start again with each task of the job.
 	// +optional
 	// +kubebuilder:validation:Minimum=1
+	// +kubebuilder:validation:Maximum=2147483647
 	Question int32 `json:"question,omitempty"`
-	// Digest is the question's digest in status.questions. The operator compares it with the task before each attempt. If
-	// the question has changed, the reply is Rejected with the reason QuestionClosed.
+	// digest is the question's digest in status.questions. The operator compares it with the task before each attempt.
+	// If the question has changed, the reply is Rejected with the reason QuestionClosed.
 	// +optional
 	// +kubebuilder:validation:MaxLength=71
 	// +kubebuilder:validation:Pattern=`^sha256:[0-9a-f]{64}$`
@@ -384,51 +403,58 @@ const (
 // Resolution is a person's decision about a Delegation in the phase Unknown.
 // +kubebuilder:validation:XValidation:rule="self.action == 'Adopt' ? has(self.taskId) : !has(self.taskId)",message="taskId goes with action Adopt, and Adopt needs it; for another action set taskId to null"
 type Resolution struct {
-	// Action is Adopt, Resend or Abandon. Adopt binds the task in taskId. Resend sends the message once more, which may
+	// action is Adopt, Resend or Abandon. Adopt binds the task in taskId. Resend sends the message once more, which may
 	// create a second task. Abandon leaves the Delegation Unknown and stops the lookups.
+	// +required
 	Action ResolutionAction `json:"action"`
-	// TaskID is the task to adopt. Its history must contain the messageId. A task without history is accepted only if the
-	// RemoteAgent isn't shared.
+	// taskId is the task to adopt. Its history must contain the messageId. A task without history is accepted only if
+	// the RemoteAgent isn't shared.
 	// +optional
 	// +kubebuilder:validation:MinLength=1
-	// +kubebuilder:validation:MaxLength=512
+	// +kubebuilder:validation:MaxLength=1024
 	TaskID string `json:"taskId,omitempty"`
-	// Attempt limits the decision to this attempt, which must be the latest. Update it to request another Resend.
+	// attempt limits the decision to this attempt, which must be the latest. Update it to request another Resend.
 	// After a retry it is required, so that a decision about an earlier message doesn't apply again.
 	// +optional
 	// +kubebuilder:validation:Minimum=1
+	// +kubebuilder:validation:Maximum=2147483647
 	Attempt int32 `json:"attempt,omitempty"`
 }
 
 // RetryPolicy says how often the operator runs a job again whose task the agent reported as failed.
 type RetryPolicy struct {
-	// Limit is how many tasks may follow the first one. The tasks of requested retries count too.
+	// limit is how many tasks may follow the first one. The tasks of requested retries count too.
+	// +required
 	// +kubebuilder:validation:Minimum=0
 	// +kubebuilder:validation:Maximum=100
 	Limit int32 `json:"limit"`
-	// Backoff is the pause before each retry, as a Go duration.
+	// backoff is the pause before each retry, as a Go duration.
 	// +optional
 	// +kubebuilder:default="30s"
+	// +kubebuilder:validation:Type=string
+	// +kubebuilder:validation:MaxLength=64
 	// +kubebuilder:validation:XValidation:rule="self.matches('^([0-9]+([.][0-9]+)?(ns|us|µs|ms|s|m|h))+$') && duration(self) >= duration('1s')",message="backoff must be at least 1s, in hours, minutes and seconds such as 1h30m"
 	Backoff metav1.Duration `json:"backoff,omitzero"`
 }
 
 // RetryRequest asks the operator to run a job once more. The operator carries out each request at most once.
 type RetryRequest struct {
-	// Number counts the requests, from 1. The operator ignores a number that isn't above the last one it carried out.
+	// number counts the requests, from 1. The operator ignores a number that isn't above the last one it carried out.
+	// +required
 	// +kubebuilder:validation:Minimum=1
 	// +kubebuilder:validation:Maximum=1000000
 	Number int32 `json:"number"`
-	// MessageID is the id, as it was sent, whose failure the person saw. The operator ignores the request if a later
-	// retry has another id.
+	// messageId is the status.delivery.messageId whose failure the person saw. The operator ignores the request if a
+	// later retry has another id.
+	// +required
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=300
 	MessageID string `json:"messageId"`
-	// Force accepts that the work may be done twice. The operator demands it if the agent never reported the end of the
+	// force accepts that the work may be done twice. The operator demands it if the agent never reported the end of the
 	// task, or if another Delegation may have sent the message.
 	// +optional
 	Force bool `json:"force,omitempty"`
-	// Author is the requesting user, as kubectl auth whoami shows it; an admission policy refuses other names. At a
+	// author is the requesting user, as kubectl auth whoami shows it; an admission policy refuses other names. At a
 	// RemoteAgent with fourEyes it is required, and this user can't reply to the retry's questions.
 	// +optional
 	// +kubebuilder:validation:MinLength=1
@@ -448,8 +474,8 @@ const (
 
 // Output says where results are stored.
 type Output struct {
-	// Store is ConfigMap or None. ConfigMap keeps texts up to 2 KiB in the status, and about 3.5 MiB in
-	// ConfigMaps. None keeps only names, sizes, digests and links.
+	// store is ConfigMap or None. ConfigMap keeps texts up to 2 KiB in the status, and about 3.5 MiB of other content
+	// in ConfigMaps. None keeps only names, sizes, digests and links.
 	// +optional
 	// +kubebuilder:default=ConfigMap
 	Store OutputStore `json:"store,omitempty"`

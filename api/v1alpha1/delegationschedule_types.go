@@ -25,10 +25,15 @@ import (
 // +kubebuilder:printcolumn:name="Active",type=string,priority=1,JSONPath=`.status.active[*].name`
 // +kubebuilder:validation:XValidation:rule="self.metadata.name.size() <= 52",message="the name must have at most 52 characters: the time is added to it for the name of each run"
 type DelegationSchedule struct {
-	metav1.TypeMeta   `json:",inline"`
+	metav1.TypeMeta `json:",inline"`
+	// metadata is the standard metadata of an object.
+	// +optional
 	metav1.ObjectMeta `json:"metadata,omitempty"`
 
+	// spec says when to create Delegations, and from which template.
+	// +required
 	Spec DelegationScheduleSpec `json:"spec"`
+	// status says which runs are active, and when the last one and the next one are due.
 	// +optional
 	// +kubebuilder:default:={"observedGeneration":-1}
 	Status DelegationScheduleStatus `json:"status,omitzero"`
@@ -37,54 +42,56 @@ type DelegationSchedule struct {
 // DelegationScheduleSpec says when to create Delegations, and from which template.
 // +kubebuilder:validation:XValidation:rule="has(self.messageIdQualifier) == has(oldSelf.messageIdQualifier) && (!has(self.messageIdQualifier) || self.messageIdQualifier == oldSelf.messageIdQualifier)",message="messageIdQualifier is immutable: with another one a firing that is evaluated again would be another message; create a new DelegationSchedule",fieldPath=".messageIdQualifier"
 type DelegationScheduleSpec struct {
-	// Schedule has cron's five fields, or is @hourly, @daily, @weekly, @monthly or @yearly.
+	// schedule has cron's five fields, or is @hourly, @daily, @weekly, @monthly or @yearly.
+	// +required
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=256
 	// +kubebuilder:validation:XValidation:rule="self.matches('^(@(yearly|annually|monthly|weekly|daily|midnight|hourly)|[0-9A-Za-z*?/,-]+( +[0-9A-Za-z*?/,-]+){4})$')",message="schedule has to be five fields, such as 30 6 * * 1-5, or one of @hourly, @daily, @weekly, @monthly and @yearly; the time zone goes into timeZone, and there is no @every"
 	Schedule string `json:"schedule"`
-	// TimeZone is an IANA name, such as Europe/Berlin; UTC if absent. A time that a clock change repeats runs twice. A
+	// timeZone is an IANA name, such as Europe/Berlin; UTC if absent. A time that a clock change repeats runs twice. A
 	// skipped time runs at the end of the gap, unless another run follows within an hour.
 	// +optional
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=64
 	// +kubebuilder:validation:XValidation:rule="self.matches('^[A-Za-z][A-Za-z0-9_+-]*(/[A-Za-z0-9_+-]+)*$') && self.lowerAscii() != 'local'",message="timeZone has to be a name of the IANA database, such as Europe/Berlin"
 	TimeZone *string `json:"timeZone,omitempty"`
-	// ConcurrencyPolicy applies if a run is due while another is active, which includes asking and Unknown. Allow starts
-	// it. Forbid waits for the other run. Replace cancels the other run and waits for its end.
+	// concurrencyPolicy applies if a run is due while another is active, which includes asking and Unknown. Allow
+	// starts it. Forbid waits for the other run. Replace cancels the other run and waits for its end.
 	// +optional
 	// +kubebuilder:default=Allow
 	ConcurrencyPolicy ConcurrencyPolicy `json:"concurrencyPolicy,omitempty"`
-	// Suspend stops new runs. After it is unset, the latest due run starts, subject to startingDeadlineSeconds.
+	// suspend stops new runs. After it is unset, the latest due run starts, subject to startingDeadlineSeconds.
 	// +optional
 	Suspend bool `json:"suspend,omitempty"`
-	// StartingDeadlineSeconds is how late a run may start; no limit if absent. Of several late runs only the latest
+	// startingDeadlineSeconds is how late a run may start; no limit if absent. Of several late runs only the latest
 	// starts. No run starts for a time before the schedule was created.
 	// +optional
 	// +kubebuilder:validation:Minimum=1
 	// +kubebuilder:validation:Maximum=315360000
 	StartingDeadlineSeconds *int64 `json:"startingDeadlineSeconds,omitempty"`
-	// SuccessfulRunsHistoryLimit is how many Completed runs are kept. The latest run is always kept.
+	// successfulRunsHistoryLimit is how many Completed runs are kept. The latest run is always kept.
 	// +optional
 	// +kubebuilder:default=3
 	// +kubebuilder:validation:Minimum=0
 	// +kubebuilder:validation:Maximum=1000
 	SuccessfulRunsHistoryLimit *int32 `json:"successfulRunsHistoryLimit,omitempty"`
-	// FailedRunsHistoryLimit is how many other finished runs are kept. Unknown runs are kept until they are abandoned.
+	// failedRunsHistoryLimit is how many other finished runs are kept. Unknown runs are kept until they are abandoned.
 	// +optional
 	// +kubebuilder:default=1
 	// +kubebuilder:validation:Minimum=0
 	// +kubebuilder:validation:Maximum=1000
 	FailedRunsHistoryLimit *int32 `json:"failedRunsHistoryLimit,omitempty"`
-	// MessageIDQualifier is added to the runs' messageIds, NAMESPACE/NAME/TIME. Set it if two clusters run this schedule
-	// at one agent and each needs its own tasks. It is immutable.
+	// messageIdQualifier is added to the runs' messageIds, NAMESPACE/NAME/TIME. Set it if two clusters run this
+	// schedule at one agent and each needs its own tasks. It is immutable.
 	// +optional
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=48
 	// +kubebuilder:validation:Pattern=`^[A-Za-z0-9]([A-Za-z0-9._-]*[A-Za-z0-9])?$`
 	MessageIDQualifier string `json:"messageIdQualifier,omitempty"`
-	// Template describes the runs. A change applies to later runs only. In text and data parts,
+	// template describes the runs. A change applies to later runs only. In text and data parts,
 	// `{{ .ScheduledTime }}` and `{{ .ScheduledTime.Format "2006-01-02" }}` become the run's time in timeZone.
 	// Other braces are sent unchanged.
+	// +required
 	Template DelegationTemplate `json:"template"`
 }
 
@@ -101,66 +108,79 @@ const (
 
 // DelegationTemplate describes the runs of a schedule.
 type DelegationTemplate struct {
-	// Metadata of the runs. The operator adds its own.
+	// metadata has the labels and annotations of the runs. The operator adds its own.
 	// +optional
 	Metadata RunMetadata `json:"metadata,omitzero"`
-	// Spec of the runs. It has the fields of a Delegation's spec, except those that are about one particular message.
-	// The messageId derives from the schedule and the time.
+	// spec is the spec of each run. It has the fields of a Delegation's spec, except those that are about one
+	// particular message. The messageId derives from the schedule and the time.
+	// +required
 	// +kubebuilder:validation:XValidation:rule="!has(self.ttlSecondsAfterFinished) || self.ttlSecondsAfterFinished >= 60",message="ttlSecondsAfterFinished must be at least 60: a run has to outlive the note that it began",fieldPath=".ttlSecondsAfterFinished"
 	Spec JobSpec `json:"spec"`
 }
 
 // RunMetadata is the metadata of a schedule's runs.
 type RunMetadata struct {
-	// Labels of the runs.
+	// labels are added to each run.
 	// +optional
 	// +kubebuilder:validation:MaxProperties=64
 	// +kubebuilder:validation:XValidation:rule="!('a2a.delegation.dev/schedule' in self)",message="the label a2a.delegation.dev/schedule is the operator's"
+	// +kubebuilder:validation:XValidation:rule="self.all(k, size(k) <= 317 && size(self[k]) <= 63)",message="a label's key must have at most 317 characters, and its value at most 63"
 	Labels map[string]string `json:"labels,omitempty"`
-	// Annotations of the runs. The prefix a2a.delegation.dev is reserved for the operator.
+	// annotations are added to each run. The prefix a2a.delegation.dev is reserved for the operator.
 	// +optional
 	// +kubebuilder:validation:MaxProperties=64
 	// +kubebuilder:validation:XValidation:rule="self.all(k, !k.startsWith('a2a.delegation.dev/'))",message="annotations that begin with a2a.delegation.dev/ are the operator's"
+	// +kubebuilder:validation:XValidation:rule="self.all(k, size(k) <= 317 && size(self[k]) <= 262144)",message="an annotation's key must have at most 317 characters, and its value at most 262144"
 	Annotations map[string]string `json:"annotations,omitempty"`
 }
 
 // DelegationScheduleStatus is the observed state of a schedule.
 type DelegationScheduleStatus struct {
-	// ObservedGeneration is the generation that this status describes; -1 at first.
+	// observedGeneration is the generation that this status describes; -1 at first.
 	// +optional
+	// +kubebuilder:validation:Minimum=-1
+	// +kubebuilder:validation:Maximum=9007199254740991
 	ObservedGeneration int64 `json:"observedGeneration,omitempty"`
-	// Active lists up to 100 unfinished runs, oldest first.
+	// active lists up to 100 unfinished runs, oldest first.
 	// +optional
 	// +listType=map
 	// +listMapKey=name
+	// +kubebuilder:validation:MaxItems=256
 	Active []ActiveRun `json:"active,omitempty"`
-	// LastScheduleTime is the scheduled time of the latest run. No further run starts for this or an earlier time.
+	// lastScheduleTime is the scheduled time of the latest run. No further run starts for this or an earlier time.
 	// +optional
 	LastScheduleTime *metav1.Time `json:"lastScheduleTime,omitempty"`
-	// LastMissedTime is the latest scheduled time whose run was skipped.
+	// lastMissedTime is the latest scheduled time whose run was skipped.
 	// +optional
 	LastMissedTime *metav1.Time `json:"lastMissedTime,omitempty"`
-	// LastSuccessfulTime is when a run last completed.
+	// lastSuccessfulTime is when a run last completed.
 	// +optional
 	LastSuccessfulTime *metav1.Time `json:"lastSuccessfulTime,omitempty"`
-	// NextScheduleTime is when the next run is due, if any.
+	// nextScheduleTime is when the next run is due, if any.
 	// +optional
 	NextScheduleTime *metav1.Time `json:"nextScheduleTime,omitempty"`
-	// NextLocalTime is nextScheduleTime in the schedule's time zone, such as 2026-12-24T02:30:00+01:00.
+	// nextLocalTime is nextScheduleTime in the schedule's time zone, such as 2026-12-24T02:30:00+01:00.
 	// +optional
+	// +kubebuilder:validation:MaxLength=64
 	NextLocalTime string `json:"nextLocalTime,omitempty"`
-	// Conditions are kstatus's Ready, Reconciling and Stalled. Ready means that runs start, not that they succeed.
+	// conditions are kstatus's Ready, Reconciling and Stalled. Ready means that runs start, not that they succeed.
 	// +optional
 	// +listType=map
 	// +listMapKey=type
+	// +kubebuilder:validation:MaxItems=32
 	Conditions []metav1.Condition `json:"conditions,omitempty"`
 }
 
 // ActiveRun names a run that is not finished.
 type ActiveRun struct {
-	// Name of the Delegation.
+	// name is the name of the Delegation.
+	// +required
+	// +kubebuilder:validation:MaxLength=253
 	Name string `json:"name"`
-	// UID of the Delegation.
+	// uid is the UID of the Delegation.
+	// +required
+	// +kubebuilder:validation:Type=string
+	// +kubebuilder:validation:MaxLength=128
 	UID types.UID `json:"uid"`
 }
 

@@ -21,10 +21,15 @@ import (
 // +kubebuilder:printcolumn:name="Age",type=date,JSONPath=`.metadata.creationTimestamp`
 // +kubebuilder:printcolumn:name="URL",type=string,priority=1,JSONPath=`.status.endpoint.url`
 type RemoteAgent struct {
-	metav1.TypeMeta   `json:",inline"`
+	metav1.TypeMeta `json:",inline"`
+	// metadata is the standard metadata of an object.
+	// +optional
 	metav1.ObjectMeta `json:"metadata,omitempty"`
 
+	// spec says where the agent is, how to authenticate to it, and what its owner guarantees.
+	// +required
 	Spec RemoteAgentSpec `json:"spec"`
+	// status is what the operator has learned about the agent.
 	// +optional
 	// +kubebuilder:default:={"observedGeneration":-1}
 	Status RemoteAgentStatus `json:"status,omitzero"`
@@ -36,42 +41,42 @@ type RemoteAgent struct {
 // +kubebuilder:validation:XValidation:rule="!has(self.tls) || ((!has(self.cardURL) || self.cardURL.startsWith('https:')) && (!has(self.interfaces) || self.interfaces.all(i, i.url.startsWith('https:'))))",message="tls has no meaning for http: give https URLs in cardURL and interfaces, or remove tls"
 // +kubebuilder:validation:XValidation:rule="!has(self.verification) || (has(self.cardURL) && (!has(self.interfaces) || self.interfaces.size() == 0))",message="verification is of the agent's card, and with interfaces no card is read: set cardURL and remove interfaces, or remove verification"
 type RemoteAgentSpec struct {
-	// CardURL is the URL of the agent card, or a base URL with /.well-known/agent-card.json or agent.json. The operator
+	// cardURL is the URL of the agent card, or a base URL with /.well-known/agent-card.json or agent.json. The operator
 	// reads the card every 10 minutes, without authentication. It prefers JSONRPC, then HTTP+JSON, GRPC, and A2A 0.3.
 	// +optional
 	// +kubebuilder:validation:MaxLength=2048
 	// +kubebuilder:validation:XValidation:rule="isURL(self) && url(self).getScheme() in ['http', 'https'] && url(self).getHostname() != '' && !self.matches('^[a-z]+://[^/?#]*@')",message="cardURL must be an absolute http or https URL without credentials, such as https://finance.example.com"
 	CardURL string `json:"cardURL,omitempty"`
-	// Interfaces replace the card. The operator uses the first one.
+	// interfaces replace the card. The operator uses the first one.
 	// +optional
 	// +listType=atomic
 	// +kubebuilder:validation:MaxItems=8
 	Interfaces []AgentInterface `json:"interfaces,omitempty"`
-	// Authentication configures the credentials that the operator sends to the agent.
+	// authentication configures the credentials that the operator sends to the agent.
 	// +optional
 	Authentication *Authentication `json:"authentication,omitempty"`
-	// TLS configures the trusted CAs and the client certificate. It requires https URLs.
+	// tls configures the trusted CAs and the client certificate. It requires https URLs.
 	// +optional
 	TLS *TLS `json:"tls,omitempty"`
-	// Verification names the keys that may sign the agent's card. If absent, signatures aren't checked.
+	// verification names the keys that may sign the agent's card. If absent, signatures aren't checked.
 	// +optional
 	Verification *Verification `json:"verification,omitempty"`
-	// FourEyes rejects replies by the author of the work. Every Delegation to this agent then needs spec.author.
+	// fourEyes rejects replies by the author of the work. Every Delegation to this agent then needs spec.author.
 	// +optional
 	FourEyes bool `json:"fourEyes,omitempty"`
-	// Contract is what the agent's owner guarantees. A guarantee that the agent breaks can cause duplicate tasks.
+	// contract is what the agent's owner guarantees. A guarantee that the agent breaks can cause duplicate tasks.
 	// +optional
 	// +kubebuilder:default={}
 	Contract Contract `json:"contract,omitzero"`
-	// Delivery limits the calls to the agent.
+	// delivery limits the calls to the agent.
 	// +optional
 	// +kubebuilder:default={}
 	Delivery Delivery `json:"delivery,omitzero"`
-	// Updates configures how the operator learns that tasks changed.
+	// updates configures how the operator learns that tasks changed.
 	// +optional
 	// +kubebuilder:default={}
 	Updates Updates `json:"updates,omitzero"`
-	// AllowedNamespaces selects the other namespaces that may use this RemoteAgent.
+	// allowedNamespaces selects the other namespaces that may use this RemoteAgent.
 	// +optional
 	// +kubebuilder:default={}
 	AllowedNamespaces AllowedNamespaces `json:"allowedNamespaces,omitzero"`
@@ -81,22 +86,23 @@ type RemoteAgentSpec struct {
 // +kubebuilder:validation:XValidation:rule="!has(self.protocolVersion) || !self.protocolVersion.startsWith('0') || !has(self.protocolBinding) || self.protocolBinding == 'JSONRPC'",message="A2A 0.3 is spoken over JSONRPC only: set protocolBinding to JSONRPC, or protocolVersion to the 1.x that the agent speaks over this binding"
 // +kubebuilder:validation:XValidation:rule="!has(self.protocolVersion) || !self.protocolVersion.startsWith('0') || !has(self.tenant) || size(self.tenant) == 0",message="A2A 0.3 knows no tenant: remove tenant, or set protocolVersion to 1.x"
 type AgentInterface struct {
-	// URL of the endpoint.
+	// url is the address of the endpoint.
+	// +required
 	// +kubebuilder:validation:MaxLength=2048
 	// +kubebuilder:validation:XValidation:rule="isURL(self) && url(self).getScheme() in ['http', 'https'] && url(self).getHostname() != '' && !self.matches('^[a-z]+://[^/?#]*@')",message="url must be an absolute http or https URL without credentials, such as https://finance.example.com/a2a"
 	URL string `json:"url"`
-	// ProtocolBinding of the endpoint. GRPC requires HTTP/2, also for http URLs.
+	// protocolBinding is JSONRPC, HTTP+JSON or GRPC. GRPC requires HTTP/2, also for http URLs.
 	// +optional
 	// +kubebuilder:default=JSONRPC
 	// +kubebuilder:validation:Enum=JSONRPC;HTTP+JSON;GRPC
 	ProtocolBinding string `json:"protocolBinding,omitempty"`
-	// ProtocolVersion is 1.x, or 0.3 over JSONRPC. 0.3 has no lookups and no tenants, and media types only for files.
+	// protocolVersion is 1.x, or 0.3 over JSONRPC. 0.3 has no lookups and no tenants, and media types only for files.
 	// +optional
 	// +kubebuilder:default="1.0"
 	// +kubebuilder:validation:MaxLength=16
 	// +kubebuilder:validation:Pattern=`^(1(\.[0-9]+){0,2}|0\.3(\.[0-9]+)?)$`
 	ProtocolVersion string `json:"protocolVersion,omitempty"`
-	// Tenant is sent with every request. Set it if the agent serves several tenants.
+	// tenant is sent with every request. Set it if the agent serves several tenants.
 	// +optional
 	// +kubebuilder:validation:MaxLength=256
 	Tenant string `json:"tenant,omitempty"`
@@ -104,15 +110,15 @@ type AgentInterface struct {
 
 // Contract is what the agent's owner guarantees about repeated messages and lookups.
 type Contract struct {
-	// Deduplication says whether the agent recognizes repeated messages. If absent, the card's message-deduplication
+	// deduplication says whether the agent recognizes repeated messages. If absent, the card's message-deduplication
 	// extension decides; without that the mode is None.
 	// +optional
 	Deduplication *Deduplication `json:"deduplication,omitempty"`
-	// TaskLookup says what ListTasks proves. A lookup needs A2A 1.x and tasks that show their history.
+	// taskLookup says what ListTasks proves. A lookup needs A2A 1.x and tasks that show their history.
 	// +optional
 	// +kubebuilder:default={}
 	TaskLookup TaskLookup `json:"taskLookup,omitzero"`
-	// ContextID says who chooses the contextId if a Delegation has none. With Client the operator does. With Server the
+	// contextId says who chooses the contextId if a Delegation has none. With Client the operator does. With Server the
 	// agent does, and the operator looks up lost tasks by time.
 	// +optional
 	// +kubebuilder:default=Client
@@ -141,11 +147,14 @@ const (
 
 // Deduplication is the guarantee about repeated messages.
 type Deduplication struct {
-	// Mode is MessageID if copies of a message create one task. The operator then resends after a lost response.
+	// mode is MessageID if copies of a message create one task. The operator then resends after a lost response.
+	// +required
 	Mode DeduplicationMode `json:"mode"`
-	// Retention is how long the agent remembers a messageId, counted from the first attempt.
+	// retention is how long the agent remembers a messageId, counted from the first attempt.
 	// +optional
 	// +kubebuilder:default="72h"
+	// +kubebuilder:validation:Type=string
+	// +kubebuilder:validation:MaxLength=64
 	// +kubebuilder:validation:XValidation:rule="self.matches('^([0-9]+([.][0-9]+)?(ns|us|µs|ms|s|m|h))+$') && duration(self) >= duration('1s')",message="retention must be at least 1s, in hours, minutes and seconds such as 1h30m"
 	Retention metav1.Duration `json:"retention,omitzero"`
 }
@@ -163,32 +172,36 @@ const (
 
 // TaskLookup is what the agent's ListTasks proves about a message whose response was lost.
 type TaskLookup struct {
-	// Mode says what follows if no task is found. With Authoritative the operator sends the message again. With BestEffort
-	// the Delegation is Unknown. None disables lookups.
+	// mode says what follows if no task is found. With Authoritative the operator sends the message again. With
+	// BestEffort the Delegation is Unknown. None disables lookups.
 	// +optional
 	// +kubebuilder:default=BestEffort
 	Mode LookupMode `json:"mode,omitempty"`
-	// Settle is how long after an attempt's deadline its task may still appear in ListTasks.
+	// settle is how long after an attempt's deadline its task may still appear in ListTasks.
 	// +optional
 	// +kubebuilder:default="60s"
+	// +kubebuilder:validation:Type=string
+	// +kubebuilder:validation:MaxLength=64
 	// +kubebuilder:validation:XValidation:rule="self.matches('^([0-9]+([.][0-9]+)?(ns|us|µs|ms|s|m|h))+$') && duration(self) >= duration('0s')",message="settle must not be negative, in hours, minutes and seconds such as 1h30m"
 	Settle metav1.Duration `json:"settle,omitzero"`
 }
 
 // Delivery limits the calls to an agent.
 type Delivery struct {
-	// AttemptTimeout limits one attempt, including the response.
+	// attemptTimeout limits one attempt, including the response.
 	// +optional
 	// +kubebuilder:default="30s"
+	// +kubebuilder:validation:Type=string
+	// +kubebuilder:validation:MaxLength=64
 	// +kubebuilder:validation:XValidation:rule="self.matches('^([0-9]+([.][0-9]+)?(ns|us|µs|ms|s|m|h))+$') && duration(self) >= duration('100ms') && duration(self) <= duration('1h')",message="attemptTimeout must be from 100ms to 1h, in hours, minutes and seconds such as 1h30m"
 	AttemptTimeout metav1.Duration `json:"attemptTimeout,omitzero"`
-	// MaxInFlight limits the concurrent calls to the agent and, separately, the open streams.
+	// maxInFlight limits the concurrent calls to the agent and, separately, the open streams.
 	// +optional
 	// +kubebuilder:default=16
 	// +kubebuilder:validation:Minimum=1
 	// +kubebuilder:validation:Maximum=1000
 	MaxInFlight int32 `json:"maxInFlight,omitempty"`
-	// RequestsPerSecond limits the rate of calls. Polls use at most half of it.
+	// requestsPerSecond limits the rate of calls. Polls use at most half of it.
 	// +optional
 	// +kubebuilder:default=50
 	// +kubebuilder:validation:Minimum=1
@@ -210,19 +223,23 @@ const (
 
 // Updates configures how the operator learns that tasks changed.
 type Updates struct {
-	// Mode says what triggers an early poll. Auto: streams and push notifications, if the card offers them. Subscribe:
+	// mode says what triggers an early poll. Auto: streams and push notifications, if the card offers them. Subscribe:
 	// streams, whatever the card says. Push: push notifications, also without a card. Poll: neither.
 	// +optional
 	// +kubebuilder:default=Auto
 	Mode UpdateMode `json:"mode,omitempty"`
-	// PollInterval is the initial time between polls of a task. It grows while nothing changes.
+	// pollInterval is the initial time between polls of a task. It grows while nothing changes.
 	// +optional
 	// +kubebuilder:default="2s"
+	// +kubebuilder:validation:Type=string
+	// +kubebuilder:validation:MaxLength=64
 	// +kubebuilder:validation:XValidation:rule="self.matches('^([0-9]+([.][0-9]+)?(ns|us|µs|ms|s|m|h))+$') && duration(self) >= duration('100ms')",message="pollInterval must be at least 100ms, in hours, minutes and seconds such as 1h30m"
 	PollInterval metav1.Duration `json:"pollInterval,omitzero"`
-	// MaxPollInterval is the limit of that growth, and the interval while a task has a stream.
+	// maxPollInterval is the limit of that growth, and the interval while a task has a stream.
 	// +optional
 	// +kubebuilder:default="60s"
+	// +kubebuilder:validation:Type=string
+	// +kubebuilder:validation:MaxLength=64
 	// +kubebuilder:validation:XValidation:rule="self.matches('^([0-9]+([.][0-9]+)?(ns|us|µs|ms|s|m|h))+$') && duration(self) >= duration('100ms')",message="maxPollInterval must be at least 100ms, in hours, minutes and seconds such as 1h30m"
 	MaxPollInterval metav1.Duration `json:"maxPollInterval,omitzero"`
 }
@@ -241,12 +258,13 @@ const (
 // AllowedNamespaces says from which namespaces a RemoteAgent may be used.
 // +kubebuilder:validation:XValidation:rule="(has(self.from) && self.from == 'Selector') == has(self.selector)",message="selector goes with from: Selector, and only with it: set both, or remove selector"
 type AllowedNamespaces struct {
-	// From is Same, All or Selector. The RemoteAgent's own namespace is always allowed.
+	// from is Same, All or Selector. The RemoteAgent's own namespace is always allowed.
 	// +optional
 	// +kubebuilder:default=Same
 	From NamespacesFrom `json:"from,omitempty"`
-	// Selector matches the labels of namespaces. An empty one matches all.
+	// selector matches the labels of namespaces. An empty one matches all.
 	// +optional
+	// +kubebuilder:validation:XValidation:rule="(!has(self.matchLabels) || size(self.matchLabels) <= 64) && (!has(self.matchExpressions) || size(self.matchExpressions) <= 64)",message="selector must have at most 64 matchLabels and 64 matchExpressions"
 	Selector *metav1.LabelSelector `json:"selector,omitempty"`
 }
 
@@ -254,26 +272,28 @@ type AllowedNamespaces struct {
 // and sends credentials only to the endpoint's origin.
 // +kubebuilder:validation:XValidation:rule="[has(self.bearer), has(self.basic), has(self.apiKey), has(self.oauth2), has(self.serviceAccountToken)].filter(x, x).size() == 1",message="set exactly one of bearer, basic, apiKey, oauth2 and serviceAccountToken, and remove the others; without authentication remove the whole field"
 type Authentication struct {
-	// Bearer sends a token as Authorization: Bearer (RFC 6750).
+	// bearer sends a token as Authorization: Bearer (RFC 6750).
 	// +optional
 	Bearer *BearerAuthentication `json:"bearer,omitempty"`
-	// Basic sends a user name and a password as Authorization: Basic (RFC 7617).
+	// basic sends a user name and a password as Authorization: Basic (RFC 7617).
 	// +optional
 	Basic *BasicAuthentication `json:"basic,omitempty"`
-	// APIKey sends a key in a header.
+	// apiKey sends a key in a header.
 	// +optional
 	APIKey *APIKeyAuthentication `json:"apiKey,omitempty"`
-	// OAuth2 gets a token by the client credentials grant (RFC 6749, section 4.4) and sends it as Authorization: Bearer.
+	// oauth2 gets a token by the client credentials grant (RFC 6749, section 4.4) and sends it as Authorization:
+	// Bearer.
 	// +optional
 	OAuth2 *OAuth2Authentication `json:"oauth2,omitempty"`
-	// ServiceAccountToken sends a ServiceAccount's token as Authorization: Bearer.
+	// serviceAccountToken sends a ServiceAccount's token as Authorization: Bearer.
 	// +optional
 	ServiceAccountToken *ServiceAccountTokenAuthentication `json:"serviceAccountToken,omitempty"`
 }
 
 // SecretReference names a Secret in the same namespace.
 type SecretReference struct {
-	// Name of the Secret.
+	// name is the name of the Secret.
+	// +required
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=253
 	Name string `json:"name"`
@@ -281,25 +301,29 @@ type SecretReference struct {
 
 // BearerAuthentication takes a bearer token from a Secret.
 type BearerAuthentication struct {
-	// SecretRef names the token. Surrounding whitespace is ignored.
+	// secretRef names the token. Surrounding whitespace is ignored.
+	// +required
 	SecretRef KeyReference `json:"secretRef"`
 }
 
 // BasicAuthentication takes a user name and a password from a Secret.
 type BasicAuthentication struct {
-	// SecretRef names a Secret with the keys username and password.
+	// secretRef names a Secret with the keys username and password.
+	// +required
 	SecretRef SecretReference `json:"secretRef"`
 }
 
 // APIKeyAuthentication takes an API key from a Secret.
 type APIKeyAuthentication struct {
-	// Header that carries the key. It must not be a header that the protocol sets.
+	// header is the HTTP header that carries the key. It must not be a header that the protocol sets.
+	// +required
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=128
 	// +kubebuilder:validation:XValidation:rule="self.matches('^[A-Za-z0-9][A-Za-z0-9_-]*$')",message="header must be the name of an HTTP header, of letters, digits, - and _, such as X-API-Key"
 	// +kubebuilder:validation:XValidation:rule="!self.matches('(?i)^(accept|accept-encoding|connection|content-.*|cookie|date|expect|forwarded|grpc-.*|host|idempotency-key|keep-alive|proxy-.*|te|trailer|transfer-encoding|upgrade|user-agent|via|x-forwarded-.*|(x-)?a2a-.*)$')",message="header is one that the protocol sets: name the header that the agent expects its key in, such as X-API-Key"
 	Header string `json:"header"`
-	// SecretRef names the API key. Surrounding whitespace is ignored.
+	// secretRef names the API key. Surrounding whitespace is ignored.
+	// +required
 	SecretRef KeyReference `json:"secretRef"`
 }
 
@@ -315,18 +339,21 @@ const (
 
 // OAuth2Authentication configures an OAuth 2.0 client. Tokens are renewed before they expire, and after a 401.
 type OAuth2Authentication struct {
-	// TokenURL is the token endpoint. Redirects aren't followed.
+	// tokenURL is the token endpoint. Redirects aren't followed.
+	// +required
 	// +kubebuilder:validation:MaxLength=2048
 	// +kubebuilder:validation:XValidation:rule="isURL(self) && url(self).getScheme() in ['http', 'https'] && url(self).getHostname() != '' && !self.matches('^[a-z]+://[^/?#]*@') && !self.contains('#')",message="tokenURL must be an absolute http or https URL without credentials and fragment, such as https://login.example.com/oauth2/token"
 	TokenURL string `json:"tokenURL"`
-	// ClientID identifies the operator to the authorization server.
+	// clientId identifies the operator to the authorization server.
+	// +required
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=256
 	// +kubebuilder:validation:XValidation:rule="self.matches('^[ -~]*$')",message="clientId must be of printable ASCII characters (RFC 6749, appendix A.1)"
 	ClientID string `json:"clientId"`
-	// ClientSecretRef names the client secret.
+	// clientSecretRef names the client secret.
+	// +required
 	ClientSecretRef KeyReference `json:"clientSecretRef"`
-	// Scopes to request. If empty, the authorization server's default applies.
+	// scopes are the scopes to request. If empty, the authorization server's default applies.
 	// +optional
 	// +listType=atomic
 	// +kubebuilder:validation:MaxItems=32
@@ -334,7 +361,7 @@ type OAuth2Authentication struct {
 	// +kubebuilder:validation:items:MaxLength=256
 	// +kubebuilder:validation:items:XValidation:rule="self.matches('^[!#-\\\\[\\\\]-~]*$')",message="a scope must be of printable ASCII characters without space, double quote and backslash: give several scopes as several items"
 	Scopes []string `json:"scopes,omitempty"`
-	// ClientAuthentication sends the client id and secret in the Authorization header (Basic) or in the body (Post).
+	// clientAuthentication sends the client id and secret in the Authorization header (Basic) or in the body (Post).
 	// +optional
 	// +kubebuilder:default=Basic
 	ClientAuthentication ClientAuthentication `json:"clientAuthentication,omitempty"`
@@ -342,17 +369,21 @@ type OAuth2Authentication struct {
 
 // ServiceAccountTokenAuthentication authenticates as a ServiceAccount of the RemoteAgent's namespace.
 type ServiceAccountTokenAuthentication struct {
-	// ServiceAccountName names the ServiceAccount, in the RemoteAgent's namespace.
+	// serviceAccountName names the ServiceAccount, in the RemoteAgent's namespace.
+	// +required
 	// +kubebuilder:validation:MaxLength=253
 	// +kubebuilder:validation:XValidation:rule="self.matches('^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$')",message="serviceAccountName must be the name of a ServiceAccount in the RemoteAgent's namespace"
 	ServiceAccountName string `json:"serviceAccountName"`
-	// Audience is the aud that the agent requires. The operator never sends a token that the API server would accept.
+	// audience is the aud that the agent requires. The operator never sends a token that the API server would accept.
+	// +required
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=1024
 	Audience string `json:"audience"`
-	// Expiration is the requested lifetime of a token. The API server may shorten it.
+	// expiration is the requested lifetime of a token. The API server may shorten it.
 	// +optional
 	// +kubebuilder:default="1h"
+	// +kubebuilder:validation:Type=string
+	// +kubebuilder:validation:MaxLength=64
 	// +kubebuilder:validation:XValidation:rule="self.matches('^([0-9]+([.][0-9]+)?(ns|us|µs|ms|s|m|h))+$') && duration(self) >= duration('10m') && duration(self) <= duration('24h')",message="expiration must be from 10m, the least that Kubernetes gives, to 24h, in hours, minutes and seconds such as 1h30m"
 	Expiration metav1.Duration `json:"expiration,omitzero"`
 }
@@ -361,17 +392,17 @@ type ServiceAccountTokenAuthentication struct {
 // +kubebuilder:validation:MinProperties=1
 // +kubebuilder:validation:XValidation:rule="!(has(self.caSecretRef) && has(self.caConfigMapRef))",message="set one of caSecretRef and caConfigMapRef: a bundle may hold several certificates"
 type TLS struct {
-	// CASecretRef names CA certificates in PEM. They replace the system's CAs for the agent, and add to them for tokenURL
-	// and jwksURL.
+	// caSecretRef names CA certificates in PEM. They replace the system's CAs for the agent, and add to them for
+	// tokenURL and jwksURL.
 	// +optional
 	CASecretRef *KeyReference `json:"caSecretRef,omitempty"`
-	// CAConfigMapRef is like caSecretRef, but names a ConfigMap, such as kube-root-ca.crt.
+	// caConfigMapRef is like caSecretRef, but names a ConfigMap, such as kube-root-ca.crt.
 	// +optional
 	CAConfigMapRef *KeyReference `json:"caConfigMapRef,omitempty"`
-	// ClientCertSecretRef names a Secret with tls.crt and tls.key. The certificate is also used to read the card.
+	// clientCertSecretRef names a Secret with tls.crt and tls.key. The certificate is also used to read the card.
 	// +optional
 	ClientCertSecretRef *SecretReference `json:"clientCertSecretRef,omitempty"`
-	// ServerName is the name that the agent's certificate must have; by default the host of the URL.
+	// serverName is the name that the agent's certificate must have; by default the host of the URL.
 	// +optional
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=253
@@ -383,10 +414,10 @@ type TLS struct {
 // The algorithms are ES256, ES384, ES512, RS256, PS256 and EdDSA.
 // +kubebuilder:validation:XValidation:rule="has(self.secretRef) != has(self.jwksURL)",message="set exactly one of secretRef, keys that you hold, and jwksURL, keys that the agent's owner publishes"
 type Verification struct {
-	// SecretRef names public keys, as a JWK set or in PEM: RSA of 2048 to 8192 bits, P-256, P-384, P-521 or Ed25519.
+	// secretRef names public keys, as a JWK set or in PEM: RSA of 2048 to 8192 bits, P-256, P-384, P-521 or Ed25519.
 	// +optional
 	SecretRef *KeyReference `json:"secretRef,omitempty"`
-	// JWKSURL is the HTTPS URL of a JWK set of at most 256 KiB. The operator caches it for 10 minutes, or until a card
+	// jwksURL is the HTTPS URL of a JWK set of at most 256 KiB. The operator caches it for 10 minutes, or until a card
 	// fails verification. Key URLs in the card are ignored.
 	// +optional
 	// +kubebuilder:validation:MaxLength=2048
@@ -396,121 +427,155 @@ type Verification struct {
 
 // RemoteAgentStatus is the observed state of an agent.
 type RemoteAgentStatus struct {
-	// ObservedGeneration is the generation that this status describes; -1 at first.
+	// observedGeneration is the generation that this status describes; -1 at first.
 	// +optional
+	// +kubebuilder:validation:Minimum=-1
+	// +kubebuilder:validation:Maximum=9007199254740991
 	ObservedGeneration int64 `json:"observedGeneration,omitempty"`
-	// Endpoint is the interface in use.
+	// endpoint is the interface in use.
 	// +optional
 	Endpoint *AgentInterface `json:"endpoint,omitempty"`
-	// Card summarizes the agent's card.
+	// card summarizes the agent's card.
 	// +optional
 	Card *CardStatus `json:"card,omitempty"`
-	// Limitations are the features that the agent is known to lack at this endpoint.
+	// limitations are the features that the agent is known to lack at this endpoint.
 	// +optional
 	// +listType=map
 	// +listMapKey=reason
+	// +kubebuilder:validation:MaxItems=32
 	Limitations []Limitation `json:"limitations,omitempty"`
-	// Deduplication is the effective guarantee, from the spec or the card.
+	// deduplication is the effective guarantee, from the spec or the card.
 	// +optional
 	Deduplication *DeduplicationStatus `json:"deduplication,omitempty"`
-	// LastContactTime is when the agent last responded to a call. It may be a minute behind.
+	// lastContactTime is when the agent last responded to a call. It may be a minute behind.
 	// +optional
 	LastContactTime metav1.Time `json:"lastContactTime,omitzero"`
-	// Conditions are kstatus's Ready, Reconciling and Stalled for the configuration, and Reachable and Authenticated for
-	// the latest calls. ContractHonored is False if an agent that should deduplicate created duplicate tasks.
+	// conditions are kstatus's Ready, Reconciling and Stalled for the configuration, and Reachable and Authenticated
+	// for the latest calls. ContractHonored is False if an agent that should deduplicate created duplicate tasks.
 	// +optional
 	// +listType=map
 	// +listMapKey=type
+	// +kubebuilder:validation:MaxItems=32
 	Conditions []metav1.Condition `json:"conditions,omitempty"`
 }
 
 // CardStatus summarizes an agent card.
 type CardStatus struct {
-	// URL that the card was read from, without its query.
+	// url is where the card was read from, without its query.
 	// +optional
+	// +kubebuilder:validation:MaxLength=32768
 	URL string `json:"url,omitempty"`
-	// Name of the agent.
+	// name is the name of the agent.
 	// +optional
+	// +kubebuilder:validation:MaxLength=1024
 	Name string `json:"name,omitempty"`
-	// Version of the agent.
+	// version is the version of the agent.
 	// +optional
+	// +kubebuilder:validation:MaxLength=1024
 	Version string `json:"version,omitempty"`
-	// Interfaces that the card offers, in its order.
+	// interfaces are the endpoints that the card offers, in its order.
 	// +optional
 	// +listType=atomic
+	// +kubebuilder:validation:MaxItems=64
 	Interfaces []CardInterface `json:"interfaces,omitempty"`
-	// Streaming is true if the agent streams task updates.
+	// streaming is true if the agent streams task updates.
 	// +optional
 	Streaming bool `json:"streaming,omitempty"`
-	// PushNotifications is true if the agent sends push notifications.
+	// pushNotifications is true if the agent sends push notifications.
 	// +optional
 	PushNotifications bool `json:"pushNotifications,omitempty"`
-	// RequiredExtensions are URIs of protocol extensions that the agent requires and the operator doesn't implement. A
+	// requiredExtensions are URIs of protocol extensions that the agent requires and the operator doesn't implement. A
 	// message is sent only if its Delegation lists them in spec.message.extensions.
 	// +optional
 	// +listType=atomic
+	// +kubebuilder:validation:MaxItems=64
+	// +kubebuilder:validation:items:MaxLength=2048
 	RequiredExtensions []string `json:"requiredExtensions,omitempty"`
-	// ActiveExtensions are URIs of the card's extensions for structured questions. The operator activates them.
+	// activeExtensions are URIs of the card's extensions for structured questions. The operator activates them.
 	// +optional
 	// +listType=atomic
+	// +kubebuilder:validation:MaxItems=64
+	// +kubebuilder:validation:items:MaxLength=2048
 	ActiveExtensions []string `json:"activeExtensions,omitempty"`
-	// Skills of the agent: the first 64, as far as they fit into 64 KiB.
+	// skills are the abilities that the card lists: the first 64, as far as they fit into 64 KiB.
 	// +optional
 	// +listType=atomic
+	// +kubebuilder:validation:MaxItems=128
 	Skills []Skill `json:"skills,omitempty"`
-	// Signature that the card was verified by; absent without spec.verification.
+	// signature identifies the key that signed the card. It is absent without spec.verification.
 	// +optional
 	Signature *CardSignature `json:"signature,omitempty"`
 }
 
 // CardSignature identifies the key that signed a card.
 type CardSignature struct {
-	// Algorithm of the signature (RFC 7518), such as ES256.
+	// algorithm is the algorithm of the signature (RFC 7518), such as ES256.
+	// +required
+	// +kubebuilder:validation:MaxLength=64
 	Algorithm string `json:"algorithm"`
-	// KeyID is the key's kid; empty for a key without one, as in PEM.
+	// keyId is the key's kid; empty for a key without one, as in PEM.
 	// +optional
+	// +kubebuilder:validation:MaxLength=2048
 	KeyID string `json:"keyId,omitempty"`
-	// Thumbprint of the key by RFC 7638, in SHA-256 and base64url.
+	// thumbprint identifies the key (RFC 7638), in SHA-256 and base64url.
+	// +required
+	// +kubebuilder:validation:MaxLength=128
 	Thumbprint string `json:"thumbprint"`
 }
 
 // Skill is an ability that the card lists (A2A 1.0, AgentSkill).
 type Skill struct {
-	// ID of the skill.
+	// id is the id of the skill.
+	// +required
+	// +kubebuilder:validation:MaxLength=1024
 	ID string `json:"id"`
-	// Name of the skill.
+	// name is the name of the skill.
 	// +optional
+	// +kubebuilder:validation:MaxLength=1024
 	Name string `json:"name,omitempty"`
-	// Description of the skill; at most 1 KiB.
+	// description says what the skill does, in at most 1 KiB.
 	// +optional
+	// +kubebuilder:validation:MaxLength=4096
 	Description string `json:"description,omitempty"`
-	// Tags of the skill.
+	// tags are keywords for the skill.
 	// +optional
 	// +listType=atomic
+	// +kubebuilder:validation:MaxItems=64
+	// +kubebuilder:validation:items:MaxLength=1024
 	Tags []string `json:"tags,omitempty"`
-	// Examples are sample messages.
+	// examples are sample messages.
 	// +optional
 	// +listType=atomic
+	// +kubebuilder:validation:MaxItems=64
+	// +kubebuilder:validation:items:MaxLength=1024
 	Examples []string `json:"examples,omitempty"`
-	// InputModes are the media types that the skill accepts: its own, or else the card's default.
+	// inputModes are the media types that the skill accepts: its own, or else the card's default.
 	// +optional
 	// +listType=atomic
+	// +kubebuilder:validation:MaxItems=64
+	// +kubebuilder:validation:items:MaxLength=1024
 	InputModes []string `json:"inputModes,omitempty"`
-	// OutputModes are the media types that the skill returns: its own, or else the card's default.
+	// outputModes are the media types that the skill returns: its own, or else the card's default.
 	// +optional
 	// +listType=atomic
+	// +kubebuilder:validation:MaxItems=64
+	// +kubebuilder:validation:items:MaxLength=1024
 	OutputModes []string `json:"outputModes,omitempty"`
 }
 
 // CardInterface is one interface as the card gives it, usable or not.
 type CardInterface struct {
-	// URL as written in the card.
+	// url is the address as the card has it.
+	// +required
+	// +kubebuilder:validation:MaxLength=2048
 	URL string `json:"url"`
-	// ProtocolBinding as written in the card.
+	// protocolBinding is the binding as the card has it.
 	// +optional
+	// +kubebuilder:validation:MaxLength=1024
 	ProtocolBinding string `json:"protocolBinding,omitempty"`
-	// ProtocolVersion as written in the card.
+	// protocolVersion is the version as the card has it.
 	// +optional
+	// +kubebuilder:validation:MaxLength=1024
 	ProtocolVersion string `json:"protocolVersion,omitempty"`
 }
 
@@ -534,20 +599,27 @@ const (
 
 // Limitation is a feature that an agent lacks.
 type Limitation struct {
-	// Reason names the limitation.
+	// reason names the limitation.
+	// +required
 	Reason LimitationReason `json:"reason"`
-	// Message gives the cause, the consequence and any remedy.
+	// message gives the cause, the consequence and any remedy.
+	// +required
+	// +kubebuilder:validation:MaxLength=32768
 	Message string `json:"message"`
 }
 
 // DeduplicationStatus is the effective guarantee about repeated messages.
 type DeduplicationStatus struct {
-	// Mode is MessageID or None.
+	// mode is MessageID or None.
+	// +required
 	Mode DeduplicationMode `json:"mode"`
-	// Retention is how long the agent remembers a messageId.
+	// retention is how long the agent remembers a messageId.
 	// +optional
+	// +kubebuilder:validation:Type=string
+	// +kubebuilder:validation:MaxLength=64
 	Retention *metav1.Duration `json:"retention,omitempty"`
-	// Source is Declared for spec.contract.deduplication, otherwise AgentCard.
+	// source is Declared for spec.contract.deduplication, otherwise AgentCard.
+	// +required
 	Source DeduplicationSource `json:"source"`
 }
 

@@ -5,6 +5,7 @@
 package conditions
 
 import (
+	"strings"
 	"time"
 
 	"k8s.io/apimachinery/pkg/api/meta"
@@ -16,6 +17,9 @@ import (
 // MissingGrace is how long an object or a permission may be missing before that needs a person. Tools apply a folder
 // of manifests in any order, and GitOps tools fail a sync as soon as one object is Stalled.
 const MissingGrace = time.Minute
+
+// maxMessage is the API server's limit for the message of a condition.
+const maxMessage = 32768
 
 // Writer changes the conditions of one object.
 type Writer struct {
@@ -62,8 +66,9 @@ func GraceEnd(conditions []metav1.Condition) time.Time {
 	return c.LastTransitionTime.Add(MissingGrace)
 }
 
-// Set sets one condition. Its time is cut to seconds, as the API server does.
+// Set sets one condition. Its time is cut to seconds, as the API server does. Its message is cut to the limit.
 func (w Writer) Set(kind string, status metav1.ConditionStatus, reason v1alpha1.Reason, message string) {
+	message = strings.ToValidUTF8(message[:min(len(message), maxMessage)], "")
 	meta.SetStatusCondition(w.Conditions, metav1.Condition{
 		Type: kind, Status: status, Reason: string(reason), Message: message,
 		ObservedGeneration: w.Generation, LastTransitionTime: metav1.NewTime(w.Now.Truncate(time.Second)),

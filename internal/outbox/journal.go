@@ -10,6 +10,8 @@ import (
 	"slices"
 	"time"
 
+	"k8s.io/utils/ptr"
+
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 )
 
@@ -118,11 +120,22 @@ func ReadJournal(d *v1alpha1.Delegation) (Journal, error) {
 	case j.Retry != Retry{} && (j.Retry.Number < 1 || d.Spec.Continues != nil),
 		a != nil && a.Number <= j.Retry.EarlierAttempts:
 		err = errors.New("the retry doesn't fit this Delegation")
+	case !j.fitsStatus():
+		err = errors.New("a number is out of range, or an id is too long")
 	}
 	if err != nil {
 		return Journal{}, fmt.Errorf("annotation %s: %w", v1alpha1.AttemptAnnotation, err)
 	}
 	return Journal{j.Attempt, j.Retry}, nil
+}
+
+// fitsStatus reports whether the values that the operator copies into the status are within the bounds of the API. Only
+// an edited journal has other values. The limit of the attempts leaves room to count on.
+func (j journalJSON) fitsStatus() bool {
+	const maxAttempts, maxID = 1_000_000_000, 1024
+	a, r := ptr.Deref(j.Attempt, Attempt{}), j.Retry
+	return min(r.EarlierAttempts, r.EarlierTasks) >= 0 && max(a.Number, r.EarlierAttempts) <= maxAttempts &&
+		max(len(a.Task), len(ptr.Deref(a.Context, ""))) <= maxID
 }
 
 // readRetry returns the latest retry of d. If the journal was lost, the status shows what is left of that retry.

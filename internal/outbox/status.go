@@ -106,10 +106,13 @@ func (s *draft) describeRemedy(reason v1alpha1.Reason) string {
 	return c.describeRetryCommand(&failed)
 }
 
-// addDuplicate adds a task that the agent shouldn't have made.
+// maxDuplicates is how many entries status.delivery.duplicates keeps.
+const maxDuplicates = 100
+
+// addDuplicate adds a task that the agent shouldn't have made. A task beyond maxDuplicates isn't canceled.
 func (s *draft) addDuplicate(task string) {
 	isListed := slices.ContainsFunc(s.Delivery.Duplicates, func(d v1alpha1.DuplicateTask) bool { return d.TaskID == task })
-	if task == s.TaskID || isListed {
+	if task == s.TaskID || isListed || len(s.Delivery.Duplicates) >= maxDuplicates {
 		return
 	}
 	s.Delivery.Duplicates = append(s.Delivery.Duplicates, v1alpha1.DuplicateTask{TaskID: task})

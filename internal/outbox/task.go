@@ -336,7 +336,9 @@ func (c *decision) cancelDuplicates() Step {
 	if hasBoundTask && sent != nil && sent.Task != nil && sent.Task.ID != c.status.TaskID {
 		s := c.newDraft()
 		s.addDuplicate(sent.Task.ID) // the response to an earlier attempt was late
-		return c.updateOutcome(s)
+		if step := c.updateOutcome(s); step != nil {
+			return step
+		}
 	}
 	deleted := c.Delegation.DeletionTimestamp
 	if c.Agent.Problem != nil || (deleted != nil && !c.Now.Before(deleted.Add(releaseAfter))) {

@@ -35,6 +35,9 @@ type Part struct {
 // maxLink is the longest link that an entry holds, in bytes. A longer one is kept as content.
 const maxLink = 8 << 10
 
+// maxMediaType is how many bytes of the media type in a data: URL are kept.
+const maxMediaType = 128
+
 // Collect returns the parts of a task's artifacts, message and result metadata, or those of a direct response. It
 // leaves out a message that repeats an artifact.
 func Collect(ex *outbox.Exchange) []Part {
@@ -99,6 +102,7 @@ func isContinuation(a, b Part) bool {
 // readLink turns a data: URL (RFC 2397) into its content, and a link that is too long for an entry into a text.
 func readLink(part outbox.ArtifactPart) outbox.ArtifactPart {
 	if content, mediaType, ok := decodeDataURL(part.URL); ok {
+		mediaType = truncateText([]byte(mediaType), maxMediaType)
 		part.URL, part.Content, part.MediaType = "", content, cmp.Or(part.MediaType, mediaType)
 	} else if len(part.URL) > maxLink {
 		part.URL, part.Content, part.MediaType = "", []byte(part.URL), "text/uri-list"
@@ -136,7 +140,7 @@ var (
 	// unsafe are the characters that a ConfigMap doesn't allow in a key.
 	unsafe = regexp.MustCompile(`[^-._a-zA-Z0-9]+`)
 	// extension matches a file's extension, but not the end of "Report v1.2".
-	extension = regexp.MustCompile(`\.[0-9]*[a-zA-Z][a-zA-Z0-9]{0,9}$`)
+	extension = regexp.MustCompile(`\.[0-9]{0,9}[a-zA-Z][a-zA-Z0-9]{0,9}$`)
 	// device names can't be files on Windows, with any extension.
 	device = regexp.MustCompile(`(?i)^(con|prn|aux|nul|com[0-9]|lpt[0-9])(\..*)?$`)
 )

@@ -26,7 +26,7 @@ func TestAuthenticationSchema(t *testing.T) {
 		return authentication("apiKey", part("header", header, "secretRef", ref))
 	}
 	oauth2 := func(pairs ...any) *unstructured.Unstructured {
-		o := part("tokenURL", "https://login.example.com/token", "clientID", "operator", "clientSecretRef", ref)
+		o := part("tokenURL", "https://login.example.com/token", "clientId", "operator", "clientSecretRef", ref)
 		for key, value := range part(pairs...) {
 			o[key] = value
 		}
@@ -51,7 +51,7 @@ func TestAuthenticationSchema(t *testing.T) {
 		{name: "a relative tokenURL", manifest: oauth2("tokenURL", "/token"), field: of + ".oauth2.tokenURL"},
 		{name: "a tokenURL with credentials", manifest: oauth2("tokenURL", "https://a:b@login.example.com/token"), field: of + ".oauth2.tokenURL"},
 		{name: "a tokenURL with a fragment", manifest: oauth2("tokenURL", "https://login.example.com/token#x"), field: of + ".oauth2.tokenURL"},
-		{name: "a clientID with a line break", manifest: oauth2("clientID", "a\nb"), field: of + ".oauth2.clientID"},
+		{name: "a clientId with a line break", manifest: oauth2("clientId", "a\nb"), field: of + ".oauth2.clientId"},
 		{name: "two scopes in one", manifest: oauth2("scopes", []any{"a b"}), field: of + ".oauth2.scopes[0]"},
 		{name: "a scope with a backslash", manifest: oauth2("scopes", []any{`a\b`}), field: of + ".oauth2.scopes[0]"},
 		{name: "unknown clientAuthentication", manifest: oauth2("clientAuthentication", "JWT"), field: of + ".oauth2.clientAuthentication"},

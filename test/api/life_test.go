@@ -37,6 +37,11 @@ func TestDelegationLifecycleSchema(t *testing.T) {
 		{name: "huge activeDeadlineSeconds", manifest: spec("activeDeadlineSeconds", int64(9999999999)), field: "spec.activeDeadlineSeconds"},
 		{name: "refines an empty name", manifest: spec("refines", []any{part("name", "")}), field: "spec.refines[0].name"},
 		{name: "continues and refines", manifest: delegation(set(name, "spec", "continues"), set([]any{name}, "spec", "refines")), field: "spec"},
+		{name: "attempted with a messageId", manifest: delegation(set(true, "spec", "attempted"), set("m-71", "spec", "messageId"))},
+		{name: "attempted false without a messageId", manifest: spec("attempted", false)},
+		{name: "ttlSecondsAfterFinished above 32 bits", manifest: spec("ttlSecondsAfterFinished", int64(3_000_000_000)), field: "spec.ttlSecondsAfterFinished"},
+		{name: "output in the status", manifest: spec("output", part("store", "Status")), field: "spec.output.store"},
+		{name: "Adopt of the longest id that the operator keeps", manifest: resolution("action", "Adopt", "taskId", strings.Repeat("t", 1024))},
 		{name: "suspend", manifest: spec("suspend", true)},
 		{name: "suspend as a string", manifest: spec("suspend", "yes"), field: "spec.suspend"},
 		{name: "cancel", manifest: spec("cancel", true)},
@@ -63,6 +68,14 @@ func TestDelegationLifecycleSchema(t *testing.T) {
 		{name: "a resolution without an action", manifest: resolution(), field: "spec.resolution.action"},
 		{name: "unknown resolution", manifest: resolution("action", "Ignore"), field: "spec.resolution.action"},
 	})
+}
+
+// A copy of a sent Delegation without its messageId would be a new message that can never be sent.
+func TestAttemptedWithoutMessageIDIsRefusedWithTheRemedy(t *testing.T) {
+	err := try(t, cluster.Space(t), delegation(set(true, "spec", "attempted")))
+	if cause := requireRefused(t, err, "spec.attempted"); !strings.Contains(cause.Message, "remove attempted") {
+		t.Errorf("the refusal does not say what to do instead: %s", cause.Message)
+	}
 }
 
 func retryRequest(number int64) map[string]any { return part("number", number, "messageId", "m-71") }
@@ -170,7 +183,7 @@ func TestResolutionUpdates(t *testing.T) {
 				if c.carried == v1alpha1.ResolutionAdopt {
 					record["taskId"] = "t-5a"
 				}
-				set(record, "status", "resolution")(d)
+				set(record, "status", "delivery", "resolution")(d)
 			}
 			if err := s.Client.Status().Update(t.Context(), d); err != nil {
 				t.Fatal(err)

@@ -78,15 +78,7 @@ func TestScheduleTemplate(t *testing.T) {
 	}
 	const template = "spec.template.spec."
 	run(t, []row{
-		{name: "attempted", manifest: spec(true, "attempted"), field: template + "attempted"},
-		{name: "messageId", manifest: spec("m-1", "messageId"), field: template + "messageId"},
-		{name: "continues", manifest: spec(part("name", "d"), "continues"), field: template + "continues"},
-		{name: "cancel true", manifest: spec(true, "cancel"), field: template + "cancel"},
-		{name: "cancel false", manifest: spec(false, "cancel")},
-		{name: "a resolution in advance", manifest: spec(part("action", "Abandon"), "resolution"), field: template + "resolution"},
 		{name: "retry", manifest: spec(part("limit", int64(2)), "retry")},
-		{name: "retryRequest", manifest: spec(retryRequest(1), "retryRequest"), field: template + "retryRequest"},
-		{name: "notAfter", manifest: spec("2026-10-01T00:00:00Z", "notAfter"), field: template + "notAfter"},
 		{name: "a TTL of 59 seconds", manifest: spec(int64(59), "ttlSecondsAfterFinished"), field: template + "ttlSecondsAfterFinished"},
 		{name: "a TTL of 60 seconds", manifest: spec(int64(60), "ttlSecondsAfterFinished")},
 		{name: "refines", manifest: spec([]any{part("name", "d")}, "refines")},
@@ -94,10 +86,26 @@ func TestScheduleTemplate(t *testing.T) {
 		{name: "a message without parts", manifest: spec(part("parts", []any{}), "message"), field: template + "message.parts"},
 		{name: "labels", manifest: metadata(part("team", "books"), "labels")},
 		{name: "the operator's label", manifest: metadata(part(v1alpha1.ScheduleLabel, "other"), "labels"), field: "spec.template.metadata.labels"},
+		{name: "a label of 64 characters", manifest: metadata(part("team", strings.Repeat("b", 64)), "labels"), field: "spec.template.metadata.labels"},
+		{name: "an annotation above 256 KiB", manifest: metadata(part("why", strings.Repeat("c", 262145)), "annotations"), field: "spec.template.metadata.annotations"},
 		{name: "annotations", manifest: metadata(part("why", "close"), "annotations")},
 		{name: "a forged journal", manifest: metadata(part(v1alpha1.AttemptAnnotation, "{}"), "annotations"), field: "spec.template.metadata.annotations"},
 		{name: "no template", manifest: scheduled(unset("spec", "template")), field: "spec.template"},
 	})
+}
+
+// The template is a JobSpec. It lacks the fields of a Delegation that are about one particular message.
+func TestScheduleTemplateHasNoFieldsOfOneMessage(t *testing.T) {
+	s := cluster.Space(t)
+	for field, value := range map[string]any{
+		"messageId": "m-1", "attempted": true, "continues": part("name", "d"), "cancel": true,
+		"notAfter": "2026-10-01T00:00:00Z", "resolution": part("action", "Abandon"), "retryRequest": retryRequest(1),
+	} {
+		err := try(t, s, scheduled(set(value, "spec", "template", "spec", field)))
+		if want := `unknown field "spec.template.spec.` + field + `"`; err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v; want %s", err, want)
+		}
+	}
 }
 
 // A schedule and its template are mutable, except for the field that goes into messageIds.

@@ -24,6 +24,7 @@ func TestDelegationUpdates(t *testing.T) {
 	const message = "spec.message"
 	s := cluster.Space(t)
 	reply := []change{set(part("name", "a", "question", int64(1), "digest", "sha256:"+strings.Repeat("a", 64)), "spec", "continues")}
+	attempted := []change{set("m-71", "spec", "messageId"), set(true, "spec", "attempted")}
 	signed := []change{set(s.Kubectl("auth", "whoami", "-o", "jsonpath={.status.userInfo.username}"), "spec", "author")}
 	for _, c := range []struct {
 		name   string
@@ -70,9 +71,9 @@ func TestDelegationUpdates(t *testing.T) {
 		{name: "cancel set", update: set(true, "spec", "cancel")},
 		{name: "cancel taken back", from: []change{set(true, "spec", "cancel")}, update: set(false, "spec", "cancel"), field: "spec.cancel"},
 		{name: "cancel removed", from: []change{set(true, "spec", "cancel")}, update: unset("spec", "cancel"), field: "spec.cancel"},
-		{name: "attempted set", update: set(true, "spec", "attempted")},
-		{name: "attempted taken back", from: []change{set(true, "spec", "attempted")}, update: set(false, "spec", "attempted"), field: "spec.attempted"},
-		{name: "attempted removed, as by kubectl replace", from: []change{set(true, "spec", "attempted")}, update: unset("spec", "attempted"), field: "spec.attempted"},
+		{name: "attempted set with the messageId", update: both(attempted[0], attempted[1])},
+		{name: "attempted taken back", from: attempted, update: set(false, "spec", "attempted"), field: "spec.attempted"},
+		{name: "attempted removed, as by kubectl replace", from: attempted, update: unset("spec", "attempted"), field: "spec.attempted"},
 		{name: "deadlines and policies changed", from: allFields, update: both(
 			both(set("1h", "spec", "deliveryDeadline"), set(int64(60), "spec", "activeDeadlineSeconds")),
 			both(set("Orphan", "spec", "deletionPolicy"), set("Resend", "spec", "onUnknown")))},

@@ -71,10 +71,10 @@ spec:
           metadata:
             type: object
           spec:
-            description: Spec is the message and the agent it goes to.
+            description: spec is the message and the agent it goes to.
             properties:
               acceptedOutputModes:
-                description: AcceptedOutputModes are the media types wanted for results;
+                description: acceptedOutputModes are the media types wanted for results;
                   any if absent. They are immutable.
                 items:
                   maxLength: 128
@@ -86,25 +86,26 @@ spec:
                 x-kubernetes-list-type: atomic
               activeDeadlineSeconds:
                 description: |-
-                  ActiveDeadlineSeconds limits each task's time from status.startTime. After it the operator cancels the task. If the
-                  task still runs a minute later, the Delegation is Failed.
+                  activeDeadlineSeconds limits each task's time from status.startTime. After it the operator cancels the task. If
+                  the task still runs a minute later, the Delegation is Failed.
                 format: int64
                 maximum: 315360000
                 minimum: 1
                 type: integer
               agentRef:
-                description: AgentRef names the RemoteAgent that receives the message.
+                description: agentRef names the RemoteAgent that receives the message.
                   It is immutable.
                 properties:
                   name:
-                    description: Name of the RemoteAgent.
+                    description: name is the name of the RemoteAgent.
                     maxLength: 253
                     minLength: 1
                     pattern: ^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$
                     type: string
                   namespace:
-                    description: Namespace of the RemoteAgent; the Delegation's by
-                      default. Another namespace's RemoteAgent must allow this one.
+                    description: |-
+                      namespace is the namespace of the RemoteAgent; the Delegation's by default. Another namespace's RemoteAgent must
+                      allow this one.
                     maxLength: 63
                     minLength: 1
                     pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
@@ -113,25 +114,25 @@ spec:
                 - name
                 type: object
               attempted:
-                description: Attempted is set by the operator with the first attempt,
+                description: attempted is set by the operator with the first attempt,
                   and can't be unset. Leave it out of manifests.
                 type: boolean
               author:
                 description: |-
-                  Author is the creating user, as kubectl auth whoami shows it; an admission policy refuses other names. It is
+                  author is the creating user, as kubectl auth whoami shows it; an admission policy refuses other names. It is
                   immutable. The agent receives it in the message's metadata, as https://a2a.delegation.dev/author.
                 maxLength: 512
                 minLength: 1
                 type: string
               cancel:
                 description: |-
-                  Cancel stops an unsent message and all further retries, and asks the agent to cancel the task. If the agent refuses,
-                  the operator follows the task to its end. Canceling a reply only withdraws the reply. It can't be unset.
+                  cancel stops an unsent message and all further retries, and asks the agent to cancel the task. If the agent
+                  refuses, the operator follows the task to its end. Canceling a reply only withdraws the reply. It can't be unset.
                 type: boolean
               contextId:
                 description: |-
-                  ContextID names the conversation. It defaults to the context of the continued or refined task, or else to a
-                  UUID that derives from the namespace and the messageId. At a RemoteAgent of another namespace, the operator sends a
+                  contextId names the conversation. It defaults to the context of the continued or refined task, or else to a UUID
+                  that derives from the namespace and the messageId. At a RemoteAgent of another namespace, the operator sends a
                   UUID that derives from the namespace and this value. It is immutable once set.
                 maxLength: 256
                 minLength: 1
@@ -139,29 +140,30 @@ spec:
                 type: string
               continues:
                 description: |-
-                  Continues makes the message a reply to a job's question. It waits until the agent asks. Of several replies to one
-                  question, the operator sends only the oldest. A reply is Completed when the agent has accepted it; the job has the
-                  further questions and the results.
+                  continues makes the message a reply to a job's question. It waits until the agent asks. Of several replies to one
+                  question, the operator sends only the oldest. A reply is Completed when the agent has accepted it; the job has
+                  the further questions and the results.
                 properties:
                   digest:
                     description: |-
-                      Digest is the question's digest in status.questions. The operator compares it with the task before each attempt. If
-                      the question has changed, the reply is Rejected with the reason QuestionClosed.
+                      digest is the question's digest in status.questions. The operator compares it with the task before each attempt.
+                      If the question has changed, the reply is Rejected with the reason QuestionClosed.
                     maxLength: 71
                     pattern: ^sha256:[0-9a-f]{64}$
                     type: string
                   name:
-                    description: Name of the job whose task asks, in the same namespace.
-                      It can't be another reply.
+                    description: name is the name of the job whose task asks, in the
+                      same namespace. It can't be another reply.
                     maxLength: 253
                     minLength: 1
                     pattern: ^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$
                     type: string
                   question:
                     description: |-
-                      Question is the number in the job's status.questions. It defaults to the question that is open when the operator
+                      question is the number in the job's status.questions. It defaults to the question that is open when the operator
                       first sees the reply, or else to the next one. The numbers start again with each task of the job.
                     format: int32
+                    maximum: 2147483647
                     minimum: 1
                     type: integer
                 required:
@@ -170,8 +172,8 @@ spec:
               deletionPolicy:
                 default: Cancel
                 description: |-
-                  DeletionPolicy says what deletion does to the task: Cancel cancels it, Orphan lets it run. Deletion waits 5 minutes
-                  at most. Deleting a reply cancels nothing.
+                  deletionPolicy says what deletion does to the task: Cancel cancels it, Orphan lets it run. Deletion waits 5
+                  minutes at most. Deleting a reply cancels nothing.
                 enum:
                 - Cancel
                 - Orphan
@@ -179,8 +181,9 @@ spec:
               deliveryDeadline:
                 default: 72h
                 description: |-
-                  DeliveryDeadline limits delivery, counted from the creation or from the start of a retry, including time spent
+                  deliveryDeadline limits delivery, counted from the creation or from the start of a retry, including time spent
                   suspended or waiting. After it the Delegation is Undelivered, or Unknown if the agent may have the message.
+                maxLength: 64
                 type: string
                 x-kubernetes-validations:
                 - message: deliveryDeadline must be at least 1s, in hours, minutes
@@ -188,11 +191,11 @@ spec:
                   rule: self.matches('^([0-9]+([.][0-9]+)?(ns|us|µs|ms|s|m|h))+$')
                     && duration(self) >= duration('1s')
               message:
-                description: 'Message is the content: at most 1 MiB in the manifest,
+                description: 'message is the content: at most 1 MiB in the manifest,
                   and 8 MiB with valueFrom. It is immutable.'
                 properties:
                   extensions:
-                    description: Extensions are the URIs of the protocol extensions
+                    description: extensions are the URIs of the protocol extensions
                       that the message uses.
                     items:
                       maxLength: 512
@@ -203,71 +206,74 @@ spec:
                     type: array
                     x-kubernetes-list-type: atomic
                   metadata:
-                    description: Metadata is sent as the message's metadata. Prefer
+                    description: metadata is sent as the message's metadata. Prefer
                       URIs as keys.
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   parts:
-                    description: Parts are the content, in order.
+                    description: parts are the content, in order.
                     items:
                       description: Part is one piece of content (A2A 1.0, section
                         4.1.6). Exactly one of text, data, url, raw and valueFrom
                         is set.
                       properties:
                         data:
-                          description: Data is a JSON object. The API server rounds
+                          description: data is a JSON object. The API server rounds
                             numbers to 64 bits, so write longer ones as strings.
                           type: object
                           x-kubernetes-preserve-unknown-fields: true
                         filename:
-                          description: Filename of the content.
+                          description: filename is the file name of the content.
                           maxLength: 256
                           minLength: 1
                           type: string
                         mediaType:
-                          description: MediaType of the content, such as text/csv.
+                          description: mediaType is the media type of the content,
+                            such as text/csv.
                           maxLength: 128
                           minLength: 1
                           type: string
                         metadata:
-                          description: Metadata is sent as the part's metadata.
+                          description: metadata is sent as the part's metadata.
                           type: object
                           x-kubernetes-preserve-unknown-fields: true
                         raw:
-                          description: Raw is binary content, in base64.
+                          description: raw is binary content, in base64.
                           format: byte
                           maxLength: 393216
                           minLength: 1
                           type: string
                         text:
-                          description: Text is plain text.
+                          description: text is plain text.
                           maxLength: 262144
                           type: string
                         url:
-                          description: URL points at the content. The agent fetches
+                          description: url points at the content. The agent fetches
                             it; the operator never does.
                           maxLength: 4096
                           pattern: '^[a-zA-Z][a-zA-Z0-9+.-]*:'
                           type: string
                         valueFrom:
                           description: |-
-                            ValueFrom takes the content from an object in the same namespace. UTF-8 is sent as text unless it has a binary
-                            format, such as PDF. If the content changes between attempts, the Delegation stops: InputChanged.
+                            valueFrom takes the content from an object in the same namespace. UTF-8 is sent as text unless it has a binary
+                            format, such as PDF. If the content changes between attempts, the Delegation stops with the reason InputChanged.
                           properties:
                             artifactRef:
                               description: |-
-                                ArtifactRef takes a result of another Delegation, with its media type and its name as the filename. The message
+                                artifactRef takes a result of another Delegation, with its media type and its name as the filename. The message
                                 waits until that Delegation completes. If that Delegation has failed, the message waits for a retry until its own
                                 deliveryDeadline. If that Delegation was canceled, the message is Rejected with the reason InvalidReference.
                               properties:
                                 delegation:
-                                  description: Delegation that produces the result.
+                                  description: delegation names the Delegation that
+                                    produces the result.
                                   maxLength: 253
                                   minLength: 1
                                   pattern: ^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$
                                   type: string
                                 name:
-                                  description: Name of the result in status.artifacts.
+                                  description: name is the name of the result in that
+                                    Delegation's status.artifacts.
                                   maxLength: 253
                                   minLength: 1
                                   type: string
@@ -276,15 +282,16 @@ spec:
                               - name
                               type: object
                             configMapKeyRef:
-                              description: ConfigMapKeyRef takes one key of a ConfigMap.
+                              description: configMapKeyRef takes one key of a ConfigMap.
                               properties:
                                 key:
-                                  description: Key in the object.
+                                  description: key is the key in that object.
                                   maxLength: 253
                                   minLength: 1
                                   type: string
                                 name:
-                                  description: Name of the object.
+                                  description: name is the name of the ConfigMap or
+                                    Secret.
                                   maxLength: 253
                                   minLength: 1
                                   type: string
@@ -293,15 +300,16 @@ spec:
                               - name
                               type: object
                             secretKeyRef:
-                              description: SecretKeyRef takes one key of a Secret.
+                              description: secretKeyRef takes one key of a Secret.
                               properties:
                                 key:
-                                  description: Key in the object.
+                                  description: key is the key in that object.
                                   maxLength: 253
                                   minLength: 1
                                   type: string
                                 name:
-                                  description: Name of the object.
+                                  description: name is the name of the ConfigMap or
+                                    Secret.
                                   maxLength: 253
                                   minLength: 1
                                   type: string
@@ -330,7 +338,7 @@ spec:
                 type: object
               messageId:
                 description: |-
-                  MessageID names the message to the agent. It defaults to the object's UID. It never changes. Set it in manifests
+                  messageId names the message to the agent. It defaults to the object's UID. It never changes. Set it in manifests
                   kept in Git: the operator then looks for an existing task before the first attempt. A retry after a task that
                   has ended is sent as `<messageId>-retry-<n>`, where n counts the job's earlier tasks. At a RemoteAgent of another
                   namespace, the operator sends `<namespace>/<messageId>`.
@@ -344,29 +352,29 @@ spec:
                   rule: '!self.matches(''-retry-[0-9]+$'')'
               notAfter:
                 description: |-
-                  NotAfter is the latest time for the first attempt, so that an old manifest starts no work. After it the Delegation
-                  is Undelivered, unless a lookup of the manifest's messageId finds its task. After it no retry is sent either, unless
-                  a person requests the retry.
+                  notAfter is the latest time for the first attempt, so that an old manifest starts no work. After it the
+                  Delegation is Undelivered, unless a lookup of the manifest's messageId finds its task. After it no retry is sent
+                  either, unless a person requests the retry.
                 format: date-time
                 type: string
               onUnknown:
                 default: Escalate
                 description: |-
-                  OnUnknown says what happens if an attempt's outcome can't be determined. Escalate waits for a person. Resend sends
-                  the message again, up to five times; each time may create another task.
+                  onUnknown says what happens if an attempt's outcome can't be determined. Escalate waits for a person. Resend
+                  sends the message again, up to five times; each time may create another task.
                 enum:
                 - Escalate
                 - Resend
                 type: string
               output:
                 default: {}
-                description: Output says where results are stored.
+                description: output says where results are stored.
                 properties:
                   store:
                     default: ConfigMap
                     description: |-
-                      Store is ConfigMap or None. ConfigMap keeps texts up to 2 KiB in the status, and about 3.5 MiB in
-                      ConfigMaps. None keeps only names, sizes, digests and links.
+                      store is ConfigMap or None. ConfigMap keeps texts up to 2 KiB in the status, and about 3.5 MiB of other content
+                      in ConfigMaps. None keeps only names, sizes, digests and links.
                     enum:
                     - ConfigMap
                     - None
@@ -374,14 +382,14 @@ spec:
                 type: object
               refines:
                 description: |-
-                  Refines names Delegations to follow up. The message waits until they finish, however they end. It starts a new task
-                  in the context of the first, with their tasks as referenceTaskIds.
+                  refines names Delegations to follow up. The message waits until they finish, however they end. It starts a new
+                  task in the context of the first, with their tasks as referenceTaskIds.
                 items:
                   description: DelegationReference names a Delegation in the same
                     namespace.
                   properties:
                     name:
-                      description: Name of the Delegation.
+                      description: name is the name of the Delegation.
                       maxLength: 253
                       minLength: 1
                       pattern: ^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$
@@ -398,12 +406,12 @@ spec:
                   rule: self.all(a, self.exists_one(b, b.name == a.name))
               resolution:
                 description: |-
-                  Resolution is a person's decision about the phase Unknown; Resend also applies to the reason WrongEndpoint. Once
+                  resolution is a person's decision about the phase Unknown; Resend also applies to the reason WrongEndpoint. Once
                   carried out it is immutable, unless the Delegation is Unknown or Pending again.
                 properties:
                   action:
                     description: |-
-                      Action is Adopt, Resend or Abandon. Adopt binds the task in taskId. Resend sends the message once more, which may
+                      action is Adopt, Resend or Abandon. Adopt binds the task in taskId. Resend sends the message once more, which may
                       create a second task. Abandon leaves the Delegation Unknown and stops the lookups.
                     enum:
                     - Adopt
@@ -412,16 +420,17 @@ spec:
                     type: string
                   attempt:
                     description: |-
-                      Attempt limits the decision to this attempt, which must be the latest. Update it to request another Resend.
+                      attempt limits the decision to this attempt, which must be the latest. Update it to request another Resend.
                       After a retry it is required, so that a decision about an earlier message doesn't apply again.
                     format: int32
+                    maximum: 2147483647
                     minimum: 1
                     type: integer
                   taskId:
                     description: |-
-                      TaskID is the task to adopt. Its history must contain the messageId. A task without history is accepted only if the
-                      RemoteAgent isn't shared.
-                    maxLength: 512
+                      taskId is the task to adopt. Its history must contain the messageId. A task without history is accepted only if
+                      the RemoteAgent isn't shared.
+                    maxLength: 1024
                     minLength: 1
                     type: string
                 required:
@@ -433,12 +442,13 @@ spec:
                   rule: 'self.action == ''Adopt'' ? has(self.taskId) : !has(self.taskId)'
               retry:
                 description: |-
-                  Retry runs the job again if the agent reports its task as failed. The Delegation is Pending in between, and Failed
-                  only after the last retry. Changing it doesn't restart a Delegation that has finished.
+                  retry runs the job again if the agent reports its task as failed. The Delegation is Pending in between, and
+                  Failed only after the last retry. Changing it doesn't restart a Delegation that has finished.
                 properties:
                   backoff:
                     default: 30s
-                    description: Backoff is the pause before each retry, as a Go duration.
+                    description: backoff is the pause before each retry, as a Go duration.
+                    maxLength: 64
                     type: string
                     x-kubernetes-validations:
                     - message: backoff must be at least 1s, in hours, minutes and
@@ -446,7 +456,7 @@ spec:
                       rule: self.matches('^([0-9]+([.][0-9]+)?(ns|us|µs|ms|s|m|h))+$')
                         && duration(self) >= duration('1s')
                   limit:
-                    description: Limit is how many tasks may follow the first one.
+                    description: limit is how many tasks may follow the first one.
                       The tasks of requested retries count too.
                     format: int32
                     maximum: 100
@@ -457,30 +467,30 @@ spec:
                 type: object
               retryRequest:
                 description: |-
-                  RetryRequest is a person's request to run a Failed, Rejected or Undelivered job again. The command
+                  retryRequest is a person's request to run a Failed, Rejected or Undelivered job again. The command
                   kubectl delegation retry sets it.
                 properties:
                   author:
                     description: |-
-                      Author is the requesting user, as kubectl auth whoami shows it; an admission policy refuses other names. At a
+                      author is the requesting user, as kubectl auth whoami shows it; an admission policy refuses other names. At a
                       RemoteAgent with fourEyes it is required, and this user can't reply to the retry's questions.
                     maxLength: 512
                     minLength: 1
                     type: string
                   force:
                     description: |-
-                      Force accepts that the work may be done twice. The operator demands it if the agent never reported the end of the
+                      force accepts that the work may be done twice. The operator demands it if the agent never reported the end of the
                       task, or if another Delegation may have sent the message.
                     type: boolean
                   messageId:
                     description: |-
-                      MessageID is the id, as it was sent, whose failure the person saw. The operator ignores the request if a later
-                      retry has another id.
+                      messageId is the status.delivery.messageId whose failure the person saw. The operator ignores the request if a
+                      later retry has another id.
                     maxLength: 300
                     minLength: 1
                     type: string
                   number:
-                    description: Number counts the requests, from 1. The operator
+                    description: number counts the requests, from 1. The operator
                       ignores a number that isn't above the last one it carried out.
                     format: int32
                     maximum: 1000000
@@ -491,14 +501,15 @@ spec:
                 - number
                 type: object
               suspend:
-                description: Suspend delays the first attempt of the job and of each
+                description: suspend delays the first attempt of the job and of each
                   retry. It has no effect on a message that was attempted.
                 type: boolean
               ttlSecondsAfterFinished:
                 description: |-
-                  TTLSecondsAfterFinished is how long a finished or abandoned Delegation is kept; forever if absent. Don't set it in
-                  manifests kept in Git: the next sync would create the Delegation again.
+                  ttlSecondsAfterFinished is how long a finished or abandoned Delegation is kept; forever if absent. Don't set it
+                  in manifests kept in Git: the next sync would create the Delegation again.
                 format: int32
+                maximum: 2147483647
                 minimum: 0
                 type: integer
             required:
@@ -577,12 +588,12 @@ spec:
           status:
             default:
               observedGeneration: -1
-            description: DelegationStatus is the observed state of the message and
-              its task. After a retry it describes the latest ones.
+            description: status is the observed state of the message and its task.
+              After a retry it describes the latest ones.
             properties:
               artifacts:
                 description: |-
-                  Artifacts lists each part of the agent's artifacts and of the accompanying message. Consecutive unnamed pieces of
+                  artifacts lists each part of the agent's artifacts and of the accompanying message. Consecutive unnamed pieces of
                   plain text or Markdown are joined. Any metadata and descriptions are in the last entry, metadata.json. If there
                   are more parts than the status can list, the last entry is more.zip, which has the rest.
                 items:
@@ -590,26 +601,28 @@ spec:
                     content is in one of text, configMapRef and chunks.
                   properties:
                     artifactId:
-                      description: ArtifactID is the agent's id of the artifact. It
+                      description: artifactId is the agent's id of the artifact. It
                         is absent for a part of a message.
+                      maxLength: 1024
                       type: string
                     chunks:
-                      description: Chunks are the pieces, in order, of content that
+                      description: chunks are the pieces, in order, of content that
                         is too large for one ConfigMap.
                       items:
                         description: ArtifactChunk is a piece of an artifact's content.
                         properties:
                           configMapRef:
-                            description: 'ConfigMapRef names the piece: in data for
+                            description: 'configMapRef names the piece: in data for
                               text, in binaryData otherwise.'
                             properties:
                               key:
-                                description: Key in the object.
+                                description: key is the key in that object.
                                 maxLength: 253
                                 minLength: 1
                                 type: string
                               name:
-                                description: Name of the object.
+                                description: name is the name of the ConfigMap or
+                                  Secret.
                                 maxLength: 253
                                 minLength: 1
                                 type: string
@@ -618,31 +631,35 @@ spec:
                             - name
                             type: object
                           digest:
-                            description: 'Digest is the SHA-256 of the piece, as sha256:
+                            description: 'digest is the SHA-256 of the piece, as sha256:
                               and 64 hexadecimal digits.'
+                            maxLength: 128
                             type: string
                           size:
-                            description: Size of the piece in bytes.
+                            description: size is the size of the piece in bytes.
                             format: int64
+                            maximum: 9007199254740991
+                            minimum: 0
                             type: integer
                         required:
                         - configMapRef
                         - digest
                         - size
                         type: object
+                      maxItems: 16
                       type: array
                       x-kubernetes-list-type: atomic
                     configMapRef:
-                      description: ConfigMapRef names the ConfigMap and key that hold
+                      description: configMapRef names the ConfigMap and key that hold
                         the content. Parts with the same content share them.
                       properties:
                         key:
-                          description: Key in the object.
+                          description: key is the key in that object.
                           maxLength: 253
                           minLength: 1
                           type: string
                         name:
-                          description: Name of the object.
+                          description: name is the name of the ConfigMap or Secret.
                           maxLength: 253
                           minLength: 1
                           type: string
@@ -651,54 +668,65 @@ spec:
                       - name
                       type: object
                     digest:
-                      description: 'Digest is the SHA-256 of the content, as sha256:
+                      description: 'digest is the SHA-256 of the content, as sha256:
                         and 64 hexadecimal digits.'
+                      maxLength: 128
                       type: string
                     mediaType:
-                      description: MediaType of the part.
+                      description: mediaType is the media type of the part.
+                      maxLength: 256
                       type: string
                     name:
-                      description: Name is unique in the list and safe as a file name.
+                      description: name is unique in the list and safe as a file name.
                         It derives from the part's filename or the artifact's name.
+                      maxLength: 253
                       type: string
                     size:
-                      description: Size of the content in bytes.
+                      description: size is the size of the content in bytes.
                       format: int64
+                      maximum: 9007199254740991
+                      minimum: 0
                       type: integer
                     text:
-                      description: Text is the content if it is a small text. If truncated
+                      description: text is the content if it is a small text. If truncated
                         is true it is only the beginning.
+                      maxLength: 262144
                       type: string
                     title:
-                      description: Title is the agent's name for the part, if it has
+                      description: title is the agent's name for the part, if it has
                         characters that aren't allowed in name.
+                      maxLength: 1024
                       type: string
                     truncated:
-                      description: Truncated is true if the cluster doesn't have the
-                        complete content. OmittedArtifacts says how to get it.
+                      description: truncated is true if the cluster doesn't have the
+                        complete content. omittedArtifacts says how to get it.
                       type: boolean
                     url:
-                      description: URL of the content, if the agent returned a link.
-                        The operator doesn't follow it.
+                      description: url is where the content is, if the agent returned
+                        a link. The operator doesn't follow it.
+                      maxLength: 16384
                       type: string
                   required:
                   - name
                   type: object
+                maxItems: 4096
                 type: array
                 x-kubernetes-list-map-keys:
                 - name
                 x-kubernetes-list-type: map
               attempts:
-                description: Attempts counts the attempts to send the message, across
+                description: attempts counts the attempts to send the message, across
                   all retries.
                 format: int32
+                maximum: 2147483647
+                minimum: 0
                 type: integer
               completionTime:
-                description: CompletionTime is when the Delegation finished.
+                description: completionTime is when the Delegation finished.
                 format: date-time
                 type: string
               conditions:
-                description: Conditions are Succeeded, Delivered and InputRequired,
+                description: conditions are Succeeded, Delivered and InputRequired,
                   and kstatus's Ready, Reconciling and Stalled.
                 items:
                   description: Condition contains details for one aspect of the current
@@ -754,19 +782,21 @@ spec:
                   - status
                   - type
                   type: object
+                maxItems: 32
                 type: array
                 x-kubernetes-list-map-keys:
                 - type
                 x-kubernetes-list-type: map
               contextId:
-                description: ContextID is the agent's id of the conversation.
+                description: contextId is the agent's id of the conversation.
+                maxLength: 1024
                 type: string
               delivery:
-                description: Delivery says under which id the message is sent, and
+                description: delivery says under which id the message is sent, and
                   what is known about its attempts.
                 properties:
                   cancellation:
-                    description: Cancellation is the agent's response to the request
+                    description: cancellation is the agent's response to the request
                       to cancel the task.
                     enum:
                     - Requested
@@ -774,97 +804,111 @@ spec:
                     - Refused
                     type: string
                   duplicates:
-                    description: Duplicates are extra tasks that the agent created
-                      for this message. The operator cancels them.
+                    description: |-
+                      duplicates are extra tasks that the agent created for this message. The operator cancels them. It lists
+                      and cancels only the first 100.
                     items:
                       description: DuplicateTask is an extra task for the same message.
                       properties:
                         canceled:
-                          description: Canceled is true once the agent has responded
+                          description: canceled is true once the agent has responded
                             to the cancellation.
                           type: boolean
                         taskId:
-                          description: TaskID of the task.
+                          description: taskId is the agent's id of the extra task.
+                          maxLength: 1024
                           type: string
                       required:
                       - taskId
                       type: object
+                    maxItems: 256
                     type: array
                     x-kubernetes-list-map-keys:
                     - taskId
                     x-kubernetes-list-type: map
                   firstAttemptTime:
-                    description: FirstAttemptTime is when the first attempt began.
+                    description: firstAttemptTime is when the first attempt began.
                     format: date-time
                     type: string
                   lastAttemptTime:
-                    description: LastAttemptTime is when the latest attempt began.
+                    description: lastAttemptTime is when the latest attempt began.
                     format: date-time
                     type: string
                   lastError:
-                    description: LastError says why the latest attempt or lookup didn't
+                    description: lastError says why the latest attempt or lookup didn't
                       deliver the message. It is absent once the agent has it.
                     properties:
                       code:
-                        description: Code names the cause in one word, such as ConnectionFailed,
+                        description: code names the cause in one word, such as ConnectionFailed,
                           Unauthorized or BadGateway. New codes may appear.
+                        maxLength: 256
                         type: string
                       message:
-                        description: Message has the details, at most 1 KiB. At a
+                        description: message has the details, at most 1 KiB. At a
                           RemoteAgent of another namespace only a refusal has them.
+                        maxLength: 4096
                         type: string
                     required:
                     - code
                     type: object
                   messageId:
                     description: |-
-                      MessageID is the id under which the message is sent. It is spec.messageId, with the namespace in front of it at a
+                      messageId is the id under which the message is sent. It is spec.messageId, with the namespace in front of it at a
                       RemoteAgent of another namespace, and with -retry-<n> behind it after earlier tasks.
+                    maxLength: 512
                     type: string
                   nextAttemptTime:
-                    description: NextAttemptTime is the earliest time of the next
+                    description: nextAttemptTime is the earliest time of the next
                       attempt or retry; absent when none is planned.
                     format: date-time
                     type: string
                   repliesTo:
-                    description: RepliesTo is the question that a reply is for.
+                    description: repliesTo is the question that a reply is for.
                     properties:
                       number:
-                        description: Number of the question, from 1.
+                        description: number is the question's position in its task,
+                          from 1.
                         format: int32
+                        maximum: 2147483647
+                        minimum: 0
                         type: integer
                       taskId:
-                        description: TaskID is the task that asked the question. It
+                        description: taskId is the task that asked the question. It
                           is absent while the reply waits for a future question.
+                        maxLength: 1024
                         type: string
                     required:
                     - number
                     type: object
                   resolution:
-                    description: Resolution is the spec.resolution that the operator
+                    description: resolution is the spec.resolution that the operator
                       carried out.
                     properties:
                       action:
-                        description: Action that was taken.
+                        description: action is what the person decided.
                         enum:
                         - Adopt
                         - Resend
                         - Abandon
                         type: string
                       attempt:
-                        description: Attempt is the number of the attempt that was
+                        description: attempt is the number of the attempt that was
                           resolved.
                         format: int32
+                        maximum: 2147483647
+                        minimum: 0
                         type: integer
                       manager:
-                        description: Manager is the field manager that wrote spec.resolution;
+                        description: manager is the field manager that wrote spec.resolution;
                           the API server's audit log has the user.
+                        maxLength: 1024
                         type: string
                       taskId:
-                        description: TaskID is the task that was adopted.
+                        description: taskId is the task that was adopted.
+                        maxLength: 1024
                         type: string
                       time:
-                        description: Time at which it was carried out.
+                        description: time is when the operator carried it out.
                         format: date-time
                         type: string
                     required:
@@ -873,14 +917,16 @@ spec:
                     - time
                     type: object
                   retry:
-                    description: Retry is the number of the retry that the status
+                    description: retry is the number of the retry that the status
                       describes; absent before the first retry.
                     format: int32
+                    maximum: 2147483647
+                    minimum: 0
                     type: integer
                   state:
                     description: |-
-                      State is Accepted if the agent has the message, NotAccepted if it has accepted no attempt, and Open if it may have
-                      the message. It is absent before the first attempt.
+                      state is Accepted if the agent has the message, NotAccepted if it has accepted no attempt, and Open if it may
+                      have the message. It is absent before the first attempt.
                     enum:
                     - Open
                     - NotAccepted
@@ -888,34 +934,42 @@ spec:
                     type: string
                 type: object
               observedGeneration:
-                description: ObservedGeneration is the generation that this status
+                description: observedGeneration is the generation that this status
                   describes; -1 at first.
                 format: int64
+                maximum: 9007199254740991
+                minimum: -1
                 type: integer
               omittedArtifacts:
-                description: OmittedArtifacts describes missing results. It is absent
+                description: omittedArtifacts describes missing results. It is absent
                   if they are complete.
                 properties:
                   fetch:
                     description: |-
-                      Fetch is the request for the complete task: method, URL and body. Add credentials and, for A2A 1.0, the header
+                      fetch is the request for the complete task: method, URL and body. Add credentials and, for A2A 1.0, the header
                       A2A-Version: 1.0. It is absent without a task, and for another namespace's RemoteAgent.
+                    maxLength: 16384
                     type: string
                   message:
-                    description: Message gives the cause.
+                    description: message gives the cause.
+                    maxLength: 8192
                     type: string
                   truncated:
-                    description: Truncated is how many entries are marked truncated.
+                    description: truncated is how many entries are marked truncated.
                     format: int32
+                    maximum: 2147483647
+                    minimum: 0
                     type: integer
                   unlisted:
-                    description: Unlisted is a lower bound for the number of parts
+                    description: unlisted is a lower bound for the number of parts
                       without an entry.
                     format: int64
+                    maximum: 9007199254740991
+                    minimum: 0
                     type: integer
                 type: object
               phase:
-                description: Phase summarizes the state of the message and its task.
+                description: phase summarizes the state of the message and its task.
                 enum:
                 - Pending
                 - Sending
@@ -931,18 +985,19 @@ spec:
                 - Unknown
                 type: string
               question:
-                description: Question is a preview of the open question, shortened
-                  in the middle to 1 KiB. All of it is in questions.
+                description: question is a preview of the open question, shortened
+                  in the middle to 1 KiB. All of it is in status.questions.
+                maxLength: 4096
                 type: string
               questions:
-                description: Questions are the last 20 questions of the task, the
+                description: questions are the last 20 questions of the task, the
                   oldest first.
                 items:
                   description: Question is one request of the agent for input or credentials.
                   properties:
                     artifacts:
                       description: |-
-                        Artifacts lists each part of the agent's artifacts and of the accompanying message. Consecutive unnamed pieces of
+                        artifacts lists each part of the agent's artifacts and of the accompanying message. Consecutive unnamed pieces of
                         plain text or Markdown are joined. Any metadata and descriptions are in the last entry, metadata.json. If there
                         are more parts than the status can list, the last entry is more.zip, which has the rest.
                       items:
@@ -950,27 +1005,29 @@ spec:
                           Its content is in one of text, configMapRef and chunks.
                         properties:
                           artifactId:
-                            description: ArtifactID is the agent's id of the artifact.
+                            description: artifactId is the agent's id of the artifact.
                               It is absent for a part of a message.
+                            maxLength: 1024
                             type: string
                           chunks:
-                            description: Chunks are the pieces, in order, of content
+                            description: chunks are the pieces, in order, of content
                               that is too large for one ConfigMap.
                             items:
                               description: ArtifactChunk is a piece of an artifact's
                                 content.
                               properties:
                                 configMapRef:
-                                  description: 'ConfigMapRef names the piece: in data
+                                  description: 'configMapRef names the piece: in data
                                     for text, in binaryData otherwise.'
                                   properties:
                                     key:
-                                      description: Key in the object.
+                                      description: key is the key in that object.
                                       maxLength: 253
                                       minLength: 1
                                       type: string
                                     name:
-                                      description: Name of the object.
+                                      description: name is the name of the ConfigMap
+                                        or Secret.
                                       maxLength: 253
                                       minLength: 1
                                       type: string
@@ -979,32 +1036,37 @@ spec:
                                   - name
                                   type: object
                                 digest:
-                                  description: 'Digest is the SHA-256 of the piece,
+                                  description: 'digest is the SHA-256 of the piece,
                                     as sha256: and 64 hexadecimal digits.'
+                                  maxLength: 128
                                   type: string
                                 size:
-                                  description: Size of the piece in bytes.
+                                  description: size is the size of the piece in bytes.
                                   format: int64
+                                  maximum: 9007199254740991
+                                  minimum: 0
                                   type: integer
                               required:
                               - configMapRef
                               - digest
                               - size
                               type: object
+                            maxItems: 16
                             type: array
                             x-kubernetes-list-type: atomic
                           configMapRef:
-                            description: ConfigMapRef names the ConfigMap and key
+                            description: configMapRef names the ConfigMap and key
                               that hold the content. Parts with the same content share
                               them.
                             properties:
                               key:
-                                description: Key in the object.
+                                description: key is the key in that object.
                                 maxLength: 253
                                 minLength: 1
                                 type: string
                               name:
-                                description: Name of the object.
+                                description: name is the name of the ConfigMap or
+                                  Secret.
                                 maxLength: 253
                                 minLength: 1
                                 type: string
@@ -1013,138 +1075,166 @@ spec:
                             - name
                             type: object
                           digest:
-                            description: 'Digest is the SHA-256 of the content, as
+                            description: 'digest is the SHA-256 of the content, as
                               sha256: and 64 hexadecimal digits.'
+                            maxLength: 128
                             type: string
                           mediaType:
-                            description: MediaType of the part.
+                            description: mediaType is the media type of the part.
+                            maxLength: 256
                             type: string
                           name:
-                            description: Name is unique in the list and safe as a
+                            description: name is unique in the list and safe as a
                               file name. It derives from the part's filename or the
                               artifact's name.
+                            maxLength: 253
                             type: string
                           size:
-                            description: Size of the content in bytes.
+                            description: size is the size of the content in bytes.
                             format: int64
+                            maximum: 9007199254740991
+                            minimum: 0
                             type: integer
                           text:
-                            description: Text is the content if it is a small text.
+                            description: text is the content if it is a small text.
                               If truncated is true it is only the beginning.
+                            maxLength: 262144
                             type: string
                           title:
-                            description: Title is the agent's name for the part, if
+                            description: title is the agent's name for the part, if
                               it has characters that aren't allowed in name.
+                            maxLength: 1024
                             type: string
                           truncated:
-                            description: Truncated is true if the cluster doesn't
-                              have the complete content. OmittedArtifacts says how
+                            description: truncated is true if the cluster doesn't
+                              have the complete content. omittedArtifacts says how
                               to get it.
                             type: boolean
                           url:
-                            description: URL of the content, if the agent returned
-                              a link. The operator doesn't follow it.
+                            description: url is where the content is, if the agent
+                              returned a link. The operator doesn't follow it.
+                            maxLength: 16384
                             type: string
                         required:
                         - name
                         type: object
+                      maxItems: 4096
                       type: array
                       x-kubernetes-list-map-keys:
                       - name
                       x-kubernetes-list-type: map
                     digest:
-                      description: Digest covers the task's id, the number and the
+                      description: digest covers the task's id, the number and the
                         content, but not the query of a link. See spec.continues.digest.
+                      maxLength: 128
                       type: string
                     fingerprint:
-                      description: Fingerprint tells this question from the next one.
+                      description: fingerprint tells this question from the next one.
                       properties:
                         artifacts:
-                          description: Artifacts is the SHA-256 of the artifacts that
+                          description: artifacts is the SHA-256 of the artifacts that
                             came with the question.
+                          maxLength: 128
                           type: string
                         message:
-                          description: Message is the SHA-256 of that message's parts.
+                          description: message is the SHA-256 of that message's parts.
+                          maxLength: 128
                           type: string
                         messageId:
-                          description: MessageID is the agent's id of the message
+                          description: messageId is the agent's id of the message
                             that asks.
+                          maxLength: 1024
                           type: string
                       type: object
                     number:
-                      description: Number of the question, from 1.
+                      description: number is the question's position in its task,
+                        from 1.
                       format: int32
+                      maximum: 2147483647
+                      minimum: 0
                       type: integer
                     omittedArtifacts:
-                      description: OmittedArtifacts describes missing results. It
+                      description: omittedArtifacts describes missing results. It
                         is absent if they are complete.
                       properties:
                         fetch:
                           description: |-
-                            Fetch is the request for the complete task: method, URL and body. Add credentials and, for A2A 1.0, the header
+                            fetch is the request for the complete task: method, URL and body. Add credentials and, for A2A 1.0, the header
                             A2A-Version: 1.0. It is absent without a task, and for another namespace's RemoteAgent.
+                          maxLength: 16384
                           type: string
                         message:
-                          description: Message gives the cause.
+                          description: message gives the cause.
+                          maxLength: 8192
                           type: string
                         truncated:
-                          description: Truncated is how many entries are marked truncated.
+                          description: truncated is how many entries are marked truncated.
                           format: int32
+                          maximum: 2147483647
+                          minimum: 0
                           type: integer
                         unlisted:
-                          description: Unlisted is a lower bound for the number of
+                          description: unlisted is a lower bound for the number of
                             parts without an entry.
                           format: int64
+                          maximum: 9007199254740991
+                          minimum: 0
                           type: integer
                       type: object
                     preview:
-                      description: Preview is the question's text, shortened in the
+                      description: preview is the question's text, shortened in the
                         middle to 1 KiB.
+                      maxLength: 4096
                       type: string
                     repeated:
                       description: |-
-                        Repeated is true if the task still asked the previous question 30 seconds after it accepted the reply. The agent may
-                        only be slow, so the operator sends only a reply that has this question's digest.
+                        repeated is true if the task still asked the previous question 30 seconds after it accepted the reply. The agent
+                        may only be slow, so the operator sends only a reply that has this question's digest.
                       type: boolean
                     reply:
-                      description: Reply is the reply that claimed the question last.
+                      description: reply is the reply that claimed the question last.
                       properties:
                         author:
-                          description: Author of the Delegation.
+                          description: author is that Delegation's spec.author.
+                          maxLength: 512
                           type: string
                         name:
-                          description: Name of the Delegation.
+                          description: name is the name of the Delegation that replies.
+                          maxLength: 253
                           type: string
                         preview:
-                          description: Preview is the beginning of the text or data
+                          description: preview is the beginning of the text or data
                             in the reply's spec, at most 256 bytes. It never shows
                             a valueFrom.
+                          maxLength: 1024
                           type: string
                         time:
                           description: |-
-                            Time is when the operator learned that the agent has accepted the reply. Until then it is absent, and the claim
+                            time is when the operator learned that the agent has accepted the reply. Until then it is absent, and the claim
                             ends if the reply finishes or is deleted.
                           format: date-time
                           type: string
                         uid:
-                          description: UID of the Delegation.
+                          description: uid is the UID of that Delegation.
+                          maxLength: 128
                           type: string
                       required:
                       - name
                       - uid
                       type: object
                     time:
-                      description: Time at which the operator first saw the question.
+                      description: time is when the operator first saw the question.
                       format: date-time
                       type: string
                   required:
                   - number
                   - time
                   type: object
+                maxItems: 64
                 type: array
                 x-kubernetes-list-type: atomic
               recoveredBy:
-                description: RecoveredBy says how the operator found the task after
+                description: recoveredBy says how the operator found the task after
                   the first response was lost.
                 enum:
                 - Replay
@@ -1153,43 +1243,49 @@ spec:
                 type: string
               result:
                 description: |-
-                  Result is the main result: the last text that the work has produced. It is absent if there is no text, and if the
+                  result is the main result: the last text that the work has produced. It is absent if there is no text, and if the
                   task has ended without completing.
                 properties:
                   artifact:
-                    description: Artifact is the name of the result in status.artifacts.
+                    description: artifact is the name of the result in status.artifacts.
+                    maxLength: 253
                     type: string
                   preview:
-                    description: Preview is the beginning of the result, at most 1
+                    description: preview is the beginning of the result, at most 1
                       KiB. It is absent if spec.output.store is None.
+                    maxLength: 4096
                     type: string
                 required:
                 - artifact
                 type: object
               retryHistory:
-                description: RetryHistory says how the job had ended before each of
+                description: retryHistory says how the job had ended before each of
                   its last 100 retries, the oldest first.
                 items:
                   description: RetryRecord says how a job had ended before a retry.
                   properties:
                     message:
-                      description: Message is the beginning of what the agent said
-                        about the task's end, or else of the last error; at most 256
+                      description: |-
+                        message is the beginning of what the agent said about the task's end, or else of the last error; at most 256
                         bytes.
+                      maxLength: 1024
                       type: string
                     messageId:
-                      description: MessageID is the id under which the message was
+                      description: messageId is the id under which the message was
                         sent.
+                      maxLength: 512
                       type: string
                     reason:
-                      description: Reason is the reason with which the job had ended.
+                      description: reason is the reason with which the job had ended.
+                      maxLength: 1024
                       type: string
                     taskId:
-                      description: TaskID is the agent's id of the task; absent if
+                      description: taskId is the agent's id of the task; absent if
                         the agent made none.
+                      maxLength: 1024
                       type: string
                     time:
-                      description: Time is when the retry began.
+                      description: time is when the retry began.
                       format: date-time
                       type: string
                   required:
@@ -1197,34 +1293,38 @@ spec:
                   - reason
                   - time
                   type: object
+                maxItems: 256
                 type: array
                 x-kubernetes-list-type: atomic
               startTime:
-                description: StartTime is when the operator learned that the agent
+                description: startTime is when the operator learned that the agent
                   has the message.
                 format: date-time
                 type: string
               state:
-                description: State is the task's A2A state, such as TASK_STATE_WORKING.
+                description: state is the task's A2A state, such as TASK_STATE_WORKING.
                   A reply keeps the state in which it was accepted.
+                maxLength: 256
                 type: string
               stateMessage:
                 description: |-
-                  StateMessage is a preview of the message that the agent sent with that state, at most 1 KiB. While the task asks,
-                  that message is in question instead.
+                  stateMessage is a preview of the message that the agent sent with that state, at most 1 KiB. While the task asks,
+                  that message is in status.question instead.
+                maxLength: 4096
                 type: string
               stateTime:
-                description: StateTime is the agent's timestamp of the state, if it
+                description: stateTime is the agent's timestamp of the state, if it
                   gives one.
                 format: date-time
                 type: string
               taskId:
-                description: TaskID is the agent's id of the task. Only a retry changes
+                description: taskId is the agent's id of the task. Only a retry changes
                   it.
+                maxLength: 1024
                 type: string
               taskMetadata:
                 description: |-
-                  TaskMetadata is the metadata that the agent gave the task, such as token counts and costs. Above 8 KiB only the
+                  taskMetadata is the metadata that the agent gave the task, such as token counts and costs. Above 8 KiB only the
                   smallest members are kept, and its member "truncated" is true.
                 type: object
                 x-kubernetes-preserve-unknown-fields: true

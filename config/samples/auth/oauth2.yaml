@@ -8,7 +8,7 @@ spec:
   authentication:
     oauth2:
       tokenURL: https://login.example.com/oauth2/token
-      clientID: delegation-operator
+      clientId: delegation-operator
       clientSecretRef:
         name: oauth2
         key: client-secret

@@ -73,14 +73,13 @@ spec:
           metadata:
             type: object
           spec:
-            description: DelegationScheduleSpec says when to create Delegations, and
-              from which template.
+            description: spec says when to create Delegations, and from which template.
             properties:
               concurrencyPolicy:
                 default: Allow
                 description: |-
-                  ConcurrencyPolicy applies if a run is due while another is active, which includes asking and Unknown. Allow starts
-                  it. Forbid waits for the other run. Replace cancels the other run and waits for its end.
+                  concurrencyPolicy applies if a run is due while another is active, which includes asking and Unknown. Allow
+                  starts it. Forbid waits for the other run. Replace cancels the other run and waits for its end.
                 enum:
                 - Allow
                 - Forbid
@@ -88,7 +87,7 @@ spec:
                 type: string
               failedRunsHistoryLimit:
                 default: 1
-                description: FailedRunsHistoryLimit is how many other finished runs
+                description: failedRunsHistoryLimit is how many other finished runs
                   are kept. Unknown runs are kept until they are abandoned.
                 format: int32
                 maximum: 1000
@@ -96,14 +95,14 @@ spec:
                 type: integer
               messageIdQualifier:
                 description: |-
-                  MessageIDQualifier is added to the runs' messageIds, NAMESPACE/NAME/TIME. Set it if two clusters run this schedule
-                  at one agent and each needs its own tasks. It is immutable.
+                  messageIdQualifier is added to the runs' messageIds, NAMESPACE/NAME/TIME. Set it if two clusters run this
+                  schedule at one agent and each needs its own tasks. It is immutable.
                 maxLength: 48
                 minLength: 1
                 pattern: ^[A-Za-z0-9]([A-Za-z0-9._-]*[A-Za-z0-9])?$
                 type: string
               schedule:
-                description: Schedule has cron's five fields, or is @hourly, @daily,
+                description: schedule has cron's five fields, or is @hourly, @daily,
                   @weekly, @monthly or @yearly.
                 maxLength: 256
                 minLength: 1
@@ -116,7 +115,7 @@ spec:
                     +[0-9A-Za-z*?/,-]+){4})$')
               startingDeadlineSeconds:
                 description: |-
-                  StartingDeadlineSeconds is how late a run may start; no limit if absent. Of several late runs only the latest
+                  startingDeadlineSeconds is how late a run may start; no limit if absent. Of several late runs only the latest
                   starts. No run starts for a time before the schedule was created.
                 format: int64
                 maximum: 315360000
@@ -124,53 +123,60 @@ spec:
                 type: integer
               successfulRunsHistoryLimit:
                 default: 3
-                description: SuccessfulRunsHistoryLimit is how many Completed runs
+                description: successfulRunsHistoryLimit is how many Completed runs
                   are kept. The latest run is always kept.
                 format: int32
                 maximum: 1000
                 minimum: 0
                 type: integer
               suspend:
-                description: Suspend stops new runs. After it is unset, the latest
+                description: suspend stops new runs. After it is unset, the latest
                   due run starts, subject to startingDeadlineSeconds.
                 type: boolean
               template:
                 description: |-
-                  Template describes the runs. A change applies to later runs only. In text and data parts,
+                  template describes the runs. A change applies to later runs only. In text and data parts,
                   `{{ .ScheduledTime }}` and `{{ .ScheduledTime.Format "2006-01-02" }}` become the run's time in timeZone.
                   Other braces are sent unchanged.
                 properties:
                   metadata:
-                    description: Metadata of the runs. The operator adds its own.
+                    description: metadata has the labels and annotations of the runs.
+                      The operator adds its own.
                     properties:
                       annotations:
                         additionalProperties:
                           type: string
-                        description: Annotations of the runs. The prefix a2a.delegation.dev
-                          is reserved for the operator.
+                        description: annotations are added to each run. The prefix
+                          a2a.delegation.dev is reserved for the operator.
                         maxProperties: 64
                         type: object
                         x-kubernetes-validations:
                         - message: annotations that begin with a2a.delegation.dev/
                             are the operator's
                           rule: self.all(k, !k.startsWith('a2a.delegation.dev/'))
+                        - message: an annotation's key must have at most 317 characters,
+                            and its value at most 262144
+                          rule: self.all(k, size(k) <= 317 && size(self[k]) <= 262144)
                       labels:
                         additionalProperties:
                           type: string
-                        description: Labels of the runs.
+                        description: labels are added to each run.
                         maxProperties: 64
                         type: object
                         x-kubernetes-validations:
                         - message: the label a2a.delegation.dev/schedule is the operator's
                           rule: '!(''a2a.delegation.dev/schedule'' in self)'
+                        - message: a label's key must have at most 317 characters,
+                            and its value at most 63
+                          rule: self.all(k, size(k) <= 317 && size(self[k]) <= 63)
                     type: object
                   spec:
                     description: |-
-                      Spec of the runs. It has the fields of a Delegation's spec, except those that are about one particular message.
-                      The messageId derives from the schedule and the time.
+                      spec is the spec of each run. It has the fields of a Delegation's spec, except those that are about one
+                      particular message. The messageId derives from the schedule and the time.
                     properties:
                       acceptedOutputModes:
-                        description: AcceptedOutputModes are the media types wanted
+                        description: acceptedOutputModes are the media types wanted
                           for results; any if absent. They are immutable.
                         items:
                           maxLength: 128
@@ -182,26 +188,26 @@ spec:
                         x-kubernetes-list-type: atomic
                       activeDeadlineSeconds:
                         description: |-
-                          ActiveDeadlineSeconds limits each task's time from status.startTime. After it the operator cancels the task. If the
-                          task still runs a minute later, the Delegation is Failed.
+                          activeDeadlineSeconds limits each task's time from status.startTime. After it the operator cancels the task. If
+                          the task still runs a minute later, the Delegation is Failed.
                         format: int64
                         maximum: 315360000
                         minimum: 1
                         type: integer
                       agentRef:
-                        description: AgentRef names the RemoteAgent that receives
+                        description: agentRef names the RemoteAgent that receives
                           the message. It is immutable.
                         properties:
                           name:
-                            description: Name of the RemoteAgent.
+                            description: name is the name of the RemoteAgent.
                             maxLength: 253
                             minLength: 1
                             pattern: ^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$
                             type: string
                           namespace:
-                            description: Namespace of the RemoteAgent; the Delegation's
-                              by default. Another namespace's RemoteAgent must allow
-                              this one.
+                            description: |-
+                              namespace is the namespace of the RemoteAgent; the Delegation's by default. Another namespace's RemoteAgent must
+                              allow this one.
                             maxLength: 63
                             minLength: 1
                             pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
@@ -211,15 +217,15 @@ spec:
                         type: object
                       author:
                         description: |-
-                          Author is the creating user, as kubectl auth whoami shows it; an admission policy refuses other names. It is
+                          author is the creating user, as kubectl auth whoami shows it; an admission policy refuses other names. It is
                           immutable. The agent receives it in the message's metadata, as https://a2a.delegation.dev/author.
                         maxLength: 512
                         minLength: 1
                         type: string
                       contextId:
                         description: |-
-                          ContextID names the conversation. It defaults to the context of the continued or refined task, or else to a
-                          UUID that derives from the namespace and the messageId. At a RemoteAgent of another namespace, the operator sends a
+                          contextId names the conversation. It defaults to the context of the continued or refined task, or else to a UUID
+                          that derives from the namespace and the messageId. At a RemoteAgent of another namespace, the operator sends a
                           UUID that derives from the namespace and this value. It is immutable once set.
                         maxLength: 256
                         minLength: 1
@@ -228,8 +234,8 @@ spec:
                       deletionPolicy:
                         default: Cancel
                         description: |-
-                          DeletionPolicy says what deletion does to the task: Cancel cancels it, Orphan lets it run. Deletion waits 5 minutes
-                          at most. Deleting a reply cancels nothing.
+                          deletionPolicy says what deletion does to the task: Cancel cancels it, Orphan lets it run. Deletion waits 5
+                          minutes at most. Deleting a reply cancels nothing.
                         enum:
                         - Cancel
                         - Orphan
@@ -237,8 +243,9 @@ spec:
                       deliveryDeadline:
                         default: 72h
                         description: |-
-                          DeliveryDeadline limits delivery, counted from the creation or from the start of a retry, including time spent
+                          deliveryDeadline limits delivery, counted from the creation or from the start of a retry, including time spent
                           suspended or waiting. After it the Delegation is Undelivered, or Unknown if the agent may have the message.
+                        maxLength: 64
                         type: string
                         x-kubernetes-validations:
                         - message: deliveryDeadline must be at least 1s, in hours,
@@ -246,11 +253,11 @@ spec:
                           rule: self.matches('^([0-9]+([.][0-9]+)?(ns|us|µs|ms|s|m|h))+$')
                             && duration(self) >= duration('1s')
                       message:
-                        description: 'Message is the content: at most 1 MiB in the
+                        description: 'message is the content: at most 1 MiB in the
                           manifest, and 8 MiB with valueFrom. It is immutable.'
                         properties:
                           extensions:
-                            description: Extensions are the URIs of the protocol extensions
+                            description: extensions are the URIs of the protocol extensions
                               that the message uses.
                             items:
                               maxLength: 512
@@ -261,73 +268,75 @@ spec:
                             type: array
                             x-kubernetes-list-type: atomic
                           metadata:
-                            description: Metadata is sent as the message's metadata.
+                            description: metadata is sent as the message's metadata.
                               Prefer URIs as keys.
                             type: object
                             x-kubernetes-preserve-unknown-fields: true
                           parts:
-                            description: Parts are the content, in order.
+                            description: parts are the content, in order.
                             items:
                               description: Part is one piece of content (A2A 1.0,
                                 section 4.1.6). Exactly one of text, data, url, raw
                                 and valueFrom is set.
                               properties:
                                 data:
-                                  description: Data is a JSON object. The API server
+                                  description: data is a JSON object. The API server
                                     rounds numbers to 64 bits, so write longer ones
                                     as strings.
                                   type: object
                                   x-kubernetes-preserve-unknown-fields: true
                                 filename:
-                                  description: Filename of the content.
+                                  description: filename is the file name of the content.
                                   maxLength: 256
                                   minLength: 1
                                   type: string
                                 mediaType:
-                                  description: MediaType of the content, such as text/csv.
+                                  description: mediaType is the media type of the
+                                    content, such as text/csv.
                                   maxLength: 128
                                   minLength: 1
                                   type: string
                                 metadata:
-                                  description: Metadata is sent as the part's metadata.
+                                  description: metadata is sent as the part's metadata.
                                   type: object
                                   x-kubernetes-preserve-unknown-fields: true
                                 raw:
-                                  description: Raw is binary content, in base64.
+                                  description: raw is binary content, in base64.
                                   format: byte
                                   maxLength: 393216
                                   minLength: 1
                                   type: string
                                 text:
-                                  description: Text is plain text.
+                                  description: text is plain text.
                                   maxLength: 262144
                                   type: string
                                 url:
-                                  description: URL points at the content. The agent
+                                  description: url points at the content. The agent
                                     fetches it; the operator never does.
                                   maxLength: 4096
                                   pattern: '^[a-zA-Z][a-zA-Z0-9+.-]*:'
                                   type: string
                                 valueFrom:
                                   description: |-
-                                    ValueFrom takes the content from an object in the same namespace. UTF-8 is sent as text unless it has a binary
-                                    format, such as PDF. If the content changes between attempts, the Delegation stops: InputChanged.
+                                    valueFrom takes the content from an object in the same namespace. UTF-8 is sent as text unless it has a binary
+                                    format, such as PDF. If the content changes between attempts, the Delegation stops with the reason InputChanged.
                                   properties:
                                     artifactRef:
                                       description: |-
-                                        ArtifactRef takes a result of another Delegation, with its media type and its name as the filename. The message
+                                        artifactRef takes a result of another Delegation, with its media type and its name as the filename. The message
                                         waits until that Delegation completes. If that Delegation has failed, the message waits for a retry until its own
                                         deliveryDeadline. If that Delegation was canceled, the message is Rejected with the reason InvalidReference.
                                       properties:
                                         delegation:
-                                          description: Delegation that produces the
-                                            result.
+                                          description: delegation names the Delegation
+                                            that produces the result.
                                           maxLength: 253
                                           minLength: 1
                                           pattern: ^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$
                                           type: string
                                         name:
-                                          description: Name of the result in status.artifacts.
+                                          description: name is the name of the result
+                                            in that Delegation's status.artifacts.
                                           maxLength: 253
                                           minLength: 1
                                           type: string
@@ -336,16 +345,17 @@ spec:
                                       - name
                                       type: object
                                     configMapKeyRef:
-                                      description: ConfigMapKeyRef takes one key of
+                                      description: configMapKeyRef takes one key of
                                         a ConfigMap.
                                       properties:
                                         key:
-                                          description: Key in the object.
+                                          description: key is the key in that object.
                                           maxLength: 253
                                           minLength: 1
                                           type: string
                                         name:
-                                          description: Name of the object.
+                                          description: name is the name of the ConfigMap
+                                            or Secret.
                                           maxLength: 253
                                           minLength: 1
                                           type: string
@@ -354,16 +364,17 @@ spec:
                                       - name
                                       type: object
                                     secretKeyRef:
-                                      description: SecretKeyRef takes one key of a
+                                      description: secretKeyRef takes one key of a
                                         Secret.
                                       properties:
                                         key:
-                                          description: Key in the object.
+                                          description: key is the key in that object.
                                           maxLength: 253
                                           minLength: 1
                                           type: string
                                         name:
-                                          description: Name of the object.
+                                          description: name is the name of the ConfigMap
+                                            or Secret.
                                           maxLength: 253
                                           minLength: 1
                                           type: string
@@ -393,21 +404,21 @@ spec:
                       onUnknown:
                         default: Escalate
                         description: |-
-                          OnUnknown says what happens if an attempt's outcome can't be determined. Escalate waits for a person. Resend sends
-                          the message again, up to five times; each time may create another task.
+                          onUnknown says what happens if an attempt's outcome can't be determined. Escalate waits for a person. Resend
+                          sends the message again, up to five times; each time may create another task.
                         enum:
                         - Escalate
                         - Resend
                         type: string
                       output:
                         default: {}
-                        description: Output says where results are stored.
+                        description: output says where results are stored.
                         properties:
                           store:
                             default: ConfigMap
                             description: |-
-                              Store is ConfigMap or None. ConfigMap keeps texts up to 2 KiB in the status, and about 3.5 MiB in
-                              ConfigMaps. None keeps only names, sizes, digests and links.
+                              store is ConfigMap or None. ConfigMap keeps texts up to 2 KiB in the status, and about 3.5 MiB of other content
+                              in ConfigMaps. None keeps only names, sizes, digests and links.
                             enum:
                             - ConfigMap
                             - None
@@ -415,14 +426,14 @@ spec:
                         type: object
                       refines:
                         description: |-
-                          Refines names Delegations to follow up. The message waits until they finish, however they end. It starts a new task
-                          in the context of the first, with their tasks as referenceTaskIds.
+                          refines names Delegations to follow up. The message waits until they finish, however they end. It starts a new
+                          task in the context of the first, with their tasks as referenceTaskIds.
                         items:
                           description: DelegationReference names a Delegation in the
                             same namespace.
                           properties:
                             name:
-                              description: Name of the Delegation.
+                              description: name is the name of the Delegation.
                               maxLength: 253
                               minLength: 1
                               pattern: ^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$
@@ -439,13 +450,14 @@ spec:
                           rule: self.all(a, self.exists_one(b, b.name == a.name))
                       retry:
                         description: |-
-                          Retry runs the job again if the agent reports its task as failed. The Delegation is Pending in between, and Failed
-                          only after the last retry. Changing it doesn't restart a Delegation that has finished.
+                          retry runs the job again if the agent reports its task as failed. The Delegation is Pending in between, and
+                          Failed only after the last retry. Changing it doesn't restart a Delegation that has finished.
                         properties:
                           backoff:
                             default: 30s
-                            description: Backoff is the pause before each retry, as
+                            description: backoff is the pause before each retry, as
                               a Go duration.
+                            maxLength: 64
                             type: string
                             x-kubernetes-validations:
                             - message: backoff must be at least 1s, in hours, minutes
@@ -453,7 +465,7 @@ spec:
                               rule: self.matches('^([0-9]+([.][0-9]+)?(ns|us|µs|ms|s|m|h))+$')
                                 && duration(self) >= duration('1s')
                           limit:
-                            description: Limit is how many tasks may follow the first
+                            description: limit is how many tasks may follow the first
                               one. The tasks of requested retries count too.
                             format: int32
                             maximum: 100
@@ -463,14 +475,15 @@ spec:
                         - limit
                         type: object
                       suspend:
-                        description: Suspend delays the first attempt of the job and
+                        description: suspend delays the first attempt of the job and
                           of each retry. It has no effect on a message that was attempted.
                         type: boolean
                       ttlSecondsAfterFinished:
                         description: |-
-                          TTLSecondsAfterFinished is how long a finished or abandoned Delegation is kept; forever if absent. Don't set it in
-                          manifests kept in Git: the next sync would create the Delegation again.
+                          ttlSecondsAfterFinished is how long a finished or abandoned Delegation is kept; forever if absent. Don't set it
+                          in manifests kept in Git: the next sync would create the Delegation again.
                         format: int32
+                        maximum: 2147483647
                         minimum: 0
                         type: integer
                     required:
@@ -488,7 +501,7 @@ spec:
                 type: object
               timeZone:
                 description: |-
-                  TimeZone is an IANA name, such as Europe/Berlin; UTC if absent. A time that a clock change repeats runs twice. A
+                  timeZone is an IANA name, such as Europe/Berlin; UTC if absent. A time that a clock change repeats runs twice. A
                   skipped time runs at the end of the gap, unless another run follows within an hour.
                 maxLength: 64
                 minLength: 1
@@ -511,29 +524,33 @@ spec:
           status:
             default:
               observedGeneration: -1
-            description: DelegationScheduleStatus is the observed state of a schedule.
+            description: status says which runs are active, and when the last one
+              and the next one are due.
             properties:
               active:
-                description: Active lists up to 100 unfinished runs, oldest first.
+                description: active lists up to 100 unfinished runs, oldest first.
                 items:
                   description: ActiveRun names a run that is not finished.
                   properties:
                     name:
-                      description: Name of the Delegation.
+                      description: name is the name of the Delegation.
+                      maxLength: 253
                       type: string
                     uid:
-                      description: UID of the Delegation.
+                      description: uid is the UID of the Delegation.
+                      maxLength: 128
                       type: string
                   required:
                   - name
                   - uid
                   type: object
+                maxItems: 256
                 type: array
                 x-kubernetes-list-map-keys:
                 - name
                 x-kubernetes-list-type: map
               conditions:
-                description: Conditions are kstatus's Ready, Reconciling and Stalled.
+                description: conditions are kstatus's Ready, Reconciling and Stalled.
                   Ready means that runs start, not that they succeed.
                 items:
                   description: Condition contains details for one aspect of the current
@@ -589,36 +606,40 @@ spec:
                   - status
                   - type
                   type: object
+                maxItems: 32
                 type: array
                 x-kubernetes-list-map-keys:
                 - type
                 x-kubernetes-list-type: map
               lastMissedTime:
-                description: LastMissedTime is the latest scheduled time whose run
+                description: lastMissedTime is the latest scheduled time whose run
                   was skipped.
                 format: date-time
                 type: string
               lastScheduleTime:
-                description: LastScheduleTime is the scheduled time of the latest
+                description: lastScheduleTime is the scheduled time of the latest
                   run. No further run starts for this or an earlier time.
                 format: date-time
                 type: string
               lastSuccessfulTime:
-                description: LastSuccessfulTime is when a run last completed.
+                description: lastSuccessfulTime is when a run last completed.
                 format: date-time
                 type: string
               nextLocalTime:
-                description: NextLocalTime is nextScheduleTime in the schedule's time
+                description: nextLocalTime is nextScheduleTime in the schedule's time
                   zone, such as 2026-12-24T02:30:00+01:00.
+                maxLength: 64
                 type: string
               nextScheduleTime:
-                description: NextScheduleTime is when the next run is due, if any.
+                description: nextScheduleTime is when the next run is due, if any.
                 format: date-time
                 type: string
               observedGeneration:
-                description: ObservedGeneration is the generation that this status
+                description: observedGeneration is the generation that this status
                   describes; -1 at first.
                 format: int64
+                maximum: 9007199254740991
+                minimum: -1
                 type: integer
             type: object
         required:

@@ -68,16 +68,17 @@ spec:
           metadata:
             type: object
           spec:
-            description: RemoteAgentSpec describes an agent.
+            description: spec says where the agent is, how to authenticate to it,
+              and what its owner guarantees.
             properties:
               allowedNamespaces:
                 default: {}
-                description: AllowedNamespaces selects the other namespaces that may
+                description: allowedNamespaces selects the other namespaces that may
                   use this RemoteAgent.
                 properties:
                   from:
                     default: Same
-                    description: From is Same, All or Selector. The RemoteAgent's
+                    description: from is Same, All or Selector. The RemoteAgent's
                       own namespace is always allowed.
                     enum:
                     - Same
@@ -85,7 +86,7 @@ spec:
                     - Selector
                     type: string
                   selector:
-                    description: Selector matches the labels of namespaces. An empty
+                    description: selector matches the labels of namespaces. An empty
                       one matches all.
                     properties:
                       matchExpressions:
@@ -131,21 +132,26 @@ spec:
                         type: object
                     type: object
                     x-kubernetes-map-type: atomic
+                    x-kubernetes-validations:
+                    - message: selector must have at most 64 matchLabels and 64 matchExpressions
+                      rule: (!has(self.matchLabels) || size(self.matchLabels) <= 64)
+                        && (!has(self.matchExpressions) || size(self.matchExpressions)
+                        <= 64)
                 type: object
                 x-kubernetes-validations:
                 - message: 'selector goes with from: Selector, and only with it: set
                     both, or remove selector'
                   rule: (has(self.from) && self.from == 'Selector') == has(self.selector)
               authentication:
-                description: Authentication configures the credentials that the operator
+                description: authentication configures the credentials that the operator
                   sends to the agent.
                 properties:
                   apiKey:
-                    description: APIKey sends a key in a header.
+                    description: apiKey sends a key in a header.
                     properties:
                       header:
-                        description: Header that carries the key. It must not be a
-                          header that the protocol sets.
+                        description: header is the HTTP header that carries the key.
+                          It must not be a header that the protocol sets.
                         maxLength: 128
                         minLength: 1
                         type: string
@@ -157,16 +163,16 @@ spec:
                             header that the agent expects its key in, such as X-API-Key'
                           rule: '!self.matches(''(?i)^(accept|accept-encoding|connection|content-.*|cookie|date|expect|forwarded|grpc-.*|host|idempotency-key|keep-alive|proxy-.*|te|trailer|transfer-encoding|upgrade|user-agent|via|x-forwarded-.*|(x-)?a2a-.*)$'')'
                       secretRef:
-                        description: SecretRef names the API key. Surrounding whitespace
+                        description: secretRef names the API key. Surrounding whitespace
                           is ignored.
                         properties:
                           key:
-                            description: Key in the object.
+                            description: key is the key in that object.
                             maxLength: 253
                             minLength: 1
                             type: string
                           name:
-                            description: Name of the object.
+                            description: name is the name of the ConfigMap or Secret.
                             maxLength: 253
                             minLength: 1
                             type: string
@@ -179,15 +185,15 @@ spec:
                     - secretRef
                     type: object
                   basic:
-                    description: 'Basic sends a user name and a password as Authorization:
+                    description: 'basic sends a user name and a password as Authorization:
                       Basic (RFC 7617).'
                     properties:
                       secretRef:
-                        description: SecretRef names a Secret with the keys username
+                        description: secretRef names a Secret with the keys username
                           and password.
                         properties:
                           name:
-                            description: Name of the Secret.
+                            description: name is the name of the Secret.
                             maxLength: 253
                             minLength: 1
                             type: string
@@ -198,20 +204,20 @@ spec:
                     - secretRef
                     type: object
                   bearer:
-                    description: 'Bearer sends a token as Authorization: Bearer (RFC
+                    description: 'bearer sends a token as Authorization: Bearer (RFC
                       6750).'
                     properties:
                       secretRef:
-                        description: SecretRef names the token. Surrounding whitespace
+                        description: secretRef names the token. Surrounding whitespace
                           is ignored.
                         properties:
                           key:
-                            description: Key in the object.
+                            description: key is the key in that object.
                             maxLength: 253
                             minLength: 1
                             type: string
                           name:
-                            description: Name of the object.
+                            description: name is the name of the ConfigMap or Secret.
                             maxLength: 253
                             minLength: 1
                             type: string
@@ -223,12 +229,13 @@ spec:
                     - secretRef
                     type: object
                   oauth2:
-                    description: 'OAuth2 gets a token by the client credentials grant
-                      (RFC 6749, section 4.4) and sends it as Authorization: Bearer.'
+                    description: |-
+                      oauth2 gets a token by the client credentials grant (RFC 6749, section 4.4) and sends it as Authorization:
+                      Bearer.
                     properties:
                       clientAuthentication:
                         default: Basic
-                        description: ClientAuthentication sends the client id and
+                        description: clientAuthentication sends the client id and
                           secret in the Authorization header (Basic) or in the body
                           (Post).
                         enum:
@@ -236,7 +243,7 @@ spec:
                         - Post
                         type: string
                       clientId:
-                        description: ClientID identifies the operator to the authorization
+                        description: clientId identifies the operator to the authorization
                           server.
                         maxLength: 256
                         minLength: 1
@@ -246,15 +253,15 @@ spec:
                             (RFC 6749, appendix A.1)
                           rule: self.matches('^[ -~]*$')
                       clientSecretRef:
-                        description: ClientSecretRef names the client secret.
+                        description: clientSecretRef names the client secret.
                         properties:
                           key:
-                            description: Key in the object.
+                            description: key is the key in that object.
                             maxLength: 253
                             minLength: 1
                             type: string
                           name:
-                            description: Name of the object.
+                            description: name is the name of the ConfigMap or Secret.
                             maxLength: 253
                             minLength: 1
                             type: string
@@ -263,8 +270,8 @@ spec:
                         - name
                         type: object
                       scopes:
-                        description: Scopes to request. If empty, the authorization
-                          server's default applies.
+                        description: scopes are the scopes to request. If empty, the
+                          authorization server's default applies.
                         items:
                           maxLength: 256
                           minLength: 1
@@ -278,7 +285,7 @@ spec:
                         type: array
                         x-kubernetes-list-type: atomic
                       tokenURL:
-                        description: TokenURL is the token endpoint. Redirects aren't
+                        description: tokenURL is the token endpoint. Redirects aren't
                           followed.
                         maxLength: 2048
                         type: string
@@ -294,11 +301,11 @@ spec:
                     - tokenURL
                     type: object
                   serviceAccountToken:
-                    description: 'ServiceAccountToken sends a ServiceAccount''s token
+                    description: 'serviceAccountToken sends a ServiceAccount''s token
                       as Authorization: Bearer.'
                     properties:
                       audience:
-                        description: Audience is the aud that the agent requires.
+                        description: audience is the aud that the agent requires.
                           The operator never sends a token that the API server would
                           accept.
                         maxLength: 1024
@@ -306,8 +313,9 @@ spec:
                         type: string
                       expiration:
                         default: 1h
-                        description: Expiration is the requested lifetime of a token.
+                        description: expiration is the requested lifetime of a token.
                           The API server may shorten it.
+                        maxLength: 64
                         type: string
                         x-kubernetes-validations:
                         - message: expiration must be from 10m, the least that Kubernetes
@@ -316,7 +324,7 @@ spec:
                             && duration(self) >= duration('10m') && duration(self)
                             <= duration('24h')
                       serviceAccountName:
-                        description: ServiceAccountName names the ServiceAccount,
+                        description: serviceAccountName names the ServiceAccount,
                           in the RemoteAgent's namespace.
                         maxLength: 253
                         type: string
@@ -337,7 +345,7 @@ spec:
                     has(self.serviceAccountToken)].filter(x, x).size() == 1'
               cardURL:
                 description: |-
-                  CardURL is the URL of the agent card, or a base URL with /.well-known/agent-card.json or agent.json. The operator
+                  cardURL is the URL of the agent card, or a base URL with /.well-known/agent-card.json or agent.json. The operator
                   reads the card every 10 minutes, without authentication. It prefers JSONRPC, then HTTP+JSON, GRPC, and A2A 0.3.
                 maxLength: 2048
                 type: string
@@ -348,13 +356,13 @@ spec:
                     && url(self).getHostname() != '' && !self.matches('^[a-z]+://[^/?#]*@')
               contract:
                 default: {}
-                description: Contract is what the agent's owner guarantees. A guarantee
+                description: contract is what the agent's owner guarantees. A guarantee
                   that the agent breaks can cause duplicate tasks.
                 properties:
                   contextId:
                     default: Client
                     description: |-
-                      ContextID says who chooses the contextId if a Delegation has none. With Client the operator does. With Server the
+                      contextId says who chooses the contextId if a Delegation has none. With Client the operator does. With Server the
                       agent does, and the operator looks up lost tasks by time.
                     enum:
                     - Client
@@ -362,11 +370,11 @@ spec:
                     type: string
                   deduplication:
                     description: |-
-                      Deduplication says whether the agent recognizes repeated messages. If absent, the card's message-deduplication
+                      deduplication says whether the agent recognizes repeated messages. If absent, the card's message-deduplication
                       extension decides; without that the mode is None.
                     properties:
                       mode:
-                        description: Mode is MessageID if copies of a message create
+                        description: mode is MessageID if copies of a message create
                           one task. The operator then resends after a lost response.
                         enum:
                         - None
@@ -374,8 +382,9 @@ spec:
                         type: string
                       retention:
                         default: 72h
-                        description: Retention is how long the agent remembers a messageId,
+                        description: retention is how long the agent remembers a messageId,
                           counted from the first attempt.
+                        maxLength: 64
                         type: string
                         x-kubernetes-validations:
                         - message: retention must be at least 1s, in hours, minutes
@@ -387,14 +396,14 @@ spec:
                     type: object
                   taskLookup:
                     default: {}
-                    description: TaskLookup says what ListTasks proves. A lookup needs
+                    description: taskLookup says what ListTasks proves. A lookup needs
                       A2A 1.x and tasks that show their history.
                     properties:
                       mode:
                         default: BestEffort
                         description: |-
-                          Mode says what follows if no task is found. With Authoritative the operator sends the message again. With BestEffort
-                          the Delegation is Unknown. None disables lookups.
+                          mode says what follows if no task is found. With Authoritative the operator sends the message again. With
+                          BestEffort the Delegation is Unknown. None disables lookups.
                         enum:
                         - None
                         - BestEffort
@@ -402,8 +411,9 @@ spec:
                         type: string
                       settle:
                         default: 60s
-                        description: Settle is how long after an attempt's deadline
+                        description: settle is how long after an attempt's deadline
                           its task may still appear in ListTasks.
+                        maxLength: 64
                         type: string
                         x-kubernetes-validations:
                         - message: settle must not be negative, in hours, minutes
@@ -414,12 +424,13 @@ spec:
                 type: object
               delivery:
                 default: {}
-                description: Delivery limits the calls to the agent.
+                description: delivery limits the calls to the agent.
                 properties:
                   attemptTimeout:
                     default: 30s
-                    description: AttemptTimeout limits one attempt, including the
+                    description: attemptTimeout limits one attempt, including the
                       response.
+                    maxLength: 64
                     type: string
                     x-kubernetes-validations:
                     - message: attemptTimeout must be from 100ms to 1h, in hours,
@@ -429,7 +440,7 @@ spec:
                         duration('1h')
                   maxInFlight:
                     default: 16
-                    description: MaxInFlight limits the concurrent calls to the agent
+                    description: maxInFlight limits the concurrent calls to the agent
                       and, separately, the open streams.
                     format: int32
                     maximum: 1000
@@ -437,7 +448,7 @@ spec:
                     type: integer
                   requestsPerSecond:
                     default: 50
-                    description: RequestsPerSecond limits the rate of calls. Polls
+                    description: requestsPerSecond limits the rate of calls. Polls
                       use at most half of it.
                     format: int32
                     maximum: 100000
@@ -445,11 +456,11 @@ spec:
                     type: integer
                 type: object
               fourEyes:
-                description: FourEyes rejects replies by the author of the work. Every
+                description: fourEyes rejects replies by the author of the work. Every
                   Delegation to this agent then needs spec.author.
                 type: boolean
               interfaces:
-                description: Interfaces replace the card. The operator uses the first
+                description: interfaces replace the card. The operator uses the first
                   one.
                 items:
                   description: AgentInterface is one endpoint of an agent (A2A 1.0,
@@ -457,8 +468,8 @@ spec:
                   properties:
                     protocolBinding:
                       default: JSONRPC
-                      description: ProtocolBinding of the endpoint. GRPC requires
-                        HTTP/2, also for http URLs.
+                      description: protocolBinding is JSONRPC, HTTP+JSON or GRPC.
+                        GRPC requires HTTP/2, also for http URLs.
                       enum:
                       - JSONRPC
                       - HTTP+JSON
@@ -466,18 +477,18 @@ spec:
                       type: string
                     protocolVersion:
                       default: "1.0"
-                      description: ProtocolVersion is 1.x, or 0.3 over JSONRPC. 0.3
+                      description: protocolVersion is 1.x, or 0.3 over JSONRPC. 0.3
                         has no lookups and no tenants, and media types only for files.
                       maxLength: 16
                       pattern: ^(1(\.[0-9]+){0,2}|0\.3(\.[0-9]+)?)$
                       type: string
                     tenant:
-                      description: Tenant is sent with every request. Set it if the
+                      description: tenant is sent with every request. Set it if the
                         agent serves several tenants.
                       maxLength: 256
                       type: string
                     url:
-                      description: URL of the endpoint.
+                      description: url is the address of the endpoint.
                       maxLength: 2048
                       type: string
                       x-kubernetes-validations:
@@ -502,21 +513,21 @@ spec:
                 type: array
                 x-kubernetes-list-type: atomic
               tls:
-                description: TLS configures the trusted CAs and the client certificate.
+                description: tls configures the trusted CAs and the client certificate.
                   It requires https URLs.
                 minProperties: 1
                 properties:
                   caConfigMapRef:
-                    description: CAConfigMapRef is like caSecretRef, but names a ConfigMap,
+                    description: caConfigMapRef is like caSecretRef, but names a ConfigMap,
                       such as kube-root-ca.crt.
                     properties:
                       key:
-                        description: Key in the object.
+                        description: key is the key in that object.
                         maxLength: 253
                         minLength: 1
                         type: string
                       name:
-                        description: Name of the object.
+                        description: name is the name of the ConfigMap or Secret.
                         maxLength: 253
                         minLength: 1
                         type: string
@@ -526,16 +537,16 @@ spec:
                     type: object
                   caSecretRef:
                     description: |-
-                      CASecretRef names CA certificates in PEM. They replace the system's CAs for the agent, and add to them for tokenURL
-                      and jwksURL.
+                      caSecretRef names CA certificates in PEM. They replace the system's CAs for the agent, and add to them for
+                      tokenURL and jwksURL.
                     properties:
                       key:
-                        description: Key in the object.
+                        description: key is the key in that object.
                         maxLength: 253
                         minLength: 1
                         type: string
                       name:
-                        description: Name of the object.
+                        description: name is the name of the ConfigMap or Secret.
                         maxLength: 253
                         minLength: 1
                         type: string
@@ -544,11 +555,11 @@ spec:
                     - name
                     type: object
                   clientCertSecretRef:
-                    description: ClientCertSecretRef names a Secret with tls.crt and
+                    description: clientCertSecretRef names a Secret with tls.crt and
                       tls.key. The certificate is also used to read the card.
                     properties:
                       name:
-                        description: Name of the Secret.
+                        description: name is the name of the Secret.
                         maxLength: 253
                         minLength: 1
                         type: string
@@ -556,7 +567,7 @@ spec:
                     - name
                     type: object
                   serverName:
-                    description: ServerName is the name that the agent's certificate
+                    description: serverName is the name that the agent's certificate
                       must have; by default the host of the URL.
                     maxLength: 253
                     minLength: 1
@@ -572,13 +583,14 @@ spec:
                   rule: '!(has(self.caSecretRef) && has(self.caConfigMapRef))'
               updates:
                 default: {}
-                description: Updates configures how the operator learns that tasks
+                description: updates configures how the operator learns that tasks
                   changed.
                 properties:
                   maxPollInterval:
                     default: 60s
-                    description: MaxPollInterval is the limit of that growth, and
+                    description: maxPollInterval is the limit of that growth, and
                       the interval while a task has a stream.
+                    maxLength: 64
                     type: string
                     x-kubernetes-validations:
                     - message: maxPollInterval must be at least 100ms, in hours, minutes
@@ -588,7 +600,7 @@ spec:
                   mode:
                     default: Auto
                     description: |-
-                      Mode says what triggers an early poll. Auto: streams and push notifications, if the card offers them. Subscribe:
+                      mode says what triggers an early poll. Auto: streams and push notifications, if the card offers them. Subscribe:
                       streams, whatever the card says. Push: push notifications, also without a card. Poll: neither.
                     enum:
                     - Auto
@@ -598,8 +610,9 @@ spec:
                     type: string
                   pollInterval:
                     default: 2s
-                    description: PollInterval is the initial time between polls of
+                    description: pollInterval is the initial time between polls of
                       a task. It grows while nothing changes.
+                    maxLength: 64
                     type: string
                     x-kubernetes-validations:
                     - message: pollInterval must be at least 100ms, in hours, minutes
@@ -608,12 +621,12 @@ spec:
                         && duration(self) >= duration('100ms')
                 type: object
               verification:
-                description: Verification names the keys that may sign the agent's
+                description: verification names the keys that may sign the agent's
                   card. If absent, signatures aren't checked.
                 properties:
                   jwksURL:
                     description: |-
-                      JWKSURL is the HTTPS URL of a JWK set of at most 256 KiB. The operator caches it for 10 minutes, or until a card
+                      jwksURL is the HTTPS URL of a JWK set of at most 256 KiB. The operator caches it for 10 minutes, or until a card
                       fails verification. Key URLs in the card are ignored.
                     maxLength: 2048
                     type: string
@@ -623,16 +636,16 @@ spec:
                       rule: isURL(self) && url(self).getScheme() == 'https' && url(self).getHostname()
                         != '' && !self.matches('^[a-z]+://[^/?#]*@')
                   secretRef:
-                    description: 'SecretRef names public keys, as a JWK set or in
+                    description: 'secretRef names public keys, as a JWK set or in
                       PEM: RSA of 2048 to 8192 bits, P-256, P-384, P-521 or Ed25519.'
                     properties:
                       key:
-                        description: Key in the object.
+                        description: key is the key in that object.
                         maxLength: 253
                         minLength: 1
                         type: string
                       name:
-                        description: Name of the object.
+                        description: name is the name of the ConfigMap or Secret.
                         maxLength: 253
                         minLength: 1
                         type: string
@@ -662,134 +675,165 @@ spec:
           status:
             default:
               observedGeneration: -1
-            description: RemoteAgentStatus is the observed state of an agent.
+            description: status is what the operator has learned about the agent.
             properties:
               card:
-                description: Card summarizes the agent's card.
+                description: card summarizes the agent's card.
                 properties:
                   activeExtensions:
-                    description: ActiveExtensions are URIs of the card's extensions
+                    description: activeExtensions are URIs of the card's extensions
                       for structured questions. The operator activates them.
                     items:
+                      maxLength: 2048
                       type: string
+                    maxItems: 64
                     type: array
                     x-kubernetes-list-type: atomic
                   interfaces:
-                    description: Interfaces that the card offers, in its order.
+                    description: interfaces are the endpoints that the card offers,
+                      in its order.
                     items:
                       description: CardInterface is one interface as the card gives
                         it, usable or not.
                       properties:
                         protocolBinding:
-                          description: ProtocolBinding as written in the card.
+                          description: protocolBinding is the binding as the card
+                            has it.
+                          maxLength: 1024
                           type: string
                         protocolVersion:
-                          description: ProtocolVersion as written in the card.
+                          description: protocolVersion is the version as the card
+                            has it.
+                          maxLength: 1024
                           type: string
                         url:
-                          description: URL as written in the card.
+                          description: url is the address as the card has it.
+                          maxLength: 2048
                           type: string
                       required:
                       - url
                       type: object
+                    maxItems: 64
                     type: array
                     x-kubernetes-list-type: atomic
                   name:
-                    description: Name of the agent.
+                    description: name is the name of the agent.
+                    maxLength: 1024
                     type: string
                   pushNotifications:
-                    description: PushNotifications is true if the agent sends push
+                    description: pushNotifications is true if the agent sends push
                       notifications.
                     type: boolean
                   requiredExtensions:
                     description: |-
-                      RequiredExtensions are URIs of protocol extensions that the agent requires and the operator doesn't implement. A
+                      requiredExtensions are URIs of protocol extensions that the agent requires and the operator doesn't implement. A
                       message is sent only if its Delegation lists them in spec.message.extensions.
                     items:
+                      maxLength: 2048
                       type: string
+                    maxItems: 64
                     type: array
                     x-kubernetes-list-type: atomic
                   signature:
-                    description: Signature that the card was verified by; absent without
-                      spec.verification.
+                    description: signature identifies the key that signed the card.
+                      It is absent without spec.verification.
                     properties:
                       algorithm:
-                        description: Algorithm of the signature (RFC 7518), such as
-                          ES256.
+                        description: algorithm is the algorithm of the signature (RFC
+                          7518), such as ES256.
+                        maxLength: 64
                         type: string
                       keyId:
-                        description: KeyID is the key's kid; empty for a key without
+                        description: keyId is the key's kid; empty for a key without
                           one, as in PEM.
+                        maxLength: 2048
                         type: string
                       thumbprint:
-                        description: Thumbprint of the key by RFC 7638, in SHA-256
-                          and base64url.
+                        description: thumbprint identifies the key (RFC 7638), in
+                          SHA-256 and base64url.
+                        maxLength: 128
                         type: string
                     required:
                     - algorithm
                     - thumbprint
                     type: object
                   skills:
-                    description: 'Skills of the agent: the first 64, as far as they
-                      fit into 64 KiB.'
+                    description: 'skills are the abilities that the card lists: the
+                      first 64, as far as they fit into 64 KiB.'
                     items:
                       description: Skill is an ability that the card lists (A2A 1.0,
                         AgentSkill).
                       properties:
                         description:
-                          description: Description of the skill; at most 1 KiB.
+                          description: description says what the skill does, in at
+                            most 1 KiB.
+                          maxLength: 4096
                           type: string
                         examples:
-                          description: Examples are sample messages.
+                          description: examples are sample messages.
                           items:
+                            maxLength: 1024
                             type: string
+                          maxItems: 64
                           type: array
                           x-kubernetes-list-type: atomic
                         id:
-                          description: ID of the skill.
+                          description: id is the id of the skill.
+                          maxLength: 1024
                           type: string
                         inputModes:
-                          description: 'InputModes are the media types that the skill
+                          description: 'inputModes are the media types that the skill
                             accepts: its own, or else the card''s default.'
                           items:
+                            maxLength: 1024
                             type: string
+                          maxItems: 64
                           type: array
                           x-kubernetes-list-type: atomic
                         name:
-                          description: Name of the skill.
+                          description: name is the name of the skill.
+                          maxLength: 1024
                           type: string
                         outputModes:
-                          description: 'OutputModes are the media types that the skill
+                          description: 'outputModes are the media types that the skill
                             returns: its own, or else the card''s default.'
                           items:
+                            maxLength: 1024
                             type: string
+                          maxItems: 64
                           type: array
                           x-kubernetes-list-type: atomic
                         tags:
-                          description: Tags of the skill.
+                          description: tags are keywords for the skill.
                           items:
+                            maxLength: 1024
                             type: string
+                          maxItems: 64
                           type: array
                           x-kubernetes-list-type: atomic
                       required:
                       - id
                       type: object
+                    maxItems: 128
                     type: array
                     x-kubernetes-list-type: atomic
                   streaming:
-                    description: Streaming is true if the agent streams task updates.
+                    description: streaming is true if the agent streams task updates.
                     type: boolean
                   url:
-                    description: URL that the card was read from, without its query.
+                    description: url is where the card was read from, without its
+                      query.
+                    maxLength: 32768
                     type: string
                   version:
-                    description: Version of the agent.
+                    description: version is the version of the agent.
+                    maxLength: 1024
                     type: string
                 type: object
               conditions:
                 description: |-
-                  Conditions are kstatus's Ready, Reconciling and Stalled for the configuration, and Reachable and Authenticated for
-                  the latest calls. ContractHonored is False if an agent that should deduplicate created duplicate tasks.
+                  conditions are kstatus's Ready, Reconciling and Stalled for the configuration, and Reachable and Authenticated
+                  for the latest calls. ContractHonored is False if an agent that should deduplicate created duplicate tasks.
                 items:
                   description: Condition contains details for one aspect of the current
                     state of this API Resource.
@@ -844,25 +888,27 @@ spec:
                   - status
                   - type
                   type: object
+                maxItems: 32
                 type: array
                 x-kubernetes-list-map-keys:
                 - type
                 x-kubernetes-list-type: map
               deduplication:
-                description: Deduplication is the effective guarantee, from the spec
+                description: deduplication is the effective guarantee, from the spec
                   or the card.
                 properties:
                   mode:
-                    description: Mode is MessageID or None.
+                    description: mode is MessageID or None.
                     enum:
                     - None
                     - MessageID
                     type: string
                   retention:
-                    description: Retention is how long the agent remembers a messageId.
+                    description: retention is how long the agent remembers a messageId.
+                    maxLength: 64
                     type: string
                   source:
-                    description: Source is Declared for spec.contract.deduplication,
+                    description: source is Declared for spec.contract.deduplication,
                       otherwise AgentCard.
                     enum:
                     - Declared
@@ -873,12 +919,12 @@ spec:
                 - source
                 type: object
               endpoint:
-                description: Endpoint is the interface in use.
+                description: endpoint is the interface in use.
                 properties:
                   protocolBinding:
                     default: JSONRPC
-                    description: ProtocolBinding of the endpoint. GRPC requires HTTP/2,
-                      also for http URLs.
+                    description: protocolBinding is JSONRPC, HTTP+JSON or GRPC. GRPC
+                      requires HTTP/2, also for http URLs.
                     enum:
                     - JSONRPC
                     - HTTP+JSON
@@ -886,18 +932,18 @@ spec:
                     type: string
                   protocolVersion:
                     default: "1.0"
-                    description: ProtocolVersion is 1.x, or 0.3 over JSONRPC. 0.3
+                    description: protocolVersion is 1.x, or 0.3 over JSONRPC. 0.3
                       has no lookups and no tenants, and media types only for files.
                     maxLength: 16
                     pattern: ^(1(\.[0-9]+){0,2}|0\.3(\.[0-9]+)?)$
                     type: string
                   tenant:
-                    description: Tenant is sent with every request. Set it if the
+                    description: tenant is sent with every request. Set it if the
                       agent serves several tenants.
                     maxLength: 256
                     type: string
                   url:
-                    description: URL of the endpoint.
+                    description: url is the address of the endpoint.
                     maxLength: 2048
                     type: string
                     x-kubernetes-validations:
@@ -919,22 +965,23 @@ spec:
                   rule: '!has(self.protocolVersion) || !self.protocolVersion.startsWith(''0'')
                     || !has(self.tenant) || size(self.tenant) == 0'
               lastContactTime:
-                description: LastContactTime is when the agent last responded to a
+                description: lastContactTime is when the agent last responded to a
                   call. It may be a minute behind.
                 format: date-time
                 type: string
               limitations:
-                description: Limitations are the features that the agent is known
+                description: limitations are the features that the agent is known
                   to lack at this endpoint.
                 items:
                   description: Limitation is a feature that an agent lacks.
                   properties:
                     message:
-                      description: Message gives the cause, the consequence and any
+                      description: message gives the cause, the consequence and any
                         remedy.
+                      maxLength: 32768
                       type: string
                     reason:
-                      description: Reason names the limitation.
+                      description: reason names the limitation.
                       enum:
                       - ExtensionRequired
                       - NoTaskListing
@@ -946,14 +993,17 @@ spec:
                   - message
                   - reason
                   type: object
+                maxItems: 32
                 type: array
                 x-kubernetes-list-map-keys:
                 - reason
                 x-kubernetes-list-type: map
               observedGeneration:
-                description: ObservedGeneration is the generation that this status
+                description: observedGeneration is the generation that this status
                   describes; -1 at first.
                 format: int64
+                maximum: 9007199254740991
+                minimum: -1
                 type: integer
             type: object
         required:
