@@ -243,7 +243,7 @@ func phaseOf(state v1alpha1.TaskState) v1alpha1.Phase {
 	return v1alpha1.PhaseWorking
 }
 
-// reasonOf returns the reason of a task in a state, if nobody has asked to cancel it.
+// reasonOf returns the reason of a task in a state, if there is no request to cancel it.
 func reasonOf(state v1alpha1.TaskState) v1alpha1.Reason {
 	switch state {
 	case v1alpha1.TaskStateSubmitted:
