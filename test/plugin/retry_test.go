@@ -180,7 +180,7 @@ func TestRetryOfAllFailedJobsRepeatsNoWorkAfterARestore(t *testing.T) {
 	s.Create(duplicate)
 	s.AwaitPhase("duplicate", v1alpha1.PhaseRejected)
 	retryAll := func() {
-		expectOutput(t, s, "retry -l batch=7 --failed", 1, "MessageIdInUse", "kubectl delegation retry duplicate --force")
+		expectOutput(t, s, "retry -l batch=7 --failed", 1, "MessageIDInUse", "kubectl delegation retry duplicate --force")
 		expectOutput(t, s, "watch", 2, "1 of 3 did not complete")
 		if requests := s.Kubectl("get", "dlg", "-o", "jsonpath={.items[*].spec.retryRequest}"); requests != "" {
 			t.Errorf("retries are requested: %s", requests)
