@@ -118,7 +118,11 @@ func TestRebuildFromGit(t *testing.T) {
 	manager.Stop()
 	c.rebuild()
 	for i, x := range sites {
+		// The namespace keeps its name, because a generated contextId derives from that name.
+		name := spaces[i].Namespace
 		spaces[i] = c.Space(t)
+		spaces[i].Kubectl("create", "namespace", name)
+		spaces[i].Namespace = name
 		x.git.apply(spaces[i])
 	}
 	spaces[0].StartManager("--namespaces", "")
