@@ -90,7 +90,8 @@ func (t *probeCommand) run(ctx context.Context, args []string) error {
 	}
 	defer c.Close()
 
-	e := evidence{messageID: newProbeID(), contextID: newProbeID(), canList: agent.CanListTasks(endpoint)}
+	// The contextId is a UUID like those of the operator, because some agents accept no others.
+	e := evidence{messageID: newProbeID(), contextID: uuid.NewString(), canList: agent.CanListTasks(endpoint)}
 	credentials := "without credentials"
 	if creds.Authorize != nil || ra.Spec.TLS != nil && ra.Spec.TLS.ClientCertSecretRef != nil {
 		credentials = "with the credentials that it names"
