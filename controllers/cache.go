@@ -72,7 +72,9 @@ func delegationIndexes() map[string]func(*v1alpha1.Delegation) []string {
 		byTask:         skipFinished(func(d object) []string { return listIfSet(d.Status.TaskID) }),
 		byMessageID:    func(d object) []string { return []string{outbox.MessageID(d)} },
 		byRefines:      skipFinished(listRefined),
-		byDuplicates:   func(d object) []string { return listIf(len(d.Status.Delivery.Duplicates) > 0, d.AgentKey().String()) },
+		byDuplicates: func(d object) []string {
+			return listIf(len(d.Status.Delivery.Duplicates) > 0, d.AgentKey().String())
+		},
 		byContinues: skipFinished(func(d object) []string {
 			return listIfSet(ptr.Deref(d.Spec.Continues, v1alpha1.QuestionReference{}).Name)
 		}),

@@ -47,7 +47,8 @@ func (w Writer) Report(reason v1alpha1.Reason, message string) v1alpha1.Reason {
 	}
 	w.Set(v1alpha1.ConditionReady, ready, reason, message)
 	w.SetIf(class == v1alpha1.ClassInProgress, v1alpha1.ConditionReconciling, reason, message)
-	w.SetIf(class == v1alpha1.ClassNeedsPerson || class == v1alpha1.ClassFailed, v1alpha1.ConditionStalled, reason, message)
+	isStalled := class == v1alpha1.ClassNeedsPerson || class == v1alpha1.ClassFailed
+	w.SetIf(isStalled, v1alpha1.ConditionStalled, reason, message)
 	return reason
 }
 

@@ -4,13 +4,12 @@
 package outbox
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
 	"time"
-
-	"k8s.io/utils/ptr"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 )
@@ -133,9 +132,9 @@ func ReadJournal(d *v1alpha1.Delegation) (Journal, error) {
 // an edited journal has other values. The limit of the attempts leaves room to count on.
 func (j journalJSON) fitsStatus() bool {
 	const maxAttempts, maxID = 1_000_000_000, 1024
-	a, r := ptr.Deref(j.Attempt, Attempt{}), j.Retry
+	a, r := cmp.Or(j.Attempt, &Attempt{}), j.Retry
 	return min(r.EarlierAttempts, r.EarlierTasks) >= 0 && max(a.Number, r.EarlierAttempts) <= maxAttempts &&
-		max(len(a.Task), len(ptr.Deref(a.Context, ""))) <= maxID
+		max(len(a.Task), len(*cmp.Or(a.Context, new("")))) <= maxID
 }
 
 // readRetry returns the latest retry of d. If the journal was lost, the status shows what is left of that retry.

@@ -86,7 +86,8 @@ func (c *decision) hasError(code Code) bool { return c.status.Delivery.LastError
 // allFailed reports whether it is on record that the agent accepted none of this retry's attempts up to a number. An
 // attempt that is in the journal and not in the status has no known outcome.
 func (c *decision) allFailed(number int32) bool {
-	return number <= c.retry.EarlierAttempts || (c.status.Attempts >= number && c.status.Delivery.State == v1alpha1.DeliveryNotAccepted)
+	return number <= c.retry.EarlierAttempts ||
+		(c.status.Attempts >= number && c.status.Delivery.State == v1alpha1.DeliveryNotAccepted)
 }
 
 // recordOutcome writes what this process's SendMessage proved, unless the agent accepted the message or the status has
@@ -247,7 +248,8 @@ func (c *decision) explainError(code Code, p *Problem) *Problem {
 		denial := c.explainCredentials(code)
 		return &Problem{Reason: denial.Reason, Message: denial.Message, Phase: p.Phase}
 	case CodeEgressDenied:
-		return &Problem{Reason: v1alpha1.ReasonEgressDenied, Message: p.Message, Phase: p.Phase}
+		denial := c.explain(textEgressDenied)
+		return &Problem{Reason: denial.Reason, Message: denial.Message, Phase: p.Phase}
 	}
 	return p
 }

@@ -261,7 +261,8 @@ func hasOpenAttempt(reply *v1alpha1.Delegation, task string) bool {
 	if attempt == nil && wasAttempted(reply) {
 		attempt = restoreAttempt(reply, task)
 	}
-	return attempt != nil && attempt.Task == task && (s.Attempts < attempt.Number || s.Delivery.State != v1alpha1.DeliveryNotAccepted)
+	return attempt != nil && attempt.Task == task &&
+		(s.Attempts < attempt.Number || s.Delivery.State != v1alpha1.DeliveryNotAccepted)
 }
 
 // verifyQuestion compares spec.continues.digest with what the agent asks now, since the job's status is as old as its

@@ -157,7 +157,7 @@ func (c *decision) updateWith(s *draft, r *Result) Step {
 func describeChange(old, next *v1alpha1.DelegationStatus) *Event {
 	was := meta.FindStatusCondition(old.Conditions, v1alpha1.ConditionReady)
 	is := meta.FindStatusCondition(next.Conditions, v1alpha1.ConditionReady)
-	if done := next.Delivery.Resolution; done != nil && (old.Delivery.Resolution == nil || *old.Delivery.Resolution != *done) {
+	if done := next.Delivery.Resolution; done != nil && !equality.Semantic.DeepEqual(old.Delivery.Resolution, done) {
 		message := fmt.Sprintf("%s, as %s decided: %s", done.Action, done.Manager, is.Message)
 		return &Event{Reason: "Resolved", Message: message}
 	}

@@ -291,7 +291,8 @@ func (c *decision) nextDeadline() time.Time {
 }
 
 func (c *decision) isCancelAnswered() bool {
-	return c.status.Delivery.Cancellation == v1alpha1.CancellationAccepted || c.status.Delivery.Cancellation == v1alpha1.CancellationRefused
+	return c.status.Delivery.Cancellation == v1alpha1.CancellationAccepted ||
+		c.status.Delivery.Cancellation == v1alpha1.CancellationRefused
 }
 
 // cancelTask asks the agent to cancel the task if the spec or the deadline says so, until it responds. It returns nil

@@ -102,7 +102,8 @@ var (
 	textNotFound = newText(v1alpha1.ReasonObjectNotFound, v1alpha1.PhasePending,
 		"spec.{field}: Delegation {target} doesn't exist. Create it, and the message is sent when it {event}. "+
 			"If the name is wrong, create this one again after: "+deleteCommand)
-	textNoTask   = newText(v1alpha1.ReasonInvalidReference, v1alpha1.PhaseRejected, "Delegation {target} ended without a task")
+	textNoTask = newText(v1alpha1.ReasonInvalidReference, v1alpha1.PhaseRejected,
+		"Delegation {target} ended without a task")
 	textLostTask = newText(v1alpha1.ReasonInvalidReference, v1alpha1.PhaseRejected,
 		"Delegation {target} ended, and the result of its task {task} isn't known")
 	textNotBound = newText(v1alpha1.ReasonWaitingForDelegation, v1alpha1.PhasePending,
@@ -177,6 +178,9 @@ var (
 	textTokenRefused = newText(v1alpha1.ReasonAuthenticationFailed, v1alpha1.PhasePending,
 		"the token endpoint doesn't accept the operator's client. "+
 			"Correct spec.authentication.oauth2 or its Secret: "+editAgentCommand)
+	textEgressDenied = newText(v1alpha1.ReasonEgressDenied, v1alpha1.PhasePending,
+		"the manager's egress policy forbids the connection to the agent. The RemoteAgent's condition has the remedy: "+
+			"kubectl describe remoteagent -n {agentNamespace} {agent}")
 	textRefused = newText(v1alpha1.ReasonRejected, v1alpha1.PhaseRejected,
 		"the agent refused the message: {detail}. If the message is wrong, create a new Delegation")
 	textInProgress = newText(v1alpha1.ReasonAgentBusy, v1alpha1.PhaseSending,

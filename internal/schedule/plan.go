@@ -258,8 +258,8 @@ func (p *planner) pruneHistory(runs []*v1alpha1.Delegation, limit int32) {
 	}
 }
 
-// reportRuns reports that runs begin, unless a run needs a person: one that blocks the schedule with an unknown outcome, or
-// the one that has waited longest for a reply.
+// reportRuns reports that runs begin, unless a run needs a person: one that blocks the schedule with an unknown
+// outcome, or the one that has waited longest for a reply.
 func (p *planner) reportRuns(text string) {
 	var asking []*v1alpha1.Delegation
 	for _, run := range p.active {
