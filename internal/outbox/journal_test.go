@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"errors"
 	"reflect"
+	"strings"
 	"testing"
 	"time"
 
@@ -176,6 +177,9 @@ var unreadable = map[string]string{
 	"a journal without a body is unreadable":                       `{"number":2}`,
 	"a journal without a deadline is unreadable":                   `{"number":2,"body":"sha256:body"}`,
 	"a journal with an invalid time is unreadable":                 `{"number":2,"body":"sha256:body","deadline":"today"}`,
+	"a journal with too many attempts is unreadable":               strings.Replace(fullJournal, `"number":2`, `"number":2147483647`, 1),
+	"a journal with -1 earlier attempts is unreadable":             `{"retry":{"number":1,"earlierAttempts":-1}}`,
+	"a journal with a context above 1 KiB is unreadable":           `{"number":2,"body":"b","deadline":"2026-10-01T00:00:00Z","context":"` + strings.Repeat("c", 1025) + `"}`,
 	"a journal with retry -1 is unreadable":                        `{"retry":{"number":-1}}`,
 	"a journal with a retry without a number is unreadable":        `{"retry":{"earlierTasks":1},` + fullJournal[1:],
 	"a journal whose attempt is of an earlier retry is unreadable": `{"retry":{"number":1,"earlierAttempts":2},` + fullJournal[1:],

@@ -4,6 +4,7 @@
 package outbox
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -610,6 +611,16 @@ func resolutionRows() []row {
 			reason: v1alpha1.ReasonOutcomeUnknown},
 		{name: "with onUnknown Resend the message is sent again automatically", world: resending(time.Hour), want: Call{Operation: SendMessage},
 			phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering, check: sends(2)},
+	}
+}
+
+func TestDuplicatesStayWithinTheBoundOfTheAPI(t *testing.T) {
+	s := &draft{}
+	for i := range 1000 {
+		s.addDuplicate(fmt.Sprint("t-", i))
+	}
+	if got := len(s.Delivery.Duplicates); got != 100 {
+		t.Errorf("the status lists %d duplicates, want 100", got)
 	}
 }
 

@@ -136,6 +136,15 @@ func TestName(t *testing.T) {
 	}
 }
 
+func TestEntriesStayWithinTheBoundsOfTheAPI(t *testing.T) {
+	part := link("data:text/" + strings.Repeat("x", 1000) + ",content")
+	part.Filename = "a." + strings.Repeat("1", 253) + "b"
+	e := describeParts(readParts("id", "", []outbox.ArtifactPart{part}), false)[0]
+	if len(e.Name) > 253 || len(e.MediaType) > 256 {
+		t.Errorf("the name has %d bytes, and the media type %d", len(e.Name), len(e.MediaType))
+	}
+}
+
 func TestName_isUnique(t *testing.T) {
 	names, seen := namer{}, map[string]bool{}
 	for i := range 3000 {
