@@ -54,7 +54,7 @@
 // ---------------------------------------------------------------- the API server
 
 mtype = { Pending, Bound, Unknown, Undelivered }; // status.phase. Pending stands for Sending, too
-mtype = { Scheduled, Failed, Canceled };          // Scheduled is Pending with the reason RetryScheduled
+mtype = { Scheduled, Failed, Canceled };          // Scheduled is Pending with the reason Retrying
 mtype = { No, Maybe, Yes };                       // the condition Delivered: False, Unknown, True
 
 typedef Delegation {
@@ -67,7 +67,7 @@ typedef Delegation {
 	bool cancel;     // spec.cancel
 	byte request;    // spec.retryRequest: its number ...
 	byte requestId;  // ... and its messageId
-	byte retries;    // status.retries
+	byte retries;    // status.delivery.retry
 	byte attempts;   // status.attempts
 	mtype delivered; // the condition Delivered
 	mtype phase;     // status.phase

@@ -7,8 +7,8 @@ spec:
   agentRef:
     name: finance
     namespace: platform
-  # The id begins with the namespace, so that no other namespace can use it.
-  messageId: books/m-71
+  # The operator sends this id as books/m-71, so that no other namespace can use it.
+  messageId: m-71
   message:
     parts:
     - text: Is September 2026 reconciled?
