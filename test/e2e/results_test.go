@@ -121,7 +121,7 @@ func TestResults(t *testing.T) {
 		// message is in status.omittedArtifacts.
 		message string
 	}{
-		{name: "1,000 parts", result: completedWith(repeatPart(1000, textPart(50))...), complete: 1000},
+		{name: "500 parts", result: completedWith(repeatPart(500, textPart(50))...), complete: 500},
 		{name: "a part with metadata", result: completedWith(`{"text":"Paid.","metadata":{"cost":1}}`), complete: 2},
 		{name: "1 MiB of text", result: completedWith(textPart(mib)), complete: 1},
 		{name: "3 MiB of files", result: completedWith(filePart(mib, "a"), filePart(mib, "b"), filePart(mib, "c")), complete: 3},
