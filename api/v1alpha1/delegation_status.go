@@ -49,21 +49,21 @@ type DelegationStatus struct {
 	// stateTime is the agent's timestamp of the state, if it gives one.
 	// +optional
 	StateTime *metav1.MicroTime `json:"stateTime,omitempty"`
-	// stateMessage is a preview of the message that the agent sent with that state, at most 1 KiB. While the task asks,
-	// that message is in status.question instead.
+	// stateMessage is a preview of the message that the agent sent with that state, at most 1 KiB.
+	// While the task asks, that message is in status.question instead.
 	// +optional
 	// +kubebuilder:validation:MaxLength=4096
 	StateMessage string `json:"stateMessage,omitempty"`
-	// taskMetadata is the metadata that the agent gave the task, such as token counts and costs. Above 8 KiB only the
-	// smallest members are kept, and its member "truncated" is true.
+	// taskMetadata is the metadata that the agent gave the task, such as token counts and costs.
+	// Above 8 KiB only the smallest members are kept, and its member "truncated" is true.
 	// +optional
 	// +kubebuilder:pruning:PreserveUnknownFields
 	// +kubebuilder:validation:Schemaless
 	// +kubebuilder:validation:Type=object
 	TaskMetadata *apiextensionsv1.JSON `json:"taskMetadata,omitempty"`
 
-	// result is the main result: the last text that the work has produced. It is absent if there is no text, and if the
-	// task has ended without completing.
+	// result is the main result: the last text that the work has produced.
+	// It is absent if there is no text, and if the task has ended without completing.
 	// +optional
 	Result Result `json:"result,omitzero"`
 	// Results are the task's output, or the agent's direct response.
@@ -120,8 +120,9 @@ type Result struct {
 
 // DeliveryStatus describes the delivery of the latest message of a Delegation.
 type DeliveryStatus struct {
-	// messageId is the id under which the message is sent. It is spec.messageId, with the namespace in front of it at a
-	// RemoteAgent of another namespace, and with -retry-<n> behind it after earlier tasks.
+	// messageId is the id under which the message is sent.
+	// It is spec.messageId, with the namespace in front of it at a RemoteAgent of another namespace, and with
+	// -retry-<n> behind it after earlier tasks.
 	// +optional
 	// +kubebuilder:validation:MaxLength=512
 	MessageID string `json:"messageId,omitempty"`
@@ -152,8 +153,8 @@ type DeliveryStatus struct {
 	// cancellation is the agent's response to the request to cancel the task.
 	// +optional
 	Cancellation Cancellation `json:"cancellation,omitempty"`
-	// duplicates are extra tasks that the agent created for this message. The operator cancels them. It lists
-	// and cancels only the first 100.
+	// duplicates are extra tasks that the agent created for this message. The operator cancels them.
+	// It lists and cancels only the first 100.
 	// +optional
 	// +listType=map
 	// +listMapKey=taskId
@@ -207,8 +208,7 @@ type RetryRecord struct {
 	// +required
 	// +kubebuilder:validation:MaxLength=1024
 	Reason Reason `json:"reason"`
-	// message is the beginning of what the agent said about the task's end, or else of the last error; at most 256
-	// bytes.
+	// message is the beginning of what the agent said about the task's end, or else of the last error; at most 256 bytes.
 	// +optional
 	// +kubebuilder:validation:MaxLength=1024
 	Message string `json:"message,omitempty"`
@@ -249,8 +249,8 @@ type Reply struct {
 	// +optional
 	// +kubebuilder:validation:MaxLength=1024
 	Preview string `json:"preview,omitempty"`
-	// time is when the operator learned that the agent has accepted the reply. Until then it is absent, and the claim
-	// ends if the reply finishes or is deleted.
+	// time is when the operator learned that the agent has accepted the reply.
+	// Until then it is absent, and the claim ends if the reply finishes or is deleted.
 	// +optional
 	Time *metav1.Time `json:"time,omitempty"`
 }
@@ -310,8 +310,8 @@ type Question struct {
 	// fingerprint tells this question from the next one.
 	// +optional
 	Fingerprint QuestionFingerprint `json:"fingerprint,omitzero"`
-	// repeated is true if the task still asked the previous question 30 seconds after it accepted the reply. The agent
-	// may only be slow, so the operator sends only a reply that has this question's digest.
+	// repeated is true if the task still asked the previous question 30 seconds after it accepted the reply.
+	// The agent may only be slow, so the operator sends only a reply that has this question's digest.
 	// +optional
 	Repeated bool `json:"repeated,omitempty"`
 	// reply is the reply that claimed the question last.
@@ -342,9 +342,10 @@ type QuestionFingerprint struct {
 
 // Results are what an agent returned, part by part.
 type Results struct {
-	// artifacts lists each part of the agent's artifacts and of the accompanying message. Consecutive unnamed pieces of
-	// plain text or Markdown are joined. Any metadata and descriptions are in the last entry, metadata.json. If there
-	// are more parts than the status can list, the last entry is more.zip, which has the rest.
+	// artifacts lists each part of the agent's artifacts and of the accompanying message.
+	// Consecutive unnamed pieces of plain text or Markdown are joined.
+	// Any metadata and descriptions are in the last entry, metadata.json.
+	// If there are more parts than the status can list, the last entry is more.zip, which has the rest.
 	// +optional
 	// +listType=map
 	// +listMapKey=name
@@ -371,8 +372,9 @@ type OmittedArtifacts struct {
 	// +optional
 	// +kubebuilder:validation:MaxLength=8192
 	Message string `json:"message,omitempty"`
-	// fetch is the request for the complete task: method, URL and body. Add credentials and, for A2A 1.0, the header
-	// A2A-Version: 1.0. It is absent without a task, and for another namespace's RemoteAgent.
+	// fetch is the request for the complete task: method, URL and body.
+	// Add credentials and, for A2A 1.0, the header A2A-Version: 1.0.
+	// It is absent without a task, and for another namespace's RemoteAgent.
 	// +optional
 	// +kubebuilder:validation:MaxLength=16384
 	Fetch string `json:"fetch,omitempty"`

@@ -87,10 +87,10 @@ func (d *Delegation) AskedAt() time.Time {
 type DelegationSpec struct {
 	JobSpec `json:",inline"`
 
-	// messageId names the message to the agent. It defaults to the object's UID. It never changes. Set it in manifests
-	// kept in Git: the operator then looks for an existing task before the first attempt. A retry after a task that
-	// has ended is sent as `<messageId>-retry-<n>`, where n counts the job's earlier tasks. At a RemoteAgent of another
-	// namespace, the operator sends `<namespace>/<messageId>`.
+	// messageId names the message to the agent. It defaults to the object's UID. It never changes.
+	// Set it in manifests kept in Git: the operator then looks for an existing task before the first attempt.
+	// A retry after a task that has ended is sent as `<messageId>-retry-<n>`, where n counts the job's earlier tasks.
+	// At a RemoteAgent of another namespace, the operator sends `<namespace>/<messageId>`.
 	// +optional
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=200
@@ -100,26 +100,27 @@ type DelegationSpec struct {
 	// attempted is set by the operator with the first attempt, and can't be unset. Leave it out of manifests.
 	// +optional
 	Attempted bool `json:"attempted,omitempty"`
-	// continues makes the message a reply to a job's question. It waits until the agent asks. Of several replies to one
-	// question, the operator sends only the oldest. A reply is Completed when the agent has accepted it; the job has
-	// the further questions and the results.
+	// continues makes the message a reply to a job's question. It waits until the agent asks.
+	// Of several replies to one question, the operator sends only the oldest.
+	// A reply is Completed when the agent has accepted it; the job has the further questions and the results.
 	// +optional
 	Continues *QuestionReference `json:"continues,omitempty"`
-	// cancel stops an unsent message and all further retries, and asks the agent to cancel the task. If the agent
-	// refuses, the operator follows the task to its end. Canceling a reply only withdraws the reply. It can't be unset.
+	// cancel stops an unsent message and all further retries, and asks the agent to cancel the task.
+	// If the agent refuses, the operator follows the task to its end. Canceling a reply only withdraws the reply.
+	// It can't be unset.
 	// +optional
 	Cancel bool `json:"cancel,omitempty"`
-	// notAfter is the latest time for the first attempt, so that an old manifest starts no work. After it the
-	// Delegation is Undelivered, unless a lookup of the manifest's messageId finds its task. After it no retry is sent
-	// either, unless a person requests the retry.
+	// notAfter is the latest time for the first attempt, so that an old manifest starts no work.
+	// After it the Delegation is Undelivered, unless a lookup of the manifest's messageId finds its task.
+	// After it no retry is sent either, unless a person requests the retry.
 	// +optional
 	NotAfter *metav1.Time `json:"notAfter,omitempty"`
-	// resolution is a person's decision about the phase Unknown; Resend also applies to the reason WrongEndpoint. Once
-	// carried out it is immutable, unless the Delegation is Unknown or Pending again.
+	// resolution is a person's decision about the phase Unknown; Resend also applies to the reason WrongEndpoint.
+	// Once carried out it is immutable, unless the Delegation is Unknown or Pending again.
 	// +optional
 	Resolution *Resolution `json:"resolution,omitempty"`
-	// retryRequest is a person's request to run a Failed, Rejected or Undelivered job again. The command
-	// kubectl delegation retry sets it.
+	// retryRequest is a person's request to run a Failed, Rejected or Undelivered job again.
+	// The command kubectl delegation retry sets it.
 	// +optional
 	RetryRequest *RetryRequest `json:"retryRequest,omitempty"`
 }
@@ -130,16 +131,18 @@ type JobSpec struct {
 	// agentRef names the RemoteAgent that receives the message. It is immutable.
 	// +required
 	AgentRef AgentReference `json:"agentRef"`
-	// contextId names the conversation. It defaults to the context of the continued or refined task, or else to a UUID
-	// that derives from the namespace and the messageId. At a RemoteAgent of another namespace, the operator sends a
-	// UUID that derives from the namespace and this value. It is immutable once set.
+	// contextId names the conversation.
+	// It defaults to the context of the continued or refined task, or else to a UUID that derives from the namespace
+	// and the messageId.
+	// At a RemoteAgent of another namespace, the operator sends a UUID that derives from the namespace and this value.
+	// It is immutable once set.
 	// +optional
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=256
 	// +kubebuilder:validation:Pattern=`^[!-~]+$`
 	ContextID string `json:"contextId,omitempty"`
-	// author is the creating user, as kubectl auth whoami shows it; an admission policy refuses other names. It is
-	// immutable. The agent receives it in the message's metadata, as https://a2a.delegation.dev/author.
+	// author is the creating user, as kubectl auth whoami shows it; an admission policy refuses other names.
+	// It is immutable. The agent receives it in the message's metadata, as https://a2a.delegation.dev/author.
 	// +optional
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=512
@@ -155,8 +158,8 @@ type JobSpec struct {
 	// +kubebuilder:validation:items:MinLength=1
 	// +kubebuilder:validation:items:MaxLength=128
 	AcceptedOutputModes []string `json:"acceptedOutputModes,omitempty"`
-	// refines names Delegations to follow up. The message waits until they finish, however they end. It starts a new
-	// task in the context of the first, with their tasks as referenceTaskIds.
+	// refines names Delegations to follow up. The message waits until they finish, however they end.
+	// It starts a new task in the context of the first, with their tasks as referenceTaskIds.
 	// +optional
 	// +listType=atomic
 	// +kubebuilder:validation:MinItems=1
@@ -166,14 +169,14 @@ type JobSpec struct {
 	// suspend delays the first attempt of the job and of each retry. It has no effect on a message that was attempted.
 	// +optional
 	Suspend bool `json:"suspend,omitempty"`
-	// activeDeadlineSeconds limits each task's time from status.startTime. After it the operator cancels the task. If
-	// the task still runs a minute later, the Delegation is Failed.
+	// activeDeadlineSeconds limits each task's time from status.startTime. After it the operator cancels the task.
+	// If the task still runs a minute later, the Delegation is Failed.
 	// +optional
 	// +kubebuilder:validation:Minimum=1
 	// +kubebuilder:validation:Maximum=315360000
 	ActiveDeadlineSeconds *int64 `json:"activeDeadlineSeconds,omitempty"`
-	// ttlSecondsAfterFinished is how long a finished or abandoned Delegation is kept; forever if absent. Don't set it
-	// in manifests kept in Git: the next sync would create the Delegation again.
+	// ttlSecondsAfterFinished is how long a finished or abandoned Delegation is kept; forever if absent.
+	// Don't set it in manifests kept in Git: the next sync would create the Delegation again.
 	// +optional
 	// +kubebuilder:validation:Minimum=0
 	// +kubebuilder:validation:Maximum=2147483647
@@ -186,18 +189,19 @@ type JobSpec struct {
 	// +kubebuilder:validation:MaxLength=64
 	// +kubebuilder:validation:XValidation:rule="self.matches('^([0-9]+([.][0-9]+)?(ns|us|µs|ms|s|m|h))+$') && duration(self) >= duration('1s')",message="deliveryDeadline must be at least 1s, in hours, minutes and seconds such as 1h30m"
 	DeliveryDeadline metav1.Duration `json:"deliveryDeadline,omitzero"`
-	// deletionPolicy says what deletion does to the task: Cancel cancels it, Orphan lets it run. Deletion waits 5
-	// minutes at most. Deleting a reply cancels nothing.
+	// deletionPolicy says what deletion does to the task: Cancel cancels it, Orphan lets it run.
+	// Deletion waits 5 minutes at most. Deleting a reply cancels nothing.
 	// +optional
 	// +kubebuilder:default=Cancel
 	DeletionPolicy DeletionPolicy `json:"deletionPolicy,omitempty"`
-	// onUnknown says what happens if an attempt's outcome can't be determined. Escalate waits for a person. Resend
-	// sends the message again, up to five times; each time may create another task.
+	// onUnknown says what happens if an attempt's outcome can't be determined. Escalate waits for a person.
+	// Resend sends the message again, up to five times; each time may create another task.
 	// +optional
 	// +kubebuilder:default=Escalate
 	OnUnknown UnknownPolicy `json:"onUnknown,omitempty"`
-	// retry runs the job again if the agent reports its task as failed. The Delegation is Pending in between, and
-	// Failed only after the last retry. Changing it doesn't restart a Delegation that has finished.
+	// retry runs the job again if the agent reports its task as failed.
+	// The Delegation is Pending in between, and Failed only after the last retry.
+	// Changing it doesn't restart a Delegation that has finished.
 	// +optional
 	Retry *RetryPolicy `json:"retry,omitempty"`
 	// output says where results are stored.
@@ -208,8 +212,8 @@ type JobSpec struct {
 
 // AgentReference names a RemoteAgent.
 type AgentReference struct {
-	// namespace is the namespace of the RemoteAgent; the Delegation's by default. Another namespace's RemoteAgent must
-	// allow this one.
+	// namespace is the namespace of the RemoteAgent; the Delegation's by default.
+	// Another namespace's RemoteAgent must allow this one.
 	// +optional
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=63
@@ -270,8 +274,9 @@ type Part struct {
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=393216
 	Raw []byte `json:"raw,omitempty"`
-	// valueFrom takes the content from an object in the same namespace. UTF-8 is sent as text unless it has a binary
-	// format, such as PDF. If the content changes between attempts, the Delegation stops with the reason InputChanged.
+	// valueFrom takes the content from an object in the same namespace.
+	// UTF-8 is sent as text unless it has a binary format, such as PDF.
+	// If the content changes between attempts, the Delegation stops with the reason InputChanged.
 	// +optional
 	ValueFrom *ValueSource `json:"valueFrom,omitempty"`
 	// mediaType is the media type of the content, such as text/csv.
@@ -301,9 +306,10 @@ type ValueSource struct {
 	// secretKeyRef takes one key of a Secret.
 	// +optional
 	SecretKeyRef *KeyReference `json:"secretKeyRef,omitempty"`
-	// artifactRef takes a result of another Delegation, with its media type and its name as the filename. The message
-	// waits until that Delegation completes. If that Delegation has failed, the message waits for a retry until its own
-	// deliveryDeadline. If that Delegation was canceled, the message is Rejected with the reason InvalidReference.
+	// artifactRef takes a result of another Delegation, with its media type and its name as the filename.
+	// The message waits until that Delegation completes.
+	// If that Delegation has failed, the message waits for a retry until its own deliveryDeadline.
+	// If that Delegation was canceled, the message is Rejected with the reason InvalidReference.
 	// +optional
 	ArtifactRef *ArtifactReference `json:"artifactRef,omitempty"`
 }
@@ -355,8 +361,9 @@ type QuestionReference struct {
 	// +kubebuilder:validation:MaxLength=253
 	// +kubebuilder:validation:Pattern=`^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$`
 	Name string `json:"name"`
-	// question is the number in the job's status.questions. It defaults to the question that is open when the operator
-	// first sees the reply, or else to the next one. The numbers start again with each task of the job.
+	// question is the number in the job's status.questions.
+	// It defaults to the question that is open when the operator first sees the reply, or else to the next one.
+	// The numbers start again with each task of the job.
 	// +optional
 	// +kubebuilder:validation:Minimum=1
 	// +kubebuilder:validation:Maximum=2147483647
@@ -403,12 +410,13 @@ const (
 // Resolution is a person's decision about a Delegation in the phase Unknown.
 // +kubebuilder:validation:XValidation:rule="self.action == 'Adopt' ? has(self.taskId) : !has(self.taskId)",message="taskId goes with action Adopt, and Adopt needs it; for another action set taskId to null"
 type Resolution struct {
-	// action is Adopt, Resend or Abandon. Adopt binds the task in taskId. Resend sends the message once more, which may
-	// create a second task. Abandon leaves the Delegation Unknown and stops the lookups.
+	// action is Adopt, Resend or Abandon. Adopt binds the task in taskId.
+	// Resend sends the message once more, which may create a second task.
+	// Abandon leaves the Delegation Unknown and stops the lookups.
 	// +required
 	Action ResolutionAction `json:"action"`
-	// taskId is the task to adopt. Its history must contain the messageId. A task without history is accepted only if
-	// the RemoteAgent isn't shared.
+	// taskId is the task to adopt. Its history must contain the messageId.
+	// A task without history is accepted only if the RemoteAgent isn't shared.
 	// +optional
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=1024
@@ -444,18 +452,19 @@ type RetryRequest struct {
 	// +kubebuilder:validation:Minimum=1
 	// +kubebuilder:validation:Maximum=1000000
 	Number int32 `json:"number"`
-	// messageId is the status.delivery.messageId whose failure the person saw. The operator ignores the request if a
-	// later retry has another id.
+	// messageId is the status.delivery.messageId whose failure the person saw.
+	// The operator ignores the request if a later retry has another id.
 	// +required
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=300
 	MessageID string `json:"messageId"`
-	// force accepts that the work may be done twice. The operator demands it if the agent never reported the end of the
-	// task, or if another Delegation may have sent the message.
+	// force accepts that the work may be done twice.
+	// The operator demands it if the agent never reported the end of the task, or if another Delegation may have sent
+	// the message.
 	// +optional
 	Force bool `json:"force,omitempty"`
-	// author is the requesting user, as kubectl auth whoami shows it; an admission policy refuses other names. At a
-	// RemoteAgent with fourEyes it is required, and this user can't reply to the retry's questions.
+	// author is the requesting user, as kubectl auth whoami shows it; an admission policy refuses other names.
+	// At a RemoteAgent with fourEyes it is required, and this user can't reply to the retry's questions.
 	// +optional
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=512
@@ -474,8 +483,9 @@ const (
 
 // Output says where results are stored.
 type Output struct {
-	// store is ConfigMap or None. ConfigMap keeps texts up to 2 KiB in the status, and about 3.5 MiB of other content
-	// in ConfigMaps. None keeps only names, sizes, digests and links.
+	// store is ConfigMap or None.
+	// ConfigMap keeps texts up to 2 KiB in the status, and about 3.5 MiB of other content in ConfigMaps.
+	// None keeps only names, sizes, digests and links.
 	// +optional
 	// +kubebuilder:default=ConfigMap
 	Store OutputStore `json:"store,omitempty"`

@@ -48,23 +48,23 @@ type DelegationScheduleSpec struct {
 	// +kubebuilder:validation:MaxLength=256
 	// +kubebuilder:validation:XValidation:rule="self.matches('^(@(yearly|annually|monthly|weekly|daily|midnight|hourly)|[0-9A-Za-z*?/,-]+( +[0-9A-Za-z*?/,-]+){4})$')",message="schedule has to be five fields, such as 30 6 * * 1-5, or one of @hourly, @daily, @weekly, @monthly and @yearly; the time zone goes into timeZone, and there is no @every"
 	Schedule string `json:"schedule"`
-	// timeZone is an IANA name, such as Europe/Berlin; UTC if absent. A time that a clock change repeats runs twice. A
-	// skipped time runs at the end of the gap, unless another run follows within an hour.
+	// timeZone is an IANA name, such as Europe/Berlin; UTC if absent. A time that a clock change repeats runs twice.
+	// A skipped time runs at the end of the gap, unless another run follows within an hour.
 	// +optional
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=64
 	// +kubebuilder:validation:XValidation:rule="self.matches('^[A-Za-z][A-Za-z0-9_+-]*(/[A-Za-z0-9_+-]+)*$') && self.lowerAscii() != 'local'",message="timeZone has to be a name of the IANA database, such as Europe/Berlin"
 	TimeZone *string `json:"timeZone,omitempty"`
-	// concurrencyPolicy applies if a run is due while another is active, which includes asking and Unknown. Allow
-	// starts it. Forbid waits for the other run. Replace cancels the other run and waits for its end.
+	// concurrencyPolicy applies if a run is due while another is active, which includes asking and Unknown.
+	// Allow starts it. Forbid waits for the other run. Replace cancels the other run and waits for its end.
 	// +optional
 	// +kubebuilder:default=Allow
 	ConcurrencyPolicy ConcurrencyPolicy `json:"concurrencyPolicy,omitempty"`
 	// suspend stops new runs. After it is unset, the latest due run starts, subject to startingDeadlineSeconds.
 	// +optional
 	Suspend bool `json:"suspend,omitempty"`
-	// startingDeadlineSeconds is how late a run may start; no limit if absent. Of several late runs only the latest
-	// starts. No run starts for a time before the schedule was created.
+	// startingDeadlineSeconds is how late a run may start; no limit if absent.
+	// Of several late runs only the latest starts. No run starts for a time before the schedule was created.
 	// +optional
 	// +kubebuilder:validation:Minimum=1
 	// +kubebuilder:validation:Maximum=315360000
@@ -81,16 +81,16 @@ type DelegationScheduleSpec struct {
 	// +kubebuilder:validation:Minimum=0
 	// +kubebuilder:validation:Maximum=1000
 	FailedRunsHistoryLimit *int32 `json:"failedRunsHistoryLimit,omitempty"`
-	// messageIdQualifier is added to the runs' messageIds, NAMESPACE/NAME/TIME. Set it if two clusters run this
-	// schedule at one agent and each needs its own tasks. It is immutable.
+	// messageIdQualifier is added to the runs' messageIds, NAMESPACE/NAME/TIME.
+	// Set it if two clusters run this schedule at one agent and each needs its own tasks. It is immutable.
 	// +optional
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=48
 	// +kubebuilder:validation:Pattern=`^[A-Za-z0-9]([A-Za-z0-9._-]*[A-Za-z0-9])?$`
 	MessageIDQualifier string `json:"messageIdQualifier,omitempty"`
-	// template describes the runs. A change applies to later runs only. In text and data parts,
-	// `{{ .ScheduledTime }}` and `{{ .ScheduledTime.Format "2006-01-02" }}` become the run's time in timeZone.
-	// Other braces are sent unchanged.
+	// template describes the runs. A change applies to later runs only.
+	// In text and data parts, `{{ .ScheduledTime }}` and `{{ .ScheduledTime.Format "2006-01-02" }}` become the run's
+	// time in timeZone. Other braces are sent unchanged.
 	// +required
 	Template DelegationTemplate `json:"template"`
 }
@@ -111,8 +111,9 @@ type DelegationTemplate struct {
 	// metadata has the labels and annotations of the runs. The operator adds its own.
 	// +optional
 	Metadata RunMetadata `json:"metadata,omitzero"`
-	// spec is the spec of each run. It has the fields of a Delegation's spec, except those that are about one
-	// particular message. The messageId derives from the schedule and the time.
+	// spec is the spec of each run.
+	// It has the fields of a Delegation's spec, except those that are about one particular message.
+	// The messageId derives from the schedule and the time.
 	// +required
 	// +kubebuilder:validation:XValidation:rule="!has(self.ttlSecondsAfterFinished) || self.ttlSecondsAfterFinished >= 60",message="ttlSecondsAfterFinished must be at least 60: a run has to outlive the note that it began",fieldPath=".ttlSecondsAfterFinished"
 	Spec JobSpec `json:"spec"`

@@ -41,8 +41,9 @@ type RemoteAgent struct {
 // +kubebuilder:validation:XValidation:rule="!has(self.tls) || ((!has(self.cardURL) || self.cardURL.startsWith('https:')) && (!has(self.interfaces) || self.interfaces.all(i, i.url.startsWith('https:'))))",message="tls has no meaning for http: give https URLs in cardURL and interfaces, or remove tls"
 // +kubebuilder:validation:XValidation:rule="!has(self.verification) || (has(self.cardURL) && (!has(self.interfaces) || self.interfaces.size() == 0))",message="verification is of the agent's card, and with interfaces no card is read: set cardURL and remove interfaces, or remove verification"
 type RemoteAgentSpec struct {
-	// cardURL is the URL of the agent card, or a base URL with /.well-known/agent-card.json or agent.json. The operator
-	// reads the card every 10 minutes, without authentication. It prefers JSONRPC, then HTTP+JSON, GRPC, and A2A 0.3.
+	// cardURL is the URL of the agent card, or a base URL with /.well-known/agent-card.json or agent.json.
+	// The operator reads the card every 10 minutes, without authentication.
+	// It prefers JSONRPC, then HTTP+JSON, GRPC, and A2A 0.3.
 	// +optional
 	// +kubebuilder:validation:MaxLength=2048
 	// +kubebuilder:validation:XValidation:rule="isURL(self) && url(self).getScheme() in ['http', 'https'] && url(self).getHostname() != '' && !self.matches('^[a-z]+://[^/?#]*@')",message="cardURL must be an absolute http or https URL without credentials, such as https://finance.example.com"
@@ -110,16 +111,16 @@ type AgentInterface struct {
 
 // Contract is what the agent's owner guarantees about repeated messages and lookups.
 type Contract struct {
-	// deduplication says whether the agent recognizes repeated messages. If absent, the card's message-deduplication
-	// extension decides; without that the mode is None.
+	// deduplication says whether the agent recognizes repeated messages.
+	// If absent, the card's message-deduplication extension decides; without that the mode is None.
 	// +optional
 	Deduplication *Deduplication `json:"deduplication,omitempty"`
 	// taskLookup says what ListTasks proves. A lookup needs A2A 1.x and tasks that show their history.
 	// +optional
 	// +kubebuilder:default={}
 	TaskLookup TaskLookup `json:"taskLookup,omitzero"`
-	// contextId says who chooses the contextId if a Delegation has none. With Client the operator does. With Server the
-	// agent does, and the operator looks up lost tasks by time.
+	// contextId says who chooses the contextId if a Delegation has none. With Client the operator does.
+	// With Server the agent does, and the operator looks up lost tasks by time.
 	// +optional
 	// +kubebuilder:default=Client
 	ContextID ContextIDOwner `json:"contextId,omitempty"`
@@ -172,8 +173,8 @@ const (
 
 // TaskLookup is what the agent's ListTasks proves about a message whose response was lost.
 type TaskLookup struct {
-	// mode says what follows if no task is found. With Authoritative the operator sends the message again. With
-	// BestEffort the Delegation is Unknown. None disables lookups.
+	// mode says what follows if no task is found. With Authoritative the operator sends the message again.
+	// With BestEffort the Delegation is Unknown. None disables lookups.
 	// +optional
 	// +kubebuilder:default=BestEffort
 	Mode LookupMode `json:"mode,omitempty"`
@@ -223,8 +224,8 @@ const (
 
 // Updates configures how the operator learns that tasks changed.
 type Updates struct {
-	// mode says what triggers an early poll. Auto: streams and push notifications, if the card offers them. Subscribe:
-	// streams, whatever the card says. Push: push notifications, also without a card. Poll: neither.
+	// mode says what triggers an early poll. Auto: streams and push notifications, if the card offers them.
+	// Subscribe: streams, whatever the card says. Push: push notifications, also without a card. Poll: neither.
 	// +optional
 	// +kubebuilder:default=Auto
 	Mode UpdateMode `json:"mode,omitempty"`
@@ -281,8 +282,7 @@ type Authentication struct {
 	// apiKey sends a key in a header.
 	// +optional
 	APIKey *APIKeyAuthentication `json:"apiKey,omitempty"`
-	// oauth2 gets a token by the client credentials grant (RFC 6749, section 4.4) and sends it as Authorization:
-	// Bearer.
+	// oauth2 gets a token by the client credentials grant (RFC 6749, section 4.4) and sends it as Authorization: Bearer.
 	// +optional
 	OAuth2 *OAuth2Authentication `json:"oauth2,omitempty"`
 	// serviceAccountToken sends a ServiceAccount's token as Authorization: Bearer.
@@ -392,8 +392,8 @@ type ServiceAccountTokenAuthentication struct {
 // +kubebuilder:validation:MinProperties=1
 // +kubebuilder:validation:XValidation:rule="!(has(self.caSecretRef) && has(self.caConfigMapRef))",message="set one of caSecretRef and caConfigMapRef: a bundle may hold several certificates"
 type TLS struct {
-	// caSecretRef names CA certificates in PEM. They replace the system's CAs for the agent, and add to them for
-	// tokenURL and jwksURL.
+	// caSecretRef names CA certificates in PEM.
+	// They replace the system's CAs for the agent, and add to them for tokenURL and jwksURL.
 	// +optional
 	CASecretRef *KeyReference `json:"caSecretRef,omitempty"`
 	// caConfigMapRef is like caSecretRef, but names a ConfigMap, such as kube-root-ca.crt.
@@ -417,8 +417,8 @@ type Verification struct {
 	// secretRef names public keys, as a JWK set or in PEM: RSA of 2048 to 8192 bits, P-256, P-384, P-521 or Ed25519.
 	// +optional
 	SecretRef *KeyReference `json:"secretRef,omitempty"`
-	// jwksURL is the HTTPS URL of a JWK set of at most 256 KiB. The operator caches it for 10 minutes, or until a card
-	// fails verification. Key URLs in the card are ignored.
+	// jwksURL is the HTTPS URL of a JWK set of at most 256 KiB.
+	// The operator caches it for 10 minutes, or until a card fails verification. Key URLs in the card are ignored.
 	// +optional
 	// +kubebuilder:validation:MaxLength=2048
 	// +kubebuilder:validation:XValidation:rule="isURL(self) && url(self).getScheme() == 'https' && url(self).getHostname() != '' && !self.matches('^[a-z]+://[^/?#]*@')",message="jwksURL must be an absolute https URL without credentials, such as https://finance.example.com/.well-known/jwks.json"
@@ -484,8 +484,8 @@ type CardStatus struct {
 	// pushNotifications is true if the agent sends push notifications.
 	// +optional
 	PushNotifications bool `json:"pushNotifications,omitempty"`
-	// requiredExtensions are URIs of protocol extensions that the agent requires and the operator doesn't implement. A
-	// message is sent only if its Delegation lists them in spec.message.extensions.
+	// requiredExtensions are URIs of protocol extensions that the agent requires and the operator doesn't implement.
+	// A message is sent only if its Delegation lists them in spec.message.extensions.
 	// +optional
 	// +listType=atomic
 	// +kubebuilder:validation:MaxItems=64

@@ -86,8 +86,8 @@ spec:
                 x-kubernetes-list-type: atomic
               activeDeadlineSeconds:
                 description: |-
-                  activeDeadlineSeconds limits each task's time from status.startTime. After it the operator cancels the task. If
-                  the task still runs a minute later, the Delegation is Failed.
+                  activeDeadlineSeconds limits each task's time from status.startTime. After it the operator cancels the task.
+                  If the task still runs a minute later, the Delegation is Failed.
                 format: int64
                 maximum: 315360000
                 minimum: 1
@@ -104,8 +104,8 @@ spec:
                     type: string
                   namespace:
                     description: |-
-                      namespace is the namespace of the RemoteAgent; the Delegation's by default. Another namespace's RemoteAgent must
-                      allow this one.
+                      namespace is the namespace of the RemoteAgent; the Delegation's by default.
+                      Another namespace's RemoteAgent must allow this one.
                     maxLength: 63
                     minLength: 1
                     pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
@@ -119,30 +119,33 @@ spec:
                 type: boolean
               author:
                 description: |-
-                  author is the creating user, as kubectl auth whoami shows it; an admission policy refuses other names. It is
-                  immutable. The agent receives it in the message's metadata, as https://a2a.delegation.dev/author.
+                  author is the creating user, as kubectl auth whoami shows it; an admission policy refuses other names.
+                  It is immutable. The agent receives it in the message's metadata, as https://a2a.delegation.dev/author.
                 maxLength: 512
                 minLength: 1
                 type: string
               cancel:
                 description: |-
-                  cancel stops an unsent message and all further retries, and asks the agent to cancel the task. If the agent
-                  refuses, the operator follows the task to its end. Canceling a reply only withdraws the reply. It can't be unset.
+                  cancel stops an unsent message and all further retries, and asks the agent to cancel the task.
+                  If the agent refuses, the operator follows the task to its end. Canceling a reply only withdraws the reply.
+                  It can't be unset.
                 type: boolean
               contextId:
                 description: |-
-                  contextId names the conversation. It defaults to the context of the continued or refined task, or else to a UUID
-                  that derives from the namespace and the messageId. At a RemoteAgent of another namespace, the operator sends a
-                  UUID that derives from the namespace and this value. It is immutable once set.
+                  contextId names the conversation.
+                  It defaults to the context of the continued or refined task, or else to a UUID that derives from the namespace
+                  and the messageId.
+                  At a RemoteAgent of another namespace, the operator sends a UUID that derives from the namespace and this value.
+                  It is immutable once set.
                 maxLength: 256
                 minLength: 1
                 pattern: ^[!-~]+$
                 type: string
               continues:
                 description: |-
-                  continues makes the message a reply to a job's question. It waits until the agent asks. Of several replies to one
-                  question, the operator sends only the oldest. A reply is Completed when the agent has accepted it; the job has
-                  the further questions and the results.
+                  continues makes the message a reply to a job's question. It waits until the agent asks.
+                  Of several replies to one question, the operator sends only the oldest.
+                  A reply is Completed when the agent has accepted it; the job has the further questions and the results.
                 properties:
                   digest:
                     description: |-
@@ -160,8 +163,9 @@ spec:
                     type: string
                   question:
                     description: |-
-                      question is the number in the job's status.questions. It defaults to the question that is open when the operator
-                      first sees the reply, or else to the next one. The numbers start again with each task of the job.
+                      question is the number in the job's status.questions.
+                      It defaults to the question that is open when the operator first sees the reply, or else to the next one.
+                      The numbers start again with each task of the job.
                     format: int32
                     maximum: 2147483647
                     minimum: 1
@@ -172,8 +176,8 @@ spec:
               deletionPolicy:
                 default: Cancel
                 description: |-
-                  deletionPolicy says what deletion does to the task: Cancel cancels it, Orphan lets it run. Deletion waits 5
-                  minutes at most. Deleting a reply cancels nothing.
+                  deletionPolicy says what deletion does to the task: Cancel cancels it, Orphan lets it run.
+                  Deletion waits 5 minutes at most. Deleting a reply cancels nothing.
                 enum:
                 - Cancel
                 - Orphan
@@ -255,14 +259,16 @@ spec:
                           type: string
                         valueFrom:
                           description: |-
-                            valueFrom takes the content from an object in the same namespace. UTF-8 is sent as text unless it has a binary
-                            format, such as PDF. If the content changes between attempts, the Delegation stops with the reason InputChanged.
+                            valueFrom takes the content from an object in the same namespace.
+                            UTF-8 is sent as text unless it has a binary format, such as PDF.
+                            If the content changes between attempts, the Delegation stops with the reason InputChanged.
                           properties:
                             artifactRef:
                               description: |-
-                                artifactRef takes a result of another Delegation, with its media type and its name as the filename. The message
-                                waits until that Delegation completes. If that Delegation has failed, the message waits for a retry until its own
-                                deliveryDeadline. If that Delegation was canceled, the message is Rejected with the reason InvalidReference.
+                                artifactRef takes a result of another Delegation, with its media type and its name as the filename.
+                                The message waits until that Delegation completes.
+                                If that Delegation has failed, the message waits for a retry until its own deliveryDeadline.
+                                If that Delegation was canceled, the message is Rejected with the reason InvalidReference.
                               properties:
                                 delegation:
                                   description: delegation names the Delegation that
@@ -338,10 +344,10 @@ spec:
                 type: object
               messageId:
                 description: |-
-                  messageId names the message to the agent. It defaults to the object's UID. It never changes. Set it in manifests
-                  kept in Git: the operator then looks for an existing task before the first attempt. A retry after a task that
-                  has ended is sent as `<messageId>-retry-<n>`, where n counts the job's earlier tasks. At a RemoteAgent of another
-                  namespace, the operator sends `<namespace>/<messageId>`.
+                  messageId names the message to the agent. It defaults to the object's UID. It never changes.
+                  Set it in manifests kept in Git: the operator then looks for an existing task before the first attempt.
+                  A retry after a task that has ended is sent as `<messageId>-retry-<n>`, where n counts the job's earlier tasks.
+                  At a RemoteAgent of another namespace, the operator sends `<namespace>/<messageId>`.
                 maxLength: 200
                 minLength: 1
                 pattern: ^[A-Za-z0-9]([A-Za-z0-9._:/-]*[A-Za-z0-9])?$
@@ -352,16 +358,16 @@ spec:
                   rule: '!self.matches(''-retry-[0-9]+$'')'
               notAfter:
                 description: |-
-                  notAfter is the latest time for the first attempt, so that an old manifest starts no work. After it the
-                  Delegation is Undelivered, unless a lookup of the manifest's messageId finds its task. After it no retry is sent
-                  either, unless a person requests the retry.
+                  notAfter is the latest time for the first attempt, so that an old manifest starts no work.
+                  After it the Delegation is Undelivered, unless a lookup of the manifest's messageId finds its task.
+                  After it no retry is sent either, unless a person requests the retry.
                 format: date-time
                 type: string
               onUnknown:
                 default: Escalate
                 description: |-
-                  onUnknown says what happens if an attempt's outcome can't be determined. Escalate waits for a person. Resend
-                  sends the message again, up to five times; each time may create another task.
+                  onUnknown says what happens if an attempt's outcome can't be determined. Escalate waits for a person.
+                  Resend sends the message again, up to five times; each time may create another task.
                 enum:
                 - Escalate
                 - Resend
@@ -373,8 +379,9 @@ spec:
                   store:
                     default: ConfigMap
                     description: |-
-                      store is ConfigMap or None. ConfigMap keeps texts up to 2 KiB in the status, and about 3.5 MiB of other content
-                      in ConfigMaps. None keeps only names, sizes, digests and links.
+                      store is ConfigMap or None.
+                      ConfigMap keeps texts up to 2 KiB in the status, and about 3.5 MiB of other content in ConfigMaps.
+                      None keeps only names, sizes, digests and links.
                     enum:
                     - ConfigMap
                     - None
@@ -382,8 +389,8 @@ spec:
                 type: object
               refines:
                 description: |-
-                  refines names Delegations to follow up. The message waits until they finish, however they end. It starts a new
-                  task in the context of the first, with their tasks as referenceTaskIds.
+                  refines names Delegations to follow up. The message waits until they finish, however they end.
+                  It starts a new task in the context of the first, with their tasks as referenceTaskIds.
                 items:
                   description: DelegationReference names a Delegation in the same
                     namespace.
@@ -406,13 +413,14 @@ spec:
                   rule: self.all(a, self.exists_one(b, b.name == a.name))
               resolution:
                 description: |-
-                  resolution is a person's decision about the phase Unknown; Resend also applies to the reason WrongEndpoint. Once
-                  carried out it is immutable, unless the Delegation is Unknown or Pending again.
+                  resolution is a person's decision about the phase Unknown; Resend also applies to the reason WrongEndpoint.
+                  Once carried out it is immutable, unless the Delegation is Unknown or Pending again.
                 properties:
                   action:
                     description: |-
-                      action is Adopt, Resend or Abandon. Adopt binds the task in taskId. Resend sends the message once more, which may
-                      create a second task. Abandon leaves the Delegation Unknown and stops the lookups.
+                      action is Adopt, Resend or Abandon. Adopt binds the task in taskId.
+                      Resend sends the message once more, which may create a second task.
+                      Abandon leaves the Delegation Unknown and stops the lookups.
                     enum:
                     - Adopt
                     - Resend
@@ -428,8 +436,8 @@ spec:
                     type: integer
                   taskId:
                     description: |-
-                      taskId is the task to adopt. Its history must contain the messageId. A task without history is accepted only if
-                      the RemoteAgent isn't shared.
+                      taskId is the task to adopt. Its history must contain the messageId.
+                      A task without history is accepted only if the RemoteAgent isn't shared.
                     maxLength: 1024
                     minLength: 1
                     type: string
@@ -442,8 +450,9 @@ spec:
                   rule: 'self.action == ''Adopt'' ? has(self.taskId) : !has(self.taskId)'
               retry:
                 description: |-
-                  retry runs the job again if the agent reports its task as failed. The Delegation is Pending in between, and
-                  Failed only after the last retry. Changing it doesn't restart a Delegation that has finished.
+                  retry runs the job again if the agent reports its task as failed.
+                  The Delegation is Pending in between, and Failed only after the last retry.
+                  Changing it doesn't restart a Delegation that has finished.
                 properties:
                   backoff:
                     default: 30s
@@ -467,25 +476,26 @@ spec:
                 type: object
               retryRequest:
                 description: |-
-                  retryRequest is a person's request to run a Failed, Rejected or Undelivered job again. The command
-                  kubectl delegation retry sets it.
+                  retryRequest is a person's request to run a Failed, Rejected or Undelivered job again.
+                  The command kubectl delegation retry sets it.
                 properties:
                   author:
                     description: |-
-                      author is the requesting user, as kubectl auth whoami shows it; an admission policy refuses other names. At a
-                      RemoteAgent with fourEyes it is required, and this user can't reply to the retry's questions.
+                      author is the requesting user, as kubectl auth whoami shows it; an admission policy refuses other names.
+                      At a RemoteAgent with fourEyes it is required, and this user can't reply to the retry's questions.
                     maxLength: 512
                     minLength: 1
                     type: string
                   force:
                     description: |-
-                      force accepts that the work may be done twice. The operator demands it if the agent never reported the end of the
-                      task, or if another Delegation may have sent the message.
+                      force accepts that the work may be done twice.
+                      The operator demands it if the agent never reported the end of the task, or if another Delegation may have sent
+                      the message.
                     type: boolean
                   messageId:
                     description: |-
-                      messageId is the status.delivery.messageId whose failure the person saw. The operator ignores the request if a
-                      later retry has another id.
+                      messageId is the status.delivery.messageId whose failure the person saw.
+                      The operator ignores the request if a later retry has another id.
                     maxLength: 300
                     minLength: 1
                     type: string
@@ -506,8 +516,8 @@ spec:
                 type: boolean
               ttlSecondsAfterFinished:
                 description: |-
-                  ttlSecondsAfterFinished is how long a finished or abandoned Delegation is kept; forever if absent. Don't set it
-                  in manifests kept in Git: the next sync would create the Delegation again.
+                  ttlSecondsAfterFinished is how long a finished or abandoned Delegation is kept; forever if absent.
+                  Don't set it in manifests kept in Git: the next sync would create the Delegation again.
                 format: int32
                 maximum: 2147483647
                 minimum: 0
@@ -593,9 +603,10 @@ spec:
             properties:
               artifacts:
                 description: |-
-                  artifacts lists each part of the agent's artifacts and of the accompanying message. Consecutive unnamed pieces of
-                  plain text or Markdown are joined. Any metadata and descriptions are in the last entry, metadata.json. If there
-                  are more parts than the status can list, the last entry is more.zip, which has the rest.
+                  artifacts lists each part of the agent's artifacts and of the accompanying message.
+                  Consecutive unnamed pieces of plain text or Markdown are joined.
+                  Any metadata and descriptions are in the last entry, metadata.json.
+                  If there are more parts than the status can list, the last entry is more.zip, which has the rest.
                 items:
                   description: ArtifactStatus describes one part of the results. Its
                     content is in one of text, configMapRef and chunks.
@@ -805,8 +816,8 @@ spec:
                     type: string
                   duplicates:
                     description: |-
-                      duplicates are extra tasks that the agent created for this message. The operator cancels them. It lists
-                      and cancels only the first 100.
+                      duplicates are extra tasks that the agent created for this message. The operator cancels them.
+                      It lists and cancels only the first 100.
                     items:
                       description: DuplicateTask is an extra task for the same message.
                       properties:
@@ -853,8 +864,9 @@ spec:
                     type: object
                   messageId:
                     description: |-
-                      messageId is the id under which the message is sent. It is spec.messageId, with the namespace in front of it at a
-                      RemoteAgent of another namespace, and with -retry-<n> behind it after earlier tasks.
+                      messageId is the id under which the message is sent.
+                      It is spec.messageId, with the namespace in front of it at a RemoteAgent of another namespace, and with
+                      -retry-<n> behind it after earlier tasks.
                     maxLength: 512
                     type: string
                   nextAttemptTime:
@@ -946,8 +958,9 @@ spec:
                 properties:
                   fetch:
                     description: |-
-                      fetch is the request for the complete task: method, URL and body. Add credentials and, for A2A 1.0, the header
-                      A2A-Version: 1.0. It is absent without a task, and for another namespace's RemoteAgent.
+                      fetch is the request for the complete task: method, URL and body.
+                      Add credentials and, for A2A 1.0, the header A2A-Version: 1.0.
+                      It is absent without a task, and for another namespace's RemoteAgent.
                     maxLength: 16384
                     type: string
                   message:
@@ -997,9 +1010,10 @@ spec:
                   properties:
                     artifacts:
                       description: |-
-                        artifacts lists each part of the agent's artifacts and of the accompanying message. Consecutive unnamed pieces of
-                        plain text or Markdown are joined. Any metadata and descriptions are in the last entry, metadata.json. If there
-                        are more parts than the status can list, the last entry is more.zip, which has the rest.
+                        artifacts lists each part of the agent's artifacts and of the accompanying message.
+                        Consecutive unnamed pieces of plain text or Markdown are joined.
+                        Any metadata and descriptions are in the last entry, metadata.json.
+                        If there are more parts than the status can list, the last entry is more.zip, which has the rest.
                       items:
                         description: ArtifactStatus describes one part of the results.
                           Its content is in one of text, configMapRef and chunks.
@@ -1159,8 +1173,9 @@ spec:
                       properties:
                         fetch:
                           description: |-
-                            fetch is the request for the complete task: method, URL and body. Add credentials and, for A2A 1.0, the header
-                            A2A-Version: 1.0. It is absent without a task, and for another namespace's RemoteAgent.
+                            fetch is the request for the complete task: method, URL and body.
+                            Add credentials and, for A2A 1.0, the header A2A-Version: 1.0.
+                            It is absent without a task, and for another namespace's RemoteAgent.
                           maxLength: 16384
                           type: string
                         message:
@@ -1188,8 +1203,8 @@ spec:
                       type: string
                     repeated:
                       description: |-
-                        repeated is true if the task still asked the previous question 30 seconds after it accepted the reply. The agent
-                        may only be slow, so the operator sends only a reply that has this question's digest.
+                        repeated is true if the task still asked the previous question 30 seconds after it accepted the reply.
+                        The agent may only be slow, so the operator sends only a reply that has this question's digest.
                       type: boolean
                     reply:
                       description: reply is the reply that claimed the question last.
@@ -1210,8 +1225,8 @@ spec:
                           type: string
                         time:
                           description: |-
-                            time is when the operator learned that the agent has accepted the reply. Until then it is absent, and the claim
-                            ends if the reply finishes or is deleted.
+                            time is when the operator learned that the agent has accepted the reply.
+                            Until then it is absent, and the claim ends if the reply finishes or is deleted.
                           format: date-time
                           type: string
                         uid:
@@ -1243,8 +1258,8 @@ spec:
                 type: string
               result:
                 description: |-
-                  result is the main result: the last text that the work has produced. It is absent if there is no text, and if the
-                  task has ended without completing.
+                  result is the main result: the last text that the work has produced.
+                  It is absent if there is no text, and if the task has ended without completing.
                 properties:
                   artifact:
                     description: artifact is the name of the result in status.artifacts.
@@ -1265,8 +1280,8 @@ spec:
                   description: RetryRecord says how a job had ended before a retry.
                   properties:
                     message:
-                      description: |-
-                        message is the beginning of what the agent said about the task's end, or else of the last error; at most 256
+                      description: message is the beginning of what the agent said
+                        about the task's end, or else of the last error; at most 256
                         bytes.
                       maxLength: 1024
                       type: string
@@ -1308,8 +1323,8 @@ spec:
                 type: string
               stateMessage:
                 description: |-
-                  stateMessage is a preview of the message that the agent sent with that state, at most 1 KiB. While the task asks,
-                  that message is in status.question instead.
+                  stateMessage is a preview of the message that the agent sent with that state, at most 1 KiB.
+                  While the task asks, that message is in status.question instead.
                 maxLength: 4096
                 type: string
               stateTime:
@@ -1324,8 +1339,8 @@ spec:
                 type: string
               taskMetadata:
                 description: |-
-                  taskMetadata is the metadata that the agent gave the task, such as token counts and costs. Above 8 KiB only the
-                  smallest members are kept, and its member "truncated" is true.
+                  taskMetadata is the metadata that the agent gave the task, such as token counts and costs.
+                  Above 8 KiB only the smallest members are kept, and its member "truncated" is true.
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
             type: object

@@ -78,8 +78,8 @@ spec:
               concurrencyPolicy:
                 default: Allow
                 description: |-
-                  concurrencyPolicy applies if a run is due while another is active, which includes asking and Unknown. Allow
-                  starts it. Forbid waits for the other run. Replace cancels the other run and waits for its end.
+                  concurrencyPolicy applies if a run is due while another is active, which includes asking and Unknown.
+                  Allow starts it. Forbid waits for the other run. Replace cancels the other run and waits for its end.
                 enum:
                 - Allow
                 - Forbid
@@ -95,8 +95,8 @@ spec:
                 type: integer
               messageIdQualifier:
                 description: |-
-                  messageIdQualifier is added to the runs' messageIds, NAMESPACE/NAME/TIME. Set it if two clusters run this
-                  schedule at one agent and each needs its own tasks. It is immutable.
+                  messageIdQualifier is added to the runs' messageIds, NAMESPACE/NAME/TIME.
+                  Set it if two clusters run this schedule at one agent and each needs its own tasks. It is immutable.
                 maxLength: 48
                 minLength: 1
                 pattern: ^[A-Za-z0-9]([A-Za-z0-9._-]*[A-Za-z0-9])?$
@@ -115,8 +115,8 @@ spec:
                     +[0-9A-Za-z*?/,-]+){4})$')
               startingDeadlineSeconds:
                 description: |-
-                  startingDeadlineSeconds is how late a run may start; no limit if absent. Of several late runs only the latest
-                  starts. No run starts for a time before the schedule was created.
+                  startingDeadlineSeconds is how late a run may start; no limit if absent.
+                  Of several late runs only the latest starts. No run starts for a time before the schedule was created.
                 format: int64
                 maximum: 315360000
                 minimum: 1
@@ -135,9 +135,9 @@ spec:
                 type: boolean
               template:
                 description: |-
-                  template describes the runs. A change applies to later runs only. In text and data parts,
-                  `{{ .ScheduledTime }}` and `{{ .ScheduledTime.Format "2006-01-02" }}` become the run's time in timeZone.
-                  Other braces are sent unchanged.
+                  template describes the runs. A change applies to later runs only.
+                  In text and data parts, `{{ .ScheduledTime }}` and `{{ .ScheduledTime.Format "2006-01-02" }}` become the run's
+                  time in timeZone. Other braces are sent unchanged.
                 properties:
                   metadata:
                     description: metadata has the labels and annotations of the runs.
@@ -172,8 +172,9 @@ spec:
                     type: object
                   spec:
                     description: |-
-                      spec is the spec of each run. It has the fields of a Delegation's spec, except those that are about one
-                      particular message. The messageId derives from the schedule and the time.
+                      spec is the spec of each run.
+                      It has the fields of a Delegation's spec, except those that are about one particular message.
+                      The messageId derives from the schedule and the time.
                     properties:
                       acceptedOutputModes:
                         description: acceptedOutputModes are the media types wanted
@@ -188,8 +189,8 @@ spec:
                         x-kubernetes-list-type: atomic
                       activeDeadlineSeconds:
                         description: |-
-                          activeDeadlineSeconds limits each task's time from status.startTime. After it the operator cancels the task. If
-                          the task still runs a minute later, the Delegation is Failed.
+                          activeDeadlineSeconds limits each task's time from status.startTime. After it the operator cancels the task.
+                          If the task still runs a minute later, the Delegation is Failed.
                         format: int64
                         maximum: 315360000
                         minimum: 1
@@ -206,8 +207,8 @@ spec:
                             type: string
                           namespace:
                             description: |-
-                              namespace is the namespace of the RemoteAgent; the Delegation's by default. Another namespace's RemoteAgent must
-                              allow this one.
+                              namespace is the namespace of the RemoteAgent; the Delegation's by default.
+                              Another namespace's RemoteAgent must allow this one.
                             maxLength: 63
                             minLength: 1
                             pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
@@ -217,16 +218,18 @@ spec:
                         type: object
                       author:
                         description: |-
-                          author is the creating user, as kubectl auth whoami shows it; an admission policy refuses other names. It is
-                          immutable. The agent receives it in the message's metadata, as https://a2a.delegation.dev/author.
+                          author is the creating user, as kubectl auth whoami shows it; an admission policy refuses other names.
+                          It is immutable. The agent receives it in the message's metadata, as https://a2a.delegation.dev/author.
                         maxLength: 512
                         minLength: 1
                         type: string
                       contextId:
                         description: |-
-                          contextId names the conversation. It defaults to the context of the continued or refined task, or else to a UUID
-                          that derives from the namespace and the messageId. At a RemoteAgent of another namespace, the operator sends a
-                          UUID that derives from the namespace and this value. It is immutable once set.
+                          contextId names the conversation.
+                          It defaults to the context of the continued or refined task, or else to a UUID that derives from the namespace
+                          and the messageId.
+                          At a RemoteAgent of another namespace, the operator sends a UUID that derives from the namespace and this value.
+                          It is immutable once set.
                         maxLength: 256
                         minLength: 1
                         pattern: ^[!-~]+$
@@ -234,8 +237,8 @@ spec:
                       deletionPolicy:
                         default: Cancel
                         description: |-
-                          deletionPolicy says what deletion does to the task: Cancel cancels it, Orphan lets it run. Deletion waits 5
-                          minutes at most. Deleting a reply cancels nothing.
+                          deletionPolicy says what deletion does to the task: Cancel cancels it, Orphan lets it run.
+                          Deletion waits 5 minutes at most. Deleting a reply cancels nothing.
                         enum:
                         - Cancel
                         - Orphan
@@ -318,14 +321,16 @@ spec:
                                   type: string
                                 valueFrom:
                                   description: |-
-                                    valueFrom takes the content from an object in the same namespace. UTF-8 is sent as text unless it has a binary
-                                    format, such as PDF. If the content changes between attempts, the Delegation stops with the reason InputChanged.
+                                    valueFrom takes the content from an object in the same namespace.
+                                    UTF-8 is sent as text unless it has a binary format, such as PDF.
+                                    If the content changes between attempts, the Delegation stops with the reason InputChanged.
                                   properties:
                                     artifactRef:
                                       description: |-
-                                        artifactRef takes a result of another Delegation, with its media type and its name as the filename. The message
-                                        waits until that Delegation completes. If that Delegation has failed, the message waits for a retry until its own
-                                        deliveryDeadline. If that Delegation was canceled, the message is Rejected with the reason InvalidReference.
+                                        artifactRef takes a result of another Delegation, with its media type and its name as the filename.
+                                        The message waits until that Delegation completes.
+                                        If that Delegation has failed, the message waits for a retry until its own deliveryDeadline.
+                                        If that Delegation was canceled, the message is Rejected with the reason InvalidReference.
                                       properties:
                                         delegation:
                                           description: delegation names the Delegation
@@ -404,8 +409,8 @@ spec:
                       onUnknown:
                         default: Escalate
                         description: |-
-                          onUnknown says what happens if an attempt's outcome can't be determined. Escalate waits for a person. Resend
-                          sends the message again, up to five times; each time may create another task.
+                          onUnknown says what happens if an attempt's outcome can't be determined. Escalate waits for a person.
+                          Resend sends the message again, up to five times; each time may create another task.
                         enum:
                         - Escalate
                         - Resend
@@ -417,8 +422,9 @@ spec:
                           store:
                             default: ConfigMap
                             description: |-
-                              store is ConfigMap or None. ConfigMap keeps texts up to 2 KiB in the status, and about 3.5 MiB of other content
-                              in ConfigMaps. None keeps only names, sizes, digests and links.
+                              store is ConfigMap or None.
+                              ConfigMap keeps texts up to 2 KiB in the status, and about 3.5 MiB of other content in ConfigMaps.
+                              None keeps only names, sizes, digests and links.
                             enum:
                             - ConfigMap
                             - None
@@ -426,8 +432,8 @@ spec:
                         type: object
                       refines:
                         description: |-
-                          refines names Delegations to follow up. The message waits until they finish, however they end. It starts a new
-                          task in the context of the first, with their tasks as referenceTaskIds.
+                          refines names Delegations to follow up. The message waits until they finish, however they end.
+                          It starts a new task in the context of the first, with their tasks as referenceTaskIds.
                         items:
                           description: DelegationReference names a Delegation in the
                             same namespace.
@@ -450,8 +456,9 @@ spec:
                           rule: self.all(a, self.exists_one(b, b.name == a.name))
                       retry:
                         description: |-
-                          retry runs the job again if the agent reports its task as failed. The Delegation is Pending in between, and
-                          Failed only after the last retry. Changing it doesn't restart a Delegation that has finished.
+                          retry runs the job again if the agent reports its task as failed.
+                          The Delegation is Pending in between, and Failed only after the last retry.
+                          Changing it doesn't restart a Delegation that has finished.
                         properties:
                           backoff:
                             default: 30s
@@ -480,8 +487,8 @@ spec:
                         type: boolean
                       ttlSecondsAfterFinished:
                         description: |-
-                          ttlSecondsAfterFinished is how long a finished or abandoned Delegation is kept; forever if absent. Don't set it
-                          in manifests kept in Git: the next sync would create the Delegation again.
+                          ttlSecondsAfterFinished is how long a finished or abandoned Delegation is kept; forever if absent.
+                          Don't set it in manifests kept in Git: the next sync would create the Delegation again.
                         format: int32
                         maximum: 2147483647
                         minimum: 0
@@ -501,8 +508,8 @@ spec:
                 type: object
               timeZone:
                 description: |-
-                  timeZone is an IANA name, such as Europe/Berlin; UTC if absent. A time that a clock change repeats runs twice. A
-                  skipped time runs at the end of the gap, unless another run follows within an hour.
+                  timeZone is an IANA name, such as Europe/Berlin; UTC if absent. A time that a clock change repeats runs twice.
+                  A skipped time runs at the end of the gap, unless another run follows within an hour.
                 maxLength: 64
                 minLength: 1
                 type: string

@@ -229,9 +229,8 @@ spec:
                     - secretRef
                     type: object
                   oauth2:
-                    description: |-
-                      oauth2 gets a token by the client credentials grant (RFC 6749, section 4.4) and sends it as Authorization:
-                      Bearer.
+                    description: 'oauth2 gets a token by the client credentials grant
+                      (RFC 6749, section 4.4) and sends it as Authorization: Bearer.'
                     properties:
                       clientAuthentication:
                         default: Basic
@@ -345,8 +344,9 @@ spec:
                     has(self.serviceAccountToken)].filter(x, x).size() == 1'
               cardURL:
                 description: |-
-                  cardURL is the URL of the agent card, or a base URL with /.well-known/agent-card.json or agent.json. The operator
-                  reads the card every 10 minutes, without authentication. It prefers JSONRPC, then HTTP+JSON, GRPC, and A2A 0.3.
+                  cardURL is the URL of the agent card, or a base URL with /.well-known/agent-card.json or agent.json.
+                  The operator reads the card every 10 minutes, without authentication.
+                  It prefers JSONRPC, then HTTP+JSON, GRPC, and A2A 0.3.
                 maxLength: 2048
                 type: string
                 x-kubernetes-validations:
@@ -362,16 +362,16 @@ spec:
                   contextId:
                     default: Client
                     description: |-
-                      contextId says who chooses the contextId if a Delegation has none. With Client the operator does. With Server the
-                      agent does, and the operator looks up lost tasks by time.
+                      contextId says who chooses the contextId if a Delegation has none. With Client the operator does.
+                      With Server the agent does, and the operator looks up lost tasks by time.
                     enum:
                     - Client
                     - Server
                     type: string
                   deduplication:
                     description: |-
-                      deduplication says whether the agent recognizes repeated messages. If absent, the card's message-deduplication
-                      extension decides; without that the mode is None.
+                      deduplication says whether the agent recognizes repeated messages.
+                      If absent, the card's message-deduplication extension decides; without that the mode is None.
                     properties:
                       mode:
                         description: mode is MessageID if copies of a message create
@@ -402,8 +402,8 @@ spec:
                       mode:
                         default: BestEffort
                         description: |-
-                          mode says what follows if no task is found. With Authoritative the operator sends the message again. With
-                          BestEffort the Delegation is Unknown. None disables lookups.
+                          mode says what follows if no task is found. With Authoritative the operator sends the message again.
+                          With BestEffort the Delegation is Unknown. None disables lookups.
                         enum:
                         - None
                         - BestEffort
@@ -537,8 +537,8 @@ spec:
                     type: object
                   caSecretRef:
                     description: |-
-                      caSecretRef names CA certificates in PEM. They replace the system's CAs for the agent, and add to them for
-                      tokenURL and jwksURL.
+                      caSecretRef names CA certificates in PEM.
+                      They replace the system's CAs for the agent, and add to them for tokenURL and jwksURL.
                     properties:
                       key:
                         description: key is the key in that object.
@@ -600,8 +600,8 @@ spec:
                   mode:
                     default: Auto
                     description: |-
-                      mode says what triggers an early poll. Auto: streams and push notifications, if the card offers them. Subscribe:
-                      streams, whatever the card says. Push: push notifications, also without a card. Poll: neither.
+                      mode says what triggers an early poll. Auto: streams and push notifications, if the card offers them.
+                      Subscribe: streams, whatever the card says. Push: push notifications, also without a card. Poll: neither.
                     enum:
                     - Auto
                     - Poll
@@ -626,8 +626,8 @@ spec:
                 properties:
                   jwksURL:
                     description: |-
-                      jwksURL is the HTTPS URL of a JWK set of at most 256 KiB. The operator caches it for 10 minutes, or until a card
-                      fails verification. Key URLs in the card are ignored.
+                      jwksURL is the HTTPS URL of a JWK set of at most 256 KiB.
+                      The operator caches it for 10 minutes, or until a card fails verification. Key URLs in the card are ignored.
                     maxLength: 2048
                     type: string
                     x-kubernetes-validations:
@@ -726,8 +726,8 @@ spec:
                     type: boolean
                   requiredExtensions:
                     description: |-
-                      requiredExtensions are URIs of protocol extensions that the agent requires and the operator doesn't implement. A
-                      message is sent only if its Delegation lists them in spec.message.extensions.
+                      requiredExtensions are URIs of protocol extensions that the agent requires and the operator doesn't implement.
+                      A message is sent only if its Delegation lists them in spec.message.extensions.
                     items:
                       maxLength: 2048
                       type: string
