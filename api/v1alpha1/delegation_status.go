@@ -20,9 +20,17 @@ type DelegationStatus struct {
 	// +kubebuilder:validation:Maximum=9007199254740991
 	ObservedGeneration int64 `json:"observedGeneration,omitempty"`
 	// phase summarizes the state of the message and its task.
+	// Pending and Sending come before the agent has accepted the message.
+	// Submitted, Working, InputRequired and AuthRequired are the states of an open task.
+	// Completed and Canceled never change. Failed, Rejected and Undelivered change only with a retry.
+	// Unknown says that the agent may have the message, and the operator can't find out.
 	// +optional
 	Phase Phase `json:"phase,omitempty"`
-	// conditions are Succeeded, Delivered and InputRequired, and kstatus's Ready, Reconciling and Stalled.
+	// conditions give the reason for the phase, and the command that helps.
+	// Succeeded is True only for completed work, so scripts wait for it.
+	// Delivered says whether the agent has the message, and InputRequired that it waits for a reply.
+	// Ready, Reconciling and Stalled are for GitOps tools (kstatus).
+	// Ready is True if the spec is fulfilled, so it is also True after spec.cancel has stopped the work.
 	// +optional
 	// +listType=map
 	// +listMapKey=type
@@ -62,7 +70,7 @@ type DelegationStatus struct {
 	// +kubebuilder:validation:Type=object
 	TaskMetadata *apiextensionsv1.JSON `json:"taskMetadata,omitempty"`
 
-	// result is the main result: the last text that the work has produced.
+	// result is the main result: the last text among the task's artifacts, or else the agent's last message.
 	// It is absent if there is no text, and if the task has ended without completing.
 	// +optional
 	Result Result `json:"result,omitzero"`

@@ -436,7 +436,7 @@ type RetryPolicy struct {
 	// +kubebuilder:validation:Minimum=0
 	// +kubebuilder:validation:Maximum=100
 	Limit int32 `json:"limit"`
-	// backoff is the pause before each retry, as a Go duration.
+	// backoff is the pause before each retry, such as 30s or 1h30m.
 	// +optional
 	// +kubebuilder:default="30s"
 	// +kubebuilder:validation:Type=string

@@ -54,7 +54,7 @@ func (s *draft) report(p *Problem) {
 	}
 	w := conditions.Writer{Conditions: &s.Conditions, Generation: s.ObservedGeneration, Now: s.decision.Now}
 	reason = w.Report(reason, message)
-	s.reportSuccess(w, reason)
+	s.reportSuccess(w, reason, message)
 	s.reportDelivery(w, reason)
 	s.Question = ""
 	if open := s.OpenQuestion(); open != nil {
@@ -66,12 +66,12 @@ func (s *draft) report(p *Problem) {
 	}
 }
 
-func (s *draft) reportSuccess(w conditions.Writer, reason v1alpha1.Reason) {
+func (s *draft) reportSuccess(w conditions.Writer, reason v1alpha1.Reason, message string) {
 	switch {
 	case s.Phase == v1alpha1.PhaseCompleted:
 		w.Set(v1alpha1.ConditionSucceeded, metav1.ConditionTrue, reason, "the Delegation has completed")
 	case s.IsFinished():
-		w.Set(v1alpha1.ConditionSucceeded, metav1.ConditionFalse, reason, "the Delegation has ended without completing")
+		w.Set(v1alpha1.ConditionSucceeded, metav1.ConditionFalse, reason, message)
 	default:
 		w.Set(v1alpha1.ConditionSucceeded, metav1.ConditionUnknown, reason, "the Delegation hasn't ended yet")
 	}

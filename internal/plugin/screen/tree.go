@@ -141,7 +141,7 @@ func listFacts(prompt state.Prompt, n Node) []string {
 	add("response", findResponse(d))
 	add("says", d.Status.StateMessage)
 	isStopped := slices.Contains([]string{"Pending", "Rejected", "Undelivered", "Unknown"}, state.Phase(d))
-	if why := findMessage(d); isStopped && why != "" {
+	if why := findMessage(d); (isStopped || state.IsBlocked(d)) && why != "" {
 		lines = append(lines, "why       "+agent.CleanLine(why)) // uncut, since it may contain a command
 	}
 	for _, a := range d.Status.Artifacts {

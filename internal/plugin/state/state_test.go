@@ -38,7 +38,7 @@ func TestExitCodeAndSuggestedCommand(t *testing.T) {
 		}, Timeout, ""},
 		{"waits for a failed source", v1alpha1.PhasePending, func(d *v1alpha1.Delegation) {
 			d.Status.Conditions = []metav1.Condition{{Type: v1alpha1.ConditionReady, Reason: "DependencyFailed"}}
-		}, Blocked, ""},
+		}, Blocked, "kubectl delegation tree x"},
 		{"canceled", v1alpha1.PhaseCanceled, nil, Unsuccessful, ""},
 		{"rejected", v1alpha1.PhaseRejected, nil, Unsuccessful, ""},
 		{"asks", v1alpha1.PhaseInputRequired, asked(open), Waiting, "kubectl delegation reply x TEXT --question 1"},

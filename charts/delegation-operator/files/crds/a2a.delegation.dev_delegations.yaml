@@ -456,7 +456,8 @@ spec:
                 properties:
                   backoff:
                     default: 30s
-                    description: backoff is the pause before each retry, as a Go duration.
+                    description: backoff is the pause before each retry, such as 30s
+                      or 1h30m.
                     maxLength: 64
                     type: string
                     x-kubernetes-validations:
@@ -737,8 +738,12 @@ spec:
                 format: date-time
                 type: string
               conditions:
-                description: conditions are Succeeded, Delivered and InputRequired,
-                  and kstatus's Ready, Reconciling and Stalled.
+                description: |-
+                  conditions give the reason for the phase, and the command that helps.
+                  Succeeded is True only for completed work, so scripts wait for it.
+                  Delivered says whether the agent has the message, and InputRequired that it waits for a reply.
+                  Ready, Reconciling and Stalled are for GitOps tools (kstatus).
+                  Ready is True if the spec is fulfilled, so it is also True after spec.cancel has stopped the work.
                 items:
                   description: Condition contains details for one aspect of the current
                     state of this API Resource.
@@ -982,7 +987,12 @@ spec:
                     type: integer
                 type: object
               phase:
-                description: phase summarizes the state of the message and its task.
+                description: |-
+                  phase summarizes the state of the message and its task.
+                  Pending and Sending come before the agent has accepted the message.
+                  Submitted, Working, InputRequired and AuthRequired are the states of an open task.
+                  Completed and Canceled never change. Failed, Rejected and Undelivered change only with a retry.
+                  Unknown says that the agent may have the message, and the operator can't find out.
                 enum:
                 - Pending
                 - Sending
@@ -1258,7 +1268,7 @@ spec:
                 type: string
               result:
                 description: |-
-                  result is the main result: the last text that the work has produced.
+                  result is the main result: the last text among the task's artifacts, or else the agent's last message.
                   It is absent if there is no text, and if the task has ended without completing.
                 properties:
                   artifact:

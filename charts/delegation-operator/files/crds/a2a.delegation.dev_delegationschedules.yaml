@@ -462,8 +462,8 @@ spec:
                         properties:
                           backoff:
                             default: 30s
-                            description: backoff is the pause before each retry, as
-                              a Go duration.
+                            description: backoff is the pause before each retry, such
+                              as 30s or 1h30m.
                             maxLength: 64
                             type: string
                             x-kubernetes-validations:
