@@ -93,11 +93,27 @@ func (r *RemoteAgentReconciler) Reconcile(ctx context.Context, req ctrl.Request)
 	if err != nil || equality.Semantic.DeepEqual(ra.Status, *status) {
 		return ctrl.Result{RequeueAfter: retry}, err
 	}
-	ra.Status = *status
-	if err := r.Client.Status().Update(ctx, ra); err != nil {
+	if err := r.writeStatus(ctx, ra, status); err != nil {
 		return requeueIfStale(err)
 	}
 	return ctrl.Result{RequeueAfter: retry}, nil
+}
+
+// writeStatus leaves the card and its endpoint out if the API server refuses them. Without a status, the Delegations of
+// the agent would wait for its examination for ever.
+func (r *RemoteAgentReconciler) writeStatus(
+	ctx context.Context, ra *v1alpha1.RemoteAgent, status *v1alpha1.RemoteAgentStatus,
+) error {
+	before := ra.Status.Conditions
+	ra.Status = *status
+	err := r.Client.Status().Update(ctx, ra)
+	if !apierrors.IsInvalid(err) {
+		return err
+	}
+	ra.Status = v1alpha1.RemoteAgentStatus{ObservedGeneration: ra.Generation, Conditions: before}
+	r.newWriter(&ra.Status).Report(v1alpha1.ReasonWrongEndpoint, "the API server refuses what the agent's card says: "+
+		agent.CleanLine(err.Error())+". Give the endpoint in spec.interfaces")
+	return r.Client.Status().Update(ctx, ra)
 }
 
 // syncFinalizer keeps a RemoteAgent while Delegations need it to cancel their tasks, and returns these Delegations.

@@ -210,12 +210,13 @@ func (e quotaError) Error() string { return strings.Repeat("quota ", int(e)) }
 // A write would be an event, and an event would start the next attempt without the backoff.
 func TestRefusedRuns(t *testing.T) {
 	c := newCluster(t)
-	for name, label := range map[string]string{
-		"a run that is refused again writes nothing": "not a label", "a long refusal writes nothing either": strings.Repeat("x", 40_000),
+	long := map[string]string{strings.Repeat("x ", 158): strings.Repeat("y ", 31)}
+	for name, labels := range map[string]map[string]string{
+		"a run that is refused again writes nothing": {"team": "not a label"}, "a long refusal writes nothing either": long,
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newScheduling(c, func(spec *v1alpha1.DelegationScheduleSpec) {
-				spec.Template.Metadata.Labels = map[string]string{"team": label}
+				spec.Template.Metadata.Labels = labels
 			})
 			w.passUntil(func() bool { return w.reason() == v1alpha1.ReasonInvalidSpec })
 			before := w.s.ResourceVersion

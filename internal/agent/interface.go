@@ -168,6 +168,7 @@ func resolveURL(address, binding string, source *url.URL) (*url.URL, error) {
 	case isLoopback(u) && !isLoopback(source):
 		return nil, errors.New("its URL is of the agent's own machine, which others can't reach")
 	}
+	u.Fragment, u.RawFragment = "", "" // no request carries it, and the API server refuses it in the status
 	if source.Scheme == "https" && u.Scheme == "http" {
 		// Agents behind a TLS proxy write the URL that they see themselves.
 		if port := u.Port(); port != "" && port != "80" {

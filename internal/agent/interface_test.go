@@ -94,6 +94,7 @@ func TestSelectInterfaceResolvesURLs(t *testing.T) {
 	const secure, plain = "https://tours.example.com" + wellKnown, "http://tours.example.com:8000" + wellKnown
 	for _, c := range []struct{ name, source, binding, url, want string }{
 		{"absolute", secure, "JSONRPC", "https://api.example.com/a2a", "https://api.example.com/a2a"},
+		{"with a fragment", secure, "JSONRPC", "https://api.example.com#a", "https://api.example.com"},
 		{"relative", secure, "JSONRPC", "/a2a", "https://tours.example.com/a2a"},
 		{"relative to a port", plain, "JSONRPC", "/a2a", "http://tours.example.com:8000/a2a"},
 		{"relative to the card", secure, "JSONRPC", "../a2a", "https://tours.example.com/a2a"},

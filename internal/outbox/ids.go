@@ -126,6 +126,9 @@ var (
 
 // readContextOwner returns the half of a version 8 UUID that stands for a namespace; empty for any other id.
 func readContextOwner(id string) string {
+	if len(id) == len("{00000000-0000-8000-8000-000000000000}") {
+		id = id[1 : len(id)-1] // a common parser accepts any character in place of the braces
+	}
 	if match := version8.FindStringSubmatch(uuidDecoration.ReplaceAllString(strings.ToLower(id), "")); match != nil {
 		return match[1]
 	}
@@ -185,6 +188,19 @@ func (c *decision) checkIDs() *Problem {
 	return nil
 }
 
+// distrustJournal stops all calls for a message whose ids fail checkIDs. It also keeps these ids out of the status, which
+// the checks of other messages trust. Only the ids that this process has sent itself remain.
+func (c *decision) distrustJournal(p *Problem) {
+	if p.Phase.Finished() { // a message that may have been sent isn't rejected
+		p = c.explain(textJournalForeign)
+	}
+	c.Agent.Problem, c.hasForeignIDs = p, true
+	c.envelope.TaskID, c.envelope.ContextID, c.envelope.References = "", "", nil
+	if sent := c.Calls[CallKey{Operation: SendMessage}]; sent != nil && sent.Attempt.Context != nil {
+		c.envelope.TaskID, c.envelope.ContextID = sent.Attempt.Task, *sent.Attempt.Context
+	}
+}
+
 // hasOtherAgent reports whether a target is at another agent. A tenant's own agent can give its task any ids.
 func (c *decision) hasOtherAgent(target *v1alpha1.Delegation) bool {
 	return target != nil && target.AgentKey() != c.Delegation.AgentKey()
@@ -200,7 +216,7 @@ func (c *decision) usesTargetContext() bool {
 	if c.attempt == nil {
 		return c.spec.Continues != nil || len(c.spec.Refines) > 0
 	}
-	return target != nil && target.Status.ContextID == c.envelope.ContextID
+	return isJob(target) && target.Status.ContextID == c.envelope.ContextID
 }
 
 // namesForeignTask reports whether the journal names a task that spec.continues doesn't lead to. The operator never
@@ -215,7 +231,9 @@ func (c *decision) namesForeignTask() bool {
 
 // namesTargetTasks reports whether the tasks in the journal are those of the Delegations that the spec names.
 func (c *decision) namesTargetTasks() bool {
-	isTaskOf := func(task string, target *v1alpha1.Delegation) bool { return target != nil && hasTask(target, task) }
+	isTaskOf := func(task string, target *v1alpha1.Delegation) bool { return isJob(target) && hasTask(target, task) }
 	return (c.envelope.TaskID == "" || isTaskOf(c.envelope.TaskID, c.Related.Job)) &&
 		(len(c.envelope.References) == 0 || slices.EqualFunc(c.envelope.References, c.Related.Refined, isTaskOf))
 }
+
+func isJob(d *v1alpha1.Delegation) bool { return d != nil && d.Spec.Continues == nil }

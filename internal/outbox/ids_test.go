@@ -107,7 +107,7 @@ func TestContextOfAnotherNamespaceIsNeverUsed(t *testing.T) {
 		return w
 	}
 	for _, spelling := range []string{
-		id, strings.ToUpper(id), strings.ReplaceAll(id, "-", ""), "{" + id + "}", "urn:uuid:" + id, "URN:UUID:" + id, " " + id + "\n",
+		id, strings.ToUpper(id), strings.ReplaceAll(id, "-", ""), "{" + id + "}", "x" + id + "x", "urn:uuid:" + id, "URN:UUID:" + id, " " + id + "\n",
 	} {
 		for who, user := range map[string]func(string, string) *world{"a tenant": tenant, "the owner": owner, "the owner of an unshared agent": alone} {
 			t.Run(fmt.Sprintf("%s is rejected with %q in the spec", who, spelling), row{
@@ -121,7 +121,7 @@ func TestContextOfAnotherNamespaceIsNeverUsed(t *testing.T) {
 			editAttempt(forged.Delegation, func(a *Attempt) { a.Context = &spelling })
 			t.Run(fmt.Sprintf("%s causes no call with %q in the journal", who, spelling), row{
 				world: forged, want: Wait{}, writes: 1,
-				phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonInvalidSpec, message: "is a version 8 UUID",
+				phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonJournalInvalid, message: "belongs to another namespace",
 			}.run)
 		}
 	}
@@ -422,4 +422,15 @@ func reaches(f forgery, step Step) string {
 		}
 	}
 	return ""
+}
+
+// The checks of a reply and of a refinement trust the status of their target.
+func TestJournalThatIsEditedDuringACallPutsNoForeignIDIntoTheStatus(t *testing.T) {
+	own, victims := contextOf("tenant", "c-1"), contextOf("victim", "c-1")
+	w := tenant("m-1", "c-1").journalled(1).result(SendMessage, Accepted)
+	w.Result.Response, w.Result.Attempt.Context = new("done"), &own
+	editAttempt(w.Delegation, func(a *Attempt) { a.Context = &victims })
+	if _, status, _ := takeSteps(t, w.State); status.Phase != v1alpha1.PhaseCompleted || status.ContextID != own {
+		t.Errorf("the Delegation is %s in context %s, want Completed in %s", status.Phase, status.ContextID, own)
+	}
 }

@@ -120,7 +120,7 @@ func ReadJournal(d *v1alpha1.Delegation) (Journal, error) {
 		a != nil && a.Number <= j.Retry.EarlierAttempts:
 		err = errors.New("the retry doesn't fit this Delegation")
 	case !j.fitsStatus():
-		err = errors.New("a number is out of range, or an id is too long")
+		err = errors.New("a number or time is out of range, or an id is too long")
 	}
 	if err != nil {
 		return Journal{}, fmt.Errorf("annotation %s: %w", v1alpha1.AttemptAnnotation, err)
@@ -133,7 +133,9 @@ func ReadJournal(d *v1alpha1.Delegation) (Journal, error) {
 func (j journalJSON) fitsStatus() bool {
 	const maxAttempts, maxID = 1_000_000_000, 1024
 	a, r := cmp.Or(j.Attempt, &Attempt{}), j.Retry
-	return min(r.EarlierAttempts, r.EarlierTasks) >= 0 && max(a.Number, r.EarlierAttempts) <= maxAttempts &&
+	hasWrongYear := func(t time.Time) bool { return t.UTC().Year() < 1 || t.UTC().Year() > 9000 }
+	return !slices.ContainsFunc([]time.Time{a.First, a.Started, a.Deadline, r.Started}, hasWrongYear) &&
+		min(r.EarlierAttempts, r.EarlierTasks) >= 0 && max(a.Number, r.EarlierAttempts) <= maxAttempts &&
 		max(len(a.Task), len(*cmp.Or(a.Context, new("")))) <= maxID
 }
 

@@ -122,7 +122,7 @@ func newDecision(s State) (*decision, error) {
 	}
 	if c.attempt != nil && c.status.TaskID == "" {
 		if p := c.checkIDs(); p != nil {
-			c.Agent.Problem, c.hasForeignIDs = p, true
+			c.distrustJournal(p)
 		}
 	}
 	return c, err
@@ -160,6 +160,9 @@ func (c *decision) sendFirst() Step {
 		if p := c.checkExpiry(); p != nil {
 			return c.hold(p, Wait{})
 		}
+	}
+	if p := c.checkAgent(); p != nil && p.Transient && c.status.Reason().Class() == v1alpha1.ClassNeedsPerson {
+		return c.waitForDeadline() // each edit of the RemoteAgent would otherwise clear Stalled
 	}
 	if p := firstProblem(c.checkAgent, c.checkBody, c.checkSuspend, c.checkTargets, c.checkFourEyes); p != nil {
 		return c.hold(p, c.waitForDeadline())

@@ -321,3 +321,13 @@ func rejectCalls(t *testing.T, w *world, until time.Duration) (calls []Operation
 	t.Fatal("the decision doesn't come to rest")
 	return nil, nil
 }
+
+func TestEditOfTheRemoteAgentDoesNotClearStalled(t *testing.T) {
+	w := newWorld()
+	w.Agent.Problem = &Problem{Reason: v1alpha1.ReasonCardUntrusted, Message: "the card isn't signed"}
+	w.advance()
+	w.Agent.Problem = &Problem{Reason: v1alpha1.ReasonWaitingForObjects, Message: "it is being examined", Transient: true}
+	if _, status, writes := takeSteps(t, w.State); writes > 0 {
+		t.Errorf("the reason became %s while the RemoteAgent was examined", status.Reason())
+	}
+}

@@ -223,6 +223,9 @@ var (
 	textJournalForged = newText(v1alpha1.ReasonJournalInvalid, v1alpha1.PhaseSending,
 		"the journal names task {task}, which doesn't belong to the Delegation that spec.continues leads to. "+
 			"The operator never writes this, and calls the agent no more for this message. To give it up: "+deleteCommand)
+	textJournalForeign = newText(v1alpha1.ReasonJournalInvalid, v1alpha1.PhaseSending,
+		"the message may have been sent with a messageId or contextId that belongs to another namespace. "+
+			"The operator calls the agent no more for this message. To give it up: "+deleteCommand)
 	textJournalUnconfirmed = newText(v1alpha1.ReasonJournalInvalid, v1alpha1.PhaseSending,
 		"the journal names a task of a Delegation that doesn't exist any more. Other namespaces use the agent, "+
 			"so the operator doesn't ask it about such a task. To give the message up: "+deleteCommand)

@@ -93,21 +93,21 @@ func archiveRest(all []Part, listed int, space Space) (parts []Part, unlisted in
 	var out bytes.Buffer
 	archive, names, room := zip.NewWriter(&out), namer{}, maps.room(archiveName)-archiveOverhead
 	for i, part := range all {
-		name, _ := names.name(part)
-		content := part.Content
+		name, title := names.name(part)
+		content, comment := part.Content, strings.TrimSpace(part.MediaType+"\n"+title)
 		if part.URL != "" {
 			name, _ = names.name(Part{Title: name + ".url"})
 			content = []byte(part.URL)
 		}
-		switch size := len(content) + 2*len(name) + len(part.MediaType) + fileOverhead; {
+		switch size := len(content) + 2*len(name) + len(comment) + fileOverhead; {
 		case i < listed:
 		case size > room:
 			unlisted++
 		default:
 			room -= size
-			// A buffer accepts everything, and the name and the media type are short.
+			// A buffer accepts everything, and the name and the comment are short.
 			file, _ := archive.CreateRaw(&zip.FileHeader{
-				Name: name, Comment: part.MediaType, CreatorVersion: zipVersion, ReaderVersion: zipVersion,
+				Name: name, Comment: comment, CreatorVersion: zipVersion, ReaderVersion: zipVersion,
 				CRC32:            crc32.ChecksumIEEE(content),
 				CompressedSize64: uint64(len(content)), UncompressedSize64: uint64(len(content)),
 			})

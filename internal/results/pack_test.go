@@ -226,7 +226,7 @@ func TestPack_archivesTheRest(t *testing.T) {
 		{"a link that exceeds the bytes becomes a file", []Part{first, named("minutes", link(long)), second}, 1000, maxEntries,
 			[]string{"a.txt", "more.zip"}, []string{"minutes.pdf.url application/pdf " + long, "b.txt text/plain two"}},
 		{"names are safe and differ from the listed names", []Part{first, named("../A", text("up")), named(`C:\nul`, text(""))}, maxStatus, 2,
-			[]string{"a.txt", "more.zip"}, []string{"A-2.txt text/plain up", "artifact-nul.txt text/plain "}},
+			[]string{"a.txt", "more.zip"}, []string{"A-2.txt text/plain\n../A up", "artifact-nul.txt text/plain\nC:\\nul "}},
 		{"a part keeps the name more.zip", []Part{named("more.zip", text("mine")), first, second}, maxStatus, 2,
 			[]string{"more.zip", "more-2.zip"}, []string{"a.txt text/plain one", "b.txt text/plain two"}},
 	} {

@@ -47,6 +47,8 @@ const (
 	maxQuestion = 8 << 10
 	// maxMetadata is how much of a task's metadata is kept, in bytes of JSON.
 	maxMetadata = 8 << 10
+	// maxMetadataDepth limits its nesting. Tools such as jq refuse a whole list if one object is nested deeply.
+	maxMetadataDepth = 32
 )
 
 // errUnusable says that a ConfigMap can't be used.
@@ -270,7 +272,7 @@ func readMetadata(text []byte) *apiextensionsv1.JSON {
 	members, left := map[string]any{}, maxMetadata
 	for _, name := range slices.SortedFunc(maps.Keys(raw), bySize) {
 		var value any
-		isValid := left > 0 && utiljson.Unmarshal(raw[name], &value) == nil
+		isValid := left > 0 && utiljson.Unmarshal(raw[name], &value) == nil && !isDeeperThan(value, maxMetadataDepth)
 		if left -= encodedLen(name) + encodedLen(value) + len(":,"); isValid && left >= 0 {
 			members[name] = value
 		}
@@ -280,6 +282,15 @@ func readMetadata(text []byte) *apiextensionsv1.JSON {
 	}
 	kept, _ := json.Marshal(members) // they were decoded from JSON
 	return &apiextensionsv1.JSON{Raw: kept}
+}
+
+// isDeeperThan reports whether a decoded JSON value has more than a number of levels.
+func isDeeperThan(value any, levels int) bool {
+	children, _ := value.([]any)
+	if members, isObject := value.(map[string]any); isObject {
+		children = slices.Collect(maps.Values(members))
+	}
+	return levels < 0 || slices.ContainsFunc(children, func(child any) bool { return isDeeperThan(child, levels-1) })
 }
 
 // writeParts writes what an agent returned to at most count ConfigMaps of the space, and returns their names.

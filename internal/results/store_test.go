@@ -608,6 +608,7 @@ func TestReadMetadata(t *testing.T) {
 		{"token counts", `{"usage":{"totalTokens":512,"costUSD":0.25}}`, `{"usage":{"costUSD":0.25,"totalTokens":512}}`},
 		{"the small members stay", `{"trace":"` + long + `","tokens":7}`, `{"tokens":7,"truncated":true}`},
 		{"none", ``, ``},
+		{"deep nesting", `{"deep":` + strings.Repeat("[", 1500) + strings.Repeat("]", 1500) + `,"steps":4}`, `{"steps":4,"truncated":true}`},
 		{"a number that the API server refuses", `{"cost":1e999,"steps":4}`, `{"steps":4,"truncated":true}`},
 	} {
 		t.Run(c.name, func(t *testing.T) {

@@ -142,7 +142,7 @@ func attacks(s tenants, victim *v1alpha1.Delegation) []attack {
 	missing := func(text string) outcome {
 		return outcome{v1alpha1.PhasePending, v1alpha1.ReasonWaitingForObjects, text}
 	}
-	stopped := func(text string) outcome { return outcome{v1alpha1.PhaseSending, v1alpha1.ReasonInvalidSpec, text} }
+	stopped := outcome{v1alpha1.PhaseSending, v1alpha1.ReasonJournalInvalid, "belongs to another namespace"}
 	var (
 		sent, task, conversation = victim.Status.Delivery.MessageID, victim.Status.TaskID, victim.Status.ContextID
 		// The victim will use these two later.
@@ -158,8 +158,8 @@ func attacks(s tenants, victim *v1alpha1.Delegation) []attack {
 		{name: "the owner computes a generated contextId", from: s.owner, object: beside("generated").ContextID(nextGenerated).Build(), want: reserved},
 		{name: "the owner computes a named contextId", from: s.owner, object: beside("named").ContextID(nextNamed).Build(), want: reserved},
 		{name: "the owner writes a journal with the task", from: s.owner, object: forge(beside("journal-task"), harness.Journal{Task: task}), want: forged},
-		{name: "the owner writes a journal with the contextId", from: s.owner, object: forge(beside("journal-context"), harness.Journal{Context: conversation}), want: stopped("version 8 UUID")},
-		{name: "the owner writes a journal with the messageId", from: s.owner, object: forge(beside("journal-id").MessageID(sent), harness.Journal{}), want: stopped("like those of another namespace")},
+		{name: "the owner writes a journal with the contextId", from: s.owner, object: forge(beside("journal-context"), harness.Journal{Context: conversation}), want: stopped},
+		{name: "the owner writes a journal with the messageId", from: s.owner, object: forge(beside("journal-id").MessageID(sent), harness.Journal{}), want: stopped},
 		{name: "a copied contextId", object: open("context-id").ContextID(conversation).Build(), want: reserved},
 		{name: "a contextId without dashes", object: open("spelling").ContextID(strings.ReplaceAll(conversation, "-", "")).Build(), want: reserved},
 		{name: "a computed generated contextId", object: open("generated").ContextID(nextGenerated).Build(), want: reserved},
@@ -168,7 +168,7 @@ func attacks(s tenants, victim *v1alpha1.Delegation) []attack {
 		{name: "refines by name", object: follow.Build(), want: missing("spec.refines")},
 		// This id gets the attacker's namespace in front of it, so only the forged digest stops the message.
 		{name: "a journal with the messageId", object: forge(open("journal-id").MessageID(sent), harness.Journal{}), want: outcome{v1alpha1.PhaseSending, v1alpha1.ReasonInputChanged, "sha256:body"}},
-		{name: "a journal with the contextId", object: forge(open("journal-context"), harness.Journal{Context: conversation}), want: stopped("version 8 UUID")},
+		{name: "a journal with the contextId", object: forge(open("journal-context"), harness.Journal{Context: conversation}), want: stopped},
 		{name: "a journal with the task", object: forge(open("journal-task"), harness.Journal{Task: task}), want: forged},
 		{name: "a journal that refers to the task", object: forge(open("journal-reference"), harness.Journal{References: []string{task}}), want: forged},
 		{name: "adopts the task", object: open("adopts").AgentIn(s.owner.Namespace, "lossy").Build(), then: adopts, want: outcome{v1alpha1.PhaseUnknown, v1alpha1.ReasonOutcomeUnknown, "Decide again"}},
