@@ -101,7 +101,6 @@ linters:
           - {pkg: crypto/rand, desc: the decision is the same for the same input}
           - {pkg: sigs.k8s.io/controller-runtime, desc: the decision knows no client}
           - {pkg: k8s.io/client-go, desc: the decision knows no client}
-          - {pkg: github.com/delegation-dev/delegation-operator/internal, desc: outbox imports the API only}
         internal-below-controllers:
           list-mode: lax
           files:
