@@ -143,10 +143,11 @@ func (a *Agents) readContract(ra *v1alpha1.RemoteAgent) agentView {
 		limits: slots.Limits{InFlight: int(delivery.MaxInFlight), PerSecond: int(delivery.RequestsPerSecond)},
 		Agent: outbox.Agent{
 			Lookup: contract.TaskLookup.Mode, Settle: contract.TaskLookup.Settle.Duration,
-			AttemptTimeout: delivery.AttemptTimeout.Duration,
-			NamesContexts:  contract.ContextID == v1alpha1.ContextIDServer,
-			NeedsFourEyes:  ra.Spec.FourEyes,
-			IsShared:       isShared(ra), Identity: outbox.Identity(auth.Identify(ra)),
+			LookupRetention: contract.TaskLookup.Retention.Duration,
+			AttemptTimeout:  delivery.AttemptTimeout.Duration,
+			NamesContexts:   contract.ContextID == v1alpha1.ContextIDServer,
+			NeedsFourEyes:   ra.Spec.FourEyes,
+			IsShared:        isShared(ra), Identity: outbox.Identity(auth.Identify(ra)),
 		},
 	}
 	if e := ra.Status.Endpoint; e != nil && !agent.CanListTasks(*e) {

@@ -25,6 +25,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/auth"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
+	"github.com/delegation-dev/delegation-operator/internal/schedule"
 	"github.com/delegation-dev/delegation-operator/internal/streamlist"
 )
 
@@ -78,9 +79,7 @@ func delegationIndexes() map[string]func(*v1alpha1.Delegation) []string {
 		byContinues: skipFinished(func(d object) []string {
 			return listIfSet(ptr.Deref(d.Spec.Continues, v1alpha1.QuestionReference{}).Name)
 		}),
-		byController: func(d object) []string {
-			return listIfSet(string(ptr.Deref(metav1.GetControllerOfNoCopy(d), metav1.OwnerReference{}).UID))
-		},
+		bySchedule: func(d object) []string { return listIfSet(schedule.FindScheduleName(d)) },
 		// An entry takes as much memory as a stripped Delegation. So a UID that byMessageID finds gets none.
 		byUID:       func(d object) []string { return listIf(outbox.MessageID(d) != string(d.UID), string(d.UID)) },
 		byContextID: func(d object) []string { return listIfSet(d.Spec.ContextID) },
@@ -236,6 +235,9 @@ func stripFinished(d *v1alpha1.Delegation) *v1alpha1.Delegation {
 	out.ResourceVersion, out.Generation = d.ResourceVersion, d.Generation
 	out.CreationTimestamp, out.DeletionTimestamp = d.CreationTimestamp, d.DeletionTimestamp
 	out.OwnerReferences = d.OwnerReferences
+	if name, isRun := d.Labels[v1alpha1.ScheduleLabel]; isRun { // a restored run has no owner
+		out.Labels = map[string]string{v1alpha1.ScheduleLabel: intern(name)}
+	}
 	for _, f := range d.Finalizers {
 		out.Finalizers = append(out.Finalizers, intern(f))
 	}
@@ -252,10 +254,9 @@ func stripFinished(d *v1alpha1.Delegation) *v1alpha1.Delegation {
 	return out
 }
 
-// needsJournal reports whether a stripped copy keeps the journal: the job was retried, the message was abandoned, or
-// the status doesn't show the attempt.
+// needsJournal reports whether a stripped copy keeps the journal: the job was retried, or the message was abandoned.
 func needsJournal(s *v1alpha1.DelegationStatus) bool {
-	return s.Delivery.Retry > 0 || !s.Phase.Finished() || (s.TaskID == "" && s.Attempts == 0)
+	return s.Delivery.Retry > 0 || !s.Phase.Finished()
 }
 
 func stripStatus(s *v1alpha1.DelegationStatus) v1alpha1.DelegationStatus {

@@ -33,8 +33,9 @@ import (
 const (
 	// maxAge is how old the state may be that a message is sent on. A call or the wait for one may take long.
 	maxAge = time.Second
-	// maxSteps ends a pass whose steps undo each other. An ordinary one has about four.
-	maxSteps = 20
+	// maxSteps ends a pass whose steps undo each other. An ordinary one has about four, but a reply is looked up in
+	// each task of its job.
+	maxSteps = 150
 	// conflictRetry is the pause after a write conflict. The event of the newer version normally ends it.
 	conflictRetry = 2 * time.Second
 	// An outcome that can't be written is tried again after minWriteRetry, then twice as long each time.
@@ -63,10 +64,12 @@ type DelegationReconciler struct {
 	Recorder events.EventRecorder
 	Clock    clock.PassiveClock
 	// Self names this process. Every start of a process has its own name.
-	Self   string
-	Agents *Agents
-	Slots  *slots.Pool
-	Polls  *polls.Planner
+	Self string
+	// Started is when this process started, by Clock.
+	Started time.Time
+	Agents  *Agents
+	Slots   *slots.Pool
+	Polls   *polls.Planner
 	// Contacts receives what each call showed of its agent.
 	Contacts *ContactReconciler
 	// Push is where agents push the changes of tasks; nil if nothing takes their pushes.
@@ -89,6 +92,8 @@ type memory struct {
 	isSending atomic.Bool
 	// lastNews is when this process last wrote news of the task.
 	lastNews time.Time
+	// deletionSeen is when this process first saw the deletion timestamp.
+	deletionSeen time.Time
 	// endCall ends the call that is out; nil for none.
 	endCall context.CancelFunc
 }
@@ -185,6 +190,7 @@ func (r *DelegationReconciler) state(p *pass) outbox.State {
 	return outbox.State{
 		Now: r.Clock.Now(), Self: r.Self, Delegation: p.delegation, Agent: p.agent.Agent, Related: p.related, Body: p.body,
 		Calls: p.memory.calls, NextPoll: nextPoll, LastNews: p.memory.lastNews,
+		Started: r.Started, DeletionSeen: p.memory.deletionSeen,
 	}
 }
 
@@ -234,6 +240,9 @@ func (r *DelegationReconciler) call(ctx context.Context, p *pass, c outbox.Call)
 	case c.Operation == outbox.SendMessage && now.Sub(p.loaded) > maxAge: // the messageId may be taken by now
 		return r.load(ctx, p)
 	}
+	if hasChanged, err := r.refreshJob(ctx, p, c); hasChanged || err != nil {
+		return err
+	}
 	p.hasTurn = false
 
 	ctx, cancel := extendContext(p.manager, CallShutdownTimeout)
@@ -252,6 +261,22 @@ func (r *DelegationReconciler) call(ctx context.Context, p *pass, c outbox.Call)
 	return r.refreshReplier(ctx, p)
 }
 
+// refreshJob reads the job from the API server before a reply is sent, and reports whether it has changed. The cache may
+// not show yet that the job was canceled.
+func (r *DelegationReconciler) refreshJob(ctx context.Context, p *pass, c outbox.Call) (hasChanged bool, _ error) {
+	read := p.related.Job
+	if c.Operation != outbox.SendMessage || read == nil {
+		return false, nil
+	}
+	job, err := findDelegation(ctx, r.Live, read.Namespace, read.Name)
+	if err != nil || (job != nil && job.ResourceVersion == read.ResourceVersion) {
+		return false, err
+	}
+	p.related.Job = job
+	p.related.Replier, err = findReplier(ctx, r.Live, job)
+	return true, err
+}
+
 // refreshReplier reads the reply that has claimed the job's question from the API server. The job's call may have seen
 // the effect of an attempt that the cache doesn't show yet.
 func (r *DelegationReconciler) refreshReplier(ctx context.Context, p *pass) (err error) {
@@ -267,8 +292,11 @@ func (r *DelegationReconciler) callAboutTask(ctx context.Context, p *pass, c out
 	defer cancel()
 	ctx, end := r.Tracer.Call(ctx, p.delegation, c.Operation, 0)
 	defer func() { end(ex) }()
-	if c.Operation == outbox.ListTasks {
+	switch c.Operation {
+	case outbox.ListTasks:
 		return p.agent.client.FindTask(ctx, c.Query)
+	case outbox.SearchTask:
+		return p.agent.client.FindInTask(ctx, c.TaskID, c.Query.MessageID)
 	}
 	record, began := outbox.RecordTask(p.delegation, p.related), r.Clock.Now()
 	ex = record.Check(p.agent.client.GetTask(ctx, c.TaskID))
@@ -286,7 +314,8 @@ func (r *DelegationReconciler) send(ctx context.Context, p *pass, c outbox.Call,
 	result.Attempt.Started = r.Clock.Now().UTC()
 	result.Attempt.Deadline = result.Attempt.Started.Add(c.Timeout)
 	p.memory.isSending.Store(true)
-	d, token, err := r.writeJournal(ctx, p.delegation, outbox.Journal{Attempt: &result.Attempt, Retry: c.Retry})
+	journal := outbox.Journal{Attempt: &result.Attempt, Retry: c.Retry, Resolution: c.Resolution}
+	d, token, err := r.writeJournal(ctx, p.delegation, journal)
 	switch {
 	case apierrors.IsConflict(err), apierrors.IsNotFound(err):
 		return err
@@ -337,13 +366,19 @@ func (r *DelegationReconciler) sendMessage(ctx context.Context, p *pass, token o
 	return p.agent.client.SendMessage(ctx, token, p.request)
 }
 
-// verifyResponse adds what only another call can tell: the state of the task that refused a reply, or extra tasks of an
-// agent that promised to deduplicate. If a crash prevents it, no bound task is lost.
+// verifyResponse adds what only another call can tell: the state of the task that refused a reply, the history of a task
+// that may be an earlier Delegation's, or extra tasks of an agent that promised to deduplicate.
+// If a crash prevents it, no bound task is lost.
 func (r *DelegationReconciler) verifyResponse(ctx context.Context, p *pass, c outbox.Call, result *outbox.Result) {
 	ctx, cancel := context.WithTimeout(ctx, taskCallTimeout)
 	defer cancel()
 	to := c.Envelope
 	isCopy := c.Attempt.Number > c.Retry.EarlierAttempts+1
+	if t := result.Task; c.NeedsHistory && t != nil && len(t.UserMessages) == 0 {
+		if polled := p.agent.client.GetTask(ctx, t.ID).Task; polled != nil && polled.State == t.State {
+			t.UserMessages = polled.UserMessages
+		}
+	}
 	isAcceptedCopy := isCopy && result.Outcome == outbox.Accepted && result.Task != nil
 	switch {
 	case result.Outcome == outbox.Refused && to.TaskID != "":
@@ -360,7 +395,7 @@ func (r *DelegationReconciler) verifyResponse(ctx context.Context, p *pass, c ou
 func (r *DelegationReconciler) beginRetry(ctx context.Context, p *pass, step outbox.BeginRetry) error {
 	d := p.delegation.DeepCopy()
 	delete(d.Annotations, v1alpha1.HintAnnotation) // it is about the earlier task
-	if err := outbox.WriteJournal(d, outbox.Journal{Retry: step.Retry}); err != nil {
+	if err := outbox.WriteJournal(d, step.Journal); err != nil {
 		return err
 	}
 	if err := patchWithLock(ctx, r.Client, d, p.delegation); err != nil {
@@ -423,6 +458,13 @@ func (r *DelegationReconciler) applyUpdate(
 	d := old.DeepCopy()
 	if u.AddsFinalizer {
 		controllerutil.AddFinalizer(d, v1alpha1.DeliveryFinalizer)
+	}
+	if u.Journal != nil {
+		if err := outbox.WriteJournal(d, *u.Journal); err != nil {
+			return nil, err
+		}
+	}
+	if u.AddsFinalizer || u.Journal != nil {
 		if err := patchWithLock(ctx, r.Client, d, old); err != nil {
 			return nil, err
 		}

@@ -52,6 +52,9 @@ func (r *DelegationReconciler) load(ctx context.Context, p *pass) error {
 	}
 	p.scope = scope{loaded: loaded, delegation: d, isStripped: needsNoAgent(d), memory: r.remember(p.name, d.UID)}
 	p.memory.forgetEarlierRetry(d)
+	if d.DeletionTimestamp != nil && p.memory.deletionSeen.IsZero() {
+		p.memory.deletionSeen = loaded
+	}
 	if err := r.loadSurroundings(ctx, p); err != nil || p.isStripped || d.Status.TaskID != "" {
 		return err
 	}
@@ -60,14 +63,29 @@ func (r *DelegationReconciler) load(ctx context.Context, p *pass) error {
 
 // loadSurroundings reads the agent and the related Delegations.
 func (r *DelegationReconciler) loadSurroundings(ctx context.Context, p *pass) (err error) {
-	if needsNoAgent(p.delegation) {
-		return nil
+	d := p.delegation
+	if !needsNoAgent(d) {
+		if p.agent, err = r.Agents.view(ctx, d); err != nil {
+			return err
+		}
+		if p.related, err = r.relate(ctx, d, p.agent.Endpoint); err != nil {
+			return err
+		}
 	}
-	if p.agent, err = r.Agents.view(ctx, p.delegation); err != nil {
-		return err
+	if d.Spec.TTLSecondsAfterFinished != nil {
+		p.related.HasDependents, err = hasDependents(ctx, r.Client, d)
 	}
-	p.related, err = r.relate(ctx, p.delegation, p.agent.Endpoint)
 	return err
+}
+
+// hasDependents reports whether an unfinished Delegation refines d, or takes its results.
+func hasDependents(ctx context.Context, c client.Reader, d *v1alpha1.Delegation) (bool, error) {
+	refining, err := listCached(ctx, c, d.Namespace, byRefines, d.Name)
+	if err != nil {
+		return false, err
+	}
+	reading, err := listCached(ctx, c, d.Namespace, bySource, "Delegation/"+d.Name)
+	return len(refining)+len(reading) > 0, err
 }
 
 // relate reads the Delegations that d depends on.
@@ -211,10 +229,11 @@ func newInputError(reason v1alpha1.Reason, format string, args ...any) error {
 
 // buildMessage builds the message as it would be sent now, or notes why it can't be built.
 func (r *DelegationReconciler) buildMessage(ctx context.Context, p *pass) error {
+	p.body.Content.Message = message.DigestSpec(p.delegation)
 	built, err := r.readMessage(ctx, p)
 	switch input, isInput := errors.AsType[*inputError](err); {
 	case err == nil:
-		p.body.Digest, p.request = built.Digest, built.Request
+		p.body.Digest, p.body.Content, p.request = built.Digest, built.Content, built.Request
 	case isInput:
 		p.body.Problem = &outbox.Problem{Reason: input.Reason, Phase: input.Phase, Message: err.Error()}
 	case errors.Is(err, message.ErrTooLarge), errors.Is(err, message.ErrInvalid):
@@ -227,35 +246,36 @@ func (r *DelegationReconciler) buildMessage(ctx context.Context, p *pass) error 
 }
 
 func (r *DelegationReconciler) readMessage(ctx context.Context, p *pass) (*message.Message, error) {
-	d := *p.delegation
-	d.Spec.Message.Parts = slices.Clone(d.Spec.Message.Parts)
-	reader, entries := results.NewReader(r.Live, d.Namespace), map[v1alpha1.ArtifactReference]v1alpha1.ArtifactStatus{}
-	for i := range d.Spec.Message.Parts {
-		part := &d.Spec.Message.Parts[i]
-		if part.ValueFrom == nil || part.ValueFrom.ArtifactRef == nil {
-			continue
-		}
-		entry, err := r.findResult(ctx, p, part.ValueFrom.ArtifactRef)
-		if err != nil {
-			return nil, fmt.Errorf("spec.message.parts[%d]: %w", i, err)
-		}
-		entries[*part.ValueFrom.ArtifactRef] = entry
-		part.MediaType, part.Filename = cmp.Or(part.MediaType, entry.MediaType), cmp.Or(part.Filename, entry.Name)
-		if entry.URL != "" && !entry.Truncated {
-			part.URL, part.ValueFrom = &entry.URL, nil
-		}
-	}
-	to := outbox.Address(&d, p.related, p.agent.NamesContexts)
-	return message.Build(&d, to, func(v v1alpha1.ValueSource) ([]byte, error) {
+	d, reader := p.delegation, results.NewReader(r.Live, p.delegation.Namespace)
+	to := outbox.Address(d, p.related, p.agent.NamesContexts)
+	return message.Build(d, to, func(from v1alpha1.ValueSource) (v message.Value, err error) {
 		switch {
-		case v.ConfigMapKeyRef != nil:
-			return r.readKey(ctx, d.Namespace, auth.KindConfigMap, v.ConfigMapKeyRef)
-		case v.SecretKeyRef != nil:
-			return r.readKey(ctx, d.Namespace, auth.KindSecret, v.SecretKeyRef)
+		case from.ConfigMapKeyRef != nil:
+			v.Content, err = r.readKey(ctx, d.Namespace, auth.KindConfigMap, from.ConfigMapKeyRef)
+		case from.SecretKeyRef != nil:
+			v.Content, err = r.readKey(ctx, d.Namespace, auth.KindSecret, from.SecretKeyRef)
+		default:
+			return r.readResult(ctx, p, reader, from.ArtifactRef)
 		}
-		content, err := reader.Read(ctx, entries[*v.ArtifactRef])
-		return content, explainResult(d.Namespace, v.ArtifactRef, err)
+		return v, err
 	})
+}
+
+// readResult reads a result of another Delegation. A link is passed on as it is.
+func (r *DelegationReconciler) readResult(
+	ctx context.Context, p *pass, reader *results.Reader, ref *v1alpha1.ArtifactReference,
+) (message.Value, error) {
+	entry, err := r.findResult(ctx, p, ref)
+	if err != nil {
+		return message.Value{}, err
+	}
+	v := message.Value{MediaType: entry.MediaType, Filename: entry.Name}
+	if entry.URL != "" && !entry.Truncated {
+		v.URL = entry.URL
+		return v, nil
+	}
+	v.Content, err = reader.Read(ctx, entry)
+	return v, explainResult(p.delegation.Namespace, ref, err)
 }
 
 // readKey reads one key of a ConfigMap or Secret.

@@ -13,6 +13,7 @@ import (
 	"k8s.io/apimachinery/pkg/api/equality"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/tools/events"
 	"k8s.io/utils/clock"
 	ctrl "sigs.k8s.io/controller-runtime"
@@ -29,8 +30,8 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/schedule"
 )
 
-// byController lists the Delegations that a DelegationSchedule made, by its UID.
-const byController = "metadata.controller"
+// bySchedule lists the runs of a DelegationSchedule, by its name.
+const bySchedule = "schedule"
 
 // scheduleAction is the action of Events.
 const scheduleAction = "Schedule"
@@ -90,7 +91,7 @@ func (r *ScheduleReconciler) Reconcile(ctx context.Context, req ctrl.Request) (c
 
 // loadInput lists the runs from the cache. It waits only for the cache to show the latest run, not for all writes.
 func (r *ScheduleReconciler) loadInput(ctx context.Context, s *v1alpha1.DelegationSchedule) (schedule.Input, error) {
-	in := schedule.Input{Now: r.Clock.Now(), Schedule: s}
+	in := schedule.Input{Now: r.Clock.Now(), Schedule: s, Needed: map[types.UID]bool{}}
 	if last := s.Status.LastScheduleTime; last != nil {
 		latest := client.ObjectKey{Namespace: s.Namespace, Name: schedule.RunName(s, last.Time)}
 		err := r.Client.Get(ctx, latest, &v1alpha1.Delegation{}, client.DisableReadYourWritesConsistency)
@@ -101,13 +102,37 @@ func (r *ScheduleReconciler) loadInput(ctx context.Context, s *v1alpha1.Delegati
 			return in, err
 		}
 	}
-	list := &v1alpha1.DelegationList{}
-	err := r.Client.List(ctx, list, client.InNamespace(s.Namespace), client.MatchingFields{byController: string(s.UID)},
-		client.DisableReadYourWritesConsistency)
-	for i := range list.Items {
-		in.Runs = append(in.Runs, &list.Items[i])
+	listed, err := listCached(ctx, r.Client, s.Namespace, bySchedule, s.Name)
+	for i := 0; err == nil && i < len(listed); i++ {
+		run := listed[i].DeepCopy()
+		if schedule.CanAdopt(s, run, in.Now) {
+			err = r.adoptRun(ctx, s, run)
+		}
+		if err == nil && metav1.IsControlledBy(run, s) {
+			in.Runs = append(in.Runs, run)
+			in.Needed[run.UID], err = hasDependents(ctx, r.Client, run)
+		}
 	}
 	return in, err
+}
+
+// adoptRun makes the schedule the owner of a run that a restore has left without one. The cache may still hold a deleted
+// schedule, and the garbage collector would delete a run that got such an owner.
+func (r *ScheduleReconciler) adoptRun(
+	ctx context.Context, s *v1alpha1.DelegationSchedule, run *v1alpha1.Delegation,
+) error {
+	now := &v1alpha1.DelegationSchedule{}
+	if err := r.Live.Get(ctx, client.ObjectKeyFromObject(s), now); err != nil {
+		return err
+	}
+	if now.UID != s.UID || now.DeletionTimestamp != nil {
+		return nil
+	}
+	read := run.DeepCopy()
+	if err := controllerutil.SetControllerReference(s, run, r.Client.Scheme()); err != nil {
+		return err
+	}
+	return client.IgnoreNotFound(patchWithLock(ctx, r.Client, run, read))
 }
 
 // applyPlan carries out a plan. Before any action it writes the status, even if unchanged: that write fails if the plan
@@ -193,9 +218,8 @@ func (r *ScheduleReconciler) addExistingRun(ctx context.Context, in *schedule.In
 	}
 	if metav1.IsControlledBy(other, in.Schedule) {
 		in.Runs = append(in.Runs, other)
-	} else {
-		in.Taken = other
 	}
+	in.Taken = other
 	return nil
 }
 
@@ -219,7 +243,7 @@ func (r *ScheduleReconciler) setRunAsOwner(ctx context.Context, req ctrl.Request
 		return ctrl.Result{}, err
 	}
 	run, err := findDelegation(ctx, r.Client, d.Namespace, d.Spec.Continues.Name)
-	if run == nil || !schedule.IsRun(run) || run.DeletionTimestamp != nil {
+	if run == nil || schedule.FindScheduleName(run) == "" || run.DeletionTimestamp != nil {
 		return ctrl.Result{}, err
 	}
 	owned := d.DeepCopy()

@@ -7,6 +7,7 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -26,6 +27,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/auth"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
+	"github.com/delegation-dev/delegation-operator/internal/schedule"
 )
 
 // This file says which events start a pass over which object.
@@ -109,9 +111,19 @@ func (r *ScheduleReconciler) SetupWithManager(mgr ctrl.Manager) error {
 	}
 	return ctrl.NewControllerManagedBy(mgr).Named("delegationschedule").
 		For(&v1alpha1.DelegationSchedule{}, builder.WithPredicates(predicate.Funcs{UpdateFunc: hasChangedBeyondConditions})).
-		Owns(&v1alpha1.Delegation{}, builder.WithPredicates(afterStart, ignoreNotifier)).
+		Watches(&v1alpha1.Delegation{}, handler.EnqueueRequestsFromMapFunc(mapRun),
+			builder.WithPredicates(afterStart, ignoreNotifier)).
 		WithOptions(controller.Options{MaxConcurrentReconciles: scheduleWorkers}).
 		Complete(r)
+}
+
+// mapRun returns the schedule that a Delegation is a run of, if any.
+func mapRun(_ context.Context, o client.Object) []reconcile.Request {
+	name := schedule.FindScheduleName(o.(*v1alpha1.Delegation))
+	if name == "" {
+		return nil
+	}
+	return []reconcile.Request{{NamespacedName: types.NamespacedName{Namespace: o.GetNamespace(), Name: name}}}
 }
 
 // watchSecrets watches the metadata of Secrets, if the operator may list them. The right to list Secrets is the right
@@ -229,6 +241,7 @@ func (r *DelegationReconciler) mapConversation(ctx context.Context, o client.Obj
 		r.listRequests(ctx, d.Namespace, byRefines, d.Name),
 		r.listRequests(ctx, d.Namespace, bySource, "Delegation/"+d.Name),
 		r.listRequests(ctx, d.Namespace, byContinues, d.Name))
+	requests = append(requests, r.listExpiringSources(ctx, d)...)
 	if d.Spec.Continues == nil {
 		return requests
 	}
@@ -239,6 +252,24 @@ func (r *DelegationReconciler) mapConversation(ctx context.Context, o client.Obj
 		return requests
 	}
 	return append(requests, r.listRequests(ctx, d.Namespace, byContinues, d.Spec.Continues.Name)...)
+}
+
+// listExpiringSources returns the finished Delegations with a time to live that may have waited for the end of d.
+func (r *DelegationReconciler) listExpiringSources(ctx context.Context, d *v1alpha1.Delegation) []reconcile.Request {
+	names := listRefined(d)
+	for _, source := range listSources(d) {
+		if name, isDelegation := strings.CutPrefix(source, "Delegation/"); isDelegation {
+			names = append(names, name)
+		}
+	}
+	var requests []reconcile.Request
+	for _, name := range names {
+		source, _ := findDelegation(ctx, r.Client, d.Namespace, name, client.DisableReadYourWritesConsistency)
+		if source != nil && source.Spec.TTLSecondsAfterFinished != nil && needsNoAgent(source) {
+			requests = append(requests, reconcile.Request{NamespacedName: client.ObjectKeyFromObject(source)})
+		}
+	}
+	return requests
 }
 
 // mapDelegation returns the RemoteAgent of a Delegation, if that concerns it: the message became several tasks, the

@@ -269,9 +269,12 @@ type DuplicateTask struct {
 	// +required
 	// +kubebuilder:validation:MaxLength=1024
 	TaskID string `json:"taskId"`
-	// canceled is true once the agent has responded to the cancellation.
+	// cancellation is the agent's response to the request to cancel the task. It is absent until the agent responds.
 	// +optional
-	Canceled bool `json:"canceled,omitempty"`
+	Cancellation Cancellation `json:"cancellation,omitempty"`
+	// state is the task's state in that response, if it showed one. A duplicate that has completed has done the work.
+	// +optional
+	State TaskState `json:"state,omitempty"`
 }
 
 // ResolutionStatus is a resolution that was carried out.
@@ -322,6 +325,10 @@ type Question struct {
 	// The agent may only be slow, so the operator sends only a reply that has this question's digest.
 	// +optional
 	Repeated bool `json:"repeated,omitempty"`
+	// numberUncertain is true if the task may have asked questions that the operator didn't see, and its history doesn't
+	// tell. The operator then sends only a reply that has this question's digest.
+	// +optional
+	NumberUncertain bool `json:"numberUncertain,omitempty"`
 	// reply is the reply that claimed the question last.
 	// +optional
 	Reply *Reply `json:"reply,omitempty"`
@@ -346,6 +353,10 @@ type QuestionFingerprint struct {
 	// +optional
 	// +kubebuilder:validation:MaxLength=128
 	Artifacts string `json:"artifacts,omitempty"`
+	// lastUserMessageId is the id of the last message that the task had received when it asked.
+	// +optional
+	// +kubebuilder:validation:MaxLength=1024
+	LastUserMessageID string `json:"lastUserMessageId,omitempty"`
 }
 
 // Results are what an agent returned, part by part.

@@ -154,6 +154,13 @@ type DelegationScheduleStatus struct {
 	// lastMissedTime is the latest scheduled time whose run was skipped.
 	// +optional
 	LastMissedTime *metav1.Time `json:"lastMissedTime,omitempty"`
+	// observedSchedule is spec.schedule and the time zone, as the operator saw them last.
+	// +optional
+	// +kubebuilder:validation:MaxLength=512
+	ObservedSchedule string `json:"observedSchedule,omitempty"`
+	// lastEditTime is when the operator saw that they had changed. No run starts for an earlier time.
+	// +optional
+	LastEditTime *metav1.Time `json:"lastEditTime,omitempty"`
 	// lastSuccessfulTime is when a run last completed.
 	// +optional
 	LastSuccessfulTime *metav1.Time `json:"lastSuccessfulTime,omitempty"`

@@ -30,7 +30,7 @@ var schemeBuilder = runtime.NewSchemeBuilder(func(s *runtime.Scheme) error {
 
 // Names that other programs rely on.
 const (
-	// AttemptAnnotation is the journal: the latest attempt and retry as JSON, written before they begin. Never edit it.
+	// AttemptAnnotation is the journal: what the operator has done, as JSON. It outlives the status. Never edit it.
 	AttemptAnnotation = "a2a.delegation.dev/attempt"
 	// HintAnnotation passes a push notification from a replica to the leader. Each new value causes one poll.
 	HintAnnotation = "a2a.delegation.dev/hint"
@@ -50,6 +50,14 @@ const (
 	DeduplicationExtensionURI = "https://a2a.delegation.dev/extensions/message-deduplication/v1"
 	// AuthorMetadataKey is the member of a message's metadata that has spec.author.
 	AuthorMetadataKey = "https://a2a.delegation.dev/author"
+	// MessageDigestMetadataKey is the member of a message's metadata that has the SHA-256 of spec.message, and
+	// InputsDigestMetadataKey the one that has the SHA-256 of its inputs except Secrets. The operator compares them when a
+	// task's history shows the messageId.
+	MessageDigestMetadataKey = "https://a2a.delegation.dev/message-digest"
+	InputsDigestMetadataKey  = "https://a2a.delegation.dev/inputs-digest"
+	// FieldManager is the field manager of the plugin, and of the commands in conditions. It doesn't begin with kubectl,
+	// because Flux takes over the fields of such managers, and would then try to undo a cancel in every sync.
+	FieldManager = "delegation-cli"
 	// NotifiedAnnotation is the notifier's record of what it has sent about a Delegation. The manager ignores it.
 	NotifiedAnnotation = "a2a.delegation.dev/notified"
 )

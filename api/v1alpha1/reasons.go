@@ -111,6 +111,8 @@ const (
 	ReasonDependencyFailed Reason = "DependencyFailed"
 	// ReasonOutcomeUnknown says that the agent may have the message, and the operator can't find out.
 	ReasonOutcomeUnknown Reason = "OutcomeUnknown"
+	// ReasonOverdue says that a task has passed spec.activeDeadlineSeconds, and the agent can't be reached to cancel it.
+	ReasonOverdue Reason = "Overdue"
 	// ReasonClockSkew says that a schedule has recorded a time that is ahead of the manager's clock.
 	ReasonClockSkew Reason = "ClockSkew"
 	// ReasonDuplicateTasks says that an agent that promised to deduplicate has made several tasks of one message.
@@ -194,6 +196,7 @@ var reasonClasses = map[Reason]Class{
 	ReasonJournalInvalid:       ClassNeedsPerson,
 	ReasonDependencyFailed:     ClassNeedsPerson,
 	ReasonOutcomeUnknown:       ClassNeedsPerson,
+	ReasonOverdue:              ClassNeedsPerson,
 	ReasonClockSkew:            ClassNeedsPerson,
 	ReasonDuplicateTasks:       ClassNeedsPerson,
 

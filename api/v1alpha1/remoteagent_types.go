@@ -185,6 +185,11 @@ type TaskLookup struct {
 	// +kubebuilder:validation:MaxLength=64
 	// +kubebuilder:validation:XValidation:rule="self.matches('^([0-9]+([.][0-9]+)?(ns|us|µs|ms|s|m|h))+$') && duration(self) >= duration('0s')",message="settle must not be negative, in hours, minutes and seconds such as 1h30m"
 	Settle metav1.Duration `json:"settle,omitzero"`
+	// retention is how long the agent lists a task, counted from the attempt. After that a missing task proves nothing.
+	// +optional
+	// +kubebuilder:default="72h"
+	// +kubebuilder:validation:XValidation:rule="self.matches('^([0-9]+([.][0-9]+)?(ns|us|µs|ms|s|m|h))+$') && duration(self) >= duration('1s')",message="retention must be at least 1s, in hours, minutes and seconds such as 1h30m"
+	Retention metav1.Duration `json:"retention,omitzero"`
 }
 
 // Delivery limits the calls to an agent.

@@ -9,6 +9,10 @@ import (
 	"time"
 )
 
+// maxCorrection is how far a Date header may be from the node's clock. One that is further off is ignored: a gateway with
+// a wrong date would otherwise end every deadline.
+const maxCorrection = 5 * time.Minute
+
 // serverClock tells the API server's time, to within a second. Deadlines count from timestamps that the API server or
 // another replica wrote, so all of them have to use one clock.
 type serverClock struct{ offset atomic.Int64 }
@@ -27,7 +31,7 @@ func (c *serverClock) wrap(next http.RoundTripper) http.RoundTripper {
 		if err != nil || req.URL.Query().Has("watch") {
 			return resp, err
 		}
-		if date, err := http.ParseTime(resp.Header.Get("Date")); err == nil {
+		if date, err := http.ParseTime(resp.Header.Get("Date")); err == nil && time.Until(date).Abs() <= maxCorrection {
 			// The date is in whole seconds, and from some moment of the round trip. An offset that fits it stays.
 			least, most := time.Until(date), date.Add(time.Second).Sub(sent)
 			c.offset.Store(min(max(c.offset.Load(), int64(least)), int64(most)))

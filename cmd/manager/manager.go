@@ -122,7 +122,7 @@ func register(
 	contacts := &controllers.ContactReconciler{Client: cached}
 	delegations := &controllers.DelegationReconciler{
 		Client: cached, Live: live, Recorder: recorder, Clock: wall, Self: host + "_" + uuid.NewString(),
-		Agents: agents, Slots: pool, Polls: planner, Contacts: contacts, Push: offer, Tracer: tracer,
+		Started: wall.Now(), Agents: agents, Slots: pool, Polls: planner, Contacts: contacts, Push: offer, Tracer: tracer,
 	}
 	remoteAgents := &controllers.RemoteAgentReconciler{Client: cached, Clock: wall, Agents: agents}
 	schedules := &controllers.ScheduleReconciler{Client: cached, Live: live, Recorder: recorder, Clock: wall}

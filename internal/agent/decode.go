@@ -147,27 +147,36 @@ func decodeTask(o object) outbox.Task {
 		Timestamp: decodeTime(status.get("timestamp").String()),
 		Message:   readPreview(readContent(status.get("message")), maxPreview),
 	}
-	o.forEach("history", func(message gjson.Result) bool {
-		var id, taskID string
-		message.ForEach(func(name, value gjson.Result) bool {
-			switch normalizeName(name.String()) {
-			case "messageid":
-				id = strings.Clone(value.String())
-			case "taskid":
-				taskID = value.String()
-			}
-			return true
-		})
-		switch {
+	isSeen := map[string]bool{} // some agents show a message twice
+	o.forEach("history", func(value gjson.Result) bool {
+		entry := readObject(value)
+		switch id := strings.Clone(entry.get("messageId").String()); {
 		case id == "":
-		case taskID != "" && taskID != task.ID:
+		case cmp.Or(entry.get("taskId").String(), task.ID) != task.ID:
 			task.Cited = append(task.Cited, id) // some agents show the whole conversation in each of its tasks
 		default:
 			task.History = append(task.History, id)
+			if isOfUser(entry) && !isSeen[id] && keepID(id) != "" {
+				task.UserMessages, isSeen[id] = append(task.UserMessages, decodeUserMessage(entry, id)), true
+			}
 		}
 		return true
 	})
 	return task
+}
+
+// decodeUserMessage reads what a history shows of the content and the author of a message.
+func decodeUserMessage(entry object, id string) outbox.UserMessage {
+	var texts []string
+	entry.forEach("parts", func(part gjson.Result) bool {
+		texts = append(texts, cmp.Or(part.Str, readObject(part).text("text")))
+		return true
+	})
+	read := func(key string) string { return keepID(entry.object("metadata").text(key)) }
+	return outbox.UserMessage{ID: id, Author: read(v1alpha1.AuthorMetadataKey), Content: outbox.Content{
+		Message: read(v1alpha1.MessageDigestMetadataKey), Inputs: read(v1alpha1.InputsDigestMetadataKey),
+		Text: message.DigestText(texts),
+	}}
 }
 
 // decodeResults adds a task's results. Artifacts of the same id and name are chunks of one (A2A 1.0, section 4.1.7).
@@ -293,7 +302,7 @@ func dropPartialResults(ex outbox.Exchange) outbox.Exchange {
 	}
 	ex.Task.MoreArtifacts = max(1, len(ex.Task.Artifacts)+ex.Task.MoreArtifacts)
 	ex.Task.Artifacts, ex.Task.MessageParts, ex.Task.ResultMetadata = nil, nil, nil
-	ex.Task.Metadata, ex.Task.History, ex.Task.Cited = nil, nil, nil
+	ex.Task.Metadata, ex.Task.History, ex.Task.Cited, ex.Task.UserMessages = nil, nil, nil, nil
 	return ex
 }
 

@@ -125,7 +125,7 @@ func (c *Client) readFoundTask(ctx context.Context, matches []outbox.Task) outbo
 	case ex.Outcome == outbox.Accepted:
 		found.Task = ex.Task
 		if len(ex.Task.History) == 0 {
-			found.Task.History = listed.History
+			found.Task.History, found.Task.UserMessages = listed.History, listed.UserMessages
 		}
 	case listed.State == "", listed.State.Terminal() && ex.Outcome != outbox.Refused && ex.Outcome != outbox.Absent:
 		unread := ambiguous(ex.Code, "task "+listed.ID+" has the message and can't be read: "+ex.Detail)

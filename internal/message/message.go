@@ -35,7 +35,14 @@ var (
 )
 
 // Source reads the value that a part takes from another object.
-type Source func(v1alpha1.ValueSource) ([]byte, error)
+type Source func(v1alpha1.ValueSource) (Value, error)
+
+// Value is content or a link. MediaType and Filename apply if the part names none.
+type Value struct {
+	Content             []byte
+	URL                 string
+	MediaType, Filename string
+}
 
 // Message is a message ready to be sent.
 type Message struct {
@@ -44,6 +51,8 @@ type Message struct {
 	// Digest is the SHA-256, as sha256:<hex>, of all that makes up the body: the parts, the task, the context, the
 	// references, metadata, extensions and accepted output modes. The messageId is not in it: it names the body.
 	Digest string
+	// Content is what a task that has the messageId is compared with.
+	Content outbox.Content
 }
 
 // Build makes the message of d in its envelope. It wraps an error of source with the path of the part.
@@ -77,13 +86,9 @@ func Build(d *v1alpha1.Delegation, to outbox.Envelope, source Source) (*Message,
 			return nil, fmt.Errorf("spec.message.metadata: %w", err)
 		}
 	}
-	// Agents may trust this member, so only the checked field sets it.
-	if _, isForged := m.Metadata[v1alpha1.AuthorMetadataKey]; isForged {
-		return nil, fmt.Errorf("spec.message.metadata: %w: remove %s, and set spec.author instead",
-			ErrInvalid, v1alpha1.AuthorMetadataKey)
-	}
-	if d.Spec.Author != "" {
-		m.SetMeta(v1alpha1.AuthorMetadataKey, d.Spec.Author)
+	content := outbox.Content{Message: DigestSpec(d), Inputs: digestInputs(d, m.Parts), Text: digestTexts(m.Parts)}
+	if err := addOwnMetadata(m, d.Spec.Author, content); err != nil {
+		return nil, err
 	}
 	if err := checkInline(&d.Spec.Message); err != nil {
 		return nil, err
@@ -94,7 +99,26 @@ func Build(d *v1alpha1.Delegation, to outbox.Envelope, source Source) (*Message,
 	if err != nil {
 		return nil, err
 	}
-	return &Message{Request: req, Digest: digest}, nil
+	return &Message{Request: req, Digest: digest, Content: content}, nil
+}
+
+// addOwnMetadata adds the members that agents and the operator trust. So a user can't set them.
+func addOwnMetadata(m *a2a.Message, author string, content outbox.Content) error {
+	for _, member := range [][2]string{
+		{v1alpha1.AuthorMetadataKey, author},
+		{v1alpha1.MessageDigestMetadataKey, content.Message},
+		{v1alpha1.InputsDigestMetadataKey, content.Inputs},
+	} {
+		key, value := member[0], member[1]
+		if _, isForged := m.Metadata[key]; isForged {
+			return fmt.Errorf("spec.message.metadata: %w: remove %s, which only the operator sets; "+
+				"the author goes into spec.author", ErrInvalid, key)
+		}
+		if value != "" {
+			m.SetMeta(key, value)
+		}
+	}
+	return nil
 }
 
 // checkInline bounds what the manifest itself holds of a message.
@@ -128,17 +152,21 @@ func buildPart(p v1alpha1.Part, source Source) (*a2a.Part, int, error) {
 		out.Content = a2a.Data{Value: value}
 		return out, len(p.Data.Raw), nil
 	case p.ValueFrom != nil:
-		content, err := source(*p.ValueFrom)
+		v, err := source(*p.ValueFrom)
 		if err != nil {
 			return nil, 0, err
 		}
+		out.MediaType, out.Filename = cmp.Or(p.MediaType, v.MediaType), cmp.Or(p.Filename, v.Filename)
 		key := ptr.Deref(cmp.Or(p.ValueFrom.ConfigMapKeyRef, p.ValueFrom.SecretKeyRef), v1alpha1.KeyReference{})
-		if IsText(p.MediaType, cmp.Or(p.Filename, key.Key), content) {
-			out.Content = a2a.Text(content)
-		} else {
-			out.Content = a2a.Raw(content)
+		switch {
+		case v.URL != "":
+			out.Content = a2a.URL(v.URL)
+		case IsText(out.MediaType, cmp.Or(out.Filename, key.Key), v.Content):
+			out.Content = a2a.Text(v.Content)
+		default:
+			out.Content = a2a.Raw(v.Content)
 		}
-		return out, len(content), nil
+		return out, len(v.Content) + len(v.URL), nil
 	case p.Raw != nil:
 		out.Content = a2a.Raw(p.Raw)
 		return out, len(p.Raw), nil

@@ -223,7 +223,7 @@ func (g gauges) addDelegation(agent types.NamespacedName, d *v1alpha1.Delegation
 		if limit := d.Spec.DeliveryDeadline.Duration; limit > 0 {
 			keepEarliest(deadline, start.Add(limit))
 		}
-		if d.Spec.NotAfter != nil && d.Annotations[v1alpha1.AttemptAnnotation] == "" {
+		if d.Spec.NotAfter != nil && !outbox.HasBegun(d) {
 			keepEarliest(deadline, d.Spec.NotAfter.Time)
 		}
 	}

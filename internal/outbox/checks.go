@@ -56,7 +56,7 @@ func (c *decision) checkExpiry() *Problem {
 // notAfter is when spec.notAfter stops the message; zero for never. It stops the job's first attempt, and an automatic
 // retry as long as the agent certainly doesn't have it. It doesn't stop a retry that a person has requested.
 func (c *decision) notAfter() time.Time {
-	isUnsent := c.attempt == nil || (c.retry.isAutomatic() && c.allFailed(c.attempt.Number))
+	isUnsent := c.attempt == nil || (c.retry.isAutomatic() && c.isUnsent())
 	if c.spec.NotAfter == nil || c.retry.IsRequested || !isUnsent {
 		return time.Time{}
 	}
@@ -69,7 +69,7 @@ func (c *decision) explainUndelivered(p *Problem) *Problem {
 	if c.attempt != nil || !c.mayExistAlready() {
 		return p
 	}
-	r := c.Calls[CallKey{Operation: ListTasks}]
+	r := c.lookupResult()
 	if c.canLookUp() && (r == nil || (r.Outcome != Refused && r.Outcome != Absent)) {
 		return c.explain(textUndeliveredUnasked, "why", p.Message)
 	}
@@ -118,15 +118,16 @@ func (c *decision) isHarmless(other *v1alpha1.Delegation, id string) bool {
 	case other.Namespace != d.Namespace && strings.HasPrefix(id, d.Namespace+"/"):
 		return true // the id begins with the own namespace, so the other one was never sent with it
 	}
-	s := &other.Status
-	return s.Phase.Finished() && IsOver(other) &&
-		(s.Delivery.State == "" || s.Delivery.State == v1alpha1.DeliveryNotAccepted) && readRetry(other).EarlierTasks == 0
+	isOver, state := other.Status.Phase.Finished() && IsOver(other), other.Status.Delivery.State
+	if journal, _ := ReadJournal(other); journal.End != nil && other.Status.Phase == "" { // restored without its status
+		isOver, state = true, journal.End.Delivery
+	}
+	return isOver && (state == "" || state == v1alpha1.DeliveryNotAccepted) && readRetry(other).EarlierTasks == 0
 }
 
 // comesFirst reports whether another Delegation has the older right to an id: it may have been sent, or it is older.
 func (c *decision) comesFirst(other *v1alpha1.Delegation) bool {
-	return other.Annotations[v1alpha1.AttemptAnnotation] != "" || other.Status.TaskID != "" || other.Status.Attempts > 0 ||
-		isOlder(other, c.Delegation)
+	return HasBegun(other) || other.Status.TaskID != "" || other.Status.Attempts > 0 || isOlder(other, c.Delegation)
 }
 
 // isOlder reports whether a was created before b. Within a second the UIDs decide, so that all replicas agree.
@@ -199,81 +200,6 @@ func (c *decision) checkContext(target *v1alpha1.Delegation, name string) *Probl
 	return c.explain(textOtherContext, "target", name, "given", given, "context", context)
 }
 
-func (c *decision) canLookUp() bool {
-	return c.Agent.Lookup != v1alpha1.LookupNone && c.Agent.Lookup != ""
-}
-
-// lookupCall looks for the message among the agent's tasks.
-func (c *decision) lookupCall() Call {
-	q := Query{MessageID: c.envelope.MessageID, ContextID: c.envelope.ContextID}
-	if c.Agent.NamesContexts && len(c.envelope.References) == 0 {
-		q.ContextID = "" // the agent may have put the message into any context
-	}
-	if q.ContextID == "" && c.attempt != nil {
-		q.After = c.attempt.First.Add(-maxClockSkew)
-	}
-	return Call{Operation: ListTasks, Query: q, Until: c.capAtDeadline(time.Time{})}
-}
-
-// mayExistAlready reports whether the agent may have the message from an earlier Delegation with the same messageId, as
-// after a cluster was rebuilt. Only a messageId of the manifest has such a past, and a reply makes no task.
-func (c *decision) mayExistAlready() bool {
-	isFromUID := strings.HasSuffix(MessageID(c.Delegation), string(c.Delegation.UID))
-	if isFromUID || c.spec.Continues != nil {
-		return false
-	}
-	r := c.Calls[CallKey{Operation: ListTasks}]
-	return r == nil || r.Outcome != Absent || r.Code == CodeHistoryMissing
-}
-
-// lookUpOldTask looks up a messageId of the manifest before its first attempt. So a cluster that was rebuilt from Git
-// finds its old tasks, even after the agent stopped deduplicating them. It returns nil if the message may be sent.
-func (c *decision) lookUpOldTask() Step {
-	if c.spec.MessageID == "" || !c.canLookUp() {
-		return nil
-	}
-	call := c.lookupCall()
-	if c.envelope.TaskID != "" {
-		call = Call{Operation: GetTask, TaskID: c.envelope.TaskID, Until: call.Until}
-	}
-	r := c.Calls[call.Key()]
-	switch {
-	case r == nil:
-		return call
-	case r.Outcome == Accepted && r.Task == nil: // an earlier pass may have seen the message without writing it
-		if next := r.At.Add(minLookupInterval); c.Now.Before(next) {
-			return Wait{Until: next}
-		}
-		return call
-	case r.isConclusive() || r.Outcome == Refused:
-		return nil
-	}
-	// The time on record is for all replicas. If each wrote its own, they would go on writing.
-	planned := c.status.Delivery.NextAttemptTime
-	if planned != nil && planned.After(c.Now) && r.Credentials == c.Agent.Credentials {
-		return Wait{Until: earliest(planned.Time, c.deliveryDeadline())}
-	}
-	next := r.At.Add(lookupInterval(r.At.Sub(r.Since)))
-	if r.Outcome == Unauthorized {
-		next = r.At.Add(min(max(r.At.Sub(r.Since)/2, minLookupInterval), maxAuthBackoff))
-	}
-	switch {
-	case !c.Now.Before(next) || r.Credentials != c.Agent.Credentials:
-		return call
-	case r.isOld:
-		return Wait{Until: earliest(next, c.deliveryDeadline())}
-	}
-	p := c.explain(textCanNeverAsk, "code", r.Code)
-	if r.Outcome == NotSent && r.Code != CodeEndpointNotFound {
-		p = c.explain(textCantAsk, "code", r.Code) // an agent that is down accepts no message either
-	}
-	s := c.newDraft()
-	s.Delivery.LastError = c.describeError(r)
-	s.Delivery.NextAttemptTime = stampTime(next.Add(time.Second - 1))
-	s.report(c.explainFailedCall(r, p))
-	return until(c.update(s, c.waitForDeadline()), next)
-}
-
 // wentTo reports whether the latest attempt used the URL, binding and version that the RemoteAgent names now.
 func (c *decision) wentTo(agent *Agent) bool {
 	return c.attempt.Endpoint == agent.Endpoint && c.attempt.Version == agent.Version
@@ -284,9 +210,16 @@ func (c *decision) wentToEndpoint() bool {
 	return c.attempt.Endpoint == c.Agent.Endpoint && !c.attempt.Elsewhere
 }
 
-// hasOtherBody reports whether the message would be sent with another body than before.
+// checkCopy returns why the message can't be sent again as it was. Its body is fixed once an attempt may have arrived.
+func (c *decision) checkCopy() *Problem {
+	if c.Body.Problem == nil && c.hasOtherBody() {
+		return c.explain(textSourceChange, "digest", c.attempt.Body)
+	}
+	return c.Body.Problem
+}
+
 func (c *decision) hasOtherBody() bool {
-	return c.attempt.Body != "" && c.Body.Digest != c.attempt.Body
+	return !c.isUnsent() && c.attempt.Body != "" && c.Body.Digest != c.attempt.Body
 }
 
 // awaitCorrection holds a message back until its RemoteAgent was corrected, or until a person decides to send it

@@ -11,7 +11,9 @@
 //
 //	finished      a terminal phase, or abandoned by a person  finish
 //	retry asked   a valid spec.retryRequest                   beginRetry
-//	found         a call has shown the task                   bind
+//	found         a call has shown the message's task         bind
+//	ended         the journal has an end, the status hasn't   restoreEnd
+//	mismatch      a call has shown another message's task     refuseTask
 //	deleting      a deletion timestamp                        settleDeletion
 //	retry due     the task has failed, and the job hasn't     awaitRetry
 //	accepted      status.taskId                               followTask
@@ -31,6 +33,8 @@
 //  4. Make one decision at a time per Delegation, and read related ones as this process's own writes left them.
 //  5. Store what Update.Returned holds before writing the status that refers to it.
 //  6. Forget State.Calls when the journal shows another retry. They are about an earlier message.
+//  7. Write Update.Journal before the status.
+//  8. Before the journal write of a reply, read its job from the API server. If it has changed, decide again.
 //
 // If a crash loses State.Calls, Next recovers the open attempt as the agent's contract permits. Without deduplication
 // and lookup the message becomes Unknown.

@@ -77,10 +77,29 @@ type Task struct {
 	// task as theirs: this one did not come of them.
 	History []string
 	Cited   []string
+	// UserMessages are the messages of History that clients have sent, in order and each once.
+	UserMessages []UserMessage
 	// Artifacts are the task's results.
 	Artifacts []Artifact
 	// MoreArtifacts is the least number of further artifacts, which were not read.
 	MoreArtifacts int
+}
+
+// UserMessage is what a task's history shows of a message that a client has sent.
+type UserMessage struct {
+	ID string
+	// Content and Author are empty as far as the agent doesn't show them.
+	Content Content
+	Author  string
+}
+
+// Content has digests of what a message says. A member is empty if it isn't known.
+type Content struct {
+	// Message is the digest of spec.message, and Inputs that of its valueFrom parts except Secrets. The message carries
+	// both in its metadata.
+	Message, Inputs string
+	// Text is the digest of the text parts, for agents that drop metadata.
+	Text string
 }
 
 // Artifact is one result of a task.
@@ -120,6 +139,8 @@ const (
 	ListTasks   Operation = "ListTasks"
 	GetTask     Operation = "GetTask"
 	CancelTask  Operation = "CancelTask"
+	// SearchTask is a GetTask that is Absent unless the task's history has the message of the Query.
+	SearchTask Operation = "SearchTask"
 )
 
 // Result is the outcome of a call that this process made for a Delegation.
@@ -156,7 +177,7 @@ func (r *Result) isResponse() bool {
 // A result shows the agent's task only in the pass that made the call. It is empty after a restart, which costs a call.
 type Calls map[CallKey]*Result
 
-// CallKey tells calls apart. TaskID is empty for SendMessage and ListTasks.
+// CallKey tells calls apart by the Operation and the TaskID of their Call.
 type CallKey struct {
 	Operation Operation
 	TaskID    string
@@ -183,7 +204,7 @@ func (c Calls) dropPayloadExcept(operation Operation) {
 		if key.Operation == operation {
 			continue
 		}
-		if key.Operation == ListTasks && r.Task != nil {
+		if isLookup := key.Operation == ListTasks || key.Operation == SearchTask; isLookup && r.Task != nil {
 			delete(c, key) // it was found, and that isn't on record: the next pass has to find it again
 			continue
 		}

@@ -11,6 +11,9 @@ import (
 	"slices"
 	"time"
 
+	"k8s.io/apimachinery/pkg/api/equality"
+	"k8s.io/apimachinery/pkg/types"
+
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 )
 
@@ -27,12 +30,42 @@ type Journal struct {
 	Attempt *Attempt
 	// Retry is the latest retry; zero before the first one.
 	Retry Retry
+	// Resolution is the last spec.resolution that the operator carried out; nil if there was none.
+	Resolution *v1alpha1.ResolutionStatus
+	// End says how the latest retry has ended, if it has no task of its own that could tell; nil otherwise.
+	End *End
+	// FoundAt is the digest of the endpoint that showed the task, if no attempt went there.
+	FoundAt string
 }
 
 // journalJSON is the form of a Journal in its annotation.
 type journalJSON struct {
 	*Attempt
-	Retry Retry `json:"retry,omitzero"`
+	Retry      Retry                      `json:"retry,omitzero"`
+	Resolution *v1alpha1.ResolutionStatus `json:"resolution,omitempty"`
+	End        *End                       `json:"end,omitempty"`
+	FoundAt    string                     `json:"foundAt,omitempty"`
+}
+
+// End is the journal's record of a Delegation that has finished without a task of its own. Without this record, a
+// restore that drops the status would send the message. It isn't an attempt.
+type End struct {
+	Phase v1alpha1.Phase `json:"phase"`
+	Time  time.Time      `json:"time"`
+	// Reason and Message are those of the condition Ready, without the remedy.
+	Reason  v1alpha1.Reason `json:"reason"`
+	Message string          `json:"message,omitempty"`
+	// Delivery and Code are status.delivery.state and the code of its last error.
+	Delivery v1alpha1.DeliveryState `json:"delivery,omitempty"`
+	Code     Code                   `json:"code,omitempty"`
+}
+
+// isValid reports whether the operator may have written the record.
+func (e *End) isValid() bool {
+	class := e.Reason.Class()
+	states := []v1alpha1.DeliveryState{"", v1alpha1.DeliveryOpen, v1alpha1.DeliveryNotAccepted, v1alpha1.DeliveryAccepted}
+	return (e.Phase.Finished() || e.Phase == v1alpha1.PhaseUnknown) && slices.Contains(states, e.Delivery) &&
+		(class == v1alpha1.ClassReady || class == v1alpha1.ClassFailed)
 }
 
 // Retry is the journal's record of the latest retry of a job.
@@ -62,6 +95,8 @@ type Attempt struct {
 	Number int32 `json:"number"`
 	// Holder names the process that made the attempt. Every start of a process has its own name.
 	Holder string `json:"holder"`
+	// Object is the UID of the Delegation that made the first attempt of this retry. A restored Delegation has another.
+	Object types.UID `json:"object,omitempty"`
 	// First is when the first attempt of this retry was journalled, and Started when this one was.
 	First   time.Time `json:"first"`
 	Started time.Time `json:"started"`
@@ -72,7 +107,9 @@ type Attempt struct {
 	Version  string `json:"version,omitempty"`
 	// Elsewhere says that an earlier open attempt went to another endpoint or task, where no lookup finds it.
 	Elsewhere bool `json:"elsewhere,omitempty"`
-	// Body is the digest of the message. It is the same for all attempts of a retry.
+	// Contract is what the agent had promised when the first attempt that may have arrived began.
+	Contract Contract `json:"contract,omitzero"`
+	// Body is the digest of the message. It is fixed once an attempt may have arrived.
 	Body string `json:"body"`
 	// Encoding is the LatestEncoding of the manager that made the first attempt. Zero counts as 1.
 	Encoding int32 `json:"encoding,omitempty"`
@@ -88,11 +125,28 @@ type Attempt struct {
 	Before *time.Time `json:"before,omitempty"`
 	// Question is the digest of that question's message. It recognizes the question if the job has lost its status.
 	Question string `json:"question,omitempty"`
+	// After is the id of the last user message before that question. Any later one has replied to the question.
+	After string `json:"after,omitempty"`
+}
+
+// Contract is what an agent has promised about an attempt. A later promise says nothing about that attempt.
+type Contract struct {
+	// Since is when the attempt began.
+	Since time.Time `json:"since"`
+	// DeduplicatedUntil is when the agent forgets the messageId; zero if it doesn't deduplicate.
+	DeduplicatedUntil time.Time `json:"deduplicatedUntil,omitzero"`
+	// ListedUntil is when the agent may stop listing the task; zero if its list of tasks proves nothing.
+	ListedUntil time.Time `json:"listedUntil,omitzero"`
+}
+
+// isRestoredIn reports whether the attempt was made before d was created from a backup.
+func (a *Attempt) isRestoredIn(d *v1alpha1.Delegation) bool {
+	return a.Object != "" && a.Object != d.UID
 }
 
 // WriteJournal replaces the journal of d.
 func WriteJournal(d *v1alpha1.Delegation, j Journal) error {
-	text, err := json.Marshal(journalJSON{j.Attempt, j.Retry})
+	text, err := json.Marshal(journalJSON{j.Attempt, j.Retry, j.Resolution, j.End, j.FoundAt})
 	if err != nil {
 		return fmt.Errorf("journal of %s/%s: %w", d.Namespace, d.Name, err)
 	}
@@ -114,8 +168,10 @@ func ReadJournal(d *v1alpha1.Delegation) (Journal, error) {
 	err := json.Unmarshal([]byte(text), &j)
 	switch a := j.Attempt; {
 	case err != nil:
-	case a == nil && j.Retry.Number == 0, a != nil && (a.Number < 1 || a.Body == "" || a.Deadline.IsZero()):
-		err = errors.New("number, body or deadline is missing")
+	case j == journalJSON{}, a != nil && (a.Number < 1 || a.Deadline.IsZero()):
+		err = errors.New("number or deadline is missing")
+	case j.End != nil && !j.End.isValid():
+		err = errors.New("the end has no final phase and reason")
 	case j.Retry != Retry{} && (j.Retry.Number < 1 || d.Spec.Continues != nil),
 		a != nil && a.Number <= j.Retry.EarlierAttempts:
 		err = errors.New("the retry doesn't fit this Delegation")
@@ -125,7 +181,14 @@ func ReadJournal(d *v1alpha1.Delegation) (Journal, error) {
 	if err != nil {
 		return Journal{}, fmt.Errorf("annotation %s: %w", v1alpha1.AttemptAnnotation, err)
 	}
-	return Journal{j.Attempt, j.Retry}, nil
+	return Journal{j.Attempt, j.Retry, j.Resolution, j.End, j.FoundAt}, nil
+}
+
+// HasBegun reports whether the journal of d shows more than an end: an attempt, a retry or a task. An unreadable
+// journal may show anything.
+func HasBegun(d *v1alpha1.Delegation) bool {
+	j, err := ReadJournal(d)
+	return err != nil || j.Attempt != nil || j.Retry.Number > 0 || j.FoundAt != ""
 }
 
 // fitsStatus reports whether the values that the operator copies into the status are within the bounds of the API. Only
@@ -134,7 +197,21 @@ func (j journalJSON) fitsStatus() bool {
 	const maxAttempts, maxID = 1_000_000_000, 1024
 	a, r := cmp.Or(j.Attempt, &Attempt{}), j.Retry
 	hasWrongYear := func(t time.Time) bool { return t.UTC().Year() < 1 || t.UTC().Year() > 9000 }
-	return !slices.ContainsFunc([]time.Time{a.First, a.Started, a.Deadline, r.Started}, hasWrongYear) &&
+	times := []time.Time{a.First, a.Started, a.Deadline, a.Contract.Since, r.Started}
+	if end := j.End; end != nil {
+		times = append(times, end.Time)
+	}
+	if done := j.Resolution; done != nil {
+		actions := []v1alpha1.ResolutionAction{
+			v1alpha1.ResolutionAdopt, v1alpha1.ResolutionResend, v1alpha1.ResolutionAbandon,
+		}
+		if !slices.Contains(actions, done.Action) || done.Attempt < 1 || done.Time.IsZero() ||
+			max(len(done.TaskID), len(done.Manager)) > maxID {
+			return false
+		}
+		times = append(times, done.Time.Time)
+	}
+	return !slices.ContainsFunc(times, hasWrongYear) &&
 		min(r.EarlierAttempts, r.EarlierTasks) >= 0 && max(a.Number, r.EarlierAttempts) <= maxAttempts &&
 		max(len(a.Task), len(*cmp.Or(a.Context, new("")))) <= maxID
 }
@@ -174,9 +251,12 @@ func wasAttempted(d *v1alpha1.Delegation) bool {
 
 // restoreAttempt returns what the status tells of an attempt whose journal was lost. Its deadline has passed: a person
 // who removes a journal isn't sending.
-func restoreAttempt(d *v1alpha1.Delegation, task string) *Attempt {
+func restoreAttempt(d *v1alpha1.Delegation, to Envelope) *Attempt {
 	status := &d.Status
-	a := &Attempt{Number: max(status.Attempts, 1), First: d.CreationTimestamp.Time, Task: task}
+	a := &Attempt{
+		Number: max(status.Attempts, 1), First: d.CreationTimestamp.Time,
+		Context: &to.ContextID, Task: to.TaskID, References: to.References,
+	}
 	if status.Delivery.FirstAttemptTime != nil {
 		a.First = status.Delivery.FirstAttemptTime.Time
 	}
@@ -189,6 +269,67 @@ func restoreAttempt(d *v1alpha1.Delegation, task string) *Attempt {
 		a.Number++ // the status has the outcome of all its attempts, but the journal may have had one more
 	}
 	return a
+}
+
+// planJournal returns the journal that has to be written before a draft; nil if the journal has all that a restore
+// without the status would need.
+func (c *decision) planJournal(s *draft) *Journal {
+	j, hasNews := c.journal, false
+	if done := s.Delivery.Resolution; !isSameResolution(done, j.Resolution) &&
+		!isSameResolution(done, c.status.Delivery.Resolution) {
+		j.Resolution, hasNews = done, true
+	}
+	hasOwnTask := s.TaskID != "" && c.spec.Continues == nil
+	switch {
+	case c.status.IsFinished() || c.Delegation.DeletionTimestamp != nil:
+	case s.IsFinished() && !hasOwnTask && (j.End == nil || j.End.Phase != s.Phase):
+		j.End, hasNews = &End{
+			Phase: s.Phase, Time: s.CompletionTime.UTC(), Reason: s.reported.Reason, Message: s.reported.Message,
+			Delivery: s.Delivery.State, Code: s.Delivery.LastError.Code,
+		}, true
+	case hasOwnTask && c.status.TaskID == "" && !s.State.Terminal() && c.taskEndpoint() != c.Agent.Endpoint:
+		j.FoundAt, hasNews = c.Agent.Endpoint, true
+	}
+	if !hasNews {
+		return nil
+	}
+	return &j
+}
+
+func isSameResolution(a, b *v1alpha1.ResolutionStatus) bool { return equality.Semantic.DeepEqual(a, b) }
+
+// taskEndpoint returns the digest of the endpoint that has the task; empty if the journal doesn't say.
+func (c *decision) taskEndpoint() string {
+	if c.journal.FoundAt != "" || c.attempt == nil {
+		return c.journal.FoundAt
+	}
+	return c.attempt.Endpoint
+}
+
+// hasEnded reports whether the journal has an end that the status lacks. A job that got a direct response is recovered
+// first, since a copy may bring the response again.
+func (c *decision) hasEnded() bool {
+	end := c.journal.End
+	return end != nil && c.status.TaskID == "" &&
+		(end.Phase != v1alpha1.PhaseCompleted || c.spec.Continues != nil || c.attempt == nil)
+}
+
+// restoreEnd writes the status that the journal's end describes, after a crash between the two writes or a restore.
+func (c *decision) restoreEnd() Step {
+	s, end := c.newDraft(), c.journal.End
+	c.copyJournal(s)
+	s.Delivery.State, s.Delivery.LastError = end.Delivery, v1alpha1.DeliveryError{Code: shorten(end.Code)}
+	s.CompletionTime = stampTime(end.Time)
+	if job := c.Related.Job; job != nil && end.Phase == v1alpha1.PhaseCompleted && hasTask(job, c.envelope.TaskID) {
+		s.TaskID = c.envelope.TaskID
+	}
+	if end.Phase == v1alpha1.PhaseCompleted && c.spec.Continues == nil {
+		s.OmittedArtifacts = &v1alpha1.OmittedArtifacts{
+			Message: "the agent responded without a task, and its response was lost with the status",
+		}
+	}
+	s.report(&Problem{Phase: end.Phase, Reason: end.Reason, Message: end.Message})
+	return cmp.Or[Step](c.updateOutcome(s), Wait{})
 }
 
 // Token is the right to send one attempt. Only Fence makes one, so that nothing can be sent that isn't in etcd.

@@ -31,6 +31,8 @@ const (
 
 	// Lookups are frequent at first and rare later.
 	minLookupInterval, maxLookupInterval = time.Second, maxBackoff
+	// lookupPatience is how long a reachable agent may fail the lookup of a messageId that derives from a UID.
+	lookupPatience = time.Minute
 	// unknownLookupInterval is the time between lookups of an Unknown message, whose task may show up late.
 	unknownLookupInterval = 10 * time.Minute
 	// maxClockSkew is how far the agent's clock may be behind.
@@ -53,10 +55,13 @@ type decision struct {
 	State
 	spec   *v1alpha1.DelegationSpec
 	status *v1alpha1.DelegationStatus
-	// retry is the latest one, and attempt is the latest one of that retry; nil if there was none.
+	// journal is the one on record, or what the rest of the object shows of a lost one. retry and attempt are from it.
+	journal  Journal
 	retry    Retry
 	attempt  *Attempt
 	envelope Envelope
+	// sentID is the id of the message that a SendMessage result responds to.
+	sentID string
 	// hasForeignIDs says that the ids or the journal of a message that may have been sent lead to another namespace. No
 	// call is made for it, since Agent.Problem says so too.
 	hasForeignIDs bool
@@ -81,16 +86,21 @@ func decide(s State) Step {
 	if step := c.cancelDuplicates(); step != nil {
 		return step
 	}
-	accepted := c.findAcceptance()
+	found := c.findAcceptance()
+	mismatch := c.findMismatch(found)
 	switch {
 	case IsOver(c.Delegation):
 		return c.finish()
 	case c.status.Phase.Finished():
 		return c.beginRetry(c.spec.RetryRequest)
-	case accepted != nil:
-		return c.bind(accepted)
+	case found != nil && mismatch == nil:
+		return c.bind(found)
 	case c.isMarked():
 		return c.completeReply(c.newDraft(), nil)
+	case c.hasEnded():
+		return c.restoreEnd()
+	case mismatch != nil && c.isMismatchNews(found):
+		return c.refuseTask(found, mismatch)
 	case c.Delegation.DeletionTimestamp != nil:
 		return c.settleDeletion()
 	case c.status.State.Terminal():
@@ -111,15 +121,15 @@ func decide(s State) Step {
 func newDecision(s State) (*decision, error) {
 	c := &decision{State: s, spec: &s.Delegation.Spec, status: &s.Delegation.Status}
 	journal, err := ReadJournal(s.Delegation)
-	isLost := journal == Journal{} || journal.Retry.Number < c.status.Delivery.Retry
-	if isLost {
-		journal = Journal{Retry: restoreRetry(s.Delegation, journal.Retry)}
+	isLost := journal.Attempt == nil && journal.Retry.Number == 0
+	if journal.Retry.Number < c.status.Delivery.Retry {
+		isLost, journal = true, Journal{Retry: restoreRetry(s.Delegation, journal.Retry)}
 	}
-	c.retry, c.attempt = journal.Retry, journal.Attempt
 	c.envelope = address(s.Delegation, journal, s.Related, s.Agent.NamesContexts)
 	if isLost && (wasAttempted(s.Delegation) || err != nil) {
-		c.attempt = restoreAttempt(s.Delegation, c.envelope.TaskID)
+		journal.Attempt = restoreAttempt(s.Delegation, c.envelope)
 	}
+	c.journal, c.retry, c.attempt, c.sentID = journal, journal.Retry, journal.Attempt, c.envelope.MessageID
 	if c.attempt != nil && c.status.TaskID == "" {
 		if p := c.checkIDs(); p != nil {
 			c.distrustJournal(p)
@@ -135,7 +145,7 @@ func IsOver(d *v1alpha1.Delegation) bool { return d.Status.IsFinished() && !IsRe
 func IsSettled(d *v1alpha1.Delegation) bool { return IsOver(d) && !hasUncanceledDuplicates(&d.Status) }
 
 func hasUncanceledDuplicates(s *v1alpha1.DelegationStatus) bool {
-	return slices.ContainsFunc(s.Delivery.Duplicates, func(t v1alpha1.DuplicateTask) bool { return !t.Canceled })
+	return slices.ContainsFunc(s.Delivery.Duplicates, func(t v1alpha1.DuplicateTask) bool { return t.Cancellation == "" })
 }
 
 // sendFirst makes the first attempt of the job or of a retry, unless something speaks against it. What ends the message
@@ -156,25 +166,32 @@ func (c *decision) sendFirst() Step {
 	if c.hasPassed(c.deliveryDeadline()) {
 		return c.endUnsent()
 	}
-	if !c.mayExistAlready() { // with a messageId of the manifest, an old message finds its task first
-		if p := c.checkExpiry(); p != nil {
-			return c.hold(p, Wait{})
-		}
+	return c.sendWhenReady()
+}
+
+// sendWhenReady makes the first attempt when nothing is left to wait for. The lookup comes as early as it can.
+func (c *decision) sendWhenReady() Step {
+	isExpired := c.hasPassed(c.notAfter())
+	if isExpired && !c.mayHaveArrivedUnseen() {
+		return c.hold(c.checkExpiry(), Wait{})
 	}
 	if p := c.checkAgent(); p != nil && p.Transient && c.status.Reason().Class() == v1alpha1.ClassNeedsPerson {
 		return c.waitForDeadline() // each edit of the RemoteAgent would otherwise clear Stalled
 	}
-	if p := firstProblem(c.checkAgent, c.checkBody, c.checkSuspend, c.checkTargets, c.checkFourEyes); p != nil {
+	if p := c.checkAgent(); p != nil {
 		return c.hold(p, c.waitForDeadline())
 	}
-	if step := c.lookUpOldTask(); step != nil {
+	if p := c.checkSuspend(); p != nil && !isExpired {
+		return c.hold(p, c.waitForDeadline())
+	}
+	if step := c.awaitLookups(); step != nil { // an old manifest finds its task, even if its inputs are gone
 		return step
+	}
+	if p := firstProblem(c.checkTargets, c.checkExpiry, c.checkBody, c.checkFourEyes); p != nil {
+		return c.hold(p, c.waitForDeadline())
 	}
 	if step := c.claimQuestion(); step != nil {
 		return step
-	}
-	if p := c.checkExpiry(); p != nil {
-		return c.hold(p, Wait{})
 	}
 	return c.planAttempt(c.retry.EarlierAttempts+1, c.Now)
 }
@@ -184,31 +201,36 @@ func (c *decision) deliver() Step {
 	if step := c.recordOutcome(); step != nil {
 		return step
 	}
-	switch {
+	switch done := c.journal.Resolution; {
+	case done != nil && !isSameResolution(done, c.status.Delivery.Resolution):
+		return c.restoreDecision()
 	case c.status.Phase == v1alpha1.PhaseUnknown:
 		return c.awaitDecision()
 	case c.allFailed(c.attempt.Number):
 		return c.sendAfterFailure()
-	case c.isResendWanted():
+	case c.isResendWanted() && !c.isWithdrawn():
 		return c.sendRequestedCopy()
 	default:
 		return c.recover()
 	}
 }
 
-// sendAfterFailure sends a message again that the agent certainly didn't accept.
+// sendAfterFailure sends a message again whose attempts are all on record as failed.
 func (c *decision) sendAfterFailure() Step {
 	switch {
 	case c.spec.Cancel:
-		return c.hold(c.explain(textCanceled), Wait{})
+		return c.cancelUnsent()
 	case c.hasPassed(c.deliveryDeadline()):
 		return c.endUnsent()
 	case c.hasPassed(c.notAfter()):
-		return c.hold(c.checkExpiry(), Wait{})
+		return c.endAfterLookup(c.checkExpiry())
 	case c.hasError(CodeWrongEndpoint) && !c.isResendWanted():
 		if step := c.awaitCorrection(); step != nil {
 			return step
 		}
+	}
+	if step := c.awaitLookups(); step != nil {
+		return step
 	}
 	if step := c.claimQuestion(); step != nil { // the question may have another reply by now
 		return step
@@ -220,12 +242,12 @@ func (c *decision) sendAfterFailure() Step {
 func (c *decision) recover() Step {
 	switch {
 	case c.hasPassed(c.deliveryDeadline()) && !c.Now.Before(c.attempt.Deadline):
-		return c.endRecovery()
-	case c.hasError(CodeInProgress) && c.canEncode() && (c.canSendCopy() || !c.Agent.Deduplicates):
+		return cmp.Or(c.lookUpOnce(c.listRecoveryCalls()), c.endRecovery())
+	case c.isCopyInvited() && c.checkCopy() == nil:
 		return c.sendNextAttempt()
 	case c.Agent.Problem != nil:
 		return c.holdAttempt(c.Agent.Problem)
-	case c.canSendCopy() && c.Body.Problem == nil && (!c.hasOtherBody() || c.Delegation.DeletionTimestamp == nil):
+	case c.canSendCopy() && c.checkCopy() == nil:
 		return c.sendNextAttempt()
 	case c.envelope.TaskID != "":
 		return c.pollContinuedTask()
@@ -236,15 +258,47 @@ func (c *decision) recover() Step {
 	}
 }
 
-// canSendCopy reports whether the agent deduplicates, and still remembers the first copy when the next one ends. An
-// agent that refused a copy, or lost track of it, gets a lookup instead. So does a reply that must not arrive now.
+// isWithdrawn reports whether a person has canceled or deleted the message, or the job that it replies to. From then
+// on only lookups and cancellations leave: a copy would deliver a message that has never arrived.
+func (c *decision) isWithdrawn() bool {
+	job := c.Related.Job
+	return isStopped(c.Delegation) || (c.spec.Continues != nil && (job == nil || isStopped(job)))
+}
+
+// canSendCopy reports whether the endpoint of the open attempt still deduplicates it when a copy ends. An agent that
+// refused a copy, or lost track of it, gets a lookup instead. So does a message that must not arrive any more.
 func (c *decision) canSendCopy() bool {
-	isWithdrawn := c.spec.Continues != nil && isStopped(c.Delegation)
-	if isWithdrawn || c.asksOtherQuestion() || c.hasError(CodeCopyRefused) || c.hasError(CodeCopyUnresolved) {
+	if c.hasError(CodeCopyRefused) || c.hasError(CodeCopyUnresolved) {
 		return false
 	}
-	return c.Agent.Deduplicates && c.canEncode() &&
-		c.Now.Add(c.Agent.AttemptTimeout).Before(c.attempt.First.Add(c.Agent.Retention))
+	return c.mayRepeat() && c.Now.Before(c.lastCopyTime())
+}
+
+// isCopyInvited reports whether an agent that promised nothing has just asked for the same message again.
+func (c *decision) isCopyInvited() bool {
+	return c.hasError(CodeInProgress) && c.mayRepeat() && c.attempt.Contract.DeduplicatedUntil.IsZero() &&
+		c.Now.Before(c.attempt.Deadline.Add(maxRetryAfter+time.Minute))
+}
+
+func (c *decision) mayRepeat() bool {
+	return !c.isWithdrawn() && !c.asksOtherQuestion() && c.canEncode() && c.wentToEndpoint()
+}
+
+// lastCopyTime is the latest time to begin a copy, by the contract of the attempt and by today's; zero for never.
+func (c *decision) lastCopyTime() time.Time {
+	then := c.attempt.Contract
+	if then.DeduplicatedUntil.IsZero() || !c.Agent.Deduplicates {
+		return time.Time{}
+	}
+	return earliest(then.DeduplicatedUntil, then.Since.Add(c.Agent.Retention)).Add(-c.Agent.AttemptTimeout)
+}
+
+// provesAbsence reports whether a lookup that didn't find the message proves that no attempt has arrived, by the
+// contract of the attempt and by today's.
+func (c *decision) provesAbsence(r *Result) bool {
+	then := c.attempt.Contract
+	return c.Agent.Lookup == v1alpha1.LookupAuthoritative && r.Code != CodeHistoryMissing && c.wentToEndpoint() &&
+		r.At.Before(then.ListedUntil) && r.At.Before(then.Since.Add(c.Agent.LookupRetention)) && c.journal.End == nil
 }
 
 // sendNextAttempt sends the message of the earlier attempts once more, when it is time.
@@ -252,11 +306,8 @@ func (c *decision) sendNextAttempt() Step {
 	if c.hasPassed(c.deliveryDeadline()) && !c.isResendWanted() {
 		return c.endRecoveryAfterDeadline()
 	}
-	if p := firstProblem(c.checkEncoding, c.checkAgent, c.checkBody, c.checkFourEyes); p != nil {
+	if p := firstProblem(c.checkEncoding, c.checkAgent, c.checkCopy, c.checkFourEyes); p != nil {
 		return c.holdAttempt(p)
-	}
-	if c.hasOtherBody() {
-		return c.holdAttempt(c.explain(textSourceChange, "digest", c.attempt.Body))
 	}
 	if due := c.nextAttempt(); c.Now.Before(due) {
 		if c.allFailed(c.attempt.Number) || c.hasError(CodeInProgress) {
@@ -304,26 +355,41 @@ func (c *decision) planAttempt(n int32, first time.Time) Step {
 		}
 	}
 	a := Attempt{
-		Number: n, Holder: c.Self, First: first, Body: c.Body.Digest, Encoding: c.envelope.Encoding,
+		Number: n, Holder: c.Self, Object: c.Delegation.UID, First: first, Contract: c.readContract(),
+		Body: c.Body.Digest, Encoding: c.envelope.Encoding,
 		Endpoint: c.Agent.Endpoint, Version: c.Agent.Version, Credentials: c.Agent.Credentials,
 		Context: &c.envelope.ContextID, Task: c.envelope.TaskID, References: c.envelope.References,
 	}
-	switch job := c.Related.Job; {
-	case c.attempt != nil:
-		a.Before, a.Question = c.attempt.Before, c.attempt.Question
-		wentElsewhere := !c.wentToEndpoint() || c.hasError(CodeForeignTask)
-		a.Elsewhere = !c.allFailed(c.attempt.Number) && wentElsewhere
+	switch job, last := c.Related.Job, c.attempt; {
+	case last != nil:
+		a.Object, a.Before, a.Question, a.After = last.Object, last.Before, last.Question, last.After
+		if !c.isUnsent() {
+			a.Contract, a.Elsewhere = last.Contract, !c.wentToEndpoint() || c.hasError(CodeForeignTask)
+		}
 	case job != nil:
-		a.Question = job.Status.OpenQuestion().Fingerprint.Message
+		asked := job.Status.OpenQuestion().Fingerprint
+		a.Question, a.After = asked.Message, asked.LastUserMessageID
 		// If the agent counts in seconds, the next question could have the same time.
 		if at := job.Status.StateTime; at != nil && (at.Nanosecond() != 0 || c.Now.Sub(at.Time) > maxClockSkew) {
 			a.Before = &at.Time
 		}
 	}
 	return Call{
-		Operation: SendMessage, Attempt: a, Retry: c.retry, Envelope: c.envelope,
-		Timeout: c.Agent.AttemptTimeout, Until: c.sendUntil(),
+		Operation: SendMessage, Attempt: a, Retry: c.retry, Resolution: c.status.Delivery.Resolution,
+		Envelope: c.envelope, NeedsHistory: c.mayGetEarlierTask(), Timeout: c.Agent.AttemptTimeout, Until: c.sendUntil(),
 	}
+}
+
+// readContract returns what the agent promises about an attempt that begins now.
+func (c *decision) readContract() Contract {
+	contract := Contract{Since: c.Now.UTC()}
+	if c.Agent.Deduplicates {
+		contract.DeduplicatedUntil = contract.Since.Add(c.Agent.Retention)
+	}
+	if c.Agent.Lookup == v1alpha1.LookupAuthoritative {
+		contract.ListedUntil = contract.Since.Add(c.Agent.LookupRetention)
+	}
+	return contract
 }
 
 // sendUntil is when the right to make the next attempt ends; zero for never, as after a person's decision.
@@ -332,10 +398,10 @@ func (c *decision) sendUntil() time.Time {
 	switch {
 	case c.hasPassed(end):
 		return time.Time{}
-	case c.attempt == nil || c.allFailed(c.attempt.Number) || !c.canSendCopy():
+	case c.isUnsent() || !c.canSendCopy():
 		return earliest(end, c.notAfter())
 	}
-	return earliest(end, c.attempt.First.Add(c.Agent.Retention-c.Agent.AttemptTimeout)) // the agent forgets the first copy
+	return earliest(end, c.lastCopyTime())
 }
 
 // lookUp looks for the message among the agent's tasks.
@@ -349,8 +415,7 @@ func (c *decision) lookUp() Step {
 	case r.Outcome == Refused: // the agent doesn't list tasks, and another lookup can't help
 		return c.endRecoveryAfterDeadline()
 	case r.Outcome == Absent && !r.Started.Before(settled):
-		isProof := c.Agent.Lookup == v1alpha1.LookupAuthoritative && r.Code != CodeHistoryMissing
-		if isProof && c.wentToEndpoint() {
+		if c.provesAbsence(r) {
 			return c.recordNotFound("the agent's tasks don't show the message, and its owner promised that they would")
 		}
 		return c.endRecovery()
@@ -434,11 +499,18 @@ func (c *decision) endRecoveryAfterDeadline() Step {
 // endRecovery makes a message Unknown: the agent may have it, and nothing more can be found out now. With onUnknown:
 // Resend the owner of the Delegation accepts a second task instead.
 func (c *decision) endRecovery() Step {
-	isWanted := !isStopped(c.Delegation) && !c.hasPassed(c.deliveryDeadline())
-	if p := c.checkEncoding(); p != nil && isWanted && c.Agent.Deduplicates {
-		return c.holdAttempt(p) // a newer manager can still send a copy, and needs no person for that
+	isWanted := !c.isWithdrawn() && !c.hasPassed(c.deliveryDeadline())
+	// A copy is still safe when a newer manager runs, or when the inputs are as they were.
+	p := firstProblem(c.checkEncoding, c.checkCopy)
+	if p != nil && isWanted && c.wentToEndpoint() && c.Now.Before(c.lastCopyTime()) {
+		return until(c.holdAttempt(p), c.lastCopyTime())
 	}
-	if isWanted && c.spec.OnUnknown == v1alpha1.UnknownResend && c.countAttempts() <= maxResends {
+	if c.journal.End != nil {
+		return c.restoreEnd()
+	}
+	// A backup doesn't show what happened after it, so a restored attempt has most likely arrived.
+	isResent := c.spec.OnUnknown == v1alpha1.UnknownResend && !c.attempt.isRestoredIn(c.Delegation)
+	if isWanted && isResent && c.countAttempts() <= maxResends {
 		if due := c.attempt.Started.Add(c.backoff(2*firstBackoff, maxBackoff)); c.Now.Before(due) {
 			return c.noteRecovery(Wait{Until: c.capAtDeadline(due)})
 		}
@@ -457,8 +529,10 @@ func (c *decision) recordUnknown(t text) Step {
 
 // describeEvidence says what the search for a message saw.
 func (c *decision) describeEvidence() string {
-	r := cmp.Or(c.Calls[CallKey{Operation: ListTasks}], c.Calls[CallKey{GetTask, c.envelope.TaskID}])
+	r := cmp.Or(c.lookupResult(), c.Calls[CallKey{GetTask, c.envelope.TaskID}])
 	switch {
+	case c.attempt.Endpoint != "" && c.Agent.Endpoint != "" && c.attempt.Endpoint != c.Agent.Endpoint:
+		return "the attempt went to another endpoint than the RemoteAgent names now"
 	case r == nil && !c.canLookUp():
 		return "its contract has no task lookup"
 	case r == nil:
@@ -471,30 +545,24 @@ func (c *decision) describeEvidence() string {
 	return "the last search failed with " + r.Code
 }
 
-// endUnsent ends a message at its deadline. If an earlier Delegation may have sent it, a lookup comes first.
+// endUnsent ends a message at its deadline.
 func (c *decision) endUnsent() Step {
-	if call := c.lookupCall(); c.attempt == nil && c.canAskForOldTask(call) {
-		return call
-	}
 	p := c.explain(textDeadline, "deadline", c.spec.DeliveryDeadline.Duration.String())
-	return c.hold(c.explainUndelivered(p), Wait{})
+	return c.endAfterLookup(c.explainUndelivered(p))
 }
 
-// canAskForOldTask reports whether a lookup that wasn't made yet may show the task of an earlier Delegation.
-func (c *decision) canAskForOldTask(lookup Call) bool {
-	return c.mayExistAlready() && c.canLookUp() && c.Agent.Problem == nil && c.Calls[lookup.Key()] == nil
-}
-
-// cancelUnsent ends a message that was canceled before its first attempt. If the agent can be asked now, it is asked
-// first whether it has the message from an earlier Delegation, whose task would have to be canceled.
+// cancelUnsent ends a message that was canceled before the agent accepted it.
 func (c *decision) cancelUnsent() Step {
-	if call := c.lookupCall(); c.canAskForOldTask(call) {
-		return call
+	if c.attempt == nil && c.mayExistAlready() {
+		return c.endAfterLookup(c.explain(textCanceledUnclear))
 	}
-	if c.mayExistAlready() {
-		return c.hold(c.explain(textCanceledUnclear), Wait{})
-	}
-	return c.hold(c.explain(textCanceled), Wait{})
+	return c.endAfterLookup(c.explain(textCanceled))
+}
+
+// endAfterLookup ends a message that the agent doesn't have, as far as the records show. If the agent can be asked now,
+// it is asked first.
+func (c *decision) endAfterLookup(p *Problem) Step {
+	return cmp.Or(c.lookUpOnce(c.listLookups()), c.hold(p, Wait{}))
 }
 
 // finish is the step for a finished Delegation. Only its time to live and its deletion are left.
@@ -523,10 +591,10 @@ func (c *decision) finish() Step {
 	return Update{Status: s.DelegationStatus, Event: c.describeRefusedRequest()}
 }
 
-// expiry is when the time to live ends; zero for never.
+// expiry is when the time to live ends; zero for never, and while another Delegation needs this one.
 func (c *decision) expiry() time.Time {
 	ttl, end := c.spec.TTLSecondsAfterFinished, c.status.CompletionTime
-	if ttl == nil || end == nil {
+	if ttl == nil || end == nil || c.Related.HasDependents {
 		return time.Time{}
 	}
 	return end.Add(time.Duration(*ttl) * time.Second)
@@ -534,7 +602,7 @@ func (c *decision) expiry() time.Time {
 
 // settleDeletion ends what may have been started at the agent and releases the Delegation, within releaseAfter.
 func (c *decision) settleDeletion() Step {
-	limit := c.Delegation.DeletionTimestamp.Add(releaseAfter)
+	limit := c.releaseTime()
 	isLate := !c.Now.Before(limit)
 	if step := c.recordOutcome(); step != nil {
 		return step
@@ -542,7 +610,7 @@ func (c *decision) settleDeletion() Step {
 	switch {
 	case !slices.Contains(c.Delegation.Finalizers, v1alpha1.DeliveryFinalizer):
 		return Wait{}
-	case c.status.State.Terminal(), c.status.TaskID == "" && (c.attempt == nil || c.allFailed(c.attempt.Number)):
+	case c.status.State.Terminal(), c.status.TaskID == "" && c.isUnsent():
 		return c.release()
 	case c.spec.Continues != nil:
 		return c.withdrawReply(limit)
@@ -562,6 +630,15 @@ func (c *decision) settleDeletion() Step {
 		return c.releaseAsOrphan("its outcome isn't known")
 	}
 	return until(c.recover(), limit)
+}
+
+// releaseTime is when a deletion stops waiting for the agent; zero without a deletion. Time during which no manager has
+// called the agent doesn't count.
+func (c *decision) releaseTime() time.Time {
+	if c.Delegation.DeletionTimestamp == nil {
+		return time.Time{}
+	}
+	return latest(c.Delegation.DeletionTimestamp.Time, c.DeletionSeen).Add(releaseAfter)
 }
 
 // withdrawReply keeps a deleted reply until its outcome is known. Its claim lasts as long as it exists, and without the
@@ -605,6 +682,8 @@ func (c *decision) cancelDeleted(limit time.Time) Step {
 		return c.reportTask(p, Wait{Until: limit})
 	case r == nil:
 		return call
+	case r.Outcome == Absent && c.hasTaskElsewhere():
+		return c.releaseAsOrphan("the RemoteAgent names another endpoint now")
 	case r.isResponse():
 		return c.release()
 	case !c.Now.Before(r.At.Add(cancelRetry)):
@@ -619,7 +698,7 @@ func (c *decision) release() Step {
 	if c.nextCancel.IsZero() {
 		return Release{}
 	}
-	return Wait{Until: earliest(c.nextCancel, c.Delegation.DeletionTimestamp.Add(releaseAfter))}
+	return Wait{Until: earliest(c.nextCancel, c.releaseTime())}
 }
 
 // releaseAsOrphan lets a Delegation go whose message or task may live on at the agent, and names it in an event.
@@ -655,6 +734,8 @@ func earliest(times ...time.Time) time.Time {
 	return first
 }
 
+func latest(times ...time.Time) time.Time { return slices.MaxFunc(times, time.Time.Compare) }
+
 // countAttempts returns how many attempts the latest retry has made.
 func (c *decision) countAttempts() int32 { return c.attempt.Number - c.retry.EarlierAttempts }
 
@@ -676,16 +757,23 @@ func (c *decision) deliveryDeadline() time.Time {
 	if c.spec.DeliveryDeadline.Duration <= 0 {
 		return time.Time{}
 	}
-	return c.retry.deliveryStart(c.Delegation).Add(c.spec.DeliveryDeadline.Duration)
+	return c.journal.deliveryStart(c.Delegation).Add(c.spec.DeliveryDeadline.Duration)
 }
 
-// DeliveryStart returns when the delivery of d's latest message began: at the creation, or with the latest retry.
+// DeliveryStart returns when the delivery of d's latest message began: at the creation, or with the latest retry. A
+// restored Delegation is younger than its attempts, and then they count.
 func DeliveryStart(d *v1alpha1.Delegation) time.Time {
-	return readRetry(d).deliveryStart(d)
+	journal, _ := ReadJournal(d)
+	journal.Retry = restoreRetry(d, journal.Retry)
+	return journal.deliveryStart(d)
 }
 
-func (r Retry) deliveryStart(d *v1alpha1.Delegation) time.Time {
-	return cmp.Or(r.Started, d.CreationTimestamp.Time)
+func (j Journal) deliveryStart(d *v1alpha1.Delegation) time.Time {
+	start := cmp.Or(j.Retry.Started, d.CreationTimestamp.Time)
+	if j.Attempt != nil {
+		return earliest(start, j.Attempt.First)
+	}
+	return start
 }
 
 // hasPassed reports whether a time is now or earlier. The zero time never passes.

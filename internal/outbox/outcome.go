@@ -16,17 +16,17 @@ import (
 
 // findAcceptance returns the result that shows that the agent accepted the message; nil if none does or it is bound.
 func (c *decision) findAcceptance() *Result {
-	if c.status.TaskID != "" {
+	if c.status.TaskID != "" || c.status.IsFinished() {
 		return nil
 	}
-	sent, listed := c.Calls[CallKey{Operation: SendMessage}], c.Calls[CallKey{Operation: ListTasks}]
+	sent, listed := c.Calls[CallKey{Operation: SendMessage}], c.findLookupMatch()
 	polled := c.Calls[CallKey{GetTask, c.envelope.TaskID}]
 	switch {
 	case sent != nil && (sent.Task != nil || sent.Response != nil) && sent.Outcome == Accepted:
 		return sent
 	case c.hasForeignIDs:
 		return nil // what was found may belong to another namespace
-	case listed != nil && listed.Task != nil:
+	case listed != nil:
 		return listed
 	case polled != nil && polled.Task != nil && c.envelope.TaskID != "" &&
 		slices.Contains(polled.Task.History, c.envelope.MessageID) && !c.awaitsResponse(polled.Task):
@@ -46,7 +46,13 @@ func (c *decision) bind(r *Result) Step {
 	case !c.allFailed(r.Attempt.Number - 1):
 		s.RecoveredBy = v1alpha1.RecoveredByReplay
 	}
-	if r.Operation == GetTask && c.status.RecoveredBy == "" && c.mayLackAttempt() {
+	if r.Task != nil {
+		s.origin = c.describeOrigin(r.Task)
+	}
+	if r.Operation == SearchTask && r.Task.ID != c.envelope.TaskID { // an earlier task of the job has the reply
+		c.envelope.TaskID, c.envelope.ContextID = r.Task.ID, r.Task.ContextID
+	}
+	if r.Operation != SendMessage && c.status.RecoveredBy == "" && c.mayLackAttempt() {
 		return c.update(s, nil) // this write conflicts if the reply is out of date, which a write of the job wouldn't
 	}
 	if r.Task != nil || c.spec.Continues != nil {
@@ -78,6 +84,9 @@ func (c *decision) recordAcceptance(s *draft) {
 	c.copyJournal(s)
 	s.StartTime, s.Delivery.State = stampTime(c.Now), v1alpha1.DeliveryAccepted
 	s.Delivery.LastError, s.Delivery.NextAttemptTime = v1alpha1.DeliveryError{}, nil
+	if c.attempt != nil && c.attempt.isRestoredIn(c.Delegation) && !c.isUnsent() { // a restore extends no deadline
+		s.StartTime = stampTime(cmp.Or(c.attempt.Contract.Since, c.attempt.Started))
+	}
 }
 
 // hasError reports whether the latest outcome on record has a code.
@@ -89,6 +98,9 @@ func (c *decision) allFailed(number int32) bool {
 	return number <= c.retry.EarlierAttempts ||
 		(c.status.Attempts >= number && c.status.Delivery.State == v1alpha1.DeliveryNotAccepted)
 }
+
+// isUnsent reports whether the records show no attempt of this retry that may have arrived.
+func (c *decision) isUnsent() bool { return c.attempt == nil || c.allFailed(c.attempt.Number) }
 
 // recordOutcome writes what this process's SendMessage proved, unless the agent accepted the message or the status has
 // it already. Then it returns nil.
@@ -267,7 +279,7 @@ func (c *decision) explainRecovery(code Code) *Problem {
 // describeRecovery says how the operator finds out the outcome of an attempt.
 func (c *decision) describeRecovery() string {
 	switch {
-	case c.canSendCopy():
+	case c.canSendCopy() && c.checkCopy() == nil:
 		return "the identical message is sent again"
 	case c.envelope.TaskID != "":
 		return "the operator polls the task that the message continues"

@@ -53,20 +53,36 @@ func (c *decision) classifyQuestion(r *Result) questionKind {
 	replier := c.Related.Replier
 	isReplied := latest.IsReplied() ||
 		(replier != nil && isClaimOf(latest, replier) && slices.Contains(t.History, MessageID(replier)))
+	// Another client may have replied, or this cluster after the snapshot from which it was restored.
+	hasUnseenReply := !latest.IsReplied() && t.hasMessageAfter(latest.Fingerprint.LastUserMessageID, c.pendingReplyID())
 	switch {
-	case (isReplied || latest.Repeated) && hasChanged,
+	case (isReplied || hasUnseenReply || latest.Repeated) && hasChanged,
 		hasOtherContent && (isNewer(t, c.status.StateTime) || c.mayHaveReply(latest)):
 		return newQuestion
 	case !c.status.State.Interrupted() && (r.Operation != SendMessage || hasChanged):
 		// The task has worked in between. The response to a reply doesn't prove that: it may be older than the last poll.
 		return newQuestion
-	case latest.IsReplied() && !r.Started.Before(latest.Reply.Time.Add(repeatAfter)):
+	case hasUnseenReply, latest.IsReplied() && !r.Started.Before(latest.Reply.Time.Add(repeatAfter)):
 		return repeatedQuestion
 	}
 	return sameQuestion
 }
 
-// differs compares two members of fingerprints. Some responses leave a member out, which isn't a difference.
+// pendingReplyID returns the messageId of the reply that has the claim and will still mark the question; empty if none.
+func (c *decision) pendingReplyID() string {
+	if replier := c.Related.Replier; replier != nil && !IsOver(replier) {
+		return MessageID(replier)
+	}
+	return ""
+}
+
+// hasMessageAfter reports whether the history shows a user message after the one with an id, apart from an expected one.
+func (t *Task) hasMessageAfter(id, expected string) bool {
+	i := t.indexOf(id)
+	return i >= 0 && slices.ContainsFunc(t.UserMessages[i+1:], func(m UserMessage) bool { return m.ID != expected })
+}
+
+// differs compares two values of which one may be missing, as in a response that leaves it out. That isn't a difference.
 func differs(a, b string) bool { return a != "" && b != "" && a != b }
 
 // hasQuestionNews reports whether a task that asks shows something that status.questions lacks.
@@ -96,18 +112,46 @@ func (c *decision) recordQuestion(s *draft, r *Result) bool {
 		return false
 	}
 	if kind != sameQuestion {
-		next := v1alpha1.Question{Number: countQuestions(&s.DelegationStatus) + 1, Time: *stampTime(r.At)}
+		next := c.placeQuestion(s.LatestQuestion(), r)
 		if kind == repeatedQuestion { // a poll may show less of the question than the response that first had it
 			latest := s.LatestQuestion().DeepCopy()
 			next.Repeated = true
-			next.Preview, next.Fingerprint, next.Results = latest.Preview, latest.Fingerprint, latest.Results
+			next.Preview, next.Results = latest.Preview, latest.Results
+			latest.Fingerprint.LastUserMessageID = next.Fingerprint.LastUserMessageID
+			next.Fingerprint = latest.Fingerprint
 		}
 		s.Questions = append(s.Questions[max(0, len(s.Questions)+1-maxQuestions):], next)
 	}
 	q := s.LatestQuestion()
 	q.Preview, q.Fingerprint = cmp.Or(t.Message, q.Preview), mergeFingerprints(t.fingerprint(), q.Fingerprint)
-	q.Digest = digestQuestion(t.ID, q.Number, q.Fingerprint)
+	q.Digest = digestQuestion(t.ID, q)
 	return kind != sameQuestion
+}
+
+// placeQuestion returns a further question with its position in the conversation. previous is nil for the first one.
+//
+// If the history shows the job's own message, the replies after it give the number. Otherwise the number is certain only
+// if the operator has seen the task begin, and has sent the reply to each earlier question.
+func (c *decision) placeQuestion(previous *v1alpha1.Question, r *Result) v1alpha1.Question {
+	q := v1alpha1.Question{Number: 1, Time: *stampTime(r.At), NumberUncertain: hasEarlierTask(c.Delegation)}
+	if previous != nil {
+		q.Number, q.NumberUncertain = previous.Number+1, previous.NumberUncertain || !c.mayHaveReply(previous)
+	}
+	messages := r.Task.UserMessages
+	switch own := r.Task.indexOf(c.envelope.MessageID); {
+	case r.Operation == SendMessage && (own < 0 || r.Task.indexOf(c.sentID) < 0): // such responses often lack the history
+		q.Fingerprint.LastUserMessageID = c.sentID
+	case own >= 0:
+		q.Number, q.NumberUncertain = max(q.Number, int32(len(messages)-own)), false
+		q.Fingerprint.LastUserMessageID = messages[len(messages)-1].ID
+	}
+	return q
+}
+
+// hasEarlierTask reports whether a job has found its task after a restore or a rebuild, and didn't see it begin.
+func hasEarlierTask(job *v1alpha1.Delegation) bool {
+	journal, _ := ReadJournal(job)
+	return journal.Attempt == nil || journal.Attempt.isRestoredIn(job)
 }
 
 // mayHaveReply reports whether the agent may have accepted a reply to the latest question. A claim alone isn't enough.
@@ -174,13 +218,21 @@ func mergeFingerprints(shown, recorded v1alpha1.QuestionFingerprint) v1alpha1.Qu
 		MessageID: cmp.Or(shown.MessageID, recorded.MessageID),
 		Message:   cmp.Or(shown.Message, recorded.Message),
 		Artifacts: cmp.Or(shown.Artifacts, recorded.Artifacts),
+		// A question keeps its position. A later message is a reply to it.
+		LastUserMessageID: recorded.LastUserMessageID,
 	}
 }
 
 // digestQuestion returns what a reply names in spec.continues.digest. It leaves out the id of the agent's message,
-// since some agents make a new one for each response.
-func digestQuestion(task string, number int32, f v1alpha1.QuestionFingerprint) string {
-	return fmt.Sprintf("sha256:%x", sha256.Sum256(fmt.Appendf(nil, "%q %d %q %q", task, number, f.Message, f.Artifacts)))
+// since some agents make a new one for each response. A question with an uncertain number may look exactly like one
+// from before a restore, so its time counts too.
+func digestQuestion(task string, q *v1alpha1.Question) string {
+	f := q.Fingerprint
+	text := fmt.Appendf(nil, "%q %d %q %q %q", task, q.Number, f.Message, f.Artifacts, f.LastUserMessageID)
+	if q.NumberUncertain {
+		text = fmt.Appendf(text, " %d", q.Time.Unix())
+	}
+	return fmt.Sprintf("sha256:%x", sha256.Sum256(text))
 }
 
 // digestParts returns "" for no parts. It leaves out the query of a URL, since signed URLs differ in each response.

@@ -120,9 +120,11 @@ func (c *decision) checkJob() *Problem {
 
 // explainNoOpenTask says why a job has no task that takes the reply, and whether a later task may take it.
 func (c *decision) explainNoOpenTask(job *v1alpha1.Delegation) *Problem {
-	isInAdvance := c.attempt == nil && c.spec.Continues.Digest == "" && findQuestion(c.Delegation, job).TaskID == ""
+	hasNoTask := c.attempt == nil && findQuestion(c.Delegation, job).TaskID == ""
+	isInAdvance := hasNoTask && c.spec.Continues.Digest == ""
 	switch {
-	case isInAdvance && !IsOver(job), job.Status.TaskID == "" && !IsOver(job) && c.isJobUnseen(job):
+	case !IsOver(job) && (isInAdvance || (hasNoTask && hasEarlierTask(job)) || len(listTasks(job)) == 0):
+		// After a restore or a rebuild, the job may still find the task that the reply is for.
 		return c.explain(textNotBound, "target", job.Name)
 	case isInAdvance && CanRetry(job):
 		return ExplainFailedDependency(job)
@@ -132,11 +134,6 @@ func (c *decision) explainNoOpenTask(job *v1alpha1.Delegation) *Problem {
 		return c.explain(textNoTask, "target", job.Name)
 	}
 	return c.explain(textTaskGone, "target", job.Name)
-}
-
-// isJobUnseen reports whether a job without a task may still find the task that the reply is for, as after a restore.
-func (c *decision) isJobUnseen(job *v1alpha1.Delegation) bool {
-	return !slices.ContainsFunc(job.Status.RetryHistory, func(r v1alpha1.RetryRecord) bool { return r.TaskID != "" })
 }
 
 // claimQuestion waits for the question that the message replies to, and claims it. It returns nil if it may be sent.
@@ -162,6 +159,10 @@ func (c *decision) checkQuestion() *Problem {
 	switch {
 	case hasTaskEnded(job):
 		return c.explainNoOpenTask(job)
+	case isStopped(job):
+		return c.explain(textJobCanceled, "target", job.Name)
+	case c.isPositionUnclear():
+		return c.explain(textUnclearPosition, "target", job.Name)
 	case c.isQuestionClosed():
 		return c.explainClosed(position)
 	case position.TaskID == "":
@@ -171,6 +172,19 @@ func (c *decision) checkQuestion() *Problem {
 		return nil
 	}
 	return firstProblem(c.checkClaim, c.checkEarlierReplies)
+}
+
+// isPositionUnclear reports whether the reply doesn't say enough about its question for a task that the operator hasn't
+// followed from its beginning. Such a reply may be from before a restore or a rebuild, and for an earlier question.
+func (c *decision) isPositionUnclear() bool {
+	job, to := c.Related.Job, c.spec.Continues
+	asked := job.Status.Questions
+	hasGap := len(asked) > 0 && len(asked) < maxQuestions && asked[0].Number > 1
+	if to.Digest == "" && to.Question == 0 && c.attempt == nil && (hasEarlierTask(job) || hasGap) {
+		return true
+	}
+	open := job.Status.OpenQuestion()
+	return to.Digest == "" && open != nil && open.NumberUncertain
 }
 
 // isQuestionClosed reports whether the job is past the reply's question. A person has read a question that is named
@@ -195,7 +209,8 @@ func (c *decision) asksOtherQuestion() bool {
 		return false
 	}
 	open := job.Status.OpenQuestion()
-	return open != nil && (c.isQuestionClosed() || differs(open.Fingerprint.Message, c.attempt.Question))
+	return open != nil &&
+		(c.isQuestionClosed() || c.isPositionUnclear() || differs(open.Fingerprint.Message, c.attempt.Question))
 }
 
 // explainClosed says what the job does instead of asking the reply's question.
@@ -247,7 +262,7 @@ func (c *decision) checkEarlierReplies() *Problem {
 
 // IsWaiting reports whether a message is to be sent and never was.
 func IsWaiting(d *v1alpha1.Delegation) bool {
-	return !IsOver(d) && d.Annotations[v1alpha1.AttemptAnnotation] == "" && d.DeletionTimestamp == nil && !d.Spec.Suspend
+	return !IsOver(d) && !HasBegun(d) && d.DeletionTimestamp == nil && !d.Spec.Suspend
 }
 
 // hasOpenAttempt reports whether a reply may have reached a task, and the operator is still finding out.
@@ -259,23 +274,25 @@ func hasOpenAttempt(reply *v1alpha1.Delegation, task string) bool {
 	journal, _ := ReadJournal(reply)
 	attempt, s := journal.Attempt, &reply.Status
 	if attempt == nil && wasAttempted(reply) {
-		attempt = restoreAttempt(reply, task)
+		attempt = restoreAttempt(reply, Envelope{TaskID: task})
 	}
 	return attempt != nil && attempt.Task == task &&
 		(s.Attempts < attempt.Number || s.Delivery.State != v1alpha1.DeliveryNotAccepted)
 }
 
-// verifyQuestion compares spec.continues.digest with what the agent asks now, since the job's status is as old as its
-// last poll. It returns nil if the reply may be sent.
+// verifyQuestion compares the reply's question with what the agent asks now, since the job's status is as old as its
+// last poll, or as a snapshot. It returns nil if the reply may be sent.
 func (c *decision) verifyQuestion() Step {
-	if c.spec.Continues == nil || c.spec.Continues.Digest == "" {
+	if c.spec.Continues == nil {
 		return nil
 	}
 	call := Call{Operation: GetTask, TaskID: c.envelope.TaskID, Until: c.capAtDeadline(time.Time{})}
-	r, isUnsent := c.Calls[call.Key()], c.attempt == nil || c.allFailed(c.attempt.Number)
+	r, isUnsent := c.Calls[call.Key()], c.isUnsent()
 	switch {
 	case r == nil, r.Outcome == Accepted && (r.isOld || (c.attempt != nil && r.Started.Before(c.attempt.Started))):
 		return call // each attempt needs a poll of its own
+	case c.spec.Continues.Digest == "" && (r.Outcome == Absent || r.Outcome == Refused):
+		return nil // some agents accept replies to tasks that they don't show
 	case r.Outcome == Absent && !isUnsent && r.At.Sub(r.Since) >= taskLostAfter:
 		return c.withholdCopy() // a person's Resend has no deadline, and would wait for ever
 	case r.Task == nil:
@@ -300,17 +317,24 @@ func (c *decision) verifyQuestion() Step {
 	return nil
 }
 
-// asksQuestion reports whether a polled task asks the question that spec.continues.digest names.
+// asksQuestion reports whether a polled task still asks the reply's question. With a digest it has to show exactly that
+// question. Without one, it must show no sign of a later question.
 func (c *decision) asksQuestion(t *Task) bool {
-	number, shown := cmp.Or(c.spec.Continues.Question, c.status.Delivery.RepliesTo.Number), t.fingerprint()
-	if job := c.Related.Job; job != nil {
-		open := job.Status.OpenQuestion()
-		if open == nil || c.isQuestionClosed() {
-			return false
-		}
-		number, shown = open.Number, mergeFingerprints(shown, open.Fingerprint)
+	job := c.Related.Job
+	open, shown := job.Status.OpenQuestion(), t.fingerprint()
+	switch {
+	case c.attempt != nil && t.hasMessageAfter(c.attempt.After, c.envelope.MessageID):
+		return false
+	case open == nil:
+		return c.spec.Continues.Digest == ""
+	case t.hasMessageAfter(open.Fingerprint.LastUserMessageID, c.envelope.MessageID):
+		return false
+	case c.spec.Continues.Digest == "":
+		return !differs(shown.Message, open.Fingerprint.Message) || !isNewer(t, job.Status.StateTime)
 	}
-	return t.State.Interrupted() && digestQuestion(t.ID, number, shown) == c.spec.Continues.Digest
+	now := *open
+	now.Fingerprint = mergeFingerprints(shown, open.Fingerprint)
+	return t.State.Interrupted() && !c.isQuestionClosed() && digestQuestion(t.ID, &now) == c.spec.Continues.Digest
 }
 
 // withholdCopy makes a reply Unknown that the agent may have, and whose question is closed.
@@ -371,8 +395,7 @@ func (c *decision) awaitsResponse(polled *Task) bool {
 // likely another process is making an attempt that this version of the reply doesn't show yet.
 func (c *decision) mayLackAttempt() bool {
 	job := c.Related.Job
-	return job != nil && findClaimOf(job, c.Delegation) != nil && !c.isMarked() &&
-		(c.attempt == nil || c.allFailed(c.attempt.Number))
+	return job != nil && findClaimOf(job, c.Delegation) != nil && !c.isMarked() && c.isUnsent()
 }
 
 // completeReply finishes a reply that the agent has accepted. The response is nil if only the job's mark shows that.
@@ -418,6 +441,7 @@ func (c *decision) passResponseToJob(r *Result) Step {
 	q.Reply.Time = stampTime(c.Now)
 
 	forJob, _ := newDecision(State{Now: c.Now, Self: c.Self, Delegation: marked, Agent: c.Agent})
+	forJob.sentID = c.envelope.MessageID
 	s, isStored := forJob.newDraft(), false
 	isCurrent := q == marked.Status.LatestQuestion() // the response to a copy may be old
 	if isCurrent && r.Task != nil && forJob.isNews(r) {

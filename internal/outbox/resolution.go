@@ -19,13 +19,11 @@ func (c *decision) awaitDecision() Step {
 	if c.isDecisionNew() {
 		return c.carryOutDecision(c.spec.Resolution)
 	}
-	call := c.lookupCall()
-	if c.envelope.TaskID != "" {
-		call = Call{Operation: GetTask, TaskID: c.envelope.TaskID}
-	}
-	if c.Agent.Problem != nil || (call.Operation == ListTasks && !c.canLookUp()) {
+	calls := c.listRecoveryCalls()
+	if c.Agent.Problem != nil || len(calls) == 0 {
 		return Wait{}
 	}
+	call := calls[0]
 	if r := c.Calls[call.Key()]; r != nil && c.Now.Before(r.At.Add(unknownLookupInterval)) {
 		return Wait{Until: r.At.Add(unknownLookupInterval)}
 	}
@@ -36,11 +34,24 @@ func (c *decision) awaitDecision() Step {
 // outcome: the next one names the attempt that it is about.
 func (c *decision) isDecisionNew() bool {
 	want, done := c.spec.Resolution, c.status.Delivery.Resolution
-	if want == nil || done == nil {
+	// An adoption changes nothing at the agent, so it is repeated if a restore has dropped the task from the status.
+	if want == nil || done == nil || (done.Action == v1alpha1.ResolutionAdopt && done.Attempt == c.attempt.Number) {
 		return want != nil
 	}
 	isSameAttempt := want.Attempt == 0 || want.Attempt == done.Attempt
 	return done.Action != want.Action || done.TaskID != want.TaskID || !isSameAttempt
+}
+
+// restoreDecision copies the resolution that the journal has into the status, after a crash between the two writes or a
+// restore. So a Resend is carried out once.
+func (c *decision) restoreDecision() Step {
+	s := c.newDraft()
+	if done := s.Delivery.Resolution; done.Action == v1alpha1.ResolutionResend && done.Attempt == c.attempt.Number {
+		s.report(c.explain(textResending, "manager", done.Manager))
+	} else if s.Phase == "" {
+		s.report(c.explainRecovery(""))
+	}
+	return c.update(s, Wait{})
 }
 
 // isResendWanted reports whether a person decided to send the message of the latest attempt once more.
@@ -71,6 +82,9 @@ func (c *decision) carryOutDecision(r *v1alpha1.Resolution) Step {
 		s.report(c.explain(textAbandoned, "manager", s.Delivery.Resolution.Manager))
 		return c.update(s, Wait{})
 	case v1alpha1.ResolutionResend:
+		if c.isWithdrawn() && !c.isUnsent() {
+			return c.refuseDecision("the message, or the job that it replies to, was canceled, so it is never sent again")
+		}
 		c.recordDecision(s, r)
 		s.report(c.explain(textResending, "manager", s.Delivery.Resolution.Manager))
 		return c.update(s, Wait{})
@@ -121,6 +135,9 @@ func (c *decision) adoptTask(resolution *v1alpha1.Resolution) Step {
 func (c *decision) mayAdopt(t *Task) bool {
 	if c.spec.Continues != nil && t.ID != c.envelope.TaskID {
 		return false // a reply belongs to the job's task
+	}
+	if difference, _ := c.compare(t); difference != "" && t.findUserMessage(c.envelope.MessageID).Content.Message != "" {
+		return false // a person may overrule a comparison of the text, but not one of the digests
 	}
 	return slices.Contains(t.History, c.envelope.MessageID) || (len(t.History)+len(t.Cited) == 0 && !c.isShared())
 }
@@ -179,6 +196,9 @@ func (c *decision) describeDecision(action v1alpha1.ResolutionAction) string {
 // sendRequestedCopy sends one more copy of a message that the agent may have, because its owner or a person wants it. A
 // copy of a reply is one more reply, so its question has to be open.
 func (c *decision) sendRequestedCopy() Step {
+	if step := c.lookUpOnce(c.listRecoveryCalls()); step != nil {
+		return step
+	}
 	job := c.Related.Job
 	if job == nil || hasTaskEnded(job) {
 		return c.sendNextAttempt()

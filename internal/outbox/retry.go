@@ -9,6 +9,8 @@ import (
 	"slices"
 	"time"
 
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 )
 
@@ -90,25 +92,30 @@ func (c *decision) describeRefusedRequest() *Event {
 	return &Event{IsWarning: true, Reason: "RetryRefused", Message: message}
 }
 
-// canRetryAutomatically reports whether spec.retry allows a further task that starts at a time.
-func (c *decision) canRetryAutomatically(at time.Time) bool {
+// canRetryAutomatically reports whether spec.retry allows a further task that starts at a time, after one in a state.
+func (c *decision) canRetryAutomatically(state v1alpha1.TaskState, at time.Time) bool {
 	policy, notAfter := c.spec.Retry, c.spec.NotAfter
-	return policy != nil && c.retry.EarlierTasks < policy.Limit && c.retry.Number < maxRetries &&
-		!isStopped(c.Delegation) && (notAfter == nil || at.Before(notAfter.Time))
+	return state == v1alpha1.TaskStateFailed && policy != nil && c.retry.EarlierTasks < policy.Limit &&
+		c.retry.Number < maxRetries && (notAfter == nil || at.Before(notAfter.Time))
 }
 
-// scheduleRetry keeps a job Pending whose task has just failed, if spec.retry allows a further task. So the phase never
-// shows a failure that isn't final. It reports whether it has scheduled a retry.
+// scheduleRetry keeps a job Pending whose task has just ended without completing, if a further task may follow it or
+// may have followed it. So the phase never shows a failure that isn't final. It reports whether it has done so.
 func (c *decision) scheduleRetry(s *draft) bool {
-	if s.State != v1alpha1.TaskStateFailed || c.spec.Retry == nil {
+	if !s.State.Terminal() || s.State == v1alpha1.TaskStateCompleted {
 		return false
 	}
-	due := stampTime(c.Now.Add(c.spec.Retry.Backoff.Duration + time.Second - 1))
-	if !c.canRetryAutomatically(due.Time) {
+	if policy := c.spec.Retry; policy != nil {
+		if due := stampTime(c.Now.Add(policy.Backoff.Duration + time.Second - 1)); c.canRetryAutomatically(s.State, due.Time) {
+			s.Delivery.NextAttemptTime = due
+			s.report(c.explainScheduledRetry(s))
+			return true
+		}
+	}
+	if c.status.TaskID != "" || s.RecoveredBy != v1alpha1.RecoveredByLookup {
 		return false
 	}
-	s.Delivery.NextAttemptTime = due
-	s.report(c.explainScheduledRetry(s))
+	s.report(c.explain(textFindingRetry, "task", s.TaskID))
 	return true
 }
 
@@ -118,17 +125,18 @@ func (c *decision) explainScheduledRetry(s *draft) *Problem {
 		"number", fmt.Sprint(c.retry.EarlierTasks+1), "limit", fmt.Sprint(c.spec.Retry.Limit))
 }
 
-// awaitRetry is the step between a failed task and the retry that scheduleRetry has planned.
+// awaitRetry is the step between a task that has ended and the retry that scheduleRetry has expected.
 func (c *decision) awaitRetry() Step {
-	s, due := c.newDraft(), c.Now
-	if planned := c.status.Delivery.NextAttemptTime; planned != nil && planned.After(due) {
-		due = planned.Time
+	if step := c.findNextRetry(); step != nil {
+		return step
 	}
+	s, planned := c.newDraft(), c.status.Delivery.NextAttemptTime
+	due := latest(c.Now, cmp.Or(planned, &metav1.Time{}).Time)
 	switch {
+	case planned == nil || !c.canRetryAutomatically(s.State, due): // spec.notAfter may have passed meanwhile
+		s.report(c.describeTask(s))
 	case c.spec.Cancel:
 		s.report(c.explain(textCanceledRetry, "task", s.TaskID))
-	case !c.canRetryAutomatically(due): // spec.notAfter has passed, or spec.retry was edited
-		s.report(c.describeTask(s))
 	case c.Now.Before(due):
 		s.report(c.explainScheduledRetry(s))
 	default:
@@ -155,7 +163,7 @@ func (c *decision) beginRetry(request *v1alpha1.RetryRequest) Step {
 	if request != nil {
 		next.Request, next.Author = request.Number, request.Author
 	}
-	return BeginRetry{Retry: next}
+	return BeginRetry{Journal{Retry: next, Resolution: c.status.Delivery.Resolution}}
 }
 
 // isJournalAhead reports whether the status describes an earlier retry than the journal, and so proves nothing about
@@ -177,8 +185,8 @@ func (c *decision) resetStatus() Step {
 	}}
 	if c.status.Delivery.MessageID != "" { // a restore may have dropped the status
 		reason := c.status.Reason()
-		if reason == v1alpha1.ReasonRetrying {
-			reason = v1alpha1.ReasonFailed
+		if c.status.Phase == v1alpha1.PhasePending && c.status.State.Terminal() {
+			reason = reasonOf(c.status.State)
 		}
 		message := cmp.Or(c.status.StateMessage, c.status.Delivery.LastError.Message, c.status.Delivery.LastError.Code)
 		s.RetryHistory = append(s.RetryHistory, v1alpha1.RetryRecord{
@@ -192,10 +200,17 @@ func (c *decision) resetStatus() Step {
 	return c.update(s, Wait{})
 }
 
-// hasTask reports whether a task is the job's latest one or one of its earlier ones.
+// listTasks returns the ids of the job's earlier tasks and of its latest one.
+func listTasks(job *v1alpha1.Delegation) []string {
+	var tasks []string
+	for _, earlier := range job.Status.RetryHistory {
+		tasks = append(tasks, earlier.TaskID)
+	}
+	return slices.DeleteFunc(append(tasks, job.Status.TaskID), func(task string) bool { return task == "" })
+}
+
 func hasTask(job *v1alpha1.Delegation, task string) bool {
-	return job.Status.TaskID == task ||
-		slices.ContainsFunc(job.Status.RetryHistory, func(r v1alpha1.RetryRecord) bool { return r.TaskID == task })
+	return slices.Contains(listTasks(job), task)
 }
 
 // ExplainFailedDependency returns why a message waits for a job that has failed: a person may still retry that job.

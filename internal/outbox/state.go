@@ -15,6 +15,10 @@ type State struct {
 	Now time.Time
 	// Self names this process. Every start of a process has its own name.
 	Self string
+	// Started is when this process started. Records from before then may be those of a restored snapshot.
+	Started time.Time
+	// DeletionSeen is when this process first saw the deletion timestamp; zero without one.
+	DeletionSeen time.Time
 	// Delegation as it was read. Next doesn't change it.
 	Delegation *v1alpha1.Delegation
 	Agent      Agent
@@ -46,9 +50,10 @@ type Agent struct {
 	// Deduplicates says that the agent promised to deduplicate by messageId, for Retention after the first attempt.
 	Deduplicates bool
 	Retention    time.Duration
-	// Lookup says what it proves if ListTasks doesn't show a message, Settle after the attempt's deadline.
-	Lookup v1alpha1.LookupMode
-	Settle time.Duration
+	// Lookup says what it proves if ListTasks doesn't show a message, from Settle after the attempt's deadline until
+	// LookupRetention after the first attempt.
+	Lookup                  v1alpha1.LookupMode
+	Settle, LookupRetention time.Duration
 	// AttemptTimeout bounds one attempt.
 	AttemptTimeout time.Duration
 	// Credentials is the version of the credentials in use; empty without any. Identity says where they come from.
@@ -88,6 +93,8 @@ type Related struct {
 	SameMessage, SameContext []*v1alpha1.Delegation
 	// SameTask are the other Delegations of the namespace that have the task of a deleted one.
 	SameTask []*v1alpha1.Delegation
+	// HasDependents says that an unfinished Delegation refines this finished one, or takes its results.
+	HasDependents bool
 }
 
 // Body is the message as it would be sent now.
@@ -96,6 +103,8 @@ type Body struct {
 	Problem *Problem
 	// Digest is the SHA-256 of the canonical body.
 	Digest string
+	// Content is what a found task is compared with. Content.Message is known even if the message can't be built.
+	Content Content
 }
 
 // Step is what to do next: a Call, Update, UpdateJob, BeginRetry, Release, Delete or Wait.
@@ -104,16 +113,20 @@ type Step interface{ isStep() }
 // Call calls the agent. SendMessage needs a journal write first. The others may be repeated at will.
 type Call struct {
 	Operation Operation
-	// TaskID is the task that GetTask and CancelTask are about.
+	// TaskID is the task that the call is about. For ListTasks it is the task that the message follows, if any.
 	TaskID string
-	// Query is what ListTasks looks for.
+	// Query is what ListTasks and SearchTask look for.
 	Query Query
-	// Attempt, Retry and Envelope are for SendMessage. The caller sets Attempt.Started, and Attempt.Deadline Timeout
-	// later. The journal is Attempt and Retry.
-	Attempt  Attempt
-	Retry    Retry
-	Envelope Envelope
-	Timeout  time.Duration
+	// Attempt, Retry, Resolution and Envelope are for SendMessage. The caller sets Attempt.Started, and Attempt.Deadline
+	// Timeout later. The journal is Attempt, Retry and Resolution.
+	Attempt    Attempt
+	Retry      Retry
+	Resolution *v1alpha1.ResolutionStatus
+	Envelope   Envelope
+	Timeout    time.Duration
+	// NeedsHistory says that the response to SendMessage may be the task of an earlier Delegation. If it has no history,
+	// the caller adds the one that GetTask shows.
+	NeedsHistory bool
 	// Until is when to decide again if the call had to wait for its turn. If zero, it may wait for any time.
 	Until time.Time
 }
@@ -129,6 +142,8 @@ type Update struct {
 	// Returned is the response that showed a question, a result or the end of the task. Its content is stored before the
 	// status is written. It is nil if there is nothing to store.
 	Returned *Result
+	// Journal replaces the journal before the status is written; nil if it stays as it is.
+	Journal *Journal
 	// AddsFinalizer says that the finalizer has to be written first. Otherwise a deletion would leave the task behind.
 	AddsFinalizer bool
 	// WritesOutcome says that Status has what the last SendMessage proved, which may be forgotten after the write.
@@ -143,8 +158,8 @@ type UpdateJob struct {
 	Update Update
 }
 
-// BeginRetry replaces the journal by one that has this retry and no attempt.
-type BeginRetry struct{ Retry Retry }
+// BeginRetry replaces the journal by one that has the next retry and no attempt.
+type BeginRetry struct{ Journal Journal }
 
 // Release removes the finalizer, so that the API server deletes the Delegation.
 type Release struct{ Event *Event }

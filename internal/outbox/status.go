@@ -21,6 +21,10 @@ import (
 type draft struct {
 	v1alpha1.DelegationStatus
 	decision *decision
+	// reported is what report was given last.
+	reported Problem
+	// origin says that the task which this draft binds is older than the Delegation; empty otherwise.
+	origin string
 }
 
 func (c *decision) newDraft() *draft {
@@ -30,6 +34,7 @@ func (c *decision) newDraft() *draft {
 	}
 	if !c.status.IsFinished() {
 		s.Delivery.MessageID = c.envelope.MessageID
+		s.Delivery.Resolution = cmp.Or(c.journal.Resolution, s.Delivery.Resolution)
 		if job := c.Related.Job; job != nil {
 			s.Delivery.RepliesTo = findQuestion(c.Delegation, job)
 		}
@@ -40,7 +45,7 @@ func (c *decision) newDraft() *draft {
 // report writes the phase, and the conditions that follow from it and from the state of the delivery.
 func (s *draft) report(p *Problem) {
 	reason, message, old := p.Reason, p.Message, s.decision.status
-	s.Phase, s.ObservedGeneration = p.Phase, s.decision.Delegation.Generation
+	s.reported, s.Phase, s.ObservedGeneration = *p, p.Phase, s.decision.Delegation.Generation
 	isSameAttempt := s.Phase == old.Phase && s.Attempts == old.Attempts && s.Delivery.State == old.Delivery.State
 	switch isFailure := reason.Class() == v1alpha1.ClassFailed; {
 	case isSameAttempt && s.Phase != v1alpha1.PhasePending && old.Reason() == v1alpha1.ReasonAgentUnreachable &&
@@ -79,11 +84,13 @@ func (s *draft) reportSuccess(w conditions.Writer, reason v1alpha1.Reason, messa
 
 func (s *draft) reportDelivery(w conditions.Writer, reason v1alpha1.Reason) {
 	switch state := s.Delivery.State; {
-	case state == v1alpha1.DeliveryAccepted && s.Delivery.FirstAttemptTime == nil:
-		w.Set(v1alpha1.ConditionDelivered, metav1.ConditionTrue, v1alpha1.ReasonAccepted,
-			"the agent had the message before this Delegation sent anything. The content of that message wasn't compared")
 	case state == v1alpha1.DeliveryAccepted:
-		w.Set(v1alpha1.ConditionDelivered, metav1.ConditionTrue, v1alpha1.ReasonAccepted, "the agent has the message")
+		message := cmp.Or(s.origin, "the agent has the message")
+		if old := meta.FindStatusCondition(s.Conditions, v1alpha1.ConditionDelivered); old != nil &&
+			old.Status == metav1.ConditionTrue {
+			message = old.Message // only the write that binds the task knows its origin
+		}
+		w.Set(v1alpha1.ConditionDelivered, metav1.ConditionTrue, v1alpha1.ReasonAccepted, message)
 	case state == v1alpha1.DeliveryOpen:
 		w.Set(v1alpha1.ConditionDelivered, metav1.ConditionUnknown, reason, "the agent may have the message")
 	default:
@@ -128,7 +135,7 @@ func (c *decision) update(s *draft, ifUnchanged Step) Step {
 	}
 	hasFinalizer := slices.Contains(c.Delegation.Finalizers, v1alpha1.DeliveryFinalizer)
 	return Update{
-		Status: s.DelegationStatus, Event: describeChange(c.status, &s.DelegationStatus),
+		Status: s.DelegationStatus, Event: describeChange(c.status, &s.DelegationStatus), Journal: c.planJournal(s),
 		AddsFinalizer: s.TaskID != "" && !s.Phase.Finished() && !hasFinalizer && c.Delegation.DeletionTimestamp == nil,
 	}
 }
@@ -157,13 +164,13 @@ func (c *decision) updateWith(s *draft, r *Result) Step {
 func describeChange(old, next *v1alpha1.DelegationStatus) *Event {
 	was := meta.FindStatusCondition(old.Conditions, v1alpha1.ConditionReady)
 	is := meta.FindStatusCondition(next.Conditions, v1alpha1.ConditionReady)
-	if done := next.Delivery.Resolution; done != nil && !equality.Semantic.DeepEqual(old.Delivery.Resolution, done) {
+	if done := next.Delivery.Resolution; done != nil && !isSameResolution(old.Delivery.Resolution, done) {
 		message := fmt.Sprintf("%s, as %s decided: %s", done.Action, done.Manager, is.Message)
 		return &Event{Reason: "Resolved", Message: message}
 	}
 	if n := len(next.Delivery.Duplicates); n > len(old.Delivery.Duplicates) {
 		return &Event{IsWarning: true, Reason: "DuplicateTask", Message: fmt.Sprintf(
-			"the agent also made task %s of the message, which has task %s; it is canceled",
+			"the agent also made task %s of the message, which has task %s; the operator asks the agent to cancel it",
 			next.Delivery.Duplicates[n-1].TaskID, next.TaskID)}
 	}
 	if is == nil || (was != nil && old.Phase == next.Phase && was.Reason == is.Reason &&
@@ -220,7 +227,7 @@ func (c Changes) RecoveredEvent(s *v1alpha1.DelegationStatus) *Event {
 	case v1alpha1.RecoveredByLookup:
 		message = "the message was found among the agent's tasks"
 		if s.Delivery.FirstAttemptTime == nil {
-			message = "nothing was sent, since the agent already had the messageId; the contents weren't compared"
+			message = "nothing was sent, since the agent already had the messageId"
 		}
 	default:
 		return nil // nothing was found, or a person named the task, which has an event of its own

@@ -23,13 +23,13 @@ const (
 
 // followTask polls an accepted task until it ends, and cancels it if the spec says so.
 func (c *decision) followTask() Step {
-	if end := c.activeEnd(); !end.IsZero() && !c.Now.Before(end.Add(deadlineGrace)) {
-		return c.reportTask(c.explain(textTooLong, "task", c.status.TaskID), Wait{})
-	}
 	wait := Wait{Until: c.nextDeadline()}
 	if p := c.Agent.Problem; p != nil {
-		if p.Transient {
+		switch {
+		case p.Transient:
 			return wait
+		case p.Reason == v1alpha1.ReasonAgentUnreachable && c.isOverdue():
+			p = c.explain(textOverdue, "task", c.status.TaskID)
 		}
 		return c.reportTask(&Problem{Reason: p.Reason, Message: p.Message}, wait)
 	}
@@ -44,6 +44,9 @@ func (c *decision) followTask() Step {
 	if step := c.cancelTask(); step != nil {
 		return step
 	}
+	if r := c.Calls[CallKey{GetTask, c.status.TaskID}]; c.isAfterGrace(r) && r.Task != nil && !isHeld {
+		return c.reportTask(c.explain(textTooLong, "task", c.status.TaskID), Wait{})
+	}
 	if !c.Now.Before(c.NextPoll) {
 		return Call{Operation: GetTask, TaskID: c.status.TaskID, Until: c.nextDeadline()}
 	}
@@ -52,8 +55,10 @@ func (c *decision) followTask() Step {
 	if isHeld {
 		due = c.replyDeadline()
 	}
-	if due.After(c.Now) && due.Before(wait.Until) {
-		wait = Wait{Until: due, Poll: true}
+	for _, due := range []time.Time{due, c.graceEnd()} {
+		if due.After(c.Now) && !due.After(wait.Until) {
+			wait = Wait{Until: due, Poll: true}
+		}
 	}
 	return c.reportPolls(wait)
 }
@@ -66,10 +71,12 @@ func (c *decision) reportPolls(ifUnchanged Wait) Step {
 		return c.reportTask(nil, ifUnchanged)
 	case r == nil || r.isOld:
 		return ifUnchanged
-	case r.Outcome == Accepted:
+	case r.Outcome == Accepted, c.isOverdueAndUnreachable():
 		return c.reportTask(nil, ifUnchanged)
 	}
 	switch failing := r.At.Sub(r.Since); {
+	case r.Outcome == Absent && c.hasTaskElsewhere():
+		return c.reportTask(c.explain(textTaskElsewhere, "task", c.status.TaskID), ifUnchanged)
 	case r.Outcome == Absent && failing >= taskLostAfter:
 		detail := ""
 		if r.Code == CodeForeignTask {
@@ -82,6 +89,9 @@ func (c *decision) reportPolls(ifUnchanged Wait) Step {
 	}
 	return ifUnchanged
 }
+
+// hasTaskElsewhere reports whether the RemoteAgent names another endpoint than the one that has shown the task.
+func (c *decision) hasTaskElsewhere() bool { return differs(c.taskEndpoint(), c.Agent.Endpoint) }
 
 // reportTask writes the conditions of an accepted task: the problem, or else the task's state.
 func (c *decision) reportTask(p *Problem, ifUnchanged Step) Step {
@@ -193,6 +203,9 @@ func (c *decision) describeTask(s *draft) *Problem {
 		p.Reason = v1alpha1.ReasonCanceled
 	case p.Phase == v1alpha1.PhaseCanceled && c.isOverdue():
 		p.Reason = v1alpha1.ReasonDeadlineExceeded
+	case !p.Phase.Finished() && c.isOverdueAndUnreachable():
+		overdue := c.explain(textOverdue, "task", s.TaskID)
+		p.Reason, p.Message = overdue.Reason, overdue.Message
 	case p.Phase.Finished() || s.Delivery.Cancellation == "":
 	default:
 		cancel := c.explainCancellation(s)
@@ -277,11 +290,33 @@ func (c *decision) isOverdue() bool {
 	return !end.IsZero() && !c.Now.Before(end)
 }
 
+// graceEnd is when an overdue task has had its time to stop; zero if that time hasn't begun. It begins with the calls of
+// this process, since a deadline that passed while nobody asked says nothing about the task.
+func (c *decision) graceEnd() time.Time {
+	poll, cancel := c.Calls[CallKey{GetTask, c.status.TaskID}], c.Calls[CallKey{CancelTask, c.status.TaskID}]
+	if !c.isOverdue() || poll == nil {
+		return time.Time{}
+	}
+	return latest(c.activeEnd(), poll.Since, cmp.Or(cancel, poll).Since).Add(deadlineGrace)
+}
+
+// isAfterGrace reports whether a poll began after the grace period of an overdue task.
+func (c *decision) isAfterGrace(poll *Result) bool {
+	end := c.graceEnd()
+	return !end.IsZero() && !poll.Started.Before(end)
+}
+
+// isOverdueAndUnreachable reports whether the polls of an overdue task have failed for the whole grace period.
+func (c *decision) isOverdueAndUnreachable() bool {
+	poll := c.Calls[CallKey{GetTask, c.status.TaskID}]
+	return c.isAfterGrace(poll) && !poll.isConclusive() && poll.Outcome != Unauthorized
+}
+
 // nextDeadline is when something has to be done about the task although it didn't change; zero for never.
 func (c *decision) nextDeadline() time.Time {
 	end := c.activeEnd()
 	if c.isOverdue() {
-		end = end.Add(deadlineGrace)
+		end = time.Time{}
 	}
 	r := c.Calls[CallKey{CancelTask, c.status.TaskID}]
 	if r != nil && c.status.Delivery.Cancellation == v1alpha1.CancellationRequested && r.At.Add(cancelRetry).After(c.Now) {
@@ -341,24 +376,20 @@ func (c *decision) cancelDuplicates() Step {
 			return step
 		}
 	}
-	deleted := c.Delegation.DeletionTimestamp
-	if c.Agent.Problem != nil || (deleted != nil && !c.Now.Before(deleted.Add(releaseAfter))) {
+	if c.Agent.Problem != nil || c.hasPassed(c.releaseTime()) {
 		return nil
 	}
 	var wait Wait
 	for i, duplicate := range c.status.Delivery.Duplicates {
-		call := Call{Operation: CancelTask, TaskID: duplicate.TaskID}
-		if deleted != nil {
-			call.Until = deleted.Add(releaseAfter)
-		}
+		call := Call{Operation: CancelTask, TaskID: duplicate.TaskID, Until: c.releaseTime()}
 		r := c.Calls[call.Key()]
 		switch {
-		case duplicate.Canceled:
-		case r == nil:
+		case duplicate.Cancellation != "":
+		case r == nil, r.isOld && r.isResponse(): // only a new response shows the state
 			return call
 		case r.isResponse():
 			s := c.newDraft()
-			s.Delivery.Duplicates[i].Canceled = true
+			s.Delivery.Duplicates[i] = describeDuplicate(duplicate.TaskID, r)
 			return c.update(s, nil)
 		case !c.Now.Before(r.At.Add(maxBackoff)):
 			return call
@@ -367,10 +398,22 @@ func (c *decision) cancelDuplicates() Step {
 		}
 	}
 	c.nextCancel = wait.Until
-	if IsOver(c.Delegation) && !wait.Until.IsZero() && deleted == nil {
+	if IsOver(c.Delegation) && !wait.Until.IsZero() && c.Delegation.DeletionTimestamp == nil {
 		return wait
 	}
 	return nil
+}
+
+// describeDuplicate says what the agent's response to a cancellation shows of a duplicate task.
+func describeDuplicate(task string, r *Result) v1alpha1.DuplicateTask {
+	d := v1alpha1.DuplicateTask{TaskID: task, Cancellation: v1alpha1.CancellationRefused}
+	if r.Task != nil {
+		d.State = r.Task.State
+	}
+	if r.Outcome == Accepted && (!d.State.Terminal() || d.State == v1alpha1.TaskStateCanceled) {
+		d.Cancellation = v1alpha1.CancellationAccepted
+	}
+	return d
 }
 
 // TaskRecord tells a Delegation's task from another one with the same id. Some agents count their tasks, and start

@@ -26,8 +26,9 @@ func newText(reason v1alpha1.Reason, phase v1alpha1.Phase, message string) text 
 }
 
 const (
-	deleteCommand    = "kubectl delete delegation -n {namespace} {name}"
-	patchCommand     = "kubectl patch delegation -n {namespace} {name} --type=merge -p "
+	deleteCommand = "kubectl delete delegation -n {namespace} {name}"
+	patchCommand  = "kubectl patch delegation -n {namespace} {name} --field-manager=" + v1alpha1.FieldManager +
+		" --type=merge -p "
 	editAgentCommand = "kubectl edit remoteagent -n {agentNamespace} {agent}"
 	replyCommand     = "kubectl delegation reply -n {namespace} {name} {content} --question {number}"
 	retryCommand     = "kubectl delegation retry -n {namespace} {name}"
@@ -55,6 +56,14 @@ var (
 		"retry {number} of {limit} begins at {time}, because {failure}")
 	textRetrying = newText(v1alpha1.ReasonRetrying, v1alpha1.PhasePending,
 		"retry {number} has begun, with messageId {message}")
+	textFindingRetry = newText(v1alpha1.ReasonRecovering, v1alpha1.PhasePending,
+		"the operator has found task {task}, which didn't complete, and looks for a retry that may have followed it")
+	textOtherMessage = newText(v1alpha1.ReasonMessageIDInUse, v1alpha1.PhaseRejected,
+		"task {task} has messageId {message} with {difference}, so its result isn't that of this message: "+
+			"create this one again with another messageId")
+	textUnknownAuthor = newText(v1alpha1.ReasonMessageIDInUse, v1alpha1.PhaseRejected,
+		"task {task} already has messageId {message}, and RemoteAgent {agent} has spec.fourEyes, "+
+			"but the agent doesn't show who wrote that message. To do the work a second time, use another messageId")
 	textMessageIDInUse = newText(v1alpha1.ReasonMessageIDInUse, v1alpha1.PhaseRejected,
 		"{holder} uses messageId {id} at the same endpoint: create this one again without messageId, or with another")
 	textContextIDInUse = newText(v1alpha1.ReasonRejected, v1alpha1.PhaseRejected,
@@ -137,6 +146,11 @@ var (
 	textRepeatedQuestion = newText(v1alpha1.ReasonQuestionClosed, v1alpha1.PhaseRejected,
 		"nothing was sent: the agent repeats a question that has a reply, so a further reply needs spec.continues.digest. "+
 			"To reply again: kubectl delegation reply -n {namespace} {target} TEXT")
+	textJobCanceled = newText(v1alpha1.ReasonQuestionClosed, v1alpha1.PhaseRejected,
+		"nothing was sent: Delegation {target} was canceled or deleted")
+	textUnclearPosition = newText(v1alpha1.ReasonQuestionClosed, v1alpha1.PhaseRejected,
+		"nothing was sent: the operator hasn't seen all questions of the task, so this reply may be for an earlier one. "+
+			"To reply to the question that is open now: kubectl delegation reply -n {namespace} {target} TEXT")
 	textNoQuestion = newText(v1alpha1.ReasonQuestionClosed, v1alpha1.PhaseRejected,
 		"nothing was sent: the task is in state {state} and doesn't ask the question any more")
 	textCantVerify = newText(v1alpha1.ReasonAgentUnreachable, v1alpha1.PhasePending,
@@ -198,7 +212,7 @@ var (
 	textLookupFailed = newText(v1alpha1.ReasonAgentUnreachable, v1alpha1.PhaseSending,
 		"the outcome of attempt {attempt} isn't known: {how}. The last lookup failed: {code}")
 	textSourceChange = newText(v1alpha1.ReasonInputChanged, v1alpha1.PhaseSending,
-		"the content of a part changed after the first attempt, and a messageId stands for one content: "+
+		"the content of a part changed after an attempt that may have arrived, and a messageId stands for one content: "+
 			"restore the content with digest {digest}, or give up with: "+deleteCommand)
 	textNewerEncoding = newText(v1alpha1.ReasonJournalInvalid, v1alpha1.PhaseSending,
 		"a newer manager made the first attempt, with encoding {encoding}, so this one can't send an identical copy. "+
@@ -242,6 +256,12 @@ var (
 	textCancelRefused  = newText(v1alpha1.ReasonCancelRefused, "", "the agent will not cancel task {task}")
 	textTooLong        = newText(v1alpha1.ReasonDeadlineExceeded, v1alpha1.PhaseFailed,
 		"task {task} took longer than spec.activeDeadlineSeconds and did not stop")
+	textOverdue = newText(v1alpha1.ReasonOverdue, "",
+		"task {task} has passed spec.activeDeadlineSeconds, and the agent can't be reached to cancel it. "+
+			"The task may still run, and the operator keeps calling. To give it up: "+deleteCommand)
+	textTaskElsewhere = newText(v1alpha1.ReasonWrongEndpoint, "",
+		"RemoteAgent {agent} names another endpoint now, which doesn't know task {task}. "+
+			"Name the earlier endpoint again: "+editAgentCommand+". Or give the task up: "+deleteCommand)
 	textCantCancel = newText(v1alpha1.ReasonAgentUnreachable, "",
 		"task {task} can't be canceled: {code}. The request is repeated until {until}, then the task is left to the agent")
 	textQuestion = newText(v1alpha1.ReasonInputRequired, v1alpha1.PhaseInputRequired,

@@ -43,9 +43,6 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/version"
 )
 
-// fieldManager identifies the plugin's writes, also in status.delivery.resolution.
-const fieldManager = "kubectl-delegation"
-
 // Terminal is where the output goes.
 type Terminal struct {
 	// Is says that the output is a terminal.
@@ -229,9 +226,9 @@ func newClient(config *rest.Config) (client.WithWatch, error) {
 	m.Add(authenticationv1.SchemeGroupVersion.WithKind("SelfSubjectReview"), meta.RESTScopeRoot)
 	m.Add(coordinationv1.SchemeGroupVersion.WithKind("Lease"), meta.RESTScopeNamespace)
 	m.Add(corev1.SchemeGroupVersion.WithKind("Namespace"), meta.RESTScopeRoot)
-	config.UserAgent, config.QPS = fieldManager, -1 // requests are sequential, and purge makes one per object
+	config.UserAgent, config.QPS = v1alpha1.FieldManager, -1 // requests are sequential, and purge makes one per object
 	return client.NewWithWatch(config,
-		client.Options{Scheme: getScheme(), Mapper: m, FieldOwner: fieldManager, FieldValidation: "Strict"})
+		client.Options{Scheme: getScheme(), Mapper: m, FieldOwner: v1alpha1.FieldManager, FieldValidation: "Strict"})
 }
 
 // bindChoice adds a flag that takes one of some values.

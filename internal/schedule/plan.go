@@ -17,6 +17,7 @@ import (
 	"k8s.io/apimachinery/pkg/api/equality"
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/utils/ptr"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
@@ -36,6 +37,8 @@ const (
 	maxActive = 100
 	// maxSkew is how far a recorded time may be ahead of the clock, since the clocks of managers differ.
 	maxSkew = 10 * time.Minute
+	// maxLead is how far the time in the name of a run may be ahead of its creation.
+	maxLead = 5 * time.Minute
 	// The default history limits are those of a CronJob.
 	defaultSuccessful, defaultFailed = 3, 1
 )
@@ -46,7 +49,9 @@ type Input struct {
 	Schedule *v1alpha1.DelegationSchedule
 	// Runs are the Delegations that the schedule controls.
 	Runs []*v1alpha1.Delegation
-	// Taken is another Delegation that has the name of the run that is due.
+	// Needed is true for the UID of a run that an unfinished Delegation refines, or takes results from.
+	Needed map[types.UID]bool
+	// Taken is a Delegation that has the name of the run that is due.
 	Taken *v1alpha1.Delegation
 	// Refused is why the API server didn't create that run.
 	Refused *Refusal
@@ -115,7 +120,7 @@ func (p *planner) recordRun(run *v1alpha1.Delegation) {
 		p.active = append(p.active, run)
 		active := append(p.Status.Active, v1alpha1.ActiveRun{Name: run.Name, UID: run.UID})
 		p.Status.Active = active[:min(len(active), maxActive)]
-	case isCleaningUp(run):
+	case isCleaningUp(run), p.Needed[run.UID]:
 	case run.Status.Phase == v1alpha1.PhaseCompleted:
 		p.succeeded = append(p.succeeded, run)
 	default:
@@ -126,6 +131,7 @@ func (p *planner) recordRun(run *v1alpha1.Delegation) {
 // planNextRun checks the spec and finds the times that are due.
 func (p *planner) planNextRun() {
 	p.Status.NextScheduleTime, p.Status.NextLocalTime = nil, ""
+	p.recordEdit()
 	zone, err := time.LoadLocation(ptr.Deref(p.spec.TimeZone, "UTC"))
 	if err != nil {
 		p.report(v1alpha1.ReasonInvalidSpec, "no time zone has the name %q; to correct it: %s",
@@ -168,9 +174,22 @@ func (p *planner) planNextRun() {
 	}
 }
 
+// recordEdit notes when the times of the schedule have changed. The new times count from then: a daily run that is moved
+// to another time that has passed would otherwise run twice on that day.
+func (p *planner) recordEdit() {
+	times := p.spec.Schedule + " " + ptr.Deref(p.spec.TimeZone, "UTC")
+	if seen := p.Status.ObservedSchedule; seen != "" && seen != times {
+		p.Status.LastEditTime = &metav1.Time{Time: p.Now.Truncate(time.Second)}
+	}
+	p.Status.ObservedSchedule = times
+}
+
 // settledUntil returns the time after which runs can be due, and a description of it.
 func (p *planner) settledUntil() (at time.Time, what string) {
 	at, what = p.Schedule.CreationTimestamp.Time, "the schedule was created at"
+	if t := p.Status.LastEditTime; t != nil && !at.After(t.Time) {
+		at, what = t.Time, "the schedule was edited at"
+	}
 	if t := p.Status.LastMissedTime; t != nil && !at.After(t.Time) {
 		at, what = t.Time, "the last missed run was due at"
 	}

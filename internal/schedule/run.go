@@ -25,10 +25,23 @@ const (
 
 const ownerKind = "DelegationSchedule"
 
-// IsRun reports whether a DelegationSchedule controls a Delegation.
-func IsRun(d *v1alpha1.Delegation) bool {
-	owner := metav1.GetControllerOfNoCopy(d)
-	return owner != nil && owner.Kind == ownerKind
+// FindScheduleName returns the name of the schedule that a Delegation is a run of; empty if it isn't a run. After a
+// restore, only the label tells.
+func FindScheduleName(d *v1alpha1.Delegation) string {
+	switch owner := metav1.GetControllerOfNoCopy(d); {
+	case owner == nil:
+		return d.Labels[v1alpha1.ScheduleLabel]
+	case owner.Kind == ownerKind:
+		return owner.Name
+	}
+	return ""
+}
+
+// CanAdopt reports whether a schedule becomes the owner of a run that has none, as after a restore. It leaves out a run
+// that was created under a wrong clock, so that creating the schedule again ends the reason ClockSkew.
+func CanAdopt(s *v1alpha1.DelegationSchedule, run *v1alpha1.Delegation, now time.Time) bool {
+	return metav1.GetControllerOfNoCopy(run) == nil && FindScheduleName(run) == s.Name &&
+		s.DeletionTimestamp == nil && run.DeletionTimestamp == nil && run.CreationTimestamp.Sub(now) <= maxSkew
 }
 
 // RunName returns the name of the run for a time, such as nightly-20261224-0130z.
@@ -36,11 +49,13 @@ func RunName(s *v1alpha1.DelegationSchedule, at time.Time) string {
 	return s.Name + "-" + at.UTC().Format(nameTime)
 }
 
-// timeOf returns the scheduled time in a run's name. For a manual run it returns the creation time and false.
+// timeOf returns the scheduled time in a run's name. For a manual run it returns the creation time and false. A run
+// that is dated well after its own creation is a manual one too. Otherwise one object could stop a schedule for years.
 func timeOf(s *v1alpha1.DelegationSchedule, run *v1alpha1.Delegation) (time.Time, bool) {
+	created := run.CreationTimestamp.Time
 	at, err := time.Parse(nameTime, strings.TrimPrefix(run.Name, s.Name+"-"))
-	if err != nil || run.Name != RunName(s, at) {
-		return run.CreationTimestamp.Time, false
+	if err != nil || run.Name != RunName(s, at) || (!created.IsZero() && at.Sub(created) > maxLead) {
+		return created, false
 	}
 	return at, true
 }

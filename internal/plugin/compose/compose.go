@@ -36,7 +36,7 @@ func Complete(d v1alpha1.Delegation, namespace string) (*v1alpha1.Delegation, er
 	}
 	d.Spec.MessageID = cmp.Or(d.Spec.MessageID, uuid.NewString())
 	// The operator checks this too, but only when the message is immutable and the API server has rounded its numbers.
-	skipContent := func(v1alpha1.ValueSource) ([]byte, error) { return nil, nil }
+	skipContent := func(v1alpha1.ValueSource) (message.Value, error) { return message.Value{}, nil }
 	var onlyMessage v1alpha1.Delegation
 	onlyMessage.Spec.Message = d.Spec.Message
 	_, err := message.Build(&onlyMessage, outbox.Envelope{}, skipContent)

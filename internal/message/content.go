@@ -1,0 +1,63 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package message
+
+import (
+	"crypto/sha256"
+	"encoding/json"
+	"fmt"
+	"strings"
+
+	"github.com/a2aproject/a2a-go/v2/a2a"
+	apiextensionsv1 "k8s.io/apiextensions-apiserver/pkg/apis/apiextensions/v1"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+)
+
+// The digests of this file tell whether a task that has a messageId was made of this message, or of another one.
+
+// DigestSpec returns the digest of spec.message, as sha256:<hex>. The order of keys and the spacing don't count.
+func DigestSpec(d *v1alpha1.Delegation) string {
+	text, _ := json.Marshal(d.Spec.Message) // it was decoded from JSON
+	value, _ := decode[any](&apiextensionsv1.JSON{Raw: text}, "message")
+	text, _ = json.Marshal(value)
+	return fmt.Sprintf("sha256:%x", sha256.Sum256(text))
+}
+
+// digestInputs returns the digest of the parts that come from ConfigMaps and from results; empty without any. It leaves
+// out Secrets, because a digest would let others guess them, and the query of a link, because signed URLs change.
+func digestInputs(d *v1alpha1.Delegation, parts []*a2a.Part) string {
+	hash, hasInputs := sha256.New(), false
+	for i, p := range d.Spec.Message.Parts {
+		if p.ValueFrom == nil || p.ValueFrom.SecretKeyRef != nil {
+			continue
+		}
+		url, _, _ := strings.Cut(string(parts[i].URL()), "?")
+		content := parts[i].Text() + string(parts[i].Raw()) + url
+		_, _ = fmt.Fprintf(hash, "%d %d\n%s", i, len(content), content)
+		hasInputs = true
+	}
+	if !hasInputs {
+		return ""
+	}
+	return fmt.Sprintf("sha256:%x", hash.Sum(nil))
+}
+
+func digestTexts(parts []*a2a.Part) string {
+	var texts []string
+	for _, part := range parts {
+		texts = append(texts, part.Text())
+	}
+	return DigestText(texts)
+}
+
+// DigestText returns the digest of a message's text parts; empty without text. White space doesn't count, because agents
+// join and trim parts in their histories.
+func DigestText(texts []string) string {
+	text := strings.Join(strings.Fields(strings.Join(texts, "")), "")
+	if text == "" {
+		return ""
+	}
+	return fmt.Sprintf("sha256:%x", sha256.Sum256([]byte(text)))
+}
