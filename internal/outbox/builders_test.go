@@ -17,10 +17,11 @@ import (
 var start = time.Date(2026, 9, 30, 12, 0, 0, 123456789, time.UTC)
 
 const (
-	self    = "manager-1"
-	timeout = 30 * time.Second
-	settle  = time.Minute
-	digest  = "sha256:body"
+	self      = "manager-1"
+	timeout   = 30 * time.Second
+	settle    = time.Minute
+	retention = 72 * time.Hour
+	digest    = "sha256:body"
 )
 
 // world builds the state of one decision.
@@ -39,12 +40,13 @@ func newWorld() *world {
 		Now: start, Self: self, Delegation: d, Body: Body{Digest: digest}, NextPoll: start.AddDate(1, 0, 0),
 		Agent: Agent{
 			Endpoint: "endpoint-1", Lookup: v1alpha1.LookupBestEffort, Settle: settle, AttemptTimeout: timeout,
+			LookupRetention: retention,
 		},
 	}}
 }
 
 func (w *world) deduplicating() *world {
-	w.Agent.Deduplicates, w.Agent.Retention = true, 72*time.Hour
+	w.Agent.Deduplicates, w.Agent.Retention = true, retention
 	return w
 }
 
@@ -64,7 +66,7 @@ func (w *world) journalled(n int32) *world { return w.journalledBy(self, n) }
 func (w *world) journalledBy(holder string, n int32) *world {
 	a := Attempt{
 		Number: n, Holder: holder, First: start, Started: start, Deadline: start.Add(timeout),
-		Endpoint: "endpoint-1", Body: digest,
+		Endpoint: "endpoint-1", Body: digest, Object: w.Delegation.UID, Contract: w.promise(),
 	}
 	if job := w.Related.Job; job != nil {
 		a.Task = job.Status.TaskID
@@ -73,6 +75,11 @@ func (w *world) journalledBy(holder string, n int32) *world {
 	mustWriteJournal(w.Delegation, Journal{Attempt: &a, Retry: journal.Retry})
 	w.Delegation.Finalizers = []string{v1alpha1.DeliveryFinalizer}
 	return w
+}
+
+// promise returns what the agent promises about an attempt that begins at start.
+func (w *world) promise() Contract {
+	return (&decision{State: State{Now: start, Agent: w.Agent}}).readContract()
 }
 
 func mustWriteJournal(d *v1alpha1.Delegation, j Journal) {
@@ -117,7 +124,15 @@ func (w *world) write() {
 	if !ok {
 		panic("the next step is no Update")
 	}
-	w.Delegation.Status = update.Status
+	applyUpdate(w.Delegation, update)
+}
+
+// applyUpdate writes the journal of an Update, and its status.
+func applyUpdate(d *v1alpha1.Delegation, update Update) {
+	if update.Journal != nil {
+		mustWriteJournal(d, *update.Journal)
+	}
+	d.Status = update.Status
 }
 
 // advance carries out each write that is next: to the status, to the job's status and to the journal's retry.
@@ -125,14 +140,14 @@ func (w *world) advance() *world {
 	for range 8 {
 		switch step := Next(w.State).(type) {
 		case Update:
-			w.Delegation.Status = step.Status
+			applyUpdate(w.Delegation, step)
 			if step.WritesOutcome {
 				w.Calls = withoutSend(w.Calls)
 			}
 		case UpdateJob:
 			w.Related.Job.Status = step.Update.Status
 		case BeginRetry:
-			mustWriteJournal(w.Delegation, Journal{Retry: step.Retry})
+			mustWriteJournal(w.Delegation, step.Journal)
 			w.Calls = nil
 		default:
 			return w
@@ -191,7 +206,8 @@ func takeSteps(t *testing.T, s State) (Step, v1alpha1.DelegationStatus, int) {
 		if !ok {
 			return Next(s), s.Delegation.Status, writes
 		}
-		s.Delegation.Status = roundTrip(t, update.Status)
+		update.Status = roundTrip(t, update.Status)
+		applyUpdate(s.Delegation, update)
 		if update.WritesOutcome {
 			s.Calls = withoutSend(s.Calls)
 		}

@@ -31,7 +31,7 @@ func retryingJob(limit int32) *world {
 func (w *world) sendNext(outcome Outcome) *world {
 	call := Next(w.advance().State).(Call)
 	call.Attempt.Started, call.Attempt.Deadline = w.Now, w.Now.Add(call.Timeout)
-	mustWriteJournal(w.Delegation, Journal{Attempt: &call.Attempt, Retry: call.Retry})
+	mustWriteJournal(w.Delegation, Journal{Attempt: &call.Attempt, Retry: call.Retry, Resolution: call.Resolution})
 	w.Delegation.Finalizers, w.Delegation.Spec.Attempted = []string{v1alpha1.DeliveryFinalizer}, true
 	w.result(SendMessage, outcome).Result.Attempt = call.Attempt
 	return w
@@ -58,7 +58,7 @@ func withForce(r *v1alpha1.RetryRequest) { r.Force = true }
 
 // beginRetry writes the retry that is the next step into the journal, and leaves the status as it is.
 func (w *world) beginRetry() *world {
-	mustWriteJournal(w.Delegation, Journal{Retry: Next(w.State).(BeginRetry).Retry})
+	mustWriteJournal(w.Delegation, Next(w.State).(BeginRetry).Journal)
 	w.Calls = nil
 	return w
 }
@@ -107,8 +107,8 @@ func sendsMessage(id string, attempt int32) func(*testing.T, Step, *v1alpha1.Del
 func beginsRetry(want Retry) func(*testing.T, Step, *v1alpha1.DelegationStatus) {
 	return func(t *testing.T, step Step, _ *v1alpha1.DelegationStatus) {
 		begin, _ := step.(BeginRetry)
-		if begin.Retry.Started = (time.Time{}); begin.Retry != want {
-			t.Errorf("the retry is %+v, want %+v", begin.Retry, want)
+		if begin.Journal.Retry.Started = (time.Time{}); begin.Journal.Retry != want {
+			t.Errorf("the retry is %+v, want %+v", begin.Journal.Retry, want)
 		}
 	}
 }
