@@ -335,7 +335,7 @@ func (s *sim) checkWrite(w *simWrite, old, next *v1alpha1.Delegation, same bool)
 	s.checkForward(w, &old.Status, &next.Status)
 	switch w.verb {
 	case verbRetry:
-		s.checkRetry(w.id, old, w.step.(BeginRetry).Retry)
+		s.checkRetry(w.id, old, w.step.(BeginRetry).Journal.Retry)
 	case verbJournal:
 		s.checkStopped(old, w.step.(Call))
 	case verbRecord, verbJob:
@@ -622,7 +622,7 @@ func (s *sim) unexplainedEnd(id int, d *v1alpha1.Delegation) string {
 	switch {
 	case d.Status.Reason() == v1alpha1.ReasonTaskNotFound && t != nil && !t.gone && s.agents[len(s.agents)-1].task(t.id) != nil:
 		return "the agent has the task"
-	case slices.ContainsFunc(d.Status.Delivery.Duplicates, func(t v1alpha1.DuplicateTask) bool { return !t.Canceled }):
+	case slices.ContainsFunc(d.Status.Delivery.Duplicates, func(t v1alpha1.DuplicateTask) bool { return t.Cancellation == "" }):
 		return "a duplicate task isn't canceled"
 	case IsRetryPending(d):
 		return "a request for a retry isn't carried out"

@@ -272,7 +272,7 @@ func (r *simReplica) write(sc *simScope, step Step, n int) {
 		}
 	case BeginRetry:
 		w.verb, w.d, w.blind = verbRetry, sc.d.DeepCopy(), r.s.hooks.blindJournal
-		if err := WriteJournal(w.d, Journal{Retry: a.Retry}); err != nil {
+		if err := WriteJournal(w.d, a.Journal); err != nil {
 			panic(err)
 		}
 		then = func(d *v1alpha1.Delegation) {

@@ -466,7 +466,7 @@ func tellStep(step Step) string {
 	case UpdateJob:
 		return fmt.Sprintf("UpdateJob %s: %s", a.Job.Name, tellStatus(&v1alpha1.Delegation{Status: a.Update.Status}))
 	case BeginRetry:
-		return fmt.Sprintf("BeginRetry %d after %d tasks, request %d", a.Retry.Number, a.Retry.EarlierTasks, a.Retry.Request)
+		return fmt.Sprintf("BeginRetry %d after %d tasks, request %d", a.Journal.Retry.Number, a.Journal.Retry.EarlierTasks, a.Journal.Retry.Request)
 	case Wait:
 		return "Wait" + tellUntil(a.Until.Sub(start).Seconds(), a.Until.IsZero())
 	case Release:
