@@ -188,6 +188,8 @@ type TaskLookup struct {
 	// retention is how long the agent lists a task, counted from the attempt. After that a missing task proves nothing.
 	// +optional
 	// +kubebuilder:default="72h"
+	// +kubebuilder:validation:Type=string
+	// +kubebuilder:validation:MaxLength=64
 	// +kubebuilder:validation:XValidation:rule="self.matches('^([0-9]+([.][0-9]+)?(ns|us|µs|ms|s|m|h))+$') && duration(self) >= duration('1s')",message="retention must be at least 1s, in hours, minutes and seconds such as 1h30m"
 	Retention metav1.Duration `json:"retention,omitzero"`
 }

@@ -21,6 +21,7 @@ func TestDurationRemedy(t *testing.T) {
 			"spec.deliveryDeadline":                 delegation(set(value, "spec", "deliveryDeadline")),
 			"spec.contract.deduplication.retention": agent(part("mode", "MessageID", "retention", value), "contract", "deduplication"),
 			"spec.contract.taskLookup.settle":       agent(value, "contract", "taskLookup", "settle"),
+			"spec.contract.taskLookup.retention":    agent(value, "contract", "taskLookup", "retention"),
 			"spec.delivery.attemptTimeout":          agent(value, "delivery", "attemptTimeout"),
 			"spec.updates.pollInterval":             agent(value, "updates", "pollInterval"),
 			"spec.updates.maxPollInterval":          agent(value, "updates", "maxPollInterval"),

@@ -409,6 +409,18 @@ spec:
                         - BestEffort
                         - Authoritative
                         type: string
+                      retention:
+                        default: 72h
+                        description: retention is how long the agent lists a task,
+                          counted from the attempt. After that a missing task proves
+                          nothing.
+                        maxLength: 64
+                        type: string
+                        x-kubernetes-validations:
+                        - message: retention must be at least 1s, in hours, minutes
+                            and seconds such as 1h30m
+                          rule: self.matches('^([0-9]+([.][0-9]+)?(ns|us|µs|ms|s|m|h))+$')
+                            && duration(self) >= duration('1s')
                       settle:
                         default: 60s
                         description: settle is how long after an attempt's deadline

@@ -826,10 +826,21 @@ spec:
                     items:
                       description: DuplicateTask is an extra task for the same message.
                       properties:
-                        canceled:
-                          description: canceled is true once the agent has responded
-                            to the cancellation.
-                          type: boolean
+                        cancellation:
+                          description: cancellation is the agent's response to the
+                            request to cancel the task. It is absent until the agent
+                            responds.
+                          enum:
+                          - Requested
+                          - Accepted
+                          - Refused
+                          type: string
+                        state:
+                          description: state is the task's state in that response,
+                            if it showed one. A duplicate that has completed has done
+                            the work.
+                          maxLength: 256
+                          type: string
                         taskId:
                           description: taskId is the agent's id of the extra task.
                           maxLength: 1024
@@ -1160,6 +1171,11 @@ spec:
                             came with the question.
                           maxLength: 128
                           type: string
+                        lastUserMessageId:
+                          description: lastUserMessageId is the id of the last message
+                            that the task had received when it asked.
+                          maxLength: 1024
+                          type: string
                         message:
                           description: message is the SHA-256 of that message's parts.
                           maxLength: 128
@@ -1177,6 +1193,11 @@ spec:
                       maximum: 2147483647
                       minimum: 0
                       type: integer
+                    numberUncertain:
+                      description: |-
+                        numberUncertain is true if the task may have asked questions that the operator didn't see, and its history doesn't
+                        tell. The operator then sends only a reply that has this question's digest.
+                      type: boolean
                     omittedArtifacts:
                       description: omittedArtifacts describes missing results. It
                         is absent if they are complete.

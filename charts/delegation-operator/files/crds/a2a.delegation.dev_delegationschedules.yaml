@@ -618,6 +618,11 @@ spec:
                 x-kubernetes-list-map-keys:
                 - type
                 x-kubernetes-list-type: map
+              lastEditTime:
+                description: lastEditTime is when the operator saw that they had changed.
+                  No run starts for an earlier time.
+                format: date-time
+                type: string
               lastMissedTime:
                 description: lastMissedTime is the latest scheduled time whose run
                   was skipped.
@@ -648,6 +653,11 @@ spec:
                 maximum: 9007199254740991
                 minimum: -1
                 type: integer
+              observedSchedule:
+                description: observedSchedule is spec.schedule and the time zone,
+                  as the operator saw them last.
+                maxLength: 512
+                type: string
             type: object
         required:
         - spec
