@@ -30,6 +30,7 @@ type simAgentPlan struct {
 	retention             time.Duration
 	lookup                v1alpha1.LookupMode
 	settle, timeout       time.Duration
+	lookupRetention       time.Duration
 	namesContexts         bool
 
 	deduplicates bool
@@ -38,7 +39,13 @@ type simAgentPlan struct {
 	listing simListing
 	lag     time.Duration
 	history bool
-	stamps  bool
+	// dropsMetadata shows the messages of a history without their digests.
+	dropsMetadata bool
+	// respondsWithoutHistory leaves the history out of the response to a message.
+	respondsWithoutHistory bool
+	// comparesBodies refuses a messageId that it remembers with another body.
+	comparesBodies bool
+	stamps         bool
 	// stampsResponses puts the time of the response on a task, and not the time of its state.
 	stampsResponses bool
 	// namesQuestions gives the message of each question an id.
@@ -78,12 +85,16 @@ const (
 )
 
 // contract is the owner's promise as the decision sees it.
-func (p *simAgentPlan) contract() Agent {
+func (p *simAgentPlan) contract(view simView) Agent {
 	a := Agent{
-		Lookup: p.lookup, Settle: p.settle, AttemptTimeout: p.timeout, NamesContexts: p.namesContexts,
+		Problem: view.problem, Endpoint: "endpoint-" + strconv.Itoa(view.endpoint), Credentials: "secret-" + strconv.Itoa(view.credentials),
+		Lookup: p.lookup, Settle: p.settle, LookupRetention: p.lookupRetention, AttemptTimeout: p.timeout, NamesContexts: p.namesContexts,
 	}
-	if p.promisesDeduplication {
+	if p.promisesDeduplication && !view.promisesNothing {
 		a.Deduplicates, a.Retention = true, p.retention
+	}
+	if view.promisesNothing && a.Lookup == v1alpha1.LookupAuthoritative {
+		a.Lookup = v1alpha1.LookupBestEffort
 	}
 	return a
 }
@@ -105,6 +116,9 @@ type simMessage struct {
 	object                  int
 	attempt, earlierTasks   int32
 	credentials             int
+	content                 Content
+	// sentBy is the attempt that carries the message.
+	sentBy *simAttempt
 }
 
 // simCopy is a message that the agent accepted.
@@ -117,6 +131,15 @@ type simCopy struct {
 	task *simTask
 	// result is the id of an artifact that only the response to this message has; empty if there is none.
 	result string
+	// agent has accepted the copy. isForgotten says that it neither deduplicates nor lists it since an upgrade.
+	agent       *simAgent
+	isForgotten bool
+}
+
+// isListed reports whether the agent's list of tasks shows the message now.
+func (c *simCopy) isListed() bool {
+	now, p := c.agent.s.elapsed, c.agent.p
+	return c.task != nil && !c.task.gone && p.history && !c.isForgotten && now >= c.task.listed && now < c.at+p.lookupRetention
 }
 
 // receive takes a message and returns the response, and how long the agent takes to send it.
@@ -130,12 +153,15 @@ func (a *simAgent) receive(m simMessage) (Exchange, time.Duration) {
 		return ex, 0
 	}
 	if c := a.remembers(m); c != nil {
+		if a.p.comparesBodies && c.message.body != m.body {
+			return Exchange{Outcome: Refused, Code: CodeDigestMismatch}, 0
+		}
 		if s.elapsed < c.busy {
 			return Exchange{Outcome: InProgress, Code: "Conflict", RetryAfter: s.between(time.Second, 20*time.Second)}, 0
 		}
 		return a.lose(fault, a.respond(c)), 0
 	}
-	c := &simCopy{message: m, at: s.elapsed}
+	c := &simCopy{message: m, at: s.elapsed, agent: a}
 	if m.task != "" {
 		if ex, refused := a.refuses(m); refused {
 			return ex, 0
@@ -148,7 +174,7 @@ func (a *simAgent) receive(m simMessage) (Exchange, time.Duration) {
 		c.busy = s.elapsed + slow
 	}
 	a.copies = append(a.copies, c)
-	s.checkAccepted(a, c)
+	s.checkAccepted(c)
 	switch {
 	case c.task != nil:
 		c.task.take(m)
@@ -202,7 +228,7 @@ func (a *simAgent) remembers(m simMessage) *simCopy {
 		return nil
 	}
 	for _, c := range a.copies {
-		if c.message.id == m.id && a.s.elapsed < c.at+a.p.retention {
+		if c.message.id == m.id && !c.isForgotten && a.s.elapsed < c.at+a.p.retention {
 			return c
 		}
 	}
@@ -229,6 +255,9 @@ func (a *simAgent) respond(c *simCopy) Exchange {
 		return Exchange{Outcome: Accepted, Response: &text}
 	}
 	task := c.task.shown(a.s.elapsed)
+	if a.p.respondsWithoutHistory {
+		task.History, task.UserMessages = nil, nil
+	}
 	if c.result != "" {
 		task.Artifacts = []Artifact{{ID: c.result, Parts: []ArtifactPart{{Content: []byte("done")}}}}
 	}
@@ -252,16 +281,31 @@ func (a *simAgent) find(q Query) Exchange {
 	case listFailing:
 		return Exchange{Outcome: Ambiguous, Code: "HTTP500"}
 	}
-	for _, t := range a.tasks {
-		switch {
-		case t.gone || a.s.elapsed < t.listed || !a.p.history:
+	code := CodeMessageNotFound
+	for _, c := range a.copies {
+		switch t := c.task; {
+		case t == nil || t.gone:
 		case q.ContextID != "" && t.context != q.ContextID:
 		case !q.After.IsZero() && start.Add(t.now().at).Before(q.After):
-		case slices.Contains(t.history, q.MessageID):
+		case !a.p.history:
+			code = CodeHistoryMissing
+		case c.message.id == q.MessageID && c.isListed():
 			return Exchange{Outcome: Accepted, Task: t.shown(a.s.elapsed)}
 		}
 	}
-	return Exchange{Outcome: Absent, Code: "MessageNotFound"}
+	return Exchange{Outcome: Absent, Code: code}
+}
+
+// search looks a message up in the history of one task.
+func (a *simAgent) search(task string, q Query) Exchange {
+	ex := a.get(task)
+	switch {
+	case ex.Task == nil, slices.Contains(ex.Task.History, q.MessageID):
+		return ex
+	case !a.p.history:
+		return Exchange{Outcome: Absent, Code: CodeHistoryMissing}
+	}
+	return Exchange{Outcome: Absent, Code: CodeMessageNotFound}
 }
 
 // get shows a task, perhaps as it was a moment ago: snapshots come late and out of order.
@@ -299,7 +343,8 @@ func (a *simAgent) begin(m simMessage) *simTask {
 	if a.p.listing == listLagging && a.p.lag > 0 {
 		t.listed += s.between(time.Millisecond, a.p.lag)
 	}
-	t.history = []string{m.id}
+	t.first = m
+	t.note(m)
 	t.script = s.drawScript()
 	a.tasks = append(a.tasks, t)
 	t.set(v1alpha1.TaskStateSubmitted)
@@ -311,9 +356,12 @@ func (a *simAgent) begin(m simMessage) *simTask {
 type simTask struct {
 	a           *simAgent
 	id, context string
-	history     []string
-	states      []simState
-	script      []v1alpha1.TaskState
+	// first is the message that made the task. history has the ids of all its messages, and messages what the agent shows of them.
+	first    simMessage
+	history  []string
+	messages []UserMessage
+	states   []simState
+	script   []v1alpha1.TaskState
 	// listed is from when on ListTasks shows it.
 	listed time.Duration
 	// moving says that the next step of the script is on the calendar.
@@ -424,7 +472,7 @@ func (t *simTask) advance() {
 // take takes a message that continues the task.
 func (t *simTask) take(m simMessage) {
 	s, isAsking := t.a.s, t.now().state.Interrupted() && !t.hasReply()
-	t.history = append(t.history, m.id)
+	t.note(m)
 	t.replies = append(t.replies, simReply{question: t.asked, message: m.id})
 	resume := func() {
 		t.moving = false
@@ -443,6 +491,15 @@ func (t *simTask) take(m simMessage) {
 	default:
 		resume()
 	}
+}
+
+// note adds a message to the history.
+func (t *simTask) note(m simMessage) {
+	shown := UserMessage{ID: m.id, Content: m.content}
+	if t.a.p.dropsMetadata {
+		shown.Content = Content{Text: m.content.Text}
+	}
+	t.history, t.messages = append(t.history, m.id), append(t.messages, shown)
 }
 
 // hasReply reports whether the task has accepted a reply to its latest question.
@@ -475,6 +532,11 @@ func (t *simTask) shown(as time.Duration) *Task {
 	}
 	if t.a.p.history {
 		out.History = t.history[:st.history]
+		for _, m := range t.messages[:st.history] {
+			if out.indexOf(m.ID) < 0 {
+				out.UserMessages = append(out.UserMessages, m)
+			}
+		}
 	}
 	return out
 }

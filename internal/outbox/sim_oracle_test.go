@@ -39,6 +39,9 @@ const (
 	promiseRetries   = "every retry is allowed by spec.retry or by one request"
 	promiseStopped   = "P12: nothing begins after a cancel or a deletion"
 	promiseClass     = "every reason has a class, which is final exactly if the Delegation is finished"
+	promiseOwnResult = "P4: no result of another message"
+	promiseFound     = "no result that the agent shows is lost"
+	promiseDeadline  = "a deadline alone ends no task"
 	promiseSucceeded = "Succeeded is True exactly for completed work"
 )
 
@@ -134,16 +137,15 @@ func (s *sim) checkSend(a *simAttempt) {
 	}
 }
 
-// checkOneBody is P4. All attempts of a retry have one body. A later retry or another Delegation with the same messageId may have its
-// own if no agent ever took the first, or the first is gone.
+// checkOneBody is P4. A messageId may get another body only if no agent has taken the first one, or if its Delegation is gone.
 func (s *sim) checkOneBody(a *simAttempt) {
 	for id, f := range s.facts {
 		for _, other := range f.attempts {
 			if other == a || other.message.id != a.message.id || other.message.body == a.message.body || !other.left {
 				continue
 			}
-			isTaken := f.findAccepted(a.message.id) != nil || f.isOpen(a.message.id, a)
-			if (id == a.id && other.retry.Number == a.retry.Number) || (s.server.now(id) != nil && isTaken && !s.plan.agent.liar) {
+			isTaken := other.open() || slices.ContainsFunc(f.accepted, func(c *simCopy) bool { return c.message.sentBy == other })
+			if s.server.now(id) != nil && isTaken && !s.plan.agent.liar {
 				s.violate(promiseOneBody, "%s is sent with body %s and was sent with body %s", a.message.id, a.message.body, other.message.body)
 			}
 		}
@@ -173,7 +175,7 @@ func (s *sim) checkInTime(a *simAttempt, d *v1alpha1.Delegation) {
 	if after := d.Spec.NotAfter; after != nil && !retry.isRequested && (isFirst || isUnsentRetry) && !a.Started.Before(after.Time) {
 		s.violate(promiseInTime, "attempt %d of %s begins %s after notAfter", a.Number, d.Name, a.Started.Sub(after.Time))
 	}
-	end := retry.started.Add(d.Spec.DeliveryDeadline.Duration)
+	end := earliest(retry.started, a.First).Add(d.Spec.DeliveryDeadline.Duration)
 	if !slices.Contains(s.facts[a.id].resent, a.message.id) && !a.Started.Before(end) {
 		s.violate(promiseInTime, "attempt %d of %s begins %s after the deliveryDeadline", a.Number, d.Name, a.Started.Sub(end))
 	}
@@ -211,6 +213,8 @@ func (s *sim) checkRetry(id int, old *v1alpha1.Delegation, retry Retry) {
 	f, request := s.facts[id], old.Spec.RetryRequest
 	_, earlierTasks := SplitMessageID(old.Status.Delivery.MessageID)
 	switch t := s.taskOf(old); {
+	case !old.Status.Phase.Finished() && t != nil && s.findNextRetry(t) != nil:
+		// The job follows a retry from before a restore.
 	case old.Spec.Cancel || old.DeletionTimestamp != nil:
 		s.violate(promiseStopped, "retry %d of %s begins after it was canceled or deleted", retry.Number, old.Name)
 	case !old.Status.Phase.Finished():
@@ -229,15 +233,6 @@ func (s *sim) checkRetry(id int, old *v1alpha1.Delegation, retry Retry) {
 	// A retry begins again if its journal is removed before the status shows it.
 	f.retries = append(f.retries[:retry.Number-1], simRetry{started: s.time(), isRequested: old.Status.Phase.Finished()})
 	s.extend()
-}
-
-// checkStopped runs when an attempt is written to the journal. After a cancel or a deletion only a job may send, and only a copy that
-// finds the task to cancel.
-func (s *sim) checkStopped(old *v1alpha1.Delegation, c Call) {
-	isFirst := c.Attempt.Number == c.Retry.EarlierAttempts+1
-	if (old.Spec.Cancel || old.DeletionTimestamp != nil) && (isFirst || old.Spec.Continues != nil) {
-		s.violate(promiseStopped, "attempt %d of %s begins after it was canceled or deleted", c.Attempt.Number, old.Name)
-	}
 }
 
 // checkResultKept runs at the end of a pass that received a result in the response to a reply. The job has to have it. The reply may keep
@@ -264,26 +259,13 @@ func (s *sim) checkResultKept(a *simAttempt) {
 }
 
 // checkAccepted runs when an agent accepts a message that it doesn't remember.
-func (s *sim) checkAccepted(a *simAgent, c *simCopy) {
+func (s *sim) checkAccepted(c *simCopy) {
 	id := c.message.object
 	f := s.facts[id]
-	s.checkOneTask(a, c)
+	s.checkOneTask(c)
 	f.accepted = append(f.accepted, c)
 	if c.task != nil {
 		s.checkReply(c)
-	}
-}
-
-// checkOneTask is P2: an agent that deduplicates makes one task of one message, and one intent is one message.
-func (s *sim) checkOneTask(a *simAgent, c *simCopy) {
-	if !a.p.deduplicates || s.mayRepeat(c.message.object, c.message.id) {
-		return
-	}
-	for _, other := range a.copies {
-		if other.message.object == c.message.object && other != c && other.message.earlierTasks == c.message.earlierTasks {
-			s.violate(promiseOneTask, "the agent accepts attempt %d of %s, and accepted attempt %d %s before",
-				c.message.attempt, s.server.objects[c.message.object].name, other.message.attempt, s.elapsed-other.at)
-		}
 	}
 }
 
@@ -337,14 +319,23 @@ func (s *sim) checkWrite(w *simWrite, old, next *v1alpha1.Delegation, same bool)
 	case verbRetry:
 		s.checkRetry(w.id, old, w.step.(BeginRetry).Journal.Retry)
 	case verbJournal:
-		s.checkStopped(old, w.step.(Call))
+		w.attempt.rev = s.server.rev + 1
+		s.checkStopped(w.attempt, old)
+		s.checkEndKept(w.attempt, old)
+	case verbPrepare:
+		if j := w.step.(Update).Journal; j != nil && j.End != nil {
+			s.checkNothingLost(w.id, old, copyWithUpdate(old, w.step.(Update)))
+		}
 	case verbRecord, verbJob:
 		s.checkTruth(w.id, next)
+		s.checkOwnResult(w.id, old, next)
+		s.checkTaskEnd(w, old, next)
 		s.checkWayOut(next)
 		s.checkClass(next)
 		s.checkSucceeded(next)
 	case verbRelease:
 		s.checkFinalizer(w, old)
+		s.checkOrphan(w, old)
 	}
 }
 
@@ -394,18 +385,17 @@ func (s *sim) checkForward(w *simWrite, old, next *v1alpha1.DelegationStatus) {
 
 // checkTruth compares what the status calls certain with what happened. It can't hold if the agent breaks its contract.
 func (s *sim) checkTruth(id int, d *v1alpha1.Delegation) {
-	f := s.facts[id]
 	cond := meta.FindStatusCondition(d.Status.Conditions, v1alpha1.ConditionDelivered)
 	switch phase, t := d.Status.Phase, s.taskOf(d); {
 	case t != nil && !slices.Contains(t.history, d.Status.Delivery.MessageID) && d.Status.Delivery.Resolution == nil,
 		t != nil && d.Spec.Continues == nil && t.history[0] != d.Status.Delivery.MessageID:
 		s.violate(promiseTruth, "%s has task %s, which doesn't have message %s", d.Name, t.id, d.Status.Delivery.MessageID)
-	case s.plan.agent.liar, d.Status.Reason() == v1alpha1.ReasonRetrying && d.Status.State == v1alpha1.TaskStateFailed:
+	case s.plan.agent.liar, phase == v1alpha1.PhasePending && d.Status.State.Terminal():
 	case cond != nil && cond.Status == metav1.ConditionFalse:
 		s.checkNotTaken(id, d, "Delivered is False")
 	case phase == v1alpha1.PhasePending || phase == v1alpha1.PhaseUndelivered:
 		s.checkNotTaken(id, d, "the phase is "+string(phase))
-	case cond != nil && cond.Status == metav1.ConditionTrue && f.findAccepted(d.Status.Delivery.MessageID) == nil && !f.shared && d.Spec.Resolution == nil:
+	case cond != nil && cond.Status == metav1.ConditionTrue && s.findCopy(d.Status.Delivery.MessageID) == nil && d.Spec.Resolution == nil:
 		s.violate(promiseTruth, "Delivered of %s is True, and the agent accepted nothing", d.Name)
 	}
 }
@@ -561,7 +551,7 @@ func (s *sim) resting() []simResting {
 	for id := range s.server.objects {
 		d := s.server.now(id)
 		if d != nil && !d.Status.Phase.Finished() {
-			expires := d.Status.TaskID == "" && d.Status.Phase != v1alpha1.PhaseUnknown && s.left(id, d) <= 2*simQuietTime
+			expires := d.Status.TaskID == "" && d.Status.Phase != v1alpha1.PhaseUnknown && s.left(d) <= 2*simQuietTime
 			timed = timed || expires || d.Spec.ActiveDeadlineSeconds != nil || d.Status.Phase == v1alpha1.PhaseSending
 		}
 	}
@@ -573,7 +563,7 @@ func (s *sim) resting() []simResting {
 		}
 		over, t := d.Status.Phase.Finished(), s.taskOf(d)
 		// A waiting Delegation notices only before its attempt that another one has its messageId.
-		waits := d.Status.TaskID == "" && s.left(id, d) > 2*simQuietTime && !s.facts[id].shared
+		waits := d.Status.TaskID == "" && s.left(d) > 2*simQuietTime && !s.facts[id].shared
 		if over || (!timed && (waits || (t != nil && !t.moving && d.Status.Reason() != v1alpha1.ReasonAgentUnreachable))) {
 			out = append(out, simResting{id: id, d: d})
 		}
@@ -582,13 +572,13 @@ func (s *sim) resting() []simResting {
 }
 
 // left is how long the delivery of a message is tried still.
-func (s *sim) left(id int, d *v1alpha1.Delegation) time.Duration {
-	return s.findRetry(id, d.Status.Delivery.Retry).started.Add(d.Spec.DeliveryDeadline.Duration).Sub(s.time())
+func (s *sim) left(d *v1alpha1.Delegation) time.Duration {
+	return DeliveryStart(d).Add(d.Spec.DeliveryDeadline.Duration).Sub(s.time())
 }
 
 // unexplained says what is wrong with the state that a Delegation is in at the end; "" if nothing is.
 func (s *sim) unexplained(id int, d *v1alpha1.Delegation) string {
-	view := s.views[len(s.views)-1]
+	view := s.view()
 	reason := d.Status.Reason()
 	switch {
 	case d.DeletionTimestamp != nil:
@@ -602,7 +592,7 @@ func (s *sim) unexplained(id int, d *v1alpha1.Delegation) string {
 		return s.unexplainedUnknown(id, d, view)
 	}
 	again := d.Status.Delivery.Resolution != nil && d.Status.Delivery.Resolution.Action == v1alpha1.ResolutionResend
-	if d.Status.TaskID == "" && s.left(id, d) < -time.Minute && !again {
+	if d.Status.TaskID == "" && s.left(d) < -time.Minute && !again {
 		return "its deliveryDeadline has passed"
 	}
 	switch d.Status.Phase {
@@ -618,10 +608,7 @@ func (s *sim) unexplained(id int, d *v1alpha1.Delegation) string {
 
 // unexplainedEnd says what is wrong with a finished Delegation; "" if nothing is.
 func (s *sim) unexplainedEnd(id int, d *v1alpha1.Delegation) string {
-	t := s.taskOf(d)
 	switch {
-	case d.Status.Reason() == v1alpha1.ReasonTaskNotFound && t != nil && !t.gone && s.agents[len(s.agents)-1].task(t.id) != nil:
-		return "the agent has the task"
 	case slices.ContainsFunc(d.Status.Delivery.Duplicates, func(t v1alpha1.DuplicateTask) bool { return t.Cancellation == "" }):
 		return "a duplicate task isn't canceled"
 	case IsRetryPending(d):
@@ -636,6 +623,9 @@ func (s *sim) unexplainedEnd(id int, d *v1alpha1.Delegation) string {
 func (s *sim) isRetryOwed(id int, d *v1alpha1.Delegation) bool {
 	_, earlierTasks := SplitMessageID(d.Status.Delivery.MessageID)
 	return !slices.ContainsFunc(s.server.objects[id].versions, func(v simVersion) bool {
+		if v.d == nil {
+			return false
+		}
 		spec := &v.d.Spec
 		return spec.Retry == nil || spec.Retry.Limit <= earlierTasks || spec.Cancel || spec.NotAfter != nil
 	})
@@ -649,7 +639,7 @@ func (s *sim) hasClosedQuestion(d *v1alpha1.Delegation) bool {
 			return true
 		}
 	}
-	t := s.agents[len(s.agents)-1].task(position.TaskID)
+	t := s.agents[s.view().endpoint].task(position.TaskID)
 	return d.Spec.Continues != nil && (t == nil || !t.isAsking() || t.asked != int(position.Number))
 }
 
@@ -663,12 +653,12 @@ func (s *sim) unexplainedUnknown(id int, d *v1alpha1.Delegation, view simView) s
 	case asked != nil && done == nil && !isReadyMessage(d, textRefusedDecision):
 		return "a person's resolution isn't carried out"
 	case done != nil && done.Action == v1alpha1.ResolutionResend && !s.attemptedAfter(id, done.Attempt) && s.facts[id].source == 1 &&
-		!s.hasClosedQuestion(d) && (d.Spec.Continues == nil || !d.Spec.Cancel):
+		!s.hasClosedQuestion(d) && !s.isWithdrawn(d):
 		return "a person's Resend sent nothing"
 	}
 	searched := p.history && (d.Spec.Continues != nil || p.listing == listComplete || p.listing == listLagging) && p.lookup != v1alpha1.LookupNone
 	for _, c := range s.facts[id].accepted {
-		if searched && c.message.id == d.Status.Delivery.MessageID && c.task != nil && !c.task.gone && c.task.a.n == view.endpoint && asked == nil {
+		if searched && c.message.id == d.Status.Delivery.MessageID && c.isListed() && c.agent.n == view.endpoint && asked == nil {
 			return "the agent shows task " + c.task.id
 		}
 	}
@@ -688,9 +678,9 @@ func (s *sim) unexplainedSending(id int, d *v1alpha1.Delegation) string {
 	case reason == v1alpha1.ReasonInputChanged && a == nil:
 		// Without its journal a reply doesn't know its task once the Delegation that it continues is gone.
 		return ""
-	case reason == v1alpha1.ReasonInputChanged && s.body(id, Address(d, Related{}, p.namesContexts)).Digest != a.Body:
+	case reason == v1alpha1.ReasonInputChanged && s.body(id, s.byName(findSource(d)), Address(d, Related{}, p.namesContexts)).Digest != a.Body:
 		return ""
-	case reason == v1alpha1.ReasonObjectNotFound && s.facts[id].source == 0:
+	case s.lacksInput(id, d):
 		return ""
 	case reason == v1alpha1.ReasonAgentUnreachable && p.listing == listFailing && d.Spec.Continues == nil:
 		return ""
@@ -707,6 +697,7 @@ func (s *sim) unexplainedSending(id int, d *v1alpha1.Delegation) string {
 func (s *sim) unexplainedTask(d *v1alpha1.Delegation) string {
 	t := s.taskOf(d)
 	switch reason := d.Status.Reason(); {
+	case t != nil && t.a.n != s.view().endpoint && isReadyMessage(d, textTaskElsewhere):
 	case t == nil || t.gone:
 		return "its task is gone"
 	case d.Status.State != t.now().state:
@@ -744,8 +735,8 @@ func (s *sim) unexplainedPending(id int, d *v1alpha1.Delegation) string {
 		so = d.Spec.Suspend
 	case isReadyMessage(d, textNotFound):
 		so = (d.Spec.Continues != nil && s.jobOf(d) == nil) || slices.ContainsFunc(d.Spec.Refines, func(ref v1alpha1.DelegationReference) bool { return s.byName(ref.Name) == nil })
-	case reason == v1alpha1.ReasonObjectNotFound:
-		so = s.facts[id].source == 0
+	case s.lacksInput(id, d):
+		so = true
 	case reason == v1alpha1.ReasonAgentUnreachable:
 		// The lookup before the first attempt never succeeds.
 		so = s.plan.agent.listing == listFailing && d.Spec.Continues == nil
@@ -764,6 +755,18 @@ func (s *sim) unexplainedPending(id int, d *v1alpha1.Delegation) string {
 		return "its reason isn't true"
 	}
 	return ""
+}
+
+// lacksInput reports whether a Delegation says why its input can't be read, and that is so.
+func (s *sim) lacksInput(id int, d *v1alpha1.Delegation) bool {
+	p := s.body(id, s.byName(findSource(d)), Envelope{}).Problem
+	return p != nil && (p.Reason == d.Status.Reason() || (p.Phase.Finished() && d.Status.Phase == v1alpha1.PhaseSending))
+}
+
+// isWithdrawn reports whether a person has canceled or deleted a Delegation, or the job that it replies to.
+func (s *sim) isWithdrawn(d *v1alpha1.Delegation) bool {
+	job := s.jobOf(d)
+	return isStopped(d) || (d.Spec.Continues != nil && (job == nil || isStopped(job)))
 }
 
 // unexplainedReply checks why a reply waits for its question.

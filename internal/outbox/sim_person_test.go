@@ -17,7 +17,7 @@ import (
 // stage sets a schedule up: the Delegations, and what people do to them and to the agent.
 func (s *sim) stage() {
 	s.plan = s.drawPlan()
-	s.views = []simView{{}}
+	s.calmAt, s.views = s.plan.calm, []simView{{}}
 	s.agents = []*simAgent{{s: s, p: &s.plan.agent}}
 	s.server.s = s
 	for i := range s.plan.replicas {
@@ -27,31 +27,44 @@ func (s *sim) stage() {
 		s.tell("", "", "%+v", s.plan)
 	}
 	switch kind := s.IntN(100); {
-	case kind < 35:
+	case kind < 30:
 		s.submit("a", nil)
-	case kind < 70:
+	case kind < 65:
 		s.converse()
-	case kind < 80:
+	case kind < 72:
 		s.refine()
+	case kind < 79:
+		s.chain()
+	case kind < 83:
+		s.runSchedule()
 	case kind < 90:
 		s.rivals()
 	default:
-		s.rebuild()
+		s.reapply()
 	}
-	s.tamperWithAgent()
+	s.administer()
 	for _, r := range s.replicas {
 		s.after(s.between(time.Millisecond, time.Second), r.boot)
 	}
 }
 
+// newObject returns a Delegation as the API server creates it now.
+func (s *sim) newObject(name string, spec v1alpha1.DelegationSpec) *v1alpha1.Delegation {
+	return &v1alpha1.Delegation{Spec: spec, ObjectMeta: metav1.ObjectMeta{
+		Namespace: "books", Name: name, Generation: 1, UID: types.UID(fmt.Sprintf("%08x-%s", s.Uint32(), name)),
+		CreationTimestamp: metav1.Time{Time: s.time().Truncate(time.Second)},
+	}}
+}
+
 // submit creates a Delegation immediately and plans what people do to it.
 func (s *sim) submit(name string, shape func(*v1alpha1.Delegation)) int {
-	d := &v1alpha1.Delegation{}
-	d.Namespace, d.Name, d.Generation = "books", name, 1
-	d.UID = types.UID(fmt.Sprintf("%08x-%s", s.Uint32(), name))
-	d.CreationTimestamp = metav1.Time{Time: s.time().Truncate(time.Second)}
+	d := s.newObject(name, v1alpha1.DelegationSpec{})
+	d.Spec.Message.Parts = []v1alpha1.Part{{Text: &name}}
+	if s.chance(60) {
+		d.Spec.Message.Parts = append(d.Spec.Message.Parts, v1alpha1.Part{ValueFrom: &v1alpha1.ValueSource{ConfigMapKeyRef: &v1alpha1.KeyReference{}}})
+	}
 	spec := &d.Spec
-	if s.chance(50) {
+	if s.chance(60) {
 		spec.MessageID = "m-" + name
 	}
 	if s.chance(30) && shape == nil {
@@ -61,7 +74,7 @@ func (s *sim) submit(name string, shape func(*v1alpha1.Delegation)) int {
 	if shape != nil {
 		shape(d)
 	}
-	facts := &simFacts{source: 1, rejects: s.chance(5)}
+	facts := &simFacts{born: s.elapsed, source: 1, rejects: s.chance(5)}
 	if spec.Continues == nil && s.chance(20+s.plan.failures/2) {
 		backoff := pick(s.simDice, time.Second, 30*time.Second, 3*time.Minute)
 		spec.Retry = &v1alpha1.RetryPolicy{Limit: s.Int32N(3), Backoff: metav1.Duration{Duration: backoff}}
@@ -70,6 +83,7 @@ func (s *sim) submit(name string, shape func(*v1alpha1.Delegation)) int {
 			spec.NotAfter = &metav1.Time{Time: s.time().Add(s.between(10*time.Second, 5*time.Minute)).Truncate(time.Second)}
 		}
 	}
+	facts.manifest = *spec
 	s.facts = append(s.facts, facts)
 	id := s.server.create(d)
 	if s.telling {
@@ -213,6 +227,7 @@ func (s *sim) delete(id int) func() {
 	return func() {
 		s.extend()
 		s.tell("person", s.server.objects[id].name, "deletes")
+		s.facts[id].isDeleted = true
 		_ = s.server.remove(id)
 	}
 }
@@ -245,20 +260,55 @@ func (s *sim) rivals() {
 	s.facts[0].shared = true
 }
 
-// rebuild deletes a Delegation and applies its manifest again, as if the cluster was rebuilt from Git.
-func (s *sim) rebuild() {
-	context := pick(s.simDice, "", "c-a")
-	shape := func(d *v1alpha1.Delegation) {
-		d.Spec.MessageID, d.Spec.ContextID, d.Spec.DeletionPolicy = "m-a", context, v1alpha1.DeletionOrphan
+// chain creates a job with a time to live, and another one that takes its result and may be suspended for a while.
+func (s *sim) chain() {
+	s.plan.questions = 0
+	s.submit("a", func(d *v1alpha1.Delegation) {
+		d.Spec.TTLSecondsAfterFinished = ptr.To(int32(s.between(time.Second, 10*time.Minute).Seconds()))
+	})
+	s.submit("b", func(d *v1alpha1.Delegation) {
+		from := &v1alpha1.ValueSource{ArtifactRef: &v1alpha1.ArtifactReference{Delegation: "a"}}
+		d.Spec.Message.Parts = append(d.Spec.Message.Parts[:1], v1alpha1.Part{ValueFrom: from})
+	})
+}
+
+// runSchedule creates Delegations as a DelegationSchedule does: the messageId comes from the time of the run, and a late run isn't sent.
+func (s *sim) runSchedule() {
+	for run := range 2 {
+		s.after(time.Duration(run)*s.plan.calm/2, func() {
+			name := fmt.Sprintf("daily-%d", run)
+			s.submit(name, func(d *v1alpha1.Delegation) {
+				d.Spec.MessageID = name
+				d.Spec.NotAfter = &metav1.Time{Time: d.CreationTimestamp.Add(pick(s.simDice, time.Minute, time.Hour, 24*time.Hour))}
+			})
+		})
 	}
-	s.facts[s.submit("a", shape)].shared = true
-	s.after(s.between(time.Second, s.plan.calm), func() {
-		if s.server.now(0) == nil {
+}
+
+// reapply deletes a Delegation and applies its manifest again, perhaps with another text or input under the same messageId.
+func (s *sim) reapply() {
+	s.submit("a", func(d *v1alpha1.Delegation) {
+		d.Spec.MessageID, d.Spec.ContextID = "m-a", pick(s.simDice, "", "c-a")
+	})
+	var apply func()
+	apply = func() {
+		if d := s.server.now(0); d != nil {
+			if d.DeletionTimestamp != nil {
+				s.after(20*time.Second, apply)
+			}
 			return
 		}
-		_ = s.server.remove(0)
-		s.server.objects[0].name = "a-old"
-		s.facts[s.submit("a", shape)].shared = true
+		s.extend()
+		id := s.submit("a", func(d *v1alpha1.Delegation) {
+			first := s.facts[0].manifest.DeepCopy()
+			d.Spec.MessageID, d.Spec.ContextID, d.Spec.Message = first.MessageID, first.ContextID, first.Message
+			d.Spec.Message.Parts[0].Text = new(pick(s.simDice, "a", "other"))
+		})
+		s.facts[id].source, s.facts[id].isRestored = pick(s.simDice, 1, 1, 2), true
+	}
+	s.after(s.between(time.Second, s.plan.calm), func() {
+		s.delete(0)()
+		s.after(s.between(10*time.Millisecond, time.Minute), apply)
 	})
 }
 
@@ -316,6 +366,7 @@ func (s *sim) dropJournal(id int, d *v1alpha1.Delegation) {
 // setSource changes the object that a part takes its content from; 0 removes it.
 func (s *sim) setSource(id, version int) {
 	s.facts[id].source = version
+	s.extend()
 	if s.telling {
 		s.tell("person", s.server.objects[id].name, "changes the source to version %d", version)
 	}

@@ -33,6 +33,8 @@ type simReplica struct {
 	life int
 	up   bool
 	name string
+	// started is when the process started.
+	started time.Duration
 	// seen is the revision that the cache shows, watchAt the time up to which the watch has delivered.
 	seen    int
 	watchAt time.Duration
@@ -51,6 +53,8 @@ type simDesk struct {
 	// calls are those for the retry with that number.
 	calls Calls
 	retry int32
+	// deletionSeen is when the process first saw the deletion timestamp.
+	deletionSeen time.Time
 	// isSending is true from before the journal write of an attempt until its response is written.
 	isSending bool
 	// received is the reply's attempt whose response in this pass had a result; nil if there is none.
@@ -86,12 +90,15 @@ func (r *simReplica) guard(run func()) func() {
 
 func (r *simReplica) boot() {
 	s := r.s
-	r.up = true
+	if r.up || s.isStopped {
+		return
+	}
+	r.up, r.started = true, s.elapsed
 	r.life++
 	r.name = fmt.Sprintf("r%d.%d", r.n, r.life)
 	r.desks = nil
 	// The first list may come from an API server that is behind.
-	r.seen, r.view = s.server.rev-s.IntN(min(s.server.rev, 6)+1), len(s.views)-1
+	r.seen, r.view = s.server.rev-s.IntN(min(s.server.rev-s.server.restored, 6)+1), len(s.views)-1
 	if s.plan.fresh {
 		r.seen = s.server.rev
 	}
@@ -120,11 +127,7 @@ func (r *simReplica) crash() {
 	if s.telling {
 		s.tell(r.name, "", "crashes")
 	}
-	s.at(min(s.elapsed+s.between(50*time.Millisecond, 2*time.Minute), max(s.plan.calm, s.elapsed)), func() {
-		if !r.up {
-			r.boot()
-		}
-	})
+	s.at(min(s.elapsed+s.between(50*time.Millisecond, 2*time.Minute), max(s.calmAt, s.elapsed)), r.boot)
 }
 
 // publish sends a version to the replica's watch. Versions arrive in order, and perhaps late.
@@ -183,7 +186,7 @@ func (r *simReplica) reconcile(id int) {
 	}
 	d := r.read(id)
 	if d == nil {
-		desk.calls, desk.poll = nil, simPoll{}
+		desk.calls, desk.poll, desk.deletionSeen = nil, simPoll{}, time.Time{}
 		return
 	}
 	sc := r.open(id, d)
@@ -224,6 +227,7 @@ func (r *simReplica) act(sc *simScope, n int) {
 	}
 	state := State{
 		Now: s.time(), Self: r.name, Delegation: sc.d, Agent: sc.agent, Related: sc.related, Body: sc.body, Calls: desk.calls, LastNews: desk.poll.lastNews,
+		Started: start.Add(r.started), DeletionSeen: desk.deletionSeen,
 	}
 	if status := &sc.d.Status; status.TaskID != "" && !status.State.Terminal() && !status.Phase.Finished() {
 		state.NextPoll = r.nextPoll(sc)
@@ -248,33 +252,35 @@ func (r *simReplica) act(sc *simScope, n int) {
 
 // write carries out a step that is a write, and decides again after it.
 func (r *simReplica) write(sc *simScope, step Step, n int) {
-	w := &simWrite{id: sc.id, by: r, step: step, d: sc.d}
+	w := &simWrite{id: sc.id, by: r, step: step, d: sc.d, seen: sc.seen}
 	then := func(*v1alpha1.Delegation) { r.rest(sc.id, Wait{}) }
 	switch a := step.(type) {
 	case Update:
-		if a.AddsFinalizer {
-			d := sc.d.DeepCopy()
-			d.Finalizers = append(d.Finalizers, v1alpha1.DeliveryFinalizer)
-			w.verb, w.d = verbProtect, d
+		if a.AddsFinalizer || a.Journal != nil {
+			w.verb, w.d = verbPrepare, sc.d.DeepCopy()
+			if a.AddsFinalizer {
+				w.d.Finalizers = append(w.d.Finalizers, v1alpha1.DeliveryFinalizer)
+			}
+			if a.Journal != nil {
+				mustWriteJournal(w.d, *a.Journal)
+			}
 			then = func(d *v1alpha1.Delegation) {
-				sc.d, a.AddsFinalizer = d, false
+				sc.d, a.AddsFinalizer, a.Journal = d, false, nil
 				r.write(sc, a, n)
 			}
 			break
 		}
-		w.verb, w.d = verbRecord, applyUpdate(sc.d, a)
+		w.verb, w.d = verbRecord, copyWithUpdate(sc.d, a)
 		then = func(d *v1alpha1.Delegation) { r.updated(sc, d, a, n) }
 	case UpdateJob:
-		w.verb, w.d, w.blind, w.id = verbJob, applyUpdate(a.Job, a.Update), r.s.hooks.blindJobUpdate, r.s.idOf(a.Job.UID)
+		w.verb, w.d, w.blind, w.id = verbJob, copyWithUpdate(a.Job, a.Update), r.s.hooks.blindJobUpdate, r.s.idOf(a.Job.UID)
 		then = func(job *v1alpha1.Delegation) {
 			sc.related.Job, sc.related.Replier = job, sc.d
 			r.act(sc, n+1)
 		}
 	case BeginRetry:
 		w.verb, w.d, w.blind = verbRetry, sc.d.DeepCopy(), r.s.hooks.blindJournal
-		if err := WriteJournal(w.d, a.Journal); err != nil {
-			panic(err)
-		}
+		mustWriteJournal(w.d, a.Journal)
 		then = func(d *v1alpha1.Delegation) {
 			sc.d = d
 			r.forgetEarlierRetry(sc.id, d)
@@ -292,9 +298,9 @@ func (r *simReplica) write(sc *simScope, step Step, n int) {
 	})
 }
 
-// applyUpdate returns a Delegation with the status of an update and the artifacts that the agent returned. As in package results, a
+// copyWithUpdate returns a Delegation with the status of an update and the artifacts that the agent returned. As in package results, a
 // response without artifacts removes none.
-func applyUpdate(old *v1alpha1.Delegation, u Update) *v1alpha1.Delegation {
+func copyWithUpdate(old *v1alpha1.Delegation, u Update) *v1alpha1.Delegation {
 	d := *old
 	d.Status = u.Status
 	if r := u.Returned; r != nil && r.Task != nil && len(r.Task.Artifacts) > 0 {
@@ -382,8 +388,9 @@ type simScope struct {
 	endpoint int
 	related  Related
 	body     Body
-	// read is when the replica read all this.
+	// read is when the replica read all this, and seen is the revision that its cache had.
 	read time.Duration
+	seen int
 }
 
 // simView is the RemoteAgent from a time on.
@@ -391,38 +398,92 @@ type simView struct {
 	problem     *Problem
 	endpoint    int
 	credentials int
+	// promisesNothing leaves deduplication and an authoritative lookup out of the contract.
+	promisesNothing bool
 }
 
 // open reads what a decision needs; nil while the cache doesn't show a write of this process.
 func (r *simReplica) open(id int, d *v1alpha1.Delegation) *simScope {
-	sc := &simScope{id: id, d: d, read: r.s.elapsed}
+	sc := &simScope{id: id, d: d, read: r.s.elapsed, seen: r.seen}
 	r.forgetEarlierRetry(id, d)
+	if desk := r.desk(id); d.DeletionTimestamp != nil && desk.deletionSeen.IsZero() {
+		desk.deletionSeen = r.s.time()
+	}
+	sc.related.HasDependents = d.Spec.TTLSecondsAfterFinished != nil && len(r.s.listDependents(d.Name, r.seen)) > 0
 	if IsSettled(d) {
 		return sc
 	}
 	view := r.s.views[r.view]
-	sc.endpoint = view.endpoint
-	sc.agent = r.s.plan.agent.contract()
-	sc.agent.Problem = view.problem
-	sc.agent.Endpoint = fmt.Sprintf("endpoint-%d", view.endpoint)
-	sc.agent.Credentials = fmt.Sprintf("secret-%d", view.credentials)
+	sc.endpoint, sc.agent = view.endpoint, r.s.plan.agent.contract(view)
 	if !r.relate(sc) {
 		return nil
 	}
 	if d.Status.TaskID == "" {
-		sc.body = r.s.body(id, Address(d, sc.related, sc.agent.NamesContexts))
+		source, isFresh := r.named(findSource(d))
+		if !isFresh {
+			return nil
+		}
+		sc.body = r.s.body(id, source, Address(d, sc.related, sc.agent.NamesContexts))
 	}
 	return sc
 }
 
-// body is the message as it would be sent now.
-func (s *sim) body(id int, to Envelope) Body {
-	source := s.facts[id].source
-	if source == 0 {
-		return Body{Problem: &Problem{Reason: v1alpha1.ReasonObjectNotFound, Message: "create it with kubectl apply"}}
+// findSource returns the name of the Delegation whose result d takes; empty if there is none.
+func findSource(d *v1alpha1.Delegation) string {
+	for _, part := range d.Spec.Message.Parts {
+		if part.ValueFrom != nil && part.ValueFrom.ArtifactRef != nil {
+			return part.ValueFrom.ArtifactRef.Delegation
+		}
 	}
-	return Body{Digest: fmt.Sprintf("sha256:%s.%d/%s/%s/%s",
-		s.server.objects[id].name, source, to.ContextID, to.TaskID, strings.Join(to.References, ","))}
+	return ""
+}
+
+// needs reports whether d refines the Delegation with a name, or takes its result.
+func needs(d *v1alpha1.Delegation, name string) bool {
+	return findSource(d) == name || slices.Contains(d.Spec.Refines, v1alpha1.DelegationReference{Name: name})
+}
+
+// listDependents lists the unfinished Delegations of a revision that need the Delegation with a name.
+func (s *sim) listDependents(name string, rev int) []int {
+	var out []int
+	for id, o := range s.server.objects {
+		if d := o.asOf(rev); d != nil && needs(d, name) && !IsSettled(d) {
+			out = append(out, id)
+		}
+	}
+	return out
+}
+
+// body is the message as it would be sent now. The source is the Delegation whose result it takes, if any.
+func (s *sim) body(id int, source *v1alpha1.Delegation, to Envelope) Body {
+	d := s.server.objects[id].last()
+	content := Content{Message: *d.Spec.Message.Parts[0].Text}
+	if len(d.Spec.Message.Parts) > 1 {
+		var p *Problem
+		if content.Inputs, p = s.readInput(id, source); p != nil {
+			return Body{Problem: p, Content: content}
+		}
+	}
+	content.Text = content.Message + " " + content.Inputs
+	return Body{Digest: strings.Join(append([]string{content.Text, to.ContextID, to.TaskID}, to.References...), "/"), Content: content}
+}
+
+// readInput returns the content of a ConfigMap or of a result, or why it can't be read.
+func (s *sim) readInput(id int, source *v1alpha1.Delegation) (string, *Problem) {
+	isChained := findSource(s.server.objects[id].last()) != ""
+	switch version := s.facts[id].source; {
+	case !isChained && version > 0:
+		return "v" + strconv.Itoa(version), nil
+	case source == nil:
+		return "", &Problem{Reason: v1alpha1.ReasonObjectNotFound, Message: "create it with kubectl apply"}
+	case !IsOver(source):
+		return "", &Problem{Reason: v1alpha1.ReasonWaitingForDelegation, Message: "wait for the source"}
+	case CanRetry(source):
+		return "", ExplainFailedDependency(source)
+	case source.Status.Phase != v1alpha1.PhaseCompleted:
+		return "", &Problem{Reason: v1alpha1.ReasonInvalidReference, Phase: v1alpha1.PhaseRejected, Message: "the source has no result"}
+	}
+	return "result-of-" + source.Status.TaskID, nil
 }
 
 // named finds a Delegation in the cache; nil without one. It reports false while a write to it doesn't show.
@@ -490,14 +551,14 @@ func (r *simReplica) listReplies(job string) []int {
 	return out
 }
 
-// conversation lists the Delegations that wait for a change of one: those that refine it or reply to it, and for a reply the other
-// replies to its job.
+// conversation lists the Delegations that wait for a change of one: those that need it or reply to it, the sources whose time to live
+// waits for it, and for a reply the other replies to its job.
 func (r *simReplica) conversation(id, rev int) []int {
 	o := r.s.server.objects[id]
 	out := r.listReplies(o.name)
 	for other := range r.s.server.objects {
 		d := r.read(other)
-		if d != nil && slices.ContainsFunc(d.Spec.Refines, func(ref v1alpha1.DelegationReference) bool { return ref.Name == o.name }) {
+		if d != nil && (needs(d, o.name) || (d.Spec.TTLSecondsAfterFinished != nil && needs(o.last(), d.Name))) {
 			out = append(out, other)
 		}
 	}
@@ -559,7 +620,7 @@ func (r *simReplica) call(sc *simScope, c Call, n int) {
 			r.reload(sc.id, n+1)
 			return
 		}
-		r.send(sc, c, done)
+		r.refreshJob(sc, n, func() { r.send(sc, c, done) })
 		return
 	}
 	s.checkCall(r, sc.id, c.Operation)
@@ -569,13 +630,38 @@ func (r *simReplica) call(sc *simScope, c Call, n int) {
 		switch c.Operation {
 		case ListTasks:
 			return agent.find(c.Query)
+		case SearchTask:
+			return agent.search(c.TaskID, c.Query)
 		case CancelTask:
 			s.noteCancel(sc.id, c.TaskID)
 			return agent.cancel(c.TaskID)
 		default:
 			return agent.get(c.TaskID)
 		}
-	}, func(ex Exchange) { done(&Result{Exchange: ex}) })
+	}, func(ex Exchange) {
+		if isLookup := c.Operation == ListTasks || c.Operation == SearchTask; isLookup && ex.Outcome != Accepted && ex.Outcome != Absent {
+			s.facts[sc.id].hasFailedLookup = true
+		}
+		done(&Result{Exchange: ex})
+	})
+}
+
+// refreshJob reads the job of a reply from the API server. If the job has changed, the replica decides again instead of sending.
+func (r *simReplica) refreshJob(sc *simScope, n int, send func()) {
+	s, read := r.s, sc.related.Job
+	if read == nil {
+		send()
+		return
+	}
+	s.after(s.apiLatency(), r.guard(func() {
+		job := s.byName(read.Name)
+		if job != nil && job.ResourceVersion == read.ResourceVersion {
+			send()
+			return
+		}
+		sc.related.Job, sc.related.Replier = job, findReplier(job, s.byName)
+		r.act(sc, n+1)
+	}))
 }
 
 // simAttempt is one attempt on its way.
@@ -587,8 +673,13 @@ type simAttempt struct {
 	// retry is the one that the attempt belongs to, and decidedOn is the Delegation as the decision saw it.
 	retry     Retry
 	decidedOn *v1alpha1.Delegation
-	journal   string
-	message   simMessage
+	// job is the job of a reply, as the API server had it when the attempt was about to be written.
+	job *v1alpha1.Delegation
+	// journal is the annotation with the attempt, and rev is the revision that got it; 0 if none did.
+	journal      string
+	rev          int
+	needsHistory bool
+	message      simMessage
 	// promised says that the agent is said to deduplicate.
 	promised bool
 	endpoint int
@@ -623,11 +714,13 @@ func (r *simReplica) send(sc *simScope, c Call, done func(*Result)) {
 	s := r.s
 	a := &simAttempt{
 		r: r, life: r.life, id: sc.id, retry: c.Retry, decidedOn: sc.d, promised: sc.agent.Deduplicates, endpoint: sc.endpoint, done: done,
+		job: s.jobOf(sc.d), needsHistory: c.NeedsHistory,
 		message: simMessage{
 			id: c.Envelope.MessageID, context: c.Envelope.ContextID, task: c.Envelope.TaskID, body: sc.body.Digest, object: sc.id, attempt: c.Attempt.Number,
-			earlierTasks: c.Retry.EarlierTasks, credentials: s.views[r.view].credentials,
+			earlierTasks: c.Retry.EarlierTasks, credentials: s.views[r.view].credentials, content: sc.body.Content,
 		},
 	}
+	a.message.sentBy = a
 	d := sc.d.DeepCopy()
 	attempt := c.Attempt
 	attempt.Started = s.time().UTC()
@@ -638,13 +731,11 @@ func (r *simReplica) send(sc *simScope, c Call, done func(*Result)) {
 	if len(d.Finalizers) == 0 {
 		d.Finalizers = []string{v1alpha1.DeliveryFinalizer}
 	}
-	if err := WriteJournal(d, Journal{Attempt: &attempt, Retry: c.Retry}); err != nil {
-		panic(err)
-	}
+	mustWriteJournal(d, Journal{Attempt: &attempt, Retry: c.Retry, Resolution: c.Resolution})
 	a.journal = d.Annotations[v1alpha1.AttemptAnnotation]
 	s.facts[a.id].attempts = append(s.facts[a.id].attempts, a)
 	s.hooks.tamper(a)
-	w := &simWrite{verb: verbJournal, id: a.id, by: r, d: d, step: c, blind: s.hooks.blindJournal, applied: func() { a.state = attemptFenced }}
+	w := &simWrite{verb: verbJournal, id: a.id, by: r, d: d, step: c, attempt: a, blind: s.hooks.blindJournal, applied: func() { a.state = attemptFenced }}
 	if s.hooks.sendFirst {
 		a.state = attemptFenced
 		r.transmit(a)
@@ -717,11 +808,18 @@ func (r *simReplica) transmit(a *simAttempt) {
 	s.after(left, r.guard(func() { a.end(&Exchange{Outcome: Ambiguous, Code: "Timeout", Detail: "no response"}) }))
 }
 
-// handleResponse takes the agent's response. As in the product, a second call may add the task's state or duplicate tasks.
+// handleResponse takes the agent's response. As in the product, a second call may add the task's history, its state or duplicate tasks.
 func (r *simReplica) handleResponse(a *simAttempt, agent *simAgent, ex Exchange) {
 	r.s.mayCrash(r)
 	if a.done == nil || !r.up {
 		return
+	}
+	if t := ex.Task; a.needsHistory && t != nil && len(t.UserMessages) == 0 {
+		if polled := agent.get(t.ID).Task; polled != nil && polled.State == t.State && !r.s.faulty(r.s.plan.callErrors) {
+			t.UserMessages = polled.UserMessages
+		} else {
+			r.s.facts[a.id].hasMissedHistory = true
+		}
 	}
 	switch {
 	case ex.Task != nil && len(ex.Task.Artifacts) > 0:
@@ -815,7 +913,7 @@ func (r *simReplica) planPoll(sc *simScope, result *Result) {
 		}
 		agent := s.agents[sc.endpoint]
 		task := agent.task(t.ID)
-		p.dormant = now == p.seen && s.elapsed > s.plan.calm && sc.endpoint == len(s.agents)-1 && task != nil && !task.gone && start.Add(task.now().at+agent.p.lag).Before(result.Started)
+		p.dormant = now == p.seen && s.elapsed > s.calmAt && sc.endpoint == s.view().endpoint && task != nil && !task.gone && start.Add(task.now().at+agent.p.lag).Before(result.Started)
 		p.seen = now
 	}
 	p.next = s.time().Add(max(s.spread(max(p.interval, simFirstPoll)), result.RetryAfter))

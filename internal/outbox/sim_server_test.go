@@ -27,9 +27,11 @@ var (
 
 // simServer is the API server: every version of every object, under one count of revisions as in etcd.
 type simServer struct {
-	s       *sim
-	rev     int
-	objects []*simObject
+	s   *sim
+	rev int
+	// restored is the revision of the last restore. No cache shows an earlier one.
+	restored int
+	objects  []*simObject
 }
 
 type simObject struct {
@@ -74,7 +76,7 @@ const (
 	verbRecord  simVerb = "record"
 	verbJob     simVerb = "job"
 	verbRetry   simVerb = "retry"
-	verbProtect simVerb = "protect"
+	verbPrepare simVerb = "prepare"
 	verbRelease simVerb = "release"
 	verbDelete  simVerb = "delete"
 	verbPerson  simVerb = "person"
@@ -89,6 +91,10 @@ type simWrite struct {
 	d *v1alpha1.Delegation
 	// step that the write carries out; nil for a person's.
 	step Step
+	// seen is the revision of the cache that the step was decided on.
+	seen int
+	// attempt is the one that a write of the journal is for.
+	attempt *simAttempt
 	// blind leaves the resourceVersion out, which the product never does.
 	blind bool
 	// applied is called when the write was made and its response will arrive.
@@ -104,6 +110,7 @@ func (a *simServer) apply(w *simWrite) (*v1alpha1.Delegation, error) {
 	case !w.blind && w.d.ResourceVersion != old.ResourceVersion:
 		return nil, errSimConflict
 	case w.verb == verbDelete:
+		a.s.checkUnneeded(w, old)
 		return old, a.remove(w.id)
 	}
 	next := *old

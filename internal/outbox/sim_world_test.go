@@ -28,6 +28,10 @@ type sim struct {
 	views    []simView
 	replicas []*simReplica
 	facts    []*simFacts
+	// calmAt is when the last fault is over.
+	calmAt time.Duration
+	// isStopped says that an administrator has stopped all managers.
+	isStopped bool
 	// quiet is set while checkQuiet runs: no write and no call for a finished Delegation is allowed then.
 	quiet  bool
 	broken *simViolation
@@ -36,8 +40,19 @@ type sim struct {
 	story   []string
 }
 
-// simFacts is what really happened to a Delegation, whatever its status says.
+// simFacts is what really happened to a Delegation, whatever its status says. A restore removes the attempts and retries that came
+// after the backup. Only the agents' ledger still has them.
 type simFacts struct {
+	// manifest is the spec as a person wrote it, and isDeleted says that a person has deleted the Delegation.
+	manifest  v1alpha1.DelegationSpec
+	isDeleted bool
+	// born is when the object was last created or restored. isRestored says that it has lost records since the first time.
+	born       time.Duration
+	isRestored bool
+	// backedUp is the version of the last restore, with its status; nil if there was none, or if it came from Git.
+	backedUp *v1alpha1.Delegation
+	// hasFailedLookup says that a lookup got no response, and hasMissedHistory that the call for a response's history got none.
+	hasFailedLookup, hasMissedHistory bool
 	// accepted are the copies of its message that the agent took.
 	accepted []*simCopy
 	attempts []*simAttempt
@@ -153,45 +168,15 @@ func (s *sim) run() *simViolation {
 	return s.broken
 }
 
-// tamperWithAgent plans what happens to the RemoteAgent: a time without it, another endpoint, other credentials.
-func (s *sim) tamperWithAgent() {
-	if s.chance(20) {
-		view := s.views[0]
-		view.problem = pick(s.simDice, &Problem{Reason: v1alpha1.ReasonAgentNotFound, Message: "create it with kubectl apply"}, &Problem{Reason: v1alpha1.ReasonWaitingForObjects, Message: "wait", Transient: true})
-		at := s.between(time.Millisecond, s.plan.calm)
-		s.after(at, func() { s.setView(view) })
-		s.after(at+s.between(time.Second, 10*time.Minute), func() { s.setView(simView{endpoint: len(s.agents) - 1, credentials: s.agents[len(s.agents)-1].secret}) })
-	}
-	if s.chance(5) && !s.plan.agent.deduplicates {
-		s.after(s.between(time.Second, s.plan.calm), s.moveAgent)
-	}
-	if s.chance(10) {
-		at := s.between(time.Millisecond, s.plan.calm)
-		s.after(at, func() {
-			for _, a := range s.agents {
-				a.secret++
-			}
-		})
-		s.after(at+s.between(time.Second, 30*time.Minute), func() {
-			view := s.views[len(s.views)-1]
-			view.credentials = s.agents[0].secret
-			s.setView(view)
-		})
-	}
-}
+// view returns the RemoteAgent as it is now.
+func (s *sim) view() simView { return s.views[len(s.views)-1] }
 
-// moveAgent points the RemoteAgent at another endpoint, which doesn't know the tasks.
-func (s *sim) moveAgent() {
-	old := s.agents[len(s.agents)-1]
-	s.agents = append(s.agents, &simAgent{s: s, p: old.p, n: len(s.agents), secret: old.secret})
-	view := s.views[len(s.views)-1]
-	view.endpoint = len(s.agents) - 1
-	s.setView(view)
-}
-
-// setView changes the RemoteAgent. Each replica learns of it in its own time.
-func (s *sim) setView(v simView) {
+// editView changes the RemoteAgent. Each replica learns of it in its own time.
+func (s *sim) editView(edit func(*simView)) {
+	v := s.view()
+	edit(&v)
 	s.views = append(s.views, v)
+	s.extend()
 	n := len(s.views) - 1
 	if s.telling {
 		s.tell("person", "", "changes the RemoteAgent: %s", tellView(v))
@@ -210,7 +195,7 @@ func (s *sim) setView(v simView) {
 type simPlan struct {
 	replicas int
 	agent    simAgentPlan
-	// calm is when the last fault is over, end when the schedule is.
+	// calm is how long the faults last, and end is when the schedule is over.
 	calm, end time.Duration
 	// apiErrors, callErrors, crashes, pauses, lag and queues are how many of a hundred API writes, questions, crash points,
 	// sends, watch events and calls are hit.
@@ -256,11 +241,13 @@ func (s *sim) drawAgent() simAgentPlan {
 		retention: pick(s.simDice, 2*time.Minute, 10*time.Minute, 72*time.Hour),
 		history:   !s.chance(15), stamps: !s.chance(10), namesContexts: s.chance(10),
 		takesAnything: s.chance(30), stampsResponses: s.chance(20), namesQuestions: s.chance(50), repeats: pick(s.simDice, 0, 0, 50),
-		resumes: pick(s.simDice, resumeImmediately, resumeImmediately, resumeSlowly, resumeInCall),
-		cancels: pick(s.simDice, cancelImmediately, cancelImmediately, cancelSlowly, cancelIgnored, cancelRefused),
-		listing: pick(s.simDice, listComplete, listComplete, listLagging, listLagging, listFailing, listUnsupported),
-		lookup:  pick(s.simDice, v1alpha1.LookupBestEffort, v1alpha1.LookupBestEffort, v1alpha1.LookupNone),
-		faults:  pick(s.simDice, 0, 30, 60, 90),
+		resumes:         pick(s.simDice, resumeImmediately, resumeImmediately, resumeSlowly, resumeInCall),
+		cancels:         pick(s.simDice, cancelImmediately, cancelImmediately, cancelSlowly, cancelIgnored, cancelRefused),
+		listing:         pick(s.simDice, listComplete, listComplete, listLagging, listLagging, listFailing, listUnsupported),
+		lookup:          pick(s.simDice, v1alpha1.LookupBestEffort, v1alpha1.LookupBestEffort, v1alpha1.LookupNone),
+		faults:          pick(s.simDice, 0, 30, 60, 90),
+		lookupRetention: pick(s.simDice, 10*time.Minute, 72*time.Hour, 72*time.Hour),
+		dropsMetadata:   s.chance(25), respondsWithoutHistory: s.chance(40), comparesBodies: s.chance(30),
 	}
 	if s.chance(20) {
 		p.directs = 30
@@ -304,7 +291,7 @@ func (s *sim) extend() {
 }
 
 // faulty reports whether one of percent faults hits now.
-func (s *sim) faulty(percent int) bool { return s.elapsed < s.plan.calm && s.chance(percent) }
+func (s *sim) faulty(percent int) bool { return s.elapsed < s.calmAt && s.chance(percent) }
 
 func (s *sim) apiLatency() time.Duration { return s.between(time.Millisecond, 8*time.Millisecond) }
 
@@ -459,6 +446,9 @@ func tellStep(step Step) string {
 		return fmt.Sprintf("%s %s%s", a.Operation, a.TaskID, a.Query.MessageID)
 	case Update:
 		text := "Update " + tellStatus(&v1alpha1.Delegation{Status: a.Status})
+		if a.Journal != nil {
+			text += ", writes the journal"
+		}
 		if a.WritesOutcome {
 			text += ", writes the outcome"
 		}
@@ -538,6 +528,9 @@ func tellExchange(ex Exchange) string {
 
 func tellView(v simView) string {
 	text := fmt.Sprintf("endpoint-%d secret-%d", v.endpoint, v.credentials)
+	if v.promisesNothing {
+		text += " without promises"
+	}
 	if v.problem != nil {
 		text += " " + string(v.problem.Reason)
 	}
@@ -546,6 +539,7 @@ func tellView(v simView) string {
 
 func tellSpec(s *v1alpha1.DelegationSpec) string {
 	text := fmt.Sprintf("messageId=%q contextId=%q deadline=%s deletion=%s onUnknown=%s", s.MessageID, s.ContextID, s.DeliveryDeadline.Duration, s.DeletionPolicy, s.OnUnknown)
+	text += fmt.Sprintf(" text=%q parts=%d", *s.Message.Parts[0].Text, len(s.Message.Parts))
 	if s.Continues != nil {
 		text += fmt.Sprintf(" continues=%s/%d/%.13s", s.Continues.Name, s.Continues.Question, s.Continues.Digest)
 	}

@@ -227,7 +227,7 @@ func claimsNothing(s State) Step {
 	if !ok {
 		return step
 	}
-	s.Related.Job = applyUpdate(claim.Job, claim.Update)
+	s.Related.Job = copyWithUpdate(claim.Job, claim.Update)
 	return Next(s)
 }
 
