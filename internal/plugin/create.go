@@ -22,7 +22,6 @@ import (
 	"github.com/tidwall/gjson"
 	apiextensionsv1 "k8s.io/apiextensions-apiserver/pkg/apis/apiextensions/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	utiljson "k8s.io/apimachinery/pkg/util/json"
 	utilruntime "k8s.io/apimachinery/pkg/util/runtime"
 	"k8s.io/client-go/tools/cache"
@@ -237,7 +236,7 @@ func (d *draft) findDifference(wanted, existing *v1alpha1.Delegation) string {
 	switch a, b := &wanted.Spec, &existing.Spec; {
 	case d.Spec.MessageID != "" && a.MessageID != b.MessageID:
 		return "messageId"
-	case schedule.IsRun(existing) && metav1.GetControllerOf(existing).Name == d.schedule:
+	case d.schedule != "" && schedule.FindScheduleName(existing) == d.schedule:
 		return "" // the message may contain the time of the first command
 	case wanted.AgentKey() != existing.AgentKey():
 		return "agentRef"

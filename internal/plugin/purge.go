@@ -120,7 +120,7 @@ func describeOpenWork(d *v1alpha1.Delegation) string {
 		work = append(work, fmt.Sprintf("message %s may have a task at agent %s", outbox.SentMessageID(d), d.AgentKey()))
 	}
 	for _, task := range d.Status.Delivery.Duplicates {
-		if !task.Canceled {
+		if task.Cancellation != v1alpha1.CancellationAccepted && !task.State.Terminal() {
 			work = append(work, fmt.Sprintf("duplicate task %s stays at agent %s", task.TaskID, d.AgentKey()))
 		}
 	}

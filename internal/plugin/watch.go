@@ -234,9 +234,9 @@ func (w *watcher) printSummary(list []*v1alpha1.Delegation) {
 		_, _ = fmt.Fprint(w.ErrOut, screen.Summary(list, w.allNamespaces))
 	}
 	for _, d := range list {
-		if state.HasEarlierTask(d) {
-			w.note("warning: %s sent nothing: this is the task that the agent already had for messageId %s. "+
-				"A changed message needs a new messageId", d.Name, d.Status.Delivery.MessageID)
+		if state.HasUncomparedTask(d) {
+			w.note("warning: %s has the task that the agent already had for messageId %s, and the messages can't be "+
+				"compared. A changed message needs a new messageId", d.Name, d.Status.Delivery.MessageID)
 		}
 		next := state.SuggestCommand(w.prompt, d)
 		switch {

@@ -165,7 +165,7 @@ func (q *Question) Check(number int32, digest string) error {
 	switch {
 	case outbox.IsOver(d):
 		return fmt.Errorf("%s is %s, and %w", d.Name, phase, ErrEnded)
-	case d.Spec.Cancel:
+	case d.Spec.Cancel, d.DeletionTimestamp != nil:
 		return fmt.Errorf("%s is being canceled, and %w", d.Name, ErrEnded)
 	case q.Number == 0:
 		return fmt.Errorf("%s is %s, and %w", d.Name, phase, ErrNotAsked)

@@ -151,3 +151,22 @@ func TestTerminalTexts(t *testing.T) {
 		t.Errorf("%q", got)
 	}
 }
+
+func TestDuplicateTasksAreShownWithTheirState(t *testing.T) {
+	const accepted, refused = v1alpha1.CancellationAccepted, v1alpha1.CancellationRefused
+	for want, task := range map[string]v1alpha1.DuplicateTask{
+		"isn't canceled yet":   {},
+		"is being canceled":    {Cancellation: accepted, State: v1alpha1.TaskStateWorking},
+		"was canceled":         {Cancellation: accepted, State: v1alpha1.TaskStateCanceled},
+		"couldn't be canceled": {Cancellation: refused},
+		"has completed":        {Cancellation: refused, State: v1alpha1.TaskStateCompleted},
+		"has ended in state":   {Cancellation: refused, State: v1alpha1.TaskStateFailed},
+	} {
+		d := &v1alpha1.Delegation{}
+		task.TaskID = "t-2"
+		d.Status.Delivery.Duplicates = []v1alpha1.DuplicateTask{task}
+		if got := ListTaskWarnings(d); len(got) != 1 || !strings.HasPrefix(got[0], "duplicate task t-2 "+want) {
+			t.Errorf("%+v is shown as %q, want %q", task, got, want)
+		}
+	}
+}

@@ -187,13 +187,35 @@ func describeDelivery(d *v1alpha1.Delegation) string {
 	if d.Status.RecoveredBy != "" {
 		facts = append(facts, "recovered by "+string(d.Status.RecoveredBy))
 	}
-	if state.HasEarlierTask(d) {
-		facts = append(facts, "from an earlier Delegation with this messageId; the messages weren't compared")
+	return strings.Join(append(facts, ListTaskWarnings(d)...), ", ")
+}
+
+// ListTaskWarnings says if the task may be that of another message, and what has become of each duplicate task.
+func ListTaskWarnings(d *v1alpha1.Delegation) []string {
+	var warnings []string
+	if state.HasUncomparedTask(d) {
+		warnings = append(warnings, "the task is from an earlier Delegation, and the messages can't be compared")
 	}
-	for _, dup := range d.Status.Delivery.Duplicates {
-		facts = append(facts, "the agent made a second task of it: "+dup.TaskID)
+	for _, task := range d.Status.Delivery.Duplicates {
+		warnings = append(warnings, "duplicate task "+task.TaskID+" "+describeDuplicate(task))
 	}
-	return strings.Join(facts, ", ")
+	return warnings
+}
+
+func describeDuplicate(task v1alpha1.DuplicateTask) string {
+	switch {
+	case task.State == v1alpha1.TaskStateCompleted:
+		return "has completed, so the work may have been done twice"
+	case task.State == v1alpha1.TaskStateCanceled:
+		return "was canceled"
+	case task.State.Terminal():
+		return "has ended in state " + string(task.State)
+	case task.Cancellation == v1alpha1.CancellationAccepted:
+		return "is being canceled"
+	case task.Cancellation == v1alpha1.CancellationRefused:
+		return "couldn't be canceled"
+	}
+	return "isn't canceled yet"
 }
 
 func describeQuestion(d *v1alpha1.Delegation) string {

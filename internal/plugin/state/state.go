@@ -8,6 +8,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -127,10 +128,10 @@ func findClass(d *v1alpha1.Delegation) v1alpha1.Class {
 	return d.Status.Reason().Class()
 }
 
-// HasEarlierTask reports whether the agent had the messageId before this Delegation sent anything. The operator can't
-// compare the two messages then.
-func HasEarlierTask(d *v1alpha1.Delegation) bool {
-	return d.Status.RecoveredBy == v1alpha1.RecoveredByLookup && d.Status.Attempts == 0
+// HasUncomparedTask reports whether the task is from an earlier Delegation, and may have been made of another message.
+func HasUncomparedTask(d *v1alpha1.Delegation) bool {
+	delivered := meta.FindStatusCondition(d.Status.Conditions, v1alpha1.ConditionDelivered)
+	return delivered != nil && delivered.Message == outbox.UncomparedTask
 }
 
 // IsAsking reports whether the task waits for input or credentials.
@@ -167,6 +168,9 @@ func IsReplyTo(d, job *v1alpha1.Delegation) bool {
 	to, q, task := d.Spec.Continues, job.Status.LatestQuestion(), job.Status.TaskID
 	if to == nil || q == nil || to.Name != job.Name || HasEndedUnaccepted(d) || (q.Repeated && to.Digest == "") {
 		return false
+	}
+	if q.NumberUncertain && (to.Digest == "" || !strings.HasPrefix(q.Digest, to.Digest)) {
+		return false // a reply to an earlier question may have the same number
 	}
 	return cmp.Or(to.Question, d.Status.Delivery.RepliesTo.Number, q.Number) == q.Number &&
 		cmp.Or(d.Status.TaskID, d.Status.Delivery.RepliesTo.TaskID, task) == task

@@ -9,6 +9,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/outbox"
 )
 
 func TestExitCodeAndSuggestedCommand(t *testing.T) {
@@ -157,6 +158,31 @@ func TestWorstExitCode(t *testing.T) {
 	} {
 		if got := Worst(c.codes...); got != c.want {
 			t.Errorf("of %v the worst is %d, want %d", c.codes, got, c.want)
+		}
+	}
+}
+
+func TestOnlyAnUncomparedTaskGetsAWarning(t *testing.T) {
+	for message, want := range map[string]bool{outbox.UncomparedTask: true, "the agent already had the same message": false} {
+		d := &v1alpha1.Delegation{Status: v1alpha1.DelegationStatus{
+			RecoveredBy: v1alpha1.RecoveredByLookup,
+			Conditions:  []metav1.Condition{{Type: v1alpha1.ConditionDelivered, Message: message}},
+		}}
+		if got := HasUncomparedTask(d); got != want {
+			t.Errorf("%q: %t, want %t", message, got, want)
+		}
+	}
+}
+
+// After a rebuild, the reply to an earlier question must not keep a person from replying to the open one.
+func TestOnlyTheDigestIdentifiesAQuestionWithAnUncertainNumber(t *testing.T) {
+	job := &v1alpha1.Delegation{ObjectMeta: metav1.ObjectMeta{Name: "job"}}
+	job.Status.Questions = []v1alpha1.Question{{Number: 1, Digest: "sha256:open", NumberUncertain: true}}
+	for digest, want := range map[string]bool{"": false, "sha256:earlier": false, "sha256:open": true} {
+		reply := &v1alpha1.Delegation{}
+		reply.Spec.Continues = &v1alpha1.QuestionReference{Name: "job", Question: 1, Digest: digest}
+		if got := IsReplyTo(reply, job); got != want {
+			t.Errorf("with the digest %q: %t, want %t", digest, got, want)
 		}
 	}
 }

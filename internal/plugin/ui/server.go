@@ -128,6 +128,7 @@ func (s *server) routes() http.Handler {
 		"age":             func(t metav1.Time) string { return duration.ShortHumanDuration(max(0, time.Since(t.Time))) },
 		"size":            screen.Size,
 		"retryRecord":     screen.DescribeRetryRecord,
+		"taskWarnings":    screen.ListTaskWarnings,
 		"title":           findTitle,
 		"needsCorrection": state.NeedsCorrection,
 		"latest":          describeLatest,
