@@ -58,6 +58,9 @@ func listEvents(d *v1alpha1.Delegation) []event {
 		if q.Repeated { // if the agent was only slow, its next question takes this number
 			e.key += "-repeated"
 		}
+		if q.NumberUncertain { // a question before a restore may have had this number
+			e.key += fmt.Sprintf("-at-%d", q.Time.Unix())
+		}
 		if open != nil && open.Number == q.Number {
 			e.title, e.isWaiting = "agent "+agent+" waits for a reply", true
 		}
