@@ -62,7 +62,7 @@ func done() *v1alpha1.Delegation {
 			Results:   v1alpha1.Results{Artifacts: []v1alpha1.ArtifactStatus{{Name: "report", Text: "balanced"}}},
 			Delivery: v1alpha1.DeliveryStatus{
 				MessageID: "books/uid-1", State: v1alpha1.DeliveryAccepted, FirstAttemptTime: &at, LastAttemptTime: &at,
-				Duplicates: []v1alpha1.DuplicateTask{{TaskID: "t-2", Canceled: true}},
+				Duplicates: []v1alpha1.DuplicateTask{{TaskID: "t-2", Cancellation: v1alpha1.CancellationAccepted}},
 			},
 			Conditions: []metav1.Condition{
 				{Type: v1alpha1.ConditionDelivered, Status: metav1.ConditionTrue, Reason: "Accepted", Message: "the message is with task t-1", LastTransitionTime: at},
@@ -104,9 +104,11 @@ var finishedVariants = map[string]func(*v1alpha1.Delegation){
 		d.Status.Delivery = v1alpha1.DeliveryStatus{}
 		d.Status.Conditions[1].Status, d.Status.Conditions[1].Reason = metav1.ConditionFalse, string(v1alpha1.ReasonMessageIDInUse)
 	},
-	"journalled without an outcome": func(d *v1alpha1.Delegation) {
+	"ended without an attempt": func(d *v1alpha1.Delegation) {
+		d.Annotations[v1alpha1.AttemptAnnotation] = `{"end":{"phase":"Undelivered","reason":"Undelivered","time":"2026-09-30T12:01:00Z"}}`
 		d.Status.TaskID, d.Status.Attempts, d.Status.Phase = "", 0, v1alpha1.PhaseUndelivered
 	},
+	"a restored run":      func(d *v1alpha1.Delegation) { d.OwnerReferences, d.Labels[v1alpha1.ScheduleLabel] = nil, "monthly" },
 	"failed":              fail,
 	"failed and canceled": func(d *v1alpha1.Delegation) { fail(d); d.Spec.Cancel = true },
 	"with a refused request for a retry": func(d *v1alpha1.Delegation) {
@@ -187,7 +189,7 @@ func TestStrippedCopiesLeadToTheSameDecisions(t *testing.T) {
 			if diff := cmp.Diff(copied, strip(t, copied)); diff != "" {
 				t.Errorf("stripped again it is another: %s", diff)
 			}
-			if copied.ManagedFields != nil || copied.Labels != nil || copied.Spec.Message.Parts != nil || copied.Status.Artifacts != nil || len(copied.Status.Conditions) > 1 {
+			if copied.ManagedFields != nil || copied.Labels["app"] != "" || copied.Spec.Message.Parts != nil || copied.Status.Artifacts != nil || len(copied.Status.Conditions) > 1 {
 				t.Errorf("the copy has fields that nothing reads: %+v", copied)
 			}
 			wantSameFromList(t, d)
@@ -198,7 +200,7 @@ func TestStrippedCopiesLeadToTheSameDecisions(t *testing.T) {
 // readByOthers returns what decisions about other objects read of a finished Delegation.
 func readByOthers(d *v1alpha1.Delegation) []any {
 	s := &d.Status
-	wasSent := d.Annotations[v1alpha1.AttemptAnnotation] != "" || s.TaskID != "" || s.Attempts > 0
+	wasSent := outbox.HasBegun(d) || s.TaskID != "" || s.Attempts > 0
 	out := []any{
 		wasSent, outbox.IsWaiting(d), d.AgentKey(), d.UsesForeignAgent(), d.Spec.MessageID, d.Spec.ContextID, d.CreationTimestamp, d.UID, d.Name, d.Namespace,
 		d.ResourceVersion, d.Finalizers, d.OwnerReferences, s.Phase, s.TaskID, s.ContextID, s.State, s.RetryHistory, s.Delivery.Duplicates,
@@ -221,7 +223,7 @@ func TestUnfinishedDelegationsAreCachedWhole(t *testing.T) {
 		hasManagers bool
 	}{
 		"the task is in progress":    {change: func(d *v1alpha1.Delegation) { d.Status.Phase = v1alpha1.PhaseWorking }},
-		"a duplicate isn't canceled": {change: func(d *v1alpha1.Delegation) { d.Status.Delivery.Duplicates[0].Canceled = false }},
+		"a duplicate isn't canceled": {change: func(d *v1alpha1.Delegation) { d.Status.Delivery.Duplicates[0].Cancellation = "" }},
 		"the outcome is unknown":     {change: func(d *v1alpha1.Delegation) { d.Status.Phase, d.Status.Conditions = v1alpha1.PhaseUnknown, nil }},
 		"a retry is requested": {change: func(d *v1alpha1.Delegation) {
 			fail(d)
@@ -326,7 +328,7 @@ func TestWritesToFinishedDelegationsEraseNothing(t *testing.T) {
 			c.remember(client.ObjectKeyFromObject(d), d.UID).calls.Add(key, &outbox.Result{Attempt: outbox.Attempt{Number: 1}, Exchange: late}, time.Now())
 			c.pass(d)
 		}, func(want *v1alpha1.Delegation) {
-			want.Status.Delivery.Duplicates = append(want.Status.Delivery.Duplicates, v1alpha1.DuplicateTask{TaskID: "task-1", Canceled: true})
+			want.Status.Delivery.Duplicates = append(want.Status.Delivery.Duplicates, v1alpha1.DuplicateTask{TaskID: "task-1", Cancellation: v1alpha1.CancellationAccepted})
 		}},
 		{"when nothing is to be written", func(d *v1alpha1.Delegation) { c.pass(d) }, func(*v1alpha1.Delegation) {}},
 	} {

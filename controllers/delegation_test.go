@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -460,7 +461,7 @@ func TestPassesAtTheStart(t *testing.T) {
 	states := map[string]func(*v1alpha1.Delegation){
 		"finished":                     func(*v1alpha1.Delegation) {},
 		"finished-with-a-time-to-live": func(d *v1alpha1.Delegation) { d.Spec.TTLSecondsAfterFinished = new(int32(1e9)) },
-		"finished-with-a-duplicate":    func(d *v1alpha1.Delegation) { d.Status.Delivery.Duplicates[0].Canceled = false },
+		"finished-with-a-duplicate":    func(d *v1alpha1.Delegation) { d.Status.Delivery.Duplicates[0].Cancellation = "" },
 		"finished-and-edited-later":    func(d *v1alpha1.Delegation) { d.Status.ObservedGeneration = 0 },
 		"in-progress":                  func(d *v1alpha1.Delegation) { d.Status.Phase = v1alpha1.PhaseWorking },
 	}
@@ -493,5 +494,76 @@ func TestPassesAtTheStart(t *testing.T) {
 	eventually(t, func() bool { return c.read(later).Status.Phase == v1alpha1.PhasePending })
 	if hasPass("finished") {
 		t.Error("a finished Delegation caused a pass")
+	}
+}
+
+func TestTimeToLiveWaitsForDependents(t *testing.T) {
+	c := newCluster(t)
+	complete := func(d *v1alpha1.Delegation) {
+		d.Status = v1alpha1.DelegationStatus{
+			ObservedGeneration: d.Generation, Phase: v1alpha1.PhaseCompleted, TaskID: "task-1", State: v1alpha1.TaskStateCompleted,
+			CompletionTime: &metav1.Time{Time: time.Now().Add(-time.Hour)},
+		}
+		c.writeStatusOf(d)
+	}
+	for name, depend := range map[string]func(*v1alpha1.DelegationSpec){
+		"refines": func(s *v1alpha1.DelegationSpec) { s.Refines = []v1alpha1.DelegationReference{{Name: "source"}} },
+		"artifactRef": func(s *v1alpha1.DelegationSpec) {
+			ref := &v1alpha1.ArtifactReference{Delegation: "source", Name: "report"}
+			s.Message.Parts = []v1alpha1.Part{{ValueFrom: &v1alpha1.ValueSource{ArtifactRef: ref}}}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			ns := c.newNamespace()
+			source, dependent := newDelegation(ns, ""), newDelegation(ns, "")
+			source.Name, source.Spec.TTLSecondsAfterFinished = "source", new(int32(60))
+			depend(&dependent.Spec)
+			c.create(source, dependent)
+			complete(source)
+			isKept := func() bool {
+				c.pass(source)
+				found, err := findDelegation(t.Context(), c.admin, ns, source.Name)
+				c.must(err)
+				return found != nil
+			}
+			if !isKept() {
+				t.Fatal("the source was deleted while a Delegation needs it")
+			}
+			if !slices.Contains(c.mapConversation(t.Context(), dependent), ctrl.Request{NamespacedName: client.ObjectKeyFromObject(source)}) {
+				t.Error("the end of the dependent starts no pass over the source")
+			}
+			complete(dependent)
+			eventually(t, func() bool { return !isKept() })
+		})
+	}
+}
+
+// The cache may not show yet that the job was canceled or deleted.
+func TestReplyReadsItsJobFromTheAPIServerBeforeItsAttempt(t *testing.T) {
+	c := newCluster(t)
+	send := outbox.Call{Operation: outbox.SendMessage}
+	job := newDelegation(c.newNamespace(), "")
+	c.create(job)
+	p := &pass{manager: t.Context(), hasTurn: true}
+	p.related.Job = job.DeepCopy()
+	if hasChanged, err := c.refreshJob(t.Context(), p, send); hasChanged || err != nil {
+		t.Fatalf("an unchanged job holds the reply back: %t, %v", hasChanged, err)
+	}
+	c.beforeWrite = func() error {
+		t.Fatal("the attempt is written to the journal")
+		return nil
+	}
+	attempt := func() {
+		p.loaded = time.Now()
+		c.must(c.call(t.Context(), p, send))
+	}
+	job.Spec.Cancel = true
+	c.must(c.admin.Update(t.Context(), job))
+	if attempt(); !p.related.Job.Spec.Cancel {
+		t.Error("the next decision doesn't see the cancel")
+	}
+	c.must(c.admin.Delete(t.Context(), job))
+	if attempt(); p.related.Job != nil {
+		t.Error("the next decision doesn't see the deletion")
 	}
 }

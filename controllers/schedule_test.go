@@ -5,6 +5,7 @@ package controllers
 
 import (
 	"context"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -301,4 +302,58 @@ func TestSchedulesAcrossClockChanges(t *testing.T) {
 			}
 		})
 	}
+}
+
+// restoreRun creates the run of a time as a restore does: with its label, and without an owner.
+func (w *scheduling) restoreRun(at time.Time) *v1alpha1.Delegation {
+	w.Helper()
+	d := newDelegation(w.s.Namespace, "")
+	d.Name, d.Labels = schedule.RunName(w.s, at), map[string]string{v1alpha1.ScheduleLabel: w.s.Name}
+	w.create(d)
+	eventually(w.T, func() bool {
+		runs, err := listCached(w.Context(), w.Client, d.Namespace, bySchedule, w.s.Name)
+		return err == nil && slices.ContainsFunc(runs, func(run *v1alpha1.Delegation) bool { return run.UID == d.UID })
+	})
+	return d
+}
+
+func TestRestoredRunCountsForItsSchedule(t *testing.T) {
+	w := newScheduling(newCluster(t), func(spec *v1alpha1.DelegationScheduleSpec) { spec.ConcurrencyPolicy = v1alpha1.ConcurrencyForbid })
+	run := w.restoreRun(w.due.Add(-2 * time.Hour))
+	w.passUntil(func() bool { return len(w.s.Status.Active) > 0 })
+	if run = w.read(run); !metav1.IsControlledBy(run, w.s) || len(w.runs()) != 1 {
+		t.Fatalf("the run has the owners %+v, and there are %d runs; want the schedule and 1", run.OwnerReferences, len(w.runs()))
+	}
+	w.setPhase(run, v1alpha1.PhaseCompleted)
+	w.passUntil(w.hasRun(w.due))
+}
+
+// The garbage collector would delete a run that got a deleted schedule as its owner.
+func TestDeletedScheduleInTheCacheAdoptsNoRun(t *testing.T) {
+	w := newScheduling(newCluster(t), nil)
+	run := w.restoreRun(w.due.Add(-2 * time.Hour))
+	w.must(w.admin.Delete(t.Context(), w.s.DeepCopy()))
+	w.must(w.admin.Create(t.Context(), &v1alpha1.DelegationSchedule{
+		ObjectMeta: metav1.ObjectMeta{Namespace: w.s.Namespace, Name: w.s.Name}, Spec: w.s.Spec,
+	}))
+	_, err := w.r.loadInput(t.Context(), w.s)
+	if owners := w.read(run).OwnerReferences; err != nil || owners != nil {
+		t.Errorf("the run has the owners %+v, error %v; want none", owners, err)
+	}
+}
+
+func TestRunIsNeededWhileADelegationRefinesIt(t *testing.T) {
+	w := newScheduling(newCluster(t), nil)
+	run, dependent := w.restoreRun(w.due.Add(-2*time.Hour)), newDelegation(w.s.Namespace, "")
+	isNeeded := func(want bool) func() bool {
+		return func() bool {
+			in, err := w.r.loadInput(t.Context(), w.s)
+			return err == nil && len(in.Runs) == 1 && in.Needed[run.UID] == want
+		}
+	}
+	dependent.Spec.Refines = []v1alpha1.DelegationReference{{Name: run.Name}}
+	w.create(dependent)
+	eventually(t, isNeeded(true))
+	w.setPhase(dependent, v1alpha1.PhaseCompleted)
+	eventually(t, isNeeded(false))
 }

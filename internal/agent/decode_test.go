@@ -18,6 +18,7 @@ import (
 	"github.com/tidwall/gjson"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/message"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
 )
 
@@ -392,4 +393,22 @@ func FuzzDecode(f *testing.F) {
 			}
 		}
 	})
+}
+
+func TestDecodeUserMessages(t *testing.T) {
+	task := decodeTask(readObject(gjson.Parse(fmt.Sprintf(`{"id": "t-1", "status": {"state": "working"}, "history": [
+		{"messageId": "m-0", "role": "user", "taskId": "t-0"},
+		{"messageId": "m-1", "role": "ROLE_USER", "parts": [{"text": "pay "}, {"data": {}}, {"text": "100"}],
+		 "metadata": {%q: "anna", %q: "sha256:a", %q: "sha256:b"}},
+		{"messageId": "q-1", "role": "ROLE_AGENT", "parts": [{"text": "Sure?"}]},
+		{"messageId": "m-1", "role": "ROLE_USER"},
+		{"role": "user", "parts": [{"text": "without an id"}]},
+		{"messageId": "m\u0007", "role": "user"},
+		{"message_id": "m-2", "task_id": "t-1", "role": 1, "metadata": "none"}
+	]}`, v1alpha1.AuthorMetadataKey, v1alpha1.MessageDigestMetadataKey, v1alpha1.InputsDigestMetadataKey))))
+	content := outbox.Content{Message: "sha256:a", Inputs: "sha256:b", Text: message.DigestText([]string{"pay 100"})}
+	want := []outbox.UserMessage{{ID: "m-1", Author: "anna", Content: content}, {ID: "m-2"}}
+	if diff := cmp.Diff(want, task.UserMessages); diff != "" {
+		t.Errorf("-want +got:\n%s", diff)
+	}
 }

@@ -26,7 +26,7 @@ func TestEncodingsNeverChange(t *testing.T) {
 		{"valueFrom": {"configMapKeyRef": {"name": "books", "key": "b.csv"}}}]}}`), &d.Spec); err != nil {
 		t.Fatal(err)
 	}
-	source := func(v1alpha1.ValueSource) ([]byte, error) { return []byte("c,d"), nil }
+	source := func(v1alpha1.ValueSource) (message.Value, error) { return message.Value{Content: []byte("c,d")}, nil }
 	to := outbox.Envelope{MessageID: "m-1", ContextID: "c-1", TaskID: "t-2", References: []string{"t-1"}}
 	for to.Encoding = 1; to.Encoding <= outbox.LatestEncoding; to.Encoding++ {
 		m, err := message.Build(d, to, source)

@@ -49,15 +49,15 @@ func named(p v1alpha1.Part, mediaType, filename string) v1alpha1.Part {
 // contents is a source of these values by key.
 type contents map[string]string
 
-func (c contents) read(v v1alpha1.ValueSource) ([]byte, error) {
+func (c contents) read(v v1alpha1.ValueSource) (Value, error) {
 	ref := v.ConfigMapKeyRef
 	if ref == nil {
 		ref = v.SecretKeyRef
 	}
 	if value, ok := c[ref.Key]; ok {
-		return []byte(value), nil
+		return Value{Content: []byte(value)}, nil
 	}
-	return nil, errSource
+	return Value{}, errSource
 }
 
 // built fails the test where the message can't be built.
@@ -65,6 +65,19 @@ func built(t *testing.T, d *v1alpha1.Delegation, c contents) *Message {
 	t.Helper()
 	m, err := Build(d, outbox.Envelope{MessageID: "m-71", ContextID: "c-recon-09"}, c.read)
 	if err != nil {
+		t.Fatal(err)
+	}
+	return m
+}
+
+// builtWithoutDigests leaves out the digests in the metadata, which TestContentDigestsNeverChange pins.
+func builtWithoutDigests(t *testing.T, d *v1alpha1.Delegation, c contents) *Message {
+	t.Helper()
+	m := built(t, d, c)
+	delete(m.Request.Message.Metadata, v1alpha1.MessageDigestMetadataKey)
+	delete(m.Request.Message.Metadata, v1alpha1.InputsDigestMetadataKey)
+	var err error
+	if m.Digest, err = digestBody(m.Request); err != nil {
 		t.Fatal(err)
 	}
 	return m
@@ -106,7 +119,7 @@ func TestWireForm(t *testing.T) {
 	    ]
 	  }
 	}`
-	sent, err := json.Marshal(built(t, ledger(), ledgerContents).Request)
+	sent, err := json.Marshal(builtWithoutDigests(t, ledger(), ledgerContents).Request)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -128,7 +141,7 @@ func parsed(t *testing.T, text []byte) any {
 }
 
 func TestMinimalWireForm(t *testing.T) {
-	sent, err := json.Marshal(built(t, delegation(text("")), nil).Request.Message)
+	sent, err := json.Marshal(builtWithoutDigests(t, delegation(text("")), nil).Request.Message)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -295,9 +308,9 @@ func TestBuildDoesNotModifyItsInput(t *testing.T) {
 func TestBuildPassesValueFromToTheSource(t *testing.T) {
 	var asked []v1alpha1.ValueSource
 	part := fromConfigMap("ledger", "september.csv")
-	_, err := Build(delegation(text("a"), part), outbox.Envelope{MessageID: "m-71", ContextID: "c-recon-09"}, func(v v1alpha1.ValueSource) ([]byte, error) {
+	_, err := Build(delegation(text("a"), part), outbox.Envelope{MessageID: "m-71", ContextID: "c-recon-09"}, func(v v1alpha1.ValueSource) (Value, error) {
 		asked = append(asked, v)
-		return nil, nil
+		return Value{}, nil
 	})
 	if want := []v1alpha1.ValueSource{*part.ValueFrom}; err != nil || !reflect.DeepEqual(asked, want) {
 		t.Errorf("asked for %+v with error %v, want %+v", asked, err, want)

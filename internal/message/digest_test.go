@@ -79,7 +79,7 @@ func TestGoldenDigests(t *testing.T) {
 			if want := "sha256:" + hex.EncodeToString(sum[:]); want != c.digest {
 				t.Errorf("%s is the digest of the canonical form, and not %s", want, c.digest)
 			}
-			if got := built(t, c.d, ledgerContents).Digest; got != c.digest {
+			if got := builtWithoutDigests(t, c.d, ledgerContents).Digest; got != c.digest {
 				t.Errorf("the digest is %s, want %s", got, c.digest)
 			}
 		})
@@ -92,7 +92,7 @@ func TestGoldenDigestWithTasks(t *testing.T) {
 		canonical = `{"parts":[{"text":"a"}],"taskId":"t-5a","contextId":"c-recon-09","referenceTaskIds":["t-1","t-2"]}`
 		want      = "sha256:f8cafe60d6c84cd661a8e63d2adf183f6942b99c141ab624e51c79ccf09ff398"
 	)
-	req := built(t, delegation(text("a")), nil).Request
+	req := builtWithoutDigests(t, delegation(text("a")), nil).Request
 	req.Message.TaskID, req.Message.ReferenceTasks = "t-5a", []a2a.TaskID{"t-1", "t-2"}
 	got, err := digestBody(req)
 	sum := sha256.Sum256([]byte(canonical))
@@ -130,7 +130,7 @@ func TestEquivalentManifestsHaveOneDigest(t *testing.T) {
 	c := contents{"text": "a,b", "bytes": "\xff"}
 	for _, row := range cases {
 		t.Run(row.name, func(t *testing.T) {
-			if a, b := built(t, row.a, c).Digest, built(t, row.b, c).Digest; a != b {
+			if a, b := builtWithoutDigests(t, row.a, c).Digest, builtWithoutDigests(t, row.b, c).Digest; a != b {
 				t.Errorf("%s and %s differ", a, b)
 			}
 		})

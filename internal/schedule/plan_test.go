@@ -243,3 +243,47 @@ func TestDecideOnARefusedRun(t *testing.T) {
 		t.Errorf("%+v", p.Status.Conditions)
 	}
 }
+
+func TestEditOfTheTimesCountsFromTheEdit(t *testing.T) {
+	const ran, edited = "2026-03-03T06:00Z", "2026-03-03T12:00Z"
+	for _, c := range []struct{ name, schedule, zone, next string }{
+		{"a time that has passed today is tomorrow", "0 9 * * *", "", "2026-03-04T09:00Z"},
+		{"another zone does the same", "0 6 * * *", "America/New_York", "2026-03-04T11:00Z"},
+		{"a time that is still to come is today", "0 13 * * *", "", "2026-03-03T13:00Z"},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			b := hourly(t).cron("0 6 * * *", "").last(ran)
+			b.s.Status = b.decide("2026-03-03T07:00Z").Status
+			b.cron(c.schedule, c.zone)
+			for _, now := range []string{edited, "2026-03-03T12:30Z"} {
+				p := b.decide(now)
+				want{last: ran, next: c.next, reason: v1alpha1.ReasonScheduled}.require(t, b, p)
+				b.s.Status = p.Status
+			}
+			if p := b.decide(c.next); p.Create == nil || short(p.Status.LastEditTime) != edited {
+				t.Errorf("the next run is %v, and the edit was at %s", p.Create, short(p.Status.LastEditTime))
+			}
+		})
+	}
+}
+
+func TestOtherEditsSkipNoRun(t *testing.T) {
+	b := hourly(t)
+	b.s.Status = b.decide("2026-03-02T06:45Z").Status
+	b.s.Generation++
+	if p := b.cron("0 * * * *", "UTC").policy(forbid).decide("2026-03-02T07:10Z"); p.Create == nil {
+		t.Errorf("the run that was due is skipped: %+v", p.Status)
+	}
+}
+
+func TestRunDatedAfterItsCreationIsNotTheLastRun(t *testing.T) {
+	const h7, h8 = "2026-03-02T07:00Z", "2026-03-02T08:00Z"
+	b := hourly(t)
+	future := b.run("2036-03-02T07:00Z", v1alpha1.PhaseWorking)
+	future.CreationTimestamp = metav1.NewTime(at(t, "2026-03-02T06:40Z"))
+	want{create: h7, next: h8, reason: v1alpha1.ReasonScheduled}.require(t, b, b.decide(h7, future))
+
+	early := b.run(h7, v1alpha1.PhaseWorking) // the manager's clock was a little ahead of the API server's
+	early.CreationTimestamp = metav1.NewTime(at(t, "2026-03-02T06:56Z"))
+	want{last: h7, next: h8, reason: v1alpha1.ReasonScheduled}.require(t, b, b.decide(h7, early))
+}

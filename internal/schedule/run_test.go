@@ -9,6 +9,7 @@ import (
 
 	apiextensionsv1 "k8s.io/apiextensions-apiserver/pkg/apis/apiextensions/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
@@ -204,5 +205,45 @@ func TestRunIsActiveUntilItsRetriesHaveEnded(t *testing.T) {
 	requested.Spec.Cancel = true
 	if p := b.decide("2026-03-02T09:00Z", requested); p.Create == nil || len(p.Delete) != 1 {
 		t.Errorf("after the requested retry was canceled: %+v", p)
+	}
+}
+
+func TestHistoryLimitSparesANeededRun(t *testing.T) {
+	b := hourly(t).history(0, 0).last("2026-03-02T07:00Z")
+	needed, other := b.run("2026-03-02T05:00Z", v1alpha1.PhaseCompleted), b.run("2026-03-02T06:00Z", v1alpha1.PhaseCompleted)
+	p := Decide(Input{
+		Now: at(t, "2026-03-02T07:30Z"), Schedule: b.s, Needed: map[types.UID]bool{needed.UID: true},
+		Runs: []*v1alpha1.Delegation{needed, other, b.run("2026-03-02T07:00Z", v1alpha1.PhaseCompleted)},
+	})
+	if len(p.Delete) != 1 || p.Delete[0] != other {
+		t.Errorf("deletes %s, want only %s", names(p.Delete), other.Name)
+	}
+}
+
+func TestScheduleAdoptsOnlyItsOwnerlessRuns(t *testing.T) {
+	now := metav1.NewTime(at(t, "2026-03-02T07:30Z"))
+	type run = *v1alpha1.Delegation
+	for _, c := range []struct {
+		name   string
+		change func(*builder, run)
+		want   bool
+	}{
+		{"a restored run", func(*builder, run) {}, true},
+		{"a run of another schedule", func(_ *builder, d run) { d.Labels[v1alpha1.ScheduleLabel] = "other" }, false},
+		{"a Delegation without the label", func(_ *builder, d run) { d.Labels = nil }, false},
+		{"a Delegation with another controller", func(_ *builder, d run) {
+			d.OwnerReferences = []metav1.OwnerReference{{Kind: "Workflow", Name: "month", Controller: new(true)}}
+		}, false},
+		{"a deleted run", func(_ *builder, d run) { d.DeletionTimestamp = &now }, false},
+		{"a run of a deleted schedule", func(b *builder, _ run) { b.s.DeletionTimestamp = &now }, false},
+		{"a run that was created under a wrong clock", func(_ *builder, d run) { d.CreationTimestamp.Time = now.AddDate(1, 0, 0) }, false},
+	} {
+		b := hourly(t)
+		d := b.run("2026-03-02T07:00Z", v1alpha1.PhaseWorking)
+		d.OwnerReferences = nil
+		c.change(b, d)
+		if got := CanAdopt(b.s, d, now.Time); got != c.want {
+			t.Errorf("%s is adopted: %t, want %t", c.name, got, c.want)
+		}
 	}
 }
