@@ -312,7 +312,7 @@ func (w *scheduling) restoreRun(at time.Time) *v1alpha1.Delegation {
 	w.create(d)
 	eventually(w.T, func() bool {
 		runs, err := listCached(w.Context(), w.Client, d.Namespace, bySchedule, w.s.Name)
-		return err == nil && slices.ContainsFunc(runs, func(run *v1alpha1.Delegation) bool { return run.UID == d.UID })
+		return err == nil && slices.ContainsFunc(runs, func(run v1alpha1.Delegation) bool { return run.UID == d.UID })
 	})
 	return d
 }
