@@ -261,8 +261,8 @@ func (r *DelegationReconciler) call(ctx context.Context, p *pass, c outbox.Call)
 	return r.refreshReplier(ctx, p)
 }
 
-// refreshJob reads the job from the API server before a reply is sent, and reports whether it has changed. The cache may
-// not show yet that the job was canceled.
+// refreshJob reads the job from the API server before a reply is sent, and reports whether it has changed. The cache
+// may not show yet that the job was canceled.
 func (r *DelegationReconciler) refreshJob(ctx context.Context, p *pass, c outbox.Call) (hasChanged bool, _ error) {
 	read := p.related.Job
 	if c.Operation != outbox.SendMessage || read == nil {

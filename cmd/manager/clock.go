@@ -9,8 +9,8 @@ import (
 	"time"
 )
 
-// maxCorrection is how far a Date header may be from the node's clock. One that is further off is ignored: a gateway with
-// a wrong date would otherwise end every deadline.
+// maxCorrection is how far a Date header may be from the node's clock. A date that is further off is ignored: a gateway
+// with a wrong date would otherwise end every deadline.
 const maxCorrection = 5 * time.Minute
 
 // serverClock tells the API server's time, to within a second. Deadlines count from timestamps that the API server or
