@@ -46,15 +46,16 @@ complete() {
 
 stored() { awk '/states, stored/ { print $1 + 0; exit }' "$1"; }
 
-# search NAME CONTRACT DEADLINE PROPERTY CRASHES FAULTS HASTE [LIMIT REQUESTS]
+# search NAME CONTRACT DEADLINE PROPERTY CRASHES FAULTS HASTE [LIMIT REQUESTS [EVENT]]
 search() {
 	local dir=$work/$1 contract=$2 deadline=$3 property=$4 result=holds
 	local defines="-D$2 -DCRASHES=$5 -DFAULTS=$6 -DHASTE=$7 -DLIMIT=${8:-0} -DREQUESTS=${9:-0}" mode=(-DSAFETY) run=()
 	[ "$deadline" = no ] || defines+=" -DDELIVERY_END"
+	[ -z "${10:-}" ] || defines+=" -D${10}"
 	if [ "$property" = done ]; then
 		defines+=" -DP_DONE" mode=(-DNFAIR=3) run=(-a -f)
 	else
-		defines+=" -DP_TASK -DP_OPEN -DP_TRUTH -DP_RETRY"
+		defines+=" -DP_TASK -DP_OPEN -DP_TRUTH -DP_RETRY -DP_CANCEL"
 	fi
 	# To compile with -O2 takes longer than most searches do.
 	case $1 in s1 | s2) mode+=(-O2) ;; *) mode+=(-O1) ;; esac
@@ -73,8 +74,8 @@ search() {
 			result="END STATES NOT CHECKED"
 		fi
 	fi
-	printf '%-13s  %-8s  %-8s  %7d  %6d  %5d  %5d  %8d  %8s  %5s  %s\n' \
-		"$contract" "$deadline" "$property" "$5" "$6" "$7" "${8:-0}" "${9:-0}" \
+	printf '%-13s  %-8s  %-8s  %7d  %6d  %5d  %5d  %8d  %-7s  %8s  %5s  %s\n' \
+		"$contract" "$deadline" "$property" "$5" "$6" "$7" "${8:-0}" "${9:-0}" "${10:--}" \
 		"$(stored "$dir/out")" "$(sed -n 's/.*depth reached \([0-9]*\).*/\1/p' "$dir/out")" "$result" >"$dir/row"
 }
 
@@ -99,7 +100,7 @@ mutant() {
 		result="NOT CAUGHT"
 		if grep -Eq "$5" "$dir/out" && ls "$dir"/*.trail >/dev/null 2>&1; then result=caught; fi
 	fi
-	printf '%-16s  %-13s  %-7s  %s\n' "$2" "$3" "$4" "$result" >"$dir/row"
+	printf '%-16s  %-13s  %-8s  %s\n' "$2" "$3" "$4" "$result" >"$dir/row"
 	# A search breadth first finds the shortest one. That of a cycle is not breadth first, and long.
 	if [ "$4" != P_DONE ] && [ "$result" = caught ]; then
 		replay "$dir" "$defines" >"$dir/trail"
@@ -148,12 +149,13 @@ report() {
 
 cat <<'TEXT'
 safety: at most one task per messageId; no message leaves while an earlier one may have been accepted
-(without deduplication); the status is true; a retry begins only when it may; no state is stuck.
+(without deduplication); the status is true; a retry begins only when it may; no attempt is journalled
+after a cancel; no state is stuck.
 done: every fair run ends.
 TEXT
 echo "Searches. The bounds are crashes, faults, replays in haste, spec.retry.limit, and requests for a retry."
-printf '%-13s  %-8s  %-8s  %7s  %6s  %5s  %5s  %8s  %8s  %5s  %s\n' \
-	contract deadline property crashes faults haste limit requests states depth result
+printf '%-13s  %-8s  %-8s  %7s  %6s  %5s  %5s  %8s  %-7s  %8s  %5s  %s\n' \
+	contract deadline property crashes faults haste limit requests event states depth result
 go search s1 DEDUP no safety 2 1 1
 go search s2 AUTHORITATIVE no safety 2 2 0
 go search s3 BESTEFFORT no safety 2 2 0
@@ -168,6 +170,9 @@ go search r3 AUTHORITATIVE no safety 1 0 0 1 0
 go search r4 BESTEFFORT no safety 1 0 0 1 0
 go search r5 NONE no safety 1 1 0 1 1
 go search r6 NONE yes safety 1 0 0 0 2
+go search c1 DEDUP no safety 1 1 0 0 0 CANCEL
+go search c2 AUTHORITATIVE no safety 1 0 0 0 0 CANCEL
+go search b1 AUTHORITATIVE no safety 1 0 0 0 0 REBUILD
 go search l1 DEDUP no "done" 1 1 0
 go search l2 AUTHORITATIVE no "done" 1 1 0
 go search l3 BESTEFFORT no "done" 1 1 0
@@ -178,6 +183,7 @@ go search l7 BESTEFFORT yes "done" 1 1 0
 go search l8 NONE yes "done" 2 2 0
 go search l9 DEDUP no "done" 1 0 0 1 0
 go search l10 NONE no "done" 1 0 0 1 1
+go search l11 DEDUP no "done" 1 0 0 0 0 CANCEL
 report holds
 
 names=()
@@ -192,6 +198,7 @@ go witness w7 NONE "object.phase==Undelivered&&sent==1" "Undelivered after a mes
 go witness w8 NONE "object.task==3&&object.attempts==3" "an automatic and a requested retry make a third task" "-DLIMIT=1 -DREQUESTS=1"
 go witness w9 NONE "object.task==1&&object.retries==1" "an Undelivered message is retried with its messageId, and bound" "-DREQUESTS=1 -DDELIVERY_END"
 go witness w10 NONE "object.phase==Canceled&&object.task==1" "a job is canceled between two tasks" -DLIMIT=1
+go witness w11 DEDUP "object.cancel&&object.phase==Unknown" "a canceled job is Unknown, because no copy may ask the agent" -DCANCEL
 report found
 
 names=()
@@ -215,6 +222,8 @@ go mutant m14 KEEPS_RESULTS BESTEFFORT P_TRUTH "$asserted" "$plain -DLIMIT=1"
 go mutant m15 IGNORES_CANCEL NONE P_RETRY "$asserted" "$plain -DLIMIT=1"
 go mutant m16 FORGETS_REQUEST NONE P_RETRY "$asserted" "$plain -DREQUESTS=1 -DDELIVERY_END"
 go mutant m17 ALWAYS_NEW_ID NONE P_RETRY "$asserted" "$plain -DREQUESTS=1 -DDELIVERY_END"
+go mutant m18 COPIES_ANYWAY DEDUP P_CANCEL "$asserted" "-DCRASHES=1 -DFAULTS=0 -DCANCEL"
+go mutant m19 SKIPS_LOOKUP AUTHORITATIVE P_TASK "$asserted" "$plain -DREBUILD"
 report caught
 for name in "${names[@]}"; do
 	[ -s "$work/$name/trail" ] || continue

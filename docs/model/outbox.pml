@@ -16,10 +16,13 @@
 //   P_OPEN   a message leaves only if no earlier one may have been accepted
 //   P_TRUTH  what the status says is so
 //   P_RETRY  a retry begins only when it may, and has the right messageId and attempt numbers
+//   P_CANCEL no attempt is journalled after spec.cancel
 //   P_DONE   the formula "done", to be searched with weak fairness
 // Without one, the search is for states in which the protocol is stuck.
 //
 // DELIVERY_END lets spec.deliveryDeadline pass at any time.
+// CANCEL lets a person cancel the job at any time.
+// REBUILD lets the agent have the task from the start, as after a rebuild from Git. It needs AUTHORITATIVE.
 // LIMIT or REQUESTS turn retries on. Then every task fails, and a person may cancel the job.
 
 #if defined(DEDUP) + defined(AUTHORITATIVE) + defined(BESTEFFORT) + defined(NONE) != 1
@@ -27,6 +30,9 @@
 #endif
 #if defined(AUTHORITATIVE) || defined(BESTEFFORT)
 #define SEARCH
+#endif
+#if defined(REBUILD) && !defined(AUTHORITATIVE)
+#error "after a rebuild, only a search that tells the truth prevents a second task"
 #endif
 
 // The bounds of the model.
@@ -113,6 +119,14 @@ Memory mem[2];   // lost in a crash
 mtype response[2];  // the agent's response on its way to a replica
 bool looked[2];  // the replica has made its late search of an Unknown message
 
+#if defined(REBUILD) && !defined(SKIPS_LOOKUP)
+#define LOOKS_FIRST
+bool asked[2];   // the process has searched for the message that is on record as unsent
+#define ASKED asked[r]
+#else
+#define ASKED true // without REBUILD that search finds nothing new; the mutant believes the records
+#endif
+
 // -------------------------------------------------------- the network and the agent
 
 byte flight[MAX + 1];  // copies of each attempt that are on their way to the agent
@@ -180,6 +194,11 @@ byte carried;       // the last request that has begun a retry
 #else
 #define ASSERT_RETRY(x) skip
 #endif
+#ifdef P_CANCEL
+#define ASSERT_CANCEL(x) assert(x)
+#else
+#define ASSERT_CANCEL(x) skip
+#endif
 // A witness is a state that has to be reachable, or the model shows nothing.
 #ifdef WITNESS
 #define LOOK_FOR assert(!(WITNESS))
@@ -195,9 +214,8 @@ byte carried;       // the last request that has begun a retry
 
 // allFailed, outcome.go
 #define REFUTED(n) ((n) <= C.before || (C.attempts >= (n) && C.delivered == No))
-// The latest retry has an attempt, and its deliveryDeadline is over.
-#define ATTEMPTED (C.number > C.before)
-#define ENDED     (ended > C.retry)
+// The deliveryDeadline of the latest retry is over.
+#define ENDED (ended > C.retry)
 // recordOutcome, outcome.go: saysMore
 #define UNRECORDED (C.attempts < M.about || (M.outcome != Ambiguous && C.delivered == Maybe))
 // recordOutcome, outcome.go: only for the attempt on record, by its holder
@@ -258,6 +276,12 @@ byte carried;       // the last request that has begun a retry
 #define STOPPED C.cancel
 #endif
 
+#ifdef COPIES_ANYWAY
+#define WITHDRAWN false // mutant: a copy leaves although the job is canceled
+#else
+#define WITHDRAWN C.cancel // isWithdrawn, next.go
+#endif
+
 // What recover() is for: an attempt is on record, and not what became of it.
 #define RECOVER (FREE && MAY_RECOVER && !REFUTED(C.number))
 
@@ -298,7 +322,8 @@ inline journal(which) {
 #else
 	:: CAS(r) ->
 #endif
-		ASSERT_RETRY(which == last + 1 && (ATTEMPTED || !object.cancel));
+		ASSERT_RETRY(which == last + 1);
+		ASSERT_CANCEL(!object.cancel);
 		object.number = which; object.holder = r;
 		if :: last < which -> last = which :: else fi;
 		wrote();
@@ -415,8 +440,6 @@ proctype Replica(byte r) {
 	:: atomic { IDLE && C.phase == Scheduled && !STOPPED && C.id < LIMIT -> beginRetry(false) }
 	// Next, next.go: a finished phase with a valid request.
 	:: atomic { IDLE && REQUESTED(C) -> beginRetry(true) }
-	// cancelUnsent and sendAfterFailure, next.go
-	:: atomic { FREE && REFUTED(C.number) && C.cancel && CAS(r) -> refuted(); report(Canceled) }
 #endif
 
 	// ---------------------------------------------------------- bind, outcome.go
@@ -453,8 +476,21 @@ proctype Replica(byte r) {
 	:: atomic { IDLE && (M.outcome == NotSent || M.outcome == Ambiguous) && (C.phase != Pending || (!AHEAD && !HELD)) -> forget() }
 
 	// --------------------------------------- sendFirst and sendAfterFailure, next.go
-	:: atomic { FREE && REFUTED(C.number) && !C.cancel && !ENDED -> journal(C.number + 1) }
-	:: atomic { FREE && REFUTED(C.number) && !C.cancel && ENDED -> undelivered() }
+	:: atomic { FREE && REFUTED(C.number) && ASKED && !C.cancel && !ENDED -> journal(C.number + 1) }
+	:: atomic { FREE && REFUTED(C.number) && ASKED && !C.cancel && ENDED -> undelivered() }
+	:: atomic { FREE && REFUTED(C.number) && ASKED && C.cancel && CAS(r) -> refuted(); report(Canceled) }
+#ifdef LOOKS_FIRST
+	// awaitLookups, lookup.go: each process searches once before it believes that the message is unsent.
+	:: atomic { FREE && REFUTED(C.number) && !ASKED ->
+		asked[r] = true;
+		if
+		:: tasks[C.id] > 0 ->
+			M.task = C.id + 1;
+			printf("replica %d finds task %d before its first attempt\n", r, M.task);
+			holds(Accepted, 0)
+		:: else -> printf("replica %d finds no task before its first attempt\n", r)
+		fi }
+#endif
 
 	// ------------------------------------------------------------ recover, next.go
 	// The attempt on record has no known outcome: it ended so, its holder crashed,
@@ -462,13 +498,16 @@ proctype Replica(byte r) {
 	:: atomic { RECOVER && C.attempts < C.number && CAS(r) ->
 		printf("replica %d writes: attempt %d is open\n", r, C.number);
 		stamp(); object.delivered = Maybe; wrote() }
-	// recover, next.go: after the end of delivery nothing is searched for.
+	// recover, next.go: the end of delivery.
+	// The code searches once more; here the search of an Unknown message stands for that.
 	:: atomic { RECOVER && ENDED && over >= C.number -> unknown() }
 #ifdef DEDUP
 	// sendNextAttempt, next.go: the identical message goes once more.
-	:: atomic { RECOVER && !ENDED && !UNDERWAY(C.number) -> journal(C.number + 1) }
-	:: atomic { RECOVER && !ENDED && UNDERWAY(C.number) && haste < HASTE && CAS(r) ->
+	:: atomic { RECOVER && !ENDED && !WITHDRAWN && !UNDERWAY(C.number) -> journal(C.number + 1) }
+	:: atomic { RECOVER && !ENDED && !WITHDRAWN && UNDERWAY(C.number) && haste < HASTE && CAS(r) ->
 		haste++; journal(C.number + 1) }
+	// endRecoveryAfterDeadline, next.go: a canceled job gets no copy, and this agent has no search.
+	:: atomic { RECOVER && WITHDRAWN && over >= C.number -> unknown() }
 #endif
 #ifdef NONE
 	// endRecoveryAfterDeadline, next.go
@@ -566,6 +605,9 @@ proctype Replica(byte r) {
 		crashes++;
 		printf("replica %d crashes and starts again\n", r);
 		M.step = Idle; M.number = 0; M.id = 0; forget(); response[r] = Nothing; behind[r] = false;
+#ifdef LOOKS_FIRST
+		asked[r] = false;
+#endif
 		if :: object.holder == r -> object.holder = STRANGER :: else fi;
 		if :: cache[0].holder == r -> cache[0].holder = STRANGER :: else fi;
 		if :: cache[1].holder == r -> cache[1].holder = STRANGER :: else fi }
@@ -608,7 +650,11 @@ proctype Person() {
 		fi;
 		printf("person: request %d is about messageId %d\n", object.request, object.requestId);
 		current[0] = false; current[1] = false }
+#ifdef CANCEL
+	:: atomic { true ->
+#else
 	:: atomic { object.phase != Pending || object.retry > 0 -> // an earlier cancel has nothing to do with retries
+#endif
 		printf("person: cancels the job\n");
 		object.cancel = true; current[0] = false; current[1] = false;
 		break }
@@ -702,8 +748,14 @@ init {
 		:: else -> break
 		od;
 		r = 0;
+#ifdef REBUILD
+		if
+		:: true -> tasks[0] = 1; printf("agent: has a task of messageId 0 from an earlier cluster\n")
+		:: true
+		fi;
+#endif
 		run Replica(0); run Replica(1); run Informer(); run Agent(); run Clock();
-#ifdef RETRIES
+#if defined(RETRIES) || defined(CANCEL)
 		run Person()
 #endif
 	}
@@ -712,6 +764,8 @@ init {
 #ifdef P_DONE
 #ifdef RETRIES
 ltl done { <> [] OVER(object) }
+#elif defined(CANCEL)
+ltl done { <> (DONE || object.phase == Canceled) }
 #elif (defined(DEDUP) || defined(AUTHORITATIVE)) && !defined(DELIVERY_END)
 ltl done { <> (object.phase == Bound) }
 #else
