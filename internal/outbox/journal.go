@@ -279,7 +279,7 @@ func (c *decision) planJournal(s *draft) *Journal {
 		!isSameResolution(done, c.status.Delivery.Resolution) {
 		j.Resolution, hasNews = done, true
 	}
-	hasOwnTask := s.TaskID != "" && c.spec.Continues == nil
+	hasOwnTask, sent := s.TaskID != "" && c.spec.Continues == nil, c.Calls[CallKey{Operation: SendMessage}]
 	switch {
 	case c.status.IsFinished() || c.Delegation.DeletionTimestamp != nil:
 	case s.IsFinished() && !hasOwnTask && (j.End == nil || j.End.Phase != s.Phase):
@@ -287,7 +287,9 @@ func (c *decision) planJournal(s *draft) *Journal {
 			Phase: s.Phase, Time: s.CompletionTime.UTC(), Reason: s.reported.Reason, Message: s.reported.Message,
 			Delivery: s.Delivery.State, Code: s.Delivery.LastError.Code,
 		}, true
-	case hasOwnTask && c.status.TaskID == "" && !s.State.Terminal() && c.taskEndpoint() != c.Agent.Endpoint:
+	case !hasOwnTask || c.status.TaskID != "" || s.State.Terminal():
+	case sent != nil && sent.Task != nil: // the task is at the attempt's endpoint, whatever the RemoteAgent names by now
+	case c.taskEndpoint() != c.Agent.Endpoint:
 		j.FoundAt, hasNews = c.Agent.Endpoint, true
 	}
 	if !hasNews {

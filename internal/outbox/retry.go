@@ -196,7 +196,12 @@ func (c *decision) resetStatus() Step {
 		})
 		s.RetryHistory = s.RetryHistory[max(0, len(s.RetryHistory)-maxRetryHistory):]
 	}
-	s.report(c.explain(textRetrying, "number", fmt.Sprint(c.retry.Number), "message", c.envelope.MessageID))
+	p := c.explain(textRetrying, "number", fmt.Sprint(c.retry.Number), "message", c.envelope.MessageID)
+	if c.attempt != nil { // a restore has dropped the outcome, so the agent may have the message
+		c.copyJournal(s)
+		s.Delivery.State, p.Phase = v1alpha1.DeliveryOpen, v1alpha1.PhaseSending
+	}
+	s.report(p)
 	return c.update(s, Wait{})
 }
 
