@@ -29,6 +29,8 @@ const (
 	exceptFailedLookup  simException = "the last lookup has failed"
 	exceptNoHistory     simException = "the agent shows no history"
 	exceptNoDigests     simException = "the agent drops the digests, and the text can't be compared"
+	exceptOtherTask     simException = "the job has lost the task that got the reply"
+	exceptLaterRetry    simException = "the retry began after the backup"
 	exceptLostJournal   simException = "a person has removed the journal"
 )
 
@@ -92,6 +94,8 @@ func (s *sim) explainSecondTask(earlier, c *simCopy) simException {
 		return ""
 	case earlier.message.id != c.message.id && f.manifest.MessageID == "":
 		return exceptNewID
+	case a.job != nil && !hasTask(a.job, earlier.task.id):
+		return exceptOtherTask
 	case earlier.agent != c.agent:
 		return exceptOtherEndpoint
 	case earlier.message.context != c.message.context:
@@ -202,7 +206,10 @@ func (s *sim) checkTaskEnd(w *simWrite, old, d *v1alpha1.Delegation) {
 		if s.elapsed-w.by.started < deadlineGrace {
 			s.violate(promiseDeadline, "%s gives up task %s of %s %s after its start", w.by.name, t.id, d.Name, s.elapsed-w.by.started)
 		}
-	case next != nil && f.isRestored && !s.excuse(s.explainMissed(f, next)):
+	case next == nil || !f.isRestored:
+	case d.Status.RecoveredBy != v1alpha1.RecoveredByLookup && s.excuse(exceptLaterRetry):
+	case f.backedUp != nil && f.backedUp.Status.TaskID == t.id && s.excuse(exceptLaterRetry):
+	case !s.excuse(s.explainMissed(f, next)):
 		s.violate(promiseFound, "%s ends with task %s, and the agent shows its retry %s", d.Name, t.id, next.task.id)
 	}
 }

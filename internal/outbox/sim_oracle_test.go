@@ -286,7 +286,7 @@ func (s *sim) checkReply(c *simCopy) {
 	position := d.Status.Delivery.RepliesTo
 	number, task := cmp.Or(d.Spec.Continues.Question, position.Number), position.TaskID
 	if f.read != nil {
-		number, task = f.read.Number, f.readTask
+		number, task = f.readNumber, f.readTask
 	}
 	if cmp.Or(task, t.id) != t.id || (number != 0 && int(number) != t.asked && !t.isMiscounted) || (f.read != nil && f.read.Preview != t.words) {
 		s.violate(promiseQuestion, "%s is for question %d of task %q, and reaches question %d of task %s", d.Name, number, task, t.asked, t.id)

@@ -171,12 +171,16 @@ func (s *sim) replyWithDigest(job *v1alpha1.Delegation, q *v1alpha1.Question) {
 	if !s.chance(s.plan.readers) {
 		return
 	}
+	number := q.Number
+	if q.NumberUncertain {
+		number = int32(s.taskOf(job).asked)
+	}
 	s.after(s.between(10*time.Millisecond, 5*time.Minute), func() {
 		if len(s.facts) > simMaxReplies || s.quiet {
 			return
 		}
 		f := s.facts[s.reply(v1alpha1.QuestionReference{Name: job.Name, Question: pick(s.simDice, 0, q.Number), Digest: q.Digest}, false)]
-		f.read, f.readTask = q, job.Status.TaskID
+		f.read, f.readTask, f.readNumber = q, job.Status.TaskID, number
 	})
 }
 

@@ -70,6 +70,8 @@ type simFacts struct {
 	// read is the question that the author of a reply with a digest has read, and readTask is its task.
 	read     *v1alpha1.Question
 	readTask string
+	// readNumber is the number that the question really has. It differs from read.Number only if the job can't know it.
+	readNumber int32
 	// source is the version of the content; 0 while there is none.
 	source int
 	// rejects says that the agent never takes this message.
