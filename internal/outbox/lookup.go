@@ -49,7 +49,7 @@ func (c *decision) lookupCall() Call {
 		q.ContextID = "" // the agent may have put the message into any context
 	}
 	switch {
-	case q.ContextID != "":
+	case q.ContextID != "", c.journal.FoundAt != "": // a task that was found may be older than every attempt
 	case c.attempt != nil:
 		q.After = c.attempt.First.Add(-maxClockSkew)
 	case c.hasIDFromUID():

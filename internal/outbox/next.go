@@ -508,15 +508,19 @@ func (c *decision) endRecovery() Step {
 	if c.journal.End != nil {
 		return c.restoreEnd()
 	}
-	// A backup doesn't show what happened after it, so a restored attempt has most likely arrived.
-	isResent := c.spec.OnUnknown == v1alpha1.UnknownResend && !c.attempt.isRestoredIn(c.Delegation)
-	if isWanted && isResent && c.countAttempts() <= maxResends {
+	if isWanted && c.resendsUnknown() && c.countAttempts() <= maxResends {
 		if due := c.attempt.Started.Add(c.backoff(2*firstBackoff, maxBackoff)); c.Now.Before(due) {
 			return c.noteRecovery(Wait{Until: c.capAtDeadline(due)})
 		}
 		return c.sendRequestedCopy()
 	}
 	return c.recordUnknown(textUnknown)
+}
+
+// resendsUnknown reports whether onUnknown: Resend applies. A backup doesn't show what happened after it, so a restored
+// attempt has most likely arrived. A message whose task was once found certainly has.
+func (c *decision) resendsUnknown() bool {
+	return c.spec.OnUnknown == v1alpha1.UnknownResend && !c.attempt.isRestoredIn(c.Delegation) && c.journal.FoundAt == ""
 }
 
 func (c *decision) recordUnknown(t text) Step {

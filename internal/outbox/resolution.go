@@ -46,6 +46,10 @@ func (c *decision) isDecisionNew() bool {
 // restore. So a Resend is carried out once.
 func (c *decision) restoreDecision() Step {
 	s := c.newDraft()
+	if s.Phase == "" { // the outcome of the attempt was lost with the status
+		c.copyJournal(s)
+		s.Delivery.State = v1alpha1.DeliveryOpen
+	}
 	if done := s.Delivery.Resolution; done.Action == v1alpha1.ResolutionResend && done.Attempt == c.attempt.Number {
 		s.report(c.explain(textResending, "manager", done.Manager))
 	} else if s.Phase == "" {

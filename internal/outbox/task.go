@@ -71,12 +71,10 @@ func (c *decision) reportPolls(ifUnchanged Wait) Step {
 		return c.reportTask(nil, ifUnchanged)
 	case r == nil || r.isOld:
 		return ifUnchanged
-	case r.Outcome == Accepted, c.isOverdueAndUnreachable():
+	case r.Outcome == Accepted, c.isOverdueAndUnreachable(), c.isPolledElsewhere():
 		return c.reportTask(nil, ifUnchanged)
 	}
 	switch failing := r.At.Sub(r.Since); {
-	case r.Outcome == Absent && c.hasTaskElsewhere():
-		return c.reportTask(c.explain(textTaskElsewhere, "task", c.status.TaskID), ifUnchanged)
 	case r.Outcome == Absent && failing >= taskLostAfter:
 		detail := ""
 		if r.Code == CodeForeignTask {
@@ -92,6 +90,12 @@ func (c *decision) reportPolls(ifUnchanged Wait) Step {
 
 // hasTaskElsewhere reports whether the RemoteAgent names another endpoint than the one that has shown the task.
 func (c *decision) hasTaskElsewhere() bool { return differs(c.taskEndpoint(), c.Agent.Endpoint) }
+
+// isPolledElsewhere reports whether the last poll went to such an endpoint, and didn't find the task.
+func (c *decision) isPolledElsewhere() bool {
+	poll := c.Calls[CallKey{GetTask, c.status.TaskID}]
+	return poll != nil && poll.Outcome == Absent && c.hasTaskElsewhere()
+}
 
 // reportTask writes the conditions of an accepted task: the problem, or else the task's state.
 func (c *decision) reportTask(p *Problem, ifUnchanged Step) Step {
@@ -203,6 +207,9 @@ func (c *decision) describeTask(s *draft) *Problem {
 		p.Reason = v1alpha1.ReasonCanceled
 	case p.Phase == v1alpha1.PhaseCanceled && c.isOverdue():
 		p.Reason = v1alpha1.ReasonDeadlineExceeded
+	case !p.Phase.Finished() && c.isPolledElsewhere():
+		elsewhere := c.explain(textTaskElsewhere, "task", s.TaskID)
+		p.Reason, p.Message = elsewhere.Reason, elsewhere.Message
 	case !p.Phase.Finished() && c.isOverdueAndUnreachable():
 		overdue := c.explain(textOverdue, "task", s.TaskID)
 		p.Reason, p.Message = overdue.Reason, overdue.Message
