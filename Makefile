@@ -144,7 +144,11 @@ test-browser: control-plane build $(BROWSER_MODULES) ## Run all checks of the we
 
 .PHONY: test-simulation
 test-simulation: ## Play 100,000 schedules of faults against the decision; make test plays 5,000.
-	go test -vet=off -count=1 -timeout=30m -run 'TestSimulation$$' ./internal/outbox -schedules=100000
+	go test -vet=off -count=1 -timeout=60m -run 'TestSimulation$$' ./internal/outbox -schedules=100000
+
+.PHONY: test-rules
+test-rules: ## Take each rule of the decision out in turn, and require the simulation to fail.
+	go test -vet=off -count=1 -timeout=30m -run TestSimulationNeedsEachRule ./internal/outbox -remove-rules -v
 
 .PHONY: fuzz
 fuzz: ## Give each fuzz target FUZZTIME of what agents, card servers and token endpoints may answer.

@@ -23,6 +23,7 @@ import (
 var (
 	simSeed      = flag.Uint64("seed", 1, "the first seed of TestSimulation")
 	simSchedules = flag.Int("schedules", 5_000, "how many schedules TestSimulation runs; for 1 it prints the transcript")
+	simPromise   = flag.String("promise", "", "the only promise that TestSimulation checks")
 )
 
 // simBreak is how many schedules it may take to find a break that was made on purpose.
@@ -32,20 +33,23 @@ const simBreak = 20_000
 //
 //	go test ./internal/outbox -run 'TestSimulation$' -seed=123 -schedules=1 -v
 func TestSimulation(t *testing.T) {
-	count := *simSchedules
+	count, hooks := *simSchedules, simHooks{}
+	if *simPromise != "" {
+		hooks.checked = []string{*simPromise}
+	}
 	if count == 1 {
-		broken, story := transcript(*simSeed, simHooks{})
+		broken, story := transcript(*simSeed, hooks)
 		t.Log("\n" + story)
 		if broken != nil {
 			t.Errorf("%s: %s", broken.promise, broken.what)
 		}
 		return
 	}
-	seed, found := simulate(*simSeed, count, simHooks{})
+	seed, found := simulate(*simSeed, count, hooks)
 	if found == nil {
 		return
 	}
-	broken, story := transcript(seed, simHooks{})
+	broken, story := transcript(seed, hooks)
 	if broken == nil || *broken != *found {
 		t.Fatalf("seed %d gives different schedules: %v, then %v", seed, found, broken)
 	}
@@ -89,41 +93,43 @@ func simulate(from uint64, count int, hooks simHooks) (uint64, *simViolation) {
 var simBreaks = []struct {
 	name    string
 	promise string
-	hooks   simHooks
+	// seed is where the search begins. It is one that failed, so the search is short until the simulation changes.
+	seed  uint64
+	hooks simHooks
 }{
-	{"the journal is written without a resourceVersion", promiseOneOpen, simHooks{blindJournal: true}},
-	{"a message is sent without a journal", promiseOneOpen, simHooks{sendFirst: true}},
-	{"the first byte is sent before the journal is written", promiseFence, simHooks{sendFirst: true}},
-	{"the journal is written over a newer version", promiseSwap, simHooks{blindJournal: true}},
-	{"each attempt has its own messageId", promiseOneTask, simHooks{wire: func(a *simAttempt) { a.message.id += fmt.Sprintf("-%d", a.Number) }}},
-	{"the agent's retention is taken as endless", promiseOneTask, simHooks{next: remembersForever}},
-	{"a lost response counts as NotSent", promiseOneOpen, simHooks{next: lostIsNotSent}},
-	{"a lookup before the settle time counts as proof", promiseOneOpen, simHooks{next: ignoresSettleTime}},
-	{"an attempt of another process counts as the manager's own", promiseTruth, simHooks{next: takesOthersForOwn}},
-	{"NotSent counts for earlier attempts too", promiseTruth, simHooks{next: forgetsEarlierAttempts}},
-	{"a message is sent again with another body", promiseOneBody, simHooks{next: sendsAnyBody}},
-	{"a poll with an older timestamp is written", promiseForward, simHooks{next: writesAnySnapshot}},
-	{"every poll is written", promiseQuiet, simHooks{next: writesEveryPoll}},
-	{"a claim is written without a resourceVersion", promiseOneReply, simHooks{blindJobUpdate: true}},
-	{"a reply is sent without a claim", promiseOneReply, simHooks{next: claimsNothing}},
-	{"a deleted Delegation is released with an open attempt", promiseFinalizer, simHooks{next: releasesImmediately}},
-	{"a deleted Delegation is released without a request to cancel", promiseCanceled, simHooks{next: releasesImmediately}},
-	{"a message is sent after its deliveryDeadline", promiseInTime, simHooks{next: misreads(ignoreDeadlines)}},
-	{"a call that failed isn't repeated", promiseEnds, simHooks{next: givesUp}},
-	{"the decision writes the status without end", promiseEnds, simHooks{next: writesWithoutEnd}},
-	{"a stalled Delegation names no command", promiseWayOut, simHooks{next: namesNoCommand}},
-	{"a reason isn't in the table", promiseClass, simHooks{next: rewritesCondition(v1alpha1.ConditionReady, func(c *metav1.Condition) { c.Reason = CodeTimeout })}},
-	{"unfinished work has a final reason", promiseClass, simHooks{next: rewritesCondition(v1alpha1.ConditionReady, func(c *metav1.Condition) { c.Reason = "Failed" })}},
-	{"every end counts as a success", promiseSucceeded, simHooks{next: rewritesCondition(v1alpha1.ConditionSucceeded, countEndAsSuccess)}},
-	{"a job is retried once more than its limit", promiseRetries, simHooks{next: misreads(raiseLimit)}},
-	{"a request about an earlier message is carried out", promiseRetries, simHooks{next: misreads(refreshRequest)}},
-	{"every request counts as forced", promiseNewID, simHooks{next: misreads(forceRequest)}},
-	{"a canceled job is retried", promiseStopped, simHooks{next: misreads(ignoreCancelAfterTask)}},
-	{"an automatic retry is sent after notAfter", promiseInTime, simHooks{next: misreads(ignoreNotAfterOfRetry)}},
-	{"a reply goes to any task and question", promiseQuestion, simHooks{next: misreads(ignoreQuestion)}},
-	{"a reply without a digest goes to a repeated question", promiseOneReply, simHooks{next: trustsRepeatedQuestion}},
-	{"a job finishes while a reply is being sent", promiseResult, simHooks{next: finishesDuringReply}},
-	{"an accepted reply polls the task", promiseOnePoller, simHooks{next: pollsAfterReply}},
+	{"the journal is written without a resourceVersion", promiseOneOpen, 1, simHooks{blindJournal: true}},
+	{"a message is sent without a journal", promiseOneOpen, 1, simHooks{sendFirst: true}},
+	{"the first byte is sent before the journal is written", promiseFence, 1, simHooks{sendFirst: true}},
+	{"the journal is written over a newer version", promiseSwap, 1, simHooks{blindJournal: true}},
+	{"each attempt has its own messageId", promiseOneTask, 1, simHooks{wire: func(a *simAttempt) { a.message.id += fmt.Sprintf("-%d", a.Number) }}},
+	{"the agent's retention is taken as endless", promiseOneTask, 1, simHooks{next: remembersForever}},
+	{"a lost response counts as NotSent", promiseOneOpen, 1, simHooks{next: lostIsNotSent}},
+	{"a lookup before the settle time counts as proof", promiseOneOpen, 1, simHooks{next: ignoresSettleTime}},
+	{"an attempt of another process counts as the manager's own", promiseTruth, 1, simHooks{next: takesOthersForOwn}},
+	{"NotSent counts for earlier attempts too", promiseTruth, 1, simHooks{next: forgetsEarlierAttempts}},
+	{"a message is sent again with another body", promiseOneBody, 1, simHooks{next: sendsAnyBody}},
+	{"a poll with an older timestamp is written", promiseForward, 1, simHooks{next: writesAnySnapshot}},
+	{"every poll is written", promiseQuiet, 1, simHooks{next: writesEveryPoll}},
+	{"a claim is written without a resourceVersion", promiseOneReply, 1, simHooks{blindJobUpdate: true}},
+	{"a reply is sent without a claim", promiseOneReply, 1, simHooks{next: claimsNothing}},
+	{"a deleted Delegation is released with an open attempt", promiseFinalizer, 1, simHooks{next: releasesImmediately}},
+	{"a deleted Delegation is released without a request to cancel", promiseCanceled, 1, simHooks{next: releasesImmediately}},
+	{"a message is sent after its deliveryDeadline", promiseInTime, 1, simHooks{next: misreads(ignoreDeadlines)}},
+	{"a call that failed isn't repeated", promiseEnds, 1, simHooks{next: givesUp}},
+	{"the decision writes the status without end", promiseEnds, 1, simHooks{next: writesWithoutEnd}},
+	{"a stalled Delegation names no command", promiseWayOut, 1, simHooks{next: namesNoCommand}},
+	{"a reason isn't in the table", promiseClass, 1, simHooks{next: rewritesCondition(v1alpha1.ConditionReady, func(c *metav1.Condition) { c.Reason = CodeTimeout })}},
+	{"unfinished work has a final reason", promiseClass, 1, simHooks{next: rewritesCondition(v1alpha1.ConditionReady, func(c *metav1.Condition) { c.Reason = "Failed" })}},
+	{"every end counts as a success", promiseSucceeded, 1, simHooks{next: rewritesCondition(v1alpha1.ConditionSucceeded, countEndAsSuccess)}},
+	{"a job is retried once more than its limit", promiseRetries, 1, simHooks{next: misreads(raiseLimit)}},
+	{"a request about an earlier message is carried out", promiseRetries, 1, simHooks{next: misreads(refreshRequest)}},
+	{"every request counts as forced", promiseNewID, 1, simHooks{next: misreads(forceRequest)}},
+	{"a canceled job is retried", promiseStopped, 1, simHooks{next: misreads(ignoreCancelAfterTask)}},
+	{"an automatic retry is sent after notAfter", promiseInTime, 1, simHooks{next: misreads(ignoreNotAfterOfRetry)}},
+	{"a reply goes to any task and question", promiseQuestion, 1, simHooks{next: misreads(ignoreQuestion)}},
+	{"a reply without a digest goes to a repeated question", promiseOneReply, 1, simHooks{next: trustsRepeatedQuestion}},
+	{"a job finishes while a reply is being sent", promiseResult, 1, simHooks{next: finishesDuringReply}},
+	{"an accepted reply polls the task", promiseOnePoller, 1, simHooks{next: pollsAfterReply}},
 }
 
 // TestSimulationFinds adds one defect after the other and checks that the simulation finds it. A check that never fails proves nothing.
@@ -131,7 +137,7 @@ func TestSimulationFinds(t *testing.T) {
 	for _, b := range simBreaks {
 		t.Run(b.name, func(t *testing.T) {
 			b.hooks.checked = []string{b.promise}
-			seed, broken := simulate(1, simBreak, b.hooks)
+			seed, broken := simulate(b.seed, simBreak, b.hooks)
 			if broken == nil {
 				t.Fatalf("%d schedules passed, want one that breaks %s", simBreak, b.promise)
 			}

@@ -1,0 +1,106 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package outbox
+
+import (
+	"encoding/json"
+	"flag"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"testing"
+)
+
+var simRemovesRules = flag.Bool("remove-rules", false, "run TestSimulationNeedsEachRule, which compiles the package again")
+
+// simRules says how to take each of the nine rules out of the decision: a statement at the beginning of one function. The seed is where
+// the search for a broken promise begins.
+var simRules = []struct {
+	name, file, function, statement, promise string
+	seed                                     uint64
+}{
+	{"1 no copy after a cancel", "next.go", "isWithdrawn", "return false", promiseStopped, 1},
+	{"2 the grace period begins with a call", "task.go", "graceEnd",
+		"if c.isOverdue() && c.Calls[CallKey{GetTask, c.status.TaskID}] != nil { return c.activeEnd().Add(deadlineGrace) }", promiseDeadline, 1},
+	{"2 a deletion waits from when it is seen", "next.go", "releaseTime", "c.DeletionSeen = time.Time{}", promiseDeadline, 1},
+	{"3 a message is looked up before it is sent", "lookup.go", "awaitLookups", "return nil", promiseOneTask, 1},
+	{"3 a message is looked up before it is Undelivered", "next.go", "endAfterLookup", "return c.hold(p, Wait{})", promiseFound, 1},
+	{"3 the next retry is looked up", "lookup.go", "findNextRetry", "return nil", promiseFound, 1},
+	{"4 Undelivered admits an earlier delivery", "checks.go", "explainUndelivered", "return p", promiseTruth, 1},
+	{"5 the journal records an end", "journal.go", "planJournal", "return nil", promiseForward, 1},
+	{"5 a restored attempt is not resent", "next.go", "resendsUnknown", "return c.spec.OnUnknown == v1alpha1.UnknownResend", promiseOneTask, 1},
+	{"6 a found task is compared", "compare.go", "findMismatch", "return nil", promiseOwnResult, 1},
+	{"7 an attempt keeps its endpoint", "checks.go", "wentToEndpoint", "return true", promiseOneTask, 1},
+	{"7 an attempt keeps its contract", "next.go", "recover", "c.attempt.Contract = c.readContract()", promiseOneTask, 1},
+	{"7 a task at another endpoint is not lost", "task.go", "hasTaskElsewhere", "return false", promiseFound, 1},
+	{"8 a question has a position", "question.go", "placeQuestion",
+		"return v1alpha1.Question{Number: countQuestions(c.status) + 1, Time: *stampTime(r.At)}", promiseQuestion, 1},
+	{"9 the body is fixed once it may have arrived", "checks.go", "hasOtherBody", "return false", promiseOneBody, 1},
+	{"9 the time to live waits for dependents", "next.go", "expiry", "c.Related.HasDependents = false", promiseFound, 1},
+}
+
+// TestSimulationNeedsEachRule takes one rule after the other out of the source, and checks that the simulation fails. Without its flag,
+// which make test-rules sets, it only checks that the functions still exist.
+func TestSimulationNeedsEachRule(t *testing.T) {
+	overlay := writeOverlay(t)
+	if !*simRemovesRules {
+		return
+	}
+	binary := filepath.Join(t.TempDir(), "outbox.test")
+	build := exec.CommandContext(t.Context(), "go", "test", "-vet=off", "-c", "-overlay", overlay, "-o", binary)
+	if out, err := build.CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	for _, rule := range simRules {
+		t.Run(rule.name, func(t *testing.T) {
+			run := exec.CommandContext(t.Context(), binary, "-test.run=TestSimulation$",
+				fmt.Sprint("-seed=", rule.seed), fmt.Sprint("-schedules=", simBreak), "-promise="+rule.promise)
+			run.Env = append(os.Environ(), "REMOVED_RULE="+rule.name)
+			out, _ := run.CombinedOutput()
+			broken := regexp.MustCompile(`seed \d+ breaks .*`).Find(out)
+			if broken == nil {
+				t.Fatalf("no schedule breaks %s:\n%.2000s", rule.promise, out)
+			}
+			t.Logf("%s", broken)
+		})
+	}
+}
+
+// writeOverlay returns a file for go test -overlay. In its sources the variable REMOVED_RULE of the environment takes one rule out, so one
+// build serves all rules.
+func writeOverlay(t *testing.T) string {
+	sources := map[string][]byte{"removed_rule.go": []byte(`package outbox; import "os"; var removedRule = os.Getenv("REMOVED_RULE")`)}
+	for _, rule := range simRules {
+		if sources[rule.file] == nil {
+			text, err := os.ReadFile(rule.file)
+			if err != nil {
+				t.Fatal(err)
+			}
+			sources[rule.file] = text
+		}
+		head := regexp.MustCompile(`(?m)^func \(c \*decision\) ` + rule.function + `\([^{]*\{`)
+		if !head.Match(sources[rule.file]) {
+			t.Fatalf("%s has no function %s: say in simRules how to take out rule %s", rule.file, rule.function, rule.name)
+		}
+		sources[rule.file] = head.ReplaceAll(sources[rule.file], fmt.Appendf(nil, "$0 if removedRule == %q { %s };", rule.name, rule.statement))
+	}
+	dir, replace := t.TempDir(), map[string]string{}
+	write := func(name string, text []byte) string {
+		path := filepath.Join(dir, name)
+		if err := os.WriteFile(path, text, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		return path
+	}
+	for name, text := range sources {
+		replace[name] = write(name, text)
+	}
+	text, err := json.Marshal(map[string]any{"Replace": replace})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return write("overlay.json", text)
+}
