@@ -31,13 +31,14 @@ type world struct {
 	Result *Result
 }
 
+// newWorld has a job with a messageId from the manifest, which was created while this process ran.
 func newWorld() *world {
 	d := &v1alpha1.Delegation{
-		ObjectMeta: metav1.ObjectMeta{Namespace: "books", Name: "reconcile", UID: "uid-1", Generation: 1},
+		ObjectMeta: metav1.ObjectMeta{Namespace: "books", Name: "reconcile", UID: "uid-1", Generation: 1, CreationTimestamp: *stampTime(start.Add(-time.Hour))},
 		Spec:       v1alpha1.DelegationSpec{MessageID: "m-71", JobSpec: v1alpha1.JobSpec{ContextID: "c-recon-09"}},
 	}
 	return &world{State: State{
-		Now: start, Self: self, Delegation: d, Body: Body{Digest: digest}, NextPoll: start.AddDate(1, 0, 0),
+		Now: start, Self: self, Started: start.Add(-2 * time.Hour), Delegation: d, Body: Body{Digest: digest}, NextPoll: start.AddDate(1, 0, 0),
 		Agent: Agent{
 			Endpoint: "endpoint-1", Lookup: v1alpha1.LookupBestEffort, Settle: settle, AttemptTimeout: timeout,
 			LookupRetention: retention,
@@ -70,6 +71,7 @@ func (w *world) journalledBy(holder string, n int32) *world {
 	}
 	if job := w.Related.Job; job != nil {
 		a.Task = job.Status.TaskID
+		delete(w.Calls, CallKey{GetTask, a.Task})
 	}
 	journal, _ := ReadJournal(w.Delegation)
 	mustWriteJournal(w.Delegation, Journal{Attempt: &a, Retry: journal.Retry})
@@ -106,6 +108,36 @@ func (w *world) recorded(n int32, outcome Outcome) *world {
 	w.attempt(n)
 	w.write()
 	w.Calls, w.Now = nil, now
+	if w.Delegation.Status.Delivery.State == v1alpha1.DeliveryNotAccepted {
+		w.notFound() // the lookup before the first attempt
+	}
+	return w
+}
+
+// add adds a call that was made just now to the others.
+func (w *world) add(key CallKey, ex Exchange) *world {
+	if w.Calls == nil {
+		w.Calls = Calls{}
+	}
+	w.Result = &Result{Exchange: ex, Started: w.Now}
+	w.Calls.Add(key, w.Result, w.Now)
+	return w
+}
+
+// notFound adds a lookup that hasn't found the message.
+func (w *world) notFound() *world {
+	return w.add(CallKey{Operation: ListTasks}, Exchange{Outcome: Absent})
+}
+
+// verified adds the poll that a reply makes before an attempt. It shows nothing that the job's status lacks.
+func (w *world) verified() *world {
+	task := &Task{ID: Address(w.Delegation, w.Related, false).TaskID, State: v1alpha1.TaskStateInputRequired}
+	return w.add(CallKey{GetTask, task.ID}, Exchange{Outcome: Accepted, Task: task})
+}
+
+// restarted is the world of a process that has just started.
+func (w *world) restarted() *world {
+	w.Self, w.Started, w.Calls = "manager-2", w.Now, nil
 	return w
 }
 
@@ -131,6 +163,9 @@ func (w *world) write() {
 func applyUpdate(d *v1alpha1.Delegation, update Update) {
 	if update.Journal != nil {
 		mustWriteJournal(d, *update.Journal)
+		if _, err := ReadJournal(d); err != nil {
+			panic(err)
+		}
 	}
 	d.Status = update.Status
 }

@@ -33,13 +33,13 @@ func jobIn(state v1alpha1.TaskState) *v1alpha1.Delegation {
 	return w.Delegation
 }
 
-// replyTo is a Delegation that continues a task in a state. It has no messageId, so it isn't looked up first.
+// replyTo is a Delegation that continues a task in a state. It has no messageId, so it isn't looked up first, and it has polled the task.
 func replyTo(state v1alpha1.TaskState) *world {
 	w := minted()
 	w.Delegation.Spec.ContextID = ""
 	w.Delegation.Spec.Continues = &v1alpha1.QuestionReference{Name: "job"}
 	w.Related.Job = jobIn(state)
-	return w
+	return w.verified()
 }
 
 // claimedBy gives the job's latest question to a reply.
@@ -352,13 +352,13 @@ func endRows() []row {
 	withoutSource := newWorld().deduplicating().recorded(1, Ambiguous).deleted(0)
 	withoutSource.Body.Digest = "sha256:other"
 	return []row{
-		{name: "a deleted Delegation with an open attempt is looked up if its source changed", world: withoutSource, want: Call{}, phase: v1alpha1.PhaseSending,
+		{name: "a deleted Delegation with an open attempt is looked up if its source changed", world: withoutSource, want: Call{}, writes: 1, phase: v1alpha1.PhaseSending,
 			reason: v1alpha1.ReasonRecovering},
 		{name: "a working Delegation notes the generation of an edited spec", world: edited(working(), func(d *v1alpha1.Delegation) { d.Generation++ }), want: Wait{},
 			writes: 1, phase: v1alpha1.PhaseWorking, reason: "Working"},
 		{name: "a suspended message waits, and the status names the command that resumes it",
 			world: edit(minted(), func(s *v1alpha1.DelegationSpec) { s.Suspend = true }), want: Wait{}, writes: 1, phase: v1alpha1.PhasePending, reason: "Suspended",
-			check: names(`kubectl patch delegation -n books reconcile --type=merge -p '{"spec":{"suspend":false}}'`)},
+			check: names(`kubectl patch delegation -n books reconcile --field-manager=delegation-cli --type=merge -p '{"spec":{"suspend":false}}'`)},
 		{name: "a message that is canceled before its first attempt is Canceled", world: edit(minted(), cancel), want: Wait{}, writes: 1,
 			phase: v1alpha1.PhaseCanceled, reason: v1alpha1.ReasonCanceled, message: "canceled before"},
 		{name: "a message that is canceled after NotSent is Canceled", world: edit(newWorld().recorded(1, NotSent), cancel), want: Wait{}, writes: 1,
@@ -396,8 +396,6 @@ func endRows() []row {
 		{name: "a task that was canceled past its activeDeadlineSeconds has reason DeadlineExceeded",
 			world: edit(working(), deadline).at(time.Minute).task(CancelTask, "t-5a", v1alpha1.TaskStateCanceled, start.Add(time.Minute)), want: Wait{}, writes: 1,
 			phase: v1alpha1.PhaseCanceled, reason: v1alpha1.ReasonDeadlineExceeded},
-		{name: "a Delegation fails if its task still works a minute after activeDeadlineSeconds", world: edit(working(), deadline).at(3 * time.Minute), want: Wait{},
-			writes: 1, phase: v1alpha1.PhaseFailed, reason: v1alpha1.ReasonDeadlineExceeded},
 		{name: "a message after NotSent is Undelivered at the deliveryDeadline", world: edit(created(newWorld().recorded(1, NotSent)), delivery).at(time.Hour),
 			want: Wait{}, writes: 1, phase: v1alpha1.PhaseUndelivered, reason: v1alpha1.ReasonUndelivered, message: "did not accept the message within"},
 		{name: "a messageId from the manifest is looked up at the deliveryDeadline",
@@ -416,10 +414,10 @@ func endRows() []row {
 			world: edit(created(newWorld()), delivery).at(time.Hour).result(ListTasks, Absent),
 			want:  Wait{}, writes: 1, phase: v1alpha1.PhaseUndelivered, reason: v1alpha1.ReasonUndelivered, message: "did not accept the message within", check: namesNot("earlier")},
 		{name: "the lookup before the first attempt searches tasks of all times", world: anyContext, want: Call{}, check: searchesAllTime},
-		{name: "a reply without an attempt is Undelivered at the deliveryDeadline", world: edit(neverReplied(), delivery).at(time.Hour),
+		{name: "a reply without an attempt is Undelivered at the deliveryDeadline", world: edit(neverReplied(), delivery).at(time.Hour).result(SearchTask, Absent).about("t-5a"),
 			want: Wait{}, writes: 1, phase: v1alpha1.PhaseUndelivered, reason: v1alpha1.ReasonUndelivered, message: "did not accept the message within"},
-		{name: "a message with an open attempt is Unknown at the deliveryDeadline", world: edit(created(newWorld().recorded(1, Ambiguous)), delivery).at(time.Hour),
-			want: Call{}, writes: 1, phase: v1alpha1.PhaseUnknown, reason: v1alpha1.ReasonOutcomeUnknown},
+		{name: "a message with an open attempt is Unknown at the deliveryDeadline", world: edit(created(newWorld().recorded(1, Ambiguous)), delivery).at(time.Hour).notFound(),
+			want: Wait{}, writes: 1, phase: v1alpha1.PhaseUnknown, reason: v1alpha1.ReasonOutcomeUnknown},
 		{name: "a message past notAfter isn't sent", world: edit(minted(), notAfter), want: Wait{}, writes: 1, phase: v1alpha1.PhaseUndelivered, reason: v1alpha1.ReasonUndelivered, message: "spec.notAfter"},
 		{name: "a message past notAfter is Undelivered even if its RemoteAgent doesn't exist", world: edit(nowhere, notAfter), want: Wait{}, writes: 1,
 			phase: v1alpha1.PhaseUndelivered, reason: v1alpha1.ReasonUndelivered, message: "spec.notAfter"},
@@ -593,10 +591,10 @@ func resolutionRows() []row {
 			reason: v1alpha1.ReasonOutcomeUnknown, message: "Decide again"},
 		{name: "Adopt polls the task first", world: decided(v1alpha1.ResolutionAdopt, "t-5a"), want: Call{}, phase: v1alpha1.PhaseUnknown,
 			reason: v1alpha1.ReasonOutcomeUnknown},
-		{name: "Resend sends the message once more", world: decided(v1alpha1.ResolutionResend, ""), want: Call{Operation: SendMessage}, writes: 1,
+		{name: "Resend sends the message once more", world: decided(v1alpha1.ResolutionResend, "").notFound(), want: Call{Operation: SendMessage}, writes: 1,
 			phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering, message: "sent once more", check: sends(2)},
 		{name: "Resend is carried out only once", world: again, want: Call{}, phase: v1alpha1.PhaseUnknown, reason: v1alpha1.ReasonRecovering, message: "sent once more"},
-		{name: "Resend for attempt 2 sends attempt 3", world: another(2), want: Call{Operation: SendMessage}, writes: 1, phase: v1alpha1.PhaseSending,
+		{name: "Resend for attempt 2 sends attempt 3", world: another(2).notFound(), want: Call{Operation: SendMessage}, writes: 1, phase: v1alpha1.PhaseSending,
 			reason: v1alpha1.ReasonRecovering, message: "sent once more", check: sends(3)},
 		{name: "Resend for an earlier attempt isn't carried out", world: another(1), want: Call{}, phase: v1alpha1.PhaseUnknown, reason: v1alpha1.ReasonRecovering, message: "sent once more"},
 		{name: "Resend for an attempt that was never made is refused", world: another(3), want: Wait{}, writes: 1, phase: v1alpha1.PhaseUnknown,

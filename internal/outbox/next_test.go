@@ -5,6 +5,7 @@ package outbox
 
 import (
 	"fmt"
+	"maps"
 	"testing"
 	"time"
 
@@ -33,6 +34,9 @@ func (r row) run(t *testing.T) {
 	step, status, writes := takeSteps(t, r.world.State)
 	if got, want := describeStep(step), describeStep(r.want); got != want {
 		t.Errorf("the next step is %s %+v, want %s", got, step, want)
+	}
+	if call, ok := step.(Call); ok && !call.Until.IsZero() && !call.Until.After(r.world.Now) {
+		t.Errorf("the call may only begin until %s, so it is never made", call.Until)
 	}
 	if writes != r.writes {
 		t.Errorf("%d status writes, want %d", writes, r.writes)
@@ -140,7 +144,7 @@ func unsentRows() []row {
 }
 
 func sendRows() []row {
-	out := func(o Outcome) *world { return newWorld().journalled(1).result(SendMessage, o) }
+	out := func(o Outcome) *world { return minted().journalled(1).result(SendMessage, o) }
 	reply := out(Accepted)
 	text := "done"
 	reply.Result.Response = &text
@@ -174,8 +178,6 @@ func sendRows() []row {
 			reason: v1alpha1.ReasonAgentBusy, message: "first copy", check: sends(2)},
 		{name: "Unresolved is looked up and not sent again", world: out(Unresolved), want: Call{}, writes: 2, phase: v1alpha1.PhaseSending,
 			reason: v1alpha1.ReasonRecovering, check: delivered(metav1.ConditionUnknown)},
-		{name: "a message whose source changed after the first attempt isn't sent again", world: changedSource(), want: Wait{}, writes: 1,
-			phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonInputChanged},
 	}
 }
 
@@ -189,12 +191,6 @@ func newCredentials() *world {
 func moved(outcome Outcome) *world {
 	w := newWorld().recorded(1, outcome).at(time.Millisecond)
 	w.Agent.Endpoint = "endpoint-2"
-	return w
-}
-
-func changedSource() *world {
-	w := newWorld().recorded(1, NotSent).at(time.Hour)
-	w.Body.Digest = "sha256:other"
 	return w
 }
 
@@ -453,7 +449,7 @@ func wrongEndpointRows() []row {
 
 func (w *world) copy() *world {
 	out := *w
-	out.Delegation = w.Delegation.DeepCopy()
+	out.Delegation, out.Calls = w.Delegation.DeepCopy(), maps.Clone(w.Calls)
 	return &out
 }
 

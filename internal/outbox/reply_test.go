@@ -23,7 +23,7 @@ func TestReplyBelongsToItsQuestion(t *testing.T) {
 	// read is a reply to the question as the job's status shows it.
 	read := func() *world {
 		return reply(func(w *world, job *v1alpha1.Delegation) {
-			w.Delegation.Spec.Continues.Digest = job.Status.OpenQuestion().Digest
+			w.Delegation.Spec.Continues.Digest, w.Calls = job.Status.OpenQuestion().Digest, nil
 		})
 	}
 	otherDraft := read().task(GetTask, "t-5a", input, start)
@@ -170,7 +170,7 @@ func replyToJob(job *world) *world {
 	w := minted()
 	w.Now, w.Delegation.Name, w.Related.Job = job.Now, "reply", job.Delegation
 	w.Delegation.Spec.ContextID, w.Delegation.Spec.Continues = "", &v1alpha1.QuestionReference{Name: job.Delegation.Name}
-	return w
+	return w.verified()
 }
 
 // respondedWith makes the next attempt, to which the agent responds with the task.
@@ -326,7 +326,7 @@ func TestRepliesAndRetries(t *testing.T) {
 		reply(w)
 		then(job)
 		w.Now = job.Now
-		return w
+		return w.verified()
 	}
 	working := func(limit int32) *world { return retryingJob(limit).runTask("t-5a", v1alpha1.TaskStateWorking) }
 	wait := func(w *world) { w.advance() }
@@ -385,7 +385,7 @@ func TestNoCopyOfAReplyIsSentWhileTheJobShowsAnotherQuestion(t *testing.T) {
 		world *world
 		want  Operation
 	}{
-		"a copy is sent while the job shows the same question":             {lost(askingJob()), SendMessage},
+		"a copy is sent while the job shows the same question":             {lost(askingJob()).verified(), SendMessage},
 		"the reply is looked up if the job shows the next question":        {next, GetTask},
 		"the reply is looked up if its number has another question's text": {restored, GetTask},
 	} {
@@ -398,10 +398,9 @@ func TestNoCopyOfAReplyIsSentWhileTheJobShowsAnotherQuestion(t *testing.T) {
 }
 
 // If writes are slow, the backoff of an attempt ends within the pass that has polled the task before that attempt.
-func TestEachAttemptOfAReplyWithADigestNeedsItsOwnPoll(t *testing.T) {
+func TestEachAttemptOfAReplyNeedsItsOwnPoll(t *testing.T) {
 	job := askingJob()
 	w := replyToJob(job).deduplicating()
-	w.Delegation.Spec.Continues.Digest = job.Delegation.Status.Questions[0].Digest
 	key, poll := CallKey{GetTask, "t-5a"}, &Result{Started: w.Now, Exchange: Exchange{Outcome: Accepted, Task: askingTask(firstQuestion)}}
 	w.Calls = Calls{}
 	w.Calls.Add(key, poll, w.Now)

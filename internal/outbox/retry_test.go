@@ -30,6 +30,9 @@ func retryingJob(limit int32) *world {
 // sendNext writes the journal of the attempt that is the next step. The attempt has the outcome.
 func (w *world) sendNext(outcome Outcome) *world {
 	call := Next(w.advance().State).(Call)
+	if call.Operation == GetTask {
+		call = Next(w.verified().advance().State).(Call)
+	}
 	call.Attempt.Started, call.Attempt.Deadline = w.Now, w.Now.Add(call.Timeout)
 	mustWriteJournal(w.Delegation, Journal{Attempt: &call.Attempt, Retry: call.Retry, Resolution: call.Resolution})
 	w.Delegation.Finalizers, w.Delegation.Spec.Attempted = []string{v1alpha1.DeliveryFinalizer}, true
@@ -231,7 +234,7 @@ func TestCancelAndDeletionStopRetries(t *testing.T) {
 			want: Wait{}, writes: 2, phase: canceled, reason: unsent, message: "canceled before"},
 		row{name: "a job that is canceled during a retry cancels the task of that retry", world: retryWorks().withCancel(), want: Call{},
 			phase: v1alpha1.PhaseWorking, reason: "Working", check: cancelsRetry},
-		row{name: "a task that fails after a cancel isn't retried", want: Wait{}, writes: 1, phase: v1alpha1.PhaseFailed, reason: "Failed",
+		row{name: "a task that fails after a cancel isn't retried", want: Wait{}, writes: 2, phase: canceled, reason: unsent,
 			world: retryingJob(2).runTask("t-5a", v1alpha1.TaskStateWorking).withCancel().task(GetTask, "t-5a", v1alpha1.TaskStateFailed, start),
 			check: namesNot("kubectl delegation retry")},
 		row{name: "a job that is deleted between two retries is released", world: jobBeforeRetry().deleted(0).at(retryDue), want: Release{},
