@@ -131,14 +131,15 @@ func TestContextOfAnotherNamespaceIsNeverUsed(t *testing.T) {
 func TestTenantGoesOnInAMappedContext(t *testing.T) {
 	mapped := contextOf("tenant", "c-1")
 	job := func(state v1alpha1.TaskState) *v1alpha1.Delegation {
-		w := tenant("m-1", "c-1").journalled(1).task(SendMessage, "t-5a", state, start)
-		w.Delegation.Name, w.Delegation.UID, w.Result.Task.ContextID = "job", "uid-job", mapped
+		w := tenant("m-1", "c-1")
+		w.Delegation.Name, w.Delegation.UID = "job", "uid-job"
+		w.journalled(1).task(SendMessage, "t-5a", state, start).Result.Task.ContextID = mapped
 		return w.advance().Delegation
 	}
 	for kind, follow := range map[string]func(*world) *world{
 		"a reply": func(w *world) *world {
 			w.Delegation.Spec.Continues, w.Related.Job = &v1alpha1.QuestionReference{Name: "job"}, job(v1alpha1.TaskStateInputRequired)
-			return w.claimed()
+			return w.claimed().verified()
 		},
 		"a refinement": func(w *world) *world {
 			w.Delegation.Spec.Refines = []v1alpha1.DelegationReference{{Name: "job"}}

@@ -30,6 +30,17 @@ type row struct {
 	check func(*testing.T, Step, *v1alpha1.DelegationStatus)
 }
 
+// calling is a Delegation that makes a call after its writes.
+func calling(name string, w *world, operation Operation, checks ...func(*testing.T, Step, *v1alpha1.DelegationStatus)) row {
+	s := &w.advance().Delegation.Status
+	return row{name: name, world: w, want: Call{Operation: operation}, phase: s.Phase, reason: s.Reason(), check: all(append(checks, asksFor(operation))...)}
+}
+
+// resting is a Delegation that waits after its writes.
+func resting(name string, w *world, phase v1alpha1.Phase, reason v1alpha1.Reason, checks ...func(*testing.T, Step, *v1alpha1.DelegationStatus)) row {
+	return row{name: name, world: w.advance(), want: Wait{}, phase: phase, reason: reason, check: all(checks...)}
+}
+
 func (r row) run(t *testing.T) {
 	step, status, writes := takeSteps(t, r.world.State)
 	if got, want := describeStep(step), describeStep(r.want); got != want {
@@ -112,7 +123,7 @@ func minted() *world {
 }
 
 func unsentRows() []row {
-	noAgent, noBody := newWorld(), newWorld()
+	noAgent, noBody := newWorld(), minted()
 	unconfirmed := minted().result(SendMessage, NotSent).code(CodeJournalWriteFailed)
 	failed := minted().result(SendMessage, NotSent).code(CodeJournalWriteFailed)
 	failed.Result.Since = failed.Now.Add(-journalRetry)
@@ -167,8 +178,8 @@ func sendRows() []row {
 			reason: v1alpha1.ReasonAuthenticationFailed, check: delivered(metav1.ConditionFalse)},
 		{name: "NotSent is sent immediately to a corrected URL", world: moved(NotSent), want: Call{Operation: SendMessage}, phase: v1alpha1.PhaseSending,
 			reason: v1alpha1.ReasonAgentUnreachable, message: "NotSentReason"},
-		{name: "InProgress isn't sent immediately to a corrected URL", world: moved(InProgress), want: Wait{}, phase: v1alpha1.PhaseSending,
-			reason: v1alpha1.ReasonAgentBusy, message: "first copy"},
+		{name: "InProgress is looked up and not sent to another URL", world: moved(InProgress), want: Call{}, writes: 1, phase: v1alpha1.PhaseSending,
+			reason: v1alpha1.ReasonRecovering},
 		{name: "Unauthorized is sent again immediately with new credentials", world: newCredentials(), want: Call{Operation: SendMessage},
 			phase: v1alpha1.PhasePending, reason: v1alpha1.ReasonAuthenticationFailed},
 		{name: "InProgress waits for a backoff", world: out(InProgress), want: Wait{}, writes: 1, phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonAgentBusy, message: "first copy",

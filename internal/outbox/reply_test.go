@@ -86,8 +86,7 @@ func TestCopyOfAReplyIsWithheld(t *testing.T) {
 		}, false},
 	} {
 		t.Run(name, func(t *testing.T) {
-			w := replyTo(input).deduplicating().at(timeout)
-			w.Delegation.Spec.Attempted, w.Delegation.CreationTimestamp.Time = true, start
+			w := replyTo(input).deduplicating().journalled(1).at(timeout).verified()
 			c.change(w)
 			step, _, _ := takeSteps(t, w.State)
 			if call, _ := step.(Call); (call.Operation == SendMessage) != c.isSent {
@@ -381,20 +380,11 @@ func TestNoCopyOfAReplyIsSentWhileTheJobShowsAnotherQuestion(t *testing.T) {
 	job.polled(taskIn(v1alpha1.TaskStateWorking)).advance().polled(askingTask(nextQuestion)).advance()
 	restored := lost(askingJob())
 	restored.Related.Job = askingJob().polled(askingTask(nextQuestion)).advance().Delegation
-	for name, c := range map[string]struct {
-		world *world
-		want  Operation
-	}{
-		"a copy is sent while the job shows the same question":             {lost(askingJob()).verified(), SendMessage},
-		"the reply is looked up if the job shows the next question":        {next, GetTask},
-		"the reply is looked up if its number has another question's text": {restored, GetTask},
-	} {
-		t.Run(name, func(t *testing.T) {
-			if call, _ := Next(c.world.advance().State).(Call); call.Operation != c.want {
-				t.Errorf("the next call is %q, want %s", call.Operation, c.want)
-			}
-		})
-	}
+	runRows(t,
+		calling("a copy is sent while the job shows the same question", lost(askingJob()).verified(), SendMessage),
+		resting("no copy is sent if the job shows the next question", next.verified(), v1alpha1.PhaseSending, v1alpha1.ReasonRecovering),
+		resting("no copy is sent if the number has another question's text", restored.verified(), v1alpha1.PhaseSending, v1alpha1.ReasonRecovering),
+	)
 }
 
 // If writes are slow, the backoff of an attempt ends within the pass that has polled the task before that attempt.
@@ -449,7 +439,9 @@ func TestReplyToAJobWithoutATask(t *testing.T) {
 	}
 	runRows(t,
 		ends("a reply with a digest waits while a restored job may find its task", withDigest(retryingJob(0)), v1alpha1.PhasePending, v1alpha1.ReasonWaitingForDelegation, "next task"),
-		ends("a reply with a digest is rejected if the job has begun a retry", withDigest(jobBeforeRetry().at(retryDue).advance()), v1alpha1.PhaseRejected,
+		ends("a reply with a digest waits while a rebuilt job may find the task of its retry", withDigest(jobBeforeRetry().at(retryDue).advance()),
+			v1alpha1.PhasePending, v1alpha1.ReasonWaitingForDelegation, "next task"),
+		ends("a reply with a digest is rejected if the job has attempted its retry", withDigest(jobBeforeRetry().at(retryDue).sendNext(NotSent).advance()), v1alpha1.PhaseRejected,
 			v1alpha1.ReasonQuestionClosed, ""),
 		ends("a reply is rejected if the job was canceled before its first attempt", replyToJob(retryingJob(0).withCancel().advance()), v1alpha1.PhaseRejected, v1alpha1.ReasonInvalidReference, "without a task"),
 	)

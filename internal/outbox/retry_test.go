@@ -149,11 +149,7 @@ func TestAutomaticRetry(t *testing.T) {
 			phase: pending, reason: v1alpha1.ReasonRetrying, check: sendsMessage("m-71-retry-1", 2)},
 		row{name: "the retry looks its messageId up first, since a rebuilt cluster may have sent it",
 			world: jobBeforeRetry().lookup(v1alpha1.LookupBestEffort).at(retryDue).advance(), want: Call{}, phase: pending, reason: v1alpha1.ReasonRetrying,
-			check: func(t *testing.T, step Step, _ *v1alpha1.DelegationStatus) {
-				if call, _ := step.(Call); call.Query.MessageID != "m-71-retry-1" {
-					t.Errorf("the lookup is %+v", call.Query)
-				}
-			}},
+			check: looksFor("m-71-retry-1")},
 		row{name: "the job is Failed when the task of its last retry fails",
 			world: retryingJob(1).runTask("t-5a", v1alpha1.TaskStateFailed).at(retryDue).runTask("t-5b", v1alpha1.TaskStateFailed), want: Wait{},
 			phase: failed, reason: "Failed", check: names("kubectl delegation retry -n books reconcile")},
@@ -365,7 +361,7 @@ func TestJobIsUnfinishedWhileItsRetryIsPending(t *testing.T) {
 // A crash or a restore leaves a status that is older than the journal, or none.
 func TestJournalAheadOfStatus(t *testing.T) {
 	restored := func(status v1alpha1.DelegationStatus) *world {
-		w := jobBeforeRetry().at(retryDue).runTask("t-5b", v1alpha1.TaskStateWorking).deduplicating().at(time.Hour)
+		w := jobBeforeRetry().deduplicating().at(retryDue).runTask("t-5b", v1alpha1.TaskStateWorking).at(time.Hour)
 		w.Delegation.Status = status
 		return w
 	}
@@ -377,8 +373,7 @@ func TestJournalAheadOfStatus(t *testing.T) {
 		}
 	}
 	resends := func(name string, status v1alpha1.DelegationStatus) row {
-		return row{name: name, world: restored(status).at(time.Minute), want: Call{Operation: SendMessage}, writes: 1, phase: v1alpha1.PhasePending,
-			reason: v1alpha1.ReasonRetrying, check: sendsMessage("m-71-retry-1", 3)}
+		return calling(name, restored(status).at(time.Minute), SendMessage, sendsMessage("m-71-retry-1", 3))
 	}
 	withoutDeduplication := restored(undeliveredJob().Delegation.Status).at(2 * time.Minute)
 	withoutDeduplication.Agent.Deduplicates = false
@@ -407,10 +402,9 @@ func TestRetryWithALostJournal(t *testing.T) {
 		return withoutJournal(undeliveredJob().requestRetry().runTask("t-5a", v1alpha1.TaskStateRejected))
 	}
 	runRows(t,
-		row{name: "a copy has the messageId that the status shows", world: withoutJournal(lostResponse()).deduplicating().at(time.Minute),
-			want: Call{Operation: SendMessage}, phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering, check: sendsMessage("m-71-retry-1", 3)},
-		row{name: "a journal that is older than the status counts as lost", world: older.deduplicating().at(time.Minute),
-			want: Call{Operation: SendMessage}, phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering, check: sendsMessage("m-71-retry-1", 3)},
+		calling("the lookup has the messageId that the status shows", withoutJournal(lostResponse()).lookup(v1alpha1.LookupBestEffort), ListTasks,
+			looksFor("m-71-retry-1")),
+		calling("a journal that is older than the status counts as lost", older.lookup(v1alpha1.LookupBestEffort), ListTasks, looksFor("m-71-retry-1")),
 		row{name: "a retry may have been sent although the status shows no attempt of it", world: withoutJournal(jobBeforeRetry().at(retryDue).advance()),
 			want: Wait{}, writes: 1, phase: v1alpha1.PhaseUnknown, reason: v1alpha1.ReasonOutcomeUnknown},
 		row{name: "the next retry counts on from the status", want: BeginRetry{}, phase: v1alpha1.PhasePending, reason: v1alpha1.ReasonRetrying, message: "begins at",

@@ -47,7 +47,7 @@ func foundOutcomes() []row {
 	held := newWorld().journalledBy("other", 1)
 	held.Delegation.Status = v1alpha1.DelegationStatus{Phase: v1alpha1.PhasePending, Conditions: []metav1.Condition{{Type: v1alpha1.ConditionDelivered, Status: metav1.ConditionFalse, Reason: "AgentNotFound"}}}
 	held.Agent.Problem = &Problem{Reason: v1alpha1.ReasonAgentNotFound, Message: "create it"}
-	changed := newWorld().deduplicating().recorded(1, NotSent).journalledBy("other", 2)
+	changed := newWorld().deduplicating().recorded(1, NotSent).journalledBy("other", 2).at(timeout + settle).notFound()
 	changed.Body.Digest = "sha256:other"
 	refused := newWorld().deduplicating().recorded(1, Ambiguous).journalled(2).result(SendMessage, Refused).code(CodeDigestMismatch).attempt(2)
 	refused.write()
@@ -84,9 +84,9 @@ func unreachable() *world {
 }
 
 func foundDeadlines() []row {
-	resent := expiring(unknownFor(time.Second), time.Minute)
+	resent := expiring(unknownFor(time.Second), time.Minute).notFound()
 	resent.Delegation.Spec.Resolution = &v1alpha1.Resolution{Action: v1alpha1.ResolutionResend}
-	source := expiring(newWorld().recorded(1, NotSent), time.Hour).at(time.Minute)
+	source := expiring(newWorld().deduplicating().lookup(v1alpha1.LookupNone).recorded(1, Ambiguous), time.Hour).at(time.Minute)
 	source.Body.Digest = "sha256:other"
 	queued := edited(expiring(minted(), time.Hour), func(d *v1alpha1.Delegation) { d.Spec.NotAfter = &metav1.Time{Time: start.Add(time.Minute)} })
 	forgotten := expiring(newWorld().deduplicating().recorded(1, Ambiguous), time.Hour).at(3 * time.Second)
@@ -134,7 +134,7 @@ func foundReplies() []row {
 	orphan := edited(replyTo(input).claimed().journalledBy("other", 1).deleted(0), func(d *v1alpha1.Delegation) { d.Spec.DeletionPolicy = v1alpha1.DeletionOrphan })
 	again := replyTo(input).claimed().lookup(v1alpha1.LookupNone).recorded(1, Ambiguous)
 	again.Delegation.Status.Delivery.Resolution = &v1alpha1.ResolutionStatus{Action: v1alpha1.ResolutionResend, Attempt: 1}
-	again.askedAgain()
+	again.askedAgain().verified()
 	lost := replyTo(input).claimed().lookup(v1alpha1.LookupNone).recorded(1, Ambiguous).at(time.Hour).result(GetTask, Absent)
 	lost.Delegation.Spec.Continues.Digest, lost.Result.Since = lost.Related.Job.Status.OpenQuestion().Digest, lost.Now.Add(-taskLostAfter)
 	lost.Delegation.Status.Delivery.Resolution = again.Delegation.Status.Delivery.Resolution
@@ -226,7 +226,7 @@ func foundJournals() []row {
 		{name: "a message with spec.attempted and without a journal is looked up", world: replaced, want: Call{}, writes: 1, phase: v1alpha1.PhaseSending,
 			reason: v1alpha1.ReasonRecovering},
 		{name: "a message whose journal was removed after NotSent is looked up, since there may have been another attempt",
-			world: dropped(newWorld().recorded(1, NotSent)).at(time.Hour), want: Call{}, writes: 1, phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering,
+			world: dropped(newWorld().recorded(1, NotSent)).at(time.Hour).restarted(), want: Call{}, writes: 1, phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering,
 			check: delivered(metav1.ConditionUnknown)},
 		{name: "the agent's retention counts from the first attempt if the journal was removed", world: dropped(old).at(time.Minute), want: Call{}, writes: 1,
 			phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering},
@@ -241,7 +241,7 @@ func foundJournals() []row {
 func foundStale() []row {
 	replaced := newWorld().lookup(v1alpha1.LookupNone).journalled(1).result(SendMessage, NotSent).code(CodeJournalWriteFailed)
 	replaced.Result.Attempt.Started = start.Add(time.Second)
-	own := newWorld().journalled(1).result(SendMessage, NotSent).code(CodeJournalWriteFailed)
+	own := minted().journalled(1).result(SendMessage, NotSent).code(CodeJournalWriteFailed)
 	foreign := newWorld().deduplicating().journalledBy("other", 1)
 	return []row{
 		{name: "a failed journal write proves nothing about another attempt with the same number", world: replaced, want: Wait{}, writes: 1,

@@ -83,3 +83,25 @@ func continuationOf(d *v1alpha1.Delegation) *v1alpha1.Delegation {
 	out.Spec.ContextID, out.Spec.Continues = "", &v1alpha1.QuestionReference{Name: d.Name}
 	return out
 }
+
+func TestDuplicateTaskIsReportedWithItsState(t *testing.T) {
+	const accepted, refused = v1alpha1.CancellationAccepted, v1alpha1.CancellationRefused
+	for name, c := range map[string]struct {
+		outcome Outcome
+		want    v1alpha1.DuplicateTask
+	}{
+		"a duplicate that was canceled":                          {Accepted, v1alpha1.DuplicateTask{Cancellation: accepted, State: v1alpha1.TaskStateCanceled}},
+		"a duplicate that hasn't stopped yet":                    {Accepted, v1alpha1.DuplicateTask{Cancellation: accepted, State: v1alpha1.TaskStateWorking}},
+		"a duplicate that has completed":                         {Refused, v1alpha1.DuplicateTask{Cancellation: refused, State: v1alpha1.TaskStateCompleted}},
+		"a completed duplicate in a response without any errors": {Accepted, v1alpha1.DuplicateTask{Cancellation: refused, State: v1alpha1.TaskStateCompleted}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld().bound(v1alpha1.TaskStateCompleted)
+			c.want.TaskID, w.Delegation.Status.Delivery.Duplicates = "t-5b", []v1alpha1.DuplicateTask{{TaskID: "t-5b"}}
+			w.add(CallKey{CancelTask, "t-5b"}, Exchange{Outcome: c.outcome, Task: &Task{ID: "t-5b", State: c.want.State}}).advance()
+			if got := w.Delegation.Status.Delivery.Duplicates[0]; got != c.want {
+				t.Errorf("the duplicate is %+v, want %+v", got, c.want)
+			}
+		})
+	}
+}

@@ -1,0 +1,56 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package outbox
+
+import (
+	"testing"
+	"time"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+)
+
+func TestNothingIsSentAfterACancelOrDeletion(t *testing.T) {
+	const unknown, reason = v1alpha1.PhaseUnknown, v1alpha1.ReasonOutcomeUnknown
+	// open may have reached an agent that deduplicates, so a copy would follow.
+	open := func(lookup v1alpha1.LookupMode) *world {
+		return newWorld().deduplicating().lookup(lookup).recorded(1, Ambiguous).at(timeout + settle)
+	}
+	byOwner := newWorld().lookup(v1alpha1.LookupNone).recorded(1, Ambiguous).at(time.Minute)
+	byOwner.Delegation.Spec.OnUnknown = v1alpha1.UnknownResend
+	decided := func() *world { return unknownFor(0).resolved(v1alpha1.ResolutionResend, "").notFound() }
+	runRows(t,
+		calling("an open attempt is looked up after a cancel", open(v1alpha1.LookupBestEffort).withCancel(), ListTasks),
+		calling("an open attempt is looked up after a deletion", open(v1alpha1.LookupBestEffort).deleted(time.Minute), ListTasks),
+		calling("a task that the lookup finds is canceled",
+			open(v1alpha1.LookupBestEffort).withCancel().task(ListTasks, "t-5a", v1alpha1.TaskStateWorking, start), CancelTask),
+		resting("a message that certainly never arrived is Canceled", open(v1alpha1.LookupAuthoritative).withCancel().notFound(), v1alpha1.PhaseCanceled, v1alpha1.ReasonCanceled),
+		resting("an open attempt is Unknown if no lookup can tell", open(v1alpha1.LookupNone).withCancel(), unknown, reason),
+		row{name: "a deleted Delegation is released if no lookup can tell", world: open(v1alpha1.LookupNone).deleted(time.Minute), want: Release{}, writes: 1,
+			phase: unknown, reason: reason},
+		calling("an agent that asks for the message again gets no copy", newWorld().recorded(1, InProgress).at(time.Minute).withCancel(), ListTasks),
+		resting("onUnknown Resend sends no copy", byOwner.withCancel(), unknown, reason),
+		resting("a person's Resend is refused", decided().withCancel(), unknown, reason, names("was canceled")),
+		resting("a person's Resend from before the cancel sends no copy", decided().advance().withCancel(), unknown, reason),
+	)
+}
+
+func TestNoReplyIsSentToACanceledOrDeletedJob(t *testing.T) {
+	for how, stop := range map[string]func(*v1alpha1.Delegation){
+		"canceled": func(job *v1alpha1.Delegation) { job.Spec.Cancel = true },
+		"deleted":  func(job *v1alpha1.Delegation) { job.DeletionTimestamp = stampTime(start) },
+	} {
+		stopped := func(w *world) *world {
+			stop(w.Related.Job)
+			return w.at(time.Minute).verified()
+		}
+		reply := func() *world { return replyToJob(askingJob()).deduplicating() }
+		runRows(t,
+			resting("a reply that has its claim is rejected if the job is "+how, stopped(reply().advance()), v1alpha1.PhaseRejected, v1alpha1.ReasonQuestionClosed,
+				names("was canceled or deleted")),
+			resting("a reply that didn't reach the agent is rejected if the job is "+how, stopped(reply().sendNext(NotSent).advance()), v1alpha1.PhaseRejected,
+				v1alpha1.ReasonQuestionClosed),
+			resting("no copy of a reply is sent if the job is "+how, stopped(reply().sendNext(Ambiguous).advance()), v1alpha1.PhaseSending, v1alpha1.ReasonRecovering),
+		)
+	}
+}

@@ -1,0 +1,75 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package outbox
+
+import (
+	"testing"
+	"time"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+)
+
+// pointedAt has a RemoteAgent that names an endpoint now.
+func (w *world) pointedAt(endpoint string) *world {
+	w.Agent.Endpoint = endpoint
+	return w
+}
+
+func TestAnAttemptKeepsItsEndpointAndContract(t *testing.T) {
+	const authoritative, unknown, reason = v1alpha1.LookupAuthoritative, v1alpha1.PhaseUnknown, v1alpha1.ReasonOutcomeUnknown
+	lost := func(w *world) *world { return w.recorded(1, Ambiguous).at(time.Hour) }
+	changed := func(w *world, change func(*Agent)) *world {
+		change(&w.Agent)
+		return w
+	}
+	withoutJournal := lost(newWorld().deduplicating())
+	withoutJournal.Delegation.Annotations = nil
+	copied := lost(newWorld().deduplicating()).sendNext(Ambiguous).advance()
+	forgetsLater := func(a *Agent) { a.Retention, a.LookupRetention = 2*retention, 2*retention }
+	forgetsEarlier := func(a *Agent) { a.Retention, a.LookupRetention = time.Minute, time.Minute }
+	runRows(t,
+		calling("no copy goes to another endpoint", lost(newWorld().deduplicating()).pointedAt("endpoint-2"), ListTasks),
+		calling("a later promise to deduplicate permits no copy", lost(newWorld()).deduplicating(), ListTasks),
+		calling("a withdrawn promise permits no copy", changed(lost(newWorld().deduplicating()), func(a *Agent) { a.Deduplicates = false }), ListTasks),
+		calling("a longer retention doesn't apply to an earlier attempt", changed(lost(newWorld().deduplicating()), forgetsLater).at(retention), ListTasks),
+		calling("a shorter retention applies to an earlier attempt", changed(lost(newWorld().deduplicating()), forgetsEarlier), ListTasks),
+		calling("a copy doesn't extend the retention", copied.at(retention), ListTasks),
+		calling("a lost journal permits no copy", withoutJournal, ListTasks),
+		resting("a later promise to list all tasks proves nothing", lost(newWorld()).lookup(authoritative).notFound(), unknown, reason),
+		resting("a lookup after the retention of the attempt proves nothing",
+			changed(lost(newWorld().lookup(authoritative)), forgetsLater).at(retention).notFound(), unknown, reason),
+		resting("a lookup after today's retention proves nothing", changed(lost(newWorld().lookup(authoritative)), forgetsEarlier).notFound(), unknown, reason),
+		calling("an attempt that certainly failed fixes no contract",
+			minted().recorded(1, NotSent).at(time.Hour).deduplicating().sendNext(Ambiguous).advance().at(2*time.Hour), SendMessage),
+	)
+}
+
+func TestTaskThatAnotherEndpointDoesNotKnow(t *testing.T) {
+	denied := func(w *world) *world {
+		w.pointedAt("endpoint-2").at(time.Hour).result(GetTask, Absent).Result.Since = start
+		return w
+	}
+	found := newWorld().task(ListTasks, "t-5a", v1alpha1.TaskStateWorking, start).advance()
+	runRows(t,
+		resting("a task that an attempt has made is Stalled", denied(newWorld().bound(v1alpha1.TaskStateWorking)), v1alpha1.PhaseWorking, v1alpha1.ReasonWrongEndpoint, stalled(true)),
+		resting("a task that a lookup has found is Stalled", denied(found), v1alpha1.PhaseWorking, v1alpha1.ReasonWrongEndpoint, stalled(true)),
+		resting("the job goes on at the earlier endpoint",
+			denied(newWorld().bound(v1alpha1.TaskStateWorking)).advance().pointedAt("endpoint-1").polled(taskIn(v1alpha1.TaskStateWorking)), v1alpha1.PhaseWorking, v1alpha1.ReasonWorking),
+	)
+}
+
+func TestTheBodyIsFixedOnceAnAttemptMayHaveArrived(t *testing.T) {
+	changed := func(outcome Outcome) *world {
+		w := newWorld().deduplicating().recorded(1, outcome).at(time.Hour)
+		w.Body.Digest = "sha256:other"
+		return w
+	}
+	runRows(t,
+		calling("the new body is sent after an attempt that certainly failed", changed(NotSent), SendMessage),
+		calling("an open attempt is looked up", changed(Ambiguous), ListTasks),
+		resting("an open attempt that isn't found waits for the earlier body", changed(Ambiguous).notFound(), v1alpha1.PhaseSending, v1alpha1.ReasonInputChanged),
+		resting("an open attempt that is found completes", changed(Ambiguous).task(ListTasks, "t-5a", v1alpha1.TaskStateCompleted, start), v1alpha1.PhaseCompleted,
+			v1alpha1.ReasonCompleted),
+	)
+}

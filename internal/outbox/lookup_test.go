@@ -1,0 +1,99 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package outbox
+
+import (
+	"testing"
+	"time"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+)
+
+func looksFor(messageID string) func(*testing.T, Step, *v1alpha1.DelegationStatus) {
+	return func(t *testing.T, step Step, _ *v1alpha1.DelegationStatus) {
+		if call, _ := step.(Call); call.Query.MessageID != messageID {
+			t.Errorf("the lookup is for message %q, want %s", call.Query.MessageID, messageID)
+		}
+	}
+}
+
+// hasTaskID checks the task in the status; empty for none.
+func hasTaskID(task string) func(*testing.T, Step, *v1alpha1.DelegationStatus) {
+	return func(t *testing.T, _ Step, s *v1alpha1.DelegationStatus) {
+		if s.TaskID != task {
+			t.Errorf("the status has task %q, want %q", s.TaskID, task)
+		}
+	}
+}
+
+func TestAProcessBelievesOnlyWhatItSaw(t *testing.T) {
+	failed := func() *world { return expiring(minted(), time.Hour).recorded(1, NotSent).at(time.Minute).restarted() }
+	failing := func(w *world, outcome Outcome) *world {
+		lookup := CallKey{Operation: ListTasks}
+		return w.restarted().add(lookup, Exchange{Outcome: outcome}).at(lookupPatience).add(lookup, Exchange{Outcome: outcome})
+	}
+	withoutInput := newWorld()
+	withoutInput.Body.Problem = &Problem{Reason: v1alpha1.ReasonObjectNotFound, Message: "create it"}
+	const pending, unreachable = v1alpha1.PhasePending, v1alpha1.ReasonAgentUnreachable
+	runRows(t,
+		calling("an id from the UID of an object that is younger than the process is sent", minted(), SendMessage),
+		calling("an id from the UID of an object that is older than the process is looked up", minted().restarted(), ListTasks, looksFor("uid-1")),
+		calling("a message whose attempts are on record as failed is looked up", failed(), ListTasks),
+		calling("that message is sent if the lookup doesn't find it", failed().notFound(), SendMessage),
+		calling("a message is looked up before it is Undelivered", failed().at(time.Hour), ListTasks),
+		calling("a message is looked up before it is Canceled", failed().withCancel(), ListTasks),
+		resting("a message that was delivered after the snapshot completes past its deadline",
+			failed().at(time.Hour).task(ListTasks, "t-5a", v1alpha1.TaskStateCompleted, start), v1alpha1.PhaseCompleted, v1alpha1.ReasonCompleted),
+		calling("an open attempt is looked up before it is Unknown", expiring(newWorld(), time.Hour).recorded(1, Ambiguous).at(time.Hour), ListTasks),
+		calling("a person's Resend is looked up first", unknownFor(0).resolved(v1alpha1.ResolutionResend, ""), ListTasks),
+		calling("the lookup comes before the check of the inputs", withoutInput, ListTasks),
+		calling("the lookup comes before the check of notAfter", minted().restarted().withNotAfter(0), ListTasks),
+		calling("an agent without lookups holds nothing back", minted().lookup(v1alpha1.LookupNone).restarted(), SendMessage),
+		calling("an id from the UID is sent if a reachable agent fails the lookup for a minute", failing(minted(), Ambiguous), SendMessage),
+		resting("an id from the UID waits while the agent is down", failing(minted(), NotSent), pending, unreachable),
+		resting("an id from the manifest waits although the agent fails the lookup for a minute", failing(newWorld(), Ambiguous), pending, unreachable),
+	)
+}
+
+func TestUndeliveredSaysWhetherAnEarlierDelegationMayHaveDelivered(t *testing.T) {
+	expired := func() *world { return expiring(newWorld(), time.Hour).at(time.Hour) }
+	runRows(t,
+		resting("the reason says so if the agent's tasks have no history", expired().notFound().code(CodeHistoryMissing), v1alpha1.PhaseUndelivered,
+			v1alpha1.ReasonEarlierDeliveryUnknown),
+		calling("a retry keeps the messageId and looks it up first", expired().result(ListTasks, NotSent).advance().requestRetry(), ListTasks, looksFor("m-71")),
+	)
+}
+
+func TestLookupOfTheNextRetry(t *testing.T) {
+	next := CallKey{ListTasks, "t-5a"}
+	found := func(state v1alpha1.TaskState) *world {
+		return newWorld().task(ListTasks, "t-5a", state, start).advance()
+	}
+	retried := func() *world {
+		return found(v1alpha1.TaskStateFailed).add(next, Exchange{Outcome: Accepted, Task: &Task{ID: "t-5b", State: v1alpha1.TaskStateCompleted}}).advance()
+	}
+	runRows(t,
+		calling("a failed task is followed by a lookup of the next id, even without spec.retry", found(v1alpha1.TaskStateFailed), ListTasks,
+			looksFor("m-71-retry-1"), isUnfinished),
+		calling("a rejected task is followed by a lookup of the next id", found(v1alpha1.TaskStateRejected), ListTasks, looksFor("m-71-retry-1")),
+		resting("the job fails if the agent has no further task", found(v1alpha1.TaskStateFailed).add(next, Exchange{Outcome: Absent}), v1alpha1.PhaseFailed, v1alpha1.ReasonFailed),
+		resting("the job follows the task of the retry", retried().task(ListTasks, "t-5b", v1alpha1.TaskStateCompleted, start), v1alpha1.PhaseCompleted, v1alpha1.ReasonCompleted,
+			hasTaskID("t-5b")),
+	)
+}
+
+func TestLookupOfAReply(t *testing.T) {
+	// rebuilt replies to a job that has had two tasks.
+	rebuilt := func() *world {
+		return replyToJob(jobBeforeRetry().at(retryDue).runTask("t-5b", v1alpha1.TaskStateInputRequired)).restarted().verified()
+	}
+	first, second, absent := CallKey{SearchTask, "t-5a"}, CallKey{SearchTask, "t-5b"}, Exchange{Outcome: Absent}
+	runRows(t,
+		calling("a reply is looked up in the job's earlier task", rebuilt().add(second, absent), SearchTask),
+		calling("a reply is looked up in the job's latest task", rebuilt().add(first, absent), SearchTask),
+		calling("a reply that no task has is sent", rebuilt().add(first, absent).add(second, absent), SendMessage),
+		resting("a reply that an earlier task has is Completed", rebuilt().add(first, Exchange{Outcome: Accepted, Task: taskIn(v1alpha1.TaskStateFailed)}),
+			v1alpha1.PhaseCompleted, v1alpha1.ReasonCompleted, hasTaskID("t-5a")),
+	)
+}

@@ -1,0 +1,94 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package outbox
+
+import (
+	"testing"
+	"time"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+)
+
+// withHistory gives a task a history of user messages: the job's, and the replies.
+func withHistory(replies ...string) func(*Task) {
+	return func(t *Task) {
+		t.History = append([]string{"m-71"}, replies...)
+		for _, id := range t.History {
+			t.UserMessages = append(t.UserMessages, UserMessage{ID: id})
+		}
+	}
+}
+
+// rebuiltJob has found a task that asks, and hasn't seen it begin.
+func rebuiltJob(changes ...func(*Task)) *world {
+	w := newWorld()
+	w.Delegation.Name, w.Delegation.UID = "job", "uid-job"
+	return w.add(CallKey{Operation: ListTasks}, Exchange{Outcome: Accepted, Task: askingTask(firstQuestion, changes...)}).advance()
+}
+
+func TestAQuestionHasAPosition(t *testing.T) {
+	const asks = v1alpha1.PhaseInputRequired
+	isUncertain := func(want bool) func(*testing.T, Step, *v1alpha1.DelegationStatus) {
+		return func(t *testing.T, _ Step, s *v1alpha1.DelegationStatus) {
+			if q := s.LatestQuestion(); q.NumberUncertain != want {
+				t.Errorf("the question is %+v, want numberUncertain %t", q, want)
+			}
+		}
+	}
+	worked := func() *world { return askingJob().polled(taskIn(v1alpha1.TaskStateWorking)).advance() }
+	runRows(t,
+		jobRow("the replies in the history give the number", rebuiltJob(withHistory("r-1", "r-2")), 0, asks, all(showsQuestion(3, firstQuestion, false), isUncertain(false))),
+		jobRow("the number of a found task without a history is uncertain", rebuiltJob(), 0, asks, isUncertain(true)),
+		jobRow("the first number of a task that the job has made is certain", askingJob(), 0, asks, isUncertain(false)),
+		jobRow("the number is uncertain if the last question had no reply of this cluster", worked().polled(askingTask(nextQuestion)), 1, asks, isUncertain(true)),
+		jobRow("the number never falls below the recorded one", worked().polled(askingTask(nextQuestion, withHistory())), 1, asks, showsQuestion(2, nextQuestion, false)),
+		jobRow("another text after another client's reply is the next question", askingJob().polled(askingTask(nextQuestion, withHistory("r-1"))), 1, asks,
+			showsQuestion(2, nextQuestion, false)),
+		jobRow("the same text after another client's reply is a repeated question", askingJob().polled(askingTask(firstQuestion, withHistory("r-1"))), 1, asks,
+			showsQuestion(2, firstQuestion, true)),
+	)
+}
+
+func TestDigestOfAQuestionCoversItsPosition(t *testing.T) {
+	digestOf := func(job *world) string { return job.Delegation.Status.OpenQuestion().Digest }
+	if digestOf(askingJob()) != digestOf(rebuiltJob(withHistory())) {
+		t.Error("a rebuild changes the digest of a question whose position is known")
+	}
+	if digestOf(rebuiltJob(withHistory("r-1"))) == digestOf(rebuiltJob(withHistory("r-2"))) {
+		t.Error("the digest doesn't cover the last user message")
+	}
+	if digestOf(askingJob()) == digestOf(rebuiltJob()) {
+		t.Error("a question without a position has the digest of the first one")
+	}
+}
+
+func TestReplyAfterARestoreOrRebuild(t *testing.T) {
+	numbered := func(job *world, number int32) *world {
+		return replyToJob(job).withSpec(func(s *v1alpha1.DelegationSpec) { s.Continues.Question = number })
+	}
+	withDigest := func(job *world) *world {
+		return replyToJob(job).withSpec(func(s *v1alpha1.DelegationSpec) { s.Continues.Digest = job.Delegation.Status.OpenQuestion().Digest })
+	}
+	rejected := func(name string, w *world, why string) row {
+		return resting(name, w, v1alpha1.PhaseRejected, v1alpha1.ReasonQuestionClosed, names(why))
+	}
+	restored := askingJob().restored().lookup(v1alpha1.LookupBestEffort).
+		add(CallKey{Operation: ListTasks}, Exchange{Outcome: Accepted, Task: askingTask(firstQuestion, withHistory())}).advance()
+	overtaken := askingTask(firstQuestion, withHistory("r-1"))
+	unpolled := replyToJob(askingJob())
+	unpolled.Calls = nil
+	lost := replyToJob(askingJob()).deduplicating().sendNext(Ambiguous).advance().at(time.Minute)
+	const unseen = "hasn't seen all questions"
+	runRows(t,
+		rejected("a reply with neither number nor digest is rejected after a rebuild", replyToJob(rebuiltJob(withHistory())), unseen),
+		rejected("a reply with neither number nor digest is rejected after a restore", replyToJob(restored), unseen),
+		rejected("a reply to an earlier number is rejected", numbered(rebuiltJob(withHistory("r-1")), 1), "asks something else"),
+		calling("a reply to a certain number is sent", numbered(rebuiltJob(withHistory("r-1")), 2), SendMessage),
+		rejected("a reply to an uncertain number is rejected", numbered(rebuiltJob(), 1), unseen),
+		calling("a reply with the digest is sent although the number is uncertain", withDigest(rebuiltJob()), SendMessage),
+		calling("a reply without a digest polls the task first", unpolled, GetTask),
+		rejected("a reply is rejected if the poll shows a reply that the job's status lacks", replyToJob(askingJob()).polled(overtaken), "asks something else"),
+		resting("no copy is sent if the poll shows another reply", lost.polled(overtaken), v1alpha1.PhaseUnknown, v1alpha1.ReasonOutcomeUnknown),
+	)
+}
