@@ -249,7 +249,7 @@ func (r *DelegationReconciler) call(ctx context.Context, p *pass, c outbox.Call)
 	defer cancel()
 	r.setEndCall(p.memory, cancel)
 	defer r.setEndCall(p.memory, nil)
-	result := &outbox.Result{Started: r.Clock.Now(), Credentials: p.agent.Credentials}
+	result := &outbox.Result{Started: r.Clock.Now(), Endpoint: p.agent.Endpoint, Credentials: p.agent.Credentials}
 	if c.Operation != outbox.SendMessage {
 		result.Exchange = r.callAboutTask(ctx, p, c)
 	} else if err := r.send(ctx, p, c, result); err != nil {

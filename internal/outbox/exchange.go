@@ -4,6 +4,7 @@
 package outbox
 
 import (
+	"maps"
 	"time"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
@@ -149,8 +150,8 @@ type Result struct {
 	Exchange
 	// Attempt is the attempt that SendMessage made, as it was journalled, or was to be.
 	Attempt Attempt
-	// Credentials is the version of the credentials that the call carried.
-	Credentials string
+	// Endpoint is the digest of the endpoint that was called, and Credentials the version of the call's credentials.
+	Endpoint, Credentials string
 	// Started and At are when the call began and ended.
 	Started, At time.Time
 	// Since is when the call first ended with this outcome, without another one in between.
@@ -183,6 +184,8 @@ type CallKey struct {
 	TaskID    string
 }
 
+func (k CallKey) isLookup() bool { return k.Operation == ListTasks || k.Operation == SearchTask }
+
 // Add adds the result of a call that ended at a time.
 func (c Calls) Add(key CallKey, r *Result, at time.Time) {
 	r.Operation, r.At, r.Since = key.Operation, at, at
@@ -190,6 +193,18 @@ func (c Calls) Add(key CallKey, r *Result, at time.Time) {
 		r.Since = last.Since
 	}
 	c[key] = r
+}
+
+// withoutLookupsElsewhere leaves out the lookups at other endpoints, which say nothing about this one.
+func (c Calls) withoutLookupsElsewhere(endpoint string) Calls {
+	kept := c
+	for key, r := range c {
+		if key.isLookup() && differs(r.Endpoint, endpoint) {
+			kept = maps.Clone(kept)
+			delete(kept, key)
+		}
+	}
+	return kept
 }
 
 // DropPayload forgets what agents returned, which may take much memory, and keeps the outcomes.
@@ -204,7 +219,7 @@ func (c Calls) dropPayloadExcept(operation Operation) {
 		if key.Operation == operation {
 			continue
 		}
-		if isLookup := key.Operation == ListTasks || key.Operation == SearchTask; isLookup && r.Task != nil {
+		if key.isLookup() && r.Task != nil {
 			delete(c, key) // it was found, and that isn't on record: the next pass has to find it again
 			continue
 		}

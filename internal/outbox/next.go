@@ -119,6 +119,7 @@ func decide(s State) Step {
 // newDecision reads the journal. If it is missing or unreadable and anything else shows an attempt, the message may
 // have been sent. The error says that the journal is unreadable.
 func newDecision(s State) (*decision, error) {
+	s.Calls = s.Calls.withoutLookupsElsewhere(s.Agent.Endpoint)
 	c := &decision{State: s, spec: &s.Delegation.Spec, status: &s.Delegation.Status}
 	journal, err := ReadJournal(s.Delegation)
 	isLost := journal.Attempt == nil && journal.Retry.Number == 0
