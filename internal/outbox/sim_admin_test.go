@@ -50,7 +50,9 @@ func (s *sim) rotateCredentials() {
 
 // moveAgent points the RemoteAgent at another endpoint, which doesn't know the tasks, and perhaps back again.
 func (s *sim) moveAgent() {
-	s.agents = append(s.agents, &simAgent{s: s, p: &s.plan.agent, n: 1, secret: s.agents[0].secret})
+	if len(s.agents) == 1 {
+		s.agents = append(s.agents, &simAgent{s: s, p: &s.plan.agent, n: 1, secret: s.agents[0].secret})
+	}
 	s.editView(func(v *simView) { v.endpoint = 1 })
 	if s.chance(50) {
 		s.after(s.between(time.Second, 15*time.Minute), func() { s.editView(func(v *simView) { v.endpoint = 0 }) })
@@ -103,6 +105,9 @@ func (s *sim) planOutage() {
 			s.restoreObjects(backup, kind == 2)
 		case kind < 7:
 			s.rebuild()
+		}
+		if s.chance(10) { // the new cluster names a wrong endpoint
+			s.moveAgent()
 		}
 		s.startManagers()
 	})

@@ -15,7 +15,7 @@ import (
 
 // TestFoundBySimulation has the defects that the simulation found. Each row broke a promise once.
 func TestFoundBySimulation(t *testing.T) {
-	for _, rows := range [][]row{foundOutcomes(), foundDeadlines(), foundReplies(), foundTasks(), foundJournals(), foundStale(), foundResponses(), foundRetries()} {
+	for _, rows := range [][]row{foundOutcomes(), foundDeadlines(), foundReplies(), foundTasks(), foundJournals(), foundStale(), foundResponses(), foundRetries(), foundRestores()} {
 		for _, r := range rows {
 			t.Run(r.name, r.run)
 		}
@@ -356,5 +356,63 @@ func TestDropSnapshotsKeepsOnlyTheResponseToTheMessage(t *testing.T) {
 	calls.DropSnapshots()
 	if calls[sent].Task == nil || calls[polled].Task != nil {
 		t.Errorf("the response has task %v and the poll has task %v, want only the first", calls[sent].Task, calls[polled].Task)
+	}
+}
+
+func foundRestores() []row {
+	restored := func(edit func(*Journal)) *world {
+		w := newWorld().journalledBy("other", 1).at(time.Hour)
+		journal, _ := ReadJournal(w.Delegation)
+		edit(&journal)
+		mustWriteJournal(w.Delegation, journal)
+		return w
+	}
+	isOpenInFirstWrite := func(w *world) func(*testing.T, Step, *v1alpha1.DelegationStatus) {
+		return func(t *testing.T, step Step, _ *v1alpha1.DelegationStatus) {
+			first := Next(w.State).(Update).Status
+			delivered(metav1.ConditionUnknown)(t, step, &first)
+		}
+	}
+	retried := restored(func(j *Journal) { j.Retry = Retry{Number: 1, Started: start} })
+	adopted := restored(func(j *Journal) {
+		j.Resolution = &v1alpha1.ResolutionStatus{Action: v1alpha1.ResolutionAdopt, TaskID: "t-5a", Attempt: 1, Time: *stampTime(start)}
+	})
+	found := func() *world {
+		w := restored(func(j *Journal) { *j = Journal{FoundAt: "endpoint-1"} })
+		w.Delegation.CreationTimestamp, w.Delegation.Spec.OnUnknown = metav1.Time{Time: start}, v1alpha1.UnknownResend
+		w.Agent.NamesContexts = true
+		return w
+	}
+	searchesAllTasks := func(t *testing.T, step Step, _ *v1alpha1.DelegationStatus) {
+		if call, _ := step.(Call); !call.Query.After.IsZero() {
+			t.Errorf("the lookup leaves out tasks before %s", call.Query.After)
+		}
+	}
+	corrected := newWorld().result(ListTasks, Absent)
+	corrected.Result.Endpoint = "endpoint-2"
+	moved := newWorld().journalled(1).task(SendMessage, "t-5a", v1alpha1.TaskStateWorking, start)
+	moved.Agent.Endpoint = "endpoint-2"
+	keepsJournal := func(t *testing.T, _ Step, _ *v1alpha1.DelegationStatus) {
+		if j := Next(moved.State).(Update).Journal; j != nil {
+			t.Errorf("the journal says that the task was found at %s", j.FoundAt)
+		}
+	}
+	canceled := newWorld().bound(v1alpha1.TaskStateWorking).result(CancelTask, Ambiguous)
+	canceled.Calls.Add(CallKey{GetTask, "t-5a"}, &Result{Exchange: Exchange{Outcome: Absent}}, start)
+	canceled.Agent.Endpoint, canceled.Delegation.Spec.Cancel = "endpoint-2", true
+	return []row{
+		{name: "a restored retry with an attempt is never shown as undelivered", world: retried, want: Call{}, writes: 2, phase: v1alpha1.PhaseSending,
+			reason: v1alpha1.ReasonRecovering, check: isOpenInFirstWrite(retried)},
+		{name: "a restored adoption is never shown as undelivered", world: adopted, want: Call{}, writes: 1, phase: v1alpha1.PhaseSending,
+			reason: v1alpha1.ReasonRecovering, check: isOpenInFirstWrite(adopted)},
+		{name: "a task that was found before a restore is looked up among tasks of any age", world: found(), want: Call{}, writes: 1,
+			phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering, check: searchesAllTasks},
+		{name: "onUnknown Resend doesn't apply to a task that was found before a restore", world: found().result(ListTasks, Absent), want: Wait{}, writes: 1,
+			phase: v1alpha1.PhaseUnknown, reason: v1alpha1.ReasonOutcomeUnknown},
+		{name: "a message is looked up again when the RemoteAgent names another endpoint", world: corrected, want: Call{}},
+		{name: "the task of a response stays with the endpoint of the attempt", world: moved, want: Wait{}, writes: 1, phase: v1alpha1.PhaseWorking,
+			reason: v1alpha1.ReasonWorking, check: keepsJournal},
+		{name: "a failed cancellation at another endpoint is written once", world: canceled, want: Wait{}, writes: 1, phase: v1alpha1.PhaseWorking,
+			reason: v1alpha1.ReasonWrongEndpoint},
 	}
 }

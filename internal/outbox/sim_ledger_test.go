@@ -173,21 +173,27 @@ func (s *sim) checkNothingLost(id int, old, d *v1alpha1.Delegation) {
 	}
 }
 
-// checkOwnResult is P4. It runs when a job binds a task.
-func (s *sim) checkOwnResult(id int, old, d *v1alpha1.Delegation) {
-	t := s.taskOf(d)
-	if t == nil || old.Status.TaskID != "" || d.Spec.Continues != nil || t.first.content.Message == *d.Spec.Message.Parts[0].Text {
+// checkOwnResult is P4. It runs when a job binds a task. Inputs count if they can be read, unless the task is this Delegation's own or has no
+// result.
+func (s *sim) checkOwnResult(w *simWrite, old, d *v1alpha1.Delegation) {
+	f, t := s.facts[w.id], s.taskOf(d)
+	if t == nil || old.Status.TaskID != "" || d.Spec.Continues != nil {
+		return
+	}
+	hasFailed := d.Status.State.Terminal() && d.Status.State != v1alpha1.TaskStateCompleted
+	hasOtherInputs := differs(t.first.content.Inputs, w.content.Inputs) && !hasFailed && !wasAttempted(old)
+	if t.first.content.Message == w.content.Message && !hasOtherInputs {
 		return
 	}
 	var e simException
-	switch f, p := s.facts[id], &s.plan.agent; {
+	switch p := &s.plan.agent; {
 	case !p.history, f.hasMissedHistory:
 		e = exceptNoHistory
-	case p.dropsMetadata && (d.Status.Attempts > 0 || len(d.Spec.Message.Parts) > 1):
-		e = exceptNoDigests // the text counts only before an attempt, and only with the inputs that the task had
+	case p.dropsMetadata && (d.Status.Attempts > 0 || w.content.Text == "" || (hasFailed && len(d.Spec.Message.Parts) > 1)):
+		e = exceptNoDigests
 	}
 	if !s.excuse(e) {
-		s.violate(promiseOwnResult, "%s takes task %s, which was made of the text %q", d.Name, t.id, t.first.content.Message)
+		s.violate(promiseOwnResult, "%s takes task %s, which was made of the text %q", d.Name, t.id, t.first.content.Text)
 	}
 }
 

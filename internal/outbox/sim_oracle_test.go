@@ -328,7 +328,7 @@ func (s *sim) checkWrite(w *simWrite, old, next *v1alpha1.Delegation, same bool)
 		}
 	case verbRecord, verbJob:
 		s.checkTruth(w.id, next)
-		s.checkOwnResult(w.id, old, next)
+		s.checkOwnResult(w, old, next)
 		s.checkTaskEnd(w, old, next)
 		s.checkWayOut(next)
 		s.checkClass(next)

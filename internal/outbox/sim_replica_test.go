@@ -252,7 +252,7 @@ func (r *simReplica) act(sc *simScope, n int) {
 
 // write carries out a step that is a write, and decides again after it.
 func (r *simReplica) write(sc *simScope, step Step, n int) {
-	w := &simWrite{id: sc.id, by: r, step: step, d: sc.d, seen: sc.seen}
+	w := &simWrite{id: sc.id, by: r, step: step, d: sc.d, seen: sc.seen, content: sc.body.Content}
 	then := func(*v1alpha1.Delegation) { r.rest(sc.id, Wait{}) }
 	switch a := step.(type) {
 	case Update:
@@ -593,7 +593,7 @@ func (r *simReplica) call(sc *simScope, c Call, n int) {
 			r.rest(sc.id, Wait{Until: s.time().Add(simStaleRetry)})
 			return
 		}
-		result.Started, result.Credentials = started, sc.agent.Credentials
+		result.Started, result.Endpoint, result.Credentials = started, sc.agent.Endpoint, sc.agent.Credentials
 		desk := r.desk(sc.id)
 		if desk.calls == nil {
 			desk.calls = Calls{}

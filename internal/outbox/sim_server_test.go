@@ -91,8 +91,9 @@ type simWrite struct {
 	d *v1alpha1.Delegation
 	// step that the write carries out; nil for a person's.
 	step Step
-	// seen is the revision of the cache that the step was decided on.
-	seen int
+	// seen is the revision of the cache that the step was decided on, and content is what could be read of the message.
+	seen    int
+	content Content
 	// attempt is the one that a write of the journal is for.
 	attempt *simAttempt
 	// blind leaves the resourceVersion out, which the product never does.
