@@ -47,7 +47,7 @@ func foundOutcomes() []row {
 	held := newWorld().journalledBy("other", 1)
 	held.Delegation.Status = v1alpha1.DelegationStatus{Phase: v1alpha1.PhasePending, Conditions: []metav1.Condition{{Type: v1alpha1.ConditionDelivered, Status: metav1.ConditionFalse, Reason: "AgentNotFound"}}}
 	held.Agent.Problem = &Problem{Reason: v1alpha1.ReasonAgentNotFound, Message: "create it"}
-	changed := newWorld().deduplicating().recorded(1, NotSent).journalledBy("other", 2).at(timeout + settle).notFound()
+	changed := newWorld().deduplicating().lookup(v1alpha1.LookupNone).recorded(1, NotSent).journalledBy("other", 2).at(time.Minute).at(timeout + settle).notFound()
 	changed.Body.Digest = "sha256:other"
 	refused := newWorld().deduplicating().recorded(1, Ambiguous).journalled(2).result(SendMessage, Refused).code(CodeDigestMismatch).attempt(2)
 	refused.write()
@@ -84,7 +84,7 @@ func unreachable() *world {
 }
 
 func foundDeadlines() []row {
-	resent := expiring(unknownFor(time.Second), time.Minute).notFound()
+	resent := expiring(unknownFor(time.Second), time.Minute).notFound().notFound()
 	resent.Delegation.Spec.Resolution = &v1alpha1.Resolution{Action: v1alpha1.ResolutionResend}
 	source := expiring(newWorld().deduplicating().lookup(v1alpha1.LookupNone).recorded(1, Ambiguous), time.Hour).at(time.Minute)
 	source.Body.Digest = "sha256:other"
@@ -125,7 +125,7 @@ func foundReplies() []row {
 		w := replyTo(input).claimed().recorded(1, NotSent).journalled(n).result(SendMessage, Refused).attempt(n)
 		w.Delegation.Status.Attempts = n - 1
 		w.Result.Task = &Task{ID: "t-5a", State: state}
-		return w
+		return w.notFound()
 	}
 	open := replyTo(input).claimed().deduplicating().recorded(1, Ambiguous).journalled(2).result(SendMessage, Refused).attempt(2)
 	open.Result.Task = &Task{ID: "t-5a", State: v1alpha1.TaskStateWorking}
@@ -134,7 +134,7 @@ func foundReplies() []row {
 	orphan := edited(replyTo(input).claimed().journalledBy("other", 1).deleted(0), func(d *v1alpha1.Delegation) { d.Spec.DeletionPolicy = v1alpha1.DeletionOrphan })
 	again := replyTo(input).claimed().lookup(v1alpha1.LookupNone).recorded(1, Ambiguous)
 	again.Delegation.Status.Delivery.Resolution = &v1alpha1.ResolutionStatus{Action: v1alpha1.ResolutionResend, Attempt: 1}
-	again.askedAgain().verified()
+	again.askedAgain().result(GetTask, Accepted)
 	lost := replyTo(input).claimed().lookup(v1alpha1.LookupNone).recorded(1, Ambiguous).at(time.Hour).result(GetTask, Absent)
 	lost.Delegation.Spec.Continues.Digest, lost.Result.Since = lost.Related.Job.Status.OpenQuestion().Digest, lost.Now.Add(-taskLostAfter)
 	lost.Delegation.Status.Delivery.Resolution = again.Delegation.Status.Delivery.Resolution
@@ -241,7 +241,7 @@ func foundJournals() []row {
 func foundStale() []row {
 	replaced := newWorld().lookup(v1alpha1.LookupNone).journalled(1).result(SendMessage, NotSent).code(CodeJournalWriteFailed)
 	replaced.Result.Attempt.Started = start.Add(time.Second)
-	own := minted().journalled(1).result(SendMessage, NotSent).code(CodeJournalWriteFailed)
+	own := minted().journalled(1).result(SendMessage, NotSent).code(CodeJournalWriteFailed).notFound()
 	foreign := newWorld().deduplicating().journalledBy("other", 1)
 	return []row{
 		{name: "a failed journal write proves nothing about another attempt with the same number", world: replaced, want: Wait{}, writes: 1,

@@ -136,6 +136,13 @@ func (s *sim) explainMissed(f *simFacts, c *simCopy) simException {
 	return s.explainHidden(f, c)
 }
 
+// hasUnseenReply reports whether a task has accepted a reply that neither its history nor the cluster shows.
+func (s *sim) hasUnseenReply(t *simTask) bool {
+	return !t.a.p.history && slices.ContainsFunc(t.a.copies, func(c *simCopy) bool {
+		return c.task == t && c.message.task != "" && !slices.Contains(s.facts[c.message.object].attempts, c.message.sentBy)
+	})
+}
+
 // checkStopped is P12. It runs when an attempt is written to the journal. A cancel of the job after a reply has read it comes too late.
 func (s *sim) checkStopped(a *simAttempt, d *v1alpha1.Delegation) {
 	if isStopped(d) || (d.Spec.Continues != nil && (a.job == nil || isStopped(a.job))) {

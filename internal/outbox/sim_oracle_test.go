@@ -278,6 +278,9 @@ func (s *sim) checkReply(c *simCopy) {
 	if f.read != nil && f.read.Repeated && t.words == f.read.Preview && t.id == f.readTask && t.hasReply() {
 		return // the operator can't tell a slow agent from an agent that repeats its question, so the person decides
 	}
+	if (f.read == nil || f.read.Preview == t.words) && s.hasUnseenReply(t) && s.excuse(exceptNoHistory) {
+		return
+	}
 	for _, reply := range t.replies {
 		if reply.question == t.asked && reply.message != c.message.id {
 			s.violate(promiseOneReply, "question %d of task %s has the replies %s and %s", t.asked, t.id, reply.message, c.message.id)

@@ -172,7 +172,7 @@ func (s *sim) replyWithDigest(job *v1alpha1.Delegation, q *v1alpha1.Question) {
 		return
 	}
 	number := q.Number
-	if q.NumberUncertain {
+	if q.NumberUncertain || s.facts[s.idOf(job.UID)].isRestored {
 		number = int32(s.taskOf(job).asked)
 	}
 	s.after(s.between(10*time.Millisecond, 5*time.Minute), func() {
