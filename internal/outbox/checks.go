@@ -66,7 +66,13 @@ func (c *decision) notAfter() time.Time {
 // explainUndelivered adds to the end of an unsent message that an earlier Delegation may have sent it. If the agent can
 // look it up, a retry finds out. Otherwise a retry may repeat the work.
 func (c *decision) explainUndelivered(p *Problem) *Problem {
-	if c.attempt != nil || !c.mayExistAlready() {
+	// Such a manifest is older than its object, by any time. So the agent may have done the work and forgotten the task.
+	isOldManifest := c.spec.NotAfter != nil && c.spec.NotAfter.Before(&c.Delegation.CreationTimestamp) &&
+		!c.hasIDFromUID() && c.spec.Continues == nil && !c.retry.IsRequested
+	switch {
+	case c.attempt == nil && isOldManifest:
+		return c.explain(textEarlierDeliveryUnknown, "why", p.Message)
+	case c.attempt != nil || !c.mayExistAlready():
 		return p
 	}
 	r := c.lookupResult()

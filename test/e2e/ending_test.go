@@ -125,7 +125,8 @@ func TestDeliveryDeadlineBeforeTheAgentCouldBeAsked(t *testing.T) {
 	agent.Require("m-1", 1, 1)
 }
 
-// The operator doesn't send a message after spec.notAfter.
+// The operator doesn't send a message after spec.notAfter. The agent may have forgotten the task of so old a manifest,
+// so a retry needs force even though the lookup finds nothing.
 func TestNotAfter(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
@@ -134,7 +135,7 @@ func TestNotAfter(t *testing.T) {
 	s.Create(s.RemoteAgent(agent.URL).Build(), s.Reconciliation("d").MessageID("m-1").With(func(d *v1alpha1.DelegationSpec) {
 		d.NotAfter = &metav1.Time{Time: time.Now().Add(-time.Hour)}
 	}).Build())
-	if d := s.AwaitPhase("d", v1alpha1.PhaseUndelivered); !harness.HasReason(d, v1alpha1.ReasonUndelivered, "spec.notAfter") {
+	if d := s.AwaitPhase("d", v1alpha1.PhaseUndelivered); !harness.HasReason(d, v1alpha1.ReasonEarlierDeliveryUnknown, "spec.notAfter", "--force") {
 		t.Errorf("unexpected status: %s", harness.Describe(d))
 	}
 	agent.Require("m-1", 0, 0)
