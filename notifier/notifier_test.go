@@ -123,6 +123,14 @@ func TestQuestionThatReplacesARepeatedOneIsSent(t *testing.T) {
 	webhook.require(t, "d/question-1", "d/question-2-repeated", "d/question-2")
 }
 
+func TestQuestionWithAnUncertainNumberIsSentAfterARestore(t *testing.T) {
+	before, after := &v1alpha1.Delegation{Status: asking(0, "one")}, &v1alpha1.Delegation{Status: asking(0, "two")}
+	after.Status.Questions[0].NumberUncertain = true
+	if key := listEvents(after)[0].key; key == listEvents(before)[0].key {
+		t.Errorf("both questions have the key %s, so the second counts as sent", key)
+	}
+}
+
 func TestKillBetweenTwoNotificationsLosesNone(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)

@@ -235,7 +235,7 @@ func TestGetTask_unusualResults(t *testing.T) {
 			if c.wantArtifact != "" {
 				want.Artifacts = []outbox.Artifact{{ID: c.wantArtifact, Parts: paid}}
 			}
-			ex.Task.History, ex.Task.Cited = nil, nil
+			ex.Task.History, ex.Task.Cited, ex.Task.UserMessages = nil, nil, nil
 			if diff := cmp.Diff(want, ex.Task); diff != "" {
 				t.Error(diff)
 			}
