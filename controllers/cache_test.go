@@ -328,7 +328,7 @@ func TestWritesToFinishedDelegationsEraseNothing(t *testing.T) {
 			c.remember(client.ObjectKeyFromObject(d), d.UID).calls.Add(key, &outbox.Result{Attempt: outbox.Attempt{Number: 1}, Exchange: late}, time.Now())
 			c.pass(d)
 		}, func(want *v1alpha1.Delegation) {
-			want.Status.Delivery.Duplicates = append(want.Status.Delivery.Duplicates, v1alpha1.DuplicateTask{TaskID: "task-1", Cancellation: v1alpha1.CancellationAccepted})
+			want.Status.Delivery.Duplicates = append(want.Status.Delivery.Duplicates, v1alpha1.DuplicateTask{TaskID: "task-1", Cancellation: v1alpha1.CancellationAccepted, State: v1alpha1.TaskStateWorking})
 		}},
 		{"when nothing is to be written", func(d *v1alpha1.Delegation) { c.pass(d) }, func(*v1alpha1.Delegation) {}},
 	} {

@@ -4,9 +4,11 @@
 package controllers
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -14,6 +16,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/client-go/tools/events"
 	clocktesting "k8s.io/utils/clock/testing"
@@ -45,8 +48,43 @@ func newScheduling(c *cluster, change func(*v1alpha1.DelegationScheduleSpec)) *s
 	c.create(s)
 	due := s.CreationTimestamp.Add(time.Hour).Truncate(time.Hour)
 	now := clocktesting.NewFakePassiveClock(due.Add(time.Second))
-	return &scheduling{cluster: c, clock: now, s: s, due: due,
-		r: &ScheduleReconciler{Client: c.Client, Live: c.admin, Recorder: events.NewFakeRecorder(100), Clock: now}}
+	created := &sync.Map{}
+	return &scheduling{cluster: c, clock: now, s: s, due: due, r: &ScheduleReconciler{
+		Client: &datingClient{c.Client, now, created}, Live: &datingClient{c.admin, now, created},
+		Recorder: events.NewFakeRecorder(100), Clock: now,
+	}}
+}
+
+// datingClient shows the creation of Delegations by the test's clock, which is hours or years ahead of the API server's.
+// A run that is dated after its own creation would count as a manual one.
+type datingClient struct {
+	client.Client
+	clock *clocktesting.FakePassiveClock
+	// created has the time at which the reconciler first saw each UID.
+	created *sync.Map
+}
+
+func (c *datingClient) setCreationTime(o runtime.Object) error {
+	if d, ok := o.(*v1alpha1.Delegation); ok && d.UID != "" {
+		at, _ := c.created.LoadOrStore(d.UID, c.clock.Now())
+		d.CreationTimestamp.Time = at.(time.Time)
+	}
+	return nil
+}
+
+// Create implements client.Writer.
+func (c *datingClient) Create(ctx context.Context, o client.Object, opts ...client.CreateOption) error {
+	return cmp.Or(c.Client.Create(ctx, o, opts...), c.setCreationTime(o))
+}
+
+// Get implements client.Reader.
+func (c *datingClient) Get(ctx context.Context, key client.ObjectKey, o client.Object, opts ...client.GetOption) error {
+	return cmp.Or(c.Client.Get(ctx, key, o, opts...), c.setCreationTime(o))
+}
+
+// List implements client.Reader.
+func (c *datingClient) List(ctx context.Context, list client.ObjectList, opts ...client.ListOption) error {
+	return cmp.Or(c.Client.List(ctx, list, opts...), meta.EachListItem(list, c.setCreationTime))
 }
 
 // pass makes a pass over the schedule as the API server has it, and reads it again.
