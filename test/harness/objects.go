@@ -130,6 +130,30 @@ func (b *DelegationBuilder) Retry(limit int32, backoff time.Duration) *Delegatio
 	return b
 }
 
+// Suspended sets spec.suspend.
+func (b *DelegationBuilder) Suspended() *DelegationBuilder {
+	b.d.Spec.Suspend = true
+	return b
+}
+
+// DeliveryDeadline sets how long the operator may take to deliver the message.
+func (b *DelegationBuilder) DeliveryDeadline(d time.Duration) *DelegationBuilder {
+	b.d.Spec.DeliveryDeadline.Duration = d
+	return b
+}
+
+// ForQuestion sets the number of the question that a reply is for.
+func (b *DelegationBuilder) ForQuestion(number int32) *DelegationBuilder {
+	b.d.Spec.Continues.Question = number
+	return b
+}
+
+// ResultOf adds a part that takes the result of a job at a ScriptedAgent.
+func (b *DelegationBuilder) ResultOf(job string) *DelegationBuilder {
+	artifact := &v1alpha1.ArtifactReference{Delegation: job, Name: ScriptedArtifact}
+	return b.Part(v1alpha1.Part{ValueFrom: &v1alpha1.ValueSource{ArtifactRef: artifact}})
+}
+
 // With changes the spec.
 func (b *DelegationBuilder) With(change func(*v1alpha1.DelegationSpec)) *DelegationBuilder {
 	change(&b.d.Spec)

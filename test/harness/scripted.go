@@ -76,6 +76,8 @@ type ScriptLedger struct {
 	Replies []AcceptedReply
 	// Calls counts the requests by JSON-RPC method, including those that the agent refused.
 	Calls map[string]int
+	// Lookups counts the ListTasks requests by contextId.
+	Lookups map[string]int
 }
 
 // StartedTask is the ledger's entry for one task.
@@ -94,7 +96,7 @@ type AcceptedReply struct{ Job, TaskID, MessageID, Question, Text string }
 func StartScriptedAgent(t testing.TB, switches Switches) *ScriptedAgent {
 	a := &ScriptedAgent{
 		URL: "http://" + FreeAddress(t), t: t, switches: switches,
-		accepted: map[string]*scriptedTask{}, ledger: ScriptLedger{Calls: map[string]int{}},
+		accepted: map[string]*scriptedTask{}, ledger: ScriptLedger{Calls: map[string]int{}, Lookups: map[string]int{}},
 	}
 	a.Up()
 	t.Cleanup(func() {
@@ -161,7 +163,8 @@ func (a *ScriptedAgent) Release(job string) {
 func (a *ScriptedAgent) Ledger() ScriptLedger {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return ScriptLedger{slices.Clone(a.ledger.Tasks), slices.Clone(a.ledger.Replies), maps.Clone(a.ledger.Calls)}
+	l := a.ledger
+	return ScriptLedger{slices.Clone(l.Tasks), slices.Clone(l.Replies), maps.Clone(l.Calls), maps.Clone(l.Lookups)}
 }
 
 // Tasks returns the tasks that the agent has started for a job, the oldest first.
@@ -178,6 +181,18 @@ func (a *ScriptedAgent) RequireTasks(job string, messageIDs ...string) {
 	}
 	if !slices.Equal(got, messageIDs) {
 		a.t.Errorf("the agent started tasks of %s for the messages %q; want %q", job, got, messageIDs)
+	}
+}
+
+// RequireReplies checks that the agent has accepted exactly these replies, in this order. Each is "QUESTION TEXT".
+func (a *ScriptedAgent) RequireReplies(want ...string) {
+	a.t.Helper()
+	var got []string
+	for _, reply := range a.Ledger().Replies {
+		got = append(got, reply.Question+" "+reply.Text)
+	}
+	if !slices.Equal(got, want) {
+		a.t.Errorf("the agent accepted the replies %q; want %q", got, want)
 	}
 }
 
@@ -257,6 +272,7 @@ func (a *ScriptedAgent) call(method string, params scriptedParams) (any, *rpcErr
 		}
 		return map[string]any{"task": a.view(task, params.Message.TaskID != "")}, nil
 	case method == "ListTasks" && !a.switches.NoList:
+		a.ledger.Lookups[params.ContextID]++
 		tasks := []*a2a.Task{}
 		for _, task := range a.tasks {
 			if params.ContextID == "" || params.ContextID == task.contextID {

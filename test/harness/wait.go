@@ -180,6 +180,21 @@ func (s *Space) AwaitJournal(name string) *v1alpha1.Delegation {
 	})
 }
 
+// AwaitAttempt waits until the status of a Delegation shows an attempt.
+func (s *Space) AwaitAttempt(name string) {
+	s.t.Helper()
+	s.Await(name, "to show an attempt", func(d *v1alpha1.Delegation) bool { return d.Status.Attempts > 0 })
+}
+
+// AwaitQuestion waits until the question with a number is open.
+func (s *Space) AwaitQuestion(name string, number int32) {
+	s.t.Helper()
+	s.Await(name, fmt.Sprint("to ask question ", number), func(d *v1alpha1.Delegation) bool {
+		q := d.Status.OpenQuestion()
+		return q != nil && q.Number == number
+	})
+}
+
 // AwaitGone waits until an object is gone.
 func (s *Space) AwaitGone(o client.Object) {
 	s.t.Helper()
