@@ -115,7 +115,7 @@ var states = []state{
 		phase: v1alpha1.PhaseRejected, argo: degraded, kstatus: status.FailedStatus},
 	{name: "refused", agent: finance("--reject-first-with=400:1"), reason: "Rejected",
 		phase: v1alpha1.PhaseRejected, argo: degraded, kstatus: status.FailedStatus},
-	{name: "expired", reason: "Undelivered", spec: func(d *v1alpha1.DelegationSpec) { d.NotAfter = &past },
+	{name: "expired", reason: "EarlierDeliveryUnknown", spec: func(d *v1alpha1.DelegationSpec) { d.NotAfter = &past },
 		agent: finance(), phase: v1alpha1.PhaseUndelivered, argo: degraded, kstatus: status.FailedStatus},
 	{name: "unknown", agent: finance("--dedup=false", "--history=false", "--lose-responses=1"), reason: "OutcomeUnknown",
 		phase: v1alpha1.PhaseUnknown, argo: degraded, kstatus: status.FailedStatus, actions: "abandon resend"},
