@@ -151,6 +151,9 @@ func (s *sim) react(id int, old, next *v1alpha1.Delegation) {
 			s.replyWithDigest(next, is)
 		}
 	}
+	if open := v1alpha1.DeliveryOpen; next.Status.Delivery.State == open && old.Status.Delivery.State != open && s.chance(s.plan.meddling/2) {
+		s.after(s.between(time.Millisecond, 10*time.Second), pick(s.simDice, s.cancel(0), s.cancel(id), s.delete(id), func() { s.setSource(id, 2) }))
+	}
 	if next.Spec.Continues != nil || old.Status.Reason() == next.Status.Reason() {
 		return
 	}
