@@ -136,6 +136,18 @@ func (s *sim) explainMissed(f *simFacts, c *simCopy) simException {
 	return s.explainHidden(f, c)
 }
 
+// checkReplyNotReused is P9 for a manifest that is applied again: it must not reply to a later question of the same task, even under a new
+// messageId. Only a job that was never created again can't tell such a reply from a new one.
+func (s *sim) checkReplyNotReused(c *simCopy) {
+	t, m := c.task, &c.message
+	isSameJob := m.sentBy.job != nil && t.first.sentBy.decidedOn.UID == m.sentBy.job.UID
+	for _, earlier := range t.a.copies {
+		if earlier != c && earlier.task == t && earlier.message.object == m.object && earlier.message.id != m.id && (!isSameJob || !s.excuse(exceptNewID)) {
+			s.violate(promiseQuestion, "%s has replied to task %s before, and reaches its question %d", m.sentBy.decidedOn.Name, t.id, t.asked)
+		}
+	}
+}
+
 // hasUnseenReply reports whether a task has accepted a reply that neither its history nor the cluster shows.
 func (s *sim) hasUnseenReply(t *simTask) bool {
 	return !t.a.p.history && slices.ContainsFunc(t.a.copies, func(c *simCopy) bool {

@@ -286,6 +286,7 @@ func (s *sim) checkReply(c *simCopy) {
 			s.violate(promiseOneReply, "question %d of task %s has the replies %s and %s", t.asked, t.id, reply.message, c.message.id)
 		}
 	}
+	s.checkReplyNotReused(c)
 	position := d.Status.Delivery.RepliesTo
 	number, task := cmp.Or(d.Spec.Continues.Question, position.Number), position.TaskID
 	if f.read != nil {
