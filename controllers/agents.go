@@ -7,6 +7,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"crypto/tls"
+	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
@@ -145,6 +146,7 @@ func (a *Agents) readContract(ra *v1alpha1.RemoteAgent) agentView {
 			Lookup: contract.TaskLookup.Mode, Settle: contract.TaskLookup.Settle.Duration,
 			LookupRetention: contract.TaskLookup.Retention.Duration,
 			AttemptTimeout:  delivery.AttemptTimeout.Duration,
+			Caller:          digestCaller(ra),
 			NamesContexts:   contract.ContextID == v1alpha1.ContextIDServer,
 			NeedsFourEyes:   ra.Spec.FourEyes,
 			IsShared:        isShared(ra), Identity: outbox.Identity(auth.Identify(ra)),
@@ -282,6 +284,17 @@ func (a *Agents) Forget(uid types.UID) {
 func digestEndpoint(e *v1alpha1.AgentInterface) string {
 	sum := sha256.Sum256([]byte(e.URL + "\n" + e.ProtocolBinding + "\n" + e.Tenant))
 	return fmt.Sprintf("sha256:%x", sum[:16])
+}
+
+// digestCaller names the credentials by their references, so that it outlasts the rotation of a Secret.
+func digestCaller(ra *v1alpha1.RemoteAgent) string {
+	certificate := ptr.Deref(ra.Spec.TLS, v1alpha1.TLS{}).ClientCertSecretRef
+	if ra.Spec.Authentication == nil && certificate == nil {
+		return ""
+	}
+	text, _ := json.Marshal([]any{ra.Spec.Authentication, certificate}) // they were decoded from JSON
+	sum := sha256.Sum256(text)
+	return fmt.Sprintf("%x", sum[:8])
 }
 
 // leadsTo reports whether a Delegation's RemoteAgent leads to an endpoint now.

@@ -95,10 +95,11 @@ func (c *decision) refuseTask(r *Result, mismatch *Problem) Step {
 
 // describeOrigin returns the message of the condition Delivered for an earlier task; empty for any other.
 func (c *decision) describeOrigin(t *Task) string {
+	hasUnreadInputs := t.findUserMessage(c.envelope.MessageID).Content.Inputs != "" && c.Body.Problem != nil
 	switch _, isCompared := c.compare(t); {
 	case !c.isEarlierTask(t):
 		return ""
-	case isCompared:
+	case isCompared && !hasUnreadInputs:
 		return "the agent already had the same message, so this Delegation follows the task that exists"
 	}
 	return UncomparedTask
@@ -106,7 +107,7 @@ func (c *decision) describeOrigin(t *Task) string {
 
 // UncomparedTask is the message of the condition Delivered for an earlier task that couldn't be compared.
 const UncomparedTask = "the task is from an earlier Delegation with this messageId. " +
-	"The agent doesn't show that message, so it may have had another content"
+	"The operator couldn't compare all of that message, so it may have had another content"
 
 // findUserMessage returns a message of the task's history; the zero value if the history doesn't show it.
 func (t *Task) findUserMessage(id string) UserMessage {

@@ -195,11 +195,11 @@ func (c Calls) Add(key CallKey, r *Result, at time.Time) {
 	c[key] = r
 }
 
-// withoutLookupsElsewhere leaves out the lookups at other endpoints, which say nothing about this one.
-func (c Calls) withoutLookupsElsewhere(endpoint string) Calls {
+// withoutLookupsElsewhere leaves out lookups at other endpoints or with other credentials, which may show other tasks.
+func (c Calls) withoutLookupsElsewhere(agent *Agent) Calls {
 	kept := c
 	for key, r := range c {
-		if key.isLookup() && differs(r.Endpoint, endpoint) {
+		if key.isLookup() && (differs(r.Endpoint, agent.Endpoint) || differs(r.Credentials, agent.Credentials)) {
 			kept = maps.Clone(kept)
 			delete(kept, key)
 		}

@@ -34,7 +34,8 @@ type Journal struct {
 	Resolution *v1alpha1.ResolutionStatus
 	// End says how the latest retry has ended, if it has no task of its own that could tell; nil otherwise.
 	End *End
-	// FoundAt is the digest of the endpoint that showed the task, if no attempt went there.
+	// FoundAt is the digest of the endpoint that showed the task, if no attempt went there. It also says that the
+	// work has begun, so that a restore without the status doesn't send the message.
 	FoundAt string
 }
 
@@ -133,6 +134,8 @@ type Attempt struct {
 type Contract struct {
 	// Since is when the attempt began.
 	Since time.Time `json:"since"`
+	// Caller is the Agent.Caller of the attempt. An agent deduplicates and lists tasks for each caller separately.
+	Caller string `json:"caller,omitempty"`
 	// DeduplicatedUntil is when the agent forgets the messageId; zero if it doesn't deduplicate.
 	DeduplicatedUntil time.Time `json:"deduplicatedUntil,omitzero"`
 	// ListedUntil is when the agent may stop listing the task; zero if its list of tasks proves nothing.
@@ -287,7 +290,7 @@ func (c *decision) planJournal(s *draft) *Journal {
 			Phase: s.Phase, Time: s.CompletionTime.UTC(), Reason: s.reported.Reason, Message: s.reported.Message,
 			Delivery: s.Delivery.State, Code: s.Delivery.LastError.Code,
 		}, true
-	case !hasOwnTask || c.status.TaskID != "" || s.State.Terminal():
+	case !hasOwnTask || c.status.TaskID != "" || (s.State.Terminal() && c.attempt != nil):
 	case sent != nil && sent.Task != nil: // the task is at the attempt's endpoint, whatever the RemoteAgent names by now
 	case c.taskEndpoint() != c.Agent.Endpoint:
 		j.FoundAt, hasNews = c.Agent.Endpoint, true

@@ -42,8 +42,8 @@ func (c *decision) lookupCall() Call {
 	switch {
 	case len(c.envelope.References) > 0:
 		call.TaskID = c.envelope.References[0]
-		if c.attempt == nil && c.Related.Refined[0] != nil && c.Related.Refined[0].Status.Delivery.Retry > 0 {
-			q.ContextID = "" // the message may have followed an earlier task of that job, in another context
+		if c.isUnsent() && len(c.Related.Refined) > 0 && mayHaveOtherTasks(c.Related.Refined[0]) {
+			q.ContextID = "" // the message may have followed another task of that job, in another context
 		}
 	case c.Agent.NamesContexts:
 		q.ContextID = "" // the agent may have put the message into any context
@@ -57,6 +57,11 @@ func (c *decision) lookupCall() Call {
 	}
 	call.Query = q
 	return call
+}
+
+// mayHaveOtherTasks reports whether a job was retried, or may have been retried after the backup that it comes from.
+func mayHaveOtherTasks(job *v1alpha1.Delegation) bool {
+	return job != nil && (job.Status.Delivery.Retry > 0 || job.Status.Phase != v1alpha1.PhaseCompleted)
 }
 
 func (c *decision) lookupResult() *Result { return c.Calls[c.lookupCall().Key()] }
@@ -104,7 +109,7 @@ func (c *decision) lookUpOnce(calls []Call) Step {
 		return nil
 	}
 	for _, call := range calls {
-		if c.Calls[call.Key()] == nil {
+		if r := c.Calls[call.Key()]; r == nil || (!c.isUnsent() && r.Started.Before(c.attempt.Started) && r.isOld) {
 			return call
 		}
 	}
@@ -123,9 +128,20 @@ func (c *decision) awaitLookups() Step {
 			return call
 		}
 		isReachable := r.Outcome != NotSent || r.Code == CodeEndpointNotFound
-		isHopeless := c.hasIDFromUID() && isReachable && r.At.Sub(r.Since) >= lookupPatience
+		isHopeless := c.hasIDFromUID() && isReachable && r.Outcome != Unauthorized && r.At.Sub(r.Since) >= lookupPatience
 		if !r.isConclusive() && r.Outcome != Refused && !isHopeless {
 			return c.repeatLookup(call, r, isReachable)
+		}
+	}
+	return nil
+}
+
+// renewFailedLookups repeats, right before an attempt, a lookup that the agent couldn't serve in an earlier pass. An
+// agent that refused wrong credentials may list its tasks now. It returns nil if there is no such lookup.
+func (c *decision) renewFailedLookups() Step {
+	for _, call := range c.listLookups() {
+		if r := c.Calls[call.Key()]; c.isUnsent() && r != nil && r.isOld && !r.isConclusive() {
+			return call
 		}
 	}
 	return nil

@@ -119,7 +119,7 @@ func decide(s State) Step {
 // newDecision reads the journal. If it is missing or unreadable and anything else shows an attempt, the message may
 // have been sent. The error says that the journal is unreadable.
 func newDecision(s State) (*decision, error) {
-	s.Calls = s.Calls.withoutLookupsElsewhere(s.Agent.Endpoint)
+	s.Calls = s.Calls.withoutLookupsElsewhere(&s.Agent)
 	c := &decision{State: s, spec: &s.Delegation.Spec, status: &s.Delegation.Status}
 	journal, err := ReadJournal(s.Delegation)
 	isLost := journal.Attempt == nil && journal.Retry.Number == 0
@@ -127,8 +127,10 @@ func newDecision(s State) (*decision, error) {
 		isLost, journal = true, Journal{Retry: restoreRetry(s.Delegation, journal.Retry)}
 	}
 	c.envelope = address(s.Delegation, journal, s.Related, s.Agent.NamesContexts)
-	if isLost && (wasAttempted(s.Delegation) || err != nil) {
+	hasLostTask := journal.Attempt == nil && journal.FoundAt != "" && c.status.TaskID == ""
+	if hasLostTask || (isLost && (wasAttempted(s.Delegation) || err != nil)) {
 		journal.Attempt = restoreAttempt(s.Delegation, c.envelope)
+		journal.Attempt.Number = max(journal.Attempt.Number, journal.Retry.EarlierAttempts+1)
 	}
 	c.journal, c.retry, c.attempt, c.sentID = journal, journal.Retry, journal.Attempt, c.envelope.MessageID
 	if c.attempt != nil && c.status.TaskID == "" {
@@ -288,7 +290,7 @@ func (c *decision) mayRepeat() bool {
 // lastCopyTime is the latest time to begin a copy, by the contract of the attempt and by today's; zero for never.
 func (c *decision) lastCopyTime() time.Time {
 	then := c.attempt.Contract
-	if then.DeduplicatedUntil.IsZero() || !c.Agent.Deduplicates {
+	if then.DeduplicatedUntil.IsZero() || !c.Agent.Deduplicates || then.Caller != c.Agent.Caller {
 		return time.Time{}
 	}
 	return earliest(then.DeduplicatedUntil, then.Since.Add(c.Agent.Retention)).Add(-c.Agent.AttemptTimeout)
@@ -299,7 +301,8 @@ func (c *decision) lastCopyTime() time.Time {
 func (c *decision) provesAbsence(r *Result) bool {
 	then := c.attempt.Contract
 	return c.Agent.Lookup == v1alpha1.LookupAuthoritative && r.Code != CodeHistoryMissing && c.wentToEndpoint() &&
-		r.At.Before(then.ListedUntil) && r.At.Before(then.Since.Add(c.Agent.LookupRetention)) && c.journal.End == nil
+		r.At.Before(then.ListedUntil) && r.At.Before(then.Since.Add(c.Agent.LookupRetention)) &&
+		then.Caller == c.Agent.Caller && c.journal.End == nil
 }
 
 // sendNextAttempt sends the message of the earlier attempts once more, when it is time.
@@ -355,6 +358,13 @@ func (c *decision) planAttempt(n int32, first time.Time) Step {
 			return until(c.holdAttempt(p), retry)
 		}
 	}
+	if step := c.renewFailedLookups(); step != nil {
+		return step
+	}
+	return c.describeAttempt(n, first)
+}
+
+func (c *decision) describeAttempt(n int32, first time.Time) Call {
 	a := Attempt{
 		Number: n, Holder: c.Self, Object: c.Delegation.UID, First: first, Contract: c.readContract(),
 		Body: c.Body.Digest, Encoding: c.envelope.Encoding,
@@ -383,7 +393,7 @@ func (c *decision) planAttempt(n int32, first time.Time) Step {
 
 // readContract returns what the agent promises about an attempt that begins now.
 func (c *decision) readContract() Contract {
-	contract := Contract{Since: c.Now.UTC()}
+	contract := Contract{Since: c.Now.UTC(), Caller: c.Agent.Caller}
 	if c.Agent.Deduplicates {
 		contract.DeduplicatedUntil = contract.Since.Add(c.Agent.Retention)
 	}

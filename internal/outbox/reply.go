@@ -178,13 +178,31 @@ func (c *decision) checkQuestion() *Problem {
 // followed from its beginning. Such a reply may be from before a restore or a rebuild, and for an earlier question.
 func (c *decision) isPositionUnclear() bool {
 	job, to := c.Related.Job, c.spec.Continues
-	asked := job.Status.Questions
+	asked, open := job.Status.Questions, job.Status.OpenQuestion()
 	hasGap := len(asked) > 0 && len(asked) < maxQuestions && asked[0].Number > 1
-	if to.Digest == "" && to.Question == 0 && c.attempt == nil && (hasEarlierTask(job) || hasGap) {
+	switch {
+	case to.Digest != "":
+		return false
+	case open != nil && open.NumberUncertain:
 		return true
+	case c.attempt != nil, !hasEarlierTask(job) && !hasGap:
+		return false
 	}
-	open := job.Status.OpenQuestion()
-	return to.Digest == "" && open != nil && open.NumberUncertain
+	// Without a messageId of its own, the reply can't be found in the earlier task that it may have gone to.
+	return to.Question == 0 || c.skipsOpenQuestion() || (c.hasIDFromUID() && readRetry(job).EarlierTasks > 0)
+}
+
+// skipsOpenQuestion reports whether the reply is for a later question than the first one that was found, which has no
+// reply. A history doesn't show questions that ended without a message, so the reply may be for the open question.
+func (c *decision) skipsOpenQuestion() bool {
+	job := &c.Related.Job.Status
+	open := job.OpenQuestion()
+	if open == nil || len(job.Questions) > 1 || open.Reply != nil || c.spec.Continues.Question <= open.Number {
+		return false
+	}
+	return !slices.ContainsFunc(c.Related.Replies, func(other *v1alpha1.Delegation) bool {
+		return other.Spec.Continues.Question == open.Number
+	})
 }
 
 // isQuestionClosed reports whether the job is past the reply's question. A person has read a question that is named

@@ -32,14 +32,21 @@ func CanRetry(d *v1alpha1.Delegation) bool {
 func isStopped(d *v1alpha1.Delegation) bool { return d.Spec.Cancel || d.DeletionTimestamp != nil }
 
 // NeedsForce reports whether the work of a failed job may have been done, so that a retry could repeat it. That is so
-// if the agent never reported the end of the task, or if the agent may have the message from any Delegation.
+// if the agent never reported the end of the task, if a duplicate task has completed, or if the agent may have the
+// message from any Delegation.
 func NeedsForce(d *v1alpha1.Delegation) bool {
 	if d.Status.TaskID != "" {
-		return !d.Status.State.Terminal()
+		return !d.Status.State.Terminal() || hasCompletedDuplicate(&d.Status)
 	}
 	reason := d.Status.Reason()
 	return d.Status.Delivery.State == v1alpha1.DeliveryOpen ||
 		reason == v1alpha1.ReasonMessageIDInUse || reason == v1alpha1.ReasonEarlierDeliveryUnknown
+}
+
+func hasCompletedDuplicate(s *v1alpha1.DelegationStatus) bool {
+	return slices.ContainsFunc(s.Delivery.Duplicates, func(t v1alpha1.DuplicateTask) bool {
+		return t.State == v1alpha1.TaskStateCompleted
+	})
 }
 
 // NextRetryRequest returns the request that runs d once more. The caller adds Force and Author.
@@ -96,7 +103,7 @@ func (c *decision) describeRefusedRequest() *Event {
 func (c *decision) canRetryAutomatically(state v1alpha1.TaskState, at time.Time) bool {
 	policy, notAfter := c.spec.Retry, c.spec.NotAfter
 	return state == v1alpha1.TaskStateFailed && policy != nil && c.retry.EarlierTasks < policy.Limit &&
-		c.retry.Number < maxRetries && (notAfter == nil || at.Before(notAfter.Time))
+		c.retry.Number < maxRetries && !hasCompletedDuplicate(c.status) && (notAfter == nil || at.Before(notAfter.Time))
 }
 
 // scheduleRetry keeps a job Pending whose task has just ended without completing, if a further task may follow it or

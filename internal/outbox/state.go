@@ -59,6 +59,8 @@ type Agent struct {
 	// Credentials is the version of the credentials in use; empty without any. Identity says where they come from.
 	Credentials string
 	Identity    Identity
+	// Caller is the digest of the references to the credentials; empty without any. A rotated Secret doesn't change it.
+	Caller string
 	// NamesContexts says that the agent, not the operator, chooses contextIds.
 	NamesContexts bool
 	// NeedsFourEyes says that a reply needs another author than the Delegation that asks.

@@ -1,0 +1,60 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package outbox
+
+import (
+	"testing"
+	"time"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+)
+
+func TestAnAgentSpeaksOnlyForOneCallerAndOneMoment(t *testing.T) {
+	rotated := newWorld().notFound()
+	rotated.Calls[CallKey{Operation: ListTasks}].Credentials, rotated.Agent.Credentials = "1", "2"
+	refusedEarlier := newWorld().result(ListTasks, Refused)
+	refusedEarlier.Calls.DropPayload()
+	asOther := func(w *world) *world {
+		w.Agent.Caller = "another caller"
+		return w
+	}
+	runRows(t,
+		calling("a lookup with earlier credentials is repeated", rotated, ListTasks),
+		calling("a lookup that was refused in an earlier pass is repeated before the attempt", refusedEarlier, ListTasks),
+		calling("another caller sends no copy", asOther(newWorld().deduplicating().recorded(1, Ambiguous).at(time.Hour)), ListTasks),
+		resting("another caller's lookup proves nothing",
+			asOther(newWorld().lookup(v1alpha1.LookupAuthoritative).recorded(1, Ambiguous).at(time.Hour).notFound()),
+			v1alpha1.PhaseUnknown, v1alpha1.ReasonOutcomeUnknown),
+	)
+}
+
+func TestFoundTaskIsNotSentAgainAfterARestoreWithoutStatus(t *testing.T) {
+	w := newWorld().task(ListTasks, "t-5a", v1alpha1.TaskStateCompleted, start).advance().restored().at(time.Hour).notFound()
+	runRows(t, resting("the agent has forgotten the task", w, v1alpha1.PhaseUnknown, v1alpha1.ReasonOutcomeUnknown))
+}
+
+func TestRefinementOfAFailedJobIsLookedUpInAllContexts(t *testing.T) {
+	w := newWorld()
+	w.Delegation.Spec.ContextID, w.Delegation.Spec.Refines = "", []v1alpha1.DelegationReference{{Name: "draft"}}
+	w.Related.Refined = []*v1alpha1.Delegation{failedJob().Delegation}
+	if call, ok := Next(w.State).(Call); !ok || call.Operation != ListTasks || call.Query.ContextID != "" {
+		t.Errorf("the next step is %+v, want a lookup without a context", Next(w.State))
+	}
+}
+
+func TestRetryNeedsForceIfADuplicateHasCompleted(t *testing.T) {
+	d := failedJob().Delegation
+	d.Status.Delivery.Duplicates = []v1alpha1.DuplicateTask{
+		{TaskID: "t-5b", Cancellation: v1alpha1.CancellationRefused, State: v1alpha1.TaskStateCompleted},
+	}
+	if !NeedsForce(d) {
+		t.Error("the retry needs no force")
+	}
+}
+
+func TestReplyThatSkipsTheOpenQuestionOfAFoundTaskIsRejected(t *testing.T) {
+	w := replyToJob(rebuiltJob()).add(CallKey{SearchTask, "t-5a"}, Exchange{Outcome: Absent})
+	w.Delegation.Spec.Continues.Question = countQuestions(&w.Related.Job.Status) + 1
+	runRows(t, resting("it has only a number", w, v1alpha1.PhaseRejected, v1alpha1.ReasonQuestionClosed))
+}
