@@ -319,8 +319,11 @@ func (c *decision) verifyQuestion() Step {
 			return call
 		}
 		wait := Wait{Until: c.capAtDeadline(next)}
-		if r.isOld || !isUnsent {
+		switch {
+		case r.isOld || !isUnsent:
 			return wait
+		case r.Outcome == Absent:
+			return c.hold(c.explain(textTaskNotShown, "target", c.spec.Continues.Name), wait)
 		}
 		return c.hold(c.explainFailedCall(r, c.explain(textCantVerify, "code", r.Code)), wait)
 	case c.asksQuestion(r.Task):

@@ -744,6 +744,8 @@ func (s *sim) unexplainedPending(id int, d *v1alpha1.Delegation) string {
 	case reason == v1alpha1.ReasonAgentUnreachable:
 		// The lookup before the first attempt never succeeds.
 		so = s.plan.agent.listing == listFailing && d.Spec.Continues == nil
+	case isReadyMessage(d, textTaskNotShown):
+		so = true // only a poll that didn't find the task leads to this text, and the reply goes on polling
 	case isReadyMessage(d, textNotFinished):
 		for _, ref := range d.Spec.Refines {
 			target := s.byName(ref.Name)

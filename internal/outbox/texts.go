@@ -153,6 +153,8 @@ var (
 			"To reply to the question that is open now: kubectl delegation reply -n {namespace} {target} TEXT")
 	textNoQuestion = newText(v1alpha1.ReasonQuestionClosed, v1alpha1.PhaseRejected,
 		"nothing was sent: the task is in state {state} and doesn't ask the question any more")
+	textTaskNotShown = newText(v1alpha1.ReasonWaitingForDelegation, v1alpha1.PhasePending,
+		"the agent doesn't show the task of Delegation {target}. The reply is sent when the task shows its question again")
 	textCantVerify = newText(v1alpha1.ReasonAgentUnreachable, v1alpha1.PhasePending,
 		"the task can't be read ({code}). The reply is sent when the agent shows that it still asks the question")
 	textNoAuthor = newText(v1alpha1.ReasonFourEyes, v1alpha1.PhaseRejected,
