@@ -330,6 +330,9 @@ func (c *decision) verifyQuestion() Step {
 		return nil
 	case isUnsent && r.Task.State.Interrupted():
 		return c.hold(c.explain(textOtherQuestion, "question", r.Task.Message, "target", c.spec.Continues.Name), Wait{})
+	case isUnsent && r.Task.State.Terminal():
+		p := c.explain(textTaskEnded, "task", r.Task.ID, "state", string(r.Task.State), "target", c.spec.Continues.Name)
+		return c.hold(p, Wait{})
 	case isUnsent:
 		return c.hold(c.explain(textNoQuestion, "state", string(r.Task.State)), Wait{})
 	case r.Task.State.Interrupted(), !r.Task.State.Terminal() && len(r.Task.History) > 0:
