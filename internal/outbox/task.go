@@ -198,7 +198,7 @@ func (c *decision) describeTask(s *draft) *Problem {
 	case q != nil && q.IsReplied():
 		p.Phase, p.Reason = v1alpha1.PhaseWorking, v1alpha1.ReasonWorking
 		p.Message = fmt.Sprintf("task %s has accepted the reply %s", s.TaskID, q.Reply.Name)
-	default:
+	case !isStopped(c.Delegation): // a reply to a canceled job would be rejected, so the message doesn't ask for one
 		p.Message = c.fill(textQuestion.message, "number", fmt.Sprint(countQuestions(&s.DelegationStatus)),
 			"content", replyContent(s.State))
 	}
