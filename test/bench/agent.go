@@ -80,7 +80,7 @@ func (a *agent) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case b == silent:
 		<-r.Context().Done()
 		return
-	case b == large:
+	case b == large && call.Method != "ListTasks":
 		_, _ = fmt.Fprintf(w, `{"jsonrpc":"2.0","id":%s,"result":{"task":%s}}`, call.ID, largeTask())
 		return
 	case call.Method == "SendMessage":

@@ -4,7 +4,6 @@
 package e2e
 
 import (
-	"bytes"
 	"context"
 	"fmt"
 	"net/http"
@@ -106,33 +105,32 @@ func TestEventsThatNeedAPersonAreWarnings(t *testing.T) {
 	}
 }
 
-// skewedResponse is the response of an API server whose clock is off by some years.
+// skewedResponse is the response of an API server whose clock is off.
 type skewedResponse struct {
 	http.ResponseWriter
-	years int
+	skew time.Duration
 }
 
 func (w skewedResponse) WriteHeader(status int) {
-	w.Header().Set("Date", time.Now().UTC().AddDate(w.years, 0, 0).Format(http.TimeFormat))
+	w.Header().Set("Date", time.Now().UTC().Add(w.skew).Format(http.TimeFormat))
 	w.ResponseWriter.WriteHeader(status)
-}
-
-func (w skewedResponse) Write(b []byte) (int, error) {
-	const field = `"creationTimestamp":"%d`
-	year := time.Now().UTC().Year()
-	return w.ResponseWriter.Write(bytes.ReplaceAll(b, fmt.Appendf(nil, field, year), fmt.Appendf(nil, field, year+w.years)))
 }
 
 func (w skewedResponse) Unwrap() http.ResponseWriter { return w.ResponseWriter }
 
+// The manager corrects its clock by up to five minutes. A larger error would let a wrong header end all deadlines.
 func TestManagerUsesTheClockOfTheAPIServer(t *testing.T) {
 	t.Parallel()
-	for name, years := range map[string]int{"manager is ahead": -4, "manager is behind": 4} {
+	for name, c := range map[string]struct{ skew, correction time.Duration }{
+		"manager is ahead":             {-4 * time.Minute, -4 * time.Minute},
+		"manager is behind":            {4 * time.Minute, 4 * time.Minute},
+		"date is a year in the future": {365 * 24 * time.Hour, 0},
+	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			s := cluster.Space(t)
 			s.StartManagerBehind(s.StartAPIProxy(func(next http.Handler) http.Handler {
-				return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { next.ServeHTTP(skewedResponse{w, years}, r) })
+				return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { next.ServeHTTP(skewedResponse{w, c.skew}, r) })
 			}))
 			s.Create(s.RemoteAgent(harness.StartAgent(t).URL).Build(), s.Reconciliation("d").Build())
 			d := s.AwaitPhase("d", v1alpha1.PhaseCompleted)
@@ -141,8 +139,8 @@ func TestManagerUsesTheClockOfTheAPIServer(t *testing.T) {
 				t.Fatal(err)
 			}
 			for _, written := range []time.Time{journal.Started, d.Status.CompletionTime.Time} {
-				if want := time.Now().AddDate(years, 0, 0); written.Sub(want).Abs() > 2*time.Hour {
-					t.Errorf("the manager wrote %s; the API server's time is %s", written, want)
+				if want := time.Now().Add(c.correction); written.Sub(want).Abs() > 2*time.Minute {
+					t.Errorf("the manager wrote %s; want about %s", written, want)
 				}
 			}
 		})

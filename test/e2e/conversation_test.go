@@ -151,7 +151,7 @@ func TestReplyToAFinishedTaskIsRejected(t *testing.T) {
 	agent.Require("m-90", 0, 0)
 }
 
-// The task ends before the operator notices. The agent's refusal also leads to TaskTerminal.
+// The task ends before the operator notices. The poll before the reply's attempt shows that.
 func TestReplyThatComesTooLateIsRejected(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
@@ -168,7 +168,12 @@ func TestReplyThatComesTooLateIsRejected(t *testing.T) {
 // The response to a reply is lost. The contract decides how the operator recovers.
 func TestLostResponseToAReplyIsRecovered(t *testing.T) {
 	t.Parallel()
-	for _, c := range contracts {
+	// The operator polls the task before each copy of a reply, so only a task without a history gets that copy.
+	replayed := contracts[0]
+	replayed.name, replayed.flags = "deduplication only", []string{"--history=false"}
+	found := contracts[1]
+	found.name, found.flags = "deduplication and history", nil
+	for _, c := range append([]contract{replayed, found}, contracts[1:]...) {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
 			s := cluster.Space(t)

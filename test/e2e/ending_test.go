@@ -30,7 +30,7 @@ func TestCancel(t *testing.T) {
 	}
 }
 
-// The operator keeps polling a task although CancelTask fails.
+// The operator keeps polling a task although CancelTask fails. It sends no reply to the task's question.
 func TestTaskIsPolledWhileCancelFails(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
@@ -39,9 +39,15 @@ func TestTaskIsPolledWhileCancelFails(t *testing.T) {
 	s.Create(s.RemoteAgent(agent.URL).Build(), s.Question("d").MessageID("m-1").Build())
 	s.Await("d", "to be bound", func(d *v1alpha1.Delegation) bool { return d.Status.TaskID != "" })
 	s.Kubectl("patch", "delegation", "d", "--type=merge", "--patch", `{"spec":{"cancel":true}}`)
-	s.AwaitPhase("d", v1alpha1.PhaseInputRequired)
-	s.Create(s.Reply("a", "d", "approve").Build())
-	s.AwaitPhase("d", v1alpha1.PhaseCompleted)
+	asking := s.Await("d", "to ask while it is canceled", func(d *v1alpha1.Delegation) bool {
+		return d.Status.Phase == v1alpha1.PhaseInputRequired && d.Status.Reason() == v1alpha1.ReasonCanceling
+	})
+	if message := harness.Ready(asking).Message; strings.Contains(message, "To reply") {
+		t.Errorf("a canceled job asks for a reply: %s", message)
+	}
+	s.Create(s.Reply("a", "d", "approve").MessageID("m-2").Build())
+	s.AwaitReason("a", v1alpha1.ReasonQuestionClosed, "canceled")
+	agent.Require("m-2", 0, 0)
 }
 
 func TestCancelBeforeSending(t *testing.T) {

@@ -54,7 +54,9 @@ func TestTheMessageIDIsStoredBeforeTheFirstByte(t *testing.T) {
 	})
 	s.StartManager()
 	// With an explicit endpoint the operator reads no card, so the first request is the message.
-	s.Create(s.RemoteAgent("").Endpoint(relay.URL+"/a2a").Deduplicates().Build(), s.Reconciliation("d").Build())
+	s.Create(s.RemoteAgent("").Endpoint(relay.URL + "/a2a").Deduplicates().Build())
+	s.AwaitManagerStart()
+	s.Create(s.Reconciliation("d").Build())
 	d := s.AwaitPhase("d", v1alpha1.PhaseCompleted)
 
 	mu.Lock()

@@ -50,6 +50,11 @@ func startResultAgent(t *testing.T, result func() string) resultAgent {
 			w.WriteHeader(http.StatusBadRequest)
 			return
 		}
+		w.Header().Set("Content-Type", "application/json")
+		if call.Method == "ListTasks" {
+			_, _ = fmt.Fprintf(w, `{"jsonrpc":"2.0","id":%q,"result":{"tasks":[]}}`, call.ID)
+			return
+		}
 		task := `"status":{"state":"TASK_STATE_WORKING"}`
 		if isFinished.Load() {
 			task = result()
@@ -58,7 +63,6 @@ func startResultAgent(t *testing.T, result func() string) resultAgent {
 		if call.Method == "SendMessage" {
 			task = `{"task":` + task + `}`
 		}
-		w.Header().Set("Content-Type", "application/json")
 		_, _ = fmt.Fprintf(w, `{"jsonrpc":"2.0","id":%q,"result":%s}`, call.ID, task)
 	}))
 	t.Cleanup(server.Close)

@@ -104,7 +104,7 @@ func TestDuplicateTaskIsCanceledAndReported(t *testing.T) {
 	s.StartManager()
 	s.Create(s.RemoteAgent(agent.URL).Build(), s.Reconciliation("d").MessageID("m-1").Build())
 	d := s.Await("d", "to have a canceled duplicate", func(d *v1alpha1.Delegation) bool {
-		return len(d.Status.Delivery.Duplicates) == 1 && d.Status.Delivery.Duplicates[0].Canceled
+		return len(d.Status.Delivery.Duplicates) == 1 && d.Status.Delivery.Duplicates[0].Cancellation == v1alpha1.CancellationAccepted
 	})
 	if state := agent.TaskState(d.Status.Delivery.Duplicates[0].TaskID); state != string(v1alpha1.TaskStateCanceled) {
 		t.Errorf("the duplicate is in state %s", state)

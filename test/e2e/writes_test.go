@@ -38,10 +38,10 @@ func TestWritesPerDelegation(t *testing.T) {
 			want:  map[harness.Write]int{harness.AmendDelegation: 1, harness.UpdateStatus: 1},
 		},
 		{
-			name:  "a message without a task: journal, finish",
+			name:  "a message without a task: journal, end in the journal, finish",
 			agent: func(t *testing.T) string { return harness.StartInstantAgent(t, harness.AnswerMessage) },
 			poll:  200 * time.Millisecond,
-			want:  map[harness.Write]int{harness.AmendDelegation: 1, harness.UpdateStatus: 1},
+			want:  map[harness.Write]int{harness.AmendDelegation: 2, harness.UpdateStatus: 1},
 		},
 	} {
 		t.Run(c.name, func(t *testing.T) {

@@ -244,6 +244,7 @@ type RPCResponse struct {
 }
 
 // StartRPCAgent runs an agent whose responses the test writes, and returns the base URL. Calls may be concurrent.
+// The agent doesn't list its tasks.
 func StartRPCAgent(t testing.TB, respond func(RPCCall) RPCResponse) string {
 	t.Helper()
 	return serveHTTP(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -252,7 +253,10 @@ func StartRPCAgent(t testing.TB, respond func(RPCCall) RPCResponse) string {
 			http.Error(w, err.Error(), http.StatusBadRequest)
 			return
 		}
-		response := respond(call)
+		response := RPCResponse{Error: map[string]any{"code": -32601, "message": "no such method"}}
+		if call.Method != "ListTasks" {
+			response = respond(call)
+		}
 		maps.Copy(w.Header(), response.Header)
 		envelope := map[string]any{"jsonrpc": "2.0", "id": call.ID}
 		switch {

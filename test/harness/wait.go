@@ -220,6 +220,16 @@ func (s *Space) AwaitAgentReady(name string) {
 	s.AwaitAgentReason(name, v1alpha1.ConditionReady, v1alpha1.ReasonAsExpected)
 }
 
+// AwaitManagerStart waits until a new Delegation is younger than the manager, so that a messageId from its UID needs no
+// lookup. The default RemoteAgent has to exist: its status shows that the manager runs.
+func (s *Space) AwaitManagerStart() {
+	s.t.Helper()
+	awaitObject(s, Patience, AgentName, "to have a status", func(ra *v1alpha1.RemoteAgent) (bool, string) {
+		return len(ra.Status.Conditions) > 0, "no conditions"
+	})
+	time.Sleep(time.Until(time.Now().Truncate(time.Second).Add(time.Second))) // a creationTimestamp counts in seconds
+}
+
 // AwaitAgentReason waits until a RemoteAgent has a condition with a reason and a message with the given texts, and
 // returns the RemoteAgent.
 func (s *Space) AwaitAgentReason(name, kind string, reason v1alpha1.Reason, texts ...string) *v1alpha1.RemoteAgent {

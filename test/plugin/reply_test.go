@@ -61,6 +61,8 @@ func startStrictAgent(t *testing.T, s *harness.Space) *sync.Map {
 			}
 			want.Metadata = map[string]any{v1alpha1.AuthorMetadataKey: "admin"}
 			err := errors.Join(json.Unmarshal([]byte(params.Get("message").Raw), &got), json.Unmarshal([]byte("{"+script.reply+"}"), &want))
+			delete(got.Metadata, v1alpha1.MessageDigestMetadataKey)
+			delete(got.Metadata, v1alpha1.InputsDigestMetadataKey)
 			_, isSecond := ends.Swap(task, true)
 			if diff := cmp.Diff(want, got); err != nil || diff != "" || isSecond {
 				t.Errorf("reply to %s: error %v, second %t (-want +got):\n%s", task, err, isSecond, diff)
