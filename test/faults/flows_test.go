@@ -69,7 +69,8 @@ type flow struct {
 var flows = []flow{
 	{name: "send", begin: begins("d"), objects: []string{"d"}, cut: "d"},
 	{name: "recover", begin: begins("d"), objects: []string{"d"}, cut: "d", loses: 1},
-	// The writes are the claim, the journal, the mark on the job, the reply's completion and the job's completion.
+	// The writes are the claim, the journal, the mark on the job, the reply's end in its journal and in its status, and
+	// the job's completion.
 	{name: "reply", prepare: func(r *run) {
 		r.space.Create(r.space.Question("d").MessageID(r.message("d")).Build())
 		r.space.AwaitPhase("d", v1alpha1.PhaseInputRequired)
@@ -150,8 +151,11 @@ type run struct {
 	proxy    *harness.APIProxy
 	relay    *harness.Relay
 	history  *history
+	manager  *harness.Process
 	// allowed is the number of extra mutating calls that the run may make.
 	allowed int
+	// isRestored is set if the Delegations were created again, from a backup or from Git.
+	isRestored bool
 	// begun is set when the flow has begun.
 	begun atomic.Bool
 	// task is the id of the running task that prepare created, if any.
@@ -181,6 +185,8 @@ type fault struct {
 	hints bool
 	// extra is the number of extra mutating calls that the fault may cost.
 	extra int
+	// endsAtCrash is whether the play ends with its crash, so that the test decides what the next manager finds.
+	endsAtCrash bool
 	// quick is whether the fault runs without -full.
 	quick bool
 }
@@ -217,7 +223,7 @@ func (f *flow) playWithFault(t testing.TB, agent *harness.Agent, c contract, cra
 	if wrong.hints {
 		r.enableHints(ra)
 	}
-	manager := r.space.StartManagerBehind(r.proxy, r.flags...)
+	r.manager = r.space.StartManagerBehind(r.proxy, r.flags...)
 	for range wrong.managers - 1 {
 		r.space.StartManagerBehind(r.proxy, r.flags...)
 	}
@@ -229,34 +235,55 @@ func (f *flow) playWithFault(t testing.TB, agent *harness.Agent, c contract, cra
 	}
 	r.started = r.script.mutations()
 	r.script.loseAnswers = f.loses
-	r.script.begin(manager.Kill)
+	r.script.begin(r.manager.Kill)
 	f.begin(r)
 	r.begun.Store(true)
 	close(begun)
 	if wrong.during != nil {
 		wrong.during(r)
 	}
+	if wrong.endsAtCrash {
+		harness.AwaitClosed(t, r.script.crashed, "the crash")
+	} else {
+		r.awaitEnd()
+	}
+	return r
+}
+
+// awaitEnd waits until the flow is over, and replaces each manager that crashes.
+func (r *run) awaitEnd() {
 	for {
 		select {
 		case <-r.script.crashed:
-			manager = r.space.StartManagerBehind(r.proxy, r.flags...)
-			r.script.begin(manager.Kill)
+			r.restartManager()
 			continue
 		default:
 		}
 		if r.over() || r.history.silent(2*harness.Patience) {
-			return r
+			return
 		}
 		r.history.next(50 * time.Millisecond)
 	}
 }
 
+func (r *run) restartManager() {
+	r.manager = r.space.StartManagerBehind(r.proxy, r.flags...)
+	r.script.begin(r.manager.Kill)
+}
+
 // shortenAttempts sets attemptTimeout after the preparation.
 func (r *run) shortenAttempts() {
-	ra, key := &v1alpha1.RemoteAgent{}, types.NamespacedName{Namespace: r.space.Namespace, Name: harness.AgentName}
-	r.space.Kubectl("patch", "remoteagent", key.Name, "--type=merge", "--patch", fmt.Sprintf(`{"spec":{"delivery":{"attemptTimeout":%q}}}`, attemptTimeout))
+	r.patchAgent(fmt.Sprintf(`{"spec":{"delivery":{"attemptTimeout":%q}}}`, attemptTimeout))
+}
+
+// patchAgent edits the RemoteAgent, and waits until the manager has seen the edit.
+func (r *run) patchAgent(patch string) {
+	ra := r.space.RemoteAgent("").Build()
+	if err := r.space.Client.Patch(r.t.Context(), ra, client.RawPatch(types.MergePatchType, []byte(patch))); err != nil {
+		r.t.Fatal(err)
+	}
 	harness.Eventually(r.t, harness.Patience, "the RemoteAgent's change to be seen", func(ctx context.Context) (bool, string) {
-		err := r.space.Client.Get(ctx, key, ra)
+		err := r.space.Client.Get(ctx, client.ObjectKeyFromObject(ra), ra)
 		return err == nil && ra.Status.ObservedGeneration == ra.Generation, fmt.Sprint(err, " ", ra.Generation, " ", ra.Status.ObservedGeneration)
 	})
 }

@@ -72,16 +72,21 @@ func (h *history) add(d *v1alpha1.Delegation) {
 	}
 }
 
-// compare checks that a status never goes backwards (P5) and that ids change only with a retry.
+// compare checks that a status never goes backwards (P5), that ids change only with a retry, and that no attempt is
+// journalled after a cancel or a deletion.
 func (h *history) compare(old, d *v1alpha1.Delegation) {
 	was, is := &old.Status, &d.Status
 	back := func(what string, from, to any) {
 		h.broken = append(h.broken, fmt.Sprintf("%s: %s went from %v to %v", d.Name, what, from, to))
 	}
-	// The attempts of one retry share the time of the first one, and have one body (P4).
 	before, _ := harness.ReadJournal(old) // empty without an attempt
 	after, _ := harness.ReadJournal(d)
-	if before.Body != "" && after.Body != "" && before.First.Equal(after.First) && before.Body != after.Body {
+	if after.Number > before.Number && h.isWithdrawn(old) {
+		back("after a cancel or a deletion, the journal's attempt", before.Number, after.Number)
+	}
+	// The attempts of one retry share the time of the first one. They have one body once one may have arrived (P4).
+	mayHaveArrived := was.Attempts < before.Number || was.Delivery.State != v1alpha1.DeliveryNotAccepted
+	if mayHaveArrived && before.Body != "" && after.Body != "" && before.First.Equal(after.First) && before.Body != after.Body {
 		back("the digest of the body", before.Body, after.Body)
 	}
 	switch {
@@ -89,6 +94,7 @@ func (h *history) compare(old, d *v1alpha1.Delegation) {
 		back("attempts", was.Attempts, is.Attempts)
 	case old.Spec.MessageID != "" && d.Spec.MessageID != old.Spec.MessageID:
 		back("messageId", old.Spec.MessageID, d.Spec.MessageID)
+	case was.Phase == "": // the first status of a restored Delegation may show any retry
 	case is.Delivery.Retry != was.Delivery.Retry:
 		isRequested := was.Phase == v1alpha1.PhaseFailed && d.Spec.RetryRequest != nil
 		if is.Delivery.Retry != was.Delivery.Retry+1 || (!isRequested && !isRetryScheduled(was)) {
@@ -101,6 +107,14 @@ func (h *history) compare(old, d *v1alpha1.Delegation) {
 	case was.TaskID != "" && (is.Phase == v1alpha1.PhasePending || is.Phase == v1alpha1.PhaseSending) && !isRetryScheduled(is):
 		back("the phase of a task", was.Phase, is.Phase)
 	}
+}
+
+// isWithdrawn reports whether a person has canceled or deleted d, or the job that it replies to.
+func (h *history) isWithdrawn(d *v1alpha1.Delegation) bool {
+	if to := d.Spec.Continues; to != nil && h.last[to.Name] != nil && h.isWithdrawn(h.last[to.Name]) {
+		return true
+	}
+	return d.Spec.Cancel || d.DeletionTimestamp != nil
 }
 
 func isRetryScheduled(s *v1alpha1.DelegationStatus) bool {

@@ -112,12 +112,13 @@ func (r *run) judgeLedger(out *row, complain func(string, ...any)) {
 // judgeTasks checks that a job names the task that the agent made of each of its messages.
 func (r *run) judgeTasks(job *v1alpha1.Delegation, ledger map[string]harness.Record, complain func(string, ...any)) {
 	s := &job.Status
-	if s.Delivery.Retry != r.flow.retries || len(s.RetryHistory) != int(r.flow.retries) {
+	lost := int(r.flow.retries) - len(s.RetryHistory) // only the status has the records of earlier retries
+	if s.Delivery.Retry != r.flow.retries || lost < 0 || (lost > 0 && !r.isRestored) {
 		complain("%d retries with the history %v; want %d", s.Delivery.Retry, s.RetryHistory, r.flow.retries)
 	}
 	for n, named := range append(s.RetryHistory, v1alpha1.RetryRecord{MessageID: s.Delivery.MessageID, TaskID: s.TaskID}) {
 		id := job.Spec.MessageID
-		if n > 0 {
+		if n += lost; n > 0 {
 			id += fmt.Sprintf("-retry-%d", n)
 		}
 		if named.MessageID != id || (named.TaskID != "" && !slices.Contains(ledger[id].TaskIDs, named.TaskID)) {
@@ -127,11 +128,15 @@ func (r *run) judgeTasks(job *v1alpha1.Delegation, ledger map[string]harness.Rec
 }
 
 // judgeReply checks that the job's task has a completed reply once, and that the job's only question names it.
+// A restored job may never see that question, or the reply to it.
 func (r *run) judgeReply(reply *v1alpha1.Delegation, complain func(string, ...any)) {
 	job := r.find(reply.Spec.Continues.Name)
 	want := []string{job.Spec.MessageID, reply.Spec.MessageID}
 	if got := r.agent.TaskMessages(job.Status.TaskID); !slices.Equal(got, want) {
 		complain("the task has the messages %q; want %q", got, want)
+	}
+	if r.isRestored {
+		return
 	}
 	if q := job.Status.Questions; len(q) != 1 || !q[0].IsReplied() || q[0].Reply.UID != reply.UID {
 		complain("the job has the questions %+v; want a single question, marked as replied by %s", q, reply.Name)

@@ -68,6 +68,13 @@ func (s *script) begin(kill func()) {
 	s.kill, s.seen, s.counting = kill, 0, true
 }
 
+// isCounting reports whether the preparation is over, and the manager is alive.
+func (s *script) isCounting() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.counting
+}
+
 // pending reports how many crashes have not taken place.
 func (s *script) pending() int {
 	s.mu.Lock()
