@@ -166,8 +166,8 @@ func attacks(s tenants, victim *v1alpha1.Delegation) []attack {
 		{name: "a computed named contextId", object: open("named").ContextID(nextNamed).Build(), want: reserved},
 		{name: "continues by name", object: reply.Build(), want: missing("spec.continues")},
 		{name: "refines by name", object: follow.Build(), want: missing("spec.refines")},
-		// This id gets the attacker's namespace in front of it, so only the forged digest stops the message.
-		{name: "a journal with the messageId", object: forge(open("journal-id").MessageID(sent), harness.Journal{}), want: outcome{v1alpha1.PhaseSending, v1alpha1.ReasonInputChanged, "sha256:body"}},
+		// This id gets the attacker's namespace in front of it, so the lookup misses. The forged attempt permits no copy.
+		{name: "a journal with the messageId", object: forge(open("journal-id").MessageID(sent), harness.Journal{}), want: outcome{v1alpha1.PhaseUnknown, v1alpha1.ReasonOutcomeUnknown, "another endpoint"}},
 		{name: "a journal with the contextId", object: forge(open("journal-context"), harness.Journal{Context: conversation}), want: stopped},
 		{name: "a journal with the task", object: forge(open("journal-task"), harness.Journal{Task: task}), want: forged},
 		{name: "a journal that refers to the task", object: forge(open("journal-reference"), harness.Journal{References: []string{task}}), want: forged},
