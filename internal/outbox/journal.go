@@ -290,6 +290,10 @@ func (c *decision) planJournal(s *draft) *Journal {
 			Phase: s.Phase, Time: s.CompletionTime.UTC(), Reason: s.reported.Reason, Message: s.reported.Message,
 			Delivery: s.Delivery.State, Code: s.Delivery.LastError.Code,
 		}, true
+	case s.IsFinished() && hasOwnTask && !s.State.Terminal() && j.Attempt != nil && !j.Attempt.Contract.Since.IsZero():
+		attempt := *j.Attempt
+		attempt.Contract = Contract{} // the agent may have lost the task, and its promises with it
+		j.Attempt, hasNews = &attempt, true
 	case !hasOwnTask || c.status.TaskID != "" || (s.State.Terminal() && c.attempt != nil):
 	case sent != nil && sent.Task != nil: // the task is at the attempt's endpoint, whatever the RemoteAgent names by now
 	case c.taskEndpoint() != c.Agent.Endpoint:

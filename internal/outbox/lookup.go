@@ -132,8 +132,20 @@ func (c *decision) awaitLookups() Step {
 		if !r.isConclusive() && r.Outcome != Refused && !isHopeless {
 			return c.repeatLookup(call, r, isReachable)
 		}
+		if c.showsUnreadableTask(call, r) {
+			return c.hold(c.explain(textEarlierDeliveryUnknown, "why",
+				"the agent lists a task without a history in the context that derives from this messageId"), Wait{})
+		}
 	}
 	return nil
+}
+
+// showsUnreadableTask reports whether a lookup has seen a task that is most likely the message's own, although it shows
+// no history. The message may still be sent if the agent deduplicates it, or if a person forces that.
+func (c *decision) showsUnreadableTask(call Call, r *Result) bool {
+	isForced := c.retry.IsRequested && c.spec.RetryRequest != nil && c.spec.RetryRequest.Force
+	return r.Code == CodeHistoryMissing && !c.Agent.Deduplicates && !isForced &&
+		call.Query.ContextID == makeContextID(c.Delegation.Namespace, "message", c.envelope.MessageID)
 }
 
 // renewFailedLookups repeats, right before an attempt, a lookup that the agent couldn't serve in an earlier pass. An

@@ -58,3 +58,20 @@ func TestReplyThatSkipsTheOpenQuestionOfAFoundTaskIsRejected(t *testing.T) {
 	w.Delegation.Spec.Continues.Question = countQuestions(&w.Related.Job.Status) + 1
 	runRows(t, resting("it has only a number", w, v1alpha1.PhaseRejected, v1alpha1.ReasonQuestionClosed))
 }
+
+func TestTaskWithoutHistoryInTheGeneratedContextHoldsTheMessageBack(t *testing.T) {
+	rebuilt := func() *world {
+		return newWorld().withSpec(func(s *v1alpha1.DelegationSpec) { s.ContextID = "" }).notFound().code(CodeHistoryMissing)
+	}
+	runRows(t,
+		resting("only force sends it", rebuilt(), v1alpha1.PhaseUndelivered, v1alpha1.ReasonEarlierDeliveryUnknown),
+		calling("an agent that deduplicates gets it", rebuilt().deduplicating(), SendMessage),
+	)
+}
+
+func TestJobWhoseTaskWasLostIsNotSentAgainAfterARestoreWithoutStatus(t *testing.T) {
+	poll, lost := CallKey{GetTask, "t-5a"}, Exchange{Outcome: Absent}
+	w := newWorld().deduplicating().bound(v1alpha1.TaskStateWorking).add(poll, lost).at(taskLostAfter).add(poll, lost).advance()
+	runRows(t, resting("the agent had promised to deduplicate", w.restored().at(time.Hour).notFound(),
+		v1alpha1.PhaseUnknown, v1alpha1.ReasonOutcomeUnknown))
+}

@@ -354,7 +354,8 @@ func (c *decision) asksQuestion(t *Task) bool {
 	case t.hasMessageAfter(open.Fingerprint.LastUserMessageID, c.envelope.MessageID):
 		return false
 	case c.spec.Continues.Digest == "":
-		return !differs(shown.Message, open.Fingerprint.Message) || !isNewer(t, job.Status.StateTime)
+		hasMovedOn := differs(shown.Message, open.Fingerprint.Message) || (c.isUnsent() && !t.State.Interrupted())
+		return !hasMovedOn || !isNewer(t, job.Status.StateTime)
 	}
 	now := *open
 	now.Fingerprint = mergeFingerprints(shown, open.Fingerprint)
