@@ -366,9 +366,9 @@ func (r *DelegationReconciler) sendMessage(ctx context.Context, p *pass, token o
 	return p.agent.client.SendMessage(ctx, token, p.request)
 }
 
-// verifyResponse adds what only another call can tell: the state of the task that refused a reply, the history of a task
-// that may be an earlier Delegation's, or extra tasks of an agent that promised to deduplicate.
-// If a crash prevents it, no bound task is lost.
+// verifyResponse adds what only another call can tell: the state of the task that refused a reply, the history of a
+// task that may be an earlier Delegation's, or extra tasks of an agent that promised to deduplicate. If a crash
+// prevents it, no bound task is lost.
 func (r *DelegationReconciler) verifyResponse(ctx context.Context, p *pass, c outbox.Call, result *outbox.Result) {
 	ctx, cancel := context.WithTimeout(ctx, taskCallTimeout)
 	defer cancel()

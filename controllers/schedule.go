@@ -116,8 +116,8 @@ func (r *ScheduleReconciler) loadInput(ctx context.Context, s *v1alpha1.Delegati
 	return in, err
 }
 
-// adoptRun makes the schedule the owner of a run that a restore has left without one. The cache may still hold a deleted
-// schedule, and the garbage collector would delete a run that got such an owner.
+// adoptRun makes the schedule the owner of a run that a restore has left without one. The cache may still hold a
+// deleted schedule, and the garbage collector would delete a run that got such an owner.
 func (r *ScheduleReconciler) adoptRun(
 	ctx context.Context, s *v1alpha1.DelegationSchedule, run *v1alpha1.Delegation,
 ) error {

@@ -52,8 +52,8 @@ func digestTexts(parts []*a2a.Part) string {
 	return DigestText(texts)
 }
 
-// DigestText returns the digest of a message's text parts; empty without text. White space doesn't count, because agents
-// join and trim parts in their histories.
+// DigestText returns the digest of a message's text parts; empty without text. White space doesn't count, because
+// agents join and trim parts in their histories.
 func DigestText(texts []string) string {
 	text := strings.Join(strings.Fields(strings.Join(texts, "")), "")
 	if text == "" {

@@ -10,8 +10,8 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 )
 
-// A messageId may have been used before, for another message. So a task is compared with the message before it is bound:
-// a Delegation must not take the result of "pay 100" for that of "pay 900".
+// A messageId may have been used before, for another message. So a task is compared with the message before it is
+// bound: a Delegation must not take the result of "pay 100" for that of "pay 900".
 
 // mayGetEarlierTask reports whether the agent may respond to the message with the task of an earlier Delegation.
 func (c *decision) mayGetEarlierTask() bool { return c.Agent.Deduplicates && c.mayExistAlready() }

@@ -188,8 +188,8 @@ func (c *decision) checkIDs() *Problem {
 	return nil
 }
 
-// distrustJournal stops all calls for a message whose ids fail checkIDs. It also keeps these ids out of the status, which
-// the checks of other messages trust. Only the ids that this process has sent itself remain.
+// distrustJournal stops all calls for a message whose ids fail checkIDs. It also keeps these ids out of the status,
+// which the checks of other messages trust. Only the ids that this process has sent itself remain.
 func (c *decision) distrustJournal(p *Problem) {
 	if p.Phase.Finished() { // a message that may have been sent isn't rejected
 		p = c.explain(textJournalForeign)

@@ -116,8 +116,8 @@ func (c *decision) lookUpOnce(calls []Call) Step {
 	return nil
 }
 
-// awaitLookups holds a message back until the agent has shown that it doesn't have it, or that it can't tell. It returns
-// nil if the message may be sent, or if the agent can't be used anyway.
+// awaitLookups holds a message back until the agent has shown that it doesn't have it, or that it can't tell. It
+// returns nil if the message may be sent, or if the agent can't be used anyway.
 func (c *decision) awaitLookups() Step {
 	if c.Agent.Problem != nil {
 		return nil

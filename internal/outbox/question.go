@@ -76,13 +76,15 @@ func (c *decision) pendingReplyID() string {
 	return ""
 }
 
-// hasMessageAfter reports whether the history shows a user message after the one with an id, apart from an expected one.
+// hasMessageAfter reports whether the history shows a user message after the one with an id, apart from an expected
+// one.
 func (t *Task) hasMessageAfter(id, expected string) bool {
 	i := t.indexOf(id)
 	return i >= 0 && slices.ContainsFunc(t.UserMessages[i+1:], func(m UserMessage) bool { return m.ID != expected })
 }
 
-// differs compares two values of which one may be missing, as in a response that leaves it out. That isn't a difference.
+// differs compares two values of which one may be missing, as in a response that leaves it out. That isn't a
+// difference.
 func differs(a, b string) bool { return a != "" && b != "" && a != b }
 
 // hasQuestionNews reports whether a task that asks shows something that status.questions lacks.
@@ -130,8 +132,8 @@ func (c *decision) recordQuestion(s *draft, r *Result) bool {
 
 // placeQuestion returns a further question with its position in the conversation. previous is nil for the first one.
 //
-// If the history shows the job's own message, the replies after it give the number. Otherwise the number is certain only
-// if the operator has seen the task begin, and has sent the reply to each earlier question.
+// If the history shows the job's own message, the replies after it give the number. Otherwise the number is certain
+// only if the operator has seen the task begin, and has sent the reply to each earlier question.
 func (c *decision) placeQuestion(previous *v1alpha1.Question, r *Result) v1alpha1.Question {
 	q := v1alpha1.Question{Number: 1, Time: *stampTime(r.At), NumberUncertain: hasEarlierTask(c.Delegation)}
 	if previous != nil {

@@ -113,7 +113,8 @@ func (c *decision) scheduleRetry(s *draft) bool {
 		return false
 	}
 	if policy := c.spec.Retry; policy != nil {
-		if due := stampTime(c.Now.Add(policy.Backoff.Duration + time.Second - 1)); c.canRetryAutomatically(s.State, due.Time) {
+		due := stampTime(c.Now.Add(policy.Backoff.Duration + time.Second - 1))
+		if c.canRetryAutomatically(s.State, due.Time) {
 			s.Delivery.NextAttemptTime = due
 			s.report(c.explainScheduledRetry(s))
 			return true

@@ -297,8 +297,8 @@ func (c *decision) isOverdue() bool {
 	return !end.IsZero() && !c.Now.Before(end)
 }
 
-// graceEnd is when an overdue task has had its time to stop; zero if that time hasn't begun. It begins with the calls of
-// this process, since a deadline that passed without a poll says nothing about the task.
+// graceEnd is when an overdue task has had its time to stop; zero if that time hasn't begun. It begins with the calls
+// of this process, since a deadline that passed without a poll says nothing about the task.
 func (c *decision) graceEnd() time.Time {
 	poll, cancel := c.Calls[CallKey{GetTask, c.status.TaskID}], c.Calls[CallKey{CancelTask, c.status.TaskID}]
 	if !c.isOverdue() || poll == nil {

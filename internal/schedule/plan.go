@@ -174,8 +174,8 @@ func (p *planner) planNextRun() {
 	}
 }
 
-// recordEdit notes when the times of the schedule have changed. The new times count from then: a daily run that is moved
-// to another time that has passed would otherwise run twice on that day.
+// recordEdit notes when the times of the schedule have changed. The new times count from then: a daily run that is
+// moved to another time that has passed would otherwise run twice on that day.
 func (p *planner) recordEdit() {
 	times := p.spec.Schedule + " " + ptr.Deref(p.spec.TimeZone, "UTC")
 	if seen := p.Status.ObservedSchedule; seen != "" && seen != times {
