@@ -388,6 +388,11 @@ func foundRestores() []row {
 			t.Errorf("the lookup leaves out tasks before %s", call.Query.After)
 		}
 	}
+	needsHistory := func(t *testing.T, step Step, _ *v1alpha1.DelegationStatus) {
+		if call, _ := step.(Call); !call.NeedsHistory {
+			t.Error("the response isn't compared with the task's history")
+		}
+	}
 	corrected := newWorld().result(ListTasks, Absent)
 	corrected.Result.Endpoint = "endpoint-2"
 	moved := newWorld().journalled(1).task(SendMessage, "t-5a", v1alpha1.TaskStateWorking, start)
@@ -410,6 +415,8 @@ func foundRestores() []row {
 		{name: "onUnknown Resend doesn't apply to a task that was found before a restore", world: found().result(ListTasks, Absent), want: Wait{}, writes: 1,
 			phase: v1alpha1.PhaseUnknown, reason: v1alpha1.ReasonOutcomeUnknown},
 		{name: "a message is looked up again when the RemoteAgent names another endpoint", world: corrected, want: Call{}},
+		{name: "the response of an agent that may deduplicate without saying so needs its history", world: newWorld().lookup(v1alpha1.LookupNone),
+			want: Call{Operation: SendMessage}, check: needsHistory},
 		{name: "the task of a response stays with the endpoint of the attempt", world: moved, want: Wait{}, writes: 1, phase: v1alpha1.PhaseWorking,
 			reason: v1alpha1.ReasonWorking, check: keepsJournal},
 		{name: "a failed cancellation at another endpoint is written once", world: canceled, want: Wait{}, writes: 1, phase: v1alpha1.PhaseWorking,
