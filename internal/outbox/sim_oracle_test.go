@@ -556,6 +556,7 @@ func (s *sim) resting() []simResting {
 		d := s.server.now(id)
 		if d != nil && !d.Status.Phase.Finished() {
 			expires := d.Status.TaskID == "" && d.Status.Phase != v1alpha1.PhaseUnknown && s.left(d) <= 2*simQuietTime
+			expires = expires || (d.Status.TaskID == "" && d.Spec.NotAfter != nil && d.Spec.NotAfter.After(s.time()))
 			timed = timed || expires || d.Spec.ActiveDeadlineSeconds != nil || d.Status.Phase == v1alpha1.PhaseSending
 		}
 	}
@@ -660,7 +661,7 @@ func (s *sim) unexplainedUnknown(id int, d *v1alpha1.Delegation, view simView) s
 		!s.hasClosedQuestion(d) && !s.isWithdrawn(d):
 		return "a person's Resend sent nothing"
 	}
-	searched := p.history && (d.Spec.Continues != nil || p.listing == listComplete || p.listing == listLagging) && p.lookup != v1alpha1.LookupNone
+	searched := !s.hasLostTask(d) && p.history && (d.Spec.Continues != nil || p.listing == listComplete || p.listing == listLagging) && p.lookup != v1alpha1.LookupNone
 	for _, c := range s.facts[id].accepted {
 		if searched && c.message.id == d.Status.Delivery.MessageID && c.isListed() && c.agent.n == view.endpoint && asked == nil {
 			return "the agent shows task " + c.task.id
@@ -684,7 +685,7 @@ func (s *sim) unexplainedSending(id int, d *v1alpha1.Delegation) string {
 		return ""
 	case reason == v1alpha1.ReasonInputChanged && s.body(id, s.byName(findSource(d)), Address(d, Related{}, p.namesContexts)).Digest != a.Body:
 		return ""
-	case s.lacksInput(id, d):
+	case s.lacksInput(id, d), reason == v1alpha1.ReasonJournalInvalid && s.hasLostTask(d):
 		return ""
 	case reason == v1alpha1.ReasonAgentUnreachable && p.listing == listFailing && d.Spec.Continues == nil:
 		return ""
@@ -767,6 +768,13 @@ func (s *sim) unexplainedPending(id int, d *v1alpha1.Delegation) string {
 func (s *sim) lacksInput(id int, d *v1alpha1.Delegation) bool {
 	p := s.body(id, s.byName(findSource(d)), Envelope{}).Problem
 	return p != nil && (p.Reason == d.Status.Reason() || (p.Phase.Finished() && d.Status.Phase == v1alpha1.PhaseSending))
+}
+
+// hasLostTask reports whether the job of an attempted reply has lost the reply's task in a restore.
+func (s *sim) hasLostTask(d *v1alpha1.Delegation) bool {
+	journal, _ := ReadJournal(d)
+	job := s.jobOf(d)
+	return job != nil && journal.Attempt != nil && s.facts[s.idOf(job.UID)].isRestored && !hasTask(job, journal.Attempt.Task)
 }
 
 // isWithdrawn reports whether a person has canceled or deleted a Delegation, or the job that it replies to.

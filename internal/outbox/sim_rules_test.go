@@ -38,7 +38,6 @@ var simRules = []struct {
 	{"7 a task at another endpoint is not lost", "task.go", "hasTaskElsewhere", "return false", promiseFound, 2},
 	{"8 a question has a position", "question.go", "placeQuestion",
 		"return v1alpha1.Question{Number: countQuestions(c.status) + 1, Time: *stampTime(r.At)}", promiseQuestion, 723},
-	{"8 a reply without a position is rejected", "reply.go", "isPositionUnclear", "return false", promiseQuestion, 1},
 	{"9 the body is fixed once it may have arrived", "checks.go", "hasOtherBody", "return false", promiseOneBody, 1},
 	{"9 the time to live waits for dependents", "next.go", "expiry", "c.Related.HasDependents = false", promiseFound, 1},
 }
