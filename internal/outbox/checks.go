@@ -69,17 +69,15 @@ func (c *decision) explainUndelivered(p *Problem) *Problem {
 	// Such a manifest is older than its object, by any time. So the agent may have done the work and forgotten the task.
 	isOldManifest := c.spec.NotAfter != nil && c.spec.NotAfter.Before(&c.Delegation.CreationTimestamp) &&
 		!c.hasIDFromUID() && c.spec.Continues == nil && !c.retry.IsRequested
-	switch {
-	case c.attempt == nil && isOldManifest:
-		return c.explain(textEarlierDeliveryUnknown, "why", p.Message)
-	case c.attempt != nil || !c.mayExistAlready():
-		return p
-	}
 	r := c.lookupResult()
-	if c.canLookUp() && (r == nil || (r.Outcome != Refused && r.Outcome != Absent)) {
+	canTell := c.canLookUp() && (r == nil || (r.Outcome != Refused && r.Outcome != Absent))
+	switch {
+	case c.attempt == nil && isOldManifest, c.mayExistAlready() && !canTell:
+		return c.explain(textEarlierDeliveryUnknown, "why", p.Message)
+	case c.attempt == nil && c.mayExistAlready(): // an attempt would have followed a lookup
 		return c.explain(textUndeliveredUnasked, "why", p.Message)
 	}
-	return c.explain(textEarlierDeliveryUnknown, "why", p.Message)
+	return p
 }
 
 // checkMessageID refuses a messageId that another Delegation to the same endpoint uses. If both are of the same second,

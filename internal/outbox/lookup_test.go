@@ -61,6 +61,8 @@ func TestUndeliveredSaysWhetherAnEarlierDelegationMayHaveDelivered(t *testing.T)
 	runRows(t,
 		resting("the reason says so if the agent's tasks have no history", expired().notFound().code(CodeHistoryMissing), v1alpha1.PhaseUndelivered,
 			v1alpha1.ReasonEarlierDeliveryUnknown),
+		resting("the reason says so after failed attempts if the agent has no lookup", undeliveredJob(), v1alpha1.PhaseUndelivered,
+			v1alpha1.ReasonEarlierDeliveryUnknown),
 		calling("a retry keeps the messageId and looks it up first", expired().result(ListTasks, NotSent).advance().requestRetry(), ListTasks, looksFor("m-71")),
 	)
 }

@@ -92,7 +92,7 @@ func jobWithLostTask() *world {
 	return w.advance()
 }
 
-// undeliveredJob has made one attempt, which didn't reach the agent.
+// undeliveredJob has made one attempt, which didn't reach the agent. The agent has no lookup, so a retry needs force.
 func undeliveredJob() *world {
 	return retryingJob(2).sendNext(NotSent).advance().at(time.Hour).advance()
 }
@@ -158,7 +158,7 @@ func TestAutomaticRetry(t *testing.T) {
 			reason: v1alpha1.ReasonCanceledByAgent},
 		row{name: "a task that the agent lost isn't retried", world: jobWithLostTask().at(time.Hour), want: Wait{}, phase: failed, reason: v1alpha1.ReasonTaskNotFound},
 		row{name: "an undelivered message isn't retried", world: undeliveredJob().at(2 * time.Hour), want: Wait{}, phase: v1alpha1.PhaseUndelivered,
-			reason: v1alpha1.ReasonUndelivered, message: "did not accept the message within"},
+			reason: v1alpha1.ReasonEarlierDeliveryUnknown, message: "did not accept the message within"},
 		row{name: "a limit that is lowered before the retry makes the job Failed", world: jobBeforeRetry().withSpec(limit(0)), want: Wait{}, writes: 1,
 			phase: failed, reason: "Failed"},
 		row{name: "a policy that is removed before the retry makes the job Failed", want: Wait{}, writes: 1, phase: failed, reason: "Failed",
@@ -255,7 +255,7 @@ func TestNotAfterStopsAutomaticRetries(t *testing.T) {
 		row{name: "a retry that has begun isn't sent after notAfter", world: begun().at(time.Minute), want: Wait{}, writes: 1, phase: undelivered,
 			reason: v1alpha1.ReasonEarlierDeliveryUnknown},
 		row{name: "a retry that didn't reach the agent isn't sent again after notAfter", world: begun().sendNext(NotSent).advance().at(time.Minute), want: Wait{},
-			writes: 1, phase: undelivered, reason: v1alpha1.ReasonUndelivered, message: "spec.notAfter"},
+			writes: 1, phase: undelivered, reason: v1alpha1.ReasonEarlierDeliveryUnknown, message: "spec.notAfter"},
 		row{name: "a retry that the agent may have is recovered after notAfter", world: begun().deduplicating().sendNext(Ambiguous).advance().at(time.Minute),
 			want: Call{Operation: SendMessage}, phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering, check: sendsMessage("m-71-retry-1", 3)},
 		row{name: "a requested retry is sent after notAfter", world: failedJob().withNotAfter(time.Minute).at(time.Hour).requestRetry().advance(),
@@ -278,17 +278,17 @@ func TestRequestedRetry(t *testing.T) {
 		retried("a rejected task is followed by a new messageId", retryingJob(0).runTask("t-5a", v1alpha1.TaskStateRejected).requestRetry(), "m-71-retry-1", 2),
 		retried("a lost task is followed by a new messageId with force", jobWithLostTask().requestRetry(withForce), "m-71-retry-1", 2),
 		retried("a refused message keeps its messageId", retryingJob(0).sendNext(Refused).advance().requestRetry(), "m-71", 2),
-		retried("an undelivered message keeps its messageId, and its deadline starts again", undeliveredJob().requestRetry(), "m-71", 2),
+		retried("an undelivered message keeps its messageId, and its deadline starts again", undeliveredJob().requestRetry(withForce), "m-71", 2),
 		retried("a message that an earlier Delegation may have sent keeps its messageId with force",
 			retryingJob(0).at(time.Hour).advance().requestRetry(withForce), "m-71", 1),
 		retried("the messageId counts tasks, not retries",
-			undeliveredJob().requestRetry().runTask("t-5a", v1alpha1.TaskStateRejected).requestRetry(), "m-71-retry-1", 3),
+			undeliveredJob().requestRetry(withForce).runTask("t-5a", v1alpha1.TaskStateRejected).requestRetry(), "m-71-retry-1", 3),
 		retried("a request wins against the time to live",
 			failedJob().withSpec(func(s *v1alpha1.DelegationSpec) { s.TTLSecondsAfterFinished = new(int32(0)) }).requestRetry(), "m-71-retry-1", 2),
 		row{name: "a request is carried out once, even if the messageId is still the latest", want: Wait{}, phase: v1alpha1.PhaseRejected, reason: v1alpha1.ReasonRejected, message: "the agent refused the message",
-			world: undeliveredJob().requestRetry().sendNext(Refused).advance()},
+			world: undeliveredJob().requestRetry(withForce).sendNext(Refused).advance()},
 		row{name: "an automatic retry doesn't forget the last request", want: BeginRetry{}, phase: v1alpha1.PhasePending, reason: v1alpha1.ReasonRetrying, message: "begins at",
-			world: undeliveredJob().requestRetry(byAnna).runTask("t-5a", v1alpha1.TaskStateFailed).at(2 * time.Hour),
+			world: undeliveredJob().requestRetry(byAnna, withForce).runTask("t-5a", v1alpha1.TaskStateFailed).at(2 * time.Hour),
 			check: beginsRetry(Retry{Number: 2, EarlierTasks: 1, EarlierAttempts: 2, Request: 1, Author: "anna"})},
 		row{name: "the backoff of a retry's attempts starts again", want: Wait{}, phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonAgentUnreachable, message: "NotSentReason",
 			world: manyAttempts.requestRetry().sendNext(NotSent).advance(),
@@ -399,7 +399,7 @@ func TestRetryWithALostJournal(t *testing.T) {
 	older := lostResponse()
 	older.Delegation.Annotations = jobBeforeRetry().Delegation.Annotations
 	failedAgain := func() *world {
-		return withoutJournal(undeliveredJob().requestRetry().runTask("t-5a", v1alpha1.TaskStateRejected))
+		return withoutJournal(undeliveredJob().requestRetry(withForce).runTask("t-5a", v1alpha1.TaskStateRejected))
 	}
 	runRows(t,
 		calling("the lookup has the messageId that the status shows", withoutJournal(lostResponse()).lookup(v1alpha1.LookupBestEffort), ListTasks,
@@ -431,7 +431,7 @@ func TestRetryAndAnotherDelegationWithItsMessageID(t *testing.T) {
 	}
 	runRows(t,
 		inUse("a job that ended without a task doesn't take its messageId back, even with force", withRival(undeliveredJob().requestRetry(withForce), younger())),
-		inUse("a messageId is in use while the retry of its job is pending", withRival(younger(), undeliveredJob().requestRetry())),
+		inUse("a messageId is in use while the retry of its job is pending", withRival(younger(), undeliveredJob().requestRetry(withForce))),
 		inUse("a messageId stays in use if a later retry of its job was refused", withRival(younger(), failedJob().requestRetry().sendNext(Refused).advance())),
 		row{name: "a job that had a task keeps its messageId", world: withRival(failedJob().requestRetry(), younger()).advance(), want: Call{Operation: SendMessage},
 			phase: v1alpha1.PhasePending, reason: v1alpha1.ReasonRetrying},
