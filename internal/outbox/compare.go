@@ -13,7 +13,6 @@ import (
 // A messageId may have been used before, for another message. So a task is compared with the message before it is
 // bound: a Delegation must not take the result of "pay 100" for that of "pay 900".
 
-
 // isEarlierTask reports whether a task is certainly older than every attempt of this Delegation that may have arrived.
 func (c *decision) isEarlierTask(t *Task) bool {
 	return c.isUnsent() || (c.mayExistAlready() && t.isBefore(c.attempt.First.Add(-maxClockSkew)))
