@@ -38,8 +38,8 @@ var simRules = []struct {
 	{"7 a task at another endpoint is not lost", "task.go", "hasTaskElsewhere", "return false", promiseFound, 2},
 	{"8 a question has a position", "question.go", "placeQuestion",
 		"return v1alpha1.Question{Number: countQuestions(c.status) + 1, Time: *stampTime(r.At)}", promiseQuestion, 723},
-	{"9 the body is fixed once it may have arrived", "checks.go", "hasOtherBody", "return false", promiseOneBody, 1},
-	{"9 the time to live waits for dependents", "next.go", "expiry", "c.Related.HasDependents = false", promiseFound, 1},
+	{"9 the body is fixed once it may have arrived", "checks.go", "hasOtherBody", "return false", promiseOneBody, 77},
+	{"9 the time to live waits for dependents", "next.go", "expiry", "c.Related.HasDependents = false", promiseFound, 20},
 }
 
 // TestSimulationNeedsEachRule takes one rule after the other out of the source, and checks that the simulation fails. Without its flag,
