@@ -13,6 +13,12 @@ import (
 // A messageId may have been used before, for another message. So a task is compared with the message before it is
 // bound: a Delegation must not take the result of "pay 100" for that of "pay 900".
 
+// mayGetEarlierTask reports whether the agent may respond to the message with the task of an earlier Delegation. An
+// agent may deduplicate without saying so, or for longer than it lists its tasks.
+func (c *decision) mayGetEarlierTask() bool {
+	return c.mayExistAlready() || (c.Agent.Deduplicates && !c.hasIDFromUID() && c.spec.Continues == nil)
+}
+
 // isEarlierTask reports whether a task is certainly older than every attempt of this Delegation that may have arrived.
 func (c *decision) isEarlierTask(t *Task) bool {
 	return c.isUnsent() || (c.mayExistAlready() && t.isBefore(c.attempt.First.Add(-maxClockSkew)))

@@ -387,7 +387,7 @@ func (c *decision) describeAttempt(n int32, first time.Time) Call {
 	}
 	return Call{
 		Operation: SendMessage, Attempt: a, Retry: c.retry, Resolution: c.status.Delivery.Resolution,
-		Envelope: c.envelope, NeedsHistory: c.mayExistAlready(), Timeout: c.Agent.AttemptTimeout, Until: c.sendUntil(),
+		Envelope: c.envelope, NeedsHistory: c.mayGetEarlierTask(), Timeout: c.Agent.AttemptTimeout, Until: c.sendUntil(),
 	}
 }
 
