@@ -208,12 +208,19 @@ func (s *sim) checkOwnResult(w *simWrite, old, d *v1alpha1.Delegation) {
 	switch p := &s.plan.agent; {
 	case !p.history, f.hasMissedHistory:
 		e = exceptNoHistory
+	case p.respondsWithoutHistory && d.Status.Attempts > 0 && (!p.promisesDeduplication || s.lackedPromises()) && !s.findCopy(t.first.id).isListed():
+		e = exceptForgotten // the agent deduplicates without a promise, and the lookup has said that it has no such message
 	case p.dropsMetadata && (d.Status.Attempts > 0 || w.content.Text == "" || (hasFailed && len(d.Spec.Message.Parts) > 1)):
 		e = exceptNoDigests
 	}
 	if !s.excuse(e) {
 		s.violate(promiseOwnResult, "%s takes task %s, which was made of the text %q", d.Name, t.id, t.first.content.Text)
 	}
+}
+
+// lackedPromises reports whether the contract has promised nothing at any time.
+func (s *sim) lackedPromises() bool {
+	return slices.ContainsFunc(s.views, func(v simView) bool { return v.promisesNothing })
 }
 
 // checkTaskEnd runs when a job with a task ends without completing. The agent has to say so, and has to show no later retry.

@@ -106,7 +106,7 @@ func (s *sim) checkCall(r *simReplica, id int, call Operation) {
 	if s.telling {
 		s.tell(r.name, s.server.objects[id].name, "calls %s", call)
 	}
-	if d := s.server.now(id); s.quiet && d != nil && d.Status.Phase.Finished() {
+	if d := s.server.now(id); s.quiet && d != nil && d.Status.Phase.Finished() && r.read(id) == d {
 		s.violate(promiseQuiet, "%s calls %s for %s, which is %s", r.name, call, d.Name, d.Status.Phase)
 	}
 }
@@ -221,7 +221,7 @@ func (s *sim) checkRetry(id int, old *v1alpha1.Delegation, retry Retry) {
 		if t == nil || t.now().state != v1alpha1.TaskStateFailed || old.Spec.Retry == nil || earlierTasks >= old.Spec.Retry.Limit {
 			s.violate(promiseRetries, "%s is retried with spec.retry %v; it is %s", old.Name, old.Spec.Retry, tellStatus(old))
 		}
-	case !old.Status.Phase.Retryable() || request == nil || request.MessageID != old.Status.Delivery.MessageID:
+	case !old.Status.Phase.Retryable() || request == nil || request.MessageID != s.findLatestID(old):
 		s.violate(promiseRetries, "%s is retried with request %v; it is %s", old.Name, request, tellStatus(old))
 	case f.hasLostJournal && old.Status.ObservedGeneration < old.Generation:
 		// Without the journal, any edit of a finished job looks like a new request.
@@ -233,6 +233,14 @@ func (s *sim) checkRetry(id int, old *v1alpha1.Delegation, retry Retry) {
 	// A retry begins again if its journal is removed before the status shows it.
 	f.retries = append(f.retries[:retry.Number-1], simRetry{started: s.time(), isRequested: old.Status.Phase.Finished()})
 	s.extend()
+}
+
+// findLatestID returns the messageId that a request for a retry has to name. An id that was never sent follows the UID in a restore.
+func (s *sim) findLatestID(d *v1alpha1.Delegation) string {
+	if d.Spec.MessageID == "" && d.Status.TaskID == "" && s.facts[s.idOf(d.UID)].isRestored {
+		return SentMessageID(d)
+	}
+	return d.Status.Delivery.MessageID
 }
 
 // checkResultKept runs at the end of a pass that received a result in the response to a reply. The job has to have it. The reply may keep
@@ -774,6 +782,9 @@ func (s *sim) lacksInput(id int, d *v1alpha1.Delegation) bool {
 func (s *sim) hasLostTask(d *v1alpha1.Delegation) bool {
 	journal, _ := ReadJournal(d)
 	job := s.jobOf(d)
+	if d.Spec.Continues != nil && journal.Attempt == nil {
+		return job == nil || job.Status.TaskID == "" // without its journal, a reply knows its task only from the job
+	}
 	return job != nil && journal.Attempt != nil && s.facts[s.idOf(job.UID)].isRestored && !hasTask(job, journal.Attempt.Task)
 }
 

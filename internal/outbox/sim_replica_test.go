@@ -814,6 +814,9 @@ func (r *simReplica) handleResponse(a *simAttempt, agent *simAgent, ex Exchange)
 	if a.done == nil || !r.up {
 		return
 	}
+	if ex.Task != nil && differs(ex.Task.ID, a.message.task) { // as package agent decodes it
+		ex = Exchange{Outcome: Ambiguous, Code: CodeForeignTask}
+	}
 	if t := ex.Task; a.needsHistory && t != nil && len(t.UserMessages) == 0 {
 		if polled := agent.get(t.ID).Task; polled != nil && polled.State == t.State && !r.s.faulty(r.s.plan.callErrors) {
 			t.UserMessages = polled.UserMessages
