@@ -119,7 +119,7 @@ func (w *world) add(key CallKey, ex Exchange) *world {
 	if w.Calls == nil {
 		w.Calls = Calls{}
 	}
-	w.Result = &Result{Exchange: ex, Started: w.Now}
+	w.Result = &Result{Exchange: ex, Started: w.Now, Endpoint: w.Agent.Endpoint}
 	w.Calls.Add(key, w.Result, w.Now)
 	return w
 }

@@ -45,6 +45,17 @@ func TestAnAttemptKeepsItsEndpointAndContract(t *testing.T) {
 	)
 }
 
+func TestACallSaysNothingAboutAnotherEndpoint(t *testing.T) {
+	poll, absent := CallKey{GetTask, "t-5a"}, Exchange{Outcome: Absent}
+	denied := newWorld().bound(v1alpha1.TaskStateWorking).pointedAt("endpoint-2").add(poll, absent).advance().at(time.Hour).pointedAt("endpoint-1")
+	open := newWorld().lookup(v1alpha1.LookupAuthoritative).recorded(1, Ambiguous).at(time.Hour)
+	runRows(t,
+		calling("a message is looked up again before it is sent to a corrected endpoint", newWorld().notFound().pointedAt("endpoint-2"), ListTasks),
+		calling("a lookup at another endpoint doesn't prove that an attempt never arrived", open.pointedAt("endpoint-2").notFound().pointedAt("endpoint-1"), ListTasks),
+		resting("polls at another endpoint don't count for a lost task", denied.add(poll, absent), v1alpha1.PhaseWorking, v1alpha1.ReasonWrongEndpoint),
+	)
+}
+
 func TestTaskThatAnotherEndpointDoesNotKnow(t *testing.T) {
 	denied := func(w *world) *world {
 		w.pointedAt("endpoint-2").at(time.Hour).result(GetTask, Absent).Result.Since = start

@@ -189,7 +189,7 @@ func (k CallKey) isLookup() bool { return k.Operation == ListTasks || k.Operatio
 // Add adds the result of a call that ended at a time.
 func (c Calls) Add(key CallKey, r *Result, at time.Time) {
 	r.Operation, r.At, r.Since = key.Operation, at, at
-	if last := c[key]; last != nil && last.Outcome == r.Outcome {
+	if last := c[key]; last != nil && last.Outcome == r.Outcome && last.Endpoint == r.Endpoint {
 		r.Since = last.Since
 	}
 	c[key] = r

@@ -200,7 +200,7 @@ func newCredentials() *world {
 
 // moved has a RemoteAgent whose URL was corrected after the first attempt.
 func moved(outcome Outcome) *world {
-	w := newWorld().recorded(1, outcome).at(time.Millisecond)
+	w := minted().recorded(1, outcome).at(time.Millisecond)
 	w.Agent.Endpoint = "endpoint-2"
 	return w
 }
@@ -395,7 +395,7 @@ func boundRows() []row {
 
 // wrongEndpointRows are messages that an agent didn't act on because the RemoteAgent names a wrong URL or version.
 func wrongEndpointRows() []row {
-	sent := func() *world { return newWorld().recorded(1, WrongEndpoint).at(time.Hour) }
+	sent := func() *world { return minted().recorded(1, WrongEndpoint).at(time.Hour) }
 	change := func(w *world, edit func(*world)) *world {
 		edit(w)
 		return w
