@@ -61,11 +61,12 @@ type End struct {
 	Code     Code                   `json:"code,omitempty"`
 }
 
-// isValid reports whether the operator may have written the record.
-func (e *End) isValid() bool {
+// isValid reports whether the operator may have written the record beside a resolution.
+func (e *End) isValid(done *v1alpha1.ResolutionStatus) bool {
+	ended := v1alpha1.DelegationStatus{Phase: e.Phase, Delivery: v1alpha1.DeliveryStatus{Resolution: done}}
 	class := e.Reason.Class()
 	states := []v1alpha1.DeliveryState{"", v1alpha1.DeliveryOpen, v1alpha1.DeliveryNotAccepted, v1alpha1.DeliveryAccepted}
-	return (e.Phase.Finished() || e.Phase == v1alpha1.PhaseUnknown) && slices.Contains(states, e.Delivery) &&
+	return ended.IsFinished() && slices.Contains(states, e.Delivery) &&
 		(class == v1alpha1.ClassReady || class == v1alpha1.ClassFailed)
 }
 
@@ -173,7 +174,7 @@ func ReadJournal(d *v1alpha1.Delegation) (Journal, error) {
 	case err != nil:
 	case j == journalJSON{}, a != nil && (a.Number < 1 || a.Deadline.IsZero()):
 		err = errors.New("number or deadline is missing")
-	case j.End != nil && !j.End.isValid():
+	case j.End != nil && !j.End.isValid(j.Resolution):
 		err = errors.New("the end has no final phase and reason")
 	case j.Retry != Retry{} && (j.Retry.Number < 1 || d.Spec.Continues != nil),
 		a != nil && a.Number <= j.Retry.EarlierAttempts:
@@ -285,7 +286,7 @@ func (c *decision) planJournal(s *draft) *Journal {
 	hasOwnTask, sent := s.TaskID != "" && c.spec.Continues == nil, c.Calls[CallKey{Operation: SendMessage}]
 	switch {
 	case c.status.IsFinished() || c.Delegation.DeletionTimestamp != nil:
-	case s.IsFinished() && !hasOwnTask && (j.End == nil || j.End.Phase != s.Phase):
+	case s.CompletionTime != nil && !hasOwnTask && (j.End == nil || j.End.Phase != s.Phase):
 		j.End, hasNews = &End{
 			Phase: s.Phase, Time: s.CompletionTime.UTC(), Reason: s.reported.Reason, Message: s.reported.Message,
 			Delivery: s.Delivery.State, Code: s.Delivery.LastError.Code,

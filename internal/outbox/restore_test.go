@@ -72,6 +72,27 @@ func TestRestoreWithoutTheStatus(t *testing.T) {
 	)
 }
 
+func TestEditedJournalDoesNotBlockADeletion(t *testing.T) {
+	abandon := &v1alpha1.ResolutionStatus{Action: v1alpha1.ResolutionAbandon, Attempt: 1, Time: *stampTime(start)}
+	for name, edit := range map[string]func(*Journal){
+		"an Abandon without an end": func(j *Journal) { j.Resolution = abandon },
+		"an Unknown end without an Abandon": func(j *Journal) {
+			j.End = &End{Phase: v1alpha1.PhaseUnknown, Time: start, Reason: v1alpha1.ReasonAbandoned}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld().lookup(v1alpha1.LookupNone).recorded(1, Ambiguous).at(time.Hour).advance()
+			journal, _ := ReadJournal(w.Delegation)
+			edit(&journal)
+			mustWriteJournal(w.Delegation, journal)
+			step, _, _ := takeSteps(t, w.advance().deleted(0).State)
+			if _, ok := step.(Release); !ok {
+				t.Errorf("the next step is %+v, want a Release", step)
+			}
+		})
+	}
+}
+
 func TestTimeToLiveWaitsForDependents(t *testing.T) {
 	w := newWorld().bound(v1alpha1.TaskStateCompleted).at(time.Hour)
 	w.Delegation.Spec.TTLSecondsAfterFinished, w.Related.HasDependents = new(int32(60)), true
