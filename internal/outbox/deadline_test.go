@@ -41,6 +41,9 @@ func TestADeadlineAloneEndsNoTask(t *testing.T) {
 			v1alpha1.ReasonDeadlineExceeded),
 		resting("a task at an unreachable agent is Stalled and not Failed", unreachable(), working, v1alpha1.ReasonOverdue, stalled(true)),
 		resting("a task at an agent that isn't ready is Stalled and not Failed", unready, working, v1alpha1.ReasonOverdue, stalled(true)),
+		resting("a restart doesn't clear Stalled", unreachable().restarted().contacted(0, NotSent, down), working, v1alpha1.ReasonOverdue),
+		resting("another kind of failure doesn't clear Stalled", unreachable().contacted(time.Hour, Ambiguous, down), working, v1alpha1.ReasonOverdue),
+		resting("a poll that reaches the agent clears Stalled", unreachable().contacted(time.Hour, Accepted, works), working, v1alpha1.ReasonCanceling),
 		resting("an overdue task completes when its agent is back", unreachable().contacted(time.Hour, Refused, shows(v1alpha1.TaskStateCompleted)),
 			v1alpha1.PhaseCompleted, v1alpha1.ReasonCompleted),
 	)

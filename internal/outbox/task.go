@@ -313,10 +313,14 @@ func (c *decision) isAfterGrace(poll *Result) bool {
 	return !end.IsZero() && !poll.Started.Before(end)
 }
 
-// isOverdueAndUnreachable reports whether the polls of an overdue task have failed for the whole grace period.
+// isOverdueAndUnreachable reports whether the polls of an overdue task have failed for the whole grace period. That
+// holds until a poll reaches the agent, also after a restart or if the polls fail in another way.
 func (c *decision) isOverdueAndUnreachable() bool {
 	poll := c.Calls[CallKey{GetTask, c.status.TaskID}]
-	return c.isAfterGrace(poll) && !poll.isConclusive() && poll.Outcome != Unauthorized
+	if poll != nil && (poll.isConclusive() || poll.Outcome == Unauthorized) {
+		return false
+	}
+	return c.isAfterGrace(poll) || (c.isOverdue() && c.status.Reason() == v1alpha1.ReasonOverdue)
 }
 
 // nextDeadline is when something has to be done about the task although it didn't change; zero for never.
