@@ -306,8 +306,9 @@ func (c *decision) verifyQuestion() Step {
 	}
 	call := Call{Operation: GetTask, TaskID: c.envelope.TaskID, Until: c.capAtDeadline(time.Time{})}
 	r, isUnsent := c.Calls[call.Key()], c.isUnsent()
+	hasAttempt := c.attempt != nil && c.hasPassed(c.attempt.Started) // no poll can follow a time in the future
 	switch {
-	case r == nil, r.Outcome == Accepted && (r.isOld || (c.attempt != nil && r.Started.Before(c.attempt.Started))):
+	case r == nil, r.Outcome == Accepted && (r.isOld || (hasAttempt && r.Started.Before(c.attempt.Started))):
 		return call // each attempt needs a poll of its own
 	case c.spec.Continues.Digest == "" && (r.Outcome == Absent || r.Outcome == Refused):
 		return nil // some agents accept replies to tasks that they don't show

@@ -401,6 +401,12 @@ func TestEachAttemptOfAReplyNeedsItsOwnPoll(t *testing.T) {
 	}
 }
 
+func TestAttemptFromAClockThatIsAheadCausesNoEndlessPolls(t *testing.T) {
+	w := replyToJob(askingJob()).sendNext(NotSent).advance().at(time.Minute)
+	editAttempt(w.Delegation, func(a *Attempt) { a.Started = start.Add(time.Hour) })
+	calling("", w.verified(), SendMessage).run(t)
+}
+
 func TestResponseWithoutATaskIsStoredAtTheJob(t *testing.T) {
 	w := replyToJob(askingJob()).respondedWith(nil)
 	w.Result.Response = new("invoice 4711 is paid")
