@@ -83,15 +83,15 @@ func (s *draft) reportSuccess(w conditions.Writer, reason v1alpha1.Reason, messa
 }
 
 func (s *draft) reportDelivery(w conditions.Writer, reason v1alpha1.Reason) {
-	switch state := s.Delivery.State; {
-	case state == v1alpha1.DeliveryAccepted:
+	switch s.Delivery.State {
+	case v1alpha1.DeliveryAccepted:
 		message := cmp.Or(s.origin, "the agent has the message")
 		if old := meta.FindStatusCondition(s.Conditions, v1alpha1.ConditionDelivered); old != nil &&
 			old.Status == metav1.ConditionTrue {
 			message = old.Message // only the write that binds the task knows its origin
 		}
 		w.Set(v1alpha1.ConditionDelivered, metav1.ConditionTrue, v1alpha1.ReasonAccepted, message)
-	case state == v1alpha1.DeliveryOpen:
+	case v1alpha1.DeliveryOpen:
 		w.Set(v1alpha1.ConditionDelivered, metav1.ConditionUnknown, reason, "the agent may have the message")
 	default:
 		w.Set(v1alpha1.ConditionDelivered, metav1.ConditionFalse, reason, "the agent has not accepted the message")

@@ -119,7 +119,7 @@ func (p *intervention) play(t *testing.T, agent, other *harness.Agent, c contrac
 		want = 1
 	}
 	// An edit reaches the manager's cache late, so an identical copy may still go to the agent that deduplicates it.
-	if record.Accepted != want || (record.Received != want && !(p.hasArrived && c.deduplicates)) {
+	if record.Accepted != want || (record.Received != want && (!p.hasArrived || !c.deduplicates)) {
 		t.Errorf("%s: %s; want it %d times", r.describe(nil), record, want)
 	}
 	other.Require(record.MessageID, 0, 0)
