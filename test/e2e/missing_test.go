@@ -162,7 +162,9 @@ func TestWrongToken(t *testing.T) {
 	s := cluster.Space(t)
 	agent := harness.StartAgent(t, "--bearer-token=right")
 	s.StartManager()
-	s.Create(s.Secret("credentials", map[string]string{"token": "wrong"}), s.RemoteAgent(agent.URL).Bearer("credentials", "token").Build(), s.Reconciliation("d").Build())
+	s.Create(s.Secret("credentials", map[string]string{"token": "wrong"}), s.RemoteAgent(agent.URL).Bearer("credentials", "token").Build())
+	s.AwaitManagerStart() // so that the attempt is refused, and not a lookup
+	s.Create(s.Reconciliation("d").Build())
 	refused := requirePending(t, s, "d", v1alpha1.ReasonAuthenticationFailed, "Secret")
 	requireStatus(t, refused, status.FailedStatus)
 	if refused.Status.Delivery.NextAttemptTime == nil {
