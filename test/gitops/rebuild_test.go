@@ -55,6 +55,12 @@ func single(s *harness.Space) []client.Object {
 	return []client.Object{s.Reconciliation("reconcile").MessageID("m-71").Build()}
 }
 
+func inOwnContext(s *harness.Space) []client.Object {
+	d := s.Reconciliation("reconcile").MessageID("m-71").Build()
+	d.Spec.ContextID = "september"
+	return []client.Object{d}
+}
+
 func withoutMessageID(s *harness.Space) []client.Object {
 	return []client.Object{s.Reconciliation("reconcile").Build()}
 }
@@ -77,8 +83,7 @@ var rebuilds = []rebuild{
 	{name: "an agent that lists a task without history in the generated context", flags: []string{"--dedup=false", "--history=false"}, work: single,
 		want: map[string]outcome{"reconcile": {v1alpha1.PhaseUndelivered, v1alpha1.ReasonEarlierDeliveryUnknown, ""}}},
 	// What the guide warns of.
-	{name: "an agent that knows nothing any more, without notAfter", flags: []string{"--dedup=false", "--history=false"}, work: single,
-		edit: func(d *v1alpha1.DelegationSpec) { d.ContextID = "september" },
+	{name: "an agent that knows nothing any more, without notAfter", flags: []string{"--dedup=false", "--history=false"}, work: inOwnContext,
 		want: map[string]outcome{"reconcile": sentAgain}, received: map[string]int{"m-71": 1}, more: 1},
 	{name: "a manifest without messageId", work: withoutMessageID,
 		want: map[string]outcome{"reconcile": sentAgain}, more: 1},
