@@ -38,7 +38,7 @@ var flows = []*flow{
 		name: "lost response", play: lostResponse, want: "Completed by Lookup", behindProxy: "Completed by Replay",
 		but: map[Kind]exception{JSv0: {"Unknown", "A2A 0.3 has no ListTasks over JSON-RPC, so the operator can't look the task up. It doesn't resend."}},
 	},
-	{name: "lost answer", play: lostAnswer, want: "Completed; Completed by Lookup", behindProxy: "Completed; Completed by Replay"},
+	{name: "lost answer", play: lostAnswer, want: "Completed; Completed by Lookup"},
 	{name: "stream", play: byStream, want: "Completed"},
 	{name: "push", play: byPush, want: "Completed"},
 	{name: "neither", play: withoutHints, want: "not seen"},

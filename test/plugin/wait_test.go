@@ -98,20 +98,16 @@ func TestWatchFailsIfOpenWorkIsDeleted(t *testing.T) {
 	}
 }
 
-func TestWaitWarnsIfTheTaskIsFromAnEarlierDelegation(t *testing.T) {
+func TestWaitFailsIfAnEarlierDelegationHadAnotherMessage(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
 	s.StartManager()
 	s.Create(s.RemoteAgent(harness.StartAgent(t).URL).Build())
-	const step, warning = "create x --message-id m-1 --agent finance --wait --text ", "A changed message needs a new messageId"
-	if ran := s.Plugin("", strings.Fields(step+"First")...); strings.Contains(ran.Stderr, warning) {
-		t.Errorf("a new message gets the warning:\n%s", ran.Stderr)
-	}
+	const step = "create x --message-id m-1 --agent finance --wait --text "
+	s.Plugin("", strings.Fields(step+"First")...)
 	s.Kubectl("delete", "dlg", "x")
-	if ran := s.Plugin("", strings.Fields(step+"Second")...); !strings.Contains(ran.Stderr, warning) {
-		t.Errorf("no warning:\n%s", ran.Stderr)
-	}
-	expectOutput(t, s, "tree x", 0, "from an earlier Delegation")
+	expectOutput(t, s, step+"Second", 2, "Rejected")
+	expectOutput(t, s, "tree x", 0, "another spec.message")
 }
 
 func TestCreatedMessageIsUndeliveredAfterAnOutage(t *testing.T) {
