@@ -4,6 +4,7 @@
 package outbox
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -90,10 +91,7 @@ func (c *decision) refuseTask(r *Result, mismatch *Problem) Step {
 		s.Delivery.State = v1alpha1.DeliveryNotAccepted
 	}
 	s.report(mismatch)
-	if step := c.updateOutcome(s); step != nil {
-		return step
-	}
-	return Wait{}
+	return cmp.Or[Step](c.updateOutcome(s), Wait{})
 }
 
 // describeOrigin returns the message of the condition Delivered for an earlier task; empty for any other.

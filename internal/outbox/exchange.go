@@ -195,8 +195,8 @@ func (c Calls) Add(key CallKey, r *Result, at time.Time) {
 	c[key] = r
 }
 
-// withoutLookupsElsewhere leaves out lookups at other endpoints or with other credentials, which may show other tasks.
-func (c Calls) withoutLookupsElsewhere(agent *Agent) Calls {
+// withoutOutdatedLookups leaves out lookups at other endpoints or with other credentials, which may show other tasks.
+func (c Calls) withoutOutdatedLookups(agent *Agent) Calls {
 	kept := c
 	for key, r := range c {
 		if key.isLookup() && (differs(r.Endpoint, agent.Endpoint) || differs(r.Credentials, agent.Credentials)) {

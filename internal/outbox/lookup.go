@@ -128,8 +128,8 @@ func (c *decision) awaitLookups() Step {
 			return call
 		}
 		isReachable := r.Outcome != NotSent || r.Code == CodeEndpointNotFound
-		isHopeless := c.hasIDFromUID() && isReachable && r.Outcome != Unauthorized && r.At.Sub(r.Since) >= lookupPatience
-		if !r.isConclusive() && r.Outcome != Refused && !isHopeless {
+		keepsFailing := c.hasIDFromUID() && isReachable && r.Outcome != Unauthorized && r.At.Sub(r.Since) >= lookupPatience
+		if !r.isConclusive() && r.Outcome != Refused && !keepsFailing {
 			return c.repeatLookup(call, r, isReachable)
 		}
 		if c.showsUnreadableTask(call, r) {

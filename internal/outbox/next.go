@@ -119,7 +119,7 @@ func decide(s State) Step {
 // newDecision reads the journal. If it is missing or unreadable and anything else shows an attempt, the message may
 // have been sent. The error says that the journal is unreadable.
 func newDecision(s State) (*decision, error) {
-	s.Calls = s.Calls.withoutLookupsElsewhere(&s.Agent)
+	s.Calls = s.Calls.withoutOutdatedLookups(&s.Agent)
 	c := &decision{State: s, spec: &s.Delegation.Spec, status: &s.Delegation.Status}
 	journal, err := ReadJournal(s.Delegation)
 	isLost := journal.Attempt == nil && journal.Retry.Number == 0
@@ -546,7 +546,7 @@ func (c *decision) recordUnknown(t text) Step {
 func (c *decision) describeEvidence() string {
 	r := cmp.Or(c.lookupResult(), c.Calls[CallKey{GetTask, c.envelope.TaskID}])
 	switch {
-	case c.attempt.Endpoint != "" && c.Agent.Endpoint != "" && c.attempt.Endpoint != c.Agent.Endpoint:
+	case differs(c.attempt.Endpoint, c.Agent.Endpoint):
 		return "the attempt went to another endpoint than the RemoteAgent names now"
 	case r == nil && !c.canLookUp():
 		return "its contract has no task lookup"

@@ -135,7 +135,7 @@ func (c *decision) recordQuestion(s *draft, r *Result) bool {
 // If the history shows the job's own message, the replies after it give the number. Otherwise the number is certain
 // only if the operator has seen the task begin, and has sent the reply to each earlier question.
 func (c *decision) placeQuestion(previous *v1alpha1.Question, r *Result) v1alpha1.Question {
-	q := v1alpha1.Question{Number: 1, Time: *stampTime(r.At), NumberUncertain: hasEarlierTask(c.Delegation)}
+	q := v1alpha1.Question{Number: 1, Time: *stampTime(r.At), NumberUncertain: hasMissedTaskStart(c.Delegation)}
 	if previous != nil {
 		q.Number, q.NumberUncertain = previous.Number+1, previous.NumberUncertain || !c.mayHaveReply(previous)
 	}
@@ -150,8 +150,8 @@ func (c *decision) placeQuestion(previous *v1alpha1.Question, r *Result) v1alpha
 	return q
 }
 
-// hasEarlierTask reports whether a job has found its task after a restore or a rebuild, and didn't see it begin.
-func hasEarlierTask(job *v1alpha1.Delegation) bool {
+// hasMissedTaskStart reports whether a job has found its task after a restore or a rebuild, and didn't see it begin.
+func hasMissedTaskStart(job *v1alpha1.Delegation) bool {
 	journal, _ := ReadJournal(job)
 	return journal.Attempt == nil || journal.Attempt.isRestoredIn(job)
 }

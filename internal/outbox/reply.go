@@ -123,7 +123,7 @@ func (c *decision) explainNoOpenTask(job *v1alpha1.Delegation) *Problem {
 	hasNoTask := c.attempt == nil && findQuestion(c.Delegation, job).TaskID == ""
 	isInAdvance := hasNoTask && c.spec.Continues.Digest == ""
 	switch {
-	case !IsOver(job) && (isInAdvance || (hasNoTask && hasEarlierTask(job)) || len(listTasks(job)) == 0):
+	case !IsOver(job) && (isInAdvance || (hasNoTask && hasMissedTaskStart(job)) || len(listTasks(job)) == 0):
 		// After a restore or a rebuild, the job may still find the task that the reply is for.
 		return c.explain(textNotBound, "target", job.Name)
 	case isInAdvance && CanRetry(job):
@@ -185,7 +185,7 @@ func (c *decision) isPositionUnclear() bool {
 		return false
 	case open != nil && open.NumberUncertain:
 		return true
-	case c.attempt != nil, !hasEarlierTask(job) && !hasGap:
+	case c.attempt != nil, !hasMissedTaskStart(job) && !hasGap:
 		return false
 	}
 	// Without a messageId of its own, the reply can't be found in the earlier task that it may have gone to.

@@ -194,7 +194,7 @@ func (c *decision) resetStatus() Step {
 	if c.status.Delivery.MessageID != "" { // a restore may have dropped the status
 		reason := c.status.Reason()
 		if c.status.Phase == v1alpha1.PhasePending && c.status.State.Terminal() {
-			reason = reasonOf(c.status.State)
+			reason = classifyState(c.status.State).Reason
 		}
 		message := cmp.Or(c.status.StateMessage, c.status.Delivery.LastError.Message, c.status.Delivery.LastError.Code)
 		s.RetryHistory = append(s.RetryHistory, v1alpha1.RetryRecord{

@@ -754,7 +754,8 @@ func (s *sim) unexplainedPending(id int, d *v1alpha1.Delegation) string {
 		// The lookup before the first attempt never succeeds.
 		so = s.plan.agent.listing == listFailing && d.Spec.Continues == nil
 	case isReadyMessage(d, textTaskNotShown):
-		so = true // only a poll that didn't find the task leads to this text, and the reply goes on polling
+		job := s.jobOf(d)
+		so = job != nil && job.Status.Reason() == v1alpha1.ReasonWrongEndpoint // any other job that has lost its task has ended
 	case isReadyMessage(d, textNotFinished):
 		for _, ref := range d.Spec.Refines {
 			target := s.byName(ref.Name)

@@ -892,7 +892,7 @@ func (r *simReplica) nextPoll(sc *simScope) time.Time {
 		*p = simPoll{task: status.TaskID, lastNews: p.lastNews}
 	}
 	// In these cases a later poll changes the status, although the task doesn't change.
-	isOutdated := (status.Delivery.Cancellation == "" && status.Reason() != reasonOf(status.State)) || status.Phase != phaseOf(status.State) ||
+	isOutdated := (status.Delivery.Cancellation == "" && status.Reason() != classifyState(status.State).Reason) || status.Phase != classifyState(status.State).Phase ||
 		p.seen != simSeen{status.State, status.StateMessage + status.Question}
 	if p.next.IsZero() || (p.dormant && isOutdated) {
 		p.interval, p.dormant = max(p.interval, simFirstPoll), false

@@ -23,7 +23,7 @@ var simRules = []struct {
 	seed                                     uint64
 }{
 	{"1 no copy after a cancel", "next.go", "isWithdrawn", "return false", promiseStopped, 8},
-	{"2 the grace period begins with a call", "task.go", "graceEnd",
+	{"2 the grace period begins with a call", "task.go", "overdueGraceEnd",
 		"if c.isOverdue() && c.Calls[CallKey{GetTask, c.status.TaskID}] != nil { return c.activeEnd().Add(deadlineGrace) }", promiseDeadline, 1215},
 	{"2 a deletion waits from when it is seen", "next.go", "releaseTime", "c.DeletionSeen = time.Time{}", promiseDeadline, 26},
 	{"3 a message is looked up before it is sent", "lookup.go", "awaitLookups", "return nil", promiseOneTask, 44},

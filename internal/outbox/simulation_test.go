@@ -211,7 +211,7 @@ func writesAnySnapshot(s State) Step {
 		return Next(s)
 	}
 	status := *d.Status.DeepCopy()
-	status.State, status.Phase = r.Task.State, phaseOf(r.Task.State)
+	status.State, status.Phase = r.Task.State, classifyState(r.Task.State).Phase
 	status.StateTime = &metav1.MicroTime{Time: r.Task.Timestamp}
 	return Update{Status: status}
 }

@@ -65,7 +65,8 @@ func (s *draft) report(p *Problem) {
 	if open := s.OpenQuestion(); open != nil {
 		s.Question = open.Preview
 	}
-	w.SetIf(s.OpenQuestion() != nil, v1alpha1.ConditionInputRequired, reasonOf(s.State), "the agent waits for a reply")
+	w.SetIf(s.OpenQuestion() != nil, v1alpha1.ConditionInputRequired, classifyState(s.State).Reason,
+		"the agent waits for a reply")
 	if s.IsFinished() {
 		s.Delivery.NextAttemptTime, s.CompletionTime = nil, cmp.Or(s.CompletionTime, stampTime(s.decision.Now))
 	}

@@ -44,7 +44,7 @@ func (c *decision) followTask() Step {
 	if step := c.cancelTask(); step != nil {
 		return step
 	}
-	if r := c.Calls[CallKey{GetTask, c.status.TaskID}]; c.isAfterGrace(r) && r.Task != nil && !isHeld {
+	if r := c.Calls[CallKey{GetTask, c.status.TaskID}]; c.isAfterOverdueGrace(r) && r.Task != nil && !isHeld {
 		return c.reportTask(c.explain(textTooLong, "task", c.status.TaskID), Wait{})
 	}
 	if !c.Now.Before(c.NextPoll) {
@@ -55,7 +55,7 @@ func (c *decision) followTask() Step {
 	if isHeld {
 		due = c.replyDeadline()
 	}
-	for _, due := range []time.Time{due, c.graceEnd()} {
+	for _, due := range []time.Time{due, c.overdueGraceEnd()} {
 		if due.After(c.Now) && !due.After(wait.Until) {
 			wait = Wait{Until: due, Poll: true}
 		}
@@ -188,7 +188,7 @@ func (c *decision) recordTask(s *draft, r *Result) bool {
 
 // describeTask returns the phase, reason and message for a task's state and for what became of a request to cancel it.
 func (c *decision) describeTask(s *draft) *Problem {
-	p, detail := &Problem{Phase: phaseOf(s.State), Reason: reasonOf(s.State)}, ""
+	p, detail := classifyState(s.State), ""
 	if s.StateMessage != "" {
 		detail = ": " + s.StateMessage
 	}
@@ -242,46 +242,26 @@ func replyContent(state v1alpha1.TaskState) string {
 	return "TEXT"
 }
 
-// phaseOf maps a task's state. One that A2A doesn't define is neither an end nor a success.
-func phaseOf(state v1alpha1.TaskState) v1alpha1.Phase {
+// classifyState returns the phase and the reason of a task in a state, if there is no request to cancel it. A state
+// that A2A doesn't define is neither an end nor a success.
+func classifyState(state v1alpha1.TaskState) *Problem {
 	switch state {
 	case v1alpha1.TaskStateSubmitted:
-		return v1alpha1.PhaseSubmitted
+		return &Problem{Phase: v1alpha1.PhaseSubmitted, Reason: v1alpha1.ReasonSubmitted}
 	case v1alpha1.TaskStateInputRequired:
-		return v1alpha1.PhaseInputRequired
+		return &Problem{Phase: v1alpha1.PhaseInputRequired, Reason: v1alpha1.ReasonInputRequired}
 	case v1alpha1.TaskStateAuthRequired:
-		return v1alpha1.PhaseAuthRequired
+		return &Problem{Phase: v1alpha1.PhaseAuthRequired, Reason: v1alpha1.ReasonAuthRequired}
 	case v1alpha1.TaskStateCompleted:
-		return v1alpha1.PhaseCompleted
+		return &Problem{Phase: v1alpha1.PhaseCompleted, Reason: v1alpha1.ReasonCompleted}
 	case v1alpha1.TaskStateCanceled:
-		return v1alpha1.PhaseCanceled
+		return &Problem{Phase: v1alpha1.PhaseCanceled, Reason: v1alpha1.ReasonCanceledByAgent}
 	case v1alpha1.TaskStateFailed:
-		return v1alpha1.PhaseFailed
+		return &Problem{Phase: v1alpha1.PhaseFailed, Reason: v1alpha1.ReasonFailed}
 	case v1alpha1.TaskStateRejected:
-		return v1alpha1.PhaseRejected
+		return &Problem{Phase: v1alpha1.PhaseRejected, Reason: v1alpha1.ReasonRejected}
 	}
-	return v1alpha1.PhaseWorking
-}
-
-// reasonOf returns the reason of a task in a state, if there is no request to cancel it.
-func reasonOf(state v1alpha1.TaskState) v1alpha1.Reason {
-	switch state {
-	case v1alpha1.TaskStateSubmitted:
-		return v1alpha1.ReasonSubmitted
-	case v1alpha1.TaskStateInputRequired:
-		return v1alpha1.ReasonInputRequired
-	case v1alpha1.TaskStateAuthRequired:
-		return v1alpha1.ReasonAuthRequired
-	case v1alpha1.TaskStateCompleted:
-		return v1alpha1.ReasonCompleted
-	case v1alpha1.TaskStateCanceled:
-		return v1alpha1.ReasonCanceledByAgent
-	case v1alpha1.TaskStateFailed:
-		return v1alpha1.ReasonFailed
-	case v1alpha1.TaskStateRejected:
-		return v1alpha1.ReasonRejected
-	}
-	return v1alpha1.ReasonWorking
+	return &Problem{Phase: v1alpha1.PhaseWorking, Reason: v1alpha1.ReasonWorking}
 }
 
 // activeEnd is when the task is canceled automatically; zero for never.
@@ -297,9 +277,9 @@ func (c *decision) isOverdue() bool {
 	return !end.IsZero() && !c.Now.Before(end)
 }
 
-// graceEnd is when an overdue task has had its time to stop; zero if that time hasn't begun. It begins with the calls
-// of this process, since a deadline that passed without a poll says nothing about the task.
-func (c *decision) graceEnd() time.Time {
+// overdueGraceEnd is when an overdue task has had its time to stop; zero if that time hasn't begun. It begins with the
+// calls of this process, since a deadline that passed without a poll says nothing about the task.
+func (c *decision) overdueGraceEnd() time.Time {
 	poll, cancel := c.Calls[CallKey{GetTask, c.status.TaskID}], c.Calls[CallKey{CancelTask, c.status.TaskID}]
 	if !c.isOverdue() || poll == nil {
 		return time.Time{}
@@ -307,9 +287,9 @@ func (c *decision) graceEnd() time.Time {
 	return latest(c.activeEnd(), poll.Since, cmp.Or(cancel, poll).Since).Add(deadlineGrace)
 }
 
-// isAfterGrace reports whether a poll began after the grace period of an overdue task.
-func (c *decision) isAfterGrace(poll *Result) bool {
-	end := c.graceEnd()
+// isAfterOverdueGrace reports whether a poll began after the grace period of an overdue task.
+func (c *decision) isAfterOverdueGrace(poll *Result) bool {
+	end := c.overdueGraceEnd()
 	return !end.IsZero() && !poll.Started.Before(end)
 }
 
@@ -320,7 +300,7 @@ func (c *decision) isOverdueAndUnreachable() bool {
 	if poll != nil && (poll.isConclusive() || poll.Outcome == Unauthorized) {
 		return false
 	}
-	return c.isAfterGrace(poll) || (c.isOverdue() && c.status.Reason() == v1alpha1.ReasonOverdue)
+	return c.isAfterOverdueGrace(poll) || (c.isOverdue() && c.status.Reason() == v1alpha1.ReasonOverdue)
 }
 
 // nextDeadline is when something has to be done about the task although it didn't change; zero for never.

@@ -221,7 +221,7 @@ func SuggestCommand(p Prompt, d *v1alpha1.Delegation) string {
 		return p.Command("reply", d) + " TEXT" + question
 	case NeedsDecision(d):
 		return p.Command("resolve", d) + " --as adopt|resend|abandon"
-	case IsBlocked(d) && d.Status.Reason().Class() == v1alpha1.ClassNeedsPerson:
+	case NeedsCorrection(d):
 		return p.Command("tree", d) // it shows the whole remedy
 	case outbox.IsRetryPending(d), d.Status.Reason() == v1alpha1.ReasonRetrying:
 		return "" // the results are those of the failed task
