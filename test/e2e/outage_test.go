@@ -114,6 +114,7 @@ func TestTimeToLiveOfASourceWaitsForTheJobThatNeedsItsResult(t *testing.T) {
 	s, _, _ := startScripted(t, harness.Switches{})
 	next := harness.StartScriptedAgent(t, harness.Switches{})
 	next.Down()
+	s.AwaitManagerStart() // so that the attempt fails, and not a lookup
 	source := s.Script("source", "size=5000").MessageID("m").Build()
 	source.Spec.TTLSecondsAfterFinished = new(int32(0))
 	s.Create(s.RemoteAgent(next.URL).Named("next").Endpoint(next.URL+"/a2a").Build(),
