@@ -4,8 +4,11 @@
 package outbox
 
 import (
+	"strings"
 	"testing"
 	"time"
+
+	"k8s.io/apimachinery/pkg/api/meta"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 )
@@ -91,4 +94,13 @@ func TestReplyAfterARestoreOrRebuild(t *testing.T) {
 		rejected("a reply is rejected if the poll shows a reply that the job's status lacks", replyToJob(askingJob()).polled(overtaken), "asks something else"),
 		resting("no copy is sent if the poll shows another reply", lost.polled(overtaken), v1alpha1.PhaseUnknown, v1alpha1.ReasonOutcomeUnknown),
 	)
+}
+
+// A reply without a digest could reach the question of a later task.
+func TestConditionSuggestsAReplyWithTheQuestionsDigest(t *testing.T) {
+	status := &askingJob().Delegation.Status
+	message := meta.FindStatusCondition(status.Conditions, v1alpha1.ConditionReady).Message
+	if want := "question: 1, digest: " + status.OpenQuestion().Digest + "}"; !strings.Contains(message, want) {
+		t.Errorf("the condition says %q; want a reply with %q", message, want)
+	}
 }

@@ -200,7 +200,7 @@ func (c *decision) describeTask(s *draft) *Problem {
 		p.Message = fmt.Sprintf("task %s has accepted the reply %s", s.TaskID, q.Reply.Name)
 	case !isStopped(c.Delegation): // a reply to a canceled job would be rejected, so the message doesn't ask for one
 		p.Message = c.fill(textQuestion.message, "number", fmt.Sprint(countQuestions(&s.DelegationStatus)),
-			"content", replyContent(s.State))
+			"digest", cmp.Or(q, &v1alpha1.Question{}).Digest, "content", replyContent(s.State))
 	}
 	switch {
 	case p.Phase == v1alpha1.PhaseCanceled && c.spec.Cancel:

@@ -268,7 +268,8 @@ var (
 		"task {task} can't be canceled: {code}. The request is repeated until {until}, then the task is left to the agent")
 	textQuestion = newText(v1alpha1.ReasonInputRequired, v1alpha1.PhaseInputRequired,
 		"the agent asks question {number}, which status.question shows. "+
-			"To reply, create a Delegation with continues: {name: {name}, question: {number}}, or: "+replyCommand)
+			"To reply, create a Delegation with continues: {name: {name}, question: {number}, digest: {digest}}, "+
+			"or: "+replyCommand)
 )
 
 // explain fills in a text. The pairs are words and their values. Namespace and name are those of the Delegation,
