@@ -196,8 +196,14 @@ func (s *sim) checkNewID(a *simAttempt, d *v1alpha1.Delegation) {
 	if n == 0 {
 		return
 	}
-	if int(n) > int(f.limit)+f.requests {
-		s.violate(promiseRetries, "%s is sent with a limit of %d and %d requests", a.message.id, f.limit, f.requests)
+	limit, requests := f.limit, f.requests
+	for id, earlier := range s.server.objects[:a.id] { // the job continues the retries of a deleted one with its messageId
+		if earlier.last().Spec.MessageID == previous {
+			limit, requests = max(limit, s.facts[id].limit), requests+s.facts[id].requests
+		}
+	}
+	if int(n) > int(limit)+requests {
+		s.violate(promiseRetries, "%s is sent with a limit of %d and %d requests", a.message.id, limit, requests)
 	}
 	if n > 1 {
 		previous = fmt.Sprintf("%s-retry-%d", previous, n-1)
