@@ -107,9 +107,9 @@ mutant() {
 	fi
 }
 
-# witness NAME CONTRACT CONDITION WHAT ["MORE DEFINES"]: a state that has to be reachable.
+# witness NAME CONTRACT CONDITION WHAT ["MORE DEFINES" ["BOUNDS"]]: a state that has to be reachable.
 witness() {
-	local dir=$work/$1 defines="-D$2 -DCRASHES=1 -DFAULTS=2 -DHASTE=1 ${5:-}" result="NOT FOUND"
+	local dir=$work/$1 defines="-D$2 ${6:--DCRASHES=1 -DFAULTS=2 -DHASTE=1} ${5:-}" result="NOT FOUND"
 	mkdir -p "$dir"
 	{
 		echo "#define WITNESS ($3)"
@@ -198,7 +198,8 @@ go witness w7 NONE "object.phase==Undelivered&&sent==1" "Undelivered after a mes
 go witness w8 NONE "object.task==3&&object.attempts==3" "an automatic and a requested retry make a third task" "-DLIMIT=1 -DREQUESTS=1"
 go witness w9 NONE "object.task==1&&object.retries==1" "an Undelivered message is retried with its messageId, and bound" "-DREQUESTS=1 -DDELIVERY_END"
 go witness w10 NONE "object.phase==Canceled&&object.task==1" "a job is canceled between two tasks" -DLIMIT=1
-go witness w11 DEDUP "object.cancel&&object.phase==Unknown" "a canceled job is Unknown, because no copy may ask the agent" -DCANCEL
+go witness w11 DEDUP "object.cancel&&object.phase==Unknown" "a canceled job is Unknown, because no copy may ask the agent" \
+	-DCANCEL "-DCRASHES=1 -DFAULTS=1 -DHASTE=0"
 report found
 
 names=()
