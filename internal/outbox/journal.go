@@ -239,7 +239,8 @@ func restoreRetry(d *v1alpha1.Delegation, journalled Retry) Retry {
 	if request := d.Spec.RetryRequest; request != nil {
 		retry.Author = request.Author
 		// Only a request that is newer than the job's end is known to be open. Any other may have begun this retry.
-		if !s.Phase.Finished() || s.ObservedGeneration == d.Generation {
+		// A restore starts the generation again.
+		if !s.Phase.Finished() || s.ObservedGeneration >= d.Generation {
 			retry.Request = request.Number
 		}
 	}

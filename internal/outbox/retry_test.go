@@ -411,6 +411,8 @@ func TestRetryWithALostJournal(t *testing.T) {
 			world: withoutJournal(jobBeforeRetry().at(retryDue).runTask("t-5b", v1alpha1.TaskStateFailed)).at(time.Hour),
 			check: beginsRetry(Retry{Number: 2, EarlierTasks: 2, EarlierAttempts: 2})},
 		row{name: "a request that was carried out isn't carried out again", world: failedAgain(), want: Wait{}, phase: v1alpha1.PhaseRejected, reason: "Rejected"},
+		row{name: "a restore doesn't open that request again", want: Wait{}, writes: 1, phase: v1alpha1.PhaseRejected, reason: "Rejected",
+			world: edited(failedAgain(), func(d *v1alpha1.Delegation) { d.Generation = 1 })},
 		row{name: "a new request is carried out", world: failedAgain().requestRetry(), want: BeginRetry{}, phase: v1alpha1.PhaseRejected, reason: "Rejected"},
 	)
 }
