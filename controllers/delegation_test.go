@@ -28,7 +28,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
 	"github.com/delegation-dev/delegation-operator/internal/polls"
 	"github.com/delegation-dev/delegation-operator/internal/slots"
-	"github.com/delegation-dev/delegation-operator/internal/testenv/pipe"
+	"github.com/delegation-dev/delegation-operator/test/testenv/pipe"
 )
 
 // touch changes a Delegation as somebody else does, so that a write that was decided on before conflicts.

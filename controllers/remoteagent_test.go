@@ -26,9 +26,9 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/auth"
-	"github.com/delegation-dev/delegation-operator/internal/auth/cardtest"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
-	"github.com/delegation-dev/delegation-operator/internal/testenv/nameserver"
+	"github.com/delegation-dev/delegation-operator/test/testenv/cardtest"
+	"github.com/delegation-dev/delegation-operator/test/testenv/nameserver"
 )
 
 // cardServer serves a card, and keys at /jwks.json, over HTTPS. An empty document is HTTP 503.

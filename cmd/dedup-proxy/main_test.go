@@ -14,8 +14,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/delegation-dev/delegation-operator/internal/testenv/child"
-	"github.com/delegation-dev/delegation-operator/internal/testenv/pki"
+	"github.com/delegation-dev/delegation-operator/test/testenv/child"
+	"github.com/delegation-dev/delegation-operator/test/testenv/pki"
 )
 
 func TestFlagErrorsNameTheFlag(t *testing.T) {

@@ -16,7 +16,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/internal/auth"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
-	"github.com/delegation-dev/delegation-operator/internal/testenv/nameserver"
+	"github.com/delegation-dev/delegation-operator/test/testenv/nameserver"
 )
 
 var allBindings = map[string]func(*Config){"JSONRPC": func(*Config) {}, "0.3": withLegacy, "HTTP+JSON": withREST,

@@ -29,7 +29,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
-	"github.com/delegation-dev/delegation-operator/internal/testenv/pki"
+	"github.com/delegation-dev/delegation-operator/test/testenv/pki"
 )
 
 // grpcAgent returns one task, or one error, to everything.

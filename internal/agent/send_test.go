@@ -21,7 +21,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/auth"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
-	"github.com/delegation-dev/delegation-operator/internal/testenv/pki"
+	"github.com/delegation-dev/delegation-operator/test/testenv/pki"
 )
 
 const working = `{"id":"t-1","contextId":"c-1","status":{"state":"TASK_STATE_WORKING"}}`

@@ -19,7 +19,7 @@ import (
 	"github.com/go-jose/go-jose/v4"
 	"github.com/gowebpki/jcs"
 
-	"github.com/delegation-dev/delegation-operator/internal/auth/cardtest"
+	"github.com/delegation-dev/delegation-operator/test/testenv/cardtest"
 )
 
 // plain is a card that all canonical forms leave as it is.

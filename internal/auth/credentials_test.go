@@ -20,7 +20,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client/interceptor"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/testenv/pki"
+	"github.com/delegation-dev/delegation-operator/test/testenv/pki"
 )
 
 // agentWith returns a RemoteAgent with one way to authenticate.

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/delegation-dev/delegation-operator/internal/testenv/nameserver"
+	"github.com/delegation-dev/delegation-operator/test/testenv/nameserver"
 )
 
 func policy(t *testing.T, c PolicyConfig) *Policy {

@@ -29,7 +29,7 @@ import (
 	clocktesting "k8s.io/utils/clock/testing"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/auth/cardtest"
+	"github.com/delegation-dev/delegation-operator/test/testenv/cardtest"
 )
 
 func jwkText(t *testing.T, k jose.JSONWebKey) string {

@@ -24,7 +24,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/agent"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
 	"github.com/delegation-dev/delegation-operator/internal/slots"
-	"github.com/delegation-dev/delegation-operator/internal/testenv/pipe"
+	"github.com/delegation-dev/delegation-operator/test/testenv/pipe"
 )
 
 const minPoll, maxPoll = 2 * time.Second, 30 * time.Second

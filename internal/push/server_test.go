@@ -19,7 +19,7 @@ import (
 	"github.com/go-logr/logr"
 
 	"github.com/delegation-dev/delegation-operator/internal/push"
-	"github.com/delegation-dev/delegation-operator/internal/testenv/pki"
+	"github.com/delegation-dev/delegation-operator/test/testenv/pki"
 )
 
 const patience = 30 * time.Second

@@ -31,7 +31,7 @@ import (
 	toolscache "k8s.io/client-go/tools/cache"
 	"sigs.k8s.io/json"
 
-	"github.com/delegation-dev/delegation-operator/internal/testenv"
+	"github.com/delegation-dev/delegation-operator/test/testenv"
 )
 
 var config *rest.Config

@@ -17,7 +17,7 @@ import (
 
 	"sigs.k8s.io/yaml"
 
-	"github.com/delegation-dev/delegation-operator/internal/testenv/need"
+	"github.com/delegation-dev/delegation-operator/test/testenv/need"
 )
 
 // rule is one alert of the PrometheusRule, or a query of the dashboard under a made-up name.

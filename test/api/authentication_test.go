@@ -12,7 +12,7 @@ import (
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	utilyaml "k8s.io/apimachinery/pkg/util/yaml"
 
-	"github.com/delegation-dev/delegation-operator/internal/testenv"
+	"github.com/delegation-dev/delegation-operator/test/testenv"
 )
 
 func authentication(pairs ...any) *unstructured.Unstructured {

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/delegation-dev/delegation-operator/internal/testenv"
+	"github.com/delegation-dev/delegation-operator/test/testenv"
 )
 
 func TestBenchmarksReportResultsAtTinySize(t *testing.T) {

@@ -29,9 +29,9 @@ import (
 	"k8s.io/client-go/rest"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/testenv"
-	"github.com/delegation-dev/delegation-operator/internal/testenv/need"
 	"github.com/delegation-dev/delegation-operator/test/harness"
+	"github.com/delegation-dev/delegation-operator/test/testenv"
+	"github.com/delegation-dev/delegation-operator/test/testenv/need"
 )
 
 var (

@@ -19,8 +19,8 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/hack/cluster/controlplane"
 	"github.com/delegation-dev/delegation-operator/hack/demo/play"
-	"github.com/delegation-dev/delegation-operator/internal/testenv"
 	"github.com/delegation-dev/delegation-operator/test/harness"
+	"github.com/delegation-dev/delegation-operator/test/testenv"
 )
 
 // TestDemo plays the demo twice on its own control plane, and stops it. The demo checks its own statements.

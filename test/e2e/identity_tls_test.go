@@ -20,8 +20,8 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/finance/server"
-	"github.com/delegation-dev/delegation-operator/internal/testenv/pki"
 	"github.com/delegation-dev/delegation-operator/test/harness"
+	"github.com/delegation-dev/delegation-operator/test/testenv/pki"
 )
 
 // serveTLS serves until the test ends, with a certificate for 127.0.0.1.

@@ -15,7 +15,7 @@ import (
 	"k8s.io/client-go/tools/clientcmd"
 
 	"github.com/delegation-dev/delegation-operator/hack/cluster/controlplane"
-	"github.com/delegation-dev/delegation-operator/internal/testenv"
+	"github.com/delegation-dev/delegation-operator/test/testenv"
 )
 
 // plane is a control plane of one test, which may break it.

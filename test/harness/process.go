@@ -16,7 +16,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/delegation-dev/delegation-operator/internal/testenv/child"
+	"github.com/delegation-dev/delegation-operator/test/testenv/child"
 )
 
 // Process is a program that runs for one test, in its own process group. A failed test logs its output.

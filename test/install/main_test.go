@@ -22,9 +22,9 @@ import (
 	"k8s.io/client-go/tools/clientcmd"
 
 	"github.com/delegation-dev/delegation-operator/hack/cluster/controlplane"
-	"github.com/delegation-dev/delegation-operator/internal/testenv"
-	"github.com/delegation-dev/delegation-operator/internal/testenv/need"
 	"github.com/delegation-dev/delegation-operator/test/harness"
+	"github.com/delegation-dev/delegation-operator/test/testenv"
+	"github.com/delegation-dev/delegation-operator/test/testenv/need"
 )
 
 const (

@@ -15,8 +15,8 @@ import (
 	"os"
 	"testing"
 
-	"github.com/delegation-dev/delegation-operator/internal/testenv/need"
-	"github.com/delegation-dev/delegation-operator/internal/testenv/postgres"
+	"github.com/delegation-dev/delegation-operator/test/testenv/need"
+	"github.com/delegation-dev/delegation-operator/test/testenv/postgres"
 )
 
 // server is nil where PostgreSQL is not installed.

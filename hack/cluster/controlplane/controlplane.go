@@ -24,7 +24,7 @@ import (
 	"k8s.io/client-go/util/cert"
 	"k8s.io/client-go/util/keyutil"
 
-	"github.com/delegation-dev/delegation-operator/internal/testenv/child"
+	"github.com/delegation-dev/delegation-operator/test/testenv/child"
 )
 
 const (

@@ -14,7 +14,7 @@ import (
 
 	"k8s.io/apimachinery/pkg/util/wait"
 
-	"github.com/delegation-dev/delegation-operator/internal/testenv/child"
+	"github.com/delegation-dev/delegation-operator/test/testenv/child"
 )
 
 const pollInterval = 50 * time.Millisecond

@@ -18,7 +18,6 @@ import (
 	"github.com/a2aproject/a2a-go/v2/a2a"
 	"github.com/a2aproject/a2a-go/v2/a2asrv/taskstore"
 
-	testpostgres "github.com/delegation-dev/delegation-operator/internal/testenv/postgres"
 	"github.com/delegation-dev/delegation-operator/pkg/idempotency/dedup"
 	"github.com/delegation-dev/delegation-operator/pkg/idempotency/postgres"
 	"github.com/delegation-dev/delegation-operator/pkg/idempotency/seen"
@@ -26,6 +25,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/pkg/idempotency/sqltasks"
 	"github.com/delegation-dev/delegation-operator/pkg/idempotency/steps"
 	"github.com/delegation-dev/delegation-operator/pkg/idempotency/storetest"
+	testpostgres "github.com/delegation-dev/delegation-operator/test/testenv/postgres"
 )
 
 func must[T any](value T, err error) T {

@@ -25,8 +25,8 @@ import (
 	_ "github.com/jackc/pgx/v5/stdlib" // registers the driver
 	"k8s.io/apimachinery/pkg/util/wait"
 
-	"github.com/delegation-dev/delegation-operator/internal/testenv/child"
-	"github.com/delegation-dev/delegation-operator/internal/testenv/need"
+	"github.com/delegation-dev/delegation-operator/test/testenv/child"
+	"github.com/delegation-dev/delegation-operator/test/testenv/need"
 )
 
 // ErrMissing says that PostgreSQL is not installed.

@@ -22,7 +22,7 @@ import (
 	"k8s.io/client-go/rest"
 	"sigs.k8s.io/controller-runtime/pkg/envtest"
 
-	"github.com/delegation-dev/delegation-operator/internal/testenv/need"
+	"github.com/delegation-dev/delegation-operator/test/testenv/need"
 )
 
 // Run starts etcd and kube-apiserver with the CRDs, passes an administrator's config to setup, and runs the tests.
