@@ -116,7 +116,7 @@ test-notifier: control-plane $(HELM) ## Run the tests of the notifier, which is 
 
 # RACE_PACKAGES have goroutines or locks. Packages that need database drivers or kubectl are left out: they compile slowly.
 # So is TestEndlessResponses: the race detector slows its compression down until the call times out.
-RACE_PACKAGES ?= ./controllers ./cmd/manager ./internal/{agent,auth,dedupproxy,metrics,plugin/ui,polls,push,slots} \
+RACE_PACKAGES ?= ./controllers ./cmd/manager ./internal/{agent,agentpool/...,auth,dedupproxy,plugin/ui,telemetry} \
 	./pkg/idempotency/{dedup,steps}
 
 .PHONY: test-race

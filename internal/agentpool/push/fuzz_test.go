@@ -15,7 +15,7 @@ import (
 
 	"k8s.io/apimachinery/pkg/types"
 
-	"github.com/delegation-dev/delegation-operator/internal/push"
+	"github.com/delegation-dev/delegation-operator/internal/agentpool/push"
 )
 
 var stateForm = regexp.MustCompile(`^(TASK_STATE_[A-Z_]{1,48})?$`)
