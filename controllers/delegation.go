@@ -24,10 +24,9 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/agentpool/polls"
 	"github.com/delegation-dev/delegation-operator/internal/agentpool/push"
 	"github.com/delegation-dev/delegation-operator/internal/agentpool/slots"
-	"github.com/delegation-dev/delegation-operator/internal/metrics"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
 	"github.com/delegation-dev/delegation-operator/internal/results"
-	"github.com/delegation-dev/delegation-operator/internal/tracing"
+	"github.com/delegation-dev/delegation-operator/internal/telemetry"
 )
 
 const (
@@ -75,7 +74,7 @@ type DelegationReconciler struct {
 	// Push is where agents push the changes of tasks; nil if nothing takes their pushes.
 	Push push.Offer
 	// Tracer is nil without tracing.
-	Tracer *tracing.Tracer
+	Tracer *telemetry.Tracer
 
 	mu       sync.Mutex
 	memories map[types.NamespacedName]*memory
@@ -329,7 +328,7 @@ func (r *DelegationReconciler) send(ctx context.Context, p *pass, c outbox.Call,
 	result.Exchange = r.sendMessage(traced, p, token)
 	end(result.Exchange)
 	r.verifyResponse(ctx, p, c, result)
-	metrics.CountAttempt(d.AgentKey(), result.Outcome)
+	telemetry.CountAttempt(d.AgentKey(), result.Outcome)
 	return nil
 }
 

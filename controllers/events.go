@@ -15,8 +15,8 @@ import (
 	ctrl "sigs.k8s.io/controller-runtime"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/metrics"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
+	"github.com/delegation-dev/delegation-operator/internal/telemetry"
 )
 
 const (
@@ -38,7 +38,7 @@ func (r *DelegationReconciler) announce(p *pass, old, d *v1alpha1.Delegation, ev
 	if p.agent.id != "" {
 		name = d.AgentKey()
 	}
-	metrics.CountChanges(name, old, d, now)
+	telemetry.CountChanges(name, old, d, now)
 	if changes.IsFinished {
 		r.Tracer.RecordFinish(d)
 	}
@@ -108,7 +108,7 @@ func LimitEvents(to events.EventRecorder, perSecond int) events.EventRecorder {
 
 func (r *limitedRecorder) Eventf(about, related runtime.Object, kind, reason, action, note string, args ...any) {
 	if limit := r.limits[kind]; limit != nil && !limit.Allow() {
-		metrics.DroppedEvents.WithLabelValues(kind).Inc()
+		telemetry.DroppedEvents.WithLabelValues(kind).Inc()
 		return
 	}
 	r.EventRecorder.Eventf(about, related, kind, reason, action, note, args...)

@@ -31,8 +31,8 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/agentpool/slots"
 	"github.com/delegation-dev/delegation-operator/internal/auth"
 	"github.com/delegation-dev/delegation-operator/internal/conditions"
-	"github.com/delegation-dev/delegation-operator/internal/metrics"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
+	"github.com/delegation-dev/delegation-operator/internal/telemetry"
 )
 
 const (
@@ -243,7 +243,7 @@ func (r *RemoteAgentReconciler) inspect(
 	if err != nil {
 		return verdict{}, err
 	}
-	metrics.ClientCertificate(client.ObjectKeyFromObject(ra), creds.Expires())
+	telemetry.ClientCertificate(client.ObjectKeyFromObject(ra), creds.Expires())
 	if len(ra.Spec.Interfaces) > 0 {
 		s.Endpoint, s.Card, s.Deduplication = ra.Spec.Interfaces[0].DeepCopy(), nil, readDeduplication(ra, 0)
 		s.Limitations = listLimitations(*s.Endpoint, nil, ra.Spec.Updates.Mode)
@@ -378,7 +378,7 @@ func (r *RemoteAgentReconciler) forget(name types.NamespacedName) {
 	if uid, ok := r.uids.LoadAndDelete(name); ok {
 		r.Agents.Forget(uid.(types.UID))
 	}
-	metrics.Forget(name)
+	telemetry.ForgetAgent(name)
 	r.retries.Forget(name)
 }
 

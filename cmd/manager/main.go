@@ -17,7 +17,7 @@ import (
 	ctrl "sigs.k8s.io/controller-runtime"
 	"sigs.k8s.io/controller-runtime/pkg/log/zap"
 
-	"github.com/delegation-dev/delegation-operator/internal/tracing"
+	"github.com/delegation-dev/delegation-operator/internal/telemetry"
 	"github.com/delegation-dev/delegation-operator/internal/version"
 )
 
@@ -42,7 +42,7 @@ func main() {
 }
 
 func run(ctx context.Context, o *options) error {
-	tracer, err := tracing.New(ctx)
+	tracer, err := telemetry.NewTracer(ctx)
 	if err != nil {
 		return err
 	}

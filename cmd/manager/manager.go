@@ -31,15 +31,14 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/agentpool/polls"
 	"github.com/delegation-dev/delegation-operator/internal/agentpool/slots"
 	"github.com/delegation-dev/delegation-operator/internal/auth"
-	"github.com/delegation-dev/delegation-operator/internal/metrics"
 	"github.com/delegation-dev/delegation-operator/internal/streamlist"
-	"github.com/delegation-dev/delegation-operator/internal/tracing"
+	"github.com/delegation-dev/delegation-operator/internal/telemetry"
 )
 
 // startTimeout bounds the requests before the manager starts. The API server may be starting too.
 const startTimeout = 30 * time.Second
 
-func newManager(o *options, tracer *tracing.Tracer) (ctrl.Manager, error) {
+func newManager(o *options, tracer *telemetry.Tracer) (ctrl.Manager, error) {
 	cfg, err := ctrl.GetConfig()
 	if err != nil {
 		return nil, err
@@ -54,7 +53,7 @@ func newManager(o *options, tracer *tracing.Tracer) (ctrl.Manager, error) {
 		return nil, err
 	}
 	utilruntime.Must(v1alpha1.AddToScheme(scheme.Scheme))
-	gauges := &metrics.Collector{}
+	gauges := &telemetry.Collector{}
 	readOwnWrites := &client.CacheOptions{EnableReadYourWritesConsistency: new(true)}
 	mgr, err := ctrl.NewManager(cfg, ctrl.Options{
 		MapperProvider:                newCachingMapper,
@@ -77,7 +76,7 @@ func newManager(o *options, tracer *tracing.Tracer) (ctrl.Manager, error) {
 
 // register wires the parts together.
 func register(
-	mgr ctrl.Manager, o *options, wall *serverClock, gauges *metrics.Collector, tracer *tracing.Tracer,
+	mgr ctrl.Manager, o *options, wall *serverClock, gauges *telemetry.Collector, tracer *telemetry.Tracer,
 ) error {
 	ctx, cancel := context.WithTimeout(context.Background(), startTimeout)
 	defer cancel()

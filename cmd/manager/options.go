@@ -25,7 +25,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/agentpool/polls"
 	"github.com/delegation-dev/delegation-operator/internal/agentpool/push"
 	"github.com/delegation-dev/delegation-operator/internal/auth"
-	"github.com/delegation-dev/delegation-operator/internal/metrics"
+	"github.com/delegation-dev/delegation-operator/internal/telemetry"
 )
 
 type options struct {
@@ -143,7 +143,7 @@ func (o *options) addPushServer(
 	allow := push.NewLimiter(push.Pace{PerSecond: 20, Burst: 40}, push.Pace{PerSecond: 1000, Burst: 2000})
 	return offer, mgr.Add(&push.Server{
 		Address: o.push.address, CertDir: o.push.certDir, Log: ctrl.Log.WithName("push"),
-		Handler: promhttp.InstrumentHandlerCounter(metrics.Pushes, push.NewReceiver(tokens, allow, pushes.Trigger)),
+		Handler: promhttp.InstrumentHandlerCounter(telemetry.Pushes, push.NewReceiver(tokens, allow, pushes.Trigger)),
 	})
 }
 

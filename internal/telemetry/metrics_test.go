@@ -1,7 +1,7 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
-package metrics
+package telemetry
 
 import (
 	"os"
@@ -35,7 +35,7 @@ func exercise(t *testing.T) {
 	ClientCertificate(finance, time.Unix(1, 0))
 	Pushes.WithLabelValues("202").Inc()
 	DroppedEvents.WithLabelValues("Normal").Inc()
-	t.Cleanup(func() { Forget(finance) })
+	t.Cleanup(func() { ForgetAgent(finance) })
 }
 
 func TestChangesAreCountedOnce(t *testing.T) {
@@ -105,8 +105,8 @@ func TestForgetDropsOneAgentsMetrics(t *testing.T) {
 	exercise(t)
 	other := types.NamespacedName{Namespace: "audit", Name: "finance"}
 	CountAttempt(other, outbox.Accepted)
-	t.Cleanup(func() { Forget(other) })
-	Forget(finance)
+	t.Cleanup(func() { ForgetAgent(other) })
+	ForgetAgent(finance)
 	for name, f := range gathered(t, metrics.Registry) {
 		for _, m := range f.GetMetric() {
 			for _, l := range m.GetLabel() {

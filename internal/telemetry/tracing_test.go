@@ -1,7 +1,7 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
-package tracing
+package telemetry
 
 import (
 	"io"
@@ -27,7 +27,7 @@ func TestNewReadsTheEnvironment(t *testing.T) {
 		t.Run(c.name+"="+c.value, func(t *testing.T) {
 			t.Setenv("OTEL_EXPORTER_OTLP_ENDPOINT", "http://collector:4318")
 			t.Setenv(c.name, c.value)
-			tracer, err := New(t.Context())
+			tracer, err := NewTracer(t.Context())
 			if tracer != nil || (err == nil) != (c.wantError == "") || err != nil && !strings.Contains(err.Error(), c.wantError) {
 				t.Errorf("tracer %v, error %v; want no tracer and error %q", tracer, err, c.wantError)
 			}
@@ -52,7 +52,7 @@ func TestSampledSpansAreExportedOverHTTP(t *testing.T) {
 			collector := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { _, _ = io.Copy(&received, r.Body) }))
 			t.Setenv("OTEL_EXPORTER_OTLP_ENDPOINT", collector.URL)
 			t.Setenv("OTEL_TRACES_SAMPLER", c.sampler)
-			tracer, err := New(t.Context())
+			tracer, err := NewTracer(t.Context())
 			if err != nil {
 				t.Fatal(err)
 			}

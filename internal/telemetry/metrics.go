@@ -1,9 +1,11 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
-// Package metrics has the manager's Prometheus metrics; see docs/operate.md. The labels namespace and agent name a
-// RemoteAgent. They are empty if it doesn't exist, since Delegations could make up any number of names.
-package metrics
+// Package telemetry has the manager's Prometheus metrics and its traces; see docs/operate.md.
+//
+// The labels namespace and agent of a metric name a RemoteAgent. They are empty if it doesn't exist, since Delegations
+// could make up any number of names.
+package telemetry
 
 import (
 	"cmp"
@@ -102,8 +104,8 @@ func ClientCertificate(agent types.NamespacedName, expires time.Time) {
 	expiry.WithLabelValues(agent.Namespace, agent.Name).Set(float64(expires.Unix()))
 }
 
-// Forget drops the series of a deleted RemoteAgent.
-func Forget(agent types.NamespacedName) {
+// ForgetAgent drops the series of a deleted RemoteAgent.
+func ForgetAgent(agent types.NamespacedName) {
 	type vector interface{ DeletePartialMatch(prometheus.Labels) int }
 	for _, v := range []vector{attempts, finished, duplicates, mismatches, delivery, expiry} {
 		v.DeletePartialMatch(prometheus.Labels{"namespace": agent.Namespace, "agent": agent.Name})

@@ -1,9 +1,7 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
-// Package tracing exports one OpenTelemetry trace for each Delegation. The traceparent is stored in an annotation, so
-// the trace continues after a restart. Spans contain no message content and no headers.
-package tracing
+package telemetry
 
 import (
 	"cmp"
@@ -31,11 +29,14 @@ import (
 
 const service = "delegation-operator"
 
-// Tracer makes the spans of Delegations. A nil Tracer makes none, and must not be shut down.
+// Tracer exports one OpenTelemetry trace for each Delegation. The traceparent is stored in an annotation, so the trace
+// continues after a restart. Spans contain no message content and no headers.
+//
+// A nil Tracer makes no spans, and must not be shut down.
 type Tracer struct{ *sdktrace.TracerProvider }
 
-// New returns the Tracer that the OTEL_* environment variables describe; nil if they name no collector.
-func New(ctx context.Context) (*Tracer, error) {
+// NewTracer returns the Tracer that the OTEL_* environment variables describe; nil if they name no collector.
+func NewTracer(ctx context.Context) (*Tracer, error) {
 	endpoint := getExporterSetting("ENDPOINT")
 	isDisabled := strings.EqualFold(os.Getenv("OTEL_SDK_DISABLED"), "true") || os.Getenv("OTEL_TRACES_EXPORTER") == "none"
 	if endpoint == "" || isDisabled {
