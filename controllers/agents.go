@@ -14,6 +14,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/delegation-dev/delegation-operator/internal/egress"
+
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -45,7 +47,7 @@ type Agents struct {
 	// UnwatchedSecrets says that the operator may get single Secrets but not watch them.
 	UnwatchedSecrets bool
 	// Egress says where connections may go; nil for the defaults.
-	Egress *auth.Policy
+	Egress *egress.Policy
 	// Namespaces are those that the manager works in; empty for all.
 	Namespaces []string
 	Slots      *slots.Pool

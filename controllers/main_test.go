@@ -15,6 +15,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/delegation-dev/delegation-operator/internal/egress"
+
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
@@ -126,9 +128,9 @@ func newContacts() *ContactReconciler {
 	return &ContactReconciler{enqueue: func(types.NamespacedName, time.Duration) {}}
 }
 
-func allowLoopback(t *testing.T) *auth.Policy {
+func allowLoopback(t *testing.T) *egress.Policy {
 	t.Helper()
-	policy, err := auth.NewPolicy(auth.PolicyConfig{Allow: []string{"127.0.0.0/8"}})
+	policy, err := egress.NewPolicy(egress.PolicyConfig{Allow: []string{"127.0.0.0/8"}})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -339,7 +339,7 @@ func (r *RemoteAgentReconciler) checkEgress(ctx context.Context, endpoint *v1alp
 
 // explainAuth returns the problem of an *auth.Error; nil for other errors.
 func explainAuth(err error) *outbox.Problem {
-	if e, ok := errors.AsType[*auth.Error](err); ok {
+	if e := auth.FindError(err); e != nil {
 		return &outbox.Problem{Reason: e.Reason, Message: e.Message}
 	}
 	return nil
@@ -347,9 +347,9 @@ func explainAuth(err error) *outbox.Problem {
 
 // judgeAuth returns the verdict for an *auth.Error, and none for other errors.
 func (r *RemoteAgentReconciler) judgeAuth(err error) verdict {
-	e, ok := errors.AsType[*auth.Error](err)
+	e := auth.FindError(err)
 	switch {
-	case !ok:
+	case e == nil:
 		return verdict{}
 	case e.Kind == "": // a denial or a signature, whose message quotes the card
 		return verdict{needsRetry: true, problem: &outbox.Problem{Reason: e.Reason, Message: agent.CleanLine(e.Message)}}

@@ -14,6 +14,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/delegation-dev/delegation-operator/internal/egress"
+
 	"github.com/go-jose/go-jose/v4"
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/meta"
@@ -402,7 +404,7 @@ func TestDeniedEndpoints(t *testing.T) {
 		"metadata.example.com.": {{"169.254.169.254"}}, "agent.example.com.": {{"127.0.0.1", "169.254.169.254"}},
 		"rebinding.example.com.": {{"192.0.2.1"}, {"169.254.169.254"}},
 	})
-	policy, err := auth.NewPolicy(auth.PolicyConfig{Allow: []string{"127.0.0.0/8"}, Resolver: names.Resolver()})
+	policy, err := egress.NewPolicy(egress.PolicyConfig{Allow: []string{"127.0.0.0/8"}, Resolver: names.Resolver()})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -450,7 +452,7 @@ func TestDeniedEndpoints(t *testing.T) {
 	}
 	for _, s := range []struct {
 		name, url string
-		policy    *auth.Policy
+		policy    *egress.Policy
 	}{
 		{"without a policy the defaults hold for connections", "http://127.0.0.1:9/", nil},
 		{"a name that gets a denied address later isn't connected to", "http://rebinding.example.com/", policy},

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/delegation-dev/delegation-operator/internal/auth"
+	"github.com/delegation-dev/delegation-operator/internal/egress"
 )
 
 // parse reads a command line.
@@ -37,7 +37,7 @@ func TestEgressFlags(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			o := parse(t, c.args).egress
-			if _, err := auth.NewPolicy(o); err != nil || !slices.Equal(o.Allow, c.allow) || !slices.Equal(o.Deny, c.deny) {
+			if _, err := egress.NewPolicy(o); err != nil || !slices.Equal(o.Allow, c.allow) || !slices.Equal(o.Deny, c.deny) {
 				t.Errorf("%+v, %v", o, err)
 			}
 		})
@@ -47,7 +47,7 @@ func TestEgressFlags(t *testing.T) {
 // The manager does not start with an entry that it can't read, and names the flag.
 func TestUnusableEgressFlags(t *testing.T) {
 	for _, name := range []string{"--egress-allow", "--egress-deny"} {
-		if _, err := auth.NewPolicy(parse(t, name+"=10.0.0.0/8,https://example.com").egress); err == nil || !strings.HasPrefix(err.Error(), name) {
+		if _, err := egress.NewPolicy(parse(t, name+"=10.0.0.0/8,https://example.com").egress); err == nil || !strings.HasPrefix(err.Error(), name) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}

@@ -12,6 +12,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/delegation-dev/delegation-operator/internal/egress"
+
 	"github.com/google/uuid"
 	authenticationv1 "k8s.io/api/authentication/v1"
 	authorizationv1 "k8s.io/api/authorization/v1"
@@ -80,7 +82,7 @@ func register(
 ) error {
 	ctx, cancel := context.WithTimeout(context.Background(), startTimeout)
 	defer cancel()
-	policy, err := auth.NewPolicy(o.egress)
+	policy, err := egress.NewPolicy(o.egress)
 	if err != nil {
 		return err
 	}

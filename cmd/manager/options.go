@@ -15,6 +15,8 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/delegation-dev/delegation-operator/internal/egress"
+
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 	ctrl "sigs.k8s.io/controller-runtime"
 	"sigs.k8s.io/controller-runtime/pkg/client"
@@ -24,7 +26,6 @@ import (
 	"github.com/delegation-dev/delegation-operator/controllers"
 	"github.com/delegation-dev/delegation-operator/internal/agentpool/polls"
 	"github.com/delegation-dev/delegation-operator/internal/agentpool/push"
-	"github.com/delegation-dev/delegation-operator/internal/auth"
 	"github.com/delegation-dev/delegation-operator/internal/telemetry"
 )
 
@@ -36,7 +37,7 @@ type options struct {
 	maxStreams, eventQPS int
 	metrics              metricsOptions
 	push                 pushOptions
-	egress               auth.PolicyConfig
+	egress               egress.PolicyConfig
 }
 
 type pushOptions struct{ address, url, certDir, keyFile, keyNamespace string }

@@ -14,10 +14,11 @@ import (
 	"strings"
 	"time"
 
+	"github.com/delegation-dev/delegation-operator/internal/egress"
+
 	"github.com/tidwall/gjson"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/auth"
 )
 
 const (
@@ -65,7 +66,7 @@ func FetchCard(ctx context.Context, n Network, ra *v1alpha1.RemoteAgent, verify 
 	var failure error
 	for _, u := range urls {
 		card, err := fetchCardFrom(ctx, n, u, verify)
-		if !errors.Is(err, ErrCardInvalid) && !errors.Is(err, auth.ErrStatus) {
+		if !errors.Is(err, ErrCardInvalid) && !errors.Is(err, egress.ErrStatus) {
 			return card, err
 		}
 		// The error to report is about the URL that had the card the last time, or else about the first one.
@@ -95,14 +96,14 @@ func cardURLs(ra *v1alpha1.RemoteAgent) ([]*url.URL, error) {
 }
 
 func wasReadFrom(ra *v1alpha1.RemoteAgent, u *url.URL) bool {
-	return ra.Status.Card != nil && ra.Status.Card.URL == auth.PublicURL(u.String())
+	return ra.Status.Card != nil && ra.Status.Card.URL == egress.PublicURL(u.String())
 }
 
 func fetchCardFrom(ctx context.Context, n Network, u *url.URL, verify VerifyFunc) (*Card, error) {
-	shown := auth.PublicURL(u.String())
-	document, err := auth.Fetcher{Network: n, MaxBytes: maxCardBytes}.Get(ctx, u)
+	shown := egress.PublicURL(u.String())
+	document, err := egress.Fetcher{Network: n, MaxBytes: maxCardBytes}.Get(ctx, u)
 	switch {
-	case errors.Is(err, auth.ErrTooLarge):
+	case errors.Is(err, egress.ErrTooLarge):
 		return nil, fmt.Errorf("%w: %s: %w", ErrCardInvalid, shown, err)
 	case err != nil:
 		return nil, fmt.Errorf("%w: %s: %w", ErrCardUnavailable, shown, cleanError{err})

@@ -16,8 +16,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/delegation-dev/delegation-operator/internal/egress"
+
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/auth"
 )
 
 const (
@@ -129,7 +130,7 @@ func TestFetchCardFails(t *testing.T) {
 		t.Cleanup(s.Close)
 		return s.URL
 	}
-	policy, err := auth.NewPolicy(auth.PolicyConfig{})
+	policy, err := egress.NewPolicy(egress.PolicyConfig{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -142,7 +143,7 @@ func TestFetchCardFails(t *testing.T) {
 		{name: "no URL", url: "books", want: ErrCardUnavailable, says: "absolute"},
 		{name: "credentials in the URL", url: "https://me:s3cr3t@a.example.com", want: ErrCardUnavailable, says: "without credentials"},
 		{name: "egress denied", url: "http://169.254.169.254/card.json", network: Network{DialContext: policy.DialContext},
-			want: auth.ErrDenied, says: "169.254.169.254"},
+			want: egress.ErrDenied, says: "169.254.169.254"},
 		{name: "too large", want: ErrCardInvalid, says: "1024 KiB", url: serve(func(w http.ResponseWriter, _ *http.Request) {
 			_, _ = io.WriteString(w, strings.Repeat(" ", maxCardBytes)+simpleCard)
 		})},

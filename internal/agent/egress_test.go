@@ -14,7 +14,8 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/delegation-dev/delegation-operator/internal/auth"
+	"github.com/delegation-dev/delegation-operator/internal/egress"
+
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
 	"github.com/delegation-dev/delegation-operator/test/testenv/nameserver"
 )
@@ -25,7 +26,7 @@ var allBindings = map[string]func(*Config){"JSONRPC": func(*Config) {}, "0.3": w
 // withLoopbackOnly allows 127.0.0.1 only, and gives the agent another host name.
 func withLoopbackOnly(t *testing.T, names *nameserver.Server, host string) func(*Config) {
 	t.Helper()
-	policy, err := auth.NewPolicy(auth.PolicyConfig{Allow: []string{"127.0.0.1"}, Resolver: names.Resolver()})
+	policy, err := egress.NewPolicy(egress.PolicyConfig{Allow: []string{"127.0.0.1"}, Resolver: names.Resolver()})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -153,7 +154,7 @@ func TestNoProxyIsUsed(t *testing.T) {
 			makeEachCall(t, connect(t, &testAgent{url: scheme + "://agent.example.com/a2a", configure: adapt}, func(c *Config) {
 				c.DialContext = func(_ context.Context, _, address string) (net.Conn, error) {
 					dialed.Store(address, true)
-					return nil, auth.ErrDenied
+					return nil, egress.ErrDenied
 				}
 			}))
 		}

@@ -21,6 +21,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/delegation-dev/delegation-operator/internal/egress"
+
 	"github.com/delegation-dev/delegation-operator/internal/auth"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
 )
@@ -222,7 +224,7 @@ func nameFailure(ctx context.Context, err error, sent bool) string {
 		return nameCancellation(ctx)
 	case sent:
 		return outbox.CodeResponseLost
-	case errors.Is(err, auth.ErrDenied):
+	case errors.Is(err, egress.ErrDenied):
 		return outbox.CodeEgressDenied
 	case errors.As(err, &dns):
 		return outbox.CodeNameNotResolved

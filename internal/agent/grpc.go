@@ -15,6 +15,8 @@ import (
 	"strings"
 	"sync/atomic"
 
+	"github.com/delegation-dev/delegation-operator/internal/egress"
+
 	"github.com/a2aproject/a2a-go/v2/a2apb/v1"
 	"github.com/tidwall/gjson"
 	"google.golang.org/grpc"
@@ -34,7 +36,6 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/types/known/structpb"
 
-	"github.com/delegation-dev/delegation-operator/internal/auth"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
 )
 
@@ -170,7 +171,7 @@ func (c *Client) newGRPCClient(dial func(context.Context, string) (net.Conn, err
 	}
 	options := []grpc.DialOption{
 		grpc.WithContextDialer(dial), grpc.WithTransportCredentials(security), grpc.WithNoProxy(),
-		grpc.WithDisableRetry(), grpc.WithDisableServiceConfig(), grpc.WithMaxHeaderListSize(auth.MaxHeaderBytes),
+		grpc.WithDisableRetry(), grpc.WithDisableServiceConfig(), grpc.WithMaxHeaderListSize(egress.MaxHeaderBytes),
 		grpc.WithDefaultCallOptions(grpc.ForceCodecV2(boundedCodec{encoding.GetCodecV2("proto")})),
 	}
 	if c.config.TLS == nil || c.config.TLS.ServerName == "" || c.url.Scheme == "http" { // else that name is the authority

@@ -12,10 +12,11 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/delegation-dev/delegation-operator/internal/egress"
+
 	"github.com/a2aproject/a2a-go/v2/a2a"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/auth"
 )
 
 const (
@@ -71,7 +72,7 @@ func SelectInterface(card *Card, ra *v1alpha1.RemoteAgent) (v1alpha1.AgentInterf
 func describeInterface(i v1alpha1.AgentInterface) string {
 	address := i.URL
 	if strings.ContainsAny(address, "@?#") {
-		address = auth.PublicURL(address)
+		address = egress.PublicURL(address)
 	}
 	return CleanLine(fmt.Sprintf("%.32s %.32s at %.256s", i.ProtocolBinding, i.ProtocolVersion, address))
 }

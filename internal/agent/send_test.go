@@ -18,6 +18,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/delegation-dev/delegation-operator/internal/egress"
+
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/auth"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
@@ -307,7 +309,7 @@ func TestSendMessage_retryAfter(t *testing.T) {
 
 // What is sent is decided by the connection: without one the agent can't have the message.
 func TestSendMessage_connections(t *testing.T) {
-	refused := &auth.Error{Message: "agent.example.com is denied; allow it", Cause: auth.ErrDenied}
+	refused := &auth.Error{Message: "agent.example.com is denied; allow it", Cause: egress.ErrDenied}
 	dial := func(err error) func(*Config) {
 		return func(c *Config) {
 			c.DialContext = func(context.Context, string, string) (net.Conn, error) { return nil, err }

@@ -12,6 +12,8 @@ import (
 	"strings"
 	"unicode"
 
+	"github.com/delegation-dev/delegation-operator/internal/egress"
+
 	"github.com/delegation-dev/delegation-operator/internal/auth"
 )
 
@@ -127,7 +129,7 @@ func removeSecrets(text string, credentials http.Header) string {
 			}
 		}
 	}
-	return urlPattern.ReplaceAllStringFunc(text, auth.PublicURL)
+	return urlPattern.ReplaceAllStringFunc(text, egress.PublicURL)
 }
 
 // listSecrets returns a header value, and any token and password in it (RFC 9110, section 11.4; RFC 7617).

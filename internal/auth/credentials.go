@@ -24,6 +24,8 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"github.com/delegation-dev/delegation-operator/internal/egress"
+
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/types"
@@ -47,6 +49,18 @@ type Error struct {
 func (e *Error) Error() string { return e.Message }
 func (e *Error) Unwrap() error { return e.Cause }
 
+// FindError returns the problem in err that a person has to solve: an *Error, or a denied connection. It returns nil if
+// err is temporary.
+func FindError(err error) *Error {
+	if e, ok := errors.AsType[*Error](err); ok {
+		return e
+	}
+	if denial, ok := errors.AsType[*egress.Denial](err); ok {
+		return &Error{Reason: v1alpha1.ReasonEgressDenied, Message: denial.Error(), Cause: denial}
+	}
+	return nil
+}
+
 // Keeper reads credentials and the keys for cards, and caches tokens and published keys. It is safe for concurrent use.
 type Keeper struct {
 	// Live reads Secrets and ConfigMaps from the API server.
@@ -56,7 +70,7 @@ type Keeper struct {
 	// Operator is the operator's user name, for the commands in messages; empty for that of config/default.
 	Operator string
 	// DialContext connects to token endpoints and to published keys.
-	DialContext DialFunc
+	DialContext egress.DialFunc
 	Clock       clock.PassiveClock
 
 	tokens  perAgent[tokenCache]
@@ -405,4 +419,16 @@ func (p *perAgent[T]) get(uid types.UID, empty *T, inputs ...any) *T {
 	}
 	p.entries.Store(uid, entry{digest, empty})
 	return empty
+}
+
+// newFetcher returns the Fetcher for keys and tokens. It trusts the system's authorities and the RemoteAgent's. It has
+// no client certificate, which is for the agent only.
+func (k *Keeper) newFetcher(authorities []byte) egress.Fetcher {
+	pool, err := x509.SystemCertPool()
+	if err != nil {
+		pool = x509.NewCertPool()
+	}
+	pool.AppendCertsFromPEM(authorities)
+	trust := &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: pool}
+	return egress.Fetcher{Network: egress.Network{DialContext: k.DialContext, TLS: trust}, MaxBytes: 256 << 10}
 }

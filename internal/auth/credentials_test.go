@@ -67,8 +67,7 @@ func keeper(objects ...client.Object) *Keeper {
 
 // explained returns the *Error in an error; nil for none.
 func explained(err error) *Error {
-	e, _ := errors.AsType[*Error](err)
-	return e
+	return FindError(err)
 }
 
 func request(t *testing.T) *http.Request {

@@ -20,6 +20,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/delegation-dev/delegation-operator/internal/egress"
+
 	"github.com/go-jose/go-jose/v4"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
@@ -89,12 +91,12 @@ func (k *Keeper) loadKeys(
 		c.keys, c.err = fetchKeys(ctx, k.newFetcher(authorities), from)
 	}
 	if c.err != nil {
-		return nil, fmt.Errorf("%w: %s: %w", ErrKeysUnavailable, PublicURL(from), c.err)
+		return nil, fmt.Errorf("%w: %s: %w", ErrKeysUnavailable, egress.PublicURL(from), c.err)
 	}
 	return c.keys, nil
 }
 
-func fetchKeys(ctx context.Context, f Fetcher, from string) (Keys, error) {
+func fetchKeys(ctx context.Context, f egress.Fetcher, from string) (Keys, error) {
 	u, err := url.Parse(from)
 	if err != nil || u.Host == "" || u.Scheme != "https" || u.User != nil {
 		return nil, errors.New("jwksURL must be an absolute https URL without credentials")

@@ -22,6 +22,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/delegation-dev/delegation-operator/internal/egress"
+
 	"github.com/go-jose/go-jose/v4"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
@@ -345,14 +347,14 @@ func TestUnavailableKeySets(t *testing.T) {
 func TestDeniedKeySets(t *testing.T) {
 	text, _ := keySet(t)
 	p := publish(t, text)
-	get := func(url string, authorities []byte, dial DialFunc) error {
+	get := func(url string, authorities []byte, dial egress.DialFunc) error {
 		ra := p.remoteAgent()
 		ra.Spec.Verification.JWKSURL = url
 		_, err := (&Keeper{Clock: clock.RealClock{}, DialContext: dial}).PublicKeys(t.Context(), ra, Credentials{Authorities: authorities})
 		return err
 	}
-	err := get(p.URL, p.authority(), (*Policy)(nil).DialContext)
-	if !errors.Is(err, ErrDenied) || !errors.Is(err, ErrKeysUnavailable) {
+	err := get(p.URL, p.authority(), (*egress.Policy)(nil).DialContext)
+	if !errors.Is(err, egress.ErrDenied) || !errors.Is(err, ErrKeysUnavailable) {
 		t.Errorf("loopback: %v", err)
 	}
 	for _, u := range []string{"", "http://finance.example.com/jwks.json", "/jwks.json", "https://a:b@finance.example.com", "file:///etc/keys"} {

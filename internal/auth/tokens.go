@@ -16,6 +16,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/delegation-dev/delegation-operator/internal/egress"
+
 	"golang.org/x/oauth2"
 	"golang.org/x/oauth2/clientcredentials"
 	"golang.org/x/sync/singleflight"
@@ -144,7 +146,7 @@ func (k *Keeper) cacheOAuth2Tokens(ra *v1alpha1.RemoteAgent, secret string, auth
 		config.AuthStyle = oauth2.AuthStyleInParams
 	}
 	fetch := func(ctx context.Context) (*oauth2.Token, error) {
-		token, err := config.Token(context.WithValue(ctx, oauth2.HTTPClient, k.newFetcher(authorities).newClient()))
+		token, err := config.Token(context.WithValue(ctx, oauth2.HTTPClient, k.newFetcher(authorities).NewClient()))
 		switch {
 		case err != nil:
 			err = redactTokenError(err, o.ClientSecretRef)
@@ -156,7 +158,7 @@ func (k *Keeper) cacheOAuth2Tokens(ra *v1alpha1.RemoteAgent, secret string, auth
 			token.Expiry = k.Clock.Now().Add(time.Until(token.Expiry)) // x/oauth2 used the system's clock
 		}
 		if err != nil {
-			return nil, fmt.Errorf("%w: %s: %w", errTokenEndpoint, PublicURL(o.TokenURL), err)
+			return nil, fmt.Errorf("%w: %s: %w", errTokenEndpoint, egress.PublicURL(o.TokenURL), err)
 		}
 		return token, nil
 	}
@@ -186,7 +188,7 @@ func redactTokenError(err error, secret v1alpha1.KeyReference) error {
 		}
 		return errors.New(text)
 	}
-	if denial, ok := errors.AsType[*Error](err); ok {
+	if denial := FindError(err); denial != nil {
 		return denial
 	}
 	if e, ok := errors.AsType[*net.OpError](err); ok && e.Op == "dial" {

@@ -24,6 +24,8 @@ import (
 	"time"
 	"unicode"
 
+	"github.com/delegation-dev/delegation-operator/internal/egress"
+
 	"k8s.io/utils/clock"
 	clocktesting "k8s.io/utils/clock/testing"
 
@@ -362,10 +364,10 @@ func requireQuiet(t *testing.T, err error, named []string) {
 func TestDeniedTokenEndpoint(t *testing.T) {
 	i := newIssuer(t)
 	k, _ := clocked(clientSecret)
-	k.DialContext = defaultPolicy.DialContext
+	k.DialContext = (*egress.Policy)(nil).DialContext
 	err := read(t, k, i.client(nil)).Authorize(request(t))
 	requireQuiet(t, err, []string{"--egress-allow=127.0.0.0/8"})
-	if !errors.Is(err, ErrDenied) || i.issued.Load() != 0 {
+	if !errors.Is(err, egress.ErrDenied) || i.issued.Load() != 0 {
 		t.Errorf("%v, after %d tokens", err, i.issued.Load())
 	}
 }

@@ -11,6 +11,8 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/delegation-dev/delegation-operator/internal/egress"
+
 	"github.com/google/uuid"
 	"github.com/spf13/cobra"
 	"k8s.io/apimachinery/pkg/api/meta"
@@ -97,7 +99,7 @@ func (t *probeCommand) run(ctx context.Context, args []string) error {
 		credentials = "with the credentials that it names"
 	}
 	t.note("This sends one message twice to the agent of RemoteAgent %s, from this machine, %s:", ra.Name, credentials)
-	t.note("  to         %s (%s %s)", screen.Line(auth.PublicURL(endpoint.URL), 200), endpoint.ProtocolBinding,
+	t.note("  to         %s (%s %s)", screen.Line(egress.PublicURL(endpoint.URL), 200), endpoint.ProtocolBinding,
 		endpoint.ProtocolVersion)
 	t.note("  message    %s", agent.ProbeText)
 	t.note("  messageId  %s", e.messageID)

@@ -13,6 +13,8 @@ import (
 	"time"
 	"unicode"
 
+	"github.com/delegation-dev/delegation-operator/internal/egress"
+
 	"golang.org/x/text/width"
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -21,7 +23,6 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/agent"
-	"github.com/delegation-dev/delegation-operator/internal/auth"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
 	"github.com/delegation-dev/delegation-operator/internal/plugin/state"
 )
@@ -185,7 +186,7 @@ func Agent(prompt state.Prompt, ra *v1alpha1.RemoteAgent, namespace string, now 
 	card := ptr.Deref(ra.Status.Card, v1alpha1.CardStatus{})
 	add("Agent:", cmp.Or(card.Name, ra.Name), card.Version)
 	if e := ra.Status.Endpoint; e != nil {
-		add("Endpoint:", auth.PublicURL(e.URL), e.ProtocolBinding+" "+e.ProtocolVersion)
+		add("Endpoint:", egress.PublicURL(e.URL), e.ProtocolBinding+" "+e.ProtocolVersion)
 	}
 	if c := meta.FindStatusCondition(ra.Status.Conditions, v1alpha1.ConditionReconciling); ra.DeletionTimestamp != nil {
 		add("Being deleted:", ptr.Deref(c, metav1.Condition{Message: "yes"}).Message)

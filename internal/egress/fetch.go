@@ -1,12 +1,11 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
-package auth
+package egress
 
 import (
 	"context"
 	"crypto/tls"
-	"crypto/x509"
 	"errors"
 	"fmt"
 	"io"
@@ -62,19 +61,8 @@ type Fetcher struct {
 	MaxBytes int64
 }
 
-// newFetcher returns the Fetcher for keys and tokens. It trusts the system's authorities and the RemoteAgent's. It has
-// no client certificate, which is for the agent only.
-func (k *Keeper) newFetcher(authorities []byte) Fetcher {
-	pool, err := x509.SystemCertPool()
-	if err != nil {
-		pool = x509.NewCertPool()
-	}
-	pool.AppendCertsFromPEM(authorities)
-	return Fetcher{Network{k.DialContext, &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: pool}}, 256 << 10}
-}
-
-// newClient returns the client for libraries.
-func (f Fetcher) newClient() *http.Client {
+// NewClient returns the client for libraries.
+func (f Fetcher) NewClient() *http.Client {
 	stop := func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
 	return &http.Client{Transport: f, CheckRedirect: stop}
 }

@@ -1,7 +1,8 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
-package auth
+// Package egress makes the connections to URLs that users chose. Its Policy says where they may go.
+package egress
 
 import (
 	"cmp"
@@ -14,12 +15,16 @@ import (
 	"slices"
 	"strings"
 	"syscall"
-
-	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 )
 
-// ErrDenied is the cause of the *Error for a connection that the Policy forbids. Nothing was sent.
+// ErrDenied is the cause of every Denial.
 var ErrDenied = errors.New("egress denied")
+
+// Denial is the error for a connection that the Policy forbids. Nothing was sent.
+type Denial struct{ host, why string }
+
+func (d *Denial) Error() string { return "the manager does not connect to " + d.host + ": it " + d.why }
+func (d *Denial) Unwrap() error { return ErrDenied }
 
 // Policy keeps a URL in a user's object from reaching what only the manager can reach, such as a cloud's metadata
 // service (CWE-918). The most specific rule decides, and without a rule a connection is allowed. A nil Policy has the
@@ -138,7 +143,7 @@ func (p *Policy) DialContext(ctx context.Context, network, address string) (net.
 	}
 	dialer := net.Dialer{Timeout: dialTimeout, Resolver: p.resolver, Control: control}
 	conn, err := dialer.DialContext(ctx, network, address)
-	if denial, ok := errors.AsType[*Error](err); ok {
+	if denial, ok := errors.AsType[*Denial](err); ok {
 		return nil, denial // the error around it shows the address
 	}
 	return conn, err
@@ -220,10 +225,7 @@ func (r *rule) check(host string) error {
 	return denyHost(host, "is denied by the manager's flag --egress-deny; --egress-allow="+host+" makes an exception")
 }
 
-func denyHost(host, why string) error {
-	message := "the manager does not connect to " + host + ": it " + why
-	return &Error{Reason: v1alpha1.ReasonEgressDenied, Message: message, Cause: ErrDenied}
-}
+func denyHost(host, why string) error { return &Denial{host, why} }
 
 // listTargets returns an address, and the IPv4 addresses that a translator on the path may turn it into.
 func listTargets(addr netip.Addr) []netip.Addr {

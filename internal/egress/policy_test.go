@@ -1,7 +1,7 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
-package auth
+package egress
 
 import (
 	"context"
@@ -130,7 +130,7 @@ func TestEgressDenialNamesTheRemedy(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			err := policy(t, PolicyConfig{Deny: lists(c.deny), Resolver: names}).Check(t.Context(), c.host)
-			if p := explained(err); p == nil || p.Reason != "EgressDenied" || p.Message != "the manager does not connect to "+c.host+": it "+c.want {
+			if !errors.Is(err, ErrDenied) || err.Error() != "the manager does not connect to "+c.host+": it "+c.want {
 				t.Errorf("%+v", err)
 			}
 		})
