@@ -81,7 +81,7 @@ linters:
       - name: unused-parameter
       - name: var-declaration
       - name: var-naming
-    # Imports run one way: controllers -> agent -> auth, outbox, message -> api.
+    # Imports run one way: controllers -> agentpool -> agent, auth, outbox -> agent/wire, egress -> api.
     depguard:
       rules:
         outbox-is-pure:
@@ -93,6 +93,7 @@ linters:
           - $gostd
           - k8s.io/apimachinery
           - github.com/delegation-dev/delegation-operator/api
+          - github.com/delegation-dev/delegation-operator/internal/agent/wire
           - github.com/delegation-dev/delegation-operator/internal/conditions
           deny:
           - {pkg: net/http, desc: the decision does no I/O}
@@ -108,20 +109,23 @@ linters:
           deny:
           - {pkg: github.com/delegation-dev/delegation-operator/controllers, desc: controllers import internal packages and not the reverse}
           - {pkg: github.com/delegation-dev/delegation-operator/cmd, desc: programs import internal packages and not the reverse}
-        message-below-agent:
+        client-knows-no-decision:
           list-mode: lax
           files:
-          - "**/internal/message/**"
-          - "!$test"
-          deny:
-          - {pkg: github.com/delegation-dev/delegation-operator/internal/agent, desc: agent imports message and not the reverse}
-        auth-below-agent:
-          list-mode: lax
-          files:
+          - "**/internal/agent/*.go"
           - "**/internal/auth/*.go"
           - "!$test"
           deny:
-          - {pkg: github.com/delegation-dev/delegation-operator/internal, desc: auth imports the API only}
+          - {pkg: github.com/delegation-dev/delegation-operator/internal/outbox, desc: the client and the decision share only agent/wire}
+          - {pkg: github.com/delegation-dev/delegation-operator/internal/agentpool, desc: the pool imports the client and not the reverse}
+        leaves-import-only-the-api:
+          list-mode: lax
+          files:
+          - "**/internal/agent/wire/*.go"
+          - "**/internal/egress/*.go"
+          - "!$test"
+          deny:
+          - {pkg: github.com/delegation-dev/delegation-operator/internal, desc: wire and egress import only the API}
         schedule-is-pure:
           list-mode: lax
           files:

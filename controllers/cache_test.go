@@ -26,6 +26,7 @@ import (
 	"sigs.k8s.io/randfill"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
 )
 
@@ -323,7 +324,7 @@ func TestWritesToFinishedDelegationsEraseNothing(t *testing.T) {
 		}, func(want *v1alpha1.Delegation) { want.Finalizers = []string{"example.com/kept"} }},
 		{"when another task of the message is found", func(d *v1alpha1.Delegation) {
 			c.newAgent(d.Namespace, startAgent(t, nil).URL, nil)
-			late := outbox.Exchange{Outcome: outbox.Accepted, Task: &outbox.Task{ID: "task-1"}}
+			late := wire.Exchange{Outcome: wire.Accepted, Task: &wire.Task{ID: "task-1"}}
 			key := outbox.CallKey{Operation: outbox.SendMessage}
 			c.remember(client.ObjectKeyFromObject(d), d.UID).calls.Add(key, &outbox.Result{Attempt: outbox.Attempt{Number: 1}, Exchange: late}, time.Now())
 			c.pass(d)

@@ -17,6 +17,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
 	"github.com/delegation-dev/delegation-operator/internal/conditions"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
 )
@@ -29,10 +30,10 @@ const (
 )
 
 // unreachableCodes say that no agent responded, though a gateway in front of it may have.
-var unreachableCodes = []outbox.Code{
-	outbox.CodeNameNotResolved, outbox.CodeConnectionFailed, outbox.CodeTLSFailed, outbox.CodeTimeout,
-	outbox.CodeHTTP2Unavailable, outbox.CodeEgressDenied, outbox.CodeResponseLost,
-	outbox.CodeEndpointNotFound, outbox.CodeRedirected, "BadGateway", "ServiceUnavailable", "GatewayTimeout",
+var unreachableCodes = []wire.Code{
+	wire.CodeNameNotResolved, wire.CodeConnectionFailed, wire.CodeTLSFailed, wire.CodeTimeout,
+	wire.CodeHTTP2Unavailable, wire.CodeEgressDenied, wire.CodeResponseLost,
+	wire.CodeEndpointNotFound, wire.CodeRedirected, "BadGateway", "ServiceUnavailable", "GatewayTimeout",
 }
 
 // ContactReconciler writes what calls have shown into a RemoteAgent's status: whether the agent is up and accepts the
@@ -75,14 +76,14 @@ func (r *ContactReconciler) record(d *v1alpha1.Delegation, agent *agentView, res
 		// The agent's own words are left out, since they may be about another namespace's message.
 		w.Set(v1alpha1.ConditionReachable, metav1.ConditionFalse, v1alpha1.ReasonAgentUnreachable, fmt.Sprintf(
 			"%s failed (%s). Check that the agent runs at status.endpoint.url", result.Operation, result.Code))
-	case result.Outcome == outbox.Unauthorized:
+	case result.Outcome == wire.Unauthorized:
 		c.recordResponse(w)
 		w.Set(v1alpha1.ConditionAuthenticated, metav1.ConditionFalse, v1alpha1.ReasonAuthenticationFailed,
 			"the agent doesn't accept the operator's credentials. Correct spec.authentication or its Secret")
-	case result.Outcome == outbox.Accepted, result.Outcome == outbox.Absent:
+	case result.Outcome == wire.Accepted, result.Outcome == wire.Absent:
 		c.recordResponse(w)
 		w.Set(v1alpha1.ConditionAuthenticated, metav1.ConditionTrue, v1alpha1.ReasonAsExpected, "")
-	case result.Outcome == outbox.Refused, result.Code == outbox.CodeTooManyRequests:
+	case result.Outcome == wire.Refused, result.Code == wire.CodeTooManyRequests:
 		c.recordResponse(w)
 	}
 	r.enqueue(name, contactDelay)

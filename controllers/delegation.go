@@ -21,6 +21,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/agent"
+	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
 	"github.com/delegation-dev/delegation-operator/internal/agentpool/polls"
 	"github.com/delegation-dev/delegation-operator/internal/agentpool/push"
 	"github.com/delegation-dev/delegation-operator/internal/agentpool/slots"
@@ -179,7 +180,7 @@ func (p *pass) hasResponse() bool {
 		return false
 	}
 	r := p.memory.calls[outbox.CallKey{Operation: outbox.SendMessage}]
-	return r != nil && r.Code != outbox.CodeJournalWriteFailed
+	return r != nil && r.Code != wire.CodeJournalWriteFailed
 }
 
 // state returns what the next decision is made on.
@@ -286,7 +287,7 @@ func (r *DelegationReconciler) refreshReplier(ctx context.Context, p *pass) (err
 }
 
 // callAboutTask makes a call that sends no message. It may be repeated at will.
-func (r *DelegationReconciler) callAboutTask(ctx context.Context, p *pass, c outbox.Call) (ex outbox.Exchange) {
+func (r *DelegationReconciler) callAboutTask(ctx context.Context, p *pass, c outbox.Call) (ex wire.Exchange) {
 	ctx, cancel := context.WithTimeout(ctx, taskCallTimeout)
 	defer cancel()
 	ctx, end := r.Tracer.Call(ctx, p.delegation, c.Operation, 0)
@@ -301,7 +302,7 @@ func (r *DelegationReconciler) callAboutTask(ctx context.Context, p *pass, c out
 	ex = record.Check(p.agent.client.GetTask(ctx, c.TaskID))
 	if c.Operation == outbox.GetTask {
 		r.Polls.Polled(p.delegation.UID, began, ex)
-	} else if ex.Outcome == outbox.Accepted { // the agent may have given the id to another task
+	} else if ex.Outcome == wire.Accepted { // the agent may have given the id to another task
 		ex = record.Check(p.agent.client.CancelTask(ctx, c.TaskID))
 	}
 	return ex
@@ -320,7 +321,7 @@ func (r *DelegationReconciler) send(ctx context.Context, p *pass, c outbox.Call,
 		return err
 	case err != nil: // the API server may have written it, but this process sends nothing
 		detail := agent.CleanLine(err.Error())
-		result.Exchange = outbox.Exchange{Outcome: outbox.NotSent, Code: outbox.CodeJournalWriteFailed, Detail: detail}
+		result.Exchange = wire.Exchange{Outcome: wire.NotSent, Code: wire.CodeJournalWriteFailed, Detail: detail}
 		return nil
 	}
 	p.delegation = d
@@ -354,10 +355,10 @@ func (r *DelegationReconciler) writeJournal(
 
 // sendMessage sends the message of a journalled attempt, with the address for push notifications if there is one. An
 // agent that refuses the address has not acted on the message, so it gets the message without, in the same attempt.
-func (r *DelegationReconciler) sendMessage(ctx context.Context, p *pass, token outbox.Token) outbox.Exchange {
+func (r *DelegationReconciler) sendMessage(ctx context.Context, p *pass, token outbox.Token) wire.Exchange {
 	if offer := r.offerPush(p, p.delegation); offer != nil {
 		ex := p.agent.client.SendMessage(ctx, token, withPush(p.request, offer))
-		if ex.Outcome != outbox.Refused || ex.Code != outbox.CodePushNotSupported {
+		if ex.Outcome != wire.Refused || ex.Code != wire.CodePushNotSupported {
 			return ex
 		}
 		r.Agents.noteNoPush(p)
@@ -378,12 +379,12 @@ func (r *DelegationReconciler) verifyResponse(ctx context.Context, p *pass, c ou
 			t.UserMessages = polled.UserMessages
 		}
 	}
-	isAcceptedCopy := isCopy && result.Outcome == outbox.Accepted && result.Task != nil
+	isAcceptedCopy := isCopy && result.Outcome == wire.Accepted && result.Task != nil
 	switch {
-	case result.Outcome == outbox.Refused && to.TaskID != "":
+	case result.Outcome == wire.Refused && to.TaskID != "":
 		result.Task = outbox.RecordTask(p.delegation, p.related).Check(p.agent.client.GetTask(ctx, to.TaskID)).Task
 	case p.agent.Deduplicates && isAcceptedCopy && to.TaskID == "" && to.ContextID != "":
-		query := outbox.Query{MessageID: to.MessageID, ContextID: to.ContextID}
+		query := wire.Query{MessageID: to.MessageID, ContextID: to.ContextID}
 		if found := p.agent.client.FindTask(ctx, query); found.Task != nil {
 			result.Others = append(found.Others, found.Task.ID)
 		}

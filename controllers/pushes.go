@@ -19,6 +19,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
 	"github.com/delegation-dev/delegation-operator/internal/agentpool/polls"
 	"github.com/delegation-dev/delegation-operator/internal/agentpool/push"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
@@ -61,7 +62,7 @@ func (r *DelegationReconciler) configurePush(ctx context.Context, p *pass, old, 
 		r.deletePushConfig(ctx, p, d)
 	case was.TaskID == "" && is.RecoveredBy == v1alpha1.RecoveredByLookup:
 		r.callAboutPush(ctx, p, d, func(ctx context.Context, offer *a2a.PushConfig) {
-			if ex := p.agent.client.CreatePushConfig(ctx, is.TaskID, offer); ex.Code == outbox.CodePushNotSupported {
+			if ex := p.agent.client.CreatePushConfig(ctx, is.TaskID, offer); ex.Code == wire.CodePushNotSupported {
 				r.Agents.noteNoPush(p)
 			}
 		})

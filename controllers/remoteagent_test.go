@@ -14,8 +14,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/delegation-dev/delegation-operator/internal/egress"
-
 	"github.com/go-jose/go-jose/v4"
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/meta"
@@ -27,8 +25,9 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client/fake"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
 	"github.com/delegation-dev/delegation-operator/internal/auth"
-	"github.com/delegation-dev/delegation-operator/internal/outbox"
+	"github.com/delegation-dev/delegation-operator/internal/egress"
 	"github.com/delegation-dev/delegation-operator/test/testenv/cardtest"
 	"github.com/delegation-dev/delegation-operator/test/testenv/nameserver"
 )
@@ -469,7 +468,7 @@ func TestDeniedEndpoints(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer v.client.Close()
-			if ex := v.client.GetTask(t.Context(), "t-1"); ex.Outcome != outbox.NotSent || ex.Code != outbox.CodeEgressDenied {
+			if ex := v.client.GetTask(t.Context(), "t-1"); ex.Outcome != wire.NotSent || ex.Code != wire.CodeEgressDenied {
 				t.Errorf("%s %q", ex.Outcome, ex.Code)
 			}
 		})

@@ -12,8 +12,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/delegation-dev/delegation-operator/internal/egress"
-
 	"github.com/google/uuid"
 	authenticationv1 "k8s.io/api/authentication/v1"
 	authorizationv1 "k8s.io/api/authorization/v1"
@@ -33,6 +31,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/agentpool/polls"
 	"github.com/delegation-dev/delegation-operator/internal/agentpool/slots"
 	"github.com/delegation-dev/delegation-operator/internal/auth"
+	"github.com/delegation-dev/delegation-operator/internal/egress"
 	"github.com/delegation-dev/delegation-operator/internal/streamlist"
 	"github.com/delegation-dev/delegation-operator/internal/telemetry"
 )

@@ -24,7 +24,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/outbox"
+	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
 )
 
 // sdkExecutor finishes a task immediately, or waits for input if the message says so.
@@ -113,7 +113,7 @@ func TestSDKAgents(t *testing.T) {
 			first.Message.Parts = append(first.Message.Parts, a2a.NewDataPart(map[string]any{"sum": 1.5}),
 				a2a.NewRawPart([]byte{0, 255}))
 			finished := c.SendMessage(t.Context(), tokenUntil(t, time.Now().Add(patience)), first)
-			expect(t, finished, outbox.Accepted, "")
+			expect(t, finished, wire.Accepted, "")
 			done := awaitState(t, c, finished.Task.ID, v1alpha1.TaskStateCompleted)
 			if parts := done.Artifacts[0].Parts; string(parts[0].Content) != content ||
 				string(parts[1].Content) != `{"sum":1.5}` || string(parts[2].Content) != "\x00\xff" {
@@ -123,19 +123,19 @@ func TestSDKAgents(t *testing.T) {
 			second := newMessage("")
 			second.Message.ID, second.Message.Parts = "m-2", a2a.ContentParts{a2a.NewTextPart("wait")}
 			waiting := c.SendMessage(t.Context(), tokenUntil(t, time.Now().Add(patience)), second)
-			expect(t, waiting, outbox.Accepted, "")
+			expect(t, waiting, wire.Accepted, "")
 			awaitState(t, c, waiting.Task.ID, v1alpha1.TaskStateInputRequired)
-			expect(t, c.GetTask(t.Context(), "t-none"), outbox.Absent, "TaskNotFound")
-			expect(t, c.CancelTask(t.Context(), "t-none"), outbox.Absent, "TaskNotFound")
+			expect(t, c.GetTask(t.Context(), "t-none"), wire.Absent, "TaskNotFound")
+			expect(t, c.CancelTask(t.Context(), "t-none"), wire.Absent, "TaskNotFound")
 
 			if name == "JSONRPC 0.3" {
-				expect(t, c.FindTask(t.Context(), query), outbox.Refused, "LookupUnsupported")
+				expect(t, c.FindTask(t.Context(), query), wire.Refused, "LookupUnsupported")
 			} else {
-				if found := c.FindTask(t.Context(), outbox.Query{MessageID: "m-2", ContextID: "c-1"}); found.Task == nil ||
+				if found := c.FindTask(t.Context(), wire.Query{MessageID: "m-2", ContextID: "c-1"}); found.Task == nil ||
 					found.Task.ID != waiting.Task.ID {
 					t.Errorf("found %+v, want %s", found, waiting.Task.ID)
 				}
-				expect(t, c.FindTask(t.Context(), outbox.Query{MessageID: "m-3", ContextID: "c-1"}), outbox.Absent,
+				expect(t, c.FindTask(t.Context(), wire.Query{MessageID: "m-3", ContextID: "c-1"}), wire.Absent,
 					"MessageNotFound")
 			}
 			if canceled := awaitCancel(t, c, waiting.Task.ID); canceled.Task == nil ||
@@ -146,9 +146,9 @@ func TestSDKAgents(t *testing.T) {
 	}
 }
 
-func awaitState(t *testing.T, c *Client, id string, state v1alpha1.TaskState) *outbox.Task {
+func awaitState(t *testing.T, c *Client, id string, state v1alpha1.TaskState) *wire.Task {
 	t.Helper()
-	var last outbox.Exchange
+	var last wire.Exchange
 	for end := time.Now().Add(patience); time.Now().Before(end); time.Sleep(time.Millisecond) {
 		if last = c.GetTask(t.Context(), id); last.Task != nil && last.Task.State == state {
 			return last.Task
@@ -159,11 +159,11 @@ func awaitState(t *testing.T, c *Client, id string, state v1alpha1.TaskState) *o
 }
 
 // awaitCancel repeats a cancellation until the agent is no longer busy with the task.
-func awaitCancel(t *testing.T, c *Client, id string) outbox.Exchange {
+func awaitCancel(t *testing.T, c *Client, id string) wire.Exchange {
 	t.Helper()
-	var last outbox.Exchange
+	var last wire.Exchange
 	for end := time.Now().Add(patience); time.Now().Before(end); time.Sleep(time.Millisecond) {
-		if last = c.CancelTask(t.Context(), id); last.Outcome != outbox.Ambiguous {
+		if last = c.CancelTask(t.Context(), id); last.Outcome != wire.Ambiguous {
 			return last
 		}
 	}
@@ -247,7 +247,7 @@ func TestHeaders(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			expect(t, connect(t, a, c.adapt).SendMessage(t.Context(), tokenUntil(t, time.Now().Add(patience)), req),
-				outbox.Accepted, "")
+				wire.Accepted, "")
 			for name, want := range c.want {
 				if got := a.requests[len(a.requests)-1].Header[name]; strings.Join(got, "|") != want {
 					t.Errorf("%s: got %q, want %q", name, got, want)

@@ -14,11 +14,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/delegation-dev/delegation-operator/internal/egress"
-
 	"github.com/tidwall/gjson"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/egress"
 )
 
 const (

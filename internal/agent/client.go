@@ -19,15 +19,14 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/delegation-dev/delegation-operator/internal/egress"
-
 	"github.com/a2aproject/a2a-go/v2/a2a"
 	"github.com/tidwall/gjson"
 	"k8s.io/utils/ptr"
 	"sigs.k8s.io/controller-runtime/pkg/log"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/outbox"
+	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
+	"github.com/delegation-dev/delegation-operator/internal/egress"
 )
 
 // Network is how connections are made.
@@ -94,17 +93,22 @@ func (c *Client) Close() {
 	c.calls.CloseIdleConnections()
 }
 
+// Token is the right to send one attempt, which the caller gets by writing the attempt to the journal.
+type Token interface {
+	// Deadline is when the right ends; zero if there is no right.
+	Deadline() time.Time
+}
+
 // SendMessage sends an attempt's message (A2A 1.0, section 3.1.1) and asks the agent to respond immediately. No byte is
 // sent after the attempt's deadline. The request isn't changed. Accepted comes with a Task or a Response.
-func (c *Client) SendMessage(ctx context.Context, token outbox.Token, req *a2a.SendMessageRequest) outbox.Exchange {
-	attempt := token.Attempt()
+func (c *Client) SendMessage(ctx context.Context, token Token, req *a2a.SendMessageRequest) wire.Exchange {
 	switch {
-	case attempt.Number < 1:
-		return notSent(outbox.CodeNoToken, errors.New("the attempt is not in the journal"))
+	case token.Deadline().IsZero():
+		return notSent(wire.CodeNoToken, errors.New("the attempt is not in the journal"))
 	case req == nil || req.Message == nil:
-		return notSent(outbox.CodeNoMessage, errors.New("the request holds no message"))
+		return notSent(wire.CodeNoMessage, errors.New("the request holds no message"))
 	}
-	return c.sendMessage(ctx, req, attempt.Deadline)
+	return c.sendMessage(ctx, req, token.Deadline())
 }
 
 // ProbeText is the text of the message that SendProbe sends.
@@ -112,17 +116,17 @@ const ProbeText = "This is a test of the connection, sent by kubectl delegation 
 	"Please do nothing; the task will be canceled."
 
 // SendProbe sends ProbeText, without a Delegation, to show how an agent treats ids. The context must have a deadline.
-func (c *Client) SendProbe(ctx context.Context, messageID, contextID string) outbox.Exchange {
+func (c *Client) SendProbe(ctx context.Context, messageID, contextID string) wire.Exchange {
 	deadline, ok := ctx.Deadline()
 	if !ok {
-		return notSent(outbox.CodeRequestNotEncodable, errors.New("a probe needs a deadline"))
+		return notSent(wire.CodeRequestNotEncodable, errors.New("a probe needs a deadline"))
 	}
 	message := a2a.NewMessage(a2a.MessageRoleUser, a2a.NewTextPart(ProbeText))
 	message.ID, message.ContextID = messageID, contextID
 	return c.sendMessage(ctx, &a2a.SendMessageRequest{Message: message}, deadline)
 }
 
-func (c *Client) sendMessage(ctx context.Context, req *a2a.SendMessageRequest, deadline time.Time) outbox.Exchange {
+func (c *Client) sendMessage(ctx context.Context, req *a2a.SendMessageRequest, deadline time.Time) wire.Exchange {
 	ctx, cancel := context.WithTimeout(ctx, deadline.Sub(c.config.Now()))
 	defer cancel()
 	out, config := *req, ptr.Deref(req.Config, a2a.SendMessageConfig{})
@@ -133,7 +137,7 @@ func (c *Client) sendMessage(ctx context.Context, req *a2a.SendMessageRequest, d
 		return judgeEncoding(err)
 	}
 	encoded.deadline = deadline
-	ex := c.send(ctx, encoded, func(result gjson.Result) outbox.Exchange {
+	ex := c.send(ctx, encoded, func(result gjson.Result) wire.Exchange {
 		return decodeSendResult(result, req.Message.ID, string(req.Message.TaskID))
 	})
 	if ex.Response != nil && ex.Task != nil {
@@ -144,17 +148,17 @@ func (c *Client) sendMessage(ctx context.Context, req *a2a.SendMessageRequest, d
 
 // chooseTaskOrMessage returns either the task or the message of a response that has both. If the task exists, its
 // result is still to come. But some SDKs put an id into each message, and keep no task: then the message is the result.
-func (c *Client) chooseTaskOrMessage(ctx context.Context, ex outbox.Exchange) outbox.Exchange {
+func (c *Client) chooseTaskOrMessage(ctx context.Context, ex wire.Exchange) wire.Exchange {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
 	now := c.GetTask(ctx, ex.Task.ID)
 	hasResults := now.Task != nil && len(now.Task.Artifacts)+now.Task.MoreArtifacts+len(now.Task.MessageParts) > 0
 	switch {
-	case now.Outcome == outbox.Absent, now.Outcome == outbox.Refused, now.Code == outbox.CodeEndpointNotFound,
-		now.Outcome == outbox.Accepted && now.Task.State == v1alpha1.TaskStateCompleted && !hasResults:
+	case now.Outcome == wire.Absent, now.Outcome == wire.Refused, now.Code == wire.CodeEndpointNotFound,
+		now.Outcome == wire.Accepted && now.Task.State == v1alpha1.TaskStateCompleted && !hasResults:
 		ex.Task = nil
 		return ex
-	case now.Outcome == outbox.Accepted:
+	case now.Outcome == wire.Accepted:
 		return now
 	}
 	ex.Response, ex.ResponseParts = nil, nil // the task will be polled
@@ -163,11 +167,11 @@ func (c *Client) chooseTaskOrMessage(ctx context.Context, ex outbox.Exchange) ou
 
 // GetTask reads a task with its history and artifacts (A2A 1.0, section 3.1.3). Absent says that the agent doesn't have
 // it. If the response is too large to be read, the task comes without results, as the agent lists it.
-func (c *Client) GetTask(ctx context.Context, taskID string) outbox.Exchange {
-	ex := c.askForHistory(func(length *int) outbox.Exchange {
+func (c *Client) GetTask(ctx context.Context, taskID string) wire.Exchange {
+	ex := c.askForHistory(func(length *int) wire.Exchange {
 		return c.callTask(ctx, taskID, &a2a.GetTaskRequest{ID: a2a.TaskID(taskID), HistoryLength: length})
 	})
-	if ex.Code == outbox.CodeResponseTooLarge {
+	if ex.Code == wire.CodeResponseTooLarge {
 		return c.getListedTask(ctx, taskID, ex)
 	}
 	return ex
@@ -178,61 +182,61 @@ func (c *Client) GetTask(ctx context.Context, taskID string) outbox.Exchange {
 //   - Refused with the code TaskNotCancelable says that it has ended, and comes with the task if the agent shows it.
 //   - Absent says that the agent doesn't have it.
 //   - Ambiguous with the code TaskNotCancelable says that the task goes on: ask again.
-func (c *Client) CancelTask(ctx context.Context, taskID string) outbox.Exchange {
+func (c *Client) CancelTask(ctx context.Context, taskID string) wire.Exchange {
 	ex := c.callTask(ctx, taskID, &a2a.CancelTaskRequest{ID: a2a.TaskID(taskID)})
-	if ex.Outcome != outbox.Refused || ex.Code != outbox.CodeTaskNotCancelable {
+	if ex.Outcome != wire.Refused || ex.Code != wire.CodeTaskNotCancelable {
 		return ex
 	}
 	// Agents on the Go SDK also refuse while they work on the step that led to a question. The task itself decides.
 	now := c.GetTask(ctx, taskID)
 	switch {
-	case now.Outcome == outbox.Absent:
+	case now.Outcome == wire.Absent:
 		return now
-	case now.Outcome == outbox.Refused:
+	case now.Outcome == wire.Refused:
 		return ex
-	case now.Outcome == outbox.Accepted && now.Task.State.Terminal():
+	case now.Outcome == wire.Accepted && now.Task.State.Terminal():
 		ex.Task = now.Task
 		return ex
-	case now.Outcome == outbox.Accepted:
+	case now.Outcome == wire.Accepted:
 		now.Detail = "it is in the state " + string(now.Task.State)
 	}
 	return ambiguous(ex.Code, ex.Detail+"; GetTask: "+now.Detail)
 }
 
 // callTask makes a call about one task that returns this task.
-func (c *Client) callTask(ctx context.Context, taskID string, params any) outbox.Exchange {
-	decode := func(result gjson.Result) outbox.Exchange { return decodeTaskResult(result, taskID) }
+func (c *Client) callTask(ctx context.Context, taskID string, params any) wire.Exchange {
+	decode := func(result gjson.Result) wire.Exchange { return decodeTaskResult(result, taskID) }
 	return markAbsent(c.call(ctx, params, decode))
 }
 
 // markAbsent turns "task not found" into Absent. Only a call about one task may: in a listing it proves nothing.
-func markAbsent(ex outbox.Exchange) outbox.Exchange {
-	if ex.Outcome == outbox.Refused && ex.Code == outbox.CodeTaskNotFound {
-		ex.Outcome = outbox.Absent
+func markAbsent(ex wire.Exchange) wire.Exchange {
+	if ex.Outcome == wire.Refused && ex.Code == wire.CodeTaskNotFound {
+		ex.Outcome = wire.Absent
 	}
 	return ex
 }
 
 // CreatePushConfig asks the agent to push the changes of a task (A2A 1.0, section 3.1.7). It replaces a configuration
 // of the same id. Refused with the code PushNotificationNotSupported says that the agent never pushes.
-func (c *Client) CreatePushConfig(ctx context.Context, taskID string, config *a2a.PushConfig) outbox.Exchange {
+func (c *Client) CreatePushConfig(ctx context.Context, taskID string, config *a2a.PushConfig) wire.Exchange {
 	params := *config
 	params.TaskID = a2a.TaskID(taskID)
 	return c.call(ctx, &params, acceptAnyResult)
 }
 
 // DeletePushConfig removes a push configuration (A2A 1.0, section 3.1.10). Any result counts as Accepted.
-func (c *Client) DeletePushConfig(ctx context.Context, taskID, id string) outbox.Exchange {
+func (c *Client) DeletePushConfig(ctx context.Context, taskID, id string) wire.Exchange {
 	return c.call(ctx, &a2a.DeleteTaskPushConfigRequest{TaskID: a2a.TaskID(taskID), ID: id}, acceptAnyResult)
 }
 
-func acceptAnyResult(gjson.Result) outbox.Exchange { return outbox.Exchange{Outcome: outbox.Accepted} }
+func acceptAnyResult(gjson.Result) wire.Exchange { return wire.Exchange{Outcome: wire.Accepted} }
 
 // decodeFunc decodes the result of a response.
-type decodeFunc func(result gjson.Result) outbox.Exchange
+type decodeFunc func(result gjson.Result) wire.Exchange
 
 // call makes a call that may be repeated. The params are one of the SDK's request types.
-func (c *Client) call(ctx context.Context, params any, decode decodeFunc) outbox.Exchange {
+func (c *Client) call(ctx context.Context, params any, decode decodeFunc) wire.Exchange {
 	req, err := c.encode(ctx, params)
 	if err != nil {
 		return judgeEncoding(err)
@@ -241,7 +245,7 @@ func (c *Client) call(ctx context.Context, params any, decode decodeFunc) outbox
 }
 
 // send sends a request, judges the response and decodes the result if there is one. All calls go through here.
-func (c *Client) send(ctx context.Context, req *request, decode decodeFunc) (ex outbox.Exchange) {
+func (c *Client) send(ctx context.Context, req *request, decode decodeFunc) (ex wire.Exchange) {
 	defer recoverDecoding(ctx, &ex)
 	ctx, cancel := context.WithCancelCause(ctx)
 	memory := &reservation{pool: c.config.Memory, namespace: c.config.Namespace, ctx: ctx, cancel: cancel}
@@ -253,7 +257,7 @@ func (c *Client) send(ctx context.Context, req *request, decode decodeFunc) (ex 
 		resp = c.exchange(ctx, req, memory)
 		result, ex = judge(req, resp, c.config.Now())
 	}
-	if ex.Outcome != outbox.Accepted {
+	if ex.Outcome != wire.Accepted {
 		return ex
 	}
 	decoded := decode(result)
@@ -264,14 +268,14 @@ func (c *Client) send(ctx context.Context, req *request, decode decodeFunc) (ex 
 }
 
 // recoverDecoding turns a panic into an outcome, so that one agent's response can't end the calls to other agents.
-func recoverDecoding(ctx context.Context, ex *outbox.Exchange) {
+func recoverDecoding(ctx context.Context, ex *wire.Exchange) {
 	if p := recover(); p != nil {
 		log.FromContext(ctx).Error(fmt.Errorf("panic: %T", p), "A response can't be decoded", "stack", string(debug.Stack()))
-		*ex = ambiguous(outbox.CodeInvalidResponse, "the response can't be decoded")
+		*ex = ambiguous(wire.CodeInvalidResponse, "the response can't be decoded")
 	}
 }
 
 // ambiguous is the outcome of a call that proved nothing.
-func ambiguous(code, detail string) outbox.Exchange {
-	return outbox.Exchange{Outcome: outbox.Ambiguous, Code: code, Detail: CleanLine(detail)}
+func ambiguous(code, detail string) wire.Exchange {
+	return wire.Exchange{Outcome: wire.Ambiguous, Code: code, Detail: CleanLine(detail)}
 }

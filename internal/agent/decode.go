@@ -18,8 +18,7 @@ import (
 	"github.com/tidwall/gjson"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/message"
-	"github.com/delegation-dev/delegation-operator/internal/outbox"
+	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
 )
 
 // The limits of what is kept. Content is never cut.
@@ -34,7 +33,7 @@ const (
 
 // decodeSendResult decodes the response to the message messageID, which continues taskID unless that is empty. A task
 // wins over a message, so that the id of begun work isn't lost. A message that names a new task yields both.
-func decodeSendResult(result gjson.Result, messageID, taskID string) outbox.Exchange {
+func decodeSendResult(result gjson.Result, messageID, taskID string) wire.Exchange {
 	if task := findObject(result, isTask); task != nil {
 		return decodeTaskResult(result, taskID)
 	}
@@ -50,16 +49,16 @@ func decodeSendResult(result gjson.Result, messageID, taskID string) outbox.Exch
 	about.add(direct, "")
 	parts = append(parts, about.encode()...)
 	preview := readPreview(direct, maxDirectResponse)
-	ex := outbox.Exchange{Outcome: outbox.Accepted, Response: &preview, ResponseParts: parts}
+	ex := wire.Exchange{Outcome: wire.Accepted, Response: &preview, ResponseParts: parts}
 	if id := keepID(direct.text("taskId")); id != "" && taskID == "" {
-		ex.Task = &outbox.Task{ID: id, ContextID: keepID(direct.text("contextId")), State: v1alpha1.TaskStateSubmitted,
+		ex.Task = &wire.Task{ID: id, ContextID: keepID(direct.text("contextId")), State: v1alpha1.TaskStateSubmitted,
 			Message: readPreview(direct, maxPreview), MessageParts: parts}
 	}
 	return ex
 }
 
 // decodeTaskResult returns the Exchange for a result that is a task, which must be the named one if a name is given.
-func decodeTaskResult(result gjson.Result, taskID string) outbox.Exchange {
+func decodeTaskResult(result gjson.Result, taskID string) wire.Exchange {
 	o := findObject(result, isTask)
 	if o == nil {
 		return rejectResult(result)
@@ -69,24 +68,24 @@ func decodeTaskResult(result gjson.Result, taskID string) outbox.Exchange {
 		return rejectTask(taskID, task.ID)
 	}
 	decodeResults(o, &task)
-	return outbox.Exchange{Outcome: outbox.Accepted, Task: &task}
+	return wire.Exchange{Outcome: wire.Accepted, Task: &task}
 }
 
-func rejectTask(named, returned string) outbox.Exchange {
-	return ambiguous(outbox.CodeForeignTask,
+func rejectTask(named, returned string) wire.Exchange {
+	return ambiguous(wire.CodeForeignTask,
 		"the request named task "+truncate(named, maxName)+" and the response is about task "+truncate(returned, maxName))
 }
 
 // rejectResult says what is wrong with a result that holds neither a task nor a message.
-func rejectResult(result gjson.Result) outbox.Exchange {
+func rejectResult(result gjson.Result) wire.Exchange {
 	has := func(name string) bool { return findObject(result, func(o object) bool { return o.has(name) }) != nil }
 	switch {
 	case has("task"), has("status"):
-		return ambiguous(outbox.CodeEmptyTask, "the response holds a task without a usable id or without a state")
+		return ambiguous(wire.CodeEmptyTask, "the response holds a task without a usable id or without a state")
 	case has("message"), has("parts"):
-		return ambiguous(outbox.CodeEmptyMessage, "the response holds a message that is empty or isn't from the agent")
+		return ambiguous(wire.CodeEmptyMessage, "the response holds a message that is empty or isn't from the agent")
 	}
-	return ambiguous(outbox.CodeInvalidResponse, "the response holds neither a task nor a message")
+	return ambiguous(wire.CodeInvalidResponse, "the response holds neither a task nor a message")
 }
 
 // wrappers are the members in which agents and gateways put a result.
@@ -138,9 +137,9 @@ func readContent(value gjson.Result) object {
 }
 
 // decodeTask reads a task (A2A 1.0, section 4.1.1; A2A 0.3, section 6.1) with its history's ids, but no results.
-func decodeTask(o object) outbox.Task {
+func decodeTask(o object) wire.Task {
 	status := o.object("status")
-	task := outbox.Task{
+	task := wire.Task{
 		ID:        keepID(o.text("id")),
 		ContextID: keepID(o.text("contextId")),
 		State:     decodeState(status.get("state")),
@@ -166,21 +165,21 @@ func decodeTask(o object) outbox.Task {
 }
 
 // decodeUserMessage reads what a history shows of the content and the author of a message.
-func decodeUserMessage(entry object, id string) outbox.UserMessage {
+func decodeUserMessage(entry object, id string) wire.UserMessage {
 	var texts []string
 	entry.forEach("parts", func(part gjson.Result) bool {
 		texts = append(texts, cmp.Or(part.Str, readObject(part).text("text")))
 		return true
 	})
 	read := func(key string) string { return keepID(entry.object("metadata").text(key)) }
-	return outbox.UserMessage{ID: id, Author: read(v1alpha1.AuthorMetadataKey), Content: outbox.Content{
+	return wire.UserMessage{ID: id, Author: read(v1alpha1.AuthorMetadataKey), Content: wire.Content{
 		Message: read(v1alpha1.MessageDigestMetadataKey), Inputs: read(v1alpha1.InputsDigestMetadataKey),
-		Text: message.DigestText(texts),
+		Text: wire.DigestText(texts),
 	}}
 }
 
 // decodeResults adds a task's results. Artifacts of the same id and name are chunks of one (A2A 1.0, section 4.1.7).
-func decodeResults(o object, task *outbox.Task) {
+func decodeResults(o object, task *wire.Task) {
 	left := maxParts
 	message, about := readContent(o.object("status").get("message")), resultMetadata{}
 	task.MessageParts, left = decodeParts(message, left)
@@ -209,10 +208,10 @@ func decodeResults(o object, task *outbox.Task) {
 		if !isKnown || name != "" && name != cmp.Or(task.Artifacts[at].Name, name) {
 			at, left = len(task.Artifacts), left-1
 			positions[id] = at
-			task.Artifacts = append(task.Artifacts, outbox.Artifact{ID: id, Name: name})
+			task.Artifacts = append(task.Artifacts, wire.Artifact{ID: id, Name: name})
 		}
 		about.add(artifact, id)
-		var parts []outbox.ArtifactPart
+		var parts []wire.ArtifactPart
 		parts, left = decodeParts(artifact, left)
 		task.Artifacts[at].Parts = append(task.Artifacts[at].Parts, parts...)
 		task.Artifacts[at].Incomplete = task.Artifacts[at].Incomplete || left == 0
@@ -271,12 +270,12 @@ func readMetadata(o object) map[string]any {
 }
 
 // encode returns one file, or nothing if there is no metadata.
-func (m *resultMetadata) encode() []outbox.ArtifactPart {
+func (m *resultMetadata) encode() []wire.ArtifactPart {
 	if len(*m) == 0 {
 		return nil
 	}
 	list := slices.Concat([]byte("["), bytes.Join(*m, []byte(",\n")), []byte("]"))
-	return []outbox.ArtifactPart{{Filename: "metadata.json", MediaType: "application/json", Text: true, Content: list}}
+	return []wire.ArtifactPart{{Filename: "metadata.json", MediaType: "application/json", Text: true, Content: list}}
 }
 
 // findReport returns the last message of a task's history if it is the agent's, or nil. Some agents report in an
@@ -296,9 +295,9 @@ func findReport(task object, taskID string) object {
 
 // dropPartialResults removes what may be cut off from a response that is too large. The state and the ids at its
 // beginning are right. An unfinished history would prove the absence of messages.
-func dropPartialResults(ex outbox.Exchange) outbox.Exchange {
-	if ex.Outcome != outbox.Accepted || ex.Task == nil {
-		return ambiguous(outbox.CodeResponseTooLarge, "the response is larger than 32 MiB")
+func dropPartialResults(ex wire.Exchange) wire.Exchange {
+	if ex.Outcome != wire.Accepted || ex.Task == nil {
+		return ambiguous(wire.CodeResponseTooLarge, "the response is larger than 32 MiB")
 	}
 	ex.Task.MoreArtifacts = max(1, len(ex.Task.Artifacts)+ex.Task.MoreArtifacts)
 	ex.Task.Artifacts, ex.Task.MessageParts, ex.Task.ResultMetadata = nil, nil, nil
@@ -307,8 +306,8 @@ func dropPartialResults(ex outbox.Exchange) outbox.Exchange {
 }
 
 // decodeParts reads the parts of a message or an artifact, up to a limit, and returns how many more are allowed.
-func decodeParts(o object, left int) ([]outbox.ArtifactPart, int) {
-	var parts []outbox.ArtifactPart
+func decodeParts(o object, left int) ([]wire.ArtifactPart, int) {
+	var parts []wire.ArtifactPart
 	o.forEach("parts", func(value gjson.Result) bool {
 		if value.IsObject() || value.Type == gjson.String {
 			contents := decodePart(value)
@@ -321,9 +320,9 @@ func decodeParts(o object, left int) ([]outbox.ArtifactPart, int) {
 
 // decodePart reads a part (A2A 1.0, section 4.1.6; A2A 0.3, section 6.5). Some agents put several contents into one,
 // such as a file and a text about it: each becomes a part. An unknown part is kept as data.
-func decodePart(value gjson.Result) []outbox.ArtifactPart {
+func decodePart(value gjson.Result) []wire.ArtifactPart {
 	if value.Type == gjson.String {
-		return []outbox.ArtifactPart{{MediaType: "text/plain", Text: true, Content: []byte(value.String())}}
+		return []wire.ArtifactPart{{MediaType: "text/plain", Text: true, Content: []byte(value.String())}}
 	}
 	o := readObject(value)
 	content := o
@@ -331,17 +330,17 @@ func decodePart(value gjson.Result) []outbox.ArtifactPart {
 		content = file
 	}
 	filename := cleanName(cmp.Or(content.text("filename"), content.text("name")))
-	asData := []outbox.ArtifactPart{makeJSONPart(value, filename)}
+	asData := []wire.ArtifactPart{makeJSONPart(value, filename)}
 	if !slices.Contains([]string{"", "text", "file", "data"}, cmp.Or(o.text("kind"), o.text("type"))) {
 		return asData
 	}
-	var parts []outbox.ArtifactPart
+	var parts []wire.ArtifactPart
 	text := o.get("text")
 	if text.Type != gjson.String {
 		text = content.get("text")
 	}
 	if text.Type == gjson.String {
-		parts = append(parts, outbox.ArtifactPart{MediaType: "text/plain", Text: true, Content: []byte(text.String())})
+		parts = append(parts, wire.ArtifactPart{MediaType: "text/plain", Text: true, Content: []byte(text.String())})
 	}
 	if data, exists := o[normalizeName("data")]; exists && (data.Type != gjson.Null || parts == nil) {
 		if inner := data.Get("value"); o.object("metadata").get("data_part_compat").Bool() && inner.Exists() {
@@ -354,16 +353,16 @@ func decodePart(value gjson.Result) []outbox.ArtifactPart {
 		if !ok {
 			return asData
 		}
-		parts = append(parts, outbox.ArtifactPart{MediaType: "application/octet-stream", Content: raw})
+		parts = append(parts, wire.ArtifactPart{MediaType: "application/octet-stream", Content: raw})
 	}
 	if url := cmp.Or(content.text("url"), content.text("uri")); url != "" {
-		parts = append(parts, outbox.ArtifactPart{URL: strings.Clone(url)})
+		parts = append(parts, wire.ArtifactPart{URL: strings.Clone(url)})
 	}
 	if len(parts) == 0 {
 		return asData
 	}
 	// Some serializers also write the members that have no value.
-	filled := slices.DeleteFunc(slices.Clone(parts), func(p outbox.ArtifactPart) bool {
+	filled := slices.DeleteFunc(slices.Clone(parts), func(p wire.ArtifactPart) bool {
 		return p.URL == "" && (len(p.Content) == 0 || string(p.Content) == "null")
 	})
 	if len(filled) > 0 {
@@ -378,14 +377,14 @@ func decodePart(value gjson.Result) []outbox.ArtifactPart {
 		}
 		part.MediaType, part.Filename = cmp.Or(mediaType, part.MediaType), filename
 		if part.URL == "" && !part.Text {
-			part.Text = message.IsText(part.MediaType, part.Filename, part.Content) // agents send CSV files as bytes
+			part.Text = wire.IsText(part.MediaType, part.Filename, part.Content) // agents send CSV files as bytes
 		}
 	}
 	return parts
 }
 
-func makeJSONPart(v gjson.Result, filename string) outbox.ArtifactPart {
-	return outbox.ArtifactPart{MediaType: "application/json", Filename: filename, Text: true, Content: compactJSON(v.Raw)}
+func makeJSONPart(v gjson.Result, filename string) wire.ArtifactPart {
+	return wire.ArtifactPart{MediaType: "application/json", Filename: filename, Text: true, Content: compactJSON(v.Raw)}
 }
 
 // compactJSON copies JSON without spaces. Numbers keep their digits.

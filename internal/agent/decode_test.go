@@ -18,8 +18,7 @@ import (
 	"github.com/tidwall/gjson"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/message"
-	"github.com/delegation-dev/delegation-operator/internal/outbox"
+	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
 )
 
 func TestDecodeState(t *testing.T) {
@@ -61,45 +60,45 @@ func TestDecodeParts(t *testing.T) {
 	raw := base64.StdEncoding.EncodeToString([]byte("date,sum\n"))
 	for _, c := range []struct {
 		name, part string
-		want       outbox.ArtifactPart
+		want       wire.ArtifactPart
 	}{
-		{"text", `{"text":"done"}`, outbox.ArtifactPart{MediaType: "text/plain", Text: true, Content: []byte("done")}},
-		{"text of A2A 0.3", `{"kind":"text","text":"done"}`, outbox.ArtifactPart{MediaType: "text/plain", Text: true,
+		{"text", `{"text":"done"}`, wire.ArtifactPart{MediaType: "text/plain", Text: true, Content: []byte("done")}},
+		{"text of A2A 0.3", `{"kind":"text","text":"done"}`, wire.ArtifactPart{MediaType: "text/plain", Text: true,
 			Content: []byte("done")}},
-		{"text of A2A 0.2", `{"type":"text","text":"done"}`, outbox.ArtifactPart{MediaType: "text/plain", Text: true,
+		{"text of A2A 0.2", `{"type":"text","text":"done"}`, wire.ArtifactPart{MediaType: "text/plain", Text: true,
 			Content: []byte("done")}},
-		{"a bare string", `"done"`, outbox.ArtifactPart{MediaType: "text/plain", Text: true, Content: []byte("done")}},
+		{"a bare string", `"done"`, wire.ArtifactPart{MediaType: "text/plain", Text: true, Content: []byte("done")}},
 		{"named text", `{"text":"# x","filename":"x.md","mediaType":"text/markdown"}`,
-			outbox.ArtifactPart{MediaType: "text/markdown", Filename: "x.md", Text: true, Content: []byte("# x")}},
+			wire.ArtifactPart{MediaType: "text/markdown", Filename: "x.md", Text: true, Content: []byte("# x")}},
 		{"data keeps its digits", `{"data": {"iban": 12345678901234567890, "sum": 1.50}}`,
-			outbox.ArtifactPart{MediaType: "application/json", Text: true,
+			wire.ArtifactPart{MediaType: "application/json", Text: true,
 				Content: []byte(`{"iban":12345678901234567890,"sum":1.50}`)}},
-		{"data that is a list", `{"data":[1,2]}`, outbox.ArtifactPart{MediaType: "application/json", Text: true,
+		{"data that is a list", `{"data":[1,2]}`, wire.ArtifactPart{MediaType: "application/json", Text: true,
 			Content: []byte(`[1,2]`)}},
 		{"data that the Go SDK wrapped", `{"kind":"data","data":{"value":[1]},"metadata":{"data_part_compat":true}}`,
-			outbox.ArtifactPart{MediaType: "application/json", Text: true, Content: []byte(`[1]`)}},
-		{"bytes", `{"raw":"/wA=","filename":"x.bin"}`, outbox.ArtifactPart{MediaType: "application/octet-stream",
+			wire.ArtifactPart{MediaType: "application/json", Text: true, Content: []byte(`[1]`)}},
+		{"bytes", `{"raw":"/wA=","filename":"x.bin"}`, wire.ArtifactPart{MediaType: "application/octet-stream",
 			Filename: "x.bin", Content: []byte{255, 0}}},
-		{"bytes in the other alphabet", `{"raw":"_wA"}`, outbox.ArtifactPart{MediaType: "application/octet-stream",
+		{"bytes in the other alphabet", `{"raw":"_wA"}`, wire.ArtifactPart{MediaType: "application/octet-stream",
 			Content: []byte{255, 0}}},
-		{"bytes that are text", `{"raw":"` + raw + `","mediaType":"text/csv"}`, outbox.ArtifactPart{MediaType: "text/csv",
+		{"bytes that are text", `{"raw":"` + raw + `","mediaType":"text/csv"}`, wire.ArtifactPart{MediaType: "text/csv",
 			Text: true, Content: []byte("date,sum\n")}},
 		{"a file of A2A 0.3", `{"kind":"file","file":{"name":"x.csv","mimeType":"text/csv","bytes":"` + raw + `"}}`,
-			outbox.ArtifactPart{MediaType: "text/csv", Filename: "x.csv", Text: true, Content: []byte("date,sum\n")}},
+			wire.ArtifactPart{MediaType: "text/csv", Filename: "x.csv", Text: true, Content: []byte("date,sum\n")}},
 		{"a link", `{"url":"https://x.example.com/` + strings.Repeat("a", 3000) + `","mediaType":"application/pdf"}`,
-			outbox.ArtifactPart{MediaType: "application/pdf", URL: "https://x.example.com/" + strings.Repeat("a", 3000)}},
+			wire.ArtifactPart{MediaType: "application/pdf", URL: "https://x.example.com/" + strings.Repeat("a", 3000)}},
 		{"a link of A2A 0.3", `{"kind":"file","file":{"uri":"https://x.example.com/a"}}`,
-			outbox.ArtifactPart{URL: "https://x.example.com/a"}},
+			wire.ArtifactPart{URL: "https://x.example.com/a"}},
 		{"an unknown kind", `{"kind":"video", "text":"x", "fps":25}`,
-			outbox.ArtifactPart{MediaType: "application/json", Text: true,
+			wire.ArtifactPart{MediaType: "application/json", Text: true,
 				Content: []byte(`{"kind":"video","text":"x","fps":25}`)}},
 		{"members without a value", `{"text":"","raw":"","data":null,"url":"https://x.example.com/a"}`,
-			outbox.ArtifactPart{URL: "https://x.example.com/a"}},
-		{"bytes that are none", `{"raw":"%"}`, outbox.ArtifactPart{MediaType: "application/json", Text: true,
+			wire.ArtifactPart{URL: "https://x.example.com/a"}},
+		{"bytes that are none", `{"raw":"%"}`, wire.ArtifactPart{MediaType: "application/json", Text: true,
 			Content: []byte(`{"raw":"%"}`)}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			if diff := cmp.Diff([]outbox.ArtifactPart{c.want}, decodePart(gjson.Parse(c.part))); diff != "" {
+			if diff := cmp.Diff([]wire.ArtifactPart{c.want}, decodePart(gjson.Parse(c.part))); diff != "" {
 				t.Error(diff)
 			}
 		})
@@ -108,22 +107,22 @@ func TestDecodeParts(t *testing.T) {
 
 // A part should have one content. Of several, none is lost.
 func TestDecodePart_severalContents(t *testing.T) {
-	text := func(s string) outbox.ArtifactPart {
-		return outbox.ArtifactPart{MediaType: "text/plain", Text: true, Content: []byte(s)}
+	text := func(s string) wire.ArtifactPart {
+		return wire.ArtifactPart{MediaType: "text/plain", Text: true, Content: []byte(s)}
 	}
 	for _, c := range []struct {
 		name, part string
-		want       []outbox.ArtifactPart
+		want       []wire.ArtifactPart
 	}{
-		{"text and data", `{"text":"3 open items","data":{"open":3}}`, []outbox.ArtifactPart{text("3 open items"),
+		{"text and data", `{"text":"3 open items","data":{"open":3}}`, []wire.ArtifactPart{text("3 open items"),
 			{MediaType: "application/json", Text: true, Content: []byte(`{"open":3}`)}}},
 		{"a link and a text about it",
 			`{"url":"https://x.example.com/q3","text":"the ledger","filename":"q3.pdf","mediaType":"application/pdf"}`,
-			[]outbox.ArtifactPart{text("the ledger"),
+			[]wire.ArtifactPart{text("the ledger"),
 				{MediaType: "application/pdf", Filename: "q3.pdf", URL: "https://x.example.com/q3"}}},
 		{"a file of A2A 0.3 with bytes, a link and a text",
 			`{"kind":"file","text":"signed","file":{"name":"q3.bin","bytes":"/wA=","uri":"https://x.example.com/q3"}}`,
-			[]outbox.ArtifactPart{text("signed"),
+			[]wire.ArtifactPart{text("signed"),
 				{MediaType: "application/octet-stream", Filename: "q3.bin", Content: []byte{255, 0}},
 				{Filename: "q3.bin", URL: "https://x.example.com/q3"}}},
 	} {
@@ -145,18 +144,18 @@ func TestGetTask_results(t *testing.T) {
 		"artifacts":[{"artifactId":"r","name":"report","parts":[{"text":"a"}]},{"parts":[{"text":"b"}]},null,
 			{"artifactId":"r","parts":[{"text":"c"}]},{"artifactId":"r","name":"invoice","parts":[{"text":"d"}]}]}`))
 	ex := connect(t, a).GetTask(t.Context(), "t-1")
-	expect(t, ex, outbox.Accepted, "")
-	text := func(s string) outbox.ArtifactPart {
-		return outbox.ArtifactPart{MediaType: "text/plain", Text: true, Content: []byte(s)}
+	expect(t, ex, wire.Accepted, "")
+	text := func(s string) wire.ArtifactPart {
+		return wire.ArtifactPart{MediaType: "text/plain", Text: true, Content: []byte(s)}
 	}
-	want := &outbox.Task{
+	want := &wire.Task{
 		ID: "t-1", ContextID: "c-1", State: v1alpha1.TaskStateCompleted, Timestamp: time.Date(2026, 11, 3, 14, 5, 6, 0, time.UTC),
 		Message: shorten(long+"\n"+`{"id":"call-5"}`, maxPreview), Metadata: []byte(`{"tokens":512}`), History: []string{"m-1", "m-2"}, Cited: []string{"m-0"},
-		MessageID: "s", MessageParts: []outbox.ArtifactPart{text(long), {MediaType: "application/json", Text: true, Content: []byte(`{"id":"call-5"}`)}},
-		Artifacts: []outbox.Artifact{
-			{ID: "r", Name: "report", Parts: []outbox.ArtifactPart{text("a"), text("c")}}, {ID: "artifact-2",
-				Parts: []outbox.ArtifactPart{text("b")}},
-			{ID: "r", Name: "invoice", Parts: []outbox.ArtifactPart{text("d")}},
+		MessageID: "s", MessageParts: []wire.ArtifactPart{text(long), {MediaType: "application/json", Text: true, Content: []byte(`{"id":"call-5"}`)}},
+		Artifacts: []wire.Artifact{
+			{ID: "r", Name: "report", Parts: []wire.ArtifactPart{text("a"), text("c")}}, {ID: "artifact-2",
+				Parts: []wire.ArtifactPart{text("b")}},
+			{ID: "r", Name: "invoice", Parts: []wire.ArtifactPart{text("d")}},
 		},
 	}
 	if diff := cmp.Diff(want, ex.Task); diff != "" {
@@ -197,7 +196,7 @@ func TestResultMetadata(t *testing.T) {
 func TestGetTask_numericTimestamp(t *testing.T) {
 	task := `{"id":"t-1","status":{"state":"working","timestamp":1793714706000}}`
 	ex := connect(t, serveBody(t, 200, rpcResult(task))).GetTask(t.Context(), "t-1")
-	expect(t, ex, outbox.Accepted, "")
+	expect(t, ex, wire.Accepted, "")
 	if want := time.Date(2026, 11, 3, 14, 5, 6, 0, time.UTC); !ex.Task.Timestamp.Equal(want) {
 		t.Errorf("got %s, want %s", ex.Task.Timestamp, want)
 	}
@@ -226,14 +225,14 @@ func TestGetTask_unusualResults(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			task := `{"id":"t-1","status":{"state":"completed","message":` + c.message + `},` + c.members + `}`
 			ex := connect(t, serveBody(t, 200, rpcResult(task))).GetTask(t.Context(), "t-1")
-			expect(t, ex, outbox.Accepted, "")
-			paid := []outbox.ArtifactPart{{MediaType: "text/plain", Text: true, Content: []byte("Paid.")}}
-			want := &outbox.Task{ID: "t-1", State: v1alpha1.TaskStateCompleted, Message: c.wantMessage}
+			expect(t, ex, wire.Accepted, "")
+			paid := []wire.ArtifactPart{{MediaType: "text/plain", Text: true, Content: []byte("Paid.")}}
+			want := &wire.Task{ID: "t-1", State: v1alpha1.TaskStateCompleted, Message: c.wantMessage}
 			if c.wantMessage != "" {
 				want.MessageParts = paid
 			}
 			if c.wantArtifact != "" {
-				want.Artifacts = []outbox.Artifact{{ID: c.wantArtifact, Parts: paid}}
+				want.Artifacts = []wire.Artifact{{ID: c.wantArtifact, Parts: paid}}
 			}
 			ex.Task.History, ex.Task.Cited, ex.Task.UserMessages = nil, nil, nil
 			if diff := cmp.Diff(want, ex.Task); diff != "" {
@@ -257,7 +256,7 @@ func TestGetTask_manySmallElements(t *testing.T) {
 			runtime.GC()
 			runtime.ReadMemStats(&before)
 			ex := c.GetTask(t.Context(), "t-1")
-			expect(t, ex, outbox.Accepted, "")
+			expect(t, ex, wire.Accepted, "")
 			runtime.GC()
 			runtime.ReadMemStats(&after)
 			if grown := int64(after.HeapAlloc) - int64(before.HeapAlloc); grown > 100<<20 {
@@ -277,13 +276,13 @@ func TestGetTask_tooLarge(t *testing.T) {
 	status := `"status":{"state":"completed"}`
 	for _, c := range []struct {
 		name, task, list string
-		outcome          outbox.Outcome
+		outcome          wire.Outcome
 		code             string
 	}{
-		{"the state comes first", `{"id":"t-1",` + status + `,` + artifacts + `}`, `[]`, outbox.Accepted, ""},
+		{"the state comes first", `{"id":"t-1",` + status + `,` + artifacts + `}`, `[]`, wire.Accepted, ""},
 		{"the agent lists the task", `{"id":"t-1",` + artifacts + `,` + status + `}`, `[{"id":"t-1",` + status + `}]`,
-			outbox.Accepted, ""},
-		{"nothing shows the state", `{"id":"t-1",` + artifacts + `,` + status + `}`, `[]`, outbox.Ambiguous, "ResponseTooLarge"},
+			wire.Accepted, ""},
+		{"nothing shows the state", `{"id":"t-1",` + artifacts + `,` + status + `}`, `[]`, wire.Ambiguous, "ResponseTooLarge"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			a := serve(t, func(w http.ResponseWriter, r received) {
@@ -323,20 +322,20 @@ func TestResponseMemory(t *testing.T) {
 	connectAs := func(namespace string) *Client {
 		return connect(t, a, func(c *Config) { c.Memory, c.Namespace = m, namespace })
 	}
-	expect(t, connectAs("a").GetTask(t.Context(), "small"), outbox.Accepted, "")
-	done := make(chan outbox.Exchange, 2)
+	expect(t, connectAs("a").GetTask(t.Context(), "small"), wire.Accepted, "")
+	done := make(chan wire.Exchange, 2)
 	for _, namespace := range []string{"a", "d"} {
 		go func() { done <- connectAs(namespace).GetTask(t.Context(), "large") }()
 	}
 	m.release("b") // a still waits for its own reservation
-	expect(t, <-done, outbox.Accepted, "")
+	expect(t, <-done, wire.Accepted, "")
 	select {
 	case ex := <-done:
 		t.Errorf("a second response of a namespace was read: %+v", ex)
 	default:
 	}
 	m.release("a")
-	expect(t, <-done, outbox.Accepted, "")
+	expect(t, <-done, wire.Accepted, "")
 	m.release("c")
 	if len(m.holders) != 0 {
 		t.Errorf("%v keep their reservations", m.holders)
@@ -377,15 +376,15 @@ func FuzzDecode(f *testing.F) {
 		req := &request{id: "1", url: &url.URL{}}
 		resp := response{sent: true, status: status, body: text, tooLarge: tooLarge, header: http.Header{}}
 		result, ex := judge(req, resp, time.Now())
-		if ex.Outcome != outbox.Accepted {
+		if ex.Outcome != wire.Accepted {
 			return
 		}
-		for _, ex := range []outbox.Exchange{decodeSendResult(result, "m-1", ""), decodeTaskResult(result, "")} {
-			if ex.Outcome == outbox.Accepted && ex.Response == nil && (ex.Task == nil || ex.Task.ID == "" || ex.Task.State == "") {
+		for _, ex := range []wire.Exchange{decodeSendResult(result, "m-1", ""), decodeTaskResult(result, "")} {
+			if ex.Outcome == wire.Accepted && ex.Response == nil && (ex.Task == nil || ex.Task.ID == "" || ex.Task.State == "") {
 				t.Errorf("accepted %+v", ex)
 			}
 		}
-		if tasks, _, ex := decodePage(result); ex.Outcome == outbox.Accepted {
+		if tasks, _, ex := decodePage(result); ex.Outcome == wire.Accepted {
 			for _, task := range tasks {
 				if task.ID == "" {
 					t.Errorf("listed %+v", task)
@@ -406,8 +405,8 @@ func TestDecodeUserMessages(t *testing.T) {
 		{"messageId": "m\u0007", "role": "user"},
 		{"message_id": "m-2", "task_id": "t-1", "role": 1, "metadata": "none"}
 	]}`, v1alpha1.AuthorMetadataKey, v1alpha1.MessageDigestMetadataKey, v1alpha1.InputsDigestMetadataKey))))
-	content := outbox.Content{Message: "sha256:a", Inputs: "sha256:b", Text: message.DigestText([]string{"pay 100"})}
-	want := []outbox.UserMessage{{ID: "m-1", Author: "anna", Content: content}, {ID: "m-2"}}
+	content := wire.Content{Message: "sha256:a", Inputs: "sha256:b", Text: wire.DigestText([]string{"pay 100"})}
+	want := []wire.UserMessage{{ID: "m-1", Author: "anna", Content: content}, {ID: "m-2"}}
 	if diff := cmp.Diff(want, task.UserMessages); diff != "" {
 		t.Errorf("-want +got:\n%s", diff)
 	}

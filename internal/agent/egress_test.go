@@ -14,9 +14,8 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
 	"github.com/delegation-dev/delegation-operator/internal/egress"
-
-	"github.com/delegation-dev/delegation-operator/internal/outbox"
 	"github.com/delegation-dev/delegation-operator/test/testenv/nameserver"
 )
 
@@ -39,9 +38,9 @@ func withLoopbackOnly(t *testing.T, names *nameserver.Server, host string) func(
 	}
 }
 
-func makeEachCall(t *testing.T, c *Client) map[string]outbox.Exchange {
+func makeEachCall(t *testing.T, c *Client) map[string]wire.Exchange {
 	t.Helper()
-	return map[string]outbox.Exchange{
+	return map[string]wire.Exchange{
 		"SendMessage": send(t, c), "GetTask": c.GetTask(t.Context(), "t-1"), "CancelTask": c.CancelTask(t.Context(), "t-1"),
 		"Subscribe": c.Subscribe(t.Context(), "t-1", func() {}),
 	}
@@ -56,7 +55,7 @@ func TestEgressDenials(t *testing.T) {
 				a := serveBody(t, 200, rpcResult(working))
 				a.url = scheme + strings.TrimPrefix(a.url, "http")
 				for call, ex := range makeEachCall(t, connect(t, a, adapt, withLoopbackOnly(t, names, "agent.example.com"))) {
-					if ex.Outcome != outbox.NotSent || ex.Code != "EgressDenied" || !strings.Contains(ex.Detail,
+					if ex.Outcome != wire.NotSent || ex.Code != "EgressDenied" || !strings.Contains(ex.Detail,
 						"--egress-allow=127.0.0.0/8") ||
 						strings.Contains(ex.Detail, "127.0.0.2") {
 						t.Errorf("%s: got %+v", call, ex)
@@ -74,8 +73,8 @@ func TestEgressDenials(t *testing.T) {
 func TestEgressDenials_reboundName(t *testing.T) {
 	names := nameserver.Start(t, nameserver.Names{"agent.example.com.": {{"127.0.0.1"}, {"169.254.169.254"}}})
 	c := connect(t, serveBody(t, 200, rpcResult(working), "Connection", "close"), withLoopbackOnly(t, names, "agent.example.com"))
-	expect(t, c.GetTask(t.Context(), "t-1"), outbox.Accepted, "")
-	expect(t, c.GetTask(t.Context(), "t-1"), outbox.NotSent, "EgressDenied")
+	expect(t, c.GetTask(t.Context(), "t-1"), wire.Accepted, "")
+	expect(t, c.GetTask(t.Context(), "t-1"), wire.NotSent, "EgressDenied")
 }
 
 // No spelling of a metadata service's address is connected to. Some resolvers know them all.
@@ -95,7 +94,7 @@ func TestEgressDenials_metadataAddresses(t *testing.T) {
 				policy(c)
 				c.Interface = endpoint
 			}))
-			if ex.Outcome != outbox.NotSent || ex.Code != "EgressDenied" && ex.Code != "NameNotResolved" {
+			if ex.Outcome != wire.NotSent || ex.Code != "EgressDenied" && ex.Code != "NameNotResolved" {
 				t.Errorf("%s at %s: got %+v", binding, host, ex)
 			}
 		}
@@ -117,7 +116,7 @@ func TestRedirectsAreNotFollowed(t *testing.T) {
 				a = serveHTTP2(t, handle)
 			}
 			for call, ex := range makeEachCall(t, connect(t, a, adapt)) {
-				if ex.Outcome == outbox.Accepted && call != "Subscribe" {
+				if ex.Outcome == wire.Accepted && call != "Subscribe" {
 					t.Errorf("%s, %s, %d: got %+v", binding, call, status, ex)
 				}
 			}

@@ -21,17 +21,16 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/delegation-dev/delegation-operator/internal/egress"
-
+	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
 	"github.com/delegation-dev/delegation-operator/internal/auth"
-	"github.com/delegation-dev/delegation-operator/internal/outbox"
+	"github.com/delegation-dev/delegation-operator/internal/egress"
 )
 
 // response is what is known after a request: evidence for judge.
 type response struct {
 	// err and code say why there is no response. sent says that the agent may have the request anyway.
 	err  error
-	code outbox.Code
+	code wire.Code
 	sent bool
 	// status is the HTTP status, or the one that httpStatuses gives for a gRPC status. label names either.
 	status int
@@ -48,13 +47,13 @@ type response struct {
 // exchange sends a request and reads the response.
 func (c *Client) exchange(ctx context.Context, req *request, memory *reservation) response {
 	if req.isMessage() && !c.config.Now().Before(req.deadline) {
-		return response{err: errAttemptExpired, code: outbox.CodeAttemptExpired}
+		return response{err: errAttemptExpired, code: wire.CodeAttemptExpired}
 	}
 	header, credentials, err := c.addCredentials(ctx, req.header)
 	if errors.Is(err, auth.ErrClientRefused) {
-		return response{err: err, code: outbox.CodeCredentialsRefused}
+		return response{err: err, code: wire.CodeCredentialsRefused}
 	} else if err != nil {
-		return response{err: err, code: outbox.CodeCredentialsUnavailable}
+		return response{err: err, code: wire.CodeCredentialsUnavailable}
 	}
 	var resp response
 	if req.message != nil {
@@ -63,7 +62,7 @@ func (c *Client) exchange(ctx context.Context, req *request, memory *reservation
 		resp = c.exchangeHTTP(ctx, req, header, memory)
 	}
 	if !resp.sent && req.isMessage() && !c.config.Now().Before(req.deadline) && resp.err != nil {
-		resp.code = outbox.CodeAttemptExpired
+		resp.code = wire.CodeAttemptExpired
 	}
 	resp.credentials = credentials
 	return resp
@@ -94,8 +93,8 @@ func (c *Client) addCredentials(ctx context.Context, header http.Header) (all, c
 }
 
 // renewCredentials reports whether new credentials replace the rejected ones. They don't help after a 403.
-func (c *Client) renewCredentials(ex outbox.Exchange, rejected http.Header) bool {
-	isUnauthenticated := ex.Outcome == outbox.Unauthorized &&
+func (c *Client) renewCredentials(ex wire.Exchange, rejected http.Header) bool {
+	isUnauthenticated := ex.Outcome == wire.Unauthorized &&
 		(ex.Code == nameStatus(http.StatusUnauthorized) || ex.Code == codeUnauthenticated)
 	return isUnauthenticated && rejected != nil && c.config.Renew != nil && c.config.Renew(rejected)
 }
@@ -108,7 +107,7 @@ func (c *Client) exchangeHTTP(ctx context.Context, req *request, header http.Hea
 	})
 	r, err := http.NewRequestWithContext(ctx, req.method, req.url.String(), bytes.NewReader(req.body))
 	if err != nil {
-		return response{err: err, code: outbox.CodeRequestNotEncodable}
+		return response{err: err, code: wire.CodeRequestNotEncodable}
 	}
 	r.Header = header
 	transport := cmp.Or[http.RoundTripper](c.config.Transport, c.calls)
@@ -164,7 +163,7 @@ func (r *response) read(ctx context.Context, body io.Reader) {
 	case err != nil && ctx.Err() != nil:
 		r.incomplete = nameCancellation(ctx)
 	case err != nil:
-		r.incomplete = outbox.CodeResponseTruncated
+		r.incomplete = wire.CodeResponseTruncated
 	}
 }
 
@@ -223,20 +222,20 @@ func nameFailure(ctx context.Context, err error, sent bool) string {
 	case ctx.Err() != nil:
 		return nameCancellation(ctx)
 	case sent:
-		return outbox.CodeResponseLost
+		return wire.CodeResponseLost
 	case errors.Is(err, egress.ErrDenied):
-		return outbox.CodeEgressDenied
+		return wire.CodeEgressDenied
 	case errors.As(err, &dns):
-		return outbox.CodeNameNotResolved
+		return wire.CodeNameNotResolved
 	case errors.As(err, &dial) && dial.Op == "dial":
-		return outbox.CodeConnectionFailed
+		return wire.CodeConnectionFailed
 	}
-	return outbox.CodeTLSFailed
+	return wire.CodeTLSFailed
 }
 
 func nameCancellation(ctx context.Context) string {
 	if errors.Is(ctx.Err(), context.DeadlineExceeded) || errors.Is(context.Cause(ctx), context.DeadlineExceeded) {
-		return outbox.CodeTimeout
+		return wire.CodeTimeout
 	}
-	return outbox.CodeCanceled
+	return wire.CodeCanceled
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/tidwall/gjson"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
 )
 
@@ -182,13 +183,13 @@ func newMessage(taskID string) *a2a.SendMessageRequest {
 	}}
 }
 
-func send(t testing.TB, c *Client) outbox.Exchange {
+func send(t testing.TB, c *Client) wire.Exchange {
 	t.Helper()
 	return c.SendMessage(t.Context(), tokenUntil(t, time.Now().Add(patience)), newMessage(""))
 }
 
 // expect checks an outcome, and that its detail is fit to be shown.
-func expect(t testing.TB, ex outbox.Exchange, outcome outbox.Outcome, code string) {
+func expect(t testing.TB, ex wire.Exchange, outcome wire.Outcome, code string) {
 	t.Helper()
 	if ex.Outcome != outcome || ex.Code != code {
 		t.Errorf("got %s %q (%s), want %s %q", ex.Outcome, ex.Code, ex.Detail, outcome, code)
@@ -197,7 +198,7 @@ func expect(t testing.TB, ex outbox.Exchange, outcome outbox.Outcome, code strin
 		"\n\x1b") || len(ex.Detail) > maxDetail {
 		t.Errorf("detail %q isn't fit to be shown", ex.Detail)
 	}
-	if outcome != outbox.Accepted && ex.Detail == "" {
+	if outcome != wire.Accepted && ex.Detail == "" {
 		t.Error("there is no detail")
 	}
 }

@@ -15,8 +15,6 @@ import (
 	"strings"
 	"sync/atomic"
 
-	"github.com/delegation-dev/delegation-operator/internal/egress"
-
 	"github.com/a2aproject/a2a-go/v2/a2apb/v1"
 	"github.com/tidwall/gjson"
 	"google.golang.org/grpc"
@@ -36,7 +34,8 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/types/known/structpb"
 
-	"github.com/delegation-dev/delegation-operator/internal/outbox"
+	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
+	"github.com/delegation-dev/delegation-operator/internal/egress"
 )
 
 // exchangeGRPC makes a gRPC call on a connection of its own. A kept one would also keep its last error for later calls.
@@ -57,7 +56,7 @@ func (c *Client) exchangeGRPC(ctx context.Context, req *request, header http.Hea
 		return &readerConn{Conn: conn, reader: reader(conn)}, nil
 	})
 	if err != nil {
-		return response{err: err, code: outbox.CodeRequestNotEncodable}
+		return response{err: err, code: wire.CodeRequestNotEncodable}
 	}
 	defer func() { _ = conn.Close() }()
 
@@ -74,7 +73,7 @@ func (c *Client) exchangeGRPC(ctx context.Context, req *request, header http.Hea
 	if err == nil {
 		resp.body, err = marshalJSON(req.response)
 		if err != nil {
-			resp.incomplete = outbox.CodeInvalidResponse
+			resp.incomplete = wire.CodeInvalidResponse
 		}
 		return resp
 	}
@@ -105,13 +104,13 @@ func (c *Client) explainGRPCFailure(ctx context.Context, resp response, dialErro
 		resp.err = *dialError
 		resp.code = nameFailure(ctx, *dialError, false)
 	case status.Code(err) == codes.DeadlineExceeded: // the agent may see its end first
-		resp.code = outbox.CodeTimeout
+		resp.code = wire.CodeTimeout
 	case resp.sent || ctx.Err() != nil:
 		resp.code = nameFailure(ctx, err, true)
 	case c.url.Scheme == "https" && !strings.Contains(err.Error(), "ALPN"):
-		resp.code = outbox.CodeTLSFailed
+		resp.code = wire.CodeTLSFailed
 	default:
-		resp.code = outbox.CodeHTTP2Unavailable
+		resp.code = wire.CodeHTTP2Unavailable
 	}
 	return resp
 }
@@ -147,7 +146,7 @@ func (r *response) readStatus(s *status.Status, req *request) {
 	// grpc-go's words, here or at the agent. With these two codes they only say more about a status that proves nothing.
 	isOwnCode := s.Code() == codes.ResourceExhausted || s.Code() == codes.Internal
 	if isOwnCode && strings.Contains(s.Message(), "larger than max") {
-		r.status, r.incomplete = http.StatusOK, outbox.CodeResponseTooLarge
+		r.status, r.incomplete = http.StatusOK, wire.CodeResponseTooLarge
 		return
 	}
 	// A status without details has a meaning in response to a call about tasks (A2A 1.0, section 5.4).

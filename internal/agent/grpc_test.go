@@ -28,7 +28,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/outbox"
+	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
 	"github.com/delegation-dev/delegation-operator/test/testenv/pki"
 )
 
@@ -83,30 +83,30 @@ func TestGRPCStatuses(t *testing.T) {
 	for _, c := range []struct {
 		grpcCode codes.Code
 		detail   protoadapt.MessageV1
-		outcome  outbox.Outcome
+		outcome  wire.Outcome
 		code     string
 	}{
-		{codes.InvalidArgument, nil, outbox.Refused, "BadRequest"},
-		{codes.FailedPrecondition, nil, outbox.Refused, "BadRequest"},
-		{codes.Unauthenticated, nil, outbox.Unauthorized, "Unauthorized"},
-		{codes.PermissionDenied, nil, outbox.Unauthorized, "Forbidden"},
-		{codes.Unimplemented, nil, outbox.NotSent, "EndpointNotFound"},
-		{codes.ResourceExhausted, retry, outbox.NotSent, "TooManyRequests"},
-		{codes.ResourceExhausted, nil, outbox.Ambiguous, "InternalServerError"},
-		{codes.Unavailable, retry, outbox.Ambiguous, "ServiceUnavailable"},
-		{codes.DeadlineExceeded, nil, outbox.Ambiguous, "GatewayTimeout"},
-		{codes.Internal, nil, outbox.Ambiguous, "InternalServerError"},
-		{codes.Aborted, nil, outbox.Ambiguous, "InternalServerError"},
-		{codes.AlreadyExists, nil, outbox.Ambiguous, "InternalServerError"},
-		{codes.NotFound, nil, outbox.Ambiguous, "InternalServerError"},
-		{codes.Code(77), nil, outbox.Ambiguous, "InternalServerError"},
-		{codes.NotFound, info("TASK_NOT_FOUND"), outbox.Refused, "TaskNotFound"},
-		{codes.Unimplemented, info("METHOD_NOT_FOUND"), outbox.WrongEndpoint, "MethodNotFound"},
-		{codes.FailedPrecondition, info("VERSION_NOT_SUPPORTED"), outbox.WrongEndpoint, "VersionNotSupported"},
-		{codes.InvalidArgument, info("OF_LATER"), outbox.Refused, "RequestRefused"},
-		{codes.Unavailable, info("INTERNAL_ERROR"), outbox.Ambiguous, "InternalError"},
-		{codes.Unauthenticated, info("INVALID_PARAMS"), outbox.Unauthorized, "Unauthorized"},
-		{codes.Aborted, &errdetails.ErrorInfo{Reason: "MESSAGE_IN_PROGRESS", Domain: "a2a.delegation.dev"}, outbox.InProgress,
+		{codes.InvalidArgument, nil, wire.Refused, "BadRequest"},
+		{codes.FailedPrecondition, nil, wire.Refused, "BadRequest"},
+		{codes.Unauthenticated, nil, wire.Unauthorized, "Unauthorized"},
+		{codes.PermissionDenied, nil, wire.Unauthorized, "Forbidden"},
+		{codes.Unimplemented, nil, wire.NotSent, "EndpointNotFound"},
+		{codes.ResourceExhausted, retry, wire.NotSent, "TooManyRequests"},
+		{codes.ResourceExhausted, nil, wire.Ambiguous, "InternalServerError"},
+		{codes.Unavailable, retry, wire.Ambiguous, "ServiceUnavailable"},
+		{codes.DeadlineExceeded, nil, wire.Ambiguous, "GatewayTimeout"},
+		{codes.Internal, nil, wire.Ambiguous, "InternalServerError"},
+		{codes.Aborted, nil, wire.Ambiguous, "InternalServerError"},
+		{codes.AlreadyExists, nil, wire.Ambiguous, "InternalServerError"},
+		{codes.NotFound, nil, wire.Ambiguous, "InternalServerError"},
+		{codes.Code(77), nil, wire.Ambiguous, "InternalServerError"},
+		{codes.NotFound, info("TASK_NOT_FOUND"), wire.Refused, "TaskNotFound"},
+		{codes.Unimplemented, info("METHOD_NOT_FOUND"), wire.WrongEndpoint, "MethodNotFound"},
+		{codes.FailedPrecondition, info("VERSION_NOT_SUPPORTED"), wire.WrongEndpoint, "VersionNotSupported"},
+		{codes.InvalidArgument, info("OF_LATER"), wire.Refused, "RequestRefused"},
+		{codes.Unavailable, info("INTERNAL_ERROR"), wire.Ambiguous, "InternalError"},
+		{codes.Unauthenticated, info("INVALID_PARAMS"), wire.Unauthorized, "Unauthorized"},
+		{codes.Aborted, &errdetails.ErrorInfo{Reason: "MESSAGE_IN_PROGRESS", Domain: "a2a.delegation.dev"}, wire.InProgress,
 			"InProgress"},
 	} {
 		name := c.grpcCode.String()
@@ -132,20 +132,20 @@ func TestGRPCStatuses(t *testing.T) {
 // The text of an error decides nothing. An agent may use the words that grpc-go has for a response that is too large.
 func TestGRPCStatuses_textDecidesNothing(t *testing.T) {
 	a := &grpcAgent{err: status.Error(codes.InvalidArgument, "the attachment is larger than max: 5 MiB")}
-	expect(t, send(t, connect(t, a.serve(t))), outbox.Refused, "BadRequest")
+	expect(t, send(t, connect(t, a.serve(t))), wire.Refused, "BadRequest")
 }
 
 // A plain status has a meaning of its own in response to a call about tasks.
 func TestGRPCStatuses_ofReads(t *testing.T) {
 	for _, c := range []struct {
 		grpcCode          codes.Code
-		get, list         outbox.Outcome
+		get, list         wire.Outcome
 		getCode, listCode string
 	}{
-		{codes.NotFound, outbox.Absent, outbox.Ambiguous, "TaskNotFound", "InternalServerError"},
-		{codes.Unimplemented, outbox.NotSent, outbox.Refused, "EndpointNotFound", "LookupUnsupported"},
-		{codes.Unauthenticated, outbox.Unauthorized, outbox.Unauthorized, "Unauthorized", "Unauthorized"},
-		{codes.ResourceExhausted, outbox.NotSent, outbox.NotSent, "TooManyRequests", "TooManyRequests"},
+		{codes.NotFound, wire.Absent, wire.Ambiguous, "TaskNotFound", "InternalServerError"},
+		{codes.Unimplemented, wire.NotSent, wire.Refused, "EndpointNotFound", "LookupUnsupported"},
+		{codes.Unauthenticated, wire.Unauthorized, wire.Unauthorized, "Unauthorized", "Unauthorized"},
+		{codes.ResourceExhausted, wire.NotSent, wire.NotSent, "TooManyRequests", "TooManyRequests"},
 	} {
 		t.Run(c.grpcCode.String(), func(t *testing.T) {
 			client := connect(t, (&grpcAgent{err: status.Error(c.grpcCode, "no")}).serve(t))
@@ -169,9 +169,9 @@ func TestGRPCTasks(t *testing.T) {
 		{Content: &a2apb.Part_Text{Text: "done"}},
 	}}}
 	client := connect(t, (&grpcAgent{task: task}).serve(t))
-	expect(t, send(t, client), outbox.Accepted, "")
+	expect(t, send(t, client), wire.Accepted, "")
 	ex := client.GetTask(t.Context(), "t-1")
-	expect(t, ex, outbox.Accepted, "")
+	expect(t, ex, wire.Accepted, "")
 	parts := ex.Task.Artifacts[0].Parts
 	if want := `{"max":"+Inf","mean":1.5,"none":null,"sigma":"NaN"}`; string(parts[0].Content) != want ||
 		string(parts[1].Content) != "\x00\xff" ||
@@ -179,7 +179,7 @@ func TestGRPCTasks(t *testing.T) {
 		ex.Task.State != v1alpha1.TaskStateWorking {
 		t.Errorf("got %+v, first part %s", ex.Task, parts[0].Content)
 	}
-	expect(t, send(t, connect(t, (&grpcAgent{task: &a2apb.Task{Id: "t-1"}}).serve(t))), outbox.Ambiguous, "EmptyTask")
+	expect(t, send(t, connect(t, (&grpcAgent{task: &a2apb.Task{Id: "t-1"}}).serve(t))), wire.Ambiguous, "EmptyTask")
 }
 
 // A message of 2 MiB that would take a gigabyte is not decoded. A response that the agent can't send is no rate limit.
@@ -190,9 +190,9 @@ func TestGRPCResponses_tooLarge(t *testing.T) {
 	}
 	a := &grpcAgent{task: many}
 	client := connect(t, a.serve(t))
-	expect(t, send(t, client), outbox.Ambiguous, "ResponseTooLarge")
-	expect(t, client.GetTask(t.Context(), "t-1"), outbox.Ambiguous, "ResponseTooLarge")
-	expect(t, send(t, connect(t, (&grpcAgent{task: grpcTask()}).serve(t, grpc.MaxSendMsgSize(8)))), outbox.Ambiguous,
+	expect(t, send(t, client), wire.Ambiguous, "ResponseTooLarge")
+	expect(t, client.GetTask(t.Context(), "t-1"), wire.Ambiguous, "ResponseTooLarge")
+	expect(t, send(t, connect(t, (&grpcAgent{task: grpcTask()}).serve(t, grpc.MaxSendMsgSize(8)))), wire.Ambiguous,
 		"ResponseTooLarge")
 }
 
@@ -216,22 +216,22 @@ func TestGRPCConnections(t *testing.T) {
 		name    string
 		agent   *testAgent
 		adapt   func(*Config)
-		outcome outbox.Outcome
+		outcome wire.Outcome
 		code    string
 	}{
-		{"over TLS", secure(&tls.Config{}), trust, outbox.Accepted, ""},
-		{"a certificate that isn't trusted", secure(&tls.Config{}), withGRPC, outbox.NotSent, "TLSFailed"},
-		{"no client certificate", secure(&tls.Config{ClientAuth: tls.RequireAnyClientCert}), trust, outbox.NotSent, "TLSFailed"},
-		{"the port is closed", unused(t), withGRPC, outbox.NotSent, "ConnectionFailed"},
-		{"an HTTP/1 server", serveBody(t, 200, ""), withGRPC, outbox.NotSent, "HTTP2Unavailable"},
-		{"a load balancer without a server", closing, withGRPC, outbox.NotSent, "HTTP2Unavailable"},
+		{"over TLS", secure(&tls.Config{}), trust, wire.Accepted, ""},
+		{"a certificate that isn't trusted", secure(&tls.Config{}), withGRPC, wire.NotSent, "TLSFailed"},
+		{"no client certificate", secure(&tls.Config{ClientAuth: tls.RequireAnyClientCert}), trust, wire.NotSent, "TLSFailed"},
+		{"the port is closed", unused(t), withGRPC, wire.NotSent, "ConnectionFailed"},
+		{"an HTTP/1 server", serveBody(t, 200, ""), withGRPC, wire.NotSent, "HTTP2Unavailable"},
+		{"a load balancer without a server", closing, withGRPC, wire.NotSent, "HTTP2Unavailable"},
 	} {
 		t.Run(c.name, func(t *testing.T) { expect(t, send(t, connect(t, c.agent, c.adapt)), c.outcome, c.code) })
 	}
 	t.Run("the connection ends after the message", func(t *testing.T) {
 		var server *grpc.Server
 		lost := serveGRPC(t, func(s *grpc.Server) { server = s }, func() { go server.Stop(); <-release })
-		expect(t, send(t, connect(t, lost)), outbox.Ambiguous, "ResponseLost")
+		expect(t, send(t, connect(t, lost)), wire.Ambiguous, "ResponseLost")
 	})
 	t.Run("the deadline ends after the response's headers", func(t *testing.T) {
 		slow := (&grpcAgent{task: grpcTask()}).serve(t, grpc.UnaryInterceptor(func(
@@ -242,12 +242,12 @@ func TestGRPCConnections(t *testing.T) {
 			return nil, ctx.Err()
 		}))
 		ex := connect(t, slow).SendMessage(t.Context(), tokenUntil(t, time.Now().Add(200*time.Millisecond)), newMessage(""))
-		expect(t, ex, outbox.Ambiguous, "Timeout")
+		expect(t, ex, wire.Ambiguous, "Timeout")
 	})
 	t.Run("the deadline ends after the message", func(t *testing.T) {
 		silent := serveGRPC(t, func(*grpc.Server) {}, func() { <-release })
 		ex := connect(t, silent).SendMessage(t.Context(), tokenUntil(t, time.Now().Add(200*time.Millisecond)), newMessage(""))
-		expect(t, ex, outbox.Ambiguous, "Timeout")
+		expect(t, ex, wire.Ambiguous, "Timeout")
 	})
 }
 
@@ -274,12 +274,12 @@ func serveGRPC(t *testing.T, use func(*grpc.Server), handle func()) *testAgent {
 func TestGRPCBehindProxy(t *testing.T) {
 	for _, c := range []struct {
 		status  int
-		outcome outbox.Outcome
+		outcome wire.Outcome
 		code    string
 	}{
-		{401, outbox.Unauthorized, "Unauthorized"}, {403, outbox.Unauthorized, "Forbidden"}, {404, outbox.NotSent,
+		{401, wire.Unauthorized, "Unauthorized"}, {403, wire.Unauthorized, "Forbidden"}, {404, wire.NotSent,
 			"EndpointNotFound"},
-		{500, outbox.Ambiguous, "InternalServerError"},
+		{500, wire.Ambiguous, "InternalServerError"},
 	} {
 		a := serveHTTP2(t, func(w http.ResponseWriter, r *http.Request) {
 			_, _ = io.Copy(io.Discard, r.Body)

@@ -12,11 +12,10 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/delegation-dev/delegation-operator/internal/egress"
-
 	"github.com/a2aproject/a2a-go/v2/a2a"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/egress"
 )
 
 const (

@@ -16,78 +16,78 @@ import (
 	"github.com/a2aproject/a2a-go/v2/a2a"
 	"github.com/tidwall/gjson"
 
-	"github.com/delegation-dev/delegation-operator/internal/outbox"
+	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
 )
 
 // judge decides what a response proves, in the order of precedence. Accepted comes with a result that is still to be
 // decoded. The text of an error decides nothing. Whatever proves nothing is Ambiguous.
-func judge(req *request, resp response, now time.Time) (gjson.Result, outbox.Exchange) {
+func judge(req *request, resp response, now time.Time) (gjson.Result, wire.Exchange) {
 	body := readBody(req, resp)
 	if resp.tooLarge && !body.result.Exists() {
-		body.code = outbox.CodeResponseTooLarge
+		body.code = wire.CodeResponseTooLarge
 	}
 	protocol, status := body.err, resp.status
-	outcome := func(o outbox.Outcome, code outbox.Code) (gjson.Result, outbox.Exchange) {
-		if o == outbox.Ambiguous && !resp.sent {
-			o = outbox.NotSent
+	outcome := func(o wire.Outcome, code wire.Code) (gjson.Result, wire.Exchange) {
+		if o == wire.Ambiguous && !resp.sent {
+			o = wire.NotSent
 		}
-		if o == outbox.WrongEndpoint && !req.isMessage() { // only a message waits for a correction
-			o = outbox.Ambiguous
+		if o == wire.WrongEndpoint && !req.isMessage() { // only a message waits for a correction
+			o = wire.Ambiguous
 			if protocol != nil {
-				o = outbox.Refused
+				o = wire.Refused
 			}
 		}
-		return body.result, outbox.Exchange{
+		return body.result, wire.Exchange{
 			Outcome: o, Code: code, Detail: describe(req, resp, body, o),
 			RetryAfter: max(readRetryAfter(resp.header, now), body.retryDelay),
 		}
 	}
 	switch {
 	case resp.err != nil:
-		return outcome(outbox.Ambiguous, resp.code)
+		return outcome(wire.Ambiguous, resp.code)
 	case body.result.Exists() && (status < 200 || status >= 300): // contradicts itself
-		return outcome(outbox.Ambiguous, outbox.CodeUnexpectedStatus)
+		return outcome(wire.Ambiguous, wire.CodeUnexpectedStatus)
 
 	// Proxies in front of the agent give these, and then the agent was not asked. If it is the agent, its error says why.
 	case status == http.StatusUnauthorized, status == http.StatusForbidden:
-		if protocol != nil && protocol.outcome == outbox.Unauthorized {
-			return outcome(outbox.Unauthorized, protocol.code)
+		if protocol != nil && protocol.outcome == wire.Unauthorized {
+			return outcome(wire.Unauthorized, protocol.code)
 		}
-		return outcome(outbox.Unauthorized, nameStatus(status))
+		return outcome(wire.Unauthorized, nameStatus(status))
 	case status == http.StatusTooManyRequests:
-		return outcome(outbox.NotSent, outbox.CodeTooManyRequests)
+		return outcome(wire.NotSent, wire.CodeTooManyRequests)
 
 	// An error of the protocol that proves something counts more than the status.
-	case protocol != nil && protocol.outcome != outbox.Ambiguous:
+	case protocol != nil && protocol.outcome != wire.Ambiguous:
 		return outcome(protocol.outcome, protocol.code)
 	case status == http.StatusConflict, status == http.StatusTooEarly:
-		return outcome(outbox.InProgress, outbox.CodeInProgress)
+		return outcome(wire.InProgress, wire.CodeInProgress)
 	case protocol != nil:
-		return outcome(outbox.Ambiguous, protocol.code)
+		return outcome(wire.Ambiguous, protocol.code)
 
 	case body.result.Exists():
-		return body.result, outbox.Exchange{Outcome: outbox.Accepted}
+		return body.result, wire.Exchange{Outcome: wire.Accepted}
 	case status == http.StatusOK:
-		return outcome(outbox.Ambiguous, body.code)
+		return outcome(wire.Ambiguous, body.code)
 	case status < 300:
-		return outcome(outbox.Ambiguous, outbox.CodeUnexpectedStatus)
+		return outcome(wire.Ambiguous, wire.CodeUnexpectedStatus)
 
 	// These two ask for the same request elsewhere (RFC 9110, section 15.4). Other redirects may follow finished work.
 	case status == http.StatusTemporaryRedirect, status == http.StatusPermanentRedirect:
-		return outcome(outbox.WrongEndpoint, outbox.CodeRedirected)
+		return outcome(wire.WrongEndpoint, wire.CodeRedirected)
 	case status < 400:
-		return outcome(outbox.Ambiguous, outbox.CodeRedirected)
+		return outcome(wire.Ambiguous, wire.CodeRedirected)
 	case status == http.StatusNotFound, status == http.StatusMethodNotAllowed:
-		return outcome(outbox.NotSent, outbox.CodeEndpointNotFound)
+		return outcome(wire.NotSent, wire.CodeEndpointNotFound)
 	case saysRefused(status):
-		return outcome(outbox.Refused, nameStatus(status))
+		return outcome(wire.Refused, nameStatus(status))
 	}
-	return outcome(outbox.Ambiguous, nameStatus(status))
+	return outcome(wire.Ambiguous, nameStatus(status))
 }
 
 // JudgeForwarded decides what a response, or one event of a stream, proves about a message that a proxy forwarded.
 // rpcID is the request's JSON-RPC id, if any. Accepted comes with a Task that has only its id, or the message's JSON.
-func JudgeForwarded(rpcID gjson.Result, status int, body string) (ex outbox.Exchange, message string) {
+func JudgeForwarded(rpcID gjson.Result, status int, body string) (ex wire.Exchange, message string) {
 	if id := gjson.Get(body, "id"); id.Type == gjson.Number && rpcID.Type == gjson.Number && id.Num == rpcID.Num {
 		rpcID = id // agents round large numbers
 	}
@@ -96,10 +96,10 @@ func JudgeForwarded(rpcID gjson.Result, status int, body string) (ex outbox.Exch
 	result, ex := judge(req, response{sent: true, status: status, body: body}, now)
 	// Other clients than the operator also get 402, 406 or 431, and can correct their request. 499 is nginx's.
 	isClientError := status >= 400 && status < 499 && status != http.StatusRequestTimeout
-	if ex.Outcome == outbox.Ambiguous && ex.Code == nameStatus(status) && isClientError {
-		ex.Outcome = outbox.Refused
+	if ex.Outcome == wire.Ambiguous && ex.Code == nameStatus(status) && isClientError {
+		ex.Outcome = wire.Refused
 	}
-	if ex.Outcome != outbox.Accepted {
+	if ex.Outcome != wire.Accepted {
 		return ex, ""
 	}
 	o := readObject(result)
@@ -107,7 +107,7 @@ func JudgeForwarded(rpcID gjson.Result, status int, body string) (ex outbox.Exch
 		o.object("artifactUpdate").text("taskId"), findObject(result, isTask).text("id"))
 	switch {
 	case id != "":
-		ex.Task = &outbox.Task{ID: strings.Clone(id)}
+		ex.Task = &wire.Task{ID: strings.Clone(id)}
 		return ex, ""
 	case len(o.object("message")) > 0: // even a malformed message proves that the agent ran, and no lookup finds it
 		return ex, o.get("message").Raw
@@ -122,52 +122,52 @@ func saysRefused(status int) bool {
 }
 
 // judgeEncoding judges a call that can't be encoded. ListTasks in A2A 0.3 is refused, as by an agent without it.
-func judgeEncoding(err error) outbox.Exchange {
+func judgeEncoding(err error) wire.Exchange {
 	if errors.Is(err, errNoLegacyMethod) {
-		return outbox.Exchange{Outcome: outbox.Refused, Code: outbox.CodeMethodNotFound, Detail: err.Error()}
+		return wire.Exchange{Outcome: wire.Refused, Code: wire.CodeMethodNotFound, Detail: err.Error()}
 	}
-	return notSent(outbox.CodeRequestNotEncodable, err)
+	return notSent(wire.CodeRequestNotEncodable, err)
 }
 
 // notSent is the outcome of a call that failed before there was a connection.
-func notSent(code outbox.Code, err error) outbox.Exchange {
-	return outbox.Exchange{Outcome: outbox.NotSent, Code: code, Detail: redactError(err, nil)}
+func notSent(code wire.Code, err error) wire.Exchange {
+	return wire.Exchange{Outcome: wire.NotSent, Code: code, Detail: redactError(err, nil)}
 }
 
 // protocolError is an error of A2A or JSON-RPC and what it proves. The code is its name in CamelCase.
 type protocolError struct {
 	rpcCode int64
 	name    string
-	outcome outbox.Outcome
-	code    outbox.Code
+	outcome wire.Outcome
+	code    wire.Code
 }
 
 // protocolErrors are the errors of JSON-RPC 2.0 (section 5.1) and A2A 1.0 (section 5.4). JSON-RPC identifies them by
 // code, the other bindings by the reason of an ErrorInfo.
 var protocolErrors = []protocolError{
-	{-32700, "PARSE_ERROR", outbox.Refused, "ParseError"},
-	{-32600, "INVALID_REQUEST", outbox.Refused, "InvalidRequest"},
-	{-32601, "METHOD_NOT_FOUND", outbox.WrongEndpoint, outbox.CodeMethodNotFound},
-	{-32602, "INVALID_PARAMS", outbox.Refused, codeInvalidParams},
-	{-32603, "INTERNAL_ERROR", outbox.Ambiguous, "InternalError"},
-	{0, "SERVER_ERROR", outbox.Ambiguous, outbox.CodeServerError},
-	{-32001, "TASK_NOT_FOUND", outbox.Refused, outbox.CodeTaskNotFound},
-	{-32002, "TASK_NOT_CANCELABLE", outbox.Refused, outbox.CodeTaskNotCancelable},
-	{-32003, "PUSH_NOTIFICATION_NOT_SUPPORTED", outbox.Refused, outbox.CodePushNotSupported},
-	{-32004, "UNSUPPORTED_OPERATION", outbox.Refused, codeUnsupportedOperation},
-	{-32005, "CONTENT_TYPE_NOT_SUPPORTED", outbox.Refused, "ContentTypeNotSupported"},
+	{-32700, "PARSE_ERROR", wire.Refused, "ParseError"},
+	{-32600, "INVALID_REQUEST", wire.Refused, "InvalidRequest"},
+	{-32601, "METHOD_NOT_FOUND", wire.WrongEndpoint, wire.CodeMethodNotFound},
+	{-32602, "INVALID_PARAMS", wire.Refused, codeInvalidParams},
+	{-32603, "INTERNAL_ERROR", wire.Ambiguous, "InternalError"},
+	{0, "SERVER_ERROR", wire.Ambiguous, wire.CodeServerError},
+	{-32001, "TASK_NOT_FOUND", wire.Refused, wire.CodeTaskNotFound},
+	{-32002, "TASK_NOT_CANCELABLE", wire.Refused, wire.CodeTaskNotCancelable},
+	{-32003, "PUSH_NOTIFICATION_NOT_SUPPORTED", wire.Refused, wire.CodePushNotSupported},
+	{-32004, "UNSUPPORTED_OPERATION", wire.Refused, codeUnsupportedOperation},
+	{-32005, "CONTENT_TYPE_NOT_SUPPORTED", wire.Refused, "ContentTypeNotSupported"},
 	// A gateway may say this of the response to a message that the agent took.
-	{-32006, "INVALID_AGENT_RESPONSE", outbox.Ambiguous, "InvalidAgentResponse"},
-	{-32007, "EXTENDED_AGENT_CARD_NOT_CONFIGURED", outbox.Refused, "ExtendedAgentCardNotConfigured"},
-	{-32008, "EXTENSION_SUPPORT_REQUIRED", outbox.Refused, "ExtensionSupportRequired"},
-	{-32009, "VERSION_NOT_SUPPORTED", outbox.WrongEndpoint, "VersionNotSupported"},
+	{-32006, "INVALID_AGENT_RESPONSE", wire.Ambiguous, "InvalidAgentResponse"},
+	{-32007, "EXTENDED_AGENT_CARD_NOT_CONFIGURED", wire.Refused, "ExtendedAgentCardNotConfigured"},
+	{-32008, "EXTENSION_SUPPORT_REQUIRED", wire.Refused, "ExtensionSupportRequired"},
+	{-32009, "VERSION_NOT_SUPPORTED", wire.WrongEndpoint, "VersionNotSupported"},
 	// The specification leaves these codes open. They are the Go SDK's.
-	{-31401, "UNAUTHENTICATED", outbox.Unauthorized, codeUnauthenticated},
-	{-31403, "UNAUTHORIZED", outbox.Unauthorized, codePermissionDenied},
+	{-31401, "UNAUTHENTICATED", wire.Unauthorized, codeUnauthenticated},
+	{-31403, "UNAUTHORIZED", wire.Unauthorized, codePermissionDenied},
 	// A deduplicating agent says these of a messageId that it has.
-	{0, "MESSAGE_IN_PROGRESS", outbox.InProgress, outbox.CodeInProgress},
-	{0, "MESSAGE_ID_MISMATCH", outbox.Refused, outbox.CodeDigestMismatch},
-	{0, "MESSAGE_OUTCOME_UNKNOWN", outbox.Unresolved, outbox.CodeCopyUnresolved},
+	{0, "MESSAGE_IN_PROGRESS", wire.InProgress, wire.CodeInProgress},
+	{0, "MESSAGE_ID_MISMATCH", wire.Refused, wire.CodeDigestMismatch},
+	{0, "MESSAGE_OUTCOME_UNKNOWN", wire.Unresolved, wire.CodeCopyUnresolved},
 }
 
 const (
@@ -182,7 +182,7 @@ type body struct {
 	result gjson.Result
 	err    *protocolError
 	// code says what is wrong with a body that has neither.
-	code outbox.Code
+	code wire.Code
 	// text is what the agent says in an error, and rpcCode its JSON-RPC code.
 	text       string
 	rpcCode    int64
@@ -196,31 +196,31 @@ func readBody(req *request, resp response) body {
 	case resp.incomplete != "" && (err != nil || !resp.isEventStream()): // a stream's events are complete before it ends
 		return body{code: resp.incomplete}
 	case err != nil && !strings.Contains(resp.header.Get("Content-Type"), "json") && resp.header.Get("Content-Type") != "":
-		return body{code: outbox.CodeUnexpectedContentType}
+		return body{code: wire.CodeUnexpectedContentType}
 	case err != nil:
-		return body{code: outbox.CodeInvalidResponse}
+		return body{code: wire.CodeInvalidResponse}
 	}
 	envelope := readObject(value)
 	isResponse := envelope.has("jsonrpc") || envelope.has("result") || envelope.has("error")
 	id := envelope.get("id")
 	if req.id != "" && isResponse && id.Type != gjson.Null && id.String() != req.id {
-		return body{code: outbox.CodeForeignResponse}
+		return body{code: wire.CodeForeignResponse}
 	}
 	failed := envelope.get("error")
 	switch hasError := len(readObject(failed)) > 0 || failed.Type == gjson.String; {
 	case hasError && envelope.has("result"):
-		return body{code: outbox.CodeInvalidResponse}
+		return body{code: wire.CodeInvalidResponse}
 	case hasError:
 		return readError(req, resp.status, failed)
 	case envelope.has("result"):
 		return body{result: envelope.get("result")}
 	case envelope.has("jsonrpc"):
-		return body{code: outbox.CodeInvalidResponse}
+		return body{code: wire.CodeInvalidResponse}
 	case resp.status >= 200 && resp.status < 300 && (value.IsObject() && (len(envelope) > 0 || req.id == "")),
 		findObject(value, isTask) != nil:
 		return body{result: value}
 	case resp.status == http.StatusOK:
-		return body{code: outbox.CodeInvalidResponse}
+		return body{code: wire.CodeInvalidResponse}
 	}
 	return readError(req, resp.status, value)
 }
@@ -269,7 +269,7 @@ func selectEvent(stream string) (gjson.Result, error) {
 // readError reads an error of JSON-RPC or AIP-193. If it isn't a protocol error, err is nil and the status decides.
 func readError(req *request, status int, value gjson.Result) body {
 	o := readObject(value)
-	out := body{code: outbox.CodeInvalidResponse, text: o.text("message"), rpcCode: o.get("code").Int()}
+	out := body{code: wire.CodeInvalidResponse, text: o.text("message"), rpcCode: o.get("code").Int()}
 	if value.Type == gjson.String {
 		out.text = value.String()
 	}
@@ -292,9 +292,9 @@ func readError(req *request, status int, value gjson.Result) body {
 	out.err = details.find("")
 	switch {
 	case out.rpcCode >= -32700 && out.rpcCode <= -32600, out.err == nil && details.isA2A && saysRefused(status):
-		out.err = &protocolError{outcome: outbox.Refused, code: outbox.CodeRequestRefused}
+		out.err = &protocolError{outcome: wire.Refused, code: wire.CodeRequestRefused}
 	case out.err == nil && (isRPC || details.isA2A):
-		out.err = &protocolError{outcome: outbox.Ambiguous, code: outbox.CodeServerError}
+		out.err = &protocolError{outcome: wire.Ambiguous, code: wire.CodeServerError}
 	}
 	return out
 }
@@ -338,7 +338,7 @@ func (d *errorDetails) find(prefix string) *protocolError {
 }
 
 // describe says what happened, and what to set if the endpoint is wrong.
-func describe(req *request, resp response, b body, outcome outbox.Outcome) string {
+func describe(req *request, resp response, b body, outcome wire.Outcome) string {
 	if resp.err != nil {
 		return redactError(resp.err, resp.credentials)
 	}
@@ -352,7 +352,7 @@ func describe(req *request, resp response, b body, outcome outbox.Outcome) strin
 	switch said := req.redact(b.text, resp.credentials); {
 	case said != "":
 		text += ": " + said
-	case resp.status == http.StatusOK && b.code == outbox.CodeUnexpectedContentType:
+	case resp.status == http.StatusOK && b.code == wire.CodeUnexpectedContentType:
 		text += ", content type " + req.redact(resp.header.Get("Content-Type"), resp.credentials)
 	case isRedirect:
 		text += ": redirects are not followed"
@@ -360,11 +360,11 @@ func describe(req *request, resp response, b body, outcome outbox.Outcome) strin
 	switch {
 	case isRedirect:
 		text += "; set spec.interfaces[].url to " + req.findNewURL(resp.header.Get("Location"))
-	case outcome == outbox.WrongEndpoint && req.isLegacy:
+	case outcome == wire.WrongEndpoint && req.isLegacy:
 		text += `; set spec.interfaces[].protocolVersion to "1.0"`
-	case outcome == outbox.WrongEndpoint && req.id != "":
+	case outcome == wire.WrongEndpoint && req.id != "":
 		text += `; set spec.interfaces[].protocolVersion to "0.3"`
-	case outcome == outbox.WrongEndpoint:
+	case outcome == wire.WrongEndpoint:
 		text += "; set spec.interfaces[] to a binding and a version that the agent supports"
 	}
 	return CleanLine(text)

@@ -13,41 +13,41 @@ import (
 
 	"github.com/a2aproject/a2a-go/v2/a2a"
 
-	"github.com/delegation-dev/delegation-operator/internal/outbox"
+	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
 )
 
 // JSON-RPC identifies an error by its code (A2A 1.0, section 5.4). Agents repeat the message in the text.
 func TestJSONRPCErrors(t *testing.T) {
 	for _, c := range []struct {
 		rpcCode int
-		outcome outbox.Outcome
+		outcome wire.Outcome
 		code    string
 	}{
-		{-32700, outbox.Refused, "ParseError"},
-		{-32600, outbox.Refused, "InvalidRequest"},
-		{-32601, outbox.WrongEndpoint, "MethodNotFound"},
-		{-32602, outbox.Refused, "InvalidParams"},
-		{-32603, outbox.Ambiguous, "InternalError"},
-		{-32650, outbox.Refused, "RequestRefused"},
-		{-32000, outbox.Ambiguous, "ServerError"},
-		{-32001, outbox.Refused, "TaskNotFound"},
-		{-32002, outbox.Refused, "TaskNotCancelable"},
-		{-32003, outbox.Refused, "PushNotificationNotSupported"},
-		{-32004, outbox.Refused, "UnsupportedOperation"},
-		{-32005, outbox.Refused, "ContentTypeNotSupported"},
-		{-32006, outbox.Ambiguous, "InvalidAgentResponse"},
-		{-32007, outbox.Refused, "ExtendedAgentCardNotConfigured"},
-		{-32008, outbox.Refused, "ExtensionSupportRequired"},
-		{-32009, outbox.WrongEndpoint, "VersionNotSupported"},
-		{-32050, outbox.Ambiguous, "ServerError"},
-		{-31401, outbox.Unauthorized, "Unauthenticated"},
-		{-31403, outbox.Unauthorized, "PermissionDenied"},
-		{1, outbox.Ambiguous, "ServerError"},
+		{-32700, wire.Refused, "ParseError"},
+		{-32600, wire.Refused, "InvalidRequest"},
+		{-32601, wire.WrongEndpoint, "MethodNotFound"},
+		{-32602, wire.Refused, "InvalidParams"},
+		{-32603, wire.Ambiguous, "InternalError"},
+		{-32650, wire.Refused, "RequestRefused"},
+		{-32000, wire.Ambiguous, "ServerError"},
+		{-32001, wire.Refused, "TaskNotFound"},
+		{-32002, wire.Refused, "TaskNotCancelable"},
+		{-32003, wire.Refused, "PushNotificationNotSupported"},
+		{-32004, wire.Refused, "UnsupportedOperation"},
+		{-32005, wire.Refused, "ContentTypeNotSupported"},
+		{-32006, wire.Ambiguous, "InvalidAgentResponse"},
+		{-32007, wire.Refused, "ExtendedAgentCardNotConfigured"},
+		{-32008, wire.Refused, "ExtensionSupportRequired"},
+		{-32009, wire.WrongEndpoint, "VersionNotSupported"},
+		{-32050, wire.Ambiguous, "ServerError"},
+		{-31401, wire.Unauthorized, "Unauthenticated"},
+		{-31403, wire.Unauthorized, "PermissionDenied"},
+		{1, wire.Ambiguous, "ServerError"},
 	} {
 		body := rpcError(fmt.Sprintf(`{"code":%d,"message":"no: %s with Bearer %s\n\u001b[31m"}`, c.rpcCode, content, secret))
 		for _, legacy := range []bool{false, true} {
 			if legacy && (c.rpcCode == -32008 || c.rpcCode == -32009) {
-				c.outcome, c.code = outbox.Ambiguous, "ServerError" // A2A 0.3 leaves these codes to the agent
+				c.outcome, c.code = wire.Ambiguous, "ServerError" // A2A 0.3 leaves these codes to the agent
 			}
 			t.Run(fmt.Sprintf("%d, A2A 0.3 %t", c.rpcCode, legacy), func(t *testing.T) {
 				ex := send(t, connect(t, serveBody(t, 200, body), func(config *Config) {
@@ -56,7 +56,7 @@ func TestJSONRPCErrors(t *testing.T) {
 					}
 				}))
 				expect(t, ex, c.outcome, c.code)
-				if c.outcome == outbox.WrongEndpoint && !strings.Contains(ex.Detail, "set spec.interfaces[].protocolVersion to") {
+				if c.outcome == wire.WrongEndpoint && !strings.Contains(ex.Detail, "set spec.interfaces[].protocolVersion to") {
 					t.Errorf("detail %q doesn't say what to set", ex.Detail)
 				}
 			})
@@ -83,60 +83,60 @@ func TestErrorPrecedence(t *testing.T) {
 		isREST  bool
 		status  int
 		body    string
-		outcome outbox.Outcome
+		outcome wire.Outcome
 		code    string
 	}{
 		{"the first copy is being processed", false, 200, rpc(-32000, errorInfo("SERVER_ERROR", a2aDomain),
-			errorInfo("MESSAGE_IN_PROGRESS", ours), retry), outbox.InProgress, "InProgress"},
+			errorInfo("MESSAGE_IN_PROGRESS", ours), retry), wire.InProgress, "InProgress"},
 		{"the messageId is known with another body", false, 200, rpc(-32602, errorInfo("MESSAGE_ID_MISMATCH", ours)),
-			outbox.Refused, "DigestMismatch"},
+			wire.Refused, "DigestMismatch"},
 		{"the first copy's outcome is unknown", false, 200, rpc(-32000, errorInfo("MESSAGE_OUTCOME_UNKNOWN", ours)),
-			outbox.Unresolved, "CopyUnresolved"},
+			wire.Unresolved, "CopyUnresolved"},
 		{"the details name what the code doesn't", false, 200, rpc(-32000, errorInfo("UNSUPPORTED_OPERATION", a2aDomain)),
-			outbox.Refused, "UnsupportedOperation"},
+			wire.Refused, "UnsupportedOperation"},
 		{"the details are of another domain", false, 200, rpc(-32000, errorInfo("UNSUPPORTED_OPERATION", "example.com")),
-			outbox.Ambiguous, "ServerError"},
-		{"the data is a string", false, 200, rpcError(`{"code":-32602,"message":"no","data":"x"}`), outbox.Refused,
+			wire.Ambiguous, "ServerError"},
+		{"the data is a string", false, 200, rpcError(`{"code":-32602,"message":"no","data":"x"}`), wire.Refused,
 			"InvalidParams"},
-		{"the code is a string", false, 200, rpcError(`{"code":"-32602","message":"no"}`), outbox.Refused, "InvalidParams"},
-		{"the error has no id", false, 200, `{"jsonrpc":"2.0","error":{"code":-32602}}`, outbox.Refused, "InvalidParams"},
-		{"the error is another request's", false, 200, `{"jsonrpc":"2.0","id":"x","error":{"code":-32602}}`, outbox.Ambiguous,
+		{"the code is a string", false, 200, rpcError(`{"code":"-32602","message":"no"}`), wire.Refused, "InvalidParams"},
+		{"the error has no id", false, 200, `{"jsonrpc":"2.0","error":{"code":-32602}}`, wire.Refused, "InvalidParams"},
+		{"the error is another request's", false, 200, `{"jsonrpc":"2.0","id":"x","error":{"code":-32602}}`, wire.Ambiguous,
 			"ForeignResponse"},
-		{"401 with a refusal", false, 401, rpc(-32600), outbox.Unauthorized, "Unauthorized"},
-		{"429 with an error", false, 429, rpc(-32000), outbox.NotSent, "TooManyRequests"},
-		{"409 with an error that proves nothing", false, 409, rpc(-32000), outbox.InProgress, "InProgress"},
-		{"409 with a refusal", false, 409, rpc(-32002), outbox.Refused, "TaskNotCancelable"},
-		{"404 with an A2A error", false, 404, rpc(-32001), outbox.Refused, "TaskNotFound"},
-		{"404 with an error that proves nothing", false, 404, rpc(-32603), outbox.Ambiguous, "InternalError"},
-		{"400 with an error that proves nothing", false, 400, rpc(-32603), outbox.Ambiguous, "InternalError"},
-		{"500 with a refusal", false, 500, rpc(-32602), outbox.Refused, "InvalidParams"},
-		{"404 with a framework's error", false, 404, `{"error":{"code":404,"message":"Not Found"}}`, outbox.NotSent,
+		{"401 with a refusal", false, 401, rpc(-32600), wire.Unauthorized, "Unauthorized"},
+		{"429 with an error", false, 429, rpc(-32000), wire.NotSent, "TooManyRequests"},
+		{"409 with an error that proves nothing", false, 409, rpc(-32000), wire.InProgress, "InProgress"},
+		{"409 with a refusal", false, 409, rpc(-32002), wire.Refused, "TaskNotCancelable"},
+		{"404 with an A2A error", false, 404, rpc(-32001), wire.Refused, "TaskNotFound"},
+		{"404 with an error that proves nothing", false, 404, rpc(-32603), wire.Ambiguous, "InternalError"},
+		{"400 with an error that proves nothing", false, 400, rpc(-32603), wire.Ambiguous, "InternalError"},
+		{"500 with a refusal", false, 500, rpc(-32602), wire.Refused, "InvalidParams"},
+		{"404 with a framework's error", false, 404, `{"error":{"code":404,"message":"Not Found"}}`, wire.NotSent,
 			"EndpointNotFound"},
 
-		{"REST: an A2A error", true, 400, aip(400, errorInfo("INVALID_PARAMS", a2aDomain)), outbox.Refused, "InvalidParams"},
-		{"REST: the task is not there", true, 404, aip(404, errorInfo("TASK_NOT_FOUND", a2aDomain)), outbox.Refused,
+		{"REST: an A2A error", true, 400, aip(400, errorInfo("INVALID_PARAMS", a2aDomain)), wire.Refused, "InvalidParams"},
+		{"REST: the task is not there", true, 404, aip(404, errorInfo("TASK_NOT_FOUND", a2aDomain)), wire.Refused,
 			"TaskNotFound"},
-		{"REST: no such method", true, 501, aip(501, errorInfo("METHOD_NOT_FOUND", a2aDomain)), outbox.WrongEndpoint,
+		{"REST: no such method", true, 501, aip(501, errorInfo("METHOD_NOT_FOUND", a2aDomain)), wire.WrongEndpoint,
 			"MethodNotFound"},
-		{"REST: no such version", true, 400, aip(400, errorInfo("VERSION_NOT_SUPPORTED", a2aDomain)), outbox.WrongEndpoint,
+		{"REST: no such version", true, 400, aip(400, errorInfo("VERSION_NOT_SUPPORTED", a2aDomain)), wire.WrongEndpoint,
 			"VersionNotSupported"},
-		{"REST: an internal error with 404", true, 404, aip(404, errorInfo("INTERNAL_ERROR", a2aDomain)), outbox.Ambiguous,
+		{"REST: an internal error with 404", true, 404, aip(404, errorInfo("INTERNAL_ERROR", a2aDomain)), wire.Ambiguous,
 			"InternalError"},
-		{"REST: a refusal of a later version", true, 400, aip(400, errorInfo("OF_LATER", a2aDomain)), outbox.Refused,
+		{"REST: a refusal of a later version", true, 400, aip(400, errorInfo("OF_LATER", a2aDomain)), wire.Refused,
 			"RequestRefused"},
-		{"REST: an error of a later version", true, 404, aip(404, errorInfo("OF_LATER", a2aDomain)), outbox.Ambiguous,
+		{"REST: an error of a later version", true, 404, aip(404, errorInfo("OF_LATER", a2aDomain)), wire.Ambiguous,
 			"ServerError"},
-		{"REST: an error of another domain", true, 404, aip(404, errorInfo("TASK_NOT_FOUND", "example.com")), outbox.NotSent,
+		{"REST: an error of another domain", true, 404, aip(404, errorInfo("TASK_NOT_FOUND", "example.com")), wire.NotSent,
 			"EndpointNotFound"},
 		{"REST: a gRPC gateway's error", true, 404, `{"code":5,"message":"no","details":[` + errorInfo("TASK_NOT_FOUND",
-			a2aDomain) + `]}`, outbox.Refused, "TaskNotFound"},
+			a2aDomain) + `]}`, wire.Refused, "TaskNotFound"},
 		{"REST: the first copy is being processed", true, 500, aip(500, errorInfo("MESSAGE_IN_PROGRESS", ours), retry),
-			outbox.InProgress, "InProgress"},
-		{"REST: a framework's error", true, 405, `{"detail":"Method Not Allowed"}`, outbox.NotSent, "EndpointNotFound"},
-		{"REST: an error that names nothing", true, 500, aip(500), outbox.Ambiguous, "InternalServerError"},
-		{"REST: unauthenticated", true, 401, aip(401, errorInfo("UNAUTHENTICATED", a2aDomain)), outbox.Unauthorized,
+			wire.InProgress, "InProgress"},
+		{"REST: a framework's error", true, 405, `{"detail":"Method Not Allowed"}`, wire.NotSent, "EndpointNotFound"},
+		{"REST: an error that names nothing", true, 500, aip(500), wire.Ambiguous, "InternalServerError"},
+		{"REST: unauthenticated", true, 401, aip(401, errorInfo("UNAUTHENTICATED", a2aDomain)), wire.Unauthorized,
 			"Unauthenticated"},
-		{"REST: details of odd types", true, 400, `{"error":{"details":["a",7,null,[{}]],"message":7}}`, outbox.Refused,
+		{"REST: details of odd types", true, 400, `{"error":{"details":["a",7,null,[{}]],"message":7}}`, wire.Refused,
 			"BadRequest"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -197,18 +197,18 @@ func TestGetTaskAndCancelTask(t *testing.T) {
 		name    string
 		status  int
 		body    string
-		outcome outbox.Outcome
+		outcome wire.Outcome
 		code    string
 	}{
-		{"the task", 200, rpcResult(working), outbox.Accepted, ""},
-		{"the task in a wrapper", 200, rpcResult(`{"task":` + working + `}`), outbox.Accepted, ""},
-		{"another task", 200, rpcResult(strings.Replace(working, "t-1", "t-2", 1)), outbox.Ambiguous, "ForeignTask"},
-		{"no state", 200, rpcResult(`{"id":"t-1"}`), outbox.Ambiguous, "InvalidResponse"},
-		{"no such task", 200, rpcError(`{"code":-32001,"message":"no"}`), outbox.Absent, "TaskNotFound"},
-		{"no such task, HTTP 404", 404, rpcError(`{"code":-32001,"message":"no"}`), outbox.Absent, "TaskNotFound"},
-		{"no such method", 200, rpcError(`{"code":-32601,"message":"no"}`), outbox.Refused, "MethodNotFound"},
-		{"the endpoint is gone", 404, ``, outbox.NotSent, "EndpointNotFound"},
-		{"unavailable", 503, ``, outbox.Ambiguous, "ServiceUnavailable"},
+		{"the task", 200, rpcResult(working), wire.Accepted, ""},
+		{"the task in a wrapper", 200, rpcResult(`{"task":` + working + `}`), wire.Accepted, ""},
+		{"another task", 200, rpcResult(strings.Replace(working, "t-1", "t-2", 1)), wire.Ambiguous, "ForeignTask"},
+		{"no state", 200, rpcResult(`{"id":"t-1"}`), wire.Ambiguous, "InvalidResponse"},
+		{"no such task", 200, rpcError(`{"code":-32001,"message":"no"}`), wire.Absent, "TaskNotFound"},
+		{"no such task, HTTP 404", 404, rpcError(`{"code":-32001,"message":"no"}`), wire.Absent, "TaskNotFound"},
+		{"no such method", 200, rpcError(`{"code":-32601,"message":"no"}`), wire.Refused, "MethodNotFound"},
+		{"the endpoint is gone", 404, ``, wire.NotSent, "EndpointNotFound"},
+		{"unavailable", 503, ``, wire.Ambiguous, "ServiceUnavailable"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			client := connect(t, serveBody(t, c.status, c.body))
@@ -223,15 +223,15 @@ func TestCancelTask_notCancelable(t *testing.T) {
 	state := func(s string) string { return rpcResult(strings.Replace(working, "TASK_STATE_WORKING", s, 1)) }
 	for _, c := range []struct {
 		name, get string
-		outcome   outbox.Outcome
+		outcome   wire.Outcome
 		code      string
 		hasTask   bool
 	}{
-		{"it has ended", state("TASK_STATE_COMPLETED"), outbox.Refused, "TaskNotCancelable", true},
-		{"it can't be read", rpcError(`{"code":-32601}`), outbox.Refused, "TaskNotCancelable", false},
-		{"it is gone", rpcError(`{"code":-32001}`), outbox.Absent, "TaskNotFound", false},
-		{"it waits for input", state("TASK_STATE_INPUT_REQUIRED"), outbox.Ambiguous, "TaskNotCancelable", false},
-		{"reading it fails", rpcError(`{"code":-32603}`), outbox.Ambiguous, "TaskNotCancelable", false},
+		{"it has ended", state("TASK_STATE_COMPLETED"), wire.Refused, "TaskNotCancelable", true},
+		{"it can't be read", rpcError(`{"code":-32601}`), wire.Refused, "TaskNotCancelable", false},
+		{"it is gone", rpcError(`{"code":-32001}`), wire.Absent, "TaskNotFound", false},
+		{"it waits for input", state("TASK_STATE_INPUT_REQUIRED"), wire.Ambiguous, "TaskNotCancelable", false},
+		{"reading it fails", rpcError(`{"code":-32603}`), wire.Ambiguous, "TaskNotCancelable", false},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			a := serve(t, func(w http.ResponseWriter, r received) {

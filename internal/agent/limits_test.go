@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/delegation-dev/delegation-operator/internal/outbox"
+	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
 )
 
 // endlessReader repeats a text.
@@ -47,7 +47,7 @@ func TestEndlessResponses(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			var before, after runtime.MemStats
 			runtime.ReadMemStats(&before)
-			expect(t, send(t, connect(t, c.agent)), outbox.Ambiguous, c.code)
+			expect(t, send(t, connect(t, c.agent)), wire.Ambiguous, c.code)
 			runtime.ReadMemStats(&after)
 			if allocated := after.TotalAlloc - before.TotalAlloc; allocated > 10*maxResponseBytes {
 				t.Errorf("%d MiB were allocated", allocated>>20)
@@ -71,7 +71,7 @@ func TestSlowResponses(t *testing.T) {
 			})
 			ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
 			defer cancel()
-			expect(t, connect(t, a).GetTask(ctx, "t-1"), outbox.Ambiguous, "Timeout")
+			expect(t, connect(t, a).GetTask(ctx, "t-1"), wire.Ambiguous, "Timeout")
 		})
 	}
 }

@@ -15,7 +15,7 @@ import (
 	"github.com/a2aproject/a2a-go/v2/a2a"
 	"github.com/tidwall/gjson"
 
-	"github.com/delegation-dev/delegation-operator/internal/outbox"
+	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
 )
 
 const (
@@ -36,7 +36,7 @@ var (
 )
 
 // askForHistory calls with the largest historyLength that the agent accepts. Some agents show no history by default.
-func (c *Client) askForHistory(call func(length *int) outbox.Exchange) outbox.Exchange {
+func (c *Client) askForHistory(call func(length *int) wire.Exchange) wire.Exchange {
 	first := int(c.historyStep.Load())
 	for step := first; ; step++ {
 		var length *int
@@ -44,7 +44,7 @@ func (c *Client) askForHistory(call func(length *int) outbox.Exchange) outbox.Ex
 			length = &historyLengths[step]
 		}
 		ex := call(length)
-		isRefused := ex.Outcome == outbox.Refused &&
+		isRefused := ex.Outcome == wire.Refused &&
 			(ex.Code == codeInvalidParams || ex.Code == nameStatus(http.StatusBadRequest))
 		if !isRefused && step > first {
 			c.historyStep.Store(int32(step))
@@ -56,7 +56,7 @@ func (c *Client) askForHistory(call func(length *int) outbox.Exchange) outbox.Ex
 }
 
 // showsAllMessages reports whether a task's history is complete. An agent may show the newest messages only.
-func (c *Client) showsAllMessages(t *outbox.Task) bool {
+func (c *Client) showsAllMessages(t *wire.Task) bool {
 	return len(t.History) > 0 && len(t.History)+len(t.Cited) < historyLengths[c.historyStep.Load()]
 }
 
@@ -67,34 +67,34 @@ func (c *Client) showsAllMessages(t *outbox.Task) bool {
 //     changes while it is read loses entries. The code is HistoryMissing if a task could have the message without
 //     showing it.
 //   - Refused with the code LookupUnsupported says that the agent lists no tasks to this caller.
-func (c *Client) FindTask(ctx context.Context, q outbox.Query) outbox.Exchange {
+func (c *Client) FindTask(ctx context.Context, q wire.Query) wire.Exchange {
 	var previous []string
 	for pass := range maxPasses {
 		ids, matches, unclear, ex := c.searchTasks(ctx, q)
 		switch {
 		case len(matches) > 0:
 			return c.readFoundTask(ctx, matches)
-		case ex.Outcome != outbox.Accepted:
+		case ex.Outcome != wire.Accepted:
 			return ex
 		case pass > 0 && slices.Equal(previous, ids):
 			return c.searchUnclearTasks(ctx, q, unclear, len(ids))
 		}
 		previous = ids
 	}
-	return ambiguous(outbox.CodeListingChanged,
+	return ambiguous(wire.CodeListingChanged,
 		fmt.Sprintf("the agent's tasks changed during each of %d passes", maxPasses))
 }
 
 // searchTasks makes one pass over all pages. It returns the ids of all tasks, the tasks that have the message, and the
 // ids of those that may have it without showing it. Matches count even if a later page fails.
-func (c *Client) searchTasks(ctx context.Context, q outbox.Query) (
-	ids []string, matches []outbox.Task, unclear []string, ex outbox.Exchange,
+func (c *Client) searchTasks(ctx context.Context, q wire.Query) (
+	ids []string, matches []wire.Task, unclear []string, ex wire.Exchange,
 ) {
 	params := a2a.ListTasksRequest{ContextID: q.ContextID}
 	if q.ContextID == "" {
 		params.StatusTimestampAfter = truncateToSecond(q.After)
 	}
-	ex = c.listTasks(ctx, params, func(t outbox.Task) bool {
+	ex = c.listTasks(ctx, params, func(t wire.Task) bool {
 		ids = append(ids, t.ID)
 		// Servers that ignore the filter also show older tasks. One that shows the message counts anyway: clocks differ.
 		isTooOld := q.ContextID == "" && !t.Timestamp.IsZero() && t.Timestamp.Before(q.After)
@@ -117,17 +117,17 @@ func sortUnique(list []string) []string {
 
 // readFoundTask returns the oldest match as GetTask shows it: a listing has no artifacts. A finished task is not
 // reported without them unless the agent refuses to show it.
-func (c *Client) readFoundTask(ctx context.Context, matches []outbox.Task) outbox.Exchange {
+func (c *Client) readFoundTask(ctx context.Context, matches []wire.Task) wire.Exchange {
 	found := reportOldest(matches)
 	listed := found.Task
 	ex := c.GetTask(ctx, listed.ID)
 	switch {
-	case ex.Outcome == outbox.Accepted:
+	case ex.Outcome == wire.Accepted:
 		found.Task = ex.Task
 		if len(ex.Task.History) == 0 {
 			found.Task.History, found.Task.UserMessages = listed.History, listed.UserMessages
 		}
-	case listed.State == "", listed.State.Terminal() && ex.Outcome != outbox.Refused && ex.Outcome != outbox.Absent:
+	case listed.State == "", listed.State.Terminal() && ex.Outcome != wire.Refused && ex.Outcome != wire.Absent:
 		unread := ambiguous(ex.Code, "task "+listed.ID+" has the message and can't be read: "+ex.Detail)
 		unread.RetryAfter = ex.RetryAfter
 		return unread
@@ -135,12 +135,12 @@ func (c *Client) readFoundTask(ctx context.Context, matches []outbox.Task) outbo
 	return found
 }
 
-func reportOldest(matches []outbox.Task) outbox.Exchange {
-	slices.SortStableFunc(matches, func(a, b outbox.Task) int {
+func reportOldest(matches []wire.Task) wire.Exchange {
+	slices.SortStableFunc(matches, func(a, b wire.Task) int {
 		return cmp.Or(a.Timestamp.Compare(b.Timestamp), cmp.Compare(a.ID, b.ID))
 	})
-	matches = slices.CompactFunc(matches, func(a, b outbox.Task) bool { return a.ID == b.ID })
-	ex := outbox.Exchange{Outcome: outbox.Accepted, Task: &matches[0]}
+	matches = slices.CompactFunc(matches, func(a, b wire.Task) bool { return a.ID == b.ID })
+	ex := wire.Exchange{Outcome: wire.Accepted, Task: &matches[0]}
 	for _, t := range matches[1:] {
 		ex.Others = append(ex.Others, t.ID)
 	}
@@ -151,28 +151,28 @@ func reportOldest(matches []outbox.Task) outbox.Exchange {
 }
 
 // FindInTask searches one task's history for a message that was sent to this task. The outcomes are FindTask's.
-func (c *Client) FindInTask(ctx context.Context, taskID, messageID string) outbox.Exchange {
+func (c *Client) FindInTask(ctx context.Context, taskID, messageID string) wire.Exchange {
 	ex := c.GetTask(ctx, taskID)
 	switch {
-	case ex.Outcome != outbox.Accepted, slices.Contains(ex.Task.History, messageID):
+	case ex.Outcome != wire.Accepted, slices.Contains(ex.Task.History, messageID):
 		return ex
 	case slices.Contains(ex.Task.Cited, messageID), !c.showsAllMessages(ex.Task):
-		return outbox.Exchange{Outcome: outbox.Absent, Code: outbox.CodeHistoryMissing}
+		return wire.Exchange{Outcome: wire.Absent, Code: wire.CodeHistoryMissing}
 	}
-	return outbox.Exchange{Outcome: outbox.Absent, Code: outbox.CodeMessageNotFound}
+	return wire.Exchange{Outcome: wire.Absent, Code: wire.CodeMessageNotFound}
 }
 
 // searchUnclearTasks reads the tasks that may have the message without showing it in the listing. Nothing is absent as
 // long as one of them may have it. With one match the others may fail.
-func (c *Client) searchUnclearTasks(ctx context.Context, q outbox.Query, unclear []string, listed int) outbox.Exchange {
+func (c *Client) searchUnclearTasks(ctx context.Context, q wire.Query, unclear []string, listed int) wire.Exchange {
 	isMissing := len(unclear) > maxTasksRead
-	var matches []outbox.Task
+	var matches []wire.Task
 	for _, id := range unclear[:min(len(unclear), maxTasksRead)] {
 		switch ex := c.FindInTask(ctx, id, q.MessageID); {
-		case ex.Outcome == outbox.Accepted:
+		case ex.Outcome == wire.Accepted:
 			matches = append(matches, *ex.Task)
-		case ex.Outcome == outbox.Absent, ex.Outcome == outbox.Refused:
-			isMissing = isMissing || ex.Code != outbox.CodeMessageNotFound
+		case ex.Outcome == wire.Absent, ex.Outcome == wire.Refused:
+			isMissing = isMissing || ex.Code != wire.CodeMessageNotFound
 		case matches == nil:
 			return ex
 		}
@@ -181,19 +181,19 @@ func (c *Client) searchUnclearTasks(ctx context.Context, q outbox.Query, unclear
 	case matches != nil:
 		return reportOldest(matches)
 	case isMissing:
-		return outbox.Exchange{Outcome: outbox.Absent, Code: outbox.CodeHistoryMissing,
+		return wire.Exchange{Outcome: wire.Absent, Code: wire.CodeHistoryMissing,
 			Detail: "no task shows the message, and not all of them show their whole history"}
 	}
-	return outbox.Exchange{Outcome: outbox.Absent, Code: outbox.CodeMessageNotFound,
+	return wire.Exchange{Outcome: wire.Absent, Code: wire.CodeMessageNotFound,
 		Detail: fmt.Sprintf("none of the %d tasks that the agent lists has the message", listed)}
 }
 
 // getListedTask returns a task from the agent's listing, which has no results, or ex if it isn't listed.
-func (c *Client) getListedTask(ctx context.Context, taskID string, ex outbox.Exchange) outbox.Exchange {
-	c.listTasks(ctx, a2a.ListTasksRequest{HistoryLength: new(0)}, func(t outbox.Task) bool {
+func (c *Client) getListedTask(ctx context.Context, taskID string, ex wire.Exchange) wire.Exchange {
+	c.listTasks(ctx, a2a.ListTasksRequest{HistoryLength: new(0)}, func(t wire.Task) bool {
 		if t.ID == taskID && t.State != "" {
 			t.MoreArtifacts = 1
-			ex = outbox.Exchange{Outcome: outbox.Accepted, Task: &t}
+			ex = wire.Exchange{Outcome: wire.Accepted, Task: &t}
 		}
 		return ex.Task == nil
 	})
@@ -210,12 +210,12 @@ func truncateToSecond(t time.Time) *time.Time {
 
 // listTasks passes each task to visit until that returns false. Accepted says that no page failed.
 func (c *Client) listTasks(
-	ctx context.Context, params a2a.ListTasksRequest, visit func(outbox.Task) bool,
-) outbox.Exchange {
+	ctx context.Context, params a2a.ListTasksRequest, visit func(wire.Task) bool,
+) wire.Exchange {
 	seen, listed := map[string]bool{}, 0
 	for range maxPages {
 		tasks, next, ex := c.listPage(ctx, params)
-		if ex.Outcome != outbox.Accepted {
+		if ex.Outcome != wire.Accepted {
 			return ex
 		}
 		for _, t := range tasks {
@@ -234,17 +234,17 @@ func (c *Client) listTasks(
 		}
 		params.PageToken, seen[next] = next, true
 	}
-	return ambiguous(outbox.CodeListingEndless,
+	return ambiguous(wire.CodeListingEndless,
 		fmt.Sprintf("the listing doesn't end within %d pages and %d tasks, or repeats itself", maxPages, maxTasksListed))
 }
 
 // listPage reads one page, with the history unless the params say how much of it.
 func (c *Client) listPage(ctx context.Context, params a2a.ListTasksRequest) (
-	tasks []outbox.Task, next string, ex outbox.Exchange,
+	tasks []wire.Task, next string, ex wire.Exchange,
 ) {
-	call := func(length *int) outbox.Exchange {
+	call := func(length *int) wire.Exchange {
 		params.HistoryLength = length
-		return c.call(ctx, &params, func(result gjson.Result) (ex outbox.Exchange) {
+		return c.call(ctx, &params, func(result gjson.Result) (ex wire.Exchange) {
 			tasks, next, ex = decodePage(result)
 			return ex
 		})
@@ -256,7 +256,7 @@ func (c *Client) listPage(ctx context.Context, params a2a.ListTasksRequest) (
 		} else {
 			ex = c.askForHistory(call)
 		}
-		if ex.Code != outbox.CodeResponseTooLarge || int(step) == len(pageSizes)-1 {
+		if ex.Code != wire.CodeResponseTooLarge || int(step) == len(pageSizes)-1 {
 			return tasks, next, explainRefusedListing(ex)
 		}
 		c.pageStep.Store(step + 1)
@@ -264,7 +264,7 @@ func (c *Client) listPage(ctx context.Context, params a2a.ListTasksRequest) (
 }
 
 // decodePage reads a page (A2A 1.0, section 3.1.4). It is strict, since an empty page proves that a message is absent.
-func decodePage(result gjson.Result) (tasks []outbox.Task, next string, ex outbox.Exchange) {
+func decodePage(result gjson.Result) (tasks []wire.Task, next string, ex wire.Exchange) {
 	page := findObject(result, func(o object) bool { return o.get("tasks").IsArray() })
 	if page == nil {
 		page = readObject(result)
@@ -275,13 +275,13 @@ func decodePage(result gjson.Result) (tasks []outbox.Task, next string, ex outbo
 		}
 	}
 	if page == nil || page.has("tasks") && !page.get("tasks").IsArray() {
-		return nil, "", ambiguous(outbox.CodeInvalidResponse, "the response is not a list of tasks")
+		return nil, "", ambiguous(wire.CodeInvalidResponse, "the response is not a list of tasks")
 	}
-	ex = outbox.Exchange{Outcome: outbox.Accepted}
+	ex = wire.Exchange{Outcome: wire.Accepted}
 	page.forEach("tasks", func(value gjson.Result) bool {
 		task := decodeTask(readObject(value))
 		if task.ID == "" {
-			ex = ambiguous(outbox.CodeEmptyTask, "the list holds a task without a usable id")
+			ex = ambiguous(wire.CodeEmptyTask, "the list holds a task without a usable id")
 		}
 		tasks = append(tasks, task)
 		return task.ID != "" && len(tasks) <= maxTasksListed
@@ -291,11 +291,11 @@ func decodePage(result gjson.Result) (tasks []outbox.Task, next string, ex outbo
 
 // explainRefusedListing names the ways in which agents say that they list no tasks. The Go SDK returns
 // Unauthenticated to an anonymous caller, even if the agent needs no credentials.
-func explainRefusedListing(ex outbox.Exchange) outbox.Exchange {
+func explainRefusedListing(ex wire.Exchange) wire.Exchange {
 	switch ex.Code {
-	case outbox.CodeMethodNotFound, codeUnsupportedOperation, nameStatus(http.StatusNotImplemented),
+	case wire.CodeMethodNotFound, codeUnsupportedOperation, nameStatus(http.StatusNotImplemented),
 		codeUnauthenticated, codePermissionDenied:
-		ex.Outcome, ex.Code = outbox.Refused, outbox.CodeLookupUnsupported
+		ex.Outcome, ex.Code = wire.Refused, wire.CodeLookupUnsupported
 	}
 	return ex
 }

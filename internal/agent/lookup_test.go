@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/delegation-dev/delegation-operator/internal/outbox"
+	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
 )
 
 // listedTask is a task of a listing agent.
@@ -115,7 +115,7 @@ func otherTasks(n int) []listedTask {
 	return list
 }
 
-var query = outbox.Query{MessageID: "m-1", ContextID: "c-1"}
+var query = wire.Query{MessageID: "m-1", ContextID: "c-1"}
 
 func TestFindTask(t *testing.T) {
 	mine := listedTask{id: "t-1", context: "c-1", history: []string{"m-1", "r-1"}}
@@ -127,63 +127,63 @@ func TestFindTask(t *testing.T) {
 		return list
 	}
 	responding := func(list string) *listingAgent { return &listingAgent{responses: map[string]string{"ListTasks": list}} }
-	since := outbox.Query{MessageID: "m-1", After: time.Date(2026, 11, 3, 14, 0, 0, 0, time.UTC)}
+	since := wire.Query{MessageID: "m-1", After: time.Date(2026, 11, 3, 14, 0, 0, 0, time.UTC)}
 	old := listedTask{id: "t-old", timestamp: "2026-11-03T13:59:59Z"}
 	oldMatch := old
 	oldMatch.history = []string{"m-1"}
 	for _, c := range []struct {
 		name    string
 		agent   *listingAgent
-		query   outbox.Query
-		outcome outbox.Outcome
+		query   wire.Query
+		outcome wire.Outcome
 		code    string
 		task    string
 		// lists and gets are how many calls it takes.
 		lists, gets int
 	}{
-		{"found on the first page", &listingAgent{tasks: []listedTask{mine}}, query, outbox.Accepted, "", "t-1", 1, 1},
-		{"found on the last page", &listingAgent{tasks: append(otherTasks(6), mine), pageSize: 2}, query, outbox.Accepted, "",
+		{"found on the first page", &listingAgent{tasks: []listedTask{mine}}, query, wire.Accepted, "", "t-1", 1, 1},
+		{"found on the last page", &listingAgent{tasks: append(otherTasks(6), mine), pageSize: 2}, query, wire.Accepted, "",
 			"t-1", 4, 1},
 		{"found in a history that only GetTask shows", &listingAgent{tasks: []listedTask{{id: "t-1", context: "c-1",
 			read: []string{"m-1"}}}}, query,
-			outbox.Accepted, "", "t-1", 2, 1},
+			wire.Accepted, "", "t-1", 2, 1},
 		{"found although a later task shows the whole conversation", &listingAgent{tasks: []listedTask{later, mine}, pageSize: 5},
-			query, outbox.Accepted, "", "t-1", 1, 1},
+			query, wire.Accepted, "", "t-1", 1, 1},
 		{"found although it looks too old, since clocks differ", &listingAgent{tasks: []listedTask{oldMatch}}, since,
-			outbox.Accepted, "", "t-old", 1, 1},
-		{"absent: there is no task", &listingAgent{}, query, outbox.Absent, "MessageNotFound", "", 2, 0},
-		{"absent: no task has it", &listingAgent{tasks: otherTasks(5), pageSize: 2}, query, outbox.Absent, "MessageNotFound", "",
+			wire.Accepted, "", "t-old", 1, 1},
+		{"absent: there is no task", &listingAgent{}, query, wire.Absent, "MessageNotFound", "", 2, 0},
+		{"absent: no task has it", &listingAgent{tasks: otherTasks(5), pageSize: 2}, query, wire.Absent, "MessageNotFound", "",
 			6, 0},
 		{"absent: a task of another context has it", &listingAgent{tasks: []listedTask{{id: "x", context: "c-9",
 			history: []string{"m-1"}}}}, query,
-			outbox.Absent, "MessageNotFound", "", 2, 0},
-		{"absent: a task without history is too old", &listingAgent{tasks: []listedTask{old}}, since, outbox.Absent,
+			wire.Absent, "MessageNotFound", "", 2, 0},
+		{"absent: a task without history is too old", &listingAgent{tasks: []listedTask{old}}, since, wire.Absent,
 			"MessageNotFound", "", 2, 0},
-		{"absent: each task shows its history to GetTask", &listingAgent{tasks: hidden(50), pageSize: 100}, query, outbox.Absent,
+		{"absent: each task shows its history to GetTask", &listingAgent{tasks: hidden(50), pageSize: 100}, query, wire.Absent,
 			"MessageNotFound", "", 2, 50},
 		{"unclear: more tasks without history than are read", &listingAgent{tasks: hidden(60), pageSize: 100}, query,
-			outbox.Absent, "HistoryMissing", "", 2, 50},
-		{"unclear: a task shows no history", &listingAgent{tasks: []listedTask{{id: "b", context: "c-1"}}}, query, outbox.Absent,
+			wire.Absent, "HistoryMissing", "", 2, 50},
+		{"unclear: a task shows no history", &listingAgent{tasks: []listedTask{{id: "b", context: "c-1"}}}, query, wire.Absent,
 			"HistoryMissing", "", 2, 1},
-		{"unclear: it belongs to a task that isn't listed", &listingAgent{tasks: []listedTask{later}}, query, outbox.Absent,
+		{"unclear: it belongs to a task that isn't listed", &listingAgent{tasks: []listedTask{later}}, query, wire.Absent,
 			"HistoryMissing", "", 2, 1},
-		{"no such method", responding(rpcError(`{"code":-32601}`)), query, outbox.Refused, "LookupUnsupported", "", 1, 0},
-		{"not supported", responding(rpcError(`{"code":-32004}`)), query, outbox.Refused, "LookupUnsupported", "", 1, 0},
-		{"not for a caller without a name", responding(rpcError(`{"code":-31401}`)), query, outbox.Refused, "LookupUnsupported",
+		{"no such method", responding(rpcError(`{"code":-32601}`)), query, wire.Refused, "LookupUnsupported", "", 1, 0},
+		{"not supported", responding(rpcError(`{"code":-32004}`)), query, wire.Refused, "LookupUnsupported", "", 1, 0},
+		{"not for a caller without a name", responding(rpcError(`{"code":-31401}`)), query, wire.Refused, "LookupUnsupported",
 			"", 1, 0},
-		{"an internal error", responding(rpcError(`{"code":-32603}`)), query, outbox.Ambiguous, "InternalError", "", 1, 0},
-		{"an empty result", responding(rpcResult(`{}`)), query, outbox.Absent, "MessageNotFound", "", 2, 0},
-		{"another object", responding(rpcResult(`{"items":[]}`)), query, outbox.Ambiguous, "InvalidResponse", "", 1, 0},
-		{"a list in a wrapper", responding(rpcResult(`{"data":{"tasks":[]}}`)), query, outbox.Absent, "MessageNotFound", "", 2,
+		{"an internal error", responding(rpcError(`{"code":-32603}`)), query, wire.Ambiguous, "InternalError", "", 1, 0},
+		{"an empty result", responding(rpcResult(`{}`)), query, wire.Absent, "MessageNotFound", "", 2, 0},
+		{"another object", responding(rpcResult(`{"items":[]}`)), query, wire.Ambiguous, "InvalidResponse", "", 1, 0},
+		{"a list in a wrapper", responding(rpcResult(`{"data":{"tasks":[]}}`)), query, wire.Absent, "MessageNotFound", "", 2,
 			0},
-		{"a task without an id", responding(rpcResult(`{"tasks":[{}]}`)), query, outbox.Ambiguous, "EmptyTask", "", 1, 0},
-		{"pages that repeat themselves", responding(rpcResult(`{"tasks":[],"nextPageToken":"x"}`)), query, outbox.Ambiguous,
+		{"a task without an id", responding(rpcResult(`{"tasks":[{}]}`)), query, wire.Ambiguous, "EmptyTask", "", 1, 0},
+		{"pages that repeat themselves", responding(rpcResult(`{"tasks":[],"nextPageToken":"x"}`)), query, wire.Ambiguous,
 			"ListingEndless", "", 2, 0},
-		{"pages without an end", &listingAgent{tasks: otherTasks(150)}, query, outbox.Ambiguous, "ListingEndless", "", 100, 0},
+		{"pages without an end", &listingAgent{tasks: otherTasks(150)}, query, wire.Ambiguous, "ListingEndless", "", 100, 0},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			ex := connect(t, c.agent.open(t)).FindTask(t.Context(), c.query)
-			if c.outcome != outbox.Accepted || ex.Outcome != outbox.Accepted {
+			if c.outcome != wire.Accepted || ex.Outcome != wire.Accepted {
 				expect(t, ex, c.outcome, c.code)
 			} else if ex.Task.ID != c.task || ex.Others != nil || len(ex.Task.Artifacts) != 1 {
 				t.Errorf("got task %+v and others %v, want %s with its artifact", ex.Task, ex.Others, c.task)
@@ -201,7 +201,7 @@ func TestFindTask_changingList(t *testing.T) {
 		l := &listingAgent{tasks: otherTasks(3), pageSize: 10, beforePage: func(l *listingAgent, n int) {
 			l.tasks = append(l.tasks, listedTask{id: fmt.Sprintf("new-%d", n), context: "c-1", history: []string{"m-x"}})
 		}}
-		expect(t, connect(t, l.open(t)).FindTask(t.Context(), query), outbox.Ambiguous, "ListingChanged")
+		expect(t, connect(t, l.open(t)).FindTask(t.Context(), query), wire.Ambiguous, "ListingChanged")
 	})
 	t.Run("at rest after one change", func(t *testing.T) {
 		l := &listingAgent{tasks: otherTasks(3), pageSize: 10, beforePage: func(l *listingAgent, n int) {
@@ -209,7 +209,7 @@ func TestFindTask_changingList(t *testing.T) {
 				l.tasks = l.tasks[1:]
 			}
 		}}
-		expect(t, connect(t, l.open(t)).FindTask(t.Context(), query), outbox.Absent, "MessageNotFound")
+		expect(t, connect(t, l.open(t)).FindTask(t.Context(), query), wire.Absent, "MessageNotFound")
 		if l.lists != 3 {
 			t.Errorf("it took %d passes", l.lists)
 		}
@@ -222,7 +222,7 @@ func TestFindTask_changingList(t *testing.T) {
 				l.tasks = append(l.tasks[4:], l.tasks[:4]...)
 			}
 		}
-		if ex := connect(t, l.open(t)).FindTask(t.Context(), query); ex.Outcome != outbox.Accepted || l.lists <= 3 {
+		if ex := connect(t, l.open(t)).FindTask(t.Context(), query); ex.Outcome != wire.Accepted || l.lists <= 3 {
 			t.Errorf("got %+v after %d pages", ex, l.lists)
 		}
 	})
@@ -250,7 +250,7 @@ func TestFindTask_severalTasks(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			ex := connect(t, (&listingAgent{tasks: c.tasks}).open(t)).FindTask(t.Context(), query)
-			if ex.Outcome != outbox.Accepted || ex.Task.ID != c.oldest || !slices.Equal(ex.Others, c.others) ||
+			if ex.Outcome != wire.Accepted || ex.Task.ID != c.oldest || !slices.Equal(ex.Others, c.others) ||
 				(ex.Detail != "") != (c.others != nil) {
 				t.Errorf("got %+v, want %s and %v", ex, c.oldest, c.others)
 			}
@@ -262,11 +262,11 @@ func TestFindTask_severalTasks(t *testing.T) {
 func TestFindTask_unreadableTask(t *testing.T) {
 	for _, c := range []struct {
 		name, state, response string
-		outcome               outbox.Outcome
+		outcome               wire.Outcome
 	}{
-		{"finished, and an internal error", "completed", rpcError(`{"code":-32603,"message":"no"}`), outbox.Ambiguous},
-		{"finished, and never readable", "completed", rpcError(`{"code":-32601,"message":"no"}`), outbox.Accepted},
-		{"working, and an internal error", "working", rpcError(`{"code":-32603,"message":"no"}`), outbox.Accepted},
+		{"finished, and an internal error", "completed", rpcError(`{"code":-32603,"message":"no"}`), wire.Ambiguous},
+		{"finished, and never readable", "completed", rpcError(`{"code":-32601,"message":"no"}`), wire.Accepted},
+		{"working, and an internal error", "working", rpcError(`{"code":-32603,"message":"no"}`), wire.Accepted},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			l := &listingAgent{tasks: []listedTask{{id: "t-1", context: "c-1", state: c.state, history: []string{"m-1"}}},
@@ -299,7 +299,7 @@ func TestHistoryLength(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			l := &listingAgent{tasks: []listedTask{{id: "t-1", context: "c-1", history: c.history}}, maxHistory: c.cap}
-			expect(t, connect(t, l.open(t)).FindTask(t.Context(), query), outbox.Absent, c.code)
+			expect(t, connect(t, l.open(t)).FindTask(t.Context(), query), wire.Absent, c.code)
 			var asked []int64
 			for _, r := range l.requests {
 				asked = append(asked, r.param("historyLength").Int())
@@ -318,7 +318,7 @@ func TestFindTask_manySmallTasks(t *testing.T) {
 	c := connect(t, a)
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
-	expect(t, c.FindTask(t.Context(), query), outbox.Ambiguous, "ListingEndless")
+	expect(t, c.FindTask(t.Context(), query), wire.Ambiguous, "ListingEndless")
 	runtime.ReadMemStats(&after)
 	if allocated := (after.TotalAlloc - before.TotalAlloc) >> 20; allocated > 500 {
 		t.Errorf("%d MiB were allocated", allocated)

@@ -12,7 +12,7 @@ import (
 
 	"github.com/tidwall/gjson"
 
-	"github.com/delegation-dev/delegation-operator/internal/outbox"
+	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
 )
 
 // The extensions for structured questions, and the filenames of their requests among a question's parts.
@@ -28,7 +28,7 @@ const (
 
 // addRequests adds the requests of these extensions to a question's parts. The question's digest doesn't cover
 // metadata, so otherwise an agent could change a tool's arguments after a person read them.
-func addRequests(parts []outbox.ArtifactPart, message object) []outbox.ArtifactPart {
+func addRequests(parts []wire.ArtifactPart, message object) []wire.ArtifactPart {
 	if request := message.object("metadata").get(HITLExtension); request.IsObject() {
 		parts = append(parts, encodeRequest(HITLFile, request.Raw, ""))
 	}
@@ -39,7 +39,7 @@ func addRequests(parts []outbox.ArtifactPart, message object) []outbox.ArtifactP
 			return true
 		}
 		schema := compactJSON(part.get("data").Raw)
-		parts = slices.DeleteFunc(parts, func(p outbox.ArtifactPart) bool { return bytes.Equal(p.Content, schema) })
+		parts = slices.DeleteFunc(parts, func(p wire.ArtifactPart) bool { return bytes.Equal(p.Content, schema) })
 		parts = append(parts, encodeRequest(StructuredInputFile, tag.Raw, string(schema)))
 		return false
 	})
@@ -51,7 +51,7 @@ const maxSorted = 256 << 10
 
 // encodeRequest makes a part of a JSON object and its schema, if any. It sorts the members: agents that keep metadata
 // in protocol buffers change their order between responses, which would change the digest.
-func encodeRequest(filename, request, schema string) outbox.ArtifactPart {
+func encodeRequest(filename, request, schema string) wire.ArtifactPart {
 	if schema != "" {
 		request = strings.TrimSuffix(request, "}") + `,"schema":` + schema + "}"
 	}
@@ -65,7 +65,7 @@ func encodeRequest(filename, request, schema string) outbox.ArtifactPart {
 	if len(content) <= maxSorted && decoder.Decode(&value) == nil && encoder.Encode(value) == nil {
 		content = bytes.TrimSpace(sorted.Bytes())
 	}
-	return outbox.ArtifactPart{Filename: filename, MediaType: "application/json", Text: true, Content: content}
+	return wire.ArtifactPart{Filename: filename, MediaType: "application/json", Text: true, Content: content}
 }
 
 // previewHITL returns the words of a message's hitl/v1 request. Some of kagent's questions have no other text.

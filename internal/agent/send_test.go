@@ -18,10 +18,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/delegation-dev/delegation-operator/internal/egress"
-
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
 	"github.com/delegation-dev/delegation-operator/internal/auth"
+	"github.com/delegation-dev/delegation-operator/internal/egress"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
 	"github.com/delegation-dev/delegation-operator/test/testenv/pki"
 )
@@ -63,7 +63,7 @@ func TestSendMessage_accepts(t *testing.T) {
 				a.configure = c.adapt
 			}
 			ex := send(t, connect(t, a))
-			expect(t, ex, outbox.Accepted, "")
+			expect(t, ex, wire.Accepted, "")
 			if ex.Task == nil || ex.Task.ID != "t-1" || ex.Task.ContextID != "c-1" || ex.Task.State != v1alpha1.TaskStateWorking {
 				t.Errorf("got task %+v", ex.Task)
 			}
@@ -74,7 +74,7 @@ func TestSendMessage_accepts(t *testing.T) {
 	}
 	for _, status := range []int{201, 202} {
 		t.Run(fmt.Sprintf("a task with HTTP %d", status), func(t *testing.T) {
-			expect(t, send(t, connect(t, serveBody(t, status, rpcResult(task)))), outbox.Accepted, "")
+			expect(t, send(t, connect(t, serveBody(t, status, rpcResult(task)))), wire.Accepted, "")
 		})
 	}
 }
@@ -87,18 +87,18 @@ func TestSendMessage_eventStream(t *testing.T) {
 	refusal := "data: " + rpcError(`{"code":-32602}`) + "\n\n"
 	for _, c := range []struct {
 		name, body string
-		outcome    outbox.Outcome
+		outcome    wire.Outcome
 		code       string
 		hasTask    bool
 	}{
-		{"a task", task, outbox.Accepted, "", true},
-		{"a task before other events", ": ping\n\n" + task + update + reply + refusal, outbox.Accepted, "", true},
-		{"a task on several lines", "data: {\"result\":\r\ndata:" + working + "}\r\n\r\n", outbox.Accepted, "", true},
-		{"a task before the stream is cut", task + `data: {"jsonrpc":`, outbox.Accepted, "", true},
-		{"a message", update + reply, outbox.Accepted, "", false},
-		{"a refusal", refusal, outbox.Refused, "InvalidParams", false},
-		{"an error after work began", update + refusal, outbox.Ambiguous, "InvalidResponse", false},
-		{"no event", ": ping\n\n", outbox.Ambiguous, "UnexpectedContentType", false},
+		{"a task", task, wire.Accepted, "", true},
+		{"a task before other events", ": ping\n\n" + task + update + reply + refusal, wire.Accepted, "", true},
+		{"a task on several lines", "data: {\"result\":\r\ndata:" + working + "}\r\n\r\n", wire.Accepted, "", true},
+		{"a task before the stream is cut", task + `data: {"jsonrpc":`, wire.Accepted, "", true},
+		{"a message", update + reply, wire.Accepted, "", false},
+		{"a refusal", refusal, wire.Refused, "InvalidParams", false},
+		{"an error after work began", update + refusal, wire.Ambiguous, "InvalidResponse", false},
+		{"no event", ": ping\n\n", wire.Ambiguous, "UnexpectedContentType", false},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			a := serve(t, func(w http.ResponseWriter, r received) {
@@ -139,10 +139,10 @@ func TestSendMessage_reply(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			ex := send(t, connect(t, serveBody(t, 200, rpcResult(c.result))))
 			if c.code != "" {
-				expect(t, ex, outbox.Ambiguous, c.code)
+				expect(t, ex, wire.Ambiguous, c.code)
 				return
 			}
-			expect(t, ex, outbox.Accepted, "")
+			expect(t, ex, wire.Accepted, "")
 			if ex.Response == nil || *ex.Response != c.text {
 				t.Errorf("got reply %v, want %q", ex.Response, c.text)
 			}
@@ -175,7 +175,7 @@ func TestSendMessage_replyNamesTask(t *testing.T) {
 				_, _ = w.Write([]byte(strings.Replace(body, "$ID", r.id(), 1)))
 			})
 			ex := send(t, connect(t, a))
-			expect(t, ex, outbox.Accepted, "")
+			expect(t, ex, wire.Accepted, "")
 			switch {
 			case (ex.Task == nil) == (ex.Response == nil):
 				t.Errorf("got task %+v and reply %v, want one of them", ex.Task, ex.Response)
@@ -213,7 +213,7 @@ func TestSendMessage_unusableResults(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			client := connect(t, serveBody(t, 200, c.body))
 			ex := client.SendMessage(t.Context(), tokenUntil(t, time.Now().Add(patience)), newMessage(c.taskID))
-			expect(t, ex, outbox.Ambiguous, c.code)
+			expect(t, ex, wire.Ambiguous, c.code)
 		})
 	}
 }
@@ -222,27 +222,27 @@ func TestSendMessage_unusableResults(t *testing.T) {
 func TestSendMessage_statuses(t *testing.T) {
 	for _, c := range []struct {
 		status  int
-		outcome outbox.Outcome
+		outcome wire.Outcome
 		code    string
 	}{
-		{202, outbox.Ambiguous, "UnexpectedStatus"},
-		{204, outbox.Ambiguous, "UnexpectedStatus"},
-		{400, outbox.Refused, "BadRequest"},
-		{401, outbox.Unauthorized, "Unauthorized"},
-		{403, outbox.Unauthorized, "Forbidden"},
-		{404, outbox.NotSent, "EndpointNotFound"},
-		{405, outbox.NotSent, "EndpointNotFound"},
-		{408, outbox.Ambiguous, "RequestTimeout"},
-		{409, outbox.InProgress, "InProgress"},
-		{413, outbox.Refused, "RequestEntityTooLarge"},
-		{415, outbox.Refused, "UnsupportedMediaType"},
-		{422, outbox.Refused, "UnprocessableEntity"},
-		{425, outbox.InProgress, "InProgress"},
-		{429, outbox.NotSent, "TooManyRequests"},
-		{500, outbox.Ambiguous, "InternalServerError"},
-		{502, outbox.Ambiguous, "BadGateway"},
-		{503, outbox.Ambiguous, "ServiceUnavailable"},
-		{599, outbox.Ambiguous, "HTTPStatus599"},
+		{202, wire.Ambiguous, "UnexpectedStatus"},
+		{204, wire.Ambiguous, "UnexpectedStatus"},
+		{400, wire.Refused, "BadRequest"},
+		{401, wire.Unauthorized, "Unauthorized"},
+		{403, wire.Unauthorized, "Forbidden"},
+		{404, wire.NotSent, "EndpointNotFound"},
+		{405, wire.NotSent, "EndpointNotFound"},
+		{408, wire.Ambiguous, "RequestTimeout"},
+		{409, wire.InProgress, "InProgress"},
+		{413, wire.Refused, "RequestEntityTooLarge"},
+		{415, wire.Refused, "UnsupportedMediaType"},
+		{422, wire.Refused, "UnprocessableEntity"},
+		{425, wire.InProgress, "InProgress"},
+		{429, wire.NotSent, "TooManyRequests"},
+		{500, wire.Ambiguous, "InternalServerError"},
+		{502, wire.Ambiguous, "BadGateway"},
+		{503, wire.Ambiguous, "ServiceUnavailable"},
+		{599, wire.Ambiguous, "HTTPStatus599"},
 	} {
 		for name, adapt := range map[string]func(*Config){"JSONRPC": func(*Config) {}, "HTTP+JSON": withREST} {
 			t.Run(fmt.Sprintf("%d over %s", c.status, name), func(t *testing.T) {
@@ -256,11 +256,11 @@ func TestSendMessage_statuses(t *testing.T) {
 		}
 	}
 	t.Run("200 with HTML", func(t *testing.T) {
-		expect(t, send(t, connect(t, serveBody(t, 200, "<html>", "Content-Type", "text/html"))), outbox.Ambiguous,
+		expect(t, send(t, connect(t, serveBody(t, 200, "<html>", "Content-Type", "text/html"))), wire.Ambiguous,
 			"UnexpectedContentType")
 	})
 	t.Run("404 with a task contradicts itself", func(t *testing.T) {
-		expect(t, send(t, connect(t, serveBody(t, 404, rpcResult(working)))), outbox.Ambiguous, "UnexpectedStatus")
+		expect(t, send(t, connect(t, serveBody(t, 404, rpcResult(working)))), wire.Ambiguous, "UnexpectedStatus")
 	})
 }
 
@@ -270,15 +270,15 @@ func TestSendMessage_redirects(t *testing.T) {
 		status         int
 		adapt          func(*Config)
 		location, want string
-		outcome        outbox.Outcome
+		outcome        wire.Outcome
 	}{
-		{307, func(*Config) {}, "/a2a/", "set spec.interfaces[].url to $AGENT/a2a/", outbox.WrongEndpoint},
+		{307, func(*Config) {}, "/a2a/", "set spec.interfaces[].url to $AGENT/a2a/", wire.WrongEndpoint},
 		{308, func(*Config) {}, "https://new.example.com/agent?token=" + secret, "to https://new.example.com/agent",
-			outbox.WrongEndpoint},
-		{308, withREST, "https://new.example.com/v1/message:send", "to https://new.example.com/v1", outbox.WrongEndpoint},
-		{307, func(*Config) {}, "", "to the agent's final URL", outbox.WrongEndpoint},
-		{301, func(*Config) {}, "https://new.example.com/agent", "to https://new.example.com/agent", outbox.Ambiguous},
-		{302, func(*Config) {}, "https://login.example.com", "to https://login.example.com", outbox.Ambiguous},
+			wire.WrongEndpoint},
+		{308, withREST, "https://new.example.com/v1/message:send", "to https://new.example.com/v1", wire.WrongEndpoint},
+		{307, func(*Config) {}, "", "to the agent's final URL", wire.WrongEndpoint},
+		{301, func(*Config) {}, "https://new.example.com/agent", "to https://new.example.com/agent", wire.Ambiguous},
+		{302, func(*Config) {}, "https://login.example.com", "to https://login.example.com", wire.Ambiguous},
 	} {
 		t.Run(fmt.Sprintf("%d to %q", c.status, c.location), func(t *testing.T) {
 			a := serveBody(t, c.status, "", "Location", c.location)
@@ -289,7 +289,7 @@ func TestSendMessage_redirects(t *testing.T) {
 			if !strings.HasSuffix(ex.Detail, want) {
 				t.Errorf("got detail %q, want %q", ex.Detail, want)
 			}
-			expect(t, client.GetTask(t.Context(), "t-1"), outbox.Ambiguous, "Redirected")
+			expect(t, client.GetTask(t.Context(), "t-1"), wire.Ambiguous, "Redirected")
 		})
 	}
 }
@@ -319,23 +319,23 @@ func TestSendMessage_connections(t *testing.T) {
 		name    string
 		agent   *testAgent
 		adapt   func(*Config)
-		outcome outbox.Outcome
+		outcome wire.Outcome
 		code    string
 	}{
-		{"the port is closed", unused(t), nil, outbox.NotSent, "ConnectionFailed"},
+		{"the port is closed", unused(t), nil, wire.NotSent, "ConnectionFailed"},
 		{"the host is unknown", unused(t), dial(&net.OpError{Op: "dial", Err: &net.DNSError{Err: "no such host"}}),
-			outbox.NotSent, "NameNotResolved"},
-		{"the egress policy denies the host", unused(t), dial(refused), outbox.NotSent, "EgressDenied"},
-		{"the agent reads and closes", serveRaw(t, func(*net.TCPConn, received) {}), nil, outbox.Ambiguous, "ResponseLost"},
+			wire.NotSent, "NameNotResolved"},
+		{"the egress policy denies the host", unused(t), dial(refused), wire.NotSent, "EgressDenied"},
+		{"the agent reads and closes", serveRaw(t, func(*net.TCPConn, received) {}), nil, wire.Ambiguous, "ResponseLost"},
 		{"the agent reads and resets", serveRaw(t, func(conn *net.TCPConn, _ received) { _ = conn.SetLinger(0) }), nil,
-			outbox.Ambiguous, "ResponseLost"},
-		{"the agent speaks another protocol", serveRaw(t, writeRaw("220 mail.example.com ESMTP\r\n")), nil, outbox.Ambiguous,
+			wire.Ambiguous, "ResponseLost"},
+		{"the agent speaks another protocol", serveRaw(t, writeRaw("220 mail.example.com ESMTP\r\n")), nil, wire.Ambiguous,
 			"ResponseLost"},
 		{"the response is cut off", serveRaw(t, writeRaw("HTTP/1.1 200 OK\r\nContent-Length: 500\r\n\r\n{\"jsonrpc\":")), nil,
-			outbox.Ambiguous, "ResponseTruncated"},
+			wire.Ambiguous, "ResponseTruncated"},
 		{"the connection changes its protocol", serveRaw(t,
 			writeRaw("HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: x\r\n\r\n")), nil,
-			outbox.Ambiguous, "UnexpectedStatus"},
+			wire.Ambiguous, "UnexpectedStatus"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			adapt := c.adapt
@@ -354,7 +354,7 @@ func TestSendMessage_deadline(t *testing.T) {
 	soon := func() time.Time { return time.Now().Add(200 * time.Millisecond) }
 	t.Run("NotSent: it is over before the call", func(t *testing.T) {
 		a := serveBody(t, 200, rpcResult(working))
-		expect(t, connect(t, a).SendMessage(t.Context(), tokenUntil(t, time.Now()), newMessage("")), outbox.NotSent,
+		expect(t, connect(t, a).SendMessage(t.Context(), tokenUntil(t, time.Now()), newMessage("")), wire.NotSent,
 			"AttemptExpired")
 		if a.count() != 0 {
 			t.Error("the agent received the message")
@@ -367,10 +367,10 @@ func TestSendMessage_deadline(t *testing.T) {
 				return nil, ctx.Err()
 			}
 		})
-		expect(t, c.SendMessage(t.Context(), tokenUntil(t, soon()), newMessage("")), outbox.NotSent, "AttemptExpired")
+		expect(t, c.SendMessage(t.Context(), tokenUntil(t, soon()), newMessage("")), wire.NotSent, "AttemptExpired")
 	})
 	t.Run("Ambiguous: it ends without a response", func(t *testing.T) {
-		expect(t, connect(t, silent).SendMessage(t.Context(), tokenUntil(t, soon()), newMessage("")), outbox.Ambiguous, "Timeout")
+		expect(t, connect(t, silent).SendMessage(t.Context(), tokenUntil(t, soon()), newMessage("")), wire.Ambiguous, "Timeout")
 	})
 	t.Run("a process that was stopped meanwhile writes nothing", func(t *testing.T) {
 		a := serveBody(t, 200, rpcResult(working))
@@ -384,12 +384,12 @@ func TestSendMessage_deadline(t *testing.T) {
 				return start.Add(time.Hour)
 			}
 		})
-		if ex := send(t, c); ex.Outcome == outbox.Accepted || a.count() != 0 {
+		if ex := send(t, c); ex.Outcome == wire.Accepted || a.count() != 0 {
 			t.Errorf("got %+v and %d messages", ex, a.count())
 		}
 	})
 	t.Run("NotSent: there is no token", func(t *testing.T) {
-		expect(t, connect(t, silent).SendMessage(t.Context(), outbox.Token{}, newMessage("")), outbox.NotSent, "NoToken")
+		expect(t, connect(t, silent).SendMessage(t.Context(), outbox.Token{}, newMessage("")), wire.NotSent, "NoToken")
 	})
 }
 
@@ -410,19 +410,19 @@ func TestConnectionsAreReusedForReadsOnly(t *testing.T) {
 	a.url = s.URL
 	c := connect(t, a)
 	for range 3 {
-		expect(t, send(t, c), outbox.Accepted, "")
+		expect(t, send(t, c), wire.Accepted, "")
 	}
 	if connections.Load() != 3 {
 		t.Errorf("3 messages took %d connections", connections.Load())
 	}
 	for range 3 {
-		expect(t, c.GetTask(t.Context(), "t-1"), outbox.Accepted, "")
+		expect(t, c.GetTask(t.Context(), "t-1"), wire.Accepted, "")
 	}
 	if connections.Load() != 4 {
 		t.Errorf("3 reads took %d connections", connections.Load()-3)
 	}
 	s.CloseClientConnections()
-	expect(t, c.GetTask(t.Context(), "t-1"), outbox.Accepted, "")
+	expect(t, c.GetTask(t.Context(), "t-1"), wire.Accepted, "")
 }
 
 // A server that refuses the client's certificate has not read the message, even if it says so late, as TLS 1.3 does.
@@ -432,13 +432,13 @@ func TestSendMessage_clientCertificates(t *testing.T) {
 		name    string
 		issuer  *pki.Authority
 		trusted *pki.Authority
-		outcome outbox.Outcome
+		outcome wire.Outcome
 		code    string
 	}{
-		{"accepted", ours, ours, outbox.Accepted, ""},
-		{"missing", nil, ours, outbox.NotSent, "TLSFailed"},
-		{"of another authority", others, ours, outbox.NotSent, "TLSFailed"},
-		{"for an agent that isn't trusted", ours, others, outbox.NotSent, "TLSFailed"},
+		{"accepted", ours, ours, wire.Accepted, ""},
+		{"missing", nil, ours, wire.NotSent, "TLSFailed"},
+		{"of another authority", others, ours, wire.NotSent, "TLSFailed"},
+		{"for an agent that isn't trusted", ours, others, wire.NotSent, "TLSFailed"},
 	} {
 		for _, version := range []uint16{tls.VersionTLS12, tls.VersionTLS13} {
 			for _, isHTTP2 := range []bool{false, true} {
@@ -497,7 +497,7 @@ func TestSendMessage_renewsCredentials(t *testing.T) {
 	for _, c := range []struct {
 		name     string
 		handle   func(w http.ResponseWriter, r received)
-		outcome  outbox.Outcome
+		outcome  wire.Outcome
 		messages int
 	}{
 		{"the new token is accepted", func(w http.ResponseWriter, r received) {
@@ -506,14 +506,14 @@ func TestSendMessage_renewsCredentials(t *testing.T) {
 				return
 			}
 			_, _ = io.WriteString(w, strings.ReplaceAll(rpcResult(working), "$ID", r.id()))
-		}, outbox.Accepted, 2},
-		{"no token is accepted", func(w http.ResponseWriter, _ received) { w.WriteHeader(401) }, outbox.Unauthorized, 2},
-		{"the caller is known and denied", func(w http.ResponseWriter, _ received) { w.WriteHeader(403) }, outbox.Unauthorized,
+		}, wire.Accepted, 2},
+		{"no token is accepted", func(w http.ResponseWriter, _ received) { w.WriteHeader(401) }, wire.Unauthorized, 2},
+		{"the caller is known and denied", func(w http.ResponseWriter, _ received) { w.WriteHeader(403) }, wire.Unauthorized,
 			1},
 		{"a task with 401 contradicts itself", func(w http.ResponseWriter, r received) {
 			w.WriteHeader(401)
 			_, _ = io.WriteString(w, strings.ReplaceAll(rpcResult(working), "$ID", r.id()))
-		}, outbox.Ambiguous, 1},
+		}, wire.Ambiguous, 1},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			a, token := serve(t, c.handle), "old"
@@ -540,13 +540,13 @@ func TestSendMessage_credentials(t *testing.T) {
 		"have two line ends": func(r *http.Request) error { r.Header["X-Key"] = []string{"ok", "k\r\n"}; return nil },
 	} {
 		t.Run(name, func(t *testing.T) {
-			expect(t, send(t, connect(t, a, func(c *Config) { c.Authorize = authorize })), outbox.NotSent,
+			expect(t, send(t, connect(t, a, func(c *Config) { c.Authorize = authorize })), wire.NotSent,
 				"CredentialsUnavailable")
 		})
 	}
 	t.Run("are refused by the token endpoint", func(t *testing.T) {
 		refuse := func(*http.Request) error { return fmt.Errorf("HTTP 401: %w", auth.ErrClientRefused) }
-		expect(t, send(t, connect(t, a, func(c *Config) { c.Authorize = refuse })), outbox.NotSent, outbox.CodeCredentialsRefused)
+		expect(t, send(t, connect(t, a, func(c *Config) { c.Authorize = refuse })), wire.NotSent, wire.CodeCredentialsRefused)
 	})
 	t.Run("can't change where the message goes", func(t *testing.T) {
 		ex := send(t, connect(t, a, func(c *Config) {
@@ -556,7 +556,7 @@ func TestSendMessage_credentials(t *testing.T) {
 				return nil
 			}
 		}))
-		expect(t, ex, outbox.Accepted, "")
+		expect(t, ex, wire.Accepted, "")
 		if last := a.requests[len(a.requests)-1]; last.Method != http.MethodPost ||
 			last.Header.Get("Content-Type") != "application/json" {
 			t.Errorf("got %s %v", last.Method, last.Header)

@@ -18,7 +18,7 @@ import (
 	"github.com/a2aproject/a2a-go/v2/a2apb/v1"
 	"google.golang.org/grpc"
 
-	"github.com/delegation-dev/delegation-operator/internal/outbox"
+	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
 )
 
 const (
@@ -34,7 +34,7 @@ const (
 //
 // Accepted says that a stream was open and ended; without a code if it ended cleanly. Other outcomes are the agent's
 // error, before or on the stream. Agents also say Absent of tasks that exist but aren't running.
-func (c *Client) Subscribe(ctx context.Context, taskID string, notify func()) outbox.Exchange {
+func (c *Client) Subscribe(ctx context.Context, taskID string, notify func()) wire.Exchange {
 	req, err := c.encode(ctx, &a2a.SubscribeToTaskRequest{ID: a2a.TaskID(taskID)})
 	if err != nil {
 		return judgeEncoding(err)
@@ -50,12 +50,12 @@ func (c *Client) Subscribe(ctx context.Context, taskID string, notify func()) ou
 	req.header.Set("Accept-Encoding", "identity") // compressed events may wait in the compressor
 
 	ex := c.send(ctx, req, acceptAnyResult)
-	if ex.Code == outbox.CodeEndpointNotFound && req.path != "" {
+	if ex.Code == wire.CodeEndpointNotFound && req.path != "" {
 		req.method, req.body = http.MethodGet, nil // over HTTP+JSON the SDKs have POST, the specification GET
 		ex = c.send(ctx, req, acceptAnyResult)
 	}
-	if req.stream.wasOpen && ex.Outcome == outbox.Ambiguous {
-		ex = outbox.Exchange{Outcome: outbox.Accepted, Code: outbox.CodeResponseTruncated}
+	if req.stream.wasOpen && ex.Outcome == wire.Ambiguous {
+		ex = wire.Exchange{Outcome: wire.Accepted, Code: wire.CodeResponseTruncated}
 	}
 	if ctx.Err() != nil {
 		ex.Code = nameCancellation(ctx)

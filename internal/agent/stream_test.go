@@ -22,7 +22,7 @@ import (
 	"google.golang.org/protobuf/types/known/structpb"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/outbox"
+	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
 )
 
 const (
@@ -72,37 +72,37 @@ func TestSubscribe(t *testing.T) {
 		name    string
 		agent   *testAgent
 		adapt   func(*Config)
-		outcome outbox.Outcome
+		outcome wire.Outcome
 		code    string
 		// notified counts the opening too.
 		notified int32
 	}{
-		{"a clean end", events(statusEvent, statusEvent), func(*Config) {}, outbox.Accepted, "", 3},
-		{"no event", events(), func(*Config) {}, outbox.Accepted, "", 1},
-		{"pieces of artifacts are no news", events(artifactEvent, statusEvent, artifactEvent), func(*Config) {}, outbox.Accepted,
+		{"a clean end", events(statusEvent, statusEvent), func(*Config) {}, wire.Accepted, "", 3},
+		{"no event", events(), func(*Config) {}, wire.Accepted, "", 1},
+		{"pieces of artifacts are no news", events(artifactEvent, statusEvent, artifactEvent), func(*Config) {}, wire.Accepted,
 			"", 2},
 		{"events in other spellings", events(`data: {"result":{"status_update":{"status":{"state":3}}}}`+"\r\n\r\n",
 			`data: {"result":{"kind":"artifact-update","artifact":{}}}`+"\n\n", `data: {"id":"t-1","status":{"state":"working"}}`),
-			func(*Config) {}, outbox.Accepted, "", 3},
-		{"an event that can't be read", events(statusEvent, "data: ping\n\n"), func(*Config) {}, outbox.Accepted,
+			func(*Config) {}, wire.Accepted, "", 3},
+		{"an event that can't be read", events(statusEvent, "data: ping\n\n"), func(*Config) {}, wire.Accepted,
 			"ResponseTruncated", 2},
 		{"an error on the stream", events(`data: {"id":"x","error":{"code":-32001,"message":"no"}}` + "\n\n"), func(*Config) {},
-			outbox.Absent, "TaskNotFound", 1},
+			wire.Absent, "TaskNotFound", 1},
 		{"the connection is lost", serveRaw(t,
 			writeRaw("HTTP/1.1 200 OK\r\nContent-Type: text/event-stream\r\nTransfer-Encoding: chunked\r\n\r\n7\r\ndata: x\r\n")),
-			func(*Config) {}, outbox.Accepted, "ResponseTruncated", 1},
-		{"silence", silent, func(*Config) {}, outbox.Accepted, "Timeout", 2},
-		{"comments keep it open", alive, func(*Config) {}, outbox.Accepted, "", 1},
+			func(*Config) {}, wire.Accepted, "ResponseTruncated", 1},
+		{"silence", silent, func(*Config) {}, wire.Accepted, "Timeout", 2},
+		{"comments keep it open", alive, func(*Config) {}, wire.Accepted, "", 1},
 		{"an error instead of a stream", serveBody(t, 200, rpcError(`{"code":-32004,"message":"no"}`)), func(*Config) {},
-			outbox.Refused, "UnsupportedOperation", 0},
-		{"no such task", serveBody(t, 200, rpcError(`{"code":-32001,"message":"no"}`)), func(*Config) {}, outbox.Absent,
+			wire.Refused, "UnsupportedOperation", 0},
+		{"no such task", serveBody(t, 200, rpcError(`{"code":-32001,"message":"no"}`)), func(*Config) {}, wire.Absent,
 			"TaskNotFound", 0},
-		{"no such method", serveBody(t, 200, rpcError(`{"code":-32601,"message":"no"}`)), func(*Config) {}, outbox.Refused,
+		{"no such method", serveBody(t, 200, rpcError(`{"code":-32601,"message":"no"}`)), func(*Config) {}, wire.Refused,
 			"MethodNotFound", 0},
-		{"too many requests", serveBody(t, 429, ""), func(*Config) {}, outbox.NotSent, "TooManyRequests", 0},
-		{"the port is closed", unused(t), func(*Config) {}, outbox.NotSent, "ConnectionFailed", 0},
-		{"REST with POST", byMethod(postOnly), withREST, outbox.Accepted, "", 1},
-		{"REST with GET", byMethod(getOnly), withREST, outbox.Accepted, "", 1},
+		{"too many requests", serveBody(t, 429, ""), func(*Config) {}, wire.NotSent, "TooManyRequests", 0},
+		{"the port is closed", unused(t), func(*Config) {}, wire.NotSent, "ConnectionFailed", 0},
+		{"REST with POST", byMethod(postOnly), withREST, wire.Accepted, "", 1},
+		{"REST with GET", byMethod(getOnly), withREST, wire.Accepted, "", 1},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			client := connect(t, c.agent, c.adapt)
@@ -133,7 +133,7 @@ func TestSubscribe_ends(t *testing.T) {
 			defer cancel()
 			c := connect(t, a)
 			ex := c.Subscribe(ctx, "t-1", func() { end(c, cancel) })
-			if ex.Outcome != outbox.Accepted || ex.Code != "Canceled" {
+			if ex.Outcome != wire.Accepted || ex.Code != "Canceled" {
 				t.Errorf("got %+v", ex)
 			}
 		})
@@ -153,7 +153,7 @@ func TestSubscribe_renewsCredentials(t *testing.T) {
 		c.Authorize = func(r *http.Request) error { r.Header.Set("Authorization", "Bearer "+token); return nil }
 		c.Renew = func(http.Header) bool { token = "new"; return true }
 	}).Subscribe(t.Context(), "t-1", func() {})
-	if ex.Outcome != outbox.Accepted || a.count() != 2 {
+	if ex.Outcome != wire.Accepted || a.count() != 2 {
 		t.Errorf("got %+v after %d requests", ex, a.count())
 	}
 }
@@ -172,14 +172,14 @@ func TestSubscribe_GRPC(t *testing.T) {
 			c.Authorize = func(r *http.Request) error { r.Header.Set("Authorization", "Bearer "+token); return nil }
 			c.Renew = func(http.Header) bool { token = "new"; return true }
 		}).Subscribe(t.Context(), "t-1", func() { notified++ })
-		expect(t, ex, outbox.Accepted, "")
+		expect(t, ex, wire.Accepted, "")
 		if notified != 2 {
 			t.Errorf("got %d notifications, want the opening and the task", notified)
 		}
 	})
 	t.Run("a server without HTTP/2 opened no stream", func(t *testing.T) {
 		ex := connect(t, serveBody(t, 200, ""), withGRPC).Subscribe(t.Context(), "t-1", func() {})
-		expect(t, ex, outbox.NotSent, "HTTP2Unavailable")
+		expect(t, ex, wire.NotSent, "HTTP2Unavailable")
 	})
 }
 
@@ -189,11 +189,11 @@ func TestSubscribe_SDKAgents(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			c := connect(t, open(t, a2asrv.NewHandler(sdkExecutor{}, a2asrv.WithLogger(slog.New(slog.DiscardHandler)))))
 			ex := send(t, c)
-			expect(t, ex, outbox.Accepted, "")
+			expect(t, ex, wire.Accepted, "")
 			awaitState(t, c, ex.Task.ID, v1alpha1.TaskStateCompleted)
 			// It has ended, which these agents say with an error or with an empty stream: they understand the request.
 			ex = c.Subscribe(t.Context(), ex.Task.ID, func() {})
-			if ex.Outcome != outbox.Absent && ex.Outcome != outbox.Refused && ex.Outcome != outbox.Accepted ||
+			if ex.Outcome != wire.Absent && ex.Outcome != wire.Refused && ex.Outcome != wire.Accepted ||
 				ex.Code == "MethodNotFound" {
 				t.Errorf("got %+v", ex)
 			}
@@ -201,7 +201,7 @@ func TestSubscribe_SDKAgents(t *testing.T) {
 	}
 	t.Run("GRPC, the port is closed", func(t *testing.T) {
 		ex := connect(t, unused(t), withGRPC).Subscribe(t.Context(), "t-1", func() {})
-		if ex.Outcome == outbox.Refused || ex.Outcome == outbox.Absent {
+		if ex.Outcome == wire.Refused || ex.Outcome == wire.Absent {
 			t.Errorf("got %+v, which says that the agent has no streams", ex)
 		}
 	})
@@ -233,7 +233,7 @@ func TestSubscribe_largeEvents(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 			defer cancel()
 			ex := connect(t, a).Subscribe(ctx, "t-1", func() {})
-			if ex.Outcome != outbox.Accepted || ex.Code != "ResponseTruncated" {
+			if ex.Outcome != wire.Accepted || ex.Code != "ResponseTruncated" {
 				t.Errorf("got %+v", ex)
 			}
 		})

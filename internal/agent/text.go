@@ -12,9 +12,8 @@ import (
 	"strings"
 	"unicode"
 
-	"github.com/delegation-dev/delegation-operator/internal/egress"
-
 	"github.com/delegation-dev/delegation-operator/internal/auth"
+	"github.com/delegation-dev/delegation-operator/internal/egress"
 )
 
 const (

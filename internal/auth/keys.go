@@ -20,11 +20,10 @@ import (
 	"sync"
 	"time"
 
-	"github.com/delegation-dev/delegation-operator/internal/egress"
-
 	"github.com/go-jose/go-jose/v4"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/egress"
 )
 
 const (

@@ -16,8 +16,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/delegation-dev/delegation-operator/internal/egress"
-
 	"golang.org/x/oauth2"
 	"golang.org/x/oauth2/clientcredentials"
 	"golang.org/x/sync/singleflight"
@@ -29,6 +27,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/egress"
 )
 
 const (

@@ -24,12 +24,11 @@ import (
 	"time"
 	"unicode"
 
-	"github.com/delegation-dev/delegation-operator/internal/egress"
-
 	"k8s.io/utils/clock"
 	clocktesting "k8s.io/utils/clock/testing"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/egress"
 )
 
 const (

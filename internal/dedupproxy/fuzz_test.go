@@ -15,7 +15,7 @@ import (
 
 	"github.com/tidwall/gjson"
 
-	"github.com/delegation-dev/delegation-operator/internal/outbox"
+	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
 )
 
 // FuzzCall checks that the proxy finds or refuses every message that encoding/json finds.
@@ -69,17 +69,17 @@ func readMessageID(u *url.URL, body []byte) string {
 var responses = []struct {
 	id, body string
 	status   int
-	want     outbox.Outcome
+	want     wire.Outcome
 }{
-	{`1`, `{"id":1,"result":{"task":{"id":"t"}},"error":null}`, 200, outbox.Accepted},
-	{`1`, `{"id":1.0,"result":{"artifactUpdate":{"taskId":"t"}}}`, 200, outbox.Accepted},
-	{`9007199254740993`, `{"id":9007199254740992,"result":{"task":{"id":"t"}}}`, 200, outbox.Accepted},
-	{`null`, `{"id":null,"result":{"message":{"messageId":"r","parts":[]}}}`, 200, outbox.Accepted},
-	{`1`, `{"id":2,"result":{"task":{"id":"t"}}}`, 200, outbox.Ambiguous},
-	{`1`, `{"id":1,"result":{"task":{"id":"t"}}}`, 402, outbox.Ambiguous},
-	{`1`, `{"id":1,"result":{"task":{"id":7},"message":{}}}`, 200, outbox.Ambiguous},
-	{`1`, `{"id":1,"error":{"code":-32603}}`, 402, outbox.Ambiguous},
-	{`1`, `{"id":null,"error":{"code":-32700}}`, 200, outbox.Refused},
+	{`1`, `{"id":1,"result":{"task":{"id":"t"}},"error":null}`, 200, wire.Accepted},
+	{`1`, `{"id":1.0,"result":{"artifactUpdate":{"taskId":"t"}}}`, 200, wire.Accepted},
+	{`9007199254740993`, `{"id":9007199254740992,"result":{"task":{"id":"t"}}}`, 200, wire.Accepted},
+	{`null`, `{"id":null,"result":{"message":{"messageId":"r","parts":[]}}}`, 200, wire.Accepted},
+	{`1`, `{"id":2,"result":{"task":{"id":"t"}}}`, 200, wire.Ambiguous},
+	{`1`, `{"id":1,"result":{"task":{"id":"t"}}}`, 402, wire.Ambiguous},
+	{`1`, `{"id":1,"result":{"task":{"id":7},"message":{}}}`, 200, wire.Ambiguous},
+	{`1`, `{"id":1,"error":{"code":-32603}}`, 402, wire.Ambiguous},
+	{`1`, `{"id":null,"error":{"code":-32700}}`, 200, wire.Refused},
 }
 
 func TestResponseProvesOutcomeOnlyOfItsOwnRequest(t *testing.T) {
@@ -99,7 +99,7 @@ func FuzzProof(f *testing.F) {
 	f.Fuzz(func(t *testing.T, id string, status int, body string) {
 		got := (&call{request: request{rpcID: gjson.Parse(id), messageID: "m"}}).judge(status, body)
 		canReplay := got.binding.TaskID != "" || json.Valid(got.binding.Message)
-		if canReplay != (got.Outcome == outbox.Accepted) || canReplay && status/100 != 2 {
+		if canReplay != (got.Outcome == wire.Accepted) || canReplay && status/100 != 2 {
 			t.Errorf("%+v for HTTP %d", got, status)
 		}
 	})

@@ -24,7 +24,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/agent"
-	"github.com/delegation-dev/delegation-operator/internal/outbox"
+	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
 	"github.com/delegation-dev/delegation-operator/pkg/idempotency/dedup"
 )
 
@@ -91,10 +91,10 @@ func (c *call) forward(ctx context.Context) (*response, error) {
 		c.metrics.countUnsupported(c.key.Principal)
 	}
 	switch got.Outcome {
-	case outbox.Accepted:
+	case wire.Accepted:
 		c.result = "first"
 		return resp, c.bind(ctx, got.binding)
-	case outbox.NotSent, outbox.WrongEndpoint, outbox.Refused, outbox.Unauthorized:
+	case wire.NotSent, wire.WrongEndpoint, wire.Refused, wire.Unauthorized:
 		c.result = "released"
 		if err := c.ticket.Release(ctx); err != nil {
 			c.log().Warn("Can't forget a refused message; its next copy causes a lookup", "error", err)
@@ -105,7 +105,7 @@ func (c *call) forward(ctx context.Context) (*response, error) {
 	c.log().Warn("The outcome of a message is open", "reason", got.Code, "error", err)
 	c.openSince.Add(c.key, time.Now())
 	if c.Lookup != LookupNone {
-		if found, _ := c.lookUpTask(ctx); found.Outcome == outbox.Accepted {
+		if found, _ := c.lookUpTask(ctx); found.Outcome == wire.Accepted {
 			return c.adoptTask(ctx, found.Task.ID)
 		}
 	}
@@ -120,7 +120,7 @@ func (c *call) forward(ctx context.Context) (*response, error) {
 
 // judgement is what a response proves about the message.
 type judgement struct {
-	outbox.Exchange
+	wire.Exchange
 	binding dedup.Outcome
 }
 
@@ -140,7 +140,7 @@ func (c *call) exchange(ctx context.Context) (*response, judgement, error) {
 	raw, err := c.Transport.RoundTrip(req)
 	switch {
 	case err != nil && !isConnected.Load():
-		return nil, judgement{Exchange: outbox.Exchange{Outcome: outbox.NotSent}}, err
+		return nil, judgement{Exchange: wire.Exchange{Outcome: wire.NotSent}}, err
 	case err != nil:
 		return nil, judgement{}, err
 	case raw.StatusCode != http.StatusOK, !strings.HasPrefix(strings.ToLower(raw.Header.Get("Content-Type")), typeStream):
@@ -157,7 +157,7 @@ func (c *call) exchange(ctx context.Context) (*response, judgement, error) {
 		if err != nil {
 			return nil, judgement{}, errors.Join(err, raw.Body.Close())
 		}
-		if got := c.judge(raw.StatusCode, event); got.Outcome != outbox.Ambiguous || gjson.Get(event, "error").IsObject() {
+		if got := c.judge(raw.StatusCode, event); got.Outcome != wire.Ambiguous || gjson.Get(event, "error").IsObject() {
 			return &response{status: raw.StatusCode, header: raw.Header, body: head.String(), rest: raw.Body}, got, nil
 		}
 	}
@@ -166,7 +166,7 @@ func (c *call) exchange(ctx context.Context) (*response, judgement, error) {
 func (c *call) judge(status int, body string) judgement {
 	ex, reply := agent.JudgeForwarded(c.rpcID, status, body)
 	// A 401, 403 or 429 usually comes from a gateway. With an InternalError it may come from an agent that began to work.
-	if ex.Outcome == outbox.Unauthorized || ex.Outcome == outbox.NotSent {
+	if ex.Outcome == wire.Unauthorized || ex.Outcome == wire.NotSent {
 		if inBody, _ := agent.JudgeForwarded(c.rpcID, http.StatusOK, body); inBody.Code == "InternalError" {
 			ex = inBody
 		}
@@ -223,22 +223,22 @@ func (c *call) recoverAbandoned(ctx context.Context) (*response, error) {
 		c.openSince.Add(c.key, start)
 	}
 	if c.Lookup == LookupNone {
-		return nil, c.leaveOpen(errOutcomeUnknown, outbox.Exchange{Code: outbox.CodeLookupUnsupported})
+		return nil, c.leaveOpen(errOutcomeUnknown, wire.Exchange{Code: wire.CodeLookupUnsupported})
 	}
 	for pause := minPause; ; pause = min(2*pause, maxPause) {
 		now := time.Now() // a lookup proves something about its beginning only
 		found, challenge := c.lookUpTask(ctx)
-		provesAbsence := c.Lookup == LookupAuthoritative && found.Code != outbox.CodeHistoryMissing
+		provesAbsence := c.Lookup == LookupAuthoritative && found.Code != wire.CodeHistoryMissing
 		switch {
-		case found.Outcome == outbox.Accepted:
+		case found.Outcome == wire.Accepted:
 			c.result = "replay"
 			return c.adoptTask(ctx, found.Task.ID)
 		case challenge != nil:
 			return c.passError(challenge), nil
-		case found.Outcome == outbox.Refused, found.Outcome == outbox.Unauthorized,
-			found.Code == outbox.CodeEndpointNotFound:
+		case found.Outcome == wire.Refused, found.Outcome == wire.Unauthorized,
+			found.Code == wire.CodeEndpointNotFound:
 			return nil, c.leaveOpen(errOutcomeUnknown, found)
-		case found.Outcome != outbox.Absent:
+		case found.Outcome != wire.Absent:
 			return nil, c.leaveOpen(errInProgress, found)
 		case provesAbsence && now.Sub(start) >= c.Settle:
 			c.log().Info("The agent doesn't have the message; forwarding it again")
@@ -255,7 +255,7 @@ func (c *call) recoverAbandoned(ctx context.Context) (*response, error) {
 }
 
 // leaveOpen logs and counts a recovery without a result, and returns err.
-func (c *call) leaveOpen(err *proxyError, lookup outbox.Exchange) error {
+func (c *call) leaveOpen(err *proxyError, lookup wire.Exchange) error {
 	c.log().Warn("The outcome of a message stays open", "response", err.reason, "lookup", lookup.Code)
 	result := "later"
 	if err.reason == dedup.ReasonOutcomeUnknown {
@@ -266,7 +266,7 @@ func (c *call) leaveOpen(err *proxyError, lookup outbox.Exchange) error {
 }
 
 // lookUpTask searches the agent for the message's task. challenge is a response that asks for other credentials.
-func (c *call) lookUpTask(ctx context.Context) (found outbox.Exchange, challenge *response) {
+func (c *call) lookUpTask(ctx context.Context) (found wire.Exchange, challenge *response) {
 	endpoint := v1alpha1.AgentInterface{URL: c.out.URL.String(), Tenant: c.tenant}
 	if !c.isRPC {
 		endpoint = v1alpha1.AgentInterface{URL: c.makeRESTURL("", nil), ProtocolBinding: "HTTP+JSON"}
@@ -286,17 +286,17 @@ func (c *call) lookUpTask(ctx context.Context) (found outbox.Exchange, challenge
 		Interface: endpoint, Transport: asClient, Memory: &c.lookupMemory, Namespace: c.key.Principal,
 	})
 	if err != nil {
-		return outbox.Exchange{Outcome: outbox.Refused, Code: err.Error()}, nil
+		return wire.Exchange{Outcome: wire.Refused, Code: err.Error()}, nil
 	}
 	defer client.Close()
 	defer c.observeAgent("lookup", time.Now())
 	if c.taskID != "" {
 		found = client.FindInTask(ctx, c.taskID, c.messageID)
 	} else {
-		found = client.FindTask(ctx, outbox.Query{MessageID: c.messageID, ContextID: c.contextID})
+		found = client.FindTask(ctx, wire.Query{MessageID: c.messageID, ContextID: c.contextID})
 	}
 	if len(found.Others) > 0 { // the agent may list other senders' tasks, and nothing shows which task is this sender's
-		return outbox.Exchange{Outcome: outbox.Refused, Code: "SeveralTasksHaveMessage"}, nil
+		return wire.Exchange{Outcome: wire.Refused, Code: "SeveralTasksHaveMessage"}, nil
 	}
 	return found, challenge
 }

@@ -13,6 +13,7 @@ import (
 	apiextensionsv1 "k8s.io/apiextensions-apiserver/pkg/apis/apiextensions/v1"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
 )
 
 // The digests of this file tell whether a task that has a messageId was made of this message, or of another one.
@@ -49,15 +50,5 @@ func digestTexts(parts []*a2a.Part) string {
 	for _, part := range parts {
 		texts = append(texts, part.Text())
 	}
-	return DigestText(texts)
-}
-
-// DigestText returns the digest of a message's text parts; empty without text. White space doesn't count, because
-// agents join and trim parts in their histories.
-func DigestText(texts []string) string {
-	text := strings.Join(strings.Fields(strings.Join(texts, "")), "")
-	if text == "" {
-		return ""
-	}
-	return fmt.Sprintf("sha256:%x", sha256.Sum256([]byte(text)))
+	return wire.DigestText(texts)
 }

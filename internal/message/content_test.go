@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
 )
 
@@ -22,7 +23,7 @@ func fromSecret(key string) v1alpha1.Part {
 func TestContentDigestsNeverChange(t *testing.T) {
 	digest := func(s string) string { return fmt.Sprintf("sha256:%x", sha256.Sum256([]byte(s))) }
 	m := built(t, delegation(text("pay "), source("amount")), contents{"amount": "100"})
-	want := outbox.Content{
+	want := wire.Content{
 		Message: digest(`{"parts":[{"text":"pay "},{"valueFrom":{"configMapKeyRef":{"key":"amount","name":"ledger"}}}]}`),
 		Inputs:  digest("1 3\n100"),
 		Text:    digest("pay100"),

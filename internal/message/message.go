@@ -18,6 +18,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
 )
 
@@ -52,7 +53,7 @@ type Message struct {
 	// references, metadata, extensions and accepted output modes. The messageId is not in it: it names the body.
 	Digest string
 	// Content is what a task that has the messageId is compared with.
-	Content outbox.Content
+	Content wire.Content
 }
 
 // Build makes the message of d in its envelope. It wraps an error of source with the path of the part.
@@ -86,7 +87,7 @@ func Build(d *v1alpha1.Delegation, to outbox.Envelope, source Source) (*Message,
 			return nil, fmt.Errorf("spec.message.metadata: %w", err)
 		}
 	}
-	content := outbox.Content{Message: DigestSpec(d), Inputs: digestInputs(d, m.Parts), Text: digestTexts(m.Parts)}
+	content := wire.Content{Message: DigestSpec(d), Inputs: digestInputs(d, m.Parts), Text: digestTexts(m.Parts)}
 	if err := addOwnMetadata(m, d.Spec.Author, content); err != nil {
 		return nil, err
 	}
@@ -103,7 +104,7 @@ func Build(d *v1alpha1.Delegation, to outbox.Envelope, source Source) (*Message,
 }
 
 // addOwnMetadata adds the members that agents and the operator trust. So a user can't set them.
-func addOwnMetadata(m *a2a.Message, author string, content outbox.Content) error {
+func addOwnMetadata(m *a2a.Message, author string, content wire.Content) error {
 	for _, member := range [][2]string{
 		{v1alpha1.AuthorMetadataKey, author},
 		{v1alpha1.MessageDigestMetadataKey, content.Message},
@@ -161,7 +162,7 @@ func buildPart(p v1alpha1.Part, source Source) (*a2a.Part, int, error) {
 		switch {
 		case v.URL != "":
 			out.Content = a2a.URL(v.URL)
-		case IsText(out.MediaType, cmp.Or(out.Filename, key.Key), v.Content):
+		case wire.IsText(out.MediaType, cmp.Or(out.Filename, key.Key), v.Content):
 			out.Content = a2a.Text(v.Content)
 		default:
 			out.Content = a2a.Raw(v.Content)

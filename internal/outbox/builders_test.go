@@ -11,6 +11,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
 )
 
 // start is when the first attempt of every case begins. It isn't a whole second, since the API server keeps whole seconds.
@@ -101,7 +102,7 @@ func editAttempt(d *v1alpha1.Delegation, change func(*Attempt)) {
 }
 
 // recorded writes the outcome of attempt n into the status, as the decision itself does.
-func (w *world) recorded(n int32, outcome Outcome) *world {
+func (w *world) recorded(n int32, outcome wire.Outcome) *world {
 	w.journalled(n)
 	now := w.Now
 	w.result(SendMessage, outcome)
@@ -115,7 +116,7 @@ func (w *world) recorded(n int32, outcome Outcome) *world {
 }
 
 // add adds a call that was made just now to the others.
-func (w *world) add(key CallKey, ex Exchange) *world {
+func (w *world) add(key CallKey, ex wire.Exchange) *world {
 	if w.Calls == nil {
 		w.Calls = Calls{}
 	}
@@ -126,13 +127,13 @@ func (w *world) add(key CallKey, ex Exchange) *world {
 
 // notFound adds a lookup that hasn't found the message.
 func (w *world) notFound() *world {
-	return w.add(CallKey{Operation: ListTasks}, Exchange{Outcome: Absent})
+	return w.add(CallKey{Operation: ListTasks}, wire.Exchange{Outcome: wire.Absent})
 }
 
 // verified adds the poll that a reply makes before an attempt. It shows nothing that the job's status lacks.
 func (w *world) verified() *world {
-	task := &Task{ID: Address(w.Delegation, w.Related, false).TaskID, State: v1alpha1.TaskStateInputRequired}
-	return w.add(CallKey{GetTask, task.ID}, Exchange{Outcome: Accepted, Task: task})
+	task := &wire.Task{ID: Address(w.Delegation, w.Related, false).TaskID, State: v1alpha1.TaskStateInputRequired}
+	return w.add(CallKey{GetTask, task.ID}, wire.Exchange{Outcome: wire.Accepted, Task: task})
 }
 
 // restarted is the world of a process that has just started.
@@ -192,9 +193,9 @@ func (w *world) advance() *world {
 }
 
 // result makes a call the only one that was made. CancelTask and GetTask are about task t-5a.
-func (w *world) result(operation Operation, outcome Outcome) *world {
-	r := &Result{Operation: operation, Started: w.Now, At: w.Now, Since: w.Now, Exchange: Exchange{Outcome: outcome}}
-	if outcome != Accepted {
+func (w *world) result(operation Operation, outcome wire.Outcome) *world {
+	r := &Result{Operation: operation, Started: w.Now, At: w.Now, Since: w.Now, Exchange: wire.Exchange{Outcome: outcome}}
+	if outcome != wire.Accepted {
 		r.Code, r.Detail = string(outcome)+"Reason", "the detail"
 	}
 	key := CallKey{Operation: operation}
@@ -221,8 +222,8 @@ func (w *world) about(task string) *world {
 }
 
 func (w *world) task(operation Operation, id string, state v1alpha1.TaskState, at time.Time) *world {
-	w.result(operation, Accepted)
-	w.Result.Task = &Task{ID: id, ContextID: "c-recon-09", State: state, Timestamp: at}
+	w.result(operation, wire.Accepted)
+	w.Result.Task = &wire.Task{ID: id, ContextID: "c-recon-09", State: state, Timestamp: at}
 	return w
 }
 

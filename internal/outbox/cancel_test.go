@@ -8,15 +8,16 @@ import (
 	"time"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
 )
 
 func TestNothingIsSentAfterACancelOrDeletion(t *testing.T) {
 	const unknown, reason = v1alpha1.PhaseUnknown, v1alpha1.ReasonOutcomeUnknown
 	// open may have reached an agent that deduplicates, so a copy would follow.
 	open := func(lookup v1alpha1.LookupMode) *world {
-		return newWorld().deduplicating().lookup(lookup).recorded(1, Ambiguous).at(timeout + settle)
+		return newWorld().deduplicating().lookup(lookup).recorded(1, wire.Ambiguous).at(timeout + settle)
 	}
-	byOwner := newWorld().lookup(v1alpha1.LookupNone).recorded(1, Ambiguous).at(time.Minute)
+	byOwner := newWorld().lookup(v1alpha1.LookupNone).recorded(1, wire.Ambiguous).at(time.Minute)
 	byOwner.Delegation.Spec.OnUnknown = v1alpha1.UnknownResend
 	decided := func() *world { return unknownFor(0).resolved(v1alpha1.ResolutionResend, "").notFound() }
 	runRows(t,
@@ -28,7 +29,7 @@ func TestNothingIsSentAfterACancelOrDeletion(t *testing.T) {
 		resting("an open attempt is Unknown if no lookup can tell", open(v1alpha1.LookupNone).withCancel(), unknown, reason),
 		row{name: "a deleted Delegation is released if no lookup can tell", world: open(v1alpha1.LookupNone).deleted(time.Minute), want: Release{}, writes: 1,
 			phase: unknown, reason: reason},
-		calling("an agent that asks for the message again gets no copy", newWorld().recorded(1, InProgress).at(time.Minute).withCancel(), ListTasks),
+		calling("an agent that asks for the message again gets no copy", newWorld().recorded(1, wire.InProgress).at(time.Minute).withCancel(), ListTasks),
 		resting("onUnknown Resend sends no copy", byOwner.withCancel(), unknown, reason),
 		resting("a person's Resend is refused", decided().withCancel(), unknown, reason, names("was canceled")),
 		resting("a person's Resend from before the cancel sends no copy", decided().advance().withCancel(), unknown, reason),
@@ -48,9 +49,9 @@ func TestNoReplyIsSentToACanceledOrDeletedJob(t *testing.T) {
 		runRows(t,
 			resting("a reply that has its claim is rejected if the job is "+how, stopped(reply().advance()), v1alpha1.PhaseRejected, v1alpha1.ReasonQuestionClosed,
 				names("was canceled or deleted")),
-			resting("a reply that didn't reach the agent is rejected if the job is "+how, stopped(reply().sendNext(NotSent).advance()), v1alpha1.PhaseRejected,
+			resting("a reply that didn't reach the agent is rejected if the job is "+how, stopped(reply().sendNext(wire.NotSent).advance()), v1alpha1.PhaseRejected,
 				v1alpha1.ReasonQuestionClosed),
-			resting("no copy of a reply is sent if the job is "+how, stopped(reply().sendNext(Ambiguous).advance()), v1alpha1.PhaseSending, v1alpha1.ReasonRecovering),
+			resting("no copy of a reply is sent if the job is "+how, stopped(reply().sendNext(wire.Ambiguous).advance()), v1alpha1.PhaseSending, v1alpha1.ReasonRecovering),
 		)
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
 )
 
 // The checks of this file return why a message can't be sent, or nil. next.go has their order.
@@ -70,7 +71,7 @@ func (c *decision) explainUndelivered(p *Problem) *Problem {
 	isOldManifest := c.spec.NotAfter != nil && c.spec.NotAfter.Before(&c.Delegation.CreationTimestamp) &&
 		!c.hasIDFromUID() && c.spec.Continues == nil && !c.retry.IsRequested
 	r := c.lookupResult()
-	canTell := c.canLookUp() && (r == nil || (r.Outcome != Refused && r.Outcome != Absent))
+	canTell := c.canLookUp() && (r == nil || (r.Outcome != wire.Refused && r.Outcome != wire.Absent))
 	switch {
 	case c.attempt == nil && isOldManifest, c.mayExistAlready() && !canTell:
 		return c.explain(textEarlierDeliveryUnknown, "why", p.Message)
@@ -251,12 +252,12 @@ func (c *decision) explainCorrection(detail string) *Problem {
 }
 
 // explainCredentials says how to correct rejected credentials. It doesn't name those of another namespace.
-func (c *decision) explainCredentials(code Code) *Problem {
+func (c *decision) explainCredentials(code wire.Code) *Problem {
 	id := c.Agent.Identity
 	switch {
 	case c.Delegation.UsesForeignAgent():
 		return c.explain(textForeignCredentials, "code", code)
-	case code == CodeCredentialsRefused:
+	case code == wire.CodeCredentialsRefused:
 		return c.explain(textTokenRefused)
 	case id.SecretCommand != "":
 		return c.explain(textWrongSecret, "code", code, "command", id.SecretCommand)

@@ -6,9 +6,9 @@ package outbox
 import (
 	"cmp"
 	"slices"
-	"time"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
 )
 
 // A messageId may have been used before, for another message. So a task is compared with the message before it is
@@ -21,14 +21,14 @@ func (c *decision) mayGetEarlierTask() bool {
 }
 
 // isEarlierTask reports whether a task is certainly older than every attempt of this Delegation that may have arrived.
-func (c *decision) isEarlierTask(t *Task) bool {
-	return c.isUnsent() || (c.mayExistAlready() && t.isBefore(c.attempt.First.Add(-maxClockSkew)))
+func (c *decision) isEarlierTask(t *wire.Task) bool {
+	return c.isUnsent() || (c.mayExistAlready() && t.IsBefore(c.attempt.First.Add(-maxClockSkew)))
 }
 
 // compare returns what the task's history shows to be different from the message; empty if nothing is. It also reports
 // whether the history shows enough for a comparison.
-func (c *decision) compare(t *Task) (difference string, isCompared bool) {
-	shown, own := t.findUserMessage(c.envelope.MessageID), c.Body.Content
+func (c *decision) compare(t *wire.Task) (difference string, isCompared bool) {
+	shown, own := t.FindUserMessage(c.envelope.MessageID), c.Body.Content
 	hasFailed := t.State.Terminal() && t.State != v1alpha1.TaskStateCompleted // its retry may have read other inputs
 	if c.hasOtherBody() || hasFailed && c.hasInputs() {
 		own.Inputs, own.Text = "", ""
@@ -44,7 +44,7 @@ func (c *decision) compare(t *Task) (difference string, isCompared bool) {
 		return "", true
 	}
 	// Some agents rewrite the text. So it only counts if the task may be older, even by the error of a clock.
-	mayBeEarlier := c.isUnsent() || (c.mayExistAlready() && t.isBefore(c.attempt.First))
+	mayBeEarlier := c.isUnsent() || (c.mayExistAlready() && t.IsBefore(c.attempt.First))
 	if mayBeEarlier && differs(shown.Content.Text, own.Text) {
 		return "another text", true
 	}
@@ -81,7 +81,7 @@ func (c *decision) refuseTask(r *Result, mismatch *Problem) Step {
 		isUnsent = r.Attempt.Number == c.attempt.Number && c.allFailed(r.Attempt.Number-1)
 	}
 	c.copyJournal(s)
-	s.Delivery.LastError = v1alpha1.DeliveryError{Code: CodeDigestMismatch}
+	s.Delivery.LastError = v1alpha1.DeliveryError{Code: wire.CodeDigestMismatch}
 	switch {
 	case !isUnsent:
 		s.Delivery.State = v1alpha1.DeliveryOpen
@@ -95,8 +95,8 @@ func (c *decision) refuseTask(r *Result, mismatch *Problem) Step {
 }
 
 // describeOrigin returns the message of the condition Delivered for an earlier task; empty for any other.
-func (c *decision) describeOrigin(t *Task) string {
-	hasUnreadInputs := t.findUserMessage(c.envelope.MessageID).Content.Inputs != "" && c.Body.Problem != nil
+func (c *decision) describeOrigin(t *wire.Task) string {
+	hasUnreadInputs := t.FindUserMessage(c.envelope.MessageID).Content.Inputs != "" && c.Body.Problem != nil
 	switch _, isCompared := c.compare(t); {
 	case !c.isEarlierTask(t):
 		return ""
@@ -109,18 +109,3 @@ func (c *decision) describeOrigin(t *Task) string {
 // UncomparedTask is the message of the condition Delivered for an earlier task that couldn't be compared.
 const UncomparedTask = "the task is from an earlier Delegation with this messageId. " +
 	"The operator couldn't compare all of that message, so it may have had another content"
-
-// findUserMessage returns a message of the task's history; the zero value if the history doesn't show it.
-func (t *Task) findUserMessage(id string) UserMessage {
-	if i := t.indexOf(id); i >= 0 {
-		return t.UserMessages[i]
-	}
-	return UserMessage{}
-}
-
-func (t *Task) indexOf(id string) int {
-	return slices.IndexFunc(t.UserMessages, func(m UserMessage) bool { return m.ID == id })
-}
-
-// isBefore reports whether the agent's time of the task's state is known, and before a time.
-func (t *Task) isBefore(at time.Time) bool { return !t.Timestamp.IsZero() && t.Timestamp.Before(at) }

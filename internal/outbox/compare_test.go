@@ -11,20 +11,21 @@ import (
 	"k8s.io/apimachinery/pkg/api/meta"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
 )
 
 // paying is a job whose message has an input.
 func paying() *world {
 	w := newWorld()
-	w.Body.Content = Content{Message: "pay 900", Inputs: "invoice 2", Text: "text 900"}
+	w.Body.Content = wire.Content{Message: "pay 900", Inputs: "invoice 2", Text: "text 900"}
 	w.Delegation.Spec.Message.Parts, w.Delegation.Spec.Author = []v1alpha1.Part{{ValueFrom: &v1alpha1.ValueSource{}}}, "anna"
 	return w
 }
 
 // shown makes a call the only one that was made. It shows a task that has completed a day ago, with the message.
-func (w *world) shown(operation Operation, content Content, changes ...func(*Task)) *world {
+func (w *world) shown(operation Operation, content wire.Content, changes ...func(*wire.Task)) *world {
 	task := w.task(operation, "t-5a", v1alpha1.TaskStateCompleted, start.AddDate(0, 0, -1)).Result.Task
-	task.History, task.UserMessages = []string{"m-71"}, []UserMessage{{ID: "m-71", Content: content, Author: "anna"}}
+	task.History, task.UserMessages = []string{"m-71"}, []wire.UserMessage{{ID: "m-71", Content: content, Author: "anna"}}
 	for _, change := range changes {
 		change(task)
 	}
@@ -40,8 +41,8 @@ func saysDelivered(part string) func(*testing.T, Step, *v1alpha1.DelegationStatu
 }
 
 func TestAFoundTaskIsCompared(t *testing.T) {
-	same, other := paying().Body.Content, Content{Message: "pay 100"}
-	otherInputs, otherText := Content{Message: same.Message, Inputs: "invoice 1"}, Content{Text: "text 100"}
+	same, other := paying().Body.Content, wire.Content{Message: "pay 100"}
+	otherInputs, otherText := wire.Content{Message: same.Message, Inputs: "invoice 1"}, wire.Content{Text: "text 100"}
 	bound := func(name string, w *world, origin string) row {
 		return resting(name, w, v1alpha1.PhaseCompleted, v1alpha1.ReasonCompleted, saysDelivered(origin))
 	}
@@ -54,7 +55,7 @@ func TestAFoundTaskIsCompared(t *testing.T) {
 		return w
 	}
 	sent := func() *world { return paying().deduplicating().journalled(1) }
-	open := func() *world { return paying().recorded(1, Ambiguous).at(time.Minute) }
+	open := func() *world { return paying().recorded(1, wire.Ambiguous).at(time.Minute) }
 	changed := open()
 	changed.Body.Digest = "sha256:other"
 	adopting := func() *world {
@@ -66,8 +67,8 @@ func TestAFoundTaskIsCompared(t *testing.T) {
 		refused("a task with another spec.message is refused", paying().shown(ListTasks, other), "another spec.message"),
 		refused("a task with other inputs is refused", paying().shown(ListTasks, otherInputs), "other inputs"),
 		refused("a task without digests is refused if its text differs", paying().shown(ListTasks, otherText), "another text"),
-		bound("a task without digests is bound if its text is the same", paying().shown(ListTasks, Content{Text: same.Text}), "already had the same message"),
-		bound("a task that can't be compared is bound, and the condition says so", paying().shown(ListTasks, Content{}), UncomparedTask),
+		bound("a task without digests is bound if its text is the same", paying().shown(ListTasks, wire.Content{Text: same.Text}), "already had the same message"),
+		bound("a task that can't be compared is bound, and the condition says so", paying().shown(ListTasks, wire.Content{}), UncomparedTask),
 		refused("the response of a deduplicating agent is compared", sent().shown(SendMessage, other), "another spec.message"),
 		bound("a new task is bound although the agent has rewritten the text", sent().shown(SendMessage, otherText, withTime(time.Second)),
 			"the agent has the message"),
@@ -75,11 +76,11 @@ func TestAFoundTaskIsCompared(t *testing.T) {
 		bound("inputs that have changed after the attempt aren't compared", changed.shown(ListTasks, otherInputs, withTime(time.Second)),
 			"the agent has the message"),
 		calling("the inputs of a failed task aren't compared, since its retry may have read others",
-			paying().shown(ListTasks, otherInputs, func(t *Task) { t.State = v1alpha1.TaskStateFailed }), ListTasks, looksFor("m-71-retry-1")),
+			paying().shown(ListTasks, otherInputs, func(t *wire.Task) { t.State = v1alpha1.TaskStateFailed }), ListTasks, looksFor("m-71-retry-1")),
 		bound("four eyes bind a task of the same author", fourEyes().shown(ListTasks, same), "already had the same message"),
-		refused("four eyes refuse a task of another author", fourEyes().shown(ListTasks, same, func(t *Task) { t.UserMessages[0].Author = "ben" }),
+		refused("four eyes refuse a task of another author", fourEyes().shown(ListTasks, same, func(t *wire.Task) { t.UserMessages[0].Author = "ben" }),
 			"another author"),
-		refused("four eyes refuse a task that can't be compared", fourEyes().shown(ListTasks, Content{Text: same.Text}), "who wrote that message"),
+		refused("four eyes refuse a task that can't be compared", fourEyes().shown(ListTasks, wire.Content{Text: same.Text}), "who wrote that message"),
 		resting("Adopt is refused if the digests differ", adopting().shown(GetTask, other), unknown, reason, names("Decide again")),
 		resting("Adopt overrules a text that differs", adopting().shown(GetTask, otherText), v1alpha1.PhaseCompleted, v1alpha1.ReasonCompleted),
 	)

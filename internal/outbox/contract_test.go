@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
 )
 
 // pointedAt has a RemoteAgent that names an endpoint now.
@@ -18,14 +19,14 @@ func (w *world) pointedAt(endpoint string) *world {
 
 func TestAnAttemptKeepsItsEndpointAndContract(t *testing.T) {
 	const authoritative, unknown, reason = v1alpha1.LookupAuthoritative, v1alpha1.PhaseUnknown, v1alpha1.ReasonOutcomeUnknown
-	lost := func(w *world) *world { return w.recorded(1, Ambiguous).at(time.Hour) }
+	lost := func(w *world) *world { return w.recorded(1, wire.Ambiguous).at(time.Hour) }
 	changed := func(w *world, change func(*Agent)) *world {
 		change(&w.Agent)
 		return w
 	}
 	withoutJournal := lost(newWorld().deduplicating())
 	withoutJournal.Delegation.Annotations = nil
-	copied := lost(newWorld().deduplicating()).sendNext(Ambiguous).advance()
+	copied := lost(newWorld().deduplicating()).sendNext(wire.Ambiguous).advance()
 	forgetsLater := func(a *Agent) { a.Retention, a.LookupRetention = 2*retention, 2*retention }
 	forgetsEarlier := func(a *Agent) { a.Retention, a.LookupRetention = time.Minute, time.Minute }
 	runRows(t,
@@ -41,14 +42,14 @@ func TestAnAttemptKeepsItsEndpointAndContract(t *testing.T) {
 			changed(lost(newWorld().lookup(authoritative)), forgetsLater).at(retention).notFound(), unknown, reason),
 		resting("a lookup after today's retention proves nothing", changed(lost(newWorld().lookup(authoritative)), forgetsEarlier).notFound(), unknown, reason),
 		calling("an attempt that certainly failed fixes no contract",
-			minted().recorded(1, NotSent).at(time.Hour).deduplicating().sendNext(Ambiguous).advance().at(2*time.Hour), SendMessage),
+			minted().recorded(1, wire.NotSent).at(time.Hour).deduplicating().sendNext(wire.Ambiguous).advance().at(2*time.Hour), SendMessage),
 	)
 }
 
 func TestACallSaysNothingAboutAnotherEndpoint(t *testing.T) {
-	poll, absent := CallKey{GetTask, "t-5a"}, Exchange{Outcome: Absent}
+	poll, absent := CallKey{GetTask, "t-5a"}, wire.Exchange{Outcome: wire.Absent}
 	denied := newWorld().bound(v1alpha1.TaskStateWorking).pointedAt("endpoint-2").add(poll, absent).advance().at(time.Hour).pointedAt("endpoint-1")
-	open := newWorld().lookup(v1alpha1.LookupAuthoritative).recorded(1, Ambiguous).at(time.Hour)
+	open := newWorld().lookup(v1alpha1.LookupAuthoritative).recorded(1, wire.Ambiguous).at(time.Hour)
 	runRows(t,
 		calling("a message is looked up again before it is sent to a corrected endpoint", newWorld().notFound().pointedAt("endpoint-2"), ListTasks),
 		calling("a lookup at another endpoint doesn't prove that an attempt never arrived", open.pointedAt("endpoint-2").notFound().pointedAt("endpoint-1"), ListTasks),
@@ -58,7 +59,7 @@ func TestACallSaysNothingAboutAnotherEndpoint(t *testing.T) {
 
 func TestTaskThatAnotherEndpointDoesNotKnow(t *testing.T) {
 	denied := func(w *world) *world {
-		w.pointedAt("endpoint-2").at(time.Hour).result(GetTask, Absent).Result.Since = start
+		w.pointedAt("endpoint-2").at(time.Hour).result(GetTask, wire.Absent).Result.Since = start
 		return w
 	}
 	found := newWorld().task(ListTasks, "t-5a", v1alpha1.TaskStateWorking, start).advance()
@@ -71,16 +72,16 @@ func TestTaskThatAnotherEndpointDoesNotKnow(t *testing.T) {
 }
 
 func TestTheBodyIsFixedOnceAnAttemptMayHaveArrived(t *testing.T) {
-	changed := func(outcome Outcome) *world {
+	changed := func(outcome wire.Outcome) *world {
 		w := newWorld().deduplicating().recorded(1, outcome).at(time.Hour)
 		w.Body.Digest = "sha256:other"
 		return w
 	}
 	runRows(t,
-		calling("the new body is sent after an attempt that certainly failed", changed(NotSent), SendMessage),
-		calling("an open attempt is looked up", changed(Ambiguous), ListTasks),
-		resting("an open attempt that isn't found waits for the earlier body", changed(Ambiguous).notFound(), v1alpha1.PhaseSending, v1alpha1.ReasonInputChanged),
-		resting("an open attempt that is found completes", changed(Ambiguous).task(ListTasks, "t-5a", v1alpha1.TaskStateCompleted, start), v1alpha1.PhaseCompleted,
+		calling("the new body is sent after an attempt that certainly failed", changed(wire.NotSent), SendMessage),
+		calling("an open attempt is looked up", changed(wire.Ambiguous), ListTasks),
+		resting("an open attempt that isn't found waits for the earlier body", changed(wire.Ambiguous).notFound(), v1alpha1.PhaseSending, v1alpha1.ReasonInputChanged),
+		resting("an open attempt that is found completes", changed(wire.Ambiguous).task(ListTasks, "t-5a", v1alpha1.TaskStateCompleted, start), v1alpha1.PhaseCompleted,
 			v1alpha1.ReasonCompleted),
 	)
 }

@@ -15,11 +15,12 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
 )
 
 // tenant makes the Delegation one of namespace tenant to a RemoteAgent of namespace books, with ids as given.
 func tenant(messageID, contextID string) *world {
-	w := newWorld().result(ListTasks, Absent)
+	w := newWorld().result(ListTasks, wire.Absent)
 	w.Agent.IsShared = true
 	d := w.Delegation
 	d.Namespace, d.Spec.AgentRef = "tenant", v1alpha1.AgentReference{Name: "finance", Namespace: "books"}
@@ -219,34 +220,34 @@ func TestRivalsOfOtherNamespacesAreNotNamed(t *testing.T) {
 }
 
 func TestTenantAdopts(t *testing.T) {
-	adoptingAs := func(w *world, outcome Outcome, history ...string) *world {
+	adoptingAs := func(w *world, outcome wire.Outcome, history ...string) *world {
 		w.journalled(1).at(timeout + settle)
 		w.Delegation.Status.Phase, w.Delegation.Status.Attempts = v1alpha1.PhaseUnknown, 1
 		w.Delegation.Spec.Resolution = &v1alpha1.Resolution{Action: v1alpha1.ResolutionAdopt, TaskID: "t-1"}
 		w.result(GetTask, outcome)
 		w.about("t-1")
-		if outcome == Accepted {
-			w.Result.Task = &Task{ID: "t-1", State: v1alpha1.TaskStateWorking, Message: "the secret", History: history}
+		if outcome == wire.Accepted {
+			w.Result.Task = &wire.Task{ID: "t-1", State: v1alpha1.TaskStateWorking, Message: "the secret", History: history}
 		}
 		return w
 	}
-	adopting := func(outcome Outcome, history ...string) *world {
+	adopting := func(outcome wire.Outcome, history ...string) *world {
 		return adoptingAs(tenant("m-1", "c-1"), outcome, history...)
 	}
-	alone := adoptingAs(owner("m-1", "c-1"), Accepted)
+	alone := adoptingAs(owner("m-1", "c-1"), wire.Accepted)
 	alone.Agent.IsShared = false
 	refused := func(name string, w *world) row {
 		return row{name: name, world: w, want: Wait{}, writes: 1, phase: v1alpha1.PhaseUnknown, reason: v1alpha1.ReasonOutcomeUnknown, message: "Decide again",
 			check: names("shows no task t-1 that has message " + MessageID(w.Delegation))}
 	}
 	for _, r := range []row{
-		{name: "a tenant adopts a task whose history has its message", world: adopting(Accepted, "tenant/m-1"), want: Wait{}, writes: 1, phase: v1alpha1.PhaseWorking,
+		{name: "a tenant adopts a task whose history has its message", world: adopting(wire.Accepted, "tenant/m-1"), want: Wait{}, writes: 1, phase: v1alpha1.PhaseWorking,
 			reason: "Working"},
-		refused("a tenant can't adopt a task with another tenant's message", adopting(Accepted, "other/m-1")),
-		refused("a tenant can't adopt a task without a history", adopting(Accepted)),
-		refused("the owner of a shared RemoteAgent can't adopt a task without a history", adoptingAs(owner("m-1", "c-1"), Accepted)),
-		refused("a tenant sees the same message for a missing task as for another tenant's", adopting(Absent)),
-		refused("a tenant sees the same message for a task that the agent refuses to show", adopting(Refused)),
+		refused("a tenant can't adopt a task with another tenant's message", adopting(wire.Accepted, "other/m-1")),
+		refused("a tenant can't adopt a task without a history", adopting(wire.Accepted)),
+		refused("the owner of a shared RemoteAgent can't adopt a task without a history", adoptingAs(owner("m-1", "c-1"), wire.Accepted)),
+		refused("a tenant sees the same message for a missing task as for another tenant's", adopting(wire.Absent)),
+		refused("a tenant sees the same message for a task that the agent refuses to show", adopting(wire.Refused)),
 		{name: "the owner of a RemoteAgent that isn't shared adopts a task without a history", world: alone, want: Wait{}, writes: 1, phase: v1alpha1.PhaseWorking,
 			reason: "Working"},
 	} {
@@ -355,7 +356,7 @@ func (f forgery) world(results int, deduplicates bool) *world {
 	w.Calls = nil
 	switch results {
 	case 1:
-		w.result(ListTasks, Absent)
+		w.result(ListTasks, wire.Absent)
 	case 2:
 		w.task(GetTask, otherTask, v1alpha1.TaskStateInputRequired, start)
 		w.about(otherTask).Result.Task.History = []string{"other/m-1", "m-1"}
@@ -428,7 +429,7 @@ func reaches(f forgery, step Step) string {
 // The checks of a reply and of a refinement trust the status of their target.
 func TestJournalThatIsEditedDuringACallPutsNoForeignIDIntoTheStatus(t *testing.T) {
 	own, victims := contextOf("tenant", "c-1"), contextOf("victim", "c-1")
-	w := tenant("m-1", "c-1").journalled(1).result(SendMessage, Accepted)
+	w := tenant("m-1", "c-1").journalled(1).result(SendMessage, wire.Accepted)
 	w.Result.Response, w.Result.Attempt.Context = new("done"), &own
 	editAttempt(w.Delegation, func(a *Attempt) { a.Context = &victims })
 	if _, status, _ := takeSteps(t, w.State); status.Phase != v1alpha1.PhaseCompleted || status.ContextID != own {

@@ -15,6 +15,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
 )
 
 // ErrNotInJournal says that an attempt isn't in the journal that the API server returned, so that it must not be made.
@@ -58,7 +59,7 @@ type End struct {
 	Message string          `json:"message,omitempty"`
 	// Delivery and Code are status.delivery.state and the code of its last error.
 	Delivery v1alpha1.DeliveryState `json:"delivery,omitempty"`
-	Code     Code                   `json:"code,omitempty"`
+	Code     wire.Code              `json:"code,omitempty"`
 }
 
 // isValid reports whether the operator may have written the record beside a resolution.
@@ -270,7 +271,7 @@ func restoreAttempt(d *v1alpha1.Delegation, to Envelope) *Attempt {
 		a.Started = status.Delivery.LastAttemptTime.Time
 	}
 	a.Deadline = a.Started
-	if d := status.Delivery; d.State == v1alpha1.DeliveryNotAccepted && d.LastError.Code != CodeMessageNotFound {
+	if d := status.Delivery; d.State == v1alpha1.DeliveryNotAccepted && d.LastError.Code != wire.CodeMessageNotFound {
 		a.Number++ // the status has the outcome of all its attempts, but the journal may have had one more
 	}
 	return a
@@ -363,5 +364,5 @@ func Fence(written *v1alpha1.Delegation, before string, a Attempt) (Token, error
 	return Token{attempt: *got}, nil
 }
 
-// Attempt returns the attempt that the token permits; the zero Attempt for a zero Token.
-func (t Token) Attempt() Attempt { return t.attempt }
+// Deadline returns the time after which no byte of the attempt may be sent; zero for a zero Token.
+func (t Token) Deadline() time.Time { return t.attempt.Deadline }

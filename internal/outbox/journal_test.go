@@ -14,6 +14,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
 )
 
 // fullAttempt has a value in each field of the JSON below.
@@ -193,7 +194,7 @@ func TestUnreadableJournal(t *testing.T) {
 			}
 			token, err := Fence(journal(text), "6", fullAttempt())
 			if err == nil || !reflect.DeepEqual(token, Token{}) {
-				t.Errorf("token for %+v, want an error", token.Attempt())
+				t.Errorf("token for %+v, want an error", token.attempt)
 			}
 		})
 	}
@@ -250,8 +251,8 @@ func TestFence(t *testing.T) {
 			if c.err != nil {
 				want = Attempt{}
 			}
-			if !reflect.DeepEqual(token.Attempt(), want) {
-				t.Errorf("the token is for %+v, want %+v", token.Attempt(), want)
+			if !reflect.DeepEqual(token.attempt, want) {
+				t.Errorf("the token is for %+v, want %+v", token.attempt, want)
 			}
 		})
 	}
@@ -262,24 +263,24 @@ func TestTokenHoldsWhatWasWritten(t *testing.T) {
 	asked := fullAttempt()
 	asked.Deadline = asked.Deadline.Add(time.Hour)
 	token, err := Fence(written(t, fullAttempt()), "6", asked)
-	if err != nil || !reflect.DeepEqual(token.Attempt(), fullAttempt()) {
-		t.Errorf("the token is for %+v with error %v, want %+v", token.Attempt(), err, fullAttempt())
+	if err != nil || !reflect.DeepEqual(token.attempt, fullAttempt()) {
+		t.Errorf("the token is for %+v with error %v, want %+v", token.attempt, err, fullAttempt())
 	}
 }
 
 func TestZeroToken(t *testing.T) {
-	if got := (Token{}).Attempt(); !reflect.DeepEqual(got, Attempt{}) {
+	if got := (Token{}).Deadline(); !got.IsZero() {
 		t.Errorf("the zero token is for %+v, want no attempt", got)
 	}
 }
 
 func TestUnknownEncodingIsNeverSent(t *testing.T) {
 	const sending, reason = v1alpha1.PhaseSending, v1alpha1.ReasonJournalInvalid
-	rollBack := func(w *world, outcome Outcome) *world {
+	rollBack := func(w *world, outcome wire.Outcome) *world {
 		editAttempt(w.recorded(1, outcome).Delegation, func(a *Attempt) { a.Encoding = LatestEncoding + 1 })
 		return w.at(time.Hour)
 	}
-	notFound := func(w *world) *world { return rollBack(w, Ambiguous).result(ListTasks, Absent) }
+	notFound := func(w *world) *world { return rollBack(w, wire.Ambiguous).result(ListTasks, wire.Absent) }
 	byOwner, byPerson := notFound(newWorld()), notFound(newWorld())
 	byOwner.Delegation.Spec.OnUnknown = v1alpha1.UnknownResend
 	byPerson.write()
@@ -291,11 +292,11 @@ func TestUnknownEncodingIsNeverSent(t *testing.T) {
 		return row{name: name, world: w, want: Call{Operation: ListTasks}, writes: 1, phase: sending, reason: v1alpha1.ReasonRecovering}
 	}
 	for _, r := range []row{
-		lookedUp("an open attempt is looked up although the agent deduplicates", rollBack(newWorld().deduplicating(), Ambiguous)),
-		lookedUp("an attempt in progress is looked up", rollBack(newWorld(), InProgress)),
+		lookedUp("an open attempt is looked up although the agent deduplicates", rollBack(newWorld().deduplicating(), wire.Ambiguous)),
+		lookedUp("an attempt in progress is looked up", rollBack(newWorld(), wire.InProgress)),
 		held("a message that isn't found waits for the newer manager", notFound(newWorld().deduplicating()), 1),
 		held("a message that never arrived waits", notFound(newWorld().lookup(v1alpha1.LookupAuthoritative)), 2),
-		held("a message that didn't leave waits", rollBack(newWorld(), NotSent), 1),
+		held("a message that didn't leave waits", rollBack(newWorld(), wire.NotSent), 1),
 		held("onUnknown Resend waits", byOwner, 1),
 		held("a person's Resend waits", byPerson, 2),
 		{name: "a message that no manager could send again is Unknown", world: notFound(newWorld()), want: Wait{}, writes: 1,

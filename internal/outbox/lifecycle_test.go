@@ -15,6 +15,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
 )
 
 func TestLife(t *testing.T) {
@@ -178,18 +179,18 @@ func replyRows() []row {
 		return w
 	}
 	lost := func() *world {
-		w := sent().result(SendMessage, Ambiguous)
+		w := sent().result(SendMessage, wire.Ambiguous)
 		w.write()
 		w.Calls = nil
 		return w
 	}
-	forgotten := sent().deduplicating().result(SendMessage, Unresolved)
+	forgotten := sent().deduplicating().result(SendMessage, wire.Unresolved)
 	forgotten.write()
 	taken := lost().task(GetTask, "t-5a", v1alpha1.TaskStateWorking, start.Add(time.Second))
 	taken.Result.Task.History = []string{"m-71", "uid-1"}
 	refused := func(state v1alpha1.TaskState) *world {
-		w := sent().result(SendMessage, Refused)
-		w.Result.Task = &Task{ID: "t-5a", State: state}
+		w := sent().result(SendMessage, wire.Refused)
+		w.Result.Task = &wire.Task{ID: "t-5a", State: state}
 		return w
 	}
 	late := timeout + settle
@@ -200,8 +201,8 @@ func replyRows() []row {
 	}
 	moved := asksStill(lost(), "m-70")
 	moved.Agent.Endpoint = "endpoint-2"
-	elsewhere := sent().result(SendMessage, Ambiguous)
-	elsewhere.Result.Code = CodeForeignTask
+	elsewhere := sent().result(SendMessage, wire.Ambiguous)
+	elsewhere.Result.Code = wire.CodeForeignTask
 	elsewhere.write()
 	cited := asksStill(lost(), "m-70")
 	cited.Result.Task.Cited = []string{"uid-1"}
@@ -280,7 +281,7 @@ func refinementRows() []row {
 
 // rival is a Delegation whose messageId another one has too. The other one was created so much later.
 func rival(after time.Duration, change func(*v1alpha1.Delegation)) *world {
-	w := newWorld().result(ListTasks, Absent)
+	w := newWorld().result(ListTasks, wire.Absent)
 	w.Delegation.CreationTimestamp = metav1.Time{Time: start}
 	other := w.Delegation.DeepCopy()
 	other.UID, other.Name, other.CreationTimestamp = "uid-0", "other", metav1.Time{Time: start.Add(after)}
@@ -299,7 +300,7 @@ func rivalRows() []row {
 		d.Status.Conditions = []metav1.Condition{{Type: v1alpha1.ConditionDelivered, Status: metav1.ConditionFalse}}
 	}
 	tie := rival(0, func(d *v1alpha1.Delegation) { d.UID = "uid-2" })
-	context := newWorld().result(ListTasks, Absent)
+	context := newWorld().result(ListTasks, wire.Absent)
 	other := context.Delegation.DeepCopy()
 	other.UID, other.Namespace, other.CreationTimestamp = "uid-0", "elsewhere", metav1.Time{Time: start.Add(-time.Hour)}
 	context.Delegation.CreationTimestamp = metav1.Time{Time: start}
@@ -332,24 +333,24 @@ func endRows() []row {
 	ttl := func(s *v1alpha1.DelegationSpec) { s.TTLSecondsAfterFinished = ptr.To[int32](60) }
 	notAfter := func(s *v1alpha1.DelegationSpec) { s.NotAfter = &metav1.Time{Time: start} }
 	working := func() *world { return newWorld().bound(v1alpha1.TaskStateWorking) }
-	asked := edit(working(), cancel).result(CancelTask, Accepted)
-	unanswered := edit(working(), cancel).result(CancelTask, Ambiguous)
+	asked := edit(working(), cancel).result(CancelTask, wire.Accepted)
+	unanswered := edit(working(), cancel).result(CancelTask, wire.Ambiguous)
 	canceling := func() *world { // after a request that the agent didn't respond to
-		w := edit(working(), cancel).result(CancelTask, Ambiguous)
+		w := edit(working(), cancel).result(CancelTask, wire.Ambiguous)
 		w.write()
 		return w
 	}
 	ended := canceling().task(GetTask, "t-5a", v1alpha1.TaskStateCompleted, start.Add(time.Second))
-	accepted := edit(working(), cancel).result(CancelTask, Accepted)
+	accepted := edit(working(), cancel).result(CancelTask, wire.Accepted)
 	accepted.write()
 	accepted.Calls = nil
 	orphan := edit(working().deleted(0), func(s *v1alpha1.DelegationSpec) { s.DeletionPolicy = v1alpha1.DeletionOrphan })
-	flying := edit(newWorld().recorded(1, Ambiguous).deleted(0), func(s *v1alpha1.DelegationSpec) { s.DeletionPolicy = v1alpha1.DeletionOrphan })
+	flying := edit(newWorld().recorded(1, wire.Ambiguous).deleted(0), func(s *v1alpha1.DelegationSpec) { s.DeletionPolicy = v1alpha1.DeletionOrphan })
 	anyContext := newWorld()
 	anyContext.Delegation.Spec.ContextID, anyContext.Agent.NamesContexts = "", true
 	nowhere := minted()
 	nowhere.Agent.Problem = &Problem{Reason: v1alpha1.ReasonAgentNotFound, Message: "create it"}
-	withoutSource := newWorld().deduplicating().recorded(1, Ambiguous).deleted(0)
+	withoutSource := newWorld().deduplicating().recorded(1, wire.Ambiguous).deleted(0)
 	withoutSource.Body.Digest = "sha256:other"
 	return []row{
 		{name: "a deleted Delegation with an open attempt is looked up if its source changed", world: withoutSource, want: Call{}, writes: 1, phase: v1alpha1.PhaseSending,
@@ -361,9 +362,9 @@ func endRows() []row {
 			check: names(`kubectl patch delegation -n books reconcile --field-manager=delegation-cli --type=merge -p '{"spec":{"suspend":false}}'`)},
 		{name: "a message that is canceled before its first attempt is Canceled", world: edit(minted(), cancel), want: Wait{}, writes: 1,
 			phase: v1alpha1.PhaseCanceled, reason: v1alpha1.ReasonCanceled, message: "canceled before"},
-		{name: "a message that is canceled after NotSent is Canceled", world: edit(newWorld().recorded(1, NotSent), cancel), want: Wait{}, writes: 1,
+		{name: "a message that is canceled after NotSent is Canceled", world: edit(newWorld().recorded(1, wire.NotSent), cancel), want: Wait{}, writes: 1,
 			phase: v1alpha1.PhaseCanceled, reason: v1alpha1.ReasonCanceled, message: "canceled before"},
-		{name: "a message that is canceled with an open attempt is recovered first", world: edit(newWorld().recorded(1, Ambiguous), cancel), want: Call{},
+		{name: "a message that is canceled with an open attempt is recovered first", world: edit(newWorld().recorded(1, wire.Ambiguous), cancel), want: Call{},
 			phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering},
 		{name: "a working Delegation that is canceled cancels its task", world: edit(working(), cancel), want: Call{}, phase: v1alpha1.PhaseWorking,
 			reason: "Working", check: asksFor(CancelTask)},
@@ -383,7 +384,7 @@ func endRows() []row {
 			want: Wait{}, phase: v1alpha1.PhaseWorking, reason: v1alpha1.ReasonCanceling, message: "doesn't respond"},
 		{name: "another task that a poll shows under the taskId isn't canceled", world: withForeignTask(canceling(), GetTask, time.Second),
 			want: Wait{}, phase: v1alpha1.PhaseWorking, reason: v1alpha1.ReasonCanceling, message: "doesn't respond"},
-		{name: "a request to cancel that the agent refuses is shown", world: edit(working(), cancel).result(CancelTask, Refused), want: Wait{}, writes: 1,
+		{name: "a request to cancel that the agent refuses is shown", world: edit(working(), cancel).result(CancelTask, wire.Refused), want: Wait{}, writes: 1,
 			phase: v1alpha1.PhaseWorking, reason: v1alpha1.ReasonCancelRefused},
 		{name: "a task that was canceled on request isn't Stalled",
 			world: edit(working(), cancel).task(CancelTask, "t-5a", v1alpha1.TaskStateCanceled, start.Add(time.Second)), want: Wait{}, writes: 1,
@@ -396,27 +397,27 @@ func endRows() []row {
 		{name: "a task that was canceled past its activeDeadlineSeconds has reason DeadlineExceeded",
 			world: edit(working(), deadline).at(time.Minute).task(CancelTask, "t-5a", v1alpha1.TaskStateCanceled, start.Add(time.Minute)), want: Wait{}, writes: 1,
 			phase: v1alpha1.PhaseCanceled, reason: v1alpha1.ReasonDeadlineExceeded},
-		{name: "a message after NotSent is Undelivered at the deliveryDeadline", world: edit(created(newWorld().recorded(1, NotSent)), delivery).at(time.Hour),
+		{name: "a message after NotSent is Undelivered at the deliveryDeadline", world: edit(created(newWorld().recorded(1, wire.NotSent)), delivery).at(time.Hour),
 			want: Wait{}, writes: 1, phase: v1alpha1.PhaseUndelivered, reason: v1alpha1.ReasonUndelivered, message: "did not accept the message within"},
 		{name: "a messageId from the manifest is looked up at the deliveryDeadline",
 			world: edit(created(newWorld()), delivery).at(time.Hour), want: Call{}, check: asksFor(ListTasks)},
 		{name: "a messageId from the manifest is Undelivered at the deliveryDeadline if the agent is down, and a retry needs no force",
-			world: edit(created(newWorld()), delivery).at(time.Hour).result(ListTasks, NotSent),
+			world: edit(created(newWorld()), delivery).at(time.Hour).result(ListTasks, wire.NotSent),
 			want:  Wait{}, writes: 1, phase: v1alpha1.PhaseUndelivered, reason: v1alpha1.ReasonUndelivered, message: "did not accept the message within",
 			check: all(names("a retry looks it up first", "kubectl delegation retry"), namesNot("--force"))},
 		{name: "a messageId from the manifest is Undelivered at the deliveryDeadline if the agent has no taskLookup, and a retry needs force",
 			world: edit(created(newWorld().lookup(v1alpha1.LookupNone)), delivery).at(time.Hour),
 			want:  Wait{}, writes: 1, phase: v1alpha1.PhaseUndelivered, reason: v1alpha1.ReasonEarlierDeliveryUnknown, check: names("--force")},
 		{name: "a messageId from the manifest is Undelivered at the deliveryDeadline if the agent refuses lookups, and a retry needs force",
-			world: edit(created(newWorld()), delivery).at(time.Hour).result(ListTasks, Refused),
+			world: edit(created(newWorld()), delivery).at(time.Hour).result(ListTasks, wire.Refused),
 			want:  Wait{}, writes: 1, phase: v1alpha1.PhaseUndelivered, reason: v1alpha1.ReasonEarlierDeliveryUnknown, check: names("--force")},
 		{name: "a messageId from the manifest is Undelivered at the deliveryDeadline if the agent doesn't have it",
-			world: edit(created(newWorld()), delivery).at(time.Hour).result(ListTasks, Absent),
+			world: edit(created(newWorld()), delivery).at(time.Hour).result(ListTasks, wire.Absent),
 			want:  Wait{}, writes: 1, phase: v1alpha1.PhaseUndelivered, reason: v1alpha1.ReasonUndelivered, message: "did not accept the message within", check: namesNot("earlier")},
 		{name: "the lookup before the first attempt searches tasks of all times", world: anyContext, want: Call{}, check: searchesAllTime},
-		{name: "a reply without an attempt is Undelivered at the deliveryDeadline", world: edit(neverReplied(), delivery).at(time.Hour).result(SearchTask, Absent).about("t-5a"),
+		{name: "a reply without an attempt is Undelivered at the deliveryDeadline", world: edit(neverReplied(), delivery).at(time.Hour).result(SearchTask, wire.Absent).about("t-5a"),
 			want: Wait{}, writes: 1, phase: v1alpha1.PhaseUndelivered, reason: v1alpha1.ReasonUndelivered, message: "did not accept the message within"},
-		{name: "a message with an open attempt is Unknown at the deliveryDeadline", world: edit(created(newWorld().recorded(1, Ambiguous)), delivery).at(time.Hour).notFound(),
+		{name: "a message with an open attempt is Unknown at the deliveryDeadline", world: edit(created(newWorld().recorded(1, wire.Ambiguous)), delivery).at(time.Hour).notFound(),
 			want: Wait{}, writes: 1, phase: v1alpha1.PhaseUnknown, reason: v1alpha1.ReasonOutcomeUnknown},
 		{name: "a message past notAfter isn't sent", world: edit(minted(), notAfter), want: Wait{}, writes: 1, phase: v1alpha1.PhaseUndelivered, reason: v1alpha1.ReasonUndelivered, message: "spec.notAfter"},
 		{name: "a message past notAfter is Undelivered even if its RemoteAgent doesn't exist", world: edit(nowhere, notAfter), want: Wait{}, writes: 1,
@@ -474,17 +475,17 @@ func deletionRows() []row {
 		cancels("a deleted Delegation cancels a task that another Delegation made if that one is being deleted too", joined(-time.Second, going)),
 		cancels("a deleted Delegation cancels a task that another Delegation made if that one has finished", joined(-time.Second, done)),
 		{name: "a deleted Delegation without a finalizer needs no step", world: gone, want: Wait{}},
-		{name: "a deleted Delegation is released after NotSent", world: newWorld().recorded(1, NotSent).deleted(0), want: Release{}, phase: v1alpha1.PhaseSending,
+		{name: "a deleted Delegation is released after NotSent", world: newWorld().recorded(1, wire.NotSent).deleted(0), want: Release{}, phase: v1alpha1.PhaseSending,
 			reason: v1alpha1.ReasonAgentUnreachable, message: "NotSentReason"},
 		{name: "a deleted Delegation cancels its working task", world: newWorld().bound(v1alpha1.TaskStateWorking).deleted(0), want: Call{},
 			phase: v1alpha1.PhaseWorking, reason: "Working"},
 		{name: "a deleted Delegation is released after the agent accepted the request to cancel",
-			world: newWorld().bound(v1alpha1.TaskStateWorking).deleted(0).result(CancelTask, Accepted), want: Release{}, phase: v1alpha1.PhaseWorking,
+			world: newWorld().bound(v1alpha1.TaskStateWorking).deleted(0).result(CancelTask, wire.Accepted), want: Release{}, phase: v1alpha1.PhaseWorking,
 			reason: "Working"},
 		{name: "a deleted Delegation is released after the agent refused to cancel",
-			world: newWorld().bound(v1alpha1.TaskStateWorking).deleted(0).result(CancelTask, Refused), want: Release{}, phase: v1alpha1.PhaseWorking, reason: "Working"},
+			world: newWorld().bound(v1alpha1.TaskStateWorking).deleted(0).result(CancelTask, wire.Refused), want: Release{}, phase: v1alpha1.PhaseWorking, reason: "Working"},
 		{name: "a deleted Delegation repeats a request to cancel without a response",
-			world: newWorld().bound(v1alpha1.TaskStateWorking).deleted(0).result(CancelTask, Ambiguous).at(cancelRetry), want: Call{}, phase: v1alpha1.PhaseWorking,
+			world: newWorld().bound(v1alpha1.TaskStateWorking).deleted(0).result(CancelTask, wire.Ambiguous).at(cancelRetry), want: Call{}, phase: v1alpha1.PhaseWorking,
 			reason: "Working"},
 		{name: "a deleted Delegation waits while the agent shows another task under the taskId",
 			world: withForeignTask(deleted(), CancelTask, 10*time.Second), want: Wait{}, writes: 1,
@@ -506,7 +507,7 @@ func deletionRows() []row {
 			world: deletedWith(`{"number":"1"}`, v1alpha1.LookupNone), want: Release{}, writes: 1, phase: v1alpha1.PhaseUnknown, reason: v1alpha1.ReasonOutcomeUnknown,
 			check: released},
 		{name: "a deleted Delegation with an unreadable journal is released with an Event if the agent is down for five minutes",
-			world: deletedWith(`{}`, v1alpha1.LookupBestEffort).at(releaseAfter).result(ListTasks, NotSent),
+			world: deletedWith(`{}`, v1alpha1.LookupBestEffort).at(releaseAfter).result(ListTasks, wire.NotSent),
 			want:  Release{}, phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonJournalInvalid, message: "Restore it", check: released},
 		{name: "a deleted Delegation with an unreadable journal cancels its known task",
 			world: spoiled(newWorld().bound(v1alpha1.TaskStateWorking)).deleted(0), want: Call{}, phase: v1alpha1.PhaseWorking, reason: "Working",
@@ -575,11 +576,11 @@ func resolutionRows() []row {
 	}
 	resending := func(after time.Duration) *world {
 		w := unknownFor(0)
-		w.Delegation.Status = newWorld().recorded(1, Ambiguous).Delegation.Status
+		w.Delegation.Status = newWorld().recorded(1, wire.Ambiguous).Delegation.Status
 		w.Delegation.Spec.OnUnknown = v1alpha1.UnknownResend
-		return w.at(after).result(ListTasks, Absent)
+		return w.at(after).result(ListTasks, wire.Absent)
 	}
-	spent := newWorld().lookup(v1alpha1.LookupNone).recorded(6, Ambiguous).at(time.Hour)
+	spent := newWorld().lookup(v1alpha1.LookupNone).recorded(6, wire.Ambiguous).at(time.Hour)
 	spent.Delegation.Spec.OnUnknown = v1alpha1.UnknownResend
 	return []row{
 		{name: "Adopt binds a task whose history has the message", world: adopting("m-71"), want: Wait{}, writes: 1, phase: v1alpha1.PhaseWorking, reason: "Working",
@@ -629,10 +630,10 @@ func duplicateRows() []row {
 	late := newWorld().bound(v1alpha1.TaskStateWorking).task(SendMessage, "t-5b", v1alpha1.TaskStateWorking, start)
 	canceled := newWorld().bound(v1alpha1.TaskStateCompleted)
 	canceled.Delegation.Status.Delivery.Duplicates = []v1alpha1.DuplicateTask{{TaskID: "t-5b"}}
-	canceled.result(CancelTask, Accepted).about("t-5b")
+	canceled.result(CancelTask, wire.Accepted).about("t-5b")
 	stubborn := newWorld().bound(v1alpha1.TaskStateWorking)
 	stubborn.Delegation.Status.Delivery.Duplicates = []v1alpha1.DuplicateTask{{TaskID: "t-5b"}}
-	stubborn.result(CancelTask, Ambiguous).about("t-5b")
+	stubborn.result(CancelTask, wire.Ambiguous).about("t-5b")
 	asks := func(t *testing.T, a Step, s *v1alpha1.DelegationStatus) {
 		if ask, ok := a.(Call); ok && (ask.Operation != CancelTask || ask.TaskID != "t-5b" || s.TaskID != "t-5a") {
 			t.Errorf("the next call is %+v for task %s, want CancelTask of t-5b for t-5a", ask, s.TaskID)
@@ -658,7 +659,7 @@ func asksFor(call Operation) func(*testing.T, Step, *v1alpha1.DelegationStatus) 
 
 // refusedAdoption becomes Unknown with the taskId of an earlier decision in its spec.
 func refusedAdoption() *world {
-	w := newWorld().lookup(v1alpha1.LookupNone).recorded(1, Ambiguous).at(time.Hour)
+	w := newWorld().lookup(v1alpha1.LookupNone).recorded(1, wire.Ambiguous).at(time.Hour)
 	w.Delegation.Spec.Resolution = &v1alpha1.Resolution{Action: v1alpha1.ResolutionAdopt, TaskID: "t-5b"}
 	return w
 }
@@ -666,7 +667,7 @@ func refusedAdoption() *world {
 // refusedCopyRows are copies that an agent refused although it may have taken the first.
 func refusedCopyRows() []row {
 	refused := func(lookup v1alpha1.LookupMode, reason string) *world {
-		w := newWorld().lookup(lookup).deduplicating().recorded(1, Ambiguous).journalled(2).result(SendMessage, Refused).attempt(2)
+		w := newWorld().lookup(lookup).deduplicating().recorded(1, wire.Ambiguous).journalled(2).result(SendMessage, wire.Refused).attempt(2)
 		w.Result.Code = reason
 		return w
 	}
@@ -677,7 +678,7 @@ func refusedCopyRows() []row {
 			world: refused(v1alpha1.LookupNone, "BadRequest").at(time.Hour), want: Wait{}, writes: 2, phase: v1alpha1.PhaseUnknown,
 			reason: v1alpha1.ReasonOutcomeUnknown, check: delivered(metav1.ConditionUnknown)},
 		{name: "a refused copy is rejected if the agent has another body under the messageId",
-			world: refused(v1alpha1.LookupBestEffort, CodeDigestMismatch), want: Wait{}, writes: 1, phase: v1alpha1.PhaseRejected,
+			world: refused(v1alpha1.LookupBestEffort, wire.CodeDigestMismatch), want: Wait{}, writes: 1, phase: v1alpha1.PhaseRejected,
 			reason: v1alpha1.ReasonMessageIDInUse, message: "another content"},
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
 )
 
 // A process believes only what it saw. The records may be those of a snapshot, and a manifest from Git may have been
@@ -32,13 +33,13 @@ func (c *decision) mayHaveArrivedUnseen() bool {
 func (c *decision) mayExistAlready() bool {
 	r := c.lookupResult()
 	return !c.hasIDFromUID() && c.spec.Continues == nil &&
-		(r == nil || r.Outcome != Absent || r.Code == CodeHistoryMissing)
+		(r == nil || r.Outcome != wire.Absent || r.Code == wire.CodeHistoryMissing)
 }
 
 // lookupCall looks for the message among the agent's tasks.
 func (c *decision) lookupCall() Call {
 	call := Call{Operation: ListTasks, Until: c.capAtDeadline(time.Time{})}
-	q := Query{MessageID: c.envelope.MessageID, ContextID: c.envelope.ContextID}
+	q := wire.Query{MessageID: c.envelope.MessageID, ContextID: c.envelope.ContextID}
 	switch {
 	case len(c.envelope.References) > 0:
 		call.TaskID = c.envelope.References[0]
@@ -81,7 +82,7 @@ func (c *decision) listLookups() []Call {
 	var calls []Call
 	for _, task := range listTasks(job) {
 		calls = append(calls, Call{
-			Operation: SearchTask, TaskID: task, Query: Query{MessageID: c.envelope.MessageID},
+			Operation: SearchTask, TaskID: task, Query: wire.Query{MessageID: c.envelope.MessageID},
 			Until: c.capAtDeadline(time.Time{}),
 		})
 	}
@@ -127,9 +128,9 @@ func (c *decision) awaitLookups() Step {
 		if r == nil {
 			return call
 		}
-		isReachable := r.Outcome != NotSent || r.Code == CodeEndpointNotFound
-		keepsFailing := c.hasIDFromUID() && isReachable && r.Outcome != Unauthorized && r.At.Sub(r.Since) >= lookupPatience
-		if !r.isConclusive() && r.Outcome != Refused && !keepsFailing {
+		isReachable := r.Outcome != wire.NotSent || r.Code == wire.CodeEndpointNotFound
+		keepsFailing := c.hasIDFromUID() && isReachable && r.Outcome != wire.Unauthorized && r.At.Sub(r.Since) >= lookupPatience
+		if !r.isConclusive() && r.Outcome != wire.Refused && !keepsFailing {
 			return c.repeatLookup(call, r, isReachable)
 		}
 		if c.showsUnreadableTask(call, r) {
@@ -144,7 +145,7 @@ func (c *decision) awaitLookups() Step {
 // no history. The message may still be sent if the agent deduplicates it, or if a person forces that.
 func (c *decision) showsUnreadableTask(call Call, r *Result) bool {
 	isForced := c.retry.IsRequested && c.spec.RetryRequest != nil && c.spec.RetryRequest.Force
-	return r.Code == CodeHistoryMissing && !c.Agent.Deduplicates && !isForced &&
+	return r.Code == wire.CodeHistoryMissing && !c.Agent.Deduplicates && !isForced &&
 		call.Query.ContextID == makeContextID(c.Delegation.Namespace, "message", c.envelope.MessageID)
 }
 
@@ -167,7 +168,7 @@ func (c *decision) repeatLookup(call Call, r *Result, isReachable bool) Step {
 		return Wait{Until: earliest(planned.Time, c.deliveryDeadline())}
 	}
 	next := r.At.Add(lookupInterval(r.At.Sub(r.Since)))
-	if r.Outcome == Unauthorized {
+	if r.Outcome == wire.Unauthorized {
 		next = r.At.Add(min(max(r.At.Sub(r.Since)/2, minLookupInterval), maxAuthBackoff))
 	}
 	switch {

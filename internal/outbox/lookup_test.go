@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
 )
 
 func looksFor(messageID string) func(*testing.T, Step, *v1alpha1.DelegationStatus) {
@@ -28,10 +29,12 @@ func hasTaskID(task string) func(*testing.T, Step, *v1alpha1.DelegationStatus) {
 }
 
 func TestAProcessBelievesOnlyWhatItSaw(t *testing.T) {
-	failed := func() *world { return expiring(minted(), time.Hour).recorded(1, NotSent).at(time.Minute).restarted() }
-	failing := func(w *world, outcome Outcome) *world {
+	failed := func() *world {
+		return expiring(minted(), time.Hour).recorded(1, wire.NotSent).at(time.Minute).restarted()
+	}
+	failing := func(w *world, outcome wire.Outcome) *world {
 		lookup := CallKey{Operation: ListTasks}
-		return w.restarted().add(lookup, Exchange{Outcome: outcome}).at(lookupPatience).add(lookup, Exchange{Outcome: outcome})
+		return w.restarted().add(lookup, wire.Exchange{Outcome: outcome}).at(lookupPatience).add(lookup, wire.Exchange{Outcome: outcome})
 	}
 	withoutInput := newWorld()
 	withoutInput.Body.Problem = &Problem{Reason: v1alpha1.ReasonObjectNotFound, Message: "create it"}
@@ -45,25 +48,25 @@ func TestAProcessBelievesOnlyWhatItSaw(t *testing.T) {
 		calling("a message is looked up before it is Canceled", failed().withCancel(), ListTasks),
 		resting("a message that was delivered after the snapshot completes past its deadline",
 			failed().at(time.Hour).task(ListTasks, "t-5a", v1alpha1.TaskStateCompleted, start), v1alpha1.PhaseCompleted, v1alpha1.ReasonCompleted),
-		calling("an open attempt is looked up before it is Unknown", expiring(newWorld(), time.Hour).recorded(1, Ambiguous).at(time.Hour), ListTasks),
+		calling("an open attempt is looked up before it is Unknown", expiring(newWorld(), time.Hour).recorded(1, wire.Ambiguous).at(time.Hour), ListTasks),
 		calling("a person's Resend is looked up first", unknownFor(0).resolved(v1alpha1.ResolutionResend, ""), ListTasks),
 		calling("the lookup comes before the check of the inputs", withoutInput, ListTasks),
 		calling("the lookup comes before the check of notAfter", minted().restarted().withNotAfter(0), ListTasks),
 		calling("an agent without lookups holds nothing back", minted().lookup(v1alpha1.LookupNone).restarted(), SendMessage),
-		calling("an id from the UID is sent if a reachable agent fails the lookup for a minute", failing(minted(), Ambiguous), SendMessage),
-		resting("an id from the UID waits while the agent is down", failing(minted(), NotSent), pending, unreachable),
-		resting("an id from the manifest waits although the agent fails the lookup for a minute", failing(newWorld(), Ambiguous), pending, unreachable),
+		calling("an id from the UID is sent if a reachable agent fails the lookup for a minute", failing(minted(), wire.Ambiguous), SendMessage),
+		resting("an id from the UID waits while the agent is down", failing(minted(), wire.NotSent), pending, unreachable),
+		resting("an id from the manifest waits although the agent fails the lookup for a minute", failing(newWorld(), wire.Ambiguous), pending, unreachable),
 	)
 }
 
 func TestUndeliveredSaysWhetherAnEarlierDelegationMayHaveDelivered(t *testing.T) {
 	expired := func() *world { return expiring(newWorld(), time.Hour).at(time.Hour) }
 	runRows(t,
-		resting("the reason says so if the agent's tasks have no history", expired().notFound().code(CodeHistoryMissing), v1alpha1.PhaseUndelivered,
+		resting("the reason says so if the agent's tasks have no history", expired().notFound().code(wire.CodeHistoryMissing), v1alpha1.PhaseUndelivered,
 			v1alpha1.ReasonEarlierDeliveryUnknown),
 		resting("the reason says so after failed attempts if the agent has no lookup", undeliveredJob(), v1alpha1.PhaseUndelivered,
 			v1alpha1.ReasonEarlierDeliveryUnknown),
-		calling("a retry keeps the messageId and looks it up first", expired().result(ListTasks, NotSent).advance().requestRetry(), ListTasks, looksFor("m-71")),
+		calling("a retry keeps the messageId and looks it up first", expired().result(ListTasks, wire.NotSent).advance().requestRetry(), ListTasks, looksFor("m-71")),
 	)
 }
 
@@ -73,13 +76,13 @@ func TestLookupOfTheNextRetry(t *testing.T) {
 		return newWorld().task(ListTasks, "t-5a", state, start).advance()
 	}
 	retried := func() *world {
-		return found(v1alpha1.TaskStateFailed).add(next, Exchange{Outcome: Accepted, Task: &Task{ID: "t-5b", State: v1alpha1.TaskStateCompleted}}).advance()
+		return found(v1alpha1.TaskStateFailed).add(next, wire.Exchange{Outcome: wire.Accepted, Task: &wire.Task{ID: "t-5b", State: v1alpha1.TaskStateCompleted}}).advance()
 	}
 	runRows(t,
 		calling("a failed task is followed by a lookup of the next id, even without spec.retry", found(v1alpha1.TaskStateFailed), ListTasks,
 			looksFor("m-71-retry-1"), isUnfinished),
 		calling("a rejected task is followed by a lookup of the next id", found(v1alpha1.TaskStateRejected), ListTasks, looksFor("m-71-retry-1")),
-		resting("the job fails if the agent has no further task", found(v1alpha1.TaskStateFailed).add(next, Exchange{Outcome: Absent}), v1alpha1.PhaseFailed, v1alpha1.ReasonFailed),
+		resting("the job fails if the agent has no further task", found(v1alpha1.TaskStateFailed).add(next, wire.Exchange{Outcome: wire.Absent}), v1alpha1.PhaseFailed, v1alpha1.ReasonFailed),
 		resting("the job follows the task of the retry", retried().task(ListTasks, "t-5b", v1alpha1.TaskStateCompleted, start), v1alpha1.PhaseCompleted, v1alpha1.ReasonCompleted,
 			hasTaskID("t-5b")),
 	)
@@ -90,12 +93,12 @@ func TestLookupOfAReply(t *testing.T) {
 	rebuilt := func() *world {
 		return replyToJob(jobBeforeRetry().at(retryDue).runTask("t-5b", v1alpha1.TaskStateInputRequired)).restarted().verified()
 	}
-	first, second, absent := CallKey{SearchTask, "t-5a"}, CallKey{SearchTask, "t-5b"}, Exchange{Outcome: Absent}
+	first, second, absent := CallKey{SearchTask, "t-5a"}, CallKey{SearchTask, "t-5b"}, wire.Exchange{Outcome: wire.Absent}
 	runRows(t,
 		calling("a reply is looked up in the job's earlier task", rebuilt().add(second, absent), SearchTask),
 		calling("a reply is looked up in the job's latest task", rebuilt().add(first, absent), SearchTask),
 		calling("a reply that no task has is sent", rebuilt().add(first, absent).add(second, absent), SendMessage),
-		resting("a reply that an earlier task has is Completed", rebuilt().add(first, Exchange{Outcome: Accepted, Task: taskIn(v1alpha1.TaskStateFailed)}),
+		resting("a reply that an earlier task has is Completed", rebuilt().add(first, wire.Exchange{Outcome: wire.Accepted, Task: taskIn(v1alpha1.TaskStateFailed)}),
 			v1alpha1.PhaseCompleted, v1alpha1.ReasonCompleted, hasTaskID("t-5a")),
 	)
 }

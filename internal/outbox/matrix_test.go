@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
 )
 
 var update = flag.Bool("update", false, "write testdata/matrix.golden from what the decision does")
@@ -79,8 +80,8 @@ func compareLines(t *testing.T, got, want []string) {
 // situations is a Delegation in each phase.
 var situations = map[v1alpha1.Phase]func() *world{
 	"":                          minted,
-	v1alpha1.PhasePending:       func() *world { return newWorld().recorded(1, Unauthorized) },
-	v1alpha1.PhaseSending:       func() *world { return newWorld().recorded(1, Ambiguous) },
+	v1alpha1.PhasePending:       func() *world { return newWorld().recorded(1, wire.Unauthorized) },
+	v1alpha1.PhaseSending:       func() *world { return newWorld().recorded(1, wire.Ambiguous) },
 	v1alpha1.PhaseSubmitted:     func() *world { return newWorld().bound(v1alpha1.TaskStateSubmitted) },
 	v1alpha1.PhaseWorking:       func() *world { return newWorld().bound(v1alpha1.TaskStateWorking) },
 	v1alpha1.PhaseInputRequired: func() *world { return newWorld().bound(v1alpha1.TaskStateInputRequired) },
@@ -88,7 +89,7 @@ var situations = map[v1alpha1.Phase]func() *world{
 	v1alpha1.PhaseCompleted:     func() *world { return newWorld().bound(v1alpha1.TaskStateCompleted) },
 	v1alpha1.PhaseCanceled:      func() *world { return newWorld().bound(v1alpha1.TaskStateCanceled) },
 	v1alpha1.PhaseFailed:        func() *world { return newWorld().bound(v1alpha1.TaskStateFailed) },
-	v1alpha1.PhaseRejected:      func() *world { return newWorld().recorded(1, Refused) },
+	v1alpha1.PhaseRejected:      func() *world { return newWorld().recorded(1, wire.Refused) },
 	v1alpha1.PhaseUndelivered: func() *world {
 		w := minted()
 		w.Delegation.Spec.NotAfter = stampTime(start.Add(-time.Hour))
@@ -109,9 +110,9 @@ func observations(calls, outcomes []string) []observation {
 	for _, call := range calls {
 		for _, outcome := range outcomes {
 			out = append(out, observation{call + " " + outcome, func(w *world) {
-				w.result(Operation(call), Outcome(outcome))
-				if Outcome(outcome) == Accepted {
-					w.Result.Task = &Task{ID: "t-5a", ContextID: "c-recon-09", State: v1alpha1.TaskStateWorking, Timestamp: start.Add(time.Second)}
+				w.result(Operation(call), wire.Outcome(outcome))
+				if wire.Outcome(outcome) == wire.Accepted {
+					w.Result.Task = &wire.Task{ID: "t-5a", ContextID: "c-recon-09", State: v1alpha1.TaskStateWorking, Timestamp: start.Add(time.Second)}
 				}
 			}})
 		}

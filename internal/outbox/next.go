@@ -13,6 +13,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
 	"github.com/delegation-dev/delegation-operator/internal/conditions"
 )
 
@@ -227,7 +228,7 @@ func (c *decision) sendAfterFailure() Step {
 		return c.endUnsent()
 	case c.hasPassed(c.notAfter()):
 		return c.endAfterLookup(c.checkExpiry())
-	case c.hasError(CodeWrongEndpoint) && !c.isResendWanted():
+	case c.hasError(wire.CodeWrongEndpoint) && !c.isResendWanted():
 		if step := c.awaitCorrection(); step != nil {
 			return step
 		}
@@ -271,7 +272,7 @@ func (c *decision) isWithdrawn() bool {
 // canSendCopy reports whether the endpoint of the open attempt still deduplicates it when a copy ends. An agent that
 // refused a copy, or lost track of it, gets a lookup instead. So does a message that must not arrive any more.
 func (c *decision) canSendCopy() bool {
-	if c.hasError(CodeCopyRefused) || c.hasError(CodeCopyUnresolved) {
+	if c.hasError(wire.CodeCopyRefused) || c.hasError(wire.CodeCopyUnresolved) {
 		return false
 	}
 	return c.mayRepeat() && c.Now.Before(c.lastCopyTime())
@@ -279,7 +280,7 @@ func (c *decision) canSendCopy() bool {
 
 // isCopyInvited reports whether an agent that promised nothing has just asked for the same message again.
 func (c *decision) isCopyInvited() bool {
-	return c.hasError(CodeInProgress) && c.mayRepeat() && c.attempt.Contract.DeduplicatedUntil.IsZero() &&
+	return c.hasError(wire.CodeInProgress) && c.mayRepeat() && c.attempt.Contract.DeduplicatedUntil.IsZero() &&
 		c.Now.Before(c.attempt.Deadline.Add(maxRetryAfter+time.Minute))
 }
 
@@ -300,7 +301,7 @@ func (c *decision) lastCopyTime() time.Time {
 // contract of the attempt and by today's.
 func (c *decision) provesAbsence(r *Result) bool {
 	then := c.attempt.Contract
-	return c.Agent.Lookup == v1alpha1.LookupAuthoritative && r.Code != CodeHistoryMissing && c.wentToEndpoint() &&
+	return c.Agent.Lookup == v1alpha1.LookupAuthoritative && r.Code != wire.CodeHistoryMissing && c.wentToEndpoint() &&
 		r.At.Before(then.ListedUntil) && r.At.Before(then.Since.Add(c.Agent.LookupRetention)) &&
 		then.Caller == c.Agent.Caller && c.journal.End == nil
 }
@@ -314,7 +315,7 @@ func (c *decision) sendNextAttempt() Step {
 		return c.holdAttempt(p)
 	}
 	if due := c.nextAttempt(); c.Now.Before(due) {
-		if c.allFailed(c.attempt.Number) || c.hasError(CodeInProgress) {
+		if c.allFailed(c.attempt.Number) || c.hasError(wire.CodeInProgress) {
 			return Wait{Until: c.capAtDeadline(due)}
 		}
 		return c.noteRecovery(Wait{Until: c.capAtDeadline(due)})
@@ -346,7 +347,7 @@ func (c *decision) nextAttempt() time.Time {
 // planAttempt returns the call for attempt n.
 func (c *decision) planAttempt(n int32, first time.Time) Step {
 	r := c.Calls[CallKey{Operation: SendMessage}]
-	if r != nil && r.Attempt.Number == n && r.Code == CodeJournalWriteFailed {
+	if r != nil && r.Attempt.Number == n && r.Code == wire.CodeJournalWriteFailed {
 		if retry := r.At.Add(journalRetry); c.Now.Before(retry) {
 			p, isFirst := c.explain(textJournalFailed, "detail", r.Detail), r.Since.Equal(r.At)
 			switch {
@@ -375,7 +376,7 @@ func (c *decision) describeAttempt(n int32, first time.Time) Call {
 	case last != nil:
 		a.Object, a.Before, a.Question, a.After = last.Object, last.Before, last.Question, last.After
 		if !c.isUnsent() {
-			a.Contract, a.Elsewhere = last.Contract, !c.wentToEndpoint() || c.hasError(CodeForeignTask)
+			a.Contract, a.Elsewhere = last.Contract, !c.wentToEndpoint() || c.hasError(wire.CodeForeignTask)
 		}
 	case job != nil:
 		asked := job.Status.OpenQuestion().Fingerprint
@@ -423,9 +424,9 @@ func (c *decision) lookUp() Step {
 	switch {
 	case r == nil:
 		return c.beginLookup(call)
-	case r.Outcome == Refused: // the agent doesn't list tasks, and another lookup can't help
+	case r.Outcome == wire.Refused: // the agent doesn't list tasks, and another lookup can't help
 		return c.endRecoveryAfterDeadline()
-	case r.Outcome == Absent && !r.Started.Before(settled):
+	case r.Outcome == wire.Absent && !r.Started.Before(settled):
 		if c.provesAbsence(r) {
 			return c.recordNotFound("the agent's tasks don't show the message, and its owner promised that they would")
 		}
@@ -443,10 +444,10 @@ func (c *decision) pollContinuedTask() Step {
 	case r == nil:
 		return c.beginLookup(call)
 	case r.isConclusive() && !r.Started.Before(settled):
-		if r.Task == nil && r.Outcome == Accepted {
+		if r.Task == nil && r.Outcome == wire.Accepted {
 			return call // the task is kept for one pass only
 		}
-		if r.Task != nil && c.wentToEndpoint() && !c.hasError(CodeForeignTask) && c.lacksMessage(r.Task) {
+		if r.Task != nil && c.wentToEndpoint() && !c.hasError(wire.CodeForeignTask) && c.lacksMessage(r.Task) {
 			return c.recordNotFound(
 				"the task still asks the question that it asked before the attempt, and its history doesn't have the message")
 		}
@@ -468,7 +469,7 @@ func (c *decision) beginLookup(call Call) Step {
 
 // lacksMessage reports whether a task proves that it didn't get the message. The same question alone proves nothing: an
 // agent may work on a reply for long before it changes the task.
-func (c *decision) lacksMessage(t *Task) bool {
+func (c *decision) lacksMessage(t *wire.Task) bool {
 	isSameQuestion := c.attempt.Before != nil && t.Timestamp.Truncate(time.Microsecond).Equal(*c.attempt.Before)
 	return t.State.Interrupted() && isSameQuestion && len(t.History) > 0 &&
 		!slices.Contains(t.History, c.envelope.MessageID) && !slices.Contains(t.Cited, c.envelope.MessageID)
@@ -552,9 +553,9 @@ func (c *decision) describeEvidence() string {
 		return "its contract has no task lookup"
 	case r == nil:
 		return "its tasks weren't searched"
-	case r.Operation == ListTasks && r.Outcome == Absent:
+	case r.Operation == ListTasks && r.Outcome == wire.Absent:
 		return r.Detail
-	case r.Outcome == Accepted:
+	case r.Outcome == wire.Accepted:
 		return "the task's history doesn't show the message"
 	}
 	return "the last search failed with " + r.Code
@@ -697,7 +698,7 @@ func (c *decision) cancelDeleted(limit time.Time) Step {
 		return c.reportTask(p, Wait{Until: limit})
 	case r == nil:
 		return call
-	case r.Outcome == Absent && c.hasTaskElsewhere():
+	case r.Outcome == wire.Absent && c.hasTaskElsewhere():
 		return c.releaseAsOrphan("the RemoteAgent names another endpoint now")
 	case r.isResponse():
 		return c.release()

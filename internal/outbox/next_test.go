@@ -13,6 +13,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
 )
 
 // row is one line of the state machine's table.
@@ -124,22 +125,22 @@ func minted() *world {
 
 func unsentRows() []row {
 	noAgent, noBody := newWorld(), minted()
-	unconfirmed := minted().result(SendMessage, NotSent).code(CodeJournalWriteFailed)
-	failed := minted().result(SendMessage, NotSent).code(CodeJournalWriteFailed)
+	unconfirmed := minted().result(SendMessage, wire.NotSent).code(wire.CodeJournalWriteFailed)
+	failed := minted().result(SendMessage, wire.NotSent).code(wire.CodeJournalWriteFailed)
 	failed.Result.Since = failed.Now.Add(-journalRetry)
 	noAgent.Agent.Problem = &Problem{Reason: v1alpha1.ReasonAgentNotFound, Message: "create it"}
 	noBody.Body.Problem = &Problem{Reason: v1alpha1.ReasonObjectNotFound, Message: "create it"}
 	return []row{
 		{name: "a new message is sent without a status write", world: minted(), want: Call{Operation: SendMessage}, check: sends(1)},
 		{name: "a messageId from the manifest is looked up before it is sent", world: newWorld(), want: Call{}},
-		{name: "a messageId from the manifest is sent if the lookup doesn't find it", world: newWorld().result(ListTasks, Absent), want: Call{Operation: SendMessage},
+		{name: "a messageId from the manifest is sent if the lookup doesn't find it", world: newWorld().result(ListTasks, wire.Absent), want: Call{Operation: SendMessage},
 			check: sends(1)},
-		{name: "a messageId from the manifest is sent if the agent refuses the lookup", world: newWorld().result(ListTasks, Refused),
+		{name: "a messageId from the manifest is sent if the agent refuses the lookup", world: newWorld().result(ListTasks, wire.Refused),
 			want: Call{Operation: SendMessage}, check: sends(1)},
-		{name: "a messageId from the manifest isn't sent while its lookup fails, and the status names taskLookup", world: newWorld().result(ListTasks, Ambiguous),
+		{name: "a messageId from the manifest isn't sent while its lookup fails, and the status names taskLookup", world: newWorld().result(ListTasks, wire.Ambiguous),
 			want: Wait{}, writes: 1, phase: v1alpha1.PhasePending, reason: v1alpha1.ReasonAgentUnreachable, check: names("taskLookup")},
 		{name: "a messageId from the manifest isn't sent while the agent is down, and the status doesn't name taskLookup",
-			world: newWorld().result(ListTasks, NotSent), want: Wait{}, writes: 1, phase: v1alpha1.PhasePending, reason: v1alpha1.ReasonAgentUnreachable,
+			world: newWorld().result(ListTasks, wire.NotSent), want: Wait{}, writes: 1, phase: v1alpha1.PhasePending, reason: v1alpha1.ReasonAgentUnreachable,
 			check: namesNot("taskLookup")},
 		{name: "a task that the lookup before the first attempt finds is bound, and nothing is sent",
 			world: newWorld().task(ListTasks, "t-5a", v1alpha1.TaskStateWorking, start), want: Wait{}, writes: 1, phase: v1alpha1.PhaseWorking, reason: "Working",
@@ -155,78 +156,78 @@ func unsentRows() []row {
 }
 
 func sendRows() []row {
-	out := func(o Outcome) *world { return minted().journalled(1).result(SendMessage, o) }
-	reply := out(Accepted)
+	out := func(o wire.Outcome) *world { return minted().journalled(1).result(SendMessage, o) }
+	reply := out(wire.Accepted)
 	text := "done"
 	reply.Result.Response = &text
 	earlier := newWorld().deduplicating().journalled(2).task(SendMessage, "t-5a", v1alpha1.TaskStateWorking, start)
 	return []row{
-		{name: "a task in the response is bound", world: out(Accepted).task(SendMessage, "t-5a", v1alpha1.TaskStateSubmitted, start), want: Wait{}, writes: 1,
+		{name: "a task in the response is bound", world: out(wire.Accepted).task(SendMessage, "t-5a", v1alpha1.TaskStateSubmitted, start), want: Wait{}, writes: 1,
 			phase: v1alpha1.PhaseSubmitted, reason: "Submitted", check: recovered("")},
 		{name: "a finished task in the response finishes the Delegation in one write",
-			world: out(Accepted).task(SendMessage, "t-5a", v1alpha1.TaskStateCompleted, start), want: Wait{}, writes: 1, phase: v1alpha1.PhaseCompleted,
+			world: out(wire.Accepted).task(SendMessage, "t-5a", v1alpha1.TaskStateCompleted, start), want: Wait{}, writes: 1, phase: v1alpha1.PhaseCompleted,
 			reason: "Completed", check: delivered(metav1.ConditionTrue)},
 		{name: "a direct response finishes the Delegation", world: reply, want: Wait{}, writes: 1, phase: v1alpha1.PhaseCompleted, reason: v1alpha1.ReasonCompleted, message: "without a task"},
 		{name: "a task in a late response to an earlier attempt is bound", world: earlier, want: Wait{}, writes: 1, phase: v1alpha1.PhaseWorking, reason: "Working"},
-		{name: "NotSent waits for a backoff", world: out(NotSent), want: Wait{}, writes: 1, phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonAgentUnreachable, message: "NotSentReason",
+		{name: "NotSent waits for a backoff", world: out(wire.NotSent), want: Wait{}, writes: 1, phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonAgentUnreachable, message: "NotSentReason",
 			check: delivered(metav1.ConditionFalse)},
-		{name: "NotSent is sent again after the backoff", world: newWorld().recorded(1, NotSent).at(3 * time.Second), want: Call{Operation: SendMessage},
+		{name: "NotSent is sent again after the backoff", world: newWorld().recorded(1, wire.NotSent).at(3 * time.Second), want: Call{Operation: SendMessage},
 			phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonAgentUnreachable, message: "NotSentReason", check: sends(2)},
-		{name: "Refused ends the Delegation as Rejected", world: out(Refused), want: Wait{}, writes: 1, phase: v1alpha1.PhaseRejected, reason: v1alpha1.ReasonRejected, message: "the agent refused the message",
+		{name: "Refused ends the Delegation as Rejected", world: out(wire.Refused), want: Wait{}, writes: 1, phase: v1alpha1.PhaseRejected, reason: v1alpha1.ReasonRejected, message: "the agent refused the message",
 			check: delivered(metav1.ConditionFalse)},
-		{name: "Unauthorized waits for new credentials", world: out(Unauthorized), want: Wait{}, writes: 1, phase: v1alpha1.PhasePending,
+		{name: "Unauthorized waits for new credentials", world: out(wire.Unauthorized), want: Wait{}, writes: 1, phase: v1alpha1.PhasePending,
 			reason: v1alpha1.ReasonAuthenticationFailed, check: delivered(metav1.ConditionFalse)},
-		{name: "NotSent is sent immediately to a corrected URL", world: moved(NotSent), want: Call{Operation: SendMessage}, phase: v1alpha1.PhaseSending,
+		{name: "NotSent is sent immediately to a corrected URL", world: moved(wire.NotSent), want: Call{Operation: SendMessage}, phase: v1alpha1.PhaseSending,
 			reason: v1alpha1.ReasonAgentUnreachable, message: "NotSentReason"},
-		{name: "InProgress is looked up and not sent to another URL", world: moved(InProgress), want: Call{}, writes: 1, phase: v1alpha1.PhaseSending,
+		{name: "InProgress is looked up and not sent to another URL", world: moved(wire.InProgress), want: Call{}, writes: 1, phase: v1alpha1.PhaseSending,
 			reason: v1alpha1.ReasonRecovering},
 		{name: "Unauthorized is sent again immediately with new credentials", world: newCredentials(), want: Call{Operation: SendMessage},
 			phase: v1alpha1.PhasePending, reason: v1alpha1.ReasonAuthenticationFailed},
-		{name: "InProgress waits for a backoff", world: out(InProgress), want: Wait{}, writes: 1, phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonAgentBusy, message: "first copy",
+		{name: "InProgress waits for a backoff", world: out(wire.InProgress), want: Wait{}, writes: 1, phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonAgentBusy, message: "first copy",
 			check: delivered(metav1.ConditionUnknown)},
 		{name: "InProgress is sent again after the backoff, even if the agent doesn't promise to deduplicate",
-			world: newWorld().lookup(v1alpha1.LookupNone).recorded(1, InProgress).at(3 * time.Second), want: Call{Operation: SendMessage}, phase: v1alpha1.PhaseSending,
+			world: newWorld().lookup(v1alpha1.LookupNone).recorded(1, wire.InProgress).at(3 * time.Second), want: Call{Operation: SendMessage}, phase: v1alpha1.PhaseSending,
 			reason: v1alpha1.ReasonAgentBusy, message: "first copy", check: sends(2)},
-		{name: "Unresolved is looked up and not sent again", world: out(Unresolved), want: Call{}, writes: 2, phase: v1alpha1.PhaseSending,
+		{name: "Unresolved is looked up and not sent again", world: out(wire.Unresolved), want: Call{}, writes: 2, phase: v1alpha1.PhaseSending,
 			reason: v1alpha1.ReasonRecovering, check: delivered(metav1.ConditionUnknown)},
 	}
 }
 
 func newCredentials() *world {
-	w := newWorld().recorded(1, Unauthorized).at(time.Second)
+	w := newWorld().recorded(1, wire.Unauthorized).at(time.Second)
 	w.Agent.Credentials = "secret-2"
 	return w
 }
 
 // moved has a RemoteAgent whose URL was corrected after the first attempt.
-func moved(outcome Outcome) *world {
+func moved(outcome wire.Outcome) *world {
 	w := minted().recorded(1, outcome).at(time.Millisecond)
 	w.Agent.Endpoint = "endpoint-2"
 	return w
 }
 
 func recoveryRows() []row {
-	ambiguous := func(w *world) *world { return w.recorded(1, Ambiguous) }
-	moved := ambiguous(newWorld().lookup(v1alpha1.LookupAuthoritative)).at(2*time.Minute).result(ListTasks, Absent)
+	ambiguous := func(w *world) *world { return w.recorded(1, wire.Ambiguous) }
+	moved := ambiguous(newWorld().lookup(v1alpha1.LookupAuthoritative)).at(2*time.Minute).result(ListTasks, wire.Absent)
 	moved.Agent.Endpoint = "endpoint-2"
-	lost := newWorld().recorded(1, Ambiguous)
+	lost := newWorld().recorded(1, wire.Ambiguous)
 	delete(lost.Delegation.Annotations, v1alpha1.AttemptAnnotation)
-	lost.at(2*time.Minute).result(ListTasks, Absent)
+	lost.at(2*time.Minute).result(ListTasks, wire.Absent)
 	unreadable := newWorld()
 	unreadable.Delegation.Annotations = map[string]string{v1alpha1.AttemptAnnotation: "{"}
-	unknown := func() *world { return newWorld().lookup(v1alpha1.LookupNone).recorded(1, Ambiguous) }
+	unknown := func() *world { return newWorld().lookup(v1alpha1.LookupNone).recorded(1, wire.Ambiguous) }
 	return []row{
 		{name: "a deduplicating agent gets the identical message again after a lost response", world: ambiguous(newWorld().deduplicating()).at(3 * time.Second),
 			want: Call{Operation: SendMessage}, phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering, check: sends(2)},
 		{name: "the identical message waits for a backoff after a lost response", world: ambiguous(newWorld().deduplicating()), want: Wait{},
 			phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering, check: delivered(metav1.ConditionUnknown)},
-		{name: "a message that a deduplicating agent lost track of is looked up", world: newWorld().deduplicating().recorded(1, Unresolved).at(3 * time.Second),
+		{name: "a message that a deduplicating agent lost track of is looked up", world: newWorld().deduplicating().recorded(1, wire.Unresolved).at(3 * time.Second),
 			want: Call{}, writes: 1, phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering},
 		{name: "a message that a deduplicating agent lost track of is Unknown if a BestEffort lookup doesn't find it",
-			world: newWorld().deduplicating().recorded(1, Unresolved).at(timeout+settle).result(ListTasks, Absent), want: Wait{}, writes: 1,
+			world: newWorld().deduplicating().recorded(1, wire.Unresolved).at(timeout+settle).result(ListTasks, wire.Absent), want: Wait{}, writes: 1,
 			phase: v1alpha1.PhaseUnknown, reason: v1alpha1.ReasonOutcomeUnknown, check: delivered(metav1.ConditionUnknown)},
 		{name: "a message that a deduplicating agent lost track of is Undelivered if an Authoritative lookup doesn't find it",
-			world: newWorld().deduplicating().lookup(v1alpha1.LookupAuthoritative).recorded(1, Unresolved).at(timeout+settle).result(ListTasks, Absent), want: Wait{},
+			world: newWorld().deduplicating().lookup(v1alpha1.LookupAuthoritative).recorded(1, wire.Unresolved).at(timeout+settle).result(ListTasks, wire.Absent), want: Wait{},
 			writes: 1, phase: v1alpha1.PhaseUndelivered, reason: v1alpha1.ReasonUndelivered, message: "no further copy", check: names("without messageId")},
 		{name: "an open attempt is looked up and not sent again after the agent's retention", world: ambiguous(newWorld().deduplicating()).at(72 * time.Hour),
 			want: Call{}, writes: 1, phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering},
@@ -237,18 +238,18 @@ func recoveryRows() []row {
 			reason: v1alpha1.ReasonRecovering},
 		{name: "a task that the lookup of an open attempt finds is bound", world: ambiguous(newWorld()).task(ListTasks, "t-5a", v1alpha1.TaskStateWorking, start),
 			want: Wait{}, writes: 1, phase: v1alpha1.PhaseWorking, reason: "Working", check: recovered(v1alpha1.RecoveredByLookup)},
-		{name: "a message that isn't found before the settle time is looked up again", world: ambiguous(newWorld()).at(time.Second).result(ListTasks, Absent),
+		{name: "a message that isn't found before the settle time is looked up again", world: ambiguous(newWorld()).at(time.Second).result(ListTasks, wire.Absent),
 			want: Wait{}, phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering, check: waits(2 * time.Second)},
-		{name: "a message that isn't found after the settle time is Unknown", world: ambiguous(newWorld()).at(timeout+settle).result(ListTasks, Absent), want: Wait{},
+		{name: "a message that isn't found after the settle time is Unknown", world: ambiguous(newWorld()).at(timeout+settle).result(ListTasks, wire.Absent), want: Wait{},
 			writes: 1, phase: v1alpha1.PhaseUnknown, reason: v1alpha1.ReasonOutcomeUnknown, check: delivered(metav1.ConditionUnknown)},
 		{name: "a message that an Authoritative lookup doesn't find is sent again",
-			world: ambiguous(newWorld().lookup(v1alpha1.LookupAuthoritative)).at(timeout+settle).result(ListTasks, Absent), want: Call{Operation: SendMessage},
+			world: ambiguous(newWorld().lookup(v1alpha1.LookupAuthoritative)).at(timeout+settle).result(ListTasks, wire.Absent), want: Call{Operation: SendMessage},
 			writes: 1, phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering, check: sends(2)},
 		{name: "a message that an Authoritative lookup doesn't find is Unknown if the endpoint has changed", world: moved, want: Wait{}, writes: 1,
 			phase: v1alpha1.PhaseUnknown, reason: v1alpha1.ReasonOutcomeUnknown},
-		{name: "a lookup that fails is repeated, even after an hour", world: ambiguous(newWorld()).at(time.Hour).result(ListTasks, NotSent), want: Wait{}, writes: 1,
+		{name: "a lookup that fails is repeated, even after an hour", world: ambiguous(newWorld()).at(time.Hour).result(ListTasks, wire.NotSent), want: Wait{}, writes: 1,
 			phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonAgentUnreachable},
-		{name: "an open attempt is Unknown after its deadline if the agent can't list tasks", world: ambiguous(newWorld()).at(timeout).result(ListTasks, Refused),
+		{name: "an open attempt is Unknown after its deadline if the agent can't list tasks", world: ambiguous(newWorld()).at(timeout).result(ListTasks, wire.Refused),
 			want: Wait{}, writes: 1, phase: v1alpha1.PhaseUnknown, reason: v1alpha1.ReasonOutcomeUnknown},
 		{name: "an open attempt is Unknown after its deadline if the agent neither deduplicates nor has a taskLookup", world: unknown().at(timeout), want: Wait{},
 			writes: 1, phase: v1alpha1.PhaseUnknown, reason: v1alpha1.ReasonOutcomeUnknown},
@@ -259,7 +260,7 @@ func recoveryRows() []row {
 		{name: "an attempt of a process that crashed is sent again after a pause if the agent deduplicates",
 			world: newWorld().deduplicating().journalledBy("other", 1).at(3 * time.Second), want: Call{Operation: SendMessage}, check: sends(2)},
 		{name: "NotSent doesn't end the recovery of an earlier attempt whose response was lost",
-			world: ambiguous(newWorld().deduplicating()).journalled(2).result(SendMessage, NotSent).attempt(2), want: Wait{}, writes: 1, phase: v1alpha1.PhaseSending,
+			world: ambiguous(newWorld().deduplicating()).journalled(2).result(SendMessage, wire.NotSent).attempt(2), want: Wait{}, writes: 1, phase: v1alpha1.PhaseSending,
 			reason: v1alpha1.ReasonRecovering, check: delivered(metav1.ConditionUnknown)},
 		{name: "an unknown message is looked up again after 10 minutes", world: unknownFor(11 * time.Minute), want: Call{}, phase: v1alpha1.PhaseUnknown,
 			reason: v1alpha1.ReasonOutcomeUnknown},
@@ -286,8 +287,8 @@ func spoiled(w *world) *world {
 }
 
 func historyMissing() *world {
-	w := newWorld().lookup(v1alpha1.LookupAuthoritative).recorded(1, Ambiguous).at(timeout+settle).result(ListTasks, Absent)
-	w.Result.Code = CodeHistoryMissing
+	w := newWorld().lookup(v1alpha1.LookupAuthoritative).recorded(1, wire.Ambiguous).at(timeout+settle).result(ListTasks, wire.Absent)
+	w.Result.Code = wire.CodeHistoryMissing
 	return w
 }
 
@@ -300,7 +301,7 @@ func removedJournal() *world {
 }
 
 func unknownFor(d time.Duration) *world {
-	w := newWorld().recorded(1, Ambiguous).at(timeout+settle).result(ListTasks, Absent)
+	w := newWorld().recorded(1, wire.Ambiguous).at(timeout+settle).result(ListTasks, wire.Absent)
 	w.write()
 	w.Calls = nil
 	return w.at(timeout + settle + d)
@@ -308,7 +309,7 @@ func unknownFor(d time.Duration) *world {
 
 // withForeignTask has an agent that has shown another task under the Delegation's taskId for some time.
 func withForeignTask(w *world, call Operation, since time.Duration) *world {
-	w.result(call, Absent).code(CodeForeignTask)
+	w.result(call, wire.Absent).code(wire.CodeForeignTask)
 	w.Result.Detail, w.Result.Since = "the agent shows another task", w.Now.Add(-since)
 	return w
 }
@@ -316,7 +317,7 @@ func withForeignTask(w *world, call Operation, since time.Duration) *world {
 func boundRows() []row {
 	later := start.Add(time.Minute)
 	working := func() *world { return newWorld().bound(v1alpha1.TaskStateWorking).at(time.Hour) }
-	failing := func(o Outcome, since time.Duration) *world {
+	failing := func(o wire.Outcome, since time.Duration) *world {
 		w := working().result(GetTask, o)
 		w.Result.Since = w.Now.Add(-since)
 		return w
@@ -371,12 +372,12 @@ func boundRows() []row {
 			reason: "Completed"},
 		{name: "a failed task ends the Delegation even if it has no timestamp", world: working().task(GetTask, "t-5a", v1alpha1.TaskStateFailed, time.Time{}),
 			want: Wait{}, writes: 1, phase: v1alpha1.PhaseFailed, reason: "Failed"},
-		{name: "a poll that fails for a second isn't written", world: failing(Ambiguous, time.Second), want: Wait{}, phase: v1alpha1.PhaseWorking, reason: "Working"},
-		{name: "polls that fail for a minute are written as AgentUnreachable", world: failing(NotSent, time.Minute), want: Wait{}, writes: 1,
+		{name: "a poll that fails for a second isn't written", world: failing(wire.Ambiguous, time.Second), want: Wait{}, phase: v1alpha1.PhaseWorking, reason: "Working"},
+		{name: "polls that fail for a minute are written as AgentUnreachable", world: failing(wire.NotSent, time.Minute), want: Wait{}, writes: 1,
 			phase: v1alpha1.PhaseWorking, reason: v1alpha1.ReasonAgentUnreachable},
-		{name: "a task that the agent denies for a second doesn't fail", world: failing(Absent, time.Second), want: Wait{}, phase: v1alpha1.PhaseWorking,
+		{name: "a task that the agent denies for a second doesn't fail", world: failing(wire.Absent, time.Second), want: Wait{}, phase: v1alpha1.PhaseWorking,
 			reason: "Working"},
-		{name: "a task that the agent denies for a minute fails as TaskNotFound", world: failing(Absent, time.Minute), want: Wait{}, writes: 1,
+		{name: "a task that the agent denies for a minute fails as TaskNotFound", world: failing(wire.Absent, time.Minute), want: Wait{}, writes: 1,
 			phase: v1alpha1.PhaseFailed, reason: v1alpha1.ReasonTaskNotFound},
 		{name: "a Delegation fails if the agent shows another task under the taskId for a minute", world: withForeignTask(working(), GetTask, time.Minute),
 			want: Wait{}, writes: 1, phase: v1alpha1.PhaseFailed, reason: v1alpha1.ReasonTaskNotFound, check: names("shows another task")},
@@ -395,7 +396,7 @@ func boundRows() []row {
 
 // wrongEndpointRows are messages that an agent didn't act on because the RemoteAgent names a wrong URL or version.
 func wrongEndpointRows() []row {
-	sent := func() *world { return minted().recorded(1, WrongEndpoint).at(time.Hour) }
+	sent := func() *world { return minted().recorded(1, wire.WrongEndpoint).at(time.Hour) }
 	change := func(w *world, edit func(*world)) *world {
 		edit(w)
 		return w
@@ -413,15 +414,15 @@ func wrongEndpointRows() []row {
 	readyAgain.Agent = newWorld().Agent
 	resentOnce := change(sent(), resend(0))
 	resentOnce.write()
-	resentOnce.recorded(2, WrongEndpoint)
+	resentOnce.recorded(2, wire.WrongEndpoint)
 	deadline := change(sent(), func(w *world) {
 		w.Delegation.CreationTimestamp, w.Delegation.Spec.DeliveryDeadline.Duration = metav1.Time{Time: start}, time.Hour
 	})
-	open := newWorld().recorded(1, Ambiguous).journalled(2).result(SendMessage, WrongEndpoint).attempt(2)
+	open := newWorld().recorded(1, wire.Ambiguous).journalled(2).result(SendMessage, wire.WrongEndpoint).attempt(2)
 	foreign := newWorld()
 	foreign.Delegation.Spec.AgentRef = v1alpha1.AgentReference{Name: "finance", Namespace: "agents"}
-	foreign.journalled(1).result(SendMessage, WrongEndpoint)
-	responded := func() *world { return newWorld().journalled(1).result(SendMessage, WrongEndpoint) }
+	foreign.journalled(1).result(SendMessage, wire.WrongEndpoint)
+	responded := func() *world { return newWorld().journalled(1).result(SendMessage, wire.WrongEndpoint) }
 
 	const pending, reason = v1alpha1.PhasePending, v1alpha1.ReasonWrongEndpoint
 	return []row{
@@ -468,7 +469,7 @@ func (w *world) copy() *world {
 func TestAnHourOfErrors(t *testing.T) {
 	for _, c := range []struct {
 		name       string
-		outcome    Outcome
+		outcome    wire.Outcome
 		retryAfter time.Duration
 		world      func() *world
 		// from and to bound the attempts of the hour: 1, 2, 4 … 16 s take half a minute, then one every 24 s, ±20 %.
@@ -476,14 +477,14 @@ func TestAnHourOfErrors(t *testing.T) {
 		// rest is the least time between the last two, and most the greatest.
 		rest, most time.Duration
 	}{
-		{name: "a deduplicating agent that returns 500 gets two or three attempts a minute", outcome: Ambiguous, world: func() *world { return minted().deduplicating() },
+		{name: "a deduplicating agent that returns 500 gets two or three attempts a minute", outcome: wire.Ambiguous, world: func() *world { return minted().deduplicating() },
 			from: 120, to: 190, rest: 19 * time.Second, most: 30 * time.Second},
-		{name: "an agent that is down gets two or three attempts a minute", outcome: NotSent, world: minted, from: 120, to: 190, rest: 19 * time.Second, most: 30 * time.Second},
-		{name: "an agent that returns 429 with a Retry-After of five minutes gets an attempt every five minutes", outcome: NotSent, retryAfter: 5 * time.Minute,
+		{name: "an agent that is down gets two or three attempts a minute", outcome: wire.NotSent, world: minted, from: 120, to: 190, rest: 19 * time.Second, most: 30 * time.Second},
+		{name: "an agent that returns 429 with a Retry-After of five minutes gets an attempt every five minutes", outcome: wire.NotSent, retryAfter: 5 * time.Minute,
 			world: minted, from: 12, to: 13, rest: 5 * time.Minute, most: 5*time.Minute + 2*time.Second},
-		{name: "an agent that returns 503 with a Retry-After of a day gets an attempt every 15 minutes", outcome: NotSent, retryAfter: 24 * time.Hour, world: minted,
+		{name: "an agent that returns 503 with a Retry-After of a day gets an attempt every 15 minutes", outcome: wire.NotSent, retryAfter: 24 * time.Hour, world: minted,
 			from: 4, to: 5, rest: 15 * time.Minute, most: 15*time.Minute + 2*time.Second},
-		{name: "an agent that rejects the credentials gets an attempt every five minutes", outcome: Unauthorized, world: minted, from: 13, to: 22,
+		{name: "an agent that rejects the credentials gets an attempt every five minutes", outcome: wire.Unauthorized, world: minted, from: 13, to: 22,
 			rest: 4 * time.Minute, most: 6*time.Minute + 2*time.Second},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -503,7 +504,7 @@ func TestAnHourOfErrors(t *testing.T) {
 }
 
 // anHour plays an hour of virtual time and returns when the attempts began.
-func anHour(t *testing.T, w *world, outcome Outcome, retryAfter time.Duration) []time.Time {
+func anHour(t *testing.T, w *world, outcome wire.Outcome, retryAfter time.Duration) []time.Time {
 	t.Helper()
 	var sent []time.Time
 	for w.Now.Before(start.Add(time.Hour)) {
@@ -537,28 +538,28 @@ func anHour(t *testing.T, w *world, outcome Outcome, retryAfter time.Duration) [
 // If each wrote what only its own last call showed, they would never stop.
 func TestTwoManagersDontCorrectEachOther(t *testing.T) {
 	canceled := edited(newWorld().bound(v1alpha1.TaskStateWorking), func(d *v1alpha1.Delegation) { d.Spec.Cancel = true })
-	adopting := newWorld().lookup(v1alpha1.LookupNone).recorded(1, Ambiguous).at(time.Hour)
+	adopting := newWorld().lookup(v1alpha1.LookupNone).recorded(1, wire.Ambiguous).at(time.Hour)
 	adopting.write()
 	adopting.Delegation.Spec.Resolution = &v1alpha1.Resolution{Action: v1alpha1.ResolutionAdopt, TaskID: "t-9"}
-	unreachable := Exchange{Outcome: NotSent, Code: "ConnectionFailed"}
+	unreachable := wire.Exchange{Outcome: wire.NotSent, Code: "ConnectionFailed"}
 	for _, c := range []struct {
 		name  string
 		world *world
 		key   CallKey
 		// first and second are what the managers' calls showed.
-		first, second Exchange
+		first, second wire.Exchange
 	}{
 		{"two managers write at most twice if only one can poll the task", newWorld().bound(v1alpha1.TaskStateWorking), CallKey{GetTask, "t-5a"},
-			Exchange{Outcome: Accepted}, unreachable},
+			wire.Exchange{Outcome: wire.Accepted}, unreachable},
 		{"two managers write at most twice if their requests to cancel fail in different ways", canceled, CallKey{CancelTask, "t-5a"},
-			Exchange{Outcome: Unauthorized, Code: "HTTP401"}, unreachable},
+			wire.Exchange{Outcome: wire.Unauthorized, Code: "HTTP401"}, unreachable},
 		{"two managers write at most twice if only one sees that a task can't be adopted", adopting, CallKey{GetTask, "t-9"},
-			Exchange{Outcome: Absent, Code: "TaskNotFound"}, unreachable},
+			wire.Exchange{Outcome: wire.Absent, Code: "TaskNotFound"}, unreachable},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			c.world.at(2 * time.Hour)
 			managers := []State{c.world.State, c.world.State}
-			for i, ex := range []Exchange{c.first, c.second} {
+			for i, ex := range []wire.Exchange{c.first, c.second} {
 				managers[i].Calls = Calls{}
 				managers[i].Calls.Add(c.key, &Result{Exchange: ex}, c.world.Now.Add(-time.Hour))
 				managers[i].Calls.Add(c.key, &Result{Exchange: ex}, c.world.Now)
@@ -610,7 +611,7 @@ func TestDeletionWaitsForDuplicateTasks(t *testing.T) {
 	w.Delegation.Status.Delivery.Duplicates = []v1alpha1.DuplicateTask{{TaskID: "t-duplicate"}}
 	w.deleted(0).at(time.Second)
 	w.Calls = Calls{}
-	w.Calls.Add(CallKey{CancelTask, "t-duplicate"}, &Result{Exchange: Exchange{Outcome: Ambiguous, Code: "Timeout"}}, w.Now)
+	w.Calls.Add(CallKey{CancelTask, "t-duplicate"}, &Result{Exchange: wire.Exchange{Outcome: wire.Ambiguous, Code: "Timeout"}}, w.Now)
 	if _, ok := Next(w.State).(Wait); !ok {
 		t.Errorf("the next step is %+v, want a Wait, since the duplicate task may still run", Next(w.State))
 	}
@@ -646,10 +647,10 @@ func TestNoPauseForAnUnreachableAgentExceeds30Seconds(t *testing.T) {
 	})
 	for name, w := range map[string]*world{
 		"attempts":                         minted(),
-		"copies after a lost response":     minted().deduplicating().recorded(1, Ambiguous),
+		"copies after a lost response":     minted().deduplicating().recorded(1, wire.Ambiguous),
 		"lookups before the first attempt": newWorld(),
-		"lookups after a lost response":    newWorld().recorded(1, Ambiguous),
-		"polls that look for a reply":      replyToJob(askingJob()).sendNext(Ambiguous).advance(),
+		"lookups after a lost response":    newWorld().recorded(1, wire.Ambiguous),
+		"polls that look for a reply":      replyToJob(askingJob()).sendNext(wire.Ambiguous).advance(),
 		"polls that verify a question":     verifying,
 		"polls of a task to adopt":         adopting,
 		"requests to cancel a task":        newWorld().bound(v1alpha1.TaskStateWorking).withCancel(),
@@ -664,9 +665,9 @@ func TestNoPauseForAnUnreachableAgentExceeds30Seconds(t *testing.T) {
 						t.Fatal("the calls have no backoff")
 					}
 					if step.Operation == SendMessage {
-						w.sendNext(NotSent)
+						w.sendNext(wire.NotSent)
 					} else {
-						w.Calls.Add(step.Key(), &Result{Started: w.Now, Exchange: Exchange{Outcome: NotSent, Code: "ConnectionFailed"}}, w.Now)
+						w.Calls.Add(step.Key(), &Result{Started: w.Now, Exchange: wire.Exchange{Outcome: wire.NotSent, Code: "ConnectionFailed"}}, w.Now)
 					}
 				case Wait:
 					if !step.Until.After(w.Now) || step.Until.Sub(last) > 30*time.Second {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
 )
 
 // This file writes what calls proved about the delivery of a message. A new outcome is added in recordOutcome.
@@ -22,7 +23,7 @@ func (c *decision) findAcceptance() *Result {
 	sent, listed := c.Calls[CallKey{Operation: SendMessage}], c.findLookupMatch()
 	polled := c.Calls[CallKey{GetTask, c.envelope.TaskID}]
 	switch {
-	case sent != nil && (sent.Task != nil || sent.Response != nil) && sent.Outcome == Accepted:
+	case sent != nil && (sent.Task != nil || sent.Response != nil) && sent.Outcome == wire.Accepted:
 		return sent
 	case c.hasForeignIDs:
 		return nil // what was found may belong to another namespace
@@ -90,7 +91,7 @@ func (c *decision) recordAcceptance(s *draft) {
 }
 
 // hasError reports whether the latest outcome on record has a code.
-func (c *decision) hasError(code Code) bool { return c.status.Delivery.LastError.Code == code }
+func (c *decision) hasError(code wire.Code) bool { return c.status.Delivery.LastError.Code == code }
 
 // allFailed reports whether it is on record that the agent accepted none of this retry's attempts up to a number. An
 // attempt that is in the journal and not in the status has no known outcome.
@@ -115,7 +116,7 @@ func (c *decision) recordOutcome() Step {
 	}
 	// Another manager may have written that this attempt is open, since it can't see the response. A definite outcome
 	// replaces that. But an Unknown message stays as it is, since a person may have acted on it.
-	isDefinite := r.Outcome != Ambiguous || r.Code == CodeForeignTask
+	isDefinite := r.Outcome != wire.Ambiguous || r.Code == wire.CodeForeignTask
 	isOpen := c.status.Delivery.State == v1alpha1.DeliveryOpen && c.status.Phase != v1alpha1.PhaseUnknown
 	if c.status.Attempts >= r.Attempt.Number && (!isOpen || !isDefinite) {
 		return nil
@@ -123,23 +124,23 @@ func (c *decision) recordOutcome() Step {
 	s, earlierFailed := c.newDraft(), c.allFailed(r.Attempt.Number-1)
 	c.copyJournal(s)
 	s.Delivery.LastError, s.Delivery.State = c.describeError(r), v1alpha1.DeliveryOpen
-	if earlierFailed && r.Outcome != Ambiguous && r.Outcome != InProgress && r.Outcome != Unresolved {
+	if earlierFailed && r.Outcome != wire.Ambiguous && r.Outcome != wire.InProgress && r.Outcome != wire.Unresolved {
 		s.Delivery.State = v1alpha1.DeliveryNotAccepted
 	}
 	switch {
-	case r.Outcome == Refused:
+	case r.Outcome == wire.Refused:
 		c.recordRefusal(s, r, earlierFailed)
-	case r.Outcome == InProgress:
+	case r.Outcome == wire.InProgress:
 		c.planNextAttempt(s, r, firstBackoff, maxBackoff)
 		s.report(c.explain(textInProgress))
-	case r.Outcome == Unresolved:
+	case r.Outcome == wire.Unresolved:
 		s.report(c.explain(textCopyLost))
-	case earlierFailed && r.Outcome == Unauthorized:
+	case earlierFailed && r.Outcome == wire.Unauthorized:
 		c.planNextAttempt(s, r, firstAuthBackoff, maxAuthBackoff)
 		s.report(c.explainCredentials(r.Code))
-	case earlierFailed && r.Outcome == WrongEndpoint:
+	case earlierFailed && r.Outcome == wire.WrongEndpoint:
 		s.report(c.explainCorrection(r.Detail))
-	case earlierFailed && r.Outcome == NotSent:
+	case earlierFailed && r.Outcome == wire.NotSent:
 		c.planNextAttempt(s, r, firstBackoff, maxBackoff)
 		s.report(c.explainNotReached(r))
 	default:
@@ -166,10 +167,10 @@ func (c *decision) recordRefusal(s *draft, r *Result, earlierFailed bool) {
 			p.Phase = v1alpha1.PhaseSending
 		}
 		s.report(p)
-	case r.Code == CodeDigestMismatch:
+	case r.Code == wire.CodeDigestMismatch:
 		s.report(c.explain(textOtherBody, "message", c.envelope.MessageID))
 	case !earlierFailed:
-		s.Delivery.LastError.Code = CodeCopyRefused
+		s.Delivery.LastError.Code = wire.CodeCopyRefused
 		s.report(c.explain(textCopyRefused, "code", r.Code))
 	default:
 		s.report(c.explain(textRefused, "detail", r.Detail))
@@ -191,11 +192,11 @@ func (c *decision) recordNotFound(why string) Step {
 	s := c.newDraft()
 	c.copyJournal(s)
 	s.Delivery.State = v1alpha1.DeliveryNotAccepted
-	if c.hasError(CodeCopyUnresolved) {
+	if c.hasError(wire.CodeCopyUnresolved) {
 		s.report(c.explain(textCopyUnresolved, "message", c.envelope.MessageID))
 		return c.update(s, Wait{})
 	}
-	s.Delivery.LastError = v1alpha1.DeliveryError{Code: CodeMessageNotFound, Message: why}
+	s.Delivery.LastError = v1alpha1.DeliveryError{Code: wire.CodeMessageNotFound, Message: why}
 	s.report(c.explain(textNeverArrived))
 	return c.update(s, Wait{})
 }
@@ -211,16 +212,16 @@ func (c *decision) planNextAttempt(s *draft, r *Result, first, limit time.Durati
 func (c *decision) describeError(r *Result) v1alpha1.DeliveryError {
 	e := v1alpha1.DeliveryError{Code: r.Code, Message: r.Detail}
 	switch r.Outcome {
-	case Unauthorized:
-		e.Code = CodeUnauthorized
-	case WrongEndpoint:
-		e.Code = CodeWrongEndpoint
-	case InProgress:
-		e.Code = CodeInProgress
-	case Unresolved:
-		e.Code = CodeCopyUnresolved
+	case wire.Unauthorized:
+		e.Code = wire.CodeUnauthorized
+	case wire.WrongEndpoint:
+		e.Code = wire.CodeWrongEndpoint
+	case wire.InProgress:
+		e.Code = wire.CodeInProgress
+	case wire.Unresolved:
+		e.Code = wire.CodeCopyUnresolved
 	}
-	if r.Outcome != Refused && c.Delegation.UsesForeignAgent() {
+	if r.Outcome != wire.Refused && c.Delegation.UsesForeignAgent() {
 		e.Message = ""
 	}
 	return e
@@ -234,15 +235,15 @@ func (c *decision) explainNotReached(r *Result) *Problem {
 			detail = " (" + r.Code + ": " + r.Detail + ")"
 		}
 		switch r.Code {
-		case CodeNameNotResolved, CodeConnectionFailed, CodeEndpointNotFound:
+		case wire.CodeNameNotResolved, wire.CodeConnectionFailed, wire.CodeEndpointNotFound:
 			t = textNotReachedURL
 		}
 	}
 	p := c.explain(t, "detail", detail)
 	switch r.Code {
-	case CodeTooManyRequests:
+	case wire.CodeTooManyRequests:
 		p.Reason = v1alpha1.ReasonAgentBusy
-	case CodeJournalWriteFailed:
+	case wire.CodeJournalWriteFailed:
 		p.Reason = v1alpha1.ReasonWriteRefused
 	}
 	return c.explainFailedCall(r, p)
@@ -254,12 +255,12 @@ func (c *decision) explainFailedCall(r *Result, p *Problem) *Problem {
 	return c.explainError(c.describeError(r).Code, p)
 }
 
-func (c *decision) explainError(code Code, p *Problem) *Problem {
+func (c *decision) explainError(code wire.Code, p *Problem) *Problem {
 	switch code {
-	case CodeUnauthorized, CodeCredentialsRefused:
+	case wire.CodeUnauthorized, wire.CodeCredentialsRefused:
 		denial := c.explainCredentials(code)
 		return &Problem{Reason: denial.Reason, Message: denial.Message, Phase: p.Phase}
-	case CodeEgressDenied:
+	case wire.CodeEgressDenied:
 		denial := c.explain(textEgressDenied)
 		return &Problem{Reason: denial.Reason, Message: denial.Message, Phase: p.Phase}
 	}
@@ -268,7 +269,7 @@ func (c *decision) explainError(code Code, p *Problem) *Problem {
 
 // explainRecovery says how the operator goes on after an attempt whose outcome isn't known. The code is that of the
 // latest copy's error.
-func (c *decision) explainRecovery(code Code) *Problem {
+func (c *decision) explainRecovery(code wire.Code) *Problem {
 	p := c.explain(textRecovering, "attempt", fmt.Sprint(c.attempt.Number), "how", c.describeRecovery())
 	if !c.canSendCopy() {
 		return p

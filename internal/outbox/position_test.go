@@ -11,23 +11,24 @@ import (
 	"k8s.io/apimachinery/pkg/api/meta"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
 )
 
 // withHistory gives a task a history of user messages: the job's, and the replies.
-func withHistory(replies ...string) func(*Task) {
-	return func(t *Task) {
+func withHistory(replies ...string) func(*wire.Task) {
+	return func(t *wire.Task) {
 		t.History = append([]string{"m-71"}, replies...)
 		for _, id := range t.History {
-			t.UserMessages = append(t.UserMessages, UserMessage{ID: id})
+			t.UserMessages = append(t.UserMessages, wire.UserMessage{ID: id})
 		}
 	}
 }
 
 // rebuiltJob has found a task that asks, and hasn't seen it begin.
-func rebuiltJob(changes ...func(*Task)) *world {
+func rebuiltJob(changes ...func(*wire.Task)) *world {
 	w := newWorld()
 	w.Delegation.Name, w.Delegation.UID = "job", "uid-job"
-	return w.add(CallKey{Operation: ListTasks}, Exchange{Outcome: Accepted, Task: askingTask(firstQuestion, changes...)}).advance()
+	return w.add(CallKey{Operation: ListTasks}, wire.Exchange{Outcome: wire.Accepted, Task: askingTask(firstQuestion, changes...)}).advance()
 }
 
 func TestAQuestionHasAPosition(t *testing.T) {
@@ -77,11 +78,11 @@ func TestReplyAfterARestoreOrRebuild(t *testing.T) {
 		return resting(name, w, v1alpha1.PhaseRejected, v1alpha1.ReasonQuestionClosed, names(why))
 	}
 	restored := askingJob().restored().lookup(v1alpha1.LookupBestEffort).
-		add(CallKey{Operation: ListTasks}, Exchange{Outcome: Accepted, Task: askingTask(firstQuestion, withHistory())}).advance()
+		add(CallKey{Operation: ListTasks}, wire.Exchange{Outcome: wire.Accepted, Task: askingTask(firstQuestion, withHistory())}).advance()
 	overtaken := askingTask(firstQuestion, withHistory("r-1"))
 	unpolled := replyToJob(askingJob())
 	unpolled.Calls = nil
-	lost := replyToJob(askingJob()).deduplicating().sendNext(Ambiguous).advance().at(time.Minute)
+	lost := replyToJob(askingJob()).deduplicating().sendNext(wire.Ambiguous).advance().at(time.Minute)
 	const unseen = "hasn't seen all questions"
 	runRows(t,
 		rejected("a reply with neither number nor digest is rejected after a rebuild", replyToJob(rebuiltJob(withHistory())), unseen),

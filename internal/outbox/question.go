@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
 )
 
 // This file is the job's side of a conversation: it tells the questions of a task apart, and numbers them.
@@ -44,7 +45,7 @@ func (c *decision) classifyQuestion(r *Result) questionKind {
 	if latest == nil {
 		return newQuestion
 	}
-	shown := t.fingerprint()
+	shown := fingerprintQuestion(t)
 	hasOtherContent := differs(shown.Message, latest.Fingerprint.Message) ||
 		(c.status.State.Interrupted() && t.State != c.status.State)
 	// An agent may add an artifact before it leaves the state. So artifacts count only if they are all that it asks with.
@@ -54,7 +55,7 @@ func (c *decision) classifyQuestion(r *Result) questionKind {
 	isReplied := latest.IsReplied() ||
 		(replier != nil && isClaimOf(latest, replier) && slices.Contains(t.History, MessageID(replier)))
 	// Another client may have replied, or this cluster after the snapshot from which it was restored.
-	hasUnseenReply := !latest.IsReplied() && t.hasMessageAfter(latest.Fingerprint.LastUserMessageID, c.pendingReplyID())
+	hasUnseenReply := !latest.IsReplied() && t.HasMessageAfter(latest.Fingerprint.LastUserMessageID, c.pendingReplyID())
 	switch {
 	case (isReplied || hasUnseenReply || latest.Repeated) && hasChanged,
 		hasOtherContent && (isNewer(t, c.status.StateTime) || c.mayHaveReply(latest)):
@@ -76,13 +77,6 @@ func (c *decision) pendingReplyID() string {
 	return ""
 }
 
-// hasMessageAfter reports whether the history shows a user message after the one with an id, apart from an expected
-// one.
-func (t *Task) hasMessageAfter(id, expected string) bool {
-	i := t.indexOf(id)
-	return i >= 0 && slices.ContainsFunc(t.UserMessages[i+1:], func(m UserMessage) bool { return m.ID != expected })
-}
-
 // differs compares two values of which one may be missing, as in a response that leaves it out. That isn't a
 // difference.
 func differs(a, b string) bool { return a != "" && b != "" && a != b }
@@ -92,7 +86,7 @@ func (c *decision) hasQuestionNews(r *Result) bool {
 	if c.classifyQuestion(r) != sameQuestion {
 		return true
 	}
-	latest, shown := c.status.LatestQuestion(), r.Task.fingerprint()
+	latest, shown := c.status.LatestQuestion(), fingerprintQuestion(r.Task)
 	return !latest.IsReplied() && (r.Task.State != c.status.State ||
 		(shown.Message != "" && shown.Message != latest.Fingerprint.Message) ||
 		(shown.Artifacts != "" && shown.Artifacts != latest.Fingerprint.Artifacts))
@@ -125,7 +119,7 @@ func (c *decision) recordQuestion(s *draft, r *Result) bool {
 		s.Questions = append(s.Questions[max(0, len(s.Questions)+1-maxQuestions):], next)
 	}
 	q := s.LatestQuestion()
-	q.Preview, q.Fingerprint = cmp.Or(t.Message, q.Preview), mergeFingerprints(t.fingerprint(), q.Fingerprint)
+	q.Preview, q.Fingerprint = cmp.Or(t.Message, q.Preview), mergeFingerprints(fingerprintQuestion(t), q.Fingerprint)
 	q.Digest = digestQuestion(t.ID, q)
 	return kind != sameQuestion
 }
@@ -140,8 +134,8 @@ func (c *decision) placeQuestion(previous *v1alpha1.Question, r *Result) v1alpha
 		q.Number, q.NumberUncertain = previous.Number+1, previous.NumberUncertain || !c.mayHaveReply(previous)
 	}
 	messages := r.Task.UserMessages
-	switch own := r.Task.indexOf(c.envelope.MessageID); {
-	case r.Operation == SendMessage && (own < 0 || r.Task.indexOf(c.sentID) < 0): // such responses often lack the history
+	switch own := r.Task.IndexOfUserMessage(c.envelope.MessageID); {
+	case r.Operation == SendMessage && (own < 0 || r.Task.IndexOfUserMessage(c.sentID) < 0): // such responses often lack the history
 		q.Fingerprint.LastUserMessageID = c.sentID
 	case own >= 0:
 		q.Number, q.NumberUncertain = max(q.Number, int32(len(messages)-own)), false
@@ -203,9 +197,9 @@ func (c *decision) replyDeadline() time.Time {
 	return time.Time{}
 }
 
-// fingerprint identifies the question that the task asks.
-func (t *Task) fingerprint() v1alpha1.QuestionFingerprint {
-	var parts []ArtifactPart
+// fingerprintQuestion identifies the question that a task asks.
+func fingerprintQuestion(t *wire.Task) v1alpha1.QuestionFingerprint {
+	var parts []wire.ArtifactPart
 	for _, artifact := range t.Artifacts {
 		parts = append(parts, artifact.Parts...)
 	}
@@ -238,7 +232,7 @@ func digestQuestion(task string, q *v1alpha1.Question) string {
 }
 
 // digestParts returns "" for no parts. It leaves out the query of a URL, since signed URLs differ in each response.
-func digestParts(parts []ArtifactPart) string {
+func digestParts(parts []wire.ArtifactPart) string {
 	if len(parts) == 0 {
 		return ""
 	}

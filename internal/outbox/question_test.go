@@ -8,15 +8,16 @@ import (
 	"time"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
 )
 
 const firstQuestion, nextQuestion = "Which account?", "Which month?"
 
 // askingTask is task t-5a with a question, and without a timestamp.
-func askingTask(text string, changes ...func(*Task)) *Task {
-	t := &Task{
+func askingTask(text string, changes ...func(*wire.Task)) *wire.Task {
+	t := &wire.Task{
 		ID: "t-5a", State: v1alpha1.TaskStateInputRequired, Message: text, MessageID: "q-1",
-		MessageParts: []ArtifactPart{{Text: true, Content: []byte(text)}},
+		MessageParts: []wire.ArtifactPart{{Text: true, Content: []byte(text)}},
 	}
 	for _, change := range changes {
 		change(t)
@@ -24,38 +25,40 @@ func askingTask(text string, changes ...func(*Task)) *Task {
 	return t
 }
 
-func withDraft(text string) func(*Task) {
-	return func(t *Task) { t.Artifacts = []Artifact{{Parts: []ArtifactPart{{Text: true, Content: []byte(text)}}}} }
+func withDraft(text string) func(*wire.Task) {
+	return func(t *wire.Task) {
+		t.Artifacts = []wire.Artifact{{Parts: []wire.ArtifactPart{{Text: true, Content: []byte(text)}}}}
+	}
 }
 
-func withTime(after time.Duration) func(*Task) {
-	return func(t *Task) { t.Timestamp = start.Add(after) }
+func withTime(after time.Duration) func(*wire.Task) {
+	return func(t *wire.Task) { t.Timestamp = start.Add(after) }
 }
 
-func withOtherID(t *Task) { t.MessageID = "q-2" }
+func withOtherID(t *wire.Task) { t.MessageID = "q-2" }
 
-func withoutMessage(t *Task) { t.Message, t.MessageID, t.MessageParts = "", "", nil }
+func withoutMessage(t *wire.Task) { t.Message, t.MessageID, t.MessageParts = "", "", nil }
 
-func taskIn(state v1alpha1.TaskState, changes ...func(*Task)) *Task {
-	return askingTask("", append(changes, withoutMessage, func(t *Task) { t.State = state })...)
+func taskIn(state v1alpha1.TaskState, changes ...func(*wire.Task)) *wire.Task {
+	return askingTask("", append(changes, withoutMessage, func(t *wire.Task) { t.State = state })...)
 }
 
 // askingJob is a job with retries whose task asks the first question.
-func askingJob(changes ...func(*Task)) *world {
+func askingJob(changes ...func(*wire.Task)) *world {
 	w := retryingJob(2)
 	w.Delegation.Name, w.Delegation.UID = "job", "uid-job"
-	w.sendNext(Accepted).Result.Task = askingTask(firstQuestion, changes...)
+	w.sendNext(wire.Accepted).Result.Task = askingTask(firstQuestion, changes...)
 	return w.advance()
 }
 
 // polled makes a poll that shows the task the only call that was made.
-func (w *world) polled(t *Task) *world {
-	w.result(GetTask, Accepted).about(t.ID).Result.Task = t
+func (w *world) polled(t *wire.Task) *world {
+	w.result(GetTask, wire.Accepted).about(t.ID).Result.Task = t
 	return w
 }
 
 // repliedJob is an askingJob whose reply the agent has accepted at start. The response showed the same question.
-func repliedJob(changes ...func(*Task)) *world {
+func repliedJob(changes ...func(*wire.Task)) *world {
 	job := askingJob(changes...)
 	replyToJob(job).respondedWith(askingTask(firstQuestion, changes...)).advance()
 	return job
@@ -83,10 +86,10 @@ func jobRow(name string, w *world, writes int, phase v1alpha1.Phase, check func(
 func TestQuestionWithoutAReply(t *testing.T) {
 	const asks = v1alpha1.PhaseInputRequired
 	first := showsQuestion(1, firstQuestion, false)
-	longer := func(t *Task) { t.MessageParts[0].Content = []byte(firstQuestion + " EUR 9999") }
-	link := func(query string) func(*Task) {
-		return func(t *Task) {
-			t.MessageParts = append(t.MessageParts, ArtifactPart{URL: "https://example.com/draft?" + query})
+	longer := func(t *wire.Task) { t.MessageParts[0].Content = []byte(firstQuestion + " EUR 9999") }
+	link := func(query string) func(*wire.Task) {
+		return func(t *wire.Task) {
+			t.MessageParts = append(t.MessageParts, wire.ArtifactPart{URL: "https://example.com/draft?" + query})
 		}
 	}
 	runRows(t,
@@ -118,7 +121,7 @@ func TestQuestionAfterAReply(t *testing.T) {
 	}
 	slowPoll := repliedJob().at(time.Minute).polled(askingTask(firstQuestion))
 	slowPoll.Result.Started = start.Add(time.Second)
-	wantsCredentials := func(t *Task) { t.State = v1alpha1.TaskStateAuthRequired }
+	wantsCredentials := func(t *wire.Task) { t.State = v1alpha1.TaskStateAuthRequired }
 	runRows(t,
 		jobRow("the job is Working while the task still shows the question", repliedJob().at(due-time.Second).polled(askingTask(firstQuestion)), 0, works,
 			all(closed, pollsAtRepeat)),
@@ -171,25 +174,27 @@ func TestJobWaitsForTheResponseToAReply(t *testing.T) {
 		job.Related.Replier = reply.Delegation
 		return job
 	}
-	inFlight := func() *world { return during(func(reply *world) { reply.sendNext(Accepted) }) }
-	after := func(outcome Outcome) *world { return during(func(reply *world) { reply.sendNext(outcome).advance() }) }
+	inFlight := func() *world { return during(func(reply *world) { reply.sendNext(wire.Accepted) }) }
+	after := func(outcome wire.Outcome) *world {
+		return during(func(reply *world) { reply.sendNext(outcome).advance() })
+	}
 	copies := during(func(reply *world) {
-		reply.sendNext(Ambiguous).advance().at(20 * time.Second).sendNext(Ambiguous).advance()
+		reply.sendNext(wire.Ambiguous).advance().at(20 * time.Second).sendNext(wire.Ambiguous).advance()
 	})
 	unwritten := inFlight().at(time.Minute)
 	unwritten.Related.IsReplySending = true
 	done, first := taskIn(v1alpha1.TaskStateCompleted), showsQuestion(1, firstQuestion, false)
-	withReply := func(t *Task) { t.History = []string{"m-71", "uid-1"} }
+	withReply := func(t *wire.Task) { t.History = []string{"m-71", "uid-1"} }
 	runRows(t,
 		jobRow("the job doesn't finish during the reply's attempt, and polls again at its deadline", inFlight().polled(done), 0, asks, waits(timeout)),
 		jobRow("the job records no question during the reply's attempt", inFlight().polled(askingTask(nextQuestion, withReply)), 0, asks, first),
 		jobRow("the job records that the task works during the reply's attempt", inFlight().polled(taskIn(v1alpha1.TaskStateWorking)), 1, v1alpha1.PhaseWorking, nil),
 		jobRow("the job doesn't finish while this process has to write the response", unwritten.polled(done), 0, asks, nil),
-		jobRow("the job doesn't finish while a copy may bring the lost response", after(Ambiguous).polled(done), 0, asks, nil),
+		jobRow("the job doesn't finish while a copy may bring the lost response", after(wire.Ambiguous).polled(done), 0, asks, nil),
 		jobRow("the job finishes after the deadline of the reply's attempt", inFlight().at(timeout).polled(done), 1, completed, nil),
 		jobRow("further copies don't delay the end of the job", copies.at(timeout).polled(done), 1, completed, nil),
 		jobRow("the job finishes if the reply has only claimed the question", during(func(*world) {}).polled(done), 1, completed, nil),
-		jobRow("the job finishes if the reply didn't reach the agent", after(NotSent).polled(done), 1, completed, nil),
+		jobRow("the job finishes if the reply didn't reach the agent", after(wire.NotSent).polled(done), 1, completed, nil),
 		jobRow("another text is the next question if the history shows the reply", inFlight().at(timeout).polled(askingTask(nextQuestion, withReply)), 1, asks,
 			showsQuestion(2, nextQuestion, false)),
 		row{name: "the reply's attempt doesn't delay a request to cancel", world: inFlight().withCancel().polled(askingTask(nextQuestion)), want: Call{},

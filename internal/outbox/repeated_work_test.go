@@ -8,12 +8,13 @@ import (
 	"time"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
 )
 
 func TestAnAgentSpeaksOnlyForOneCallerAndOneMoment(t *testing.T) {
 	rotated := newWorld().notFound()
 	rotated.Calls[CallKey{Operation: ListTasks}].Credentials, rotated.Agent.Credentials = "1", "2"
-	refusedEarlier := newWorld().result(ListTasks, Refused)
+	refusedEarlier := newWorld().result(ListTasks, wire.Refused)
 	refusedEarlier.Calls.DropPayload()
 	asOther := func(w *world) *world {
 		w.Agent.Caller = "another caller"
@@ -22,9 +23,9 @@ func TestAnAgentSpeaksOnlyForOneCallerAndOneMoment(t *testing.T) {
 	runRows(t,
 		calling("a lookup with earlier credentials is repeated", rotated, ListTasks),
 		calling("a lookup that was refused in an earlier pass is repeated before the attempt", refusedEarlier, ListTasks),
-		calling("another caller sends no copy", asOther(newWorld().deduplicating().recorded(1, Ambiguous).at(time.Hour)), ListTasks),
+		calling("another caller sends no copy", asOther(newWorld().deduplicating().recorded(1, wire.Ambiguous).at(time.Hour)), ListTasks),
 		resting("another caller's lookup proves nothing",
-			asOther(newWorld().lookup(v1alpha1.LookupAuthoritative).recorded(1, Ambiguous).at(time.Hour).notFound()),
+			asOther(newWorld().lookup(v1alpha1.LookupAuthoritative).recorded(1, wire.Ambiguous).at(time.Hour).notFound()),
 			v1alpha1.PhaseUnknown, v1alpha1.ReasonOutcomeUnknown),
 	)
 }
@@ -54,14 +55,14 @@ func TestRetryNeedsForceIfADuplicateHasCompleted(t *testing.T) {
 }
 
 func TestReplyThatSkipsTheOpenQuestionOfAFoundTaskIsRejected(t *testing.T) {
-	w := replyToJob(rebuiltJob()).add(CallKey{SearchTask, "t-5a"}, Exchange{Outcome: Absent})
+	w := replyToJob(rebuiltJob()).add(CallKey{SearchTask, "t-5a"}, wire.Exchange{Outcome: wire.Absent})
 	w.Delegation.Spec.Continues.Question = countQuestions(&w.Related.Job.Status) + 1
 	runRows(t, resting("it has only a number", w, v1alpha1.PhaseRejected, v1alpha1.ReasonQuestionClosed))
 }
 
 func TestTaskWithoutHistoryInTheGeneratedContextHoldsTheMessageBack(t *testing.T) {
 	rebuilt := func() *world {
-		return newWorld().withSpec(func(s *v1alpha1.DelegationSpec) { s.ContextID = "" }).notFound().code(CodeHistoryMissing)
+		return newWorld().withSpec(func(s *v1alpha1.DelegationSpec) { s.ContextID = "" }).notFound().code(wire.CodeHistoryMissing)
 	}
 	runRows(t,
 		resting("only force sends it", rebuilt(), v1alpha1.PhaseUndelivered, v1alpha1.ReasonEarlierDeliveryUnknown),
@@ -70,7 +71,7 @@ func TestTaskWithoutHistoryInTheGeneratedContextHoldsTheMessageBack(t *testing.T
 }
 
 func TestJobWhoseTaskWasLostIsNotSentAgainAfterARestoreWithoutStatus(t *testing.T) {
-	poll, lost := CallKey{GetTask, "t-5a"}, Exchange{Outcome: Absent}
+	poll, lost := CallKey{GetTask, "t-5a"}, wire.Exchange{Outcome: wire.Absent}
 	w := newWorld().deduplicating().bound(v1alpha1.TaskStateWorking).add(poll, lost).at(taskLostAfter).add(poll, lost).advance()
 	runRows(t, resting("the agent had promised to deduplicate", w.restored().at(time.Hour).notFound(),
 		v1alpha1.PhaseUnknown, v1alpha1.ReasonOutcomeUnknown))

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
 )
 
 // A reply is one message to one question of a job's task. It waits for that question, checks that the agent still asks
@@ -308,11 +309,11 @@ func (c *decision) verifyQuestion() Step {
 	r, isUnsent := c.Calls[call.Key()], c.isUnsent()
 	hasAttempt := c.attempt != nil && c.hasPassed(c.attempt.Started) // no poll can follow a time in the future
 	switch {
-	case r == nil, r.Outcome == Accepted && (r.isOld || (hasAttempt && r.Started.Before(c.attempt.Started))):
+	case r == nil, r.Outcome == wire.Accepted && (r.isOld || (hasAttempt && r.Started.Before(c.attempt.Started))):
 		return call // each attempt needs a poll of its own
-	case c.spec.Continues.Digest == "" && (r.Outcome == Absent || r.Outcome == Refused):
+	case c.spec.Continues.Digest == "" && (r.Outcome == wire.Absent || r.Outcome == wire.Refused):
 		return nil // some agents accept replies to tasks that they don't show
-	case r.Outcome == Absent && !isUnsent && r.At.Sub(r.Since) >= taskLostAfter:
+	case r.Outcome == wire.Absent && !isUnsent && r.At.Sub(r.Since) >= taskLostAfter:
 		return c.withholdCopy() // a person's Resend has no deadline, and would wait for ever
 	case r.Task == nil:
 		next := r.At.Add(max(lookupInterval(r.At.Sub(r.Since)), min(r.RetryAfter, maxRetryAfter)))
@@ -323,7 +324,7 @@ func (c *decision) verifyQuestion() Step {
 		switch {
 		case r.isOld || !isUnsent:
 			return wait
-		case r.Outcome == Absent:
+		case r.Outcome == wire.Absent:
 			return c.hold(c.explain(textTaskNotShown, "target", c.spec.Continues.Name), wait)
 		}
 		return c.hold(c.explainFailedCall(r, c.explain(textCantVerify, "code", r.Code)), wait)
@@ -344,15 +345,15 @@ func (c *decision) verifyQuestion() Step {
 
 // asksQuestion reports whether a polled task still asks the reply's question. With a digest it has to show exactly that
 // question. Without one, it must show no sign of a later question.
-func (c *decision) asksQuestion(t *Task) bool {
+func (c *decision) asksQuestion(t *wire.Task) bool {
 	job := c.Related.Job
-	open, shown := job.Status.OpenQuestion(), t.fingerprint()
+	open, shown := job.Status.OpenQuestion(), fingerprintQuestion(t)
 	switch {
-	case c.attempt != nil && t.hasMessageAfter(c.attempt.After, c.envelope.MessageID):
+	case c.attempt != nil && t.HasMessageAfter(c.attempt.After, c.envelope.MessageID):
 		return false
 	case open == nil:
 		return c.spec.Continues.Digest == ""
-	case t.hasMessageAfter(open.Fingerprint.LastUserMessageID, c.envelope.MessageID):
+	case t.HasMessageAfter(open.Fingerprint.LastUserMessageID, c.envelope.MessageID):
 		return false
 	case c.spec.Continues.Digest == "":
 		hasMovedOn := differs(shown.Message, open.Fingerprint.Message) || (c.isUnsent() && !t.State.Interrupted())
@@ -408,12 +409,12 @@ func (c *decision) isMarked() bool {
 
 // awaitsResponse reports whether another process may still get a response to the reply that shows more than a poll.
 // A mark from the poll would let the job finish without the result, if the agent returns it only in that response.
-func (c *decision) awaitsResponse(polled *Task) bool {
+func (c *decision) awaitsResponse(polled *wire.Task) bool {
 	a := c.attempt
 	if a == nil || a.Holder == c.Self || !c.Now.Before(a.Deadline) {
 		return false
 	}
-	asksNext := polled.State.Interrupted() && differs(polled.fingerprint().Message, a.Question)
+	asksNext := polled.State.Interrupted() && differs(fingerprintQuestion(polled).Message, a.Question)
 	return len(polled.Artifacts) == 0 && !asksNext
 }
 

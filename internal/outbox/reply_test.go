@@ -11,6 +11,7 @@ import (
 	apiextensionsv1 "k8s.io/apiextensions-apiserver/pkg/apis/apiextensions/v1"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
 )
 
 func TestReplyBelongsToItsQuestion(t *testing.T) {
@@ -27,7 +28,7 @@ func TestReplyBelongsToItsQuestion(t *testing.T) {
 		})
 	}
 	otherDraft := read().task(GetTask, "t-5a", input, start)
-	otherDraft.Result.Task.Artifacts = []Artifact{{Parts: []ArtifactPart{{Content: []byte("pay 9000")}}}}
+	otherDraft.Result.Task.Artifacts = []wire.Artifact{{Parts: []wire.ArtifactPart{{Content: []byte("pay 9000")}}}}
 	fourEyes := func(asker, replier string) *world {
 		return reply(func(w *world, job *v1alpha1.Delegation) {
 			w.Agent.NeedsFourEyes, job.Spec.Author, w.Delegation.Spec.Author = true, asker, replier
@@ -41,7 +42,7 @@ func TestReplyBelongsToItsQuestion(t *testing.T) {
 	for _, r := range []row{
 		{name: "a reply with a digest reads the task first", world: read(), want: Call{Operation: GetTask}},
 		{name: "a reply with a digest claims the unchanged question", world: read().task(GetTask, "t-5a", input, start), want: UpdateJob{}},
-		{name: "a reply with a digest waits while the task can't be read", world: read().result(GetTask, NotSent), want: Wait{}, writes: 1,
+		{name: "a reply with a digest waits while the task can't be read", world: read().result(GetTask, wire.NotSent), want: Wait{}, writes: 1,
 			phase: v1alpha1.PhasePending, reason: v1alpha1.ReasonAgentUnreachable},
 		{name: "a reply to a later question leaves the open one alone", want: Wait{}, writes: 1, phase: v1alpha1.PhasePending,
 			reason: v1alpha1.ReasonWaitingForDelegation, message: "when the task asks", world: reply(func(w *world, _ *v1alpha1.Delegation) { w.Delegation.Spec.Continues.Question = 2 })},
@@ -151,7 +152,7 @@ func TestRepliesDoNotWaitForEachOther(t *testing.T) {
 	// The newer reply never arrived. A restore dropped its journal and its claim.
 	newer.Delegation.Spec.Attempted = true
 	newer.Delegation.Status.Attempts, newer.Delegation.Status.Delivery.State = 1, v1alpha1.DeliveryNotAccepted
-	newer.Delegation.Status.Delivery.LastError.Code = CodeMessageNotFound
+	newer.Delegation.Status.Delivery.LastError.Code = wire.CodeMessageNotFound
 	claims := 0
 	for _, w := range []*world{older.besideReply(newer.Delegation), newer.besideReply(older.Delegation)} {
 		step, _, _ := takeSteps(t, w.State)
@@ -173,8 +174,8 @@ func replyToJob(job *world) *world {
 }
 
 // respondedWith makes the next attempt, to which the agent responds with the task.
-func (w *world) respondedWith(t *Task) *world {
-	w.sendNext(Accepted).Result.Task = t
+func (w *world) respondedWith(t *wire.Task) *world {
+	w.sendNext(wire.Accepted).Result.Task = t
 	return w
 }
 
@@ -182,7 +183,7 @@ func TestResponseToAReplyIsWrittenToTheJob(t *testing.T) {
 	const completed, working = v1alpha1.TaskStateCompleted, v1alpha1.TaskStateWorking
 	for _, c := range []struct {
 		name     string
-		response *Task
+		response *wire.Task
 		phase    v1alpha1.Phase
 		// isStored says that the response has content for the job, and questions is how many the job has afterwards.
 		isStored  bool
@@ -272,15 +273,15 @@ func TestReplyCompletesFromTheMark(t *testing.T) {
 }
 
 func TestCancelWithdrawsAReply(t *testing.T) {
-	after := func(outcome Outcome) *world {
+	after := func(outcome wire.Outcome) *world {
 		return replyToJob(askingJob()).deduplicating().sendNext(outcome).advance().at(time.Minute).withCancel()
 	}
 	runRows(t,
 		row{name: "a reply that has only claimed its question is Canceled", world: replyToJob(askingJob()).advance().withCancel(), want: Wait{}, writes: 1,
 			phase: v1alpha1.PhaseCanceled, reason: v1alpha1.ReasonCanceled, message: "canceled before"},
-		row{name: "a reply that didn't reach the agent is Canceled", world: after(NotSent), want: Wait{}, writes: 1, phase: v1alpha1.PhaseCanceled,
+		row{name: "a reply that didn't reach the agent is Canceled", world: after(wire.NotSent), want: Wait{}, writes: 1, phase: v1alpha1.PhaseCanceled,
 			reason: v1alpha1.ReasonCanceled, message: "canceled before"},
-		row{name: "a reply that the agent may have is looked up, and no copy is sent", world: after(Ambiguous), want: Call{}, writes: 1,
+		row{name: "a reply that the agent may have is looked up, and no copy is sent", world: after(wire.Ambiguous), want: Call{}, writes: 1,
 			phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering, check: asksFor(GetTask)},
 	)
 }
@@ -333,7 +334,7 @@ func TestRepliesAndRetries(t *testing.T) {
 		w.Delegation.Spec.Suspend = true
 		w.advance().Delegation.Spec.Suspend = false
 	}
-	attempted := func(outcome Outcome) func(*world) {
+	attempted := func(outcome wire.Outcome) func(*world) {
 		return func(w *world) { w.deduplicating().sendNext(outcome).advance() }
 	}
 	rejected := func(name string, w *world) row {
@@ -357,8 +358,8 @@ func TestRepliesAndRetries(t *testing.T) {
 			play(working(2), wait, func(job *world) { fail(job).withCancel().advance() })),
 		rejected("a reply that saw its question is rejected when that task fails", play(askingJob(), suspended, func(job *world) { fail(job) })),
 		rejected("a reply that saw its question isn't sent to the next task", play(askingJob(), suspended, askAgain)),
-		rejected("a reply that didn't reach the agent isn't sent to the next task", play(askingJob(), attempted(NotSent), askAgain)),
-		row{name: "a copy of a reply is sent to the task of its first attempt", world: play(askingJob(), attempted(Ambiguous), askAgain),
+		rejected("a reply that didn't reach the agent isn't sent to the next task", play(askingJob(), attempted(wire.NotSent), askAgain)),
+		row{name: "a copy of a reply is sent to the task of its first attempt", world: play(askingJob(), attempted(wire.Ambiguous), askAgain),
 			want: Call{Operation: SendMessage}, phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering, check: reaches("t-5a")},
 	)
 }
@@ -373,7 +374,7 @@ func TestResponseOfAnEarlierTaskIsNotWrittenToTheJob(t *testing.T) {
 func TestNoCopyOfAReplyIsSentWhileTheJobShowsAnotherQuestion(t *testing.T) {
 	// lost is a reply without a digest that may not have arrived.
 	lost := func(job *world) *world {
-		return replyToJob(job).deduplicating().sendNext(Ambiguous).advance().at(time.Minute)
+		return replyToJob(job).deduplicating().sendNext(wire.Ambiguous).advance().at(time.Minute)
 	}
 	job := askingJob()
 	next := lost(job)
@@ -391,10 +392,10 @@ func TestNoCopyOfAReplyIsSentWhileTheJobShowsAnotherQuestion(t *testing.T) {
 func TestEachAttemptOfAReplyNeedsItsOwnPoll(t *testing.T) {
 	job := askingJob()
 	w := replyToJob(job).deduplicating()
-	key, poll := CallKey{GetTask, "t-5a"}, &Result{Started: w.Now, Exchange: Exchange{Outcome: Accepted, Task: askingTask(firstQuestion)}}
+	key, poll := CallKey{GetTask, "t-5a"}, &Result{Started: w.Now, Exchange: wire.Exchange{Outcome: wire.Accepted, Task: askingTask(firstQuestion)}}
 	w.Calls = Calls{}
 	w.Calls.Add(key, poll, w.Now)
-	w.at(time.Second).sendNext(Ambiguous).advance().at(time.Minute)
+	w.at(time.Second).sendNext(wire.Ambiguous).advance().at(time.Minute)
 	w.Calls = Calls{key: poll}
 	if call, _ := Next(w.State).(Call); call.Operation != GetTask {
 		t.Errorf("the next step is %+v, want a further poll", Next(w.State))
@@ -402,7 +403,7 @@ func TestEachAttemptOfAReplyNeedsItsOwnPoll(t *testing.T) {
 }
 
 func TestAttemptFromAClockThatIsAheadCausesNoEndlessPolls(t *testing.T) {
-	w := replyToJob(askingJob()).sendNext(NotSent).advance().at(time.Minute)
+	w := replyToJob(askingJob()).sendNext(wire.NotSent).advance().at(time.Minute)
 	editAttempt(w.Delegation, func(a *Attempt) { a.Started = start.Add(time.Hour) })
 	calling("", w.verified(), SendMessage).run(t)
 }
@@ -425,7 +426,7 @@ func TestReplyThatLostItsClaim(t *testing.T) {
 		"the response doesn't mark another question":                 {nextQuestion, false},
 	} {
 		t.Run(name, func(t *testing.T) {
-			w := replyToJob(askingJob()).deduplicating().sendNext(Ambiguous).advance().at(time.Minute)
+			w := replyToJob(askingJob()).deduplicating().sendNext(wire.Ambiguous).advance().at(time.Minute)
 			w.respondedWith(askingTask(c.asked))
 			w.Related.Job = askingJob().polled(askingTask(c.asked)).advance().Delegation
 			w.advance()
@@ -447,7 +448,7 @@ func TestReplyToAJobWithoutATask(t *testing.T) {
 		ends("a reply with a digest waits while a restored job may find its task", withDigest(retryingJob(0)), v1alpha1.PhasePending, v1alpha1.ReasonWaitingForDelegation, "next task"),
 		ends("a reply with a digest waits while a rebuilt job may find the task of its retry", withDigest(jobBeforeRetry().at(retryDue).advance()),
 			v1alpha1.PhasePending, v1alpha1.ReasonWaitingForDelegation, "next task"),
-		ends("a reply with a digest is rejected if the job has attempted its retry", withDigest(jobBeforeRetry().at(retryDue).sendNext(NotSent).advance()), v1alpha1.PhaseRejected,
+		ends("a reply with a digest is rejected if the job has attempted its retry", withDigest(jobBeforeRetry().at(retryDue).sendNext(wire.NotSent).advance()), v1alpha1.PhaseRejected,
 			v1alpha1.ReasonQuestionClosed, ""),
 		ends("a reply is rejected if the job was canceled before its first attempt", replyToJob(retryingJob(0).withCancel().advance()), v1alpha1.PhaseRejected, v1alpha1.ReasonInvalidReference, "without a task"),
 	)

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
 )
 
 // A person decides about an Unknown message with spec.resolution: adopt a task, send once more, or leave it.
@@ -105,7 +106,7 @@ func (c *decision) adoptTask(resolution *v1alpha1.Resolution) Step {
 	call := Call{Operation: GetTask, TaskID: resolution.TaskID}
 	r := c.Calls[call.Key()]
 	switch {
-	case r == nil, r.Outcome == Accepted && r.Task == nil:
+	case r == nil, r.Outcome == wire.Accepted && r.Task == nil:
 		return call
 	case r.isOld:
 		next := r.At.Add(lookupInterval(r.At.Sub(r.Since)))
@@ -116,7 +117,7 @@ func (c *decision) adoptTask(resolution *v1alpha1.Resolution) Step {
 			return Wait{Until: next}
 		}
 		return call
-	case r.Outcome == Accepted && c.mayAdopt(r.Task):
+	case r.Outcome == wire.Accepted && c.mayAdopt(r.Task):
 		s := c.newDraft()
 		c.recordDecision(s, resolution)
 		s.RecoveredBy = v1alpha1.RecoveredByResolution
@@ -124,9 +125,9 @@ func (c *decision) adoptTask(resolution *v1alpha1.Resolution) Step {
 	case c.isShared() && r.isResponse():
 		return c.refuseDecision(
 			fmt.Sprintf("the agent shows no task %s that has message %s", resolution.TaskID, c.envelope.MessageID))
-	case r.Outcome == Accepted:
+	case r.Outcome == wire.Accepted:
 		return c.refuseDecision(fmt.Sprintf("task %s doesn't have message %s", resolution.TaskID, c.envelope.MessageID))
-	case r.Outcome == Absent || r.Outcome == Refused:
+	case r.Outcome == wire.Absent || r.Outcome == wire.Refused:
 		return c.refuseDecision(fmt.Sprintf("the agent doesn't show task %s (%s)", resolution.TaskID, r.Code))
 	}
 	if next := r.At.Add(lookupInterval(r.At.Sub(r.Since))); c.Now.Before(next) {
@@ -136,11 +137,11 @@ func (c *decision) adoptTask(resolution *v1alpha1.Resolution) Step {
 	return call
 }
 
-func (c *decision) mayAdopt(t *Task) bool {
+func (c *decision) mayAdopt(t *wire.Task) bool {
 	if c.spec.Continues != nil && t.ID != c.envelope.TaskID {
 		return false // a reply belongs to the job's task
 	}
-	if difference, _ := c.compare(t); difference != "" && t.findUserMessage(c.envelope.MessageID).Content.Message != "" {
+	if difference, _ := c.compare(t); difference != "" && t.FindUserMessage(c.envelope.MessageID).Content.Message != "" {
 		return false // a person may overrule a comparison of the text, but not one of the digests
 	}
 	return slices.Contains(t.History, c.envelope.MessageID) || (len(t.History)+len(t.Cited) == 0 && !c.isShared())

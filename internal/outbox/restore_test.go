@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
 )
 
 // restored is the Delegation after a restore that drops the status and gives the object a new UID.
@@ -23,12 +24,12 @@ func (w *world) resolved(action v1alpha1.ResolutionAction, task string) *world {
 }
 
 func TestEndWithoutATaskOutlivesTheStatus(t *testing.T) {
-	direct := newWorld().lookup(v1alpha1.LookupNone).sendNext(Accepted)
+	direct := newWorld().lookup(v1alpha1.LookupNone).sendNext(wire.Accepted)
 	direct.Result.Response = new("paid")
 	for name, w := range map[string]*world{
 		"a canceled message":               minted().withCancel(),
 		"an undelivered message":           expiring(newWorld(), time.Second).at(time.Second).notFound(),
-		"a message that the agent refused": newWorld().lookup(v1alpha1.LookupNone).sendNext(Refused),
+		"a message that the agent refused": newWorld().lookup(v1alpha1.LookupNone).sendNext(wire.Refused),
 		"a message whose id is in use":     rival(-time.Hour, nil),
 		"an abandoned message":             unknownFor(0).resolved(v1alpha1.ResolutionAbandon, ""),
 		"a direct response":                direct,
@@ -56,11 +57,11 @@ func TestEndWithoutATaskHoldsNoMessageID(t *testing.T) {
 
 func TestRestoreWithoutTheStatus(t *testing.T) {
 	const unknown, reason = v1alpha1.PhaseUnknown, v1alpha1.ReasonOutcomeUnknown
-	open := func() *world { return newWorld().lookup(v1alpha1.LookupNone).recorded(1, Ambiguous).at(time.Hour) }
-	resent := open().advance().resolved(v1alpha1.ResolutionResend, "").sendNext(Ambiguous).advance().at(2 * time.Hour)
+	open := func() *world { return newWorld().lookup(v1alpha1.LookupNone).recorded(1, wire.Ambiguous).at(time.Hour) }
+	resent := open().advance().resolved(v1alpha1.ResolutionResend, "").sendNext(wire.Ambiguous).advance().at(2 * time.Hour)
 	adopted := open().advance().resolved(v1alpha1.ResolutionAdopt, "t-5a").polled(taskIn(v1alpha1.TaskStateWorking)).advance()
 	byOwner := open().withSpec(func(s *v1alpha1.DelegationSpec) { s.OnUnknown = v1alpha1.UnknownResend })
-	expired := expiring(newWorld().deduplicating().lookup(v1alpha1.LookupNone), time.Hour).recorded(1, Ambiguous).at(time.Hour)
+	expired := expiring(newWorld().deduplicating().lookup(v1alpha1.LookupNone), time.Hour).recorded(1, wire.Ambiguous).at(time.Hour)
 	working := newWorld().bound(v1alpha1.TaskStateWorking).at(time.Hour)
 	working.Delegation.Spec.ActiveDeadlineSeconds = new(int64(60))
 	runRows(t,
@@ -81,7 +82,7 @@ func TestEditedJournalDoesNotBlockADeletion(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			w := newWorld().lookup(v1alpha1.LookupNone).recorded(1, Ambiguous).at(time.Hour).advance()
+			w := newWorld().lookup(v1alpha1.LookupNone).recorded(1, wire.Ambiguous).at(time.Hour).advance()
 			journal, _ := ReadJournal(w.Delegation)
 			edit(&journal)
 			mustWriteJournal(w.Delegation, journal)

@@ -15,6 +15,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
 )
 
 // retryDue is when the retry of a task begins that has failed at start: after the backoff, rounded up to a second.
@@ -28,7 +29,7 @@ func retryingJob(limit int32) *world {
 }
 
 // sendNext writes the journal of the attempt that is the next step. The attempt has the outcome.
-func (w *world) sendNext(outcome Outcome) *world {
+func (w *world) sendNext(outcome wire.Outcome) *world {
 	call := Next(w.advance().State).(Call)
 	if call.Operation == GetTask {
 		call = Next(w.verified().advance().State).(Call)
@@ -42,7 +43,7 @@ func (w *world) sendNext(outcome Outcome) *world {
 
 // runTask makes the next attempt, and writes the task with which the agent responds.
 func (w *world) runTask(id string, state v1alpha1.TaskState) *world {
-	w.sendNext(Accepted).Result.Task = &Task{ID: id, State: state}
+	w.sendNext(wire.Accepted).Result.Task = &wire.Task{ID: id, State: state}
 	return w.advance()
 }
 
@@ -87,14 +88,14 @@ func jobBeforeRetry() *world { return retryingJob(2).runTask("t-5a", v1alpha1.Ta
 
 // jobWithLostTask has failed because the agent denies its task.
 func jobWithLostTask() *world {
-	w := retryingJob(2).runTask("t-5a", v1alpha1.TaskStateWorking).at(time.Minute).result(GetTask, Absent)
+	w := retryingJob(2).runTask("t-5a", v1alpha1.TaskStateWorking).at(time.Minute).result(GetTask, wire.Absent)
 	w.Result.Since = start
 	return w.advance()
 }
 
 // undeliveredJob has made one attempt, which didn't reach the agent. The agent has no lookup, so a retry needs force.
 func undeliveredJob() *world {
-	return retryingJob(2).sendNext(NotSent).advance().at(time.Hour).advance()
+	return retryingJob(2).sendNext(wire.NotSent).advance().at(time.Hour).advance()
 }
 
 func sendsMessage(id string, attempt int32) func(*testing.T, Step, *v1alpha1.DelegationStatus) {
@@ -138,7 +139,7 @@ func TestAutomaticRetry(t *testing.T) {
 	limit := func(n int32) func(*v1alpha1.DelegationSpec) {
 		return func(s *v1alpha1.DelegationSpec) { s.Retry.Limit = n }
 	}
-	duplicate := jobBeforeRetry().at(retryDue).result(CancelTask, NotSent).about("t-5b")
+	duplicate := jobBeforeRetry().at(retryDue).result(CancelTask, wire.NotSent).about("t-5b")
 	duplicate.Delegation.Status.Delivery.Duplicates = []v1alpha1.DuplicateTask{{TaskID: "t-5b"}}
 	runRows(t,
 		row{name: "the write that sees a failed task makes the job Pending, not Failed", world: polled(v1alpha1.TaskStateFailed), want: Wait{}, writes: 1,
@@ -254,9 +255,9 @@ func TestNotAfterStopsAutomaticRetries(t *testing.T) {
 			writes: 1, phase: v1alpha1.PhaseFailed, reason: "Failed"},
 		row{name: "a retry that has begun isn't sent after notAfter", world: begun().at(time.Minute), want: Wait{}, writes: 1, phase: undelivered,
 			reason: v1alpha1.ReasonEarlierDeliveryUnknown},
-		row{name: "a retry that didn't reach the agent isn't sent again after notAfter", world: begun().sendNext(NotSent).advance().at(time.Minute), want: Wait{},
+		row{name: "a retry that didn't reach the agent isn't sent again after notAfter", world: begun().sendNext(wire.NotSent).advance().at(time.Minute), want: Wait{},
 			writes: 1, phase: undelivered, reason: v1alpha1.ReasonEarlierDeliveryUnknown, message: "spec.notAfter"},
-		row{name: "a retry that the agent may have is recovered after notAfter", world: begun().deduplicating().sendNext(Ambiguous).advance().at(time.Minute),
+		row{name: "a retry that the agent may have is recovered after notAfter", world: begun().deduplicating().sendNext(wire.Ambiguous).advance().at(time.Minute),
 			want: Call{Operation: SendMessage}, phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering, check: sendsMessage("m-71-retry-1", 3)},
 		row{name: "a requested retry is sent after notAfter", world: failedJob().withNotAfter(time.Minute).at(time.Hour).requestRetry().advance(),
 			want: Call{Operation: SendMessage}, phase: v1alpha1.PhasePending, reason: v1alpha1.ReasonRetrying},
@@ -268,7 +269,7 @@ func TestRequestedRetry(t *testing.T) {
 		return row{name: name, world: w.advance(), want: Call{Operation: SendMessage}, phase: v1alpha1.PhasePending, reason: v1alpha1.ReasonRetrying,
 			check: all(sendsMessage(id, attempt), isUnfinished)}
 	}
-	manyAttempts := retryingJob(0).recorded(20, Refused)
+	manyAttempts := retryingJob(0).recorded(20, wire.Refused)
 	manyAttempts.Delegation.Status.Phase, manyAttempts.Delegation.Status.Delivery.State = v1alpha1.PhaseUndelivered, v1alpha1.DeliveryNotAccepted
 	byAnna := func(r *v1alpha1.RetryRequest) { r.Author = "anna" }
 	runRows(t,
@@ -277,7 +278,7 @@ func TestRequestedRetry(t *testing.T) {
 		retried("a failed task is followed by a new messageId", failedJob().requestRetry(), "m-71-retry-1", 2),
 		retried("a rejected task is followed by a new messageId", retryingJob(0).runTask("t-5a", v1alpha1.TaskStateRejected).requestRetry(), "m-71-retry-1", 2),
 		retried("a lost task is followed by a new messageId with force", jobWithLostTask().requestRetry(withForce), "m-71-retry-1", 2),
-		retried("a refused message keeps its messageId", retryingJob(0).sendNext(Refused).advance().requestRetry(), "m-71", 2),
+		retried("a refused message keeps its messageId", retryingJob(0).sendNext(wire.Refused).advance().requestRetry(), "m-71", 2),
 		retried("an undelivered message keeps its messageId, and its deadline starts again", undeliveredJob().requestRetry(withForce), "m-71", 2),
 		retried("a message that an earlier Delegation may have sent keeps its messageId with force",
 			retryingJob(0).at(time.Hour).advance().requestRetry(withForce), "m-71", 1),
@@ -286,12 +287,12 @@ func TestRequestedRetry(t *testing.T) {
 		retried("a request wins against the time to live",
 			failedJob().withSpec(func(s *v1alpha1.DelegationSpec) { s.TTLSecondsAfterFinished = new(int32(0)) }).requestRetry(), "m-71-retry-1", 2),
 		row{name: "a request is carried out once, even if the messageId is still the latest", want: Wait{}, phase: v1alpha1.PhaseRejected, reason: v1alpha1.ReasonRejected, message: "the agent refused the message",
-			world: undeliveredJob().requestRetry(withForce).sendNext(Refused).advance()},
+			world: undeliveredJob().requestRetry(withForce).sendNext(wire.Refused).advance()},
 		row{name: "an automatic retry doesn't forget the last request", want: BeginRetry{}, phase: v1alpha1.PhasePending, reason: v1alpha1.ReasonRetrying, message: "begins at",
 			world: undeliveredJob().requestRetry(byAnna, withForce).runTask("t-5a", v1alpha1.TaskStateFailed).at(2 * time.Hour),
 			check: beginsRetry(Retry{Number: 2, EarlierTasks: 1, EarlierAttempts: 2, Request: 1, Author: "anna"})},
 		row{name: "the backoff of a retry's attempts starts again", want: Wait{}, phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonAgentUnreachable, message: "NotSentReason",
-			world: manyAttempts.requestRetry().sendNext(NotSent).advance(),
+			world: manyAttempts.requestRetry().sendNext(wire.NotSent).advance(),
 			check: func(t *testing.T, step Step, _ *v1alpha1.DelegationStatus) {
 				if wait, _ := step.(Wait); wait.Until.Sub(start) > 3*time.Second {
 					t.Errorf("the second attempt of the retry is after %s", wait.Until.Sub(start))
@@ -302,7 +303,7 @@ func TestRequestedRetry(t *testing.T) {
 
 func TestRefusedRetryRequest(t *testing.T) {
 	earlierID := func(r *v1alpha1.RetryRequest) { r.MessageID = "m-71" }
-	openCopy := retryingJob(0).deduplicating().sendNext(Ambiguous).advance().at(time.Minute).sendNext(Refused).code(CodeDigestMismatch).advance()
+	openCopy := retryingJob(0).deduplicating().sendNext(wire.Ambiguous).advance().at(time.Minute).sendNext(wire.Refused).code(wire.CodeDigestMismatch).advance()
 	edited := failedJob()
 	mustWriteJournal(edited.Delegation, Journal{Retry: Retry{Number: math.MaxInt32, Started: start}})
 	edited.Delegation.Status.Delivery.Retry = math.MaxInt32
@@ -395,7 +396,7 @@ func TestRetryWithALostJournal(t *testing.T) {
 		w.Delegation.Annotations, w.Calls = nil, nil
 		return w
 	}
-	lostResponse := func() *world { return jobBeforeRetry().at(retryDue).sendNext(Ambiguous).advance() }
+	lostResponse := func() *world { return jobBeforeRetry().at(retryDue).sendNext(wire.Ambiguous).advance() }
 	older := lostResponse()
 	older.Delegation.Annotations = jobBeforeRetry().Delegation.Annotations
 	failedAgain := func() *world {
@@ -434,7 +435,7 @@ func TestRetryAndAnotherDelegationWithItsMessageID(t *testing.T) {
 	runRows(t,
 		inUse("a job that ended without a task doesn't take its messageId back, even with force", withRival(undeliveredJob().requestRetry(withForce), younger())),
 		inUse("a messageId is in use while the retry of its job is pending", withRival(younger(), undeliveredJob().requestRetry(withForce))),
-		inUse("a messageId stays in use if a later retry of its job was refused", withRival(younger(), failedJob().requestRetry().sendNext(Refused).advance())),
+		inUse("a messageId stays in use if a later retry of its job was refused", withRival(younger(), failedJob().requestRetry().sendNext(wire.Refused).advance())),
 		row{name: "a job that had a task keeps its messageId", world: withRival(failedJob().requestRetry(), younger()).advance(), want: Call{Operation: SendMessage},
 			phase: v1alpha1.PhasePending, reason: v1alpha1.ReasonRetrying},
 	)

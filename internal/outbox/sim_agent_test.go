@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
 )
 
 // simListing is how an agent lists its tasks.
@@ -116,7 +117,7 @@ type simMessage struct {
 	object                  int
 	attempt, earlierTasks   int32
 	credentials             int
-	content                 Content
+	content                 wire.Content
 	// sentBy is the attempt that carries the message.
 	sentBy *simAttempt
 }
@@ -143,7 +144,7 @@ func (c *simCopy) isListed() bool {
 }
 
 // receive takes a message and returns the response, and how long the agent takes to send it.
-func (a *simAgent) receive(m simMessage) (Exchange, time.Duration) {
+func (a *simAgent) receive(m simMessage) (wire.Exchange, time.Duration) {
 	s := a.s
 	fault := -1
 	if s.faulty(a.p.faults) {
@@ -154,10 +155,10 @@ func (a *simAgent) receive(m simMessage) (Exchange, time.Duration) {
 	}
 	if c := a.remembers(m); c != nil {
 		if a.p.comparesBodies && c.message.body != m.body {
-			return Exchange{Outcome: Refused, Code: CodeDigestMismatch}, 0
+			return wire.Exchange{Outcome: wire.Refused, Code: wire.CodeDigestMismatch}, 0
 		}
 		if s.elapsed < c.busy {
-			return Exchange{Outcome: InProgress, Code: "Conflict", RetryAfter: s.between(time.Second, 20*time.Second)}, 0
+			return wire.Exchange{Outcome: wire.InProgress, Code: "Conflict", RetryAfter: s.between(time.Second, 20*time.Second)}, 0
 		}
 		return a.lose(fault, a.respond(c)), 0
 	}
@@ -188,36 +189,36 @@ func (a *simAgent) receive(m simMessage) (Exchange, time.Duration) {
 }
 
 // turnsAway is a response that doesn't depend on the message, or one of a gateway.
-func (a *simAgent) turnsAway(m simMessage, fault int) (Exchange, bool) {
+func (a *simAgent) turnsAway(m simMessage, fault int) (wire.Exchange, bool) {
 	switch {
 	case m.credentials < a.secret:
-		return Exchange{Outcome: Unauthorized, Code: "Unauthorized", Detail: "401"}, true
+		return wire.Exchange{Outcome: wire.Unauthorized, Code: "Unauthorized", Detail: "401"}, true
 	case a.s.facts[m.object].rejects:
-		return Exchange{Outcome: Refused, Code: "InvalidParams", Detail: "no such skill"}, true
+		return wire.Exchange{Outcome: wire.Refused, Code: "InvalidParams", Detail: "no such skill"}, true
 	}
 	switch fault {
 	case 0:
-		return Exchange{Outcome: NotSent, Code: "ConnectionRefused", Detail: "dial"}, true
+		return wire.Exchange{Outcome: wire.NotSent, Code: "ConnectionRefused", Detail: "dial"}, true
 	case 1:
-		return Exchange{Outcome: NotSent, Code: "TooManyRequests", Detail: "429", RetryAfter: a.s.between(time.Second, 20*time.Minute)}, true
+		return wire.Exchange{Outcome: wire.NotSent, Code: "TooManyRequests", Detail: "429", RetryAfter: a.s.between(time.Second, 20*time.Minute)}, true
 	case 2:
-		return Exchange{Outcome: Ambiguous, Code: "HTTP503", Detail: "503"}, true
+		return wire.Exchange{Outcome: wire.Ambiguous, Code: "HTTP503", Detail: "503"}, true
 	case 3:
 		// One of ten is a gateway that refuses for a moment.
 		if a.s.chance(10) {
-			return Exchange{Outcome: Refused, Code: "HTTP413", Detail: "413"}, true
+			return wire.Exchange{Outcome: wire.Refused, Code: "HTTP413", Detail: "413"}, true
 		}
 	}
-	return Exchange{}, false
+	return wire.Exchange{}, false
 }
 
 // lose drops a response, or turns it into an error.
-func (a *simAgent) lose(fault int, ex Exchange) Exchange {
+func (a *simAgent) lose(fault int, ex wire.Exchange) wire.Exchange {
 	switch fault {
 	case 4, 5:
-		return Exchange{Outcome: Ambiguous, Code: "ConnectionReset", Detail: "EOF"}
+		return wire.Exchange{Outcome: wire.Ambiguous, Code: "ConnectionReset", Detail: "EOF"}
 	case 6:
-		return Exchange{Outcome: Ambiguous, Code: "HTTP500", Detail: "500"}
+		return wire.Exchange{Outcome: wire.Ambiguous, Code: "HTTP500", Detail: "500"}
 	}
 	return ex
 }
@@ -236,32 +237,32 @@ func (a *simAgent) remembers(m simMessage) *simCopy {
 }
 
 // refuses is the response to a message that its task doesn't accept now.
-func (a *simAgent) refuses(m simMessage) (Exchange, bool) {
+func (a *simAgent) refuses(m simMessage) (wire.Exchange, bool) {
 	t := a.task(m.task)
 	switch {
 	case t == nil || t.gone:
-		return Exchange{Outcome: Refused, Code: "TaskNotFound", Detail: "no such task"}, true
+		return wire.Exchange{Outcome: wire.Refused, Code: "TaskNotFound", Detail: "no such task"}, true
 	case t.now().state.Terminal():
-		return Exchange{Outcome: Refused, Code: "UnsupportedOperation", Detail: "the task has ended"}, true
+		return wire.Exchange{Outcome: wire.Refused, Code: "UnsupportedOperation", Detail: "the task has ended"}, true
 	case t.now().state.Interrupted() || a.p.takesAnything:
-		return Exchange{}, false
+		return wire.Exchange{}, false
 	}
-	return Exchange{Outcome: Refused, Code: "InternalError", Detail: "the task is busy"}, true
+	return wire.Exchange{Outcome: wire.Refused, Code: "InternalError", Detail: "the task is busy"}, true
 }
 
-func (a *simAgent) respond(c *simCopy) Exchange {
+func (a *simAgent) respond(c *simCopy) wire.Exchange {
 	if c.task == nil {
 		text := "done"
-		return Exchange{Outcome: Accepted, Response: &text}
+		return wire.Exchange{Outcome: wire.Accepted, Response: &text}
 	}
 	task := c.task.shown(a.s.elapsed)
 	if a.p.respondsWithoutHistory {
 		task.History, task.UserMessages = nil, nil
 	}
 	if c.result != "" {
-		task.Artifacts = []Artifact{{ID: c.result, Parts: []ArtifactPart{{Content: []byte("done")}}}}
+		task.Artifacts = []wire.Artifact{{ID: c.result, Parts: []wire.ArtifactPart{{Content: []byte("done")}}}}
 	}
-	return Exchange{Outcome: Accepted, Task: task}
+	return wire.Exchange{Outcome: wire.Accepted, Task: task}
 }
 
 func (a *simAgent) task(id string) *simTask {
@@ -274,66 +275,66 @@ func (a *simAgent) task(id string) *simTask {
 }
 
 // find looks a message up in the list of tasks.
-func (a *simAgent) find(q Query) Exchange {
+func (a *simAgent) find(q wire.Query) wire.Exchange {
 	switch a.p.listing {
 	case listUnsupported:
-		return Exchange{Outcome: Refused, Code: "LookupUnsupported"}
+		return wire.Exchange{Outcome: wire.Refused, Code: "LookupUnsupported"}
 	case listFailing:
-		return Exchange{Outcome: Ambiguous, Code: "HTTP500"}
+		return wire.Exchange{Outcome: wire.Ambiguous, Code: "HTTP500"}
 	}
-	code := CodeMessageNotFound
+	code := wire.CodeMessageNotFound
 	for _, c := range a.copies {
 		switch t := c.task; {
 		case t == nil || t.gone:
 		case q.ContextID != "" && t.context != q.ContextID:
 		case !q.After.IsZero() && start.Add(t.now().at).Before(q.After):
 		case !a.p.history:
-			code = CodeHistoryMissing
+			code = wire.CodeHistoryMissing
 		case c.message.id == q.MessageID && c.isListed():
-			return Exchange{Outcome: Accepted, Task: t.shown(a.s.elapsed)}
+			return wire.Exchange{Outcome: wire.Accepted, Task: t.shown(a.s.elapsed)}
 		}
 	}
-	return Exchange{Outcome: Absent, Code: code}
+	return wire.Exchange{Outcome: wire.Absent, Code: code}
 }
 
 // search looks a message up in the history of one task.
-func (a *simAgent) search(task string, q Query) Exchange {
+func (a *simAgent) search(task string, q wire.Query) wire.Exchange {
 	ex := a.get(task)
 	switch {
 	case ex.Task == nil, slices.Contains(ex.Task.History, q.MessageID):
 		return ex
 	case !a.p.history:
-		return Exchange{Outcome: Absent, Code: CodeHistoryMissing}
+		return wire.Exchange{Outcome: wire.Absent, Code: wire.CodeHistoryMissing}
 	}
-	return Exchange{Outcome: Absent, Code: CodeMessageNotFound}
+	return wire.Exchange{Outcome: wire.Absent, Code: wire.CodeMessageNotFound}
 }
 
 // get shows a task, perhaps as it was a moment ago: snapshots come late and out of order.
-func (a *simAgent) get(id string) Exchange {
+func (a *simAgent) get(id string) wire.Exchange {
 	t := a.task(id)
 	if t == nil || t.gone {
-		return Exchange{Outcome: Absent, Code: "TaskNotFound"}
+		return wire.Exchange{Outcome: wire.Absent, Code: "TaskNotFound"}
 	}
 	as := a.s.elapsed
 	if a.p.lag > 0 && a.p.stamps && a.s.chance(30) {
 		as -= a.s.between(time.Millisecond, a.p.lag)
 	}
-	return Exchange{Outcome: Accepted, Task: t.shown(as)}
+	return wire.Exchange{Outcome: wire.Accepted, Task: t.shown(as)}
 }
 
-func (a *simAgent) cancel(id string) Exchange {
+func (a *simAgent) cancel(id string) wire.Exchange {
 	t := a.task(id)
 	switch {
 	case t == nil || t.gone:
-		return Exchange{Outcome: Absent, Code: "TaskNotFound"}
+		return wire.Exchange{Outcome: wire.Absent, Code: "TaskNotFound"}
 	case t.now().state.Terminal() || a.p.cancels == cancelRefused:
-		return Exchange{Outcome: Refused, Code: "TaskNotCancelable"}
+		return wire.Exchange{Outcome: wire.Refused, Code: "TaskNotCancelable"}
 	case a.p.cancels == cancelImmediately:
 		t.set(v1alpha1.TaskStateCanceled)
 	case a.p.cancels == cancelSlowly:
 		a.s.after(a.s.between(time.Second, 30*time.Second), func() { t.set(v1alpha1.TaskStateCanceled) })
 	}
-	return Exchange{Outcome: Accepted, Task: t.shown(a.s.elapsed)}
+	return wire.Exchange{Outcome: wire.Accepted, Task: t.shown(a.s.elapsed)}
 }
 
 // begin makes a task of a message.
@@ -359,7 +360,7 @@ type simTask struct {
 	// first is the message that made the task. history has the ids of all its messages, and messages what the agent shows of them.
 	first    simMessage
 	history  []string
-	messages []UserMessage
+	messages []wire.UserMessage
 	states   []simState
 	script   []v1alpha1.TaskState
 	// listed is from when on ListTasks shows it.
@@ -495,9 +496,9 @@ func (t *simTask) take(m simMessage) {
 
 // note adds a message to the history.
 func (t *simTask) note(m simMessage) {
-	shown := UserMessage{ID: m.id, Content: m.content}
+	shown := wire.UserMessage{ID: m.id, Content: m.content}
 	if t.a.p.dropsMetadata {
-		shown.Content = Content{Text: m.content.Text}
+		shown.Content = wire.Content{Text: m.content.Text}
 	}
 	t.history, t.messages = append(t.history, m.id), append(t.messages, shown)
 }
@@ -511,13 +512,13 @@ func (t *simTask) hasReply() bool {
 func (t *simTask) isAsking() bool { return !t.gone && t.now().state.Interrupted() && !t.hasReply() }
 
 // shown is the task as it was at a time.
-func (t *simTask) shown(as time.Duration) *Task {
+func (t *simTask) shown(as time.Duration) *wire.Task {
 	i := len(t.states) - 1
 	for i > 0 && t.states[i].at > as {
 		i--
 	}
 	st := &t.states[i]
-	out := &Task{ID: t.id, ContextID: t.context, State: st.state, Message: st.message}
+	out := &wire.Task{ID: t.id, ContextID: t.context, State: st.state, Message: st.message}
 	if t.a.p.stamps {
 		out.Timestamp = start.Add(st.at)
 		if t.a.p.stampsResponses {
@@ -525,7 +526,7 @@ func (t *simTask) shown(as time.Duration) *Task {
 		}
 	}
 	if st.question > 0 {
-		out.MessageParts = []ArtifactPart{{Text: true, Content: []byte(st.message)}}
+		out.MessageParts = []wire.ArtifactPart{{Text: true, Content: []byte(st.message)}}
 		if t.a.p.namesQuestions {
 			out.MessageID = "q" + strconv.Itoa(st.question)
 		}
@@ -533,7 +534,7 @@ func (t *simTask) shown(as time.Duration) *Task {
 	if t.a.p.history {
 		out.History = t.history[:st.history]
 		for _, m := range t.messages[:st.history] {
-			if out.indexOf(m.ID) < 0 {
+			if out.IndexOfUserMessage(m.ID) < 0 {
 				out.UserMessages = append(out.UserMessages, m)
 			}
 		}

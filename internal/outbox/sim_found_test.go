@@ -11,6 +11,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
 )
 
 // TestFoundBySimulation has the defects that the simulation found. Each row broke a promise once.
@@ -34,22 +35,22 @@ func expiring(w *world, after time.Duration) *world {
 	})
 }
 
-func (w *world) code(code Code) *world {
+func (w *world) code(code wire.Code) *world {
 	w.Result.Code = code
 	return w
 }
 
 func foundOutcomes() []row {
-	lost := newWorld().journalledBy("other", 1).result(SendMessage, NotSent)
-	deleted := newWorld().journalledBy("other", 1).result(SendMessage, NotSent).deleted(0)
+	lost := newWorld().journalledBy("other", 1).result(SendMessage, wire.NotSent)
+	deleted := newWorld().journalledBy("other", 1).result(SendMessage, wire.NotSent).deleted(0)
 	// Another replica recorded the attempt as open before the response came.
-	noted := newWorld().recorded(1, Ambiguous).result(SendMessage, Refused)
+	noted := newWorld().recorded(1, wire.Ambiguous).result(SendMessage, wire.Refused)
 	held := newWorld().journalledBy("other", 1)
 	held.Delegation.Status = v1alpha1.DelegationStatus{Phase: v1alpha1.PhasePending, Conditions: []metav1.Condition{{Type: v1alpha1.ConditionDelivered, Status: metav1.ConditionFalse, Reason: "AgentNotFound"}}}
 	held.Agent.Problem = &Problem{Reason: v1alpha1.ReasonAgentNotFound, Message: "create it"}
-	changed := newWorld().deduplicating().lookup(v1alpha1.LookupNone).recorded(1, NotSent).journalledBy("other", 2).at(time.Minute).at(timeout + settle).notFound()
+	changed := newWorld().deduplicating().lookup(v1alpha1.LookupNone).recorded(1, wire.NotSent).journalledBy("other", 2).at(time.Minute).at(timeout + settle).notFound()
 	changed.Body.Digest = "sha256:other"
-	refused := newWorld().deduplicating().recorded(1, Ambiguous).journalled(2).result(SendMessage, Refused).code(CodeDigestMismatch).attempt(2)
+	refused := newWorld().deduplicating().recorded(1, wire.Ambiguous).journalled(2).result(SendMessage, wire.Refused).code(wire.CodeDigestMismatch).attempt(2)
 	refused.write()
 	named := func(t *testing.T, a Step, _ *v1alpha1.DelegationStatus) {
 		if r, ok := a.(Release); ok && r.Event == nil {
@@ -69,16 +70,16 @@ func foundOutcomes() []row {
 			reason: v1alpha1.ReasonInputChanged, check: delivered(metav1.ConditionUnknown)},
 		{name: "a deleted Delegation whose copy was refused is released with an Event if an earlier attempt is open", world: refused.deleted(0), want: Release{},
 			phase: v1alpha1.PhaseRejected, reason: v1alpha1.ReasonMessageIDInUse, message: "another content", check: named},
-		{name: "a lookup that fails in another way isn't written again", world: unreachable().result(ListTasks, Ambiguous).code("HTTP502"), want: Wait{},
+		{name: "a lookup that fails in another way isn't written again", world: unreachable().result(ListTasks, wire.Ambiguous).code("HTTP502"), want: Wait{},
 			phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonAgentUnreachable},
-		{name: "a lookup that works doesn't overwrite the failed lookup of another replica", world: unreachable().result(ListTasks, Absent), want: Wait{},
+		{name: "a lookup that works doesn't overwrite the failed lookup of another replica", world: unreachable().result(ListTasks, wire.Absent), want: Wait{},
 			phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonAgentUnreachable},
 	}
 }
 
 // unreachable has a failed lookup in its status.
 func unreachable() *world {
-	w := newWorld().recorded(1, Ambiguous).result(ListTasks, NotSent)
+	w := newWorld().recorded(1, wire.Ambiguous).result(ListTasks, wire.NotSent)
 	w.write()
 	return w
 }
@@ -86,12 +87,12 @@ func unreachable() *world {
 func foundDeadlines() []row {
 	resent := expiring(unknownFor(time.Second), time.Minute).notFound().notFound()
 	resent.Delegation.Spec.Resolution = &v1alpha1.Resolution{Action: v1alpha1.ResolutionResend}
-	source := expiring(newWorld().deduplicating().lookup(v1alpha1.LookupNone).recorded(1, Ambiguous), time.Hour).at(time.Minute)
+	source := expiring(newWorld().deduplicating().lookup(v1alpha1.LookupNone).recorded(1, wire.Ambiguous), time.Hour).at(time.Minute)
 	source.Body.Digest = "sha256:other"
 	queued := edited(expiring(minted(), time.Hour), func(d *v1alpha1.Delegation) { d.Spec.NotAfter = &metav1.Time{Time: start.Add(time.Minute)} })
-	forgotten := expiring(newWorld().deduplicating().recorded(1, Ambiguous), time.Hour).at(3 * time.Second)
+	forgotten := expiring(newWorld().deduplicating().recorded(1, wire.Ambiguous), time.Hour).at(3 * time.Second)
 	forgotten.Agent.Retention = 10 * time.Minute
-	progress := newWorld().deduplicating().recorded(1, InProgress).at(time.Hour)
+	progress := newWorld().deduplicating().recorded(1, wire.InProgress).at(time.Hour)
 	progress.Agent.Retention = 10 * time.Minute
 	begins := func(by time.Duration) func(*testing.T, Step, *v1alpha1.DelegationStatus) {
 		return func(t *testing.T, a Step, _ *v1alpha1.DelegationStatus) {
@@ -104,10 +105,10 @@ func foundDeadlines() []row {
 		{name: "a person's Resend is sent even after the deliveryDeadline", world: resent, want: Call{Operation: SendMessage}, writes: 1,
 			phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering, message: "sent once more", check: sends(2)},
 		{name: "an identical message isn't sent again after the deliveryDeadline",
-			world: expiring(newWorld().deduplicating().recorded(1, Ambiguous), 5*time.Second).at(10 * time.Second), want: Wait{}, phase: v1alpha1.PhaseSending,
+			world: expiring(newWorld().deduplicating().recorded(1, wire.Ambiguous), 5*time.Second).at(10 * time.Second), want: Wait{}, phase: v1alpha1.PhaseSending,
 			reason: v1alpha1.ReasonRecovering, check: waits(timeout)},
 		{name: "a lookup past the deliveryDeadline waits for its interval",
-			world: expiring(newWorld().recorded(1, Ambiguous), 5*time.Second).at(6*time.Second).result(ListTasks, Absent), want: Wait{}, phase: v1alpha1.PhaseSending,
+			world: expiring(newWorld().recorded(1, wire.Ambiguous), 5*time.Second).at(6*time.Second).result(ListTasks, wire.Absent), want: Wait{}, phase: v1alpha1.PhaseSending,
 			reason: v1alpha1.ReasonRecovering, check: waits(9 * time.Second)},
 		{name: "a message whose source changed waits until the deliveryDeadline", world: source, want: Wait{}, writes: 1, phase: v1alpha1.PhaseSending,
 			reason: v1alpha1.ReasonInputChanged, check: waits(time.Hour)},
@@ -122,20 +123,20 @@ func foundDeadlines() []row {
 func foundReplies() []row {
 	const input = v1alpha1.TaskStateInputRequired
 	refused := func(state v1alpha1.TaskState, n int32) *world {
-		w := replyTo(input).claimed().recorded(1, NotSent).journalled(n).result(SendMessage, Refused).attempt(n)
+		w := replyTo(input).claimed().recorded(1, wire.NotSent).journalled(n).result(SendMessage, wire.Refused).attempt(n)
 		w.Delegation.Status.Attempts = n - 1
-		w.Result.Task = &Task{ID: "t-5a", State: state}
+		w.Result.Task = &wire.Task{ID: "t-5a", State: state}
 		return w.notFound()
 	}
-	open := replyTo(input).claimed().deduplicating().recorded(1, Ambiguous).journalled(2).result(SendMessage, Refused).attempt(2)
-	open.Result.Task = &Task{ID: "t-5a", State: v1alpha1.TaskStateWorking}
+	open := replyTo(input).claimed().deduplicating().recorded(1, wire.Ambiguous).journalled(2).result(SendMessage, wire.Refused).attempt(2)
+	open.Result.Task = &wire.Task{ID: "t-5a", State: v1alpha1.TaskStateWorking}
 	open.Agent.Retention = time.Hour
 	under := replyTo(input).claimed().journalledBy("other", 1).deleted(0)
 	orphan := edited(replyTo(input).claimed().journalledBy("other", 1).deleted(0), func(d *v1alpha1.Delegation) { d.Spec.DeletionPolicy = v1alpha1.DeletionOrphan })
-	again := replyTo(input).claimed().lookup(v1alpha1.LookupNone).recorded(1, Ambiguous)
+	again := replyTo(input).claimed().lookup(v1alpha1.LookupNone).recorded(1, wire.Ambiguous)
 	again.Delegation.Status.Delivery.Resolution = &v1alpha1.ResolutionStatus{Action: v1alpha1.ResolutionResend, Attempt: 1}
-	again.askedAgain().result(GetTask, Accepted)
-	lost := replyTo(input).claimed().lookup(v1alpha1.LookupNone).recorded(1, Ambiguous).at(time.Hour).result(GetTask, Absent)
+	again.askedAgain().result(GetTask, wire.Accepted)
+	lost := replyTo(input).claimed().lookup(v1alpha1.LookupNone).recorded(1, wire.Ambiguous).at(time.Hour).result(GetTask, wire.Absent)
 	lost.Delegation.Spec.Continues.Digest, lost.Result.Since = lost.Related.Job.Status.OpenQuestion().Digest, lost.Now.Add(-taskLostAfter)
 	lost.Delegation.Status.Delivery.Resolution = again.Delegation.Status.Delivery.Resolution
 	return []row{
@@ -158,20 +159,20 @@ func foundReplies() []row {
 
 func foundTasks() []row {
 	cancel := func(w *world) *world { return edited(w, func(d *v1alpha1.Delegation) { d.Spec.Cancel = true }) }
-	other := cancel(newWorld().bound(v1alpha1.TaskStateWorking)).result(CancelTask, Accepted)
+	other := cancel(newWorld().bound(v1alpha1.TaskStateWorking)).result(CancelTask, wire.Accepted)
 	other.about("t-5b")
-	gone := newWorld().bound(v1alpha1.TaskStateWorking).deleted(0).result(CancelTask, Accepted)
+	gone := newWorld().bound(v1alpha1.TaskStateWorking).deleted(0).result(CancelTask, wire.Accepted)
 	gone.about("t-5b")
-	lost := cancel(newWorld().bound(v1alpha1.TaskStateWorking)).result(CancelTask, Refused)
+	lost := cancel(newWorld().bound(v1alpha1.TaskStateWorking)).result(CancelTask, wire.Refused)
 	lost.write()
-	lost.at(time.Hour).result(GetTask, Absent)
+	lost.at(time.Hour).result(GetTask, wire.Absent)
 	lost.Result.Since = lost.Now.Add(-time.Minute)
 	back := newWorld().bound(v1alpha1.TaskStateWorking).at(time.Hour)
 	back.Agent.Problem = &Problem{Reason: v1alpha1.ReasonAgentNotFound, Message: "create it"}
 	back.write()
 	back.Agent.Problem = nil
-	back.result(GetTask, Accepted)
-	failing := newWorld().bound(v1alpha1.TaskStateWorking).at(time.Hour).result(GetTask, NotSent)
+	back.result(GetTask, wire.Accepted)
+	failing := newWorld().bound(v1alpha1.TaskStateWorking).at(time.Hour).result(GetTask, wire.NotSent)
 	failing.Result.Since = failing.Now.Add(-time.Minute)
 	failing.write()
 	failing.Result.Code = "HTTP502"
@@ -194,12 +195,12 @@ func foundJournals() []row {
 		delete(w.Delegation.Annotations, v1alpha1.AttemptAnnotation)
 		return w
 	}
-	old := newWorld().deduplicating().recorded(1, Ambiguous)
+	old := newWorld().deduplicating().recorded(1, wire.Ambiguous)
 	old.Delegation.Status.Delivery.FirstAttemptTime = &metav1.Time{Time: start.Add(-time.Hour)}
 	old.Agent.Retention = 30 * time.Minute
-	moved := newWorld().lookup(v1alpha1.LookupAuthoritative).recorded(1, Ambiguous)
+	moved := newWorld().lookup(v1alpha1.LookupAuthoritative).recorded(1, wire.Ambiguous)
 	editAttempt(moved.Delegation, func(a *Attempt) { a.Number, a.Elsewhere = 2, true })
-	again := newWorld().lookup(v1alpha1.LookupNone).recorded(1, Ambiguous).at(timeout)
+	again := newWorld().lookup(v1alpha1.LookupNone).recorded(1, wire.Ambiguous).at(timeout)
 	again.Delegation.Spec.OnUnknown = v1alpha1.UnknownResend
 	again.Agent.Endpoint = "endpoint-2"
 	elsewhere := func(t *testing.T, a Step, _ *v1alpha1.DelegationStatus) {
@@ -226,22 +227,22 @@ func foundJournals() []row {
 		{name: "a message with spec.attempted and without a journal is looked up", world: replaced, want: Call{}, writes: 1, phase: v1alpha1.PhaseSending,
 			reason: v1alpha1.ReasonRecovering},
 		{name: "a message whose journal was removed after NotSent is looked up, since there may have been another attempt",
-			world: dropped(newWorld().recorded(1, NotSent)).at(time.Hour).restarted(), want: Call{}, writes: 1, phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering,
+			world: dropped(newWorld().recorded(1, wire.NotSent)).at(time.Hour).restarted(), want: Call{}, writes: 1, phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering,
 			check: delivered(metav1.ConditionUnknown)},
 		{name: "the agent's retention counts from the first attempt if the journal was removed", world: dropped(old).at(time.Minute), want: Call{}, writes: 1,
 			phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering},
 		{name: "a copy to another endpoint than the open attempt's is marked in the journal", world: again, want: Call{Operation: SendMessage},
 			phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering, check: elsewhere},
-		{name: "an Authoritative lookup proves nothing if an earlier copy went to another endpoint", world: moved.at(timeout+settle).result(ListTasks, Absent),
+		{name: "an Authoritative lookup proves nothing if an earlier copy went to another endpoint", world: moved.at(timeout+settle).result(ListTasks, wire.Absent),
 			want: Wait{}, writes: 1, phase: v1alpha1.PhaseUnknown, reason: v1alpha1.ReasonOutcomeUnknown},
 	}
 }
 
 // foundStale are decisions on an object that doesn't show this process's own writes. In docs/model that is STALE_OWN.
 func foundStale() []row {
-	replaced := newWorld().lookup(v1alpha1.LookupNone).journalled(1).result(SendMessage, NotSent).code(CodeJournalWriteFailed)
+	replaced := newWorld().lookup(v1alpha1.LookupNone).journalled(1).result(SendMessage, wire.NotSent).code(wire.CodeJournalWriteFailed)
 	replaced.Result.Attempt.Started = start.Add(time.Second)
-	own := minted().journalled(1).result(SendMessage, NotSent).code(CodeJournalWriteFailed).notFound()
+	own := minted().journalled(1).result(SendMessage, wire.NotSent).code(wire.CodeJournalWriteFailed).notFound()
 	foreign := newWorld().deduplicating().journalledBy("other", 1)
 	return []row{
 		{name: "a failed journal write proves nothing about another attempt with the same number", world: replaced, want: Wait{}, writes: 1,
@@ -261,7 +262,7 @@ func foundResponses() []row {
 	}
 	reply := func() *world { return replyTo(v1alpha1.TaskStateInputRequired).claimed() }
 	withResult := polled(reply().journalledBy("other", 1))
-	withResult.Result.Task.Artifacts = []Artifact{{ID: "report"}}
+	withResult.Result.Task.Artifacts = []wire.Artifact{{ID: "report"}}
 	return []row{
 		{name: "a poll without a result doesn't finish the job while another process waits for the response to the reply",
 			world: polled(reply().journalledBy("other", 1)), want: Wait{}, writes: 1, phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering},
@@ -303,7 +304,7 @@ func TestQuestionsFoundBySimulation(t *testing.T) {
 	const input = v1alpha1.TaskStateInputRequired
 	poll := func(w *world, state v1alpha1.TaskState, id, text string) {
 		task := w.task(GetTask, "t-5a", state, time.Time{}).Result.Task
-		task.MessageID, task.Message, task.MessageParts = id, text, []ArtifactPart{{Content: []byte(text)}}
+		task.MessageID, task.Message, task.MessageParts = id, text, []wire.ArtifactPart{{Content: []byte(text)}}
 		w.advance()
 	}
 	claim := func(w *world) *v1alpha1.Reply {
@@ -351,7 +352,7 @@ func TestDropSnapshotsKeepsOnlyTheResponseToTheMessage(t *testing.T) {
 	sent, polled := CallKey{Operation: SendMessage}, CallKey{GetTask, "t-5a"}
 	calls := Calls{}
 	for _, key := range []CallKey{sent, polled} {
-		calls.Add(key, &Result{Exchange: Exchange{Outcome: Accepted, Task: &Task{ID: "t-5a"}}}, start)
+		calls.Add(key, &Result{Exchange: wire.Exchange{Outcome: wire.Accepted, Task: &wire.Task{ID: "t-5a"}}}, start)
 	}
 	calls.DropSnapshots()
 	if calls[sent].Task == nil || calls[polled].Task != nil {
@@ -393,7 +394,7 @@ func foundRestores() []row {
 			t.Error("the response isn't compared with the task's history")
 		}
 	}
-	corrected := newWorld().result(ListTasks, Absent)
+	corrected := newWorld().result(ListTasks, wire.Absent)
 	corrected.Result.Endpoint = "endpoint-2"
 	moved := newWorld().journalled(1).task(SendMessage, "t-5a", v1alpha1.TaskStateWorking, start)
 	moved.Agent.Endpoint = "endpoint-2"
@@ -402,8 +403,8 @@ func foundRestores() []row {
 			t.Errorf("the journal says that the task was found at %s", j.FoundAt)
 		}
 	}
-	canceled := newWorld().bound(v1alpha1.TaskStateWorking).result(CancelTask, Ambiguous)
-	canceled.Calls.Add(CallKey{GetTask, "t-5a"}, &Result{Exchange: Exchange{Outcome: Absent}}, start)
+	canceled := newWorld().bound(v1alpha1.TaskStateWorking).result(CancelTask, wire.Ambiguous)
+	canceled.Calls.Add(CallKey{GetTask, "t-5a"}, &Result{Exchange: wire.Exchange{Outcome: wire.Absent}}, start)
 	canceled.Agent.Endpoint, canceled.Delegation.Spec.Cancel = "endpoint-2", true
 	return []row{
 		{name: "a restored retry with an attempt is never shown as undelivered", world: retried, want: Call{}, writes: 2, phase: v1alpha1.PhaseSending,
@@ -412,7 +413,7 @@ func foundRestores() []row {
 			reason: v1alpha1.ReasonRecovering, check: isOpenInFirstWrite(adopted)},
 		{name: "a task that was found before a restore is looked up among tasks of any age", world: found(), want: Call{}, writes: 1,
 			phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering, check: searchesAllTasks},
-		{name: "onUnknown Resend doesn't apply to a task that was found before a restore", world: found().result(ListTasks, Absent), want: Wait{}, writes: 1,
+		{name: "onUnknown Resend doesn't apply to a task that was found before a restore", world: found().result(ListTasks, wire.Absent), want: Wait{}, writes: 1,
 			phase: v1alpha1.PhaseUnknown, reason: v1alpha1.ReasonOutcomeUnknown},
 		{name: "a message is looked up again when the RemoteAgent names another endpoint", world: corrected, want: Call{}},
 		{name: "the response of an agent that may deduplicate without saying so needs its history", world: newWorld().lookup(v1alpha1.LookupNone),

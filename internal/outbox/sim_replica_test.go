@@ -14,6 +14,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
 )
 
 const (
@@ -341,7 +342,7 @@ func (r *simReplica) wrote(sc *simScope, w *simWrite, d *v1alpha1.Delegation, er
 	case err == nil:
 		r.ownWrite(w.id, d)
 		then(d)
-	case outcome != nil && outcome.Code != CodeJournalWriteFailed:
+	case outcome != nil && outcome.Code != wire.CodeJournalWriteFailed:
 		// The response to a message is never dropped: the object is read again, and decided on again.
 		r.desk(id).failures++
 		r.desk(id).calls.DropSnapshots()
@@ -457,7 +458,7 @@ func (s *sim) listDependents(name string, rev int) []int {
 // body is the message as it would be sent now. The source is the Delegation whose result it takes, if any.
 func (s *sim) body(id int, source *v1alpha1.Delegation, to Envelope) Body {
 	d := s.server.objects[id].last()
-	content := Content{Message: *d.Spec.Message.Parts[0].Text}
+	content := wire.Content{Message: *d.Spec.Message.Parts[0].Text}
 	if len(d.Spec.Message.Parts) > 1 {
 		var p *Problem
 		if content.Inputs, p = s.readInput(id, source); p != nil {
@@ -626,7 +627,7 @@ func (r *simReplica) call(sc *simScope, c Call, n int) {
 	s.checkCall(r, sc.id, c.Operation)
 	s.checkCaller(sc.d, c)
 	agent := s.agents[sc.endpoint]
-	s.exchange(r, func() Exchange {
+	s.exchange(r, func() wire.Exchange {
 		switch c.Operation {
 		case ListTasks:
 			return agent.find(c.Query)
@@ -638,8 +639,8 @@ func (r *simReplica) call(sc *simScope, c Call, n int) {
 		default:
 			return agent.get(c.TaskID)
 		}
-	}, func(ex Exchange) {
-		if isLookup := c.Operation == ListTasks || c.Operation == SearchTask; isLookup && ex.Outcome != Accepted && ex.Outcome != Absent {
+	}, func(ex wire.Exchange) {
+		if isLookup := c.Operation == ListTasks || c.Operation == SearchTask; isLookup && ex.Outcome != wire.Accepted && ex.Outcome != wire.Absent {
 			s.facts[sc.id].hasFailedLookup = true
 		}
 		done(&Result{Exchange: ex})
@@ -762,14 +763,14 @@ func (r *simReplica) journalled(a *simAttempt, written *v1alpha1.Delegation, err
 		}
 		a.end(nil)
 	case err != nil:
-		a.end(&Exchange{Outcome: NotSent, Code: CodeJournalWriteFailed, Detail: err.Error()})
+		a.end(&wire.Exchange{Outcome: wire.NotSent, Code: wire.CodeJournalWriteFailed, Detail: err.Error()})
 	default:
 		r.s.after(r.s.pause(), r.guard(func() { r.transmit(a) }))
 	}
 }
 
 // end ends the attempt with what it proved; nil for nothing at all.
-func (a *simAttempt) end(ex *Exchange) {
+func (a *simAttempt) end(ex *wire.Exchange) {
 	if a.state != attemptWritten {
 		a.state = attemptOver
 	}
@@ -790,7 +791,7 @@ func (r *simReplica) transmit(a *simAttempt) {
 	s := r.s
 	left := a.Deadline.Sub(s.time())
 	if left <= 0 {
-		a.end(&Exchange{Outcome: NotSent, Code: "AttemptExpired", Detail: "the deadline is over"})
+		a.end(&wire.Exchange{Outcome: wire.NotSent, Code: "AttemptExpired", Detail: "the deadline is over"})
 		return
 	}
 	s.checkSend(a)
@@ -805,17 +806,17 @@ func (r *simReplica) transmit(a *simAttempt) {
 		}
 		s.after(late+s.wireDelay(), r.guard(func() { r.handleResponse(a, agent, ex) }))
 	})
-	s.after(left, r.guard(func() { a.end(&Exchange{Outcome: Ambiguous, Code: "Timeout", Detail: "no response"}) }))
+	s.after(left, r.guard(func() { a.end(&wire.Exchange{Outcome: wire.Ambiguous, Code: "Timeout", Detail: "no response"}) }))
 }
 
 // handleResponse takes the agent's response. As in the product, a second call may add the task's history, its state or duplicate tasks.
-func (r *simReplica) handleResponse(a *simAttempt, agent *simAgent, ex Exchange) {
+func (r *simReplica) handleResponse(a *simAttempt, agent *simAgent, ex wire.Exchange) {
 	r.s.mayCrash(r)
 	if a.done == nil || !r.up {
 		return
 	}
 	if ex.Task != nil && differs(ex.Task.ID, a.message.task) { // as package agent decodes it
-		ex = Exchange{Outcome: Ambiguous, Code: CodeForeignTask}
+		ex = wire.Exchange{Outcome: wire.Ambiguous, Code: wire.CodeForeignTask}
 	}
 	if t := ex.Task; a.needsHistory && t != nil && len(t.UserMessages) == 0 {
 		if polled := agent.get(t.ID).Task; polled != nil && polled.State == t.State && !r.s.faulty(r.s.plan.callErrors) {
@@ -827,10 +828,10 @@ func (r *simReplica) handleResponse(a *simAttempt, agent *simAgent, ex Exchange)
 	switch {
 	case ex.Task != nil && len(ex.Task.Artifacts) > 0:
 		a.result, r.desk(a.id).received = ex.Task.Artifacts[0].ID, a
-	case ex.Outcome == Refused && a.message.task != "":
+	case ex.Outcome == wire.Refused && a.message.task != "":
 		ex.Task = agent.get(a.message.task).Task
-	case a.promised && ex.Outcome == Accepted && ex.Task != nil && a.Number > a.retry.EarlierAttempts+1 && a.message.task == "" && a.message.context != "":
-		if found := agent.find(Query{MessageID: a.message.id, ContextID: a.message.context}); found.Task != nil {
+	case a.promised && ex.Outcome == wire.Accepted && ex.Task != nil && a.Number > a.retry.EarlierAttempts+1 && a.message.task == "" && a.message.context != "":
+		if found := agent.find(wire.Query{MessageID: a.message.id, ContextID: a.message.context}); found.Task != nil {
 			ex.Others = append(found.Others, found.Task.ID)
 		}
 	}
@@ -838,18 +839,18 @@ func (r *simReplica) handleResponse(a *simAttempt, agent *simAgent, ex Exchange)
 }
 
 // exchange makes a call to the agent. The call or its response may get lost.
-func (s *sim) exchange(r *simReplica, ask func() Exchange, done func(Exchange)) {
+func (s *sim) exchange(r *simReplica, ask func() wire.Exchange, done func(wire.Exchange)) {
 	there, back := s.wireDelay(), s.wireDelay()
 	switch {
 	case s.faulty(s.plan.callErrors):
 		ex := pick(s.simDice,
-			Exchange{Outcome: NotSent, Code: "ConnectionRefused"}, Exchange{Outcome: NotSent, Code: "TooManyRequests", RetryAfter: s.between(time.Second, time.Minute)},
-			Exchange{Outcome: Ambiguous, Code: "HTTP502"}, Exchange{Outcome: Unauthorized, Code: "Unauthorized"})
+			wire.Exchange{Outcome: wire.NotSent, Code: "ConnectionRefused"}, wire.Exchange{Outcome: wire.NotSent, Code: "TooManyRequests", RetryAfter: s.between(time.Second, time.Minute)},
+			wire.Exchange{Outcome: wire.Ambiguous, Code: "HTTP502"}, wire.Exchange{Outcome: wire.Unauthorized, Code: "Unauthorized"})
 		s.after(there, r.guard(func() { done(ex) }))
 	case s.faulty(s.plan.callErrors):
 		// The agent acts, and its response is lost.
 		s.after(there, func() { ask() })
-		s.after(simAskTimeout, r.guard(func() { done(Exchange{Outcome: Ambiguous, Code: "Timeout"}) }))
+		s.after(simAskTimeout, r.guard(func() { done(wire.Exchange{Outcome: wire.Ambiguous, Code: "Timeout"}) }))
 	default:
 		s.after(there, func() {
 			ex := ask()

@@ -15,6 +15,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
 )
 
 // The API server's errors, as the client sees them. If the response is lost, the write may have been made.
@@ -93,7 +94,7 @@ type simWrite struct {
 	step Step
 	// seen is the revision of the cache that the step was decided on, and content is what could be read of the message.
 	seen    int
-	content Content
+	content wire.Content
 	// attempt is the one that a write of the journal is for.
 	attempt *simAttempt
 	// blind leaves the resourceVersion out, which the product never does.

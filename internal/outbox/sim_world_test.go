@@ -13,6 +13,7 @@ import (
 	"k8s.io/apimachinery/pkg/api/meta"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
 )
 
 // sim is one schedule: a model of all that is around the decision, driven by one seed. Next and the types that it speaks
@@ -520,7 +521,7 @@ func tellResult(r *Result) string {
 	return text
 }
 
-func tellExchange(ex Exchange) string {
+func tellExchange(ex wire.Exchange) string {
 	text := strings.TrimSpace(string(ex.Outcome) + " " + ex.Code)
 	if ex.Task != nil {
 		text += fmt.Sprintf(" (task %s %s %q, %d artifacts)", ex.Task.ID, ex.Task.State, ex.Task.Message, len(ex.Task.Artifacts))

@@ -18,6 +18,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
 )
 
 var (
@@ -118,7 +119,7 @@ var simBreaks = []struct {
 	{"a call that failed isn't repeated", promiseEnds, 38, simHooks{next: givesUp}},
 	{"the decision writes the status without end", promiseEnds, 7, simHooks{next: writesWithoutEnd}},
 	{"a stalled Delegation names no command", promiseWayOut, 1, simHooks{next: namesNoCommand}},
-	{"a reason isn't in the table", promiseClass, 1, simHooks{next: rewritesCondition(v1alpha1.ConditionReady, func(c *metav1.Condition) { c.Reason = CodeTimeout })}},
+	{"a reason isn't in the table", promiseClass, 1, simHooks{next: rewritesCondition(v1alpha1.ConditionReady, func(c *metav1.Condition) { c.Reason = wire.CodeTimeout })}},
 	{"unfinished work has a final reason", promiseClass, 1, simHooks{next: rewritesCondition(v1alpha1.ConditionReady, func(c *metav1.Condition) { c.Reason = "Failed" })}},
 	{"every end counts as a success", promiseSucceeded, 1, simHooks{next: rewritesCondition(v1alpha1.ConditionSucceeded, countEndAsSuccess)}},
 	{"a job is retried once more than its limit", promiseRetries, 51, simHooks{next: misreads(raiseLimit)}},
@@ -168,8 +169,8 @@ func change(s State, operation Operation, change func(*Result)) State {
 
 func lostIsNotSent(s State) Step {
 	return Next(change(s, SendMessage, func(r *Result) {
-		if r.Outcome == Ambiguous {
-			r.Outcome = NotSent
+		if r.Outcome == wire.Ambiguous {
+			r.Outcome = wire.NotSent
 		}
 	}))
 }
@@ -190,7 +191,7 @@ func takesOthersForOwn(s State) Step {
 func forgetsEarlierAttempts(s State) Step {
 	step := Next(s)
 	update, ok := step.(Update)
-	if r := s.Calls[CallKey{Operation: SendMessage}]; ok && r != nil && r.Outcome == NotSent {
+	if r := s.Calls[CallKey{Operation: SendMessage}]; ok && r != nil && r.Outcome == wire.NotSent {
 		update.Status.Delivery.State = v1alpha1.DeliveryNotAccepted
 		meta.SetStatusCondition(&update.Status.Conditions, metav1.Condition{Type: v1alpha1.ConditionDelivered, Status: metav1.ConditionFalse, Reason: "AgentUnreachable"})
 		return update
@@ -318,7 +319,7 @@ func releasesImmediately(s State) Step {
 func givesUp(s State) Step {
 	step := Next(s)
 	call, ok := step.(Call)
-	if r := s.Calls[call.Key()]; ok && r != nil && r.Outcome == Ambiguous && call.Operation != SendMessage {
+	if r := s.Calls[call.Key()]; ok && r != nil && r.Outcome == wire.Ambiguous && call.Operation != SendMessage {
 		return Wait{}
 	}
 	return step

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
 )
 
 // State is all that a decision is made on.
@@ -106,7 +107,7 @@ type Body struct {
 	// Digest is the SHA-256 of the canonical body.
 	Digest string
 	// Content is what a found task is compared with. Content.Message is known even if the message can't be built.
-	Content Content
+	Content wire.Content
 }
 
 // Step is what to do next: a Call, Update, UpdateJob, BeginRetry, Release, Delete or Wait.
@@ -118,7 +119,7 @@ type Call struct {
 	// TaskID is the task that the call is about. For ListTasks it is the task that the message follows, if any.
 	TaskID string
 	// Query is what ListTasks and SearchTask look for.
-	Query Query
+	Query wire.Query
 	// Attempt, Retry, Resolution and Envelope are for SendMessage. The caller sets Attempt.Started, and Attempt.Deadline
 	// Timeout later. The journal is Attempt, Retry and Resolution.
 	Attempt    Attempt

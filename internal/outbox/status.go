@@ -14,6 +14,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
 	"github.com/delegation-dev/delegation-operator/internal/conditions"
 )
 
@@ -108,7 +109,7 @@ func (s *draft) describeRemedy(reason v1alpha1.Reason) string {
 	// the spec, or if the agent accepts no further copy under that id.
 	isRefused := s.Phase == v1alpha1.PhaseRejected && s.Delivery.State == ""
 	code := s.Delivery.LastError.Code
-	if isRefused || code == CodeCopyUnresolved || code == CodeDigestMismatch || !CanRetry(&failed) {
+	if isRefused || code == wire.CodeCopyUnresolved || code == wire.CodeDigestMismatch || !CanRetry(&failed) {
 		return c.fill("To remove it: " + deleteCommand)
 	}
 	return c.describeRetryCommand(&failed)
@@ -210,7 +211,7 @@ func Compare(old, next *v1alpha1.DelegationStatus) Changes {
 		HasMoved:    old.Phase != next.Phase || was != is,
 		IsDelivered: next.Delivery.State == v1alpha1.DeliveryAccepted && old.Delivery.State != next.Delivery.State,
 		IsUnknown:   next.Phase == v1alpha1.PhaseUnknown && old.Phase != v1alpha1.PhaseUnknown,
-		HasMismatch: next.Delivery.LastError.Code == CodeDigestMismatch && was != is,
+		HasMismatch: next.Delivery.LastError.Code == wire.CodeDigestMismatch && was != is,
 		IsFinished:  next.IsFinished() && !old.IsFinished(),
 	}
 	if old.RecoveredBy == "" {

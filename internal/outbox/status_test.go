@@ -15,6 +15,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
 	"github.com/delegation-dev/delegation-operator/internal/conditions"
 )
 
@@ -43,7 +44,7 @@ func TestCompare(t *testing.T) {
 	found.RecoveredBy = v1alpha1.RecoveredByLookup
 	asked := statusIn(v1alpha1.PhaseUnknown, v1alpha1.ReasonOutcomeUnknown)
 	mismatch := statusIn(v1alpha1.PhaseRejected, v1alpha1.ReasonMessageIDInUse)
-	mismatch.Delivery.LastError.Code = CodeDigestMismatch
+	mismatch.Delivery.LastError.Code = wire.CodeDigestMismatch
 	abandoned := statusIn(v1alpha1.PhaseUnknown, v1alpha1.ReasonAbandoned)
 	for _, c := range []struct {
 		name      string
@@ -113,7 +114,7 @@ func TestWrongCredentials(t *testing.T) {
 		w.Delegation.Spec.AgentRef.Name, w.Delegation.Spec.AgentRef.Namespace = "finance", c.namespace
 		w.Agent.Identity = c.identity
 		decision, _ := newDecision(w.State)
-		got := decision.explainCredentials(CodeUnauthorized).Message
+		got := decision.explainCredentials(wire.CodeUnauthorized).Message
 		if !strings.Contains(got, c.says) || c.keeps != "" && strings.Contains(got, c.keeps) {
 			t.Errorf("%s: the message is %q, want %q in it and not %q", c.name, got, c.says, c.keeps)
 		}
@@ -121,8 +122,8 @@ func TestWrongCredentials(t *testing.T) {
 }
 
 func TestLastErrorHidesDetailsOfAnotherNamespace(t *testing.T) {
-	const unavailable, detail = CodeCredentialsUnavailable, "ServiceAccount robot has no token"
-	sent := func() *world { return newWorld().journalled(1).result(SendMessage, NotSent) }
+	const unavailable, detail = wire.CodeCredentialsUnavailable, "ServiceAccount robot has no token"
+	sent := func() *world { return newWorld().journalled(1).result(SendMessage, wire.NotSent) }
 	for _, c := range []struct {
 		name                       string
 		world                      *world
@@ -130,9 +131,9 @@ func TestLastErrorHidesDetailsOfAnotherNamespace(t *testing.T) {
 	}{
 		{"the owner sees the detail", sent(), "books", unavailable, detail},
 		{"a tenant sees only the code after an attempt", sent(), "agents", unavailable, ""},
-		{"a tenant sees only the code after a lookup", newWorld().result(ListTasks, NotSent), "agents", unavailable, ""},
-		{"a tenant doesn't see the address that failed", sent(), "agents", CodeConnectionFailed, ""},
-		{"a tenant sees why the agent refused its message", sent().result(SendMessage, Refused), "agents", "InvalidParams", detail},
+		{"a tenant sees only the code after a lookup", newWorld().result(ListTasks, wire.NotSent), "agents", unavailable, ""},
+		{"a tenant doesn't see the address that failed", sent(), "agents", wire.CodeConnectionFailed, ""},
+		{"a tenant sees why the agent refused its message", sent().result(SendMessage, wire.Refused), "agents", "InvalidParams", detail},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			c.world.Delegation.Spec.AgentRef.Namespace = c.agentNamespace
@@ -207,7 +208,7 @@ func TestMissingObjectStallsAfterTheGracePeriod(t *testing.T) {
 		{"the RemoteAgent of an unsent message", withoutAgent(minted(), v1alpha1.ReasonAgentNotFound), v1alpha1.PhasePending, v1alpha1.ReasonAgentNotFound},
 		{"the input of an unsent message", noInput, v1alpha1.PhasePending, v1alpha1.ReasonObjectNotFound},
 		{"the job of a reply", noJob, v1alpha1.PhasePending, v1alpha1.ReasonObjectNotFound},
-		{"a permission during a recovery", withoutAgent(newWorld().recorded(1, Ambiguous), v1alpha1.ReasonAccessDenied), v1alpha1.PhaseSending, v1alpha1.ReasonAccessDenied},
+		{"a permission during a recovery", withoutAgent(newWorld().recorded(1, wire.Ambiguous), v1alpha1.ReasonAccessDenied), v1alpha1.PhaseSending, v1alpha1.ReasonAccessDenied},
 		{"the Secret for a working task", withoutAgent(newWorld().bound(v1alpha1.TaskStateWorking), v1alpha1.ReasonObjectNotFound), v1alpha1.PhaseWorking,
 			v1alpha1.ReasonObjectNotFound},
 	} {
@@ -255,9 +256,9 @@ func TestWrongTokenNeedsPerson(t *testing.T) {
 		{"the first attempt", minted(), SendMessage, v1alpha1.PhasePending, false},
 		{"the lookup before the first attempt", newWorld(), ListTasks, v1alpha1.PhasePending, false},
 		{"the poll before a reply", withDigest, GetTask, v1alpha1.PhasePending, true},
-		{"a copy after a lost response", newWorld().deduplicating().recorded(1, Ambiguous), SendMessage, v1alpha1.PhaseSending, false},
-		{"the lookup after a lost response", newWorld().recorded(1, Ambiguous), ListTasks, v1alpha1.PhaseSending, true},
-		{"the poll after a reply's lost response", replyTo(v1alpha1.TaskStateInputRequired).claimed().recorded(1, Ambiguous), GetTask, v1alpha1.PhaseSending, true},
+		{"a copy after a lost response", newWorld().deduplicating().recorded(1, wire.Ambiguous), SendMessage, v1alpha1.PhaseSending, false},
+		{"the lookup after a lost response", newWorld().recorded(1, wire.Ambiguous), ListTasks, v1alpha1.PhaseSending, true},
+		{"the poll after a reply's lost response", replyTo(v1alpha1.TaskStateInputRequired).claimed().recorded(1, wire.Ambiguous), GetTask, v1alpha1.PhaseSending, true},
 		{"the poll of a task", working(), GetTask, v1alpha1.PhaseWorking, true},
 		{"the request to cancel a task", working().withCancel(), CancelTask, v1alpha1.PhaseWorking, true},
 		{"the request to cancel the task of a deleted Delegation", working().deleted(0), CancelTask, v1alpha1.PhaseWorking, true},
@@ -298,7 +299,7 @@ func rejectCalls(t *testing.T, w *world, until time.Duration) (calls []Operation
 				w.Calls = withoutSend(w.Calls)
 			}
 		case Call:
-			r := &Result{Started: w.Now, Exchange: Exchange{Outcome: Unauthorized, Code: CodeUnauthorized, Detail: "401"}}
+			r := &Result{Started: w.Now, Exchange: wire.Exchange{Outcome: wire.Unauthorized, Code: wire.CodeUnauthorized, Detail: "401"}}
 			if step.Operation == SendMessage {
 				r.Attempt = step.Attempt
 				r.Attempt.Started, r.Attempt.Deadline = w.Now, w.Now.Add(step.Timeout)

@@ -12,6 +12,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
 )
 
 const (
@@ -71,13 +72,13 @@ func (c *decision) reportPolls(ifUnchanged Wait) Step {
 		return c.reportTask(nil, ifUnchanged)
 	case r == nil || r.isOld:
 		return ifUnchanged
-	case r.Outcome == Accepted, c.isOverdueAndUnreachable(), c.isPolledElsewhere():
+	case r.Outcome == wire.Accepted, c.isOverdueAndUnreachable(), c.isPolledElsewhere():
 		return c.reportTask(nil, ifUnchanged)
 	}
 	switch failing := r.At.Sub(r.Since); {
-	case r.Outcome == Absent && failing >= taskLostAfter:
+	case r.Outcome == wire.Absent && failing >= taskLostAfter:
 		detail := ""
-		if r.Code == CodeForeignTask {
+		if r.Code == wire.CodeForeignTask {
 			detail = ": " + r.Detail
 		}
 		return c.reportTask(c.explain(textTaskLost, "task", c.status.TaskID, "detail", detail), ifUnchanged)
@@ -94,7 +95,7 @@ func (c *decision) hasTaskElsewhere() bool { return differs(c.taskEndpoint(), c.
 // isPolledElsewhere reports whether the last poll went to such an endpoint, and didn't find the task.
 func (c *decision) isPolledElsewhere() bool {
 	poll := c.Calls[CallKey{GetTask, c.status.TaskID}]
-	return poll != nil && poll.Outcome == Absent && c.hasTaskElsewhere()
+	return poll != nil && poll.Outcome == wire.Absent && c.hasTaskElsewhere()
 }
 
 // reportTask writes the conditions of an accepted task: the problem, or else the task's state.
@@ -141,7 +142,7 @@ func (c *decision) isNews(r *Result) bool {
 
 // isStale reports whether a snapshot is from before the state that was seen, by the agent's times. A time far ahead of
 // our clock would hide all later news, so it only counts if both times are that far ahead.
-func (c *decision) isStale(t *Task, seen *metav1.MicroTime) bool {
+func (c *decision) isStale(t *wire.Task, seen *metav1.MicroTime) bool {
 	if seen == nil || t.Timestamp.IsZero() {
 		return false
 	}
@@ -149,12 +150,12 @@ func (c *decision) isStale(t *Task, seen *metav1.MicroTime) bool {
 	return t.Timestamp.Truncate(time.Microsecond).Before(seen.Time) && (!seen.After(limit) || t.Timestamp.After(limit))
 }
 
-func isNewer(t *Task, seen *metav1.MicroTime) bool {
+func isNewer(t *wire.Task, seen *metav1.MicroTime) bool {
 	return seen != nil && t.Timestamp.Truncate(time.Microsecond).After(seen.Time)
 }
 
 // isMinor reports whether news can wait for a moment. The end of a task and the beginning of a question can't.
-func (c *decision) isMinor(t *Task) bool {
+func (c *decision) isMinor(t *wire.Task) bool {
 	return !t.State.Terminal() && (!t.State.Interrupted() || c.status.OpenQuestion() != nil)
 }
 
@@ -297,7 +298,7 @@ func (c *decision) isAfterOverdueGrace(poll *Result) bool {
 // holds until a poll reaches the agent, also after a restart or if the polls fail in another way.
 func (c *decision) isOverdueAndUnreachable() bool {
 	poll := c.Calls[CallKey{GetTask, c.status.TaskID}]
-	if poll != nil && (poll.isConclusive() || poll.Outcome == Unauthorized) {
+	if poll != nil && (poll.isConclusive() || poll.Outcome == wire.Unauthorized) {
 		return false
 	}
 	return c.isAfterOverdueGrace(poll) || (c.isOverdue() && c.status.Reason() == v1alpha1.ReasonOverdue)
@@ -331,18 +332,18 @@ func (c *decision) cancelTask() Step {
 	r, poll := c.Calls[call.Key()], c.Calls[CallKey{GetTask, c.status.TaskID}]
 	s := c.newDraft()
 	switch {
-	case r == nil && poll != nil && poll.Outcome == Absent:
+	case r == nil && poll != nil && poll.Outcome == wire.Absent:
 		return nil // polls find out whether the task is lost
 	case r == nil:
 		return call
-	case r.Outcome == Absent:
-		if poll == nil || poll.Outcome != Accepted || poll.At.Before(r.At) {
+	case r.Outcome == wire.Absent:
+		if poll == nil || poll.Outcome != wire.Accepted || poll.At.Before(r.At) {
 			return nil
 		}
 		return call
-	case r.Outcome == Accepted:
+	case r.Outcome == wire.Accepted:
 		s.Delivery.Cancellation = v1alpha1.CancellationAccepted
-	case r.Outcome == Refused:
+	case r.Outcome == wire.Refused:
 		s.Delivery.Cancellation = v1alpha1.CancellationRefused
 	case !c.Now.Before(r.At.Add(cancelRetry)):
 		return call
@@ -401,7 +402,7 @@ func describeDuplicate(task string, r *Result) v1alpha1.DuplicateTask {
 	if r.Task != nil {
 		d.State = r.Task.State
 	}
-	if r.Outcome == Accepted && (!d.State.Terminal() || d.State == v1alpha1.TaskStateCanceled) {
+	if r.Outcome == wire.Accepted && (!d.State.Terminal() || d.State == v1alpha1.TaskStateCanceled) {
 		d.Cancellation = v1alpha1.CancellationAccepted
 	}
 	return d
@@ -431,18 +432,18 @@ func RecordTask(d *v1alpha1.Delegation, related Related) TaskRecord {
 
 // Check returns what a response about the task proves. If it shows another task, the agent doesn't have this one: the
 // outcome is Absent with the code ForeignTask, and nothing of the other task is passed on.
-func (r TaskRecord) Check(ex Exchange) Exchange {
+func (r TaskRecord) Check(ex wire.Exchange) wire.Exchange {
 	if ex.Task == nil || !r.isAnother(ex.Task) {
 		return ex
 	}
-	return Exchange{Outcome: Absent, Code: CodeForeignTask, Detail: fmt.Sprintf(
+	return wire.Exchange{Outcome: wire.Absent, Code: wire.CodeForeignTask, Detail: fmt.Sprintf(
 		"the agent shows another task under the id %s: its contextId is not %q, and its history does not have message %s",
 		ex.Task.ID, r.ContextID, r.MessageIDs[0])}
 }
 
 // isAnother reports whether a task has another contextId and a history without any of the messages. A missing contextId
 // or history proves nothing.
-func (r TaskRecord) isAnother(t *Task) bool {
+func (r TaskRecord) isAnother(t *wire.Task) bool {
 	shown := slices.Concat(t.History, t.Cited)
 	return r.ContextID != "" && t.ContextID != "" && t.ContextID != r.ContextID && len(shown) > 0 &&
 		!slices.ContainsFunc(r.MessageIDs, func(id string) bool { return slices.Contains(shown, id) })

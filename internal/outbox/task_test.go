@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
 )
 
 func TestTaskRecordCheck(t *testing.T) {
@@ -15,38 +16,38 @@ func TestTaskRecordCheck(t *testing.T) {
 	for _, c := range []struct {
 		name    string
 		record  TaskRecord
-		task    Task
+		task    wire.Task
 		another bool
 	}{
-		{"a task with another contextId and only other messages is another task", record, Task{ContextID: "c-payroll", History: []string{"m-9"}}, true},
-		{"a task with another contextId is the right one if its history has the message", record, Task{ContextID: "c-payroll", History: []string{"m-9", "m-71"}},
+		{"a task with another contextId and only other messages is another task", record, wire.Task{ContextID: "c-payroll", History: []string{"m-9"}}, true},
+		{"a task with another contextId is the right one if its history has the message", record, wire.Task{ContextID: "c-payroll", History: []string{"m-9", "m-71"}},
 			false},
-		{"a task with another contextId is the right one if its history has the reply", record, Task{ContextID: "c-payroll", History: []string{"m-reply"}}, false},
-		{"a task with another contextId is the right one if it cites the message from another task", record, Task{ContextID: "c-payroll", Cited: []string{"m-71"}},
+		{"a task with another contextId is the right one if its history has the reply", record, wire.Task{ContextID: "c-payroll", History: []string{"m-reply"}}, false},
+		{"a task with another contextId is the right one if it cites the message from another task", record, wire.Task{ContextID: "c-payroll", Cited: []string{"m-71"}},
 			false},
-		{"a task with the same contextId is the right one if its history has only other messages", record, Task{ContextID: "c-books", History: []string{"m-9"}},
+		{"a task with the same contextId is the right one if its history has only other messages", record, wire.Task{ContextID: "c-books", History: []string{"m-9"}},
 			false},
-		{"a task with another contextId is the right one if it has no history", record, Task{ContextID: "c-payroll"}, false},
-		{"a task without a contextId is the right one", record, Task{History: []string{"m-9"}}, false},
-		{"a task is the right one if no contextId is on record", TaskRecord{MessageIDs: []string{"m"}}, Task{ContextID: "c-payroll", History: []string{"m-9"}},
+		{"a task with another contextId is the right one if it has no history", record, wire.Task{ContextID: "c-payroll"}, false},
+		{"a task without a contextId is the right one", record, wire.Task{History: []string{"m-9"}}, false},
+		{"a task is the right one if no contextId is on record", TaskRecord{MessageIDs: []string{"m"}}, wire.Task{ContextID: "c-payroll", History: []string{"m-9"}},
 			false},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			c.task.ID, c.task.Message = "1", "salaries"
-			got := c.record.Check(Exchange{Outcome: Accepted, Task: &c.task})
+			got := c.record.Check(wire.Exchange{Outcome: wire.Accepted, Task: &c.task})
 			if !c.another {
-				if got.Outcome != Accepted || got.Task != &c.task {
+				if got.Outcome != wire.Accepted || got.Task != &c.task {
 					t.Errorf("the exchange is %+v, want it unchanged", got)
 				}
 				return
 			}
-			absent := got.Outcome == Absent && got.Code == CodeForeignTask
+			absent := got.Outcome == wire.Absent && got.Code == wire.CodeForeignTask
 			if !absent || got.Task != nil || strings.Contains(got.Detail, "payroll") {
 				t.Errorf("the exchange is %+v, want Absent without data of the other task", got)
 			}
 		})
 	}
-	if failed := (Exchange{Outcome: Ambiguous, Code: CodeTimeout}); record.Check(failed).Code != failed.Code {
+	if failed := (wire.Exchange{Outcome: wire.Ambiguous, Code: wire.CodeTimeout}); record.Check(failed).Code != failed.Code {
 		t.Error("a response without a task was changed")
 	}
 }
@@ -87,18 +88,18 @@ func continuationOf(d *v1alpha1.Delegation) *v1alpha1.Delegation {
 func TestDuplicateTaskIsReportedWithItsState(t *testing.T) {
 	const accepted, refused = v1alpha1.CancellationAccepted, v1alpha1.CancellationRefused
 	for name, c := range map[string]struct {
-		outcome Outcome
+		outcome wire.Outcome
 		want    v1alpha1.DuplicateTask
 	}{
-		"a duplicate that was canceled":                          {Accepted, v1alpha1.DuplicateTask{Cancellation: accepted, State: v1alpha1.TaskStateCanceled}},
-		"a duplicate that hasn't stopped yet":                    {Accepted, v1alpha1.DuplicateTask{Cancellation: accepted, State: v1alpha1.TaskStateWorking}},
-		"a duplicate that has completed":                         {Refused, v1alpha1.DuplicateTask{Cancellation: refused, State: v1alpha1.TaskStateCompleted}},
-		"a completed duplicate in a response without any errors": {Accepted, v1alpha1.DuplicateTask{Cancellation: refused, State: v1alpha1.TaskStateCompleted}},
+		"a duplicate that was canceled":                          {wire.Accepted, v1alpha1.DuplicateTask{Cancellation: accepted, State: v1alpha1.TaskStateCanceled}},
+		"a duplicate that hasn't stopped yet":                    {wire.Accepted, v1alpha1.DuplicateTask{Cancellation: accepted, State: v1alpha1.TaskStateWorking}},
+		"a duplicate that has completed":                         {wire.Refused, v1alpha1.DuplicateTask{Cancellation: refused, State: v1alpha1.TaskStateCompleted}},
+		"a completed duplicate in a response without any errors": {wire.Accepted, v1alpha1.DuplicateTask{Cancellation: refused, State: v1alpha1.TaskStateCompleted}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld().bound(v1alpha1.TaskStateCompleted)
 			c.want.TaskID, w.Delegation.Status.Delivery.Duplicates = "t-5b", []v1alpha1.DuplicateTask{{TaskID: "t-5b"}}
-			w.add(CallKey{CancelTask, "t-5b"}, Exchange{Outcome: c.outcome, Task: &Task{ID: "t-5b", State: c.want.State}}).advance()
+			w.add(CallKey{CancelTask, "t-5b"}, wire.Exchange{Outcome: c.outcome, Task: &wire.Task{ID: "t-5b", State: c.want.State}}).advance()
 			if got := w.Delegation.Status.Delivery.Duplicates[0]; got != c.want {
 				t.Errorf("the duplicate is %+v, want %+v", got, c.want)
 			}

@@ -28,7 +28,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/message"
+	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
 	"github.com/delegation-dev/delegation-operator/internal/plugin/compose"
 	"github.com/delegation-dev/delegation-operator/internal/schedule"
@@ -329,7 +329,7 @@ func readFilePart(path string) (v1alpha1.Part, error) {
 	content, err := os.ReadFile(path)
 	name, limit := filepath.Base(path), maxRaw
 	part := v1alpha1.Part{Filename: name, MediaType: compose.GuessMediaType(name), Raw: content}
-	if message.IsText(part.MediaType, name, content) {
+	if wire.IsText(part.MediaType, name, content) {
 		part.Text, part.Raw, limit = new(string(content)), nil, maxText
 	}
 	if len(content) > limit {

@@ -13,6 +13,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
 	"github.com/delegation-dev/delegation-operator/internal/plugin/compose"
 	"github.com/delegation-dev/delegation-operator/internal/plugin/state"
@@ -107,7 +108,7 @@ func (p *plugin) resolve() *cobra.Command {
 // checkResolvable says why a decision doesn't apply to a Delegation.
 func (p *plugin) checkResolvable(d *v1alpha1.Delegation, action string) error {
 	switch name := d.Name; {
-	case d.Status.Phase == v1alpha1.PhasePending && d.Status.Delivery.LastError.Code == outbox.CodeWrongEndpoint:
+	case d.Status.Phase == v1alpha1.PhasePending && d.Status.Delivery.LastError.Code == wire.CodeWrongEndpoint:
 		if action != "resend" {
 			return fmt.Errorf("--as: the agent did not act on %s, so only resend applies. To give up: %s", name,
 				p.prompt.Command("cancel", d))

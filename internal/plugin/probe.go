@@ -11,8 +11,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/delegation-dev/delegation-operator/internal/egress"
-
 	"github.com/google/uuid"
 	"github.com/spf13/cobra"
 	"k8s.io/apimachinery/pkg/api/meta"
@@ -25,8 +23,9 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/agent"
+	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
 	"github.com/delegation-dev/delegation-operator/internal/auth"
-	"github.com/delegation-dev/delegation-operator/internal/outbox"
+	"github.com/delegation-dev/delegation-operator/internal/egress"
 	"github.com/delegation-dev/delegation-operator/internal/plugin/screen"
 )
 
@@ -152,39 +151,39 @@ type evidence struct {
 	// messageID and contextID were sent. contextID is empty if the agent refused it.
 	messageID, contextID string
 	// contextRefusal is the agent's refusal of a message with a contextId, which had another messageId.
-	contextRefusal *outbox.Exchange
+	contextRefusal *wire.Exchange
 	// first and second are the responses to the two copies, poll that to GetTask; zero if the call wasn't made.
-	first, second, poll, lookup outbox.Exchange
+	first, second, poll, lookup wire.Exchange
 	// canList says that the protocol has ListTasks.
 	canList bool
 }
 
 // sendTwice collects the evidence. If the agent refuses the message, it tries another one without a contextId.
 func (t *probeCommand) sendTwice(ctx context.Context, c *agent.Client, e *evidence) error {
-	call := func(f func(context.Context) outbox.Exchange) outbox.Exchange {
+	call := func(f func(context.Context) wire.Exchange) wire.Exchange {
 		ctx, cancel := context.WithTimeout(ctx, t.callTimeout)
 		defer cancel()
 		return f(ctx)
 	}
-	send := func(ctx context.Context) outbox.Exchange { return c.SendProbe(ctx, e.messageID, e.contextID) }
-	if e.first = call(send); e.first.Outcome == outbox.Refused {
+	send := func(ctx context.Context) wire.Exchange { return c.SendProbe(ctx, e.messageID, e.contextID) }
+	if e.first = call(send); e.first.Outcome == wire.Refused {
 		e.contextRefusal, e.messageID, e.contextID = new(e.first), newProbeID(), ""
 		e.first = call(send)
 	}
 	switch e.first.Outcome {
-	case outbox.NotSent, outbox.WrongEndpoint, outbox.Refused, outbox.Unauthorized:
+	case wire.NotSent, wire.WrongEndpoint, wire.Refused, wire.Unauthorized:
 		return errors.New("the agent did not take the message: " + describeExchange(e.first))
 	}
 	e.second = call(send)
-	query, task := outbox.Query{MessageID: e.messageID, ContextID: e.contextID}, cmp.Or(e.first.Task, e.second.Task)
+	query, task := wire.Query{MessageID: e.messageID, ContextID: e.contextID}, cmp.Or(e.first.Task, e.second.Task)
 	if task != nil {
 		query.ContextID = cmp.Or(task.ContextID, e.contextID) // the agent may have chosen its own
-		e.poll = call(func(ctx context.Context) outbox.Exchange { return c.GetTask(ctx, task.ID) })
+		e.poll = call(func(ctx context.Context) wire.Exchange { return c.GetTask(ctx, task.ID) })
 	}
 	if e.canList && (task != nil || query.ContextID != "") {
 		_ = wait.ExponentialBackoffWithContext(ctx, probeBackoff, func(context.Context) (bool, error) {
-			e.lookup = call(func(ctx context.Context) outbox.Exchange { return c.FindTask(ctx, query) })
-			return e.lookup.Outcome != outbox.Absent, nil
+			e.lookup = call(func(ctx context.Context) wire.Exchange { return c.FindTask(ctx, query) })
+			return e.lookup.Outcome != wire.Absent, nil
 		})
 	}
 	return ctx.Err()
@@ -193,8 +192,8 @@ func (t *probeCommand) sendTwice(ctx context.Context, c *agent.Client, e *eviden
 // cancelTasks cancels all known tasks of the probe, also after an interrupt.
 func (t *probeCommand) cancelTasks(ctx context.Context, c *agent.Client, e evidence) {
 	ids := sets.New[string]()
-	for _, ex := range []outbox.Exchange{e.first, e.second, e.lookup} {
-		ids.Insert(ex.Others...).Insert(ptr.Deref(ex.Task, outbox.Task{}).ID)
+	for _, ex := range []wire.Exchange{e.first, e.second, e.lookup} {
+		ids.Insert(ex.Others...).Insert(ptr.Deref(ex.Task, wire.Task{}).ID)
 	}
 	if len(ids.Delete("")) == 0 {
 		t.note("The agent reported no task for message %s.", e.messageID)
@@ -208,18 +207,18 @@ func (t *probeCommand) cancelTasks(ctx context.Context, c *agent.Client, e evide
 func (t *probeCommand) cancelTask(ctx context.Context, c *agent.Client, id string) string {
 	ctx, cancel := context.WithTimeout(ctx, t.callTimeout)
 	defer cancel()
-	var ex outbox.Exchange
+	var ex wire.Exchange
 	hasEnded := func() bool { return ex.Task != nil && ex.Task.State.Terminal() }
 	_ = wait.ExponentialBackoffWithContext(ctx, probeBackoff, func(ctx context.Context) (bool, error) {
 		ex = c.CancelTask(ctx, id)
-		return hasEnded() || ex.Outcome == outbox.Absent || ex.Outcome == outbox.Refused, nil
+		return hasEnded() || ex.Outcome == wire.Absent || ex.Outcome == wire.Refused, nil
 	})
 	switch {
 	case hasEnded():
 		return "ended as " + string(ex.Task.State)
-	case ex.Outcome == outbox.Absent:
+	case ex.Outcome == wire.Absent:
 		return "the agent no longer has it"
-	case ex.Outcome == outbox.Accepted:
+	case ex.Outcome == wire.Accepted:
 		return "the agent is canceling it"
 	}
 	return "the agent didn't cancel it (" + describeExchange(ex) + "): ask its owner"
@@ -349,9 +348,9 @@ func judgeDeduplication(e evidence) finding {
 }
 
 // countInHistory returns how often the task shows the message.
-func countInHistory(poll outbox.Exchange, messageID string) int {
+func countInHistory(poll wire.Exchange, messageID string) int {
 	n := 0
-	for _, id := range ptr.Deref(poll.Task, outbox.Task{}).History {
+	for _, id := range ptr.Deref(poll.Task, wire.Task{}).History {
 		if id == messageID {
 			n++
 		}
@@ -388,11 +387,11 @@ func judgeLookup(e evidence) finding {
 	switch {
 	case !e.canList:
 		return finding{no, "the protocol of the endpoint has no ListTasks"}
-	case e.lookup.Outcome == outbox.Accepted:
+	case e.lookup.Outcome == wire.Accepted:
 		return finding{yes, "ListTasks shows the message"}
-	case e.lookup.Outcome == outbox.Refused:
+	case e.lookup.Outcome == wire.Refused:
 		return finding{no, "the agent lists no tasks to this caller: " + describeExchange(e.lookup)}
-	case e.lookup.Outcome == outbox.Absent:
+	case e.lookup.Outcome == wire.Absent:
 		return finding{open, "ListTasks did not show the message in time: " + describeExchange(e.lookup)}
 	case e.lookup.Outcome == "":
 		return finding{open, "there was no task to look for"}
@@ -400,7 +399,7 @@ func judgeLookup(e evidence) finding {
 	return finding{open, "the tasks could not be listed: " + describeExchange(e.lookup)}
 }
 
-func describeExchange(ex outbox.Exchange) string {
+func describeExchange(ex wire.Exchange) string {
 	if ex.Detail == "" {
 		return ex.Code
 	}

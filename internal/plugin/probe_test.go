@@ -10,19 +10,19 @@ import (
 	"time"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/outbox"
+	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
 )
 
-func answered(id, contextID string, history ...string) outbox.Exchange {
-	return outbox.Exchange{Outcome: outbox.Accepted, Task: &outbox.Task{ID: id, ContextID: contextID, History: history}}
+func answered(id, contextID string, history ...string) wire.Exchange {
+	return wire.Exchange{Outcome: wire.Accepted, Task: &wire.Task{ID: id, ContextID: contextID, History: history}}
 }
 
 func TestProbeDerivesFindingsAndContract(t *testing.T) {
 	reply := "42"
-	replied, lost := outbox.Exchange{Outcome: outbox.Accepted, Response: &reply}, outbox.Exchange{Outcome: outbox.Ambiguous, Code: "ResponseLost"}
+	replied, lost := wire.Exchange{Outcome: wire.Accepted, Response: &reply}, wire.Exchange{Outcome: wire.Ambiguous, Code: "ResponseLost"}
 	several := answered("t", "c", "m")
 	several.Others = []string{"u"}
-	refused := outbox.Exchange{Outcome: outbox.Refused, Code: "InvalidParams"}
+	refused := wire.Exchange{Outcome: wire.Refused, Code: "InvalidParams"}
 	for _, c := range []struct {
 		name                            string
 		e                               evidence
@@ -48,7 +48,7 @@ func TestProbeDerivesFindingsAndContract(t *testing.T) {
 		{"replies", evidence{first: replied, second: replied, canList: true}, open, open, open, open, `{}`},
 		{"the first answer is lost", evidence{first: lost, second: answered("t", "c"), poll: answered("t", "c", "m"), lookup: answered("t", "c"), canList: true},
 			open, yes, yes, yes, `{"taskLookup":{"mode":"BestEffort"},"contextId":"Client"}`},
-		{"the second is refused", evidence{first: answered("t", "c"), second: refused, poll: answered("t", "c", "m"), lookup: outbox.Exchange{Outcome: outbox.Absent}, canList: true},
+		{"the second is refused", evidence{first: answered("t", "c"), second: refused, poll: answered("t", "c", "m"), lookup: wire.Exchange{Outcome: wire.Absent}, canList: true},
 			open, yes, yes, open, `{"contextId":"Client"}`},
 	} {
 		c.e.messageID, c.e.contextID = "m", "c"

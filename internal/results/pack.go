@@ -16,7 +16,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/outbox"
+	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
 )
 
 const (
@@ -118,7 +118,7 @@ func archiveRest(all []Part, listed int, space Space) (parts []Part, unlisted in
 	if listed+unlisted == len(all) {
 		return parts, unlisted
 	}
-	file := outbox.ArtifactPart{MediaType: "application/zip", Content: out.Bytes()}
+	file := wire.ArtifactPart{MediaType: "application/zip", Content: out.Bytes()}
 	return append(parts, Part{ArtifactPart: file, Title: archiveName}), unlisted
 }
 

@@ -26,7 +26,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/outbox"
+	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
 )
 
 // packed is what Pack returns.
@@ -66,7 +66,7 @@ func randomBytes(seed uint64, n int) []byte {
 	return out
 }
 
-func repeat(n int, part func(i int) outbox.ArtifactPart) []Part {
+func repeat(n int, part func(i int) wire.ArtifactPart) []Part {
 	var out []Part
 	for i := range n {
 		out = append(out, Part{ArtifactPart: part(i), ArtifactID: fmt.Sprint("artifact-", i), Title: "result"})
@@ -76,16 +76,16 @@ func repeat(n int, part func(i int) outbox.ArtifactPart) []Part {
 
 func TestPack(t *testing.T) {
 	all := configMapNames("month-end-close", "artifacts")[:maxConfigMaps]
-	lines := func(n int) func(int) outbox.ArtifactPart {
-		return func(i int) outbox.ArtifactPart { return data(fmt.Sprintf(`"%d %s"`, i, strings.Repeat("<é>", n/4))) }
+	lines := func(n int) func(int) wire.ArtifactPart {
+		return func(i int) wire.ArtifactPart { return data(fmt.Sprintf(`"%d %s"`, i, strings.Repeat("<é>", n/4))) }
 	}
-	binary := func(n int) func(int) outbox.ArtifactPart {
-		return func(i int) outbox.ArtifactPart { return outbox.ArtifactPart{Content: randomBytes(uint64(i), n)} }
+	binary := func(n int) func(int) wire.ArtifactPart {
+		return func(i int) wire.ArtifactPart { return wire.ArtifactPart{Content: randomBytes(uint64(i), n)} }
 	}
 	// files have a name each. A response with so many tiny ones has 1 MiB.
 	files := func(n, size int, name string) []Part {
-		parts := repeat(n, func(i int) outbox.ArtifactPart {
-			return outbox.ArtifactPart{Filename: fmt.Sprintf(name, i), MediaType: "image/png", Content: randomBytes(uint64(i), size)}
+		parts := repeat(n, func(i int) wire.ArtifactPart {
+			return wire.ArtifactPart{Filename: fmt.Sprintf(name, i), MediaType: "image/png", Content: randomBytes(uint64(i), size)}
 		})
 		for i := range parts {
 			parts[i].ArtifactID, parts[i].Title = "scans", parts[i].Filename
@@ -115,7 +115,7 @@ func TestPack(t *testing.T) {
 		{"1,000 texts, 1 MiB together", repeat(1000, lines(1<<10)), all, 1000, 0, 0, 2},
 		{"1,000 small files", repeat(1000, binary(1<<10)), all, 1000, 0, 0, 2},
 		{"10,000 short texts", repeat(10_000, lines(40)), all, 10_000, 0, 0, 2},
-		{"10,000 texts, 1 MiB together", repeat(10_000, func(i int) outbox.ArtifactPart { return data(fmt.Sprintf(`"%0102d"`, i)) }), all, 10_000, 0, 0, 3},
+		{"10,000 texts, 1 MiB together", repeat(10_000, func(i int) wire.ArtifactPart { return data(fmt.Sprintf(`"%0102d"`, i)) }), all, 10_000, 0, 0, 3},
 		{"10,000 images, 1 MB together", images(10_000, "scan-%05d.png"), all, 10_000, 0, 0, 3},
 		{"5,000 images with long names", images(5000, strings.Repeat("x", 190)+"%05d.png"), all, 5000, 0, 0, 4},
 		{"30,000 files, 1 MiB in the response", files(30_000, 3, "%d"), all, 30_000, 0, 0, 4},
@@ -123,18 +123,18 @@ func TestPack(t *testing.T) {
 		{"50,000 tiny files, whose headers fill the ConfigMaps", repeat(50_000, binary(3)), all, 36_405, 0, 13_595, 4},
 		{"2 MiB in 2 of 10,002 files", append(files(10_000, 3, "%d"), repeat(2, binary(1<<20))...), all, 10_002, 0, 0, 4},
 		{"3,000 files and one ConfigMap", files(3000, 1000, "%d"), all[:1], 875, 0, 2125, 1},
-		{"one file with a long name 5,000 times", append(repeat(1, func(int) outbox.ArtifactPart {
-			return outbox.ArtifactPart{Filename: strings.Repeat("x", 190), Content: []byte("same")}
-		}), repeat(4999, func(int) outbox.ArtifactPart { return outbox.ArtifactPart{Content: []byte("same")} })...), all, 5000, 0, 0, 1},
+		{"one file with a long name 5,000 times", append(repeat(1, func(int) wire.ArtifactPart {
+			return wire.ArtifactPart{Filename: strings.Repeat("x", 190), Content: []byte("same")}
+		}), repeat(4999, func(int) wire.ArtifactPart { return wire.ArtifactPart{Content: []byte("same")} })...), all, 5000, 0, 0, 1},
 		{"1 MiB of text", repeat(1, lines(1<<20)), all, 1, 0, 0, 2},
 		{"3 MiB of files", repeat(3, binary(1<<20)), all, 3, 0, 0, 4},
 		{"a small file after a large one", append(repeat(1, binary(3<<20)), repeat(1, binary(3<<10))...), all, 2, 0, 0, 4},
 		{"4 MiB in one file", append(repeat(1, binary(4<<20)), repeat(1, binary(3<<10))...), all, 1, 1, 0, 1},
-		{"the same 3 MiB ten times", repeat(10, func(int) outbox.ArtifactPart { return binary(3 << 20)(0) }), all, 10, 0, 0, 4},
-		{"a text of 100 KiB without ConfigMaps", repeat(1, func(int) outbox.ArtifactPart { return text(strings.Repeat("x", 100<<10)) }), nil, 1, 0, 0, 0},
+		{"the same 3 MiB ten times", repeat(10, func(int) wire.ArtifactPart { return binary(3 << 20)(0) }), all, 10, 0, 0, 4},
+		{"a text of 100 KiB without ConfigMaps", repeat(1, func(int) wire.ArtifactPart { return text(strings.Repeat("x", 100<<10)) }), nil, 1, 0, 0, 0},
 		{"1 MiB of text without ConfigMaps", repeat(1, lines(1<<20)), nil, 0, 1, 0, 0},
 		{"a file without ConfigMaps", repeat(1, binary(10)), nil, 0, 1, 0, 0},
-		{"1,000 texts without ConfigMaps", repeat(1000, func(int) outbox.ArtifactPart { return text(strings.Repeat("x", 828)) }), nil, 129, 0, 871, 0},
+		{"1,000 texts without ConfigMaps", repeat(1000, func(int) wire.ArtifactPart { return text(strings.Repeat("x", 828)) }), nil, 129, 0, 871, 0},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			packed := pack(c.parts, Space{Status: maxStatus, Entries: maxEntries, ConfigMaps: c.names})
@@ -209,7 +209,7 @@ func readFile(t *testing.T, file *zip.File) string {
 }
 
 func TestPack_archivesTheRest(t *testing.T) {
-	named := func(title string, part outbox.ArtifactPart) Part {
+	named := func(title string, part wire.ArtifactPart) Part {
 		return Part{ArtifactPart: part, ArtifactID: "a", Title: title}
 	}
 	first, second, long := named("a", text("one")), named("b", text("two")), "https://example.com/"+strings.Repeat("x", 2000)
@@ -245,7 +245,7 @@ func TestPack_archivesTheRest(t *testing.T) {
 }
 
 func TestPack_countsWhatHasNoEntry(t *testing.T) {
-	parts := repeat(3, func(i int) outbox.ArtifactPart { return data(fmt.Sprint(i)) })
+	parts := repeat(3, func(i int) wire.ArtifactPart { return data(fmt.Sprint(i)) })
 	for _, c := range []struct {
 		name   string
 		space  Space
@@ -267,7 +267,7 @@ func TestPack_countsWhatHasNoEntry(t *testing.T) {
 // A manager that takes over after a crash finds its own ConfigMaps again.
 func TestPack_isDeterministic(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		parts := repeat(2000, func(i int) outbox.ArtifactPart { return outbox.ArtifactPart{Content: randomBytes(uint64(i), 500)} })
+		parts := repeat(2000, func(i int) wire.ArtifactPart { return wire.ArtifactPart{Content: randomBytes(uint64(i), 500)} })
 		space := Space{Status: maxStatus, Entries: maxEntries, ConfigMaps: []string{"a", "b"}}
 		first := pack(parts, space)
 		time.Sleep(time.Hour) // a zip file can record the time
@@ -299,7 +299,7 @@ func checkPacked(t *testing.T, p packed) {
 
 // A text that is split stays readable: no piece begins or ends within a character.
 func TestPack_splitsBetweenCharacters(t *testing.T) {
-	p := pack(repeat(1, func(int) outbox.ArtifactPart { return text("x" + strings.Repeat("€", 1<<19)) }), Space{Status: maxStatus, Entries: maxEntries, ConfigMaps: []string{"a", "b"}})
+	p := pack(repeat(1, func(int) wire.ArtifactPart { return text("x" + strings.Repeat("€", 1<<19)) }), Space{Status: maxStatus, Entries: maxEntries, ConfigMaps: []string{"a", "b"}})
 	for _, cm := range p.ConfigMaps {
 		for key, piece := range cm.Data {
 			if strings.ToValidUTF8(piece, "") != piece {
@@ -314,7 +314,7 @@ func TestPack_splitsBetweenCharacters(t *testing.T) {
 
 // The cluster must hold no content that spec.output.store keeps out.
 func TestPack_omitsContent(t *testing.T) {
-	p := pack(repeat(3, func(int) outbox.ArtifactPart { return text("secret") }), Space{Status: maxStatus, Entries: maxEntries, OmitContent: true})
+	p := pack(repeat(3, func(int) wire.ArtifactPart { return text("secret") }), Space{Status: maxStatus, Entries: maxEntries, OmitContent: true})
 	for _, e := range p.Artifacts {
 		if e.Text != "" || !e.Truncated || e.Size != 6 {
 			t.Errorf("got %+v", e)

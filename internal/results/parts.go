@@ -19,13 +19,12 @@ import (
 
 	"github.com/google/uuid"
 
-	"github.com/delegation-dev/delegation-operator/internal/message"
-	"github.com/delegation-dev/delegation-operator/internal/outbox"
+	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
 )
 
 // Part is one part of what an agent returned: content or a link.
 type Part struct {
-	outbox.ArtifactPart
+	wire.ArtifactPart
 	// ArtifactID is empty for a part of a message.
 	ArtifactID string
 	// Title is the agent's name for the part; empty if it has none.
@@ -40,7 +39,7 @@ const maxMediaType = 128
 
 // Collect returns the parts of a task's artifacts, message and result metadata, or those of a direct response. It
 // leaves out a message that repeats an artifact.
-func Collect(ex *outbox.Exchange) []Part {
+func Collect(ex *wire.Exchange) []Part {
 	if ex.Task == nil {
 		return Join(readParts("", "response", ex.ResponseParts))
 	}
@@ -63,7 +62,7 @@ func Collect(ex *outbox.Exchange) []Part {
 	return slices.Concat(artifacts, messageParts, metadata)
 }
 
-func readParts(artifactID, title string, parts []outbox.ArtifactPart) []Part {
+func readParts(artifactID, title string, parts []wire.ArtifactPart) []Part {
 	var out []Part
 	for _, part := range parts {
 		if len(part.Content) == 0 && part.URL == "" && part.Filename == "" && artifactID == "" {
@@ -100,7 +99,7 @@ func isContinuation(a, b Part) bool {
 }
 
 // readLink turns a data: URL (RFC 2397) into its content, and a link that is too long for an entry into a text.
-func readLink(part outbox.ArtifactPart) outbox.ArtifactPart {
+func readLink(part wire.ArtifactPart) wire.ArtifactPart {
 	if content, mediaType, ok := decodeDataURL(part.URL); ok {
 		mediaType = truncateText([]byte(mediaType), maxMediaType)
 		part.URL, part.Content, part.MediaType = "", content, cmp.Or(part.MediaType, mediaType)
@@ -109,7 +108,7 @@ func readLink(part outbox.ArtifactPart) outbox.ArtifactPart {
 	} else {
 		return part
 	}
-	part.Text = message.IsText(part.MediaType, part.Filename, part.Content)
+	part.Text = wire.IsText(part.MediaType, part.Filename, part.Content)
 	return part
 }
 

@@ -12,31 +12,30 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/message"
-	"github.com/delegation-dev/delegation-operator/internal/outbox"
+	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
 )
 
-func text(content string) outbox.ArtifactPart {
-	return outbox.ArtifactPart{MediaType: "text/plain", Text: true, Content: []byte(content)}
+func text(content string) wire.ArtifactPart {
+	return wire.ArtifactPart{MediaType: "text/plain", Text: true, Content: []byte(content)}
 }
 
-func data(content string) outbox.ArtifactPart {
-	return outbox.ArtifactPart{MediaType: "application/json", Text: true, Content: []byte(content)}
+func data(content string) wire.ArtifactPart {
+	return wire.ArtifactPart{MediaType: "application/json", Text: true, Content: []byte(content)}
 }
 
-func file(name, mediaType, content string) outbox.ArtifactPart {
-	return outbox.ArtifactPart{Filename: name, MediaType: mediaType, Text: message.IsText(mediaType, name, nil), Content: []byte(content)}
+func file(name, mediaType, content string) wire.ArtifactPart {
+	return wire.ArtifactPart{Filename: name, MediaType: mediaType, Text: wire.IsText(mediaType, name, nil), Content: []byte(content)}
 }
 
-func link(url string) outbox.ArtifactPart {
-	return outbox.ArtifactPart{MediaType: "application/pdf", URL: url}
+func link(url string) wire.ArtifactPart {
+	return wire.ArtifactPart{MediaType: "application/pdf", URL: url}
 }
 
-func artifact(id, name string, parts ...outbox.ArtifactPart) outbox.Artifact {
-	return outbox.Artifact{ID: id, Name: name, Parts: parts}
+func artifact(id, name string, parts ...wire.ArtifactPart) wire.Artifact {
+	return wire.Artifact{ID: id, Name: name, Parts: parts}
 }
 
-func messageOf(parts ...outbox.ArtifactPart) []outbox.ArtifactPart { return parts }
+func messageOf(parts ...wire.ArtifactPart) []wire.ArtifactPart { return parts }
 
 // summarize returns "name: content" for each entry.
 func summarize(entries []v1alpha1.ArtifactStatus) []string {
@@ -53,42 +52,42 @@ func TestCollect(t *testing.T) {
 	for _, c := range []struct {
 		name      string
 		state     v1alpha1.TaskState
-		artifacts []outbox.Artifact
-		message   []outbox.ArtifactPart
+		artifacts []wire.Artifact
+		message   []wire.ArtifactPart
 		want      []string
 	}{
 		{"the final message is a result", v1alpha1.TaskStateCompleted, nil, messageOf(text("Five invoices are overdue.")),
 			[]string{"message.txt: Five invoices are overdue."}},
 		{"a message that repeats an artifact is left out", v1alpha1.TaskStateCompleted,
-			[]outbox.Artifact{artifact("a", "summary", text("All paid."))}, messageOf(text("All paid.\n")), []string{"summary.txt: All paid."}},
-		{"an empty message is left out", v1alpha1.TaskStateCompleted, []outbox.Artifact{artifact("a", "summary", text("All paid."))}, messageOf(text("")),
+			[]wire.Artifact{artifact("a", "summary", text("All paid."))}, messageOf(text("All paid.\n")), []string{"summary.txt: All paid."}},
+		{"an empty message is left out", v1alpha1.TaskStateCompleted, []wire.Artifact{artifact("a", "summary", text("All paid."))}, messageOf(text("")),
 			[]string{"summary.txt: All paid."}},
-		{"text and data stay apart", v1alpha1.TaskStateCompleted, []outbox.Artifact{artifact("a", "flights", text("Three flights"), data(`{"flights":3}`), data(`{"seats":2}`))}, nil,
+		{"text and data stay apart", v1alpha1.TaskStateCompleted, []wire.Artifact{artifact("a", "flights", text("Three flights"), data(`{"flights":3}`), data(`{"seats":2}`))}, nil,
 			[]string{"flights.txt: Three flights", `flights.json: {"flights":3}`, `flights-2.json: {"seats":2}`}},
-		{"files keep their names", v1alpha1.TaskStateCompleted, []outbox.Artifact{artifact("a", "export", file("debtors.csv", "text/csv", "x"), file("creditors.csv", "text/csv", "y"))}, nil,
+		{"files keep their names", v1alpha1.TaskStateCompleted, []wire.Artifact{artifact("a", "export", file("debtors.csv", "text/csv", "x"), file("creditors.csv", "text/csv", "y"))}, nil,
 			[]string{"debtors.csv: x", "creditors.csv: y"}},
-		{"one part per word", v1alpha1.TaskStateCompleted, []outbox.Artifact{artifact("a", "letter", text("Dear"), text(" Ms"), text(" Lee"))}, nil, []string{"letter.txt: Dear Ms Lee"}},
+		{"one part per word", v1alpha1.TaskStateCompleted, []wire.Artifact{artifact("a", "letter", text("Dear"), text(" Ms"), text(" Lee"))}, nil, []string{"letter.txt: Dear Ms Lee"}},
 		{"one unnamed artifact per word", v1alpha1.TaskStateCompleted,
-			[]outbox.Artifact{artifact(uuid, "", text("Dear")), artifact("b", "", text(" Ms")), artifact("c", "", text(" Lee"))}, nil, []string{"artifact.txt: Dear Ms Lee"}},
-		{"named artifacts stay apart", v1alpha1.TaskStateCompleted, []outbox.Artifact{artifact("a", "letter", text("Dear")), artifact("b", "letter", text("Sir"))}, nil,
+			[]wire.Artifact{artifact(uuid, "", text("Dear")), artifact("b", "", text(" Ms")), artifact("c", "", text(" Lee"))}, nil, []string{"artifact.txt: Dear Ms Lee"}},
+		{"named artifacts stay apart", v1alpha1.TaskStateCompleted, []wire.Artifact{artifact("a", "letter", text("Dear")), artifact("b", "letter", text("Sir"))}, nil,
 			[]string{"letter.txt: Dear", "letter-2.txt: Sir"}},
 		{"tables of unnamed artifacts stay apart", v1alpha1.TaskStateCompleted,
-			[]outbox.Artifact{artifact("open", "", file("", "text/csv", "no,due\n7,3")), artifact("paid", "", file("", "text/csv", "no,day\n5,1"))}, nil,
+			[]wire.Artifact{artifact("open", "", file("", "text/csv", "no,due\n7,3")), artifact("paid", "", file("", "text/csv", "no,day\n5,1"))}, nil,
 			[]string{"open.csv: no,due\n7,3", "paid.csv: no,day\n5,1"}},
 		{"artifacts with one id and two names stay apart", v1alpha1.TaskStateCompleted,
-			[]outbox.Artifact{artifact("a", "draft", text("Dear")), artifact("a", "final", text("Sir"))}, nil, []string{"draft.txt: Dear", "final.txt: Sir"}},
-		{"links are complete", v1alpha1.TaskStateCompleted, []outbox.Artifact{artifact("a", "minutes.pdf", link(longURL))}, nil, []string{"minutes.pdf: " + longURL}},
-		{"a link that is too long for an entry", v1alpha1.TaskStateCompleted, []outbox.Artifact{artifact("a", "minutes", link(longURL+longURL+longURL))}, nil,
+			[]wire.Artifact{artifact("a", "draft", text("Dear")), artifact("a", "final", text("Sir"))}, nil, []string{"draft.txt: Dear", "final.txt: Sir"}},
+		{"links are complete", v1alpha1.TaskStateCompleted, []wire.Artifact{artifact("a", "minutes.pdf", link(longURL))}, nil, []string{"minutes.pdf: " + longURL}},
+		{"a link that is too long for an entry", v1alpha1.TaskStateCompleted, []wire.Artifact{artifact("a", "minutes", link(longURL+longURL+longURL))}, nil,
 			[]string{"minutes: " + longURL + longURL + longURL}},
-		{"a data URL is content", v1alpha1.TaskStateCompleted, []outbox.Artifact{
-			artifact("a", "chart", outbox.ArtifactPart{URL: "data:image/svg+xml;base64,PGcvPg=="}), artifact("b", "note", outbox.ArtifactPart{URL: "data:,50%25%20off"}),
+		{"a data URL is content", v1alpha1.TaskStateCompleted, []wire.Artifact{
+			artifact("a", "chart", wire.ArtifactPart{URL: "data:image/svg+xml;base64,PGcvPg=="}), artifact("b", "note", wire.ArtifactPart{URL: "data:,50%25%20off"}),
 		}, nil, []string{"chart.svg: <g/>", "note.txt: 50% off"}},
-		{"a question comes before the artifacts", v1alpha1.TaskStateInputRequired, []outbox.Artifact{artifact("a", "draft", text("Dear Ms Lee"))},
+		{"a question comes before the artifacts", v1alpha1.TaskStateInputRequired, []wire.Artifact{artifact("a", "draft", text("Dear Ms Lee"))},
 			messageOf(text("Send it?"), data(`{"callId":"c-81","choices":["yes","no"]}`)),
 			[]string{"message.txt: Send it?", `message.json: {"callId":"c-81","choices":["yes","no"]}`, "draft.txt: Dear Ms Lee"}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			ex := &outbox.Exchange{Task: &outbox.Task{State: c.state, Artifacts: c.artifacts, MessageParts: c.message}}
+			ex := &wire.Exchange{Task: &wire.Task{State: c.state, Artifacts: c.artifacts, MessageParts: c.message}}
 			packed := pack(Collect(ex), Space{Status: 1 << 20, Entries: maxEntries})
 			if diff := cmp.Diff(c.want, summarize(packed.Artifacts)); diff != "" {
 				t.Error(diff)
@@ -96,7 +95,7 @@ func TestCollect(t *testing.T) {
 		})
 	}
 	t.Run("a direct response", func(t *testing.T) {
-		packed := pack(Collect(&outbox.Exchange{ResponseParts: messageOf(text("It is"), text(" open."))}), Space{Status: 1 << 20, Entries: maxEntries})
+		packed := pack(Collect(&wire.Exchange{ResponseParts: messageOf(text("It is"), text(" open."))}), Space{Status: 1 << 20, Entries: maxEntries})
 		if got := summarize(packed.Artifacts); !slices.Equal(got, []string{"response.txt: It is open."}) {
 			t.Errorf("got %q", got)
 		}
@@ -106,7 +105,7 @@ func TestCollect(t *testing.T) {
 // Joining must not write into the response, which is packed again if a ConfigMap is refused.
 func TestJoin_leavesItsInput(t *testing.T) {
 	buffer := []byte("one two")
-	parts := []Part{{ArtifactPart: outbox.ArtifactPart{Text: true, Content: buffer[:3]}}, {ArtifactPart: outbox.ArtifactPart{Text: true, Content: []byte("!!")}}}
+	parts := []Part{{ArtifactPart: wire.ArtifactPart{Text: true, Content: buffer[:3]}}, {ArtifactPart: wire.ArtifactPart{Text: true, Content: []byte("!!")}}}
 	if joined := Join(parts); string(joined[0].Content) != "one!!" || string(buffer) != "one two" {
 		t.Errorf("joined %q, and the input is %q", joined[0].Content, buffer)
 	}
@@ -129,7 +128,7 @@ func TestName(t *testing.T) {
 		{strings.Repeat("x", 300) + ".md", "text/markdown", strings.Repeat("x", 200) + ".md", ""},
 	} {
 		t.Run(c.title, func(t *testing.T) {
-			if name, kept := (namer{}).name(Part{Title: c.title, ArtifactPart: outbox.ArtifactPart{MediaType: c.mediaType}}); name != c.name || kept != c.kept {
+			if name, kept := (namer{}).name(Part{Title: c.title, ArtifactPart: wire.ArtifactPart{MediaType: c.mediaType}}); name != c.name || kept != c.kept {
 				t.Errorf("got %q and the title %q, want %q and %q", name, kept, c.name, c.kept)
 			}
 		})
@@ -139,7 +138,7 @@ func TestName(t *testing.T) {
 func TestEntriesStayWithinTheBoundsOfTheAPI(t *testing.T) {
 	part := link("data:text/" + strings.Repeat("x", 1000) + ",content")
 	part.Filename = "a." + strings.Repeat("1", 253) + "b"
-	e := describeParts(readParts("id", "", []outbox.ArtifactPart{part}), false)[0]
+	e := describeParts(readParts("id", "", []wire.ArtifactPart{part}), false)[0]
 	if len(e.Name) > 253 || len(e.MediaType) > 256 {
 		t.Errorf("the name has %d bytes, and the media type %d", len(e.Name), len(e.MediaType))
 	}

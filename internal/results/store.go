@@ -27,7 +27,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/log"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/outbox"
+	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
 )
 
 const (
@@ -56,7 +56,7 @@ var errUnusable = errors.New("the object can't be used")
 
 // Returned is what an agent returned with a question, with the end of a task, or in its response to a reply.
 type Returned struct {
-	*outbox.Exchange
+	*wire.Exchange
 	// Fetch is the request that the agent answers with the task; empty if there is none.
 	Fetch string
 }
@@ -109,7 +109,7 @@ func (s *Store) Save(ctx context.Context, d *v1alpha1.Delegation, r Returned) ([
 
 // chooseResult returns the main result: the last text of the task's artifacts, or else of the message that came with
 // them. kept is what was stored of this response. Its entries are the last ones in d's status, which has their names.
-func chooseResult(d *v1alpha1.Delegation, ex *outbox.Exchange, kept v1alpha1.Results) v1alpha1.Result {
+func chooseResult(d *v1alpha1.Delegation, ex *wire.Exchange, kept v1alpha1.Results) v1alpha1.Result {
 	if ex.Task != nil && ex.Task.State.Terminal() && ex.Task.State != v1alpha1.TaskStateCompleted {
 		return v1alpha1.Result{}
 	}

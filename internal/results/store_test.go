@@ -27,7 +27,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/log"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/outbox"
+	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
 	"github.com/delegation-dev/delegation-operator/test/testenv"
 )
 
@@ -119,11 +119,11 @@ func (s *space) listConfigMaps() []string {
 
 // returned is a task in a state with texts of so many KiB, which differ by their letter.
 func returned(state v1alpha1.TaskState, letter string, sizes ...int) Returned {
-	task := &outbox.Task{ID: "t-1", State: state}
+	task := &wire.Task{ID: "t-1", State: state}
 	for i, kib := range sizes {
 		task.Artifacts = append(task.Artifacts, artifact(fmt.Sprint(letter, i), fmt.Sprint(letter, i), text(strings.Repeat(letter, kib<<10))))
 	}
-	return Returned{Exchange: &outbox.Exchange{Outcome: outbox.Accepted, Task: task}, Fetch: "POST https://agent.example.com"}
+	return Returned{Exchange: &wire.Exchange{Outcome: wire.Accepted, Task: task}, Fetch: "POST https://agent.example.com"}
 }
 
 // failing is a client of a process that ends after so many writes, or whose writes fail with an error.
@@ -249,7 +249,7 @@ func TestSave_responseUnderQuota(t *testing.T) {
 	s := newSpace(t)
 	s.limitConfigMaps("0")
 	d := s.delegation("d")
-	r := Returned{Exchange: &outbox.Exchange{ResponseParts: messageOf(text(strings.Repeat("words ", 100<<10)))}}
+	r := Returned{Exchange: &wire.Exchange{ResponseParts: messageOf(text(strings.Repeat("words ", 100<<10)))}}
 	_, err := s.store().Save(t.Context(), d, r)
 	s.must(err)
 	if e := d.Status.Artifacts[0]; len(e.Text) < 100<<10 || !e.Truncated || !strings.Contains(d.Status.OmittedArtifacts.Message, "no task to fetch the rest from") {
@@ -260,7 +260,7 @@ func TestSave_responseUnderQuota(t *testing.T) {
 // withFiles adds so many files of three bytes to a task's artifacts.
 func withFiles(r Returned, count int) Returned {
 	for i := range count {
-		r.Task.Artifacts = append(r.Task.Artifacts, artifact(fmt.Sprint("f", i), "", outbox.ArtifactPart{Content: randomBytes(uint64(i), 3)}))
+		r.Task.Artifacts = append(r.Task.Artifacts, artifact(fmt.Sprint("f", i), "", wire.ArtifactPart{Content: randomBytes(uint64(i), 3)}))
 	}
 	return r
 }
@@ -305,7 +305,7 @@ func TestSave_questionWithManyParts(t *testing.T) {
 
 // The response to each reply can add parts. The status has to stay writable, and has to count what it lacks.
 func TestSave_manyResponsesStayWithinTheLimits(t *testing.T) {
-	for name, part := range map[string]outbox.ArtifactPart{"of entries": link("h:x"), "of bytes": data(`"` + strings.Repeat("x", 1000) + `"`)} {
+	for name, part := range map[string]wire.ArtifactPart{"of entries": link("h:x"), "of bytes": data(`"` + strings.Repeat("x", 1000) + `"`)} {
 		t.Run(name, func(t *testing.T) {
 			s := newSpace(t)
 			d := s.delegation("d")
@@ -331,16 +331,16 @@ func TestSave_manyResponsesStayWithinTheLimits(t *testing.T) {
 
 func TestSave_choosesTheResult(t *testing.T) {
 	const completed, working = v1alpha1.TaskStateCompleted, v1alpha1.TaskStateWorking
-	type exchanges = []*outbox.Exchange
-	task := func(state v1alpha1.TaskState, message string, artifacts ...outbox.Artifact) *outbox.Exchange {
-		return &outbox.Exchange{Task: &outbox.Task{
+	type exchanges = []*wire.Exchange
+	task := func(state v1alpha1.TaskState, message string, artifacts ...wire.Artifact) *wire.Exchange {
+		return &wire.Exchange{Task: &wire.Task{
 			ID: "t-1", State: state, MessageParts: messageOf(text(message)), Artifacts: artifacts,
 			ResultMetadata: messageOf(file(metadataName, "application/json", "[]")),
 		}}
 	}
 	draft, report := artifact("a", "draft", text("Dear")), artifact("b", "report", text("All paid."))
 	chart := artifact("c", "chart", file("", "image/png", "\x89PNG"))
-	many := slices.Repeat([]outbox.Artifact{chart}, maxEntries)
+	many := slices.Repeat([]wire.Artifact{chart}, maxEntries)
 	huge := artifact("b", "report", text(strings.Repeat("x", 4<<20)))
 	for _, c := range []struct {
 		name              string
@@ -360,8 +360,8 @@ func TestSave_choosesTheResult(t *testing.T) {
 		{"a later artifact and not an earlier one", exchanges{task(working, "", draft), task(completed, "", report)}, "report.txt", "All paid."},
 		{"a later message and not an earlier one", exchanges{task(working, "Begun."), task(completed, "Done.")}, "message-2.txt", "Done."},
 		{"an earlier message if no text follows", exchanges{task(working, "Booked."), task(completed, "")}, "message.txt", "Booked."},
-		{"the zip file if the text is in it", exchanges{task(completed, "", slices.Concat(many, []outbox.Artifact{report})...)}, archiveName, "All paid."},
-		{"none if the text is left out of the zip file", exchanges{task(completed, "", slices.Concat(many, []outbox.Artifact{huge})...)}, "", ""},
+		{"the zip file if the text is in it", exchanges{task(completed, "", slices.Concat(many, []wire.Artifact{report})...)}, archiveName, "All paid."},
+		{"none if the text is left out of the zip file", exchanges{task(completed, "", slices.Concat(many, []wire.Artifact{huge})...)}, "", ""},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			s := newSpace(t)

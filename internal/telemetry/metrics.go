@@ -24,6 +24,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/metrics"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
 )
 
@@ -72,7 +73,7 @@ func newDesc(name, help string, labels ...string) *prometheus.Desc {
 }
 
 // CountAttempt counts one attempt to deliver a message.
-func CountAttempt(agent types.NamespacedName, outcome outbox.Outcome) {
+func CountAttempt(agent types.NamespacedName, outcome wire.Outcome) {
 	attempts.WithLabelValues(agent.Namespace, agent.Name, string(outcome)).Inc()
 }
 

@@ -18,7 +18,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/metrics"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/outbox"
+	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
 )
 
 var finance = types.NamespacedName{Namespace: "books", Name: "finance"}
@@ -27,11 +27,11 @@ var finance = types.NamespacedName{Namespace: "books", Name: "finance"}
 func exercise(t *testing.T) {
 	d := delegationTo("finance", v1alpha1.PhaseRejected, "MessageIDInUse", 0)
 	d.Labels = map[string]string{v1alpha1.ScheduleLabel: "nightly"}
-	d.Status.Delivery.LastError.Code = outbox.CodeDigestMismatch
+	d.Status.Delivery.LastError.Code = wire.CodeDigestMismatch
 	d.Status.Delivery.State, d.Status.Delivery.Duplicates = v1alpha1.DeliveryAccepted, make([]v1alpha1.DuplicateTask, 2)
 	CountChanges(finance, &v1alpha1.Delegation{}, d, time.Unix(90, 0))
 	CountChanges(finance, d, d, time.Unix(99, 0))
-	CountAttempt(finance, outbox.Refused)
+	CountAttempt(finance, wire.Refused)
 	ClientCertificate(finance, time.Unix(1, 0))
 	Pushes.WithLabelValues("202").Inc()
 	DroppedEvents.WithLabelValues("Normal").Inc()
@@ -104,7 +104,7 @@ func TestDocumentedMetrics(t *testing.T) {
 func TestForgetDropsOneAgentsMetrics(t *testing.T) {
 	exercise(t)
 	other := types.NamespacedName{Namespace: "audit", Name: "finance"}
-	CountAttempt(other, outbox.Accepted)
+	CountAttempt(other, wire.Accepted)
 	t.Cleanup(func() { ForgetAgent(other) })
 	ForgetAgent(finance)
 	for name, f := range gathered(t, metrics.Registry) {

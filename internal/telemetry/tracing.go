@@ -24,6 +24,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
 )
 
@@ -86,12 +87,12 @@ func (t *Tracer) StartTrace(ctx context.Context, d *v1alpha1.Delegation) trace.S
 // Attempt is 0 if the call sends no message.
 func (t *Tracer) Call(
 	ctx context.Context, d *v1alpha1.Delegation, operation outbox.Operation, attempt int32,
-) (context.Context, func(outbox.Exchange)) {
+) (context.Context, func(wire.Exchange)) {
 	ctx, span := t.startChild(ctx, d, string(operation), trace.WithSpanKind(trace.SpanKindClient))
-	return ctx, func(ex outbox.Exchange) {
+	return ctx, func(ex wire.Exchange) {
 		span.SetAttributes(attribute.Int("a2a.attempt", int(attempt)),
 			attribute.String("a2a.outcome", string(ex.Outcome)), attribute.String("a2a.reason", ex.Code))
-		if ex.Outcome != outbox.Accepted && ex.Outcome != outbox.Absent {
+		if ex.Outcome != wire.Accepted && ex.Outcome != wire.Absent {
 			span.SetStatus(codes.Error, ex.Code)
 		}
 		span.End()

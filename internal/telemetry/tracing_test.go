@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
 )
 
@@ -60,7 +61,7 @@ func TestSampledSpansAreExportedOverHTTP(t *testing.T) {
 			d.Annotations = map[string]string{v1alpha1.TraceparentAnnotation: c.annotation}
 			tracer.StartTrace(t.Context(), d).End()
 			_, end := tracer.Call(t.Context(), d, outbox.SendMessage, 1)
-			end(outbox.Exchange{Outcome: outbox.Refused, Detail: "the agent's words"})
+			end(wire.Exchange{Outcome: wire.Refused, Detail: "the agent's words"})
 			if err := tracer.Shutdown(t.Context()); err != nil {
 				t.Error(err)
 			}

@@ -20,8 +20,8 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/agent"
+	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
 	"github.com/delegation-dev/delegation-operator/internal/agentpool/slots"
-	"github.com/delegation-dev/delegation-operator/internal/outbox"
 )
 
 const (
@@ -180,7 +180,7 @@ func addJitter(d time.Duration) time.Duration {
 }
 
 // Polled plans the next poll after one that began at a time.
-func (p *Planner) Polled(uid types.UID, began time.Time, ex outbox.Exchange) {
+func (p *Planner) Polled(uid types.UID, began time.Time, ex wire.Exchange) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	t := p.tasks[uid]
@@ -288,7 +288,7 @@ func (p *Planner) openStream(t *openTask) {
 
 func (p *Planner) stream(ctx context.Context, t *openTask, a *polledAgent, to Task) {
 	var opened time.Time
-	ex := outbox.Exchange{Outcome: outbox.NotSent}
+	ex := wire.Exchange{Outcome: wire.NotSent}
 	if p.Slots.AwaitPace(ctx, to.AgentID, to.Limits) == nil {
 		ex = to.Client.Subscribe(ctx, to.ID, func() {
 			p.mu.Lock()
@@ -319,12 +319,12 @@ func (p *Planner) stream(ctx context.Context, t *openTask, a *polledAgent, to Ta
 }
 
 // planStream decides when to reopen a stream.
-func (p *Planner) planStream(t *openTask, a *polledAgent, ex outbox.Exchange, wasStable bool) {
+func (p *Planner) planStream(t *openTask, a *polledAgent, ex wire.Exchange, wasStable bool) {
 	now := p.Clock.Now()
 	switch {
-	case ex.Code == outbox.CodeEndpointNotFound, ex.Code == outbox.CodeMethodNotFound:
+	case ex.Code == wire.CodeEndpointNotFound, ex.Code == wire.CodeMethodNotFound:
 		a.streamsAfter = now.Add(noStreamPause)
-	case ex.Outcome == outbox.Refused, ex.Outcome == outbox.Absent:
+	case ex.Outcome == wire.Refused, ex.Outcome == wire.Absent:
 		t.noStream = t.State // agents also say this of tasks that exist but aren't running
 		return
 	case ex.RetryAfter > 0:

@@ -22,8 +22,8 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/agent"
+	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
 	"github.com/delegation-dev/delegation-operator/internal/agentpool/slots"
-	"github.com/delegation-dev/delegation-operator/internal/outbox"
 	"github.com/delegation-dev/delegation-operator/test/testenv/pipe"
 )
 
@@ -39,25 +39,25 @@ func polledTask(name, taskID string) Task {
 }
 
 func TestPollIntervals(t *testing.T) {
-	working := outbox.Exchange{Outcome: outbox.Accepted, Task: &outbox.Task{State: v1alpha1.TaskStateWorking}}
-	asking := outbox.Exchange{Outcome: outbox.Accepted, Task: &outbox.Task{State: v1alpha1.TaskStateInputRequired}}
-	later := outbox.Exchange{Outcome: outbox.Accepted, Task: &outbox.Task{State: v1alpha1.TaskStateWorking, Timestamp: time.Unix(1, 0)}}
-	halfDone := outbox.Exchange{Outcome: outbox.Accepted, Task: &outbox.Task{State: v1alpha1.TaskStateWorking, Message: "50 %"}}
-	failed := outbox.Exchange{Outcome: outbox.Ambiguous}
-	busy := outbox.Exchange{Outcome: outbox.NotSent, RetryAfter: 5 * time.Minute}
+	working := wire.Exchange{Outcome: wire.Accepted, Task: &wire.Task{State: v1alpha1.TaskStateWorking}}
+	asking := wire.Exchange{Outcome: wire.Accepted, Task: &wire.Task{State: v1alpha1.TaskStateInputRequired}}
+	later := wire.Exchange{Outcome: wire.Accepted, Task: &wire.Task{State: v1alpha1.TaskStateWorking, Timestamp: time.Unix(1, 0)}}
+	halfDone := wire.Exchange{Outcome: wire.Accepted, Task: &wire.Task{State: v1alpha1.TaskStateWorking, Message: "50 %"}}
+	failed := wire.Exchange{Outcome: wire.Ambiguous}
+	busy := wire.Exchange{Outcome: wire.NotSent, RetryAfter: 5 * time.Minute}
 	for _, c := range []struct {
 		name string
 		// polls are the responses in turn, and seconds the pauses before each, give or take 10 %. The last pause follows the last poll.
-		polls   []outbox.Exchange
+		polls   []wire.Exchange
 		seconds []float64
 	}{
 		{"while nothing changes the interval grows by half up to the maximum",
-			slices.Repeat([]outbox.Exchange{working}, 9), []float64{2, 3, 4.5, 6.75, 10.1, 15.2, 22.8, 30, 30, 30}},
-		{"a new state makes polls frequent again", []outbox.Exchange{working, working, asking, asking}, []float64{2, 3, 4.5, 2, 3}},
-		{"a new message makes polls frequent again", []outbox.Exchange{working, working, halfDone, halfDone}, []float64{2, 3, 4.5, 2, 3}},
-		{"a new timestamp alone doesn't make polls frequent", []outbox.Exchange{working, working, later, later}, []float64{2, 3, 4.5, 6.75, 10.1}},
-		{"a poll that fails makes polls rarer", []outbox.Exchange{failed, failed, failed}, []float64{2, 3, 4.5, 6.75}},
-		{"an agent gets the time that it asks for", []outbox.Exchange{busy, working}, []float64{2, 300, 4.5}},
+			slices.Repeat([]wire.Exchange{working}, 9), []float64{2, 3, 4.5, 6.75, 10.1, 15.2, 22.8, 30, 30, 30}},
+		{"a new state makes polls frequent again", []wire.Exchange{working, working, asking, asking}, []float64{2, 3, 4.5, 2, 3}},
+		{"a new message makes polls frequent again", []wire.Exchange{working, working, halfDone, halfDone}, []float64{2, 3, 4.5, 2, 3}},
+		{"a new timestamp alone doesn't make polls frequent", []wire.Exchange{working, working, later, later}, []float64{2, 3, 4.5, 6.75, 10.1}},
+		{"a poll that fails makes polls rarer", []wire.Exchange{failed, failed, failed}, []float64{2, 3, 4.5, 6.75}},
+		{"an agent gets the time that it asks for", []wire.Exchange{busy, working}, []float64{2, 300, 4.5}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			now := clocktesting.NewFakePassiveClock(time.Unix(0, 0))
@@ -82,7 +82,7 @@ func TestNoPauseAfterAFailedPollExceeds30Seconds(t *testing.T) {
 	task.Updates.PollInterval.Duration, task.Updates.MaxPollInterval.Duration = time.Minute, time.Hour
 	now.SetTime(p.Track(task))
 	for range 100 {
-		p.Polled(task.UID, now.Now(), outbox.Exchange{Outcome: outbox.NotSent})
+		p.Polled(task.UID, now.Now(), wire.Exchange{Outcome: wire.NotSent})
 		next := p.Track(task)
 		if pause := next.Sub(now.Now()); pause > 30*time.Second {
 			t.Fatalf("the next poll is after %s", pause)
@@ -281,7 +281,7 @@ func TestPollHints(t *testing.T) {
 		p.Track(task)
 		now.SetTime(now.Now().Add(time.Second))
 		p.Hint(task.UID)
-		p.Polled(task.UID, time.Unix(0, 0), outbox.Exchange{Outcome: outbox.Accepted})
+		p.Polled(task.UID, time.Unix(0, 0), wire.Exchange{Outcome: wire.Accepted})
 		if after := p.Track(task).Sub(now.Now()); after != hintInterval {
 			t.Errorf("the next poll is after %s, want %s", after, hintInterval)
 		}
@@ -296,7 +296,7 @@ func TestPollsWithStreams(t *testing.T) {
 			l.agent.takeCalls()
 			task := polledTask("d-0", "t-0")
 			task.Client, task.HasStream, task.State = l.client, true, v1alpha1.TaskStateWorking
-			l.Polled(task.UID, time.Now(), outbox.Exchange{Outcome: outbox.Accepted, Task: &outbox.Task{ID: "t-0", State: v1alpha1.TaskStateCompleted}})
+			l.Polled(task.UID, time.Now(), wire.Exchange{Outcome: wire.Accepted, Task: &wire.Task{ID: "t-0", State: v1alpha1.TaskStateCompleted}})
 			synctest.Wait()
 			l.Track(task)
 			synctest.Wait()

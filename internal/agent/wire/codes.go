@@ -1,7 +1,7 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
-package outbox
+package wire
 
 // Code names the cause of an Outcome. It can also be the name of a protocol error or of an HTTP status, such as
 // InvalidParams or BadGateway. Users see it in the message of a condition, and in status.delivery.lastError.

@@ -1,9 +1,11 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
-package message
+package wire
 
 import (
+	"crypto/sha256"
+	"fmt"
 	"mime"
 	"path"
 	"slices"
@@ -28,4 +30,14 @@ func IsText(mediaType, filename string, content []byte) bool {
 	family, format, _ := strings.Cut(kind, "/")
 	words := strings.FieldsFunc(format, func(r rune) bool { return strings.ContainsRune("+-.", r) })
 	return family == "text" || slices.ContainsFunc(words, func(w string) bool { return slices.Contains(textFormats, w) })
+}
+
+// DigestText returns the digest of a message's text parts; empty without text. White space doesn't count, because
+// agents join and trim parts in their histories.
+func DigestText(texts []string) string {
+	text := strings.Join(strings.Fields(strings.Join(texts, "")), "")
+	if text == "" {
+		return ""
+	}
+	return fmt.Sprintf("sha256:%x", sha256.Sum256([]byte(text)))
 }

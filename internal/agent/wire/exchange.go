@@ -1,0 +1,63 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+// Package wire has what the A2A client and the decision have in common: what an exchange with an agent proved, and the
+// task that it showed. It does no I/O.
+package wire
+
+import "time"
+
+// Outcome is what one exchange with an agent proved, judged by what happened on the wire and not by an error's text.
+type Outcome string
+
+// The outcomes.
+const (
+	// NotSent: the agent certainly did not take the message. Sending it again is safe.
+	NotSent Outcome = "NotSent"
+	// WrongEndpoint: the request was not acted on, because the RemoteAgent names a wrong URL or version. The same message
+	// can be sent once that is corrected.
+	WrongEndpoint Outcome = "WrongEndpoint"
+	// Accepted: the agent answered with a usable Task or Message.
+	Accepted Outcome = "Accepted"
+	// Refused: the agent read the request and said no. Asking again brings the same answer.
+	Refused Outcome = "Refused"
+	// Unauthorized: the agent does not accept the caller. The request was not processed.
+	Unauthorized Outcome = "Unauthorized"
+	// InProgress: the agent has the message and says to come back with the same one.
+	InProgress Outcome = "InProgress"
+	// Unresolved: a deduplicating agent had the message before, and does not know what became of it. Sending it again
+	// brings the same answer.
+	Unresolved Outcome = "Unresolved"
+	// Ambiguous: nothing is proved. The agent may have acted on the request.
+	Ambiguous Outcome = "Ambiguous"
+	// Absent: the agent answered a question about a task and does not have it. Only a lookup or a GetTask brings it.
+	Absent Outcome = "Absent"
+)
+
+// Exchange is the result of one request to an agent, or of one lookup made of several.
+type Exchange struct {
+	// Outcome is what it proved.
+	Outcome Outcome
+	// Code names the cause; empty when Accepted.
+	Code Code
+	// Detail is for people: one line without control characters, credentials or payload, at most 1 KiB.
+	Detail string
+	// RetryAfter is how long the agent asked to be left alone (RFC 9110, section 10.2.3); 0 where it did not.
+	RetryAfter time.Duration
+	// Task is the agent's task, where it answered with one. For a message that was refused it is the task that the message
+	// was to continue.
+	Task *Task
+	// Others are further tasks that the agent made of the same message.
+	Others []string
+	// Response is the text of the agent's direct Message, if it made no task. ResponseParts are all parts of it.
+	Response      *string
+	ResponseParts []ArtifactPart
+}
+
+// Query says which message a lookup searches for.
+type Query struct {
+	MessageID string
+	// ContextID narrows the search to one conversation, After to tasks that changed since; either may be missing.
+	ContextID string
+	After     time.Time
+}
