@@ -19,8 +19,10 @@ import (
 	ctrl "sigs.k8s.io/controller-runtime"
 	"sigs.k8s.io/controller-runtime/pkg/builder"
 	"sigs.k8s.io/controller-runtime/pkg/client"
+	"sigs.k8s.io/controller-runtime/pkg/controller"
 	"sigs.k8s.io/controller-runtime/pkg/controller/controllerutil"
 	"sigs.k8s.io/controller-runtime/pkg/event"
+	"sigs.k8s.io/controller-runtime/pkg/handler"
 	"sigs.k8s.io/controller-runtime/pkg/predicate"
 	"sigs.k8s.io/controller-runtime/pkg/reconcile"
 
@@ -43,6 +45,28 @@ type ScheduleReconciler struct {
 	Live     client.Reader
 	Recorder events.EventRecorder
 	Clock    clock.PassiveClock
+}
+
+// SetupWithManager registers the controller and its watches. Its index is one of those of the Delegations.
+func (r *ScheduleReconciler) SetupWithManager(mgr ctrl.Manager) error {
+	if err := r.setUpRunOwners(mgr); err != nil {
+		return err
+	}
+	return ctrl.NewControllerManagedBy(mgr).Named("delegationschedule").
+		For(&v1alpha1.DelegationSchedule{}, builder.WithPredicates(predicate.Funcs{UpdateFunc: hasChangedBeyondConditions})).
+		Watches(&v1alpha1.Delegation{}, handler.EnqueueRequestsFromMapFunc(mapRun),
+			builder.WithPredicates(afterStart, ignoreNotifier)).
+		WithOptions(controller.Options{MaxConcurrentReconciles: scheduleWorkers}).
+		Complete(r)
+}
+
+// mapRun returns the schedule that a Delegation is a run of, if any.
+func mapRun(_ context.Context, o client.Object) []reconcile.Request {
+	name := schedule.FindScheduleName(o.(*v1alpha1.Delegation))
+	if name == "" {
+		return nil
+	}
+	return []reconcile.Request{{NamespacedName: types.NamespacedName{Namespace: o.GetNamespace(), Name: name}}}
 }
 
 // hasChangedBeyondConditions filters out updates of conditions. Otherwise reporting a failed creation would start the
@@ -221,34 +245,4 @@ func (r *ScheduleReconciler) addExistingRun(ctx context.Context, in *schedule.In
 	}
 	in.Taken = other
 	return nil
-}
-
-// setUpRunOwners registers the controller that makes a run the owner of its replies. The garbage collector
-// then removes them with the run, no matter who created them and what deletes the run.
-func (r *ScheduleReconciler) setUpRunOwners(mgr ctrl.Manager) error {
-	return ctrl.NewControllerManagedBy(mgr).Named("runowner").
-		For(&v1alpha1.Delegation{}, builder.WithPredicates(predicate.NewPredicateFuncs(canBelongToRun))).
-		Complete(reconcile.Func(r.setRunAsOwner))
-}
-
-func canBelongToRun(o client.Object) bool {
-	d := o.(*v1alpha1.Delegation)
-	isOwned := slices.ContainsFunc(d.OwnerReferences, func(o metav1.OwnerReference) bool { return o.Kind == "Delegation" })
-	return d.Spec.Continues != nil && !isOwned && d.DeletionTimestamp == nil
-}
-
-func (r *ScheduleReconciler) setRunAsOwner(ctx context.Context, req ctrl.Request) (ctrl.Result, error) {
-	d, err := findDelegation(ctx, r.Client, req.Namespace, req.Name)
-	if d == nil || !canBelongToRun(d) {
-		return ctrl.Result{}, err
-	}
-	run, err := findDelegation(ctx, r.Client, d.Namespace, d.Spec.Continues.Name)
-	if run == nil || schedule.FindScheduleName(run) == "" || run.DeletionTimestamp != nil {
-		return ctrl.Result{}, err
-	}
-	owned := d.DeepCopy()
-	if err = controllerutil.SetOwnerReference(run, owned, r.Client.Scheme()); err == nil {
-		err = patchWithLock(ctx, r.Client, owned, d)
-	}
-	return requeueIfStale(err)
 }

@@ -1,0 +1,200 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package controllers
+
+import (
+	"context"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"sigs.k8s.io/controller-runtime/pkg/controller/controllerutil"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/agent"
+	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
+	"github.com/delegation-dev/delegation-operator/internal/agentpool/slots"
+	"github.com/delegation-dev/delegation-operator/internal/outbox"
+	"github.com/delegation-dev/delegation-operator/internal/telemetry"
+)
+
+// This file takes the steps that call an agent.
+
+// acquireSlot reports whether the call may be made now. If not, the Delegation is woken up when it may.
+func (r *DelegationReconciler) acquireSlot(p *pass, c outbox.Call) bool {
+	priority := slots.ForMessage
+	switch {
+	case c.Operation == outbox.CancelTask:
+		priority = slots.ForCancel
+	case p.delegation.Status.TaskID != "":
+		priority = slots.ForPoll
+	}
+	name := p.name // the queue must not keep the whole pass in memory
+	return r.Slots.Acquire(slots.Request{
+		Holder: name.String(), Namespace: name.Namespace, Agent: p.agent.id, Limits: p.agent.limits, Priority: priority,
+		Wake: func() { r.Polls.Enqueue(name, 0) },
+	})
+}
+
+// call makes a call to the agent when its rate permits, and keeps the result for the next decision. After a long wait
+// for that turn it makes no call, so that the decision is made again.
+func (r *DelegationReconciler) call(ctx context.Context, p *pass, c outbox.Call) error {
+	if p.manager.Err() != nil || !p.hasTurn && r.Slots.AwaitPace(p.manager, p.agent.id, p.agent.limits) != nil {
+		return errShutdown
+	}
+	p.hasTurn = true
+	switch now := r.Clock.Now(); {
+	case !c.Until.IsZero() && !now.Before(c.Until):
+		return nil
+	case c.Operation == outbox.SendMessage && now.Sub(p.loaded) > maxAge: // the messageId may be taken by now
+		return r.load(ctx, p)
+	}
+	if hasChanged, err := r.refreshJob(ctx, p, c); hasChanged || err != nil {
+		return err
+	}
+	p.hasTurn = false
+
+	ctx, cancel := extendContext(p.manager, CallShutdownTimeout)
+	defer cancel()
+	r.setEndCall(p.memory, cancel)
+	defer r.setEndCall(p.memory, nil)
+	result := &outbox.Result{Started: r.Clock.Now(), Endpoint: p.agent.Endpoint, Credentials: p.agent.Credentials}
+	if c.Operation != outbox.SendMessage {
+		result.Exchange = r.callAboutTask(ctx, p, c)
+	} else if err := r.send(ctx, p, c, result); err != nil {
+		return err
+	}
+	p.memory.calls.Add(c.Key(), result, r.Clock.Now())
+	r.Contacts.record(p.delegation, &p.agent, result)
+	logCall(p.delegation, result)
+	return r.refreshReplier(ctx, p)
+}
+
+// refreshJob reads the job from the API server before a reply is sent, and reports whether it has changed. The cache
+// may not show yet that the job was canceled.
+func (r *DelegationReconciler) refreshJob(ctx context.Context, p *pass, c outbox.Call) (hasChanged bool, _ error) {
+	read := p.related.Job
+	if c.Operation != outbox.SendMessage || read == nil {
+		return false, nil
+	}
+	job, err := findDelegation(ctx, r.Live, read.Namespace, read.Name)
+	if err != nil || (job != nil && job.ResourceVersion == read.ResourceVersion) {
+		return false, err
+	}
+	p.related.Job = job
+	p.related.Replier, err = findReplier(ctx, r.Live, job)
+	return true, err
+}
+
+// refreshReplier reads the reply that has claimed the job's question from the API server. The job's call may have seen
+// the effect of an attempt that the cache doesn't show yet.
+func (r *DelegationReconciler) refreshReplier(ctx context.Context, p *pass) (err error) {
+	if p.related.Replier != nil && p.delegation.Spec.Continues == nil {
+		p.related.Replier, err = findReplier(ctx, r.Live, p.delegation)
+	}
+	return err
+}
+
+// callAboutTask makes a call that sends no message. It may be repeated at will.
+func (r *DelegationReconciler) callAboutTask(ctx context.Context, p *pass, c outbox.Call) (ex wire.Exchange) {
+	ctx, cancel := context.WithTimeout(ctx, taskCallTimeout)
+	defer cancel()
+	ctx, end := r.Tracer.Call(ctx, p.delegation, c.Operation, 0)
+	defer func() { end(ex) }()
+	switch c.Operation {
+	case outbox.ListTasks:
+		return p.agent.client.FindTask(ctx, c.Query)
+	case outbox.SearchTask:
+		return p.agent.client.FindInTask(ctx, c.TaskID, c.Query.MessageID)
+	}
+	record, began := outbox.RecordTask(p.delegation, p.related), r.Clock.Now()
+	ex = record.Check(p.agent.client.GetTask(ctx, c.TaskID))
+	if c.Operation == outbox.GetTask {
+		r.Polls.Polled(p.delegation.UID, began, ex)
+	} else if ex.Outcome == wire.Accepted { // the agent may have given the id to another task
+		ex = record.Check(p.agent.client.CancelTask(ctx, c.TaskID))
+	}
+	return ex
+}
+
+// send writes an attempt into the journal and then sends the message. After a write conflict it sends nothing.
+func (r *DelegationReconciler) send(ctx context.Context, p *pass, c outbox.Call, result *outbox.Result) error {
+	result.Attempt = c.Attempt
+	result.Attempt.Started = r.Clock.Now().UTC()
+	result.Attempt.Deadline = result.Attempt.Started.Add(c.Timeout)
+	p.memory.isSending.Store(true)
+	journal := outbox.Journal{Attempt: &result.Attempt, Retry: c.Retry, Resolution: c.Resolution}
+	d, token, err := r.writeJournal(ctx, p.delegation, journal)
+	switch {
+	case apierrors.IsConflict(err), apierrors.IsNotFound(err):
+		return err
+	case err != nil: // the API server may have written it, but this process sends nothing
+		detail := agent.CleanLine(err.Error())
+		result.Exchange = wire.Exchange{Outcome: wire.NotSent, Code: wire.CodeJournalWriteFailed, Detail: detail}
+		return nil
+	}
+	p.delegation = d
+	traced, end := r.Tracer.Call(ctx, d, outbox.SendMessage, c.Attempt.Number)
+	result.Exchange = r.sendMessage(traced, p, token)
+	end(result.Exchange)
+	r.verifyResponse(ctx, p, c, result)
+	telemetry.CountAttempt(d.AgentKey(), result.Outcome)
+	return nil
+}
+
+// writeJournal writes the attempt and the messageId, with the resourceVersion that was decided on. It returns the
+// Delegation as it is now, and the right to send the attempt.
+func (r *DelegationReconciler) writeJournal(
+	ctx context.Context, read *v1alpha1.Delegation, journal outbox.Journal,
+) (*v1alpha1.Delegation, outbox.Token, error) {
+	d := read.DeepCopy()
+	d.Spec.MessageID, d.Spec.Attempted = outbox.SpecMessageID(d), true
+	controllerutil.AddFinalizer(d, v1alpha1.DeliveryFinalizer)
+	if err := outbox.WriteJournal(d, journal); err != nil {
+		return nil, outbox.Token{}, err
+	}
+	root := r.Tracer.StartTrace(ctx, d)
+	if err := patchWithLock(ctx, r.Client, d, read); err != nil {
+		return nil, outbox.Token{}, err
+	}
+	root.End()
+	token, err := outbox.Fence(d, read.ResourceVersion, *journal.Attempt)
+	return d, token, err
+}
+
+// sendMessage sends the message of a journalled attempt, with the address for push notifications if there is one. An
+// agent that refuses the address has not acted on the message, so it gets the message without, in the same attempt.
+func (r *DelegationReconciler) sendMessage(ctx context.Context, p *pass, token outbox.Token) wire.Exchange {
+	if offer := r.offerPush(p, p.delegation); offer != nil {
+		ex := p.agent.client.SendMessage(ctx, token, withPush(p.request, offer))
+		if ex.Outcome != wire.Refused || ex.Code != wire.CodePushNotSupported {
+			return ex
+		}
+		r.Agents.noteNoPush(p)
+	}
+	return p.agent.client.SendMessage(ctx, token, p.request)
+}
+
+// verifyResponse adds what only another call can tell: the state of the task that refused a reply, the history of a
+// task that may be an earlier Delegation's, or extra tasks of an agent that promised to deduplicate. If a crash
+// prevents it, no bound task is lost.
+func (r *DelegationReconciler) verifyResponse(ctx context.Context, p *pass, c outbox.Call, result *outbox.Result) {
+	ctx, cancel := context.WithTimeout(ctx, taskCallTimeout)
+	defer cancel()
+	to := c.Envelope
+	isCopy := c.Attempt.Number > c.Retry.EarlierAttempts+1
+	if t := result.Task; c.NeedsHistory && t != nil && len(t.UserMessages) == 0 {
+		if polled := p.agent.client.GetTask(ctx, t.ID).Task; polled != nil && polled.State == t.State {
+			t.UserMessages = polled.UserMessages
+		}
+	}
+	isAcceptedCopy := isCopy && result.Outcome == wire.Accepted && result.Task != nil
+	switch {
+	case result.Outcome == wire.Refused && to.TaskID != "":
+		result.Task = outbox.RecordTask(p.delegation, p.related).Check(p.agent.client.GetTask(ctx, to.TaskID)).Task
+	case p.agent.Deduplicates && isAcceptedCopy && to.TaskID == "" && to.ContextID != "":
+		query := wire.Query{MessageID: to.MessageID, ContextID: to.ContextID}
+		if found := p.agent.client.FindTask(ctx, query); found.Task != nil {
+			result.Others = append(found.Others, found.Task.ID)
+		}
+	}
+}

@@ -1,0 +1,94 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package controllers
+
+import (
+	"context"
+	"sync/atomic"
+	"time"
+
+	"k8s.io/apimachinery/pkg/types"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/outbox"
+)
+
+// memory is what this process keeps of a Delegation between passes. After a restart the journal takes its place.
+type memory struct {
+	uid types.UID
+	// calls are those for the retry with that number.
+	calls outbox.Calls
+	retry int32
+	// isSending is true from before the journal write of an attempt until its response is written. The pass over a
+	// reply's job reads it.
+	isSending atomic.Bool
+	// lastNews is when this process last wrote news of the task.
+	lastNews time.Time
+	// deletionSeen is when this process first saw the deletion timestamp.
+	deletionSeen time.Time
+	// endCall ends the call that is out; nil for none.
+	endCall context.CancelFunc
+}
+
+// forgetEarlierRetry drops the results of calls if a further retry has begun, since they are about another message.
+func (m *memory) forgetEarlierRetry(d *v1alpha1.Delegation) {
+	if journal, _ := outbox.ReadJournal(d); journal.Retry.Number != m.retry {
+		m.calls, m.retry = outbox.Calls{}, journal.Retry.Number
+	}
+}
+
+// remember returns the memory of a Delegation. An object with the same name and another UID gets a new one.
+func (r *DelegationReconciler) remember(name types.NamespacedName, uid types.UID) *memory {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	m := r.memories[name]
+	if m != nil && m.uid == uid {
+		return m
+	}
+	if m != nil {
+		r.Polls.Forget(m.uid)
+	}
+	if r.memories == nil {
+		r.memories = map[types.NamespacedName]*memory{}
+	}
+	m = &memory{uid: uid, calls: outbox.Calls{}}
+	r.memories[name] = m
+	return m
+}
+
+func (r *DelegationReconciler) forget(name types.NamespacedName) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if m := r.memories[name]; m != nil {
+		r.Polls.Forget(m.uid)
+		delete(r.memories, name)
+	}
+}
+
+// isSending reports whether this process is sending the message of a Delegation, or has yet to write the response.
+func (r *DelegationReconciler) isSending(d *v1alpha1.Delegation) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	m := r.memories[client.ObjectKeyFromObject(d)]
+	return m != nil && m.uid == d.UID && m.isSending.Load()
+}
+
+func (r *DelegationReconciler) setEndCall(m *memory, end context.CancelFunc) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	m.endCall = end
+}
+
+// endCallAfterDeletion bounds the running call of a deleted Delegation, since no second pass can start meanwhile.
+func (r *DelegationReconciler) endCallAfterDeletion(d *v1alpha1.Delegation) {
+	if d.DeletionTimestamp == nil {
+		return
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if m := r.memories[client.ObjectKeyFromObject(d)]; m != nil && m.uid == d.UID && m.endCall != nil {
+		time.AfterFunc(deletionPatience, m.endCall)
+	}
+}

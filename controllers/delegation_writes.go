@@ -1,0 +1,160 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package controllers
+
+import (
+	"context"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"sigs.k8s.io/controller-runtime/pkg/controller/controllerutil"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/outbox"
+	"github.com/delegation-dev/delegation-operator/internal/results"
+)
+
+// This file takes the steps that write a Delegation.
+
+// beginRetry writes a retry into the journal, with the resourceVersion that was decided on.
+func (r *DelegationReconciler) beginRetry(ctx context.Context, p *pass, step outbox.BeginRetry) error {
+	d := p.delegation.DeepCopy()
+	delete(d.Annotations, v1alpha1.HintAnnotation) // it is about the earlier task
+	if err := outbox.WriteJournal(d, step.Journal); err != nil {
+		return err
+	}
+	if err := patchWithLock(ctx, r.Client, d, p.delegation); err != nil {
+		return err
+	}
+	p.delegation = d
+	p.memory.forgetEarlierRetry(d)
+	return nil
+}
+
+// update writes the status of the pass's Delegation.
+func (r *DelegationReconciler) update(ctx context.Context, p *pass, u outbox.Update) error {
+	if p.isStripped {
+		full, err := getUncached(ctx, r.Live, p.delegation)
+		if err == nil {
+			p.delegation, p.isStripped = full, false
+		}
+		return err // the next step is decided on the full object
+	}
+	old := p.delegation
+	d, err := r.applyUpdate(ctx, p, old, u)
+	if err != nil {
+		return err
+	}
+	p.delegation = d
+	if u.WritesOutcome {
+		delete(p.memory.calls, outbox.CallKey{Operation: outbox.SendMessage})
+		p.memory.isSending.Store(false)
+	}
+	if d.Status.State != old.Status.State || d.Status.StateMessage != old.Status.StateMessage {
+		p.memory.lastNews = r.Clock.Now()
+	}
+	// The job may have held news back during the reply's attempt, or the reply has seen another question.
+	if job := p.related.Job; job != nil && hasOpenTask(job) && (u.WritesOutcome || d.Status.Phase.Finished()) {
+		r.Polls.Hint(job.UID)
+	}
+	switch {
+	case d.Status.Delivery.Retry != old.Status.Delivery.Retry:
+		return r.load(ctx, p) // a retry reads its inputs again
+	case needsNoAgent(old) || old.Status.TaskID != d.Status.TaskID: // a task was found: the first one, or a duplicate
+		return r.loadSurroundings(ctx, p)
+	}
+	return nil
+}
+
+// updateJob writes a reply's claim, or the agent's response to the reply, into the status of its job.
+func (r *DelegationReconciler) updateJob(ctx context.Context, p *pass, step outbox.UpdateJob) error {
+	job, err := r.applyUpdate(ctx, p, step.Job, step.Update)
+	if err == nil {
+		p.related.Job, p.related.Replier = job, p.delegation
+	}
+	return err
+}
+
+// applyUpdate stores results, writes the status once, and then emits events and metrics. It returns the new version.
+func (r *DelegationReconciler) applyUpdate(
+	ctx context.Context, p *pass, old *v1alpha1.Delegation, u outbox.Update,
+) (_ *v1alpha1.Delegation, err error) {
+	r.Slots.Release(p.name.String()) // a write needs no slot at the agent
+	d := old.DeepCopy()
+	if u.AddsFinalizer {
+		controllerutil.AddFinalizer(d, v1alpha1.DeliveryFinalizer)
+	}
+	if u.Journal != nil {
+		if err := outbox.WriteJournal(d, *u.Journal); err != nil {
+			return nil, err
+		}
+	}
+	if u.AddsFinalizer || u.Journal != nil {
+		if err := patchWithLock(ctx, r.Client, d, old); err != nil {
+			return nil, err
+		}
+	}
+	d.Status = u.Status
+	var stored []string
+	if u.Returned != nil {
+		if stored, err = r.storeResults(ctx, p, d, u.Returned); err != nil {
+			return nil, err
+		}
+	}
+	if err := r.writeStatus(ctx, d); err != nil {
+		return nil, err
+	}
+	if u.Returned != nil || d.Status.Delivery.Retry != old.Status.Delivery.Retry {
+		r.results().Prune(ctx, d, &old.Status, stored)
+	}
+	r.announce(p, old, d, u.Event)
+	r.configurePush(ctx, p, old, d)
+	return d, nil
+}
+
+// writeStatus leaves the results out if the API server refuses the status for good: ids, phase and reason matter most.
+func (r *DelegationReconciler) writeStatus(ctx context.Context, d *v1alpha1.Delegation) error {
+	err := r.Client.Status().Update(ctx, d)
+	if !apierrors.IsInvalid(err) && !apierrors.IsRequestEntityTooLargeError(err) {
+		return err
+	}
+	loggerOf(d).Error(err, "the API server refuses the status; it is written without results")
+	why := "the API server refused the status: " + truncate(err.Error(), maxLogged)
+	d.Status.Results = v1alpha1.Results{OmittedArtifacts: &v1alpha1.OmittedArtifacts{Message: why}}
+	d.Status.TaskMetadata, d.Status.Result = nil, v1alpha1.Result{}
+	for i := range d.Status.Questions {
+		d.Status.Questions[i].Results = d.Status.Results
+	}
+	return r.Client.Status().Update(ctx, d)
+}
+
+// storeResults stores what the agent returned and describes it in d.Status. It returns the ConfigMaps in use.
+func (r *DelegationReconciler) storeResults(
+	ctx context.Context, p *pass, d *v1alpha1.Delegation, from *outbox.Result,
+) ([]string, error) {
+	returned := results.Returned{Exchange: &from.Exchange}
+	if p.agent.client != nil && from.Task != nil && !d.UsesForeignAgent() { // only its owner may see the URL
+		returned.Fetch = p.agent.client.DescribeGetTask(from.Task.ID)
+	}
+	return r.results().Save(ctx, d, returned)
+}
+
+func (r *DelegationReconciler) results() *results.Store {
+	return &results.Store{Client: r.Client, Live: r.Live}
+}
+
+// release removes the finalizer, after which the API server deletes the object.
+func (r *DelegationReconciler) release(ctx context.Context, p *pass, step outbox.Release) error {
+	d := p.delegation.DeepCopy()
+	if !controllerutil.RemoveFinalizer(d, v1alpha1.DeliveryFinalizer) {
+		return nil
+	}
+	if err := patchWithLock(ctx, r.Client, d, p.delegation); err != nil {
+		return err
+	}
+	if hasOpenTask(d) {
+		r.deletePushConfig(ctx, p, d)
+	}
+	r.emit(d, step.Event)
+	return nil
+}

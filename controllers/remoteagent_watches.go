@@ -1,0 +1,94 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package controllers
+
+import (
+	"context"
+	"slices"
+
+	corev1 "k8s.io/api/core/v1"
+	ctrl "sigs.k8s.io/controller-runtime"
+	"sigs.k8s.io/controller-runtime/pkg/builder"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+	"sigs.k8s.io/controller-runtime/pkg/controller"
+	"sigs.k8s.io/controller-runtime/pkg/event"
+	"sigs.k8s.io/controller-runtime/pkg/handler"
+	"sigs.k8s.io/controller-runtime/pkg/predicate"
+	"sigs.k8s.io/controller-runtime/pkg/reconcile"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/auth"
+)
+
+// This file says which events start a pass over which RemoteAgent.
+
+// SetupWithManager registers the controller, its watches and its index.
+func (r *RemoteAgentReconciler) SetupWithManager(mgr ctrl.Manager) error {
+	listReferences := func(o client.Object) []string {
+		var values []string
+		for _, ref := range auth.References(o.(*v1alpha1.RemoteAgent)) {
+			values = append(values, ref.Kind+"/"+ref.Name)
+		}
+		return values
+	}
+	err := mgr.GetFieldIndexer().IndexField(context.Background(), &v1alpha1.RemoteAgent{}, byCredentials, listReferences)
+	if err != nil {
+		return err
+	}
+	r.retries, r.queue = newCardRetries(), newDelayedQueue()
+	b := ctrl.NewControllerManagedBy(mgr)
+	r.Agents.watchSecrets(b, r.mapReference(auth.KindSecret))
+	return b.Named("remoteagent").
+		For(&v1alpha1.RemoteAgent{},
+			builder.WithPredicates(predicate.Or(predicate.GenerationChangedPredicate{}, finalizersChanged))).
+		Watches(&v1alpha1.Delegation{}, handler.EnqueueRequestsFromMapFunc(r.mapDelegation),
+			builder.WithPredicates(afterStart)).
+		WatchesMetadata(&corev1.ConfigMap{}, handler.EnqueueRequestsFromMapFunc(r.mapReference(auth.KindConfigMap))).
+		WatchesRawSource(r.queue).
+		WithOptions(controller.Options{MaxConcurrentReconciles: agentWorkers}).
+		Complete(r)
+}
+
+// SetupWithManager registers the controller. Calls start its passes, and a deleted or edited RemoteAgent's cleans up.
+func (r *ContactReconciler) SetupWithManager(mgr ctrl.Manager) error {
+	queue := newDelayedQueue()
+	r.enqueue = queue.add
+	return ctrl.NewControllerManagedBy(mgr).Named("contact").
+		For(&v1alpha1.RemoteAgent{}, builder.WithPredicates(predicate.GenerationChangedPredicate{})).
+		WatchesRawSource(queue).
+		Complete(r)
+}
+
+// finalizersChanged lets the event of a RemoteAgent's own finalizer through, whose write ends a pass.
+var finalizersChanged = predicate.Funcs{
+	UpdateFunc: func(e event.UpdateEvent) bool {
+		return !slices.Equal(e.ObjectOld.GetFinalizers(), e.ObjectNew.GetFinalizers())
+	},
+}
+
+// mapDelegation returns the RemoteAgent of a Delegation, if that concerns it: the message became several tasks, the
+// egress policy denied the connection, or the RemoteAgent is being deleted and waits for it.
+func (r *RemoteAgentReconciler) mapDelegation(ctx context.Context, o client.Object) []reconcile.Request {
+	d := o.(*v1alpha1.Delegation)
+	name := d.AgentKey()
+	if !r.Agents.worksIn(name.Namespace) {
+		return nil
+	}
+	isDenied := d.Status.Reason() == v1alpha1.ReasonEgressDenied
+	if len(d.Status.Delivery.Duplicates) == 0 && !isDenied {
+		ra := &v1alpha1.RemoteAgent{}
+		err := r.Client.Get(ctx, name, ra, client.DisableReadYourWritesConsistency)
+		if err != nil || ra.DeletionTimestamp == nil {
+			return nil
+		}
+	}
+	return []reconcile.Request{{NamespacedName: name}}
+}
+
+// mapReference returns the RemoteAgents whose credentials are in a Secret or ConfigMap.
+func (r *RemoteAgentReconciler) mapReference(kind string) handler.MapFunc {
+	return func(ctx context.Context, o client.Object) []reconcile.Request {
+		return listAgentsWithReference(ctx, r.Client, kind, o)
+	}
+}
