@@ -59,6 +59,8 @@ type End struct {
 	// Delivery and Code are status.delivery.state and the code of its last error.
 	Delivery v1alpha1.DeliveryState `json:"delivery,omitempty"`
 	Code     Code                   `json:"code,omitempty"`
+	// Task is the task that has accepted a reply. The job may have another one by the time of a restore.
+	Task string `json:"task,omitempty"`
 }
 
 // isValid reports whether the operator may have written the record beside a resolution.
@@ -290,7 +292,7 @@ func (c *decision) planJournal(s *draft) *Journal {
 	case s.CompletionTime != nil && !hasOwnTask && (j.End == nil || j.End.Phase != s.Phase):
 		j.End, hasNews = &End{
 			Phase: s.Phase, Time: s.CompletionTime.UTC(), Reason: s.reported.Reason, Message: s.reported.Message,
-			Delivery: s.Delivery.State, Code: s.Delivery.LastError.Code,
+			Delivery: s.Delivery.State, Code: s.Delivery.LastError.Code, Task: s.TaskID,
 		}, true
 	case s.IsFinished() && hasOwnTask && !s.State.Terminal() && j.Attempt != nil && !j.Attempt.Contract.Since.IsZero():
 		attempt := *j.Attempt
@@ -331,8 +333,8 @@ func (c *decision) restoreEnd() Step {
 	c.copyJournal(s)
 	s.Delivery.State, s.Delivery.LastError = end.Delivery, v1alpha1.DeliveryError{Code: shorten(end.Code)}
 	s.CompletionTime = stampTime(end.Time)
-	if job := c.Related.Job; job != nil && end.Phase == v1alpha1.PhaseCompleted && hasTask(job, c.envelope.TaskID) {
-		s.TaskID = c.envelope.TaskID
+	if job := c.Related.Job; job != nil && end.Phase == v1alpha1.PhaseCompleted && hasTask(job, end.Task) {
+		s.TaskID = end.Task
 	}
 	if end.Phase == v1alpha1.PhaseCompleted && c.spec.Continues == nil {
 		s.OmittedArtifacts = &v1alpha1.OmittedArtifacts{

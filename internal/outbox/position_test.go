@@ -82,6 +82,8 @@ func TestReplyAfterARestoreOrRebuild(t *testing.T) {
 	unpolled := replyToJob(askingJob())
 	unpolled.Calls = nil
 	lost := replyToJob(askingJob()).deduplicating().sendNext(Ambiguous).advance().at(time.Minute)
+	repeating := askingJob().polled(askingTask(firstQuestion, withHistory("r-1"))).advance()
+	askedAgain := askingTask(firstQuestion, withHistory("r-1"), func(t *Task) { t.State = v1alpha1.TaskStateAuthRequired })
 	const unseen = "hasn't seen all questions"
 	runRows(t,
 		rejected("a reply with neither number nor digest is rejected after a rebuild", replyToJob(rebuiltJob(withHistory())), unseen),
@@ -92,6 +94,7 @@ func TestReplyAfterARestoreOrRebuild(t *testing.T) {
 		calling("a reply with the digest is sent although the number is uncertain", withDigest(rebuiltJob()), SendMessage),
 		calling("a reply without a digest polls the task first", unpolled, GetTask),
 		rejected("a reply is rejected if the poll shows a reply that the job's status lacks", replyToJob(askingJob()).polled(overtaken), "asks something else"),
+		rejected("a reply to a repeated question is rejected if the task has gone on", withDigest(repeating).polled(askedAgain), "asks something else"),
 		resting("no copy is sent if the poll shows another reply", lost.polled(overtaken), v1alpha1.PhaseUnknown, v1alpha1.ReasonOutcomeUnknown),
 	)
 }

@@ -354,6 +354,8 @@ func (c *decision) asksQuestion(t *Task) bool {
 		return c.spec.Continues.Digest == ""
 	case t.hasMessageAfter(open.Fingerprint.LastUserMessageID, c.envelope.MessageID):
 		return false
+	case open.Repeated && (differs(shown.MessageID, open.Fingerprint.MessageID) || t.State != job.Status.State):
+		return false // the agent was only slow, and has gone on since
 	case c.spec.Continues.Digest == "":
 		hasMovedOn := differs(shown.Message, open.Fingerprint.Message) || (c.isUnsent() && !t.State.Interrupted())
 		return !hasMovedOn || !isNewer(t, job.Status.StateTime)

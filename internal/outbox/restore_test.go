@@ -47,6 +47,19 @@ func TestEndWithoutATaskOutlivesTheStatus(t *testing.T) {
 	}
 }
 
+func TestRestoredReplyNamesTheTaskThatHasIt(t *testing.T) {
+	w := replyToJob(askingJob()).respondedWith(taskIn(v1alpha1.TaskStateWorking)).advance()
+	journal, _ := ReadJournal(w.Delegation)
+	journal.Attempt = nil // a lookup has found the reply
+	mustWriteJournal(w.Delegation, journal)
+	w.Delegation.Spec.Attempted, w.Delegation.Finalizers = false, nil
+	job, earlier := &w.Related.Job.Status, w.Delegation.Status.TaskID
+	job.RetryHistory, job.TaskID = []v1alpha1.RetryRecord{{TaskID: earlier}}, "t-retry"
+	if _, after, _ := takeSteps(t, w.restored().State); after.TaskID != earlier {
+		t.Errorf("the reply names task %q, want %s", after.TaskID, earlier)
+	}
+}
+
 func TestEndWithoutATaskHoldsNoMessageID(t *testing.T) {
 	other := expiring(newWorld(), time.Second).at(time.Second).notFound().advance().restored().Delegation
 	w := newWorld().at(time.Hour).notFound()

@@ -94,7 +94,7 @@ func (s *sim) checkPace(r *simReplica, id int, step Step) {
 const simCallsPerMinute = 300
 
 // checkCall watches over the pace of calls, and over P6: none for a finished Delegation.
-func (s *sim) checkCall(r *simReplica, id int, call Operation) {
+func (s *sim) checkCall(r *simReplica, id int, decidedOn *v1alpha1.Delegation, call Operation) {
 	f := s.facts[id]
 	f.calls++
 	if minute := s.elapsed / time.Minute; f.paced != minute {
@@ -106,7 +106,7 @@ func (s *sim) checkCall(r *simReplica, id int, call Operation) {
 	if s.telling {
 		s.tell(r.name, s.server.objects[id].name, "calls %s", call)
 	}
-	if d := s.server.now(id); s.quiet && d != nil && d.Status.Phase.Finished() && r.read(id) == d {
+	if d := s.server.now(id); s.quiet && d != nil && d.Status.Phase.Finished() && decidedOn == d {
 		s.violate(promiseQuiet, "%s calls %s for %s, which is %s", r.name, call, d.Name, d.Status.Phase)
 	}
 }
@@ -124,7 +124,7 @@ func (s *sim) checkSend(a *simAttempt) {
 	if s.telling {
 		s.tell(a.r.name, d.Name, "sends %s, attempt %d", a.message.id, a.Number)
 	}
-	s.checkCall(a.r, a.id, SendMessage)
+	s.checkCall(a.r, a.id, a.decidedOn, SendMessage)
 	if !s.server.holdsAttempt(a.id, a.journal) {
 		s.violate(promiseFence, "attempt %d of %s is sent and isn't in the journal", a.Number, d.Name)
 	}

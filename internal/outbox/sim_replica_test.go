@@ -623,7 +623,7 @@ func (r *simReplica) call(sc *simScope, c Call, n int) {
 		r.refreshJob(sc, n, func() { r.send(sc, c, done) })
 		return
 	}
-	s.checkCall(r, sc.id, c.Operation)
+	s.checkCall(r, sc.id, sc.d, c.Operation)
 	s.checkCaller(sc.d, c)
 	agent := s.agents[sc.endpoint]
 	s.exchange(r, func() Exchange {
