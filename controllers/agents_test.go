@@ -14,7 +14,6 @@ import (
 
 	authenticationv1 "k8s.io/api/authentication/v1"
 	corev1 "k8s.io/api/core/v1"
-	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/rest"
@@ -24,11 +23,12 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/agent"
+	"github.com/delegation-dev/delegation-operator/internal/agentpool"
 	"github.com/delegation-dev/delegation-operator/internal/auth"
 	"github.com/delegation-dev/delegation-operator/internal/conditions"
 )
 
-func TestAgentViewExplainsWhyAnAgentIsUnusable(t *testing.T) {
+func TestConnectExplainsWhyAnAgentIsUnusable(t *testing.T) {
 	const extension = "https://orders.example.com/signed/v2"
 	c := newCluster(t)
 	// Each case has a RemoteAgent in the namespace owner, which another namespace may use, and a Delegation of that one.
@@ -72,56 +72,18 @@ func TestAgentViewExplainsWhyAnAgentIsUnusable(t *testing.T) {
 			c.update(ra)
 			ra.Status.Card = card
 			c.makeReady(ra)
-			v, err := c.Agents.view(t.Context(), d)
+			v, err := c.Agents.Connect(t.Context(), d)
 			switch {
 			case err != nil:
 				t.Fatal(err)
-			case (v.Problem == nil) != (s.reason == "") || (v.client == nil) != (s.reason != "" && s.reason != v1alpha1.ReasonInvalidSpec):
-				t.Fatalf("problem %+v, client %p; want %q", v.Problem, v.client, s.reason)
+			case (v.Problem == nil) != (s.reason == "") || (v.Client == nil) != (s.reason != "" && s.reason != v1alpha1.ReasonInvalidSpec):
+				t.Fatalf("problem %+v, client %p; want %q", v.Problem, v.Client, s.reason)
 			case v.Problem == nil && !v.IsShared && ra.Spec.AllowedNamespaces.From == v1alpha1.NamespacesFromAll:
 				t.Error("the agent isn't known to be shared")
 			case v.Problem != nil && (v.Problem.Reason != s.reason || !strings.Contains(v.Problem.Message, s.names)):
 				t.Errorf("%+v; want %s, which names %s", v.Problem, s.reason, s.names)
 			case s.hides != "" && strings.Contains(v.Problem.Message, s.hides):
 				t.Errorf("%q tells another namespace of %s", v.Problem.Message, s.hides)
-			}
-		})
-	}
-}
-
-func TestAllowedNamespaces(t *testing.T) {
-	c := newCluster(t)
-	books, travel, bare := c.newNamespace("team", "books"), c.newNamespace("team", "travel"), c.newNamespace()
-	bySelector := func(selector metav1.LabelSelector) v1alpha1.AllowedNamespaces {
-		return v1alpha1.AllowedNamespaces{From: v1alpha1.NamespacesFromSelector, Selector: &selector}
-	}
-	invalid := metav1.LabelSelectorRequirement{Key: "team", Operator: "Like", Values: []string{"b"}}
-	for _, s := range []struct {
-		name    string
-		allowed v1alpha1.AllowedNamespaces
-		want    []string
-	}{
-		{"by default only its own", v1alpha1.AllowedNamespaces{}, nil},
-		{"Same: only its own", v1alpha1.AllowedNamespaces{From: v1alpha1.NamespacesFromSame}, nil},
-		{"All: also those that don't exist", v1alpha1.AllowedNamespaces{From: v1alpha1.NamespacesFromAll}, []string{books, travel, bare, "gone"}},
-		{"Selector: those with the labels", bySelector(metav1.LabelSelector{MatchLabels: map[string]string{"team": "books"}}), []string{books}},
-		{"an empty selector: all that exist", bySelector(metav1.LabelSelector{}), []string{books, travel, bare}},
-		{"an invalid selector: only its own", bySelector(metav1.LabelSelector{MatchExpressions: []metav1.LabelSelectorRequirement{invalid}}), nil},
-		{"an unknown value: only its own", v1alpha1.AllowedNamespaces{From: "Some"}, nil},
-	} {
-		t.Run(s.name, func(t *testing.T) {
-			ra := &v1alpha1.RemoteAgent{ObjectMeta: metav1.ObjectMeta{Namespace: "owner"}, Spec: v1alpha1.RemoteAgentSpec{AllowedNamespaces: s.allowed}}
-			want := map[string]bool{"owner": true, "gone": false, books: false, travel: false, bare: false}
-			for _, ns := range s.want {
-				want[ns] = true
-			}
-			ofSome := &Agents{Client: c.Client, Live: c.Live, Namespaces: []string{"owner", books, travel, bare}}
-			for ns, isAllowed := range want {
-				for _, a := range []*Agents{c.Agents, ofSome} {
-					if got, err := a.allows(t.Context(), ra, ns); err != nil || got != isAllowed {
-						t.Errorf("namespace %s, with a manager of %v: %t, error %v; want %t", ns, a.Namespaces, got, err, isAllowed)
-					}
-				}
 			}
 		})
 	}
@@ -142,8 +104,8 @@ func TestForbiddenAgentsLookLikeMissingOnes(t *testing.T) {
 		c.create(d)
 		c.pass(d)
 		now.Step(conditions.MissingGrace)
-		if again := c.pass(d).RequeueAfter; again != unwatchedRetry {
-			t.Errorf("the RemoteAgent is looked for again after %s, want %s", again, unwatchedRetry)
+		if again := c.pass(d).RequeueAfter; again != agentpool.UnwatchedRetry {
+			t.Errorf("the RemoteAgent is looked for again after %s, want %s", again, agentpool.UnwatchedRetry)
 		}
 		for _, condition := range c.read(d).Status.Conditions {
 			status[ns] += strings.ReplaceAll(condition.Type+" "+condition.Reason+" "+condition.Message+"\n", ns, "AGENTS")
@@ -163,11 +125,11 @@ func TestWorkersShareAClient(t *testing.T) {
 	var workers sync.WaitGroup
 	for i := range clients {
 		workers.Go(func() {
-			v, err := c.Agents.view(t.Context(), newDelegation(ns, ""))
+			v, err := c.Agents.Connect(t.Context(), newDelegation(ns, ""))
 			if err != nil || v.Problem != nil {
 				t.Error(err, v.Problem)
 			}
-			clients[i] = v.client
+			clients[i] = v.Client
 		})
 	}
 	workers.Wait()
@@ -175,82 +137,6 @@ func TestWorkersShareAClient(t *testing.T) {
 		if got == nil || got != clients[0] {
 			t.Fatalf("worker %d has another client than worker 0: %p, %p", i, got, clients[0])
 		}
-	}
-}
-
-// The Secrets of a namespace that is deleted may go first, and its tasks have to be canceled anyway.
-func TestLastClientCancelsTasksAfterTheSecretIsDeleted(t *testing.T) {
-	now := metav1.Now()
-	verified := &v1alpha1.Verification{SecretRef: &v1alpha1.KeyReference{Name: "finance-keys", Key: "keys"}}
-	last := &v1alpha1.AgentInterface{URL: "https://finance.example.com/a2a", ProtocolBinding: "JSONRPC"}
-	other := &v1alpha1.AgentInterface{URL: "https://finance.example.com/evil", ProtocolBinding: "JSONRPC"}
-	for _, s := range []struct {
-		name         string
-		verification *v1alpha1.Verification
-		deleted      *metav1.Time
-		endpoint     *v1alpha1.AgentInterface
-		want         bool
-	}{
-		{"the last client cancels the task of a deleted Delegation", nil, nil, last, true},
-		{"it doesn't while the signature of the card can't be verified", verified, nil, last, false},
-		{"it does if the RemoteAgent is deleted too", verified, &now, last, true},
-		{"it doesn't if the agent has another endpoint now", nil, nil, other, false},
-		{"it doesn't if a deleted RemoteAgent has another endpoint now", verified, &now, other, false},
-		{"it doesn't without an endpoint", nil, &now, nil, false},
-	} {
-		t.Run(s.name, func(t *testing.T) {
-			a := &Agents{clients: map[types.UID]*agentClient{"uid-1": {Client: &agent.Client{}, endpoint: digestEndpoint(last)}}}
-			ra := &v1alpha1.RemoteAgent{ObjectMeta: metav1.ObjectMeta{UID: "uid-1", DeletionTimestamp: s.deleted, Finalizers: []string{"f"}}}
-			ra.Spec.Verification, ra.Status.Endpoint = s.verification, s.endpoint
-			meta.SetStatusCondition(&ra.Status.Conditions, metav1.Condition{Type: v1alpha1.ConditionReady, Status: metav1.ConditionFalse, Reason: "ObjectNotFound"})
-			d := &v1alpha1.Delegation{ObjectMeta: metav1.ObjectMeta{DeletionTimestamp: &now, Finalizers: []string{v1alpha1.DeliveryFinalizer}}}
-			v, err := a.viewOf(t.Context(), ra, d)
-			if err != nil || (v.client != nil) != s.want || (v.Problem == nil) != s.want {
-				t.Errorf("client %p, problem %+v, error %v; want a client: %t", v.client, v.Problem, err, s.want)
-			}
-		})
-	}
-}
-
-func TestContractDecidesPushAndLookup(t *testing.T) {
-	pushes, silent := &v1alpha1.CardStatus{PushNotifications: true}, &v1alpha1.CardStatus{}
-	for _, s := range []struct {
-		name string
-		mode v1alpha1.UpdateMode
-		card *v1alpha1.CardStatus
-		want bool
-	}{
-		{"Auto: an agent whose card offers it is asked to push", v1alpha1.UpdatesAuto, pushes, true},
-		{"Auto: an agent whose card doesn't offer it isn't", v1alpha1.UpdatesAuto, silent, false},
-		{"Auto: an agent without a card isn't", v1alpha1.UpdatesAuto, nil, false},
-		{"Push: an agent whose card offers it is asked to push", v1alpha1.UpdatesPush, pushes, true},
-		{"Push: an agent whose card doesn't offer it isn't", v1alpha1.UpdatesPush, silent, false},
-		{"Push: an agent without a card is", v1alpha1.UpdatesPush, nil, true},
-		{"Poll: no agent is asked to push", v1alpha1.UpdatesPoll, pushes, false},
-	} {
-		t.Run(s.name, func(t *testing.T) {
-			ra := &v1alpha1.RemoteAgent{}
-			ra.Spec.Updates.Mode, ra.Status.Card = s.mode, s.card
-			if got := (&Agents{}).readContract(ra).pushes; got != s.want {
-				t.Errorf("%t, want %t", got, s.want)
-			}
-		})
-	}
-	for _, s := range []struct {
-		name, version string
-		mode, want    v1alpha1.LookupMode
-	}{
-		{"a promise about ListTasks counts", "1.0", v1alpha1.LookupAuthoritative, v1alpha1.LookupAuthoritative},
-		{"a promise about ListTasks is void with A2A 0.3, which doesn't have it", "0.3.0", v1alpha1.LookupAuthoritative, v1alpha1.LookupNone},
-	} {
-		t.Run(s.name, func(t *testing.T) {
-			ra := &v1alpha1.RemoteAgent{Spec: specOf("https://a.example.com")}
-			ra.Spec.Contract.TaskLookup.Mode, ra.Status.Endpoint = s.mode, &ra.Spec.Interfaces[0]
-			ra.Status.Endpoint.ProtocolVersion = s.version
-			if got := (&Agents{}).readContract(ra).Lookup; got != s.want {
-				t.Errorf("%s, want %s", got, s.want)
-			}
-		})
 	}
 }
 
@@ -293,7 +179,7 @@ func TestServiceAccountTokens(t *testing.T) {
 	t.Run("a missing ServiceAccount is named", func(t *testing.T) {
 		ra, _ := newAgent(audience, false)
 		_, err := check(t, c.Agents.Credentials, ra)
-		if p := explainAuth(err); p == nil || p.Reason != v1alpha1.ReasonObjectNotFound || !strings.Contains(p.Message, `ServiceAccount "robot"`) || !(&RemoteAgentReconciler{Agents: c.Agents}).judgeAuth(err).needsRetry {
+		if p := agentpool.ExplainAuth(err); p == nil || p.Reason != v1alpha1.ReasonObjectNotFound || !strings.Contains(p.Message, `ServiceAccount "robot"`) || !(&RemoteAgentReconciler{Agents: c.Agents}).judgeAuth(err).needsRetry {
 			t.Errorf("%v, explained %+v", err, p)
 		}
 	})
@@ -317,7 +203,7 @@ func TestServiceAccountTokens(t *testing.T) {
 		weak, err := client.New(as, client.Options{Scheme: c.admin.Scheme()})
 		c.must(err)
 		_, err = check(t, &auth.Keeper{Live: c.admin, Cluster: weak, Clock: clock.RealClock{}}, ra)
-		if p := explainAuth(err); !errors.Is(err, auth.ErrForbidden) || p == nil || !strings.Contains(p.Message, "serviceaccounts/token") {
+		if p := agentpool.ExplainAuth(err); !errors.Is(err, auth.ErrForbidden) || p == nil || !strings.Contains(p.Message, "serviceaccounts/token") {
 			t.Errorf("%v, explained %+v", err, p)
 		}
 	})

@@ -6,14 +6,16 @@ package controllers
 import (
 	"context"
 	"errors"
+	"reflect"
+	"slices"
+	"strconv"
 	"time"
 	"unique"
 
 	"github.com/go-json-experiment/json"
 	"github.com/go-json-experiment/json/jsontext"
-	corev1 "k8s.io/api/core/v1"
+	apiextensionsv1 "k8s.io/apiextensions-apiserver/pkg/apis/apiextensions/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
-	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	toolscache "k8s.io/client-go/tools/cache"
@@ -30,7 +32,7 @@ import (
 )
 
 // This file says what the cache holds, and how to read and write through it.
-// Finished Delegations pile up, since they keep GitOps from sending again.
+// Finished Delegations pile up, since they keep GitOps from sending again. And a tenant can make any object large.
 
 // The indexes of the cache.
 const (
@@ -142,7 +144,7 @@ func listSources(d *v1alpha1.Delegation) []string {
 }
 
 // CacheOptions configures the controllers' cache for some namespaces, or for all if none is given. The cache holds
-// stripped copies of finished Delegations; see getUncached.
+// stripped copies of finished Delegations, and lacks large content; see getUncached.
 func CacheOptions(namespaces []string) cache.Options {
 	byName := map[string]cache.Config{}
 	for _, namespace := range namespaces {
@@ -152,7 +154,10 @@ func CacheOptions(namespaces []string) cache.Options {
 		DefaultNamespaces: byName,
 		DefaultTransform:  trim,
 		NewInformer:       newInformer,
-		ByObject:          map[client.Object]cache.ByObject{&v1alpha1.Delegation{}: {Transform: trimDelegation}},
+		ByObject: map[client.Object]cache.ByObject{
+			&v1alpha1.Delegation{}:         {Transform: trimDelegation},
+			&v1alpha1.DelegationSchedule{}: {Transform: trimSchedule},
+		},
 	}
 }
 
@@ -191,25 +196,76 @@ func skip[T any]() *json.Unmarshalers {
 	return json.UnmarshalFromFunc(func(in *jsontext.Decoder, _ *T) error { return in.SkipValue() })
 }
 
-// trim drops managedFields and kubectl's last applied manifest, which the controllers don't read. No write erases them:
-// a status update ignores metadata, and patchWithLock sends only differences.
+// trim drops the metadata that the controllers don't read. No write erases it: a status update ignores metadata, and
+// patchWithLock sends only differences.
+//
+// The transforms don't write to an object a second time, since they may get a cached one that workers are reading.
 func trim(in any) (any, error) {
-	if o, err := meta.Accessor(in); err == nil {
+	o, ok := in.(client.Object)
+	if !ok {
+		return in, nil
+	}
+	dropForeignAnnotations(o)
+	if o.GetManagedFields() != nil {
 		o.SetManagedFields(nil)
-		dropManifest(o.GetAnnotations())
+	}
+	if o.GetNamespace() != "" { // the labels of a Namespace say which agents it may use
+		dropForeignLabels(o)
+	}
+	if _, isMetadata := o.(*metav1.PartialObjectMetadata); isMetadata && len(o.GetFinalizers()) > 0 {
+		o.SetFinalizers(nil)
+	}
+	if _, isMetadata := o.(*metav1.PartialObjectMetadata); isMetadata && len(o.GetOwnerReferences()) > 1 {
+		o.SetOwnerReferences(nil) // a ConfigMap with results has one owner
 	}
 	return in, nil
 }
 
-// dropManifest doesn't write to the map a second time: a transform may get a cached object that workers are reading.
-func dropManifest(annotations map[string]string) {
-	if annotations[corev1.LastAppliedConfigAnnotation] != "" {
-		delete(annotations, corev1.LastAppliedConfigAnnotation)
-	}
+// droppedBytesAnnotation exists only in the cache. It says that large content was dropped from the object, and about how
+// much memory that takes.
+const droppedBytesAnnotation = "a2a.delegation.dev/dropped-bytes"
+
+// maxCachedBytes is how much inline content, and how much foreign metadata, an object may have without counting as large.
+const maxCachedBytes = 8 << 10
+
+var ownAnnotations = []string{
+	v1alpha1.AttemptAnnotation, v1alpha1.HintAnnotation, v1alpha1.TraceparentAnnotation,
+	v1alpha1.ScheduledTimeAnnotation, droppedBytesAnnotation,
 }
 
-// trimDelegation is trim for Delegations, and strips finished ones. An unfinished one with spec.resolution keeps its
-// managedFields, since the status names who decided.
+func dropForeignAnnotations(o client.Object) int {
+	if kept, bytes := keepKeys(o.GetAnnotations(), ownAnnotations...); bytes > 0 {
+		o.SetAnnotations(kept)
+		return bytes
+	}
+	return 0
+}
+
+func dropForeignLabels(o client.Object) int {
+	if kept, bytes := keepKeys(o.GetLabels(), v1alpha1.ScheduleLabel); bytes > 0 {
+		o.SetLabels(kept)
+		return bytes
+	}
+	return 0
+}
+
+// keepKeys returns a map with only some keys, and the size of the others.
+func keepKeys(all map[string]string, keys ...string) (kept map[string]string, otherBytes int) {
+	for key, value := range all {
+		switch {
+		case !slices.Contains(keys, key):
+			otherBytes += len(key) + len(value)
+		case kept == nil:
+			kept = map[string]string{key: value}
+		default:
+			kept[key] = value
+		}
+	}
+	return kept, otherBytes
+}
+
+// trimDelegation is trim for Delegations. It strips finished ones, and drops a large message from the others. An
+// unfinished one keeps the name of the manager that wrote spec.resolution, since the status says who decided.
 func trimDelegation(in any) (any, error) {
 	d, ok := in.(*v1alpha1.Delegation)
 	switch {
@@ -220,11 +276,69 @@ func trimDelegation(in any) (any, error) {
 	case needsNoAgent(d):
 		return stripFinished(d), nil
 	}
-	dropManifest(d.Annotations)
-	if d.Spec.Resolution == nil {
-		d.ManagedFields = nil
+	bytes := dropForeignAnnotations(d) + dropForeignLabels(d) + dropLargeContent(&d.Spec.Message)
+	for _, entry := range d.ManagedFields {
+		bytes += entry.Size()
+	}
+	if kept := outbox.KeepDecisionMaker(d); !reflect.DeepEqual(kept, d.ManagedFields) {
+		d.ManagedFields = kept
+	}
+	if bytes > maxCachedBytes {
+		metav1.SetMetaDataAnnotation(&d.ObjectMeta, droppedBytesAnnotation, strconv.Itoa(bytes))
 	}
 	return d, nil
+}
+
+// trimSchedule is trim for DelegationSchedules. It also drops the large parts of a template.
+func trimSchedule(in any) (any, error) {
+	s, ok := in.(*v1alpha1.DelegationSchedule)
+	if !ok {
+		return in, nil
+	}
+	bytes := dropLargeContent(&s.Spec.Template.Spec.Message)
+	_, labels := keepKeys(s.Spec.Template.Metadata.Labels)
+	if _, annotations := keepKeys(s.Spec.Template.Metadata.Annotations); labels+annotations > maxCachedBytes {
+		s.Spec.Template.Metadata.Labels, s.Spec.Template.Metadata.Annotations = nil, nil
+		bytes += labels + annotations
+	}
+	if bytes > 0 {
+		metav1.SetMetaDataAnnotation(&s.ObjectMeta, droppedBytesAnnotation, strconv.Itoa(bytes))
+	}
+	return trim(s)
+}
+
+// dropLargeContent leaves only the references of a message whose inline content is large, and returns that size. A part
+// without content can't be built, so such a message is never sent by mistake.
+func dropLargeContent(m *v1alpha1.MessageTemplate) int {
+	bytes := countInlineBytes(m)
+	if bytes <= maxCachedBytes {
+		return 0
+	}
+	m.Metadata = nil
+	for i, part := range m.Parts {
+		m.Parts[i] = v1alpha1.Part{ValueFrom: part.ValueFrom}
+	}
+	return bytes
+}
+
+// countInlineBytes returns about how much memory the inline content of a message takes when it is built.
+func countInlineBytes(m *v1alpha1.MessageTemplate) int {
+	const decodedPerByte = 8 // decoded JSON consists of maps and interfaces
+	countJSON := func(j *apiextensionsv1.JSON) int {
+		return decodedPerByte * len(ptr.Deref(j, apiextensionsv1.JSON{}).Raw)
+	}
+	bytes := countJSON(m.Metadata)
+	for _, p := range m.Parts {
+		bytes += len(ptr.Deref(p.Text, "")) + len(ptr.Deref(p.URL, "")) + len(p.Raw) + len(p.Filename) + len(p.MediaType) +
+			countJSON(p.Data) + countJSON(p.Metadata)
+	}
+	return bytes
+}
+
+// countDroppedBytes returns how much memory the content takes that the cache has dropped from an object; 0 for none.
+func countDroppedBytes(o client.Object) int {
+	bytes, _ := strconv.ParseUint(o.GetAnnotations()[droppedBytesAnnotation], 10, 30) // a user may have set it too
+	return int(bytes)
 }
 
 // stripFinished copies the fields of a finished Delegation that decisions still read: its ids, its task, its outcome,
@@ -314,11 +428,11 @@ func listCached(ctx context.Context, c client.Reader, namespace, index, key stri
 	return list.Items, err
 }
 
-// getUncached returns a Delegation that may be written. The cache holds a stripped copy of a finished one, and updating
-// from it would erase fields. The error is a conflict if the Delegation has changed since it was cached.
+// getUncached returns a Delegation with its whole message and status. The cache holds a stripped copy of a finished one,
+// and updating from it would erase fields. The error is a conflict if the Delegation has changed since it was cached.
 func getUncached(ctx context.Context, live client.Reader, cached *v1alpha1.Delegation) (*v1alpha1.Delegation, error) {
-	if !needsNoAgent(cached) {
-		return cached.DeepCopy(), nil
+	if !needsNoAgent(cached) && countDroppedBytes(cached) == 0 {
+		return cached, nil
 	}
 	d := &v1alpha1.Delegation{}
 	if err := live.Get(ctx, client.ObjectKeyFromObject(cached), d); err != nil {

@@ -6,7 +6,11 @@ package controllers
 import (
 	"encoding/json"
 	"math/rand"
+	"net/http"
+	"net/http/httptest"
 	"reflect"
+	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -217,7 +221,7 @@ func readByOthers(d *v1alpha1.Delegation) []any {
 	return out
 }
 
-func TestUnfinishedDelegationsAreCachedWhole(t *testing.T) {
+func TestUnfinishedDelegationsAreCachedWithSpecAndStatus(t *testing.T) {
 	for name, c := range map[string]struct {
 		change func(*v1alpha1.Delegation)
 		// hasManagers says that the managed fields are kept too: the status names the person who decided.
@@ -243,9 +247,13 @@ func TestUnfinishedDelegationsAreCachedWhole(t *testing.T) {
 			d := done()
 			c.change(d)
 			want := d.DeepCopy()
-			delete(want.Annotations, corev1.LastAppliedConfigAnnotation)
-			if !c.hasManagers {
-				want.ManagedFields = nil
+			want.Annotations, _ = keepKeys(want.Annotations, ownAnnotations...)
+			want.Labels, _ = keepKeys(want.Labels, v1alpha1.ScheduleLabel)
+			want.ManagedFields = nil
+			if c.hasManagers {
+				const fields = `{"f:spec":{"f:resolution":{}}}`
+				d.ManagedFields = append(d.ManagedFields, metav1.ManagedFieldsEntry{Manager: "ann", Operation: "Update", FieldsV1: metav1.NewFieldsV1(fields)})
+				want.ManagedFields = []metav1.ManagedFieldsEntry{{Manager: "ann", FieldsV1: metav1.NewFieldsV1(fields)}}
 			}
 			if diff := cmp.Diff(want, strip(t, d)); diff != "" {
 				t.Error(diff)
@@ -392,8 +400,8 @@ func TestStatusWriteKeepsFieldsThatTheCacheDrops(t *testing.T) {
 	c.update(ra)
 	cached := &v1alpha1.RemoteAgent{}
 	c.must(c.Client.Get(t.Context(), client.ObjectKeyFromObject(ra), cached))
-	if diff := cmp.Diff(map[string]string{"note": "kept"}, cached.Annotations); diff != "" || cached.ManagedFields != nil {
-		t.Errorf("cached: %s, %v", diff, cached.ManagedFields)
+	if cached.Annotations != nil || cached.ManagedFields != nil {
+		t.Errorf("cached: %v, %v", cached.Annotations, cached.ManagedFields)
 	}
 	cached.Status.Conditions[0].Message = "another"
 	c.writeStatusOf(cached)
@@ -402,9 +410,41 @@ func TestStatusWriteKeepsFieldsThatTheCacheDrops(t *testing.T) {
 	if diff := cmp.Diff(ra.Annotations, is.Annotations); diff != "" || len(is.ManagedFields) == 0 {
 		t.Errorf("after a write of the status: managed fields %v; %s", is.ManagedFields, diff)
 	}
-	for _, transform := range []func(any) (any, error){trim, trimDelegation} {
+	for _, transform := range []func(any) (any, error){trim, trimDelegation, trimSchedule} {
 		if got, err := transform("gone"); got != "gone" || err != nil {
 			t.Errorf("something else than an object became %v, %v", got, err)
 		}
+	}
+}
+
+func TestLargeContentIsNotCachedAndIsSentWhole(t *testing.T) {
+	c := newCluster(t)
+	var sent atomic.Int64
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		sent.Store(max(sent.Load(), r.ContentLength))
+		readCall(r).respond(w, `{"task":{"id":"task-1","status":{"state":"TASK_STATE_WORKING"}}}`)
+	}))
+	defer server.Close()
+	ns, large := c.newNamespace(), strings.Repeat("x", 200_000)
+	c.newAgent(ns, server.URL, func(s *v1alpha1.RemoteAgentSpec) { s.Contract.TaskLookup.Mode = v1alpha1.LookupNone })
+	d := newDelegation(ns, "")
+	d.Annotations, d.Spec.Message.Parts[0].Text = map[string]string{"note": large}, &large
+	s := &v1alpha1.DelegationSchedule{ObjectMeta: d.ObjectMeta, Spec: v1alpha1.DelegationScheduleSpec{Schedule: "0 0 * * *"}}
+	s.Spec.Template.Spec, s.Spec.Template.Metadata.Annotations = d.Spec.JobSpec, d.Annotations
+	for _, o := range []client.Object{d, s} {
+		c.create(o.DeepCopyObject().(client.Object))
+		cached := o.DeepCopyObject().(client.Object)
+		c.must(c.Client.Get(t.Context(), client.ObjectKeyFromObject(o), cached))
+		if text, _ := json.Marshal(cached); len(text) > maxCachedBytes {
+			t.Errorf("the cache holds %d bytes of a %T", len(text), o)
+		}
+	}
+
+	c.pass(d)
+
+	if is := c.read(d); is.Status.TaskID == "" || sent.Load() < int64(len(large)) {
+		t.Errorf("the agent got %d bytes, and the status is %+v", sent.Load(), is.Status)
+	} else if *is.Spec.Message.Parts[0].Text != large || is.Annotations["note"] != large {
+		t.Error("a write has erased what the cache lacks")
 	}
 }

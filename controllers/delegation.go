@@ -4,13 +4,13 @@
 package controllers
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"sync"
 	"time"
 
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/tools/events"
 	"k8s.io/utils/clock"
@@ -18,9 +18,8 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
-	"github.com/delegation-dev/delegation-operator/internal/agentpool/polls"
-	"github.com/delegation-dev/delegation-operator/internal/agentpool/push"
+	"github.com/delegation-dev/delegation-operator/internal/agent"
+	"github.com/delegation-dev/delegation-operator/internal/agentpool"
 	"github.com/delegation-dev/delegation-operator/internal/agentpool/slots"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
 	"github.com/delegation-dev/delegation-operator/internal/telemetry"
@@ -34,10 +33,12 @@ const (
 	maxSteps = 150
 	// conflictRetry is the pause after a write conflict. The event of the newer version normally ends it.
 	conflictRetry = 2 * time.Second
-	// An outcome that can't be written is tried again after minWriteRetry, then twice as long each time.
+	// An outcome that can't be written is tried again after minWriteRetry, then twice as long each time. After
+	// maxWriteTries the pass ends, so that it occupies no worker, and a later pass writes the outcome.
 	minWriteRetry, maxWriteRetry = 200 * time.Millisecond, 5 * time.Second
-	// taskCallTimeout bounds a call that sends no message, with all its pages.
-	taskCallTimeout = 30 * time.Second
+	maxWriteTries                = 5
+	// maxWriteBackoff bounds the pause after a failed pass. The default of 1,000 s would go on long after an outage.
+	maxWriteBackoff = 30 * time.Second
 	// CallShutdownTimeout is how long a call may go on after the manager was told to stop.
 	CallShutdownTimeout = 20 * time.Second
 	// WriteShutdownTimeout is how long after that moment the call's outcome may take to be written.
@@ -63,13 +64,7 @@ type DelegationReconciler struct {
 	Self string
 	// Started is when this process started, by Clock.
 	Started time.Time
-	Agents  *Agents
-	Slots   *slots.Pool
-	Polls   *polls.Planner
-	// Contacts receives what each call showed of its agent.
-	Contacts *ContactReconciler
-	// Push is where agents push the changes of tasks; nil if nothing takes their pushes.
-	Push push.Offer
+	Agents  *agentpool.Pool
 	// Tracer is nil without tracing.
 	Tracer *telemetry.Tracer
 
@@ -87,27 +82,35 @@ type pass struct {
 	hasTurn bool
 	// isQueued says that the pass ends with a place in the agent's queue.
 	isQueued bool
+	// message is nil until the decision asks for it.
+	message *builtMessage
+	// responses is the memory for large responses; nil before the first call.
+	responses *agent.Reservation
 }
 
-// Reconcile advances a Delegation until it has to wait. It doesn't end while it has a response that isn't written.
+// Reconcile advances a Delegation until it has to wait.
 func (r *DelegationReconciler) Reconcile(ctx context.Context, req ctrl.Request) (ctrl.Result, error) {
 	p := &pass{name: req.NamespacedName, manager: ctx}
 	defer r.endPass(p)
 	ctx, cancel := extendContext(ctx, WriteShutdownTimeout)
 	defer cancel()
 
-	for pause := minWriteRetry; ; pause = min(2*pause, maxWriteRetry) {
+	for tries, pause := 1, minWriteRetry; ; tries, pause = tries+1, min(2*pause, maxWriteRetry) {
 		result, err := r.takeSteps(ctx, p)
+		response, isStopping := p.memory.findResponse(), p.manager.Err() != nil
 		switch {
-		case err == nil:
+		case err == nil && (response == nil || response.StoreError == ""):
+			p.memory.keptSince = time.Time{}
 			return result, nil
-		case !p.hasResponse() || errors.Is(err, errTooManySteps):
+		case err == nil: // the status says that the response isn't stored
+			return r.keepResponse(p, response.StoreError), nil
+		case response == nil || errors.Is(err, errTooManySteps):
 			return r.retryLater(p, err)
-		case !apierrors.IsConflict(err):
-			loggerOf(p.delegation).Info("the outcome of an attempt can't be written; it is tried again", "error", err.Error())
+		case (tries >= maxWriteTries || !p.memory.keptSince.IsZero()) && !isStopping:
+			return r.keepResponse(p, err.Error()), nil
 		}
 		p.memory.calls.DropSnapshots()
-		r.Polls.PollAt(p.delegation.UID, r.Clock.Now())
+		r.Agents.Polls.PollAt(p.delegation.UID, r.Clock.Now())
 		select {
 		case <-time.After(pause):
 		case <-ctx.Done():
@@ -123,9 +126,18 @@ func (r *DelegationReconciler) takeSteps(ctx context.Context, p *pass) (ctrl.Res
 		if steps == maxSteps {
 			return ctrl.Result{}, errTooManySteps
 		}
-		switch step := outbox.Next(r.state(p)).(type) {
+		var nextPoll time.Time
+		if hasOpenTask(p.delegation) {
+			nextPoll = p.agent.TrackTask(p.delegation)
+		}
+		switch step := p.buildBeforeSending(outbox.Next(r.readState(p, nextPoll))).(type) {
+		case outbox.BuildMessage:
+			if p.isQueued = !p.agent.AcquireSlot(slots.ForMessage, estimateMessageBytes(p.delegation)); p.isQueued {
+				return r.requeueAt(step.Until), nil
+			}
+			err = r.buildMessage(ctx, p)
 		case outbox.Call:
-			if p.isQueued = !r.acquireSlot(p, step); p.isQueued {
+			if p.isQueued = !p.agent.AcquireSlot(choosePriority(p.delegation, step), 0); p.isQueued {
 				return r.requeueAt(step.Until), nil
 			}
 			err = r.call(ctx, p, step)
@@ -146,21 +158,12 @@ func (r *DelegationReconciler) takeSteps(ctx context.Context, p *pass) (ctrl.Res
 	return ctrl.Result{}, err
 }
 
-// hasResponse reports whether the response to a message, or the outcome of the attempt, isn't written yet.
-func (p *pass) hasResponse() bool {
-	if p.memory == nil {
-		return false
-	}
-	r := p.memory.calls[outbox.CallKey{Operation: outbox.SendMessage}]
-	return r != nil && r.Code != wire.CodeJournalWriteFailed
-}
-
-// state returns what the next decision is made on.
-func (r *DelegationReconciler) state(p *pass) outbox.State {
-	nextPoll := r.trackTask(p) // before Now is read, since a poll that is wanted immediately has the present time
-	p.related.IsReplySending = p.related.Replier != nil && r.isSending(p.related.Replier)
+// readState returns what the next decision is made on.
+func (r *DelegationReconciler) readState(p *pass, nextPoll time.Time) outbox.State {
+	related := p.related
+	related.IsReplySending = related.Replier != nil && r.isSending(related.Replier)
 	return outbox.State{
-		Now: r.Clock.Now(), Self: r.Self, Delegation: p.delegation, Agent: p.agent.Agent, Related: p.related, Body: p.body,
+		Now: r.Clock.Now(), Self: r.Self, Delegation: p.delegation, Agent: p.agent.Agent, Related: related, Body: p.body(),
 		Calls: p.memory.calls, NextPoll: nextPoll, LastNews: p.memory.lastNews,
 		Started: r.Started, DeletionSeen: p.memory.deletionSeen,
 	}
@@ -170,34 +173,22 @@ func hasOpenTask(d *v1alpha1.Delegation) bool {
 	return d.Status.TaskID != "" && !d.Status.State.Terminal() && !d.Status.Phase.Finished()
 }
 
-// trackTask has an open task polled from now on and returns when to do it next; zero if there is none.
-func (r *DelegationReconciler) trackTask(p *pass) time.Time {
-	status := &p.delegation.Status
-	if !hasOpenTask(p.delegation) || p.agent.client == nil || p.agent.Problem != nil {
-		return time.Time{}
-	}
-	return r.Polls.Track(polls.Task{
-		Name: p.name, UID: p.delegation.UID, ID: status.TaskID, State: status.State, Message: status.StateMessage,
-		AgentID: p.agent.id, Client: p.agent.client, Limits: p.agent.limits, Updates: p.agent.updates,
-		HasStream: p.agent.streams, RelayedHint: p.delegation.Annotations[v1alpha1.HintAnnotation],
-	})
-}
-
 // wait ends the pass until a time or an event.
 func (r *DelegationReconciler) wait(p *pass, w outbox.Wait) ctrl.Result {
 	d := p.delegation
 	if isUnusable := p.agent.Problem != nil && !p.agent.Problem.Transient; isUnusable || outbox.IsOver(d) ||
 		d.Status.State.Terminal() {
-		r.Polls.Forget(d.UID)
+		r.Agents.Polls.Forget(d.UID)
 	}
 	if needsNoPass(d) {
 		r.forget(p.name)
 	}
 	if w.Poll {
-		r.Polls.PollAt(d.UID, w.Until)
+		r.Agents.Polls.PollAt(d.UID, w.Until)
 	}
 	result := r.requeueAt(w.Until)
-	if recheck := p.agent.recheck; recheck > 0 && (result.RequeueAfter == 0 || result.RequeueAfter > recheck) {
+	recheck := cmp.Or(p.agent.Recheck, r.Agents.RecheckAfter(p.body().Problem))
+	if recheck > 0 && (result.RequeueAfter == 0 || result.RequeueAfter > recheck) {
 		result.RequeueAfter = recheck
 	}
 	return result
@@ -208,21 +199,47 @@ func (r *DelegationReconciler) retryLater(p *pass, err error) (ctrl.Result, erro
 	if p.delegation == nil {
 		return ctrl.Result{}, client.IgnoreNotFound(err)
 	}
-	r.Polls.PollAt(p.delegation.UID, r.Clock.Now())
+	r.Agents.Polls.PollAt(p.delegation.UID, r.Clock.Now())
 	if errors.Is(err, errShutdown) {
 		return ctrl.Result{}, nil
 	}
 	return requeueIfStale(err)
 }
 
+// keepResponse ends a pass that couldn't write the response to its message. The response stays in memory, as far as
+// the budget allows, and later passes try again: often at first, rarely later.
+func (r *DelegationReconciler) keepResponse(p *pass, cause string) ctrl.Result {
+	d, response, now := p.delegation, p.memory.findResponse(), r.Clock.Now()
+	isReply := d.Spec.Continues != nil
+	isUnwanted := d.DeletionTimestamp != nil && !isReply // its results must not hold up the deletion
+	if isUnwanted || !r.Agents.ReserveUnwritten(p.name, response.Size(), response.Task != nil && !isReply) {
+		response.DropContent(isReply)
+	}
+	if p.memory.keptSince.IsZero() {
+		p.memory.keptSince = now
+		loggerOf(d).Info("the outcome of an attempt can't be written; it is tried again", "error", cause)
+	}
+	r.Agents.Polls.PollAt(d.UID, now)
+	return r.requeueAt(now.Add(min(max(now.Sub(p.memory.keptSince), time.Second), maxWriteBackoff)))
+}
+
 // endPass returns the slot in every case, and frees the memory of what the agent returned.
 func (r *DelegationReconciler) endPass(p *pass) {
 	if !p.isQueued {
-		r.Slots.Release(p.name.String())
+		r.Agents.Slots.Release(p.name.String())
 	}
-	if p.memory != nil {
-		p.memory.calls.DropPayload()
-		p.memory.isSending.Store(false)
+	if p.responses != nil {
+		p.responses.Release()
+	}
+	switch m := p.memory; {
+	case m == nil:
+	case !m.keptSince.IsZero() && m.findResponse() != nil:
+		m.calls.DropSnapshots()
+	default:
+		m.calls.DropPayload()
+		m.isSending.Store(false)
+		m.keptSince, m.sentBody = time.Time{}, nil
+		r.Agents.ReleaseUnwritten(p.name)
 	}
 }
 

@@ -5,6 +5,7 @@ package controllers
 
 import (
 	"context"
+	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"sigs.k8s.io/controller-runtime/pkg/controller/controllerutil"
@@ -12,6 +13,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/agent"
 	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
+	"github.com/delegation-dev/delegation-operator/internal/agentpool"
 	"github.com/delegation-dev/delegation-operator/internal/agentpool/slots"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
 	"github.com/delegation-dev/delegation-operator/internal/telemetry"
@@ -19,26 +21,21 @@ import (
 
 // This file takes the steps that call an agent.
 
-// acquireSlot reports whether the call may be made now. If not, the Delegation is woken up when it may.
-func (r *DelegationReconciler) acquireSlot(p *pass, c outbox.Call) bool {
-	priority := slots.ForMessage
+// choosePriority returns the place of a call in the agent's queue.
+func choosePriority(d *v1alpha1.Delegation, c outbox.Call) slots.Priority {
 	switch {
 	case c.Operation == outbox.CancelTask:
-		priority = slots.ForCancel
-	case p.delegation.Status.TaskID != "":
-		priority = slots.ForPoll
+		return slots.ForCancel
+	case d.Status.TaskID != "":
+		return slots.ForPoll
 	}
-	name := p.name // the queue must not keep the whole pass in memory
-	return r.Slots.Acquire(slots.Request{
-		Holder: name.String(), Namespace: name.Namespace, Agent: p.agent.id, Limits: p.agent.limits, Priority: priority,
-		Wake: func() { r.Polls.Enqueue(name, 0) },
-	})
+	return slots.ForMessage
 }
 
 // call makes a call to the agent when its rate permits, and keeps the result for the next decision. After a long wait
 // for that turn it makes no call, so that the decision is made again.
 func (r *DelegationReconciler) call(ctx context.Context, p *pass, c outbox.Call) error {
-	if p.manager.Err() != nil || !p.hasTurn && r.Slots.AwaitPace(p.manager, p.agent.id, p.agent.limits) != nil {
+	if p.manager.Err() != nil || !p.hasTurn && p.agent.AwaitRate(p.manager) != nil {
 		return errShutdown
 	}
 	p.hasTurn = true
@@ -57,6 +54,10 @@ func (r *DelegationReconciler) call(ctx context.Context, p *pass, c outbox.Call)
 	defer cancel()
 	r.setEndCall(p.memory, cancel)
 	defer r.setEndCall(p.memory, nil)
+	if p.responses == nil {
+		p.responses = r.Agents.ReserveResponses(p.delegation)
+	}
+	ctx = agent.WithReservation(ctx, p.responses)
 	result := &outbox.Result{Started: r.Clock.Now(), Endpoint: p.agent.Endpoint, Credentials: p.agent.Credentials}
 	if c.Operation != outbox.SendMessage {
 		result.Exchange = r.callAboutTask(ctx, p, c)
@@ -64,7 +65,10 @@ func (r *DelegationReconciler) call(ctx context.Context, p *pass, c outbox.Call)
 		return err
 	}
 	p.memory.calls.Add(c.Key(), result, r.Clock.Now())
-	r.Contacts.record(p.delegation, &p.agent, result)
+	if !p.memory.calls.HasPayload() { // the response was only searched, so nothing of it is left to store
+		p.responses.Release()
+	}
+	p.agent.RecordContact(result)
 	logCall(p.delegation, result)
 	return r.refreshReplier(ctx, p)
 }
@@ -96,22 +100,22 @@ func (r *DelegationReconciler) refreshReplier(ctx context.Context, p *pass) (err
 
 // callAboutTask makes a call that sends no message. It may be repeated at will.
 func (r *DelegationReconciler) callAboutTask(ctx context.Context, p *pass, c outbox.Call) (ex wire.Exchange) {
-	ctx, cancel := context.WithTimeout(ctx, taskCallTimeout)
+	ctx, cancel := context.WithTimeout(ctx, agentpool.TaskCallTimeout)
 	defer cancel()
 	ctx, end := r.Tracer.Call(ctx, p.delegation, c.Operation, 0)
 	defer func() { end(ex) }()
 	switch c.Operation {
 	case outbox.ListTasks:
-		return p.agent.client.FindTask(ctx, c.Query)
+		return p.agent.Client.FindTask(ctx, c.Query)
 	case outbox.SearchTask:
-		return p.agent.client.FindInTask(ctx, c.TaskID, c.Query.MessageID)
+		return p.agent.Client.FindInTask(ctx, c.TaskID, c.Query.MessageID)
 	}
 	record, began := outbox.RecordTask(p.delegation, p.related), r.Clock.Now()
-	ex = record.Check(p.agent.client.GetTask(ctx, c.TaskID))
+	ex = record.Check(p.agent.Client.GetTask(ctx, c.TaskID))
 	if c.Operation == outbox.GetTask {
-		r.Polls.Polled(p.delegation.UID, began, ex)
+		r.Agents.Polls.Polled(p.delegation.UID, began, ex)
 	} else if ex.Outcome == wire.Accepted { // the agent may have given the id to another task
-		ex = record.Check(p.agent.client.CancelTask(ctx, c.TaskID))
+		ex = record.Check(p.agent.Client.CancelTask(ctx, c.TaskID))
 	}
 	return ex
 }
@@ -122,6 +126,7 @@ func (r *DelegationReconciler) send(ctx context.Context, p *pass, c outbox.Call,
 	result.Attempt.Started = r.Clock.Now().UTC()
 	result.Attempt.Deadline = result.Attempt.Started.Add(c.Timeout)
 	p.memory.isSending.Store(true)
+	p.memory.sentBody, p.memory.keptSince = new(p.message.body), time.Time{}
 	journal := outbox.Journal{Attempt: &result.Attempt, Retry: c.Retry, Resolution: c.Resolution}
 	d, token, err := r.writeJournal(ctx, p.delegation, journal)
 	switch {
@@ -134,7 +139,7 @@ func (r *DelegationReconciler) send(ctx context.Context, p *pass, c outbox.Call,
 	}
 	p.delegation = d
 	traced, end := r.Tracer.Call(ctx, d, outbox.SendMessage, c.Attempt.Number)
-	result.Exchange = r.sendMessage(traced, p, token)
+	result.Exchange = p.agent.SendMessage(traced, d, token, p.message.request)
 	end(result.Exchange)
 	r.verifyResponse(ctx, p, c, result)
 	telemetry.CountAttempt(d.AgentKey(), result.Outcome)
@@ -161,39 +166,26 @@ func (r *DelegationReconciler) writeJournal(
 	return d, token, err
 }
 
-// sendMessage sends the message of a journalled attempt, with the address for push notifications if there is one. An
-// agent that refuses the address has not acted on the message, so it gets the message without, in the same attempt.
-func (r *DelegationReconciler) sendMessage(ctx context.Context, p *pass, token outbox.Token) wire.Exchange {
-	if offer := r.offerPush(p, p.delegation); offer != nil {
-		ex := p.agent.client.SendMessage(ctx, token, withPush(p.request, offer))
-		if ex.Outcome != wire.Refused || ex.Code != wire.CodePushNotSupported {
-			return ex
-		}
-		r.Agents.noteNoPush(p)
-	}
-	return p.agent.client.SendMessage(ctx, token, p.request)
-}
-
 // verifyResponse adds what only another call can tell: the state of the task that refused a reply, the history of a
 // task that may be an earlier Delegation's, or extra tasks of an agent that promised to deduplicate. If a crash
 // prevents it, no bound task is lost.
 func (r *DelegationReconciler) verifyResponse(ctx context.Context, p *pass, c outbox.Call, result *outbox.Result) {
-	ctx, cancel := context.WithTimeout(ctx, taskCallTimeout)
+	ctx, cancel := context.WithTimeout(ctx, agentpool.TaskCallTimeout)
 	defer cancel()
 	to := c.Envelope
 	isCopy := c.Attempt.Number > c.Retry.EarlierAttempts+1
 	if t := result.Task; c.NeedsHistory && t != nil && len(t.UserMessages) == 0 {
-		if polled := p.agent.client.GetTask(ctx, t.ID).Task; polled != nil && polled.State == t.State {
+		if polled := p.agent.Client.GetTask(ctx, t.ID).Task; polled != nil && polled.State == t.State {
 			t.UserMessages = polled.UserMessages
 		}
 	}
 	isAcceptedCopy := isCopy && result.Outcome == wire.Accepted && result.Task != nil
 	switch {
 	case result.Outcome == wire.Refused && to.TaskID != "":
-		result.Task = outbox.RecordTask(p.delegation, p.related).Check(p.agent.client.GetTask(ctx, to.TaskID)).Task
+		result.Task = outbox.RecordTask(p.delegation, p.related).Check(p.agent.Client.GetTask(ctx, to.TaskID)).Task
 	case p.agent.Deduplicates && isAcceptedCopy && to.TaskID == "" && to.ContextID != "":
 		query := wire.Query{MessageID: to.MessageID, ContextID: to.ContextID}
-		if found := p.agent.client.FindTask(ctx, query); found.Task != nil {
+		if found := p.agent.Client.FindTask(ctx, query); found.Task != nil {
 			result.Others = append(found.Others, found.Task.ID)
 		}
 	}

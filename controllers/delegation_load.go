@@ -7,12 +7,12 @@ import (
 	"context"
 	"time"
 
-	"github.com/a2aproject/a2a-go/v2/a2a"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/agentpool"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
 )
 
@@ -20,22 +20,19 @@ import (
 
 // scope is what a pass knows.
 type scope struct {
-	// loaded is when this was read.
+	// loaded is when the reading ended. Its beginning could be too long ago each time if the API server is slow.
 	loaded     time.Time
 	delegation *v1alpha1.Delegation
 	// isStripped says that delegation is the cache's stripped copy. It may be patched, but not updated.
 	isStripped bool
-	agent      agentView
+	agent      agentpool.Agent
 	related    outbox.Related
-	// body and request are the message as it would be sent now. They aren't needed for an accepted message.
-	body    outbox.Body
-	request *a2a.SendMessageRequest
-	memory  *memory
+	memory     *memory
 }
 
 // load replaces the scope of a pass. If the Delegation doesn't exist, the scope is empty and the error is NotFound.
 func (r *DelegationReconciler) load(ctx context.Context, p *pass) error {
-	d, loaded := &v1alpha1.Delegation{}, r.Clock.Now()
+	d := &v1alpha1.Delegation{}
 	if err := r.Client.Get(ctx, p.name, d); err != nil {
 		if apierrors.IsNotFound(err) {
 			r.forget(p.name)
@@ -43,25 +40,24 @@ func (r *DelegationReconciler) load(ctx context.Context, p *pass) error {
 		}
 		return err
 	}
-	p.scope = scope{loaded: loaded, delegation: d, isStripped: needsNoAgent(d), memory: r.remember(p.name, d.UID)}
+	p.scope = scope{delegation: d, isStripped: needsNoAgent(d), memory: r.remember(p.name, d.UID)}
 	p.memory.forgetEarlierRetry(d)
 	if d.DeletionTimestamp != nil && p.memory.deletionSeen.IsZero() {
-		p.memory.deletionSeen = loaded
+		p.memory.deletionSeen = r.Clock.Now()
 	}
-	if err := r.loadSurroundings(ctx, p); err != nil || p.isStripped || d.Status.TaskID != "" {
-		return err
-	}
-	return r.buildMessage(ctx, p)
+	err := r.loadRelations(ctx, p)
+	p.loaded = r.Clock.Now()
+	return err
 }
 
-// loadSurroundings reads the agent and the related Delegations.
-func (r *DelegationReconciler) loadSurroundings(ctx context.Context, p *pass) (err error) {
+// loadRelations reads the agent and then the related Delegations, which are in the cache and so aren't old.
+func (r *DelegationReconciler) loadRelations(ctx context.Context, p *pass) (err error) {
 	d := p.delegation
 	if !needsNoAgent(d) {
-		if p.agent, err = r.Agents.view(ctx, d); err != nil {
+		if p.agent, err = r.Agents.Connect(ctx, d); err != nil {
 			return err
 		}
-		if p.related, err = r.relate(ctx, d, p.agent.Endpoint); err != nil {
+		if p.related, err = r.readRelated(ctx, d, p.agent.Endpoint); err != nil {
 			return err
 		}
 	}
@@ -81,8 +77,8 @@ func hasDependents(ctx context.Context, c client.Reader, d *v1alpha1.Delegation)
 	return len(refining)+len(reading) > 0, err
 }
 
-// relate reads the Delegations that d depends on.
-func (r *DelegationReconciler) relate(
+// readRelated reads the Delegations that d depends on.
+func (r *DelegationReconciler) readRelated(
 	ctx context.Context, d *v1alpha1.Delegation, endpoint string,
 ) (out outbox.Related, err error) {
 	job := d
@@ -191,7 +187,7 @@ func (r *DelegationReconciler) findAtEndpoint(
 		if !matches(&listed[i]) {
 			continue
 		}
-		if leadsThere, err := r.Agents.leadsTo(ctx, &listed[i], endpoint); err != nil {
+		if leadsThere, err := r.Agents.LeadsTo(ctx, &listed[i], endpoint); err != nil {
 			return nil, err
 		} else if !leadsThere {
 			continue

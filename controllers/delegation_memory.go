@@ -12,6 +12,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
 )
 
@@ -21,6 +22,10 @@ type memory struct {
 	// calls are those for the retry with that number.
 	calls outbox.Calls
 	retry int32
+	// sentBody is the body of the last attempt until its response is written. The response is compared with it.
+	sentBody *outbox.Body
+	// keptSince is when a pass first ended without writing the response, which is still in calls; zero if none did.
+	keptSince time.Time
 	// isSending is true from before the journal write of an attempt until its response is written. The pass over a
 	// reply's job reads it.
 	isSending atomic.Bool
@@ -30,6 +35,17 @@ type memory struct {
 	deletionSeen time.Time
 	// endCall ends the call that is out; nil for none.
 	endCall context.CancelFunc
+}
+
+// findResponse returns the response to the message, or the outcome of the attempt, if that isn't written yet.
+func (m *memory) findResponse() *outbox.Result {
+	if m == nil || m.sentBody == nil {
+		return nil
+	}
+	if r := m.calls[outbox.CallKey{Operation: outbox.SendMessage}]; r != nil && r.Code != wire.CodeJournalWriteFailed {
+		return r
+	}
+	return nil
 }
 
 // forgetEarlierRetry drops the results of calls if a further retry has begun, since they are about another message.
@@ -48,7 +64,7 @@ func (r *DelegationReconciler) remember(name types.NamespacedName, uid types.UID
 		return m
 	}
 	if m != nil {
-		r.Polls.Forget(m.uid)
+		r.Agents.ForgetDelegation(name, m.uid)
 	}
 	if r.memories == nil {
 		r.memories = map[types.NamespacedName]*memory{}
@@ -62,7 +78,7 @@ func (r *DelegationReconciler) forget(name types.NamespacedName) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if m := r.memories[name]; m != nil {
-		r.Polls.Forget(m.uid)
+		r.Agents.ForgetDelegation(name, m.uid)
 		delete(r.memories, name)
 	}
 }

@@ -8,11 +8,17 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"reflect"
 	"slices"
 
+	"github.com/a2aproject/a2a-go/v2/a2a"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/utils/ptr"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/agentpool"
 	"github.com/delegation-dev/delegation-operator/internal/auth"
 	"github.com/delegation-dev/delegation-operator/internal/message"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
@@ -20,6 +26,73 @@ import (
 )
 
 // This file reads the inputs of a Delegation's message, and builds the message.
+
+// builtMessage is the message of one pass.
+type builtMessage struct {
+	// uid and envelope say what it was built for.
+	uid      types.UID
+	envelope outbox.Envelope
+	body     outbox.Body
+	// request is nil if the message can't be built, and after its slot was released.
+	request *a2a.SendMessageRequest
+	bytes   int
+}
+
+// findMessage returns the message that the pass has built; nil if there is none, or if it would be addressed otherwise
+// by now.
+func (p *pass) findMessage() *builtMessage {
+	m := p.message
+	if m == nil || m.uid != p.delegation.UID ||
+		!reflect.DeepEqual(m.envelope, outbox.Address(p.delegation, p.related, p.agent.NamesContexts)) {
+		return nil
+	}
+	return m
+}
+
+// body returns what the decision knows of the message.
+func (p *pass) body() outbox.Body {
+	switch m := p.findMessage(); {
+	case m != nil:
+		return m.body
+	case p.memory.findResponse() != nil:
+		return *p.memory.sentBody
+	}
+	return outbox.Body{IsMissing: true}
+}
+
+// buildBeforeSending replaces a SendMessage for which the pass has only the digests, and not the request.
+func (p *pass) buildBeforeSending(step outbox.Step) outbox.Step {
+	if c, ok := step.(outbox.Call); ok && c.Operation == outbox.SendMessage {
+		if m := p.findMessage(); m == nil || m.request == nil {
+			return outbox.BuildMessage{Until: c.Until}
+		}
+	}
+	return step
+}
+
+// releaseSlot returns the slot at the agent. A large message is dropped, since the slot has reserved its memory.
+func (r *DelegationReconciler) releaseSlot(p *pass) {
+	r.Agents.Slots.Release(p.name.String())
+	if p.message != nil && p.message.bytes > agentpool.FreeMessageBytes {
+		p.message.request = nil
+	}
+}
+
+// estimateMessageBytes returns the most that a message may take in memory, before its inputs are read.
+func estimateMessageBytes(d *v1alpha1.Delegation) int {
+	const objectBytes, resultBytes = 1 << 20, 4 << 20
+	inputs := 0
+	for _, part := range d.Spec.Message.Parts {
+		switch {
+		case part.ValueFrom == nil:
+		case part.ValueFrom.ArtifactRef != nil:
+			inputs += resultBytes
+		default:
+			inputs += objectBytes
+		}
+	}
+	return countDroppedBytes(d) + countInlineBytes(&d.Spec.Message) + min(inputs, message.MaxBytes)
+}
 
 // inputError is a problem that the user reads in a condition. Other errors are temporary.
 type inputError outbox.Problem
@@ -34,45 +107,65 @@ func newInputError(reason v1alpha1.Reason, format string, args ...any) error {
 	return e
 }
 
-// buildMessage builds the message as it would be sent now, or notes why it can't be built.
+// buildMessage builds the message as it would be sent now, or notes why it can't be built. The pass must have a slot
+// with estimateMessageBytes, of which it returns what it doesn't need.
 func (r *DelegationReconciler) buildMessage(ctx context.Context, p *pass) error {
-	p.body.Content.Message = message.DigestSpec(p.delegation)
-	built, err := r.readMessage(ctx, p)
+	d, err := getUncached(ctx, r.Live, p.delegation)
+	if err != nil {
+		return err
+	}
+	p.delegation, p.message = d, nil
+	m := &builtMessage{uid: d.UID, envelope: outbox.Address(d, p.related, p.agent.NamesContexts)}
+	m.body.Content.Message = message.DigestSpec(d)
+	inputs := inputReader{
+		r: r, d: d, results: results.NewReader(r.Live, d.Namespace),
+		keys: map[string]map[string][]byte{}, entries: map[string][]v1alpha1.ArtifactStatus{},
+	}
+	built, err := message.Build(d, m.envelope, func(from v1alpha1.ValueSource) (message.Value, error) {
+		return inputs.read(ctx, from)
+	})
 	switch input, isInput := errors.AsType[*inputError](err); {
 	case err == nil:
-		p.body.Digest, p.body.Content, p.request = built.Digest, built.Content, built.Request
+		m.body.Digest, m.body.Content, m.request = built.Digest, built.Content, built.Request
+		m.bytes = countInlineBytes(&d.Spec.Message) + built.InputBytes
 	case isInput:
-		p.body.Problem = &outbox.Problem{Reason: input.Reason, Phase: input.Phase, Message: err.Error()}
+		m.body.Problem = &outbox.Problem{Reason: input.Reason, Phase: input.Phase, Message: err.Error()}
 	case errors.Is(err, message.ErrTooLarge), errors.Is(err, message.ErrInvalid):
-		p.body.Problem = &outbox.Problem{Reason: v1alpha1.ReasonInvalidSpec, Message: err.Error()}
+		m.body.Problem = &outbox.Problem{Reason: v1alpha1.ReasonInvalidSpec, Message: err.Error()}
 	default:
 		return err
 	}
-	p.agent.recheck = cmp.Or(p.agent.recheck, r.Agents.recheck(p.body.Problem))
+	r.Agents.Slots.Shrink(p.name.String(), m.bytes)
+	p.message = m
 	return nil
 }
 
-func (r *DelegationReconciler) readMessage(ctx context.Context, p *pass) (*message.Message, error) {
-	d, reader := p.delegation, results.NewReader(r.Live, p.delegation.Namespace)
-	to := outbox.Address(d, p.related, p.agent.NamesContexts)
-	return message.Build(d, to, func(from v1alpha1.ValueSource) (v message.Value, err error) {
-		switch {
-		case from.ConfigMapKeyRef != nil:
-			v.Content, err = r.readKey(ctx, d.Namespace, auth.KindConfigMap, from.ConfigMapKeyRef)
-		case from.SecretKeyRef != nil:
-			v.Content, err = r.readKey(ctx, d.Namespace, auth.KindSecret, from.SecretKeyRef)
-		default:
-			return r.readResult(ctx, p, reader, from.ArtifactRef)
-		}
-		return v, err
-	})
+// inputReader reads the inputs of one message. It reads each object once.
+type inputReader struct {
+	r       *DelegationReconciler
+	d       *v1alpha1.Delegation
+	results *results.Reader
+	// keys has the values that the message takes from the ConfigMaps and Secrets that were read, by kind/name.
+	keys map[string]map[string][]byte
+	// entries has the results of the Delegations that were read, by name.
+	entries map[string][]v1alpha1.ArtifactStatus
+}
+
+func (in *inputReader) read(ctx context.Context, from v1alpha1.ValueSource) (v message.Value, err error) {
+	switch {
+	case from.ConfigMapKeyRef != nil:
+		v.Content, err = in.readKey(ctx, auth.KindConfigMap, from.ConfigMapKeyRef)
+	case from.SecretKeyRef != nil:
+		v.Content, err = in.readKey(ctx, auth.KindSecret, from.SecretKeyRef)
+	default:
+		return in.readResult(ctx, from.ArtifactRef)
+	}
+	return v, err
 }
 
 // readResult reads a result of another Delegation. A link is passed on as it is.
-func (r *DelegationReconciler) readResult(
-	ctx context.Context, p *pass, reader *results.Reader, ref *v1alpha1.ArtifactReference,
-) (message.Value, error) {
-	entry, err := r.findResult(ctx, p, ref)
+func (in *inputReader) readResult(ctx context.Context, ref *v1alpha1.ArtifactReference) (message.Value, error) {
+	entry, err := in.findResult(ctx, ref)
 	if err != nil {
 		return message.Value{}, err
 	}
@@ -81,52 +174,72 @@ func (r *DelegationReconciler) readResult(
 		v.URL = entry.URL
 		return v, nil
 	}
-	v.Content, err = reader.Read(ctx, entry)
-	return v, explainResult(p.delegation.Namespace, ref, err)
+	v.Content, err = in.results.Read(ctx, entry)
+	return v, explainResult(in.d.Namespace, ref, err)
 }
 
-// readKey reads one key of a ConfigMap or Secret.
-func (r *DelegationReconciler) readKey(
-	ctx context.Context, namespace, kind string, ref *v1alpha1.KeyReference,
-) ([]byte, error) {
+// readKey returns one key of a ConfigMap or Secret.
+func (in *inputReader) readKey(ctx context.Context, kind string, ref *v1alpha1.KeyReference) ([]byte, error) {
+	namespace, keeper := in.d.Namespace, in.r.Agents.Credentials
 	from := auth.Reference{Kind: kind, Name: ref.Name, Keys: []string{ref.Key}}
-	values, err := r.Agents.Credentials.Read(ctx, namespace, from)
+	values, err := in.readObject(ctx, kind, ref.Name)
+	value, hasKey := values[ref.Key]
 	switch {
 	case errors.Is(err, auth.ErrUnreadable):
 		return nil, newInputError(v1alpha1.ReasonAccessDenied,
 			"%s %q in namespace %s: the operator is not allowed to read it: %s",
-			kind, ref.Name, namespace, r.Agents.Credentials.Grant(auth.SecretReaderRole, namespace))
+			kind, ref.Name, namespace, keeper.Grant(auth.SecretReaderRole, namespace))
 	case errors.Is(err, auth.ErrNotFound):
 		return nil, newInputError(v1alpha1.ReasonObjectNotFound,
 			"%s %q not found in namespace %s: create it, and the message is sent%s",
 			kind, ref.Name, namespace, from.Creation(namespace))
-	case errors.Is(err, auth.ErrKeyNotFound):
+	case err == nil && !hasKey:
 		return nil, newInputError(v1alpha1.ReasonObjectNotFound,
 			"key %q of %s %q not found in namespace %s: add it, and the message is sent%s",
 			ref.Key, kind, ref.Name, namespace, from.Correction(namespace))
-	case err != nil:
+	}
+	return value, err
+}
+
+// readObject returns the keys of a ConfigMap or Secret that any part names. It drops the others, which may be large.
+func (in *inputReader) readObject(ctx context.Context, kind, name string) (map[string][]byte, error) {
+	if values, isRead := in.keys[kind+"/"+name]; isRead {
+		return values, nil
+	}
+	values, err := in.r.Agents.Credentials.ReadAll(ctx, in.d.Namespace, kind, name)
+	if err != nil {
 		return nil, err
 	}
-	return values[0], nil
+	maps.DeleteFunc(values, func(key string, _ []byte) bool {
+		return !slices.ContainsFunc(in.d.Spec.Message.Parts, func(p v1alpha1.Part) bool {
+			from := ptr.Deref(p.ValueFrom, v1alpha1.ValueSource{})
+			return ptr.Equal(cmp.Or(from.ConfigMapKeyRef, from.SecretKeyRef), &v1alpha1.KeyReference{Name: name, Key: key})
+		})
+	})
+	in.keys[kind+"/"+name] = maps.Collect(maps.All(values)) // the old map keeps room for all keys
+	return values, nil
 }
 
 // findResult returns the entry of a result.
-func (r *DelegationReconciler) findResult(
-	ctx context.Context, p *pass, ref *v1alpha1.ArtifactReference,
+func (in *inputReader) findResult(
+	ctx context.Context, ref *v1alpha1.ArtifactReference,
 ) (entry v1alpha1.ArtifactStatus, _ error) {
-	source, err := r.findCompletedSource(ctx, p.delegation, ref.Delegation)
-	if err != nil {
-		return entry, err
+	entries, isRead := in.entries[ref.Delegation]
+	if !isRead {
+		source, err := in.r.findCompletedSource(ctx, in.d, ref.Delegation)
+		if err == nil {
+			source, err = getUncached(ctx, in.r.Live, source)
+		}
+		if err != nil {
+			return entry, err
+		}
+		entries, in.entries[ref.Delegation] = source.Status.Artifacts, source.Status.Artifacts
 	}
-	if source, err = getUncached(ctx, r.Live, source); err != nil {
-		return entry, err
-	}
-	entries := source.Status.Artifacts
 	i := slices.IndexFunc(entries, func(e v1alpha1.ArtifactStatus) bool { return e.Name == ref.Name })
 	if i < 0 {
 		return entry, newInputError(v1alpha1.ReasonInvalidReference,
 			"Delegation %s has no result %q. Create this one again with a name from: kubectl delegation artifacts -n %s %[1]s",
-			source.Name, ref.Name, source.Namespace)
+			ref.Delegation, ref.Name, in.d.Namespace)
 	}
 	return entries[i], nil
 }

@@ -17,7 +17,6 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
-	"k8s.io/client-go/tools/events"
 	"k8s.io/utils/clock"
 	ctrl "sigs.k8s.io/controller-runtime"
 	"sigs.k8s.io/controller-runtime/pkg/client"
@@ -25,8 +24,9 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/agent"
-	"github.com/delegation-dev/delegation-operator/internal/agentpool/polls"
+	"github.com/delegation-dev/delegation-operator/internal/agentpool"
 	"github.com/delegation-dev/delegation-operator/internal/agentpool/slots"
+	"github.com/delegation-dev/delegation-operator/internal/auth"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
 	"github.com/delegation-dev/delegation-operator/test/testenv/pipe"
 )
@@ -198,7 +198,7 @@ func TestMessagesWaitForTheirTurn(t *testing.T) {
 				t.Cleanup(cancel)
 				errs := make(chan error, 20)
 				for range cap(errs) {
-					go func() { errs <- c.Slots.AwaitPace(ctx, ra.UID, limits) }()
+					go func() { errs <- c.Agents.Slots.AwaitPace(ctx, ra.UID, limits) }()
 				}
 				for range cap(errs) {
 					if <-errs != nil {
@@ -261,13 +261,13 @@ func TestQueuedMessageUsesTheCurrentAgent(t *testing.T) {
 			d := newDelegation(own, owner)
 			c.create(d)
 			other := slots.Request{Holder: "other", Agent: ra.UID, Limits: slots.Limits{InFlight: 1, PerSecond: 100}}
-			c.Slots.Acquire(other)
+			c.Agents.Slots.Acquire(other)
 			c.pass(d)
 			if n := len(agent.received("SendMessage")); n != 0 {
 				t.Fatal("the message was sent without a slot")
 			}
 			s.change(ra, secret)
-			c.Slots.Release("other")
+			c.Agents.Slots.Release("other")
 			if name := <-c.woken; name != client.ObjectKeyFromObject(d) {
 				t.Fatalf("%s has the free slot", name)
 			}
@@ -279,10 +279,10 @@ func TestQueuedMessageUsesTheCurrentAgent(t *testing.T) {
 			if len(calls) != 1 || calls[0].URL != agent.URL+s.path || calls[0].Authorization != s.token {
 				t.Errorf("sent: %+v; want path %q and token %q", calls, s.path, s.token)
 			}
-			if !c.Slots.Acquire(other) {
+			if !c.Agents.Slots.Acquire(other) {
 				t.Error("the slot wasn't returned")
 			}
-			c.Slots.Release("other")
+			c.Agents.Slots.Release("other")
 		})
 	}
 }
@@ -402,7 +402,7 @@ func TestCallsEndAfterADeletion(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				ctx, end := context.WithCancel(t.Context())
 				defer end()
-				r := &DelegationReconciler{Polls: &polls.Planner{}}
+				r := &DelegationReconciler{}
 				r.setEndCall(r.remember(types.NamespacedName{Name: "d"}, "uid-1"), end)
 				r.endCallAfterDeletion(&v1alpha1.Delegation{ObjectMeta: s.d})
 				time.Sleep(time.Minute - time.Second)
@@ -426,31 +426,26 @@ func TestCallsEndInAShutdown(t *testing.T) {
 		})
 		ra := &v1alpha1.RemoteAgent{ObjectMeta: metav1.ObjectMeta{Namespace: "books", Name: "agent", UID: "uid-1"}, Spec: specOf("http://finance.example.com")}
 		ra.Status.Endpoint = &ra.Spec.Interfaces[0]
-		ra.Status.Conditions = []metav1.Condition{{Type: v1alpha1.ConditionReady, Status: metav1.ConditionFalse, Reason: "ObjectNotFound"}}
-		last, err := agent.New(agent.Config{Network: agent.Network{DialContext: pipe.Serve(t, silent)}, Interface: *ra.Status.Endpoint})
+		ra.Status.Conditions = []metav1.Condition{{Type: v1alpha1.ConditionReady, Status: metav1.ConditionTrue}}
+		silentClient, err := agent.New(agent.Config{Network: agent.Network{DialContext: pipe.Serve(t, silent)}, Interface: *ra.Status.Endpoint})
 		if err != nil {
 			t.Fatal(err)
 		}
-		defer last.Close()
-		d := newDelegation("books", "") // its task is canceled with the last client
-		d.Finalizers, d.DeletionTimestamp, d.Spec.Attempted = []string{v1alpha1.DeliveryFinalizer}, &metav1.Time{Time: time.Now()}, true
-		d.Status.Phase, d.Status.TaskID, d.Status.State = v1alpha1.PhaseWorking, "t-1", v1alpha1.TaskStateWorking
-		api := fake.NewClientBuilder().WithScheme(newScheme()).WithObjects(ra, d).WithStatusSubresource(d)
-		for field, values := range delegationIndexes() {
-			api.WithIndex(d, field, func(o client.Object) []string { return values(o.(*v1alpha1.Delegation)) })
+		defer silentClient.Close()
+		c := fake.NewClientBuilder().WithScheme(newScheme()).WithObjects(ra).Build()
+		r := &DelegationReconciler{Clock: clock.RealClock{}, Agents: newPool(agentpool.Config{Client: c, Credentials: &auth.Keeper{}})}
+		p := &pass{scope: scope{delegation: newDelegation("books", ""), memory: &memory{calls: outbox.Calls{}}}}
+		if p.agent, err = r.Agents.Connect(t.Context(), p.delegation); err != nil {
+			t.Fatal(err)
 		}
-		c, pool := api.Build(), slots.NewPool()
-		r := &DelegationReconciler{
-			Client: c, Live: c, Clock: clock.RealClock{}, Recorder: events.NewFakeRecorder(10), Slots: pool, Polls: &polls.Planner{Clock: clock.RealClock{}},
-			Agents:   &Agents{Client: c, Live: c, Slots: pool, clients: map[types.UID]*agentClient{ra.UID: {Client: last, endpoint: digestEndpoint(ra.Status.Endpoint)}}},
-			Contacts: newContacts(),
-		}
+		p.agent.Client = silentClient
 		ctx, stop := context.WithCancel(t.Context())
 		time.AfterFunc(time.Second, stop)
 		began := time.Now()
-		_, err = r.Reconcile(ctx, ctrl.Request{NamespacedName: client.ObjectKeyFromObject(d)})
+		p.manager = ctx
+		err = r.call(t.Context(), p, outbox.Call{Operation: outbox.CancelTask, TaskID: "t-1"})
 		if took := time.Since(began) - time.Second; err != nil || took != CallShutdownTimeout {
-			t.Errorf("the pass ended %s after the shutdown began, error %v; want %s", took, err, CallShutdownTimeout)
+			t.Errorf("the call ended %s after the shutdown began, error %v; want %s", took, err, CallShutdownTimeout)
 		}
 	})
 }

@@ -12,6 +12,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/equality"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/util/workqueue"
 	ctrl "sigs.k8s.io/controller-runtime"
 	"sigs.k8s.io/controller-runtime/pkg/builder"
@@ -35,24 +36,42 @@ func (r *DelegationReconciler) SetupWithManager(mgr ctrl.Manager) error {
 		return err
 	}
 	queue := newDelayedQueue()
-	r.Polls.Enqueue = queue.add
+	r.Agents.Polls.Enqueue = queue.add
 	b := ctrl.NewControllerManagedBy(mgr)
-	if r.Agents.worksEverywhere() {
+	if r.Agents.WorksEverywhere() {
 		b.WatchesMetadata(&corev1.Namespace{}, handler.EnqueueRequestsFromMapFunc(r.mapNamespace),
 			builder.WithPredicates(predicate.LabelChangedPredicate{}))
 	}
-	r.Agents.watchSecrets(b, r.mapSource(auth.KindSecret))
+	watchSecrets(b, r.Agents, r.mapSource(auth.KindSecret))
 	backoff := workqueue.NewTypedItemExponentialFailureRateLimiter[reconcile.Request](5*time.Millisecond, maxWriteBackoff)
 	return b.Named("delegation").
 		For(&v1alpha1.Delegation{}, builder.WithPredicates(ignoreNotifier, needsPass)).
 		Watches(&v1alpha1.Delegation{}, handler.EnqueueRequestsFromMapFunc(r.mapConversation),
 			builder.WithPredicates(afterStart, ignoreNotifier)).
+		Watches(&v1alpha1.Delegation{}, handler.Funcs{UpdateFunc: r.watchDeletion}).
 		Watches(&v1alpha1.RemoteAgent{}, handler.EnqueueRequestsFromMapFunc(r.mapAgent),
 			builder.WithPredicates(predicate.Funcs{UpdateFunc: hasChangedBeyondContact})).
 		WatchesMetadata(&corev1.ConfigMap{}, handler.EnqueueRequestsFromMapFunc(r.mapSource(auth.KindConfigMap))).
 		WatchesRawSource(queue).
 		WithOptions(controller.Options{MaxConcurrentReconciles: delegationWorkers, RateLimiter: backoff}).
-		Complete(r)
+		Complete(shareWorkers(r, delegationWorkers, queue, r.countPassBytes))
+}
+
+// countPassBytes returns about how much memory the Delegation takes in a pass. Each write returns the whole object.
+func (r *DelegationReconciler) countPassBytes(ctx context.Context, name types.NamespacedName) int {
+	d, _ := findDelegation(ctx, r.Client, name.Namespace, name.Name,
+		client.UnsafeDisableDeepCopy, client.DisableReadYourWritesConsistency)
+	if d == nil {
+		return 0
+	}
+	return countDroppedBytes(d)
+}
+
+// watchDeletion starts no pass. It ends the call of a pass in progress, which can't see the deletion.
+func (r *DelegationReconciler) watchDeletion(
+	_ context.Context, e event.UpdateEvent, _ workqueue.TypedRateLimitingInterface[reconcile.Request],
+) {
+	r.endCallAfterDeletion(e.ObjectNew.(*v1alpha1.Delegation))
 }
 
 // needsPass ignores Delegations that need nothing: very many at the start, and each one after its task's last write. If
@@ -115,7 +134,6 @@ func (r *DelegationReconciler) mapSource(kind string) handler.MapFunc {
 // reply to it, and for a reply the other replies to its job.
 func (r *DelegationReconciler) mapConversation(ctx context.Context, o client.Object) []reconcile.Request {
 	d := o.(*v1alpha1.Delegation)
-	r.endCallAfterDeletion(d)
 	requests := slices.Concat(
 		r.listRequests(ctx, d.Namespace, byRefines, d.Name),
 		r.listRequests(ctx, d.Namespace, bySource, "Delegation/"+d.Name),

@@ -5,16 +5,21 @@ package controllers
 
 import (
 	"context"
+	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"sigs.k8s.io/controller-runtime/pkg/controller/controllerutil"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/agent"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
 	"github.com/delegation-dev/delegation-operator/internal/results"
 )
 
 // This file takes the steps that write a Delegation.
+
+// storeTimeout bounds how long a pass may try to store results, for example behind a webhook that hangs.
+const storeTimeout = 30 * time.Second
 
 // beginRetry writes a retry into the journal, with the resourceVersion that was decided on.
 func (r *DelegationReconciler) beginRetry(ctx context.Context, p *pass, step outbox.BeginRetry) error {
@@ -42,7 +47,7 @@ func (r *DelegationReconciler) update(ctx context.Context, p *pass, u outbox.Upd
 	}
 	old := p.delegation
 	d, err := r.applyUpdate(ctx, p, old, u)
-	if err != nil {
+	if d == nil {
 		return err
 	}
 	p.delegation = d
@@ -55,13 +60,14 @@ func (r *DelegationReconciler) update(ctx context.Context, p *pass, u outbox.Upd
 	}
 	// The job may have held news back during the reply's attempt, or the reply has seen another question.
 	if job := p.related.Job; job != nil && hasOpenTask(job) && (u.WritesOutcome || d.Status.Phase.Finished()) {
-		r.Polls.Hint(job.UID)
+		r.Agents.Polls.Hint(job.UID)
 	}
 	switch {
 	case d.Status.Delivery.Retry != old.Status.Delivery.Retry:
-		return r.load(ctx, p) // a retry reads its inputs again
+		p.message = nil // a retry reads its inputs again
+		return r.load(ctx, p)
 	case needsNoAgent(old) || old.Status.TaskID != d.Status.TaskID: // a task was found: the first one, or a duplicate
-		return r.loadSurroundings(ctx, p)
+		return r.loadRelations(ctx, p)
 	}
 	return nil
 }
@@ -69,37 +75,33 @@ func (r *DelegationReconciler) update(ctx context.Context, p *pass, u outbox.Upd
 // updateJob writes a reply's claim, or the agent's response to the reply, into the status of its job.
 func (r *DelegationReconciler) updateJob(ctx context.Context, p *pass, step outbox.UpdateJob) error {
 	job, err := r.applyUpdate(ctx, p, step.Job, step.Update)
-	if err == nil {
+	if job != nil {
 		p.related.Job, p.related.Replier = job, p.delegation
 	}
 	return err
 }
 
-// applyUpdate stores results, writes the status once, and then emits events and metrics. It returns the new version.
+// applyUpdate is the one way to a Delegation's status. It stores results, writes the status once, and then emits events
+// and metrics. It returns the new version. If results can't be stored it returns nil and no error: the response then
+// has a StoreError, and the next decision says what to write instead.
 func (r *DelegationReconciler) applyUpdate(
 	ctx context.Context, p *pass, old *v1alpha1.Delegation, u outbox.Update,
 ) (_ *v1alpha1.Delegation, err error) {
-	r.Slots.Release(p.name.String()) // a write needs no slot at the agent
+	r.releaseSlot(p) // a write needs no slot at the agent
 	d := old.DeepCopy()
-	if u.AddsFinalizer {
-		controllerutil.AddFinalizer(d, v1alpha1.DeliveryFinalizer)
-	}
-	if u.Journal != nil {
-		if err := outbox.WriteJournal(d, *u.Journal); err != nil {
-			return nil, err
-		}
-	}
-	if u.AddsFinalizer || u.Journal != nil {
-		if err := patchWithLock(ctx, r.Client, d, old); err != nil {
-			return nil, err
-		}
-	}
 	d.Status = u.Status
 	var stored []string
 	if u.Returned != nil {
-		if stored, err = r.storeResults(ctx, p, d, u.Returned); err != nil {
+		switch stored, err = r.storeResults(ctx, p, d, u.Returned); {
+		case apierrors.IsConflict(err), err != nil && u.Returned.StoreError != "":
 			return nil, err
+		case err != nil:
+			u.Returned.StoreError = agent.CleanLine(err.Error())
+			return nil, nil
 		}
+	}
+	if err := r.writeMetadata(ctx, d, u); err != nil {
+		return nil, err
 	}
 	if err := r.writeStatus(ctx, d); err != nil {
 		return nil, err
@@ -108,8 +110,40 @@ func (r *DelegationReconciler) applyUpdate(
 		r.results().Prune(ctx, d, &old.Status, stored)
 	}
 	r.announce(p, old, d, u.Event)
-	r.configurePush(ctx, p, old, d)
+	configurePush(ctx, p, old, d)
 	return d, nil
+}
+
+// writeMetadata writes the finalizer and the journal of an update, if it has any. It leaves d's status as it is.
+func (r *DelegationReconciler) writeMetadata(ctx context.Context, d *v1alpha1.Delegation, u outbox.Update) error {
+	if !u.AddsFinalizer && u.Journal == nil {
+		return nil
+	}
+	read := d.DeepCopy()
+	if u.AddsFinalizer {
+		controllerutil.AddFinalizer(d, v1alpha1.DeliveryFinalizer)
+	}
+	if u.Journal != nil {
+		if err := outbox.WriteJournal(d, *u.Journal); err != nil {
+			return err
+		}
+	}
+	err := patchWithLock(ctx, r.Client, d, read)
+	d.Status = read.Status // the response has the stored status
+	return err
+}
+
+// configurePush asks for push notifications of a task that was found by a lookup, and cancels those of a task that
+// has ended.
+func configurePush(ctx context.Context, p *pass, old, d *v1alpha1.Delegation) {
+	was, is := &old.Status, &d.Status
+	switch {
+	case was.Phase.Finished(), was.State.Terminal():
+	case is.Phase.Finished(), is.State.Terminal():
+		p.agent.DeletePushConfig(ctx, d)
+	case was.TaskID == "" && is.RecoveredBy == v1alpha1.RecoveredByLookup:
+		p.agent.CreatePushConfig(ctx, d)
+	}
 }
 
 // writeStatus leaves the results out if the API server refuses the status for good: ids, phase and reason matter most.
@@ -132,9 +166,11 @@ func (r *DelegationReconciler) writeStatus(ctx context.Context, d *v1alpha1.Dele
 func (r *DelegationReconciler) storeResults(
 	ctx context.Context, p *pass, d *v1alpha1.Delegation, from *outbox.Result,
 ) ([]string, error) {
-	returned := results.Returned{Exchange: &from.Exchange}
-	if p.agent.client != nil && from.Task != nil && !d.UsesForeignAgent() { // only its owner may see the URL
-		returned.Fetch = p.agent.client.DescribeGetTask(from.Task.ID)
+	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
+	defer cancel()
+	returned := results.Returned{Exchange: &from.Exchange, IsContentLost: from.IsContentLost}
+	if p.agent.Client != nil && from.Task != nil && !d.UsesForeignAgent() { // only its owner may see the URL
+		returned.Fetch = p.agent.Client.DescribeGetTask(from.Task.ID)
 	}
 	return r.results().Save(ctx, d, returned)
 }
@@ -153,7 +189,7 @@ func (r *DelegationReconciler) release(ctx context.Context, p *pass, step outbox
 		return err
 	}
 	if hasOpenTask(d) {
-		r.deletePushConfig(ctx, p, d)
+		p.agent.DeletePushConfig(ctx, d)
 	}
 	r.emit(d, step.Event)
 	return nil

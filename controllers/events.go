@@ -35,7 +35,7 @@ func (r *DelegationReconciler) announce(p *pass, old, d *v1alpha1.Delegation, ev
 	r.emit(d, changes.RecoveredEvent(&d.Status))
 	r.emit(d, event)
 	name := types.NamespacedName{} // a Delegation could name any number of agents that don't exist
-	if p.agent.id != "" {
+	if p.agent.UID != "" {
 		name = d.AgentKey()
 	}
 	telemetry.CountChanges(name, old, d, now)

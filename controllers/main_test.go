@@ -29,8 +29,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/metrics/server"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/agentpool/polls"
-	"github.com/delegation-dev/delegation-operator/internal/agentpool/slots"
+	"github.com/delegation-dev/delegation-operator/internal/agentpool"
 	"github.com/delegation-dev/delegation-operator/internal/auth"
 	"github.com/delegation-dev/delegation-operator/internal/egress"
 	"github.com/delegation-dev/delegation-operator/test/testenv"
@@ -109,22 +108,23 @@ func newClusterOf(t *testing.T, mgr ctrl.Manager) *cluster {
 		t.Fatal(err)
 	}
 	c := &cluster{T: t, admin: admin, woken: make(chan types.NamespacedName, 100), beforeWrite: func() error { return nil }}
-	pool := slots.NewPool()
 	c.DelegationReconciler = &DelegationReconciler{
 		Client: &hookedClient{mgr.GetClient(), c}, Live: mgr.GetAPIReader(), Recorder: events.NewFakeRecorder(100), Clock: clock.RealClock{}, Self: "self",
-		Agents: &Agents{
-			Client: mgr.GetClient(), Live: mgr.GetAPIReader(), Slots: pool, Egress: allowLoopback(t),
+		Agents: newPool(agentpool.Config{
+			Client: mgr.GetClient(), Live: mgr.GetAPIReader(), Egress: allowLoopback(t),
 			Credentials: &auth.Keeper{Live: mgr.GetAPIReader(), Cluster: admin, Clock: clock.RealClock{}},
-		},
-		Slots: pool, Contacts: newContacts(),
-		Polls: &polls.Planner{Clock: clock.RealClock{}, Slots: pool, Enqueue: func(name types.NamespacedName, _ time.Duration) { c.woken <- name }},
+		}),
 	}
+	c.Agents.Polls.Enqueue = func(name types.NamespacedName, _ time.Duration) { c.woken <- name }
 	return c
 }
 
-// newContacts returns a ContactReconciler that gets no passes.
-func newContacts() *ContactReconciler {
-	return &ContactReconciler{enqueue: func(types.NamespacedName, time.Duration) {}}
+// newPool returns a pool whose calls start no pass over a RemoteAgent.
+func newPool(config agentpool.Config) *agentpool.Pool {
+	config.Clock = clock.RealClock{}
+	pool := agentpool.New(config)
+	pool.EnqueueAgent = func(types.NamespacedName, time.Duration) {}
+	return pool
 }
 
 func allowLoopback(t *testing.T) *egress.Policy {

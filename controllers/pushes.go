@@ -8,88 +8,19 @@ import (
 	"crypto/rand"
 	"fmt"
 
-	"github.com/a2aproject/a2a-go/v2/a2a"
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/util/retry"
-	"k8s.io/utils/ptr"
-	ctrl "sigs.k8s.io/controller-runtime"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
 	"github.com/delegation-dev/delegation-operator/internal/agentpool/polls"
 	"github.com/delegation-dev/delegation-operator/internal/agentpool/push"
-	"github.com/delegation-dev/delegation-operator/internal/outbox"
 )
 
-// This file asks agents for push notifications, and receives them. Nothing depends on either: tasks are polled anyway.
-
-// offerPush returns where the agent may push the changes of a Delegation's task; nil if it isn't asked to.
-// A reply asks for none, since only its job follows the task.
-func (r *DelegationReconciler) offerPush(p *pass, d *v1alpha1.Delegation) *a2a.PushConfig {
-	if r.Push == nil || !p.agent.pushes || p.agent.client == nil || d.Spec.Continues != nil {
-		return nil
-	}
-	return r.Push(d.UID)
-}
-
-// withPush returns a copy of a message that asks for push notifications. The digest doesn't cover that.
-func withPush(request *a2a.SendMessageRequest, offer *a2a.PushConfig) *a2a.SendMessageRequest {
-	out, config := *request, ptr.Deref(request.Config, a2a.SendMessageConfig{})
-	config.PushConfig, out.Config = offer, &config
-	return &out
-}
-
-// noteNoPush remembers that an agent refuses push notifications, until its RemoteAgent or its card changes.
-func (a *Agents) noteNoPush(p *pass) {
-	a.noPush.Store(p.agent.id, p.agent.version)
-	p.agent.pushes = false
-	name := p.delegation.AgentKey()
-	ctrl.Log.Info("the agent refuses push notifications; it is asked again when its RemoteAgent or its card changes",
-		"namespace", name.Namespace, "remoteAgent", name.Name)
-}
-
-// configurePush asks for push notifications of a task that was found by a lookup, and cancels those of a task that
-// has ended.
-func (r *DelegationReconciler) configurePush(ctx context.Context, p *pass, old, d *v1alpha1.Delegation) {
-	was, is := &old.Status, &d.Status
-	switch {
-	case was.Phase.Finished(), was.State.Terminal():
-	case is.Phase.Finished(), is.State.Terminal():
-		r.deletePushConfig(ctx, p, d)
-	case was.TaskID == "" && is.RecoveredBy == v1alpha1.RecoveredByLookup:
-		r.callAboutPush(ctx, p, d, func(ctx context.Context, offer *a2a.PushConfig) {
-			if ex := p.agent.client.CreatePushConfig(ctx, is.TaskID, offer); ex.Code == wire.CodePushNotSupported {
-				r.Agents.noteNoPush(p)
-			}
-		})
-	}
-}
-
-func (r *DelegationReconciler) deletePushConfig(ctx context.Context, p *pass, d *v1alpha1.Delegation) {
-	r.callAboutPush(ctx, p, d, func(ctx context.Context, offer *a2a.PushConfig) {
-		_ = p.agent.client.DeletePushConfig(ctx, d.Status.TaskID, offer.ID) // further pushes do no harm
-	})
-}
-
-// callAboutPush makes a call if there is a task, an offer and a free slot.
-func (r *DelegationReconciler) callAboutPush(
-	ctx context.Context, p *pass, d *v1alpha1.Delegation, call func(context.Context, *a2a.PushConfig),
-) {
-	offer := r.offerPush(p, d)
-	if offer == nil || d.Status.TaskID == "" || !r.acquireSlot(p, outbox.Call{}) {
-		return
-	}
-	defer r.Slots.Release(p.name.String())
-	ctx, cancel := context.WithTimeout(ctx, taskCallTimeout)
-	defer cancel()
-	if r.Slots.AwaitPace(ctx, p.agent.id, p.agent.limits) == nil {
-		call(ctx, offer)
-	}
-}
+// This file receives push notifications. Nothing depends on them: tasks are polled anyway.
 
 // Pushes turns push notifications into polls. Every replica receives pushes, but only the leader polls.
 type Pushes struct {

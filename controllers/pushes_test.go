@@ -12,7 +12,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/a2aproject/a2a-go/v2/a2a"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
@@ -26,7 +25,7 @@ import (
 // newPushes returns the pushes of a replica. The channel is closed when it leads.
 func newPushes(c *cluster) (*Pushes, chan struct{}) {
 	elected, pace := make(chan struct{}), push.Pace{PerSecond: 1, Burst: 100}
-	return &Pushes{Client: c.Client, Live: c.Live, Polls: c.Polls, Elected: elected, AllowRelay: push.NewLimiter(pace, pace)}, elected
+	return &Pushes{Client: c.Client, Live: c.Live, Polls: c.Agents.Polls, Elected: elected, AllowRelay: push.NewLimiter(pace, pace)}, elected
 }
 
 func TestPushes(t *testing.T) {
@@ -63,7 +62,7 @@ func TestPushes(t *testing.T) {
 	}
 	t.Run("the leader polls the task, and writes nothing", func(t *testing.T) {
 		close(elected)
-		c.Polls.Track(polls.Task{Name: types.NamespacedName{Name: d.Name}, UID: d.UID, Updates: v1alpha1.Updates{PollInterval: metav1.Duration{Duration: time.Hour}}})
+		c.Agents.Polls.Track(polls.Task{Name: types.NamespacedName{Name: d.Name}, UID: d.UID, Updates: v1alpha1.Updates{PollInterval: metav1.Duration{Duration: time.Hour}}})
 		err := p.Trigger(t.Context(), d.UID, push.Event{TaskID: "t-1", State: v1alpha1.TaskStateCompleted})
 		if err != nil || (<-c.woken).Name != d.Name {
 			t.Errorf("the task isn't polled: error %v", err)
@@ -139,33 +138,6 @@ func TestPushKey(t *testing.T) {
 		c.create(&corev1.Secret{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: PushKeySecret}, Data: map[string][]byte{"key": []byte("short")}})
 		if _, err := PushKey(t.Context(), c.admin, ns); !errors.Is(err, push.ErrKey) {
 			t.Errorf("error %v, want %v", err, push.ErrKey)
-		}
-	})
-}
-
-func TestPushOffers(t *testing.T) {
-	t.Run("an agent that refused is asked again when its RemoteAgent or card changes", func(t *testing.T) {
-		a, ra := &Agents{}, &v1alpha1.RemoteAgent{ObjectMeta: metav1.ObjectMeta{UID: "uid-1", Generation: 1}}
-		ra.Spec.Updates.Mode, ra.Status.Card = v1alpha1.UpdatesAuto, &v1alpha1.CardStatus{PushNotifications: true, Version: "1.0.0"}
-		refused := &pass{scope: scope{delegation: newDelegation("books", ""), agent: a.readContract(ra)}}
-		a.noteNoPush(refused)
-		newer, other := ra.DeepCopy(), ra.DeepCopy()
-		newer.Status.Card.Version, other.UID = "1.0.1", "uid-2"
-		for _, s := range []struct {
-			ra   *v1alpha1.RemoteAgent
-			want bool
-		}{{ra, false}, {newer, true}, {other, true}} {
-			if got := a.readContract(s.ra).pushes; got != s.want {
-				t.Errorf("%s with card %s is asked: %t, want %t", s.ra.UID, s.ra.Status.Card.Version, got, s.want)
-			}
-		}
-	})
-	t.Run("the message without the offer stays as it was", func(t *testing.T) {
-		offer := &a2a.PushConfig{URL: "https://push.example.com/6f0c"}
-		request := &a2a.SendMessageRequest{Message: &a2a.Message{ID: "m-1"}, Config: &a2a.SendMessageConfig{AcceptedOutputModes: []string{"text/csv"}}}
-		offered := withPush(request, offer)
-		if offered.Config.PushConfig != offer || len(offered.Config.AcceptedOutputModes) != 1 || offered.Message != request.Message || request.Config.PushConfig != nil {
-			t.Errorf("with the offer %+v, without it %+v", offered.Config, request.Config)
 		}
 	})
 }

@@ -8,8 +8,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"net/url"
-	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -28,7 +28,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/agent"
-	"github.com/delegation-dev/delegation-operator/internal/agentpool/slots"
+	"github.com/delegation-dev/delegation-operator/internal/agentpool"
 	"github.com/delegation-dev/delegation-operator/internal/auth"
 	"github.com/delegation-dev/delegation-operator/internal/conditions"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
@@ -42,39 +42,38 @@ const (
 	firstCardRetry, maxCardRetry = 2 * time.Second, 30 * time.Second
 	// lookupTimeout bounds how long it may take to find out early that an endpoint is denied.
 	lookupTimeout = 5 * time.Second
-	// maxExaminations is how many RemoteAgents of one namespace are examined concurrently.
-	maxExaminations = 20
+	// lastContactInterval is how old status.lastContactTime gets before it is worth a write.
+	lastContactInterval = time.Minute
 )
 
-// RemoteAgentReconciler examines RemoteAgents: their credentials, their card, and the endpoint to use.
+// RemoteAgentReconciler writes the status of RemoteAgents. It examines their credentials, their card and the endpoint to
+// use, and adds what the calls of Delegations have shown.
 type RemoteAgentReconciler struct {
 	Client client.Client
 	Clock  clock.PassiveClock
-	Agents *Agents
+	Agents *agentpool.Pool
 
 	// retries says when to read a card again that could not be read.
 	retries workqueue.TypedRateLimiter[types.NamespacedName]
-	queue   *delayedQueue
-	// uids maps names to UIDs, since the pass after a deletion has only the name.
-	uids sync.Map
+	// examinations maps the name of a RemoteAgent to its latest examination.
+	examinations sync.Map
+}
+
+// examination records when a RemoteAgent was examined, so that a pass which a call has started reads no card.
+type examination struct {
+	uid types.UID
+	// inputs changes with the spec, the deletion, and the watched objects that hold the credentials.
+	inputs string
+	// began is when the examination began, and next when the next one is due; zero for never.
+	began, next time.Time
 }
 
 func newCardRetries() workqueue.TypedRateLimiter[types.NamespacedName] {
 	return workqueue.NewTypedItemExponentialFailureRateLimiter[types.NamespacedName](firstCardRetry, maxCardRetry)
 }
 
-// Reconcile examines one RemoteAgent and writes its status if it changed.
+// Reconcile brings the status of one RemoteAgent up to date.
 func (r *RemoteAgentReconciler) Reconcile(ctx context.Context, req ctrl.Request) (ctrl.Result, error) {
-	// Cards that never arrive must not occupy the workers of other namespaces.
-	slot := slots.Request{
-		Holder: "examination of " + req.String(), Agent: types.UID("agents of " + req.Namespace),
-		Limits: slots.Limits{InFlight: maxExaminations}, Wake: func() { r.queue.add(req.NamespacedName, 0) },
-	}
-	if !r.Agents.Slots.Acquire(slot) {
-		return ctrl.Result{}, nil
-	}
-	defer r.Agents.Slots.Forget(slot.Agent)
-	defer r.Agents.Slots.Release(slot.Holder)
 	ra := &v1alpha1.RemoteAgent{}
 	if err := r.Client.Get(ctx, req.NamespacedName, ra); err != nil {
 		if apierrors.IsNotFound(err) {
@@ -82,21 +81,81 @@ func (r *RemoteAgentReconciler) Reconcile(ctx context.Context, req ctrl.Request)
 		}
 		return ctrl.Result{}, client.IgnoreNotFound(err)
 	}
-	if old, ok := r.uids.Swap(req.NamespacedName, ra.UID); ok && old != ra.UID {
-		r.Agents.Forget(old.(types.UID))
+	if last := r.findExamination(req.NamespacedName); last.uid != "" && last.uid != ra.UID {
+		r.forget(req.NamespacedName)
 	}
 	users, hasWritten, err := r.syncFinalizer(ctx, ra)
 	if hasWritten || err != nil {
 		return ctrl.Result{}, client.IgnoreNotFound(err)
 	}
-	status, retry, err := r.examine(ctx, ra, users)
-	if err != nil || equality.Semantic.DeepEqual(ra.Status, *status) {
-		return ctrl.Result{RequeueAfter: retry}, err
+	status, latest, err := r.examineIfDue(ctx, ra)
+	if err != nil {
+		return ctrl.Result{}, err
 	}
-	if err := r.writeStatus(ctx, ra, status); err != nil {
-		return requeueIfStale(err)
+	if len(users) > 0 {
+		r.newWriter(status).Set(v1alpha1.ConditionReconciling, metav1.ConditionTrue,
+			v1alpha1.ReasonWaitingForDelegation, describeUsers(users))
 	}
-	return ctrl.Result{RequeueAfter: retry}, nil
+	applyContact(status, r.Agents.LastContact(ra))
+	if err := r.checkDeduplication(ctx, ra, status); err != nil {
+		return ctrl.Result{}, err
+	}
+	if !equality.Semantic.DeepEqual(ra.Status, *status) {
+		if err := r.writeStatus(ctx, ra, status); err != nil {
+			return requeueIfStale(err)
+		}
+	}
+	r.examinations.Store(req.NamespacedName, latest)
+	if latest.next.IsZero() {
+		return ctrl.Result{}, nil
+	}
+	return ctrl.Result{RequeueAfter: max(latest.next.Sub(r.Clock.Now()), time.Millisecond)}, nil
+}
+
+// findExamination returns the latest examination of a RemoteAgent whose result is in the status; zero if there is none.
+func (r *RemoteAgentReconciler) findExamination(name types.NamespacedName) examination {
+	stored, _ := r.examinations.Load(name)
+	last, _ := stored.(examination)
+	return last
+}
+
+// examineIfDue returns the status with the result of the latest examination, and the record of that examination.
+func (r *RemoteAgentReconciler) examineIfDue(
+	ctx context.Context, ra *v1alpha1.RemoteAgent,
+) (*v1alpha1.RemoteAgentStatus, examination, error) {
+	last := r.findExamination(client.ObjectKeyFromObject(ra))
+	inputs := fmt.Sprint(ra.Generation, ra.DeletionTimestamp != nil, r.Agents.ReadWatchedVersions(ctx, ra))
+	isDue := !last.next.IsZero() && !r.Clock.Now().Before(last.next)
+	isDenied := r.Agents.LastContact(ra).LastDenial.After(last.began) // the endpoint's name has another address now
+	if last.inputs == inputs && ra.Status.ObservedGeneration == ra.Generation && !isDue && !isDenied {
+		return ra.Status.DeepCopy(), last, nil
+	}
+	latest := examination{uid: ra.UID, inputs: inputs, began: r.Clock.Now()}
+	status, after, err := r.examine(ctx, ra)
+	if after > 0 {
+		latest.next = r.Clock.Now().Add(after)
+	}
+	return status, latest, err
+}
+
+// applyContact adds what calls have shown: whether the agent is up, and accepts the credentials. The time alone changes
+// the status only once in a while.
+func applyContact(s *v1alpha1.RemoteAgentStatus, c agentpool.Contact) {
+	hasChanged := false
+	for _, condition := range c.Conditions {
+		if !meta.IsStatusConditionPresentAndEqual(s.Conditions, condition.Type, condition.Status) {
+			hasChanged = meta.SetStatusCondition(&s.Conditions, condition)
+		}
+	}
+	if age := c.LastResponse.Sub(s.LastContactTime.Time); age >= lastContactInterval || (hasChanged && age > 0) {
+		s.LastContactTime = metav1.NewTime(c.LastResponse)
+	}
+}
+
+// removeContact removes the conditions that calls have shown.
+func removeContact(s *v1alpha1.RemoteAgentStatus) {
+	meta.RemoveStatusCondition(&s.Conditions, v1alpha1.ConditionReachable)
+	meta.RemoveStatusCondition(&s.Conditions, v1alpha1.ConditionAuthenticated)
 }
 
 // writeStatus leaves the card and its endpoint out if the API server refuses them. Without a status, the Delegations of
@@ -154,7 +213,7 @@ func (r *RemoteAgentReconciler) listUsers(
 		if !controllerutil.ContainsFinalizer(d, v1alpha1.DeliveryFinalizer) {
 			continue
 		}
-		switch allowed, err := r.Agents.find(ctx, d); {
+		switch allowed, err := r.Agents.Find(ctx, d); {
 		case err != nil:
 			return nil, err
 		case allowed != nil:
@@ -174,9 +233,9 @@ type verdict struct {
 }
 
 // examine returns the status that a RemoteAgent should have, and when to examine it again. If it is being deleted, its
-// Secret may be deleted before it, so the status keeps what worked, and says what the deletion waits for.
+// Secret may be deleted before it, so the status keeps what worked.
 func (r *RemoteAgentReconciler) examine(
-	ctx context.Context, ra *v1alpha1.RemoteAgent, users []v1alpha1.Delegation,
+	ctx context.Context, ra *v1alpha1.RemoteAgent,
 ) (*v1alpha1.RemoteAgentStatus, time.Duration, error) {
 	s := ra.Status.DeepCopy()
 	s.ObservedGeneration = ra.Generation
@@ -195,13 +254,6 @@ func (r *RemoteAgentReconciler) examine(
 	}
 	if ra.Status.ObservedGeneration != ra.Generation {
 		removeContact(s) // the calls may have gone to another address, or with other credentials
-	}
-	if len(users) > 0 {
-		r.newWriter(s).Set(v1alpha1.ConditionReconciling, metav1.ConditionTrue,
-			v1alpha1.ReasonWaitingForDelegation, describeUsers(users))
-	}
-	if err := r.checkDeduplication(ctx, ra, s); err != nil {
-		return nil, 0, err
 	}
 	return s, r.planExamination(ra, s, v), nil
 }
@@ -337,14 +389,6 @@ func (r *RemoteAgentReconciler) checkEgress(ctx context.Context, endpoint *v1alp
 	return r.judgeAuth(r.Agents.Egress.Check(ctx, u.Hostname()))
 }
 
-// explainAuth returns the problem of an *auth.Error; nil for other errors.
-func explainAuth(err error) *outbox.Problem {
-	if e := auth.FindError(err); e != nil {
-		return &outbox.Problem{Reason: e.Reason, Message: e.Message}
-	}
-	return nil
-}
-
 // judgeAuth returns the verdict for an *auth.Error, and none for other errors.
 func (r *RemoteAgentReconciler) judgeAuth(err error) verdict {
 	e := auth.FindError(err)
@@ -356,7 +400,7 @@ func (r *RemoteAgentReconciler) judgeAuth(err error) verdict {
 	}
 	isWatched := e.Kind == auth.KindConfigMap ||
 		e.Kind == auth.KindSecret && !r.Agents.UnwatchedSecrets && !errors.Is(e, auth.ErrUnreadable)
-	return verdict{problem: explainAuth(e), needsRetry: !isWatched, isCredentials: true}
+	return verdict{problem: agentpool.ExplainAuth(e), needsRetry: !isWatched, isCredentials: true}
 }
 
 // refreshInterval is how often a RemoteAgent without a problem is examined again; zero for never. If Secrets aren't
@@ -365,7 +409,7 @@ func (r *RemoteAgentReconciler) judgeAuth(err error) verdict {
 func (r *RemoteAgentReconciler) refreshInterval(ra *v1alpha1.RemoteAgent) time.Duration {
 	isUnwatched := r.Agents.UnwatchedSecrets
 	if v := ra.Spec.Verification; isUnwatched && v != nil && v.SecretRef != nil {
-		return unwatchedRetry
+		return agentpool.UnwatchedRetry
 	}
 	if len(ra.Spec.Interfaces) == 0 || isUnwatched && len(auth.References(ra)) > 0 {
 		return cardRefresh
@@ -375,11 +419,10 @@ func (r *RemoteAgentReconciler) refreshInterval(ra *v1alpha1.RemoteAgent) time.D
 
 // forget drops what this process holds for a deleted RemoteAgent.
 func (r *RemoteAgentReconciler) forget(name types.NamespacedName) {
-	if uid, ok := r.uids.LoadAndDelete(name); ok {
-		r.Agents.Forget(uid.(types.UID))
-	}
-	telemetry.ForgetAgent(name)
+	r.Agents.ForgetAgent(name, r.findExamination(name).uid)
+	r.examinations.Delete(name)
 	r.retries.Forget(name)
+	telemetry.ForgetAgent(name)
 }
 
 var errKeyWithdrawn = errors.New("the key that signed the last card isn't trusted any more")
@@ -388,7 +431,7 @@ var errKeyWithdrawn = errors.New("the key that signed the last card isn't truste
 func (r *RemoteAgentReconciler) readCard(
 	ctx context.Context, ra *v1alpha1.RemoteAgent, creds auth.Credentials,
 ) (*agent.Card, error) {
-	n := r.Agents.network(creds.TLS)
+	n := r.Agents.Network(creds.TLS)
 	if ra.Spec.Verification == nil {
 		return agent.FetchCard(ctx, n, ra, nil)
 	}
@@ -420,6 +463,10 @@ func (r *RemoteAgentReconciler) judgeCard(ra *v1alpha1.RemoteAgent, err error) (
 	}
 	p := &outbox.Problem{
 		Reason: v1alpha1.ReasonAgentUnreachable, Message: agent.CleanLine(err.Error()) + "; it is tried again",
+	}
+	if name, ok := errors.AsType[*net.DNSError](err); ok && !strings.Contains(name.Name, ".") {
+		p.Message += fmt.Sprintf(". The manager resolves %s in its own namespace: for a Service of this namespace, "+
+			"write %[1]s.%s.svc", name.Name, ra.Namespace)
 	}
 	if errors.Is(err, agent.ErrCardInvalid) {
 		p.Reason = v1alpha1.ReasonWrongEndpoint
@@ -479,20 +526,4 @@ func listLimitations(
 			"such as long account numbers: write these as strings")
 	}
 	return list
-}
-
-// findMissingExtension holds a message back that lacks an extension that the agent requires. A message that may have
-// been sent passes, since the operator has to find its task.
-func findMissingExtension(ra *v1alpha1.RemoteAgent, d *v1alpha1.Delegation) *outbox.Problem {
-	if ra.Status.Card == nil || controllerutil.ContainsFinalizer(d, v1alpha1.DeliveryFinalizer) {
-		return nil
-	}
-	for _, uri := range ra.Status.Card.RequiredExtensions {
-		if !slices.Contains(d.Spec.Message.Extensions, uri) {
-			return &outbox.Problem{Reason: v1alpha1.ReasonInvalidSpec, Message: fmt.Sprintf(
-				"the agent requires the protocol extension %s, and spec.message.extensions doesn't list it: "+
-					"kubectl delete delegation -n %s %s, and create it again with the extension", uri, d.Namespace, d.Name)}
-		}
-	}
-	return nil
 }

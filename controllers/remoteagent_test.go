@@ -5,12 +5,14 @@ package controllers
 
 import (
 	"encoding/pem"
+	"errors"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -26,8 +28,10 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
+	"github.com/delegation-dev/delegation-operator/internal/agentpool"
 	"github.com/delegation-dev/delegation-operator/internal/auth"
 	"github.com/delegation-dev/delegation-operator/internal/egress"
+	"github.com/delegation-dev/delegation-operator/internal/outbox"
 	"github.com/delegation-dev/delegation-operator/test/testenv/cardtest"
 	"github.com/delegation-dev/delegation-operator/test/testenv/nameserver"
 )
@@ -75,8 +79,8 @@ func cardOf(url string) string {
 	return fmt.Sprintf(`{"name":"finance","supportedInterfaces":[{"url":%q,"protocolBinding":"JSONRPC","protocolVersion":"1.0"}]}`, url)
 }
 
-// examination examines a RemoteAgent repeatedly, each time with the status of before.
-type examination struct {
+// examiner examines a RemoteAgent repeatedly, each time with the status of before.
+type examiner struct {
 	t     *testing.T
 	r     *RemoteAgentReconciler
 	clock *clocktesting.FakePassiveClock
@@ -84,10 +88,10 @@ type examination struct {
 	keys  *corev1.Secret
 }
 
-// newExamination returns one of a RemoteAgent whose card has to be signed. The keys are in a Secret, or published by the server.
-func newExamination(t *testing.T, w *cardServer, keys string, arePublished bool) *examination {
+// newExaminer returns an examiner of a RemoteAgent whose card has to be signed. The keys are in a Secret, or published by the server.
+func newExaminer(t *testing.T, w *cardServer, keys string, arePublished bool) *examiner {
 	t.Helper()
-	e := &examination{t: t, clock: clocktesting.NewFakePassiveClock(time.Date(2026, 9, 1, 0, 0, 0, 0, time.UTC))}
+	e := &examiner{t: t, clock: clocktesting.NewFakePassiveClock(time.Date(2026, 9, 1, 0, 0, 0, 0, time.UTC))}
 	e.ra = &v1alpha1.RemoteAgent{ObjectMeta: metav1.ObjectMeta{Namespace: "books", Name: "finance", UID: "uid-1", Generation: 1}, Spec: specOfCard(w.URL)}
 	e.ra.Spec.TLS = &v1alpha1.TLS{CASecretRef: &v1alpha1.KeyReference{Name: "ca", Key: "ca.crt"}}
 	e.ra.Spec.Verification = &v1alpha1.Verification{SecretRef: &v1alpha1.KeyReference{Name: "finance-keys", Key: "keys"}}
@@ -98,12 +102,12 @@ func newExamination(t *testing.T, w *cardServer, keys string, arePublished bool)
 	e.keys = &corev1.Secret{ObjectMeta: metav1.ObjectMeta{Namespace: "books", Name: "finance-keys"}, Data: map[string][]byte{"keys": []byte(keys)}}
 	c := fake.NewClientBuilder().WithObjects(e.keys,
 		&corev1.Secret{ObjectMeta: metav1.ObjectMeta{Namespace: "books", Name: "ca"}, Data: map[string][]byte{"ca.crt": ca}}).Build()
-	e.r = &RemoteAgentReconciler{Client: c, Clock: e.clock, retries: newCardRetries(), Agents: &Agents{Egress: allowLoopback(t), Credentials: &auth.Keeper{Live: c, Clock: e.clock}}}
+	e.r = &RemoteAgentReconciler{Client: c, Clock: e.clock, retries: newCardRetries(), Agents: newPool(agentpool.Config{Egress: allowLoopback(t), Credentials: &auth.Keeper{Live: c, Clock: e.clock}})}
 	return e
 }
 
 // trust replaces the keys in the Secret.
-func (e *examination) trust(keys string) {
+func (e *examiner) trust(keys string) {
 	e.t.Helper()
 	e.keys.Data["keys"] = []byte(keys)
 	if err := e.r.Client.Update(e.t.Context(), e.keys); err != nil {
@@ -111,7 +115,7 @@ func (e *examination) trust(keys string) {
 	}
 }
 
-func (e *examination) inspect() (*v1alpha1.RemoteAgentStatus, verdict) {
+func (e *examiner) inspect() (*v1alpha1.RemoteAgentStatus, verdict) {
 	e.t.Helper()
 	s := e.ra.Status.DeepCopy()
 	s.ObservedGeneration = e.ra.Generation
@@ -123,9 +127,9 @@ func (e *examination) inspect() (*v1alpha1.RemoteAgentStatus, verdict) {
 }
 
 // examine gives the RemoteAgent its next status, and returns when the reconciler examines it again.
-func (e *examination) examine() time.Duration {
+func (e *examiner) examine() time.Duration {
 	e.t.Helper()
-	s, after, err := e.r.examine(e.t.Context(), e.ra, nil)
+	s, after, err := e.r.examine(e.t.Context(), e.ra)
 	if err != nil {
 		e.t.Fatal(err)
 	}
@@ -135,7 +139,7 @@ func (e *examination) examine() time.Duration {
 
 // want examines the RemoteAgent a minute later. AsExpected means that messages go to the endpoint. Any other reason means that there is none, and
 // that the message names what ends it.
-func (e *examination) want(reason, endpoint string, names ...string) {
+func (e *examiner) want(reason, endpoint string, names ...string) {
 	e.t.Helper()
 	e.clock.SetTime(e.clock.Now().Add(time.Minute))
 	after := e.examine()
@@ -180,7 +184,7 @@ func TestInvalidSignatures(t *testing.T) {
 	} {
 		for format, keys := range map[string]string{"JWK set": cardtest.Set(t, owner), "PEM": owner.PEM(t)} {
 			t.Run(s.name+", with keys as "+format, func(t *testing.T) {
-				e := newExamination(t, w, keys, false)
+				e := newExaminer(t, w, keys, false)
 				for range 2 { // before and after a valid one
 					w.serveCard(s.card)
 					e.want("CardUntrusted", "", s.says)
@@ -191,7 +195,7 @@ func TestInvalidSignatures(t *testing.T) {
 		}
 	}
 	t.Run("a field that the signature doesn't cover isn't used", func(t *testing.T) {
-		e := newExamination(t, w, cardtest.Set(t, owner), false)
+		e := newExaminer(t, w, cardtest.Set(t, owner), false)
 		// The SDKs sign a card without the fields that they don't know, such as the url of an older card.
 		w.serveCard(cardtest.With(t, `{"name":"finance","url":"`+w.URL+`/evil"}`, owner.Entry(t, `{"name":"finance"}`, nil)))
 		e.want("WrongEndpoint", "")
@@ -203,7 +207,7 @@ func TestCardKeys(t *testing.T) {
 	endpoint := w.URL + "/a2a"
 	card := cardOf(endpoint)
 	t.Run("a key is replaced by adding the new one first", func(t *testing.T) {
-		e := newExamination(t, w, cardtest.Set(t, old), false)
+		e := newExaminer(t, w, cardtest.Set(t, old), false)
 		w.serveCard(old.Signed(t, card))
 		e.want("AsExpected", endpoint)
 		w.serveCard(renewed.Signed(t, card))
@@ -218,7 +222,7 @@ func TestCardKeys(t *testing.T) {
 		e.want("CardUntrusted", "", "isn't trusted any more")
 	})
 	t.Run("published keys that were replaced are found immediately", func(t *testing.T) {
-		e := newExamination(t, w, "", true)
+		e := newExaminer(t, w, "", true)
 		w.serveKeys("")
 		w.serveCard(old.Signed(t, card))
 		e.want("AgentUnreachable", "", "spec.verification.jwksURL")
@@ -229,7 +233,7 @@ func TestCardKeys(t *testing.T) {
 		e.want("AsExpected", endpoint)
 	})
 	t.Run("while published keys are unavailable the endpoint stays, unless a kept key shows that the card is another one", func(t *testing.T) {
-		e := newExamination(t, w, "", true)
+		e := newExaminer(t, w, "", true)
 		w.serveKeys(cardtest.Set(t, old))
 		w.serveCard(old.Signed(t, card))
 		e.want("AsExpected", endpoint)
@@ -247,7 +251,7 @@ func TestCardKeys(t *testing.T) {
 	})
 	for name, set := range map[string]string{"an empty set": `{"keys":[]}`, "a set without public keys": `{"keys":[{"kty":"oct","k":"AAAA","kid":"k1"}]}`} {
 		t.Run(name+" withdraws the published keys after 10 minutes", func(t *testing.T) {
-			e := newExamination(t, w, "", true)
+			e := newExaminer(t, w, "", true)
 			w.serveKeys(cardtest.Set(t, old))
 			w.serveCard(old.Signed(t, card))
 			e.want("AsExpected", endpoint)
@@ -261,7 +265,7 @@ func TestCardKeys(t *testing.T) {
 	t.Run("keys aren't fetched from where the card says", func(t *testing.T) {
 		evil := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { t.Error("the card's jku was followed") }))
 		defer evil.Close()
-		e, header := newExamination(t, w, "", true), map[jose.HeaderKey]any{"jku": evil.URL + "/jwks.json"}
+		e, header := newExaminer(t, w, "", true), map[jose.HeaderKey]any{"jku": evil.URL + "/jwks.json"}
 		w.serveKeys(cardtest.Set(t, old))
 		w.serveCard(cardtest.With(t, card, renewed.Entry(t, card, header)))
 		e.want("CardUntrusted", "", "unknown key")
@@ -276,15 +280,15 @@ func TestSecretsWithCardKeys(t *testing.T) {
 	w.serveCard(owner.Signed(t, cardOf(w.URL+"/a2a")))
 	for _, s := range []struct {
 		name   string
-		change func(*examination)
+		change func(*examiner)
 		reason v1alpha1.Reason
 	}{
-		{"a Secret without public keys", func(e *examination) { e.trust("s3cr3t") }, v1alpha1.ReasonAuthenticationFailed},
-		{"a Secret that was deleted", func(e *examination) { e.ra.Spec.Verification.SecretRef.Name = "missing" }, v1alpha1.ReasonObjectNotFound},
+		{"a Secret without public keys", func(e *examiner) { e.trust("s3cr3t") }, v1alpha1.ReasonAuthenticationFailed},
+		{"a Secret that was deleted", func(e *examiner) { e.ra.Spec.Verification.SecretRef.Name = "missing" }, v1alpha1.ReasonObjectNotFound},
 	} {
 		for how, isUnwatched := range map[string]bool{"waits for its watch": false, "is read again if it isn't watched": true} {
 			t.Run(s.name+" "+how, func(t *testing.T) {
-				e := newExamination(t, w, cardtest.Set(t, owner), false)
+				e := newExaminer(t, w, cardtest.Set(t, owner), false)
 				e.r.Agents.UnwatchedSecrets = isUnwatched
 				e.want("AsExpected", w.URL+"/a2a")
 				s.change(e)
@@ -305,7 +309,7 @@ func TestSecretsWithCardKeys(t *testing.T) {
 		{"published keys are read with the card", true, true, cardRefresh},
 	} {
 		t.Run(s.name, func(t *testing.T) {
-			e := newExamination(t, w, cardtest.Set(t, owner), s.arePublished)
+			e := newExaminer(t, w, cardtest.Set(t, owner), s.arePublished)
 			e.r.Agents.UnwatchedSecrets = s.isUnwatched
 			if got := e.r.refreshInterval(e.ra); got != s.want {
 				t.Errorf("every %s, want %s", got, s.want)
@@ -315,14 +319,14 @@ func TestSecretsWithCardKeys(t *testing.T) {
 }
 
 func TestMissingSecretStallsARemoteAgentAfterAMinute(t *testing.T) {
-	begin := func(t *testing.T) *examination {
-		e := newExamination(t, newCardServer(t), "t0ken", false)
+	begin := func(t *testing.T) *examiner {
+		e := newExaminer(t, newCardServer(t), "t0ken", false)
 		e.ra.Spec = specOf("https://127.0.0.1:1")
 		e.ra.Spec.Authentication = bearerFrom("token", "token")
 		return e
 	}
 	// step examines the RemoteAgent after a pause, and checks when the next examination is planned.
-	step := func(e *examination, pause time.Duration, reason v1alpha1.Reason, next time.Duration) {
+	step := func(e *examiner, pause time.Duration, reason v1alpha1.Reason, next time.Duration) {
 		e.t.Helper()
 		e.clock.SetTime(e.clock.Now().Add(pause))
 		after, all := e.examine(), e.ra.Status.Conditions
@@ -361,7 +365,7 @@ func TestProblemsWithoutAWatchAreExaminedAgain(t *testing.T) {
 		{Kind: auth.KindSecret, Cause: auth.ErrUnreadable}:       true,
 		{Kind: auth.KindServiceAccount, Cause: auth.ErrNotFound}: true,
 	} {
-		if got := (&RemoteAgentReconciler{Agents: &Agents{}}).judgeAuth(&problem).needsRetry; got != want {
+		if got := (&RemoteAgentReconciler{Agents: newPool(agentpool.Config{})}).judgeAuth(&problem).needsRetry; got != want {
 			t.Errorf("%s, %v: examined again: %t", problem.Kind, problem.Cause, got)
 		}
 	}
@@ -380,7 +384,7 @@ func TestCredentialsStayAtTheOriginOfTheCard(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newCardServer(t)
-			e := newExamination(t, w, "t0ken", false)
+			e := newExaminer(t, w, "t0ken", false)
 			plain := httptest.NewServer(w.Config.Handler)
 			t.Cleanup(plain.Close)
 			e.ra.Spec = specOfCard(plain.URL)
@@ -433,13 +437,13 @@ func TestDeniedEndpoints(t *testing.T) {
 		{"a card that names an allowed address", withCard("http://agent.example.com"), "AsExpected", ""},
 	} {
 		t.Run(s.name, func(t *testing.T) {
-			r := &RemoteAgentReconciler{Clock: clock.RealClock{}, retries: newCardRetries(), Agents: &Agents{Egress: policy}}
+			r := &RemoteAgentReconciler{Clock: clock.RealClock{}, retries: newCardRetries(), Agents: newPool(agentpool.Config{Egress: policy})}
 			ra := &v1alpha1.RemoteAgent{Spec: s.spec}
 			if s.reason == "EgressDenied" { // it was ready before, which doesn't matter
 				ra.Status.Endpoint = &specOf("http://finance.example.com").Interfaces[0]
 				ra.Status.Conditions = []metav1.Condition{{Type: v1alpha1.ConditionReady, Status: metav1.ConditionTrue}}
 			}
-			status, after, err := r.examine(t.Context(), ra, nil)
+			status, after, err := r.examine(t.Context(), ra)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -457,30 +461,25 @@ func TestDeniedEndpoints(t *testing.T) {
 		{"a name that gets a denied address later isn't connected to", "http://rebinding.example.com/", policy},
 	} {
 		t.Run(s.name, func(t *testing.T) {
-			r := &RemoteAgentReconciler{Agents: &Agents{Egress: s.policy}}
+			r := &RemoteAgentReconciler{Agents: newPool(agentpool.Config{Egress: s.policy})}
 			ra := &v1alpha1.RemoteAgent{Spec: specOf(s.url)}
 			ra.Status.Endpoint = &ra.Spec.Interfaces[0]
 			if v := r.checkEgress(t.Context(), ra.Status.Endpoint); s.policy != nil && v.problem != nil {
 				t.Errorf("it was denied early: %+v", v.problem)
 			}
-			var v agentView
-			if err := r.Agents.connect(t.Context(), ra, &v, false); err != nil {
+			ra.Status.Conditions = []metav1.Condition{{Type: v1alpha1.ConditionReady, Status: metav1.ConditionTrue}}
+			ra.Namespace, ra.Name = "books", "agent"
+			r.Agents.Client = fake.NewClientBuilder().WithScheme(newScheme()).WithObjects(ra).Build()
+			v, err := r.Agents.Connect(t.Context(), newDelegation("books", ""))
+			if err != nil {
 				t.Fatal(err)
 			}
-			defer v.client.Close()
-			if ex := v.client.GetTask(t.Context(), "t-1"); ex.Outcome != wire.NotSent || ex.Code != wire.CodeEgressDenied {
+			defer v.Client.Close()
+			if ex := v.Client.GetTask(t.Context(), "t-1"); ex.Outcome != wire.NotSent || ex.Code != wire.CodeEgressDenied {
 				t.Errorf("%s %q", ex.Outcome, ex.Code)
 			}
 		})
 	}
-	t.Run("an attempt that was denied has the RemoteAgent examined", func(t *testing.T) {
-		d := newDelegation("books", "")
-		meta.SetStatusCondition(&d.Status.Conditions, metav1.Condition{Type: v1alpha1.ConditionReady, Status: metav1.ConditionFalse, Reason: string(v1alpha1.ReasonEgressDenied)})
-		got := (&RemoteAgentReconciler{Agents: &Agents{}}).mapDelegation(t.Context(), d)
-		if want := []ctrl.Request{{NamespacedName: d.AgentKey()}}; !slices.Equal(got, want) {
-			t.Errorf("%v, want %v", got, want)
-		}
-	})
 }
 
 func TestLimitations(t *testing.T) {
@@ -547,6 +546,63 @@ func TestRemoteAgentReconcile(t *testing.T) {
 	}
 	if skills := ra.Status.Card.Skills; len(skills) != 1 || skills[0].Description != "Orders goods." || skills[0].Examples[0] != "Order paper" {
 		t.Errorf("skills: %+v", skills)
+	}
+}
+
+// Each call of a Delegation starts a pass over its RemoteAgent.
+func TestCardIsReadOnlyWhenItIsDue(t *testing.T) {
+	c := newCluster(t)
+	var reads atomic.Int32
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		reads.Add(1)
+		_, _ = fmt.Fprint(w, `{"name":"Orders","url":"/a2a","protocolVersion":"1.0"}`)
+	}))
+	defer server.Close()
+	ra := &v1alpha1.RemoteAgent{ObjectMeta: metav1.ObjectMeta{Namespace: c.newNamespace(), Name: "agent"}, Spec: specOfCard(server.URL)}
+	c.create(ra)
+	now := clocktesting.NewFakeClock(time.Now())
+	r := &RemoteAgentReconciler{Client: c.Client, Clock: now, retries: newCardRetries(), Agents: c.Agents}
+	pass := func(after string, want int32) {
+		t.Helper()
+		_, err := r.Reconcile(t.Context(), ctrl.Request{NamespacedName: client.ObjectKeyFromObject(ra)})
+		c.must(errors.Join(err, c.Client.Get(t.Context(), client.ObjectKeyFromObject(ra), ra)))
+		if got := reads.Load(); got != want {
+			t.Fatalf("after %s the card was read %d times, want %d", after, got, want)
+		}
+	}
+	call := func(ex wire.Exchange) {
+		v, err := c.Agents.Connect(t.Context(), newDelegation(ra.Namespace, ""))
+		c.must(err)
+		now.Step(time.Second)
+		v.RecordContact(&outbox.Result{Exchange: ex, At: now.Now()})
+	}
+	pass("the finalizer", 0)
+	pass("the first examination", 1)
+	call(wire.Exchange{Outcome: wire.Accepted})
+	if pass("a call", 1); !meta.IsStatusConditionTrue(ra.Status.Conditions, v1alpha1.ConditionReachable) {
+		t.Errorf("the call isn't in the status: %+v", ra.Status.Conditions)
+	}
+	call(wire.Exchange{Outcome: wire.NotSent, Code: wire.CodeEgressDenied})
+	pass("a denied connection", 2)
+	pass("no further call", 2)
+	now.Step(cardRefresh)
+	pass("the refresh interval", 3)
+}
+
+func TestShortNameOfAServiceGetsItsNamespace(t *testing.T) {
+	policy, err := egress.NewPolicy(egress.PolicyConfig{Resolver: nameserver.Start(t, nameserver.Names{}).Resolver()})
+	if err != nil {
+		t.Fatal(err)
+	}
+	r := &RemoteAgentReconciler{Clock: clock.RealClock{}, retries: newCardRetries(), Agents: newPool(agentpool.Config{Egress: policy})}
+	for url, isShort := range map[string]bool{"http://finance": true, "http://finance:8080/card.json": true, "http://finance.example.com": false} {
+		status, _, err := r.examine(t.Context(), &v1alpha1.RemoteAgent{ObjectMeta: metav1.ObjectMeta{Namespace: "books"}, Spec: specOfCard(url)})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if message := meta.FindStatusCondition(status.Conditions, v1alpha1.ConditionReady).Message; strings.Contains(message, "finance.books.svc") != isShort {
+			t.Errorf("%s: %s", url, message)
+		}
 	}
 }
 

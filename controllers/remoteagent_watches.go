@@ -36,28 +36,19 @@ func (r *RemoteAgentReconciler) SetupWithManager(mgr ctrl.Manager) error {
 	if err != nil {
 		return err
 	}
-	r.retries, r.queue = newCardRetries(), newDelayedQueue()
+	queue := newDelayedQueue()
+	r.retries, r.Agents.EnqueueAgent = newCardRetries(), queue.add
 	b := ctrl.NewControllerManagedBy(mgr)
-	r.Agents.watchSecrets(b, r.mapReference(auth.KindSecret))
+	watchSecrets(b, r.Agents, r.mapReference(auth.KindSecret))
 	return b.Named("remoteagent").
 		For(&v1alpha1.RemoteAgent{},
 			builder.WithPredicates(predicate.Or(predicate.GenerationChangedPredicate{}, finalizersChanged))).
 		Watches(&v1alpha1.Delegation{}, handler.EnqueueRequestsFromMapFunc(r.mapDelegation),
 			builder.WithPredicates(afterStart)).
 		WatchesMetadata(&corev1.ConfigMap{}, handler.EnqueueRequestsFromMapFunc(r.mapReference(auth.KindConfigMap))).
-		WatchesRawSource(r.queue).
-		WithOptions(controller.Options{MaxConcurrentReconciles: agentWorkers}).
-		Complete(r)
-}
-
-// SetupWithManager registers the controller. Calls start its passes, and a deleted or edited RemoteAgent's cleans up.
-func (r *ContactReconciler) SetupWithManager(mgr ctrl.Manager) error {
-	queue := newDelayedQueue()
-	r.enqueue = queue.add
-	return ctrl.NewControllerManagedBy(mgr).Named("contact").
-		For(&v1alpha1.RemoteAgent{}, builder.WithPredicates(predicate.GenerationChangedPredicate{})).
 		WatchesRawSource(queue).
-		Complete(r)
+		WithOptions(controller.Options{MaxConcurrentReconciles: agentWorkers}).
+		Complete(shareWorkers(r, agentWorkers, queue, nil))
 }
 
 // finalizersChanged lets the event of a RemoteAgent's own finalizer through, whose write ends a pass.
@@ -67,16 +58,15 @@ var finalizersChanged = predicate.Funcs{
 	},
 }
 
-// mapDelegation returns the RemoteAgent of a Delegation, if that concerns it: the message became several tasks, the
-// egress policy denied the connection, or the RemoteAgent is being deleted and waits for it.
+// mapDelegation returns the RemoteAgent of a Delegation, if that concerns it: the message became several tasks, or the
+// RemoteAgent is being deleted and waits for it.
 func (r *RemoteAgentReconciler) mapDelegation(ctx context.Context, o client.Object) []reconcile.Request {
 	d := o.(*v1alpha1.Delegation)
 	name := d.AgentKey()
-	if !r.Agents.worksIn(name.Namespace) {
+	if !r.Agents.WorksIn(name.Namespace) {
 		return nil
 	}
-	isDenied := d.Status.Reason() == v1alpha1.ReasonEgressDenied
-	if len(d.Status.Delivery.Duplicates) == 0 && !isDenied {
+	if len(d.Status.Delivery.Duplicates) == 0 {
 		ra := &v1alpha1.RemoteAgent{}
 		err := r.Client.Get(ctx, name, ra, client.DisableReadYourWritesConsistency)
 		if err != nil || ra.DeletionTimestamp == nil {

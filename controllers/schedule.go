@@ -35,6 +35,9 @@ import (
 // bySchedule lists the runs of a DelegationSchedule, by its name.
 const bySchedule = "schedule"
 
+// runsPerPage is how many runs one request lists from the API server.
+const runsPerPage = 50
+
 // scheduleAction is the action of Events.
 const scheduleAction = "Schedule"
 
@@ -52,12 +55,14 @@ func (r *ScheduleReconciler) SetupWithManager(mgr ctrl.Manager) error {
 	if err := r.setUpRunOwners(mgr); err != nil {
 		return err
 	}
+	queue := newDelayedQueue()
 	return ctrl.NewControllerManagedBy(mgr).Named("delegationschedule").
 		For(&v1alpha1.DelegationSchedule{}, builder.WithPredicates(predicate.Funcs{UpdateFunc: hasChangedBeyondConditions})).
 		Watches(&v1alpha1.Delegation{}, handler.EnqueueRequestsFromMapFunc(mapRun),
 			builder.WithPredicates(afterStart, ignoreNotifier)).
+		WatchesRawSource(queue).
 		WithOptions(controller.Options{MaxConcurrentReconciles: scheduleWorkers}).
-		Complete(r)
+		Complete(shareWorkers(r, scheduleWorkers, queue, nil))
 }
 
 // mapRun returns the schedule that a Delegation is a run of, if any.
@@ -88,6 +93,12 @@ func (r *ScheduleReconciler) Reconcile(ctx context.Context, req ctrl.Request) (c
 	s := &v1alpha1.DelegationSchedule{}
 	if err := r.Client.Get(ctx, req.NamespacedName, s); err != nil {
 		return ctrl.Result{}, client.IgnoreNotFound(err)
+	}
+	if countDroppedBytes(s) > 0 { // the cache lacks a part of the template
+		s = &v1alpha1.DelegationSchedule{}
+		if err := r.Live.Get(ctx, req.NamespacedName, s); err != nil {
+			return ctrl.Result{}, client.IgnoreNotFound(err)
+		}
 	}
 	in, err := r.loadInput(ctx, s)
 	for step := 0; err == nil && step < maxSteps; step++ {
@@ -222,16 +233,30 @@ func (r *ScheduleReconciler) addUncachedRuns(ctx context.Context, in *schedule.I
 	if !schedule.IsSerial(s) {
 		return false, nil
 	}
-	list := &v1alpha1.DelegationList{}
-	err := r.Live.List(ctx, list, client.InNamespace(s.Namespace), client.MatchingLabels{v1alpha1.ScheduleLabel: s.Name})
 	cached := in.Runs
-	for _, run := range list.Items {
-		isCached := slices.ContainsFunc(cached, func(d *v1alpha1.Delegation) bool { return d.UID == run.UID })
-		if metav1.IsControlledBy(&run, s) && !isCached {
-			in.Runs = append(in.Runs, &run)
+	for next := ""; ; { // in pages and without content, since a tenant can give the label to many large Delegations
+		page := &metav1.PartialObjectMetadataList{}
+		page.SetGroupVersionKind(v1alpha1.GroupVersion.WithKind("DelegationList"))
+		if err := r.Live.List(ctx, page, client.InNamespace(s.Namespace), client.Limit(runsPerPage),
+			client.MatchingLabels{v1alpha1.ScheduleLabel: s.Name}, client.Continue(next)); err != nil {
+			return false, err
+		}
+		for _, listed := range page.Items {
+			isCached := slices.ContainsFunc(cached, func(d *v1alpha1.Delegation) bool { return d.UID == listed.UID })
+			if isCached || !metav1.IsControlledBy(&listed, s) {
+				continue
+			}
+			switch run, err := findDelegation(ctx, r.Live, s.Namespace, listed.Name); {
+			case err != nil:
+				return false, err
+			case run != nil:
+				in.Runs = append(in.Runs, run)
+			}
+		}
+		if next = page.Continue; next == "" {
+			return len(in.Runs) > len(cached), nil
 		}
 	}
-	return len(in.Runs) > len(cached), err
 }
 
 // addExistingRun adds the Delegation that already has a run's name to the input.

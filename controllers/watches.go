@@ -21,23 +21,15 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/reconcile"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/agentpool"
 )
 
 // This file has what the watches of several controllers share.
 
-const (
-	// A call to an agent occupies a worker, and so does the reading of a card. Slots limit both for each namespace.
-	delegationWorkers = 1000
-	agentWorkers      = 200
-	scheduleWorkers   = 4
-	// maxWriteBackoff bounds the pause after failed writes. The default of 1,000 s would go on long after an outage.
-	maxWriteBackoff = 30 * time.Second
-)
-
 // watchSecrets watches the metadata of Secrets, if the operator may list them. The right to list Secrets is the right
 // to read them all, so the operator also works with the right to get single ones. Then it reads them once a minute.
-func (a *Agents) watchSecrets(b *builder.Builder, mapped handler.MapFunc) {
-	if !a.UnwatchedSecrets {
+func watchSecrets(b *builder.Builder, agents *agentpool.Pool, mapped handler.MapFunc) {
+	if !agents.UnwatchedSecrets {
 		b.WatchesMetadata(&corev1.Secret{}, handler.EnqueueRequestsFromMapFunc(mapped))
 	}
 }

@@ -72,6 +72,8 @@ const (
 	ReasonCancelRefused Reason = "CancelRefused"
 	// ReasonWriteRefused says that the API server didn't accept a write. The operator repeats it.
 	ReasonWriteRefused Reason = "WriteRefused"
+	// ReasonResultsNotStored says that a ConfigMap for what the agent returned can't be written. The operator tries again.
+	ReasonResultsNotStored Reason = "ResultsNotStored"
 )
 
 // Reasons of ClassPaused.
@@ -179,6 +181,7 @@ var reasonClasses = map[Reason]Class{
 	ReasonCanceling:            ClassInProgress,
 	ReasonCancelRefused:        ClassInProgress,
 	ReasonWriteRefused:         ClassInProgress,
+	ReasonResultsNotStored:     ClassInProgress,
 
 	ReasonInputRequired: ClassPaused,
 	ReasonAuthRequired:  ClassPaused,

@@ -28,8 +28,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/controllers"
-	"github.com/delegation-dev/delegation-operator/internal/agentpool/polls"
-	"github.com/delegation-dev/delegation-operator/internal/agentpool/slots"
+	"github.com/delegation-dev/delegation-operator/internal/agentpool"
 	"github.com/delegation-dev/delegation-operator/internal/auth"
 	"github.com/delegation-dev/delegation-operator/internal/egress"
 	"github.com/delegation-dev/delegation-operator/internal/streamlist"
@@ -103,32 +102,28 @@ func register(
 		ctrl.Log.Info("Secrets are not watched, since the operator may not list them: "+
 			"it reads those that it waits for once a minute", "user", own.user)
 	}
-	pool := slots.NewPool()
-	gauges.CountQueued = pool.CountQueued
-	planner := &polls.Planner{Clock: wall, Slots: pool, MaxStreams: o.maxStreams}
-	offer, err := o.addPushServer(ctx, mgr, direct, planner)
-	if err != nil {
-		return err
-	}
-	agents := &controllers.Agents{
-		Client: cached, Live: live, Egress: policy, Slots: pool, Now: wall.Now,
+	agents := agentpool.New(agentpool.Config{
+		Client: cached, Live: live, Egress: policy, Clock: wall, MaxStreams: o.maxStreams,
 		Namespaces: o.namespaceList(), UnwatchedSecrets: !own.canWatchSecrets,
 		Credentials: &auth.Keeper{
 			Live: live, Cluster: direct, Clock: wall, DialContext: policy.DialContext, Operator: own.user,
 		},
+	})
+	gauges.CountQueued = agents.Slots.CountQueued
+	if agents.Push, err = o.addPushServer(ctx, mgr, direct, agents.Polls); err != nil {
+		return err
 	}
 	recorder := controllers.LimitEvents(mgr.GetEventRecorder("delegation-operator"), o.eventQPS)
 	host, _ := os.Hostname() // only for people; the UUID makes each start another holder of attempts
-	contacts := &controllers.ContactReconciler{Client: cached}
 	delegations := &controllers.DelegationReconciler{
 		Client: cached, Live: live, Recorder: recorder, Clock: wall, Self: host + "_" + uuid.NewString(),
-		Started: wall.Now(), Agents: agents, Slots: pool, Polls: planner, Contacts: contacts, Push: offer, Tracer: tracer,
+		Started: wall.Now(), Agents: agents, Tracer: tracer,
 	}
 	remoteAgents := &controllers.RemoteAgentReconciler{Client: cached, Clock: wall, Agents: agents}
 	schedules := &controllers.ScheduleReconciler{Client: cached, Live: live, Recorder: recorder, Clock: wall}
 	return errors.Join(
 		delegations.SetupWithManager(mgr), remoteAgents.SetupWithManager(mgr), schedules.SetupWithManager(mgr),
-		contacts.SetupWithManager(mgr), mgr.Add(planner), mgr.Add(gauges),
+		mgr.Add(agents), mgr.Add(gauges),
 		mgr.AddHealthzCheck("ping", healthz.Ping), mgr.AddReadyzCheck("ping", healthz.Ping))
 }
 

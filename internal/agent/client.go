@@ -9,7 +9,6 @@
 package agent
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -46,10 +45,6 @@ type Config struct {
 	Deduplicates bool
 	// Extensions are the URIs of the protocol extensions that every request activates.
 	Extensions []string
-	// Namespace of the RemoteAgent. It reads one large response at a time.
-	Namespace string
-	// Memory bounds the large responses of all clients that share it; nil for one that this client has alone.
-	Memory *ResponseMemory
 	// Transport replaces Network for HTTP calls other than messages; usually nil.
 	Transport http.RoundTripper
 	// Now is the clock for deadlines and Retry-After dates; nil for time.Now.
@@ -81,7 +76,6 @@ func New(c Config) (*Client, error) {
 	if c.Now == nil {
 		c.Now = time.Now
 	}
-	c.Memory = cmp.Or(c.Memory, &ResponseMemory{})
 	client := &Client{config: c, url: u, calls: c.NewTransport(), streamIdle: defaultStreamIdle}
 	client.closed, client.close = context.WithCancel(context.Background())
 	return client, nil
@@ -247,9 +241,8 @@ func (c *Client) call(ctx context.Context, params any, decode decodeFunc) wire.E
 // send sends a request, judges the response and decodes the result if there is one. All calls go through here.
 func (c *Client) send(ctx context.Context, req *request, decode decodeFunc) (ex wire.Exchange) {
 	defer recoverDecoding(ctx, &ex)
-	ctx, cancel := context.WithCancelCause(ctx)
-	memory := &reservation{pool: c.config.Memory, namespace: c.config.Namespace, ctx: ctx, cancel: cancel}
-	defer memory.release()
+	ctx, memory, cancel := newCallMemory(ctx)
+	defer cancel()
 
 	resp := c.exchange(ctx, req, memory)
 	result, ex := judge(req, resp, c.config.Now())

@@ -169,7 +169,7 @@ func decodeUserMessage(entry object, id string) wire.UserMessage {
 	var texts []string
 	entry.forEach("parts", func(part gjson.Result) bool {
 		texts = append(texts, cmp.Or(part.Str, readObject(part).text("text")))
-		return true
+		return len(texts) < maxParts
 	})
 	read := func(key string) string { return keepID(entry.object("metadata").text(key)) }
 	return wire.UserMessage{ID: id, Author: read(v1alpha1.AuthorMetadataKey), Content: wire.Content{
@@ -297,7 +297,7 @@ func findReport(task object, taskID string) object {
 // beginning are right. An unfinished history would prove the absence of messages.
 func dropPartialResults(ex wire.Exchange) wire.Exchange {
 	if ex.Outcome != wire.Accepted || ex.Task == nil {
-		return ambiguous(wire.CodeResponseTooLarge, "the response is larger than 32 MiB")
+		return ambiguous(wire.CodeResponseTooLarge, "the response has more than 32 MiB or a million JSON values")
 	}
 	ex.Task.MoreArtifacts = max(1, len(ex.Task.Artifacts)+ex.Task.MoreArtifacts)
 	ex.Task.Artifacts, ex.Task.MessageParts, ex.Task.ResultMetadata = nil, nil, nil
@@ -410,7 +410,7 @@ func readPreview(message object, limit int) string {
 		if part.has("data") {
 			lines = append(lines, string(compactJSON(part.get("data").Raw)))
 		}
-		return true
+		return len(lines) < maxParts
 	})
 	if len(lines) == 0 {
 		lines = []string{previewHITL(message)}

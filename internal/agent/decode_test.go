@@ -4,7 +4,6 @@
 package agent
 
 import (
-	"context"
 	"encoding/base64"
 	"fmt"
 	"net/http"
@@ -244,7 +243,7 @@ func TestGetTask_unusualResults(t *testing.T) {
 
 // A small response must not take much memory: neither for messages, nor for parts, nor for artifacts.
 func TestGetTask_manySmallElements(t *testing.T) {
-	repeat := func(element string) string { return strings.Repeat(element+",", 15<<20/len(element+",")) + element }
+	repeat := func(element string) string { return strings.Repeat(element+",", maxResponseValues/2-100) + element }
 	for name, members := range map[string]string{
 		"history":   `"history":[` + repeat(`{}`) + `]`,
 		"parts":     `"artifacts":[{"parts":[` + repeat(`{}`) + `]}]`,
@@ -299,63 +298,6 @@ func TestGetTask_tooLarge(t *testing.T) {
 				t.Errorf("got state %s, %d artifacts and %d more", ex.Task.State, len(ex.Task.Artifacts), ex.Task.MoreArtifacts)
 			}
 		})
-	}
-}
-
-// Three large responses are read at a time, and one of each namespace. Small ones don't wait.
-func TestResponseMemory(t *testing.T) {
-	m := &ResponseMemory{}
-	for _, namespace := range []string{"a", "b", "c"} {
-		if err := m.reserve(t.Context(), namespace); err != nil {
-			t.Fatal(err)
-		}
-	}
-	a := serve(t, func(w http.ResponseWriter, r received) {
-		text := "x"
-		if strings.Contains(r.body, "large") {
-			text = strings.Repeat("x", maxFreeBytes)
-		}
-		id := gjson.Get(r.body, "params.id").String()
-		body := rpcResult(fmt.Sprintf(`{"id":%q,"status":{"state":"working"},"metadata":{"x":%q}}`, id, text))
-		_, _ = w.Write([]byte(strings.Replace(body, "$ID", r.id(), 1)))
-	})
-	connectAs := func(namespace string) *Client {
-		return connect(t, a, func(c *Config) { c.Memory, c.Namespace = m, namespace })
-	}
-	expect(t, connectAs("a").GetTask(t.Context(), "small"), wire.Accepted, "")
-	done := make(chan wire.Exchange, 2)
-	for _, namespace := range []string{"a", "d"} {
-		go func() { done <- connectAs(namespace).GetTask(t.Context(), "large") }()
-	}
-	m.release("b") // a still waits for its own reservation
-	expect(t, <-done, wire.Accepted, "")
-	select {
-	case ex := <-done:
-		t.Errorf("a second response of a namespace was read: %+v", ex)
-	default:
-	}
-	m.release("a")
-	expect(t, <-done, wire.Accepted, "")
-	m.release("c")
-	if len(m.holders) != 0 {
-		t.Errorf("%v keep their reservations", m.holders)
-	}
-}
-
-func TestWaitingResponseHasNoBuffer(t *testing.T) {
-	m := &ResponseMemory{}
-	if err := m.reserve(t.Context(), "a"); err != nil {
-		t.Fatal(err)
-	}
-	ctx, cancel := context.WithCancelCause(t.Context())
-	cancel(nil) // ends the wait for the reservation
-	memory := &reservation{pool: m, namespace: "a", ctx: ctx, cancel: cancel}
-	var before, after runtime.MemStats
-	runtime.ReadMemStats(&before)
-	(&response{}).read(ctx, memory.reader(strings.NewReader(strings.Repeat("x", 2*maxFreeBytes))))
-	runtime.ReadMemStats(&after)
-	if allocated := after.TotalAlloc - before.TotalAlloc; allocated >= maxResponseBytes {
-		t.Errorf("%d MiB were allocated without a reservation", allocated>>20)
 	}
 }
 

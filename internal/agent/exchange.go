@@ -36,7 +36,7 @@ type response struct {
 	status int
 	label  string
 	header http.Header
-	// body is the JSON that was read. incomplete says why it isn't all. tooLarge says that it was cut at 32 MiB.
+	// body is the JSON that was read. incomplete says why it isn't all. tooLarge says that it was cut off.
 	body       string
 	incomplete string
 	tooLarge   bool
@@ -45,7 +45,7 @@ type response struct {
 }
 
 // exchange sends a request and reads the response.
-func (c *Client) exchange(ctx context.Context, req *request, memory *reservation) response {
+func (c *Client) exchange(ctx context.Context, req *request, memory *callMemory) response {
 	if req.isMessage() && !c.config.Now().Before(req.deadline) {
 		return response{err: errAttemptExpired, code: wire.CodeAttemptExpired}
 	}
@@ -100,7 +100,7 @@ func (c *Client) renewCredentials(ex wire.Exchange, rejected http.Header) bool {
 }
 
 // exchangeHTTP makes an HTTP exchange. Redirects are not followed.
-func (c *Client) exchangeHTTP(ctx context.Context, req *request, header http.Header, memory *reservation) response {
+func (c *Client) exchangeHTTP(ctx context.Context, req *request, header http.Header, memory *callMemory) response {
 	var connection atomic.Pointer[net.Conn]
 	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
 		GotConn: func(info httptrace.GotConnInfo) { connection.Store(&info.Conn) },
@@ -137,17 +137,18 @@ func (c *Client) exchangeHTTP(ctx context.Context, req *request, header http.Hea
 	if req.stream != nil && out.status == http.StatusOK && out.isEventStream() {
 		out.header, out.body = nil, req.stream.receiveHTTP(req, resp.Body)
 	} else {
-		out.read(ctx, memory.reader(resp.Body))
+		out.read(ctx, resp.Body, memory)
 	}
 	return out
 }
 
-// read reads the body, up to 32 MiB after decompression.
-func (r *response) read(ctx context.Context, body io.Reader) {
+// read reads the body, up to 32 MiB after decompression and a million values.
+func (r *response) read(ctx context.Context, from io.Reader, memory *callMemory) {
 	if r.status == http.StatusSwitchingProtocols {
 		return // the body is the connection, which has no end
 	}
 	var text strings.Builder
+	body := memory.reader(from)
 	_, err := io.CopyN(&text, body, maxFreeBytes+1) // the last byte waits for the reservation
 	if err == nil {
 		text.Grow(maxResponseBytes) // as reserved: a buffer that grows would take twice as much
@@ -156,9 +157,15 @@ func (r *response) read(ctx context.Context, body io.Reader) {
 	if errors.Is(err, io.EOF) {
 		err = nil
 	}
-	r.body = text.String()
+	var values int
+	if r.body, values = cutAfterValues(text.String(), maxResponseValues); values > maxFreeValues {
+		if notReserved := memory.reserve(); notReserved != nil {
+			r.body, r.incomplete = "", nameCancellation(ctx)
+			return
+		}
+	}
 	switch {
-	case text.Len() > maxResponseBytes:
+	case text.Len() > maxResponseBytes, len(r.body) < text.Len():
 		r.tooLarge = true
 	case err != nil && ctx.Err() != nil:
 		r.incomplete = nameCancellation(ctx)

@@ -39,15 +39,16 @@ import (
 )
 
 // exchangeGRPC makes a gRPC call on a connection of its own. A kept one would also keep its last error for later calls.
-func (c *Client) exchangeGRPC(ctx context.Context, req *request, header http.Header, memory *reservation) response {
-	network, reader, maxBytes := c.config.Network, memory.reader, maxResponseBytes
+func (c *Client) exchangeGRPC(ctx context.Context, req *request, header http.Header, memory *callMemory) response {
+	network, reader, maxBytes, fields := c.config.Network, memory.reader, maxResponseBytes, maxFields
 	if req.isMessage() {
 		network = c.dialUntil(req.deadline)
 	} else if req.stream != nil {
-		reader, maxBytes = req.stream.reader, maxEventBytes
+		reader, maxBytes, fields = req.stream.reader, maxEventBytes, maxFreeValues
 	}
 	var dialError atomic.Pointer[error] // grpc-go keeps only its text
-	conn, err := c.newGRPCClient(func(ctx context.Context, _ string) (net.Conn, error) {
+	codec := boundedCodec{encoding.GetCodecV2("proto"), fields, memory}
+	conn, err := c.newGRPCClient(codec, func(ctx context.Context, _ string) (net.Conn, error) {
 		conn, err := network.Dial(ctx, "tcp", net.JoinHostPort(c.url.Hostname(), portOf(c.url)))
 		if err != nil {
 			dialError.Store(&err)
@@ -163,7 +164,9 @@ func (r *response) readStatus(s *status.Status, req *request) {
 }
 
 // newGRPCClient returns a client that connects on first use and never retries.
-func (c *Client) newGRPCClient(dial func(context.Context, string) (net.Conn, error)) (*grpc.ClientConn, error) {
+func (c *Client) newGRPCClient(
+	codec encoding.CodecV2, dial func(context.Context, string) (net.Conn, error),
+) (*grpc.ClientConn, error) {
 	security := insecure.NewCredentials()
 	if c.url.Scheme == "https" {
 		security = credentials.NewTLS(c.config.TLS)
@@ -171,7 +174,7 @@ func (c *Client) newGRPCClient(dial func(context.Context, string) (net.Conn, err
 	options := []grpc.DialOption{
 		grpc.WithContextDialer(dial), grpc.WithTransportCredentials(security), grpc.WithNoProxy(),
 		grpc.WithDisableRetry(), grpc.WithDisableServiceConfig(), grpc.WithMaxHeaderListSize(egress.MaxHeaderBytes),
-		grpc.WithDefaultCallOptions(grpc.ForceCodecV2(boundedCodec{encoding.GetCodecV2("proto")})),
+		grpc.WithDefaultCallOptions(grpc.ForceCodecV2(codec)),
 	}
 	if c.config.TLS == nil || c.config.TLS.ServerName == "" || c.url.Scheme == "http" { // else that name is the authority
 		options = append(options, grpc.WithAuthority(c.url.Host))
@@ -203,17 +206,27 @@ func (c *readerConn) Read(b []byte) (int, error) { return c.reader.Read(b) }
 const maxFields = 500_000
 
 // boundedCodec refuses messages that would take far more memory than their length.
-type boundedCodec struct{ encoding.CodecV2 }
+type boundedCodec struct {
+	encoding.CodecV2
+	// limit is how many fields a message may have.
+	limit  int
+	memory *callMemory
+}
 
 // Unmarshal implements encoding.CodecV2.
-func (boundedCodec) Unmarshal(data mem.BufferSlice, into any) error {
+func (c boundedCodec) Unmarshal(data mem.BufferSlice, into any) error {
 	message, ok := into.(proto.Message)
 	if !ok {
 		return fmt.Errorf("%T is not a protobuf message", into)
 	}
 	encoded := data.Materialize()
-	if countFields(encoded, message.ProtoReflect().Descriptor(), maxFields, protowire.DefaultRecursionLimit) <= 0 {
-		return fmt.Errorf("the message is larger than max: %d fields", maxFields)
+	switch left := countFields(encoded, message.ProtoReflect().Descriptor(), c.limit, protowire.DefaultRecursionLimit); {
+	case left <= 0:
+		return fmt.Errorf("the message is larger than max: %d fields", c.limit)
+	case c.limit-left > maxFreeValues:
+		if err := c.memory.reserve(); err != nil {
+			return err
+		}
 	}
 	return proto.Unmarshal(encoded, message)
 }

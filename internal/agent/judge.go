@@ -309,8 +309,8 @@ type errorDetails struct {
 
 // read reads a list of objects, or a single one.
 func (d *errorDetails) read(value gjson.Result) {
-	list := value.Array()
-	for _, detail := range list[:min(len(list), maxMembers)] {
+	count := 0
+	object{"details": value}.forEach("details", func(detail gjson.Result) bool {
 		o := readObject(detail)
 		if inner := o.object("value"); inner != nil {
 			o = inner // a google.protobuf.Struct
@@ -322,7 +322,9 @@ func (d *errorDetails) read(value gjson.Result) {
 		if delay, err := time.ParseDuration(o.text("retryDelay")); err == nil {
 			d.retryDelay = limitRetryAfter(delay)
 		}
-	}
+		count++
+		return count < maxMembers
+	})
 }
 
 // find returns the first known error whose name has a prefix, or nil.

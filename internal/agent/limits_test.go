@@ -6,13 +6,17 @@ package agent
 import (
 	"compress/gzip"
 	"context"
+	"fmt"
 	"io"
 	"net"
 	"net/http"
 	"runtime"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/tidwall/gjson"
 
 	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
 )
@@ -73,5 +77,88 @@ func TestSlowResponses(t *testing.T) {
 			defer cancel()
 			expect(t, connect(t, a).GetTask(ctx, "t-1"), wire.Ambiguous, "Timeout")
 		})
+	}
+}
+
+// 30 KB of gzip can hold millions of values, and each decoded value takes far more memory than its text.
+func TestResponsesWithMillionsOfValues(t *testing.T) {
+	const task = `"result":{"task":{"id":"t-1","status":{"state":"completed"`
+	for _, c := range []struct {
+		name, head, value, tail string
+		outcome                 wire.Outcome
+	}{
+		{"details of an error", `"error":{"code":-32602,"message":"no","data":[`, `0`, `]}`, wire.Refused},
+		{"metadata", task + `},"metadata":{"a":[`, `{}`, `]}}}`, wire.Accepted},
+		{"parts", task + `,"message":{"parts":[`, `""`, `]}}}}`, wire.Accepted},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			body := []byte(`{"jsonrpc":"2.0",` + c.head + strings.Repeat(c.value+",", 3*maxResponseValues) + c.value + c.tail + `}`)
+			a := serve(t, func(w http.ResponseWriter, _ received) { _, _ = w.Write(body) })
+			var before, after runtime.MemStats
+			runtime.ReadMemStats(&before)
+			ex := send(t, connect(t, a))
+			runtime.ReadMemStats(&after)
+			if ex.Outcome != c.outcome || (ex.Task != nil && (ex.Task.MoreArtifacts == 0 || ex.Size() > 4096)) {
+				t.Errorf("%s with %d bytes, want %s with the results marked as unread", ex.Outcome, ex.Size(), c.outcome)
+			}
+			if allocated := after.TotalAlloc - before.TotalAlloc; allocated > 4*maxResponseBytes {
+				t.Errorf("%d MiB were allocated", allocated>>20)
+			}
+		})
+	}
+}
+
+func TestValuesAreCountedWithoutParsing(t *testing.T) {
+	for text, want := range map[string]int{
+		`{"a":[1,2,{}]}`:            5,
+		`["a,b,[c]"]`:               1,
+		`["a\",b",1]`:               2,
+		`["a\\",1]`:                 2,
+		": \"\ndata: [\"a,b\",1,2]": 4, // a comment of an event stream opens no string
+	} {
+		if cut, got := cutAfterValues(text, 9); got != want || cut != text {
+			t.Errorf("%s has %d values, want %d", text, got, want)
+		}
+	}
+}
+
+func TestLargeResponsesNeedAReservation(t *testing.T) {
+	a := serve(t, func(w http.ResponseWriter, r received) {
+		id := gjson.Get(r.body, "params.id").String()
+		metadata := map[string]string{"small": `""`, "long": strconv.Quote(strings.Repeat("x", maxFreeBytes)), "dense": "[" + strings.Repeat("0,", maxFreeValues) + "0]"}[id]
+		body := rpcResult(fmt.Sprintf(`{"id":%q,"status":{"state":"working"},"metadata":{"x":%s}}`, id, metadata))
+		_, _ = w.Write([]byte(strings.Replace(body, "$ID", r.id(), 1)))
+	})
+	client, m := connect(t, a), &ResponseMemory{}
+	read := func(task string, owners ...string) *Reservation {
+		t.Helper()
+		r := m.NewReservation(owners...)
+		expect(t, client.GetTask(WithReservation(t.Context(), r), task), wire.Accepted, "")
+		return r
+	}
+	wait := func(task string, owners ...string) {
+		t.Helper()
+		ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
+		defer cancel()
+		r := m.NewReservation(owners...)
+		defer r.Release()
+		if ex := client.GetTask(WithReservation(ctx, r), task); ex.Code != wire.CodeTimeout {
+			t.Errorf("the %s response of %s was read without a reservation", task, owners)
+		}
+	}
+
+	first := read("long", "a", "shared")
+	read("small", "a")
+	wait("long", "a") // the reservation outlasts the call
+	wait("dense", "a")
+	wait("long", "b", "shared")
+	second, third := read("long", "b"), read("dense", "c")
+	wait("long", "d")
+	first.Release()
+	for _, r := range []*Reservation{read("long", "d"), second, third} {
+		r.Release()
+	}
+	if len(m.gates) != 1 || len(m.gates[allOwners].holders) != 0 {
+		t.Errorf("%v are left", m.gates)
 	}
 }

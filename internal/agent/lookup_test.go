@@ -314,7 +314,7 @@ func TestHistoryLength(t *testing.T) {
 // A listing of many small tasks must not take much memory, and what is left out must not count as absent.
 func TestFindTask_manySmallTasks(t *testing.T) {
 	task := `{"id":"t"},`
-	a := serveBody(t, 200, rpcResult(`{"tasks":[`+strings.Repeat(task, 30<<20/len(task))+`{"id":"t"}]}`))
+	a := serveBody(t, 200, rpcResult(`{"tasks":[`+strings.Repeat(task, 3*maxTasksListed)+`{"id":"t"}]}`))
 	c := connect(t, a)
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)

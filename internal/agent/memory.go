@@ -6,98 +6,153 @@ package agent
 import (
 	"context"
 	"io"
+	"strings"
 	"sync"
 	"time"
 )
 
-// A response of up to 256 KiB is read freely. For a larger one the reader reserves 32 MiB, and reads no more.
+// A response of up to 256 KiB and 10,000 JSON values is read freely. A larger one needs a Reservation, and is cut off
+// at 32 MiB or a million values. Values count too, since each takes far more memory than its text.
 const (
-	maxFreeBytes     = 256 << 10
-	maxResponseBytes = 32 << 20
-	maxReservations  = 3 // 96 MiB
-	// maxReservationTime keeps a slow agent from holding up the others.
-	maxReservationTime = time.Minute
+	maxFreeBytes, maxFreeValues         = 256 << 10, 10_000
+	maxResponseBytes, maxResponseValues = 32 << 20, 1_000_000
+	maxReservations                     = 3
+	// maxReadingTime keeps a slow agent from holding up the others.
+	maxReadingTime = time.Minute
 )
 
-// ResponseMemory admits three large responses at a time, one per namespace. Its zero value is ready for use.
+// ResponseMemory admits three large responses at a time, and one for each owner. The owners take turns. Its zero value
+// is ready for use.
 type ResponseMemory struct {
 	mu sync.Mutex
-	// holders are the namespaces that have a reservation.
-	holders map[string]bool
-	// released is closed when a reservation ends.
-	released chan struct{}
+	// gates has an entry for each owner that holds a reservation or waits for one.
+	gates map[string]*gate
 }
 
-// reserve waits until the namespace may read a large response.
-func (m *ResponseMemory) reserve(ctx context.Context, namespace string) error {
+// allOwners names the gate that every reservation passes last.
+const allOwners = ""
+
+// gate admits as many holders as its channel has room for, in the order of their arrival.
+type gate struct {
+	holders chan struct{}
+	users   int
+}
+
+// NewReservation returns a Reservation that counts for each of the owners. It takes nothing until a large response
+// arrives. Callers must name their kinds of owners in the same order, or two of them could wait for each other.
+func (m *ResponseMemory) NewReservation(owners ...string) *Reservation {
+	return &Reservation{memory: m, owners: append(owners, allOwners)}
+}
+
+// enter waits until the owner's gate admits the caller.
+func (m *ResponseMemory) enter(ctx context.Context, owner string) error {
+	g := m.countUser(owner, 1)
+	select {
+	case g.holders <- struct{}{}:
+		return nil
+	case <-ctx.Done():
+		m.countUser(owner, -1)
+		return context.Cause(ctx)
+	}
+}
+
+func (m *ResponseMemory) leave(owner string) {
+	<-m.countUser(owner, 0).holders
+	m.countUser(owner, -1)
+}
+
+// countUser returns the owner's gate, which exists as long as it has users.
+func (m *ResponseMemory) countUser(owner string, change int) *gate {
 	m.mu.Lock()
-	if m.holders == nil {
-		m.holders, m.released = map[string]bool{}, make(chan struct{})
+	defer m.mu.Unlock()
+	if m.gates == nil {
+		m.gates = map[string]*gate{allOwners: {holders: make(chan struct{}, maxReservations), users: 1}}
 	}
-	for m.holders[namespace] || len(m.holders) == maxReservations {
-		released := m.released
-		m.mu.Unlock()
-		select {
-		case <-released:
-		case <-ctx.Done():
-			return context.Cause(ctx)
+	g := m.gates[owner]
+	if g == nil {
+		g = &gate{holders: make(chan struct{}, 1)}
+		m.gates[owner] = g
+	}
+	if g.users += change; g.users == 0 {
+		delete(m.gates, owner)
+	}
+	return g
+}
+
+// Reservation is the memory for the large responses of one caller. It outlasts the call that took it, because the
+// caller holds the decoded response until it is stored.
+type Reservation struct {
+	memory *ResponseMemory
+	owners []string
+
+	mu sync.Mutex
+	// entered counts the owners whose gates have admitted the caller.
+	entered int
+}
+
+type reservationKey struct{}
+
+// WithReservation returns a context for calls that take the Reservation before they read a large response. Without
+// one, only the size of each response is limited.
+func WithReservation(ctx context.Context, r *Reservation) context.Context {
+	return context.WithValue(ctx, reservationKey{}, r)
+}
+
+// take waits for the memory, unless the caller has it already.
+func (r *Reservation) take(ctx context.Context) error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if ctx.Err() != nil { // the reader of a connection may outlive its call
+		return context.Cause(ctx)
+	}
+	for ; r.entered < len(r.owners); r.entered++ {
+		if err := r.memory.enter(ctx, r.owners[r.entered]); err != nil {
+			return err
 		}
-		m.mu.Lock()
 	}
-	m.holders[namespace] = true
-	m.mu.Unlock()
 	return nil
 }
 
-func (m *ResponseMemory) release(namespace string) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	delete(m.holders, namespace)
-	close(m.released)
-	m.released = make(chan struct{})
-}
-
-// reservation is the memory that one call has for its response. The connection's reader may outlive the call.
-type reservation struct {
-	pool      *ResponseMemory
-	namespace string
-	ctx       context.Context
-	// cancel ends the call when the reservation expires.
-	cancel context.CancelCauseFunc
-
-	// once guards err and timer. The timer is nil unless the call has the memory.
-	once  sync.Once
-	err   error
-	timer *time.Timer
-}
-
-// take reserves the memory unless the call has it already.
-func (r *reservation) take() error {
-	r.once.Do(func() {
-		if r.err = r.pool.reserve(r.ctx, r.namespace); r.err == nil {
-			r.timer = time.AfterFunc(maxReservationTime, func() { r.cancel(context.DeadlineExceeded) })
-		}
-	})
-	return r.err
-}
-
-// release ends the call and its reservation, once the response is decoded.
-func (r *reservation) release() {
-	r.cancel(nil)
-	r.once.Do(func() {}) // waits for a take in progress, and prevents later ones
-	if r.timer != nil {
-		r.timer.Stop()
-		r.pool.release(r.namespace)
+// Release returns the memory, if it was taken. No call may be in progress. The Reservation can be used again.
+func (r *Reservation) Release() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for ; r.entered > 0; r.entered-- {
+		r.memory.leave(r.owners[r.entered-1])
 	}
 }
 
+// callMemory is the memory that one call has for its response.
+type callMemory struct {
+	// reserve waits for the Reservation in the call's context. From then on the call has maxReadingTime.
+	reserve func() error
+}
+
+// newCallMemory returns the memory of a call, and the context for that call. The caller cancels it at the call's end.
+func newCallMemory(parent context.Context) (context.Context, *callMemory, context.CancelFunc) {
+	ctx, cancel := context.WithCancelCause(parent)
+	reserve := func() error {
+		r, ok := ctx.Value(reservationKey{}).(*Reservation)
+		if !ok {
+			return nil
+		}
+		if err := r.take(ctx); err != nil {
+			return err
+		}
+		timer := time.AfterFunc(maxReadingTime, func() { cancel(context.DeadlineExceeded) })
+		context.AfterFunc(ctx, func() { timer.Stop() })
+		return nil
+	}
+	return ctx, &callMemory{reserve: sync.OnceValue(reserve)}, func() { cancel(nil) }
+}
+
 // reader counts what is read, and reserves memory before it reads more than is free.
-func (r *reservation) reader(from io.Reader) io.Reader {
+func (m *callMemory) reader(from io.Reader) io.Reader {
 	free := maxFreeBytes
 	return readerFunc(func(b []byte) (int, error) {
 		if free > 0 {
 			b = b[:min(len(b), free)]
-		} else if err := r.take(); err != nil {
+		} else if err := m.reserve(); err != nil {
 			return 0, err
 		}
 		n, err := from.Read(b)
@@ -110,3 +165,25 @@ type readerFunc func([]byte) (int, error)
 
 // Read implements io.Reader.
 func (f readerFunc) Read(b []byte) (int, error) { return f(b) }
+
+// cutAfterValues returns the beginning of a text with at most a number of JSON values, and how many that has. It parses
+// nothing: each comma and each opening bracket outside of a string begins a value. A string with a line break isn't
+// JSON, and parsers disagree on where it ends. So from there on they count in strings too.
+func cutAfterValues(text string, limit int) (cut string, values int) {
+	isInString, isBroken := false, false
+	for i := 0; i < len(text); i++ {
+		switch c := text[i]; {
+		case isInString && c == '\n':
+			isInString, isBroken = false, true
+		case isInString && c == '\\' && !strings.HasPrefix(text[i+1:], "\n"):
+			i++
+		case c == '"':
+			isInString = !isInString && !isBroken
+		case !isInString && (c == ',' || c == '[' || c == '{'):
+			if values++; values > limit {
+				return text[:i], limit
+			}
+		}
+	}
+	return text, values
+}

@@ -16,6 +16,7 @@ import (
 	"encoding/pem"
 	"errors"
 	"fmt"
+	"maps"
 	"net/http"
 	"slices"
 	"strings"
@@ -299,33 +300,43 @@ func (k *Keeper) load(ctx context.Context, ra *v1alpha1.RemoteAgent, ref *Refere
 	return k.Explain(ra, ref, err)
 }
 
-// Read returns the values of the keys, in their order. An error is ErrNotFound, ErrKeyNotFound, ErrUnreadable, or
-// temporary.
-func (k *Keeper) Read(ctx context.Context, namespace string, ref Reference) ([][]byte, error) {
+// ReadAll returns all keys of a Secret or ConfigMap. An error is ErrNotFound, ErrUnreadable, or temporary.
+func (k *Keeper) ReadAll(ctx context.Context, namespace, kind, name string) (map[string][]byte, error) {
 	secret, configMap := &corev1.Secret{}, &corev1.ConfigMap{}
 	object := client.Object(secret)
-	if ref.Kind == KindConfigMap {
+	if kind == KindConfigMap {
 		object = configMap
 	}
-	switch err := k.Live.Get(ctx, types.NamespacedName{Namespace: namespace, Name: ref.Name}, object); {
+	switch err := k.Live.Get(ctx, types.NamespacedName{Namespace: namespace, Name: name}, object); {
 	case apierrors.IsNotFound(err):
 		return nil, ErrNotFound
-	case apierrors.IsForbidden(err) && ref.Kind == KindSecret:
+	case apierrors.IsForbidden(err) && kind == KindSecret:
 		return nil, ErrUnreadable
 	case err != nil:
 		return nil, err
 	}
+	values := map[string][]byte{}
+	maps.Copy(values, secret.Data)
+	maps.Copy(values, configMap.BinaryData)
+	for key, text := range configMap.Data {
+		values[key] = []byte(text)
+	}
+	return values, nil
+}
+
+// Read returns the values of the keys, in their order. An error is ErrKeyNotFound, or that of ReadAll.
+func (k *Keeper) Read(ctx context.Context, namespace string, ref Reference) ([][]byte, error) {
+	all, err := k.ReadAll(ctx, namespace, ref.Kind, ref.Name)
+	if err != nil {
+		return nil, err
+	}
 	var values [][]byte
 	for _, key := range ref.Keys {
-		if value, ok := secret.Data[key]; ok {
-			values = append(values, value)
-		} else if value, ok := configMap.BinaryData[key]; ok {
-			values = append(values, value)
-		} else if text, ok := configMap.Data[key]; ok {
-			values = append(values, []byte(text))
-		} else {
+		value, ok := all[key]
+		if !ok {
 			return nil, fmt.Errorf("key %q %w", key, ErrKeyNotFound)
 		}
+		values = append(values, value)
 	}
 	return values, nil
 }

@@ -282,13 +282,14 @@ func (c *call) lookUpTask(ctx context.Context) (found wire.Exchange, challenge *
 		}
 		return resp.toHTTP(), nil
 	})
-	client, err := agent.New(agent.Config{
-		Interface: endpoint, Transport: asClient, Memory: &c.lookupMemory, Namespace: c.key.Principal,
-	})
+	client, err := agent.New(agent.Config{Interface: endpoint, Transport: asClient})
 	if err != nil {
 		return wire.Exchange{Outcome: wire.Refused, Code: err.Error()}, nil
 	}
 	defer client.Close()
+	reservation := c.lookupMemory.NewReservation("sender " + c.key.Principal)
+	defer reservation.Release()
+	ctx = agent.WithReservation(ctx, reservation)
 	defer c.observeAgent("lookup", time.Now())
 	if c.taskID != "" {
 		found = client.FindInTask(ctx, c.taskID, c.messageID)

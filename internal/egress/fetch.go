@@ -18,7 +18,7 @@ import (
 const (
 	dialTimeout = 10 * time.Second
 	// MaxHeaderBytes limits the header of a response.
-	MaxHeaderBytes = 256 << 10
+	MaxHeaderBytes = 64 << 10
 )
 
 // DialFunc makes a connection, as Policy.DialContext does. A nil DialFunc connects anywhere.

@@ -25,6 +25,9 @@ import (
 // MaxBytes limits the content of a message, including parts from ConfigMaps and Secrets.
 const MaxBytes = 8 << 20
 
+// maxEncodedBytes limits the texts of a message as JSON, in which a control character takes six bytes.
+const maxEncodedBytes = 2 * MaxBytes
+
 // MaxInlineBytes limits spec.message as JSON, to leave room for the journal and the status in etcd's 1.5 MiB.
 const MaxInlineBytes = 1 << 20
 
@@ -54,6 +57,8 @@ type Message struct {
 	Digest string
 	// Content is what a task that has the messageId is compared with.
 	Content wire.Content
+	// InputBytes is the size of the parts that come from other objects.
+	InputBytes int
 }
 
 // Build makes the message of d in its envelope. It wraps an error of source with the path of the part.
@@ -66,7 +71,7 @@ func Build(d *v1alpha1.Delegation, to outbox.Envelope, source Source) (*Message,
 	for _, task := range to.References {
 		m.ReferenceTasks = append(m.ReferenceTasks, a2a.TaskID(task))
 	}
-	size := 0
+	size, inputs, encoded := 0, 0, 0
 	for i, p := range d.Spec.Message.Parts {
 		part, n, err := buildPart(p, source)
 		if err == nil && p.Metadata != nil {
@@ -75,8 +80,11 @@ func Build(d *v1alpha1.Delegation, to outbox.Envelope, source Source) (*Message,
 		if err != nil {
 			return nil, fmt.Errorf("spec.message.parts[%d]: %w", i, err)
 		}
-		if size += n; size > MaxBytes {
-			return nil, fmt.Errorf("spec.message.parts[%d]: %w: over %d bytes; send a url part instead",
+		if p.ValueFrom != nil {
+			inputs += n
+		}
+		if size, encoded = size+n, encoded+encodedLen(part.Text()); size > MaxBytes || encoded > maxEncodedBytes {
+			return nil, fmt.Errorf("spec.message.parts[%d]: %w: over %d bytes, or twice that as JSON; send a url part instead",
 				i, ErrTooLarge, MaxBytes)
 		}
 		m.Parts = append(m.Parts, part)
@@ -100,7 +108,13 @@ func Build(d *v1alpha1.Delegation, to outbox.Envelope, source Source) (*Message,
 	if err != nil {
 		return nil, err
 	}
-	return &Message{Request: req, Digest: digest, Content: content}, nil
+	return &Message{Request: req, Digest: digest, Content: content, InputBytes: inputs}, nil
+}
+
+// encodedLen returns how many bytes a text takes in JSON.
+func encodedLen(text string) int {
+	encoded, _ := json.Marshal(text) // a string always has a JSON form
+	return len(encoded)
 }
 
 // addOwnMetadata adds the members that agents and the operator trust. So a user can't set them.

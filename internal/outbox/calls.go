@@ -7,6 +7,7 @@ import (
 	"maps"
 	"time"
 
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
 )
 
@@ -35,9 +36,30 @@ type Result struct {
 	Started, At time.Time
 	// Since is when the call first ended with this outcome, without another one in between.
 	Since time.Time
+	// StoreError says why the content of the response couldn't be stored in this pass; empty if nothing has failed.
+	StoreError string
+	// IsContentLost says that DropContent has dropped results that no poll will fetch again.
+	IsContentLost bool
 	// isOld says that an earlier pass made the call. What it showed isn't written any more: another process may know
 	// better, and the two would go on correcting each other.
 	isOld bool
+}
+
+// DropContent frees the memory of a response that can't be kept until it is written. What proves the acceptance stays.
+// A poll fetches the rest again, except for a direct response and the end of a task in the response to a reply.
+func (r *Result) DropContent(isReply bool) {
+	r.ResponseParts, r.IsContentLost = nil, r.Response != nil
+	t := r.Task
+	if t == nil {
+		return
+	}
+	r.Task = &wire.Task{ID: t.ID, ContextID: t.ContextID, State: v1alpha1.TaskStateSubmitted}
+	if len(t.UserMessages) > 0 && !isReply { // the task is compared by its first message
+		r.Task.UserMessages, r.Task.Timestamp = []wire.UserMessage{t.UserMessages[0]}, t.Timestamp
+	}
+	if isReply && t.State.Terminal() {
+		r.Task.State, r.Task.Timestamp, r.Task.Message, r.IsContentLost = t.State, t.Timestamp, t.Message, true
+	}
 }
 
 // isConclusive reports whether a lookup or a poll showed what the agent has.
@@ -89,6 +111,16 @@ func (c Calls) withoutOutdatedLookups(agent *Agent) Calls {
 // DropPayload forgets what agents returned, which may take much memory, and keeps the outcomes.
 func (c Calls) DropPayload() { c.dropPayloadExcept("") }
 
+// HasPayload reports whether a result holds a task or a response.
+func (c Calls) HasPayload() bool {
+	for _, r := range c {
+		if r.Task != nil || r.Response != nil {
+			return true
+		}
+	}
+	return false
+}
+
 // DropSnapshots is DropPayload that keeps the response to the message. Call it before deciding again after a failed
 // write: a poll may be older than the newer version of the Delegation, and must not be written over it.
 func (c Calls) DropSnapshots() { c.dropPayloadExcept(SendMessage) }
@@ -96,6 +128,7 @@ func (c Calls) DropSnapshots() { c.dropPayloadExcept(SendMessage) }
 func (c Calls) dropPayloadExcept(operation Operation) {
 	for key, r := range c {
 		if key.Operation == operation {
+			r.StoreError = "" // the next decision tries again
 			continue
 		}
 		if key.isLookup() && r.Task != nil {
@@ -104,6 +137,7 @@ func (c Calls) dropPayloadExcept(operation Operation) {
 		}
 		kept := *r
 		kept.Task, kept.Response, kept.ResponseParts, kept.Others, kept.isOld = nil, nil, nil, nil, true
+		kept.StoreError = ""
 		c[key] = &kept
 	}
 }

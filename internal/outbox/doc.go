@@ -31,7 +31,8 @@
 //  2. Keep the response to SendMessage in State.Calls until an Update with WritesOutcome is written, whatever fails.
 //  3. Send every write with the resourceVersion that was decided on. After a conflict, read and decide again.
 //  4. Make one decision at a time per Delegation, and read related ones as this process's own writes left them.
-//  5. Store what Update.Returned holds before writing the status that refers to it.
+//  5. Store what Update.Returned holds before writing the status that refers to it. If that fails, set its StoreError
+//     and decide again.
 //  6. Forget State.Calls when the journal shows another retry. They are about an earlier message.
 //  7. Write Update.Journal before the status.
 //  8. Before the journal write of a reply, read its job from the API server. If it has changed, decide again.

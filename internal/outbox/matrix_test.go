@@ -27,8 +27,8 @@ var update = flag.Bool("update", false, "write testdata/matrix.golden from what 
 // TestMatrix compares the step for every phase and every outcome of every call with a file that a person has reviewed. A phase that is new
 // in the source needs an entry in situations.
 func TestMatrix(t *testing.T) {
-	outcomes := constants(t, "exchange.go", "Outcome")
-	calls := constants(t, "exchange.go", "Operation")
+	outcomes := constants(t, filepath.Join("..", "agent", "wire", "exchange.go"), "Outcome")
+	calls := constants(t, "calls.go", "Operation")
 	phases := append([]string{""}, constants(t, filepath.Join("..", "..", "api", "v1alpha1", "delegation_status.go"), "Phase")...)
 	var table strings.Builder
 	for _, phase := range phases {

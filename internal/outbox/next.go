@@ -66,8 +66,6 @@ type decision struct {
 	// hasForeignIDs says that the ids or the journal of a message that may have been sent lead to another namespace. No
 	// call is made for it, since Agent.Problem says so too.
 	hasForeignIDs bool
-	// nextCancel is when the agent is asked again to cancel a duplicate task; zero for never.
-	nextCancel time.Time
 }
 
 // Next returns the next step for a Delegation.
@@ -88,6 +86,14 @@ func decide(s State) Step {
 		return step
 	}
 	found := c.findAcceptance()
+	if found != nil && found.Task != nil && c.Body.IsMissing {
+		return BuildMessage{Until: c.releaseTime()} // the task is compared with the message
+	}
+	return c.decideByPosition(found, journalErr)
+}
+
+// decideByPosition takes the first position that applies. found is the result that shows the acceptance, if any.
+func (c *decision) decideByPosition(found *Result, journalErr error) Step {
 	mismatch := c.findMismatch(found)
 	switch {
 	case IsOver(c.Delegation):
@@ -191,7 +197,13 @@ func (c *decision) sendWhenReady() Step {
 	if step := c.awaitLookups(); step != nil { // an old manifest finds its task, even if its inputs are gone
 		return step
 	}
-	if p := firstProblem(c.checkTargets, c.checkExpiry, c.checkBody, c.checkFourEyes); p != nil {
+	if p := firstProblem(c.checkTargets, c.checkExpiry); p != nil {
+		return c.hold(p, c.waitForDeadline())
+	}
+	if c.Body.IsMissing {
+		return c.buildMessage()
+	}
+	if p := firstProblem(c.checkBody, c.checkFourEyes); p != nil {
 		return c.hold(p, c.waitForDeadline())
 	}
 	if step := c.claimQuestion(); step != nil {
@@ -200,8 +212,14 @@ func (c *decision) sendWhenReady() Step {
 	return c.planAttempt(c.retry.EarlierAttempts+1, c.Now)
 }
 
+func (c *decision) buildMessage() Step { return BuildMessage{Until: c.waitForDeadline().Until} }
+
 // deliver goes on with a message that was attempted and has no task.
 func (c *decision) deliver() Step {
+	mayNeedCopy := !c.isUnsent() && !c.isWithdrawn() && (c.Now.Before(c.lastCopyTime()) || c.isCopyInvited())
+	if mayNeedCopy && c.Body.IsMissing {
+		return c.buildMessage() // the way to recover depends on whether the body is still the same
+	}
 	if step := c.recordOutcome(); step != nil {
 		return step
 	}
@@ -311,13 +329,22 @@ func (c *decision) sendNextAttempt() Step {
 	if c.hasPassed(c.deliveryDeadline()) && !c.isResendWanted() {
 		return c.endRecoveryAfterDeadline()
 	}
-	if p := firstProblem(c.checkEncoding, c.checkAgent, c.checkCopy, c.checkFourEyes); p != nil {
+	if p := firstProblem(c.checkEncoding, c.checkAgent); p != nil {
 		return c.holdAttempt(p)
 	}
-	if due := c.nextAttempt(); c.Now.Before(due) {
-		if c.allFailed(c.attempt.Number) || c.hasError(wire.CodeInProgress) {
-			return Wait{Until: c.capAtDeadline(due)}
-		}
+	due := c.nextAttempt()
+	switch {
+	case c.Now.Before(due) && c.isUnsent():
+		return Wait{Until: c.capAtDeadline(due)}
+	case c.Body.IsMissing:
+		return c.buildMessage()
+	}
+	switch p := firstProblem(c.checkCopy, c.checkFourEyes); {
+	case p != nil:
+		return c.holdAttempt(p)
+	case c.Now.Before(due) && c.hasError(wire.CodeInProgress):
+		return Wait{Until: c.capAtDeadline(due)}
+	case c.Now.Before(due):
 		return c.noteRecovery(Wait{Until: c.capAtDeadline(due)})
 	}
 	if job := c.Related.Job; job != nil && !c.allFailed(c.attempt.Number) && job.Status.OpenQuestion() != nil &&
@@ -711,10 +738,10 @@ func (c *decision) cancelDeleted(limit time.Time) Step {
 
 // release lets a Delegation go, but not before the agent was asked to cancel its duplicate tasks.
 func (c *decision) release() Step {
-	if c.nextCancel.IsZero() {
+	if c.nextDuplicateCancel().IsZero() {
 		return Release{}
 	}
-	return Wait{Until: earliest(c.nextCancel, c.releaseTime())}
+	return Wait{Until: earliest(c.nextDuplicateCancel(), c.releaseTime())}
 }
 
 // releaseAsOrphan lets a Delegation go whose message or task may live on at the agent, and names it in an event.
@@ -733,6 +760,9 @@ func until(s Step, limit time.Time) Step {
 		step.Until = earliest(step.Until, limit)
 		return step
 	case Call:
+		step.Until = earliest(step.Until, limit)
+		return step
+	case BuildMessage:
 		step.Until = earliest(step.Until, limit)
 		return step
 	}

@@ -38,6 +38,9 @@ func (c *decision) findAcceptance() *Result {
 
 // bind writes the agent's task or direct response. If the task has ended already, this is the last write.
 func (c *decision) bind(r *Result) Step {
+	if r.StoreError != "" && r.Operation == SendMessage && (r.Task == nil || c.spec.Continues != nil) {
+		return c.awaitStorage(r)
+	}
 	s := c.newDraft()
 	switch {
 	case r.Operation != SendMessage:
@@ -67,6 +70,15 @@ func (c *decision) bind(r *Result) Step {
 	return c.updateWith(s, r)
 }
 
+// awaitStorage says that a direct response, or the response to a reply, isn't stored yet. It exists only in this process,
+// so the message stays open. The condition is written once, since another manager would describe it differently.
+func (c *decision) awaitStorage(r *Result) Step {
+	if c.attempt == nil || c.status.Attempts >= r.Attempt.Number {
+		return Wait{}
+	}
+	return c.noteAttempt(c.explainUnstored(r), Wait{})
+}
+
 // bindTask binds the task until a retry. Others that the agent made of the same message are canceled.
 func (c *decision) bindTask(s *draft, r *Result) Step {
 	if c.spec.Continues != nil {
@@ -76,6 +88,10 @@ func (c *decision) bindTask(s *draft, r *Result) Step {
 	s.TaskID, s.ContextID = r.Task.ID, cmp.Or(r.Task.ContextID, c.envelope.ContextID)
 	for _, other := range r.Others {
 		s.addDuplicate(other)
+	}
+	if r.StoreError != "" { // the state is written together with its results
+		s.report(c.explainUnstored(r))
+		return c.update(s, nil)
 	}
 	return c.applyTask(s, r)
 }

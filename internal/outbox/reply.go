@@ -472,7 +472,8 @@ func (c *decision) passResponseToJob(r *Result) Step {
 	forJob, _ := newDecision(State{Now: c.Now, Self: c.Self, Delegation: marked, Agent: c.Agent})
 	forJob.sentID = c.envelope.MessageID
 	s, isStored := forJob.newDraft(), false
-	isCurrent := q == marked.Status.LatestQuestion() // the response to a copy may be old
+	// The response to a copy may be old. What a poll has shown and can't be stored now, the job polls again.
+	isCurrent := q == marked.Status.LatestQuestion() && r.StoreError == ""
 	if isCurrent && r.Task != nil && forJob.isNews(r) {
 		isStored = forJob.recordTask(s, r)
 	} else {

@@ -9,6 +9,8 @@ import (
 	"slices"
 	"time"
 
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
 )
@@ -167,14 +169,22 @@ func (c *decision) recordDecision(s *draft, r *v1alpha1.Resolution) {
 
 // findDecisionMaker returns the field manager that owns spec.resolution.
 func findDecisionMaker(d *v1alpha1.Delegation) string {
-	for i := len(d.ManagedFields) - 1; i >= 0; i-- {
-		entry := &d.ManagedFields[i]
-		if entry.FieldsV1 != nil && entry.Subresource == "" &&
-			bytes.Contains(entry.FieldsV1.GetRawBytes(), []byte(`"f:resolution"`)) {
-			return entry.Manager
-		}
+	if entries := KeepDecisionMaker(d); entries != nil {
+		return entries[0].Manager
 	}
 	return "an unnamed manager"
+}
+
+// KeepDecisionMaker returns all that a decision reads of managedFields: who owns spec.resolution. It is nil without one.
+func KeepDecisionMaker(d *v1alpha1.Delegation) []metav1.ManagedFieldsEntry {
+	const resolution = `"f:resolution"`
+	for _, entry := range slices.Backward(d.ManagedFields) {
+		if entry.FieldsV1 != nil && entry.Subresource == "" && bytes.Contains(entry.FieldsV1.GetRawBytes(), []byte(resolution)) {
+			fields := metav1.NewFieldsV1(`{"f:spec":{` + resolution + `:{}}}`)
+			return []metav1.ManagedFieldsEntry{{Manager: entry.Manager, FieldsV1: fields}}
+		}
+	}
+	return nil
 }
 
 // describeDecisions returns the commands of the three decisions, as pairs for explain.

@@ -150,13 +150,13 @@ func (c *decision) awaitRetry() Step {
 	default:
 		return c.beginRetry(nil)
 	}
-	return c.update(s, Wait{Until: earliest(due, c.nextCancel)})
+	return c.update(s, Wait{Until: earliest(due, c.nextDuplicateCancel())})
 }
 
 // beginRetry writes the next retry into the journal. The request is nil for an automatic retry.
 func (c *decision) beginRetry(request *v1alpha1.RetryRequest) Step {
 	if hasUncanceledDuplicates(c.status) { // such a task may still do the work
-		return Wait{Until: c.nextCancel}
+		return Wait{Until: c.nextDuplicateCancel()}
 	}
 	next := c.retry
 	next.Number++

@@ -4,8 +4,10 @@
 package outbox
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"reflect"
 	"slices"
 	"strconv"
 	"strings"
@@ -56,6 +58,9 @@ type simDesk struct {
 	retry int32
 	// deletionSeen is when the process first saw the deletion timestamp.
 	deletionSeen time.Time
+	// sentBody is the body of the last attempt, and keptSince when a pass first ended without storing the response.
+	sentBody  Body
+	keptSince time.Time
 	// isSending is true from before the journal write of an attempt until its response is written.
 	isSending bool
 	// received is the reply's attempt whose response in this pass had a result; nil if there is none.
@@ -202,11 +207,16 @@ func (r *simReplica) reconcile(id int) {
 // rest ends one pass.
 func (r *simReplica) rest(id int, w Wait) {
 	desk := r.desk(id)
-	if desk.received != nil {
-		r.s.checkResultKept(desk.received)
+	desk.busy, desk.failures = false, 0
+	if response := desk.findResponse(); response != nil && response.StoreError != "" {
+		w = r.keepResponse(id, response)
+	} else {
+		if desk.received != nil {
+			r.s.checkResultKept(desk.received)
+		}
+		desk.isSending, desk.received, desk.keptSince = false, nil, time.Time{}
+		desk.calls.DropPayload()
 	}
-	desk.busy, desk.failures, desk.isSending, desk.received = false, 0, false, nil
-	desk.calls.DropPayload()
 	if w.Poll {
 		desk.poll.next, desk.poll.dormant = w.Until, false
 	}
@@ -217,6 +227,45 @@ func (r *simReplica) rest(id int, w Wait) {
 		desk.dirty = false
 		r.enqueue(id)
 	}
+}
+
+// findResponse returns the outcome of the attempt if it isn't written yet.
+func (d *simDesk) findResponse() *Result {
+	if r := d.calls[CallKey{Operation: SendMessage}]; r != nil && d.isSending && r.Code != wire.CodeJournalWriteFailed {
+		return r
+	}
+	return nil
+}
+
+// keepResponse keeps a response that couldn't be stored for a later pass. That of a job may exceed the budget.
+func (r *simReplica) keepResponse(id int, response *Result) Wait {
+	s, desk := r.s, r.desk(id)
+	if d := s.server.objects[id].last(); d.Spec.Continues == nil && (d.DeletionTimestamp != nil || (response.Task != nil && s.chance(30))) {
+		response.DropContent(false)
+		desk.received = nil
+	}
+	desk.calls.DropSnapshots()
+	desk.keptSince = cmp.Or(desk.keptSince, s.time())
+	desk.poll.next, desk.poll.dormant = s.time(), false
+	return Wait{Until: s.time().Add(min(max(s.time().Sub(desk.keptSince), time.Second), 30*time.Second))}
+}
+
+// failsToStore reports whether the results of a step can't be stored, and notes that in the response. In every eighth schedule a webhook for
+// ConfigMaps is down half of the time.
+func (r *simReplica) failsToStore(step Step) bool {
+	u, _ := step.(Update)
+	if toJob, ok := step.(UpdateJob); ok {
+		u = toJob.Update
+	}
+	s := r.s
+	if u.Returned == nil || s.seed%8 != 0 || s.elapsed >= s.calmAt || s.elapsed/(40*time.Second)%2 != time.Duration(s.seed/8%2) {
+		return false
+	}
+	if u.Returned.StoreError != "" {
+		s.violate(promiseEnds, "%s stores a response again in the pass in which that has failed", r.name)
+	}
+	u.Returned.StoreError = fmt.Sprint("the webhook is down at ", s.elapsed)
+	return true
 }
 
 // act decides and carries out one step after the other, as the controller does.
@@ -236,7 +285,25 @@ func (r *simReplica) act(sc *simScope, n int) {
 	if replier := sc.related.Replier; replier != nil {
 		state.Related.IsReplySending = r.desk(s.idOf(replier.UID)).isSending
 	}
+	switch {
+	case sc.isBuilt:
+	case desk.findResponse() != nil:
+		state.Body = desk.sentBody
+	default:
+		state.Body = Body{IsMissing: true}
+	}
 	step := s.decide(state)
+	if c, ok := step.(Call); ok && c.Operation == SendMessage && !sc.isBuilt {
+		step = BuildMessage{}
+	}
+	if _, ok := step.(BuildMessage); ok && !sc.isBuilt {
+		sc.isBuilt = true
+		r.act(sc, n)
+		return
+	}
+	if state.Body.IsMissing && sc.d.Status.TaskID == "" && s.seed%4 == 1 {
+		s.checkBodyIsUnused(state, sc.body)
+	}
 	if s.telling {
 		s.tell(r.name, sc.d.Name, "%s", tellStep(step))
 	}
@@ -247,7 +314,20 @@ func (r *simReplica) act(sc *simScope, n int) {
 	case Wait:
 		r.rest(sc.id, step)
 	default:
+		if r.failsToStore(step) {
+			r.act(sc, n+1)
+			return
+		}
 		r.write(sc, step, n)
+	}
+}
+
+// checkBodyIsUnused checks that a decision which hasn't asked for the message doesn't depend on it.
+func (s *sim) checkBodyIsUnused(state State, body Body) {
+	without := Next(state)
+	state.Body = body
+	if with := Next(state); !reflect.DeepEqual(with, without) {
+		s.violate(promiseOneBody, "without the message the step is %s, and with it %s", tellStep(without), tellStep(with))
 	}
 }
 
@@ -337,12 +417,11 @@ func (r *simReplica) wrote(sc *simScope, w *simWrite, d *v1alpha1.Delegation, er
 	if err != nil && r.s.telling {
 		r.s.tell(r.name, r.s.server.objects[w.id].name, "%s: %v", w.verb, err)
 	}
-	outcome := r.desk(id).calls[CallKey{Operation: SendMessage}]
 	switch {
 	case err == nil:
 		r.ownWrite(w.id, d)
 		then(d)
-	case outcome != nil && outcome.Code != wire.CodeJournalWriteFailed:
+	case r.desk(id).findResponse() != nil:
 		// The response to a message is never dropped: the object is read again, and decided on again.
 		r.desk(id).failures++
 		r.desk(id).calls.DropSnapshots()
@@ -388,7 +467,9 @@ type simScope struct {
 	agent    Agent
 	endpoint int
 	related  Related
-	body     Body
+	// body is the message as it would be sent now. The decision gets it when it has asked for it.
+	body    Body
+	isBuilt bool
 	// read is when the replica read all this, and seen is the revision that its cache had.
 	read time.Duration
 	seen int
@@ -727,7 +808,7 @@ func (r *simReplica) send(sc *simScope, c Call, done func(*Result)) {
 	attempt.Started = s.time().UTC()
 	attempt.Deadline = attempt.Started.Add(c.Timeout)
 	a.Attempt = attempt
-	r.desk(sc.id).isSending = true
+	r.desk(sc.id).isSending, r.desk(sc.id).sentBody = true, sc.body
 	d.Spec.MessageID, d.Spec.Attempted = MessageID(d), true
 	if len(d.Finalizers) == 0 {
 		d.Finalizers = []string{v1alpha1.DeliveryFinalizer}

@@ -102,6 +102,8 @@ type Related struct {
 
 // Body is the message as it would be sent now.
 type Body struct {
+	// IsMissing says that the caller hasn't built the message. Next returns BuildMessage before it depends on the rest.
+	IsMissing bool
 	// Problem is why it can't be built; nil if it can.
 	Problem *Problem
 	// Digest is the SHA-256 of the canonical body.
@@ -110,8 +112,15 @@ type Body struct {
 	Content wire.Content
 }
 
-// Step is what to do next: a Call, Update, UpdateJob, BeginRetry, Release, Delete or Wait.
+// Step is what to do next: a BuildMessage, Call, Update, UpdateJob, BeginRetry, Release, Delete or Wait.
 type Step interface{ isStep() }
+
+// BuildMessage reads the inputs of the message, and decides again with State.Body. A message that waits for anything
+// else isn't built, since it may take much memory.
+type BuildMessage struct {
+	// Until is when to decide again if it had to wait for its turn. If zero, it may wait for any time.
+	Until time.Time
+}
 
 // Call calls the agent. SendMessage needs a journal write first. The others may be repeated at will.
 type Call struct {
@@ -177,13 +186,14 @@ type Wait struct {
 	Poll bool
 }
 
-func (Call) isStep()       {}
-func (Update) isStep()     {}
-func (UpdateJob) isStep()  {}
-func (BeginRetry) isStep() {}
-func (Release) isStep()    {}
-func (Delete) isStep()     {}
-func (Wait) isStep()       {}
+func (BuildMessage) isStep() {}
+func (Call) isStep()         {}
+func (Update) isStep()       {}
+func (UpdateJob) isStep()    {}
+func (BeginRetry) isStep()   {}
+func (Release) isStep()      {}
+func (Delete) isStep()       {}
+func (Wait) isStep()         {}
 
 // Event is a Kubernetes Event.
 type Event struct {

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
@@ -36,7 +37,7 @@ func (c *decision) followTask() Step {
 	}
 	news := c.findNews()
 	isHeld := news != nil && (news.Task.State.Terminal() || news.Task.State.Interrupted()) && c.isReplyInFlight()
-	if news != nil && !isHeld {
+	if news != nil && !isHeld && news.StoreError == "" {
 		if next := c.LastNews.Add(newsInterval); c.isMinor(news.Task) && c.Now.Before(next) {
 			return Wait{Until: next, Poll: true}
 		}
@@ -45,7 +46,10 @@ func (c *decision) followTask() Step {
 	if step := c.cancelTask(); step != nil {
 		return step
 	}
-	if r := c.Calls[CallKey{GetTask, c.status.TaskID}]; c.isAfterOverdueGrace(r) && r.Task != nil && !isHeld {
+	if news != nil && news.Operation == SendMessage { // it isn't stored yet, and a poll may show less
+		return c.reportTask(nil, wait)
+	}
+	if r := c.Calls[CallKey{GetTask, c.status.TaskID}]; c.isAfterOverdueGrace(r) && r.Task != nil && news == nil {
 		return c.reportTask(c.explain(textTooLong, "task", c.status.TaskID), Wait{})
 	}
 	if !c.Now.Before(c.NextPoll) {
@@ -111,8 +115,12 @@ func (c *decision) reportTask(p *Problem, ifUnchanged Step) Step {
 // findNews returns the latest response that says more about the task than the status; nil if there is none.
 func (c *decision) findNews() *Result {
 	var latest *Result
-	for _, operation := range []Operation{GetTask, CancelTask} {
-		r := c.Calls[CallKey{operation, c.status.TaskID}]
+	keys := []CallKey{{GetTask, c.status.TaskID}, {CancelTask, c.status.TaskID}}
+	if c.status.State == "" { // the task was bound without its state, because its results couldn't be stored
+		keys = append(keys, CallKey{Operation: SendMessage})
+	}
+	for _, key := range keys {
+		r := c.Calls[key]
 		hasNews := r != nil && r.Task != nil && r.Task.ID == c.status.TaskID && c.isNews(r)
 		if hasNews && (latest == nil || r.At.After(latest.At)) {
 			latest = r
@@ -194,6 +202,9 @@ func (c *decision) describeTask(s *draft) *Problem {
 		detail = ": " + s.StateMessage
 	}
 	p.Message = fmt.Sprintf("task %s is in state %s%s", s.TaskID, s.State, detail)
+	if s.State == "" {
+		p.Message = fmt.Sprintf("the agent has task %s", s.TaskID)
+	}
 	switch q := s.LatestQuestion(); {
 	case !s.State.Interrupted():
 	case q != nil && q.IsReplied():
@@ -203,7 +214,10 @@ func (c *decision) describeTask(s *draft) *Problem {
 		p.Message = c.fill(textQuestion.message, "number", fmt.Sprint(countQuestions(&s.DelegationStatus)),
 			"digest", cmp.Or(q, &v1alpha1.Question{}).Digest, "content", replyContent(s.State))
 	}
-	switch {
+	switch news := c.findNews(); {
+	case news != nil && news.StoreError != "":
+		unstored := c.explainUnstored(news)
+		p.Reason, p.Message = unstored.Reason, unstored.Message
 	case p.Phase == v1alpha1.PhaseCanceled && c.spec.Cancel:
 		p.Reason = v1alpha1.ReasonCanceled
 	case p.Phase == v1alpha1.PhaseCanceled && c.isOverdue():
@@ -218,6 +232,16 @@ func (c *decision) describeTask(s *draft) *Problem {
 	default:
 		cancel := c.explainCancellation(s)
 		p.Reason, p.Message = cancel.Reason, cancel.Message+". "+p.Message
+	}
+	return p
+}
+
+// explainUnstored says why the status doesn't show a response yet. The first cause stays in the message, since the
+// words of an error may differ each time, and each difference would be a write.
+func (c *decision) explainUnstored(r *Result) *Problem {
+	p := c.explain(textUnstored, "detail", r.StoreError)
+	if ready := meta.FindStatusCondition(c.status.Conditions, v1alpha1.ConditionReady); c.status.Reason() == p.Reason {
+		p.Message = ready.Message
 	}
 	return p
 }
@@ -314,7 +338,7 @@ func (c *decision) nextDeadline() time.Time {
 	if r != nil && c.status.Delivery.Cancellation == v1alpha1.CancellationRequested && r.At.Add(cancelRetry).After(c.Now) {
 		end = earliest(end, r.At.Add(cancelRetry))
 	}
-	return earliest(end, c.nextCancel)
+	return earliest(end, c.nextDuplicateCancel())
 }
 
 func (c *decision) isCancelAnswered() bool {
@@ -371,7 +395,6 @@ func (c *decision) cancelDuplicates() Step {
 	if c.Agent.Problem != nil || c.hasPassed(c.releaseTime()) {
 		return nil
 	}
-	var wait Wait
 	for i, duplicate := range c.status.Delivery.Duplicates {
 		call := Call{Operation: CancelTask, TaskID: duplicate.TaskID, Until: c.releaseTime()}
 		r := c.Calls[call.Key()]
@@ -385,15 +408,25 @@ func (c *decision) cancelDuplicates() Step {
 			return c.update(s, nil)
 		case !c.Now.Before(r.At.Add(maxBackoff)):
 			return call
-		default:
-			wait.Until = earliest(wait.Until, r.At.Add(maxBackoff))
 		}
 	}
-	c.nextCancel = wait.Until
-	if IsOver(c.Delegation) && !wait.Until.IsZero() && c.Delegation.DeletionTimestamp == nil {
-		return wait
+	if next := c.nextDuplicateCancel(); IsOver(c.Delegation) && !next.IsZero() && c.Delegation.DeletionTimestamp == nil {
+		return Wait{Until: next}
 	}
 	return nil
+}
+
+// nextDuplicateCancel is when the agent is asked again to cancel a duplicate task; zero for never.
+func (c *decision) nextDuplicateCancel() (next time.Time) {
+	if c.Agent.Problem != nil || c.hasPassed(c.releaseTime()) {
+		return next
+	}
+	for _, duplicate := range c.status.Delivery.Duplicates {
+		if r := c.Calls[CallKey{CancelTask, duplicate.TaskID}]; r != nil && duplicate.Cancellation == "" {
+			next = earliest(next, r.At.Add(maxBackoff))
+		}
+	}
+	return next
 }
 
 // describeDuplicate says what the agent's response to a cancellation shows of a duplicate task.

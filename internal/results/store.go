@@ -47,6 +47,8 @@ const (
 	maxQuestion = 8 << 10
 	// maxMetadata is how much of a task's metadata is kept, in bytes of JSON.
 	maxMetadata = 8 << 10
+	// maxDecodedMetadata is the size of the largest metadata from which any members are kept.
+	maxDecodedMetadata = 1 << 20
 	// maxMetadataDepth limits its nesting. Tools such as jq refuse a whole list if one object is nested deeply.
 	maxMetadataDepth = 32
 )
@@ -59,6 +61,8 @@ type Returned struct {
 	*wire.Exchange
 	// Fetch is the request that the agent answers with the task; empty if there is none.
 	Fetch string
+	// IsContentLost says that the Exchange lacks its results, because they couldn't be kept until they were stored.
+	IsContentLost bool
 }
 
 // Store keeps results in ConfigMaps that belong to Delegations.
@@ -196,6 +200,9 @@ func explainOmissions(r v1alpha1.Results, d *v1alpha1.Delegation, returned Retur
 			}
 		}
 	}
+	if returned.IsContentLost {
+		unread = max(unread, 1)
+	}
 	if r.OmittedArtifacts == nil && unread == 0 {
 		return r
 	}
@@ -203,6 +210,8 @@ func explainOmissions(r v1alpha1.Results, d *v1alpha1.Delegation, returned Retur
 	omitted.Unlisted += int64(unread)
 	omitted.Fetch = returned.Fetch
 	switch {
+	case returned.IsContentLost:
+		omitted.Message = "it couldn't be stored when it arrived, and too many responses were waiting in memory to keep it"
 	case refusal != nil:
 		omitted.Message = "the API server refused a ConfigMap: " + refusal.Error()
 	case d.Spec.Output.Store == v1alpha1.OutputNone:
@@ -264,6 +273,9 @@ func listConfigMaps(entries []v1alpha1.ArtifactStatus) []string {
 // readMetadata returns the members of a task's metadata that fit, the smallest first; nil if there are none. If it
 // drops a large or invalid member, it adds "truncated": true.
 func readMetadata(text []byte) *apiextensionsv1.JSON {
+	if len(text) > maxDecodedMetadata {
+		return &apiextensionsv1.JSON{Raw: []byte(`{"truncated":true}`)}
+	}
 	var raw map[string]json.RawMessage
 	if json.Unmarshal(text, &raw) != nil || len(raw) == 0 {
 		return nil
@@ -272,7 +284,7 @@ func readMetadata(text []byte) *apiextensionsv1.JSON {
 	members, left := map[string]any{}, maxMetadata
 	for _, name := range slices.SortedFunc(maps.Keys(raw), bySize) {
 		var value any
-		isValid := left > 0 && utiljson.Unmarshal(raw[name], &value) == nil && !isDeeperThan(value, maxMetadataDepth)
+		isValid := len(raw[name]) <= left && utiljson.Unmarshal(raw[name], &value) == nil && !isDeeperThan(value, maxMetadataDepth)
 		if left -= encodedLen(name) + encodedLen(value) + len(":,"); isValid && left >= 0 {
 			members[name] = value
 		}

@@ -5,7 +5,10 @@
 // task that it showed. It does no I/O.
 package wire
 
-import "time"
+import (
+	"slices"
+	"time"
+)
 
 // Outcome is what one exchange with an agent proved, judged by what happened on the wire and not by an error's text.
 type Outcome string
@@ -52,6 +55,30 @@ type Exchange struct {
 	// Response is the text of the agent's direct Message, if it made no task. ResponseParts are all parts of it.
 	Response      *string
 	ResponseParts []ArtifactPart
+}
+
+// Size returns about how many bytes of memory the agent's response takes.
+func (e *Exchange) Size() int {
+	const perEntry = 256 // of a part, an artifact or a message, without its content
+	size := perEntry
+	add := func(parts []ArtifactPart) {
+		for _, p := range parts {
+			size += perEntry + len(p.Content) + len(p.URL)
+		}
+	}
+	add(e.ResponseParts)
+	if t := e.Task; t != nil {
+		size += len(t.Metadata) + len(t.Message) + perEntry*(len(t.Artifacts)+len(t.UserMessages))
+		for _, id := range slices.Concat(t.History, t.Cited) {
+			size += perEntry + len(id)
+		}
+		add(t.MessageParts)
+		add(t.ResultMetadata)
+		for _, a := range t.Artifacts {
+			add(a.Parts)
+		}
+	}
+	return size
 }
 
 // Query says which message a lookup searches for.

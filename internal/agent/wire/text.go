@@ -4,6 +4,7 @@
 package wire
 
 import (
+	"bufio"
 	"crypto/sha256"
 	"fmt"
 	"mime"
@@ -35,9 +36,17 @@ func IsText(mediaType, filename string, content []byte) bool {
 // DigestText returns the digest of a message's text parts; empty without text. White space doesn't count, because
 // agents join and trim parts in their histories.
 func DigestText(texts []string) string {
-	text := strings.Join(strings.Fields(strings.Join(texts, "")), "")
-	if text == "" {
+	hash, isEmpty := sha256.New(), true
+	buffered := bufio.NewWriter(hash) // a list of the words would take far more memory than the text
+	for _, text := range texts {
+		for word := range strings.FieldsSeq(text) {
+			_, _ = buffered.WriteString(word) // a hash accepts everything
+			isEmpty = false
+		}
+	}
+	if isEmpty {
 		return ""
 	}
-	return fmt.Sprintf("sha256:%x", sha256.Sum256([]byte(text)))
+	_ = buffered.Flush()
+	return fmt.Sprintf("sha256:%x", hash.Sum(nil))
 }

@@ -39,15 +39,17 @@ const (
 type Planner struct {
 	Clock clock.PassiveClock
 	Slots *slots.Pool
-	// MaxStreams is how many streams may be open concurrently.
-	MaxStreams int
+	// MaxStreams is how many streams may be open concurrently, and MaxStreamsPerNamespace how many for one namespace.
+	MaxStreams, MaxStreamsPerNamespace int
 	// Enqueue starts a pass over a Delegation after a delay.
 	Enqueue func(name types.NamespacedName, after time.Duration)
 
-	mu      sync.Mutex
-	tasks   map[types.UID]*openTask
-	agents  map[types.UID]*polledAgent
-	streams int
+	mu     sync.Mutex
+	tasks  map[types.UID]*openTask
+	agents map[types.UID]*polledAgent
+	// streams counts the open streams, and streamsByNamespace those of each namespace that has any.
+	streams            int
+	streamsByNamespace map[string]int
 	// hinted has the Delegations that got a hint before their task was bound.
 	hinted map[types.UID]bool
 	// ctx ends with the manager.
@@ -143,6 +145,7 @@ func (p *Planner) Track(t Task) time.Time {
 func (p *Planner) add(t Task) *openTask {
 	if p.tasks == nil {
 		p.tasks, p.agents = map[types.UID]*openTask{}, map[types.UID]*polledAgent{}
+		p.streamsByNamespace = map[string]int{}
 	}
 	a := p.agents[t.AgentID]
 	if a == nil {
@@ -275,15 +278,23 @@ func (p *Planner) openStream(t *openTask) {
 	a, now := p.agents[t.AgentID], p.Clock.Now()
 	isOpen := wantsStream(t.State) && wantsStream(t.seen.state) // a poll may know more than the status
 	isRefused := !t.HasStream || t.endStream != nil || !isOpen || t.noStream == t.State
-	isFull := p.streams >= p.MaxStreams || a.streams >= max(t.Limits.InFlight, 1)
+	isFull := p.streams >= p.MaxStreams || a.streams >= max(t.Limits.InFlight, 1) ||
+		p.streamsByNamespace[t.Name.Namespace] >= p.MaxStreamsPerNamespace
 	if isRefused || isFull || p.ctx == nil || now.Before(t.streamAfter) || now.Before(a.streamsAfter) {
 		return
 	}
-	p.streams++
-	a.streams++
+	p.countStream(t.Name.Namespace, a, 1)
 	ctx, cancel := context.WithCancel(p.ctx)
 	t.endStream = cancel
 	go p.stream(ctx, t, a, t.Task)
+}
+
+func (p *Planner) countStream(namespace string, a *polledAgent, change int) {
+	p.streams += change
+	a.streams += change
+	if p.streamsByNamespace[namespace] += change; p.streamsByNamespace[namespace] == 0 {
+		delete(p.streamsByNamespace, namespace)
+	}
 }
 
 func (p *Planner) stream(ctx context.Context, t *openTask, a *polledAgent, to Task) {
@@ -304,8 +315,7 @@ func (p *Planner) stream(ctx context.Context, t *openTask, a *polledAgent, to Ta
 	isEndedByAgent, now := ctx.Err() == nil, p.Clock.Now()
 	t.endStream()
 	t.endStream, t.interval = nil, t.minInterval()
-	p.streams--
-	a.streams--
+	p.countStream(t.Name.Namespace, a, -1)
 	if !isEndedByAgent {
 		if p.tasks[t.UID] == t && p.ctx.Err() == nil {
 			p.Enqueue(t.Name, 0) // the next pass opens a stream with the new client

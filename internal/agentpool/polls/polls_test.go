@@ -116,7 +116,7 @@ func inPollLoop(t *testing.T, tasks int, change func(*taskAgent, *Task), test fu
 			T: t, agent: newTaskAgent(tasks), pending: map[types.NamespacedName]*pendingPass{}, tasks: map[types.NamespacedName]*Task{},
 		}
 		l.client = l.connect()
-		l.Planner = &Planner{Clock: clock.RealClock{}, Slots: slots.NewPool(), MaxStreams: 100, Enqueue: l.enqueue}
+		l.Planner = &Planner{Clock: clock.RealClock{}, Slots: slots.NewPool(slots.Budget{}), MaxStreams: 100, MaxStreamsPerNamespace: 100, Enqueue: l.enqueue}
 		go func() { _ = l.Start(t.Context()) }()
 		synctest.Wait()
 		for i := range tasks {

@@ -1,8 +1,8 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
-// Package slots bounds the calls to each agent. A pass that gets no slot ends. Its Delegation joins the agent's queue,
-// where namespaces take turns, and a free slot is reserved for it before it is woken up.
+// Package slots bounds the calls to each agent, and the memory of their messages. A pass that gets no slot ends. Its
+// Delegation joins the agent's queue, where namespaces take turns. A free slot is reserved for it before it is woken up.
 package slots
 
 import (
@@ -14,19 +14,30 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 )
 
-// maxCallsPerNamespace is how many calls for the Delegations of one namespace may run concurrently. A call occupies
-// a worker, so agents that never respond would otherwise stop the other namespaces.
-const maxCallsPerNamespace = 200
+// Budget bounds the slots of all agents together. Without it, agents that never respond would occupy all workers, and
+// large messages all memory.
+type Budget struct {
+	// SlotsPerNamespace is how many slots the holders of one namespace may have concurrently.
+	SlotsPerNamespace int
+	// BytesPerNamespace and Bytes bound the sum of Request.Bytes, for one namespace and for all. A request of at most
+	// FreeBytes doesn't count, so that it never waits for the large requests of other namespaces.
+	FreeBytes, BytesPerNamespace, Bytes int
+}
 
 // Pool has the slots of all agents. It is safe for concurrent use.
 type Pool struct {
+	budget Budget
+
 	mu     sync.Mutex
 	agents map[types.UID]*agentSlots
 	// held and waiting have the requests by holder. A queued request that isn't in waiting was withdrawn.
 	held, waiting map[string]*Request
-	// calls counts the slots of each namespace.
-	calls map[string]int
+	// used is what each namespace holds, and bytes the sum of their bytes.
+	used  map[string]usage
+	bytes int
 }
+
+type usage struct{ slots, bytes int }
 
 // Limits bound the calls to one agent. Its owner sets them.
 type Limits struct {
@@ -51,11 +62,13 @@ const (
 type Request struct {
 	// Holder identifies the requester. It has one slot at a time.
 	Holder string
-	// Namespace of the Delegation that the call is for; empty for a call that serves all namespaces.
+	// Namespace is the one whose share of the Budget the slot counts against.
 	Namespace string
 	Agent     types.UID
 	Limits    Limits
 	Priority  Priority
+	// Bytes is the most memory that the holder takes while it has the slot.
+	Bytes int
 	// Wake is called when a slot was reserved for a holder that had to wait.
 	Wake func()
 }
@@ -68,9 +81,9 @@ type agentSlots struct {
 }
 
 // NewPool returns a Pool without any holder.
-func NewPool() *Pool {
+func NewPool(budget Budget) *Pool {
 	return &Pool{
-		agents: map[types.UID]*agentSlots{}, calls: map[string]int{},
+		budget: budget, agents: map[types.UID]*agentSlots{}, used: map[string]usage{},
 		held: map[string]*Request{}, waiting: map[string]*Request{},
 	}
 }
@@ -80,11 +93,17 @@ func (p *Pool) Acquire(request Request) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	a := p.configureAgent(request.Agent, request.Limits)
+	request.Bytes = p.countBytes(request.Bytes)
 	if held := p.held[request.Holder]; held != nil && held.Agent == request.Agent {
-		return true
+		if more := max(request.Bytes-held.Bytes, 0); p.hasRoom(held.Namespace, more) {
+			held.Bytes += more
+			p.use(held.Namespace, usage{bytes: more})
+			return true
+		}
 	}
 	p.release(request.Holder)
-	if w := p.waiting[request.Holder]; w == nil || w.Agent != request.Agent || w.Priority != request.Priority {
+	if w := p.waiting[request.Holder]; w == nil || w.Agent != request.Agent || w.Priority != request.Priority ||
+		w.Bytes != request.Bytes {
 		p.waiting[request.Holder] = &request
 		a.queues[request.Priority].push(&request)
 	}
@@ -96,8 +115,24 @@ func (p *Pool) Acquire(request Request) bool {
 func (p *Pool) Release(holder string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	delete(p.waiting, holder)
+	if w := p.waiting[holder]; w != nil {
+		delete(p.waiting, holder)
+		if a := p.agents[w.Agent]; a != nil && w.Bytes > 0 { // smaller requests may have waited behind it
+			p.grant(a, "")
+		}
+	}
 	p.release(holder)
+}
+
+// Shrink returns the bytes beyond a size, when the holder knows that it needs less than it has asked for.
+func (p *Pool) Shrink(holder string, bytes int) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if held, bytes := p.held[holder], p.countBytes(bytes); held != nil && bytes < held.Bytes {
+		p.use(held.Namespace, usage{bytes: bytes - held.Bytes})
+		held.Bytes = bytes
+		p.grantAll()
+	}
 }
 
 // AwaitPace waits until another call to the agent may begin.
@@ -151,28 +186,57 @@ func (p *Pool) release(holder string) {
 	}
 	delete(p.held, holder)
 	p.agents[held.Agent].inUse--
-	wasFull := p.isFull(held.Namespace)
-	if p.calls[held.Namespace]--; p.calls[held.Namespace] == 0 {
-		delete(p.calls, held.Namespace)
-	}
-	p.grant(p.agents[held.Agent], "")
-	if wasFull { // the namespace's calls to other agents may have waited for this
-		for _, a := range p.agents {
-			p.grant(a, "")
-		}
+	wasFull := p.used[held.Namespace].slots >= p.budget.SlotsPerNamespace
+	p.use(held.Namespace, usage{slots: -1, bytes: -held.Bytes})
+	if wasFull || held.Bytes > 0 {
+		p.grantAll()
+	} else {
+		p.grant(p.agents[held.Agent], "")
 	}
 }
 
-// isFull reports whether a namespace has as many calls as it may have.
-func (p *Pool) isFull(namespace string) bool {
-	return namespace != "" && p.calls[namespace] >= maxCallsPerNamespace
+// countBytes returns how many bytes of a request count. The largest request has to fit into an unused share.
+func (p *Pool) countBytes(bytes int) int {
+	if bytes <= p.budget.FreeBytes {
+		return 0
+	}
+	return min(bytes, p.budget.BytesPerNamespace)
+}
+
+// hasRoom reports whether a namespace may take more bytes.
+func (p *Pool) hasRoom(namespace string, bytes int) bool {
+	return p.used[namespace].bytes+bytes <= p.budget.BytesPerNamespace && p.bytes+bytes <= p.budget.Bytes
+}
+
+// isWithinBudget reports whether a queued request may leave the queue. A withdrawn request always may.
+func (p *Pool) isWithinBudget(w *Request) bool {
+	return p.waiting[w.Holder] != w ||
+		(p.used[w.Namespace].slots < p.budget.SlotsPerNamespace && p.hasRoom(w.Namespace, w.Bytes))
+}
+
+// use adds to what a namespace holds.
+func (p *Pool) use(namespace string, more usage) {
+	u := p.used[namespace]
+	p.used[namespace] = usage{u.slots + more.slots, u.bytes + more.bytes}
+	p.bytes += more.bytes
+	if p.used[namespace].slots == 0 {
+		delete(p.used, namespace)
+	}
+}
+
+// grantAll serves the queues of all agents, which may have waited for the budget. Their order is random, so that no
+// agent is always first.
+func (p *Pool) grantAll() {
+	for _, a := range p.agents {
+		p.grant(a, "")
+	}
 }
 
 // grant reserves free slots for waiting holders, and wakes them. The caller of Acquire needs no waking.
 func (p *Pool) grant(a *agentSlots, caller string) {
 	for i := range a.queues {
 		for a.inUse < a.limits.InFlight {
-			w := a.queues[i].pop(p.isFull)
+			w := a.queues[i].pop(p.isWithinBudget)
 			if w == nil {
 				break
 			}
@@ -181,7 +245,7 @@ func (p *Pool) grant(a *agentSlots, caller string) {
 			}
 			delete(p.waiting, w.Holder)
 			p.held[w.Holder] = w
-			p.calls[w.Namespace]++
+			p.use(w.Namespace, usage{slots: 1, bytes: w.Bytes})
 			a.inUse++
 			if w.Holder != caller {
 				w.Wake()
@@ -201,9 +265,9 @@ func (q *queue) push(w *Request) {
 	}
 }
 
-// pop returns the next request of a namespace that isn't full; nil if there is none.
-func (q *queue) pop(isFull func(namespace string) bool) *Request {
-	i := slices.IndexFunc(*q, func(list []*Request) bool { return !isFull(list[0].Namespace) })
+// pop returns the oldest request of the next namespace that is within its budget; nil if there is none.
+func (q *queue) pop(isWithinBudget func(*Request) bool) *Request {
+	i := slices.IndexFunc(*q, func(list []*Request) bool { return isWithinBudget(list[0]) })
 	if i < 0 {
 		return nil
 	}

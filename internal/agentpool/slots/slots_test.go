@@ -6,6 +6,7 @@ package slots
 import (
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -14,11 +15,15 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 )
 
+var budget = Budget{SlotsPerNamespace: 200, FreeBytes: 1, BytesPerNamespace: 10, Bytes: 20}
+
 // slotSteps is a list of requests and releases, in this notation:
 //
 //	a1         Delegation 1 of namespace a asks for a slot for its message
 //	cancel:a1  the same for a cancellation; poll:a1 for a poll
 //	a1@travel  the same at another agent
+//	a1+8       the same for a message of 8 bytes
+//	a1=2       its message has turned out to have 2 bytes
 //	-a1        its pass ends, and returns the slot or the place in the queue
 //	limit=2    the agents' limit is another one from now on
 type slotSteps string
@@ -36,7 +41,14 @@ func (steps slotSteps) run(s *Pool) string {
 			s.Release(holder)
 			continue
 		}
+		if holder, text, ok := strings.Cut(step, "="); ok {
+			bytes, _ := strconv.Atoi(text)
+			s.Shrink(holder, bytes)
+			continue
+		}
 		request := Request{Agent: "finance", Limits: limits, Priority: ForMessage}
+		step, bytes, _ := strings.Cut(step, "+")
+		request.Bytes, _ = strconv.Atoi(bytes)
 		name, agent, isOther := strings.Cut(step, "@")
 		if isOther {
 			request.Agent = types.UID(agent)
@@ -76,7 +88,7 @@ func TestSlots(t *testing.T) {
 		{"a higher limit lets those begin that wait", "a1 a2 a3 limit=3 a3", "a1 a2 a3"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			if got := c.steps.run(NewPool()); got != c.want {
+			if got := c.steps.run(NewPool(budget)); got != c.want {
 				t.Errorf("slots for %q, want %q", got, c.want)
 			}
 		})
@@ -86,7 +98,7 @@ func TestSlots(t *testing.T) {
 // Agents that never respond must not occupy all workers.
 func TestSlotsLimitCallsPerNamespace(t *testing.T) {
 	var calls slotSteps
-	for i := range maxCallsPerNamespace {
+	for i := range budget.SlotsPerNamespace {
 		calls += slotSteps(fmt.Sprintf("a%d@agent-%d ", i, i))
 	}
 	for _, c := range []struct {
@@ -99,7 +111,7 @@ func TestSlotsLimitCallsPerNamespace(t *testing.T) {
 		{"a namespace that waits gets the next free call, at whichever agent", "a999 -a0", "a999"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			s := NewPool()
+			s := NewPool(budget)
 			calls.run(s)
 			if got := c.steps.run(s); got != c.want {
 				t.Errorf("slots for %q, want %q", got, c.want)
@@ -109,7 +121,7 @@ func TestSlotsLimitCallsPerNamespace(t *testing.T) {
 }
 
 func TestSlotsCountQueued(t *testing.T) {
-	s := NewPool()
+	s := NewPool(budget)
 	slotSteps("limit=2 a1 a2 a3 a4 a5 -a4").run(s)
 	if waiting := s.CountQueued(); waiting["finance"] != 2 {
 		t.Errorf("%v calls wait, want 2", waiting)
@@ -130,7 +142,7 @@ func TestSlotsAwaitPace(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				s := NewPool()
+				s := NewPool(budget)
 				call := func(rate int) {
 					if err := s.AwaitPace(t.Context(), "finance", Limits{PerSecond: rate}); err != nil {
 						t.Fatal(err)
@@ -146,6 +158,30 @@ func TestSlotsAwaitPace(t *testing.T) {
 					t.Errorf("10 calls began within %s, want %s", took, c.want)
 				}
 			})
+		})
+	}
+}
+
+func TestBudgetOfBytes(t *testing.T) {
+	for _, c := range []struct {
+		name  string
+		steps slotSteps
+		want  string
+	}{
+		{"a namespace gets its share and no more", "a1+6 a2+6 b1+6", "a1 b1"},
+		{"the share covers all agents", "a1+6 a2@travel+6 b1 -a1", "a1 b1 a2"},
+		{"all namespaces together get no more than the budget", "a1+10 b1+10 c1+2 d1 -b1", "a1 b1 d1 c1"},
+		{"a small message passes when the budget is used up", "a1+10 b1+10 c1+1", "a1 b1 c1"},
+		{"a message that is larger than the share gets all of it", "a1+99 a2+2 b1 -a1", "a1 b1 a2"},
+		{"a message that turns out smaller makes room", "a1+8 a2+8 b1 a1=2", "a1 b1 a2"},
+		{"a holder gets bytes for its slot", "a1 a1+8 a2+8", "a1"},
+		{"a holder gives up its slot while it waits for bytes", "limit=2 a1+8 a2 a2+8 b1", "a1 a2 b1"},
+		{"a withdrawn message holds up no smaller one", "a1+8 a2+8 a3+2 b1 -a2", "a1 b1 a3"},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			if got := ("limit=9 " + c.steps).run(NewPool(budget)); got != c.want {
+				t.Errorf("%q got slots, want %q", got, c.want)
+			}
 		})
 	}
 }

@@ -1,0 +1,110 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package agentpool
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/labels"
+	"k8s.io/apimachinery/pkg/types"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/outbox"
+)
+
+// This file says which namespace may use which RemoteAgent.
+
+// Find returns the RemoteAgent that a Delegation names; nil if there is none that its namespace may use. An accepted
+// task keeps its RemoteAgent: it is polled to its end, also after the permission to create tasks was withdrawn.
+func (p *Pool) Find(ctx context.Context, d *v1alpha1.Delegation) (*v1alpha1.RemoteAgent, error) {
+	key := d.AgentKey()
+	if !p.WorksIn(key.Namespace) {
+		return nil, nil
+	}
+	ra := &v1alpha1.RemoteAgent{}
+	if err := p.Client.Get(ctx, key, ra); err != nil {
+		return nil, client.IgnoreNotFound(err)
+	}
+	if d.Status.TaskID != "" {
+		return ra, nil
+	}
+	if isAllowed, err := p.allows(ctx, ra, d.Namespace); err != nil || !isAllowed {
+		return nil, err
+	}
+	return ra, nil
+}
+
+// LeadsTo reports whether a Delegation's RemoteAgent leads to an endpoint now.
+func (p *Pool) LeadsTo(ctx context.Context, d *v1alpha1.Delegation, endpoint string) (bool, error) {
+	ra, err := p.Find(ctx, d)
+	return ra != nil && ra.Status.Endpoint != nil && digestEndpoint(ra.Status.Endpoint) == endpoint, err
+}
+
+// WorksEverywhere reports whether the manager works in all namespaces.
+func (p *Pool) WorksEverywhere() bool { return len(p.Namespaces) == 0 }
+
+// WorksIn reports whether the manager works in a namespace.
+func (p *Pool) WorksIn(namespace string) bool {
+	return p.WorksEverywhere() || slices.Contains(p.Namespaces, namespace)
+}
+
+// allows reports whether the Delegations of a namespace may use a RemoteAgent.
+func (p *Pool) allows(ctx context.Context, ra *v1alpha1.RemoteAgent, namespace string) (bool, error) {
+	if namespace == ra.Namespace {
+		return true, nil
+	}
+	if from := ra.Spec.AllowedNamespaces.From; from != v1alpha1.NamespacesFromSelector {
+		return from == v1alpha1.NamespacesFromAll, nil
+	}
+	// A manager of some namespaces may not list Namespaces, as the cache would.
+	ns, err := p.getMetadata(ctx, "Namespace", types.NamespacedName{Name: namespace}, p.WorksEverywhere())
+	if apierrors.IsNotFound(err) || apierrors.IsForbidden(err) {
+		return false, nil
+	}
+	selector, invalid := metav1.LabelSelectorAsSelector(ra.Spec.AllowedNamespaces.Selector) // its status says so
+	return err == nil && invalid == nil && selector.Matches(labels.Set(ns.Labels)), err
+}
+
+// getMetadata reads the metadata of a core object, from the cache if its kind is watched.
+func (p *Pool) getMetadata(
+	ctx context.Context, kind string, name types.NamespacedName, isWatched bool,
+) (*metav1.PartialObjectMetadata, error) {
+	object := &metav1.PartialObjectMetadata{TypeMeta: metav1.TypeMeta{APIVersion: "v1", Kind: kind}}
+	if isWatched {
+		return object, p.Client.Get(ctx, name, object)
+	}
+	return object, p.Live.Get(ctx, name, object)
+}
+
+// isShared reports whether other namespaces may use a RemoteAgent.
+func isShared(ra *v1alpha1.RemoteAgent) bool {
+	from := ra.Spec.AllowedNamespaces.From
+	return from == v1alpha1.NamespacesFromAll || from == v1alpha1.NamespacesFromSelector
+}
+
+// explainNotFound is the view of a RemoteAgent that doesn't exist, or that the namespace may not use. The two look the
+// same, so that a namespace can't find out which RemoteAgents exist.
+func (p *Pool) explainNotFound(d *v1alpha1.Delegation) Agent {
+	key := d.AgentKey()
+	remedy := fmt.Sprintf("if the name is wrong, create the Delegation again after: kubectl delete delegation -n %s %s",
+		d.Namespace, d.Name)
+	v := Agent{Agent: outbox.Agent{Problem: &outbox.Problem{Reason: v1alpha1.ReasonAgentNotFound}}}
+	v.Problem.Message = fmt.Sprintf(
+		"spec.agentRef: RemoteAgent %q is not in namespace %s. Create it, and the message is sent; %s",
+		key.Name, key.Namespace, remedy)
+	if d.UsesForeignAgent() {
+		v.Problem.Message = fmt.Sprintf("spec.agentRef: namespace %s has no RemoteAgent %q that namespace %s may use. "+
+			"When it exists and its owner allows %s in its spec.allowedNamespaces, the message is sent; %s",
+			key.Namespace, key.Name, d.Namespace, d.Namespace, remedy)
+		if !p.WorksEverywhere() {
+			v.Recheck = UnwatchedRetry
+		}
+	}
+	return v
+}

@@ -1,0 +1,127 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package agentpool
+
+import (
+	"context"
+	"time"
+
+	"github.com/a2aproject/a2a-go/v2/a2a"
+	"k8s.io/utils/ptr"
+	"sigs.k8s.io/controller-runtime/pkg/log"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
+	"github.com/delegation-dev/delegation-operator/internal/agentpool/polls"
+	"github.com/delegation-dev/delegation-operator/internal/agentpool/slots"
+	"github.com/delegation-dev/delegation-operator/internal/outbox"
+)
+
+// TaskCallTimeout bounds a call that sends no message, with all its pages.
+const TaskCallTimeout = 30 * time.Second
+
+// AcquireSlot reports whether the Delegation may call the agent now, and hold a message of a size in bytes. If not, it
+// has a place in the agent's queue, and gets a pass when it is its turn. Pool.Slots.Release ends both.
+func (a *Agent) AcquireSlot(priority slots.Priority, bytes int) bool {
+	name, enqueue := a.delegation, a.pool.Polls.Enqueue // the queue must not keep the whole pass in memory
+	return a.pool.Slots.Acquire(slots.Request{
+		Holder: name.String(), Namespace: name.Namespace, Agent: a.UID, Limits: a.limits, Priority: priority, Bytes: bytes,
+		Wake: func() { enqueue(name, 0) },
+	})
+}
+
+// AwaitRate waits until the agent's requestsPerSecond permit another call.
+func (a *Agent) AwaitRate(ctx context.Context) error {
+	return a.pool.Slots.AwaitPace(ctx, a.UID, a.limits)
+}
+
+// TrackTask has the open task of a Delegation polled from now on, and opens a stream for it if there is room. It
+// returns when to poll next; zero if the agent can't be called.
+func (a *Agent) TrackTask(d *v1alpha1.Delegation) time.Time {
+	if a.Client == nil || a.Problem != nil {
+		return time.Time{}
+	}
+	return a.pool.Polls.Track(polls.Task{
+		Name: a.delegation, UID: d.UID, ID: d.Status.TaskID, State: d.Status.State, Message: d.Status.StateMessage,
+		AgentID: a.UID, Client: a.Client, Limits: a.limits, Updates: a.updates,
+		HasStream: a.canStream, RelayedHint: d.Annotations[v1alpha1.HintAnnotation],
+	})
+}
+
+// SendMessage sends the message of a journalled attempt, with the address for push notifications if there is one. An
+// agent that refuses the address has not acted on the message, so it gets the message without, in the same attempt.
+func (a *Agent) SendMessage(
+	ctx context.Context, d *v1alpha1.Delegation, token outbox.Token, request *a2a.SendMessageRequest,
+) wire.Exchange {
+	if offer := a.findPushOffer(d); offer != nil {
+		ex := a.Client.SendMessage(ctx, token, withPush(request, offer))
+		if ex.Outcome != wire.Refused || ex.Code != wire.CodePushNotSupported {
+			return ex
+		}
+		a.recordRefusedPush()
+	}
+	return a.Client.SendMessage(ctx, token, request)
+}
+
+// CreatePushConfig asks for push notifications of a task that was found by a lookup. Nothing depends on the outcome.
+func (a *Agent) CreatePushConfig(ctx context.Context, d *v1alpha1.Delegation) {
+	a.callAboutPush(ctx, d, func(ctx context.Context, offer *a2a.PushConfig) {
+		if ex := a.Client.CreatePushConfig(ctx, d.Status.TaskID, offer); ex.Code == wire.CodePushNotSupported {
+			a.recordRefusedPush()
+		}
+	})
+}
+
+// DeletePushConfig cancels the push notifications of a task that the operator no longer follows.
+func (a *Agent) DeletePushConfig(ctx context.Context, d *v1alpha1.Delegation) {
+	a.callAboutPush(ctx, d, func(ctx context.Context, offer *a2a.PushConfig) {
+		_ = a.Client.DeletePushConfig(ctx, d.Status.TaskID, offer.ID) // further pushes do no harm
+	})
+}
+
+// callAboutPush makes a call if there is a task, an offer and a free slot.
+func (a *Agent) callAboutPush(ctx context.Context, d *v1alpha1.Delegation, call func(context.Context, *a2a.PushConfig)) {
+	offer := a.findPushOffer(d)
+	if offer == nil || d.Status.TaskID == "" {
+		return
+	}
+	defer a.pool.Slots.Release(a.delegation.String())
+	ctx, cancel := context.WithTimeout(ctx, TaskCallTimeout)
+	defer cancel()
+	if a.AcquireSlot(slots.ForPoll, 0) && a.AwaitRate(ctx) == nil {
+		call(ctx, offer)
+	}
+}
+
+// findPushOffer returns where the agent may push the changes of a Delegation's task; nil if it isn't asked to.
+// A reply asks for none, since only its job follows the task.
+func (a *Agent) findPushOffer(d *v1alpha1.Delegation) *a2a.PushConfig {
+	if !a.canPush || a.Client == nil || a.pool.Push == nil || d.Spec.Continues != nil {
+		return nil
+	}
+	return a.pool.Push(d.UID)
+}
+
+// withPush returns a copy of a message that asks for push notifications. The digest doesn't cover that.
+func withPush(request *a2a.SendMessageRequest, offer *a2a.PushConfig) *a2a.SendMessageRequest {
+	out, config := *request, ptr.Deref(request.Config, a2a.SendMessageConfig{})
+	config.PushConfig, out.Config = offer, &config
+	return &out
+}
+
+// recordRefusedPush remembers that the agent refuses push notifications, until its RemoteAgent or its card changes.
+func (a *Agent) recordRefusedPush() {
+	a.canPush = false
+	a.state.mu.Lock()
+	defer a.state.mu.Unlock()
+	a.state.noPushVersion = a.version
+	log.Log.Info("the agent refuses push notifications; it is asked again when its RemoteAgent or its card changes",
+		"namespace", a.state.name.Namespace, "remoteAgent", a.state.name.Name)
+}
+
+func (s *agentState) hasRefusedPush(version string) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.noPushVersion == version
+}

@@ -1,0 +1,92 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package agentpool
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
+	"github.com/delegation-dev/delegation-operator/internal/conditions"
+	"github.com/delegation-dev/delegation-operator/internal/outbox"
+)
+
+// contactDelay collects the calls for one write, so that an agent that fails every other call costs few writes.
+const contactDelay = 2 * time.Second
+
+// unreachableCodes say that no agent responded, though a gateway in front of it may have.
+var unreachableCodes = []wire.Code{
+	wire.CodeNameNotResolved, wire.CodeConnectionFailed, wire.CodeTLSFailed, wire.CodeTimeout,
+	wire.CodeHTTP2Unavailable, wire.CodeEgressDenied, wire.CodeResponseLost,
+	wire.CodeEndpointNotFound, wire.CodeRedirected, "BadGateway", "ServiceUnavailable", "GatewayTimeout",
+}
+
+// Contact is what this process's calls have shown of one generation of a RemoteAgent.
+type Contact struct {
+	// Conditions are Reachable and Authenticated, as far as a call has shown them.
+	Conditions []metav1.Condition
+	// LastResponse is when the agent last responded, and LastDenial when the egress policy last denied a connection.
+	LastResponse, LastDenial time.Time
+
+	generation int64
+}
+
+// LastContact returns what calls have shown of the RemoteAgent's present spec; the zero Contact if there were none.
+func (p *Pool) LastContact(ra *v1alpha1.RemoteAgent) Contact {
+	p.mu.Lock()
+	s := p.agents[client.ObjectKeyFromObject(ra)]
+	p.mu.Unlock()
+	if s == nil || s.uid != ra.UID {
+		return Contact{}
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.contact.generation != ra.Generation {
+		return Contact{}
+	}
+	c := s.contact
+	c.Conditions = slices.Clone(c.Conditions)
+	return c
+}
+
+// RecordContact notes what a call has shown of the agent, and plans a pass over its RemoteAgent.
+func (a *Agent) RecordContact(result *outbox.Result) {
+	defer a.pool.EnqueueAgent(a.state.name, contactDelay)
+	a.state.mu.Lock()
+	defer a.state.mu.Unlock()
+	c := &a.state.contact
+	if c.generation < a.generation {
+		*c = Contact{generation: a.generation}
+	}
+	w := conditions.Writer{Conditions: &c.Conditions, Generation: c.generation, Now: result.At}
+	switch {
+	case c.generation != a.generation: // the call went to an earlier address
+	case slices.Contains(unreachableCodes, result.Code):
+		// The agent's own words are left out, since they may be about another namespace's message.
+		w.Set(v1alpha1.ConditionReachable, metav1.ConditionFalse, v1alpha1.ReasonAgentUnreachable, fmt.Sprintf(
+			"%s failed (%s). Check that the agent runs at status.endpoint.url", result.Operation, result.Code))
+		if result.Code == wire.CodeEgressDenied {
+			c.LastDenial = result.At
+		}
+	case result.Outcome == wire.Unauthorized:
+		c.recordResponse(w)
+		w.Set(v1alpha1.ConditionAuthenticated, metav1.ConditionFalse, v1alpha1.ReasonAuthenticationFailed,
+			"the agent doesn't accept the operator's credentials. Correct spec.authentication or its Secret")
+	case result.Outcome == wire.Accepted, result.Outcome == wire.Absent:
+		c.recordResponse(w)
+		w.Set(v1alpha1.ConditionAuthenticated, metav1.ConditionTrue, v1alpha1.ReasonAsExpected, "")
+	case result.Outcome == wire.Refused, result.Code == wire.CodeTooManyRequests:
+		c.recordResponse(w)
+	}
+}
+
+func (c *Contact) recordResponse(w conditions.Writer) {
+	c.LastResponse = w.Now
+	w.Set(v1alpha1.ConditionReachable, metav1.ConditionTrue, v1alpha1.ReasonAsExpected, "")
+}

@@ -1,0 +1,163 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+// Package agentpool owns all that the manager keeps for agents: clients, slots, polls, streams, push offers and the last
+// contact. It also owns the budgets that keep one namespace or one agent from stopping the others; see budgets.go.
+//
+// A pass over a Delegation gets its Agent from Pool.Connect, and makes all its calls through that Agent.
+package agentpool
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/utils/clock"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/agent"
+	"github.com/delegation-dev/delegation-operator/internal/agentpool/polls"
+	"github.com/delegation-dev/delegation-operator/internal/agentpool/push"
+	"github.com/delegation-dev/delegation-operator/internal/agentpool/slots"
+	"github.com/delegation-dev/delegation-operator/internal/auth"
+	"github.com/delegation-dev/delegation-operator/internal/egress"
+)
+
+// UnwatchedRetry is how soon to recheck something whose change isn't watched: a Secret that the operator may only
+// get, or the labels of a Namespace for a manager that works in some namespaces only.
+const UnwatchedRetry = time.Minute
+
+// Config is what a Pool works with.
+type Config struct {
+	// Client reads from the cache. Live reads Namespaces and Secrets that the cache may not list from the API server.
+	Client client.Reader
+	Live   client.Reader
+	// Credentials reads Secrets, and keeps issued tokens and published keys.
+	Credentials *auth.Keeper
+	// UnwatchedSecrets says that the operator may get single Secrets but not watch them.
+	UnwatchedSecrets bool
+	// Egress says where connections may go; nil for the defaults.
+	Egress *egress.Policy
+	// Namespaces are those that the manager works in; empty for all.
+	Namespaces []string
+	// Clock is the clock of the deadlines in journals.
+	Clock clock.PassiveClock
+	// MaxStreams is how many streams of task updates may be open concurrently.
+	MaxStreams int
+}
+
+// Pool owns all that the manager keeps for agents. It is safe for concurrent use.
+type Pool struct {
+	Config
+	// Slots admits calls, and Polls plans when each open task is polled.
+	Slots *slots.Pool
+	Polls *polls.Planner
+	// Push is where agents push the changes of tasks; nil if nothing takes their pushes.
+	Push push.Offer
+	// EnqueueAgent starts a pass over a RemoteAgent after a delay. Its controller sets it.
+	EnqueueAgent func(name types.NamespacedName, after time.Duration)
+
+	responses agent.ResponseMemory
+	unwritten unwrittenBudget
+
+	mu     sync.Mutex
+	agents map[types.NamespacedName]*agentState
+}
+
+// New returns a Pool that knows no agent yet.
+func New(c Config) *Pool {
+	calls := slots.NewPool(callBudget)
+	return &Pool{
+		Config: c, Slots: calls, agents: map[types.NamespacedName]*agentState{},
+		Polls: &polls.Planner{
+			Clock: c.Clock, Slots: calls, MaxStreams: c.MaxStreams, MaxStreamsPerNamespace: maxStreamsPerNamespace,
+		},
+	}
+}
+
+// Start implements manager.Runnable. The streams end with the manager.
+func (p *Pool) Start(ctx context.Context) error { return p.Polls.Start(ctx) }
+
+// ForgetDelegation drops all that the pool has for a Delegation that is finished or gone.
+func (p *Pool) ForgetDelegation(name types.NamespacedName, uid types.UID) {
+	p.Polls.Forget(uid)
+	p.Slots.Release(name.String())
+	p.ReleaseUnwritten(name)
+}
+
+// ForgetAgent drops all that the pool has for a deleted RemoteAgent. The UID is empty if the caller doesn't know it.
+func (p *Pool) ForgetAgent(name types.NamespacedName, uid types.UID) {
+	p.Slots.Forget(uid)
+	p.Credentials.Forget(uid)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if s := p.agents[name]; s != nil && (s.uid == uid || uid == "") {
+		s.closeClient()
+		delete(p.agents, name)
+	}
+}
+
+// remember returns the state of a RemoteAgent. An object with the same name and another UID gets a new state.
+func (p *Pool) remember(ra *v1alpha1.RemoteAgent) *agentState {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	name := client.ObjectKeyFromObject(ra)
+	s := p.agents[name]
+	if s != nil && s.uid == ra.UID {
+		return s
+	}
+	if s != nil {
+		s.closeClient()
+	}
+	s = &agentState{name: name, uid: ra.UID}
+	p.agents[name] = s
+	return s
+}
+
+// agentState is what the manager keeps of one RemoteAgent between passes.
+type agentState struct {
+	name types.NamespacedName
+	uid  types.UID
+
+	mu     sync.Mutex
+	client *agentClient
+	// noPushVersion is the Agent.version at which the agent has refused push notifications.
+	noPushVersion string
+	contact       Contact
+}
+
+// agentClient is kept for its connections. It is made again if its RemoteAgent, Secret or ConfigMap has changed.
+type agentClient struct {
+	*agent.Client
+	// version names what the client was made from, and endpoint where it leads.
+	version, endpoint string
+}
+
+func (s *agentState) getClient() *agentClient {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.client
+}
+
+// keepClient returns the client that all workers use. If several make the same version concurrently, the first stays.
+func (s *agentState) keepClient(made *agentClient) *agent.Client {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	switch held := s.client; {
+	case held != nil && held.version == made.version:
+		made.Close()
+		return held.Client
+	case held != nil:
+		held.Close()
+	}
+	s.client = made
+	return made.Client
+}
+
+func (s *agentState) closeClient() {
+	if held := s.getClient(); held != nil {
+		held.Close()
+	}
+}
