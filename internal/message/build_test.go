@@ -233,7 +233,7 @@ func TestNumbersThatTheAPIServerRounds(t *testing.T) {
 }
 
 func TestBuildFails(t *testing.T) {
-	big := contents{"all": strings.Repeat("a", MaxBytes), "one": "a"}
+	big := contents{"all": strings.Repeat("a", MaxBytes), "one": "a", "escaped": strings.Repeat("<", MaxBytes/2)}
 	metadata := delegation(text("a"))
 	metadata.Spec.Message.Metadata = object(`{"a":`)
 	list := delegation(text("a"))
@@ -258,6 +258,7 @@ func TestBuildFails(t *testing.T) {
 		{"one byte too much in data", delegation(source("all"), data(`{}`)), ErrTooLarge, "spec.message.parts[1]: "},
 		{"too much in the manifest", delegation(text(strings.Repeat("a", MaxInlineBytes))), ErrTooLarge, "spec.message: "},
 		{"too much once it is written as JSON", delegation(text(strings.Repeat("\x01", MaxInlineBytes/4))), ErrTooLarge, "spec.message: "},
+		{"an input that is too much once it is written as JSON", delegation(source("escaped")), ErrTooLarge, "spec.message.parts[0]: "},
 		{"one byte too much in a URL", delegation(source("all"), url("x:")), ErrTooLarge, "spec.message.parts[1]: "},
 	}
 	for _, c := range cases {

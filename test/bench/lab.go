@@ -22,6 +22,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"golang.org/x/sync/errgroup"
 	"k8s.io/apimachinery/pkg/util/wait"
+	"k8s.io/client-go/rest"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 	"sigs.k8s.io/controller-runtime/pkg/envtest"
 	"sigs.k8s.io/controller-runtime/pkg/log"
@@ -40,6 +41,7 @@ type lab struct {
 	abort context.CancelCauseFunc
 
 	// startControlPlane sets these.
+	config     *rest.Config
 	client     client.WithWatch
 	etcd       *clientv3.Client
 	kubeconfig string
@@ -105,6 +107,7 @@ func (l *lab) startControlPlane(d durability, otherCRDs ...string) {
 	}
 	l.t.Cleanup(func() { _ = env.Stop() })
 	env.Config.QPS = -1
+	l.config = env.Config
 	_, err = envtest.InstallCRDs(env.Config, envtest.CRDInstallOptions{Paths: otherCRDs, ErrorIfPathMissing: true})
 	l.must(err)
 	l.client, err = client.NewWithWatch(env.Config, client.Options{Scheme: harness.Scheme})

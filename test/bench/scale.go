@@ -5,7 +5,11 @@ package main
 
 import (
 	"fmt"
+	"io"
 	"time"
+
+	"k8s.io/client-go/kubernetes"
+	"k8s.io/client-go/rest"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/test/testenv"
@@ -23,6 +27,7 @@ func (l *lab) measureScale() {
 	active.delegate(instant, created, unsent...)
 	archive.clone(template, finished)
 	active.startWatch()
+	listed := l.timePlainList()
 
 	l.startManager(testenv.Binary(l.t, "manager"))
 	active.awaitEvent(completed, unsent)
@@ -32,7 +37,23 @@ func (l *lab) measureScale() {
 	_, last := active.getSpan(completed)
 	column := fmt.Sprintf("start with %d finished and %d unsent Delegations", len(finished), len(unsent))
 	l.results.add("first message received after, s", column, first.Sub(l.manager.started).Seconds())
+	l.results.add("a list that nobody decodes takes, s", column, listed.Seconds())
 	l.results.add("all completed after, s", column, last.Sub(l.manager.started).Seconds())
 	l.results.add("manager's CPU, s", column, used.cpuSeconds)
 	l.results.add("peak memory, MiB", column, used.peakMiB)
+}
+
+// timePlainList returns how long the API server needs to send all Delegations, in one response without compression.
+func (l *lab) timePlainList() time.Duration {
+	config := rest.CopyConfig(l.config)
+	config.DisableCompression = true
+	api, err := kubernetes.NewForConfig(config)
+	l.must(err)
+	began := time.Now()
+	body, err := api.RESTClient().Get().AbsPath("apis", v1alpha1.GroupVersion.String(), "delegations").Stream(l.ctx)
+	l.must(err)
+	defer func() { _ = body.Close() }()
+	_, err = io.Copy(io.Discard, body)
+	l.must(err)
+	return time.Since(began)
 }
