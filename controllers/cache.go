@@ -174,13 +174,16 @@ func newInformer(
 
 // decodeDelegation skips the large fields first, since most Delegations are finished. It decodes the others twice.
 func decodeDelegation(text []byte) (runtime.Object, error) {
+	type fields v1alpha1.Delegation // without UnmarshalJSON, which is slower and skips nothing
 	d := &v1alpha1.Delegation{}
-	if err := json.Unmarshal(text, d, skipLargeFields); err == nil && needsNoAgent(d) {
+	if err := json.Unmarshal(text, (*fields)(d), skipLargeFields); err == nil && needsNoAgent(d) {
 		return stripFinished(d), nil
 	}
 	d = &v1alpha1.Delegation{}
-	if err := json.Unmarshal(text, d, streamlist.Lenient); err != nil {
-		return nil, err
+	if json.Unmarshal(text, (*fields)(d), streamlist.Lenient) != nil {
+		if err := d.UnmarshalJSON(text); err != nil {
+			return nil, err
+		}
 	}
 	trimmed, err := trimDelegation(d)
 	return trimmed.(*v1alpha1.Delegation), err
@@ -344,7 +347,7 @@ func countDroppedBytes(o client.Object) int {
 // stripFinished copies the fields of a finished Delegation that decisions still read: its ids, its task, its outcome,
 // and what its deletion depends on.
 func stripFinished(d *v1alpha1.Delegation) *v1alpha1.Delegation {
-	out := &v1alpha1.Delegation{TypeMeta: d.TypeMeta}
+	out := &v1alpha1.Delegation{TypeMeta: d.TypeMeta, DecodeError: d.DecodeError}
 	out.Namespace, out.Name, out.UID = intern(d.Namespace), d.Name, d.UID
 	out.ResourceVersion, out.Generation = d.ResourceVersion, d.Generation
 	out.CreationTimestamp, out.DeletionTimestamp = d.CreationTimestamp, d.DeletionTimestamp

@@ -284,7 +284,7 @@ func TestListsAreDecodedAsClientGoDoes(t *testing.T) {
 	if got, err := decodeDelegation(text); err != nil || got.(*v1alpha1.Delegation).Name != "b" || got.(*v1alpha1.Delegation).Spec.MessageID != "m" {
 		t.Errorf("an object with invalid UTF-8, repeated and unknown fields: %+v, %v", got, err)
 	}
-	if o, err := decodeDelegation([]byte(`{"spec":{"message":[]}}`)); err == nil {
+	if o, err := decodeDelegation([]byte(`[]`)); err == nil {
 		t.Errorf("something else than a Delegation was decoded as %+v", o)
 	}
 }

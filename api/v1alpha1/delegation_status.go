@@ -18,6 +18,7 @@ type DelegationStatus struct {
 	// +optional
 	// +kubebuilder:validation:Minimum=-1
 	// +kubebuilder:validation:Maximum=9007199254740991
+	// +kubebuilder:validation:XValidation:rule="self >= -1",message="must be a whole number"
 	ObservedGeneration int64 `json:"observedGeneration,omitempty"`
 	// phase summarizes the state of the message and its task.
 	// Pending and Sending come before the agent has accepted the message.
@@ -38,9 +39,13 @@ type DelegationStatus struct {
 	Conditions []metav1.Condition `json:"conditions,omitempty"`
 	// startTime is when the operator learned that the agent has the message.
 	// +optional
+	// +kubebuilder:validation:Type=string
+	// +kubebuilder:validation:Pattern=`^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}([.][0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$`
 	StartTime *metav1.Time `json:"startTime,omitempty"`
 	// completionTime is when the Delegation finished.
 	// +optional
+	// +kubebuilder:validation:Type=string
+	// +kubebuilder:validation:Pattern=`^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}([.][0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$`
 	CompletionTime *metav1.Time `json:"completionTime,omitempty"`
 
 	// taskId is the agent's id of the task. Only a retry changes it.
@@ -56,6 +61,8 @@ type DelegationStatus struct {
 	State TaskState `json:"state,omitempty"`
 	// stateTime is the agent's timestamp of the state, if it gives one.
 	// +optional
+	// +kubebuilder:validation:Type=string
+	// +kubebuilder:validation:Pattern=`^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}[.][0-9]{6}(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$`
 	StateTime *metav1.MicroTime `json:"stateTime,omitempty"`
 	// stateMessage is a preview of the message that the agent sent with that state, at most 1 KiB.
 	// While the task asks, that message is in status.question instead.
@@ -91,6 +98,7 @@ type DelegationStatus struct {
 	// +optional
 	// +kubebuilder:validation:Minimum=0
 	// +kubebuilder:validation:Maximum=2147483647
+	// +kubebuilder:validation:XValidation:rule="self >= 0",message="must be a whole number"
 	Attempts int32 `json:"attempts,omitempty"`
 	// recoveredBy says how the operator found the task after the first response was lost.
 	// +optional
@@ -138,6 +146,7 @@ type DeliveryStatus struct {
 	// +optional
 	// +kubebuilder:validation:Minimum=0
 	// +kubebuilder:validation:Maximum=2147483647
+	// +kubebuilder:validation:XValidation:rule="self >= 0",message="must be a whole number"
 	Retry int32 `json:"retry,omitempty"`
 	// state is Accepted if the agent has the message, NotAccepted if it has accepted no attempt, and Open if it may
 	// have the message. It is absent before the first attempt.
@@ -145,12 +154,18 @@ type DeliveryStatus struct {
 	State DeliveryState `json:"state,omitempty"`
 	// firstAttemptTime is when the first attempt began.
 	// +optional
+	// +kubebuilder:validation:Type=string
+	// +kubebuilder:validation:Pattern=`^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}([.][0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$`
 	FirstAttemptTime *metav1.Time `json:"firstAttemptTime,omitempty"`
 	// lastAttemptTime is when the latest attempt began.
 	// +optional
+	// +kubebuilder:validation:Type=string
+	// +kubebuilder:validation:Pattern=`^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}([.][0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$`
 	LastAttemptTime *metav1.Time `json:"lastAttemptTime,omitempty"`
 	// nextAttemptTime is the earliest time of the next attempt or retry; absent when none is planned.
 	// +optional
+	// +kubebuilder:validation:Type=string
+	// +kubebuilder:validation:Pattern=`^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}([.][0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$`
 	NextAttemptTime *metav1.Time `json:"nextAttemptTime,omitempty"`
 	// lastError says why the latest attempt or lookup didn't deliver the message. It is absent once the agent has it.
 	// +optional
@@ -222,6 +237,8 @@ type RetryRecord struct {
 	Message string `json:"message,omitempty"`
 	// time is when the retry began.
 	// +required
+	// +kubebuilder:validation:Type=string
+	// +kubebuilder:validation:Pattern=`^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}([.][0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$`
 	Time metav1.Time `json:"time"`
 }
 
@@ -231,6 +248,7 @@ type QuestionPosition struct {
 	// +required
 	// +kubebuilder:validation:Minimum=0
 	// +kubebuilder:validation:Maximum=2147483647
+	// +kubebuilder:validation:XValidation:rule="self >= 0",message="must be a whole number"
 	Number int32 `json:"number"`
 	// taskId is the task that asked the question. It is absent while the reply waits for a future question.
 	// +optional
@@ -260,6 +278,8 @@ type Reply struct {
 	// time is when the operator learned that the agent has accepted the reply.
 	// Until then it is absent, and the claim ends if the reply finishes or is deleted.
 	// +optional
+	// +kubebuilder:validation:Type=string
+	// +kubebuilder:validation:Pattern=`^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}([.][0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$`
 	Time *metav1.Time `json:"time,omitempty"`
 }
 
@@ -288,6 +308,8 @@ type ResolutionStatus struct {
 	TaskID string `json:"taskId,omitempty"`
 	// time is when the operator carried it out.
 	// +required
+	// +kubebuilder:validation:Type=string
+	// +kubebuilder:validation:Pattern=`^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}([.][0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$`
 	Time metav1.Time `json:"time"`
 	// manager is the field manager that wrote spec.resolution; the API server's audit log has the user.
 	// +optional
@@ -297,6 +319,7 @@ type ResolutionStatus struct {
 	// +required
 	// +kubebuilder:validation:Minimum=0
 	// +kubebuilder:validation:Maximum=2147483647
+	// +kubebuilder:validation:XValidation:rule="self >= 0",message="must be a whole number"
 	Attempt int32 `json:"attempt"`
 }
 
@@ -306,9 +329,12 @@ type Question struct {
 	// +required
 	// +kubebuilder:validation:Minimum=0
 	// +kubebuilder:validation:Maximum=2147483647
+	// +kubebuilder:validation:XValidation:rule="self >= 0",message="must be a whole number"
 	Number int32 `json:"number"`
 	// time is when the operator first saw the question.
 	// +required
+	// +kubebuilder:validation:Type=string
+	// +kubebuilder:validation:Pattern=`^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}([.][0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$`
 	Time metav1.Time `json:"time"`
 	// preview is the question's text, shortened in the middle to 1 KiB.
 	// +optional
@@ -381,11 +407,13 @@ type OmittedArtifacts struct {
 	// +optional
 	// +kubebuilder:validation:Minimum=0
 	// +kubebuilder:validation:Maximum=2147483647
+	// +kubebuilder:validation:XValidation:rule="self >= 0",message="must be a whole number"
 	Truncated int32 `json:"truncated,omitempty"`
 	// unlisted is a lower bound for the number of parts without an entry.
 	// +optional
 	// +kubebuilder:validation:Minimum=0
 	// +kubebuilder:validation:Maximum=9007199254740991
+	// +kubebuilder:validation:XValidation:rule="self >= 0",message="must be a whole number"
 	Unlisted int64 `json:"unlisted,omitempty"`
 	// message gives the cause.
 	// +optional
@@ -421,6 +449,7 @@ type ArtifactStatus struct {
 	// +optional
 	// +kubebuilder:validation:Minimum=0
 	// +kubebuilder:validation:Maximum=9007199254740991
+	// +kubebuilder:validation:XValidation:rule="self >= 0",message="must be a whole number"
 	Size int64 `json:"size,omitempty"`
 	// digest is the SHA-256 of the content, as sha256: and 64 hexadecimal digits.
 	// +optional
@@ -456,6 +485,7 @@ type ArtifactChunk struct {
 	// +required
 	// +kubebuilder:validation:Minimum=0
 	// +kubebuilder:validation:Maximum=9007199254740991
+	// +kubebuilder:validation:XValidation:rule="self >= 0",message="must be a whole number"
 	Size int64 `json:"size"`
 	// digest is the SHA-256 of the piece, as sha256: and 64 hexadecimal digits.
 	// +required

@@ -57,6 +57,9 @@ type Delegation struct {
 	// +structType=atomic
 	// +kubebuilder:default:={"observedGeneration":-1}
 	Status DelegationStatus `json:"status,omitzero"`
+
+	// DecodeError names the first field that UnmarshalJSON had to leave out, and why; empty if there is none.
+	DecodeError string `json:"-"`
 }
 
 // AgentKey names the RemoteAgent that the message goes to.
@@ -114,6 +117,8 @@ type DelegationSpec struct {
 	// After it the Delegation is Undelivered, unless a lookup of the manifest's messageId finds its task.
 	// After it no retry is sent either, unless a person requests the retry.
 	// +optional
+	// +kubebuilder:validation:Type=string
+	// +kubebuilder:validation:Pattern=`^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}([.][0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$`
 	NotAfter *metav1.Time `json:"notAfter,omitempty"`
 	// resolution is a person's decision about the phase Unknown; Resend also applies to the reason WrongEndpoint.
 	// Once carried out it is immutable, unless the Delegation is Unknown or Pending again.
@@ -174,12 +179,14 @@ type JobSpec struct {
 	// +optional
 	// +kubebuilder:validation:Minimum=1
 	// +kubebuilder:validation:Maximum=315360000
+	// +kubebuilder:validation:XValidation:rule="self >= 1",message="must be a whole number"
 	ActiveDeadlineSeconds *int64 `json:"activeDeadlineSeconds,omitempty"`
 	// ttlSecondsAfterFinished is how long a finished or abandoned Delegation is kept; forever if absent.
 	// Don't set it in manifests kept in Git: the next sync would create the Delegation again.
 	// +optional
 	// +kubebuilder:validation:Minimum=0
 	// +kubebuilder:validation:Maximum=2147483647
+	// +kubebuilder:validation:XValidation:rule="self >= 0",message="must be a whole number"
 	TTLSecondsAfterFinished *int32 `json:"ttlSecondsAfterFinished,omitempty"`
 	// deliveryDeadline limits delivery, counted from the creation or from the start of a retry, including time spent
 	// suspended or waiting. After it the Delegation is Undelivered, or Unknown if the agent may have the message.
@@ -367,6 +374,7 @@ type QuestionReference struct {
 	// +optional
 	// +kubebuilder:validation:Minimum=1
 	// +kubebuilder:validation:Maximum=2147483647
+	// +kubebuilder:validation:XValidation:rule="self >= 1",message="must be a whole number"
 	Question int32 `json:"question,omitempty"`
 	// digest is the question's digest in status.questions. The operator compares it with the task before each attempt.
 	// If the question has changed, the reply is Rejected with the reason QuestionClosed.
@@ -426,6 +434,7 @@ type Resolution struct {
 	// +optional
 	// +kubebuilder:validation:Minimum=1
 	// +kubebuilder:validation:Maximum=2147483647
+	// +kubebuilder:validation:XValidation:rule="self >= 1",message="must be a whole number"
 	Attempt int32 `json:"attempt,omitempty"`
 }
 
@@ -435,6 +444,7 @@ type RetryPolicy struct {
 	// +required
 	// +kubebuilder:validation:Minimum=0
 	// +kubebuilder:validation:Maximum=100
+	// +kubebuilder:validation:XValidation:rule="self >= 0",message="must be a whole number"
 	Limit int32 `json:"limit"`
 	// backoff is the pause before each retry, such as 30s or 1h30m.
 	// +optional
@@ -451,6 +461,7 @@ type RetryRequest struct {
 	// +required
 	// +kubebuilder:validation:Minimum=1
 	// +kubebuilder:validation:Maximum=1000000
+	// +kubebuilder:validation:XValidation:rule="self >= 1",message="must be a whole number"
 	Number int32 `json:"number"`
 	// messageId is the status.delivery.messageId whose failure the person saw.
 	// The operator ignores the request if a later retry has another id.

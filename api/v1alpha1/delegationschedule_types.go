@@ -37,6 +37,9 @@ type DelegationSchedule struct {
 	// +optional
 	// +kubebuilder:default:={"observedGeneration":-1}
 	Status DelegationScheduleStatus `json:"status,omitzero"`
+
+	// DecodeError names the first field that UnmarshalJSON had to leave out, and why; empty if there is none.
+	DecodeError string `json:"-"`
 }
 
 // DelegationScheduleSpec says when to create Delegations, and from which template.
@@ -68,18 +71,21 @@ type DelegationScheduleSpec struct {
 	// +optional
 	// +kubebuilder:validation:Minimum=1
 	// +kubebuilder:validation:Maximum=315360000
+	// +kubebuilder:validation:XValidation:rule="self >= 1",message="must be a whole number"
 	StartingDeadlineSeconds *int64 `json:"startingDeadlineSeconds,omitempty"`
 	// successfulRunsHistoryLimit is how many Completed runs are kept. The latest run is always kept.
 	// +optional
 	// +kubebuilder:default=3
 	// +kubebuilder:validation:Minimum=0
 	// +kubebuilder:validation:Maximum=1000
+	// +kubebuilder:validation:XValidation:rule="self >= 0",message="must be a whole number"
 	SuccessfulRunsHistoryLimit *int32 `json:"successfulRunsHistoryLimit,omitempty"`
 	// failedRunsHistoryLimit is how many other finished runs are kept. Unknown runs are kept until they are abandoned.
 	// +optional
 	// +kubebuilder:default=1
 	// +kubebuilder:validation:Minimum=0
 	// +kubebuilder:validation:Maximum=1000
+	// +kubebuilder:validation:XValidation:rule="self >= 0",message="must be a whole number"
 	FailedRunsHistoryLimit *int32 `json:"failedRunsHistoryLimit,omitempty"`
 	// messageIdQualifier is added to the runs' messageIds, NAMESPACE/NAME/TIME.
 	// Set it if two clusters run this schedule at one agent and each needs its own tasks. It is immutable.
@@ -141,6 +147,7 @@ type DelegationScheduleStatus struct {
 	// +optional
 	// +kubebuilder:validation:Minimum=-1
 	// +kubebuilder:validation:Maximum=9007199254740991
+	// +kubebuilder:validation:XValidation:rule="self >= -1",message="must be a whole number"
 	ObservedGeneration int64 `json:"observedGeneration,omitempty"`
 	// active lists up to 100 unfinished runs, oldest first.
 	// +optional
@@ -150,9 +157,13 @@ type DelegationScheduleStatus struct {
 	Active []ActiveRun `json:"active,omitempty"`
 	// lastScheduleTime is the scheduled time of the latest run. No further run starts for this or an earlier time.
 	// +optional
+	// +kubebuilder:validation:Type=string
+	// +kubebuilder:validation:Pattern=`^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}([.][0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$`
 	LastScheduleTime *metav1.Time `json:"lastScheduleTime,omitempty"`
 	// lastMissedTime is the latest scheduled time whose run was skipped.
 	// +optional
+	// +kubebuilder:validation:Type=string
+	// +kubebuilder:validation:Pattern=`^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}([.][0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$`
 	LastMissedTime *metav1.Time `json:"lastMissedTime,omitempty"`
 	// observedSchedule is spec.schedule and the time zone, as the operator saw them last.
 	// +optional
@@ -160,12 +171,18 @@ type DelegationScheduleStatus struct {
 	ObservedSchedule string `json:"observedSchedule,omitempty"`
 	// lastEditTime is when the operator saw that they had changed. No run starts for an earlier time.
 	// +optional
+	// +kubebuilder:validation:Type=string
+	// +kubebuilder:validation:Pattern=`^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}([.][0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$`
 	LastEditTime *metav1.Time `json:"lastEditTime,omitempty"`
 	// lastSuccessfulTime is when a run last completed.
 	// +optional
+	// +kubebuilder:validation:Type=string
+	// +kubebuilder:validation:Pattern=`^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}([.][0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$`
 	LastSuccessfulTime *metav1.Time `json:"lastSuccessfulTime,omitempty"`
 	// nextScheduleTime is when the next run is due, if any.
 	// +optional
+	// +kubebuilder:validation:Type=string
+	// +kubebuilder:validation:Pattern=`^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}([.][0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$`
 	NextScheduleTime *metav1.Time `json:"nextScheduleTime,omitempty"`
 	// nextLocalTime is nextScheduleTime in the schedule's time zone, such as 2026-12-24T02:30:00+01:00.
 	// +optional

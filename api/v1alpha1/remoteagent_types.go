@@ -33,6 +33,9 @@ type RemoteAgent struct {
 	// +optional
 	// +kubebuilder:default:={"observedGeneration":-1}
 	Status RemoteAgentStatus `json:"status,omitzero"`
+
+	// DecodeError names the first field that UnmarshalJSON had to leave out, and why; empty if there is none.
+	DecodeError string `json:"-"`
 }
 
 // RemoteAgentSpec describes an agent.
@@ -208,12 +211,14 @@ type Delivery struct {
 	// +kubebuilder:default=16
 	// +kubebuilder:validation:Minimum=1
 	// +kubebuilder:validation:Maximum=1000
+	// +kubebuilder:validation:XValidation:rule="self >= 1",message="must be a whole number"
 	MaxInFlight int32 `json:"maxInFlight,omitempty"`
 	// requestsPerSecond limits the rate of calls. Polls use at most half of it.
 	// +optional
 	// +kubebuilder:default=50
 	// +kubebuilder:validation:Minimum=1
 	// +kubebuilder:validation:Maximum=100000
+	// +kubebuilder:validation:XValidation:rule="self >= 1",message="must be a whole number"
 	RequestsPerSecond int32 `json:"requestsPerSecond,omitempty"`
 }
 
@@ -438,6 +443,7 @@ type RemoteAgentStatus struct {
 	// +optional
 	// +kubebuilder:validation:Minimum=-1
 	// +kubebuilder:validation:Maximum=9007199254740991
+	// +kubebuilder:validation:XValidation:rule="self >= -1",message="must be a whole number"
 	ObservedGeneration int64 `json:"observedGeneration,omitempty"`
 	// endpoint is the interface in use.
 	// +optional
@@ -456,6 +462,8 @@ type RemoteAgentStatus struct {
 	Deduplication *DeduplicationStatus `json:"deduplication,omitempty"`
 	// lastContactTime is when the agent last responded to a call. It may be a minute behind.
 	// +optional
+	// +kubebuilder:validation:Type=string
+	// +kubebuilder:validation:Pattern=`^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}([.][0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$`
 	LastContactTime metav1.Time `json:"lastContactTime,omitzero"`
 	// conditions are kstatus's Ready, Reconciling and Stalled for the configuration, and Reachable and Authenticated
 	// for the latest calls. ContractHonored is False if an agent that should deduplicate created duplicate tasks.
@@ -624,6 +632,7 @@ type DeduplicationStatus struct {
 	// +optional
 	// +kubebuilder:validation:Type=string
 	// +kubebuilder:validation:MaxLength=64
+	// +kubebuilder:validation:XValidation:rule="duration(self) >= duration('0s')",message="retention must be a duration such as 1h30m"
 	Retention *metav1.Duration `json:"retention,omitempty"`
 	// source is Declared for spec.contract.deduplication, otherwise AgentCard.
 	// +required

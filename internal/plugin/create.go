@@ -165,6 +165,9 @@ func (d *draft) build(ctx context.Context) (*v1alpha1.Delegation, error) {
 		if err := d.client.Get(ctx, client.ObjectKey{Namespace: d.namespace, Name: d.schedule}, s); err != nil {
 			return nil, fmt.Errorf("--from-schedule: %w", err)
 		}
+		if s.DecodeError != "" {
+			return nil, fmt.Errorf("--from-schedule: %s; correct it with kubectl edit", s.DecodeError)
+		}
 		return schedule.NewManualRun(s, d.Name, cmp.Or(d.Spec.MessageID, uuid.NewString()), time.Now())
 	}
 	switch {
@@ -184,6 +187,9 @@ func (d *draft) buildCopy(ctx context.Context) (*v1alpha1.Delegation, error) {
 	source, err := d.getDelegation(ctx, d.from)
 	if err != nil {
 		return nil, fmt.Errorf("--from: %w", err)
+	}
+	if source.DecodeError != "" {
+		return nil, fmt.Errorf("--from: %s; correct it with kubectl edit", source.DecodeError)
 	}
 	if to := source.Spec.Continues; to != nil {
 		return nil, fmt.Errorf("--from: %s is a reply to one question; give its job, %s", source.Name, to.Name)

@@ -4,6 +4,7 @@
 package api
 
 import (
+	"math"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -77,6 +78,21 @@ func TestEveryFieldHasBounds(t *testing.T) {
 			t.Errorf("the map %s has no maxProperties", path)
 		case (s.Type == "integer" || s.Type == "number") && (s.Minimum == nil || s.Maximum == nil):
 			t.Errorf("the number %s lacks a minimum or a maximum", path)
+		}
+	})
+}
+
+// The API server takes 100.00000001 for an integer, and a time with a lower-case t for a date-time. Go decodes neither.
+// FuzzSchemas tries such values on every field.
+func TestEveryIntegerAndTimeIsDecodable(t *testing.T) {
+	visitSchemas(t, func(path string, s *schema) {
+		switch {
+		case s.Type == "integer" && len(s.XValidations) == 0:
+			t.Errorf("the integer %s needs a rule such as self >= 0, which refuses fractions", path)
+		case s.Format == "int32" && s.Maximum != nil && *s.Maximum > math.MaxInt32:
+			t.Errorf("the maximum of %s doesn't fit into its type", path)
+		case s.Format == "date-time" && s.Pattern == "":
+			t.Errorf("the time %s needs the pattern of spec.notAfter", path)
 		}
 	})
 }

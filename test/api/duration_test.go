@@ -32,3 +32,22 @@ func TestDurationRemedy(t *testing.T) {
 		}
 	}
 }
+
+func TestValuesThatGoCannotDecodeAreRefused(t *testing.T) {
+	s := cluster.Space(t)
+	for _, c := range []struct {
+		field string
+		value any
+		text  string
+	}{
+		{"ttlSecondsAfterFinished", int64(3000000000), "2147483647"},
+		{"ttlSecondsAfterFinished", 100.00000001, "whole number"},
+		{"notAfter", "2030-01-01t00:00:00z", "should match"},
+		{"deliveryDeadline", "9999999999h", "such as 1h30m"},
+	} {
+		err := try(t, s, delegation(set(c.value, "spec", c.field)))
+		if requireRefused(t, err, "spec."+c.field); !strings.Contains(err.Error(), c.text) {
+			t.Errorf("%s: %v: %v", c.field, c.value, err)
+		}
+	}
+}

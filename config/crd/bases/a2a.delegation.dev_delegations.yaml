@@ -92,6 +92,9 @@ spec:
                 maximum: 315360000
                 minimum: 1
                 type: integer
+                x-kubernetes-validations:
+                - message: must be a whole number
+                  rule: self >= 1
               agentRef:
                 description: agentRef names the RemoteAgent that receives the message.
                   It is immutable.
@@ -170,6 +173,9 @@ spec:
                     maximum: 2147483647
                     minimum: 1
                     type: integer
+                    x-kubernetes-validations:
+                    - message: must be a whole number
+                      rule: self >= 1
                 required:
                 - name
                 type: object
@@ -362,6 +368,7 @@ spec:
                   After it the Delegation is Undelivered, unless a lookup of the manifest's messageId finds its task.
                   After it no retry is sent either, unless a person requests the retry.
                 format: date-time
+                pattern: ^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}([.][0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$
                 type: string
               onUnknown:
                 default: Escalate
@@ -434,6 +441,9 @@ spec:
                     maximum: 2147483647
                     minimum: 1
                     type: integer
+                    x-kubernetes-validations:
+                    - message: must be a whole number
+                      rule: self >= 1
                   taskId:
                     description: |-
                       taskId is the task to adopt. Its history must contain the messageId.
@@ -472,6 +482,9 @@ spec:
                     maximum: 100
                     minimum: 0
                     type: integer
+                    x-kubernetes-validations:
+                    - message: must be a whole number
+                      rule: self >= 0
                 required:
                 - limit
                 type: object
@@ -507,6 +520,9 @@ spec:
                     maximum: 1000000
                     minimum: 1
                     type: integer
+                    x-kubernetes-validations:
+                    - message: must be a whole number
+                      rule: self >= 1
                 required:
                 - messageId
                 - number
@@ -523,6 +539,9 @@ spec:
                 maximum: 2147483647
                 minimum: 0
                 type: integer
+                x-kubernetes-validations:
+                - message: must be a whole number
+                  rule: self >= 0
             required:
             - agentRef
             - message
@@ -653,6 +672,9 @@ spec:
                             maximum: 9007199254740991
                             minimum: 0
                             type: integer
+                            x-kubernetes-validations:
+                            - message: must be a whole number
+                              rule: self >= 0
                         required:
                         - configMapRef
                         - digest
@@ -699,6 +721,9 @@ spec:
                       maximum: 9007199254740991
                       minimum: 0
                       type: integer
+                      x-kubernetes-validations:
+                      - message: must be a whole number
+                        rule: self >= 0
                     text:
                       description: text is the content if it is a small text. If truncated
                         is true it is only the beginning.
@@ -733,9 +758,13 @@ spec:
                 maximum: 2147483647
                 minimum: 0
                 type: integer
+                x-kubernetes-validations:
+                - message: must be a whole number
+                  rule: self >= 0
               completionTime:
                 description: completionTime is when the Delegation finished.
                 format: date-time
+                pattern: ^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}([.][0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$
                 type: string
               conditions:
                 description: |-
@@ -856,10 +885,12 @@ spec:
                   firstAttemptTime:
                     description: firstAttemptTime is when the first attempt began.
                     format: date-time
+                    pattern: ^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}([.][0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$
                     type: string
                   lastAttemptTime:
                     description: lastAttemptTime is when the latest attempt began.
                     format: date-time
+                    pattern: ^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}([.][0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$
                     type: string
                   lastError:
                     description: lastError says why the latest attempt or lookup didn't
@@ -889,6 +920,7 @@ spec:
                     description: nextAttemptTime is the earliest time of the next
                       attempt or retry; absent when none is planned.
                     format: date-time
+                    pattern: ^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}([.][0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$
                     type: string
                   repliesTo:
                     description: repliesTo is the question that a reply is for.
@@ -900,6 +932,9 @@ spec:
                         maximum: 2147483647
                         minimum: 0
                         type: integer
+                        x-kubernetes-validations:
+                        - message: must be a whole number
+                          rule: self >= 0
                       taskId:
                         description: taskId is the task that asked the question. It
                           is absent while the reply waits for a future question.
@@ -926,6 +961,9 @@ spec:
                         maximum: 2147483647
                         minimum: 0
                         type: integer
+                        x-kubernetes-validations:
+                        - message: must be a whole number
+                          rule: self >= 0
                       manager:
                         description: manager is the field manager that wrote spec.resolution;
                           the API server's audit log has the user.
@@ -938,6 +976,7 @@ spec:
                       time:
                         description: time is when the operator carried it out.
                         format: date-time
+                        pattern: ^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}([.][0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$
                         type: string
                     required:
                     - action
@@ -951,6 +990,9 @@ spec:
                     maximum: 2147483647
                     minimum: 0
                     type: integer
+                    x-kubernetes-validations:
+                    - message: must be a whole number
+                      rule: self >= 0
                   state:
                     description: |-
                       state is Accepted if the agent has the message, NotAccepted if it has accepted no attempt, and Open if it may
@@ -968,6 +1010,9 @@ spec:
                 maximum: 9007199254740991
                 minimum: -1
                 type: integer
+                x-kubernetes-validations:
+                - message: must be a whole number
+                  rule: self >= -1
               omittedArtifacts:
                 description: omittedArtifacts describes missing results. It is absent
                   if they are complete.
@@ -989,6 +1034,9 @@ spec:
                     maximum: 2147483647
                     minimum: 0
                     type: integer
+                    x-kubernetes-validations:
+                    - message: must be a whole number
+                      rule: self >= 0
                   unlisted:
                     description: unlisted is a lower bound for the number of parts
                       without an entry.
@@ -996,6 +1044,9 @@ spec:
                     maximum: 9007199254740991
                     minimum: 0
                     type: integer
+                    x-kubernetes-validations:
+                    - message: must be a whole number
+                      rule: self >= 0
                 type: object
               phase:
                 description: |-
@@ -1081,6 +1132,9 @@ spec:
                                   maximum: 9007199254740991
                                   minimum: 0
                                   type: integer
+                                  x-kubernetes-validations:
+                                  - message: must be a whole number
+                                    rule: self >= 0
                               required:
                               - configMapRef
                               - digest
@@ -1130,6 +1184,9 @@ spec:
                             maximum: 9007199254740991
                             minimum: 0
                             type: integer
+                            x-kubernetes-validations:
+                            - message: must be a whole number
+                              rule: self >= 0
                           text:
                             description: text is the content if it is a small text.
                               If truncated is true it is only the beginning.
@@ -1193,6 +1250,9 @@ spec:
                       maximum: 2147483647
                       minimum: 0
                       type: integer
+                      x-kubernetes-validations:
+                      - message: must be a whole number
+                        rule: self >= 0
                     numberUncertain:
                       description: |-
                         numberUncertain is true if the task may have asked questions that the operator didn't see, and its history doesn't
@@ -1219,6 +1279,9 @@ spec:
                           maximum: 2147483647
                           minimum: 0
                           type: integer
+                          x-kubernetes-validations:
+                          - message: must be a whole number
+                            rule: self >= 0
                         unlisted:
                           description: unlisted is a lower bound for the number of
                             parts without an entry.
@@ -1226,6 +1289,9 @@ spec:
                           maximum: 9007199254740991
                           minimum: 0
                           type: integer
+                          x-kubernetes-validations:
+                          - message: must be a whole number
+                            rule: self >= 0
                       type: object
                     preview:
                       description: preview is the question's text, shortened in the
@@ -1259,6 +1325,7 @@ spec:
                             time is when the operator learned that the agent has accepted the reply.
                             Until then it is absent, and the claim ends if the reply finishes or is deleted.
                           format: date-time
+                          pattern: ^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}([.][0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$
                           type: string
                         uid:
                           description: uid is the UID of that Delegation.
@@ -1271,6 +1338,7 @@ spec:
                     time:
                       description: time is when the operator first saw the question.
                       format: date-time
+                      pattern: ^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}([.][0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$
                       type: string
                   required:
                   - number
@@ -1333,6 +1401,7 @@ spec:
                     time:
                       description: time is when the retry began.
                       format: date-time
+                      pattern: ^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}([.][0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$
                       type: string
                   required:
                   - messageId
@@ -1346,6 +1415,7 @@ spec:
                 description: startTime is when the operator learned that the agent
                   has the message.
                 format: date-time
+                pattern: ^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}([.][0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$
                 type: string
               state:
                 description: state is the task's A2A state, such as TASK_STATE_WORKING.
@@ -1362,6 +1432,7 @@ spec:
                 description: stateTime is the agent's timestamp of the state, if it
                   gives one.
                 format: date-time
+                pattern: ^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}[.][0-9]{6}(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$
                 type: string
               taskId:
                 description: taskId is the agent's id of the task. Only a retry changes

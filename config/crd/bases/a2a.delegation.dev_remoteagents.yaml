@@ -458,6 +458,9 @@ spec:
                     maximum: 1000
                     minimum: 1
                     type: integer
+                    x-kubernetes-validations:
+                    - message: must be a whole number
+                      rule: self >= 1
                   requestsPerSecond:
                     default: 50
                     description: requestsPerSecond limits the rate of calls. Polls
@@ -466,6 +469,9 @@ spec:
                     maximum: 100000
                     minimum: 1
                     type: integer
+                    x-kubernetes-validations:
+                    - message: must be a whole number
+                      rule: self >= 1
                 type: object
               fourEyes:
                 description: fourEyes rejects replies by the author of the work. Every
@@ -919,6 +925,9 @@ spec:
                     description: retention is how long the agent remembers a messageId.
                     maxLength: 64
                     type: string
+                    x-kubernetes-validations:
+                    - message: retention must be a duration such as 1h30m
+                      rule: duration(self) >= duration('0s')
                   source:
                     description: source is Declared for spec.contract.deduplication,
                       otherwise AgentCard.
@@ -980,6 +989,7 @@ spec:
                 description: lastContactTime is when the agent last responded to a
                   call. It may be a minute behind.
                 format: date-time
+                pattern: ^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}([.][0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$
                 type: string
               limitations:
                 description: limitations are the features that the agent is known
@@ -1017,6 +1027,9 @@ spec:
                 maximum: 9007199254740991
                 minimum: -1
                 type: integer
+                x-kubernetes-validations:
+                - message: must be a whole number
+                  rule: self >= -1
             type: object
         required:
         - spec

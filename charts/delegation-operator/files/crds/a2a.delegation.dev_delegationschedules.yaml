@@ -93,6 +93,9 @@ spec:
                 maximum: 1000
                 minimum: 0
                 type: integer
+                x-kubernetes-validations:
+                - message: must be a whole number
+                  rule: self >= 0
               messageIdQualifier:
                 description: |-
                   messageIdQualifier is added to the runs' messageIds, NAMESPACE/NAME/TIME.
@@ -121,6 +124,9 @@ spec:
                 maximum: 315360000
                 minimum: 1
                 type: integer
+                x-kubernetes-validations:
+                - message: must be a whole number
+                  rule: self >= 1
               successfulRunsHistoryLimit:
                 default: 3
                 description: successfulRunsHistoryLimit is how many Completed runs
@@ -129,6 +135,9 @@ spec:
                 maximum: 1000
                 minimum: 0
                 type: integer
+                x-kubernetes-validations:
+                - message: must be a whole number
+                  rule: self >= 0
               suspend:
                 description: suspend stops new runs. After it is unset, the latest
                   due run starts, subject to startingDeadlineSeconds.
@@ -195,6 +204,9 @@ spec:
                         maximum: 315360000
                         minimum: 1
                         type: integer
+                        x-kubernetes-validations:
+                        - message: must be a whole number
+                          rule: self >= 1
                       agentRef:
                         description: agentRef names the RemoteAgent that receives
                           the message. It is immutable.
@@ -478,6 +490,9 @@ spec:
                             maximum: 100
                             minimum: 0
                             type: integer
+                            x-kubernetes-validations:
+                            - message: must be a whole number
+                              rule: self >= 0
                         required:
                         - limit
                         type: object
@@ -493,6 +508,9 @@ spec:
                         maximum: 2147483647
                         minimum: 0
                         type: integer
+                        x-kubernetes-validations:
+                        - message: must be a whole number
+                          rule: self >= 0
                     required:
                     - agentRef
                     - message
@@ -622,20 +640,24 @@ spec:
                 description: lastEditTime is when the operator saw that they had changed.
                   No run starts for an earlier time.
                 format: date-time
+                pattern: ^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}([.][0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$
                 type: string
               lastMissedTime:
                 description: lastMissedTime is the latest scheduled time whose run
                   was skipped.
                 format: date-time
+                pattern: ^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}([.][0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$
                 type: string
               lastScheduleTime:
                 description: lastScheduleTime is the scheduled time of the latest
                   run. No further run starts for this or an earlier time.
                 format: date-time
+                pattern: ^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}([.][0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$
                 type: string
               lastSuccessfulTime:
                 description: lastSuccessfulTime is when a run last completed.
                 format: date-time
+                pattern: ^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}([.][0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$
                 type: string
               nextLocalTime:
                 description: nextLocalTime is nextScheduleTime in the schedule's time
@@ -645,6 +667,7 @@ spec:
               nextScheduleTime:
                 description: nextScheduleTime is when the next run is due, if any.
                 format: date-time
+                pattern: ^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}([.][0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$
                 type: string
               observedGeneration:
                 description: observedGeneration is the generation that this status
@@ -653,6 +676,9 @@ spec:
                 maximum: 9007199254740991
                 minimum: -1
                 type: integer
+                x-kubernetes-validations:
+                - message: must be a whole number
+                  rule: self >= -1
               observedSchedule:
                 description: observedSchedule is spec.schedule and the time zone,
                   as the operator saw them last.

@@ -1,0 +1,145 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package v1alpha1
+
+import (
+	"context"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"strconv"
+	"testing"
+
+	"k8s.io/apiextensions-apiserver/pkg/apis/apiextensions"
+	apiextensionsv1 "k8s.io/apiextensions-apiserver/pkg/apis/apiextensions/v1"
+	structural "k8s.io/apiextensions-apiserver/pkg/apiserver/schema"
+	"k8s.io/apiextensions-apiserver/pkg/apiserver/schema/cel"
+	"k8s.io/apiextensions-apiserver/pkg/apiserver/validation"
+	kubejson "k8s.io/apimachinery/pkg/util/json"
+	"sigs.k8s.io/yaml"
+)
+
+func check(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestUndecodableFieldsAreLeftOutOfAList(t *testing.T) {
+	var list DelegationList
+	check(t, kubejson.Unmarshal([]byte(`{"items":[{"metadata":{"name":"broken"},"status":{"taskId":"t","startTime":"soon"},
+		"spec":{"deliveryDeadline":"3d","message":{"parts":[{"data":{"n":9007199254740993}}]}}},
+		{"spec":{"message":{"parts":[{"text":"a"},{"raw":"?"}]}}}, {"metadata":{"name":"intact"}}]}`), &list))
+	for i, want := range []string{
+		`spec.deliveryDeadline has the invalid value "3d"`, `spec.message.parts[1].raw has the invalid value "?"`, "",
+	} {
+		if got := list.Items[i].DecodeError; got != want {
+			t.Errorf("item %d has the DecodeError %q; want %q", i, got, want)
+		}
+	}
+	if d := list.Items[0]; d.Name != "broken" || d.Status.TaskID != "t" || string(d.Spec.Message.Parts[0].Data.Raw) != `{"n":9007199254740993}` {
+		t.Errorf("other fields are lost: %+v", d)
+	}
+}
+
+// scalarField is a field of a CRD that Go can't fill with just any string.
+type scalarField struct {
+	path string
+	// isAccepted runs the API server's own validation of the field.
+	isAccepted func(value any) bool
+	// decode returns the DecodeError of an object that has only this field.
+	decode func(value any) string
+}
+
+func listScalarFields(t testing.TB) (fields []scalarField) {
+	var walk func(path string, s apiextensions.JSONSchemaProps, decode func(any) string)
+	walk = func(path string, s apiextensions.JSONSchemaProps, decode func(any) string) {
+		for name, field := range s.Properties {
+			if name != "conditions" { // Kubernetes writes their schema
+				walk(path+"."+name, field, func(v any) string { return decode(map[string]any{name: v}) })
+			}
+		}
+		switch {
+		case s.Items != nil:
+			walk(path+"[]", *s.Items.Schema, func(v any) string { return decode([]any{v}) })
+		case s.AdditionalProperties != nil:
+			walk(path+"{}", *s.AdditionalProperties.Schema, func(v any) string { return decode(map[string]any{"key": v}) })
+		case s.Type != "object" && s.Type != "boolean" && decode("?") != "":
+			fields = append(fields, scalarField{path, newValidator(t, &s), decode})
+		}
+	}
+	for resource, decode := range map[string]func(any) string{
+		"delegations":         func(v any) string { return decodeAs[Delegation](v).DecodeError },
+		"remoteagents":        func(v any) string { return decodeAs[RemoteAgent](v).DecodeError },
+		"delegationschedules": func(v any) string { return decodeAs[DelegationSchedule](v).DecodeError },
+	} {
+		text, err := os.ReadFile(filepath.Join("../../config/crd/bases", GroupVersion.Group+"_"+resource+".yaml"))
+		check(t, err)
+		var crd apiextensionsv1.CustomResourceDefinition
+		check(t, yaml.Unmarshal(text, &crd))
+		var root apiextensions.JSONSchemaProps
+		check(t, apiextensionsv1.Convert_v1_JSONSchemaProps_To_apiextensions_JSONSchemaProps(crd.Spec.Versions[0].Schema.OpenAPIV3Schema, &root, nil))
+		walk(resource, root, decode)
+	}
+	return fields
+}
+
+func decodeAs[T any](value any) (object T) {
+	if err := convert(value, &object); err != nil {
+		panic(err) // a fuzz target must not call the methods of testing.F
+	}
+	return object
+}
+
+func newValidator(t testing.TB, s *apiextensions.JSONSchemaProps) func(any) bool {
+	const costLimit = 1_000_000
+	openAPI, _, err := validation.NewSchemaValidator(s)
+	check(t, err)
+	shape, err := structural.NewStructural(s)
+	check(t, err)
+	rules := cel.NewValidator(shape, false, costLimit)
+	return func(value any) bool {
+		if !openAPI.Validate(value).IsValid() {
+			return false
+		}
+		broken, _ := rules.Validate(context.Background(), nil, shape, value, nil, costLimit)
+		return len(broken) == 0
+	}
+}
+
+// FuzzSchemas tries a text on every field, as a string and as a number. Go must decode what the schema accepts.
+func FuzzSchemas(f *testing.F) {
+	const alphabet = "0123456789+-.,:=eEtTzZhms \n"
+	random := rand.New(rand.NewPCG(1, 2))
+	for _, seed := range []string{
+		"1", "100.00000001", "1e2", "3000000000", "9223372036854775808", "1h30m", "2562048h", "1.5µs", "YQ==", "YWJj\nYQ", "-_-_",
+		"2030-01-01T00:00:00Z", "2030-01-01t00:00:00z", "2030-02-30T23:59:60.123456+24:00", "2030-01-01T00:00:00.123456-23:59",
+	} {
+		f.Add(seed)
+		for range 10 {
+			changed := []byte(seed)
+			changed[random.IntN(len(changed))] = alphabet[random.IntN(len(alphabet))]
+			f.Add(string(changed))
+		}
+	}
+	fields := listScalarFields(f)
+	if len(fields) == 0 {
+		f.Fatal("found no fields")
+	}
+	f.Fuzz(func(t *testing.T, text string) {
+		values := []any{text}
+		var number any
+		if _, err := strconv.ParseFloat(text, 64); err == nil && kubejson.Unmarshal([]byte(text), &number) == nil {
+			values = append(values, number)
+		}
+		for _, field := range fields {
+			for _, value := range values {
+				if field.isAccepted(value) && field.decode(value) != "" {
+					t.Errorf("the schema of %s accepts %#v, which Go can't decode", field.path, value)
+				}
+			}
+		}
+	})
+}
