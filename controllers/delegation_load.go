@@ -40,6 +40,11 @@ func (r *DelegationReconciler) load(ctx context.Context, p *pass) error {
 		}
 		return err
 	}
+	if err := stopIfUndecodable(ctx, r.Client, d, r.Clock.Now()); err != nil {
+		r.forget(p.name)
+		p.scope = scope{}
+		return err
+	}
 	p.scope = scope{delegation: d, isStripped: needsNoAgent(d), memory: r.remember(p.name, d.UID)}
 	p.memory.forgetEarlierRetry(d)
 	if d.DeletionTimestamp != nil && p.memory.deletionSeen.IsZero() {

@@ -88,6 +88,9 @@ func (r *RemoteAgentReconciler) Reconcile(ctx context.Context, req ctrl.Request)
 	if hasWritten || err != nil {
 		return ctrl.Result{}, client.IgnoreNotFound(err)
 	}
+	if err := stopIfUndecodable(ctx, r.Client, ra, r.Clock.Now()); err != nil {
+		return requeueIfStale(err)
+	}
 	status, latest, err := r.examineIfDue(ctx, ra)
 	if err != nil {
 		return ctrl.Result{}, err

@@ -100,6 +100,9 @@ func (r *ScheduleReconciler) Reconcile(ctx context.Context, req ctrl.Request) (c
 			return ctrl.Result{}, client.IgnoreNotFound(err)
 		}
 	}
+	if err := stopIfUndecodable(ctx, r.Client, s, r.Clock.Now()); err != nil {
+		return requeueIfStale(err)
+	}
 	in, err := r.loadInput(ctx, s)
 	for step := 0; err == nil && step < maxSteps; step++ {
 		plan := schedule.Decide(in)

@@ -38,12 +38,18 @@ rules:
   - a2a.delegation.dev
   resources:
   - delegations/finalizers
-  - delegations/status
   - delegationschedules/finalizers
-  - delegationschedules/status
   - remoteagents/finalizers
+  verbs:
+  - update
+- apiGroups:
+  - a2a.delegation.dev
+  resources:
+  - delegations/status
+  - delegationschedules/status
   - remoteagents/status
   verbs:
+  - patch
   - update
 - apiGroups:
   - a2a.delegation.dev
