@@ -64,6 +64,7 @@ manifests: $(CONTROLLER_GEN) ## Generate the CRDs and the manager's ClusterRole,
 	cp config/crd/bases/*.yaml $(CHART)/files/crds/
 	cp config/rbac/role.yaml $(CHART)/files/role.yaml
 	cp config/author-policy/policy.yaml $(CHART)/files/author_policy.yaml
+	cp config/limits-policy/policy.yaml $(CHART)/files/limits_policy.yaml
 	cp config/policy/continuations.yaml $(CHART)/files/policy.yaml
 
 .PHONY: docs-api

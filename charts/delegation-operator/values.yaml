@@ -141,8 +141,8 @@ authorPolicy:
   restoreGroup: a2a.delegation.dev:restorers
 
 sharedRoles:
-  # Creates the author policy and the ClusterRoles for people, metrics and credentials. Enable it in only one release
-  # per cluster.
+  # Creates the author policy, the limits policy and the ClusterRoles for people, metrics and credentials. Enable it in
+  # exactly one release per cluster.
   create: true
   # Makes the roles for people part of the cluster's view, edit and admin.
   aggregate: true

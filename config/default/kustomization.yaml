@@ -11,6 +11,7 @@ resources:
 - ../rbac
 - ../manager
 - ../author-policy
+- ../limits-policy
 # kustomize doesn't know that admission policies have no namespace. Unlike patches, transformers run after it adds one.
 transformers:
 - |-

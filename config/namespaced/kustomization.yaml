@@ -4,7 +4,7 @@
 #   kubectl apply -k config/namespaced
 #
 # Metrics and ServiceAccount tokens are left out, because TokenReviews need a ClusterRoleBinding. Installing
-# the CRDs and the author policy still takes a cluster admin.
+# the CRDs and the admission policies still takes a cluster admin.
 resources:
 - ../default
 - books.yaml

@@ -1,0 +1,113 @@
+# Refuses what no schema can, and what would stop the operator for all namespaces: deep nesting, which breaks every
+# list of the kind, and large metadata, which the manager has to cache. An update is checked only for what it adds.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: limits
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+    - apiGroups: [a2a.delegation.dev]
+      apiVersions: ["*"]
+      resources: [delegations, delegationschedules, remoteagents]
+      operations: [CREATE, UPDATE]
+  variables:
+  - name: metadata
+    expression: dyn(object.metadata)
+  - name: old
+    expression: "oldObject == null ? dyn({}) : dyn(oldObject.metadata)"
+  - name: oldEntries
+    expression: variables.old.?managedFields.orValue([])
+  # The new and changed fields of the spec, and their counterparts in managedFields, which a client may write too.
+  # CEL can't flatten, so this is a list of entries, each a list of sections such as f:spec, each a list of fields.
+  - name: changed
+    expression: >-
+      [dyn([dyn(object.spec).map(k,
+      oldObject == null || !(k in dyn(oldObject.spec)) || dyn(oldObject.spec)[k] != dyn(object.spec)[k],
+      dyn(object.spec)[k])])]
+      + variables.metadata.?managedFields.orValue([]).map(e, has(e.fieldsV1) && !(e in variables.oldEntries),
+      dyn(e.fieldsV1.map(s, e.fieldsV1[s].map(k,
+      !variables.oldEntries.exists(o, o.?fieldsV1[?s][?k] == optional.of(e.fieldsV1[s][k])),
+      e.fieldsV1[s][k]))))
+  # The operator's annotations that are new or have changed.
+  - name: annotations
+    expression: >-
+      ['attempt', 'hint', 'traceparent', 'scheduled-time'].map(name, 'a2a.delegation.dev/' + name).filter(k,
+      variables.metadata.?annotations[?k].hasValue()
+      && variables.metadata.?annotations[?k] != variables.old.?annotations[?k])
+  validations:
+  # CEL has no recursion, so each line descends one level.
+  - expression: >-
+      variables.changed.all(entry, entry.all(section, section.all(v0,
+      (type(v0) == map ? v0.map(k, v0[k]) : type(v0) == list ? v0 : []).all(v1,
+      (type(v1) == map ? v1.map(k, v1[k]) : type(v1) == list ? v1 : []).all(v2,
+      (type(v2) == map ? v2.map(k, v2[k]) : type(v2) == list ? v2 : []).all(v3,
+      (type(v3) == map ? v3.map(k, v3[k]) : type(v3) == list ? v3 : []).all(v4,
+      (type(v4) == map ? v4.map(k, v4[k]) : type(v4) == list ? v4 : []).all(v5,
+      (type(v5) == map ? v5.map(k, v5[k]) : type(v5) == list ? v5 : []).all(v6,
+      (type(v6) == map ? v6.map(k, v6[k]) : type(v6) == list ? v6 : []).all(v7,
+      (type(v7) == map ? v7.map(k, v7[k]) : type(v7) == list ? v7 : []).all(v8,
+      (type(v8) == map ? v8.map(k, v8[k]) : type(v8) == list ? v8 : []).all(v9,
+      (type(v9) == map ? v9.map(k, v9[k]) : type(v9) == list ? v9 : []).all(v10,
+      (type(v10) == map ? v10.map(k, v10[k]) : type(v10) == list ? v10 : []).all(v11,
+      (type(v11) == map ? v11.map(k, v11[k]) : type(v11) == list ? v11 : []).all(v12,
+      (type(v12) == map ? v12.map(k, v12[k]) : type(v12) == list ? v12 : []).all(v13,
+      (type(v13) == map ? v13.map(k, v13[k]) : type(v13) == list ? v13 : []).all(v14,
+      (type(v14) == map ? v14.map(k, v14[k]) : type(v14) == list ? v14 : []).all(v15,
+      (type(v15) == map ? v15.map(k, v15[k]) : type(v15) == list ? v15 : []).all(v16,
+      (type(v16) == map ? v16.map(k, v16[k]) : type(v16) == list ? v16 : []).all(v17,
+      (type(v17) == map ? v17.map(k, v17[k]) : type(v17) == list ? v17 : []).all(v18,
+      (type(v18) == map ? v18.map(k, v18[k]) : type(v18) == list ? v18 : []).all(v19,
+      (type(v19) == map ? v19.map(k, v19[k]) : type(v19) == list ? v19 : []).all(v20,
+      (type(v20) == map ? v20.map(k, v20[k]) : type(v20) == list ? v20 : []).all(v21,
+      (type(v21) == map ? v21.map(k, v21[k]) : type(v21) == list ? v21 : []).all(v22,
+      (type(v22) == map ? v22.map(k, v22[k]) : type(v22) == list ? v22 : []).all(v23,
+      (type(v23) == map ? v23.map(k, v23[k]) : type(v23) == list ? v23 : []).all(v24,
+      (type(v24) == map ? v24.map(k, v24[k]) : type(v24) == list ? v24 : []).all(v25,
+      (type(v25) == map ? v25.map(k, v25[k]) : type(v25) == list ? v25 : []).all(v26,
+      (type(v26) == map ? v26.map(k, v26[k]) : type(v26) == list ? v26 : []).all(v27,
+      (type(v27) == map ? v27.map(k, v27[k]) : type(v27) == list ? v27 : []).all(v28,
+      (type(v28) == map ? v28.map(k, v28[k]) : type(v28) == list ? v28 : []).all(v29,
+      (type(v29) == map ? v29.map(k, v29[k]) : type(v29) == list ? v29 : []).all(v30,
+      (type(v30) == map ? v30.map(k, v30[k]) : type(v30) == list ? v30 : []).all(v31,
+      (type(v31) == map ? v31.map(k, v31[k]) : type(v31) == list ? v31 : []).all(v32,
+      (type(v32) != map && type(v32) != list) || size(v32) == 0
+      )))))))))))))))))))))))))))))))))))
+    message: >-
+      a field of spec or metadata.managedFields is nested more than 32 levels deep:
+      flatten the value, or send it as text
+  # The operator's own finalizer has to fit in addition.
+  - expression: >-
+      !has(variables.metadata.finalizers)
+      || size(variables.metadata.finalizers) <= size(variables.old.?finalizers.orValue([]))
+      || size(variables.metadata.finalizers) <=
+      (variables.metadata.finalizers.exists(f, f.startsWith('a2a.delegation.dev/')) ? 9 : 8)
+    message: "metadata.finalizers has more than 8 entries: remove some"
+  - expression: >-
+      !has(variables.metadata.ownerReferences) || size(variables.metadata.ownerReferences) <= 8
+      || size(variables.metadata.ownerReferences) <= size(variables.old.?ownerReferences.orValue([]))
+    message: "metadata.ownerReferences has more than 8 entries: remove some"
+  - expression: >-
+      variables.metadata.?ownerReferences.orValue([]).all(o,
+      size(bytes(string(o.apiVersion) + string(o.kind) + string(o.name) + string(o.uid))) <= 512
+      || variables.old.?ownerReferences.orValue([]).exists(p,
+      p.apiVersion == o.apiVersion && p.kind == o.kind && p.name == o.name && p.uid == o.uid))
+    message: "an entry of metadata.ownerReferences is longer than 512 bytes: name an existing owner"
+  # The operator's own journal must never be refused. The operator is recognized by its right to write the status.
+  - expression: >-
+      variables.annotations.all(k,
+      size(bytes(string(variables.metadata.annotations[k]))) <= (k == 'a2a.delegation.dev/attempt' ? 16384 : 512))
+      || authorizer.group('a2a.delegation.dev').resource('delegations').subresource('status')
+      .namespace(request.namespace).check('update').allowed()
+    message: >-
+      an annotation of the operator is too long: a2a.delegation.dev/attempt may have 16 KiB,
+      and hint, traceparent and scheduled-time 512 bytes each
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: limits
+spec:
+  policyName: limits
+  validationActions: [Deny]
