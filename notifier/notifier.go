@@ -26,6 +26,7 @@ import (
 	"k8s.io/client-go/util/workqueue"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/listaccess"
 	"github.com/delegation-dev/delegation-operator/internal/streamlist"
 )
 
@@ -48,6 +49,7 @@ type notifier struct {
 	// since says when each route was first configured.
 	since  map[route]time.Time
 	queues map[string]queue
+	access listaccess.Tracker
 }
 
 type queue = workqueue.TypedRateLimitingInterface[*notification]
@@ -162,10 +164,13 @@ func (n *notifier) run(ctx context.Context) error {
 
 func (n *notifier) newInformer(namespace string) (cache.SharedIndexInformer, error) {
 	source := cache.NewListWatchFromClient(n.client, resource, namespace, fields.Everything())
-	informer := streamlist.NewInformer(source, &v1alpha1.Delegation{}, 0, nil, func(text []byte) (runtime.Object, error) {
+	decode := func(text []byte) (runtime.Object, error) {
 		d := &v1alpha1.Delegation{}
-		err := json.Unmarshal(text, d)
+		err := d.UnmarshalJSON(text)
 		return n.summarize(d), err
+	}
+	informer := n.access.NewInformer(resource, source, func(source cache.ListerWatcher) cache.SharedIndexInformer {
+		return streamlist.NewInformer(source, &v1alpha1.Delegation{}, 0, nil, decode)
 	})
 	err := informer.SetTransform(func(object any) (any, error) {
 		if d, ok := object.(*v1alpha1.Delegation); ok {

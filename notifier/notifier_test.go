@@ -259,3 +259,19 @@ func TestEachStallAndFailureIsSentOnce(t *testing.T) {
 		"wrong-token/stalled-AuthenticationFailed", "wrong-token/stalled-EgressDenied",
 		"overdue/failure", "rejected/failure", "undelivered/failure", "copy/failure", "garbled/failure")
 }
+
+func TestUndecodableDelegationAndLostNamespaceStopNoNotification(t *testing.T) {
+	s, webhook := cluster.Space(t), startWebhook(t, nil)
+	lost := cluster.Space(t)
+	install(t, s, fmt.Sprintf("namespaces: [%s, %s]\nnotifier: {enabled: true, services: {webhook.w: {url: '%s'}}, subscriptions: [{recipients: [w]}]}",
+		s.Namespace, lost.Namespace, webhook.url))
+	lost.Kubectl("delete", "rolebindings", "--all")
+	setStatus(t, s, "undecodable", asking(0, "Approve?"))
+	s.WithLooseSchemas(func() {
+		s.Kubectl("patch", "delegation/undecodable", "--type=merge", "-p", `{"spec":{"notAfter":"2130-01-01t00:00:00z"}}`)
+	})
+	awaitLog(t, startNotifier(t, s), "A namespace can't be listed")
+	awaitRecord(s, "undecodable", "question-1", 1) // this write is also an event of the watch
+	setStatus(t, s, "last", failed(0))
+	webhook.require(t, "undecodable/question-1", "last/failure")
+}

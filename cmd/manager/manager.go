@@ -54,10 +54,12 @@ func newManager(o *options, tracer *telemetry.Tracer) (ctrl.Manager, error) {
 	}
 	utilruntime.Must(v1alpha1.AddToScheme(scheme.Scheme))
 	gauges := &telemetry.Collector{}
+	namespaces := &controllers.NamespaceAccess{}
 	readOwnWrites := &client.CacheOptions{EnableReadYourWritesConsistency: new(true)}
 	mgr, err := ctrl.NewManager(cfg, ctrl.Options{
 		MapperProvider:                newCachingMapper,
 		Cache:                         gauges.WrapCache(controllers.CacheOptions(o.namespaceList())),
+		NewCache:                      namespaces.NewCache,
 		Client:                        client.Options{Cache: readOwnWrites},
 		Metrics:                       metricsServer,
 		HealthProbeBindAddress:        o.probes,
@@ -71,7 +73,7 @@ func newManager(o *options, tracer *telemetry.Tracer) (ctrl.Manager, error) {
 	if err != nil {
 		return nil, err
 	}
-	return mgr, register(mgr, o, wall, gauges, tracer)
+	return mgr, errors.Join(mgr.AddReadyzCheck("caches", namespaces.CheckReady), register(mgr, o, wall, gauges, tracer))
 }
 
 // register wires the parts together.
@@ -123,8 +125,7 @@ func register(
 	schedules := &controllers.ScheduleReconciler{Client: cached, Live: live, Recorder: recorder, Clock: wall}
 	return errors.Join(
 		delegations.SetupWithManager(mgr), remoteAgents.SetupWithManager(mgr), schedules.SetupWithManager(mgr),
-		mgr.Add(agents), mgr.Add(gauges),
-		mgr.AddHealthzCheck("ping", healthz.Ping), mgr.AddReadyzCheck("ping", healthz.Ping))
+		mgr.Add(agents), mgr.Add(gauges), mgr.AddHealthzCheck("ping", healthz.Ping))
 }
 
 // access is who the manager is and what it may do. Rights that are granted later take effect at the next start.
@@ -141,19 +142,34 @@ func reviewAccess(ctx context.Context, c client.Client, namespaces []string) (ac
 	if len(namespaces) == 0 {
 		namespaces = []string{""}
 	}
-	own := access{user: who.Status.UserInfo.Username, canWatchSecrets: true}
+	own := access{user: who.Status.UserInfo.Username}
 	for _, namespace := range namespaces {
-		for _, verb := range []string{"get", "list", "watch"} {
-			may := &authorizationv1.SelfSubjectAccessReview{Spec: authorizationv1.SelfSubjectAccessReviewSpec{
-				ResourceAttributes: &authorizationv1.ResourceAttributes{Namespace: namespace, Verb: verb, Resource: "secrets"},
-			}}
-			if err := c.Create(ctx, may); err != nil {
-				return access{}, err
-			}
-			own.canWatchSecrets = own.canWatchSecrets && may.Status.Allowed
+		// A namespace that can't be listed says nothing about the rights in the others.
+		isListed, err := canWatch(ctx, c, namespace, v1alpha1.GroupVersion.Group, "delegations")
+		if err != nil {
+			return access{}, err
+		}
+		if !isListed {
+			continue
+		}
+		if own.canWatchSecrets, err = canWatch(ctx, c, namespace, "", "secrets"); !own.canWatchSecrets {
+			return own, err
 		}
 	}
 	return own, nil
+}
+
+func canWatch(ctx context.Context, c client.Client, namespace, group, resource string) (bool, error) {
+	for _, verb := range []string{"get", "list", "watch"} {
+		review := &authorizationv1.SelfSubjectAccessReview{}
+		review.Spec.ResourceAttributes = &authorizationv1.ResourceAttributes{
+			Namespace: namespace, Verb: verb, Group: group, Resource: resource,
+		}
+		if err := c.Create(ctx, review); err != nil || !review.Status.Allowed {
+			return false, err
+		}
+	}
+	return true, nil
 }
 
 // cachingMapper remembers REST mappings. With --namespaces each list of the cache asks for one, which took a tenth of
