@@ -10,6 +10,7 @@ import (
 	"crypto/sha256"
 	"crypto/tls"
 	"crypto/x509"
+	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -22,6 +23,9 @@ import (
 
 	"github.com/coreos/go-oidc/v3/oidc"
 	"github.com/go-jose/go-jose/v4"
+	"github.com/tidwall/gjson"
+
+	"github.com/delegation-dev/delegation-operator/internal/dedupproxy"
 )
 
 // principalFunc returns the verified name of a request's sender. Each kind of principal has its own prefix.
@@ -48,12 +52,25 @@ func (o *options) newPrincipalFunc(ctx context.Context) (principalFunc, error) {
 		}
 		return func(r *http.Request) (string, error) {
 			credential, err := readSingleHeader(r, "Authorization")
+			if isExpiringJWT(credential) {
+				return "", dedupproxy.ErrExpiringCredential
+			}
 			mac := hmac.New(sha256.New, key) // the table must not hold credentials
 			mac.Write([]byte(credential))
 			return fmt.Sprintf("credential:%x", mac.Sum(nil)), err
 		}, nil
 	}
 	return func(*http.Request) (string, error) { return "anonymous", nil }, nil
+}
+
+// isExpiringJWT reports whether an Authorization header has a JWT with the claim exp. It doesn't verify the JWT.
+func isExpiringJWT(credential string) bool {
+	segments := strings.SplitN(credential, ".", 4)
+	if len(segments) != 3 {
+		return false
+	}
+	claims, err := base64.RawURLEncoding.DecodeString(strings.TrimRight(segments[1], "="))
+	return err == nil && gjson.GetBytes(claims, "exp").Exists()
 }
 
 func readSingleHeader(r *http.Request, name string) (string, error) {

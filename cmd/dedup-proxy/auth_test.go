@@ -128,3 +128,18 @@ func TestCertificateNamesSenderByURIOrSubject(t *testing.T) {
 		}
 	}
 }
+
+// A renewed token would be another sender, whose copy of a message would run again.
+func TestCredentialPrincipalRefusesTokenThatExpires(t *testing.T) {
+	agent := startAgent(t, nil)
+	proxy := startProxy(t, agent.url, "--principal=credential", "--principal-key-file="+writeFile(t, strings.Repeat("k", 32)))
+	_, sign := newIssuer(t)
+	refusal := rpc.send(t, proxy, hello, "Authorization", sign(nil))
+	if refusal.status != http.StatusUnauthorized || !strings.Contains(refusal.get("error.message"), "--principal=jwt") {
+		t.Errorf("got %v, want a refusal that names --principal=jwt", refusal)
+	}
+	agent.wantExecutions(t, 0)
+
+	const withoutExpiry = "Bearer eyJhbGciOiJIUzI1NiJ9.eyJzdWIiOiJhIn0.c2ln"
+	rpc.send(t, proxy, hello, "Authorization", withoutExpiry).task(t)
+}

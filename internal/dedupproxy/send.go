@@ -41,6 +41,9 @@ func (c *call) send(ctx context.Context) (_ *response, err error) {
 	principal, err := c.Principal(c.in)
 	if err != nil {
 		c.log().Info("Refused a message without a verified sender", "error", err)
+		if errors.Is(err, ErrExpiringCredential) {
+			return nil, fmt.Errorf("%w: %w", errPrincipal, err)
+		}
 		return nil, errPrincipal
 	}
 	digest, err := dedup.DigestJSON([]byte(c.content))

@@ -315,6 +315,10 @@ func (e *proxyError) Error() string { return e.text }
 
 const reasonUnavailable = "PROXY_UNAVAILABLE"
 
+// ErrExpiringCredential is the only error of Config.Principal that the client gets to see.
+var ErrExpiringCredential = errors.New("the token expires, and with --principal=credential a renewed token would " +
+	"repeat the work; start the proxy with --principal=jwt")
+
 var (
 	errNotJSON    = &proxyError{400, a2a.ErrParseError, "", "the request is not a complete JSON object"}
 	errParams     = &proxyError{400, a2a.ErrInvalidParams, "", "invalid params"}

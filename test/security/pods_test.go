@@ -8,6 +8,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -153,7 +154,7 @@ func requireHardened(t *testing.T, spec *corev1.PodSpec, needsToken bool) {
 	if mounted := spec.AutomountServiceAccountToken == nil || *spec.AutomountServiceAccountToken; mounted != needsToken {
 		t.Errorf("a ServiceAccount's token is mounted: %t; want %t", mounted, needsToken)
 	}
-	for _, c := range spec.Containers {
+	for _, c := range slices.Concat(spec.InitContainers, spec.Containers) {
 		if sc := c.SecurityContext; sc == nil || !ptr.Deref(sc.ReadOnlyRootFilesystem, false) {
 			t.Errorf("container %s can write to its root filesystem", c.Name)
 		}

@@ -38,4 +38,5 @@ spec:
   selector:
     app.kubernetes.io/name: finance
   ports:
-  - {name: http, port: 80, targetPort: a2a}
+  # A number, because older versions of Kubernetes don't find a native sidecar's port by its name.
+  - {name: http, port: 80, targetPort: 8080}

@@ -6,21 +6,22 @@ spec:
   strategy: {type: Recreate, rollingUpdate: null}
   template:
     spec:
-      # Longer than the 25s in which a stopping proxy lets sends come to their end.
+      # The agent's shutdown and the proxy's, which follows it, share this time.
       terminationGracePeriodSeconds: 45
       securityContext:
         fsGroup: 65532
-      containers:
+      initContainers:
       - name: dedup-proxy
+        # A native sidecar stops after the agent, so the proxy records the agent's last responses.
+        restartPolicy: Always
         image: ghcr.io/delegation-dev/delegation-operator/dedup-proxy:0.1.0
         args:
         - --listen=:8080
         - --upstream=http://127.0.0.1:8090
         - --store=sqlite:/var/lib/dedup-proxy/messages.db
-        # The proxy identifies callers by the credential that the agent verifies. With
-        # tokens, --principal=jwt is better: a renewed token is the same caller.
-        - --principal=credential
-        - --principal-key-file=/etc/dedup-proxy/key
+        # All senders share one set of messageIds, so a renewed token never repeats work. If senders
+        # don't trust each other, use --principal=jwt or mtls. See docs/dedup-proxy.md.
+        - --principal=anonymous
         - --lookup=best-effort
         - --metrics-bind-address=:9090
         - --health-probe-bind-address=:8081
@@ -28,6 +29,10 @@ spec:
         - {name: a2a, containerPort: 8080}
         - {name: metrics, containerPort: 9090}
         - {name: health, containerPort: 8081}
+        startupProbe:
+          httpGet: {path: /healthz, port: health}
+          periodSeconds: 1
+          failureThreshold: 60
         livenessProbe:
           httpGet: {path: /healthz, port: health}
         readinessProbe:
@@ -47,10 +52,6 @@ spec:
         - {name: GOMEMLIMIT, value: 256MiB} # half of the limit: a large body overshoots it
         volumeMounts:
         - {name: dedup-proxy-data, mountPath: /var/lib/dedup-proxy}
-        - {name: dedup-proxy-key, mountPath: /etc/dedup-proxy, readOnly: true}
       volumes:
       - name: dedup-proxy-data
         persistentVolumeClaim: {claimName: dedup-proxy-data}
-      # kubectl create secret generic dedup-proxy-key --from-file=key=<(head -c 32 /dev/urandom)
-      - name: dedup-proxy-key
-        secret: {secretName: dedup-proxy-key}
