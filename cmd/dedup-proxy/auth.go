@@ -144,7 +144,6 @@ func (o *options) newServerTLS() (*tls.Config, error) {
 		return nil, fmt.Errorf("--tls-cert, --tls-key: %w", err)
 	}
 	config := &tls.Config{
-		NextProtos:     []string{"h2", "http/1.1"},
 		GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return new(pair()), nil },
 	}
 	if o.clientCA != "" {

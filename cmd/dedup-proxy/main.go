@@ -18,25 +18,31 @@ import (
 	"net/http"
 	"os"
 	"os/signal"
-	"runtime/debug"
+	"runtime"
 	"strings"
 	"syscall"
 	"time"
 
+	"github.com/KimMachineGun/automemlimit/memlimit"
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"github.com/delegation-dev/delegation-operator/internal/announce"
 	"github.com/delegation-dev/delegation-operator/internal/dedupproxy"
+	"github.com/delegation-dev/delegation-operator/internal/inbound"
 	"github.com/delegation-dev/delegation-operator/pkg/idempotency/dedup"
 	"github.com/delegation-dev/delegation-operator/pkg/idempotency/postgres"
 	"github.com/delegation-dev/delegation-operator/pkg/idempotency/sqlite"
 )
 
+// The connections of clients, and those of probes and scrapes, take this much memory at most.
+const clientBytes, adminBytes = 96 << 20, 8 << 20
+
 func main() {
-	if os.Getenv("GOGC") == "" {
-		debug.SetGCPercent(400) // the live heap is so small that the default collects every few messages
-	}
+	// This ballast takes no physical memory. Without it the heap is so small that Go collects garbage every few
+	// messages. A higher GOGC would also multiply the heap of large messages.
+	defer runtime.KeepAlive(make([]byte, 16<<20))
+	_, _ = memlimit.Set() // it fails outside a container
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	if err := run(ctx, os.Args[1:], os.Stderr); err != nil && !errors.Is(err, flag.ErrHelp) {
@@ -95,7 +101,7 @@ func run(ctx context.Context, args []string, stderr io.Writer) error {
 func (o *options) serve(ctx context.Context, admin map[string]*http.ServeMux, stderr io.Writer) error {
 	failed := make(chan error, len(admin)+1)
 	for address, mux := range admin {
-		server, _, err := startServer(ctx, address, mux, nil, failed)
+		server, _, err := startServer(ctx, address, mux, nil, adminBytes, failed)
 		if err != nil {
 			return fmt.Errorf("--metrics-bind-address, --health-probe-bind-address: %w", err)
 		}
@@ -106,7 +112,7 @@ func (o *options) serve(ctx context.Context, admin map[string]*http.ServeMux, st
 		return err
 	}
 	proxy := dedupproxy.New(ctx, o.Config)
-	server, url, err := startServer(ctx, o.listen, proxy, config, failed)
+	server, url, err := startServer(ctx, o.listen, proxy, config, clientBytes, failed)
 	if err != nil {
 		return fmt.Errorf("--listen: %w", err)
 	}
@@ -130,18 +136,19 @@ func (o *options) serve(ctx context.Context, admin map[string]*http.ServeMux, st
 
 // startServer returns a running server and its URL.
 func startServer(
-	ctx context.Context, address string, handler http.Handler, config *tls.Config, failed chan<- error,
+	ctx context.Context, address string, handler http.Handler, config *tls.Config, bytes int64, failed chan<- error,
 ) (*http.Server, string, error) {
 	listener, err := new(net.ListenConfig).Listen(ctx, "tcp", address)
 	if err != nil {
 		return nil, "", err
 	}
+	server := &http.Server{Handler: handler, ReadHeaderTimeout: 10 * time.Second, IdleTimeout: 2 * time.Minute,
+		ErrorLog: slog.NewLogLogger(slog.Default().Handler(), slog.LevelDebug)}
+	listener = inbound.Limit(server, listener, bytes)
 	scheme := "http://"
 	if config != nil {
 		scheme, listener = "https://", tls.NewListener(listener, config)
 	}
-	server := &http.Server{Handler: handler, ReadHeaderTimeout: 10 * time.Second, IdleTimeout: 2 * time.Minute,
-		ErrorLog: slog.NewLogLogger(slog.Default().Handler(), slog.LevelDebug)}
 	go func() { failed <- server.Serve(listener) }()
 	return server, scheme + listener.Addr().String(), nil
 }

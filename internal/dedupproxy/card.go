@@ -56,6 +56,10 @@ func (c *call) serveCard(ctx context.Context) (*response, error) {
 
 // rewriteCard keeps the interfaces that the proxy serves, adds the extension and removes the invalidated signatures.
 func (c *call) rewriteCard(original string) (string, error) {
+	if len(original) > maxCardBytes {
+		return "", fmt.Errorf("the agent card is larger than %d bytes", maxCardBytes)
+	}
+	defer c.memory.startParsing(len(original))()
 	var card object
 	decoder := json.NewDecoder(strings.NewReader(original))
 	decoder.UseNumber()

@@ -66,10 +66,11 @@ func (c *Config) IsTrusted(r *http.Request) bool {
 	return slices.ContainsFunc(c.TrustedProxies, func(p netip.Prefix) bool { return p.Contains(peer.Addr().Unmap()) })
 }
 
-// Proxy is an http.Handler in front of one agent.
+// Proxy is an http.Handler in front of one agent. Its memory is bounded only behind inbound.Limit.
 type Proxy struct {
 	Config
 	metrics *metrics
+	memory  *memory
 	// running ends when the shutdown begins.
 	running context.Context
 	// lateBinds are the outcomes that wait for an unavailable table.
@@ -85,7 +86,10 @@ type Proxy struct {
 
 // New returns a proxy. The end of ctx ends its streams and waits; forwarded messages still get their responses.
 func New(ctx context.Context, config Config) *Proxy {
-	return &Proxy{Config: config, metrics: newMetrics(config.Registry), running: ctx, openSince: lru.New(10_000)}
+	return &Proxy{
+		Config: config, metrics: newMetrics(config.Registry), memory: newMemory(config), running: ctx,
+		openSince: lru.New(10_000),
+	}
 }
 
 // Wait waits for the last attempts to record outcomes. Call it after New's context and all requests have ended.
@@ -102,6 +106,8 @@ type call struct {
 	ticket *dedup.Ticket
 	// isBindPending says that retryBind has taken over the ticket.
 	isBindPending bool
+	// responseBytes is the memory that the call holds for responses of the agent.
+	responseBytes int64
 	// result and waited, the time spent on the agent, are for the metrics.
 	result string
 	waited time.Duration
@@ -110,7 +116,7 @@ type call struct {
 // ServeHTTP implements http.Handler.
 func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	c := &call{Proxy: p, in: r}
-	if err := c.read(w, r, p.MaxRequest); err != nil {
+	if err := c.read(w); err != nil {
 		c.writeError(w, r, err)
 		return
 	}
@@ -160,6 +166,8 @@ func (c *call) route(out *http.Request) (*http.Response, error) {
 
 // callAgent makes a read-only request with the client's credentials. It follows redirects within the agent.
 func (c *call) callAgent(ctx context.Context, method, address, body string) (*response, error) {
+	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
+	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, method, address, strings.NewReader(body))
 	if err != nil {
 		return nil, err
@@ -175,7 +183,7 @@ func (c *call) callAgent(ctx context.Context, method, address, body string) (*re
 	if c.method == methodStream {
 		req.Header.Set("Accept", typeA2A+", "+typeJSON)
 	}
-	client := http.Client{Transport: c.Transport, Timeout: 30 * time.Second}
+	client := http.Client{Transport: c.Transport}
 	client.CheckRedirect = func(next *http.Request, via []*http.Request) error {
 		path, isAgent := c.cutAgentURL(next.URL)
 		if !isAgent || next.Method != method || len(via) > 5 {
@@ -189,7 +197,7 @@ func (c *call) callAgent(ctx context.Context, method, address, body string) (*re
 	if err != nil {
 		return nil, errors.Unwrap(err) // without the URL, whose query may hold an API key
 	}
-	return readResponse(resp, c.MaxResponse)
+	return c.readResponse(ctx, resp)
 }
 
 // singleUseHeader matches the headers that describe one request or its response, and not the client.

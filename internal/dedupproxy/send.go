@@ -38,15 +38,11 @@ const (
 func (c *call) send(ctx context.Context) (_ *response, err error) {
 	start := time.Now()
 	defer func() { c.metrics.countSend(c.result, err, time.Since(start)-c.waited) }()
-	principal, err := c.Principal(c.in)
+	principal, err := c.identifySender()
 	if err != nil {
-		c.log().Info("Refused a message without a verified sender", "error", err)
-		if errors.Is(err, ErrExpiringCredential) {
-			return nil, fmt.Errorf("%w: %w", errPrincipal, err)
-		}
-		return nil, errPrincipal
+		return nil, err
 	}
-	digest, err := dedup.DigestJSON([]byte(c.content))
+	digest, err := c.computeDigest()
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", errParams, err)
 	}
@@ -55,7 +51,11 @@ func (c *call) send(ctx context.Context) (_ *response, err error) {
 		c.log().Warn("Can't read the agent card; set --rest-path", "error", err)
 		return nil, errTenant
 	}
-	c.key = dedup.Key{Tenant: tenant, Principal: principal, MessageID: c.messageID}
+	if len(tenant) > maxKeyBytes {
+		return nil, fmt.Errorf("%w: the tenant must have at most %d bytes", errParams, maxKeyBytes)
+	}
+	// The key outlives the call, and a substring would keep the request's body in memory.
+	c.key = dedup.Key{Tenant: strings.Clone(tenant), Principal: principal, MessageID: strings.Clone(c.messageID)}
 	ticket, outcome, err := c.Table.Claim(ctx, c.key, digest)
 	switch {
 	case errors.Is(err, dedup.ErrMismatch):
@@ -81,6 +81,26 @@ func (c *call) send(ctx context.Context) (_ *response, err error) {
 		return c.recoverAbandoned(ctx)
 	}
 	return c.forward(ctx)
+}
+
+func (c *call) identifySender() (string, error) {
+	principal, err := c.Principal(c.in)
+	if err == nil {
+		return principal, nil
+	}
+	c.log().Info("Refused a message without a verified sender", "error", err)
+	if errors.Is(err, ErrExpiringCredential) {
+		return "", fmt.Errorf("%w: %w", errPrincipal, err)
+	}
+	return "", errPrincipal
+}
+
+// computeDigest also frees the content, which is as large as the request.
+func (c *call) computeDigest() (string, error) {
+	defer c.memory.startParsing(len(c.content))()
+	content := []byte(c.content)
+	c.content = ""
+	return dedup.DigestJSON(content)
 }
 
 // forward sends the message to the agent, and records the outcome before the client gets the response.
@@ -147,20 +167,22 @@ func (c *call) exchange(ctx context.Context) (*response, judgement, error) {
 	case err != nil:
 		return nil, judgement{}, err
 	case raw.StatusCode != http.StatusOK, !strings.HasPrefix(strings.ToLower(raw.Header.Get("Content-Type")), typeStream):
-		resp, err := readResponse(raw, c.MaxResponse)
+		resp, err := c.readResponse(ctx, raw)
 		if err != nil {
 			return nil, judgement{}, err
 		}
 		return resp, c.judge(resp.status, resp.body), nil
 	}
 	var head strings.Builder
-	stream := bufio.NewReader(io.TeeReader(io.LimitReader(raw.Body, c.MaxResponse), &head))
+	events := &reservingReader{Reader: raw.Body, reserve: func() error { return c.reserveResponse(ctx, c.MaxResponse) }}
+	stream := bufio.NewReader(io.TeeReader(io.LimitReader(events, c.MaxResponse), &head))
 	for {
 		event, err := readEvent(stream)
 		if err != nil {
 			return nil, judgement{}, errors.Join(err, raw.Body.Close())
 		}
 		if got := c.judge(raw.StatusCode, event); got.Outcome != wire.Ambiguous || gjson.Get(event, "error").IsObject() {
+			c.keepResponse(ctx, head.Len())
 			return &response{status: raw.StatusCode, header: raw.Header, body: head.String(), rest: raw.Body}, got, nil
 		}
 	}
@@ -319,6 +341,14 @@ func (c *call) adoptTask(ctx context.Context, taskID string) (*response, error) 
 // replay responds with the stored reply, or with the task as the agent shows it to this client now.
 func (c *call) replay(ctx context.Context, outcome dedup.Outcome) (*response, error) {
 	if outcome.TaskID == "" {
+		if size := int64(len(outcome.Message)); size > smallBytes {
+			// The table has loaded the message already, so a long wait would let copies pile up.
+			ctx, cancel := context.WithTimeout(ctx, minPause)
+			defer cancel()
+			if c.reserveResponse(ctx, size) != nil {
+				return nil, errBusy
+			}
+		}
 		return c.makeResponse(http.StatusOK, "result", `{"message":`+string(outcome.Message)+`}`), nil
 	}
 	resp, err := c.getTask(ctx, string(outcome.TaskID))

@@ -17,7 +17,6 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/a2aproject/a2a-go/v2/a2a"
 	"github.com/a2aproject/a2a-go/v2/errordetails"
@@ -36,6 +35,8 @@ const (
 
 	// maxParts bounds the digest's memory, which grows by a map for each part.
 	maxParts = 10_000
+	// maxKeyBytes limits a messageId and a tenant, which the table stores.
+	maxKeyBytes = 1024
 
 	typeJSON   = "application/json"
 	typeA2A    = "application/a2a+json"
@@ -77,41 +78,45 @@ func nameRESTMethod(verb, path string) string {
 }
 
 // read reads a POST completely, so that a truncated message reaches neither the table nor the agent.
-func (q *request) read(w http.ResponseWriter, r *http.Request, limit int64) error {
+func (c *call) read(w http.ResponseWriter) (err error) {
+	r := c.in
 	// An opaque target, such as "x:http://agent/message:send", has no Path and would reach the agent as it is.
 	if r.URL.Opaque != "" || dotSegment.MatchString(r.URL.Path) {
 		return errPath
 	}
-	q.method = nameRESTMethod(r.Method, r.URL.Path)
+	c.method = nameRESTMethod(r.Method, r.URL.Path)
 	if r.Method != http.MethodPost {
 		return nil
 	}
-	q.isRPC = q.method == ""
-	control := http.NewResponseController(w)
-	_ = control.SetReadDeadline(time.Now().Add(time.Minute)) // every server of net/http supports deadlines
-	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, limit))
-	_ = control.SetReadDeadline(time.Time{})
-	q.body = string(body)
-	r.Body, r.ContentLength, r.TransferEncoding = io.NopCloser(strings.NewReader(q.body)), int64(len(body)), nil
-	if id := gjson.Get(q.body, "id"); q.isRPC && json.Valid([]byte(id.Raw)) {
-		q.rpcID = id
+	c.isRPC = c.method == ""
+	c.body, err = c.readRequestBody(w)
+	r.Body, r.ContentLength, r.TransferEncoding = io.NopCloser(strings.NewReader(c.body)), int64(len(c.body)), nil
+	if id := gjson.Get(c.body, "id"); c.isRPC && json.Valid([]byte(id.Raw)) {
+		c.rpcID = id
 	}
-	_, isTooLarge := errors.AsType[*http.MaxBytesError](err)
+	_, isRefused := errors.AsType[*proxyError](err)
 	switch coding := r.Header.Get("Content-Encoding"); {
 	case coding != "" && !strings.EqualFold(coding, "identity"):
 		w.Header().Set("Accept-Encoding", "identity")
 		return errCompressed
-	case isTooLarge:
-		return fmt.Errorf("%w: send at most %d bytes", errTooLarge, limit)
+	case isRefused:
+		return err
 	case err != nil:
 		return errNotJSON
-	case hasForeignCharset(r.Header, body):
+	}
+	defer c.memory.startParsing(len(c.body))()
+	return c.parsePost(r)
+}
+
+func (q *request) parsePost(r *http.Request) error {
+	switch {
+	case hasForeignCharset(r.Header, q.body):
 		return errCharset
 	case q.isRPC && sendPath.MatchString(r.URL.Path):
 		q.isRPC = false
 		return errPath
 	}
-	return q.parse(bytes.TrimPrefix(body, []byte("\uFEFF")))
+	return q.parse(strings.TrimPrefix(q.body, "\uFEFF"))
 }
 
 var (
@@ -124,23 +129,23 @@ var (
 
 // hasForeignCharset reports whether an agent may decode JSON that the proxy can't read.
 // Express follows the header, even to UTF-7. Python detects UTF-16 and UTF-32 by their zero bytes.
-func hasForeignCharset(header http.Header, body []byte) bool {
+func hasForeignCharset(header http.Header, body string) bool {
 	declared := strings.ToLower(strings.Join(header.Values("Content-Type"), ","))
-	start := bytes.TrimLeft(body, "\xFE\xFF\x00 \t\r\n")
-	isWide := bytes.Contains(body[:min(len(body), 4)], []byte{0}) && bytes.IndexAny(start, "{[") == 0
+	start := strings.TrimLeft(body, "\xFE\xFF\x00 \t\r\n")
+	isWide := strings.Contains(body[:min(len(body), 4)], "\x00") && strings.IndexAny(start, "{[") == 0
 	return isWide || strings.Contains(asciiCharset.ReplaceAllString(declared, ""), "charset")
 }
 
 // parse finds the message in a body. It refuses a body in which some agent could find a message that the proxy doesn't.
-func (q *request) parse(body []byte) error {
+func (q *request) parse(body string) error {
 	// Go's decoders ignore the bytes after the first value. Python accepts invalid JSON, such as NaN.
-	var first json.RawMessage
-	isValid := json.NewDecoder(bytes.NewReader(body)).Decode(&first) == nil
+	decoder := json.NewDecoder(strings.NewReader(body))
+	isValid := decoder.Decode(new(json.RawMessage)) == nil
 	if isValid {
-		body = first
+		body = body[:decoder.InputOffset()]
 	}
 	var members memberReader
-	params := gjson.ParseBytes(body)
+	params := gjson.Parse(body)
 	if q.isRPC {
 		if isBatch(params) {
 			return errBatch
@@ -173,9 +178,12 @@ func (q *request) readMessage(params gjson.Result, members *memberReader) error 
 	if members.get(message, "parts").Get("#").Int() > maxParts {
 		return fmt.Errorf("%w: message.parts must have at most %d parts", errParams, maxParts)
 	}
+	if countValues(q.content) > maxValues {
+		return fmt.Errorf("%w: the message must have at most %d JSON values; send the data as a file", errParams, maxValues)
+	}
 	// The JavaScript SDK converts any value to a string.
-	if len(id.Str) > 1024 || id.Type != gjson.String && id.Type != gjson.Null {
-		return fmt.Errorf("%w: message.messageId must be a string of at most 1024 bytes", errParams)
+	if len(id.Str) > maxKeyBytes || id.Type != gjson.String && id.Type != gjson.Null {
+		return fmt.Errorf("%w: message.messageId must be a string of at most %d bytes", errParams, maxKeyBytes)
 	}
 	return members.err
 }
@@ -214,15 +222,6 @@ type response struct {
 	header http.Header
 	body   string
 	rest   io.ReadCloser
-}
-
-func readResponse(resp *http.Response, limit int64) (*response, error) {
-	defer func() { _ = resp.Body.Close() }()
-	body, err := io.ReadAll(io.LimitReader(resp.Body, limit+1))
-	if int64(len(body)) > limit {
-		err = errors.New("the response is larger than --max-response-bytes")
-	}
-	return &response{status: resp.StatusCode, header: resp.Header, body: string(body)}, err
 }
 
 func (r *response) toHTTP() *http.Response {
@@ -337,6 +336,8 @@ var (
 		"the deduplication table is unavailable: send the same message again later"}
 	errTenant = &proxyError{503, a2a.ErrServerError, reasonUnavailable,
 		"the proxy needs the agent card, or --rest-path, to find the tenant: send the same message again later"}
+	errBusy = &proxyError{503, a2a.ErrServerError, reasonUnavailable,
+		"the proxy has no memory for another large message: send the same request again later"}
 	errAgent = &proxyError{502, a2a.ErrServerError, reasonUnavailable,
 		"the agent gave no usable response: send the same request again later"}
 	errRedirect = &proxyError{502, a2a.ErrServerError, reasonUnavailable,

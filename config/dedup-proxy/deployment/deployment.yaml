@@ -49,8 +49,6 @@ spec:
         resources:
           requests: {cpu: 50m, memory: 64Mi}
           limits: {memory: 512Mi}
-        env:
-        - {name: GOMEMLIMIT, value: 256MiB} # half of the limit: a large body overshoots it
         volumeMounts:
         - {name: store, mountPath: /etc/dedup-proxy, readOnly: true}
       volumes:

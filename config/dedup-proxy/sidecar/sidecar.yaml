@@ -48,8 +48,6 @@ spec:
         resources:
           requests: {cpu: 50m, memory: 64Mi}
           limits: {memory: 512Mi}
-        env:
-        - {name: GOMEMLIMIT, value: 256MiB} # half of the limit: a large body overshoots it
         volumeMounts:
         - {name: dedup-proxy-data, mountPath: /var/lib/dedup-proxy}
       volumes:
