@@ -6,13 +6,15 @@ package controllers
 import (
 	"context"
 	"crypto/rand"
+	"errors"
 	"fmt"
+	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
-	"k8s.io/client-go/util/retry"
+	ctrl "sigs.k8s.io/controller-runtime"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
@@ -22,20 +24,22 @@ import (
 
 // This file receives push notifications. Nothing depends on them: tasks are polled anyway.
 
+// relayTimeout limits the write that passes a push on to the leader.
+const relayTimeout = 10 * time.Second
+
 // Pushes turns push notifications into polls. Every replica receives pushes, but only the leader polls.
 type Pushes struct {
-	// Client reads from the cache; Live reads from the API server.
+	// Client reads from the cache.
 	Client client.Client
-	Live   client.Reader
 	Polls  *polls.Planner
 	// Elected is closed when this process leads.
 	Elected <-chan struct{}
-	// AllowRelay limits the writes that pass pushes on to the leader.
-	AllowRelay push.Limiter
+
+	relays push.Throttle
 }
 
 // Trigger implements push.Trigger.
-func (p *Pushes) Trigger(ctx context.Context, uid types.UID, e push.Event) error {
+func (p *Pushes) Trigger(ctx context.Context, uid types.UID) error {
 	d, err := p.findByUID(ctx, uid)
 	if err != nil || needsNoAgent(d) {
 		return err
@@ -43,10 +47,15 @@ func (p *Pushes) Trigger(ctx context.Context, uid types.UID, e push.Event) error
 	select {
 	case <-p.Elected:
 		p.Polls.Hint(uid)
-		return nil
 	default:
-		return p.relay(ctx, d, e)
+		log := ctrl.Log.WithValues("namespace", d.Namespace, "delegation", d.Name)
+		p.relays.Plan(d.Namespace, uid, func() { //nolint:contextcheck // the write outlives the request
+			if err := p.relay(uid); client.IgnoreNotFound(err) != nil && !errors.Is(err, push.ErrUnknown) {
+				log.Info("can't pass a push notification on to the leader; the next poll replaces it", "error", err.Error())
+			}
+		})
 	}
+	return nil
 }
 
 func (p *Pushes) findByUID(ctx context.Context, uid types.UID) (*v1alpha1.Delegation, error) {
@@ -64,32 +73,19 @@ func (p *Pushes) findByUID(ctx context.Context, uid types.UID) (*v1alpha1.Delega
 	return nil, push.ErrUnknown
 }
 
-// relay passes an event with news on to the leader, through an annotation.
-func (p *Pushes) relay(ctx context.Context, cached *v1alpha1.Delegation, e push.Event) error {
-	if e.Mark(cached) == "" {
-		return nil
+// relay passes a push on to the leader, through an annotation.
+func (p *Pushes) relay(uid types.UID) error {
+	ctx, cancel := context.WithTimeout(context.Background(), relayTimeout)
+	defer cancel()
+	d, err := p.findByUID(ctx, uid)
+	if err != nil || needsNoAgent(d) {
+		return err
 	}
-	if !p.AllowRelay(cached.UID) {
-		return push.ErrLimited
-	}
-	// The cache may be behind, and two replicas may get the same push. Then one of the two writes conflicts.
-	err := retry.RetryOnConflict(retry.DefaultBackoff, func() error {
-		d := &v1alpha1.Delegation{}
-		if err := p.Live.Get(ctx, client.ObjectKeyFromObject(cached), d); err != nil {
-			return err
-		}
-		mark := e.Mark(d)
-		if d.UID != cached.UID || mark == "" {
-			return nil
-		}
-		hinted := d.DeepCopy()
-		metav1.SetMetaDataAnnotation(&hinted.ObjectMeta, v1alpha1.HintAnnotation, mark)
-		return patchWithLock(ctx, p.Client, hinted, d)
-	})
-	if apierrors.IsNotFound(err) {
-		return push.ErrUnknown
-	}
-	return err
+	// The API server refuses another UID, so the patch can't reach a new Delegation with the same name.
+	patch := fmt.Appendf(nil, `{"metadata":{"uid":%q,"annotations":{%q:%q}}}`,
+		uid, v1alpha1.HintAnnotation, time.Now().UTC().Format(time.RFC3339Nano))
+	target := &v1alpha1.Delegation{ObjectMeta: metav1.ObjectMeta{Namespace: d.Namespace, Name: d.Name}}
+	return p.Client.Patch(ctx, target, client.RawPatch(types.MergePatchType, patch))
 }
 
 // PushKeySecret names the Secret with the key of the push tokens. The manager's Role names it too.

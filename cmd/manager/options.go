@@ -136,14 +136,10 @@ func (o *options) addPushServer(
 	if err != nil {
 		return nil, fmt.Errorf("--push-url: %w", err)
 	}
-	pushes := &controllers.Pushes{
-		Client: mgr.GetClient(), Live: mgr.GetAPIReader(), Polls: planner, Elected: mgr.Elected(),
-		AllowRelay: push.NewLimiter(push.Pace{PerSecond: 1, Burst: 5}, push.Pace{PerSecond: 50, Burst: 200}),
-	}
-	allow := push.NewLimiter(push.Pace{PerSecond: 20, Burst: 40}, push.Pace{PerSecond: 1000, Burst: 2000})
+	pushes := &controllers.Pushes{Client: mgr.GetClient(), Polls: planner, Elected: mgr.Elected()}
 	return offer, mgr.Add(&push.Server{
 		Address: o.push.address, CertDir: o.push.certDir, Log: ctrl.Log.WithName("push"),
-		Handler: promhttp.InstrumentHandlerCounter(telemetry.Pushes, push.NewReceiver(tokens, allow, pushes.Trigger)),
+		Handler: promhttp.InstrumentHandlerCounter(telemetry.Pushes, push.NewReceiver(tokens, pushes.Trigger)),
 	})
 }
 

@@ -20,27 +20,24 @@ import (
 	"net/url"
 	"path"
 	"path/filepath"
-	"sync"
 	"time"
 
 	"github.com/a2aproject/a2a-go/v2/a2a"
 	"github.com/go-logr/logr"
-	"golang.org/x/net/netutil"
-	"golang.org/x/time/rate"
 	"k8s.io/apimachinery/pkg/types"
-	"k8s.io/apimachinery/pkg/util/cache"
-	"k8s.io/utils/lru"
 	"sigs.k8s.io/controller-runtime/pkg/certwatcher"
 	"sigs.k8s.io/controller-runtime/pkg/manager"
+
+	"github.com/delegation-dev/delegation-operator/internal/inbound"
 )
 
 const (
 	// KeyBytes is the minimum length of a key: that of the digest (RFC 2104, section 3).
 	KeyBytes = sha256.Size
-	// MaxBody is how many bytes of a push are read. The task of a larger push is polled anyway.
-	MaxBody = 1 << 20
-	// These bound the memory that senders can occupy.
-	maxConnections, maxLimiters, maxHandled = 1024, 10_000, 20_000
+	// maxDiscardedBytes is how much of a body the receiver reads before it closes the connection.
+	maxDiscardedBytes = 32 << 20
+	// connectionBytes is the memory for all connections.
+	connectionBytes = 24 << 20
 )
 
 // The errors that callers can test for.
@@ -48,7 +45,6 @@ var (
 	ErrKey     = errors.New("the push key is too short")
 	ErrURL     = errors.New("set an http or https URL without credentials, query or fragment")
 	ErrUnknown = errors.New("no such Delegation")
-	ErrLimited = errors.New("too many pushes for one Delegation")
 )
 
 // Tokens derives each Delegation's token from one key. So every replica knows it, and no token is stored.
@@ -89,91 +85,34 @@ func NewOffer(base string, tokens *Tokens) (Offer, error) {
 	}, nil
 }
 
-// Pace is the rate and size of a token bucket.
-type Pace struct {
-	PerSecond rate.Limit
-	Burst     int
-}
-
-// Limiter reports whether a Delegation may have one more event now, and counts it.
-type Limiter func(delegation types.UID) bool
-
-// NewLimiter limits each Delegation, and all together. A Delegation beyond its own limit takes nothing from the others.
-func NewLimiter(each, all Pace) Limiter {
-	var mu sync.Mutex
-	shared, byUID := rate.NewLimiter(all.PerSecond, all.Burst), lru.New(maxLimiters)
-	return func(delegation types.UID) bool {
-		mu.Lock()
-		defer mu.Unlock()
-		own, ok := byUID.Get(delegation)
-		if !ok {
-			own = rate.NewLimiter(each.PerSecond, each.Burst)
-			byUID.Add(delegation, own)
-		}
-		return own.(*rate.Limiter).Allow() && shared.Allow()
-	}
-}
-
 // Trigger requests a poll of a Delegation's task. Any error but ErrUnknown asks the sender to repeat the push.
-type Trigger func(ctx context.Context, delegation types.UID, e Event) error
+// It must be cheap, because an agent may push as often as it likes.
+type Trigger func(ctx context.Context, delegation types.UID) error
 
-type receiver struct {
-	tokens  *Tokens
-	allow   Limiter
-	trigger Trigger
-	handled *cache.LRUExpireCache
-}
-
-// NewReceiver returns a handler that calls trigger for each authorized push that isn't a duplicate.
-func NewReceiver(tokens *Tokens, allow Limiter, trigger Trigger) http.Handler {
-	return &receiver{tokens, allow, trigger, cache.NewLRUExpireCache(maxHandled)}
-}
-
-func (r *receiver) ServeHTTP(w http.ResponseWriter, req *http.Request) {
-	status := r.receive(w, req)
-	if status == http.StatusTooManyRequests {
-		w.Header().Set("Retry-After", "1")
-	}
-	w.WriteHeader(status)
-}
-
-// receive returns the HTTP status for a push. It reads no byte of the body without a valid token.
-func (r *receiver) receive(w http.ResponseWriter, req *http.Request) int {
-	delegation := types.UID(path.Base(req.URL.Path)) // an ingress may have changed the other segments
-	switch {
-	case req.Method != http.MethodPost:
-		w.Header().Set("Allow", http.MethodPost)
-		return http.StatusMethodNotAllowed
-	case !r.tokens.Valid(delegation, req.Header.Get("A2A-Notification-Token")) &&
-		!r.tokens.Valid(delegation, req.Header.Get("X-A2A-Notification-Token")): // A2A 0.3
-		return http.StatusUnauthorized
-	case !r.allow(delegation):
-		return http.StatusTooManyRequests
-	}
-	status := http.StatusAccepted
-	body, err := io.ReadAll(http.MaxBytesReader(w, req.Body, MaxBody))
-	if errors.As(err, new(*http.MaxBytesError)) {
-		w.Header().Set("Connection", "close") // or the server would read more of the body
-		status, body = http.StatusRequestEntityTooLarge, nil
-	} else if err != nil {
-		return http.StatusBadRequest
-	}
-	event := parseEvent(body)
-	key := string(delegation) + "/" + event.ID // several Delegations may share a task
-	if _, isDuplicate := r.handled.Get(key); isDuplicate {
-		return status
-	}
-	switch err := r.trigger(req.Context(), delegation, event); {
-	case errors.Is(err, ErrUnknown):
-		return http.StatusNotFound
-	case errors.Is(err, ErrLimited):
-		return http.StatusTooManyRequests
-	case err != nil:
-		return http.StatusServiceUnavailable
-	case event.ID != "":
-		r.handled.Add(key, nil, time.Hour)
-	}
-	return status
+// NewReceiver returns a handler that calls trigger for each push with a valid token. It discards the body.
+func NewReceiver(tokens *Tokens, trigger Trigger) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
+		delegation := types.UID(path.Base(req.URL.Path)) // an ingress may have changed the other segments
+		switch {
+		case req.Method != http.MethodPost:
+			w.Header().Set("Allow", http.MethodPost)
+			w.WriteHeader(http.StatusMethodNotAllowed)
+			return
+		case !tokens.Valid(delegation, req.Header.Get("A2A-Notification-Token")) &&
+			!tokens.Valid(delegation, req.Header.Get("X-A2A-Notification-Token")): // A2A 0.3
+			w.WriteHeader(http.StatusUnauthorized)
+			return
+		}
+		status := http.StatusAccepted
+		if err := trigger(req.Context(), delegation); errors.Is(err, ErrUnknown) {
+			status = http.StatusNotFound
+		} else if err != nil {
+			status = http.StatusServiceUnavailable
+		}
+		// An agent that can't finish writing takes the push for failed.
+		_, _ = io.CopyN(io.Discard, req.Body, maxDiscardedBytes)
+		w.WriteHeader(status)
+	})
 }
 
 // Server serves pushes in every replica, whether it leads or not.
@@ -194,7 +133,12 @@ func (s *Server) Start(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("listening for push notifications at --push-bind-address: %w", err)
 	}
-	listener = netutil.LimitListener(listener, maxConnections)
+	httpServer := &http.Server{
+		Handler: s.Handler, ReadHeaderTimeout: 5 * time.Second, ReadTimeout: 15 * time.Second,
+		WriteTimeout: 30 * time.Second, IdleTimeout: time.Minute,
+		ErrorLog: slog.NewLogLogger(logr.ToSlogHandler(s.Log), slog.LevelDebug), // strangers can cause these errors
+	}
+	listener = inbound.Limit(httpServer, listener, connectionBytes)
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	if s.CertDir != "" {
@@ -210,12 +154,7 @@ func (s *Server) Start(ctx context.Context) error {
 		config := &tls.Config{GetCertificate: watcher.GetCertificate, MinVersion: tls.VersionTLS12}
 		listener = tls.NewListener(listener, config)
 	}
-	server := &manager.Server{Name: "push", Listener: listener, ShutdownTimeout: new(5 * time.Second)}
-	server.Server = &http.Server{
-		Handler: s.Handler, MaxHeaderBytes: 16 << 10, ReadHeaderTimeout: 5 * time.Second, ReadTimeout: 15 * time.Second,
-		WriteTimeout: 30 * time.Second, IdleTimeout: time.Minute,
-		ErrorLog: slog.NewLogLogger(logr.ToSlogHandler(s.Log), slog.LevelDebug), // strangers can cause these errors
-	}
+	server := &manager.Server{Name: "push", Server: httpServer, Listener: listener, ShutdownTimeout: new(5 * time.Second)}
 	s.Log.Info("taking push notifications", "address", listener.Addr().String(), "tls", s.CertDir != "")
 	return server.Start(ctx)
 }
