@@ -15,8 +15,12 @@ import (
 	"k8s.io/client-go/rest"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
+	"github.com/delegation-dev/delegation-operator/internal/inbound"
 	"github.com/delegation-dev/delegation-operator/internal/plugin/ui"
 )
+
+// pageConnectionBytes is the memory for the connections of browsers.
+const pageConnectionBytes = 64 << 20
 
 func (p *plugin) ui() *cobra.Command {
 	var shared string
@@ -45,7 +49,7 @@ func (p *plugin) ui() *cobra.Command {
 				return errors.Join(err, listener.Close())
 			}
 			defer context.AfterFunc(c.Context(), func() { _ = server.Close() })()
-			if err := server.Serve(listener); !errors.Is(err, http.ErrServerClosed) {
+			if err := server.Serve(inbound.Limit(server, listener, pageConnectionBytes)); !errors.Is(err, http.ErrServerClosed) {
 				return err
 			}
 			return nil

@@ -4,9 +4,9 @@
 package ui
 
 import (
+	"cmp"
 	"context"
 	"io"
-	"maps"
 	"net/http"
 	"slices"
 	"sync"
@@ -40,13 +40,31 @@ type index struct {
 	// changes counts the events of Delegations and RemoteAgents.
 	changes atomic.Int64
 	expiry  *time.Timer
+	key     indexKey
+	// running ends when the index expires or loses its memory.
+	running context.Context
+	stop    context.CancelCauseFunc
+
+	// The mutex of indexes guards these.
+	used  time.Time
+	bytes int
+	sizes map[objectKey]int
 }
 
 type indexKey struct{ token, namespace string }
 
+type objectKey struct {
+	name    string
+	isAgent bool
+}
+
 type indexes struct {
+	// maxBytes is the memory for all indexes; 0 for no limit.
+	maxBytes int
+
 	mu    sync.Mutex
 	byKey map[indexKey]*index
+	bytes int
 }
 
 // open returns the index of a token and a namespace. Each call asks the API server first, because a watch outlives
@@ -56,8 +74,11 @@ func (all *indexes) open(ctx context.Context, c client.WithWatch, token, namespa
 		return nil, err
 	}
 	x := all.findOrStart(c, indexKey{token, namespace})
-	if !cache.WaitForCacheSync(ctx.Done(), x.hasSynced) {
-		return nil, ctx.Err()
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	defer context.AfterFunc(x.running, func() { cancel(context.Cause(x.running)) })()
+	if !cache.WaitForCacheSync(ctx.Done(), x.hasSynced) || x.running.Err() != nil {
+		return nil, cmp.Or(context.Cause(x.running), context.Cause(ctx))
 	}
 	return x, nil
 }
@@ -71,46 +92,63 @@ func (all *indexes) findOrStart(c client.WithWatch, key indexKey) *index {
 	defer all.mu.Unlock()
 	if x := all.byKey[key]; x != nil && x.expiry.Stop() {
 		x.expiry.Reset(indexLifetime)
+		x.used = time.Now()
 		return x
+	} else if x != nil {
+		all.remove(x, nil)
 	}
+	x := &index{key: key, used: time.Now(), bytes: indexBytes, sizes: map[objectKey]int{}}
 	// The informers' errors aren't logged: the user's next request gets the same error and shows it.
-	ctx, stop := context.WithCancel(logr.NewContext(context.Background(), logr.Discard()))
-	x := &index{}
-	x.delegations, x.hasSynced = x.watch(ctx, c, key.namespace, &v1alpha1.Delegation{}, &v1alpha1.DelegationList{})
-	x.watch(ctx, c, key.namespace, &v1alpha1.RemoteAgent{}, &v1alpha1.RemoteAgentList{})
+	x.running, x.stop = context.WithCancelCause(logr.NewContext(context.Background(), logr.Discard()))
+	x.delegations, x.hasSynced = all.watch(x, c, &v1alpha1.Delegation{}, &v1alpha1.DelegationList{})
+	all.watch(x, c, &v1alpha1.RemoteAgent{}, &v1alpha1.RemoteAgentList{})
 	x.expiry = time.AfterFunc(indexLifetime, func() {
-		stop()
 		all.mu.Lock()
 		defer all.mu.Unlock()
-		if all.byKey[key] == x {
-			delete(all.byKey, key)
-		}
+		all.remove(x, nil)
 	})
 	if all.byKey == nil {
 		all.byKey = map[indexKey]*index{}
 	}
-	all.byKey[key] = x
+	all.byKey[key], all.bytes = x, all.bytes+x.bytes
+	all.enforceBudget()
 	return x
 }
 
-func (x *index) watch(
-	ctx context.Context, c client.WithWatch, namespace string, kind client.Object, emptyList client.ObjectList,
+// remove stops an index. The caller holds the mutex.
+func (all *indexes) remove(x *index, cause error) {
+	x.stop(cause)
+	x.expiry.Stop()
+	if all.byKey[x.key] == x {
+		delete(all.byKey, x.key)
+		all.bytes -= x.bytes
+	}
+}
+
+func (all *indexes) watch(
+	x *index, c client.WithWatch, kind client.Object, emptyList client.ObjectList,
 ) (cache.Store, cache.InformerSynced) {
+	transform := func(object any) (any, error) {
+		summarize(object)
+		all.noteSize(x, object.(client.Object), estimateBytes(object))
+		return object, nil
+	}
 	options := func(o metav1.ListOptions) *client.ListOptions {
-		return &client.ListOptions{Namespace: namespace, Limit: o.Limit, Continue: o.Continue, Raw: &o}
+		return &client.ListOptions{Namespace: x.key.namespace, Limit: o.Limit, Continue: o.Continue, Raw: &o}
 	}
 	store, informer := cache.NewInformerWithOptions(cache.InformerOptions{
 		ObjectType: kind,
-		Transform:  summarize,
+		Transform:  transform,
 		ListerWatcher: &cache.ListWatch{
 			ListWithContextFunc: func(ctx context.Context, o metav1.ListOptions) (runtime.Object, error) {
 				list := emptyList.DeepCopyObject().(client.ObjectList)
-				o.ResourceVersion = "" // with "0", the API server ignores the limit and sends everything in one response
+				// With the version "0", the API server ignores the limit and sends everything in one response.
+				o.ResourceVersion, o.Limit = "", listPageSize
 				if err := c.List(ctx, list, options(o)); err != nil {
 					return nil, err
 				}
 				return list, meta.EachListItem(list, func(item runtime.Object) error {
-					_, err := summarize(item) // the informer would first collect all pages
+					_, err := transform(item) // the informer would first collect all pages
 					return err
 				})
 			},
@@ -121,28 +159,19 @@ func (x *index) watch(
 		Handler: cache.ResourceEventHandlerFuncs{
 			AddFunc:    func(any) { x.changes.Add(1) },
 			UpdateFunc: func(_, _ any) { x.changes.Add(1) },
-			DeleteFunc: func(any) { x.changes.Add(1) },
+			DeleteFunc: func(deleted any) {
+				if last, ok := deleted.(cache.DeletedFinalStateUnknown); ok {
+					deleted = last.Obj
+				}
+				if object, ok := deleted.(client.Object); ok {
+					all.noteSize(x, object, 0)
+				}
+				x.changes.Add(1)
+			},
 		},
 	})
-	go informer.RunWithContext(ctx)
+	go informer.RunWithContext(x.running)
 	return store, informer.HasSynced
-}
-
-// summarize removes the large fields of a Delegation, which no list shows.
-func summarize(object any) (any, error) {
-	if d, ok := object.(*v1alpha1.Delegation); ok {
-		d.ManagedFields = nil
-		// The journal shows whether a failed job waits for a retry.
-		maps.DeleteFunc(d.Annotations, func(key, _ string) bool {
-			return key != v1alpha1.AttemptAnnotation || !d.Status.Phase.Retryable()
-		})
-		d.Spec.Message = textMessage(findTitle(d))
-		d.Status.Results, d.Status.TaskMetadata = v1alpha1.Results{}, nil
-		for i := range d.Status.Questions {
-			d.Status.Questions[i].Results = v1alpha1.Results{}
-		}
-	}
-	return object, nil
 }
 
 // list returns the summaries, the newest first. The caller must not change them.
@@ -171,6 +200,9 @@ func (v *visit) streamEvents(ctx context.Context) error {
 		}
 		select {
 		case <-time.After(eventInterval):
+		case <-v.index.running.Done(): // the stream must not keep a stopped index in memory
+			send("renew")
+			return nil
 		case <-ctx.Done():
 			send("renew")
 			return nil

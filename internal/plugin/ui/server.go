@@ -4,8 +4,8 @@
 // Package ui serves the web page of kubectl delegation ui. It has no rights of its own: every call to the API server
 // uses the credentials of the person who looks at the page.
 //
-// server.go admits requests, index.go watches namespaces, inbox.go and work.go are the pages, and content.go makes
-// an agent's output safe to show.
+// server.go admits requests, index.go watches namespaces, memory.go has the budgets, inbox.go and work.go are the
+// pages, and content.go makes an agent's output safe to show.
 package ui
 
 import (
@@ -21,6 +21,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -28,10 +29,12 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/duration"
 	"k8s.io/apimachinery/pkg/util/validation"
+	"k8s.io/utils/lru"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/agent"
+	"github.com/delegation-dev/delegation-operator/internal/inbound"
 	"github.com/delegation-dev/delegation-operator/internal/plugin/screen"
 	"github.com/delegation-dev/delegation-operator/internal/plugin/state"
 )
@@ -53,7 +56,12 @@ type server struct {
 	// namespaces are offered to the users who may read them.
 	namespaces []string
 	indexes    indexes
-	templates  *template.Template
+	// renders counts requests instead of bytes, because each page has its own limits.
+	renders *inbound.Budget
+	// shares maps a namespace to its *inbound.Budget within renders.
+	shares    *lru.Cache
+	sharesMu  sync.Mutex
+	templates *template.Template
 }
 
 // NewLocal returns the handler for one user at host, a loopback address with its port, and the address that opens
@@ -89,7 +97,7 @@ func NewLocal(ctx context.Context, c client.WithWatch, namespace, host string) (
 // NewShared returns the handler for many users behind a proxy that passes on their bearer tokens. connect must
 // return a client whose only credential is the token. Each user is offered those namespaces that the user may read.
 func NewShared(connect func(token string) (client.WithWatch, error), namespaces []string) http.Handler {
-	pages := (&server{connect: connect, namespaces: namespaces}).routes()
+	pages := (&server{connect: connect, namespaces: namespaces, indexes: indexes{maxBytes: sharedIndexBytes}}).routes()
 	return protect(func(w http.ResponseWriter, r *http.Request) {
 		if readToken(r) == "" {
 			w.Header().Set("WWW-Authenticate", "Bearer")
@@ -135,6 +143,7 @@ func (s *server) routes() http.Handler {
 		"retrySafety":     func(a *v1alpha1.RemoteAgent) string { return screen.DescribeRetrySafety(state.Prompt{}, a) },
 		"readyMessage":    func(d *v1alpha1.Delegation) string { return state.Ready(d).Message },
 	}).ParseFS(assets, "templates/*.html"))
+	s.renders, s.shares = inbound.NewBudget(maxRenders), lru.New(maxShares)
 	mux := http.NewServeMux()
 	mux.Handle("GET /static/{file}", http.FileServerFS(assets))
 	// A form posts to its own page, which can then show an error beside the user's input.
@@ -156,6 +165,9 @@ func (s *server) routes() http.Handler {
 			v := &visit{server: s, w: w, Request: r, Namespace: r.PathValue("namespace"), status: http.StatusOK,
 				Root: "./" + strings.Repeat("../", strings.Count(r.URL.EscapedPath(), "/")-1)}
 			err := v.authorize(ctx)
+			if err == nil && !strings.HasPrefix(pattern, "GET /events/") {
+				err = v.reserveRender(ctx)
+			}
 			if err == nil {
 				err = page(v, ctx)
 			}

@@ -84,7 +84,7 @@ func listWaiting(all []*v1alpha1.Delegation) []*v1alpha1.Delegation {
 func findTitle(d *v1alpha1.Delegation) string {
 	for _, p := range d.Spec.Message.Parts {
 		if screen.IsPlainText(p) {
-			return cmp.Or(screen.Line(*p.Text, 100), d.Name)
+			return cmp.Or(screen.Line(shorten(strings.TrimSpace(*p.Text)), 100), d.Name)
 		}
 	}
 	return d.Name
@@ -179,14 +179,19 @@ func (v *visit) showConversation(ctx context.Context) error {
 	members, open := listConversation(all, named.Name), state.MapByName(listWaiting(all))
 	page := conversation{First: members[0], Omitted: max(0, len(members)-pageSize)}
 	at := slices.IndexFunc(members, func(d *v1alpha1.Delegation) bool { return d.Name == named.Name })
-	taskStart, byName := 0, state.MapByName(all)
+	taskStart, loadedBytes, byName := 0, 0, state.MapByName(all)
 	for _, summary := range members[min(at, page.Omitted):][:len(members)-page.Omitted] {
+		if loadedBytes > maxConversationBytes && summary.Name != named.Name {
+			page.Omitted++
+			continue
+		}
 		d, err := v.getDelegation(ctx, summary.Name)
 		if apierrors.IsNotFound(err) {
 			continue
 		} else if err != nil {
 			return err
 		}
+		loadedBytes += estimateBytes(d)
 		if d.Spec.Continues == nil {
 			taskStart = len(page.Turns)
 			if d.Status.Phase == v1alpha1.PhaseCompleted {
