@@ -5,6 +5,7 @@ go 1.26.0
 replace github.com/delegation-dev/delegation-operator => ../
 
 require (
+	github.com/KimMachineGun/automemlimit v1.0.2
 	github.com/argoproj/notifications-engine v0.5.0
 	github.com/delegation-dev/delegation-operator v0.0.0
 	github.com/tidwall/gjson v1.21.3
@@ -91,6 +92,7 @@ require (
 	github.com/modern-go/reflect2 v1.0.3-0.20250322232337-35a7c28c31ee // indirect
 	github.com/munnerz/goautoneg v0.0.0-20191010083416-a7dc8b61c822 // indirect
 	github.com/opsgenie/opsgenie-go-sdk-v2 v1.2.23 // indirect
+	github.com/pbnjay/memory v0.0.0-20210728143218-7b4eea64cf58 // indirect
 	github.com/pkg/errors v0.9.1 // indirect
 	github.com/pmezard/go-difflib v1.0.1-0.20181226105442-5d4384ee4fb2 // indirect
 	github.com/prometheus/client_golang v1.25.0 // indirect

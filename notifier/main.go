@@ -15,6 +15,7 @@ import (
 	"os/signal"
 	"syscall"
 
+	"github.com/KimMachineGun/automemlimit/memlimit"
 	"k8s.io/klog/v2"
 	kubeconfig "sigs.k8s.io/controller-runtime/pkg/client/config"
 
@@ -22,17 +23,19 @@ import (
 )
 
 func main() {
+	_, _ = memlimit.Set() // it fails outside a container
 	configFile := flag.String("config", "", "File with the configuration, as the chart writes it.")
 	secretDir := flag.String("secret-dir", "", "Directory with a file for each $key in the configuration's services.")
+	probes := flag.String("health-probe-bind-address", "0", "Address of /healthz and /readyz, such as :8081; 0 for none.")
 	version.AddFlag(flag.CommandLine)
 	flag.Parse()
-	if err := run(*configFile, *secretDir); err != nil {
+	if err := run(*configFile, *secretDir, *probes); err != nil {
 		fmt.Fprintln(os.Stderr, "notifier:", err)
 		os.Exit(1)
 	}
 }
 
-func run(configFile, secretDir string) error {
+func run(configFile, secretDir, probes string) error {
 	if err := muteLibraries(); err != nil {
 		return err
 	}
@@ -51,6 +54,9 @@ func run(configFile, secretDir string) error {
 	defer stop()
 	n, err := newNotifier(ctx, cluster, c)
 	if err != nil {
+		return err
+	}
+	if err := serveProbes(ctx, probes, n.isReady.Load); err != nil {
 		return err
 	}
 	return n.run(ctx)

@@ -106,11 +106,22 @@ func startNotifier(t *testing.T, s *harness.Space, env ...string) *harness.Proce
 	check(t, clientcmd.WriteToFile(*kubeconfig, path))
 
 	args := slices.Concat(env, []string{"RUN_NOTIFIER=1", os.Args[0], "--kubeconfig=" + path})
-	for _, arg := range pod.Containers[0].Args {
-		args = append(args, strings.Replace(arg, "=/", "="+root+"/", 1))
+	container, probes := pod.Containers[0], harness.FreeAddress(t)
+	toLocal := strings.NewReplacer("=/", "="+root+"/", fmt.Sprintf("=:%d", container.Ports[0].ContainerPort), "="+probes)
+	for _, arg := range container.Args {
+		args = append(args, toLocal.Replace(arg))
 	}
 	p := harness.StartProcess(t, "env", args...)
 	awaitLog(t, p, "watching Delegations")
+	for _, probe := range []*corev1.Probe{container.LivenessProbe, container.ReadinessProbe} {
+		req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+probes+probe.HTTPGet.Path, nil)
+		check(t, err)
+		resp, err := http.DefaultClient.Do(req)
+		check(t, err)
+		if check(t, resp.Body.Close()); resp.StatusCode != http.StatusOK {
+			t.Fatalf("%s: %s", probe.HTTPGet.Path, resp.Status)
+		}
+	}
 	return p
 }
 

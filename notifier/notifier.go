@@ -9,7 +9,7 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
-	"sync"
+	"sync/atomic"
 	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -23,7 +23,6 @@ import (
 	"k8s.io/client-go/rest"
 	"k8s.io/client-go/tools/cache"
 	"k8s.io/client-go/util/retry"
-	"k8s.io/client-go/util/workqueue"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/streamlist"
@@ -40,17 +39,18 @@ const (
 
 // notifier watches Delegations, sends their events, and then records them in an annotation.
 //
-// Each recipient has its own queue and worker, so one that fails or hangs delays no other. A queue holds the
-// notification itself, not the Delegation's name: a time to live may delete a failed Delegation immediately.
+// A queue holds the notification itself, not the Delegation's name: a time to live may delete a failed Delegation
+// immediately.
 type notifier struct {
 	config *config
 	client rest.Interface
 	// since says when each route was first configured.
 	since  map[route]time.Time
-	queues map[string]queue
+	queues *queues
+	// turns has a semaphore for each recipient. A channel serves its waiters in order, so namespaces take turns.
+	turns   map[string]chan struct{}
+	isReady atomic.Bool
 }
-
-type queue = workqueue.TypedRateLimitingInterface[*notification]
 
 // route says that a recipient gets one kind of event from one namespace, or from all.
 type route struct {
@@ -79,12 +79,10 @@ func newNotifier(ctx context.Context, cluster *rest.Config, c *config) (*notifie
 	if err != nil {
 		return nil, fmt.Errorf("recording the subscriptions in ConfigMap %s: %w", c.State, err)
 	}
-	n := &notifier{config: c, since: since, queues: map[string]queue{}}
+	n := &notifier{config: c, since: since, turns: map[string]chan struct{}{}}
+	n.queues = &queues{deliver: n.deliver, byKey: map[queueKey]*queue{}}
 	for r := range since {
-		if n.queues[r.recipient] == nil {
-			backoff := workqueue.NewTypedItemExponentialFailureRateLimiter[*notification](minBackoff, maxBackoff)
-			n.queues[r.recipient] = workqueue.NewTypedRateLimitingQueue(backoff)
-		}
+		n.turns[r.recipient] = make(chan struct{}, 1)
 	}
 
 	scheme := runtime.NewScheme()
@@ -138,9 +136,12 @@ func listRoutes(subscriptions []subscription) []route {
 
 // run works until the context ends. Notifications in progress are then finished and recorded.
 func (n *notifier) run(ctx context.Context) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer n.queues.wait()
+	defer cancel()
 	var synced []cache.InformerSynced
 	for _, namespace := range orDefault(n.config.Namespaces, metav1.NamespaceAll) {
-		informer, err := n.newInformer(namespace)
+		informer, err := n.newInformer(ctx, namespace)
 		if err != nil {
 			return err
 		}
@@ -150,17 +151,13 @@ func (n *notifier) run(ctx context.Context) error {
 	if !cache.WaitForCacheSync(ctx.Done(), synced...) {
 		return nil
 	}
-	slog.Info("watching Delegations", "recipients", len(n.queues))
-	var workers sync.WaitGroup
-	for _, q := range n.queues {
-		context.AfterFunc(ctx, q.ShutDown)
-		workers.Go(func() { n.processQueue(ctx, q) })
-	}
-	workers.Wait()
+	n.isReady.Store(true)
+	slog.Info("watching Delegations", "recipients", len(n.turns))
+	<-ctx.Done()
 	return nil
 }
 
-func (n *notifier) newInformer(namespace string) (cache.SharedIndexInformer, error) {
+func (n *notifier) newInformer(ctx context.Context, namespace string) (cache.SharedIndexInformer, error) {
 	source := cache.NewListWatchFromClient(n.client, resource, namespace, fields.Everything())
 	informer := streamlist.NewInformer(source, &v1alpha1.Delegation{}, 0, nil, func(text []byte) (runtime.Object, error) {
 		d := &v1alpha1.Delegation{}
@@ -177,8 +174,8 @@ func (n *notifier) newInformer(namespace string) (cache.SharedIndexInformer, err
 		return nil, err
 	}
 	_, err = informer.AddEventHandler(cache.ResourceEventHandlerFuncs{
-		AddFunc:    func(added any) { n.enqueueNew(&summary{}, added.(*summary)) },
-		UpdateFunc: func(old, updated any) { n.enqueueNew(old.(*summary), updated.(*summary)) },
+		AddFunc:    func(added any) { n.enqueueNew(ctx, &summary{}, added.(*summary)) },
+		UpdateFunc: func(old, updated any) { n.enqueueNew(ctx, old.(*summary), updated.(*summary)) },
 	})
 	return informer, err
 }
@@ -188,7 +185,7 @@ func (n *notifier) summarize(d *v1alpha1.Delegation) *summary {
 	s.Namespace, s.Name, s.UID, s.ResourceVersion = d.Namespace, d.Name, d.UID, d.ResourceVersion
 	record := readRecord(d)
 	for _, e := range listEvents(d) {
-		for recipient := range n.queues {
+		for recipient := range n.turns {
 			if n.isSubscribed(recipient, d.Namespace, e) && !slices.Contains(record[recordKey(d, recipient)], e.key) {
 				s.unrecorded = append(s.unrecorded, &notification{event: e, recipient: recipient, delegation: s})
 			}
@@ -206,46 +203,40 @@ func (n *notifier) isSubscribed(recipient, namespace string, e event) bool {
 }
 
 // enqueueNew enqueues the notifications that the previous version of a Delegation didn't have.
-func (n *notifier) enqueueNew(old, updated *summary) {
+func (n *notifier) enqueueNew(ctx context.Context, old, updated *summary) {
 	for _, m := range updated.unrecorded {
 		isSame := func(other *notification) bool { return other.key == m.key && other.recipient == m.recipient }
 		if old.UID != updated.UID || !slices.ContainsFunc(old.unrecorded, isSame) {
-			n.queues[m.recipient].Add(m)
+			n.queues.add(ctx, m)
 		}
-	}
-}
-
-func (n *notifier) processQueue(ctx context.Context, q queue) {
-	for {
-		m, isShutDown := q.Get()
-		if isShutDown || ctx.Err() != nil {
-			return
-		}
-		log := slog.With("delegation", cache.MetaObjectToName(m.delegation).String(), "event", m.key, "to", m.recipient)
-		if err := n.deliver(context.WithoutCancel(ctx), m, log); err != nil {
-			log.Error("notification failed and will be retried", "error", err)
-			q.AddRateLimited(m)
-		} else {
-			q.Forget(m)
-		}
-		q.Done(m)
 	}
 }
 
 // deliver sends first and records then, so a crash repeats a notification instead of losing it.
 func (n *notifier) deliver(ctx context.Context, m *notification, log *slog.Logger) error {
 	if !m.isSent {
-		if err := n.config.send(m.recipient, m.describe(m.delegation, n.config.UIURL)); err != nil {
+		if err := n.sendInTurn(ctx, m); err != nil {
 			return err
 		}
 		m.isSent = true
 		log.Info("notification sent")
 	}
+	ctx = context.WithoutCancel(ctx)
 	err := retry.RetryOnConflict(retry.DefaultBackoff, func() error { return n.writeRecord(ctx, m) })
 	if err != nil && !apierrors.IsNotFound(err) {
 		return fmt.Errorf("recording that it was sent: %w", err)
 	}
 	return nil
+}
+
+func (n *notifier) sendInTurn(ctx context.Context, m *notification) error {
+	select {
+	case n.turns[m.recipient] <- struct{}{}:
+		defer func() { <-n.turns[m.recipient] }()
+		return n.config.send(m.recipient, m.describe(m.delegation, n.config.UIURL))
+	case <-ctx.Done():
+		return ctx.Err()
+	}
 }
 
 // readRecord returns the keys of the events that were sent, by recordKey. An unreadable record counts as empty.

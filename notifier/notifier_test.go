@@ -4,8 +4,11 @@
 package main
 
 import (
+	"context"
 	"fmt"
+	"net"
 	"net/http"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -21,7 +24,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/test/harness"
 )
 
-// A recipient's queue keeps its order. So tests end with a failure named "last": a surplus notification precedes it.
+// A queue keeps the order of one namespace. So tests end with a failure named "last": a surplus notification precedes it.
 
 // subscribe installs a notifier that sends all events of the test's namespace to the webhooks.
 func subscribe(t *testing.T, s *harness.Space, webhooks ...*inbox) {
@@ -189,6 +192,46 @@ func TestFailingRecipientNeitherBlocksNorRepeatsOthers(t *testing.T) {
 	if log := p.Output(); strings.Contains(log, "password") || strings.Contains(log, "confidential") {
 		t.Error("the log has a webhook's URL or an agent's text")
 	}
+}
+
+// One namespace has a backlog, and a webhook that never responds holds up the write of its first record.
+func TestBacklogAndHangingWriteOfOneNamespaceDelayNoOther(t *testing.T) {
+	t.Parallel()
+	s, other := cluster.Space(t), cluster.Space(t)
+	webhook := startWebhook(t, nil)
+	install(t, s, fmt.Sprintf("namespaces: [%s, %s]\nnotifier: {enabled: true, services: {webhook.w: {url: '%s'}}, subscriptions: [{recipients: [w]}]}",
+		s.Namespace, other.Namespace, webhook.url))
+	setStatus(t, s, "flooding", asking(-time.Hour, "1", "2", "3", "4", "5")) // later than the subscription
+	holdUpWrites(t, s, "flooding")
+	startNotifier(t, s)
+	webhook.await(t, 1)
+
+	setStatus(t, other, "d", asking(0, "1"))
+	awaitRecord(other, "d", "question-1", 1)
+	if got := webhook.await(t, 2); slices.Contains(got, "flooding/question-5") {
+		t.Errorf("the other namespace waited for the backlog: %v", got)
+	}
+}
+
+// holdUpWrites makes each update of a namespace's Delegations hang for 30 seconds and then fail.
+func holdUpWrites(t *testing.T, s *harness.Space, name string) {
+	t.Helper()
+	silent, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
+	check(t, err)
+	t.Cleanup(func() { _ = silent.Close() })
+	file := writeFile(t, fmt.Sprintf(`---
+{apiVersion: admissionregistration.k8s.io/v1, kind: ValidatingWebhookConfiguration, metadata: {name: %[1]s},
+  webhooks: [{name: silent.example.com, admissionReviewVersions: [v1], sideEffects: None, timeoutSeconds: 30, clientConfig: {url: "https://%[2]s"},
+    namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: %[1]s}},
+    rules: [{apiGroups: [a2a.delegation.dev], apiVersions: ["*"], operations: [UPDATE], resources: [delegations]}]}]}`, s.Namespace, silent.Addr()))
+	s.Kubectl("create", "-f", file)
+	harness.Eventually(t, harness.Patience, "the webhook to hold up writes", func(ctx context.Context) (bool, string) {
+		d := s.Get(name)
+		ctx, cancel := context.WithTimeout(ctx, time.Second)
+		defer cancel()
+		err := s.Client.Update(ctx, d, client.DryRunAll)
+		return err != nil, "a write succeeded"
+	})
 }
 
 func TestNewRecipientGetsWhatWaitsButNoHistory(t *testing.T) {

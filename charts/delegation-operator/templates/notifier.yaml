@@ -88,7 +88,13 @@ spec:
         imagePullPolicy: {{ . }}
         {{- end }}
         command: [/notifier]
-        args: [--config=/config/config.yaml, --secret-dir=/secret]
+        args: [--config=/config/config.yaml, --secret-dir=/secret, "--health-probe-bind-address=:8081"]
+        ports:
+        - {name: health, containerPort: 8081}
+        livenessProbe:
+          httpGet: {path: /healthz, port: health}
+        readinessProbe:
+          httpGet: {path: /readyz, port: health}
         securityContext:
           allowPrivilegeEscalation: false
           readOnlyRootFilesystem: true

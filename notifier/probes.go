@@ -1,0 +1,38 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package main
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"net/http"
+	"time"
+
+	"github.com/delegation-dev/delegation-operator/internal/inbound"
+)
+
+const probeConnectionBytes = 8 << 20
+
+// serveProbes serves /healthz and /readyz until the process ends. It does nothing if the address is "0".
+func serveProbes(ctx context.Context, address string, isReady func() bool) error {
+	if address == "0" {
+		return nil
+	}
+	listener, err := new(net.ListenConfig).Listen(ctx, "tcp", address)
+	if err != nil {
+		return fmt.Errorf("--health-probe-bind-address: %w", err)
+	}
+	mux := http.NewServeMux()
+	mux.HandleFunc("GET /healthz", func(http.ResponseWriter, *http.Request) {})
+	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, _ *http.Request) {
+		if !isReady() {
+			http.Error(w, "the notifier hasn't listed the Delegations yet", http.StatusServiceUnavailable)
+		}
+	})
+	server := &http.Server{Handler: mux, ReadTimeout: 10 * time.Second}
+	listener = inbound.Limit(server, listener, probeConnectionBytes)
+	go func() { _ = server.Serve(listener) }() // after an error the liveness probe fails
+	return nil
+}
