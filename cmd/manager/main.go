@@ -12,6 +12,7 @@ import (
 	"runtime/debug"
 	"time"
 
+	"github.com/KimMachineGun/automemlimit/memlimit"
 	"go.opentelemetry.io/otel"
 	"k8s.io/klog/v2"
 	ctrl "sigs.k8s.io/controller-runtime"
@@ -22,6 +23,7 @@ import (
 )
 
 func main() {
+	_, _ = memlimit.Set() // it fails outside a container
 	if os.Getenv("GOGC") == "" {
 		debug.SetGCPercent(50) // the heap is mostly cached objects: more collections cost less than more memory
 	}
