@@ -4,7 +4,7 @@
 // Package inbound bounds the memory that the clients of an HTTP server occupy.
 //
 // A plain limit would let unfinished requests keep everybody else out. Here a client keeps its memory only while
-// nobody else needs it, or while the client does its part: sending the request, or reading the response. Otherwise
+// no other request needs it, or while the client does its part: sending the request, or reading the response. Otherwise
 // the server closes its connection. A request that waits for its handler is never interrupted.
 package inbound
 

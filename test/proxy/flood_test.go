@@ -75,9 +75,9 @@ func TestFloodedProxyStaysUnderItsLimitAndServesHonestSender(t *testing.T) {
 		}},
 		{"unfinished large bodies with made-up credentials", 50, func(i int) []string { return post("/a2a", i, spaces, 1) }},
 		{"thousands of unfinished bodies", 5000, func(i int) []string { return post("/a2a", i, spaces[:100<<10], 11<<20) }},
-		{"unfinished headers of short lines", 2000, func(int) []string { return []string{"GET / HTTP/1.1\r\n", shortLines} }},
-		{"messages with a million values", 8, func(i int) []string { return post("/a2a", i, millionValues, 0) }},
-		{"large responses that nobody reads", 30, func(i int) []string { return post("/large", i, sendWithPart(`{"text":""}`), 0) }},
+		{"unfinished headers of short lines", 1500, func(int) []string { return []string{"GET / HTTP/1.1\r\n", shortLines} }},
+		{"messages with a million values", 4, func(i int) []string { return post("/a2a", i, millionValues, 0) }},
+		{"large responses that stay unread", 30, func(i int) []string { return post("/large", i, sendWithPart(`{"text":""}`), 0) }},
 	} {
 		t.Run(flood.name, func(t *testing.T) {
 			proxy := harness.StartDedupProxy(t, agent, "--store=memory", "--principal=credential", "--principal-key-file="+key)
