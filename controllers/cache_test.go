@@ -410,7 +410,7 @@ func TestStatusWriteKeepsFieldsThatTheCacheDrops(t *testing.T) {
 	if diff := cmp.Diff(ra.Annotations, is.Annotations); diff != "" || len(is.ManagedFields) == 0 {
 		t.Errorf("after a write of the status: managed fields %v; %s", is.ManagedFields, diff)
 	}
-	for _, transform := range []func(any) (any, error){trim, trimDelegation, trimSchedule} {
+	for _, transform := range []func(any) (any, error){trim, trimDelegation} {
 		if got, err := transform("gone"); got != "gone" || err != nil {
 			t.Errorf("something else than an object became %v, %v", got, err)
 		}

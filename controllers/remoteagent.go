@@ -46,8 +46,8 @@ const (
 	lastContactInterval = time.Minute
 )
 
-// RemoteAgentReconciler writes the status of RemoteAgents. It examines their credentials, their card and the endpoint to
-// use, and adds what the calls of Delegations have shown.
+// RemoteAgentReconciler writes the status of RemoteAgents. It examines their credentials, their card and the endpoint
+// to use, and adds what the calls of Delegations have shown.
 type RemoteAgentReconciler struct {
 	Client client.Client
 	Clock  clock.PassiveClock

@@ -81,7 +81,9 @@ func (a *Agent) DeletePushConfig(ctx context.Context, d *v1alpha1.Delegation) {
 }
 
 // callAboutPush makes a call if there is a task, an offer and a free slot.
-func (a *Agent) callAboutPush(ctx context.Context, d *v1alpha1.Delegation, call func(context.Context, *a2a.PushConfig)) {
+func (a *Agent) callAboutPush(
+	ctx context.Context, d *v1alpha1.Delegation, call func(context.Context, *a2a.PushConfig),
+) {
 	offer := a.findPushOffer(d)
 	if offer == nil || d.Status.TaskID == "" {
 		return

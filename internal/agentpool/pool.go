@@ -1,8 +1,8 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
-// Package agentpool owns all that the manager keeps for agents: clients, slots, polls, streams, push offers and the last
-// contact. It also owns the budgets that keep one namespace or one agent from stopping the others; see budgets.go.
+// Package agentpool owns all that the manager keeps for agents: clients, slots, polls, streams, push offers and the
+// last contact. It also owns the budgets that keep one namespace or one agent from stopping the others; see budgets.go.
 //
 // A pass over a Delegation gets its Agent from Pool.Connect, and makes all its calls through that Agent.
 package agentpool

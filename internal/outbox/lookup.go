@@ -129,7 +129,8 @@ func (c *decision) awaitLookups() Step {
 			return call
 		}
 		isReachable := r.Outcome != wire.NotSent || r.Code == wire.CodeEndpointNotFound
-		keepsFailing := c.hasIDFromUID() && isReachable && r.Outcome != wire.Unauthorized && r.At.Sub(r.Since) >= lookupPatience
+		keepsFailing := c.hasIDFromUID() && isReachable && r.Outcome != wire.Unauthorized &&
+			r.At.Sub(r.Since) >= lookupPatience
 		if !r.isConclusive() && r.Outcome != wire.Refused && !keepsFailing {
 			return c.repeatLookup(call, r, isReachable)
 		}

@@ -70,8 +70,9 @@ func (c *decision) bind(r *Result) Step {
 	return c.updateWith(s, r)
 }
 
-// awaitStorage says that a direct response, or the response to a reply, isn't stored yet. It exists only in this process,
-// so the message stays open. The condition is written once, since another manager would describe it differently.
+// awaitStorage says that a direct response, or the response to a reply, isn't stored yet. It exists only in this
+// process, so the message stays open. The condition is written once, since another manager would describe it
+// differently.
 func (c *decision) awaitStorage(r *Result) Step {
 	if c.attempt == nil || c.status.Attempts >= r.Attempt.Number {
 		return Wait{}

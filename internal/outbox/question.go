@@ -135,7 +135,8 @@ func (c *decision) placeQuestion(previous *v1alpha1.Question, r *Result) v1alpha
 	}
 	messages := r.Task.UserMessages
 	switch own := r.Task.IndexOfUserMessage(c.envelope.MessageID); {
-	case r.Operation == SendMessage && (own < 0 || r.Task.IndexOfUserMessage(c.sentID) < 0): // such responses often lack the history
+	case r.Operation == SendMessage && (own < 0 || r.Task.IndexOfUserMessage(c.sentID) < 0):
+		// Such responses often lack the history.
 		q.Fingerprint.LastUserMessageID = c.sentID
 	case own >= 0:
 		q.Number, q.NumberUncertain = max(q.Number, int32(len(messages)-own)), false

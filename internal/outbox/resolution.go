@@ -175,11 +175,13 @@ func findDecisionMaker(d *v1alpha1.Delegation) string {
 	return "an unnamed manager"
 }
 
-// KeepDecisionMaker returns all that a decision reads of managedFields: who owns spec.resolution. It is nil without one.
+// KeepDecisionMaker returns all that a decision reads of managedFields: who owns spec.resolution. It is nil without
+// one.
 func KeepDecisionMaker(d *v1alpha1.Delegation) []metav1.ManagedFieldsEntry {
 	const resolution = `"f:resolution"`
 	for _, entry := range slices.Backward(d.ManagedFields) {
-		if entry.FieldsV1 != nil && entry.Subresource == "" && bytes.Contains(entry.FieldsV1.GetRawBytes(), []byte(resolution)) {
+		if entry.FieldsV1 != nil && entry.Subresource == "" &&
+			bytes.Contains(entry.FieldsV1.GetRawBytes(), []byte(resolution)) {
 			fields := metav1.NewFieldsV1(`{"f:spec":{` + resolution + `:{}}}`)
 			return []metav1.ManagedFieldsEntry{{Manager: entry.Manager, FieldsV1: fields}}
 		}

@@ -284,7 +284,8 @@ func readMetadata(text []byte) *apiextensionsv1.JSON {
 	members, left := map[string]any{}, maxMetadata
 	for _, name := range slices.SortedFunc(maps.Keys(raw), bySize) {
 		var value any
-		isValid := len(raw[name]) <= left && utiljson.Unmarshal(raw[name], &value) == nil && !isDeeperThan(value, maxMetadataDepth)
+		isValid := len(raw[name]) <= left && utiljson.Unmarshal(raw[name], &value) == nil &&
+			!isDeeperThan(value, maxMetadataDepth)
 		if left -= encodedLen(name) + encodedLen(value) + len(":,"); isValid && left >= 0 {
 			members[name] = value
 		}

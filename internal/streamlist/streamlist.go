@@ -2,7 +2,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 // Package streamlist lets an informer decode its first list while the API server still sends it. client-go either reads
-// the whole list first, or decodes each object several times (WatchList). Both slow down a large start.
+// the whole list first, which a tenant can make larger than the memory, or decodes each object several times
+// (WatchList), which slows down a large start.
 package streamlist
 
 import (
@@ -23,7 +24,8 @@ import (
 	"k8s.io/client-go/tools/pager"
 )
 
-// defaultPageSize is larger than client-go's, but limited, since the API server copies each page.
+// defaultPageSize is for a list from etcd. It is larger than client-go's, but limited, since the API server copies
+// each page.
 const defaultPageSize = 10000
 
 // Lenient accepts duplicate names and invalid UTF-8, as client-go does. One such object must not fail the whole list.
@@ -55,8 +57,16 @@ type lister struct {
 // IsWatchListSemanticsUnSupported turns WatchList off in client-go's Reflector.
 func (lister) IsWatchListSemanticsUnSupported() bool { return true }
 
-// listAll lists the newest version, since the API server may ignore the limit for other versions.
+// listAll lists the version that the informer asks for in one response. The API server takes that from its cache, which
+// is several times faster than pages from etcd. If that fails, for example at the API server's time limit, or if the
+// informer needs the newest version, listAll reads pages.
 func (l lister) listAll(ctx context.Context, options metav1.ListOptions) (runtime.Object, error) {
+	if options.ResourceVersion != "" {
+		options.Limit = 0
+		if list, err := l.listPage(ctx, options); err == nil {
+			return list, nil
+		}
+	}
 	options.ResourceVersion, options.ResourceVersionMatch, options.Limit = "", "", l.pageSize
 	list, _, err := pager.New(l.listPage).ListWithAlloc(ctx, options)
 	return list, err
@@ -88,9 +98,16 @@ type transport struct{ next http.RoundTripper }
 
 // RoundTrip decodes the response into the request's page, and gives client-go an empty list.
 func (t transport) RoundTrip(r *http.Request) (*http.Response, error) {
-	response, err := t.next.RoundTrip(r)
 	p, isPage := r.Context().Value(pageKey{}).(*page)
-	if !isPage || err != nil || response.StatusCode != http.StatusOK ||
+	if !isPage {
+		return t.next.RoundTrip(r)
+	}
+	if accept := r.Header.Get("Accept"); strings.Contains(accept, ","+runtime.ContentTypeJSON) { // not protobuf
+		r = r.Clone(r.Context())
+		r.Header.Set("Accept", accept[strings.Index(accept, runtime.ContentTypeJSON):])
+	}
+	response, err := t.next.RoundTrip(r)
+	if err != nil || response.StatusCode != http.StatusOK ||
 		!strings.HasPrefix(response.Header.Get("Content-Type"), runtime.ContentTypeJSON) {
 		return response, err
 	}

@@ -110,6 +110,18 @@ func interceptList(n int32, do func(http.RoundTripper, *http.Request) (*http.Res
 	}
 }
 
+func failFirstList(c *rest.Config) {
+	var hasFailed atomic.Bool
+	c.Wrap(func(next http.RoundTripper) http.RoundTripper {
+		return roundTripper(func(r *http.Request) (*http.Response, error) {
+			if !hasFailed.Swap(true) {
+				return unavailable(next, r)
+			}
+			return next.RoundTrip(r)
+		})
+	})
+}
+
 type roundTripper func(*http.Request) (*http.Response, error)
 
 func (f roundTripper) RoundTrip(r *http.Request) (*http.Response, error) { return f(r) }
@@ -137,7 +149,18 @@ func unavailable(_ http.RoundTripper, r *http.Request) (*http.Response, error) {
 func TestInformer(t *testing.T) {
 	t.Parallel()
 	const page = 40
-	protobuf := func(c *rest.Config) { Wrap(c); c.ContentType = runtime.ContentTypeProtobuf }
+	protobuf := func(c *rest.Config) {
+		Wrap(c)
+		c.ContentType, c.AcceptContentTypes = runtime.ContentTypeProtobuf, runtime.ContentTypeProtobuf
+	}
+	preferProtobuf := func(c *rest.Config) {
+		Wrap(c)
+		c.AcceptContentTypes = runtime.ContentTypeProtobuf + "," + runtime.ContentTypeJSON
+	}
+	// inPages makes the first request fail, which asks for the whole list.
+	inPages := func(then func(*rest.Config)) func(*rest.Config) {
+		return func(c *rest.Config) { failFirstList(c); then(c) }
+	}
 	for _, c := range []struct {
 		name     string
 		page     int64
@@ -145,10 +168,10 @@ func TestInformer(t *testing.T) {
 		streamed bool
 	}{
 		{"a list", defaultPageSize, Wrap, true},
-		{"pages", page, Wrap, true},
-		{"a list that breaks off", defaultPageSize, interceptList(1, cutOff), true},
-		{"a second page that breaks off", page, interceptList(2, cutOff), true},
-		{"pages that become too old", page, interceptList(2, expired), true},
+		{"pages after a list that breaks off", page, interceptList(1, cutOff), true},
+		{"a second page that breaks off", page, inPages(interceptList(3, cutOff)), true},
+		{"pages that become too old", page, inPages(interceptList(3, expired)), true},
+		{"a client that prefers protobuf", page, preferProtobuf, true},
 		{"an API server that is unavailable at first", defaultPageSize, interceptList(1, unavailable), true},
 		{"a client that was not prepared", page, func(*rest.Config) {}, false},
 		{"a response that is not JSON", page, protobuf, false},
@@ -186,27 +209,30 @@ func TestInformer(t *testing.T) {
 	}
 }
 
-// A list that is not the first is read in pages too, whatever version and limit client-go asks for.
-func TestRelistIsPaged(t *testing.T) {
+func TestOnlyTheNewestVersionIsReadInPages(t *testing.T) {
 	t.Parallel()
 	var asked []metav1.ListOptions
 	lw := &toolscache.ListWatch{ListWithContextFunc: func(_ context.Context, options metav1.ListOptions) (runtime.Object, error) {
 		asked = append(asked, options)
 		page := &corev1.ConfigMapList{Items: make([]corev1.ConfigMap, 2)}
 		page.ResourceVersion = "7"
-		if options.Continue == "" {
+		if options.Continue == "" && options.Limit > 0 {
 			page.Continue = "more"
 		}
 		return page, nil
 	}}
-	list, err := toolscache.ToListerWatcherWithContext(newListWatch(lw, nil, 2)).ListWithContext(t.Context(), metav1.ListOptions{ResourceVersion: "5"})
+	lister := toolscache.ToListerWatcherWithContext(newListWatch(lw, nil, 2))
+	if _, err := lister.ListWithContext(t.Context(), metav1.ListOptions{ResourceVersion: "0", Limit: 500}); err != nil {
+		t.Fatal(err)
+	}
+	list, err := lister.ListWithContext(t.Context(), metav1.ListOptions{Limit: 500})
 	if err != nil {
 		t.Fatal(err)
 	}
 	if got := list.(*internalversion.List); len(got.Items) != 4 || got.ResourceVersion != "7" || got.Continue != "" {
 		t.Errorf("got %d objects at version %q, continue %q", len(got.Items), got.ResourceVersion, got.Continue)
 	}
-	if want := []metav1.ListOptions{{Limit: 2}, {Limit: 2, Continue: "more"}}; !cmp.Equal(asked, want) {
+	if want := []metav1.ListOptions{{ResourceVersion: "0"}, {Limit: 2}, {Limit: 2, Continue: "more"}}; !cmp.Equal(asked, want) {
 		t.Errorf("asked for %+v; want %+v", asked, want)
 	}
 }

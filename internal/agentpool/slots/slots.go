@@ -2,7 +2,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 // Package slots bounds the calls to each agent, and the memory of their messages. A pass that gets no slot ends. Its
-// Delegation joins the agent's queue, where namespaces take turns. A free slot is reserved for it before it is woken up.
+// Delegation joins the agent's queue, where namespaces take turns. A free slot is reserved for it before it is woken
+// up.
 package slots
 
 import (
