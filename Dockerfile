@@ -31,6 +31,13 @@ FROM base AS finance-agent
 COPY --from=build-finance-agent /out/finance-agent /
 ENTRYPOINT ["/finance-agent"]
 
+# Only make test-cluster uses this image. It isn't released.
+FROM source AS build-test-agent
+RUN --mount=type=cache,target=/root/.cache go build -ldflags="$LDFLAGS" -o /out/test-agent ./test/cluster/agent
+FROM base AS test-agent
+COPY --from=build-test-agent /out/test-agent /
+ENTRYPOINT ["/test-agent"]
+
 FROM source AS build-dedup-proxy
 RUN --mount=type=cache,target=/root/.cache go build -ldflags="$LDFLAGS" -o /out/ ./cmd/dedup-proxy
 FROM base AS dedup-proxy

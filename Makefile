@@ -17,8 +17,11 @@ IMG ?=
 # K8S is the Kubernetes version of the local control plane, such as 1.30.
 export K8S ?=
 # TEST_PACKAGES are what make test runs, and TEST_FLAGS are added to go test. CI runs all packages.
-TEST_PACKAGES ?= $(if $(filter true,$(CI)),./...,$$(go list ./... | grep -vE '/test/(bench|browser|gitops|install|interop|plugin|proxy|security)'))
+TEST_PACKAGES ?= $(if $(filter true,$(CI)),./...,$$(go list ./... | grep -vE '/test/(bench|browser|cluster|gitops|install|interop|plugin|proxy|security)'))
 TEST_FLAGS ?=
+# make test-cluster runs the images TEST_REPOSITORY/TARGET:TEST_TAG, for each target of the Dockerfile.
+TEST_REPOSITORY ?= localhost/delegation-operator
+TEST_TAG ?= test
 # FUZZTIME is how long make fuzz gives each target.
 FUZZTIME ?= 60s
 
@@ -129,6 +132,11 @@ test-race: control-plane build ## Run the unit tests of concurrent code and an e
 .PHONY: test-kubernetes
 test-kubernetes: control-plane build $(HELM) ## Run the API, end-to-end and install tests on K8S, and write the table of docs/install.md.
 	hack/test-kubernetes.sh api e2e install
+
+.PHONY: test-cluster
+test-cluster: $(HELM) ## Run the chart in the pods of the cluster that KUBECONFIG names. Needs kubectl and the images.
+	PATH="$(abspath $(TOOLS)):$$PATH" go -C test/cluster test -vet=off -count=1 -timeout=40m -v \
+		-repository=$(TEST_REPOSITORY) -tag=$(TEST_TAG) $(TEST_FLAGS)
 
 .PHONY: test-argocd
 test-argocd: control-plane build $(TOOLS)/argocd ## Run the GitOps tests with Argo CD's own health code.

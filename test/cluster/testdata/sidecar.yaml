@@ -1,0 +1,24 @@
+# A kustomization of the sidecar sample. Its agent responds slowly, and keeps its tasks on the proxy's volume.
+resources:
+- ${SAMPLE}
+images:
+- name: ghcr.io/delegation-dev/delegation-operator/finance-agent
+  newName: ${REPOSITORY}/finance-agent
+  newTag: "${TAG}"
+- name: ghcr.io/delegation-dev/delegation-operator/dedup-proxy
+  newName: ${REPOSITORY}/dedup-proxy
+  newTag: "${TAG}"
+patches:
+- patch: |
+    apiVersion: apps/v1
+    kind: Deployment
+    metadata:
+      name: finance
+    spec:
+      template:
+        spec:
+          containers:
+          - name: agent
+            args: [--listen=127.0.0.1:8090, --dedup=false, --delay-response=${DELAY}, --data-dir=/data/agent]
+            volumeMounts:
+            - {name: dedup-proxy-data, mountPath: /data}
