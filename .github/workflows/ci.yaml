@@ -37,3 +37,27 @@ jobs:
         persist-credentials: false
     - run: docker build --tag manager .
     - run: docker run --rm manager --version
+  cluster:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    steps:
+    - uses: actions/checkout@v5
+      with:
+        persist-credentials: false
+    - uses: actions/setup-go@v6
+      with:
+        go-version: "1.26"
+        cache: false
+    - uses: mamba-org/setup-micromamba@v2
+      with:
+        micromamba-binary-path: /usr/local/bin/micromamba
+        init-shell: none
+    - uses: helm/kind-action@v1
+      with:
+        cluster_name: kind
+    - run: |
+        for target in manager ui notifier dedup-proxy finance-agent test-agent; do
+          docker build --target "$target" --tag "localhost/delegation-operator/$target:test" .
+          kind load docker-image "localhost/delegation-operator/$target:test"
+        done
+    - run: KUBECONFIG=$HOME/.kube/config make test-cluster

@@ -1,0 +1,38 @@
+name: Nightly
+on:
+  schedule:
+  - cron: "17 2 * * *"
+  workflow_dispatch:
+permissions:
+  contents: read
+jobs:
+  make:
+    strategy:
+      fail-fast: false
+      matrix:
+        target: [test-faults, test-simulation, test-rules, model, fuzz]
+    runs-on: ubuntu-24.04
+    timeout-minutes: 90
+    container:
+      image: golang:1.26-bookworm
+      options: --init
+    env:
+      CI: "true" # a test fails if its tools are missing
+    steps:
+    - uses: actions/checkout@v5
+      with:
+        persist-credentials: false
+    - uses: mamba-org/setup-micromamba@v2
+      with:
+        micromamba-binary-path: /usr/local/bin/micromamba
+        init-shell: none
+    - run: git config --global --add safe.directory "$PWD"
+    - if: matrix.target == 'model'
+      run: apt-get update -qq && apt-get install -y -qq --no-install-recommends spin
+    - run: make ${{ matrix.target }}
+    # go test writes an input that breaks a fuzz target into the package.
+    - if: failure() && matrix.target == 'fuzz'
+      uses: actions/upload-artifact@v4
+      with:
+        name: fuzz-inputs
+        path: "**/testdata/fuzz"
