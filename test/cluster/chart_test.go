@@ -12,6 +12,8 @@ import (
 	"testing"
 	"time"
 
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/test/cluster/agent/ledger"
 	"github.com/delegation-dev/delegation-operator/test/harness"
@@ -107,11 +109,21 @@ func testSidecarWithKilledLeader(in *installation) {
 	in.requireRecovered(in.requireOneTask(in.books.Namespace, "renewed-token"))
 }
 
+// The agent stops before it has responded, so the next pod has to find the task.
 func testSidecarRollout(in *installation) {
 	books := in.books.Namespace
 	in.books.Create(in.books.Reconciliation("rollout").Agent("sidecar").Build())
 	task := in.awaitTask(books, "rollout")
+	pod := &in.listPods(books)[0]
 	in.kubectl("rollout", "restart", "deployment/finance", "--namespace", books)
+	harness.Eventually(in.t, patience, "the pod to begin its shutdown", func(ctx context.Context) (bool, string) {
+		err := in.books.Client.Get(ctx, client.ObjectKeyFromObject(pod), pod)
+		return pod.DeletionTimestamp != nil, fmt.Sprint(err)
+	})
+	harness.Throughout(in.t, 2*time.Second, "the proxy serves while its agent shuts down", func(ctx context.Context) (bool, string) {
+		_, err := in.api.CoreV1().Pods(books).ProxyGet("http", pod.Name, "8080", "healthz", nil).DoRaw(ctx)
+		return err == nil, fmt.Sprint(err)
+	})
 	in.awaitRollouts(books)
 
 	d := in.books.AwaitPhase("rollout", v1alpha1.PhaseCompleted)

@@ -46,7 +46,7 @@ var hostileBatches = []hostileBatch{
 	{name: "attachments", count: 1, path: "/honest", configMap: "small", attachments: 40, want: "^Completed: "},
 	{name: "huge-results", count: 8, path: "/result/31457280", want: notStored + "|" + tooLarge},
 	{name: "large-results", count: 16, path: "/result/3000000", want: notStored},
-	{name: "results", count: 1000, path: "/result/100000", want: notStored},
+	{name: "results", count: 1000, path: "/result/3000", want: notStored},
 }
 
 const (

@@ -1,4 +1,4 @@
-# A kustomization of the sidecar sample. Its agent responds slowly, and keeps its tasks on the proxy's volume.
+# A kustomization of the sidecar sample. Its agent responds and stops slowly, and keeps its tasks on the proxy's volume.
 resources:
 - ${SAMPLE}
 images:
@@ -20,5 +20,8 @@ patches:
           containers:
           - name: agent
             args: [--listen=127.0.0.1:8090, --dedup=false, --delay-response=${DELAY}, --data-dir=/data/agent]
+            lifecycle:
+              preStop:
+                sleep: {seconds: 7}
             volumeMounts:
             - {name: dedup-proxy-data, mountPath: /data}
