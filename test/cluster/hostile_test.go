@@ -34,23 +34,25 @@ type hostileBatch struct {
 	// attachments is the number of parts that come from configMap.
 	configMap   string
 	attachments int
-	// want matches "REASON: MESSAGE" of the condition Ready.
+	// want matches the result of describeProblem.
 	want string
 }
 
+func (b hostileBatch) nameOf(i int) string { return fmt.Sprint(b.name, "-", i) }
+
 var hostileBatches = []hostileBatch{
-	{name: "bomb-error", count: 4, path: "/bomb/error", want: tooLarge},
-	{name: "bomb-metadata", count: 4, path: "/bomb/metadata", want: tooLarge},
-	{name: "bomb-parts", count: 4, path: "/bomb/parts", want: tooLarge},
+	{name: "bomb-error", count: 4, path: "/bomb/error", want: "^OutcomeUnknown: .*ResponseTooLarge"},
+	{name: "bomb-metadata", count: 4, path: "/bomb/metadata", want: omitted},
+	{name: "bomb-parts", count: 4, path: "/bomb/parts", want: omitted},
 	{name: "backlog", count: 100, configMap: "large", attachments: 8, want: "^AgentUnreachable: "},
 	{name: "attachments", count: 1, path: "/honest", configMap: "small", attachments: 40, want: "^Completed: "},
-	{name: "huge-results", count: 8, path: "/result/31457280", want: notStored + "|" + tooLarge},
+	{name: "huge-results", count: 8, path: "/result/31457280", want: omitted},
 	{name: "large-results", count: 16, path: "/result/3000000", want: notStored},
 	{name: "results", count: 1000, path: "/result/3000", want: notStored},
 }
 
 const (
-	tooLarge  = "too large|too many|more than|larger than"
+	omitted   = "^Completed: .*; omitted: ."
 	notStored = "^ResultsNotStored: .*down.example.com"
 )
 
@@ -67,7 +69,7 @@ func testHostileInputs(in *installation) {
 	in.requireUndecodableValuesRefused(hostile.Namespace)
 	in.books.Create(in.books.Reconciliation("through-flood").Agent("sidecar").Build())
 	in.requireOneTask(in.books.Namespace, "through-flood")
-	in.awaitHostileConditions(hostile)
+	in.requireHostileConditions(hostile)
 
 	in.requireTimelyArrivals(stopSending())
 	if floods := in.readLedger("hostile").FloodRequests; floods["push"] < 1000 || floods["proxy"] < 50 {
@@ -106,7 +108,8 @@ func (in *installation) prepareHostileTenant() *harness.Space {
 		if batch.path == "" {
 			url = in.agentURL("down")
 		}
-		hostile.Create(hostile.RemoteAgent("").Named(batch.name).Endpoint(url).AttemptTimeout(30*time.Second).Poll(2*time.Second, time.Minute).Build())
+		// The manager reads the large responses of a namespace one at a time, and the wait counts for the attempt.
+		hostile.Create(hostile.RemoteAgent("").Named(batch.name).Endpoint(url).AttemptTimeout(patience).Poll(2*time.Second, time.Minute).Build())
 	}
 
 	// The receiver limits the rate for each token, so a flood needs several.
@@ -140,7 +143,7 @@ func (in *installation) createHostileBatches(hostile *harness.Space) {
 	group.SetLimit(4)
 	for _, batch := range hostileBatches {
 		for i := range batch.count {
-			d := hostile.Delegation(fmt.Sprint(batch.name, "-", i)).Agent(batch.name)
+			d := hostile.Delegation(batch.nameOf(i)).Agent(batch.name)
 			for part := range batch.attachments {
 				if batch.configMap == "large" {
 					part = 0 // its only key
@@ -171,32 +174,34 @@ func (in *installation) requireUndecodableValuesRefused(namespace string) {
 	}
 }
 
-func (in *installation) awaitHostileConditions(hostile *harness.Space) {
+// requireHostileConditions reads one Delegation at a time, because repeated lists would be a load of their own.
+func (in *installation) requireHostileConditions(hostile *harness.Space) {
 	in.t.Helper()
-	wanted := map[string]*regexp.Regexp{}
+	end := time.Now().Add(patience)
 	for _, batch := range hostileBatches {
-		wanted[batch.name] = regexp.MustCompile(batch.want)
-	}
-	examples := map[string]string{}
-	in.await("each hostile Delegation to say what is wrong", func() (bool, string) {
-		time.Sleep(4 * time.Second) // this list is a load of its own
-		list := &v1alpha1.DelegationList{}
-		must(in.t, hostile.Client.List(in.t.Context(), list, client.InNamespace(hostile.Namespace)))
-		counts, others := map[string]int{}, map[string]string{}
-		for _, d := range list.Items {
-			batch, ready := d.Spec.AgentRef.Name, harness.Ready(&d)
-			if condition := ready.Reason + ": " + ready.Message; wanted[batch] == nil || wanted[batch].MatchString(condition) {
-				examples[batch] = condition
+		want, got := regexp.MustCompile(batch.want), ""
+		for i := 0; i < batch.count; {
+			if got = describeProblem(hostile.Get(batch.nameOf(i))); want.MatchString(got) {
+				i++
+			} else if time.Now().Before(end) {
+				time.Sleep(time.Second)
 			} else {
-				counts[batch]++
-				others[batch] = harness.Describe(&d)
+				in.t.Errorf("the status of %s doesn't match %s", batch.nameOf(i), want)
+				break
 			}
 		}
-		return len(counts) == 0, fmt.Sprintf("other conditions in %v, such as %q", counts, others)
-	})
-	for _, batch := range hostileBatches {
-		in.t.Logf("%s: %.300s", batch.name, examples[batch.name])
+		in.t.Logf("%s: %s", batch.name, got)
 	}
+}
+
+// describeProblem returns the reason and the message of the condition Ready, and the details in the status.
+func describeProblem(d *v1alpha1.Delegation) string {
+	ready := harness.Ready(d)
+	text := fmt.Sprintf("%s: %.400s; last error: %v", ready.Reason, ready.Message, d.Status.Delivery.LastError)
+	if o := d.Status.OmittedArtifacts; o != nil {
+		text += "; omitted: " + o.Message
+	}
+	return text
 }
 
 // requireTimelyArrivals compares the test's clock with that of the agent's node.

@@ -38,7 +38,7 @@ const (
 var filler = bytes.Repeat([]byte("x"), largestBody)
 
 // bombs are the compressed ends of responses, after the id.
-var bombs = map[string]func() []byte{
+var bombs = map[string][]byte{
 	"error":    newBomb(`"error":{"code":-32602,"message":"no","data":[`, `0,`, `0]}}`),
 	"metadata": newBomb(bombTask+`},"metadata":{"a":[`, `{},`, `{}]}}}}`),
 	"parts":    newBomb(bombTask+`,"message":{"parts":[`, `"",`, `""]}}}}}`),
@@ -92,7 +92,7 @@ func (a *agent) serveRPC(w http.ResponseWriter, r *http.Request) {
 	switch bomb := bombs[r.PathValue("field")]; {
 	case c.Method == "SendMessage" && bomb != nil:
 		w.Header().Set("Content-Encoding", "gzip")
-		_, _ = w.Write(append(compress(head), bomb()...)) // gzip members can be concatenated
+		_, _ = w.Write(append(compress(head), bomb...)) // gzip members can be concatenated
 	case c.Method == "SendMessage":
 		writeTask(w, head+`"result":{"task":`, rand.Text(), size, `}}`)
 	case c.Method == "GetTask", c.Method == "CancelTask":
@@ -112,10 +112,8 @@ func writeTask(w io.Writer, before, id string, resultSize int, after string) {
 	_, _ = io.WriteString(w, `]}`+after)
 }
 
-func newBomb(before, value, after string) func() []byte {
-	return sync.OnceValue(func() []byte {
-		return compress(before + strings.Repeat(value, largestBody/len(value)) + after)
-	})
+func newBomb(before, value, after string) []byte {
+	return compress(before + strings.Repeat(value, largestBody/len(value)) + after)
 }
 
 func compress(text string) []byte {

@@ -18,6 +18,8 @@ spec:
       - name: agent
         image: ${IMAGE}
         args: [${ARGS}]
+        resources:
+          requests: {cpu: 100m}
         readinessProbe:
           tcpSocket: {port: 8090}
           periodSeconds: 2
