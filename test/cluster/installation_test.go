@@ -88,7 +88,7 @@ func (in *installation) during(t *testing.T) *installation {
 func (in *installation) createNamespace() *harness.Space {
 	s := in.cluster.Space(in.t)
 	in.t.Cleanup(func() {
-		in.cleanUp("kubectl", "delete", "namespace", s.Namespace, "--ignore-not-found", "--timeout="+patience.String())
+		in.cleanUp("kubectl", "delete", "namespace", s.Namespace, "--ignore-not-found", "--timeout=10m")
 	})
 	in.kubectl("label", "namespace", s.Namespace, "pod-security.kubernetes.io/enforce=restricted")
 	return s
