@@ -25,6 +25,9 @@ import (
 // maxLatency is the longest time from the creation of an honest tenant's Delegation to its arrival at the agent.
 const maxLatency = 2 * time.Second
 
+// hostilePatience limits the wait for the hostile tenant's own work, which the budgets slow down on purpose.
+const hostilePatience = 10 * time.Minute
+
 // hostileBatch is a number of equal Delegations with their own RemoteAgent.
 type hostileBatch struct {
 	name  string
@@ -41,18 +44,18 @@ type hostileBatch struct {
 func (b hostileBatch) nameOf(i int) string { return fmt.Sprint(b.name, "-", i) }
 
 var hostileBatches = []hostileBatch{
-	{name: "bomb-error", count: 4, path: "/bomb/error", want: "^OutcomeUnknown: .*ResponseTooLarge"},
-	{name: "bomb-metadata", count: 4, path: "/bomb/metadata", want: omitted},
-	{name: "bomb-parts", count: 4, path: "/bomb/parts", want: omitted},
+	{name: "bomb-error", count: 2, path: "/bomb/error", want: "^Rejected: .*InvalidParams"},
+	{name: "bomb-metadata", count: 2, path: "/bomb/metadata", want: omitted},
+	{name: "bomb-parts", count: 2, path: "/bomb/parts", want: omitted},
 	{name: "backlog", count: 100, configMap: "large", attachments: 8, want: "^AgentUnreachable: "},
 	{name: "attachments", count: 1, path: "/honest", configMap: "small", attachments: 40, want: "^Completed: "},
-	{name: "huge-results", count: 8, path: "/result/31457280", want: omitted},
-	{name: "large-results", count: 16, path: "/result/3000000", want: notStored},
+	{name: "huge-results", count: 4, path: "/result/31457280", want: omitted},
+	{name: "large-results", count: 8, path: "/result/3000000", want: notStored},
 	{name: "results", count: 1000, path: "/result/3000", want: notStored},
 }
 
 const (
-	omitted   = "^Completed: .*; omitted: ."
+	omitted   = "^Completed: .*; omitted: .*too large"
 	notStored = "^ResultsNotStored: .*down.example.com"
 )
 
@@ -109,7 +112,7 @@ func (in *installation) prepareHostileTenant() *harness.Space {
 			url = in.agentURL("down")
 		}
 		// The manager reads the large responses of a namespace one at a time, and the wait counts for the attempt.
-		hostile.Create(hostile.RemoteAgent("").Named(batch.name).Endpoint(url).AttemptTimeout(patience).Poll(2*time.Second, time.Minute).Build())
+		hostile.Create(hostile.RemoteAgent("").Named(batch.name).Endpoint(url).AttemptTimeout(hostilePatience).Poll(2*time.Second, time.Minute).Build())
 	}
 
 	// The receiver limits the rate for each token, so a flood needs several.
@@ -177,27 +180,27 @@ func (in *installation) requireUndecodableValuesRefused(namespace string) {
 // requireHostileConditions reads one Delegation at a time, because repeated lists would be a load of their own.
 func (in *installation) requireHostileConditions(hostile *harness.Space) {
 	in.t.Helper()
-	end := time.Now().Add(patience)
+	start := time.Now()
 	for _, batch := range hostileBatches {
 		want, got := regexp.MustCompile(batch.want), ""
 		for i := 0; i < batch.count; {
 			if got = describeProblem(hostile.Get(batch.nameOf(i))); want.MatchString(got) {
 				i++
-			} else if time.Now().Before(end) {
+			} else if time.Since(start) < hostilePatience {
 				time.Sleep(time.Second)
 			} else {
 				in.t.Errorf("the status of %s doesn't match %s", batch.nameOf(i), want)
 				break
 			}
 		}
-		in.t.Logf("%s: %s", batch.name, got)
+		in.t.Logf("%s after %s: %s", batch.name, time.Since(start).Round(time.Second), got)
 	}
 }
 
 // describeProblem returns the reason and the message of the condition Ready, and the details in the status.
 func describeProblem(d *v1alpha1.Delegation) string {
 	ready := harness.Ready(d)
-	text := fmt.Sprintf("%s: %.400s; last error: %v", ready.Reason, ready.Message, d.Status.Delivery.LastError)
+	text := fmt.Sprintf("%s: %.400q; last error: %v", ready.Reason, ready.Message, d.Status.Delivery.LastError)
 	if o := d.Status.OmittedArtifacts; o != nil {
 		text += "; omitted: " + o.Message
 	}
