@@ -166,7 +166,7 @@ env: []
 # Requests and limits.
 resources:
   requests:
-    cpu: 10m
+    cpu: 100m
     memory: 64Mi
   limits:
     memory: 512Mi

@@ -68,7 +68,7 @@ spec:
           periodSeconds: 10
         resources:
           requests:
-            cpu: 10m
+            cpu: 100m
             memory: 64Mi
           limits:
             memory: 512Mi
