@@ -145,6 +145,8 @@ func testDeletedNamespace(in *installation) {
 
 // testUninstall follows docs/install.md#uninstall.
 func testUninstall(in *installation) {
+	// kubectl would take minutes for the hundreds of messages of the other steps.
+	must(in.t, in.books.Client.DeleteAllOf(in.t.Context(), &v1alpha1.Delegation{}, client.InNamespace(in.books.Namespace)))
 	in.kubectl("delete", "delegations,remoteagents", "--all", "--all-namespaces", "--timeout="+patience.String())
 	in.helm("uninstall", release)
 	in.kubectl(append([]string{"delete", "crd"}, crds...)...)
