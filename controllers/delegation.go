@@ -22,6 +22,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/agentpool"
 	"github.com/delegation-dev/delegation-operator/internal/agentpool/slots"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
+	"github.com/delegation-dev/delegation-operator/internal/results"
 	"github.com/delegation-dev/delegation-operator/internal/telemetry"
 )
 
@@ -67,6 +68,8 @@ type DelegationReconciler struct {
 	Agents  *agentpool.Pool
 	// Tracer is nil without tracing.
 	Tracer *telemetry.Tracer
+
+	storeBackoff results.Backoff
 
 	mu       sync.Mutex
 	memories map[types.NamespacedName]*memory
@@ -133,12 +136,12 @@ func (r *DelegationReconciler) takeSteps(ctx context.Context, p *pass) (ctrl.Res
 		switch step := p.buildBeforeSending(outbox.Next(r.readState(p, nextPoll))).(type) {
 		case outbox.BuildMessage:
 			if p.isQueued = !p.agent.AcquireSlot(slots.ForMessage, estimateMessageBytes(p.delegation)); p.isQueued {
-				return r.requeueAt(step.Until), nil
+				return r.waitInQueue(p, step.Until), nil
 			}
 			err = r.buildMessage(ctx, p)
 		case outbox.Call:
 			if p.isQueued = !p.agent.AcquireSlot(choosePriority(p.delegation, step), 0); p.isQueued {
-				return r.requeueAt(step.Until), nil
+				return r.waitInQueue(p, step.Until), nil
 			}
 			err = r.call(ctx, p, step)
 		case outbox.Update:
@@ -165,7 +168,7 @@ func (r *DelegationReconciler) readState(p *pass, nextPoll time.Time) outbox.Sta
 	return outbox.State{
 		Now: r.Clock.Now(), Self: r.Self, Delegation: p.delegation, Agent: p.agent.Agent, Related: related, Body: p.body(),
 		Calls: p.memory.calls, NextPoll: nextPoll, LastNews: p.memory.lastNews,
-		Started: r.Started, DeletionSeen: p.memory.deletionSeen,
+		Started: r.Started, DeletionSeen: p.memory.deletionSeen, QueuedSince: p.memory.queuedSince,
 	}
 }
 
@@ -192,6 +195,17 @@ func (r *DelegationReconciler) wait(p *pass, w outbox.Wait) ctrl.Result {
 		result.RequeueAfter = recheck
 	}
 	return result
+}
+
+// waitInQueue ends a pass that has a place in the agent's queue.
+func (r *DelegationReconciler) waitInQueue(p *pass, until time.Time) ctrl.Result {
+	if p.memory.queuedSince.IsZero() && p.delegation.Status.Phase == "" {
+		p.memory.queuedSince = r.Clock.Now()
+		if report := p.memory.queuedSince.Add(outbox.QueuePatience); until.IsZero() || report.Before(until) {
+			until = report
+		}
+	}
+	return r.requeueAt(until)
 }
 
 // retryLater ends a pass after an error. A failed write loses what a poll showed, so the task is polled again.

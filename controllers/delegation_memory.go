@@ -31,6 +31,8 @@ type memory struct {
 	isSending atomic.Bool
 	// lastNews is when this process last wrote news of the task.
 	lastNews time.Time
+	// queuedSince is when a Delegation without a status first had to wait for a slot.
+	queuedSince time.Time
 	// deletionSeen is when this process first saw the deletion timestamp.
 	deletionSeen time.Time
 	// endCall ends the call that is out; nil for none.

@@ -24,6 +24,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/reconcile"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/agentpool/slots"
 	"github.com/delegation-dev/delegation-operator/internal/auth"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
 )
@@ -54,17 +55,20 @@ func (r *DelegationReconciler) SetupWithManager(mgr ctrl.Manager) error {
 		WatchesMetadata(&corev1.ConfigMap{}, handler.EnqueueRequestsFromMapFunc(r.mapSource(auth.KindConfigMap))).
 		WatchesRawSource(queue).
 		WithOptions(controller.Options{MaxConcurrentReconciles: delegationWorkers, RateLimiter: backoff}).
-		Complete(shareWorkers(r, delegationWorkers, queue, r.countPassBytes))
+		Complete(shareWorkers(r, delegationWorkers, queue, r.describeTurn))
 }
 
-// countPassBytes returns about how much memory the Delegation takes in a pass. Each write returns the whole object.
-func (r *DelegationReconciler) countPassBytes(ctx context.Context, name types.NamespacedName) int {
-	d, _ := findDelegation(ctx, r.Client, name.Namespace, name.Name,
-		client.UnsafeDisableDeepCopy, client.DisableReadYourWritesConsistency)
-	if d == nil {
-		return 0
+// describeTurn says how much memory a pass takes, since each write returns the whole object. A Delegation that has been
+// given a slot goes first in its namespace, because other Delegations wait for that slot.
+func (r *DelegationReconciler) describeTurn(ctx context.Context, name types.NamespacedName, turn *slots.Request) {
+	turn.Priority = slots.ForPoll
+	if r.Agents.Slots.IsHeld(name.String()) {
+		turn.Priority = slots.ForMessage
 	}
-	return countDroppedBytes(d)
+	if d, _ := findDelegation(ctx, r.Client, name.Namespace, name.Name,
+		client.UnsafeDisableDeepCopy, client.DisableReadYourWritesConsistency); d != nil {
+		turn.Bytes = countDroppedBytes(d)
+	}
 }
 
 // watchDeletion starts no pass. It ends the call of a pass in progress, which can't see the deletion.

@@ -176,7 +176,7 @@ func (r *DelegationReconciler) storeResults(
 }
 
 func (r *DelegationReconciler) results() *results.Store {
-	return &results.Store{Client: r.Client, Live: r.Live}
+	return &results.Store{Client: r.Client, Live: r.Live, Backoff: &r.storeBackoff}
 }
 
 // release removes the finalizer, after which the API server deletes the object.

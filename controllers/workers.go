@@ -26,9 +26,11 @@ const (
 )
 
 // shareWorkers keeps one namespace from occupying all workers of a controller. A request beyond the namespace's share
-// ends without a pass, and is added to the queue again when it is its turn. countBytes may be nil for small objects.
+// ends without a pass, and is added to the queue again when it is its turn. describe sets the Bytes
+// and the Priority of a turn; it is nil if all are small and equally urgent.
 func shareWorkers(
-	r reconcile.Reconciler, workers int, queue *delayedQueue, countBytes func(context.Context, types.NamespacedName) int,
+	r reconcile.Reconciler, workers int, queue *delayedQueue,
+	describe func(context.Context, types.NamespacedName, *slots.Request),
 ) reconcile.Reconciler {
 	passes := slots.NewPool(slots.Budget{
 		SlotsPerNamespace: workers / workerShares, BytesPerNamespace: maxPassBytesPerNamespace, Bytes: math.MaxInt,
@@ -38,8 +40,8 @@ func shareWorkers(
 			Holder: req.String(), Namespace: req.Namespace, Limits: slots.Limits{InFlight: workers},
 			Wake: func() { queue.add(req.NamespacedName, 0) },
 		}
-		if countBytes != nil {
-			turn.Bytes = countBytes(ctx, req.NamespacedName)
+		if describe != nil {
+			describe(ctx, req.NamespacedName, &turn)
 		}
 		if !passes.Acquire(turn) {
 			return ctrl.Result{}, nil

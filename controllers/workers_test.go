@@ -14,6 +14,8 @@ import (
 	"k8s.io/client-go/util/workqueue"
 	ctrl "sigs.k8s.io/controller-runtime"
 	"sigs.k8s.io/controller-runtime/pkg/reconcile"
+
+	"github.com/delegation-dev/delegation-operator/internal/agentpool/slots"
 )
 
 func TestNamespaceWhosePassesHangLeavesWorkersForOthers(t *testing.T) {
@@ -37,7 +39,7 @@ func TestNamespaceWhosePassesHangLeavesWorkersForOthers(t *testing.T) {
 						<-webhook
 					}
 					return ctrl.Result{}, nil
-				}), workers, source, func(context.Context, types.NamespacedName) int { return c.bytes })
+				}), workers, source, func(_ context.Context, _ types.NamespacedName, turn *slots.Request) { turn.Bytes = c.bytes })
 				for range workers {
 					go func() {
 						for req, isOver := work.Get(); !isOver; req, isOver = work.Get() {

@@ -25,7 +25,7 @@ func (c *serverClock) Since(t time.Time) time.Duration { return c.Now().Sub(t) }
 
 // wrap returns a transport that sets the clock by the Date header of each response, except those of watches.
 func (c *serverClock) wrap(next http.RoundTripper) http.RoundTripper {
-	return roundTripperFunc(func(req *http.Request) (*http.Response, error) {
+	return wrappingTransport{next, func(req *http.Request) (*http.Response, error) {
 		sent := time.Now()
 		resp, err := next.RoundTrip(req)
 		if err != nil || req.URL.Query().Has("watch") {
@@ -37,10 +37,18 @@ func (c *serverClock) wrap(next http.RoundTripper) http.RoundTripper {
 			c.offset.Store(min(max(c.offset.Load(), int64(least)), int64(most)))
 		}
 		return resp, nil
-	})
+	}}
 }
 
-type roundTripperFunc func(*http.Request) (*http.Response, error)
+type wrappingTransport struct {
+	next      http.RoundTripper
+	roundTrip func(*http.Request) (*http.Response, error)
+}
 
 // RoundTrip implements http.RoundTripper.
-func (f roundTripperFunc) RoundTrip(req *http.Request) (*http.Response, error) { return f(req) }
+func (t wrappingTransport) RoundTrip(req *http.Request) (*http.Response, error) {
+	return t.roundTrip(req)
+}
+
+// WrappedRoundTripper lets client-go cancel a request.
+func (t wrappingTransport) WrappedRoundTripper() http.RoundTripper { return t.next }

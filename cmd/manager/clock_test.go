@@ -18,7 +18,7 @@ func TestClockFollowsOnlyADateWithinFiveMinutes(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			var clock serverClock
-			resp, err := clock.wrap(roundTripperFunc(func(*http.Request) (*http.Response, error) {
+			resp, err := clock.wrap(newTransport(func(*http.Request) (*http.Response, error) {
 				date := time.Now().Add(c.ahead).UTC().Format(http.TimeFormat)
 				return &http.Response{Header: http.Header{"Date": {date}}, Body: http.NoBody}, nil
 			})).RoundTrip(httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/api", nil))
@@ -31,4 +31,8 @@ func TestClockFollowsOnlyADateWithinFiveMinutes(t *testing.T) {
 			}
 		})
 	}
+}
+
+func newTransport(roundTrip func(*http.Request) (*http.Response, error)) http.RoundTripper {
+	return wrappingTransport{roundTrip: roundTrip}
 }

@@ -94,7 +94,8 @@ type Token interface {
 }
 
 // SendMessage sends an attempt's message (A2A 1.0, section 3.1.1) and asks the agent to respond immediately. No byte is
-// sent after the attempt's deadline. The request isn't changed. Accepted comes with a Task or a Response.
+// sent after the attempt's deadline, and the call ends then unless its response waits for a Reservation. The request
+// isn't changed. Accepted comes with a Task or a Response.
 func (c *Client) SendMessage(ctx context.Context, token Token, req *a2a.SendMessageRequest) wire.Exchange {
 	switch {
 	case token.Deadline().IsZero():
@@ -121,8 +122,6 @@ func (c *Client) SendProbe(ctx context.Context, messageID, contextID string) wir
 }
 
 func (c *Client) sendMessage(ctx context.Context, req *a2a.SendMessageRequest, deadline time.Time) wire.Exchange {
-	ctx, cancel := context.WithTimeout(ctx, deadline.Sub(c.config.Now()))
-	defer cancel()
 	out, config := *req, ptr.Deref(req.Config, a2a.SendMessageConfig{})
 	config.ReturnImmediately = true
 	out.Config = &config
@@ -243,6 +242,9 @@ func (c *Client) send(ctx context.Context, req *request, decode decodeFunc) (ex 
 	defer recoverDecoding(ctx, &ex)
 	ctx, memory, cancel := newCallMemory(ctx)
 	defer cancel()
+	if req.isMessage() {
+		memory.limitTime(req.deadline.Sub(c.config.Now()))
+	}
 
 	resp := c.exchange(ctx, req, memory)
 	result, ex := judge(req, resp, c.config.Now())

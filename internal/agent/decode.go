@@ -401,7 +401,7 @@ func readPreview(message object, limit int) string {
 	var lines []string
 	message.forEach("parts", func(value gjson.Result) bool {
 		part := readObject(value)
-		if value.Type == gjson.String {
+		if value.Str != "" {
 			lines = append(lines, value.String())
 		}
 		if text := part.text("text"); text != "" {

@@ -6,6 +6,7 @@ package agent
 import (
 	"compress/gzip"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -14,11 +15,14 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/tidwall/gjson"
 
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
+	"github.com/delegation-dev/delegation-operator/test/testenv/pipe"
 )
 
 // endlessReader repeats a text.
@@ -161,4 +165,23 @@ func TestLargeResponsesNeedAReservation(t *testing.T) {
 	if len(m.gates) != 1 || len(m.gates[allOwners].holders) != 0 {
 		t.Errorf("%v are left", m.gates)
 	}
+}
+
+func TestResponseThatWaitsForMemoryOutlastsTheAttemptsDeadline(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		agent := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			_, _ = io.Copy(io.Discard, r.Body)
+			_, _ = fmt.Fprintf(w, `{"result":{"message":{"messageId":"a","parts":[{"text":%q}]}}}`, strings.Repeat("x", 2*maxFreeBytes))
+		})
+		client, err := New(Config{Network: Network{DialContext: pipe.Serve(t, agent)}, Interface: v1alpha1.AgentInterface{URL: "http://finance.example.com"}})
+		m := &ResponseMemory{}
+		other := m.NewReservation("books")
+		if err := errors.Join(err, other.take(t.Context())); err != nil {
+			t.Fatal(err)
+		}
+		defer client.Close()
+		time.AfterFunc(time.Minute, other.Release)
+		ctx := WithReservation(t.Context(), m.NewReservation("books"))
+		expect(t, client.SendMessage(ctx, tokenUntil(t, time.Now().Add(time.Second)), newMessage("")), wire.Accepted, "")
+	})
 }

@@ -6,6 +6,7 @@ package agent
 import (
 	"context"
 	"io"
+	"math"
 	"strings"
 	"sync"
 	"time"
@@ -17,6 +18,9 @@ const (
 	maxFreeBytes, maxFreeValues         = 256 << 10, 10_000
 	maxResponseBytes, maxResponseValues = 32 << 20, 1_000_000
 	maxReservations                     = 3
+	// maxWaitingTime replaces the deadline of an attempt whose response waits for a Reservation. That wait isn't the
+	// agent's fault, and a timeout would lose the response.
+	maxWaitingTime = 5 * time.Minute
 	// maxReadingTime keeps a slow agent from holding up the others.
 	maxReadingTime = time.Minute
 )
@@ -122,29 +126,33 @@ func (r *Reservation) Release() {
 	}
 }
 
-// callMemory is the memory that one call has for its response.
+// callMemory is the memory that one call has for its response, and the time for which it may hold it.
 type callMemory struct {
 	// reserve waits for the Reservation in the call's context. From then on the call has maxReadingTime.
 	reserve func() error
+	// timeout ends the call.
+	timeout *time.Timer
 }
 
 // newCallMemory returns the memory of a call, and the context for that call. The caller cancels it at the call's end.
 func newCallMemory(parent context.Context) (context.Context, *callMemory, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(parent)
-	reserve := func() error {
+	m := &callMemory{timeout: time.AfterFunc(math.MaxInt64, func() { cancel(context.DeadlineExceeded) })}
+	context.AfterFunc(ctx, func() { m.timeout.Stop() })
+	m.reserve = sync.OnceValue(func() error {
 		r, ok := ctx.Value(reservationKey{}).(*Reservation)
 		if !ok {
 			return nil
 		}
-		if err := r.take(ctx); err != nil {
-			return err
-		}
-		timer := time.AfterFunc(maxReadingTime, func() { cancel(context.DeadlineExceeded) })
-		context.AfterFunc(ctx, func() { timer.Stop() })
-		return nil
-	}
-	return ctx, &callMemory{reserve: sync.OnceValue(reserve)}, func() { cancel(nil) }
+		m.limitTime(maxWaitingTime)
+		defer m.limitTime(maxReadingTime)
+		return r.take(ctx)
+	})
+	return ctx, m, func() { cancel(nil) }
 }
+
+// limitTime ends the call after a time from now, instead of at the earlier limit.
+func (m *callMemory) limitTime(d time.Duration) { m.timeout.Reset(d) }
 
 // reader counts what is read, and reserves memory before it reads more than is free.
 func (m *callMemory) reader(from io.Reader) io.Reader {

@@ -38,6 +38,19 @@ func TestMessageIsBuiltOnlyWhenNothingElseHoldsItBack(t *testing.T) {
 	}
 }
 
+func TestLongWaitForASlotIsReportedOnce(t *testing.T) {
+	queued := func(wait time.Duration) *world {
+		w := minted().at(wait)
+		w.QueuedSince = start
+		return w
+	}
+	runRows(t,
+		row{name: "a short wait causes no write", world: queued(time.Second), want: Call{Operation: SendMessage}},
+		row{name: "a long wait has a condition", world: queued(time.Minute), want: Call{Operation: SendMessage}, writes: 1,
+			phase: v1alpha1.PhasePending, reason: v1alpha1.ReasonAgentBusy, message: "waits for its turn"},
+	)
+}
+
 func TestResultsThatCannotBeStored(t *testing.T) {
 	unstored := func(w *world, cause string) *world {
 		w.Result.StoreError = cause

@@ -117,7 +117,7 @@ func (c *decision) decideByPosition(found *Result, journalErr error) Step {
 	case journalErr != nil:
 		return c.noteAttempt(c.explain(textJournalBroken, "error", journalErr.Error()), Wait{})
 	case c.attempt == nil:
-		return c.sendFirst()
+		return c.reportQueue(c.sendFirst())
 	default:
 		return c.deliver()
 	}
@@ -177,6 +177,24 @@ func (c *decision) sendFirst() Step {
 		return c.endUnsent()
 	}
 	return c.sendWhenReady()
+}
+
+// QueuePatience is how long a message may wait for its turn without a status. Reporting each short wait would add a
+// write to every Delegation of a batch.
+const QueuePatience = 30 * time.Second
+
+// reportQueue replaces a step that needs a slot by the first status, if the Delegation has waited long for that slot.
+func (c *decision) reportQueue(step Step) Step {
+	_, isCall := step.(Call)
+	_, isBuild := step.(BuildMessage)
+	due := c.QueuedSince.Add(QueuePatience)
+	switch {
+	case c.QueuedSince.IsZero() || c.status.Phase != "" || (!isCall && !isBuild):
+		return step
+	case c.Now.Before(due):
+		return until(step, due)
+	}
+	return c.hold(c.explain(textQueued), step)
 }
 
 // sendWhenReady makes the first attempt when nothing is left to wait for. The lookup comes as early as it can.

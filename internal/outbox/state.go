@@ -20,6 +20,8 @@ type State struct {
 	Started time.Time
 	// DeletionSeen is when this process first saw the deletion timestamp; zero without one.
 	DeletionSeen time.Time
+	// QueuedSince is when a Delegation without a status first had to wait for its turn at the agent; zero if it didn't.
+	QueuedSince time.Time
 	// Delegation as it was read. Next doesn't change it.
 	Delegation *v1alpha1.Delegation
 	Agent      Agent

@@ -86,6 +86,9 @@ var (
 			"It is asked again at status.delivery.nextAttemptTime. If it can never be asked, send the message without: "+
 			"kubectl patch remoteagent -n {agentNamespace} {agent} --type=merge -p "+
 			`'{"spec":{"contract":{"taskLookup":{"mode":"None"}}}}'`)
+	textQueued = newText(v1alpha1.ReasonAgentBusy, v1alpha1.PhasePending,
+		"the message waits for its turn, because the calls to the agent or the large messages of this namespace "+
+			"are at their limit")
 	textJournalFailed = newText(v1alpha1.ReasonWriteRefused, v1alpha1.PhasePending,
 		"the API server did not take the attempt into the journal, and nothing is sent without it: {detail}")
 	textWrongEndpoint = newText(v1alpha1.ReasonWrongEndpoint, v1alpha1.PhasePending,

@@ -70,7 +70,8 @@ type Store struct {
 	// Client writes, and reads from the cache.
 	Client client.Client
 	// Live reads from the API server.
-	Live client.Reader
+	Live    client.Reader
+	Backoff *Backoff
 }
 
 // Save stores what an agent returned and describes it in the status of d, which the caller writes next. It returns the
@@ -346,7 +347,9 @@ pack:
 func (s *Store) create(ctx context.Context, d *v1alpha1.Delegation, cm *corev1.ConfigMap) error {
 	cm.Namespace = d.Namespace
 	cm.OwnerReferences = []metav1.OwnerReference{*metav1.NewControllerRef(d, v1alpha1.GroupVersion.WithKind("Delegation"))}
-	err := logIfInvalid(ctx, cm, s.Client.Create(ctx, cm, client.DisableReadYourWritesConsistency))
+	err := s.Backoff.try(d.Namespace, func() error {
+		return logIfInvalid(ctx, cm, s.Client.Create(ctx, cm, client.DisableReadYourWritesConsistency))
+	})
 	if !apierrors.IsAlreadyExists(err) && !isRefusal(err) {
 		return err
 	}

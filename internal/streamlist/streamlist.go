@@ -96,6 +96,9 @@ func Wrap(config *rest.Config) {
 
 type transport struct{ next http.RoundTripper }
 
+// WrappedRoundTripper lets client-go cancel a request.
+func (t transport) WrappedRoundTripper() http.RoundTripper { return t.next }
+
 // RoundTrip decodes the response into the request's page, and gives client-go an empty list.
 func (t transport) RoundTrip(r *http.Request) (*http.Response, error) {
 	p, isPage := r.Context().Value(pageKey{}).(*page)

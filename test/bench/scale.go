@@ -37,20 +37,21 @@ func (l *lab) measureScale() {
 	_, last := active.getSpan(completed)
 	column := fmt.Sprintf("start with %d finished and %d unsent Delegations", len(finished), len(unsent))
 	l.results.add("first message received after, s", column, first.Sub(l.manager.started).Seconds())
-	l.results.add("a list that nobody decodes takes, s", column, listed.Seconds())
+	l.results.add("the API server alone lists them in, s", column, listed.Seconds())
 	l.results.add("all completed after, s", column, last.Sub(l.manager.started).Seconds())
 	l.results.add("manager's CPU, s", column, used.cpuSeconds)
 	l.results.add("peak memory, MiB", column, used.peakMiB)
 }
 
-// timePlainList returns how long the API server needs to send all Delegations, in one response without compression.
+// timePlainList returns how long the API server needs to send all Delegations from its cache, without compression.
 func (l *lab) timePlainList() time.Duration {
 	config := rest.CopyConfig(l.config)
 	config.DisableCompression = true
 	api, err := kubernetes.NewForConfig(config)
 	l.must(err)
 	began := time.Now()
-	body, err := api.RESTClient().Get().AbsPath("apis", v1alpha1.GroupVersion.String(), "delegations").Stream(l.ctx)
+	request := api.RESTClient().Get().AbsPath("apis", v1alpha1.GroupVersion.String(), "delegations")
+	body, err := request.Param("resourceVersion", "0").Stream(l.ctx)
 	l.must(err)
 	defer func() { _ = body.Close() }()
 	_, err = io.Copy(io.Discard, body)

@@ -125,6 +125,13 @@ func (p *Pool) Release(holder string) {
 	p.release(holder)
 }
 
+// IsHeld reports whether a holder has a slot.
+func (p *Pool) IsHeld(holder string) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.held[holder] != nil
+}
+
 // Shrink returns the bytes beyond a size, when the holder knows that it needs less than it has asked for.
 func (p *Pool) Shrink(holder string, bytes int) {
 	p.mu.Lock()
