@@ -102,11 +102,11 @@ func (r *DelegationReconciler) Reconcile(ctx context.Context, req ctrl.Request) 
 		result, err := r.takeSteps(ctx, p)
 		response, isStopping := p.memory.findResponse(), p.manager.Err() != nil
 		switch {
-		case err == nil && (response == nil || response.StoreError == ""):
+		case err == nil && (response == nil || (response.StoreError == "" && !p.isQueued)):
 			p.memory.keptSince = time.Time{}
 			return result, nil
-		case err == nil: // the status says that the response isn't stored
-			return r.keepResponse(p, response.StoreError), nil
+		case err == nil:
+			return r.keepResponse(p, cmp.Or(response.StoreError, "another call waits for its slot")), nil
 		case response == nil || errors.Is(err, errTooManySteps):
 			return r.retryLater(p, err)
 		case (tries >= maxWriteTries || !p.memory.keptSince.IsZero()) && !isStopping:

@@ -24,7 +24,6 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/reconcile"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/agentpool/slots"
 	"github.com/delegation-dev/delegation-operator/internal/auth"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
 )
@@ -55,20 +54,28 @@ func (r *DelegationReconciler) SetupWithManager(mgr ctrl.Manager) error {
 		WatchesMetadata(&corev1.ConfigMap{}, handler.EnqueueRequestsFromMapFunc(r.mapSource(auth.KindConfigMap))).
 		WatchesRawSource(queue).
 		WithOptions(controller.Options{MaxConcurrentReconciles: delegationWorkers, RateLimiter: backoff}).
-		Complete(shareWorkers(r, delegationWorkers, queue, r.describeTurn))
+		Complete(shareWorkers(r, delegationWorkers, queue))
 }
 
-// describeTurn says how much memory a pass takes, since each write returns the whole object. A Delegation that has been
-// given a slot goes first in its namespace, because other Delegations wait for that slot.
-func (r *DelegationReconciler) describeTurn(ctx context.Context, name types.NamespacedName, turn *slots.Request) {
-	turn.Priority = slots.ForPoll
-	if r.Agents.Slots.IsHeld(name.String()) {
-		turn.Priority = slots.ForMessage
+var _ turnTaker = &DelegationReconciler{}
+
+// countPassBytes counts the whole object, which each write returns. The cache doesn't know the size of a finished one.
+func (r *DelegationReconciler) countPassBytes(ctx context.Context, name types.NamespacedName) int {
+	const finishedBytes = 512 << 10
+	d, _ := findDelegation(ctx, r.Client, name.Namespace, name.Name,
+		client.UnsafeDisableDeepCopy, client.DisableReadYourWritesConsistency)
+	switch {
+	case d == nil, needsNoPass(d):
+		return 0
+	case needsNoAgent(d):
+		return finishedBytes
 	}
-	if d, _ := findDelegation(ctx, r.Client, name.Namespace, name.Name,
-		client.UnsafeDisableDeepCopy, client.DisableReadYourWritesConsistency); d != nil {
-		turn.Bytes = countDroppedBytes(d)
-	}
+	return countDroppedBytes(d)
+}
+
+// postponePass returns the slot that may be reserved for the Delegation, since other namespaces may share its agent.
+func (r *DelegationReconciler) postponePass(name types.NamespacedName) {
+	r.Agents.Slots.Release(name.String())
 }
 
 // watchDeletion starts no pass. It ends the call of a pass in progress, which can't see the deletion.

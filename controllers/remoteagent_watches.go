@@ -48,7 +48,7 @@ func (r *RemoteAgentReconciler) SetupWithManager(mgr ctrl.Manager) error {
 		WatchesMetadata(&corev1.ConfigMap{}, handler.EnqueueRequestsFromMapFunc(r.mapReference(auth.KindConfigMap))).
 		WatchesRawSource(queue).
 		WithOptions(controller.Options{MaxConcurrentReconciles: agentWorkers}).
-		Complete(shareWorkers(r, agentWorkers, queue, nil))
+		Complete(shareWorkers(r, agentWorkers, queue))
 }
 
 // finalizersChanged lets the event of a RemoteAgent's own finalizer through, whose write ends a pass.

@@ -62,7 +62,7 @@ func (r *ScheduleReconciler) SetupWithManager(mgr ctrl.Manager) error {
 			builder.WithPredicates(afterStart, ignoreNotifier)).
 		WatchesRawSource(queue).
 		WithOptions(controller.Options{MaxConcurrentReconciles: scheduleWorkers}).
-		Complete(shareWorkers(r, scheduleWorkers, queue, nil))
+		Complete(shareWorkers(r, scheduleWorkers, queue))
 }
 
 // mapRun returns the schedule that a Delegation is a run of, if any.

@@ -28,7 +28,7 @@ func (r *ScheduleReconciler) setUpRunOwners(mgr ctrl.Manager) error {
 		For(&v1alpha1.Delegation{}, builder.WithPredicates(predicate.NewPredicateFuncs(canBelongToRun))).
 		WatchesRawSource(queue).
 		WithOptions(controller.Options{MaxConcurrentReconciles: scheduleWorkers}).
-		Complete(shareWorkers(reconcile.Func(r.setRunAsOwner), scheduleWorkers, queue, nil))
+		Complete(shareWorkers(reconcile.Func(r.setRunAsOwner), scheduleWorkers, queue))
 }
 
 func canBelongToRun(o client.Object) bool {

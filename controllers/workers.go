@@ -25,25 +25,34 @@ const (
 	maxPassBytesPerNamespace = 16 << 20
 )
 
+// turnTaker is a reconciler whose objects are large, or hold something while they wait for a pass.
+type turnTaker interface {
+	// countPassBytes returns about how much memory the object takes in a pass.
+	countPassBytes(ctx context.Context, name types.NamespacedName) int
+	// postponePass returns what others may need until the object gets its pass.
+	postponePass(name types.NamespacedName)
+}
+
 // shareWorkers keeps one namespace from occupying all workers of a controller. A request beyond the namespace's share
-// ends without a pass, and is added to the queue again when it is its turn. describe sets the Bytes
-// and the Priority of a turn; it is nil if all are small and equally urgent.
-func shareWorkers(
-	r reconcile.Reconciler, workers int, queue *delayedQueue,
-	describe func(context.Context, types.NamespacedName, *slots.Request),
-) reconcile.Reconciler {
+// ends without a pass, and is added to the queue again when it is its turn. The reconciler may be a turnTaker.
+func shareWorkers(r reconcile.Reconciler, workers int, queue *delayedQueue) reconcile.Reconciler {
+	taker, isTaker := r.(turnTaker)
 	passes := slots.NewPool(slots.Budget{
-		SlotsPerNamespace: workers / workerShares, BytesPerNamespace: maxPassBytesPerNamespace, Bytes: math.MaxInt,
+		SlotsPerNamespace: workers / workerShares, BytesPerNamespace: maxPassBytesPerNamespace,
+		BytesPerAgent: math.MaxInt, Bytes: math.MaxInt,
 	})
 	return reconcile.Func(func(ctx context.Context, req ctrl.Request) (ctrl.Result, error) {
 		turn := slots.Request{
 			Holder: req.String(), Namespace: req.Namespace, Limits: slots.Limits{InFlight: workers},
 			Wake: func() { queue.add(req.NamespacedName, 0) },
 		}
-		if describe != nil {
-			describe(ctx, req.NamespacedName, &turn)
+		if isTaker {
+			turn.Bytes = taker.countPassBytes(ctx, req.NamespacedName)
 		}
 		if !passes.Acquire(turn) {
+			if isTaker {
+				taker.postponePass(req.NamespacedName)
+			}
 			return ctrl.Result{}, nil
 		}
 		defer passes.Release(turn.Holder)

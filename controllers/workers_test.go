@@ -14,9 +14,16 @@ import (
 	"k8s.io/client-go/util/workqueue"
 	ctrl "sigs.k8s.io/controller-runtime"
 	"sigs.k8s.io/controller-runtime/pkg/reconcile"
-
-	"github.com/delegation-dev/delegation-operator/internal/agentpool/slots"
 )
+
+type fakeTurnTaker struct {
+	reconcile.Func
+	bytes     int
+	postponed sync.Map
+}
+
+func (f *fakeTurnTaker) countPassBytes(context.Context, types.NamespacedName) int { return f.bytes }
+func (f *fakeTurnTaker) postponePass(name types.NamespacedName)                   { f.postponed.Store(name, true) }
 
 func TestNamespaceWhosePassesHangLeavesWorkersForOthers(t *testing.T) {
 	const workers, objects = 8, 20
@@ -31,7 +38,8 @@ func TestNamespaceWhosePassesHangLeavesWorkersForOthers(t *testing.T) {
 				work, source := workqueue.NewTypedRateLimitingQueue(workqueue.DefaultTypedControllerRateLimiter[ctrl.Request]()), newDelayedQueue()
 				defer work.ShutDown()
 				_ = source.Start(t.Context(), work)
-				r := shareWorkers(reconcile.Func(func(_ context.Context, req ctrl.Request) (ctrl.Result, error) {
+				taker := &fakeTurnTaker{bytes: c.bytes}
+				taker.Func = func(_ context.Context, req ctrl.Request) (ctrl.Result, error) {
 					mu.Lock()
 					passes[req.Namespace]++
 					mu.Unlock()
@@ -39,7 +47,8 @@ func TestNamespaceWhosePassesHangLeavesWorkersForOthers(t *testing.T) {
 						<-webhook
 					}
 					return ctrl.Result{}, nil
-				}), workers, source, func(_ context.Context, _ types.NamespacedName, turn *slots.Request) { turn.Bytes = c.bytes })
+				}
+				r := shareWorkers(taker, workers, source)
 				for range workers {
 					go func() {
 						for req, isOver := work.Get(); !isOver; req, isOver = work.Get() {
@@ -51,11 +60,15 @@ func TestNamespaceWhosePassesHangLeavesWorkersForOthers(t *testing.T) {
 				for _, namespace := range []string{"hangs", "other"} {
 					for n := range objects {
 						source.add(types.NamespacedName{Namespace: namespace, Name: fmt.Sprint(n)}, 0)
+						synctest.Wait()
 					}
 				}
 
 				if synctest.Wait(); passes["hangs"] != c.running || passes["other"] != objects {
 					t.Errorf("passes: %v, want %d that hang and all of the other namespace", passes, c.running)
+				}
+				if _, ok := taker.postponed.Load(types.NamespacedName{Namespace: "hangs", Name: fmt.Sprint(objects - 1)}); !ok {
+					t.Error("an object that waits for its pass keeps its slot at the agent")
 				}
 				close(webhook)
 				if synctest.Wait(); passes["hangs"] != objects {

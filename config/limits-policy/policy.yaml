@@ -94,6 +94,17 @@ spec:
       || variables.old.?ownerReferences.orValue([]).exists(p,
       p.apiVersion == o.apiVersion && p.kind == o.kind && p.name == o.name && p.uid == o.uid))
     message: "an entry of metadata.ownerReferences is longer than 512 bytes: name an existing owner"
+  # The schema of a label selector is Kubernetes' own, and has no limits.
+  - expression: >-
+      [dyn(object.spec).?allowedNamespaces.?selector.orValue({})].all(s,
+      (oldObject != null && s == dyn(oldObject.spec).?allowedNamespaces.?selector.orValue({}))
+      || (size(s.?matchLabels.orValue({})) <= 16 && size(s.?matchExpressions.orValue([])) <= 16
+      && s.?matchLabels.orValue({}).all(k, size(k) <= 317 && size(s.matchLabels[k]) <= 63)
+      && s.?matchExpressions.orValue([]).all(e, size(e.key) <= 317 && size(e.operator) <= 63
+      && size(e.?values.orValue([])) <= 100 && e.?values.orValue([]).all(v, size(v) <= 63))))
+    message: >-
+      spec.allowedNamespaces.selector may have 16 labels and 16 expressions with 100 values each,
+      and a value has at most 63 characters: give the namespaces a common label
   # The operator's own journal must never be refused. The operator is recognized by its right to write the status.
   - expression: >-
       variables.annotations.all(k,

@@ -183,10 +183,11 @@ func readRetention(params object) time.Duration {
 // url with preferredTransport, and additionalInterfaces. Many cards mix both.
 func readInterfaces(card object) []v1alpha1.AgentInterface {
 	var list []v1alpha1.AgentInterface
+	cardVersion := card.get("protocolVersion").String()
 	add := func(i object, binding, defaultVersion string) {
 		next := v1alpha1.AgentInterface{
 			URL: i.text("url"), ProtocolBinding: binding, Tenant: i.text("tenant"),
-			ProtocolVersion: cmp.Or(i.get("protocolVersion").String(), card.get("protocolVersion").String(), defaultVersion),
+			ProtocolVersion: cmp.Or(i.get("protocolVersion").String(), cardVersion, defaultVersion),
 		}
 		if next.URL != "" && !slices.Contains(list, next) && len(list) < maxInterfaces {
 			list = append(list, next)
@@ -212,6 +213,7 @@ func readInterfaces(card object) []v1alpha1.AgentInterface {
 func readSkills(card object) []v1alpha1.Skill {
 	var list []v1alpha1.Skill
 	size := 0
+	inputModes, outputModes := readNames(card, "defaultInputModes"), readNames(card, "defaultOutputModes")
 	card.forEach("skills", func(element gjson.Result) bool {
 		s := readObject(element)
 		skill := v1alpha1.Skill{
@@ -224,10 +226,10 @@ func readSkills(card object) []v1alpha1.Skill {
 			return true
 		}
 		if skill.InputModes == nil {
-			skill.InputModes = readNames(card, "defaultInputModes")
+			skill.InputModes = inputModes
 		}
 		if skill.OutputModes == nil {
-			skill.OutputModes = readNames(card, "defaultOutputModes")
+			skill.OutputModes = outputModes
 		}
 		text, _ := json.Marshal(skill) // strings always have a JSON form
 		if size += len(text); size > maxSkillsBytes {

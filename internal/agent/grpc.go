@@ -44,7 +44,7 @@ func (c *Client) exchangeGRPC(ctx context.Context, req *request, header http.Hea
 	if req.isMessage() {
 		network = c.dialUntil(req.deadline)
 	} else if req.stream != nil {
-		reader, maxBytes, fields = req.stream.reader, maxEventBytes, maxFreeValues
+		reader, maxBytes, fields = req.stream.reader, maxEventBytes, maxEventFields
 	}
 	var dialError atomic.Pointer[error] // grpc-go keeps only its text
 	codec := boundedCodec{encoding.GetCodecV2("proto"), fields, memory}
@@ -202,8 +202,9 @@ type readerConn struct {
 // Read implements net.Conn.
 func (c *readerConn) Read(b []byte) (int, error) { return c.reader.Read(b) }
 
-// maxFields bounds how many fields of a response are decoded. Two bytes of an empty message take some 200 in memory.
-const maxFields = 500_000
+// maxFields bounds how many fields of a response are decoded, and maxEventFields those of an event, for which no memory
+// is reserved. Two bytes of an empty message take some 200 in memory.
+const maxFields, maxEventFields = 500_000, 10_000
 
 // boundedCodec refuses messages that would take far more memory than their length.
 type boundedCodec struct {

@@ -93,6 +93,7 @@ func TestResponsesWithMillionsOfValues(t *testing.T) {
 	}{
 		{"details of an error", `"error":{"code":-32602,"message":"no","data":[`, `0`, `]}`, wire.Refused},
 		{"metadata", task + `},"metadata":{"a":[`, `{}`, `]}}}`, wire.Accepted},
+		{"words of a name", task + `},"artifacts":[{"parts":["x"],"name":"`, `a a `, `"}]}}`, wire.Accepted},
 		{"parts", task + `,"message":{"parts":[`, `""`, `]}}}}`, wire.Accepted},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -102,8 +103,8 @@ func TestResponsesWithMillionsOfValues(t *testing.T) {
 			runtime.ReadMemStats(&before)
 			ex := send(t, connect(t, a))
 			runtime.ReadMemStats(&after)
-			if ex.Outcome != c.outcome || (ex.Task != nil && (ex.Task.MoreArtifacts == 0 || ex.Size() > 4096)) {
-				t.Errorf("%s with %d bytes, want %s with the results marked as unread", ex.Outcome, ex.Size(), c.outcome)
+			if ex.Outcome != c.outcome || ex.Size() > 4096 {
+				t.Errorf("%s with %d bytes, want %s with few", ex.Outcome, ex.Size(), c.outcome)
 			}
 			if allocated := after.TotalAlloc - before.TotalAlloc; allocated > 4*maxResponseBytes {
 				t.Errorf("%d MiB were allocated", allocated>>20)
@@ -134,32 +135,36 @@ func TestLargeResponsesNeedAReservation(t *testing.T) {
 		_, _ = w.Write([]byte(strings.Replace(body, "$ID", r.id(), 1)))
 	})
 	client, m := connect(t, a), &ResponseMemory{}
-	read := func(task string, owners ...string) *Reservation {
+	read := func(task, holder, source string) *Reservation {
 		t.Helper()
-		r := m.NewReservation(owners...)
+		r := m.NewReservation(holder, source)
 		expect(t, client.GetTask(WithReservation(t.Context(), r), task), wire.Accepted, "")
 		return r
 	}
-	wait := func(task string, owners ...string) {
+	wait := func(task, holder, source string) {
 		t.Helper()
 		ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 		defer cancel()
-		r := m.NewReservation(owners...)
+		r := m.NewReservation(holder, source)
 		defer r.Release()
 		if ex := client.GetTask(WithReservation(ctx, r), task); ex.Code != wire.CodeTimeout {
-			t.Errorf("the %s response of %s was read without a reservation", task, owners)
+			t.Errorf("the %s response of %s was read without a reservation", task, holder)
 		}
 	}
 
 	first := read("long", "a", "shared")
-	read("small", "a")
-	wait("long", "a") // the reservation outlasts the call
-	wait("dense", "a")
-	wait("long", "b", "shared")
-	second, third := read("long", "b"), read("dense", "c")
-	wait("long", "d")
+	read("small", "a", "shared")
+	wait("long", "a", "own") // the reservation outlasts the call
+	wait("dense", "a", "own")
+	reading := m.NewReservation("b", "slow")
+	if err := reading.take(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	wait("long", "c", "slow")
+	third := read("dense", "c", "shared") // the first holder doesn't block its source
+	wait("long", "d", "own")
 	first.Release()
-	for _, r := range []*Reservation{read("long", "d"), second, third} {
+	for _, r := range []*Reservation{read("long", "d", "own"), reading, third} {
 		r.Release()
 	}
 	if len(m.gates) != 1 || len(m.gates[allOwners].holders) != 0 {
@@ -175,13 +180,13 @@ func TestResponseThatWaitsForMemoryOutlastsTheAttemptsDeadline(t *testing.T) {
 		})
 		client, err := New(Config{Network: Network{DialContext: pipe.Serve(t, agent)}, Interface: v1alpha1.AgentInterface{URL: "http://finance.example.com"}})
 		m := &ResponseMemory{}
-		other := m.NewReservation("books")
+		other := m.NewReservation("books", "finance")
 		if err := errors.Join(err, other.take(t.Context())); err != nil {
 			t.Fatal(err)
 		}
 		defer client.Close()
 		time.AfterFunc(time.Minute, other.Release)
-		ctx := WithReservation(t.Context(), m.NewReservation("books"))
+		ctx := WithReservation(t.Context(), m.NewReservation("books", "finance"))
 		expect(t, client.SendMessage(ctx, tokenUntil(t, time.Now().Add(time.Second)), newMessage("")), wire.Accepted, "")
 	})
 }

@@ -7,15 +7,16 @@ import (
 	"context"
 	"io"
 	"math"
+	"slices"
 	"strings"
 	"sync"
 	"time"
 )
 
-// A response of up to 256 KiB and 10,000 JSON values is read freely. A larger one needs a Reservation, and is cut off
+// A response of up to 256 KiB and 1,000 JSON values is read freely. A larger one needs a Reservation, and is cut off
 // at 32 MiB or a million values. Values count too, since each takes far more memory than its text.
 const (
-	maxFreeBytes, maxFreeValues         = 256 << 10, 10_000
+	maxFreeBytes, maxFreeValues         = 256 << 10, 1000
 	maxResponseBytes, maxResponseValues = 32 << 20, 1_000_000
 	maxReservations                     = 3
 	// maxWaitingTime replaces the deadline of an attempt whose response waits for a Reservation. That wait isn't the
@@ -42,10 +43,11 @@ type gate struct {
 	users   int
 }
 
-// NewReservation returns a Reservation that counts for each of the owners. It takes nothing until a large response
-// arrives. Callers must name their kinds of owners in the same order, or two of them could wait for each other.
-func (m *ResponseMemory) NewReservation(owners ...string) *Reservation {
-	return &Reservation{memory: m, owners: append(owners, allOwners)}
+// NewReservation returns a Reservation that takes nothing until a large response arrives. It counts for the holder
+// until it is released, and for the source only while a response is read: a slow holder must not block the source for
+// others. The two are owners with different names, which no caller may swap.
+func (m *ResponseMemory) NewReservation(holder, source string) *Reservation {
+	return &Reservation{memory: m, holder: holder, source: source}
 }
 
 // enter waits until the owner's gate admits the caller.
@@ -86,12 +88,12 @@ func (m *ResponseMemory) countUser(owner string, change int) *gate {
 // Reservation is the memory for the large responses of one caller. It outlasts the call that took it, because the
 // caller holds the decoded response until it is stored.
 type Reservation struct {
-	memory *ResponseMemory
-	owners []string
+	memory         *ResponseMemory
+	holder, source string
 
 	mu sync.Mutex
-	// entered counts the owners whose gates have admitted the caller.
-	entered int
+	// entered are the owners whose gates have admitted the caller.
+	entered []string
 }
 
 type reservationKey struct{}
@@ -109,21 +111,34 @@ func (r *Reservation) take(ctx context.Context) error {
 	if ctx.Err() != nil { // the reader of a connection may outlive its call
 		return context.Cause(ctx)
 	}
-	for ; r.entered < len(r.owners); r.entered++ {
-		if err := r.memory.enter(ctx, r.owners[r.entered]); err != nil {
+	if slices.Contains(r.entered, allOwners) {
+		return nil
+	}
+	for _, owner := range []string{r.holder, r.source, allOwners} {
+		if slices.Contains(r.entered, owner) {
+			continue
+		}
+		if err := r.memory.enter(ctx, owner); err != nil {
 			return err
 		}
+		r.entered = append(r.entered, owner)
 	}
 	return nil
 }
 
 // Release returns the memory, if it was taken. No call may be in progress. The Reservation can be used again.
-func (r *Reservation) Release() {
+func (r *Reservation) Release() { r.leave(r.holder, r.source, allOwners) }
+
+func (r *Reservation) leave(owners ...string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for ; r.entered > 0; r.entered-- {
-		r.memory.leave(r.owners[r.entered-1])
-	}
+	r.entered = slices.DeleteFunc(r.entered, func(owner string) bool {
+		isLeft := slices.Contains(owners, owner)
+		if isLeft {
+			r.memory.leave(owner)
+		}
+		return isLeft
+	})
 }
 
 // callMemory is the memory that one call has for its response, and the time for which it may hold it.
@@ -139,16 +154,21 @@ func newCallMemory(parent context.Context) (context.Context, *callMemory, contex
 	ctx, cancel := context.WithCancelCause(parent)
 	m := &callMemory{timeout: time.AfterFunc(math.MaxInt64, func() { cancel(context.DeadlineExceeded) })}
 	context.AfterFunc(ctx, func() { m.timeout.Stop() })
+	r, hasReservation := ctx.Value(reservationKey{}).(*Reservation)
 	m.reserve = sync.OnceValue(func() error {
-		r, ok := ctx.Value(reservationKey{}).(*Reservation)
-		if !ok {
+		if !hasReservation {
 			return nil
 		}
 		m.limitTime(maxWaitingTime)
 		defer m.limitTime(maxReadingTime)
 		return r.take(ctx)
 	})
-	return ctx, m, func() { cancel(nil) }
+	return ctx, m, func() {
+		cancel(nil)
+		if hasReservation {
+			r.leave(r.source)
+		}
+	}
 }
 
 // limitTime ends the call after a time from now, instead of at the earlier limit.

@@ -20,6 +20,8 @@ const (
 	maxDetail = 1024 // bytes of a text for people
 	maxName   = 256  // bytes of a name, as the API has them
 	maxQuote  = 256  // bytes of what an agent says in an error
+	// maxScanned is how many bytes of a text are cleaned for one line. The words of 30 MiB would take 240 MiB.
+	maxScanned = 16 << 10
 )
 
 // CleanText returns text from outside without control characters and without characters that change the direction of
@@ -40,7 +42,7 @@ func CleanText(s string) string {
 
 // CleanLine is CleanText for a condition or a name: one line of at most 1 KiB.
 func CleanLine(s string) string {
-	return truncate(strings.Join(strings.Fields(CleanText(s)), " "), maxDetail)
+	return truncate(strings.Join(strings.Fields(CleanText(s[:min(len(s), maxScanned)])), " "), maxDetail)
 }
 
 // shorten returns CleanText in at most limit bytes. It leaves out the middle, since questions come at the end.
@@ -128,7 +130,7 @@ func removeSecrets(text string, credentials http.Header) string {
 			}
 		}
 	}
-	return urlPattern.ReplaceAllStringFunc(text, egress.PublicURL)
+	return urlPattern.ReplaceAllStringFunc(text[:min(len(text), maxScanned)], egress.PublicURL)
 }
 
 // listSecrets returns a header value, and any token and password in it (RFC 9110, section 11.4; RFC 7617).

@@ -23,7 +23,7 @@ const FreeMessageBytes = 32 << 10
 // it is encoded.
 var callBudget = slots.Budget{
 	SlotsPerNamespace: 200,
-	FreeBytes:         FreeMessageBytes, BytesPerNamespace: 12 << 20, Bytes: 32 << 20,
+	FreeBytes:         FreeMessageBytes, BytesPerNamespace: 12 << 20, BytesPerAgent: 16 << 20, Bytes: 32 << 20,
 }
 
 const (
@@ -34,7 +34,8 @@ const (
 )
 
 // ReserveResponses returns the reservation for the large responses of one pass. It counts for the namespace of the
-// Delegation and for that of its agent, so neither a tenant nor a shared agent can take all reservations.
+// Delegation, and during a call for that of its agent. So neither a tenant nor a shared agent can take all
+// reservations.
 func (p *Pool) ReserveResponses(d *v1alpha1.Delegation) *agent.Reservation {
 	return p.responses.NewReservation("Delegations of "+d.Namespace, "agents of "+d.AgentKey().Namespace)
 }

@@ -73,17 +73,17 @@ func TestResultsThatCannotBeStored(t *testing.T) {
 
 func TestResponseBeyondTheBudgetKeepsItsTask(t *testing.T) {
 	for name, c := range map[string]struct {
-		isReply, isLost bool
-		state           v1alpha1.TaskState
+		isReply bool
+		state   v1alpha1.TaskState
 	}{
-		"a job's task is polled again":                  {false, false, v1alpha1.TaskStateSubmitted},
-		"the result in the response to a reply is lost": {true, true, v1alpha1.TaskStateCompleted},
+		"a job's task is polled again":                 {false, v1alpha1.TaskStateSubmitted},
+		"the response to a reply keeps the task's end": {true, v1alpha1.TaskStateCompleted},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := Result{Exchange: wire.Exchange{Outcome: wire.Accepted, Task: taskIn(v1alpha1.TaskStateCompleted)}}
 			r.Task.Artifacts = []wire.Artifact{{Parts: []wire.ArtifactPart{{Content: make([]byte, 1<<20)}}}}
 			r.DropContent(c.isReply)
-			if r.Task.ID == "" || r.Task.State != c.state || r.IsContentLost != c.isLost || r.Size() > 4096 {
+			if r.Task.ID == "" || r.Task.State != c.state || !r.IsContentLost || r.Size() > 4096 {
 				t.Errorf("%+v with %d bytes; marked as lost: %t", r.Task, r.Size(), r.IsContentLost)
 			}
 		})

@@ -38,7 +38,7 @@ type Result struct {
 	Since time.Time
 	// StoreError says why the content of the response couldn't be stored in this pass; empty if nothing has failed.
 	StoreError string
-	// IsContentLost says that DropContent has dropped results that no poll will fetch again.
+	// IsContentLost says that DropContent has dropped results, which a poll may not show again.
 	IsContentLost bool
 	// isOld says that an earlier pass made the call. What it showed isn't written any more: another process may know
 	// better, and the two would go on correcting each other.
@@ -46,10 +46,10 @@ type Result struct {
 }
 
 // DropContent frees the memory of a response that can't be kept until it is written. What proves the acceptance stays.
-// A poll fetches the rest again, except for a direct response and the end of a task in the response to a reply.
+// Polls fetch the task's state and results again, except if the response to a reply shows the task's end.
 func (r *Result) DropContent(isReply bool) {
-	r.ResponseParts, r.IsContentLost = nil, r.Response != nil
 	t := r.Task
+	r.ResponseParts, r.IsContentLost = nil, r.hasResults()
 	if t == nil {
 		return
 	}
@@ -60,6 +60,12 @@ func (r *Result) DropContent(isReply bool) {
 	if isReply && t.State.Terminal() {
 		r.Task.State, r.Task.Timestamp, r.Task.Message, r.IsContentLost = t.State, t.Timestamp, t.Message, true
 	}
+}
+
+// hasResults reports whether the response has, or had, results that don't belong to a question.
+func (r *Result) hasResults() bool {
+	return r.IsContentLost || r.Response != nil ||
+		(r.Task != nil && len(r.Task.Artifacts) > 0 && !r.Task.State.Interrupted())
 }
 
 // isConclusive reports whether a lookup or a poll showed what the agent has.

@@ -90,6 +90,12 @@ func (c *decision) bindTask(s *draft, r *Result) Step {
 	for _, other := range r.Others {
 		s.addDuplicate(other)
 	}
+	if (r.StoreError != "" || r.IsContentLost) && r.hasResults() { // the mark stays unless a response shows them again
+		s.OmittedArtifacts = &v1alpha1.OmittedArtifacts{
+			Unlisted: int64(max(len(r.Task.Artifacts), 1)),
+			Message:  "the results couldn't be stored when the agent showed them, and it hasn't shown them since",
+		}
+	}
 	if r.StoreError != "" { // the state is written together with its results
 		s.report(c.explainUnstored(r))
 		return c.update(s, nil)

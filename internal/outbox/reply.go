@@ -480,8 +480,7 @@ func (c *decision) passResponseToJob(r *Result) Step {
 		s.report(forJob.describeTask(s))
 	}
 	update := Update{Status: s.DelegationStatus, Event: describeChange(&job.Status, &s.DelegationStatus)}
-	hasResults := r.Task == nil || (len(r.Task.Artifacts) > 0 && !r.Task.State.Interrupted())
-	if isStored || (isCurrent && hasResults) {
+	if isStored || (isCurrent && r.hasResults()) {
 		update.Returned = r
 	}
 	return UpdateJob{Job: job, Update: update}

@@ -26,15 +26,6 @@ const (
 // followTask polls an accepted task until it ends, and cancels it if the spec says so.
 func (c *decision) followTask() Step {
 	wait := Wait{Until: c.nextDeadline()}
-	if p := c.Agent.Problem; p != nil {
-		switch {
-		case p.Transient:
-			return wait
-		case p.Reason == v1alpha1.ReasonAgentUnreachable && c.isOverdue():
-			p = c.explain(textOverdue, "task", c.status.TaskID)
-		}
-		return c.reportTask(&Problem{Reason: p.Reason, Message: p.Message}, wait)
-	}
 	news := c.findNews()
 	isHeld := news != nil && (news.Task.State.Terminal() || news.Task.State.Interrupted()) && c.isReplyInFlight()
 	if news != nil && !isHeld && news.StoreError == "" {
@@ -43,12 +34,34 @@ func (c *decision) followTask() Step {
 		}
 		return c.applyTask(c.newDraft(), news)
 	}
-	if step := c.cancelTask(); step != nil {
+	if c.Agent.Problem != nil {
+		return c.reportAgentProblem(wait)
+	}
+	isUnstored := news != nil && news.Operation == SendMessage // a further call may show less than this response
+	if step := c.cancelTask(); step != nil && (!isUnstored || !news.Task.State.Terminal()) {
 		return step
 	}
-	if news != nil && news.Operation == SendMessage { // it isn't stored yet, and a poll may show less
+	if isUnstored {
 		return c.reportTask(nil, wait)
 	}
+	return c.pollTask(news, isHeld, wait)
+}
+
+// reportAgentProblem writes why an accepted task can't be polled.
+func (c *decision) reportAgentProblem(wait Wait) Step {
+	p := c.Agent.Problem
+	switch {
+	case p.Transient:
+		return wait
+	case p.Reason == v1alpha1.ReasonAgentUnreachable && c.isOverdue():
+		p = c.explain(textOverdue, "task", c.status.TaskID)
+	}
+	return c.reportTask(&Problem{Reason: p.Reason, Message: p.Message}, wait)
+}
+
+// pollTask polls the task when it is time. news is what can't be written yet, and isHeld says that a reply is the
+// cause.
+func (c *decision) pollTask(news *Result, isHeld bool, wait Wait) Step {
 	if r := c.Calls[CallKey{GetTask, c.status.TaskID}]; c.isAfterOverdueGrace(r) && r.Task != nil && news == nil {
 		return c.reportTask(c.explain(textTooLong, "task", c.status.TaskID), Wait{})
 	}

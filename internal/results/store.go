@@ -161,7 +161,7 @@ func dropMessage(r v1alpha1.Results) v1alpha1.Results {
 
 // joinResults appends the parts of a later response to earlier artifacts.
 func joinResults(earlier, later v1alpha1.Results) v1alpha1.Results {
-	if len(earlier.Artifacts) == 0 {
+	if len(earlier.Artifacts) == 0 && earlier.OmittedArtifacts == nil {
 		return later
 	}
 	joined := v1alpha1.Results{

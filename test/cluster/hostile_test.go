@@ -111,11 +111,10 @@ func (in *installation) prepareHostileTenant() *harness.Space {
 		if batch.path == "" {
 			url = in.agentURL("down")
 		}
-		// The manager reads the large responses of a namespace one at a time, and the wait counts for the attempt.
-		hostile.Create(hostile.RemoteAgent("").Named(batch.name).Endpoint(url).AttemptTimeout(hostilePatience).Poll(2*time.Second, time.Minute).Build())
+		hostile.Create(hostile.RemoteAgent("").Named(batch.name).Endpoint(url).Poll(2*time.Second, time.Minute).Build())
 	}
 
-	// The receiver limits the rate for each token, so a flood needs several.
+	// The agent floods the push receiver with the tokens of these tasks.
 	hostile.Create(hostile.RemoteAgent("").Endpoint(in.agentURL("hostile") + "/honest").Mode(v1alpha1.UpdatesPush).Build())
 	for i := range 25 {
 		hostile.Create(hostile.Delegation(fmt.Sprint("push-", i)).Build())

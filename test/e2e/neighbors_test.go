@@ -196,6 +196,9 @@ func TestResultsWaitForAWebhookThatIsDown(t *testing.T) {
 	s.AwaitGone(deleted)
 
 	forgetful.Forget()
+	s.Patch("forgotten", `{"spec":{"cancel":true}}`) // the task has ended, and the agent would only deny it
+	s.Kubectl("patch", "remoteagent", "forgetful", "--type=merge", "-p", `{"spec":{"authentication":{"bearer":{"secretRef":{"name":"missing","key":"token"}}}}}`)
+	s.AwaitReason("forgotten", v1alpha1.ReasonWaitingForObjects)
 	repair()
 
 	for _, name := range []string{"polled", "forgotten", "asks", "direct"} {
@@ -206,4 +209,26 @@ func TestResultsWaitForAWebhookThatIsDown(t *testing.T) {
 	}
 	s.AwaitPhase("reply", v1alpha1.PhaseCompleted)
 	once.RequireReplies("Pay? Yes")
+}
+
+func TestResultThatARestartLosesIsMarkedAsMissing(t *testing.T) {
+	t.Parallel()
+	s := cluster.Space(t)
+	agent := harness.StartRPCAgent(t, func(call harness.RPCCall) harness.RPCResponse {
+		task := map[string]any{"id": "t-1", "status": map[string]any{"state": "TASK_STATE_COMPLETED"}}
+		if call.Method != "SendMessage" {
+			return harness.RPCResponse{Result: task}
+		}
+		task["artifacts"] = []any{map[string]any{"artifactId": "a", "parts": []any{map[string]any{"text": strings.Repeat("x", 3000)}}}}
+		return harness.RPCResponse{Result: map[string]any{"task": task}}
+	})
+	breakConfigMaps(t, s)
+	s.Create(s.RemoteAgent(agent).Endpoint(agent).Lookup(v1alpha1.LookupNone, shortSettle).Build(), s.Delegation("once").Build())
+	manager := s.StartManager()
+	s.AwaitReason("once", v1alpha1.ReasonResultsNotStored)
+	manager.Kill()
+	s.StartManager()
+	if d := s.AwaitPhase("once", v1alpha1.PhaseCompleted); d.Status.OmittedArtifacts == nil {
+		t.Errorf("the status doesn't say that the result is missing: %+v", d.Status)
+	}
 }

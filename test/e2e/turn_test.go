@@ -14,11 +14,11 @@ import (
 // While a message waits for a slot, an older Delegation takes its messageId. The operator sends only the older.
 func TestQueuedMessageLosesItsIDToAnOlderDelegation(t *testing.T) {
 	t.Parallel()
-	const busy = 5 * time.Second
-	agent := harness.StartAgent(t, "--dedup=false", "--delay-response="+busy.String())
+	agent := harness.StartAgent(t, "--dedup=false")
+	relay := harness.StartRelay(t, agent.URL, nil)
 	s := cluster.Space(t)
 	s.StartManager()
-	s.Create(s.RemoteAgent(agent.URL).Lookup(v1alpha1.LookupNone, time.Minute).
+	s.Create(s.RemoteAgent(relay.URL).Lookup(v1alpha1.LookupNone, time.Minute).
 		With(func(r *v1alpha1.RemoteAgentSpec) { r.Delivery.MaxInFlight = 1 }).Build())
 	s.AwaitAgentReady(harness.AgentName)
 	older := s.Reconciliation("older").Build()
@@ -26,12 +26,16 @@ func TestQueuedMessageLosesItsIDToAnOlderDelegation(t *testing.T) {
 	s.Create(older)
 	before := s.AwaitReason("older", v1alpha1.ReasonSuspended).CreationTimestamp
 	time.Sleep(time.Until(before.Add(1100 * time.Millisecond))) // creation times are in seconds
+	first := relay.Hold()
 	s.Create(s.Reconciliation("first").Build())
-	s.AwaitJournal("first")
+	harness.AwaitClosed(t, first.Arrived, "the first message to take the slot")
 	s.Create(s.Reconciliation("younger").MessageID("m-1").Build())
 	// Give it time to enter the queue. On a slower machine the test still passes, but proves less.
-	s.Remains("younger", busy/5, "unsent", func(d *v1alpha1.Delegation) bool { return d.Annotations[v1alpha1.AttemptAnnotation] == "" })
-	s.Kubectl("patch", "delegation", "older", "--type=merge", "--patch", `{"spec":{"messageId":"m-1","suspend":false}}`)
+	s.Remains("younger", time.Second, "unsent", func(d *v1alpha1.Delegation) bool { return d.Annotations[v1alpha1.AttemptAnnotation] == "" })
+	s.Patch("older", `{"spec":{"messageId":"m-1","suspend":false}}`)
+	s.Create(s.Reconciliation("later").Suspended().Build())
+	s.AwaitReason("later", v1alpha1.ReasonSuspended) // so the manager's cache has the patch too
+	first.Forward(t)
 	if d := s.AwaitPhase("younger", v1alpha1.PhaseRejected); !harness.HasReason(d, v1alpha1.ReasonMessageIDInUse, "at the same endpoint") {
 		t.Errorf("unexpected status: %s", harness.Describe(d))
 	}

@@ -91,6 +91,9 @@ func TestLimitsPolicy(t *testing.T) {
 	}
 	crowdedAgent := s.RemoteAgent("https://finance.example.com").Build()
 	addFinalizers(crowdedAgent, 9)
+	openTo := func(value string) client.Object {
+		return s.RemoteAgent("https://finance.example.com").OpenTo(map[string]string{"team": value}).Build()
+	}
 	deepFields := `{"metadata":{"managedFields":[{"manager":"m","operation":"Update","apiVersion":"a2a.delegation.dev/v1alpha1",` +
 		`"fieldsType":"FieldsV1","fieldsV1":` + nest("f:a", 100, "{}") + `}]}}`
 	for name, c := range map[string]struct {
@@ -109,6 +112,8 @@ func TestLimitsPolicy(t *testing.T) {
 		"8 owners":                {createWith(func(d *v1alpha1.Delegation) { addOwners(d, 8, strings.Repeat("x", 253)) }), ""},
 		"9 owners":                {createWith(func(d *v1alpha1.Delegation) { addOwners(d, 9, "x") }), "metadata.ownerReferences"},
 		"long owner":              {createWith(func(d *v1alpha1.Delegation) { addOwners(d, 1, strings.Repeat("x", 513)) }), "metadata.ownerReferences"},
+		"selector":                {create(openTo("books")), ""},
+		"long selector":           {create(openTo(strings.Repeat("x", 64))), "selector"},
 		"long journal":            {patch(small, annotate(v1alpha1.AttemptAnnotation, 20000)), "too long"},
 		"long traceparent":        {patch(small, annotate(v1alpha1.TraceparentAnnotation, 513)), "too long"},
 		"long foreign annotation": {patch(small, annotate("example.com/note", 20000)), ""},

@@ -280,7 +280,9 @@ func (p *Planner) openStream(t *openTask) {
 	isRefused := !t.HasStream || t.endStream != nil || !isOpen || t.noStream == t.State
 	isFull := p.streams >= p.MaxStreams || a.streams >= max(t.Limits.InFlight, 1) ||
 		p.streamsByNamespace[t.Name.Namespace] >= p.MaxStreamsPerNamespace
-	if isRefused || isFull || p.ctx == nil || now.Before(t.streamAfter) || now.Before(a.streamsAfter) {
+	// A stream that ends is a hint. Its poll may show that the task has ended too.
+	isTooEarly := now.Before(t.streamAfter) || now.Before(a.streamsAfter) || t.hinted.After(t.last)
+	if isRefused || isFull || isTooEarly || p.ctx == nil {
 		return
 	}
 	p.countStream(t.Name.Namespace, a, 1)

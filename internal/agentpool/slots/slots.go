@@ -20,9 +20,9 @@ import (
 type Budget struct {
 	// SlotsPerNamespace is how many slots the holders of one namespace may have concurrently.
 	SlotsPerNamespace int
-	// BytesPerNamespace and Bytes bound the sum of Request.Bytes, for one namespace and for all. A request of at most
-	// FreeBytes doesn't count, so that it never waits for the large requests of other namespaces.
-	FreeBytes, BytesPerNamespace, Bytes int
+	// BytesPerNamespace, BytesPerAgent and Bytes bound the sum of Request.Bytes. A request of at most FreeBytes doesn't
+	// count, so that it never waits for the large requests of other namespaces.
+	FreeBytes, BytesPerNamespace, BytesPerAgent, Bytes int
 }
 
 // Pool has the slots of all agents. It is safe for concurrent use.
@@ -78,6 +78,7 @@ type agentSlots struct {
 	limits Limits
 	pace   *rate.Limiter
 	inUse  int
+	bytes  int
 	queues [priorities]queue
 }
 
@@ -96,9 +97,9 @@ func (p *Pool) Acquire(request Request) bool {
 	a := p.configureAgent(request.Agent, request.Limits)
 	request.Bytes = p.countBytes(request.Bytes)
 	if held := p.held[request.Holder]; held != nil && held.Agent == request.Agent {
-		if more := max(request.Bytes-held.Bytes, 0); p.hasRoom(held.Namespace, more) {
+		if more := max(request.Bytes-held.Bytes, 0); p.hasRoom(held, more) {
 			held.Bytes += more
-			p.use(held.Namespace, usage{bytes: more})
+			p.use(held, usage{bytes: more})
 			return true
 		}
 	}
@@ -125,19 +126,12 @@ func (p *Pool) Release(holder string) {
 	p.release(holder)
 }
 
-// IsHeld reports whether a holder has a slot.
-func (p *Pool) IsHeld(holder string) bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.held[holder] != nil
-}
-
 // Shrink returns the bytes beyond a size, when the holder knows that it needs less than it has asked for.
 func (p *Pool) Shrink(holder string, bytes int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if held, bytes := p.held[holder], p.countBytes(bytes); held != nil && bytes < held.Bytes {
-		p.use(held.Namespace, usage{bytes: bytes - held.Bytes})
+		p.use(held, usage{bytes: bytes - held.Bytes})
 		held.Bytes = bytes
 		p.grantAll()
 	}
@@ -193,9 +187,8 @@ func (p *Pool) release(holder string) {
 		return
 	}
 	delete(p.held, holder)
-	p.agents[held.Agent].inUse--
 	wasFull := p.used[held.Namespace].slots >= p.budget.SlotsPerNamespace
-	p.use(held.Namespace, usage{slots: -1, bytes: -held.Bytes})
+	p.use(held, usage{slots: -1, bytes: -held.Bytes})
 	if wasFull || held.Bytes > 0 {
 		p.grantAll()
 	} else {
@@ -208,27 +201,28 @@ func (p *Pool) countBytes(bytes int) int {
 	if bytes <= p.budget.FreeBytes {
 		return 0
 	}
-	return min(bytes, p.budget.BytesPerNamespace)
+	return min(bytes, p.budget.BytesPerNamespace, p.budget.BytesPerAgent)
 }
 
-// hasRoom reports whether a namespace may take more bytes.
-func (p *Pool) hasRoom(namespace string, bytes int) bool {
-	return p.used[namespace].bytes+bytes <= p.budget.BytesPerNamespace && p.bytes+bytes <= p.budget.Bytes
+// hasRoom reports whether the namespace and the agent of a request may take more bytes.
+func (p *Pool) hasRoom(r *Request, bytes int) bool {
+	return p.used[r.Namespace].bytes+bytes <= p.budget.BytesPerNamespace &&
+		p.agents[r.Agent].bytes+bytes <= p.budget.BytesPerAgent && p.bytes+bytes <= p.budget.Bytes
 }
 
 // isWithinBudget reports whether a queued request may leave the queue. A withdrawn request always may.
 func (p *Pool) isWithinBudget(w *Request) bool {
 	return p.waiting[w.Holder] != w ||
-		(p.used[w.Namespace].slots < p.budget.SlotsPerNamespace && p.hasRoom(w.Namespace, w.Bytes))
+		(p.used[w.Namespace].slots < p.budget.SlotsPerNamespace && p.hasRoom(w, w.Bytes))
 }
 
-// use adds to what a namespace holds.
-func (p *Pool) use(namespace string, more usage) {
-	u := p.used[namespace]
-	p.used[namespace] = usage{u.slots + more.slots, u.bytes + more.bytes}
-	p.bytes += more.bytes
-	if p.used[namespace].slots == 0 {
-		delete(p.used, namespace)
+// use adds to what the namespace and the agent of a request hold.
+func (p *Pool) use(r *Request, more usage) {
+	u, a := p.used[r.Namespace], p.agents[r.Agent]
+	p.used[r.Namespace] = usage{u.slots + more.slots, u.bytes + more.bytes}
+	a.inUse, a.bytes, p.bytes = a.inUse+more.slots, a.bytes+more.bytes, p.bytes+more.bytes
+	if p.used[r.Namespace].slots == 0 {
+		delete(p.used, r.Namespace)
 	}
 }
 
@@ -253,8 +247,7 @@ func (p *Pool) grant(a *agentSlots, caller string) {
 			}
 			delete(p.waiting, w.Holder)
 			p.held[w.Holder] = w
-			p.use(w.Namespace, usage{slots: 1, bytes: w.Bytes})
-			a.inUse++
+			p.use(w, usage{slots: 1, bytes: w.Bytes})
 			if w.Holder != caller {
 				w.Wake()
 			}

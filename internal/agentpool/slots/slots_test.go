@@ -15,7 +15,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 )
 
-var budget = Budget{SlotsPerNamespace: 200, FreeBytes: 1, BytesPerNamespace: 10, Bytes: 20}
+var budget = Budget{SlotsPerNamespace: 200, FreeBytes: 1, BytesPerNamespace: 10, BytesPerAgent: 16, Bytes: 20}
 
 // slotSteps is a list of requests and releases, in this notation:
 //
@@ -170,8 +170,9 @@ func TestBudgetOfBytes(t *testing.T) {
 	}{
 		{"a namespace gets its share and no more", "a1+6 a2+6 b1+6", "a1 b1"},
 		{"the share covers all agents", "a1+6 a2@travel+6 b1 -a1", "a1 b1 a2"},
-		{"all namespaces together get no more than the budget", "a1+10 b1+10 c1+2 d1 -b1", "a1 b1 d1 c1"},
-		{"a small message passes when the budget is used up", "a1+10 b1+10 c1+1", "a1 b1 c1"},
+		{"all namespaces together get no more than the budget", "a1+10 b1@travel+10 c1+2 d1 -b1", "a1 b1 d1 c1"},
+		{"a shared agent that hangs leaves room for other agents", "a1+10 b1+10 c1@travel+10", "a1 c1"},
+		{"a small message passes when the budget is used up", "a1+10 b1@travel+10 c1+1", "a1 b1 c1"},
 		{"a message that is larger than the share gets all of it", "a1+99 a2+2 b1 -a1", "a1 b1 a2"},
 		{"a message that turns out smaller makes room", "a1+8 a2+8 b1 a1=2", "a1 b1 a2"},
 		{"a holder gets bytes for its slot", "a1 a1+8 a2+8", "a1"},
