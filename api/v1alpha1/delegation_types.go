@@ -261,7 +261,7 @@ type MessageTemplate struct {
 // Part is one piece of content (A2A 1.0, section 4.1.6). Exactly one of text, data, url, raw and valueFrom is set.
 // +kubebuilder:validation:ExactlyOneOf=text;data;url;raw;valueFrom
 type Part struct {
-	// text is plain text.
+	// text is plain text of at most 256 KiB. Take longer text from a ConfigMap with valueFrom.
 	// +optional
 	// +kubebuilder:validation:MaxLength=262144
 	Text *string `json:"text,omitempty"`

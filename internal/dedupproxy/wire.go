@@ -131,7 +131,7 @@ var (
 // Express follows the header, even to UTF-7. Python detects UTF-16 and UTF-32 by their zero bytes.
 func hasForeignCharset(header http.Header, body string) bool {
 	declared := strings.ToLower(strings.Join(header.Values("Content-Type"), ","))
-	start := strings.TrimLeft(body, "\xFE\xFF\x00 \t\r\n")
+	start := strings.TrimLeft(body, "\uFFFD\x00 \t\r\n") // the first stands for the bytes of a byte order mark
 	isWide := strings.Contains(body[:min(len(body), 4)], "\x00") && strings.IndexAny(start, "{[") == 0
 	return isWide || strings.Contains(asciiCharset.ReplaceAllString(declared, ""), "charset")
 }

@@ -104,6 +104,7 @@ func TestLimitsPolicy(t *testing.T) {
 		"data 29 deep":            {create(withData(nest("a", 29, "1"))), ""},
 		"data 30 deep":            {create(withData(nest("a", 30, "1"))), "nested"},
 		"lists 9,993 deep":        {create(withData(`{"a":` + strings.Repeat("[", 9993) + strings.Repeat("]", 9993) + "}")), "nested"},
+		"list of 10,001":          {create(withData(`{"a":[` + strings.Repeat("1,", 10_000) + "1]}")), "10,000 entries"},
 		"deep template":           {create(s.Schedule("@daily", withData(nest("a", 100, "1")))), "nested"},
 		"deep managedFields":      {patch(small, deepFields), "nested"},
 		"8 finalizers and ours":   {createWith(func(d *v1alpha1.Delegation) { d.Finalizers = []string{v1alpha1.DeliveryFinalizer}; addFinalizers(d, 8) }), ""},

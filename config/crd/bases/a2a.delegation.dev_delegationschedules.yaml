@@ -322,7 +322,8 @@ spec:
                                   minLength: 1
                                   type: string
                                 text:
-                                  description: text is plain text.
+                                  description: text is plain text of at most 256 KiB.
+                                    Take longer text from a ConfigMap with valueFrom.
                                   maxLength: 262144
                                   type: string
                                 url:

@@ -128,7 +128,7 @@ func (all *indexes) remove(x *index, cause error) {
 func (all *indexes) watch(
 	x *index, c client.WithWatch, kind client.Object, emptyList client.ObjectList,
 ) (cache.Store, cache.InformerSynced) {
-	transform := func(object any) (any, error) {
+	transform := func(object any) (any, error) { //nolint:unparam // it is a cache.TransformFunc
 		summarize(object)
 		all.noteSize(x, object.(client.Object), estimateBytes(object))
 		return object, nil
