@@ -100,10 +100,14 @@ func (r *DelegationReconciler) applyUpdate(
 			return nil, nil
 		}
 	}
-	if err := r.writeMetadata(ctx, d, u); err != nil {
+	done, err := r.Agents.AwaitWrite(ctx, p.name)
+	if err != nil {
 		return nil, err
 	}
-	if err := r.writeStatus(ctx, d); err != nil {
+	if err = r.writeMetadata(ctx, d, u); err == nil {
+		err = r.writeStatus(ctx, d)
+	}
+	if done(); err != nil {
 		return nil, err
 	}
 	if u.Returned != nil || d.Status.Delivery.Retry != old.Status.Delivery.Retry {

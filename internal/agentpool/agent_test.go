@@ -4,8 +4,11 @@
 package agentpool
 
 import (
+	"errors"
 	"fmt"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/a2aproject/a2a-go/v2/a2a"
 	corev1 "k8s.io/api/core/v1"
@@ -188,4 +191,27 @@ func TestBudgetOfUnwrittenResponses(t *testing.T) {
 	if got := fill("legal", false); got != 1<<20 {
 		t.Errorf("a deleted Delegation has freed %d bytes", got)
 	}
+}
+
+func TestStatusWritesOfANamespaceTakeTurns(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := New(Config{})
+		await := func(namespace string, n int) (func(), error) {
+			return p.AwaitWrite(t.Context(), types.NamespacedName{Namespace: namespace, Name: fmt.Sprint(n)})
+		}
+		var done func()
+		for n := range maxWritesPerNamespace {
+			done, _ = await("books", n)
+		}
+		if _, err := await("travel", 0); err != nil {
+			t.Errorf("another namespace: %v", err)
+		}
+		if _, err := await("books", 100); !errors.Is(err, errNoWriteTurn) {
+			t.Errorf("a further write while all others hang: %v", err)
+		}
+		time.AfterFunc(time.Second, done)
+		if _, err := await("books", 101); err != nil {
+			t.Errorf("a further write after one has ended: %v", err)
+		}
+	})
 }

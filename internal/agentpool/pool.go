@@ -61,6 +61,7 @@ type Pool struct {
 
 	responses agent.ResponseMemory
 	unwritten unwrittenBudget
+	writes    *slots.Pool
 
 	mu     sync.Mutex
 	agents map[types.NamespacedName]*agentState
@@ -71,6 +72,7 @@ func New(c Config) *Pool {
 	calls := slots.NewPool(callBudget)
 	return &Pool{
 		Config: c, Slots: calls, agents: map[types.NamespacedName]*agentState{},
+		writes: slots.NewPool(slots.Budget{SlotsPerNamespace: maxWritesPerNamespace}),
 		Polls: &polls.Planner{
 			Clock: c.Clock, Slots: calls, MaxStreams: c.MaxStreams, MaxStreamsPerNamespace: maxStreamsPerNamespace,
 		},
