@@ -122,6 +122,10 @@ func (r *DelegationReconciler) callAboutTask(ctx context.Context, p *pass, c out
 
 // send writes an attempt into the journal and then sends the message. After a write conflict it sends nothing.
 func (r *DelegationReconciler) send(ctx context.Context, p *pass, c outbox.Call, result *outbox.Result) error {
+	done, err := r.Agents.AwaitWrite(ctx, p.name, slots.ForMessage) // before status writes, since it holds a slot
+	if err != nil {
+		return err
+	}
 	result.Attempt = c.Attempt
 	result.Attempt.Started = r.Clock.Now().UTC()
 	result.Attempt.Deadline = result.Attempt.Started.Add(c.Timeout)
@@ -129,6 +133,7 @@ func (r *DelegationReconciler) send(ctx context.Context, p *pass, c outbox.Call,
 	p.memory.sentBody, p.memory.keptSince = new(p.message.body), time.Time{}
 	journal := outbox.Journal{Attempt: &result.Attempt, Retry: c.Retry, Resolution: c.Resolution}
 	d, token, err := r.writeJournal(ctx, p.delegation, journal)
+	done()
 	switch {
 	case apierrors.IsConflict(err), apierrors.IsNotFound(err):
 		return err

@@ -12,6 +12,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/agent"
+	"github.com/delegation-dev/delegation-operator/internal/agentpool/slots"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
 	"github.com/delegation-dev/delegation-operator/internal/results"
 )
@@ -100,7 +101,7 @@ func (r *DelegationReconciler) applyUpdate(
 			return nil, nil
 		}
 	}
-	done, err := r.Agents.AwaitWrite(ctx, p.name)
+	done, err := r.Agents.AwaitWrite(ctx, p.name, slots.ForPoll)
 	if err != nil {
 		return nil, err
 	}

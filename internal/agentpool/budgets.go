@@ -33,9 +33,9 @@ var callBudget = slots.Budget{
 const (
 	// maxStreamsPerNamespace bounds the buffers for events, and leaves streams for other namespaces.
 	maxStreamsPerNamespace = 100
-	// maxWritesPerNamespace keeps the status writes of one namespace from queueing up in the API server, in front of the
-	// journal writes of other namespaces. A write waits for its turn for maxWriteWait at most.
-	maxWritesPerNamespace = 8
+	// maxWritesPerNamespace keeps the writes of one namespace from queueing up in the API server, in front of the writes
+	// and the watch events of other namespaces. A write waits for its turn for maxWriteWait at most.
+	maxWritesPerNamespace = 6
 	maxWriteWait          = 30 * time.Second
 	// These bound the responses that wait in memory until they can be written.
 	maxUnwrittenPerNamespace, maxUnwritten = 16 << 20, 48 << 20
@@ -48,16 +48,18 @@ func (p *Pool) ReserveResponses(d *v1alpha1.Delegation) *agent.Reservation {
 	return p.responses.NewReservation("Delegations of "+d.Namespace, "agents of "+d.AgentKey().Namespace)
 }
 
-var errNoWriteTurn = errors.New("other status writes of the namespace take too long; an admission webhook may hang")
+var errNoWriteTurn = errors.New("other writes of the namespace take too long; an admission webhook may hang")
 
-// AwaitWrite waits until the status of a Delegation may be written. Unless it fails, the caller ends its turn with
-// done.
-func (p *Pool) AwaitWrite(ctx context.Context, name types.NamespacedName) (done func(), _ error) {
+// AwaitWrite waits until the journal or the status of a Delegation may be written. Unless it fails, the caller ends its
+// turn with done.
+func (p *Pool) AwaitWrite(
+	ctx context.Context, name types.NamespacedName, priority slots.Priority,
+) (done func(), _ error) {
 	granted := make(chan struct{})
 	done = func() { p.writes.Release(name.String()) }
 	if p.writes.Acquire(slots.Request{
 		Holder: name.String(), Namespace: name.Namespace, Limits: slots.Limits{InFlight: math.MaxInt32},
-		Wake: func() { close(granted) },
+		Priority: priority, Wake: func() { close(granted) },
 	}) {
 		return done, nil
 	}

@@ -13,7 +13,6 @@ import (
 	"strings"
 	"time"
 
-	"golang.org/x/sync/errgroup"
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"sigs.k8s.io/controller-runtime/pkg/client"
@@ -140,9 +139,8 @@ func (in *installation) startFlood(target, address string) {
 	must(in.t, in.callService("POST", in.agents, "hostile", "flood/"+target).Param("address", address).Do(in.t.Context()).Error())
 }
 
+// createHostileBatches creates one Delegation after the other, as kubectl does.
 func (in *installation) createHostileBatches(hostile *harness.Space) {
-	var group errgroup.Group
-	group.SetLimit(4)
 	for _, batch := range hostileBatches {
 		for i := range batch.count {
 			d := hostile.Delegation(batch.nameOf(i)).Agent(batch.name)
@@ -152,10 +150,9 @@ func (in *installation) createHostileBatches(hostile *harness.Space) {
 				}
 				d.FileFrom(batch.configMap, fmt.Sprint(part))
 			}
-			group.Go(func() error { return hostile.Client.Create(in.t.Context(), d.Build()) })
+			hostile.Create(d.Build())
 		}
 	}
-	must(in.t, group.Wait())
 }
 
 // requireUndecodableValuesRefused sends JSON, because Go's types can't hold these values.
