@@ -122,7 +122,7 @@ func (r *DelegationReconciler) callAboutTask(ctx context.Context, p *pass, c out
 
 // send writes an attempt into the journal and then sends the message. After a write conflict it sends nothing.
 func (r *DelegationReconciler) send(ctx context.Context, p *pass, c outbox.Call, result *outbox.Result) error {
-	done, err := r.Agents.AwaitWrite(ctx, p.name, slots.ForMessage) // before status writes, since it holds a slot
+	done, err := r.Agents.AwaitWrite(ctx, p.name)
 	if err != nil {
 		return err
 	}

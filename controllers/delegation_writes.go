@@ -12,7 +12,6 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/agent"
-	"github.com/delegation-dev/delegation-operator/internal/agentpool/slots"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
 	"github.com/delegation-dev/delegation-operator/internal/results"
 )
@@ -101,7 +100,7 @@ func (r *DelegationReconciler) applyUpdate(
 			return nil, nil
 		}
 	}
-	done, err := r.Agents.AwaitWrite(ctx, p.name, slots.ForPoll)
+	done, err := r.Agents.AwaitWrite(ctx, p.name)
 	if err != nil {
 		return nil, err
 	}

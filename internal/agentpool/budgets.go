@@ -52,14 +52,12 @@ var errNoWriteTurn = errors.New("other writes of the namespace take too long; an
 
 // AwaitWrite waits until the journal or the status of a Delegation may be written. Unless it fails, the caller ends its
 // turn with done.
-func (p *Pool) AwaitWrite(
-	ctx context.Context, name types.NamespacedName, priority slots.Priority,
-) (done func(), _ error) {
+func (p *Pool) AwaitWrite(ctx context.Context, name types.NamespacedName) (done func(), _ error) {
 	granted := make(chan struct{})
 	done = func() { p.writes.Release(name.String()) }
 	if p.writes.Acquire(slots.Request{
 		Holder: name.String(), Namespace: name.Namespace, Limits: slots.Limits{InFlight: math.MaxInt32},
-		Priority: priority, Wake: func() { close(granted) },
+		Wake: func() { close(granted) },
 	}) {
 		return done, nil
 	}
