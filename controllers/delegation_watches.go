@@ -17,7 +17,6 @@ import (
 	ctrl "sigs.k8s.io/controller-runtime"
 	"sigs.k8s.io/controller-runtime/pkg/builder"
 	"sigs.k8s.io/controller-runtime/pkg/client"
-	"sigs.k8s.io/controller-runtime/pkg/controller"
 	"sigs.k8s.io/controller-runtime/pkg/event"
 	"sigs.k8s.io/controller-runtime/pkg/handler"
 	"sigs.k8s.io/controller-runtime/pkg/predicate"
@@ -43,7 +42,9 @@ func (r *DelegationReconciler) SetupWithManager(mgr ctrl.Manager) error {
 			builder.WithPredicates(predicate.LabelChangedPredicate{}))
 	}
 	watchSecrets(b, r.Agents, r.mapSource(auth.KindSecret))
-	backoff := workqueue.NewTypedItemExponentialFailureRateLimiter[reconcile.Request](5*time.Millisecond, maxWriteBackoff)
+	options := shareWorkers(delegationWorkers, r)
+	options.RateLimiter = workqueue.NewTypedItemExponentialFailureRateLimiter[reconcile.Request](
+		5*time.Millisecond, maxWriteBackoff)
 	return b.Named("delegation").
 		For(&v1alpha1.Delegation{}, builder.WithPredicates(ignoreNotifier, needsPass)).
 		Watches(&v1alpha1.Delegation{}, handler.EnqueueRequestsFromMapFunc(r.mapConversation),
@@ -53,16 +54,14 @@ func (r *DelegationReconciler) SetupWithManager(mgr ctrl.Manager) error {
 			builder.WithPredicates(predicate.Funcs{UpdateFunc: hasChangedBeyondContact})).
 		WatchesMetadata(&corev1.ConfigMap{}, handler.EnqueueRequestsFromMapFunc(r.mapSource(auth.KindConfigMap))).
 		WatchesRawSource(queue).
-		WithOptions(controller.Options{MaxConcurrentReconciles: delegationWorkers, RateLimiter: backoff}).
-		Complete(shareWorkers(r, delegationWorkers, queue))
+		WithOptions(options).
+		Complete(r)
 }
 
-var _ turnTaker = &DelegationReconciler{}
-
 // countPassBytes counts the whole object, which each write returns. The cache doesn't know the size of a finished one.
-func (r *DelegationReconciler) countPassBytes(ctx context.Context, name types.NamespacedName) int {
+func (r *DelegationReconciler) countPassBytes(name types.NamespacedName) int {
 	const finishedBytes = 512 << 10
-	d, _ := findDelegation(ctx, r.Client, name.Namespace, name.Name,
+	d, _ := findDelegation(context.Background(), r.Client, name.Namespace, name.Name,
 		client.UnsafeDisableDeepCopy, client.DisableReadYourWritesConsistency)
 	switch {
 	case d == nil, needsNoPass(d):

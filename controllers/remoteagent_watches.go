@@ -11,7 +11,6 @@ import (
 	ctrl "sigs.k8s.io/controller-runtime"
 	"sigs.k8s.io/controller-runtime/pkg/builder"
 	"sigs.k8s.io/controller-runtime/pkg/client"
-	"sigs.k8s.io/controller-runtime/pkg/controller"
 	"sigs.k8s.io/controller-runtime/pkg/event"
 	"sigs.k8s.io/controller-runtime/pkg/handler"
 	"sigs.k8s.io/controller-runtime/pkg/predicate"
@@ -47,8 +46,8 @@ func (r *RemoteAgentReconciler) SetupWithManager(mgr ctrl.Manager) error {
 			builder.WithPredicates(afterStart)).
 		WatchesMetadata(&corev1.ConfigMap{}, handler.EnqueueRequestsFromMapFunc(r.mapReference(auth.KindConfigMap))).
 		WatchesRawSource(queue).
-		WithOptions(controller.Options{MaxConcurrentReconciles: agentWorkers}).
-		Complete(shareWorkers(r, agentWorkers, queue))
+		WithOptions(shareWorkers(agentWorkers, nil)).
+		Complete(r)
 }
 
 // finalizersChanged lets the event of a RemoteAgent's own finalizer through, whose write ends a pass.

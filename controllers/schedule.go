@@ -19,7 +19,6 @@ import (
 	ctrl "sigs.k8s.io/controller-runtime"
 	"sigs.k8s.io/controller-runtime/pkg/builder"
 	"sigs.k8s.io/controller-runtime/pkg/client"
-	"sigs.k8s.io/controller-runtime/pkg/controller"
 	"sigs.k8s.io/controller-runtime/pkg/controller/controllerutil"
 	"sigs.k8s.io/controller-runtime/pkg/event"
 	"sigs.k8s.io/controller-runtime/pkg/handler"
@@ -55,14 +54,12 @@ func (r *ScheduleReconciler) SetupWithManager(mgr ctrl.Manager) error {
 	if err := r.setUpRunOwners(mgr); err != nil {
 		return err
 	}
-	queue := newDelayedQueue()
 	return ctrl.NewControllerManagedBy(mgr).Named("delegationschedule").
 		For(&v1alpha1.DelegationSchedule{}, builder.WithPredicates(predicate.Funcs{UpdateFunc: hasChangedBeyondConditions})).
 		Watches(&v1alpha1.Delegation{}, handler.EnqueueRequestsFromMapFunc(mapRun),
 			builder.WithPredicates(afterStart, ignoreNotifier)).
-		WatchesRawSource(queue).
-		WithOptions(controller.Options{MaxConcurrentReconciles: scheduleWorkers}).
-		Complete(shareWorkers(r, scheduleWorkers, queue))
+		WithOptions(shareWorkers(scheduleWorkers, nil)).
+		Complete(r)
 }
 
 // mapRun returns the schedule that a Delegation is a run of, if any.

@@ -11,7 +11,6 @@ import (
 	ctrl "sigs.k8s.io/controller-runtime"
 	"sigs.k8s.io/controller-runtime/pkg/builder"
 	"sigs.k8s.io/controller-runtime/pkg/client"
-	"sigs.k8s.io/controller-runtime/pkg/controller"
 	"sigs.k8s.io/controller-runtime/pkg/controller/controllerutil"
 	"sigs.k8s.io/controller-runtime/pkg/predicate"
 	"sigs.k8s.io/controller-runtime/pkg/reconcile"
@@ -23,12 +22,10 @@ import (
 // setUpRunOwners registers the controller that makes a run the owner of its replies. The garbage collector
 // then removes them with the run, no matter who created them and what deletes the run.
 func (r *ScheduleReconciler) setUpRunOwners(mgr ctrl.Manager) error {
-	queue := newDelayedQueue()
 	return ctrl.NewControllerManagedBy(mgr).Named("runowner").
 		For(&v1alpha1.Delegation{}, builder.WithPredicates(predicate.NewPredicateFuncs(canBelongToRun))).
-		WatchesRawSource(queue).
-		WithOptions(controller.Options{MaxConcurrentReconciles: scheduleWorkers}).
-		Complete(shareWorkers(reconcile.Func(r.setRunAsOwner), scheduleWorkers, queue))
+		WithOptions(shareWorkers(scheduleWorkers, nil)).
+		Complete(reconcile.Func(r.setRunAsOwner))
 }
 
 func canBelongToRun(o client.Object) bool {

@@ -4,11 +4,12 @@
 package controllers
 
 import (
-	"context"
 	"math"
 
 	"k8s.io/apimachinery/pkg/types"
-	ctrl "sigs.k8s.io/controller-runtime"
+	"k8s.io/client-go/util/workqueue"
+	"sigs.k8s.io/controller-runtime/pkg/controller"
+	"sigs.k8s.io/controller-runtime/pkg/controller/priorityqueue"
 	"sigs.k8s.io/controller-runtime/pkg/reconcile"
 
 	"github.com/delegation-dev/delegation-operator/internal/agentpool/slots"
@@ -25,37 +26,66 @@ const (
 	maxPassBytesPerNamespace = 16 << 20
 )
 
+// fairQueue keeps one namespace from occupying all workers of a controller. It holds back a request beyond the
+// namespace's share, and offers it again when it is its turn.
+type fairQueue struct {
+	priorityqueue.PriorityQueue[reconcile.Request]
+	passes  *slots.Pool
+	workers int
+	taker   turnTaker
+}
+
 // turnTaker is a reconciler whose objects are large, or hold something while they wait for a pass.
 type turnTaker interface {
 	// countPassBytes returns about how much memory the object takes in a pass.
-	countPassBytes(ctx context.Context, name types.NamespacedName) int
+	countPassBytes(name types.NamespacedName) int
 	// postponePass returns what others may need until the object gets its pass.
 	postponePass(name types.NamespacedName)
 }
 
-// shareWorkers keeps one namespace from occupying all workers of a controller. A request beyond the namespace's share
-// ends without a pass, and is added to the queue again when it is its turn. The reconciler may be a turnTaker.
-func shareWorkers(r reconcile.Reconciler, workers int, queue *delayedQueue) reconcile.Reconciler {
-	taker, isTaker := r.(turnTaker)
-	passes := slots.NewPool(slots.Budget{
-		SlotsPerNamespace: workers / workerShares, BytesPerNamespace: maxPassBytesPerNamespace,
-		BytesPerAgent: math.MaxInt, Bytes: math.MaxInt,
-	})
-	return reconcile.Func(func(ctx context.Context, req ctrl.Request) (ctrl.Result, error) {
-		turn := slots.Request{
-			Holder: req.String(), Namespace: req.Namespace, Limits: slots.Limits{InFlight: workers},
-			Wake: func() { queue.add(req.NamespacedName, 0) },
+// shareWorkers returns the options of a controller with a fairQueue. The taker may be nil.
+func shareWorkers(workers int, taker turnTaker) controller.Options {
+	type queue = workqueue.TypedRateLimitingInterface[reconcile.Request]
+	newQueue := func(name string, backoff workqueue.TypedRateLimiter[reconcile.Request]) queue {
+		inner := priorityqueue.New(name, func(o *priorityqueue.Opts[reconcile.Request]) { o.RateLimiter = backoff })
+		return &fairQueue{PriorityQueue: inner, workers: workers, taker: taker, passes: slots.NewPool(slots.Budget{
+			SlotsPerNamespace: workers / workerShares, BytesPerNamespace: maxPassBytesPerNamespace,
+			BytesPerAgent: math.MaxInt, Bytes: math.MaxInt,
+		})}
+	}
+	return controller.Options{MaxConcurrentReconciles: workers, NewQueue: newQueue}
+}
+
+// GetWithPriority returns the next request whose namespace is within its share.
+func (q *fairQueue) GetWithPriority() (_ reconcile.Request, priority int, isShutDown bool) {
+	for {
+		req, priority, isShutDown := q.PriorityQueue.GetWithPriority()
+		if isShutDown || q.acquireTurn(req, priority) {
+			return req, priority, isShutDown
 		}
-		if isTaker {
-			turn.Bytes = taker.countPassBytes(ctx, req.NamespacedName)
+		if q.taker != nil {
+			q.taker.postponePass(req.NamespacedName)
 		}
-		if !passes.Acquire(turn) {
-			if isTaker {
-				taker.postponePass(req.NamespacedName)
-			}
-			return ctrl.Result{}, nil
-		}
-		defer passes.Release(turn.Holder)
-		return r.Reconcile(ctx, req)
-	})
+		q.PriorityQueue.Done(req)
+	}
+}
+
+func (q *fairQueue) acquireTurn(req reconcile.Request, priority int) bool {
+	turn := slots.Request{
+		Holder: req.String(), Namespace: req.Namespace, Limits: slots.Limits{InFlight: q.workers},
+		Wake: func() { q.Add(req) },
+	}
+	if priority < 0 { // an object of the first list, which a new one overtakes
+		turn.Priority = slots.ForPoll
+	}
+	if q.taker != nil {
+		turn.Bytes = q.taker.countPassBytes(req.NamespacedName)
+	}
+	return q.passes.Acquire(turn)
+}
+
+// Done ends the turn of a request.
+func (q *fairQueue) Done(req reconcile.Request) {
+	q.passes.Release(req.String())
+	q.PriorityQueue.Done(req)
 }

@@ -4,7 +4,6 @@
 package controllers
 
 import (
-	"context"
 	"fmt"
 	"sync"
 	"testing"
@@ -13,17 +12,15 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/util/workqueue"
 	ctrl "sigs.k8s.io/controller-runtime"
-	"sigs.k8s.io/controller-runtime/pkg/reconcile"
 )
 
 type fakeTurnTaker struct {
-	reconcile.Func
 	bytes     int
 	postponed sync.Map
 }
 
-func (f *fakeTurnTaker) countPassBytes(context.Context, types.NamespacedName) int { return f.bytes }
-func (f *fakeTurnTaker) postponePass(name types.NamespacedName)                   { f.postponed.Store(name, true) }
+func (f *fakeTurnTaker) countPassBytes(types.NamespacedName) int { return f.bytes }
+func (f *fakeTurnTaker) postponePass(name types.NamespacedName)  { f.postponed.Store(name, true) }
 
 func TestNamespaceWhosePassesHangLeavesWorkersForOthers(t *testing.T) {
 	const workers, objects = 8, 20
@@ -35,31 +32,25 @@ func TestNamespaceWhosePassesHangLeavesWorkersForOthers(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				var mu sync.Mutex
 				passes, webhook := map[string]int{}, make(chan struct{})
-				work, source := workqueue.NewTypedRateLimitingQueue(workqueue.DefaultTypedControllerRateLimiter[ctrl.Request]()), newDelayedQueue()
-				defer work.ShutDown()
-				_ = source.Start(t.Context(), work)
 				taker := &fakeTurnTaker{bytes: c.bytes}
-				taker.Func = func(_ context.Context, req ctrl.Request) (ctrl.Result, error) {
-					mu.Lock()
-					passes[req.Namespace]++
-					mu.Unlock()
-					if req.Namespace == "hangs" {
-						<-webhook
-					}
-					return ctrl.Result{}, nil
-				}
-				r := shareWorkers(taker, workers, source)
+				work := shareWorkers(workers, taker).NewQueue("", workqueue.DefaultTypedControllerRateLimiter[ctrl.Request]()).(*fairQueue)
+				defer work.ShutDown()
 				for range workers {
 					go func() {
-						for req, isOver := work.Get(); !isOver; req, isOver = work.Get() {
-							_, _ = r.Reconcile(t.Context(), req)
+						for req, _, isOver := work.GetWithPriority(); !isOver; req, _, isOver = work.GetWithPriority() {
+							mu.Lock()
+							passes[req.Namespace]++
+							mu.Unlock()
+							if req.Namespace == "hangs" {
+								<-webhook
+							}
 							work.Done(req)
 						}
 					}()
 				}
 				for _, namespace := range []string{"hangs", "other"} {
 					for n := range objects {
-						source.add(types.NamespacedName{Namespace: namespace, Name: fmt.Sprint(n)}, 0)
+						work.Add(ctrl.Request{NamespacedName: types.NamespacedName{Namespace: namespace, Name: fmt.Sprint(n)}})
 						synctest.Wait()
 					}
 				}
