@@ -237,11 +237,12 @@ func (r *DelegationReconciler) keepResponse(p *pass, cause string) ctrl.Result {
 	return r.requeueAt(now.Add(min(max(now.Sub(p.memory.keptSince), time.Second), maxWriteBackoff)))
 }
 
-// endPass returns the slot in every case, and frees the memory of what the agent returned.
+// endPass returns all that the pass holds, and frees the memory of what the agent returned.
 func (r *DelegationReconciler) endPass(p *pass) {
 	if !p.isQueued {
 		r.Agents.Slots.Release(p.name.String())
 	}
+	r.Agents.EndWrite(p.name)
 	if p.responses != nil {
 		p.responses.Release()
 	}

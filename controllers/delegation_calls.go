@@ -32,13 +32,12 @@ func choosePriority(d *v1alpha1.Delegation, c outbox.Call) slots.Priority {
 	return slots.ForMessage
 }
 
-// call makes a call to the agent when its rate permits, and keeps the result for the next decision. After a long wait
+// call makes a call to the agent when it is its turn, and keeps the result for the next decision. After a long wait
 // for that turn it makes no call, so that the decision is made again.
 func (r *DelegationReconciler) call(ctx context.Context, p *pass, c outbox.Call) error {
-	if p.manager.Err() != nil || !p.hasTurn && p.agent.AwaitRate(p.manager) != nil {
-		return errShutdown
+	if err := r.awaitTurn(p, c); err != nil {
+		return err
 	}
-	p.hasTurn = true
 	switch now := r.Clock.Now(); {
 	case !c.Until.IsZero() && !now.Before(c.Until):
 		return nil
@@ -71,6 +70,24 @@ func (r *DelegationReconciler) call(ctx context.Context, p *pass, c outbox.Call)
 	p.agent.RecordContact(result)
 	logCall(p.delegation, result)
 	return r.refreshReplier(ctx, p)
+}
+
+// awaitTurn waits for the agent's rate, and before a message also for the turn to write its journal. The pass keeps
+// both if it has to decide again, so that nothing waits between the last decision and the journal write.
+func (r *DelegationReconciler) awaitTurn(p *pass, c outbox.Call) error {
+	if p.manager.Err() != nil || !p.hasTurn && p.agent.AwaitRate(p.manager) != nil {
+		return errShutdown
+	}
+	p.hasTurn = true
+	if c.Operation != outbox.SendMessage {
+		r.Agents.EndWrite(p.name)
+		return nil
+	}
+	err := r.Agents.AwaitWrite(p.manager, p.name)
+	if p.manager.Err() != nil {
+		return errShutdown
+	}
+	return err
 }
 
 // refreshJob reads the job from the API server before a reply is sent, and reports whether it has changed. The cache
@@ -122,10 +139,6 @@ func (r *DelegationReconciler) callAboutTask(ctx context.Context, p *pass, c out
 
 // send writes an attempt into the journal and then sends the message. After a write conflict it sends nothing.
 func (r *DelegationReconciler) send(ctx context.Context, p *pass, c outbox.Call, result *outbox.Result) error {
-	done, err := r.Agents.AwaitWrite(ctx, p.name)
-	if err != nil {
-		return err
-	}
 	result.Attempt = c.Attempt
 	result.Attempt.Started = r.Clock.Now().UTC()
 	result.Attempt.Deadline = result.Attempt.Started.Add(c.Timeout)
@@ -133,7 +146,7 @@ func (r *DelegationReconciler) send(ctx context.Context, p *pass, c outbox.Call,
 	p.memory.sentBody, p.memory.keptSince = new(p.message.body), time.Time{}
 	journal := outbox.Journal{Attempt: &result.Attempt, Retry: c.Retry, Resolution: c.Resolution}
 	d, token, err := r.writeJournal(ctx, p.delegation, journal)
-	done()
+	r.Agents.EndWrite(p.name)
 	switch {
 	case apierrors.IsConflict(err), apierrors.IsNotFound(err):
 		return err

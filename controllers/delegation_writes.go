@@ -100,14 +100,13 @@ func (r *DelegationReconciler) applyUpdate(
 			return nil, nil
 		}
 	}
-	done, err := r.Agents.AwaitWrite(ctx, p.name)
-	if err != nil {
+	if err := r.Agents.AwaitWrite(ctx, p.name); err != nil {
 		return nil, err
 	}
 	if err = r.writeMetadata(ctx, d, u); err == nil {
 		err = r.writeStatus(ctx, d)
 	}
-	if done(); err != nil {
+	if r.Agents.EndWrite(p.name); err != nil {
 		return nil, err
 	}
 	if u.Returned != nil || d.Status.Delivery.Retry != old.Status.Delivery.Retry {

@@ -196,21 +196,20 @@ func TestBudgetOfUnwrittenResponses(t *testing.T) {
 func TestWritesOfANamespaceTakeTurns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := New(Config{})
-		await := func(namespace string, n int) (func(), error) {
+		await := func(namespace string, n int) error {
 			return p.AwaitWrite(t.Context(), types.NamespacedName{Namespace: namespace, Name: fmt.Sprint(n)})
 		}
-		var done func()
 		for n := range maxWritesPerNamespace {
-			done, _ = await("books", n)
+			_ = await("books", n)
 		}
-		if _, err := await("travel", 0); err != nil {
+		if err := await("travel", 0); err != nil {
 			t.Errorf("another namespace: %v", err)
 		}
-		if _, err := await("books", 100); !errors.Is(err, errNoWriteTurn) {
+		if err := await("books", 100); !errors.Is(err, errNoWriteTurn) {
 			t.Errorf("a further write while all others hang: %v", err)
 		}
-		time.AfterFunc(time.Second, done)
-		if _, err := await("books", 101); err != nil {
+		time.AfterFunc(time.Second, func() { p.EndWrite(types.NamespacedName{Namespace: "books", Name: "0"}) })
+		if err := await("books", 101); err != nil {
 			t.Errorf("a further write after one has ended: %v", err)
 		}
 	})

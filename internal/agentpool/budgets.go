@@ -50,27 +50,29 @@ func (p *Pool) ReserveResponses(d *v1alpha1.Delegation) *agent.Reservation {
 
 var errNoWriteTurn = errors.New("other writes of the namespace take too long; an admission webhook may hang")
 
-// AwaitWrite waits until the journal or the status of a Delegation may be written. Unless it fails, the caller ends its
-// turn with done.
-func (p *Pool) AwaitWrite(ctx context.Context, name types.NamespacedName) (done func(), _ error) {
+// AwaitWrite waits until the journal or the status of a Delegation may be written. The turn lasts until EndWrite, and a
+// Delegation that has it already doesn't wait.
+func (p *Pool) AwaitWrite(ctx context.Context, name types.NamespacedName) error {
 	granted := make(chan struct{})
-	done = func() { p.writes.Release(name.String()) }
 	if p.writes.Acquire(slots.Request{
 		Holder: name.String(), Namespace: name.Namespace, Limits: slots.Limits{InFlight: math.MaxInt32},
 		Wake: func() { close(granted) },
 	}) {
-		return done, nil
+		return nil
 	}
 	ctx, cancel := context.WithTimeoutCause(ctx, maxWriteWait, errNoWriteTurn)
 	defer cancel()
 	select {
 	case <-granted:
-		return done, nil
+		return nil
 	case <-ctx.Done():
-		done()
-		return nil, context.Cause(ctx)
+		p.EndWrite(name)
+		return context.Cause(ctx)
 	}
 }
+
+// EndWrite ends the turn of AwaitWrite, if the Delegation has one.
+func (p *Pool) EndWrite(name types.NamespacedName) { p.writes.Release(name.String()) }
 
 // unwrittenBudget counts the bytes of the responses that wait in memory.
 type unwrittenBudget struct {
