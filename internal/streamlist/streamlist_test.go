@@ -26,6 +26,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/fields"
 	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/util/wait"
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/rest"
 	toolscache "k8s.io/client-go/tools/cache"
@@ -193,6 +194,13 @@ func TestInformer(t *testing.T) {
 			}
 			for i := range 70 {
 				create(fmt.Sprintf("early-%02d", i))
+			}
+			// An informer's first list comes from the API server's cache, which follows the writes with a delay.
+			if err := wait.PollUntilContextTimeout(t.Context(), 5*time.Millisecond, timeout, true, func(ctx context.Context) (bool, error) {
+				cached, err := maps.List(ctx, metav1.ListOptions{ResourceVersion: "0"})
+				return err == nil && len(cached.Items) == len(want), err
+			}); err != nil {
+				t.Fatal(err)
 			}
 			v := watch(t, ns.Name, c.page, c.prepare)
 			v.await(t, want...)
