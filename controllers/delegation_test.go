@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -18,6 +19,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/utils/clock"
+	clocktesting "k8s.io/utils/clock/testing"
 	ctrl "sigs.k8s.io/controller-runtime"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 	"sigs.k8s.io/controller-runtime/pkg/client/fake"
@@ -34,13 +36,13 @@ import (
 // touch changes a Delegation as somebody else does, so that a write that was decided on before conflicts.
 func (c *cluster) touch(d *v1alpha1.Delegation) {
 	c.Helper()
-	c.annotate(c.admin, d, "touched", time.Now().String())
+	c.annotate(d, "touched", time.Now().String())
 }
 
-func (c *cluster) annotate(by client.Client, d *v1alpha1.Delegation, key, value string) {
+func (c *cluster) annotate(d *v1alpha1.Delegation, key, value string) {
 	c.Helper()
 	patch := fmt.Sprintf(`{"metadata":{"annotations":{%q:%q}}}`, key, value)
-	c.must(by.Patch(c.Context(), d.DeepCopy(), client.RawPatch(types.MergePatchType, []byte(patch))))
+	c.must(c.unhooked().Patch(c.Context(), d.DeepCopy(), client.RawPatch(types.MergePatchType, []byte(patch))))
 }
 
 // The response to a message exists only in this process until it is written.
@@ -135,6 +137,7 @@ func (r brokenReader) Get(ctx context.Context, key client.ObjectKey, o client.Ob
 
 func TestMessagesAreNotSent(t *testing.T) {
 	c := newCluster(t)
+	c.Clock = clocktesting.NewFakePassiveClock(time.Now()) // the time that a pass takes would shorten its pause
 	stopped, stop := context.WithCancel(t.Context())
 	stop()
 	for _, s := range []struct {
@@ -180,7 +183,7 @@ func TestMessagesWaitForTheirTurn(t *testing.T) {
 		until time.Duration
 		sent  int
 	}{
-		{"a message is sent when its turn comes, also if others wait behind it", 8 * time.Second, 1},
+		{"a message is sent when its turn comes, also if others wait behind it", time.Minute, 1},
 		{"a message isn't sent if its time ended during the wait", 3 * time.Second, 0},
 	} {
 		t.Run(s.name, func(t *testing.T) {
@@ -196,7 +199,7 @@ func TestMessagesWaitForTheirTurn(t *testing.T) {
 			takeTurns := func(within time.Duration) {
 				ctx, cancel := context.WithTimeout(t.Context(), within)
 				t.Cleanup(cancel)
-				errs := make(chan error, 20)
+				errs := make(chan error, 100)
 				for range cap(errs) {
 					go func() { errs <- c.Agents.Slots.AwaitPace(ctx, ra.UID, limits) }()
 				}
@@ -207,7 +210,12 @@ func TestMessagesWaitForTheirTurn(t *testing.T) {
 				}
 			}
 			takeTurns(4500 * time.Millisecond)
-			time.AfterFunc(3*time.Second, func() { takeTurns(7 * time.Second) }) // a lost turn would come again too late
+			reads := 0
+			c.beforeRead = func(string) {
+				if reads++; reads == 2 { // the pass reads again after its wait
+					takeTurns(s.until) // a lost turn would come again too late
+				}
+			}
 			c.pass(d)
 			if n, phase := len(agent.received("SendMessage")), c.read(d).Status.Phase; n != s.sent || (phase == v1alpha1.PhaseUndelivered) != (n == 0) {
 				t.Errorf("%d messages were sent, and the phase is %s; want %d", n, phase, s.sent)
@@ -305,7 +313,9 @@ func bearerFrom(secret, key string) *v1alpha1.Authentication {
 func TestHintsOfOtherReplicas(t *testing.T) {
 	c := newCluster(t)
 	agent, ns := startAgent(t, nil), c.newNamespace()
-	c.newAgent(ns, agent.URL, nil)
+	c.newAgent(ns, agent.URL, func(spec *v1alpha1.RemoteAgentSpec) {
+		spec.Updates.PollInterval.Duration, spec.Updates.MaxPollInterval.Duration = time.Hour, time.Hour
+	})
 	d := newDelegation(ns, "")
 	c.create(d)
 	c.pass(d)
@@ -318,7 +328,7 @@ func TestHintsOfOtherReplicas(t *testing.T) {
 		{"the same hint polls nothing", "one", 1},
 	} {
 		t.Run(s.name, func(t *testing.T) {
-			c.annotate(c.Client, d, v1alpha1.HintAnnotation, s.hint)
+			c.annotate(d, v1alpha1.HintAnnotation, s.hint)
 			before := c.read(d).ResourceVersion
 			result := c.pass(d)
 			if n := len(agent.received("GetTask")); n != s.polls {
@@ -469,14 +479,17 @@ func TestPassesAtTheStart(t *testing.T) {
 		setup.create(d)
 		d.Status = status
 		setup.writeStatusOf(d)
+		setup.cached(d) // then the API server's cache has it too, from which a manager takes its first list
 	}
 	mgr := newManager(t, ns)
 	c := newClusterOf(t, mgr)
 	c.Agents.Namespaces = []string{ns}
+	var reads sync.Map
+	c.beforeRead = func(name string) { reads.Store(name, true) }
 	c.must(c.SetupWithManager(mgr))
 	start(t, mgr)
 	hasPass := func(name string) bool {
-		_, ok := c.reads.Load(name)
+		_, ok := reads.Load(name)
 		return ok
 	}
 	for name := range states {

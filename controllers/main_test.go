@@ -47,8 +47,8 @@ type cluster struct {
 	admin client.Client
 	// beforeWrite is called before each write of the reconciler. If it returns an error, that is the result of the write.
 	beforeWrite func() error
-	// reads has the names of the Delegations that the reconciler read from the cache.
-	reads sync.Map
+	// beforeRead is called before the reconciler reads a Delegation from the cache.
+	beforeRead func(name string)
 	// woken has the Delegations that the reconciler is to look at again.
 	woken chan types.NamespacedName
 }
@@ -107,7 +107,7 @@ func newClusterOf(t *testing.T, mgr ctrl.Manager) *cluster {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := &cluster{T: t, admin: admin, woken: make(chan types.NamespacedName, 100), beforeWrite: func() error { return nil }}
+	c := &cluster{T: t, admin: admin, woken: make(chan types.NamespacedName, 100), beforeWrite: func() error { return nil }, beforeRead: func(string) {}}
 	c.DelegationReconciler = &DelegationReconciler{
 		Client: &hookedClient{mgr.GetClient(), c}, Live: mgr.GetAPIReader(), Recorder: events.NewFakeRecorder(100), Clock: clock.RealClock{}, Self: "self",
 		Agents: newPool(agentpool.Config{
@@ -136,7 +136,7 @@ func allowLoopback(t *testing.T) *egress.Policy {
 	return policy
 }
 
-// hookedClient calls beforeWrite before each patch and each write of a status, and notes which Delegations are read.
+// hookedClient calls beforeWrite before each patch and each write of a status, and beforeRead before each read of a Delegation.
 type hookedClient struct {
 	client.Client
 	c *cluster
@@ -145,7 +145,7 @@ type hookedClient struct {
 // Get implements client.Reader.
 func (h *hookedClient) Get(ctx context.Context, key client.ObjectKey, o client.Object, opts ...client.GetOption) error {
 	if _, ok := o.(*v1alpha1.Delegation); ok {
-		h.c.reads.Store(key.Name, true)
+		h.c.beforeRead(key.Name)
 	}
 	return h.Client.Get(ctx, key, o, opts...)
 }
@@ -184,6 +184,9 @@ func (c *cluster) must(err error) {
 	}
 }
 
+// unhooked returns a client whose writes the reconciler sees in its next pass, and that calls no hook.
+func (c *cluster) unhooked() client.Client { return c.Client.(*hookedClient).Client }
+
 // create creates objects. The reconciler sees them in its next pass.
 func (c *cluster) create(objects ...client.Object) {
 	c.Helper()
@@ -195,7 +198,7 @@ func (c *cluster) create(objects ...client.Object) {
 // writeStatusOf writes the status of an object, as another process would. The reconciler sees it in its next pass.
 func (c *cluster) writeStatusOf(o client.Object) {
 	c.Helper()
-	c.must(c.Client.(*hookedClient).Client.Status().Update(c.Context(), o))
+	c.must(c.unhooked().Status().Update(c.Context(), o))
 }
 
 // update writes an object except its status. The reconciler sees it in its next pass.

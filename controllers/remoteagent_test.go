@@ -618,6 +618,8 @@ func TestNoPauseForAnUnreadableCardExceeds30Seconds(t *testing.T) {
 func TestDeletionsWaitForUsers(t *testing.T) {
 	c := newCluster(t)
 	owner, books, travel := c.newNamespace(), c.newNamespace("team", "books"), c.newNamespace()
+	// The cache of metadata starts later, with a list from the API server's cache. This read waits until that has them.
+	c.must(c.Client.List(t.Context(), &corev1.NamespaceList{}))
 	ra := c.newAgent(owner, "http://127.0.0.1:1", func(spec *v1alpha1.RemoteAgentSpec) {
 		spec.AllowedNamespaces = v1alpha1.AllowedNamespaces{
 			From: v1alpha1.NamespacesFromSelector, Selector: &metav1.LabelSelector{MatchLabels: map[string]string{"team": "books"}},
