@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/go-logr/logr/funcr"
 	corev1 "k8s.io/api/core/v1"
@@ -21,6 +22,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/schema"
+	"k8s.io/apimachinery/pkg/util/wait"
 	clientgoscheme "k8s.io/client-go/kubernetes/scheme"
 	"k8s.io/client-go/rest"
 	"sigs.k8s.io/controller-runtime/pkg/client"
@@ -83,13 +85,19 @@ func (s *space) store() *Store { return &Store{Client: s.Client, Live: s.Client}
 // limitConfigMaps sets a quota. No controller counts here: the API server admits by the status.
 func (s *space) limitConfigMaps(count string) {
 	s.Helper()
-	const counted = "count/configmaps"
+	const counted, probed = "count/configmaps", "count/secrets"
+	none := resource.MustParse("0")
 	quota := &corev1.ResourceQuota{}
 	quota.Namespace, quota.Name = s.namespace, "quota"
-	quota.Spec.Hard = corev1.ResourceList{counted: resource.MustParse(count)}
+	quota.Spec.Hard = corev1.ResourceList{counted: resource.MustParse(count), probed: none}
 	s.must(s.Create(s.Context(), quota))
-	quota.Status = corev1.ResourceQuotaStatus{Hard: quota.Spec.Hard, Used: corev1.ResourceList{counted: resource.MustParse("0")}}
+	quota.Status = corev1.ResourceQuotaStatus{Hard: quota.Spec.Hard, Used: corev1.ResourceList{counted: none, probed: none}}
 	s.must(s.Status().Update(s.Context(), quota))
+	// The API server admits by a cache. The quota is in force as soon as it refuses a Secret.
+	s.must(wait.PollUntilContextTimeout(s.Context(), 10*time.Millisecond, time.Minute, true, func(ctx context.Context) (bool, error) {
+		err := s.Create(ctx, &corev1.Secret{ObjectMeta: metav1.ObjectMeta{Namespace: s.namespace, Name: "probe"}}, client.DryRunAll)
+		return strings.Contains(fmt.Sprint(err), "exceeded quota"), nil
+	}))
 }
 
 // checkResults checks that every entry that isn't marked can be read, and returns how many are marked.
