@@ -111,6 +111,7 @@ func (c *tokenCache) refresh() (any, error) {
 	got, err := c.fetch(ctx)
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	c.requests.Forget("") // a caller that has seen this result and needs another one must not join this request
 	now := c.clock.Now()
 	if err == nil && !got.Expiry.IsZero() && !now.Before(got.Expiry) {
 		err = errors.New("the token that was issued has expired already: compare the clocks")
