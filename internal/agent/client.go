@@ -60,8 +60,6 @@ type Client struct {
 	// closed ends the streams.
 	closed context.Context
 	close  context.CancelFunc
-	// streamIdle is how long a stream may be silent until it is ended.
-	streamIdle time.Duration
 	// historyStep and pageStep say how much of a history and of a listing the agent returns: see lookup.go.
 	historyStep, pageStep atomic.Int32
 }
@@ -76,7 +74,7 @@ func New(c Config) (*Client, error) {
 	if c.Now == nil {
 		c.Now = time.Now
 	}
-	client := &Client{config: c, url: u, calls: c.NewTransport(), streamIdle: defaultStreamIdle}
+	client := &Client{config: c, url: u, calls: c.NewTransport()}
 	client.closed, client.close = context.WithCancel(context.Background())
 	return client, nil
 }

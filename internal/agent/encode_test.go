@@ -35,7 +35,7 @@ func TestEncodingsNeverChange(t *testing.T) {
 		}
 		got := m.Digest + "\n"
 		for _, binding := range []func(*Config){func(*Config) {}, withLegacy, withREST, withGRPC} {
-			req, err := connect(t, unused(t), binding).encode(t.Context(), m.Request)
+			req, err := connect(t, unused(), binding).encode(t.Context(), m.Request)
 			if err != nil {
 				t.Fatal(err)
 			}

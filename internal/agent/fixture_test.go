@@ -14,6 +14,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/a2aproject/a2a-go/v2/a2a"
@@ -22,13 +23,14 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
+	"github.com/delegation-dev/delegation-operator/test/testenv/pipe"
 )
 
 const (
 	secret  = "s3cr3t-t0ken"
 	content = "Post invoice 2026-114 of supplier Brandt"
 	// patience bounds every wait of a test.
-	patience = 20 * time.Second
+	patience = time.Minute
 )
 
 // received is a request as an agent got it.
@@ -123,16 +125,24 @@ func writeRaw(text string) func(conn *net.TCPConn, _ received) {
 	return func(conn *net.TCPConn, _ received) { _, _ = io.WriteString(conn, text) }
 }
 
-// unused returns an agent whose port is closed.
-func unused(t testing.TB) *testAgent {
+// unused returns an agent whose port is closed. No other test can get that port.
+func unused() *testAgent { return &testAgent{url: "http://127.0.0.1:1", configure: func(*Config) {}} }
+
+// runInBubble runs a test of timeouts with an agent in memory. Time passes only while all wait, however busy the machine is.
+func runInBubble(t *testing.T, name string, handle http.HandlerFunc, test func(*testing.T, *testAgent)) {
 	t.Helper()
-	listener, err := (&net.ListenConfig{}).Listen(t.Context(), "tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	_ = listener.Close()
-	return &testAgent{url: "http://" + listener.Addr().String(), configure: func(*Config) {}}
+	t.Run(name, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
+			dial := pipe.Serve(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+				_, _ = io.Copy(io.Discard, r.Body)
+				handle(w, r)
+			}))
+			test(t, &testAgent{url: "http://agent.example.com", configure: func(c *Config) { c.DialContext = dial }})
+		})
+	})
 }
+
+func neverRespond(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() }
 
 func connect(t testing.TB, a *testAgent, adapt ...func(*Config)) *Client {
 	t.Helper()

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/a2aproject/a2a-go/v2/a2apb/v1"
@@ -22,6 +23,7 @@ import (
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
+	"google.golang.org/grpc/test/bufconn"
 	"google.golang.org/protobuf/protoadapt"
 	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/structpb"
@@ -222,7 +224,7 @@ func TestGRPCConnections(t *testing.T) {
 		{"over TLS", secure(&tls.Config{}), trust, wire.Accepted, ""},
 		{"a certificate that isn't trusted", secure(&tls.Config{}), withGRPC, wire.NotSent, "TLSFailed"},
 		{"no client certificate", secure(&tls.Config{ClientAuth: tls.RequireAnyClientCert}), trust, wire.NotSent, "TLSFailed"},
-		{"the port is closed", unused(t), withGRPC, wire.NotSent, "ConnectionFailed"},
+		{"the port is closed", unused(), withGRPC, wire.NotSent, "ConnectionFailed"},
 		{"an HTTP/1 server", serveBody(t, 200, ""), withGRPC, wire.NotSent, "HTTP2Unavailable"},
 		{"a load balancer without a server", closing, withGRPC, wire.NotSent, "HTTP2Unavailable"},
 	} {
@@ -233,22 +235,29 @@ func TestGRPCConnections(t *testing.T) {
 		lost := serveGRPC(t, func(s *grpc.Server) { server = s }, func() { go server.Stop(); <-release })
 		expect(t, send(t, connect(t, lost)), wire.Ambiguous, "ResponseLost")
 	})
-	t.Run("the deadline ends after the response's headers", func(t *testing.T) {
-		slow := (&grpcAgent{task: grpcTask()}).serve(t, grpc.UnaryInterceptor(func(
-			ctx context.Context, _ any, _ *grpc.UnaryServerInfo, _ grpc.UnaryHandler,
-		) (any, error) {
-			_ = grpc.SendHeader(ctx, metadata.Pairs("x-served-by", "agent-1"))
-			<-release
-			return nil, ctx.Err()
-		}))
-		ex := connect(t, slow).SendMessage(t.Context(), tokenUntil(t, time.Now().Add(200*time.Millisecond)), newMessage(""))
-		expect(t, ex, wire.Ambiguous, "Timeout")
-	})
-	t.Run("the deadline ends after the message", func(t *testing.T) {
-		silent := serveGRPC(t, func(*grpc.Server) {}, func() { <-release })
-		ex := connect(t, silent).SendMessage(t.Context(), tokenUntil(t, time.Now().Add(200*time.Millisecond)), newMessage(""))
-		expect(t, ex, wire.Ambiguous, "Timeout")
-	})
+}
+
+func TestGRPCDeadline(t *testing.T) {
+	for name, hasHeaders := range map[string]bool{"it ends after the message": false, "it ends after the response's headers": true} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				s := grpc.NewServer(grpc.UnknownServiceHandler(func(_ any, stream grpc.ServerStream) error {
+					if hasHeaders {
+						_ = stream.SendHeader(metadata.Pairs("x-served-by", "agent-1"))
+					}
+					<-t.Context().Done()
+					return nil
+				}))
+				listener := bufconn.Listen(1 << 16)
+				go func() { _ = s.Serve(listener) }()
+				t.Cleanup(s.Stop)
+				client := connect(t, &testAgent{url: "http://agent.example.com", configure: withGRPC}, func(c *Config) {
+					c.DialContext = func(ctx context.Context, _, _ string) (net.Conn, error) { return listener.DialContext(ctx) }
+				})
+				expect(t, send(t, client), wire.Ambiguous, "Timeout")
+			})
+		})
+	}
 }
 
 // serveGRPC returns an agent that does something when it has a message, and returns nothing.

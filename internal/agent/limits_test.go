@@ -70,15 +70,16 @@ func TestSlowResponses(t *testing.T) {
 		"the headers": "HTTP/1.1 200 OK\r\nX-Slow: ", "the body": "HTTP/1.1 200 OK\r\nContent-Length: 1000000\r\n\r\n",
 	} {
 		t.Run(name, func(t *testing.T) {
+			ctx, cancel := context.WithCancelCause(t.Context())
+			defer cancel(nil)
 			a := serveRaw(t, func(conn *net.TCPConn, _ received) {
+				time.AfterFunc(200*time.Millisecond, func() { cancel(context.DeadlineExceeded) }) // not before it has the call
 				_, err := io.WriteString(conn, text)
 				for err == nil {
 					time.Sleep(time.Millisecond)
 					_, err = io.WriteString(conn, "x")
 				}
 			})
-			ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
-			defer cancel()
 			expect(t, connect(t, a).GetTask(ctx, "t-1"), wire.Ambiguous, "Timeout")
 		})
 	}

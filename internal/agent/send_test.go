@@ -322,10 +322,10 @@ func TestSendMessage_connections(t *testing.T) {
 		outcome wire.Outcome
 		code    string
 	}{
-		{"the port is closed", unused(t), nil, wire.NotSent, "ConnectionFailed"},
-		{"the host is unknown", unused(t), dial(&net.OpError{Op: "dial", Err: &net.DNSError{Err: "no such host"}}),
+		{"the port is closed", unused(), nil, wire.NotSent, "ConnectionFailed"},
+		{"the host is unknown", unused(), dial(&net.OpError{Op: "dial", Err: &net.DNSError{Err: "no such host"}}),
 			wire.NotSent, "NameNotResolved"},
-		{"the egress policy denies the host", unused(t), dial(refused), wire.NotSent, "EgressDenied"},
+		{"the egress policy denies the host", unused(), dial(refused), wire.NotSent, "EgressDenied"},
 		{"the agent reads and closes", serveRaw(t, func(*net.TCPConn, received) {}), nil, wire.Ambiguous, "ResponseLost"},
 		{"the agent reads and resets", serveRaw(t, func(conn *net.TCPConn, _ received) { _ = conn.SetLinger(0) }), nil,
 			wire.Ambiguous, "ResponseLost"},
@@ -369,8 +369,8 @@ func TestSendMessage_deadline(t *testing.T) {
 		})
 		expect(t, c.SendMessage(t.Context(), tokenUntil(t, soon()), newMessage("")), wire.NotSent, "AttemptExpired")
 	})
-	t.Run("Ambiguous: it ends without a response", func(t *testing.T) {
-		expect(t, connect(t, silent).SendMessage(t.Context(), tokenUntil(t, soon()), newMessage("")), wire.Ambiguous, "Timeout")
+	runInBubble(t, "Ambiguous: it ends without a response", neverRespond, func(t *testing.T, a *testAgent) {
+		expect(t, connect(t, a).SendMessage(t.Context(), tokenUntil(t, soon()), newMessage("")), wire.Ambiguous, "Timeout")
 	})
 	t.Run("a process that was stopped meanwhile writes nothing", func(t *testing.T) {
 		a := serveBody(t, 200, rpcResult(working))

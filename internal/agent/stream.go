@@ -22,8 +22,9 @@ import (
 )
 
 const (
-	// defaultStreamIdle exceeds the 15 to 60 seconds after which servers and proxies commonly send a comment or close.
-	defaultStreamIdle = 2 * time.Minute
+	// streamIdle is how long a stream may be silent. It exceeds the 15 to 60 seconds after which servers and proxies
+	// commonly send a comment or close.
+	streamIdle = 2 * time.Minute
 	// maxEventBytes limits an event, since streams reserve no memory. A larger event ends the stream.
 	maxEventBytes = maxFreeBytes
 )
@@ -42,9 +43,9 @@ func (c *Client) Subscribe(ctx context.Context, taskID string, notify func()) wi
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	defer context.AfterFunc(c.closed, func() { cancel(nil) })()
-	idle := time.AfterFunc(c.streamIdle, func() { cancel(context.DeadlineExceeded) })
+	idle := time.AfterFunc(streamIdle, func() { cancel(context.DeadlineExceeded) })
 	defer idle.Stop()
-	req.stream = &stream{notify: notify, keepAlive: func() { idle.Reset(c.streamIdle) }}
+	req.stream = &stream{notify: notify, keepAlive: func() { idle.Reset(streamIdle) }}
 	req.id = "" // events are hints, so any id will do
 	req.header.Set("Accept", "text/event-stream, application/json")
 	req.header.Set("Accept-Encoding", "identity") // compressed events may wait in the compressor

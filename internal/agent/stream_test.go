@@ -43,21 +43,9 @@ func writeEvents(w http.ResponseWriter, events ...string) {
 
 // However a stream ends, it only says that the task should be read.
 func TestSubscribe(t *testing.T) {
-	release := make(chan struct{})
-	defer close(release)
 	events := func(events ...string) *testAgent {
 		return serve(t, func(w http.ResponseWriter, _ received) { writeEvents(w, events...) })
 	}
-	silent := serve(t, func(w http.ResponseWriter, _ received) {
-		writeEvents(w, statusEvent)
-		<-release
-	})
-	alive := serve(t, func(w http.ResponseWriter, _ received) {
-		for range 10 {
-			writeEvents(w, ": still here\n\n")
-			time.Sleep(50 * time.Millisecond) // half of the time that a silent stream has
-		}
-	})
 	postOnly, getOnly := "POST", "GET"
 	byMethod := func(method string) *testAgent {
 		return serve(t, func(w http.ResponseWriter, r received) {
@@ -91,8 +79,6 @@ func TestSubscribe(t *testing.T) {
 		{"the connection is lost", serveRaw(t,
 			writeRaw("HTTP/1.1 200 OK\r\nContent-Type: text/event-stream\r\nTransfer-Encoding: chunked\r\n\r\n7\r\ndata: x\r\n")),
 			func(*Config) {}, wire.Accepted, "ResponseTruncated", 1},
-		{"silence", silent, func(*Config) {}, wire.Accepted, "Timeout", 2},
-		{"comments keep it open", alive, func(*Config) {}, wire.Accepted, "", 1},
 		{"an error instead of a stream", serveBody(t, 200, rpcError(`{"code":-32004,"message":"no"}`)), func(*Config) {},
 			wire.Refused, "UnsupportedOperation", 0},
 		{"no such task", serveBody(t, 200, rpcError(`{"code":-32001,"message":"no"}`)), func(*Config) {}, wire.Absent,
@@ -100,13 +86,12 @@ func TestSubscribe(t *testing.T) {
 		{"no such method", serveBody(t, 200, rpcError(`{"code":-32601,"message":"no"}`)), func(*Config) {}, wire.Refused,
 			"MethodNotFound", 0},
 		{"too many requests", serveBody(t, 429, ""), func(*Config) {}, wire.NotSent, "TooManyRequests", 0},
-		{"the port is closed", unused(t), func(*Config) {}, wire.NotSent, "ConnectionFailed", 0},
+		{"the port is closed", unused(), func(*Config) {}, wire.NotSent, "ConnectionFailed", 0},
 		{"REST with POST", byMethod(postOnly), withREST, wire.Accepted, "", 1},
 		{"REST with GET", byMethod(getOnly), withREST, wire.Accepted, "", 1},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			client := connect(t, c.agent, c.adapt)
-			client.streamIdle = 100 * time.Millisecond
 			var notified atomic.Int32
 			ex := client.Subscribe(t.Context(), "t-1", func() { notified.Add(1) })
 			if ex.Outcome != c.outcome || ex.Code != c.code || notified.Load() != c.notified || strings.Contains(ex.Detail,
@@ -115,6 +100,28 @@ func TestSubscribe(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestSubscribe_idle(t *testing.T) {
+	want := func(code string, notifications int) func(*testing.T, *testAgent) {
+		return func(t *testing.T, a *testAgent) {
+			notified := 0
+			ex := connect(t, a).Subscribe(t.Context(), "t-1", func() { notified++ })
+			if ex.Outcome != wire.Accepted || ex.Code != code || notified != notifications {
+				t.Errorf("got %+v and %d notifications, want %q and %d", ex, notified, code, notifications)
+			}
+		}
+	}
+	runInBubble(t, "silence ends a stream", func(w http.ResponseWriter, r *http.Request) {
+		writeEvents(w, statusEvent)
+		neverRespond(w, r)
+	}, want("Timeout", 2))
+	runInBubble(t, "comments keep it open", func(w http.ResponseWriter, _ *http.Request) {
+		for range 10 {
+			writeEvents(w, ": still here\n\n")
+			time.Sleep(streamIdle / 2)
+		}
+	}, want("", 1))
 }
 
 func TestSubscribe_ends(t *testing.T) {
@@ -200,14 +207,14 @@ func TestSubscribe_SDKAgents(t *testing.T) {
 		})
 	}
 	t.Run("GRPC, the port is closed", func(t *testing.T) {
-		ex := connect(t, unused(t), withGRPC).Subscribe(t.Context(), "t-1", func() {})
+		ex := connect(t, unused(), withGRPC).Subscribe(t.Context(), "t-1", func() {})
 		if ex.Outcome == wire.Refused || ex.Outcome == wire.Absent {
 			t.Errorf("got %+v, which says that the agent has no streams", ex)
 		}
 	})
 	t.Run("a dialer is used", func(t *testing.T) {
 		var dialed atomic.Int32
-		connect(t, unused(t), withGRPC, func(c *Config) {
+		connect(t, unused(), withGRPC, func(c *Config) {
 			c.DialContext = func(context.Context, string, string) (net.Conn, error) { dialed.Add(1); return nil, io.EOF }
 		}).Subscribe(t.Context(), "t-1", func() {})
 		if dialed.Load() == 0 {
@@ -230,7 +237,7 @@ func TestSubscribe_largeEvents(t *testing.T) {
 		"a large event over gRPC": (&grpcAgent{task: task}).serve(t),
 	} {
 		t.Run(name, func(t *testing.T) {
-			ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+			ctx, cancel := context.WithTimeout(t.Context(), patience)
 			defer cancel()
 			ex := connect(t, a).Subscribe(ctx, "t-1", func() {})
 			if ex.Outcome != wire.Accepted || ex.Code != "ResponseTruncated" {
