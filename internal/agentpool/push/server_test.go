@@ -19,6 +19,7 @@ import (
 	"github.com/go-logr/logr"
 
 	"github.com/delegation-dev/delegation-operator/internal/agentpool/push"
+	"github.com/delegation-dev/delegation-operator/test/testenv/child"
 	"github.com/delegation-dev/delegation-operator/test/testenv/pki"
 )
 
@@ -33,12 +34,8 @@ func certificate(t *testing.T, dir string, serial int64) {
 // start runs a server until the test ends, and returns its address.
 func start(t *testing.T, certDir string) string {
 	t.Helper()
-	free, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
+	address, err := child.FreeAddress(t.Context())
 	if err != nil {
-		t.Fatal(err)
-	}
-	address := free.Addr().String()
-	if err := free.Close(); err != nil {
 		t.Fatal(err)
 	}
 	s := &push.Server{Address: address, CertDir: certDir, Log: logr.Discard(), Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
