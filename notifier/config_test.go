@@ -66,6 +66,7 @@ func runExample(t *testing.T, uiURL string) {
 
 	// The first two would be the first notification of a recipient who isn't subscribed to them.
 	setStatus(t, other, "other-namespace", asking(0, "?"))
+	awaitRecord(other, "other-namespace", "question-1", 1) // only the notifications of one namespace keep their order
 	setStatus(t, s, "failed", failed(0))
 	setStatus(t, s, "d", asking(0, hostileText, strings.Repeat("&", 1024), ""))
 	awaitRecord(s, "failed", "failure", 2)

@@ -22,12 +22,15 @@ import (
 	"testing"
 
 	appsv1 "k8s.io/api/apps/v1"
+	authorizationv1 "k8s.io/api/authorization/v1"
 	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/rest"
 	"k8s.io/client-go/tools/clientcmd"
 	"k8s.io/client-go/util/cert"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/test/harness"
 	"github.com/delegation-dev/delegation-operator/test/testenv"
 )
@@ -97,11 +100,14 @@ func startNotifier(t *testing.T, s *harness.Space, env ...string) *harness.Proce
 		}
 	}
 
+	account := "system:serviceaccount:" + s.Namespace + ":" + pod.ServiceAccountName
+	awaitRights(t, s, account)
+	awaitWatchCache(t, s)
 	path := s.Kubeconfig()
 	kubeconfig, err := clientcmd.LoadFromFile(path)
 	check(t, err)
 	for _, user := range kubeconfig.AuthInfos {
-		user.Impersonate = "system:serviceaccount:" + s.Namespace + ":" + pod.ServiceAccountName
+		user.Impersonate = account
 	}
 	check(t, clientcmd.WriteToFile(*kubeconfig, path))
 
@@ -123,6 +129,39 @@ func startNotifier(t *testing.T, s *harness.Space, env ...string) *harness.Proce
 		}
 	}
 	return p
+}
+
+// awaitRights waits for the chart's last Role and RoleBinding. The API server learns of each kind in order.
+func awaitRights(t *testing.T, s *harness.Space, user string) {
+	t.Helper()
+	harness.Eventually(t, harness.Patience, "the notifier's rights", func(ctx context.Context) (bool, string) {
+		review := &authorizationv1.SubjectAccessReview{Spec: authorizationv1.SubjectAccessReviewSpec{
+			User: user, ResourceAttributes: &authorizationv1.ResourceAttributes{
+				Verb: "update", Resource: "configmaps", Namespace: s.Namespace, Name: s.Namespace + "-notifier-state",
+			},
+		}}
+		err := s.Client.Create(ctx, review)
+		return review.Status.Allowed, fmt.Sprint(err)
+	})
+}
+
+// awaitWatchCache waits until the API server's cache is current. A first list that lacks a record repeats its notification.
+func awaitWatchCache(t *testing.T, s *harness.Space) {
+	t.Helper()
+	harness.Eventually(t, harness.Patience, "the API server's cache", func(ctx context.Context) (bool, string) {
+		var versions [2][]string
+		for i, from := range []string{"", "0"} {
+			list := &v1alpha1.DelegationList{}
+			if err := s.Client.List(ctx, list, &client.ListOptions{Namespace: s.Namespace, Raw: &metav1.ListOptions{ResourceVersion: from}}); err != nil {
+				return false, err.Error()
+			}
+			for _, d := range list.Items {
+				versions[i] = append(versions[i], d.ResourceVersion)
+			}
+			slices.Sort(versions[i])
+		}
+		return slices.Equal(versions[0], versions[1]), fmt.Sprint(versions)
+	})
 }
 
 func awaitLog(t *testing.T, p *harness.Process, text string) {

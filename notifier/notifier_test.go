@@ -229,8 +229,10 @@ func holdUpWrites(t *testing.T, s *harness.Space, name string) {
 		d := s.Get(name)
 		ctx, cancel := context.WithTimeout(ctx, time.Second)
 		defer cancel()
-		err := s.Client.Update(ctx, d, client.DryRunAll)
-		return err != nil, "a write succeeded"
+		_ = s.Client.Update(ctx, d, client.DryRunAll) // a busy API server times out too, so only its call is proof
+		check(t, silent.(*net.TCPListener).SetDeadline(time.Now().Add(10*time.Millisecond)))
+		call, err := silent.Accept()
+		return err == nil && call.Close() == nil, "no call of the webhook"
 	})
 }
 
