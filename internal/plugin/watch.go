@@ -69,10 +69,12 @@ func (w *watcher) run(ctx context.Context, names []string) error {
 		defer cancel()
 	}
 	targets, err := w.findDelegations(ctx, names)
-	if err != nil {
+	switch {
+	case err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded):
+		return w.reportTimeout()
+	case err != nil:
 		return err
-	}
-	if len(targets) == 0 {
+	case len(targets) == 0:
 		return errNoDelegations
 	}
 	for _, name := range names {
@@ -94,10 +96,14 @@ func (w *watcher) run(ctx context.Context, names []string) error {
 	list, codes := w.listOutcomes()
 	w.printSummary(list)
 	if err != nil && w.blockedSince.IsZero() {
-		w.note("error: timed out after %s; nothing was canceled", w.timeout)
-		return exitError(state.Timeout)
+		return w.reportTimeout()
 	}
 	return exitError(state.Worst(codes...))
+}
+
+func (w *watcher) reportTimeout() error {
+	w.note("error: timed out after %s; nothing was canceled", w.timeout)
+	return exitError(state.Timeout)
 }
 
 // follow shows the selected Delegations in a new block of lines, until all have settled.

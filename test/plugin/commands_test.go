@@ -45,12 +45,17 @@ func TestExitCodes(t *testing.T) {
 		{"working", v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseWorking, TaskID: "t-1"}, 5},
 	} {
 		put(t, s, s.Delegation(c.name).With(func(spec *v1alpha1.DelegationSpec) { spec.MessageID = c.name }).Build(), c.status)
-		for _, args := range [][]string{{"get", "delegation/" + c.name, "--exit-code"}, {"watch", "dlg/" + c.name, "--timeout=2s"}} {
+		watch := []string{"watch", "dlg/" + c.name}
+		if c.code == 5 {
+			watch = append(watch, "--timeout=2s")
+		}
+		for _, args := range [][]string{{"get", "delegation/" + c.name, "--exit-code"}, watch} {
 			if ran := s.Plugin("", args...); ran.Code != c.code {
 				t.Errorf("kubectl delegation %q: exit code %d, want %d\n%s", args, ran.Code, c.code, ran.Output)
 			}
 		}
 	}
+	expectOutput(t, s, "watch working --timeout=1ns", 5, "timed out") // before the first response of the API server
 	if ran := s.Plugin("", "get", "-l", "month=none", "--exit-code"); ran.Code != 1 {
 		t.Errorf("where nothing matches the exit code is %d\n%s", ran.Code, ran.Output)
 	}
@@ -91,7 +96,7 @@ func TestReplyWorksAgainAfterTheFirstReplyIsDeleted(t *testing.T) {
 	}
 	s.Kubectl(strings.Fields(remedy)[1:]...)
 	for command, want := range map[string]string{
-		"get asks": "reply asks TEXT", "tree asks": "reply asks TEXT", "watch asks --timeout=9s": "asks: Pay?",
+		"get asks": "reply asks TEXT", "tree asks": "reply asks TEXT", "watch asks": "asks: Pay?",
 	} {
 		if ran := s.Plugin("", strings.Fields(command)...); !strings.Contains(ran.Output, want) || strings.Contains(ran.Output, "first") {
 			t.Errorf("%s: want %q, and not the reply that was deleted\n%s", command, want, ran.Output)
