@@ -4,6 +4,7 @@
 package e2e
 
 import (
+	"syscall"
 	"testing"
 	"time"
 
@@ -83,14 +84,18 @@ func TestCrashBetweenJournalAndSend(t *testing.T) {
 func TestShutdownWhileAMessageIsOut(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
-	agent := harness.StartAgent(t, "--delay-response=3s", "--dedup=false")
+	agent := harness.StartAgent(t, "--dedup=false")
+	relay := harness.StartRelay(t, agent.URL, nil)
+	held := relay.Hold()
 	manager := s.StartManager()
-	s.Create(s.RemoteAgent(agent.URL).Build(), s.Reconciliation("d").MessageID("m-1").Build())
-	agent.AwaitReceived("m-1", 1)
-	if d := s.Get("d"); d.Status.TaskID != "" {
-		t.Fatalf("the response came before the shutdown: %s", harness.Describe(d))
+	s.Create(s.RemoteAgent(relay.URL).AttemptTimeout(harness.Patience).Build(), s.Reconciliation("d").MessageID("m-1").Build())
+	harness.AwaitClosed(t, held.Arrived, "the message to be on the wire")
+	manager.Signal(syscall.SIGTERM)
+	manager.AwaitOutput("Shutdown signal received")
+	held.Forward(t)
+	if manager.AwaitEnd(harness.Patience); manager.ExitCode() != 0 {
+		t.Errorf("exit code %d after SIGTERM", manager.ExitCode())
 	}
-	manager.Stop()
 	d := s.Get("d")
 	if d.Status.TaskID == "" || d.Status.RecoveredBy != "" || d.Status.Attempts != 1 {
 		t.Errorf("after the shutdown: %s; want it bound by its first attempt", harness.Describe(d))

@@ -106,6 +106,7 @@ func TestRebuildFromGitRepeatsNoRequestedRetryAndNoChain(t *testing.T) {
 		t.Errorf("a retry that may repeat work didn't demand --force: %s", ran.Output)
 	}
 	unlisted.Up()
+	s.Patch("pay", `{"spec":{"deliveryDeadline":"1h"}}`) // it limits the retry too
 	s.RunRemedy("pay")
 	s.AwaitReason("pay", v1alpha1.ReasonCompleted)
 

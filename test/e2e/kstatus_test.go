@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/a2aproject/a2a-go/v2/a2a"
+	"github.com/a2aproject/a2a-go/v2/a2asrv"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime"
 	"sigs.k8s.io/cli-utils/pkg/kstatus/status"
@@ -38,6 +40,13 @@ func TestKstatus(t *testing.T) {
 	agent := func(flags ...string) func(*testing.T, *harness.Space) string {
 		return func(t *testing.T, _ *harness.Space) string { return harness.StartAgent(t, flags...).URL }
 	}
+	working := func(t *testing.T, _ *harness.Space) string {
+		return harness.StartInstantAgent(t, func(call *a2asrv.ExecutorContext) a2a.Event {
+			task := a2a.NewSubmittedTask(call, call.Message)
+			task.Status.State = a2a.TaskStateWorking
+			return task
+		})
+	}
 	for _, c := range []struct {
 		name  string
 		agent func(*testing.T, *harness.Space) string
@@ -47,7 +56,7 @@ func TestKstatus(t *testing.T) {
 		{name: "pending", agent: nowhere, phase: v1alpha1.PhasePending, want: status.InProgressStatus},
 		{name: "sending", agent: agent("--reject-first-with=503:1000"), phase: v1alpha1.PhaseSending, want: status.InProgressStatus},
 		{name: "submitted", agent: agent("--delay=10m"), phase: v1alpha1.PhaseSubmitted, want: status.InProgressStatus},
-		{name: "working", agent: agent("--delay=6s"), phase: v1alpha1.PhaseWorking, want: status.InProgressStatus},
+		{name: "working", agent: working, phase: v1alpha1.PhaseWorking, want: status.InProgressStatus},
 		{name: "completed", agent: agent(), phase: v1alpha1.PhaseCompleted, want: status.CurrentStatus},
 		{name: "rejected", agent: agent("--reject-first-with=400:1"), phase: v1alpha1.PhaseRejected, want: status.FailedStatus},
 		{name: "unknown", agent: agent("--dedup=false", "--history=false", "--lose-responses=1"), phase: v1alpha1.PhaseUnknown, want: status.FailedStatus},

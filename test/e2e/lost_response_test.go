@@ -26,7 +26,8 @@ type contract struct {
 }
 
 const (
-	shortAttempt = 3 * time.Second
+	// shortAttempt includes the journal write, so it has to outlast a stall of the API server.
+	shortAttempt = 6 * time.Second
 	shortSettle  = 2 * time.Second
 )
 

@@ -102,6 +102,9 @@ func grep(text, word string) string {
 // requireLog requires one structured line for each change.
 func requireLog(t *testing.T, s *harness.Space, manager *harness.Process) {
 	t.Helper()
+	harness.Eventually(t, harness.Patience, "both ends in the log", func(context.Context) (bool, string) {
+		return strings.Count(manager.Output(), `"msg":"finished"`) >= 2, "fewer lines"
+	})
 	got, lines := map[string][]string{}, 0
 	for line := range strings.Lines(manager.Output()) {
 		lines++

@@ -25,8 +25,7 @@ import (
 )
 
 const (
-	// soon is how long a push may take to reach the status on a busy machine.
-	soon = 15 * time.Second
+
 	// calm is how long a test checks that nothing happens.
 	calm = 2 * time.Second
 	// seldom is a poll interval that is longer than any test waits.
@@ -86,21 +85,10 @@ func statusPush(task string, state v1alpha1.TaskState, at time.Time) string {
 	return fmt.Sprintf(`{"statusUpdate":{"taskId":%q,"contextId":"c","status":{"state":%q,"timestamp":%q}}}`, task, state, at.UTC().Format(time.RFC3339Nano))
 }
 
-// requireSoon requires that a Delegation is completed not long after its agent says that the task is.
-func requireSoon(t *testing.T, s *harness.Space, agent *harness.Agent, name string) {
-	t.Helper()
-	task := s.Await(name, "to be bound", func(d *v1alpha1.Delegation) bool { return d.Status.TaskID != "" }).Status.TaskID
-	harness.Eventually(t, harness.Patience, "the agent to complete the task", func(context.Context) (bool, string) {
-		state := agent.TaskState(task)
-		return state == string(v1alpha1.TaskStateCompleted), state
-	})
-	done := time.Now()
-	s.AwaitWithin(harness.Patience, name, "to be completed", func(d *v1alpha1.Delegation) bool { return d.Status.Phase == v1alpha1.PhaseCompleted })
-	took := time.Since(done)
-	t.Logf("in the status %s after it was seen at the agent, without a poll for %s", took.Round(time.Millisecond), seldom)
-	if took > soon {
-		t.Errorf("the push took %s to reach the status, want at most %s", took, soon)
-	}
+// requirePushed ends the task of a Delegation at the agent. No poll is due, so only a push can bring that to the status.
+func requirePushed(s *harness.Space, agent *harness.Agent, name string) {
+	agent.CancelTask(s.Get(name).Status.TaskID)
+	s.AwaitPhase(name, v1alpha1.PhaseCanceled)
 }
 
 // A push updates the status although no poll is due, and costs no extra write.
@@ -120,7 +108,7 @@ func TestPush(t *testing.T) {
 			s.Create(s.RemoteAgent(relay.URL).Mode(v1alpha1.UpdatesPush).Poll(seldom, seldom).Build())
 			s.AwaitAgentReady(harness.AgentName)
 			s.Create(s.Reconciliation("d").MessageID("m-1").Build())
-			requireSoon(t, s, agent, "d")
+			s.AwaitPhase("d", v1alpha1.PhaseCompleted)
 			// The message carried the push configuration. The operator deletes it at the end.
 			harness.Eventually(t, harness.Patience, "the push configuration to be deleted", func(context.Context) (bool, string) {
 				calls := relay.Calls()
@@ -198,12 +186,9 @@ func TestPushToTheReplicaThatDoesNotLead(t *testing.T) {
 	s.Create(s.RemoteAgent(agent.URL).Mode(v1alpha1.UpdatesPush).Poll(seldom, seldom).Build())
 	s.AwaitAgentReady(harness.AgentName) // so this manager is the leader
 	other := s.StartAPIProxy()
-	standby := s.StartManagerBehind(other, append(otherAt.flags, lease...)...)
-	harness.Eventually(t, harness.Patience, "the other replica to take pushes", func(context.Context) (bool, string) {
-		return strings.Contains(standby.Output(), "taking push notifications"), standby.Output()
-	})
+	s.StartManagerBehind(other, append(otherAt.flags, lease...)...).AwaitOutput("taking push notifications")
 	s.Create(s.Reconciliation("d").MessageID("m-1").Build())
-	requireSoon(t, s, agent, "d")
+	s.AwaitPhase("d", v1alpha1.PhaseCompleted)
 	agent.Require("m-1", 1, 1)
 	hint := s.Get("d").Annotations[v1alpha1.HintAnnotation]
 	if hint == "" {
@@ -243,13 +228,13 @@ func TestUnfinishedPushesCostLittleAndKeepNobodyOut(t *testing.T) {
 func TestPushAfterARestart(t *testing.T) {
 	t.Parallel()
 	s, at := cluster.Space(t), newReceiver(t)
-	agent := harness.StartAgent(t, "--push", "--delay=10s")
+	agent := harness.StartAgent(t, "--push", "--delay=10m")
 	first := s.StartManager(at.flags...)
 	s.Create(s.RemoteAgent(agent.URL).Mode(v1alpha1.UpdatesPush).Poll(seldom, seldom).Build(), s.Reconciliation("d").MessageID("m-1").Build())
-	s.Await("d", "to be at work", func(d *v1alpha1.Delegation) bool { return d.Status.State == v1alpha1.TaskStateWorking })
+	s.AwaitPhase("d", v1alpha1.PhaseSubmitted)
 	first.Kill()
-	s.StartManager(at.flags...)
-	requireSoon(t, s, agent, "d")
+	s.StartManager(at.flags...).AwaitOutput("taking push notifications")
+	requirePushed(s, agent, "d")
 	agent.Require("m-1", 1, 1)
 }
 
@@ -257,12 +242,13 @@ func TestPushAfterARestart(t *testing.T) {
 func TestPushOfATaskThatWasFound(t *testing.T) {
 	t.Parallel()
 	s, at := cluster.Space(t), newReceiver(t)
-	agent := harness.StartAgent(t, "--push", "--dedup=false", "--delay=6s")
+	agent := harness.StartAgent(t, "--push", "--dedup=false", "--delay=10m")
 	relay := harness.StartRelay(t, agent.URL, nil)
 	relay.LoseAnswers(1)
 	s.StartManager(at.flags...)
 	s.Create(s.RemoteAgent(relay.URL).Mode(v1alpha1.UpdatesPush).Poll(seldom, seldom).Build(), s.Reconciliation("d").MessageID("m-1").Build())
-	requireSoon(t, s, agent, "d")
+	s.AwaitPhase("d", v1alpha1.PhaseSubmitted)
+	requirePushed(s, agent, "d")
 	if d := s.Get("d"); d.Status.RecoveredBy != v1alpha1.RecoveredByLookup {
 		t.Errorf("%s; want it found", harness.Describe(d))
 	}

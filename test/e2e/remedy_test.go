@@ -31,8 +31,11 @@ func TestRemedies(t *testing.T) {
 	}{
 		{name: "refused", reason: v1alpha1.ReasonRejected, text: "the agent refused", isRetry: true, flags: []string{"--reject-first-with=400:1"}},
 		{name: "expired", reason: v1alpha1.ReasonUndelivered, text: "spec.notAfter", isRetry: true, change: func(d *v1alpha1.DelegationSpec) { d.NotAfter = &metav1.Time{Time: time.Unix(0, 0)} }},
-		{name: "deadline", reason: v1alpha1.ReasonUndelivered, text: "within 6s", isRetry: true, flags: []string{"--reject-first-with=429:1:60"}, change: func(d *v1alpha1.DelegationSpec) {
-			d.DeliveryDeadline.Duration = 6 * time.Second
+		{name: "deadline", reason: v1alpha1.ReasonUndelivered, text: "within 1s", isRetry: true, flags: []string{"--reject-first-with=429:1:600"}, spoil: func(s *harness.Space) {
+			s.AwaitReason("d", v1alpha1.ReasonAgentBusy)
+			s.Patch("d", `{"spec":{"deliveryDeadline":"1s"}}`)
+			s.AwaitPhase("d", v1alpha1.PhaseUndelivered)
+			s.Patch("d", `{"spec":{"deliveryDeadline":"1h"}}`) // it limits the retry too
 		}},
 		{name: "no task", reason: v1alpha1.ReasonInvalidReference, text: "without a task", change: func(d *v1alpha1.DelegationSpec) { d.Continues = &v1alpha1.QuestionReference{Name: "reply"} }},
 		{name: "input changed", reason: v1alpha1.ReasonInputChanged, flags: []string{"--reject-first-with=503:1:20"}, spoil: func(s *harness.Space) {
@@ -51,7 +54,7 @@ func TestRemedies(t *testing.T) {
 			}
 			s.Create(s.ConfigMap("ledger", map[string]string{"ledger.csv": harness.LedgerTable}),
 				s.RemoteAgent(agent.URL).AttemptTimeout(shortAttempt).Lookup(v1alpha1.LookupBestEffort, shortSettle).Build())
-			s.AwaitAgentReady(harness.AgentName) // or the start of the manager would use up the deliveryDeadline
+			s.AwaitAgentReady(harness.AgentName)
 			if c.reason == v1alpha1.ReasonInvalidReference {
 				s.Create(s.Reply("reply", "missing", "ping").With(func(d *v1alpha1.DelegationSpec) { d.Continues = nil }).Build())
 			}

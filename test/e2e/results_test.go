@@ -26,7 +26,6 @@ import (
 	admissionv1 "k8s.io/api/admissionregistration/v1"
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
-	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 	"sigs.k8s.io/controller-runtime/pkg/controller/controllerutil"
@@ -134,9 +133,9 @@ func TestResults(t *testing.T) {
 		{name: "the final message", result: func() string {
 			return `"status":{"state":"TASK_STATE_COMPLETED","message":{"messageId":"m","role":"ROLE_AGENT","parts":[` + textPart(300<<10) + `]}}`
 		}, complete: 1},
-		{name: "a quota of no ConfigMap", result: completedWith(textPart(10), textPart(50<<10), filePart(5<<10, "a")), meanwhile: limitConfigMaps("0"),
+		{name: "a quota of no ConfigMap", result: completedWith(textPart(10), textPart(50<<10), filePart(5<<10, "a")), meanwhile: limitConfigMaps(0),
 			complete: 2, missing: 1, message: "exceeded quota"},
-		{name: "a quota of one ConfigMap", result: completedWith(textPart(10), filePart(600<<10, "a"), filePart(600<<10, "b")), meanwhile: limitConfigMaps("1"),
+		{name: "a quota of one ConfigMap", result: completedWith(textPart(10), filePart(600<<10, "a"), filePart(600<<10, "b")), meanwhile: limitConfigMaps(1),
 			complete: 2, missing: 1, message: "exceeded quota"},
 		{name: "a policy against ConfigMaps", result: completedWith(textPart(10), filePart(600<<10, "a")), meanwhile: forbidConfigMaps,
 			complete: 1, missing: 1, message: "an owner's label"},
@@ -229,20 +228,8 @@ func differing() func() string {
 }
 
 // limitConfigMaps sets a quota of ConfigMaps.
-func limitConfigMaps(most string) func(*testing.T, *harness.Space) {
-	return func(t *testing.T, s *harness.Space) {
-		t.Helper()
-		const count = "count/configmaps"
-		quota := &corev1.ResourceQuota{}
-		quota.Namespace, quota.Name = s.Namespace, "configmaps"
-		quota.Spec.Hard = corev1.ResourceList{count: resource.MustParse(most)}
-		s.Create(quota)
-		// No quota controller runs, and admission reads the quota's status.
-		quota.Status = corev1.ResourceQuotaStatus{Hard: quota.Spec.Hard, Used: corev1.ResourceList{count: resource.MustParse("0")}}
-		if err := s.Client.Status().Update(t.Context(), quota); err != nil {
-			t.Fatal(err)
-		}
-	}
+func limitConfigMaps(limit int64) func(*testing.T, *harness.Space) {
+	return func(_ *testing.T, s *harness.Space) { s.SetQuota("configmaps", limit, s.ConfigMap("probe", nil)) }
 }
 
 // forbidConfigMaps has a policy refuse ConfigMaps in a namespace, with the status that policies use by default: Invalid.

@@ -22,7 +22,7 @@ import (
 
 const (
 	// longBackoff leaves a test the time to act between two retries.
-	longBackoff = 5 * time.Second
+	longBackoff = 10 * time.Second
 	// quietPeriod is how long a test watches for a retry that must not begin.
 	quietPeriod = 2 * time.Second
 )
@@ -195,11 +195,7 @@ func TestRefinementAndReplyWaitForTheTaskOfTheRetry(t *testing.T) {
 func TestRetriesRunUnderAFullQuotaAndTheTimeToLiveWaitsForThem(t *testing.T) {
 	t.Parallel()
 	s, agent, _ := startScripted(t, harness.Switches{})
-	// This cluster has no quota controller, so the test writes the status that the API server enforces.
-	const count = "count/delegations.a2a.delegation.dev"
-	s.Kubectl("create", "quota", "jobs", "--hard="+count+"=1")
-	s.Kubectl("patch", "quota", "jobs", "--subresource=status", "--type=merge",
-		"-p", fmt.Sprintf(`{"status":{"hard":{%[1]q:"1"},"used":{%[1]q:"0"}}}`, count))
+	s.SetQuota("delegations.a2a.delegation.dev", 1, s.Delegation("probe").Build())
 	job := s.Script("pay", "fail=2").MessageID("m").Retry(5, time.Second).Build()
 	job.Spec.TTLSecondsAfterFinished = new(int32(0))
 	s.Create(job)
@@ -228,7 +224,7 @@ func TestNoRetryStartsAfterNotAfter(t *testing.T) {
 			t.Parallel()
 			s, agent, manager := startScripted(t, harness.Switches{})
 			job := s.Script("bid", "fail=1 now").Retry(1, longBackoff).Build()
-			job.Spec.NotAfter = &metav1.Time{Time: time.Now().Add(longBackoff + 7*time.Second)}
+			job.Spec.NotAfter = &metav1.Time{Time: time.Now().Add(2 * longBackoff)}
 			s.Create(job)
 			s.AwaitReason("bid", v1alpha1.ReasonRetrying, "begins at")
 			resume := delay(s, agent, manager)

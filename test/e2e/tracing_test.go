@@ -68,17 +68,19 @@ func TestOneTrace(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
 			s, w, collector := cluster.Space(t), &messageRecorder{}, harness.StartCollector(t)
-			agent := harness.StartAgent(t, "--delay-response=4s")
+			agent := harness.StartAgent(t)
 			relay := harness.StartRelay(t, agent.URL, nil, w.around)
+			held := relay.Hold()
 			d := s.Reconciliation("d").MessageID("m-1").Build()
 			if c.annotation != "" {
 				d.Annotations = map[string]string{v1alpha1.TraceparentAnnotation: c.annotation}
 			}
 			first := s.StartTracingManager(s.StartAPIProxy(), collector)
-			s.Create(s.RemoteAgent(relay.URL).Build(), d)
-			agent.AwaitReceived("m-1", 1)
+			s.Create(s.RemoteAgent(relay.URL).AttemptTimeout(harness.Patience).Build(), d)
+			harness.AwaitClosed(t, held.Arrived, "the message to be on the wire")
 			early := collector.AwaitSpan(c.firstSpan)
 			first.Kill()
+			held.Forward(t)
 			s.StartTracingManager(s.StartAPIProxy(), collector)
 			s.AwaitPhase("d", v1alpha1.PhaseCompleted)
 			collector.AwaitSpan("lifetime")

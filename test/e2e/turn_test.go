@@ -18,7 +18,7 @@ func TestQueuedMessageLosesItsIDToAnOlderDelegation(t *testing.T) {
 	relay := harness.StartRelay(t, agent.URL, nil)
 	s := cluster.Space(t)
 	s.StartManager()
-	s.Create(s.RemoteAgent(relay.URL).Lookup(v1alpha1.LookupNone, time.Minute).
+	s.Create(s.RemoteAgent(relay.URL).AttemptTimeout(harness.Patience).Lookup(v1alpha1.LookupNone, time.Minute).
 		With(func(r *v1alpha1.RemoteAgentSpec) { r.Delivery.MaxInFlight = 1 }).Build())
 	s.AwaitAgentReady(harness.AgentName)
 	older := s.Reconciliation("older").Build()

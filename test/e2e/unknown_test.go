@@ -4,6 +4,7 @@
 package e2e
 
 import (
+	"context"
 	"strings"
 	"testing"
 	"time"
@@ -90,7 +91,7 @@ func TestOnUnknownResend(t *testing.T) {
 	s := cluster.Space(t)
 	agent := harness.StartAgent(t, "--lose-responses=1", "--dedup=false", "--history=false")
 	s.StartManager()
-	s.Create(s.RemoteAgent(agent.URL).AttemptTimeout(time.Second).Lookup(v1alpha1.LookupBestEffort, time.Second).Build(),
+	s.Create(s.RemoteAgent(agent.URL).AttemptTimeout(shortAttempt).Lookup(v1alpha1.LookupBestEffort, time.Second).Build(),
 		s.Reconciliation("d").MessageID("m-1").With(func(d *v1alpha1.DelegationSpec) { d.OnUnknown = v1alpha1.UnknownResend }).Build())
 	s.AwaitPhase("d", v1alpha1.PhaseCompleted)
 	agent.Require("m-1", 2, 2)
@@ -100,7 +101,7 @@ func TestOnUnknownResend(t *testing.T) {
 func TestDuplicateTaskIsCanceledAndReported(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
-	agent := harness.StartAgent(t, "--lose-responses=1", "--duplicate-tasks", "--delay=5s")
+	agent := harness.StartAgent(t, "--lose-responses=1", "--duplicate-tasks", "--delay=10m")
 	s.StartManager()
 	s.Create(s.RemoteAgent(agent.URL).Build(), s.Reconciliation("d").MessageID("m-1").Build())
 	d := s.Await("d", "to have a canceled duplicate", func(d *v1alpha1.Delegation) bool {
@@ -109,11 +110,14 @@ func TestDuplicateTaskIsCanceledAndReported(t *testing.T) {
 	if state := agent.TaskState(d.Status.Delivery.Duplicates[0].TaskID); state != string(v1alpha1.TaskStateCanceled) {
 		t.Errorf("the duplicate is in state %s", state)
 	}
-	s.AwaitPhase("d", v1alpha1.PhaseCompleted)
-	s.AwaitAgentReason(harness.AgentName, v1alpha1.ConditionContractHonored, v1alpha1.ReasonDuplicateTasks)
-	if events := s.Kubectl("get", "events.events.k8s.io", "--output=jsonpath={.items[*].reason}"); !strings.Contains(events, "DuplicateTask") {
-		t.Errorf("no Event reports the duplicate: %s", events)
+	if state := agent.TaskState(d.Status.TaskID); v1alpha1.TaskState(state).Terminal() {
+		t.Errorf("the task that was bound is in state %s", state)
 	}
+	s.AwaitAgentReason(harness.AgentName, v1alpha1.ConditionContractHonored, v1alpha1.ReasonDuplicateTasks)
+	harness.Eventually(t, harness.Patience, "an Event about the duplicate", func(context.Context) (bool, string) {
+		events := s.Kubectl("get", "events.events.k8s.io", "--output=jsonpath={.items[*].reason}")
+		return strings.Contains(events, "DuplicateTask"), events
+	})
 }
 
 func TestUnknownSaysWhatTheLookupSaw(t *testing.T) {

@@ -21,15 +21,16 @@ func TestAgentDown(t *testing.T) {
 	s.StartManager()
 	s.Create(s.RemoteAgent("").Endpoint("http://"+address+"/a2a").Lookup(v1alpha1.LookupNone, shortSettle).Build(), s.Reconciliation("d").MessageID("m-1").Build())
 
-	var attempts []harness.Journal
-	for n := int32(1); n <= 4; n++ {
-		d := s.Await("d", "to have recorded another failed attempt", func(d *v1alpha1.Delegation) bool { return d.Status.Attempts >= n })
-		attempt := requireWaiting(t, d)
-		attempts = append(attempts, attempt)
-	}
-	first, last := attempts[1].Started.Sub(attempts[0].Started), attempts[3].Started.Sub(attempts[2].Started)
-	if last < 2*first {
-		t.Errorf("the attempts don't become rarer: %s between the first two, %s between the last two", first, last)
+	// A busy machine makes each pause longer, so only the lower bounds are certain: 1, 2, 4 and 8 s, less 20% jitter.
+	var planned time.Time
+	for attempts := int32(0); attempts < 4; {
+		d := s.Await("d", "to have recorded another failed attempt", func(d *v1alpha1.Delegation) bool { return d.Status.Attempts > attempts })
+		requireWaiting(t, d)
+		began, next := d.Status.Delivery.LastAttemptTime.Time, d.Status.Delivery.NextAttemptTime.Time
+		if attempts = d.Status.Attempts; began.Before(planned) || next.Sub(began) < 400*time.Millisecond<<attempts {
+			t.Errorf("attempt %d was planned for %s, began at %s, and the next one is planned for %s", attempts, planned, began, next)
+		}
+		planned = next
 	}
 	agent := harness.StartAgent(t, "--listen", address)
 	d := s.AwaitPhase("d", v1alpha1.PhaseCompleted)
@@ -42,8 +43,8 @@ func TestAgentDown(t *testing.T) {
 	agent.Require("m-1", 1, 1)
 }
 
-// requireWaiting checks the reason and the time of the next attempt, and returns the journal.
-func requireWaiting(t *testing.T, d *v1alpha1.Delegation) harness.Journal {
+// requireWaiting checks the reason and the time of the next attempt.
+func requireWaiting(t *testing.T, d *v1alpha1.Delegation) {
 	t.Helper()
 	if d.Status.Phase != v1alpha1.PhaseSending && d.Status.Phase != v1alpha1.PhasePending {
 		t.Errorf("phase = %q; want Sending or Pending", d.Status.Phase)
@@ -55,13 +56,8 @@ func requireWaiting(t *testing.T, d *v1alpha1.Delegation) harness.Journal {
 		t.Errorf("condition Delivered: %+v; want False: nothing listens there", delivered)
 	}
 	if d.Status.Delivery.NextAttemptTime == nil || !d.Status.Delivery.NextAttemptTime.After(d.Status.Delivery.LastAttemptTime.Time) {
-		t.Errorf("nextAttemptTime = %v after an attempt at %v; want a later time", d.Status.Delivery.NextAttemptTime, d.Status.Delivery.LastAttemptTime)
+		t.Fatalf("nextAttemptTime = %v after an attempt at %v; want a later time", d.Status.Delivery.NextAttemptTime, d.Status.Delivery.LastAttemptTime)
 	}
-	attempt, err := harness.ReadJournal(d)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return attempt
 }
 
 // The operator sends nothing until it can read the card.
@@ -84,9 +80,11 @@ func TestRetryAfterIsHonoured(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
 	agent := harness.StartAgent(t, "--dedup=false", "--reject-first-with=429:1:4")
+	readVersions := s.WatchVersions("d")
 	s.StartManager()
 	s.Create(s.RemoteAgent(agent.URL).Build(), s.Reconciliation("d").MessageID("m-1").Build())
-	d := s.AwaitReason("d", v1alpha1.ReasonAgentBusy)
+	versions := readVersions(func(d *v1alpha1.Delegation) bool { return d.Status.Reason() == v1alpha1.ReasonAgentBusy })
+	d := versions[len(versions)-1]
 	if wait := d.Status.Delivery.NextAttemptTime.Sub(d.Status.Delivery.LastAttemptTime.Time); wait < 4*time.Second {
 		t.Errorf("the next attempt is after %s; the agent asked for 4s", wait)
 	}
@@ -103,8 +101,8 @@ func TestServerErrorsBackOff(t *testing.T) {
 	agent := harness.StartAgent(t, "--status-for=SendMessage:500:3")
 	relay := harness.StartRelay(t, agent.URL, nil)
 	s.StartManager()
-	s.Create(s.RemoteAgent(relay.URL).Build(), s.Reconciliation("d").MessageID("m-1").Build())
 	began := time.Now()
+	s.Create(s.RemoteAgent(relay.URL).Build(), s.Reconciliation("d").MessageID("m-1").Build())
 	d := s.AwaitPhase("d", v1alpha1.PhaseCompleted)
 	// The backoffs are 1, 2 and 4 s, less at most 20% jitter.
 	if took := time.Since(began); took < 5600*time.Millisecond {

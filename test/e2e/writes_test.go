@@ -129,13 +129,17 @@ func TestAFinishedDelegationIsLeftAlone(t *testing.T) {
 func TestDeliveryDeadlinePassesInTheQueue(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
-	agent := harness.StartAgent(t, "--delay-response=6s")
+	agent := harness.StartAgent(t)
+	relay := harness.StartRelay(t, agent.URL, nil)
+	first := relay.Hold()
 	s.StartManager()
-	s.Create(s.RemoteAgent(agent.URL).With(func(r *v1alpha1.RemoteAgentSpec) { r.Delivery.MaxInFlight = 1 }).Build(), s.Reconciliation("first").Build())
-	s.AwaitJournal("first")
+	s.Create(s.RemoteAgent(relay.URL).AttemptTimeout(harness.Patience).Lookup(v1alpha1.LookupNone, shortSettle).
+		With(func(r *v1alpha1.RemoteAgentSpec) { r.Delivery.MaxInFlight = 1 }).Build(), s.Reconciliation("first").Build())
+	harness.AwaitClosed(t, first.Arrived, "the first message to take the slot")
 	late := s.Reconciliation("late").With(func(d *v1alpha1.DelegationSpec) { d.DeliveryDeadline.Duration = 3 * time.Second }).Build()
 	s.Create(late)
 	s.AwaitPhase("late", v1alpha1.PhaseUndelivered)
+	first.Forward(t)
 	s.AwaitPhase("first", v1alpha1.PhaseCompleted)
 	agent.Require(string(late.UID), 0, 0)
 }

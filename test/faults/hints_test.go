@@ -14,6 +14,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"sync"
 	"testing"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
@@ -50,7 +51,7 @@ func (f *flow) quickHinted(c contract) bool {
 
 func (f *flow) crashHinted(t *testing.T, agent *harness.Agent, c contract) {
 	plan := "hints: " + f.name + "/" + c.name
-	plain := f.playWithFault(t, agent, c, nil, fault{hints: true})
+	plain := f.playWithFault(t, agent, c, nil, fault{hints: true, agent: streamFirst})
 	ref := &reference{phases: plain.end(), sites: plain.script.record()}
 	results.add(plan, plain.judge(ref, nil))
 	plain.requireHints()
@@ -70,6 +71,21 @@ func (f *flow) crashHinted(t *testing.T, agent *harness.Agent, c contract) {
 				}
 			})
 		}
+	}
+}
+
+// streamFirst holds polls back until a stream is requested. A poll that finds the task finished would end that request.
+func streamFirst(r *run) harness.Around {
+	subscribed := make(chan struct{})
+	release := sync.OnceFunc(func() { close(subscribed) })
+	return func(next http.Handler) http.Handler {
+		next = holdPolls(r.t, subscribed)(next)
+		return http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
+			if site, _ := agentCall(r.t)(req); site == agentSite("SubscribeToTask") {
+				release()
+			}
+			next.ServeHTTP(w, req)
+		})
 	}
 }
 

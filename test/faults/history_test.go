@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	clientgoscheme "k8s.io/client-go/kubernetes/scheme"
 	"sigs.k8s.io/controller-runtime/pkg/client"
@@ -43,7 +44,9 @@ func watch(t testing.TB, namespace string) *history {
 	if err != nil {
 		t.Fatal(err)
 	}
-	w, err := c.Watch(t.Context(), &v1alpha1.DelegationList{}, client.InNamespace(namespace))
+	// Without a version the watch fails if the API server's cache lags behind etcd.
+	fromCache := &client.ListOptions{Raw: &metav1.ListOptions{ResourceVersion: "0"}}
+	w, err := c.Watch(t.Context(), &v1alpha1.DelegationList{}, client.InNamespace(namespace), fromCache)
 	if err != nil {
 		t.Fatal(err)
 	}

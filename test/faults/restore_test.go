@@ -31,7 +31,7 @@ func TestRestoredEtcdSnapshotRepeatsNoWork(t *testing.T) {
 	w := startWorkload(t, harness.NewCluster(p.admin).Space(t))
 
 	data, snapshot := filepath.Join(p.options.StateDir, "etcd"), filepath.Join(t.TempDir(), "snapshot")
-	signal(t, p.pid(t, "etcd"), syscall.SIGSTOP)
+	harness.PausePID(t, p.pid(t, "etcd"))
 	err := os.CopyFS(snapshot, os.DirFS(data))
 	signal(t, p.pid(t, "etcd"), syscall.SIGCONT)
 	requireNoError(t, err)

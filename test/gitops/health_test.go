@@ -4,7 +4,6 @@
 package gitops
 
 import (
-	"context"
 	"strings"
 	"testing"
 	"time"
@@ -17,7 +16,6 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime"
-	"k8s.io/apimachinery/pkg/watch"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
@@ -31,8 +29,8 @@ const (
 	suspended   = "Suspended"
 	degraded    = "Degraded"
 
-	// shortAttempt and shortSettle bring an unknown outcome about soon.
-	shortAttempt = 2 * time.Second
+	// shortAttempt and shortSettle bring an unknown outcome about soon. An attempt has to outlast a stall.
+	shortAttempt = 6 * time.Second
 	shortSettle  = time.Millisecond
 )
 
@@ -233,18 +231,13 @@ func TestRetriedJobIsProgressingUntilItCompletes(t *testing.T) {
 	s := cluster.Space(t)
 	agent := harness.StartScriptedAgent(t, harness.Switches{})
 	s.StartManager()
-	versions := watchDelegations(t, s)
+	readVersions := s.WatchVersions("d")
 	s.Create(s.RemoteAgent(agent.URL).Poll(100*time.Millisecond, time.Second).Build(),
 		s.Script("d", "fail=2").MessageID("m-1").With(func(spec *v1alpha1.DelegationSpec) {
 			spec.Retry = &v1alpha1.RetryPolicy{Limit: 2, Backoff: metav1.Duration{Duration: time.Second}}
 		}).Build())
 	waitedAfter := map[string]bool{}
-	for {
-		event := <-versions.ResultChan()
-		d, ok := event.Object.(*v1alpha1.Delegation)
-		if !ok {
-			t.Fatalf("the watch ended before the job completed: %s", harness.Describe(s.Get("d")))
-		}
+	for _, d := range readVersions(func(d *v1alpha1.Delegation) bool { return d.Status.Phase == v1alpha1.PhaseCompleted }) {
 		if d.Status.Phase == v1alpha1.PhaseCompleted {
 			requireHealth(t, "Delegation", d, healthy, status.CurrentStatus)
 			break
@@ -262,22 +255,6 @@ func TestRetriedJobIsProgressingUntilItCompletes(t *testing.T) {
 		t.Errorf("the job waited for a retry after the messages %v; want m-1 and m-1-retry-1", waitedAfter)
 	}
 	agent.RequireTasks("d", "m-1", "m-1-retry-1", "m-1-retry-2")
-}
-
-// watchDelegations shows each version of the namespace's Delegations, for at most harness.Patience.
-func watchDelegations(t *testing.T, s *harness.Space) watch.Interface {
-	t.Helper()
-	c, err := client.NewWithWatch(admin, client.Options{Scheme: harness.Scheme})
-	if err != nil {
-		t.Fatal(err)
-	}
-	ctx, cancel := context.WithTimeout(t.Context(), harness.Patience)
-	t.Cleanup(cancel)
-	versions, err := c.Watch(ctx, &v1alpha1.DelegationList{}, client.InNamespace(s.Namespace))
-	if err != nil {
-		t.Fatal(err)
-	}
-	return versions
 }
 
 // reach brings a Delegation into a state.

@@ -17,18 +17,14 @@ import (
 	"github.com/delegation-dev/delegation-operator/test/testenv"
 )
 
-var (
-	cluster *harness.Cluster
-	// admin may do everything.
-	admin *rest.Config
-)
+var cluster *harness.Cluster
 
 var argocd = flag.String("argocd", "", "path of Argo CD's CLI, which then runs the scripts for health and available actions")
 
 func TestMain(m *testing.M) {
 	flag.Parse()
 	waitTogether()
-	os.Exit(testenv.Run(m, func(config *rest.Config) { admin, cluster = config, harness.NewCluster(config) }))
+	os.Exit(testenv.Run(m, func(config *rest.Config) { cluster = harness.NewCluster(config) }))
 }
 
 // waitTogether lets more tests run concurrently than there are CPUs, unless the command line says how many: they mostly wait.

@@ -95,6 +95,7 @@ func (c *Cluster) install(t testing.TB) error {
 	if out, err := s.TryKubectl("apply", "--server-side", "--force-conflicts", "-k", manifests); err != nil {
 		return fmt.Errorf("%w: %s", err, out)
 	}
+	s.awaitKinds()
 	c.token, err = c.tokenOf(t, OperatorNamespace, serviceAccount)
 	return err
 }
@@ -207,6 +208,7 @@ func (s *Space) startManager(server string, ca []byte, flags []string, env ...st
 // kubelet, so extra flags supply the cluster, the namespace and a free port.
 func (s *Space) StartDeployment(namespace, name string, flags ...string) *Process {
 	s.t.Helper()
+	s.awaitKinds()
 	d := &appsv1.Deployment{}
 	must(s.t, s.Client.Get(s.t.Context(), client.ObjectKey{Namespace: namespace, Name: name}, d))
 	pod := d.Spec.Template.Spec

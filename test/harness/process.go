@@ -139,11 +139,22 @@ func (p *Process) AwaitEnd(limit time.Duration) {
 	}
 }
 
-// Pause sends SIGSTOP and waits until every thread has stopped; kill(2) returns earlier. It needs Linux.
-func (p *Process) Pause() {
-	p.Signal(syscall.SIGSTOP)
-	Eventually(p.t, Patience, p.name+" to stop", func(context.Context) (bool, string) {
-		threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/stat", p.cmd.Process.Pid))
+// AwaitOutput waits until the process has written a text.
+func (p *Process) AwaitOutput(text string) {
+	p.t.Helper()
+	Eventually(p.t, Patience, p.name+" to write "+text, func(context.Context) (bool, string) {
+		return strings.Contains(p.Output(), text), "other lines"
+	})
+}
+
+// Pause is PausePID for the process.
+func (p *Process) Pause() { PausePID(p.t, p.cmd.Process.Pid) }
+
+// PausePID sends SIGSTOP and waits until every thread has stopped; kill(2) returns earlier. It needs Linux.
+func PausePID(t testing.TB, pid int) {
+	must(t, syscall.Kill(pid, syscall.SIGSTOP))
+	Eventually(t, Patience, fmt.Sprintf("process %d to stop", pid), func(context.Context) (bool, string) {
+		threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/stat", pid))
 		for _, thread := range threads {
 			if stat, _ := os.ReadFile(thread); !strings.Contains(string(stat), ") T ") {
 				return false, string(stat)

@@ -14,6 +14,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/api/meta"
+	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/wait"
 	"sigs.k8s.io/controller-runtime/pkg/client"
@@ -82,6 +83,39 @@ func (s *Space) Create(objects ...client.Object) {
 		if err != nil {
 			s.t.Fatalf("creating %T %s: %v", o, o.GetName(), err)
 		}
+	}
+}
+
+// awaitKinds waits until the API server serves the CRDs that were just installed. A manager ends if one is missing.
+func (s *Space) awaitKinds() {
+	s.t.Helper()
+	for _, list := range []client.ObjectList{
+		&v1alpha1.DelegationList{}, &v1alpha1.RemoteAgentList{}, &v1alpha1.DelegationScheduleList{},
+	} {
+		Eventually(s.t, Patience, fmt.Sprintf("%T to be served", list), func(ctx context.Context) (bool, string) {
+			err := s.Client.List(ctx, list, client.InNamespace(s.Namespace))
+			return err == nil, fmt.Sprint(err)
+		})
+	}
+}
+
+// SetQuota limits the number of objects of a resource, such as configmaps, and waits until that is in force for the
+// probe, which isn't stored. No quota controller runs, so SetQuota writes the status that the API server enforces.
+func (s *Space) SetQuota(counted string, limit int64, probe client.Object) {
+	s.t.Helper()
+	count := func(n int64) corev1.ResourceList {
+		return corev1.ResourceList{corev1.ResourceName("count/" + counted): *resource.NewQuantity(n, resource.DecimalSI)}
+	}
+	quota := &corev1.ResourceQuota{ObjectMeta: metav1.ObjectMeta{Namespace: s.Namespace, Name: counted}}
+	quota.Spec.Hard = count(limit)
+	s.Create(quota)
+	for _, used := range []int64{limit, 0} { // only a refusal proves that the API server's cache has the quota
+		quota.Status = corev1.ResourceQuotaStatus{Hard: count(limit), Used: count(used)}
+		must(s.t, s.Client.Status().Update(s.t.Context(), quota))
+		Eventually(s.t, Patience, "the quota to be in force", func(ctx context.Context) (bool, string) {
+			err := s.Client.Create(ctx, probe.DeepCopyObject().(client.Object), client.DryRunAll)
+			return strings.Contains(fmt.Sprint(err), "exceeded quota") == (used == limit), fmt.Sprint(err)
+		})
 	}
 }
 

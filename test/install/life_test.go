@@ -5,6 +5,7 @@ package install
 
 import (
 	"context"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -44,9 +45,10 @@ func TestLifeOfARelease(t *testing.T) {
 	s.Create(s.Reconciliation("between").MessageID("m-between").Build())
 
 	p.helm("upgrade", release, chart(t), "-f", "testdata/values-previous.yaml")
-	if err := s.Client.Create(t.Context(), s.Reconciliation("held").With(held).Build(), client.FieldValidation(metav1.FieldValidationStrict)); err != nil {
-		t.Errorf("the upgraded CRD: %v", err)
-	}
+	harness.Eventually(t, harness.Patience, "the upgraded CRD to be in force", func(ctx context.Context) (bool, string) {
+		err := s.Client.Create(ctx, s.Reconciliation("held").With(held).Build(), client.FieldValidation(metav1.FieldValidationStrict))
+		return err == nil, fmt.Sprint(err)
+	})
 	manager = s.StartDeployment(harness.OperatorNamespace, deployment)
 	s.AwaitPhase("between", v1alpha1.PhaseCompleted)
 	s.AwaitReason("held", v1alpha1.ReasonSuspended)

@@ -77,7 +77,7 @@ func newBench(t *testing.T, s *harness.Space, c *column) *bench {
 	}
 	b.create(b.described(direct, base))
 	soon := b.described(hasty, base)
-	soon.AttemptTimeout(2*time.Second).Lookup(v1alpha1.LookupBestEffort, time.Second)
+	soon.AttemptTimeout(6*time.Second).Lookup(v1alpha1.LookupBestEffort, time.Second)
 	b.create(soon)
 	for suffix, mode := range modes {
 		n := b.described(suffix, base)

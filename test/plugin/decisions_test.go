@@ -61,7 +61,7 @@ func TestWatchDeleted(t *testing.T) {
 	s := cluster.Space(t)
 	put(t, s, s.Delegation("x").Build(), v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseWorking, TaskID: "t-1"})
 	put(t, s, s.Delegation("y").Build(), v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseCompleted})
-	watch := s.StartPlugin("watch", "--timeout=30s")
+	watch := s.StartPlugin("watch")
 	harness.Eventually(t, harness.Patience, "the watch to show x", func(context.Context) (bool, string) {
 		return strings.Contains(watch.Output(), "Working"), watch.Output()
 	})

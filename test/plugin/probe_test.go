@@ -130,7 +130,7 @@ func TestProbeOfOtherAgents(t *testing.T) {
 		"down":    {"http://127.0.0.1:1", 1, "spec.cardURL"},
 	} {
 		s.Create(s.RemoteAgent(c.url).Named(name).Build())
-		ran := s.Plugin("", "agent", "probe", name, "--yes", "--timeout=5s")
+		ran := s.Plugin("", "agent", "probe", name, "--yes")
 		if ran.Code != c.code || !strings.Contains(strings.Join(strings.Fields(ran.Output), " "), c.want) {
 			t.Errorf("%s: %d, want %d and %q\n%s", name, ran.Code, c.code, c.want, ran.Output)
 		}

@@ -45,6 +45,7 @@ func TestWaitEndsIfOnlyAPersonCanContinue(t *testing.T) {
 	expectOutput(t, s, "agent describe locked", 0, "Credentials accepted: no (")
 
 	s.Create(s.ConfigMap("september", map[string]string{"ledger.csv": "a,b"}))
+	s.Await("x", "to find its input", func(d *v1alpha1.Delegation) bool { return d.Spec.Attempted })
 	expectOutput(t, s, step, 0)
 }
 

@@ -13,14 +13,12 @@ import (
 	"io"
 	"net/http"
 	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/delegation-dev/delegation-operator/pkg/idempotency/dedup"
 	"github.com/delegation-dev/delegation-operator/test/harness"
-	"github.com/delegation-dev/delegation-operator/test/testenv"
 )
 
 const clientTimeout = 20 * time.Second
@@ -155,24 +153,4 @@ func writeFile(t *testing.T, path, text string) {
 	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
-}
-
-// september is a message about which the agent asks back.
-func september(t *testing.T, id string) message {
-	t.Helper()
-	root, err := testenv.Root()
-	if err != nil {
-		t.Fatal(err)
-	}
-	parts := []any{map[string]any{"text": "Reconcile September 2026"}}
-	for _, name := range []string{"ledger.csv", "bank.csv"} {
-		data, err := os.ReadFile(filepath.Join(root, "config", "samples", "data", name))
-		if err != nil {
-			t.Fatal(err)
-		}
-		parts = append(parts, map[string]any{"text": string(data), "filename": name, "mediaType": "text/csv"})
-	}
-	m := words(id, "")
-	m["parts"] = parts
-	return m
 }

@@ -109,24 +109,24 @@ func TestProxyReplicasShareOutcomesAndSeparateSenders(t *testing.T) {
 
 // An answer that comes too early is refused, and is taken when its time has come: under the same id.
 func TestRefusedReplyIsForwardedAgainOnceTheTaskAsks(t *testing.T) {
-	agent := harness.StartAgent(t, "--dedup=false", "--delay=1s")
+	agent := harness.StartScriptedAgent(t, harness.Switches{})
 	proxy := harness.StartDedupProxy(t, agent.URL, "--store", "sqlite:"+filepath.Join(t.TempDir(), "messages.db"))
-	task := ways[0].send(t.Context(), proxy.URL, september(t, "m-1")).task
+	task := ways[0].send(t.Context(), proxy.URL, words("m-1", "pay hold ask=Sure?")).task
 	early := words("m-2", "approve")
 	early["taskId"], early["contextId"] = task, "c-m-1"
 	if a := ways[0].send(t.Context(), proxy.URL, early); a.task != "" || !contains(a.said, "-32004") {
 		t.Fatalf("too early: %s", a.said)
 	}
-	harness.Eventually(t, harness.Patience, "the agent's question", func(context.Context) (bool, string) {
-		state := agent.TaskState(task)
-		return state == "TASK_STATE_INPUT_REQUIRED", state
-	})
+	agent.Release("pay")
 	for range 2 {
 		if a := ways[0].send(t.Context(), proxy.URL, early); a.task != task {
 			t.Errorf("in time: %s", a.said)
 		}
 	}
-	agent.Require("m-2", 2, 0)
+	agent.RequireReplies("Sure? approve")
+	if n := agent.Ledger().Calls[harness.SendMessage]; n != 3 {
+		t.Errorf("the agent got %d messages; want the first one, and the reply twice", n)
+	}
 }
 
 // A shutdown waits for a forwarded message and records its outcome.

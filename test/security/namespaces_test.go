@@ -17,6 +17,7 @@ import (
 // tenantRights grants a manager of its own what config/namespaced grants in a namespace.
 type tenantRights struct {
 	*harness.Space
+	t    *testing.T
 	user string
 }
 
@@ -25,6 +26,10 @@ func (r tenantRights) grant(resources ...string) {
 		name, _, _ := strings.Cut(resource, ",")
 		r.Kubectl("create", "role", name, "--verb=*", "--resource="+resource)
 		r.Kubectl("create", "rolebinding", name, "--role="+name, "--user="+r.user)
+		harness.Eventually(r.t, harness.Patience, "the role "+name+" to be in force", func(context.Context) (bool, string) {
+			out, err := r.TryKubectl("auth", "can-i", "watch", name, "--as="+r.user)
+			return err == nil, out
+		})
 	}
 }
 
@@ -54,16 +59,9 @@ func awaitProbe(t *testing.T, url string, want int) {
 	})
 }
 
-func awaitOutput(t *testing.T, p *harness.Process, text string) {
-	t.Helper()
-	harness.Eventually(t, harness.Patience, "the log line "+text, func(context.Context) (bool, string) {
-		return strings.Contains(p.Output(), text), "other lines"
-	})
-}
-
 func TestForbiddenNamespaceStopsNoOtherAndIsPickedUpLater(t *testing.T) {
 	const user = "manager-of-two"
-	kept, lost := tenantRights{cluster.Space(t), user}, tenantRights{cluster.Space(t), user}
+	kept, lost := tenantRights{cluster.Space(t), t, user}, tenantRights{cluster.Space(t), t, user}
 	agent := harness.StartAgent(t)
 	// This RemoteAgent is being deleted, and has to stay for its Delegation.
 	leaving, running := lost.RemoteAgent(agent.URL).Named("leaving").Build(), lost.Delegation("running").Agent("leaving").Suspended().Build()
@@ -78,7 +76,7 @@ func TestForbiddenNamespaceStopsNoOtherAndIsPickedUpLater(t *testing.T) {
 	awaitProbe(t, probe, http.StatusOK)
 
 	lost.grant(agentRights)
-	awaitOutput(t, manager, "waits for the list of")
+	manager.AwaitOutput("waits for the list of")
 	lost.grant(otherRights)
 	lost.AwaitPhase("d", v1alpha1.PhaseCompleted)
 	lost.Kubectl("get", "remoteagent/leaving")
@@ -93,10 +91,10 @@ func TestForbiddenNamespaceStopsNoOtherAndIsPickedUpLater(t *testing.T) {
 }
 
 func TestReplicaIsReadyOnceItCanListANamespace(t *testing.T) {
-	s := tenantRights{cluster.Space(t), "manager-without-lease"}
+	s := tenantRights{cluster.Space(t), t, "manager-without-lease"}
 	// The manager may not write a Lease, so it never leads.
 	manager, probe := startManagerAs(t, s.Space, s.user, s.Namespace, "--leader-elect", "--leader-election-namespace="+s.Namespace)
-	awaitOutput(t, manager, "A namespace can't be listed")
+	manager.AwaitOutput("A namespace can't be listed")
 	awaitProbe(t, probe, http.StatusInternalServerError)
 	s.grant(agentRights, otherRights)
 	awaitProbe(t, probe, http.StatusOK)
