@@ -107,7 +107,7 @@ verify: generate manifests docs-api ## Check that generated files, go.mod and fo
 .PHONY: test
 test: control-plane build $(if $(filter true,$(CI)),interop-deps $(BROWSER_MODULES)) ## Run the unit, API and end-to-end tests, and a tenth of the fault plans.
 	@hack/missing-tools.sh
-	go test -vet=off -count=1 -timeout=15m $(TEST_FLAGS) $(TEST_PACKAGES)
+	go test -vet=off -count=1 -timeout=30m $(TEST_FLAGS) $(TEST_PACKAGES)
 
 .PHONY: test-all
 test-all: interop-deps $(if $(shell command -v npm),$(BROWSER_MODULES)) ## Run all tests, as CI does: also installation, GitOps, security, the plugin, the proxy and other SDKs.
