@@ -55,7 +55,8 @@ func startNeighbors(t *testing.T) (hostile *harness.Space, start func(), require
 		t.Helper()
 		honest.Create(honest.Script("honest", "now size=300000").FileFrom("input", "file").Build())
 		honest.AwaitPhase("honest", v1alpha1.PhaseCompleted)
-		if peak := manager.PeakMemory(); peak > memoryLimit {
+		peak := manager.PeakMemory()
+		if t.Logf("peak memory: %d MiB", peak>>20); peak > memoryLimit {
 			t.Errorf("the manager took %d MiB", peak>>20)
 		}
 	}
