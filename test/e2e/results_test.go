@@ -287,8 +287,8 @@ func TestLargeResults(t *testing.T) {
 		size = 20 << 20
 		// patience is how long such a response may take on a busy machine.
 		patience = 2 * time.Minute
-		// maxGrowth is how much more memory the manager may take.
-		maxGrowth = 160 << 20
+		// maxGrowth is how much more memory the manager may take: about 120 MiB, and room for a late garbage collection.
+		maxGrowth = 200 << 20
 	)
 	content := strings.Repeat("all paid ", size/9+1)[:size]
 	complete := func(call *a2asrv.ExecutorContext) a2a.Event {
