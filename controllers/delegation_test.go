@@ -46,6 +46,24 @@ func (c *cluster) annotate(d *v1alpha1.Delegation, key, value string) {
 }
 
 // The response to a message exists only in this process until it is written.
+func TestRefusedWriteErasesNoStoredResults(t *testing.T) {
+	c := newCluster(t)
+	d := newDelegation(c.newNamespace(), "")
+	c.create(d)
+	d.Status.Phase, d.Status.Result.Preview = v1alpha1.PhaseCompleted, "paid" // without the observedGeneration, so that a write is due
+	if err := c.Client.Status().Update(t.Context(), d); err != nil {
+		t.Fatal(err)
+	}
+	c.beforeWrite = func() error {
+		c.beforeWrite = func() error { return nil }
+		return apierrors.NewInvalid(v1alpha1.GroupVersion.WithKind("Delegation").GroupKind(), d.Name, nil)
+	}
+	_, err := c.Reconcile(t.Context(), ctrl.Request{NamespacedName: client.ObjectKeyFromObject(d)})
+	if result := c.read(d).Status.Result.Preview; !apierrors.IsInvalid(err) || result != "paid" {
+		t.Errorf("the result is %q after the error %v; want it unchanged after the refusal", result, err)
+	}
+}
+
 func TestOutcomesAreWritten(t *testing.T) {
 	c := newCluster(t)
 	failing := func(times int, fail func(*v1alpha1.Delegation) error) func(*v1alpha1.Delegation, context.CancelFunc) {
@@ -100,7 +118,7 @@ func TestOutcomesAreWritten(t *testing.T) {
 			defer stop()
 			ns := c.newNamespace()
 			d := newDelegation(ns, "")
-			agent := startAgent(t, func(call agentCall) {
+			agent := startAgentIn(t, v1alpha1.TaskStateCompleted, func(call agentCall) {
 				if call.Method == "SendMessage" {
 					s.meanwhile(d, stop)
 				}

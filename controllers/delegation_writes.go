@@ -8,6 +8,7 @@ import (
 	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"sigs.k8s.io/controller-runtime/pkg/client"
 	"sigs.k8s.io/controller-runtime/pkg/controller/controllerutil"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
@@ -100,18 +101,20 @@ func (r *DelegationReconciler) applyUpdate(
 			return nil, nil
 		}
 	}
+	var unused []client.Object
+	if u.Returned != nil || d.Status.Delivery.Retry != old.Status.Delivery.Retry {
+		unused = r.results().ListUnused(ctx, d, &old.Status, stored)
+	}
 	if err := r.Agents.AwaitWrite(ctx, p.name); err != nil {
 		return nil, err
 	}
 	if err = r.writeMetadata(ctx, d, u); err == nil {
-		err = r.writeStatus(ctx, d)
+		err = r.writeStatus(ctx, d, u.Returned != nil)
 	}
 	if r.Agents.EndWrite(p.name); err != nil {
 		return nil, err
 	}
-	if u.Returned != nil || d.Status.Delivery.Retry != old.Status.Delivery.Retry {
-		r.results().Prune(ctx, d, &old.Status, stored)
-	}
+	r.results().Prune(ctx, unused)
 	r.announce(p, old, d, u.Event)
 	configurePush(ctx, p, old, d)
 	return d, nil
@@ -149,10 +152,11 @@ func configurePush(ctx context.Context, p *pass, old, d *v1alpha1.Delegation) {
 	}
 }
 
-// writeStatus leaves the results out if the API server refuses the status for good: ids, phase and reason matter most.
-func (r *DelegationReconciler) writeStatus(ctx context.Context, d *v1alpha1.Delegation) error {
+// writeStatus leaves the results out if the API server refuses a status with new results for good: ids, phase and reason
+// matter most.
+func (r *DelegationReconciler) writeStatus(ctx context.Context, d *v1alpha1.Delegation, hasNewResults bool) error {
 	err := r.Client.Status().Update(ctx, d)
-	if !apierrors.IsInvalid(err) && !apierrors.IsRequestEntityTooLargeError(err) {
+	if !hasNewResults || (!apierrors.IsInvalid(err) && !apierrors.IsRequestEntityTooLargeError(err)) {
 		return err
 	}
 	loggerOf(d).Error(err, "the API server refuses the status; it is written without results")

@@ -311,6 +311,12 @@ type testAgent struct {
 // startAgent starts an agent that calls a function before each response; nil for none.
 func startAgent(t *testing.T, before func(agentCall)) *testAgent {
 	t.Helper()
+	return startAgentIn(t, v1alpha1.TaskStateWorking, before)
+}
+
+// startAgentIn starts an agent whose task is in a state.
+func startAgentIn(t *testing.T, state v1alpha1.TaskState, before func(agentCall)) *testAgent {
+	t.Helper()
 	a := &testAgent{}
 	a.Server = httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		call := readCall(r)
@@ -320,7 +326,7 @@ func startAgent(t *testing.T, before func(agentCall)) *testAgent {
 		if before != nil {
 			before(call)
 		}
-		task := `{"id":"task-1","contextId":"context-1","status":{"state":"TASK_STATE_WORKING"}}`
+		task := `{"id":"task-1","contextId":"context-1","status":{"state":"` + string(state) + `"}}`
 		if call.Method == "SendMessage" {
 			task = `{"task":` + task + `}`
 		}

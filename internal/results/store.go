@@ -53,6 +53,10 @@ const (
 	maxMetadataDepth = 32
 )
 
+// versionAnnotation has the resourceVersion of the Delegation for whose status a ConfigMap was last stored. A manager
+// that uses a ConfigMap again thereby changes it, so a late Prune by another manager fails.
+const versionAnnotation = "a2a.delegation.dev/stored-for-version"
+
 // errUnusable says that a ConfigMap can't be used.
 var errUnusable = errors.New("the object can't be used")
 
@@ -218,7 +222,7 @@ func explainOmissions(r v1alpha1.Results, d *v1alpha1.Delegation, returned Retur
 	case d.Spec.Output.Store == v1alpha1.OutputNone:
 		omitted.Message = "spec.output.store is None"
 	case unread > 0:
-		omitted.Message = "the agent's response is too large to be read completely"
+		omitted.Message = "the agent's response is too large to be read completely, or the agent only lists the task"
 	default:
 		omitted.Message = "it is too large to be kept in the cluster"
 	}
@@ -346,6 +350,7 @@ pack:
 // create creates a ConfigMap, unless an earlier pass did. An exhausted quota refuses even one that exists.
 func (s *Store) create(ctx context.Context, d *v1alpha1.Delegation, cm *corev1.ConfigMap) error {
 	cm.Namespace = d.Namespace
+	metav1.SetMetaDataAnnotation(&cm.ObjectMeta, versionAnnotation, d.ResourceVersion)
 	cm.OwnerReferences = []metav1.OwnerReference{*metav1.NewControllerRef(d, v1alpha1.GroupVersion.WithKind("Delegation"))}
 	err := s.Backoff.try(d.Namespace, func() error {
 		return logIfInvalid(ctx, cm, s.Client.Create(ctx, cm, client.DisableReadYourWritesConsistency))
@@ -357,7 +362,7 @@ func (s *Store) create(ctx context.Context, d *v1alpha1.Delegation, cm *corev1.C
 	case readErr != nil && !isUnusable(readErr):
 		return readErr
 	case isOwned(old, d) && hasSameData(old, cm):
-		return nil
+		return s.overwrite(ctx, d, cm)
 	case isRefusal(err):
 		return err
 	}
@@ -367,7 +372,7 @@ func (s *Store) create(ctx context.Context, d *v1alpha1.Delegation, cm *corev1.C
 // overwrite replaces the data of one of d's ConfigMaps, unless another manager has written d's status meanwhile.
 func (s *Store) overwrite(ctx context.Context, d *v1alpha1.Delegation, cm *corev1.ConfigMap) error {
 	old, err := s.getConfigMap(ctx, d, cm.Name)
-	if err != nil || hasSameData(old, cm) {
+	if err != nil || (hasSameData(old, cm) && old.Annotations[versionAnnotation] == d.ResourceVersion) {
 		return err
 	}
 	now := &v1alpha1.Delegation{}
@@ -379,6 +384,7 @@ func (s *Store) overwrite(ctx context.Context, d *v1alpha1.Delegation, cm *corev
 		return apierrors.NewConflict(resource, d.Name, errors.New("the object has changed"))
 	}
 	old.Data, old.BinaryData = cm.Data, cm.BinaryData
+	metav1.SetMetaDataAnnotation(&old.ObjectMeta, versionAnnotation, d.ResourceVersion)
 	return logIfInvalid(ctx, old, s.Client.Update(ctx, old, client.DisableReadYourWritesConsistency))
 }
 
@@ -401,10 +407,12 @@ func (s *Store) getConfigMap(ctx context.Context, d *v1alpha1.Delegation, name s
 	return cm, s.Live.Get(ctx, client.ObjectKey{Namespace: d.Namespace, Name: name}, cm)
 }
 
-// Prune deletes d's ConfigMaps that its status no longer refers to: those of earlier tasks, earlier passes and outdated
-// questions. old is the status before the write, and used is what Save returned. Call it after the status write, when
-// no other manager can refer to them. If it fails, they are deleted with d.
-func (s *Store) Prune(ctx context.Context, d *v1alpha1.Delegation, old *v1alpha1.DelegationStatus, used []string) {
+// ListUnused returns d's ConfigMaps that its status no longer refers to: those of earlier tasks, earlier passes and
+// outdated questions. old is the stored status, and used is what Save returned. Call it before the status write, since
+// after that write another manager may store new results.
+func (s *Store) ListUnused(
+	ctx context.Context, d *v1alpha1.Delegation, old *v1alpha1.DelegationStatus, used []string,
+) (unused []client.Object) {
 	var names []string
 	if d.Status.Phase.Finished() || d.Status.Delivery.Retry != old.Delivery.Retry {
 		names = configMapNames(d.Name, "artifacts")
@@ -423,8 +431,18 @@ func (s *Store) Prune(ctx context.Context, d *v1alpha1.Delegation, old *v1alpha1
 		key := client.ObjectKey{Namespace: d.Namespace, Name: name}
 		err := s.Client.Get(ctx, key, cm, client.DisableReadYourWritesConsistency)
 		if err == nil && isOwned(cm, d) && !slices.Contains(used, name) {
-			_ = s.Client.Delete(ctx, cm, client.Preconditions{UID: &cm.UID}, client.DisableReadYourWritesConsistency)
+			unused = append(unused, cm)
 		}
+	}
+	return unused
+}
+
+// Prune deletes what ListUnused returned, unless it has changed since. Call it after the status write. What it fails to
+// delete is deleted with the Delegation.
+func (s *Store) Prune(ctx context.Context, unused []client.Object) {
+	for _, cm := range unused {
+		unchanged := client.Preconditions{UID: new(cm.GetUID()), ResourceVersion: new(cm.GetResourceVersion())}
+		_ = s.Client.Delete(ctx, cm, unchanged, client.DisableReadYourWritesConsistency)
 	}
 }
 

@@ -175,8 +175,9 @@ func TestSave_afterCrash(t *testing.T) {
 				d.Status.Phase = v1alpha1.PhaseCompleted
 				used, err := s.store().Save(t.Context(), d, next)
 				s.must(err)
+				unused := s.store().ListUnused(t.Context(), d, &v1alpha1.DelegationStatus{}, used)
 				s.must(s.Status().Update(t.Context(), d))
-				s.store().Prune(t.Context(), d, &v1alpha1.DelegationStatus{}, used)
+				s.store().Prune(t.Context(), unused)
 				if marked := s.checkResults(d.Status.Results); marked > 0 || !slices.Equal(s.listConfigMaps(), used) {
 					t.Errorf("after %d writes: %d entries are marked; the ConfigMaps are %q, want %q", writes, marked, s.listConfigMaps(), used)
 				}
@@ -467,8 +468,9 @@ func (s *space) write(d *v1alpha1.Delegation, r *Returned, change func(*v1alpha1
 		used, err = s.store().Save(s.Context(), d, *r)
 		s.must(err)
 	}
+	unused := s.store().ListUnused(s.Context(), d, old, used)
 	s.must(s.Status().Update(s.Context(), d))
-	s.store().Prune(s.Context(), d, old, used)
+	s.store().Prune(s.Context(), unused)
 }
 
 func setPhase(phase v1alpha1.Phase) func(*v1alpha1.DelegationStatus) {
@@ -607,6 +609,26 @@ func TestPrune_retry(t *testing.T) {
 	})
 	if maps := s.listConfigMaps(); !slices.Equal(maps, []string{foreign.Name}) {
 		t.Errorf("after the retry has begun the ConfigMaps are %q, want only %s, which isn't the job's", maps, foreign.Name)
+	}
+}
+
+func TestLatePruneKeepsWhatAnotherManagerHasStored(t *testing.T) {
+	for name, letter := range map[string]string{"the same results again": "a", "other results": "b"} {
+		t.Run(name, func(t *testing.T) {
+			s := newSpace(t)
+			d := s.delegation("d")
+			s.write(d, new(returned(v1alpha1.TaskStateFailed, "a", 200)), setPhase(v1alpha1.PhasePending))
+			failed := d.Status
+			d.Status = v1alpha1.DelegationStatus{Delivery: v1alpha1.DeliveryStatus{Retry: 1}}
+			unused := s.store().ListUnused(t.Context(), d, &failed, nil)
+			s.must(s.Status().Update(t.Context(), d))
+
+			s.write(d, new(returned(v1alpha1.TaskStateCompleted, letter, 200)), setPhase(v1alpha1.PhaseCompleted))
+			s.store().Prune(t.Context(), unused)
+			if maps := s.listConfigMaps(); len(unused) != 1 || len(maps) != 1 || s.checkResults(d.Status.Results) > 0 {
+				t.Errorf("%d ConfigMaps were unused, and %q are left; want one each", len(unused), maps)
+			}
+		})
 	}
 }
 
