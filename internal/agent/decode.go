@@ -299,7 +299,7 @@ func dropPartialResults(ex wire.Exchange) wire.Exchange {
 	if ex.Outcome != wire.Accepted || ex.Task == nil {
 		return ambiguous(wire.CodeResponseTooLarge, "the response has more than 32 MiB or a million JSON values")
 	}
-	ex.Task.MoreArtifacts = max(1, len(ex.Task.Artifacts)+ex.Task.MoreArtifacts)
+	ex.Task.IsCutOff, ex.Task.MoreArtifacts = true, max(1, len(ex.Task.Artifacts)+ex.Task.MoreArtifacts)
 	ex.Task.Artifacts, ex.Task.MessageParts, ex.Task.ResultMetadata = nil, nil, nil
 	ex.Task.Metadata, ex.Task.History, ex.Task.Cited, ex.Task.UserMessages = nil, nil, nil, nil
 	return ex

@@ -116,7 +116,7 @@ func sortUnique(list []string) []string {
 }
 
 // readFoundTask returns the oldest match as GetTask shows it: a listing has no artifacts. A finished task is not
-// reported without them unless the agent refuses to show it.
+// reported without them unless the agent refuses to show it. Then they count as unread.
 func (c *Client) readFoundTask(ctx context.Context, matches []wire.Task) wire.Exchange {
 	found := reportOldest(matches)
 	listed := found.Task
@@ -127,10 +127,12 @@ func (c *Client) readFoundTask(ctx context.Context, matches []wire.Task) wire.Ex
 		if len(ex.Task.History) == 0 {
 			found.Task.History, found.Task.UserMessages = listed.History, listed.UserMessages
 		}
-	case listed.State == "", listed.State.Terminal() && ex.Outcome != wire.Refused && ex.Outcome != wire.Absent:
+	case listed.State == "", listed.State.Terminal() && ex.Outcome != wire.Refused:
 		unread := ambiguous(ex.Code, "task "+listed.ID+" has the message and can't be read: "+ex.Detail)
 		unread.RetryAfter = ex.RetryAfter
 		return unread
+	case listed.State.Terminal():
+		listed.MoreArtifacts = 1
 	}
 	return found
 }

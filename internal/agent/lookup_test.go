@@ -117,6 +117,22 @@ func otherTasks(n int) []listedTask {
 
 var query = wire.Query{MessageID: "m-1", ContextID: "c-1"}
 
+func TestFoundTaskNeverSeemsToHaveNoResults(t *testing.T) {
+	find := func(getTaskError string) wire.Exchange {
+		l := &listingAgent{
+			tasks:     []listedTask{{id: "t-1", context: "c-1", state: "completed", history: []string{"m-1"}}},
+			responses: map[string]string{"GetTask": rpcError(getTaskError)},
+		}
+		return connect(t, l.open(t)).FindTask(t.Context(), query)
+	}
+	if ex := find(`{"code":-32001,"message":"not found"}`); ex.Outcome != wire.Ambiguous {
+		t.Errorf("a listed task that GetTask doesn't find yet is %s, want Ambiguous", ex.Outcome)
+	}
+	if ex := find(`{"code":-32004,"message":"unsupported"}`); ex.Task == nil || ex.Task.MoreArtifacts == 0 {
+		t.Errorf("a listed task that GetTask refuses is %+v, want it with unread results", ex)
+	}
+}
+
 func TestFindTask(t *testing.T) {
 	mine := listedTask{id: "t-1", context: "c-1", history: []string{"m-1", "r-1"}}
 	later := listedTask{id: "t-0", context: "c-1", history: []string{"m-1 of t-1", "m-2 of t-0"}}

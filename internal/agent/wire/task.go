@@ -37,6 +37,8 @@ type Task struct {
 	Artifacts []Artifact
 	// MoreArtifacts is the least number of further artifacts, which were not read.
 	MoreArtifacts int
+	// IsCutOff says that the response was too large, so that the task lacks its message parts, history and artifacts.
+	IsCutOff bool
 }
 
 // FindUserMessage returns a message of the task's history; the zero value if the history doesn't show it.
