@@ -61,6 +61,8 @@ func TestAFoundTaskIsCompared(t *testing.T) {
 	adopting := func() *world {
 		return open().at(time.Hour).notFound().advance().resolved(v1alpha1.ResolutionAdopt, "t-5a")
 	}
+	unbuilt := adopting().shown(GetTask, other)
+	unbuilt.Body = Body{IsMissing: true}
 	const unknown, reason = v1alpha1.PhaseUnknown, v1alpha1.ReasonOutcomeUnknown
 	runRows(t,
 		bound("a task with the same digests is bound", paying().shown(ListTasks, same), "already had the same message"),
@@ -82,6 +84,7 @@ func TestAFoundTaskIsCompared(t *testing.T) {
 			"another author"),
 		refused("four eyes refuse a task that can't be compared", fourEyes().shown(ListTasks, wire.Content{Text: same.Text}), "who wrote that message"),
 		resting("Adopt is refused if the digests differ", adopting().shown(GetTask, other), unknown, reason, names("Decide again")),
+		row{name: "Adopt builds the message to compare it", world: unbuilt, want: BuildMessage{}, phase: unknown, reason: reason},
 		resting("Adopt overrules a text that differs", adopting().shown(GetTask, otherText), v1alpha1.PhaseCompleted, v1alpha1.ReasonCompleted),
 	)
 }

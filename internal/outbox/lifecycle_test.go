@@ -174,7 +174,7 @@ func continuationRows() []row {
 func replyRows() []row {
 	const input = v1alpha1.TaskStateInputRequired
 	sent := func() *world {
-		w := replyTo(input).claimed().journalled(1)
+		w := replyTo(input).lookup(v1alpha1.LookupAuthoritative).claimed().journalled(1)
 		editAttempt(w.Delegation, func(a *Attempt) { a.Before = new(start.Truncate(time.Microsecond)) })
 		return w
 	}
@@ -214,6 +214,8 @@ func replyRows() []row {
 			check: recovered(v1alpha1.RecoveredByLookup)},
 		{name: "a reply is sent again if the task still asks the same question and its history lacks the reply", world: asksStill(lost(), "m-70"),
 			want: Call{Operation: SendMessage}, writes: 1, phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering, check: sends(2)},
+		{name: "a reply is Unknown if the history lacks it and the agent hasn't promised to show it", world: asksStill(lost().lookup(v1alpha1.LookupBestEffort), "m-70"),
+			want: Wait{}, writes: 1, phase: v1alpha1.PhaseUnknown, reason: v1alpha1.ReasonOutcomeUnknown},
 		{name: "a reply is Unknown if the task still asks and shows no history", world: asksStill(lost()), want: Wait{}, writes: 1, phase: v1alpha1.PhaseUnknown,
 			reason: v1alpha1.ReasonOutcomeUnknown},
 		{name: "a reply is Unknown if the task still asks and its history cites the reply from another task", world: cited, want: Wait{}, writes: 1,

@@ -40,20 +40,16 @@ func (c *decision) mayExistAlready() bool {
 func (c *decision) lookupCall() Call {
 	call := Call{Operation: ListTasks, Until: c.capAtDeadline(time.Time{})}
 	q := wire.Query{MessageID: c.envelope.MessageID, ContextID: c.envelope.ContextID}
-	switch {
-	case len(c.envelope.References) > 0:
+	if len(c.envelope.References) > 0 {
 		call.TaskID = c.envelope.References[0]
 		if c.isUnsent() && len(c.Related.Refined) > 0 && mayHaveOtherTasks(c.Related.Refined[0]) {
 			q.ContextID = "" // the message may have followed another task of that job, in another context
 		}
-	case c.Agent.NamesContexts:
+	}
+	if c.Agent.NamesContexts {
 		q.ContextID = "" // the agent may have put the message into any context
 	}
-	switch {
-	case q.ContextID != "", c.journal.FoundAt != "": // a task that was found may be older than every attempt
-	case c.attempt != nil:
-		q.After = c.attempt.First.Add(-maxClockSkew)
-	case c.hasIDFromUID():
+	if q.ContextID == "" && c.hasIDFromUID() { // a task with any other id may be older than this Delegation
 		q.After = c.Delegation.CreationTimestamp.Add(-maxClockSkew)
 	}
 	call.Query = q
@@ -150,11 +146,13 @@ func (c *decision) showsUnreadableTask(call Call, r *Result) bool {
 		call.Query.ContextID == makeContextID(c.Delegation.Namespace, "message", c.envelope.MessageID)
 }
 
-// renewFailedLookups repeats, right before an attempt, a lookup that the agent couldn't serve in an earlier pass. An
-// agent that refused wrong credentials may list its tasks now. It returns nil if there is no such lookup.
-func (c *decision) renewFailedLookups() Step {
+// renewLookups repeats, right before an attempt, a lookup of an earlier pass that may show more now. An agent that
+// refused wrong credentials may list its tasks. And until the first attempt, another Delegation may use the messageId.
+// It returns nil if there is no such lookup.
+func (c *decision) renewLookups() Step {
+	isIDFree := c.attempt == nil && !c.hasIDFromUID()
 	for _, call := range c.listLookups() {
-		if r := c.Calls[call.Key()]; c.isUnsent() && r != nil && r.isOld && !r.isConclusive() {
+		if r := c.Calls[call.Key()]; c.isUnsent() && r != nil && r.isOld && (!r.isConclusive() || isIDFree) {
 			return call
 		}
 	}

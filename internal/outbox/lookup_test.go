@@ -38,12 +38,15 @@ func TestAProcessBelievesOnlyWhatItSaw(t *testing.T) {
 	}
 	withoutInput := newWorld()
 	withoutInput.Body.Problem = &Problem{Reason: v1alpha1.ReasonObjectNotFound, Message: "create it"}
+	waited := newWorld().notFound()
+	waited.Calls.DropPayload()
 	const pending, unreachable = v1alpha1.PhasePending, v1alpha1.ReasonAgentUnreachable
 	runRows(t,
 		calling("an id from the UID of an object that is younger than the process is sent", minted(), SendMessage),
 		calling("an id from the UID of an object that is older than the process is looked up", minted().restarted(), ListTasks, looksFor("uid-1")),
 		calling("a message whose attempts are on record as failed is looked up", failed(), ListTasks),
 		calling("that message is sent if the lookup doesn't find it", failed().notFound(), SendMessage),
+		calling("a message that has waited since its lookup is looked up again", waited, ListTasks),
 		calling("a message is looked up before it is Undelivered", failed().at(time.Hour), ListTasks),
 		calling("a message is looked up before it is Canceled", failed().withCancel(), ListTasks),
 		resting("a message that was delivered after the snapshot completes past its deadline",
@@ -56,6 +59,30 @@ func TestAProcessBelievesOnlyWhatItSaw(t *testing.T) {
 		calling("an id from the UID is sent if a reachable agent fails the lookup for a minute", failing(minted(), wire.Ambiguous), SendMessage),
 		resting("an id from the UID waits while the agent is down", failing(minted(), wire.NotSent), pending, unreachable),
 		resting("an id from the manifest waits although the agent fails the lookup for a minute", failing(newWorld(), wire.Ambiguous), pending, unreachable),
+	)
+}
+
+func TestLookupAtAnAgentThatNamesItsContexts(t *testing.T) {
+	naming := func(w *world) *world {
+		w.Agent.NamesContexts, w.Delegation.Spec.ContextID = true, ""
+		return w
+	}
+	searches := func(after time.Time) func(*testing.T, Step, *v1alpha1.DelegationStatus) {
+		return func(t *testing.T, step Step, _ *v1alpha1.DelegationStatus) {
+			if q := step.(Call).Query; q.ContextID != "" || !q.After.Equal(after) {
+				t.Errorf("the lookup is %+v, want one in all contexts after %s", q, after)
+			}
+		}
+	}
+	refining := naming(newWorld())
+	refining.Delegation.Spec.Refines = []v1alpha1.DelegationReference{{Name: "job"}}
+	refining.Related.Refined = []*v1alpha1.Delegation{jobIn(v1alpha1.TaskStateCompleted)}
+	runRows(t,
+		calling("an id from the UID is younger than its object", naming(minted()).restarted(), ListTasks,
+			searches(minted().Delegation.CreationTimestamp.Add(-maxClockSkew))),
+		calling("an id from the manifest may be older than a refused attempt", naming(newWorld()).recorded(1, wire.Unauthorized).at(time.Minute).restarted(),
+			ListTasks, searches(time.Time{})),
+		calling("a refinement may be in another context than its target", refining, ListTasks, searches(time.Time{})),
 	)
 }
 
@@ -78,7 +105,11 @@ func TestLookupOfTheNextRetry(t *testing.T) {
 	retried := func() *world {
 		return found(v1alpha1.TaskStateFailed).add(next, wire.Exchange{Outcome: wire.Accepted, Task: &wire.Task{ID: "t-5b", State: v1alpha1.TaskStateCompleted}}).advance()
 	}
+	unstored := newWorld().task(ListTasks, "t-5a", v1alpha1.TaskStateFailed, start)
+	unstored.Result.StoreError = "the webhook is down"
 	runRows(t,
+		calling("a failed task whose results couldn't be stored at first is followed by a lookup of the next id",
+			unstored.advance().polled(taskIn(v1alpha1.TaskStateFailed)), ListTasks, looksFor("m-71-retry-1")),
 		calling("a failed task is followed by a lookup of the next id, even without spec.retry", found(v1alpha1.TaskStateFailed), ListTasks,
 			looksFor("m-71-retry-1"), isUnfinished),
 		calling("a rejected task is followed by a lookup of the next id", found(v1alpha1.TaskStateRejected), ListTasks, looksFor("m-71-retry-1")),

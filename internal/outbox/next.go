@@ -404,7 +404,7 @@ func (c *decision) planAttempt(n int32, first time.Time) Step {
 			return until(c.holdAttempt(p), retry)
 		}
 	}
-	if step := c.renewFailedLookups(); step != nil {
+	if step := c.renewLookups(); step != nil {
 		return step
 	}
 	return c.describeAttempt(n, first)
@@ -492,7 +492,7 @@ func (c *decision) pollContinuedTask() Step {
 		if r.Task == nil && r.Outcome == wire.Accepted {
 			return call // the task is kept for one pass only
 		}
-		if r.Task != nil && c.wentToEndpoint() && !c.hasError(wire.CodeForeignTask) && c.lacksMessage(r.Task) {
+		if r.Task != nil && c.provesAbsence(r) && !c.hasError(wire.CodeForeignTask) && c.lacksMessage(r.Task) {
 			return c.recordNotFound(
 				"the task still asks the question that it asked before the attempt, and its history doesn't have the message")
 		}
@@ -512,8 +512,8 @@ func (c *decision) beginLookup(call Call) Step {
 	return c.noteRecovery(call)
 }
 
-// lacksMessage reports whether a task proves that it didn't get the message. The same question alone proves nothing: an
-// agent may work on a reply for long before it changes the task.
+// lacksMessage reports whether a task shows no sign of the message. That is proof only by contract, since an agent may
+// work on a reply for long before it changes the task.
 func (c *decision) lacksMessage(t *wire.Task) bool {
 	isSameQuestion := c.attempt.Before != nil && t.Timestamp.Truncate(time.Microsecond).Equal(*c.attempt.Before)
 	return t.State.Interrupted() && isSameQuestion && len(t.History) > 0 &&

@@ -96,6 +96,9 @@ func TestReplyAfterARestoreOrRebuild(t *testing.T) {
 		calling("a reply without a digest polls the task first", unpolled, GetTask),
 		rejected("a reply is rejected if the poll shows a reply that the job's status lacks", replyToJob(askingJob()).polled(overtaken), "asks something else"),
 		rejected("a reply to a repeated question is rejected if the task has gone on", withDigest(repeating).polled(askedAgain), "asks something else"),
+		resting("a reply with a digest waits while the task is too large to show its question",
+			withDigest(askingJob()).polled(askingTask("", withoutMessage, func(t *wire.Task) { t.IsCutOff = true })),
+			v1alpha1.PhasePending, v1alpha1.ReasonAgentUnreachable, names(wire.CodeResponseTooLarge)),
 		resting("no copy is sent if the poll shows another reply", lost.polled(overtaken), v1alpha1.PhaseUnknown, v1alpha1.ReasonOutcomeUnknown),
 	)
 }

@@ -109,10 +109,12 @@ func (c *decision) recordQuestion(s *draft, r *Result) bool {
 	}
 	if kind != sameQuestion {
 		next := c.placeQuestion(s.LatestQuestion(), r)
-		if kind == repeatedQuestion { // a poll may show less of the question than the response that first had it
+		if kind == repeatedQuestion {
 			latest := s.LatestQuestion().DeepCopy()
 			next.Repeated = true
-			next.Preview, next.Results = latest.Preview, latest.Results
+			if len(t.MessageParts) > 0 { // a task that shows no words may ask anything
+				next.Results = latest.Results
+			}
 			latest.Fingerprint.LastUserMessageID = next.Fingerprint.LastUserMessageID
 			next.Fingerprint = latest.Fingerprint
 		}

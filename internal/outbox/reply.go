@@ -306,7 +306,7 @@ func (c *decision) verifyQuestion() Step {
 		return nil
 	}
 	call := Call{Operation: GetTask, TaskID: c.envelope.TaskID, Until: c.capAtDeadline(time.Time{})}
-	r, isUnsent := c.Calls[call.Key()], c.isUnsent()
+	r, isUnsent := c.readPoll(call.Key()), c.isUnsent()
 	hasAttempt := c.attempt != nil && c.hasPassed(c.attempt.Started) // no poll can follow a time in the future
 	switch {
 	case r == nil, r.Outcome == wire.Accepted && (r.isOld || (hasAttempt && r.Started.Before(c.attempt.Started))):
@@ -341,6 +341,18 @@ func (c *decision) verifyQuestion() Step {
 		return c.withholdCopy() // if the first copy never arrived, this one would reply to another question
 	}
 	return nil
+}
+
+// readPoll returns the poll that a reply's question is compared with. A task that was cut off can't confirm a digest,
+// so it counts as a failed poll.
+func (c *decision) readPoll(key CallKey) *Result {
+	r := c.Calls[key]
+	if r == nil || r.Task == nil || !r.Task.IsCutOff || c.spec.Continues.Digest == "" {
+		return r
+	}
+	failed := *r
+	failed.Exchange = wire.Exchange{Outcome: wire.Ambiguous, Code: wire.CodeResponseTooLarge}
+	return &failed
 }
 
 // asksQuestion reports whether a polled task still asks the reply's question. With a digest it has to show exactly that

@@ -119,6 +119,8 @@ func (c *decision) adoptTask(resolution *v1alpha1.Resolution) Step {
 			return Wait{Until: next}
 		}
 		return call
+	case r.Outcome == wire.Accepted && c.Body.IsMissing:
+		return BuildMessage{} // the task is compared with the message
 	case r.Outcome == wire.Accepted && c.mayAdopt(r.Task):
 		s := c.newDraft()
 		c.recordDecision(s, resolution)

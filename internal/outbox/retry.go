@@ -120,7 +120,7 @@ func (c *decision) scheduleRetry(s *draft) bool {
 			return true
 		}
 	}
-	if c.status.TaskID != "" || s.RecoveredBy != v1alpha1.RecoveredByLookup {
+	if c.status.State != "" || s.RecoveredBy != v1alpha1.RecoveredByLookup { // no retry follows a task that was seen open
 		return false
 	}
 	s.report(c.explain(textFindingRetry, "task", s.TaskID))

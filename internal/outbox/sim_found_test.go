@@ -209,7 +209,7 @@ func foundJournals() []row {
 		}
 	}
 	anywhere := func(t *testing.T, a Step, _ *v1alpha1.DelegationStatus) {
-		if ask, ok := a.(Call); !ok || ask.Query.ContextID != "" || ask.Query.After.IsZero() {
+		if ask, ok := a.(Call); !ok || ask.Query.ContextID != "" {
 			t.Errorf("the next call is %+v, want ListTasks in all contexts", a)
 		}
 	}
