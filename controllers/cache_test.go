@@ -380,6 +380,15 @@ func TestFinishedDelegationsInTheCache(t *testing.T) {
 			t.Errorf("remembered: %v", c.memories)
 		}
 	})
+	t.Run("one that needs a write counts as large, since the cache doesn't know its size", func(t *testing.T) {
+		d = c.read(d)
+		d.Status.ObservedGeneration = 0
+		c.writeStatusOf(d)
+		c.cached(d)
+		if bytes := c.countPassBytes(client.ObjectKeyFromObject(d)); bytes < maxPassBytesPerNamespace/100 {
+			t.Errorf("its pass counts with %d bytes, so that a namespace may hold hundreds at once", bytes)
+		}
+	})
 	t.Run("one that a person reopens is whole again", func(t *testing.T) {
 		d = c.read(d)
 		for phase, isWhole := range map[v1alpha1.Phase]bool{v1alpha1.PhaseWorking: true, v1alpha1.PhaseCompleted: false} {
