@@ -120,7 +120,7 @@ test-notifier: control-plane $(HELM) ## Run the tests of the notifier, which is 
 
 # RACE_PACKAGES have goroutines or locks. Packages that need database drivers or kubectl are left out: they compile slowly.
 # So is TestEndlessResponses: the race detector slows its compression down until the call times out.
-RACE_PACKAGES ?= ./controllers ./cmd/manager ./internal/{agent,agentpool/...,auth,dedupproxy,plugin/ui,telemetry} \
+RACE_PACKAGES ?= ./controllers ./cmd/manager ./internal/{agent,agentpool/...,auth,dedupproxy,inbound,plugin/ui,telemetry} \
 	./pkg/idempotency/{dedup,steps}
 
 .PHONY: test-race
@@ -129,9 +129,11 @@ test-race: control-plane build ## Run the unit tests of concurrent code and an e
 	CGO_ENABLED=1 go test -race -vet=off -count=1 -skip TestEndlessResponses $(TEST_FLAGS) $(RACE_PACKAGES)
 	go -C test/e2e test -vet=off -count=1 -run 'TestStorm$$' -storm-manager=$(abspath $(BIN))/race/manager
 
+SUITES ?= api e2e install
+
 .PHONY: test-kubernetes
-test-kubernetes: control-plane build $(HELM) ## Run the API, end-to-end and install tests on K8S, and write the table of docs/install.md.
-	hack/test-kubernetes.sh api e2e install
+test-kubernetes: control-plane build $(HELM) ## Run the SUITES of test/ on K8S, and write the table of docs/install.md.
+	hack/test-kubernetes.sh $(SUITES)
 
 .PHONY: test-cluster
 test-cluster: $(HELM) ## Run the chart in the pods of the cluster that KUBECONFIG names. Needs kubectl and the images.
