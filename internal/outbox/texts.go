@@ -30,7 +30,7 @@ const (
 	patchCommand  = "kubectl patch delegation -n {namespace} {name} --field-manager=" + v1alpha1.FieldManager +
 		" --type=merge -p "
 	editAgentCommand = "kubectl edit remoteagent -n {agentNamespace} {agent}"
-	replyCommand     = "kubectl delegation reply -n {namespace} {name} {content} --question {number}"
+	replyCommand     = "kubectl delegation reply -n {namespace} {name} {content} --question {number} --digest {digest}"
 	retryCommand     = "kubectl delegation retry -n {namespace} {name}"
 	resolveCommands  = "{adopt}; or with {resend} to send it once more; or with {abandon} to leave it"
 )

@@ -174,7 +174,7 @@ func (r *replyCommand) readAnswer(q *compose.Question, texts []string) (a compos
 
 // suggestReply returns the command that replies to exactly this question.
 func (r *replyCommand) suggestReply(q *compose.Question) string {
-	command := fmt.Sprintf("%s --question %d --digest %.23s", r.prompt.Command("reply", q.Delegation), q.Number, q.Digest)
+	command := r.prompt.Command("reply", q.Delegation) + " " + state.PinQuestion(q.Number, q.Digest)
 	if len(q.Fields) > 0 {
 		command += " --choice FIELD=VALUE"
 	}

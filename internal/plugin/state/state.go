@@ -208,11 +208,17 @@ func (p Prompt) Command(verb string, o metav1.Object) string {
 	return "kubectl delegation " + verb + " " + o.GetName()
 }
 
+// PinQuestion returns the flags with which a reply reaches only this question. The number alone isn't enough: a retry
+// counts its questions from 1 again.
+func PinQuestion(number int32, digest string) string {
+	return fmt.Sprintf("--question %d --digest %.23s", number, digest)
+}
+
 // SuggestCommand returns the command to run next; empty if there is none.
 func SuggestCommand(p Prompt, d *v1alpha1.Delegation) string {
 	question := ""
 	if q := d.Status.LatestQuestion(); q != nil {
-		question = fmt.Sprintf(" --question %d", q.Number)
+		question = " " + PinQuestion(q.Number, q.Digest)
 	}
 	switch {
 	case HasOpenQuestion(d) && d.Status.Phase == v1alpha1.PhaseAuthRequired:

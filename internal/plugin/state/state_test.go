@@ -17,7 +17,7 @@ func TestExitCodeAndSuggestedCommand(t *testing.T) {
 	asked := func(questions ...v1alpha1.Question) func(*v1alpha1.Delegation) {
 		return func(d *v1alpha1.Delegation) { d.Status.Questions = questions }
 	}
-	open, claimed := v1alpha1.Question{Number: 1}, v1alpha1.Question{Number: 1, Reply: &v1alpha1.Reply{Name: "r"}}
+	open, claimed := v1alpha1.Question{Number: 1, Digest: "sha256:0123456789abcdef0123"}, v1alpha1.Question{Number: 1, Reply: &v1alpha1.Reply{Name: "r"}}
 	elsewhere := func(d *v1alpha1.Delegation) { d.Namespace = "other" }
 	for _, c := range []struct {
 		name  string
@@ -42,10 +42,10 @@ func TestExitCodeAndSuggestedCommand(t *testing.T) {
 		}, Blocked, "kubectl delegation tree x"},
 		{"canceled", v1alpha1.PhaseCanceled, nil, Unsuccessful, ""},
 		{"rejected", v1alpha1.PhaseRejected, nil, Unsuccessful, ""},
-		{"asks", v1alpha1.PhaseInputRequired, asked(open), Waiting, "kubectl delegation reply x TEXT --question 1"},
-		{"asks for credentials", v1alpha1.PhaseAuthRequired, asked(open), Waiting, "kubectl delegation reply x --from-secret SECRET/KEY --question 1"},
+		{"asks", v1alpha1.PhaseInputRequired, asked(open), Waiting, "kubectl delegation reply x TEXT --question 1 --digest sha256:0123456789abcdef"},
+		{"asks for credentials", v1alpha1.PhaseAuthRequired, asked(open), Waiting, "kubectl delegation reply x --from-secret SECRET/KEY --question 1 --digest sha256:0123456789abcdef"},
 		{"has a reply", v1alpha1.PhaseInputRequired, asked(claimed), Timeout, ""},
-		{"asks again", v1alpha1.PhaseInputRequired, asked(claimed, v1alpha1.Question{Number: 2}), Waiting, "kubectl delegation reply x TEXT --question 2"},
+		{"asks again", v1alpha1.PhaseInputRequired, asked(claimed, v1alpha1.Question{Number: 2, Digest: "sha256:22"}), Waiting, "kubectl delegation reply x TEXT --question 2 --digest sha256:22"},
 		{"asks, and is to be canceled", v1alpha1.PhaseInputRequired, func(d *v1alpha1.Delegation) { d.Spec.Cancel = true }, Timeout, ""},
 		{"unknown", v1alpha1.PhaseUnknown, nil, Unknown, "kubectl delegation resolve x --as adopt|resend|abandon"},
 		{"unknown, decided just now", v1alpha1.PhaseUnknown, func(d *v1alpha1.Delegation) { d.Spec.Resolution, d.Generation = resend, 2 }, Timeout, ""},
