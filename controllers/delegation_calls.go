@@ -129,9 +129,13 @@ func (r *DelegationReconciler) callAboutTask(ctx context.Context, p *pass, c out
 	}
 	record, began := outbox.RecordTask(p.delegation, p.related), r.Clock.Now()
 	ex = record.Check(p.agent.Client.GetTask(ctx, c.TaskID))
-	if c.Operation == outbox.GetTask {
+	switch {
+	case c.Operation == outbox.GetTask:
 		r.Agents.Polls.Polled(p.delegation.UID, began, ex)
-	} else if ex.Outcome == wire.Accepted { // the agent may have given the id to another task
+	case ex.Outcome != wire.Accepted: // the agent may have given the id to another task
+	case ex.Task.State.Terminal(): // some agents would cancel even this task, and drop its results
+		ex.Outcome, ex.Code = wire.Refused, wire.CodeTaskNotCancelable
+	default:
 		ex = record.Check(p.agent.Client.CancelTask(ctx, c.TaskID))
 	}
 	return ex

@@ -46,14 +46,27 @@ func (c *cluster) annotate(d *v1alpha1.Delegation, key, value string) {
 }
 
 // The response to a message exists only in this process until it is written.
+func TestTaskThatHasEndedIsNotCanceled(t *testing.T) {
+	c := newCluster(t)
+	ns, agent := c.newNamespace(), startAgentIn(t, v1alpha1.TaskStateCompleted, nil)
+	c.newAgent(ns, agent.URL, nil)
+	d := newDelegation(ns, "")
+	d.Spec.Cancel = true
+	c.create(d)
+	d.Status = v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseWorking, State: v1alpha1.TaskStateWorking, TaskID: "task-1"}
+	c.writeStatusOf(d)
+	c.pass(d)
+	if phase, cancels := c.read(d).Status.Phase, len(agent.received("CancelTask")); phase != v1alpha1.PhaseCompleted || cancels > 0 {
+		t.Errorf("the job is %s after %d requests to cancel, want Completed after none", phase, cancels)
+	}
+}
+
 func TestRefusedWriteErasesNoStoredResults(t *testing.T) {
 	c := newCluster(t)
 	d := newDelegation(c.newNamespace(), "")
 	c.create(d)
 	d.Status.Phase, d.Status.Result.Preview = v1alpha1.PhaseCompleted, "paid" // without the observedGeneration, so that a write is due
-	if err := c.Client.Status().Update(t.Context(), d); err != nil {
-		t.Fatal(err)
-	}
+	c.writeStatusOf(d)
 	c.beforeWrite = func() error {
 		c.beforeWrite = func() error { return nil }
 		return apierrors.NewInvalid(v1alpha1.GroupVersion.WithKind("Delegation").GroupKind(), d.Name, nil)

@@ -152,8 +152,8 @@ func configurePush(ctx context.Context, p *pass, old, d *v1alpha1.Delegation) {
 	}
 }
 
-// writeStatus leaves the results out if the API server refuses a status with new results for good: ids, phase and reason
-// matter most.
+// writeStatus leaves the results out if the API server refuses a status with new results for good: ids, phase and
+// reason matter most.
 func (r *DelegationReconciler) writeStatus(ctx context.Context, d *v1alpha1.Delegation, hasNewResults bool) error {
 	err := r.Client.Status().Update(ctx, d)
 	if !hasNewResults || (!apierrors.IsInvalid(err) && !apierrors.IsRequestEntityTooLargeError(err)) {
