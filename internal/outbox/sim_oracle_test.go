@@ -676,8 +676,9 @@ func (s *sim) unexplainedUnknown(id int, d *v1alpha1.Delegation, view simView) s
 		return "a person's Resend sent nothing"
 	}
 	searched := !s.hasLostTask(d) && p.history && (d.Spec.Continues != nil || p.listing == listComplete || p.listing == listLagging) && p.lookup != v1alpha1.LookupNone
+	oldest := s.findCopy(d.Status.Delivery.MessageID) // a lookup returns its task; if that has another content, a person decides
 	for _, c := range s.facts[id].accepted {
-		if searched && c.message.id == d.Status.Delivery.MessageID && c.isListed() && c.agent.n == view.endpoint && asked == nil {
+		if searched && c.message.id == d.Status.Delivery.MessageID && c.message.content == oldest.message.content && c.isListed() && c.agent.n == view.endpoint && asked == nil {
 			return "the agent shows task " + c.task.id
 		}
 	}
