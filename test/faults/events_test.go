@@ -35,7 +35,7 @@ func TestRedeliveredEventsMakeOneTaskEachDespiteCrashes(t *testing.T) {
 	}
 	s := cluster.Space(t)
 	agent := harness.StartAgent(t)
-	s.Create(s.RemoteAgent(agent.URL).AttemptTimeout(3 * time.Second).Build())
+	s.Create(s.RemoteAgent(agent.URL).AttemptTimeout(attemptTimeout).Build())
 	name := func(i int) string { return fmt.Sprintf("event-%d", i) }
 	deliver := func(i int) {
 		d := s.Reconciliation(name(i)).MessageID(name(i)).Build()

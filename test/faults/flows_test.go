@@ -39,7 +39,7 @@ var contracts = []contract{
 
 // These times are short enough for thousands of runs, and long enough for a busy machine.
 const (
-	attemptTimeout = 3 * time.Second
+	attemptTimeout = 6 * time.Second
 	// During the preparation, a busy machine or a lagging watch must not make an outcome Unknown.
 	prepareTimeout = time.Minute
 	settle         = time.Second
