@@ -5,7 +5,6 @@ package controllers
 
 import (
 	"context"
-	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"sigs.k8s.io/controller-runtime/pkg/client"
@@ -18,9 +17,6 @@ import (
 )
 
 // This file takes the steps that write a Delegation.
-
-// storeTimeout bounds how long a pass may try to store results, for example behind a webhook that hangs.
-const storeTimeout = 30 * time.Second
 
 // beginRetry writes a retry into the journal, with the resourceVersion that was decided on.
 func (r *DelegationReconciler) beginRetry(ctx context.Context, p *pass, step outbox.BeginRetry) error {
@@ -173,8 +169,6 @@ func (r *DelegationReconciler) writeStatus(ctx context.Context, d *v1alpha1.Dele
 func (r *DelegationReconciler) storeResults(
 	ctx context.Context, p *pass, d *v1alpha1.Delegation, from *outbox.Result,
 ) ([]string, error) {
-	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
-	defer cancel()
 	returned := results.Returned{Exchange: &from.Exchange, IsContentLost: from.IsContentLost}
 	if p.agent.Client != nil && from.Task != nil && !d.UsesForeignAgent() { // only its owner may see the URL
 		returned.Fetch = p.agent.Client.DescribeGetTask(from.Task.ID)

@@ -15,6 +15,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	apiextensionsv1 "k8s.io/apiextensions-apiserver/pkg/apis/apiextensions/v1"
@@ -51,6 +52,9 @@ const (
 	maxDecodedMetadata = 1 << 20
 	// maxMetadataDepth limits its nesting. Tools such as jq refuse a whole list if one object is nested deeply.
 	maxMetadataDepth = 32
+	// writeTimeout bounds the storing of one ConfigMap, for example behind a webhook that hangs. One limit for all of
+	// them could be too short each time.
+	writeTimeout = 30 * time.Second
 )
 
 // versionAnnotation has the resourceVersion of the Delegation for whose status a ConfigMap was last stored. A manager
@@ -327,7 +331,10 @@ pack:
 		kept, configMaps := Pack(parts, space)
 		var used []string
 		for _, cm := range configMaps {
-			switch err := write(ctx, d, cm); {
+			bounded, cancel := context.WithTimeout(ctx, writeTimeout)
+			err := write(bounded, d, cm)
+			cancel()
+			switch {
 			case err == nil:
 				used = append(used, cm.Name)
 			case isRefusal(err) && refusal == nil:
@@ -362,18 +369,26 @@ func (s *Store) create(ctx context.Context, d *v1alpha1.Delegation, cm *corev1.C
 	case readErr != nil && !isUnusable(readErr):
 		return readErr
 	case isOwned(old, d) && hasSameData(old, cm):
-		return s.overwrite(ctx, d, cm)
+		return s.update(ctx, d, old, cm)
 	case isRefusal(err):
 		return err
 	}
 	return errUnusable
 }
 
-// overwrite replaces the data of one of d's ConfigMaps, unless another manager has written d's status meanwhile.
+// overwrite replaces the data of one of d's ConfigMaps.
 func (s *Store) overwrite(ctx context.Context, d *v1alpha1.Delegation, cm *corev1.ConfigMap) error {
 	old, err := s.getConfigMap(ctx, d, cm.Name)
-	if err != nil || (hasSameData(old, cm) && old.Annotations[versionAnnotation] == d.ResourceVersion) {
+	if err != nil {
 		return err
+	}
+	return s.update(ctx, d, old, cm)
+}
+
+// update gives a stored ConfigMap the data of cm and d's version, unless another manager has written d meanwhile.
+func (s *Store) update(ctx context.Context, d *v1alpha1.Delegation, old, cm *corev1.ConfigMap) error {
+	if hasSameData(old, cm) && old.Annotations[versionAnnotation] == d.ResourceVersion {
+		return nil
 	}
 	now := &v1alpha1.Delegation{}
 	if err := s.Live.Get(ctx, client.ObjectKeyFromObject(d), now); err != nil {
