@@ -102,7 +102,7 @@ func (c *Client) searchTasks(ctx context.Context, q wire.Query) (
 		case q.ContextID != "" && t.ContextID != keepID(q.ContextID): // as decodeTask keeps it
 		case slices.Contains(t.History, q.MessageID):
 			matches = append(matches, t)
-		case slices.Contains(t.Cited, q.MessageID), !c.showsAllMessages(&t) && !isTooOld:
+		case q.OwnsContext, slices.Contains(t.Cited, q.MessageID), !c.showsAllMessages(&t) && !isTooOld:
 			unclear = append(unclear, t.ID)
 		}
 		return true
@@ -167,7 +167,7 @@ func (c *Client) FindInTask(ctx context.Context, taskID, messageID string) wire.
 // searchUnclearTasks reads the tasks that may have the message without showing it in the listing. Nothing is absent as
 // long as one of them may have it. With one match the others may fail.
 func (c *Client) searchUnclearTasks(ctx context.Context, q wire.Query, unclear []string, listed int) wire.Exchange {
-	isMissing := len(unclear) > maxTasksRead
+	isMissing := len(unclear) > maxTasksRead || (q.OwnsContext && len(unclear) > 0)
 	var matches []wire.Task
 	for _, id := range unclear[:min(len(unclear), maxTasksRead)] {
 		switch ex := c.FindInTask(ctx, id, q.MessageID); {

@@ -145,6 +145,7 @@ func TestFindTask(t *testing.T) {
 	responding := func(list string) *listingAgent { return &listingAgent{responses: map[string]string{"ListTasks": list}} }
 	since := wire.Query{MessageID: "m-1", After: time.Date(2026, 11, 3, 14, 0, 0, 0, time.UTC)}
 	old := listedTask{id: "t-old", timestamp: "2026-11-03T13:59:59Z"}
+	ownContext := wire.Query{MessageID: "m-1", ContextID: "c-1", OwnsContext: true}
 	oldMatch := old
 	oldMatch.history = []string{"m-1"}
 	for _, c := range []struct {
@@ -163,6 +164,10 @@ func TestFindTask(t *testing.T) {
 		{"found in a history that only GetTask shows", &listingAgent{tasks: []listedTask{{id: "t-1", context: "c-1",
 			read: []string{"m-1"}}}}, query,
 			wire.Accepted, "", "t-1", 2, 1},
+		{"found in the message's own context, where the listing shortens the history", &listingAgent{tasks: []listedTask{{id: "t-1", context: "c-1",
+			history: []string{"r-1"}, read: mine.history}}}, ownContext, wire.Accepted, "", "t-1", 2, 1},
+		{"unclear: a task in the message's own context doesn't show it", &listingAgent{tasks: otherTasks(1)}, ownContext, wire.Absent,
+			wire.CodeHistoryMissing, "", 2, 1},
 		{"found although a later task shows the whole conversation", &listingAgent{tasks: []listedTask{later, mine}, pageSize: 5},
 			query, wire.Accepted, "", "t-1", 1, 1},
 		{"found although it looks too old, since clocks differ", &listingAgent{tasks: []listedTask{oldMatch}}, since,

@@ -52,6 +52,7 @@ func (c *decision) lookupCall() Call {
 	if q.ContextID == "" && c.hasIDFromUID() { // a task with any other id may be older than this Delegation
 		q.After = c.Delegation.CreationTimestamp.Add(-maxClockSkew)
 	}
+	q.OwnsContext = q.ContextID == makeContextID(c.Delegation.Namespace, "message", q.MessageID)
 	call.Query = q
 	return call
 }
@@ -132,18 +133,17 @@ func (c *decision) awaitLookups() Step {
 		}
 		if c.showsUnreadableTask(call, r) {
 			return c.hold(c.explain(textEarlierDeliveryUnknown, "why",
-				"the agent lists a task without a history in the context that derives from this messageId"), Wait{})
+				"the agent lists a task in the context that derives from this messageId, and doesn't show its message"), Wait{})
 		}
 	}
 	return nil
 }
 
-// showsUnreadableTask reports whether a lookup has seen a task that is most likely the message's own, although it shows
-// no history. The message may still be sent if the agent deduplicates it, or if a person forces that.
+// showsUnreadableTask reports whether a lookup has seen a task that is most likely the message's own, although its
+// history lacks it. The message may still be sent if the agent deduplicates it, or if a person forces that.
 func (c *decision) showsUnreadableTask(call Call, r *Result) bool {
 	isForced := c.retry.IsRequested && c.spec.RetryRequest != nil && c.spec.RetryRequest.Force
-	return r.Code == wire.CodeHistoryMissing && !c.Agent.Deduplicates && !isForced &&
-		call.Query.ContextID == makeContextID(c.Delegation.Namespace, "message", c.envelope.MessageID)
+	return r.Code == wire.CodeHistoryMissing && !c.Agent.Deduplicates && !isForced && call.Query.OwnsContext
 }
 
 // renewLookups repeats, right before an attempt, a lookup of an earlier pass that may show more now. An agent that

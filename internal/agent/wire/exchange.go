@@ -87,4 +87,7 @@ type Query struct {
 	// ContextID narrows the search to one conversation, After to tasks that changed since; either may be missing.
 	ContextID string
 	After     time.Time
+	// OwnsContext says that the contextId derives from the messageId. Then each task in it may be the message's own,
+	// whatever its history shows: an agent may shorten histories without saying so.
+	OwnsContext bool
 }
