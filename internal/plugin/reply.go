@@ -134,7 +134,7 @@ func (r *replyCommand) showQuestion(q *compose.Question) {
 		}
 	}
 	if q.IsRepeated {
-		lines = append(lines, "note: the agent has accepted a reply to this question, and still asks it. It may be slow.")
+		lines = append(lines, "note: the agent has accepted a reply, and shows no new question. It may be slow.")
 	}
 	for _, warning := range q.Warnings {
 		lines = append(lines, "warning: "+warning)

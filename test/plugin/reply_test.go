@@ -246,7 +246,7 @@ func TestRepeatedQuestionGetsAReply(t *testing.T) {
 	s.Create(s.Script("x", "now ask=Sure?|Sure?").Build())
 	requireOutput(t, s, "watch x", 3, "asks: Sure?")
 	requireOutput(t, s, "reply x yes --wait", 3, "reply x TEXT --question 2")
-	requireOutput(t, s, "reply x really --wait", 0, "still asks it")
+	requireOutput(t, s, "reply x really --wait", 0, "shows no new question")
 	if replies := agent.Ledger().Replies; len(replies) != 2 {
 		t.Errorf("the agent accepted %+v", replies)
 	}
