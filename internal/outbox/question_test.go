@@ -147,6 +147,20 @@ func TestQuestionAfterAReply(t *testing.T) {
 	)
 }
 
+// An agent may forget a task when it ends, and return the result only in its response to the reply.
+func TestTaskIsNotLostWhileTheResponseToAReplyMayCome(t *testing.T) {
+	absent := wire.Exchange{Outcome: wire.Absent}
+	job := askingJob().add(CallKey{GetTask, "t-5a"}, absent).at(taskLostAfter).add(CallKey{GetTask, "t-5a"}, absent)
+	job.Related.IsReplySending = true
+	if phase := job.advance().Delegation.Status.Phase; phase.Finished() {
+		t.Errorf("the job is %s while its reply is being sent", phase)
+	}
+	job.Related.IsReplySending = false
+	if phase := job.advance().Delegation.Status.Phase; phase != v1alpha1.PhaseFailed {
+		t.Errorf("the job is %s after the reply, want Failed", phase)
+	}
+}
+
 func TestRepeatedQuestionHasAnotherDigest(t *testing.T) {
 	if q := repeatingJob().Delegation.Status.Questions; q[0].Digest == q[1].Digest {
 		t.Error("a reply to the first question would also fit the repeated one")

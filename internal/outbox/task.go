@@ -93,7 +93,7 @@ func (c *decision) reportPolls(ifUnchanged Wait) Step {
 		return c.reportTask(nil, ifUnchanged)
 	}
 	switch failing := r.At.Sub(r.Since); {
-	case r.Outcome == wire.Absent && failing >= taskLostAfter:
+	case r.Outcome == wire.Absent && failing >= taskLostAfter && !c.isReplyInFlight():
 		detail := ""
 		if r.Code == wire.CodeForeignTask {
 			detail = ": " + r.Detail
