@@ -147,12 +147,14 @@ func (c *decision) showsUnreadableTask(call Call, r *Result) bool {
 }
 
 // renewLookups repeats, right before an attempt, a lookup of an earlier pass that may show more now. An agent that
-// refused wrong credentials may list its tasks. And until the first attempt, another Delegation may use the messageId.
-// It returns nil if there is no such lookup.
+// refused wrong credentials may list its tasks. And while a message without an attempt is held back, another Delegation
+// may use its messageId. A wait for its turn doesn't count, since more lookups would make the queue longer. It returns
+// nil if there is no such lookup.
 func (c *decision) renewLookups() Step {
-	isIDFree := c.attempt == nil && !c.hasIDFromUID()
+	wasHeld := c.status.Phase != "" && c.status.Reason() != v1alpha1.ReasonAgentBusy
+	mayBeTaken := wasHeld && c.attempt == nil && !c.hasIDFromUID()
 	for _, call := range c.listLookups() {
-		if r := c.Calls[call.Key()]; c.isUnsent() && r != nil && r.isOld && (!r.isConclusive() || isIDFree) {
+		if r := c.Calls[call.Key()]; c.isUnsent() && r != nil && r.isOld && (!r.isConclusive() || mayBeTaken) {
 			return call
 		}
 	}

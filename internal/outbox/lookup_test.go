@@ -38,15 +38,19 @@ func TestAProcessBelievesOnlyWhatItSaw(t *testing.T) {
 	}
 	withoutInput := newWorld()
 	withoutInput.Body.Problem = &Problem{Reason: v1alpha1.ReasonObjectNotFound, Message: "create it"}
-	waited := newWorld().notFound()
-	waited.Calls.DropPayload()
+	held, queued := newWorld().notFound(), newWorld().notFound().at(time.Minute)
+	held.Body.Problem, queued.QueuedSince = withoutInput.Body.Problem, start
+	held.advance().Calls.DropPayload()
+	queued.advance().Calls.DropPayload()
+	held.Body.Problem = nil
 	const pending, unreachable = v1alpha1.PhasePending, v1alpha1.ReasonAgentUnreachable
 	runRows(t,
 		calling("an id from the UID of an object that is younger than the process is sent", minted(), SendMessage),
 		calling("an id from the UID of an object that is older than the process is looked up", minted().restarted(), ListTasks, looksFor("uid-1")),
 		calling("a message whose attempts are on record as failed is looked up", failed(), ListTasks),
 		calling("that message is sent if the lookup doesn't find it", failed().notFound(), SendMessage),
-		calling("a message that has waited since its lookup is looked up again", waited, ListTasks),
+		calling("a message that has waited for an input since its lookup is looked up again", held, ListTasks),
+		calling("a message that has only waited for its turn is sent", queued, SendMessage),
 		calling("a message is looked up before it is Undelivered", failed().at(time.Hour), ListTasks),
 		calling("a message is looked up before it is Canceled", failed().withCancel(), ListTasks),
 		resting("a message that was delivered after the snapshot completes past its deadline",
