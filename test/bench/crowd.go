@@ -42,10 +42,18 @@ func (l *lab) measureCrowd() {
 	} {
 		_, err := l.etcd.Delete(l.ctx, c.noisy.etcdKey(""), clientv3.WithPrefix())
 		l.must(err)
+		l.await("the API server's cache has dropped the last load", c.isNoisyCacheEmpty)
 		c.start()
 		measure()
 		l.stopManager()
 	}
+}
+
+// isNoisyCacheEmpty reads what a manager's first list would get.
+func (c *crowd) isNoisyCacheEmpty() bool {
+	list, cached := &v1alpha1.DelegationList{}, &client.ListOptions{Raw: &metav1.ListOptions{ResourceVersion: "0"}}
+	c.must(c.client.List(c.ctx, list, cached, client.InNamespace(c.noisy.namespace)))
+	return len(list.Items) == 0
 }
 
 // start starts a manager and returns how long it took to deliver its first message.
