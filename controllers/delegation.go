@@ -140,7 +140,7 @@ func (r *DelegationReconciler) takeSteps(ctx context.Context, p *pass) (ctrl.Res
 			}
 			err = r.buildMessage(ctx, p)
 		case outbox.Call:
-			if p.isQueued = !p.agent.AcquireSlot(choosePriority(p.delegation, step), 0); p.isQueued {
+			if p.isQueued = !p.agent.AcquireSlot(choosePriority(p.delegation, step.Operation), 0); p.isQueued {
 				return r.waitInQueue(p, step.Until), nil
 			}
 			err = r.call(ctx, p, step)

@@ -21,10 +21,11 @@ import (
 
 // This file takes the steps that call an agent.
 
-// choosePriority returns the place of a call in the agent's queue.
-func choosePriority(d *v1alpha1.Delegation, c outbox.Call) slots.Priority {
+// choosePriority returns the place of a Delegation's call or write in a queue. Delivering a message and recording its
+// task come before following a task.
+func choosePriority(d *v1alpha1.Delegation, operation outbox.Operation) slots.Priority {
 	switch {
-	case c.Operation == outbox.CancelTask:
+	case operation == outbox.CancelTask:
 		return slots.ForCancel
 	case d.Status.TaskID != "":
 		return slots.ForPoll
@@ -83,7 +84,7 @@ func (r *DelegationReconciler) awaitTurn(p *pass, c outbox.Call) error {
 		r.Agents.EndWrite(p.name)
 		return nil
 	}
-	err := r.Agents.AwaitWrite(p.manager, p.name)
+	err := r.Agents.AwaitWrite(p.manager, p.name, slots.ForMessage)
 	if p.manager.Err() != nil {
 		return errShutdown
 	}

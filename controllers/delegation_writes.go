@@ -101,7 +101,7 @@ func (r *DelegationReconciler) applyUpdate(
 	if u.Returned != nil || d.Status.Delivery.Retry != old.Status.Delivery.Retry {
 		unused = r.results().ListUnused(ctx, d, &old.Status, stored)
 	}
-	if err := r.Agents.AwaitWrite(ctx, p.name); err != nil {
+	if err := r.Agents.AwaitWrite(ctx, p.name, choosePriority(p.delegation, "")); err != nil {
 		return nil, err
 	}
 	if err = r.writeMetadata(ctx, d, u); err == nil {

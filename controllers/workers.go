@@ -18,7 +18,7 @@ import (
 const (
 	// A call to an agent occupies a worker, and so do the reading of a card and a write that waits for a webhook.
 	delegationWorkers = 1000
-	agentWorkers      = 100
+	agentWorkers      = 80
 	scheduleWorkers   = 8
 	// workerShares says that one namespace gets at most a quarter of a controller's workers.
 	workerShares = 4

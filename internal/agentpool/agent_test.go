@@ -19,6 +19,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/agent"
+	"github.com/delegation-dev/delegation-operator/internal/agentpool/slots"
 )
 
 // The Secrets of a namespace that is deleted may go first, and its tasks have to be canceled anyway.
@@ -197,7 +198,7 @@ func TestWritesOfANamespaceTakeTurns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := New(Config{})
 		await := func(namespace string, n int) error {
-			return p.AwaitWrite(t.Context(), types.NamespacedName{Namespace: namespace, Name: fmt.Sprint(n)})
+			return p.AwaitWrite(t.Context(), types.NamespacedName{Namespace: namespace, Name: fmt.Sprint(n)}, slots.ForMessage)
 		}
 		for n := range maxWritesPerNamespace {
 			_ = await("books", n)

@@ -52,11 +52,11 @@ var errNoWriteTurn = errors.New("other writes of the namespace take too long; an
 
 // AwaitWrite waits until the journal or the status of a Delegation may be written. The turn lasts until EndWrite, and a
 // Delegation that has it already doesn't wait.
-func (p *Pool) AwaitWrite(ctx context.Context, name types.NamespacedName) error {
+func (p *Pool) AwaitWrite(ctx context.Context, name types.NamespacedName, priority slots.Priority) error {
 	granted := make(chan struct{})
 	if p.writes.Acquire(slots.Request{
 		Holder: name.String(), Namespace: name.Namespace, Limits: slots.Limits{InFlight: math.MaxInt32},
-		Wake: func() { close(granted) },
+		Priority: priority, Wake: func() { close(granted) },
 	}) {
 		return nil
 	}
