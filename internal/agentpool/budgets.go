@@ -35,7 +35,7 @@ const (
 	maxStreamsPerNamespace = 100
 	// maxWritesPerNamespace keeps the writes of one namespace from queueing up in the API server, in front of the writes
 	// and the watch events of other namespaces. A write waits for its turn for maxWriteWait at most.
-	maxWritesPerNamespace = 6
+	maxWritesPerNamespace = 16
 	maxWriteWait          = 30 * time.Second
 	// These bound the responses that wait in memory until they can be written.
 	maxUnwrittenPerNamespace, maxUnwritten = 16 << 20, 48 << 20
