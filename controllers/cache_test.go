@@ -386,7 +386,7 @@ func TestFinishedDelegationsInTheCache(t *testing.T) {
 		c.writeStatusOf(d)
 		c.cached(d)
 		if bytes := c.countPassBytes(client.ObjectKeyFromObject(d)); bytes < maxPassBytesPerNamespace/100 {
-			t.Errorf("its pass counts with %d bytes, so that a namespace may hold hundreds at once", bytes)
+			t.Errorf("its pass counts with %d bytes, so that a namespace may hold hundreds concurrently", bytes)
 		}
 	})
 	t.Run("one that a person reopens is whole again", func(t *testing.T) {

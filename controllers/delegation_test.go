@@ -406,7 +406,7 @@ func TestSecondClaimOfAQuestionConflicts(t *testing.T) {
 	claim := func(name string) error {
 		question := v1alpha1.Question{Number: 1, Time: metav1.Now(), Reply: &v1alpha1.Reply{Name: name, UID: types.UID(name)}}
 		status := v1alpha1.DelegationStatus{Questions: []v1alpha1.Question{question}}
-		return c.updateJob(t.Context(), &pass{}, outbox.UpdateJob{Job: job, Update: outbox.Update{Status: status}})
+		return c.updateJob(t.Context(), &pass{scope: scope{delegation: newDelegation(job.Namespace, "")}}, outbox.UpdateJob{Job: job, Update: outbox.Update{Status: status}})
 	}
 	c.must(claim("first"))
 	if err := claim("second"); !apierrors.IsConflict(err) {

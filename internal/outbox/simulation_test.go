@@ -128,8 +128,8 @@ var simBreaks = []struct {
 	{"a canceled job is retried", promiseStopped, 96, simHooks{next: misreads(ignoreCancelAfterTask)}},
 	{"an automatic retry is sent after notAfter", promiseInTime, 11, simHooks{next: misreads(ignoreNotAfterOfRetry)}},
 	{"a reply goes to any task and question", promiseQuestion, 63, simHooks{next: misreads(ignoreQuestion)}},
-	{"a reply without a digest goes to a repeated question", promiseOneReply, 1259, simHooks{next: trustsRepeatedQuestion}},
-	{"a job finishes while a reply is being sent", promiseResult, 5162, simHooks{next: finishesDuringReply}},
+	{"a reply without a digest goes to a repeated question", promiseOneReply, 1681, simHooks{next: trustsRepeatedQuestion}},
+	{"a job finishes while a reply is being sent", promiseResult, 27079, simHooks{next: finishesDuringReply}},
 	{"an accepted reply polls the task", promiseOnePoller, 10, simHooks{next: pollsAfterReply}},
 }
 
