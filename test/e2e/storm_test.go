@@ -53,9 +53,11 @@ func TestStorm(t *testing.T) {
 		{DropResponses: true}, {SendStatus: http.StatusServiceUnavailable},
 	}
 	setFault := func(fault harness.Switches) {
+		deduplicating := fault
+		deduplicating.Deduplicate = true
+		agents[0].Set(deduplicating)
+		fault.Stamp = false // without stable timestamps, a reply that got a 503 would rightly become Unknown
 		agents[1].Set(fault)
-		fault.Deduplicate = true
-		agents[0].Set(fault)
 	}
 	for round := range stormRounds {
 		setFault(faults[round%len(faults)])
