@@ -224,8 +224,6 @@ func readByOthers(d *v1alpha1.Delegation) []any {
 func TestUnfinishedDelegationsAreCachedWithSpecAndStatus(t *testing.T) {
 	for name, c := range map[string]struct {
 		change func(*v1alpha1.Delegation)
-		// hasManagers says that the managed fields are kept too: the status names the person who decided.
-		hasManagers bool
 	}{
 		"the task is in progress":    {change: func(d *v1alpha1.Delegation) { d.Status.Phase = v1alpha1.PhaseWorking }},
 		"a duplicate isn't canceled": {change: func(d *v1alpha1.Delegation) { d.Status.Delivery.Duplicates[0].Cancellation = "" }},
@@ -238,7 +236,7 @@ func TestUnfinishedDelegationsAreCachedWithSpecAndStatus(t *testing.T) {
 			fail(d)
 			d.Annotations[v1alpha1.AttemptAnnotation] = retryJournal
 		}},
-		"a person decides what to do": {hasManagers: true, change: func(d *v1alpha1.Delegation) {
+		"a person decides what to do": {change: func(d *v1alpha1.Delegation) {
 			d.Status.Phase, d.Status.Conditions = v1alpha1.PhaseUnknown, nil
 			d.Spec.Resolution = &v1alpha1.Resolution{Action: v1alpha1.ResolutionResend}
 		}},
@@ -250,11 +248,6 @@ func TestUnfinishedDelegationsAreCachedWithSpecAndStatus(t *testing.T) {
 			want.Annotations, _ = keepKeys(want.Annotations, ownAnnotations...)
 			want.Labels, _ = keepKeys(want.Labels, v1alpha1.ScheduleLabel)
 			want.ManagedFields = nil
-			if c.hasManagers {
-				const fields = `{"f:spec":{"f:resolution":{}}}`
-				d.ManagedFields = append(d.ManagedFields, metav1.ManagedFieldsEntry{Manager: "ann", Operation: "Update", FieldsV1: metav1.NewFieldsV1(fields)})
-				want.ManagedFields = []metav1.ManagedFieldsEntry{{Manager: "ann", FieldsV1: metav1.NewFieldsV1(fields)}}
-			}
 			if diff := cmp.Diff(want, strip(t, d)); diff != "" {
 				t.Error(diff)
 			}

@@ -16,7 +16,6 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/outbox"
 )
 
 // This file says what the cache leaves out. Finished Delegations pile up, since they keep GitOps from sending again.
@@ -91,8 +90,7 @@ func keepKeys(all map[string]string, keys ...string) (kept map[string]string, ot
 	return kept, otherBytes
 }
 
-// trimDelegation is trim for Delegations. It strips finished ones, and drops a large message from the others. An
-// unfinished one keeps the name of the manager that wrote spec.resolution, since the status says who decided.
+// trimDelegation is trim for Delegations. It strips finished ones, and drops a large message from the others.
 func trimDelegation(in any) (any, error) {
 	d, ok := in.(*v1alpha1.Delegation)
 	switch {
@@ -107,8 +105,8 @@ func trimDelegation(in any) (any, error) {
 	for _, entry := range d.ManagedFields {
 		bytes += entry.Size()
 	}
-	if kept := outbox.KeepDecisionMaker(d); !reflect.DeepEqual(kept, d.ManagedFields) {
-		d.ManagedFields = kept
+	if d.ManagedFields != nil {
+		d.ManagedFields = nil
 	}
 	if bytes > maxCachedBytes {
 		metav1.SetMetaDataAnnotation(&d.ObjectMeta, droppedBytesAnnotation, strconv.Itoa(bytes))

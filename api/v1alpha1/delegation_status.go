@@ -311,10 +311,10 @@ type ResolutionStatus struct {
 	// +kubebuilder:validation:Type=string
 	// +kubebuilder:validation:Pattern=`^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}([.][0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$`
 	Time metav1.Time `json:"time"`
-	// manager is the field manager that wrote spec.resolution; the API server's audit log has the user.
+	// author is the user who decided, from spec.resolution.author.
 	// +optional
-	// +kubebuilder:validation:MaxLength=1024
-	Manager string `json:"manager,omitempty"`
+	// +kubebuilder:validation:MaxLength=512
+	Author string `json:"author,omitempty"`
 	// attempt is the number of the attempt that was resolved.
 	// +required
 	// +kubebuilder:validation:Minimum=0

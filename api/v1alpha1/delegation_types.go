@@ -140,6 +140,7 @@ type JobSpec struct {
 	// It defaults to the context of the continued or refined task, or else to a UUID that derives from the namespace
 	// and the messageId.
 	// At a RemoteAgent of another namespace, the operator sends a UUID that derives from the namespace and this value.
+	// A message waits while another task of its context is unfinished, since an agent could take it for a reply.
 	// It is immutable once set.
 	// +optional
 	// +kubebuilder:validation:MinLength=1
@@ -378,6 +379,7 @@ type QuestionReference struct {
 	Question int32 `json:"question,omitempty"`
 	// digest is the question's digest in status.questions. The operator compares it with the task before each attempt.
 	// If the question has changed, the reply is Rejected with the reason QuestionClosed.
+	// It is required with the approver policy, and at a RemoteAgent with fourEyes.
 	// +optional
 	// +kubebuilder:validation:MaxLength=71
 	// +kubebuilder:validation:Pattern=`^sha256:[0-9a-f]{64}$`
@@ -436,6 +438,12 @@ type Resolution struct {
 	// +kubebuilder:validation:Maximum=2147483647
 	// +kubebuilder:validation:XValidation:rule="self >= 1",message="must be a whole number"
 	Attempt int32 `json:"attempt,omitempty"`
+	// author is the deciding user, as kubectl auth whoami shows it; an admission policy refuses other names.
+	// At a RemoteAgent with fourEyes it is required, and this user can't reply to the job's questions.
+	// +optional
+	// +kubebuilder:validation:MinLength=1
+	// +kubebuilder:validation:MaxLength=512
+	Author string `json:"author,omitempty"`
 }
 
 // RetryPolicy says how often the operator runs a job again whose task the agent reported as failed.
@@ -475,7 +483,7 @@ type RetryRequest struct {
 	// +optional
 	Force bool `json:"force,omitempty"`
 	// author is the requesting user, as kubectl auth whoami shows it; an admission policy refuses other names.
-	// At a RemoteAgent with fourEyes it is required, and this user can't reply to the retry's questions.
+	// At a RemoteAgent with fourEyes it is required, and this user can't reply to the job's questions.
 	// +optional
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=512

@@ -64,6 +64,8 @@ const (
 	ReasonWaitingForObjects Reason = "WaitingForObjects"
 	// ReasonWaitingForDelegation says that another Delegation has to finish or to ask first.
 	ReasonWaitingForDelegation Reason = "WaitingForDelegation"
+	// ReasonWaitingForContext says that another task or message of the same context goes first.
+	ReasonWaitingForContext Reason = "WaitingForContext"
 	// ReasonRetrying says that the task has failed, and a retry is planned or has just begun.
 	ReasonRetrying Reason = "Retrying"
 	// ReasonCanceling says that the operator has asked the agent to cancel the task.
@@ -109,6 +111,8 @@ const (
 	ReasonInputChanged Reason = "InputChanged"
 	// ReasonJournalInvalid says that the journal was edited, or a newer manager has written it.
 	ReasonJournalInvalid Reason = "JournalInvalid"
+	// ReasonPolicyMissing says that spec.fourEyes needs the admission policy for authors, which isn't in force.
+	ReasonPolicyMissing Reason = "PolicyMissing"
 	// ReasonDependencyFailed says that another Delegation has failed or is Unknown, and a person may still resolve that.
 	ReasonDependencyFailed Reason = "DependencyFailed"
 	// ReasonOutcomeUnknown says that the agent may have the message, and the operator can't find out.
@@ -177,6 +181,7 @@ var reasonClasses = map[Reason]Class{
 	ReasonAgentBusy:            ClassInProgress,
 	ReasonWaitingForObjects:    ClassInProgress,
 	ReasonWaitingForDelegation: ClassInProgress,
+	ReasonWaitingForContext:    ClassInProgress,
 	ReasonRetrying:             ClassInProgress,
 	ReasonCanceling:            ClassInProgress,
 	ReasonCancelRefused:        ClassInProgress,
@@ -197,6 +202,7 @@ var reasonClasses = map[Reason]Class{
 	ReasonInvalidSpec:          ClassNeedsPerson,
 	ReasonInputChanged:         ClassNeedsPerson,
 	ReasonJournalInvalid:       ClassNeedsPerson,
+	ReasonPolicyMissing:        ClassNeedsPerson,
 	ReasonDependencyFailed:     ClassNeedsPerson,
 	ReasonOutcomeUnknown:       ClassNeedsPerson,
 	ReasonOverdue:              ClassNeedsPerson,

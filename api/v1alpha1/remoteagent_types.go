@@ -65,7 +65,9 @@ type RemoteAgentSpec struct {
 	// verification names the keys that may sign the agent's card. If absent, signatures aren't checked.
 	// +optional
 	Verification *Verification `json:"verification,omitempty"`
-	// fourEyes rejects replies by the author of the work. Every Delegation to this agent then needs spec.author.
+	// fourEyes rejects replies by an author of the work: the user who created the job, resolved it or requested a retry.
+	// Every Delegation, resolution and retry request then needs an author, and every reply the question's digest.
+	// No reply is sent while the admission policy that checks authors isn't in force.
 	// +optional
 	FourEyes bool `json:"fourEyes,omitempty"`
 	// contract is what the agent's owner guarantees. A guarantee that the agent breaks can cause duplicate tasks.

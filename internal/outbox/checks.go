@@ -246,9 +246,9 @@ func (c *decision) awaitCorrection() Step {
 // explainCorrection says what to correct in the RemoteAgent. The detail is the agent's, and names a URL or version.
 func (c *decision) explainCorrection(detail string) *Problem {
 	if c.Delegation.UsesForeignAgent() {
-		return c.explain(textWrongForeignEndpoint, c.describeDecisions()...)
+		return c.explain(textWrongForeignEndpoint)
 	}
-	return c.explain(textWrongEndpoint, append(c.describeDecisions(), "detail", detail)...)
+	return c.explain(textWrongEndpoint, "detail", detail)
 }
 
 // explainCredentials says how to correct rejected credentials. It doesn't name those of another namespace.

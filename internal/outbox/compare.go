@@ -85,8 +85,8 @@ func (c *decision) refuseTask(r *Result, mismatch *Problem) Step {
 	switch {
 	case !isUnsent:
 		s.Delivery.State = v1alpha1.DeliveryOpen
-		mismatch = c.explain(textUnknown, append(c.describeDecisions(),
-			"evidence", "task "+r.Task.ID+" has the messageId, but isn't known to have this content")...)
+		mismatch = c.explain(textUnknown, "message", c.envelope.MessageID,
+			"evidence", "task "+r.Task.ID+" has the messageId, but isn't known to have this content")
 	case c.attempt != nil:
 		s.Delivery.State = v1alpha1.DeliveryNotAccepted
 	}

@@ -201,7 +201,7 @@ func HasBegun(d *v1alpha1.Delegation) bool {
 // fitsStatus reports whether the values that the operator copies into the status are within the bounds of the API. Only
 // an edited journal has other values. The limit of the attempts leaves room to count on.
 func (j journalJSON) fitsStatus() bool {
-	const maxAttempts, maxID = 1_000_000_000, 1024
+	const maxAttempts, maxID, maxAuthor = 1_000_000_000, 1024, 512
 	a, r := cmp.Or(j.Attempt, &Attempt{}), j.Retry
 	hasWrongYear := func(t time.Time) bool { return t.UTC().Year() < 1 || t.UTC().Year() > 9000 }
 	times := []time.Time{a.First, a.Started, a.Deadline, a.Contract.Since, r.Started}
@@ -213,7 +213,7 @@ func (j journalJSON) fitsStatus() bool {
 			v1alpha1.ResolutionAdopt, v1alpha1.ResolutionResend, v1alpha1.ResolutionAbandon,
 		}
 		if !slices.Contains(actions, done.Action) || done.Attempt < 1 || done.Time.IsZero() ||
-			max(len(done.TaskID), len(done.Manager)) > maxID {
+			len(done.TaskID) > maxID || len(done.Author) > maxAuthor {
 			return false
 		}
 		times = append(times, done.Time.Time)

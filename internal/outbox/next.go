@@ -584,7 +584,7 @@ func (c *decision) recordUnknown(t text) Step {
 	s := c.newDraft()
 	c.copyJournal(s)
 	s.Delivery.State = v1alpha1.DeliveryOpen
-	s.report(c.explain(t, append(c.describeDecisions(), "evidence", c.describeEvidence())...))
+	s.report(c.explain(t, "message", c.envelope.MessageID, "evidence", c.describeEvidence()))
 	return c.update(s, Wait{})
 }
 

@@ -4,12 +4,10 @@
 package outbox
 
 import (
-	"bytes"
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
-
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
@@ -54,7 +52,7 @@ func (c *decision) restoreDecision() Step {
 		s.Delivery.State = v1alpha1.DeliveryOpen
 	}
 	if done := s.Delivery.Resolution; done.Action == v1alpha1.ResolutionResend && done.Attempt == c.attempt.Number {
-		s.report(c.explain(textResending, "manager", done.Manager))
+		s.report(c.explain(textResending, "author", nameDecider(done)))
 	} else if s.Phase == "" {
 		s.report(c.explainRecovery(""))
 	}
@@ -86,14 +84,14 @@ func (c *decision) carryOutDecision(r *v1alpha1.Resolution) Step {
 	switch r.Action {
 	case v1alpha1.ResolutionAbandon:
 		c.recordDecision(s, r)
-		s.report(c.explain(textAbandoned, "manager", s.Delivery.Resolution.Manager))
+		s.report(c.explain(textAbandoned, "author", nameDecider(s.Delivery.Resolution)))
 		return c.update(s, Wait{})
 	case v1alpha1.ResolutionResend:
 		if c.isWithdrawn() && !c.isUnsent() {
 			return c.refuseDecision("the message, or the job that it replies to, was canceled, so it is never sent again")
 		}
 		c.recordDecision(s, r)
-		s.report(c.explain(textResending, "manager", s.Delivery.Resolution.Manager))
+		s.report(c.explain(textResending, "author", nameDecider(s.Delivery.Resolution)))
 		return c.update(s, Wait{})
 	}
 	return c.adoptTask(r)
@@ -153,7 +151,7 @@ func (c *decision) mayAdopt(t *wire.Task) bool {
 
 // refuseDecision leaves the message Unknown. The decision isn't on record and may be corrected.
 func (c *decision) refuseDecision(why string) Step {
-	return c.reportUnknown(c.explain(textRefusedDecision, append(c.describeDecisions(), "why", why)...), Wait{})
+	return c.reportUnknown(c.explain(textRefusedDecision, "why", why), Wait{})
 }
 
 func (c *decision) reportUnknown(p *Problem, ifUnchanged Step) Step {
@@ -165,51 +163,13 @@ func (c *decision) reportUnknown(p *Problem, ifUnchanged Step) Step {
 func (c *decision) recordDecision(s *draft, r *v1alpha1.Resolution) {
 	s.Delivery.Resolution = &v1alpha1.ResolutionStatus{
 		Action: r.Action, TaskID: r.TaskID, Attempt: c.attempt.Number,
-		Time: *stampTime(c.Now), Manager: findDecisionMaker(c.Delegation),
+		Time: *stampTime(c.Now), Author: r.Author,
 	}
 }
 
-// findDecisionMaker returns the field manager that owns spec.resolution.
-func findDecisionMaker(d *v1alpha1.Delegation) string {
-	if entries := KeepDecisionMaker(d); entries != nil {
-		return entries[0].Manager
-	}
-	return "an unnamed manager"
-}
-
-// KeepDecisionMaker returns all that a decision reads of managedFields: who owns spec.resolution. It is nil without
-// one.
-func KeepDecisionMaker(d *v1alpha1.Delegation) []metav1.ManagedFieldsEntry {
-	const resolution = `"f:resolution"`
-	for _, entry := range slices.Backward(d.ManagedFields) {
-		if entry.FieldsV1 != nil && entry.Subresource == "" &&
-			bytes.Contains(entry.FieldsV1.GetRawBytes(), []byte(resolution)) {
-			fields := metav1.NewFieldsV1(`{"f:spec":{` + resolution + `:{}}}`)
-			return []metav1.ManagedFieldsEntry{{Manager: entry.Manager, FieldsV1: fields}}
-		}
-	}
-	return nil
-}
-
-// describeDecisions returns the commands of the three decisions, as pairs for explain.
-func (c *decision) describeDecisions() []string {
-	return []string{
-		"message", c.envelope.MessageID, "adopt", c.describeDecision(v1alpha1.ResolutionAdopt),
-		"resend", c.describeDecision(v1alpha1.ResolutionResend), "abandon", c.describeDecision(v1alpha1.ResolutionAbandon),
-	}
-}
-
-// describeDecision returns the command of one decision. It also removes what an earlier decision left in the spec.
-// After an earlier decision or a retry, it names the attempt.
-func (c *decision) describeDecision(action v1alpha1.ResolutionAction) string {
-	rest, last := `,"taskId":null`, c.spec.Resolution
-	if action == v1alpha1.ResolutionAdopt {
-		rest = `,"taskId":"TASK"`
-	}
-	if c.status.Delivery.Resolution != nil || c.retry.EarlierAttempts > 0 || (last != nil && last.Attempt != 0) {
-		rest += fmt.Sprintf(`,"attempt":%d`, c.attempt.Number)
-	}
-	return c.fill(patchCommand) + fmt.Sprintf(`'{"spec":{"resolution":{"action":"%s"%s}}}'`, action, rest)
+// nameDecider returns who has decided, for a sentence.
+func nameDecider(done *v1alpha1.ResolutionStatus) string {
+	return cmp.Or(done.Author, "an unnamed user")
 }
 
 // sendRequestedCopy sends one more copy of a message that the agent may have, because its owner or a person wants it. A

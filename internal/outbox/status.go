@@ -167,7 +167,7 @@ func describeChange(old, next *v1alpha1.DelegationStatus) *Event {
 	was := meta.FindStatusCondition(old.Conditions, v1alpha1.ConditionReady)
 	is := meta.FindStatusCondition(next.Conditions, v1alpha1.ConditionReady)
 	if done := next.Delivery.Resolution; done != nil && !isSameResolution(old.Delivery.Resolution, done) {
-		message := fmt.Sprintf("%s, as %s decided: %s", done.Action, done.Manager, is.Message)
+		message := fmt.Sprintf("%s, as %s decided: %s", done.Action, nameDecider(done), is.Message)
 		return &Event{Reason: "Resolved", Message: message}
 	}
 	if n := len(next.Delivery.Duplicates); n > len(old.Delivery.Duplicates) {

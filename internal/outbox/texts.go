@@ -32,7 +32,9 @@ const (
 	editAgentCommand = "kubectl edit remoteagent -n {agentNamespace} {agent}"
 	replyCommand     = "kubectl delegation reply -n {namespace} {name} {content} --question {number} --digest {digest}"
 	retryCommand     = "kubectl delegation retry -n {namespace} {name}"
-	resolveCommands  = "{adopt}; or with {resend} to send it once more; or with {abandon} to leave it"
+	resolveCommand   = "kubectl delegation resolve -n {namespace} {name} --as "
+	resolveCommands  = resolveCommand + "adopt --task TASK; or with " + resolveCommand + "resend to send it once more; " +
+		"or with " + resolveCommand + "abandon to leave it"
 )
 
 // Texts of messages that were never sent, or never accepted.
@@ -94,11 +96,11 @@ var (
 	textWrongEndpoint = newText(v1alpha1.ReasonWrongEndpoint, v1alpha1.PhasePending,
 		"the agent did not act on the message ({detail}). "+
 			"Set the right url or protocolVersion in spec.interfaces of the RemoteAgent, and the message is sent again: "+
-			editAgentCommand+". To send it again without a change: {resend}")
+			editAgentCommand+". To send it again without a change: "+resolveCommand+"resend")
 	textWrongForeignEndpoint = newText(v1alpha1.ReasonWrongEndpoint, v1alpha1.PhasePending,
 		"the agent did not act on the message: RemoteAgent {agent} names a wrong URL or protocol version. "+
 			"The message is sent again when its owner in namespace {agentNamespace} has corrected that. "+
-			"To send it again without a change: {resend}")
+			"To send it again without a change: "+resolveCommand+"resend")
 )
 
 // Texts of messages that depend on other Delegations.
@@ -230,12 +232,12 @@ var (
 			"Look at the agent, and then decide: "+resolveCommands)
 	textUnknownReply = newText(v1alpha1.ReasonOutcomeUnknown, v1alpha1.PhaseUnknown,
 		"the agent may have reply {message}. Its question is closed, so it is never sent again. "+
-			"To free the task for the next reply: {abandon}")
+			"To free the task for the next reply: "+resolveCommand+"abandon")
 	textRefusedDecision = newText(v1alpha1.ReasonOutcomeUnknown, v1alpha1.PhaseUnknown,
 		"{why}. Decide again: "+resolveCommands)
-	textResending = newText(v1alpha1.ReasonRecovering, v1alpha1.PhaseSending, "sent once more, as {manager} decided")
+	textResending = newText(v1alpha1.ReasonRecovering, v1alpha1.PhaseSending, "sent once more, as {author} decided")
 	textAbandoned = newText(v1alpha1.ReasonAbandoned, v1alpha1.PhaseUnknown,
-		"left Unknown by {manager}. To remove it: "+deleteCommand)
+		"left Unknown by {author}. To remove it: "+deleteCommand)
 	textJournalBroken = newText(v1alpha1.ReasonJournalInvalid, v1alpha1.PhaseSending,
 		"{error}. Restore it. Or remove it, and the message is looked up: "+
 			"kubectl annotate delegation -n {namespace} {name} "+v1alpha1.AttemptAnnotation+"-")

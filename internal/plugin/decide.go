@@ -89,10 +89,7 @@ func (p *plugin) resolve() *cobra.Command {
 			if err == nil && len(list) == 0 {
 				p.note("None of the selected Delegations waits for this decision.")
 			}
-			for _, d := range list {
-				err = errors.Join(err, p.patch(ctx, d, compose.Resolve(d, as, task), "resolved"))
-			}
-			return err
+			return errors.Join(err, p.resolveAll(ctx, list, as, task))
 		}),
 		ValidArgsFunction: p.completeDelegations(1, func(d *v1alpha1.Delegation) bool {
 			return p.checkResolvable(d, "resend") == nil
@@ -103,6 +100,17 @@ func (p *plugin) resolve() *cobra.Command {
 	p.bindSelector(c)
 	p.bindWrite(c)
 	return c
+}
+
+func (p *plugin) resolveAll(ctx context.Context, list []*v1alpha1.Delegation, action, task string) error {
+	author, err := compose.FindAuthor(ctx, p.client)
+	if err != nil {
+		return err
+	}
+	for _, d := range list {
+		err = errors.Join(err, p.patch(ctx, d, compose.Resolve(d, action, task, author), "resolved"))
+	}
+	return err
 }
 
 // checkResolvable says why a decision doesn't apply to a Delegation.

@@ -35,7 +35,7 @@ func TestAdopt(t *testing.T) {
 	s.RunCommand("d", "Adopt", "TASK", task)
 	d := s.AwaitPhase("d", v1alpha1.PhaseCompleted)
 	res := d.Status.Delivery.Resolution
-	if d.Status.TaskID != task || d.Status.RecoveredBy != v1alpha1.RecoveredByResolution || res == nil || res.Manager == "" || res.Time.IsZero() {
+	if d.Status.TaskID != task || d.Status.RecoveredBy != v1alpha1.RecoveredByResolution || res == nil || res.Author == "" || res.Time.IsZero() {
 		t.Errorf("unexpected status: %s", harness.Describe(d))
 	}
 	agent.Require("m-1", 1, 1)

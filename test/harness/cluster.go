@@ -13,6 +13,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"sync"
 	"testing"
@@ -304,7 +305,7 @@ func (s *Space) RunRemedy(name string, replace ...string) {
 // RunCommand is RunRemedy for the command that sets the given action.
 func (s *Space) RunCommand(name, action string, replace ...string) {
 	s.t.Helper()
-	s.runFrom(name, `"action":"`+action+`"`, replace...)
+	s.runFrom(name, "--as "+strings.ToLower(action), replace...)
 }
 
 func (s *Space) runFrom(name, mark string, replace ...string) {
@@ -316,8 +317,8 @@ func (s *Space) runFrom(name, mark string, replace ...string) {
 	}
 	begin := strings.LastIndex(message[:at+len(mark)], "kubectl ")
 	command := message[begin:]
-	if end := strings.Index(command, `}}}'`); end >= 0 {
-		command = command[:end+4]
+	if decision := regexp.MustCompile(`^.*? --as \w+( --task TASK)?`).FindString(command); decision != "" {
+		command = decision
 	}
 	command = strings.NewReplacer(replace...).Replace(command)
 	s.Shell(command)

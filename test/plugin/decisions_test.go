@@ -38,7 +38,7 @@ func TestResolve(t *testing.T) {
 		t.Fatalf("%+v", ran)
 	}
 	d := s.AwaitPhase("x", v1alpha1.PhaseInputRequired)
-	if st := d.Status.Delivery.Resolution; d.Status.TaskID != task || st == nil || st.Attempt != 2 || st.Manager != v1alpha1.FieldManager {
+	if st := d.Status.Delivery.Resolution; d.Status.TaskID != task || st == nil || st.Attempt != 2 || st.Author == "" {
 		t.Errorf("%+v", d.Status)
 	}
 	agent.Require("m-1", 2, 2)

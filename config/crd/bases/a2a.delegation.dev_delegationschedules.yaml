@@ -241,6 +241,7 @@ spec:
                           It defaults to the context of the continued or refined task, or else to a UUID that derives from the namespace
                           and the messageId.
                           At a RemoteAgent of another namespace, the operator sends a UUID that derives from the namespace and this value.
+                          A message waits while another task of its context is unfinished, since an agent could take it for a reply.
                           It is immutable once set.
                         maxLength: 256
                         minLength: 1

@@ -85,9 +85,11 @@ var actions = map[string]v1alpha1.ResolutionAction{
 
 // Resolve sets spec.resolution, and returns a patch that fails if d has changed. The decision names the latest
 // attempt, so that a repeated one differs from the first and an outdated one has no effect.
-func Resolve(d *v1alpha1.Delegation, action, task string) client.Patch {
+func Resolve(d *v1alpha1.Delegation, action, task, author string) client.Patch {
 	patch := client.MergeFromWithOptions(d.DeepCopy(), client.MergeFromWithOptimisticLock{})
-	d.Spec.Resolution = &v1alpha1.Resolution{Action: actions[action], TaskID: task, Attempt: d.Status.Attempts}
+	d.Spec.Resolution = &v1alpha1.Resolution{
+		Action: actions[action], TaskID: task, Attempt: d.Status.Attempts, Author: author,
+	}
 	if journal, err := outbox.ReadJournal(d); err == nil && journal.Attempt != nil {
 		d.Spec.Resolution.Attempt = journal.Attempt.Number
 	}

@@ -4,6 +4,7 @@
 package screen
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -33,7 +34,7 @@ type Node struct {
 // one namespace.
 func Conversation(all []*v1alpha1.Delegation, name string) (nodes []Node) {
 	byName, followers := state.MapByName(all), map[string][]*v1alpha1.Delegation{}
-	for _, d := range slices.SortedFunc(slices.Values(all), state.CompareAge) {
+	for _, d := range slices.SortedFunc(slices.Values(all), compareTurn) {
 		for _, target := range state.ListTargets(d) {
 			followers[target] = append(followers[target], d)
 		}
@@ -68,6 +69,12 @@ func Conversation(all []*v1alpha1.Delegation, name string) (nodes []Node) {
 	}
 	add(name, "", "", "")
 	return nodes
+}
+
+// compareTurn sorts replies before refinements, and then by age. Creation times have only seconds, and a task has its
+// replies before it ends.
+func compareTurn(a, b *v1alpha1.Delegation) int {
+	return cmp.Or(cmp.Compare(min(len(a.Spec.Refines), 1), min(len(b.Spec.Refines), 1)), state.CompareAge(a, b))
 }
 
 // maxQuoted is how many columns of a message a tree shows.

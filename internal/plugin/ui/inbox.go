@@ -141,7 +141,7 @@ func (v *visit) readItem(ctx context.Context, name string, all []*v1alpha1.Deleg
 	it := &item{Delegation: d, NeedsDecision: state.NeedsDecision(d), NeedsCorrection: state.NeedsCorrection(d)}
 	if it.NeedsDecision {
 		trial := d.DeepCopy()
-		it.Refusal = describeRefusal(v.client.Patch(ctx, trial, compose.Resolve(trial, "abandon", ""), client.DryRunAll))
+		it.Refusal = describeRefusal(v.client.Patch(ctx, trial, compose.Resolve(trial, "abandon", "", ""), client.DryRunAll))
 	} else if !it.NeedsCorrection {
 		q, err := compose.ReadQuestion(ctx, v.client, v.Namespace, name)
 		if err != nil {
@@ -337,5 +337,9 @@ func (v *visit) submitDecision(ctx context.Context, name string, form url.Values
 	} else if task == "" {
 		return errors.New("the task id is missing; ask the agent's owner for it")
 	}
-	return v.client.Patch(ctx, d, compose.Resolve(d, action, task))
+	author, err := compose.FindAuthor(ctx, v.client)
+	if err != nil {
+		return err
+	}
+	return v.client.Patch(ctx, d, compose.Resolve(d, action, task, author))
 }

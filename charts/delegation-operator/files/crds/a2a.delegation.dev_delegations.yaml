@@ -139,6 +139,7 @@ spec:
                   It defaults to the context of the continued or refined task, or else to a UUID that derives from the namespace
                   and the messageId.
                   At a RemoteAgent of another namespace, the operator sends a UUID that derives from the namespace and this value.
+                  A message waits while another task of its context is unfinished, since an agent could take it for a reply.
                   It is immutable once set.
                 maxLength: 256
                 minLength: 1
@@ -154,6 +155,7 @@ spec:
                     description: |-
                       digest is the question's digest in status.questions. The operator compares it with the task before each attempt.
                       If the question has changed, the reply is Rejected with the reason QuestionClosed.
+                      It is required with the approver policy, and at a RemoteAgent with fourEyes.
                     maxLength: 71
                     pattern: ^sha256:[0-9a-f]{64}$
                     type: string
@@ -445,6 +447,13 @@ spec:
                     x-kubernetes-validations:
                     - message: must be a whole number
                       rule: self >= 1
+                  author:
+                    description: |-
+                      author is the deciding user, as kubectl auth whoami shows it; an admission policy refuses other names.
+                      At a RemoteAgent with fourEyes it is required, and this user can't reply to the job's questions.
+                    maxLength: 512
+                    minLength: 1
+                    type: string
                   taskId:
                     description: |-
                       taskId is the task to adopt. Its history must contain the messageId.
@@ -497,7 +506,7 @@ spec:
                   author:
                     description: |-
                       author is the requesting user, as kubectl auth whoami shows it; an admission policy refuses other names.
-                      At a RemoteAgent with fourEyes it is required, and this user can't reply to the retry's questions.
+                      At a RemoteAgent with fourEyes it is required, and this user can't reply to the job's questions.
                     maxLength: 512
                     minLength: 1
                     type: string
@@ -965,10 +974,9 @@ spec:
                         x-kubernetes-validations:
                         - message: must be a whole number
                           rule: self >= 0
-                      manager:
-                        description: manager is the field manager that wrote spec.resolution;
-                          the API server's audit log has the user.
-                        maxLength: 1024
+                      author:
+                        description: author is the user who decided, from spec.resolution.author.
+                        maxLength: 512
                         type: string
                       taskId:
                         description: taskId is the task that was adopted.

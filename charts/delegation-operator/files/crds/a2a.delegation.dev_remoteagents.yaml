@@ -474,8 +474,10 @@ spec:
                       rule: self >= 1
                 type: object
               fourEyes:
-                description: fourEyes rejects replies by the author of the work. Every
-                  Delegation to this agent then needs spec.author.
+                description: |-
+                  fourEyes rejects replies by an author of the work: the user who created the job, resolved it or requested a retry.
+                  Every Delegation, resolution and retry request then needs an author, and every reply the question's digest.
+                  No reply is sent while the admission policy that checks authors isn't in force.
                 type: boolean
               interfaces:
                 description: interfaces replace the card. The operator uses the first
