@@ -37,6 +37,7 @@ const (
 	byTask         = "status.taskId"
 	byContinues    = "spec.continues.name"
 	byRefines      = "spec.refines.name"
+	byContext      = "status.contextId"
 	// Finished Delegations are in these: they keep their ids and their owner.
 	byMessageID  = "spec.messageId"
 	byContextID  = "spec.contextId"
@@ -69,6 +70,7 @@ func delegationIndexes() map[string]func(*v1alpha1.Delegation) []string {
 		byTask:         skipFinished(func(d object) []string { return listIfSet(d.Status.TaskID) }),
 		byMessageID:    func(d object) []string { return []string{outbox.MessageID(d)} },
 		byRefines:      skipFinished(listRefined),
+		byContext:      skipFinished(outbox.ListContextKeys),
 		byDuplicates: func(d object) []string {
 			return listIf(len(d.Status.Delivery.Duplicates) > 0, d.AgentKey().String())
 		},

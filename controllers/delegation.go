@@ -70,6 +70,8 @@ type DelegationReconciler struct {
 	Tracer *telemetry.Tracer
 
 	storeBackoff results.Backoff
+	// enteredContexts has the contexts into which a worker is sending a message; see enterContext.
+	enteredContexts sync.Map
 
 	mu       sync.Mutex
 	memories map[types.NamespacedName]*memory

@@ -125,6 +125,8 @@ func (r *DelegationReconciler) callAboutTask(ctx context.Context, p *pass, c out
 	switch c.Operation {
 	case outbox.ListTasks:
 		return p.agent.Client.FindTask(ctx, c.Query)
+	case outbox.ListContext:
+		return p.agent.Client.FindOpenTask(ctx, c.Query)
 	case outbox.SearchTask:
 		return p.agent.Client.FindInTask(ctx, c.TaskID, c.Query.MessageID)
 	}
@@ -144,6 +146,10 @@ func (r *DelegationReconciler) callAboutTask(ctx context.Context, p *pass, c out
 
 // send writes an attempt into the journal and then sends the message. After a write conflict it sends nothing.
 func (r *DelegationReconciler) send(ctx context.Context, p *pass, c outbox.Call, result *outbox.Result) error {
+	leaveContext, err := r.enterContext(ctx, p, c)
+	if err != nil {
+		return err
+	}
 	result.Attempt = c.Attempt
 	result.Attempt.Started = r.Clock.Now().UTC()
 	result.Attempt.Deadline = result.Attempt.Started.Add(c.Timeout)
@@ -151,6 +157,7 @@ func (r *DelegationReconciler) send(ctx context.Context, p *pass, c outbox.Call,
 	p.memory.sentBody, p.memory.keptSince = new(p.message.body), time.Time{}
 	journal := outbox.Journal{Attempt: &result.Attempt, Retry: c.Retry, Resolution: c.Resolution}
 	d, token, err := r.writeJournal(ctx, p.delegation, journal)
+	leaveContext()
 	r.Agents.EndWrite(p.name)
 	switch {
 	case apierrors.IsConflict(err), apierrors.IsNotFound(err):
@@ -161,6 +168,9 @@ func (r *DelegationReconciler) send(ctx context.Context, p *pass, c outbox.Call,
 		return nil
 	}
 	p.delegation = d
+	if d.Spec.Continues != nil {
+		logReply(p, "Sent")
+	}
 	traced, end := r.Tracer.Call(ctx, d, outbox.SendMessage, c.Attempt.Number)
 	result.Exchange = p.agent.SendMessage(traced, d, token, p.message.request)
 	end(result.Exchange)

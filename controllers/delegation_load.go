@@ -65,9 +65,25 @@ func (r *DelegationReconciler) loadRelations(ctx context.Context, p *pass) (err 
 		if p.related, err = r.readRelated(ctx, d, p.agent.Endpoint); err != nil {
 			return err
 		}
+		if err = r.loadSendChecks(ctx, p); err != nil {
+			return err
+		}
 	}
 	if d.Spec.TTLSecondsAfterFinished != nil {
 		p.related.HasDependents, err = hasDependents(ctx, r.Client, d)
+	}
+	return err
+}
+
+// loadSendChecks reads what only a message without a task depends on: the author policy, and the others in its context.
+func (r *DelegationReconciler) loadSendChecks(ctx context.Context, p *pass) (err error) {
+	switch d := p.delegation; {
+	case d.Status.TaskID != "" || d.DeletionTimestamp != nil || p.agent.Endpoint == "":
+	case d.Spec.Continues == nil:
+		to := outbox.Address(d, p.related, p.agent.NamesContexts)
+		p.related.InContext, err = r.findInContext(ctx, d, to, p.agent.Endpoint)
+	case p.agent.NeedsFourEyes && p.memory.findResponse() == nil:
+		p.related.AuthorPolicy, err = probeAuthorPolicy(ctx, r.Client, d.Namespace)
 	}
 	return err
 }

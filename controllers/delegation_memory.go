@@ -35,6 +35,8 @@ type memory struct {
 	queuedSince time.Time
 	// deletionSeen is when this process first saw the deletion timestamp.
 	deletionSeen time.Time
+	// lastDecision identifies the person's decision that this process has logged last.
+	lastDecision string
 	// endCall ends the call that is out; nil for none.
 	endCall context.CancelFunc
 }

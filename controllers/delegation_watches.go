@@ -141,13 +141,14 @@ func (r *DelegationReconciler) mapSource(kind string) handler.MapFunc {
 }
 
 // mapConversation returns the Delegations that wait for a change of one: those that refine it, take its results or
-// reply to it, and for a reply the other replies to its job.
+// reply to it, the next messages of its context, and for a reply the other replies to its job.
 func (r *DelegationReconciler) mapConversation(ctx context.Context, o client.Object) []reconcile.Request {
 	d := o.(*v1alpha1.Delegation)
 	requests := slices.Concat(
 		r.listRequests(ctx, d.Namespace, byRefines, d.Name),
 		r.listRequests(ctx, d.Namespace, bySource, "Delegation/"+d.Name),
-		r.listRequests(ctx, d.Namespace, byContinues, d.Name))
+		r.listRequests(ctx, d.Namespace, byContinues, d.Name),
+		r.listNextInContext(ctx, d))
 	requests = append(requests, r.listExpiringSources(ctx, d)...)
 	if d.Spec.Continues == nil {
 		return requests

@@ -20,6 +20,7 @@ import (
 
 // beginRetry writes a retry into the journal, with the resourceVersion that was decided on.
 func (r *DelegationReconciler) beginRetry(ctx context.Context, p *pass, step outbox.BeginRetry) error {
+	logRetryRequest(p, step.Journal.Retry)
 	d := p.delegation.DeepCopy()
 	delete(d.Annotations, v1alpha1.HintAnnotation) // it is about the earlier task
 	if err := outbox.WriteJournal(d, step.Journal); err != nil {
@@ -41,6 +42,9 @@ func (r *DelegationReconciler) update(ctx context.Context, p *pass, u outbox.Upd
 			p.delegation, p.isStripped = full, false
 		}
 		return err // the next step is decided on the full object
+	}
+	if err := r.logUpdate(ctx, p, u); err != nil {
+		return err
 	}
 	old := p.delegation
 	d, err := r.applyUpdate(ctx, p, old, u)

@@ -164,6 +164,33 @@ func (c *Client) FindInTask(ctx context.Context, taskID, messageID string) wire.
 	return wire.Exchange{Outcome: wire.Absent, Code: wire.CodeMessageNotFound}
 }
 
+// FindOpenTask searches the query's context for an unfinished task that isn't made of the query's message.
+//   - Accepted comes with its id in Others. The code is HistoryMissing if each such task could have the message.
+//   - Absent says that there is none.
+//   - Refused with the code LookupUnsupported says that the agent lists no tasks to this caller.
+func (c *Client) FindOpenTask(ctx context.Context, q wire.Query) wire.Exchange {
+	var open []string
+	ex := c.listTasks(ctx, a2a.ListTasksRequest{ContextID: q.ContextID, HistoryLength: new(0)}, func(t wire.Task) bool {
+		if t.ContextID == keepID(q.ContextID) && !t.State.Terminal() {
+			open = append(open, t.ID)
+		}
+		return len(open) < maxTasksRead
+	})
+	switch {
+	case len(open) == 0 && ex.Outcome == wire.Accepted:
+		return wire.Exchange{Outcome: wire.Absent}
+	case len(open) == 0:
+		return ex
+	}
+	for _, id := range sortUnique(open) {
+		ex := c.FindInTask(ctx, id, q.MessageID)
+		if ex.Outcome != wire.Accepted && ex.Code != wire.CodeHistoryMissing {
+			return wire.Exchange{Outcome: wire.Accepted, Others: []string{id}}
+		}
+	}
+	return wire.Exchange{Outcome: wire.Accepted, Code: wire.CodeHistoryMissing, Others: open[:1]}
+}
+
 // searchUnclearTasks reads the tasks that may have the message without showing it in the listing. Nothing is absent as
 // long as one of them may have it. With one match the others may fail.
 func (c *Client) searchUnclearTasks(ctx context.Context, q wire.Query, unclear []string, listed int) wire.Exchange {

@@ -117,6 +117,25 @@ func otherTasks(n int) []listedTask {
 
 var query = wire.Query{MessageID: "m-1", ContextID: "c-1"}
 
+func TestFindOpenTask(t *testing.T) {
+	unreadable := listedTask{id: "t-1", context: "c-1"}
+	for name, c := range map[string]struct {
+		tasks []listedTask
+		want  string
+	}{
+		"finished tasks and those of other contexts don't count": {
+			[]listedTask{{id: "t-1", context: "c-1", state: "completed"}, {id: "t-2", context: "c-2"}}, "Absent  []"},
+		"the task of another message counts":          {otherTasks(1), "Accepted  [o-000]"},
+		"a task without history may be the message's": {[]listedTask{unreadable}, "Accepted HistoryMissing [t-1]"},
+		"such a task doesn't hide another one":        {append([]listedTask{{id: "a", context: "c-1"}}, otherTasks(1)...), "Accepted  [o-000]"},
+	} {
+		ex := connect(t, (&listingAgent{tasks: c.tasks}).open(t)).FindOpenTask(t.Context(), query)
+		if got := fmt.Sprintf("%s %s %s", ex.Outcome, ex.Code, ex.Others); got != c.want {
+			t.Errorf("%s: got %q, want %q", name, got, c.want)
+		}
+	}
+}
+
 func TestFoundTaskNeverSeemsToHaveNoResults(t *testing.T) {
 	find := func(getTaskError string) wire.Exchange {
 		l := &listingAgent{

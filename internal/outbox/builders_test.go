@@ -38,13 +38,14 @@ func newWorld() *world {
 		ObjectMeta: metav1.ObjectMeta{Namespace: "books", Name: "reconcile", UID: "uid-1", Generation: 1, CreationTimestamp: *stampTime(start.Add(-time.Hour))},
 		Spec:       v1alpha1.DelegationSpec{MessageID: "m-71", JobSpec: v1alpha1.JobSpec{ContextID: "c-recon-09"}},
 	}
-	return &world{State: State{
+	w := &world{State: State{
 		Now: start, Self: self, Started: start.Add(-2 * time.Hour), Delegation: d, Body: Body{Digest: digest}, NextPoll: start.AddDate(1, 0, 0),
 		Agent: Agent{
 			Endpoint: "endpoint-1", Lookup: v1alpha1.LookupBestEffort, Settle: settle, AttemptTimeout: timeout,
 			LookupRetention: retention,
 		},
 	}}
+	return w.contextFree()
 }
 
 func (w *world) deduplicating() *world {
@@ -125,8 +126,14 @@ func (w *world) add(key CallKey, ex wire.Exchange) *world {
 	return w
 }
 
-// notFound adds a lookup that hasn't found the message.
+// contextFree adds a listing that shows no unfinished task in the context.
+func (w *world) contextFree() *world {
+	return w.add(CallKey{Operation: ListContext}, wire.Exchange{Outcome: wire.Absent})
+}
+
+// notFound adds a lookup that hasn't found the message, in a context that is free.
 func (w *world) notFound() *world {
+	w.contextFree()
 	return w.add(CallKey{Operation: ListTasks}, wire.Exchange{Outcome: wire.Absent})
 }
 
@@ -205,7 +212,9 @@ func (w *world) result(operation Operation, outcome wire.Outcome) *world {
 	case GetTask, CancelTask:
 		key.TaskID = "t-5a"
 	}
-	w.Result, w.Calls = r, Calls{key: r}
+	w.Calls = nil
+	w.contextFree()
+	w.Result, w.Calls[key] = r, r
 	return w
 }
 

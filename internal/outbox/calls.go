@@ -22,6 +22,8 @@ const (
 	CancelTask  Operation = "CancelTask"
 	// SearchTask is a GetTask that is Absent unless the task's history has the message of the Query.
 	SearchTask Operation = "SearchTask"
+	// ListContext is a ListTasks that is Absent unless the Query's context has an unfinished task. Others has its id.
+	ListContext Operation = "ListContext"
 )
 
 // Result is the outcome of a call that this process made for a Delegation.
@@ -91,7 +93,9 @@ type CallKey struct {
 	TaskID    string
 }
 
-func (k CallKey) isLookup() bool { return k.Operation == ListTasks || k.Operation == SearchTask }
+func (k CallKey) isLookup() bool {
+	return k.Operation == ListTasks || k.Operation == SearchTask || k.Operation == ListContext
+}
 
 // Add adds the result of a call that ended at a time.
 func (c Calls) Add(key CallKey, r *Result, at time.Time) {

@@ -81,26 +81,40 @@ func (c *decision) explainUndelivered(p *Problem) *Problem {
 	return p
 }
 
-// checkMessageID refuses a messageId that another Delegation to the same endpoint uses. If both are of the same second,
-// they wait until a first attempt of the other would show.
+// checkMessageID refuses a messageId that another Delegation to the same endpoint uses. If the other one may be about
+// to make its first attempt, it returns the time until which to wait for that.
 func (c *decision) checkMessageID() (*Problem, time.Time) {
+	var wait time.Time
 	for _, other := range c.Related.SameMessage {
 		if c.retry.EarlierTasks > 0 || c.isHarmless(other, c.envelope.MessageID) { // a job with a task keeps its id
 			continue
 		}
-		if c.retry.Number > 0 || c.comesFirst(other) { // a job gives its id up when it ends without a task
+		isNeighbor := other.Namespace == c.Delegation.Namespace
+		// A job gives its id up when it ends without a task.
+		if c.comesFirst(other) || (isNeighbor && c.retry.Number > 0) {
 			holder := "a Delegation of another namespace"
-			if other.Namespace == c.Delegation.Namespace {
+			if isNeighbor {
 				holder = fmt.Sprintf("Delegation %s/%s", other.Namespace, other.Name)
 			}
 			return c.explain(textMessageIDInUse, "holder", holder, "id", c.envelope.MessageID), time.Time{}
 		}
-		end := c.Delegation.CreationTimestamp.Add(tieBreak)
-		if c.Delegation.CreationTimestamp.Equal(&other.CreationTimestamp) && c.Now.Before(end) {
-			return nil, end
+		if end := c.findTieBreakEnd(other); c.Now.Before(end) {
+			wait = latest(wait, end)
 		}
 	}
-	return nil, time.Time{}
+	return nil, wait
+}
+
+// findTieBreakEnd returns when an attempt of another unsent Delegation with the same id would show; zero if that one
+// gives way. Within a second either may not have seen the other. An older one of another namespace gets a head start.
+func (c *decision) findTieBreakEnd(other *v1alpha1.Delegation) time.Time {
+	switch created := c.Delegation.CreationTimestamp; {
+	case isOlder(other, c.Delegation):
+		return created.Add(2 * tieBreak)
+	case created.Equal(&other.CreationTimestamp):
+		return created.Add(tieBreak)
+	}
+	return time.Time{}
 }
 
 // checkContextID refuses a contextId of another namespace. Namespaces that share the operator's identity at the agent
@@ -130,9 +144,18 @@ func (c *decision) isHarmless(other *v1alpha1.Delegation, id string) bool {
 	return isOver && (state == "" || state == v1alpha1.DeliveryNotAccepted) && readRetry(other).EarlierTasks == 0
 }
 
-// comesFirst reports whether another Delegation has the older right to an id: it may have been sent, or it is older.
+// comesFirst reports whether another Delegation has the right to an id: the agent may have its message. Within a
+// namespace it is enough that it was attempted, is older, or has the id as its UID. Across namespaces that would let a
+// stranger block any id without ever reaching the agent.
 func (c *decision) comesFirst(other *v1alpha1.Delegation) bool {
-	return HasBegun(other) || other.Status.TaskID != "" || other.Status.Attempts > 0 || isOlder(other, c.Delegation)
+	o, _ := newDecision(State{Delegation: other})
+	switch {
+	case !o.isUnsent() || other.Status.TaskID != "" || o.retry.EarlierTasks > 0:
+		return true
+	case other.Namespace != c.Delegation.Namespace:
+		return false
+	}
+	return HasBegun(other) || o.hasIDFromUID() || (isOlder(other, c.Delegation) && !c.hasIDFromUID())
 }
 
 // isOlder reports whether a was created before b. Within a second the UIDs decide, so that all replicas agree.
@@ -231,7 +254,7 @@ func (c *decision) hasOtherBody() bool {
 // anyway. No timer sends it, since the agent would respond the same. It returns nil if the message may be sent.
 func (c *decision) awaitCorrection() Step {
 	wantsResend := c.isDecisionNew() && c.spec.Resolution.Action == v1alpha1.ResolutionResend &&
-		c.isAboutLatestAttempt(c.spec.Resolution)
+		c.isAboutLatestAttempt(c.spec.Resolution) && !c.lacksDecider(c.spec.Resolution)
 	switch {
 	case wantsResend:
 		return c.carryOutDecision(c.spec.Resolution)

@@ -15,9 +15,10 @@ import (
 // bound: a Delegation must not take the result of "pay 100" for that of "pay 900".
 
 // mayGetEarlierTask reports whether the agent may respond to the message with the task of an earlier Delegation. An
-// agent may deduplicate without saying so, or for longer than it lists its tasks.
+// agent may deduplicate without saying so, or for longer than it lists its tasks. Under four eyes no task is exempt.
 func (c *decision) mayGetEarlierTask() bool {
-	return c.mayExistAlready() || (c.Agent.Deduplicates && !c.hasIDFromUID() && c.spec.Continues == nil)
+	isSuspect := c.Agent.NeedsFourEyes || (c.Agent.Deduplicates && !c.hasIDFromUID())
+	return c.mayExistAlready() || (isSuspect && c.spec.Continues == nil)
 }
 
 // isEarlierTask reports whether a task is certainly older than every attempt of this Delegation that may have arrived.

@@ -8,6 +8,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"reflect"
 	"slices"
 	"time"
 
@@ -38,15 +39,18 @@ type Journal struct {
 	// FoundAt is the digest of the endpoint that showed the task, if no attempt went there. It also says that the
 	// work has begun, so that a restore without the status doesn't send the message.
 	FoundAt string
+	// EarlierAuthors are those of the resolutions and retry requests before the latest ones. WriteJournal sets them.
+	EarlierAuthors []string
 }
 
 // journalJSON is the form of a Journal in its annotation.
 type journalJSON struct {
 	*Attempt
-	Retry      Retry                      `json:"retry,omitzero"`
-	Resolution *v1alpha1.ResolutionStatus `json:"resolution,omitempty"`
-	End        *End                       `json:"end,omitempty"`
-	FoundAt    string                     `json:"foundAt,omitempty"`
+	Retry          Retry                      `json:"retry,omitzero"`
+	Resolution     *v1alpha1.ResolutionStatus `json:"resolution,omitempty"`
+	End            *End                       `json:"end,omitempty"`
+	FoundAt        string                     `json:"foundAt,omitempty"`
+	EarlierAuthors []string                   `json:"earlierAuthors,omitempty"`
 }
 
 // End is the journal's record of a Delegation that has finished without a task of its own. Without this record, a
@@ -151,9 +155,10 @@ func (a *Attempt) isRestoredIn(d *v1alpha1.Delegation) bool {
 	return a.Object != "" && a.Object != d.UID
 }
 
-// WriteJournal replaces the journal of d.
+// WriteJournal replaces the journal of d. It keeps the authors of the earlier journal.
 func WriteJournal(d *v1alpha1.Delegation, j Journal) error {
-	text, err := json.Marshal(journalJSON{j.Attempt, j.Retry, j.Resolution, j.End, j.FoundAt})
+	earlier, _ := ReadJournal(d)
+	text, err := json.Marshal(journalJSON{j.Attempt, j.Retry, j.Resolution, j.End, j.FoundAt, collectAuthors(earlier, j)})
 	if err != nil {
 		return fmt.Errorf("journal of %s/%s: %w", d.Namespace, d.Name, err)
 	}
@@ -175,7 +180,7 @@ func ReadJournal(d *v1alpha1.Delegation) (Journal, error) {
 	err := json.Unmarshal([]byte(text), &j)
 	switch a := j.Attempt; {
 	case err != nil:
-	case j == journalJSON{}, a != nil && (a.Number < 1 || a.Deadline.IsZero()):
+	case reflect.ValueOf(j).IsZero(), a != nil && (a.Number < 1 || a.Deadline.IsZero()):
 		err = errors.New("number or deadline is missing")
 	case j.End != nil && !j.End.isValid(j.Resolution):
 		err = errors.New("the end has no final phase and reason")
@@ -188,7 +193,7 @@ func ReadJournal(d *v1alpha1.Delegation) (Journal, error) {
 	if err != nil {
 		return Journal{}, fmt.Errorf("annotation %s: %w", v1alpha1.AttemptAnnotation, err)
 	}
-	return Journal{j.Attempt, j.Retry, j.Resolution, j.End, j.FoundAt}, nil
+	return Journal{j.Attempt, j.Retry, j.Resolution, j.End, j.FoundAt, j.EarlierAuthors}, nil
 }
 
 // HasBegun reports whether the journal of d shows more than an end: an attempt, a retry or a task. An unreadable

@@ -154,7 +154,7 @@ func TestNotReadJournal(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			got, err := ReadJournal(&v1alpha1.Delegation{ObjectMeta: metav1.ObjectMeta{Annotations: annotations}})
-			if got != (Journal{}) || err != nil {
+			if !reflect.DeepEqual(got, Journal{}) || err != nil {
 				t.Errorf("%+v and error %v, want neither", got, err)
 			}
 		})
@@ -189,7 +189,7 @@ var unreadable = map[string]string{
 func TestUnreadableJournal(t *testing.T) {
 	for name, text := range unreadable {
 		t.Run(name, func(t *testing.T) {
-			if got, err := ReadJournal(journal(text)); got != (Journal{}) || err == nil {
+			if got, err := ReadJournal(journal(text)); !reflect.DeepEqual(got, Journal{}) || err == nil {
 				t.Errorf("read %+v, want an error", got)
 			}
 			token, err := Fence(journal(text), "6", fullAttempt())

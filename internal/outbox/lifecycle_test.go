@@ -305,6 +305,7 @@ func rivalRows() []row {
 	context := newWorld().result(ListTasks, wire.Absent)
 	other := context.Delegation.DeepCopy()
 	other.UID, other.Namespace, other.CreationTimestamp = "uid-0", "elsewhere", metav1.Time{Time: start.Add(-time.Hour)}
+	sent(other)
 	context.Delegation.CreationTimestamp = metav1.Time{Time: start}
 	context.Related.SameContext = []*v1alpha1.Delegation{other}
 	inUse := func(name string, w *world, reason v1alpha1.Reason, message string) row {
@@ -315,6 +316,8 @@ func rivalRows() []row {
 		inUse("a messageId that a younger Delegation has sent is rejected", rival(time.Hour, sent), v1alpha1.ReasonMessageIDInUse, "uses messageId"),
 		{name: "the older of two Delegations with one messageId is sent", world: rival(time.Hour, nil), want: Call{Operation: SendMessage}},
 		{name: "a messageId is sent if the older Delegation that has it ended as Undelivered", world: rival(-time.Hour, never), want: Call{Operation: SendMessage}},
+		inUse("a messageId that is the UID of a younger Delegation is rejected",
+			rival(time.Hour, func(d *v1alpha1.Delegation) { d.UID, d.Spec.MessageID = "m-71", "" }), v1alpha1.ReasonMessageIDInUse, "uses messageId"),
 		{name: "a Delegation waits if another one of the same second has its messageId", world: tie, want: Wait{}},
 		inUse("a contextId that another namespace uses is rejected", context, v1alpha1.ReasonRejected, "uses contextId"),
 	}
@@ -589,7 +592,7 @@ func resolutionRows() []row {
 			check: recovered(v1alpha1.RecoveredByResolution)},
 		{name: "Adopt binds a task that shows no history", world: adopting(), want: Wait{}, writes: 1, phase: v1alpha1.PhaseWorking, reason: "Working"},
 		{name: "Adopt is refused if the task's history has only other messages", world: adopting("m-1"), want: Wait{}, writes: 1, phase: v1alpha1.PhaseUnknown,
-			reason: v1alpha1.ReasonOutcomeUnknown, message: "Decide again", check: names(`"action":"Resend","taskId":null`, `"action":"Abandon","taskId":null`)},
+			reason: v1alpha1.ReasonOutcomeUnknown, message: "Decide again", check: names("--as resend", "--as abandon")},
 		{name: "Adopt is refused if the task cites the message from another task", world: cited, want: Wait{}, writes: 1, phase: v1alpha1.PhaseUnknown,
 			reason: v1alpha1.ReasonOutcomeUnknown, message: "Decide again"},
 		{name: "Adopt polls the task first", world: decided(v1alpha1.ResolutionAdopt, "t-5a"), want: Call{}, phase: v1alpha1.PhaseUnknown,
@@ -601,9 +604,7 @@ func resolutionRows() []row {
 			reason: v1alpha1.ReasonRecovering, message: "sent once more", check: sends(3)},
 		{name: "Resend for an earlier attempt isn't carried out", world: another(1), want: Call{}, phase: v1alpha1.PhaseUnknown, reason: v1alpha1.ReasonRecovering, message: "sent once more"},
 		{name: "Resend for an attempt that was never made is refused", world: another(3), want: Wait{}, writes: 1, phase: v1alpha1.PhaseUnknown,
-			reason: v1alpha1.ReasonOutcomeUnknown, message: "Decide again", check: names(`"action":"Resend","taskId":null,"attempt":2`)},
-		{name: "the commands for an Unknown message remove the taskId of an earlier Adopt", world: refusedAdoption(), want: Call{}, writes: 1,
-			phase: v1alpha1.PhaseUnknown, reason: v1alpha1.ReasonOutcomeUnknown, check: names(`"action":"Resend","taskId":null`, `"action":"Abandon","taskId":null`)},
+			reason: v1alpha1.ReasonOutcomeUnknown, message: "Decide again"},
 		{name: "Abandon ends an Unknown message", world: decided(v1alpha1.ResolutionAbandon, ""), want: Wait{}, writes: 1, phase: v1alpha1.PhaseUnknown,
 			reason: v1alpha1.ReasonAbandoned},
 		{name: "with onUnknown Resend the message waits for a backoff", world: resending(3 * time.Second), want: Wait{}, phase: v1alpha1.PhaseSending,
@@ -657,13 +658,6 @@ func asksFor(call Operation) func(*testing.T, Step, *v1alpha1.DelegationStatus) 
 			t.Errorf("the next call is %s, want %s", ask.Operation, call)
 		}
 	}
-}
-
-// refusedAdoption becomes Unknown with the taskId of an earlier decision in its spec.
-func refusedAdoption() *world {
-	w := newWorld().lookup(v1alpha1.LookupNone).recorded(1, wire.Ambiguous).at(time.Hour)
-	w.Delegation.Spec.Resolution = &v1alpha1.Resolution{Action: v1alpha1.ResolutionAdopt, TaskID: "t-5b"}
-	return w
 }
 
 // refusedCopyRows are copies that an agent refused although it may have taken the first.

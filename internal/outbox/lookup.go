@@ -52,7 +52,7 @@ func (c *decision) lookupCall() Call {
 	if q.ContextID == "" && c.hasIDFromUID() { // a task with any other id may be older than this Delegation
 		q.After = c.Delegation.CreationTimestamp.Add(-maxClockSkew)
 	}
-	q.OwnsContext = q.ContextID == makeContextID(c.Delegation.Namespace, "message", q.MessageID)
+	q.OwnsContext = q.ContextID != "" && c.hasOwnContext()
 	call.Query = q
 	return call
 }
@@ -125,11 +125,8 @@ func (c *decision) awaitLookups() Step {
 		if r == nil {
 			return call
 		}
-		isReachable := r.Outcome != wire.NotSent || r.Code == wire.CodeEndpointNotFound
-		keepsFailing := c.hasIDFromUID() && isReachable && r.Outcome != wire.Unauthorized &&
-			r.At.Sub(r.Since) >= lookupPatience
-		if !r.isConclusive() && r.Outcome != wire.Refused && !keepsFailing {
-			return c.repeatLookup(call, r, isReachable)
+		if !r.isConclusive() && r.Outcome != wire.Refused && !c.keepsFailing(r) {
+			return c.repeatLookup(call, r)
 		}
 		if c.showsUnreadableTask(call, r) {
 			return c.hold(c.explain(textEarlierDeliveryUnknown, "why",
@@ -137,6 +134,15 @@ func (c *decision) awaitLookups() Step {
 		}
 	}
 	return nil
+}
+
+// keepsFailing reports whether a message with an id from the UID has waited long enough for a lookup.
+func (c *decision) keepsFailing(r *Result) bool {
+	return c.hasIDFromUID() && hasReachedAgent(r) && r.Outcome != wire.Unauthorized && r.At.Sub(r.Since) >= lookupPatience
+}
+
+func hasReachedAgent(r *Result) bool {
+	return r.Outcome != wire.NotSent || r.Code == wire.CodeEndpointNotFound
 }
 
 // showsUnreadableTask reports whether a lookup has seen a task that is most likely the message's own, although its
@@ -162,13 +168,13 @@ func (c *decision) renewLookups() Step {
 }
 
 // repeatLookup says that a lookup has failed, and makes it again when it is time.
-func (c *decision) repeatLookup(call Call, r *Result, isReachable bool) Step {
+func (c *decision) repeatLookup(call Call, r *Result) Step {
 	// The time on record is for all replicas. If each wrote its own, they would go on writing.
 	planned := c.status.Delivery.NextAttemptTime
 	if planned != nil && planned.After(c.Now) && r.Credentials == c.Agent.Credentials {
 		return Wait{Until: earliest(planned.Time, c.deliveryDeadline())}
 	}
-	next := r.At.Add(lookupInterval(r.At.Sub(r.Since)))
+	next := r.At.Add(max(lookupInterval(r.At.Sub(r.Since)), min(r.RetryAfter, maxRetryAfter)))
 	if r.Outcome == wire.Unauthorized {
 		next = r.At.Add(min(max(r.At.Sub(r.Since)/2, minLookupInterval), maxAuthBackoff))
 	}
@@ -178,8 +184,12 @@ func (c *decision) repeatLookup(call Call, r *Result, isReachable bool) Step {
 	case r.isOld:
 		return Wait{Until: earliest(next, c.deliveryDeadline())}
 	}
-	t := textCantAsk // an agent that is down accepts no message either
-	if isReachable && call.Operation == ListTasks && !c.hasIDFromUID() {
+	t, what := textCantAsk, "whether it already has the message"
+	if call.Operation == ListContext {
+		what = "whether the context has an unfinished task"
+	}
+	// An agent that is down accepts no message either.
+	if hasReachedAgent(r) && call.Operation != SearchTask && (!c.hasIDFromUID() || call.Operation == ListContext) {
 		t = textCanNeverAsk
 	}
 	s := c.newDraft()
@@ -187,7 +197,7 @@ func (c *decision) repeatLookup(call Call, r *Result, isReachable bool) Step {
 		s.Delivery.LastError = c.describeError(r)
 	}
 	s.Delivery.NextAttemptTime = stampTime(next.Add(time.Second - 1))
-	s.report(c.explainFailedCall(r, c.explain(t, "code", r.Code)))
+	s.report(c.explainFailedCall(r, c.explain(t, "what", what, "code", r.Code)))
 	return until(c.update(s, c.waitForDeadline()), next)
 }
 

@@ -50,7 +50,7 @@ func TestAProcessBelievesOnlyWhatItSaw(t *testing.T) {
 		calling("a message whose attempts are on record as failed is looked up", failed(), ListTasks),
 		calling("that message is sent if the lookup doesn't find it", failed().notFound(), SendMessage),
 		calling("a message that has waited for an input since its lookup is looked up again", held, ListTasks),
-		calling("a message that has only waited for its turn is sent", queued, SendMessage),
+		calling("a message that has only waited for its turn is sent", queued.contextFree(), SendMessage),
 		calling("a message is looked up before it is Undelivered", failed().at(time.Hour), ListTasks),
 		calling("a message is looked up before it is Canceled", failed().withCancel(), ListTasks),
 		resting("a message that was delivered after the snapshot completes past its deadline",
@@ -60,7 +60,7 @@ func TestAProcessBelievesOnlyWhatItSaw(t *testing.T) {
 		calling("the lookup comes before the check of the inputs", withoutInput, ListTasks),
 		calling("the lookup comes before the check of notAfter", minted().restarted().withNotAfter(0), ListTasks),
 		calling("an agent without lookups holds nothing back", minted().lookup(v1alpha1.LookupNone).restarted(), SendMessage),
-		calling("an id from the UID is sent if a reachable agent fails the lookup for a minute", failing(minted(), wire.Ambiguous), SendMessage),
+		calling("an id from the UID is sent if a reachable agent fails the lookup for a minute", failing(minted(), wire.Ambiguous).contextFree(), SendMessage),
 		resting("an id from the UID waits while the agent is down", failing(minted(), wire.NotSent), pending, unreachable),
 		resting("an id from the manifest waits although the agent fails the lookup for a minute", failing(newWorld(), wire.Ambiguous), pending, unreachable),
 	)

@@ -224,7 +224,7 @@ func (c *decision) sendWhenReady() Step {
 	if p := firstProblem(c.checkBody, c.checkFourEyes); p != nil {
 		return c.hold(p, c.waitForDeadline())
 	}
-	if step := c.claimQuestion(); step != nil {
+	if step := cmp.Or(c.awaitAuthorPolicy(), c.claimQuestion()); step != nil {
 		return step
 	}
 	return c.planAttempt(c.retry.EarlierAttempts+1, c.Now)
@@ -369,7 +369,7 @@ func (c *decision) sendNextAttempt() Step {
 		c.checkClaim() != nil {
 		return c.withholdCopy() // a reply that was created with a journal has never claimed its question
 	}
-	if step := c.verifyQuestion(); step != nil {
+	if step := cmp.Or(c.awaitAuthorPolicy(), c.verifyQuestion()); step != nil {
 		return step
 	}
 	return c.planAttempt(c.attempt.Number+1, c.attempt.First)
@@ -404,7 +404,7 @@ func (c *decision) planAttempt(n int32, first time.Time) Step {
 			return until(c.holdAttempt(p), retry)
 		}
 	}
-	if step := c.renewLookups(); step != nil {
+	if step := c.awaitContext(); step != nil {
 		return step
 	}
 	return c.describeAttempt(n, first)
@@ -433,7 +433,8 @@ func (c *decision) describeAttempt(n int32, first time.Time) Call {
 	}
 	return Call{
 		Operation: SendMessage, Attempt: a, Retry: c.retry, Resolution: c.status.Delivery.Resolution,
-		Envelope: c.envelope, NeedsHistory: c.mayGetEarlierTask(), Timeout: c.Agent.AttemptTimeout, Until: c.sendUntil(),
+		Envelope: c.envelope, NeedsHistory: c.mayGetEarlierTask(), NeedsFreeContext: c.needsFreeContext(),
+		Timeout: c.Agent.AttemptTimeout, Until: c.sendUntil(),
 	}
 }
 

@@ -177,7 +177,7 @@ func sendRows() []row {
 			check: delivered(metav1.ConditionFalse)},
 		{name: "Unauthorized waits for new credentials", world: out(wire.Unauthorized), want: Wait{}, writes: 1, phase: v1alpha1.PhasePending,
 			reason: v1alpha1.ReasonAuthenticationFailed, check: delivered(metav1.ConditionFalse)},
-		{name: "NotSent is sent immediately to a corrected URL", world: moved(wire.NotSent), want: Call{Operation: SendMessage}, phase: v1alpha1.PhaseSending,
+		{name: "NotSent is sent immediately to a corrected URL", world: moved(wire.NotSent).contextFree(), want: Call{Operation: SendMessage}, phase: v1alpha1.PhaseSending,
 			reason: v1alpha1.ReasonAgentUnreachable, message: "NotSentReason"},
 		{name: "InProgress is looked up and not sent to another URL", world: moved(wire.InProgress), want: Call{}, writes: 1, phase: v1alpha1.PhaseSending,
 			reason: v1alpha1.ReasonRecovering},
@@ -430,14 +430,14 @@ func wrongEndpointRows() []row {
 			want: Wait{}, writes: 1, phase: pending, reason: reason, check: delivered(metav1.ConditionFalse)},
 		{name: "WrongEndpoint shows the agent's response and the commands", world: responded(),
 			want: Wait{}, writes: 1, phase: pending, reason: reason,
-			check: names("the detail", "kubectl edit remoteagent -n books", `"action":"Resend"`)},
+			check: names("the detail", "kubectl edit remoteagent -n books", "--as resend")},
 		{name: "WrongEndpoint doesn't show the response of another namespace's agent", world: foreign,
 			want: Wait{}, writes: 1, phase: pending, reason: reason, check: namesNot("the detail")},
 		{name: "WrongEndpoint isn't sent again by a timer", world: sent(), want: Wait{}, phase: pending, reason: reason},
 		{name: "WrongEndpoint isn't sent again with new credentials", want: Wait{}, phase: pending, reason: reason,
 			world: change(sent(), func(w *world) { w.Agent.Credentials = "secret-2" })},
 		{name: "WrongEndpoint is sent again to a corrected URL", want: Call{Operation: SendMessage}, phase: pending, reason: reason, check: sends(2),
-			world: change(sent(), func(w *world) { w.Agent.Endpoint = "endpoint-2" })},
+			world: change(sent(), func(w *world) { w.Agent.Endpoint = "endpoint-2" }).contextFree()},
 		{name: "WrongEndpoint is sent again in a corrected version", want: Call{Operation: SendMessage}, phase: pending, reason: reason, check: sends(2),
 			world: change(sent(), func(w *world) { w.Agent.Version = "0.3" })},
 		{name: "WrongEndpoint says why its RemoteAgent isn't ready", world: change(sent(), notReady),
@@ -447,7 +447,7 @@ func wrongEndpointRows() []row {
 		{name: "WrongEndpoint is sent again if a person decides so", world: change(sent(), resend(0)),
 			want: Call{Operation: SendMessage}, writes: 1, phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering, message: "sent once more", check: sends(2)},
 		{name: "WrongEndpoint waits again after the copy that a person decided on", world: resentOnce, want: Wait{}, phase: pending, reason: reason,
-			check: names(`"action":"Resend","taskId":null,"attempt":2`)},
+			check: names("--as resend")},
 		{name: "WrongEndpoint is sent a third time if a person decides so again", world: change(resentOnce.copy(), resend(2)),
 			want: Call{Operation: SendMessage}, writes: 1, phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering, message: "sent once more", check: sends(3)},
 		{name: "WrongEndpoint ends at the delivery deadline", world: deadline,
@@ -488,7 +488,7 @@ func TestAnHourOfErrors(t *testing.T) {
 			rest: 4 * time.Minute, most: 6*time.Minute + 2*time.Second},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			sent := anHour(t, c.world(), c.outcome, c.retryAfter)
+			sent := anHour(t, c.world().inOwnContext(), c.outcome, c.retryAfter)
 			if len(sent) < c.from || len(sent) > c.to {
 				t.Fatalf("%d attempts in an hour, want %d to %d", len(sent), c.from, c.to)
 			}

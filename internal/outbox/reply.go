@@ -45,6 +45,20 @@ func findQuestion(reply, job *v1alpha1.Delegation) v1alpha1.QuestionPosition {
 	return position
 }
 
+// FindQuestionOf returns the question that a reply is for. If the job doesn't show it, only the number is set.
+func FindQuestionOf(reply, job *v1alpha1.Delegation) v1alpha1.Question {
+	if job == nil {
+		return v1alpha1.Question{Number: reply.Spec.Continues.Question}
+	}
+	number, digest := findQuestion(reply, job).Number, reply.Spec.Continues.Digest
+	for _, q := range job.Status.Questions {
+		if q.Number == number && !differs(q.Digest, digest) {
+			return q
+		}
+	}
+	return v1alpha1.Question{Number: number}
+}
+
 // acceptsReply is false for a repeated question and a reply without a digest, whose author may not have seen it.
 func acceptsReply(q *v1alpha1.Question, reply *v1alpha1.Delegation) bool {
 	return !q.Repeated || reply.Spec.Continues.Digest != ""
@@ -77,27 +91,6 @@ func findClaimOf(job, reply *v1alpha1.Delegation) *v1alpha1.Question {
 
 func isClaimOf(q *v1alpha1.Question, reply *v1alpha1.Delegation) bool {
 	return q.Reply != nil && q.Reply.UID == reply.UID
-}
-
-// checkFourEyes refuses a reply by an author of the work: the user who created the job, or who requested its retry.
-// Work needs its authors, or omitting them would evade the check.
-func (c *decision) checkFourEyes() *Problem {
-	job := c.Related.Job
-	switch {
-	case !c.Agent.NeedsFourEyes, c.spec.Continues == nil && c.attempt != nil:
-		return nil
-	case c.spec.Author == "":
-		return c.explain(textNoAuthor)
-	case c.retry.lacksAuthor():
-		return c.explain(textNoRetryAuthor)
-	case c.spec.Continues == nil:
-		return nil
-	case job == nil || c.hasOtherAgent(job) || job.Spec.Author == "" || readRetry(job).lacksAuthor():
-		return c.explain(textAskerUnknown, "target", c.spec.Continues.Name)
-	case job.Spec.Author == c.spec.Author || readRetry(job).Author == c.spec.Author:
-		return c.explain(textOwnWork, "author", c.spec.Author, "target", job.Name)
-	}
-	return nil
 }
 
 // checkJob checks that the job exists, and has a task or may still get one. A task that has ended passes, because its

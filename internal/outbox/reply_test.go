@@ -31,7 +31,8 @@ func TestReplyBelongsToItsQuestion(t *testing.T) {
 	otherDraft.Result.Task.Artifacts = []wire.Artifact{{Parts: []wire.ArtifactPart{{Content: []byte("pay 9000")}}}}
 	fourEyes := func(asker, replier string) *world {
 		return reply(func(w *world, job *v1alpha1.Delegation) {
-			w.Agent.NeedsFourEyes, job.Spec.Author, w.Delegation.Spec.Author = true, asker, replier
+			job.Spec.Author = asker
+			w.underFourEyes(replier)
 		})
 	}
 	anonymous := minted()

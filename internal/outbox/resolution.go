@@ -73,6 +73,8 @@ func (c *decision) isAboutLatestAttempt(r *v1alpha1.Resolution) bool {
 
 func (c *decision) carryOutDecision(r *v1alpha1.Resolution) Step {
 	switch {
+	case c.lacksDecider(r):
+		return c.refuseDecision("the RemoteAgent has spec.fourEyes, and spec.resolution has no author")
 	case c.isAboutLatestAttempt(r):
 	case r.Attempt == 0:
 		return c.refuseDecision("spec.resolution names no attempt, so it may be about the message before the retry")

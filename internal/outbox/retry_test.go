@@ -448,9 +448,7 @@ func TestFourEyesAndRetries(t *testing.T) {
 		return w
 	}
 	replyBy := func(author string, job *world) *world {
-		w := replyToJob(job.runTask("t-5c", v1alpha1.TaskStateInputRequired))
-		w.Agent.NeedsFourEyes, w.Delegation.Spec.Author = true, author
-		return w
+		return replyToJob(job.runTask("t-5c", v1alpha1.TaskStateInputRequired)).underFourEyes(author)
 	}
 	retriedTwice := retriedBy("ben").withSpec(func(s *v1alpha1.DelegationSpec) { s.Retry.Limit = 2 }).runTask("t-5b", v1alpha1.TaskStateFailed).at(retryDue)
 	refused := func(name string, w *world) row {

@@ -297,6 +297,24 @@ func (a *simAgent) find(q wire.Query) wire.Exchange {
 	return wire.Exchange{Outcome: wire.Absent, Code: code}
 }
 
+// findOpen lists a context for an unfinished task of another message.
+func (a *simAgent) findOpen(q wire.Query) wire.Exchange {
+	if ex := a.find(q); ex.Outcome == wire.Refused || ex.Outcome == wire.Ambiguous {
+		return ex
+	}
+	ex := wire.Exchange{Outcome: wire.Absent}
+	for _, t := range a.tasks {
+		switch {
+		case t.context != q.ContextID || !t.isOpen() || a.s.elapsed < t.listed:
+		case a.p.history && t.first.id != q.MessageID:
+			return wire.Exchange{Outcome: wire.Accepted, Others: []string{t.id}}
+		default:
+			ex = wire.Exchange{Outcome: wire.Accepted, Code: wire.CodeHistoryMissing, Others: []string{t.id}}
+		}
+	}
+	return ex
+}
+
 // search looks a message up in the history of one task.
 func (a *simAgent) search(task string, q wire.Query) wire.Exchange {
 	ex := a.get(task)
@@ -507,6 +525,8 @@ func (t *simTask) note(m simMessage) {
 func (t *simTask) hasReply() bool {
 	return slices.ContainsFunc(t.replies, func(r simReply) bool { return r.question == t.asked })
 }
+
+func (t *simTask) isOpen() bool { return !t.gone && !t.now().state.Terminal() }
 
 // isAsking reports whether the task waits for a reply.
 func (t *simTask) isAsking() bool { return !t.gone && t.now().state.Interrupted() && !t.hasReply() }

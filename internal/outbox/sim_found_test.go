@@ -294,7 +294,7 @@ func foundRetries() []row {
 		{name: "a request isn't carried out again if the journal was removed", world: requested(1, 2), want: Wait{}, phase: v1alpha1.PhaseUndelivered},
 		{name: "a new request is carried out if the journal was removed", world: requested(2, 3), want: BeginRetry{}, phase: v1alpha1.PhaseUndelivered},
 		{name: "a resolution without an attempt doesn't apply to the message of a retry", world: decided(0), want: Wait{}, writes: 1,
-			phase: v1alpha1.PhaseUnknown, reason: v1alpha1.ReasonOutcomeUnknown, message: "Decide again", check: names(`"attempt":2`)},
+			phase: v1alpha1.PhaseUnknown, reason: v1alpha1.ReasonOutcomeUnknown, message: "Decide again"},
 		{name: "a resolution that names the attempt applies to the message of a retry", world: decided(2), want: Call{Operation: SendMessage}, writes: 1,
 			phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering, message: "sent once more"},
 	}

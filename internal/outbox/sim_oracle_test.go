@@ -42,6 +42,7 @@ const (
 	promiseOwnResult = "P4: no result of another message"
 	promiseFound     = "no result that the agent shows is lost"
 	promiseDeadline  = "a deadline alone ends no task"
+	promiseContext   = "P13: no message enters a context in which another task is unfinished"
 	promiseSucceeded = "Succeeded is True exactly for completed work"
 )
 
@@ -280,6 +281,28 @@ func (s *sim) checkAccepted(c *simCopy) {
 	f.accepted = append(f.accepted, c)
 	if c.task != nil {
 		s.checkReply(c)
+		return
+	}
+	s.checkContextIsFree(c)
+}
+
+// checkContextIsFree checks that an agent can't take a message for the reply to another task. Managers that run concurrently don't see
+// each other's attempts in time. A task that no Delegation follows is only seen if the agent lists it with its history.
+func (s *sim) checkContextIsFree(c *simCopy) {
+	m, p := c.message, &s.plan.agent
+	isListed := p.lookup != v1alpha1.LookupNone && p.listing == listComplete && p.history
+	isRestored := slices.ContainsFunc(s.facts, func(f *simFacts) bool { return f.isRestored || f.hasLostJournal })
+	for _, t := range c.agent.tasks {
+		if t.context != m.context || !t.isOpen() || t.first.id == m.id || len(s.replicas) > 1 || len(s.agents) > 1 || isRestored || p.liar {
+			continue
+		}
+		owner := s.server.now(t.first.object)
+		isFollowed := owner != nil && !IsOver(owner) && owner.Status.TaskID == t.id
+		// The attempt of an abandoned or deleted message may arrive at any time.
+		wasThere := t.states[0].at < m.sentBy.First.Sub(start)-time.Minute
+		if isFollowed || (isListed && wasThere) {
+			s.violate(promiseContext, "%s enters context %s while task %s of %s is unfinished", m.id, m.context, t.id, t.first.id)
+		}
 	}
 }
 
@@ -760,6 +783,16 @@ func (s *sim) unexplainedPending(id int, d *v1alpha1.Delegation) string {
 	case reason == v1alpha1.ReasonAgentUnreachable:
 		// The lookup before the first attempt never succeeds.
 		so = s.plan.agent.listing == listFailing && d.Spec.Continues == nil
+	case isReadyMessage(d, textContextTaken):
+		var others []*v1alpha1.Delegation
+		for other := range s.server.objects {
+			if o := s.server.now(other); o != nil && slices.Contains(ListContextKeys(o), d.Status.ContextID) {
+				others = append(others, o)
+			}
+		}
+		so = FindContextBlocker(d, Envelope{MessageID: d.Status.Delivery.MessageID, ContextID: d.Status.ContextID}, others) != nil
+	case isReadyMessage(d, textContextBusy):
+		so = slices.ContainsFunc(s.agents[s.view().endpoint].tasks, func(t *simTask) bool { return t.context == d.Status.ContextID && t.isOpen() })
 	case isReadyMessage(d, textTaskNotShown):
 		job := s.jobOf(d)
 		so = job != nil && job.Status.Reason() == v1alpha1.ReasonWrongEndpoint // any other job that has lost its task has ended

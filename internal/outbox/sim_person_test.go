@@ -27,6 +27,8 @@ func (s *sim) stage() {
 		s.tell("", "", "%+v", s.plan)
 	}
 	switch kind := s.IntN(100); {
+	case kind < 8:
+		s.shareContext()
 	case kind < 30:
 		s.submit("a", nil)
 	case kind < 65:
@@ -127,6 +129,27 @@ func (s *sim) converse() {
 			eager := s.chance(20)
 			s.facts[s.reply(continues, eager)].eager = eager
 		})
+	}
+}
+
+// shareContext creates up to three jobs in one context. It is a name of their own, or the one that is generated for the first job.
+func (s *sim) shareContext() {
+	s.plan.readers = pick(s.simDice, 0, 90)
+	context := pick(s.simDice, "c-shared", "c-shared", makeContextID("books", "message", "m-a"))
+	for i, name := range []string{"a", "c", "d"}[:2+s.IntN(2)] {
+		create := func() {
+			s.extend()
+			s.submit(name, func(d *v1alpha1.Delegation) {
+				if d.Spec.ContextID = context; name == "a" && context != "c-shared" {
+					d.Spec.MessageID, d.Spec.ContextID = "m-a", ""
+				}
+			})
+		}
+		if i == 0 {
+			create()
+			continue
+		}
+		s.after(s.between(time.Millisecond, s.plan.calm), create)
 	}
 }
 

@@ -63,6 +63,8 @@ type simDesk struct {
 	keptSince time.Time
 	// isSending is true from before the journal write of an attempt until its response is written.
 	isSending bool
+	// entering is the context of an attempt whose journal write is on its way.
+	entering string
 	// received is the reply's attempt whose response in this pass had a result; nil if there is none.
 	received *simAttempt
 	poll     simPoll
@@ -606,7 +608,27 @@ func (r *simReplica) relate(sc *simScope) bool {
 			sc.related.SameMessage = append(sc.related.SameMessage, other)
 		}
 	}
+	if to := Address(d, sc.related, sc.agent.NamesContexts); d.Spec.Continues == nil && to.ContextID != "" {
+		sc.related.InContext = r.listInContext(d, to.ContextID)
+	}
+	for _, other := range sc.related.InContext {
+		isFresh = isFresh && r.seen >= r.desk(r.s.idOf(other.UID)).own
+	}
 	return isFresh
+}
+
+// listInContext lists the other unfinished Delegations that share a key with d, or that have one of the further keys.
+func (r *simReplica) listInContext(d *v1alpha1.Delegation, keys ...string) []*v1alpha1.Delegation {
+	var out []*v1alpha1.Delegation
+	for id := range r.s.server.objects {
+		if other := r.read(id); other != nil && other.UID != d.UID && other.Spec.Continues == nil && !IsSettled(other) {
+			own := append(ListContextKeys(d), keys...)
+			if slices.ContainsFunc(ListContextKeys(other), func(key string) bool { return slices.Contains(own, key) }) {
+				out = append(out, other)
+			}
+		}
+	}
+	return out
 }
 
 // findReplier returns the reply that has the latest claim on a question of the job, unless the agent has accepted it.
@@ -642,6 +664,13 @@ func (r *simReplica) conversation(id, rev int) []int {
 		d := r.read(other)
 		if d != nil && (needs(d, o.name) || (d.Spec.TTLSecondsAfterFinished != nil && needs(o.last(), d.Name))) {
 			out = append(out, other)
+		}
+	}
+	for _, version := range []*v1alpha1.Delegation{o.asOf(rev - 1), o.asOf(rev)} {
+		if version != nil && version.Spec.Continues == nil && !IsSettled(version) {
+			for _, next := range ListNextInContext(version, r.listInContext(version)) {
+				out = append(out, r.s.idOf(next.UID))
+			}
 		}
 	}
 	continues := o.last().Spec.Continues
@@ -702,7 +731,13 @@ func (r *simReplica) call(sc *simScope, c Call, n int) {
 			r.reload(sc.id, n+1)
 			return
 		}
-		r.refreshJob(sc, n, func() { r.send(sc, c, done) })
+		r.refreshJob(sc, n, func() {
+			if c.NeedsFreeContext && !r.canEnterContext(sc, c) {
+				done(nil)
+				return
+			}
+			r.send(sc, c, done)
+		})
 		return
 	}
 	s.checkCall(r, sc.id, sc.d, c.Operation)
@@ -712,6 +747,8 @@ func (r *simReplica) call(sc *simScope, c Call, n int) {
 		switch c.Operation {
 		case ListTasks:
 			return agent.find(c.Query)
+		case ListContext:
+			return agent.findOpen(c.Query)
 		case SearchTask:
 			return agent.search(c.TaskID, c.Query)
 		case CancelTask:
@@ -726,6 +763,16 @@ func (r *simReplica) call(sc *simScope, c Call, n int) {
 		}
 		done(&Result{Exchange: ex})
 	})
+}
+
+// canEnterContext reads a context again right before an attempt. That waits for this process's writes, also for one that is on its way.
+func (r *simReplica) canEnterContext(sc *simScope, c Call) bool {
+	for id, desk := range r.desks {
+		if id != sc.id && (r.seen < desk.own || desk.entering == c.Envelope.ContextID) && len(r.listInContext(sc.d, c.Envelope.ContextID)) > 0 {
+			return false
+		}
+	}
+	return FindContextBlocker(sc.d, c.Envelope, r.listInContext(sc.d, c.Envelope.ContextID)) == nil
 }
 
 // refreshJob reads the job of a reply from the API server. If the job has changed, the replica decides again instead of sending.
@@ -823,7 +870,9 @@ func (r *simReplica) send(sc *simScope, c Call, done func(*Result)) {
 		r.transmit(a)
 		return
 	}
+	r.desk(a.id).entering = c.Envelope.ContextID
 	s.server.request(w, func(written *v1alpha1.Delegation, err error) {
+		r.desk(a.id).entering = ""
 		if err == nil {
 			sc.d = written
 		}

@@ -80,7 +80,7 @@ type Identity struct {
 	ServiceAccount, Audience string
 }
 
-// Related are the other Delegations that a decision depends on.
+// Related are the other objects that a decision depends on.
 type Related struct {
 	// Job is the Delegation that spec.continues names; nil if there is none.
 	Job *v1alpha1.Delegation
@@ -96,10 +96,22 @@ type Related struct {
 	// SameMessage are the other Delegations to the same endpoint with the same messageId. SameContext are those of other
 	// namespaces with the same contextId.
 	SameMessage, SameContext []*v1alpha1.Delegation
+	// InContext are the namespace's other unfinished Delegations to the same endpoint that have the message's contextId,
+	// or one of its ListContextKeys, among their own keys.
+	InContext []*v1alpha1.Delegation
 	// SameTask are the other Delegations of the namespace that have the task of a deleted one.
 	SameTask []*v1alpha1.Delegation
 	// HasDependents says that an unfinished Delegation refines this finished one, or takes its results.
 	HasDependents bool
+	// AuthorPolicy is checked for a reply to an agent with NeedsFourEyes.
+	AuthorPolicy PolicyCheck
+}
+
+// PolicyCheck says whether an admission policy is in force in the Delegation's namespace.
+type PolicyCheck struct {
+	IsInForce bool
+	// Detail says what the check has seen instead.
+	Detail string
 }
 
 // Body is the message as it would be sent now.
@@ -129,7 +141,7 @@ type Call struct {
 	Operation Operation
 	// TaskID is the task that the call is about. For ListTasks it is the task that the message follows, if any.
 	TaskID string
-	// Query is what ListTasks and SearchTask look for.
+	// Query is what ListTasks, SearchTask and ListContext look for.
 	Query wire.Query
 	// Attempt, Retry, Resolution and Envelope are for SendMessage. The caller sets Attempt.Started, and Attempt.Deadline
 	// Timeout later. The journal is Attempt, Retry and Resolution.
@@ -141,6 +153,8 @@ type Call struct {
 	// NeedsHistory says that the response to SendMessage may be the task of an earlier Delegation. If it has no history,
 	// the caller adds the one that GetTask shows.
 	NeedsHistory bool
+	// NeedsFreeContext says that SendMessage is only right as long as FindContextBlocker finds nothing.
+	NeedsFreeContext bool
 	// Until is when to decide again if the call had to wait for its turn. If zero, it may wait for any time.
 	Until time.Time
 }

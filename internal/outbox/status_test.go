@@ -253,8 +253,9 @@ func TestWrongTokenNeedsPerson(t *testing.T) {
 		phase     v1alpha1.Phase
 		isQuiet   bool
 	}{
-		{"the first attempt", minted(), SendMessage, v1alpha1.PhasePending, false},
+		{"the first attempt", minted().inOwnContext(), SendMessage, v1alpha1.PhasePending, false},
 		{"the lookup before the first attempt", newWorld(), ListTasks, v1alpha1.PhasePending, false},
+		{"the listing of a context", minted(), ListContext, v1alpha1.PhasePending, false},
 		{"the poll before a reply", withDigest, GetTask, v1alpha1.PhasePending, true},
 		{"a copy after a lost response", newWorld().deduplicating().recorded(1, wire.Ambiguous), SendMessage, v1alpha1.PhaseSending, false},
 		{"the lookup after a lost response", newWorld().recorded(1, wire.Ambiguous), ListTasks, v1alpha1.PhaseSending, true},

@@ -81,10 +81,10 @@ var (
 	textSuspended = newText(v1alpha1.ReasonSuspended, v1alpha1.PhasePending,
 		"spec.suspend holds the message back. To send it: "+patchCommand+`'{"spec":{"suspend":false}}'`)
 	textCantAsk = newText(v1alpha1.ReasonAgentUnreachable, v1alpha1.PhasePending,
-		"the agent can't be asked whether it already has the message ({code}). "+
+		"the agent can't be asked {what} ({code}). "+
 			"It is asked again at status.delivery.nextAttemptTime")
 	textCanNeverAsk = newText(v1alpha1.ReasonAgentUnreachable, v1alpha1.PhasePending,
-		"the agent can't be asked whether it already has the message ({code}). "+
+		"the agent can't be asked {what} ({code}). "+
 			"It is asked again at status.delivery.nextAttemptTime. If it can never be asked, send the message without: "+
 			"kubectl patch remoteagent -n {agentNamespace} {agent} --type=merge -p "+
 			`'{"spec":{"contract":{"taskLookup":{"mode":"None"}}}}'`)
@@ -124,6 +124,12 @@ var (
 		"the reply waits for the next task of Delegation {target}")
 	textNotFinished = newText(v1alpha1.ReasonWaitingForDelegation, v1alpha1.PhasePending,
 		"Delegation {target} isn't finished yet")
+	textContextTaken = newText(v1alpha1.ReasonWaitingForContext, v1alpha1.PhasePending,
+		"Delegation {other} goes first in the same context. The message is sent when no other task there is unfinished, "+
+			"because an agent could take it for a reply")
+	textContextBusy = newText(v1alpha1.ReasonWaitingForContext, v1alpha1.PhasePending,
+		"the agent has the unfinished task {task} in the same context, and could take the message for a reply. "+
+			"The message is sent when that task ends. Or create this one again in another context after: "+deleteCommand)
 	textOtherAgent = newText(v1alpha1.ReasonInvalidReference, v1alpha1.PhaseRejected,
 		"spec.agentRef differs from that of Delegation {target}: create this one again with agentRef: {{agentRef}}")
 	textOtherContext = newText(v1alpha1.ReasonInvalidReference, v1alpha1.PhaseRejected,
@@ -172,6 +178,13 @@ var (
 	textOwnWork = newText(v1alpha1.ReasonFourEyes, v1alpha1.PhaseRejected,
 		"RemoteAgent {agent} has spec.fourEyes, and {author} is also an author of {target}. "+
 			"Ask a colleague to run: kubectl delegation reply -n {namespace} {target} TEXT")
+	textNoDigest = newText(v1alpha1.ReasonFourEyes, v1alpha1.PhaseRejected,
+		"RemoteAgent {agent} has spec.fourEyes, so a reply needs spec.continues.digest. "+
+			"Read the question, and then run: kubectl delegation reply -n {namespace} {target} TEXT")
+	textNoPolicy = newText(v1alpha1.ReasonPolicyMissing, v1alpha1.PhasePending,
+		"RemoteAgent {agent} has spec.fourEyes, and the admission policy that checks authors isn't in force: {detail}. "+
+			"The reply is sent when a cluster administrator has installed the operator's policies again. "+
+			"To see them: kubectl get validatingadmissionpolicies,validatingadmissionpolicybindings")
 	textTaskBusy = newText(v1alpha1.ReasonAgentBusy, v1alpha1.PhasePending,
 		"task {task} accepts no message now ({code}). It is sent again")
 )

@@ -68,6 +68,8 @@ type Switches struct {
 	DropResponses bool
 	// ResultOnlyInResponse puts the artifact into the response to a reply, even if the task still works, and nowhere else.
 	ResultOnlyInResponse bool
+	// StatePerContext takes a message without a taskId for the reply to a task that asks in its context.
+	StatePerContext bool
 }
 
 // ScriptLedger is what a ScriptedAgent has done, the oldest first.
@@ -310,8 +312,14 @@ func (a *ScriptedAgent) accept(m *a2a.Message) (*scriptedTask, *rpcError) {
 		return task, nil
 	}
 	task := a.find(m.TaskID)
+	for _, other := range a.tasks {
+		isAsking := other.contextID == m.ContextID && other.status.State == a2a.TaskStateInputRequired
+		if a.switches.StatePerContext && m.TaskID == "" && isAsking {
+			task = other
+		}
+	}
 	switch {
-	case m.TaskID == "":
+	case task == nil && m.TaskID == "":
 		task = a.startTask(m)
 	case task == nil:
 		return nil, errNoSuchTask

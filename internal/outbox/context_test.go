@@ -1,0 +1,113 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package outbox
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
+)
+
+// named returns the world's Delegation as another one, which was created so much later.
+func (w *world) named(name string, later time.Duration) *v1alpha1.Delegation {
+	d := w.Delegation.DeepCopy()
+	d.Name, d.UID, d.CreationTimestamp.Time = name, types.UID("uid-"+name), d.CreationTimestamp.Add(later)
+	return d
+}
+
+func (w *world) beside(others ...*v1alpha1.Delegation) *world {
+	w.Related.InContext = others
+	return w
+}
+
+// inOwnContext leaves the context to the operator.
+func (w *world) inOwnContext() *world {
+	return w.withSpec(func(s *v1alpha1.DelegationSpec) { s.ContextID = "" })
+}
+
+func waitingInContext() *world {
+	return minted().beside(newWorld().bound(v1alpha1.TaskStateWorking).named("first", -time.Hour)).advance()
+}
+
+func TestMessagesOfAContextTakeTurns(t *testing.T) {
+	waits := func(name string, w *world, message string) row {
+		return resting(name, w, v1alpha1.PhasePending, v1alpha1.ReasonWaitingForContext, names(message))
+	}
+	bound := func(state v1alpha1.TaskState) *v1alpha1.Delegation {
+		return newWorld().bound(state).named("other", time.Minute)
+	}
+	older := func(w *world) *v1alpha1.Delegation { return w.advance().named("other", -time.Minute) }
+	suspended := func() *world { return minted().withSpec(func(s *v1alpha1.DelegationSpec) { s.Suspend = true }) }
+	withoutInput := minted()
+	withoutInput.Body.Problem = &Problem{Reason: v1alpha1.ReasonObjectNotFound, Message: "create it"}
+	owner := suspended().named("other", time.Minute)
+	owner.Spec.ContextID = ""
+	intruder := minted().withSpec(func(s *v1alpha1.DelegationSpec) { s.ContextID = Address(owner, Related{}, false).ContextID })
+	asking := bound(v1alpha1.TaskStateInputRequired)
+	runRows(t,
+		waits("a message waits for a task that asks", minted().beside(asking), "Delegation other goes first"),
+		waits("a message waits for a task that works", minted().beside(bound(v1alpha1.TaskStateWorking)), "other"),
+		waits("a message waits for an open attempt", minted().beside(newWorld().journalled(1).named("other", time.Minute)), "other"),
+		waits("a message waits for an Unknown one", minted().beside(unknownFor(0).named("other", time.Minute)), "other"),
+		waits("a message whose attempt has failed waits too", newWorld().recorded(1, wire.NotSent).at(time.Minute).beside(asking), "other"),
+		waits("a message waits for an older one that is ready", minted().beside(minted().named("other", -time.Minute)), "other"),
+		waits("a message waits for the one before it in the queue",
+			minted().beside(asking, waitingInContext().named("second", -2*time.Minute), waitingInContext().named("third", -time.Minute)), "third"),
+		waits("a message waits for the one that its context was generated for, even if that is suspended", intruder.beside(owner), "other"),
+		calling("a task that has ended holds nothing back", minted().beside(bound(v1alpha1.TaskStateFailed)), SendMessage),
+		calling("an abandoned attempt holds nothing back", minted().beside(older(unknownFor(0).resolved(v1alpha1.ResolutionAbandon, ""))), SendMessage),
+		calling("a younger message holds nothing back", minted().beside(minted().named("other", time.Minute)), SendMessage),
+		calling("a suspended message holds nothing back", minted().beside(older(suspended())), SendMessage),
+		calling("a message that waits for an input holds nothing back", minted().beside(older(withoutInput)), SendMessage),
+		calling("a copy of an open attempt never waits", newWorld().deduplicating().recorded(1, wire.Ambiguous).at(time.Minute).beside(asking), SendMessage),
+	)
+}
+
+func TestContextIsListedAtTheAgent(t *testing.T) {
+	unlisted := func(w *world) *world {
+		delete(w.Calls, CallKey{Operation: ListContext})
+		return w
+	}
+	listed := func(w *world, ex wire.Exchange) *world { return w.add(CallKey{Operation: ListContext}, ex) }
+	generated := func(w *world) *world { return unlisted(w.inOwnContext()) }
+	open := wire.Exchange{Outcome: wire.Accepted, Others: []string{"t-orphan"}}
+	unreadable := wire.Exchange{Outcome: wire.Accepted, Others: []string{"t-orphan"}, Code: wire.CodeHistoryMissing}
+	failed := wire.Exchange{Outcome: wire.Ambiguous, Code: "HTTP500"}
+	earlierPass := minted()
+	earlierPass.Calls.DropPayload()
+	waited := listed(minted(), open).advance()
+	waited.Calls.DropPayload()
+	const pending, waiting = v1alpha1.PhasePending, v1alpha1.ReasonWaitingForContext
+	runRows(t,
+		calling("a context that the spec names is listed", unlisted(minted()), ListContext),
+		calling("a listing of an earlier pass is repeated", earlierPass, ListContext),
+		resting("an unfinished task holds the message back", listed(minted(), open), pending, waiting, names("t-orphan")),
+		calling("that context is listed again", waited.at(time.Minute), ListContext),
+		resting("a listing that keeps failing holds the message back", listed(listed(minted(), failed).at(time.Hour), failed),
+			pending, v1alpha1.ReasonAgentUnreachable, names("unfinished task", "taskLookup")),
+		calling("an agent that lists no tasks holds nothing back", listed(minted(), wire.Exchange{Outcome: wire.Refused}), SendMessage),
+		calling("an agent without lookups isn't asked", unlisted(minted().lookup(v1alpha1.LookupNone)), SendMessage),
+		calling("a context that derives from the UID isn't listed", generated(minted()), SendMessage),
+		calling("a generated context isn't listed again if the lookup found it empty", generated(newWorld().notFound()), SendMessage),
+		calling("a generated context is listed if the lookup found a task in it",
+			generated(newWorld().deduplicating().result(ListTasks, wire.Absent).code(wire.CodeHistoryMissing)), ListContext),
+		calling("a task that may be the message's own is recovered by a copy", listed(newWorld().deduplicating().notFound(), unreadable), SendMessage),
+		resting("that task holds back a message with a new id", listed(minted().deduplicating(), unreadable), pending, waiting),
+	)
+}
+
+func TestOnlyTheNextMessagesOfAQueueAreWoken(t *testing.T) {
+	var queue []*v1alpha1.Delegation
+	for i, name := range []string{"a", "b", "c", "d"} {
+		queue = append(queue, waitingInContext().named(name, time.Duration(i)*time.Minute))
+	}
+	if got := ListNextInContext(queue[1], queue); !slices.Equal(got, []*v1alpha1.Delegation{queue[0], queue[2]}) {
+		t.Errorf("a change of b wakes %d messages, want a and c", len(got))
+	}
+}
