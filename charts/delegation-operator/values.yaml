@@ -133,15 +133,8 @@ approverPolicy:
   # Allows replies only from users with the verb approve on delegations.
   enabled: false
 
-authorPolicy:
-  # Accepts as spec.author only the requesting user. Without it anybody can write any name. The release with
-  # sharedRoles.create installs it for the whole cluster.
-  enabled: true
-  # Group whose members may write any author, to restore backups. For Velero: system:serviceaccounts:velero.
-  restoreGroup: a2a.delegation.dev:restorers
-
 sharedRoles:
-  # Creates the author policy, the limits policy and the ClusterRoles for people, metrics and credentials. Enable it in
+  # Creates the admission policies and the ClusterRoles for people, metrics and credentials. Enable it in
   # exactly one release per cluster.
   create: true
   # Makes the roles for people part of the cluster's view, edit and admin.

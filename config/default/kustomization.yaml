@@ -10,8 +10,7 @@ resources:
 - ../crd
 - ../rbac
 - ../manager
-- ../author-policy
-- ../limits-policy
+- ../admission
 # kustomize doesn't know that admission policies have no namespace. Unlike patches, transformers run after it adds one.
 transformers:
 - |-

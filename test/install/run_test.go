@@ -37,12 +37,12 @@ func TestWhatIsRenderedWorks(t *testing.T) {
 	s.AwaitPhase("d", v1alpha1.PhaseCompleted)
 }
 
-// The first release installs the author policy. It also serves the namespace and the manager of a second release.
-func TestTwoReleasesShareTheAuthorPolicy(t *testing.T) {
+// The first release installs the admission policies. They also serve the namespace and the manager of a second release.
+func TestTwoReleasesShareThePolicies(t *testing.T) {
 	t.Parallel()
 	p := start(t)
 	s := p.Space(t)
-	p.helm("install", release, chart(t), "--create-namespace", "--set=namespaces={default},authorPolicy.restoreGroup=backup")
+	p.helm("install", release, chart(t), "--create-namespace", "--set=namespaces={default}")
 	if out, err := runHelm(t, "install", "second", chart(t), "--kubeconfig", p.kubeconfig, "--namespace=second", "--create-namespace",
 		"--set=namespaces={"+s.Namespace+"},crds.install=false,sharedRoles.create=false"); err != nil {
 		t.Fatalf("%v\n%s", err, out)
@@ -51,24 +51,18 @@ func TestTwoReleasesShareTheAuthorPolicy(t *testing.T) {
 kind: Delegation
 metadata: {generateName: run-}
 spec: {author: anna, agentRef: {name: finance}, message: {parts: [{text: Reconcile}]}}`)
-	harness.Eventually(t, harness.Patience, "the policy to refuse the admin", func(context.Context) (bool, string) {
-		out, _ := s.TryKubectl("create", "-f", file)
-		return strings.Contains(out, "in the group backup"), out
-	})
-	s.Kubectl("create", "-f", file, "--as=system:serviceaccount:second:second-"+deployment)
-	s.Kubectl("create", "-f", file, "--as=rita", "--as-group=backup", "--as-group=system:masters")
-
-	retried := write(t, "retried.yaml", `apiVersion: a2a.delegation.dev/v1alpha1
-kind: Delegation
-metadata: {generateName: retried-}
-spec:
-  retryRequest: {number: 1, messageId: m-1, author: anna}
-  agentRef: {name: finance}
-  message: {parts: [{text: Reconcile}]}`)
-	if out, err := s.TryKubectl("create", "-f", retried); err == nil || !strings.Contains(out, "spec.retryRequest.author") {
-		t.Errorf("the admin requested a retry in the name of anna: %v: %s", err, out)
+	manager := "--as=system:serviceaccount:second:second-" + deployment
+	s.Kubectl("create", "rolebinding", "edda", "--clusterrole=delegation-operator-edit", "--user=edda")
+	for refusal, args := range map[string][]string{
+		`set it to "edda"`:                  {"create", "-f", file, "--as=edda"},
+		"ConfigMaps that a Delegation owns": {"create", "configmap", "settings", manager},
+	} {
+		harness.Eventually(t, harness.Patience, "a policy to refuse", func(context.Context) (bool, string) {
+			out, _ := s.TryKubectl(append(args, "--dry-run=server")...)
+			return strings.Contains(out, refusal), out
+		})
 	}
-	s.Kubectl("create", "-f", retried, "--as=rita", "--as-group=backup", "--as-group=system:masters")
+	s.Kubectl("create", "-f", file, manager)
 }
 
 // Two replicas hold one lease. The one that works ends, and the other goes on.

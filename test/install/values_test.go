@@ -45,7 +45,6 @@ func TestBadValues(t *testing.T) {
 		{"metrics.secure=false", "secure"},
 		{"serviceMonitor.enabled=true", "metrics.enabled"},
 		{"serviceMonitor.interval=often", "/serviceMonitor/interval"},
-		{"authorPolicy.restoreGroup=", "/authorPolicy/restoreGroup"},
 		{"notifier.enabled=true", "notifier.subscriptions"},
 		{"notifier.subscriptions[0].triggers={on-success}", "/notifier/subscriptions/0/triggers/0"},
 		{"crds.keep=1", "/crds/keep"},

@@ -16,7 +16,8 @@ import (
 	"github.com/delegation-dev/delegation-operator/test/harness"
 )
 
-// Each account tries each write. RBAC allows all of them, so only the author policy can refuse.
+// Each account tries each write. RBAC allows all of them, so only the author policy can refuse. It exempts
+// the accounts that may update delegations/status.
 func TestAuthorIsTheRequestingUser(t *testing.T) {
 	s := cluster.Space(t)
 	accounts := map[string]struct{ user, group string }{
@@ -24,7 +25,7 @@ func TestAuthorIsTheRequestingUser(t *testing.T) {
 		"ben":       {"ben", "people"},
 		"admin":     {"root", "system:masters"},
 		"gitops":    {"system:serviceaccount:argocd:argocd-application-controller", "system:masters"},
-		"restorer":  {"rita", "a2a.delegation.dev:restorers"},
+		"restorer":  {"rita", "backup"},
 		"manager":   {"system:serviceaccount:" + harness.OperatorNamespace + ":delegation-operator-controller-manager", "system:serviceaccounts"},
 		"lookalike": {"system:serviceaccount:" + s.Namespace + ":delegation-operator-controller-manager", "system:serviceaccounts"},
 	}
@@ -41,6 +42,9 @@ func TestAuthorIsTheRequestingUser(t *testing.T) {
 	s.Kubectl("create", "role", "all", "--verb=*", "--resource=delegations,delegationschedules")
 	s.Kubectl("create", "rolebinding", "all", "--role=all", "--group=system:authenticated")
 
+	s.Kubectl("create", "role", "restore", "--verb=update", "--resource=delegations/status")
+	s.Kubectl("create", "rolebinding", "restore", "--role=restore", "--group=backup")
+
 	byAnna := func(spec *v1alpha1.DelegationSpec) { spec.Author = "anna" }
 	create := func(o client.Object) func(client.Client) error {
 		return func(c client.Client) error { return c.Create(t.Context(), o.DeepCopyObject().(client.Object)) }
@@ -52,6 +56,9 @@ func TestAuthorIsTheRequestingUser(t *testing.T) {
 	}
 	work := s.Reconciliation("new").With(byAnna).Build()
 	harness.Eventually(t, harness.Patience, "the role and the policy to be in force", func(context.Context) (bool, string) {
+		if err := create(work)(clients["restorer"]); err != nil {
+			return false, verdict(err)
+		}
 		err := create(work)(clients["ben"])
 		return byPolicy(err), verdict(err)
 	})
@@ -61,8 +68,11 @@ func TestAuthorIsTheRequestingUser(t *testing.T) {
 		spec.RetryRequest = &v1alpha1.RetryRequest{Number: 1, MessageID: "m-1", Author: "anna"}
 	}
 	retried := s.Reconciliation("retried").With(retriedByAnna).Build()
+	resolved := s.Reconciliation("resolved").With(func(spec *v1alpha1.DelegationSpec) {
+		spec.Resolution = &v1alpha1.Resolution{Action: v1alpha1.ResolutionAbandon, Author: "anna"}
+	}).Build()
 	anna := as(t, s, "anna")
-	for _, o := range []client.Object{stored, retried, signed, unsigned} {
+	for _, o := range []client.Object{stored, retried, resolved, signed, unsigned} {
 		if err := anna.Create(t.Context(), o); err != nil {
 			t.Fatal(err)
 		}
@@ -78,30 +88,37 @@ func TestAuthorIsTheRequestingUser(t *testing.T) {
 		allowed string
 	}{
 		{"create work without an author", create(s.Reconciliation("new").Build()), "all"},
-		{"create work by anna", create(work), "anna restorer manager"},
-		{"create a reply by anna", create(s.Reply("reply", "stored", "approve").With(byAnna).Build()), "anna restorer"},
+		{"create work by anna", create(work), "anna"},
+		{"create a reply by anna", create(s.Reply("reply", "stored", "approve").With(withDigest(anyDigest)).With(byAnna).Build()), "anna"},
 		{"cancel work by anna", patch(stored, `{"cancel":true}`), "all"},
 		{"request a retry without an author", patch(stored, `{"retryRequest":{"number":1,"messageId":"m-1"}}`), "all"},
-		{"request a retry by ben", patch(stored, `{"retryRequest":{"number":1,"messageId":"m-1","author":"ben"}}`), "ben restorer"},
-		{"create work with a retry request by anna", create(s.Reconciliation("new").With(retriedByAnna).Build()), "anna restorer"},
+		{"request a retry by ben", patch(stored, `{"retryRequest":{"number":1,"messageId":"m-1","author":"ben"}}`), "ben"},
+		{"create work with a retry request by anna", create(s.Reconciliation("new").With(retriedByAnna).Build()), "anna"},
 		{"cancel work with a retry request by anna", patch(retried, `{"cancel":true}`), "all"},
-		{"raise the number of a retry request by anna", patch(retried, `{"retryRequest":{"number":2}}`), "anna restorer"},
-		{"add force to a retry request by anna", patch(retried, `{"retryRequest":{"force":true}}`), "anna restorer"},
-		{"change the author of a retry request to ben", patch(retried, `{"retryRequest":{"author":"ben"}}`), "ben restorer"},
+		{"raise the number of a retry request by anna", patch(retried, `{"retryRequest":{"number":2}}`), "anna"},
+		{"add force to a retry request by anna", patch(retried, `{"retryRequest":{"force":true}}`), "anna"},
+		{"change the author of a retry request to ben", patch(retried, `{"retryRequest":{"author":"ben"}}`), "ben"},
 		{"create a schedule without an author", create(s.Schedule("@daily", s.Reconciliation("new").Build())), "all"},
-		{"create a schedule by anna", create(s.Schedule("@daily", work)), "anna restorer"},
+		{"create a schedule by anna", create(s.Schedule("@daily", work)), "anna"},
 		{"suspend a schedule by anna", patch(signed, `{"suspend":true}`), "all"},
-		{"change the text in a template by anna", patch(signed, `{"template":{"spec":{"message":{"parts":[{"text":"Pay"}]}}}}`), "anna restorer"},
-		{"change schemaless data in a template by anna", patch(signed, strings.Replace(month, "9", "10", 1)), "anna restorer"},
-		{"change the labels in a template by anna", patch(signed, `{"template":{"metadata":{"labels":{"a":"b"}}}}`), "anna restorer"},
-		{"change the author of a template to ben", patch(signed, `{"template":{"spec":{"author":"ben"}}}`), "ben restorer"},
-		{"add the author anna to a template", patch(unsigned, `{"template":{"spec":{"author":"anna"}}}`), "anna restorer"},
+		{"change the time of a schedule by anna", patch(signed, `{"schedule":"* * * * *"}`), "anna"},
+		{"add a time zone to a schedule by anna", patch(signed, `{"timeZone":"Asia/Tokyo"}`), "anna"},
+		{"change the time of a schedule without an author", patch(unsigned, `{"schedule":"* * * * *"}`), "all"},
+		{"resolve without an author", patch(stored, `{"resolution":{"action":"Abandon"}}`), "all"},
+		{"resolve by ben", patch(stored, `{"resolution":{"action":"Abandon","author":"ben"}}`), "ben"},
+		{"cancel work with a resolution by anna", patch(resolved, `{"cancel":true}`), "all"},
+		{"change the action of a resolution by anna", patch(resolved, `{"resolution":{"action":"Resend"}}`), "anna"},
+		{"change the text in a template by anna", patch(signed, `{"template":{"spec":{"message":{"parts":[{"text":"Pay"}]}}}}`), "anna"},
+		{"change schemaless data in a template by anna", patch(signed, strings.Replace(month, "9", "10", 1)), "anna"},
+		{"change the labels in a template by anna", patch(signed, `{"template":{"metadata":{"labels":{"a":"b"}}}}`), "anna"},
+		{"change the author of a template to ben", patch(signed, `{"template":{"spec":{"author":"ben"}}}`), "ben"},
+		{"add the author anna to a template", patch(unsigned, `{"template":{"spec":{"author":"anna"}}}`), "anna"},
 		{"remove the author of a template", patch(signed, `{"template":{"spec":{"author":null}}}`), "all"},
 	} {
 		for name, account := range accounts {
 			t.Run(c.name+"/as "+name, func(t *testing.T) {
 				err := c.write(clients[name])
-				if c.allowed == "all" || slices.Contains(strings.Fields(c.allowed), name) {
+				if c.allowed == "all" || slices.Contains(strings.Fields(c.allowed+" admin gitops restorer manager"), name) {
 					if err != nil {
 						t.Error(err)
 					}

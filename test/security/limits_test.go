@@ -89,8 +89,13 @@ func TestLimitsPolicy(t *testing.T) {
 	annotate := func(key string, size int) string {
 		return fmt.Sprintf(`{"metadata":{"annotations":{%q:%q}}}`, key, strings.Repeat("x", size))
 	}
+	delivered := s.Delegation("new").Build()
+	delivered.Finalizers = []string{v1alpha1.DeliveryFinalizer}
+	addFinalizers(delivered, 8)
 	crowdedAgent := s.RemoteAgent("https://finance.example.com").Build()
 	addFinalizers(crowdedAgent, 9)
+	journaledAgent := s.RemoteAgent("https://finance.example.com").Build() // the author policy covers Delegations
+	journaledAgent.Annotations = map[string]string{v1alpha1.AttemptAnnotation: strings.Repeat("x", 20000)}
 	openTo := func(value string) client.Object {
 		return s.RemoteAgent("https://finance.example.com").OpenTo(map[string]string{"team": value}).Build()
 	}
@@ -107,7 +112,7 @@ func TestLimitsPolicy(t *testing.T) {
 		"list of 10,001":          {create(withData(`{"a":[` + strings.Repeat("1,", 10_000) + "1]}")), "10,000 entries"},
 		"deep template":           {create(s.Schedule("@daily", withData(nest("a", 100, "1")))), "nested"},
 		"deep managedFields":      {patch(small, deepFields), "nested"},
-		"8 finalizers and ours":   {createWith(func(d *v1alpha1.Delegation) { d.Finalizers = []string{v1alpha1.DeliveryFinalizer}; addFinalizers(d, 8) }), ""},
+		"8 finalizers and ours":   {s.Client.Create(t.Context(), delivered, client.DryRunAll), ""},
 		"9 finalizers":            {create(crowdedAgent), "metadata.finalizers"},
 		"long finalizer":          {patch(small, `{"metadata":{"finalizers":["example.com/`+strings.Repeat("x", 400)+`"]}}`), "metadata.finalizers"},
 		"8 owners":                {createWith(func(d *v1alpha1.Delegation) { addOwners(d, 8, strings.Repeat("x", 253)) }), ""},
@@ -115,7 +120,7 @@ func TestLimitsPolicy(t *testing.T) {
 		"long owner":              {createWith(func(d *v1alpha1.Delegation) { addOwners(d, 1, strings.Repeat("x", 513)) }), "metadata.ownerReferences"},
 		"selector":                {create(openTo("books")), ""},
 		"long selector":           {create(openTo(strings.Repeat("x", 64))), "selector"},
-		"long journal":            {patch(small, annotate(v1alpha1.AttemptAnnotation, 20000)), "too long"},
+		"long journal":            {create(journaledAgent), "too long"},
 		"long traceparent":        {patch(small, annotate(v1alpha1.TraceparentAnnotation, 513)), "too long"},
 		"long foreign annotation": {patch(small, annotate("example.com/note", 20000)), ""},
 		"operator's long journal": {s.Client.Patch(t.Context(), small.DeepCopy(), client.RawPatch(types.MergePatchType, []byte(annotate(v1alpha1.AttemptAnnotation, 20000))), client.DryRunAll), ""},

@@ -72,12 +72,19 @@ func newSpaceWithUsers(t *testing.T) *harness.Space {
 		bind(t, s, p.user, p.role)
 	}
 	bind(t, s, "arno", "delegation-operator-approver")
-	s.Kubectl("apply", "-k", harness.Root(t)+"/config/policy")
-	waiting := s.Reply("waiting", "asks", "approve").Build()
+	s.EnforceApproverPolicy()
+	waiting := s.Reply("waiting", "asks", "approve").With(withDigest(anyDigest)).Build()
 	waiting.Spec.Suspend = true
 	s.Create(s.RemoteAgent("https://finance.example.com").Build(), s.Reconciliation("asks").Build(), waiting)
 	awaitPolicy(t, s)
 	return s
+}
+
+// anyDigest is the digest of no question.
+var anyDigest = "sha256:" + strings.Repeat("0", 64)
+
+func withDigest(digest string) func(*v1alpha1.DelegationSpec) {
+	return func(spec *v1alpha1.DelegationSpec) { spec.Continues.Digest = digest }
 }
 
 // awaitPolicy waits until the API server enforces the policy, which it does a moment after it was made.
@@ -152,7 +159,7 @@ func TestPermissionsOfUserRoles(t *testing.T) {
 		}, "all"},
 		{"create a Delegation", creates(s.Reconciliation("new").Build()), "edda adam anna arno"},
 		{"create a Delegation that refines", creates(s.Refinement("more", "asks", "summarize").Build()), "edda adam anna arno"},
-		{"create a Delegation that continues", creates(s.Reply("answer", "asks", "approve").Build()), "anna arno"},
+		{"create a Delegation that continues", creates(s.Reply("answer", "asks", "approve").With(withDigest(anyDigest)).Build()), "anna arno"},
 		{"resend a reply", sends(func(d *v1alpha1.Delegation) {
 			d.Spec.Resolution = &v1alpha1.Resolution{Action: v1alpha1.ResolutionResend}
 		}), "arno"},
@@ -160,10 +167,10 @@ func TestPermissionsOfUserRoles(t *testing.T) {
 		{"resume a suspended reply", sends(func(d *v1alpha1.Delegation) { d.Spec.Suspend = false }), "arno"},
 		{"forge a reply's journal", sends(func(d *v1alpha1.Delegation) {
 			d.Annotations = map[string]string{v1alpha1.AttemptAnnotation: "forged"}
-		}), "arno"},
+		}), ""},
 		{"forge a reply's finalizer", sends(func(d *v1alpha1.Delegation) {
 			d.Finalizers = append(d.Finalizers, v1alpha1.DeliveryFinalizer)
-		}), "arno"},
+		}), ""},
 		{"label a reply", sends(func(d *v1alpha1.Delegation) { d.Labels = map[string]string{"seen": "yes"} }), "edda adam arno"},
 		{"cancel a Delegation", func(c client.Client) error {
 			d := s.Get("asks")
@@ -206,11 +213,12 @@ func TestEditorCannotReplyWithAForgedJournal(t *testing.T) {
 	d := s.Reply("forged", "q", "approve by Edda").Agent("asking").MessageID("m-forged").ContextID(q.Status.ContextID).Build()
 	d.Spec.Continues = nil
 	harness.ForgeJournal(d, harness.Journal{Task: q.Status.TaskID})
-	if err := as(t, s, "edda").Create(t.Context(), d); err != nil {
-		t.Fatal(err)
+	if err := as(t, s, "edda").Create(t.Context(), d.DeepCopy()); !byPolicy(err) {
+		t.Fatalf("%s; want a refusal of the author policy", verdict(err))
 	}
+	s.Create(d) // as if there were no author policy
 	s.AwaitReason("forged", v1alpha1.ReasonJournalInvalid, "never writes this")
-	honest := s.Reply("answer", "q", "approve").Agent("asking").MessageID("m-72").Build()
+	honest := s.Reply("answer", "q", "approve").Agent("asking").MessageID("m-72").With(withDigest(q.Status.OpenQuestion().Digest)).Build()
 	if err := as(t, s, "anna").Create(t.Context(), honest); err != nil {
 		t.Fatal(err)
 	}
@@ -229,7 +237,7 @@ func elsewhere(d *v1alpha1.Delegation) *v1alpha1.Delegation {
 func TestApproverPolicyNamesTheRemedy(t *testing.T) {
 	s := newSpaceWithUsers(t)
 	edda := as(t, s, "edda")
-	answer := s.Reply("answer", "asks", "approve").Build()
+	answer := s.Reply("answer", "asks", "approve").With(withDigest(anyDigest)).Build()
 	err := edda.Create(t.Context(), answer.DeepCopy())
 	if !byPolicy(err) {
 		t.Fatalf("%v; want a refusal of the policy", err)

@@ -64,8 +64,6 @@ networkPolicy:
   - to:
     - ipBlock:
         cidr: 10.1.0.0/16
-authorPolicy:
-  restoreGroup: "the \"backup\" team's group"
 approverPolicy:
   enabled: true
 sharedRoles:

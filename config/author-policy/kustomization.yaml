@@ -1,4 +1,0 @@
-resources:
-- policy.yaml
-configurations:
-- kustomizeconfig.yaml

@@ -1,0 +1,49 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package harness
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+)
+
+// EnforceApproverPolicy binds a copy of config/policy to this namespace only, since other tests share the cluster. It
+// returns when that policy and the author policy are in force.
+func (s *Space) EnforceApproverPolicy() {
+	s.t.Helper()
+	text, err := os.ReadFile(filepath.Join(Root(s.t), "config", "policy", "continuations.yaml"))
+	must(s.t, err)
+	manifests := strings.ReplaceAll(string(text), ": approvers.", ": "+s.Namespace+".approvers.") + // the binding is last
+		"  matchResources: {namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: " + s.Namespace + "}}}\n"
+	path := filepath.Join(s.t.TempDir(), "policy.yaml")
+	must(s.t, os.WriteFile(path, []byte(manifests), 0o600))
+	s.Kubectl("apply", "-f", path)
+	s.AwaitRefusal(s.Client, s.Reply("probe", "job", "approve").Build(), "needs spec.continues.digest")
+	s.AwaitAuthorPolicy()
+}
+
+// AwaitAuthorPolicy waits until the author policy is in force.
+func (s *Space) AwaitAuthorPolicy() {
+	s.t.Helper()
+	probe := s.Delegation("probe").Build()
+	probe.Labels = map[string]string{v1alpha1.ProbeLabel: "true"}
+	s.AwaitRefusal(s.Client, probe, v1alpha1.ProbeRefusal)
+}
+
+// AwaitRefusal waits until the creation of an object is refused with a message. A policy comes into force a moment
+// after it was created.
+func (s *Space) AwaitRefusal(c client.Client, o client.Object, message string) {
+	s.t.Helper()
+	Eventually(s.t, Patience, "a policy to say: "+message, func(ctx context.Context) (bool, string) {
+		got := fmt.Sprint(c.Create(ctx, o.DeepCopyObject().(client.Object), client.DryRunAll))
+		return strings.Contains(got, message), got
+	})
+}
