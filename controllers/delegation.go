@@ -70,7 +70,7 @@ type DelegationReconciler struct {
 	Tracer *telemetry.Tracer
 
 	storeBackoff results.Backoff
-	// enteredContexts has the contexts into which a worker is sending a message; see enterContext.
+	// enteredContexts has the memory of the Delegation that has reserved a contextKey; see enterContext.
 	enteredContexts sync.Map
 
 	mu       sync.Mutex

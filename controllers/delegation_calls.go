@@ -146,8 +146,7 @@ func (r *DelegationReconciler) callAboutTask(ctx context.Context, p *pass, c out
 
 // send writes an attempt into the journal and then sends the message. After a write conflict it sends nothing.
 func (r *DelegationReconciler) send(ctx context.Context, p *pass, c outbox.Call, result *outbox.Result) error {
-	leaveContext, err := r.enterContext(ctx, p, c)
-	if err != nil {
+	if err := r.enterContext(ctx, p, c); err != nil {
 		return err
 	}
 	result.Attempt = c.Attempt
@@ -157,7 +156,6 @@ func (r *DelegationReconciler) send(ctx context.Context, p *pass, c outbox.Call,
 	p.memory.sentBody, p.memory.keptSince = new(p.message.body), time.Time{}
 	journal := outbox.Journal{Attempt: &result.Attempt, Retry: c.Retry, Resolution: c.Resolution}
 	d, token, err := r.writeJournal(ctx, p.delegation, journal)
-	leaveContext()
 	r.Agents.EndWrite(p.name)
 	switch {
 	case apierrors.IsConflict(err), apierrors.IsNotFound(err):

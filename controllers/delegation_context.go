@@ -4,7 +4,6 @@
 package controllers
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -28,11 +27,7 @@ func (r *DelegationReconciler) findInContext(
 		return nil, nil
 	}
 	keys := slices.Compact(append([]string{e.ContextID}, outbox.ListContextKeys(d)...))
-	others, err := listInContext(ctx, r.Client, d, keys, client.DisableReadYourWritesConsistency)
-	// Most messages are alone in a generated context, and must not wait until the cache shows all writes of this process.
-	if err == nil && (len(others) > 0 || !outbox.HasOwnContext(d, e)) {
-		others, err = listInContext(ctx, r.Client, d, keys)
-	}
+	others, err := listInContext(ctx, r.Client, d, keys)
 	leadsThere := map[types.NamespacedName]bool{d.AgentKey(): true}
 	for _, other := range others {
 		if _, isKnown := leadsThere[other.AgentKey()]; !isKnown && err == nil {
@@ -44,43 +39,46 @@ func (r *DelegationReconciler) findInContext(
 
 // listInContext lists the other Delegations of d's namespace under some keys of byContext.
 func listInContext(
-	ctx context.Context, c client.Reader, d *v1alpha1.Delegation, keys []string, opts ...client.ListOption,
+	ctx context.Context, c client.Reader, d *v1alpha1.Delegation, keys []string,
 ) (others []*v1alpha1.Delegation, _ error) {
-	opts = append(opts, client.InNamespace(d.Namespace), client.UnsafeDisableDeepCopy)
 	for _, key := range keys {
-		list := &v1alpha1.DelegationList{}
-		if err := c.List(ctx, list, append(opts, client.MatchingFields{byContext: key})...); err != nil {
+		listed, err := listCached(ctx, c, d.Namespace, byContext, key)
+		if err != nil {
 			return nil, err
 		}
-		for i := range list.Items {
-			if list.Items[i].UID != d.UID {
-				others = append(others, &list.Items[i])
+		for i := range listed {
+			if listed[i].UID != d.UID {
+				others = append(others, &listed[i])
 			}
 		}
 	}
 	return others, nil
 }
 
-// enterContext reserves the context for an attempt that has to wait for its turn there, until leave is called. Two
-// workers may each have seen the context free, and their journal writes don't conflict. So it reads the context again,
-// and the error is a conflict unless the context is still free.
-func (r *DelegationReconciler) enterContext(ctx context.Context, p *pass, c outbox.Call) (leave func(), _ error) {
+// contextKey names a conversation at an agent.
+type contextKey struct{ namespace, endpoint, id string }
+
+// enterContext reserves the context for an attempt that needs it free, or returns a conflict. Two workers may each have
+// seen the context free, and their journal writes don't conflict. The reservation lasts until the cache shows the write.
+func (r *DelegationReconciler) enterContext(ctx context.Context, p *pass, c outbox.Call) error {
 	if !c.NeedsFreeContext {
-		return func() {}, nil
+		return nil
 	}
-	d, key := p.delegation, [3]string{p.name.Namespace, p.agent.Endpoint, c.Envelope.ContextID}
+	d, key := p.delegation, contextKey{p.name.Namespace, p.agent.Endpoint, c.Envelope.ContextID}
+	if holder, _ := r.enteredContexts.LoadOrStore(key, p.memory); holder == p.memory {
+		p.memory.enteredContext = key
+		others, err := r.findInContext(ctx, d, c.Envelope, p.agent.Endpoint)
+		if err != nil || outbox.FindContextBlocker(d, c.Envelope, others) == nil {
+			return err
+		}
+	}
 	resource := v1alpha1.GroupVersion.WithResource("delegations").GroupResource()
-	taken := apierrors.NewConflict(resource, d.Name, errors.New("another message has entered the context"))
-	if _, isEntered := r.enteredContexts.LoadOrStore(key, true); isEntered {
-		return nil, taken
-	}
-	leave = func() { r.enteredContexts.Delete(key) }
-	others, err := r.findInContext(ctx, d, c.Envelope, p.agent.Endpoint)
-	if err == nil && outbox.FindContextBlocker(d, c.Envelope, others) == nil {
-		return leave, nil
-	}
-	leave()
-	return nil, cmp.Or[error](err, taken)
+	return apierrors.NewConflict(resource, d.Name, errors.New("another message has entered the context"))
+}
+
+// leaveContext ends a Delegation's reservation, if it has one. The cache has to show all writes of that Delegation.
+func (r *DelegationReconciler) leaveContext(m *memory) {
+	r.enteredContexts.CompareAndDelete(m.enteredContext, m)
 }
 
 // listNextInContext returns the waiting messages that a change of d may let go on.
@@ -88,7 +86,7 @@ func (r *DelegationReconciler) listNextInContext(ctx context.Context, d *v1alpha
 	if needsNoAgent(d) { // the event also has the version from before the end
 		return nil
 	}
-	others, _ := listInContext(ctx, r.Client, d, outbox.ListContextKeys(d), client.DisableReadYourWritesConsistency)
+	others, _ := listInContext(ctx, r.Client, d, outbox.ListContextKeys(d))
 	var requests []reconcile.Request
 	for _, next := range outbox.ListNextInContext(d, others) {
 		requests = append(requests, reconcile.Request{NamespacedName: client.ObjectKeyFromObject(next)})

@@ -47,6 +47,7 @@ func (r *DelegationReconciler) load(ctx context.Context, p *pass) error {
 	}
 	p.scope = scope{delegation: d, isStripped: needsNoAgent(d), memory: r.remember(p.name, d.UID)}
 	p.memory.forgetEarlierRetry(d)
+	r.leaveContext(p.memory)
 	if d.DeletionTimestamp != nil && p.memory.deletionSeen.IsZero() {
 		p.memory.deletionSeen = r.Clock.Now()
 	}

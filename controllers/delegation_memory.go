@@ -35,6 +35,8 @@ type memory struct {
 	queuedSince time.Time
 	// deletionSeen is when this process first saw the deletion timestamp.
 	deletionSeen time.Time
+	// enteredContext is the context that the Delegation has reserved last.
+	enteredContext contextKey
 	// lastDecision identifies the person's decision that this process has logged last.
 	lastDecision string
 	// endCall ends the call that is out; nil for none.
@@ -69,6 +71,7 @@ func (r *DelegationReconciler) remember(name types.NamespacedName, uid types.UID
 	}
 	if m != nil {
 		r.Agents.ForgetDelegation(name, m.uid)
+		r.leaveContext(m)
 	}
 	if r.memories == nil {
 		r.memories = map[types.NamespacedName]*memory{}
@@ -83,6 +86,7 @@ func (r *DelegationReconciler) forget(name types.NamespacedName) {
 	defer r.mu.Unlock()
 	if m := r.memories[name]; m != nil {
 		r.Agents.ForgetDelegation(name, m.uid)
+		r.leaveContext(m)
 		delete(r.memories, name)
 	}
 }

@@ -21,7 +21,7 @@ func probeAuthorPolicy(ctx context.Context, c client.Writer, namespace string) (
 	probe := &v1alpha1.Delegation{}
 	probe.Namespace, probe.GenerateName, probe.Labels = namespace, "probe-", map[string]string{v1alpha1.ProbeLabel: ""}
 	probe.Spec.AgentRef.Name, probe.Spec.Message.Parts = "probe", []v1alpha1.Part{{Text: new("probe")}}
-	switch err := c.Create(ctx, probe, client.DryRunAll); {
+	switch err := c.Create(ctx, probe, client.DryRunAll, client.DisableReadYourWritesConsistency); {
 	case err == nil:
 		return outbox.PolicyCheck{Detail: "the API server accepts an object that the policy refuses"}, nil
 	case strings.Contains(err.Error(), v1alpha1.ProbeRefusal):

@@ -34,8 +34,8 @@ func ListContextKeys(d *v1alpha1.Delegation) []string {
 	return slices.DeleteFunc(slices.Compact(keys), func(key string) bool { return key == "" })
 }
 
-// HasOwnContext reports whether the context of an envelope was generated for its message.
-func HasOwnContext(d *v1alpha1.Delegation, e Envelope) bool {
+// hasOwnContext reports whether the context of an envelope was generated for its message.
+func hasOwnContext(d *v1alpha1.Delegation, e Envelope) bool {
 	return e.ContextID == makeContextID(d.Namespace, "message", e.MessageID)
 }
 
@@ -63,7 +63,7 @@ func (c *decision) awaitContext() Step {
 // new status when the queue moves.
 func FindContextBlocker(d *v1alpha1.Delegation, e Envelope, others []*v1alpha1.Delegation) *v1alpha1.Delegation {
 	var before, holder *v1alpha1.Delegation
-	isOwn := HasOwnContext(d, e)
+	isOwn := hasOwnContext(d, e)
 	for _, other := range others {
 		switch o, _ := newDecision(State{Delegation: other}); {
 		case other.UID == d.UID, IsOver(other), other.Status.State.Terminal():
@@ -81,7 +81,7 @@ func FindContextBlocker(d *v1alpha1.Delegation, e Envelope, others []*v1alpha1.D
 	return holder
 }
 
-func (c *decision) hasOwnContext() bool { return HasOwnContext(c.Delegation, c.envelope) }
+func (c *decision) hasOwnContext() bool { return hasOwnContext(c.Delegation, c.envelope) }
 
 // waitsOnlyWith reports whether an unsent message waits for nothing that d, which is ready, didn't have to wait for.
 func (c *decision) waitsOnlyWith(d *v1alpha1.Delegation) bool {

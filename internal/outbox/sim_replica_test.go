@@ -63,8 +63,8 @@ type simDesk struct {
 	keptSince time.Time
 	// isSending is true from before the journal write of an attempt until its response is written.
 	isSending bool
-	// entering is the context of an attempt whose journal write is on its way.
-	entering string
+	// entered is the context that it has reserved until the Delegation is read again.
+	entered string
 	// received is the reply's attempt whose response in this pass had a result; nil if there is none.
 	received *simAttempt
 	poll     simPoll
@@ -192,6 +192,7 @@ func (r *simReplica) reconcile(id int) {
 		// The client waits until the cache shows the write; its event comes.
 		return
 	}
+	desk.entered = ""
 	d := r.read(id)
 	if d == nil {
 		desk.calls, desk.poll, desk.deletionSeen = nil, simPoll{}, time.Time{}
@@ -442,6 +443,7 @@ func (r *simReplica) wrote(sc *simScope, w *simWrite, d *v1alpha1.Delegation, er
 // reload reads a Delegation and what it depends on again, and goes on with the pass. It waits until the cache shows this process's writes.
 func (r *simReplica) reload(id, n int) {
 	if r.seen >= r.desk(id).own {
+		r.desk(id).entered = ""
 		d := r.read(id)
 		if d == nil {
 			r.rest(id, Wait{})
@@ -611,9 +613,6 @@ func (r *simReplica) relate(sc *simScope) bool {
 	if to := Address(d, sc.related, sc.agent.NamesContexts); d.Spec.Continues == nil && to.ContextID != "" {
 		sc.related.InContext = r.listInContext(d, to.ContextID)
 	}
-	for _, other := range sc.related.InContext {
-		isFresh = isFresh && r.seen >= r.desk(r.s.idOf(other.UID)).own
-	}
 	return isFresh
 }
 
@@ -765,13 +764,14 @@ func (r *simReplica) call(sc *simScope, c Call, n int) {
 	})
 }
 
-// canEnterContext reads a context again right before an attempt. That waits for this process's writes, also for one that is on its way.
+// canEnterContext reads a context again right before an attempt. Another attempt into it reserves it until the cache shows its journal.
 func (r *simReplica) canEnterContext(sc *simScope, c Call) bool {
 	for id, desk := range r.desks {
-		if id != sc.id && (r.seen < desk.own || desk.entering == c.Envelope.ContextID) && len(r.listInContext(sc.d, c.Envelope.ContextID)) > 0 {
+		if id != sc.id && desk.entered == c.Envelope.ContextID {
 			return false
 		}
 	}
+	r.desk(sc.id).entered = c.Envelope.ContextID
 	return FindContextBlocker(sc.d, c.Envelope, r.listInContext(sc.d, c.Envelope.ContextID)) == nil
 }
 
@@ -870,9 +870,7 @@ func (r *simReplica) send(sc *simScope, c Call, done func(*Result)) {
 		r.transmit(a)
 		return
 	}
-	r.desk(a.id).entering = c.Envelope.ContextID
 	s.server.request(w, func(written *v1alpha1.Delegation, err error) {
-		r.desk(a.id).entering = ""
 		if err == nil {
 			sc.d = written
 		}

@@ -1,0 +1,283 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package security
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/outbox"
+	"github.com/delegation-dev/delegation-operator/internal/schedule"
+	"github.com/delegation-dev/delegation-operator/test/harness"
+)
+
+// bank is a namespace with all policies, a manager, and an agent that asks before it pays. Bob is an editor, Anna an approver, and
+// Mallory has the roles that a test gives her.
+type bank struct {
+	*harness.Space
+	t                  *testing.T
+	agent              *harness.ScriptedAgent
+	manager            *harness.Process
+	bob, anna, mallory client.Client
+}
+
+func newBank(t *testing.T, switches harness.Switches, change func(*v1alpha1.RemoteAgentSpec), roles ...string) *bank {
+	t.Helper()
+	s := cluster.Space(t)
+	s.EnforceApproverPolicy()
+	b := &bank{Space: s, t: t, agent: harness.StartScriptedAgent(t, switches), manager: s.StartManager()}
+	b.bob, b.anna, b.mallory = newUser(t, s, "bob", "edit"), newUser(t, s, "anna", "approver"), newUser(t, s, "mallory", roles...)
+	s.Create(s.RemoteAgent(b.agent.URL).With(change).Build())
+	return b
+}
+
+func withFourEyes(spec *v1alpha1.RemoteAgentSpec) { spec.FourEyes = true }
+
+func orphaning(spec *v1alpha1.DelegationSpec) { spec.DeletionPolicy = v1alpha1.DeletionOrphan }
+
+// payment is a job whose task asks "Pay?".
+func (b *bank) payment(name, author string) *harness.DelegationBuilder {
+	return b.Script(name, "now ask=Pay?").With(by(author))
+}
+
+// approval is a reply to the question that a job asks now.
+func (b *bank) approval(name, job, author string) *harness.DelegationBuilder {
+	asking := b.Await(job, "to ask", func(d *v1alpha1.Delegation) bool { return d.Status.OpenQuestion() != nil })
+	return b.Reply(name, job, "Approve").With(withDigest(asking.Status.OpenQuestion().Digest)).With(by(author))
+}
+
+func (b *bank) create(user client.Client, d *harness.DelegationBuilder) {
+	b.t.Helper()
+	if err := user.Create(b.t.Context(), d.Build()); err != nil {
+		b.t.Fatal(err)
+	}
+}
+
+// orphan deletes a job of Mallory that asks, and leaves its task at the agent. An approver has the garbage collector do that.
+func (b *bank) orphan(job string) *v1alpha1.Delegation {
+	b.t.Helper()
+	d := b.AwaitPhase(job, v1alpha1.PhaseInputRequired)
+	b.Delete(d)
+	b.AwaitGone(d)
+	return d
+}
+
+func TestEditorWithoutApproveReleasesNothing(t *testing.T) {
+	t.Parallel()
+	b := newBank(t, harness.Switches{StatePerContext: true, Deduplicate: true},
+		func(spec *v1alpha1.RemoteAgentSpec) {
+			spec.Contract.Deduplication = &v1alpha1.Deduplication{Mode: v1alpha1.DeduplicationMessageID, Retention: metav1.Duration{Duration: time.Hour}}
+		}, "edit")
+	plainApproval := func(name string) *harness.DelegationBuilder { return b.Script(name, "now").With(by("mallory")) }
+
+	t.Log("a plain message into the context of a question waits")
+	b.create(b.mallory, b.payment("asks", "mallory").ContextID("c-1"))
+	b.AwaitPhase("asks", v1alpha1.PhaseInputRequired)
+	b.create(b.mallory, plainApproval("same-context").ContextID("c-1"))
+	b.AwaitReason("same-context", v1alpha1.ReasonWaitingForContext, "Delegation asks")
+
+	t.Log("it also waits if the Delegation that asks is gone")
+	b.create(b.mallory, b.payment("hidden", "mallory").With(orphaning))
+	hidden := b.orphan("hidden")
+	b.create(b.mallory, plainApproval("after-orphan").ContextID(hidden.Status.ContextID))
+	b.AwaitReason("after-orphan", v1alpha1.ReasonWaitingForContext, hidden.Status.TaskID)
+
+	t.Log("and if the question was planted in the context that the operator generates for the message")
+	b.create(b.mallory, plainApproval("predicted").MessageID("m-1").Suspended())
+	predicted := b.AwaitReason("predicted", v1alpha1.ReasonSuspended)
+	generated := outbox.Address(predicted, outbox.Related{}, false).ContextID
+	b.create(b.mallory, b.payment("planted", "mallory").ContextID(generated).With(orphaning))
+	b.AwaitReason("planted", v1alpha1.ReasonWaitingForContext, "Delegation predicted")
+	b.Delete(predicted)
+	planted := b.orphan("planted")
+	b.create(b.mallory, plainApproval("predicted-again").MessageID("m-1"))
+	b.AwaitReason("predicted-again", v1alpha1.ReasonWaitingForContext, planted.Status.TaskID)
+
+	t.Log("an approver's suspended reply stays suspended")
+	b.create(b.mallory, b.payment("undecided", "mallory"))
+	suspended := b.approval("suspended", "undecided", "anna").MessageID("m-2").Suspended()
+	b.create(b.anna, suspended)
+	requireOutcomes(t, map[string]outcome{
+		"resume":        {tryPatch(t, b.mallory, suspended.Build(), `{"spec":{"suspend":false}}`), "ValidatingAdmissionPolicy"},
+		"set attempted": {tryPatch(t, b.mallory, suspended.Build(), `{"spec":{"attempted":true}}`), "ValidatingAdmissionPolicy"},
+	})
+
+	t.Log("a reply doesn't follow the name to other work")
+	b.create(b.mallory, b.payment("coffee", "mallory"))
+	late := b.approval("late", "coffee", "anna")
+	inAdvance := b.Reply("in-advance", "coffee", "Approve").With(by("anna")).Build()
+	requireOutcomes(t, map[string]outcome{"a reply without a digest": {tryCreate(t, b.anna, inAdvance), "spec.continues.digest"}})
+	coffee := b.Get("coffee")
+	b.Delete(coffee)
+	b.AwaitGone(coffee)
+	b.create(b.mallory, b.payment("coffee", "mallory"))
+	b.AwaitPhase("coffee", v1alpha1.PhaseInputRequired)
+	b.create(b.anna, late)
+	b.AwaitReason("late", v1alpha1.ReasonQuestionClosed)
+	b.agent.RequireReplies()
+
+	t.Log("after an approver's reply, the waiting message starts a task of its own")
+	b.create(b.anna, b.approval("real", "asks", "anna"))
+	if d := b.AwaitPhase("same-context", v1alpha1.PhaseCompleted); d.Status.TaskID == b.Get("asks").Status.TaskID {
+		t.Errorf("the message went to the task that asked: %s", harness.Describe(d))
+	}
+	b.agent.RequireReplies("Pay? Approve")
+}
+
+// All messages are there when the manager starts, so that its workers decide about them concurrently.
+func TestMessagesOfAContextAreSentOneAfterTheOther(t *testing.T) {
+	t.Parallel()
+	s := cluster.Space(t)
+	agent := harness.StartScriptedAgent(t, harness.Switches{StatePerContext: true, NoList: true})
+	s.Create(s.RemoteAgent(agent.URL).Build())
+	const jobs = 8
+	for n := range jobs {
+		s.Create(s.Script(fmt.Sprint("job-", n), "now ask=Pay?").ContextID("c-1").Build())
+	}
+	s.StartManager()
+	for n := range jobs {
+		harness.Eventually(t, harness.Patience, "exactly one further task", func(context.Context) (bool, string) {
+			return len(agent.Ledger().Tasks) == n+1, fmt.Sprint(agent.Ledger().Tasks)
+		})
+		asking := agent.Ledger().Tasks[n].Job
+		s.AwaitPhase(asking, v1alpha1.PhaseInputRequired)
+		s.Patch(asking, `{"spec":{"cancel":true}}`)
+	}
+	agent.RequireReplies()
+}
+
+func TestNobodyApprovesTheirOwnWork(t *testing.T) {
+	t.Parallel()
+	b := newBank(t, harness.Switches{Deduplicate: true}, withFourEyes, "edit", "approver")
+
+	t.Log("the author of a job can't approve it")
+	b.create(b.mallory, b.payment("own", "mallory"))
+	b.create(b.mallory, b.approval("own-reply", "own", "mallory"))
+	b.AwaitReason("own-reply", v1alpha1.ReasonFourEyes, "mallory is also an author")
+
+	t.Log("she can't hide her task under the retry of a colleague's job")
+	b.create(b.bob, b.Script("failed", "now fail=1 ask=Pay?").MessageID("m-1").With(by("bob")))
+	failed := b.AwaitPhase("failed", v1alpha1.PhaseFailed)
+	requireOutcomes(t, map[string]outcome{
+		"the id of the retry":     {tryCreate(t, b.mallory, b.payment("retry", "mallory").MessageID("m-1-retry-1").Build()), "must not end in -retry-"},
+		"a request in bob's name": {tryPatch(t, b.mallory, failed, `{"spec":{"retryRequest":{"number":1,"messageId":"m-1","author":"bob"}}}`), "retryRequest.author"},
+	})
+	b.Kubectl("patch", "delegation", "failed", "--as=mallory", "--type=merge", "-p", `{"spec":{"retryRequest":{"number":1,"messageId":"m-1","author":"mallory"}}}`)
+	b.create(b.mallory, b.approval("retry-reply", "failed", "mallory"))
+	b.AwaitReason("retry-reply", v1alpha1.ReasonFourEyes, "mallory is also an author")
+
+	t.Log("a colleague's scheduled run doesn't bind the task that she has started under its messageId, even with the same message")
+	nightly := b.Schedule("0 0 1 1 *", b.payment("nightly", "bob").Build())
+	if err := b.bob.Create(t.Context(), nightly); err != nil {
+		t.Fatal(err)
+	}
+	run, err := schedule.NewManualRun(nightly, "tonight", schedule.MessageID(nightly, time.Now()), time.Now())
+	if err != nil {
+		t.Fatal(err)
+	}
+	b.create(b.mallory, b.payment("nightly", "mallory").MessageID(run.Spec.MessageID).With(orphaning))
+	b.orphan("nightly")
+	b.Create(run)
+	if d := b.AwaitReason(run.Name, v1alpha1.ReasonMessageIDInUse, "another author"); d.Status.TaskID != "" {
+		t.Errorf("the run has her task: %s", harness.Describe(d))
+	}
+
+	t.Log("she can't make a colleague's schedule run under his name")
+	requireOutcomes(t, map[string]outcome{
+		"another cron line": {tryPatch(t, b.mallory, nightly, `{"spec":{"schedule":"* * * * *"}}`), "spec.template.spec.author"},
+	})
+	b.agent.RequireReplies()
+}
+
+func TestFourEyesSendNoReplyWithoutTheAuthorPolicy(t *testing.T) {
+	t.Parallel()
+	b := newBank(t, harness.Switches{}, withFourEyes, "edit", "approver")
+	b.create(b.mallory, b.payment("job", "mallory"))
+	forged := b.approval("forged", "job", "anna")
+	selectNamespaces := func(expressions string) {
+		b.Kubectl("patch", "validatingadmissionpolicybinding", "delegation-operator-author", "--type=merge", "-p",
+			`{"spec":{"matchResources":{"namespaceSelector":{"matchExpressions":[`+expressions+`]}}}}`)
+	}
+	selectNamespaces(`{"key":"kubernetes.io/metadata.name","operator":"NotIn","values":["` + b.Namespace + `"]}`)
+	harness.Eventually(t, harness.Patience, "the policy to leave the namespace out", func(ctx context.Context) (bool, string) {
+		err := b.mallory.Create(ctx, forged.Build())
+		return err == nil, verdict(err)
+	})
+	b.AwaitReason("forged", v1alpha1.ReasonPolicyMissing, "isn't in force")
+	b.agent.RequireReplies()
+
+	b.Delete(forged.Build())
+	b.create(b.anna, b.approval("real", "job", "anna"))
+	b.AwaitReason("real", v1alpha1.ReasonPolicyMissing)
+	selectNamespaces("")
+	b.AwaitPhase("real", v1alpha1.PhaseCompleted)
+	b.agent.RequireReplies("Pay? Approve")
+}
+
+func TestDecisionsOutliveTheirObjects(t *testing.T) {
+	t.Parallel()
+	b := newBank(t, harness.Switches{NoList: true, DropResponses: true}, func(spec *v1alpha1.RemoteAgentSpec) {
+		spec.FourEyes, spec.Contract.TaskLookup.Mode, spec.Delivery.AttemptTimeout.Duration = true, v1alpha1.LookupNone, 5*time.Second
+	}, "edit", "view", "approver")
+	b.create(b.bob, b.Script("job", "now fail=2 ask=Pay?").With(by("bob")))
+	b.AwaitPhase("job", v1alpha1.PhaseUnknown)
+	b.agent.Set(harness.Switches{})
+	b.Shell("kubectl delegation resolve job --as resend")
+	b.AwaitPhase("job", v1alpha1.PhaseFailed)
+	b.Shell("kubectl delegation retry job")
+	b.create(b.mallory, b.approval("stale", "job", "mallory").With(withDigest(anyDigest)))
+	b.AwaitPhase("stale", v1alpha1.PhaseRejected)
+	b.create(b.anna, b.approval("approval", "job", "anna"))
+	job := b.AwaitPhase("job", v1alpha1.PhaseCompleted)
+	b.Kubectl("delete", "delegations", "--all", "--as=mallory")
+
+	admin := job.Status.Delivery.Resolution.Author
+	want := []map[string]any{
+		{"decision": "resolution", "author": admin, "delegation": "job", "action": "Resend"},
+		{"decision": "retry", "author": admin, "delegation": "job", "force": false},
+		{"decision": "reply", "author": "mallory", "delegation": "stale", "outcome": "QuestionClosed"},
+		{"decision": "reply", "author": "anna", "delegation": "approval", "outcome": "Sent", "job": "job", "jobAuthor": "bob",
+			"taskId": job.Status.TaskID, "question": "Pay?", "questionDigest": job.Status.Questions[0].Digest, "reply": `{"parts":[{"text":"Approve"}]}`},
+	}
+	var got []map[string]any
+	for line := range strings.Lines(b.manager.Output()) {
+		var entry map[string]any
+		if json.Unmarshal([]byte(line), &entry) == nil && entry["msg"] == "decision" {
+			got = append(got, entry)
+		}
+	}
+	isExpected := func(got, want map[string]any) bool {
+		_, err := time.Parse(time.RFC3339, fmt.Sprint(got["decidedAt"]))
+		return err == nil && !slices.ContainsFunc(slices.Collect(maps.Keys(want)), func(key string) bool { return got[key] != want[key] })
+	}
+	if admin == "" || !slices.EqualFunc(got, want, isExpected) {
+		t.Errorf("the log has the decisions\n%v\nwant\n%v", got, want)
+	}
+}
+
+// The stranger has a RemoteAgent of her own with the victim's URL.
+func TestUnsentDelegationBlocksNoMessageIDOfAnotherNamespace(t *testing.T) {
+	t.Parallel()
+	victim, stranger := cluster.Space(t), cluster.Space(t)
+	agent := harness.StartScriptedAgent(t, harness.Switches{})
+	victim.StartManager("--namespaces", victim.Namespace+","+stranger.Namespace)
+	stranger.Create(stranger.RemoteAgent(agent.URL).Build(), stranger.Script("squat", "").MessageID("october").ContextID("books").Suspended().Build())
+	stranger.AwaitReason("squat", v1alpha1.ReasonSuspended)
+	victim.Create(victim.RemoteAgent(agent.URL).Build(), victim.Script("work", "").MessageID("october").ContextID("books").Build())
+	victim.AwaitPhase("work", v1alpha1.PhaseCompleted)
+
+	stranger.Patch("squat", `{"spec":{"suspend":false}}`)
+	stranger.AwaitReason("squat", v1alpha1.ReasonMessageIDInUse)
+	agent.RequireTasks("squat")
+}
