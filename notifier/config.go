@@ -45,7 +45,7 @@ type config struct {
 	// Namespaces are watched; all if empty.
 	Namespaces []string `json:"namespaces"`
 	UIURL      string   `json:"uiURL"`
-	// State names the ConfigMap that says since when each route exists.
+	// State names the ConfigMap that says since when each route exists, and has the key that signs the records.
 	State types.NamespacedName `json:"state"`
 
 	// senders are the Services by name.

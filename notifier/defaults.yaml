@@ -1,4 +1,4 @@
-# The default options and template for each type of service. Only .text has what an agent wrote.
+# The default options and template for each type of service. Only .text has what an agent or a user wrote.
 slack:
   type: slack
   options: {disableUnfurl: true} # otherwise Slack fetches an agent's links
@@ -61,7 +61,7 @@ pagerdutyv2:
   template:
     pagerdutyv2:
       summary: '{{ printf "%s. %s" .title (or .link .command) | abbrev 1024 }}'
-      severity: '{{ eq .trigger "on-question" | ternary "warning" "error" }}'
+      severity: '{{ get (dict "on-question" "warning" "on-decision" "info") .trigger | default "error" }}'
       source: "{{ .namespace }}/{{ .name }}"
       class: "{{ .trigger }}"
       url: "{{ .link }}"

@@ -23,26 +23,29 @@ const (
 	onQuestion trigger = "on-question"
 	onStalled  trigger = "on-stalled"
 	onFailure  trigger = "on-failure"
+	onDecision trigger = "on-decision"
 )
 
-var allTriggers = []trigger{onQuestion, onStalled, onFailure}
+var allTriggers = []trigger{onQuestion, onStalled, onFailure, onDecision}
 
 // event is something that happened to a Delegation.
 type event struct {
 	// key is unique among the events of one Delegation, such as question-2 or retry-1-failure.
 	key     string
 	trigger trigger
-	// title has nothing that an agent wrote; text may.
+	// title has no free text of an agent or a user; text may.
 	title, text string
 	// isWaiting says that the Delegation waits for a person.
 	isWaiting bool
 	// time is zero for onStalled, which is an event only while it waits.
 	time time.Time
+	// reply replaces text if the event is a decision about a question.
+	reply *reply
 }
 
-// listEvents returns the events that a Delegation's status shows, the oldest first.
+// listEvents returns the events that a Delegation's status and journal show.
 func listEvents(d *v1alpha1.Delegation) []event {
-	var events []event
+	events := listDecisions(d)
 	status, agent := &d.Status, d.Spec.AgentRef.Name
 	// With each retry the numbers of the questions start again, and the job can fail again.
 	prefix := ""
@@ -89,24 +92,35 @@ func listEvents(d *v1alpha1.Delegation) []event {
 	return events
 }
 
+// id is the same for each repetition of an event.
+func (e event) id(d *summary) string {
+	if e.reply != nil {
+		return string(e.reply.uid) + "/reply"
+	}
+	return string(d.UID) + "/" + e.key
+}
+
 // describe returns the variables for templates. docs/operate.md lists them.
-func (e event) describe(d *summary, uiURL string) map[string]any {
-	page, link := "conversation", ""
+func (e event) describe(d *summary, uiURL string, get func(name string) *v1alpha1.Delegation) map[string]any {
+	name, page, link := d.Name, "conversation", ""
+	if e.reply != nil {
+		name, e.text = e.reply.job, e.reply.describe(e.time, d.UID, get)
+	}
 	if e.isWaiting {
 		page = "inbox"
 	}
 	if uiURL != "" {
-		link = strings.Join([]string{strings.TrimRight(uiURL, "/"), page, d.Namespace, d.Name}, "/")
+		link = strings.Join([]string{strings.TrimRight(uiURL, "/"), page, d.Namespace, name}, "/")
 	}
 	return map[string]any{
-		"id":        string(d.UID) + "/" + e.key,
+		"id":        e.id(d),
 		"trigger":   string(e.trigger),
 		"namespace": d.Namespace,
-		"name":      d.Name,
-		"title":     fmt.Sprintf("%s/%s: %s", d.Namespace, d.Name, e.title),
+		"name":      name,
+		"title":     fmt.Sprintf("%s/%s: %s", d.Namespace, name, e.title),
 		"text":      cmp.Or(strings.TrimSpace(e.text), "(no text)"), // Slack refuses an empty block
 		"link":      link,
 		// Not the command that replies: by the time it is run, another question may be open.
-		"command": fmt.Sprintf("kubectl delegation get %s -n %s", d.Name, d.Namespace),
+		"command": fmt.Sprintf("kubectl delegation get %s -n %s", name, d.Namespace),
 	}
 }

@@ -5,6 +5,8 @@ package main
 
 import (
 	"context"
+	"crypto/hmac"
+	"crypto/rand"
 	"crypto/sha256"
 	"fmt"
 	"log/slog"
@@ -23,6 +25,7 @@ import (
 	"k8s.io/client-go/rest"
 	"k8s.io/client-go/tools/cache"
 	"k8s.io/client-go/util/retry"
+	"k8s.io/utils/lru"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/listaccess"
@@ -34,8 +37,12 @@ const (
 
 	minBackoff, maxBackoff = time.Second, 5 * time.Minute
 	// maxRecorded is how many events the record keeps for each recipient. It has room for the 20 questions that a
-	// status shows, and for each reason of a stall between them.
-	maxRecorded = 48
+	// status shows, for their replies, and for each reason of a stall between them.
+	maxRecorded = 72
+	// maxRemembered is how many of the latest notifications the notifier remembers without their records.
+	maxRemembered = 10_000
+	// signingKeyName is the entry of the state's ConfigMap that has the key for the records.
+	signingKeyName = "signing-key"
 )
 
 // notifier watches Delegations, sends their events, and then records them in an annotation.
@@ -45,13 +52,22 @@ const (
 type notifier struct {
 	config *config
 	client rest.Interface
-	// since says when each route was first configured.
-	since  map[route]time.Time
+	state
+	// sent has the recipients and ids of the latest notifications, since two Delegations can show the same event.
+	sent   *lru.Cache
 	access listaccess.Tracker
 	queues *queues
 	// turns has a semaphore for each recipient. A channel serves its waiters in order, so namespaces take turns.
 	turns   map[string]chan struct{}
 	isReady atomic.Bool
+}
+
+// state is what the notifier keeps in its ConfigMap.
+type state struct {
+	// since says when each route was first configured.
+	since map[route]time.Time
+	// signingKey signs the entries of records. Otherwise an editor could record a notification before it is sent.
+	signingKey []byte
 }
 
 // route says that a recipient gets one kind of event from one namespace, or from all.
@@ -77,13 +93,13 @@ type summary struct {
 }
 
 func newNotifier(ctx context.Context, cluster *rest.Config, c *config) (*notifier, error) {
-	since, err := registerRoutes(ctx, cluster, c)
+	s, err := registerRoutes(ctx, cluster, c)
 	if err != nil {
 		return nil, fmt.Errorf("recording the subscriptions in ConfigMap %s: %w", c.State, err)
 	}
-	n := &notifier{config: c, since: since, turns: map[string]chan struct{}{}}
+	n := &notifier{config: c, state: s, sent: lru.New(maxRemembered), turns: map[string]chan struct{}{}}
 	n.queues = &queues{deliver: n.deliver, byKey: map[queueKey]*queue{}}
-	for r := range since {
+	for r := range s.since {
 		n.turns[r.recipient] = make(chan struct{}, 1)
 	}
 
@@ -98,28 +114,31 @@ func newNotifier(ctx context.Context, cluster *rest.Config, c *config) (*notifie
 	return n, err
 }
 
-// registerRoutes returns since when each route exists, and stores the present time for new ones. That distinguishes
+// registerRoutes returns the state, and stores the present time for new routes. That distinguishes
 // history, which a new recipient doesn't want, from events that happened while the notifier was down.
-func registerRoutes(ctx context.Context, cluster *rest.Config, c *config) (map[route]time.Time, error) {
+func registerRoutes(ctx context.Context, cluster *rest.Config, c *config) (state, error) {
 	core, err := corev1client.NewForConfig(cluster)
 	if err != nil {
-		return nil, err
+		return state{}, err
 	}
-	state, err := core.ConfigMaps(c.State.Namespace).Get(ctx, c.State.Name, metav1.GetOptions{})
+	object, err := core.ConfigMaps(c.State.Namespace).Get(ctx, c.State.Name, metav1.GetOptions{})
 	if err != nil {
-		return nil, err
+		return state{}, err
 	}
-	stored, since := state.Data, map[route]time.Time{}
-	state.Data = map[string]string{}
+	if len(object.BinaryData[signingKeyName]) == 0 {
+		object.BinaryData = map[string][]byte{signingKeyName: []byte(rand.Text())}
+	}
+	stored, since := object.Data, map[route]time.Time{}
+	object.Data = map[string]string{}
 	for _, r := range listRoutes(c.Subscriptions) {
 		key := hashKey(r.recipient, string(r.trigger), r.namespace)
 		if since[r], err = time.Parse(time.RFC3339, stored[key]); err != nil {
 			since[r] = time.Now().UTC().Truncate(time.Second)
 		}
-		state.Data[key] = since[r].Format(time.RFC3339)
+		object.Data[key] = since[r].Format(time.RFC3339)
 	}
-	_, err = core.ConfigMaps(state.Namespace).Update(ctx, state, metav1.UpdateOptions{})
-	return since, err
+	_, err = core.ConfigMaps(object.Namespace).Update(ctx, object, metav1.UpdateOptions{})
+	return state{since: since, signingKey: object.BinaryData[signingKeyName]}, err
 }
 
 func listRoutes(subscriptions []subscription) []route {
@@ -191,8 +210,9 @@ func (n *notifier) summarize(d *v1alpha1.Delegation) *summary {
 	record := readRecord(d)
 	for _, e := range listEvents(d) {
 		for recipient := range n.turns {
-			if n.isSubscribed(recipient, d.Namespace, e) && !slices.Contains(record[recordKey(d, recipient)], e.key) {
-				s.unrecorded = append(s.unrecorded, &notification{event: e, recipient: recipient, delegation: s})
+			m := &notification{event: e, recipient: recipient, delegation: s}
+			if n.isSubscribed(recipient, d.Namespace, e) && !slices.Contains(record[recordKey(d, recipient)], n.signEntry(m)) {
+				s.unrecorded = append(s.unrecorded, m)
 			}
 		}
 	}
@@ -219,13 +239,15 @@ func (n *notifier) enqueueNew(ctx context.Context, old, updated *summary) {
 
 // deliver sends first and records then, so a crash repeats a notification instead of losing it.
 func (n *notifier) deliver(ctx context.Context, m *notification, log *slog.Logger) error {
-	if !m.isSent {
+	id := [2]string{m.recipient, m.id(m.delegation)}
+	if _, isRepeated := n.sent.Get(id); !m.isSent && !isRepeated {
 		if err := n.sendInTurn(ctx, m); err != nil {
 			return err
 		}
-		m.isSent = true
+		n.sent.Add(id, nil)
 		log.Info("notification sent")
 	}
+	m.isSent = true
 	ctx = context.WithoutCancel(ctx)
 	err := retry.RetryOnConflict(retry.DefaultBackoff, func() error { return n.writeRecord(ctx, m) })
 	if err != nil && !apierrors.IsNotFound(err) {
@@ -235,16 +257,35 @@ func (n *notifier) deliver(ctx context.Context, m *notification, log *slog.Logge
 }
 
 func (n *notifier) sendInTurn(ctx context.Context, m *notification) error {
+	variables := m.describe(m.delegation, n.config.UIURL, func(name string) *v1alpha1.Delegation {
+		d, _ := n.getDelegation(ctx, m.delegation.Namespace, name) // the notification then has fewer details
+		return d
+	})
 	select {
 	case n.turns[m.recipient] <- struct{}{}:
 		defer func() { <-n.turns[m.recipient] }()
-		return n.config.send(m.recipient, m.describe(m.delegation, n.config.UIURL))
+		return n.config.send(m.recipient, variables)
 	case <-ctx.Done():
 		return ctx.Err()
 	}
 }
 
-// readRecord returns the keys of the events that were sent, by recordKey. An unreadable record counts as empty.
+func (n *notifier) getDelegation(ctx context.Context, namespace, name string) (*v1alpha1.Delegation, error) {
+	d := &v1alpha1.Delegation{}
+	if err := n.client.Get().Namespace(namespace).Resource(resource).Name(name).Do(ctx).Into(d); err != nil {
+		return nil, err
+	}
+	return d, nil
+}
+
+// signEntry returns the entry that a record has for a notification: the event's key and a signature.
+func (n *notifier) signEntry(m *notification) string {
+	mac := hmac.New(sha256.New, n.signingKey)
+	_, _ = fmt.Fprintf(mac, "%q %q %q", m.delegation.UID, m.recipient, m.key)
+	return fmt.Sprintf("%s.%.8x", m.key, mac.Sum(nil))
+}
+
+// readRecord returns the entries of the events that were sent, by recordKey. An unreadable record counts as empty.
 func readRecord(d *v1alpha1.Delegation) map[string][]string {
 	var record map[string][]string
 	if json.Unmarshal([]byte(d.Annotations[v1alpha1.NotifiedAnnotation]), &record) != nil || record == nil {
@@ -254,13 +295,12 @@ func readRecord(d *v1alpha1.Delegation) map[string][]string {
 }
 
 func (n *notifier) writeRecord(ctx context.Context, m *notification) error {
-	d := &v1alpha1.Delegation{}
-	err := n.client.Get().Namespace(m.delegation.Namespace).Resource(resource).Name(m.delegation.Name).Do(ctx).Into(d)
+	d, err := n.getDelegation(ctx, m.delegation.Namespace, m.delegation.Name)
 	if err != nil || d.UID != m.delegation.UID {
 		return err
 	}
 	record, key := readRecord(d), recordKey(d, m.recipient)
-	record[key] = append(record[key], m.key)
+	record[key] = append(record[key], n.signEntry(m))
 	record[key] = record[key][max(0, len(record[key])-maxRecorded):]
 	text, err := json.Marshal(record)
 	if err != nil {
@@ -277,7 +317,7 @@ func (n *notifier) writeRecord(ctx context.Context, m *notification) error {
 	return request.Body(patch).Do(ctx).Error()
 }
 
-// recordKey doesn't show addresses to tenants. It covers the UID, so a copied annotation suppresses nothing.
+// recordKey doesn't show addresses to tenants.
 func recordKey(d *v1alpha1.Delegation, recipient string) string {
 	return hashKey(string(d.UID), recipient)
 }

@@ -26,16 +26,21 @@ import (
 
 // A queue keeps the order of one namespace. So tests end with a failure named "last": a surplus notification precedes it.
 
-// subscribe installs a notifier that sends all events of the test's namespace to the webhooks.
+// subscribe installs a notifier that sends the questions, stalls and failures of the test's namespace to the webhooks.
 func subscribe(t *testing.T, s *harness.Space, webhooks ...*inbox) {
+	t.Helper()
+	subscribeTo(t, s, "on-question, on-stalled, on-failure", webhooks...)
+}
+
+func subscribeTo(t *testing.T, s *harness.Space, triggers string, webhooks ...*inbox) {
 	t.Helper()
 	var services, recipients string
 	for i, webhook := range webhooks {
 		services += fmt.Sprintf("webhook.w%d: {url: '%s/?sig=password'},", i, webhook.url)
 		recipients += fmt.Sprintf("w%d,", i)
 	}
-	install(t, s, fmt.Sprintf("namespaces: [%s]\nnotifier: {enabled: true, services: {%s}, subscriptions: [{recipients: [%s]}]}",
-		s.Namespace, services, recipients))
+	install(t, s, fmt.Sprintf("namespaces: [%s]\nnotifier: {enabled: true, services: {%s}, subscriptions: [{recipients: [%s], triggers: [%s]}]}",
+		s.Namespace, services, recipients, triggers))
 }
 
 // setStatus writes a status in the manager's place. It creates the Delegation if necessary.
