@@ -47,7 +47,7 @@ func done() *v1alpha1.Delegation {
 			Namespace: "books", Name: "reconcile", UID: "uid-1", ResourceVersion: "71", Generation: 2, CreationTimestamp: at,
 			Labels: map[string]string{"app": "books"}, Finalizers: []string{v1alpha1.DeliveryFinalizer},
 			Annotations:     map[string]string{v1alpha1.AttemptAnnotation: journal, corev1.LastAppliedConfigAnnotation: "{}", "note": "kept"},
-			OwnerReferences: []metav1.OwnerReference{{Kind: "DelegationSchedule", Name: "monthly", UID: "uid-s", Controller: ptr.To(true)}},
+			OwnerReferences: []metav1.OwnerReference{{APIVersion: v1alpha1.GroupVersion.String(), Kind: "DelegationSchedule", Name: "monthly", UID: "uid-s", Controller: ptr.To(true)}},
 			ManagedFields:   []metav1.ManagedFieldsEntry{{Manager: "kubectl"}},
 		},
 		Spec: v1alpha1.DelegationSpec{

@@ -143,7 +143,7 @@ func (r *ScheduleReconciler) loadInput(ctx context.Context, s *v1alpha1.Delegati
 		if schedule.CanAdopt(s, run, in.Now) {
 			err = r.adoptRun(ctx, s, run)
 		}
-		if err == nil && metav1.IsControlledBy(run, s) {
+		if err == nil && schedule.IsRunOf(s, run) {
 			in.Runs = append(in.Runs, run)
 			in.Needed[run.UID], err = hasDependents(ctx, r.Client, run)
 		}
@@ -265,7 +265,7 @@ func (r *ScheduleReconciler) addExistingRun(ctx context.Context, in *schedule.In
 	if err := r.Live.Get(ctx, client.ObjectKeyFromObject(run), other); err != nil {
 		return client.IgnoreNotFound(err) // deleted meanwhile: plan again
 	}
-	if metav1.IsControlledBy(other, in.Schedule) {
+	if schedule.IsRunOf(in.Schedule, other) {
 		in.Runs = append(in.Runs, other)
 	}
 	in.Taken = other

@@ -150,24 +150,53 @@ func TestSchedules(t *testing.T) {
 		}
 	})
 	for _, s := range []struct {
-		name      string
-		messageID func(*scheduling) string
-		isRun     bool
+		name   string
+		change func(*scheduling, *v1alpha1.Delegation)
+		isRun  bool
 	}{
-		{"a run of the schedule that was deleted before is taken over", func(w *scheduling) string { return schedule.MessageID(w.s, w.due) }, true},
-		{"another Delegation with the name of a run is left alone", func(*scheduling) string { return "m-1" }, false},
+		{"a run of the schedule that was deleted before is taken over", func(w *scheduling, d *v1alpha1.Delegation) {
+			d.Labels = map[string]string{v1alpha1.ScheduleLabel: w.s.Name}
+		}, true},
+		{"another Delegation with the name of a run is left alone", func(_ *scheduling, d *v1alpha1.Delegation) { d.Spec.MessageID = "m-1" }, false},
+		{"the name and the messageId don't make a run", func(*scheduling, *v1alpha1.Delegation) {}, false},
+		{"the schedule's UID in an owner of another kind doesn't make a run", func(w *scheduling, d *v1alpha1.Delegation) {
+			d.OwnerReferences = []metav1.OwnerReference{*metav1.NewControllerRef(w.s, v1alpha1.GroupVersion.WithKind("Other"))}
+		}, false},
+		{"an owner of another API group doesn't make a run", func(w *scheduling, d *v1alpha1.Delegation) {
+			other := schema.GroupVersionKind{Group: "example.com", Version: "v1", Kind: "DelegationSchedule"}
+			d.OwnerReferences = []metav1.OwnerReference{*metav1.NewControllerRef(w.s, other)}
+		}, false},
 	} {
 		t.Run(s.name, func(t *testing.T) {
 			w := newScheduling(c, nil)
 			d := newDelegation(w.s.Namespace, "")
-			d.Name, d.Spec.MessageID = schedule.RunName(w.s, w.due), s.messageID(w)
+			d.Name, d.Spec.MessageID = schedule.RunName(w.s, w.due), schedule.MessageID(w.s, w.due)
+			s.change(w, d)
 			c.create(d)
 			w.passUntil(func() bool { return w.hasRun(w.due)() || w.s.Status.LastMissedTime != nil })
 			if w.hasRun(w.due)() != s.isRun || len(w.runs()) != 1 {
 				t.Errorf("%d runs, %+v", len(w.runs()), w.s.Status)
 			}
+			next := w.due.Add(time.Hour)
+			w.clock.SetTime(next)
+			w.passUntil(w.hasRun(next))
 		})
 	}
+	t.Run("a plan from before an edit creates no run, and the next run has the edited template", func(t *testing.T) {
+		w := newScheduling(c, func(spec *v1alpha1.DelegationScheduleSpec) { spec.Template.Spec.Author = "bob" })
+		in, err := w.r.loadInput(t.Context(), w.s.DeepCopy())
+		c.must(err)
+		plan := schedule.Decide(in)
+		w.s.Spec.Schedule, w.s.Spec.Template.Spec.Author = "0 * * * *", "mallory"
+		c.update(w.s)
+		if err := w.r.applyPlan(t.Context(), &in, plan); plan.Create == nil || !apierrors.IsConflict(err) {
+			t.Errorf("planned %v, error %v; want a run and a conflict", plan.Create, err)
+		}
+		w.passUntil(w.hasRun(w.due))
+		if runs := w.runs(); len(runs) != 1 || runs[0].Spec.Author != "mallory" {
+			t.Errorf("got the runs %+v; want one by mallory", runs)
+		}
+	})
 	t.Run("Replace cancels the earlier run, and waits for its end", func(t *testing.T) {
 		w := newScheduling(c, func(spec *v1alpha1.DelegationScheduleSpec) { spec.ConcurrencyPolicy = v1alpha1.ConcurrencyReplace })
 		w.passUntil(w.hasRun(w.due))

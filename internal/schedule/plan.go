@@ -111,6 +111,7 @@ func IsSerial(s *v1alpha1.DelegationSchedule) bool {
 func (p *planner) recordRun(run *v1alpha1.Delegation) {
 	if at, ok := timeOf(p.Schedule, run); ok {
 		p.Status.LastScheduleTime = maxTime(p.Status.LastScheduleTime, at)
+		p.recordTakenMessageID(run, at)
 	}
 	if done := run.Status.CompletionTime; run.Status.Phase == v1alpha1.PhaseCompleted && done != nil {
 		p.Status.LastSuccessfulTime = maxTime(p.Status.LastSuccessfulTime, done.Time)
@@ -125,6 +126,14 @@ func (p *planner) recordRun(run *v1alpha1.Delegation) {
 		p.succeeded = append(p.succeeded, run)
 	default:
 		p.failed = append(p.failed, run)
+	}
+}
+
+// recordTakenMessageID counts a run as missed if it wasn't sent because another message has its messageId.
+func (p *planner) recordTakenMessageID(run *v1alpha1.Delegation, at time.Time) {
+	missed := p.Status.LastMissedTime
+	if run.Status.Reason() == v1alpha1.ReasonMessageIDInUse && (missed == nil || at.After(missed.Time)) {
+		p.recordMissed(at, at, "another message has the messageId of "+run.Name)
 	}
 }
 
@@ -221,7 +230,7 @@ func (p *planner) planDueRun(t times, settled time.Time) {
 		}
 		p.reportRuns(run + " waits for the end of " + p.active[0].Name)
 		return
-	case p.Taken != nil && p.Taken.Spec.MessageID != MessageID(p.Schedule, due):
+	case p.Taken != nil && !isRunAt(p.Schedule, p.Taken, due):
 		p.recordMissed(first, due, "another Delegation has the name "+p.Taken.Name)
 	case p.Taken != nil: // that is the run: the schedule was deleted without its runs, and created again
 		p.Status.LastScheduleTime = maxTime(p.Status.LastScheduleTime, due)

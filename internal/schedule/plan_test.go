@@ -287,3 +287,24 @@ func TestRunDatedAfterItsCreationIsNotTheLastRun(t *testing.T) {
 	early.CreationTimestamp = metav1.NewTime(at(t, "2026-03-02T06:56Z"))
 	want{last: h7, next: h8, reason: v1alpha1.ReasonScheduled}.require(t, b, b.decide(h7, early))
 }
+
+// Without the admission policy, a user can give the label and the owner to a Delegation long before the run is due.
+func TestRunThatWasCreatedInAdvanceCountsAsMissed(t *testing.T) {
+	const h7 = "2026-03-02T07:00Z"
+	b := hourly(t)
+	forged := b.run(h7, v1alpha1.PhaseCanceled)
+	forged.CreationTimestamp = metav1.NewTime(at(t, "2026-03-02T06:40Z"))
+	in := Input{Now: at(t, h7), Schedule: b.s, Runs: []*v1alpha1.Delegation{forged}, Taken: forged}
+	want{missed: h7, next: "2026-03-02T08:00Z", event: EventRunMissed, reason: v1alpha1.ReasonScheduled}.require(t, b, Decide(in))
+}
+
+func TestRunWhoseMessageIDWasTakenIsReportedOnce(t *testing.T) {
+	const h7, h8 = "2026-03-02T07:00Z", "2026-03-02T08:00Z"
+	b := hourly(t).policy(forbid)
+	run := b.run(h7, v1alpha1.PhaseRejected)
+	run.Status.Conditions = []metav1.Condition{{Type: v1alpha1.ConditionReady, Reason: string(v1alpha1.ReasonMessageIDInUse)}}
+	p := b.decide("2026-03-02T07:01Z", run)
+	want{last: h7, missed: h7, next: h8, event: EventRunMissed, reason: v1alpha1.ReasonScheduled}.require(t, b, p)
+	b.s.Status = p.Status
+	want{create: h8, last: h7, missed: h7, next: "2026-03-02T09:00Z", reason: v1alpha1.ReasonScheduled}.require(t, b, b.decide(h8, run))
+}

@@ -31,10 +31,23 @@ func FindScheduleName(d *v1alpha1.Delegation) string {
 	switch owner := metav1.GetControllerOfNoCopy(d); {
 	case owner == nil:
 		return d.Labels[v1alpha1.ScheduleLabel]
-	case owner.Kind == ownerKind:
+	case owner.Kind == ownerKind && strings.HasPrefix(owner.APIVersion, v1alpha1.GroupVersion.Group+"/"):
 		return owner.Name
 	}
 	return ""
+}
+
+// IsRunOf reports whether a schedule controls a Delegation. The UID alone proves nothing: the admission policy lets
+// everybody write it into an ownerReference of another kind.
+func IsRunOf(s *v1alpha1.DelegationSchedule, d *v1alpha1.Delegation) bool {
+	return FindScheduleName(d) == s.Name && metav1.IsControlledBy(d, s)
+}
+
+// isRunAt reports whether a Delegation is the run of a time, of this schedule or an earlier one with its name. The name
+// and the messageId aren't enough, since everybody who may create Delegations can choose them.
+func isRunAt(s *v1alpha1.DelegationSchedule, d *v1alpha1.Delegation, at time.Time) bool {
+	_, isScheduled := timeOf(s, d)
+	return isScheduled && FindScheduleName(d) == s.Name && d.Spec.MessageID == MessageID(s, at)
 }
 
 // CanAdopt reports whether a schedule becomes the owner of a run that has none, as after a restore. It leaves out a run

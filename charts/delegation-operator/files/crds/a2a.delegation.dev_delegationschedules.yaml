@@ -169,12 +169,15 @@ spec:
                       labels:
                         additionalProperties:
                           type: string
-                        description: labels are added to each run.
+                        description: labels are added to each run. The prefix a2a.delegation.dev
+                          is reserved, except for a2a.delegation.dev/example.
                         maxProperties: 64
                         type: object
                         x-kubernetes-validations:
-                        - message: the label a2a.delegation.dev/schedule is the operator's
-                          rule: '!(''a2a.delegation.dev/schedule'' in self)'
+                        - message: labels that begin with a2a.delegation.dev/ are
+                            the operator's
+                          rule: self.all(k, !k.startsWith('a2a.delegation.dev/') ||
+                            k == 'a2a.delegation.dev/example')
                         - message: a label's key must have at most 317 characters,
                             and its value at most 63
                           rule: self.all(k, size(k) <= 317 && size(self[k]) <= 63)
