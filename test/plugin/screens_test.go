@@ -85,6 +85,8 @@ var moving = regexp.MustCompile(`(?m)^\S+ +(Pending|Sending|Submitted|Working)\b
 // compare holds the screens against their files, or writes these.
 func (w *screens) compare() {
 	w.t.Helper()
+	// An id may first appear in a moving line, so both sides number their ids without those lines.
+	wanted, seen := newScreens(w.t, w.s), newScreens(w.t, w.s)
 	for _, name := range w.order {
 		got := w.settled(w.shown[name])
 		file := filepath.Join("testdata", name+".txt")
@@ -94,8 +96,8 @@ func (w *screens) compare() {
 			}
 			continue
 		}
-		want := read(w.t, file)
-		if diff := cmp.Diff(moving.ReplaceAllString(want, ""), moving.ReplaceAllString(got, "")); diff != "" {
+		want := wanted.settled(moving.ReplaceAllString(read(w.t, file), ""))
+		if diff := cmp.Diff(want, seen.settled(moving.ReplaceAllString(got, ""))); diff != "" {
 			w.t.Errorf("%s is not what is shown; look at it, and write it with -update (-want +got):\n%s", file, diff)
 		}
 	}
