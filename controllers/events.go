@@ -15,6 +15,7 @@ import (
 	ctrl "sigs.k8s.io/controller-runtime"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/conditions"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
 	"github.com/delegation-dev/delegation-operator/internal/telemetry"
 )
@@ -85,7 +86,7 @@ func emit(to events.EventRecorder, about, related runtime.Object, action string,
 	if e.IsWarning {
 		kind = corev1.EventTypeWarning
 	}
-	to.Eventf(about, related, kind, e.Reason, action, "%s", truncate(e.Message, maxNote))
+	to.Eventf(about, related, kind, e.Reason, action, "%s", conditions.CleanMessage(e.Message, maxNote))
 }
 
 // truncate cuts a text to n bytes without breaking a character.

@@ -12,6 +12,7 @@ import (
 	"k8s.io/client-go/tools/events"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/outbox"
 )
 
 func TestLimitEvents(t *testing.T) {
@@ -40,4 +41,12 @@ func TestLimitEvents(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestEventsHaveNoControlCharacters(t *testing.T) {
+	recorder := events.NewFakeRecorder(1)
+	emit(recorder, &v1alpha1.Delegation{}, nil, "Deliver", outbox.Event{Reason: "Failed", Message: "a\x1b\u202eb\nc"})
+	if got, want := <-recorder.Events, "Normal Failed ab c"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
 }

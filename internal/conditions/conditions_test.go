@@ -104,3 +104,13 @@ func TestRepeatedReportChangesNothing(t *testing.T) {
 		}
 	}
 }
+
+func TestMessagesHaveNoControlCharacters(t *testing.T) {
+	var all []metav1.Condition
+	Writer{Conditions: &all, Now: start}.Report(v1alpha1.ReasonFailed, "a\x1b[2J\x00\x7f\u009b\u202e\u2066\u200f\xffb\nc\td\u2028€")
+	for _, c := range all {
+		if want := "a[2Jb c d €"; c.Message != want {
+			t.Errorf("%s has the message %q, want %q", c.Type, c.Message, want)
+		}
+	}
+}
