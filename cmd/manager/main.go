@@ -14,6 +14,7 @@ import (
 
 	"github.com/KimMachineGun/automemlimit/memlimit"
 	"go.opentelemetry.io/otel"
+	"go.uber.org/zap/zapcore"
 	"k8s.io/klog/v2"
 	ctrl "sigs.k8s.io/controller-runtime"
 	"sigs.k8s.io/controller-runtime/pkg/log/zap"
@@ -21,6 +22,9 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/telemetry"
 	"github.com/delegation-dev/delegation-operator/internal/version"
 )
+
+// maxVerbosity limits --zap-log-level. From 8 on, client-go logs the bodies of responses, which include Secrets.
+const maxVerbosity = 7
 
 func main() {
 	_, _ = memlimit.Set() // it fails outside a container
@@ -33,6 +37,9 @@ func main() {
 	logging.BindFlags(flag.CommandLine)
 	version.AddFlag(flag.CommandLine)
 	flag.Parse()
+	if logging.Level != nil && logging.Level.Enabled(-maxVerbosity) {
+		logging.Level = zapcore.Level(-maxVerbosity)
+	}
 	log := zap.New(zap.UseFlagOptions(&logging))
 	ctrl.SetLogger(log)
 	klog.SetLogger(log) // client-go's lines too
