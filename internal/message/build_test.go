@@ -77,7 +77,7 @@ func builtWithoutDigests(t *testing.T, d *v1alpha1.Delegation, c contents) *Mess
 	delete(m.Request.Message.Metadata, v1alpha1.MessageDigestMetadataKey)
 	delete(m.Request.Message.Metadata, v1alpha1.InputsDigestMetadataKey)
 	var err error
-	if m.Digest, err = digestBody(m.Request); err != nil {
+	if m.Digest, err = digestBody(m.Request, nil); err != nil {
 		t.Fatal(err)
 	}
 	return m

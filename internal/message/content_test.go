@@ -89,3 +89,23 @@ func TestUsersCannotSetTheOperatorsMetadata(t *testing.T) {
 		}
 	}
 }
+
+func TestBodyDigestNeedsTheKeyOfASecret(t *testing.T) {
+	digest := func(pin, key string) string {
+		m, err := Build(delegation(fromSecret("pin")), outbox.Envelope{}, func(v1alpha1.ValueSource) (Value, error) {
+			return Value{Content: []byte(pin), DigestKey: []byte(key)}, nil
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		return m.Digest
+	}
+	switch sent := digest("1234", "uid-1"); {
+	case sent != digest("1234", "uid-1"):
+		t.Error("the same Secret has another digest")
+	case sent == digest("1235", "uid-1"):
+		t.Error("a changed Secret has the same digest")
+	case sent == digest("1234", "uid-2"):
+		t.Error("a guess can be tested without the key")
+	}
+}

@@ -94,7 +94,7 @@ func TestGoldenDigestWithTasks(t *testing.T) {
 	)
 	req := builtWithoutDigests(t, delegation(text("a")), nil).Request
 	req.Message.TaskID, req.Message.ReferenceTasks = "t-5a", []a2a.TaskID{"t-1", "t-2"}
-	got, err := digestBody(req)
+	got, err := digestBody(req, nil)
 	sum := sha256.Sum256([]byte(canonical))
 	if err != nil || got != want || got != "sha256:"+hex.EncodeToString(sum[:]) {
 		t.Errorf("the digest is %s with error %v, want %s", got, err, want)
@@ -195,7 +195,7 @@ func TestEveryChangeAltersTheDigest(t *testing.T) {
 	for name, change := range changes {
 		req := built(t, ledger(), ledgerContents).Request
 		change(req)
-		got, err := digestBody(req)
+		got, err := digestBody(req, nil)
 		if err != nil {
 			t.Fatalf("%s: %v", name, err)
 		}

@@ -7,6 +7,7 @@ package message
 import (
 	"bytes"
 	"cmp"
+	"crypto/hmac"
 	"crypto/sha256"
 	"encoding/json"
 	"errors"
@@ -46,6 +47,14 @@ type Value struct {
 	Content             []byte
 	URL                 string
 	MediaType, Filename string
+	// DigestKey is set for the content of a Secret. Only those who may read the Secret may know it.
+	DigestKey []byte
+}
+
+func (v Value) computeHMAC() []byte {
+	mac := hmac.New(sha256.New, v.DigestKey)
+	_, _ = mac.Write(v.Content) // a hash accepts everything
+	return mac.Sum(nil)
 }
 
 // Message is a message ready to be sent.
@@ -54,6 +63,7 @@ type Message struct {
 	Request *a2a.SendMessageRequest
 	// Digest is the SHA-256, as sha256:<hex>, of all that makes up the body: the parts, the task, the context, the
 	// references, metadata, extensions and accepted output modes. The messageId is not in it: it names the body.
+	// Viewers read the digest, so a part from a Secret counts with its HMAC, which lets nobody test a guess.
 	Digest string
 	// Content is what a task that has the messageId is compared with.
 	Content wire.Content
@@ -72,8 +82,15 @@ func Build(d *v1alpha1.Delegation, to outbox.Envelope, source Source) (*Message,
 		m.ReferenceTasks = append(m.ReferenceTasks, a2a.TaskID(task))
 	}
 	size, inputs, encoded := 0, 0, 0
+	macs := map[int][]byte{}
 	for i, p := range d.Spec.Message.Parts {
-		part, n, err := buildPart(p, source)
+		part, n, err := buildPart(p, func(from v1alpha1.ValueSource) (Value, error) {
+			v, err := source(from)
+			if from.SecretKeyRef != nil {
+				macs[i] = v.computeHMAC()
+			}
+			return v, err
+		})
 		if err == nil && p.Metadata != nil {
 			part.Metadata, err = decode[map[string]any](p.Metadata, "metadata")
 		}
@@ -104,7 +121,7 @@ func Build(d *v1alpha1.Delegation, to outbox.Envelope, source Source) (*Message,
 	}
 	config := &a2a.SendMessageConfig{AcceptedOutputModes: d.Spec.AcceptedOutputModes}
 	req := &a2a.SendMessageRequest{Message: m, Config: config}
-	digest, err := digestBody(req)
+	digest, err := digestBody(req, macs)
 	if err != nil {
 		return nil, err
 	}
@@ -216,19 +233,25 @@ type canonicalPart struct {
 	Raw       []byte         `json:"raw,omitempty"`
 	Data      *any           `json:"data,omitempty"`
 	URL       *string        `json:"url,omitempty"`
+	HMAC      []byte         `json:"hmac,omitempty"`
 	MediaType string         `json:"mediaType,omitempty"`
 	Filename  string         `json:"filename,omitempty"`
 	Metadata  map[string]any `json:"metadata,omitempty"`
 }
 
-func digestBody(req *a2a.SendMessageRequest) (string, error) {
+// digestBody takes the HMAC of each part that comes from a Secret, by the part's index.
+func digestBody(req *a2a.SendMessageRequest, macs map[int][]byte) (string, error) {
 	m := req.Message
 	c := canonical{
 		TaskID: string(m.TaskID), ContextID: m.ContextID, References: m.ReferenceTasks,
 		Metadata: m.Metadata, Extensions: m.Extensions, Modes: req.Config.AcceptedOutputModes,
 	}
-	for _, p := range m.Parts {
-		part := canonicalPart{MediaType: p.MediaType, Filename: p.Filename, Metadata: p.Metadata}
+	for i, p := range m.Parts {
+		part := canonicalPart{HMAC: macs[i], MediaType: p.MediaType, Filename: p.Filename, Metadata: p.Metadata}
+		if part.HMAC != nil {
+			c.Parts = append(c.Parts, part)
+			continue
+		}
 		switch v := p.Content.(type) {
 		case a2a.Text:
 			part.Text = (*string)(&v)

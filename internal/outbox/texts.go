@@ -233,7 +233,8 @@ var (
 		"the outcome of attempt {attempt} isn't known: {how}. The last lookup failed: {code}")
 	textSourceChange = newText(v1alpha1.ReasonInputChanged, v1alpha1.PhaseSending,
 		"the content of a part changed after an attempt that may have arrived, and a messageId stands for one content: "+
-			"restore the content with digest {digest}, or give up with: "+deleteCommand)
+			"restore the content with digest {digest}. A Secret that was created again always counts as changed. "+
+			"To give up: "+deleteCommand)
 	textNewerEncoding = newText(v1alpha1.ReasonJournalInvalid, v1alpha1.PhaseSending,
 		"a newer manager made the first attempt, with encoding {encoding}, so this one can't send an identical copy. "+
 			"Upgrade the manager again, or give up with: "+deleteCommand)
