@@ -119,7 +119,7 @@ func (r *DelegationReconciler) buildMessage(ctx context.Context, p *pass) error 
 	m.body.Content.Message = message.DigestSpec(d)
 	inputs := inputReader{
 		r: r, d: d, results: results.NewReader(r.Live, d.Namespace),
-		keys: map[string]map[string][]byte{}, entries: map[string][]v1alpha1.ArtifactStatus{},
+		keys: map[string]auth.Object{}, entries: map[string][]v1alpha1.ArtifactStatus{},
 	}
 	built, err := message.Build(d, m.envelope, func(from v1alpha1.ValueSource) (message.Value, error) {
 		return inputs.read(ctx, from)
@@ -146,21 +146,19 @@ type inputReader struct {
 	d       *v1alpha1.Delegation
 	results *results.Reader
 	// keys has the values that the message takes from the ConfigMaps and Secrets that were read, by kind/name.
-	keys map[string]map[string][]byte
+	keys map[string]auth.Object
 	// entries has the results of the Delegations that were read, by name.
 	entries map[string][]v1alpha1.ArtifactStatus
 }
 
-func (in *inputReader) read(ctx context.Context, from v1alpha1.ValueSource) (v message.Value, err error) {
+func (in *inputReader) read(ctx context.Context, from v1alpha1.ValueSource) (message.Value, error) {
 	switch {
 	case from.ConfigMapKeyRef != nil:
-		v.Content, err = in.readKey(ctx, auth.KindConfigMap, from.ConfigMapKeyRef)
+		return in.readKey(ctx, auth.KindConfigMap, from.ConfigMapKeyRef)
 	case from.SecretKeyRef != nil:
-		v.Content, err = in.readKey(ctx, auth.KindSecret, from.SecretKeyRef)
-	default:
-		return in.readResult(ctx, from.ArtifactRef)
+		return in.readKey(ctx, auth.KindSecret, from.SecretKeyRef)
 	}
-	return v, err
+	return in.readResult(ctx, from.ArtifactRef)
 }
 
 // readResult reads a result of another Delegation. A link is passed on as it is.
@@ -179,45 +177,50 @@ func (in *inputReader) readResult(ctx context.Context, ref *v1alpha1.ArtifactRef
 }
 
 // readKey returns one key of a ConfigMap or Secret.
-func (in *inputReader) readKey(ctx context.Context, kind string, ref *v1alpha1.KeyReference) ([]byte, error) {
+func (in *inputReader) readKey(ctx context.Context, kind string, ref *v1alpha1.KeyReference) (message.Value, error) {
 	namespace, keeper := in.d.Namespace, in.r.Agents.Credentials
 	from := auth.Reference{Kind: kind, Name: ref.Name, Keys: []string{ref.Key}}
-	values, err := in.readObject(ctx, kind, ref.Name)
-	value, hasKey := values[ref.Key]
+	object, err := in.readObject(ctx, kind, ref.Name)
+	content, hasKey := object.Values[ref.Key]
 	switch {
 	case errors.Is(err, auth.ErrUnreadable):
-		return nil, newInputError(v1alpha1.ReasonAccessDenied,
+		err = newInputError(v1alpha1.ReasonAccessDenied,
 			"%s %q in namespace %s: the operator is not allowed to read it: %s",
 			kind, ref.Name, namespace, keeper.Grant(auth.SecretReaderRole, namespace))
 	case errors.Is(err, auth.ErrNotFound):
-		return nil, newInputError(v1alpha1.ReasonObjectNotFound,
+		err = newInputError(v1alpha1.ReasonObjectNotFound,
 			"%s %q not found in namespace %s: create it, and the message is sent%s",
 			kind, ref.Name, namespace, from.Creation(namespace))
+	case err == nil && kind == auth.KindSecret && object.HasServiceAccountToken(ref.Key):
+		err = newInputError(v1alpha1.ReasonInvalidReference,
+			"Secret %q in namespace %s: %v. Create the Delegation again with another Secret in valueFrom.secretKeyRef",
+			ref.Name, namespace, auth.ErrServiceAccountToken)
 	case err == nil && !hasKey:
-		return nil, newInputError(v1alpha1.ReasonObjectNotFound,
+		err = newInputError(v1alpha1.ReasonObjectNotFound,
 			"key %q of %s %q not found in namespace %s: add it, and the message is sent%s",
 			ref.Key, kind, ref.Name, namespace, from.Correction(namespace))
 	}
-	return value, err
+	return message.Value{Content: content, DigestKey: []byte(object.SecretUID)}, err
 }
 
 // readObject returns the keys of a ConfigMap or Secret that any part names. It drops the others, which may be large.
-func (in *inputReader) readObject(ctx context.Context, kind, name string) (map[string][]byte, error) {
-	if values, isRead := in.keys[kind+"/"+name]; isRead {
-		return values, nil
+func (in *inputReader) readObject(ctx context.Context, kind, name string) (auth.Object, error) {
+	if object, isRead := in.keys[kind+"/"+name]; isRead {
+		return object, nil
 	}
-	values, err := in.r.Agents.Credentials.ReadAll(ctx, in.d.Namespace, kind, name)
+	object, err := in.r.Agents.Credentials.ReadAll(ctx, in.d.Namespace, kind, name)
 	if err != nil {
-		return nil, err
+		return object, err
 	}
-	maps.DeleteFunc(values, func(key string, _ []byte) bool {
+	maps.DeleteFunc(object.Values, func(key string, _ []byte) bool {
 		return !slices.ContainsFunc(in.d.Spec.Message.Parts, func(p v1alpha1.Part) bool {
 			from := ptr.Deref(p.ValueFrom, v1alpha1.ValueSource{})
 			return ptr.Equal(cmp.Or(from.ConfigMapKeyRef, from.SecretKeyRef), &v1alpha1.KeyReference{Name: name, Key: key})
 		})
 	})
-	in.keys[kind+"/"+name] = maps.Collect(maps.All(values)) // the old map keeps room for all keys
-	return values, nil
+	object.Values = maps.Collect(maps.All(object.Values)) // the old map keeps room for all keys
+	in.keys[kind+"/"+name] = object
+	return object, nil
 }
 
 // findResult returns the entry of a result.

@@ -436,7 +436,9 @@ func (r *RemoteAgentReconciler) readCard(
 ) (*agent.Card, error) {
 	n := r.Agents.Network(creds.TLS)
 	if ra.Spec.Verification == nil {
-		return agent.FetchCard(ctx, n, ra, nil)
+		return agent.FetchCard(ctx, n, ra, func(document []byte) ([]byte, error) {
+			return agent.RedactCard(document, creds.Secrets), nil
+		})
 	}
 	keys, err := r.Agents.Credentials.PublicKeys(ctx, ra, creds)
 	if err != nil {
@@ -445,7 +447,7 @@ func (r *RemoteAgentReconciler) readCard(
 	var signed auth.SignedCard
 	card, err := agent.FetchCard(ctx, n, ra, func(document []byte) (_ []byte, err error) {
 		signed, err = r.Agents.Credentials.VerifyCard(ctx, ra, creds, keys, document)
-		return signed.Payload, err
+		return agent.RedactCard(signed.Payload, creds.Secrets), err
 	})
 	if errors.Is(err, agent.ErrCardUnavailable) && !keys.HasSigned(ra.Status.Card) {
 		err = fmt.Errorf("%w; %w", err, errKeyWithdrawn)

@@ -162,7 +162,7 @@ const (
 	// ReasonMessageIDInUse says that the messageId belongs to another message.
 	ReasonMessageIDInUse Reason = "MessageIDInUse"
 	// ReasonInvalidReference says that continues, refines or artifactRef names a Delegation that can't provide what is
-	// needed.
+	// needed, or that secretKeyRef names the token of a ServiceAccount.
 	ReasonInvalidReference Reason = "InvalidReference"
 	// ReasonQuestionClosed says that the task doesn't ask the reply's question any more.
 	ReasonQuestionClosed Reason = "QuestionClosed"

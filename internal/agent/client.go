@@ -41,6 +41,10 @@ type Config struct {
 	// Renew gets the headers of a request that was answered with 401 and reports whether Authorize has others now. If so,
 	// the request is made once more, a message too: the agent did not take one that it answered with 401. nil means never.
 	Renew func(rejected http.Header) bool
+	// Secrets are removed from responses, like the credentials that Authorize sets.
+	Secrets []string
+	// History is shared by the clients that follow each other at one agent; nil for a history of this client alone.
+	History *SecretHistory
 	// Deduplicates says that the agent promised to. Then the messageId is sent as Idempotency-Key too, for proxies.
 	Deduplicates bool
 	// Extensions are the URIs of the protocol extensions that every request activates.
@@ -73,6 +77,9 @@ func New(c Config) (*Client, error) {
 	c.Interface = endpoint
 	if c.Now == nil {
 		c.Now = time.Now
+	}
+	if c.History == nil {
+		c.History = &SecretHistory{}
 	}
 	client := &Client{config: c, url: u, calls: c.NewTransport()}
 	client.closed, client.close = context.WithCancel(context.Background())
@@ -127,7 +134,7 @@ func (c *Client) sendMessage(ctx context.Context, req *a2a.SendMessageRequest, d
 	if err != nil {
 		return judgeEncoding(err)
 	}
-	encoded.deadline = deadline
+	encoded.deadline, encoded.pushToken = deadline, ptr.Deref(config.PushConfig, a2a.PushConfig{}).Token
 	ex := c.send(ctx, encoded, func(result gjson.Result) wire.Exchange {
 		return decodeSendResult(result, req.Message.ID, string(req.Message.TaskID))
 	})

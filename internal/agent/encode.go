@@ -44,6 +44,8 @@ type request struct {
 	isLegacy bool
 	// deadline is the end of a message's attempt. It is zero for calls that may be repeated.
 	deadline time.Time
+	// pushToken is the token for push notifications that a message offers; empty for none.
+	pushToken string
 	// stream receives the events of a subscription; nil for other calls.
 	stream *stream
 }

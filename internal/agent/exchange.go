@@ -42,9 +42,11 @@ type response struct {
 	tooLarge   bool
 	// credentials are the headers that Authorize had set; nil without any.
 	credentials http.Header
+	// secrets are to be removed from the text of an error, which may also come from a header or from the network.
+	secrets []string
 }
 
-// exchange sends a request and reads the response.
+// exchange sends a request and reads the response. No response leaves it with credentials in its body.
 func (c *Client) exchange(ctx context.Context, req *request, memory *callMemory) response {
 	if req.isMessage() && !c.config.Now().Before(req.deadline) {
 		return response{err: errAttemptExpired, code: wire.CodeAttemptExpired}
@@ -55,6 +57,8 @@ func (c *Client) exchange(ctx context.Context, req *request, memory *callMemory)
 	} else if err != nil {
 		return response{err: err, code: wire.CodeCredentialsUnavailable}
 	}
+	history := c.config.History
+	history.add(listSecrets(credentials, c.config.Secrets))
 	var resp response
 	if req.message != nil {
 		resp = c.exchangeGRPC(ctx, req, header, memory)
@@ -64,7 +68,11 @@ func (c *Client) exchange(ctx context.Context, req *request, memory *callMemory)
 	if !resp.sent && req.isMessage() && !c.config.Now().Before(req.deadline) && resp.err != nil {
 		resp.code = wire.CodeAttemptExpired
 	}
-	resp.credentials = credentials
+	resp.body = redactJSON(resp.body, history.list(minSecret), protocolMembers)
+	resp.credentials, resp.secrets = credentials, history.list(minErrorSecret)
+	if req.pushToken != "" { // not from a task: polls don't know the token, and must show the same task
+		resp.secrets = append(resp.secrets, req.pushToken)
+	}
 	return resp
 }
 

@@ -342,7 +342,7 @@ func (d *errorDetails) find(prefix string) *protocolError {
 // describe says what happened, and what to set if the endpoint is wrong.
 func describe(req *request, resp response, b body, outcome wire.Outcome) string {
 	if resp.err != nil {
-		return redactError(resp.err, resp.credentials)
+		return redactError(resp.err, resp.secrets)
 	}
 	text := resp.label
 	if b.err != nil && b.rpcCode < 0 {
@@ -351,17 +351,18 @@ func describe(req *request, resp response, b body, outcome wire.Outcome) string 
 		text += ", A2A error " + b.err.code
 	}
 	isRedirect := resp.status >= 300 && resp.status < 400
-	switch said := req.redact(b.text, resp.credentials); {
+	switch said := req.redact(b.text, resp.secrets); {
 	case said != "":
 		text += ": " + said
 	case resp.status == http.StatusOK && b.code == wire.CodeUnexpectedContentType:
-		text += ", content type " + req.redact(resp.header.Get("Content-Type"), resp.credentials)
+		text += ", content type " + req.redact(resp.header.Get("Content-Type"), resp.secrets)
 	case isRedirect:
 		text += ": redirects are not followed"
 	}
 	switch {
 	case isRedirect:
-		text += "; set spec.interfaces[].url to " + req.findNewURL(resp.header.Get("Location"))
+		to := req.findNewURL(resp.header.Get("Location"))
+		text += "; set spec.interfaces[].url to " + removeSecrets(to, resp.secrets)
 	case outcome == wire.WrongEndpoint && req.isLegacy:
 		text += `; set spec.interfaces[].protocolVersion to "1.0"`
 	case outcome == wire.WrongEndpoint && req.id != "":

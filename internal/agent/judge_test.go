@@ -162,7 +162,7 @@ func TestDetailsHideWhatWasSent(t *testing.T) {
 		{"the beginning of the text", "can't read Post invoice 2026-114 of su…", ": can't read"},
 		{"structured content", "no period hunter2-hunter2", ": no period"},
 		{"HTML", "error <html>", ": error"},
-		{"credentials", "token " + secret + " expired", ": token … expired"},
+		{"credentials", "token " + secret + " expired", ": token (redacted) expired"},
 		{"private parts of URLs", "see https://me:pw@idp.example.com/in?next=" + secret + "#x",
 			": see https://idp.example.com/in"},
 		{"several lines", "a\nb\r\n\tc\x00\u202Ed", ": a b cd"},

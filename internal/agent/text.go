@@ -7,7 +7,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net/http"
 	"regexp"
 	"strings"
 	"unicode"
@@ -59,17 +58,13 @@ func shorten(s string, limit int) string {
 // truncate shortens s to at most limit bytes and doesn't split a character.
 func truncate(s string, limit int) string { return strings.ToValidUTF8(s[:min(len(s), limit)], "") }
 
-const (
-	// minSecret keeps a password of one letter from removing that letter everywhere.
-	minSecret = 4
-	// minEcho is how much of a message's content an agent must repeat, and maxEcho how much of it is compared.
-	minEcho, maxEcho = 8, 24
-)
+// minEcho is how much of a message's content an agent must repeat, and maxEcho how much of it is compared.
+const minEcho, maxEcho = 8, 24
 
 // redact returns what an agent says in an error, fit to be shown. Agents repeat what they were sent. So the text ends
 // where a payload begins, and it has no credentials and no private parts of URLs.
-func (r *request) redact(text string, credentials http.Header) string {
-	text = removeSecrets(text, credentials)
+func (r *request) redact(text string, secrets []string) string {
+	text = removeSecrets(text, secrets)
 	if i := strings.IndexAny(text, "{[<"); i >= 0 {
 		text = text[:i]
 	}
@@ -103,11 +98,11 @@ func visitPayload(value any, isPayload bool, visit func(string)) {
 }
 
 // redactError returns the text of a network error. These errors put what the peer sent into quotation marks.
-func redactError(err error, credentials http.Header) string {
+func redactError(err error, secrets []string) string {
 	if problem, ok := errors.AsType[*auth.Error](err); ok {
 		return CleanLine(problem.Message) // written for users
 	}
-	text := removeSecrets(err.Error(), credentials)
+	text := removeSecrets(err.Error(), secrets)
 	if i := strings.IndexAny(text, `{<"`); i >= 0 {
 		text = text[:i]
 	}
@@ -120,22 +115,12 @@ func trimQuote(text string) string {
 
 var urlPattern = regexp.MustCompile(`[A-Za-z][A-Za-z0-9+.-]*://[^\s"'<>]+`)
 
-func removeSecrets(text string, credentials http.Header) string {
-	for _, values := range credentials {
-		for _, value := range values {
-			for _, secret := range listSecrets(value) {
-				if len(secret) >= minSecret {
-					text = strings.ReplaceAll(text, secret, "…")
-				}
-			}
-		}
+// removeSecrets returns the beginning of an error's text, without the private parts of URLs and without secrets.
+func removeSecrets(text string, secrets []string) string {
+	var pairs []string
+	for _, secret := range secrets {
+		pairs = append(pairs, secret, redacted)
 	}
-	return urlPattern.ReplaceAllStringFunc(text[:min(len(text), maxScanned)], egress.PublicURL)
-}
-
-// listSecrets returns a header value, and any token and password in it (RFC 9110, section 11.4; RFC 7617).
-func listSecrets(value string) []string {
-	_, token, _ := strings.Cut(value, " ")
-	_, password, _ := (&http.Request{Header: http.Header{"Authorization": {value}}}).BasicAuth()
-	return []string{value, token, password}
+	text = strings.NewReplacer(pairs...).Replace(text[:min(len(text), maxScanned)])
+	return urlPattern.ReplaceAllStringFunc(text, egress.PublicURL)
 }

@@ -158,6 +158,7 @@ func (p *Pool) attachClient(ctx context.Context, ra *v1alpha1.RemoteAgent, v *Ag
 	made, err := agent.New(agent.Config{
 		Network: p.Network(creds.TLS), Interface: *ra.Status.Endpoint, Authorize: creds.Authorize, Renew: creds.Renew,
 		Deduplicates: v.Deduplicates, Now: p.Clock.Now, Extensions: extensions,
+		Secrets: creds.Secrets, History: &v.state.secrets,
 	})
 	if err != nil {
 		return &auth.Error{Reason: v1alpha1.ReasonWrongEndpoint, Message: agent.CleanLine(err.Error())}

@@ -122,6 +122,8 @@ func (p *Pool) remember(ra *v1alpha1.RemoteAgent) *agentState {
 type agentState struct {
 	name types.NamespacedName
 	uid  types.UID
+	// secrets outlasts the clients, which end with each rotation of a Secret.
+	secrets agent.SecretHistory
 
 	mu     sync.Mutex
 	client *agentClient

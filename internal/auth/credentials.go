@@ -88,6 +88,8 @@ type Credentials struct {
 	// Renew gets the headers of a request that ended with 401, and reports whether Authorize has others now. It is nil
 	// for static credentials.
 	Renew func(rejected http.Header) bool
+	// Secrets has the token, API key, password or client secret that was read from a Secret; nil without any.
+	Secrets []string
 
 	serviceAccount *tokenCache
 }
@@ -175,6 +177,7 @@ func (k *Keeper) setSecret(c *Credentials, ra *v1alpha1.RemoteAgent, values [][]
 		tokens := k.cacheOAuth2Tokens(ra, secret, c.Authorities)
 		c.Authorize, c.Renew = tokens.authorize, tokens.renew
 	}
+	c.Secrets = []string{secret}
 	return nil
 }
 
@@ -191,6 +194,7 @@ func (c *Credentials) setBasic(values [][]byte) error {
 		return fmt.Errorf("%s %w", corev1.BasicAuthPasswordKey, errUserInvalid)
 	}
 	c.Authorize = func(r *http.Request) error { r.SetBasicAuth(user, password); return nil }
+	c.Secrets = []string{password}
 	return nil
 }
 
@@ -226,39 +230,42 @@ const (
 type Reference struct {
 	Kind, Name string
 	Keys       []string
+
+	// sentAs is the field of a RemoteAgent that sends the values; empty if they aren't sent.
+	sentAs string
 }
 
 // sources are the objects that a RemoteAgent names; nil for those that it doesn't.
 type sources struct{ secret, authorities, certificate, cardKeys *Reference }
 
 func findSources(ra *v1alpha1.RemoteAgent) sources {
-	refer := func(kind string, ref *v1alpha1.KeyReference) *Reference {
+	refer := func(kind string, ref *v1alpha1.KeyReference, sentAs string) *Reference {
 		if ref == nil {
 			return nil
 		}
-		return &Reference{kind, ref.Name, []string{ref.Key}}
+		return &Reference{kind, ref.Name, []string{ref.Key}, sentAs}
 	}
 	var s sources
 	switch a := ra.Spec.Authentication; {
 	case a == nil:
 	case a.Basic != nil:
 		keys := []string{corev1.BasicAuthUsernameKey, corev1.BasicAuthPasswordKey}
-		s.secret = &Reference{KindSecret, a.Basic.SecretRef.Name, keys}
+		s.secret = &Reference{KindSecret, a.Basic.SecretRef.Name, keys, "spec.authentication.basic.secretRef"}
 	case a.Bearer != nil:
-		s.secret = refer(KindSecret, &a.Bearer.SecretRef)
+		s.secret = refer(KindSecret, &a.Bearer.SecretRef, "spec.authentication.bearer.secretRef")
 	case a.APIKey != nil:
-		s.secret = refer(KindSecret, &a.APIKey.SecretRef)
+		s.secret = refer(KindSecret, &a.APIKey.SecretRef, "spec.authentication.apiKey.secretRef")
 	case a.OAuth2 != nil:
-		s.secret = refer(KindSecret, &a.OAuth2.ClientSecretRef)
+		s.secret = refer(KindSecret, &a.OAuth2.ClientSecretRef, "spec.authentication.oauth2.clientSecretRef")
 	}
 	if t := ra.Spec.TLS; t != nil {
-		s.authorities = cmp.Or(refer(KindSecret, t.CASecretRef), refer(KindConfigMap, t.CAConfigMapRef))
+		s.authorities = cmp.Or(refer(KindSecret, t.CASecretRef, ""), refer(KindConfigMap, t.CAConfigMapRef, ""))
 		if ref := t.ClientCertSecretRef; ref != nil {
-			s.certificate = &Reference{KindSecret, ref.Name, []string{corev1.TLSCertKey, corev1.TLSPrivateKeyKey}}
+			s.certificate = &Reference{KindSecret, ref.Name, []string{corev1.TLSCertKey, corev1.TLSPrivateKeyKey}, ""}
 		}
 	}
 	if v := ra.Spec.Verification; v != nil {
-		s.cardKeys = refer(KindSecret, v.SecretRef)
+		s.cardKeys = refer(KindSecret, v.SecretRef, "")
 	}
 	return s
 }
@@ -292,16 +299,20 @@ func (k *Keeper) load(ctx context.Context, ra *v1alpha1.RemoteAgent, ref *Refere
 		return nil
 	}
 	values, err := k.Read(ctx, ra.Namespace, *ref)
-	if err == nil {
+	switch {
+	case err == nil:
 		err = use(values)
-	} else if !errors.Is(err, ErrNotFound) && !errors.Is(err, ErrKeyNotFound) && !errors.Is(err, ErrUnreadable) {
+	case errors.Is(err, ErrServiceAccountToken):
+		return ref.newError(ra, v1alpha1.ReasonAuthenticationFailed, err, "name another Secret in "+ref.sentAs+
+			", or use spec.authentication.serviceAccountToken with the agent's own audience")
+	case !errors.Is(err, ErrNotFound) && !errors.Is(err, ErrKeyNotFound) && !errors.Is(err, ErrUnreadable):
 		return err
 	}
 	return k.Explain(ra, ref, err)
 }
 
 // ReadAll returns all keys of a Secret or ConfigMap. An error is ErrNotFound, ErrUnreadable, or temporary.
-func (k *Keeper) ReadAll(ctx context.Context, namespace, kind, name string) (map[string][]byte, error) {
+func (k *Keeper) ReadAll(ctx context.Context, namespace, kind, name string) (Object, error) {
 	secret, configMap := &corev1.Secret{}, &corev1.ConfigMap{}
 	object := client.Object(secret)
 	if kind == KindConfigMap {
@@ -309,11 +320,11 @@ func (k *Keeper) ReadAll(ctx context.Context, namespace, kind, name string) (map
 	}
 	switch err := k.Live.Get(ctx, types.NamespacedName{Namespace: namespace, Name: name}, object); {
 	case apierrors.IsNotFound(err):
-		return nil, ErrNotFound
+		return Object{}, ErrNotFound
 	case apierrors.IsForbidden(err) && kind == KindSecret:
-		return nil, ErrUnreadable
+		return Object{}, ErrUnreadable
 	case err != nil:
-		return nil, err
+		return Object{}, err
 	}
 	values := map[string][]byte{}
 	maps.Copy(values, secret.Data)
@@ -321,18 +332,22 @@ func (k *Keeper) ReadAll(ctx context.Context, namespace, kind, name string) (map
 	for key, text := range configMap.Data {
 		values[key] = []byte(text)
 	}
-	return values, nil
+	return Object{Values: values, SecretUID: secret.UID, secretType: secret.Type}, nil
 }
 
-// Read returns the values of the keys, in their order. An error is ErrKeyNotFound, or that of ReadAll.
+// Read returns the values of the keys, in their order. An error is ErrKeyNotFound, ErrServiceAccountToken, or
+// that of ReadAll.
 func (k *Keeper) Read(ctx context.Context, namespace string, ref Reference) ([][]byte, error) {
 	all, err := k.ReadAll(ctx, namespace, ref.Kind, ref.Name)
 	if err != nil {
 		return nil, err
 	}
+	if ref.sentAs != "" && all.HasServiceAccountToken(ref.Keys...) {
+		return nil, ErrServiceAccountToken
+	}
 	var values [][]byte
 	for _, key := range ref.Keys {
-		value, ok := all[key]
+		value, ok := all.Values[key]
 		if !ok {
 			return nil, fmt.Errorf("key %q %w", key, ErrKeyNotFound)
 		}

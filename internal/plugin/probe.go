@@ -83,7 +83,7 @@ func (t *probeCommand) run(ctx context.Context, args []string) error {
 		return err
 	}
 	c, err := agent.New(agent.Config{
-		Network: network, Interface: endpoint, Authorize: creds.Authorize, Renew: creds.Renew,
+		Network: network, Interface: endpoint, Authorize: creds.Authorize, Renew: creds.Renew, Secrets: creds.Secrets,
 		Deduplicates: true, // sends the idempotency key, for a proxy in front of the agent
 	})
 	if err != nil {
