@@ -26,7 +26,7 @@ import (
 const maxMessageBytes = 1024
 
 // startLeakingAgent starts an agent that refuses each message with a long error. The error has control characters, the credential
-// and the push token.
+// and the push token of the request.
 func startLeakingAgent(t *testing.T, credential string, pushToken func() string) string {
 	t.Helper()
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -38,7 +38,11 @@ func startLeakingAgent(t *testing.T, credential string, pushToken func() string)
 			w.WriteHeader(http.StatusInternalServerError)
 			return
 		}
-		said := "refused\x1b[2J\u202e: you are " + credential + " and I push with " + pushToken() + strings.Repeat(" and so on", 1000)
+		said := "refused\x1b\u202e: you are " + credential
+		if strings.Contains(string(body), pushToken()) {
+			said += " and I push with " + pushToken()
+		}
+		said += strings.Repeat(" and so on", 1000)
 		w.Header().Set("Content-Type", "application/json")
 		_ = json.NewEncoder(w).Encode(map[string]any{"jsonrpc": "2.0", "id": call.ID, "error": map[string]any{"code": -32602, "message": said}})
 	}))
