@@ -63,7 +63,7 @@ type Message struct {
 	Request *a2a.SendMessageRequest
 	// Digest is the SHA-256, as sha256:<hex>, of all that makes up the body: the parts, the task, the context, the
 	// references, metadata, extensions and accepted output modes. The messageId is not in it: it names the body.
-	// Viewers read the digest, so a part from a Secret counts with its HMAC, which lets nobody test a guess.
+	// Viewers read the digest, so a part from a Secret counts with its HMAC, against which no guess can be tested.
 	Digest string
 	// Content is what a task that has the messageId is compared with.
 	Content wire.Content
