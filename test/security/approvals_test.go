@@ -6,8 +6,13 @@ package security
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -20,6 +25,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
 	"github.com/delegation-dev/delegation-operator/internal/schedule"
 	"github.com/delegation-dev/delegation-operator/test/harness"
+	"github.com/delegation-dev/delegation-operator/test/testenv/need"
 )
 
 // bank is a namespace with all policies, a manager, and an agent that asks before it pays. Bob is an editor, Anna an approver, and
@@ -264,6 +270,22 @@ func TestDecisionsOutliveTheirObjects(t *testing.T) {
 	if admin == "" || !slices.EqualFunc(got, want, isExpected) {
 		t.Errorf("the log has the decisions\n%v\nwant\n%v", got, want)
 	}
+
+	t.Run("the command of the documentation lists the approval", func(t *testing.T) {
+		_, err := exec.LookPath("jq")
+		need.Installed(t, err)
+		page, err := os.ReadFile(harness.Root(t) + "/docs/security.md")
+		log := filepath.Join(t.TempDir(), "manager.log")
+		if err := errors.Join(err, os.WriteFile(log, []byte(b.manager.Output()), 0o600)); err != nil {
+			t.Fatal(err)
+		}
+		command := regexp.MustCompile(`(?s)jq -R .*? manager.log`).FindString(string(page))
+		month := fmt.Sprint(got[len(got)-1]["decidedAt"])[:len("2026-09")]
+		out := b.In(t).Shell(strings.NewReplacer("2026-09", month, "manager.log", log).Replace(command))
+		if !strings.Contains(out, `"author": "anna"`) || !strings.Contains(out, `"question": "Pay?"`) || strings.Contains(out, "mallory") {
+			t.Errorf("the command prints %s", out)
+		}
+	})
 }
 
 // The stranger has a RemoteAgent of her own with the victim's URL.
