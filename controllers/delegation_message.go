@@ -127,6 +127,7 @@ func (r *DelegationReconciler) buildMessage(ctx context.Context, p *pass) error 
 	switch input, isInput := errors.AsType[*inputError](err); {
 	case err == nil:
 		m.body.Digest, m.body.Content, m.request = built.Digest, built.Content, built.Request
+		m.body.Inputs = built.Inputs
 		m.bytes = countInlineBytes(&d.Spec.Message) + built.InputBytes
 	case isInput:
 		m.body.Problem = &outbox.Problem{Reason: input.Reason, Phase: input.Phase, Message: err.Error()}

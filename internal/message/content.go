@@ -45,6 +45,23 @@ func digestInputs(d *v1alpha1.Delegation, parts []*a2a.Part) string {
 	return fmt.Sprintf("sha256:%x", hash.Sum(nil))
 }
 
+// DigestInput returns the digest of one input's content, or of its URL if it is a link, as sha256:<hex>.
+func DigestInput(content []byte) string { return fmt.Sprintf("sha256:%x", sha256.Sum256(content)) }
+
+// digestEachInput returns Message.Inputs. It leaves out Secrets, because a digest would let others guess them.
+func digestEachInput(d *v1alpha1.Delegation, parts []*a2a.Part) map[int]string {
+	digests := map[int]string{}
+	for i, p := range d.Spec.Message.Parts {
+		if p.ValueFrom != nil && p.ValueFrom.SecretKeyRef == nil {
+			digests[i] = DigestInput(append([]byte(parts[i].Text()+string(parts[i].URL())), parts[i].Raw()...))
+		}
+	}
+	if len(digests) == 0 {
+		return nil // as in a journal that was read
+	}
+	return digests
+}
+
 func digestTexts(parts []*a2a.Part) string {
 	var texts []string
 	for _, part := range parts {

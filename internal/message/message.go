@@ -67,6 +67,8 @@ type Message struct {
 	Digest string
 	// Content is what a task that has the messageId is compared with.
 	Content wire.Content
+	// Inputs has the DigestInput of each part that comes from a ConfigMap or a result, by the part's index.
+	Inputs map[int]string
 	// InputBytes is the size of the parts that come from other objects.
 	InputBytes int
 }
@@ -125,7 +127,9 @@ func Build(d *v1alpha1.Delegation, to outbox.Envelope, source Source) (*Message,
 	if err != nil {
 		return nil, err
 	}
-	return &Message{Request: req, Digest: digest, Content: content, InputBytes: inputs}, nil
+	return &Message{
+		Request: req, Digest: digest, Content: content, Inputs: digestEachInput(d, m.Parts), InputBytes: inputs,
+	}, nil
 }
 
 // encodedLen returns how many bytes a text takes in JSON.

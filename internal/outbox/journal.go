@@ -120,6 +120,8 @@ type Attempt struct {
 	Contract Contract `json:"contract,omitzero"`
 	// Body is the digest of the message. It is fixed once an attempt may have arrived.
 	Body string `json:"body"`
+	// Inputs are the Body.Inputs of the message. They are absent if an earlier open attempt may have sent others.
+	Inputs map[int]string `json:"inputs,omitempty"`
 	// Encoding is the LatestEncoding of the manager that made the first attempt. Zero counts as 1.
 	Encoding int32 `json:"encoding,omitempty"`
 	// Credentials is the version of the credentials; empty without any.

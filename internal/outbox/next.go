@@ -7,6 +7,7 @@ import (
 	"cmp"
 	"fmt"
 	"hash/fnv"
+	"maps"
 	"slices"
 	"time"
 
@@ -413,7 +414,7 @@ func (c *decision) planAttempt(n int32, first time.Time) Step {
 func (c *decision) describeAttempt(n int32, first time.Time) Call {
 	a := Attempt{
 		Number: n, Holder: c.Self, Object: c.Delegation.UID, First: first, Contract: c.readContract(),
-		Body: c.Body.Digest, Encoding: c.envelope.Encoding,
+		Body: c.Body.Digest, Inputs: c.Body.Inputs, Encoding: c.envelope.Encoding,
 		Endpoint: c.Agent.Endpoint, Version: c.Agent.Version, Credentials: c.Agent.Credentials,
 		Context: &c.envelope.ContextID, Task: c.envelope.TaskID, References: c.envelope.References,
 	}
@@ -422,6 +423,9 @@ func (c *decision) describeAttempt(n int32, first time.Time) Call {
 		a.Object, a.Before, a.Question, a.After = last.Object, last.Before, last.Question, last.After
 		if !c.isUnsent() {
 			a.Contract, a.Elsewhere = last.Contract, !c.wentToEndpoint() || c.hasError(wire.CodeForeignTask)
+			if !maps.Equal(a.Inputs, last.Inputs) {
+				a.Inputs = nil
+			}
 		}
 	case job != nil:
 		asked := job.Status.OpenQuestion().Fingerprint

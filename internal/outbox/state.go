@@ -122,6 +122,8 @@ type Body struct {
 	Problem *Problem
 	// Digest is the SHA-256 of the canonical body.
 	Digest string
+	// Inputs has the digest of each part that comes from a ConfigMap or a result, by the part's index.
+	Inputs map[int]string
 	// Content is what a found task is compared with. Content.Message is known even if the message can't be built.
 	Content wire.Content
 }
