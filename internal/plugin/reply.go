@@ -128,7 +128,7 @@ func (r *replyCommand) showQuestion(q *compose.Question) {
 		lines = append(lines, strings.TrimRight(fmt.Sprintf("  field  %s (%s) %s", field.Name, values, field.Label), " "))
 	}
 	for _, part := range q.Parts {
-		if !part.IsInQuestion && part.Err == nil && (part.Name != "metadata.json" || part.ArtifactID != "") {
+		if !part.IsInQuestion && part.Err == nil {
 			show := fmt.Sprintf("%s --show question-%d-%s", r.prompt.Command("artifacts", q.Delegation), q.Number, part.Name)
 			lines = append(lines, "  part   "+cmp.Or(part.URL, show))
 		}

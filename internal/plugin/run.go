@@ -39,6 +39,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/agent"
+	"github.com/delegation-dev/delegation-operator/internal/plugin/screen"
 	"github.com/delegation-dev/delegation-operator/internal/plugin/state"
 	"github.com/delegation-dev/delegation-operator/internal/version"
 )
@@ -324,7 +325,7 @@ func (p *plugin) printContent(text, format string) error {
 	if format == "json" {
 		text = escapeControls(text)
 	} else if p.terminal.Is {
-		text = agent.CleanText(text)
+		text = screen.Reveal(text)
 	}
 	_, err := io.WriteString(p.Out, text)
 	return err
@@ -345,12 +346,12 @@ func escapeControls(text string) string {
 
 // printf prints to standard output, without control characters.
 func (p *plugin) printf(format string, args ...any) {
-	_, _ = io.WriteString(p.Out, agent.CleanText(fmt.Sprintf(format, args...)))
+	_, _ = io.WriteString(p.Out, screen.Reveal(fmt.Sprintf(format, args...)))
 }
 
 // note prints a line to standard error, without control characters.
 func (p *plugin) note(format string, args ...any) {
-	_, _ = fmt.Fprintln(p.ErrOut, agent.CleanText(fmt.Sprintf(format, args...)))
+	_, _ = fmt.Fprintln(p.ErrOut, screen.Reveal(fmt.Sprintf(format, args...)))
 }
 
 // askConfirmation asks the user for permission to send, unless --yes was given.

@@ -171,7 +171,9 @@ func TestHostileAgentRunsNothingAndCoversNothing(t *testing.T) {
 		t.Fatal(err)
 	}
 	files := []object{
-		{"filename": "../../report.md", "text": attack + strings.Repeat("\n# Heading", 10000)},
+		// Markdown with character references is shown as source, so report.md has none.
+		{"filename": "../../report.md", "text": strings.ReplaceAll(attack, "&", "") + strings.Repeat("\n# Heading", 10000)},
+		{"filename": "references.md", "text": attack},
 		{"filename": "../page.html", "mediaType": "text/html", "text": attack},
 		{"filename": "logo.svg", "mediaType": "image/svg+xml", "text": svg},
 		{"filename": "fake.png", "mediaType": "image/png", "raw": []byte(svg)},

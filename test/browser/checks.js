@@ -195,7 +195,7 @@ const checks = {
     };
     await inspect();
     assert.equal(await page.locator('.sheet h3').count(), 10000);
-    assert.match(await page.locator('.markdown').first().textContent(), /your bank \(evil.example\)/);
+    assert.match(await page.locator('.markdown').first().textContent(), /your bank \(https:\/\/evil.example\//);
     await page.locator('.sheet img').scrollIntoViewIfNeeded();
     await page.locator('.sheet img').evaluate((image) => image.decode());
     const names = [];
@@ -205,7 +205,7 @@ const checks = {
       assert.match(headers['content-security-policy'], /sandbox/);
       names.push(headers['content-disposition'].replace('attachment; filename=', ''));
     }
-    assert.deepEqual(names, ['report.md', 'page.html', 'logo.svg', 'fake.png', 'wide.png', 'table.csv']);
+    assert.deepEqual(names, ['report.md', 'references.md', 'page.html', 'logo.svg', 'fake.png', 'wide.png', 'table.csv']);
     await page.locator('textarea').fill('No');
     await press(page, 'Send');
     await see(page.locator('#receipt'), /^Completed$/);

@@ -235,6 +235,8 @@ func TestCreateFromCopiesMessageAndSettingsButNoOneTimeFields(t *testing.T) {
 	s := cluster.Space(t)
 	source := retryTwice(batchJob(s, "x", ""))
 	source.Spec.ContextID, source.Spec.ActiveDeadlineSeconds = "c-1", new(int64(60))
+	source.Spec.Author, source.Annotations = "bob", map[string]string{"a2a.delegation.dev/notified": "x"}
+	source.OwnerReferences = []metav1.OwnerReference{{APIVersion: "v1", Kind: "ConfigMap", Name: "owner", UID: "1"}}
 	s.Create(source)
 	want := source.Spec
 	want.MessageID, want.Author = "", "anna"
@@ -244,6 +246,12 @@ func TestCreateFromCopiesMessageAndSettingsButNoOneTimeFields(t *testing.T) {
 	again := s.Get("again")
 	if diff := cmp.Diff(want, again.Spec); diff != "" || !cmp.Equal(again.Labels, map[string]string{"copy": "true"}) {
 		t.Errorf("the labels are %v, and the spec (-want +got):\n%s", again.Labels, diff)
+	}
+	if len(again.Annotations)+len(again.OwnerReferences) > 0 {
+		t.Errorf("the copy has the annotations %v and the owners %v", again.Annotations, again.OwnerReferences)
+	}
+	if ran := s.Plugin("", "create", "draft", "--from", "x", "--dry-run=client", "-o", "yaml"); ran.Code != 0 || strings.Contains(ran.Output, "author") {
+		t.Errorf("want a manifest without an author: %+v", ran)
 	}
 	s.Create(s.Reply("reply", "x", "Yes").Build())
 	expectOutput(t, s, "create other --from reply", 1, "give its job, x")

@@ -61,10 +61,11 @@ var (
 	uuids = regexp.MustCompile(`[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}`)
 	ages  = regexp.MustCompile(` [0-9]+s `)
 	pins  = regexp.MustCompile(`--digest sha256:[0-9a-f]{16}`)
+	times = regexp.MustCompile(`\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ`)
 	ports = regexp.MustCompile(`127\.0\.0\.1:[0-9]+`)
 )
 
-// settled makes two runs alike: ids by their order, ages, digests, ports and the namespace's name.
+// settled makes two runs alike: ids by their order, ages, times, digests, ports and the namespace's name.
 func (w *screens) settled(text string) string {
 	text = uuids.ReplaceAllStringFunc(text, func(id string) string {
 		at := slices.Index(w.ids, id)
@@ -75,6 +76,7 @@ func (w *screens) settled(text string) string {
 	})
 	text = ages.ReplaceAllStringFunc(text, func(age string) string { return " 9s" + strings.Repeat(" ", max(1, len(age)-3)) })
 	text = pins.ReplaceAllString(text, "--digest sha256:0123456789abcdef")
+	text = times.ReplaceAllString(text, "2026-10-01T12:00:00Z")
 	text = ports.ReplaceAllString(text, "127.0.0.1:8090")
 	return strings.ReplaceAll(text, w.s.Namespace, "books")
 }

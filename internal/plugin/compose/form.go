@@ -84,7 +84,7 @@ type Answer struct {
 
 // readForm reads the request of an extension, which the operator has stored as a part of the question.
 func (q *Question) readForm() {
-	for i, p := range q.Parts {
+	for _, p := range q.Parts {
 		switch {
 		case p.ArtifactID != "":
 			continue
@@ -97,7 +97,6 @@ func (q *Question) readForm() {
 		default:
 			continue
 		}
-		q.Parts[i].IsInQuestion = q.IsApproval || len(q.Fields) > 0
 		if q.encode == nil {
 			q.encode = func(*Answer, string) error {
 				return refuse(p.Name, "the reply needs the ids in this request, which is unreadable or of an unknown type",

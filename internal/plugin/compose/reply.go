@@ -63,7 +63,8 @@ type Part struct {
 	Content []byte
 	// Err says why the content is missing.
 	Err error
-	// IsInQuestion says that the question's Text or Form has the content, so that it needn't be shown again.
+	// IsInQuestion says that the question's Text has the content, so that it needn't be shown again. A Form has only
+	// some members of its request.
 	IsInQuestion bool
 }
 

@@ -266,7 +266,10 @@ func quoteForShell(text string) string {
 }
 
 // Line makes one line of a text from outside: no control characters, at most limit columns wide.
-func Line(s string, limit int) string { return cut(agent.CleanLine(s), limit) }
+func Line(s string, limit int) string { return cut(joinLines(s), limit) }
+
+// joinLines is Line without a limit.
+func joinLines(s string) string { return strings.Join(strings.Fields(Reveal(s)), " ") }
 
 // cut shortens a line to at most limit columns, and marks that with an ellipsis.
 func cut(s string, limit int) string {

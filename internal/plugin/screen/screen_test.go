@@ -13,8 +13,10 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/outbox"
 	"github.com/delegation-dev/delegation-operator/internal/plugin/state"
 )
 
@@ -64,6 +66,57 @@ func TestTree(t *testing.T) {
 		}))},
 	} {
 		t.Run(c.name, func(t *testing.T) { golden(t, "tree-"+c.name, Tree(here, Conversation(c.all, c.of))) })
+	}
+}
+
+func TestOrderOfATreeDoesNotDependOnSeconds(t *testing.T) {
+	want := []string{"x", "x-reply-9", "x-reply-10", "x-refine-1"}
+	for _, pause := range []time.Duration{0, time.Second} {
+		var got []string
+		for _, n := range Conversation(all(delegation("x-refine-1", "").refines("x").later(3*pause), delegation("x", ""),
+			delegation("x-reply-10", "").continues("x").later(2*pause), delegation("x-reply-9", "").continues("x").later(pause)), "x") {
+			got = append(got, n.Name)
+		}
+		if !cmp.Equal(got, want) {
+			t.Errorf("created %s apart: %q, want %q", pause, got, want)
+		}
+	}
+}
+
+// The first reply is deleted, and Mallory has taken the name of the second. The spec names her for both decisions.
+func TestTreeShowsTheAuthorsThatTheOperatorRecorded(t *testing.T) {
+	at := metav1.NewTime(noon)
+	job := delegation("x", "Pay").phase(v1alpha1.PhaseInputRequired, "InputRequired", "").with(func(s *v1alpha1.DelegationStatus) {
+		s.Delivery.Resolution = &v1alpha1.ResolutionStatus{Action: v1alpha1.ResolutionAdopt, TaskID: "t-1", Attempt: 2, Author: "carl", Time: at}
+		s.Question, s.Questions = "Pay 900?", []v1alpha1.Question{
+			{Number: 1, Preview: "Pay 5?", Reply: &v1alpha1.Reply{Name: "x-reply-1", UID: "1", Author: "anna", Preview: strings.Repeat("да", 64), Time: &at}},
+			{Number: 2, Preview: "Pay 900?", Reply: &v1alpha1.Reply{Name: "x-reply-2", UID: "2", Author: "ben", Preview: "no", Time: &at}},
+		}
+	})
+	job.d.Spec.Resolution = &v1alpha1.Resolution{Author: "mallory"}
+	job.d.Spec.RetryRequest = &v1alpha1.RetryRequest{Number: 1, Author: "mallory"}
+	retry := outbox.Retry{Number: 1, Started: noon, IsRequested: true, Request: 1, Author: "dora"}
+	if err := outbox.WriteJournal(&job.d, outbox.Journal{Retry: retry}); err != nil {
+		t.Fatal(err)
+	}
+	later := delegation("x-reply-2", "yes").continues("x")
+	later.d.Spec.Author = "mallory"
+	golden(t, "tree-record", Tree(here, Conversation(all(job, later), "x")))
+}
+
+func TestRevealMarksWhatAReaderWouldNotSee(t *testing.T) {
+	for text, want := range map[string]string{
+		"a\tb\r\nc":                "a\tb\nc",
+		"pay 900\rpay 5\x1b[K":     "pay 900␍pay 5␛[K",
+		"AC\u200bME\u202e\u009b":   "AC⟨U+200B⟩ME⟨U+202E⟩⟨U+009B⟩",
+		"ok\U000e0041\u3164\u200d": "ok⟨U+E0041⟩⟨U+3164⟩⟨U+200D⟩",
+		"⚠\ufe0f می\u200cرود":      "⚠\ufe0f می\u200cرود",
+		"⚠\ufe0f\ufe0f\U000e0100":  "⚠\ufe0f⟨U+FE0F⟩⟨U+E0100⟩",
+		"\xff":                     "\ufffd",
+	} {
+		if got := Reveal(text); got != want {
+			t.Errorf("%q is shown as %q, want %q", text, got, want)
+		}
 	}
 }
 
@@ -141,7 +194,7 @@ func TestTerminalTexts(t *testing.T) {
 		limit int
 		want  string
 	}{
-		{"plain", 10, "plain"}, {"too long a text", 9, "too long…"}, {"日本語テキスト", 7, "日本語…"}, {"a\x1b[31mred\u202e\nb", 20, "a[31mred b"}, {"e\u0301e\u0301", 2, "e\u0301e\u0301"},
+		{"plain", 10, "plain"}, {"too long a text", 9, "too long…"}, {"日本語テキスト", 7, "日本語…"}, {"a\x1b[31mred\u202e\nb", 20, "a␛[31mred⟨U+202E⟩ b"}, {"e\u0301e\u0301", 2, "e\u0301e\u0301"},
 	} {
 		if got := Line(c.in, c.limit); got != c.want || countColumns(got) > c.limit {
 			t.Errorf("%q in %d columns is %q, want %q", c.in, c.limit, got, c.want)

@@ -8,6 +8,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
+	"unicode/utf8"
 
 	"k8s.io/apimachinery/pkg/util/sets"
 
@@ -51,7 +53,8 @@ func Conversation(all []*v1alpha1.Delegation, name string) (nodes []Node) {
 	add = func(name, parent, branch, stem string) {
 		d, below := byName[name].DeepCopy(), followers[name]
 		if d != nil {
-			if claim := state.FindClaim(d); claim != nil && !state.HasClaim(byName[claim.Name], claim) {
+			if claim := state.FindClaim(d); claim != nil && claim.Time == nil &&
+				!state.HasClaim(byName[claim.Name], claim) {
 				d.Status.LatestQuestion().Reply = nil
 			}
 		}
@@ -139,12 +142,10 @@ func listFacts(prompt state.Prompt, n Node) []string {
 		add("task", d.Status.TaskID)
 	}
 	add("sent", describeDelivery(d))
-	add("asks", d.Status.Question)
-	if d.Status.Question == "" {
-		add("asked", describeQuestion(d))
-	} else if claim := state.FindClaim(d); claim != nil {
-		add("reply", claim.Name)
+	for _, decision := range ListDecisions(d) {
+		lines = append(lines, "decided   "+decision)
 	}
+	lines = append(lines, listQuestions(d)...)
 	add("response", findResponse(d))
 	add("says", d.Status.StateMessage)
 	isStopped := slices.Contains([]string{"Pending", "Rejected", "Undelivered", "Unknown"}, state.Phase(d))
@@ -225,14 +226,60 @@ func describeDuplicate(task v1alpha1.DuplicateTask) string {
 	return "isn't canceled yet"
 }
 
-func describeQuestion(d *v1alpha1.Delegation) string {
-	q := d.Status.LatestQuestion()
-	if q == nil {
-		return ""
+// listQuestions returns the lines of each question and its reply. They come from the job's status, because a reply's
+// Delegation can be deleted, and another can take its name. They aren't cut, since a question comes at a text's end.
+func listQuestions(d *v1alpha1.Delegation) (lines []string) {
+	for i, q := range d.Status.Questions {
+		if i == len(d.Status.Questions)-1 && d.Status.Question != "" {
+			lines = append(lines, "asks      "+joinLines(d.Status.Question))
+		} else {
+			lines = append(lines, fmt.Sprintf("asked     %d: %s", q.Number, cmp.Or(joinLines(q.Preview), "(no text)")))
+		}
+		if q.Reply != nil {
+			lines = append(lines, "reply     "+describeReply(q.Reply))
+		}
 	}
-	text := Count(int(q.Number), "time")
-	if reply := outbox.FindClaim(d); reply != nil && reply.Time != nil {
-		text += ", last reply " + reply.Name
-	}
-	return text
+	return lines
 }
+
+// describeReply puts the reply's text last, so that the text can't imitate the author or the time.
+func describeReply(r *v1alpha1.Reply) string {
+	acceptance := "not confirmed by the agent"
+	if r.Time != nil {
+		acceptance = "accepted " + formatTime(r.Time.Time)
+	}
+	return joinLines(join(": ", fmt.Sprintf("%s by %s, %s", r.Name, nameUser(r.Author), acceptance), QuoteReply(r)))
+}
+
+// QuoteReply returns what a job's status has of a reply's text, in quotation marks; empty if it has nothing.
+func QuoteReply(r *v1alpha1.Reply) string {
+	const maxPreview = 256 // the operator cuts between characters
+	switch {
+	case r.Preview == "":
+		return ""
+	case len(r.Preview) > maxPreview-utf8.UTFMax:
+		return "“" + r.Preview + "…”"
+	}
+	return "“" + r.Preview + "”"
+}
+
+// ListDecisions says who made the last resolution and the last retry request that the operator carried out. It doesn't
+// read the spec, which may have changed since.
+func ListDecisions(d *v1alpha1.Delegation) (lines []string) {
+	if done := d.Status.Delivery.Resolution; done != nil {
+		lines = append(lines, joinLines(fmt.Sprintf("%s chose %s for attempt %d, %s", nameUser(done.Author), done.Action,
+			done.Attempt, join(", task ", formatTime(done.Time.Time), done.TaskID))))
+	}
+	if journal, _ := outbox.ReadJournal(d); journal.Retry.Request > 0 {
+		text := nameUser(journal.Retry.Author) + " requested a retry"
+		if journal.Retry.IsRequested { // otherwise the time is that of a later, automatic retry
+			text += ", " + formatTime(journal.Retry.Started)
+		}
+		lines = append(lines, joinLines(text))
+	}
+	return lines
+}
+
+func nameUser(author string) string { return cmp.Or(author, "an unnamed user") }
+
+func formatTime(t time.Time) string { return t.UTC().Format(time.RFC3339) }

@@ -252,10 +252,12 @@ func Phase(d *v1alpha1.Delegation) string {
 	return string(cmp.Or(d.Status.Phase, v1alpha1.PhasePending))
 }
 
-// CompareAge sorts Delegations, the oldest first.
+// CompareAge sorts Delegations, the oldest first. Creation times have only seconds. Within a second, the names decide,
+// and a number at their end counts by value, so x-reply-9 comes before x-reply-10.
 func CompareAge(a, b *v1alpha1.Delegation) int {
+	stemA, stemB := strings.TrimRight(a.Name, "0123456789"), strings.TrimRight(b.Name, "0123456789")
 	return cmp.Or(a.CreationTimestamp.Compare(b.CreationTimestamp.Time), cmp.Compare(a.Namespace, b.Namespace),
-		cmp.Compare(a.Name, b.Name))
+		cmp.Compare(stemA, stemB), cmp.Compare(len(a.Name), len(b.Name)), cmp.Compare(a.Name, b.Name))
 }
 
 // MapByName indexes the Delegations of one namespace.

@@ -11,7 +11,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"html/template"
 	"image"
 	_ "image/gif" // the formats that the page shows
 	_ "image/jpeg"
@@ -23,21 +22,18 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"unicode/utf8"
 
-	"github.com/microcosm-cc/bluemonday"
-	"github.com/yuin/goldmark"
-	"github.com/yuin/goldmark/ast"
-	"github.com/yuin/goldmark/extension"
-	"github.com/yuin/goldmark/renderer"
-	"github.com/yuin/goldmark/util"
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/utils/ptr"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/agent"
+	"github.com/delegation-dev/delegation-operator/internal/message"
+	"github.com/delegation-dev/delegation-operator/internal/outbox"
+	"github.com/delegation-dev/delegation-operator/internal/plugin/state"
 	"github.com/delegation-dev/delegation-operator/internal/results"
 )
 
@@ -54,6 +50,9 @@ const (
 	maxPixels    = 40_000_000
 )
 
+// metadataFiles are the operator's collection of metadata, and the requests that the page shows as forms.
+var metadataFiles = []string{"metadata.json", agent.HITLFile, agent.StructuredInputFile}
+
 // file is a part of a message or of a result.
 type file struct {
 	Name string
@@ -64,7 +63,7 @@ type file struct {
 	Problem string
 	// IsMessage marks the words of a message, which are shown without a file name.
 	IsMessage bool
-	// IsMetadata marks the operator's collection of metadata, which few readers need.
+	// IsMetadata marks one of metadataFiles, which is closed at first.
 	IsMetadata bool
 
 	// id is the last segment of Link.
@@ -80,7 +79,7 @@ func (v *visit) listFiles(ctx context.Context, d *v1alpha1.Delegation, source st
 			files = append(files, file{
 				id: strconv.Itoa(i), Name: nameSent(p), URL: ptr.Deref(p.URL, ""), mediaType: p.MediaType,
 				IsMessage: p.Filename == "" && (p.Text != nil || p.Data != nil),
-				read:      func() ([]byte, error) { return v.readSent(ctx, p) },
+				read:      func() ([]byte, error) { return v.readSent(ctx, d, i) },
 			})
 		}
 		return files, nil
@@ -93,7 +92,7 @@ func (v *visit) listFiles(ctx context.Context, d *v1alpha1.Delegation, source st
 		files = append(files, file{
 			id: e.Name, Name: e.Name, Size: e.Size, URL: e.URL, mediaType: e.MediaType,
 			IsMessage:  e.ArtifactID == "" && (e.Name == "message.txt" || e.Name == "response.txt"),
-			IsMetadata: e.ArtifactID == "" && e.Name == "metadata.json",
+			IsMetadata: e.ArtifactID == "" && slices.Contains(metadataFiles, e.Name),
 			read:       func() ([]byte, error) { return reader.Read(ctx, e) },
 		})
 	}
@@ -112,7 +111,15 @@ func nameSent(p v1alpha1.Part) string {
 	return "message"
 }
 
-func (v *visit) readSent(ctx context.Context, p v1alpha1.Part) ([]byte, error) {
+// Why an input isn't shown.
+var (
+	errNoInputDigest = errors.New("the operator has no record of what the agent got, so today's content isn't shown")
+	errInputChanged  = errors.New("it has changed since it was sent; the agent got other content")
+)
+
+// readSent returns the content of a message's part. Content from another object needs the digest in the journal.
+func (v *visit) readSent(ctx context.Context, d *v1alpha1.Delegation, index int) ([]byte, error) {
+	p := d.Spec.Message.Parts[index]
 	switch {
 	case p.Text != nil:
 		return []byte(*p.Text), nil
@@ -120,19 +127,53 @@ func (v *visit) readSent(ctx context.Context, p v1alpha1.Part) ([]byte, error) {
 		return p.Data.Raw, nil
 	case p.ValueFrom == nil:
 		return p.Raw, nil
-	case p.ValueFrom.ArtifactRef != nil:
-		return nil, fmt.Errorf("it is a result of Delegation %s: open it there", p.ValueFrom.ArtifactRef.Delegation)
 	case p.ValueFrom.SecretKeyRef != nil:
 		return nil, fmt.Errorf("it is in the Secret %s, and this page never reads Secrets", p.ValueFrom.SecretKeyRef.Name)
 	}
-	ref, cm := p.ValueFrom.ConfigMapKeyRef, &corev1.ConfigMap{}
-	if err := v.client.Get(ctx, client.ObjectKey{Namespace: v.Namespace, Name: ref.Name}, cm); err != nil {
+	digest := findAttempt(d).Inputs[index]
+	if digest == "" {
+		return nil, errNoInputDigest
+	}
+	content, err := v.readInput(ctx, p.ValueFrom)
+	if err != nil {
 		return nil, err
 	}
-	if _, isText := cm.Data[ref.Key]; !isText && cm.BinaryData[ref.Key] == nil {
-		return nil, fmt.Errorf("ConfigMap %s has no key %s", ref.Name, ref.Key)
+	if message.DigestInput(content) != digest {
+		return nil, errInputChanged
 	}
-	return append(cm.BinaryData[ref.Key], cm.Data[ref.Key]...), nil
+	return content, nil
+}
+
+// findAttempt returns the attempt that describes what the agent got; the zero Attempt if there is none.
+func findAttempt(d *v1alpha1.Delegation) outbox.Attempt {
+	journal, _ := outbox.ReadJournal(d)
+	if journal.Attempt == nil || state.HasUncomparedTask(d) {
+		return outbox.Attempt{}
+	}
+	return *journal.Attempt
+}
+
+// readInput returns what a ConfigMap's key or a result has today. For a result that is a link, that is its URL.
+func (v *visit) readInput(ctx context.Context, from *v1alpha1.ValueSource) ([]byte, error) {
+	if ref := from.ConfigMapKeyRef; ref != nil {
+		cm := &corev1.ConfigMap{}
+		err := v.client.Get(ctx, client.ObjectKey{Namespace: v.Namespace, Name: ref.Name}, cm)
+		return append(cm.BinaryData[ref.Key], cm.Data[ref.Key]...), err
+	}
+	source, err := v.getDelegation(ctx, from.ArtifactRef.Delegation)
+	if err != nil {
+		return nil, err
+	}
+	for _, e := range source.Status.Artifacts {
+		switch {
+		case e.Name != from.ArtifactRef.Name:
+		case e.URL != "":
+			return []byte(e.URL), nil
+		default:
+			return results.NewReader(v.client, v.Namespace).Read(ctx, e)
+		}
+	}
+	return nil, errInputChanged
 }
 
 func findResults(d *v1alpha1.Delegation, source string) v1alpha1.Results {
@@ -178,8 +219,10 @@ func (v *visit) load(f *file) {
 	case err != nil:
 		f.Link, f.Problem = "", err.Error()
 	default:
-		f.content, f.Size = content, int64(len(content))
-		v.previewBytes += f.Size
+		f.Size = int64(len(content)) // an input's size isn't known before
+		if v.previewBytes += f.Size; f.Size <= maxFileBytes {
+			f.content = content
+		}
 	}
 }
 
@@ -252,113 +295,6 @@ func findHTTPSHost(link string) string {
 		return strings.Trim(strconv.QuoteToASCII(u.Host), `"`) // look-alike letters become visible
 	}
 	return ""
-}
-
-// Markdown returns a Markdown file as safe HTML; empty for any other file. The renderer and the sanitizer each remove
-// everything active, so that a bug in one isn't enough.
-func (f file) Markdown() template.HTML {
-	if !f.hasFormat("text/markdown", ".md") || !isCheapToRender(f.content) {
-		return ""
-	}
-	var html bytes.Buffer
-	err := goldmark.New(
-		goldmark.WithExtensions(extension.NewTable(extension.WithTableCellAlignMethod(extension.TableCellAlignAttribute))),
-		goldmark.WithRendererOptions(renderer.WithNodeRenderers(util.Prioritized(&safeRenderer{}, 0))),
-	).Convert(f.content, &html)
-	if err != nil {
-		return ""
-	}
-	// An empty header cell confuses screen readers.
-	return template.HTML(sanitizer().Sanitize(strings.ReplaceAll(html.String(), "<th></th>", "<td></td>")))
-}
-
-// isCheapToRender refuses Markdown that takes quadratic time or memory: long lines, deep nesting, very many
-// delimiters, and wide tables, whose short rows are padded. The page shows it as text.
-func isCheapToRender(source []byte) bool {
-	var lines, cells, columns, delimiters int
-	for line := range bytes.Lines(source) {
-		if len(bytes.Trim(line, " \t\r\n")) == 0 {
-			columns, delimiters = 0, 0
-		}
-		columns = max(columns, bytes.Count(line, []byte("|")))
-		cells += columns
-		for _, delimiter := range []byte("*_[<>`") {
-			delimiters += bytes.Count(line, []byte{delimiter})
-		}
-		markers := line[:len(line)-len(bytes.TrimLeft(line, " \t>-+*.)0123456789"))]
-		depth := bytes.Count(markers, []byte(" ")) + bytes.Count(markers, []byte(">")) + 4*bytes.Count(markers, []byte("\t"))
-		if lines++; lines > 20_000 || depth > 64 || len(line) > 4<<10 || cells > len(source) || delimiters > 2000 {
-			return false
-		}
-	}
-	return true
-}
-
-var sanitizer = sync.OnceValue(func() *bluemonday.Policy {
-	p := bluemonday.NewPolicy()
-	p.AllowElements("p", "br", "hr", "em", "strong", "code", "pre", "blockquote", "ul", "ol", "li",
-		"h3", "h4", "h5", "h6", "table", "thead", "tbody", "tr", "th", "td")
-	p.AllowAttrs("align").Matching(bluemonday.CellAlign).OnElements("th", "td")
-	p.AllowAttrs("start").Matching(bluemonday.Integer).OnElements("ol")
-	p.AllowAttrs("href").OnElements("a")
-	return p.AllowURLSchemes("https").RequireNoReferrerOnLinks(true).AddTargetBlankToFullyQualifiedLinks(true)
-})
-
-// safeRenderer puts headings below the page's own, turns images into links, writes each link's host behind it, and
-// shows HTML as text.
-type safeRenderer struct {
-	// linkBytes is limited, because a short reference can repeat a long address.
-	linkBytes int
-	// closings is a stack with the end of each open element.
-	closings []string
-}
-
-// RegisterFuncs implements renderer.NodeRenderer.
-func (s *safeRenderer) RegisterFuncs(r renderer.NodeRendererFuncRegisterer) {
-	for _, kind := range []ast.NodeKind{
-		ast.KindHeading, ast.KindLink, ast.KindImage, ast.KindAutoLink, ast.KindRawHTML, ast.KindHTMLBlock,
-	} {
-		r.Register(kind, func(w util.BufWriter, source []byte, n ast.Node, isEntering bool) (ast.WalkStatus, error) {
-			var html, closing string
-			if last := len(s.closings) - 1; isEntering {
-				html, closing = s.render(source, n)
-				s.closings = append(s.closings, closing)
-			} else {
-				html, s.closings = s.closings[last], s.closings[:last]
-			}
-			_, err := w.WriteString(html)
-			return ast.WalkContinue, err
-		})
-	}
-}
-
-func (s *safeRenderer) render(source []byte, node ast.Node) (opening, closing string) {
-	escape := func(text []byte) string { return template.HTMLEscapeString(string(text)) }
-	var link, label []byte
-	switch n := node.(type) {
-	case *ast.Heading:
-		return fmt.Sprintf("<h%d>", min(n.Level+2, 6)), fmt.Sprintf("</h%d>", min(n.Level+2, 6))
-	case *ast.RawHTML:
-		return escape(n.Segments.Value(source)), ""
-	case *ast.HTMLBlock:
-		if n.HasClosure() {
-			closing = escape(n.ClosureLine.Value(source))
-		}
-		return "<pre>" + escape(n.Lines().Value(source)), closing + "</pre>"
-	case *ast.Link:
-		link = n.Destination
-	case *ast.Image:
-		link = n.Destination
-	case *ast.AutoLink:
-		link, label = n.URL(source), n.Label(source)
-	}
-	if s.linkBytes += len(link); s.linkBytes > 4*len(source) {
-		link = nil
-	}
-	if host := findHTTPSHost(string(link)); host != "" {
-		return `<a href="` + escape(link) + `">` + escape(label), "</a> (" + escape([]byte(host)) + ")"
-	}
-	return escape(label), ""
 }
 
 // span is a piece of text. It is marked if both the question and a row of evidence have it.

@@ -4,24 +4,92 @@
 package ui
 
 import (
+	"errors"
+	"maps"
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
+	"time"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/outbox"
 )
+
+func renderMarkdown(source string) string {
+	return strings.TrimSpace(string(file{Name: "a.md", content: []byte(source)}.Markdown()))
+}
 
 func TestMarkdownKeepsOnlyTextAndHTTPSLinks(t *testing.T) {
 	for source, want := range map[string]string{
-		"# Title":                            "<h3>Title</h3>",
-		"a <img onerror=x>":                  "<p>a &lt;img onerror=x&gt;</p>",
-		"<script>\nx\n</script>":             "<pre>&lt;script&gt;\nx\n&lt;/script&gt;</pre>",
-		"[a](&#106;avascript:x) [b](/inbox)": "<p>a b</p>",
-		"[a](https://bank.test@evil.test)":   "<p>a</p>",
-		"![a](https://evil.test/a.png)":      `<p><a href="https://evil.test/a.png" rel="noreferrer noopener" target="_blank">a</a> (evil.test)</p>`,
+		"# Title":                          "<h3>Title</h3>",
+		"a <img onerror=x>":                "<p>a &lt;img onerror=x&gt;</p>",
+		"<script>\nx\n</script>":           "<pre>&lt;script&gt;\nx\n&lt;/script&gt;</pre>",
+		"<!-- pay -->":                     "<pre>&lt;!-- pay --&gt;</pre>",
+		"[a](javascript:x) [b](/inbox)":    "<p>a (javascript:x) b (/inbox)</p>",
+		"[a](https://bank.test@evil.test)": "<p>a (https://bank.test@evil.test)</p>",
+		"[a](https://bаnk.test)":           "<p>a (https://bаnk.test)</p>", // with a Cyrillic letter
+		"![a](https://evil.test/a.png)":    `<p><a href="https://evil.test/a.png" rel="noreferrer noopener" target="_blank">a</a> (https://evil.test/a.png)</p>`,
+		"```sh as root\nls\n```":           "<p><em>sh as root</em></p><pre>ls\n</pre>",
+		"3. a\n4. **b**":                   "<ol start=\"3\">\n<li>a</li>\n<li><strong>b</strong></li>\n</ol>",
 	} {
-		if got := strings.TrimSpace(string(file{Name: "a.md", content: []byte(source)}.Markdown())); got != want {
+		if got := renderMarkdown(source); got != want {
 			t.Errorf("%q: got %s, want %s", source, got, want)
 		}
+	}
+}
+
+var lossyMarkdown = map[string]string{
+	"pipe in a cell":        "| n | command |\n|---|---|\n| 1 | `ls /srv | xargs rm` |\n",
+	"symbols in a cell":     "| command |\n|---|\n| rm -r | / |\n",
+	"title of a link":       `[terms](https://a.test "and the house")`,
+	"unused reference":      "Pay 5.\n\n[note]: 1000000",
+	"renumbered list":       "1. pay\n900. pay",
+	"product as emphasis":   "pay 2*3*4",
+	"backslash as escape":   `del C:\*`,
+	"character reference":   "pay&#8203;5",
+	"title of an image":     `![a](https://a.test/a.png "delete all")`,
+	"used reference":        "[a]\n\n[a]: https://a.test 'delete all'",
+	"plus sign as a bullet": "+ 5",
+}
+
+func TestMarkdownThatWouldLoseTextIsShownAsSource(t *testing.T) {
+	for name, source := range lossyMarkdown {
+		if got := renderMarkdown(source); got != "" {
+			t.Errorf("%s: %q is rendered as %s", name, source, got)
+		}
+	}
+}
+
+// The word goes into every position of each seed. The check doesn't share code with the page.
+func FuzzMarkdownShowsAWordWhereverItIs(f *testing.F) {
+	const word = "Mallory"
+	seeds := []string{"| a | b |\n|:--|--:|\n| 1 | 2 |\n", "[a](https://a.test) ![b](c) <https://d.test>", "```go\na\n```\n",
+		"# a #\n\n> - b\n>   1. c\n\n***\n", "<!-- a -->\n\n<b c='d'>`e`</b>", "[a]: b\n\n[c][a]"}
+	for _, seed := range slices.AppendSeq(seeds, maps.Values(lossyMarkdown)) {
+		f.Add(seed)
+	}
+	tags := regexp.MustCompile(`<[^>]*>`)
+	f.Fuzz(func(t *testing.T, seed string) {
+		for at := range min(len(seed), 200) + 1 {
+			for _, inserted := range []string{word, " " + word + " ", "|" + word} {
+				source := seed[:at] + inserted + seed[at:]
+				if got := renderMarkdown(source); got != "" && !strings.Contains(tags.ReplaceAllString(got, ""), word) {
+					t.Fatalf("%q is rendered as %s", source, got)
+				}
+			}
+		}
+	})
+}
+
+func TestRaggedTableAndRepeatedKeyAreShownCompletely(t *testing.T) {
+	if rows := (file{Name: "a.csv", content: []byte("payee\nACME,MALLORY\n")}).Table(); rows != nil {
+		t.Errorf("a row with an excess cell makes the table %q", rows)
+	}
+	if text := (file{Name: "a.json", content: []byte(`{"pay":5,"pay":900}`)}).Text(); strings.Count(text, "pay") != 2 {
+		t.Errorf("a repeated key is shown as %s", text)
 	}
 }
 
@@ -52,9 +120,18 @@ func TestEvidenceMarksOnlyCellsOfExactlyOneRow(t *testing.T) {
 	}
 }
 
-func TestPartFromAResultNamesItsSource(t *testing.T) {
-	part := v1alpha1.Part{ValueFrom: &v1alpha1.ValueSource{ArtifactRef: &v1alpha1.ArtifactReference{Delegation: "extract", Name: "a.csv"}}}
-	if _, err := new(visit).readSent(t.Context(), part); nameSent(part) != "a.csv" || err == nil || !strings.Contains(err.Error(), "extract") {
-		t.Errorf("%s: %v", nameSent(part), err)
+func TestInputWithoutARecordedDigestIsNotRead(t *testing.T) {
+	d := &v1alpha1.Delegation{}
+	d.Spec.Message.Parts = []v1alpha1.Part{{ValueFrom: &v1alpha1.ValueSource{ConfigMapKeyRef: &v1alpha1.KeyReference{Name: "a", Key: "b"}}}}
+	if _, err := new(visit).readSent(t.Context(), d, 0); !errors.Is(err, errNoInputDigest) {
+		t.Errorf("without a journal: %v", err)
+	}
+	attempt := &outbox.Attempt{Number: 1, First: time.Now(), Deadline: time.Now(), Inputs: map[int]string{0: "sha256:1"}}
+	if err := outbox.WriteJournal(d, outbox.Journal{Attempt: attempt}); err != nil || findAttempt(d).Inputs == nil {
+		t.Fatalf("the journal has no digest: %v", err)
+	}
+	d.Status.Conditions = []metav1.Condition{{Type: v1alpha1.ConditionDelivered, Message: outbox.UncomparedTask}}
+	if _, err := new(visit).readSent(t.Context(), d, 0); !errors.Is(err, errNoInputDigest) {
+		t.Errorf("with the task of an earlier Delegation: %v", err)
 	}
 }

@@ -23,6 +23,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/plugin/compose"
+	"github.com/delegation-dev/delegation-operator/internal/plugin/screen"
 	"github.com/delegation-dev/delegation-operator/internal/plugin/state"
 )
 
@@ -105,8 +106,7 @@ func fillQueues(all []*v1alpha1.Delegation) []queue {
 		}
 		if asker := byName[to.Name]; asker != nil {
 			isListed[to.Name] = true
-			text := cmp.Or(d.Spec.Author, "Somebody") + " replied “" + findTitle(d) + "”."
-			if replied = append(replied, queueEntry{asker, d.CreationTimestamp, text}); len(replied) == recentReplies {
+			if replied = append(replied, describeReplied(asker, d)); len(replied) == recentReplies {
 				break
 			}
 		}
@@ -120,6 +120,16 @@ func fillQueues(all []*v1alpha1.Delegation) []queue {
 		oldestFirst("Questions", questions), oldestFirst("Outcome unknown", unknown),
 		oldestFirst("Needs a correction", stalled), {"Replied", len(replied), replied},
 	}
+}
+
+// describeReplied prefers the job's record of the accepted reply, because anybody may add a Delegation later.
+func describeReplied(job, reply *v1alpha1.Delegation) queueEntry {
+	if q := job.Status.LatestQuestion(); q != nil && q.IsReplied() {
+		text := cmp.Or(q.Reply.Author, "Somebody") + " replied " + screen.QuoteReply(q.Reply)
+		return queueEntry{job, *q.Reply.Time, strings.TrimSpace(text) + "."}
+	}
+	text := cmp.Or(reply.Spec.Author, "Somebody") + " replied “" + findTitle(reply) + "”."
+	return queueEntry{job, reply.CreationTimestamp, text}
 }
 
 func findWaitStart(d *v1alpha1.Delegation) metav1.Time {
@@ -140,8 +150,7 @@ func (v *visit) readItem(ctx context.Context, name string, all []*v1alpha1.Deleg
 	}
 	it := &item{Delegation: d, NeedsDecision: state.NeedsDecision(d), NeedsCorrection: state.NeedsCorrection(d)}
 	if it.NeedsDecision {
-		trial := d.DeepCopy()
-		it.Refusal = describeRefusal(v.client.Patch(ctx, trial, compose.Resolve(trial, "abandon", "", ""), client.DryRunAll))
+		it.Refusal = describeRefusal(resolve(ctx, client.NewDryRunClient(v.client), d.DeepCopy(), "abandon", ""))
 	} else if !it.NeedsCorrection {
 		q, err := compose.ReadQuestion(ctx, v.client, v.Namespace, name)
 		if err != nil {
@@ -162,15 +171,35 @@ func (v *visit) readItem(ctx context.Context, name string, all []*v1alpha1.Deleg
 	it.Words, it.Evidence = findEvidence(q.Text, it.Sent)
 	it.Choices, it.Refusal = findChoices(q), describeRefusal(v.tryReply(ctx, *q))
 	it.Files = slices.DeleteFunc(v.loadFiles(ctx, it.Delegation, strconv.Itoa(int(q.Number))), func(f file) bool {
-		return f.IsMetadata ||
-			slices.ContainsFunc(q.Parts, func(p compose.Part) bool { return p.IsInQuestion && p.Name == f.Name })
+		return slices.ContainsFunc(q.Parts, func(p compose.Part) bool { return p.IsInQuestion && p.Name == f.Name })
 	})
-	for _, earlier := range it.Spec.Refines {
-		if d, err := v.getDelegation(ctx, earlier.Name); err == nil {
-			it.Results = append(it.Results, v.loadFiles(ctx, d, finalResults)...)
+	it.Results = v.loadRefinedResults(ctx, it.Delegation)
+	return it, nil
+}
+
+// loadRefinedResults returns the results of the tasks that a message refers to. The name of a Delegation isn't enough,
+// because a later Delegation may have taken it.
+func (v *visit) loadRefinedResults(ctx context.Context, d *v1alpha1.Delegation) (files []file) {
+	for _, ref := range d.Spec.Refines {
+		earlier, err := v.getDelegation(ctx, ref.Name)
+		if err == nil && earlier.AgentKey() == d.AgentKey() &&
+			slices.Contains(findAttempt(d).References, earlier.Status.TaskID) {
+			files = append(files, v.loadFiles(ctx, earlier, finalResults)...)
+		} else {
+			files = append(files, file{Name: ref.Name, Problem: "the task that the message refers to can't be found"})
 		}
 	}
-	return it, nil
+	return files
+}
+
+// PreviousReply returns the job's record of the last reply that the agent accepted; nil if there is none.
+func (it *item) PreviousReply() *v1alpha1.Reply {
+	for _, q := range slices.Backward(it.Status.Questions) {
+		if q.IsReplied() {
+			return q.Reply
+		}
+	}
+	return nil
 }
 
 // Deadline returns when the operator cancels the task; nil if it doesn't.
@@ -337,9 +366,13 @@ func (v *visit) submitDecision(ctx context.Context, name string, form url.Values
 	} else if task == "" {
 		return errors.New("the task id is missing; ask the agent's owner for it")
 	}
-	author, err := compose.FindAuthor(ctx, v.client)
+	return resolve(ctx, v.client, d, action, task)
+}
+
+func resolve(ctx context.Context, c client.Client, d *v1alpha1.Delegation, action, task string) error {
+	author, err := compose.FindAuthor(ctx, c)
 	if err != nil {
 		return err
 	}
-	return v.client.Patch(ctx, d, compose.Resolve(d, action, task, author))
+	return c.Patch(ctx, d, compose.Resolve(d, action, task, author))
 }

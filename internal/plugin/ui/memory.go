@@ -87,9 +87,12 @@ func summarizeStatus(s *v1alpha1.DelegationStatus) {
 	}
 }
 
-// shorten returns a copy of a text's beginning. A substring would keep the whole text in memory.
+// shorten returns a copy of a text's beginning, and marks a cut. A substring would keep the whole text in memory.
 func shorten(text string) string {
-	return strings.Clone(strings.ToValidUTF8(text[:min(len(text), maxSummaryText)], ""))
+	if len(text) <= maxSummaryText {
+		return text
+	}
+	return strings.ToValidUTF8(text[:maxSummaryText-len("…")], "") + "…"
 }
 
 // estimateBytes returns about how much memory an object takes.

@@ -5,7 +5,7 @@
 // uses the credentials of the person who looks at the page.
 //
 // server.go admits requests, index.go watches namespaces, memory.go has the budgets, inbox.go and work.go are the
-// pages, and content.go makes an agent's output safe to show.
+// pages, and content.go and markdown.go make an agent's output safe to show.
 package ui
 
 import (
@@ -33,7 +33,6 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/agent"
 	"github.com/delegation-dev/delegation-operator/internal/inbound"
 	"github.com/delegation-dev/delegation-operator/internal/plugin/screen"
 	"github.com/delegation-dev/delegation-operator/internal/plugin/state"
@@ -136,6 +135,8 @@ func (s *server) routes() http.Handler {
 		"age":             func(t metav1.Time) string { return duration.ShortHumanDuration(max(0, time.Since(t.Time))) },
 		"size":            screen.Size,
 		"retryRecord":     screen.DescribeRetryRecord,
+		"decisions":       screen.ListDecisions,
+		"quoteReply":      screen.QuoteReply,
 		"taskWarnings":    screen.ListTaskWarnings,
 		"title":           findTitle,
 		"needsCorrection": state.NeedsCorrection,
@@ -248,8 +249,8 @@ func (v *visit) render(page, title string, data any) error {
 	}
 	v.w.Header().Set("Content-Type", "text/html; charset=utf-8")
 	v.w.WriteHeader(v.status)
-	// Cleaning the whole page removes control and bidi characters from every field, also those written as entities.
-	_, _ = io.WriteString(v.w, agent.CleanText(strings.ReplaceAll(html.String(), "\r\n", "\n")))
+	// This marks the invisible characters of every field, also those that Markdown has written as entities.
+	_, _ = io.WriteString(v.w, screen.Reveal(html.String()))
 	return nil
 }
 

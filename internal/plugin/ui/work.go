@@ -162,8 +162,8 @@ type turn struct {
 	Preview   string
 	Files     []file
 	IsWaiting bool
-	// DeletedReply is what the job remembers of the question's reply, if that Delegation doesn't exist any more.
-	DeletedReply *v1alpha1.Reply
+	// Reply is the job's record of the reply that the agent accepted. It outlives the reply's Delegation.
+	Reply *v1alpha1.Reply
 	// order sorts the turns of one task. Times can't, because they are whole seconds.
 	order int32
 }
@@ -179,7 +179,7 @@ func (v *visit) showConversation(ctx context.Context) error {
 	members, open := listConversation(all, named.Name), state.MapByName(listWaiting(all))
 	page := conversation{First: members[0], Omitted: max(0, len(members)-pageSize)}
 	at := slices.IndexFunc(members, func(d *v1alpha1.Delegation) bool { return d.Name == named.Name })
-	taskStart, loadedBytes, byName := 0, 0, state.MapByName(all)
+	taskStart, loadedBytes := 0, 0
 	for _, summary := range members[min(at, page.Omitted):][:len(members)-page.Omitted] {
 		if loadedBytes > maxConversationBytes && summary.Name != named.Name {
 			page.Omitted++
@@ -198,7 +198,7 @@ func (v *visit) showConversation(ctx context.Context) error {
 				page.Revisable = d.Name
 			}
 		}
-		turns := listTurns(d, open[d.Name] != nil, byName)
+		turns := listTurns(d, open[d.Name] != nil)
 		if task := d.Status.Delivery.RepliesTo.TaskID; task != "" && taskStart < len(page.Turns) &&
 			task != page.Turns[taskStart].Status.TaskID {
 			turns[0].order = 0 // the reply is for an earlier task, whose questions the job doesn't list any more
@@ -236,13 +236,13 @@ func listConversation(all []*v1alpha1.Delegation, name string) []*v1alpha1.Deleg
 
 // listTurns returns a Delegation's message, and the questions and the outcome of a job's latest task. A reply has an
 // outcome only if the job couldn't take the agent's response.
-func listTurns(d *v1alpha1.Delegation, isWaiting bool, byName map[string]*v1alpha1.Delegation) []turn {
+func listTurns(d *v1alpha1.Delegation, isWaiting bool) []turn {
 	const last = 1 << 30
 	turns := []turn{{Delegation: d, Time: d.CreationTimestamp, Source: sentParts}}
 	for _, q := range d.Status.Questions {
 		t := turn{Delegation: d, Time: q.Time, Source: strconv.Itoa(int(q.Number)), Preview: q.Preview, order: q.Number}
-		if q.IsReplied() && !state.HasClaim(byName[q.Reply.Name], q.Reply) {
-			t.DeletedReply = q.Reply
+		if q.IsReplied() {
+			t.Reply = q.Reply
 		}
 		turns = append(turns, t)
 	}

@@ -1,0 +1,202 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package ui
+
+import (
+	"bytes"
+	"cmp"
+	"fmt"
+	"html"
+	"html/template"
+	"regexp"
+	"strconv"
+	"strings"
+	"sync"
+	"unicode"
+
+	"github.com/microcosm-cc/bluemonday"
+	"github.com/yuin/goldmark"
+	"github.com/yuin/goldmark/ast"
+	"github.com/yuin/goldmark/extension"
+	"github.com/yuin/goldmark/renderer"
+	"github.com/yuin/goldmark/util"
+)
+
+// Markdown returns a Markdown file as safe HTML; empty for any other file, and if the HTML reads differently from the
+// source. The renderer and the sanitizer each remove everything active, so that a bug in one isn't enough.
+func (f file) Markdown() template.HTML {
+	if !f.hasFormat("text/markdown", ".md") || !isCheapToRender(f.content) {
+		return ""
+	}
+	var out bytes.Buffer
+	err := goldmark.New(
+		goldmark.WithExtensions(extension.NewTable(extension.WithTableCellAlignMethod(extension.TableCellAlignAttribute))),
+		goldmark.WithRendererOptions(renderer.WithNodeRenderers(util.Prioritized(&safeRenderer{}, 0))),
+	).Convert(f.content, &out)
+	if err != nil {
+		return ""
+	}
+	// An empty header cell confuses screen readers.
+	safe := sanitizer().Sanitize(strings.ReplaceAll(out.String(), "<th></th>", "<td></td>"))
+	if removeMarkup(extractText(safe)) != removeMarkup(string(f.content)) {
+		return ""
+	}
+	return template.HTML(safe)
+}
+
+// markup are the only characters that rendering may drop.
+const markup = "#*_`|>-[]:!"
+
+// removeMarkup returns a text's other characters, with one space between two words. So 2*3 differs from 23.
+func removeMarkup(text string) string {
+	var out strings.Builder
+	isAfterWord, hasGap := false, false
+	for _, r := range text {
+		if unicode.IsSpace(r) || strings.ContainsRune(markup, r) {
+			hasGap = true
+			continue
+		}
+		isWord := unicode.IsLetter(r) || unicode.IsNumber(r)
+		if isWord && isAfterWord && hasGap {
+			out.WriteByte(' ')
+		}
+		out.WriteRune(r)
+		isAfterWord, hasGap = isWord, false
+	}
+	return out.String()
+}
+
+var tag = regexp.MustCompile(`<(/?\w+)(?: start="(\d+)")?[^>]*>`)
+
+// extractText returns the text that a browser shows for sanitized HTML, including the numbers of lists.
+func extractText(safe string) string {
+	const bullet = -1
+	var numbers []int // the next number of each open list
+	return html.UnescapeString(tag.ReplaceAllStringFunc(safe, func(text string) string {
+		match, last := tag.FindStringSubmatch(text), len(numbers)-1
+		switch match[1] {
+		case "a", "/a", "em", "/em", "strong", "/strong", "code", "/code":
+			return ""
+		case "ul":
+			numbers = append(numbers, bullet)
+		case "ol":
+			start, _ := strconv.Atoi(cmp.Or(match[2], "1")) // Markdown allows nine digits
+			numbers = append(numbers, start)
+		case "/ul", "/ol":
+			numbers = numbers[:max(last, 0)]
+		case "li":
+			if last >= 0 && numbers[last] != bullet {
+				numbers[last]++
+				return fmt.Sprintf(" %d. ", numbers[last]-1)
+			}
+		}
+		return " "
+	}))
+}
+
+// isCheapToRender refuses Markdown that takes quadratic time or memory: long lines, deep nesting, very many
+// delimiters, and wide tables, whose short rows are padded. The page shows it as text.
+func isCheapToRender(source []byte) bool {
+	var lines, cells, columns, delimiters int
+	for line := range bytes.Lines(source) {
+		if len(bytes.Trim(line, " \t\r\n")) == 0 {
+			columns, delimiters = 0, 0
+		}
+		columns = max(columns, bytes.Count(line, []byte("|")))
+		cells += columns
+		for _, delimiter := range []byte("*_[<>`") {
+			delimiters += bytes.Count(line, []byte{delimiter})
+		}
+		markers := line[:len(line)-len(bytes.TrimLeft(line, " \t>-+*.)0123456789"))]
+		depth := bytes.Count(markers, []byte(" ")) + bytes.Count(markers, []byte(">")) + 4*bytes.Count(markers, []byte("\t"))
+		if lines++; lines > 20_000 || depth > 64 || len(line) > 4<<10 || cells > len(source) || delimiters > 2000 {
+			return false
+		}
+	}
+	return true
+}
+
+var sanitizer = sync.OnceValue(func() *bluemonday.Policy {
+	p := bluemonday.NewPolicy()
+	p.AllowElements("p", "br", "hr", "em", "strong", "code", "pre", "blockquote", "ul", "ol", "li",
+		"h3", "h4", "h5", "h6", "table", "thead", "tbody", "tr", "th", "td")
+	p.AllowAttrs("align").Matching(bluemonday.CellAlign).OnElements("th", "td")
+	p.AllowAttrs("start").Matching(bluemonday.Integer).OnElements("ol")
+	p.AllowAttrs("href").OnElements("a")
+	return p.AllowURLSchemes("https").RequireNoReferrerOnLinks(true).AddTargetBlankToFullyQualifiedLinks(true)
+})
+
+// safeRenderer puts headings below the page's own, turns images into links, writes each link's address behind it,
+// and shows HTML and the language of a code block as text.
+type safeRenderer struct {
+	// linkBytes is limited, because a short reference can repeat a long address.
+	linkBytes int
+	// closings is a stack with the end of each open element.
+	closings []string
+}
+
+// RegisterFuncs implements renderer.NodeRenderer.
+func (s *safeRenderer) RegisterFuncs(r renderer.NodeRendererFuncRegisterer) {
+	for _, kind := range []ast.NodeKind{
+		ast.KindHeading, ast.KindLink, ast.KindImage, ast.KindAutoLink, ast.KindRawHTML, ast.KindHTMLBlock,
+		ast.KindFencedCodeBlock,
+	} {
+		r.Register(kind, func(w util.BufWriter, source []byte, n ast.Node, isEntering bool) (ast.WalkStatus, error) {
+			var text, closing string
+			if last := len(s.closings) - 1; isEntering {
+				text, closing = s.render(source, n)
+				s.closings = append(s.closings, closing)
+			} else {
+				text, s.closings = s.closings[last], s.closings[:last]
+			}
+			_, err := w.WriteString(text)
+			return ast.WalkContinue, err
+		})
+	}
+}
+
+func (s *safeRenderer) render(source []byte, node ast.Node) (opening, closing string) {
+	switch n := node.(type) {
+	case *ast.Heading:
+		return fmt.Sprintf("<h%d>", min(n.Level+2, 6)), fmt.Sprintf("</h%d>", min(n.Level+2, 6))
+	case *ast.RawHTML:
+		return escape(n.Segments.Value(source)), ""
+	case *ast.HTMLBlock:
+		if n.HasClosure() {
+			closing = escape(n.ClosureLine.Value(source))
+		}
+		return "<pre>" + escape(n.Lines().Value(source)), closing + "</pre>"
+	case *ast.FencedCodeBlock:
+		if n.Info != nil {
+			opening = "<p><em>" + escape(n.Info.Segment.Value(source)) + "</em></p>"
+		}
+		return opening + "<pre>" + escape(n.Lines().Value(source)), "</pre>"
+	case *ast.Link:
+		return s.renderLink(source, n.Destination)
+	case *ast.Image:
+		return s.renderLink(source, n.Destination)
+	case *ast.AutoLink:
+		opening, closing = renderAnchor(n.URL(source))
+		return "&lt;" + opening + escape(n.Label(source)), closing + "&gt;"
+	}
+	return "", ""
+}
+
+func (s *safeRenderer) renderLink(source, link []byte) (opening, closing string) {
+	if s.linkBytes += len(link); s.linkBytes > len(source) {
+		return "", ""
+	}
+	opening, closing = renderAnchor(link)
+	return opening, closing + " (" + escape(link) + ")"
+}
+
+// renderAnchor returns no tags unless the link is https, and its host has no look-alike letters.
+func renderAnchor(link []byte) (opening, closing string) {
+	if host := findHTTPSHost(string(link)); host == "" || strings.Contains(host, `\`) {
+		return "", ""
+	}
+	return `<a href="` + escape(link) + `">`, "</a>"
+}
+
+func escape(text []byte) string { return template.HTMLEscapeString(string(text)) }
