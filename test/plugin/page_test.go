@@ -155,13 +155,13 @@ func TestRecordOfAReplyOutlivesItsDelegation(t *testing.T) {
 	s.AwaitPhase("x", v1alpha1.PhaseInputRequired)
 	requireOutput(t, s, "reply x certainly --wait --as anna --as-group system:masters", 0, "x-reply-1 created")
 	s.Kubectl("delete", "delegation", "x-reply-1")
-	s.Create(s.Reply("x-reply-1", "x", "never").Suspended().With(func(spec *v1alpha1.DelegationSpec) { spec.Author = "mallory" }).Build())
+	s.Create(s.Reply("x-reply-1", "x", "never").Suspended().With(func(spec *v1alpha1.DelegationSpec) { spec.Author = "admin" }).Build())
 
-	expectOutput(t, s, "tree x", 0, "asked 1: Sure? reply x-reply-1 by anna, accepted 2", "“certainly”")
+	expectOutput(t, s, "tree x", 0, "asked 1: Sure?", "reply x-reply-1 by anna, accepted 2", "“certainly”")
 	p := startPage(t, s)
 	for _, path := range []string{"inbox/x", "conversation/x"} {
 		p.expect(path, "Sure?", "anna replied “certainly”")
-		p.expectNot(path, "mallory replied")
+		p.expectNot(path, "admin replied")
 	}
 }
 

@@ -235,7 +235,7 @@ func TestCreateFromCopiesMessageAndSettingsButNoOneTimeFields(t *testing.T) {
 	s := cluster.Space(t)
 	source := retryTwice(batchJob(s, "x", ""))
 	source.Spec.ContextID, source.Spec.ActiveDeadlineSeconds = "c-1", new(int64(60))
-	source.Spec.Author, source.Annotations = "bob", map[string]string{"a2a.delegation.dev/notified": "x"}
+	source.Spec.Author, source.Annotations = "admin", map[string]string{"a2a.delegation.dev/notified": "x"}
 	source.OwnerReferences = []metav1.OwnerReference{{APIVersion: "v1", Kind: "ConfigMap", Name: "owner", UID: "1"}}
 	s.Create(source)
 	want := source.Spec

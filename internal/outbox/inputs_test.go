@@ -1,0 +1,32 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package outbox
+
+import (
+	"maps"
+	"testing"
+	"time"
+
+	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
+)
+
+func TestJournalNamesInputsOnlyIfEveryOpenAttemptHadThem(t *testing.T) {
+	current, other := map[int]string{1: "sha256:current"}, map[int]string{1: "sha256:other"}
+	for name, c := range map[string]struct {
+		outcome       wire.Outcome
+		earlier, want map[int]string
+	}{
+		"the earlier attempt certainly failed":   {wire.NotSent, other, current},
+		"the open attempt had the same inputs":   {wire.Ambiguous, current, current},
+		"the open attempt's inputs aren't known": {wire.Ambiguous, nil, nil},
+	} {
+		w := newWorld().deduplicating().recorded(1, c.outcome).at(time.Hour)
+		editAttempt(w.Delegation, func(a *Attempt) { a.Inputs = c.earlier })
+		w.Body.Inputs = current
+		step, _, _ := takeSteps(t, w.State)
+		if call, _ := step.(Call); call.Operation != SendMessage || !maps.Equal(call.Attempt.Inputs, c.want) {
+			t.Errorf("%s: %+v, want an attempt with the inputs %v", name, step, c.want)
+		}
+	}
+}
