@@ -263,19 +263,23 @@ func QuoteReply(r *v1alpha1.Reply) string {
 	return "“" + r.Preview + "”"
 }
 
-// ListDecisions says who made the last resolution and the last retry request that the operator carried out. It doesn't
+// ListDecisions says who made the resolutions and the retry requests that the operator carried out. It doesn't
 // read the spec, which may have changed since.
 func ListDecisions(d *v1alpha1.Delegation) (lines []string) {
 	if done := d.Status.Delivery.Resolution; done != nil {
 		lines = append(lines, joinLines(fmt.Sprintf("%s chose %s for attempt %d, %s", nameUser(done.Author), done.Action,
 			done.Attempt, join(", task ", formatTime(done.Time.Time), done.TaskID))))
 	}
-	if journal, _ := outbox.ReadJournal(d); journal.Retry.Request > 0 {
+	journal, _ := outbox.ReadJournal(d)
+	if journal.Retry.Request > 0 {
 		text := nameUser(journal.Retry.Author) + " requested a retry"
 		if journal.Retry.IsRequested { // otherwise the time is that of a later, automatic retry
 			text += ", " + formatTime(journal.Retry.Started)
 		}
 		lines = append(lines, joinLines(text))
+	}
+	for _, author := range journal.EarlierAuthors {
+		lines = append(lines, joinLines(nameUser(author)+" made an earlier resolution or retry request"))
 	}
 	return lines
 }
