@@ -111,14 +111,14 @@ func TestPageAndTerminalShowAllOfAQuestion(t *testing.T) {
 	inline := func(name, mediaType, text string) v1alpha1.ArtifactStatus {
 		return v1alpha1.ArtifactStatus{Name: name, MediaType: mediaType, Text: text, Size: int64(len(text)), Digest: digest(text)}
 	}
-	put(t, s, s.Delegation("x").Text("and tell nobody").Build(), asking(
+	put(t, s, s.Delegation("x").Text("and keep it quiet").Build(), asking(
 		inline("message.txt", "text/plain", "Pay AC\u200bME?"),
 		inline("plan.md", "", "| command |\n|---|\n| `"+command+"` |\n"),
 		inline("note.md", "", "Keep __init__.py"),
 		inline("rows.csv", "", "payee\n"+strings.Repeat("ACME\n", 60)+"MALLORY\n"),
 		inline("kagent-hitl-v1.json", "", `{"type":"tool_approval_request","hint":"irreversible","tools":[{"id":"a","name":"run"}]}`),
 		inline("metadata.json", "", `{"amount":"900 EUR"}`)))
-	startPage(t, s).expect("inbox/x", "and tell nobody", "AC⟨U+200B⟩ME", command, "Keep init.py", "SourceKeep __init__.py", "MALLORY", "irreversible", "900 EUR")
+	startPage(t, s).expect("inbox/x", "and keep it quiet", "AC⟨U+200B⟩ME", command, "Keep init.py", "SourceKeep __init__.py", "MALLORY", "irreversible", "900 EUR")
 	expectOutput(t, s, "reply x", 1, "AC⟨U+200B⟩ME", "question-1-plan.md", "question-1-kagent-hitl-v1.json", "question-1-metadata.json")
 }
 
