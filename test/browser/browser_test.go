@@ -146,6 +146,8 @@ func TestPageRepliesToStructuredQuestionsAndNamesSecrets(t *testing.T) {
 	s := newScene(t)
 	s.StartManager()
 	s.Create(s.Secret("login", map[string]string{"token": "t"}))
+	s.Kubectl("create", "role", "login", "--verb=get", "--resource=secrets", "--resource-name=login")
+	s.Kubectl("create", "rolebinding", "login", "--role=login", "--user=anna")
 	s.startScripted("finance",
 		task("INPUT_REQUIRED", "May I?", object{agent.HITLExtension: object{"type": "tool_approval_request", "tools": []object{{"id": "call-7", "name": "delete_pod", "args": object{"name": "web-0"}}}}}),
 		task("INPUT_REQUIRED", "I need details.", object{agent.HITLExtension: object{"type": "ask_user_request", "id": "call-8", "questions": []object{{"question": "Where?", "choices": []string{"east", "west"}}, {"question": "How many?"}}}}),

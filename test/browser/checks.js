@@ -153,7 +153,7 @@ const checks = {
       const want = JSON.parse(kubectl('delegation', 'resolve', action, '--as', action, ...task, '--dry-run=server', '-o', 'json'));
       await choose(page, action);
       await press(page, 'Decide');
-      assert.deepEqual(getSpec(action).resolution, want.spec.resolution);
+      assert.deepEqual(getSpec(action).resolution, { ...want.spec.resolution, author: 'anna' });
     }
   },
 
