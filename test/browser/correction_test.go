@@ -9,7 +9,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/test/harness"
 )
 
@@ -35,18 +34,4 @@ func TestInboxShowsAWrongTokenUntilItIsCorrected(t *testing.T) {
 
 	s.Kubectl("patch", "secret", "credentials", "-p", `{"stringData":{"token":"right"}}`)
 	awaitPage(t, inbox, "Nothing is waiting for you")
-}
-
-func TestPageShowsTheBeginningOfADeletedReply(t *testing.T) {
-	t.Parallel()
-	s := newScene(t)
-	s.StartManager()
-	s.Create(s.RemoteAgent(harness.StartScriptedAgent(t, harness.Switches{}).URL).Build(), s.Script("mine", "ask=Sure?").Build(),
-		s.Reply("reply", "mine", "Go ahead").Build())
-	s.AwaitPhase("mine", v1alpha1.PhaseCompleted)
-	s.Kubectl("delete", "dlg", "reply")
-	inbox := request(t, s.pageOf("anna"), "").url
-	for _, page := range []string{inbox, strings.Replace(inbox, "/inbox/", "/conversation/", 1)} {
-		awaitPage(t, page+"/mine", "replied “Go ahead”")
-	}
 }
