@@ -8,7 +8,8 @@ spec:
   agentRef:
     name: finance
   messageId: m-72
-  # The reply waits until the agent asks.
+  # The reply waits until the agent asks. That works only without the approver policy and without fourEyes: both
+  # require continues.digest, which exists only after the agent has asked.
   continues:
     name: reconcile-2026-09
   message:

@@ -4,6 +4,7 @@
 package gitops
 
 import (
+	"context"
 	"encoding/json"
 	"slices"
 	"strings"
@@ -11,7 +12,6 @@ import (
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/client-go/util/retry"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
@@ -56,22 +56,25 @@ func TestFluxSyncsAfterADecisionAndKeepsIt(t *testing.T) {
 	}
 }
 
-// syncAsFlux makes the requests of Flux's kustomize-controller: it takes the fields over, and then it applies.
-func syncAsFlux(t *testing.T, s *harness.Space, git *repository) {
+// syncAsFlux makes the requests of Flux's kustomize-controller: it takes the fields over, and then it applies. flags are
+// added to each kubectl command.
+func syncAsFlux(t *testing.T, s *harness.Space, git *repository, flags ...string) {
 	t.Helper()
+	flags = append(flags, "--field-manager="+fluxManager)
 	for _, listed := range s.Delegations() {
-		err := retry.RetryOnConflict(retry.DefaultRetry, func() error {
+		harness.Eventually(t, harness.Patience, "a takeover without a conflict", func(context.Context) (bool, string) {
 			read := s.Get(listed.Name)
 			d := read.DeepCopy()
 			d.ManagedFields = takeOverFields(t, d.ManagedFields)
-			patch := client.MergeFromWithOptions(read, client.MergeFromWithOptimisticLock{})
-			return s.Client.Patch(t.Context(), d, patch, client.FieldOwner(fluxManager))
+			patch, err := client.MergeFromWithOptions(read, client.MergeFromWithOptimisticLock{}).Data(d)
+			if err != nil {
+				t.Fatal(err)
+			}
+			out, err := s.TryKubectl(append([]string{"patch", "delegation", d.Name, "--type=merge", "-p", string(patch)}, flags...)...)
+			return err == nil, out
 		})
-		if err != nil {
-			t.Fatal(err)
-		}
 	}
-	s.Kubectl("apply", "--server-side", "--force-conflicts", "--field-manager="+fluxManager, "-f", git.dir)
+	s.Kubectl(append([]string{"apply", "--server-side", "--force-conflicts", "-f", git.dir}, flags...)...)
 }
 
 func takeOverFields(t *testing.T, entries []metav1.ManagedFieldsEntry) []metav1.ManagedFieldsEntry {

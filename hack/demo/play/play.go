@@ -16,6 +16,8 @@ import (
 	"strings"
 	"time"
 
+	"k8s.io/client-go/tools/clientcmd"
+
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/hack/cluster/controlplane"
 )
@@ -58,14 +60,14 @@ func Up(ctx context.Context, o Options) error {
 	d.printTitle("A control plane on this machine")
 	d.check(controlplane.Up(ctx, d.Cluster))
 
-	d.printTitle("The three kinds")
-	d.kubectl("apply", "--server-side", "-k", filepath.Join(d.Root, "config/crd"))
+	d.printTitle("The three kinds, the roles and the admission policies")
+	d.kubectl("apply", "--server-side", "-k", filepath.Join(d.Root, "hack/demo/install"))
 	d.kubectl("wait", "crd", "--for=condition=Established", "--timeout=30s",
 		"delegations.a2a.delegation.dev", "remoteagents.a2a.delegation.dev", "delegationschedules.a2a.delegation.dev")
 
 	d.printTitle("The operator, and a finance agent that will lose its first response")
 	d.check(d.programs.Stop(ctx, page, manager, agent))
-	d.start(manager, "--kubeconfig="+d.Cluster.Kubeconfig, "--health-probe-bind-address=0", "--egress-allow=127.0.0.0/8")
+	d.startManager()
 	d.deleteEarlierDemo()
 	agentURL := d.startAgent("--lose-responses=1", "--delay=3s")
 	samples := d.patchSamples(agentURL)
@@ -141,6 +143,20 @@ func Down(ctx context.Context, o Options) error {
 		return err
 	}
 	return errors.Join(os.RemoveAll(d.StateDir), controlplane.Down(ctx, d.Cluster))
+}
+
+// startManager runs the manager as its ServiceAccount. It impersonates that account, since a token would expire.
+func (d *demo) startManager() {
+	config, err := clientcmd.Load(d.query("config", "view", "--raw", "--flatten"))
+	if d.check(err); d.err() != nil {
+		return
+	}
+	for _, user := range config.AuthInfos {
+		user.Impersonate = "system:serviceaccount:delegation-operator-system:delegation-operator-controller-manager"
+	}
+	kubeconfig := filepath.Join(d.StateDir, manager+".kubeconfig")
+	d.check(clientcmd.WriteToFile(*config, kubeconfig))
+	d.start(manager, "--kubeconfig="+kubeconfig, "--health-probe-bind-address=0", "--egress-allow=127.0.0.0/8")
 }
 
 // startAgent starts the agent on a free port and returns its URL.

@@ -1,0 +1,13 @@
+# What make demo installs: config/default with access to all credentials. The demo runs the manager as a process.
+resources:
+- ../../../config/default
+components:
+- ../../../config/cluster-credentials
+patches:
+- patch: |-
+    $patch: delete
+    apiVersion: apps/v1
+    kind: Deployment
+    metadata:
+      name: delegation-operator-controller-manager
+      namespace: delegation-operator-system
