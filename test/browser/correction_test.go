@@ -41,8 +41,11 @@ func TestPageShowsTheBeginningOfADeletedReply(t *testing.T) {
 	t.Parallel()
 	s := newScene(t)
 	s.StartManager()
-	s.Create(s.RemoteAgent(harness.StartScriptedAgent(t, harness.Switches{}).URL).Build(), s.Script("mine", "ask=Sure?").Build(),
-		s.Reply("reply", "mine", "Go ahead").Build())
+	s.Create(s.RemoteAgent(harness.StartScriptedAgent(t, harness.Switches{}).URL).Build(), s.Script("mine", "ask=Sure?").Build())
+	asking := s.Await("mine", "to ask", func(d *v1alpha1.Delegation) bool { return d.Status.OpenQuestion() != nil })
+	s.Create(s.Reply("reply", "mine", "Go ahead").With(func(spec *v1alpha1.DelegationSpec) {
+		spec.Continues.Digest = asking.Status.OpenQuestion().Digest
+	}).Build())
 	s.AwaitPhase("mine", v1alpha1.PhaseCompleted)
 	s.Kubectl("delete", "dlg", "reply")
 	inbox := request(t, s.pageOf("anna"), "").url
