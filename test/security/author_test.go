@@ -135,6 +135,7 @@ func TestAuthorIsTheRequestingUser(t *testing.T) {
 func TestRequesterOfARetryCannotReplyUnderFourEyes(t *testing.T) {
 	s := cluster.Space(t)
 	agent := harness.StartScriptedAgent(t, harness.Switches{})
+	s.AwaitAuthorPolicy()
 	s.StartManager()
 	s.Kubectl("create", "role", "all", "--verb=*", "--resource=delegations")
 	s.Kubectl("create", "rolebinding", "all", "--role=all", "--group=system:authenticated")
@@ -154,13 +155,14 @@ func TestRequesterOfARetryCannotReplyUnderFourEyes(t *testing.T) {
 	createAs("anna", s.Script("job", "fail=1 ask=Pay?").MessageID("m-1"))
 	s.AwaitPhase("job", v1alpha1.PhaseFailed)
 	requestAsBen(`{"number":1,"messageId":"m-1","author":"ben"}`)
-	s.Await("job", "to ask", func(d *v1alpha1.Delegation) bool { return d.Status.OpenQuestion() != nil })
+	asking := s.Await("job", "to ask", func(d *v1alpha1.Delegation) bool { return d.Status.OpenQuestion() != nil })
+	digest := withDigest(asking.Status.OpenQuestion().Digest)
 	requestAsBen("null")
 	for _, user := range []string{"anna", "ben"} {
-		createAs(user, s.Reply(user, "job", "yes from "+user))
+		createAs(user, s.Reply(user, "job", "yes from "+user).With(digest))
 		s.AwaitReason(user, v1alpha1.ReasonFourEyes)
 	}
-	createAs("cleo", s.Reply("cleo", "job", "yes from cleo"))
+	createAs("cleo", s.Reply("cleo", "job", "yes from cleo").With(digest))
 	s.AwaitPhase("job", v1alpha1.PhaseCompleted)
 	if got := agent.Ledger().Replies; len(got) != 1 || got[0].Text != "yes from cleo" {
 		t.Errorf("the agent accepted %+v; want only Cleo's reply", got)
