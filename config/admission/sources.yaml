@@ -1,4 +1,4 @@
-# The manager reads a valueFrom with its own rights. So whoever creates a Delegation, or writes a schedule's template,
+# The manager reads a valueFrom with its own rights. So a user who creates a Delegation or writes a template
 # must be allowed to get each source. A Delegation's message is immutable, so its updates need no check.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy

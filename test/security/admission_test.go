@@ -169,7 +169,7 @@ func TestOnlyItsAuthorChangesAReply(t *testing.T) {
 		"ben sets a first contextId":       {change(ben, active, `{"contextId":"c-1"}`), refusal + "contextId"},
 		"ben extends the deadline":         {change(ben, active, `{"deliveryDeadline":"100h"}`), refusal + "deliveryDeadline"},
 		"ben sets onUnknown":               {change(ben, active, `{"onUnknown":"Resend","cancel":true}`), refusal + "onUnknown"},
-		"ben writes what is there already": {change(ben, active, `{"deliveryDeadline":"72h0m0s","cancel":false,"onUnknown":null}`), ""},
+		"ben writes equivalent values":     {change(ben, active, `{"deliveryDeadline":"72h0m0s","cancel":false,"onUnknown":null}`), ""},
 		"ben suspends and cancels":         {change(ben, active, `{"suspend":true,"cancel":true}`), ""},
 		"ben resolves":                     {change(ben, active, `{"resolution":{"action":"Resend","author":"ben"}}`), ""},
 		"ben resumes an unsigned reply":    {change(ben, unsigned, `{"suspend":false}`), ""},
