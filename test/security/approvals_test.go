@@ -206,8 +206,12 @@ func TestFourEyesSendNoReplyWithoutTheAuthorPolicy(t *testing.T) {
 	b.create(b.mallory, b.payment("job", "mallory"))
 	forged := b.approval("forged", "job", "anna")
 	selectNamespaces := func(expressions string) {
-		b.Kubectl("patch", "validatingadmissionpolicybinding", "delegation-operator-author", "--type=merge", "-p",
-			`{"spec":{"matchResources":{"namespaceSelector":{"matchExpressions":[`+expressions+`]}}}}`)
+		for _, binding := range strings.Fields(b.Kubectl("get", "validatingadmissionpolicybindings", "-o=name")) {
+			if strings.HasSuffix(binding, "-operator-author") { // other tests install copies
+				b.Kubectl("patch", binding, "--type=merge", "-p",
+					`{"spec":{"matchResources":{"namespaceSelector":{"matchExpressions":[`+expressions+`]}}}}`)
+			}
+		}
 	}
 	selectNamespaces(`{"key":"kubernetes.io/metadata.name","operator":"NotIn","values":["` + b.Namespace + `"]}`)
 	harness.Eventually(t, harness.Patience, "the policy to leave the namespace out", func(ctx context.Context) (bool, string) {
