@@ -92,11 +92,13 @@ func (c *Cluster) install(t testing.TB) error {
 	}
 	s := &Space{t: t, Cluster: c, Client: c.admin, Namespace: metav1.NamespaceDefault}
 	manifests := filepath.Join(Root(t), filepath.FromSlash(c.manifests))
+	s.installApproverPolicy()
 	// envtest has installed the CRDs and owns their fields.
 	if out, err := s.TryKubectl("apply", "--server-side", "--force-conflicts", "-k", manifests); err != nil {
 		return fmt.Errorf("%w: %s", err, out)
 	}
 	s.awaitKinds()
+	s.AwaitAuthorPolicy()
 	c.token, err = c.tokenOf(t, OperatorNamespace, serviceAccount)
 	return err
 }

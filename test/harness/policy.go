@@ -15,17 +15,27 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 )
 
-// EnforceApproverPolicy binds a copy of config/policy to this namespace only, since other tests share the cluster. It
-// returns when that policy and the author policy are in force.
-func (s *Space) EnforceApproverPolicy() {
+// approverLabel marks the namespaces in which the approver policy applies.
+const approverLabel = "example.com/approver-policy"
+
+// installApproverPolicy applies a copy of config/policy for the namespaces with approverLabel. It must run before the
+// tests do: kube-apiserver may crash if it compiles a policy while it evaluates another (Kubernetes issue 135757).
+func (s *Space) installApproverPolicy() {
 	s.t.Helper()
 	text, err := os.ReadFile(filepath.Join(Root(s.t), "config", "policy", "continuations.yaml"))
 	must(s.t, err)
-	manifests := strings.ReplaceAll(string(text), ": approvers.", ": "+s.Namespace+".approvers.") + // the binding is last
-		"  matchResources: {namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: " + s.Namespace + "}}}\n"
+	manifests := strings.ReplaceAll(string(text), ": approvers.", ": labeled.approvers.") + // the binding is last
+		"  matchResources: {namespaceSelector: {matchLabels: {" + approverLabel + ": enforced}}}\n"
 	path := filepath.Join(s.t.TempDir(), "policy.yaml")
 	must(s.t, os.WriteFile(path, []byte(manifests), 0o600))
 	s.Kubectl("apply", "-f", path)
+}
+
+// EnforceApproverPolicy turns the approver policy on for this namespace only, since other tests share the cluster. It
+// returns when that policy and the author policy are in force.
+func (s *Space) EnforceApproverPolicy() {
+	s.t.Helper()
+	s.Kubectl("label", "--overwrite", "namespace", s.Namespace, approverLabel+"=enforced")
 	s.AwaitRefusal(s.Client, s.Reply("probe", "job", "approve").Build(), "needs spec.continues.digest")
 	s.AwaitAuthorPolicy()
 }
