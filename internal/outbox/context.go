@@ -152,7 +152,7 @@ func (c *decision) listContext() Step {
 }
 
 // mayShareContext reports whether the agent may have another message's task in the context. Anybody can compute a
-// generated contextId. But nobody knows a UID in advance, and while its Delegation exists, others wait for it.
+// generated contextId. But no user knows a UID in advance, and while its Delegation exists, others wait for it.
 func (c *decision) mayShareContext() bool {
 	switch {
 	case !c.hasOwnContext():

@@ -56,7 +56,7 @@ func TestMessagesOfAContextTakeTurns(t *testing.T) {
 		waits("a message waits for an open attempt", minted().beside(newWorld().journalled(1).named("other", time.Minute)), "other"),
 		waits("a message waits for an Unknown one", minted().beside(unknownFor(0).named("other", time.Minute)), "other"),
 		waits("a message whose attempt has failed waits too", newWorld().recorded(1, wire.NotSent).at(time.Minute).beside(asking), "other"),
-		waits("a message waits for an older one that is ready", minted().beside(minted().named("other", -time.Minute)), "other"),
+		waits("a message waits for an older message that is ready", minted().beside(minted().named("other", -time.Minute)), "other"),
 		waits("a message waits for the one before it in the queue",
 			minted().beside(asking, waitingInContext().named("second", -2*time.Minute), waitingInContext().named("third", -time.Minute)), "third"),
 		waits("a message waits for the one that its context was generated for, even if that is suspended", intruder.beside(owner), "other"),

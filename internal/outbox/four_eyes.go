@@ -11,8 +11,8 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 )
 
-// At a RemoteAgent with fourEyes, nobody replies to work that they have caused. An admission policy makes the authors
-// true, and the journal remembers them when the spec has changed.
+// At a RemoteAgent with fourEyes, no user replies to work that they have caused. An admission policy makes the
+// authors true, and the journal remembers them when the spec has changed.
 
 const (
 	// maxAuthors bounds the journal. A job with more authors counts as one whose authors aren't known.

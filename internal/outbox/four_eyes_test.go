@@ -43,7 +43,7 @@ func TestFourEyes(t *testing.T) {
 		refused("a reply needs the digest", reply("ben").withSpec(func(s *v1alpha1.DelegationSpec) { s.Continues.Digest = "" }), "spec.continues.digest"),
 		refused("the author of a resolution can't reply", reply("ben", resolvedBy("ben")), "also an author"),
 		refused("a colleague's later resolution doesn't change that", reply("ben", resolvedBy("ben"), resolvedBy("carla")), "also an author"),
-		refused("nobody replies after a resolution without an author", reply("ben", resolvedBy("")), "isn't known"),
+		refused("no user replies after a resolution without an author", reply("ben", resolvedBy("")), "isn't known"),
 		resting("a resolution without an author isn't carried out", anonymous, v1alpha1.PhaseUnknown, v1alpha1.ReasonOutcomeUnknown, names("has no author")),
 		resting("no reply is sent without the author policy", withoutPolicy, v1alpha1.PhasePending, v1alpha1.ReasonPolicyMissing, names("it only warns")),
 		resting("no copy of a reply is sent without the author policy", copyWithoutPolicy, v1alpha1.PhaseSending, v1alpha1.ReasonPolicyMissing),

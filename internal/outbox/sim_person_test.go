@@ -132,7 +132,7 @@ func (s *sim) converse() {
 	}
 }
 
-// shareContext creates up to three jobs in one context. It is a name of their own, or the one that is generated for the first job.
+// shareContext creates up to three jobs in one context. It is a name of their own, or the id that is generated for the first job.
 func (s *sim) shareContext() {
 	s.plan.readers = pick(s.simDice, 0, 90)
 	context := pick(s.simDice, "c-shared", "c-shared", makeContextID("books", "message", "m-a"))
