@@ -83,7 +83,7 @@ func (r *DelegationReconciler) loadSendChecks(ctx context.Context, p *pass) (err
 	case d.Spec.Continues == nil:
 		to := outbox.Address(d, p.related, p.agent.NamesContexts)
 		p.related.InContext, err = r.findInContext(ctx, d, to, p.agent.Endpoint)
-	case p.agent.NeedsFourEyes && p.memory.findResponse() == nil:
+	case p.agent.NeedsFourEyes:
 		p.related.AuthorPolicy, err = probeAuthorPolicy(ctx, r.Client, d.Namespace)
 	}
 	return err

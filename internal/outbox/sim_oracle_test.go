@@ -315,6 +315,9 @@ func (s *sim) checkReply(c *simCopy) {
 	if f.read != nil && f.read.Repeated && t.words == f.read.Preview && t.id == f.readTask && t.hasReply() {
 		return // the operator can't tell a slow agent from an agent that repeats its question, so the person decides
 	}
+	if f.read != nil && f.read.Repeated && start.Add(t.now().at).After(c.message.sentBy.Started) {
+		return // that agent was only slow, and has gone on while the reply was on its way: A2A has no conditional send
+	}
 	if (f.read == nil || f.read.Preview == t.words) && s.hasUnseenReply(t) && s.excuse(exceptNoHistory) {
 		return
 	}
