@@ -14,6 +14,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/reconcile"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
 )
 
@@ -26,7 +27,7 @@ func (r *DelegationReconciler) findInContext(
 	if d.Spec.Continues != nil || e.ContextID == "" {
 		return nil, nil
 	}
-	keys := slices.Compact(append([]string{e.ContextID}, outbox.ListContextKeys(d)...))
+	keys := slices.Compact(append([]string{wire.NormalizeContextID(e.ContextID)}, outbox.ListContextKeys(d)...))
 	others, err := listInContext(ctx, r.Client, d, keys)
 	leadsThere := map[types.NamespacedName]bool{d.AgentKey(): true}
 	for _, other := range others {
@@ -64,7 +65,7 @@ func (r *DelegationReconciler) enterContext(ctx context.Context, p *pass, c outb
 	if !c.NeedsFreeContext {
 		return nil
 	}
-	d, key := p.delegation, contextKey{p.name.Namespace, p.agent.Endpoint, c.Envelope.ContextID}
+	d, key := p.delegation, contextKey{p.name.Namespace, p.agent.Endpoint, wire.NormalizeContextID(c.Envelope.ContextID)}
 	if holder, _ := r.enteredContexts.LoadOrStore(key, p.memory); holder == p.memory {
 		p.memory.enteredContext = key
 		others, err := r.findInContext(ctx, d, c.Envelope, p.agent.Endpoint)

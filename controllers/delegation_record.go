@@ -14,15 +14,11 @@ import (
 
 	"k8s.io/apimachinery/pkg/api/equality"
 
-	"github.com/delegation-dev/delegation-operator/internal/message"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
 )
 
 // This file logs the decisions of people: replies, resolutions and retry requests. An editor can delete the objects,
 // but not the log. Each line is written before the decision has an effect, so a crash may repeat a line, but loses none.
-
-// maxLoggedReply limits a reply in the log, in bytes of JSON.
-const maxLoggedReply = 64 << 10
 
 // decisionLog is separate from the manager's log, which drops frequent lines and has a level. A flood of decisions
 // must not hide one.
@@ -45,14 +41,17 @@ func logDecision(p *pass, kind, key, author string, when time.Time, details ...a
 func logReply(p *pass, outcome string) {
 	d := p.delegation
 	to := d.Spec.Continues
-	written, _ := json.Marshal(d.Spec.Message) // it was decoded from JSON
+	written, _ := json.Marshal(d.Spec.Message) // uncut, since the decision may be anywhere in it
 	details := []any{"outcome", outcome, "job", to.Name}
 	if job := p.related.Job; job != nil {
 		details = append(details, "jobAuthor", job.Spec.Author, "taskId", job.Status.TaskID)
 	}
 	q := outbox.FindQuestionOf(d, p.related.Job)
 	details = append(details, "questionNumber", q.Number, "questionDigest", cmp.Or(to.Digest, q.Digest),
-		"question", q.Preview, "reply", truncate(string(written), maxLoggedReply), "replyDigest", message.DigestSpec(d))
+		"question", q.Preview, "reply", string(written))
+	if journal, _ := outbox.ReadJournal(d); journal.Attempt != nil && journal.Attempt.Inputs != nil {
+		details = append(details, "inputDigests", journal.Attempt.Inputs)
+	}
 	logDecision(p, "reply", outcome, d.Spec.Author, d.CreationTimestamp.Time, details...)
 }
 

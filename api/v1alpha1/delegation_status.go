@@ -275,6 +275,9 @@ type Reply struct {
 	// +optional
 	// +kubebuilder:validation:MaxLength=1024
 	Preview string `json:"preview,omitempty"`
+	// hasMore is true if the reply has metadata, or parts other than text and data. The manager's log has all of it.
+	// +optional
+	HasMore bool `json:"hasMore,omitempty"`
 	// time is when the operator learned that the agent has accepted the reply.
 	// Until then it is absent, and the claim ends if the reply finishes or is deleted.
 	// +optional

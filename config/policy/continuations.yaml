@@ -54,6 +54,14 @@ spec:
     messageExpression: >-
       'a reply needs spec.continues.digest, so that it applies only to the question that you have read: ' +
       'copy the digest from status.questions of ' + object.spec.continues.name + ', or use kubectl delegation reply'
+  # Otherwise the record of an approval would name no user.
+  - expression: >-
+      oldObject != null || has(object.spec.author)
+      || authorizer.group('a2a.delegation.dev').resource('delegations').subresource('status')
+      .namespace(request.namespace).check('update').allowed()
+    reason: Forbidden
+    messageExpression: >-
+      'a reply needs spec.author, so that the record says who approved: set it to "' + request.userInfo.username + '"'
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding

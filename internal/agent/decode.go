@@ -171,7 +171,8 @@ func decodeUserMessage(entry object, id string) wire.UserMessage {
 		texts = append(texts, cmp.Or(part.Str, readObject(part).text("text")))
 		return len(texts) < maxParts
 	})
-	read := func(key string) string { return keepID(entry.object("metadata").text(key)) }
+	// Users choose the other keys. So these are matched exactly, and after any number of others.
+	read := func(key string) string { return keepID(entry.get("metadata").Get(gjson.Escape(key)).Str) }
 	return wire.UserMessage{ID: id, Author: read(v1alpha1.AuthorMetadataKey), Content: wire.Content{
 		Message: read(v1alpha1.MessageDigestMetadataKey), Inputs: read(v1alpha1.InputsDigestMetadataKey),
 		Text: wire.DigestText(texts),

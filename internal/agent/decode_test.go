@@ -353,3 +353,15 @@ func TestDecodeUserMessages(t *testing.T) {
 		t.Errorf("-want +got:\n%s", diff)
 	}
 }
+
+func TestUsersCannotImitateOrHideTheOperatorsMetadata(t *testing.T) {
+	members := []string{}
+	for n := range maxMembers {
+		members = append(members, fmt.Sprintf(`"a%d":0`, n))
+	}
+	members = append(members, `"https://a2a.delegation.dev/author":"eve"`, `"https://a2a.delegation.dev/author_":"bob"`)
+	entry := readObject(gjson.Parse(`{"metadata":{` + strings.Join(members, ",") + `}}`))
+	if got := decodeUserMessage(entry, "m-1").Author; got != "eve" {
+		t.Errorf("the author is %q, want eve", got)
+	}
+}

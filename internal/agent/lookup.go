@@ -99,7 +99,7 @@ func (c *Client) searchTasks(ctx context.Context, q wire.Query) (
 		// Servers that ignore the filter also show older tasks. One that shows the message counts anyway: clocks differ.
 		isTooOld := q.ContextID == "" && !t.Timestamp.IsZero() && t.Timestamp.Before(q.After)
 		switch {
-		case q.ContextID != "" && t.ContextID != keepID(q.ContextID): // as decodeTask keeps it
+		case q.ContextID != "" && !isInContext(&t, q.ContextID):
 		case slices.Contains(t.History, q.MessageID):
 			matches = append(matches, t)
 		case q.OwnsContext, slices.Contains(t.Cited, q.MessageID), !c.showsAllMessages(&t) && !isTooOld:
@@ -108,6 +108,11 @@ func (c *Client) searchTasks(ctx context.Context, q wire.Query) (
 		return true
 	})
 	return sortUnique(ids), matches, sortUnique(unclear), ex
+}
+
+// isInContext compares the id as decodeTask keeps it. An agent may show another spelling than it was sent.
+func isInContext(t *wire.Task, id string) bool {
+	return wire.NormalizeContextID(t.ContextID) == wire.NormalizeContextID(keepID(id))
 }
 
 func sortUnique(list []string) []string {
@@ -171,7 +176,7 @@ func (c *Client) FindInTask(ctx context.Context, taskID, messageID string) wire.
 func (c *Client) FindOpenTask(ctx context.Context, q wire.Query) wire.Exchange {
 	var open []string
 	ex := c.listTasks(ctx, a2a.ListTasksRequest{ContextID: q.ContextID, HistoryLength: new(0)}, func(t wire.Task) bool {
-		if t.ContextID == keepID(q.ContextID) && !t.State.Terminal() {
+		if isInContext(&t, q.ContextID) && !t.State.Terminal() {
 			open = append(open, t.ID)
 		}
 		return len(open) < maxTasksRead

@@ -12,6 +12,9 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
+	"strings"
 
 	"github.com/a2aproject/a2a-go/v2/a2a"
 	apiextensionsv1 "k8s.io/apiextensions-apiserver/pkg/apis/apiextensions/v1"
@@ -138,19 +141,23 @@ func encodedLen(text string) int {
 	return len(encoded)
 }
 
+// ownMetadataPrefix begins each key that the operator adds to a message's metadata.
+const ownMetadataPrefix = "https://a2a.delegation.dev/"
+
 // addOwnMetadata adds the members that agents and the operator trust. So a user can't set them.
 func addOwnMetadata(m *a2a.Message, author string, content wire.Content) error {
+	for _, key := range slices.Sorted(maps.Keys(m.Metadata)) {
+		if strings.HasPrefix(strings.ToLower(key), ownMetadataPrefix) { // an agent may ignore case and punctuation
+			return fmt.Errorf("spec.message.metadata: %w: remove %.100q, which only the operator sets; "+
+				"the author goes into spec.author", ErrInvalid, key)
+		}
+	}
 	for _, member := range [][2]string{
 		{v1alpha1.AuthorMetadataKey, author},
 		{v1alpha1.MessageDigestMetadataKey, content.Message},
 		{v1alpha1.InputsDigestMetadataKey, content.Inputs},
 	} {
-		key, value := member[0], member[1]
-		if _, isForged := m.Metadata[key]; isForged {
-			return fmt.Errorf("spec.message.metadata: %w: remove %s, which only the operator sets; "+
-				"the author goes into spec.author", ErrInvalid, key)
-		}
-		if value != "" {
+		if key, value := member[0], member[1]; value != "" {
 			m.SetMeta(key, value)
 		}
 	}

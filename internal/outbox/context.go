@@ -21,13 +21,15 @@ import (
 // Replies and copies of an open attempt never wait.
 
 // ListContextKeys returns the keys under which the other messages of a context find an unfinished Delegation. They are
-// the contextIds that it uses or will use. A refinement also has a key for its target, whose context it can't know yet.
+// the normalized contextIds that it uses or will use. A refinement also has a key for its target, whose context it
+// can't know yet.
 func ListContextKeys(d *v1alpha1.Delegation) []string {
 	if d.Spec.Continues != nil {
 		return nil
 	}
 	journal, _ := ReadJournal(d)
-	keys := []string{d.Status.ContextID, address(d, journal, Related{}, false).ContextID}
+	sent := address(d, journal, Related{}, false).ContextID
+	keys := []string{wire.NormalizeContextID(d.Status.ContextID), wire.NormalizeContextID(sent)}
 	if len(d.Spec.Refines) > 0 && journal.Attempt == nil {
 		keys = append(keys, "refines "+d.Spec.Refines[0].Name)
 	}
@@ -36,7 +38,8 @@ func ListContextKeys(d *v1alpha1.Delegation) []string {
 
 // hasOwnContext reports whether the context of an envelope was generated for its message.
 func hasOwnContext(d *v1alpha1.Delegation, e Envelope) bool {
-	return e.ContextID == makeContextID(d.Namespace, "message", e.MessageID)
+	isGenerated := d.Spec.ContextID == "" && len(d.Spec.Refines) == 0
+	return isGenerated && e.ContextID == makeContextID(d.Namespace, "message", e.MessageID)
 }
 
 // needsFreeContext reports whether the next attempt would start a task in a context that others can name.
@@ -67,7 +70,7 @@ func FindContextBlocker(d *v1alpha1.Delegation, e Envelope, others []*v1alpha1.D
 	for _, other := range others {
 		switch o, _ := newDecision(State{Delegation: other}); {
 		case other.UID == d.UID, IsOver(other), other.Status.State.Terminal():
-		case other.Status.TaskID != "", !o.isUnsent(), o.envelope.ContextID == e.ContextID && o.hasOwnContext():
+		case other.Status.TaskID != "", !o.isUnsent(), o.hasOwnContext():
 			if holder == nil || isOlder(other, holder) {
 				holder = other
 			}
@@ -152,13 +155,13 @@ func (c *decision) listContext() Step {
 }
 
 // mayShareContext reports whether the agent may have another message's task in the context. Anybody can compute a
-// generated contextId. But no user knows a UID in advance, and while its Delegation exists, others wait for it.
+// generated contextId. But no user knows a UID in advance, and until its Delegation ends, others wait for it.
 func (c *decision) mayShareContext() bool {
 	switch {
 	case !c.hasOwnContext():
 		return true
 	case c.hasIDFromUID():
-		return c.retry.EarlierTasks > 0
+		return c.retry.Number > 0
 	}
 	r := c.lookupResult()
 	return r != nil && r.Code == wire.CodeHistoryMissing // the lookup has listed the context, and it wasn't empty

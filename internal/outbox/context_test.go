@@ -94,6 +94,11 @@ func TestContextIsListedAtTheAgent(t *testing.T) {
 		calling("an agent that lists no tasks holds nothing back", listed(minted(), wire.Exchange{Outcome: wire.Refused}), SendMessage),
 		calling("an agent without lookups isn't asked", unlisted(minted().lookup(v1alpha1.LookupNone)), SendMessage),
 		calling("a context that derives from the UID isn't listed", generated(minted()), SendMessage),
+		calling("that context is listed for a retry, since others may have used it after the end",
+			unlisted(minted().inOwnContext().withNotAfter(0).advance().requestRetry().beginRetry().contextFree()), ListContext),
+		calling("that context is listed if the spec names it", unlisted(minted().withSpec(func(s *v1alpha1.DelegationSpec) {
+			s.ContextID = makeContextID("books", "message", "uid-1")
+		})), ListContext),
 		calling("a generated context isn't listed again if the lookup found it empty", generated(newWorld().notFound()), SendMessage),
 		calling("a generated context is listed if the lookup found a task in it",
 			generated(newWorld().deduplicating().result(ListTasks, wire.Absent).code(wire.CodeHistoryMissing)), ListContext),

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"testing"
 
+	apiextensionsv1 "k8s.io/apiextensions-apiserver/pkg/apis/apiextensions/v1"
+
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 )
 
@@ -59,5 +61,15 @@ func TestJournalKeepsABoundedNumberOfAuthors(t *testing.T) {
 		if isUnknown := slices.Contains(authors, ""); !slices.Contains(authors, "user-0") || isUnknown != (n > maxAuthors) || len(authors) > maxAuthors+4 {
 			t.Fatalf("after %d requests the authors are %q", n+1, authors)
 		}
+	}
+}
+
+func TestRecordOfAReplySaysIfItsPreviewIsIncomplete(t *testing.T) {
+	w := replyTo(v1alpha1.TaskStateInputRequired)
+	w.Delegation.Spec.Message.Parts = []v1alpha1.Part{{Text: new("reject")}}
+	plain := Next(w.State).(UpdateJob).Update.Status.Questions[0].Reply
+	w.Delegation.Spec.Message.Metadata = &apiextensionsv1.JSON{Raw: []byte(`{"approved":true}`)}
+	if reply := Next(w.State).(UpdateJob).Update.Status.Questions[0].Reply; plain.HasMore || !reply.HasMore {
+		t.Errorf("the records are %+v and %+v; want hasMore only with metadata", plain, reply)
 	}
 }

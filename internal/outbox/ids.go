@@ -15,6 +15,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
 )
 
 // Envelope is what a message carries apart from its content.
@@ -117,19 +118,12 @@ func makeContextID(namespace, kind, name string) string {
 	return fmt.Sprintf("%x-%x-%x-%x-%x", id[:4], id[4:6], id[6:8], id[8:10], id[10:])
 }
 
-var (
-	// version8 matches the digits of a version 8 UUID, and captures the first half.
-	version8 = regexp.MustCompile(`^([0-9a-f]{12}8[0-9a-f]{3})[89ab][0-9a-f]{15}$`)
-	// uuidDecoration is what parsers of UUIDs ignore, so that an agent may take several spellings for one id.
-	uuidDecoration = regexp.MustCompile(`urn:|uuid:|[^0-9a-z]`)
-)
+// version8 matches the digits of a version 8 UUID, and captures the first half.
+var version8 = regexp.MustCompile(`^([0-9a-f]{12}8[0-9a-f]{3})[89ab][0-9a-f]{15}$`)
 
 // readContextOwner returns the half of a version 8 UUID that stands for a namespace; empty for any other id.
 func readContextOwner(id string) string {
-	if len(id) == len("{00000000-0000-8000-8000-000000000000}") {
-		id = id[1 : len(id)-1] // a common parser accepts any character in place of the braces
-	}
-	if match := version8.FindStringSubmatch(uuidDecoration.ReplaceAllString(strings.ToLower(id), "")); match != nil {
+	if match := version8.FindStringSubmatch(wire.NormalizeContextID(id)); match != nil {
 		return match[1]
 	}
 	return ""
@@ -226,12 +220,12 @@ func (c *decision) namesForeignTask() bool {
 	if c.attempt == nil || c.envelope.TaskID == "" {
 		return false
 	}
-	return c.spec.Continues == nil || (job != nil && (job.Spec.Continues != nil || !hasTask(job, c.envelope.TaskID)))
+	return c.spec.Continues == nil || (job != nil && (job.Spec.Continues != nil || !HasTask(job, c.envelope.TaskID)))
 }
 
 // namesTargetTasks reports whether the tasks in the journal are those of the Delegations that the spec names.
 func (c *decision) namesTargetTasks() bool {
-	isTaskOf := func(task string, target *v1alpha1.Delegation) bool { return isJob(target) && hasTask(target, task) }
+	isTaskOf := func(task string, target *v1alpha1.Delegation) bool { return isJob(target) && HasTask(target, task) }
 	return (c.envelope.TaskID == "" || isTaskOf(c.envelope.TaskID, c.Related.Job)) &&
 		(len(c.envelope.References) == 0 || slices.EqualFunc(c.envelope.References, c.Related.Refined, isTaskOf))
 }

@@ -341,7 +341,7 @@ func (c *decision) restoreEnd() Step {
 	c.copyJournal(s)
 	s.Delivery.State, s.Delivery.LastError = end.Delivery, v1alpha1.DeliveryError{Code: shorten(end.Code)}
 	s.CompletionTime = stampTime(end.Time)
-	if job := c.Related.Job; job != nil && end.Phase == v1alpha1.PhaseCompleted && hasTask(job, end.Task) {
+	if job := c.Related.Job; job != nil && end.Phase == v1alpha1.PhaseCompleted && HasTask(job, end.Task) {
 		s.TaskID = end.Task
 	}
 	if end.Phase == v1alpha1.PhaseCompleted && c.spec.Continues == nil {

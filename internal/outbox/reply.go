@@ -390,8 +390,10 @@ func (c *decision) claim() Step {
 	return UpdateJob{Job: job, Update: Update{Status: *status}}
 }
 
+// describeReply marks a reply that has more than its preview shows, since an agent may read the decision there.
 func (c *decision) describeReply() *v1alpha1.Reply {
 	var texts []string
+	hasMore := c.spec.Message.Metadata != nil
 	for _, part := range c.spec.Message.Parts {
 		switch {
 		case part.Text != nil:
@@ -399,9 +401,11 @@ func (c *decision) describeReply() *v1alpha1.Reply {
 		case part.Data != nil:
 			texts = append(texts, shorten(string(part.Data.Raw)))
 		}
+		hasMore = hasMore || part.Metadata != nil || (part.Text == nil && part.Data == nil)
 	}
 	return &v1alpha1.Reply{
-		Name: c.Delegation.Name, UID: c.Delegation.UID, Author: c.spec.Author, Preview: shorten(strings.Join(texts, " ")),
+		Name: c.Delegation.Name, UID: c.Delegation.UID, Author: c.spec.Author,
+		Preview: shorten(strings.Join(texts, " ")), HasMore: hasMore,
 	}
 }
 

@@ -222,7 +222,8 @@ func listTasks(job *v1alpha1.Delegation) []string {
 	return slices.DeleteFunc(append(tasks, job.Status.TaskID), func(task string) bool { return task == "" })
 }
 
-func hasTask(job *v1alpha1.Delegation, task string) bool {
+// HasTask reports whether a task is the latest or an earlier task of a job.
+func HasTask(job *v1alpha1.Delegation, task string) bool {
 	return slices.Contains(listTasks(job), task)
 }
 

@@ -94,7 +94,7 @@ func (s *sim) explainSecondTask(earlier, c *simCopy) simException {
 		return ""
 	case earlier.message.id != c.message.id && f.manifest.MessageID == "":
 		return exceptNewID
-	case a.job != nil && !hasTask(a.job, earlier.task.id):
+	case a.job != nil && !HasTask(a.job, earlier.task.id):
 		return exceptOtherTask
 	case earlier.agent != c.agent:
 		return exceptOtherEndpoint

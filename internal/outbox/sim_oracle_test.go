@@ -14,6 +14,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
 )
 
 // The promises that the simulation checks. Those with a number are the main ones. The others are what they depend on.
@@ -789,7 +790,7 @@ func (s *sim) unexplainedPending(id int, d *v1alpha1.Delegation) string {
 	case isReadyMessage(d, textContextTaken):
 		var others []*v1alpha1.Delegation
 		for other := range s.server.objects {
-			if o := s.server.now(other); o != nil && slices.Contains(ListContextKeys(o), d.Status.ContextID) {
+			if o := s.server.now(other); o != nil && slices.Contains(ListContextKeys(o), wire.NormalizeContextID(d.Status.ContextID)) {
 				others = append(others, o)
 			}
 		}
@@ -829,7 +830,7 @@ func (s *sim) hasLostTask(d *v1alpha1.Delegation) bool {
 	if d.Spec.Continues != nil && journal.Attempt == nil {
 		return job == nil || job.Status.TaskID == "" // without its journal, a reply knows its task only from the job
 	}
-	return job != nil && journal.Attempt != nil && s.facts[s.idOf(job.UID)].isRestored && !hasTask(job, journal.Attempt.Task)
+	return job != nil && journal.Attempt != nil && s.facts[s.idOf(job.UID)].isRestored && !HasTask(job, journal.Attempt.Task)
 }
 
 // isWithdrawn reports whether a person has canceled or deleted a Delegation, or the job that it replies to.

@@ -621,7 +621,10 @@ func (r *simReplica) listInContext(d *v1alpha1.Delegation, keys ...string) []*v1
 	var out []*v1alpha1.Delegation
 	for id := range r.s.server.objects {
 		if other := r.read(id); other != nil && other.UID != d.UID && other.Spec.Continues == nil && !IsSettled(other) {
-			own := append(ListContextKeys(d), keys...)
+			own := ListContextKeys(d)
+			for _, key := range keys {
+				own = append(own, wire.NormalizeContextID(key))
+			}
 			if slices.ContainsFunc(ListContextKeys(other), func(key string) bool { return slices.Contains(own, key) }) {
 				out = append(out, other)
 			}

@@ -114,6 +114,9 @@ func (r *replyCommand) explainClosed(q *compose.Question, err error) error {
 // showQuestion prints everything that the reply refers to. It shortens no text and no argument of a call.
 func (r *replyCommand) showQuestion(q *compose.Question) {
 	lines := []string{fmt.Sprintf("%s asks: %s", q.Delegation.Name, q.Text)}
+	if q.Delegation.UsesForeignAgent() {
+		lines = append(lines, "  agent  "+screen.NameAgent(q.Delegation))
+	}
 	for _, call := range q.Calls {
 		lines = append(lines, fmt.Sprintf("  call   %s %s", call.Name, escapeControls(call.Arguments)))
 	}

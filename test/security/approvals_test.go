@@ -18,6 +18,7 @@ import (
 	"testing"
 	"time"
 
+	apiextensionsv1 "k8s.io/apiextensions-apiserver/pkg/apis/apiextensions/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
@@ -99,6 +100,12 @@ func TestEditorWithoutApproveReleasesNothing(t *testing.T) {
 	b.create(b.mallory, plainApproval("after-orphan").ContextID(hidden.Status.ContextID))
 	b.AwaitReason("after-orphan", v1alpha1.ReasonWaitingForContext, hidden.Status.TaskID)
 
+	t.Log("and if it spells the context in another way")
+	b.create(b.mallory, b.payment("spelled", "mallory"))
+	id := b.AwaitPhase("spelled", v1alpha1.PhaseInputRequired).Status.ContextID
+	b.create(b.mallory, plainApproval("respelled").ContextID(id[:19]+strings.ToUpper(strings.ReplaceAll(id[19:], "-", ""))))
+	b.AwaitReason("respelled", v1alpha1.ReasonWaitingForContext, "Delegation spelled")
+
 	t.Log("and if the question was planted in the context that the operator generates for the message")
 	b.create(b.mallory, plainApproval("predicted").MessageID("m-1").Suspended())
 	predicted := b.AwaitReason("predicted", v1alpha1.ReasonSuspended)
@@ -123,7 +130,10 @@ func TestEditorWithoutApproveReleasesNothing(t *testing.T) {
 	b.create(b.mallory, b.payment("coffee", "mallory"))
 	late := b.approval("late", "coffee", "anna")
 	inAdvance := b.Reply("in-advance", "coffee", "Approve").With(by("anna")).Build()
-	requireOutcomes(t, map[string]outcome{"a reply without a digest": {tryCreate(t, b.anna, inAdvance), "spec.continues.digest"}})
+	requireOutcomes(t, map[string]outcome{
+		"a reply without a digest":  {tryCreate(t, b.anna, inAdvance), "spec.continues.digest"},
+		"a reply without an author": {tryCreate(t, b.anna, b.approval("anonymous", "coffee", "").Build()), "needs spec.author"},
+	})
 	coffee := b.Get("coffee")
 	b.Delete(coffee)
 	b.AwaitGone(coffee)
@@ -198,6 +208,12 @@ func TestNobodyApprovesTheirOwnWork(t *testing.T) {
 	if d := b.AwaitReason(run.Name, v1alpha1.ReasonMessageIDInUse, "another author"); d.Status.TaskID != "" {
 		t.Errorf("the run has her task: %s", harness.Describe(d))
 	}
+
+	t.Log("she can't put a look-alike of his name into the metadata")
+	b.create(b.mallory, b.payment("look-alike", "mallory").With(func(spec *v1alpha1.DelegationSpec) {
+		spec.Message.Metadata = &apiextensionsv1.JSON{Raw: []byte(`{"` + v1alpha1.AuthorMetadataKey + `_":"bob"}`)}
+	}))
+	b.AwaitReason("look-alike", v1alpha1.ReasonInvalidSpec, "only the operator sets")
 
 	t.Log("she can't make a colleague's schedule run under his name")
 	requireOutcomes(t, map[string]outcome{

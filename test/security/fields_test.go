@@ -269,9 +269,7 @@ func TestEditorCannotCauseAnApprovalByChangingAnyField(t *testing.T) {
 	for name := range jobs {
 		jobs[name] = s.Await(name, "to ask", func(d *v1alpha1.Delegation) bool { return d.Status.OpenQuestion() != nil })
 		reply := s.Reply(name+"-reply", name, "approve").With(withDigest(jobs[name].Status.OpenQuestion().Digest)).Suspended()
-		if err := approver.Create(t.Context(), reply.Build()); err != nil {
-			t.Fatal(err)
-		}
+		s.Create(reply.Build()) // without an author, so that only the approver policy protects its spec
 	}
 
 	for i, a := range attacks {

@@ -17,6 +17,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/plugin/compose"
 	"github.com/delegation-dev/delegation-operator/test/harness"
 )
 
@@ -159,7 +160,9 @@ func TestPermissionsOfUserRoles(t *testing.T) {
 		}, "all"},
 		{"create a Delegation", creates(s.Reconciliation("new").Build()), "edda adam anna arno"},
 		{"create a Delegation that refines", creates(s.Refinement("more", "asks", "summarize").Build()), "edda adam anna arno"},
-		{"create a Delegation that continues", creates(s.Reply("answer", "asks", "approve").With(withDigest(anyDigest)).Build()), "anna arno"},
+		{"create a Delegation that continues", func(c client.Client) error {
+			return compose.Create(t.Context(), client.NewDryRunClient(c), s.Reply("answer", "asks", "approve").With(withDigest(anyDigest)).Build())
+		}, "anna arno"},
 		{"resend a reply", sends(func(d *v1alpha1.Delegation) {
 			d.Spec.Resolution = &v1alpha1.Resolution{Action: v1alpha1.ResolutionResend}
 		}), "arno"},
@@ -218,7 +221,7 @@ func TestEditorCannotReplyWithAForgedJournal(t *testing.T) {
 	}
 	s.Create(d) // as if there were no author policy
 	s.AwaitReason("forged", v1alpha1.ReasonJournalInvalid, "never writes this")
-	honest := s.Reply("answer", "q", "approve").Agent("asking").MessageID("m-72").With(withDigest(q.Status.OpenQuestion().Digest)).Build()
+	honest := s.Reply("answer", "q", "approve").Agent("asking").MessageID("m-72").With(withDigest(q.Status.OpenQuestion().Digest)).With(by("anna")).Build()
 	if err := as(t, s, "anna").Create(t.Context(), honest); err != nil {
 		t.Fatal(err)
 	}
@@ -237,7 +240,7 @@ func elsewhere(d *v1alpha1.Delegation) *v1alpha1.Delegation {
 func TestApproverPolicyNamesTheRemedy(t *testing.T) {
 	s := newSpaceWithUsers(t)
 	edda := as(t, s, "edda")
-	answer := s.Reply("answer", "asks", "approve").With(withDigest(anyDigest)).Build()
+	answer := s.Reply("answer", "asks", "approve").With(by("edda")).With(withDigest(anyDigest)).Build()
 	err := edda.Create(t.Context(), answer.DeepCopy())
 	if !byPolicy(err) {
 		t.Fatalf("%v; want a refusal of the policy", err)

@@ -1319,6 +1319,11 @@ spec:
                           description: author is that Delegation's spec.author.
                           maxLength: 512
                           type: string
+                        hasMore:
+                          description: hasMore is true if the reply has metadata,
+                            or parts other than text and data. The manager's log has
+                            all of it.
+                          type: boolean
                         name:
                           description: name is the name of the Delegation that replies.
                           maxLength: 253

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"mime"
 	"path"
+	"regexp"
 	"slices"
 	"strings"
 	"unicode/utf8"
@@ -49,4 +50,26 @@ func DigestText(texts []string) string {
 	}
 	_ = buffered.Flush()
 	return fmt.Sprintf("sha256:%x", hash.Sum(nil))
+}
+
+var (
+	// uuidDecoration is what parsers of UUIDs ignore.
+	uuidDecoration = regexp.MustCompile(`urn:|uuid:|[^0-9a-z]`)
+	uuidDigits     = regexp.MustCompile(`^[0-9a-f]{32}$`)
+)
+
+// NormalizeContextID returns one form for all spellings of a contextId that an agent may take for the same. It has no
+// upper case, and of a UUID only the 32 digits.
+func NormalizeContextID(id string) string {
+	id = strings.ToLower(id)
+	inner := id
+	if len(id) == len("{00000000-0000-0000-0000-000000000000}") {
+		inner = id[1 : len(id)-1] // a common parser accepts any character in place of the braces
+	}
+	for _, form := range []string{inner, id} {
+		if digits := uuidDecoration.ReplaceAllString(form, ""); uuidDigits.MatchString(digits) {
+			return digits
+		}
+	}
+	return id
 }

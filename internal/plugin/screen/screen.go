@@ -42,7 +42,7 @@ func List(prompt state.Prompt, list []*v1alpha1.Delegation, namespaces bool, now
 			reason = fmt.Sprintf("(retry %d) %s", d.Status.Delivery.Retry, reason)
 		}
 		rows = append(rows, []string{
-			d.Namespace, d.Name, nameAgent(d), state.Phase(d), duration.HumanDuration(now.Sub(d.CreationTimestamp.Time)),
+			d.Namespace, d.Name, NameAgent(d), state.Phase(d), duration.HumanDuration(now.Sub(d.CreationTimestamp.Time)),
 			Line(reason, maxReason), state.SuggestCommand(prompt, d),
 		}[first:])
 	}
@@ -76,7 +76,8 @@ func locateContent(a v1alpha1.ArtifactStatus) string {
 	return "empty"
 }
 
-func nameAgent(d *v1alpha1.Delegation) string {
+// NameAgent returns the name of the RemoteAgent, with its namespace if that is another.
+func NameAgent(d *v1alpha1.Delegation) string {
 	return strings.TrimPrefix(d.AgentKey().String(), d.Namespace+"/")
 }
 

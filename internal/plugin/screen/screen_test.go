@@ -225,3 +225,15 @@ func TestDuplicateTasksAreShownWithTheirState(t *testing.T) {
 		}
 	}
 }
+
+func TestApprovalOfADeletedJobIsNotShownUnderANewJobOfItsName(t *testing.T) {
+	job, reply := &v1alpha1.Delegation{}, &v1alpha1.Delegation{}
+	job.Name, reply.Name, reply.Spec.Continues = "pay", "approval", &v1alpha1.QuestionReference{Name: "pay"}
+	reply.Status.TaskID = "t-1"
+	for task, want := range map[string]int{"t-1": 2, "t-2": 1, "": 1} {
+		job.Status.TaskID = task
+		if nodes := Conversation([]*v1alpha1.Delegation{job, reply}, "pay"); len(nodes) != want {
+			t.Errorf("the conversation of a job with the task %q has %d members, want %d", task, len(nodes), want)
+		}
+	}
+}

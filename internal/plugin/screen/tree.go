@@ -36,13 +36,16 @@ type Node struct {
 // one namespace.
 func Conversation(all []*v1alpha1.Delegation, name string) (nodes []Node) {
 	byName, followers := state.MapByName(all), map[string][]*v1alpha1.Delegation{}
+	listTargets := func(d *v1alpha1.Delegation) []string {
+		return slices.DeleteFunc(state.ListTargets(d), func(job string) bool { return state.IsForOtherJob(d, byName[job]) })
+	}
 	for _, d := range slices.SortedFunc(slices.Values(all), compareTurn) {
-		for _, target := range state.ListTargets(d) {
+		for _, target := range listTargets(d) {
 			followers[target] = append(followers[target], d)
 		}
 	}
 	for seen := sets.New(name); ; seen.Insert(name) {
-		targets := state.ListTargets(byName[name])
+		targets := listTargets(byName[name])
 		if len(targets) == 0 || seen.Has(targets[0]) { // in a cycle, any member is the top
 			break
 		}
@@ -113,7 +116,7 @@ func formatHeading(n Node) string {
 		text += " (" + Line(reason, maxQuoted) + ")"
 	}
 	if n.Parent == "" {
-		return text + "  at " + nameAgent(d)
+		return text + "  at " + NameAgent(d)
 	}
 	others := slices.DeleteFunc(state.ListTargets(d), func(name string) bool { return name == n.Parent })
 	if len(others) > 0 {
@@ -254,13 +257,16 @@ func describeReply(r *v1alpha1.Reply) string {
 // QuoteReply returns what a job's status has of a reply's text, in quotation marks; empty if it has nothing.
 func QuoteReply(r *v1alpha1.Reply) string {
 	const maxPreview = 256 // the operator cuts between characters
-	switch {
-	case r.Preview == "":
-		return ""
-	case len(r.Preview) > maxPreview-utf8.UTFMax:
-		return "“" + r.Preview + "…”"
+	quote := ""
+	if len(r.Preview) > maxPreview-utf8.UTFMax {
+		quote = "“" + r.Preview + "…”"
+	} else if r.Preview != "" {
+		quote = "“" + r.Preview + "”"
 	}
-	return "“" + r.Preview + "”"
+	if r.HasMore {
+		return join(" ", quote, "with metadata or files")
+	}
+	return quote
 }
 
 // ListDecisions says who made the resolutions and the retry requests that the operator carried out. It doesn't

@@ -110,6 +110,13 @@ func ListTargets(d *v1alpha1.Delegation) (names []string) {
 	return names
 }
 
+// IsForOtherJob reports whether a reply is for a task that a job never had. The job has then taken the name of a
+// deleted one, and must not be shown as approved.
+func IsForOtherJob(reply, job *v1alpha1.Delegation) bool {
+	task := cmp.Or(reply.Status.TaskID, reply.Status.Delivery.RepliesTo.TaskID)
+	return job != nil && reply.Spec.Continues != nil && task != "" && !outbox.HasTask(job, task)
+}
+
 // IsBlocked reports whether a Delegation continues only after a correction, or after a person has resumed it.
 func IsBlocked(d *v1alpha1.Delegation) bool {
 	return NeedsCorrection(d) || (findClass(d) == v1alpha1.ClassPaused && !IsAsking(d))

@@ -104,7 +104,7 @@ func fillQueues(all []*v1alpha1.Delegation) []queue {
 		if to == nil || isListed[to.Name] || isListed[d.Name] || state.HasEndedUnaccepted(d) {
 			continue
 		}
-		if asker := byName[to.Name]; asker != nil {
+		if asker := byName[to.Name]; asker != nil && !state.IsForOtherJob(d, asker) {
 			isListed[to.Name] = true
 			if replied = append(replied, describeReplied(asker, d)); len(replied) == recentReplies {
 				break
@@ -216,7 +216,7 @@ func (it *item) findReplies(all []*v1alpha1.Delegation, q *compose.Question) {
 		switch {
 		case it.Reply != nil:
 			return
-		case d.Spec.Continues == nil || d.Spec.Continues.Name != it.Name:
+		case d.Spec.Continues == nil || d.Spec.Continues.Name != it.Name || state.IsForOtherJob(d, it.Delegation):
 		case state.HasEndedUnaccepted(d):
 			it.FailedReply = cmp.Or(it.FailedReply, d)
 		default:

@@ -135,6 +135,7 @@ func (s *server) routes() http.Handler {
 		"age":             func(t metav1.Time) string { return duration.ShortHumanDuration(max(0, time.Since(t.Time))) },
 		"size":            screen.Size,
 		"retryRecord":     screen.DescribeRetryRecord,
+		"agent":           screen.NameAgent,
 		"decisions":       screen.ListDecisions,
 		"quoteReply":      screen.QuoteReply,
 		"taskWarnings":    screen.ListTaskWarnings,
