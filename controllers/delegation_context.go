@@ -60,7 +60,7 @@ func listInContext(
 type contextKey struct{ namespace, endpoint, id string }
 
 // enterContext reserves the context for an attempt that needs it free, or returns a conflict. Two workers may each have
-// seen the context free, and their journal writes don't conflict. The reservation lasts until the cache shows the write.
+// seen the context free, and their journal writes don't conflict. The reservation lasts until the cache has the write.
 func (r *DelegationReconciler) enterContext(ctx context.Context, p *pass, c outbox.Call) error {
 	if !c.NeedsFreeContext {
 		return nil

@@ -18,7 +18,7 @@ import (
 )
 
 // This file logs the decisions of people: replies, resolutions and retry requests. An editor can delete the objects,
-// but not the log. Each line is written before the decision has an effect, so a crash may repeat a line, but loses none.
+// but not the log. Each line is written before the decision has an effect, so a crash may repeat a line but loses none.
 
 // decisionLog is separate from the manager's log, which drops frequent lines and has a level. A flood of decisions
 // must not hide one.

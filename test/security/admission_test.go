@@ -184,7 +184,7 @@ func TestApproverPolicy(t *testing.T) {
 	s := newSpaceWithUsers(t)
 	editor, approver, manager := as(t, s, "edda"), as(t, s, "arno"), as(t, s, managerUser)
 	blank := s.Reply("blank", "asks", "approve").Build()
-	restored := harness.ForgeJournal(blank.DeepCopy(), harness.Journal{})
+	restored := harness.ForgeJournal(s.Reply("restored", "asks", "approve").With(by("arno")).Build(), harness.Journal{})
 	active := s.Reply("active", "asks", "approve").With(withDigest(anyDigest)).Build()
 	s.Create(active)
 	requireOutcomes(t, map[string]outcome{
