@@ -259,11 +259,12 @@ func (s *sim) checkResultKept(a *simAttempt) {
 			return v.d != nil && len(v.d.Status.Artifacts) > 0 && v.d.Status.Artifacts[0].ArtifactID == a.result
 		})
 	}
-	reply, job := s.server.now(a.id), s.server.now(0)
+	jobID := slices.IndexFunc(s.server.objects, func(o *simObject) bool { return o.name == a.decidedOn.Spec.Continues.Name })
+	reply, job := s.server.now(a.id), s.server.now(jobID)
 	hasOtherSender := slices.ContainsFunc(s.facts[a.id].attempts, func(other *simAttempt) bool { return other.r != a.r && other.left })
 	isCopy := s.facts[a.id].findAccepted(a.message.id).message.attempt != a.Number
 	switch {
-	case hasResult(0), reply == nil:
+	case hasResult(jobID), reply == nil:
 	case hasOtherSender, len(s.replicas) > 1 && (isCopy || !s.time().Before(a.Deadline)):
 		// Another replica waits for the response only until the attempt's deadline, and only if it makes no attempt of its own.
 	case !hasResult(a.id):
