@@ -85,6 +85,8 @@ type pass struct {
 	manager context.Context
 	// hasTurn says that the pass has waited for the agent's rate, and has made no call since.
 	hasTurn bool
+	// hasAttempted says that the pass may have written an attempt into the journal.
+	hasAttempted bool
 	// isQueued says that the pass ends with a place in the agent's queue.
 	isQueued bool
 	// message is nil until the decision asks for it.
@@ -247,6 +249,9 @@ func (r *DelegationReconciler) endPass(p *pass) {
 	r.Agents.EndWrite(p.name)
 	if p.responses != nil {
 		p.responses.Release()
+	}
+	if p.memory != nil && !p.hasAttempted {
+		r.leaveContext(p.memory)
 	}
 	switch m := p.memory; {
 	case m == nil:

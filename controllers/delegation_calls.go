@@ -48,6 +48,9 @@ func (r *DelegationReconciler) call(ctx context.Context, p *pass, c outbox.Call)
 	if hasChanged, err := r.refreshJob(ctx, p, c); hasChanged || err != nil {
 		return err
 	}
+	if err := r.enterContext(ctx, p, c); err != nil {
+		return err
+	}
 	p.hasTurn = false
 
 	ctx, cancel := extendContext(p.manager, CallShutdownTimeout)
@@ -146,10 +149,7 @@ func (r *DelegationReconciler) callAboutTask(ctx context.Context, p *pass, c out
 
 // send writes an attempt into the journal and then sends the message. After a write conflict it sends nothing.
 func (r *DelegationReconciler) send(ctx context.Context, p *pass, c outbox.Call, result *outbox.Result) error {
-	if err := r.enterContext(ctx, p, c); err != nil {
-		return err
-	}
-	result.Attempt = c.Attempt
+	p.hasAttempted, result.Attempt = true, c.Attempt
 	result.Attempt.Started = r.Clock.Now().UTC()
 	result.Attempt.Deadline = result.Attempt.Started.Add(c.Timeout)
 	p.memory.isSending.Store(true)

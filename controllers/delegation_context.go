@@ -59,14 +59,18 @@ func listInContext(
 // contextKey names a conversation at an agent.
 type contextKey struct{ namespace, endpoint, id string }
 
-// enterContext reserves the context for an attempt that needs it free, or returns a conflict. Two workers may each have
-// seen the context free, and their journal writes don't conflict. The reservation lasts until the cache has the write.
+// enterContext reserves the context for a call that needs it free, or returns a conflict. Two workers may each have
+// seen the context free, and their journal writes don't conflict. The reservation lasts from the listing of the context
+// to the end of the pass, and after an attempt until the cache has its journal.
 func (r *DelegationReconciler) enterContext(ctx context.Context, p *pass, c outbox.Call) error {
 	if !c.NeedsFreeContext {
 		return nil
 	}
 	d, key := p.delegation, contextKey{p.name.Namespace, p.agent.Endpoint, wire.NormalizeContextID(c.Envelope.ContextID)}
 	if holder, _ := r.enteredContexts.LoadOrStore(key, p.memory); holder == p.memory {
+		if p.memory.enteredContext != key { // the pass has gone on to the context of a retry
+			r.leaveContext(p.memory)
+		}
 		p.memory.enteredContext = key
 		others, err := r.findInContext(ctx, d, c.Envelope, p.agent.Endpoint)
 		if err != nil || outbox.FindContextBlocker(d, c.Envelope, others) == nil {
@@ -77,7 +81,7 @@ func (r *DelegationReconciler) enterContext(ctx context.Context, p *pass, c outb
 	return apierrors.NewConflict(resource, d.Name, errors.New("another message has entered the context"))
 }
 
-// leaveContext ends a Delegation's reservation, if it has one. The cache has to show all writes of that Delegation.
+// leaveContext ends a Delegation's reservation, if it has one.
 func (r *DelegationReconciler) leaveContext(m *memory) {
 	r.enteredContexts.CompareAndDelete(m.enteredContext, m)
 }

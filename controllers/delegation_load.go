@@ -32,7 +32,7 @@ type scope struct {
 
 // load replaces the scope of a pass. If the Delegation doesn't exist, the scope is empty and the error is NotFound.
 func (r *DelegationReconciler) load(ctx context.Context, p *pass) error {
-	d := &v1alpha1.Delegation{}
+	d, isFirstLoad := &v1alpha1.Delegation{}, p.memory == nil
 	if err := r.Client.Get(ctx, p.name, d); err != nil {
 		if apierrors.IsNotFound(err) {
 			r.forget(p.name)
@@ -47,7 +47,9 @@ func (r *DelegationReconciler) load(ctx context.Context, p *pass) error {
 	}
 	p.scope = scope{delegation: d, isStripped: needsNoAgent(d), memory: r.remember(p.name, d.UID)}
 	p.memory.forgetEarlierRetry(d)
-	r.leaveContext(p.memory)
+	if isFirstLoad {
+		r.leaveContext(p.memory) // the cache shows the attempt of the last pass by now
+	}
 	if d.DeletionTimestamp != nil && p.memory.deletionSeen.IsZero() {
 		p.memory.deletionSeen = r.Clock.Now()
 	}

@@ -5,6 +5,7 @@ package controllers
 
 import (
 	"context"
+	"crypto/sha256"
 	"sync/atomic"
 	"time"
 
@@ -37,8 +38,8 @@ type memory struct {
 	deletionSeen time.Time
 	// enteredContext is the context that the Delegation has reserved last.
 	enteredContext contextKey
-	// lastDecision identifies the person's decision that this process has logged last.
-	lastDecision string
+	// lastDecision is the digest of the person's decision that this process has logged last.
+	lastDecision [sha256.Size]byte
 	// endCall ends the call that is out; nil for none.
 	endCall context.CancelFunc
 }

@@ -6,6 +6,7 @@ package controllers
 import (
 	"cmp"
 	"context"
+	"crypto/sha256"
 	"encoding/json"
 	"fmt"
 	"log/slog"
@@ -24,13 +25,13 @@ import (
 // must not hide one.
 var decisionLog = slog.New(slog.NewJSONHandler(os.Stderr, nil))
 
-// logDecision writes one line, unless this process has just written it. The key tells decisions of a kind apart.
-func logDecision(p *pass, kind, key, author string, when time.Time, details ...any) {
-	d := p.delegation
-	if p.memory.lastDecision == kind+key {
+// logDecision writes one line, unless this process has just written it.
+func logDecision(p *pass, kind, author string, when time.Time, details ...any) {
+	d, digest := p.delegation, sha256.Sum256(fmt.Appendf(nil, "%q %#v", author, details))
+	if p.memory.lastDecision == digest {
 		return
 	}
-	p.memory.lastDecision = kind + key
+	p.memory.lastDecision = digest
 	decisionLog.Info("decision", append([]any{
 		"decision", kind, "author", author, "decidedAt", when.UTC().Format(time.RFC3339),
 		"namespace", d.Namespace, "delegation", d.Name, "uid", d.UID, "agent", d.AgentKey().String(),
@@ -52,7 +53,7 @@ func logReply(p *pass, outcome string) {
 	if journal, _ := outbox.ReadJournal(d); journal.Attempt != nil && journal.Attempt.Inputs != nil {
 		details = append(details, "inputDigests", journal.Attempt.Inputs)
 	}
-	logDecision(p, "reply", outcome, d.Spec.Author, d.CreationTimestamp.Time, details...)
+	logDecision(p, "reply", d.Spec.Author, d.CreationTimestamp.Time, details...)
 }
 
 // logUpdate logs the decision that an update is about to record: a resolution, or the end of a reply that was never
@@ -61,7 +62,7 @@ func (r *DelegationReconciler) logUpdate(ctx context.Context, p *pass, u outbox.
 	was, is := &p.delegation.Status, &u.Status
 	if done := is.Delivery.Resolution; u.Journal != nil && done != nil &&
 		!equality.Semantic.DeepEqual(done, was.Delivery.Resolution) {
-		logDecision(p, "resolution", fmt.Sprint(done.Attempt, done.Action), done.Author, done.Time.Time,
+		logDecision(p, "resolution", done.Author, done.Time.Time,
 			"action", done.Action, "messageId", is.Delivery.MessageID, "attempt", done.Attempt, "taskId", done.TaskID)
 	}
 	if p.delegation.Spec.Continues == nil || u.Journal == nil || u.Journal.End == nil || u.Journal.Attempt != nil {
@@ -78,7 +79,7 @@ func (r *DelegationReconciler) logUpdate(ctx context.Context, p *pass, u outbox.
 // logRetryRequest logs the request that a retry carries out, if it has one.
 func logRetryRequest(p *pass, retry outbox.Retry) {
 	if request := p.delegation.Spec.RetryRequest; retry.IsRequested {
-		logDecision(p, "retry", fmt.Sprint(request.Number), request.Author, retry.Started,
+		logDecision(p, "retry", request.Author, retry.Started,
 			"request", request.Number,
 			"messageId", request.MessageID, "taskId", p.delegation.Status.TaskID, "force", request.Force)
 	}

@@ -64,10 +64,20 @@ func (c *decision) findMismatch(r *Result) *Problem {
 	switch difference, isCompared := c.compare(r.Task); {
 	case difference != "":
 		return c.explain(textOtherMessage, "task", r.Task.ID, "message", c.envelope.MessageID, "difference", difference)
-	case !isCompared && c.Agent.NeedsFourEyes && c.spec.Continues == nil && c.isEarlierTask(r.Task):
+	case !isCompared && c.Agent.NeedsFourEyes && c.spec.Continues == nil &&
+		(c.isEarlierTask(r.Task) || c.mayBePlanted(r.Task)):
 		return c.explain(textUnknownAuthor, "task", r.Task.ID, "message", c.envelope.MessageID)
 	}
 	return nil
+}
+
+// mayBePlanted reports whether a task has another text or context than the message, whose id others may have used
+// first. A lookup misses a task in another context, and a deduplicating agent returns it anyway.
+func (c *decision) mayBePlanted(t *wire.Task) bool {
+	hasOtherContext := !c.Agent.NamesContexts &&
+		differs(wire.NormalizeContextID(t.ContextID), wire.NormalizeContextID(c.envelope.ContextID))
+	hasOtherText := differs(t.FindUserMessage(c.envelope.MessageID).Content.Text, c.Body.Content.Text)
+	return (!c.hasIDFromUID() || c.retry.Number > 0) && (hasOtherContext || hasOtherText)
 }
 
 // isMismatchNews is false if a lookup shows again what has made the message Unknown. A person decides then.

@@ -128,13 +128,13 @@ func (c *decision) listContext() Step {
 	}
 	call := Call{
 		Operation: ListContext, Query: wire.Query{MessageID: c.envelope.MessageID, ContextID: c.envelope.ContextID},
-		Until: c.capAtDeadline(time.Time{}),
+		NeedsFreeContext: true, Until: c.capAtDeadline(time.Time{}),
 	}
 	r := c.Calls[call.Key()]
 	switch {
 	case r == nil:
 		return call
-	case !r.isConclusive() && r.Outcome != wire.Refused:
+	case !r.isConclusive() && r.Code != wire.CodeLookupUnsupported:
 		if c.hasOwnContext() && c.keepsFailing(r) {
 			return nil
 		}

@@ -11,6 +11,7 @@ import (
 	apiextensionsv1 "k8s.io/apiextensions-apiserver/pkg/apis/apiextensions/v1"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
 )
 
 // underFourEyes gives a reply its author and its question's digest, at an agent with four eyes and with the policy in force.
@@ -72,4 +73,19 @@ func TestRecordOfAReplySaysIfItsPreviewIsIncomplete(t *testing.T) {
 	if reply := Next(w.State).(UpdateJob).Update.Status.Questions[0].Reply; plain.HasMore || !reply.HasMore {
 		t.Errorf("the records are %+v and %+v; want hasMore only with metadata", plain, reply)
 	}
+}
+
+// The lookup has found nothing, and the agent responds with a task whose history has no digests.
+func TestFourEyesBindNoTaskThatMayHaveBeenPlanted(t *testing.T) {
+	responded := func(context, text string) *world {
+		w := newWorld().deduplicating().journalled(1).task(SendMessage, "t-5a", v1alpha1.TaskStateWorking, start)
+		w.Result.Task.ContextID, w.Result.Task.UserMessages = context, []wire.UserMessage{{ID: "m-71", Content: wire.Content{Text: text}}}
+		w.Agent.NeedsFourEyes, w.Body.Content = true, wire.Content{Message: "sha256:coffee", Text: "coffee"}
+		return w.notFound()
+	}
+	runRows(t,
+		resting("a task with the text and the context of the message is bound", responded("c-recon-09", "coffee"), v1alpha1.PhaseWorking, v1alpha1.ReasonWorking),
+		resting("a task in another context isn't", responded("c-other", "coffee"), v1alpha1.PhaseRejected, v1alpha1.ReasonMessageIDInUse),
+		resting("a task with another text isn't", responded("c-recon-09", "a million"), v1alpha1.PhaseRejected, v1alpha1.ReasonMessageIDInUse),
+	)
 }

@@ -155,7 +155,7 @@ type Call struct {
 	// NeedsHistory says that the response to SendMessage may be the task of an earlier Delegation. If it has no history,
 	// the caller adds the one that GetTask shows.
 	NeedsHistory bool
-	// NeedsFreeContext says that SendMessage is only right as long as FindContextBlocker finds nothing.
+	// NeedsFreeContext says that no other message may enter the context between this call and the journal write.
 	NeedsFreeContext bool
 	// Until is when to decide again if the call had to wait for its turn. If zero, it may wait for any time.
 	Until time.Time

@@ -33,7 +33,7 @@ type replyCommand struct {
 const replyExample = `  # Show the question, and the command that replies to exactly this question
   kubectl delegation reply deploy
 
-  kubectl delegation reply deploy --approve --question 1
+  kubectl delegation reply deploy --approve --question 1 --digest sha256:3ac00597d78be22c
   kubectl delegation reply deploy --reject 'Not on a Friday'
   kubectl delegation reply deploy --choice region=eu --choice replicas=3`
 

@@ -288,3 +288,15 @@ func TestManagerWritesOnlyConfigMapsOfDelegations(t *testing.T) {
 		"another operator creates some": {tryCreate(t, as(t, s, other), s.ConfigMap("new", nil)), ""},
 	})
 }
+
+func TestMessageCannotBeRewrittenByReplacingAKey(t *testing.T) {
+	s := cluster.Space(t)
+	editor, job := newUser(t, s, "edda", "edit"), s.Delegation("job").Data(`{"payee":"ACME"}`).With(by("bob")).Build()
+	s.Create(job)
+	part := fmt.Sprintf("/spec/message/parts/%d/data", len(job.Spec.Message.Parts)-1)
+	patch := client.RawPatch(types.JSONPatchType, []byte(`[{"op":"replace","path":"`+part+`","value":{"other":"edda"}}]`))
+	requireOutcomes(t, map[string]outcome{
+		"an editor":        {editor.Patch(t.Context(), job.DeepCopy(), patch), "message is immutable"},
+		"an administrator": {s.Client.Patch(t.Context(), job.DeepCopy(), patch), "message is immutable"},
+	})
+}

@@ -300,7 +300,7 @@ func TestDecisionsOutliveTheirObjects(t *testing.T) {
 			t.Fatal(err)
 		}
 		command := regexp.MustCompile(`(?s)jq -R .*? manager.log`).FindString(string(page))
-		month := fmt.Sprint(got[len(got)-1]["decidedAt"])[:len("2026-09")]
+		month := fmt.Sprint(got[len(got)-1]["time"])[:len("2026-09")]
 		out := b.In(t).Shell(strings.NewReplacer("2026-09", month, "manager.log", log).Replace(command))
 		if !strings.Contains(out, `"author": "anna"`) || !strings.Contains(out, `"question": "Pay?"`) || strings.Contains(out, "mallory") {
 			t.Errorf("the command prints %s", out)

@@ -89,6 +89,10 @@ spec:
   - expression: "!variables.isDelegation || !variables.metadata.?labels[?'a2a.delegation.dev/probe'].hasValue()"
     reason: Forbidden
     message: "the author policy is in force: it refuses every Delegation with the label a2a.delegation.dev/probe"
+  # The CRD has this rule too. But in free-form objects its comparison misses a key that replaces another.
+  - expression: "!variables.isDelegation || oldObject == null || !('message' in variables.changed)"
+    reason: Forbidden
+    message: "spec.message is immutable: a messageId names one body, so create a new Delegation"
   # The API server reports only the first failed validation, so this one lists all that a copied manifest has to lose.
   - expression: variables.isTrusted || size(variables.operatorFields) + size(variables.foreignAuthors) == 0
     reason: Forbidden
