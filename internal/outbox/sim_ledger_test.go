@@ -4,6 +4,7 @@
 package outbox
 
 import (
+	"cmp"
 	"slices"
 	"strconv"
 	"time"
@@ -199,7 +200,8 @@ func (s *sim) checkOwnResult(w *simWrite, old, d *v1alpha1.Delegation) {
 	if t == nil || old.Status.TaskID != "" || d.Spec.Continues != nil {
 		return
 	}
-	hasFailed := d.Status.State.Terminal() && d.Status.State != v1alpha1.TaskStateCompleted
+	state := cmp.Or(d.Status.State, t.now().state) // the status has no state while the results can't be stored
+	hasFailed := state.Terminal() && state != v1alpha1.TaskStateCompleted
 	hasOtherInputs := differs(t.first.content.Inputs, w.content.Inputs) && !hasFailed && !wasAttempted(old)
 	if t.first.content.Message == w.content.Message && !hasOtherInputs {
 		return
