@@ -74,8 +74,7 @@ func (c *decision) findMismatch(r *Result) *Problem {
 // mayBePlanted reports whether a task has another text or context than the message, whose id others may have used
 // first. A lookup misses a task in another context, and a deduplicating agent returns it anyway.
 func (c *decision) mayBePlanted(t *wire.Task) bool {
-	hasOtherContext := !c.Agent.NamesContexts &&
-		differs(wire.NormalizeContextID(t.ContextID), wire.NormalizeContextID(c.envelope.ContextID))
+	hasOtherContext := !c.Agent.NamesContexts && differs(t.ContextID, c.envelope.ContextID)
 	hasOtherText := differs(t.FindUserMessage(c.envelope.MessageID).Content.Text, c.Body.Content.Text)
 	return (!c.hasIDFromUID() || c.retry.Number > 0) && (hasOtherContext || hasOtherText)
 }

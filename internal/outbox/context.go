@@ -128,7 +128,7 @@ func (c *decision) listContext() Step {
 	}
 	call := Call{
 		Operation: ListContext, Query: wire.Query{MessageID: c.envelope.MessageID, ContextID: c.envelope.ContextID},
-		NeedsFreeContext: true, Until: c.capAtDeadline(time.Time{}),
+		Envelope: c.envelope, NeedsFreeContext: true, Until: c.capAtDeadline(time.Time{}),
 	}
 	r := c.Calls[call.Key()]
 	switch {
@@ -163,8 +163,9 @@ func (c *decision) mayShareContext() bool {
 	case c.hasIDFromUID():
 		return c.retry.Number > 0
 	}
+	// The lookup has listed the context. It may have found a task, or another message may have been on its way then.
 	r := c.lookupResult()
-	return r != nil && r.Code == wire.CodeHistoryMissing // the lookup has listed the context, and it wasn't empty
+	return r != nil && r.Outcome == wire.Absent && (r.Code == wire.CodeHistoryMissing || (r.isOld && c.attempt == nil))
 }
 
 // holdInContext also writes the contextId, by which the other messages of the context find a refinement.

@@ -79,13 +79,19 @@ func TestContextIsListedAtTheAgent(t *testing.T) {
 	open := wire.Exchange{Outcome: wire.Accepted, Others: []string{"t-orphan"}}
 	unreadable := wire.Exchange{Outcome: wire.Accepted, Others: []string{"t-orphan"}, Code: wire.CodeHistoryMissing}
 	failed := wire.Exchange{Outcome: wire.Ambiguous, Code: "HTTP500"}
-	earlierPass := minted()
+	earlierPass, lookedUpEarlier := minted(), newWorld().notFound()
+	lookedUpEarlier.Calls.DropPayload()
 	earlierPass.Calls.DropPayload()
 	waited := listed(minted(), open).advance()
 	waited.Calls.DropPayload()
 	const pending, waiting = v1alpha1.PhasePending, v1alpha1.ReasonWaitingForContext
 	runRows(t,
-		calling("a context that the spec names is listed", unlisted(minted()), ListContext),
+		calling("a context that the spec names is listed", unlisted(minted()), ListContext, func(t *testing.T, step Step, _ *v1alpha1.DelegationStatus) {
+			if call, _ := step.(Call); !call.NeedsFreeContext || call.Envelope.ContextID != "c-recon-09" {
+				t.Errorf("the listing doesn't reserve its context: %+v", call)
+			}
+		}),
+		calling("a generated context is listed if the lookup is from an earlier pass", generated(lookedUpEarlier), ListContext),
 		calling("a listing of an earlier pass is repeated", earlierPass, ListContext),
 		resting("an unfinished task holds the message back", listed(minted(), open), pending, waiting, names("t-orphan")),
 		calling("that context is listed again", waited.at(time.Minute), ListContext),

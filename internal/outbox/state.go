@@ -146,7 +146,7 @@ type Call struct {
 	// Query is what ListTasks, SearchTask and ListContext look for.
 	Query wire.Query
 	// Attempt, Retry, Resolution and Envelope are for SendMessage. The caller sets Attempt.Started, and Attempt.Deadline
-	// Timeout later. The journal is Attempt, Retry and Resolution.
+	// Timeout later. The journal is Attempt, Retry and Resolution. ListContext has the Envelope too.
 	Attempt    Attempt
 	Retry      Retry
 	Resolution *v1alpha1.ResolutionStatus
