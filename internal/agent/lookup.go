@@ -90,7 +90,7 @@ func (c *Client) FindTask(ctx context.Context, q wire.Query) wire.Exchange {
 func (c *Client) searchTasks(ctx context.Context, q wire.Query) (
 	ids []string, matches []wire.Task, unclear []string, ex wire.Exchange,
 ) {
-	params := a2a.ListTasksRequest{ContextID: q.ContextID}
+	params, isInContext := a2a.ListTasksRequest{ContextID: q.ContextID}, matchContext(q.ContextID)
 	if q.ContextID == "" {
 		params.StatusTimestampAfter = truncateToSecond(q.After)
 	}
@@ -99,7 +99,7 @@ func (c *Client) searchTasks(ctx context.Context, q wire.Query) (
 		// Servers that ignore the filter also show older tasks. One that shows the message counts anyway: clocks differ.
 		isTooOld := q.ContextID == "" && !t.Timestamp.IsZero() && t.Timestamp.Before(q.After)
 		switch {
-		case q.ContextID != "" && !isInContext(&t, q.ContextID):
+		case q.ContextID != "" && !isInContext(t.ContextID):
 		case slices.Contains(t.History, q.MessageID):
 			matches = append(matches, t)
 		case q.OwnsContext, slices.Contains(t.Cited, q.MessageID), !c.showsAllMessages(&t) && !isTooOld:
@@ -110,9 +110,11 @@ func (c *Client) searchTasks(ctx context.Context, q wire.Query) (
 	return sortUnique(ids), matches, sortUnique(unclear), ex
 }
 
-// isInContext compares the id as decodeTask keeps it. An agent may show another spelling than it was sent.
-func isInContext(t *wire.Task, id string) bool {
-	return wire.NormalizeContextID(t.ContextID) == wire.NormalizeContextID(keepID(id))
+// matchContext returns a test for the contextIds of tasks, as decodeTask keeps them. An agent may show another
+// spelling than it was sent.
+func matchContext(id string) func(contextID string) bool {
+	normalized := wire.NormalizeContextID(keepID(id))
+	return func(shown string) bool { return shown == id || wire.NormalizeContextID(shown) == normalized }
 }
 
 func sortUnique(list []string) []string {
@@ -175,8 +177,9 @@ func (c *Client) FindInTask(ctx context.Context, taskID, messageID string) wire.
 //   - Refused with the code LookupUnsupported says that the agent lists no tasks to this caller.
 func (c *Client) FindOpenTask(ctx context.Context, q wire.Query) wire.Exchange {
 	var open []string
+	isInContext := matchContext(q.ContextID)
 	ex := c.listTasks(ctx, a2a.ListTasksRequest{ContextID: q.ContextID, HistoryLength: new(0)}, func(t wire.Task) bool {
-		if isInContext(&t, q.ContextID) && !t.State.Terminal() {
+		if isInContext(t.ContextID) && !t.State.Terminal() {
 			open = append(open, t.ID)
 		}
 		return len(open) < maxTasksRead

@@ -62,6 +62,9 @@ var (
 // upper case, and of a UUID only the 32 digits.
 func NormalizeContextID(id string) string {
 	id = strings.ToLower(id)
+	if len(id) < len("00000000000000000000000000000000") {
+		return id
+	}
 	inner := id
 	if len(id) == len("{00000000-0000-0000-0000-000000000000}") {
 		inner = id[1 : len(id)-1] // a common parser accepts any character in place of the braces
