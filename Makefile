@@ -17,7 +17,7 @@ IMG ?=
 # K8S is the Kubernetes version of the local control plane, such as 1.30.
 export K8S ?=
 # TEST_PACKAGES are what make test runs, and TEST_FLAGS are added to go test. CI runs all packages.
-TEST_PACKAGES ?= $(if $(filter true,$(CI)),./...,$$(go list ./... | grep -vE '/test/(bench|browser|bucket|cluster|gitops|install|interop|plugin|proxy)'))
+TEST_PACKAGES ?= $(if $(filter true,$(CI)),./...,$$(go list ./... | grep -vE '/test/(bench|browser|bucket|cluster|gitops|install|interop|proxy)'))
 TEST_FLAGS ?=
 # make test-cluster runs the images TEST_REPOSITORY/TARGET:TEST_TAG, for each target of the Dockerfile.
 TEST_REPOSITORY ?= localhost/delegation-operator
@@ -104,12 +104,12 @@ verify: generate manifests docs-api ## Check that generated files, go.mod and fo
 	@echo "generated files, go.mod and formatting are up to date"
 
 .PHONY: test
-test: control-plane build $(if $(filter true,$(CI)),interop-deps $(BROWSER_MODULES)) ## Run the unit, API, end-to-end and security tests, and a tenth of the fault plans.
+test: control-plane build $(if $(filter true,$(CI)),interop-deps $(BROWSER_MODULES)) ## Run the unit, API, end-to-end, plugin and security tests, and a tenth of the fault plans.
 	@hack/missing-tools.sh
 	go test -vet=off -count=1 -timeout=30m $(TEST_FLAGS) $(TEST_PACKAGES)
 
 .PHONY: test-all
-test-all: interop-deps $(if $(shell command -v npm),$(BROWSER_MODULES)) ## Run all tests, as CI does: also installation, GitOps, the plugin, the proxy and other SDKs.
+test-all: interop-deps $(if $(shell command -v npm),$(BROWSER_MODULES)) ## Run all tests, as CI does: also installation, GitOps, the page, the proxy and other SDKs.
 	@$(MAKE) --no-print-directory test test-notifier TEST_PACKAGES=./...
 
 .PHONY: test-notifier

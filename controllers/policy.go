@@ -26,10 +26,8 @@ func (r *DelegationReconciler) probeAuthorPolicy(
 	if client.IgnoreNotFound(err) != nil {
 		return outbox.PolicyCheck{}, err
 	}
-	probe := &v1alpha1.Delegation{}
-	probe.Namespace, probe.GenerateName = d.Namespace, "probe-"
-	probe.Labels = labels.Merge(inherited, labels.Set{v1alpha1.ProbeLabel: ""})
-	probe.Spec.AgentRef.Name, probe.Spec.Message.Parts = "probe", []v1alpha1.Part{{Text: new("probe")}}
+	probe := v1alpha1.NewPolicyProbe(d.Namespace)
+	probe.Labels = labels.Merge(inherited, probe.Labels)
 	switch err := r.Client.Create(ctx, probe, client.DryRunAll, client.DisableReadYourWritesConsistency); {
 	case err == nil:
 		return outbox.PolicyCheck{Detail: "the API server accepts an object that the policy refuses"}, nil

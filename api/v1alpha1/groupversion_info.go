@@ -65,3 +65,12 @@ const (
 	// NotifiedAnnotation is the notifier's record of what it has sent about a Delegation. The manager ignores it.
 	NotifiedAnnotation = "a2a.delegation.dev/notified"
 )
+
+// NewPolicyProbe returns a Delegation with ProbeLabel. Create it only as a dry run: if the author policy is in force in
+// the namespace, the error contains ProbeRefusal.
+func NewPolicyProbe(namespace string) *Delegation {
+	probe := &Delegation{}
+	probe.Namespace, probe.GenerateName, probe.Labels = namespace, "probe-", map[string]string{ProbeLabel: ""}
+	probe.Spec.AgentRef.Name, probe.Spec.Message.Parts = "probe", []Part{{Text: new("probe")}}
+	return probe
+}

@@ -12,7 +12,6 @@ import (
 
 	"github.com/KimMachineGun/automemlimit/memlimit"
 	"github.com/go-logr/logr"
-	"golang.org/x/term"
 	"k8s.io/cli-runtime/pkg/genericiooptions"
 	_ "k8s.io/client-go/plugin/pkg/client/auth" // clusters that want their vendor's tokens
 	"sigs.k8s.io/controller-runtime/pkg/log"
@@ -29,14 +28,5 @@ func run() int {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	streams := genericiooptions.IOStreams{In: os.Stdin, Out: os.Stdout, ErrOut: os.Stderr}
-	return plugin.Run(ctx, os.Args[1:], streams, plugin.Terminal{Is: term.IsTerminal(int(os.Stdout.Fd())), Size: size})
-}
-
-// size is that of the terminal that the output goes to; false where lines can't be rewritten.
-func size() (columns, rows int, ok bool) {
-	if os.Getenv("TERM") == "dumb" {
-		return 0, 0, false
-	}
-	columns, rows, err := term.GetSize(int(os.Stdout.Fd()))
-	return columns, rows, err == nil && columns > 0
+	return plugin.Run(ctx, os.Args[1:], streams)
 }

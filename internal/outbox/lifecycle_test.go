@@ -592,7 +592,7 @@ func resolutionRows() []row {
 			check: recovered(v1alpha1.RecoveredByResolution)},
 		{name: "Adopt binds a task that shows no history", world: adopting(), want: Wait{}, writes: 1, phase: v1alpha1.PhaseWorking, reason: "Working"},
 		{name: "Adopt is refused if the task's history has only other messages", world: adopting("m-1"), want: Wait{}, writes: 1, phase: v1alpha1.PhaseUnknown,
-			reason: v1alpha1.ReasonOutcomeUnknown, message: "Decide again", check: names("--as resend", "--as abandon")},
+			reason: v1alpha1.ReasonOutcomeUnknown, message: "Decide again", check: names("--resend", "--abandon")},
 		{name: "Adopt is refused if the task cites the message from another task", world: cited, want: Wait{}, writes: 1, phase: v1alpha1.PhaseUnknown,
 			reason: v1alpha1.ReasonOutcomeUnknown, message: "Decide again"},
 		{name: "Adopt polls the task first", world: decided(v1alpha1.ResolutionAdopt, "t-5a"), want: Call{}, phase: v1alpha1.PhaseUnknown,

@@ -78,7 +78,7 @@ func TestRestoreWithoutTheStatus(t *testing.T) {
 	working := newWorld().bound(v1alpha1.TaskStateWorking).at(time.Hour)
 	working.Delegation.Spec.ActiveDeadlineSeconds = new(int64(60))
 	runRows(t,
-		resting("a Resend that was carried out isn't repeated", resent.restored(), unknown, reason, names("--as resend")),
+		resting("a Resend that was carried out isn't repeated", resent.restored(), unknown, reason, names("--resend")),
 		calling("an adopted task is polled again", adopted.restored(), GetTask),
 		resting("onUnknown Resend doesn't apply to an attempt from before the restore", byOwner.restored(), unknown, reason),
 		resting("the deliveryDeadline counts from the first attempt", expired.restored(), unknown, reason),

@@ -32,9 +32,9 @@ const (
 	editAgentCommand = "kubectl edit remoteagent -n {agentNamespace} {agent}"
 	replyCommand     = "kubectl delegation reply -n {namespace} {name} {content} --question {number} --digest {digest}"
 	retryCommand     = "kubectl delegation retry -n {namespace} {name}"
-	resolveCommand   = "kubectl delegation resolve -n {namespace} {name} --as "
-	resolveCommands  = resolveCommand + "adopt --task TASK; or with " + resolveCommand + "resend to send it once more; " +
-		"or with " + resolveCommand + "abandon to leave it"
+	resolveCommand   = "kubectl delegation resolve -n {namespace} {name} "
+	resolveCommands  = resolveCommand + "--adopt TASK; or with " + resolveCommand + "--resend to send it once more; " +
+		"or with " + resolveCommand + "--abandon to leave it"
 )
 
 // Texts of messages that were never sent, or never accepted.
@@ -106,11 +106,11 @@ var (
 	textWrongEndpoint = newText(v1alpha1.ReasonWrongEndpoint, v1alpha1.PhasePending,
 		"the agent did not act on the message ({detail}). "+
 			"Set the right url or protocolVersion in spec.interfaces of the RemoteAgent, and the message is sent again: "+
-			editAgentCommand+". To send it again without a change: "+resolveCommand+"resend")
+			editAgentCommand+". To send it again without a change: "+resolveCommand+"--resend")
 	textWrongForeignEndpoint = newText(v1alpha1.ReasonWrongEndpoint, v1alpha1.PhasePending,
 		"the agent did not act on the message: RemoteAgent {agent} names a wrong URL or protocol version. "+
 			"The message is sent again when its owner in namespace {agentNamespace} has corrected that. "+
-			"To send it again without a change: "+resolveCommand+"resend")
+			"To send it again without a change: "+resolveCommand+"--resend")
 )
 
 // Texts of messages that depend on other Delegations.
@@ -266,7 +266,7 @@ var (
 			"Look at the agent, and then decide: "+resolveCommands)
 	textUnknownReply = newText(v1alpha1.ReasonOutcomeUnknown, v1alpha1.PhaseUnknown,
 		"the agent may have reply {message}. Its question is closed, so it is never sent again. "+
-			"To free the task for the next reply: "+resolveCommand+"abandon")
+			"To free the task for the next reply: "+resolveCommand+"--abandon")
 	textRefusedDecision = newText(v1alpha1.ReasonOutcomeUnknown, v1alpha1.PhaseUnknown,
 		"{why}. Decide again: "+resolveCommands)
 	textResending = newText(v1alpha1.ReasonRecovering, v1alpha1.PhaseSending, "sent once more, as {author} decided")

@@ -18,6 +18,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
 	"github.com/delegation-dev/delegation-operator/internal/plugin/screen"
+	"github.com/delegation-dev/delegation-operator/internal/plugin/state"
 	"github.com/delegation-dev/delegation-operator/internal/results"
 )
 
@@ -103,11 +104,8 @@ func (a *artifactsCommand) list(d *v1alpha1.Delegation) []v1alpha1.ArtifactStatu
 	if len(entries) == 0 {
 		a.note("%s has no artifacts; it is in the phase %q.", d.Name, d.Status.Phase)
 	}
-	if o := d.Status.OmittedArtifacts; o != nil {
-		a.note("%s: %d of the results are incomplete and %d aren't listed: %s", d.Name, o.Truncated, o.Unlisted, o.Message)
-		if o.Fetch != "" {
-			a.note("To fetch the complete task from the agent: %s", o.Fetch)
-		}
+	if d.Status.OmittedArtifacts != nil {
+		a.note("%s: %s", d.Name, state.DescribeMissingResults(d.Status.Results))
 	}
 	return entries
 }

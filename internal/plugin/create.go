@@ -7,6 +7,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"crypto/sha256"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -36,7 +37,6 @@ import (
 type draft struct {
 	*plugin
 	v1alpha1.Delegation
-	wait bool
 	// schedule names the DelegationSchedule whose template replaces the flags.
 	schedule string
 	// from names the Delegation whose message and settings replace the flags.
@@ -46,7 +46,13 @@ type draft struct {
 	inlineFilesBytes int
 }
 
-const createExample = `  # Send a message with two tables that are in a ConfigMap
+const createExample = `  # Pipe a diff in, and the result out
+  git diff | kubectl delegation create --agent reviewer --text 'Review this' --file - --wait > review.md
+
+  # Start one job for an event, however often the event arrives
+  kubectl delegation create --message-id event-4711 --agent finance --text 'Check invoice 4711'
+
+  # Send a message with two tables that are in a ConfigMap
   kubectl delegation create reconcile-2026-09 --agent finance --text 'Reconcile September 2026' \
     --from-configmap september/ledger.csv --from-configmap september/bank.csv
 
@@ -63,21 +69,29 @@ const createExample = `  # Send a message with two tables that are in a ConfigMa
 func (p *plugin) create() *cobra.Command {
 	d := &draft{plugin: p}
 	c := &cobra.Command{
-		Use:   "create NAME --agent AGENT (--text TEXT | --data JSON | --file PATH | --url URL)...",
-		Short: "Create a Delegation, or print its manifest",
-		Long: `Create a Delegation, or print its manifest. The message has its parts in the order of the flags.
-A text file follows a text with its name, because most agents drop the filename. --part adds nothing.
+		Use:   "create [NAME] --agent AGENT (--text TEXT | --data JSON | --file PATH | --url URL)...",
+		Short: "Send a job to an agent",
+		Long: `Create a Delegation, or print its manifest. Without NAME, the name is generated. With --wait, the job's
+main result goes to standard output, and its progress to standard error.
+
+The message has its parts in the order of the flags. Most agents don't see a text file's name, so the plugin puts
+the text "File NAME:" in front of the file.
 
 A file has at most 1 MiB. Above 256 KiB, or if the files add up to 512 KiB, it goes into a ConfigMap that is deleted
 with the Delegation. Put a larger file into object storage, and send a link with --url.
 
-With --wait or --message-id the command can be repeated. If the name exists with the same agent and message, or as a
-run of the same schedule, it changes nothing. New content in a ConfigMap needs a new name and messageId.
+With --message-id, or with NAME and --wait, you can repeat the command. If the job exists with the same agent and
+message, or as a run of the same schedule, nothing is sent again, even if a ConfigMap has new content.
 
 For deadlines, retries and other fields of the spec, edit the output of --dry-run=client -o yaml.`,
 		Example: createExample, ValidArgsFunction: cobra.NoFileCompletions,
-		RunE: p.action(1, 1, func(ctx context.Context, args []string) error {
-			d.Name = trimKind(args[0])
+		RunE: p.action(0, 1, func(ctx context.Context, args []string) error {
+			if d.Name = trimKind(cmp.Or(args...)); len(args) == 0 {
+				d.Name = d.generateName()
+			}
+			if err := d.checkAgentName(ctx); err != nil {
+				return err
+			}
 			return d.submit(ctx)
 		}),
 	}
@@ -89,9 +103,11 @@ For deadlines, retries and other fields of the spec, edit the output of --dry-ru
 	f.StringVar(&d.Spec.ContextID, "context-id", "", "contextId, the conversation; a new one by default")
 	f.StringVar(&d.schedule, "from-schedule", "", "DelegationSchedule to run now, even if it is suspended or busy")
 	f.StringVar(&d.from, "from", "", "Delegation whose message and settings to copy, to do its work once more")
+	bindChoice(c, (*string)(&d.Spec.Output.Store), "store", "",
+		"where to keep the results; Bucket keeps them out of the cluster", "ConfigMap", "Bucket", "None")
 	d.bind(c)
 	for _, flag := range []string{"agent", "context-id", "text", "data", "file", "url", "from-configmap", "from-secret",
-		"from-artifact", "part", "metadata", "extension", "accept"} {
+		"from-artifact", "part", "metadata", "extension", "accept", "store"} {
 		c.MarkFlagsMutuallyExclusive("from-schedule", flag)
 		c.MarkFlagsMutuallyExclusive("from", flag)
 	}
@@ -99,14 +115,42 @@ For deadlines, retries and other fields of the spec, edit the output of --dry-ru
 	c.MarkFlagsMutuallyExclusive("from-schedule", "from")
 	utilruntime.Must(c.RegisterFlagCompletionFunc("from", p.completeDelegations(0, nil)))
 	utilruntime.Must(c.RegisterFlagCompletionFunc("agent", p.completeAgents(0)))
+	utilruntime.Must(c.RegisterFlagCompletionFunc("from-schedule", p.completeSchedules()))
 	return c
+}
+
+// generateName returns a name such as reviewer-5f3a9c1e02b7. If the user has given a messageId, the name derives from it,
+// so that a repeated command finds the same Delegation.
+func (d *draft) generateName() string {
+	prefix := cmp.Or(d.schedule, trimKind(d.from), d.Spec.AgentRef.Name)
+	digest := sha256.Sum256([]byte(cmp.Or(d.Spec.MessageID, uuid.NewString())))
+	return fmt.Sprintf("%s-%x", strings.TrimRight(prefix[:min(len(prefix), 40)], ".-"), digest[:6])
+}
+
+// checkAgentName refuses an agent's name that looks mistyped, because spec.agentRef can't be corrected later. Any other
+// missing agent only causes a warning, since the Delegation waits for its agent.
+func (d *draft) checkAgentName(ctx context.Context) error {
+	if d.Spec.AgentRef.Name == "" || d.dryRun == "client" {
+		return nil
+	}
+	key := client.ObjectKey{Namespace: cmp.Or(d.Spec.AgentRef.Namespace, d.namespace), Name: d.Spec.AgentRef.Name}
+	_, err := d.getAgent(ctx, key.String())
+	missing, ok := errors.AsType[*missingAgentError](err)
+	switch {
+	case !ok: // users of a shared agent may not be allowed to read it
+	case len(missing.similar) > 0:
+		return fmt.Errorf("--agent: %w", missing)
+	default:
+		d.note("warning: %v. The job waits for it.", missing)
+	}
+	return nil
 }
 
 func (p *plugin) refine() *cobra.Command {
 	d := &draft{plugin: p}
 	c := &cobra.Command{
-		Use: "refine NAME [TEXT]", Short: "Follow up a Delegation's result with a new task",
-		Long:    "Create a new task in the same context that refers to a Delegation's. It is sent once that is done.",
+		Use: "refine NAME [TEXT]", Short: "Ask for a revision of a result",
+		Long:    "Create a job that refers to the task of NAME, in the same conversation. It is sent when NAME has finished.",
 		Example: "  kubectl delegation refine reconcile-2026-09 'Leave out bank fees' --name revise-2026-09",
 		RunE:    p.action(1, 2, d.submitRefinement), ValidArgsFunction: p.completeDelegations(1, nil),
 	}
@@ -130,7 +174,7 @@ func (d *draft) submitRefinement(ctx context.Context, args []string) error {
 		d.Name = compose.NameRefinement(target.Name, all)
 	}
 	if len(args) > 1 {
-		part, err := parseText(args[1])
+		part, err := d.readText(args[1])
 		if err != nil {
 			return fmt.Errorf("TEXT: %w", err)
 		}
@@ -246,11 +290,7 @@ func (d *draft) finish(ctx context.Context, object *v1alpha1.Delegation, operati
 	if err := d.printObject(object, operation); err != nil || !d.wait {
 		return err
 	}
-	w := &watcher{plugin: d.plugin}
-	if to := object.Spec.Continues; to != nil {
-		w.job = to.Name
-	}
-	return w.run(ctx, []string{object.Name})
+	return d.awaitResult(ctx, object)
 }
 
 // followExisting makes create repeatable: it accepts the Delegation that already has this name and message.
@@ -320,9 +360,9 @@ func (d *draft) bind(c *cobra.Command) {
 			return err
 		})
 	}
-	bindPart("text", "send a `TEXT`", parseText)
+	bindPart("text", "send a `TEXT`, or standard input for -", d.readText)
 	bindPart("data", "send a `JSON` object", parseData)
-	f.Func("file", "send the file at `PATH`, of at most 1 MiB; may be repeated", d.addFile)
+	f.Func("file", "send the file at `PATH`, or standard input for -; at most 1 MiB; may be repeated", d.addFile)
 	bindPart("url", "send a link: the agent fetches the `URL`", parseURL)
 	bindPart("from-configmap", "send `NAME/KEY` of a ConfigMap", compose.ReferToConfigMap)
 	bindPart("from-secret", "send `NAME/KEY` of a Secret", compose.ReferToSecret)
@@ -343,9 +383,21 @@ func (d *draft) bind(c *cobra.Command) {
 	f.StringArrayVar(&s.AcceptedOutputModes, "accept", nil, "media type that the agent may return; may be repeated")
 	f.StringToStringVar(&d.Labels, "label", nil, "label of the Delegation, `KEY=VALUE`; may be repeated")
 
-	f.BoolVar(&d.wait, "wait", false, "wait until it has finished or needs a person; the exit code says which")
-	f.DurationVar(&d.timeout, "timeout", 0, "how long to wait at most with --wait; no limit by default")
+	utilruntime.Must(c.RegisterFlagCompletionFunc("from-artifact", d.completeDelegations(0, nil)))
+	d.bindWait(c)
 	d.bindWrite(c)
+}
+
+// readText returns the part for a text argument, which is standard input for "-".
+func (p *plugin) readText(text string) (v1alpha1.Part, error) {
+	if text != stdinArgument {
+		return parseText(text)
+	}
+	content, err := p.readStdin()
+	if err != nil {
+		return v1alpha1.Part{}, err
+	}
+	return parseText(string(content))
 }
 
 // parseText refuses invalid bytes. JSON would replace them, and the agent would get a different text.

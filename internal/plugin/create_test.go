@@ -60,7 +60,7 @@ func TestCreateBuildsManifestWithoutCluster(t *testing.T) {
 	} {
 		var out strings.Builder
 		args := strings.Fields("create x -n books --agent finance --dry-run=client -o jsonpath={.spec} " + c.flags)
-		code := Run(t.Context(), args, genericiooptions.IOStreams{Out: &out, ErrOut: &out}, Terminal{})
+		code := Run(t.Context(), args, genericiooptions.IOStreams{Out: &out, ErrOut: &out})
 		if code != c.code || !strings.Contains(out.String(), c.want) {
 			t.Errorf("%s: exit code %d and %.2000s; want %d and %s", c.flags, code, &out, c.code, c.want)
 		}

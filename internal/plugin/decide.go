@@ -63,40 +63,49 @@ func (p *plugin) patch(ctx context.Context, d *v1alpha1.Delegation, patch client
 }
 
 func (p *plugin) resolve() *cobra.Command {
-	var as, task string
+	var task string
+	var resend, abandon bool
 	c := &cobra.Command{
-		Use:   "resolve (NAME | -l SELECTOR) --as adopt|resend|abandon",
+		Use:   "resolve (NAME | -l SELECTOR) (--adopt TASK | --resend | --abandon)",
 		Short: "Decide about Delegations whose outcome is unknown",
-		Long: "Set spec.resolution of a Delegation in the phase Unknown, after checking the agent: adopt the task\n" +
-			"that it has for the message; resend the same message, if it has none or a second task does no harm;\n" +
-			"or abandon it. The decision is about the latest attempt and stays on record in status.delivery.\n" +
-			"A Delegation that is Pending with WrongEndpoint can be resent too. With -l, all others are skipped.",
-		Example: "  kubectl delegation resolve reconcile-2026-09 --as adopt --task 01a22b91-cbb8-792a-aad4-c430924ac390",
+		Long: `A Delegation is Unknown if its message may have reached the agent, and the operator can't find out.
+kubectl delegation tree NAME shows the messageId. Ask the agent's owner about it, and then record your decision.
+
+The decision is about the latest attempt, and stays on record in status.delivery. You can also resend a Delegation
+that is Pending with the reason WrongEndpoint. With -l, the command skips Delegations that need no decision.`,
+		Example: "  kubectl delegation resolve reconcile-2026-09 --adopt 01a22b91-cbb8-792a-aad4-c430924ac390",
 		RunE: p.action(0, 1, func(ctx context.Context, names []string) error {
+			var action string
 			switch {
-			case as == "":
-				return errors.New("--as is missing; give adopt, resend or abandon, which --help explains")
-			case (as == "adopt") != (task != ""):
-				return errors.New("--as adopt and --task TASK need each other; give both or neither")
-			case as == "adopt" && p.selector != "":
+			case resend:
+				action = "resend"
+			case abandon:
+				action = "abandon"
+			case task == "":
+				return errors.New("the decision is missing; give --adopt TASK, --resend or --abandon, which --help explains")
+			case p.selector != "":
 				return errors.New("--selector: a task belongs to one Delegation; give its NAME to adopt the task")
+			default:
+				action = "adopt"
 			}
 			list, err := p.findTargets(ctx, names)
 			if err == nil && len(names) > 0 {
-				err = p.checkResolvable(list[0], as)
+				err = p.checkResolvable(list[0], action)
 			}
-			list = slices.DeleteFunc(list, func(d *v1alpha1.Delegation) bool { return p.checkResolvable(d, as) != nil })
+			list = slices.DeleteFunc(list, func(d *v1alpha1.Delegation) bool { return p.checkResolvable(d, action) != nil })
 			if err == nil && len(list) == 0 {
 				p.note("None of the selected Delegations waits for this decision.")
 			}
-			return errors.Join(err, p.resolveAll(ctx, list, as, task))
+			return errors.Join(err, p.resolveAll(ctx, list, action, task))
 		}),
 		ValidArgsFunction: p.completeDelegations(1, func(d *v1alpha1.Delegation) bool {
 			return p.checkResolvable(d, "resend") == nil
 		}),
 	}
-	bindChoice(c, &as, "as", "", "the decision", "adopt", "resend", "abandon")
-	c.Flags().StringVar(&task, "task", "", "the agent's id of the task to adopt")
+	c.Flags().StringVar(&task, "adopt", "", "follow the `TASK` that the agent has for the message, by its id")
+	c.Flags().BoolVar(&resend, "resend", false, "send the message again; if the agent has it, the work may be done twice")
+	c.Flags().BoolVar(&abandon, "abandon", false, "give up; the phase stays Unknown")
+	c.MarkFlagsMutuallyExclusive("adopt", "resend", "abandon")
 	p.bindSelector(c)
 	p.bindWrite(c)
 	return c
@@ -118,7 +127,7 @@ func (p *plugin) checkResolvable(d *v1alpha1.Delegation, action string) error {
 	switch name := d.Name; {
 	case d.Status.Phase == v1alpha1.PhasePending && d.Status.Delivery.LastError.Code == wire.CodeWrongEndpoint:
 		if action != "resend" {
-			return fmt.Errorf("--as: the agent did not act on %s, so only resend applies. To give up: %s", name,
+			return fmt.Errorf("the agent did not act on %s, so only --resend applies. To give up: %s", name,
 				p.prompt.Command("cancel", d))
 		}
 	case d.Status.Phase != v1alpha1.PhaseUnknown:

@@ -68,11 +68,10 @@ func nameFileConfigMap(delegation string, content []byte) string {
 
 // addFile appends a file to the message as a text or binary part, by the operator's rule for ConfigMaps.
 func (d *draft) addFile(location string) error {
-	content, err := readFile(location)
+	name, content, err := d.readFile(location)
 	if err != nil {
 		return err
 	}
-	name := filepath.Base(location)
 	part := v1alpha1.Part{Filename: name, MediaType: compose.GuessMediaType(name), Raw: content}
 	if wire.IsText(part.MediaType, name, content) {
 		part.Text, part.Raw = new(string(content)), nil
@@ -90,19 +89,30 @@ func (d *draft) addFile(location string) error {
 	return nil
 }
 
-func readFile(location string) ([]byte, error) {
+// readFile returns the name and the content of a file. Standard input has no name.
+func (p *plugin) readFile(location string) (name string, content []byte, err error) {
+	if location == stdinArgument {
+		content, err = p.readStdin()
+		return "", content, err
+	}
 	file, err := os.Open(location)
 	if err != nil {
-		return nil, err
+		return "", nil, err
 	}
 	defer func() { _ = file.Close() }()
-	switch content, err := io.ReadAll(io.LimitReader(file, maxFileBytes+1)); {
+	content, err = readLimited(file, "the file")
+	return filepath.Base(location), content, err
+}
+
+// readLimited reads content that has to fit into a ConfigMap. Its errors call the reader subject.
+func readLimited(reader io.Reader, subject string) ([]byte, error) {
+	switch content, err := io.ReadAll(io.LimitReader(reader, maxFileBytes+1)); {
 	case err != nil:
 		return nil, err
 	case len(content) == 0:
-		return nil, errors.New("the file is empty")
+		return nil, errors.New(subject + " is empty")
 	case len(content) > maxFileBytes:
-		return nil, errors.New("the file has more than 1 MiB; " + urlAdvice)
+		return nil, errors.New(subject + " has more than 1 MiB; " + urlAdvice)
 	default:
 		return content, nil
 	}

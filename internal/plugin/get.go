@@ -10,12 +10,14 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
+	utilruntime "k8s.io/apimachinery/pkg/util/runtime"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
@@ -29,29 +31,35 @@ var phaseNames = []string{"Pending", "Sending", "Submitted", "Working", "InputRe
 
 var errNoDelegations = errors.New("no Delegations found: kubectl get delegations -A --show-labels lists them")
 
+const getExample = `  # Which jobs of a batch have failed, and why?
+  kubectl delegation get -l batch=september --phase Failed,Unknown
+
+  # What waits for an agent?
+  kubectl delegation get --agent finance --phase Pending,Sending
+
+  # Remove completed jobs after 30 days. Deleting a job also deletes its replies and results
+  kubectl delegation get --older-than 30d --phase Completed -o name | xargs -r kubectl delete --ignore-not-found`
+
 func (p *plugin) get() *cobra.Command {
 	var hasExitCode bool
-	var phases []string
+	var filter listFilter
 	c := &cobra.Command{
-		Use: "get [NAME...]", Short: "Show Delegations, and what to do about each", SuggestFor: []string{"list"},
-		Example: "  kubectl delegation get -l month=2026-09 --phase Failed,Unknown",
-		RunE: p.action(0, -1, func(ctx context.Context, names []string) (err error) {
-			for i, given := range phases {
-				if phases[i], err = parseChoice(given, phaseNames); err != nil {
-					return fmt.Errorf("--phase %s: %w", given, err)
-				}
+		Use: "get [NAME...]", Short: "List Delegations, and what to do about each", Aliases: []string{"list"},
+		Example: getExample,
+		RunE: p.action(0, -1, func(ctx context.Context, names []string) error {
+			if p.allNamespaces && *p.output.OutputFormat == "name" {
+				return errors.New("-o name prints no namespaces, so the next command would act on other objects; " +
+					"give -n NAMESPACE instead of -A")
 			}
 			list, err := p.findDelegations(ctx, names)
 			if err != nil {
 				return err
 			}
-			if hasExitCode && len(list) == 0 { // otherwise a mistyped label would mean that all completed
+			// Otherwise a mistyped label or agent would mean that all completed.
+			if hasExitCode && !slices.ContainsFunc(list, filter.matchesAgent) {
 				return errNoDelegations
 			}
-			// A field selector takes only one phase, and needs Kubernetes 1.31.
-			list = slices.DeleteFunc(list, func(d *v1alpha1.Delegation) bool {
-				return len(phases) > 0 && !slices.Contains(phases, state.Phase(d))
-			})
+			list = slices.DeleteFunc(list, func(d *v1alpha1.Delegation) bool { return !filter.matches(d, time.Now()) })
 			if err := p.printList(ctx, list, len(names) == 1); err != nil || !hasExitCode {
 				return err
 			}
@@ -62,9 +70,70 @@ func (p *plugin) get() *cobra.Command {
 	p.bindSelector(c)
 	p.bindAllNamespaces(c)
 	p.output.AddFlags(c)
-	c.Flags().BoolVar(&hasExitCode, "exit-code", false, "exit with their code; 5 if in progress")
-	c.Flags().StringSliceVar(&phases, "phase", nil, "show only these phases, such as Failed,Unknown")
+	c.Flags().BoolVar(&hasExitCode, "exit-code", false, "exit with the code of their outcome; see kubectl delegation exit-codes")
+	filter.bind(c)
+	utilruntime.Must(c.RegisterFlagCompletionFunc("agent", p.completeAgents(0)))
 	return c
+}
+
+// listFilter selects Delegations by what a label selector can't express. Its zero value selects all.
+type listFilter struct {
+	phases []string
+	// agent is NAME or NAMESPACE/NAME.
+	agent                string
+	olderThan, newerThan time.Duration
+}
+
+func (f *listFilter) bind(c *cobra.Command) {
+	c.Flags().Func("phase", "show only these `PHASES`, such as Failed,Unknown", func(list string) error {
+		for given := range strings.SplitSeq(list, ",") {
+			phase, err := parseChoice(given, phaseNames)
+			if err != nil {
+				return err
+			}
+			f.phases = append(f.phases, phase)
+		}
+		return nil
+	})
+	utilruntime.Must(c.RegisterFlagCompletionFunc("phase", cobra.FixedCompletions(phaseNames, noFiles)))
+	c.Flags().Func("agent", "show only Delegations for the RemoteAgent `[NAMESPACE/]NAME`", func(name string) error {
+		if f.agent = trimKind(name); f.agent == "" { // an unset variable in a script must not select everything
+			return errors.New("the name is empty")
+		}
+		return nil
+	})
+	bindAge := func(to *time.Duration, name, usage string) {
+		c.Flags().Func(name, usage, func(text string) (err error) {
+			*to, err = parseAge(text)
+			return err
+		})
+	}
+	bindAge(&f.olderThan, "older-than", "show only Delegations that were created more than `AGE` ago, such as 30d")
+	bindAge(&f.newerThan, "newer-than", "show only Delegations that were created less than `AGE` ago, such as 12h")
+}
+
+// parseAge parses a positive Go duration, or a number of days such as 30d.
+func parseAge(text string) (time.Duration, error) {
+	age, err := time.ParseDuration(text)
+	if number, ok := strings.CutSuffix(text, "d"); ok {
+		var days uint64
+		days, err = strconv.ParseUint(number, 10, 16)
+		age = time.Duration(days) * 24 * time.Hour
+	}
+	if err != nil || age <= 0 {
+		return 0, errors.New("give a positive age, such as 30d, 12h or 90m")
+	}
+	return age, nil
+}
+
+func (f *listFilter) matches(d *v1alpha1.Delegation, now time.Time) bool {
+	age := now.Sub(d.CreationTimestamp.Time)
+	return f.matchesAgent(d) && (len(f.phases) == 0 || slices.Contains(f.phases, state.Phase(d))) &&
+		(f.olderThan == 0 || age > f.olderThan) && (f.newerThan == 0 || age < f.newerThan)
+}
+
+func (f *listFilter) matchesAgent(d *v1alpha1.Delegation) bool {
+	return f.agent == "" || f.agent == d.Spec.AgentRef.Name || f.agent == d.AgentKey().String()
 }
 
 func (p *plugin) printList(ctx context.Context, list []*v1alpha1.Delegation, isOneName bool) (err error) {
@@ -126,37 +195,6 @@ func (p *plugin) tree() *cobra.Command {
 		}),
 		ValidArgsFunction: p.completeDelegations(1, nil),
 	}
-}
-
-func (p *plugin) agent() *cobra.Command {
-	c := &cobra.Command{
-		Use: "agent", Short: "Describe or test an agent",
-		RunE: func(*cobra.Command, []string) error {
-			return errors.New("give describe or probe; kubectl get remoteagents lists the agents")
-		},
-	}
-	c.AddCommand(p.probeAgent(), &cobra.Command{
-		Use: "describe [NAMESPACE/]REMOTEAGENT", Short: "Show an agent's health and skills, and whether it is safe to retry",
-		Long: "Show what the operator knows of an agent. This reads the RemoteAgent and doesn't call the agent.",
-		RunE: p.action(1, 1, func(ctx context.Context, args []string) error {
-			ra, err := p.getAgent(ctx, args[0])
-			if err == nil {
-				p.printf("%s", screen.Agent(p.prompt, ra, p.namespace, time.Now()))
-			}
-			return err
-		}),
-		ValidArgsFunction: p.completeAgents(1),
-	})
-	return c
-}
-
-// getAgent reads the RemoteAgent [NAMESPACE/]NAME.
-func (p *plugin) getAgent(ctx context.Context, arg string) (*v1alpha1.RemoteAgent, error) {
-	ra, key := &v1alpha1.RemoteAgent{}, client.ObjectKey{Namespace: p.namespace, Name: trimKind(arg)}
-	if namespace, name, ok := strings.Cut(key.Name, "/"); ok {
-		key = client.ObjectKey{Namespace: namespace, Name: name}
-	}
-	return ra, p.client.Get(ctx, key, ra)
 }
 
 func (p *plugin) bindSelector(c *cobra.Command) {

@@ -30,6 +30,9 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/plugin/screen"
 )
 
+// defaultProbeTimeout is how long the probe waits for each response or question.
+const defaultProbeTimeout = 30 * time.Second
+
 // probeCommand is kubectl delegation agent probe. Its findings are evidence, not a promise by the agent's owner.
 type probeCommand struct {
 	*plugin
@@ -59,7 +62,7 @@ func (p *plugin) probeAgent() *cobra.Command {
 	c.Flags().StringVar(&t.questionText, "text", "",
 		"a harmless message that makes the agent ask a question, to test replies; it is sent once")
 	bindChoice(c, &p.format, "output", "o", "print only the patch, and the report to standard error", "yaml", "json")
-	c.Flags().DurationVar(&t.callTimeout, "timeout", 30*time.Second, "how long to wait for each response or question")
+	c.Flags().DurationVar(&t.callTimeout, "timeout", defaultProbeTimeout, "how long to wait for each response or question")
 	c.Flags().DurationVar(&t.retention, "retention", 0,
 		"how long the agent remembers a messageId; by default from the contract or the card, else 10m")
 	return c
@@ -69,7 +72,7 @@ func (t *probeCommand) run(ctx context.Context, args []string) error {
 	if t.callTimeout <= 0 || t.retention != 0 && t.retention < time.Second {
 		return errors.New("--timeout must be positive, and --retention at least 1s")
 	}
-	ra, err := t.getAgent(ctx, args[0])
+	ra, err := t.getAgent(ctx, trimKind(args[0]))
 	if err != nil {
 		return err
 	}
@@ -102,7 +105,7 @@ func (t *probeCommand) run(ctx context.Context, args []string) error {
 	trial := newTrial(c, ra.Namespace, t.callTimeout)
 	trial.canList = agent.CanListTasks(endpoint)
 	t.announce(ra, endpoint, creds, trial.evidence)
-	if err := t.askConfirmation(ctx, "Send it?"); err != nil {
+	if err := t.askConfirmation(ctx, "Send it?", "nothing was sent"); err != nil {
 		return err
 	}
 	err = trial.run(ctx, t.questionText)

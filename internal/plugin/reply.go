@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"net/url"
+	"reflect"
 	"slices"
 	"strings"
 
@@ -44,9 +45,9 @@ func (p *plugin) reply() *cobra.Command {
 	r := &replyCommand{draft: draft{plugin: p}}
 	c := &cobra.Command{
 		Use: "reply NAME [--approve | --reject] [--choice VALUE] [TEXT]", Short: "Reply to an agent's question",
-		Long: `Show the question of a job's task, and create the reply to it. The reply is sent only to this
-question. Of two replies to one question, only the first is created. Send credentials with --from-secret.
-With --wait, the command follows the job after the agent has accepted the reply.
+		Long: `Reply to the question of a job's task. With only NAME, show the question. A reply is sent only to
+the question that it was written for. Of two replies to one question, only the first is created.
+Send credentials with --from-secret. With --wait, the command follows the job and prints its result.
 
 If the agent asks in the form of ADK, kagent, LangGraph, Mastra, Strands or Structured Input, the command shows the
 calls and fields, and writes the reply that the agent needs. A decision covers all calls. For any other form, write
@@ -80,29 +81,49 @@ func (r *replyCommand) run(ctx context.Context, args []string) error {
 	if err != nil {
 		return r.explainClosed(q, err)
 	}
-	r.showQuestion(q)
-	r.nameFiles(q.ReplyName())
-	answer, err := r.readAnswer(q, args[1:])
-	if err == nil && r.dryRun != "client" { // somebody else applies a manifest from Git
-		answer.Author, err = compose.FindAuthor(ctx, r.client)
+	if len(args) == 1 && r.isOnlyReading() {
+		r.printf("%s\nTo reply: %s\n", r.describeQuestion(q), r.suggestReply(q))
+		return nil
 	}
+	r.note("%s", r.describeQuestion(q))
+	answer, err := r.readAnswer(q, args[1:])
 	if err != nil {
 		return err
 	}
+	object, err := r.createReply(ctx, q, answer)
+	if err != nil {
+		return err
+	}
+	return r.finish(ctx, object, "created")
+}
+
+// isOnlyReading reports whether the flags neither give a reply nor expect that one is written.
+func (r *replyCommand) isOnlyReading() bool {
+	hasReply := r.approve || r.reject || len(r.choices) > 0 || !reflect.ValueOf(r.Spec.Message).IsZero()
+	return !hasReply && !r.wait && !r.isDryRun() && !r.isForProgram()
+}
+
+// createReply creates the reply to a question, or only builds it in a dry run.
+func (r *replyCommand) createReply(
+	ctx context.Context, q *compose.Question, answer forms.Answer,
+) (_ *v1alpha1.Delegation, err error) {
+	r.nameFiles(q.ReplyName())
+	if r.dryRun != "client" { // somebody else applies a manifest from Git
+		if answer.Author, err = compose.FindAuthor(ctx, r.client); err != nil {
+			return nil, err
+		}
+	}
 	object, err := q.Build(answer, r.Delegation)
 	if err != nil {
-		return fmt.Errorf("%w\nTo reply: %s", err, r.suggestReply(q))
+		return nil, fmt.Errorf("%w\nTo reply: %s", err, r.suggestReply(q))
 	}
 	if err = r.checkFiles(ctx, object); err == nil && len(q.Warnings) > 0 {
-		err = r.askConfirmation(ctx, "Reply anyway?")
+		err = r.askConfirmation(ctx, "Reply anyway?", "nothing was sent")
 	}
 	if err == nil && r.dryRun != "client" {
 		err = q.Create(ctx, r.writer, object)
 	}
-	if err != nil {
-		return r.explainClosed(q, err)
-	}
-	return r.finish(ctx, object, "created")
+	return object, r.explainClosed(q, err)
 }
 
 // explainClosed adds the remedy if a question takes no reply.
@@ -121,9 +142,9 @@ func (r *replyCommand) explainClosed(q *compose.Question, err error) error {
 	return err
 }
 
-// showQuestion prints everything that the reply refers to. It shortens no text and no argument of a call. It marks
+// describeQuestion returns everything that the reply refers to. It shortens no text and no argument of a call. It marks
 // the further lines of the agent's texts, so that these can't imitate a call or a warning.
-func (r *replyCommand) showQuestion(q *compose.Question) {
+func (r *replyCommand) describeQuestion(q *compose.Question) string {
 	lines := []string{fmt.Sprintf("%s asks: %s", q.Delegation.Name, q.Text)}
 	if q.Delegation.UsesForeignAgent() {
 		lines = append(lines, "  agent  "+screen.NameAgent(q.Delegation))
@@ -132,14 +153,7 @@ func (r *replyCommand) showQuestion(q *compose.Question) {
 		lines = append(lines, "  call   "+call.String())
 	}
 	for _, field := range q.Fields {
-		values := cmp.Or(strings.Join(field.Choices, " | "), field.Type, "JSON")
-		if field.IsMultiple {
-			values += ", several"
-		}
-		if !field.IsRequired {
-			values += ", optional"
-		}
-		lines = append(lines, strings.TrimRight(fmt.Sprintf("  field  %s (%s) %s", field.Name, values, field.Label), " "))
+		lines = append(lines, "  field  "+describeField(field))
 	}
 	for _, part := range q.Parts {
 		if !part.IsInQuestion && part.Err == nil {
@@ -153,14 +167,30 @@ func (r *replyCommand) showQuestion(q *compose.Question) {
 	for _, warning := range q.Warnings {
 		lines = append(lines, "warning: "+warning)
 	}
-	for _, line := range lines {
-		r.note("%s", strings.ReplaceAll(line, "\n", "\n  | "))
+	for i, line := range lines {
+		lines[i] = strings.ReplaceAll(line, "\n", "\n  | ")
 	}
+	return strings.Join(lines, "\n")
+}
+
+func describeField(field forms.Field) string {
+	values := cmp.Or(strings.Join(field.Choices, " | "), field.Type, "JSON")
+	if field.IsMultiple {
+		values += ", several"
+	}
+	if !field.IsRequired {
+		values += ", optional"
+	}
+	return strings.TrimRight(fmt.Sprintf("%s (%s) %s", field.Name, values, field.Label), " ")
 }
 
 // readAnswer turns the flags into an answer to the question's form.
 func (r *replyCommand) readAnswer(q *compose.Question, texts []string) (a forms.Answer, err error) {
-	a = forms.Answer{Message: r.Spec.Message, Text: cmp.Or(texts...), Values: url.Values{}}
+	text, err := r.readText(cmp.Or(texts...))
+	if err != nil {
+		return a, fmt.Errorf("TEXT: %w", err)
+	}
+	a = forms.Answer{Message: r.Spec.Message, Text: *text.Text, Values: url.Values{}}
 	// A leading --text is the same as TEXT.
 	if parts := a.Message.Parts; a.Text == "" && beginsWithText(parts) {
 		a.Text, a.Message.Parts = *parts[0].Text, parts[1:]

@@ -36,13 +36,16 @@ func (p *plugin) retry() *cobra.Command {
 the same Delegation. Messages that wait for its results continue when it completes.
 
 Commands that have seen the same failure cause one retry. If the work may have been done, the command requests no
-retry without --force, and its exit code is 1. To repeat completed work, use kubectl delegation create --from.`,
+retry without --force, and its exit code is 1. To repeat completed work, use kubectl delegation create --from.
+
+With --wait, the command prints the result only if you name one job.`,
 		Example: "  kubectl delegation retry -l batch=september --failed",
 		RunE:    p.action(0, -1, r.run), ValidArgsFunction: p.completeDelegations(0, outbox.CanRetry),
 	}
 	c.Flags().BoolVar(&r.onlyFailed, "failed", false, "skip all but the jobs that are Failed, Rejected or Undelivered")
 	c.Flags().BoolVar(&r.force, "force", false, "retry even if the work may have been done, so that it may be done twice")
 	p.bindSelector(c)
+	p.bindWait(c)
 	p.bindWrite(c)
 	return c
 }
@@ -65,7 +68,17 @@ func (r *retryCommand) run(ctx context.Context, names []string) error {
 	for _, d := range list {
 		err = errors.Join(err, r.requestRetry(ctx, d))
 	}
-	return err
+	if err != nil || !r.wait || r.isDryRun() || len(list) == 0 {
+		return err
+	}
+	if len(names) == 1 {
+		return r.awaitResult(ctx, list[0])
+	}
+	names = nil
+	for _, d := range list {
+		names = append(names, d.Name)
+	}
+	return r.newWatcher(r.ErrOut).run(ctx, names)
 }
 
 // requestRetry requests one retry for the failure that the command has read. If somebody else's request comes first, it

@@ -9,7 +9,6 @@
 package plugin
 
 import (
-	"bufio"
 	"context"
 	"encoding/json"
 	"errors"
@@ -22,6 +21,7 @@ import (
 	"unicode"
 
 	"github.com/spf13/cobra"
+	admissionregistrationv1 "k8s.io/api/admissionregistration/v1"
 	authenticationv1 "k8s.io/api/authentication/v1"
 	coordinationv1 "k8s.io/api/coordination/v1"
 	corev1 "k8s.io/api/core/v1"
@@ -44,19 +44,12 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/version"
 )
 
-// Terminal is where the output goes.
-type Terminal struct {
-	// Is says that the output is a terminal.
-	Is bool
-	// Size returns columns and rows; false unless the output is a terminal that can rewrite lines.
-	Size func() (columns, rows int, ok bool)
-}
-
 // plugin is what the commands share. A process runs one command, so common flags have one field each.
 type plugin struct {
 	genericiooptions.IOStreams
-	terminal Terminal
-	prompt   state.Prompt
+	prompt state.Prompt
+	// hasReadStdin says that an argument "-" has used up standard input.
+	hasReadStdin bool
 
 	flags  *genericclioptions.ConfigFlags
 	output *genericclioptions.PrintFlags
@@ -64,7 +57,9 @@ type plugin struct {
 	format             string
 	dryRun, selector   string
 	allNamespaces, yes bool
-	timeout            time.Duration
+	// wait and timeout are --wait and --timeout.
+	wait    bool
+	timeout time.Duration
 
 	// connect sets the rest.
 	client client.WithWatch
@@ -75,8 +70,8 @@ type plugin struct {
 }
 
 // Run executes a command line without the program's name, and returns the exit code.
-func Run(ctx context.Context, args []string, streams genericiooptions.IOStreams, terminal Terminal) int {
-	root := command(streams, terminal)
+func Run(ctx context.Context, args []string, streams genericiooptions.IOStreams) int {
+	root := command(streams)
 	root.SetArgs(args)
 	err := root.ExecuteContext(ctx)
 	if code, ok := errors.AsType[exitError](err); ok || err == nil {
@@ -94,6 +89,10 @@ type exitError state.Code
 
 func (e exitError) Error() string { return fmt.Sprintf("exit code %d", int(e)) }
 
+// installAdvice is the remedy if a part of the operator is missing.
+const installAdvice = "ask an administrator to install the operator, as " +
+	"https://github.com/delegation-dev/delegation-operator/blob/main/docs/install.md describes"
+
 // explain adds a remedy to an error of the API server.
 func explain(err error) error {
 	var status apierrors.APIStatus
@@ -106,8 +105,7 @@ func explain(err error) error {
 	details := status.Status().Details
 	switch {
 	case apierrors.IsNotFound(err) && (details == nil || details.Name == ""):
-		return fmt.Errorf("the cluster has no %s kind (%w): install the operator with "+
-			"kubectl apply --server-side -f dist/install.yaml", v1alpha1.GroupVersion.Group, err)
+		return fmt.Errorf("the cluster has no %s kind (%w): %s", v1alpha1.GroupVersion.Group, err, installAdvice)
 	case apierrors.IsNotFound(err):
 		return fmt.Errorf("%w: kubectl get %s lists them; -n selects another namespace", err, details.Kind)
 	case apierrors.IsForbidden(err):
@@ -120,31 +118,49 @@ func explain(err error) error {
 
 const long = `Hand work to A2A agents, reply to their questions, and fetch their results.
 
-A Delegation is one job for one agent, or a reply to a question. It is stored with its messageId before it is sent,
-so applying its manifest again sends nothing.
+A RemoteAgent says where an agent is. A Delegation is one job for that agent, or a reply to one of its questions.
+The plugin stores these objects in the cluster, and the operator sends each message and follows its task.
 
-Exit codes, of watch, of --wait and of get --exit-code:
-  0    all completed
-  1    the command failed
-  2    a task failed, was rejected or canceled, or its message was not delivered
-  3    an agent waits for a reply or for credentials
-  4    the outcome is Unknown, and a person has to decide
-  5    still in progress at the timeout
-  6    blocked until a person corrects something, such as an agent's name, a token, or a source that has failed
-  130  interrupted
-If several apply, the first in the order 1, 2, 4, 6, 3, 5 counts. A job is in progress between its retries.
-A Delegation that waits for another one's result has that one's code if it needs a person.
-A completed job has the code 0 even if a result is missing: watch warns of that, and artifacts --save fails.
+For what has no command, use kubectl and a manifest. These commands explain the fields:
+  kubectl explain delegation.spec                    deadlines, automatic retries, expiry
+  kubectl explain delegationschedule.spec            jobs that run on a schedule
+  kubectl explain remoteagent.spec                   credentials, sharing, suspend
+  kubectl explain remoteagent.spec.delivery          how many tasks run concurrently`
 
-For shell completion, put an executable file named kubectl_complete-delegation into your PATH:
+const example = `  kubectl delegation agent add reviewer https://reviewer.example.com --bearer-from-secret reviewer/token
+  git diff | kubectl delegation create --agent reviewer --text 'Review this' --file - --wait > review.md`
+
+const exitCodesHelp = `The exit codes of watch, of --wait and of get --exit-code:
+
+  0    All jobs completed.
+  1    The command failed.
+  2    A task failed, was rejected or was canceled, or its message was not delivered.
+  3    An agent waits for a reply or for credentials.
+  4    The outcome is Unknown, and a person has to decide.
+  5    A job was still in progress at the timeout. A job is also in progress between its retries.
+  6    A person has to correct something first, such as a token, or a job whose result this job needs.
+  7    The job completed, but --wait can't print its result. Don't repeat the work.
+  130  The command was interrupted. The job continues.
+
+If several codes apply, the first in the order 1, 2, 4, 6, 3, 5 counts. If a job waits for the result of another job
+that needs a person, it has that job's code.`
+
+const completionHelp = `kubectl completes the commands of this plugin, and the names of Delegations, agents and schedules.
+Turn on kubectl's own completion, and put an executable file named kubectl_complete-delegation into your PATH:
+
   #!/bin/sh
   exec kubectl delegation __complete "$@"`
 
-func command(streams genericiooptions.IOStreams, terminal Terminal) *cobra.Command {
-	p := &plugin{IOStreams: streams, flags: genericclioptions.NewConfigFlags(true), terminal: terminal,
+// globalFlagsHelp is the part of cobra's usage template that lists inherited flags.
+const globalFlagsHelp = `Global Flags:
+{{.InheritedFlags.FlagUsages | trimTrailingWhitespaces}}`
+
+func command(streams genericiooptions.IOStreams) *cobra.Command {
+	p := &plugin{IOStreams: streams, flags: genericclioptions.NewConfigFlags(true),
 		output: genericclioptions.NewPrintFlags("").WithTypeSetter(getScheme())}
 	root := &cobra.Command{
-		Use: "delegation", Short: "Hand work to A2A agents", Long: long, Version: version.String(),
+		Use: "delegation", Short: "Hand work to A2A agents", Long: long, Example: example,
+		Version:      version.String(),
 		Annotations:  map[string]string{cobra.CommandDisplayNameAnnotation: "kubectl delegation"},
 		SilenceUsage: true, SilenceErrors: true,
 		CompletionOptions: cobra.CompletionOptions{DisableDefaultCmd: true},
@@ -153,15 +169,36 @@ func command(streams genericiooptions.IOStreams, terminal Terminal) *cobra.Comma
 	root.SetIn(streams.In)
 	root.SetOut(streams.Out)
 	root.SetErr(streams.ErrOut)
-	p.flags.AddFlags(root.PersistentFlags())
-	root.AddCommand(
-		p.create(), p.reply(), p.refine(), p.cancel(), p.resolve(), p.retry(),
-		p.get(), p.tree(), p.watch(), p.artifacts(), p.agent(), p.purge(), p.ui(),
-	)
+	addGlobalFlags(root, p.flags)
+	addGroup(root, "Get started:", p.agent(), p.create(), p.check())
+	addGroup(root, "Follow jobs:", p.get(), p.watch(), p.tree(), p.artifacts(), p.ui())
+	addGroup(root, "Act on jobs:", p.reply(), p.refine(), p.retry(), p.cancel(), p.resolve())
+	root.AddCommand(p.removeFinalizers(),
+		&cobra.Command{Use: "exit-codes", Short: "What the exit codes mean", Long: exitCodesHelp},
+		&cobra.Command{Use: "completion", Short: "How to set up shell completion", Long: completionHelp})
 	root.SetFlagErrorFunc(func(c *cobra.Command, err error) error {
 		return fmt.Errorf("%w: %s --help lists the flags", err, c.CommandPath())
 	})
 	return root
+}
+
+func addGroup(root *cobra.Command, title string, commands ...*cobra.Command) {
+	root.AddGroup(&cobra.Group{ID: title, Title: title})
+	for _, c := range commands {
+		c.GroupID = title
+		root.AddCommand(c)
+	}
+}
+
+// addGlobalFlags adds kubectl's global flags. Like kubectl, the plugin lists them only in the help topic "options".
+func addGlobalFlags(root *cobra.Command, config *genericclioptions.ConfigFlags) {
+	config.AddFlags(root.PersistentFlags())
+	root.AddCommand(&cobra.Command{Use: "options", Short: "The global flags of kubectl, such as -n and --context",
+		Long: "Every command takes these flags of kubectl:\n\n" + root.PersistentFlags().FlagUsages()})
+	usage := strings.NewReplacer(
+		globalFlagsHelp, `"kubectl delegation options" lists the global flags, such as -n and --context.`,
+		".LocalFlags.", ".LocalNonPersistentFlags.")
+	root.SetUsageTemplate(usage.Replace(root.UsageTemplate()))
 }
 
 // action returns a command's RunE. It checks the number of arguments and -o, and connects. A negative most means no
@@ -171,8 +208,10 @@ func (p *plugin) action(
 ) func(*cobra.Command, []string) error {
 	return func(c *cobra.Command, args []string) error {
 		switch {
-		case len(args) < least:
+		case len(args) == 0 && least > 0:
 			return fmt.Errorf("the name is missing: %s", c.UseLine())
+		case len(args) < least:
+			return fmt.Errorf("an argument is missing: %s", c.UseLine())
 		case most >= 0 && len(args) > most:
 			return fmt.Errorf("unexpected argument %q; quote texts that contain spaces, and see --help: %s",
 				args[most], c.UseLine())
@@ -228,7 +267,11 @@ func newClient(config *rest.Config) (client.WithWatch, error) {
 	m.Add(authenticationv1.SchemeGroupVersion.WithKind("SelfSubjectReview"), meta.RESTScopeRoot)
 	m.Add(coordinationv1.SchemeGroupVersion.WithKind("Lease"), meta.RESTScopeNamespace)
 	m.Add(corev1.SchemeGroupVersion.WithKind("Namespace"), meta.RESTScopeRoot)
-	config.UserAgent, config.QPS = v1alpha1.FieldManager, -1 // requests are sequential, and purge makes one per object
+	for _, kind := range []string{"ValidatingAdmissionPolicy", "ValidatingAdmissionPolicyBinding"} {
+		m.Add(admissionregistrationv1.SchemeGroupVersion.WithKind(kind), meta.RESTScopeRoot)
+	}
+	// Requests are sequential, and some commands make one per object, so the client has no rate limit.
+	config.UserAgent, config.QPS = v1alpha1.FieldManager, -1
 	return client.NewWithWatch(config,
 		client.Options{Scheme: getScheme(), Mapper: m, FieldOwner: v1alpha1.FieldManager, FieldValidation: "Strict"})
 }
@@ -256,6 +299,13 @@ func parseChoice(given string, values []string) (string, error) {
 func (p *plugin) bindWrite(c *cobra.Command) {
 	p.output.AddFlags(c)
 	bindChoice(c, &p.dryRun, "dry-run", "", "only show what would be written", "none", "client", "server")
+}
+
+// bindWait adds --wait and --timeout.
+func (p *plugin) bindWait(c *cobra.Command) {
+	c.Flags().BoolVar(&p.wait, "wait", false,
+		"wait for the job and print its result; on a terminal, reply to its questions. See kubectl delegation exit-codes")
+	c.Flags().DurationVar(&p.timeout, "timeout", 0, "how long to wait at most with --wait; no limit by default")
 }
 
 func (p *plugin) isDryRun() bool { return p.dryRun == "client" || p.dryRun == "server" }
@@ -293,10 +343,15 @@ func (p *plugin) completeAgents(most int) cobra.CompletionFunc {
 	return completeNames[client.Object](p, &v1alpha1.RemoteAgentList{}, most, nil)
 }
 
+func (p *plugin) completeSchedules() cobra.CompletionFunc {
+	return completeNames[client.Object](p, &v1alpha1.DelegationScheduleList{}, 0, nil)
+}
+
 // isForProgram reports whether the user chose a format for objects.
 func (p *plugin) isForProgram() bool { return *p.output.OutputFormat != "" }
 
 // printObject prints an object as -o says. Without -o it prints the name and the operation, such as "created".
+// With --wait that line goes to standard error, because standard output is for the result.
 func (p *plugin) printObject(object runtime.Object, operation string) error {
 	suffixes := map[string]string{"client": " (dry run)", "server": " (server dry run)"}
 	p.output.NamePrintFlags.Operation = operation + suffixes[p.dryRun]
@@ -307,6 +362,10 @@ func (p *plugin) printObject(object runtime.Object, operation string) error {
 	var text strings.Builder
 	if err := printer.PrintObj(object, &text); err != nil {
 		return err
+	}
+	if p.wait && !p.isForProgram() && !p.isDryRun() {
+		p.note("%s", strings.TrimSpace(text.String()))
+		return nil
 	}
 	return p.printContent(text.String(), *p.output.OutputFormat)
 }
@@ -325,7 +384,7 @@ func (p *plugin) printValue(value any) error {
 func (p *plugin) printContent(text, format string) error {
 	if format == "json" {
 		text = escapeControls(text)
-	} else if p.terminal.Is {
+	} else if isTerminal(p.Out) {
 		text = screen.Reveal(text)
 	}
 	_, err := io.WriteString(p.Out, text)
@@ -353,25 +412,4 @@ func (p *plugin) printf(format string, args ...any) {
 // note prints a line to standard error, without control characters.
 func (p *plugin) note(format string, args ...any) {
 	_, _ = fmt.Fprintln(p.ErrOut, screen.Reveal(fmt.Sprintf(format, args...)))
-}
-
-// askConfirmation asks the user for permission to send, unless --yes was given.
-func (p *plugin) askConfirmation(ctx context.Context, question string) error {
-	if p.yes {
-		return nil
-	}
-	_, _ = fmt.Fprint(p.ErrOut, question+" [y/N] ")
-	answers := make(chan string, 1)
-	go func() { // an interrupt doesn't end the read
-		line, _ := bufio.NewReader(p.In).ReadString('\n')
-		answers <- strings.ToLower(strings.TrimSpace(line))
-	}()
-	select {
-	case <-ctx.Done():
-	case answer := <-answers:
-		if answer == "y" || answer == "yes" {
-			return nil
-		}
-	}
-	return errors.New("nothing was sent; --yes skips the confirmation")
 }

@@ -8,6 +8,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"slices"
 	"time"
 
@@ -27,35 +28,53 @@ import (
 // next in the same kubectl apply, or the operator may not have seen a correction yet.
 const blockedGrace = 5 * time.Second
 
+// silentManagerGrace is how long a watch waits for the operator's first reaction before it warns.
+const silentManagerGrace = 10 * time.Second
+
+// maxLines is the number of Delegations up to which each gets its own progress lines. More get one line with counts.
+const maxLines = 5
+
 // watcher follows Delegations until each is finished or waits for a person.
 type watcher struct {
 	*plugin
-	// job names the Delegation to follow after the one named reply was accepted; empty for none.
-	job string
+	// progress receives the progress lines.
+	progress io.Writer
 	// names selects Delegations; all if empty.
-	names   []string
-	painter screen.Painter
+	names []string
 	// seen has the last state of each Delegation, also after a deletion. rows has the selected ones.
 	seen map[client.ObjectKey]*v1alpha1.Delegation
 	rows map[client.ObjectKey]watchRow
+	// printedCounts is the last line with counts; empty if there was none.
+	printedCounts string
 	// blockedSince is when all had settled and one was blocked; zero otherwise.
 	blockedSince time.Time
+	// changedAt is when a selected Delegation last changed.
+	changedAt          time.Time
+	hasWarnedOfManager bool
 }
 
 type watchRow struct {
 	isDeleted bool
-	// printed is the last line that a pipe got.
+	// printed is the last progress line, without its time.
 	printed string
 }
 
+func (p *plugin) newWatcher(progress io.Writer) *watcher {
+	return &watcher{plugin: p, progress: progress, seen: map[client.ObjectKey]*v1alpha1.Delegation{}}
+}
+
 func (p *plugin) watch() *cobra.Command {
-	w := &watcher{plugin: p}
 	c := &cobra.Command{
 		Use: "watch [NAME...]", Short: "Follow Delegations until each has finished or needs a person",
-		Long: `Show the progress of Delegations until each has finished or needs a person. Then list
-those that didn't complete. An outage of the agent counts as progress, so set --timeout in scripts.
-For the exit codes, see kubectl delegation --help.`,
-		RunE: p.action(0, -1, w.run), ValidArgsFunction: p.completeDelegations(0, nil),
+		Long: `Show each change of Delegations until all have finished or need a person. Then list those that
+didn't complete. For more than five Delegations, show their counts by phase.
+
+The command also waits while an agent is down, so set --timeout in scripts. See kubectl delegation exit-codes.`,
+		Example: "  kubectl delegation watch -l batch=september",
+		RunE: p.action(0, -1, func(ctx context.Context, names []string) error {
+			return p.newWatcher(p.Out).run(ctx, names)
+		}),
+		ValidArgsFunction: p.completeDelegations(0, nil),
 	}
 	p.bindSelector(c)
 	p.bindAllNamespaces(c)
@@ -64,11 +83,8 @@ For the exit codes, see kubectl delegation --help.`,
 }
 
 func (w *watcher) run(ctx context.Context, names []string) error {
-	if w.timeout > 0 {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, w.timeout)
-		defer cancel()
-	}
+	ctx, cancel := w.applyTimeout(ctx)
+	defer cancel()
 	targets, err := w.findDelegations(ctx, names)
 	switch {
 	case err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded):
@@ -81,16 +97,19 @@ func (w *watcher) run(ctx context.Context, names []string) error {
 	for _, name := range names {
 		w.names = append(w.names, trimKind(name))
 	}
-	w.seen = map[client.ObjectKey]*v1alpha1.Delegation{}
-	err = w.follow(ctx, targets...)
-	if err == nil && w.job != "" && w.find(w.namespace, w.names[0]).Status.Phase == v1alpha1.PhaseCompleted {
-		job := w.find(w.namespace, w.job) // also if its time to live has deleted it meanwhile
-		if job == nil {
-			return fmt.Errorf("the agent has accepted the reply, but %s was deleted", w.job)
-		}
-		w.names = []string{w.job}
-		err = w.follow(ctx, job)
+	return w.conclude(ctx, w.follow(ctx, targets...))
+}
+
+// applyTimeout returns a context that ends after --timeout.
+func (p *plugin) applyTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
+	if p.timeout <= 0 {
+		return context.WithCancel(ctx)
 	}
+	return context.WithTimeout(ctx, p.timeout)
+}
+
+// conclude prints the summary and returns the exit code. err is what follow returned.
+func (w *watcher) conclude(ctx context.Context, err error) error {
 	if err != nil && !errors.Is(ctx.Err(), context.DeadlineExceeded) {
 		return err
 	}
@@ -107,9 +126,10 @@ func (w *watcher) reportTimeout() error {
 	return exitError(state.Timeout)
 }
 
-// follow shows the selected Delegations in a new block of lines, until all have settled.
+// follow shows the progress of the selected Delegations until all have settled.
 func (w *watcher) follow(ctx context.Context, targets ...*v1alpha1.Delegation) error {
-	w.painter, w.rows = screen.Painter{Out: w.Out}, map[client.ObjectKey]watchRow{}
+	w.rows, w.changedAt = map[client.ObjectKey]watchRow{}, time.Now()
+	defer w.endCountsLine()
 	for _, d := range targets {
 		w.record(d, false)
 	}
@@ -138,7 +158,7 @@ func (w *watcher) listAndWatch(ctx context.Context) (bool, error) {
 	defer stream.Stop()
 	for ; !w.hasSettled(); w.printChanges() {
 		select {
-		case <-time.After(time.Second): // for the elapsed times and blockedGrace
+		case <-time.After(time.Second): // for the grace periods
 		case event := <-stream.ResultChan():
 			d, ok := event.Object.(*v1alpha1.Delegation)
 			if !ok { // the watch has ended or expired
@@ -160,10 +180,13 @@ func ignoreOutage(err error) error {
 
 func (w *watcher) record(d *v1alpha1.Delegation, isDeleted bool) {
 	key := client.ObjectKeyFromObject(d)
-	w.seen[key] = d
 	if len(w.names) == 0 || slices.Contains(w.names, d.Name) {
+		if before := w.seen[key]; before == nil || before.ResourceVersion != d.ResourceVersion {
+			w.changedAt = time.Now()
+		}
 		w.rows[key] = watchRow{isDeleted, w.rows[key].printed}
 	}
+	w.seen[key] = d
 }
 
 func (w *watcher) find(namespace, name string) *v1alpha1.Delegation {
@@ -208,36 +231,75 @@ func (w *watcher) hasSettled() bool {
 	return time.Since(w.blockedSince) >= blockedGrace
 }
 
-// printChanges redraws all lines on a terminal. A pipe gets those that have changed.
+// printChanges prints a line for each Delegation that has changed, or the counts if there are many Delegations.
 func (w *watcher) printChanges() {
-	if w.isForProgram() {
+	list, now := w.listOldestFirst(), time.Now()
+	w.warnOfSilentManager(list)
+	switch {
+	case w.isForProgram():
+	case len(list) > maxLines:
+		w.printCounts(screen.CountPhases(slices.DeleteFunc(list, w.isDeleted)), now)
+	default:
+		for _, d := range list {
+			w.printLine(d, now)
+		}
+	}
+}
+
+func (w *watcher) printLine(d *v1alpha1.Delegation, now time.Time) {
+	key, line, at := client.ObjectKeyFromObject(d), screen.Progress(d, w.allNamespaces), now
+	if w.isDeleted(d) {
+		line = d.Name + "  deleted"
+	} else if end := d.Status.CompletionTime; end != nil && outbox.IsOver(d) && w.rows[key].printed == "" {
+		at = end.Time // it had finished before the watch began
+	}
+	if line != w.rows[key].printed {
+		w.rows[key] = watchRow{w.isDeleted(d), line}
+		_, _ = fmt.Fprintf(w.progress, "%s  %s\n", screen.Time(at, now), screen.Reveal(line))
+	}
+}
+
+// printCounts rewrites the line on a terminal, and appends a line elsewhere.
+func (w *watcher) printCounts(counts string, now time.Time) {
+	if counts == w.printedCounts {
 		return
 	}
-	columns, height, isLive := w.terminal.Size()
-	var lines []string
-	for _, d := range w.listOldestFirst() {
-		key, line := client.ObjectKeyFromObject(d), screen.Progress(d, w.allNamespaces)
-		if w.isDeleted(d) {
-			line = d.Name + "  deleted"
-		} else if isLive {
-			lines = append(lines, screen.Live(d, w.allNamespaces, time.Now(), columns))
-		}
-		if !isLive && line != w.rows[key].printed {
-			w.rows[key] = watchRow{w.isDeleted(d), line}
-			w.printf("%s\n", line)
-		}
+	w.printedCounts = counts
+	line := screen.Time(now, now) + "  " + counts
+	if columns := measureColumns(w.progress); columns > 0 {
+		_, _ = fmt.Fprint(w.progress, "\r\x1b[K"+screen.Cut(line, columns-1))
+	} else {
+		_, _ = fmt.Fprintln(w.progress, line)
 	}
-	if isLive {
-		_ = w.painter.Paint(screen.Fit(lines, height)) // a terminal that is gone ends the program by a signal
+}
+
+// endCountsLine moves a terminal's cursor below the counts, so that the next output begins its own line.
+func (w *watcher) endCountsLine() {
+	if w.printedCounts != "" && measureColumns(w.progress) > 0 {
+		_, _ = fmt.Fprintln(w.progress)
+		w.printedCounts = ""
 	}
+}
+
+// warnOfSilentManager warns once if the operator has left a new or edited Delegation unprocessed for too long.
+func (w *watcher) warnOfSilentManager(list []*v1alpha1.Delegation) {
+	isUnprocessed := func(d *v1alpha1.Delegation) bool {
+		return d.Status.ObservedGeneration != d.Generation && !outbox.IsOver(d) && !w.isDeleted(d)
+	}
+	if w.hasWarnedOfManager || time.Since(w.changedAt) < silentManagerGrace || !slices.ContainsFunc(list, isUnprocessed) {
+		return
+	}
+	w.hasWarnedOfManager = true
+	w.endCountsLine()
+	w.note("warning: no manager has responded for %s. The work is stored, and continues when a manager runs. "+
+		"To find the cause: %s", silentManagerGrace, w.suggestCheck())
 }
 
 // printSummary prints what didn't complete, and the commands to run next. It also does so with -o, since nothing else
 // explains the exit code then.
 func (w *watcher) printSummary(list []*v1alpha1.Delegation) {
-	_, _, isLive := w.terminal.Size()
-	// In a pipe, the last line about a single Delegation has said it all, unless a remedy is missing.
-	if len(list) != 1 || w.isForProgram() || isLive || state.IsBlocked(list[0]) {
+	// The last line about a single Delegation has said it all, unless a remedy is missing.
+	if len(list) != 1 || w.isForProgram() || state.IsBlocked(list[0]) {
 		_, _ = fmt.Fprint(w.ErrOut, screen.Summary(list, w.allNamespaces))
 	}
 	for _, d := range list {
@@ -246,7 +308,8 @@ func (w *watcher) printSummary(list []*v1alpha1.Delegation) {
 		switch {
 		case w.isDeleted(d):
 			w.note("%s was deleted", d.Name)
-		case next != "" && !w.isForProgram() && (len(list) == 1 || d.Status.Phase != v1alpha1.PhaseCompleted):
+		case next == "", w.isForProgram():
+		case d.Status.Phase != v1alpha1.PhaseCompleted, len(list) == 1 && (!w.wait || len(d.Status.Artifacts) > 1):
 			w.note("%s: %s", d.Name, next)
 		}
 	}

@@ -107,9 +107,10 @@ func runReadmeCommands(t *testing.T, o play.Options) {
 	if !found || !ended {
 		t.Fatal("README.md has no commands for after the demo")
 	}
-	// create --wait exits with code 3 when the agent asks.
+	// Without a terminal, create --wait doesn't ask the agent's question. It exits with code 3.
+	const approve = "--wait || test $? = 3\nkubectl delegation reply mine approve --wait\n"
 	dir := t.TempDir()
-	out := inShell(t, o, dir, strings.Replace(begins+commands, "--wait\n", "--wait || test $? = 3\n", 1))
+	out := inShell(t, o, dir, strings.Replace(begins+commands, "--wait\n", approve, 1))
 	if report, err := os.ReadFile(filepath.Join(dir, ".local", "results", "report.md")); err != nil || len(report) == 0 {
 		t.Errorf("the report of the revision: %v\n%s", err, out)
 	}

@@ -52,7 +52,7 @@ func TestWrongEndpoint(t *testing.T) {
 			correct: func(i *v1alpha1.AgentInterface) { i.ProtocolVersion = "0.3" },
 		},
 		{
-			name: "method not found until the agent was updated, sent again by a person", path: "/a2a", named: "--as resend",
+			name: "method not found until the agent was updated, sent again by a person", path: "/a2a", named: "--resend",
 			respond: func(_ harness.RPCCall, n int32) harness.RPCResponse {
 				if n == 1 {
 					return harness.RPCResponse{Error: noMethod}

@@ -40,7 +40,7 @@ func TestFluxSyncsAfterADecisionAndKeepsIt(t *testing.T) {
 
 	s.Kubectl("delegation", "cancel", "canceled")
 	s.Kubectl("delegation", "retry", "retried")
-	s.Kubectl("delegation", "resolve", "resolved", "--as", "abandon")
+	s.Kubectl("delegation", "resolve", "resolved", "--abandon")
 	s.RunCommand("patched", "Abandon")
 	s.AwaitPhase("canceled", v1alpha1.PhaseCanceled)
 	s.AwaitReason("retried", v1alpha1.ReasonCompleted)

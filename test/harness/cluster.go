@@ -294,7 +294,7 @@ func (s *Space) StartPlugin(args ...string) *Process {
 // Shell runs commands with bash in an empty directory, and returns their output.
 func (s *Space) Shell(commands string) string {
 	s.t.Helper()
-	cmd := s.newCommand("bash", "-c", commands)
+	cmd := s.Command("bash", "-c", commands)
 	cmd.Dir = s.t.TempDir()
 	out, err := cmd.CombinedOutput()
 	if err != nil {
@@ -312,7 +312,7 @@ func (s *Space) RunRemedy(name string, replace ...string) {
 // RunCommand is RunRemedy for the command that sets the given action.
 func (s *Space) RunCommand(name, action string, replace ...string) {
 	s.t.Helper()
-	s.runFrom(name, "--as "+strings.ToLower(action), replace...)
+	s.runFrom(name, " --"+strings.ToLower(action), replace...)
 }
 
 func (s *Space) runFrom(name, mark string, replace ...string) {
@@ -324,7 +324,7 @@ func (s *Space) runFrom(name, mark string, replace ...string) {
 	}
 	begin := strings.LastIndex(message[:at+len(mark)], "kubectl ")
 	command := message[begin:]
-	if decision := regexp.MustCompile(`^.*? --as \w+( --task TASK)?`).FindString(command); decision != "" {
+	if decision := regexp.MustCompile(`^.*? --(adopt TASK|resend|abandon)`).FindString(command); decision != "" {
 		command = decision
 	}
 	command = strings.NewReplacer(replace...).Replace(command)
@@ -332,11 +332,12 @@ func (s *Space) runFrom(name, mark string, replace ...string) {
 }
 
 func (s *Space) newKubectl(args ...string) *exec.Cmd {
-	return s.newCommand(filepath.Join(testenv.Assets(s.t), "kubectl"), args...)
+	return s.Command(filepath.Join(testenv.Assets(s.t), "kubectl"), args...)
 }
 
 // newCommand returns a command that finds kubectl, the plugin and an administrator's kubeconfig.
-func (s *Space) newCommand(program string, args ...string) *exec.Cmd {
+// Command returns a command that finds kubectl, the plugin and the cluster. It is killed after Patience.
+func (s *Space) Command(program string, args ...string) *exec.Cmd {
 	ctx, cancel := context.WithTimeout(s.t.Context(), Patience)
 	s.t.Cleanup(cancel)
 	cmd := exec.CommandContext(ctx, program, args...)

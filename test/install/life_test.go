@@ -96,11 +96,12 @@ func TestNamespaceIsDeletedWithoutManager(t *testing.T) {
 		return strings.Contains(status, v1alpha1.DeliveryFinalizer), status
 	})
 
-	command := regexp.MustCompile(`kubectl delegation purge .*`).FindString(notes)
+	command := regexp.MustCompile(`kubectl delegation remove-finalizers .*`).FindString(notes)
 	if !strings.Contains(string(read(t, "../../docs/install.md")), command) {
 		t.Errorf("docs/install.md has another command than the notes: %s", command)
 	}
 	shell := exec.CommandContext(t.Context(), "bash", "-euo", "pipefail", "-c", strings.ReplaceAll(command, "NAMESPACE", s.Namespace))
+	shell.Stdin = strings.NewReader("y\n")
 	plugins := filepath.Dir(testenv.Binary(t, "kubectl-delegation"))
 	shell.Env = append(os.Environ(), "PATH="+plugins+":"+testenv.Assets(t)+":"+os.Getenv("PATH"), "KUBECONFIG="+p.kubeconfig)
 	if out, err := shell.CombinedOutput(); err != nil {

@@ -37,7 +37,9 @@ func (d deployment) name() string {
 type example struct {
 	deployment
 	modelURL string
-	agent    *harness.Process
+	// url is the address at which the operator reaches the agent.
+	url   string
+	agent *harness.Process
 	// startAgent runs the agent until the test ends, always at the same address.
 	startAgent func(*testing.T)
 }
@@ -69,6 +71,7 @@ func startExample(t *testing.T, s *harness.Space, d deployment) *example {
 		})
 	}
 	e.startAgent(t)
+	e.url = front
 	applyRemoteAgent(t, s, d, front)
 	return e
 }

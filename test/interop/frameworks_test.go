@@ -139,6 +139,9 @@ func TestFrameworks(t *testing.T) {
 			t.Run(d.name(), func(t *testing.T) {
 				t.Parallel()
 				e := startExample(t, s.In(t), d)
+				if d == (deployment{adk, false}) {
+					t.Run("readme", func(t *testing.T) { runReadmeCommands(t, s.In(t), e.url) })
+				}
 				t.Run("first", func(t *testing.T) { e.playAll(t, s, rows, false, outcomes) })
 				t.Run("last", func(t *testing.T) { e.playAll(t, s, rows, true, outcomes) })
 				for _, row := range rows {

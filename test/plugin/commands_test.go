@@ -131,7 +131,7 @@ func TestMistakesNameTheFlagAndWriteNothing(t *testing.T) {
 		{"refine done a -o yml", []string{"yml", "yaml"}},
 		{"reply asks a -o yml", []string{"yml", "yaml"}},
 		{"cancel working -o yml", []string{"yml", "yaml"}},
-		{"resolve unknown --as resend -o yml", []string{"yml", "yaml"}},
+		{"resolve unknown --resend -o yml", []string{"yml", "yaml"}},
 		{"create x --agent finance --text a --message-id -", []string{"spec.messageId"}},
 		{"create done --agent finance --text a", []string{"already exists", "another name"}},
 		{"reply done a", []string{"refine done"}},
@@ -140,9 +140,9 @@ func TestMistakesNameTheFlagAndWriteNothing(t *testing.T) {
 		{"reply asks --approve --reject", []string{"approve", "reject"}},
 		{"reply working a", []string{"watch working"}},
 		{"reply missing a", []string{"not found", "kubectl get delegations"}},
-		{"resolve done", []string{"--as", "abandon"}},
-		{"resolve done --as adopt", []string{"--task"}},
-		{"resolve done --as resend", []string{"only Unknown is resolved"}},
+		{"resolve done", []string{"--adopt TASK", "--abandon"}},
+		{"resolve done --adopt=", []string{"--adopt TASK"}},
+		{"resolve done --resend", []string{"only Unknown is resolved"}},
 		{"get --phase Failed,Broken", []string{"--phase", "Broken", "Undelivered"}},
 		{"retry -l a=b", []string{"--failed"}},
 		{"retry done", []string{"done is Completed", "kubectl delegation create NEW-NAME --from done"}},
@@ -153,10 +153,10 @@ func TestMistakesNameTheFlagAndWriteNothing(t *testing.T) {
 		{"cancel --selector=", []string{"NAME or -l SELECTOR"}},
 		{"cancel working -l a=b", []string{"give either"}},
 		{"cancel -l a=b", []string{"--selector", "--show-labels"}},
-		{"resolve -l !a --as adopt --task t", []string{"--selector", "NAME"}},
+		{"resolve -l !a --adopt t", []string{"--selector", "NAME"}},
 		{"artifacts -l !a --show a.txt", []string{"selector", "show"}},
 		{"create x --agent finance --from-artifact done/", []string{"--from-artifact", "DELEGATION/NAME"}},
-		{"agent describe missing", []string{"not found", "remoteagents"}},
+		{"agent describe missing", []string{`no RemoteAgent "missing"`, "remoteagents"}},
 		{"tree don", []string{"not found", "kubectl get delegations"}},
 		{"watch don", []string{"not found", "kubectl get delegations"}},
 		{"watch -l month=none", []string{"no Delegations found"}},
@@ -164,7 +164,7 @@ func TestMistakesNameTheFlagAndWriteNothing(t *testing.T) {
 		{"artifacts done --save=", []string{"--save", "empty"}},
 		{"artifacts done --show=", []string{"--show", "empty"}},
 		{"artifacts done --show x", []string{"--show", "lists the names"}},
-		{"agent probe missing --yes", []string{"not found", "remoteagents"}},
+		{"agent probe missing --yes", []string{`no RemoteAgent "missing"`, "remoteagents"}},
 	} {
 		ran := s.Plugin("", strings.Fields(c.args)...)
 		if ran.Code != 1 || ran.Stdout != "" {
@@ -228,7 +228,8 @@ func TestCompletion(t *testing.T) {
 	put(t, s, s.Delegation("unknown").Build(), v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseUnknown})
 	for _, c := range []struct{ args, want string }{
 		{"tree,", "asks,done,unknown"}, {"tree,d", "done"}, {"tree,done,", ""}, {"watch,done,", "asks,unknown"}, {"reply,", "asks"}, {"cancel,", "asks,unknown"},
-		{"resolve,", "unknown"}, {"resolve,unknown,--as,", "adopt,resend,abandon"}, {"create,x,--agent,", "finance"}, {"agent,probe,", "finance"},
+		{"resolve,", "unknown"}, {"create,x,--agent,", "finance"}, {"agent,probe,", "finance"},
+		{"get,--agent,", "finance"}, {"list,a", "asks"}, {"create,--from-artifact,d", "done"}, {"agent,describe,", "finance"},
 	} {
 		ran := s.Plugin("", append([]string{"__complete"}, strings.Split(c.args, ",")...)...)
 		lines := strings.Split(strings.TrimSpace(ran.Stdout), "\n")

@@ -23,18 +23,18 @@ func TestResolve(t *testing.T) {
 	s.Create(s.RemoteAgent(agent.URL).Lookup(v1alpha1.LookupNone, time.Second).Build(), s.Question("x").MessageID("m-1").Build())
 	w := newScreens(t, s)
 	w.run("unknown", 4, "watch", "x")
-	w.run("resolve", 0, "resolve", "x", "--as", "resend")
+	w.run("resolve", 0, "resolve", "x", "--resend")
 	s.Await("x", "to be Unknown again", func(d *v1alpha1.Delegation) bool {
 		return d.Status.Phase == v1alpha1.PhaseUnknown && d.Status.Attempts == 2
 	})
-	if ran := s.Plugin("", "resolve", "x", "--as", "adopt", "--task", "no-such-task"); ran.Code != 0 {
+	if ran := s.Plugin("", "resolve", "x", "--adopt", "no-such-task"); ran.Code != 0 {
 		t.Fatalf("%+v", ran)
 	}
 	s.Await("x", "to refuse the task", func(d *v1alpha1.Delegation) bool {
 		return d.Status.Reason() == v1alpha1.ReasonOutcomeUnknown && strings.Contains(harness.Ready(d).Message, "no-such-task")
 	})
 	task := agent.Record("m-1").TaskIDs[1]
-	if ran := s.Plugin("", "resolve", "x", "--as", "adopt", "--task", task); ran.Code != 0 {
+	if ran := s.Plugin("", "resolve", "x", "--adopt", task); ran.Code != 0 {
 		t.Fatalf("%+v", ran)
 	}
 	d := s.AwaitPhase("x", v1alpha1.PhaseInputRequired)
@@ -88,10 +88,10 @@ func TestResolveResendsAfterWrongEndpoint(t *testing.T) {
 	s.Create(s.RemoteAgent(url).Endpoint(url).Build(), s.Delegation("x").Build())
 	s.AwaitReason("x", v1alpha1.ReasonWrongEndpoint)
 	isCorrected.Store(true)
-	if ran := s.Plugin("", "resolve", "x", "--as", "abandon"); ran.Code != 1 || !strings.Contains(ran.Stderr, "kubectl delegation cancel x") {
+	if ran := s.Plugin("", "resolve", "x", "--abandon"); ran.Code != 1 || !strings.Contains(ran.Stderr, "kubectl delegation cancel x") {
 		t.Errorf("%+v", ran)
 	}
-	if ran := s.Plugin("", "resolve", "x", "--as", "resend"); ran.Code != 0 {
+	if ran := s.Plugin("", "resolve", "x", "--resend"); ran.Code != 0 {
 		t.Fatalf("%+v", ran)
 	}
 	s.AwaitPhase("x", v1alpha1.PhaseCompleted)

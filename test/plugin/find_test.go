@@ -81,7 +81,7 @@ func TestResolveAndCancelBySelector(t *testing.T) {
 	putBatch(t, s, v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseCompleted}, v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseWorking},
 		v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseUnknown, Attempts: 1}, v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseUnknown, Attempts: 2})
 	put(t, s, s.Delegation("other").Build(), v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseUnknown, Attempts: 1})
-	expectOutput(t, s, "resolve -l batch=7 --as resend", 0)
+	expectOutput(t, s, "resolve -l batch=7 --resend", 0)
 	expectOutput(t, s, "cancel -l batch=7", 0)
 	got := s.Kubectl("get", "dlg", "-o", "jsonpath={range .items[*]}{.metadata.name},{.spec.resolution.attempt},{.spec.cancel};{end}")
 	if want := "job-1,,;job-2,,true;job-3,1,true;job-4,2,true;other,,;"; got != want {

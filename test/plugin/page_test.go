@@ -170,6 +170,6 @@ func TestResolveNamesItsAuthorAlsoInADryRun(t *testing.T) {
 	s := cluster.Space(t)
 	put(t, s, s.Delegation("x").Build(), v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseUnknown})
 	for _, dryRun := range []string{"client", "server", "none"} {
-		requireOutput(t, s, "resolve x --as abandon -o yaml --dry-run="+dryRun, 0, "author: admin")
+		requireOutput(t, s, "resolve x --abandon -o yaml --dry-run="+dryRun, 0, "author: admin")
 	}
 }

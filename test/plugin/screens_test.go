@@ -58,11 +58,12 @@ func (w *screens) run(file string, code int, args ...string) harness.Ran {
 }
 
 var (
-	uuids = regexp.MustCompile(`[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}`)
-	ages  = regexp.MustCompile(` [0-9]+s `)
-	pins  = regexp.MustCompile(`--digest sha256:[0-9a-f]{16}`)
-	times = regexp.MustCompile(`\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ`)
-	ports = regexp.MustCompile(`127\.0\.0\.1:[0-9]+`)
+	uuids  = regexp.MustCompile(`[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}`)
+	ages   = regexp.MustCompile(` [0-9]+s `)
+	pins   = regexp.MustCompile(`--digest sha256:[0-9a-f]{16}`)
+	times  = regexp.MustCompile(`\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ`)
+	clocks = regexp.MustCompile(`(?m)^\d\d:\d\d:\d\d `)
+	ports  = regexp.MustCompile(`127\.0\.0\.1:[0-9]+`)
 )
 
 // settled makes two runs alike: ids by their order, ages, times, digests, ports and the namespace's name.
@@ -77,12 +78,13 @@ func (w *screens) settled(text string) string {
 	text = ages.ReplaceAllStringFunc(text, func(age string) string { return " 9s" + strings.Repeat(" ", max(1, len(age)-3)) })
 	text = pins.ReplaceAllString(text, "--digest sha256:0123456789abcdef")
 	text = times.ReplaceAllString(text, "2026-10-01T12:00:00Z")
+	text = clocks.ReplaceAllString(text, "12:00:00 ")
 	text = ports.ReplaceAllString(text, "127.0.0.1:8090")
 	return strings.ReplaceAll(text, w.s.Namespace, "books")
 }
 
 // moving are lines about what passes by: which of them are seen depends on how fast the machine is.
-var moving = regexp.MustCompile(`(?m)^\S+ +(Pending|Sending|Submitted|Working)\b.*\n`)
+var moving = regexp.MustCompile(`(?m)^[\d:]+ +\S+ +(Pending|Sending|Submitted|Working)\b.*\n`)
 
 // compare holds the screens against their files, or writes these.
 func (w *screens) compare() {

@@ -4,99 +4,162 @@
 package plugin
 
 import (
-	"bytes"
-	"context"
-	"strconv"
+	"os"
+	"os/exec"
+	"regexp"
 	"strings"
-	"sync"
 	"testing"
 
-	"k8s.io/cli-runtime/pkg/genericiooptions"
+	"github.com/creack/pty"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/plugin"
 	"github.com/delegation-dev/delegation-operator/test/harness"
 )
 
-// display takes what is written to a terminal.
-type display struct {
-	mu  sync.Mutex
-	buf bytes.Buffer
+// terminal is a pseudo-terminal in which a shell command runs, as if a person had typed it.
+type terminal struct {
+	t     *testing.T
+	shell *exec.Cmd
+	pty   *os.File
+	// chunks has what the command prints. It is closed when the command has ended.
+	chunks chan string
+	// shown is all output so far, and unread is its end after the last awaited text.
+	shown, unread string
 }
 
-func (d *display) Write(p []byte) (int, error) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	return d.buf.Write(p)
-}
-
-func (d *display) String() string {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	return d.buf.String()
-}
-
-// rows are what a person sees in the end: lines that are written over are gone.
-func (d *display) rows() []string {
-	var rows []string
-	at := 0
-	for _, line := range strings.SplitAfter(d.String(), "\n") {
-		if up, rest, ok := strings.Cut(strings.TrimPrefix(line, "\x1b["), "A"); ok && strings.HasPrefix(line, "\x1b[") {
-			if n, err := strconv.Atoi(up); err == nil {
-				at, line = at-n, rest
-			}
-		}
-		text, cleared := strings.CutPrefix(line, "\r\x1b[K")
-		if !cleared {
-			continue
-		}
-		if text = strings.TrimSuffix(text, "\n"); at < len(rows) {
-			rows[at] = text
-		} else {
-			rows = append(rows, text)
-		}
-		at++
-	}
-	return rows
-}
-
-// On a terminal there is one line for each Delegation, and it is rewritten.
-func TestWatchOnATerminal(t *testing.T) {
-	t.Parallel()
-	s := cluster.Space(t)
-	put(t, s, s.Delegation("x").Build(), v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseWorking, TaskID: "t-1"})
-	put(t, s, s.Delegation("y").Build(), v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseCompleted,
-		Result: v1alpha1.Result{Artifact: "response.txt", Preview: strings.Repeat("long ", 100)}})
-	screen := &display{}
-	ended := make(chan int)
-	go func() {
-		ended <- plugin.Run(t.Context(), []string{"watch", "--kubeconfig", s.Kubeconfig()},
-			genericiooptions.IOStreams{In: strings.NewReader(""), Out: screen, ErrOut: &display{}},
-			plugin.Terminal{Is: true, Size: func() (int, int, bool) { return 80, 24, true }})
-	}()
-	harness.Eventually(t, harness.Patience, "the watch to show x", func(context.Context) (bool, string) {
-		return strings.Contains(screen.String(), "Working"), screen.String()
-	})
-	x := s.Get("x")
-	x.Status.Phase = v1alpha1.PhaseFailed
-	if err := s.Client.Status().Update(t.Context(), x); err != nil {
+func startTerminal(t *testing.T, s *harness.Space, command string) *terminal {
+	t.Helper()
+	shell := s.Command("bash", "-c", command)
+	shell.Dir, shell.Env = t.TempDir(), append(shell.Env, "TERM=xterm")
+	file, err := pty.StartWithSize(shell, &pty.Winsize{Cols: 80, Rows: 24})
+	if err != nil {
 		t.Fatal(err)
 	}
-	if code := <-ended; code != 2 {
-		t.Errorf("exit code %d, want 2", code)
-	}
-	rows := screen.rows()
-	if len(rows) != 2 || !strings.Contains(rows[0], "Failed") || !strings.Contains(rows[1], "Completed") {
-		t.Errorf("in the end there is\n%s\nof %q", strings.Join(rows, "\n"), screen.String())
-	}
-	for _, row := range rows {
-		if n := len([]rune(row)); n > 80 {
-			t.Errorf("a row of %d columns: %q", n, row)
+	t.Cleanup(func() { _ = file.Close() })
+	tty := &terminal{t: t, shell: shell, pty: file, chunks: make(chan string, 1024)}
+	go func() {
+		defer close(tty.chunks)
+		for buffer := make([]byte, 4096); ; {
+			n, err := file.Read(buffer)
+			if err != nil {
+				return
+			}
+			tty.chunks <- string(buffer[:n])
 		}
+	}()
+	return tty
+}
+
+// await reads the output up to a text.
+func (tty *terminal) await(text string) {
+	tty.t.Helper()
+	for !strings.Contains(tty.unread, text) {
+		chunk, ok := <-tty.chunks
+		if !ok {
+			tty.t.Fatalf("the command ended without showing %q:\n%s", text, tty.shown)
+		}
+		tty.shown, tty.unread = tty.shown+chunk, tty.unread+chunk
+	}
+	_, tty.unread, _ = strings.Cut(tty.unread, text)
+}
+
+// answer types a line after a prompt has appeared.
+func (tty *terminal) answer(prompt, line string) {
+	tty.t.Helper()
+	tty.await(prompt)
+	if _, err := tty.pty.WriteString(line + "\n"); err != nil {
+		tty.t.Fatal(err)
 	}
 }
 
-// A terminal gets no commands from agents in any format, also one that can rewrite nothing. A pipe gets the content unchanged.
+// requireExit waits for the command's end, and returns all that it showed.
+func (tty *terminal) requireExit(code int) string {
+	tty.t.Helper()
+	for chunk := range tty.chunks {
+		tty.shown += chunk
+	}
+	if _ = tty.shell.Wait(); tty.shell.ProcessState.ExitCode() != code {
+		tty.t.Fatalf("exit code %d, want %d\n%s", tty.shell.ProcessState.ExitCode(), code, tty.shown)
+	}
+	return tty.shown
+}
+
+func TestWatchOfManyJobsRewritesOneLineOfCounts(t *testing.T) {
+	t.Parallel()
+	s := cluster.Space(t)
+	done, working := v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseCompleted}, v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseWorking}
+	putBatch(t, s, working, done, done, done, done, done)
+	tty := startTerminal(t, s, "kubectl delegation watch")
+	tty.await("5 of 6 finished: 5 Completed, 1 Working")
+	s.Kubectl("patch", "dlg", "job-1", "--subresource=status", "--type=merge", "-p", `{"status":{"phase":"Failed"}}`)
+	want := regexp.MustCompile(`^(\r\x1b\[K\d\d:\d\d:\d\d  [^\r\n]+){2}\r\n1 of 6 did not complete:\r\n +job-1 +Failed`)
+	if shown := tty.requireExit(2); !want.MatchString(shown) {
+		t.Errorf("the terminal shows %q", shown)
+	}
+}
+
+func TestWaitAsksTheQuestionAtTheTerminal(t *testing.T) {
+	t.Parallel()
+	s := cluster.Space(t)
+	agent := harness.StartAgent(t)
+	s.StartManager()
+	s.Create(s.RemoteAgent(agent.URL).Build(), s.ConfigMap("september", map[string]string{
+		"ledger.csv": sample(t, "ledger.csv"), "bank.csv": sample(t, "bank.csv"),
+	}))
+	const prompt = "Your reply"
+	create := func(t *testing.T, name string) *terminal {
+		return startTerminal(t, s.In(t), "echo Reconcile September 2026 | kubectl delegation create "+name+" --agent finance --text - "+
+			"--from-configmap september/ledger.csv --from-configmap september/bank.csv --wait >report.md && head -1 report.md")
+	}
+	requireReplies := func(t *testing.T, job string, want int) {
+		if names := s.In(t).Kubectl("get", "dlg", "-o", "name"); strings.Count(names, "/"+job+"-reply-") != want {
+			t.Errorf("want %d replies to %s among:\n%s", want, job, names)
+		}
+	}
+	t.Run("the reply is sent, also at the end of a pipeline", func(t *testing.T) {
+		tty := create(t, "now")
+		tty.answer(prompt, "approve")
+		tty.answer("Send this reply?", "y")
+		tty.await("# Reconciliation of 2026-09")
+		tty.requireExit(0)
+		requireReplies(t, "now", 1)
+	})
+	t.Run("a line that isn't confirmed is not sent", func(t *testing.T) {
+		tty := create(t, "pasted")
+		tty.answer(prompt, "kubectl get pods")
+		tty.answer("Send this reply?", "kubectl get nodes")
+		tty.await("kubectl delegation reply pasted")
+		tty.requireExit(3)
+		requireReplies(t, "pasted", 0)
+	})
+	t.Run("a colleague replies first", func(t *testing.T) {
+		tty := create(t, "late")
+		tty.answer(prompt, "reject")
+		tty.await("Send this reply?")
+		expectOutput(t, s.In(t), "reply late approve --wait", 0)
+		tty.answer("[y/N]", "y")
+		tty.await("Your reply wasn't sent")
+		tty.await("# Reconciliation of 2026-09")
+		tty.requireExit(0)
+		requireReplies(t, "late", 1)
+	})
+}
+
+func TestAgentAddOffersTheProbeAtTheTerminal(t *testing.T) {
+	t.Parallel()
+	s := cluster.Space(t)
+	s.StartManager()
+	tty := startTerminal(t, s, "kubectl delegation agent add audit "+harness.StartAgent(t, "--dedup=false", "--approval=false").URL)
+	tty.answer("Test now whether the agent is safe to retry?", "y")
+	tty.answer("Send it?", "y")
+	tty.await("Not safe to retry")
+	tty.requireExit(0)
+	if mode := s.Kubectl("get", "ra", "audit", "-o", "jsonpath={.spec.contract.deduplication.mode}"); mode != "None" {
+		t.Errorf("the recorded deduplication is %q", mode)
+	}
+}
+
+// A terminal gets no commands from agents in any format. A pipe gets the content unchanged.
 func TestHostileFormatsOnATerminal(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
@@ -106,20 +169,16 @@ func TestHostileFormatsOnATerminal(t *testing.T) {
 		Phase: v1alpha1.PhaseInputRequired, Question: evil,
 		Results: v1alpha1.Results{Artifacts: []v1alpha1.ArtifactStatus{{Name: "a.txt", Title: evil, Text: evil, Size: int64(len(evil)), Digest: digest(evil)}}},
 	})
-	for _, args := range [][]string{
-		{"get", "evil", "-o", "yaml"}, {"get", "-o", "yaml"}, {"get", "evil", "-o", "json"}, {"get", "evil", "-o", "jsonpath={.status.question}"},
-		{"get", "evil", "-o", "go-template={{.status.question}}"}, {"artifacts", "evil", "-o", "yaml"}, {"artifacts", "evil", "--show", "a.txt"},
+	for _, args := range []string{
+		"get evil -o yaml", "get -o yaml", "get evil -o json", "get evil -o jsonpath={.status.question}",
+		"get evil -o go-template={{.status.question}}", "artifacts evil -o yaml", "artifacts evil --show a.txt",
 	} {
-		for _, is := range []bool{true, false} {
-			screen := &display{}
-			code := plugin.Run(t.Context(), append(args, "--kubeconfig", s.Kubeconfig()),
-				genericiooptions.IOStreams{In: strings.NewReader(""), Out: screen, ErrOut: screen},
-				plugin.Terminal{Is: is, Size: func() (int, int, bool) { return 0, 0, false }})
-			if out := screen.String(); code != 0 || !strings.Contains(out, "clear") || is && strings.ContainsAny(out, "\x1b\u009b\u202e\x07") {
-				t.Errorf("kubectl delegation %q on a terminal (%t): exit code %d, %q", args, is, code, out)
-			} else if !is && args[len(args)-1] == "a.txt" && out != evil {
-				t.Errorf("a pipe gets %q", out)
-			}
+		shown := startTerminal(t, s, "kubectl delegation "+args).requireExit(0)
+		if !strings.Contains(shown, "clear") || strings.ContainsAny(shown, "\x1b\u009b\u202e\x07") {
+			t.Errorf("kubectl delegation %s shows %q", args, shown)
 		}
+	}
+	if ran := expectOutput(t, s, "artifacts evil --show a.txt", 0); ran.Stdout != evil {
+		t.Errorf("a pipe gets %q", ran.Stdout)
 	}
 }

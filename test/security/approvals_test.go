@@ -259,7 +259,7 @@ func TestDecisionsOutliveTheirObjects(t *testing.T) {
 	b.create(b.bob, b.Script("job", "now fail=2 ask=Pay?").With(by("bob")))
 	b.AwaitPhase("job", v1alpha1.PhaseUnknown)
 	b.agent.Set(harness.Switches{})
-	b.Shell("kubectl delegation resolve job --as resend")
+	b.Shell("kubectl delegation resolve job --resend")
 	b.AwaitPhase("job", v1alpha1.PhaseFailed)
 	b.Shell("kubectl delegation retry job")
 	b.create(b.mallory, b.approval("stale", "job", "mallory").With(withDigest(anyDigest)))

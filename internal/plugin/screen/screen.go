@@ -7,7 +7,7 @@ package screen
 import (
 	"cmp"
 	"fmt"
-	"io"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -85,17 +85,33 @@ func NameAgent(d *v1alpha1.Delegation) string {
 	return strings.TrimPrefix(d.AgentKey().String(), d.Namespace+"/")
 }
 
-// Progress returns one line about a Delegation. It has no elapsed time, so that callers can skip equal lines.
+// Progress returns one line about a Delegation. It has no time, so that callers can skip equal lines.
 func Progress(d *v1alpha1.Delegation, namespaces bool) string {
 	return strings.TrimSpace(fmt.Sprintf("%-24s  %-13s  %s", formatName(d, namespaces), state.Phase(d),
 		agent.CleanLine(describeProgress(d))))
 }
 
-// Live returns the line with the elapsed time, cut to the terminal's width.
-func Live(d *v1alpha1.Delegation, namespaces bool, now time.Time, columns int) string {
-	elapsed := ptr.Deref(d.Status.CompletionTime, metav1.NewTime(now)).Sub(d.CreationTimestamp.Time)
-	return cut(fmt.Sprintf("%-24s  %-13s  %5s  %s", formatName(d, namespaces), state.Phase(d),
-		duration.HumanDuration(elapsed), agent.CleanLine(describeProgress(d))), columns)
+// Time formats the time of a change in the user's time zone. It includes the date unless that is today's.
+func Time(at, now time.Time) string {
+	if at = at.In(now.Location()); at.Format(time.DateOnly) != now.Format(time.DateOnly) {
+		return at.Format(time.DateTime)
+	}
+	return at.Format(time.TimeOnly)
+}
+
+// CountPhases returns a line such as "45 of 50 finished: 40 Completed, 5 Failed, 5 Working".
+func CountPhases(list []*v1alpha1.Delegation) string {
+	finished, byPhase := 0, map[string]int{}
+	for _, d := range list {
+		if byPhase[state.Phase(d)]++; outbox.IsOver(d) {
+			finished++
+		}
+	}
+	var counts []string
+	for _, phase := range slices.Sorted(maps.Keys(byPhase)) {
+		counts = append(counts, fmt.Sprintf("%d %s", byPhase[phase], phase))
+	}
+	return join(": ", fmt.Sprintf("%d of %d finished", finished, len(list)), strings.Join(counts, ", "))
 }
 
 func formatName(d *v1alpha1.Delegation, namespaces bool) string {
@@ -288,13 +304,13 @@ func QuoteForShell(text string) string {
 }
 
 // Line makes one line of a text from outside: no control characters, at most limit columns wide.
-func Line(s string, limit int) string { return cut(joinLines(s), limit) }
+func Line(s string, limit int) string { return Cut(joinLines(s), limit) }
 
 // joinLines is Line without a limit.
 func joinLines(s string) string { return strings.Join(strings.Fields(Reveal(s)), " ") }
 
-// cut shortens a line to at most limit columns, and marks that with an ellipsis.
-func cut(s string, limit int) string {
+// Cut shortens a line to at most limit columns, and marks that with an ellipsis.
+func Cut(s string, limit int) string {
 	used, short := 0, ""
 	for i, r := range s {
 		if used < limit {
@@ -364,38 +380,4 @@ func Count(n int, noun string) string {
 		return "1 " + noun
 	}
 	return fmt.Sprintf("%d %ss", n, noun)
-}
-
-// Painter rewrites a block of lines in place on a terminal.
-type Painter struct {
-	Out   io.Writer
-	shown int
-}
-
-// Paint replaces the previous lines. They must fit the terminal with a row to spare, since lines that have scrolled
-// away can't be rewritten.
-func (p *Painter) Paint(lines []string) error {
-	var out strings.Builder
-	if p.shown > 0 {
-		fmt.Fprintf(&out, "\x1b[%dA", p.shown)
-	}
-	for _, line := range lines {
-		out.WriteString("\r\x1b[K" + line + "\n")
-	}
-	if p.shown > len(lines) {
-		// Erase the rest of the previous, longer block.
-		out.WriteString("\x1b[J")
-	}
-	p.shown = len(lines)
-	_, err := io.WriteString(p.Out, out.String())
-	return err
-}
-
-// Fit keeps as many lines as a terminal can rewrite, and adds the number of the others.
-func Fit(lines []string, rows int) []string {
-	if len(lines) < rows || rows < 3 {
-		return lines
-	}
-	kept := rows - 2
-	return append(lines[:kept:kept], fmt.Sprintf("… and %d more", len(lines)-kept))
 }

@@ -4,7 +4,6 @@
 package screen
 
 import (
-	"bytes"
 	"flag"
 	"os"
 	"path/filepath"
@@ -162,7 +161,7 @@ func TestProgress(t *testing.T) {
 	}
 	var lines []string
 	for _, b := range moves {
-		lines = append(lines, Progress(&b.d, false), Live(&b.d, true, noon.Add(90*time.Second), 60))
+		lines = append(lines, Progress(&b.d, false))
 	}
 	golden(t, "progress", strings.Join(lines, "\n")+"\n")
 	for _, line := range lines {
@@ -172,21 +171,12 @@ func TestProgress(t *testing.T) {
 	}
 }
 
-// A terminal shows the last block only, whether it shrinks or grows.
-func TestPainter(t *testing.T) {
-	var out bytes.Buffer
-	p := Painter{Out: &out}
-	for _, lines := range [][]string{{"a 1"}, {"a 2", "b 1"}, {"b 2"}} {
-		if err := p.Paint(lines); err != nil {
-			t.Fatal(err)
+func TestTimeHasTheDateUnlessItIsToday(t *testing.T) {
+	now := time.Date(2026, 10, 2, 0, 30, 0, 0, time.FixedZone("Berlin", 2*60*60))
+	for ago, want := range map[time.Duration]string{time.Minute: "00:29:00", time.Hour: "2026-10-01 23:30:00"} {
+		if got := Time(now.Add(-ago).UTC(), now); got != want {
+			t.Errorf("%s ago is %q, want %q", ago, got, want)
 		}
-	}
-	want := "\r\x1b[Ka 1\n" + "\x1b[1A\r\x1b[Ka 2\n\r\x1b[Kb 1\n" + "\x1b[2A\r\x1b[Kb 2\n\x1b[J"
-	if out.String() != want {
-		t.Errorf("%q, want %q", out.String(), want)
-	}
-	if got := Fit([]string{"1", "2", "3", "4", "5"}, 4); strings.Join(got, "|") != "1|2|… and 3 more" {
-		t.Errorf("%q", got)
 	}
 }
 

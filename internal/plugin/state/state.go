@@ -24,14 +24,15 @@ type Code int
 
 // The exit codes.
 const (
-	Done         Code = 0   // all completed
-	Error        Code = 1   // the command itself failed
-	Unsuccessful Code = 2   // a task failed, was rejected or canceled, or its message will never be sent
-	Waiting      Code = 3   // an agent waits for input or for credentials
-	Unknown      Code = 4   // a message may have been accepted, and a person has to decide
-	Timeout      Code = 5   // still in progress
-	Blocked      Code = 6   // a person has to correct something before the operator can continue
-	Interrupted  Code = 130 // by convention, after SIGINT
+	Done          Code = 0   // all completed
+	Error         Code = 1   // the command itself failed
+	Unsuccessful  Code = 2   // a task failed, was rejected or canceled, or its message will never be sent
+	Waiting       Code = 3   // an agent waits for input or for credentials
+	Unknown       Code = 4   // a message may have been accepted, and a person has to decide
+	Timeout       Code = 5   // still in progress
+	Blocked       Code = 6   // a person has to correct something before the operator can continue
+	ResultMissing Code = 7   // the job completed, but --wait can't print its result
+	Interrupted   Code = 130 // by convention, after SIGINT
 )
 
 // Worst returns the most severe code; Done if there is none.
@@ -242,7 +243,7 @@ func SuggestCommand(p Prompt, d *v1alpha1.Delegation) string {
 	case HasOpenQuestion(d):
 		return p.Command("reply", d) + " TEXT" + question
 	case NeedsDecision(d):
-		return p.Command("resolve", d) + " --as adopt|resend|abandon"
+		return p.Command("resolve", d) + " (--adopt TASK | --resend | --abandon)"
 	case NeedsCorrection(d):
 		return p.Command("tree", d) // it shows the whole remedy
 	case outbox.IsRetryPending(d), d.Status.Reason() == v1alpha1.ReasonRetrying:

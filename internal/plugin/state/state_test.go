@@ -47,20 +47,20 @@ func TestExitCodeAndSuggestedCommand(t *testing.T) {
 		{"has a reply", v1alpha1.PhaseInputRequired, asked(claimed), Timeout, ""},
 		{"asks again", v1alpha1.PhaseInputRequired, asked(claimed, v1alpha1.Question{Number: 2, Digest: "sha256:22"}), Waiting, "kubectl delegation reply x TEXT --question 2 --digest sha256:22"},
 		{"asks, and is to be canceled", v1alpha1.PhaseInputRequired, func(d *v1alpha1.Delegation) { d.Spec.Cancel = true }, Timeout, ""},
-		{"unknown", v1alpha1.PhaseUnknown, nil, Unknown, "kubectl delegation resolve x --as adopt|resend|abandon"},
+		{"unknown", v1alpha1.PhaseUnknown, nil, Unknown, "kubectl delegation resolve x (--adopt TASK | --resend | --abandon)"},
 		{"unknown, decided just now", v1alpha1.PhaseUnknown, func(d *v1alpha1.Delegation) { d.Spec.Resolution, d.Generation = resend, 2 }, Timeout, ""},
 		{"unknown, decision refused", v1alpha1.PhaseUnknown, func(d *v1alpha1.Delegation) {
 			d.Spec.Resolution, d.Generation, d.Status.ObservedGeneration = resend, 2, 2
-		}, Unknown, "kubectl delegation resolve x --as adopt|resend|abandon"},
+		}, Unknown, "kubectl delegation resolve x (--adopt TASK | --resend | --abandon)"},
 		{"unknown, decided before", v1alpha1.PhaseUnknown, func(d *v1alpha1.Delegation) {
 			d.Spec.Resolution, d.Generation, d.Status.Delivery.Resolution = resend, 2, &v1alpha1.ResolutionStatus{Action: v1alpha1.ResolutionResend, Attempt: 2}
-		}, Unknown, "kubectl delegation resolve x --as adopt|resend|abandon"},
+		}, Unknown, "kubectl delegation resolve x (--adopt TASK | --resend | --abandon)"},
 		{"abandoned", v1alpha1.PhaseUnknown, func(d *v1alpha1.Delegation) {
 			d.Status.Delivery.Resolution = &v1alpha1.ResolutionStatus{Action: v1alpha1.ResolutionAbandon}
 		}, Unknown, ""},
 		{"asks in another namespace", v1alpha1.PhaseInputRequired, elsewhere, Waiting, "kubectl delegation reply -n other x TEXT"},
 		{"asks for credentials in another namespace", v1alpha1.PhaseAuthRequired, elsewhere, Waiting, "kubectl delegation reply -n other x --from-secret SECRET/KEY"},
-		{"unknown in another namespace", v1alpha1.PhaseUnknown, elsewhere, Unknown, "kubectl delegation resolve -n other x --as adopt|resend|abandon"},
+		{"unknown in another namespace", v1alpha1.PhaseUnknown, elsewhere, Unknown, "kubectl delegation resolve -n other x (--adopt TASK | --resend | --abandon)"},
 		{"completed with results in another namespace", v1alpha1.PhaseCompleted, func(d *v1alpha1.Delegation) {
 			d.Namespace, d.Status.Artifacts = "other", make([]v1alpha1.ArtifactStatus, 1)
 		}, Done, "kubectl delegation artifacts -n other x"},

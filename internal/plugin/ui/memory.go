@@ -36,7 +36,7 @@ const (
 )
 
 var errIndexTooLarge = errors.New("this namespace needs more memory than the shared page has left; " +
-	"run kubectl delegation ui on your own machine, or delete finished Delegations with kubectl delegation purge")
+	"run kubectl delegation ui on your own machine, or delete finished Delegations with kubectl delete")
 
 // reserveRender waits until the request may load content.
 func (v *visit) reserveRender(ctx context.Context) error {

@@ -12,8 +12,8 @@ import (
 	"github.com/delegation-dev/delegation-operator/test/harness"
 )
 
-// This test isn't parallel: purge sees every lease, and -A would release the objects of other tests.
-func TestPurge(t *testing.T) {
+// This test isn't parallel: the command sees every lease, and -A would release the objects of other tests.
+func TestRemoveFinalizers(t *testing.T) {
 	s, other := cluster.Space(t), cluster.Space(t)
 	agent := harness.StartAgent(t)
 	manager := s.StartManager("--leader-elect", "--leader-election-namespace", harness.OperatorNamespace)
@@ -28,12 +28,12 @@ func TestPurge(t *testing.T) {
 		s.AwaitAgentReady(name)
 	}
 
-	// purge checks the exit code, which objects have one of the operator's finalizers afterwards, and the output.
-	purge := func(flags string, code int, held string, texts ...string) {
+	// remove checks the exit code, which objects have one of the operator's finalizers afterwards, and the output.
+	remove := func(flags string, code int, held string, texts ...string) {
 		t.Helper()
-		ran := s.Plugin("", strings.Fields("purge "+flags)...)
+		ran := s.Plugin("", strings.Fields("remove-finalizers "+flags)...)
 		if ran.Code != code || slices.ContainsFunc(texts, func(text string) bool { return !strings.Contains(ran.Output, text) }) {
-			t.Errorf("purge %s: exit code %d, want %d and %q\n%s", flags, ran.Code, code, texts, ran.Output)
+			t.Errorf("remove-finalizers %s: exit code %d, want %d and %q\n%s", flags, ran.Code, code, texts, ran.Output)
 		}
 		var got []string
 		for line := range strings.Lines(s.Kubectl("get", "delegations,remoteagents", "-o", "custom-columns=:metadata.name,:metadata.finalizers")) {
@@ -42,10 +42,10 @@ func TestPurge(t *testing.T) {
 			}
 		}
 		if strings.Join(got, " ") != held {
-			t.Fatalf("purge %s: %q have finalizers, want %q", flags, got, held)
+			t.Fatalf("remove-finalizers %s: %q have finalizers, want %q", flags, got, held)
 		}
 	}
-	purge("--force", 1, "done open busy idle shared", "holds the lease in namespace "+harness.OperatorNamespace)
+	remove("--force", 1, "done open busy idle shared", "holds the lease in namespace "+harness.OperatorNamespace)
 
 	// A killed manager leaves its name in the lease. The shorter duration only saves the test time.
 	manager.Kill()
@@ -57,10 +57,11 @@ func TestPurge(t *testing.T) {
 	put(t, other, lost, v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseUnknown})
 	s.Delete(open)
 
-	purge("", 1, "open twice busy shared", "done released", "idle released", "open kept: task "+open.Status.TaskID,
-		"twice kept: duplicate task t-2", "shared kept: Delegation "+other.Namespace+"/lost uses it", "--force")
-	purge("--force", 0, "", "open released: task "+open.Status.TaskID+" stays at agent "+s.Namespace+"/busy", "busy released\n")
-	purge("-A --force", 0, "", "lost released: message "+lost.Spec.MessageID)
+	remove("", 1, "done open twice busy idle shared", "Remove 2 finalizers? [y/N]", "nothing was changed")
+	remove("--yes", 1, "open twice busy shared", "done loses its finalizer", "idle loses its finalizer", "open keeps its finalizer: task "+open.Status.TaskID,
+		"twice keeps its finalizer: duplicate task t-2", "shared keeps its finalizer: Delegation "+other.Namespace+"/lost uses it", "--force")
+	remove("--force --yes", 0, "", "open loses its finalizer: task "+open.Status.TaskID+" stays at agent "+s.Namespace+"/busy", "busy loses its finalizer\n")
+	remove("-A --force -y", 0, "", "lost loses its finalizer: message "+lost.Spec.MessageID)
 	s.AwaitGone(open)
 	s.Kubectl("get", "delegation/twice", "remoteagent/idle", "remoteagent/busy", "remoteagent/shared") // nothing else was deleted
 	if d := s.Get("done"); d.DeletionTimestamp != nil || !slices.Equal(d.Finalizers, []string{"example.com/backup"}) {

@@ -19,20 +19,29 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/agent"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
+	"github.com/delegation-dev/delegation-operator/internal/plugin/screen"
 )
 
-// purgeCommand is kubectl delegation purge.
-type purgeCommand struct {
+// removeFinalizersCommand is kubectl delegation remove-finalizers.
+type removeFinalizersCommand struct {
 	*plugin
 	force bool
 	// kept counts the objects that keep their finalizer.
 	kept int
+	// removals are the objects that lose their finalizer.
+	removals []finalizerRemoval
 }
 
-func (p *plugin) purge() *cobra.Command {
-	u := &purgeCommand{plugin: p}
+type finalizerRemoval struct {
+	object    client.Object
+	finalizer string
+}
+
+func (p *plugin) removeFinalizers() *cobra.Command {
+	u := &removeFinalizersCommand{plugin: p}
 	c := &cobra.Command{
-		Use: "purge", Short: "Remove the operator's finalizers after it was uninstalled",
+		Use: "remove-finalizers", Short: "Let objects be deleted after the operator was uninstalled",
+		SuggestFor: []string{"purge", "uninstall"},
 		Long: `Remove the finalizers of finished Delegations and of unused RemoteAgents, so that their namespace can be
 deleted, and list the others. It deletes nothing, and refuses while a manager holds the lease. It can't see a manager
 that runs without --leader-elect. You must be allowed to list Leases, Delegations and RemoteAgents in all namespaces.`,
@@ -40,10 +49,11 @@ that runs without --leader-elect. You must be allowed to list Leases, Delegation
 	}
 	p.bindAllNamespaces(c)
 	c.Flags().BoolVar(&u.force, "force", false, "include open Delegations and their RemoteAgents; no task is canceled")
+	c.Flags().BoolVarP(&p.yes, "yes", "y", false, "don't ask for confirmation")
 	return c
 }
 
-func (u *purgeCommand) run(ctx context.Context, _ []string) error {
+func (u *removeFinalizersCommand) run(ctx context.Context, _ []string) error {
 	if err := u.checkNoManager(ctx); err != nil {
 		return err
 	}
@@ -58,19 +68,17 @@ func (u *purgeCommand) run(ctx context.Context, _ []string) error {
 	for i := range delegations.Items {
 		d := &delegations.Items[i]
 		work := describeOpenWork(d)
-		if err := u.release(ctx, "delegation", d, v1alpha1.DeliveryFinalizer, work); err != nil {
-			return err
-		}
-		if work != "" && controllerutil.ContainsFinalizer(d, v1alpha1.DeliveryFinalizer) {
+		isPlanned := u.plan("delegation", d, v1alpha1.DeliveryFinalizer, work)
+		if work != "" && !isPlanned && controllerutil.ContainsFinalizer(d, v1alpha1.DeliveryFinalizer) {
 			uses[d.AgentKey()] = fmt.Sprintf("Delegation %s/%s uses it", d.Namespace, d.Name)
 		}
 	}
 	for i := range agents.Items {
 		ra := &agents.Items[i]
-		err := u.release(ctx, "remoteagent", ra, v1alpha1.InUseFinalizer, uses[client.ObjectKeyFromObject(ra)])
-		if err != nil {
-			return err
-		}
+		u.plan("remoteagent", ra, v1alpha1.InUseFinalizer, uses[client.ObjectKeyFromObject(ra)])
+	}
+	if err := u.removeAll(ctx); err != nil {
+		return err
 	}
 	if u.kept > 0 {
 		return fmt.Errorf("finalizers remain on %d of the objects: install the operator again to finish or cancel "+
@@ -81,7 +89,7 @@ func (u *purgeCommand) run(ctx context.Context, _ []string) error {
 
 // checkNoManager fails if a manager renews its lease. Like leader election, it waits for a change instead of
 // comparing timestamps, since the user's clock may differ from the manager's.
-func (u *purgeCommand) checkNoManager(ctx context.Context) error {
+func (u *removeFinalizersCommand) checkNoManager(ctx context.Context) error {
 	versions := map[string]string{} // of the leases when they were first seen, by namespace
 	var firstSeen time.Time
 	return wait.PollUntilContextCancel(ctx, time.Second/2, true, func(ctx context.Context) (bool, error) {
@@ -127,27 +135,44 @@ func describeOpenWork(d *v1alpha1.Delegation) string {
 	return agent.CleanLine(strings.Join(work, "; "))
 }
 
-// release removes a finalizer from an object of the selected namespaces. If there is an obstacle, that takes --force.
-func (u *purgeCommand) release(ctx context.Context, kind string, o client.Object, finalizer, obstacle string) error {
+// plan decides whether an object loses its finalizer, and prints the decision. Only objects of the selected namespaces
+// do, and those with an obstacle only with --force.
+func (u *removeFinalizersCommand) plan(kind string, o client.Object, finalizer, obstacle string) (isPlanned bool) {
 	isSelected := u.allNamespaces || o.GetNamespace() == u.namespace
 	if !isSelected || !controllerutil.ContainsFinalizer(o, finalizer) {
-		return nil
+		return false
 	}
 	name := client.ObjectKeyFromObject(o)
 	if obstacle != "" && !u.force {
 		u.kept++
-		u.printf("%s %s kept: %s\n", kind, name, obstacle)
-		return nil
-	}
-	patch := client.MergeFromWithOptions(o.DeepCopyObject().(client.Object), client.MergeFromWithOptimisticLock{})
-	controllerutil.RemoveFinalizer(o, finalizer)
-	// The response for an object that goes away still has the finalizer, so it must not overwrite o.
-	if err := u.client.Patch(ctx, o.DeepCopyObject().(client.Object), patch); err != nil {
-		return client.IgnoreNotFound(err)
+		u.printf("%s %s keeps its finalizer: %s\n", kind, name, obstacle)
+		return false
 	}
 	if obstacle != "" {
 		obstacle = ": " + obstacle
 	}
-	u.printf("%s %s released%s\n", kind, name, obstacle)
+	u.printf("%s %s loses its finalizer%s\n", kind, name, obstacle)
+	u.removals = append(u.removals, finalizerRemoval{o, finalizer})
+	return true
+}
+
+// removeAll removes the planned finalizers after the user's confirmation. It fails for an object that has changed since
+// the user saw the plan.
+func (u *removeFinalizersCommand) removeAll(ctx context.Context) error {
+	count := screen.Count(len(u.removals), "finalizer")
+	if len(u.removals) > 0 {
+		if err := u.askConfirmation(ctx, "Remove "+count+"?", "nothing was changed"); err != nil {
+			return err
+		}
+	}
+	for _, r := range u.removals {
+		before := r.object.DeepCopyObject().(client.Object)
+		controllerutil.RemoveFinalizer(r.object, r.finalizer)
+		patch := client.MergeFromWithOptions(before, client.MergeFromWithOptimisticLock{})
+		if err := u.client.Patch(ctx, r.object, patch); client.IgnoreNotFound(err) != nil {
+			return err
+		}
+	}
+	u.printf("Removed %s.\n", count)
 	return nil
 }

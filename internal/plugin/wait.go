@@ -1,0 +1,189 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package plugin
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/forms"
+	"github.com/delegation-dev/delegation-operator/internal/outbox"
+	"github.com/delegation-dev/delegation-operator/internal/plugin/compose"
+	"github.com/delegation-dev/delegation-operator/internal/plugin/screen"
+	"github.com/delegation-dev/delegation-operator/internal/plugin/state"
+	"github.com/delegation-dev/delegation-operator/internal/results"
+)
+
+// awaitResult is --wait. It follows a job, or a reply and then its job, and lets the person at the terminal reply to
+// each question. Then it prints the job's main result. Nothing else goes to standard output.
+func (p *plugin) awaitResult(ctx context.Context, d *v1alpha1.Delegation) error {
+	ctx, cancel := p.applyTimeout(ctx)
+	defer cancel()
+	w := p.newWatcher(p.ErrOut)
+	for {
+		job, err := w.followToJob(ctx, d)
+		if err == nil && p.canAsk() && isWaitingForInput(job) && !w.isDeleted(job) {
+			if d, err = p.replyAtTerminal(ctx, job); err == nil {
+				continue
+			} else if errors.Is(err, errNoAnswer) {
+				err = ctx.Err()
+			}
+		}
+		if err := w.conclude(ctx, err); !errors.Is(err, exitError(state.Done)) || p.isForProgram() {
+			return err
+		}
+		return p.printResult(ctx, job)
+	}
+}
+
+// followToJob follows a Delegation until it has finished or needs a person, and returns its last state. If it is a
+// reply and the agent accepts it, the watcher goes on with the reply's job.
+func (w *watcher) followToJob(ctx context.Context, d *v1alpha1.Delegation) (*v1alpha1.Delegation, error) {
+	w.names = []string{d.Name}
+	if err := w.follow(ctx, d); err != nil {
+		return nil, err
+	}
+	if d = w.find(d.Namespace, d.Name); d.Spec.Continues == nil || d.Status.Phase != v1alpha1.PhaseCompleted {
+		return d, nil
+	}
+	job := w.find(d.Namespace, d.Spec.Continues.Name) // also if its time to live has deleted it meanwhile
+	if job == nil {
+		return nil, fmt.Errorf("the agent has accepted the reply, but %s was deleted", d.Spec.Continues.Name)
+	}
+	return w.followToJob(ctx, job)
+}
+
+// isWaitingForInput leaves out requests for credentials. These belong in a Secret, and not in a reply's text.
+func isWaitingForInput(job *v1alpha1.Delegation) bool {
+	return state.HasOpenQuestion(job) && job.Status.Phase == v1alpha1.PhaseInputRequired
+}
+
+// replyAtTerminal asks the person a job's question, and creates the reply. It returns the Delegation to follow next:
+// the reply, or the job if the question was closed meanwhile. It returns errNoAnswer if no reply is created now.
+func (p *plugin) replyAtTerminal(ctx context.Context, job *v1alpha1.Delegation) (*v1alpha1.Delegation, error) {
+	r := &replyCommand{draft: draft{plugin: p}}
+	q, err := compose.ReadQuestion(ctx, p.client, results.OpenUserBucket(), job.Namespace, job.Name)
+	switch {
+	case err != nil:
+		return nil, err
+	case q.Reply != nil && !outbox.IsOver(q.Reply):
+		return q.Reply, nil
+	case !isWaitingForInput(q.Delegation):
+		return q.Delegation, nil
+	case q.Check(0, "") != nil:
+		return nil, errNoAnswer
+	}
+	p.note("\n%s\n", r.describeQuestion(q))
+	answer, err := p.askForAnswer(ctx, q)
+	if err != nil {
+		return nil, err
+	}
+	// The person may have needed hours. The operator would reject a reply to a question that is no longer open.
+	now, err := compose.ReadQuestion(ctx, p.client, results.OpenUserBucket(), job.Namespace, job.Name)
+	if err != nil {
+		return nil, err
+	}
+	if err := now.Check(q.Number, q.Digest); err != nil {
+		p.note("Your reply wasn't sent: %v", err)
+		return now.Delegation, nil
+	}
+	reply, err := r.createReply(ctx, q, answer)
+	if err != nil {
+		p.note("Your reply wasn't sent: %v", err)
+		return nil, errNoAnswer
+	}
+	return reply, nil
+}
+
+// askForAnswer asks until the person has given a valid answer and confirmed it. Because of the confirmation, a line
+// that was typed or pasted before the question appeared doesn't become a reply.
+func (p *plugin) askForAnswer(ctx context.Context, q *compose.Question) (forms.Answer, error) {
+	for {
+		answer, err := p.fillInForm(ctx, q)
+		if err != nil {
+			return answer, err
+		}
+		if _, err := q.Encode(answer); err != nil {
+			p.note("%v", err)
+		} else if p.askYesOrNo(ctx, "Send this reply?") {
+			return answer, nil
+		} else {
+			return answer, errNoAnswer
+		}
+	}
+}
+
+// fillInForm asks for the decision and for each field, or for a text if the question has neither.
+func (p *plugin) fillInForm(ctx context.Context, q *compose.Question) (a forms.Answer, err error) {
+	if !q.IsApproval && len(q.Fields) == 0 {
+		if a.Text, err = p.ask(ctx, "Your reply (Enter to reply later):"); a.Text == "" {
+			return a, errNoAnswer
+		}
+		return a, err
+	}
+	if q.IsApproval {
+		if a.Decision, a.Text, err = p.askForDecision(ctx); err != nil || a.Decision == forms.Reject {
+			return a, err
+		}
+	}
+	a.Values = map[string][]string{}
+	for _, field := range q.Fields {
+		for { // an empty line ends a field with several values
+			value, err := p.ask(ctx, screen.Line(describeField(field), 200)+":")
+			if err != nil {
+				return a, err
+			}
+			if a.Values[field.Name] = append(a.Values[field.Name], value); value == "" || !field.IsMultiple {
+				break
+			}
+		}
+	}
+	return a, nil
+}
+
+func (p *plugin) askForDecision(ctx context.Context) (_ forms.Decision, reason string, _ error) {
+	for {
+		line, _ := p.ask(ctx, "Type approve, or reject and a reason (Enter to decide later):")
+		word, reason, _ := strings.Cut(line, " ")
+		switch decision := forms.Decision(strings.ToLower(word)); decision {
+		case "":
+			return "", "", errNoAnswer
+		case forms.Approve, forms.Reject:
+			return decision, strings.TrimSpace(reason), nil
+		}
+	}
+}
+
+// printResult prints the main result of a completed job. A pipe gets exactly its bytes.
+func (p *plugin) printResult(ctx context.Context, job *v1alpha1.Delegation) error {
+	entry := job.Status.FindArtifact("")
+	switch {
+	case entry == nil && job.Status.OmittedArtifacts != nil: // the watcher has said what is missing
+		return exitError(state.ResultMissing)
+	case entry == nil:
+		p.note("%s completed without a main result.", job.Name)
+		return nil
+	case entry.URL != "":
+		return p.printContent(entry.URL+"\n", "")
+	}
+	content, err := results.NewReader(p.client, results.OpenUserBucket(), job.Namespace).Read(ctx, *entry)
+	switch {
+	case err != nil:
+	case !isTerminal(p.Out):
+		err = p.printContent(string(content), "")
+	case utf8.Valid(content):
+		err = p.printContent(strings.TrimSuffix(string(content), "\n")+"\n", "")
+	default:
+		p.note("The result %s isn't text. To save it: %s --save DIRECTORY", entry.Name, p.prompt.Command("artifacts", job))
+	}
+	if err != nil {
+		p.note("error: %s completed, but its result %s can't be printed: %v", job.Name, entry.Name, err)
+		return exitError(state.ResultMissing)
+	}
+	return nil
+}

@@ -1,0 +1,30 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package interop
+
+import (
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/delegation-dev/delegation-operator/test/harness"
+)
+
+// runReadmeCommands runs the README's two commands against an agent. The scripted model looks for words in the diff, so
+// the result shows that the diff has reached the model.
+func runReadmeCommands(t *testing.T, s *harness.Space, cardURL string) {
+	readme, err := os.ReadFile(filepath.Join(harness.Root(t), "README.md"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	commands := regexp.MustCompile(`kubectl delegation agent add .*\ngit diff .*\n`).Find(readme)
+	s.Create(s.Secret("reviewer", map[string]string{"token": "s3cret-token"}))
+	review := s.Shell("set -e; git init -q; touch notes; git add notes; echo 'think of the tests' >notes\n{\n" +
+		strings.Replace(string(commands), "https://reviewer.example.com", cardURL, 1) + "} &>log || cat log; cat review.md")
+	if review != "It is 42." {
+		t.Errorf("review.md has %q", review)
+	}
+}
