@@ -259,6 +259,9 @@ type MessageTemplate struct {
 	Extensions []string `json:"extensions,omitempty"`
 }
 
+// The field raw has a pattern instead of the format "byte". The API server's CEL decodes that format as base64url, so
+// every rule that reads the field would refuse content whose base64 has "+" or "/".
+
 // Part is one piece of content (A2A 1.0, section 4.1.6). Exactly one of text, data, url, raw and valueFrom is set.
 // +kubebuilder:validation:ExactlyOneOf=text;data;url;raw;valueFrom
 type Part struct {
@@ -279,6 +282,9 @@ type Part struct {
 	URL *string `json:"url,omitempty"`
 	// raw is binary content, in base64.
 	// +optional
+	// +kubebuilder:validation:Schemaless
+	// +kubebuilder:validation:Type=string
+	// +kubebuilder:validation:Pattern=`^([A-Za-z0-9+/]{4})*([A-Za-z0-9+/]{2}==|[A-Za-z0-9+/]{3}=)?$`
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=393216
 	Raw []byte `json:"raw,omitempty"`

@@ -321,9 +321,9 @@ spec:
                                   x-kubernetes-preserve-unknown-fields: true
                                 raw:
                                   description: raw is binary content, in base64.
-                                  format: byte
                                   maxLength: 393216
                                   minLength: 1
+                                  pattern: ^([A-Za-z0-9+/]{4})*([A-Za-z0-9+/]{2}==|[A-Za-z0-9+/]{3}=)?$
                                   type: string
                                 text:
                                   description: text is plain text of at most 256 KiB.
