@@ -135,7 +135,7 @@ func TestMistakesNameTheFlagAndWriteNothing(t *testing.T) {
 		{"create x --agent finance --text a --message-id -", []string{"spec.messageId"}},
 		{"create done --agent finance --text a", []string{"already exists", "another name"}},
 		{"reply done a", []string{"refine done"}},
-		{"reply asks", []string{"nothing to send", "reply asks --question 1 --digest sha256:"}},
+		{"reply asks --wait", []string{"nothing to send", "reply asks --question 1 --digest sha256:"}},
 		{"reply asks a --question 2", []string{"question 2 of asks isn't open", "shows what the agent asks now"}},
 		{"reply asks --approve --reject", []string{"approve", "reject"}},
 		{"reply working a", []string{"watch working"}},

@@ -89,7 +89,9 @@ func TestGeneratedNameRepeatsOnlyWithTheMessageID(t *testing.T) {
 func TestWaitTellsAMissingResultFromAFailure(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
-	put(t, s, s.Delegation("x").Text("Hello").Build(), v1alpha1.DelegationStatus{
+	x := s.Delegation("x").Build()
+	x.Spec.Message.Parts = []v1alpha1.Part{{Text: new("Hello")}}
+	put(t, s, x, v1alpha1.DelegationStatus{
 		Phase: v1alpha1.PhaseCompleted, Result: v1alpha1.Result{Artifact: "report.md"},
 		Results: v1alpha1.Results{Artifacts: []v1alpha1.ArtifactStatus{{Name: "report.md", Text: "forged", Size: 4, Digest: digest("true")}}},
 	})

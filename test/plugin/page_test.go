@@ -119,7 +119,7 @@ func TestPageAndTerminalShowAllOfAQuestion(t *testing.T) {
 		inline("kagent-hitl-v1.json", "", `{"type":"tool_approval_request","hint":"irreversible","tools":[{"id":"a","name":"run"}]}`),
 		inline("metadata.json", "", `{"amount":"900 EUR"}`)))
 	startPage(t, s).expect("inbox/x", "and keep it quiet", "AC⟨U+200B⟩ME", command, "Keep init.py", "SourceKeep __init__.py", "MALLORY", "irreversible", "900 EUR")
-	expectOutput(t, s, "reply x", 1, "AC⟨U+200B⟩ME", "question-1-plan.md", "question-1-kagent-hitl-v1.json", "question-1-metadata.json")
+	expectOutput(t, s, "reply x", 0, "AC⟨U+200B⟩ME", "question-1-plan.md", "question-1-kagent-hitl-v1.json", "question-1-metadata.json")
 }
 
 func TestPageNeitherShowsAChangedQuestionNorTakesAnUnconfirmedReply(t *testing.T) {

@@ -161,7 +161,7 @@ func TestStructuredQuestionGetsValidReply(t *testing.T) {
 		{name: "sends-any-part", args: "--part " + confirmed, question: confirmation, reply: `"parts":[` + confirmed + `]`},
 		{name: "guesses-no-boolean", args: "false", question: inputMessage("Stop?", `{"properties":{"cancel":{"type":"boolean"}}}`, `{"type":"input_schema"}`),
 			reply:   inputMessage("false", `{"cancel":false}`, `{"type":"structured_input"}`),
-			refused: map[string]string{"--approve": "doesn't ask for approval", "": "asks for structured input"}},
+			refused: map[string]string{"--approve": "doesn't ask for approval", "--wait": "asks for structured input"}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			s := s.In(t)
@@ -193,7 +193,7 @@ func TestReplyIsPinnedToToolArguments(t *testing.T) {
 	read := s.AwaitPhase("upgrade", v1alpha1.PhaseInputRequired).Status.Questions[0].Digest
 	requireOutput(t, s, "watch upgrade", 3, `asks: Approve drain_node {"node":"staging-1"}? Allow this call?`)
 	requireOutput(t, s, "watch upgrade", 3, "reply upgrade --question 1")
-	pin := regexp.MustCompile(`reply upgrade --question 1 --digest \S+`).FindString(s.Plugin("", "reply", "upgrade").Stderr)
+	pin := regexp.MustCompile(`reply upgrade --question 1 --digest \S+`).FindString(s.Plugin("", "reply", "upgrade").Stdout)
 	requireOutput(t, s, pin+" --approve --dry-run=client", 0, "dry run")
 	w := newScreens(t, s)
 	w.run("approve", 0, "reply", "upgrade", "--approve", "--dry-run=server")
@@ -245,7 +245,7 @@ func TestReplyWaitsForTheJobsNextQuestionAndItsEnd(t *testing.T) {
 	requireOutput(t, s, "retry x", 0, "x retrying")
 	requireOutput(t, s, "watch x", 3, "reply x TEXT --question 1")
 	requireOutput(t, s, "reply x c --wait", 3, "x-reply-1-2 created")
-	requireOutput(t, s, "reply x d --wait", 0, "x: kubectl delegation artifacts x")
+	requireOutput(t, s, "reply x d --wait", 0, "result of ")
 	if replies := agent.Ledger().Replies; len(replies) != 4 {
 		t.Errorf("the agent accepted %+v", replies)
 	}

@@ -152,6 +152,8 @@ func explainPhase(d *v1alpha1.Delegation) string {
 		return "accepted"
 	case findReason(d) == "" && st.StateMessage != "": // the agent reported this phase
 		return st.StateMessage
+	case strings.HasSuffix(findMessage(d), " is in state "+string(st.State)): // the message only repeats the phase
+		return "task " + st.TaskID
 	}
 	return cmp.Or(findMessage(d), findReason(d))
 }
