@@ -167,13 +167,13 @@ func (a *addAgentCommand) offerProbe(ctx context.Context, ra *v1alpha1.RemoteAge
 	isKnown := ra.Spec.Contract.Deduplication != nil ||
 		deduplication != nil && deduplication.Mode == v1alpha1.DeduplicationMessageID
 	if isKnown || !a.canAsk() || !a.askYesOrNo(ctx, "\nTest now whether the agent is safe to retry?") {
-		return nil
+		return ctx.Err()
 	}
 	probe := &probeCommand{plugin: a.plugin, apply: true, callTimeout: defaultProbeTimeout}
 	if err := probe.run(ctx, []string{ra.Name}); err != nil {
 		a.note("The agent is ready, but the test didn't finish: %v", err)
 	}
-	return nil
+	return ctx.Err()
 }
 
 // missingAgentError says that a RemoteAgent doesn't exist.
@@ -186,7 +186,8 @@ type missingAgentError struct {
 func (e *missingAgentError) Error() string {
 	text := fmt.Sprintf("namespace %s has no RemoteAgent %q", e.key.Namespace, e.key.Name)
 	if len(e.similar) > 0 {
-		return fmt.Sprintf("%s; did you mean %s?", text, strings.Join(e.similar, " or "))
+		return fmt.Sprintf("%s; did you mean %s? Otherwise add it with kubectl delegation agent add",
+			text, strings.Join(e.similar, " or "))
 	}
 	return text + "; kubectl get remoteagents lists the agents, and kubectl delegation agent add adds one"
 }

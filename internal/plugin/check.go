@@ -143,7 +143,9 @@ func (k *checkCommand) checkManager(ctx context.Context) finding {
 	s.Namespace, s.GenerateName = k.namespace, "check-"
 	template := v1alpha1.NewPolicyProbe(k.namespace).Spec
 	s.Spec.Template.Spec.AgentRef, s.Spec.Template.Spec.Message = template.AgentRef, template.Message
-	if err := k.client.Create(ctx, s); err != nil {
+	if err := k.client.Create(ctx, s); apierrors.IsNotFound(err) {
+		return finding{no, err.Error()}
+	} else if err != nil {
 		return finding{open, fmt.Sprintf("the test needs to create a DelegationSchedule: %v%s", err, k.describeLeases(ctx))}
 	}
 	defer func() {

@@ -30,6 +30,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/inherit"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
 	"github.com/delegation-dev/delegation-operator/internal/plugin/compose"
+	"github.com/delegation-dev/delegation-operator/internal/plugin/screen"
 	"github.com/delegation-dev/delegation-operator/internal/schedule"
 )
 
@@ -41,6 +42,9 @@ type draft struct {
 	schedule string
 	// from names the Delegation whose message and settings replace the flags.
 	from string
+	// partFlags add the parts of the flags, in their order. They run when the command does, because reading standard
+	// input while flags are parsed would block --help and shell completion.
+	partFlags []func(context.Context) error
 	// files are those that need a ConfigMap. inlineFilesBytes is the size of the others, as JSON.
 	files            []largeFile
 	inlineFilesBytes int
@@ -97,7 +101,7 @@ For deadlines, retries and other fields of the spec, edit the output of --dry-ru
 	}
 	f := c.Flags()
 	f.Func("agent", "RemoteAgent that gets the message, as `[NAMESPACE/]NAME`", func(name string) (err error) {
-		d.Spec.AgentRef.Namespace, d.Spec.AgentRef.Name, err = cache.SplitMetaNamespaceKey(name)
+		d.Spec.AgentRef.Namespace, d.Spec.AgentRef.Name, err = cache.SplitMetaNamespaceKey(trimKind(name))
 		return err
 	})
 	f.StringVar(&d.Spec.ContextID, "context-id", "", "contextId, the conversation; a new one by default")
@@ -174,7 +178,7 @@ func (d *draft) submitRefinement(ctx context.Context, args []string) error {
 		d.Name = compose.NameRefinement(target.Name, all)
 	}
 	if len(args) > 1 {
-		part, err := d.readText(args[1])
+		part, err := d.readText(ctx, args[1])
 		if err != nil {
 			return fmt.Errorf("TEXT: %w", err)
 		}
@@ -353,21 +357,36 @@ func isSameJSON(a, b any) bool {
 // bind adds the flags that create, refine and reply share.
 func (d *draft) bind(c *cobra.Command) {
 	f, s := c.Flags(), &d.Spec
-	bindPart := func(name, usage string, parse func(string) (v1alpha1.Part, error)) {
+	bindAdd := func(name, usage string, add func(context.Context, string) error) {
 		f.Func(name, usage+"; may be repeated", func(value string) error {
+			d.partFlags = append(d.partFlags, func(ctx context.Context) error {
+				if err := add(ctx, value); err != nil {
+					return fmt.Errorf("--%s %q: %w", name, screen.Line(value, 60), err)
+				}
+				return nil
+			})
+			return nil
+		})
+	}
+	bindPart := func(name, usage string, parse func(string) (v1alpha1.Part, error)) {
+		bindAdd(name, usage, func(_ context.Context, value string) error {
 			part, err := parse(value)
 			s.Message.Parts = compose.AppendPart(s.Message.Parts, part)
 			return err
 		})
 	}
-	bindPart("text", "send a `TEXT`, or standard input for -", d.readText)
+	bindAdd("text", "send a `TEXT`, or standard input for -", func(ctx context.Context, value string) error {
+		part, err := d.readText(ctx, value)
+		s.Message.Parts = append(s.Message.Parts, part)
+		return err
+	})
 	bindPart("data", "send a `JSON` object", parseData)
-	f.Func("file", "send the file at `PATH`, or standard input for -; at most 1 MiB; may be repeated", d.addFile)
+	bindAdd("file", "send the file at `PATH`, or standard input for -; at most 1 MiB", d.addFile)
 	bindPart("url", "send a link: the agent fetches the `URL`", parseURL)
 	bindPart("from-configmap", "send `NAME/KEY` of a ConfigMap", compose.ReferToConfigMap)
 	bindPart("from-secret", "send `NAME/KEY` of a Secret", compose.ReferToSecret)
 	bindPart("from-artifact", "wait for the main result or a named one, `DELEGATION[/NAME]`, and send it", parseArtifact)
-	f.Func("part", "send a part exactly as a manifest has it, in `JSON`; may be repeated", func(value string) error {
+	bindAdd("part", "send a part exactly as a manifest has it, in `JSON`", func(_ context.Context, value string) error {
 		part, err := parsePart(value)
 		s.Message.Parts = append(s.Message.Parts, part)
 		return err
@@ -386,14 +405,22 @@ func (d *draft) bind(c *cobra.Command) {
 	utilruntime.Must(c.RegisterFlagCompletionFunc("from-artifact", d.completeDelegations(0, nil)))
 	d.bindWait(c)
 	d.bindWrite(c)
+	c.PreRunE = func(c *cobra.Command, _ []string) error {
+		for _, add := range d.partFlags {
+			if err := add(c.Context()); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
 }
 
 // readText returns the part for a text argument, which is standard input for "-".
-func (p *plugin) readText(text string) (v1alpha1.Part, error) {
+func (p *plugin) readText(ctx context.Context, text string) (v1alpha1.Part, error) {
 	if text != stdinArgument {
 		return parseText(text)
 	}
-	content, err := p.readStdin()
+	content, err := p.readStdin(ctx)
 	if err != nil {
 		return v1alpha1.Part{}, err
 	}
@@ -404,6 +431,9 @@ func (p *plugin) readText(text string) (v1alpha1.Part, error) {
 func parseText(text string) (v1alpha1.Part, error) {
 	if !utf8.ValidString(text) {
 		return v1alpha1.Part{}, errors.New("it is not UTF-8; convert it, or attach it with --file PATH")
+	}
+	if len(text) > maxInlineFileBytes {
+		return v1alpha1.Part{}, errors.New("it has more than 256 KiB; attach it with --file")
 	}
 	return v1alpha1.Part{Text: &text}, nil
 }

@@ -67,8 +67,8 @@ func nameFileConfigMap(delegation string, content []byte) string {
 }
 
 // addFile appends a file to the message as a text or binary part, by the operator's rule for ConfigMaps.
-func (d *draft) addFile(location string) error {
-	name, content, err := d.readFile(location)
+func (d *draft) addFile(ctx context.Context, location string) error {
+	name, content, err := d.readFile(ctx, location)
 	if err != nil {
 		return err
 	}
@@ -90,9 +90,9 @@ func (d *draft) addFile(location string) error {
 }
 
 // readFile returns the name and the content of a file. Standard input has no name.
-func (p *plugin) readFile(location string) (name string, content []byte, err error) {
+func (p *plugin) readFile(ctx context.Context, location string) (name string, content []byte, err error) {
 	if location == stdinArgument {
-		content, err = p.readStdin()
+		content, err = p.readStdin(ctx)
 		return "", content, err
 	}
 	file, err := os.Open(location)

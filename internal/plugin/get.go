@@ -265,10 +265,9 @@ func (p *plugin) dropFinishedReplies(list []*v1alpha1.Delegation) []*v1alpha1.De
 	})
 }
 
-// findTargets returns the Delegations that a command acts on. An empty selector is an error, so that an unset variable
-// in a script doesn't select the whole namespace.
+// findTargets returns the Delegations that a command acts on.
 func (p *plugin) findTargets(ctx context.Context, names []string) ([]*v1alpha1.Delegation, error) {
-	if len(names) == 0 && strings.TrimSpace(p.selector) == "" {
+	if len(names) == 0 && p.selector == "" {
 		return nil, errors.New("NAME or -l SELECTOR is missing")
 	}
 	list, err := p.findDelegations(ctx, names)

@@ -81,12 +81,16 @@ func (r *replyCommand) run(ctx context.Context, args []string) error {
 	if err != nil {
 		return r.explainClosed(q, err)
 	}
-	if len(args) == 1 && r.isOnlyReading() {
+	switch {
+	case len(args) > 1, r.hasReplyFlags(), r.isDryRun(), r.isForProgram():
+	case !r.wait:
 		r.printf("%s\nTo reply: %s\n", r.describeQuestion(q), r.suggestReply(q))
 		return nil
+	case r.canAsk():
+		return r.awaitResult(ctx, q.Delegation)
 	}
 	r.note("%s", r.describeQuestion(q))
-	answer, err := r.readAnswer(q, args[1:])
+	answer, err := r.readAnswer(ctx, q, args[1:])
 	if err != nil {
 		return err
 	}
@@ -97,10 +101,8 @@ func (r *replyCommand) run(ctx context.Context, args []string) error {
 	return r.finish(ctx, object, "created")
 }
 
-// isOnlyReading reports whether the flags neither give a reply nor expect that one is written.
-func (r *replyCommand) isOnlyReading() bool {
-	hasReply := r.approve || r.reject || len(r.choices) > 0 || !reflect.ValueOf(r.Spec.Message).IsZero()
-	return !hasReply && !r.wait && !r.isDryRun() && !r.isForProgram()
+func (r *replyCommand) hasReplyFlags() bool {
+	return r.approve || r.reject || len(r.choices) > 0 || !reflect.ValueOf(r.Spec.Message).IsZero()
 }
 
 // createReply creates the reply to a question, or only builds it in a dry run.
@@ -185,8 +187,10 @@ func describeField(field forms.Field) string {
 }
 
 // readAnswer turns the flags into an answer to the question's form.
-func (r *replyCommand) readAnswer(q *compose.Question, texts []string) (a forms.Answer, err error) {
-	text, err := r.readText(cmp.Or(texts...))
+func (r *replyCommand) readAnswer(
+	ctx context.Context, q *compose.Question, texts []string,
+) (a forms.Answer, err error) {
+	text, err := r.readText(ctx, cmp.Or(texts...))
 	if err != nil {
 		return a, fmt.Errorf("TEXT: %w", err)
 	}

@@ -215,6 +215,9 @@ func (p *plugin) action(
 		case most >= 0 && len(args) > most:
 			return fmt.Errorf("unexpected argument %q; quote texts that contain spaces, and see --help: %s",
 				args[most], c.UseLine())
+		case c.Flags().Changed("selector") && strings.TrimSpace(p.selector) == "":
+			// An unset variable in a script must not select the whole namespace.
+			return errors.New("the selector is empty; give NAME or -l SELECTOR, such as -l month=2026-09")
 		case len(args) > 0 && (p.selector != "" || p.allNamespaces):
 			return errors.New("names can't be combined with -l or -A; give either")
 		}

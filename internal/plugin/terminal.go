@@ -17,6 +17,9 @@ import (
 // stdinArgument stands for standard input where a command takes a text or a file.
 const stdinArgument = "-"
 
+// maxLineBytes is below the length at which terminals silently cut a line: 1,024 bytes on macOS, and 4,096 on Linux.
+const maxLineBytes = 1000
+
 // errNoAnswer means that the person ended the input or interrupted the command instead of answering.
 var errNoAnswer = errors.New("no answer")
 
@@ -37,13 +40,16 @@ func measureColumns(stream io.Writer) int {
 
 // readStdin reads the content for an argument "-". After that, the person's answers come from the controlling
 // terminal, so that the last command of a pipeline can still ask them.
-func (p *plugin) readStdin() ([]byte, error) {
+func (p *plugin) readStdin(ctx context.Context) ([]byte, error) {
 	if p.hasReadStdin {
 		return nil, errors.New("standard input can be read only once; give - to one argument")
 	}
 	p.hasReadStdin = true
-	content, err := readLimited(p.In, "standard input")
-	if isTerminal(p.ErrOut) {
+	if isTerminal(p.In) {
+		p.note("Type the content, and end it with Ctrl+D.")
+	}
+	content, err := readInterruptibly(ctx, func() ([]byte, error) { return readLimited(p.In, "standard input") })
+	if err == nil && isTerminal(p.ErrOut) {
 		if keyboard, err := os.Open("/dev/tty"); err == nil {
 			p.In = keyboard
 		}
@@ -52,36 +58,50 @@ func (p *plugin) readStdin() ([]byte, error) {
 }
 
 // canAsk reports whether a person sees the prompts and can answer them.
-func (p *plugin) canAsk() bool { return isTerminal(p.In) && isTerminal(p.ErrOut) }
+func (p *plugin) canAsk() bool {
+	return isTerminal(p.In) && isTerminal(p.ErrOut) && isInForeground(p.In.(*os.File))
+}
 
 // ask prints a prompt and returns the next line without the space around it, or errNoAnswer.
 func (p *plugin) ask(ctx context.Context, prompt string) (string, error) {
 	_, _ = fmt.Fprint(p.ErrOut, prompt+" ")
-	lines := make(chan string, 1)
-	go func() { // an interrupt doesn't end the read
-		defer close(lines)
-		if line, ok := readLine(p.In); ok {
-			lines <- strings.TrimSpace(line)
-		}
+	line, err := readInterruptibly(ctx, func() ([]byte, error) { return readLine(p.In) })
+	switch {
+	case err != nil:
+		p.note("")
+		return "", errNoAnswer
+	case len(line) > maxLineBytes:
+		p.note("The terminal may have cut this long line. To send a long reply: kubectl delegation reply NAME - < FILE")
+		return "", errNoAnswer
+	}
+	return strings.TrimSpace(string(line)), nil
+}
+
+// readInterruptibly returns when ctx ends, which doesn't end a read from a file.
+func readInterruptibly(ctx context.Context, read func() ([]byte, error)) ([]byte, error) {
+	var content []byte
+	done := make(chan error, 1)
+	go func() {
+		var err error
+		content, err = read()
+		done <- err
 	}()
 	select {
 	case <-ctx.Done():
-	case line, ok := <-lines:
-		if ok {
-			return line, nil
-		}
+		return nil, ctx.Err()
+	case err := <-done:
+		return content, err
 	}
-	p.note("")
-	return "", errNoAnswer
 }
 
-// readLine reads byte by byte, because a buffer would swallow the answers to later prompts. It returns false if the
-// input had ended before.
-func readLine(in io.Reader) (string, bool) {
-	var line []byte
+// readLine reads byte by byte, because a buffer would swallow the answers to later prompts.
+func readLine(in io.Reader) (line []byte, _ error) {
 	for next := make([]byte, 1); ; line = append(line, next[0]) {
-		if _, err := io.ReadFull(in, next); err != nil || next[0] == '\n' {
-			return string(line), err == nil || len(line) > 0
+		switch _, err := io.ReadFull(in, next); {
+		case err != nil && len(line) == 0:
+			return nil, err
+		case err != nil, next[0] == '\n':
+			return line, nil
 		}
 	}
 }

@@ -25,20 +25,24 @@ func (p *plugin) awaitResult(ctx context.Context, d *v1alpha1.Delegation) error 
 	ctx, cancel := p.applyTimeout(ctx)
 	defer cancel()
 	w := p.newWatcher(p.ErrOut)
-	for {
-		job, err := w.followToJob(ctx, d)
-		if err == nil && p.canAsk() && isWaitingForInput(job) && !w.isDeleted(job) {
-			if d, err = p.replyAtTerminal(ctx, job); err == nil {
-				continue
-			} else if errors.Is(err, errNoAnswer) {
-				err = ctx.Err()
-			}
+	job, err := w.followToJob(ctx, d)
+	for canAsk := p.canAsk(); canAsk && err == nil && isWaitingForInput(job) && !w.isDeleted(job); {
+		next, askErr := p.replyAtTerminal(ctx, job)
+		if errors.Is(ctx.Err(), context.DeadlineExceeded) {
+			break // the outcome is the open question
 		}
-		if err := w.conclude(ctx, err); !errors.Is(err, exitError(state.Done)) || p.isForProgram() {
-			return err
+		if errors.Is(askErr, errNoAnswer) {
+			p.note("No reply was sent.")
+			next, canAsk = job, false // the job may have moved on while the prompt was open
+		} else if askErr != nil {
+			return askErr
 		}
-		return p.printResult(ctx, job)
+		job, err = w.followToJob(ctx, next)
 	}
+	if err := w.conclude(ctx, err); !errors.Is(err, exitError(state.Done)) || p.isForProgram() {
+		return err
+	}
+	return p.printResult(ctx, job)
 }
 
 // followToJob follows a Delegation until it has finished or needs a person, and returns its last state. If it is a
@@ -127,13 +131,14 @@ func (p *plugin) fillInForm(ctx context.Context, q *compose.Question) (a forms.A
 		return a, err
 	}
 	if q.IsApproval {
-		if a.Decision, a.Text, err = p.askForDecision(ctx); err != nil || a.Decision == forms.Reject {
+		if a.Decision, a.Text, err = p.askForDecision(ctx); err != nil {
 			return a, err
 		}
 	}
 	a.Values = map[string][]string{}
 	for _, field := range q.Fields {
-		for { // an empty line ends a field with several values
+		// A rejection needs only the required fields. An empty line ends a field that takes several values.
+		for a.Decision != forms.Reject || field.IsRequired {
 			value, err := p.ask(ctx, screen.Line(describeField(field), 200)+":")
 			if err != nil {
 				return a, err
@@ -150,10 +155,12 @@ func (p *plugin) askForDecision(ctx context.Context) (_ forms.Decision, reason s
 	for {
 		line, _ := p.ask(ctx, "Type approve, or reject and a reason (Enter to decide later):")
 		word, reason, _ := strings.Cut(line, " ")
-		switch decision := forms.Decision(strings.ToLower(word)); decision {
-		case "":
+		switch decision := forms.Decision(strings.ToLower(word)); {
+		case line == "":
 			return "", "", errNoAnswer
-		case forms.Approve, forms.Reject:
+		case decision == forms.Approve && reason != "":
+			p.note("An approval takes no text, because the agent would ignore any condition in it.")
+		case decision == forms.Approve, decision == forms.Reject:
 			return decision, strings.TrimSpace(reason), nil
 		}
 	}
@@ -162,11 +169,17 @@ func (p *plugin) askForDecision(ctx context.Context) (_ forms.Decision, reason s
 // printResult prints the main result of a completed job. A pipe gets exactly its bytes.
 func (p *plugin) printResult(ctx context.Context, job *v1alpha1.Delegation) error {
 	entry := job.Status.FindArtifact("")
+	if entry == nil && len(job.Status.Artifacts) == 1 { // a main result is a text, and this is a file or a link
+		entry = &job.Status.Artifacts[0]
+	}
 	switch {
 	case entry == nil && job.Status.OmittedArtifacts != nil: // the watcher has said what is missing
 		return exitError(state.ResultMissing)
+	case entry == nil && len(job.Status.Artifacts) > 0:
+		p.note("error: %s completed with several results, none of which is the main one", job.Name)
+		return exitError(state.ResultMissing)
 	case entry == nil:
-		p.note("%s completed without a main result.", job.Name)
+		p.note("%s completed without a result.", job.Name)
 		return nil
 	case entry.URL != "":
 		return p.printContent(entry.URL+"\n", "")

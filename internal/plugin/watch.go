@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"slices"
 	"time"
 
@@ -60,7 +61,8 @@ type watchRow struct {
 }
 
 func (p *plugin) newWatcher(progress io.Writer) *watcher {
-	return &watcher{plugin: p, progress: progress, seen: map[client.ObjectKey]*v1alpha1.Delegation{}}
+	return &watcher{plugin: p, progress: progress,
+		seen: map[client.ObjectKey]*v1alpha1.Delegation{}, rows: map[client.ObjectKey]watchRow{}}
 }
 
 func (p *plugin) watch() *cobra.Command {
@@ -128,7 +130,8 @@ func (w *watcher) reportTimeout() error {
 
 // follow shows the progress of the selected Delegations until all have settled.
 func (w *watcher) follow(ctx context.Context, targets ...*v1alpha1.Delegation) error {
-	w.rows, w.changedAt = map[client.ObjectKey]watchRow{}, time.Now()
+	w.changedAt = time.Now()
+	maps.DeleteFunc(w.rows, func(key client.ObjectKey, _ watchRow) bool { return !slices.Contains(w.names, key.Name) })
 	defer w.endCountsLine()
 	for _, d := range targets {
 		w.record(d, false)

@@ -100,6 +100,22 @@ func TestWaitTellsAMissingResultFromAFailure(t *testing.T) {
 	}
 }
 
+func TestWaitPrintsTheOnlyResultIfNoneIsTheMainOne(t *testing.T) {
+	t.Parallel()
+	s := cluster.Space(t)
+	link := v1alpha1.ArtifactStatus{Name: "chart.png", URL: "https://example.com/chart.png"}
+	other := v1alpha1.ArtifactStatus{Name: "table.png", URL: "https://example.com/table.png"}
+	for name, results := range map[string][]v1alpha1.ArtifactStatus{"one": {link}, "two": {link, other}} {
+		d := s.Delegation(name).Build()
+		d.Spec.Message.Parts = []v1alpha1.Part{{Text: new("Draw")}}
+		put(t, s, d, v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseCompleted, Results: v1alpha1.Results{Artifacts: results}})
+	}
+	if ran := expectOutput(t, s, "create one --agent finance --text Draw --wait", 0); ran.Stdout != link.URL+"\n" {
+		t.Errorf("standard output has %q", ran.Stdout)
+	}
+	expectOutput(t, s, "create two --agent finance --text Draw --wait", 7, "kubectl delegation artifacts two")
+}
+
 func TestRetryWaitsForTheNewResult(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
@@ -144,7 +160,7 @@ func TestGetSelectsWhatKubectlDeletes(t *testing.T) {
 			t.Errorf("%s selects %q, want %q", flags, got, want)
 		}
 	}
-	for _, flags := range []string{"--older-than 30", "--older-than 0d", "--agent=", "-A -o name", "--agent none --exit-code"} {
+	for _, flags := range []string{"--older-than 30", "--older-than 0d", "--agent=", "--selector=", "-A -o name", "--agent none --exit-code"} {
 		expectOutput(t, s, "get "+flags, 1)
 	}
 	left := s.Shell("kubectl delegation get --agent audit -o name | xargs kubectl delete >/dev/null; kubectl get dlg -o name")

@@ -132,6 +132,20 @@ func TestWaitAsksTheQuestionAtTheTerminal(t *testing.T) {
 		tty.requireExit(3)
 		requireReplies(t, "pasted", 0)
 	})
+	t.Run("the job is canceled while the prompt is open", func(t *testing.T) {
+		tty := create(t, "canceled")
+		tty.await(prompt)
+		expectOutput(t, s.In(t), "cancel canceled", 0)
+		tty.answer("later):", "")
+		tty.requireExit(2)
+	})
+	t.Run("a background job doesn't ask", func(t *testing.T) {
+		startTerminal(t, s.In(t), "set -m; kubectl delegation create --agent finance --text Reconcile "+
+			"--from-configmap september/ledger.csv --from-configmap september/bank.csv --wait & wait $!").requireExit(3)
+	})
+	t.Run("help doesn't read standard input", func(t *testing.T) {
+		startTerminal(t, s.In(t), "kubectl delegation create --file - --help").requireExit(0)
+	})
 	t.Run("a colleague replies first", func(t *testing.T) {
 		tty := create(t, "late")
 		tty.answer(prompt, "reject")
@@ -143,6 +157,22 @@ func TestWaitAsksTheQuestionAtTheTerminal(t *testing.T) {
 		tty.requireExit(0)
 		requireReplies(t, "late", 1)
 	})
+}
+
+func TestApprovalAtTheTerminalTakesNoCondition(t *testing.T) {
+	t.Parallel()
+	s := cluster.Space(t)
+	startStrictAgent(t, s).Store("drain", script{
+		hitlMessage("Allow this call?", `{"type":"tool_approval_request","tools":[{"id":"a","call_id":"c","name":"drain_node","args":{}}]}`),
+		hitlMessage("approve", `{"type":"tool_approval_response","approvals":[{"id":"a","approved":true}]}`),
+	})
+	tty := startTerminal(t, s, "kubectl delegation create --agent finance --text drain --wait")
+	tty.await("call   drain_node")
+	tty.answer("Type approve", "approve only in staging")
+	tty.await("An approval takes no text")
+	tty.answer("Type approve", "approve")
+	tty.answer("Send this reply?", "y")
+	tty.requireExit(0)
 }
 
 func TestAgentAddOffersTheProbeAtTheTerminal(t *testing.T) {

@@ -1,0 +1,11 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+//go:build !unix
+
+package plugin
+
+import "os"
+
+// isInForeground is true on systems without job control.
+func isInForeground(*os.File) bool { return true }
