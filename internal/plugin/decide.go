@@ -14,7 +14,6 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
-	"github.com/delegation-dev/delegation-operator/internal/outbox"
 	"github.com/delegation-dev/delegation-operator/internal/plugin/compose"
 	"github.com/delegation-dev/delegation-operator/internal/plugin/state"
 )
@@ -32,24 +31,19 @@ It can't be undone.`,
 			}
 			return err
 		}),
-		ValidArgsFunction: p.completeDelegations(0, canCancel),
+		ValidArgsFunction: p.completeDelegations(0, compose.CanCancel),
 	}
 	p.bindSelector(c)
 	p.bindWrite(c)
 	return c
 }
 
-func canCancel(d *v1alpha1.Delegation) bool { return !d.Status.Phase.Finished() || outbox.CanRetry(d) }
-
 func (p *plugin) cancelOne(ctx context.Context, d *v1alpha1.Delegation) error {
-	if !canCancel(d) {
+	if !compose.CanCancel(d) {
 		p.note("%s is %s: there is nothing to cancel", d.Name, d.Status.Phase)
 		return nil
 	}
-	// The patch has the UID and no resourceVersion: a task's progress must not prevent its cancellation.
-	before := d.DeepCopy()
-	before.UID, d.Spec.Cancel = "", true
-	return p.patch(ctx, d, client.MergeFrom(before), "canceling")
+	return p.patch(ctx, d, compose.Cancel(d), "canceling")
 }
 
 // patch writes a changed Delegation and prints it.

@@ -6,19 +6,15 @@ package plugin
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
 	"github.com/delegation-dev/delegation-operator/internal/plugin/compose"
-	"github.com/delegation-dev/delegation-operator/internal/plugin/state"
 )
 
 // retryCommand is kubectl delegation retry.
@@ -68,55 +64,15 @@ func (r *retryCommand) run(ctx context.Context, names []string) error {
 	return err
 }
 
-// requestRetry requests one retry for the failure that the command has read. If somebody else's request comes first, it
-// requests none, even if that retry has failed again by now.
+// requestRetry requests one retry for the failure that the command has read.
 func (r *retryCommand) requestRetry(ctx context.Context, d *v1alpha1.Delegation) error {
-	uid, request := d.UID, outbox.NextRetryRequest(d)
-	for d.UID == uid && outbox.NextRetryRequest(d) == request {
-		if err := r.checkRetryable(d); err != nil {
-			return err
-		}
-		if !outbox.IsOver(d) {
-			r.note("%s is in progress and isn't retried", d.Name)
-			return nil
-		}
-		patch := client.MergeFromWithOptions(d.DeepCopy(), client.MergeFromWithOptimisticLock{})
-		d.Spec.RetryRequest = new(request)
-		d.Spec.RetryRequest.Force, d.Spec.RetryRequest.Author = r.force, r.author
-		err := r.patch(ctx, d, patch, "retrying")
-		if !apierrors.IsConflict(err) {
-			return err
-		}
-		if d, err = r.getDelegation(ctx, d.Name); err != nil {
-			return err
-		}
-	}
-	r.note("%s was retried or replaced meanwhile, and isn't retried again", d.Name)
-	return nil
-}
-
-// checkRetryable says why a Delegation gets no retry, and what to do instead. It accepts a job that is in progress.
-func (r *retryCommand) checkRetryable(d *v1alpha1.Delegation) error {
-	newJob := &metav1.ObjectMeta{Namespace: d.Namespace, Name: "NEW-NAME"}
-	create := r.prompt.Command("create", newJob) + " --from " + d.Name
-	switch {
-	case d.Spec.Continues != nil:
-		return fmt.Errorf("%s is a reply to one question: reply again, or retry its job %s", d.Name, d.Spec.Continues.Name)
-	case d.DeletionTimestamp != nil:
-		return fmt.Errorf("%s is being deleted: create a new Delegation", d.Name)
-	case state.NeedsDecision(d):
-		return fmt.Errorf("%s is Unknown, so its task may be running. Decide first: %s", d.Name,
-			state.SuggestCommand(r.prompt, d))
-	case !outbox.IsOver(d):
+	retry := compose.Retry{Failure: compose.IdentifyFailure(d), Force: r.force, Author: r.author, Prompt: r.prompt}
+	err := retry.Request(ctx, r.client, d, func(d *v1alpha1.Delegation, patch client.Patch) error {
+		return r.patch(ctx, d, patch, "retrying")
+	})
+	if errors.Is(err, compose.ErrInProgress) || errors.Is(err, compose.ErrRetried) {
+		r.note("%v", err)
 		return nil
-	case !d.Status.Phase.Retryable():
-		return fmt.Errorf("%s is %s, and only a failed job is retried. To do the work once more as a new job: %s", d.Name,
-			d.Status.Phase, create)
-	case d.Spec.Cancel:
-		return fmt.Errorf("%s was canceled, which is final. To do the work once more as a new job: %s", d.Name, create)
-	case outbox.NeedsForce(d) && !r.force:
-		return fmt.Errorf("%s isn't retried, because its work may have been done (%s). To run it again, perhaps for the "+
-			"second time: %s --force", d.Name, state.Ready(d).Reason, r.prompt.Command("retry", d))
 	}
-	return nil
+	return err
 }

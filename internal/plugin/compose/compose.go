@@ -1,8 +1,8 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
-// Package compose builds and writes what people enter on the command line or the web page: Delegations, replies and
-// decisions.
+// Package compose builds and writes what people enter on the command line or the web page: Delegations, replies,
+// decisions, cancellations and retry requests.
 //
 // To reply, call ReadQuestion, show the question and its warnings, then call its Check, Build and Create. All texts of
 // a question are the agent's. Clean or escape them before you show them.
