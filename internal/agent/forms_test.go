@@ -57,6 +57,9 @@ func TestQuestionIsShownAndAnsweredInItsForm(t *testing.T) {
 		"metadata":{"adk_is_long_running":true,"adk_type":"function_call"}}`
 	const strandsApproval = `{"data":{"interrupts":[{"interruptId":"i-1","name":"strands:human-in-the-loop","reason":"Approve \"refund\"?\n  Input: {\"order\": 7}"}]}}`
 	const strandsCustom = `{"data":{"interrupts":[{"interruptId":"i-1","name":"limit","reason":{"max":5}}]}}`
+	const flatSchema = `{"type":"object","$defs":{"Currency":{"enum":["CHF","EUR"]}},"properties":{
+		"currency":{"anyOf":[{"$ref":"#/$defs/Currency"},{"type":"null"}]},"final":{"type":"boolean"},"rate":{"type":"number"}}}`
+	values := forms.Answer{Values: map[string][]string{"currency": {"CHF"}, "final": {"false"}, "rate": {"1.07"}}}
 	const interrupt = `{"data":{"id":"i-1","value":"Refund order 7?"}}`
 	refund, mastra := adkPart("a", "refund", `{"order":7}`, adkHint), askWith(`{"text":"Input needed."}`, mastraPart(mastraApproval, `"args":{"order":7}`))
 	approve, reject := forms.Answer{Decision: forms.Approve}, forms.Answer{Decision: forms.Reject, Text: "Too late"}
@@ -88,6 +91,15 @@ func TestQuestionIsShownAndAnsweredInItsForm(t *testing.T) {
 			preview: "Input for refund {}:\nWhy?", answer: reject, refusal: "doesn't say how to approve"},
 		{name: "a reason isn't the value of another field", task: askWith(mastraPart(`{"properties":{"approved":{"type":"boolean"},"account":{"type":"string"}}}`, `"args":{"order":7}`)),
 			preview: shown + "\naccount", answer: reject, parts: `{"data":{"approved":false}}`, metadata: comment},
+
+		{name: "a flat schema gets typed values", task: askWith(`{"text":"Which rate?"}`, `{"data":`+flatSchema+`}`), preview: "Which rate?",
+			answer: values, parts: `{"data":{"currency":"CHF","final":false,"rate":1.07}}`},
+		{name: "a flat schema beside a message", task: askWith(`{"data":{"message":"Which rate?","limit":5,"requestedSchema":` + flatSchema + `}}`),
+			preview: "Which rate?\nlimit: 5", answer: values, parts: `{"data":{"currency":"CHF","final":false,"rate":1.07}}`},
+		{name: "a flat schema has the choices of a definition", task: askWith(`{"data":` + flatSchema + `}`), preview: "currency\nfinal\nrate",
+			answer: forms.Answer{Values: map[string][]string{"currency": {"USD"}}}, refusal: "give one of CHF, EUR"},
+		{name: "a flat schema takes words too", task: askWith(`{"text":"Which rate?"}`, `{"data":`+flatSchema+`}`), preview: "Which rate?",
+			answer: forms.Answer{Text: "Skip it"}, parts: `{"text":"Skip it"}`},
 
 		{name: "Strands approves", task: askWith(strandsApproval), preview: shown, answer: approve, parts: `{"data":{"interruptResponse":{"interruptId":"i-1","response":true}}}`},
 		{name: "Strands gets no text part for a reason", task: askWith(strandsApproval), preview: shown, answer: reject,

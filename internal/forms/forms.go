@@ -33,7 +33,7 @@ type Form interface {
 }
 
 // All are the forms. A question has the first one that finds a request.
-var All = []Form{kagent{}, structuredInput{}, adk{}, mastra{}, strands{}, langGraph{}}
+var All = []Form{kagent{}, structuredInput{}, adk{}, mastra{}, strands{}, langGraph{}, flatSchema{}}
 
 // ByFilename returns the form that stores its request under a name; nil if there is none.
 func ByFilename(name string) Form {
@@ -96,6 +96,8 @@ func (c Call) String() string { return c.Name + " " + c.Arguments }
 type Field struct {
 	// Name is the key in Answer.Values: a property's name, or a question's position from 1.
 	Name string
+	// Title is the short name of a schema's property; empty for a field of another origin.
+	Title string
 	// Label is the agent's question or description. It may be empty.
 	Label string
 	// Type is a JSON Schema type. Values of other types than string are written as JSON.

@@ -43,7 +43,7 @@ func (langGraph) Read(request gjson.Result) Request {
 	}
 	var r Request
 	for _, interrupt := range interrupts {
-		field := readField(interrupt.Get("id").Str, interrupt.Get("response_schema"))
+		field := readField(interrupt.Get("id").Str, interrupt.Get("response_schema"), nil)
 		field.Label, field.IsRequired = formatValue(interrupt.Get("value")), true
 		r.Fields = append(r.Fields, field)
 	}
@@ -68,7 +68,7 @@ func readInterrupt(interrupt gjson.Result) (Request, func(*Answer) (any, error))
 	if s.IsApproval || len(s.Fields) > 0 {
 		return s.withoutCommentField(), func(a *Answer) (any, error) { return s.readObject(a, nil) }
 	}
-	r, field := s.Request, readField("value", responseSchema)
+	r, field := s.Request, readField("value", responseSchema, nil)
 	field.IsRequired = true
 	only := Request{Fields: []Field{field}}
 	if r.IsApproval = field.Type == "boolean" && !field.IsMultiple; !r.IsApproval && field.Type != "" {

@@ -7,11 +7,16 @@ import (
 	"cmp"
 	"regexp"
 	"slices"
+	"strings"
 
 	"github.com/tidwall/gjson"
 	apiextensionsv1 "k8s.io/apiextensions-apiserver/pkg/apis/apiextensions/v1"
 	"k8s.io/apimachinery/pkg/util/sets"
 )
+
+// An agent may be hostile, and the manager reads its schema in each poll. A short reference can repeat a long
+// definition, so only the first properties get theirs.
+const maxFlatSchemaBytes, maxDefinitionBytes, maxResolvedProperties = 64 << 10, 4 << 10, 100
 
 // approvalName matches the boolean properties that a Decision sets. For others, such as "cancel", true may mean no.
 var approvalName = regexp.MustCompile(`(?i)^(approved?|confirm(ed)?|accept(ed)?)$`)
@@ -30,8 +35,13 @@ type schema struct {
 // readSchema makes a field of each property, except for that of the decision.
 func readSchema(value gjson.Result) *schema {
 	s, required := &schema{}, sets.New(listTexts(value.Get("required"))...)
+	definitions := value.Get("[$defs,definitions].0").Map()
 	for name, property := range value.Get("properties").ForEach {
-		field := readField(name.Str, property)
+		if len(s.Fields) == maxResolvedProperties {
+			definitions = nil
+		}
+		field := readField(name.Str, property, definitions)
+		field.Title = cmp.Or(property.Get("title").Str, field.Name)
 		field.IsRequired = required.Has(field.Name)
 		if !s.IsApproval && field.Type == "boolean" && !field.IsMultiple && approvalName.MatchString(field.Name) {
 			s.IsApproval, s.decision = true, field.Name
@@ -45,25 +55,41 @@ func readSchema(value gjson.Result) *schema {
 	return s
 }
 
-func readField(name string, property gjson.Result) Field {
-	field := Field{
-		Name: name, Label: cmp.Or(property.Get("description").Str, property.Get("title").Str),
-		IsMultiple: property.Get("type").Str == "array",
+// readField reads a property. definitions are the targets of its $ref by name, and may be nil.
+func readField(name string, property gjson.Result, definitions map[string]gjson.Result) Field {
+	field := Field{Name: name, Label: cmp.Or(property.Get("description").Str, property.Get("title").Str)}
+	property = resolveProperty(property, definitions)
+	if field.IsMultiple = property.Get("type").Str == "array"; field.IsMultiple {
+		property = resolveProperty(property.Get("items"), definitions)
 	}
-	if field.IsMultiple {
-		property = property.Get("items")
+	choices := property.Get("enum")
+	if !choices.Exists() {
+		choices = property.Get("[oneOf,anyOf].0.#.const")
 	}
-	field.Choices = listTexts(property.Get("enum"))
+	field.Choices = listTexts(choices)
 	// An optional value has a list of types, such as string and null.
 	field.Type = cmp.Or(property.Get("type").Str, property.Get(`type.#(!="null")`).Str,
 		property.Get(`anyOf.#(type!="null").type`).Str)
-	if field.Type == "" && property.Get("enum.0").Type == gjson.String {
+	if field.Type == "" && choices.Get("0").Type == gjson.String {
 		field.Type = "string"
 	}
 	if field.Type == "boolean" {
 		field.Choices = []string{"true", "false"}
 	}
 	return field
+}
+
+// resolveProperty follows the indirections with which Pydantic and Zod write an optional value and an enum.
+func resolveProperty(property gjson.Result, definitions map[string]gjson.Result) gjson.Result {
+	if options := property.Get("anyOf").Array(); len(options) == 2 && options[1].Get("type").Str == "null" {
+		property = options[0]
+	}
+	reference := property.Get("$ref").Str
+	definition, isDefined := definitions[reference[strings.LastIndex(reference, "/")+1:]]
+	if reference != "" && isDefined && len(definition.Raw) <= maxDefinitionBytes {
+		return definition
+	}
+	return property
 }
 
 // readObject returns the properties that an answer sets. It removes the answer's text if that is one of them. given has
