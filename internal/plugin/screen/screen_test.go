@@ -215,7 +215,7 @@ func TestDuplicateTasksAreShownWithTheirState(t *testing.T) {
 		"was canceled":         {Cancellation: accepted, State: v1alpha1.TaskStateCanceled},
 		"couldn't be canceled": {Cancellation: refused},
 		"has completed":        {Cancellation: refused, State: v1alpha1.TaskStateCompleted},
-		"has ended in state":   {Cancellation: refused, State: v1alpha1.TaskStateFailed},
+		"has ended without":    {Cancellation: refused, State: v1alpha1.TaskStateFailed},
 	} {
 		d := &v1alpha1.Delegation{}
 		task.TaskID = "t-2"

@@ -11,10 +11,12 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/tidwall/gjson"
 	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/agent"
+	"github.com/delegation-dev/delegation-operator/internal/forms"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
 	"github.com/delegation-dev/delegation-operator/internal/plugin/state"
 )
@@ -175,8 +177,27 @@ func DescribeRetryRecord(r v1alpha1.RetryRecord) string {
 // IsPlainText reports whether a part is a text and not a file.
 func IsPlainText(p v1alpha1.Part) bool { return p.Text != nil && p.Filename == "" }
 
+// DescribeConfirmation returns a reply in ADK's form as "approved" or "rejected: COMMENT"; empty for other messages.
+func DescribeConfirmation(d *v1alpha1.Delegation) string {
+	var data []string
+	for _, p := range d.Spec.Message.Parts {
+		if p.Data == nil || d.Spec.Continues == nil {
+			return ""
+		}
+		data = append(data, string(p.Data.Raw))
+	}
+	decision := forms.DescribeConfirmation(strings.Join(data, " "))
+	if metadata := d.Spec.Message.Metadata; decision != "" && metadata != nil {
+		return join(": ", decision, gjson.GetBytes(metadata.Raw, "comment").Str)
+	}
+	return decision
+}
+
 // describeMessage returns the message's first text and the number of other parts.
 func describeMessage(d *v1alpha1.Delegation) string {
+	if decision := DescribeConfirmation(d); decision != "" {
+		return "“" + Line(decision, maxQuoted) + "”"
+	}
 	parts := d.Spec.Message.Parts
 	at := slices.IndexFunc(parts, IsPlainText)
 	if at < 0 {
@@ -220,7 +241,7 @@ func describeDuplicate(task v1alpha1.DuplicateTask) string {
 	case task.State == v1alpha1.TaskStateCanceled:
 		return "was canceled"
 	case task.State.Terminal():
-		return "has ended in state " + string(task.State)
+		return "has ended without a result"
 	case task.Cancellation == v1alpha1.CancellationAccepted:
 		return "is being canceled"
 	case task.Cancellation == v1alpha1.CancellationRefused:
@@ -260,7 +281,9 @@ func describeReply(r *v1alpha1.Reply) string {
 func QuoteReply(r *v1alpha1.Reply) string {
 	const maxPreview = 256 // the operator cuts between characters
 	quote := ""
-	if len(r.Preview) > maxPreview-utf8.UTFMax {
+	if decision := forms.DescribeConfirmation(r.Preview); decision != "" && len(r.Preview) < maxPreview {
+		quote = "“" + decision + "”"
+	} else if len(r.Preview) > maxPreview-utf8.UTFMax {
 		quote = "“" + r.Preview + "…”"
 	} else if r.Preview != "" {
 		quote = "“" + r.Preview + "”"
