@@ -11,6 +11,7 @@ import (
 	"net/http/httptest"
 	"net/http/httputil"
 	"net/url"
+	"path"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -40,7 +41,7 @@ func TestLocalPageRefusesStrangersBeforeCallingTheCluster(t *testing.T) {
 	var calls atomic.Int32
 	proxy := httptest.NewTLSServer(&httputil.ReverseProxy{Transport: transport, Rewrite: func(r *httputil.ProxyRequest) {
 		r.SetURL(target)
-		if !r.In.URL.Query().Has("watch") && !strings.HasSuffix(r.In.URL.Path, "/remoteagents") {
+		if kind := path.Base(r.In.URL.Path); !r.In.URL.Query().Has("watch") && kind != "remoteagents" && kind != "delegationschedules" {
 			calls.Add(1)
 		}
 	}})
@@ -149,7 +150,7 @@ func TestAgentThatBrokeItsContractIsNotShownAsSafeToRetry(t *testing.T) {
 	s.Kubectl("patch", "ra", "finance", "--subresource=status", "--type=merge", "-p", `{"status":{"deduplication":{"mode":"MessageID","source":"Declared"},
 		"conditions":[{"type":"ContractHonored","status":"False","reason":"DuplicateTask","message":"two tasks","observedGeneration":1,"lastTransitionTime":"2026-01-01T00:00:00Z"}]}}`)
 	root, _, _ := strings.Cut(request(t, s.pageOf("anna"), "").url, "inbox/")
-	if got := request(t, root+"agents/"+s.Namespace, ""); !strings.Contains(got.body, "no (DuplicateTask): two tasks") {
+	if got := request(t, root+"agents/"+s.Namespace, ""); !strings.Contains(got.body, "<b>Not safe to retry</b>") || strings.Count(got.body, "two tasks") != 1 {
 		t.Errorf("%+v", got)
 	}
 }
@@ -161,8 +162,10 @@ func TestWorkIsFilteredAndSplitIntoPages(t *testing.T) {
 		s.Create(s.Delegation(fmt.Sprint("run-", i)).Build())
 	}
 	s.Kubectl("patch", "dlg", "run-0", "--subresource=status", "--type=merge", "-p", `{"status":{"phase":"Completed"}}`)
+	s.Kubectl("label", "dlg", "run-1", "run-2", "batch=september")
 	root, _, _ := strings.Cut(request(t, s.pageOf("anna"), "").url, "inbox/")
-	for query, want := range map[string]int{"": 100, "page=2": 2, "page=3": 0, "show=Completed": 1, "show=In+progress&page=2": 1, "q=RUN-10": 3, "agent=other": 0} {
+	for query, want := range map[string]int{"": 100, "page=2": 2, "page=3": 0, "show=Completed": 1, "show=In+progress&page=2": 1, "q=RUN-10": 3, "agent=other": 0,
+		"label=batch%3Dseptember": 2, "label=batch%3Dseptember&q=run-1": 1, "label=%3D%3D": 0} {
 		body := request(t, root+"work/"+s.Namespace+"?"+query, "").body
 		if got, hasNext := strings.Count(body, `<tr id="row-`), strings.Contains(body, "Next page"); got != want || hasNext != (query == "") {
 			t.Errorf("%q: %d rows, want %d; next page: %t", query, got, want, hasNext)

@@ -156,6 +156,32 @@ func TestPageRepliesToStructuredQuestionsAndNamesSecrets(t *testing.T) {
 	s.browse("fillForms", s.pageOf("anna"))
 }
 
+// withSchema adds a data part with a flat JSON Schema to a question.
+func withSchema(task object) object {
+	message := task["status"].(object)["message"].(object)
+	message["parts"] = append(message["parts"].([]object), object{"data": object{
+		"type": "object", "required": []string{"currency", "rate", "final"},
+		"properties": object{
+			"currency": object{"title": "Currency", "enum": []string{"CHF", "EUR", "USD"}},
+			"rate":     object{"title": "Closing rate", "description": "Euros per unit", "type": "number"},
+			"final":    object{"title": "Is this rate final?", "type": "boolean"},
+			"source":   object{"type": "string"},
+		},
+	}})
+	return task
+}
+
+const rateQuestion = "**Three open items** have no closing rate. Which rate should I use?\n\nThe rates are at https://rates.example.com/2026-09."
+
+func TestFlatSchemaBecomesATypedForm(t *testing.T) {
+	needFullRun(t)
+	s := newScene(t)
+	s.StartManager()
+	s.startScripted("finance", withSchema(task("INPUT_REQUIRED", rateQuestion, nil)), task("COMPLETED", "Done", nil))
+	s.ask(s.Delegation("mine"))
+	s.browse("fillSchema", s.pageOf("anna"))
+}
+
 func TestHostileAgentRunsNothingAndCoversNothing(t *testing.T) {
 	needFullRun(t)
 	s := newScene(t)
@@ -200,17 +226,20 @@ func TestPagesAreAccessibleAndWorkWithoutJavaScript(t *testing.T) {
 	for _, command := range []string{
 		"create|reconcile|--agent=finance|--text=Reconcile September 2026|--from-configmap=september/ledger.csv|--from-configmap=september/bank.csv|--as=anna",
 		"reply|reconcile|approve|--as=ben",
-		"create|mine|--agent=finance|--text=Reconcile September 2026 with the final ledger|--from-configmap=september/ledger.csv|--from-configmap=september/bank.csv|--as=anna",
+		"create|reconcile-final|--agent=finance|--text=Reconcile September 2026 with the final ledger|--from-configmap=september/ledger.csv|--from-configmap=september/bank.csv|--as=anna",
 	} {
 		if ran := s.Plugin("", strings.Split(command+"|--wait", "|")...); ran.Code == 1 {
 			t.Fatal(ran.Output)
 		}
 	}
-	s.startScripted("treasury", task("INPUT_REQUIRED", "Three open items in CHF have no closing rate. Which rate should I use?", nil))
+	s.startScripted("treasury", withSchema(task("INPUT_REQUIRED", rateQuestion, nil)))
 	s.ask(s.Delegation("revalue").Agent("treasury").With(titled("Revalue the open items")))
 	s.loseResponses("trial-balance")
 	s.Create(s.RemoteAgent("http://"+harness.FreeAddress(t)).Named("invoices").Build(), s.Delegation("remind").Agent("invoices").With(titled("Send payment reminders")).Build())
 	s.AwaitPhase("remind", v1alpha1.PhasePending)
+	s.Create(s.Schedule("30 6 1 1 *", s.Delegation("year-end").Build()))
+	s.Kubectl("label", "delegation", "revalue", "remind", v1alpha1.ScheduleLabel+"=year-end")
+	s.Kubectl("label", "delegation", "reconcile", "reconcile-final", "batch=september")
 	s.browse("takeScreenshots", s.pageOf("ben"))
 	s.browse("checkAccessibility", s.pageOf("anna"))
 	s.browse("useKeyboardWithoutJavaScript", s.pageOf("anna"))

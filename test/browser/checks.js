@@ -60,12 +60,53 @@ const checks = {
     await measure('from creation to the question', () => see(page, 'found in ledger.csv'));
     assert.equal(await page.title(), '(1) Waiting for you');
     assert.equal(await page.getByRole('button').count(), 0, 'sending takes two steps');
-    await choose(page, 'Approve');
-    await press(page, 'Send “approve”');
+    await page.getByRole('radio', { name: 'Approve' }).press('Enter');
+    await page.getByRole('button', { name: 'Send “approve”' }).and(page.locator(':focus')).waitFor();
+    await Promise.all([page.waitForEvent('load'), page.keyboard.press('Enter')]);
     await see(page.locator('#receipt'), /^Completed$/);
     await see(page.getByRole('region', { name: 'Replied' }), 'ben replied “approve”');
     await page.getByRole('heading', { name: 'Reconciliation of 2026-09' }).waitFor();
     assert.equal(await page.title(), 'Waiting for you');
+  },
+
+  async cancelAndRetry(editor, approver) {
+    const [page, reader] = await Promise.all([open(editor), open(approver, { javaScriptEnabled: false })]);
+    for (const [name, verb, before, after] of [['running', 'Cancel', 'Working', 'Canceled'], ['failed', 'Retry', 'Failed', 'Completed']]) {
+      await reader.visit(`conversation/${name}`);
+      await see(reader, before);
+      assert.equal(await reader.locator('form').count(), 0);
+
+      await page.visit(`conversation/${name}`);
+      assert.doesNotMatch(await page.innerText('main'), /TASK_STATE|Somebody/);
+      assert.equal(await page.getByRole('button').count(), 0, `${verb} takes two steps`);
+      await page.getByText(`${verb} this job`).press('Enter');
+      assert.deepEqual(await findViolations(page), []);
+      await press(page, `${verb} the job`);
+      await see(page.locator('.speaker'), after);
+    }
+  },
+
+  async forceRetry(address) {
+    const page = await open(address, { javaScriptEnabled: false });
+    await page.visit('conversation/mine');
+    await page.getByText('Retry this job').click();
+    await see(page, 'the work may be done twice');
+    assert.equal(await page.locator('[name=force]:invalid').count(), 1);
+    await page.getByRole('checkbox').check();
+    await press(page, 'Retry the job');
+    await see(page, 'A retry is requested');
+    assert.equal(getSpec('mine').retryRequest.force, true);
+  },
+
+  async fillSchema(address) {
+    const page = await open(address);
+    await see(page.locator('.sheet strong'), 'Three open items');
+    assert.equal(await page.locator('.sheet a[rel="noopener noreferrer"]').getAttribute('href'), 'https://rates.example.com/2026-09');
+    await choose(page, 'CHF');
+    await choose(page, 'No');
+    await page.getByRole('spinbutton', { name: 'Closing rate' }).fill('1.07');
+    await press(page, 'Send');
+    assert.deepEqual(getSpec('mine-reply-1').message.parts, [{ data: { currency: 'CHF', final: false, rate: 1.07 } }]);
   },
 
   async replyTwice(...addresses) {
@@ -178,7 +219,7 @@ const checks = {
     await see(page.locator('#receipt'), /^Completed$/);
     await page.visit('conversation/mine');
     const speakers = await page.locator('.speaker b').allInnerTexts();
-    assert.deepEqual(speakers.slice(1), ['finance', 'anna', 'finance', 'anna', 'finance', 'anna', 'finance']);
+    assert.deepEqual(speakers, ['finance', 'anna', 'finance', 'anna', 'finance', 'anna', 'finance']);
   },
 
   async withstandAgent(address) {
@@ -187,7 +228,7 @@ const checks = {
       await page.locator('details').evaluateAll((all) => all.forEach((details) => { details.open = true; }));
       assert.equal(await page.locator('main :is(script, style, link, base, meta, iframe, [style], [onerror], [onclick])').count(), 0);
       assert.equal(await page.locator('.sheet :is(form, input, button, svg, h1, h2, [id], img:not([src$="wide.png"]))').count(), 0);
-      assert.equal(await page.locator('a:not([href^="./"], [href^="?"], [href^="#"], [href^="https://evil.example/"][rel~=noreferrer])').count(), 0);
+      assert.equal(await page.locator('a:not([href^="./"], [href^="?"], [href^="#"], :is([href^="https://evil.example/"], [href^="http://127.0.0.1:"])[rel~=noreferrer][rel~=noopener])').count(), 0);
       assert.doesNotMatch(await page.content(), /[\u202a-\u202e\u2066-\u2069]/);
       assert.equal(await scrollsSideways(page), false);
       // A trial click fails if another element covers its target.
@@ -214,7 +255,7 @@ const checks = {
 
   async takeScreenshots(address) {
     const page = await open(address);
-    for (const [name, path, height] of [['inbox', 'inbox/mine', 600], ['conversation', 'conversation/reconcile', 900]]) {
+    for (const [name, path, height] of [['inbox', 'inbox/reconcile-final', 640], ['conversation', 'conversation/reconcile', 900]]) {
       await page.setViewportSize({ width: 1280, height });
       await page.visit(path);
       await see(page, 'Live');
@@ -224,9 +265,11 @@ const checks = {
 
   async checkAccessibility(address) {
     const page = await open(address);
-    const paths = ['inbox', 'inbox/mine', 'inbox/trial-balance', 'inbox/reconcile', 'inbox/missing', 'work', 'conversation/reconcile', 'agents', '?namespace='];
+    const paths = ['inbox', 'inbox/reconcile-final', 'inbox/trial-balance', 'inbox/reconcile', 'inbox/revalue', 'inbox/missing', 'work',
+      'conversation/reconcile', 'conversation/reconcile-final', 'schedules', 'agents', '?namespace='];
     for (const path of paths) {
       assert.equal((await page.visit(path)).status(), path === 'inbox/missing' ? 404 : 200, path);
+      await page.locator('.action').evaluateAll((all) => all.forEach((details) => { details.open = true; }));
       for (const colorScheme of ['light', 'dark']) {
         for (const width of [1280, 390, 320]) {
           await page.emulateMedia({ colorScheme });
@@ -258,6 +301,16 @@ const checks = {
     await see(page, 'Decided: Abandon');
     await enter('link', 'Agents');
     await see(page, 'Needs attention');
+    await enter('link', 'Schedules');
+    await enter('link', 'remind');
+    await tabTo(page, page.getByText('Cancel this job'));
+    await page.keyboard.press('Enter');
+    await enter('button', 'Cancel the job');
+    assert.equal(getSpec('remind').cancel, true);
+    await enter('link', /^Work$/);
+    await type('searchbox', 'Label', 'batch=september');
+    await enter('button', 'Search');
+    assert.equal(await page.locator('td a').count(), 3, 'two jobs and a reply');
     await enter('link', /^Work$/);
     await type('searchbox', 'Title', 'september');
     await enter('button', 'Search');

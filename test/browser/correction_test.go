@@ -29,7 +29,7 @@ func TestInboxShowsAWrongTokenUntilItIsCorrected(t *testing.T) {
 		s.RemoteAgent(harness.StartAgent(t, "--bearer-token=right").URL).Bearer("credentials", "token").Build(),
 		s.Reconciliation("mine").Build())
 	inbox := request(t, s.pageOf("anna"), "").url
-	awaitPage(t, inbox, `aria-label="Needs a correction"`, "<h3>AuthenticationFailed</h3>", "credentials")
+	awaitPage(t, inbox, `aria-label="Needs a correction"`, "<h3>Authentication failed</h3>", "credentials")
 	awaitPage(t, strings.Replace(inbox, "/inbox/", "/conversation/", 1)+"/mine", "See what to correct")
 
 	s.Kubectl("patch", "secret", "credentials", "-p", `{"stringData":{"token":"right"}}`)

@@ -89,7 +89,7 @@ func newScene(t *testing.T) scene { return newSceneIn(t, cluster.Space(t)) }
 
 func newSceneIn(t *testing.T, space *harness.Space) scene {
 	s := scene{space, t}
-	s.grant("anna", approver, editor)
+	s.grant("anna", approver, editor, viewer)
 	s.grant("ben", approver)
 	return s
 }

@@ -165,6 +165,21 @@ func TestRecordOfAReplyOutlivesItsDelegation(t *testing.T) {
 	}
 }
 
+func TestReplyInTheFormOfADKIsShownInWords(t *testing.T) {
+	t.Parallel()
+	s := cluster.Space(t)
+	const request = `[{"id":"a","args":{"originalFunctionCall":{"name":"refund"}}}]`
+	put(t, s, s.Delegation("x").Build(), asking(
+		v1alpha1.ArtifactStatus{Name: "adk-confirmation.json", Text: request, Size: int64(len(request)), Digest: digest(request)}))
+	requireOutput(t, s, "reply x late --reject", 0, "x-reply-1 created")
+	expectOutput(t, s, "tree x", 0, "message “rejected: late”")
+	p := startPage(t, s)
+	for _, path := range []string{"inbox/x", "conversation/x"} {
+		p.expect(path, "rejected: late")
+		p.expectNot(path, "adk_request_confirmation")
+	}
+}
+
 func TestResolveNamesItsAuthorAlsoInADryRun(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)

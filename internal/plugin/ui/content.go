@@ -33,6 +33,8 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/forms"
 	"github.com/delegation-dev/delegation-operator/internal/message"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
+	"github.com/delegation-dev/delegation-operator/internal/plugin/compose"
+	"github.com/delegation-dev/delegation-operator/internal/plugin/screen"
 	"github.com/delegation-dev/delegation-operator/internal/plugin/state"
 	"github.com/delegation-dev/delegation-operator/internal/results"
 )
@@ -83,7 +85,11 @@ func (f file) Calls() []forms.Call {
 // listFiles returns the files of a source without their content. After an error it returns those that it could list.
 func (v *visit) listFiles(ctx context.Context, d *v1alpha1.Delegation, source string) (files []file, err error) {
 	if source == sentParts {
-		for i, p := range d.Spec.Message.Parts {
+		parts := d.Spec.Message.Parts
+		for i, p := range parts {
+			if i+1 < len(parts) && screen.IsPlainText(p) && *p.Text == compose.NameFile(parts[i+1]) {
+				continue // the next entry shows the name of the file
+			}
 			files = append(files, file{
 				id: strconv.Itoa(i), Name: nameSent(p), URL: ptr.Deref(p.URL, ""), mediaType: p.MediaType,
 				IsMessage: p.Filename == "" && (p.Text != nil || p.Data != nil),
@@ -296,16 +302,16 @@ func (f file) Table() [][]string {
 }
 
 // Host returns the host of the file's URL if the page may link to it.
-func (f file) Host() string { return findHTTPSHost(f.URL) }
+func (f file) Host() string { return findWebHost(f.URL) }
 
-func findHTTPSHost(link string) string {
-	if u, err := url.Parse(link); err == nil && u.Scheme == "https" && u.User == nil {
+func findWebHost(link string) string {
+	if u, err := url.Parse(link); err == nil && (u.Scheme == "https" || u.Scheme == "http") && u.User == nil {
 		return strings.Trim(strconv.QuoteToASCII(u.Host), `"`) // look-alike letters become visible
 	}
 	return ""
 }
 
-// span is a piece of text. It is marked if both the question and a row of evidence have it.
+// span is a cell of a row of evidence. It is marked if the question has its text.
 type span struct {
 	Text     string
 	IsMarked bool
@@ -325,13 +331,12 @@ type evidence struct {
 var token = regexp.MustCompile(`[-\w][-\w./]{3,}\w`)
 
 // findEvidence looks up the question's ids and amounts: tokens with a digit that are a cell in exactly one row.
-func findEvidence(question string, sent []file) (words []span, found []evidence) {
+func findEvidence(question string, sent []file) (isMarked map[string]bool, found []evidence) {
 	const maxTokens, maxRows = 200, 3
-	positions, isMarked := token.FindAllStringIndex(question, maxTokens), map[string]bool{}
+	words, isMarked := token.FindAllString(question, maxTokens), map[string]bool{}
 	for _, f := range sent {
 		table := f.Table()
-		for _, at := range positions {
-			word := question[at[0]:at[1]]
+		for _, word := range words {
 			if !strings.ContainsAny(word, "0123456789") {
 				continue
 			}
@@ -353,11 +358,5 @@ func findEvidence(question string, sent []file) (words []span, found []evidence)
 			isMarked[word], found[i].Cells[slices.Index(table[row], word)].IsMarked = true, true
 		}
 	}
-	end := 0
-	for _, at := range positions {
-		if word := question[at[0]:at[1]]; isMarked[word] {
-			words, end = append(words, span{Text: question[end:at[0]]}, span{word, true}), at[1]
-		}
-	}
-	return append(words, span{Text: question[end:]}), found
+	return isMarked, found
 }

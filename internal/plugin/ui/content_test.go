@@ -22,7 +22,7 @@ func renderMarkdown(source string) string {
 	return strings.TrimSpace(string(file{Name: "a.md", content: []byte(source)}.Markdown()))
 }
 
-func TestMarkdownKeepsOnlyTextAndHTTPSLinks(t *testing.T) {
+func TestMarkdownKeepsOnlyTextAndSafeLinks(t *testing.T) {
 	for source, want := range map[string]string{
 		"# Title":                          "<h3>Title</h3>",
 		"a <img onerror=x>":                "<p>a &lt;img onerror=x&gt;</p>",
@@ -31,13 +31,36 @@ func TestMarkdownKeepsOnlyTextAndHTTPSLinks(t *testing.T) {
 		"[a](javascript:x) [b](/inbox)":    "<p>a (javascript:x) b (/inbox)</p>",
 		"[a](https://bank.test@evil.test)": "<p>a (https://bank.test@evil.test)</p>",
 		"[a](https://bаnk.test)":           "<p>a (https://bаnk.test)</p>", // with a Cyrillic letter
-		"![a](https://evil.test/a.png)":    `<p><a href="https://evil.test/a.png" rel="noreferrer noopener" target="_blank">a</a> (https://evil.test/a.png)</p>`,
+		"![a](https://evil.test/a.png)":    `<p><a href="https://evil.test/a.png" rel="noopener noreferrer" target="_blank">a</a> (` + link("https://evil.test/a.png") + ")</p>",
 		"```sh as root\nls\n```":           "<p><em>sh as root</em></p><pre>ls\n</pre>",
 		"3. a\n4. **b**":                   "<ol start=\"3\">\n<li>a</li>\n<li><strong>b</strong></li>\n</ol>",
 	} {
 		if got := renderMarkdown(source); got != want {
 			t.Errorf("%q: got %s, want %s", source, got, want)
 		}
+	}
+}
+
+func link(address string) string {
+	return `<a href="` + address + `" rel="noopener noreferrer" target="_blank">` + address + "</a>"
+}
+
+func TestQuestionIsRenderedWithLinks(t *testing.T) {
+	for source, want := range map[string]string{
+		"See https://a.test/x?y=1&z=2.":   "See " + link("https://a.test/x?y=1&amp;z=2") + ".",
+		"Pay **5** (http://a.test)":       "<p>Pay <strong>5</strong> (" + link("http://a.test") + ")</p>\n",
+		"Pay 2*3*4 to mailto:a@b.test":    "Pay 2*3*4 to " + link("mailto:a@b.test"),
+		`https://a.test/"onclick="x <b>`:  link("https://a.test/") + "&#34;onclick=&#34;x &lt;b&gt;",
+		"https://bank.test@evil.test":     "https://bank.test@evil.test",
+		"https://bаnk.test javascript:x":  "https://bаnk.test javascript:x", // with a Cyrillic letter
+		"mailto:a@b.test?attach=/etc/key": "mailto:a@b.test?attach=/etc/key",
+	} {
+		if got := renderProse(source, nil); string(got.HTML) != want || (got.Source != "") != strings.Contains(want, "<p>") {
+			t.Errorf("%q: got %+v, want %s", source, got, want)
+		}
+	}
+	if got := renderProse(strings.Repeat("http://a ", 100_000), nil).HTML; strings.Count(string(got), "<a ") != maxAdditions {
+		t.Errorf("100,000 addresses became %d bytes", len(got))
 	}
 }
 
@@ -107,14 +130,9 @@ func TestMarkdownDoesNotGrowQuadratically(t *testing.T) {
 
 func TestEvidenceMarksOnlyCellsOfExactlyOneRow(t *testing.T) {
 	table := file{Name: "a.csv", content: []byte("id,date,kind,amount\nL-001,2026-09-01,rent,5\nL-002,2026-09-01,accrual,-48.00\n")}
-	words, rows := findEvidence("The accrual L-002 of 2026-09-01 is -48.00. Not L-0010.", []file{table})
-	var got string
-	for _, word := range words {
-		if word.IsMarked {
-			word.Text = "[" + word.Text + "]"
-		}
-		got += word.Text
-	}
+	const question = "The accrual L-002 of 2026-09-01 is -48.00. Not L-0010."
+	isMarked, rows := findEvidence(question, []file{table})
+	got := strings.NewReplacer("<mark>", "[", "</mark>", "]").Replace(string(renderProse(question, isMarked).HTML))
 	if got != "The accrual [L-002] of 2026-09-01 is [-48.00]. Not L-0010." || len(rows) != 1 || rows[0].Row != 3 {
 		t.Errorf("%s %+v", got, rows)
 	}

@@ -60,7 +60,7 @@ type item struct {
 
 	// Question is nil unless it is open.
 	Question *compose.Question
-	Words    []span
+	Words    prose
 	Evidence []evidence
 	Files    []file
 	Choices  []string
@@ -95,9 +95,9 @@ func fillQueues(all []*v1alpha1.Delegation) []queue {
 		case state.NeedsDecision(d):
 			unknown = append(unknown, queueEntry{d, findWaitStart(d), "“" + findTitle(d) + "” may have arrived, or not."})
 		case state.NeedsCorrection(d):
-			stalled = append(stalled, queueEntry{d, findWaitStart(d), state.Ready(d).Message})
+			stalled = append(stalled, queueEntry{d, findWaitStart(d), explainPhase(d)})
 		default:
-			questions = append(questions, queueEntry{d, findWaitStart(d), d.Status.Question})
+			questions = append(questions, queueEntry{d, findWaitStart(d), previewWords(d.Status.Question)})
 		}
 	}
 	for _, d := range all {
@@ -126,10 +126,10 @@ func fillQueues(all []*v1alpha1.Delegation) []queue {
 // describeReplied prefers the job's record of the accepted reply, because anybody may add a Delegation later.
 func describeReplied(job, reply *v1alpha1.Delegation) queueEntry {
 	if q := job.Status.LatestQuestion(); q != nil && q.IsReplied() {
-		text := cmp.Or(q.Reply.Author, "Somebody") + " replied " + screen.QuoteReply(q.Reply)
+		text := introduceReply(q.Reply.Author) + screen.QuoteReply(q.Reply)
 		return queueEntry{job, *q.Reply.Time, strings.TrimSpace(text) + "."}
 	}
-	text := cmp.Or(reply.Spec.Author, "Somebody") + " replied “" + findTitle(reply) + "”."
+	text := introduceReply(reply.Spec.Author) + "“" + findTitle(reply) + "”."
 	return queueEntry{job, reply.CreationTimestamp, text}
 }
 
@@ -169,13 +169,35 @@ func (v *visit) readItem(ctx context.Context, name string, all []*v1alpha1.Deleg
 		it.Results = v.loadFiles(ctx, it.Delegation, finalResults)
 		return it, nil
 	}
-	it.Words, it.Evidence = findEvidence(q.Text, it.Sent)
-	it.Choices, it.Refusal = findChoices(q), describeRefusal(v.tryReply(ctx, *q))
+	var isMarked map[string]bool
+	if isMarked, it.Evidence = findEvidence(q.Text, it.Sent); !isListOfFields(q) {
+		it.Words = renderProse(q.Text, isMarked)
+	}
+	it.Choices, it.Refusal = findChoices(q), cmp.Or(describeRefusal(v.tryReply(ctx, *q)), checkFormSize(q))
 	it.Files = slices.DeleteFunc(v.loadFiles(ctx, it.Delegation, strconv.Itoa(int(q.Number))), func(f file) bool {
 		return slices.ContainsFunc(q.Parts, func(p compose.Part) bool { return p.IsInQuestion && p.Name == f.Name })
 	})
 	it.Results = v.loadRefinedResults(ctx, it.Delegation)
 	return it, nil
+}
+
+// isListOfFields reports whether the agent wrote no text, so that the question's text only repeats the form.
+func isListOfFields(q *compose.Question) bool {
+	return len(q.Fields) > 0 && len(q.Notes) == 0 && len(q.Warnings) == 0 &&
+		!slices.ContainsFunc(q.Parts, func(p compose.Part) bool { return p.IsInQuestion })
+}
+
+// checkFormSize says why the page shows no form for a question; empty if it does.
+func checkFormSize(q *compose.Question) string {
+	const maxControls = 1000
+	controls := 0
+	for _, field := range q.Fields {
+		controls += max(1, len(field.Choices))
+	}
+	if controls <= maxControls {
+		return ""
+	}
+	return "The agent's form is too large for this page. Use " + state.Prompt{}.Command("reply", q.Delegation)
 }
 
 // loadRefinedResults returns the results of the tasks that a message refers to. The name of a Delegation isn't enough,
@@ -258,7 +280,8 @@ func describeRefusal(err error) string {
 	if _, message, isPolicy := strings.Cut(err.Error(), " denied request: "); isPolicy {
 		return message
 	}
-	return err.Error() + ". Ask an administrator: replies need the role delegation-operator-approver, decisions edit."
+	return err.Error() + ". Ask an administrator: a reply needs the role delegation-operator-approver, " +
+		"and all other actions need the role edit."
 }
 
 // submitInbox takes a reply or a decision. If that is refused, it shows the current state with the reason.
@@ -278,6 +301,9 @@ func (v *visit) submitInbox(ctx context.Context) error {
 // refuse makes the next page show why a form failed.
 func (v *visit) refuse(err error) {
 	v.status, v.Problem = http.StatusConflict, "Nothing was sent: "+err.Error()
+	if refusal := describeRefusal(err); refusal != "" {
+		v.status, v.Problem = http.StatusForbidden, "Nothing was sent, because you may not do this: "+refusal
+	}
 	var broken *url.Error
 	if errors.As(err, &broken) || apierrors.IsTimeout(err) || apierrors.IsInternalError(err) {
 		v.Problem = "The cluster didn't confirm your input. Check below whether it arrived: " + err.Error()

@@ -8,6 +8,7 @@ import (
 	"context"
 	"io"
 	"net/http"
+	"reflect"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -37,7 +38,10 @@ const (
 type index struct {
 	delegations cache.Store
 	hasSynced   cache.InformerSynced
-	// changes counts the events of Delegations and RemoteAgents.
+	// schedules never syncs for a user who may not list them.
+	schedules          cache.Store
+	hasSyncedSchedules cache.InformerSynced
+	// changes counts the events of all kinds.
 	changes atomic.Int64
 	expiry  *time.Timer
 	key     indexKey
@@ -54,8 +58,8 @@ type index struct {
 type indexKey struct{ token, namespace string }
 
 type objectKey struct {
-	name    string
-	isAgent bool
+	kind reflect.Type
+	name string
 }
 
 type indexes struct {
@@ -102,6 +106,8 @@ func (all *indexes) findOrStart(c client.WithWatch, key indexKey) *index {
 	x.running, x.stop = context.WithCancelCause(logr.NewContext(context.Background(), logr.Discard()))
 	x.delegations, x.hasSynced = all.watch(x, c, &v1alpha1.Delegation{}, &v1alpha1.DelegationList{})
 	all.watch(x, c, &v1alpha1.RemoteAgent{}, &v1alpha1.RemoteAgentList{})
+	x.schedules, x.hasSyncedSchedules = all.watch(x, c,
+		&v1alpha1.DelegationSchedule{}, &v1alpha1.DelegationScheduleList{})
 	x.expiry = time.AfterFunc(indexLifetime, func() {
 		all.mu.Lock()
 		defer all.mu.Unlock()

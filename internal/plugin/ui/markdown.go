@@ -10,6 +10,7 @@ import (
 	"html"
 	"html/template"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -23,26 +24,89 @@ import (
 	"github.com/yuin/goldmark/util"
 )
 
-// Markdown returns a Markdown file as safe HTML; empty for any other file, and if the HTML reads differently from the
-// source. The renderer and the sanitizer each remove everything active, so that a bug in one isn't enough.
+// Markdown returns a Markdown file as safe HTML; empty for any other file, and if the HTML would lose text.
 func (f file) Markdown() template.HTML {
-	if !f.hasFormat("text/markdown", ".md") || !isCheapToRender(f.content) {
+	if !f.hasFormat("text/markdown", ".md") {
+		return ""
+	}
+	return addLinksAndMarks(convertMarkdown(f.content), nil)
+}
+
+// maxAdditions limits the links and marks that are added to one text.
+const maxAdditions = 500
+
+// prose is an agent's message or question.
+type prose struct {
+	HTML template.HTML
+	// Source is set if HTML is rendered Markdown, which hides the characters that format it.
+	Source string
+}
+
+// renderProse renders a text as Markdown if it has any, because models write Markdown without saying so.
+func renderProse(text string, isMarked map[string]bool) prose {
+	safe := convertMarkdown([]byte(text))
+	if safe == "" || slices.Equal(strings.Fields(extractText(safe)), strings.Fields(text)) {
+		return prose{HTML: addLinksAndMarks(template.HTMLEscapeString(text), isMarked)}
+	}
+	return prose{addLinksAndMarks(safe, isMarked), text}
+}
+
+// addressOrToken matches an address without the punctuation that follows it in a sentence, or else a token.
+var addressOrToken = regexp.MustCompile(`\b(?:https?://|mailto:)[^\s<>"'` + "`" + `]*[\w/=#-]|` + token.String())
+
+// addLinksAndMarks turns the addresses in the text of safe HTML into links, and highlights the marked tokens.
+func addLinksAndMarks(safe string, isMarked map[string]bool) template.HTML {
+	var out strings.Builder
+	additions, isInLink := 0, false
+	for safe != "" {
+		escaped, rest, hasTag := strings.Cut(safe, "<")
+		text, end := html.UnescapeString(escaped), 0
+		for at := 0; !isInLink && additions < maxAdditions; {
+			match := addressOrToken.FindStringIndex(text[at:])
+			if match == nil {
+				break
+			}
+			start, word := at+match[0], text[at+match[0]:at+match[1]]
+			at += match[1]
+			opening, closing := renderAnchor([]byte(word))
+			if isMarked[word] {
+				opening, closing = "<mark>", "</mark>"
+			}
+			if opening != "" {
+				out.WriteString(escape([]byte(text[end:start])) + opening + escape([]byte(word)) + closing)
+				end, additions = at, additions+1
+			}
+		}
+		out.WriteString(escape([]byte(text[end:])))
+		var element string
+		if element, safe, _ = strings.Cut(rest, ">"); hasTag {
+			out.WriteString("<" + element + ">")
+			isInLink = strings.HasPrefix(element, "a ") || isInLink && element != "/a"
+		}
+	}
+	return template.HTML(out.String())
+}
+
+// convertMarkdown returns safe HTML; empty if it reads differently from the source. The renderer and the sanitizer each
+// remove everything active, so that a bug in one isn't enough.
+func convertMarkdown(source []byte) string {
+	if len(source) > maxFileBytes || !isCheapToRender(source) {
 		return ""
 	}
 	var out bytes.Buffer
 	err := goldmark.New(
 		goldmark.WithExtensions(extension.NewTable(extension.WithTableCellAlignMethod(extension.TableCellAlignAttribute))),
 		goldmark.WithRendererOptions(renderer.WithNodeRenderers(util.Prioritized(&safeRenderer{}, 0))),
-	).Convert(f.content, &out)
+	).Convert(source, &out)
 	if err != nil {
 		return ""
 	}
 	// An empty header cell confuses screen readers.
 	safe := sanitizer().Sanitize(strings.ReplaceAll(out.String(), "<th></th>", "<td></td>"))
-	if removeMarkup(extractText(safe)) != removeMarkup(string(f.content)) {
+	if removeMarkup(extractText(safe)) != removeMarkup(string(source)) {
 		return ""
 	}
-	return template.HTML(safe)
+	return safe
 }
 
 // markup are the only characters that rendering may drop.
@@ -124,7 +188,9 @@ var sanitizer = sync.OnceValue(func() *bluemonday.Policy {
 	p.AllowAttrs("align").Matching(bluemonday.CellAlign).OnElements("th", "td")
 	p.AllowAttrs("start").Matching(bluemonday.Integer).OnElements("ol")
 	p.AllowAttrs("href").OnElements("a")
-	return p.AllowURLSchemes("https").RequireNoReferrerOnLinks(true).AddTargetBlankToFullyQualifiedLinks(true)
+	p.AllowAttrs("rel").Matching(regexp.MustCompile(`^noopener noreferrer$`)).OnElements("a")
+	p.AllowURLSchemes("https", "http", "mailto")
+	return p.RequireNoReferrerOnLinks(true).AddTargetBlankToFullyQualifiedLinks(true)
 })
 
 // safeRenderer puts headings below the page's own, turns images into links, writes each link's address behind it,
@@ -191,12 +257,14 @@ func (s *safeRenderer) renderLink(source, link []byte) (opening, closing string)
 	return opening, closing + " (" + escape(link) + ")"
 }
 
-// renderAnchor returns no tags unless the link is https, and its host has no look-alike letters.
+var mailAddress = regexp.MustCompile(`^mailto:[\w.+-]+@[\w.-]+$`)
+
+// renderAnchor returns no tags unless the link is a mail address, or http(s) to a host without look-alike letters.
 func renderAnchor(link []byte) (opening, closing string) {
-	if host := findHTTPSHost(string(link)); host == "" || strings.Contains(host, `\`) {
+	if host := findWebHost(string(link)); (host == "" || strings.Contains(host, `\`)) && !mailAddress.Match(link) {
 		return "", ""
 	}
-	return `<a href="` + escape(link) + `">`, "</a>"
+	return `<a href="` + escape(link) + `" rel="noopener noreferrer" target="_blank">`, "</a>"
 }
 
 func escape(text []byte) string { return template.HTMLEscapeString(string(text)) }

@@ -8,6 +8,7 @@ import (
 	"encoding/json"
 	"errors"
 	"maps"
+	"reflect"
 	"slices"
 	"strings"
 
@@ -25,6 +26,8 @@ const (
 	indexBytes, objectBytes = 256 << 10, 2 << 10
 	// maxSummaryText is more than a list shows of a text.
 	maxSummaryText = 1024
+	// maxSummaryLabels is how many labels of a Delegation a filter sees, in alphabetical order.
+	maxSummaryLabels = 100
 	// listPageSize is small, because each object of a page may have 1.5 MiB until it is summarized.
 	listPageSize = 20
 
@@ -60,8 +63,12 @@ func summarize(object any) {
 		*o = v1alpha1.RemoteAgent{
 			ObjectMeta: metav1.ObjectMeta{Namespace: o.Namespace, Name: o.Name, ResourceVersion: o.ResourceVersion},
 		}
+	case *v1alpha1.DelegationSchedule:
+		o.ObjectMeta = metav1.ObjectMeta{Namespace: o.Namespace, Name: o.Name, ResourceVersion: o.ResourceVersion}
+		o.Spec.Template = v1alpha1.DelegationTemplate{Spec: v1alpha1.JobSpec{AgentRef: o.Spec.Template.Spec.AgentRef}}
+		o.Status.Active = nil
 	case *v1alpha1.Delegation:
-		o.ManagedFields, o.Labels, o.OwnerReferences = nil, nil, nil
+		o.ManagedFields, o.Labels, o.OwnerReferences = nil, limitLabels(o.Labels), nil
 		o.Finalizers = slices.Clone(slices.DeleteFunc(o.Finalizers, func(f string) bool {
 			return f != v1alpha1.DeliveryFinalizer
 		}))
@@ -74,6 +81,17 @@ func summarize(object any) {
 		o.Spec.Message, o.Spec.AcceptedOutputModes = textMessage(findTitle(o)), nil
 		summarizeStatus(&o.Status)
 	}
+}
+
+func limitLabels(labels map[string]string) map[string]string {
+	if len(labels) <= maxSummaryLabels {
+		return labels
+	}
+	kept := map[string]string{}
+	for _, key := range slices.Sorted(maps.Keys(labels))[:maxSummaryLabels] {
+		kept[key] = labels[key]
+	}
+	return kept
 }
 
 func summarizeStatus(s *v1alpha1.DelegationStatus) {
@@ -108,8 +126,7 @@ func (all *indexes) noteSize(x *index, object client.Object, bytes int) {
 	if all.byKey[x.key] != x {
 		return
 	}
-	_, isAgent := object.(*v1alpha1.RemoteAgent)
-	key := objectKey{object.GetName(), isAgent}
+	key := objectKey{reflect.TypeOf(object), object.GetName()}
 	x.bytes, all.bytes = x.bytes+bytes-x.sizes[key], all.bytes+bytes-x.sizes[key]
 	if x.sizes[key] = bytes; bytes == 0 {
 		delete(x.sizes, key)

@@ -4,8 +4,9 @@
 // Package ui serves the web page of kubectl delegation ui. It has no rights of its own: every call to the API server
 // uses the credentials of the person who looks at the page.
 //
-// server.go admits requests, index.go watches namespaces, memory.go has the budgets, inbox.go and work.go are the
-// pages, and content.go and markdown.go make an agent's output safe to show.
+// server.go admits requests, index.go watches namespaces, memory.go has the budgets, inbox.go, work.go and
+// schedules.go are the pages, actions.go cancels and retries, words.go translates the API's terms, and content.go and
+// markdown.go make an agent's output safe to show.
 package ui
 
 import (
@@ -149,8 +150,13 @@ func (s *server) routes() http.Handler {
 		"title":           findTitle,
 		"needsCorrection": state.NeedsCorrection,
 		"latest":          describeLatest,
-		"retrySafety":     func(a *v1alpha1.RemoteAgent) string { return screen.DescribeRetrySafety(state.Prompt{}, a) },
-		"readyMessage":    func(d *v1alpha1.Delegation) string { return state.Ready(d).Message },
+		"retrySafety":     judgeRetrySafety,
+		"explain":         explainPhase,
+		"phase":           state.Phase,
+		"phaseName":       namePhase,
+		"spell":           func(reason any) string { return spellReason(fmt.Sprint(reason)) },
+		"confirmation":    screen.DescribeConfirmation,
+		"prose":           func(text string) prose { return renderProse(text, nil) },
 	}).ParseFS(assets, "templates/*.html"))
 	s.renders, s.shares = inbound.NewBudget(maxRenders), lru.New(maxShares)
 	mux := http.NewServeMux()
@@ -163,7 +169,8 @@ func (s *server) routes() http.Handler {
 		"POST /inbox/{namespace}/{name}":               (*visit).submitInbox,
 		"GET /work/{namespace}":                        (*visit).showWork,
 		"GET /conversation/{namespace}/{name}":         (*visit).showConversation,
-		"POST /conversation/{namespace}/{name}":        (*visit).submitRevision,
+		"POST /conversation/{namespace}/{name}":        (*visit).submitConversation,
+		"GET /schedules/{namespace}":                   (*visit).showSchedules,
 		"GET /agents/{namespace}":                      (*visit).showAgents,
 		"GET /file/{namespace}/{name}/{source}/{file}": (*visit).sendFile,
 		"GET /events/{namespace}":                      (*visit).streamEvents,

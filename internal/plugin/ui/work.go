@@ -8,6 +8,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
 	"net/url"
 	"slices"
 	"strconv"
@@ -16,6 +17,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/labels"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
@@ -81,8 +83,11 @@ func listWaiting(all []*v1alpha1.Delegation) []*v1alpha1.Delegation {
 	return groupByStage(all, func(*v1alpha1.Delegation) bool { return true })[waiting].Rows
 }
 
-// findTitle returns the beginning of the message's first text, or else the Delegation's name.
+// findTitle returns the beginning of the message's first text or of its decision, or else the Delegation's name.
 func findTitle(d *v1alpha1.Delegation) string {
+	if decision := screen.DescribeConfirmation(d); decision != "" {
+		return screen.Line(shorten(decision), 100)
+	}
 	for _, p := range d.Spec.Message.Parts {
 		if screen.IsPlainText(p) {
 			return cmp.Or(screen.Line(shorten(strings.TrimSpace(*p.Text)), 100), d.Name)
@@ -98,13 +103,17 @@ func textMessage(text string) v1alpha1.MessageTemplate {
 // describeLatest returns the agent's last words in quotation marks, or else the operator's.
 func describeLatest(d *v1alpha1.Delegation) string {
 	words := cmp.Or(d.Status.Question, d.Status.Result.Preview, d.Status.StateMessage)
-	if words != "" && !state.NeedsCorrection(d) {
-		return "“" + screen.Line(words, 200) + "”"
-	}
-	if d.Status.Phase == v1alpha1.PhaseCompleted && d.Status.HasExpired() {
+	switch isCompleted := d.Status.Phase == v1alpha1.PhaseCompleted; {
+	case words != "" && !state.NeedsCorrection(d) && !outbox.IsRetryPending(d):
+		return "“" + previewWords(words) + "”"
+	case isCompleted && d.Status.HasExpired():
 		return "The results have expired."
+	case isCompleted && d.Spec.Continues != nil:
+		return "The agent has the reply."
+	case state.NeedsDecision(d):
+		return "The message may have arrived, or not."
 	}
-	return state.Ready(d).Message
+	return explainPhase(d)
 }
 
 // work is the page "Work".
@@ -119,9 +128,15 @@ func (v *visit) showWork(context.Context) error {
 	query := v.Request.Form
 	number, _ := strconv.Atoi(query.Get("page"))
 	page := work{Previous: min(max(number, 1), 1<<20) - 1}
+	selector, err := labels.Parse(query.Get("label"))
+	if err != nil {
+		selector, v.status = labels.Nothing(), http.StatusBadRequest
+		v.Problem = "The label filter is invalid. Write KEY=VALUE, such as batch=september, with commas between several."
+	}
 	page.Groups = groupByStage(v.index.list(), func(d *v1alpha1.Delegation) bool {
 		agent, text := d.Spec.AgentRef.Name, strings.ToLower(d.Name+" "+d.Spec.AgentRef.Name+" "+findTitle(d))
-		return cmp.Or(query.Get("agent"), agent) == agent && strings.Contains(text, strings.ToLower(query.Get("q")))
+		return cmp.Or(query.Get("agent"), agent) == agent && strings.Contains(text, strings.ToLower(query.Get("q"))) &&
+			selector.Matches(labels.Set(d.Labels))
 	})
 	start := page.Previous * pageSize // the page's first row, counted from the group's first
 	for i, g := range page.Groups {
@@ -149,7 +164,9 @@ func (v *visit) LinkWith(name string, value any) string {
 // conversation is the page of a Delegation, its replies and its revisions.
 type conversation struct {
 	First *v1alpha1.Delegation
-	Turns []turn
+	// Action is for the job that the address names. It may be nil.
+	Action *jobAction
+	Turns  []turn
 	// Omitted counts the messages that don't fit on the page.
 	Omitted int
 	// Revisable is the last completed task, and RevisionName is a free name for its revision.
@@ -166,7 +183,7 @@ type turn struct {
 	Preview   string
 	Files     []file
 	IsWaiting bool
-	// Reply is the job's record of the reply that the agent accepted. It outlives the reply's Delegation.
+	// Reply is the job's record of the reply that the agent accepted. It is nil if the reply has its own turn.
 	Reply *v1alpha1.Reply
 	// order sorts the turns of one task. Times can't, because they are whole seconds.
 	order int32
@@ -210,12 +227,25 @@ func (v *visit) showConversation(ctx context.Context) error {
 		page.Turns = append(page.Turns, turns...)
 		slices.SortStableFunc(page.Turns[taskStart:], func(a, b turn) int { return cmp.Compare(a.order, b.order) })
 	}
+	page.Action = v.findAction(ctx, named)
+	hideRepeatedReplies(page.Turns)
 	// The latest results come first when the room for previews is shared out.
 	for i, t := range slices.Backward(page.Turns) {
 		page.Turns[i].Files = v.loadFiles(ctx, t.Delegation, t.Source)
 	}
 	page.RevisionName = compose.NameRefinement(page.Revisable, all)
 	return v.render("conversation", findTitle(page.First), page)
+}
+
+// hideRepeatedReplies removes a job's record of a reply if the page shows that very reply as accepted.
+func hideRepeatedReplies(turns []turn) {
+	for i, t := range turns {
+		if t.Reply != nil && slices.ContainsFunc(turns, func(other turn) bool {
+			return other.UID == t.Reply.UID && other.Status.Delivery.State == v1alpha1.DeliveryAccepted
+		}) {
+			turns[i].Reply = nil
+		}
+	}
 }
 
 // listConversation returns the tasks of a conversation, the oldest first, each followed by its replies.
@@ -265,14 +295,20 @@ func listTurns(d *v1alpha1.Delegation, isWaiting bool) []turn {
 	return turns
 }
 
-// submitRevision takes the name from the form, so that a form that is posted twice makes one task.
-func (v *visit) submitRevision(ctx context.Context) error {
-	form := v.Request.PostForm
-	if err := v.createRevision(ctx, form.Get("name"), form.Get("refines"), readText(form)); err != nil {
+// submitConversation takes an action or a revision. The form names the revision, so that two posts make one task.
+func (v *visit) submitConversation(ctx context.Context) (err error) {
+	name, form := v.Request.PathValue("name"), v.Request.PostForm
+	if form.Has("action") {
+		err = v.submitAction(ctx, name)
+	} else {
+		name = form.Get("name")
+		err = v.createRevision(ctx, name, form.Get("refines"), readText(form))
+	}
+	if err != nil {
 		v.refuse(err)
 		return v.showConversation(ctx)
 	}
-	return v.redirect(v.Link("conversation", form.Get("name")))
+	return v.redirect(v.Link("conversation", name))
 }
 
 func (v *visit) createRevision(ctx context.Context, name, refines, text string) error {
@@ -312,7 +348,8 @@ func (v *visit) showAgents(ctx context.Context) error {
 		row := agentRow{RemoteAgent: &a, Groups: groupByStage(all, usesAgent)}
 		for _, c := range a.Status.Conditions {
 			isFalseWhenWell := c.Type == v1alpha1.ConditionStalled || c.Type == v1alpha1.ConditionReconciling
-			if c.Status == metav1.ConditionFalse && !isFalseWhenWell {
+			isListed := slices.ContainsFunc(row.Problems, func(p metav1.Condition) bool { return p.Message == c.Message })
+			if c.Status == metav1.ConditionFalse && !isFalseWhenWell && !isListed {
 				row.Problems = append(row.Problems, c)
 			}
 		}

@@ -4,7 +4,7 @@ const connection = document.getElementById('connection');
 const changed = document.getElementById('changed');
 
 // A section marked data-hold has a form and the text that the form is about. Once somebody uses the form, both stay.
-const heldSections = '[data-touched], [data-hold]:has(form :focus)';
+const heldSections = '[data-touched], [data-hold]:has(form :focus, > .action[open])';
 const isHeld = (node) => node.matches?.(heldSections);
 // One question never replaces another: the reader could miss that an amount has changed.
 const isOtherQuestion = (old, fresh) =>
@@ -110,7 +110,17 @@ function listen() {
 document.addEventListener('visibilitychange', listen);
 document.addEventListener('input', (event) => event.target.closest('[data-hold]')?.setAttribute('data-touched', ''));
 document.addEventListener('keydown', (event) => {
-  if (event.key === 'Enter' && (event.ctrlKey || event.metaKey)) event.target.form?.requestSubmit();
+  if (event.key !== 'Enter') return;
+  if (event.ctrlKey || event.metaKey) {
+    event.target.form?.requestSubmit();
+  } else if (event.target.matches('.choices [type=radio]')) {
+    // A choice looks like a button, so Enter presses it. The focus moves on to the step that sends it.
+    event.preventDefault();
+    event.target.click();
+    event.target.parentElement.nextElementSibling.querySelector('textarea, button').focus();
+  } else if (event.repeat && event.target.matches('button')) {
+    event.preventDefault(); // a key that is held down must not take both steps
+  }
 });
 localizeTimes(document);
 listen();
