@@ -44,6 +44,8 @@ func TestBucket(t *testing.T) {
 		{"etcd stays small", testEtcdStaysSmall},
 		{"large results are saved and passed on", testLargeResults},
 		{"confidential results are nowhere in the cluster", testConfidentialResults},
+		{"daily work with a large result", testLargeResultJob},
+		{"daily work with a confidential prompt", testConfidentialJob},
 		{"message waits until a bucket is configured", testMissingBucket},
 		{"shared page serves only what the user may read", testSharedPage},
 		{"manager is killed around each upload", testCrashes},

@@ -4,93 +4,58 @@
 package e2e
 
 import (
-	"bufio"
-	"context"
 	"fmt"
-	"os"
-	"os/exec"
 	"path/filepath"
-	"regexp"
-	"strings"
-	"syscall"
+	"slices"
+	"sync"
 	"testing"
-	"time"
 
-	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/test/harness"
 )
 
-// TestDailyWork pastes the commands of docs/daily-work.md into one shell, and looks for the output that the page shows.
-// Of the demo the page needs only the control plane and the operator.
+// TestDailyWork runs each job of docs/daily-work.md, and each example of docs/plugin.md, in a shell and a namespace of
+// its own, with only the section Prepare before it. Of the demo the pages need only the control plane and the operator.
 func TestDailyWork(t *testing.T) {
 	t.Parallel()
-	content, err := os.ReadFile("../../docs/daily-work.md")
-	if err != nil {
-		t.Fatal(err)
-	}
+	const prepare, uninstall, finish = "Prepare", "Upgrade, clean up and uninstall", "Finish"
 	s := ownCluster(t).Space(t)
+	// One job applies this policy. kube-apiserver may crash if it compiles a policy while the other jobs are running.
+	s.Kubectl("apply", "-k", filepath.Join(harness.Root(t), "config/policy"))
+	s.AwaitRefusal(s.Client, s.Reply("probe", "job", "approve").Build(), "needs spec.continues.digest")
 	s.StartManager("--namespaces", "")
-	finance, audit := harness.FreeAddress(t), harness.FreeAddress(t)
-	page := strings.NewReplacer("127.0.0.1:8101", finance, "127.0.0.1:8102", audit, "127.0.0.1:8103", harness.FreeAddress(t)).
-		Replace(string(content))
-	paste := startShell(t)
-	paste(fmt.Sprintf("ln -s %q/{bin,config} .; mkdir .local; cp %q .local/kubeconfig", harness.Root(t), s.Kubeconfig()))
+	cache := t.TempDir()
+	openTerminal := func(t *testing.T) *harness.Terminal {
+		term := s.Space(t).OpenTerminal()
+		term.Paste(fmt.Sprintf("export KUBECACHEDIR=%q", cache)) // saves each job the discovery of the API
+		term.RunJobs(prepare)
+		return term
+	}
 
-	blocks := regexp.MustCompile("(?s)```sh\n(.*?)```(?:\n```text\n(.*?)```)?").FindAllStringSubmatch(page, -1)
-	for _, block := range blocks[:len(blocks)-1] {
-		output := paste(block[1])
-		for line := range strings.Lines(block[2]) {
-			pattern := strings.ReplaceAll(strings.Join(strings.Fields(regexp.QuoteMeta(line)), " +"), "…", ".*")
-			if !regexp.MustCompile(`(?m)^ *` + pattern).MatchString(output) {
-				t.Errorf("the output lacks %q", line)
-			}
+	// With t.Parallel the jobs would take the places of the other tests. The limit keeps two cores responsive.
+	var running sync.WaitGroup
+	places := make(chan struct{}, 6)
+	skipped := []string{prepare, uninstall, finish, harness.LargeResultJob, harness.ConfidentialJob, harness.ChannelJob}
+	jobs := slices.Concat(harness.ReadSections(t, "docs/plugin.md"), harness.ReadSections(t, harness.DailyWork))
+	for _, job := range slices.Backward(jobs) { // the slow jobs are in the second half of the page
+		if slices.Contains(skipped, job.Title) {
+			continue
 		}
+		places <- struct{}{}
+		running.Go(func() {
+			defer func() { <-places }()
+			t.Run(job.Title, func(t *testing.T) {
+				term := openTerminal(t)
+				term.Run(job.Blocks...)
+				term.RunJobs(finish)
+			})
+		})
 	}
-
-	// Before the last block stops the agents, ask them what they did.
-	listTasks := func(address string) string {
-		return paste(`curl -sS --noproxy '*' http://` + address + `/a2a -H 'Authorization: Bearer s3cret' -H 'A2A-Version: 1.0' ` +
-			`--json '{"jsonrpc":"2.0","id":1,"method":"ListTasks","params":{"pageSize":100,"historyLength":0}}' | grep -o 'TASK_STATE_[A-Z_]*'`)
-	}
-	if n := strings.Count(listTasks(audit), "\n"); n != 60 {
-		t.Errorf("audit has %d tasks; want 60: 2 probes, the review, the event, 50 jobs, 5 retries and the closing", n)
-	}
-	if states := listTasks(finance); strings.Contains(states, string(v1alpha1.TaskStateInputRequired)) {
-		t.Errorf("the cleanup left open tasks:\n%s", states)
-	}
-	paste(blocks[len(blocks)-1][1] + "wait")
-}
-
-// startShell returns a function that runs commands in one Bash and returns their output. A failed command ends the test.
-func startShell(t *testing.T) func(commands string) string {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 8*time.Minute)
-	shell := exec.CommandContext(ctx, "bash", "-euo", "pipefail")
-	shell.Dir = t.TempDir()
-	shell.Env = append(os.Environ(), "TMPDIR="+shell.Dir, "KUBECACHEDIR="+filepath.Join(shell.Dir, "cache"))
-	shell.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
-	shell.Cancel = func() error { return syscall.Kill(-shell.Process.Pid, syscall.SIGKILL) }
-	stdin, _ := shell.StdinPipe()
-	stdout, _ := shell.StdoutPipe()
-	shell.Stderr = shell.Stdout
-	t.Cleanup(cancel)
-	if err := shell.Start(); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _, _ = shell.Cancel(), shell.Wait() })
-	lines := bufio.NewScanner(stdout)
-	return func(commands string) string {
-		t.Helper()
-		const end = "end-of-block"
-		_, _ = fmt.Fprintf(stdin, "%s\necho %s\n", commands, end)
-		output := ""
-		for start := time.Now(); lines.Scan(); output += lines.Text() + "\n" {
-			if lines.Text() == end {
-				t.Logf("%s\nprinted in %s:\n%s", commands, time.Since(start), output)
-				return output
-			}
-		}
-		t.Fatalf("%s\nfailed:\n%s", commands, output)
-		return ""
-	}
+	defer running.Wait()
+	t.Run(uninstall, func(t *testing.T) {
+		term, blocks := openTerminal(t), harness.ReadJob(t, uninstall).Blocks
+		term.Run(blocks[:len(blocks)-1]...)
+		running.Wait() // the last block removes the operator
+		term.Run(blocks[len(blocks)-1])
+		term.RunJobs(finish)
+	})
 }
