@@ -564,9 +564,9 @@ func listLimitations(
 			"If the agent accepts messages without it, give the endpoint in spec.interfaces")
 	}
 	if !agent.CanListTasks(endpoint) {
-		add(v1alpha1.LimitationNoTaskListing, "A2A 0.3 has no ListTasks over JSONRPC. spec.contract.taskLookup.mode "+
-			"counts as None: a message whose response is lost is Unknown, unless the agent deduplicates. "+
-			"An interface of protocolVersion 1.x, in the card or in spec.interfaces, changes that")
+		add(v1alpha1.LimitationNoTaskListing, "The agent speaks A2A 0.3, which can't list tasks. If a response is "+
+			"lost and the agent doesn't deduplicate, the Delegation becomes Unknown. If the agent also speaks A2A 1.0, "+
+			"name that interface in its card or in spec.interfaces")
 	}
 	if mode != v1alpha1.UpdatesSubscribe && (card == nil || !card.Streaming) {
 		add(v1alpha1.LimitationNoStreaming, "no card declares capabilities.streaming, so the operator polls tasks. "+

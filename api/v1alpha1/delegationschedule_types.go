@@ -80,7 +80,8 @@ type DelegationScheduleSpec struct {
 	// +kubebuilder:validation:Maximum=1000
 	// +kubebuilder:validation:XValidation:rule="self >= 0",message="must be a whole number"
 	SuccessfulRunsHistoryLimit *int32 `json:"successfulRunsHistoryLimit,omitempty"`
-	// failedRunsHistoryLimit is how many other finished runs are kept. Unknown runs are kept until they are abandoned.
+	// failedRunsHistoryLimit is how many runs are kept that finished without completing. Unknown runs are kept until
+	// they are abandoned.
 	// +optional
 	// +kubebuilder:default=1
 	// +kubebuilder:validation:Minimum=0

@@ -268,9 +268,10 @@ type Delivery struct {
 	// +kubebuilder:validation:XValidation:rule="self.matches('^([0-9]+([.][0-9]+)?(ns|us|µs|ms|s|m|h))+$') && duration(self) >= duration('100ms') && duration(self) <= duration('1h')",message="attemptTimeout must be from 100ms to 1h, in hours, minutes and seconds such as 1h30m"
 	AttemptTimeout metav1.Duration `json:"attemptTimeout,omitzero"`
 	// maxActiveTasks limits the tasks that may be running, of all namespaces together. By default there is no limit.
-	// An open attempt counts as a task, and an Unknown message does for an hour. A task that waits for a person doesn't,
-	// and replies always pass, so they can exceed the limit. Further jobs are Queued: the namespaces take turns, and the
-	// oldest job of each goes first. The limit holds under one active manager.
+	// Further jobs are Queued. The namespaces take turns, and within a namespace the oldest job goes first.
+	// A message that is being sent counts as a running task. So does a message that is Unknown, for one hour.
+	// A task that waits for a person doesn't count. Replies are never queued, so the tasks that they resume can exceed
+	// the limit. The limit holds only while a single manager is active.
 	// +optional
 	// +kubebuilder:validation:Minimum=1
 	// +kubebuilder:validation:Maximum=100000

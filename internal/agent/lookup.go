@@ -229,7 +229,7 @@ func (c *Client) searchUnclearTasks(ctx context.Context, q wire.Query, unclear [
 		return chooseMatch(matches, q.MessageID)
 	case isMissing:
 		return wire.Exchange{Outcome: wire.Absent, Code: wire.CodeHistoryMissing,
-			Detail: "no task shows the message, and not all of them show their whole history"}
+			Detail: "the message is in no task's history, but the agent hides the history of some tasks"}
 	}
 	return wire.Exchange{Outcome: wire.Absent, Code: wire.CodeMessageNotFound,
 		Detail: fmt.Sprintf("none of the %d tasks that the agent lists has the message", listed)}

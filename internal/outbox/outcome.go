@@ -334,7 +334,8 @@ func (c *decision) describeRecovery() string {
 		return "the agent can't be asked, and the message is never sent again automatically. It becomes Unknown by " +
 			c.attempt.Deadline.UTC().Format(time.RFC3339) + " unless the response comes"
 	}
-	return "the operator looks the message up among the agent's tasks"
+	return "the operator looks the message up among the agent's tasks. The message may still arrive until " +
+		c.attempt.Deadline.Add(c.Agent.Settle).UTC().Format(time.RFC3339)
 }
 
 // copyJournal copies the latest attempt into the status.

@@ -26,7 +26,7 @@ import (
 
 func (p *plugin) agent() *cobra.Command {
 	c := &cobra.Command{
-		Use: "agent", Short: "Add, describe or test an agent",
+		Use: "agent", Short: "Add, describe or probe an agent",
 		RunE: func(*cobra.Command, []string) error {
 			return errors.New("give add, describe or probe; kubectl get remoteagents lists the agents")
 		},
@@ -65,7 +65,8 @@ func (p *plugin) addAgent() *cobra.Command {
 		Use: "add NAME URL", Short: "Add an agent, and wait until it is ready",
 		Long: `Create a RemoteAgent, and wait until the operator has read the agent's card. URL is the agent's base
 URL, or the URL of its card, as the operator reaches it. If the agent isn't ready, the command says why and exits with
-6. The RemoteAgent stays, and the operator keeps trying. You can repeat the command.
+6. The RemoteAgent stays, and the operator keeps trying. The command never changes an existing RemoteAgent:
+to correct the URL or add a token, use kubectl edit, or delete the RemoteAgent and add it again.
 
 For other credentials than a bearer token, see kubectl explain remoteagent.spec.authentication.`,
 		Example: addAgentExample, RunE: p.action(2, 2, a.run), ValidArgsFunction: cobra.NoFileCompletions,

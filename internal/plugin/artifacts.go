@@ -43,6 +43,9 @@ variables or AWS profile; AWS_ENDPOINT_URL names a server other than AWS.`,
 			if a.dir+a.show == "" && (c.Flags().Changed("save") || c.Flags().Changed("show")) {
 				return errors.New("the value is empty; give a directory to --save, or a name to --show")
 			}
+			if a.show != "" && p.selector != "" {
+				return errors.New("--show prints one result of one job; give its NAME, or use --save with the selector")
+			}
 			return nil
 		},
 		RunE: p.action(0, 1, a.run), ValidArgsFunction: p.completeDelegations(1, nil),
@@ -52,7 +55,6 @@ variables or AWS profile; AWS_ENDPOINT_URL names a server other than AWS.`,
 	c.Flags().StringVar(&a.show, "show", "", "print the content of the result with this name")
 	bindChoice(c, &p.format, "output", "o", "print the list for a program", "json", "yaml", "name")
 	p.bindSelector(c)
-	c.MarkFlagsMutuallyExclusive("selector", "show")
 	c.MarkFlagsMutuallyExclusive("save", "show", "output")
 	return c
 }
@@ -84,6 +86,9 @@ func (a *artifactsCommand) run(ctx context.Context, names []string) error {
 		return a.printValue(all)
 	case len(all) > 0:
 		a.printf("%s", screen.Artifacts(all))
+		if main := targets[0].Status.Result.Artifact; len(names) == 1 && len(all) > 1 && main != "" {
+			a.note("The main result is %s.", main)
+		}
 	}
 	return nil
 }
@@ -93,6 +98,9 @@ func (a *artifactsCommand) run(ctx context.Context, names []string) error {
 func (a *artifactsCommand) list(d *v1alpha1.Delegation) []v1alpha1.ArtifactStatus {
 	if outbox.IsRetryPending(d) || d.Status.Reason() == v1alpha1.ReasonRetrying && d.Status.TaskID != "" {
 		a.note("%s waits for a retry; these are the results of the task that failed.", d.Name)
+	}
+	if phase := d.Status.Phase; phase != v1alpha1.PhaseCompleted && a.dir != "" {
+		a.note("warning: %s is %s, so these aren't the results of completed work.", d.Name, state.Phase(d))
 	}
 	entries := results.List(d.Status.Results)
 	for _, q := range d.Status.Questions {

@@ -33,7 +33,9 @@ const pollInterval = 200 * time.Millisecond
 var policyNames = []string{"delegation-operator-author", "delegation-operator-configmaps", "delegation-operator-limits",
 	"delegation-operator-sources"}
 
-// checkCommand is kubectl delegation check. Each of its checks returns a finding whose answer is yes or no, or open if
+const approverPolicyName = "approvers.delegations.a2a.delegation.dev"
+
+// checkCommand is kubectl delegation check. Each of its checks returns a finding whose answer is yes or no, or unclear if
 // the user's rights don't suffice to tell.
 type checkCommand struct {
 	*plugin
@@ -76,6 +78,7 @@ func (k *checkCommand) run(ctx context.Context, _ []string) error {
 		{"CRDs", crds.answer, crds.why}, {"Admission policies", policies.answer, policies.why},
 		{"Manager", manager.answer, manager.why},
 	}))
+	k.printf("%s", k.describeWhoMayReply(ctx))
 	if slices.Contains([]string{crds.answer, policies.answer, manager.answer}, no) {
 		return exitError(state.Error)
 	}
@@ -125,6 +128,21 @@ func (k *checkCommand) checkPolicies(ctx context.Context) finding {
 	return finding{yes, fmt.Sprintf("all %d are installed and enforced", len(policyNames))}
 }
 
+// describeWhoMayReply returns a paragraph about the optional approver policy; empty if the user may not read it.
+func (k *checkCommand) describeWhoMayReply(ctx context.Context) string {
+	bindings := &admissionregistrationv1.ValidatingAdmissionPolicyBindingList{}
+	if k.client.List(ctx, bindings) != nil {
+		return ""
+	}
+	for _, binding := range bindings.Items {
+		if strings.HasSuffix(binding.Spec.PolicyName, approverPolicyName) {
+			return "\nThe approver policy is installed: only users with the verb approve may reply to questions.\n"
+		}
+	}
+	return "\nThe optional approver policy isn't installed: everybody who may create a Delegation may also approve.\n" +
+		"The chart's value approverPolicy.enabled installs it.\n"
+}
+
 // probeAuthorPolicy is the check for users who may not read policies. It makes a dry run that the policy refuses.
 func (k *checkCommand) probeAuthorPolicy(ctx context.Context) finding {
 	switch err := k.client.Create(ctx, v1alpha1.NewPolicyProbe(k.namespace), client.DryRunAll); {
@@ -133,7 +151,7 @@ func (k *checkCommand) probeAuthorPolicy(ctx context.Context) finding {
 	case strings.Contains(err.Error(), v1alpha1.ProbeRefusal):
 		return finding{yes, "the author policy is enforced; only an administrator can check the others"}
 	}
-	return finding{open, "you can neither read the policies nor create a Delegation to test them"}
+	return finding{unclear, "you can neither read the policies nor create a Delegation to test them"}
 }
 
 // checkManager finds out whether a manager writes the status of a new object. A lease would show neither that the
@@ -146,7 +164,7 @@ func (k *checkCommand) checkManager(ctx context.Context) finding {
 	if err := k.client.Create(ctx, s); apierrors.IsNotFound(err) {
 		return finding{no, err.Error()}
 	} else if err != nil {
-		return finding{open, fmt.Sprintf("the test needs to create a DelegationSchedule: %v%s", err, k.describeLeases(ctx))}
+		return finding{unclear, fmt.Sprintf("the test needs to create a DelegationSchedule: %v%s", err, k.describeLeases(ctx))}
 	}
 	defer func() {
 		if err := k.client.Delete(context.WithoutCancel(ctx), s); client.IgnoreNotFound(err) != nil {
@@ -161,7 +179,7 @@ func (k *checkCommand) checkManager(ctx context.Context) finding {
 	case err == nil:
 		return finding{yes, "a manager responds in namespace " + k.namespace}
 	case apierrors.IsForbidden(err):
-		return finding{open, err.Error()}
+		return finding{unclear, err.Error()}
 	}
 	return finding{no, fmt.Sprintf("no manager responded in namespace %s within %s%s. Check that its pods run and that "+
 		"it serves this namespace: kubectl get pods -A -l app.kubernetes.io/name=delegation-operator", k.namespace,

@@ -84,8 +84,8 @@ the text "File NAME:" in front of the file.
 A file has at most 1 MiB. Above 256 KiB, or if the files add up to 512 KiB, it goes into a ConfigMap that is deleted
 with the Delegation. Put a larger file into object storage, and send a link with --url.
 
-With --message-id, or with NAME and --wait, you can repeat the command. If the job exists with the same agent and
-message, or as a run of the same schedule, nothing is sent again, even if a ConfigMap has new content.
+With --message-id, or with NAME and --wait, you can repeat the command. It then finds the existing job and sends
+nothing. That also holds if a ConfigMap that the message refers to has changed.
 
 For deadlines, retries and other fields of the spec, edit the output of --dry-run=client -o yaml.`,
 		Example: createExample, ValidArgsFunction: cobra.NoFileCompletions,
@@ -307,8 +307,8 @@ func (d *draft) followExisting(ctx context.Context, wanted *v1alpha1.Delegation)
 	case existing.DeletionTimestamp != nil:
 		return fmt.Errorf("%s already exists and is being deleted: wait for that, or use another name", existing.Name)
 	case field != "":
-		return fmt.Errorf("%s already exists with a different spec.%s: use another name, or see %s", existing.Name,
-			field, d.prompt.Command("tree", existing))
+		return fmt.Errorf("%s already exists with a different spec.%s: use another name and messageId, or see %s",
+			existing.Name, field, d.prompt.Command("tree", existing))
 	case !d.wait && d.Spec.MessageID == "":
 		return fmt.Errorf("%s already exists with this message: add --wait to follow it, or use another name to send "+
 			"the message again", existing.Name)

@@ -37,6 +37,12 @@ const getExample = `  # Which jobs of a batch have failed, and why?
   # What waits for an agent?
   kubectl delegation get --agent finance --phase Pending,Sending
 
+  # The runs of a schedule
+  kubectl delegation get -l a2a.delegation.dev/schedule=nightly
+
+  # Who replied what in the last month? A reply is a Delegation whose name is JOB-reply-NUMBER
+  kubectl delegation get --newer-than 31d | grep -e -reply-
+
   # Remove completed jobs after 30 days. Deleting a job also deletes its replies and results
   kubectl delegation get --older-than 30d --phase Completed -o name | xargs -r kubectl delete --ignore-not-found`
 

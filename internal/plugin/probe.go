@@ -274,7 +274,7 @@ func (t *probeCommand) explainRetries(
 	if judgeLookup(e).answer == yes {
 		recovery = "After a lost response the operator can look the task up instead."
 	}
-	remedy := "put dedup-proxy in front of the agent and probe again."
+	remedy := "put dedup-proxy in front of the agent and probe again. See " + docsURL + "dedup-proxy.md"
 	if endpoint.ProtocolBinding == string(a2a.TransportProtocolGRPC) {
 		remedy = "add the library pkg/idempotency to the agent. dedup-proxy doesn't speak gRPC."
 	}
@@ -285,7 +285,7 @@ func (t *probeCommand) explainRetries(
 	case first == no:
 		return []string{"Not safe to retry: a second copy of a message runs again. " + recovery,
 			"Next: to make retries safe, " + remedy}
-	case first == open:
+	case first == unclear:
 		return []string{"This trial doesn't show whether it is safe to retry. " + recovery,
 			"Next: ask the agent's owner whether it deduplicates by messageId, or " + remedy}
 	case e.replies.answer == no:

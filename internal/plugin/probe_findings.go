@@ -46,7 +46,7 @@ func (e evidence) isListingRefused() bool {
 // finding is the answer to one question about the agent, with its reason.
 type finding struct{ answer, why string }
 
-const yes, no, open = "yes", "no", "open"
+const yes, no, unclear = "yes", "no", "unclear"
 
 func judgeDeduplication(e evidence) finding {
 	one, two := e.first.Task, e.second.Task
@@ -58,18 +58,18 @@ func judgeDeduplication(e evidence) finding {
 	case countInHistory(e.poll.Task, e.messageID) > max(e.shownOnce, 1):
 		return finding{no, "the one task added the second copy to its history"}
 	case one != nil && two != nil && countInHistory(e.poll.Task, e.messageID) == 0:
-		return finding{open,
+		return finding{unclear,
 			"both copies returned the same task, and it shows no messageId: the second may have become part of it"}
 	case one != nil && two != nil && hasStartedOver(one, two):
 		return finding{no, "the task had ended, and the second copy started it again"}
 	case one != nil && two != nil:
 		return finding{yes, "both copies returned the same task, one after the other; concurrent copies were not tried"}
 	case e.first.Response != nil || e.second.Response != nil:
-		return finding{open, "the agent responds without a task, so there are no task ids to compare"}
+		return finding{unclear, "the agent responds without a task, so there are no task ids to compare"}
 	case one == nil && two != nil:
-		return finding{open, "there was no usable response to the first copy: " + describeExchange(e.first)}
+		return finding{unclear, "there was no usable response to the first copy: " + describeExchange(e.first)}
 	}
-	return finding{open, "the second copy returned no task: " + describeExchange(e.second)}
+	return finding{unclear, "the second copy returned no task: " + describeExchange(e.second)}
 }
 
 // hasStartedOver reports whether a task that had ended is running again, or has another history of the same length.
@@ -92,7 +92,7 @@ func countInHistory(task *wire.Task, messageID string) int {
 func judgeHistory(e evidence) finding {
 	switch {
 	case e.poll.Task == nil:
-		return finding{open, "there was no task to read"}
+		return finding{unclear, "there was no task to read"}
 	case countInHistory(e.poll.Task, e.messageID) > 0:
 		return finding{yes, "the task's history has the messageId"}
 	case len(e.poll.Task.History) == 0:
@@ -109,7 +109,7 @@ func judgeContext(e evidence) finding {
 	case refusal != nil && (e.first.Outcome == wire.Accepted || task != nil):
 		return finding{no, "the agent took the message only without a contextId: " + describeExchange(*refusal)}
 	case task == nil || task.ContextID == "":
-		return finding{open, "no task shows a contextId"}
+		return finding{unclear, "no task shows a contextId"}
 	}
 	return finding{yes, "the task has the contextId that was sent"}
 }
@@ -123,9 +123,9 @@ func judgeLookup(e evidence) finding {
 	case e.isListingRefused():
 		return finding{no, "the agent lists no tasks to this caller: " + describeExchange(e.lookup)}
 	case e.lookup.Outcome != wire.Absent:
-		return finding{open, "the tasks could not be listed: " + describeExchange(e.lookup)}
+		return finding{unclear, "the tasks could not be listed: " + describeExchange(e.lookup)}
 	case e.first.Task == nil && e.second.Task == nil:
-		return finding{open, "there was no task to look for"}
+		return finding{unclear, "there was no task to look for"}
 	case e.lookup.Code == wire.CodeHistoryMissing:
 		return finding{no, "the agent lists tasks, but not the messageId in their history"}
 	}
@@ -145,7 +145,7 @@ func judgeResponse(e evidence) finding {
 	case e.first.Response != nil, isDone(one.State):
 		return finding{no, "the response had the outcome already: the agent holds its response, or was done immediately"}
 	case one.ID == "", one.State.Terminal():
-		return finding{open, "no response showed the agent at work"}
+		return finding{unclear, "no response showed the agent at work"}
 	case hasWaited:
 		return finding{no, "the response to the second copy came only when the first task was done"}
 	}
@@ -165,13 +165,13 @@ func judgeReplyCopy(messageID string, before *wire.Task, again wire.Exchange, af
 	case again.Outcome == wire.Refused:
 		return finding{no, "the agent refused the copy of a reply instead of recognizing it: " + describeExchange(again)}
 	case again.Outcome != wire.Accepted:
-		return finding{open, "there was no usable response to the copy of a reply: " + describeExchange(again)}
+		return finding{unclear, "there was no usable response to the copy of a reply: " + describeExchange(again)}
 	case after == nil:
-		return finding{open, "the task couldn't be compared after the copy of a reply"}
+		return finding{unclear, "the task couldn't be compared after the copy of a reply"}
 	case shown > max(countInHistory(before, messageID), 1), after.State != before.State, after.Message != before.Message:
 		return finding{no, "the task took the copy for another reply"}
 	case shown == 0, after.MessageID != before.MessageID:
-		return finding{open, "the task doesn't show whether it took the copy for another reply"}
+		return finding{unclear, "the task doesn't show whether it took the copy for another reply"}
 	}
 	return finding{yes, "the copy of a reply was accepted and changed nothing"}
 }

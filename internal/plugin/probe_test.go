@@ -42,16 +42,16 @@ func TestProbeDerivesFindingsAndContract(t *testing.T) {
 		{"the agent names contexts", evidence{first: answered("t", "its"), second: answered("t", "its"), poll: answered("t", "its", "m"), lookup: refused, canList: true},
 			yes, yes, no, no, `{"deduplication":{"mode":"MessageID","retention":"1h0m0s"},"taskLookup":{"mode":"None"},"contextId":"Server"}`},
 		{"contextIds are refused", evidence{contextRefusal: &refused, first: answered("t", "its"), second: answered("t", "its"), poll: answered("t", "its"), lookup: lost, canList: true},
-			open, no, no, open, `{"contextId":"Server"}`},
+			unclear, no, no, unclear, `{"contextId":"Server"}`},
 		{"one task for a context, which shows no history", evidence{first: answered("t", "c"), second: answered("t", "c"), poll: answered("t", "c"), lookup: answered("t", "c"), canList: true},
-			open, no, yes, yes, `{"taskLookup":{"mode":"BestEffort"},"contextId":"Client"}`},
+			unclear, no, yes, yes, `{"taskLookup":{"mode":"BestEffort"},"contextId":"Client"}`},
 		{"one task, which can't be read", evidence{first: answered("t", "c"), second: answered("t", "c"), poll: lost, lookup: lost, canList: true},
-			open, open, yes, open, `{"contextId":"Client"}`},
-		{"replies", evidence{first: replied, second: replied, canList: true}, open, open, open, open, `{}`},
+			unclear, unclear, yes, unclear, `{"contextId":"Client"}`},
+		{"replies", evidence{first: replied, second: replied, canList: true}, unclear, unclear, unclear, unclear, `{}`},
 		{"the first answer is lost", evidence{first: lost, second: answered("t", "c"), poll: answered("t", "c", "m"), lookup: answered("t", "c"), canList: true},
-			open, yes, yes, yes, `{"taskLookup":{"mode":"BestEffort"},"contextId":"Client"}`},
+			unclear, yes, yes, yes, `{"taskLookup":{"mode":"BestEffort"},"contextId":"Client"}`},
 		{"the second is refused", evidence{first: answered("t", "c"), second: refused, poll: answered("t", "c", "m"), lookup: wire.Exchange{Outcome: wire.Absent}, canList: true},
-			open, yes, yes, no, `{"contextId":"Client"}`},
+			unclear, yes, yes, no, `{"contextId":"Client"}`},
 	} {
 		c.e.messageID, c.e.contextID, c.e.replies.answer = "m", "c", yes
 		got := []string{judgeDeduplication(c.e).answer, judgeHistory(c.e).answer, judgeContext(c.e).answer, judgeLookup(c.e).answer}

@@ -82,7 +82,7 @@ func (t *trial) run(ctx context.Context, questionText string) error {
 	if t.canList {
 		t.lookUp(ctx)
 	}
-	t.replies = finding{open, "not tested, since first messages aren't known to be deduplicated"}
+	t.replies = finding{unclear, "not tested, since first messages aren't known to be deduplicated"}
 	if judgeDeduplication(t.evidence).answer == yes {
 		t.replies = t.testReplies(ctx, questionText)
 	}
@@ -154,14 +154,14 @@ func (t *trial) testReplies(ctx context.Context, questionText string) finding {
 			to.ContextID = outbox.GenerateContextID(t.namespace, to.MessageID)
 		}
 		if ex = t.send(ctx, to, questionText); ex.Task == nil {
-			return finding{open, "not tested, since the message of --text made no task: " + describeExchange(ex)}
+			return finding{unclear, "not tested, since the message of --text made no task: " + describeExchange(ex)}
 		}
 	}
 	switch task := t.awaitPause(ctx, ex.Task.ID); {
 	case task == nil || task.State.Terminal():
-		return finding{open, "not tested, since the agent asked no question"}
+		return finding{unclear, "not tested, since the agent asked no question"}
 	case !asksInPlainText(task):
-		return finding{open, "not tested, since the question isn't plain text, and a reply could approve something"}
+		return finding{unclear, "not tested, since the question isn't plain text, and a reply could approve something"}
 	default:
 		return t.replyTwice(ctx, task)
 	}
@@ -182,18 +182,18 @@ func asksInPlainText(task *wire.Task) bool {
 func (t *trial) replyTwice(ctx context.Context, asking *wire.Task) finding {
 	to := outbox.Envelope{MessageID: uuid.NewString(), ContextID: asking.ContextID, TaskID: asking.ID}
 	if ex := t.send(ctx, to, probeReply); ex.Outcome != wire.Accepted {
-		return finding{open, "the agent didn't accept the reply: " + describeExchange(ex)}
+		return finding{unclear, "the agent didn't accept the reply: " + describeExchange(ex)}
 	}
 	before := t.awaitPause(ctx, asking.ID)
 	if before == nil || !before.State.Terminal() && !asksInPlainText(before) {
-		return finding{open, "no copy was sent, since the task neither ended nor asked again in plain text"}
+		return finding{unclear, "no copy was sent, since the task neither ended nor asked again in plain text"}
 	}
 	again := t.send(ctx, to, probeReply)
 	f := judgeReplyCopy(to.MessageID, before, again, t.awaitPause(ctx, asking.ID))
 	if f.answer == yes && before.State.Terminal() {
 		to.MessageID = uuid.NewString()
 		if t.send(ctx, to, probeReply).Outcome != wire.Refused {
-			return finding{open, "the finished task doesn't refuse a new reply either; try a --text that causes two questions"}
+			return finding{unclear, "the finished task doesn't refuse a new reply either; try a --text that causes two questions"}
 		}
 	}
 	return f

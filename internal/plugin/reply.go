@@ -49,6 +49,8 @@ func (p *plugin) reply() *cobra.Command {
 the question that it was written for. Of two replies to one question, only the first is created.
 Send credentials with --from-secret. With --wait, the command follows the job and prints its result.
 
+Everybody who may create Delegations may reply, unless the approver policy is installed: see kubectl delegation check.
+
 If the agent asks in the form of ADK, kagent, LangGraph, Mastra, Strands or Structured Input, the command shows the
 calls and fields, and writes the reply that the agent needs. A decision covers all calls. For any other form, write
 the reply with --part, --metadata and --extension.`,
@@ -116,6 +118,9 @@ func (r *replyCommand) createReply(
 		}
 	}
 	object, err := q.Build(answer, r.Delegation)
+	if err != nil && q.IsApproval && answer.Decision == "" && answer.Text != "" {
+		err = fmt.Errorf("%w. A text isn't a decision: give the flag --approve or --reject", err)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("%w\nTo reply: %s", err, r.suggestReply(q))
 	}
@@ -157,11 +162,15 @@ func (r *replyCommand) describeQuestion(q *compose.Question) string {
 	for _, field := range q.Fields {
 		lines = append(lines, "  field  "+describeField(field))
 	}
+	var names []string
 	for _, part := range q.Parts {
 		if !part.IsInQuestion && part.Err == nil {
-			show := fmt.Sprintf("%s --show question-%d-%s", r.prompt.Command("artifacts", q.Delegation), q.Number, part.Name)
-			lines = append(lines, "  part   "+cmp.Or(part.URL, show))
+			names = append(names, cmp.Or(part.URL, fmt.Sprintf("question-%d-%s", q.Number, part.Name)))
 		}
+	}
+	if len(names) > 0 {
+		lines = append(lines, fmt.Sprintf("  parts  %s (to read one: %s --show PART)", strings.Join(names, ", "),
+			r.prompt.Command("artifacts", q.Delegation)))
 	}
 	if q.IsRepeated {
 		lines = append(lines, "note: the agent has accepted a reply, and shows no new question. It may be slow.")

@@ -31,8 +31,8 @@ func (p *plugin) retry() *cobra.Command {
 		Long: `Set spec.retryRequest of a job that is Failed, Rejected or Undelivered. The operator runs the job again in
 the same Delegation. Messages that wait for its results continue when it completes.
 
-Commands that have seen the same failure cause one retry. If the work may have been done, the command requests no
-retry without --force, and its exit code is 1. To repeat completed work, use kubectl delegation create --from.
+If two people retry the same failure, the job runs again only once. If the work may have been done, the command
+fails without --force. To repeat completed work, use kubectl delegation create --from.
 
 With --wait, the command prints the result only if you name one job.`,
 		Example: "  kubectl delegation retry -l batch=september --failed",

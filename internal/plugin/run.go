@@ -89,9 +89,11 @@ type exitError state.Code
 
 func (e exitError) Error() string { return fmt.Sprintf("exit code %d", int(e)) }
 
+// docsURL is the directory of the documentation.
+const docsURL = "https://github.com/delegation-dev/delegation-operator/blob/main/docs/"
+
 // installAdvice is the remedy if a part of the operator is missing.
-const installAdvice = "ask an administrator to install the operator, as " +
-	"https://github.com/delegation-dev/delegation-operator/blob/main/docs/install.md describes"
+const installAdvice = "ask an administrator to install the operator, as " + docsURL + "install.md describes"
 
 // explain adds a remedy to an error of the API server.
 func explain(err error) error {
@@ -119,13 +121,21 @@ func explain(err error) error {
 const long = `Hand work to A2A agents, reply to their questions, and fetch their results.
 
 A RemoteAgent says where an agent is. A Delegation is one job for that agent, or a reply to one of its questions.
-The plugin stores these objects in the cluster, and the operator sends each message and follows its task.
+The plugin stores these objects in the cluster, and the operator's process, the manager, does the rest.
 
 For what has no command, use kubectl and a manifest. These commands explain the fields:
   kubectl explain delegation.spec                    deadlines, automatic retries, expiry
   kubectl explain delegationschedule.spec            jobs that run on a schedule
   kubectl explain remoteagent.spec                   credentials, sharing, suspend
-  kubectl explain remoteagent.spec.delivery          how many tasks run concurrently`
+  kubectl explain remoteagent.spec.delivery          how many tasks run concurrently
+
+An administrator sets up the following with values of the operator's Helm chart:
+  notifier.enabled         questions and results arrive in Slack, Teams or email
+  ui.enabled               colleagues reply in a browser, without kubectl
+  approverPolicy.enabled   only users with the role delegation-operator-approver may reply
+  bucket                   large and confidential results are kept in S3
+
+The guides, also for upgrading and uninstalling: ` + docsURL
 
 const example = `  kubectl delegation agent add reviewer https://reviewer.example.com --bearer-from-secret reviewer/token
   git diff | kubectl delegation create --agent reviewer --text 'Review this' --file - --wait > review.md`

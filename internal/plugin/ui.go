@@ -30,9 +30,11 @@ func (p *plugin) ui() *cobra.Command {
 	var bucket results.BucketConfig
 	c := &cobra.Command{
 		Use: "ui", Short: "Read questions and results, and reply, in a browser",
-		Long: "Serve a web page on this machine, with your own rights, until you press Ctrl+C. The address that\n" +
-			"the command prints works once. Reading needs the role view, replying delegation-operator-approver,\n" +
-			"and deciding about Unknown edit.",
+		Long: `Serve a web page on this machine, with your own rights, until you press Ctrl+C. The address that the command
+prints works once. The page shows questions, jobs, results, schedules and agents.
+
+To read, you need the role view. To reply, you need the role delegation-operator-approver. To cancel a job, retry it,
+or decide about Unknown, you need the role edit.`,
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if shared == "" && namespaces != nil {

@@ -162,6 +162,8 @@ func (p *plugin) askForDecision(ctx context.Context) (_ forms.Decision, reason s
 			p.note("An approval takes no text, because the agent would ignore any condition in it.")
 		case decision == forms.Approve, decision == forms.Reject:
 			return decision, strings.TrimSpace(reason), nil
+		default:
+			p.note("Please type the whole word: approve or reject.")
 		}
 	}
 }

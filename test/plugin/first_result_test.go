@@ -139,8 +139,8 @@ func TestCheckAndWaitNoticeAMissingManager(t *testing.T) {
 	wait.AwaitOutput("no manager has responded")
 
 	s.StartManager()
-	expectOutput(t, s, "check --timeout 1m", 0, "Manager yes")
-	expectOutput(t, s, "check --as stranger", 0, "CRDs yes", "Admission policies open", "Manager open")
+	expectOutput(t, s, "check --timeout 1m", 0, "Manager yes", "approver policy")
+	expectOutput(t, s, "check --as stranger", 0, "CRDs yes", "Admission policies unclear", "Manager unclear")
 	if left := s.Kubectl("get", "delegationschedules", "-o", "name"); left != "" {
 		t.Errorf("check left %s", left)
 	}

@@ -37,8 +37,8 @@ func TestProbe(t *testing.T) {
 		}, 1},
 		{"forgetful", []string{"--dedup=false"}, []string{"Not safe to retry", "agent probe forgetful --apply", "dedup-proxy", "deduplicates by messageId no", "mode: None"}, 2},
 		{"lying", []string{"--duplicate-tasks"}, []string{"deduplicates by messageId no", "mode: None"}, 2},
-		{"blind", []string{"--history=false"}, []string{"doesn't show whether it is safe", "deduplicates by messageId open", "keeps the history no", "lists the message no"}, 1},
-		{"lossy", []string{"--lose-responses=1"}, []string{"deduplicates by messageId open", "lists the message yes"}, 1},
+		{"blind", []string{"--history=false"}, []string{"doesn't show whether it is safe", "deduplicates by messageId unclear", "keeps the history no", "lists the message no"}, 1},
+		{"lossy", []string{"--lose-responses=1"}, []string{"deduplicates by messageId unclear", "lists the message yes"}, 1},
 		{"unlisted", []string{"--status-for=ListTasks:501:-1"}, []string{"lists the message no", "taskLookup:\n      mode: None"}, 1},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -103,7 +103,7 @@ func TestProbeRecordsOnlyWhatItSaw(t *testing.T) {
 	}{
 		"asks-nothing": {
 			switches: harness.Switches{Deduplicate: true}, contract: "/BestEffort/Client",
-			want: []string{"deduplicates by messageId yes", "deduplicates replies open not tested", "--text TEXT", "responds before it is done yes"},
+			want: []string{"deduplicates by messageId yes", "deduplicates replies unclear not tested", "--text TEXT", "responds before it is done yes"},
 		},
 		"deduplicates-replies": {
 			switches: harness.Switches{Deduplicate: true}, text: "job ask=Color?|Size?", contract: "MessageID/BestEffort/Client",
@@ -127,7 +127,7 @@ func TestProbeRecordsOnlyWhatItSaw(t *testing.T) {
 		},
 		"replaces-contexts": {
 			switches: harness.Switches{ReplaceContexts: true}, text: "job ask=Color?", contract: "None/BestEffort/Server",
-			want: []string{"replaced the contextId", "lists the message yes", "deduplicates replies open not tested"},
+			want: []string{"replaced the contextId", "lists the message yes", "deduplicates replies unclear not tested"},
 		},
 		"lists-nothing": {
 			switches: harness.Switches{ListNothing: true}, contract: "None/BestEffort/Client",
@@ -255,7 +255,7 @@ func TestProbeOfOtherAgents(t *testing.T) {
 		"reply":   {harness.StartInstantAgent(t, harness.AnswerMessage), 0, "the agent responds without a task"},
 		"task":    {harness.StartInstantAgent(t, harness.AnswerCompletedTask), 0, "deduplicates by messageId no"},
 		"grpc":    {harness.StartInstantGRPCAgent(t, harness.AnswerCompletedTask), 0, "dedup-proxy doesn't speak gRPC"},
-		"renames": {harness.StartInstantAgent(t, renames), 0, "takes the client's contextId open"},
+		"renames": {harness.StartInstantAgent(t, renames), 0, "takes the client's contextId unclear"},
 		"down":    {"http://127.0.0.1:1", 1, "spec.cardURL"},
 	} {
 		s.Create(s.RemoteAgent(c.url).Named(name).Build())

@@ -87,8 +87,9 @@ spec:
                 type: string
               failedRunsHistoryLimit:
                 default: 1
-                description: failedRunsHistoryLimit is how many other finished runs
-                  are kept. Unknown runs are kept until they are abandoned.
+                description: |-
+                  failedRunsHistoryLimit is how many runs are kept that finished without completing. Unknown runs are kept until
+                  they are abandoned.
                 format: int32
                 maximum: 1000
                 minimum: 0

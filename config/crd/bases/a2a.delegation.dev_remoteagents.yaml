@@ -555,9 +555,10 @@ spec:
                   maxActiveTasks:
                     description: |-
                       maxActiveTasks limits the tasks that may be running, of all namespaces together. By default there is no limit.
-                      An open attempt counts as a task, and an Unknown message does for an hour. A task that waits for a person doesn't,
-                      and replies always pass, so they can exceed the limit. Further jobs are Queued: the namespaces take turns, and the
-                      oldest job of each goes first. The limit holds under one active manager.
+                      Further jobs are Queued. The namespaces take turns, and within a namespace the oldest job goes first.
+                      A message that is being sent counts as a running task. So does a message that is Unknown, for one hour.
+                      A task that waits for a person doesn't count. Replies are never queued, so the tasks that they resume can exceed
+                      the limit. The limit holds only while a single manager is active.
                     format: int32
                     maximum: 100000
                     minimum: 1

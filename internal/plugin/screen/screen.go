@@ -26,7 +26,8 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/plugin/state"
 )
 
-// maxReason is the width of the column REASON. tree and watch show more.
+// maxReason is the width of a job's REASON in a list of several. A reply's is never cut, because it
+// ends with the author.
 const maxReason = 72
 
 // List is the table of Delegations, with what to do about each.
@@ -41,9 +42,12 @@ func List(prompt state.Prompt, list []*v1alpha1.Delegation, namespaces bool, now
 		if d.Status.Delivery.Retry > 0 {
 			reason = fmt.Sprintf("(retry %d) %s", d.Status.Delivery.Retry, reason)
 		}
+		if len(list) > 1 && d.Spec.Continues == nil {
+			reason = Line(reason, maxReason)
+		}
 		rows = append(rows, []string{
 			d.Namespace, d.Name, NameAgent(d), state.Phase(d), duration.HumanDuration(now.Sub(d.CreationTimestamp.Time)),
-			Line(reason, maxReason), state.SuggestCommand(prompt, d),
+			reason, state.SuggestCommand(prompt, d),
 		}[first:])
 	}
 	return Table(rows)
@@ -149,7 +153,7 @@ func explainPhase(d *v1alpha1.Delegation) string {
 	case st.Phase == v1alpha1.PhaseCompleted && len(st.Artifacts) > 0:
 		return countArtifacts(&st.Results)
 	case st.Phase == v1alpha1.PhaseCompleted && d.Spec.Continues != nil:
-		return "accepted"
+		return "accepted " + join(" by ", describeMessage(d), d.Spec.Author)
 	case findReason(d) == "" && st.StateMessage != "": // the agent reported this phase
 		return st.StateMessage
 	case strings.HasSuffix(findMessage(d), " is in state "+string(st.State)): // the message only repeats the phase
@@ -290,7 +294,7 @@ func DescribeRetrySafety(prompt state.Prompt, ra *v1alpha1.RemoteAgent) string {
 		}
 		return text
 	}
-	recovery := "a person decides, unless the agent lists the task to the operator"
+	recovery := "the operator searches the agent's tasks, and a person decides if it finds nothing"
 	switch mode := ra.Spec.Contract.TaskLookup.Mode; {
 	case mode == v1alpha1.LookupNone, ra.Status.HasLimitation(v1alpha1.LimitationNoTaskListing):
 		recovery = "the Delegation becomes Unknown, and a person decides"
