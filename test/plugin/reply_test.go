@@ -300,7 +300,7 @@ func TestReplyToDamagedQuestionNeedsConfirmation(t *testing.T) {
 		return v1alpha1.ArtifactStatus{Name: name, Digest: digest(content), ConfigMapRef: &v1alpha1.KeyReference{Name: configMap, Key: "invoice"}}
 	}
 	put(t, s, s.Delegation("intact").Build(), asking(stored("invoice.txt", "parts", "100 EUR")))
-	requireOutput(t, s, "reply intact --approve", 0, "artifacts intact --show question-1-invoice.txt")
+	requireOutput(t, s, "reply intact --approve", 0, "question-1-invoice.txt (to read one: kubectl delegation artifacts intact --show")
 	for _, c := range []struct {
 		name, warning string
 		part          v1alpha1.ArtifactStatus

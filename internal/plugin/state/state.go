@@ -239,7 +239,7 @@ func SuggestCommand(p Prompt, d *v1alpha1.Delegation) string {
 	case HasOpenQuestion(d) && d.Status.Phase == v1alpha1.PhaseAuthRequired:
 		return p.Command("reply", d) + " --from-secret SECRET/KEY" + question
 	case HasOpenQuestion(d) && hasForm(d):
-		return p.Command("reply", d) // it shows all calls and fields, and the command that replies to them
+		return p.Command("reply", d) + question // it shows all calls and fields, and the flags for them
 	case HasOpenQuestion(d):
 		return p.Command("reply", d) + " TEXT" + question
 	case NeedsDecision(d):
