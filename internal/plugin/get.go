@@ -43,7 +43,7 @@ const getExample = `  # Which jobs of a batch have failed, and why?
   # Who replied what in the last month? A reply is a Delegation whose name is JOB-reply-NUMBER
   kubectl delegation get --newer-than 31d | grep -e -reply-
 
-  # Remove completed jobs after 30 days. Deleting a job also deletes its replies and results
+  # Remove completed jobs and replies after 30 days. Deleting a job also deletes its results in the cluster
   kubectl delegation get --older-than 30d --phase Completed -o name | xargs -r kubectl delete --ignore-not-found`
 
 func (p *plugin) get() *cobra.Command {
