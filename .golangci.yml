@@ -94,7 +94,7 @@ linters:
           - k8s.io/apimachinery
           - github.com/delegation-dev/delegation-operator/api
           - github.com/delegation-dev/delegation-operator/internal/agent/wire
-          - github.com/delegation-dev/delegation-operator/internal/conditions
+          - github.com/delegation-dev/delegation-operator/internal/kube/conditions
           deny:
           - {pkg: net/http, desc: the decision does no I/O}
           - {pkg: os, desc: the decision does no I/O}

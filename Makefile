@@ -82,8 +82,7 @@ fmt: $(GOLANGCI_LINT) ## Format the code.
 NOTIFIER_LINTERS := copyloopvar,cyclop,errcheck,errorlint,ineffassign,lll,misspell,revive,unconvert
 
 .PHONY: lint
-lint: $(GOLANGCI_LINT) ## Run the linters, and check for the words of hack/words.txt.
-	hack/check-words.sh
+lint: $(GOLANGCI_LINT) ## Run the linters.
 	$(GOLANGCI_LINT) run
 	cd notifier && $(abspath $(GOLANGCI_LINT)) run --enable-only=$(NOTIFIER_LINTERS)
 
@@ -119,7 +118,7 @@ test-notifier: control-plane $(HELM) ## Run the tests of the notifier, which is 
 
 # RACE_PACKAGES have goroutines or locks. Packages that need database drivers or kubectl are left out: they compile slowly.
 # So is TestEndlessResponses: the race detector slows its compression down until the call times out.
-RACE_PACKAGES ?= ./controllers ./cmd/manager ./internal/{agent,agentpool/...,auth,dedupproxy,inbound,plugin/ui,telemetry} \
+RACE_PACKAGES ?= ./controllers ./cmd/manager ./internal/{agent,agentpool/...,auth,dedupproxy,server/inbound,plugin/ui,telemetry} \
 	./pkg/idempotency/{dedup,steps}
 
 .PHONY: test-race

@@ -21,9 +21,9 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/auth"
+	"github.com/delegation-dev/delegation-operator/internal/kube/streamlist"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
 	"github.com/delegation-dev/delegation-operator/internal/schedule"
-	"github.com/delegation-dev/delegation-operator/internal/streamlist"
 )
 
 // This file sets up the cache and its indexes, and reads and writes through it.

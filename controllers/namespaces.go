@@ -18,7 +18,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/listaccess"
+	"github.com/delegation-dev/delegation-operator/internal/kube/listaccess"
 )
 
 // ownKinds are the kinds whose absence the controllers act on, for example by removing a finalizer.

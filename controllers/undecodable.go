@@ -18,7 +18,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/reconcile"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/conditions"
+	"github.com/delegation-dev/delegation-operator/internal/kube/conditions"
 )
 
 // This file handles objects that have a DecodeError. They lack a field, so the controllers never act on them, and write

@@ -29,8 +29,8 @@ import (
 	"k8s.io/utils/lru"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/listaccess"
-	"github.com/delegation-dev/delegation-operator/internal/streamlist"
+	"github.com/delegation-dev/delegation-operator/internal/kube/listaccess"
+	"github.com/delegation-dev/delegation-operator/internal/kube/streamlist"
 )
 
 const (

@@ -10,7 +10,7 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/delegation-dev/delegation-operator/internal/inbound"
+	"github.com/delegation-dev/delegation-operator/internal/server/inbound"
 )
 
 const probeConnectionBytes = 8 << 20

@@ -197,7 +197,7 @@ func (c *reasonChecker) checkWrite(target, value ast.Expr) {
 		}
 	}
 	if !isReason(c.info.TypeOf(inner)) {
-		c.t.Errorf("%s: %s becomes the reason of a condition, but isn't a Reason: use internal/conditions",
+		c.t.Errorf("%s: %s becomes the reason of a condition, but isn't a Reason: use internal/kube/conditions",
 			c.files.Position(value.Pos()), types.ExprString(value))
 	}
 }

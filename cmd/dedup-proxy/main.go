@@ -27,9 +27,9 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
-	"github.com/delegation-dev/delegation-operator/internal/announce"
 	"github.com/delegation-dev/delegation-operator/internal/dedupproxy"
-	"github.com/delegation-dev/delegation-operator/internal/inbound"
+	"github.com/delegation-dev/delegation-operator/internal/server/announce"
+	"github.com/delegation-dev/delegation-operator/internal/server/inbound"
 	"github.com/delegation-dev/delegation-operator/pkg/idempotency/dedup"
 	"github.com/delegation-dev/delegation-operator/pkg/idempotency/postgres"
 	"github.com/delegation-dev/delegation-operator/pkg/idempotency/sqlite"

@@ -18,8 +18,8 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/delegation-dev/delegation-operator/internal/announce"
-	"github.com/delegation-dev/delegation-operator/internal/finance/server"
+	"github.com/delegation-dev/delegation-operator/examples/finance/server"
+	"github.com/delegation-dev/delegation-operator/internal/server/announce"
 	"github.com/delegation-dev/delegation-operator/internal/version"
 )
 

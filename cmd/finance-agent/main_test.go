@@ -26,8 +26,8 @@ import (
 	"github.com/a2aproject/a2a-go/v2/a2aclient"
 	"github.com/a2aproject/a2a-go/v2/a2asrv"
 
-	"github.com/delegation-dev/delegation-operator/internal/announce"
-	"github.com/delegation-dev/delegation-operator/internal/finance/server"
+	"github.com/delegation-dev/delegation-operator/examples/finance/server"
+	"github.com/delegation-dev/delegation-operator/internal/server/announce"
 )
 
 // TestMain lets the test binary run as the agent, so that every test talks to a real process.

@@ -9,7 +9,7 @@ import (
 
 	"github.com/tidwall/gjson"
 
-	"github.com/delegation-dev/delegation-operator/internal/forms"
+	"github.com/delegation-dev/delegation-operator/internal/agent/forms"
 )
 
 func TestPartsOfAQuestionCoverStructuredRequest(t *testing.T) {

@@ -16,9 +16,9 @@ import (
 	"k8s.io/client-go/rest"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
-	"github.com/delegation-dev/delegation-operator/internal/inbound"
 	"github.com/delegation-dev/delegation-operator/internal/plugin/ui"
 	"github.com/delegation-dev/delegation-operator/internal/results"
+	"github.com/delegation-dev/delegation-operator/internal/server/inbound"
 )
 
 // pageConnectionBytes is the memory for the connections of browsers.

@@ -15,7 +15,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/inherit"
+	"github.com/delegation-dev/delegation-operator/internal/kube/inherit"
 )
 
 // The layouts of the time in a run's name and messageId. Both are in UTC, since a local time can come twice.

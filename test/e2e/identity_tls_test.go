@@ -20,7 +20,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/finance/server"
+	"github.com/delegation-dev/delegation-operator/examples/finance/server"
 	"github.com/delegation-dev/delegation-operator/test/harness"
 	"github.com/delegation-dev/delegation-operator/test/testenv/pki"
 )

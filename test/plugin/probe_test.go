@@ -18,7 +18,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/finance/server"
+	"github.com/delegation-dev/delegation-operator/examples/finance/server"
 	"github.com/delegation-dev/delegation-operator/test/harness"
 )
 

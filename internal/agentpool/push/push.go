@@ -28,7 +28,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/certwatcher"
 	"sigs.k8s.io/controller-runtime/pkg/manager"
 
-	"github.com/delegation-dev/delegation-operator/internal/inbound"
+	"github.com/delegation-dev/delegation-operator/internal/server/inbound"
 )
 
 const (

@@ -16,7 +16,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/inbound"
+	"github.com/delegation-dev/delegation-operator/internal/server/inbound"
 )
 
 const (

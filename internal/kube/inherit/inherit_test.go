@@ -36,7 +36,7 @@ func TestOwnLabelsWinAndDoNotCountTowardsTheLimit(t *testing.T) {
 }
 
 func TestDocsListEveryExcludedKey(t *testing.T) {
-	page, err := os.ReadFile("../../docs/security.md")
+	page, err := os.ReadFile("../../../docs/security.md")
 	if err != nil {
 		t.Fatal(err)
 	}

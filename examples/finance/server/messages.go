@@ -16,7 +16,7 @@ import (
 
 	"github.com/a2aproject/a2a-go/v2/a2a"
 
-	"github.com/delegation-dev/delegation-operator/internal/finance"
+	"github.com/delegation-dev/delegation-operator/examples/finance"
 )
 
 // What the agent understands, for its card and its help text.

@@ -18,7 +18,7 @@ import (
 	"github.com/a2aproject/a2a-go/v2/a2a"
 	"github.com/a2aproject/a2a-go/v2/a2asrv/taskstore"
 
-	"github.com/delegation-dev/delegation-operator/internal/finance"
+	"github.com/delegation-dev/delegation-operator/examples/finance"
 	"github.com/delegation-dev/delegation-operator/pkg/idempotency/dedup"
 	"github.com/delegation-dev/delegation-operator/pkg/idempotency/sqlite"
 	"github.com/delegation-dev/delegation-operator/pkg/idempotency/sqltasks"

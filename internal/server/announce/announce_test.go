@@ -11,7 +11,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/delegation-dev/delegation-operator/internal/announce"
+	"github.com/delegation-dev/delegation-operator/internal/server/announce"
 )
 
 const url = "http://127.0.0.1:41234"
