@@ -48,6 +48,7 @@ type Delegation struct {
 	// +kubebuilder:validation:XValidation:rule="!has(oldSelf.cancel) || !oldSelf.cancel || (has(self.cancel) && self.cancel)",message="a cancel can't be taken back: the agent may have it already; create a new Delegation",fieldPath=".cancel"
 	// +kubebuilder:validation:XValidation:rule="!has(oldSelf.attempted) || !oldSelf.attempted || (has(self.attempted) && self.attempted)",message="the message may have been sent, and a replaced object would lose the journal of that: use kubectl apply, edit or patch, or create a new Delegation",fieldPath=".attempted"
 	// +kubebuilder:validation:XValidation:rule="has(self.author) == has(oldSelf.author) && (!has(self.author) || self.author == oldSelf.author)",message="author is immutable and can't be added later: it is checked at creation; create a new Delegation",fieldPath=".author"
+	// +kubebuilder:validation:XValidation:rule="!has(oldSelf.output) || !has(oldSelf.output.store) || oldSelf.output.store != 'Bucket' || (has(self.output) && has(self.output.store) && self.output.store == 'Bucket')",message="output.store can't be changed from Bucket, because confidential results could end up in the cluster: keep store: Bucket in the manifest, or create a new Delegation",fieldPath=".output.store"
 	Spec DelegationSpec `json:"spec"`
 
 	// The status is atomic to keep managedFields small. Only the operator writes it.
@@ -514,6 +515,7 @@ type Output struct {
 	// ConfigMap keeps texts up to 2 KiB in the status, and about 3.5 MiB of other content in ConfigMaps.
 	// The rest goes to the manager's bucket, if it has one.
 	// Bucket keeps all results in that bucket, and no preview in the cluster. Questions stay in the cluster.
+	// Once a Delegation has Bucket, the value can't be changed.
 	// None keeps only names, sizes, digests and links.
 	// +optional
 	// +kubebuilder:default=ConfigMap

@@ -94,11 +94,15 @@ func TestHeadersSchema(t *testing.T) {
 		{name: "the header of the API key", manifest: remoteAgent(headers("x_api_key"), apiKey), field: "spec"},
 		{name: "the header of the session", manifest: remoteAgent(headers("x-session"), session("X-Session")), field: "spec"},
 		{name: "a session in Authorization", manifest: remoteAgent(bearer, session("Authorization")), field: "spec"},
+		{name: "a session in Authorization without authentication", manifest: remoteAgent(session("authorization")), field: "spec"},
+		{name: "a session in Authorization beside an API key", manifest: remoteAgent(apiKey, session("Authorization")), field: "spec"},
+		{name: "a session in the header of the API key", manifest: remoteAgent(apiKey, session("x_api_key")), field: "spec"},
 		{name: "two spellings of a name", manifest: remoteAgent(headers("X-Tenant", "x_tenant")), field: "spec.headers"},
 		{name: "a value and a Secret", manifest: remoteAgent(set([]any{part("name", "X-Key", "value", "a", "secretRef", ref)}, "spec", "headers")), field: "spec.headers[0]"},
 	}
 	for _, name := range []v1alpha1.HeaderName{"Host", "Transfer_Encoding", "A2A_Version", "traceparent", "Tracestate", "X_Forwarded_For", "X-Idempotency-Key"} {
 		rows = append(rows, row{name: string(name), manifest: remoteAgent(headers(string(name))), field: "spec.headers[0].name"})
+		rows = append(rows, row{name: "a session in " + string(name), manifest: remoteAgent(session(string(name))), field: "spec.sessionHeader"})
 		if !name.IsReserved() {
 			t.Errorf("the manager would send %s", name)
 		}

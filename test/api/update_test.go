@@ -25,6 +25,7 @@ func TestDelegationUpdates(t *testing.T) {
 	s := cluster.Space(t)
 	reply := []change{set(part("name", "a", "question", int64(1), "digest", "sha256:"+strings.Repeat("a", 64)), "spec", "continues")}
 	attempted := []change{set("m-71", "spec", "messageId"), set(true, "spec", "attempted")}
+	confidential := []change{set("Bucket", "spec", "output", "store")}
 	signed := []change{set(s.Kubectl("auth", "whoami", "-o", "jsonpath={.status.userInfo.username}"), "spec", "author")}
 	for _, c := range []struct {
 		name   string
@@ -77,6 +78,10 @@ func TestDelegationUpdates(t *testing.T) {
 		{name: "deadlines and policies changed", from: allFields, update: both(
 			both(set("1h", "spec", "deliveryDeadline"), set(int64(60), "spec", "activeDeadlineSeconds")),
 			both(set("Orphan", "spec", "deletionPolicy"), set("Resend", "spec", "onUnknown")))},
+		{name: "store changed to Bucket", update: confidential[0]},
+		{name: "store stays Bucket", from: confidential, update: set(int64(60), "spec", "output", "ttlSecondsAfterFinished")},
+		{name: "store changed from Bucket", from: confidential, update: set("ConfigMap", "spec", "output", "store"), field: "spec.output.store"},
+		{name: "store Bucket removed with its output", from: confidential, update: unset("spec", "output"), field: "spec.output.store"},
 		{name: "output modes removed", from: allFields, update: unset("spec", "acceptedOutputModes"), field: "spec.acceptedOutputModes"},
 	} {
 		t.Run(caseName(c.name, c.field), func(t *testing.T) {

@@ -393,6 +393,7 @@ spec:
                       ConfigMap keeps texts up to 2 KiB in the status, and about 3.5 MiB of other content in ConfigMaps.
                       The rest goes to the manager's bucket, if it has one.
                       Bucket keeps all results in that bucket, and no preview in the cluster. Questions stay in the cluster.
+                      Once a Delegation has Bucket, the value can't be changed.
                       None keeps only names, sizes, digests and links.
                     enum:
                     - ConfigMap
@@ -625,6 +626,13 @@ spec:
                 at creation; create a new Delegation'
               rule: has(self.author) == has(oldSelf.author) && (!has(self.author)
                 || self.author == oldSelf.author)
+            - fieldPath: .output.store
+              message: 'output.store can''t be changed from Bucket, because confidential
+                results could end up in the cluster: keep store: Bucket in the manifest,
+                or create a new Delegation'
+              rule: '!has(oldSelf.output) || !has(oldSelf.output.store) || oldSelf.output.store
+                != ''Bucket'' || (has(self.output) && has(self.output.store) && self.output.store
+                == ''Bucket'')'
             - message: 'continues replies to a waiting task and refines follows up
                 a finished task: set one of them'
               rule: '!has(self.continues) || !has(self.refines)'

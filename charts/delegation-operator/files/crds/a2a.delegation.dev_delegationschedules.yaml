@@ -444,6 +444,7 @@ spec:
                               ConfigMap keeps texts up to 2 KiB in the status, and about 3.5 MiB of other content in ConfigMaps.
                               The rest goes to the manager's bucket, if it has one.
                               Bucket keeps all results in that bucket, and no preview in the cluster. Questions stay in the cluster.
+                              Once a Delegation has Bucket, the value can't be changed.
                               None keeps only names, sizes, digests and links.
                             enum:
                             - ConfigMap

@@ -902,12 +902,12 @@ spec:
               rule: '!has(self.headers) || !has(self.sessionHeader) || !self.headers.exists(h,
                 h.name.lowerAscii().replace(''_'', ''-'') == self.sessionHeader.lowerAscii().replace(''_'',
                 ''-''))'
-            - message: 'sessionHeader names the header that authentication sets: name
-                another header'
-              rule: '!has(self.sessionHeader) || !has(self.authentication) || !(has(self.authentication.apiKey)
-                ? self.authentication.apiKey.header.lowerAscii().replace(''_'', ''-'')
-                == self.sessionHeader.lowerAscii().replace(''_'', ''-'') : self.sessionHeader.lowerAscii()
-                == ''authorization'')'
+            - message: 'sessionHeader names a header for credentials, which is Authorization
+                or apiKey.header: name another header'
+              rule: '!has(self.sessionHeader) || !(self.sessionHeader.lowerAscii()
+                == ''authorization'' || (has(self.authentication) && has(self.authentication.apiKey)
+                && self.authentication.apiKey.header.lowerAscii().replace(''_'', ''-'')
+                == self.sessionHeader.lowerAscii().replace(''_'', ''-'')))'
           status:
             default:
               observedGeneration: -1
