@@ -44,3 +44,11 @@ func TestUnreadablePartsOfABundleAreSkippedAndNamed(t *testing.T) {
 		})
 	}
 }
+
+func TestTLSSettingsKeepTheVerificationOfCertificates(t *testing.T) {
+	ra := secured(v1alpha1.TLS{CAConfigMapRef: &v1alpha1.KeyReference{Name: "ca", Key: "ca.crt"}, ServerName: "finance.example.com"})
+	creds := read(t, keeper(configMap("ca", map[string]string{"ca.crt": pki.New(t, "agents").Certificate})), ra)
+	if creds.TLS.InsecureSkipVerify {
+		t.Error("the agent's certificate isn't verified")
+	}
+}

@@ -5,10 +5,12 @@ package auth
 
 import (
 	"errors"
+	"io"
 	"net/http"
 	"reflect"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
@@ -56,5 +58,31 @@ func TestReservedHeaderIsRefusedWithoutTheSchema(t *testing.T) {
 	_, err := keeper(holding("token")).For(t.Context(), ra)
 	if e, ok := errors.AsType[*Error](err); !ok || e.Reason != v1alpha1.ReasonInvalidSpec || !strings.Contains(e.Message, "Transfer_Encoding") {
 		t.Errorf("got %v", err)
+	}
+}
+
+func TestHeadersGoNeitherToTheTokenEndpointNorToTheKeySet(t *testing.T) {
+	var requests atomic.Int32
+	respond := func(body string) http.HandlerFunc {
+		return func(w http.ResponseWriter, r *http.Request) {
+			requests.Add(1)
+			if r.Header.Get("X-Tenant") != "" || r.Header.Get("X-Gateway-Key") != "" {
+				t.Errorf("%s got the headers %v", r.URL, r.Header)
+			}
+			_, _ = io.WriteString(w, body)
+		}
+	}
+	text, _ := keySet(t)
+	i, p := newIssuer(t), publish(t, text)
+	i.answer, p.answer = respond("access_token=t"), respond(text)
+	ra := withHeaders(i.client(nil))
+	ra.Spec.Verification = p.remoteAgent().Spec.Verification
+	k := keeper(holding(clientSecret), secret("books", "gateway", map[string]string{"key": "s3cr3t"}))
+
+	creds := read(t, k, ra)
+	authorized(t, creds)
+	creds.Authorities = p.authority()
+	if _, err := k.PublicKeys(t.Context(), ra, creds); err != nil || requests.Load() != 2 {
+		t.Errorf("%d requests, error %v; want one for the token and one for the keys", requests.Load(), err)
 	}
 }
