@@ -7,6 +7,7 @@ ARG BASE_IMAGE=gcr.io/distroless/static:nonroot
 FROM --platform=$BUILDPLATFORM $BUILDER_IMAGE AS source
 WORKDIR /workspace
 COPY go.mod go.sum ./
+COPY pkg/idempotency/go.mod pkg/idempotency/
 RUN go mod download
 COPY . .
 ARG TARGETARCH

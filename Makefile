@@ -16,8 +16,10 @@ RELEASE_GO := go$(shell sed -n 's/^ARG BUILDER_IMAGE=.*golang://p' Dockerfile)
 IMG ?=
 # K8S is the Kubernetes version of the local control plane, such as 1.30.
 export K8S ?=
+# LIBRARY is a module of its own, so ./... leaves it out. By this path it is tested with the operator's dependencies.
+LIBRARY := github.com/delegation-dev/delegation-operator/pkg/idempotency
 # TEST_PACKAGES are what make test runs, and TEST_FLAGS are added to go test. CI runs all packages.
-TEST_PACKAGES ?= $(if $(filter true,$(CI)),./...,$$(go list ./... | grep -vE '/test/(bench|browser|bucket|cluster|gitops|install|interop|proxy)'))
+TEST_PACKAGES ?= $(if $(filter true,$(CI)),./...,$$(go list ./... | grep -vE '/test/(bench|browser|bucket|cluster|gitops|install|interop|proxy)')) $(LIBRARY)/...
 TEST_FLAGS ?=
 # make test-cluster runs the images TEST_REPOSITORY/TARGET:TEST_TAG, for each target of the Dockerfile.
 TEST_REPOSITORY ?= localhost/delegation-operator
@@ -84,6 +86,7 @@ NOTIFIER_LINTERS := copyloopvar,cyclop,errcheck,errorlint,ineffassign,lll,misspe
 .PHONY: lint
 lint: $(GOLANGCI_LINT) ## Run the linters.
 	$(GOLANGCI_LINT) run
+	cd pkg/idempotency && $(abspath $(GOLANGCI_LINT)) run
 	cd notifier && $(abspath $(GOLANGCI_LINT)) run --enable-only=$(NOTIFIER_LINTERS)
 
 .PHONY: lint-workflows
@@ -96,6 +99,7 @@ verify: generate manifests docs-api ## Check that generated files, go.mod and fo
 	@unformatted=$$(gofmt -l .); \
 		if [[ -n "$$unformatted" ]]; then echo "not formatted, run make fmt:"; echo "$$unformatted"; exit 1; fi
 	@go mod tidy -diff || { echo "go.mod is not tidy: run go mod tidy"; exit 1; }
+	@go -C pkg/idempotency mod tidy -diff || { echo "the library's go.mod is not tidy: run go -C pkg/idempotency mod tidy"; exit 1; }
 	@go -C notifier mod tidy -diff || { echo "notifier/go.mod is not tidy: run go -C notifier mod tidy"; exit 1; }
 	@if [[ -n "$$(git status --porcelain -- $(GENERATED))" ]]; then \
 		git --no-pager diff HEAD -- $(GENERATED); git status --short -- $(GENERATED); \
@@ -109,7 +113,11 @@ test: control-plane build $(if $(filter true,$(CI)),interop-deps $(BROWSER_MODUL
 
 .PHONY: test-all
 test-all: interop-deps $(if $(shell command -v npm),$(BROWSER_MODULES)) ## Run all tests, as CI does: also installation, GitOps, the page, the proxy and other SDKs.
-	@$(MAKE) --no-print-directory test test-notifier TEST_PACKAGES=./...
+	@$(MAKE) --no-print-directory test test-notifier test-library TEST_PACKAGES=./...
+
+.PHONY: test-library
+test-library: ## Run the tests of pkg/idempotency with the oldest dependencies that it allows.
+	go -C pkg/idempotency test -vet=off -count=1 $(TEST_FLAGS) ./...
 
 .PHONY: test-notifier
 test-notifier: control-plane $(HELM) ## Run the tests of the notifier, which is a module of its own.
@@ -119,7 +127,7 @@ test-notifier: control-plane $(HELM) ## Run the tests of the notifier, which is 
 # RACE_PACKAGES have goroutines or locks. Packages that need database drivers or kubectl are left out: they compile slowly.
 # So is TestEndlessResponses: the race detector slows its compression down until the call times out.
 RACE_PACKAGES ?= ./controllers ./cmd/manager ./internal/{agent,agentpool/...,auth,dedupproxy,server/inbound,plugin/ui,telemetry} \
-	./pkg/idempotency/{dedup,steps}
+	$(LIBRARY)/{dedup,steps}
 
 .PHONY: test-race
 test-race: control-plane build ## Run the unit tests of concurrent code and an end-to-end storm with the race detector. Needs gcc.

@@ -26,6 +26,7 @@ import (
 	"github.com/KimMachineGun/automemlimit/memlimit"
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
+	sqlitedriver "modernc.org/sqlite"
 
 	"github.com/delegation-dev/delegation-operator/internal/dedupproxy"
 	"github.com/delegation-dev/delegation-operator/internal/server/announce"
@@ -43,6 +44,8 @@ func main() {
 	// messages. A higher GOGC would also multiply the heap of large messages.
 	defer runtime.KeepAlive(make([]byte, 16<<20))
 	_, _ = memlimit.Set() // it fails outside a container
+	// fdatasync is as durable as fsync and faster. The call fails on systems that only have fsync.
+	_, _ = sqlitedriver.Fdatasync(true)
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	if err := run(ctx, os.Args[1:], os.Stderr); err != nil && !errors.Is(err, flag.ErrHelp) {
@@ -58,6 +61,7 @@ func run(ctx context.Context, args []string, stderr io.Writer) error {
 		return err
 	}
 	slog.SetDefault(slog.New(slog.NewTextHandler(stderr, &slog.HandlerOptions{Level: o.logLevel})))
+	o.Table.Logger = slog.Default()
 	if o.Principal, err = o.newPrincipalFunc(ctx); err != nil {
 		return err
 	}
@@ -88,7 +92,7 @@ func run(ctx context.Context, args []string, stderr io.Writer) error {
 	admin[o.probes].HandleFunc("GET /readyz", func(w http.ResponseWriter, r *http.Request) {
 		ctx, cancel := context.WithTimeout(r.Context(), 2*time.Second)
 		defer cancel()
-		if err := o.Table.Store.Release(ctx, dedup.Key{}, "readiness"); err != nil { // a write that matches no row
+		if err := o.Table.Store.Delete(ctx, dedup.Key{}, "readiness"); err != nil { // a write that matches no row
 			slog.Warn("Not ready", "error", err)
 			http.Error(w, "the deduplication table is unavailable", http.StatusServiceUnavailable)
 		}

@@ -78,7 +78,7 @@ func (c *call) send(ctx context.Context) (_ *response, err error) {
 	defer c.metrics.inProgress.Dec()
 	defer func() {
 		if !c.isBindPending {
-			ticket.Leave()
+			ticket.EndLease()
 		}
 	}()
 	if ticket.IsTakeover() {
@@ -123,7 +123,7 @@ func (c *call) forward(ctx context.Context) (*response, error) {
 		return resp, c.bind(ctx, got.binding)
 	case wire.NotSent, wire.WrongEndpoint, wire.Refused, wire.Unauthorized:
 		c.result = "released"
-		if err := c.ticket.Release(ctx); err != nil {
+		if err := c.ticket.ForgetMessage(ctx); err != nil {
 			c.log().Warn("Can't forget a refused message; its next copy causes a lookup", "error", err)
 		}
 		return resp, err
@@ -265,7 +265,7 @@ func (c *call) bind(ctx context.Context, outcome dedup.Outcome) error {
 
 // retryBind keeps the row for up to five minutes, because only this process knows the outcome.
 func (c *call) retryBind(ctx context.Context, outcome dedup.Outcome) {
-	defer c.ticket.Leave()
+	defer c.ticket.EndLease()
 	for pause, start := minPause, time.Now(); ; pause = min(2*pause, maxPause) {
 		isLast := !c.sleep(pause) || time.Since(start) > 5*time.Minute
 		switch err := c.ticket.Bind(ctx, outcome); {

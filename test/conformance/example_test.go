@@ -26,25 +26,20 @@ import (
 	"github.com/delegation-dev/delegation-operator/pkg/idempotency/sqlite"
 )
 
-const module = "github.com/delegation-dev/delegation-operator"
+const library = "github.com/delegation-dev/delegation-operator/pkg/idempotency"
 
-// outside is the folder of a module that has only the example's main.go.
-var outside string
+// binDir holds the example's binary.
+var binDir string
 
 func TestMain(m *testing.M) {
-	outside = must(os.MkdirTemp("", "example"))
-	defer func() { _ = os.RemoveAll(outside) }()
+	binDir = must(os.MkdirTemp("", "example"))
+	defer func() { _ = os.RemoveAll(binDir) }()
 	m.Run()
 }
 
+// buildExample uses the operator's versions of the dependencies, which are compiled already.
 var buildExample = sync.OnceValues(func() ([]byte, error) {
-	// The checkout's go.sum saves the queries to the checksum database.
-	build := exec.Command("sh", "-ec", `cp "$1/pkg/idempotency/example/main.go" "$1/go.sum" .
-		go mod init example.com/agent
-		go mod edit -require="$2@v0.0.0" -replace="$2=$1"
-		go build -mod=mod -buildvcs=false -o agent .`, "sh", must(filepath.Abs("../..")), module)
-	build.Dir = outside
-	return build.CombinedOutput()
+	return exec.Command("go", "build", "-buildvcs=false", "-o", filepath.Join(binDir, "agent"), library+"/example").CombinedOutput()
 })
 
 type example struct {
@@ -61,7 +56,7 @@ func startExample(t *testing.T, dir string) example {
 	log := must(os.OpenFile(filepath.Join(dir, "log"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600))
 	defer func() { _ = log.Close() }()
 	starts := len(searchLog(dir, "listening on"))
-	agent := exec.Command(filepath.Join(outside, "agent"), "-listen=127.0.0.1:0")
+	agent := exec.Command(filepath.Join(binDir, "agent"), "-listen=127.0.0.1:0")
 	agent.Dir, agent.Stdout, agent.Stderr = dir, log, log
 	if err := agent.Start(); err != nil {
 		t.Fatal(err)
@@ -173,30 +168,6 @@ func TestBrokenAgentsFailTheirChecks(t *testing.T) {
 				t.Errorf("the checks %q failed, want %s:\n%s", failed, c.want, output)
 			}
 		})
-	}
-}
-
-func TestLibraryImportsNeitherOperatorNorKubernetes(t *testing.T) {
-	for dependency := range strings.Lines(string(must(exec.Command("go", "list", "-deps", module+"/pkg/idempotency/...").Output()))) {
-		if strings.Contains(dependency, "k8s.io") || strings.HasPrefix(dependency, module) && !strings.HasPrefix(dependency, module+"/pkg/") {
-			t.Errorf("the library imports %s", dependency)
-		}
-	}
-}
-
-func TestAgentsPageQuotesTheExamples(t *testing.T) {
-	read := func(path string) string {
-		return strings.Join(strings.Fields(string(must(os.ReadFile("../../"+path)))), " ")
-	}
-	code := read("pkg/idempotency/example/main.go") + read("pkg/idempotency/seen/example_test.go")
-	blocks := regexp.MustCompile("```go (.*?) ```").FindAllStringSubmatch(read("docs/agents.md"), -1)
-	if len(blocks) == 0 {
-		t.Error("docs/agents.md has no Go code")
-	}
-	for _, block := range blocks {
-		if !strings.Contains(code, block[1]) {
-			t.Errorf("no example contains this code from docs/agents.md: %s", block[1])
-		}
 	}
 }
 

@@ -3,8 +3,11 @@
 
 // Package server is the finance agent: an example of an A2A agent on the Go SDK that survives retries and crashes.
 //
-// Read New for how the SDK and package dedup fit together, then executor.go for the steps of a task. conformance.go
-// corrects the SDK. Only tests and the demo need faults.go and witness.go; leave them out of your own agent.
+// Read executor.go for the steps of a task. conformance.go corrects the SDK. Only tests and the demo need faults.go and
+// witness.go; leave them out of your own agent.
+//
+// Your own agent should call idempotency.New, as pkg/idempotency/example does. This agent puts the library's parts
+// together itself, because tests turn its deduplication off, observe its task store and make it respond without a task.
 package server
 
 import (
@@ -16,6 +19,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"net/http"
 	"slices"
 	"strings"
@@ -27,6 +31,7 @@ import (
 	"github.com/a2aproject/a2a-go/v2/a2asrv/taskstore"
 
 	"github.com/delegation-dev/delegation-operator/pkg/idempotency/dedup"
+	"github.com/delegation-dev/delegation-operator/pkg/idempotency/sqltasks"
 )
 
 // The agent's paths.
@@ -86,10 +91,14 @@ func New(ctx context.Context, config Config) (*Server, error) {
 	witness := newWitness(s.storage.tasks)
 	tasks := &watchedTasks{Store: witness}
 	table := &dedup.Table{Store: s.storage.messages, Retention: config.Retention, Lease: 5 * time.Second}
+	table.Logger = slog.Default()
 	deduplicates := config.Dedup && !f.DuplicateTasks
 	if deduplicates {
 		tasks.Store = table.Track(witness)
 		go table.Sweep(ctx)
+	}
+	if durable, ok := s.storage.tasks.(*sqltasks.Store); ok {
+		go durable.Sweep(ctx, max(config.Retention, dedup.DefaultRetention), s.storage.steps, slog.Default())
 	}
 
 	// The request handler, from the inside out.

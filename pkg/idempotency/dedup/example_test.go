@@ -60,7 +60,7 @@ func ExampleTable_Claim() {
 		if ticket == nil {
 			return outcome.TaskID, err
 		}
-		defer ticket.Leave()
+		defer ticket.EndLease()
 		if ticket.IsTakeover() {
 			return "", dedup.ErrOutcomeUnknown // or look for the earlier copy's task
 		}

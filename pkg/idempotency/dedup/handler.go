@@ -9,7 +9,6 @@ import (
 	"errors"
 	"fmt"
 	"iter"
-	"log/slog"
 	"slices"
 	"sync"
 
@@ -53,7 +52,7 @@ func (h *handler) SendMessage(ctx context.Context, req *a2a.SendMessageRequest) 
 	if ticket == nil {
 		return result, err
 	}
-	defer ticket.Leave()
+	defer ticket.EndLease()
 	ctx, first := startFirstCopy(ctx, ticket, req.Message)
 	if req, err = h.saveReplyPushConfig(ctx, req); err == nil {
 		result, err = h.RequestHandler.SendMessage(ctx, req)
@@ -69,7 +68,7 @@ func (h *handler) SendStreamingMessage(ctx context.Context, req *a2a.SendMessage
 			yield(result, err)
 			return
 		}
-		defer ticket.Leave()
+		defer ticket.EndLease()
 		ctx, first := startFirstCopy(ctx, ticket, req.Message)
 		req, err := h.saveReplyPushConfig(ctx, req)
 		if err != nil {
@@ -118,7 +117,7 @@ func (h *handler) admit(ctx context.Context, req *a2a.SendMessageRequest) (*Tick
 	ticket, outcome, err := h.table.Claim(ctx, key, digest)
 	if ticket != nil && ticket.IsTakeover() {
 		if outcome, err = h.recoverOutcome(ctx, ticket, req); err != nil {
-			ticket.Leave()
+			ticket.EndLease()
 		}
 	}
 	switch {
@@ -158,7 +157,7 @@ func (h *handler) recoverOutcome(ctx context.Context, ticket *Ticket, req *a2a.S
 func (h *handler) refuse(ctx context.Context, key Key, err error) error {
 	wire := newWireError(key, err)
 	if wire == nil {
-		slog.Warn("can't deduplicate a message", "messageId", key.MessageID, "error", err)
+		h.table.warn("can't deduplicate a message", "messageId", key.MessageID, "error", err)
 		return errUnavailable
 	}
 	if w, ok := ctx.Value(conflictKey{}).(*conflictWriter); ok {
@@ -215,7 +214,7 @@ var refusals = []error{
 	a2a.ErrUnauthenticated, a2a.ErrUnauthorized,
 }
 
-// settle binds the row to a response, or releases it after an error that certainly left no task.
+// settle binds the row to a response, or deletes it after an error that certainly left no task.
 func (f *firstCopy) settle(ctx context.Context, event a2a.Event, failure error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -226,7 +225,7 @@ func (f *firstCopy) settle(ctx context.Context, event a2a.Event, failure error) 
 		f.mayHaveTask = true
 		err = f.bind(ctx, event)
 	case failure != nil && !f.mayHaveTask && (isRefusal || f.ticket.table.tasks != nil):
-		err = f.ticket.Release(ctx)
+		err = f.ticket.ForgetMessage(ctx)
 	}
 	if err != nil {
 		f.ticket.warn("can't record a message's outcome", err)
@@ -253,7 +252,7 @@ func (f *firstCopy) bind(ctx context.Context, event a2a.Event) (err error) {
 // the executor must call [WaitForTask] before its first effect. Track doesn't restart interrupted tasks.
 //
 // One gap remains: a process that is paused between the two writes for longer than the lease can store a second task.
-// That task fails when the process finds the row bound or released.
+// That task fails when the process finds the row bound or deleted.
 //
 // The store creates tasks only for messages that came through Handler, which excludes the SDK's cluster mode.
 func (t *Table) Track(tasks taskstore.Store) taskstore.Store {

@@ -279,8 +279,8 @@ func TestTicketIsHeldOnlyWhileRenewalsSucceed(t *testing.T) {
 			if ticket.IsHeld() != want {
 				t.Errorf("%T: IsHeld is %v after one lease", store, !want)
 			}
-			if ticket.Leave(); ticket.IsHeld() {
-				t.Error("IsHeld is true after Leave")
+			if ticket.EndLease(); ticket.IsHeld() {
+				t.Error("IsHeld is true after EndLease")
 			}
 		}
 	})
@@ -300,7 +300,7 @@ func TestRESTErrorsHaveTheExtensionsStatusAndReason(t *testing.T) {
 	ticket, _, _ := table.Claim(t.Context(), dedup.Key{Principal: "single-caller", MessageID: "m"}, digestOf(t, base))
 	check(base, http.StatusConflict, dedup.ReasonInProgress, "1")
 	check(strings.Replace(base, "a<b", "other", 1), http.StatusBadRequest, dedup.ReasonMismatch, "")
-	ticket.Leave()
+	ticket.EndLease()
 	check(base, http.StatusConflict, dedup.ReasonOutcomeUnknown, "")
 }
 

@@ -37,7 +37,7 @@ CREATE INDEX IF NOT EXISTS a2a_dedup_messages_expiry ON a2a_dedup_messages (expi
 // It uses the database's clock, so a replica with a wrong clock does no harm.
 // The packages sqlite and postgres open a database with suitable settings.
 func NewSQL(ctx context.Context, db *sql.DB) (Store, error) {
-	d, err := dialect.New(ctx, db, schema)
+	d, err := dialect.New(ctx, db, "a2a_dedup_messages", schema)
 	if err != nil {
 		return nil, err
 	}
@@ -100,7 +100,7 @@ func (s sqlStore) Bind(ctx context.Context, key Key, outcome Outcome) error {
 	return ErrBound
 }
 
-func (s sqlStore) Release(ctx context.Context, key Key, owner string) error {
+func (s sqlStore) Delete(ctx context.Context, key Key, owner string) error {
 	_, err := s.db.Exec(ctx, `DELETE FROM a2a_dedup_messages WHERE id = $1 AND owner = $2 AND is_open`,
 		hashKey(key), owner)
 	return err

@@ -68,8 +68,8 @@ type Store interface {
 	Renew(ctx context.Context, claim Claim, planned a2a.TaskID) error
 	// Bind sets the outcome, for any owner. It returns ErrBound if the row has a different outcome, or ErrNoRow.
 	Bind(ctx context.Context, key Key, outcome Outcome) error
-	// Release deletes the owner's open row, if there is one.
-	Release(ctx context.Context, key Key, owner string) error
+	// Delete removes the owner's open row, if there is one.
+	Delete(ctx context.Context, key Key, owner string) error
 	// DeleteExpired deletes at most limit expired rows and returns their number.
 	DeleteExpired(ctx context.Context, limit int) (int, error)
 }
@@ -139,7 +139,7 @@ func (m *memoryStore) Bind(_ context.Context, key Key, outcome Outcome) error {
 	return nil
 }
 
-func (m *memoryStore) Release(_ context.Context, key Key, owner string) error {
+func (m *memoryStore) Delete(_ context.Context, key Key, owner string) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.rows[key].isHeldBy(owner) {

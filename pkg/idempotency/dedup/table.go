@@ -1,11 +1,12 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
-// Package dedup makes an A2A agent safe to retry: all copies of a message lead to one task.
+// Package dedup is the deduplication table, for authors of proxies and stores. An agent on the Go SDK calls
+// idempotency.New instead, which puts the parts of this package together.
 //
-// A client that gets no response to SendMessage can't know whether the agent created a task. If it sends the message
-// again, most agents do the work twice. [Handler] prevents that for agents on the Go SDK. Proxies and other servers
-// use [Table.Claim] directly.
+// A proxy calls [Table.Claim] for each message, and a store implements [Store]. An agent that has to keep its own
+// task store needs all of [Table.Track], [WithDurableReplies], [Handler], [WaitForTask], [ConflictStatus],
+// [Table.Extension] and [Table.Sweep].
 //
 // The table has one row per caller and messageId. One conditional insert decides which copy is the first:
 //
@@ -43,7 +44,7 @@ const (
 const storeTimeout = 5 * time.Second
 
 // Table decides what happens to each copy of a message. It is safe for concurrent use, and tables in several
-// processes may share a store. Don't change it after its first use. The store's errors go to slog.Default.
+// processes may share a store. Don't change it after its first use.
 type Table struct {
 	// Store holds the rows. It is required.
 	Store Store
@@ -53,11 +54,19 @@ type Table struct {
 	// Lease is how long copies get ErrInProgress after the process with the first copy has died.
 	// Zero or less means DefaultLease.
 	Lease time.Duration
+	// Logger receives the store's errors that no caller gets, such as a failed renewal. If nil, they aren't logged.
+	Logger *slog.Logger
 
 	tasks taskstore.Store // set by Track
 }
 
 func (t *Table) retention() time.Duration { return cmp.Or(max(t.Retention, 0), DefaultRetention) }
+
+func (t *Table) warn(message string, args ...any) {
+	if t.Logger != nil {
+		t.Logger.Warn(message, args...)
+	}
+}
 
 // Claim decides about one copy of a message with the given [Digest]. It returns exactly one of:
 //   - a ticket: this copy owns the row. Check [Ticket.IsTakeover] before you run it, and always end the ticket.
@@ -75,7 +84,7 @@ func (t *Table) Claim(ctx context.Context, key Key, digest string) (*Ticket, Out
 	row, err := t.Store.Claim(ctx, claim)
 	switch {
 	case err != nil:
-		// The write may have happened. It may have been a takeover, so releasing the row isn't safe.
+		// The write may have happened. It may have been a takeover, so deleting the row isn't safe.
 		return nil, Outcome{}, fmt.Errorf("dedup: claim message: %w", err)
 	case row.Digest != digest:
 		return nil, Outcome{}, ErrMismatch
@@ -97,7 +106,7 @@ func (t *Table) Sweep(ctx context.Context) {
 	for ctx.Err() == nil {
 		deleted, err := t.Store.DeleteExpired(ctx, batch)
 		if err != nil && ctx.Err() == nil {
-			slog.Warn("can't delete expired deduplication rows", "error", err)
+			t.warn("can't delete expired deduplication rows", "error", err)
 		}
 		if deleted < batch {
 			select {
@@ -108,7 +117,7 @@ func (t *Table) Sweep(ctx context.Context) {
 	}
 }
 
-// Ticket is an open row that this process owns. It renews its lease until Bind, Release or Leave ends it.
+// Ticket is an open row that this process owns. It renews its lease until Bind, ForgetMessage or EndLease ends it.
 // It is safe for concurrent use. Its writes ignore the end of their context and have their own timeout.
 type Ticket struct {
 	table *Table
@@ -118,11 +127,11 @@ type Ticket struct {
 	open     context.Context
 	end      context.CancelFunc
 	renewed  atomic.Pointer[time.Time] // taken before the write, so the lease ends here before it does in the store
-	renewing sync.Mutex                // keeps a renewal from undoing Leave
+	renewing sync.Mutex                // keeps a renewal from undoing EndLease
 }
 
 func (t *Ticket) warn(what string, err error) {
-	slog.Warn(what, "messageId", t.claim.Key.MessageID, "error", err)
+	t.table.warn(what, "messageId", t.claim.Key.MessageID, "error", err)
 }
 
 // IsTakeover reports whether an earlier copy owned the row and left no outcome. That copy may have created a task.
@@ -151,18 +160,18 @@ func (t *Ticket) Bind(ctx context.Context, outcome Outcome) error {
 	return err
 }
 
-// Release ends the ticket and forgets the message, so that the next copy runs. Call it only if the message certainly
-// had no effect. It doesn't touch a row that was bound or taken over.
-func (t *Ticket) Release(ctx context.Context) error {
+// ForgetMessage ends the ticket and deletes the row, so that the next copy runs as a new message. Call it only if the
+// message certainly had no effect. It doesn't touch a row that was bound or taken over.
+func (t *Ticket) ForgetMessage(ctx context.Context) error {
 	t.end()
 	ctx, cancel := detach(ctx)
 	defer cancel()
-	return t.table.Store.Release(ctx, t.claim.Key, t.claim.Owner)
+	return t.table.Store.Delete(ctx, t.claim.Key, t.claim.Owner)
 }
 
-// Leave ends the ticket without an outcome, so that the next copy takes the row over.
-// It does nothing to an ended ticket and can be deferred.
-func (t *Ticket) Leave() {
+// EndLease ends the ticket but keeps the row, because the message may have had an effect. The next copy takes the row
+// over and must find out whether a task exists. EndLease does nothing to an ended ticket, so you can defer it.
+func (t *Ticket) EndLease() {
 	if err := t.renew(0, ""); err != nil && !errors.Is(err, ErrNotHeld) {
 		t.warn("can't end a deduplication lease early", err)
 	}

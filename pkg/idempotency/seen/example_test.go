@@ -7,6 +7,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"time"
 
 	"github.com/delegation-dev/delegation-operator/pkg/idempotency/seen"
@@ -18,7 +19,7 @@ func ExampleWrap() {
 		fmt.Println("shipping", item)
 		return outage
 	}
-	handle := seen.Wrap(seen.NewMemory(72*time.Hour), ship)
+	handle := seen.Wrap(seen.NewMemory(72*time.Hour), slog.Default(), ship)
 
 	fmt.Println(handle(ctx, "order-1", "tea")) // fails, so the id isn't remembered
 	outage = nil

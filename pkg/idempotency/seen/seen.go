@@ -5,7 +5,7 @@
 //
 // It remembers an id only after the handler has succeeded, and it is no lock. Concurrent copies both run, and so does
 // a copy after a crash between the handler and the write. If that must not happen, or the sender needs the first
-// copy's response, use the package dedup.
+// copy's response, use the package idempotency.
 package seen
 
 import (
@@ -35,7 +35,8 @@ type Handler[M any] func(ctx context.Context, id string, message M) error
 
 // Wrap returns a handler that skips the ids in store and adds an id when handler succeeds.
 // A message with an empty id always runs. If the store can't be read, the message fails without running.
-func Wrap[M any](store Store, handler Handler[M]) Handler[M] {
+// If the store can't be written, the message succeeds, and the error goes to logger unless that is nil.
+func Wrap[M any](store Store, logger *slog.Logger, handler Handler[M]) Handler[M] {
 	return func(ctx context.Context, id string, message M) error {
 		if id == "" {
 			return handler(ctx, id, message)
@@ -49,8 +50,8 @@ func Wrap[M any](store Store, handler Handler[M]) Handler[M] {
 		// The work is done even if the sender has left, and returning an error would only get it repeated.
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second)
 		defer cancel()
-		if err := store.Remember(ctx, id); err != nil {
-			slog.WarnContext(ctx, "can't remember a processed message; a copy would run again", "id", id, "error", err)
+		if err := store.Remember(ctx, id); err != nil && logger != nil {
+			logger.WarnContext(ctx, "can't remember a processed message; a copy would run again", "id", id, "error", err)
 		}
 		return nil
 	}
@@ -97,7 +98,7 @@ func (m *memoryStore) Forget(_ context.Context, id string) error {
 // NewSQL returns a store in SQLite or PostgreSQL that keeps each id for retention. It creates the table a2a_seen if it
 // is missing. Different consumers in one database share that table, so give their ids a prefix.
 func NewSQL(ctx context.Context, db *sql.DB, retention time.Duration) (Store, error) {
-	d, err := dialect.New(ctx, db, `
+	d, err := dialect.New(ctx, db, "a2a_seen", `
 		CREATE TABLE IF NOT EXISTS a2a_seen (id BYTEA PRIMARY KEY, expiry BIGINT NOT NULL);
 		CREATE INDEX IF NOT EXISTS a2a_seen_expiry ON a2a_seen (expiry)`)
 	if err != nil {

@@ -24,7 +24,7 @@ func TestWrapWithoutIDSenderOrDatabase(t *testing.T) {
 	}
 	check := func(ctx context.Context, what, id string, work func(), wantRun, wantError bool) {
 		hasRun := false
-		err := seen.Wrap(store, func(context.Context, string, any) error { hasRun = true; work(); return nil })(ctx, id, nil)
+		err := seen.Wrap(store, nil, func(context.Context, string, any) error { hasRun = true; work(); return nil })(ctx, id, nil)
 		if hasRun != wantRun || (err != nil) != wantError {
 			t.Errorf("%s: ran %v, error %v", what, hasRun, err)
 		}

@@ -20,7 +20,6 @@ import (
 
 // Open opens the file at path, or creates it with mode 0600. Processes on one machine can share the file, but it must
 // not be on a network file system. Every write is on the disk when it returns.
-// Open switches the whole process's SQLite driver to fdatasync, which is as durable as fsync and faster.
 //
 // The pool has one connection, so that writers queue instead of polling a lock. Close rows before the next statement.
 func Open(ctx context.Context, path string) (*sql.DB, error) {
@@ -33,7 +32,6 @@ func Open(ctx context.Context, path string) (*sql.DB, error) {
 	} else if !errors.Is(err, os.ErrExist) {
 		return nil, err
 	}
-	_, _ = sqlite.Fdatasync(true) // fails on systems that only have fsync
 	db, err := sql.Open("sqlite", "file:"+url.PathEscape(path)+
 		"?_txlock=immediate&_pragma=busy_timeout(10000)&_pragma=journal_mode(WAL)&_pragma=synchronous(FULL)")
 	if err != nil {

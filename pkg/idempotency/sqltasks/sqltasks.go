@@ -11,6 +11,7 @@ import (
 	"database/sql"
 	"encoding/json"
 	"fmt"
+	"log/slog"
 	"math"
 	"time"
 
@@ -18,6 +19,7 @@ import (
 	"github.com/a2aproject/a2a-go/v2/a2asrv/taskstore"
 
 	"github.com/delegation-dev/delegation-operator/pkg/idempotency/internal/dialect"
+	"github.com/delegation-dev/delegation-operator/pkg/idempotency/steps"
 )
 
 const schema = `
@@ -33,7 +35,15 @@ CREATE TABLE IF NOT EXISTS a2a_tasks (
 CREATE INDEX IF NOT EXISTS a2a_tasks_time ON a2a_tasks (principal, status_time, id);
 CREATE INDEX IF NOT EXISTS a2a_tasks_context ON a2a_tasks (principal, context_id, status_time, id)`
 
-// Store is a [taskstore.Store] in which callers see only their own tasks. It never deletes a task.
+// addFinishTime is schema version 2. finished_at is NULL until the task ends, and then the database's time in Unix
+// milliseconds. Expiry can't use status_time, because the executor chooses that value.
+const addFinishTime = `
+ALTER TABLE a2a_tasks ADD COLUMN finished_at BIGINT;
+UPDATE a2a_tasks SET finished_at = $now
+WHERE state IN ('TASK_STATE_COMPLETED', 'TASK_STATE_FAILED', 'TASK_STATE_CANCELED', 'TASK_STATE_REJECTED');
+CREATE INDEX a2a_tasks_finished ON a2a_tasks (finished_at) WHERE finished_at IS NOT NULL`
+
+// Store is a [taskstore.Store] in which callers see only their own tasks. [Store.Sweep] deletes old tasks.
 type Store struct {
 	db        *dialect.DB
 	principal taskstore.Authenticator
@@ -41,7 +51,7 @@ type Store struct {
 
 // New creates the table a2a_tasks if it is missing. principal names the caller; an empty name is refused.
 func New(ctx context.Context, db *sql.DB, principal taskstore.Authenticator) (*Store, error) {
-	d, err := dialect.New(ctx, db, schema)
+	d, err := dialect.New(ctx, db, "a2a_tasks", schema, addFinishTime)
 	if err != nil {
 		return nil, err
 	}
@@ -54,8 +64,9 @@ func (s *Store) Create(ctx context.Context, task *a2a.Task) (taskstore.TaskVersi
 	if err != nil {
 		return 0, err
 	}
-	n, err := s.db.Exec(ctx, `INSERT INTO a2a_tasks (id, principal, context_id, state, status_time, task, version)
-		VALUES ($1, $2, $3, $4, $5, $6, 1) ON CONFLICT DO NOTHING`, values...)
+	n, err := s.db.Exec(ctx, `
+		INSERT INTO a2a_tasks (id, principal, context_id, state, status_time, task, finished_at, version)
+		VALUES ($1, $2, $3, $4, $5, $6, CASE WHEN $7 THEN $now END, 1) ON CONFLICT DO NOTHING`, values...)
 	if n == 0 {
 		return 0, cmp.Or(err, taskstore.ErrTaskAlreadyExists)
 	}
@@ -69,8 +80,9 @@ func (s *Store) Update(ctx context.Context, req *taskstore.UpdateRequest) (versi
 		return 0, err
 	}
 	err = s.db.Query(ctx, func(rows *sql.Rows) error { return rows.Scan(&version) }, `
-		UPDATE a2a_tasks SET context_id = $3, state = $4, status_time = $5, task = $6, version = version + 1
-		WHERE id = $1 AND principal = $2 AND (version = $7 OR $7 = 0) RETURNING version`,
+		UPDATE a2a_tasks SET context_id = $3, state = $4, status_time = $5, task = $6,
+			finished_at = CASE WHEN $7 THEN $now END, version = version + 1
+		WHERE id = $1 AND principal = $2 AND (version = $8 OR $8 = 0) RETURNING version`,
 		append(values, req.PrevVersion)...)
 	if err == nil && version == 0 {
 		_, err = s.Get(ctx, req.Task.ID)
@@ -158,6 +170,48 @@ func (s *Store) All(ctx context.Context, states ...a2a.TaskState) ([]*taskstore.
 	return tasks, err
 }
 
+// Sweep deletes the tasks that ended more than retention ago, and their steps, once a minute until ctx ends.
+// retention must be at least that of the deduplication table, or a repeated message would not find its task.
+// Errors go to logger unless that is nil.
+func (s *Store) Sweep(ctx context.Context, retention time.Duration, stepStore steps.Store, logger *slog.Logger) {
+	const batch = 500
+	for ctx.Err() == nil {
+		deleted, err := s.deleteExpired(ctx, retention, stepStore, batch)
+		if err != nil && ctx.Err() == nil && logger != nil {
+			logger.Warn("can't delete expired tasks", "error", err)
+		}
+		if deleted < batch {
+			select {
+			case <-time.After(time.Minute):
+			case <-ctx.Done():
+			}
+		}
+	}
+}
+
+func (s *Store) deleteExpired(
+	ctx context.Context, retention time.Duration, stepStore steps.Store, limit int,
+) (int, error) {
+	var expired []a2a.TaskID
+	err := s.db.Query(ctx, func(rows *sql.Rows) error {
+		expired = append(expired, "")
+		return rows.Scan(&expired[len(expired)-1])
+	}, "SELECT id FROM a2a_tasks WHERE finished_at <= $now - $1 LIMIT $2", retention.Milliseconds(), limit)
+	if err != nil {
+		return 0, err
+	}
+	for deleted, id := range expired {
+		// The steps go first. In the other order, a crash would leave steps that no later sweep finds.
+		if err := stepStore.Delete(ctx, id); err != nil {
+			return deleted, err
+		}
+		if _, err := s.db.Exec(ctx, "DELETE FROM a2a_tasks WHERE id = $1", id); err != nil {
+			return deleted, err
+		}
+	}
+	return len(expired), nil
+}
+
 func (s *Store) identifyCaller(ctx context.Context) (string, error) {
 	name, err := s.principal(ctx)
 	if name == "" {
@@ -166,7 +220,7 @@ func (s *Store) identifyCaller(ctx context.Context) (string, error) {
 	return name, err
 }
 
-// encode returns the values of id, principal, context_id, state, status_time and task.
+// encode returns the values of id, principal, context_id, state, status_time and task, and whether the task has ended.
 func (s *Store) encode(ctx context.Context, task *a2a.Task) ([]any, error) {
 	caller, err := s.identifyCaller(ctx)
 	if err != nil {
@@ -174,7 +228,8 @@ func (s *Store) encode(ctx context.Context, task *a2a.Task) ([]any, error) {
 	}
 	body, err := json.Marshal(task)
 	statusTime := cmp.Or(task.Status.Timestamp, new(time.Now()))
-	return []any{task.ID, caller, task.ContextID, string(task.Status.State), statusTime.UnixMicro(), body}, err
+	state := task.Status.State
+	return []any{task.ID, caller, task.ContextID, string(state), statusTime.UnixMicro(), body, state.Terminal()}, err
 }
 
 // find returns the selected tasks, and for each the token of the page that begins after it.

@@ -2,6 +2,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 // Package steps lets a task continue after a crash without repeating its effects.
+// An agent made by idempotency.New calls idempotency.Step, which needs neither a [Store] nor a [Run].
 //
 // Write the task as a sequence of calls to [Do], and run it from the top after a restart. A finished step returns its
 // recorded result. An interrupted step runs again with its recorded input and the same key, a2a:<taskId>:step:<n>.

@@ -28,7 +28,8 @@ type Step struct {
 type Store interface {
 	// Record atomically adds the step, or only its result if the stored step has none. It returns the stored step.
 	Record(ctx context.Context, task a2a.TaskID, step Step) (Step, error)
-	// Delete removes a task's steps. Steps never expire, so call it after the task's terminal state is stored.
+	// Delete removes a task's steps. Call it only after the task's terminal state is stored.
+	// sqltasks.Store.Sweep calls it for each task that expires.
 	Delete(ctx context.Context, task a2a.TaskID) error
 }
 
@@ -65,7 +66,7 @@ func (m *memoryStore) Delete(_ context.Context, task a2a.TaskID) error {
 
 // NewSQL returns a store in SQLite or PostgreSQL, and creates the table a2a_steps if it is missing.
 func NewSQL(ctx context.Context, db *sql.DB) (Store, error) {
-	d, err := dialect.New(ctx, db, `CREATE TABLE IF NOT EXISTS a2a_steps (
+	d, err := dialect.New(ctx, db, "a2a_steps", `CREATE TABLE IF NOT EXISTS a2a_steps (
 		task_id TEXT, number INTEGER, name TEXT NOT NULL, input BYTEA, result BYTEA, PRIMARY KEY (task_id, number))`)
 	if err != nil {
 		return nil, err

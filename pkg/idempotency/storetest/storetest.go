@@ -60,7 +60,7 @@ func Dedup(t *testing.T, store dedup.Store) {
 		want := dedup.Row{Digest: "d", IsTakeover: true, PlannedTask: "planned"}
 		wantEqual(t, "row", compete(t), want)
 		wantError(t, "Renew by the old owner", store.Renew(ctx, first, "late"), dedup.ErrNotHeld)
-		wantError(t, "Release by the old owner", store.Release(ctx, first.Key, "first"), nil)
+		wantError(t, "Delete by the old owner", store.Delete(ctx, first.Key, "first"), nil)
 		wantEqual(t, "row after the old owner's calls", compete(t), want)
 	})
 	t.Run("one of concurrent claims replaces an expired row", func(t *testing.T) {
@@ -84,15 +84,15 @@ func Dedup(t *testing.T, store dedup.Store) {
 			}
 			wantError(t, "Bind to another task", store.Bind(ctx, first.Key, dedup.Outcome{TaskID: "x"}), dedup.ErrBound)
 			wantError(t, "Renew", store.Renew(ctx, first, ""), dedup.ErrNotHeld)
-			wantError(t, "Release", store.Release(ctx, first.Key, "first"), nil)
+			wantError(t, "Delete", store.Delete(ctx, first.Key, "first"), nil)
 			wantEqual(t, "row", compete(t), dedup.Row{Digest: "d", Outcome: outcome})
 		})
 	}
-	t.Run("Release deletes the owner's open row", func(t *testing.T) {
+	t.Run("Delete removes the owner's open row", func(t *testing.T) {
 		first := newClaim(t, "first", time.Hour, time.Hour)
 		claim(t, first)
 		for range 2 {
-			wantError(t, "Release", store.Release(ctx, first.Key, "first"), nil)
+			wantError(t, "Delete", store.Delete(ctx, first.Key, "first"), nil)
 		}
 		wantError(t, "Bind", store.Bind(ctx, first.Key, task), dedup.ErrNoRow)
 	})

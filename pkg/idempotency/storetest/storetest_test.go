@@ -25,7 +25,6 @@ import (
 	"github.com/delegation-dev/delegation-operator/pkg/idempotency/sqltasks"
 	"github.com/delegation-dev/delegation-operator/pkg/idempotency/steps"
 	"github.com/delegation-dev/delegation-operator/pkg/idempotency/storetest"
-	testpostgres "github.com/delegation-dev/delegation-operator/test/testenv/postgres"
 )
 
 func must[T any](value T, err error) T {
@@ -64,9 +63,13 @@ func TestSQLiteClaimReportsAFailedCommit(t *testing.T) {
 	}
 }
 
+// The operator's test/conformance starts PostgreSQL and runs this test.
 func TestPostgresStores(t *testing.T) {
 	t.Parallel()
-	url := testpostgres.Start(t).Database(t) + "&default_transaction_isolation=serializable"
+	url := os.Getenv("TEST_POSTGRES_URL")
+	if url == "" {
+		t.Skip("set TEST_POSTGRES_URL to an empty database")
+	}
 	checkSQLStores(t, func() (*sql.DB, error) { return postgres.Open(url) })
 }
 
@@ -100,6 +103,55 @@ func checkSQLStores(t *testing.T, open func() (*sql.DB, error)) {
 	})
 	t.Run("steps", func(t *testing.T) { storetest.Steps(t, must(steps.NewSQL(ctx, db))) })
 	t.Run("tasks", func(t *testing.T) { checkTasks(t, db) })
+	t.Run("only finished tasks expire, with their steps", func(t *testing.T) { checkTaskExpiry(t, db) })
+	t.Run("an older schema is upgraded", func(t *testing.T) {
+		must(db.Exec(`DROP INDEX a2a_tasks_finished; ALTER TABLE a2a_tasks DROP COLUMN finished_at;
+			UPDATE a2a_schema_versions SET version = 1; UPDATE a2a_tasks SET state = 'TASK_STATE_FAILED' WHERE id = '0'`))
+		must(sqltasks.New(ctx, db, dedup.SingleCaller))
+		if n := countRows(t, db, "a2a_tasks WHERE finished_at IS NOT NULL"); n != 1 {
+			t.Errorf("%d tasks can expire after the upgrade, want 1", n)
+		}
+	})
+	t.Run("a newer schema is refused", func(t *testing.T) {
+		must(db.Exec("UPDATE a2a_schema_versions SET version = 99"))
+		for _, err := range []error{
+			errorOf(dedup.NewSQL(ctx, db)), errorOf(seen.NewSQL(ctx, db, 0)), errorOf(steps.NewSQL(ctx, db)), errorOf(sqltasks.New(ctx, db, dedup.SingleCaller)),
+		} {
+			if err == nil || !strings.Contains(err.Error(), "has schema version 99") {
+				t.Errorf("got error %v", err)
+			}
+		}
+	})
+}
+
+func countRows(t *testing.T, db *sql.DB, from string) (n int) {
+	t.Helper()
+	if err := db.QueryRow("SELECT count(*) FROM " + from).Scan(&n); err != nil {
+		t.Fatal(err)
+	}
+	return n
+}
+
+// checkTaskExpiry starts from the tasks of checkTasks: "0" to "3" are working, and "4" has just completed.
+func checkTaskExpiry(t *testing.T, db *sql.DB) {
+	ctx, stop := context.WithCancel(t.Context())
+	tasks, stepStore := must(sqltasks.New(ctx, db, dedup.SingleCaller)), must(steps.NewSQL(ctx, db))
+	must(db.Exec("UPDATE a2a_tasks SET finished_at = finished_at - 3600001"))
+	must(tasks.Create(ctx, &a2a.Task{ID: "recent", Status: a2a.TaskStatus{State: a2a.TaskStateCompleted, Timestamp: new(time.Unix(0, 0))}}))
+	for _, id := range []a2a.TaskID{"3", "4"} {
+		must(stepStore.Record(ctx, id, steps.Step{Number: 1, Name: "expiry"}))
+	}
+	var sweep sync.WaitGroup
+	sweep.Go(func() { tasks.Sweep(ctx, time.Hour, stepStore, nil) })
+	for deadline := time.Now().Add(30 * time.Second); countRows(t, db, "a2a_tasks WHERE id = '4'") > 0 && time.Now().Before(deadline); {
+		time.Sleep(10 * time.Millisecond)
+	}
+	stop()
+	sweep.Wait()
+	if left, leftSteps := countRows(t, db, "a2a_tasks"), countRows(t, db, "a2a_steps WHERE name = 'expiry'"); left != 5 || leftSteps != 1 {
+		t.Errorf("%d tasks and %d steps are left, want 5 and 1", left, leftSteps)
+	}
+	must(db.Exec("DELETE FROM a2a_tasks WHERE id = 'recent'"))
 }
 
 func checkExpiry(t *testing.T, store seen.Store) {

@@ -23,23 +23,57 @@ type DB struct {
 	waiting    chan write    // unbuffered; the committer takes its batch from here
 }
 
-// New detects the kind of database and runs schema, which must be safe to repeat.
-func New(ctx context.Context, db *sql.DB, schema string) (*DB, error) {
+// New detects the kind of database, and creates or upgrades a table. The table's schema version is the number of
+// migrations that have run, so append a migration to change the schema, and never edit a released one.
+func New(ctx context.Context, db *sql.DB, table string, migrations ...string) (*DB, error) {
 	d := &DB{db: db, committer: make(chan struct{}, 1), waiting: make(chan write)}
 	d.words = strings.NewReplacer(
 		"$now", "CAST(unixepoch('subsec') * 1000 AS INTEGER)", "$", "?", "BYTEA", "BLOB", "FOR UPDATE SKIP LOCKED", "")
 	if _, notPostgres := db.ExecContext(ctx, "SELECT pg_backend_pid()"); notPostgres == nil {
 		d.isPostgres = true
 		d.words = strings.NewReplacer("$now", "(extract(epoch FROM statement_timestamp()) * 1000)::bigint")
-		// Concurrent CREATE TABLE IF NOT EXISTS statements conflict. The whole text runs as one transaction.
-		schema = "SELECT pg_advisory_xact_lock(6369889);" + schema
 	} else if _, err := db.ExecContext(ctx, "SELECT sqlite_version()"); err != nil {
 		return nil, fmt.Errorf("need a reachable SQLite or PostgreSQL database: %w", notPostgres)
 	}
-	if _, err := db.ExecContext(ctx, d.words.Replace(schema)); err != nil {
-		return nil, fmt.Errorf("create tables: %w", err)
+	if err := d.migrate(ctx, table, migrations); err != nil {
+		return nil, fmt.Errorf("prepare the table %s: %w", table, err)
 	}
 	return d, nil
+}
+
+// migrate runs the missing migrations in one transaction. It refuses a table that a newer program has upgraded.
+func (d *DB) migrate(ctx context.Context, table string, migrations []string) error {
+	tx, err := d.db.BeginTx(ctx, nil)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = tx.Rollback() }()
+	setup := "CREATE TABLE IF NOT EXISTS a2a_schema_versions (name TEXT PRIMARY KEY, version INTEGER NOT NULL)"
+	if d.isPostgres { // replicas that start together must take turns; SQLite has only one writer anyway
+		setup = "SELECT pg_advisory_xact_lock(6369889);" + setup
+	}
+	if _, err := tx.ExecContext(ctx, setup); err != nil {
+		return err
+	}
+	var version int
+	query := d.words.Replace("SELECT coalesce(max(version), 0) FROM a2a_schema_versions WHERE name = $1")
+	if err := tx.QueryRowContext(ctx, query, table).Scan(&version); err != nil || version == len(migrations) {
+		return err
+	}
+	if version > len(migrations) {
+		return fmt.Errorf("the table has schema version %d, but this program supports only versions up to %d: "+
+			"run the newer program that upgraded the table", version, len(migrations))
+	}
+	for _, migration := range migrations[version:] {
+		if _, err := tx.ExecContext(ctx, d.words.Replace(migration)); err != nil {
+			return err
+		}
+	}
+	if _, err := tx.ExecContext(ctx, d.words.Replace(`INSERT INTO a2a_schema_versions (name, version) VALUES ($1, $2)
+		ON CONFLICT (name) DO UPDATE SET version = excluded.version`), table, len(migrations)); err != nil {
+		return err
+	}
+	return tx.Commit()
 }
 
 // prepare caches statements, so that the database parses each only once.

@@ -1,0 +1,199 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package idempotency_test
+
+import (
+	"context"
+	"errors"
+	"iter"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/a2aproject/a2a-go/v2/a2a"
+	"github.com/a2aproject/a2a-go/v2/a2asrv"
+
+	"github.com/delegation-dev/delegation-operator/pkg/idempotency"
+	"github.com/delegation-dev/delegation-operator/pkg/idempotency/dedup"
+	"github.com/delegation-dev/delegation-operator/pkg/idempotency/sqlite"
+)
+
+func must[T any](value T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return value
+}
+
+type yieldFunc = func(a2a.Event, error) bool
+
+func newExecutor(execute func(context.Context, *a2asrv.ExecutorContext, yieldFunc)) a2asrv.AgentExecutorFunc {
+	return func(ctx context.Context, call *a2asrv.ExecutorContext) iter.Seq2[a2a.Event, error] {
+		return func(yield yieldFunc) { execute(ctx, call, yield) }
+	}
+}
+
+// newConfig describes an agent that responds directly, and whose interceptor authenticates the name under userKey.
+func newConfig(t *testing.T) idempotency.Config {
+	db := must(sqlite.Open(t.Context(), filepath.Join(t.TempDir(), "db")))
+	t.Cleanup(func() { _ = db.Close() })
+	return idempotency.Config{
+		DB: db, Card: &a2a.AgentCard{}, Principal: idempotency.AuthenticatedUser,
+		Options: []a2asrv.RequestHandlerOption{a2asrv.WithCallInterceptors(authenticator{})},
+		Executor: newExecutor(func(_ context.Context, _ *a2asrv.ExecutorContext, yield yieldFunc) {
+			yield(a2a.NewMessage(a2a.MessageRoleAgent, a2a.NewTextPart("done")), nil)
+		}),
+	}
+}
+
+type userKey struct{}
+
+type authenticator struct {
+	a2asrv.PassthroughCallInterceptor
+}
+
+func (authenticator) Before(ctx context.Context, call *a2asrv.CallContext, _ *a2asrv.Request) (context.Context, any, error) {
+	name, _ := ctx.Value(userKey{}).(string)
+	if name == "" {
+		return ctx, nil, a2a.ErrUnauthenticated
+	}
+	call.User = a2asrv.NewAuthenticatedUser(name, nil)
+	return ctx, nil, nil
+}
+
+// send sends the same message each time.
+func send(t *testing.T, agent *idempotency.Agent, user string, config *a2a.SendMessageConfig) (*a2a.Task, error) {
+	message := &a2a.Message{ID: "m", Role: a2a.MessageRoleUser, Parts: a2a.ContentParts{a2a.NewTextPart("tea")}}
+	result, err := agent.RequestHandler().SendMessage(context.WithValue(t.Context(), userKey{}, user), &a2a.SendMessageRequest{Message: message, Config: config})
+	task, _ := result.(*a2a.Task)
+	return task, err
+}
+
+func waitFor(t *testing.T, what string, isDone func() bool) {
+	t.Helper()
+	for deadline := time.Now().Add(30 * time.Second); !isDone(); time.Sleep(10 * time.Millisecond) {
+		if time.Now().After(deadline) {
+			t.Fatalf("timed out waiting for %s", what)
+		}
+	}
+}
+
+func TestNewAuthenticatesBeforeItDeduplicates(t *testing.T) {
+	agent := must(idempotency.New(t.Context(), newConfig(t)))
+	first, repeated, other := must(send(t, agent, "ann", nil)), must(send(t, agent, "ann", nil)), must(send(t, agent, "bob", nil))
+	if repeated.ID != first.ID || other.ID == first.ID {
+		t.Errorf("ann got the tasks %s and %s, and bob got %s", first.ID, repeated.ID, other.ID)
+	}
+	if first.Status.State != a2a.TaskStateCompleted || first.Status.Message.Parts[0].Text() != "done" {
+		t.Errorf("the direct response became the status %+v", first.Status)
+	}
+	if _, err := send(t, agent, "", nil); !errors.Is(err, a2a.ErrUnauthenticated) {
+		t.Errorf("an anonymous copy got the error %v", err)
+	}
+}
+
+func TestNewStoresTheTaskBeforeTheExecutorStarts(t *testing.T) {
+	config := newConfig(t)
+	config.Executor = newExecutor(func(_ context.Context, call *a2asrv.ExecutorContext, yield yieldFunc) {
+		if err := config.DB.QueryRow("SELECT 1 FROM a2a_tasks").Scan(new(int)); err != nil || call.StoredTask != nil {
+			t.Errorf("the executor started with the task %v, and the query for it returned %v", call.StoredTask, err)
+		}
+		// Executors that were written for the plain SDK yield the task too.
+		_ = yield(a2a.NewSubmittedTask(call, call.Message), nil) && yield(a2a.NewStatusUpdateEvent(call, a2a.TaskStateCompleted, nil), nil)
+	})
+	task := must(send(t, must(idempotency.New(t.Context(), config)), "ann", nil))
+	if task.Status.State != a2a.TaskStateCompleted || len(task.History) != 1 {
+		t.Errorf("got the task %+v", task)
+	}
+}
+
+func TestNewResumesATaskAsItsOwnerAndLaterDeletesIt(t *testing.T) {
+	config, hasPaid := newConfig(t), make(chan struct{})
+	pay := func(context.Context, string, int) (string, error) { return "first receipt", nil }
+	config.Executor = newExecutor(func(ctx context.Context, _ *a2asrv.ExecutorContext, _ yieldFunc) {
+		must(idempotency.Step(ctx, "pay", 1, pay))
+		close(hasPaid)
+		<-t.Context().Done()
+	})
+	must(send(t, must(idempotency.New(t.Context(), config)), "ann", &a2a.SendMessageConfig{ReturnImmediately: true}))
+	<-hasPaid
+
+	config.Executor = newExecutor(func(ctx context.Context, call *a2asrv.ExecutorContext, yield yieldFunc) {
+		receipt, err := idempotency.Step(ctx, "pay", 1, func(context.Context, string, int) (string, error) { return "second receipt", nil })
+		yield(a2a.NewMessage(a2a.MessageRoleAgent, a2a.NewTextPart(call.User.Name+": "+receipt)), err)
+	})
+	restarted := must(idempotency.New(t.Context(), config))
+	waitFor(t, "the task's end", func() bool { return must(send(t, restarted, "ann", nil)).Status.State.Terminal() })
+	if got := must(send(t, restarted, "ann", nil)).Status.Message.Parts[0].Text(); got != "ann: first receipt" {
+		t.Errorf("the resumed task returned %q", got)
+	}
+
+	must(config.DB.Exec("UPDATE a2a_tasks SET finished_at = 0; UPDATE a2a_dedup_messages SET expiry = 0"))
+	must(idempotency.New(t.Context(), config))
+	waitFor(t, "empty tables", func() bool {
+		var rows int
+		err := config.DB.QueryRow("SELECT count(*) FROM (SELECT 1 FROM a2a_tasks UNION SELECT 1 FROM a2a_steps UNION SELECT 1 FROM a2a_dedup_messages)").Scan(&rows)
+		return err == nil && rows == 0
+	})
+}
+
+func TestAgentServesTheInterfacesOfItsCard(t *testing.T) {
+	config := newConfig(t)
+	config.Principal, config.Options = idempotency.SingleCaller, nil
+	config.Card.SupportedInterfaces = []*a2a.AgentInterface{
+		a2a.NewAgentInterface("https://example.com", a2a.TransportProtocolJSONRPC),
+		a2a.NewAgentInterface("https://example.com/rest/", a2a.TransportProtocolHTTPJSON),
+		a2a.NewAgentInterface("https://example.org/rest", a2a.TransportProtocolHTTPJSON),
+		a2a.NewAgentInterface("127.0.0.1:50051", a2a.TransportProtocolGRPC),
+	}
+	agent := must(idempotency.New(t.Context(), config))
+	check := func(method, path, body string, status int, want string) {
+		t.Helper()
+		w, r := httptest.NewRecorder(), httptest.NewRequest(method, path, strings.NewReader(body))
+		r.Header.Set("A2A-Version", "1.0")
+		agent.ServeHTTP(w, r)
+		if w.Code != status || !strings.Contains(w.Body.String(), want) {
+			t.Errorf("%s: got %d %s, want %d with %s", path, w.Code, w.Body, status, want)
+		}
+	}
+	const request = `{"message":{"messageId":"m","role":"ROLE_USER","parts":[{"text":"tea"}]}}`
+	check(http.MethodGet, a2asrv.WellKnownAgentCardPath, "", http.StatusOK, dedup.ExtensionURI)
+	check(http.MethodPost, "/", `{"jsonrpc":"2.0","id":1,"method":"SendMessage","params":`+request+`}`, http.StatusOK, "COMPLETED")
+	must(config.DB.Exec("UPDATE a2a_dedup_messages SET task_id = NULL, is_open = TRUE, lease_end = expiry"))
+	check(http.MethodPost, "/rest/message:send", request, http.StatusConflict, dedup.ReasonInProgress)
+}
+
+func TestNewRefusesAnUnsafeConfig(t *testing.T) {
+	for want, change := range map[string]func(*idempotency.Config){
+		"Principal": func(c *idempotency.Config) { c.Principal = nil },
+		"negative":  func(c *idempotency.Config) { c.Retention = -1 },
+		"signature": func(c *idempotency.Config) { c.Card.Signatures = []a2a.AgentCardSignature{{}} },
+	} {
+		config := newConfig(t)
+		change(&config)
+		if _, err := idempotency.New(t.Context(), config); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("got the error %v, want one with %q", err, want)
+		}
+	}
+}
+
+// The operator's test/conformance runs example/main.go, and go test runs the other example.
+func TestREADMEQuotesTheExamples(t *testing.T) {
+	read := func(path string) string { return strings.Join(strings.Fields(string(must(os.ReadFile(path)))), " ") }
+	code := read("example/main.go") + read("seen/example_test.go")
+	blocks := regexp.MustCompile("```go (.*?) ```").FindAllStringSubmatch(read("README.md"), -1)
+	if len(blocks) == 0 {
+		t.Error("README.md has no Go code")
+	}
+	for _, block := range blocks {
+		if !strings.Contains(code, block[1]) {
+			t.Errorf("no example contains this code from README.md: %s", block[1])
+		}
+	}
+}

@@ -1,0 +1,100 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package idempotency
+
+import (
+	"context"
+	"errors"
+	"iter"
+	"slices"
+
+	"github.com/a2aproject/a2a-go/v2/a2a"
+	"github.com/a2aproject/a2a-go/v2/a2asrv"
+	"github.com/a2aproject/a2a-go/v2/a2asrv/taskstore"
+
+	"github.com/delegation-dev/delegation-operator/pkg/idempotency/dedup"
+	"github.com/delegation-dev/delegation-operator/pkg/idempotency/steps"
+)
+
+// Step calls action and records its result with the task. If the task runs again, after a crash or a reply, a finished
+// step only returns the recorded result. An interrupted step runs again with its recorded input and the same key.
+// Send that key as the idempotency key of the API that action calls: only that API can drop the second call.
+//
+// ctx must come from the Execute method of a [Config.Executor]. Each execution of a task must reach the same steps in
+// the same order, and steps can't be concurrent or nested. The input and the result are stored as JSON.
+func Step[In, Out any](
+	ctx context.Context, name string, input In, action func(ctx context.Context, key string, input In) (Out, error),
+) (Out, error) {
+	run, ok := ctx.Value(runKey{}).(*steps.Run)
+	if !ok {
+		var none Out
+		return none, errors.New("idempotency: Step needs the context of an executor that was passed to New")
+	}
+	return steps.Do(ctx, run, name, input, action)
+}
+
+type runKey struct{}
+
+// executor stores each task before the agent's own executor starts. If an effect came first, a crash would leave no
+// task, and the next copy of the message would repeat the effect under another task id and another key.
+type executor struct {
+	a2asrv.AgentExecutor
+	steps steps.Store
+}
+
+func (e executor) Execute(ctx context.Context, call *a2asrv.ExecutorContext) iter.Seq2[a2a.Event, error] {
+	return func(yield func(a2a.Event, error) bool) {
+		if call.StoredTask == nil && !yield(a2a.NewSubmittedTask(call, call.Message), nil) {
+			return
+		}
+		if err := dedup.WaitForTask(ctx); err != nil {
+			yield(nil, err)
+			return
+		}
+		ctx := context.WithValue(ctx, runKey{}, steps.NewRun(e.steps, call.TaskID))
+		for event, err := range e.AgentExecutor.Execute(ctx, call) {
+			if response, ok := event.(*a2a.Message); ok && response != nil { // the SDK allows none once a task exists
+				result := *response
+				result.TaskID, result.ContextID = call.TaskID, call.ContextID
+				event = a2a.NewStatusUpdateEvent(call, a2a.TaskStateCompleted, &result)
+			}
+			if !yield(event, err) {
+				return
+			}
+		}
+	}
+}
+
+// Cleanup forwards the SDK's optional call, which embedding the agent's executor would hide.
+func (e executor) Cleanup(ctx context.Context, call *a2asrv.ExecutorContext, result a2a.SendMessageResult, err error) {
+	if cleaner, ok := e.AgentExecutor.(a2asrv.AgentExecutionCleaner); ok {
+		cleaner.Cleanup(ctx, call, result, err)
+	}
+}
+
+type taskOwnerKey struct{}
+
+// preferTaskOwner lets a resumed task use the task store. It has no request from which principal could name the caller.
+func preferTaskOwner(principal taskstore.Authenticator) taskstore.Authenticator {
+	return func(ctx context.Context) (string, error) {
+		if owner, ok := ctx.Value(taskOwnerKey{}).(string); ok {
+			return owner, nil
+		}
+		return principal(ctx)
+	}
+}
+
+// resumeTask runs the executor again with the caller's last message. It bypasses the table, which knows that message.
+func resumeTask(ctx context.Context, sdk a2asrv.RequestHandler, stored *taskstore.StoredTask) error {
+	ctx, call := a2asrv.NewCallContext(context.WithValue(ctx, taskOwnerKey{}, stored.User), nil)
+	call.User = a2asrv.NewAuthenticatedUser(stored.User, nil)
+	for _, message := range slices.Backward(stored.Task.History) {
+		if message != nil && message.Role != a2a.MessageRoleAgent {
+			message.TaskID = stored.Task.ID
+			_, err := sdk.SendMessage(ctx, &a2a.SendMessageRequest{Message: message})
+			return err
+		}
+	}
+	return errors.New("the executor has removed the caller's message from the task's history")
+}
