@@ -16,7 +16,7 @@ import (
 
 	"github.com/a2aproject/a2a-go/v2/a2apb/v1"
 	"github.com/go-jose/go-jose/v4"
-	"github.com/gowebpki/jcs"
+	"github.com/go-json-experiment/json/jsontext"
 	"google.golang.org/genproto/googleapis/api/annotations"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
@@ -115,8 +115,12 @@ func verifyCard(document []byte, keys Keys) (SignedCard, error) {
 
 // parseObject refuses JSON that the signer may have read differently, such as duplicate names (RFC 8785, section 3.1).
 func parseObject(text []byte) (map[string]any, error) {
-	canonical, err := jcs.Transform(text)
-	if err != nil {
+	canonical := jsontext.Value(text).Clone()
+	if err := canonical.Canonicalize(); err != nil {
+		return nil, err
+	}
+	// Canonicalize replaces a number beyond the range of float64 with the largest one. Unmarshal refuses it.
+	if err := json.Unmarshal(text, new(any)); err != nil {
 		return nil, err
 	}
 	var object map[string]any
@@ -180,8 +184,8 @@ func listPayloads(card map[string]any) ([][]byte, error) {
 	var payloads [][]byte
 	for _, form := range []any{card, bySpec, removeEmpty(bySDK)} {
 		text, _ := json.Marshal(form) // it came from JSON
-		canonical, err := jcs.Transform(text)
-		if err != nil {
+		canonical := jsontext.Value(text)
+		if err := canonical.Canonicalize(); err != nil {
 			return nil, err
 		}
 		payloads = append(payloads, canonical)

@@ -17,7 +17,6 @@ import (
 
 	"github.com/a2aproject/a2a-go/v2/a2acrypto"
 	"github.com/go-jose/go-jose/v4"
-	"github.com/gowebpki/jcs"
 
 	"github.com/delegation-dev/delegation-operator/test/testenv/cardtest"
 )
@@ -41,10 +40,7 @@ func keys(t testing.TB, text string) Keys {
 // forged is an entry with any header, and a signature that the given function makes of the signing input.
 func forged(t testing.TB, payload, header string, sign func(input string) []byte) map[string]any {
 	t.Helper()
-	canonical, err := jcs.Transform([]byte(payload))
-	if err != nil {
-		t.Fatal(err)
-	}
+	canonical := cardtest.Canonicalize(t, payload)
 	encode := base64.RawURLEncoding.EncodeToString
 	protected := encode([]byte(header))
 	return map[string]any{"protected": protected, "signature": encode(sign(protected + "." + encode(canonical)))}
@@ -52,10 +48,7 @@ func forged(t testing.TB, payload, header string, sign func(input string) []byte
 
 // Each algorithm verifies with a JWK set and with PEM. The payload is the card without its signatures.
 func TestCardVerifiesWithEachAlgorithm(t *testing.T) {
-	want, err := jcs.Transform([]byte(plain))
-	if err != nil {
-		t.Fatal(err)
-	}
+	want := cardtest.Canonicalize(t, plain)
 	for _, algorithm := range []jose.SignatureAlgorithm{jose.ES256, jose.ES384, jose.ES512, jose.RS256, jose.PS256, jose.EdDSA} {
 		t.Run(string(algorithm), func(t *testing.T) {
 			s := cardtest.NewSigner(t, algorithm, "k1")
@@ -135,10 +128,7 @@ func tampered(t *testing.T, card string) map[string]string {
 
 // The payload has no field that the signature doesn't cover.
 func TestUnsignedCardFieldsAreDropped(t *testing.T) {
-	want, err := jcs.Transform([]byte(plain))
-	if err != nil {
-		t.Fatal(err)
-	}
+	want := cardtest.Canonicalize(t, plain)
 	s := cardtest.NewSigner(t, jose.ES256, "k1")
 	entry, trusted := s.Entry(t, plain, nil), keys(t, cardtest.Set(t, s))
 	for _, added := range []string{
@@ -281,10 +271,7 @@ func TestSignatureWithoutKeyIDMatchesAnyKey(t *testing.T) {
 func FuzzVerify(f *testing.F) {
 	s := cardtest.NewSigner(f, jose.ES256, "k1")
 	trusted := keys(f, cardtest.Set(f, s))
-	signed, err := jcs.Transform([]byte(plain))
-	if err != nil {
-		f.Fatal(err)
-	}
+	signed := cardtest.Canonicalize(f, plain)
 	f.Add(cardtest.With(f, plain, s.Entry(f, plain, nil)))
 	f.Add([]byte(plain))
 	f.Add([]byte(`{"signatures":[{"protected":"eyJhbGciOiJub25lIn0","signature":"AA"}]}`))

@@ -19,7 +19,7 @@ import (
 	"testing"
 
 	"github.com/go-jose/go-jose/v4"
-	"github.com/gowebpki/jcs"
+	"github.com/go-json-experiment/json/jsontext"
 )
 
 // Signer is somebody who signs cards.
@@ -83,13 +83,20 @@ func Set(t testing.TB, signers ...Signer) string {
 	return string(text)
 }
 
+// Canonicalize returns JSON in the form of RFC 8785.
+func Canonicalize(t testing.TB, text string) []byte {
+	t.Helper()
+	canonical := jsontext.Value(text)
+	if err := canonical.Canonicalize(); err != nil {
+		t.Fatal(err)
+	}
+	return canonical
+}
+
 // Entry is an AgentCardSignature over a payload, with more in the protected header.
 func (s Signer) Entry(t testing.TB, payload string, header map[jose.HeaderKey]any) map[string]any {
 	t.Helper()
-	canonical, err := jcs.Transform([]byte(payload))
-	if err != nil {
-		t.Fatal(err)
-	}
+	canonical := Canonicalize(t, payload)
 	options := &jose.SignerOptions{ExtraHeaders: map[jose.HeaderKey]any{"typ": "JOSE"}}
 	for name, value := range header {
 		options.ExtraHeaders[name] = value
