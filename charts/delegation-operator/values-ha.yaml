@@ -1,5 +1,5 @@
-# Two replicas, one of which works at a time; on different nodes where there are
-# two, and never both away for an upgrade of nodes:
+# Two replicas, of which one is the leader. They run on different nodes if possible, and a node drain
+# evicts only one at a time.
 #
 #   helm upgrade --install … -f charts/delegation-operator/values-ha.yaml
 replicas: 2

@@ -1,5 +1,4 @@
-namespace: delegation-operator-system
-namePrefix: delegation-operator-
+# The operator with the chart's default values. See config/README.md for other settings.
 labels:
 - includeSelectors: false
   includeTemplates: true
@@ -11,13 +10,3 @@ resources:
 - ../rbac
 - ../manager
 - ../admission
-# kustomize doesn't know that admission policies have no namespace. Unlike patches, transformers run after it adds one.
-transformers:
-- |-
-  apiVersion: builtin
-  kind: PatchTransformer
-  metadata:
-    name: remove-namespace
-  target:
-    group: admissionregistration.k8s.io
-  patch: '[{"op": "remove", "path": "/metadata/namespace"}]'

@@ -1,6 +1,3 @@
 resources:
+- namespace.yaml
 - manager.yaml
-images:
-- name: controller
-  newName: ghcr.io/delegation-dev/delegation-operator/manager
-  newTag: 0.1.0

@@ -1,4 +1,4 @@
-# Samples: adapt the addresses and labels. Your network plugin must enforce NetworkPolicies.
+# Optional: limits the manager's traffic. Patch the addresses and labels in an overlay. Your network plugin must
+# enforce NetworkPolicies.
 resources:
 - manager.yaml
-- dedup-proxy.yaml

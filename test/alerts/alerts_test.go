@@ -162,7 +162,7 @@ func TestAlertsUseKnownMetrics(t *testing.T) {
 }
 
 func TestDashboard(t *testing.T) {
-	data, err := os.ReadFile("../../config/grafana/dashboard.json")
+	data, err := os.ReadFile("../../examples/grafana/dashboard.json")
 	if err != nil {
 		t.Fatal(err)
 	}

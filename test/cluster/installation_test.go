@@ -127,7 +127,7 @@ func (in *installation) agentURL(name string) string {
 
 func (in *installation) deploySidecarSample() {
 	dir := in.t.TempDir()
-	must(in.t, os.CopyFS(filepath.Join(dir, "samples"), os.DirFS("../../config/dedup-proxy")))
+	must(in.t, os.CopyFS(filepath.Join(dir, "samples"), os.DirFS("../../examples/dedup-proxy")))
 	overlay := in.render("sidecar.yaml", map[string]string{"SAMPLE": "samples/example", "DELAY": responseDelay.String()})
 	must(in.t, os.Rename(overlay, filepath.Join(dir, "kustomization.yaml")))
 	in.kubectl("apply", "--namespace", in.books.Namespace, "--kustomize", dir)

@@ -15,10 +15,10 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 )
 
-// readFluxExpressions returns the health checks that config/gitops gives Flux for Delegations.
+// readFluxExpressions returns the health checks that examples/gitops gives Flux for Delegations.
 func readFluxExpressions(t *testing.T) *kustomize.HealthCheckExpressions {
 	t.Helper()
-	for _, o := range documents(t, readFile(t, "config/gitops/flux/kustomizations.yaml")) {
+	for _, o := range documents(t, readFile(t, "examples/gitops/flux/kustomizations.yaml")) {
 		var kustomization struct {
 			Spec struct {
 				HealthCheckExprs []kustomize.CustomHealthCheck `json:"healthCheckExprs"`

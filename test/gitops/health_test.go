@@ -48,7 +48,7 @@ type state struct {
 	reason  string
 	argo    string
 	kstatus status.Status
-	// handedOver is whether Flux, with the expressions of config/gitops, takes it as done before the task is.
+	// handedOver is whether Flux, with the expressions of examples/gitops, takes it as done before the task is.
 	handedOver bool
 	// actions that Argo CD offers.
 	actions string

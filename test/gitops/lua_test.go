@@ -28,7 +28,7 @@ const customizations = "resource.customizations."
 func argoSettings(t *testing.T) map[string]string {
 	t.Helper()
 	cm := &corev1.ConfigMap{}
-	readYAML(t, filepath.Join("config", "gitops", "argocd", "argocd-cm.yaml"), cm)
+	readYAML(t, filepath.Join("examples", "gitops", "argocd", "argocd-cm.yaml"), cm)
 	return cm.Data
 }
 
@@ -118,7 +118,7 @@ func (a argoActions) patch(t *testing.T, name string, o client.Object) map[strin
 	return nil
 }
 
-// runArgoCD evaluates config/gitops for an object with Argo CD's own code, and returns the output.
+// runArgoCD evaluates examples/gitops for an object with Argo CD's own code, and returns the output.
 func runArgoCD(t *testing.T, command, kind string, o client.Object) string {
 	t.Helper()
 	typed := o.DeepCopyObject()
@@ -129,7 +129,7 @@ func runArgoCD(t *testing.T, command, kind string, o client.Object) string {
 	}
 	var stderr bytes.Buffer
 	cmd := exec.CommandContext(t.Context(), *argocd, "admin", "settings", "resource-overrides", command, "/dev/stdin",
-		"--argocd-cm-path", filepath.Join(harness.Root(t), "config", "gitops", "argocd", "argocd-cm.yaml"))
+		"--argocd-cm-path", filepath.Join(harness.Root(t), "examples", "gitops", "argocd", "argocd-cm.yaml"))
 	cmd.Stdin, cmd.Stderr = bytes.NewReader(text), &stderr
 	out, err := cmd.Output()
 	if err != nil {

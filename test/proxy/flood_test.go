@@ -20,7 +20,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/test/harness"
 )
 
-// sampleLimit is the memory limit of the samples in config/dedup-proxy.
+// sampleLimit is the memory limit of the samples in examples/dedup-proxy.
 const sampleLimit = 512 << 20
 
 // startLargeAgent serves a small task, or below /large a task of 30 MiB.

@@ -25,7 +25,7 @@ import (
 func TestAuditPolicyRecordsWhoCreatedCanceledAndDeleted(t *testing.T) {
 	log := filepath.Join(t.TempDir(), "audit.log")
 	server, err := testenv.Start(&envtest.Etcd{},
-		"audit-policy-file="+filepath.Join(harness.Root(t), "config/audit/policy.yaml"), "audit-log-path="+log)
+		"audit-policy-file="+filepath.Join(harness.Root(t), "examples/audit/policy.yaml"), "audit-log-path="+log)
 	if err != nil {
 		t.Fatal(err)
 	}

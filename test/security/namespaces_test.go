@@ -14,7 +14,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/test/harness"
 )
 
-// tenantRights grants a manager of its own what config/namespaced grants in a namespace.
+// tenantRights grants a manager of its own what the chart's value namespaces grants.
 type tenantRights struct {
 	*harness.Space
 	t    *testing.T

@@ -26,17 +26,17 @@ import (
 	"github.com/delegation-dev/delegation-operator/test/harness"
 )
 
-// installed are all the kustomizations of config that have pods. The proxy's component is in its example.
+// installed are all the kustomizations that have pods. The proxy's component is in its example.
 var installed = []struct {
 	path string
 	// needsToken says that the pod talks to the API server.
 	needsToken bool
 }{
 	{"config/default", true},
-	{"config/namespaced", true},
+	{"test/security/testdata/namespaced", true},
 	{"test/security/testdata/everything", true},
-	{"config/dedup-proxy/deployment", false},
-	{"config/dedup-proxy/example", false},
+	{"examples/dedup-proxy/deployment", false},
+	{"examples/dedup-proxy/example", false},
 }
 
 // warnings collects the API server's warnings.

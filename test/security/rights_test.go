@@ -28,6 +28,8 @@ type installation struct {
 	path, prefix string
 	// granted is a namespace in which the manager has extra permissions.
 	granted string
+	// title and grantedTitle are what testdata/rights.md calls the installation and that namespace.
+	title, grantedTitle string
 }
 
 // What the manager may do is what testdata/rights.md says: it prints kubectl auth can-i --list of its ServiceAccount, as the API
@@ -40,9 +42,9 @@ func TestRights(t *testing.T) {
 	}
 	var doc strings.Builder
 	for _, i := range []installation{
-		{"config/default", "granting", s.Namespace},
-		{"test/harness/install", "open", "default"},
-		{"config/namespaced", "single", "books"},
+		{"config/default", "granting", s.Namespace, "With the default values", "in a namespace whose admin granted it"},
+		{"test/harness/install", "open", "default", "With `credentials.secrets=All,credentials.serviceAccountTokens=All`", "in a namespace"},
+		{"test/security/testdata/namespaced", "single", "books", "With `namespaces={books},credentials.secrets=All`", "in `books`"},
 	} {
 		install(t, s, i.path, i.prefix)
 		doc.WriteString(describe(t, s, i))
@@ -58,9 +60,9 @@ func describe(t *testing.T, s *harness.Space, i installation) string {
 	anybody := as(t, s, "system:serviceaccount:default:stranger")
 	anywhere := rules(t, manager, "kube-public", rules(t, anybody, "kube-public", nil))
 	var out strings.Builder
-	fmt.Fprintf(&out, "`%s`:\n\n| where | resource | verbs |\n|---|---|---|\n", names[i.path])
+	fmt.Fprintf(&out, "%s:\n\n| where | resource | verbs |\n|---|---|---|\n", i.title)
 	for _, place := range []struct{ title, namespace string }{
-		{"in its own namespace", i.prefix + "-operator-system"}, {granted[i.path], i.granted},
+		{"in its own namespace", i.prefix + "-operator-system"}, {i.grantedTitle, i.granted},
 	} {
 		for _, r := range rules(t, manager, place.namespace, append(slices.Clone(anywhere), rules(t, anybody, place.namespace, nil)...)) {
 			fmt.Fprintf(&out, "| %s | %s |\n", place.title, strings.ReplaceAll(r, i.prefix+"-operator-", "delegation-operator-"))
@@ -71,16 +73,6 @@ func describe(t *testing.T, s *harness.Space, i installation) string {
 	}
 	return out.String() + "\n"
 }
-
-// names are what the documentation calls the installations, and granted what it calls the namespaces that have more.
-var (
-	names = map[string]string{
-		"config/default": "config/default", "test/harness/install": "config/default with config/cluster-credentials", "config/namespaced": "config/namespaced",
-	}
-	granted = map[string]string{
-		"config/default": "in a namespace whose admin granted it", "test/harness/install": "in a namespace", "config/namespaced": "in `books`",
-	}
-)
 
 // rules returns a client's permissions in a namespace as sorted rows, except the rows in without.
 func rules(t *testing.T, c client.Client, namespace string, without []string) []string {

@@ -18,27 +18,27 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 helm.sh/chart: {{ printf "delegation-operator-%s" .Chart.Version | replace "+" "_" }}
 {{- end -}}
 
-{{/* The selector is that of config/default, which can't be changed in a Deployment that is there. */}}
+{{/* The selector of the manager's pods. A Deployment's selector is immutable, so a change would break upgrades. */}}
 {{- define "delegation-operator.selector" -}}
 control-plane: controller-manager
 app.kubernetes.io/name: delegation-operator
 {{- end -}}
 
-{{/* Who the manager is, as a binding's subject. */}}
+{{/* The manager's ServiceAccount, as the subject of a binding. */}}
 {{- define "delegation-operator.subjects" -}}
 - kind: ServiceAccount
   name: {{ include "delegation-operator.fullname" . }}-controller-manager
   namespace: {{ .Release.Namespace }}
 {{- end -}}
 
-{{/* Whether the manager asks the API server whose a token is: for metrics, and before it sends a ServiceAccount's to an agent. */}}
+{{/* Whether the manager creates TokenReviews. It does so for metrics, and before it sends a ServiceAccount token to an agent. */}}
 {{- define "delegation-operator.reviews" -}}
 {{- if or (not .Values.namespaces) .Values.metrics.enabled (eq .Values.credentials.serviceAccountTokens "All") -}}
 true
 {{- end -}}
 {{- end -}}
 
-{{/* What values.schema.json can't say: values that need each other. */}}
+{{/* Checks the values that depend on each other, which values.schema.json can't express. */}}
 {{- define "delegation-operator.check" -}}
 {{- if and .Values.push.enabled (not .Values.push.url) -}}
 {{- fail "push.url is needed where push.enabled is true: the URL by which agents reach the Service, such as https://push.example.com/a2a" -}}

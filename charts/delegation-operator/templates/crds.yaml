@@ -1,4 +1,4 @@
-{{- /* Templates and not the folder crds/, from which helm upgrades nothing. The files are copies of config/crd/bases. */ -}}
+{{- /* The CRDs are templates, because Helm never upgrades the folder crds/. make manifests generates files/crds. */ -}}
 {{- if .Values.crds.install }}
 {{- range $path, $_ := .Files.Glob "files/crds/*.yaml" }}
 {{- $crd := $.Files.Get $path | fromYaml }}

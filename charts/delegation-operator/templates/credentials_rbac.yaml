@@ -1,4 +1,4 @@
-{{- /* The manager reads Secrets and requests tokens where a namespace's admin lets it (sharedRoles), or in all that it works in. */ -}}
+{{- /* Permissions for the value All of credentials. With Granted, a namespace's admin binds a role of shared_roles.yaml instead. */ -}}
 {{- $name := include "delegation-operator.fullname" . }}
 {{- $secrets := eq .Values.credentials.secrets "All" }}
 {{- $tokens := eq .Values.credentials.serviceAccountTokens "All" }}

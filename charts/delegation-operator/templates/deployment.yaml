@@ -28,8 +28,7 @@ spec:
         app.kubernetes.io/managed-by: {{ .Release.Service }}
     spec:
       serviceAccountName: {{ include "delegation-operator.fullname" . }}-controller-manager
-      # Longer than the 35s in which a stopping manager waits for the answers of
-      # what it has sent and records them, which saves the recovery.
+      # A stopping manager takes up to 35s to finish its calls and record their outcomes.
       terminationGracePeriodSeconds: 45
       securityContext:
         runAsNonRoot: true

@@ -1,5 +1,5 @@
-{{- /* What the manager needs for Delegations: everywhere, or in the namespaces that it works in. The rules are generated from
-the code's markers: files/role.yaml is a copy of config/rbac/role.yaml. */ -}}
+{{- /* The manager's permissions, in all namespaces or in the selected ones. make manifests generates files/role.yaml
+from the +kubebuilder:rbac markers. */ -}}
 {{- $name := include "delegation-operator.fullname" . }}
 {{- $rules := (.Files.Get "files/role.yaml" | fromYaml).rules }}
 {{- if .Values.namespaces }}

@@ -1,5 +1,5 @@
 {{- if .Values.networkPolicy.enabled }}
-# The kubelet's probes come from the node, which no policy keeps out.
+# The kubelet's probes need no rule, because a NetworkPolicy always allows traffic from the pod's node.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
@@ -32,7 +32,7 @@ spec:
     - {protocol: TCP, port: 8444}
   {{- end }}
   egress:
-  # Names.
+  # DNS.
   - to:
     - namespaceSelector:
         matchLabels:
@@ -40,7 +40,7 @@ spec:
     ports:
     - {protocol: UDP, port: 53}
     - {protocol: TCP, port: 53}
-  # The API server, whose address is the cluster's own.
+  # The API server. Its address differs between clusters, so these ports are open to all addresses.
   - ports:
     - {protocol: TCP, port: 443}
     - {protocol: TCP, port: 6443}
@@ -50,7 +50,7 @@ spec:
   {{- with .Values.networkPolicy.egress }}
   {{- toYaml . | nindent 2 }}
   {{- else }}
-  # Agents in the cluster, at any port; not those of its own namespace.
+  # Agents in other namespaces, at any port. An HTTP proxy outside the cluster needs a rule of its own.
   - to:
     - namespaceSelector:
         matchExpressions:

@@ -1,5 +1,5 @@
 {{- $name := include "delegation-operator.fullname" . }}
-{{- /* The name of an object that is created is not known to RBAC, so that create can't be limited to it. */ -}}
+{{- /* RBAC can't limit the verb create to a resource name. */ -}}
 {{- if .Values.leaderElection.enabled }}
 {{ include "delegation-operator.role" (dict "root" . "kind" "Role" "name" (printf "%s-leader-election-role" $name) "namespace" .Release.Namespace) -}}
 rules:

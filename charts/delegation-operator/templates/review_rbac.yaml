@@ -1,5 +1,5 @@
-{{- /* Questions to the API server, which change nothing: whose a token is, for metrics and so that a token which the API server
-itself would accept is sent to no agent; and what somebody may do, for metrics. */ -}}
+{{- /* Reviews authenticate and authorize the clients of the metrics. A TokenReview also ensures that no agent receives
+a token that the API server would accept. */ -}}
 {{- $name := include "delegation-operator.fullname" . }}
 {{- if include "delegation-operator.reviews" . }}
 {{ include "delegation-operator.role" (dict "root" . "kind" "ClusterRole" "name" (printf "%s-review-role" $name)) -}}

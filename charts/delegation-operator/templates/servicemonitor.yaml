@@ -18,12 +18,12 @@ spec:
   - port: metrics
     path: /metrics
     scheme: https
-    # The label namespace is the RemoteAgent's, and not that of the pod that was asked.
+    # The label namespace is the RemoteAgent's namespace. Prometheus must not replace it with the pod's.
     honorLabels: true
     {{- with .Values.serviceMonitor.interval }}
     interval: {{ . }}
     {{- end }}
-    # Prometheus shows its own token, which the manager has the API server look at.
+    # Prometheus sends its own token, which the manager checks with a TokenReview.
     bearerTokenFile: /var/run/secrets/kubernetes.io/serviceaccount/token
     {{- with .Values.serviceMonitor.tlsConfig }}
     tlsConfig:

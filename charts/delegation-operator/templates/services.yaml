@@ -15,7 +15,7 @@ metadata:
     {{- toYaml . | nindent 4 }}
   {{- end }}
 spec:
-  # Every replica serves, whether it leads or not.
+  # Every replica serves these ports, not only the leader.
   selector:
     {{- include "delegation-operator.selector" $ | nindent 4 }}
   ports:

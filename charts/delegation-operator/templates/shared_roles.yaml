@@ -1,4 +1,4 @@
-{{- /* What a cluster has once. The names are fixed: conditions and refusals name them in the commands that they give. */ -}}
+{{- /* These roles exist once per cluster. Their names are fixed, because the commands in conditions and error messages use them. */ -}}
 {{- if .Values.sharedRoles.create }}
 {{- $aggregate := .Values.sharedRoles.aggregate }}
 {{- /* Bound by a namespace's admin where RemoteAgents take credentials from Secrets. */}}
@@ -25,7 +25,7 @@ rules:
 - apiGroups: [a2a.delegation.dev]
   resources: [delegations, delegationschedules, remoteagents]
   verbs: [get, list, watch]
-{{- /* RemoteAgents are not here: who writes them decides where a namespace's Secrets go. */}}
+{{- /* Editors can't write RemoteAgents, which decide where a namespace's Secrets are sent. */}}
 {{ include "delegation-operator.role" (dict "root" . "kind" "ClusterRole" "name" "delegation-operator-edit"
   "labels" (ternary (dict "rbac.authorization.k8s.io/aggregate-to-edit" "true") (dict) $aggregate)) -}}
 rules:
@@ -38,7 +38,7 @@ rules:
 - apiGroups: [a2a.delegation.dev]
   resources: [remoteagents]
   verbs: [create, update, patch, delete, deletecollection]
-{{- /* For who answers what agents ask; it has an effect with approverPolicy. */}}
+{{- /* For people who reply to questions. With approverPolicy, a reply requires the verb approve. Large questions are in ConfigMaps. */}}
 {{ include "delegation-operator.role" (dict "root" . "kind" "ClusterRole" "name" "delegation-operator-approver") -}}
 rules:
 - apiGroups: [a2a.delegation.dev]

@@ -1,8 +1,7 @@
 # What make demo installs: config/default with access to all credentials. The demo runs the manager as a process.
 resources:
 - ../../../config/default
-components:
-- ../../../config/cluster-credentials
+- credentials.yaml
 patches:
 - patch: |-
     $patch: delete

@@ -2,5 +2,4 @@
 # each test makes a namespace of its own.
 resources:
 - ../../../config/default
-components:
-- ../../../config/cluster-credentials
+- credentials.yaml

@@ -1,10 +1,6 @@
-# config/default with all components and samples that have effects on its pods.
+# The manager with two replicas, metrics, push and all credentials, and the optional policies.
 resources:
-- ../../../../config/default
+- manifests.yaml
 - ../../../../config/policy
 - ../../../../config/network-policy
-components:
-- ../../../../config/cluster-credentials
-- ../../../../config/ha
-- ../../../../config/metrics
-- ../../../../config/push
+- ../../../../examples/dedup-proxy/network-policy

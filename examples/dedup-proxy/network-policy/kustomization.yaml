@@ -1,0 +1,3 @@
+# Adapt the addresses and labels. Your network plugin must enforce NetworkPolicies.
+resources:
+- policies.yaml

@@ -1,0 +1,70 @@
+# Argo CD health checks and actions for Delegations, RemoteAgents and DelegationSchedules:
+#
+#   kubectl patch configmap argocd-cm -n argocd --patch-file examples/gitops/argocd/argocd-cm.yaml
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: argocd-cm
+  namespace: argocd
+  labels:
+    app.kubernetes.io/part-of: argocd
+data:
+  # The conditions decide the health. Degraded: has failed, or needs a person. Suspended: waits for a reply, or is suspended.
+  resource.customizations.health.a2a.delegation.dev_Delegation: &health |
+    if obj.status == nil or obj.status.conditions == nil or obj.status.observedGeneration ~= obj.metadata.generation then
+      return { status = "Progressing", message = "The operator hasn't seen this version yet" }
+    end
+    local isTrue, message = {}, ""
+    for _, condition in ipairs(obj.status.conditions) do
+      isTrue[condition.type] = condition.status == "True"
+      if condition.type == "Ready" then
+        message = condition.reason .. ": " .. condition.message
+      end
+    end
+    if isTrue["Stalled"] then
+      return { status = "Degraded", message = message }
+    elseif isTrue["Reconciling"] or isTrue["Ready"] == nil then
+      return { status = "Progressing", message = message }
+    elseif isTrue["Ready"] and not (obj.kind == "DelegationSchedule" and obj.spec.suspend) then
+      return { status = "Healthy", message = message }
+    end
+    if obj.status.question ~= nil then
+      message = message .. "\n" .. obj.status.question
+    end
+    return { status = "Suspended", message = message }
+  resource.customizations.health.a2a.delegation.dev_RemoteAgent: *health
+  # A schedule's health doesn't include that of its runs.
+  resource.customizations.health.a2a.delegation.dev_DelegationSchedule: *health
+  # Adopt isn't an action, because it needs the task's id. Use the command in the condition.
+  resource.customizations.actions.a2a.delegation.dev_Delegation: |
+    discovery.lua: |
+      local finished, unknown, attempted = false, false, false
+      if obj.status ~= nil then
+        unknown = obj.status.phase == "Unknown"
+        attempted = obj.status.attempts ~= nil and obj.status.attempts > 0
+        finished = obj.status.completionTime ~= nil
+      end
+      local actions = {}
+      actions["cancel"] = { ["disabled"] = finished or unknown or obj.spec.cancel == true }
+      actions["resume"] = { ["disabled"] = finished or attempted or obj.spec.suspend ~= true }
+      actions["resend"] = { ["disabled"] = finished or not unknown }
+      actions["abandon"] = { ["disabled"] = finished or not unknown }
+      return actions
+    definitions:
+    - name: cancel
+      action.lua: |
+        obj.spec.cancel = true
+        return obj
+    - name: resume
+      action.lua: |
+        obj.spec.suspend = false
+        return obj
+    # May create a second task. The number limits the decision to the current attempt.
+    - name: resend
+      action.lua: |
+        obj.spec.resolution = { action = "Resend", attempt = obj.status.attempts }
+        return obj
+    - name: abandon
+      action.lua: |
+        obj.spec.resolution = { action = "Abandon" }
+        return obj

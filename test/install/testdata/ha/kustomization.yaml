@@ -1,4 +1,0 @@
-resources:
-- ../../../../config/default
-components:
-- ../../../../config/ha

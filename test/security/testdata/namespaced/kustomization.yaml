@@ -1,0 +1,4 @@
+# The manager for the namespace books only.
+resources:
+- namespaces.yaml
+- manifests.yaml

@@ -1,0 +1,9 @@
+apiVersion: v1
+kind: Namespace
+metadata:
+  name: delegation-operator-system
+---
+apiVersion: v1
+kind: Namespace
+metadata:
+  name: books
