@@ -1,8 +1,8 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
-// Package install tests the ways to install the operator: the chart with helm itself, on a control plane with a
-// kube-controller-manager, and what it installs against what kustomize makes of config.
+// Package install tests the ways to install the operator: the chart with Helm itself, and the documented commands, on a
+// control plane with a kube-controller-manager.
 package install
 
 import (
@@ -116,14 +116,9 @@ func renderAs(t *testing.T, name string, args ...string) string {
 	return out
 }
 
-// kustomized returns what kustomize makes of a directory of the repository.
-func kustomized(t *testing.T, path string) string {
-	t.Helper()
-	out, err := exec.CommandContext(t.Context(), filepath.Join(testenv.Assets(t), "kubectl"), "kustomize", filepath.Join(harness.Root(t), path)).Output()
-	if err != nil {
-		t.Fatalf("kubectl kustomize %s: %v", path, err)
-	}
-	return string(out)
+// key identifies an object in a test's messages.
+func key(u *unstructured.Unstructured) string {
+	return u.GetKind() + " " + u.GetNamespace() + "/" + u.GetName()
 }
 
 // decode reads objects.

@@ -99,27 +99,43 @@ func lease(t *testing.T, s *harness.Space) string {
 	return *l.Spec.HolderIdentity
 }
 
-// The sh blocks of each section run on a new cluster. Local files replace the release; TestRelease uses a registry.
+// stubs replace the commands that would compile. They check that the sources exist and that the image was built before it is
+// pushed. The job "image" of the GitHub workflow runs the real build.
+const stubs = `
+docker() {
+	case $1 in
+	build) test "$2" = --tag; test -f "$ROOT/$4/Dockerfile"; built=$3 ;;
+	push) test "$2" = "$built"; pushed=$2 ;;
+	*) return 1 ;;
+	esac
+}
+go() { test "$1" = install; test -f "$ROOT/$2/main.go"; }
+`
+
+// requirePushedImage fails unless the manager's Deployment has the image that the commands have pushed.
+const requirePushedImage = `
+kubectl get deployment -n delegation-operator-system ` + deployment + ` -o jsonpath='{..image}' | grep -Fx "$pushed"
+`
+
+// The sh blocks of each section run on a new cluster. TestRelease runs the commands of the release notes.
 func TestTheDocumentedCommands(t *testing.T) {
 	t.Parallel()
-	local := strings.NewReplacer("oci://"+publicRegistry+"/", "", releases+"/latest/download/install.yaml",
-		write(t, "install.yaml", kustomized(t, "config/default")))
-	for _, c := range []struct{ page, heading string }{
-		{"docs/install.md", "Helm"},
-		{"docs/install.md", "One file"},
-		{"docs/install.md", "Kustomize"},
-		{"docs/install.md", "Build from source"},
-		{"charts/delegation-operator/README.md", "Selected namespaces"},
+	section := func(page, heading string) string { return strings.Join(readCommands(t, page, heading), "") }
+	build := section("docs/install.md", "Build from source")
+	for name, script := range map[string]string{
+		"README":              section("README.md", "Install") + requirePushedImage,
+		"Helm":                build + section("docs/install.md", "Helm"),
+		"Kustomize":           build + section("docs/install.md", "Kustomize") + requirePushedImage,
+		"Selected namespaces": build + section("charts/delegation-operator/README.md", "Selected namespaces") + requirePushedImage,
 	} {
-		t.Run(c.heading, func(t *testing.T) {
+		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()
 			for _, name := range []string{"charts", "config"} {
 				if err := os.CopyFS(filepath.Join(dir, name), os.DirFS(filepath.Join(harness.Root(t), name))); err != nil {
 					t.Fatal(err)
 				}
 			}
-			script := local.Replace(strings.Join(readCommands(t, c.page, c.heading), ""))
-			runShell(t, dir, script, "KUBECONFIG="+start(t).kubeconfig, "IMAGE=registry.example.com/manager")
+			runShell(t, dir, stubs+script, "KUBECONFIG="+start(t).kubeconfig, "ROOT="+harness.Root(t))
 		})
 	}
 }

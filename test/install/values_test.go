@@ -110,6 +110,15 @@ func TestBucketValuesReachTheManagerAndThePage(t *testing.T) {
 	}
 }
 
+// An additional release for selected namespaces can be installed without cluster-wide permissions.
+func TestAdditionalReleaseHasNoClusterScopedObjects(t *testing.T) {
+	for _, u := range decode(t, render(t, "--set=namespaces={books},credentials.secrets=All,crds.install=false,sharedRoles.create=false")) {
+		if u.GetNamespace() == "" {
+			t.Errorf("%s is cluster-scoped", key(u))
+		}
+	}
+}
+
 // A name that YAML would take for a number stays a name.
 func TestPriorityClassNameIsQuoted(t *testing.T) {
 	if out := render(t, "--set-string=priorityClassName=1000"); !strings.Contains(out, `priorityClassName: "1000"`) {
