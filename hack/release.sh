@@ -4,13 +4,7 @@
 #
 # Pushes and signs the images and the chart. Writes the release's files into dist/release and its notes into
 # dist/notes.md. Run it with make release; make test-release rehearses that with a local registry and key.
-#
-# To release:
-# 1. Set the version in Chart.yaml and in the images of config/, and describe it in CHANGELOG.md.
-#    Before the first release, remove the notes that there is none from CHANGELOG.md, the READMEs, SECURITY.md and docs/.
-# 2. Push the tag vVERSION.
-# 3. Send the release's delegation.yaml to kubernetes-sigs/krew-index.
-# After the first release, make the packages public and add the chart to Artifact Hub.
+# See docs/releasing.md.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 PATH=$PWD/bin/tools:$PATH
@@ -30,14 +24,27 @@ fail() { echo "$*" >&2; exit 1; }
 check_version() {
 	[[ $1 == "v$VERSION" ]] || fail "the tag is '$1', but $chart/Chart.yaml has the version $VERSION: change one of them"
 	[[ $(yq .appVersion $chart/Chart.yaml) == "$VERSION" ]] || fail "set appVersion in $chart/Chart.yaml to $VERSION"
-	if grep -rE 'newTag:|image: ghcr.io/delegation-dev/' config | grep -v "[: ]$VERSION\$"; then
-		fail "set these images to $VERSION"
+	if grep -rE 'image: ghcr.io/delegation-dev/' config examples/dedup-proxy | grep -v "[: ]$VERSION\$"; then
+		fail "set these images to $VERSION; make manifests does it for config/"
 	fi
 }
 
 write_notes() {
 	awk -v version="$VERSION" '/^## / { found = $2 == version; next } found' CHANGELOG.md >dist/notes.md
 	[[ -s dist/notes.md ]] || fail "add the section '## $VERSION' to CHANGELOG.md"
+	cat >>dist/notes.md <<END
+
+## Install
+
+\`\`\`sh
+helm install delegation-operator oci://$REGISTRY/charts/delegation-operator --version $VERSION \\
+  --namespace delegation-operator-system --create-namespace
+kubectl krew install delegation
+\`\`\`
+
+Without Helm, apply this release's \`install.yaml\` with \`kubectl apply --server-side\`.
+If krew doesn't have this version yet, take the plugin from this release's archives.
+END
 }
 
 write_manifests() {

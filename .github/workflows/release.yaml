@@ -41,3 +41,7 @@ jobs:
       env:
         GH_TOKEN: ${{ github.token }}
         PRERELEASE: ${{ contains(github.ref_name, '-') }}
+    # Go finds the versions of a module in a subdirectory through tags with its path as the prefix.
+    - run: gh api "repos/$GITHUB_REPOSITORY/git/refs" -f ref="refs/tags/pkg/idempotency/$TAG" -f sha="$(git rev-parse HEAD)"
+      env:
+        GH_TOKEN: ${{ github.token }}

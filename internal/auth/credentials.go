@@ -441,7 +441,7 @@ func (r Reference) formatCommand(namespace, suffix string) string {
 	return fmt.Sprintf(": kubectl create %s -n %s %s%s%s", resource, namespace, r.Name, files, suffix)
 }
 
-// Names from config/. The ClusterRoles are bound only in the namespaces whose credentials the operator may use.
+// Names from the chart. The ClusterRoles are bound only in the namespaces whose credentials the operator may use.
 const (
 	SecretReaderRole = "delegation-operator-secret-reader-role"
 	tokenRole        = "delegation-operator-serviceaccount-token-role"

@@ -47,7 +47,7 @@ type rehearsal struct {
 	dir, registry, version string
 }
 
-// TestRelease runs make release, installs the result as the README says, and completes a Delegation with the image.
+// TestRelease runs make release, installs the result as the release notes say, and completes a Delegation with the image.
 // It builds the manager for this machine, unless the variables IMAGES and ARCHITECTURES name more.
 func TestRelease(t *testing.T) {
 	if *releaseGo == "" {
@@ -74,7 +74,7 @@ func TestRelease(t *testing.T) {
 	t.Setenv("KUBECONFIG", p.kubeconfig)
 
 	began := time.Now()
-	r.run(readCommands(t, "README.md", "Install")[0])
+	r.run(readCommands(t, "dist/notes.md", "Install")[0])
 	r.startPod(s, p.kubeconfig)
 	s.Create(s.RemoteAgent(agent.URL).Build(), s.Reconciliation("first").MessageID("m-1").Build())
 	s.AwaitPhase("first", v1alpha1.PhaseCompleted)

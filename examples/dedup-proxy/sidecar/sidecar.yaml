@@ -1,3 +1,4 @@
+# A patch of the component in this folder. It isn't a complete Deployment, so don't apply it by itself.
 apiVersion: apps/v1
 kind: Deployment
 metadata:

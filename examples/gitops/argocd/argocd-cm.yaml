@@ -1,4 +1,5 @@
-# Argo CD health checks and actions for Delegations, RemoteAgents and DelegationSchedules:
+# Argo CD health checks and actions for Delegations, RemoteAgents and DelegationSchedules. This file is a patch.
+# Don't use kubectl apply, which can remove your other settings from the ConfigMap. Run:
 #
 #   kubectl patch configmap argocd-cm -n argocd --patch-file examples/gitops/argocd/argocd-cm.yaml
 apiVersion: v1
