@@ -7,8 +7,6 @@ ARG BASE_IMAGE=gcr.io/distroless/static:nonroot
 FROM --platform=$BUILDPLATFORM $BUILDER_IMAGE AS source
 WORKDIR /workspace
 COPY go.mod go.sum ./
-# go.mod replaces the library with this directory, so go mod download reads its go.mod too.
-COPY pkg/idempotency/go.mod pkg/idempotency/
 RUN go mod download
 COPY . .
 ARG TARGETARCH
