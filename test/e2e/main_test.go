@@ -6,7 +6,6 @@
 package e2e
 
 import (
-	"flag"
 	"os"
 	"testing"
 
@@ -19,16 +18,5 @@ import (
 var cluster *harness.Cluster
 
 func TestMain(m *testing.M) {
-	flag.Parse()
-	raiseParallelism()
 	os.Exit(testenv.Run(m, func(config *rest.Config) { cluster = harness.NewCluster(config) }))
-}
-
-// raiseParallelism raises the default of -parallel, because the tests mostly wait.
-func raiseParallelism() {
-	given := false
-	flag.Visit(func(f *flag.Flag) { given = given || f.Name == "test.parallel" })
-	if !given {
-		_ = flag.Set("test.parallel", "8") // the flag exists and takes a number
-	}
 }

@@ -26,11 +26,6 @@ var (
 )
 
 func TestMain(m *testing.M) {
-	flag.Parse()
-	// The runs wait much more than they compute.
-	if err := flag.Set("test.parallel", "8"); err != nil {
-		panic(err)
-	}
 	code := testenv.Run(m, func(c *rest.Config) { cluster, config = harness.NewCluster(c), c })
 	fmt.Print(results.table())
 	os.Exit(code)

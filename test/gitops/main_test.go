@@ -22,16 +22,5 @@ var cluster *harness.Cluster
 var argocd = flag.String("argocd", "", "path of Argo CD's CLI, which then runs the scripts for health and available actions")
 
 func TestMain(m *testing.M) {
-	flag.Parse()
-	waitTogether()
 	os.Exit(testenv.Run(m, func(config *rest.Config) { cluster = harness.NewCluster(config) }))
-}
-
-// waitTogether lets more tests run concurrently than there are CPUs, unless the command line says how many: they mostly wait.
-func waitTogether() {
-	given := false
-	flag.Visit(func(f *flag.Flag) { given = given || f.Name == "test.parallel" })
-	if !given {
-		_ = flag.Set("test.parallel", "8") // the flag exists and takes a number
-	}
 }

@@ -18,13 +18,10 @@ var cluster *harness.Cluster
 
 func TestMain(m *testing.M) {
 	flag.Parse()
-	// The flows wait much more than they compute.
-	parallel := "16"
 	if *withFrameworks {
-		parallel = "64"
-	}
-	if err := flag.Set("test.parallel", parallel); err != nil {
-		panic(err)
+		testenv.RaiseParallelism(64)
+	} else {
+		testenv.RaiseParallelism(16)
 	}
 	os.Exit(testenv.Run(m, func(config *rest.Config) { cluster = harness.NewCluster(config) }))
 }

@@ -10,11 +10,11 @@ package proxy
 import (
 	"context"
 	"errors"
-	"flag"
 	"fmt"
 	"os"
 	"testing"
 
+	"github.com/delegation-dev/delegation-operator/test/testenv"
 	"github.com/delegation-dev/delegation-operator/test/testenv/need"
 	"github.com/delegation-dev/delegation-operator/test/testenv/postgres"
 )
@@ -23,11 +23,7 @@ import (
 var server *postgres.Server
 
 func TestMain(m *testing.M) {
-	flag.Parse()
-	// The runs wait much more than they compute.
-	if err := flag.Set("test.parallel", "8"); err != nil {
-		panic(err)
-	}
+	testenv.RaiseParallelism(8)
 	os.Exit(runAll(m))
 }
 

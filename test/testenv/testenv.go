@@ -12,9 +12,11 @@ package testenv
 
 import (
 	"errors"
+	"flag"
 	"fmt"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -29,6 +31,7 @@ import (
 // It returns the exit code. No controllers run, so there is no garbage collection and no namespace deletion.
 // flags are the API server's, as name=value.
 func Run(m *testing.M, setup func(*rest.Config), flags ...string) int {
+	RaiseParallelism(8)
 	environment, err := Start(&envtest.Etcd{}, flags...)
 	if err != nil { // envtest waits only five seconds for the default namespace, which a busy machine can miss
 		environment, err = Start(&envtest.Etcd{}, flags...)
@@ -44,6 +47,17 @@ func Run(m *testing.M, setup func(*rest.Config), flags ...string) int {
 		return max(code, 1)
 	}
 	return code
+}
+
+// RaiseParallelism lets n tests run concurrently, unless -parallel is set already. The default is the number of CPUs,
+// but tests that involve other processes wait much more than they compute.
+func RaiseParallelism(n int) {
+	flag.Parse()
+	isSet := false
+	flag.Visit(func(f *flag.Flag) { isSet = isSet || f.Name == "test.parallel" })
+	if !isSet {
+		_ = flag.Set("test.parallel", strconv.Itoa(n)) // the flag exists and takes a number
+	}
 }
 
 // Start is Run for a caller that configures etcd and stops the environment itself.
