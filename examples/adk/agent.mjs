@@ -1,7 +1,8 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
-import { FunctionTool, InMemoryRunner, LlmAgent, toA2a } from '@google/adk';
+import { bearerTokenUserBuilder, FunctionTool, InMemoryRunner, LlmAgent, toA2a } from '@google/adk';
+import express from 'express';
 import { z } from 'zod';
 import * as shop from '../shop.mjs';
 import { OpenAICompatibleLlm } from './openai.mjs';
@@ -33,10 +34,24 @@ class RemoteApprovalRunner extends InMemoryRunner {
   }
 }
 
+const app = express();
+const token = process.env.BEARER_TOKEN;
+const authentication = token ? bearerTokenUserBuilder(token) : undefined;
+if (authentication) {
+  // ADK reports a wrong token as an internal error, after which a caller can't know whether the agent has done the work.
+  // A 401 says that it hasn't.
+  app.use((request, response, next) => {
+    const refuse = () => response.status(401).set('WWW-Authenticate', 'Bearer').send('The bearer token is missing or wrong.\n');
+    authentication(request).then(() => next(), refuse);
+  });
+}
+
 const { protocol, hostname, port } = shop.publicURL;
-const app = await toA2a(agent, {
+await toA2a(agent, {
+  app,
   runner: new RemoteApprovalRunner({ agent, appName: agent.name }),
-  allowUnauthenticated: true,
+  authentication,
+  allowUnauthenticated: !authentication,
   // These three are only for the card.
   protocol: protocol.replace(':', ''),
   host: hostname,
