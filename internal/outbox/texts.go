@@ -16,7 +16,7 @@ type text struct {
 	message string
 }
 
-// texts are all that a decision can tell a user. The table in docs/troubleshooting.md is made of them.
+// texts are all that a decision can tell a user.
 var texts []text
 
 func newText(reason v1alpha1.Reason, phase v1alpha1.Phase, message string) text {
