@@ -16,13 +16,8 @@ type text struct {
 	message string
 }
 
-// texts are all that a decision can tell a user.
-var texts []text
-
 func newText(reason v1alpha1.Reason, phase v1alpha1.Phase, message string) text {
-	t := text{reason, phase, message}
-	texts = append(texts, t)
-	return t
+	return text{reason, phase, message}
 }
 
 const (
