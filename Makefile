@@ -72,7 +72,7 @@ manifests: $(CONTROLLER_GEN) ## Generate the CRDs and the manager's ClusterRole,
 .PHONY: docs-api
 docs-api: $(CRD_REF_DOCS) ## Generate docs/api-reference.md.
 	$(CRD_REF_DOCS) --source-path=api --config=hack/api-reference.yaml --renderer=markdown \
-		--output-path=docs/api-reference.md --log-level=WARN
+		--templates-dir=hack/api-reference.templates --output-path=docs/api-reference.md --log-level=WARN
 
 .PHONY: fmt
 fmt: $(GOLANGCI_LINT) ## Format the code.

@@ -15,7 +15,8 @@ import (
 // The API server refuses a status that exceeds a bound, and the Delegation would stop. So each bound in this file is at
 // or above the limit at which internal/agent, internal/outbox or internal/results cuts the value.
 
-// DelegationStatus is the observed state of the message and its task. After a retry it describes the latest ones.
+// DelegationStatus is the observed state of the message and its task. After a retry, it describes the latest
+// message and task.
 type DelegationStatus struct {
 	// observedGeneration is the generation that this status describes; -1 at first.
 	// +optional
@@ -59,7 +60,8 @@ type DelegationStatus struct {
 	// +optional
 	// +kubebuilder:validation:MaxLength=1024
 	ContextID string `json:"contextId,omitempty"`
-	// state is the task's A2A state, such as TASK_STATE_WORKING. A reply keeps the state in which it was accepted.
+	// state is the task's A2A state, such as TASK_STATE_WORKING. In a reply, it is the state that the task had when the
+	// agent accepted the reply.
 	// +optional
 	State TaskState `json:"state,omitempty"`
 	// stateTime is the agent's timestamp of the state, if it gives one.
@@ -68,22 +70,22 @@ type DelegationStatus struct {
 	// +kubebuilder:validation:Pattern=`^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}[.][0-9]{6}(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$`
 	StateTime *metav1.MicroTime `json:"stateTime,omitempty"`
 	// stateMessage is a preview of the message that the agent sent with that state, at most 1 KiB.
-	// While the task asks, that message is in status.question instead.
+	// If that message is an open question, it is in status.question instead.
 	// +optional
 	// +kubebuilder:validation:MaxLength=4096
 	StateMessage string `json:"stateMessage,omitempty"`
 	// taskMetadata is the metadata that the agent gave the task, such as token counts and costs.
-	// Above 8 KiB only the smallest members are kept, and its member "truncated" is true.
+	// If it exceeds 8 KiB, the operator keeps only the smallest entries, and adds the entry "truncated": true.
 	// +optional
 	// +kubebuilder:pruning:PreserveUnknownFields
 	// +kubebuilder:validation:Schemaless
 	// +kubebuilder:validation:Type=object
 	TaskMetadata *apiextensionsv1.JSON `json:"taskMetadata,omitempty"`
 
-	// result is the main result: what the model finally said. It is the last plain text or Markdown among the task's
-	// artifacts, or else their last other text, or else the agent's last message. Thoughts, tool calls and whatever came
-	// before a tool call don't count, as far as the agent marks them.
-	// It is absent if there is no such text, and if the task has ended without completing.
+	// result is the main result, which is the model's final text. The operator takes the last plain text or Markdown
+	// among the task's artifacts. If there is none, it takes the last text of another type, and then the agent's last
+	// message. It skips thoughts, tool calls and everything before a tool call, if the agent marks them.
+	// The field is absent if there is no such text, or if the task has ended without completing.
 	// +optional
 	Result Result `json:"result,omitzero"`
 	// Results are the task's output, or the agent's direct response.
@@ -117,7 +119,7 @@ type DelegationStatus struct {
 	// delivery says under which id the message is sent, and what is known about its attempts.
 	// +optional
 	Delivery DeliveryStatus `json:"delivery,omitzero"`
-	// retryHistory says how the job had ended before each of its last 100 retries, the oldest first.
+	// retryHistory lists the failures that led to the last 100 retries, the oldest first.
 	// +optional
 	// +listType=atomic
 	// +kubebuilder:validation:MaxItems=256
@@ -156,9 +158,8 @@ type Result struct {
 
 // DeliveryStatus describes the delivery of the latest message of a Delegation.
 type DeliveryStatus struct {
-	// messageId is the id under which the message is sent.
-	// It is spec.messageId, with the namespace in front of it at a RemoteAgent of another namespace, and with
-	// -retry-<n> behind it after earlier tasks.
+	// messageId is the id under which the message is sent. It is spec.messageId, with the prefix `<namespace>/` if the
+	// RemoteAgent is in another namespace, and with the suffix `-retry-<n>` if the job has had earlier tasks.
 	// +optional
 	// +kubebuilder:validation:MaxLength=512
 	MessageID string `json:"messageId,omitempty"`
@@ -218,7 +219,8 @@ type DeliveryError struct {
 	// +required
 	// +kubebuilder:validation:MaxLength=256
 	Code string `json:"code"`
-	// message has the details, at most 1 KiB. At a RemoteAgent of another namespace only a refusal has them.
+	// message has the details, at most 1 KiB. If the RemoteAgent is in another namespace, it is set only if the agent
+	// has refused the message.
 	// +optional
 	// +kubebuilder:validation:MaxLength=4096
 	Message string `json:"message,omitempty"`
@@ -241,7 +243,7 @@ func (s *DelegationStatus) OpenQuestion() *Question {
 	return q
 }
 
-// RetryRecord says how a job had ended before a retry.
+// RetryRecord describes a failure that led to a retry.
 type RetryRecord struct {
 	// messageId is the id under which the message was sent.
 	// +required
@@ -280,7 +282,8 @@ type QuestionPosition struct {
 	TaskID string `json:"taskId,omitempty"`
 }
 
-// Reply is the Delegation that has claimed a question. No other reply to that question is sent while the claim lasts.
+// Reply identifies the Delegation that replies to a question. The operator reserves the question for this reply
+// before sending it, and sends no other reply while the question is reserved.
 type Reply struct {
 	// name is the name of the Delegation that replies.
 	// +required
@@ -302,8 +305,8 @@ type Reply struct {
 	// hasMore is true if the reply has metadata, or parts other than text and data. The manager's log has all of it.
 	// +optional
 	HasMore bool `json:"hasMore,omitempty"`
-	// time is when the operator learned that the agent has accepted the reply.
-	// Until then it is absent, and the claim ends if the reply finishes or is deleted.
+	// time is when the operator learned that the agent has accepted the reply. While it is absent, the question becomes
+	// free for other replies if this reply finishes or is deleted.
 	// +optional
 	// +kubebuilder:validation:Type=string
 	// +kubebuilder:validation:Pattern=`^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}([.][0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$`
@@ -367,22 +370,23 @@ type Question struct {
 	// +optional
 	// +kubebuilder:validation:MaxLength=4096
 	Preview string `json:"preview,omitempty"`
-	// digest covers the task's id, the number and the content, but not the query of a link. See spec.continues.digest.
+	// digest identifies the question, for use in a reply's spec.continues.digest. It is a hash of the task's id, the
+	// question's number and its content. The query strings of links are left out.
 	// +optional
 	// +kubebuilder:validation:MaxLength=128
 	Digest string `json:"digest,omitempty"`
-	// fingerprint tells this question from the next one.
+	// fingerprint lets the operator distinguish this question from the next one.
 	// +optional
 	Fingerprint QuestionFingerprint `json:"fingerprint,omitzero"`
-	// repeated is true if the task still asked the previous question 30 seconds after it accepted the reply.
-	// The agent may only be slow, so the operator sends only a reply that has this question's digest.
+	// repeated is true if the task was still asking the previous question 30 seconds after it had accepted the reply.
+	// The agent may only be slow, so the operator sends a further reply only if it has this question's digest.
 	// +optional
 	Repeated bool `json:"repeated,omitempty"`
-	// numberUncertain is true if the task may have asked questions that the operator didn't see, and its history doesn't
-	// tell. The operator then sends only a reply that has this question's digest.
+	// numberUncertain is true if the operator may have missed earlier questions, and can't count them in the task's
+	// history. The operator then sends a reply only if it has this question's digest.
 	// +optional
 	NumberUncertain bool `json:"numberUncertain,omitempty"`
-	// reply is the reply that claimed the question last.
+	// reply is the latest reply for which the operator has reserved the question.
 	// +optional
 	Reply *Reply `json:"reply,omitempty"`
 	// Results are all parts of the question, and what the task had produced by then.

@@ -52,7 +52,8 @@ type Delegation struct {
 
 	// The status is atomic to keep managedFields small. Only the operator writes it.
 
-	// status is the observed state of the message and its task. After a retry it describes the latest ones.
+	// status is the observed state of the message and its task. After a retry, it describes the latest message and
+	// task.
 	// +optional
 	// +structType=atomic
 	// +kubebuilder:default:={"observedGeneration":-1}
@@ -90,10 +91,11 @@ func (d *Delegation) AskedAt() time.Time {
 type DelegationSpec struct {
 	JobSpec `json:",inline"`
 
-	// messageId names the message to the agent. It defaults to the object's UID. It never changes.
-	// Set it in manifests kept in Git: the operator then looks for an existing task before the first attempt.
-	// A retry after a task that has ended is sent as `<messageId>-retry-<n>`, where n counts the job's earlier tasks.
-	// At a RemoteAgent of another namespace, the operator sends `<namespace>/<messageId>`.
+	// messageId identifies the message at the agent. It defaults to the object's UID, and is immutable once set.
+	// Set it in manifests that are kept in Git. The operator then looks for an existing task before the first attempt,
+	// so a rebuilt cluster can find the task again.
+	// A retry that follows an earlier task is sent as `<messageId>-retry-<n>`, where n is the number of earlier tasks.
+	// If the RemoteAgent is in another namespace, the operator sends `<namespace>/<messageId>`.
 	// +optional
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=200
@@ -103,9 +105,9 @@ type DelegationSpec struct {
 	// attempted is set by the operator with the first attempt, and can't be unset. Leave it out of manifests.
 	// +optional
 	Attempted bool `json:"attempted,omitempty"`
-	// continues makes the message a reply to a job's question. It waits until the agent asks.
-	// Of several replies to one question, the operator sends only the oldest.
-	// A reply is Completed when the agent has accepted it; the job has the further questions and the results.
+	// continues makes this Delegation a reply to the question of another Delegation, the job. The operator sends the
+	// reply when the agent asks that question. If a question has several replies, it sends only the oldest.
+	// A reply is Completed as soon as the agent has accepted it. Further questions and the results appear in the job.
 	// +optional
 	Continues *QuestionReference `json:"continues,omitempty"`
 	// cancel stops an unsent message and all further retries, and asks the agent to cancel the task.
@@ -113,15 +115,16 @@ type DelegationSpec struct {
 	// It can't be unset.
 	// +optional
 	Cancel bool `json:"cancel,omitempty"`
-	// notAfter is the latest time for the first attempt, so that an old manifest starts no work.
-	// After it the Delegation is Undelivered, unless a lookup of the manifest's messageId finds its task.
-	// After it no retry is sent either, unless a person requests the retry.
+	// notAfter is the latest time for the first attempt. It keeps an old manifest from starting work.
+	// After this time, an unsent Delegation becomes Undelivered, unless the operator finds an existing task for
+	// spec.messageId. The operator also sends no more retries, except those that a person requests.
 	// +optional
 	// +kubebuilder:validation:Type=string
 	// +kubebuilder:validation:Pattern=`^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}([.][0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$`
 	NotAfter *metav1.Time `json:"notAfter,omitempty"`
-	// resolution is a person's decision about the phase Unknown; Resend also applies to the reason WrongEndpoint.
-	// Once carried out it is immutable, unless the Delegation is Unknown or Pending again.
+	// resolution is a person's decision about a Delegation in the phase Unknown. The action Resend can also be used if
+	// the reason is WrongEndpoint. After the operator has carried out the decision, it can be changed only if the
+	// Delegation is Unknown or Pending again.
 	// +optional
 	Resolution *Resolution `json:"resolution,omitempty"`
 	// retryRequest is a person's request to run a Failed, Rejected or Undelivered job again.
@@ -130,25 +133,25 @@ type DelegationSpec struct {
 	RetryRequest *RetryRequest `json:"retryRequest,omitempty"`
 }
 
-// JobSpec has the fields that describe work, and not one particular message. A Delegation has them, and so has the
-// template of a DelegationSchedule.
+// JobSpec describes a job. It has the fields that a Delegation and the template of a DelegationSchedule have in
+// common.
 type JobSpec struct {
 	// agentRef names the RemoteAgent that receives the message. It is immutable.
 	// +required
 	AgentRef AgentReference `json:"agentRef"`
-	// contextId names the conversation.
-	// It defaults to the context of the continued or refined task, or else to a UUID that derives from the namespace
-	// and the messageId.
-	// At a RemoteAgent of another namespace, the operator sends a UUID that derives from the namespace and this value.
-	// A message waits while another task of its context is unfinished, since an agent could take it for a reply.
-	// It is immutable once set.
+	// contextId identifies the conversation that the message belongs to. It is immutable once set.
+	// A reply or a refinement defaults to the context of the task that it refers to. Other messages default to a UUID
+	// that the operator derives from the namespace and the messageId.
+	// If the RemoteAgent is in another namespace, the operator sends a UUID derived from the namespace and this value.
+	// A message waits while another task in its context is unfinished, because the agent could mistake it for a reply.
 	// +optional
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=256
 	// +kubebuilder:validation:Pattern=`^[!-~]+$`
 	ContextID string `json:"contextId,omitempty"`
-	// author is the creating user, as kubectl auth whoami shows it; an admission policy refuses other names.
-	// It is immutable. The agent receives it in the message's metadata, as https://a2a.delegation.dev/author.
+	// author is the name of the user who creates the Delegation, as kubectl auth whoami shows it. An admission policy
+	// refuses any other name. It is immutable.
+	// The agent receives it in the message's metadata, under the key https://a2a.delegation.dev/author.
 	// +optional
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=512
@@ -156,7 +159,8 @@ type JobSpec struct {
 	// message is the content: at most 1 MiB in the manifest, and 8 MiB with valueFrom. It is immutable.
 	// +required
 	Message MessageTemplate `json:"message"`
-	// acceptedOutputModes are the media types wanted for results; any if absent. They are immutable.
+	// acceptedOutputModes are the media types in which the agent should return results. By default any type is
+	// accepted. The list is immutable.
 	// +optional
 	// +listType=atomic
 	// +kubebuilder:validation:MinItems=1
@@ -164,46 +168,50 @@ type JobSpec struct {
 	// +kubebuilder:validation:items:MinLength=1
 	// +kubebuilder:validation:items:MaxLength=128
 	AcceptedOutputModes []string `json:"acceptedOutputModes,omitempty"`
-	// refines names Delegations to follow up. The message waits until they finish, however they end.
-	// It starts a new task in the context of the first, with their tasks as referenceTaskIds.
+	// refines names earlier jobs that this job follows up. The message waits until they have finished, whether or not
+	// they succeeded. It then starts a new task in the context of the first job in the list, and refers to the tasks of
+	// all of them in referenceTaskIds.
 	// +optional
 	// +listType=atomic
 	// +kubebuilder:validation:MinItems=1
 	// +kubebuilder:validation:MaxItems=16
 	// +kubebuilder:validation:XValidation:rule="self.all(a, self.exists_one(b, b.name == a.name))",message="refines names a Delegation twice"
 	Refines []DelegationReference `json:"refines,omitempty"`
-	// suspend delays the first attempt of the job and of each retry. It has no effect on a message that was attempted.
+	// suspend keeps the operator from starting the job or a retry. Once the operator has made an attempt to send a
+	// message, suspend no longer affects that message.
 	// +optional
 	Suspend bool `json:"suspend,omitempty"`
-	// activeDeadlineSeconds limits each task's time from status.startTime. After it the operator cancels the task.
-	// If the task still runs a minute later, the Delegation is Failed.
+	// activeDeadlineSeconds limits how long each task may run, counted from status.startTime. The operator then cancels
+	// the task. If the task still runs a minute later, the Delegation is Failed.
 	// +optional
 	// +kubebuilder:validation:Minimum=1
 	// +kubebuilder:validation:Maximum=315360000
 	// +kubebuilder:validation:XValidation:rule="self >= 1",message="must be a whole number"
 	ActiveDeadlineSeconds *int64 `json:"activeDeadlineSeconds,omitempty"`
-	// ttlSecondsAfterFinished is how long a finished or abandoned Delegation is kept; forever if absent.
-	// Don't set it in manifests kept in Git: the next sync would create the Delegation again.
+	// ttlSecondsAfterFinished is how long the operator keeps a finished or abandoned Delegation before deleting it. By
+	// default it is kept forever.
+	// Don't set it in manifests that are kept in Git, because the next sync would create the Delegation again.
 	// +optional
 	// +kubebuilder:validation:Minimum=0
 	// +kubebuilder:validation:Maximum=2147483647
 	// +kubebuilder:validation:XValidation:rule="self >= 0",message="must be a whole number"
 	TTLSecondsAfterFinished *int32 `json:"ttlSecondsAfterFinished,omitempty"`
-	// deliveryDeadline limits delivery, counted from the creation or from the start of a retry, including time spent
-	// suspended or waiting. After it the Delegation is Undelivered, or Unknown if the agent may have the message.
+	// deliveryDeadline is how long the operator tries to deliver the message. It counts from the Delegation's creation
+	// or from the start of a retry, and includes time spent suspended or waiting.
+	// The Delegation then becomes Undelivered, or Unknown if the agent may have the message.
 	// +optional
 	// +kubebuilder:default="72h"
 	// +kubebuilder:validation:Type=string
 	// +kubebuilder:validation:MaxLength=64
 	// +kubebuilder:validation:XValidation:rule="self.matches('^([0-9]+([.][0-9]+)?(ns|us|µs|ms|s|m|h))+$') && duration(self) >= duration('1s')",message="deliveryDeadline must be at least 1s, in hours, minutes and seconds such as 1h30m"
 	DeliveryDeadline metav1.Duration `json:"deliveryDeadline,omitzero"`
-	// deletionPolicy says what deletion does to the task: Cancel cancels it, Orphan lets it run.
-	// Deletion waits 5 minutes at most. Deleting a reply cancels nothing.
+	// deletionPolicy says what happens to the task if the Delegation is deleted. Cancel cancels the task, and Orphan
+	// lets it run. The deletion waits at most 5 minutes for the agent. Deleting a reply cancels nothing.
 	// +optional
 	// +kubebuilder:default=Cancel
 	DeletionPolicy DeletionPolicy `json:"deletionPolicy,omitempty"`
-	// onUnknown says what happens if an attempt's outcome can't be determined. Escalate waits for a person.
-	// Resend sends the message again, up to five times; each time may create another task.
+	// onUnknown says what happens if the operator can't find out whether the agent has the message. Escalate waits for
+	// a person. Resend sends the message again, up to five times, and each copy may create another task.
 	// +optional
 	// +kubebuilder:default=Escalate
 	OnUnknown UnknownPolicy `json:"onUnknown,omitempty"`
@@ -220,8 +228,8 @@ type JobSpec struct {
 
 // AgentReference names a RemoteAgent.
 type AgentReference struct {
-	// namespace is the namespace of the RemoteAgent; the Delegation's by default.
-	// Another namespace's RemoteAgent must allow this one.
+	// namespace is the namespace of the RemoteAgent. It defaults to the Delegation's namespace.
+	// A RemoteAgent in another namespace must allow the Delegation's namespace in spec.allowedNamespaces.
 	// +optional
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=63
@@ -320,10 +328,10 @@ type ValueSource struct {
 	// secretKeyRef takes one key of a Secret.
 	// +optional
 	SecretKeyRef *KeyReference `json:"secretKeyRef,omitempty"`
-	// artifactRef takes a result of another Delegation, with its media type and its name as the filename.
-	// The message waits until that Delegation completes.
-	// If that Delegation has failed, the message waits for a retry until its own deliveryDeadline.
-	// If that Delegation was canceled, the message is Rejected with the reason InvalidReference.
+	// artifactRef takes a result of another Delegation. The part gets the result's media type, and the result's name as
+	// its filename. The message waits until the other Delegation has completed.
+	// If the other Delegation fails, the message waits for a retry of it, at most until deliveryDeadline.
+	// If the other Delegation is canceled, the message is Rejected with the reason InvalidReference.
 	// +optional
 	ArtifactRef *ArtifactReference `json:"artifactRef,omitempty"`
 }
@@ -376,9 +384,9 @@ type QuestionReference struct {
 	// +kubebuilder:validation:MaxLength=253
 	// +kubebuilder:validation:Pattern=`^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$`
 	Name string `json:"name"`
-	// question is the number in the job's status.questions.
-	// It defaults to the question that is open when the operator first sees the reply, or else to the next one.
-	// The numbers start again with each task of the job.
+	// question is the number of the question in the job's status.questions. The numbers start again with each task.
+	// It defaults to the question that is open when the operator first sees the reply. If no question is open then, it
+	// defaults to the next question.
 	// +optional
 	// +kubebuilder:validation:Minimum=1
 	// +kubebuilder:validation:Maximum=2147483647
@@ -427,19 +435,20 @@ const (
 // Resolution is a person's decision about a Delegation in the phase Unknown.
 // +kubebuilder:validation:XValidation:rule="self.action == 'Adopt' ? has(self.taskId) : !has(self.taskId)",message="taskId goes with action Adopt, and Adopt needs it; for another action set taskId to null"
 type Resolution struct {
-	// action is Adopt, Resend or Abandon. Adopt binds the task in taskId.
-	// Resend sends the message once more, which may create a second task.
-	// Abandon leaves the Delegation Unknown and stops the lookups.
+	// action is the decision. With Adopt, the operator follows the task in taskId as this Delegation's task.
+	// With Resend, it sends the message once more, which may create a second task.
+	// With Abandon, it leaves the Delegation Unknown and stops looking for the task.
 	// +required
 	Action ResolutionAction `json:"action"`
-	// taskId is the task to adopt. Its history must contain the messageId.
-	// A task without history is accepted only if the RemoteAgent isn't shared.
+	// taskId is the task to adopt. The task's history must contain the messageId.
+	// A task without a history is accepted only if the RemoteAgent isn't shared with other namespaces.
 	// +optional
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=1024
 	TaskID string `json:"taskId,omitempty"`
-	// attempt limits the decision to this attempt, which must be the latest. Update it to request another Resend.
-	// After a retry it is required, so that a decision about an earlier message doesn't apply again.
+	// attempt is the number of the attempt that the decision is about, which must be the latest (status.attempts).
+	// To request another Resend, update this number. It is required after a retry, so that a decision about an earlier
+	// message isn't applied again.
 	// +optional
 	// +kubebuilder:validation:Minimum=1
 	// +kubebuilder:validation:Maximum=2147483647
@@ -453,9 +462,9 @@ type Resolution struct {
 	Author string `json:"author,omitempty"`
 }
 
-// RetryPolicy says how often the operator runs a job again whose task the agent reported as failed.
+// RetryPolicy says how often the operator runs a job again after the agent has reported its task as failed.
 type RetryPolicy struct {
-	// limit is how many tasks may follow the first one. The tasks of requested retries count too.
+	// limit is the maximum number of tasks after the first one. Tasks of retries that a person requested count too.
 	// +required
 	// +kubebuilder:validation:Minimum=0
 	// +kubebuilder:validation:Maximum=100
@@ -472,21 +481,21 @@ type RetryPolicy struct {
 
 // RetryRequest asks the operator to run a job once more. The operator carries out each request at most once.
 type RetryRequest struct {
-	// number counts the requests, from 1. The operator ignores a number that isn't above the last one it carried out.
+	// number is the number of this request, starting at 1. The operator ignores the request unless the number is higher
+	// than that of the last request that it carried out.
 	// +required
 	// +kubebuilder:validation:Minimum=1
 	// +kubebuilder:validation:Maximum=1000000
 	// +kubebuilder:validation:XValidation:rule="self >= 1",message="must be a whole number"
 	Number int32 `json:"number"`
-	// messageId is the status.delivery.messageId whose failure the person saw.
-	// The operator ignores the request if a later retry has another id.
+	// messageId is the value that status.delivery.messageId had when the person saw the failure.
+	// If the job has since been retried under another id, the operator ignores the request.
 	// +required
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=300
 	MessageID string `json:"messageId"`
-	// force accepts that the work may be done twice.
-	// The operator demands it if the agent never reported the end of the task, or if another Delegation may have sent
-	// the message.
+	// force confirms that the work may be done twice. It is required if the agent never reported the end of the task,
+	// or if another Delegation may have sent the message.
 	// +optional
 	Force bool `json:"force,omitempty"`
 	// author is the requesting user, as kubectl auth whoami shows it; an admission policy refuses other names.
@@ -510,9 +519,9 @@ const (
 
 // Output says where results are stored.
 type Output struct {
-	// store is ConfigMap, Bucket or None.
-	// ConfigMap keeps texts up to 2 KiB in the status, and about 3.5 MiB of other content in ConfigMaps.
-	// The rest goes to the manager's bucket, if it has one.
+	// store is where the content of results is kept.
+	// ConfigMap keeps texts of up to 2 KiB in the status, and about 3.5 MiB of other content in ConfigMaps. Further
+	// content goes to the manager's bucket, if one is configured.
 	// Bucket keeps all results in that bucket, and no preview in the cluster. Questions stay in the cluster.
 	// None keeps only names, sizes, digests and links.
 	// +optional

@@ -51,23 +51,25 @@ type DelegationScheduleSpec struct {
 	// +kubebuilder:validation:MaxLength=256
 	// +kubebuilder:validation:XValidation:rule="self.matches('^(@(yearly|annually|monthly|weekly|daily|midnight|hourly)|[0-9A-Za-z*?/,-]+( +[0-9A-Za-z*?/,-]+){4})$')",message="schedule has to be five fields, such as 30 6 * * 1-5, or one of @hourly, @daily, @weekly, @monthly and @yearly; the time zone goes into timeZone, and there is no @every"
 	Schedule string `json:"schedule"`
-	// timeZone is an IANA name, such as Europe/Berlin; UTC if absent. A time that a clock change repeats runs twice.
-	// A skipped time runs at the end of the gap, unless another run follows within an hour.
+	// timeZone is an IANA name, such as Europe/Berlin. It defaults to UTC.
+	// If a change of the clocks repeats a run's time, the job runs twice. If it skips the time, the job runs at the end
+	// of the gap, unless another run follows within an hour.
 	// +optional
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=64
 	// +kubebuilder:validation:XValidation:rule="self.matches('^[A-Za-z][A-Za-z0-9_+-]*(/[A-Za-z0-9_+-]+)*$') && self.lowerAscii() != 'local'",message="timeZone has to be a name of the IANA database, such as Europe/Berlin"
 	TimeZone *string `json:"timeZone,omitempty"`
-	// concurrencyPolicy applies if a run is due while another is active, which includes asking and Unknown.
-	// Allow starts it. Forbid waits for the other run. Replace cancels the other run and waits for its end.
+	// concurrencyPolicy says what happens if a run is due while an earlier run is unfinished. A run that waits for a
+	// reply or is Unknown counts as unfinished. Allow starts the new run. Forbid waits for the earlier run.
+	// Replace cancels the earlier run, and waits until it has ended.
 	// +optional
 	// +kubebuilder:default=Allow
 	ConcurrencyPolicy ConcurrencyPolicy `json:"concurrencyPolicy,omitempty"`
 	// suspend stops new runs. After it is unset, the latest due run starts, subject to startingDeadlineSeconds.
 	// +optional
 	Suspend bool `json:"suspend,omitempty"`
-	// startingDeadlineSeconds is how late a run may start; no limit if absent.
-	// Of several late runs only the latest starts. No run starts for a time before the schedule was created.
+	// startingDeadlineSeconds is how long after its scheduled time a run may still start. By default there is no limit.
+	// If several runs are late, only the latest starts. No run starts for a time before the schedule was created.
 	// +optional
 	// +kubebuilder:validation:Minimum=1
 	// +kubebuilder:validation:Maximum=315360000
@@ -80,16 +82,15 @@ type DelegationScheduleSpec struct {
 	// +kubebuilder:validation:Maximum=1000
 	// +kubebuilder:validation:XValidation:rule="self >= 0",message="must be a whole number"
 	SuccessfulRunsHistoryLimit *int32 `json:"successfulRunsHistoryLimit,omitempty"`
-	// failedRunsHistoryLimit is how many runs are kept that finished without completing. Unknown runs are kept until
-	// they are abandoned.
+	// failedRunsHistoryLimit is how many unsuccessful runs are kept. Unknown runs are kept until they are abandoned.
 	// +optional
 	// +kubebuilder:default=1
 	// +kubebuilder:validation:Minimum=0
 	// +kubebuilder:validation:Maximum=1000
 	// +kubebuilder:validation:XValidation:rule="self >= 0",message="must be a whole number"
 	FailedRunsHistoryLimit *int32 `json:"failedRunsHistoryLimit,omitempty"`
-	// messageIdQualifier is added to the runs' messageIds, NAMESPACE/NAME/TIME.
-	// Set it if two clusters run this schedule at one agent and each needs its own tasks. It is immutable.
+	// messageIdQualifier is added to the messageId of each run, which is NAMESPACE/NAME/TIME without it.
+	// Set it if two clusters run this schedule against the same agent, and each needs its own tasks. It is immutable.
 	// +optional
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=48
@@ -170,7 +171,8 @@ type DelegationScheduleStatus struct {
 	// +optional
 	// +kubebuilder:validation:MaxLength=512
 	ObservedSchedule string `json:"observedSchedule,omitempty"`
-	// lastEditTime is when the operator saw that they had changed. No run starts for an earlier time.
+	// lastEditTime is when the operator saw a change of the schedule or the time zone. No run starts for an earlier
+	// time.
 	// +optional
 	// +kubebuilder:validation:Type=string
 	// +kubebuilder:validation:Pattern=`^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}([.][0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$`

@@ -51,14 +51,15 @@ type RemoteAgent struct {
 // +kubebuilder:validation:XValidation:rule="!has(self.headers) || !has(self.sessionHeader) || !self.headers.exists(h, h.name.lowerAscii().replace('_', '-') == self.sessionHeader.lowerAscii().replace('_', '-'))",message="headers has the header that sessionHeader names, whose value the operator chooses: remove it from headers"
 // +kubebuilder:validation:XValidation:rule="!has(self.sessionHeader) || !has(self.authentication) || !(has(self.authentication.apiKey) ? self.authentication.apiKey.header.lowerAscii().replace('_', '-') == self.sessionHeader.lowerAscii().replace('_', '-') : self.sessionHeader.lowerAscii() == 'authorization')",message="sessionHeader names the header that authentication sets: name another header"
 type RemoteAgentSpec struct {
-	// cardURL is the URL of the agent card, or a base URL with /.well-known/agent-card.json or agent.json.
-	// The operator reads the card every 10 minutes. It sends credentials and headers only after a 401 or a 403.
-	// It prefers JSONRPC, then HTTP+JSON, GRPC, and A2A 0.3.
+	// cardURL is the URL of the agent card, or a base URL below which the card is at /.well-known/agent-card.json or
+	// /.well-known/agent.json. The operator reads the card every 10 minutes. It sends credentials and headers with that
+	// request only after a 401 or a 403.
+	// Among the card's interfaces it prefers JSONRPC, then HTTP+JSON, then GRPC, and A2A 0.3 last.
 	// +optional
 	// +kubebuilder:validation:MaxLength=2048
 	// +kubebuilder:validation:XValidation:rule="isURL(self) && url(self).getScheme() in ['http', 'https'] && url(self).getHostname() != '' && !self.matches('^[a-z]+://[^/?#]*@')",message="cardURL must be an absolute http or https URL without credentials, such as https://finance.example.com"
 	CardURL string `json:"cardURL,omitempty"`
-	// interfaces replace the card. The operator uses the first one.
+	// interfaces are the agent's endpoints, which the operator uses instead of those in a card. It calls the first one.
 	// +optional
 	// +listType=atomic
 	// +kubebuilder:validation:MaxItems=8
@@ -74,9 +75,10 @@ type RemoteAgentSpec struct {
 	// +kubebuilder:validation:MaxItems=16
 	// +kubebuilder:validation:XValidation:rule="self.all(a, self.exists_one(b, a.name.lowerAscii().replace('_', '-') == b.name.lowerAscii().replace('_', '-')))",message="two headers have the same name, apart from case or _ for -: remove one"
 	Headers []Header `json:"headers,omitempty"`
-	// sessionHeader names a header by which the agent's platform routes calls to the machine that has a conversation.
-	// Its value is a UUID, which is the same for all calls about a job, its replies, its refinements, and other jobs with
-	// the same spec.contextId. It stays the same after a restart of the manager, a restore and a rebuild from Git.
+	// sessionHeader is the name of an HTTP header that the agent's platform uses to route all calls of a conversation
+	// to the same instance. The operator sets the header to a UUID.
+	// The UUID is the same for a job, its replies, its refinements, and other jobs with the same spec.contextId. It
+	// doesn't change after a restart of the manager, a restore from a backup or a rebuild from Git.
 	// +optional
 	SessionHeader HeaderName `json:"sessionHeader,omitempty"`
 	// tls configures the trusted CAs and the client certificate. It requires https URLs.
@@ -85,16 +87,18 @@ type RemoteAgentSpec struct {
 	// verification names the keys that may sign the agent's card. If absent, signatures aren't checked.
 	// +optional
 	Verification *Verification `json:"verification,omitempty"`
-	// fourEyes rejects replies by an author of the work: the user who created the job, resolved it or requested a retry.
-	// Every Delegation, resolution and retry request then needs an author, and every reply the question's digest.
-	// No reply is sent while the admission policy that checks authors isn't in force.
+	// fourEyes requires that a second person replies to a job's questions. The operator rejects a reply from a user who
+	// created the job, resolved it or requested a retry.
+	// Every Delegation, resolution and retry request then needs an author, and every reply needs the question's digest.
+	// The operator sends no replies while the admission policy that checks authors isn't in force.
 	// +optional
 	FourEyes bool `json:"fourEyes,omitempty"`
-	// suspend stops new tasks, also those of retries. The operator keeps following the running tasks, and sends replies.
-	// A job that waits still ends at its deliveryDeadline.
+	// suspend keeps the operator from starting new tasks at this agent, including retries. It still follows running
+	// tasks and sends replies. The deliveryDeadline of a waiting job keeps running.
 	// +optional
 	Suspend bool `json:"suspend,omitempty"`
-	// contract is what the agent's owner guarantees. A guarantee that the agent breaks can cause duplicate tasks.
+	// contract is what the agent's owner guarantees about repeated messages and about listing tasks. The operator
+	// relies on it after a lost response, so a guarantee that the agent doesn't keep can cause duplicate tasks.
 	// +optional
 	// +kubebuilder:default={}
 	Contract Contract `json:"contract,omitzero"`
@@ -112,7 +116,8 @@ type RemoteAgentSpec struct {
 	AllowedNamespaces AllowedNamespaces `json:"allowedNamespaces,omitzero"`
 }
 
-// HeaderName is the name of an HTTP header that neither HTTP nor A2A sets. Case doesn't count, and _ counts as -.
+// HeaderName is the name of an HTTP header that neither HTTP nor A2A sets. The comparison ignores case, and treats
+// _ as -.
 // +kubebuilder:validation:MinLength=1
 // +kubebuilder:validation:MaxLength=128
 // +kubebuilder:validation:XValidation:rule="self.matches('^[A-Za-z0-9][A-Za-z0-9_-]*$')",message="must be the name of an HTTP header, of letters, digits, - and _, such as X-API-Key"
@@ -135,7 +140,7 @@ type Header struct {
 	// name is the name of the header.
 	// +required
 	Name HeaderName `json:"name"`
-	// value is a value that everybody may see who may read the RemoteAgent.
+	// value is the header's value. Everybody who may read the RemoteAgent can see it.
 	// +optional
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=1024
@@ -160,7 +165,8 @@ type AgentInterface struct {
 	// +kubebuilder:default=JSONRPC
 	// +kubebuilder:validation:Enum=JSONRPC;HTTP+JSON;GRPC
 	ProtocolBinding string `json:"protocolBinding,omitempty"`
-	// protocolVersion is 1.x, or 0.3 over JSONRPC. 0.3 has no lookups and no tenants, and media types only for files.
+	// protocolVersion is the version of A2A: 1.x, or 0.3 with the binding JSONRPC. Version 0.3 can't list tasks, has no
+	// tenants, and has media types only for files.
 	// +optional
 	// +kubebuilder:default="1.0"
 	// +kubebuilder:validation:MaxLength=16
@@ -174,16 +180,17 @@ type AgentInterface struct {
 
 // Contract is what the agent's owner guarantees about repeated messages and lookups.
 type Contract struct {
-	// deduplication says whether the agent recognizes repeated messages.
-	// If absent, the card's message-deduplication extension decides; without that the mode is None.
+	// deduplication says whether the agent recognizes repeated messages. If it is absent, the operator uses the
+	// message-deduplication extension in the agent's card. If the card doesn't have that extension, the mode is None.
 	// +optional
 	Deduplication *Deduplication `json:"deduplication,omitempty"`
-	// taskLookup says what ListTasks proves. A lookup needs A2A 1.x and tasks that show their history.
+	// taskLookup says whether the operator may search the agent's tasks (ListTasks) after a lost response, and how
+	// reliable that search is. It needs A2A 1.x, and tasks that show their history.
 	// +optional
 	// +kubebuilder:default={}
 	TaskLookup TaskLookup `json:"taskLookup,omitzero"`
-	// contextId says who chooses the contextId if a Delegation has none. With Client the operator does.
-	// With Server the agent does, and the operator looks up lost tasks by time.
+	// contextId says who chooses the contextId if a Delegation has none. With Client, the operator chooses it.
+	// With Server, the agent chooses it, and the operator searches for a lost task by time instead of by context.
 	// +optional
 	// +kubebuilder:default=Client
 	ContextID ContextIDOwner `json:"contextId,omitempty"`
@@ -234,14 +241,15 @@ const (
 	LookupAuthoritative LookupMode = "Authoritative"
 )
 
-// TaskLookup is what the agent's ListTasks proves about a message whose response was lost.
+// TaskLookup describes the search in the agent's tasks (ListTasks) for a message whose response was lost.
 type TaskLookup struct {
-	// mode says what follows if no task is found. With Authoritative the operator sends the message again.
-	// With BestEffort the Delegation is Unknown. None disables lookups.
+	// mode says what the operator concludes if it finds no task. With Authoritative, the message never arrived, and the
+	// operator sends it again. With BestEffort, nothing is proven, and the Delegation becomes Unknown.
+	// With None, the operator doesn't search.
 	// +optional
 	// +kubebuilder:default=BestEffort
 	Mode LookupMode `json:"mode,omitempty"`
-	// settle is how long after an attempt's deadline its task may still appear in ListTasks.
+	// settle is the longest time that a new task may take to appear in ListTasks, counted from the attempt's deadline.
 	// +optional
 	// +kubebuilder:default="60s"
 	// +kubebuilder:validation:Type=string
@@ -307,8 +315,9 @@ const (
 
 // Updates configures how the operator learns that tasks changed.
 type Updates struct {
-	// mode says what triggers an early poll. Auto: streams and push notifications, if the card offers them.
-	// Subscribe: streams, whatever the card says. Push: push notifications, also without a card. Poll: neither.
+	// mode says how the operator learns about a change before the next regular poll.
+	// Auto uses streams and push notifications if the card offers them. Subscribe uses streams even if the card doesn't
+	// offer them. Push uses push notifications, even without a card. Poll uses neither.
 	// +optional
 	// +kubebuilder:default=Auto
 	Mode UpdateMode `json:"mode,omitempty"`
@@ -319,7 +328,7 @@ type Updates struct {
 	// +kubebuilder:validation:MaxLength=64
 	// +kubebuilder:validation:XValidation:rule="self.matches('^([0-9]+([.][0-9]+)?(ns|us|µs|ms|s|m|h))+$') && duration(self) >= duration('100ms')",message="pollInterval must be at least 100ms, in hours, minutes and seconds such as 1h30m"
 	PollInterval metav1.Duration `json:"pollInterval,omitzero"`
-	// maxPollInterval is the limit of that growth, and the interval while a task has a stream.
+	// maxPollInterval is the longest time between polls. It is also the interval while a stream reports on the task.
 	// +optional
 	// +kubebuilder:default="60s"
 	// +kubebuilder:validation:Type=string

@@ -445,9 +445,10 @@ spec:
                     has(self.serviceAccountToken)].filter(x, x).size() == 1'
               cardURL:
                 description: |-
-                  cardURL is the URL of the agent card, or a base URL with /.well-known/agent-card.json or agent.json.
-                  The operator reads the card every 10 minutes. It sends credentials and headers only after a 401 or a 403.
-                  It prefers JSONRPC, then HTTP+JSON, GRPC, and A2A 0.3.
+                  cardURL is the URL of the agent card, or a base URL below which the card is at /.well-known/agent-card.json or
+                  /.well-known/agent.json. The operator reads the card every 10 minutes. It sends credentials and headers with that
+                  request only after a 401 or a 403.
+                  Among the card's interfaces it prefers JSONRPC, then HTTP+JSON, then GRPC, and A2A 0.3 last.
                 maxLength: 2048
                 type: string
                 x-kubernetes-validations:
@@ -457,22 +458,23 @@ spec:
                     && url(self).getHostname() != '' && !self.matches('^[a-z]+://[^/?#]*@')
               contract:
                 default: {}
-                description: contract is what the agent's owner guarantees. A guarantee
-                  that the agent breaks can cause duplicate tasks.
+                description: |-
+                  contract is what the agent's owner guarantees about repeated messages and about listing tasks. The operator
+                  relies on it after a lost response, so a guarantee that the agent doesn't keep can cause duplicate tasks.
                 properties:
                   contextId:
                     default: Client
                     description: |-
-                      contextId says who chooses the contextId if a Delegation has none. With Client the operator does.
-                      With Server the agent does, and the operator looks up lost tasks by time.
+                      contextId says who chooses the contextId if a Delegation has none. With Client, the operator chooses it.
+                      With Server, the agent chooses it, and the operator searches for a lost task by time instead of by context.
                     enum:
                     - Client
                     - Server
                     type: string
                   deduplication:
                     description: |-
-                      deduplication says whether the agent recognizes repeated messages.
-                      If absent, the card's message-deduplication extension decides; without that the mode is None.
+                      deduplication says whether the agent recognizes repeated messages. If it is absent, the operator uses the
+                      message-deduplication extension in the agent's card. If the card doesn't have that extension, the mode is None.
                     properties:
                       mode:
                         description: mode is MessageID if copies of a message create
@@ -497,14 +499,16 @@ spec:
                     type: object
                   taskLookup:
                     default: {}
-                    description: taskLookup says what ListTasks proves. A lookup needs
-                      A2A 1.x and tasks that show their history.
+                    description: |-
+                      taskLookup says whether the operator may search the agent's tasks (ListTasks) after a lost response, and how
+                      reliable that search is. It needs A2A 1.x, and tasks that show their history.
                     properties:
                       mode:
                         default: BestEffort
                         description: |-
-                          mode says what follows if no task is found. With Authoritative the operator sends the message again.
-                          With BestEffort the Delegation is Unknown. None disables lookups.
+                          mode says what the operator concludes if it finds no task. With Authoritative, the message never arrived, and the
+                          operator sends it again. With BestEffort, nothing is proven, and the Delegation becomes Unknown.
+                          With None, the operator doesn't search.
                         enum:
                         - None
                         - BestEffort
@@ -524,8 +528,9 @@ spec:
                             && duration(self) >= duration('1s')
                       settle:
                         default: 60s
-                        description: settle is how long after an attempt's deadline
-                          its task may still appear in ListTasks.
+                        description: settle is the longest time that a new task may
+                          take to appear in ListTasks, counted from the attempt's
+                          deadline.
                         maxLength: 64
                         type: string
                         x-kubernetes-validations:
@@ -591,9 +596,10 @@ spec:
                 type: object
               fourEyes:
                 description: |-
-                  fourEyes rejects replies by an author of the work: the user who created the job, resolved it or requested a retry.
-                  Every Delegation, resolution and retry request then needs an author, and every reply the question's digest.
-                  No reply is sent while the admission policy that checks authors isn't in force.
+                  fourEyes requires that a second person replies to a job's questions. The operator rejects a reply from a user who
+                  created the job, resolved it or requested a retry.
+                  Every Delegation, resolution and retry request then needs an author, and every reply needs the question's digest.
+                  The operator sends no replies while the admission policy that checks authors isn't in force.
                 type: boolean
               headers:
                 description: |-
@@ -633,8 +639,8 @@ spec:
                       - name
                       type: object
                     value:
-                      description: value is a value that everybody may see who may
-                        read the RemoteAgent.
+                      description: value is the header's value. Everybody who may
+                        read the RemoteAgent can see it.
                       maxLength: 1024
                       minLength: 1
                       type: string
@@ -659,8 +665,8 @@ spec:
                   rule: self.all(a, self.exists_one(b, a.name.lowerAscii().replace('_',
                     '-') == b.name.lowerAscii().replace('_', '-')))
               interfaces:
-                description: interfaces replace the card. The operator uses the first
-                  one.
+                description: interfaces are the agent's endpoints, which the operator
+                  uses instead of those in a card. It calls the first one.
                 items:
                   description: AgentInterface is one endpoint of an agent (A2A 1.0,
                     AgentInterface).
@@ -676,8 +682,9 @@ spec:
                       type: string
                     protocolVersion:
                       default: "1.0"
-                      description: protocolVersion is 1.x, or 0.3 over JSONRPC. 0.3
-                        has no lookups and no tenants, and media types only for files.
+                      description: |-
+                        protocolVersion is the version of A2A: 1.x, or 0.3 with the binding JSONRPC. Version 0.3 can't list tasks, has no
+                        tenants, and has media types only for files.
                       maxLength: 16
                       pattern: ^(1(\.[0-9]+){0,2}|0\.3(\.[0-9]+)?)$
                       type: string
@@ -713,9 +720,10 @@ spec:
                 x-kubernetes-list-type: atomic
               sessionHeader:
                 description: |-
-                  sessionHeader names a header by which the agent's platform routes calls to the machine that has a conversation.
-                  Its value is a UUID, which is the same for all calls about a job, its replies, its refinements, and other jobs with
-                  the same spec.contextId. It stays the same after a restart of the manager, a restore and a rebuild from Git.
+                  sessionHeader is the name of an HTTP header that the agent's platform uses to route all calls of a conversation
+                  to the same instance. The operator sets the header to a UUID.
+                  The UUID is the same for a job, its replies, its refinements, and other jobs with the same spec.contextId. It
+                  doesn't change after a restart of the manager, a restore from a backup or a rebuild from Git.
                 maxLength: 128
                 minLength: 1
                 type: string
@@ -728,8 +736,8 @@ spec:
                   rule: '!self.lowerAscii().replace(''_'', ''-'').matches(''^(accept|accept-encoding|connection|content-.*|cookie|date|expect|forwarded|grpc-.*|host|http2-settings|(x-)?idempotency-key|keep-alive|proxy-.*|te|traceparent|tracestate|trailer|transfer-encoding|upgrade|user-agent|via|x-forwarded-.*|(x-)?a2a-.*)$'')'
               suspend:
                 description: |-
-                  suspend stops new tasks, also those of retries. The operator keeps following the running tasks, and sends replies.
-                  A job that waits still ends at its deliveryDeadline.
+                  suspend keeps the operator from starting new tasks at this agent, including retries. It still follows running
+                  tasks and sends replies. The deliveryDeadline of a waiting job keeps running.
                 type: boolean
               tls:
                 description: tls configures the trusted CAs and the client certificate.
@@ -807,8 +815,8 @@ spec:
                 properties:
                   maxPollInterval:
                     default: 60s
-                    description: maxPollInterval is the limit of that growth, and
-                      the interval while a task has a stream.
+                    description: maxPollInterval is the longest time between polls.
+                      It is also the interval while a stream reports on the task.
                     maxLength: 64
                     type: string
                     x-kubernetes-validations:
@@ -819,8 +827,9 @@ spec:
                   mode:
                     default: Auto
                     description: |-
-                      mode says what triggers an early poll. Auto: streams and push notifications, if the card offers them.
-                      Subscribe: streams, whatever the card says. Push: push notifications, also without a card. Poll: neither.
+                      mode says how the operator learns about a change before the next regular poll.
+                      Auto uses streams and push notifications if the card offers them. Subscribe uses streams even if the card doesn't
+                      offer them. Push uses push notifications, even without a card. Poll uses neither.
                     enum:
                     - Auto
                     - Poll
@@ -1171,8 +1180,9 @@ spec:
                     type: string
                   protocolVersion:
                     default: "1.0"
-                    description: protocolVersion is 1.x, or 0.3 over JSONRPC. 0.3
-                      has no lookups and no tenants, and media types only for files.
+                    description: |-
+                      protocolVersion is the version of A2A: 1.x, or 0.3 with the binding JSONRPC. Version 0.3 can't list tasks, has no
+                      tenants, and has media types only for files.
                     maxLength: 16
                     pattern: ^(1(\.[0-9]+){0,2}|0\.3(\.[0-9]+)?)$
                     type: string

@@ -74,8 +74,9 @@ spec:
             description: spec is the message and the agent it goes to.
             properties:
               acceptedOutputModes:
-                description: acceptedOutputModes are the media types wanted for results;
-                  any if absent. They are immutable.
+                description: |-
+                  acceptedOutputModes are the media types in which the agent should return results. By default any type is
+                  accepted. The list is immutable.
                 items:
                   maxLength: 128
                   minLength: 1
@@ -86,8 +87,8 @@ spec:
                 x-kubernetes-list-type: atomic
               activeDeadlineSeconds:
                 description: |-
-                  activeDeadlineSeconds limits each task's time from status.startTime. After it the operator cancels the task.
-                  If the task still runs a minute later, the Delegation is Failed.
+                  activeDeadlineSeconds limits how long each task may run, counted from status.startTime. The operator then cancels
+                  the task. If the task still runs a minute later, the Delegation is Failed.
                 format: int64
                 maximum: 315360000
                 minimum: 1
@@ -107,8 +108,8 @@ spec:
                     type: string
                   namespace:
                     description: |-
-                      namespace is the namespace of the RemoteAgent; the Delegation's by default.
-                      Another namespace's RemoteAgent must allow this one.
+                      namespace is the namespace of the RemoteAgent. It defaults to the Delegation's namespace.
+                      A RemoteAgent in another namespace must allow the Delegation's namespace in spec.allowedNamespaces.
                     maxLength: 63
                     minLength: 1
                     pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
@@ -122,8 +123,9 @@ spec:
                 type: boolean
               author:
                 description: |-
-                  author is the creating user, as kubectl auth whoami shows it; an admission policy refuses other names.
-                  It is immutable. The agent receives it in the message's metadata, as https://a2a.delegation.dev/author.
+                  author is the name of the user who creates the Delegation, as kubectl auth whoami shows it. An admission policy
+                  refuses any other name. It is immutable.
+                  The agent receives it in the message's metadata, under the key https://a2a.delegation.dev/author.
                 maxLength: 512
                 minLength: 1
                 type: string
@@ -135,21 +137,20 @@ spec:
                 type: boolean
               contextId:
                 description: |-
-                  contextId names the conversation.
-                  It defaults to the context of the continued or refined task, or else to a UUID that derives from the namespace
-                  and the messageId.
-                  At a RemoteAgent of another namespace, the operator sends a UUID that derives from the namespace and this value.
-                  A message waits while another task of its context is unfinished, since an agent could take it for a reply.
-                  It is immutable once set.
+                  contextId identifies the conversation that the message belongs to. It is immutable once set.
+                  A reply or a refinement defaults to the context of the task that it refers to. Other messages default to a UUID
+                  that the operator derives from the namespace and the messageId.
+                  If the RemoteAgent is in another namespace, the operator sends a UUID derived from the namespace and this value.
+                  A message waits while another task in its context is unfinished, because the agent could mistake it for a reply.
                 maxLength: 256
                 minLength: 1
                 pattern: ^[!-~]+$
                 type: string
               continues:
                 description: |-
-                  continues makes the message a reply to a job's question. It waits until the agent asks.
-                  Of several replies to one question, the operator sends only the oldest.
-                  A reply is Completed when the agent has accepted it; the job has the further questions and the results.
+                  continues makes this Delegation a reply to the question of another Delegation, the job. The operator sends the
+                  reply when the agent asks that question. If a question has several replies, it sends only the oldest.
+                  A reply is Completed as soon as the agent has accepted it. Further questions and the results appear in the job.
                 properties:
                   digest:
                     description: |-
@@ -168,9 +169,9 @@ spec:
                     type: string
                   question:
                     description: |-
-                      question is the number in the job's status.questions.
-                      It defaults to the question that is open when the operator first sees the reply, or else to the next one.
-                      The numbers start again with each task of the job.
+                      question is the number of the question in the job's status.questions. The numbers start again with each task.
+                      It defaults to the question that is open when the operator first sees the reply. If no question is open then, it
+                      defaults to the next question.
                     format: int32
                     maximum: 2147483647
                     minimum: 1
@@ -184,8 +185,8 @@ spec:
               deletionPolicy:
                 default: Cancel
                 description: |-
-                  deletionPolicy says what deletion does to the task: Cancel cancels it, Orphan lets it run.
-                  Deletion waits 5 minutes at most. Deleting a reply cancels nothing.
+                  deletionPolicy says what happens to the task if the Delegation is deleted. Cancel cancels the task, and Orphan
+                  lets it run. The deletion waits at most 5 minutes for the agent. Deleting a reply cancels nothing.
                 enum:
                 - Cancel
                 - Orphan
@@ -193,8 +194,9 @@ spec:
               deliveryDeadline:
                 default: 72h
                 description: |-
-                  deliveryDeadline limits delivery, counted from the creation or from the start of a retry, including time spent
-                  suspended or waiting. After it the Delegation is Undelivered, or Unknown if the agent may have the message.
+                  deliveryDeadline is how long the operator tries to deliver the message. It counts from the Delegation's creation
+                  or from the start of a retry, and includes time spent suspended or waiting.
+                  The Delegation then becomes Undelivered, or Unknown if the agent may have the message.
                 maxLength: 64
                 type: string
                 x-kubernetes-validations:
@@ -274,10 +276,10 @@ spec:
                           properties:
                             artifactRef:
                               description: |-
-                                artifactRef takes a result of another Delegation, with its media type and its name as the filename.
-                                The message waits until that Delegation completes.
-                                If that Delegation has failed, the message waits for a retry until its own deliveryDeadline.
-                                If that Delegation was canceled, the message is Rejected with the reason InvalidReference.
+                                artifactRef takes a result of another Delegation. The part gets the result's media type, and the result's name as
+                                its filename. The message waits until the other Delegation has completed.
+                                If the other Delegation fails, the message waits for a retry of it, at most until deliveryDeadline.
+                                If the other Delegation is canceled, the message is Rejected with the reason InvalidReference.
                               properties:
                                 delegation:
                                   description: delegation names the Delegation that
@@ -353,10 +355,11 @@ spec:
                 type: object
               messageId:
                 description: |-
-                  messageId names the message to the agent. It defaults to the object's UID. It never changes.
-                  Set it in manifests kept in Git: the operator then looks for an existing task before the first attempt.
-                  A retry after a task that has ended is sent as `<messageId>-retry-<n>`, where n counts the job's earlier tasks.
-                  At a RemoteAgent of another namespace, the operator sends `<namespace>/<messageId>`.
+                  messageId identifies the message at the agent. It defaults to the object's UID, and is immutable once set.
+                  Set it in manifests that are kept in Git. The operator then looks for an existing task before the first attempt,
+                  so a rebuilt cluster can find the task again.
+                  A retry that follows an earlier task is sent as `<messageId>-retry-<n>`, where n is the number of earlier tasks.
+                  If the RemoteAgent is in another namespace, the operator sends `<namespace>/<messageId>`.
                 maxLength: 200
                 minLength: 1
                 pattern: ^[A-Za-z0-9]([A-Za-z0-9._:/-]*[A-Za-z0-9])?$
@@ -367,17 +370,17 @@ spec:
                   rule: '!self.matches(''-retry-[0-9]+$'')'
               notAfter:
                 description: |-
-                  notAfter is the latest time for the first attempt, so that an old manifest starts no work.
-                  After it the Delegation is Undelivered, unless a lookup of the manifest's messageId finds its task.
-                  After it no retry is sent either, unless a person requests the retry.
+                  notAfter is the latest time for the first attempt. It keeps an old manifest from starting work.
+                  After this time, an unsent Delegation becomes Undelivered, unless the operator finds an existing task for
+                  spec.messageId. The operator also sends no more retries, except those that a person requests.
                 format: date-time
                 pattern: ^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}([.][0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$
                 type: string
               onUnknown:
                 default: Escalate
                 description: |-
-                  onUnknown says what happens if an attempt's outcome can't be determined. Escalate waits for a person.
-                  Resend sends the message again, up to five times; each time may create another task.
+                  onUnknown says what happens if the operator can't find out whether the agent has the message. Escalate waits for
+                  a person. Resend sends the message again, up to five times, and each copy may create another task.
                 enum:
                 - Escalate
                 - Resend
@@ -389,9 +392,9 @@ spec:
                   store:
                     default: ConfigMap
                     description: |-
-                      store is ConfigMap, Bucket or None.
-                      ConfigMap keeps texts up to 2 KiB in the status, and about 3.5 MiB of other content in ConfigMaps.
-                      The rest goes to the manager's bucket, if it has one.
+                      store is where the content of results is kept.
+                      ConfigMap keeps texts of up to 2 KiB in the status, and about 3.5 MiB of other content in ConfigMaps. Further
+                      content goes to the manager's bucket, if one is configured.
                       Bucket keeps all results in that bucket, and no preview in the cluster. Questions stay in the cluster.
                       None keeps only names, sizes, digests and links.
                     enum:
@@ -415,8 +418,9 @@ spec:
                 type: object
               refines:
                 description: |-
-                  refines names Delegations to follow up. The message waits until they finish, however they end.
-                  It starts a new task in the context of the first, with their tasks as referenceTaskIds.
+                  refines names earlier jobs that this job follows up. The message waits until they have finished, whether or not
+                  they succeeded. It then starts a new task in the context of the first job in the list, and refers to the tasks of
+                  all of them in referenceTaskIds.
                 items:
                   description: DelegationReference names a Delegation in the same
                     namespace.
@@ -439,14 +443,15 @@ spec:
                   rule: self.all(a, self.exists_one(b, b.name == a.name))
               resolution:
                 description: |-
-                  resolution is a person's decision about the phase Unknown; Resend also applies to the reason WrongEndpoint.
-                  Once carried out it is immutable, unless the Delegation is Unknown or Pending again.
+                  resolution is a person's decision about a Delegation in the phase Unknown. The action Resend can also be used if
+                  the reason is WrongEndpoint. After the operator has carried out the decision, it can be changed only if the
+                  Delegation is Unknown or Pending again.
                 properties:
                   action:
                     description: |-
-                      action is Adopt, Resend or Abandon. Adopt binds the task in taskId.
-                      Resend sends the message once more, which may create a second task.
-                      Abandon leaves the Delegation Unknown and stops the lookups.
+                      action is the decision. With Adopt, the operator follows the task in taskId as this Delegation's task.
+                      With Resend, it sends the message once more, which may create a second task.
+                      With Abandon, it leaves the Delegation Unknown and stops looking for the task.
                     enum:
                     - Adopt
                     - Resend
@@ -454,8 +459,9 @@ spec:
                     type: string
                   attempt:
                     description: |-
-                      attempt limits the decision to this attempt, which must be the latest. Update it to request another Resend.
-                      After a retry it is required, so that a decision about an earlier message doesn't apply again.
+                      attempt is the number of the attempt that the decision is about, which must be the latest (status.attempts).
+                      To request another Resend, update this number. It is required after a retry, so that a decision about an earlier
+                      message isn't applied again.
                     format: int32
                     maximum: 2147483647
                     minimum: 1
@@ -472,8 +478,8 @@ spec:
                     type: string
                   taskId:
                     description: |-
-                      taskId is the task to adopt. Its history must contain the messageId.
-                      A task without history is accepted only if the RemoteAgent isn't shared.
+                      taskId is the task to adopt. The task's history must contain the messageId.
+                      A task without a history is accepted only if the RemoteAgent isn't shared with other namespaces.
                     maxLength: 1024
                     minLength: 1
                     type: string
@@ -502,8 +508,8 @@ spec:
                       rule: self.matches('^([0-9]+([.][0-9]+)?(ns|us|µs|ms|s|m|h))+$')
                         && duration(self) >= duration('1s')
                   limit:
-                    description: limit is how many tasks may follow the first one.
-                      The tasks of requested retries count too.
+                    description: limit is the maximum number of tasks after the first
+                      one. Tasks of retries that a person requested count too.
                     format: int32
                     maximum: 100
                     minimum: 0
@@ -528,20 +534,20 @@ spec:
                     type: string
                   force:
                     description: |-
-                      force accepts that the work may be done twice.
-                      The operator demands it if the agent never reported the end of the task, or if another Delegation may have sent
-                      the message.
+                      force confirms that the work may be done twice. It is required if the agent never reported the end of the task,
+                      or if another Delegation may have sent the message.
                     type: boolean
                   messageId:
                     description: |-
-                      messageId is the status.delivery.messageId whose failure the person saw.
-                      The operator ignores the request if a later retry has another id.
+                      messageId is the value that status.delivery.messageId had when the person saw the failure.
+                      If the job has since been retried under another id, the operator ignores the request.
                     maxLength: 300
                     minLength: 1
                     type: string
                   number:
-                    description: number counts the requests, from 1. The operator
-                      ignores a number that isn't above the last one it carried out.
+                    description: |-
+                      number is the number of this request, starting at 1. The operator ignores the request unless the number is higher
+                      than that of the last request that it carried out.
                     format: int32
                     maximum: 1000000
                     minimum: 1
@@ -554,13 +560,15 @@ spec:
                 - number
                 type: object
               suspend:
-                description: suspend delays the first attempt of the job and of each
-                  retry. It has no effect on a message that was attempted.
+                description: |-
+                  suspend keeps the operator from starting the job or a retry. Once the operator has made an attempt to send a
+                  message, suspend no longer affects that message.
                 type: boolean
               ttlSecondsAfterFinished:
                 description: |-
-                  ttlSecondsAfterFinished is how long a finished or abandoned Delegation is kept; forever if absent.
-                  Don't set it in manifests kept in Git: the next sync would create the Delegation again.
+                  ttlSecondsAfterFinished is how long the operator keeps a finished or abandoned Delegation before deleting it. By
+                  default it is kept forever.
+                  Don't set it in manifests that are kept in Git, because the next sync would create the Delegation again.
                 format: int32
                 maximum: 2147483647
                 minimum: 0
@@ -644,8 +652,9 @@ spec:
           status:
             default:
               observedGeneration: -1
-            description: status is the observed state of the message and its task.
-              After a retry it describes the latest ones.
+            description: |-
+              status is the observed state of the message and its task. After a retry, it describes the latest message and
+              task.
             properties:
               artifacts:
                 description: |-
@@ -939,8 +948,9 @@ spec:
                         maxLength: 256
                         type: string
                       message:
-                        description: message has the details, at most 1 KiB. At a
-                          RemoteAgent of another namespace only a refusal has them.
+                        description: |-
+                          message has the details, at most 1 KiB. If the RemoteAgent is in another namespace, it is set only if the agent
+                          has refused the message.
                         maxLength: 4096
                         type: string
                     required:
@@ -948,9 +958,8 @@ spec:
                     type: object
                   messageId:
                     description: |-
-                      messageId is the id under which the message is sent.
-                      It is spec.messageId, with the namespace in front of it at a RemoteAgent of another namespace, and with
-                      -retry-<n> behind it after earlier tasks.
+                      messageId is the id under which the message is sent. It is spec.messageId, with the prefix `<namespace>/` if the
+                      RemoteAgent is in another namespace, and with the suffix `-retry-<n>` if the job has had earlier tasks.
                     maxLength: 512
                     type: string
                   nextAttemptTime:
@@ -1268,12 +1277,14 @@ spec:
                       - name
                       x-kubernetes-list-type: map
                     digest:
-                      description: digest covers the task's id, the number and the
-                        content, but not the query of a link. See spec.continues.digest.
+                      description: |-
+                        digest identifies the question, for use in a reply's spec.continues.digest. It is a hash of the task's id, the
+                        question's number and its content. The query strings of links are left out.
                       maxLength: 128
                       type: string
                     fingerprint:
-                      description: fingerprint tells this question from the next one.
+                      description: fingerprint lets the operator distinguish this
+                        question from the next one.
                       properties:
                         artifacts:
                           description: artifacts is the SHA-256 of the artifacts that
@@ -1307,8 +1318,8 @@ spec:
                         rule: self >= 0
                     numberUncertain:
                       description: |-
-                        numberUncertain is true if the task may have asked questions that the operator didn't see, and its history doesn't
-                        tell. The operator then sends only a reply that has this question's digest.
+                        numberUncertain is true if the operator may have missed earlier questions, and can't count them in the task's
+                        history. The operator then sends a reply only if it has this question's digest.
                       type: boolean
                     omittedArtifacts:
                       description: omittedArtifacts describes missing results. It
@@ -1352,11 +1363,12 @@ spec:
                       type: string
                     repeated:
                       description: |-
-                        repeated is true if the task still asked the previous question 30 seconds after it accepted the reply.
-                        The agent may only be slow, so the operator sends only a reply that has this question's digest.
+                        repeated is true if the task was still asking the previous question 30 seconds after it had accepted the reply.
+                        The agent may only be slow, so the operator sends a further reply only if it has this question's digest.
                       type: boolean
                     reply:
-                      description: reply is the reply that claimed the question last.
+                      description: reply is the latest reply for which the operator
+                        has reserved the question.
                       properties:
                         author:
                           description: author is that Delegation's spec.author.
@@ -1379,8 +1391,8 @@ spec:
                           type: string
                         time:
                           description: |-
-                            time is when the operator learned that the agent has accepted the reply.
-                            Until then it is absent, and the claim ends if the reply finishes or is deleted.
+                            time is when the operator learned that the agent has accepted the reply. While it is absent, the question becomes
+                            free for other replies if this reply finishes or is deleted.
                           format: date-time
                           pattern: ^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}([.][0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$
                           type: string
@@ -1414,10 +1426,10 @@ spec:
                 type: string
               result:
                 description: |-
-                  result is the main result: what the model finally said. It is the last plain text or Markdown among the task's
-                  artifacts, or else their last other text, or else the agent's last message. Thoughts, tool calls and whatever came
-                  before a tool call don't count, as far as the agent marks them.
-                  It is absent if there is no such text, and if the task has ended without completing.
+                  result is the main result, which is the model's final text. The operator takes the last plain text or Markdown
+                  among the task's artifacts. If there is none, it takes the last text of another type, and then the agent's last
+                  message. It skips thoughts, tool calls and everything before a tool call, if the agent marks them.
+                  The field is absent if there is no such text, or if the task has ended without completing.
                 properties:
                   artifact:
                     description: artifact is the name of the result in status.artifacts.
@@ -1432,10 +1444,10 @@ spec:
                 - artifact
                 type: object
               retryHistory:
-                description: retryHistory says how the job had ended before each of
-                  its last 100 retries, the oldest first.
+                description: retryHistory lists the failures that led to the last
+                  100 retries, the oldest first.
                 items:
-                  description: RetryRecord says how a job had ended before a retry.
+                  description: RetryRecord describes a failure that led to a retry.
                   properties:
                     message:
                       description: message is the beginning of what the agent said
@@ -1477,14 +1489,15 @@ spec:
                 pattern: ^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}([.][0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$
                 type: string
               state:
-                description: state is the task's A2A state, such as TASK_STATE_WORKING.
-                  A reply keeps the state in which it was accepted.
+                description: |-
+                  state is the task's A2A state, such as TASK_STATE_WORKING. In a reply, it is the state that the task had when the
+                  agent accepted the reply.
                 maxLength: 256
                 type: string
               stateMessage:
                 description: |-
                   stateMessage is a preview of the message that the agent sent with that state, at most 1 KiB.
-                  While the task asks, that message is in status.question instead.
+                  If that message is an open question, it is in status.question instead.
                 maxLength: 4096
                 type: string
               stateTime:
@@ -1511,7 +1524,7 @@ spec:
               taskMetadata:
                 description: |-
                   taskMetadata is the metadata that the agent gave the task, such as token counts and costs.
-                  Above 8 KiB only the smallest members are kept, and its member "truncated" is true.
+                  If it exceeds 8 KiB, the operator keeps only the smallest entries, and adds the entry "truncated": true.
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
             type: object

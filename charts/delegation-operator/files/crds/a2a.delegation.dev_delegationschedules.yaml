@@ -78,8 +78,9 @@ spec:
               concurrencyPolicy:
                 default: Allow
                 description: |-
-                  concurrencyPolicy applies if a run is due while another is active, which includes asking and Unknown.
-                  Allow starts it. Forbid waits for the other run. Replace cancels the other run and waits for its end.
+                  concurrencyPolicy says what happens if a run is due while an earlier run is unfinished. A run that waits for a
+                  reply or is Unknown counts as unfinished. Allow starts the new run. Forbid waits for the earlier run.
+                  Replace cancels the earlier run, and waits until it has ended.
                 enum:
                 - Allow
                 - Forbid
@@ -87,9 +88,8 @@ spec:
                 type: string
               failedRunsHistoryLimit:
                 default: 1
-                description: |-
-                  failedRunsHistoryLimit is how many runs are kept that finished without completing. Unknown runs are kept until
-                  they are abandoned.
+                description: failedRunsHistoryLimit is how many unsuccessful runs
+                  are kept. Unknown runs are kept until they are abandoned.
                 format: int32
                 maximum: 1000
                 minimum: 0
@@ -99,8 +99,8 @@ spec:
                   rule: self >= 0
               messageIdQualifier:
                 description: |-
-                  messageIdQualifier is added to the runs' messageIds, NAMESPACE/NAME/TIME.
-                  Set it if two clusters run this schedule at one agent and each needs its own tasks. It is immutable.
+                  messageIdQualifier is added to the messageId of each run, which is NAMESPACE/NAME/TIME without it.
+                  Set it if two clusters run this schedule against the same agent, and each needs its own tasks. It is immutable.
                 maxLength: 48
                 minLength: 1
                 pattern: ^[A-Za-z0-9]([A-Za-z0-9._-]*[A-Za-z0-9])?$
@@ -119,8 +119,8 @@ spec:
                     +[0-9A-Za-z*?/,-]+){4})$')
               startingDeadlineSeconds:
                 description: |-
-                  startingDeadlineSeconds is how late a run may start; no limit if absent.
-                  Of several late runs only the latest starts. No run starts for a time before the schedule was created.
+                  startingDeadlineSeconds is how long after its scheduled time a run may still start. By default there is no limit.
+                  If several runs are late, only the latest starts. No run starts for a time before the schedule was created.
                 format: int64
                 maximum: 315360000
                 minimum: 1
@@ -190,8 +190,9 @@ spec:
                       The messageId derives from the schedule and the time.
                     properties:
                       acceptedOutputModes:
-                        description: acceptedOutputModes are the media types wanted
-                          for results; any if absent. They are immutable.
+                        description: |-
+                          acceptedOutputModes are the media types in which the agent should return results. By default any type is
+                          accepted. The list is immutable.
                         items:
                           maxLength: 128
                           minLength: 1
@@ -202,8 +203,8 @@ spec:
                         x-kubernetes-list-type: atomic
                       activeDeadlineSeconds:
                         description: |-
-                          activeDeadlineSeconds limits each task's time from status.startTime. After it the operator cancels the task.
-                          If the task still runs a minute later, the Delegation is Failed.
+                          activeDeadlineSeconds limits how long each task may run, counted from status.startTime. The operator then cancels
+                          the task. If the task still runs a minute later, the Delegation is Failed.
                         format: int64
                         maximum: 315360000
                         minimum: 1
@@ -223,8 +224,8 @@ spec:
                             type: string
                           namespace:
                             description: |-
-                              namespace is the namespace of the RemoteAgent; the Delegation's by default.
-                              Another namespace's RemoteAgent must allow this one.
+                              namespace is the namespace of the RemoteAgent. It defaults to the Delegation's namespace.
+                              A RemoteAgent in another namespace must allow the Delegation's namespace in spec.allowedNamespaces.
                             maxLength: 63
                             minLength: 1
                             pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
@@ -234,19 +235,19 @@ spec:
                         type: object
                       author:
                         description: |-
-                          author is the creating user, as kubectl auth whoami shows it; an admission policy refuses other names.
-                          It is immutable. The agent receives it in the message's metadata, as https://a2a.delegation.dev/author.
+                          author is the name of the user who creates the Delegation, as kubectl auth whoami shows it. An admission policy
+                          refuses any other name. It is immutable.
+                          The agent receives it in the message's metadata, under the key https://a2a.delegation.dev/author.
                         maxLength: 512
                         minLength: 1
                         type: string
                       contextId:
                         description: |-
-                          contextId names the conversation.
-                          It defaults to the context of the continued or refined task, or else to a UUID that derives from the namespace
-                          and the messageId.
-                          At a RemoteAgent of another namespace, the operator sends a UUID that derives from the namespace and this value.
-                          A message waits while another task of its context is unfinished, since an agent could take it for a reply.
-                          It is immutable once set.
+                          contextId identifies the conversation that the message belongs to. It is immutable once set.
+                          A reply or a refinement defaults to the context of the task that it refers to. Other messages default to a UUID
+                          that the operator derives from the namespace and the messageId.
+                          If the RemoteAgent is in another namespace, the operator sends a UUID derived from the namespace and this value.
+                          A message waits while another task in its context is unfinished, because the agent could mistake it for a reply.
                         maxLength: 256
                         minLength: 1
                         pattern: ^[!-~]+$
@@ -254,8 +255,8 @@ spec:
                       deletionPolicy:
                         default: Cancel
                         description: |-
-                          deletionPolicy says what deletion does to the task: Cancel cancels it, Orphan lets it run.
-                          Deletion waits 5 minutes at most. Deleting a reply cancels nothing.
+                          deletionPolicy says what happens to the task if the Delegation is deleted. Cancel cancels the task, and Orphan
+                          lets it run. The deletion waits at most 5 minutes for the agent. Deleting a reply cancels nothing.
                         enum:
                         - Cancel
                         - Orphan
@@ -263,8 +264,9 @@ spec:
                       deliveryDeadline:
                         default: 72h
                         description: |-
-                          deliveryDeadline limits delivery, counted from the creation or from the start of a retry, including time spent
-                          suspended or waiting. After it the Delegation is Undelivered, or Unknown if the agent may have the message.
+                          deliveryDeadline is how long the operator tries to deliver the message. It counts from the Delegation's creation
+                          or from the start of a retry, and includes time spent suspended or waiting.
+                          The Delegation then becomes Undelivered, or Unknown if the agent may have the message.
                         maxLength: 64
                         type: string
                         x-kubernetes-validations:
@@ -345,10 +347,10 @@ spec:
                                   properties:
                                     artifactRef:
                                       description: |-
-                                        artifactRef takes a result of another Delegation, with its media type and its name as the filename.
-                                        The message waits until that Delegation completes.
-                                        If that Delegation has failed, the message waits for a retry until its own deliveryDeadline.
-                                        If that Delegation was canceled, the message is Rejected with the reason InvalidReference.
+                                        artifactRef takes a result of another Delegation. The part gets the result's media type, and the result's name as
+                                        its filename. The message waits until the other Delegation has completed.
+                                        If the other Delegation fails, the message waits for a retry of it, at most until deliveryDeadline.
+                                        If the other Delegation is canceled, the message is Rejected with the reason InvalidReference.
                                       properties:
                                         delegation:
                                           description: delegation names the Delegation
@@ -427,8 +429,8 @@ spec:
                       onUnknown:
                         default: Escalate
                         description: |-
-                          onUnknown says what happens if an attempt's outcome can't be determined. Escalate waits for a person.
-                          Resend sends the message again, up to five times; each time may create another task.
+                          onUnknown says what happens if the operator can't find out whether the agent has the message. Escalate waits for
+                          a person. Resend sends the message again, up to five times, and each copy may create another task.
                         enum:
                         - Escalate
                         - Resend
@@ -440,9 +442,9 @@ spec:
                           store:
                             default: ConfigMap
                             description: |-
-                              store is ConfigMap, Bucket or None.
-                              ConfigMap keeps texts up to 2 KiB in the status, and about 3.5 MiB of other content in ConfigMaps.
-                              The rest goes to the manager's bucket, if it has one.
+                              store is where the content of results is kept.
+                              ConfigMap keeps texts of up to 2 KiB in the status, and about 3.5 MiB of other content in ConfigMaps. Further
+                              content goes to the manager's bucket, if one is configured.
                               Bucket keeps all results in that bucket, and no preview in the cluster. Questions stay in the cluster.
                               None keeps only names, sizes, digests and links.
                             enum:
@@ -466,8 +468,9 @@ spec:
                         type: object
                       refines:
                         description: |-
-                          refines names Delegations to follow up. The message waits until they finish, however they end.
-                          It starts a new task in the context of the first, with their tasks as referenceTaskIds.
+                          refines names earlier jobs that this job follows up. The message waits until they have finished, whether or not
+                          they succeeded. It then starts a new task in the context of the first job in the list, and refers to the tasks of
+                          all of them in referenceTaskIds.
                         items:
                           description: DelegationReference names a Delegation in the
                             same namespace.
@@ -506,8 +509,9 @@ spec:
                               rule: self.matches('^([0-9]+([.][0-9]+)?(ns|us|µs|ms|s|m|h))+$')
                                 && duration(self) >= duration('1s')
                           limit:
-                            description: limit is how many tasks may follow the first
-                              one. The tasks of requested retries count too.
+                            description: limit is the maximum number of tasks after
+                              the first one. Tasks of retries that a person requested
+                              count too.
                             format: int32
                             maximum: 100
                             minimum: 0
@@ -519,13 +523,15 @@ spec:
                         - limit
                         type: object
                       suspend:
-                        description: suspend delays the first attempt of the job and
-                          of each retry. It has no effect on a message that was attempted.
+                        description: |-
+                          suspend keeps the operator from starting the job or a retry. Once the operator has made an attempt to send a
+                          message, suspend no longer affects that message.
                         type: boolean
                       ttlSecondsAfterFinished:
                         description: |-
-                          ttlSecondsAfterFinished is how long a finished or abandoned Delegation is kept; forever if absent.
-                          Don't set it in manifests kept in Git: the next sync would create the Delegation again.
+                          ttlSecondsAfterFinished is how long the operator keeps a finished or abandoned Delegation before deleting it. By
+                          default it is kept forever.
+                          Don't set it in manifests that are kept in Git, because the next sync would create the Delegation again.
                         format: int32
                         maximum: 2147483647
                         minimum: 0
@@ -548,8 +554,9 @@ spec:
                 type: object
               timeZone:
                 description: |-
-                  timeZone is an IANA name, such as Europe/Berlin; UTC if absent. A time that a clock change repeats runs twice.
-                  A skipped time runs at the end of the gap, unless another run follows within an hour.
+                  timeZone is an IANA name, such as Europe/Berlin. It defaults to UTC.
+                  If a change of the clocks repeats a run's time, the job runs twice. If it skips the time, the job runs at the end
+                  of the gap, unless another run follows within an hour.
                 maxLength: 64
                 minLength: 1
                 type: string
@@ -659,8 +666,9 @@ spec:
                 - type
                 x-kubernetes-list-type: map
               lastEditTime:
-                description: lastEditTime is when the operator saw that they had changed.
-                  No run starts for an earlier time.
+                description: |-
+                  lastEditTime is when the operator saw a change of the schedule or the time zone. No run starts for an earlier
+                  time.
                 format: date-time
                 pattern: ^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}([.][0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$
                 type: string
