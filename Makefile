@@ -235,6 +235,12 @@ examples interop interop-frameworks: export PATH := $(if $(EXAMPLES_NODE),$(absp
 .PHONY: examples
 examples: $(EXAMPLES_NODE) $(EXAMPLES_MODULES) ## Install the agents of examples/, and Node.js 24 if it is missing.
 
+# The program of docs/python.md runs with this Python.
+PYTHON_DIR := $(BIN)/conda-forge-python
+
+$(PYTHON_DIR)/bin/python3:
+	micromamba create --yes --quiet --prefix $(abspath $(PYTHON_DIR)) --override-channels --channel conda-forge python=3.12 python-kubernetes=35.0.0
+
 # INTEROP_FLAGS= compares the tables with what the tests see, instead of writing them.
 INTEROP_FLAGS ?= -update
 
@@ -243,8 +249,8 @@ interop: interop-frameworks $(INTEROP_MODULES) interop-deps ## Run the operator 
 	go -C test/interop test -count=1 . $(INTEROP_FLAGS)
 
 .PHONY: interop-frameworks
-interop-frameworks: examples control-plane build ## Run only the frameworks of make interop.
-	go -C test/interop test -vet=off -count=1 -timeout=20m -run TestFrameworks -frameworks $(INTEROP_FLAGS) $(TEST_FLAGS)
+interop-frameworks: examples control-plane build $(HELM) $(PYTHON_DIR)/bin/python3 ## Run only the frameworks of make interop, and the pages that use them.
+	go -C test/interop test -vet=off -count=1 -timeout=20m -run 'TestFrameworks|TestFirstAgent' -frameworks $(INTEROP_FLAGS) $(TEST_FLAGS)
 
 ##@ Build
 

@@ -45,6 +45,7 @@ if (authentication) {
     authentication(request).then(() => next(), refuse);
   });
 }
+app.use(express.json({ limit: '50mb' }));
 
 const { protocol, hostname, port } = shop.publicURL;
 await toA2a(agent, {
