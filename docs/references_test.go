@@ -75,6 +75,19 @@ func TestCitedTestsExist(t *testing.T) {
 	}
 }
 
+// A user can do nothing with the name of a test, except where it is the evidence for a promise.
+func TestOnlyPagesWithPromisesNameTests(t *testing.T) {
+	allowed := []string{"docs/guarantees.md", "docs/security.md", "docs/development.md"}
+	for name, text := range readTextFiles(t) {
+		if path.Ext(name) != ".md" || slices.Contains(allowed, name) || strings.Contains(name, "/testdata/") {
+			continue
+		}
+		for _, test := range citedTest.FindAllString(text, -1) {
+			t.Errorf("%s names %s: remove the name, because only %s may name tests", name, test, strings.Join(allowed, ", "))
+		}
+	}
+}
+
 // hasAnchor derives anchors from headings as GitHub does.
 func hasAnchor(page, anchor string) bool {
 	headings := heading.FindAllStringSubmatch(codeBlock.ReplaceAllString(page, ""), -1)

@@ -42,7 +42,7 @@ func (m *matrix) compare(t *testing.T, page string, size int, render func() stri
 		}
 		t.Skipf("%d of %d cells ran: the table of docs/%s is not compared", ran, size, page)
 	}
-	tableBegin, tableEnd := "<!-- begin: written by "+t.Name()+" -->\n", "<!-- end -->\n"
+	tableBegin, tableEnd := "<!-- begin: written by make interop -->\n", "<!-- end -->\n"
 	path := filepath.Join(harness.Root(t), "docs", page)
 	doc, err := os.ReadFile(path)
 	if err != nil {
