@@ -21,9 +21,11 @@ const (
 	ListTasks   Operation = "ListTasks"
 	GetTask     Operation = "GetTask"
 	CancelTask  Operation = "CancelTask"
-	// SearchTask is a GetTask that is Absent unless the task's history has the message of the Query.
+	// SearchTask isn't an operation of A2A. It is a GetTask whose outcome is Absent unless the task's history has the
+	// message that the Query names.
 	SearchTask Operation = "SearchTask"
-	// ListContext is a ListTasks that is Absent unless the Query's context has an unfinished task. Others has its id.
+	// ListContext isn't an operation of A2A. It is a ListTasks whose outcome is Absent unless the Query's context has an
+	// unfinished task. The result's Others has the id of that task.
 	ListContext Operation = "ListContext"
 )
 
@@ -31,18 +33,18 @@ const (
 type Result struct {
 	Operation Operation
 	wire.Exchange
-	// Attempt is the attempt that SendMessage made, as it was journalled, or was to be.
+	// Attempt is the journal's record of a SendMessage call. It is also set if writing that record failed.
 	Attempt Attempt
 	// Endpoint is the digest of the endpoint that was called, and Credentials the version of the call's credentials.
 	Endpoint, Credentials string
 	// Started and At are when the call began and ended.
 	Started, At time.Time
-	// Since is when the call first ended with this outcome, without another one in between.
+	// Since is the start of the unbroken series of calls that have ended with this outcome.
 	Since time.Time
 	// FailingSince is when the agent first responded with an error since the call last succeeded; zero if it hasn't.
 	FailingSince time.Time
-	// shown is what the latest response with a task has shown, and shownSince when the call first showed that.
-	// hasChanged says that this response shows something else than the previous one.
+	// shown summarizes the task in the latest response that had a task, and shownSince is when that summary first
+	// appeared. hasChanged says that this response has changed the summary.
 	shown      taskSummary
 	shownSince time.Time
 	hasChanged bool
@@ -52,9 +54,9 @@ type Result struct {
 	StoreError string
 	// IsContentLost says that DropContent has dropped results, which a poll may not show again.
 	IsContentLost bool
-	// isOld says that an earlier pass made the call. What it showed isn't written any more: another process may know
-	// better, and the two would go on correcting each other.
-	isOld bool
+	// isFromEarlierPass says that an earlier pass made the call. Such a result still times the next call, but isn't
+	// written to the status. Another process may have a newer result, and the two would keep overwriting each other.
+	isFromEarlierPass bool
 }
 
 // taskSummary is enough of a task to tell whether it has changed. It has no time, since some agents put the current
@@ -75,8 +77,9 @@ func summarizeTask(t *wire.Task) taskSummary {
 	return summary
 }
 
-// DropContent frees the memory of a response that can't be kept until it is written. What proves the acceptance stays.
-// Polls fetch the task's state and results again, except if the response to a reply shows the task's end.
+// DropContent frees the memory of a response that the caller can't keep until it is stored. It keeps the ids that prove
+// the acceptance. Later polls fetch the task's state and results again. If the response to a reply shows that the task
+// has ended, that state is kept too.
 func (r *Result) DropContent(isReply bool) {
 	t := r.Task
 	r.ResponseParts, r.IsContentLost = nil, r.hasResults()
@@ -101,9 +104,10 @@ func (r *Result) hasResults() bool {
 // isConclusive reports whether a lookup or a poll showed what the agent has.
 func (r *Result) isConclusive() bool { return r.Outcome == wire.Accepted || r.Outcome == wire.Absent }
 
-// isResponse reports whether the agent responded to a request to cancel. If it shows another task under the id, that
-// counts after a minute, as in polls: each replica of an agent may have a task of that id.
-func (r *Result) isResponse() bool {
+// isDefiniteResponse reports whether the agent has given a definite response, so that the call needn't be repeated. A
+// response with somebody else's task under the same id is only definite after taskLostAfter, as in polls, because each
+// replica of an agent may have its own task with that id.
+func (r *Result) isDefiniteResponse() bool {
 	if r.Code == wire.CodeForeignTask && r.At.Sub(r.Since) < taskLostAfter {
 		return false
 	}
@@ -115,7 +119,7 @@ func (r *Result) isResponse() bool {
 // A result shows the agent's task only in the pass that made the call. It is empty after a restart, which costs a call.
 type Calls map[CallKey]*Result
 
-// CallKey tells calls apart by the Operation and the TaskID of their Call.
+// CallKey identifies a call by the Operation and the TaskID of its Call.
 type CallKey struct {
 	Operation Operation
 	TaskID    string
@@ -125,7 +129,8 @@ func (k CallKey) isLookup() bool {
 	return k.Operation == ListTasks || k.Operation == SearchTask || k.Operation == ListContext
 }
 
-// Add adds the result of a call that ended at a time.
+// Add stores the result of a call that ended at the given time. It sets the fields that compare r with the previous
+// result of the same call.
 func (c Calls) Add(key CallKey, r *Result, at time.Time) {
 	r.Operation, r.At, r.Since = key.Operation, at, at
 	last := c[key]
@@ -151,7 +156,7 @@ func (c Calls) Add(key CallKey, r *Result, at time.Time) {
 func (c Calls) withoutOutdatedLookups(agent *Agent) Calls {
 	kept := c
 	for key, r := range c {
-		if key.isLookup() && (differs(r.Endpoint, agent.Endpoint) || differs(r.Credentials, agent.Credentials)) {
+		if key.isLookup() && (knownToDiffer(r.Endpoint, agent.Endpoint) || knownToDiffer(r.Credentials, agent.Credentials)) {
 			kept = maps.Clone(kept)
 			delete(kept, key)
 		}
@@ -172,8 +177,8 @@ func (c Calls) HasPayload() bool {
 	return false
 }
 
-// DropSnapshots is DropPayload that keeps the response to the message. Call it before deciding again after a failed
-// write: a poll may be older than the newer version of the Delegation, and must not be written over it.
+// DropSnapshots is like DropPayload, but keeps the response to SendMessage. Call it before deciding again after a
+// failed write: a poll may be older than the newer version of the Delegation, and must not overwrite it.
 func (c Calls) DropSnapshots() { c.dropPayloadExcept(SendMessage) }
 
 func (c Calls) dropPayloadExcept(operation Operation) {
@@ -183,11 +188,11 @@ func (c Calls) dropPayloadExcept(operation Operation) {
 			continue
 		}
 		if key.isLookup() && r.Task != nil {
-			delete(c, key) // it was found, and that isn't on record: the next pass has to find it again
+			delete(c, key) // the status doesn't have the found task, so the next pass has to find it again
 			continue
 		}
 		kept := *r
-		kept.Task, kept.Response, kept.ResponseParts, kept.Others, kept.isOld = nil, nil, nil, nil, true
+		kept.Task, kept.Response, kept.ResponseParts, kept.Others, kept.isFromEarlierPass = nil, nil, nil, nil, true
 		kept.StoreError = ""
 		c[key] = &kept
 	}

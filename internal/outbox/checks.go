@@ -13,7 +13,12 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
 )
 
-// The checks of this file return why a message can't be sent, or nil. next.go has their order.
+// This file has the checks that come before an attempt. Each returns why the message can't be sent, or nil. The
+// functions in send.go call them in order.
+
+// tieBreakWait is how long two Delegations with the same messageId and the same creation second wait before they send.
+// In that time each of them can see the other in the cache.
+const tieBreakWait = 2 * time.Second
 
 // firstProblem returns the first problem that the checks find; nil if there is none.
 func firstProblem(checks ...func() *Problem) *Problem {
@@ -25,137 +30,140 @@ func firstProblem(checks ...func() *Problem) *Problem {
 	return nil
 }
 
-func (c *decision) checkAgent() *Problem { return c.Agent.Problem }
+func (dec *decision) checkAgent() *Problem { return dec.Agent.Problem }
 
-func (c *decision) checkBody() *Problem { return c.Body.Problem }
+func (dec *decision) checkBody() *Problem { return dec.Body.Problem }
 
-// checkEncoding holds back a message that a newer manager began, since a copy from this one could differ.
-func (c *decision) checkEncoding() *Problem {
-	if c.canEncode() {
+// checkEncoding blocks a message whose first attempt a newer version of the manager has made. This version might encode
+// a copy differently.
+func (dec *decision) checkEncoding() *Problem {
+	if dec.canEncode() {
 		return nil
 	}
-	return c.explain(textNewerEncoding, "encoding", fmt.Sprint(c.envelope.Encoding))
+	return dec.explain(textNewerEncoding, "encoding", fmt.Sprint(dec.envelope.Encoding))
 }
 
-func (c *decision) canEncode() bool { return c.envelope.Encoding <= LatestEncoding }
+func (dec *decision) canEncode() bool { return dec.envelope.Encoding <= LatestEncoding }
 
-func (c *decision) checkSuspend() *Problem {
-	if c.spec.Suspend && !c.spec.Cancel {
-		return c.explain(textSuspended)
+func (dec *decision) checkSuspend() *Problem {
+	if dec.spec.Suspend && !dec.spec.Cancel {
+		return dec.explain(textSuspended)
 	}
 	return nil
 }
 
-// checkExpiry keeps an old manifest from being sent.
-func (c *decision) checkExpiry() *Problem {
-	if !c.hasPassed(c.notAfter()) {
+// checkExpiry ends a message whose spec.notAfter has passed, so that an old manifest isn't sent.
+func (dec *decision) checkExpiry() *Problem {
+	if !dec.hasPassed(dec.notAfter()) {
 		return nil
 	}
-	return c.explainUndelivered(c.explain(textExpired))
+	return dec.explainUndelivered(dec.explain(textExpired))
 }
 
 // notAfter is when spec.notAfter stops the message; zero for never. It stops the job's first attempt, and an automatic
 // retry as long as the agent certainly doesn't have it. It doesn't stop a retry that a person has requested.
-func (c *decision) notAfter() time.Time {
-	isUnsent := c.attempt == nil || (c.retry.isAutomatic() && c.isUnsent())
-	if c.spec.NotAfter == nil || c.retry.IsRequested || !isUnsent {
+func (dec *decision) notAfter() time.Time {
+	isUnsent := dec.attempt == nil || (dec.retry.isAutomatic() && dec.isUnsent())
+	if dec.spec.NotAfter == nil || dec.retry.IsRequested || !isUnsent {
 		return time.Time{}
 	}
-	return c.spec.NotAfter.Time
+	return dec.spec.NotAfter.Time
 }
 
-// explainUndelivered adds to the end of an unsent message that an earlier Delegation may have sent it. If the agent can
-// look it up, a retry finds out. Otherwise a retry may repeat the work.
-func (c *decision) explainUndelivered(p *Problem) *Problem {
-	// Such a manifest is older than its object, by any time. So the agent may have done the work and forgotten the task.
-	isOldManifest := c.spec.NotAfter != nil && c.spec.NotAfter.Before(&c.Delegation.CreationTimestamp) &&
-		!c.hasIDFromUID() && c.spec.Continues == nil && !c.retry.IsRequested
-	r := c.lookupResult()
-	canTell := c.canLookUp() && (r == nil || (r.Outcome != wire.Refused && r.Outcome != wire.Absent))
+// explainUndelivered extends p, which ends an unsent message, with a warning if an earlier Delegation may have sent the
+// same messageId. If the agent supports lookups, a retry finds that out. Otherwise a retry may repeat the work.
+func (dec *decision) explainUndelivered(p *Problem) *Problem {
+	// If notAfter is before the creation, an old manifest was applied again. The agent may have done the work long ago,
+	// and forgotten the task.
+	isOldManifest := dec.spec.NotAfter != nil && dec.spec.NotAfter.Before(&dec.Delegation.CreationTimestamp) &&
+		!dec.hasIDFromUID() && dec.spec.Continues == nil && !dec.retry.IsRequested
+	r := dec.lookupResult()
+	canTell := dec.canLookUp() && (r == nil || (r.Outcome != wire.Refused && r.Outcome != wire.Absent))
 	switch {
-	case c.attempt == nil && isOldManifest, c.mayExistAlready() && !canTell:
-		return c.explain(textEarlierDeliveryUnknown, "why", p.Message)
-	case c.attempt == nil && c.mayExistAlready(): // an attempt would have followed a lookup
-		return c.explain(textUndeliveredUnasked, "why", p.Message)
+	case dec.attempt == nil && isOldManifest, dec.mayExistAlready() && !canTell:
+		return dec.explain(textEarlierDeliveryUnknown, "why", p.Message)
+	case dec.attempt == nil && dec.mayExistAlready(): // with an attempt, the lookup before it has already ruled this out
+		return dec.explain(textUndeliveredUnasked, "why", p.Message)
 	}
 	return p
 }
 
-// checkMessageID refuses a messageId that another Delegation to the same endpoint uses. If the other one may be about
-// to make its first attempt, it returns the time until which to wait for that.
-func (c *decision) checkMessageID() (*Problem, time.Time) {
+// checkMessageID refuses a messageId that another Delegation to the same endpoint uses. If that Delegation may be about
+// to make its first attempt, checkMessageID returns a time until which to wait instead.
+func (dec *decision) checkMessageID() (*Problem, time.Time) {
 	var wait time.Time
-	for _, other := range c.Related.SameMessage {
-		if c.retry.EarlierTasks > 0 || c.isHarmless(other, c.envelope.MessageID) { // a job with a task keeps its id
+	for _, other := range dec.Related.SameMessage {
+		if dec.retry.EarlierTasks > 0 || dec.leavesIDUnused(other, dec.envelope.MessageID) { // a job with a task keeps its id
 			continue
 		}
-		isNeighbor := other.Namespace == c.Delegation.Namespace
-		// A job gives its id up when it ends without a task.
-		if c.comesFirst(other) || (isNeighbor && c.retry.Number > 0) {
+		isSameNamespace := other.Namespace == dec.Delegation.Namespace
+		// A job that ended without a task has given up its id, so its retry yields to others in the namespace.
+		if dec.mustYieldTo(other) || (isSameNamespace && dec.retry.Number > 0) {
 			holder := "a Delegation of another namespace"
-			if isNeighbor {
+			if isSameNamespace {
 				holder = fmt.Sprintf("Delegation %s/%s", other.Namespace, other.Name)
 			}
-			return c.explain(textMessageIDInUse, "holder", holder, "id", c.envelope.MessageID), time.Time{}
+			return dec.explain(textMessageIDInUse, "holder", holder, "id", dec.envelope.MessageID), time.Time{}
 		}
-		if end := c.findTieBreakEnd(other); c.Now.Before(end) {
+		if end := dec.findTieBreakEnd(other); dec.Now.Before(end) {
 			wait = latest(wait, end)
 		}
 	}
 	return nil, wait
 }
 
-// findTieBreakEnd returns when an attempt of another unsent Delegation with the same id would show; zero if that one
-// gives way. Within a second either may not have seen the other. An older one of another namespace gets a head start.
-func (c *decision) findTieBreakEnd(other *v1alpha1.Delegation) time.Time {
-	switch created := c.Delegation.CreationTimestamp; {
-	case isOlder(other, c.Delegation):
-		return created.Add(2 * tieBreak)
+// findTieBreakEnd returns how long to wait for a possible attempt of another unsent Delegation with the same messageId;
+// zero if the other is younger and has to yield. Two Delegations of the same second may not have seen each other yet.
+// An older Delegation of another namespace gets twice as long, so that it sends first.
+func (dec *decision) findTieBreakEnd(other *v1alpha1.Delegation) time.Time {
+	switch created := dec.Delegation.CreationTimestamp; {
+	case isOlder(other, dec.Delegation):
+		return created.Add(2 * tieBreakWait)
 	case created.Equal(&other.CreationTimestamp):
-		return created.Add(tieBreak)
+		return created.Add(tieBreakWait)
 	}
 	return time.Time{}
 }
 
 // checkContextID refuses a contextId of another namespace. Namespaces that share the operator's identity at the agent
 // must not reach each other's tasks with a copied id.
-func (c *decision) checkContextID() *Problem {
-	for _, other := range c.Related.SameContext {
-		if !c.isHarmless(other, c.envelope.ContextID) && c.comesFirst(other) {
-			return c.explain(textContextIDInUse, "id", c.envelope.ContextID)
+func (dec *decision) checkContextID() *Problem {
+	for _, other := range dec.Related.SameContext {
+		if !dec.leavesIDUnused(other, dec.envelope.ContextID) && dec.mustYieldTo(other) {
+			return dec.explain(textContextIDInUse, "id", dec.envelope.ContextID)
 		}
 	}
 	return nil
 }
 
-// isHarmless reports whether the id leads to nothing of the other Delegation at the agent, and never will.
-func (c *decision) isHarmless(other *v1alpha1.Delegation, id string) bool {
-	d := c.Delegation
+// leavesIDUnused reports whether the agent has nothing of the other Delegation under the id, and never will.
+func (dec *decision) leavesIDUnused(other *v1alpha1.Delegation, id string) bool {
+	d := dec.Delegation
 	switch {
 	case other.UID == d.UID:
 		return true
 	case other.Namespace != d.Namespace && strings.HasPrefix(id, d.Namespace+"/"):
-		return true // the id begins with the own namespace, so the other one was never sent with it
+		return true // the id has this namespace's prefix, so the other Delegation can't have sent it
 	}
-	isOver, state := other.Status.Phase.Finished() && IsOver(other), other.Status.Delivery.State
+	hasEnded, state := other.Status.Phase.Finished() && IsOver(other), other.Status.Delivery.State
 	if journal, _ := ReadJournal(other); journal.End != nil && other.Status.Phase == "" { // restored without its status
-		isOver, state = true, journal.End.Delivery
+		hasEnded, state = true, journal.End.Delivery
 	}
-	return isOver && (state == "" || state == v1alpha1.DeliveryNotAccepted) && readRetry(other).EarlierTasks == 0
+	return hasEnded && (state == "" || state == v1alpha1.DeliveryNotAccepted) && readRetry(other).EarlierTasks == 0
 }
 
-// comesFirst reports whether another Delegation has the right to an id: the agent may have its message. Within a
-// namespace it is enough that it was attempted, is older, or has the id as its UID. Across namespaces that would let a
-// stranger block any id without ever reaching the agent.
-func (c *decision) comesFirst(other *v1alpha1.Delegation) bool {
+// mustYieldTo reports whether another Delegation with the same id has priority. It always has if the agent may have its
+// message. Within a namespace it is also enough that the other was attempted, is older, or has the id as its UID.
+// Across namespaces these rules would let a stranger block any id without ever reaching the agent.
+func (dec *decision) mustYieldTo(other *v1alpha1.Delegation) bool {
 	o, _ := newDecision(State{Delegation: other})
 	switch {
 	case !o.isUnsent() || other.Status.TaskID != "" || o.retry.EarlierTasks > 0:
 		return true
-	case other.Namespace != c.Delegation.Namespace:
+	case other.Namespace != dec.Delegation.Namespace:
 		return false
 	}
-	return HasBegun(other) || o.hasIDFromUID() || (isOlder(other, c.Delegation) && !c.hasIDFromUID())
+	return HasBegun(other) || o.hasIDFromUID() || (isOlder(other, dec.Delegation) && !dec.hasIDFromUID())
 }
 
 // isOlder reports whether a was created before b. Within a second the UIDs decide, so that all replicas agree.
@@ -163,131 +171,125 @@ func isOlder(a, b *v1alpha1.Delegation) bool {
 	return cmp.Or(a.CreationTimestamp.Compare(b.CreationTimestamp.Time), cmp.Compare(a.UID, b.UID)) < 0
 }
 
-// checkTargets checks that the Delegations that the message continues or refines exist, and have what it needs.
-func (c *decision) checkTargets() *Problem {
+// checkTargets checks that the targets of spec.continues or spec.refines exist, and have the tasks that the message
+// needs.
+func (dec *decision) checkTargets() *Problem {
 	switch {
-	case c.spec.Continues != nil:
-		return c.checkJob()
-	case len(c.spec.Refines) > 0:
-		return c.checkRefines()
+	case dec.spec.Continues != nil:
+		return dec.checkJob()
+	case len(dec.spec.Refines) > 0:
+		return dec.checkRefines()
 	}
 	return nil
 }
 
 // checkRefines waits until every job that the message refines has finished, including its retries.
-func (c *decision) checkRefines() *Problem {
-	names := c.spec.Refines
+func (dec *decision) checkRefines() *Problem {
+	names := dec.spec.Refines
 	for i, ref := range names {
-		target := c.Related.Refined[i]
+		target := dec.Related.Refined[i]
 		switch {
 		case target == nil:
-			return c.explain(textNotFound, "field", "refines", "target", ref.Name, "event", "is finished")
+			return dec.explain(textNotFound, "field", "refines", "target", ref.Name, "event", "is finished")
 		case !IsOver(target):
-			return c.explain(textNotFinished, "target", ref.Name)
+			return dec.explain(textNotFinished, "target", ref.Name)
 		case target.Spec.Continues != nil:
-			return c.explain(textRefinesReply, "target", ref.Name, "job", target.Spec.Continues.Name)
+			return dec.explain(textRefinesReply, "target", ref.Name, "job", target.Spec.Continues.Name)
 		case target.Status.State.Terminal():
 		case CanRetry(target):
 			return ExplainFailedDependency(target)
 		case target.Status.TaskID == "":
-			return c.explain(textNoTask, "target", ref.Name)
+			return dec.explain(textNoTask, "target", ref.Name)
 		default:
-			return c.explain(textLostTask, "target", ref.Name, "task", target.Status.TaskID)
+			return dec.explain(textLostTask, "target", ref.Name, "task", target.Status.TaskID)
 		}
 	}
-	for i, target := range c.Related.Refined[1:] {
-		if p := c.checkSameAgent(target, names[i+1].Name); p != nil {
+	for i, target := range dec.Related.Refined[1:] {
+		if p := dec.checkSameAgent(target, names[i+1].Name); p != nil {
 			return p
 		}
 	}
-	return c.checkContext(c.Related.Refined[0], names[0].Name)
+	return dec.checkSameContext(dec.Related.Refined[0], names[0].Name)
 }
 
-// checkSameAgent refuses a target at another agent, which doesn't know this one's tasks and must not learn of them.
-func (c *decision) checkSameAgent(target *v1alpha1.Delegation, name string) *Problem {
+// checkSameAgent refuses a target that was sent to another agent. An agent doesn't know the tasks of another agent, and
+// must not learn their ids.
+func (dec *decision) checkSameAgent(target *v1alpha1.Delegation, name string) *Problem {
 	other := target.AgentKey()
-	if c.Delegation.AgentKey() == other {
+	if dec.Delegation.AgentKey() == other {
 		return nil
 	}
 	ref := "name: " + other.Name
 	if target.UsesForeignAgent() {
 		ref += ", namespace: " + other.Namespace
 	}
-	return c.explain(textOtherAgent, "target", name, "agentRef", ref)
+	return dec.explain(textOtherAgent, "target", name, "agentRef", ref)
 }
 
-// checkContext refuses a contextId that differs from the target's, as agents must (A2A 1.0, section 3.4.3).
-func (c *decision) checkContext(target *v1alpha1.Delegation, name string) *Problem {
-	if p := c.checkSameAgent(target, name); p != nil {
+// checkSameContext refuses a contextId that differs from the target's, as agents must (A2A 1.0, section 3.4.3).
+func (dec *decision) checkSameContext(target *v1alpha1.Delegation, name string) *Problem {
+	if p := dec.checkSameAgent(target, name); p != nil {
 		return p
 	}
-	given, context := c.spec.ContextID, target.Status.ContextID
-	if given == "" || given == context || mapContextID(c.Delegation) == context {
+	given, context := dec.spec.ContextID, target.Status.ContextID
+	if given == "" || given == context || mapContextID(dec.Delegation) == context {
 		return nil
 	}
-	return c.explain(textOtherContext, "target", name, "given", given, "context", context)
-}
-
-// wentTo reports whether the latest attempt used the URL, binding and version that the RemoteAgent names now.
-func (c *decision) wentTo(agent *Agent) bool {
-	return c.attempt.Endpoint == agent.Endpoint && c.attempt.Version == agent.Version
-}
-
-// wentToEndpoint reports whether all attempts went to the current endpoint. Another one may not know of them.
-func (c *decision) wentToEndpoint() bool {
-	return c.attempt.Endpoint == c.Agent.Endpoint && !c.attempt.Elsewhere
+	return dec.explain(textOtherContext, "target", name, "given", given, "context", context)
 }
 
 // checkCopy returns why the message can't be sent again as it was. Its body is fixed once an attempt may have arrived.
-func (c *decision) checkCopy() *Problem {
-	if c.Body.Problem == nil && c.hasOtherBody() {
-		return c.explain(textSourceChange, "digest", c.attempt.Body)
+func (dec *decision) checkCopy() *Problem {
+	if dec.Body.Problem == nil && dec.hasOtherBody() {
+		return dec.explain(textSourceChange, "digest", dec.attempt.Body)
 	}
-	return c.Body.Problem
+	return dec.Body.Problem
 }
 
-func (c *decision) hasOtherBody() bool {
-	return !c.isUnsent() && c.attempt.Body != "" && c.Body.Digest != c.attempt.Body
+// hasOtherBody reports whether the message as it would be built now differs from an attempt that may have arrived.
+func (dec *decision) hasOtherBody() bool {
+	return !dec.isUnsent() && dec.attempt.Body != "" && dec.Body.Digest != dec.attempt.Body
 }
 
 // awaitCorrection holds a message back until its RemoteAgent was corrected, or until a person decides to send it
 // anyway. No timer sends it, since the agent would respond the same. It returns nil if the message may be sent.
-func (c *decision) awaitCorrection() Step {
-	wantsResend := c.isDecisionNew() && c.spec.Resolution.Action == v1alpha1.ResolutionResend &&
-		c.isAboutLatestAttempt(c.spec.Resolution) && !c.lacksDecider(c.spec.Resolution)
+func (dec *decision) awaitCorrection() Step {
+	wantsResend := dec.isResolutionNew() && dec.spec.Resolution.Action == v1alpha1.ResolutionResend &&
+		dec.isAboutLatestAttempt(dec.spec.Resolution) && !dec.lacksResolutionAuthor(dec.spec.Resolution)
 	switch {
 	case wantsResend:
-		return c.carryOutDecision(c.spec.Resolution)
-	case c.Agent.Problem != nil:
-		return c.holdAttempt(c.Agent.Problem)
-	case !c.wentTo(&c.Agent):
+		return dec.carryOutResolution(dec.spec.Resolution)
+	case dec.Agent.Problem != nil:
+		return dec.reportBlockedAttempt(dec.Agent.Problem)
+	case !dec.usedInterfaceOf(&dec.Agent):
 		return nil
 	}
-	return c.hold(c.explainCorrection(c.status.Delivery.LastError.Message), Wait{Until: c.capAtDeadline(time.Time{})})
+	p := dec.explainCorrection(dec.status.Delivery.LastError.Message)
+	return dec.reportNotSent(p, Wait{Until: dec.capAtDeadline(time.Time{})})
 }
 
 // explainCorrection says what to correct in the RemoteAgent. The detail is the agent's, and names a URL or version.
-func (c *decision) explainCorrection(detail string) *Problem {
-	if c.Delegation.UsesForeignAgent() {
-		return c.explain(textWrongForeignEndpoint)
+func (dec *decision) explainCorrection(detail string) *Problem {
+	if dec.Delegation.UsesForeignAgent() {
+		return dec.explain(textWrongForeignEndpoint)
 	}
-	return c.explain(textWrongEndpoint, "detail", detail)
+	return dec.explain(textWrongEndpoint, "detail", detail)
 }
 
 // explainCredentials says how to correct rejected credentials. It doesn't name those of another namespace.
-func (c *decision) explainCredentials(code wire.Code) *Problem {
-	id := c.Agent.Identity
+func (dec *decision) explainCredentials(code wire.Code) *Problem {
+	id := dec.Agent.Identity
 	switch {
-	case c.Delegation.UsesForeignAgent():
-		return c.explain(textForeignCredentials, "code", code)
+	case dec.Delegation.UsesForeignAgent():
+		return dec.explain(textForeignCredentials, "code", code)
 	case code == wire.CodeCredentialsRefused:
-		return c.explain(textTokenRefused)
+		return dec.explain(textTokenRefused)
 	case id.SecretCommand != "":
-		return c.explain(textWrongSecret, "code", code, "command", id.SecretCommand)
+		return dec.explain(textWrongSecret, "code", code, "command", id.SecretCommand)
 	case id.IsFederated:
-		return c.explain(textWrongAccessToken, "code", code)
+		return dec.explain(textWrongAccessToken, "code", code)
 	case id.ServiceAccount != "":
-		return c.explain(textWrongToken, "code", code, "account", id.ServiceAccount, "audience", id.Audience)
+		return dec.explain(textWrongToken, "code", code, "account", id.ServiceAccount, "audience", id.Audience)
 	}
-	return c.explain(textNoCredentials, "code", code)
+	return dec.explain(textNoCredentials, "code", code)
 }

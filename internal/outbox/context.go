@@ -16,19 +16,19 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
 )
 
+// This file makes the messages of one context take turns: each waits until the earlier tasks in its context have ended.
 // Many agents keep their state per context, and would take any message in it for the reply to an open question. That
-// would let anybody approve. So the messages of a context take turns: each waits until the earlier tasks have ended.
-// Replies and copies of an open attempt never wait.
+// would let anybody approve. Replies and copies of an open attempt never wait.
 
-// ListContextKeys returns the keys under which the other messages of a context find an unfinished Delegation. They are
-// the normalized contextIds that it uses or will use. A refinement also has a key for its target, whose context it
-// can't know yet.
+// ListContextKeys returns the index keys by which other messages of the same context find an unfinished Delegation. The
+// keys are the normalized contextIds that d uses or will use. An unsent Delegation with spec.refines also has a key for
+// its target, since it doesn't know the target's context yet.
 func ListContextKeys(d *v1alpha1.Delegation) []string {
 	if d.Spec.Continues != nil {
 		return nil
 	}
 	journal, _ := ReadJournal(d)
-	sent := address(d, journal, Related{}, false).ContextID
+	sent := buildEnvelope(d, journal, Related{}, false).ContextID
 	keys := []string{wire.NormalizeContextID(d.Status.ContextID), wire.NormalizeContextID(sent)}
 	if len(d.Spec.Refines) > 0 && journal.Attempt == nil {
 		keys = append(keys, "refines "+d.Spec.Refines[0].Name)
@@ -43,27 +43,27 @@ func hasOwnContext(d *v1alpha1.Delegation, e Envelope) bool {
 }
 
 // needsFreeContext reports whether the next attempt would start a task in a context that others can name.
-func (c *decision) needsFreeContext() bool {
-	return c.startsTask() && c.envelope.ContextID != ""
+func (dec *decision) needsFreeContext() bool {
+	return dec.startsTask() && dec.envelope.ContextID != ""
 }
 
 // awaitContext holds a message back until its context is free. It returns nil if the message may be sent.
-func (c *decision) awaitContext() Step {
-	if !c.needsFreeContext() {
-		return c.renewLookups()
+func (dec *decision) awaitContext() Step {
+	if !dec.needsFreeContext() {
+		return dec.renewLookups()
 	}
-	if other := FindContextBlocker(c.Delegation, c.envelope, c.Related.InContext); other != nil {
-		return c.holdInContext(c.explain(textContextTaken, "other", other.Name), c.waitForDeadline())
+	if other := FindContextBlocker(dec.Delegation, dec.envelope, dec.Related.InContext); other != nil {
+		return dec.reportWaitForContext(dec.explain(textContextTaken, "other", other.Name), dec.waitForDeadline())
 	}
-	if step := c.renewLookups(); step != nil {
+	if step := dec.renewLookups(); step != nil {
 		return step
 	}
-	return c.listContext()
+	return dec.awaitContextAtAgent()
 }
 
-// FindContextBlocker returns the Delegation that the unsent message of d waits for; nil if there is none. The others
-// are Related.InContext. A message in a queue waits for the one before it, so that only the next message has to write a
-// new status when the queue moves.
+// FindContextBlocker returns the Delegation that the unsent message of d waits for; nil if there is none. others is
+// Related.InContext. Each waiting message names its direct predecessor, so that only one status changes when the queue
+// moves.
 func FindContextBlocker(d *v1alpha1.Delegation, e Envelope, others []*v1alpha1.Delegation) *v1alpha1.Delegation {
 	var before, holder *v1alpha1.Delegation
 	isOwn := hasOwnContext(d, e)
@@ -74,7 +74,7 @@ func FindContextBlocker(d *v1alpha1.Delegation, e Envelope, others []*v1alpha1.D
 			if holder == nil || isOlder(other, holder) {
 				holder = other
 			}
-		case !isOwn && isOlder(other, d) && o.waitsOnlyWith(d) && (before == nil || isOlder(before, other)):
+		case !isOwn && isOlder(other, d) && o.isAsReadyAs(d) && (before == nil || isOlder(before, other)):
 			before = other
 		}
 	}
@@ -84,26 +84,27 @@ func FindContextBlocker(d *v1alpha1.Delegation, e Envelope, others []*v1alpha1.D
 	return holder
 }
 
-func (c *decision) hasOwnContext() bool { return hasOwnContext(c.Delegation, c.envelope) }
+func (dec *decision) hasOwnContext() bool { return hasOwnContext(dec.Delegation, dec.envelope) }
 
-// waitsOnlyWith reports whether an unsent message waits for nothing that d, which is ready, didn't have to wait for.
-func (c *decision) waitsOnlyWith(d *v1alpha1.Delegation) bool {
-	if isStopped(c.Delegation) || (c.spec.Suspend && c.attempt == nil) {
+// isAsReadyAs reports whether this unsent message could be sent as soon as d, which only waits for the context. A
+// message that also waits for something else must not block d.
+func (dec *decision) isAsReadyAs(d *v1alpha1.Delegation) bool {
+	if isCanceledOrDeleted(dec.Delegation) || (dec.spec.Suspend && dec.attempt == nil) {
 		return false
 	}
-	switch c.status.Reason() {
+	switch dec.status.Reason() {
 	case "", v1alpha1.ReasonWaitingForContext, v1alpha1.ReasonAgentBusy, v1alpha1.ReasonAgentUnreachable,
 		v1alpha1.ReasonQueued, v1alpha1.ReasonSuspended:
 		return true
 	case v1alpha1.ReasonWaitingForDelegation: // its status doesn't show yet that the targets have finished
-		return slices.Equal(c.spec.Refines, d.Spec.Refines) && !slices.ContainsFunc(c.spec.Message.Parts,
+		return slices.Equal(dec.spec.Refines, d.Spec.Refines) && !slices.ContainsFunc(dec.spec.Message.Parts,
 			func(p v1alpha1.Part) bool { return p.ValueFrom != nil && p.ValueFrom.ArtifactRef != nil })
 	}
 	return false
 }
 
-// ListNextInContext returns those of a context's Delegations that a change of d may let go on. At each agent these are
-// the first waiting message, the one after d, and the one that the context was generated for.
+// ListNextInContext returns the waiting Delegations of a context that a change of d may unblock. For each agent these
+// are the first waiting message, the message after d, and the message that the context was generated for.
 func ListNextInContext(d *v1alpha1.Delegation, others []*v1alpha1.Delegation) []*v1alpha1.Delegation {
 	type place struct {
 		agent            types.NamespacedName
@@ -122,57 +123,62 @@ func ListNextInContext(d *v1alpha1.Delegation, others []*v1alpha1.Delegation) []
 	return slices.SortedFunc(maps.Values(oldest), func(a, b *v1alpha1.Delegation) int { return cmp.Compare(a.UID, b.UID) })
 }
 
-// listContext asks the agent for unfinished tasks that no Delegation shows, such as the task of a deleted one.
-func (c *decision) listContext() Step {
-	if !c.canLookUp() || !c.mayShareContext() {
+// awaitContextAtAgent asks the agent for unfinished tasks that no Delegation shows, such as the task of a deleted one.
+func (dec *decision) awaitContextAtAgent() Step {
+	if !dec.canLookUp() || !dec.mayShareContext() {
 		return nil
 	}
 	call := Call{
-		Operation: ListContext, Query: wire.Query{MessageID: c.envelope.MessageID, ContextID: c.envelope.ContextID},
-		Envelope: c.envelope, NeedsFreeContext: true, Until: c.capAtDeadline(time.Time{}),
+		Operation: ListContext, Query: wire.Query{MessageID: dec.envelope.MessageID, ContextID: dec.envelope.ContextID},
+		Envelope: dec.envelope, NeedsFreeContext: true, Until: dec.capAtDeadline(time.Time{}),
 	}
-	r := c.Calls[call.Key()]
+	r := dec.Calls[call.Key()]
 	switch {
 	case r == nil:
 		return call
 	case !r.isConclusive() && r.Code != wire.CodeLookupUnsupported:
-		if c.hasOwnContext() && c.keepsFailing(r) {
+		if dec.hasOwnContext() && dec.hasLookupFailedTooLong(r) {
 			return nil
 		}
-		return c.repeatLookup(call, r)
-	case r.isOld:
+		return dec.repeatLookup(call, r)
+	case r.isFromEarlierPass:
 		next := r.At.Add(lookupInterval(r.At.Sub(r.Since)))
-		if r.Outcome == wire.Accepted && c.status.Reason() == v1alpha1.ReasonWaitingForContext && c.Now.Before(next) {
-			return until(c.waitForDeadline(), next)
+		if r.Outcome == wire.Accepted && dec.status.Reason() == v1alpha1.ReasonWaitingForContext && dec.Now.Before(next) {
+			return limitWait(dec.waitForDeadline(), next)
 		}
 		return call
 	case r.Outcome != wire.Accepted,
-		// The task may be that of this message, and then only a copy recovers it.
-		r.Code == wire.CodeHistoryMissing && c.Agent.Deduplicates && c.mayHaveArrivedUnseen():
+		// A task without a history may belong to this message. Sending is safe, since the agent deduplicates, and it is the
+		// only way to find out.
+		r.Code == wire.CodeHistoryMissing && dec.Agent.Deduplicates && dec.mayHaveArrivedUnrecorded():
 		return nil
 	}
-	wait := until(c.waitForDeadline(), r.At.Add(lookupInterval(r.At.Sub(r.Since))))
-	return c.holdInContext(c.explain(textContextBusy, "task", strings.Join(r.Others, ", ")), wait)
+	wait := limitWait(dec.waitForDeadline(), r.At.Add(lookupInterval(r.At.Sub(r.Since))))
+	return dec.reportWaitForContext(dec.explain(textContextBusy, "task", strings.Join(r.Others, ", ")), wait)
 }
 
-// mayShareContext reports whether the agent may have another message's task in the context. Anybody can compute a
-// generated contextId. But no user knows a UID in advance, and until its Delegation ends, others wait for it.
-func (c *decision) mayShareContext() bool {
+// mayShareContext reports whether the agent may have the task of another message in the context. Anybody who knows a
+// messageId can compute its generated contextId. A messageId that is the UID is safe for the first task: nobody knows
+// it in advance, and other messages wait until this Delegation ends.
+func (dec *decision) mayShareContext() bool {
 	switch {
-	case !c.hasOwnContext():
+	case !dec.hasOwnContext():
 		return true
-	case c.hasIDFromUID():
-		return c.retry.Number > 0
+	case dec.hasIDFromUID():
+		return dec.retry.Number > 0
 	}
-	// The lookup has listed the context. It may have found a task, or another message may have been on its way then.
-	r := c.lookupResult()
-	return r != nil && r.Outcome == wire.Absent && (r.Code == wire.CodeHistoryMissing || (r.isOld && c.attempt == nil))
+	// The lookup has already listed the context. List it again only if the lookup saw a task without a history, or if it
+	// is from an earlier pass, since another message may have arrived since then.
+	r := dec.lookupResult()
+	return r != nil && r.Outcome == wire.Absent &&
+		(r.Code == wire.CodeHistoryMissing || (r.isFromEarlierPass && dec.attempt == nil))
 }
 
-// holdInContext also writes the contextId, by which the other messages of the context find a refinement.
-func (c *decision) holdInContext(p *Problem, ifUnchanged Step) Step {
-	s := c.newDraft()
-	s.ContextID, s.Delivery.NextAttemptTime = c.envelope.ContextID, nil
+// reportWaitForContext writes that the message waits for its context. It also writes status.contextId, by which the
+// other messages of the context find a Delegation with spec.refines.
+func (dec *decision) reportWaitForContext(p *Problem, ifUnchanged Step) Step {
+	s := dec.newDraft()
+	s.ContextID, s.Delivery.NextAttemptTime = dec.envelope.ContextID, nil
 	s.report(p)
-	return c.update(s, ifUnchanged)
+	return dec.updateStatus(s, ifUnchanged)
 }

@@ -62,6 +62,6 @@ func TestDeletionWaitsFromWhenThisProcessSawIt(t *testing.T) {
 	}
 	runRows(t,
 		calling("a task is canceled although the deletion is a day old", deleted(0), CancelTask),
-		row{name: "the Delegation is released five minutes later", world: deleted(releaseAfter), want: Release{}, phase: v1alpha1.PhaseWorking, reason: v1alpha1.ReasonWorking},
+		row{name: "the Delegation is released five minutes later", world: deleted(deletionTimeout), want: Release{}, phase: v1alpha1.PhaseWorking, reason: v1alpha1.ReasonWorking},
 	)
 }

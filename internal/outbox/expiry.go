@@ -12,9 +12,9 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 )
 
-// Results expire in two status writes. The first marks the entries, and keeps their references to ConfigMaps. The
-// second drops the references, after the ConfigMaps are deleted. So no reader misses content that isn't marked, and
-// after a crash the status still says what is left to delete.
+// Results expire in two status writes. The first marks the entries as expired, and keeps their references to
+// ConfigMaps. The second drops the references, after the ConfigMaps are deleted. So a reader never finds an unmarked
+// entry without its content, and after a crash the status still says what is left to delete.
 
 // HasTimeToLive reports whether d, or content that it has stored, is deleted some time after d has finished.
 func HasTimeToLive(d *v1alpha1.Delegation) bool {
@@ -22,34 +22,35 @@ func HasTimeToLive(d *v1alpha1.Delegation) bool {
 		(d.Spec.Output.TTLSecondsAfterFinished != nil && d.Status.StoredBytes > 0)
 }
 
-// expiry is when a time to live ends; zero for never, and while another Delegation needs this one.
-func (c *decision) expiry(ttl *int32) time.Time {
-	end := c.status.CompletionTime
-	if ttl == nil || end == nil || c.Related.HasDependents {
+// ttlEnd is when a time to live ends; zero for never, and while another Delegation needs this one.
+func (dec *decision) ttlEnd(ttl *int32) time.Time {
+	end := dec.status.CompletionTime
+	if ttl == nil || end == nil || dec.Related.HasDependents {
 		return time.Time{}
 	}
 	return end.Add(time.Duration(*ttl) * time.Second)
 }
 
 // resultsExpiry is when the stored results expire; zero for never.
-func (c *decision) resultsExpiry() time.Time {
-	if c.status.StoredBytes == 0 {
+func (dec *decision) resultsExpiry() time.Time {
+	if dec.status.StoredBytes == 0 {
 		return time.Time{}
 	}
-	return c.expiry(c.spec.Output.TTLSecondsAfterFinished)
+	return dec.ttlEnd(dec.spec.Output.TTLSecondsAfterFinished)
 }
 
-// expireResults returns the next write of an expiry; nil if none is due. An expiry that has begun is completed even if
-// the time to live has changed since. It has to precede the write of observedGeneration, since only the new generation
-// makes the caller read the entries that its cache lacks.
-func (c *decision) expireResults() Step {
-	hasBegun := slices.ContainsFunc(c.status.ListAllArtifacts(), func(e *v1alpha1.ArtifactStatus) bool {
+// expireResults returns the next of the two writes that expire the results; nil if none is due. An expiry that has
+// begun is completed even if the time to live has changed. It has to come before the write of observedGeneration: the
+// caller's cache omits the result entries of finished Delegations, and a new generation is what makes the caller read
+// the whole object.
+func (dec *decision) expireResults() Step {
+	hasBegun := slices.ContainsFunc(dec.status.ListAllArtifacts(), func(e *v1alpha1.ArtifactStatus) bool {
 		return e.Expired && e.HasConfigMaps()
 	})
-	if !hasBegun && !c.hasPassed(c.resultsExpiry()) {
+	if !hasBegun && !dec.hasPassed(dec.resultsExpiry()) {
 		return nil
 	}
-	s := c.status.DeepCopy()
+	s := dec.status.DeepCopy()
 	for _, e := range s.ListAllArtifacts() {
 		if e.Expired {
 			e.ConfigMapRef, e.Chunks = nil, nil

@@ -11,14 +11,15 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 )
 
-// At a RemoteAgent with fourEyes, no user replies to work that they have caused. An admission policy makes the
-// authors true, and the journal remembers them when the spec has changed.
+// This file enforces spec.fourEyes of a RemoteAgent: no user may reply to work that they have caused. An admission
+// policy ensures that each author field names the user who wrote it. The journal remembers earlier authors after the
+// spec has changed.
 
 const (
-	// maxAuthors bounds the journal. A job with more authors counts as one whose authors aren't known.
+	// maxAuthors limits the size of the journal. If a job has more authors, they count as unknown.
 	maxAuthors = 32
-	// policyRetry is the time between two checks for the admission policy while it is missing.
-	policyRetry = 10 * time.Second
+	// policyCheckInterval is the time between two checks for the admission policy while it is missing.
+	policyCheckInterval = 10 * time.Second
 )
 
 // ListAuthors returns the users who have caused a job's work: its creator, and the authors of the resolutions and retry
@@ -52,42 +53,43 @@ func collectAuthors(earlier, next Journal) []string {
 	return authors
 }
 
-// checkFourEyes refuses a reply by an author of the work. Work needs its authors, or omitting them would evade the
-// check. A reply needs the digest, so that it is for a question that its author has seen.
-func (c *decision) checkFourEyes() *Problem {
-	job := c.Related.Job
+// checkFourEyes refuses a reply by an author of the job. It also refuses a job or a retry without an author, since that
+// would evade the check. A reply needs a digest, which shows that its author has seen the question.
+func (dec *decision) checkFourEyes() *Problem {
+	job := dec.Related.Job
 	switch {
-	case !c.Agent.NeedsFourEyes, c.spec.Continues == nil && c.attempt != nil:
+	case !dec.Agent.NeedsFourEyes, dec.spec.Continues == nil && dec.attempt != nil:
 		return nil
-	case c.spec.Author == "":
-		return c.explain(textNoAuthor)
-	case c.retry.lacksAuthor():
-		return c.explain(textNoRetryAuthor)
-	case c.spec.Continues == nil:
+	case dec.spec.Author == "":
+		return dec.explain(textNoAuthor)
+	case dec.retry.lacksAuthor():
+		return dec.explain(textNoRetryAuthor)
+	case dec.spec.Continues == nil:
 		return nil
-	case job == nil || c.hasOtherAgent(job) || slices.Contains(ListAuthors(job), ""):
-		return c.explain(textAskerUnknown, "target", c.spec.Continues.Name)
-	case slices.Contains(ListAuthors(job), c.spec.Author):
-		return c.explain(textOwnWork, "author", c.spec.Author, "target", job.Name)
-	case c.spec.Continues.Digest == "":
-		return c.explain(textNoDigest, "target", job.Name)
+	case job == nil || dec.hasOtherAgent(job) || slices.Contains(ListAuthors(job), ""):
+		return dec.explain(textAskerUnknown, "target", dec.spec.Continues.Name)
+	case slices.Contains(ListAuthors(job), dec.spec.Author):
+		return dec.explain(textOwnWork, "author", dec.spec.Author, "target", job.Name)
+	case dec.spec.Continues.Digest == "":
+		return dec.explain(textNoDigest, "target", job.Name)
 	}
 	return nil
 }
 
-// lacksDecider reports whether four eyes forbid a resolution, because it doesn't say who has decided.
-func (c *decision) lacksDecider(r *v1alpha1.Resolution) bool {
-	return c.Agent.NeedsFourEyes && r.Author == ""
+// lacksResolutionAuthor reports whether four eyes forbid a resolution, because it doesn't say who has decided.
+func (dec *decision) lacksResolutionAuthor(r *v1alpha1.Resolution) bool {
+	return dec.Agent.NeedsFourEyes && r.Author == ""
 }
 
-// awaitAuthorPolicy holds a reply back while authors prove nothing. It returns nil if the reply may be sent.
-func (c *decision) awaitAuthorPolicy() Step {
-	if !c.Agent.NeedsFourEyes || c.spec.Continues == nil || c.Related.AuthorPolicy.IsInForce {
+// awaitAuthorPolicy blocks a reply while the admission policy isn't in force, because anybody could then forge an
+// author. It returns nil if the reply may be sent.
+func (dec *decision) awaitAuthorPolicy() Step {
+	if !dec.Agent.NeedsFourEyes || dec.spec.Continues == nil || dec.Related.AuthorPolicy.IsInForce {
 		return nil
 	}
-	p, next := c.explain(textNoPolicy, "detail", c.Related.AuthorPolicy.Detail), c.Now.Add(policyRetry)
-	if c.attempt == nil {
-		return until(c.hold(p, c.waitForDeadline()), next)
+	p, next := dec.explain(textNoPolicy, "detail", dec.Related.AuthorPolicy.Detail), dec.Now.Add(policyCheckInterval)
+	if dec.attempt == nil {
+		return limitWait(dec.reportNotSent(p, dec.waitForDeadline()), next)
 	}
-	return until(c.holdAttempt(p), next)
+	return limitWait(dec.reportBlockedAttempt(p), next)
 }

@@ -30,15 +30,16 @@ type Envelope struct {
 	Encoding int32
 }
 
-// Address returns the envelope of a Delegation's message. The first attempt of each retry fixes it. Before that, it
-// comes from the spec, from the Delegations that the message continues or refines, and from ids that are made of the
-// object's UID: if two replicas make an id concurrently, it is the same one.
+// Address returns the envelope of a Delegation's message. The first attempt of each retry fixes the envelope in the
+// journal. Before that, it comes from the spec, from the Delegations that the message continues or refines, and from
+// the object's UID. Nothing in it is random, so all replicas compute the same envelope.
 func Address(d *v1alpha1.Delegation, related Related, agentNamesContexts bool) Envelope {
-	c, _ := newDecision(State{Delegation: d, Related: related, Agent: Agent{NamesContexts: agentNamesContexts}})
-	return c.envelope
+	dec, _ := newDecision(State{Delegation: d, Related: related, Agent: Agent{NamesContexts: agentNamesContexts}})
+	return dec.envelope
 }
 
-func address(d *v1alpha1.Delegation, journal Journal, related Related, agentNamesContexts bool) Envelope {
+// buildEnvelope is Address for a journal that the caller has already read.
+func buildEnvelope(d *v1alpha1.Delegation, journal Journal, related Related, agentNamesContexts bool) Envelope {
 	e := Envelope{MessageID: journal.Retry.messageID(d), ContextID: mapContextID(d), Encoding: LatestEncoding}
 	if attempt := journal.Attempt; attempt != nil {
 		e.TaskID, e.References, e.Encoding = attempt.Task, attempt.References, max(attempt.Encoding, 1)
@@ -88,7 +89,8 @@ const retryInfix = "-retry-"
 // SentMessageID returns the id under which the message of d's latest retry is sent.
 func SentMessageID(d *v1alpha1.Delegation) string { return readRetry(d).messageID(d) }
 
-// messageID depends only on the number of earlier tasks, so a cluster that is rebuilt from Git arrives at the same ids.
+// messageID returns the id under which the message of this retry is sent. It depends only on the number of earlier
+// tasks, so a cluster that is rebuilt from Git computes the same ids.
 func (r Retry) messageID(d *v1alpha1.Delegation) string {
 	if r.EarlierTasks == 0 {
 		return MessageID(d)
@@ -140,8 +142,9 @@ func isContextOf(namespace, id string) bool {
 	return readContextOwner(id) != "" && strings.HasPrefix(id, makeContextID(namespace, "", "")[:firstHalf])
 }
 
-// mapContextID returns spec.contextId as it is sent. A tenant's own name for a conversation becomes a UUID of its
-// namespace. A version 8 UUID stays: it is copied from a status, and mayUseContextID checks whose it is.
+// mapContextID returns spec.contextId as it is sent. If the RemoteAgent is in another namespace, the id is hashed into
+// a UUID of the Delegation's namespace. A version 8 UUID is sent unchanged, because the user has copied it from a
+// status. mayUseContextID checks which namespace owns it.
 func mapContextID(d *v1alpha1.Delegation) string {
 	id := d.Spec.ContextID
 	if id == "" || !d.UsesForeignAgent() || readContextOwner(id) != "" {
@@ -164,75 +167,77 @@ func mayUseMessageID(d *v1alpha1.Delegation, id string) bool {
 }
 
 // isShared reports whether Delegations of several namespaces use the agent.
-func (c *decision) isShared() bool { return c.Agent.IsShared || c.Delegation.UsesForeignAgent() }
+func (dec *decision) isShared() bool { return dec.Agent.IsShared || dec.Delegation.UsesForeignAgent() }
 
 // checkIDs returns why the message, or its journal, may reach beyond the namespace. Users can write the
 // annotations of their Delegations, so the journal isn't trusted here.
-func (c *decision) checkIDs() *Problem {
+func (dec *decision) checkIDs() *Problem {
 	switch {
-	case c.namesForeignTask():
-		return c.explain(textJournalForged, "task", c.envelope.TaskID)
-	case (c.isShared() || c.attempt == nil) &&
-		!mayUseContextID(c.Delegation, c.envelope.ContextID) && !c.usesTargetContext():
-		return c.explain(textContextIDOfOthers, "id", c.envelope.ContextID)
-	case !c.isShared():
+	case dec.namesForeignTask():
+		return dec.explain(textJournalForged, "task", dec.envelope.TaskID)
+	case (dec.isShared() || dec.attempt == nil) &&
+		!mayUseContextID(dec.Delegation, dec.envelope.ContextID) && !dec.usesTargetContext():
+		return dec.explain(textContextIDOfOthers, "id", dec.envelope.ContextID)
+	case !dec.isShared():
 		return nil
-	case c.attempt != nil && (c.hasOtherAgent(c.Related.Job) || slices.ContainsFunc(c.Related.Refined, c.hasOtherAgent)):
-		return c.explain(textJournalForged, "task", c.envelope.TaskID)
-	case !mayUseMessageID(c.Delegation, c.envelope.MessageID):
-		return c.explain(textMessageIDOfOthers, "id", c.envelope.MessageID)
-	case c.attempt != nil && !c.namesTargetTasks():
-		return c.explain(textJournalUnconfirmed)
+	case dec.attempt != nil &&
+		(dec.hasOtherAgent(dec.Related.Job) || slices.ContainsFunc(dec.Related.Refined, dec.hasOtherAgent)):
+		return dec.explain(textJournalForged, "task", dec.envelope.TaskID)
+	case !mayUseMessageID(dec.Delegation, dec.envelope.MessageID):
+		return dec.explain(textMessageIDOfOthers, "id", dec.envelope.MessageID)
+	case dec.attempt != nil && !dec.namesTargetTasks():
+		return dec.explain(textJournalUnconfirmed)
 	}
 	return nil
 }
 
 // distrustJournal stops all calls for a message whose ids fail checkIDs. It also keeps these ids out of the status,
 // which the checks of other messages trust. Only the ids that this process has sent itself remain.
-func (c *decision) distrustJournal(p *Problem) {
+func (dec *decision) distrustJournal(p *Problem) {
 	if p.Phase.Finished() { // a message that may have been sent isn't rejected
-		p = c.explain(textJournalForeign)
+		p = dec.explain(textJournalForeign)
 	}
-	c.Agent.Problem, c.hasForeignIDs = p, true
-	c.envelope.TaskID, c.envelope.ContextID, c.envelope.References = "", "", nil
-	if sent := c.Calls[CallKey{Operation: SendMessage}]; sent != nil && sent.Attempt.Context != nil {
-		c.envelope.TaskID, c.envelope.ContextID = sent.Attempt.Task, *sent.Attempt.Context
+	dec.Agent.Problem, dec.hasForeignIDs = p, true
+	dec.envelope.TaskID, dec.envelope.ContextID, dec.envelope.References = "", "", nil
+	if sent := dec.Calls[CallKey{Operation: SendMessage}]; sent != nil && sent.Attempt.Context != nil {
+		dec.envelope.TaskID, dec.envelope.ContextID = sent.Attempt.Task, *sent.Attempt.Context
 	}
 }
 
-// hasOtherAgent reports whether a target is at another agent. A tenant's own agent can give its task any ids.
-func (c *decision) hasOtherAgent(target *v1alpha1.Delegation) bool {
-	return target != nil && target.AgentKey() != c.Delegation.AgentKey()
+// hasOtherAgent reports whether a target was sent to another agent. The ids of such a target can't be trusted, since a
+// tenant's own agent can give its tasks any ids.
+func (dec *decision) hasOtherAgent(target *v1alpha1.Delegation) bool {
+	return target != nil && target.AgentKey() != dec.Delegation.AgentKey()
 }
 
 // usesTargetContext reports whether the message's context is that of the Delegation that it continues or refines.
 // Before the first attempt checkTargets compares them.
-func (c *decision) usesTargetContext() bool {
-	target := c.Related.Job
-	if len(c.spec.Refines) > 0 && len(c.Related.Refined) > 0 {
-		target = c.Related.Refined[0]
+func (dec *decision) usesTargetContext() bool {
+	target := dec.Related.Job
+	if len(dec.spec.Refines) > 0 && len(dec.Related.Refined) > 0 {
+		target = dec.Related.Refined[0]
 	}
-	if c.attempt == nil {
-		return c.spec.Continues != nil || len(c.spec.Refines) > 0
+	if dec.attempt == nil {
+		return dec.spec.Continues != nil || len(dec.spec.Refines) > 0
 	}
-	return isJob(target) && target.Status.ContextID == c.envelope.ContextID
+	return isJob(target) && target.Status.ContextID == dec.envelope.ContextID
 }
 
 // namesForeignTask reports whether the journal names a task that spec.continues doesn't lead to. The operator never
 // writes such a journal. It would let somebody reply to a question who may write Delegations but not replies.
-func (c *decision) namesForeignTask() bool {
-	job := c.Related.Job
-	if c.attempt == nil || c.envelope.TaskID == "" {
+func (dec *decision) namesForeignTask() bool {
+	job := dec.Related.Job
+	if dec.attempt == nil || dec.envelope.TaskID == "" {
 		return false
 	}
-	return c.spec.Continues == nil || (job != nil && (job.Spec.Continues != nil || !HasTask(job, c.envelope.TaskID)))
+	return dec.spec.Continues == nil || (job != nil && (job.Spec.Continues != nil || !HasTask(job, dec.envelope.TaskID)))
 }
 
 // namesTargetTasks reports whether the tasks in the journal are those of the Delegations that the spec names.
-func (c *decision) namesTargetTasks() bool {
+func (dec *decision) namesTargetTasks() bool {
 	isTaskOf := func(task string, target *v1alpha1.Delegation) bool { return isJob(target) && HasTask(target, task) }
-	return (c.envelope.TaskID == "" || isTaskOf(c.envelope.TaskID, c.Related.Job)) &&
-		(len(c.envelope.References) == 0 || slices.EqualFunc(c.envelope.References, c.Related.Refined, isTaskOf))
+	return (dec.envelope.TaskID == "" || isTaskOf(dec.envelope.TaskID, dec.Related.Job)) &&
+		(len(dec.envelope.References) == 0 || slices.EqualFunc(dec.envelope.References, dec.Related.Refined, isTaskOf))
 }
 
 func isJob(d *v1alpha1.Delegation) bool { return d != nil && d.Spec.Continues == nil }

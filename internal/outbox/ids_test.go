@@ -193,13 +193,13 @@ func TestTenantRivals(t *testing.T) {
 		{name: "the owner's message with its own namespace is sent even if another RemoteAgent at the endpoint uses its ids",
 			world: against(owner("books/m-1", "books/c-1"), nil), want: Call{Operation: SendMessage}},
 		{name: "a message gives an older one of another namespace a head start", world: against(owner("m-1", "c-1"), nil), want: Wait{}},
-		{name: "a message is sent if another namespace has never sent its id", world: against(owner("m-1", "c-1"), nil).at(2 * tieBreak),
+		{name: "a message is sent if another namespace has never sent its id", world: against(owner("m-1", "c-1"), nil).at(2 * tieBreakWait),
 			want: Call{Operation: SendMessage}},
 		{name: "a message is sent if the agent has refused the other namespace's credentials", want: Call{Operation: SendMessage},
 			world: against(owner("m-1", "c-1"), func(d *v1alpha1.Delegation) {
 				refused := newWorld().recorded(1, wire.Unauthorized).Delegation
 				d.Annotations, d.Status = refused.Annotations, refused.Status
-			}).at(2 * tieBreak)},
+			}).at(2 * tieBreakWait)},
 		{name: "the owner's message without a namespace is rejected if another RemoteAgent at the endpoint has sent its ids",
 			world: against(owner("m-1", "c-1"), sent),
 			want:  Wait{}, writes: 1, phase: v1alpha1.PhaseRejected, reason: v1alpha1.ReasonMessageIDInUse, message: "uses messageId"},

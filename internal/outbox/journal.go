@@ -34,12 +34,12 @@ type Journal struct {
 	Retry Retry
 	// Resolution is the last spec.resolution that the operator carried out; nil if there was none.
 	Resolution *v1alpha1.ResolutionStatus
-	// End says how the latest retry has ended, if it has no task of its own that could tell; nil otherwise.
+	// End says how the latest retry has ended, if it ended without a task of its own; nil otherwise.
 	End *End
-	// FoundAt is the digest of the endpoint that showed the task, if no attempt went there. It also says that the
-	// work has begun, so that a restore without the status doesn't send the message.
+	// FoundAt is the digest of the endpoint at which a lookup found the task, if no attempt went to that endpoint. It also
+	// proves that the work has begun, so that a restore without the status doesn't send the message.
 	FoundAt string
-	// EarlierAuthors are those of the resolutions and retry requests before the latest ones. WriteJournal sets them.
+	// EarlierAuthors are the authors of all resolutions and retry requests but the latest. WriteJournal sets them.
 	EarlierAuthors []string
 }
 
@@ -68,7 +68,7 @@ type End struct {
 	Task string `json:"task,omitempty"`
 }
 
-// isValid reports whether the operator may have written the record beside a resolution.
+// isValid reports whether the operator could have written e. done is the resolution in the same journal, or nil.
 func (e *End) isValid(done *v1alpha1.ResolutionStatus) bool {
 	ended := v1alpha1.DelegationStatus{Phase: e.Phase, Delivery: v1alpha1.DeliveryStatus{Resolution: done}}
 	class := e.Reason.Class()
@@ -95,12 +95,12 @@ type Retry struct {
 
 func (r Retry) isAutomatic() bool { return r.Number > 0 && !r.IsRequested }
 
-// lacksAuthor reports whether the last request didn't say who made it.
+// lacksAuthor reports whether the last retry request has no author.
 func (r Retry) lacksAuthor() bool { return r.Request > 0 && r.Author == "" }
 
 // Attempt is the journal's record of the latest attempt to deliver a message.
 type Attempt struct {
-	// Number counts from 1, and goes on across retries.
+	// Number counts from 1, and doesn't start again with a retry.
 	Number int32 `json:"number"`
 	// Holder names the process that made the attempt. Every start of a process has its own name.
 	Holder string `json:"holder"`
@@ -114,31 +114,31 @@ type Attempt struct {
 	// Endpoint is the digest of the endpoint that the message goes to, and Version the protocol version.
 	Endpoint string `json:"endpoint"`
 	Version  string `json:"version,omitempty"`
-	// Elsewhere says that an earlier open attempt went to another endpoint or task, where no lookup finds it.
+	// Elsewhere says that an earlier open attempt went to another endpoint or task, so a lookup can't find that attempt.
 	Elsewhere bool `json:"elsewhere,omitempty"`
 	// Contract is what the agent had promised when the first attempt that may have arrived began.
 	Contract Contract `json:"contract,omitzero"`
 	// Body is the digest of the message. It is fixed once an attempt may have arrived.
 	Body string `json:"body"`
-	// Inputs are the Body.Inputs of the message. They are absent if an earlier open attempt may have sent others.
+	// Inputs are the Body.Inputs of the message. They are nil if an earlier open attempt may have sent other inputs.
 	Inputs map[int]string `json:"inputs,omitempty"`
 	// Encoding is the LatestEncoding of the manager that made the first attempt. Zero counts as 1.
 	Encoding int32 `json:"encoding,omitempty"`
 	// Credentials is the version of the credentials; empty without any.
 	Credentials string `json:"credentials,omitempty"`
-	// Context is the contextId of the message, which may be empty. It is nil if the journal leaves it to the spec.
+	// Context is the contextId of the message, which may be empty. If it is nil, the contextId comes from the spec.
 	Context *string `json:"context,omitempty"`
 	// Session is the value of the agent's session header; empty if it has none.
 	Session string `json:"session,omitempty"`
 	// Task is the task that the message continues, and References are those that it refines.
 	Task       string   `json:"task,omitempty"`
 	References []string `json:"references,omitempty"`
-	// Before is the agent's time of the question that the message replies to. If the task still shows it, the message may
-	// not have arrived.
+	// Before is the agent's timestamp of the question that the message replies to. If the task still has that timestamp,
+	// the reply may not have arrived.
 	Before *time.Time `json:"before,omitempty"`
 	// Question is the digest of that question's message. It recognizes the question if the job has lost its status.
 	Question string `json:"question,omitempty"`
-	// After is the id of the last user message before that question. Any later one has replied to the question.
+	// After is the id of the last user message before that question. Any later user message is a reply to the question.
 	After string `json:"after,omitempty"`
 }
 
@@ -200,15 +200,16 @@ func ReadJournal(d *v1alpha1.Delegation) (Journal, error) {
 	return Journal{j.Attempt, j.Retry, j.Resolution, j.End, j.FoundAt, j.EarlierAuthors}, nil
 }
 
-// HasBegun reports whether the journal of d shows more than an end: an attempt, a retry or a task. An unreadable
-// journal may show anything.
+// HasBegun reports whether the journal of d records an attempt, a retry or a found task. An unreadable journal counts
+// too, since it may have recorded any of them.
 func HasBegun(d *v1alpha1.Delegation) bool {
 	j, err := ReadJournal(d)
 	return err != nil || j.Attempt != nil || j.Retry.Number > 0 || j.FoundAt != ""
 }
 
 // fitsStatus reports whether the values that the operator copies into the status are within the bounds of the API. Only
-// an edited journal has other values. The limit of the attempts leaves room to count on.
+// a journal that a person has edited can fail this check. maxAttempts is low enough that further attempts can't
+// overflow the number.
 func (j journalJSON) fitsStatus() bool {
 	const maxAttempts, maxID, maxAuthor = 1_000_000_000, 1024, 512
 	a, r := cmp.Or(j.Attempt, &Attempt{}), j.Retry
@@ -232,12 +233,14 @@ func (j journalJSON) fitsStatus() bool {
 		max(len(a.Task), len(*cmp.Or(a.Context, new("")))) <= maxID
 }
 
-// readRetry returns the latest retry of d. If the journal was lost, the status shows what is left of that retry.
+// readRetry returns the latest retry of d, from the journal or else from the status.
 func readRetry(d *v1alpha1.Delegation) Retry {
 	journal, _ := ReadJournal(d)
 	return restoreRetry(d, journal.Retry)
 }
 
+// restoreRetry returns journalled, unless the status shows a later retry. Then the journal was lost, and restoreRetry
+// rebuilds the retry from the status and the spec.
 func restoreRetry(d *v1alpha1.Delegation, journalled Retry) Retry {
 	s := &d.Status
 	if journalled.Number >= s.Delivery.Retry {
@@ -250,8 +253,8 @@ func restoreRetry(d *v1alpha1.Delegation, journalled Retry) Retry {
 	}
 	if request := d.Spec.RetryRequest; request != nil {
 		retry.Author = request.Author
-		// Only a request that is newer than the job's end is known to be open. Any other may have begun this retry.
-		// A restore starts the generation again.
+		// The request counts as carried out, because it may have started this retry. The exception is a request that was made
+		// after the job ended, which a generation above observedGeneration shows. A restore resets the generation.
 		if !s.Phase.Finished() || s.ObservedGeneration >= d.Generation {
 			retry.Request = request.Number
 		}
@@ -266,8 +269,8 @@ func wasAttempted(d *v1alpha1.Delegation) bool {
 	return d.Spec.Attempted || slices.Contains(d.Finalizers, v1alpha1.DeliveryFinalizer) || d.Status.Attempts > 0
 }
 
-// restoreAttempt returns what the status tells of an attempt whose journal was lost. Its deadline has passed: a person
-// who removes a journal isn't sending.
+// restoreAttempt rebuilds the latest attempt from the status after the journal was lost. The deadline of that attempt
+// is in the past, since no process is assumed to be still sending it.
 func restoreAttempt(d *v1alpha1.Delegation, to Envelope) *Attempt {
 	status := &d.Status
 	a := &Attempt{
@@ -288,32 +291,36 @@ func restoreAttempt(d *v1alpha1.Delegation, to Envelope) *Attempt {
 	return a
 }
 
-// planJournal returns the journal that has to be written before a draft; nil if the journal has all that a restore
-// without the status would need.
-func (c *decision) planJournal(s *draft) *Journal {
-	j, hasNews := c.journal, false
+// planJournal returns the journal that has to be written before the status s; nil if the journal needn't change. The
+// journal must keep what a restore without the status needs: the resolution, an end without a task, and the endpoint of
+// a found task.
+func (dec *decision) planJournal(s *statusDraft) *Journal {
+	j, hasChanged := dec.journal, false
 	if done := s.Delivery.Resolution; !isSameResolution(done, j.Resolution) &&
-		!isSameResolution(done, c.status.Delivery.Resolution) {
-		j.Resolution, hasNews = done, true
+		!isSameResolution(done, dec.status.Delivery.Resolution) {
+		j.Resolution, hasChanged = done, true
 	}
-	hasOwnTask, sent := s.TaskID != "" && c.spec.Continues == nil, c.Calls[CallKey{Operation: SendMessage}]
+	hasOwnTask, sent := s.TaskID != "" && dec.spec.Continues == nil, dec.Calls[CallKey{Operation: SendMessage}]
 	switch {
-	case c.status.IsFinished() || c.Delegation.DeletionTimestamp != nil:
+	case dec.status.IsFinished() || dec.Delegation.DeletionTimestamp != nil:
+		// A Delegation that was already finished, or is being deleted, needs no further record.
 	case s.CompletionTime != nil && !hasOwnTask && (j.End == nil || j.End.Phase != s.Phase):
-		j.End, hasNews = &End{
+		j.End, hasChanged = &End{
 			Phase: s.Phase, Time: s.CompletionTime.UTC(), Reason: s.reported.Reason, Message: s.reported.Message,
 			Delivery: s.Delivery.State, Code: s.Delivery.LastError.Code, Task: s.TaskID,
 		}, true
 	case s.IsFinished() && hasOwnTask && !s.State.Terminal() && j.Attempt != nil && !j.Attempt.Contract.Since.IsZero():
 		attempt := *j.Attempt
 		attempt.Contract = Contract{} // the agent may have lost the task, and its promises with it
-		j.Attempt, hasNews = &attempt, true
-	case !hasOwnTask || c.status.TaskID != "" || (s.State.Terminal() && c.attempt != nil):
+		j.Attempt, hasChanged = &attempt, true
+	case !hasOwnTask || dec.status.TaskID != "" || (s.State.Terminal() && dec.attempt != nil):
+		// The remaining cases only apply to the write that binds a task. They don't apply if that task has ended and the
+		// journal has an attempt.
 	case sent != nil && sent.Task != nil: // the task is at the attempt's endpoint, whatever the RemoteAgent names by now
-	case c.taskEndpoint() != c.Agent.Endpoint:
-		j.FoundAt, hasNews = c.Agent.Endpoint, true
+	case dec.taskEndpoint() != dec.Agent.Endpoint:
+		j.FoundAt, hasChanged = dec.Agent.Endpoint, true
 	}
-	if !hasNews {
+	if !hasChanged {
 		return nil
 	}
 	return &j
@@ -322,37 +329,38 @@ func (c *decision) planJournal(s *draft) *Journal {
 func isSameResolution(a, b *v1alpha1.ResolutionStatus) bool { return equality.Semantic.DeepEqual(a, b) }
 
 // taskEndpoint returns the digest of the endpoint that has the task; empty if the journal doesn't say.
-func (c *decision) taskEndpoint() string {
-	if c.journal.FoundAt != "" || c.attempt == nil {
-		return c.journal.FoundAt
+func (dec *decision) taskEndpoint() string {
+	if dec.journal.FoundAt != "" || dec.attempt == nil {
+		return dec.journal.FoundAt
 	}
-	return c.attempt.Endpoint
+	return dec.attempt.Endpoint
 }
 
-// hasEnded reports whether the journal has an end that the status lacks. A job that got a direct response is recovered
-// first, since a copy may bring the response again.
-func (c *decision) hasEnded() bool {
-	end := c.journal.End
-	return end != nil && c.status.TaskID == "" &&
-		(end.Phase != v1alpha1.PhaseCompleted || c.spec.Continues != nil || c.attempt == nil)
+// hasEndOnlyInJournal reports whether the journal records an end that the status lacks. It is false for a job that
+// completed with a direct response instead of a task. The operator recovers that job first, since a copy may return the
+// response again.
+func (dec *decision) hasEndOnlyInJournal() bool {
+	end := dec.journal.End
+	return end != nil && dec.status.TaskID == "" &&
+		(end.Phase != v1alpha1.PhaseCompleted || dec.spec.Continues != nil || dec.attempt == nil)
 }
 
 // restoreEnd writes the status that the journal's end describes, after a crash between the two writes or a restore.
-func (c *decision) restoreEnd() Step {
-	s, end := c.newDraft(), c.journal.End
-	c.copyJournal(s)
+func (dec *decision) restoreEnd() Step {
+	s, end := dec.newDraft(), dec.journal.End
+	dec.recordAttempt(s)
 	s.Delivery.State, s.Delivery.LastError = end.Delivery, v1alpha1.DeliveryError{Code: shorten(end.Code)}
 	s.CompletionTime = stampTime(end.Time)
-	if job := c.Related.Job; job != nil && end.Phase == v1alpha1.PhaseCompleted && HasTask(job, end.Task) {
+	if job := dec.Related.Job; job != nil && end.Phase == v1alpha1.PhaseCompleted && HasTask(job, end.Task) {
 		s.TaskID = end.Task
 	}
-	if end.Phase == v1alpha1.PhaseCompleted && c.spec.Continues == nil {
+	if end.Phase == v1alpha1.PhaseCompleted && dec.spec.Continues == nil {
 		s.OmittedArtifacts = &v1alpha1.OmittedArtifacts{
 			Message: "the agent responded without a task, and its response was lost with the status",
 		}
 	}
 	s.report(&Problem{Phase: end.Phase, Reason: end.Reason, Message: end.Message})
-	return cmp.Or[Step](c.updateOutcome(s), Wait{})
+	return cmp.Or[Step](dec.updateWithOutcome(s), Wait{})
 }
 
 // Token is the right to send one attempt. Only Fence makes one, so that nothing can be sent that isn't in etcd.
@@ -360,8 +368,8 @@ type Token struct {
 	attempt Attempt
 }
 
-// Fence returns the token for an attempt. The object has to be the API server's response to the write that journalled
-// it, and before the resourceVersion that the write replaced. The error is ErrNotInJournal, or that of ReadJournal.
+// Fence returns the token for an attempt. written has to be the API server's response to the journal write, and before
+// is the resourceVersion that this write replaced. The error is ErrNotInJournal, or an error of ReadJournal.
 func Fence(written *v1alpha1.Delegation, before string, a Attempt) (Token, error) {
 	journal, err := ReadJournal(written)
 	if err != nil {

@@ -208,9 +208,9 @@ func TestUnreadableJournal(t *testing.T) {
 func TestUnreadableJournalReleasesDeletion(t *testing.T) {
 	for name, text := range unreadable {
 		t.Run(name, func(t *testing.T) {
-			action, _, _ := takeSteps(t, deletedWith(text, v1alpha1.LookupBestEffort).at(releaseAfter).State)
+			action, _, _ := takeSteps(t, deletedWith(text, v1alpha1.LookupBestEffort).at(deletionTimeout).State)
 			if r, ok := action.(Release); !ok || r.Event == nil {
-				t.Errorf("after %s the next step is %T %+v, want a Release with an Event", releaseAfter, action, action)
+				t.Errorf("after %s the next step is %T %+v, want a Release with an Event", deletionTimeout, action, action)
 			}
 		})
 	}

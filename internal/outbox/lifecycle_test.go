@@ -207,7 +207,7 @@ func replyRows() []row {
 	cited := asksStill(lost(), "m-70")
 	cited.Result.Task.Cited = []string{"uid-1"}
 	return []row{
-		{name: "a reply whose response was lost is recovered by a poll of its task", world: lost(), want: Call{}, phase: v1alpha1.PhaseSending,
+		{name: "a reply whose response was lost is recovered by a poll of its task", world: lost(), want: Call{Operation: GetTask}, phase: v1alpha1.PhaseSending,
 			reason: v1alpha1.ReasonRecovering},
 		{name: "a reply that the task's history shows was accepted", world: taken.advance(), want: Wait{}, phase: v1alpha1.PhaseCompleted,
 			reason: v1alpha1.ReasonCompleted, message: "has accepted the reply",
@@ -358,7 +358,7 @@ func endRows() []row {
 	withoutSource := newWorld().deduplicating().recorded(1, wire.Ambiguous).deleted(0)
 	withoutSource.Body.Digest = "sha256:other"
 	return []row{
-		{name: "a deleted Delegation with an open attempt is looked up if its source changed", world: withoutSource, want: Call{}, writes: 1, phase: v1alpha1.PhaseSending,
+		{name: "a deleted Delegation with an open attempt is looked up if its source changed", world: withoutSource, want: Call{Operation: ListTasks}, writes: 1, phase: v1alpha1.PhaseSending,
 			reason: v1alpha1.ReasonRecovering},
 		{name: "a working Delegation notes the generation of an edited spec", world: edited(working(), func(d *v1alpha1.Delegation) { d.Generation++ }), want: Wait{},
 			writes: 1, phase: v1alpha1.PhaseWorking, reason: "Working"},
@@ -369,20 +369,20 @@ func endRows() []row {
 			phase: v1alpha1.PhaseCanceled, reason: v1alpha1.ReasonCanceled, message: "canceled before"},
 		{name: "a message that is canceled after NotSent is Canceled", world: edit(newWorld().recorded(1, wire.NotSent), cancel), want: Wait{}, writes: 1,
 			phase: v1alpha1.PhaseCanceled, reason: v1alpha1.ReasonCanceled, message: "canceled before"},
-		{name: "a message that is canceled with an open attempt is recovered first", world: edit(newWorld().recorded(1, wire.Ambiguous), cancel), want: Call{},
+		{name: "a message that is canceled with an open attempt is recovered first", world: edit(newWorld().recorded(1, wire.Ambiguous), cancel), want: Call{Operation: ListTasks},
 			phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering},
-		{name: "a working Delegation that is canceled cancels its task", world: edit(working(), cancel), want: Call{}, phase: v1alpha1.PhaseWorking,
-			reason: "Working", check: asksFor(CancelTask)},
+		{name: "a working Delegation that is canceled cancels its task", world: edit(working(), cancel), want: Call{Operation: CancelTask}, phase: v1alpha1.PhaseWorking,
+			reason: "Working"},
 		{name: "a request to cancel that the agent accepts is shown", world: asked, want: Wait{}, writes: 1, phase: v1alpha1.PhaseWorking,
 			reason: v1alpha1.ReasonCanceling, message: "was asked to cancel"},
 		{name: "a request to cancel that the agent accepted isn't repeated", world: accepted, want: Wait{}, phase: v1alpha1.PhaseWorking,
 			reason: v1alpha1.ReasonCanceling, message: "was asked to cancel"},
 		{name: "a request to cancel without a response is shown", world: unanswered, want: Wait{}, writes: 1, phase: v1alpha1.PhaseWorking,
 			reason: v1alpha1.ReasonCanceling, check: names("doesn't respond")},
-		{name: "a request to cancel without a response is repeated after 5 seconds", world: canceling().at(cancelRetry), want: Call{}, phase: v1alpha1.PhaseWorking,
-			reason: v1alpha1.ReasonCanceling, check: asksFor(CancelTask)},
+		{name: "a request to cancel without a response is repeated after 5 seconds", world: canceling().at(cancelInterval), want: Call{Operation: CancelTask}, phase: v1alpha1.PhaseWorking,
+			reason: v1alpha1.ReasonCanceling},
 		{name: "a request to cancel without a response isn't repeated immediately", world: canceling().at(time.Second), want: Wait{}, phase: v1alpha1.PhaseWorking,
-			reason: v1alpha1.ReasonCanceling, check: waits(cancelRetry)},
+			reason: v1alpha1.ReasonCanceling, check: waits(cancelInterval)},
 		{name: "a task that completes after a request to cancel is Completed", world: ended, want: Wait{}, writes: 1, phase: v1alpha1.PhaseCompleted,
 			reason: "Completed"},
 		{name: "another task under the taskId isn't canceled but polled", world: withForeignTask(canceling(), CancelTask, 0),
@@ -397,15 +397,15 @@ func endRows() []row {
 		{name: "a task that the agent canceled without a request is Stalled",
 			world: working().task(GetTask, "t-5a", v1alpha1.TaskStateCanceled, start.Add(time.Second)), want: Wait{}, writes: 1, phase: v1alpha1.PhaseCanceled,
 			reason: v1alpha1.ReasonCanceledByAgent, check: stalled(true)},
-		{name: "a task past its activeDeadlineSeconds is canceled", world: edit(working(), deadline).at(time.Minute), want: Call{}, phase: v1alpha1.PhaseWorking,
-			reason: "Working", check: asksFor(CancelTask)},
+		{name: "a task past its activeDeadlineSeconds is canceled", world: edit(working(), deadline).at(time.Minute), want: Call{Operation: CancelTask}, phase: v1alpha1.PhaseWorking,
+			reason: "Working"},
 		{name: "a task that was canceled past its activeDeadlineSeconds has reason DeadlineExceeded",
 			world: edit(working(), deadline).at(time.Minute).task(CancelTask, "t-5a", v1alpha1.TaskStateCanceled, start.Add(time.Minute)), want: Wait{}, writes: 1,
 			phase: v1alpha1.PhaseCanceled, reason: v1alpha1.ReasonDeadlineExceeded},
 		{name: "a message after NotSent is Undelivered at the deliveryDeadline", world: edit(created(newWorld().recorded(1, wire.NotSent)), delivery).at(time.Hour),
 			want: Wait{}, writes: 1, phase: v1alpha1.PhaseUndelivered, reason: v1alpha1.ReasonUndelivered, message: "did not accept the message within"},
 		{name: "a messageId from the manifest is looked up at the deliveryDeadline",
-			world: edit(created(newWorld()), delivery).at(time.Hour), want: Call{}, check: asksFor(ListTasks)},
+			world: edit(created(newWorld()), delivery).at(time.Hour), want: Call{Operation: ListTasks}},
 		{name: "a messageId from the manifest is Undelivered at the deliveryDeadline if the agent is down, and a retry needs no force",
 			world: edit(created(newWorld()), delivery).at(time.Hour).result(ListTasks, wire.NotSent),
 			want:  Wait{}, writes: 1, phase: v1alpha1.PhaseUndelivered, reason: v1alpha1.ReasonUndelivered, message: "did not accept the message within",
@@ -419,7 +419,7 @@ func endRows() []row {
 		{name: "a messageId from the manifest is Undelivered at the deliveryDeadline if the agent doesn't have it",
 			world: edit(created(newWorld()), delivery).at(time.Hour).result(ListTasks, wire.Absent),
 			want:  Wait{}, writes: 1, phase: v1alpha1.PhaseUndelivered, reason: v1alpha1.ReasonUndelivered, message: "did not accept the message within", check: namesNot("earlier")},
-		{name: "the lookup before the first attempt searches tasks of all times", world: anyContext, want: Call{}, check: searchesAllTime},
+		{name: "the lookup before the first attempt searches tasks of all times", world: anyContext, want: Call{Operation: ListTasks}, check: searchesAllTime},
 		{name: "a reply without an attempt is Undelivered at the deliveryDeadline", world: edit(neverReplied(), delivery).at(time.Hour).result(SearchTask, wire.Absent).about("t-5a"),
 			want: Wait{}, writes: 1, phase: v1alpha1.PhaseUndelivered, reason: v1alpha1.ReasonUndelivered, message: "did not accept the message within"},
 		{name: "a message with an open attempt is Unknown at the deliveryDeadline", world: edit(created(newWorld().recorded(1, wire.Ambiguous)), delivery).at(time.Hour).notFound(),
@@ -430,7 +430,7 @@ func endRows() []row {
 		{name: "a messageId from the manifest past notAfter needs force for a retry if the agent has no taskLookup",
 			world: edit(newWorld().lookup(v1alpha1.LookupNone), notAfter), want: Wait{}, writes: 1, phase: v1alpha1.PhaseUndelivered,
 			reason: v1alpha1.ReasonEarlierDeliveryUnknown, check: names("spec.notAfter", "--force")},
-		{name: "a messageId from the manifest is looked up even past notAfter", world: edit(newWorld(), notAfter), want: Call{}},
+		{name: "a messageId from the manifest is looked up even past notAfter", world: edit(newWorld(), notAfter), want: Call{Operation: ListTasks}},
 		{name: "a finished Delegation is kept for ttlSecondsAfterFinished", world: edit(newWorld().bound(v1alpha1.TaskStateCompleted), ttl), want: Wait{},
 			phase: v1alpha1.PhaseCompleted, reason: "Completed"},
 		{name: "a finished Delegation is deleted after ttlSecondsAfterFinished", world: edit(newWorld().bound(v1alpha1.TaskStateCompleted), ttl).at(time.Minute),
@@ -471,7 +471,7 @@ func deletionRows() []row {
 	going := func(d *v1alpha1.Delegation) { d.DeletionTimestamp = &metav1.Time{Time: start} }
 	done := func(d *v1alpha1.Delegation) { d.Status.Phase = v1alpha1.PhaseFailed }
 	cancels := func(name string, w *world) row {
-		return row{name: name, world: w, want: Call{}, phase: v1alpha1.PhaseWorking, reason: "Working", check: asksFor(CancelTask)}
+		return row{name: name, world: w, want: Call{Operation: CancelTask}, phase: v1alpha1.PhaseWorking, reason: "Working"}
 	}
 	return []row{
 		{name: "a deleted Delegation doesn't cancel a task that another Delegation made", world: joined(-time.Second, asIs), want: Release{},
@@ -482,7 +482,7 @@ func deletionRows() []row {
 		{name: "a deleted Delegation without a finalizer needs no step", world: gone, want: Wait{}},
 		{name: "a deleted Delegation is released after NotSent", world: newWorld().recorded(1, wire.NotSent).deleted(0), want: Release{}, phase: v1alpha1.PhaseSending,
 			reason: v1alpha1.ReasonAgentUnreachable, message: "NotSentReason"},
-		{name: "a deleted Delegation cancels its working task", world: newWorld().bound(v1alpha1.TaskStateWorking).deleted(0), want: Call{},
+		{name: "a deleted Delegation cancels its working task", world: newWorld().bound(v1alpha1.TaskStateWorking).deleted(0), want: Call{Operation: CancelTask},
 			phase: v1alpha1.PhaseWorking, reason: "Working"},
 		{name: "a deleted Delegation is released after the agent accepted the request to cancel",
 			world: newWorld().bound(v1alpha1.TaskStateWorking).deleted(0).result(CancelTask, wire.Accepted), want: Release{}, phase: v1alpha1.PhaseWorking,
@@ -490,7 +490,7 @@ func deletionRows() []row {
 		{name: "a deleted Delegation is released after the agent refused to cancel",
 			world: newWorld().bound(v1alpha1.TaskStateWorking).deleted(0).result(CancelTask, wire.Refused), want: Release{}, phase: v1alpha1.PhaseWorking, reason: "Working"},
 		{name: "a deleted Delegation repeats a request to cancel without a response",
-			world: newWorld().bound(v1alpha1.TaskStateWorking).deleted(0).result(CancelTask, wire.Ambiguous).at(cancelRetry), want: Call{}, phase: v1alpha1.PhaseWorking,
+			world: newWorld().bound(v1alpha1.TaskStateWorking).deleted(0).result(CancelTask, wire.Ambiguous).at(cancelInterval), want: Call{Operation: CancelTask}, phase: v1alpha1.PhaseWorking,
 			reason: "Working"},
 		{name: "a deleted Delegation waits while the agent shows another task under the taskId",
 			world: withForeignTask(deleted(), CancelTask, 10*time.Second), want: Wait{}, writes: 1,
@@ -499,26 +499,24 @@ func deletionRows() []row {
 			world: withForeignTask(deleted(), CancelTask, time.Minute),
 			want:  Release{}, phase: v1alpha1.PhaseWorking, reason: "Working"},
 		{name: "a deleted Delegation is released with an Event after five minutes",
-			world: newWorld().bound(v1alpha1.TaskStateWorking).deleted(0).at(releaseAfter + time.Second), want: Release{}, phase: v1alpha1.PhaseWorking,
+			world: newWorld().bound(v1alpha1.TaskStateWorking).deleted(0).at(deletionTimeout + time.Second), want: Release{}, phase: v1alpha1.PhaseWorking,
 			reason: "Working", check: released},
-		{name: "a deleted Delegation with an open attempt is recovered first", world: newWorld().journalledBy("other", 1).deleted(0), want: Call{}, writes: 1,
+		{name: "a deleted Delegation with an open attempt is recovered first", world: newWorld().journalledBy("other", 1).deleted(0), want: Call{Operation: ListTasks}, writes: 1,
 			phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering},
 		{name: "a deleted Unknown Delegation is released with an Event", world: unknownFor(time.Second).deleted(0), want: Release{}, phase: v1alpha1.PhaseUnknown,
 			reason: v1alpha1.ReasonOutcomeUnknown, check: released},
 		{name: "a deleted Delegation with an unreadable journal is looked up",
-			world: deletedWith("x", v1alpha1.LookupBestEffort), want: Call{}, writes: 1, phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering,
-			check: asksFor(ListTasks)},
+			world: deletedWith("x", v1alpha1.LookupBestEffort), want: Call{Operation: ListTasks}, writes: 1, phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering},
 		{name: "a deleted Delegation with an unreadable journal is released with an Event if the agent has no taskLookup",
 			world: deletedWith(`{"number":"1"}`, v1alpha1.LookupNone), want: Release{}, writes: 1, phase: v1alpha1.PhaseUnknown, reason: v1alpha1.ReasonOutcomeUnknown,
 			check: released},
 		{name: "a deleted Delegation with an unreadable journal is released with an Event if the agent is down for five minutes",
-			world: deletedWith(`{}`, v1alpha1.LookupBestEffort).at(releaseAfter).result(ListTasks, wire.NotSent),
+			world: deletedWith(`{}`, v1alpha1.LookupBestEffort).at(deletionTimeout).result(ListTasks, wire.NotSent),
 			want:  Release{}, phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonJournalInvalid, message: "Restore it", check: released},
 		{name: "a deleted Delegation with an unreadable journal cancels its known task",
-			world: spoiled(newWorld().bound(v1alpha1.TaskStateWorking)).deleted(0), want: Call{}, phase: v1alpha1.PhaseWorking, reason: "Working",
-			check: asksFor(CancelTask)},
+			world: spoiled(newWorld().bound(v1alpha1.TaskStateWorking)).deleted(0), want: Call{Operation: CancelTask}, phase: v1alpha1.PhaseWorking, reason: "Working"},
 		{name: "a deleted reply with an unreadable journal is recovered before it is released",
-			world: deletedReply(), want: Call{}, writes: 1, phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering, check: asksFor(GetTask)},
+			world: deletedReply(), want: Call{Operation: GetTask}, writes: 1, phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering},
 		{name: "a deleted finished Delegation is released", world: newWorld().bound(v1alpha1.TaskStateCompleted).deleted(0), want: Release{},
 			phase: v1alpha1.PhaseCompleted, reason: "Completed"},
 	}
@@ -595,14 +593,14 @@ func resolutionRows() []row {
 			reason: v1alpha1.ReasonOutcomeUnknown, message: "Decide again", check: names("--resend", "--abandon")},
 		{name: "Adopt is refused if the task cites the message from another task", world: cited, want: Wait{}, writes: 1, phase: v1alpha1.PhaseUnknown,
 			reason: v1alpha1.ReasonOutcomeUnknown, message: "Decide again"},
-		{name: "Adopt polls the task first", world: decided(v1alpha1.ResolutionAdopt, "t-5a"), want: Call{}, phase: v1alpha1.PhaseUnknown,
+		{name: "Adopt polls the task first", world: decided(v1alpha1.ResolutionAdopt, "t-5a"), want: Call{Operation: GetTask}, phase: v1alpha1.PhaseUnknown,
 			reason: v1alpha1.ReasonOutcomeUnknown},
 		{name: "Resend sends the message once more", world: decided(v1alpha1.ResolutionResend, "").notFound(), want: Call{Operation: SendMessage}, writes: 1,
 			phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering, message: "sent once more", check: sends(2)},
-		{name: "Resend is carried out only once", world: again, want: Call{}, phase: v1alpha1.PhaseUnknown, reason: v1alpha1.ReasonRecovering, message: "sent once more"},
+		{name: "Resend is carried out only once", world: again, want: Call{Operation: ListTasks}, phase: v1alpha1.PhaseUnknown, reason: v1alpha1.ReasonRecovering, message: "sent once more"},
 		{name: "Resend for attempt 2 sends attempt 3", world: another(2).notFound(), want: Call{Operation: SendMessage}, writes: 1, phase: v1alpha1.PhaseSending,
 			reason: v1alpha1.ReasonRecovering, message: "sent once more", check: sends(3)},
-		{name: "Resend for an earlier attempt isn't carried out", world: another(1), want: Call{}, phase: v1alpha1.PhaseUnknown, reason: v1alpha1.ReasonRecovering, message: "sent once more"},
+		{name: "Resend for an earlier attempt isn't carried out", world: another(1), want: Call{Operation: ListTasks}, phase: v1alpha1.PhaseUnknown, reason: v1alpha1.ReasonRecovering, message: "sent once more"},
 		{name: "Resend for an attempt that was never made is refused", world: another(3), want: Wait{}, writes: 1, phase: v1alpha1.PhaseUnknown,
 			reason: v1alpha1.ReasonOutcomeUnknown, message: "Decide again"},
 		{name: "Abandon ends an Unknown message", world: decided(v1alpha1.ResolutionAbandon, ""), want: Wait{}, writes: 1, phase: v1alpha1.PhaseUnknown,
@@ -617,7 +615,7 @@ func resolutionRows() []row {
 }
 
 func TestDuplicatesStayWithinTheBoundOfTheAPI(t *testing.T) {
-	s := &draft{}
+	s := &statusDraft{}
 	for i := range 1000 {
 		s.addDuplicate(fmt.Sprint("t-", i))
 	}
@@ -643,20 +641,12 @@ func duplicateRows() []row {
 		}
 	}
 	return []row{
-		{name: "a second task of the message is canceled, and the first stays bound", world: two, want: Call{}, writes: 1, phase: v1alpha1.PhaseWorking,
+		{name: "a second task of the message is canceled, and the first stays bound", world: two, want: Call{Operation: CancelTask}, writes: 1, phase: v1alpha1.PhaseWorking,
 			reason: "Working", check: asks},
-		{name: "a second task in a late response is canceled", world: late, want: Call{}, writes: 1, phase: v1alpha1.PhaseWorking, reason: "Working", check: asks},
+		{name: "a second task in a late response is canceled", world: late, want: Call{Operation: CancelTask}, writes: 1, phase: v1alpha1.PhaseWorking, reason: "Working", check: asks},
 		{name: "a second task that can't be canceled doesn't delay the polls of the first", world: stubborn, want: Wait{}, phase: v1alpha1.PhaseWorking,
 			reason: "Working"},
 		{name: "a second task that was canceled isn't canceled again", world: canceled, want: Wait{}, writes: 1, phase: v1alpha1.PhaseCompleted, reason: "Completed"},
-	}
-}
-
-func asksFor(call Operation) func(*testing.T, Step, *v1alpha1.DelegationStatus) {
-	return func(t *testing.T, a Step, _ *v1alpha1.DelegationStatus) {
-		if ask, ok := a.(Call); ok && ask.Operation != call {
-			t.Errorf("the next call is %s, want %s", ask.Operation, call)
-		}
 	}
 }
 
@@ -668,8 +658,8 @@ func refusedCopyRows() []row {
 		return w
 	}
 	return []row{
-		{name: "a refused copy of a message with an open attempt is looked up", world: refused(v1alpha1.LookupBestEffort, "BadRequest"), want: Call{}, writes: 2,
-			phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering, check: asksFor(ListTasks)},
+		{name: "a refused copy of a message with an open attempt is looked up", world: refused(v1alpha1.LookupBestEffort, "BadRequest"), want: Call{Operation: ListTasks}, writes: 2,
+			phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering},
 		{name: "a refused copy of a message with an open attempt is Unknown if the agent has no taskLookup",
 			world: refused(v1alpha1.LookupNone, "BadRequest").at(time.Hour), want: Wait{}, writes: 2, phase: v1alpha1.PhaseUnknown,
 			reason: v1alpha1.ReasonOutcomeUnknown, check: delivered(metav1.ConditionUnknown)},

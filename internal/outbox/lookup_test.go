@@ -34,7 +34,7 @@ func TestAProcessBelievesOnlyWhatItSaw(t *testing.T) {
 	}
 	failing := func(w *world, outcome wire.Outcome) *world {
 		lookup := CallKey{Operation: ListTasks}
-		return w.restarted().add(lookup, wire.Exchange{Outcome: outcome}).at(lookupPatience).add(lookup, wire.Exchange{Outcome: outcome})
+		return w.restarted().add(lookup, wire.Exchange{Outcome: outcome}).at(lookupFailureLimit).add(lookup, wire.Exchange{Outcome: outcome})
 	}
 	withoutInput := newWorld()
 	withoutInput.Body.Problem = &Problem{Reason: v1alpha1.ReasonObjectNotFound, Message: "create it"}

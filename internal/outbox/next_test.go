@@ -6,6 +6,7 @@ package outbox
 import (
 	"fmt"
 	"maps"
+	"strings"
 	"testing"
 	"time"
 
@@ -20,7 +21,7 @@ import (
 type row struct {
 	name  string
 	world *world
-	// want is the type of the first step that isn't an Update. writes counts the Updates before it.
+	// want is the first step that isn't an Update. Only its type counts, and the operation of a Call. writes counts the Updates before it.
 	want   Step
 	writes int
 	phase  v1alpha1.Phase
@@ -34,7 +35,7 @@ type row struct {
 // calling is a Delegation that makes a call after its writes.
 func calling(name string, w *world, operation Operation, checks ...func(*testing.T, Step, *v1alpha1.DelegationStatus)) row {
 	s := &w.advance().Delegation.Status
-	return row{name: name, world: w, want: Call{Operation: operation}, phase: s.Phase, reason: s.Reason(), check: all(append(checks, asksFor(operation))...)}
+	return row{name: name, world: w, want: Call{Operation: operation}, phase: s.Phase, reason: s.Reason(), check: all(checks...)}
 }
 
 // resting is a Delegation that waits after its writes.
@@ -67,12 +68,12 @@ func (r row) run(t *testing.T) {
 	}
 }
 
-// describeStep names a step, and for a Call whether it sends the message.
+// describeStep returns the operation of a Call, and the type of any other step.
 func describeStep(s Step) string {
-	if call, ok := s.(Call); ok && call.Operation == SendMessage {
-		return "SendMessage"
+	if call, ok := s.(Call); ok {
+		return string(call.Operation)
 	}
-	return fmt.Sprintf("%T", s)
+	return strings.TrimPrefix(fmt.Sprintf("%T", s), "outbox.")
 }
 
 func TestNext(t *testing.T) {
@@ -127,12 +128,12 @@ func unsentRows() []row {
 	noAgent, noBody := newWorld(), minted()
 	unconfirmed := minted().result(SendMessage, wire.NotSent).code(wire.CodeJournalWriteFailed)
 	failed := minted().result(SendMessage, wire.NotSent).code(wire.CodeJournalWriteFailed)
-	failed.Result.Since = failed.Now.Add(-journalRetry)
+	failed.Result.Since = failed.Now.Add(-journalWritePause)
 	noAgent.Agent.Problem = &Problem{Reason: v1alpha1.ReasonAgentNotFound, Message: "create it"}
 	noBody.Body.Problem = &Problem{Reason: v1alpha1.ReasonObjectNotFound, Message: "create it"}
 	return []row{
 		{name: "a new message is sent without a status write", world: minted(), want: Call{Operation: SendMessage}, check: sends(1)},
-		{name: "a messageId from the manifest is looked up before it is sent", world: newWorld(), want: Call{}},
+		{name: "a messageId from the manifest is looked up before it is sent", world: newWorld(), want: Call{Operation: ListTasks}},
 		{name: "a messageId from the manifest is sent if the lookup doesn't find it", world: newWorld().result(ListTasks, wire.Absent), want: Call{Operation: SendMessage},
 			check: sends(1)},
 		{name: "a messageId from the manifest is sent if the agent refuses the lookup", world: newWorld().result(ListTasks, wire.Refused),
@@ -179,7 +180,7 @@ func sendRows() []row {
 			reason: v1alpha1.ReasonAuthenticationFailed, check: delivered(metav1.ConditionFalse)},
 		{name: "NotSent is sent immediately to a corrected URL", world: moved(wire.NotSent).contextFree(), want: Call{Operation: SendMessage}, phase: v1alpha1.PhaseSending,
 			reason: v1alpha1.ReasonAgentUnreachable, message: "NotSentReason"},
-		{name: "InProgress is looked up and not sent to another URL", world: moved(wire.InProgress), want: Call{}, writes: 1, phase: v1alpha1.PhaseSending,
+		{name: "InProgress is looked up and not sent to another URL", world: moved(wire.InProgress), want: Call{Operation: ListTasks}, writes: 1, phase: v1alpha1.PhaseSending,
 			reason: v1alpha1.ReasonRecovering},
 		{name: "Unauthorized is sent again immediately with new credentials", world: newCredentials(), want: Call{Operation: SendMessage},
 			phase: v1alpha1.PhasePending, reason: v1alpha1.ReasonAuthenticationFailed},
@@ -188,7 +189,7 @@ func sendRows() []row {
 		{name: "InProgress is sent again after the backoff, even if the agent doesn't promise to deduplicate",
 			world: newWorld().lookup(v1alpha1.LookupNone).recorded(1, wire.InProgress).at(3 * time.Second), want: Call{Operation: SendMessage}, phase: v1alpha1.PhaseSending,
 			reason: v1alpha1.ReasonAgentBusy, message: "first copy", check: sends(2)},
-		{name: "Unresolved is looked up and not sent again", world: out(wire.Unresolved), want: Call{}, writes: 2, phase: v1alpha1.PhaseSending,
+		{name: "Unresolved is looked up and not sent again", world: out(wire.Unresolved), want: Call{Operation: ListTasks}, writes: 2, phase: v1alpha1.PhaseSending,
 			reason: v1alpha1.ReasonRecovering, check: delivered(metav1.ConditionUnknown)},
 	}
 }
@@ -222,7 +223,7 @@ func recoveryRows() []row {
 		{name: "the identical message waits for a backoff after a lost response", world: ambiguous(newWorld().deduplicating()), want: Wait{},
 			phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering, check: delivered(metav1.ConditionUnknown)},
 		{name: "a message that a deduplicating agent lost track of is looked up", world: newWorld().deduplicating().recorded(1, wire.Unresolved).at(3 * time.Second),
-			want: Call{}, writes: 1, phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering},
+			want: Call{Operation: ListTasks}, writes: 1, phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering},
 		{name: "a message that a deduplicating agent lost track of is Unknown if a BestEffort lookup doesn't find it",
 			world: newWorld().deduplicating().recorded(1, wire.Unresolved).at(timeout+settle).result(ListTasks, wire.Absent), want: Wait{}, writes: 1,
 			phase: v1alpha1.PhaseUnknown, reason: v1alpha1.ReasonOutcomeUnknown, check: delivered(metav1.ConditionUnknown)},
@@ -230,11 +231,11 @@ func recoveryRows() []row {
 			world: newWorld().deduplicating().lookup(v1alpha1.LookupAuthoritative).recorded(1, wire.Unresolved).at(timeout+settle).result(ListTasks, wire.Absent), want: Wait{},
 			writes: 1, phase: v1alpha1.PhaseUndelivered, reason: v1alpha1.ReasonUndelivered, message: "no further copy", check: names("without messageId")},
 		{name: "an open attempt is looked up and not sent again after the agent's retention", world: ambiguous(newWorld().deduplicating()).at(72 * time.Hour),
-			want: Call{}, writes: 1, phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering},
+			want: Call{Operation: ListTasks}, writes: 1, phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering},
 		{name: "a task in the response to an identical copy is bound as recovered by replay",
 			world: ambiguous(newWorld().deduplicating()).journalled(2).task(SendMessage, "t-5a", v1alpha1.TaskStateWorking, start).attempt(2), want: Wait{}, writes: 1,
 			phase: v1alpha1.PhaseWorking, reason: "Working", check: recovered(v1alpha1.RecoveredByReplay)},
-		{name: "an open attempt is looked up if the agent doesn't deduplicate", world: ambiguous(newWorld()), want: Call{}, phase: v1alpha1.PhaseSending,
+		{name: "an open attempt is looked up if the agent doesn't deduplicate", world: ambiguous(newWorld()), want: Call{Operation: ListTasks}, phase: v1alpha1.PhaseSending,
 			reason: v1alpha1.ReasonRecovering},
 		{name: "a task that the lookup of an open attempt finds is bound", world: ambiguous(newWorld()).task(ListTasks, "t-5a", v1alpha1.TaskStateWorking, start),
 			want: Wait{}, writes: 1, phase: v1alpha1.PhaseWorking, reason: "Working", check: recovered(v1alpha1.RecoveredByLookup)},
@@ -255,22 +256,22 @@ func recoveryRows() []row {
 			writes: 1, phase: v1alpha1.PhaseUnknown, reason: v1alpha1.ReasonOutcomeUnknown},
 		{name: "an open attempt of another process isn't Unknown before its deadline", world: newWorld().lookup(v1alpha1.LookupNone).journalledBy("other", 1),
 			want: Wait{}, writes: 1, phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering, check: waits(timeout)},
-		{name: "an attempt of a process that crashed is looked up", world: newWorld().journalledBy("other", 1), want: Call{}, writes: 1, phase: v1alpha1.PhaseSending,
+		{name: "an attempt of a process that crashed is looked up", world: newWorld().journalledBy("other", 1), want: Call{Operation: ListTasks}, writes: 1, phase: v1alpha1.PhaseSending,
 			reason: v1alpha1.ReasonRecovering},
 		{name: "an attempt of a process that crashed is sent again after a pause if the agent deduplicates",
 			world: newWorld().deduplicating().journalledBy("other", 1).at(3 * time.Second), want: Call{Operation: SendMessage}, check: sends(2)},
 		{name: "NotSent doesn't end the recovery of an earlier attempt whose response was lost",
 			world: ambiguous(newWorld().deduplicating()).journalled(2).result(SendMessage, wire.NotSent).attempt(2), want: Wait{}, writes: 1, phase: v1alpha1.PhaseSending,
 			reason: v1alpha1.ReasonRecovering, check: delivered(metav1.ConditionUnknown)},
-		{name: "an unknown message is looked up again after 10 minutes", world: unknownFor(11 * time.Minute), want: Call{}, phase: v1alpha1.PhaseUnknown,
+		{name: "an unknown message is looked up again after 10 minutes", world: unknownFor(11 * time.Minute), want: Call{Operation: ListTasks}, phase: v1alpha1.PhaseUnknown,
 			reason: v1alpha1.ReasonOutcomeUnknown},
-		{name: "an unknown message is looked up after a restart", world: unknownFor(9 * time.Minute), want: Call{}, phase: v1alpha1.PhaseUnknown,
+		{name: "an unknown message is looked up after a restart", world: unknownFor(9 * time.Minute), want: Call{Operation: ListTasks}, phase: v1alpha1.PhaseUnknown,
 			reason: v1alpha1.ReasonOutcomeUnknown},
 		{name: "a message whose journal was removed isn't sent as if it were new", world: lost, want: Wait{}, writes: 1, phase: v1alpha1.PhaseUnknown,
 			reason: v1alpha1.ReasonOutcomeUnknown},
 		{name: "a message that an Authoritative lookup doesn't find is Unknown if the tasks have no history", world: historyMissing(), want: Wait{}, writes: 1,
 			phase: v1alpha1.PhaseUnknown, reason: v1alpha1.ReasonOutcomeUnknown},
-		{name: "a message is looked up after its unreadable journal was removed", world: removedJournal(), want: Call{}, writes: 1, phase: v1alpha1.PhaseSending,
+		{name: "a message is looked up after its unreadable journal was removed", world: removedJournal(), want: Call{Operation: ListTasks}, writes: 1, phase: v1alpha1.PhaseSending,
 			reason: v1alpha1.ReasonRecovering},
 		{name: "a finished Delegation ignores an unreadable journal", world: spoiled(newWorld().bound(v1alpha1.TaskStateCompleted)), want: Wait{},
 			phase: v1alpha1.PhaseCompleted, reason: "Completed"},
@@ -454,7 +455,7 @@ func wrongEndpointRows() []row {
 			want: Wait{}, writes: 1, phase: v1alpha1.PhaseUndelivered, reason: v1alpha1.ReasonUndelivered, message: "did not accept the message within"},
 		{name: "WrongEndpoint is released when it's deleted", world: sent().deleted(time.Hour),
 			want: Release{}, phase: pending, reason: reason},
-		{name: "WrongEndpoint of a copy leaves the message open if an earlier attempt is open", world: open, want: Call{}, writes: 1,
+		{name: "WrongEndpoint of a copy leaves the message open if an earlier attempt is open", world: open, want: Call{Operation: ListTasks}, writes: 1,
 			phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering, check: delivered(metav1.ConditionUnknown)},
 	}
 }
@@ -615,9 +616,9 @@ func TestDeletionWaitsForDuplicateTasks(t *testing.T) {
 	if _, ok := Next(w.State).(Wait); !ok {
 		t.Errorf("the next step is %+v, want a Wait, since the duplicate task may still run", Next(w.State))
 	}
-	w.at(releaseAfter)
+	w.at(deletionTimeout)
 	if _, ok := Next(w.State).(Release); !ok {
-		t.Errorf("after %s the next step is %+v, want a Release", releaseAfter, Next(w.State))
+		t.Errorf("after %s the next step is %+v, want a Release", deletionTimeout, Next(w.State))
 	}
 }
 

@@ -10,14 +10,15 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 )
 
-// The owner of an agent can limit how many tasks run there, or suspend new ones. Both hold back only an attempt that
-// starts a task. Replies, cancellations, lookups and copies of an open attempt always pass.
+// This file enforces spec.delivery.maxActiveTasks and spec.suspend of a RemoteAgent. A place is the right to run one of
+// those tasks. Both fields only block an attempt that starts a task. Replies, cancellations, lookups and copies of an
+// open attempt always pass.
 
-// unknownCountsFor is how long a message with an unknown outcome counts as a running task.
+// unknownCountsFor is how long an Unknown message counts against maxActiveTasks.
 const unknownCountsFor = time.Hour
 
-// keepsPlaceForAttempts bounds how long a job keeps its place at an agent that doesn't take its message. The agent may
-// refuse only this message.
+// keepsPlaceForAttempts is the number of failed attempts after which a job gives up its place. The agent may be
+// refusing only this message, which must not block the queue.
 const keepsPlaceForAttempts = 5
 
 // Place says whether a job may start a task at an agent that limits its tasks.
@@ -31,28 +32,28 @@ const (
 	PlaceAwaited
 )
 
-// IsActive reports whether a Delegation counts against the RemoteAgent's maxActiveTasks. It does until a time, unless
-// that is zero. A task that waits for a person doesn't count.
+// IsActive reports whether a Delegation counts against the RemoteAgent's maxActiveTasks. If until isn't zero, it only
+// counts until then. A task that waits for a person doesn't count.
 func IsActive(d *v1alpha1.Delegation) (_ bool, until time.Time) {
 	isReleased := d.DeletionTimestamp != nil && !slices.Contains(d.Finalizers, v1alpha1.DeliveryFinalizer)
 	if d.Spec.Continues != nil || IsOver(d) || isReleased {
 		return false, until
 	}
-	switch c, _ := newDecision(State{Delegation: d}); {
-	case c.isJournalAhead():
-		return c.attempt != nil, until
+	switch dec, _ := newDecision(State{Delegation: d}); {
+	case dec.isJournalAhead():
+		return dec.attempt != nil, until
 	case d.Status.TaskID != "":
 		return !d.Status.IsFinished() && !d.Status.State.Terminal() && d.Status.OpenQuestion() == nil, until
-	case c.isUnsent():
+	case dec.isUnsent():
 		return false, until
 	case d.Status.Phase == v1alpha1.PhaseUnknown:
-		return true, c.attempt.Deadline.Add(unknownCountsFor)
+		return true, dec.attempt.Deadline.Add(unknownCountsFor)
 	}
 	return true, until
 }
 
-// KeepsPlace reports whether a job that hasn't started its task waits only for the agent. If it gave its place back,
-// the whole queue would call an agent that is down.
+// KeepsPlace reports whether a job keeps its place after a failed attempt, because it only waits for the agent to work
+// again. If such jobs gave up their places, the whole queue would call an agent that is down.
 func KeepsPlace(d *v1alpha1.Delegation) bool {
 	waitsForAgent := slices.Contains([]v1alpha1.Reason{
 		v1alpha1.ReasonAgentUnreachable, v1alpha1.ReasonAgentBusy, v1alpha1.ReasonAuthenticationFailed,
@@ -60,46 +61,47 @@ func KeepsPlace(d *v1alpha1.Delegation) bool {
 	}, d.Status.Reason())
 	isUnsent := d.Status.TaskID == "" && d.Status.Delivery.State != v1alpha1.DeliveryOpen
 	return waitsForAgent && isUnsent && d.Status.Attempts < keepsPlaceForAttempts &&
-		!isStopped(d) && !d.Spec.Suspend
+		!isCanceledOrDeleted(d) && !d.Spec.Suspend
 }
 
-func (c *decision) startsTask() bool { return c.spec.Continues == nil && c.isUnsent() }
+// startsTask reports whether the next attempt would start a new task. Replies and copies of an open attempt don't.
+func (dec *decision) startsTask() bool { return dec.spec.Continues == nil && dec.isUnsent() }
 
 // awaitPlace holds back an attempt that would start a task. It returns nil if the attempt may begin.
-func (c *decision) awaitPlace() Step {
+func (dec *decision) awaitPlace() Step {
 	switch {
-	case !c.startsTask():
+	case !dec.startsTask():
 		return nil
-	case c.Agent.IsSuspended:
-		return c.hold(c.explain(textAgentSuspended), c.waitForDeadline())
-	case c.Agent.MaxActiveTasks == 0, c.Place == PlaceReserved:
+	case dec.Agent.IsSuspended:
+		return dec.reportNotSent(dec.explain(textAgentSuspended), dec.waitForDeadline())
+	case dec.Agent.MaxActiveTasks == 0, dec.Place == PlaceReserved:
 		return nil
-	case c.Place == PlaceUnknown:
+	case dec.Place == PlaceUnknown:
 		return AskForPlace{}
 	}
-	wait := c.waitForDeadline()
+	wait := dec.waitForDeadline()
 	wait.IsQueued = true
-	return c.hold(c.explain(textNoPlace), wait)
+	return dec.reportNotSent(dec.explain(textNoPlace), wait)
 }
 
-// queueBeforeLookup lets a job wait for its place without any call, so that a long queue doesn't load the agent after
-// each start. It returns nil if the job has its place, or waits for something else too.
-func (c *decision) queueBeforeLookup() Step {
-	if c.Agent.IsSuspended {
+// queueBeforeLookup queues a job for a place before its lookup, so that a long queue doesn't flood the agent with
+// lookups after each restart. It returns nil if the job has its place, or if it also waits for something else.
+func (dec *decision) queueBeforeLookup() Step {
+	if dec.Agent.IsSuspended {
 		return nil
 	}
-	step := c.awaitPlace()
-	if step == nil || c.Place == PlaceUnknown || c.status.Reason() == v1alpha1.ReasonQueued {
+	step := dec.awaitPlace()
+	if step == nil || dec.Place == PlaceUnknown || dec.status.Reason() == v1alpha1.ReasonQueued {
 		return step
 	}
-	hasInputs := slices.ContainsFunc(c.spec.Message.Parts, func(p v1alpha1.Part) bool { return p.ValueFrom != nil })
+	hasInputs := slices.ContainsFunc(dec.spec.Message.Parts, func(p v1alpha1.Part) bool { return p.ValueFrom != nil })
 	switch {
-	case c.checkTargets() != nil:
+	case dec.checkTargets() != nil:
 		return nil
-	case hasInputs && c.Body.IsMissing:
-		return c.buildMessage()
-	case hasInputs && c.checkBody() != nil,
-		c.needsFreeContext() && FindContextBlocker(c.Delegation, c.envelope, c.Related.InContext) != nil:
+	case hasInputs && dec.Body.IsMissing:
+		return dec.buildMessage()
+	case hasInputs && dec.checkBody() != nil,
+		dec.needsFreeContext() && FindContextBlocker(dec.Delegation, dec.envelope, dec.Related.InContext) != nil:
 		return nil
 	}
 	return step

@@ -16,8 +16,8 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
 )
 
-// This file is the job's side of a conversation: it tells the questions of a task apart, and numbers them.
-// reply.go is the side of the replies.
+// This file is the job's side of a conversation: it distinguishes the questions of a task, and numbers them. reply.go
+// has the side of the replies.
 
 const (
 	// maxQuestions is how many entries status.questions keeps.
@@ -40,27 +40,29 @@ const (
 
 // classifyQuestion compares the question in a response with the latest one in the status. A newer timestamp alone
 // proves nothing, since some agents put the current time on each response.
-func (c *decision) classifyQuestion(r *Result) questionKind {
-	t, latest := r.Task, c.status.LatestQuestion()
+func (dec *decision) classifyQuestion(r *Result) questionKind {
+	t, latest := r.Task, dec.status.LatestQuestion()
 	if latest == nil {
 		return newQuestion
 	}
 	shown := fingerprintQuestion(t)
-	hasOtherContent := differs(shown.Message, latest.Fingerprint.Message) ||
-		(c.status.State.Interrupted() && t.State != c.status.State)
-	// An agent may add an artifact before it leaves the state. So artifacts count only if they are all that it asks with.
-	hasChanged := hasOtherContent || differs(shown.MessageID, latest.Fingerprint.MessageID) ||
-		(shown.Message == "" && differs(shown.Artifacts, latest.Fingerprint.Artifacts))
-	replier := c.Related.Replier
+	hasOtherContent := knownToDiffer(shown.Message, latest.Fingerprint.Message) ||
+		(dec.status.State.Interrupted() && t.State != dec.status.State)
+	// An agent may add an artifact while it still shows the old question. So a change of the artifacts only counts if the
+	// question has no message.
+	hasChanged := hasOtherContent || knownToDiffer(shown.MessageID, latest.Fingerprint.MessageID) ||
+		(shown.Message == "" && knownToDiffer(shown.Artifacts, latest.Fingerprint.Artifacts))
+	replier := dec.Related.Replier
 	isReplied := latest.IsReplied() ||
 		(replier != nil && isClaimOf(latest, replier) && slices.Contains(t.History, MessageID(replier)))
-	// Another client may have replied, or this cluster after the snapshot from which it was restored.
-	hasUnseenReply := !latest.IsReplied() && t.HasMessageAfter(latest.Fingerprint.LastUserMessageID, c.pendingReplyID())
+	// The history may have a reply that the status lacks: from another client, or from this cluster before it was restored
+	// from an older snapshot.
+	hasUnseenReply := !latest.IsReplied() && t.HasMessageAfter(latest.Fingerprint.LastUserMessageID, dec.pendingReplyID())
 	switch {
 	case (isReplied || hasUnseenReply || latest.Repeated) && hasChanged,
-		hasOtherContent && (isNewer(t, c.status.StateTime) || c.mayHaveReply(latest)):
+		hasOtherContent && (isNewer(t, dec.status.StateTime) || dec.mayHaveReply(latest)):
 		return newQuestion
-	case !c.status.State.Interrupted() && (r.Operation != SendMessage || hasChanged):
+	case !dec.status.State.Interrupted() && (r.Operation != SendMessage || hasChanged):
 		// The task has worked in between. The response to a reply doesn't prove that: it may be older than the last poll.
 		return newQuestion
 	case hasUnseenReply, latest.IsReplied() && !r.Started.Before(latest.Reply.Time.Add(repeatAfter)):
@@ -70,49 +72,49 @@ func (c *decision) classifyQuestion(r *Result) questionKind {
 }
 
 // pendingReplyID returns the messageId of the reply that has the claim and will still mark the question; empty if none.
-func (c *decision) pendingReplyID() string {
-	if replier := c.Related.Replier; replier != nil && !IsOver(replier) {
+func (dec *decision) pendingReplyID() string {
+	if replier := dec.Related.Replier; replier != nil && !IsOver(replier) {
 		return MessageID(replier)
 	}
 	return ""
 }
 
-// differs compares two values of which one may be missing, as in a response that leaves it out. That isn't a
-// difference.
-func differs(a, b string) bool { return a != "" && b != "" && a != b }
+// knownToDiffer reports whether a and b are both set and not equal. An empty value is unknown, as when a response
+// leaves it out.
+func knownToDiffer(a, b string) bool { return a != "" && b != "" && a != b }
 
-// hasQuestionNews reports whether a task that asks shows something that status.questions lacks.
-func (c *decision) hasQuestionNews(r *Result) bool {
-	if c.classifyQuestion(r) != sameQuestion {
+// hasQuestionUpdate reports whether a task that asks shows something that status.questions lacks.
+func (dec *decision) hasQuestionUpdate(r *Result) bool {
+	if dec.classifyQuestion(r) != sameQuestion {
 		return true
 	}
-	latest, shown := c.status.LatestQuestion(), fingerprintQuestion(r.Task)
-	return !latest.IsReplied() && (r.Task.State != c.status.State ||
+	latest, shown := dec.status.LatestQuestion(), fingerprintQuestion(r.Task)
+	return !latest.IsReplied() && (r.Task.State != dec.status.State ||
 		(shown.Message != "" && shown.Message != latest.Fingerprint.Message) ||
 		(shown.Artifacts != "" && shown.Artifacts != latest.Fingerprint.Artifacts))
 }
 
 // recordQuestion brings status.questions up to date with a response. It reports whether the task asks a further
 // question.
-func (c *decision) recordQuestion(s *draft, r *Result) bool {
+func (dec *decision) recordQuestion(s *statusDraft, r *Result) bool {
 	t, kind := r.Task, newQuestion
 	if t.State.Interrupted() {
-		kind = c.classifyQuestion(r)
+		kind = dec.classifyQuestion(r)
 	}
 	// If the task moves on from a repeated question without a reply, the agent was only slow. That entry must not count,
 	// or a reply that was written for question 3 would reach question 2.
-	if q := s.LatestQuestion(); q != nil && q.Repeated && kind == newQuestion && !c.mayHaveReply(q) {
+	if q := s.LatestQuestion(); q != nil && q.Repeated && kind == newQuestion && !dec.mayHaveReply(q) {
 		s.Questions = s.Questions[:len(s.Questions)-1]
 	}
 	if !t.State.Interrupted() {
 		return false
 	}
 	if kind != sameQuestion {
-		next := c.placeQuestion(s.LatestQuestion(), r)
+		next := dec.numberQuestion(s.LatestQuestion(), r)
 		if kind == repeatedQuestion {
 			latest := s.LatestQuestion().DeepCopy()
 			next.Repeated = true
-			if len(t.MessageParts) > 0 { // a task that shows no words may ask anything
+			if len(t.MessageParts) > 0 { // without a message, the task may be asking something else
 				next.Results = latest.Results
 			}
 			latest.Fingerprint.LastUserMessageID = next.Fingerprint.LastUserMessageID
@@ -122,14 +124,15 @@ func (c *decision) recordQuestion(s *draft, r *Result) bool {
 	}
 	q := s.LatestQuestion()
 	if len(t.MessageParts) > 0 || q.Fingerprint.Message == "" { // the text of an artifact doesn't replace a message
-		q.Preview = cmp.Or(quoteQuestion(t, c.Delegation), q.Preview)
+		q.Preview = cmp.Or(quoteQuestion(t, dec.Delegation), q.Preview)
 	}
 	q.Fingerprint = mergeFingerprints(fingerprintQuestion(t), q.Fingerprint)
 	q.Digest = digestQuestion(t.ID, q)
 	return kind != sameQuestion
 }
 
-// quoteQuestion returns the words of a task that asks; empty if they are a result that the cluster must not have.
+// quoteQuestion returns the text of a task's question. It is empty if the text comes from a result and results go to a
+// bucket, since such results must not be stored in the cluster.
 func quoteQuestion(t *wire.Task, job *v1alpha1.Delegation) string {
 	if t.IsMessageFromResult && job != nil && job.Spec.Output.Store == v1alpha1.OutputBucket {
 		return ""
@@ -137,20 +140,20 @@ func quoteQuestion(t *wire.Task, job *v1alpha1.Delegation) string {
 	return t.Message
 }
 
-// placeQuestion returns a further question with its position in the conversation. previous is nil for the first one.
+// numberQuestion returns the entry for a new question, with its number. previous is nil for the first question.
 //
-// If the history shows the job's own message, the replies after it give the number. Otherwise the number is certain
-// only if the operator has seen the task begin, and has sent the reply to each earlier question.
-func (c *decision) placeQuestion(previous *v1alpha1.Question, r *Result) v1alpha1.Question {
-	q := v1alpha1.Question{Number: 1, Time: *stampTime(r.At), NumberUncertain: hasMissedTaskStart(c.Delegation)}
+// If the task's history shows the job's own message, the count of user messages after it gives the number. Otherwise
+// the number is certain only if the operator has seen the task begin, and has sent the reply to each earlier question.
+func (dec *decision) numberQuestion(previous *v1alpha1.Question, r *Result) v1alpha1.Question {
+	q := v1alpha1.Question{Number: 1, Time: *stampTime(r.At), NumberUncertain: hasMissedTaskStart(dec.Delegation)}
 	if previous != nil {
-		q.Number, q.NumberUncertain = previous.Number+1, previous.NumberUncertain || !c.mayHaveReply(previous)
+		q.Number, q.NumberUncertain = previous.Number+1, previous.NumberUncertain || !dec.mayHaveReply(previous)
 	}
 	messages := r.Task.UserMessages
-	switch own := r.Task.IndexOfUserMessage(c.envelope.MessageID); {
-	case r.Operation == SendMessage && (own < 0 || r.Task.IndexOfUserMessage(c.sentID) < 0):
+	switch own := r.Task.IndexOfUserMessage(dec.envelope.MessageID); {
+	case r.Operation == SendMessage && (own < 0 || r.Task.IndexOfUserMessage(dec.sentID) < 0):
 		// Such responses often lack the history.
-		q.Fingerprint.LastUserMessageID = c.sentID
+		q.Fingerprint.LastUserMessageID = dec.sentID
 	case own >= 0:
 		q.Number, q.NumberUncertain = max(q.Number, int32(len(messages)-own)), false
 		q.Fingerprint.LastUserMessageID = messages[len(messages)-1].ID
@@ -165,9 +168,9 @@ func hasMissedTaskStart(job *v1alpha1.Delegation) bool {
 }
 
 // mayHaveReply reports whether the agent may have accepted a reply to the latest question. A claim alone isn't enough.
-func (c *decision) mayHaveReply(q *v1alpha1.Question) bool {
-	replier := c.Related.Replier
-	return q.IsReplied() || (replier != nil && isClaimOf(q, replier) && hasOpenAttempt(replier, c.status.TaskID))
+func (dec *decision) mayHaveReply(q *v1alpha1.Question) bool {
+	replier := dec.Related.Replier
+	return q.IsReplied() || (replier != nil && isClaimOf(q, replier) && hasOpenAttempt(replier, dec.status.TaskID))
 }
 
 // countQuestions returns how many questions the task has asked.
@@ -178,9 +181,10 @@ func countQuestions(s *v1alpha1.DelegationStatus) int32 {
 	return 0
 }
 
-// repeatTime is when a poll shows whether the task repeats the question that has its reply; zero if it doesn't matter.
-func (c *decision) repeatTime() time.Time {
-	if q := c.status.LatestQuestion(); q != nil && q.IsReplied() && c.status.State.Interrupted() {
+// questionRepeatTime is when to poll in order to see whether the task still shows a question that has its reply; zero
+// if the task isn't in that situation.
+func (dec *decision) questionRepeatTime() time.Time {
+	if q := dec.status.LatestQuestion(); q != nil && q.IsReplied() && dec.status.State.Interrupted() {
 		return q.Reply.Time.Add(repeatAfter)
 	}
 	return time.Time{}
@@ -188,13 +192,13 @@ func (c *decision) repeatTime() time.Time {
 
 // isReplyInFlight reports whether the response to a reply may still be written to the job. Until then the job records
 // neither an end nor a question, since some agents show the result or the question only in that response.
-func (c *decision) isReplyInFlight() bool {
-	return c.Related.IsReplySending || c.Now.Before(c.replyDeadline())
+func (dec *decision) isReplyInFlight() bool {
+	return dec.Related.IsReplySending || dec.Now.Before(dec.replyDeadline())
 }
 
 // replyDeadline is when the open attempt of the reply that has the claim ends; zero if there is none.
-func (c *decision) replyDeadline() time.Time {
-	replier := c.Related.Replier
+func (dec *decision) replyDeadline() time.Time {
+	replier := dec.Related.Replier
 	if replier == nil || IsOver(replier) {
 		return time.Time{}
 	}
@@ -222,13 +226,13 @@ func fingerprintQuestion(t *wire.Task) v1alpha1.QuestionFingerprint {
 	}
 }
 
-// mergeFingerprints takes from the recorded fingerprint what a response has left out.
+// mergeFingerprints fills the fields that a response has left out from the recorded fingerprint.
 func mergeFingerprints(shown, recorded v1alpha1.QuestionFingerprint) v1alpha1.QuestionFingerprint {
 	return v1alpha1.QuestionFingerprint{
 		MessageID: cmp.Or(shown.MessageID, recorded.MessageID),
 		Message:   cmp.Or(shown.Message, recorded.Message),
 		Artifacts: cmp.Or(shown.Artifacts, recorded.Artifacts),
-		// A question keeps its position. A later message is a reply to it.
+		// The position in the history stays as first recorded, since any later user message is a reply to the question.
 		LastUserMessageID: recorded.LastUserMessageID,
 	}
 }

@@ -211,7 +211,7 @@ func TestJobWaitsForTheResponseToAReply(t *testing.T) {
 		jobRow("the job finishes if the reply didn't reach the agent", after(wire.NotSent).polled(done), 1, completed, nil),
 		jobRow("another text is the next question if the history shows the reply", inFlight().at(timeout).polled(askingTask(nextQuestion, withReply)), 1, asks,
 			showsQuestion(2, nextQuestion, false)),
-		row{name: "the reply's attempt doesn't delay a request to cancel", world: inFlight().withCancel().polled(askingTask(nextQuestion)), want: Call{},
-			phase: asks, reason: v1alpha1.ReasonInputRequired, check: asksFor(CancelTask)},
+		row{name: "the reply's attempt doesn't delay a request to cancel", world: inFlight().withCancel().polled(askingTask(nextQuestion)), want: Call{Operation: CancelTask},
+			phase: asks, reason: v1alpha1.ReasonInputRequired},
 	)
 }

@@ -282,8 +282,8 @@ func TestCancelWithdrawsAReply(t *testing.T) {
 			phase: v1alpha1.PhaseCanceled, reason: v1alpha1.ReasonCanceled, message: "canceled before"},
 		row{name: "a reply that didn't reach the agent is Canceled", world: after(wire.NotSent), want: Wait{}, writes: 1, phase: v1alpha1.PhaseCanceled,
 			reason: v1alpha1.ReasonCanceled, message: "canceled before"},
-		row{name: "a reply that the agent may have is looked up, and no copy is sent", world: after(wire.Ambiguous), want: Call{}, writes: 1,
-			phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering, check: asksFor(GetTask)},
+		row{name: "a reply that the agent may have is looked up, and no copy is sent", world: after(wire.Ambiguous), want: Call{Operation: GetTask}, writes: 1,
+			phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering},
 	)
 }
 

@@ -13,185 +13,195 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
 )
 
-// A person decides about an Unknown message with spec.resolution: adopt a task, send once more, or leave it.
+// This file carries out spec.resolution, with which a person resolves an Unknown message: Adopt binds a task that the
+// person has found, Resend sends the message once more, and Abandon gives it up.
 
-// awaitDecision carries out a person's decision. Without one, it looks the message up from time to time.
-func (c *decision) awaitDecision() Step {
-	if c.isDecisionNew() {
-		return c.carryOutDecision(c.spec.Resolution)
+// unknownLookupInterval is the time between lookups of an Unknown message, whose task may show up late.
+const unknownLookupInterval = 10 * time.Minute
+
+// awaitResolution carries out spec.resolution. While there is no new resolution, it looks the message up every
+// unknownLookupInterval.
+func (dec *decision) awaitResolution() Step {
+	if dec.isResolutionNew() {
+		return dec.carryOutResolution(dec.spec.Resolution)
 	}
-	calls := c.listRecoveryCalls()
-	if c.Agent.Problem != nil || len(calls) == 0 {
+	calls := dec.listRecoveryCalls()
+	if dec.Agent.Problem != nil || len(calls) == 0 {
 		return Wait{}
 	}
 	call := calls[0]
-	if r := c.Calls[call.Key()]; r != nil && c.Now.Before(r.At.Add(unknownLookupInterval)) {
+	if r := dec.Calls[call.Key()]; r != nil && dec.Now.Before(r.At.Add(unknownLookupInterval)) {
 		return Wait{Until: r.At.Add(unknownLookupInterval)}
 	}
 	return call
 }
 
-// isDecisionNew reports whether spec.resolution wasn't carried out yet. A Resend is carried out once, whatever its
-// outcome: the next one names the attempt that it is about.
-func (c *decision) isDecisionNew() bool {
-	want, done := c.spec.Resolution, c.status.Delivery.Resolution
+// isResolutionNew reports whether spec.resolution has yet to be carried out. The operator carries out a Resend once,
+// whatever its outcome. To resend again, a person has to name the new attempt.
+func (dec *decision) isResolutionNew() bool {
+	want, done := dec.spec.Resolution, dec.status.Delivery.Resolution
 	// An adoption changes nothing at the agent, so it is repeated if a restore has dropped the task from the status.
-	if want == nil || done == nil || (done.Action == v1alpha1.ResolutionAdopt && done.Attempt == c.attempt.Number) {
+	if want == nil || done == nil || (done.Action == v1alpha1.ResolutionAdopt && done.Attempt == dec.attempt.Number) {
 		return want != nil
 	}
 	isSameAttempt := want.Attempt == 0 || want.Attempt == done.Attempt
 	return done.Action != want.Action || done.TaskID != want.TaskID || !isSameAttempt
 }
 
-// restoreDecision copies the resolution that the journal has into the status, after a crash between the two writes or a
-// restore. So a Resend is carried out once.
-func (c *decision) restoreDecision() Step {
-	s := c.newDraft()
+// restoreResolution copies the resolution from the journal into the status, after a restore or after a crash between
+// the two writes. Without it, a Resend would be carried out twice.
+func (dec *decision) restoreResolution() Step {
+	s := dec.newDraft()
 	if s.Phase == "" { // the outcome of the attempt was lost with the status
-		c.copyJournal(s)
+		dec.recordAttempt(s)
 		s.Delivery.State = v1alpha1.DeliveryOpen
 	}
-	if done := s.Delivery.Resolution; done.Action == v1alpha1.ResolutionResend && done.Attempt == c.attempt.Number {
-		s.report(c.explain(textResending, "author", nameDecider(done)))
+	if done := s.Delivery.Resolution; done.Action == v1alpha1.ResolutionResend && done.Attempt == dec.attempt.Number {
+		s.report(dec.explain(textResending, "author", resolutionAuthor(done)))
 	} else if s.Phase == "" {
-		s.report(c.explainRecovery(""))
+		s.report(dec.explainRecovery(""))
 	}
-	return c.update(s, Wait{})
+	return dec.updateStatus(s, Wait{})
 }
 
 // isResendWanted reports whether a person decided to send the message of the latest attempt once more.
-func (c *decision) isResendWanted() bool {
-	done := c.status.Delivery.Resolution
-	return done != nil && done.Action == v1alpha1.ResolutionResend && done.Attempt == c.attempt.Number
+func (dec *decision) isResendWanted() bool {
+	done := dec.status.Delivery.Resolution
+	return done != nil && done.Action == v1alpha1.ResolutionResend && done.Attempt == dec.attempt.Number
 }
 
-// isAboutLatestAttempt reports whether a decision applies. After a retry it has to name the attempt, since the spec may
-// still have a decision about an earlier message that a lookup made needless.
-func (c *decision) isAboutLatestAttempt(r *v1alpha1.Resolution) bool {
-	return r.Attempt == c.attempt.Number || (r.Attempt == 0 && c.retry.EarlierAttempts == 0)
+// isAboutLatestAttempt reports whether a resolution applies to the latest attempt. After a retry the resolution has to
+// name the attempt, since the spec may still have a resolution of an earlier message that was never carried out.
+func (dec *decision) isAboutLatestAttempt(r *v1alpha1.Resolution) bool {
+	return r.Attempt == dec.attempt.Number || (r.Attempt == 0 && dec.retry.EarlierAttempts == 0)
 }
 
-func (c *decision) carryOutDecision(r *v1alpha1.Resolution) Step {
+// carryOutResolution carries out Abandon, Resend or Adopt, or writes why it refuses the resolution.
+func (dec *decision) carryOutResolution(r *v1alpha1.Resolution) Step {
 	switch {
-	case c.lacksDecider(r):
-		return c.refuseDecision("the RemoteAgent has spec.fourEyes, and spec.resolution has no author")
-	case c.isAboutLatestAttempt(r):
+	case dec.lacksResolutionAuthor(r):
+		return dec.refuseResolution("the RemoteAgent has spec.fourEyes, and spec.resolution has no author")
+	case dec.isAboutLatestAttempt(r):
 	case r.Attempt == 0:
-		return c.refuseDecision("spec.resolution names no attempt, so it may be about the message before the retry")
+		return dec.refuseResolution("spec.resolution names no attempt, so it may be about the message before the retry")
 	default:
-		return c.refuseDecision(
-			fmt.Sprintf("spec.resolution is about attempt %d, and the latest is %d", r.Attempt, c.attempt.Number))
+		return dec.refuseResolution(
+			fmt.Sprintf("spec.resolution is about attempt %d, and the latest is %d", r.Attempt, dec.attempt.Number))
 	}
-	s := c.newDraft()
+	s := dec.newDraft()
 	switch r.Action {
 	case v1alpha1.ResolutionAbandon:
-		c.recordDecision(s, r)
-		s.report(c.explain(textAbandoned, "author", nameDecider(s.Delivery.Resolution)))
-		return c.update(s, Wait{})
+		dec.recordResolution(s, r)
+		s.report(dec.explain(textAbandoned, "author", resolutionAuthor(s.Delivery.Resolution)))
+		return dec.updateStatus(s, Wait{})
 	case v1alpha1.ResolutionResend:
-		if c.isWithdrawn() && !c.isUnsent() {
-			return c.refuseDecision("the message, or the job that it replies to, was canceled, so it is never sent again")
+		if dec.isWithdrawn() && !dec.isUnsent() {
+			return dec.refuseResolution("the message, or the job that it replies to, was canceled, so it is never sent again")
 		}
-		c.recordDecision(s, r)
-		s.report(c.explain(textResending, "author", nameDecider(s.Delivery.Resolution)))
-		return c.update(s, Wait{})
+		dec.recordResolution(s, r)
+		s.report(dec.explain(textResending, "author", resolutionAuthor(s.Delivery.Resolution)))
+		return dec.updateStatus(s, Wait{})
 	}
-	return c.adoptTask(r)
+	return dec.adoptTask(r)
 }
 
-// adoptTask binds the task that a person named, if its history has the message or the agent shows no history. If
-// namespaces share the agent, the history has to have it, and nothing else of the task is shown.
-func (c *decision) adoptTask(resolution *v1alpha1.Resolution) Step {
-	if p := c.Agent.Problem; p != nil {
-		return c.reportUnknown(p, Wait{})
+// adoptTask binds the task that a person has named, if its history has the message or the agent shows no history. At an
+// agent that several namespaces share, the history must have the message, and a refusal doesn't reveal whether the task
+// exists.
+func (dec *decision) adoptTask(resolution *v1alpha1.Resolution) Step {
+	if p := dec.Agent.Problem; p != nil {
+		return dec.reportUnknown(p, Wait{})
 	}
 	call := Call{Operation: GetTask, TaskID: resolution.TaskID}
-	r := c.Calls[call.Key()]
+	r := dec.Calls[call.Key()]
 	switch {
 	case r == nil, r.Outcome == wire.Accepted && r.Task == nil:
 		return call
-	case r.isOld:
+	case r.isFromEarlierPass:
 		next := r.At.Add(lookupInterval(r.At.Sub(r.Since)))
-		if r.isResponse() {
+		if r.isDefiniteResponse() {
 			next = r.At.Add(unknownLookupInterval)
 		}
-		if isSameDecision := c.status.ObservedGeneration == c.Delegation.Generation; isSameDecision && c.Now.Before(next) {
+		if isSameSpec := dec.status.ObservedGeneration == dec.Delegation.Generation; isSameSpec && dec.Now.Before(next) {
 			return Wait{Until: next}
 		}
 		return call
-	case r.Outcome == wire.Accepted && c.Body.IsMissing:
-		return BuildMessage{} // the task is compared with the message
-	case r.Outcome == wire.Accepted && c.mayAdopt(r.Task):
-		s := c.newDraft()
-		c.recordDecision(s, resolution)
+	case r.Outcome == wire.Accepted && dec.Body.IsMissing:
+		return BuildMessage{} // the task has to be compared with the message
+	case r.Outcome == wire.Accepted && dec.mayAdopt(r.Task):
+		s := dec.newDraft()
+		dec.recordResolution(s, resolution)
 		s.RecoveredBy = v1alpha1.RecoveredByResolution
-		return c.bindTask(s, r)
-	case c.isShared() && r.isResponse():
-		return c.refuseDecision(
-			fmt.Sprintf("the agent shows no task %s that has message %s", resolution.TaskID, c.envelope.MessageID))
+		return dec.bindTask(s, r)
+	case dec.isShared() && r.isDefiniteResponse():
+		return dec.refuseResolution(
+			fmt.Sprintf("the agent shows no task %s that has message %s", resolution.TaskID, dec.envelope.MessageID))
 	case r.Outcome == wire.Accepted:
-		return c.refuseDecision(fmt.Sprintf("task %s doesn't have message %s", resolution.TaskID, c.envelope.MessageID))
+		return dec.refuseResolution(fmt.Sprintf("task %s doesn't have message %s", resolution.TaskID, dec.envelope.MessageID))
 	case r.Outcome == wire.Absent || r.Outcome == wire.Refused:
-		return c.refuseDecision(fmt.Sprintf("the agent doesn't show task %s (%s)", resolution.TaskID, r.Code))
+		return dec.refuseResolution(fmt.Sprintf("the agent doesn't show task %s (%s)", resolution.TaskID, r.Code))
 	}
-	if next := r.At.Add(lookupInterval(r.At.Sub(r.Since))); c.Now.Before(next) {
-		p := c.explain(textCantPoll, "task", resolution.TaskID, "code", r.Code)
-		return c.reportUnknown(c.explainFailedCall(r, p), Wait{Until: next})
+	if next := r.At.Add(lookupInterval(r.At.Sub(r.Since))); dec.Now.Before(next) {
+		p := dec.explain(textCantPoll, "task", resolution.TaskID, "code", r.Code)
+		return dec.reportUnknown(dec.explainFailedCall(r, p), Wait{Until: next})
 	}
 	return call
 }
 
-func (c *decision) mayAdopt(t *wire.Task) bool {
-	if c.spec.Continues != nil && t.ID != c.envelope.TaskID {
+// mayAdopt reports whether the task that a person has named can belong to the message.
+func (dec *decision) mayAdopt(t *wire.Task) bool {
+	if dec.spec.Continues != nil && t.ID != dec.envelope.TaskID {
 		return false // a reply belongs to the job's task
 	}
-	if difference, _ := c.compare(t); difference != "" && t.FindUserMessage(c.envelope.MessageID).Content.Message != "" {
+	if difference, _ := dec.compareWithMessage(t); difference != "" &&
+		t.FindUserMessage(dec.envelope.MessageID).Content.Message != "" {
 		return false // a person may overrule a comparison of the text, but not one of the digests
 	}
-	return slices.Contains(t.History, c.envelope.MessageID) || (len(t.History)+len(t.Cited) == 0 && !c.isShared())
+	return slices.Contains(t.History, dec.envelope.MessageID) || (len(t.History)+len(t.Cited) == 0 && !dec.isShared())
 }
 
-// refuseDecision leaves the message Unknown. The decision isn't on record and may be corrected.
-func (c *decision) refuseDecision(why string) Step {
-	return c.reportUnknown(c.explain(textRefusedDecision, "why", why), Wait{})
+// refuseResolution writes why spec.resolution isn't carried out. The message stays Unknown, and the person may correct
+// the resolution.
+func (dec *decision) refuseResolution(why string) Step {
+	return dec.reportUnknown(dec.explain(textRefusedDecision, "why", why), Wait{})
 }
 
-func (c *decision) reportUnknown(p *Problem, ifUnchanged Step) Step {
-	s := c.newDraft()
+func (dec *decision) reportUnknown(p *Problem, ifUnchanged Step) Step {
+	s := dec.newDraft()
 	s.report(&Problem{Reason: p.Reason, Message: p.Message, Phase: v1alpha1.PhaseUnknown})
-	return c.update(s, ifUnchanged)
+	return dec.updateStatus(s, ifUnchanged)
 }
 
-func (c *decision) recordDecision(s *draft, r *v1alpha1.Resolution) {
+func (dec *decision) recordResolution(s *statusDraft, r *v1alpha1.Resolution) {
 	s.Delivery.Resolution = &v1alpha1.ResolutionStatus{
-		Action: r.Action, TaskID: r.TaskID, Attempt: c.attempt.Number,
-		Time: *stampTime(c.Now), Author: r.Author,
+		Action: r.Action, TaskID: r.TaskID, Attempt: dec.attempt.Number,
+		Time: *stampTime(dec.Now), Author: r.Author,
 	}
 }
 
-// nameDecider returns who has decided, for a sentence.
-func nameDecider(done *v1alpha1.ResolutionStatus) string {
+// resolutionAuthor returns the author of a resolution, for use in a sentence.
+func resolutionAuthor(done *v1alpha1.ResolutionStatus) string {
 	return cmp.Or(done.Author, "an unnamed user")
 }
 
-// sendRequestedCopy sends one more copy of a message that the agent may have, because its owner or a person wants it. A
-// copy of a reply is one more reply, so its question has to be open.
-func (c *decision) sendRequestedCopy() Step {
-	if step := c.lookUpOnce(c.listRecoveryCalls()); step != nil {
+// resendOnRequest sends a message again that the agent may already have, because of onUnknown: Resend or a person's
+// Resend. The agent may take a copy of a reply for a further reply, so the question must still be open.
+func (dec *decision) resendOnRequest() Step {
+	if step := dec.lookUpOnce(dec.listRecoveryCalls()); step != nil {
 		return step
 	}
-	job := c.Related.Job
+	job := dec.Related.Job
 	if job == nil || hasTaskEnded(job) {
-		return c.sendNextAttempt()
+		return dec.sendNextAttempt()
 	}
-	if c.isQuestionClosed() {
-		return c.withholdCopy()
+	if dec.isQuestionClosed() {
+		return dec.makeReplyUnknown()
 	}
-	if p := c.checkQuestion(); p != nil {
-		return c.noteAttempt(p, Wait{Until: c.capAtDeadline(time.Time{})})
+	if p := dec.checkQuestion(); p != nil {
+		return dec.reportOpenAttempt(p, Wait{Until: dec.capAtDeadline(time.Time{})})
 	}
-	if step := c.claim(); step != nil {
+	if step := dec.writeClaim(); step != nil {
 		return step
 	}
-	return c.sendNextAttempt()
+	return dec.sendNextAttempt()
 }

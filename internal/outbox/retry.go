@@ -25,11 +25,8 @@ const maxRetries = 1_000_000
 
 // CanRetry reports whether a person may request a retry of d.
 func CanRetry(d *v1alpha1.Delegation) bool {
-	return d.Status.Phase.Retryable() && d.Spec.Continues == nil && !isStopped(d)
+	return d.Status.Phase.Retryable() && d.Spec.Continues == nil && !isCanceledOrDeleted(d)
 }
-
-// isStopped reports whether a person has canceled or deleted d.
-func isStopped(d *v1alpha1.Delegation) bool { return d.Spec.Cancel || d.DeletionTimestamp != nil }
 
 // NeedsForce reports whether the work of a failed job may have been done, so that a retry could repeat it. That is so
 // if the agent never reported the end of the task, if a duplicate task has completed, or if the agent may have the
@@ -59,16 +56,6 @@ func NextRetryRequest(d *v1alpha1.Delegation) v1alpha1.RetryRequest {
 	return v1alpha1.RetryRequest{Number: last + 1, MessageID: retry.messageID(d)}
 }
 
-// IsRetryPending reports whether a job is unfinished although its phase says that it has failed. Either the operator
-// has yet to carry out a request, or the journal has a retry that the status doesn't show yet.
-func IsRetryPending(d *v1alpha1.Delegation) bool {
-	if !d.Status.Phase.Retryable() {
-		return false
-	}
-	retry := readRetry(d)
-	return retry.Number > d.Status.Delivery.Retry || (hasNewRequest(d, retry) && explainRefusedRequest(d, retry) == "")
-}
-
 func hasNewRequest(d *v1alpha1.Delegation, retry Retry) bool {
 	return d.Spec.RetryRequest != nil && d.Spec.RetryRequest.Number > retry.Request
 }
@@ -76,7 +63,7 @@ func hasNewRequest(d *v1alpha1.Delegation, retry Retry) bool {
 // explainRefusedRequest says why the operator doesn't carry out spec.retryRequest; empty if it does.
 func explainRefusedRequest(d *v1alpha1.Delegation, retry Retry) string {
 	switch request := d.Spec.RetryRequest; {
-	case isStopped(d):
+	case isCanceledOrDeleted(d):
 		return "the job was canceled"
 	case !CanRetry(d):
 		return fmt.Sprintf("the job is %s", d.Status.Phase)
@@ -91,126 +78,131 @@ func explainRefusedRequest(d *v1alpha1.Delegation, retry Retry) string {
 }
 
 // describeRefusedRequest returns the Event for a request that a finished Delegation ignores; nil if there is none.
-func (c *decision) describeRefusedRequest() *Event {
-	if !hasNewRequest(c.Delegation, c.retry) {
+func (dec *decision) describeRefusedRequest() *Event {
+	if !hasNewRequest(dec.Delegation, dec.retry) {
 		return nil
 	}
-	message := "spec.retryRequest is ignored: " + explainRefusedRequest(c.Delegation, c.retry)
+	message := "spec.retryRequest is ignored: " + explainRefusedRequest(dec.Delegation, dec.retry)
 	return &Event{IsWarning: true, Reason: "RetryRefused", Message: message}
 }
 
-// canRetryAutomatically reports whether spec.retry allows a further task that starts at a time, after one in a state.
-func (c *decision) canRetryAutomatically(state v1alpha1.TaskState, at time.Time) bool {
-	policy, notAfter := c.spec.Retry, c.spec.NotAfter
-	return state == v1alpha1.TaskStateFailed && policy != nil && c.retry.EarlierTasks < policy.Limit &&
-		c.retry.Number < maxRetries && !hasCompletedDuplicate(c.status) && (notAfter == nil || at.Before(notAfter.Time))
+// canRetryAutomatically reports whether spec.retry allows another task to start at the given time, after a task that
+// has ended in the given state.
+func (dec *decision) canRetryAutomatically(state v1alpha1.TaskState, at time.Time) bool {
+	policy, notAfter := dec.spec.Retry, dec.spec.NotAfter
+	return state == v1alpha1.TaskStateFailed && policy != nil && dec.retry.EarlierTasks < policy.Limit &&
+		dec.retry.Number < maxRetries && !hasCompletedDuplicate(dec.status) && (notAfter == nil || at.Before(notAfter.Time))
 }
 
-// scheduleRetry keeps a job Pending whose task has just ended without completing, if a further task may follow it or
-// may have followed it. So the phase never shows a failure that isn't final. It reports whether it has done so.
-func (c *decision) scheduleRetry(s *draft) bool {
+// scheduleRetry keeps a job Pending after its task has ended without completing, if spec.retry allows another task, or
+// if a retry may already exist at the agent. So the phase never shows a failure that isn't final. It reports whether it
+// has kept the job Pending.
+func (dec *decision) scheduleRetry(s *statusDraft) bool {
 	if !s.State.Terminal() || s.State == v1alpha1.TaskStateCompleted {
 		return false
 	}
-	if policy := c.spec.Retry; policy != nil {
-		due := stampTime(c.Now.Add(policy.Backoff.Duration + time.Second - 1))
-		if c.canRetryAutomatically(s.State, due.Time) {
+	if policy := dec.spec.Retry; policy != nil {
+		due := stampTime(dec.Now.Add(policy.Backoff.Duration + time.Second - 1))
+		if dec.canRetryAutomatically(s.State, due.Time) {
 			s.Delivery.NextAttemptTime = due
-			s.report(c.explainScheduledRetry(s))
+			s.report(dec.explainScheduledRetry(s))
 			return true
 		}
 	}
-	if c.status.State != "" || s.RecoveredBy != v1alpha1.RecoveredByLookup { // no retry follows a task that was seen open
+	// Only a task that had already ended when a lookup found it can have an unknown retry.
+	if dec.status.State != "" || s.RecoveredBy != v1alpha1.RecoveredByLookup {
 		return false
 	}
-	s.report(c.explain(textFindingRetry, "task", s.TaskID))
+	s.report(dec.explain(textFindingRetry, "task", s.TaskID))
 	return true
 }
 
-func (c *decision) explainScheduledRetry(s *draft) *Problem {
-	return c.explain(textRetryScheduled, "failure", c.describeTask(s).Message,
-		"time", cmp.Or(s.Delivery.NextAttemptTime, stampTime(c.Now)).UTC().Format(time.RFC3339),
-		"number", fmt.Sprint(c.retry.EarlierTasks+1), "limit", fmt.Sprint(c.spec.Retry.Limit))
+func (dec *decision) explainScheduledRetry(s *statusDraft) *Problem {
+	return dec.explain(textRetryScheduled, "failure", dec.describeTask(s).Message,
+		"time", cmp.Or(s.Delivery.NextAttemptTime, stampTime(dec.Now)).UTC().Format(time.RFC3339),
+		"number", fmt.Sprint(dec.retry.EarlierTasks+1), "limit", fmt.Sprint(dec.spec.Retry.Limit))
 }
 
-// awaitRetry is the step between a task that has ended and the retry that scheduleRetry has expected.
-func (c *decision) awaitRetry() Step {
-	if step := c.findNextRetry(); step != nil {
+// awaitRetry returns the step for a job that scheduleRetry has kept Pending. It begins the retry when that is due, or
+// ends the job if no retry follows.
+func (dec *decision) awaitRetry() Step {
+	if step := dec.findNextRetry(); step != nil {
 		return step
 	}
-	s, planned := c.newDraft(), c.status.Delivery.NextAttemptTime
-	due := latest(c.Now, cmp.Or(planned, &metav1.Time{}).Time)
+	s, planned := dec.newDraft(), dec.status.Delivery.NextAttemptTime
+	due := latest(dec.Now, cmp.Or(planned, &metav1.Time{}).Time)
 	switch {
-	case planned == nil || !c.canRetryAutomatically(s.State, due): // spec.notAfter may have passed meanwhile
-		s.report(c.describeTask(s))
-	case c.spec.Cancel:
-		s.report(c.explain(textCanceledRetry, "task", s.TaskID))
-	case c.Now.Before(due):
-		s.report(c.explainScheduledRetry(s))
+	case planned == nil || !dec.canRetryAutomatically(s.State, due): // spec.notAfter may have passed meanwhile
+		s.report(dec.describeTask(s))
+	case dec.spec.Cancel:
+		s.report(dec.explain(textCanceledRetry, "task", s.TaskID))
+	case dec.Now.Before(due):
+		s.report(dec.explainScheduledRetry(s))
 	default:
-		return c.beginRetry(nil)
+		return dec.beginRetry(nil)
 	}
-	return c.update(s, Wait{Until: earliest(due, c.nextDuplicateCancel())})
+	return dec.updateStatus(s, Wait{Until: earliest(due, dec.nextDuplicateCancel())})
 }
 
 // beginRetry writes the next retry into the journal. The request is nil for an automatic retry.
-func (c *decision) beginRetry(request *v1alpha1.RetryRequest) Step {
-	if hasUncanceledDuplicates(c.status) { // such a task may still do the work
-		return Wait{Until: c.nextDuplicateCancel()}
+func (dec *decision) beginRetry(request *v1alpha1.RetryRequest) Step {
+	if hasUncanceledDuplicates(dec.status) { // such a task may still do the work
+		return Wait{Until: dec.nextDuplicateCancel()}
 	}
-	next := c.retry
+	next := dec.retry
 	next.Number++
-	next.Started, next.IsRequested = c.Now.UTC(), request != nil
-	next.EarlierAttempts = max(next.EarlierAttempts, c.status.Attempts)
-	if c.attempt != nil {
-		next.EarlierAttempts = max(next.EarlierAttempts, c.attempt.Number)
+	next.Started, next.IsRequested = dec.Now.UTC(), request != nil
+	next.EarlierAttempts = max(next.EarlierAttempts, dec.status.Attempts)
+	if dec.attempt != nil {
+		next.EarlierAttempts = max(next.EarlierAttempts, dec.attempt.Number)
 	}
-	if c.status.TaskID != "" { // a message that the agent never accepted keeps its messageId
+	if dec.status.TaskID != "" { // a message that the agent never accepted keeps its messageId
 		next.EarlierTasks++
 	}
 	if request != nil {
 		next.Request, next.Author = request.Number, request.Author
 	}
-	return BeginRetry{Journal{Retry: next, Resolution: c.status.Delivery.Resolution}}
+	return BeginRetry{Journal{Retry: next, Resolution: dec.status.Delivery.Resolution}}
 }
 
 // isJournalAhead reports whether the status describes an earlier retry than the journal, and so proves nothing about
 // the latest one. Completed and Canceled never change, whatever a journal says.
-func (c *decision) isJournalAhead() bool {
-	phase := c.status.Phase
-	return c.retry.Number > c.status.Delivery.Retry && phase != v1alpha1.PhaseCompleted && phase != v1alpha1.PhaseCanceled
+func (dec *decision) isJournalAhead() bool {
+	phase := dec.status.Phase
+	return dec.retry.Number > dec.status.Delivery.Retry && phase != v1alpha1.PhaseCompleted &&
+		phase != v1alpha1.PhaseCanceled
 }
 
 // resetStatus replaces the status by that of the journal's retry. It keeps only what belongs to the whole job.
-func (c *decision) resetStatus() Step {
-	old := c.newDraft()
-	s := &draft{decision: c, DelegationStatus: v1alpha1.DelegationStatus{
-		Attempts: c.retry.EarlierAttempts, RetryHistory: old.RetryHistory,
+func (dec *decision) resetStatus() Step {
+	old := dec.newDraft()
+	s := &statusDraft{decision: dec, DelegationStatus: v1alpha1.DelegationStatus{
+		Attempts: dec.retry.EarlierAttempts, RetryHistory: old.RetryHistory,
 		Delivery: v1alpha1.DeliveryStatus{
-			MessageID: c.envelope.MessageID, Retry: c.retry.Number,
+			MessageID: dec.envelope.MessageID, Retry: dec.retry.Number,
 			Duplicates: old.Delivery.Duplicates, Resolution: old.Delivery.Resolution,
 		},
 	}}
-	if c.status.Delivery.MessageID != "" { // a restore may have dropped the status
-		reason := c.status.Reason()
-		if c.status.Phase == v1alpha1.PhasePending && c.status.State.Terminal() {
-			reason = classifyState(c.status.State).Reason
+	if dec.status.Delivery.MessageID != "" { // a restore may have dropped the status
+		reason := dec.status.Reason()
+		if dec.status.Phase == v1alpha1.PhasePending && dec.status.State.Terminal() {
+			reason = classifyState(dec.status.State).Reason
 		}
-		message := cmp.Or(c.status.StateMessage, c.status.Delivery.LastError.Message, c.status.Delivery.LastError.Code)
+		message := cmp.Or(dec.status.StateMessage, dec.status.Delivery.LastError.Message, dec.status.Delivery.LastError.Code)
 		s.RetryHistory = append(s.RetryHistory, v1alpha1.RetryRecord{
-			MessageID: c.status.Delivery.MessageID, TaskID: c.status.TaskID, Reason: reason,
+			MessageID: dec.status.Delivery.MessageID, TaskID: dec.status.TaskID, Reason: reason,
 			Message: shorten(message),
-			Time:    *stampTime(cmp.Or(c.retry.Started, c.Now)),
+			Time:    *stampTime(cmp.Or(dec.retry.Started, dec.Now)),
 		})
 		s.RetryHistory = s.RetryHistory[max(0, len(s.RetryHistory)-maxRetryHistory):]
 	}
-	p := c.explain(textRetrying, "number", fmt.Sprint(c.retry.Number), "message", c.envelope.MessageID)
-	if c.attempt != nil { // a restore has dropped the outcome, so the agent may have the message
-		c.copyJournal(s)
+	p := dec.explain(textRetrying, "number", fmt.Sprint(dec.retry.Number), "message", dec.envelope.MessageID)
+	if dec.attempt != nil { // a restore has dropped the outcome, so the agent may have the message
+		dec.recordAttempt(s)
 		s.Delivery.State, p.Phase = v1alpha1.DeliveryOpen, v1alpha1.PhaseSending
 	}
 	s.report(p)
-	return c.update(s, Wait{})
+	return dec.updateStatus(s, Wait{})
 }
 
 // listTasks returns the ids of the job's earlier tasks and of its latest one.
@@ -229,15 +221,15 @@ func HasTask(job *v1alpha1.Delegation, task string) bool {
 
 // ExplainFailedDependency returns why a message waits for a job that has failed: a person may still retry that job.
 func ExplainFailedDependency(job *v1alpha1.Delegation) *Problem {
-	c := &decision{State: State{Delegation: job}}
-	return c.explain(textDependencyFailed, "phase", string(job.Status.Phase), "retry", c.describeRetryCommand(job))
+	dec := &decision{State: State{Delegation: job}}
+	return dec.explain(textDependencyFailed, "phase", string(job.Status.Phase), "retry", dec.describeRetryCommand(job))
 }
 
 // describeRetryCommand returns the command that retries a failed job. If that may repeat work, the text says so.
-func (c *decision) describeRetryCommand(job *v1alpha1.Delegation) string {
+func (dec *decision) describeRetryCommand(job *v1alpha1.Delegation) string {
 	if NeedsForce(job) {
-		return c.fill("The work may have been done. To run it again, perhaps for the second time: " +
+		return dec.fill("The work may have been done. To run it again, perhaps for the second time: " +
 			retryCommand + " --force")
 	}
-	return c.fill("To run it again: " + retryCommand)
+	return dec.fill("To run it again: " + retryCommand)
 }

@@ -32,15 +32,16 @@ func Session(d *v1alpha1.Delegation, related Related) string {
 	return GenerateSession(d.Namespace, cmp.Or(mapContextID(d), GenerateContextID(d.Namespace, MessageID(d))))
 }
 
-// GenerateSession returns the session of a conversation that begins in a context. No other namespace can arrive at it.
+// GenerateSession returns the session of a conversation that begins in a context. Two namespaces never get the same
+// session.
 func GenerateSession(namespace, contextID string) string {
 	return makeContextID(namespace, "session", contextID)
 }
 
 // sessionToRecord returns the Session if the agent has any; empty otherwise.
-func (c *decision) sessionToRecord() string {
-	if !c.Agent.HasSessions {
+func (dec *decision) sessionToRecord() string {
+	if !dec.Agent.HasSessions {
 		return ""
 	}
-	return Session(c.Delegation, c.Related)
+	return Session(dec.Delegation, dec.Related)
 }

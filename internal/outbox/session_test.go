@@ -42,7 +42,7 @@ func TestConversationHasOneSession(t *testing.T) {
 	second := refinementInSession(found, "m-3")
 	restored := second.Delegation.DeepCopy()
 	c, _ := newDecision(second.State)
-	attempt := c.describeAttempt(1, start).Attempt
+	attempt := c.buildSendCall(1, start).Attempt
 	attempt.Deadline = start
 	mustWriteJournal(restored, Journal{Attempt: &attempt})
 

@@ -115,7 +115,7 @@ func (s *sim) planOutage() {
 
 func (s *sim) stopManagers() {
 	s.tell("admin", "", "stops all managers")
-	s.isStopped = true
+	s.isCanceledOrDeleted = true
 	for _, r := range s.replicas {
 		r.up = false
 	}
@@ -123,7 +123,7 @@ func (s *sim) stopManagers() {
 
 // startManagers ends an outage. The faults may go on for a while, and another outage may follow.
 func (s *sim) startManagers() {
-	s.isStopped, s.server.restored = false, s.server.rev
+	s.isCanceledOrDeleted, s.server.restored = false, s.server.rev
 	if s.chance(50) {
 		s.calmAt = max(s.calmAt, s.elapsed+s.between(time.Second, 5*time.Minute))
 	}

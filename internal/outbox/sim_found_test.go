@@ -58,9 +58,9 @@ func foundOutcomes() []row {
 		}
 	}
 	return []row{
-		{name: "a failed journal write proves nothing about the attempt of another process", world: lost, want: Call{}, writes: 1, phase: v1alpha1.PhaseSending,
+		{name: "a failed journal write proves nothing about the attempt of another process", world: lost, want: Call{Operation: ListTasks}, writes: 1, phase: v1alpha1.PhaseSending,
 			reason: v1alpha1.ReasonRecovering, check: delivered(metav1.ConditionUnknown)},
-		{name: "a failed journal write doesn't release a deleted Delegation with an attempt of another process", world: deleted, want: Call{}, writes: 1,
+		{name: "a failed journal write doesn't release a deleted Delegation with an attempt of another process", world: deleted, want: Call{Operation: ListTasks}, writes: 1,
 			phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering},
 		{name: "an outcome is written even if another replica wrote that the attempt is open", world: noted, want: Wait{}, writes: 1, phase: v1alpha1.PhaseRejected,
 			reason: v1alpha1.ReasonRejected, message: "the agent refused the message"},
@@ -115,7 +115,7 @@ func foundDeadlines() []row {
 		{name: "a first attempt that waits for a slot has to begin before notAfter", world: queued, want: Call{Operation: SendMessage}, check: begins(time.Minute)},
 		{name: "an identical message that waits for a slot has to begin within the agent's retention", world: forgotten, want: Call{Operation: SendMessage},
 			phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering, check: begins(10*time.Minute - timeout)},
-		{name: "InProgress isn't sent again after the agent's retention", world: progress, want: Call{}, writes: 1, phase: v1alpha1.PhaseSending,
+		{name: "InProgress isn't sent again after the agent's retention", world: progress, want: Call{Operation: ListTasks}, writes: 1, phase: v1alpha1.PhaseSending,
 			reason: v1alpha1.ReasonRecovering},
 	}
 }
@@ -146,9 +146,9 @@ func foundReplies() []row {
 			phase: v1alpha1.PhasePending, reason: v1alpha1.ReasonAgentBusy, message: "accepts no message now"},
 		{name: "a reply that an asking task refuses 16 times is rejected", world: refused(input, 16), want: Wait{}, writes: 1, phase: v1alpha1.PhaseRejected,
 			reason: v1alpha1.ReasonRejected, message: "the agent refused the message"},
-		{name: "a deleted reply with an open attempt is recovered before it is released", world: under, want: Call{}, writes: 1, phase: v1alpha1.PhaseSending,
+		{name: "a deleted reply with an open attempt is recovered before it is released", world: under, want: Call{Operation: GetTask}, writes: 1, phase: v1alpha1.PhaseSending,
 			reason: v1alpha1.ReasonRecovering},
-		{name: "a deleted reply with an open attempt is recovered even with policy Orphan", world: orphan, want: Call{}, writes: 1, phase: v1alpha1.PhaseSending,
+		{name: "a deleted reply with an open attempt is recovered even with policy Orphan", world: orphan, want: Call{Operation: GetTask}, writes: 1, phase: v1alpha1.PhaseSending,
 			reason: v1alpha1.ReasonRecovering},
 		{name: "a person's Resend of a reply ends as Unknown if the agent denies the task for a minute", world: lost, want: Wait{},
 			writes: 1, phase: v1alpha1.PhaseUnknown, reason: v1alpha1.ReasonOutcomeUnknown},
@@ -177,9 +177,9 @@ func foundTasks() []row {
 	failing.write()
 	failing.Result.Code = "HTTP502"
 	return []row{
-		{name: "a canceled duplicate doesn't count as a request to cancel the first task", world: other, want: Call{}, phase: v1alpha1.PhaseWorking,
-			reason: "Working", check: asksFor(CancelTask)},
-		{name: "a canceled duplicate doesn't release a deleted Delegation with a working task", world: gone, want: Call{}, phase: v1alpha1.PhaseWorking,
+		{name: "a canceled duplicate doesn't count as a request to cancel the first task", world: other, want: Call{Operation: CancelTask}, phase: v1alpha1.PhaseWorking,
+			reason: "Working"},
+		{name: "a canceled duplicate doesn't release a deleted Delegation with a working task", world: gone, want: Call{Operation: CancelTask}, phase: v1alpha1.PhaseWorking,
 			reason: "Working"},
 		{name: "a task that can't be canceled fails as TaskNotFound if the agent denies it for a minute", world: lost, want: Wait{}, writes: 1,
 			phase: v1alpha1.PhaseFailed, reason: v1alpha1.ReasonTaskNotFound},
@@ -220,16 +220,16 @@ func foundJournals() []row {
 	replaced := newWorld().at(time.Hour)
 	replaced.Delegation.Spec.Attempted = true
 	return []row{
-		{name: "a lookup searches all contexts if the agent names them", world: named, want: Call{}, writes: 1, phase: v1alpha1.PhaseSending,
+		{name: "a lookup searches all contexts if the agent names them", world: named, want: Call{Operation: ListTasks}, writes: 1, phase: v1alpha1.PhaseSending,
 			reason: v1alpha1.ReasonRecovering, check: anywhere},
-		{name: "a lookup searches all contexts if the contextId was set after the attempt", world: late, want: Call{}, writes: 1, phase: v1alpha1.PhaseSending,
+		{name: "a lookup searches all contexts if the contextId was set after the attempt", world: late, want: Call{Operation: ListTasks}, writes: 1, phase: v1alpha1.PhaseSending,
 			reason: v1alpha1.ReasonRecovering, check: anywhere},
-		{name: "a message with spec.attempted and without a journal is looked up", world: replaced, want: Call{}, writes: 1, phase: v1alpha1.PhaseSending,
+		{name: "a message with spec.attempted and without a journal is looked up", world: replaced, want: Call{Operation: ListTasks}, writes: 1, phase: v1alpha1.PhaseSending,
 			reason: v1alpha1.ReasonRecovering},
 		{name: "a message whose journal was removed after NotSent is looked up, since there may have been another attempt",
-			world: dropped(newWorld().recorded(1, wire.NotSent)).at(time.Hour).restarted(), want: Call{}, writes: 1, phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering,
+			world: dropped(newWorld().recorded(1, wire.NotSent)).at(time.Hour).restarted(), want: Call{Operation: ListTasks}, writes: 1, phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering,
 			check: delivered(metav1.ConditionUnknown)},
-		{name: "the agent's retention counts from the first attempt if the journal was removed", world: dropped(old).at(time.Minute), want: Call{}, writes: 1,
+		{name: "the agent's retention counts from the first attempt if the journal was removed", world: dropped(old).at(time.Minute), want: Call{Operation: ListTasks}, writes: 1,
 			phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering},
 		{name: "a copy to another endpoint than the open attempt's is marked in the journal", world: again, want: Call{Operation: SendMessage},
 			phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering, check: elsewhere},
@@ -407,15 +407,15 @@ func foundRestores() []row {
 	canceled.Calls.Add(CallKey{GetTask, "t-5a"}, &Result{Exchange: wire.Exchange{Outcome: wire.Absent}}, start)
 	canceled.Agent.Endpoint, canceled.Delegation.Spec.Cancel = "endpoint-2", true
 	return []row{
-		{name: "a restored retry with an attempt is never shown as undelivered", world: retried, want: Call{}, writes: 2, phase: v1alpha1.PhaseSending,
+		{name: "a restored retry with an attempt is never shown as undelivered", world: retried, want: Call{Operation: ListTasks}, writes: 2, phase: v1alpha1.PhaseSending,
 			reason: v1alpha1.ReasonRecovering, check: isOpenInFirstWrite(retried)},
-		{name: "a restored adoption is never shown as undelivered", world: adopted, want: Call{}, writes: 1, phase: v1alpha1.PhaseSending,
+		{name: "a restored adoption is never shown as undelivered", world: adopted, want: Call{Operation: ListTasks}, writes: 1, phase: v1alpha1.PhaseSending,
 			reason: v1alpha1.ReasonRecovering, check: isOpenInFirstWrite(adopted)},
-		{name: "a task that was found before a restore is looked up among tasks of any age", world: found(), want: Call{}, writes: 1,
+		{name: "a task that was found before a restore is looked up among tasks of any age", world: found(), want: Call{Operation: ListTasks}, writes: 1,
 			phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering, check: searchesAllTasks},
 		{name: "onUnknown Resend doesn't apply to a task that was found before a restore", world: found().result(ListTasks, wire.Absent), want: Wait{}, writes: 1,
 			phase: v1alpha1.PhaseUnknown, reason: v1alpha1.ReasonOutcomeUnknown},
-		{name: "a message is looked up again when the RemoteAgent names another endpoint", world: corrected, want: Call{}},
+		{name: "a message is looked up again when the RemoteAgent names another endpoint", world: corrected, want: Call{Operation: ListTasks}},
 		{name: "the response of an agent that may deduplicate without saying so needs its history", world: newWorld().lookup(v1alpha1.LookupNone),
 			want: Call{Operation: SendMessage}, check: needsHistory},
 		{name: "the task of a response stays with the endpoint of the attempt", world: moved, want: Wait{}, writes: 1, phase: v1alpha1.PhaseWorking,

@@ -158,7 +158,7 @@ func (s *sim) hasUnseenReply(t *simTask) bool {
 
 // checkStopped is P12. It runs when an attempt is written to the journal. A cancel of the job after a reply has read it comes too late.
 func (s *sim) checkStopped(a *simAttempt, d *v1alpha1.Delegation) {
-	if isStopped(d) || (d.Spec.Continues != nil && (a.job == nil || isStopped(a.job))) {
+	if isCanceledOrDeleted(d) || (d.Spec.Continues != nil && (a.job == nil || isCanceledOrDeleted(a.job))) {
 		s.violate(promiseStopped, "attempt %d of %s begins after a cancel or a deletion", a.Number, d.Name)
 	}
 }
@@ -202,7 +202,7 @@ func (s *sim) checkOwnResult(w *simWrite, old, d *v1alpha1.Delegation) {
 	}
 	state := cmp.Or(d.Status.State, t.now().state) // the status has no state while the results can't be stored
 	hasFailed := state.Terminal() && state != v1alpha1.TaskStateCompleted
-	hasOtherInputs := differs(t.first.content.Inputs, w.content.Inputs) && !hasFailed && !wasAttempted(old)
+	hasOtherInputs := knownToDiffer(t.first.content.Inputs, w.content.Inputs) && !hasFailed && !wasAttempted(old)
 	if t.first.content.Message == w.content.Message && !hasOtherInputs {
 		return
 	}
@@ -254,7 +254,7 @@ func (s *sim) checkOrphan(w *simWrite, d *v1alpha1.Delegation) {
 	if t == nil || d.Spec.Continues != nil || d.Spec.DeletionPolicy == v1alpha1.DeletionOrphan || d.Status.State.Terminal() || d.Status.IsFinished() {
 		return
 	}
-	if !slices.Contains(s.facts[w.id].canceled, t.id) && s.elapsed-w.by.started < releaseAfter-time.Second {
+	if !slices.Contains(s.facts[w.id].canceled, t.id) && s.elapsed-w.by.started < deletionTimeout-time.Second {
 		s.violate(promiseDeadline, "%s releases %s without a request to cancel, %s after its start", w.by.name, d.Name, s.elapsed-w.by.started)
 	}
 }

@@ -839,7 +839,7 @@ func (s *sim) hasLostTask(d *v1alpha1.Delegation) bool {
 // isWithdrawn reports whether a person has canceled or deleted a Delegation, or the job that it replies to.
 func (s *sim) isWithdrawn(d *v1alpha1.Delegation) bool {
 	job := s.jobOf(d)
-	return isStopped(d) || (d.Spec.Continues != nil && (job == nil || isStopped(job)))
+	return isCanceledOrDeleted(d) || (d.Spec.Continues != nil && (job == nil || isCanceledOrDeleted(job)))
 }
 
 // unexplainedReply checks why a reply waits for its question.

@@ -98,7 +98,7 @@ func (r *simReplica) guard(run func()) func() {
 
 func (r *simReplica) boot() {
 	s := r.s
-	if r.up || s.isStopped {
+	if r.up || s.isCanceledOrDeleted {
 		return
 	}
 	r.up, r.started = true, s.elapsed
@@ -992,7 +992,7 @@ func (r *simReplica) handleResponse(a *simAttempt, agent *simAgent, ex wire.Exch
 	if a.done == nil || !r.up {
 		return
 	}
-	if ex.Task != nil && differs(ex.Task.ID, a.message.task) { // as package agent decodes it
+	if ex.Task != nil && knownToDiffer(ex.Task.ID, a.message.task) { // as package agent decodes it
 		ex = wire.Exchange{Outcome: wire.Ambiguous, Code: wire.CodeForeignTask}
 	}
 	if t := ex.Task; a.needsHistory && t != nil && len(t.UserMessages) == 0 {

@@ -22,26 +22,26 @@ var simRules = []struct {
 	name, file, function, statement, promise string
 	seed                                     uint64
 }{
-	{"1 no copy after a cancel", "next.go", "isWithdrawn", "return false", promiseStopped, 8},
-	{"2 the grace period begins with a call", "task.go", "overdueGraceEnd",
-		"if c.isOverdue() && c.Calls[CallKey{GetTask, c.status.TaskID}] != nil { return c.activeEnd().Add(deadlineGrace) }", promiseDeadline, 1215},
-	{"2 a deletion waits from when it is seen", "next.go", "releaseTime", "c.DeletionSeen = time.Time{}", promiseDeadline, 26},
+	{"1 no copy after a cancel", "contract.go", "isWithdrawn", "return false", promiseStopped, 8},
+	{"2 the grace period begins with a call", "cancel.go", "overdueGraceEnd",
+		"if dec.isOverdue() && dec.Calls[CallKey{GetTask, dec.status.TaskID}] != nil { return dec.activeDeadline().Add(deadlineGrace) }", promiseDeadline, 1215},
+	{"2 a deletion waits from when it is seen", "deletion.go", "releaseTime", "dec.DeletionSeen = time.Time{}", promiseDeadline, 26},
 	{"3 a message is looked up before it is sent", "lookup.go", "awaitLookups", "return nil", promiseOneTask, 44},
-	{"3 a message is looked up before it is Undelivered", "next.go", "endAfterLookup", "return c.hold(p, Wait{})", promiseFound, 106},
+	{"3 a message is looked up before it is Undelivered", "send.go", "endAfterLookup", "return dec.reportNotSent(p, Wait{})", promiseFound, 106},
 	{"3 the next retry is looked up", "lookup.go", "findNextRetry", "return nil", promiseFound, 978},
 	{"4 Undelivered admits an earlier delivery", "checks.go", "explainUndelivered", "return p", promiseTruth, 84},
 	{"5 the journal records an end", "journal.go", "planJournal", "return nil", promiseForward, 269},
-	{"5 a restored attempt is not resent", "next.go", "resendsUnknown", "return c.spec.OnUnknown == v1alpha1.UnknownResend", promiseOneTask, 77},
+	{"5 a restored attempt is not resent", "recovery.go", "resendsUnknown", "return dec.spec.OnUnknown == v1alpha1.UnknownResend", promiseOneTask, 77},
 	{"6 a found task is compared", "compare.go", "findMismatch", "return nil", promiseOwnResult, 44},
-	{"7 an attempt keeps its endpoint", "checks.go", "wentToEndpoint", "return true", promiseOneTask, 597},
-	{"7 an attempt keeps its contract", "next.go", "recover", "c.attempt.Contract = c.readContract()", promiseOneTask, 45},
+	{"7 an attempt keeps its endpoint", "contract.go", "usedCurrentEndpoint", "return true", promiseOneTask, 597},
+	{"7 an attempt keeps its contract", "recovery.go", "recoverOpenAttempt", "dec.attempt.Contract = dec.readContract()", promiseOneTask, 45},
 	{"7 a task at another endpoint is not lost", "task.go", "hasTaskElsewhere", "return false", promiseFound, 2},
-	{"8 a question has a position", "question.go", "placeQuestion",
-		"return v1alpha1.Question{Number: countQuestions(c.status) + 1, Time: *stampTime(r.At)}", promiseQuestion, 723},
+	{"8 a question has a position", "question.go", "numberQuestion",
+		"return v1alpha1.Question{Number: countQuestions(dec.status) + 1, Time: *stampTime(r.At)}", promiseQuestion, 723},
 	{"9 the body is fixed once it may have arrived", "checks.go", "hasOtherBody", "return false", promiseOneBody, 77},
-	{"9 the time to live waits for dependents", "expiry.go", "expiry", "c.Related.HasDependents = false", promiseFound, 20},
+	{"9 the time to live waits for dependents", "expiry.go", "ttlEnd", "dec.Related.HasDependents = false", promiseFound, 20},
 	{"a message waits for the tasks of its context", "context.go", "needsFreeContext", "return false", promiseContext, 211},
-	{"the agent is asked for the tasks of a context", "context.go", "listContext", "return nil", promiseContext, 14021},
+	{"the agent is asked for the tasks of a context", "context.go", "awaitContextAtAgent", "return nil", promiseContext, 14021},
 }
 
 // TestSimulationNeedsEachRule takes one rule after the other out of the source, and checks that the simulation fails. Without its flag,
@@ -83,7 +83,7 @@ func writeOverlay(t *testing.T) string {
 			}
 			sources[rule.file] = text
 		}
-		head := regexp.MustCompile(`(?m)^func \(c \*decision\) ` + rule.function + `\([^{]*\{`)
+		head := regexp.MustCompile(`(?m)^func \(dec \*decision\) ` + rule.function + `\([^{]*\{`)
 		if !head.Match(sources[rule.file]) {
 			t.Fatalf("%s has no function %s: say in simRules how to take out rule %s", rule.file, rule.function, rule.name)
 		}

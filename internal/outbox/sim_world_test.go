@@ -31,8 +31,8 @@ type sim struct {
 	facts    []*simFacts
 	// calmAt is when the last fault is over.
 	calmAt time.Duration
-	// isStopped says that an administrator has stopped all managers.
-	isStopped bool
+	// isCanceledOrDeleted says that an administrator has stopped all managers.
+	isCanceledOrDeleted bool
 	// quiet is set while checkQuiet runs: no write and no call for a finished Delegation is allowed then.
 	quiet  bool
 	broken *simViolation
@@ -113,7 +113,7 @@ func (f *simFacts) findAccepted(messageID string) *simCopy {
 	return nil
 }
 
-// mayRepeat reports whether the owner of a Delegation, or a person, accepts a second copy of a message.
+// maySendSameMessage reports whether the owner of a Delegation, or a person, accepts a second copy of a message.
 func (s *sim) mayRepeat(id int, messageID string) bool {
 	return s.server.objects[id].last().Spec.OnUnknown == v1alpha1.UnknownResend || slices.Contains(s.facts[id].resent, messageID)
 }

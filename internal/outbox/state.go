@@ -10,34 +10,36 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
 )
 
-// State is all that a decision is made on.
+// State is the input of Next: everything that the caller knows about one Delegation.
 type State struct {
 	// Now is the time of the decision.
 	Now time.Time
 	// Self names this process. Every start of a process has its own name.
 	Self string
-	// Started is when this process started. Records from before then may be those of a restored snapshot.
+	// Started is when this process started. An object that is older may come from a restored etcd snapshot.
 	Started time.Time
 	// DeletionSeen is when this process first saw the deletion timestamp; zero without one.
 	DeletionSeen time.Time
 	// QueuedSince is when a Delegation without a status first had to wait for its turn at the agent; zero if it didn't.
 	QueuedSince time.Time
-	// Delegation as it was read. Next doesn't change it.
+	// Delegation is the object as the caller has read it. Next doesn't change it.
 	Delegation *v1alpha1.Delegation
 	Agent      Agent
 	Related    Related
 	Body       Body
 	Calls      Calls
 	Place      Place
-	// NextPoll is when to poll an accepted task, and LastNews when this process last wrote news of it.
+	// NextPoll is when to poll an accepted task. LastNews is when this process last wrote a change of that task to
+	// the status.
 	NextPoll, LastNews time.Time
 }
 
-// Problem says why something can't be done.
+// Problem is a reason and a message for the conditions, and the phase that goes with them. Most Problems say why the
+// operator can't go on, but the type also describes a normal state such as Working.
 type Problem struct {
 	// Reason is the reason of a condition.
 	Reason v1alpha1.Reason
-	// Message says what happened and what ends it.
+	// Message says what happened, and what resolves the problem.
 	Message string
 	// Phase is the phase that the problem leads to. If empty, the message is Pending until the problem is solved.
 	Phase v1alpha1.Phase
@@ -54,8 +56,8 @@ type Agent struct {
 	// Deduplicates says that the agent promised to deduplicate by messageId, for Retention after the first attempt.
 	Deduplicates bool
 	Retention    time.Duration
-	// Lookup says what it proves if ListTasks doesn't show a message, from Settle after the attempt's deadline until
-	// LookupRetention after the first attempt.
+	// Lookup says what it proves if ListTasks doesn't show a message. The promise holds from Settle after the attempt's
+	// deadline until LookupRetention after the first attempt.
 	Lookup                  v1alpha1.LookupMode
 	Settle, LookupRetention time.Duration
 	// AttemptTimeout bounds one attempt.
@@ -92,8 +94,9 @@ type Identity struct {
 type Related struct {
 	// Job is the Delegation that spec.continues names; nil if there is none.
 	Job *v1alpha1.Delegation
-	// Replier is the Delegation that FindClaim names for the job; nil if there is none. After a poll of the job it has to
-	// be read from the API server, so that it shows every attempt that the poll may have seen.
+	// Replier is the reply that has the latest claim on a question of the job, as FindClaim names it; nil if there is
+	// none. After a poll of the job, the caller has to read it from the API server, so that it shows every attempt that
+	// the poll may have seen.
 	Replier *v1alpha1.Delegation
 	// IsReplySending says that this process is sending Replier's message, or hasn't written the response yet.
 	IsReplySending bool
@@ -104,10 +107,10 @@ type Related struct {
 	// SameMessage are the other Delegations to the same endpoint with the same messageId. SameContext are those of other
 	// namespaces with the same contextId.
 	SameMessage, SameContext []*v1alpha1.Delegation
-	// InContext are the namespace's other unfinished Delegations to the same endpoint that have the message's contextId,
-	// or one of its ListContextKeys, among their own keys.
+	// InContext are the other unfinished Delegations of the namespace, to the same endpoint, that share the message's
+	// context. That is, their ListContextKeys contain the message's contextId or one of its keys.
 	InContext []*v1alpha1.Delegation
-	// SameTask are the other Delegations of the namespace that have the task of a deleted one.
+	// SameTask are the other Delegations of the namespace with the same task. They are only needed during a deletion.
 	SameTask []*v1alpha1.Delegation
 	// HasDependents says that an unfinished Delegation refines this finished one, or takes its results.
 	HasDependents bool
@@ -118,7 +121,7 @@ type Related struct {
 // PolicyCheck says whether an admission policy is in force in the Delegation's namespace.
 type PolicyCheck struct {
 	IsInForce bool
-	// Detail says what the check has seen instead.
+	// Detail says how the check has found that the policy isn't in force.
 	Detail string
 }
 
@@ -139,25 +142,28 @@ type Body struct {
 // Step is what to do next: a BuildMessage, AskForPlace, Call, Update, UpdateJob, BeginRetry, Release, Delete or Wait.
 type Step interface{ isStep() }
 
-// BuildMessage reads the inputs of the message, and decides again with State.Body. A message that waits for anything
-// else isn't built, since it may take much memory.
+// BuildMessage asks the caller to read the inputs of the message, and to call Next again with State.Body. Next asks as
+// late as possible, since a message may take much memory.
 type BuildMessage struct {
-	// Until is when to decide again if it had to wait for its turn. If zero, it may wait for any time.
+	// Until is when to stop waiting for a turn to build, and call Next again; zero for no limit.
 	Until time.Time
 }
 
-// AskForPlace reserves one of the agent's places or joins its queue, and decides again with State.Place.
+// AskForPlace asks the caller to reserve one of the agent's maxActiveTasks places or to join the queue for them, and to
+// call Next again with State.Place.
 type AskForPlace struct{}
 
-// Call calls the agent. SendMessage needs a journal write first. The others may be repeated at will.
+// Call asks the caller to call the agent. SendMessage needs a journal write first. The other operations are safe to
+// repeat.
 type Call struct {
 	Operation Operation
 	// TaskID is the task that the call is about. For ListTasks it is the task that the message follows, if any.
 	TaskID string
 	// Query is what ListTasks, SearchTask and ListContext look for.
 	Query wire.Query
-	// Attempt, Retry, Resolution and Envelope are for SendMessage. The caller sets Attempt.Started, and Attempt.Deadline
-	// Timeout later. The journal is Attempt, Retry and Resolution. ListContext has the Envelope too.
+	// Attempt, Retry, Resolution, Envelope and Timeout are for SendMessage. The caller sets Attempt.Started to the current
+	// time and Attempt.Deadline to Timeout after that. It then writes Attempt, Retry and Resolution as the journal.
+	// ListContext has the Envelope too.
 	Attempt    Attempt
 	Retry      Retry
 	Resolution *v1alpha1.ResolutionStatus
@@ -168,7 +174,7 @@ type Call struct {
 	NeedsHistory bool
 	// NeedsFreeContext says that no other message may enter the context between this call and the journal write.
 	NeedsFreeContext bool
-	// Until is when to decide again if the call had to wait for its turn. If zero, it may wait for any time.
+	// Until is when to stop waiting for a turn to call, and call Next again; zero for no limit.
 	Until time.Time
 }
 
@@ -178,7 +184,7 @@ func (c Call) Key() CallKey { return CallKey{c.Operation, c.TaskID} }
 // Update writes the status once, and then emits the event.
 type Update struct {
 	Status v1alpha1.DelegationStatus
-	// Event is nil if there is nothing to tell.
+	// Event is nil if the change needs no Event.
 	Event *Event
 	// Returned is the response that showed a question, a result or the end of the task. Its content is stored before the
 	// status is written. It is nil if there is nothing to store.
@@ -187,15 +193,17 @@ type Update struct {
 	Journal *Journal
 	// AddsFinalizer says that the finalizer has to be written first. Otherwise a deletion would leave the task behind.
 	AddsFinalizer bool
-	// WritesOutcome says that Status has what the last SendMessage proved, which may be forgotten after the write.
+	// WritesOutcome says that Status has the outcome of the last SendMessage. The caller may forget that result after the
+	// write.
 	WritesOutcome bool
-	// DeletesExpired says that the ConfigMaps of the entries that are on record as expired have to be deleted first.
+	// DeletesExpired says that the caller first has to delete the ConfigMaps of the results that the current status marks
+	// as expired.
 	DeletesExpired bool
 }
 
 // UpdateJob is a reply's write to the status of its job, with the job's resourceVersion. It claims a question, or it
-// records the agent's response. If two replies claim concurrently, one of the writes conflicts. So does the write of a
-// poll that began before the response was recorded.
+// records the agent's response. If two replies claim concurrently, one of the writes conflicts. The write of a poll
+// that began before the response was recorded conflicts too.
 type UpdateJob struct {
 	Job    *v1alpha1.Delegation
 	Update Update
@@ -213,7 +221,7 @@ type Delete struct{}
 // Wait ends the pass. Next has to be called again when something changes, and at Until unless that is zero.
 type Wait struct {
 	Until time.Time
-	// Poll says that the task has to be polled then, whatever its poll interval is.
+	// Poll says that the task has to be polled at Until, regardless of its poll interval.
 	Poll bool
 	// IsQueued says that the job stays in the agent's queue, and needs a pass when it has its place.
 	IsQueued bool

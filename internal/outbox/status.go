@@ -18,46 +18,50 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/kube/conditions"
 )
 
-// draft is a status that is about to be written.
-type draft struct {
+// statusDraft is a copy of the status that a decision edits. decision.updateStatus turns it into an Update.
+type statusDraft struct {
 	v1alpha1.DelegationStatus
 	decision *decision
-	// reported is what report was given last.
+	// reported is the Problem of the last call of report.
 	reported Problem
-	// origin says that the task which this draft binds is older than the Delegation; empty otherwise.
+	// origin is the message of the condition Delivered if the bound task is older than the Delegation; empty otherwise.
 	origin string
 }
 
-func (c *decision) newDraft() *draft {
-	s := &draft{DelegationStatus: *c.status.DeepCopy(), decision: c}
-	if c.attempt == nil && s.TaskID == "" {
-		s.Delivery.State = "" // it was never sent, whatever an earlier Delegation may have done
+// newDraft returns a copy of the status. Unless the Delegation is finished, the copy gets the current messageId,
+// session, resolution and question.
+func (dec *decision) newDraft() *statusDraft {
+	s := &statusDraft{DelegationStatus: *dec.status.DeepCopy(), decision: dec}
+	if dec.attempt == nil && s.TaskID == "" {
+		s.Delivery.State = "" // this Delegation has sent nothing, whatever an earlier Delegation did
 	}
-	if !c.status.IsFinished() {
-		s.Delivery.MessageID = c.envelope.MessageID
-		s.Delivery.Session = cmp.Or(c.sessionToRecord(), s.Delivery.Session)
-		s.Delivery.Resolution = cmp.Or(c.journal.Resolution, s.Delivery.Resolution)
-		if job := c.Related.Job; job != nil {
-			s.Delivery.RepliesTo = findQuestion(c.Delegation, job)
+	if !dec.status.IsFinished() {
+		s.Delivery.MessageID = dec.envelope.MessageID
+		s.Delivery.Session = cmp.Or(dec.sessionToRecord(), s.Delivery.Session)
+		s.Delivery.Resolution = cmp.Or(dec.journal.Resolution, s.Delivery.Resolution)
+		if job := dec.Related.Job; job != nil {
+			s.Delivery.RepliesTo = findQuestion(dec.Delegation, job)
 		}
 	}
 	return s
 }
 
-// report writes the phase, and the conditions that follow from it and from the state of the delivery.
-func (s *draft) report(p *Problem) {
+// report sets the draft's phase to that of p. It also sets all conditions, which follow from p and from the state of
+// the delivery.
+func (s *statusDraft) report(p *Problem) {
 	reason, message, old := p.Reason, p.Message, s.decision.status
 	s.reported, s.Phase, s.ObservedGeneration = *p, p.Phase, s.decision.Delegation.Generation
 	isSameAttempt := s.Phase == old.Phase && s.Attempts == old.Attempts && s.Delivery.State == old.Delivery.State
 	switch isFailure := reason.Class() == v1alpha1.ClassFailed; {
 	case isSameAttempt && s.Phase != v1alpha1.PhasePending && old.Reason() == v1alpha1.ReasonAgentUnreachable &&
 		(reason == v1alpha1.ReasonAgentUnreachable || reason == v1alpha1.ReasonRecovering):
-		// How an agent can't be reached changes from call to call, and from replica to replica. Each change would be a write.
+		// Keep the first message. The exact network error differs from call to call and from replica to replica, and each
+		// change would cost a write.
 		reason, message = old.Reason(), meta.FindStatusCondition(old.Conditions, v1alpha1.ConditionReady).Message
 	case isFailure && s.Phase.Finished():
 		message = strings.TrimSuffix(message, ".") + ". " + s.describeRemedy(reason)
 	case isFailure && !s.IsFinished():
-		reason = v1alpha1.ReasonInvalidSpec // what ends an unsent message only holds back one that the agent may have
+		reason = v1alpha1.ReasonInvalidSpec // a final reason must not end a message that the agent may have
 	}
 	w := conditions.Writer{Conditions: &s.Conditions, Generation: s.ObservedGeneration, Now: s.decision.Now}
 	reason = w.Report(reason, message)
@@ -74,7 +78,7 @@ func (s *draft) report(p *Problem) {
 	}
 }
 
-func (s *draft) reportSuccess(w conditions.Writer, reason v1alpha1.Reason, message string) {
+func (s *statusDraft) reportSuccess(w conditions.Writer, reason v1alpha1.Reason, message string) {
 	switch {
 	case s.Phase == v1alpha1.PhaseCompleted:
 		w.Set(v1alpha1.ConditionSucceeded, metav1.ConditionTrue, reason, "the Delegation has completed")
@@ -85,7 +89,7 @@ func (s *draft) reportSuccess(w conditions.Writer, reason v1alpha1.Reason, messa
 	}
 }
 
-func (s *draft) reportDelivery(w conditions.Writer, reason v1alpha1.Reason) {
+func (s *statusDraft) reportDelivery(w conditions.Writer, reason v1alpha1.Reason) {
 	switch s.Delivery.State {
 	case v1alpha1.DeliveryAccepted:
 		message := cmp.Or(s.origin, "the agent has the message")
@@ -101,9 +105,9 @@ func (s *draft) reportDelivery(w conditions.Writer, reason v1alpha1.Reason) {
 	}
 }
 
-// describeRemedy returns the command for a Delegation that has failed with a reason.
-func (s *draft) describeRemedy(reason v1alpha1.Reason) string {
-	c, failed := s.decision, *s.decision.Delegation
+// describeRemedy returns the sentence that tells a user how to retry or remove a failed Delegation.
+func (s *statusDraft) describeRemedy(reason v1alpha1.Reason) string {
+	dec, failed := s.decision, *s.decision.Delegation
 	failed.Status = s.DelegationStatus
 	failed.Status.Conditions = []metav1.Condition{{Type: v1alpha1.ConditionReady, Reason: string(reason)}}
 	// A retry has the same spec and, without a task, the same messageId. So it doesn't help if the operator has refused
@@ -111,16 +115,16 @@ func (s *draft) describeRemedy(reason v1alpha1.Reason) string {
 	isRefused := s.Phase == v1alpha1.PhaseRejected && s.Delivery.State == ""
 	code := s.Delivery.LastError.Code
 	if isRefused || code == wire.CodeCopyUnresolved || code == wire.CodeDigestMismatch || !CanRetry(&failed) {
-		return c.fill("To remove it: " + deleteCommand)
+		return dec.fill("To remove it: " + deleteCommand)
 	}
-	return c.describeRetryCommand(&failed)
+	return dec.describeRetryCommand(&failed)
 }
 
 // maxDuplicates is how many entries status.delivery.duplicates keeps.
 const maxDuplicates = 100
 
 // addDuplicate adds a task that the agent shouldn't have made. A task beyond maxDuplicates isn't canceled.
-func (s *draft) addDuplicate(task string) {
+func (s *statusDraft) addDuplicate(task string) {
 	isListed := slices.ContainsFunc(s.Delivery.Duplicates, func(d v1alpha1.DuplicateTask) bool { return d.TaskID == task })
 	if task == s.TaskID || isListed || len(s.Delivery.Duplicates) >= maxDuplicates {
 		return
@@ -131,21 +135,22 @@ func (s *draft) addDuplicate(task string) {
 // shorten returns the first 256 bytes of a text, for a list in the status. It breaks no character.
 func shorten(text string) string { return strings.ToValidUTF8(text[:min(len(text), 256)], "") }
 
-// update returns the write of a draft, or the next step if the draft says nothing new.
-func (c *decision) update(s *draft, ifUnchanged Step) Step {
-	if equality.Semantic.DeepEqual(*c.status, s.DelegationStatus) {
+// updateStatus returns the Update that writes the draft, or ifUnchanged if the draft equals the current status.
+func (dec *decision) updateStatus(s *statusDraft, ifUnchanged Step) Step {
+	if equality.Semantic.DeepEqual(*dec.status, s.DelegationStatus) {
 		return ifUnchanged
 	}
-	hasFinalizer := slices.Contains(c.Delegation.Finalizers, v1alpha1.DeliveryFinalizer)
+	hasFinalizer := slices.Contains(dec.Delegation.Finalizers, v1alpha1.DeliveryFinalizer)
 	return Update{
-		Status: s.DelegationStatus, Event: describeChange(c.status, &s.DelegationStatus), Journal: c.planJournal(s),
-		AddsFinalizer: s.TaskID != "" && !s.Phase.Finished() && !hasFinalizer && c.Delegation.DeletionTimestamp == nil,
+		Status: s.DelegationStatus, Event: describeChange(dec.status, &s.DelegationStatus), Journal: dec.planJournal(s),
+		AddsFinalizer: s.TaskID != "" && !s.Phase.Finished() && !hasFinalizer && dec.Delegation.DeletionTimestamp == nil,
 	}
 }
 
-// updateOutcome is update for a draft with the outcome of the last SendMessage. It returns nil if nothing changed.
-func (c *decision) updateOutcome(s *draft) Step {
-	u, ok := c.update(s, nil).(Update)
+// updateWithOutcome returns the Update that writes a draft with the outcome of the last SendMessage; nil if nothing has
+// changed.
+func (dec *decision) updateWithOutcome(s *statusDraft) Step {
+	u, ok := dec.updateStatus(s, nil).(Update)
 	if !ok {
 		return nil
 	}
@@ -153,9 +158,9 @@ func (c *decision) updateOutcome(s *draft) Step {
 	return u
 }
 
-// updateWith is updateOutcome for a response whose content has to be stored.
-func (c *decision) updateWith(s *draft, r *Result) Step {
-	u, ok := c.updateOutcome(s).(Update)
+// updateWithContent is like updateWithOutcome, and also has the caller store the results or the question in r.
+func (dec *decision) updateWithContent(s *statusDraft, r *Result) Step {
+	u, ok := dec.updateWithOutcome(s).(Update)
 	if !ok {
 		return nil
 	}
@@ -168,7 +173,7 @@ func describeChange(old, next *v1alpha1.DelegationStatus) *Event {
 	was := meta.FindStatusCondition(old.Conditions, v1alpha1.ConditionReady)
 	is := meta.FindStatusCondition(next.Conditions, v1alpha1.ConditionReady)
 	if done := next.Delivery.Resolution; done != nil && !isSameResolution(old.Delivery.Resolution, done) {
-		message := fmt.Sprintf("%s, as %s decided: %s", done.Action, nameDecider(done), is.Message)
+		message := fmt.Sprintf("%s, as %s decided: %s", done.Action, resolutionAuthor(done), is.Message)
 		return &Event{Reason: "Resolved", Message: message}
 	}
 	if n := len(next.Delivery.Duplicates); n > len(old.Delivery.Duplicates) {
@@ -194,26 +199,27 @@ func describeChange(old, next *v1alpha1.DelegationStatus) *Event {
 	return &Event{IsWarning: isWarning, Reason: is.Reason, Message: is.Message}
 }
 
-// Changes is what one status write changed, for logs, metrics and traces. Each change is in one write of one process.
+// Changes is what one status write changed, for logs, metrics and traces. Only the process whose write succeeded sees a
+// change, so no change is counted twice.
 type Changes struct {
 	// HasMoved says that the phase or the reason of Ready changed.
 	HasMoved bool
-	// IsDelivered says that the agent is known to have the message from now on.
+	// IsDelivered says that this write is the first to show that the agent has the message.
 	IsDelivered bool
 	// RecoveredBy says how the task was found after the first response was lost; empty if it wasn't, or had been before.
 	RecoveredBy v1alpha1.Recovery
-	// IsUnknown says that a person has to decide from now on.
+	// IsUnknown says that the phase has become Unknown, so that a person has to resolve the message.
 	IsUnknown bool
 	// HasMismatch says that the agent knows the messageId with another body.
 	HasMismatch bool
-	// IsFinished says that nothing more will happen.
+	// IsFinished says that the Delegation has become finished.
 	IsFinished bool
 }
 
 // Compare returns what changed from one status to the next.
 func Compare(old, next *v1alpha1.DelegationStatus) Changes {
 	was, is := old.Reason(), next.Reason()
-	c := Changes{
+	changes := Changes{
 		HasMoved:    old.Phase != next.Phase || was != is,
 		IsDelivered: next.Delivery.State == v1alpha1.DeliveryAccepted && old.Delivery.State != next.Delivery.State,
 		IsUnknown:   next.Phase == v1alpha1.PhaseUnknown && old.Phase != v1alpha1.PhaseUnknown,
@@ -221,9 +227,9 @@ func Compare(old, next *v1alpha1.DelegationStatus) Changes {
 		IsFinished:  next.IsFinished() && !old.IsFinished(),
 	}
 	if old.RecoveredBy == "" {
-		c.RecoveredBy = next.RecoveredBy
+		changes.RecoveredBy = next.RecoveredBy
 	}
-	return c
+	return changes
 }
 
 // RecoveredEvent returns the event for a task that was found after the first response was lost; nil if there is none.

@@ -9,7 +9,8 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 )
 
-// text is what a condition says: the reason, what happened, and the command that ends it. {Words} are filled in.
+// text is the template of a condition's message, with its reason and phase. The message says what happened and which
+// command resolves it. explain fills in the {words} in braces.
 type text struct {
 	reason  v1alpha1.Reason
 	phase   v1alpha1.Phase
@@ -323,16 +324,16 @@ var (
 			"or: "+replyCommand)
 )
 
-// explain fills in a text. The pairs are words and their values. Namespace and name are those of the Delegation,
-// agentNamespace and agent those of the RemoteAgent.
-func (c *decision) explain(t text, pairs ...string) *Problem {
-	return &Problem{Reason: t.reason, Phase: t.phase, Message: c.fill(t.message, pairs...)}
+// explain returns the Problem for a text. pairs alternates between a word and its value. The words namespace and name
+// always stand for the Delegation, and agentNamespace and agent for the RemoteAgent.
+func (dec *decision) explain(t text, pairs ...string) *Problem {
+	return &Problem{Reason: t.reason, Phase: t.phase, Message: dec.fill(t.message, pairs...)}
 }
 
-func (c *decision) fill(message string, pairs ...string) string {
-	agent := c.Delegation.AgentKey()
+func (dec *decision) fill(message string, pairs ...string) string {
+	agent := dec.Delegation.AgentKey()
 	all := []string{
-		"{namespace}", c.Delegation.Namespace, "{name}", c.Delegation.Name,
+		"{namespace}", dec.Delegation.Namespace, "{name}", dec.Delegation.Name,
 		"{agentNamespace}", agent.Namespace, "{agent}", agent.Name,
 	}
 	for i := 0; i < len(pairs); i += 2 {

@@ -1,0 +1,130 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package outbox
+
+import (
+	"cmp"
+	"fmt"
+	"hash/fnv"
+	"slices"
+	"time"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+)
+
+// This file computes times: the delivery deadline, the backoff between attempts, and when a Wait ends.
+
+const (
+	// If a message didn't reach the agent, the operator sends it again after firstBackoff, and doubles the pause each
+	// time. Even with jitter and rounding to seconds, the longest pause stays below 30 seconds.
+	firstBackoff, maxBackoff = time.Second, 24 * time.Second
+	// The backoff after rejected credentials is longer, because a person has to correct them. A change of the Secret ends
+	// the wait immediately.
+	firstAuthBackoff, maxAuthBackoff = 15 * time.Second, 5 * time.Minute
+	// maxRetryAfter bounds what an agent can ask for with Retry-After.
+	maxRetryAfter = 15 * time.Minute
+	// maxClockSkew is how far the agent's clock may be behind the operator's.
+	maxClockSkew = 5 * time.Minute
+)
+
+// deliveryDeadline is when the operator stops trying to deliver the message; zero for never.
+func (dec *decision) deliveryDeadline() time.Time {
+	if dec.spec.DeliveryDeadline.Duration <= 0 {
+		return time.Time{}
+	}
+	return dec.journal.deliveryStart(dec.Delegation).Add(dec.spec.DeliveryDeadline.Duration)
+}
+
+// DeliveryStart returns when the delivery of d's latest message began: at the creation of d, or at the start of its
+// latest retry. If d was restored from a backup and its first attempt is older than that, the attempt's time counts.
+func DeliveryStart(d *v1alpha1.Delegation) time.Time {
+	journal, _ := ReadJournal(d)
+	journal.Retry = restoreRetry(d, journal.Retry)
+	return journal.deliveryStart(d)
+}
+
+func (j Journal) deliveryStart(d *v1alpha1.Delegation) time.Time {
+	start := cmp.Or(j.Retry.Started, d.CreationTimestamp.Time)
+	if j.Attempt != nil {
+		return earliest(start, j.Attempt.First)
+	}
+	return start
+}
+
+// hasPassed reports whether a time is now or earlier. The zero time never passes.
+func (dec *decision) hasPassed(t time.Time) bool { return !t.IsZero() && !dec.Now.Before(t) }
+
+// capAtDeadline returns the earlier of t and the delivery deadline. It ignores a zero t and a deadline that has passed.
+func (dec *decision) capAtDeadline(t time.Time) time.Time {
+	if end := dec.deliveryDeadline(); !dec.hasPassed(end) {
+		return earliest(t, end)
+	}
+	return t
+}
+
+// waitForDeadline returns a Wait that ends at the delivery deadline or at spec.notAfter, whichever comes first. A
+// blocked message needs a pass then, to become Undelivered.
+func (dec *decision) waitForDeadline() Wait {
+	end := dec.capAtDeadline(time.Time{})
+	if notAfter := dec.notAfter(); notAfter.After(dec.Now) {
+		end = earliest(end, notAfter)
+	}
+	return Wait{Until: end}
+}
+
+// limitWait returns the step with an Until that is no later than limit. Steps that don't wait are returned unchanged.
+func limitWait(s Step, limit time.Time) Step {
+	switch step := s.(type) {
+	case Wait:
+		step.Until = earliest(step.Until, limit)
+		return step
+	case Call:
+		step.Until = earliest(step.Until, limit)
+		return step
+	case BuildMessage:
+		step.Until = earliest(step.Until, limit)
+		return step
+	}
+	return s
+}
+
+// backoff returns first·2^(n-1) for attempt n, at most limit, with a jitter of ±20 % so that messages that failed
+// together aren't sent again together. The jitter is a hash of the messageId and the attempt, which keeps Next
+// deterministic.
+func (dec *decision) backoff(first, limit time.Duration) time.Duration {
+	d := first
+	for i := int32(1); i < dec.countAttempts() && d < limit; i++ {
+		d *= 2
+	}
+	d = min(d, limit)
+	h := fnv.New32a()
+	_, _ = fmt.Fprintf(h, "%s/%d", dec.envelope.MessageID, dec.attempt.Number)
+	return d*4/5 + d*2/5*time.Duration(h.Sum32()%1024)/1024
+}
+
+// countAttempts returns how many attempts the latest retry has made.
+func (dec *decision) countAttempts() int32 { return dec.attempt.Number - dec.retry.EarlierAttempts }
+
+// earliest returns the earliest of the times that aren't zero.
+func earliest(times ...time.Time) time.Time {
+	var first time.Time
+	for _, t := range times {
+		if !t.IsZero() && (first.IsZero() || t.Before(first)) {
+			first = t
+		}
+	}
+	return first
+}
+
+func latest(times ...time.Time) time.Time { return slices.MaxFunc(times, time.Time.Compare) }
+
+// stampTime cuts t to seconds, as the API server does. With a finer time each pass would see a change and write.
+func stampTime(t time.Time) *metav1.Time {
+	if t.IsZero() {
+		return nil
+	}
+	return &metav1.Time{Time: t.Truncate(time.Second)}
+}

@@ -1,0 +1,247 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package outbox
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
+)
+
+// This file recovers an open attempt: the response was lost, so the agent may or may not have the message. Recovery
+// ends when the task is found, when the message has provably not arrived, or with the phase Unknown.
+
+// maxResends is how many copies onUnknown: Resend sends at most. Each copy may start another task.
+const maxResends = 5
+
+// recoverOpenAttempt finds out whether the agent has the message. It sends a copy if the agent deduplicates it, polls
+// the task if the message is a reply, and otherwise looks the message up. If none of these is possible, the message
+// becomes Unknown.
+func (dec *decision) recoverOpenAttempt() Step {
+	switch {
+	case dec.hasPassed(dec.deliveryDeadline()) && !dec.Now.Before(dec.attempt.Deadline):
+		return cmp.Or(dec.lookUpOnce(dec.listRecoveryCalls()), dec.endRecovery())
+	case dec.hasAgentAskedForCopy() && dec.checkCopy() == nil:
+		return dec.sendNextAttempt()
+	case dec.Agent.Problem != nil:
+		return dec.reportBlockedAttempt(dec.Agent.Problem)
+	case dec.canSendCopy() && dec.checkCopy() == nil:
+		return dec.sendNextAttempt()
+	case dec.envelope.TaskID != "":
+		return dec.pollContinuedTask()
+	case !dec.canLookUp():
+		return dec.endRecoveryAfterDeadline()
+	default:
+		return dec.lookUpOpenAttempt()
+	}
+}
+
+// lookUpOpenAttempt looks for the message of an open attempt among the agent's tasks. Not finding it only counts if the
+// lookup began after the attempt's deadline plus the agent's settle time.
+func (dec *decision) lookUpOpenAttempt() Step {
+	call := dec.lookupCall()
+	r := dec.Calls[call.Key()]
+	settled := dec.attempt.Deadline.Add(dec.Agent.Settle)
+	switch {
+	case r == nil:
+		return dec.beginLookup(call)
+	case r.Outcome == wire.Refused: // the agent doesn't list tasks, and another lookup can't help
+		return dec.endRecoveryAfterDeadline()
+	case r.Outcome == wire.Absent && !r.Started.Before(settled):
+		if dec.provesAbsence(r) {
+			return dec.recordNotFound("the agent's tasks don't show the message, and its owner promised that they would")
+		}
+		return dec.endRecovery()
+	}
+	return dec.repeatRecoveryCall(r, settled, call)
+}
+
+// pollContinuedTask looks for a reply in the history of the task that it continues. It replaces the lookup for replies,
+// because the id of that task is known.
+func (dec *decision) pollContinuedTask() Step {
+	call := Call{Operation: GetTask, TaskID: dec.envelope.TaskID, Until: dec.capAtDeadline(time.Time{})}
+	r := dec.Calls[call.Key()]
+	settled := dec.attempt.Deadline.Add(dec.Agent.Settle)
+	switch {
+	case r == nil:
+		return dec.beginLookup(call)
+	case r.isConclusive() && !r.Started.Before(settled):
+		if r.Task == nil && r.Outcome == wire.Accepted {
+			return call // the earlier result has dropped its task, so poll again
+		}
+		if r.Task != nil && dec.provesAbsence(r) && !dec.hasLastError(wire.CodeForeignTask) && dec.lacksMessage(r.Task) {
+			return dec.recordNotFound(
+				"the task still asks the question that it asked before the attempt, and its history doesn't have the message")
+		}
+		return dec.endRecovery()
+	}
+	return dec.repeatRecoveryCall(r, settled, call)
+}
+
+// beginLookup reports the recovery and returns this process's first lookup. If the status says that credentials or
+// egress rules block the calls, it keeps that reason until the lookup has a result. Otherwise each restart would clear
+// Stalled for a moment.
+func (dec *decision) beginLookup(call Call) Step {
+	reason := dec.status.Reason()
+	isDenied := reason == v1alpha1.ReasonAuthenticationFailed || reason == v1alpha1.ReasonEgressDenied
+	if isDenied && dec.status.Attempts >= dec.attempt.Number {
+		return call
+	}
+	return dec.reportRecovery(call)
+}
+
+// lacksMessage reports whether the task still asks the same question and its history doesn't have the reply. That
+// proves nothing without the agent's contract, since an agent may work on a reply for a long time before it changes the
+// task.
+func (dec *decision) lacksMessage(t *wire.Task) bool {
+	isSameQuestion := dec.attempt.Before != nil && t.Timestamp.Truncate(time.Microsecond).Equal(*dec.attempt.Before)
+	return t.State.Interrupted() && isSameQuestion && len(t.History) > 0 &&
+		!slices.Contains(t.History, dec.envelope.MessageID) && !slices.Contains(t.Cited, dec.envelope.MessageID)
+}
+
+// repeatRecoveryCall repeats a lookup with growing pauses. It also repeats it at settled, which is the time from which
+// the absence of the message counts.
+func (dec *decision) repeatRecoveryCall(r *Result, settled time.Time, call Call) Step {
+	next := r.At.Add(lookupInterval(r.At.Sub(dec.attempt.Started)))
+	if r.isConclusive() && next.After(settled) {
+		next = settled
+	}
+	if !dec.Now.Before(next) {
+		return call
+	}
+	wait := Wait{Until: dec.capAtDeadline(next)}
+	switch {
+	case r.isFromEarlierPass && dec.status.Attempts >= dec.attempt.Number:
+		return wait
+	case r.isConclusive():
+		return dec.reportRecovery(wait)
+	}
+	attempt := fmt.Sprint(dec.attempt.Number)
+	p := dec.explain(textLookupFailed, "attempt", attempt, "how", dec.describeRecovery(), "code", r.Code)
+	return dec.reportOpenAttempt(dec.explainFailedCall(r, p), wait)
+}
+
+// endRecoveryAfterDeadline ends the recovery when no process can be sending the attempt any more.
+func (dec *decision) endRecoveryAfterDeadline() Step {
+	if end := dec.attemptEnd(); dec.Now.Before(end) {
+		return dec.reportRecovery(Wait{Until: end})
+	}
+	return dec.endRecovery()
+}
+
+// ownAttemptWait is how long after the start of its own attempt a process waits at most before it ends the recovery.
+const ownAttemptWait = 30 * time.Second
+
+// attemptEnd is when the latest attempt can no longer be in flight. For an attempt of another process, that is its
+// deadline. A process decides only after its own call has returned, so it needn't wait out a long attemptTimeout.
+func (dec *decision) attemptEnd() time.Time {
+	if dec.attempt.Holder == dec.Self {
+		return earliest(dec.attempt.Deadline, dec.attempt.Started.Add(ownAttemptWait))
+	}
+	return dec.attempt.Deadline
+}
+
+// endRecovery makes a message Unknown: the agent may have it, and the operator can't find out more now. With onUnknown:
+// Resend it sends the message again instead, because the Delegation's owner accepts the risk of a second task.
+func (dec *decision) endRecovery() Step {
+	isWanted := !dec.isWithdrawn() && !dec.hasPassed(dec.deliveryDeadline())
+	// While the agent deduplicates, wait: a newer manager or restored inputs would make a copy possible again.
+	p := firstProblem(dec.checkEncoding, dec.checkCopy)
+	if p != nil && isWanted && dec.usedCurrentEndpoint() && dec.Now.Before(dec.lastCopyTime()) {
+		return limitWait(dec.reportBlockedAttempt(p), dec.lastCopyTime())
+	}
+	if dec.journal.End != nil {
+		return dec.restoreEnd()
+	}
+	if isWanted && dec.resendsUnknown() && dec.countAttempts() <= maxResends {
+		if due := dec.attempt.Started.Add(dec.backoff(2*firstBackoff, maxBackoff)); dec.Now.Before(due) {
+			return dec.reportRecovery(Wait{Until: dec.capAtDeadline(due)})
+		}
+		return dec.resendOnRequest()
+	}
+	return dec.recordUnknown(textUnknown)
+}
+
+// resendsUnknown reports whether onUnknown: Resend applies. It doesn't apply to an attempt that was restored from a
+// backup, which has most likely arrived after the backup was taken. Nor does it apply to a message whose task was once
+// found, which has certainly arrived.
+func (dec *decision) resendsUnknown() bool {
+	return dec.spec.OnUnknown == v1alpha1.UnknownResend && !dec.attempt.isRestoredIn(dec.Delegation) &&
+		dec.journal.FoundAt == ""
+}
+
+// recordUnknown writes the phase Unknown, with the evidence that a person needs to resolve the message.
+func (dec *decision) recordUnknown(t text) Step {
+	s := dec.newDraft()
+	dec.recordAttempt(s)
+	s.Delivery.State = v1alpha1.DeliveryOpen
+	s.report(dec.explain(t, "message", dec.envelope.MessageID, "evidence", dec.describeEvidence()+dec.describeLastError()))
+	return dec.updateStatus(s, Wait{})
+}
+
+// describeLastError returns a sentence about the error of the latest attempt; empty if the status has no error. Some
+// agents report a failure of their model only as such an error.
+func (dec *decision) describeLastError() string {
+	switch last := dec.status.Delivery.LastError; {
+	case last.Code == wire.CodeTimeout:
+		return dec.fill(". The agent didn't respond within spec.delivery.attemptTimeout. " +
+			"If it responds only when its work is done, raise that for later messages: " + editAgentCommand)
+	case last.Message != "":
+		return ". The last attempt ended with: " + strings.TrimSuffix(last.Message, ".")
+	}
+	return ""
+}
+
+// describeEvidence says why the lookup or the poll couldn't show whether the agent has the message.
+func (dec *decision) describeEvidence() string {
+	r := cmp.Or(dec.lookupResult(), dec.Calls[CallKey{GetTask, dec.envelope.TaskID}])
+	switch {
+	case knownToDiffer(dec.attempt.Endpoint, dec.Agent.Endpoint):
+		return "the attempt went to another endpoint than the RemoteAgent names now"
+	case r == nil && !dec.canLookUp():
+		return "its contract has no task lookup"
+	case r == nil:
+		return "its tasks weren't searched"
+	case r.Code == wire.CodeLookupUnsupported:
+		return "it refuses to list its tasks (if it lists them only to known callers, " +
+			"set spec.authentication of the RemoteAgent; otherwise dedup-proxy prevents this for later messages)"
+	case r.Operation == ListTasks && r.Outcome == wire.Absent:
+		return r.Detail
+	case r.Outcome == wire.Accepted:
+		return "the task's history doesn't show the message"
+	}
+	return "the last search failed with " + r.Code
+}
+
+// explainRecovery says how the operator goes on after an attempt whose outcome isn't known. The code is that of the
+// latest copy's error.
+func (dec *decision) explainRecovery(code wire.Code) *Problem {
+	p := dec.explain(textRecovering, "attempt", fmt.Sprint(dec.attempt.Number), "how", dec.describeRecovery())
+	if !dec.canSendCopy() {
+		return p
+	}
+	return dec.explainError(code, p)
+}
+
+// describeRecovery says how the operator finds out the outcome of an attempt.
+func (dec *decision) describeRecovery() string {
+	switch {
+	case dec.canSendCopy() && dec.checkCopy() == nil:
+		return "the identical message is sent again"
+	case dec.envelope.TaskID != "":
+		return "the operator polls the task that the message continues"
+	case !dec.canLookUp() && !dec.canEncode():
+		return "the agent can't be asked, and only a newer manager can send the message again"
+	case !dec.canLookUp(), dec.lookupResult() != nil && dec.lookupResult().Code == wire.CodeLookupUnsupported:
+		return "the agent can't be asked, and the message is never sent again automatically. It becomes Unknown by " +
+			dec.attempt.Deadline.UTC().Format(time.RFC3339) + " unless the response comes"
+	}
+	return "the operator looks the message up among the agent's tasks. The message may still arrive until " +
+		dec.attempt.Deadline.Add(dec.Agent.Settle).UTC().Format(time.RFC3339)
+}

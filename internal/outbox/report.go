@@ -1,0 +1,101 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package outbox
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+)
+
+// This file writes the status of a message that has no task yet: why it isn't sent, or that the agent may have it.
+
+// reportNotSent writes why the operator doesn't send a message that the agent certainly doesn't have. The phase is
+// Pending, unless p has a phase. A terminal phase ends the Delegation.
+func (dec *decision) reportNotSent(p *Problem, ifUnchanged Step) Step {
+	s := dec.newDraft()
+	if dec.attempt == nil {
+		s.Delivery.NextAttemptTime = nil
+	}
+	s.report(&Problem{Reason: p.Reason, Message: p.Message, Phase: cmp.Or(p.Phase, v1alpha1.PhasePending)})
+	return dec.updateStatus(s, ifUnchanged)
+}
+
+// reportBlockedAttempt writes why the operator doesn't make the next attempt, and waits. It doesn't write a transient
+// problem.
+func (dec *decision) reportBlockedAttempt(p *Problem) Step {
+	wait := Wait{Until: dec.capAtDeadline(time.Time{})}
+	switch {
+	case p.Transient:
+		return wait
+	case dec.allAttemptsFailed(dec.attempt.Number):
+		return dec.reportNotSent(p, dec.waitForDeadline())
+	}
+	return dec.reportOpenAttempt(p, wait)
+}
+
+// reportRecovery writes that the operator is finding out the outcome of the latest attempt, and how.
+func (dec *decision) reportRecovery(ifUnchanged Step) Step {
+	return dec.reportOpenAttempt(dec.explainRecovery(dec.status.Delivery.LastError.Code), ifUnchanged)
+}
+
+// reportOpenAttempt writes the phase Sending with the reason and message of p. It records the latest attempt as open,
+// unless the status shows that all attempts have failed.
+func (dec *decision) reportOpenAttempt(p *Problem, ifUnchanged Step) Step {
+	s := dec.newDraft()
+	planned, hasRecord := s.Delivery.NextAttemptTime, s.Attempts >= dec.attempt.Number
+	isOpen := dec.status.Delivery.State == v1alpha1.DeliveryOpen || dec.allAttemptsFailed(dec.attempt.Number)
+	dec.recordAttempt(s)
+	if hasRecord {
+		s.Delivery.NextAttemptTime = planned
+	}
+	if !isOpen {
+		s.Delivery.State, s.Delivery.LastError = v1alpha1.DeliveryOpen, v1alpha1.DeliveryError{}
+	}
+	s.report(&Problem{Reason: p.Reason, Message: p.Message, Phase: v1alpha1.PhaseSending})
+	return dec.updateStatus(s, ifUnchanged)
+}
+
+// ReportWaitAfter is how long a message may wait for its turn, or for its response, without a status that says so.
+// Reporting each short wait would add a write to every Delegation of a batch.
+const ReportWaitAfter = 30 * time.Second
+
+// reportLongWait writes the first status of a Delegation that has waited ReportWaitAfter for its turn to call the agent
+// or to build its message. Otherwise it returns step.
+func (dec *decision) reportLongWait(step Step) Step {
+	_, isCall := step.(Call)
+	_, isBuild := step.(BuildMessage)
+	due := dec.QueuedSince.Add(ReportWaitAfter)
+	switch {
+	case dec.QueuedSince.IsZero() || dec.status.Phase != "" || (!isCall && !isBuild):
+		return step
+	case dec.Now.Before(due):
+		return limitWait(step, due)
+	}
+	return dec.reportNotSent(dec.explain(textQueued), step)
+}
+
+// DescribeHeldResponse returns the status update that tells users that the message was sent and the agent hasn't
+// responded yet. The caller uses it instead of Next while its own SendMessage call has been running for
+// ReportWaitAfter. The update records the attempt as open, as any other replica would on seeing the journal. isNeeded
+// is false if there is nothing to write, for example because the status already shows the attempt.
+func DescribeHeldResponse(s State) (_ Update, isNeeded bool) {
+	dec, _ := newDecision(s)
+	isInStatus := dec.status.Delivery.State == v1alpha1.DeliveryOpen ||
+		dec.status.Delivery.State == v1alpha1.DeliveryAccepted
+	if dec.attempt == nil || isInStatus || dec.status.IsFinished() || dec.isJournalAhead() {
+		return Update{}, false
+	}
+	p := dec.explain(textHeldResponse, "time", dec.attempt.Deadline.UTC().Format(time.RFC3339))
+	u, isNeeded := dec.reportOpenAttempt(p, nil).(Update)
+	return u, isNeeded
+}
+
+// isReportedAsSlow reports whether DescribeHeldResponse wrote the current status. Any outcome of the attempt replaces
+// that status.
+func (dec *decision) isReportedAsSlow() bool {
+	return dec.status.Reason() == v1alpha1.ReasonAgentBusy && dec.status.Delivery.State == v1alpha1.DeliveryOpen &&
+		dec.hasLastError("")
+}
