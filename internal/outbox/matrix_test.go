@@ -24,6 +24,10 @@ import (
 
 var update = flag.Bool("update", false, "write testdata/matrix.golden from what the decision does")
 
+const matrixHeader = `# The next step of a Delegation in each phase, with the phase, the reason and the number of status writes before that step.
+# The first line of a block applies if no call has a result, and after every outcome of every call that the block doesn't list.
+`
+
 // TestMatrix compares the step for every phase and every outcome of every call with a file that a person has reviewed. A phase that is new
 // in the source needs an entry in situations.
 func TestMatrix(t *testing.T) {
@@ -31,20 +35,37 @@ func TestMatrix(t *testing.T) {
 	calls := constants(t, "calls.go", "Operation")
 	phases := append([]string{""}, constants(t, filepath.Join("..", "..", "api", "v1alpha1", "delegation_status.go"), "Phase")...)
 	var table strings.Builder
+	table.WriteString(matrixHeader)
 	for _, phase := range phases {
-		world, ok := situations[v1alpha1.Phase(phase)]
+		newSituation, ok := situations[v1alpha1.Phase(phase)]
 		if !ok {
 			t.Errorf("phase %q has no row: add it to situations", phase)
 			continue
 		}
-		for _, deleting := range []bool{false, true} {
-			for _, o := range observations(calls, outcomes) {
-				w := world().at(2 * time.Second)
-				o.see(w)
-				if deleting {
+		for _, isDeleted := range []bool{false, true} {
+			describe := func(see func(*world)) string {
+				w := newSituation().at(2 * time.Second)
+				see(w)
+				if isDeleted {
 					w.deleted(time.Second)
 				}
-				fmt.Fprintf(&table, "%-13s %-8s %-24s -> %s\n", cmp.Or(phase, "new"), map[bool]string{true: "deleting"}[deleting], o.name, describeRest(t, w.State))
+				return describeRest(t, w.State)
+			}
+			usual := describe(func(*world) {})
+			fmt.Fprintf(&table, "\n%s%s -> %s\n", cmp.Or(phase, "New"), map[bool]string{true: ", being deleted"}[isDeleted], usual)
+			for _, call := range calls {
+				var steps []string
+				outcomesByStep := map[string][]string{}
+				for _, outcome := range outcomes {
+					step := describe(func(w *world) { addResult(w, Operation(call), wire.Outcome(outcome)) })
+					if step != usual && outcomesByStep[step] == nil {
+						steps = append(steps, step)
+					}
+					outcomesByStep[step] = append(outcomesByStep[step], outcome)
+				}
+				for _, step := range steps {
+					fmt.Fprintf(&table, "  after %s %s -> %s\n", call, strings.Join(outcomesByStep[step], "|"), step)
+				}
 			}
 		}
 	}
@@ -99,36 +120,23 @@ var situations = map[v1alpha1.Phase]func() *world{
 	v1alpha1.PhaseUnknown: func() *world { return unknownFor(0) },
 }
 
-type observation struct {
-	name string
-	see  func(*world)
-}
-
-// observations are no call at all, and each call with each outcome.
-func observations(calls, outcomes []string) []observation {
-	out := []observation{{"nothing", func(*world) {}}}
-	for _, call := range calls {
-		for _, outcome := range outcomes {
-			out = append(out, observation{call + " " + outcome, func(w *world) {
-				w.result(Operation(call), wire.Outcome(outcome))
-				if wire.Outcome(outcome) == wire.Accepted {
-					w.Result.Task = &wire.Task{ID: "t-5a", ContextID: "c-recon-09", State: v1alpha1.TaskStateWorking, Timestamp: start.Add(time.Second)}
-				}
-			}})
-		}
+// addResult adds the result of a call. An accepted call shows a working task.
+func addResult(w *world, call Operation, outcome wire.Outcome) {
+	w.result(call, outcome)
+	if outcome == wire.Accepted {
+		w.Result.Task = &wire.Task{ID: "t-5a", ContextID: "c-recon-09", State: v1alpha1.TaskStateWorking, Timestamp: start.Add(time.Second)}
 	}
-	return out
 }
 
 // describeRest describes the first step that isn't an Update, and the status before it.
 func describeRest(t *testing.T, s State) string {
 	t.Helper()
 	step, status, writes := takeSteps(t, s)
-	name := strings.TrimPrefix(fmt.Sprintf("%T", step), "outbox.")
-	if call, ok := step.(Call); ok {
-		name = string(call.Operation)
+	state := "no status"
+	if status.Phase != "" {
+		state = fmt.Sprintf("%s/%s", status.Phase, status.Reason())
 	}
-	return fmt.Sprintf("%s, %d writes, %s/%s", name, writes, status.Phase, status.Reason())
+	return fmt.Sprintf("%s (%s, writes: %d)", describeStep(step), state, writes)
 }
 
 // constants returns the values of the string constants of a type in a source file.
