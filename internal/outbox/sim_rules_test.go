@@ -24,7 +24,7 @@ var simRules = []struct {
 }{
 	{"1 no copy after a cancel", "contract.go", "isWithdrawn", "return false", promiseStopped, 8},
 	{"2 the grace period begins with a call", "cancel.go", "overdueGraceEnd",
-		"if dec.isOverdue() && dec.Calls[CallKey{GetTask, dec.status.TaskID}] != nil { return dec.activeDeadline().Add(deadlineGrace) }", promiseDeadline, 1215},
+		"if dec.isOverdue() && dec.Calls[CallKey{GetTask, dec.status.TaskID}] != nil { return dec.activeDeadline().Add(deadlineGrace) }", promiseDeadline, 1228},
 	{"2 a deletion waits from when it is seen", "deletion.go", "releaseTime", "dec.DeletionSeen = time.Time{}", promiseDeadline, 26},
 	{"3 a message is looked up before it is sent", "lookup.go", "awaitLookups", "return nil", promiseOneTask, 44},
 	{"3 a message is looked up before it is Undelivered", "send.go", "endAfterLookup", "return dec.reportNotSent(p, Wait{})", promiseFound, 106},
@@ -34,7 +34,7 @@ var simRules = []struct {
 	{"5 a restored attempt is not resent", "recovery.go", "resendsUnknown", "return dec.spec.OnUnknown == v1alpha1.UnknownResend", promiseOneTask, 77},
 	{"6 a found task is compared", "compare.go", "findMismatch", "return nil", promiseOwnResult, 44},
 	{"7 an attempt keeps its endpoint", "contract.go", "usedCurrentEndpoint", "return true", promiseOneTask, 597},
-	{"7 an attempt keeps its contract", "recovery.go", "recoverOpenAttempt", "dec.attempt.Contract = dec.readContract()", promiseOneTask, 45},
+	{"7 an attempt keeps its contract", "recovery.go", "recoverOpenAttempt", "dec.attempt.Contract = dec.readContract()", promiseOneTask, 2393},
 	{"7 a task at another endpoint is not lost", "task.go", "hasTaskElsewhere", "return false", promiseFound, 2},
 	{"8 a question has a position", "question.go", "numberQuestion",
 		"return v1alpha1.Question{Number: countQuestions(dec.status) + 1, Time: *stampTime(r.At)}", promiseQuestion, 723},

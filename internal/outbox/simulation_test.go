@@ -95,26 +95,27 @@ var simBreaks = []struct {
 	name    string
 	promise string
 	// seed is where the search begins. It is one that failed, so the search is short until the simulation changes.
+	// If TestSimulationFinds takes more than a few seconds, run it with -v and copy the seeds that it logs to here.
 	seed  uint64
 	hooks simHooks
 }{
 	{"the journal is written without a resourceVersion", promiseOneOpen, 11, simHooks{blindJournal: true}},
 	{"a message is sent without a journal", promiseOneOpen, 3, simHooks{sendFirst: true}},
 	{"the first byte is sent before the journal is written", promiseFence, 1, simHooks{sendFirst: true}},
-	{"the journal is written over a newer version", promiseSwap, 3, simHooks{blindJournal: true}},
-	{"each attempt has its own messageId", promiseOneTask, 10, simHooks{wire: func(a *simAttempt) { a.message.id += fmt.Sprintf("-%d", a.Number) }}},
-	{"the agent's retention is taken as endless", promiseOneTask, 45, simHooks{next: remembersForever}},
-	{"a lost response counts as NotSent", promiseOneOpen, 15, simHooks{next: lostIsNotSent}},
-	{"a lookup before the settle time counts as proof", promiseOneOpen, 34, simHooks{next: ignoresSettleTime}},
-	{"an attempt of another process counts as the manager's own", promiseTruth, 3, simHooks{next: takesOthersForOwn}},
-	{"NotSent counts for earlier attempts too", promiseTruth, 3, simHooks{next: forgetsEarlierAttempts}},
+	{"the journal is written over a newer version", promiseSwap, 5, simHooks{blindJournal: true}},
+	{"each attempt has its own messageId", promiseOneTask, 24, simHooks{wire: func(a *simAttempt) { a.message.id += fmt.Sprintf("-%d", a.Number) }}},
+	{"the agent's retention is taken as endless", promiseOneTask, 77, simHooks{next: remembersForever}},
+	{"a lost response counts as NotSent", promiseOneOpen, 58, simHooks{next: lostIsNotSent}},
+	{"a lookup before the settle time counts as proof", promiseOneOpen, 148, simHooks{next: ignoresSettleTime}},
+	{"an attempt of another process counts as the manager's own", promiseTruth, 8, simHooks{next: takesOthersForOwn}},
+	{"NotSent counts for earlier attempts too", promiseTruth, 8, simHooks{next: forgetsEarlierAttempts}},
 	{"a message is sent again with another body", promiseOneBody, 77, simHooks{next: sendsAnyBody}},
 	{"a poll with an older timestamp is written", promiseForward, 23, simHooks{next: writesAnySnapshot}},
 	{"every poll is written", promiseQuiet, 1, simHooks{next: writesEveryPoll}},
-	{"a claim is written without a resourceVersion", promiseOneReply, 723, simHooks{blindJobUpdate: true}},
+	{"a claim is written without a resourceVersion", promiseOneReply, 1994, simHooks{blindJobUpdate: true}},
 	{"a reply is sent without a claim", promiseOneReply, 298, simHooks{next: claimsNothing}},
 	{"a deleted Delegation is released with an open attempt", promiseFinalizer, 8, simHooks{next: releasesImmediately}},
-	{"a deleted Delegation is released without a request to cancel", promiseCanceled, 26, simHooks{next: releasesImmediately}},
+	{"a deleted Delegation is released without a request to cancel", promiseCanceled, 42, simHooks{next: releasesImmediately}},
 	{"a message is sent after its deliveryDeadline", promiseInTime, 1, simHooks{next: misreads(ignoreDeadlines)}},
 	{"a call that failed isn't repeated", promiseEnds, 38, simHooks{next: givesUp}},
 	{"the decision writes the status without end", promiseEnds, 7, simHooks{next: writesWithoutEnd}},
@@ -123,14 +124,14 @@ var simBreaks = []struct {
 	{"unfinished work has a final reason", promiseClass, 1, simHooks{next: rewritesCondition(v1alpha1.ConditionReady, func(c *metav1.Condition) { c.Reason = "Failed" })}},
 	{"every end counts as a success", promiseSucceeded, 1, simHooks{next: rewritesCondition(v1alpha1.ConditionSucceeded, countEndAsSuccess)}},
 	{"a job is retried once more than its limit", promiseRetries, 51, simHooks{next: misreads(raiseLimit)}},
-	{"a request about an earlier message is carried out", promiseRetries, 59, simHooks{next: misreads(refreshRequest)}},
+	{"a request about an earlier message is carried out", promiseRetries, 772, simHooks{next: misreads(refreshRequest)}},
 	{"every request counts as forced", promiseNewID, 263, simHooks{next: misreads(forceRequest)}},
-	{"a canceled job is retried", promiseStopped, 96, simHooks{next: misreads(ignoreCancelAfterTask)}},
+	{"a canceled job is retried", promiseStopped, 174, simHooks{next: misreads(ignoreCancelAfterTask)}},
 	{"an automatic retry is sent after notAfter", promiseInTime, 11, simHooks{next: misreads(ignoreNotAfterOfRetry)}},
 	{"a reply goes to any task and question", promiseQuestion, 63, simHooks{next: misreads(ignoreQuestion)}},
 	{"a reply without a digest goes to a repeated question", promiseOneReply, 1681, simHooks{next: trustsRepeatedQuestion}},
-	{"a job finishes while a reply is being sent", promiseResult, 27079, simHooks{next: finishesDuringReply}},
-	{"an accepted reply polls the task", promiseOnePoller, 10, simHooks{next: pollsAfterReply}},
+	{"a job finishes while a reply is being sent", promiseResult, 37188, simHooks{next: finishesDuringReply}},
+	{"an accepted reply polls the task", promiseOnePoller, 55, simHooks{next: pollsAfterReply}},
 }
 
 // TestSimulationFinds adds one defect after the other and checks that the simulation finds it. A check that never fails proves nothing.
