@@ -169,7 +169,7 @@ byte carried;       // the last request that has begun a retry
 #define DENIED       (object.task == 0 && (object.phase == Undelivered || object.phase == Canceled))
 #define DONE         (object.phase == Bound || object.phase == Unknown || object.phase == Undelivered)
 
-// IsRetryPending and IsOver, retry.go and next.go. They apply to the object and to a copy.
+// IsRetryPending and IsOver, finished.go. They apply to the object and to a copy.
 #define RETRYABLE(d) ((d.phase == Failed || d.phase == Undelivered) && !d.cancel)
 #define REQUESTED(d) (RETRYABLE(d) && d.request > d.served && d.requestId == d.id)
 #define OVER(d)      (d.phase != Pending && d.phase != Bound && d.phase != Scheduled && !REQUESTED(d) && d.retry == d.retries)
@@ -212,7 +212,7 @@ byte carried;       // the last request that has begun a retry
 #define C cache[r]
 #define M mem[r]
 
-// allFailed, outcome.go
+// allAttemptsFailed, outcome.go
 #define REFUTED(n) ((n) <= C.before || (C.attempts >= (n) && C.delivered == No))
 // The deliveryDeadline of the latest retry is over.
 #define ENDED (ended > C.retry)
@@ -249,7 +249,7 @@ byte carried;       // the last request that has begun a retry
 #ifdef BELIEVES_EARLY
 #define CONCLUSIVE true // mutant: a search is believed whenever it began
 #else
-#define CONCLUSIVE (M.since >= C.number) // lookUp, next.go: !r.Started.Before(settled)
+#define CONCLUSIVE (M.since >= C.number) // lookUpOpenAttempt, recovery.go: !r.Started.Before(settled)
 #endif
 
 #ifdef WAITS_FOR_HOLDER
@@ -279,7 +279,7 @@ byte carried;       // the last request that has begun a retry
 #ifdef COPIES_ANYWAY
 #define WITHDRAWN false // mutant: a copy leaves although the job is canceled
 #else
-#define WITHDRAWN C.cancel // isWithdrawn, next.go
+#define WITHDRAWN C.cancel // isWithdrawn, contract.go
 #endif
 
 // What recover() is for: an attempt is on record, and not what became of it.
@@ -289,7 +289,7 @@ inline forget() { M.outcome = Nothing; M.about = 0; M.task = 0; M.since = 0 }
 
 inline holds(what, which) { M.about = which; M.outcome = what; M.step = Idle; M.number = 0; M.id = 0; LOOK_FOR }
 
-// copyJournal, outcome.go: the journal goes into the status.
+// recordAttempt, outcome.go: the journal goes into the status.
 inline stamp() {
 	if
 	:: object.attempts < object.number -> object.attempts = object.number
@@ -305,7 +305,7 @@ inline refuted() {
 
 inline conflict() { skip }
 
-// planAttempt, next.go, and writeJournal, controllers/delegation_calls.go: one patch with the
+// planAttempt, send.go, and writeJournal, controllers/delegation_calls.go: one patch with the
 // resourceVersion of the copy that was decided on. Decision and write are one step
 // here: a write that comes in between is the same as a copy that was stale already.
 inline journal(which) {
@@ -351,7 +351,7 @@ inline journal(which) {
 	fi
 }
 
-// endRecovery, next.go
+// endRecovery, recovery.go
 inline unknown() {
 	if
 	:: CAS(r) ->
@@ -362,7 +362,7 @@ inline unknown() {
 	fi
 }
 
-// endUnsent, next.go
+// endAtDeadline, send.go
 inline undelivered() {
 	if
 	:: CAS(r) ->
@@ -442,7 +442,7 @@ proctype Replica(byte r) {
 	:: atomic { IDLE && REQUESTED(C) -> beginRetry(true) }
 #endif
 
-	// ---------------------------------------------------------- bind, outcome.go
+	// ---------------------------------------------------------- bindResponse, outcome.go
 	// The response of a send or of a search, of whatever attempt; also where a
 	// person already reads Unknown.
 	:: atomic { IDLE && M.outcome == Accepted && C.task == 0 ->
@@ -475,7 +475,7 @@ proctype Replica(byte r) {
 	// What says nothing about the attempt on record any more.
 	:: atomic { IDLE && (M.outcome == NotSent || M.outcome == Ambiguous) && (C.phase != Pending || (!AHEAD && !HELD)) -> forget() }
 
-	// --------------------------------------- sendFirst and sendAfterFailure, next.go
+	// --------------------------------------- sendFirst and sendAfterFailure, send.go
 	:: atomic { FREE && REFUTED(C.number) && ASKED && !C.cancel && !ENDED -> journal(C.number + 1) }
 	:: atomic { FREE && REFUTED(C.number) && ASKED && !C.cancel && ENDED -> undelivered() }
 	:: atomic { FREE && REFUTED(C.number) && ASKED && C.cancel && CAS(r) -> refuted(); report(Canceled) }
@@ -492,29 +492,29 @@ proctype Replica(byte r) {
 		fi }
 #endif
 
-	// ------------------------------------------------------------ recover, next.go
+	// ------------------------------------------------------------ recoverOpenAttempt, recovery.go
 	// The attempt on record has no known outcome: it ended so, its holder crashed,
-	// or another replica has it out. First noteRecovery: it is noted that it is open.
+	// or another replica has it out. First reportRecovery: it is noted that it is open.
 	:: atomic { RECOVER && C.attempts < C.number && CAS(r) ->
 		printf("replica %d writes: attempt %d is open\n", r, C.number);
 		stamp(); object.delivered = Maybe; wrote() }
-	// recover, next.go: the end of delivery.
+	// recoverOpenAttempt, recovery.go: the end of delivery.
 	// The code searches once more; here the search of an Unknown message stands for that.
 	:: atomic { RECOVER && ENDED && over >= C.number -> unknown() }
 #ifdef DEDUP
-	// sendNextAttempt, next.go: the identical message goes once more.
+	// sendNextAttempt, send.go: the identical message goes once more.
 	:: atomic { RECOVER && !ENDED && !WITHDRAWN && !UNDERWAY(C.number) -> journal(C.number + 1) }
 	:: atomic { RECOVER && !ENDED && !WITHDRAWN && UNDERWAY(C.number) && haste < HASTE && CAS(r) ->
 		haste++; journal(C.number + 1) }
-	// endRecoveryAfterDeadline, next.go: a canceled job gets no copy, and this agent has no search.
+	// endRecoveryAfterDeadline, recovery.go: a canceled job gets no copy, and this agent has no search.
 	:: atomic { RECOVER && WITHDRAWN && over >= C.number -> unknown() }
 #endif
 #ifdef NONE
-	// endRecoveryAfterDeadline, next.go
+	// endRecoveryAfterDeadline, recovery.go
 	:: atomic { RECOVER && over >= C.number -> unknown() }
 #endif
 #ifdef SEARCH
-	// lookUp, next.go
+	// lookUpOpenAttempt, recovery.go
 	:: atomic { RECOVER && M.outcome != Absent && !(ENDED && over >= C.number) ->
 		forget(); M.step = Looking; M.id = C.id; M.since = settled;
 		if
@@ -536,7 +536,7 @@ proctype Replica(byte r) {
 #endif
 	// The search was about a message that has its response by now.
 	:: atomic { IDLE && M.outcome == Absent && (C.phase != Pending || REFUTED(C.number)) -> forget() }
-	// awaitDecision, resolution.go: every ten minutes; once here.
+	// awaitResolution, resolution.go: every ten minutes; once here.
 	:: atomic { IDLE && C.phase == Unknown && M.outcome == Nothing && !looked[r] ->
 		looked[r] = true; M.step = Looking; M.id = C.id; M.since = settled;
 		printf("replica %d searches for the Unknown message again\n", r) }
