@@ -6,7 +6,8 @@
 //
 // [Next] maps a [State], which is all that the caller knows, to a [Step]. It does no I/O, reads no clock and keeps no
 // memory, so the same state always leads to the same step. The caller, which is the Delegation controller, carries out
-// the step and calls Next again, until it gets a [Wait]. One such loop is a pass.
+// the step and calls Next again, until it gets a [Wait]. One such loop is one call of Reconcile, which this package
+// calls a pass.
 //
 // # Glossary
 //
