@@ -102,9 +102,9 @@ func TestForbiddenAgentsLookLikeMissingOnes(t *testing.T) {
 		d := newDelegation(own, ns)
 		d.Name = ns
 		c.create(d)
-		c.pass(d)
+		c.reconcile(d)
 		now.Step(conditions.MissingGrace)
-		if again := c.pass(d).RequeueAfter; again != agentpool.UnwatchedRetry {
+		if again := c.reconcile(d).RequeueAfter; again != agentpool.UnwatchedRetry {
 			t.Errorf("the RemoteAgent is looked for again after %s, want %s", again, agentpool.UnwatchedRetry)
 		}
 		for _, condition := range c.read(d).Status.Conditions {
@@ -179,7 +179,7 @@ func TestServiceAccountTokens(t *testing.T) {
 	t.Run("a missing ServiceAccount is named", func(t *testing.T) {
 		ra, _ := newAgent(audience, false)
 		_, err := check(t, c.Agents.Credentials, ra)
-		if p := agentpool.ExplainAuth(err); p == nil || p.Reason != v1alpha1.ReasonObjectNotFound || !strings.Contains(p.Message, `ServiceAccount "robot"`) || !(&RemoteAgentReconciler{Agents: c.Agents}).judgeAuth(err).needsRetry {
+		if p := agentpool.ExplainAuth(err); p == nil || p.Reason != v1alpha1.ReasonObjectNotFound || !strings.Contains(p.Message, `ServiceAccount "robot"`) || !(&RemoteAgentReconciler{Agents: c.Agents}).classifyAuthError(err).needsRetry {
 			t.Errorf("%v, explained %+v", err, p)
 		}
 	})

@@ -26,11 +26,11 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/schedule"
 )
 
-// This file sets up the cache and its indexes, and reads and writes through it.
+// This file configures the cache and its indexes, and has the helpers that read and patch cached objects.
 
 // The indexes of the cache.
 const (
-	// Finished Delegations aren't in these, since they no longer depend on these objects.
+	// These indexes leave out finished Delegations, which no longer depend on the objects that they refer to.
 	byAgent        = "spec.agentRef"
 	byForeignAgent = "spec.agentRef.namespace"
 	bySource       = "spec.message.parts.valueFrom"
@@ -38,25 +38,23 @@ const (
 	byContinues    = "spec.continues.name"
 	byRefines      = "spec.refines.name"
 	byContext      = "status.contextId"
-	// Finished Delegations are in these: they keep their ids and their owner.
+	// These indexes include finished Delegations, whose ids stay in use.
 	byMessageID  = "spec.messageId"
 	byContextID  = "spec.contextId"
 	byDuplicates = "status.delivery.duplicates"
 	byUID        = "metadata.uid"
 
-	// This one lists RemoteAgents by the objects that hold their credentials.
+	// This index lists RemoteAgents by the Secrets and ConfigMaps that hold their credentials.
 	byCredentials = "credentials"
 
 	// foreign is the key in byForeignAgent of each Delegation whose RemoteAgent is in another namespace.
 	foreign = "foreign"
 )
 
-// needsNoAgent reports whether a Delegation needs neither its agent nor its message any more.
-func needsNoAgent(d *v1alpha1.Delegation) bool { return outbox.IsSettled(d) }
-
-// needsNoPass reports whether a Delegation needs nothing until somebody changes it.
-func needsNoPass(d *v1alpha1.Delegation) bool {
-	return needsNoAgent(d) && d.DeletionTimestamp == nil && !outbox.HasTimeToLive(d) &&
+// canSkipReconcile reports whether a Delegation is finished and a reconcile would do nothing: it isn't being deleted,
+// nothing of it expires, and the status reflects the latest spec.
+func canSkipReconcile(d *v1alpha1.Delegation) bool {
+	return outbox.IsSettled(d) && d.DeletionTimestamp == nil && !outbox.HasTimeToLive(d) &&
 		d.Status.ObservedGeneration == d.Generation
 }
 
@@ -78,7 +76,8 @@ func delegationIndexes() map[string]func(*v1alpha1.Delegation) []string {
 			return listIfSet(ptr.Deref(d.Spec.Continues, v1alpha1.QuestionReference{}).Name)
 		}),
 		bySchedule: func(d object) []string { return listIfSet(schedule.FindScheduleName(d)) },
-		// An entry takes as much memory as a stripped Delegation. So a UID that byMessageID finds gets none.
+		// An index entry takes as much memory as a stripped Delegation. Most Delegations have their UID as their
+		// messageId, so byMessageID finds them, and this index leaves them out.
 		byUID:       func(d object) []string { return listIf(outbox.MessageID(d) != string(d.UID), string(d.UID)) },
 		byContextID: func(d object) []string { return listIfSet(d.Spec.ContextID) },
 	}
@@ -98,7 +97,7 @@ func indexDelegations(mgr ctrl.Manager) error {
 
 func skipFinished(values func(*v1alpha1.Delegation) []string) func(*v1alpha1.Delegation) []string {
 	return func(d *v1alpha1.Delegation) []string {
-		if needsNoAgent(d) {
+		if outbox.IsSettled(d) {
 			return nil
 		}
 		return values(d)
@@ -139,8 +138,8 @@ func listSources(d *v1alpha1.Delegation) []string {
 	return names
 }
 
-// CacheOptions configures the controllers' cache for some namespaces, or for all if none is given. The cache holds
-// stripped copies of finished Delegations, and lacks large content; see getUncached.
+// CacheOptions configures the controllers' cache for the given namespaces, or for all if none is given. The cache holds
+// trimmed copies of objects; see cache_trim.go.
 func CacheOptions(namespaces []string) cache.Options {
 	byName := map[string]cache.Config{}
 	for _, namespace := range namespaces {
@@ -148,14 +147,15 @@ func CacheOptions(namespaces []string) cache.Options {
 	}
 	return cache.Options{
 		DefaultNamespaces: byName,
-		DefaultTransform:  trim,
+		DefaultTransform:  trimObject,
 		NewInformer:       newInformer,
 		ByObject:          map[client.Object]cache.ByObject{&v1alpha1.Delegation{}: {Transform: trimDelegation}},
 	}
 }
 
-// newInformer decodes and trims objects while their list arrives. The list may be very long, and nothing is sent before
-// it is complete. The client has to be prepared with streamlist.Wrap.
+// newInformer returns an informer that decodes and trims each object while the initial list is still arriving. That
+// list may be very long, and the manager sends no message before it is complete. The caller must have applied
+// streamlist.Wrap to the client's configuration.
 func newInformer(
 	lw toolscache.ListerWatcher, example runtime.Object, resync time.Duration, indexers toolscache.Indexers,
 ) toolscache.SharedIndexInformer {
@@ -164,8 +164,8 @@ func newInformer(
 		if err := json.Unmarshal(text, o, streamlist.Lenient); err != nil {
 			return nil, err
 		}
-		o.GetObjectKind().SetGroupVersionKind(example.GetObjectKind().GroupVersionKind()) // a list of metadata lacks it
-		_, err := trim(o)
+		o.GetObjectKind().SetGroupVersionKind(example.GetObjectKind().GroupVersionKind()) // metadata lists omit the kind
+		_, err := trimObject(o)
 		return o, err
 	}
 	if _, ok := example.(*v1alpha1.Delegation); ok {
@@ -174,11 +174,12 @@ func newInformer(
 	return streamlist.NewInformer(lw, example, resync, indexers, decode)
 }
 
-// decodeDelegation skips the large fields first, since most Delegations are finished. It decodes the others twice.
+// decodeDelegation decodes one item of a list. Most Delegations are finished, so it first decodes the item without its
+// large fields. If the Delegation turns out to be unfinished, it decodes the item again with all fields.
 func decodeDelegation(text []byte) (runtime.Object, error) {
 	type fields v1alpha1.Delegation // without UnmarshalJSON, which is slower and skips nothing
 	d := &v1alpha1.Delegation{}
-	if err := json.Unmarshal(text, (*fields)(d), skipLargeFields); err == nil && needsNoAgent(d) {
+	if err := json.Unmarshal(text, (*fields)(d), skipLargeFields); err == nil && outbox.IsSettled(d) {
 		return stripFinished(d), nil
 	}
 	d = &v1alpha1.Delegation{}
@@ -201,7 +202,7 @@ func skip[T any]() *json.Unmarshalers {
 	return json.UnmarshalFromFunc(func(in *jsontext.Decoder, _ *T) error { return in.SkipValue() })
 }
 
-// findDelegation returns a Delegation; nil if there is none.
+// findDelegation returns a Delegation, or nil if it doesn't exist.
 func findDelegation(
 	ctx context.Context, c client.Reader, namespace, name string, opts ...client.GetOption,
 ) (*v1alpha1.Delegation, error) {
@@ -212,8 +213,8 @@ func findDelegation(
 	return d, nil
 }
 
-// listCached lists the Delegations under a key of an index, in one namespace or, if that is empty, in all. They must
-// not be changed, and may lack this process's latest writes.
+// listCached lists the Delegations under a key of an index, in one namespace or, if namespace is empty, in all. The
+// items share memory with the cache, so the caller must not modify them. They may lack this process's latest writes.
 func listCached(ctx context.Context, c client.Reader, namespace, index, key string) ([]v1alpha1.Delegation, error) {
 	list := &v1alpha1.DelegationList{}
 	err := c.List(ctx, list, client.InNamespace(namespace), client.MatchingFields{index: key},
@@ -221,11 +222,11 @@ func listCached(ctx context.Context, c client.Reader, namespace, index, key stri
 	return list.Items, err
 }
 
-// getUncached returns a Delegation with its whole message and status. The cache holds a stripped copy of a finished
-// one, and updating from it would erase fields. The error is a conflict if the Delegation has changed since it was
-// cached.
-func getUncached(ctx context.Context, live client.Reader, cached *v1alpha1.Delegation) (*v1alpha1.Delegation, error) {
-	if !needsNoAgent(cached) && countDroppedBytes(cached) == 0 {
+// getComplete returns a Delegation with its whole message and status. If the cache has trimmed the Delegation,
+// getComplete reads it from the API server, and returns a conflict if it has changed since it was cached. Call it
+// before a status update, which would otherwise erase the fields that the cache has dropped.
+func getComplete(ctx context.Context, live client.Reader, cached *v1alpha1.Delegation) (*v1alpha1.Delegation, error) {
+	if !outbox.IsSettled(cached) && countDroppedBytes(cached) == 0 {
 		return cached, nil
 	}
 	d := &v1alpha1.Delegation{}
@@ -242,8 +243,8 @@ func getUncached(ctx context.Context, live client.Reader, cached *v1alpha1.Deleg
 // patchWithLock writes the differences between an object and the version that was read, except the status. It conflicts
 // if somebody else has written the object since.
 //
-// An Update would write every field in this program's spelling, such as 24h0m0s for a user's 24h, and take the fields
-// from the manager that applied the manifest.
+// An Update would rewrite every field in this program's format, such as 24h0m0s for a user's 24h. That would take the
+// ownership of those fields from the field manager that applied the manifest.
 func patchWithLock(ctx context.Context, c client.Client, object, read client.Object) error {
 	return c.Patch(ctx, object, client.MergeFromWithOptions(read, client.MergeFromWithOptimisticLock{}))
 }
@@ -253,7 +254,8 @@ func deleteUnchanged(ctx context.Context, c client.Client, d *v1alpha1.Delegatio
 	return c.Delete(ctx, d, client.Preconditions{UID: &d.UID, ResourceVersion: &d.ResourceVersion})
 }
 
-// requeueIfStale ends a pass after a write. A conflict or a missing object only shows that the cache is behind.
+// requeueIfStale returns the result of a reconcile whose last write returned err. A conflict or NotFound only means
+// that the cache is behind, so it requeues the object without reporting an error.
 func requeueIfStale(err error) (ctrl.Result, error) {
 	if apierrors.IsConflict(err) || apierrors.IsNotFound(err) {
 		return ctrl.Result{RequeueAfter: conflictRetry, Priority: new(0)}, nil

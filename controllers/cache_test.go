@@ -5,6 +5,7 @@ package controllers
 
 import (
 	"encoding/json"
+	"log/slog"
 	"math/rand"
 	"net/http"
 	"net/http/httptest"
@@ -175,8 +176,8 @@ func TestStrippedCopiesLeadToTheSameDecisions(t *testing.T) {
 			d := done()
 			change(d)
 			copied := strip(t, d)
-			if !needsNoAgent(d) || !needsNoAgent(copied) || needsNoPass(d) != needsNoPass(copied) {
-				t.Fatalf("done %t and at rest %t, the copy done %t and at rest %t", needsNoAgent(d), needsNoPass(d), needsNoAgent(copied), needsNoPass(copied))
+			if !outbox.IsSettled(d) || !outbox.IsSettled(copied) || canSkipReconcile(d) != canSkipReconcile(copied) {
+				t.Fatalf("done %t and at rest %t, the copy done %t and at rest %t", outbox.IsSettled(d), canSkipReconcile(d), outbox.IsSettled(copied), canSkipReconcile(copied))
 			}
 			for field, values := range delegationIndexes() {
 				if diff := cmp.Diff(values(d), values(copied)); diff != "" {
@@ -211,10 +212,15 @@ func readByOthers(d *v1alpha1.Delegation) []any {
 	s := &d.Status
 	wasSent := outbox.HasBegun(d) || s.TaskID != "" || s.Attempts > 0
 	out := []any{
-		wasSent, outbox.IsWaiting(d), d.AgentKey(), d.UsesForeignAgent(), d.Spec.MessageID, d.Spec.ContextID, d.CreationTimestamp, d.UID, d.Name, d.Namespace,
+		wasSent, d.AgentKey(), d.UsesForeignAgent(), d.Spec.MessageID, d.Spec.ContextID, d.CreationTimestamp, d.UID, d.Name, d.Namespace,
 		d.ResourceVersion, d.Finalizers, d.OwnerReferences, s.Phase, s.TaskID, s.ContextID, s.State, s.RetryHistory, s.Delivery.Duplicates,
-		s.StoredBytes, s.CompletionTime, s.Attempts, s.Delivery.State, d.Spec.Author, outbox.SentMessageID(d), outbox.FindClaim(d),
+		s.StoredBytes, s.CompletionTime, s.Attempts, s.Delivery.State, d.Spec.Author, outbox.FindClaim(d),
 		outbox.CanRetry(d), outbox.CanRetry(d) && outbox.NeedsForce(d),
+	}
+	for _, f := range sameForStrippedCopies {
+		for _, result := range reflect.ValueOf(f).Call([]reflect.Value{reflect.ValueOf(d)}) {
+			out = append(out, result.Interface())
+		}
 	}
 	if s.Delivery.Retry > 0 { // the journal names who requested the retry
 		out = append(out, d.Annotations[v1alpha1.AttemptAnnotation])
@@ -249,7 +255,7 @@ func TestUnfinishedDelegationsAreCachedWithSpecAndStatus(t *testing.T) {
 			d := done()
 			c.change(d)
 			want := d.DeepCopy()
-			want.Annotations, _ = keepKeys(want.Annotations, ownAnnotations...)
+			want.Annotations, _ = keepKeys(want.Annotations, cachedAnnotations...)
 			want.Labels, _ = keepKeys(want.Labels, v1alpha1.ScheduleLabel)
 			want.ManagedFields = nil
 			if diff := cmp.Diff(want, strip(t, d)); diff != "" {
@@ -316,7 +322,7 @@ func TestWritesToFinishedDelegationsEraseNothing(t *testing.T) {
 		{"after an edit of the spec", func(d *v1alpha1.Delegation) {
 			d.Spec.Suspend = true
 			c.update(d)
-			c.pass(d)
+			c.reconcile(d)
 		}, func(want *v1alpha1.Delegation) {
 			want.Spec.Suspend, want.Generation, want.Status.ObservedGeneration = true, 2, 2
 			for i := range want.Status.Conditions {
@@ -325,18 +331,18 @@ func TestWritesToFinishedDelegationsEraseNothing(t *testing.T) {
 		}},
 		{"after a deletion", func(d *v1alpha1.Delegation) {
 			c.must(c.Client.Delete(t.Context(), d))
-			c.pass(d)
+			c.reconcile(d)
 		}, func(want *v1alpha1.Delegation) { want.Finalizers = []string{"example.com/kept"} }},
 		{"when another task of the message is found", func(d *v1alpha1.Delegation) {
 			c.newAgent(d.Namespace, startAgent(t, nil).URL, nil)
 			late := wire.Exchange{Outcome: wire.Accepted, Task: &wire.Task{ID: "task-1"}}
 			key := outbox.CallKey{Operation: outbox.SendMessage}
-			c.remember(client.ObjectKeyFromObject(d), d.UID).calls.Add(key, &outbox.Result{Attempt: outbox.Attempt{Number: 1}, Exchange: late}, time.Now())
-			c.pass(d)
+			c.ensureMemory(client.ObjectKeyFromObject(d), d.UID).calls.Add(key, &outbox.Result{Attempt: outbox.Attempt{Number: 1}, Exchange: late}, time.Now())
+			c.reconcile(d)
 		}, func(want *v1alpha1.Delegation) {
 			want.Status.Delivery.Duplicates = append(want.Status.Delivery.Duplicates, v1alpha1.DuplicateTask{TaskID: "task-1", Cancellation: v1alpha1.CancellationAccepted, State: v1alpha1.TaskStateWorking})
 		}},
-		{"when nothing is to be written", func(d *v1alpha1.Delegation) { c.pass(d) }, func(*v1alpha1.Delegation) {}},
+		{"when nothing is to be written", func(d *v1alpha1.Delegation) { c.reconcile(d) }, func(*v1alpha1.Delegation) {}},
 	} {
 		t.Run(s.name, func(t *testing.T) {
 			want := c.finish(c.newNamespace())
@@ -363,15 +369,15 @@ func TestFinishedDelegationsInTheCache(t *testing.T) {
 	t.Run("a write that was decided on an older version conflicts", func(t *testing.T) {
 		old := c.cached(d)
 		c.touch(d)
-		if _, err := getUncached(t.Context(), c.Live, old); !apierrors.IsConflict(err) {
+		if _, err := getComplete(t.Context(), c.Live, old); !apierrors.IsConflict(err) {
 			t.Errorf("error %v, want a conflict", err)
 		}
 	})
 	t.Run("one that needs nothing costs no call and no memory", func(t *testing.T) {
-		c.remember(client.ObjectKeyFromObject(d), d.UID)
+		c.ensureMemory(client.ObjectKeyFromObject(d), d.UID)
 		live := c.Live
 		c.Live = nil // a call would panic
-		c.pass(d)
+		c.reconcile(d)
 		c.Live = live
 		if len(c.memories) > 0 {
 			t.Errorf("remembered: %v", c.memories)
@@ -382,8 +388,8 @@ func TestFinishedDelegationsInTheCache(t *testing.T) {
 		d.Status.ObservedGeneration = 0
 		c.writeStatusOf(d)
 		c.cached(d)
-		if bytes := c.countPassBytes(client.ObjectKeyFromObject(d)); bytes < maxPassBytesPerNamespace/100 {
-			t.Errorf("its pass counts with %d bytes, so that a namespace may hold hundreds concurrently", bytes)
+		if bytes := c.estimateReconcileBytes(client.ObjectKeyFromObject(d)); bytes < maxReconcileBytesPerNamespace/100 {
+			t.Errorf("its reconcile counts with %d bytes, so that a namespace may hold hundreds concurrently", bytes)
 		}
 	})
 	t.Run("one that a person reopens is whole again", func(t *testing.T) {
@@ -416,7 +422,7 @@ func TestStatusWriteKeepsFieldsThatTheCacheDrops(t *testing.T) {
 	if diff := cmp.Diff(ra.Annotations, is.Annotations); diff != "" || len(is.ManagedFields) == 0 {
 		t.Errorf("after a write of the status: managed fields %v; %s", is.ManagedFields, diff)
 	}
-	for _, transform := range []func(any) (any, error){trim, trimDelegation} {
+	for _, transform := range []func(any) (any, error){trimObject, trimDelegation} {
 		if got, err := transform("gone"); got != "gone" || err != nil {
 			t.Errorf("something else than an object became %v, %v", got, err)
 		}
@@ -446,11 +452,28 @@ func TestLargeContentIsNotCachedAndIsSentWhole(t *testing.T) {
 		}
 	}
 
-	c.pass(d)
+	c.reconcile(d)
 
 	if is := c.read(d); is.Status.TaskID == "" || sent.Load() < int64(len(large)) {
 		t.Errorf("the agent got %d bytes, and the status is %+v", sent.Load(), is.Status)
 	} else if *is.Spec.Message.Parts[0].Text != large || is.Annotations["note"] != large {
 		t.Error("a write has erased what the cache lacks")
+	}
+}
+
+func TestReplyToAFinishedJobIsLoggedWithItsQuestion(t *testing.T) {
+	c, log := newCluster(t), &strings.Builder{}
+	defer func(original *slog.Logger) { decisionLog = original }(decisionLog)
+	decisionLog = slog.New(slog.NewJSONHandler(log, nil))
+	job := c.finish(c.newNamespace())
+	c.newAgent(job.Namespace, startAgent(t, nil).URL, nil)
+	reply := newDelegation(job.Namespace, "")
+	reply.Name, reply.Spec.Continues = "late", &v1alpha1.QuestionReference{Name: job.Name, Question: 1}
+	c.create(reply)
+
+	c.reconcile(reply)
+
+	if !strings.Contains(log.String(), `"question":"Which account?"`) {
+		t.Errorf("the reply is %s, and the log has: %s", c.read(reply).Status.Phase, log)
 	}
 }

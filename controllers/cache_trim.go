@@ -16,16 +16,23 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/outbox"
 )
 
-// This file says what the cache leaves out. Finished Delegations pile up, since they keep GitOps from sending again.
-// And a tenant can make any object large.
-
-// trim drops the metadata that the controllers don't read. No write erases it: a status update ignores metadata, and
-// patchWithLock sends only differences.
+// This file defines what the cache drops from objects to save memory. Finished Delegations accumulate, because a GitOps
+// tool would send the message again if its Delegation were deleted. Also, a tenant can make any object large.
 //
-// The transforms don't write to an object a second time, since they may get a cached one that workers are reading.
-func trim(in any) (any, error) {
+// In this file, finished means outbox.IsSettled: the operator will make no further call for the Delegation.
+//
+// A dropped field reads as its zero value. To prevent mistakes, testdata/dropped_field_reads.txt lists every function
+// that reads a dropped field of a Delegation, and a test fails if the code has a read that the list lacks.
+
+// trimObject is the cache's default transform. It drops the metadata that the controllers don't read. No write erases
+// that metadata, because a status update ignores metadata and patchWithLock sends only differences.
+//
+// A transform may be called again with an object that is already cached, and that workers are reading. So the
+// transforms never modify an object that is already trimmed.
+func trimObject(in any) (any, error) {
 	o, ok := in.(client.Object)
 	if !ok {
 		return in, nil
@@ -33,10 +40,11 @@ func trim(in any) (any, error) {
 	if o.GetManagedFields() != nil {
 		o.SetManagedFields(nil)
 	}
-	dropForeignAnnotations(o)
-	// The labels of a Namespace say which agents it may use, and the runs of a schedule inherit its labels.
+	dropUnusedAnnotations(o)
+	// Two kinds keep their labels. Those of a Namespace decide which agents it may use, and those of a schedule are
+	// copied to its runs.
 	if _, isSchedule := o.(*v1alpha1.DelegationSchedule); o.GetNamespace() != "" && !isSchedule {
-		dropForeignLabels(o)
+		dropUnusedLabels(o)
 	}
 	switch o := o.(type) {
 	case *v1alpha1.DelegationSchedule:
@@ -47,28 +55,27 @@ func trim(in any) (any, error) {
 	return in, nil
 }
 
-// droppedBytesAnnotation exists only in the cache. It says that large content was dropped from the object, and about
-// how much memory that takes.
+// droppedBytesAnnotation exists only in the cache. It marks an object whose large content was dropped. Its value is the
+// approximate size of that content in memory.
 const droppedBytesAnnotation = "a2a.delegation.dev/dropped-bytes"
 
-// maxCachedBytes is how much inline content, and how much foreign metadata, an object may have without counting as
-// large.
+// maxCachedBytes is the size above which an object's inline content, or its unused metadata, counts as large.
 const maxCachedBytes = 8 << 10
 
-var ownAnnotations = []string{
+var cachedAnnotations = []string{
 	v1alpha1.AttemptAnnotation, v1alpha1.HintAnnotation, v1alpha1.TraceparentAnnotation,
 	v1alpha1.ScheduledTimeAnnotation, droppedBytesAnnotation,
 }
 
-func dropForeignAnnotations(o client.Object) int {
-	if kept, bytes := keepKeys(o.GetAnnotations(), ownAnnotations...); bytes > 0 {
+func dropUnusedAnnotations(o client.Object) int {
+	if kept, bytes := keepKeys(o.GetAnnotations(), cachedAnnotations...); bytes > 0 {
 		o.SetAnnotations(kept)
 		return bytes
 	}
 	return 0
 }
 
-func dropForeignLabels(o client.Object) int {
+func dropUnusedLabels(o client.Object) int {
 	if kept, bytes := keepKeys(o.GetLabels(), v1alpha1.ScheduleLabel); bytes > 0 {
 		o.SetLabels(kept)
 		return bytes
@@ -76,7 +83,7 @@ func dropForeignLabels(o client.Object) int {
 	return 0
 }
 
-// keepKeys returns a map with only some keys, and the size of the others.
+// keepKeys returns a map with only the given keys, and the size in bytes of the other entries.
 func keepKeys(all map[string]string, keys ...string) (kept map[string]string, otherBytes int) {
 	for key, value := range all {
 		switch {
@@ -91,7 +98,8 @@ func keepKeys(all map[string]string, keys ...string) (kept map[string]string, ot
 	return kept, otherBytes
 }
 
-// trimDelegation is trim for Delegations. It strips finished ones, and drops a large message from the others.
+// trimDelegation is the cache's transform for Delegations. It reduces a finished Delegation to a stripped copy. From an
+// unfinished Delegation it drops the unused metadata, and the content of the message if that is large.
 func trimDelegation(in any) (any, error) {
 	d, ok := in.(*v1alpha1.Delegation)
 	switch {
@@ -99,10 +107,10 @@ func trimDelegation(in any) (any, error) {
 		return in, nil
 	case len(d.Spec.Message.Parts) == 0:
 		return d, nil // stripped already: the API server requires parts
-	case needsNoAgent(d):
+	case outbox.IsSettled(d):
 		return stripFinished(d), nil
 	}
-	bytes := dropForeignAnnotations(d) + dropForeignLabels(d) + dropLargeContent(&d.Spec.Message)
+	bytes := dropUnusedAnnotations(d) + dropUnusedLabels(d) + dropLargeContent(&d.Spec.Message)
 	for _, entry := range d.ManagedFields {
 		bytes += entry.Size()
 	}
@@ -115,8 +123,9 @@ func trimDelegation(in any) (any, error) {
 	return d, nil
 }
 
-// keepVersionAndOwner drops what a tenant can make large in the metadata of a ConfigMap or Secret, which no admission
-// policy of the operator limits. Of the owners the controllers read only the UID of the Delegation that owns a result.
+// keepVersionAndOwner trims the metadata of a ConfigMap or Secret. A tenant can make that metadata large, and no
+// admission policy of the operator limits it. Of the owner references, the controllers need only the UID of the
+// Delegation that owns a result.
 func keepVersionAndOwner(o *metav1.PartialObjectMetadata) {
 	var owners []metav1.OwnerReference
 	if owner := metav1.GetControllerOfNoCopy(o); owner != nil && len(owner.UID) <= len(uuid.Nil.String()) {
@@ -127,7 +136,8 @@ func keepVersionAndOwner(o *metav1.PartialObjectMetadata) {
 	}
 }
 
-// dropLargeTemplate drops the large parts of a schedule's template, to which the schedule's own labels count.
+// dropLargeTemplate drops the message and the metadata of a schedule's template, if they are large. The schedule's own
+// labels count as part of that metadata, because runs inherit them.
 func dropLargeTemplate(s *v1alpha1.DelegationSchedule) {
 	bytes, metadata := dropLargeContent(&s.Spec.Template.Spec.Message), &s.Spec.Template.Metadata
 	_, labels := keepKeys(metadata.Labels)
@@ -141,8 +151,9 @@ func dropLargeTemplate(s *v1alpha1.DelegationSchedule) {
 	}
 }
 
-// dropLargeContent leaves only the references of a message whose inline content is large, and returns that size. A part
-// without content can't be built, so such a message is never sent by mistake.
+// dropLargeContent removes the inline content of a message if it is large, and returns the size that it removed. It
+// keeps valueFrom, which an index needs. Building a message fails on a part without content, so a trimmed message is
+// never sent by mistake.
 func dropLargeContent(m *v1alpha1.MessageTemplate) int {
 	bytes := countInlineBytes(m)
 	if bytes <= maxCachedBytes {
@@ -169,14 +180,14 @@ func countInlineBytes(m *v1alpha1.MessageTemplate) int {
 	return bytes
 }
 
-// countDroppedBytes returns how much memory the content takes that the cache has dropped from an object; 0 for none.
+// countDroppedBytes returns the size in memory of the large content that the cache has dropped from an object, or 0.
 func countDroppedBytes(o client.Object) int {
 	bytes, _ := strconv.ParseUint(o.GetAnnotations()[droppedBytesAnnotation], 10, 30) // a user may have set it too
 	return int(bytes)
 }
 
-// stripFinished copies the fields of a finished Delegation that decisions still read: its ids, its task, its outcome,
-// and what its expiry and its deletion depend on.
+// stripFinished returns the stripped copy of a finished Delegation. The copy has only the fields that the controllers
+// still read: the ids, the task, the outcome, and what expiry and deletion depend on.
 func stripFinished(d *v1alpha1.Delegation) *v1alpha1.Delegation {
 	out := &v1alpha1.Delegation{TypeMeta: d.TypeMeta, DecodeError: d.DecodeError}
 	out.Namespace, out.Name, out.UID = intern(d.Namespace), d.Name, d.UID
@@ -198,13 +209,14 @@ func stripFinished(d *v1alpha1.Delegation) *v1alpha1.Delegation {
 	out.Spec.Suspend, out.Spec.Cancel = d.Spec.Suspend, d.Spec.Cancel
 	out.Spec.TTLSecondsAfterFinished, out.Spec.Author = d.Spec.TTLSecondsAfterFinished, intern(d.Spec.Author)
 	out.Spec.Output.TTLSecondsAfterFinished = d.Spec.Output.TTLSecondsAfterFinished
-	out.Spec.Output.Store = intern(d.Spec.Output.Store) // it applies to the response to a late reply
+	out.Spec.Output.Store = intern(d.Spec.Output.Store) // a reply may still return results for this job
 	out.Status = stripStatus(&d.Status)
 	shareEqualIDs(out)
 	return out
 }
 
-// needsJournal reports whether a stripped copy keeps the journal: the job was retried, or the message was abandoned.
+// needsJournal reports whether a stripped copy must keep the journal annotation. That is the case if the job was
+// retried, or if a person has abandoned the message.
 func needsJournal(s *v1alpha1.DelegationStatus) bool {
 	return s.Delivery.Retry > 0 || !s.Phase.Finished()
 }
@@ -222,7 +234,7 @@ func stripStatus(s *v1alpha1.DelegationStatus) v1alpha1.DelegationStatus {
 	if s.Delivery.Retry > 0 { // if the journal is lost, the id shows how many tasks the job had
 		out.Delivery.MessageID = s.Delivery.MessageID
 	}
-	for _, q := range s.Questions { // a reply completes from its mark
+	for _, q := range s.Questions { // a reply Delegation finds out here that the agent has accepted it
 		out.Questions = append(out.Questions, v1alpha1.Question{Number: q.Number, Reply: q.Reply})
 	}
 	if s.Phase.Retryable() { // the reason says whether a retry needs force

@@ -27,25 +27,28 @@ import (
 )
 
 const (
-	// maxAge is how old the state may be that a message is sent on. A call or the wait for one may take long.
-	maxAge = time.Second
-	// maxSteps ends a pass whose steps undo each other. An ordinary one has about four, but a reply is looked up in
-	// each task of its job.
+	// maxStateAge is how old the loaded state may be when a message is sent. The state can get older during a call or a
+	// wait for the rate limit, and is then loaded again.
+	maxStateAge = time.Second
+	// maxSteps ends a reconcile that is stuck in a loop. An ordinary reconcile has about four steps, but a reply may
+	// need a lookup in each task that its job has had.
 	maxSteps = 150
-	// conflictRetry is the pause after a write conflict. The event of the newer version normally ends it.
+	// conflictRetry is the requeue delay after a write conflict. Normally the watch event of the newer version triggers
+	// a reconcile sooner.
 	conflictRetry = 2 * time.Second
-	// An outcome that can't be written is tried again after minWriteRetry, then twice as long each time. After
-	// maxWriteTries the pass ends, so that it occupies no worker, and a later pass writes the outcome.
+	// If the outcome of an attempt can't be written, Reconcile tries again after minWriteRetry, and doubles the delay
+	// each time. After maxWriteTries it returns to free the worker, and a later reconcile writes the outcome.
 	minWriteRetry, maxWriteRetry = 200 * time.Millisecond, 5 * time.Second
 	maxWriteTries                = 5
-	// maxWriteBackoff bounds the pause after a failed pass. The default of 1,000 s would go on long after an outage.
+	// maxWriteBackoff limits the backoff after a failed reconcile. With the default of 1,000 seconds, Delegations would
+	// keep waiting long after an outage has ended.
 	maxWriteBackoff = 30 * time.Second
-	// CallShutdownTimeout is how long a call may go on after the manager was told to stop.
+	// CallShutdownTimeout is how long a call to an agent may continue after the manager's shutdown has begun.
 	CallShutdownTimeout = 20 * time.Second
-	// WriteShutdownTimeout is how long after that moment the call's outcome may take to be written.
+	// WriteShutdownTimeout is how long after the shutdown has begun the outcome of such a call may still be written.
 	WriteShutdownTimeout = 28 * time.Second
-	// stopPatience is how long a call may go on after its Delegation was deleted or canceled.
-	stopPatience = time.Minute
+	// callGracePeriod is how long a call may continue after its Delegation was deleted or canceled.
+	callGracePeriod = time.Minute
 )
 
 var (
@@ -61,7 +64,7 @@ type DelegationReconciler struct {
 	Live     client.Reader
 	Recorder events.EventRecorder
 	Clock    clock.PassiveClock
-	// Self names this process. Every start of a process has its own name.
+	// Self identifies this process in the journal. It is different after each restart.
 	Self string
 	// Started is when this process started, by Clock.
 	Started time.Time
@@ -72,57 +75,61 @@ type DelegationReconciler struct {
 	Bucket *results.Bucket
 
 	storeBackoff results.Backoff
-	// enteredContexts has the memory of the Delegation that has reserved a contextKey; see enterContext.
-	enteredContexts sync.Map
+	// reservedContexts maps a contextKey to the *delegationMemory of the Delegation that has reserved that A2A context.
+	// See reserveContext.
+	reservedContexts sync.Map
 
 	mu       sync.Mutex
-	memories map[types.NamespacedName]*memory
+	memories map[types.NamespacedName]*delegationMemory
 }
 
-// pass is one Reconcile of one Delegation.
-type pass struct {
-	scope
+// reconciliation is the state of one call of Reconcile.
+type reconciliation struct {
+	loadedState
 	name types.NamespacedName
-	// manager ends when the shutdown begins. The context of the pass outlasts it, so that outcomes are written.
-	manager context.Context
-	// hasTurn says that the pass has waited for the agent's rate, and has made no call since.
-	hasTurn bool
-	// hasAttempted says that the pass may have written an attempt into the journal.
+	// managerCtx is canceled when the shutdown begins. The context that the steps get lasts longer, so that they can
+	// still write the outcome of an attempt.
+	managerCtx context.Context
+	// hasRateToken is true if the agent's rate limiter has allowed a call that hasn't been made yet.
+	hasRateToken bool
+	// hasAttempted is true if this reconcile may have written an attempt into the journal.
 	hasAttempted bool
-	// isQueued says that the pass ends while it waits for a slot to call the agent.
-	isQueued bool
-	// place is the job's right to start a task, and awaitsPlace says that the pass ends while it waits for that.
-	place       outbox.Place
-	awaitsPlace bool
-	// message is nil until the decision asks for it.
+	// awaitsSlot is true if the reconcile ends because the agent has no free slot for another concurrent call.
+	awaitsSlot bool
+	// activeTask says whether one of the agent's maxActiveTasks is reserved for the job. awaitsActiveTask is true if
+	// the reconcile ends because the agent is at that limit.
+	activeTask       outbox.Place
+	awaitsActiveTask bool
+	// message is nil until outbox.Next returns BuildMessage.
 	message *builtMessage
-	// responses is the memory for large responses; nil before the first call.
+	// responses reserves memory for large responses. It is nil before the first call.
 	responses *agent.Reservation
 }
 
-// Reconcile advances a Delegation until it has to wait.
+// Reconcile advances a Delegation until it has to wait. If the agent has responded to a message and writing the
+// response fails, Reconcile tries again itself, because the response may exist nowhere else.
 func (r *DelegationReconciler) Reconcile(ctx context.Context, req ctrl.Request) (ctrl.Result, error) {
-	p := &pass{name: req.NamespacedName, manager: ctx}
-	defer r.endPass(p)
+	rc := &reconciliation{name: req.NamespacedName, managerCtx: ctx}
+	defer r.endReconcile(rc)
 	ctx, cancel := extendContext(ctx, WriteShutdownTimeout)
 	defer cancel()
 
 	for tries, pause := 1, minWriteRetry; ; tries, pause = tries+1, min(2*pause, maxWriteRetry) {
-		result, err := r.takeSteps(ctx, p)
-		response, isStopping := p.memory.findResponse(), p.manager.Err() != nil
+		result, err := r.runSteps(ctx, rc)
+		response, isStopping := rc.memory.findUnwrittenResponse(), rc.managerCtx.Err() != nil
 		switch {
-		case err == nil && (response == nil || (response.StoreError == "" && !p.isQueued)):
-			p.memory.keptSince = time.Time{}
+		case err == nil && (response == nil || (response.StoreError == "" && !rc.awaitsSlot)):
+			rc.memory.unwrittenSince = time.Time{}
 			return result, nil
 		case err == nil:
-			return r.keepResponse(p, cmp.Or(response.StoreError, "another call waits for its slot")), nil
+			return r.requeueWithResponse(ctx, rc, cmp.Or(response.StoreError, "another call waits for its slot")), nil
 		case response == nil || errors.Is(err, errTooManySteps):
-			return r.retryLater(p, err)
-		case (tries >= maxWriteTries || !p.memory.keptSince.IsZero()) && !isStopping:
-			return r.keepResponse(p, err.Error()), nil
+			return r.requeueAfterError(rc, err)
+		case (tries >= maxWriteTries || !rc.memory.unwrittenSince.IsZero()) && !isStopping:
+			return r.requeueWithResponse(ctx, rc, err.Error()), nil
 		}
-		p.memory.calls.DropSnapshots()
-		r.Agents.Polls.PollAt(p.delegation.UID, r.Clock.Now())
+		rc.memory.calls.DropSnapshots()
+		r.Agents.Polls.PollAt(rc.delegation.UID, r.Clock.Now())
 		select {
 		case <-time.After(pause):
 		case <-ctx.Done():
@@ -131,56 +138,58 @@ func (r *DelegationReconciler) Reconcile(ctx context.Context, req ctrl.Request) 
 	}
 }
 
-// takeSteps loads the Delegation, and then does what the decision says. Calls to agents are steps too.
-func (r *DelegationReconciler) takeSteps(ctx context.Context, p *pass) (ctrl.Result, error) {
-	err := r.load(ctx, p)
+// runSteps loads the Delegation. Then it asks outbox.Next for the next step and performs that step, until a step ends
+// the reconcile.
+func (r *DelegationReconciler) runSteps(ctx context.Context, rc *reconciliation) (ctrl.Result, error) {
+	err := r.refreshState(ctx, rc)
 	for steps := 0; err == nil; steps++ {
 		if steps == maxSteps {
 			return ctrl.Result{}, errTooManySteps
 		}
 		var nextPoll time.Time
-		if hasOpenTask(p.delegation) {
-			nextPoll = p.agent.TrackTask(p.delegation)
+		if hasOpenTask(rc.delegation) {
+			nextPoll = rc.agent.TrackTask(rc.delegation)
 		}
-		switch step := p.buildBeforeSending(outbox.Next(r.readState(p, nextPoll))).(type) {
+		switch step := rc.buildBeforeSending(outbox.Next(r.readState(rc, nextPoll))).(type) {
 		case outbox.BuildMessage:
-			if p.isQueued = !p.agent.AcquireSlot(slots.ForMessage, r.estimateMessageBytes(p.delegation)); p.isQueued {
-				return r.waitInQueue(p, step.Until), nil
+			if rc.awaitsSlot = !rc.agent.AcquireSlot(slots.ForMessage, r.estimateMessageBytes(rc.delegation)); rc.awaitsSlot {
+				return r.requeueForSlot(rc, step.Until), nil
 			}
-			err = r.buildMessage(ctx, p)
+			err = r.buildMessage(ctx, rc)
 		case outbox.AskForPlace:
-			r.askForPlace(p)
+			r.reserveActiveTask(rc)
 		case outbox.Call:
-			if p.isQueued = !p.agent.AcquireSlot(choosePriority(p.delegation, step.Operation), 0); p.isQueued {
-				return r.waitInQueue(p, step.Until), nil
+			if rc.awaitsSlot = !rc.agent.AcquireSlot(choosePriority(rc.delegation, step.Operation), 0); rc.awaitsSlot {
+				return r.requeueForSlot(rc, step.Until), nil
 			}
-			err = r.call(ctx, p, step)
+			err = r.callWhenAllowed(ctx, rc, step)
 		case outbox.Update:
-			err = r.update(ctx, p, step)
+			err = r.updateDelegation(ctx, rc, step)
 		case outbox.UpdateJob:
-			err = r.updateJob(ctx, p, step)
+			err = r.updateJob(ctx, rc, step)
 		case outbox.BeginRetry:
-			err = r.beginRetry(ctx, p, step)
+			err = r.beginRetry(ctx, rc, step)
 		case outbox.Release:
-			return ctrl.Result{}, r.release(ctx, p, step)
+			return ctrl.Result{}, r.removeFinalizer(ctx, rc, step)
 		case outbox.Delete:
-			return ctrl.Result{}, deleteUnchanged(ctx, r.Client, p.delegation)
+			return ctrl.Result{}, deleteUnchanged(ctx, r.Client, rc.delegation)
 		case outbox.Wait:
-			p.awaitsPlace = step.IsQueued
-			return r.wait(p, step), nil
+			rc.awaitsActiveTask = step.IsQueued
+			return r.finishWithWait(rc, step), nil
 		}
 	}
 	return ctrl.Result{}, err
 }
 
-// readState returns what the next decision is made on.
-func (r *DelegationReconciler) readState(p *pass, nextPoll time.Time) outbox.State {
-	related := p.related
+// readState returns the input of outbox.Next.
+func (r *DelegationReconciler) readState(rc *reconciliation, nextPoll time.Time) outbox.State {
+	related := rc.related
 	related.IsReplySending = related.Replier != nil && r.isSending(related.Replier)
 	return outbox.State{
-		Now: r.Clock.Now(), Self: r.Self, Delegation: p.delegation, Agent: p.agent.Agent, Related: related, Body: p.body(),
-		Calls: p.memory.calls, Place: p.place, NextPoll: nextPoll, LastNews: p.memory.lastNews,
-		Started: r.Started, DeletionSeen: p.memory.deletionSeen, QueuedSince: p.memory.queuedSince,
+		Now: r.Clock.Now(), Self: r.Self, Delegation: rc.delegation, Agent: rc.agent.Agent, Related: related,
+		Body: rc.describeBody(), Calls: rc.memory.calls, Place: rc.activeTask,
+		NextPoll: nextPoll, LastNews: rc.memory.lastTaskUpdate,
+		Started: r.Started, DeletionSeen: rc.memory.deletionSeen, QueuedSince: rc.memory.queuedSince,
 	}
 }
 
@@ -188,94 +197,98 @@ func hasOpenTask(d *v1alpha1.Delegation) bool {
 	return d.Status.TaskID != "" && !d.Status.State.Terminal() && !d.Status.Phase.Finished()
 }
 
-// wait ends the pass until a time or an event.
-func (r *DelegationReconciler) wait(p *pass, w outbox.Wait) ctrl.Result {
-	d := p.delegation
-	if isUnusable := p.agent.Problem != nil && !p.agent.Problem.Transient; isUnusable || outbox.IsOver(d) ||
+// finishWithWait performs a Wait step. It updates the poll schedule, frees the memory of a finished Delegation, and
+// returns when to requeue the Delegation if no event comes first.
+func (r *DelegationReconciler) finishWithWait(rc *reconciliation, w outbox.Wait) ctrl.Result {
+	d := rc.delegation
+	if isUnusable := rc.agent.Problem != nil && !rc.agent.Problem.Transient; isUnusable || outbox.IsOver(d) ||
 		d.Status.State.Terminal() {
 		r.Agents.Polls.Forget(d.UID)
 	}
-	if needsNoPass(d) {
-		r.forget(p.name)
+	if canSkipReconcile(d) {
+		r.forgetDelegation(rc.name)
 	}
 	if w.Poll {
 		r.Agents.Polls.PollAt(d.UID, w.Until)
 	}
 	result := r.requeueAt(w.Until)
-	recheck := cmp.Or(recheckBucket(p.body().Problem), p.agent.Recheck, r.Agents.RecheckAfter(p.body().Problem))
+	problem := rc.describeBody().Problem
+	recheck := cmp.Or(bucketRecheckInterval(problem), rc.agent.Recheck, r.Agents.RecheckAfter(problem))
 	if recheck > 0 && (result.RequeueAfter == 0 || result.RequeueAfter > recheck) {
 		result.RequeueAfter = recheck
 	}
 	return result
 }
 
-// waitInQueue ends a pass that has a place in the agent's queue.
-func (r *DelegationReconciler) waitInQueue(p *pass, until time.Time) ctrl.Result {
-	if p.memory.queuedSince.IsZero() && p.delegation.Status.Phase == "" {
-		p.memory.queuedSince = r.Clock.Now()
-		if report := p.memory.queuedSince.Add(outbox.ReportWaitAfter); until.IsZero() || report.Before(until) {
+// requeueForSlot returns the result of a reconcile that waits for a slot at the agent. The slot pool enqueues the
+// Delegation when a slot is free. A Delegation without a status is also requeued in time to report a long wait.
+func (r *DelegationReconciler) requeueForSlot(rc *reconciliation, until time.Time) ctrl.Result {
+	if rc.memory.queuedSince.IsZero() && rc.delegation.Status.Phase == "" {
+		rc.memory.queuedSince = r.Clock.Now()
+		if report := rc.memory.queuedSince.Add(outbox.ReportWaitAfter); until.IsZero() || report.Before(until) {
 			until = report
 		}
 	}
 	return r.requeueAt(until)
 }
 
-// retryLater ends a pass after an error. A failed write loses what a poll showed, so the task is polled again.
-func (r *DelegationReconciler) retryLater(p *pass, err error) (ctrl.Result, error) {
-	if p.delegation == nil {
+// requeueAfterError returns the result of a failed reconcile. A failed write loses the result of the last poll, so it
+// schedules another poll.
+func (r *DelegationReconciler) requeueAfterError(rc *reconciliation, err error) (ctrl.Result, error) {
+	if rc.delegation == nil {
 		return ctrl.Result{}, client.IgnoreNotFound(err)
 	}
-	r.Agents.Polls.PollAt(p.delegation.UID, r.Clock.Now())
+	r.Agents.Polls.PollAt(rc.delegation.UID, r.Clock.Now())
 	if errors.Is(err, errShutdown) {
 		return ctrl.Result{}, nil
 	}
 	return requeueIfStale(err)
 }
 
-// keepResponse ends a pass that couldn't write the response to its message. The response stays in memory, as far as
-// the budget allows, and later passes try again: often at first, rarely later.
-func (r *DelegationReconciler) keepResponse(p *pass, cause string) ctrl.Result {
-	d, response, now := p.delegation, p.memory.findResponse(), r.Clock.Now()
+// requeueWithResponse returns the result of a reconcile that couldn't write the agent's response. The response stays in
+// memory, without its content if the budget is used up. Later reconciles try again at growing intervals.
+func (r *DelegationReconciler) requeueWithResponse(ctx context.Context, rc *reconciliation, cause string) ctrl.Result {
+	d, response, now := rc.delegation, rc.memory.findUnwrittenResponse(), r.Clock.Now()
 	isReply := d.Spec.Continues != nil
 	isUnwanted := d.DeletionTimestamp != nil && !isReply // its results must not hold up the deletion
-	if isUnwanted || !r.Agents.ReserveUnwritten(p.name, response.Size(), response.Task != nil && !isReply) {
+	if isUnwanted || !r.Agents.ReserveUnwritten(rc.name, response.Size(), response.Task != nil && !isReply) {
 		response.DropContent(isReply)
 	}
-	if p.memory.keptSince.IsZero() {
-		p.memory.keptSince = now
-		loggerOf(d).Info("the outcome of an attempt can't be written; it is tried again", "error", cause)
+	if rc.memory.unwrittenSince.IsZero() {
+		rc.memory.unwrittenSince = now
+		loggerFor(ctx, d).Info("the outcome of an attempt can't be written; it is tried again", "error", cause)
 	}
 	r.Agents.Polls.PollAt(d.UID, now)
-	return r.requeueAt(now.Add(min(max(now.Sub(p.memory.keptSince), time.Second), maxWriteBackoff)))
+	return r.requeueAt(now.Add(min(max(now.Sub(rc.memory.unwrittenSince), time.Second), maxWriteBackoff)))
 }
 
-// endPass returns all that the pass holds, and frees the memory of what the agent returned.
-func (r *DelegationReconciler) endPass(p *pass) {
-	if !p.isQueued {
-		r.Agents.Slots.Release(p.name.String())
+// endReconcile releases what the reconcile has reserved, and drops the agent's responses unless one is still unwritten.
+func (r *DelegationReconciler) endReconcile(rc *reconciliation) {
+	if !rc.awaitsSlot {
+		r.Agents.Slots.Release(rc.name.String())
 	}
-	r.Agents.EndWrite(p.name)
-	r.releasePlace(p)
-	if p.responses != nil {
-		p.responses.Release()
+	r.Agents.EndWrite(rc.name)
+	r.releaseActiveTask(rc)
+	if rc.responses != nil {
+		rc.responses.Release()
 	}
-	if p.memory != nil && !p.hasAttempted {
-		r.leaveContext(p.memory)
+	if rc.memory != nil && !rc.hasAttempted {
+		r.releaseContext(rc.memory)
 	}
-	switch m := p.memory; {
+	switch m := rc.memory; {
 	case m == nil:
-	case !m.keptSince.IsZero() && m.findResponse() != nil:
+	case !m.unwrittenSince.IsZero() && m.findUnwrittenResponse() != nil:
 		m.calls.DropSnapshots()
 	default:
 		m.calls.DropPayload()
 		m.isSending.Store(false)
-		m.keptSince, m.sentBody = time.Time{}, nil
-		r.Agents.ReleaseUnwritten(p.name)
+		m.unwrittenSince, m.sentBody = time.Time{}, nil
+		r.Agents.ReleaseUnwritten(rc.name)
 	}
 }
 
-// requeueAt plans the next pass; none for the zero time. The queue would otherwise keep the low priority of the first
-// pass after a start.
+// requeueAt returns a result that requeues the Delegation at t, or never if t is zero. It sets the normal priority,
+// because the work queue would otherwise keep the low priority that it gives to the objects of the initial list.
 func (r *DelegationReconciler) requeueAt(t time.Time) ctrl.Result {
 	if t.IsZero() {
 		return ctrl.Result{}
@@ -283,7 +296,7 @@ func (r *DelegationReconciler) requeueAt(t time.Time) ctrl.Result {
 	return ctrl.Result{RequeueAfter: max(t.Sub(r.Clock.Now()), time.Millisecond), Priority: new(0)}
 }
 
-// extendContext returns a context that ends a time after the given one.
+// extendContext returns a context that is canceled the given duration after ctx is.
 func extendContext(ctx context.Context, by time.Duration) (context.Context, context.CancelFunc) {
 	longer, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	stop := context.AfterFunc(ctx, func() { time.AfterFunc(by, cancel) })

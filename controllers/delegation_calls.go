@@ -20,10 +20,10 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/telemetry"
 )
 
-// This file takes the steps that call an agent.
+// This file performs the steps that call an agent.
 
-// choosePriority returns the place of a Delegation's call or write in a queue. Delivering a message and recording its
-// task come before following a task.
+// choosePriority returns the priority with which a Delegation's call or write is queued. Delivering a message and
+// recording its task are more urgent than polling a task.
 func choosePriority(d *v1alpha1.Delegation, operation outbox.Operation) slots.Priority {
 	switch {
 	case operation == outbox.CancelTask:
@@ -34,66 +34,71 @@ func choosePriority(d *v1alpha1.Delegation, operation outbox.Operation) slots.Pr
 	return slots.ForMessage
 }
 
-// call makes a call to the agent when it is its turn, and keeps the result for the next decision. After a long wait
-// for that turn it makes no call, so that the decision is made again.
-func (r *DelegationReconciler) call(ctx context.Context, p *pass, c outbox.Call) error {
-	if err := r.awaitTurn(p, c); err != nil {
+// callWhenAllowed waits for the rate limits, checks that the call is still wanted, and then makes it. If the state is
+// outdated after the wait, it returns nil without a call, so that runSteps decides again.
+func (r *DelegationReconciler) callWhenAllowed(ctx context.Context, rc *reconciliation, c outbox.Call) error {
+	if err := r.waitForRateLimits(rc, c); err != nil {
 		return err
 	}
 	switch now := r.Clock.Now(); {
 	case !c.Until.IsZero() && !now.Before(c.Until):
 		return nil
-	case c.Operation == outbox.SendMessage && now.Sub(p.loaded) > maxAge: // the messageId may be taken by now
-		return r.load(ctx, p)
+	case c.Operation == outbox.SendMessage && now.Sub(rc.loadedAt) > maxStateAge: // the messageId may be taken by now
+		return r.refreshState(ctx, rc)
 	}
-	if hasChanged, err := r.refreshJob(ctx, p, c); hasChanged || err != nil {
+	if hasChanged, err := r.refreshJob(ctx, rc, c); hasChanged || err != nil {
 		return err
 	}
-	if err := r.enterContext(ctx, p, c); err != nil {
+	if err := r.reserveContext(ctx, rc, c); err != nil {
 		return err
 	}
-	p.hasTurn = false
-
-	ctx, cancel := extendContext(p.manager, CallShutdownTimeout)
-	defer cancel()
-	canLookUp := p.agent.Lookup != v1alpha1.LookupNone && p.delegation.Spec.Continues == nil
-	r.setOpenCall(p.memory, openCall{end: cancel, canLookUp: canLookUp})
-	defer r.setOpenCall(p.memory, openCall{})
-	if p.responses == nil {
-		p.responses = r.Agents.ReserveResponses(p.delegation)
-	}
-	ctx = agent.WithReservation(ctx, p.responses)
-	if p.agent.HasSessions {
-		ctx = agent.WithSession(ctx, outbox.Session(p.delegation, p.related))
-	}
-	result := &outbox.Result{Started: r.Clock.Now(), Endpoint: p.agent.Endpoint, Credentials: p.agent.Credentials}
-	if c.Operation != outbox.SendMessage {
-		result.Exchange = r.callAboutTask(ctx, p, c)
-	} else if err := r.send(ctx, p, c, result); err != nil {
-		return err
-	}
-	p.memory.calls.Add(c.Key(), result, r.Clock.Now())
-	if !p.memory.calls.HasPayload() { // the response was only searched, so nothing of it is left to store
-		p.responses.Release()
-	}
-	p.agent.RecordContact(result)
-	logCall(p.delegation, result)
-	return r.refreshReplier(ctx, p)
+	return r.callAgent(rc, c)
 }
 
-// awaitTurn waits for the agent's rate, and before a message also for the turn to write its journal. The pass keeps
-// both if it has to decide again, so that nothing waits between the last decision and the journal write.
-func (r *DelegationReconciler) awaitTurn(p *pass, c outbox.Call) error {
-	if p.manager.Err() != nil || !p.hasTurn && p.agent.AwaitRate(p.manager) != nil {
+// callAgent makes a call, and keeps its result for the next decision.
+func (r *DelegationReconciler) callAgent(rc *reconciliation, c outbox.Call) error {
+	rc.hasRateToken = false
+	ctx, cancel := extendContext(rc.managerCtx, CallShutdownTimeout)
+	defer cancel()
+	canLookUp := rc.agent.Lookup != v1alpha1.LookupNone && rc.delegation.Spec.Continues == nil
+	r.setRunningCall(rc.memory, runningCall{cancel: cancel, canLookUp: canLookUp})
+	defer r.setRunningCall(rc.memory, runningCall{})
+	if rc.responses == nil {
+		rc.responses = r.Agents.ReserveResponses(rc.delegation)
+	}
+	ctx = agent.WithReservation(ctx, rc.responses)
+	if rc.agent.HasSessions {
+		ctx = agent.WithSession(ctx, outbox.Session(rc.delegation, rc.related))
+	}
+	result := &outbox.Result{Started: r.Clock.Now(), Endpoint: rc.agent.Endpoint, Credentials: rc.agent.Credentials}
+	if c.Operation != outbox.SendMessage {
+		result.Exchange = r.callAboutTask(ctx, rc, c)
+	} else if err := r.sendMessage(ctx, rc, c, result); err != nil {
+		return err
+	}
+	rc.memory.calls.Add(c.Key(), result, r.Clock.Now())
+	if !rc.memory.calls.HasPayload() { // the response was only searched, so nothing of it is left to store
+		rc.responses.Release()
+	}
+	rc.agent.RecordContact(result)
+	logCall(ctx, rc.delegation, result)
+	return r.refreshReplier(ctx, rc)
+}
+
+// waitForRateLimits waits for the agent's rate limiter. Before a message it also waits until the namespace may make
+// another write, for the journal. The reconcile keeps both permissions if it has to decide again, so that no wait comes
+// between the last decision and the journal write.
+func (r *DelegationReconciler) waitForRateLimits(rc *reconciliation, c outbox.Call) error {
+	if rc.managerCtx.Err() != nil || !rc.hasRateToken && rc.agent.AwaitRate(rc.managerCtx) != nil {
 		return errShutdown
 	}
-	p.hasTurn = true
+	rc.hasRateToken = true
 	if c.Operation != outbox.SendMessage {
-		r.Agents.EndWrite(p.name)
+		r.Agents.EndWrite(rc.name)
 		return nil
 	}
-	err := r.Agents.AwaitWrite(p.manager, p.name, slots.ForMessage)
-	if p.manager.Err() != nil {
+	err := r.Agents.AwaitWrite(rc.managerCtx, rc.name, slots.ForMessage)
+	if rc.managerCtx.Err() != nil {
 		return errShutdown
 	}
 	return err
@@ -101,8 +106,10 @@ func (r *DelegationReconciler) awaitTurn(p *pass, c outbox.Call) error {
 
 // refreshJob reads the job from the API server before a reply is sent, and reports whether it has changed. The cache
 // may not show yet that the job was canceled.
-func (r *DelegationReconciler) refreshJob(ctx context.Context, p *pass, c outbox.Call) (hasChanged bool, _ error) {
-	read := p.related.Job
+func (r *DelegationReconciler) refreshJob(
+	ctx context.Context, rc *reconciliation, c outbox.Call,
+) (hasChanged bool, _ error) {
+	read := rc.related.Job
 	if c.Operation != outbox.SendMessage || read == nil {
 		return false, nil
 	}
@@ -110,58 +117,62 @@ func (r *DelegationReconciler) refreshJob(ctx context.Context, p *pass, c outbox
 	if err != nil || (job != nil && job.ResourceVersion == read.ResourceVersion) {
 		return false, err
 	}
-	p.related.Job = job
-	p.related.Replier, err = findReplier(ctx, r.Live, job)
+	rc.related.Job = job
+	rc.related.Replier, err = findReplier(ctx, r.Live, job)
 	return true, err
 }
 
-// refreshReplier reads the reply that has claimed the job's question from the API server. The job's call may have seen
-// the effect of an attempt that the cache doesn't show yet.
-func (r *DelegationReconciler) refreshReplier(ctx context.Context, p *pass) (err error) {
-	if p.related.Replier != nil && p.delegation.Spec.Continues == nil {
-		p.related.Replier, err = findReplier(ctx, r.Live, p.delegation)
+// refreshReplier reads the reply that has claimed the job's question again, from the API server. The call that the job
+// has just made may have seen the effect of that reply, although the cache doesn't show the reply's attempt yet.
+func (r *DelegationReconciler) refreshReplier(ctx context.Context, rc *reconciliation) (err error) {
+	if rc.related.Replier != nil && rc.delegation.Spec.Continues == nil {
+		rc.related.Replier, err = findReplier(ctx, r.Live, rc.delegation)
 	}
 	return err
 }
 
-// callAboutTask makes a call that sends no message. It may be repeated at will.
-func (r *DelegationReconciler) callAboutTask(ctx context.Context, p *pass, c outbox.Call) (ex wire.Exchange) {
+// callAboutTask looks up, polls or cancels a task. These calls send no message, so they are safe to repeat.
+func (r *DelegationReconciler) callAboutTask(
+	ctx context.Context, rc *reconciliation, c outbox.Call,
+) (ex wire.Exchange) {
 	ctx, cancel := context.WithTimeout(ctx, agentpool.TaskCallTimeout)
 	defer cancel()
-	ctx, end := r.Tracer.Call(ctx, p.delegation, c.Operation, 0)
+	ctx, end := r.Tracer.Call(ctx, rc.delegation, c.Operation, 0)
 	defer func() { end(ex) }()
 	switch c.Operation {
 	case outbox.ListTasks:
-		return p.agent.Client.FindTask(ctx, c.Query)
+		return rc.agent.Client.FindTask(ctx, c.Query)
 	case outbox.ListContext:
-		return p.agent.Client.FindOpenTask(ctx, c.Query)
+		return rc.agent.Client.FindOpenTask(ctx, c.Query)
 	case outbox.SearchTask:
-		return p.agent.Client.FindInTask(ctx, c.TaskID, c.Query.MessageID)
+		return rc.agent.Client.FindInTask(ctx, c.TaskID, c.Query.MessageID)
 	}
-	record, began := outbox.RecordTask(p.delegation, p.related), r.Clock.Now()
-	ex = record.Check(p.agent.Client.GetTask(ctx, c.TaskID))
+	record, began := outbox.RecordTask(rc.delegation, rc.related), r.Clock.Now()
+	ex = record.Check(rc.agent.Client.GetTask(ctx, c.TaskID))
 	switch {
 	case c.Operation == outbox.GetTask:
-		r.Agents.Polls.Polled(p.delegation.UID, began, ex)
+		r.Agents.Polls.Polled(rc.delegation.UID, began, ex)
 	case ex.Outcome != wire.Accepted: // the agent may have given the id to another task
 	case ex.Task.State.Terminal(): // some agents would cancel even this task, and drop its results
 		ex.Outcome, ex.Code = wire.Refused, wire.CodeTaskNotCancelable
 	default:
-		ex = record.Check(p.agent.Client.CancelTask(ctx, c.TaskID))
+		ex = record.Check(rc.agent.Client.CancelTask(ctx, c.TaskID))
 	}
 	return ex
 }
 
-// send writes an attempt into the journal and then sends the message. After a write conflict it sends nothing.
-func (r *DelegationReconciler) send(ctx context.Context, p *pass, c outbox.Call, result *outbox.Result) error {
-	p.hasAttempted, result.Attempt = true, c.Attempt
+// sendMessage writes an attempt into the journal and then sends the message. If the write fails, it sends nothing.
+func (r *DelegationReconciler) sendMessage(
+	ctx context.Context, rc *reconciliation, c outbox.Call, result *outbox.Result,
+) error {
+	rc.hasAttempted, result.Attempt = true, c.Attempt
 	result.Attempt.Started = r.Clock.Now().UTC()
 	result.Attempt.Deadline = result.Attempt.Started.Add(c.Timeout)
-	p.memory.isSending.Store(true)
-	p.memory.sentBody, p.memory.keptSince = new(p.message.body), time.Time{}
+	rc.memory.isSending.Store(true)
+	rc.memory.sentBody, rc.memory.unwrittenSince = new(rc.message.body), time.Time{}
 	journal := outbox.Journal{Attempt: &result.Attempt, Retry: c.Retry, Resolution: c.Resolution}
-	d, token, err := r.writeJournal(ctx, p.delegation, journal)
-	r.Agents.EndWrite(p.name)
+	d, token, err := r.writeJournal(ctx, rc.delegation, journal)
+	r.Agents.EndWrite(rc.name)
 	switch {
 	case apierrors.IsConflict(err), apierrors.IsNotFound(err):
 		return err
@@ -172,30 +183,31 @@ func (r *DelegationReconciler) send(ctx context.Context, p *pass, c outbox.Call,
 		result.AreAnnotationsFull = isTooLong && cause.Field == "metadata.annotations"
 		return nil
 	}
-	p.delegation = d
+	rc.delegation = d
 	r.observeActivity(d)
 	if d.Spec.Continues != nil {
-		logReply(p, "Sent")
+		logReply(rc, rc.related.Job, "Sent")
 	}
 	traced, end := r.Tracer.Call(ctx, d, outbox.SendMessage, c.Attempt.Number)
-	stopReport := r.reportHeldResponse(ctx, p)
-	result.Exchange = p.agent.SendMessage(traced, d, token, p.message.request)
+	stopReport := r.reportSlowResponse(ctx, rc)
+	result.Exchange = rc.agent.SendMessage(traced, d, token, rc.message.request)
 	stopReport()
 	end(result.Exchange)
-	r.verifyResponse(ctx, p, c, result)
+	r.verifyResponse(ctx, rc, c, result)
 	telemetry.CountAttempt(d.AgentKey(), result.Outcome)
 	return nil
 }
 
-// reportHeldResponse writes the status if the agent holds its response for long, as some do until the work is done.
-// The pass must not be used until stop has returned. A write that fails costs only this report.
-func (r *DelegationReconciler) reportHeldResponse(ctx context.Context, p *pass) (stop func()) {
+// reportSlowResponse starts a timer that updates the status if the agent takes long to respond. Some agents respond
+// only when the work is done. The timer's goroutine uses rc, so the caller must not use rc until stop has returned. If
+// the update fails, only this report is lost.
+func (r *DelegationReconciler) reportSlowResponse(ctx context.Context, rc *reconciliation) (stop func()) {
 	reported := make(chan struct{})
 	timer := time.AfterFunc(outbox.ReportWaitAfter, func() {
 		defer close(reported)
 		ctx, cancel := context.WithTimeout(ctx, agentpool.TaskCallTimeout)
 		defer cancel()
-		r.writeHeldResponse(ctx, p)
+		r.writeSlowResponseStatus(ctx, rc)
 	})
 	return func() {
 		if !timer.Stop() {
@@ -204,27 +216,28 @@ func (r *DelegationReconciler) reportHeldResponse(ctx context.Context, p *pass) 
 	}
 }
 
-// writeHeldResponse reads the Delegation again, because a person may have edited it during the call.
-func (r *DelegationReconciler) writeHeldResponse(ctx context.Context, p *pass) {
-	old, err := findDelegation(ctx, r.Live, p.name.Namespace, p.name.Name)
+// writeSlowResponseStatus reports in the status that the agent hasn't responded yet. It reads the Delegation again,
+// because a person may have edited it during the call.
+func (r *DelegationReconciler) writeSlowResponseStatus(ctx context.Context, rc *reconciliation) {
+	old, err := findDelegation(ctx, r.Live, rc.name.Namespace, rc.name.Name)
 	const journal = v1alpha1.AttemptAnnotation
-	if err != nil || old == nil || old.Annotations[journal] != p.delegation.Annotations[journal] {
+	if err != nil || old == nil || old.Annotations[journal] != rc.delegation.Annotations[journal] {
 		return
 	}
-	state, d := r.readState(p, time.Time{}), old.DeepCopy()
+	state, d := r.readState(rc, time.Time{}), old.DeepCopy()
 	state.Delegation = old
-	u, hasNews := outbox.DescribeHeldResponse(state)
-	if d.Status = u.Status; !hasNews || r.writeStatus(ctx, d, false) != nil {
+	u, hasChanged := outbox.DescribeHeldResponse(state)
+	if d.Status = u.Status; !hasChanged || r.writeStatus(ctx, d, false) != nil {
 		return
 	}
-	r.announce(p, old, d, u.Event)
-	if old.ResourceVersion == p.delegation.ResourceVersion { // otherwise the next write conflicts, and the pass reloads
-		p.delegation = d
+	r.reportStatusChange(ctx, rc, old, d, u.Event)
+	if old.ResourceVersion == rc.delegation.ResourceVersion { // otherwise the next write must conflict
+		rc.delegation = d
 	}
 }
 
-// writeJournal writes the attempt and the messageId, with the resourceVersion that was decided on. It returns the
-// Delegation as it is now, and the right to send the attempt.
+// writeJournal writes the attempt and the messageId. The patch conflicts if the Delegation has changed since the
+// decision to send. It returns the updated Delegation, and the token that the client requires to send the attempt.
 func (r *DelegationReconciler) writeJournal(
 	ctx context.Context, read *v1alpha1.Delegation, journal outbox.Journal,
 ) (*v1alpha1.Delegation, outbox.Token, error) {
@@ -243,26 +256,29 @@ func (r *DelegationReconciler) writeJournal(
 	return d, token, err
 }
 
-// verifyResponse adds what only another call can tell: the state of the task that refused a reply, the history of a
-// task that may be an earlier Delegation's, or extra tasks of an agent that promised to deduplicate. If a crash
-// prevents it, no bound task is lost.
-func (r *DelegationReconciler) verifyResponse(ctx context.Context, p *pass, c outbox.Call, result *outbox.Result) {
+// verifyResponse makes further calls if the response to a message isn't enough to decide on, and adds their results. It
+// reads the history of a task that may belong to an earlier Delegation, and the state of a task that has refused a
+// reply. After a resend, it looks for duplicate tasks at an agent that promised to deduplicate. A crash during these
+// calls loses no task that the status has recorded.
+func (r *DelegationReconciler) verifyResponse(
+	ctx context.Context, rc *reconciliation, c outbox.Call, result *outbox.Result,
+) {
 	ctx, cancel := context.WithTimeout(ctx, agentpool.TaskCallTimeout)
 	defer cancel()
 	to := c.Envelope
 	isCopy := c.Attempt.Number > c.Retry.EarlierAttempts+1
 	if t := result.Task; c.NeedsHistory && t != nil && len(t.UserMessages) == 0 {
-		if polled := p.agent.Client.GetTask(ctx, t.ID).Task; polled != nil && polled.State == t.State {
+		if polled := rc.agent.Client.GetTask(ctx, t.ID).Task; polled != nil && polled.State == t.State {
 			t.UserMessages = polled.UserMessages
 		}
 	}
 	isAcceptedCopy := isCopy && result.Outcome == wire.Accepted && result.Task != nil
 	switch {
 	case result.Outcome == wire.Refused && to.TaskID != "":
-		result.Task = outbox.RecordTask(p.delegation, p.related).Check(p.agent.Client.GetTask(ctx, to.TaskID)).Task
-	case p.agent.Deduplicates && isAcceptedCopy && to.TaskID == "" && to.ContextID != "":
+		result.Task = outbox.RecordTask(rc.delegation, rc.related).Check(rc.agent.Client.GetTask(ctx, to.TaskID)).Task
+	case rc.agent.Deduplicates && isAcceptedCopy && to.TaskID == "" && to.ContextID != "":
 		query := wire.Query{MessageID: to.MessageID, ContextID: to.ContextID}
-		found := p.agent.Client.FindTask(ctx, query)
+		found := rc.agent.Client.FindTask(ctx, query)
 		if found.Task != nil && !found.Task.HasOtherMessages(to.MessageID) {
 			result.Others = append(found.Others, found.Task.ID)
 		}

@@ -18,9 +18,11 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
 )
 
-// This file finds the other Delegations of a message's context, and lets only one of them begin an attempt at a time.
+// This file is about A2A contexts, which are conversations with an agent. It finds the Delegations that share a
+// context, and lets only one of them begin an attempt at a time.
 
-// findInContext lists the other unfinished Delegations of d's context at an endpoint. They must not be changed.
+// findInContext lists the other unfinished Delegations that use d's context at an endpoint. The caller must not modify
+// them.
 func (r *DelegationReconciler) findInContext(
 	ctx context.Context, d *v1alpha1.Delegation, e outbox.Envelope, endpoint string,
 ) ([]*v1alpha1.Delegation, error) {
@@ -29,16 +31,16 @@ func (r *DelegationReconciler) findInContext(
 	}
 	keys := slices.Compact(append([]string{wire.NormalizeContextID(e.ContextID)}, outbox.ListContextKeys(d)...))
 	others, err := listInContext(ctx, r.Client, d, keys)
-	leadsThere := map[types.NamespacedName]bool{d.AgentKey(): true}
+	usesEndpoint := map[types.NamespacedName]bool{d.AgentKey(): true}
 	for _, other := range others {
-		if _, isKnown := leadsThere[other.AgentKey()]; !isKnown && err == nil {
-			leadsThere[other.AgentKey()], err = r.Agents.LeadsTo(ctx, other, endpoint)
+		if _, isKnown := usesEndpoint[other.AgentKey()]; !isKnown && err == nil {
+			usesEndpoint[other.AgentKey()], err = r.Agents.UsesEndpoint(ctx, other, endpoint)
 		}
 	}
-	return slices.DeleteFunc(others, func(other *v1alpha1.Delegation) bool { return !leadsThere[other.AgentKey()] }), err
+	return slices.DeleteFunc(others, func(other *v1alpha1.Delegation) bool { return !usesEndpoint[other.AgentKey()] }), err
 }
 
-// listInContext lists the other Delegations of d's namespace under some keys of byContext.
+// listInContext lists the other Delegations of d's namespace that the index byContext has under the given keys.
 func listInContext(
 	ctx context.Context, c client.Reader, d *v1alpha1.Delegation, keys []string,
 ) (others []*v1alpha1.Delegation, _ error) {
@@ -59,20 +61,22 @@ func listInContext(
 // contextKey names a conversation at an agent.
 type contextKey struct{ namespace, endpoint, id string }
 
-// enterContext reserves the context for a call that needs it free, or returns a conflict. Two workers may each have
-// seen the context free, and their journal writes don't conflict. The reservation lasts from the listing of the context
-// to the end of the pass, and after an attempt until the cache has its journal.
-func (r *DelegationReconciler) enterContext(ctx context.Context, p *pass, c outbox.Call) error {
+// reserveContext reserves the A2A context if the call needs it to be free, and returns a conflict if another Delegation
+// uses it. Without the reservation, two workers could both see the context as free: they write the journals of
+// different objects, so their writes don't conflict. The reservation lasts until the reconcile ends or, after an
+// attempt, until the cache shows that attempt.
+func (r *DelegationReconciler) reserveContext(ctx context.Context, rc *reconciliation, c outbox.Call) error {
 	if !c.NeedsFreeContext {
 		return nil
 	}
-	d, key := p.delegation, contextKey{p.name.Namespace, p.agent.Endpoint, wire.NormalizeContextID(c.Envelope.ContextID)}
-	if holder, _ := r.enteredContexts.LoadOrStore(key, p.memory); holder == p.memory {
-		if p.memory.enteredContext != key { // the pass has gone on to the context of a retry
-			r.leaveContext(p.memory)
+	d := rc.delegation
+	key := contextKey{rc.name.Namespace, rc.agent.Endpoint, wire.NormalizeContextID(c.Envelope.ContextID)}
+	if holder, _ := r.reservedContexts.LoadOrStore(key, rc.memory); holder == rc.memory {
+		if rc.memory.reservedContext != key { // a retry has begun, which uses another context
+			r.releaseContext(rc.memory)
 		}
-		p.memory.enteredContext = key
-		others, err := r.findInContext(ctx, d, c.Envelope, p.agent.Endpoint)
+		rc.memory.reservedContext = key
+		others, err := r.findInContext(ctx, d, c.Envelope, rc.agent.Endpoint)
 		if err != nil || outbox.FindContextBlocker(d, c.Envelope, others) == nil {
 			return err
 		}
@@ -81,14 +85,14 @@ func (r *DelegationReconciler) enterContext(ctx context.Context, p *pass, c outb
 	return apierrors.NewConflict(resource, d.Name, errors.New("another message has entered the context"))
 }
 
-// leaveContext ends a Delegation's reservation, if it has one.
-func (r *DelegationReconciler) leaveContext(m *memory) {
-	r.enteredContexts.CompareAndDelete(m.enteredContext, m)
+// releaseContext releases the context that a Delegation has reserved, if any.
+func (r *DelegationReconciler) releaseContext(m *delegationMemory) {
+	r.reservedContexts.CompareAndDelete(m.reservedContext, m)
 }
 
-// listNextInContext returns the waiting messages that a change of d may let go on.
+// listNextInContext returns the Delegations that wait for d's context, and that a change of d may unblock.
 func (r *DelegationReconciler) listNextInContext(ctx context.Context, d *v1alpha1.Delegation) []reconcile.Request {
-	if needsNoAgent(d) { // the event also has the version from before the end
+	if outbox.IsSettled(d) { // the handler also maps the old version, which was unfinished
 		return nil
 	}
 	others, _ := listInContext(ctx, r.Client, d, outbox.ListContextKeys(d))

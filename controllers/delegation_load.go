@@ -16,77 +16,81 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
 )
 
-// This file reads all that a decision about a Delegation needs: its agent and related Delegations.
+// This file loads the inputs of outbox.Next: the Delegation, its agent and the related Delegations.
 
-// scope is what a pass knows.
-type scope struct {
-	// loaded is when the reading ended. Its beginning could be too long ago each time if the API server is slow.
-	loaded     time.Time
+// loadedState is what a reconcile has loaded. refreshState replaces all of it.
+type loadedState struct {
+	// loadedAt is when loading ended. If it were the start, a slow API server would make the state too old every time.
+	loadedAt   time.Time
 	delegation *v1alpha1.Delegation
 	// isStripped says that delegation is the cache's stripped copy. It may be patched, but not updated.
 	isStripped bool
 	agent      agentpool.Agent
 	related    outbox.Related
-	memory     *memory
+	memory     *delegationMemory
 }
 
-// load replaces the scope of a pass. If the Delegation doesn't exist, the scope is empty and the error is NotFound.
-func (r *DelegationReconciler) load(ctx context.Context, p *pass) error {
-	d, isFirstLoad := &v1alpha1.Delegation{}, p.memory == nil
-	if err := r.Client.Get(ctx, p.name, d); err != nil {
+// refreshState loads the Delegation and all that it depends on, and brings the Delegation's memory up to date. If the
+// Delegation doesn't exist or can't be decoded, it drops that memory, empties the state and returns an error. See
+// stopIfUndecodable for what it writes in the second case.
+func (r *DelegationReconciler) refreshState(ctx context.Context, rc *reconciliation) error {
+	d, isFirstLoad := &v1alpha1.Delegation{}, rc.memory == nil
+	if err := r.Client.Get(ctx, rc.name, d); err != nil {
 		if apierrors.IsNotFound(err) {
-			r.forget(p.name)
-			p.scope = scope{}
+			r.forgetDelegation(rc.name)
+			rc.loadedState = loadedState{}
 		}
 		return err
 	}
 	if err := stopIfUndecodable(ctx, r.Client, d, r.Clock.Now()); err != nil {
-		r.forget(p.name)
-		p.scope = scope{}
+		r.forgetDelegation(rc.name)
+		rc.loadedState = loadedState{}
 		return err
 	}
-	p.scope = scope{delegation: d, isStripped: needsNoAgent(d), memory: r.remember(p.name, d.UID)}
-	p.memory.forgetEarlierRetry(d)
+	rc.loadedState = loadedState{delegation: d, isStripped: outbox.IsSettled(d), memory: r.ensureMemory(rc.name, d.UID)}
+	rc.memory.forgetEarlierRetry(d)
 	if isFirstLoad {
-		r.leaveContext(p.memory) // the cache shows the attempt of the last pass by now
+		r.releaseContext(rc.memory) // the cache now shows the attempt of the previous reconcile
 	}
-	if d.DeletionTimestamp != nil && p.memory.deletionSeen.IsZero() {
-		p.memory.deletionSeen = r.Clock.Now()
+	if d.DeletionTimestamp != nil && rc.memory.deletionSeen.IsZero() {
+		rc.memory.deletionSeen = r.Clock.Now()
 	}
-	err := r.loadRelations(ctx, p)
-	p.loaded = r.Clock.Now()
+	err := r.loadRelations(ctx, rc)
+	rc.loadedAt = r.Clock.Now()
 	return err
 }
 
-// loadRelations reads the agent and then the related Delegations, which are in the cache and so aren't old.
-func (r *DelegationReconciler) loadRelations(ctx context.Context, p *pass) (err error) {
-	d := p.delegation
-	if !needsNoAgent(d) {
-		if p.agent, err = r.Agents.Connect(ctx, d); err != nil {
+// loadRelations loads the agent and then the related Delegations. The agent comes first because loading it may need the
+// API server, and the Delegations would be outdated by then.
+func (r *DelegationReconciler) loadRelations(ctx context.Context, rc *reconciliation) (err error) {
+	d := rc.delegation
+	if !outbox.IsSettled(d) {
+		if rc.agent, err = r.Agents.Connect(ctx, d); err != nil {
 			return err
 		}
-		if p.related, err = r.readRelated(ctx, d, p.agent.Endpoint); err != nil {
+		if rc.related, err = r.readRelated(ctx, d, rc.agent.Endpoint); err != nil {
 			return err
 		}
-		if err = r.loadSendChecks(ctx, p); err != nil {
+		if err = r.loadSendChecks(ctx, rc); err != nil {
 			return err
 		}
 	}
 	if outbox.HasTimeToLive(d) {
-		p.related.HasDependents, err = hasDependents(ctx, r.Client, d)
+		rc.related.HasDependents, err = hasDependents(ctx, r.Client, d)
 	}
 	return err
 }
 
-// loadSendChecks reads what only a message without a task depends on: the author policy, and the others in its context.
-func (r *DelegationReconciler) loadSendChecks(ctx context.Context, p *pass) (err error) {
-	switch d := p.delegation; {
-	case d.Status.TaskID != "" || d.DeletionTimestamp != nil || p.agent.Endpoint == "":
+// loadSendChecks loads what is needed only before a message is sent: the other Delegations in its context or, for a
+// reply, whether the author policy is in force.
+func (r *DelegationReconciler) loadSendChecks(ctx context.Context, rc *reconciliation) (err error) {
+	switch d := rc.delegation; {
+	case d.Status.TaskID != "" || d.DeletionTimestamp != nil || rc.agent.Endpoint == "":
 	case d.Spec.Continues == nil:
-		to := outbox.Address(d, p.related, p.agent.NamesContexts)
-		p.related.InContext, err = r.findInContext(ctx, d, to, p.agent.Endpoint)
-	case p.agent.NeedsFourEyes:
-		p.related.AuthorPolicy, err = r.probeAuthorPolicy(ctx, d)
+		to := outbox.Address(d, rc.related, rc.agent.NamesContexts)
+		rc.related.InContext, err = r.findInContext(ctx, d, to, rc.agent.Endpoint)
+	case rc.agent.NeedsFourEyes:
+		rc.related.AuthorPolicy, err = r.probeAuthorPolicy(ctx, d)
 	}
 	return err
 }
@@ -142,8 +146,8 @@ func (r *DelegationReconciler) readRelated(
 	return out, err
 }
 
-// findReplier returns the reply that has the latest claim on a question of the job; nil if there is none, or if the
-// agent has accepted it.
+// findReplier returns the reply Delegation that has most recently claimed a question of the job. It returns nil if
+// there is no such reply, or if the agent has already accepted it.
 func findReplier(ctx context.Context, c client.Reader, job *v1alpha1.Delegation) (*v1alpha1.Delegation, error) {
 	if job == nil {
 		return nil, nil
@@ -169,7 +173,7 @@ func listReplies(ctx context.Context, c client.Reader, namespace, job string) ([
 	return replies, err
 }
 
-// findSameTask lists the other Delegations of the namespace that have the task of a deleted one.
+// findSameTask lists the other Delegations of the namespace that follow the same task as d, which is being deleted.
 func (r *DelegationReconciler) findSameTask(
 	ctx context.Context, d *v1alpha1.Delegation, endpoint string,
 ) ([]*v1alpha1.Delegation, error) {
@@ -178,7 +182,7 @@ func (r *DelegationReconciler) findSameTask(
 	})
 }
 
-// findSameMessage lists the other Delegations to an endpoint whose messageId is that of d, or will be.
+// findSameMessage lists the other Delegations that send, or will send, d's messageId to the same endpoint.
 func (r *DelegationReconciler) findSameMessage(
 	ctx context.Context, d *v1alpha1.Delegation, endpoint string,
 ) ([]*v1alpha1.Delegation, error) {
@@ -197,8 +201,9 @@ func (r *DelegationReconciler) findSameContext(
 	})
 }
 
-// findAtEndpoint lists the matching Delegations to an endpoint under a key of an index. The list doesn't wait for this
-// process's writes, or every new Delegation would wait for all of them. So it reads each match again, which does wait.
+// findAtEndpoint lists the Delegations under a key of an index that match and that use the endpoint. The list doesn't
+// wait until the cache shows this process's writes, because every new Delegation would then wait for all writes.
+// Instead it gets each match again, which waits only for the writes to that object.
 func (r *DelegationReconciler) findAtEndpoint(
 	ctx context.Context, endpoint, index, key string, matches func(*v1alpha1.Delegation) bool,
 ) ([]*v1alpha1.Delegation, error) {
@@ -211,9 +216,9 @@ func (r *DelegationReconciler) findAtEndpoint(
 		if !matches(&listed[i]) {
 			continue
 		}
-		if leadsThere, err := r.Agents.LeadsTo(ctx, &listed[i], endpoint); err != nil {
+		if usesEndpoint, err := r.Agents.UsesEndpoint(ctx, &listed[i], endpoint); err != nil {
 			return nil, err
-		} else if !leadsThere {
+		} else if !usesEndpoint {
 			continue
 		}
 		other, err := findDelegation(ctx, r.Client, listed[i].Namespace, listed[i].Name)

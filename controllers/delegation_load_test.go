@@ -28,8 +28,8 @@ func TestDelegationsWithTheSameTask(t *testing.T) {
 		}
 	}
 	find := func() []*v1alpha1.Delegation {
-		p := &pass{name: client.ObjectKeyFromObject(deleted)}
-		c.must(c.load(t.Context(), p))
+		p := &reconciliation{name: client.ObjectKeyFromObject(deleted)}
+		c.must(c.refreshState(t.Context(), p))
 		return p.related.SameTask
 	}
 	if got := find(); got != nil {

@@ -17,41 +17,44 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
 )
 
-// memory is what this process keeps of a Delegation between passes. After a restart the journal takes its place.
-type memory struct {
+// delegationMemory is what this process keeps in memory about a Delegation between reconciles. It is lost at a restart,
+// after which the operator recovers from the journal.
+type delegationMemory struct {
 	uid types.UID
-	// calls are those for the retry with that number.
+	// calls has the results of the calls to the agent. They belong to the retry whose number is in retry.
 	calls outbox.Calls
 	retry int32
-	// sentBody is the body of the last attempt until its response is written. The response is compared with it.
+	// sentBody describes the message of the last attempt, for comparison with the response. It is nil after the
+	// response has been written.
 	sentBody *outbox.Body
-	// keptSince is when a pass first ended without writing the response, which is still in calls; zero if none did.
-	keptSince time.Time
-	// isSending is true from before the journal write of an attempt until its response is written. The pass over a
-	// reply's job reads it.
+	// unwrittenSince is when a reconcile first failed to write the response, which is still in calls. It is zero if no
+	// response is waiting.
+	unwrittenSince time.Time
+	// isSending is true from just before the journal write of an attempt until its response is written. It is atomic
+	// because the reconcile of a job reads it for the job's reply.
 	isSending atomic.Bool
-	// lastNews is when this process last wrote news of the task.
-	lastNews time.Time
+	// lastTaskUpdate is when this process last wrote a change of the task's state or state message.
+	lastTaskUpdate time.Time
 	// queuedSince is when a Delegation without a status first had to wait for a slot.
 	queuedSince time.Time
 	// deletionSeen is when this process first saw the deletion timestamp.
 	deletionSeen time.Time
-	// enteredContext is the context that the Delegation has reserved last.
-	enteredContext contextKey
-	// lastDecision is the digest of the person's decision that this process has logged last.
+	// reservedContext is the A2A context that the Delegation has reserved most recently.
+	reservedContext contextKey
+	// lastDecision is the digest of the last line that logDecision has written for the Delegation.
 	lastDecision [sha256.Size]byte
-	// call is the call that is out; the zero value for none.
-	call openCall
+	// call is the call to the agent that is in progress, or the zero value.
+	call runningCall
 }
 
-type openCall struct {
-	end context.CancelFunc
-	// canLookUp says that the task of a job can be found without the response.
+type runningCall struct {
+	cancel context.CancelFunc
+	// canLookUp is true if a lookup can find the job's task, so that the response isn't the only way to get its id.
 	canLookUp bool
 }
 
-// findResponse returns the response to the message, or the outcome of the attempt, if that isn't written yet.
-func (m *memory) findResponse() *outbox.Result {
+// findUnwrittenResponse returns the result of the last attempt if it isn't in the status yet, and otherwise nil.
+func (m *delegationMemory) findUnwrittenResponse() *outbox.Result {
 	if m == nil || m.sentBody == nil {
 		return nil
 	}
@@ -61,15 +64,16 @@ func (m *memory) findResponse() *outbox.Result {
 	return nil
 }
 
-// forgetEarlierRetry drops the results of calls if a further retry has begun, since they are about another message.
-func (m *memory) forgetEarlierRetry(d *v1alpha1.Delegation) {
+// forgetEarlierRetry drops the results of calls if a new retry has begun, because they are about the previous message.
+func (m *delegationMemory) forgetEarlierRetry(d *v1alpha1.Delegation) {
 	if journal, _ := outbox.ReadJournal(d); journal.Retry.Number != m.retry {
 		m.calls, m.retry = outbox.Calls{}, journal.Retry.Number
 	}
 }
 
-// remember returns the memory of a Delegation. An object with the same name and another UID gets a new one.
-func (r *DelegationReconciler) remember(name types.NamespacedName, uid types.UID) *memory {
+// ensureMemory returns the memory of a Delegation, and creates it if needed. It replaces the memory of a deleted
+// Delegation that had the same name.
+func (r *DelegationReconciler) ensureMemory(name types.NamespacedName, uid types.UID) *delegationMemory {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	m := r.memories[name]
@@ -78,23 +82,23 @@ func (r *DelegationReconciler) remember(name types.NamespacedName, uid types.UID
 	}
 	if m != nil {
 		r.Agents.ForgetDelegation(name, m.uid)
-		r.leaveContext(m)
+		r.releaseContext(m)
 	}
 	if r.memories == nil {
-		r.memories = map[types.NamespacedName]*memory{}
+		r.memories = map[types.NamespacedName]*delegationMemory{}
 	}
-	m = &memory{uid: uid, calls: outbox.Calls{}}
+	m = &delegationMemory{uid: uid, calls: outbox.Calls{}}
 	r.memories[name] = m
 	return m
 }
 
-func (r *DelegationReconciler) forget(name types.NamespacedName) {
+func (r *DelegationReconciler) forgetDelegation(name types.NamespacedName) {
 	r.Agents.Places.Forget(name)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if m := r.memories[name]; m != nil {
 		r.Agents.ForgetDelegation(name, m.uid)
-		r.leaveContext(m)
+		r.releaseContext(m)
 		delete(r.memories, name)
 	}
 }
@@ -107,22 +111,23 @@ func (r *DelegationReconciler) isSending(d *v1alpha1.Delegation) bool {
 	return m != nil && m.uid == d.UID && m.isSending.Load()
 }
 
-func (r *DelegationReconciler) setOpenCall(m *memory, call openCall) {
+func (r *DelegationReconciler) setRunningCall(m *delegationMemory, call runningCall) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	m.call = call
 }
 
-// endCallAfterStop bounds the running call of a deleted or canceled Delegation, since no second pass can start
-// meanwhile. A canceled Delegation keeps waiting for a response that is the only way to its task.
-func (r *DelegationReconciler) endCallAfterStop(d *v1alpha1.Delegation) {
+// cancelCallAfterGracePeriod cancels the call in progress after callGracePeriod, if the Delegation was deleted or
+// canceled. No other reconcile of the Delegation can start while the call blocks. A canceled Delegation keeps waiting
+// if only the response can tell it which task to cancel.
+func (r *DelegationReconciler) cancelCallAfterGracePeriod(d *v1alpha1.Delegation) {
 	if d.DeletionTimestamp == nil && !d.Spec.Cancel {
 		return
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	m := r.memories[client.ObjectKeyFromObject(d)]
-	if m != nil && m.uid == d.UID && m.call.end != nil && (d.DeletionTimestamp != nil || m.call.canLookUp) {
-		time.AfterFunc(stopPatience, m.call.end)
+	if m != nil && m.uid == d.UID && m.call.cancel != nil && (d.DeletionTimestamp != nil || m.call.canLookUp) {
+		time.AfterFunc(callGracePeriod, m.call.cancel)
 	}
 }

@@ -28,9 +28,9 @@ import (
 
 // This file reads the inputs of a Delegation's message, and builds the message.
 
-// builtMessage is the message of one pass.
+// builtMessage is a message that is ready to be sent. It is kept for one reconcile.
 type builtMessage struct {
-	// uid and envelope say what it was built for.
+	// uid and envelope identify the Delegation and the ids for which the message was built.
 	uid      types.UID
 	envelope outbox.Envelope
 	body     outbox.Body
@@ -39,47 +39,48 @@ type builtMessage struct {
 	bytes   int
 }
 
-// findMessage returns the message that the pass has built; nil if there is none, or if it would be addressed otherwise
-// by now.
-func (p *pass) findMessage() *builtMessage {
-	m := p.message
-	if m == nil || m.uid != p.delegation.UID ||
-		!reflect.DeepEqual(m.envelope, outbox.Address(p.delegation, p.related, p.agent.NamesContexts)) {
+// findMessage returns the message that this reconcile has built. It returns nil if there is none, or if the message's
+// ids have changed since it was built.
+func (rc *reconciliation) findMessage() *builtMessage {
+	m := rc.message
+	if m == nil || m.uid != rc.delegation.UID ||
+		!reflect.DeepEqual(m.envelope, outbox.Address(rc.delegation, rc.related, rc.agent.NamesContexts)) {
 		return nil
 	}
 	return m
 }
 
-// body returns what the decision knows of the message.
-func (p *pass) body() outbox.Body {
-	switch m := p.findMessage(); {
+// describeBody returns what outbox.Next needs to know about the message.
+func (rc *reconciliation) describeBody() outbox.Body {
+	switch m := rc.findMessage(); {
 	case m != nil:
 		return m.body
-	case p.memory.findResponse() != nil:
-		return *p.memory.sentBody
+	case rc.memory.findUnwrittenResponse() != nil:
+		return *rc.memory.sentBody
 	}
 	return outbox.Body{IsMissing: true}
 }
 
-// buildBeforeSending replaces a SendMessage for which the pass has only the digests, and not the request.
-func (p *pass) buildBeforeSending(step outbox.Step) outbox.Step {
+// buildBeforeSending replaces a SendMessage step by BuildMessage if the reconcile has only the message's digests, and
+// no request to send. It returns any other step unchanged.
+func (rc *reconciliation) buildBeforeSending(step outbox.Step) outbox.Step {
 	if c, ok := step.(outbox.Call); ok && c.Operation == outbox.SendMessage {
-		if m := p.findMessage(); m == nil || m.request == nil {
+		if m := rc.findMessage(); m == nil || m.request == nil {
 			return outbox.BuildMessage{Until: c.Until}
 		}
 	}
 	return step
 }
 
-// releaseSlot returns the slot at the agent. A large message is dropped, since the slot has reserved its memory.
-func (r *DelegationReconciler) releaseSlot(p *pass) {
-	r.Agents.Slots.Release(p.name.String())
-	if p.message != nil && p.message.bytes > agentpool.FreeMessageBytes {
-		p.message.request = nil
+// releaseSlot releases the slot at the agent. It also drops a large request, whose memory was reserved with the slot.
+func (r *DelegationReconciler) releaseSlot(rc *reconciliation) {
+	r.Agents.Slots.Release(rc.name.String())
+	if rc.message != nil && rc.message.bytes > agentpool.FreeMessageBytes {
+		rc.message.request = nil
 	}
 }
 
-// estimateMessageBytes returns the most that a message may take in memory, before its inputs are read.
+// estimateMessageBytes returns an upper limit for the memory that a message takes, without reading its inputs.
 func (r *DelegationReconciler) estimateMessageBytes(d *v1alpha1.Delegation) int {
 	const objectBytes = 1 << 20
 	inputs, resultBytes := 0, 4<<20
@@ -98,7 +99,8 @@ func (r *DelegationReconciler) estimateMessageBytes(d *v1alpha1.Delegation) int 
 	return countDroppedBytes(d) + countInlineBytes(&d.Spec.Message) + min(inputs, message.MaxBytes)
 }
 
-// inputError is a problem that the user reads in a condition. Other errors are temporary.
+// inputError is a problem with an input that is reported to the user in a condition. Any other error from reading an
+// input is temporary, and fails the reconcile.
 type inputError outbox.Problem
 
 func (e *inputError) Error() string { return e.Message }
@@ -111,15 +113,15 @@ func newInputError(reason v1alpha1.Reason, format string, args ...any) error {
 	return e
 }
 
-// buildMessage builds the message as it would be sent now, or notes why it can't be built. The pass must have a slot
-// with estimateMessageBytes, of which it returns what it doesn't need.
-func (r *DelegationReconciler) buildMessage(ctx context.Context, p *pass) error {
-	d, err := getUncached(ctx, r.Live, p.delegation)
+// buildMessage builds the message from its current inputs, or records in the message's body why it can't be built. The
+// caller must hold a slot for estimateMessageBytes. buildMessage releases the bytes that the message doesn't need.
+func (r *DelegationReconciler) buildMessage(ctx context.Context, rc *reconciliation) error {
+	d, err := getComplete(ctx, r.Live, rc.delegation)
 	if err != nil {
 		return err
 	}
-	p.delegation, p.message = d, nil
-	m := &builtMessage{uid: d.UID, envelope: outbox.Address(d, p.related, p.agent.NamesContexts)}
+	rc.delegation, rc.message = d, nil
+	m := &builtMessage{uid: d.UID, envelope: outbox.Address(d, rc.related, rc.agent.NamesContexts)}
 	m.body.Content.Message = message.DigestSpec(d)
 	inputs := inputReader{
 		r: r, d: d, results: results.NewReader(r.Live, r.Bucket, d.Namespace),
@@ -128,7 +130,7 @@ func (r *DelegationReconciler) buildMessage(ctx context.Context, p *pass) error 
 	built, err := message.Build(d, m.envelope, func(from v1alpha1.ValueSource) (message.Value, error) {
 		return inputs.read(ctx, from)
 	})
-	if err == nil && r.Bucket == nil && p.isConfidential() {
+	if err == nil && r.Bucket == nil && rc.isConfidential() {
 		err = newInputError(v1alpha1.ReasonInvalidSpec, "spec.output.store is Bucket, but %v. Then the message is sent",
 			results.ErrNoBucket)
 	}
@@ -144,8 +146,8 @@ func (r *DelegationReconciler) buildMessage(ctx context.Context, p *pass) error 
 	default:
 		return err
 	}
-	r.Agents.Slots.Shrink(p.name.String(), m.bytes)
-	p.message = m
+	r.Agents.Slots.Shrink(rc.name.String(), m.bytes)
+	rc.message = m
 	return nil
 }
 
@@ -154,7 +156,7 @@ type inputReader struct {
 	r       *DelegationReconciler
 	d       *v1alpha1.Delegation
 	results *results.Reader
-	// resultBytes counts the results that were read.
+	// resultBytes is the total size of the results that have been read.
 	resultBytes int64
 	// keys has the values that the message takes from the ConfigMaps and Secrets that were read, by kind/name.
 	keys map[string]auth.Object
@@ -195,7 +197,7 @@ func (in *inputReader) readResult(ctx context.Context, ref *v1alpha1.ArtifactRef
 			message.MaxBytes, entry.Location)
 	}
 	v.Content, err = in.results.Read(ctx, entry)
-	return v, explainResult(in.d.Namespace, ref, err)
+	return v, explainReadError(in.d.Namespace, ref, err)
 }
 
 // readKey returns one key of a ConfigMap or Secret.
@@ -235,8 +237,8 @@ func (in *inputReader) readObject(ctx context.Context, kind, name string) (auth.
 		return object, err
 	}
 	maps.DeleteFunc(object.Values, func(key string, _ []byte) bool {
-		return !slices.ContainsFunc(in.d.Spec.Message.Parts, func(p v1alpha1.Part) bool {
-			from := ptr.Deref(p.ValueFrom, v1alpha1.ValueSource{})
+		return !slices.ContainsFunc(in.d.Spec.Message.Parts, func(part v1alpha1.Part) bool {
+			from := ptr.Deref(part.ValueFrom, v1alpha1.ValueSource{})
 			return ptr.Equal(cmp.Or(from.ConfigMapKeyRef, from.SecretKeyRef), &v1alpha1.KeyReference{Name: name, Key: key})
 		})
 	})
@@ -245,14 +247,14 @@ func (in *inputReader) readObject(ctx context.Context, kind, name string) (auth.
 	return object, nil
 }
 
-// findResult returns the entry of a result.
+// findResult returns the status entry of the result that ref names.
 func (in *inputReader) findResult(
 	ctx context.Context, ref *v1alpha1.ArtifactReference,
 ) (entry v1alpha1.ArtifactStatus, _ error) {
 	if in.sources[ref.Delegation] == nil {
 		source, err := in.r.findCompletedSource(ctx, in.d, ref.Delegation)
 		if err == nil {
-			source, err = getUncached(ctx, in.r.Live, source)
+			source, err = getComplete(ctx, in.r.Live, source)
 		}
 		if err != nil {
 			return entry, err
@@ -300,17 +302,18 @@ func (r *DelegationReconciler) findCompletedSource(
 	}
 }
 
-// recheckBucket returns how soon a message is built again if it waits for the bucket; zero otherwise. No event says
-// that the bucket is back.
-func recheckBucket(problem *outbox.Problem) time.Duration {
+// bucketRecheckInterval returns how soon to build a message again that waits for the bucket, and zero for any other
+// message. No watch event announces that the bucket is available again.
+func bucketRecheckInterval(problem *outbox.Problem) time.Duration {
 	if problem == nil || problem.Reason != v1alpha1.ReasonResultsNotStored {
 		return 0
 	}
 	return 10 * time.Second
 }
 
-// explainResult makes an inputError of a lasting failure to read a result, and of a failure of the bucket.
-func explainResult(namespace string, ref *v1alpha1.ArtifactReference, err error) error {
+// explainReadError converts an error from reading a result into an inputError, if the error is permanent or comes from
+// the bucket. It returns other errors unchanged.
+func explainReadError(namespace string, ref *v1alpha1.ArtifactReference, err error) error {
 	if errors.Is(err, results.ErrBucket) || errors.Is(err, results.ErrNoBucket) {
 		return newInputError(v1alpha1.ReasonResultsNotStored,
 			"%s of Delegation %s can't be read: %v. When that is corrected, the message is sent",

@@ -55,7 +55,7 @@ func TestTaskThatHasEndedIsNotCanceled(t *testing.T) {
 	c.create(d)
 	d.Status = v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseWorking, State: v1alpha1.TaskStateWorking, TaskID: "task-1"}
 	c.writeStatusOf(d)
-	c.pass(d)
+	c.reconcile(d)
 	if phase, cancels := c.read(d).Status.Phase, len(agent.received("CancelTask")); phase != v1alpha1.PhaseCompleted || cancels > 0 {
 		t.Errorf("the job is %s after %d requests to cancel, want Completed after none", phase, cancels)
 	}
@@ -168,7 +168,7 @@ func (r brokenReader) Get(ctx context.Context, key client.ObjectKey, o client.Ob
 
 func TestMessagesAreNotSent(t *testing.T) {
 	c := newCluster(t)
-	c.Clock = clocktesting.NewFakePassiveClock(time.Now()) // the time that a pass takes would shorten its pause
+	c.Clock = clocktesting.NewFakePassiveClock(time.Now()) // the time that a reconcile takes would shorten its pause
 	stopped, stop := context.WithCancel(t.Context())
 	stop()
 	for _, s := range []struct {
@@ -197,7 +197,7 @@ func TestMessagesAreNotSent(t *testing.T) {
 			result, err := c.Reconcile(s.ctx, ctrl.Request{NamespacedName: client.ObjectKeyFromObject(d)})
 			c.beforeWrite = func() error { return nil }
 			if err != nil || result.RequeueAfter > s.again || result.RequeueAfter < s.again*9/10 {
-				t.Errorf("the next pass is after %s, error %v; want %s", result.RequeueAfter, err, s.again)
+				t.Errorf("the next reconcile is after %s, error %v; want %s", result.RequeueAfter, err, s.again)
 			}
 			if n, journal := len(agent.received("SendMessage")), c.read(d).Annotations[v1alpha1.AttemptAnnotation]; n != 0 || journal != "" {
 				t.Errorf("%d messages were sent, and the journal has %q", n, journal)
@@ -243,11 +243,11 @@ func TestMessagesWaitForTheirTurn(t *testing.T) {
 			takeTurns(4500 * time.Millisecond)
 			reads := 0
 			c.beforeRead = func(string) {
-				if reads++; reads == 2 { // the pass reads again after its wait
+				if reads++; reads == 2 { // the reconcile reads again after its wait
 					takeTurns(s.until) // a lost turn would come again too late
 				}
 			}
-			c.pass(d)
+			c.reconcile(d)
 			if n, phase := len(agent.received("SendMessage")), c.read(d).Status.Phase; n != s.sent || (phase == v1alpha1.PhaseUndelivered) != (n == 0) {
 				t.Errorf("%d messages were sent, and the phase is %s; want %d", n, phase, s.sent)
 			}
@@ -301,7 +301,7 @@ func TestQueuedMessageUsesTheCurrentAgent(t *testing.T) {
 			c.create(d)
 			other := slots.Request{Holder: "other", Agent: ra.UID, Limits: slots.Limits{InFlight: 1, PerSecond: 100}}
 			c.Agents.Slots.Acquire(other)
-			c.pass(d)
+			c.reconcile(d)
 			if n := len(agent.received("SendMessage")); n != 0 {
 				t.Fatal("the message was sent without a slot")
 			}
@@ -310,7 +310,7 @@ func TestQueuedMessageUsesTheCurrentAgent(t *testing.T) {
 			if name := <-c.woken; name != client.ObjectKeyFromObject(d) {
 				t.Fatalf("%s has the free slot", name)
 			}
-			c.pass(d)
+			c.reconcile(d)
 			calls := agent.received("SendMessage")
 			if len(calls) == 0 && s.path == "" {
 				calls = []agentCall{{URL: agent.URL}}
@@ -349,7 +349,7 @@ func TestHintsOfOtherReplicas(t *testing.T) {
 	})
 	d := newDelegation(ns, "")
 	c.create(d)
-	c.pass(d)
+	c.reconcile(d)
 	for _, s := range []struct {
 		name, hint string
 		polls      int
@@ -361,7 +361,7 @@ func TestHintsOfOtherReplicas(t *testing.T) {
 		t.Run(s.name, func(t *testing.T) {
 			c.annotate(d, v1alpha1.HintAnnotation, s.hint)
 			before := c.read(d).ResourceVersion
-			result := c.pass(d)
+			result := c.reconcile(d)
 			if n := len(agent.received("GetTask")); n != s.polls {
 				t.Errorf("%d polls, want %d", n, s.polls)
 			}
@@ -369,33 +369,33 @@ func TestHintsOfOtherReplicas(t *testing.T) {
 				t.Error("a write without news")
 			}
 			if result.RequeueAfter == 0 || result.Priority == nil || *result.Priority != 0 {
-				t.Errorf("the next pass: %+v; want one with priority 0", result)
+				t.Errorf("the next reconcile: %+v; want one with priority 0", result)
 			}
 		})
 	}
 }
 
-func TestHintForAnUnusableAgentStartsNoPass(t *testing.T) {
+func TestHintForAnUnusableAgentTriggersNoReconcile(t *testing.T) {
 	c := newCluster(t)
 	ns := c.newNamespace()
 	ra := c.newAgent(ns, startAgent(t, nil).URL, nil)
 	d := newDelegation(ns, "")
 	c.create(d)
-	c.pass(d)
+	c.reconcile(d)
 	ra.Status.Card = &v1alpha1.CardStatus{RequiredExtensions: []string{"https://example.com/extension"}}
 	c.writeStatusOf(ra)
 	for range 2 { // the write that reports the problem adds the finalizer again
 		d = c.read(d)
 		d.Finalizers, d.Annotations[v1alpha1.HintAnnotation] = nil, "one"
 		c.update(d)
-		c.pass(d)
+		c.reconcile(d)
 	}
 	before := len(c.woken)
 	for range 5 {
-		c.pass(d)
+		c.reconcile(d)
 	}
 	if n := len(c.woken) - before; n > 0 {
-		t.Errorf("5 passes started %d more", n)
+		t.Errorf("5 reconciles started %d more", n)
 	}
 }
 
@@ -406,7 +406,7 @@ func TestSecondClaimOfAQuestionConflicts(t *testing.T) {
 	claim := func(name string) error {
 		question := v1alpha1.Question{Number: 1, Time: metav1.Now(), Reply: &v1alpha1.Reply{Name: name, UID: types.UID(name)}}
 		status := v1alpha1.DelegationStatus{Questions: []v1alpha1.Question{question}}
-		return c.updateJob(t.Context(), &pass{scope: scope{delegation: newDelegation(job.Namespace, "")}}, outbox.UpdateJob{Job: job, Update: outbox.Update{Status: status}})
+		return c.updateJob(t.Context(), &reconciliation{loadedState: loadedState{delegation: newDelegation(job.Namespace, "")}}, outbox.UpdateJob{Job: job, Update: outbox.Update{Status: status}})
 	}
 	c.must(claim("first"))
 	if err := claim("second"); !apierrors.IsConflict(err) {
@@ -418,7 +418,7 @@ func TestSecondClaimOfAQuestionConflicts(t *testing.T) {
 }
 
 func TestCallsOfAnEarlierRetryAreForgotten(t *testing.T) {
-	d, m := done(), &memory{calls: outbox.Calls{{Operation: outbox.ListTasks}: {}}}
+	d, m := done(), &delegationMemory{calls: outbox.Calls{{Operation: outbox.ListTasks}: {}}}
 	if m.forgetEarlierRetry(d); len(m.calls) != 1 {
 		t.Error("the lookup was forgotten without a retry")
 	}
@@ -446,10 +446,10 @@ func TestCallsEndAfterADeletionOrACancel(t *testing.T) {
 				ctx, end := context.WithCancel(t.Context())
 				defer end()
 				r := &DelegationReconciler{}
-				r.setOpenCall(r.remember(types.NamespacedName{Name: "d"}, "uid-1"), openCall{end, s.canLookUp})
+				r.setRunningCall(r.ensureMemory(types.NamespacedName{Name: "d"}, "uid-1"), runningCall{end, s.canLookUp})
 				d := &v1alpha1.Delegation{ObjectMeta: s.d}
 				d.Spec.Cancel = s.isCanceled
-				r.endCallAfterStop(d)
+				r.cancelCallAfterGracePeriod(d)
 				time.Sleep(time.Minute - time.Second)
 				if ctx.Err() != nil {
 					t.Error("the call ended within a minute")
@@ -479,7 +479,7 @@ func TestCallsEndInAShutdown(t *testing.T) {
 		defer silentClient.Close()
 		c := fake.NewClientBuilder().WithScheme(newScheme()).WithObjects(ra).Build()
 		r := &DelegationReconciler{Clock: clock.RealClock{}, Agents: newPool(agentpool.Config{Client: c, Credentials: &auth.Keeper{}})}
-		p := &pass{scope: scope{delegation: newDelegation("books", ""), memory: &memory{calls: outbox.Calls{}}}}
+		p := &reconciliation{loadedState: loadedState{delegation: newDelegation("books", ""), memory: &delegationMemory{calls: outbox.Calls{}}}}
 		if p.agent, err = r.Agents.Connect(t.Context(), p.delegation); err != nil {
 			t.Fatal(err)
 		}
@@ -487,15 +487,15 @@ func TestCallsEndInAShutdown(t *testing.T) {
 		ctx, stop := context.WithCancel(t.Context())
 		time.AfterFunc(time.Second, stop)
 		began := time.Now()
-		p.manager = ctx
-		err = r.call(t.Context(), p, outbox.Call{Operation: outbox.CancelTask, TaskID: "t-1"})
+		p.managerCtx = ctx
+		err = r.callWhenAllowed(t.Context(), p, outbox.Call{Operation: outbox.CancelTask, TaskID: "t-1"})
 		if took := time.Since(began) - time.Second; err != nil || took != CallShutdownTimeout {
 			t.Errorf("the call ended %s after the shutdown began, error %v; want %s", took, err, CallShutdownTimeout)
 		}
 	})
 }
 
-func TestPassesAtTheStart(t *testing.T) {
+func TestReconcilesAtStartup(t *testing.T) {
 	setup := newCluster(t)
 	ns := setup.newNamespace()
 	states := map[string]func(*v1alpha1.Delegation){
@@ -536,7 +536,7 @@ func TestPassesAtTheStart(t *testing.T) {
 	c.create(later)
 	eventually(t, func() bool { return c.read(later).Status.Phase == v1alpha1.PhasePending })
 	if hasPass("finished") {
-		t.Error("a finished Delegation caused a pass")
+		t.Error("a finished Delegation caused a reconcile")
 	}
 }
 
@@ -564,7 +564,7 @@ func TestTimeToLiveWaitsForDependents(t *testing.T) {
 			c.create(source, dependent)
 			complete(source)
 			isKept := func() bool {
-				c.pass(source)
+				c.reconcile(source)
 				found, err := findDelegation(t.Context(), c.admin, ns, source.Name)
 				c.must(err)
 				return found != nil
@@ -572,8 +572,8 @@ func TestTimeToLiveWaitsForDependents(t *testing.T) {
 			if !isKept() {
 				t.Fatal("the source was deleted while a Delegation needs it")
 			}
-			if !slices.Contains(c.mapConversation(t.Context(), dependent), ctrl.Request{NamespacedName: client.ObjectKeyFromObject(source)}) {
-				t.Error("the end of the dependent starts no pass over the source")
+			if !slices.Contains(c.mapDependents(t.Context(), dependent), ctrl.Request{NamespacedName: client.ObjectKeyFromObject(source)}) {
+				t.Error("the end of the dependent starts no reconcile of the source")
 			}
 			complete(dependent)
 			eventually(t, func() bool { return !isKept() })
@@ -587,7 +587,7 @@ func TestReplyReadsItsJobFromTheAPIServerBeforeItsAttempt(t *testing.T) {
 	send := outbox.Call{Operation: outbox.SendMessage}
 	job := newDelegation(c.newNamespace(), "")
 	c.create(job)
-	p := &pass{manager: t.Context(), hasTurn: true}
+	p := &reconciliation{managerCtx: t.Context(), hasRateToken: true}
 	p.related.Job = job.DeepCopy()
 	if hasChanged, err := c.refreshJob(t.Context(), p, send); hasChanged || err != nil {
 		t.Fatalf("an unchanged job holds the reply back: %t, %v", hasChanged, err)
@@ -597,8 +597,8 @@ func TestReplyReadsItsJobFromTheAPIServerBeforeItsAttempt(t *testing.T) {
 		return nil
 	}
 	attempt := func() {
-		p.loaded = time.Now()
-		c.must(c.call(t.Context(), p, send))
+		p.loadedAt = time.Now()
+		c.must(c.callWhenAllowed(t.Context(), p, send))
 	}
 	job.Spec.Cancel = true
 	c.must(c.admin.Update(t.Context(), job))

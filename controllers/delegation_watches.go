@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/go-logr/logr"
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/equality"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -27,7 +28,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
 )
 
-// This file says which events start a pass over which Delegation.
+// This file defines which events trigger a reconcile of which Delegation.
 
 // SetupWithManager registers the controller, its watches and its indexes.
 func (r *DelegationReconciler) SetupWithManager(mgr ctrl.Manager) error {
@@ -43,15 +44,22 @@ func (r *DelegationReconciler) SetupWithManager(mgr ctrl.Manager) error {
 			builder.WithPredicates(predicate.LabelChangedPredicate{}))
 	}
 	watchSecrets(b, r.Agents, r.mapSource(auth.KindSecret))
-	options := shareWorkers(delegationWorkers, r)
+	options := newFairOptions(delegationWorkers, r)
 	options.RateLimiter = workqueue.NewTypedItemExponentialFailureRateLimiter[reconcile.Request](
 		5*time.Millisecond, maxWriteBackoff)
+	options.LogConstructor = func(req *reconcile.Request) logr.Logger { // with the keys that the audit log has too
+		log := mgr.GetLogger().WithValues("controller", "delegation")
+		if req == nil {
+			return log
+		}
+		return log.WithValues("namespace", req.Namespace, "delegation", req.Name)
+	}
 	return b.Named("delegation").
-		For(&v1alpha1.Delegation{}, builder.WithPredicates(ignoreNotifier, needsPass)).
-		Watches(&v1alpha1.Delegation{}, handler.EnqueueRequestsFromMapFunc(r.mapConversation),
-			builder.WithPredicates(afterStart, ignoreNotifier)).
-		Watches(&v1alpha1.Delegation{}, handler.Funcs{UpdateFunc: r.watchStop}).
-		Watches(&v1alpha1.Delegation{}, r.watchPlaces()).
+		For(&v1alpha1.Delegation{}, builder.WithPredicates(ignoreNotifier, ignoreFinished)).
+		Watches(&v1alpha1.Delegation{}, handler.EnqueueRequestsFromMapFunc(r.mapDependents),
+			builder.WithPredicates(ignoreInitialList, ignoreNotifier)).
+		Watches(&v1alpha1.Delegation{}, handler.Funcs{UpdateFunc: r.onDeleteOrCancel}).
+		Watches(&v1alpha1.Delegation{}, r.countActiveTasks()).
 		Watches(&v1alpha1.RemoteAgent{}, handler.EnqueueRequestsFromMapFunc(r.mapAgent),
 			builder.WithPredicates(predicate.Funcs{UpdateFunc: hasChangedBeyondContact})).
 		WatchesMetadata(&corev1.ConfigMap{}, handler.EnqueueRequestsFromMapFunc(r.mapSource(auth.KindConfigMap))).
@@ -60,44 +68,49 @@ func (r *DelegationReconciler) SetupWithManager(mgr ctrl.Manager) error {
 		Complete(r)
 }
 
-// countPassBytes counts the whole object, which each write returns. The cache doesn't know the size of a finished one.
-func (r *DelegationReconciler) countPassBytes(name types.NamespacedName) int {
+// estimateReconcileBytes implements budgetedReconciler. It counts what the cache has dropped, because the API server
+// returns the whole object after each write. The size of a finished Delegation is unknown, so it assumes a large one.
+func (r *DelegationReconciler) estimateReconcileBytes(name types.NamespacedName) int {
 	const finishedBytes = 512 << 10
 	d, _ := findDelegation(context.Background(), r.Client, name.Namespace, name.Name,
 		client.UnsafeDisableDeepCopy, client.DisableReadYourWritesConsistency)
 	switch {
-	case d == nil, needsNoPass(d):
+	case d == nil, canSkipReconcile(d):
 		return 0
-	case needsNoAgent(d):
+	case outbox.IsSettled(d):
 		return finishedBytes
 	}
 	return countDroppedBytes(d)
 }
 
-// postponePass returns the slot that may be reserved for the Delegation, since other namespaces may share its agent.
-func (r *DelegationReconciler) postponePass(name types.NamespacedName) {
+// releaseWhilePostponed implements budgetedReconciler. It releases the Delegation's slot at the agent, which
+// Delegations of other namespaces may be waiting for.
+func (r *DelegationReconciler) releaseWhilePostponed(name types.NamespacedName) {
 	r.Agents.Slots.Release(name.String())
 }
 
-// watchStop starts no pass. It ends the call of a pass in progress, which can't see a deletion or a cancel.
-func (r *DelegationReconciler) watchStop(
+// onDeleteOrCancel enqueues nothing. It interrupts a reconcile that is blocked in a call to the agent, and so can't see
+// that its Delegation was deleted or canceled.
+func (r *DelegationReconciler) onDeleteOrCancel(
 	_ context.Context, e event.UpdateEvent, _ workqueue.TypedRateLimitingInterface[reconcile.Request],
 ) {
-	r.endCallAfterStop(e.ObjectNew.(*v1alpha1.Delegation))
+	r.cancelCallAfterGracePeriod(e.ObjectNew.(*v1alpha1.Delegation))
 }
 
-// needsPass ignores Delegations that need nothing: very many at the start, and each one after its task's last write. If
-// another replica made that write, the next poll's pass cleans up here.
-var needsPass = predicate.Funcs{
+// ignoreFinished filters out the events of Delegations that need no reconcile: the many finished ones in the initial
+// list, and the update that finishes a Delegation with a task. If another replica made that update, this process frees
+// its memory in the reconcile of the next scheduled poll.
+var ignoreFinished = predicate.Funcs{
 	CreateFunc: func(e event.CreateEvent) bool {
-		return !e.IsInInitialList || !needsNoPass(e.Object.(*v1alpha1.Delegation))
+		return !e.IsInInitialList || !canSkipReconcile(e.Object.(*v1alpha1.Delegation))
 	},
 	UpdateFunc: func(e event.UpdateEvent) bool {
-		return e.ObjectOld.(*v1alpha1.Delegation).Status.TaskID == "" || !needsNoPass(e.ObjectNew.(*v1alpha1.Delegation))
+		return e.ObjectOld.(*v1alpha1.Delegation).Status.TaskID == "" || !canSkipReconcile(e.ObjectNew.(*v1alpha1.Delegation))
 	},
 }
 
-// hasChangedBeyondContact keeps a RemoteAgent's last contact from starting a pass over all its Delegations.
+// hasChangedBeyondContact filters out updates of a RemoteAgent that only report the result of recent calls. Each would
+// trigger a reconcile of all the agent's Delegations.
 func hasChangedBeyondContact(e event.UpdateEvent) bool {
 	strip := func(o client.Object) *v1alpha1.RemoteAgent {
 		ra := o.(*v1alpha1.RemoteAgent).DeepCopy()
@@ -108,7 +121,8 @@ func hasChangedBeyondContact(e event.UpdateEvent) bool {
 	return !equality.Semantic.DeepEqual(strip(e.ObjectOld), strip(e.ObjectNew))
 }
 
-// listRequests is listCached for event handlers. If it misses a write of this process, that write has its own event.
+// listRequests returns a request for each Delegation under a key of an index. The list may miss a write of this
+// process, but that write causes an event of its own.
 func (r *DelegationReconciler) listRequests(ctx context.Context, namespace, index, key string) []reconcile.Request {
 	listed, err := listCached(ctx, r.Client, namespace, index, key)
 	if err != nil {
@@ -126,7 +140,8 @@ func (r *DelegationReconciler) mapAgent(ctx context.Context, o client.Object) []
 	return r.listRequests(ctx, metav1.NamespaceAll, byAgent, client.ObjectKeyFromObject(o).String())
 }
 
-// mapNamespace returns the Delegations of a Namespace, whose labels changed, that name RemoteAgents of others.
+// mapNamespace returns the Delegations of a Namespace that use a RemoteAgent in another namespace. The Namespace's
+// labels decide whether they may.
 func (r *DelegationReconciler) mapNamespace(ctx context.Context, o client.Object) []reconcile.Request {
 	return r.listRequests(ctx, o.GetName(), byForeignAgent, foreign)
 }
@@ -142,9 +157,10 @@ func (r *DelegationReconciler) mapSource(kind string) handler.MapFunc {
 	}
 }
 
-// mapConversation returns the Delegations that wait for a change of one: those that refine it, take its results or
-// reply to it, the next messages of its context, and for a reply the other replies to its job.
-func (r *DelegationReconciler) mapConversation(ctx context.Context, o client.Object) []reconcile.Request {
+// mapDependents returns the Delegations that may be waiting for a change of the given Delegation. These are the ones
+// that refine it, take its results or reply to it, the next ones in its context, and the finished ones whose expiry it
+// delays. For a reply, they also include the other replies to the same job.
+func (r *DelegationReconciler) mapDependents(ctx context.Context, o client.Object) []reconcile.Request {
 	d := o.(*v1alpha1.Delegation)
 	requests := slices.Concat(
 		r.listRequests(ctx, d.Namespace, byRefines, d.Name),
@@ -155,8 +171,8 @@ func (r *DelegationReconciler) mapConversation(ctx context.Context, o client.Obj
 	if d.Spec.Continues == nil {
 		return requests
 	}
-	// A reply that still waits doesn't concern the others. Otherwise n replies would cause n² passes.
-	// An event handler must not wait for writes: all later events would wait too.
+	// A reply that is still waiting unblocks no other reply. Enqueuing them anyway would make n replies cause n²
+	// reconciles. The read doesn't wait for this process's writes, because that would delay all later events.
 	now, _ := findDelegation(ctx, r.Client, d.Namespace, d.Name, client.DisableReadYourWritesConsistency)
 	if now != nil && now.UID == d.UID && outbox.IsWaiting(now) && outbox.IsWaiting(d) {
 		return requests
@@ -164,7 +180,8 @@ func (r *DelegationReconciler) mapConversation(ctx context.Context, o client.Obj
 	return append(requests, r.listRequests(ctx, d.Namespace, byContinues, d.Spec.Continues.Name)...)
 }
 
-// listExpiringSources returns the finished Delegations with a time to live that may have waited for the end of d.
+// listExpiringSources returns the finished Delegations that d depends on and that have a time to live. They don't
+// expire until d has finished.
 func (r *DelegationReconciler) listExpiringSources(ctx context.Context, d *v1alpha1.Delegation) []reconcile.Request {
 	names := listRefined(d)
 	for _, source := range listSources(d) {
@@ -175,7 +192,7 @@ func (r *DelegationReconciler) listExpiringSources(ctx context.Context, d *v1alp
 	var requests []reconcile.Request
 	for _, name := range names {
 		source, _ := findDelegation(ctx, r.Client, d.Namespace, name, client.DisableReadYourWritesConsistency)
-		if source != nil && outbox.HasTimeToLive(source) && needsNoAgent(source) {
+		if source != nil && outbox.HasTimeToLive(source) && outbox.IsSettled(source) {
 			requests = append(requests, reconcile.Request{NamespacedName: client.ObjectKeyFromObject(source)})
 		}
 	}

@@ -1,8 +1,19 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
-// Package controllers has the reconcilers. The one for Delegations loads the state, asks internal/outbox for the next
-// step, performs it, and repeats. Start reading at delegation.go.
+// Package controllers has the operator's four controllers. Only the controller of a kind writes that kind's status.
+//
+//   - DelegationReconciler (delegation*.go) loads the state of a Delegation, asks internal/outbox for the next step,
+//     performs that step, and repeats. Start reading at delegation.go.
+//   - RemoteAgentReconciler (remoteagent*.go) checks an agent's credentials and card, and selects its endpoint.
+//   - ScheduleReconciler (schedule.go) creates the runs of a DelegationSchedule.
+//   - RunOwnerReconciler (runowner.go) makes a run the owner of its replies.
+//
+// A job is a Delegation that starts a task, and a reply is a Delegation that answers a question of a job's task. The
+// journal is an annotation in which the operator records each attempt to send a message before it makes the attempt.
+//
+// The cache drops most fields of finished Delegations, and large messages. Read cache_trim.go before you use a field
+// of a cached object.
 package controllers
 
 // +kubebuilder:rbac:groups=a2a.delegation.dev,resources=delegations,verbs=get;list;watch;create;patch;delete

@@ -4,6 +4,7 @@
 package controllers
 
 import (
+	"context"
 	"strings"
 
 	"github.com/go-logr/logr"
@@ -29,14 +30,16 @@ const (
 	eventBurst = 100
 )
 
-// announce emits the events of a status write, and logs, counts and traces what it changed.
-func (r *DelegationReconciler) announce(p *pass, old, d *v1alpha1.Delegation, event *outbox.Event) {
+// reportStatusChange emits the Events, metrics, trace and log lines for a status update that has succeeded.
+func (r *DelegationReconciler) reportStatusChange(
+	ctx context.Context, rc *reconciliation, old, d *v1alpha1.Delegation, event *outbox.Event,
+) {
 	now := r.Clock.Now()
 	changes := outbox.Compare(&old.Status, &d.Status)
-	r.emit(d, changes.RecoveredEvent(&d.Status))
-	r.emit(d, event)
+	r.emitEvent(d, changes.RecoveredEvent(&d.Status))
+	r.emitEvent(d, event)
 	name := types.NamespacedName{} // a Delegation could name any number of agents that don't exist
-	if p.agent.UID != "" {
+	if rc.agent.UID != "" {
 		name = d.AgentKey()
 	}
 	telemetry.CountChanges(name, old, d, now)
@@ -46,7 +49,7 @@ func (r *DelegationReconciler) announce(p *pass, old, d *v1alpha1.Delegation, ev
 	if !changes.HasMoved {
 		return
 	}
-	log := loggerOf(d).WithValues("taskId", d.Status.TaskID, "attempt", d.Status.Attempts)
+	log := loggerFor(ctx, d).WithValues("taskId", d.Status.TaskID, "attempt", d.Status.Attempts)
 	if changes.RecoveredBy != "" {
 		log.Info("recovered", "by", changes.RecoveredBy)
 	}
@@ -62,26 +65,25 @@ func (r *DelegationReconciler) announce(p *pass, old, d *v1alpha1.Delegation, ev
 	log.Info(message, "phase", d.Status.Phase, "reason", d.Status.Reason())
 }
 
-// loggerOf returns a Delegation's logger. Unlike the logger of a pass, it has no id that differs each time.
-func loggerOf(d *v1alpha1.Delegation) logr.Logger {
-	return ctrl.Log.WithName("delegation").
-		WithValues("namespace", d.Namespace, "delegation", d.Name, "agent", d.AgentKey().String())
+// loggerFor returns the reconcile's logger, with the Delegation's agent as a further key.
+func loggerFor(ctx context.Context, d *v1alpha1.Delegation) logr.Logger {
+	return ctrl.LoggerFrom(ctx).WithName("delegation").WithValues("agent", d.AgentKey().String())
 }
 
 // logCall logs a call at a higher verbosity. The only text from the agent is the beginning of an error.
-func logCall(d *v1alpha1.Delegation, r *outbox.Result) {
-	loggerOf(d).V(1).Info("called", "call", r.Operation, "attempt", r.Attempt.Number,
+func logCall(ctx context.Context, d *v1alpha1.Delegation, r *outbox.Result) {
+	loggerFor(ctx, d).V(1).Info("called", "call", r.Operation, "attempt", r.Attempt.Number,
 		"outcome", r.Outcome, "code", r.Code, "detail", truncate(r.Detail, maxLogged))
 }
 
-func (r *DelegationReconciler) emit(d *v1alpha1.Delegation, e *outbox.Event) {
+func (r *DelegationReconciler) emitEvent(d *v1alpha1.Delegation, e *outbox.Event) {
 	if e != nil {
-		emit(r.Recorder, d, nil, "Deliver", *e)
+		emitEvent(r.Recorder, d, nil, "Deliver", *e)
 	}
 }
 
-// emit emits an Event about an object, and about a related one if it isn't nil.
-func emit(to events.EventRecorder, about, related runtime.Object, action string, e outbox.Event) {
+// emitEvent emits an Event about an object. The related object may be nil.
+func emitEvent(to events.EventRecorder, about, related runtime.Object, action string, e outbox.Event) {
 	kind := corev1.EventTypeNormal
 	if e.IsWarning {
 		kind = corev1.EventTypeWarning
@@ -92,8 +94,8 @@ func emit(to events.EventRecorder, about, related runtime.Object, action string,
 // truncate cuts a text to n bytes without breaking a character.
 func truncate(s string, n int) string { return strings.ToValidUTF8(s[:min(len(s), n)], "") }
 
-// limitedRecorder drops Events beyond a rate; the status says the same. When thousands of Delegations change together,
-// Events would delay the writes that matter. Warnings have a rate of their own.
+// limitedRecorder drops the Events that exceed a rate limit. When thousands of Delegations change together, their
+// Events would delay the status updates, which have the same information. Warnings have a separate limit.
 type limitedRecorder struct {
 	events.EventRecorder
 	limits map[string]*rate.Limiter

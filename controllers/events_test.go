@@ -45,7 +45,7 @@ func TestLimitEvents(t *testing.T) {
 
 func TestEventsHaveNoControlCharacters(t *testing.T) {
 	recorder := events.NewFakeRecorder(1)
-	emit(recorder, &v1alpha1.Delegation{}, nil, "Deliver", outbox.Event{Reason: "Failed", Message: "a\x1b\u202eb\nc"})
+	emitEvent(recorder, &v1alpha1.Delegation{}, nil, "Deliver", outbox.Event{Reason: "Failed", Message: "a\x1b\u202eb\nc"})
 	if got, want := <-recorder.Events, "Normal Failed ab c"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}

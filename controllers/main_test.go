@@ -119,7 +119,7 @@ func newClusterOf(t *testing.T, mgr ctrl.Manager) *cluster {
 	return c
 }
 
-// newPool returns a pool whose calls start no pass over a RemoteAgent.
+// newPool returns a pool whose calls start no reconcile of a RemoteAgent.
 func newPool(config agentpool.Config) *agentpool.Pool {
 	config.Clock = clock.RealClock{}
 	pool := agentpool.New(config)
@@ -184,10 +184,10 @@ func (c *cluster) must(err error) {
 	}
 }
 
-// unhooked returns a client whose writes the reconciler sees in its next pass, and that calls no hook.
+// unhooked returns a client whose writes the reconciler sees in its next reconcile, and that calls no hook.
 func (c *cluster) unhooked() client.Client { return c.Client.(*hookedClient).Client }
 
-// create creates objects. The reconciler sees them in its next pass.
+// create creates objects. The reconciler sees them in its next reconcile.
 func (c *cluster) create(objects ...client.Object) {
 	c.Helper()
 	for _, o := range objects {
@@ -195,13 +195,13 @@ func (c *cluster) create(objects ...client.Object) {
 	}
 }
 
-// writeStatusOf writes the status of an object, as another process would. The reconciler sees it in its next pass.
+// writeStatusOf writes the status of an object, as another process would. The reconciler sees it in its next reconcile.
 func (c *cluster) writeStatusOf(o client.Object) {
 	c.Helper()
 	c.must(c.unhooked().Status().Update(c.Context(), o))
 }
 
-// update writes an object except its status. The reconciler sees it in its next pass.
+// update writes an object except its status. The reconciler sees it in its next reconcile.
 func (c *cluster) update(o client.Object) {
 	c.Helper()
 	c.must(c.Client.Update(c.Context(), o))
@@ -215,8 +215,8 @@ func (c *cluster) read(d *v1alpha1.Delegation) *v1alpha1.Delegation {
 	return out
 }
 
-// pass makes one pass over a Delegation.
-func (c *cluster) pass(d *v1alpha1.Delegation) ctrl.Result {
+// reconcile runs one reconcile of a Delegation.
+func (c *cluster) reconcile(d *v1alpha1.Delegation) ctrl.Result {
 	c.Helper()
 	result, err := c.Reconcile(c.Context(), ctrl.Request{NamespacedName: client.ObjectKeyFromObject(d)})
 	c.must(err)

@@ -21,7 +21,8 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/kube/listaccess"
 )
 
-// ownKinds are the kinds whose absence the controllers act on, for example by removing a finalizer.
+// ownKinds are the operator's kinds. The controllers act when an object of these kinds is missing, for example by
+// removing a finalizer, so an incomplete cache would mislead them.
 var ownKinds = []string{
 	nameKind(&v1alpha1.Delegation{}), nameKind(&v1alpha1.RemoteAgent{}), nameKind(&v1alpha1.DelegationSchedule{}),
 }
@@ -33,7 +34,8 @@ func nameKind(example runtime.Object) string {
 	return fmt.Sprintf("%T", example)
 }
 
-// NamespaceAccess lets the manager work although it may not list some of its namespaces.
+// NamespaceAccess keeps the manager working when it isn't allowed to list some of its namespaces, for example because
+// one was deleted.
 type NamespaceAccess struct{ tracker listaccess.Tracker }
 
 // NewCache is a cache.NewCacheFunc. The options must have NewInformer, as those of CacheOptions do.
@@ -53,8 +55,9 @@ func (a *NamespaceAccess) NewCache(config *rest.Config, o cache.Options) (cache.
 // CheckReady is the manager's readiness check. It doesn't depend on leadership, so a rolling update can't deadlock.
 func (a *NamespaceAccess) CheckReady(*http.Request) error { return a.tracker.CheckReady() }
 
-// guardedCache refuses reads of a namespace while it has only some of ownKinds. When a namespace can be listed again,
-// its kinds arrive one by one. A RemoteAgent would otherwise seem unused, or a schedule's run deleted.
+// guardedCache fails the reads of a namespace while only some of ownKinds are synced for it. When the manager regains
+// access to a namespace, the informers sync one after another. In between, a RemoteAgent would seem unused, or the run
+// of a schedule would seem deleted.
 type guardedCache struct {
 	cache.Cache
 	tracker *listaccess.Tracker
@@ -74,8 +77,9 @@ func (c guardedCache) List(ctx context.Context, list client.ObjectList, opts ...
 	return c.Cache.List(ctx, list, opts...)
 }
 
-// checkComplete accepts a namespace that lacks all kinds. It has nothing to reconcile, and a Delegation of another
-// namespace needs a condition that says that its RemoteAgent is missing.
+// checkComplete returns an error if a namespace is partly synced. If no kind is synced, reads are allowed: the
+// namespace has nothing to reconcile, and a Delegation of another namespace must be able to report that its RemoteAgent
+// is missing.
 func (c guardedCache) checkComplete(namespace string) error {
 	missing := slices.DeleteFunc(c.tracker.ListMissingKinds(namespace),
 		func(kind string) bool { return !slices.Contains(ownKinds, kind) })

@@ -20,11 +20,12 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/agentpool/polls"
 	"github.com/delegation-dev/delegation-operator/internal/agentpool/push"
+	"github.com/delegation-dev/delegation-operator/internal/outbox"
 )
 
-// This file receives push notifications. Nothing depends on them: tasks are polled anyway.
+// This file handles the push notifications of agents. They only speed things up: the operator polls tasks anyway.
 
-// relayTimeout limits the write that passes a push on to the leader.
+// relayTimeout limits the patch that forwards a push notification to the leader.
 const relayTimeout = 10 * time.Second
 
 // Pushes turns push notifications into polls. Every replica receives pushes, but only the leader polls.
@@ -32,7 +33,7 @@ type Pushes struct {
 	// Client reads from the cache.
 	Client client.Client
 	Polls  *polls.Planner
-	// Elected is closed when this process leads.
+	// Elected is closed when this process becomes the leader.
 	Elected <-chan struct{}
 
 	relays push.Throttle
@@ -41,14 +42,14 @@ type Pushes struct {
 // Trigger implements push.Trigger.
 func (p *Pushes) Trigger(ctx context.Context, uid types.UID) error {
 	d, err := p.findByUID(ctx, uid)
-	if err != nil || needsNoAgent(d) {
+	if err != nil || outbox.IsSettled(d) {
 		return err
 	}
 	select {
 	case <-p.Elected:
 		p.Polls.Hint(uid)
 	default:
-		log := ctrl.Log.WithValues("namespace", d.Namespace, "delegation", d.Name)
+		log := ctrl.LoggerFrom(ctx).WithValues("namespace", d.Namespace, "delegation", d.Name)
 		p.relays.Plan(d.Namespace, uid, func() { //nolint:contextcheck // the write outlives the request
 			if err := p.relay(uid); client.IgnoreNotFound(err) != nil && !errors.Is(err, push.ErrUnknown) {
 				log.Info("can't pass a push notification on to the leader; the next poll replaces it", "error", err.Error())
@@ -73,12 +74,12 @@ func (p *Pushes) findByUID(ctx context.Context, uid types.UID) (*v1alpha1.Delega
 	return nil, push.ErrUnknown
 }
 
-// relay passes a push on to the leader, through an annotation.
+// relay forwards a push notification to the leader, by changing an annotation of the Delegation.
 func (p *Pushes) relay(uid types.UID) error {
 	ctx, cancel := context.WithTimeout(context.Background(), relayTimeout)
 	defer cancel()
 	d, err := p.findByUID(ctx, uid)
-	if err != nil || needsNoAgent(d) {
+	if err != nil || outbox.IsSettled(d) {
 		return err
 	}
 	// The API server refuses another UID, so the patch can't reach a new Delegation with the same name.
@@ -91,9 +92,9 @@ func (p *Pushes) relay(uid types.UID) error {
 // PushKeySecret names the Secret with the key of the push tokens. The manager's Role names it too.
 const PushKeySecret = "delegation-operator-push-key"
 
-// PushKey reads the key of the push tokens, and creates its Secret if it is missing. The Secret is never updated. So
-// replicas that start concurrently get the same key, and tokens stay valid across restarts.
-func PushKey(ctx context.Context, c client.Client, namespace string) ([]byte, error) {
+// EnsurePushKey returns the key that signs push tokens, and creates its Secret if that is missing. The Secret is never
+// updated, so replicas that start concurrently get the same key, and tokens stay valid across restarts.
+func EnsurePushKey(ctx context.Context, c client.Client, namespace string) ([]byte, error) {
 	secret := &corev1.Secret{ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: PushKeySecret}}
 	name := client.ObjectKeyFromObject(secret)
 	err := c.Get(ctx, name, secret)

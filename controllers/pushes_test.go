@@ -58,13 +58,13 @@ func TestPushKey(t *testing.T) {
 		for i := range keys {
 			replicas.Go(func() {
 				var err error
-				if keys[i], err = PushKey(t.Context(), c.admin, ns); err != nil {
+				if keys[i], err = EnsurePushKey(t.Context(), c.admin, ns); err != nil {
 					t.Error(err)
 				}
 			})
 		}
 		replicas.Wait()
-		again, err := PushKey(t.Context(), c.admin, ns)
+		again, err := EnsurePushKey(t.Context(), c.admin, ns)
 		c.must(err)
 		for i, key := range keys {
 			if len(key) != push.KeyBytes || !bytes.Equal(key, again) {
@@ -75,7 +75,7 @@ func TestPushKey(t *testing.T) {
 	t.Run("a key that is too short is refused and not replaced, since other replicas may use it", func(t *testing.T) {
 		ns := c.newNamespace()
 		c.create(&corev1.Secret{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: PushKeySecret}, Data: map[string][]byte{"key": []byte("short")}})
-		if _, err := PushKey(t.Context(), c.admin, ns); !errors.Is(err, push.ErrKey) {
+		if _, err := EnsurePushKey(t.Context(), c.admin, ns); !errors.Is(err, push.ErrKey) {
 			t.Errorf("error %v, want %v", err, push.ErrKey)
 		}
 	})

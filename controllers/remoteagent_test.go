@@ -120,11 +120,11 @@ func (e *examiner) trust(keys string) {
 	}
 }
 
-func (e *examiner) inspect() (*v1alpha1.RemoteAgentStatus, verdict) {
+func (e *examiner) inspect() (*v1alpha1.RemoteAgentStatus, checkResult) {
 	e.t.Helper()
 	s := e.ra.Status.DeepCopy()
 	s.ObservedGeneration = e.ra.Generation
-	v, err := e.r.inspect(e.t.Context(), e.ra, s)
+	v, err := e.r.runChecks(e.t.Context(), e.ra, s)
 	if err != nil {
 		e.t.Fatal(err)
 	}
@@ -391,7 +391,7 @@ func TestProblemsWithoutAWatchAreExaminedAgain(t *testing.T) {
 		{Kind: auth.KindSecret, Cause: auth.ErrUnreadable}:       true,
 		{Kind: auth.KindServiceAccount, Cause: auth.ErrNotFound}: true,
 	} {
-		if got := (&RemoteAgentReconciler{Agents: newPool(agentpool.Config{})}).judgeAuth(&problem).needsRetry; got != want {
+		if got := (&RemoteAgentReconciler{Agents: newPool(agentpool.Config{})}).classifyAuthError(&problem).needsRetry; got != want {
 			t.Errorf("%s, %v: examined again: %t", problem.Kind, problem.Cause, got)
 		}
 	}
@@ -559,7 +559,7 @@ func TestRemoteAgentReconcile(t *testing.T) {
 	ra := &v1alpha1.RemoteAgent{ObjectMeta: metav1.ObjectMeta{Namespace: c.newNamespace(), Name: "orders"}, Spec: specOfCard(server.URL)}
 	c.create(ra)
 	r := &RemoteAgentReconciler{Client: c.Client, Clock: clock.RealClock{}, retries: newCardRetries(), Agents: c.Agents}
-	for range 2 { // the first pass adds the finalizer
+	for range 2 { // the first reconcile adds the finalizer
 		_, err := r.Reconcile(t.Context(), ctrl.Request{NamespacedName: client.ObjectKeyFromObject(ra)})
 		c.must(err)
 	}
@@ -575,7 +575,7 @@ func TestRemoteAgentReconcile(t *testing.T) {
 	}
 }
 
-// Each call of a Delegation starts a pass over its RemoteAgent.
+// Each call of a Delegation starts a reconcile of its RemoteAgent.
 func TestCardIsReadOnlyWhenItIsDue(t *testing.T) {
 	c := newCluster(t)
 	var reads atomic.Int32
@@ -588,7 +588,7 @@ func TestCardIsReadOnlyWhenItIsDue(t *testing.T) {
 	c.create(ra)
 	now := clocktesting.NewFakeClock(time.Now())
 	r := &RemoteAgentReconciler{Client: c.Client, Clock: now, retries: newCardRetries(), Agents: c.Agents}
-	pass := func(after string, want int32) {
+	reconcile := func(after string, want int32) {
 		t.Helper()
 		_, err := r.Reconcile(t.Context(), ctrl.Request{NamespacedName: client.ObjectKeyFromObject(ra)})
 		c.must(errors.Join(err, c.Client.Get(t.Context(), client.ObjectKeyFromObject(ra), ra)))
@@ -602,17 +602,17 @@ func TestCardIsReadOnlyWhenItIsDue(t *testing.T) {
 		now.Step(time.Second)
 		v.RecordContact(&outbox.Result{Exchange: ex, At: now.Now()})
 	}
-	pass("the finalizer", 0)
-	pass("the first examination", 1)
+	reconcile("the finalizer", 0)
+	reconcile("the first examination", 1)
 	call(wire.Exchange{Outcome: wire.Accepted})
-	if pass("a call", 1); !meta.IsStatusConditionTrue(ra.Status.Conditions, v1alpha1.ConditionReachable) {
+	if reconcile("a call", 1); !meta.IsStatusConditionTrue(ra.Status.Conditions, v1alpha1.ConditionReachable) {
 		t.Errorf("the call isn't in the status: %+v", ra.Status.Conditions)
 	}
 	call(wire.Exchange{Outcome: wire.NotSent, Code: wire.CodeEgressDenied})
-	pass("a denied connection", 2)
-	pass("no further call", 2)
+	reconcile("a denied connection", 2)
+	reconcile("no further call", 2)
 	now.Step(cardRefresh)
-	pass("the refresh interval", 3)
+	reconcile("the refresh interval", 3)
 }
 
 func TestShortNameOfAServiceGetsItsNamespace(t *testing.T) {
@@ -672,7 +672,7 @@ func TestDeletionsWaitForUsers(t *testing.T) {
 			users[client.ObjectKeyFromObject(d).String()] = true
 		}
 	}
-	got, err := (&RemoteAgentReconciler{Client: c.Client, Clock: c.Clock, Agents: c.Agents}).listUsers(t.Context(), ra)
+	got, err := (&RemoteAgentReconciler{Client: c.Client, Clock: c.Clock, Agents: c.Agents}).listBlockingDelegations(t.Context(), ra)
 	c.must(err)
 	for i := range got {
 		if name := client.ObjectKeyFromObject(&got[i]).String(); !users[name] {

@@ -20,7 +20,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/auth"
 )
 
-// This file says which events start a pass over which RemoteAgent.
+// This file defines which events trigger a reconcile of which RemoteAgent.
 
 // SetupWithManager registers the controller, its watches and its index.
 func (r *RemoteAgentReconciler) SetupWithManager(mgr ctrl.Manager) error {
@@ -43,22 +43,23 @@ func (r *RemoteAgentReconciler) SetupWithManager(mgr ctrl.Manager) error {
 		For(&v1alpha1.RemoteAgent{},
 			builder.WithPredicates(predicate.Or(predicate.GenerationChangedPredicate{}, finalizersChanged))).
 		Watches(&v1alpha1.Delegation{}, handler.EnqueueRequestsFromMapFunc(r.mapDelegation),
-			builder.WithPredicates(afterStart)).
+			builder.WithPredicates(ignoreInitialList)).
 		WatchesMetadata(&corev1.ConfigMap{}, handler.EnqueueRequestsFromMapFunc(r.mapReference(auth.KindConfigMap))).
 		WatchesRawSource(queue).
-		WithOptions(shareWorkers(agentWorkers, nil)).
+		WithOptions(newFairOptions(agentWorkers, nil)).
 		Complete(r)
 }
 
-// finalizersChanged lets the event of a RemoteAgent's own finalizer through, whose write ends a pass.
+// finalizersChanged accepts updates of the finalizers. Reconcile returns after it has patched the finalizer, and relies
+// on this event to continue.
 var finalizersChanged = predicate.Funcs{
 	UpdateFunc: func(e event.UpdateEvent) bool {
 		return !slices.Equal(e.ObjectOld.GetFinalizers(), e.ObjectNew.GetFinalizers())
 	},
 }
 
-// mapDelegation returns the RemoteAgent of a Delegation, if that concerns it: the message became several tasks, or the
-// RemoteAgent is being deleted and waits for it.
+// mapDelegation returns the RemoteAgent of a Delegation in two cases: the Delegation has recorded duplicate tasks, or
+// the RemoteAgent is being deleted and may be waiting for the Delegation.
 func (r *RemoteAgentReconciler) mapDelegation(ctx context.Context, o client.Object) []reconcile.Request {
 	d := o.(*v1alpha1.Delegation)
 	name := d.AgentKey()

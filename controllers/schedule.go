@@ -31,7 +31,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/schedule"
 )
 
-// bySchedule lists the runs of a DelegationSchedule, by its name.
+// bySchedule indexes Delegations by the name of the DelegationSchedule that they are a run of.
 const bySchedule = "schedule"
 
 // runsPerPage is how many runs one request lists from the API server.
@@ -40,7 +40,8 @@ const runsPerPage = 50
 // scheduleAction is the action of Events.
 const scheduleAction = "Schedule"
 
-// ScheduleReconciler makes the Delegations of DelegationSchedules.
+// ScheduleReconciler creates, cancels and deletes the runs of DelegationSchedules. A run is a Delegation that a
+// schedule has created. internal/schedule decides what to do.
 type ScheduleReconciler struct {
 	Client client.Client
 	// Live reads from the API server.
@@ -49,16 +50,14 @@ type ScheduleReconciler struct {
 	Clock    clock.PassiveClock
 }
 
-// SetupWithManager registers the controller and its watches. Its index is one of those of the Delegations.
+// SetupWithManager registers the controller and its watches. It needs the index bySchedule, which DelegationReconciler
+// registers.
 func (r *ScheduleReconciler) SetupWithManager(mgr ctrl.Manager) error {
-	if err := r.setUpRunOwners(mgr); err != nil {
-		return err
-	}
 	return ctrl.NewControllerManagedBy(mgr).Named("delegationschedule").
 		For(&v1alpha1.DelegationSchedule{}, builder.WithPredicates(predicate.Funcs{UpdateFunc: hasChangedBeyondConditions})).
 		Watches(&v1alpha1.Delegation{}, handler.EnqueueRequestsFromMapFunc(mapRun),
-			builder.WithPredicates(afterStart, ignoreNotifier)).
-		WithOptions(shareWorkers(scheduleWorkers, nil)).
+			builder.WithPredicates(ignoreInitialList, ignoreNotifier)).
+		WithOptions(newFairOptions(scheduleWorkers, nil)).
 		Complete(r)
 }
 
@@ -100,7 +99,7 @@ func (r *ScheduleReconciler) Reconcile(ctx context.Context, req ctrl.Request) (c
 	if err := stopIfUndecodable(ctx, r.Client, s, r.Clock.Now()); err != nil {
 		return requeueIfStale(err)
 	}
-	in, err := r.loadInput(ctx, s)
+	in, err := r.adoptAndListRuns(ctx, s)
 	for step := 0; err == nil && step < maxSteps; step++ {
 		plan := schedule.Decide(in)
 		if err = r.applyPlan(ctx, &in, plan); err != nil || plan.Create != nil {
@@ -124,8 +123,11 @@ func (r *ScheduleReconciler) Reconcile(ctx context.Context, req ctrl.Request) (c
 	return ctrl.Result{}, client.IgnoreNotFound(err)
 }
 
-// loadInput lists the runs from the cache. It waits only for the cache to show the latest run, not for all writes.
-func (r *ScheduleReconciler) loadInput(ctx context.Context, s *v1alpha1.DelegationSchedule) (schedule.Input, error) {
+// adoptAndListRuns returns the input of schedule.Decide. It lists the runs from the cache, and adopts those that have
+// no owner. It waits until the cache shows the latest run, but not for this process's other writes.
+func (r *ScheduleReconciler) adoptAndListRuns(
+	ctx context.Context, s *v1alpha1.DelegationSchedule,
+) (schedule.Input, error) {
 	in := schedule.Input{Now: r.Clock.Now(), Schedule: s, Needed: map[types.UID]bool{}}
 	if last := s.Status.LastScheduleTime; last != nil {
 		latest := client.ObjectKey{Namespace: s.Namespace, Name: schedule.RunName(s, last.Time)}
@@ -151,8 +153,8 @@ func (r *ScheduleReconciler) loadInput(ctx context.Context, s *v1alpha1.Delegati
 	return in, err
 }
 
-// adoptRun makes the schedule the owner of a run that a restore has left without one. The cache may still hold a
-// deleted schedule, and the garbage collector would delete a run that got such an owner.
+// adoptRun makes the schedule the owner of a run that has lost its owner in a restore from a backup. It first reads the
+// schedule from the API server: if the cached schedule has been deleted, the garbage collector would delete the run.
 func (r *ScheduleReconciler) adoptRun(
 	ctx context.Context, s *v1alpha1.DelegationSchedule, run *v1alpha1.Delegation,
 ) error {
@@ -170,8 +172,8 @@ func (r *ScheduleReconciler) adoptRun(
 	return client.IgnoreNotFound(patchWithLock(ctx, r.Client, run, read))
 }
 
-// applyPlan carries out a plan. Before any action it writes the status, even if unchanged: that write fails if the plan
-// was made from an old version.
+// applyPlan carries out a plan. Before any action it updates the status, even if that is unchanged, because the update
+// conflicts if the plan was made from an outdated schedule.
 func (r *ScheduleReconciler) applyPlan(ctx context.Context, in *schedule.Input, plan schedule.Plan) error {
 	hasActions := plan.Create != nil || len(plan.Cancel)+len(plan.Delete) > 0
 	if hasActions || !equality.Semantic.DeepEqual(in.Schedule.Status, plan.Status) {
@@ -183,7 +185,7 @@ func (r *ScheduleReconciler) applyPlan(ctx context.Context, in *schedule.Input, 
 		in.Schedule = s
 	}
 	for _, e := range plan.Events {
-		emit(r.Recorder, in.Schedule, nil, scheduleAction, e)
+		emitEvent(r.Recorder, in.Schedule, nil, scheduleAction, e)
 	}
 	for _, run := range plan.Cancel {
 		canceled := run.DeepCopy()
@@ -212,7 +214,7 @@ func (r *ScheduleReconciler) createRun(ctx context.Context, in *schedule.Input, 
 	err := r.Client.Create(ctx, run)
 	switch {
 	case err == nil:
-		emit(r.Recorder, in.Schedule, run, scheduleAction,
+		emitEvent(r.Recorder, in.Schedule, run, scheduleAction,
 			outbox.Event{Reason: schedule.EventRunCreated, Message: "created Delegation " + run.Name})
 		in.Runs = append(in.Runs, run)
 	case apierrors.IsAlreadyExists(err):
@@ -227,7 +229,8 @@ func (r *ScheduleReconciler) createRun(ctx context.Context, in *schedule.Input, 
 	return nil
 }
 
-// addUncachedRuns adds other managers' runs that the cache lacks, and reports whether there were any.
+// addUncachedRuns adds the runs to the input that another replica has created and that the cache doesn't show yet. It
+// reports whether there were any.
 func (r *ScheduleReconciler) addUncachedRuns(ctx context.Context, in *schedule.Input) (bool, error) {
 	s := in.Schedule
 	if !schedule.IsSerial(s) {

@@ -87,8 +87,8 @@ func (c *datingClient) List(ctx context.Context, list client.ObjectList, opts ..
 	return cmp.Or(c.Client.List(ctx, list, opts...), meta.EachListItem(list, c.setCreationTime))
 }
 
-// pass makes a pass over the schedule as the API server has it, and reads it again.
-func (w *scheduling) pass() error {
+// reconcile runs a reconcile of the schedule as the API server has it, and reads it again.
+func (w *scheduling) reconcile() error {
 	w.Helper()
 	eventually(w.T, func() bool {
 		cached := &v1alpha1.DelegationSchedule{}
@@ -99,11 +99,11 @@ func (w *scheduling) pass() error {
 	return err
 }
 
-// passUntil makes passes until something is so: a list of runs may be older than the last write.
-func (w *scheduling) passUntil(isSo func() bool) {
+// reconcileUntil reconciles until something is so: a list of runs may be older than the last write.
+func (w *scheduling) reconcileUntil(isSo func() bool) {
 	w.Helper()
 	eventually(w.T, func() bool {
-		_ = w.pass() // a refused run is an error, for the backoff
+		_ = w.reconcile() // a refused run is an error, for the backoff
 		return isSo()
 	})
 }
@@ -136,13 +136,13 @@ func TestSchedules(t *testing.T) {
 	c := newCluster(t)
 	t.Run("a decision on an old status creates no run", func(t *testing.T) {
 		w := newScheduling(c, nil)
-		in, err := w.r.loadInput(t.Context(), w.s.DeepCopy())
+		in, err := w.r.adoptAndListRuns(t.Context(), w.s.DeepCopy())
 		c.must(err)
 		in.Schedule.Status = schedule.Decide(in).Status
 		c.writeStatusOf(in.Schedule)
 		plan := schedule.Decide(in) // it changes nothing in the status
 		c.must(c.admin.Get(t.Context(), client.ObjectKeyFromObject(w.s), w.s))
-		w.passUntil(w.hasRun(w.due)) // another manager
+		w.reconcileUntil(w.hasRun(w.due)) // another manager
 		run := w.runs()[0]
 		c.must(c.admin.Delete(t.Context(), &run))
 		if err := w.r.applyPlan(t.Context(), &in, plan); plan.Create == nil || !apierrors.IsConflict(err) || len(w.runs()) != 0 {
@@ -173,18 +173,18 @@ func TestSchedules(t *testing.T) {
 			d.Name, d.Spec.MessageID = schedule.RunName(w.s, w.due), schedule.MessageID(w.s, w.due)
 			s.change(w, d)
 			c.create(d)
-			w.passUntil(func() bool { return w.hasRun(w.due)() || w.s.Status.LastMissedTime != nil })
+			w.reconcileUntil(func() bool { return w.hasRun(w.due)() || w.s.Status.LastMissedTime != nil })
 			if w.hasRun(w.due)() != s.isRun || len(w.runs()) != 1 {
 				t.Errorf("%d runs, %+v", len(w.runs()), w.s.Status)
 			}
 			next := w.due.Add(time.Hour)
 			w.clock.SetTime(next)
-			w.passUntil(w.hasRun(next))
+			w.reconcileUntil(w.hasRun(next))
 		})
 	}
 	t.Run("a plan from before an edit creates no run, and the next run has the edited template", func(t *testing.T) {
 		w := newScheduling(c, func(spec *v1alpha1.DelegationScheduleSpec) { spec.Template.Spec.Author = "bob" })
-		in, err := w.r.loadInput(t.Context(), w.s.DeepCopy())
+		in, err := w.r.adoptAndListRuns(t.Context(), w.s.DeepCopy())
 		c.must(err)
 		plan := schedule.Decide(in)
 		w.s.Spec.Schedule, w.s.Spec.Template.Spec.Author = "0 * * * *", "mallory"
@@ -192,19 +192,19 @@ func TestSchedules(t *testing.T) {
 		if err := w.r.applyPlan(t.Context(), &in, plan); plan.Create == nil || !apierrors.IsConflict(err) {
 			t.Errorf("planned %v, error %v; want a run and a conflict", plan.Create, err)
 		}
-		w.passUntil(w.hasRun(w.due))
+		w.reconcileUntil(w.hasRun(w.due))
 		if runs := w.runs(); len(runs) != 1 || runs[0].Spec.Author != "mallory" {
 			t.Errorf("got the runs %+v; want one by mallory", runs)
 		}
 	})
 	t.Run("Replace cancels the earlier run, and waits for its end", func(t *testing.T) {
 		w := newScheduling(c, func(spec *v1alpha1.DelegationScheduleSpec) { spec.ConcurrencyPolicy = v1alpha1.ConcurrencyReplace })
-		w.passUntil(w.hasRun(w.due))
+		w.reconcileUntil(w.hasRun(w.due))
 		first := w.runs()[0]
 		w.setPhase(&first, v1alpha1.PhaseWorking)
 		next := w.due.Add(time.Hour)
 		w.clock.SetTime(next.Add(time.Second))
-		w.passUntil(func() bool {
+		w.reconcileUntil(func() bool {
 			first = w.runs()[0]
 			return first.Spec.Cancel && strings.Contains(meta.FindStatusCondition(w.s.Status.Conditions, v1alpha1.ConditionReady).Message, "waits for the end of")
 		})
@@ -212,24 +212,24 @@ func TestSchedules(t *testing.T) {
 			t.Fatalf("%d runs while the first is in progress", n)
 		}
 		w.setPhase(&first, v1alpha1.PhaseCanceled)
-		w.passUntil(w.hasRun(next))
+		w.reconcileUntil(w.hasRun(next))
 	})
 	t.Run("a run has the template's author, and its question shows until it is closed", func(t *testing.T) {
 		w := newScheduling(c, func(spec *v1alpha1.DelegationScheduleSpec) { spec.Template.Spec.Author = "anna" })
-		w.passUntil(w.hasRun(w.due))
+		w.reconcileUntil(w.hasRun(w.due))
 		run, asked := w.runs()[0], w.due.Add(time.Minute).UTC()
 		run.Status.Questions = []v1alpha1.Question{{Number: 1, Time: metav1.NewTime(asked)}}
 		w.setPhase(&run, v1alpha1.PhaseInputRequired)
-		w.passUntil(func() bool { return w.reason() == v1alpha1.ReasonRunAsks })
+		w.reconcileUntil(func() bool { return w.reason() == v1alpha1.ReasonRunAsks })
 		if text := w.s.Status.Conditions[0].Message; run.Spec.Author != "anna" || !strings.Contains(text, asked.Format(time.RFC3339)) {
 			t.Errorf("the author is %q, and the schedule says: %s", run.Spec.Author, text)
 		}
 		w.setPhase(&run, v1alpha1.PhaseWorking)
-		w.passUntil(func() bool { return w.reason() == v1alpha1.ReasonScheduled })
+		w.reconcileUntil(func() bool { return w.reason() == v1alpha1.ReasonScheduled })
 	})
 	t.Run("Forbid asks the API server for runs that the cache doesn't have yet", func(t *testing.T) {
 		w := newScheduling(c, func(spec *v1alpha1.DelegationScheduleSpec) { spec.ConcurrencyPolicy = v1alpha1.ConcurrencyForbid })
-		w.passUntil(w.hasRun(w.due))
+		w.reconcileUntil(w.hasRun(w.due))
 		w.clock.SetTime(w.due.Add(time.Hour + time.Second))
 		in := schedule.Input{Now: w.clock.Now(), Schedule: w.s.DeepCopy()}
 		plan := schedule.Decide(in)
@@ -246,14 +246,14 @@ func TestSchedules(t *testing.T) {
 		for i := range 3 {
 			at := w.due.Add(time.Duration(i) * time.Hour)
 			w.clock.SetTime(at.Add(time.Second))
-			w.passUntil(w.hasRun(at))
+			w.reconcileUntil(w.hasRun(at))
 			for _, d := range w.runs() {
 				if !d.Status.Phase.Finished() {
 					w.setPhase(&d, v1alpha1.PhaseCompleted)
 				}
 			}
 		}
-		w.passUntil(func() bool { return len(w.runs()) == 1 })
+		w.reconcileUntil(func() bool { return len(w.runs()) == 1 })
 		if got, want := w.runs()[0].Name, schedule.RunName(w.s, w.due.Add(2*time.Hour)); got != want {
 			t.Errorf("%s is left, want %s", got, want)
 		}
@@ -286,25 +286,25 @@ func TestRefusedRuns(t *testing.T) {
 			w := newScheduling(c, func(spec *v1alpha1.DelegationScheduleSpec) {
 				spec.Template.Metadata.Labels = labels
 			})
-			w.passUntil(func() bool { return w.reason() == v1alpha1.ReasonInvalidSpec })
+			w.reconcileUntil(func() bool { return w.reason() == v1alpha1.ReasonInvalidSpec })
 			before := w.s.ResourceVersion
 			for range 3 {
-				_ = w.pass()
+				_ = w.reconcile()
 			}
 			if w.s.ResourceVersion != before || !meta.IsStatusConditionTrue(w.s.Status.Conditions, v1alpha1.ConditionStalled) {
 				t.Errorf("resourceVersion %s, then %s: %+v", before, w.s.ResourceVersion, w.s.Status.Conditions)
 			}
 			w.s.Spec.Template.Metadata.Labels = nil
 			c.update(w.s)
-			w.passUntil(w.hasRun(w.due)) // the user has corrected the template
+			w.reconcileUntil(w.hasRun(w.due)) // the user has corrected the template
 		})
 	}
 	t.Run("another refusal is written, and isn't an event", func(t *testing.T) {
 		w := newScheduling(c, nil)
 		w.r.Client = &refusingClient{Client: w.r.Client}
-		w.passUntil(func() bool { return w.reason() == v1alpha1.ReasonWriteRefused })
+		w.reconcileUntil(func() bool { return w.reason() == v1alpha1.ReasonWriteRefused })
 		was := w.s.DeepCopy()
-		if err := w.pass(); err == nil || w.s.ResourceVersion == was.ResourceVersion {
+		if err := w.reconcile(); err == nil || w.s.ResourceVersion == was.ResourceVersion {
 			t.Errorf("error %v, and the status was written: %t; want both", err, w.s.ResourceVersion != was.ResourceVersion)
 		}
 		if hasChangedBeyondConditions(event.UpdateEvent{ObjectOld: was, ObjectNew: w.s}) {
@@ -360,7 +360,7 @@ func TestSchedulesAcrossClockChanges(t *testing.T) {
 					t.Errorf("NEXT is %s; want %s", w.s.Status.NextLocalTime, local)
 				}
 				w.clock.SetTime(next)
-				w.passUntil(w.hasRun(next))
+				w.reconcileUntil(w.hasRun(next))
 				runs := w.runs()
 				if text := *runs[i].Spec.Message.Parts[0].Text; len(runs) != i+1 || runs[i].Name != "s-"+year+name+"z" || text != local {
 					t.Errorf("run %d of %d is %s with %q; want %s with %q", i+1, len(runs), runs[i].Name, text, name, local)
@@ -387,12 +387,12 @@ func (w *scheduling) restoreRun(at time.Time) *v1alpha1.Delegation {
 func TestRestoredRunCountsForItsSchedule(t *testing.T) {
 	w := newScheduling(newCluster(t), func(spec *v1alpha1.DelegationScheduleSpec) { spec.ConcurrencyPolicy = v1alpha1.ConcurrencyForbid })
 	run := w.restoreRun(w.due.Add(-2 * time.Hour))
-	w.passUntil(func() bool { return len(w.s.Status.Active) > 0 })
+	w.reconcileUntil(func() bool { return len(w.s.Status.Active) > 0 })
 	if run = w.read(run); !metav1.IsControlledBy(run, w.s) || len(w.runs()) != 1 {
 		t.Fatalf("the run has the owners %+v, and there are %d runs; want the schedule and 1", run.OwnerReferences, len(w.runs()))
 	}
 	w.setPhase(run, v1alpha1.PhaseCompleted)
-	w.passUntil(w.hasRun(w.due))
+	w.reconcileUntil(w.hasRun(w.due))
 }
 
 // The garbage collector would delete a run that got a deleted schedule as its owner.
@@ -403,7 +403,7 @@ func TestDeletedScheduleInTheCacheAdoptsNoRun(t *testing.T) {
 	w.must(w.admin.Create(t.Context(), &v1alpha1.DelegationSchedule{
 		ObjectMeta: metav1.ObjectMeta{Namespace: w.s.Namespace, Name: w.s.Name}, Spec: w.s.Spec,
 	}))
-	_, err := w.r.loadInput(t.Context(), w.s)
+	_, err := w.r.adoptAndListRuns(t.Context(), w.s)
 	if owners := w.read(run).OwnerReferences; err != nil || owners != nil {
 		t.Errorf("the run has the owners %+v, error %v; want none", owners, err)
 	}
@@ -414,7 +414,7 @@ func TestRunIsNeededWhileADelegationRefinesIt(t *testing.T) {
 	run, dependent := w.restoreRun(w.due.Add(-2*time.Hour)), newDelegation(w.s.Namespace, "")
 	isNeeded := func(want bool) func() bool {
 		return func() bool {
-			in, err := w.r.loadInput(t.Context(), w.s)
+			in, err := w.r.adoptAndListRuns(t.Context(), w.s)
 			return err == nil && len(in.Runs) == 1 && in.Needed[run.UID] == want
 		}
 	}

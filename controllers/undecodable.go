@@ -21,11 +21,13 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/kube/conditions"
 )
 
-// This file handles objects that have a DecodeError. They lack a field, so the controllers never act on them, and write
-// them only by patches.
+// This file handles objects that have a DecodeError: the API server has stored a value that the Go type can't hold. The
+// decoded object lacks that field, so the controllers don't act on it. They only patch it, since an update would erase
+// the field.
 
 // stopIfUndecodable returns nil if an object was decoded completely. Otherwise it reports the field in the object's
-// conditions, and returns an error that ends the pass. The next edit of the object starts another pass.
+// conditions, and returns an error that ends the reconcile. The next edit of the object triggers another reconcile. If
+// the object is a Delegation that is being deleted, stopIfUndecodable removes its finalizer instead of reporting.
 func stopIfUndecodable(ctx context.Context, c client.Client, o client.Object, now time.Time) error {
 	problem, _, _ := findDecodeFields(o)
 	if problem == "" {

@@ -26,19 +26,20 @@ import (
 
 // This file has what the watches of several controllers share.
 
-// watchSecrets watches the metadata of Secrets, if the operator may list them. The right to list Secrets is the right
-// to read them all, so the operator also works with the right to get single ones. Then it reads them once a minute.
+// watchSecrets watches the metadata of Secrets, if the operator may list them. Permission to list Secrets reveals all
+// of them, so an administrator may grant only get on single Secrets. The controllers then read a Secret that they wait
+// for once a minute.
 func watchSecrets(b *builder.Builder, agents *agentpool.Pool, mapped handler.MapFunc) {
 	if !agents.UnwatchedSecrets {
 		b.WatchesMetadata(&corev1.Secret{}, handler.EnqueueRequestsFromMapFunc(mapped))
 	}
 }
 
-// afterStart ignores the objects that exist at the start. Each gets a pass of its own then.
-var afterStart = predicate.Funcs{CreateFunc: func(e event.CreateEvent) bool { return !e.IsInInitialList }}
+// ignoreInitialList filters out the create events of the informer's initial list. The objects that these events would
+// be mapped to are reconciled at startup anyway.
+var ignoreInitialList = predicate.Funcs{CreateFunc: func(e event.CreateEvent) bool { return !e.IsInInitialList }}
 
-// ignoreNotifier ignores an update that changes nothing but the notifier's record. The cache drops that record from a
-// finished Delegation.
+// ignoreNotifier filters out an update that changes nothing but the notifier's annotation.
 var ignoreNotifier = predicate.Funcs{UpdateFunc: func(e event.UpdateEvent) bool {
 	strip := func(o client.Object) v1alpha1.Delegation {
 		d := *o.(*v1alpha1.Delegation)
@@ -49,7 +50,7 @@ var ignoreNotifier = predicate.Funcs{UpdateFunc: func(e event.UpdateEvent) bool 
 	return !equality.Semantic.DeepEqual(strip(e.ObjectOld), strip(e.ObjectNew))
 }}
 
-// delayedQueue adds objects to the controller's queue that something happened to outside the API server.
+// delayedQueue is a source that lets other components enqueue an object after a delay, for example when a poll is due.
 type delayedQueue struct {
 	queue workqueue.TypedRateLimitingInterface[reconcile.Request]
 	ready chan struct{}
@@ -65,7 +66,7 @@ func (q *delayedQueue) Start(_ context.Context, queue workqueue.TypedRateLimitin
 func newDelayedQueue() *delayedQueue { return &delayedQueue{ready: make(chan struct{})} }
 
 func (q *delayedQueue) add(name types.NamespacedName, after time.Duration) {
-	<-q.ready // passes, and whatever follows from them, begin later
+	<-q.ready // this is brief: callers act on reconciles, which begin after Start
 	q.queue.AddAfter(reconcile.Request{NamespacedName: name}, after)
 }
 

@@ -16,40 +16,42 @@ import (
 )
 
 const (
-	// A call to an agent occupies a worker, and so do the reading of a card and a write that waits for a webhook.
+	// These are the numbers of workers. They are high because a worker blocks while it calls an agent, reads a card or
+	// waits for an admission webhook.
 	delegationWorkers = 1000
 	agentWorkers      = 80
 	scheduleWorkers   = 8
-	// workerShares says that one namespace gets at most a quarter of a controller's workers.
+	// workerShares divides a controller's workers: one namespace may occupy at most a quarter of them.
 	workerShares = 4
-	// maxPassBytesPerNamespace bounds the large objects that the passes of one namespace hold concurrently.
-	maxPassBytesPerNamespace = 16 << 20
+	// maxReconcileBytesPerNamespace limits the total size of one namespace's large objects that are reconciled
+	// concurrently.
+	maxReconcileBytesPerNamespace = 16 << 20
 )
 
-// fairQueue keeps one namespace from occupying all workers of a controller. It holds back a request beyond the
-// namespace's share, and offers it again when it is its turn.
+// fairQueue is a work queue that keeps one namespace from occupying all workers of a controller. It postpones a request
+// whose namespace has used up its share, and adds the request again when the namespace has room.
 type fairQueue struct {
 	priorityqueue.PriorityQueue[reconcile.Request]
-	passes  *slots.Pool
-	workers int
-	taker   turnTaker
+	running    *slots.Pool
+	workers    int
+	reconciler budgetedReconciler
 }
 
-// turnTaker is a reconciler whose objects are large, or hold something while they wait for a pass.
-type turnTaker interface {
-	// countPassBytes returns about how much memory the object takes in a pass.
-	countPassBytes(name types.NamespacedName) int
-	// postponePass returns what others may need until the object gets its pass.
-	postponePass(name types.NamespacedName)
+// budgetedReconciler tells a fairQueue about the resources that its objects use.
+type budgetedReconciler interface {
+	// estimateReconcileBytes returns about how much memory a reconcile of the object takes.
+	estimateReconcileBytes(name types.NamespacedName) int
+	// releaseWhilePostponed releases what is reserved for an object whose reconcile the queue has postponed.
+	releaseWhilePostponed(name types.NamespacedName)
 }
 
-// shareWorkers returns the options of a controller with a fairQueue. The taker may be nil.
-func shareWorkers(workers int, taker turnTaker) controller.Options {
+// newFairOptions returns the options of a controller with a fairQueue. The reconciler may be nil.
+func newFairOptions(workers int, reconciler budgetedReconciler) controller.Options {
 	type queue = workqueue.TypedRateLimitingInterface[reconcile.Request]
 	newQueue := func(name string, backoff workqueue.TypedRateLimiter[reconcile.Request]) queue {
 		inner := priorityqueue.New(name, func(o *priorityqueue.Opts[reconcile.Request]) { o.RateLimiter = backoff })
-		return &fairQueue{PriorityQueue: inner, workers: workers, taker: taker, passes: slots.NewPool(slots.Budget{
-			SlotsPerNamespace: workers / workerShares, BytesPerNamespace: maxPassBytesPerNamespace,
+		return &fairQueue{PriorityQueue: inner, workers: workers, reconciler: reconciler, running: slots.NewPool(slots.Budget{
+			SlotsPerNamespace: workers / workerShares, BytesPerNamespace: maxReconcileBytesPerNamespace,
 			BytesPerAgent: math.MaxInt, Bytes: math.MaxInt,
 		})}
 	}
@@ -60,32 +62,32 @@ func shareWorkers(workers int, taker turnTaker) controller.Options {
 func (q *fairQueue) GetWithPriority() (_ reconcile.Request, priority int, isShutDown bool) {
 	for {
 		req, priority, isShutDown := q.PriorityQueue.GetWithPriority()
-		if isShutDown || q.acquireTurn(req, priority) {
+		if isShutDown || q.acquireWorker(req, priority) {
 			return req, priority, isShutDown
 		}
-		if q.taker != nil {
-			q.taker.postponePass(req.NamespacedName)
+		if q.reconciler != nil {
+			q.reconciler.releaseWhilePostponed(req.NamespacedName)
 		}
 		q.PriorityQueue.Done(req)
 	}
 }
 
-func (q *fairQueue) acquireTurn(req reconcile.Request, priority int) bool {
-	turn := slots.Request{
+func (q *fairQueue) acquireWorker(req reconcile.Request, priority int) bool {
+	worker := slots.Request{
 		Holder: req.String(), Namespace: req.Namespace, Limits: slots.Limits{InFlight: q.workers},
 		Wake: func() { q.Add(req) },
 	}
-	if priority < 0 { // an object of the first list, which a new one overtakes
-		turn.Priority = slots.ForPoll
+	if priority < 0 { // an object of the initial list, which is less urgent than a new object
+		worker.Priority = slots.ForPoll
 	}
-	if q.taker != nil {
-		turn.Bytes = q.taker.countPassBytes(req.NamespacedName)
+	if q.reconciler != nil {
+		worker.Bytes = q.reconciler.estimateReconcileBytes(req.NamespacedName)
 	}
-	return q.passes.Acquire(turn)
+	return q.running.Acquire(worker)
 }
 
-// Done ends the turn of a request.
+// Done releases the request's part of its namespace's share.
 func (q *fairQueue) Done(req reconcile.Request) {
-	q.passes.Release(req.String())
+	q.running.Release(req.String())
 	q.PriorityQueue.Done(req)
 }

@@ -14,26 +14,28 @@ import (
 	ctrl "sigs.k8s.io/controller-runtime"
 )
 
-type fakeTurnTaker struct {
+type fakeBudgetedReconciler struct {
 	bytes     int
 	postponed sync.Map
 }
 
-func (f *fakeTurnTaker) countPassBytes(types.NamespacedName) int { return f.bytes }
-func (f *fakeTurnTaker) postponePass(name types.NamespacedName)  { f.postponed.Store(name, true) }
+func (f *fakeBudgetedReconciler) estimateReconcileBytes(types.NamespacedName) int { return f.bytes }
+func (f *fakeBudgetedReconciler) releaseWhilePostponed(name types.NamespacedName) {
+	f.postponed.Store(name, true)
+}
 
-func TestNamespaceWhosePassesHangLeavesWorkersForOthers(t *testing.T) {
+func TestNamespaceWhoseReconcilesHangLeavesWorkersForOthers(t *testing.T) {
 	const workers, objects = 8, 20
 	for name, c := range map[string]struct{ bytes, running int }{
 		"small objects get a quarter of the workers": {0, workers / workerShares},
-		"large objects get fewer":                    {maxPassBytesPerNamespace, 1},
+		"large objects get fewer":                    {maxReconcileBytesPerNamespace, 1},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				var mu sync.Mutex
 				passes, webhook := map[string]int{}, make(chan struct{})
-				taker := &fakeTurnTaker{bytes: c.bytes}
-				work := shareWorkers(workers, taker).NewQueue("", workqueue.DefaultTypedControllerRateLimiter[ctrl.Request]()).(*fairQueue)
+				taker := &fakeBudgetedReconciler{bytes: c.bytes}
+				work := newFairOptions(workers, taker).NewQueue("", workqueue.DefaultTypedControllerRateLimiter[ctrl.Request]()).(*fairQueue)
 				defer work.ShutDown()
 				for range workers {
 					go func() {
@@ -59,11 +61,11 @@ func TestNamespaceWhosePassesHangLeavesWorkersForOthers(t *testing.T) {
 					t.Errorf("passes: %v, want %d that hang and all of the other namespace", passes, c.running)
 				}
 				if _, ok := taker.postponed.Load(types.NamespacedName{Namespace: "hangs", Name: fmt.Sprint(objects - 1)}); !ok {
-					t.Error("an object that waits for its pass keeps its slot at the agent")
+					t.Error("an object that waits for its reconcile keeps its slot at the agent")
 				}
 				close(webhook)
 				if synctest.Wait(); passes["hangs"] != objects {
-					t.Errorf("%d of %d objects got their pass", passes["hangs"], objects)
+					t.Errorf("%d of %d objects got their reconcile", passes["hangs"], objects)
 				}
 			})
 		})

@@ -32,7 +32,8 @@ func (c *serverClock) wrap(next http.RoundTripper) http.RoundTripper {
 			return resp, err
 		}
 		if date, err := http.ParseTime(resp.Header.Get("Date")); err == nil && time.Until(date).Abs() <= maxCorrection {
-			// The date is in whole seconds, and from some moment of the round trip. An offset that fits it stays.
+			// The header has whole seconds, and was set at some moment of the round trip. Keep the current offset if it
+			// is consistent with that.
 			least, most := time.Until(date), date.Add(time.Second).Sub(sent)
 			c.offset.Store(min(max(c.offset.Load(), int64(least)), int64(most)))
 		}

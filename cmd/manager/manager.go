@@ -77,7 +77,7 @@ func newManager(o *options, tracer *telemetry.Tracer) (ctrl.Manager, error) {
 	return mgr, errors.Join(mgr.AddReadyzCheck("caches", namespaces.CheckReady), register(mgr, o, wall, gauges, tracer))
 }
 
-// register wires the parts together.
+// register creates the agent pool and the controllers, and adds them to the manager.
 func register(
 	mgr ctrl.Manager, o *options, wall *serverClock, gauges *telemetry.Collector, tracer *telemetry.Tracer,
 ) error {
@@ -125,19 +125,21 @@ func register(
 		return err
 	}
 	recorder := controllers.LimitEvents(mgr.GetEventRecorder("delegation-operator"), o.eventQPS)
-	host, _ := os.Hostname() // only for people; the UUID makes each start another holder of attempts
+	host, _ := os.Hostname() // only for readers of the journal; the UUID identifies the process
 	delegations := &controllers.DelegationReconciler{
 		Client: cached, Live: live, Recorder: recorder, Clock: wall, Self: host + "_" + uuid.NewString(),
 		Started: wall.Now(), Agents: agents, Tracer: tracer, Bucket: bucket,
 	}
 	remoteAgents := &controllers.RemoteAgentReconciler{Client: cached, Clock: wall, Agents: agents}
 	schedules := &controllers.ScheduleReconciler{Client: cached, Live: live, Recorder: recorder, Clock: wall}
+	runOwners := &controllers.RunOwnerReconciler{Client: cached}
 	return errors.Join(
 		delegations.SetupWithManager(mgr), remoteAgents.SetupWithManager(mgr), schedules.SetupWithManager(mgr),
-		mgr.Add(agents), mgr.Add(gauges), mgr.AddHealthzCheck("ping", healthz.Ping))
+		runOwners.SetupWithManager(mgr), mgr.Add(agents), mgr.Add(gauges), mgr.AddHealthzCheck("ping", healthz.Ping))
 }
 
-// access is who the manager is and what it may do. Rights that are granted later take effect at the next start.
+// access is the manager's user name and whether it may watch Secrets. A permission that is granted later takes effect
+// at the next start.
 type access struct {
 	user            string
 	canWatchSecrets bool

@@ -161,5 +161,5 @@ func (o *options) readPushKey(ctx context.Context, c client.Client) ([]byte, err
 	if namespace == "" {
 		return nil, errors.New("the manager runs outside a pod: set --push-key-namespace or --push-key-file")
 	}
-	return controllers.PushKey(ctx, c, namespace)
+	return controllers.EnsurePushKey(ctx, c, namespace)
 }

@@ -40,8 +40,8 @@ func (p *Pool) Find(ctx context.Context, d *v1alpha1.Delegation) (*v1alpha1.Remo
 	return ra, nil
 }
 
-// LeadsTo reports whether a Delegation's RemoteAgent leads to an endpoint now.
-func (p *Pool) LeadsTo(ctx context.Context, d *v1alpha1.Delegation, endpoint string) (bool, error) {
+// UsesEndpoint reports whether the current endpoint of a Delegation's RemoteAgent has the given digest.
+func (p *Pool) UsesEndpoint(ctx context.Context, d *v1alpha1.Delegation, endpoint string) (bool, error) {
 	ra, err := p.Find(ctx, d)
 	return ra != nil && ra.Status.Endpoint != nil && digestEndpoint(ra.Status.Endpoint) == endpoint, err
 }
@@ -88,8 +88,8 @@ func isShared(ra *v1alpha1.RemoteAgent) bool {
 	return from == v1alpha1.NamespacesFromAll || from == v1alpha1.NamespacesFromSelector
 }
 
-// explainNotFound is the view of a RemoteAgent that doesn't exist, or that the namespace may not use. The two look the
-// same, so that a namespace can't find out which RemoteAgents exist.
+// explainNotFound returns the Agent for a RemoteAgent that doesn't exist, or that the namespace may not use. The two
+// cases look the same, so that a namespace can't find out which RemoteAgents exist.
 func (p *Pool) explainNotFound(d *v1alpha1.Delegation) Agent {
 	key := d.AgentKey()
 	remedy := fmt.Sprintf("if the name is wrong, create the Delegation again after: kubectl delete delegation -n %s %s",

@@ -28,7 +28,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
 )
 
-// Agent is a RemoteAgent as one Delegation sees it in one pass.
+// Agent is a RemoteAgent as one Delegation sees it in one reconcile.
 type Agent struct {
 	outbox.Agent
 	// UID is empty if there is no RemoteAgent that the Delegation may use.
@@ -72,7 +72,8 @@ func (p *Pool) Connect(ctx context.Context, d *v1alpha1.Delegation) (Agent, erro
 }
 
 func (p *Pool) connectTo(ctx context.Context, ra *v1alpha1.RemoteAgent, d *v1alpha1.Delegation) (Agent, error) {
-	// The deletion of a RemoteAgent waits for its tasks. A reply passes, since such a task may wait for it.
+	// A RemoteAgent that is being deleted accepts no new jobs. It still accepts replies, because its deletion waits for
+	// tasks that may need a reply.
 	isNewWork := d.Spec.Continues == nil && !controllerutil.ContainsFinalizer(d, v1alpha1.DeliveryFinalizer)
 	if ra.DeletionTimestamp != nil && isNewWork {
 		message := fmt.Sprintf("RemoteAgent %q in namespace %s is being deleted", ra.Name, ra.Namespace)
@@ -80,7 +81,7 @@ func (p *Pool) connectTo(ctx context.Context, ra *v1alpha1.RemoteAgent, d *v1alp
 		return Agent{Agent: outbox.Agent{Problem: problem}}, nil
 	}
 	v := readContract(ra)
-	v.state = p.remember(ra)
+	v.state = p.ensureState(ra)
 	v.canPush = v.canPush && !v.state.hasRefusedPush(v.version)
 	isDeleting := d.DeletionTimestamp != nil || ra.DeletionTimestamp != nil
 	ready := meta.FindStatusCondition(ra.Status.Conditions, v1alpha1.ConditionReady)
@@ -139,7 +140,7 @@ func readContract(ra *v1alpha1.RemoteAgent) Agent {
 	return v
 }
 
-// attachClient gives the view its client. An error is an *auth.Error, or temporary.
+// attachClient sets v.Client. An error is either an *auth.Error or temporary.
 func (p *Pool) attachClient(ctx context.Context, ra *v1alpha1.RemoteAgent, v *Agent, isDeleting bool) (err error) {
 	if v.Credentials, err = p.readVersions(ctx, ra, auth.References(ra)); err != nil {
 		if problem := ExplainAuth(err); problem != nil && isDeleting && useLastClient(ra, v) {
@@ -169,8 +170,9 @@ func (p *Pool) attachClient(ctx context.Context, ra *v1alpha1.RemoteAgent, v *Ag
 	return nil
 }
 
-// useLastClient gives the view the client that was made while the Secret existed: a deleted namespace loses its Secrets
-// first. It reports false if that client leads to another endpoint, or if the card's keys may be missing.
+// useLastClient sets v.Client to the client that was made while the Secret still existed, since a namespace that is
+// being deleted loses its Secrets first. It reports false if that client has another endpoint, or if the keys for the
+// card's signature may have been removed.
 func useLastClient(ra *v1alpha1.RemoteAgent, v *Agent) bool {
 	held := v.state.getClient()
 	isUnverified := ra.Spec.Verification != nil && ra.DeletionTimestamp == nil
@@ -265,8 +267,8 @@ func digestCaller(ra *v1alpha1.RemoteAgent) string {
 	return fmt.Sprintf("%x", sum[:8])
 }
 
-// findMissingExtension holds a message back that lacks an extension that the agent requires. A message that may have
-// been sent passes, since the operator has to find its task.
+// findMissingExtension returns a problem if a message lacks an extension that the agent requires. It doesn't check a
+// message that may have been sent already, because the operator has to find that message's task.
 func findMissingExtension(ra *v1alpha1.RemoteAgent, d *v1alpha1.Delegation) *outbox.Problem {
 	if ra.Status.Card == nil || controllerutil.ContainsFinalizer(d, v1alpha1.DeliveryFinalizer) {
 		return nil

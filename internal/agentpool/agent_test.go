@@ -45,7 +45,7 @@ func TestLastClientCancelsTasksAfterTheSecretIsDeleted(t *testing.T) {
 		t.Run(s.name, func(t *testing.T) {
 			a := New(Config{})
 			ra := &v1alpha1.RemoteAgent{ObjectMeta: metav1.ObjectMeta{UID: "uid-1", DeletionTimestamp: s.deleted, Finalizers: []string{"f"}}}
-			a.remember(ra).keepClient(&agentClient{Client: &agent.Client{}, endpoint: digestEndpoint(last)})
+			a.ensureState(ra).keepClient(&agentClient{Client: &agent.Client{}, endpoint: digestEndpoint(last)})
 			ra.Spec.Verification, ra.Status.Endpoint = s.verification, s.endpoint
 			meta.SetStatusCondition(&ra.Status.Conditions, metav1.Condition{Type: v1alpha1.ConditionReady, Status: metav1.ConditionFalse, Reason: "ObjectNotFound"})
 			d := &v1alpha1.Delegation{ObjectMeta: metav1.ObjectMeta{DeletionTimestamp: &now, Finalizers: []string{v1alpha1.DeliveryFinalizer}}}

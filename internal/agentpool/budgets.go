@@ -41,9 +41,9 @@ const (
 	maxUnwrittenPerNamespace, maxUnwritten = 16 << 20, 48 << 20
 )
 
-// ReserveResponses returns the reservation for the large responses of one pass. It counts for the namespace of the
-// Delegation, and during a call for that of its agent. So neither a tenant nor a shared agent can take all
-// reservations.
+// ReserveResponses returns the memory reservation for the large responses of one reconcile. It counts against the
+// Delegation's namespace, and during a call also against the agent's namespace. So neither a tenant nor a shared agent
+// can take all reservations.
 func (p *Pool) ReserveResponses(d *v1alpha1.Delegation) *agent.Reservation {
 	return p.responses.NewReservation("Delegations of "+d.Namespace, "agents of "+d.AgentKey().Namespace)
 }

@@ -22,10 +22,11 @@ import (
 // TaskCallTimeout bounds a call that sends no message, with all its pages.
 const TaskCallTimeout = 30 * time.Second
 
-// AcquireSlot reports whether the Delegation may call the agent now, and hold a message of a size in bytes. If not, it
-// has a place in the agent's queue, and gets a pass when it is its turn. Pool.Slots.Release ends both.
+// AcquireSlot reports whether the Delegation may call the agent now, and hold a message of the given size. If not, the
+// Delegation waits in the agent's queue, and is reconciled when a slot is free. Pool.Slots.Release releases the slot,
+// or removes the Delegation from the queue.
 func (a *Agent) AcquireSlot(priority slots.Priority, bytes int) bool {
-	name, enqueue := a.delegation, a.pool.Polls.Enqueue // the queue must not keep the whole pass in memory
+	name, enqueue := a.delegation, a.pool.Polls.Enqueue // the queued callback must not keep a in memory
 	return a.pool.Slots.Acquire(slots.Request{
 		Holder: name.String(), Namespace: name.Namespace, Agent: a.UID, Limits: a.limits, Priority: priority, Bytes: bytes,
 		Wake: func() { enqueue(name, 0) },
@@ -37,8 +38,8 @@ func (a *Agent) AwaitRate(ctx context.Context) error {
 	return a.pool.Slots.AwaitPace(ctx, a.UID, a.limits)
 }
 
-// TrackTask has the open task of a Delegation polled from now on, and opens a stream for it if there is room. It
-// returns when to poll next; zero if the agent can't be called.
+// TrackTask schedules polls of a Delegation's open task, and opens a stream for the task if the limits allow it. It
+// returns the time of the next poll, or zero if the agent can't be called.
 func (a *Agent) TrackTask(d *v1alpha1.Delegation) time.Time {
 	if a.Client == nil || a.Problem != nil {
 		return time.Time{}
@@ -61,7 +62,7 @@ func (a *Agent) SendMessage(
 		if ex.Outcome != wire.Refused || ex.Code != wire.CodePushNotSupported {
 			return ex
 		}
-		a.recordRefusedPush()
+		a.recordRefusedPush(ctx)
 	}
 	return a.Client.SendMessage(ctx, token, request)
 }
@@ -70,7 +71,7 @@ func (a *Agent) SendMessage(
 func (a *Agent) CreatePushConfig(ctx context.Context, d *v1alpha1.Delegation) {
 	a.callAboutPush(ctx, d, func(ctx context.Context, offer *a2a.PushConfig) {
 		if ex := a.Client.CreatePushConfig(ctx, d.Status.TaskID, offer); ex.Code == wire.CodePushNotSupported {
-			a.recordRefusedPush()
+			a.recordRefusedPush(ctx)
 		}
 	})
 }
@@ -115,13 +116,14 @@ func withPush(request *a2a.SendMessageRequest, offer *a2a.PushConfig) *a2a.SendM
 }
 
 // recordRefusedPush remembers that the agent refuses push notifications, until its RemoteAgent or its card changes.
-func (a *Agent) recordRefusedPush() {
+func (a *Agent) recordRefusedPush(ctx context.Context) {
 	a.canPush = false
 	a.state.mu.Lock()
 	defer a.state.mu.Unlock()
 	a.state.noPushVersion = a.version
-	log.Log.Info("the agent refuses push notifications; it is asked again when its RemoteAgent or its card changes",
-		"namespace", a.state.name.Namespace, "remoteAgent", a.state.name.Name)
+	log.FromContext(ctx).Info(
+		"the agent refuses push notifications; it is asked again when its RemoteAgent or its card changes",
+		"agent", a.state.name.String())
 }
 
 func (s *agentState) hasRefusedPush(version string) bool {

@@ -17,7 +17,8 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
 )
 
-// contactDelay collects the calls for one write, so that an agent that fails every other call costs few writes.
+// contactDelay batches the results of calls into one status update, so that an agent that fails every other call causes
+// few writes.
 const contactDelay = 2 * time.Second
 
 // Contact is what this process's calls have shown of one generation of a RemoteAgent.
@@ -50,7 +51,7 @@ func (p *Pool) LastContact(ra *v1alpha1.RemoteAgent) Contact {
 	return c
 }
 
-// RecordContact notes what a call has shown of the agent, and plans a pass over its RemoteAgent.
+// RecordContact records whether a call reached the agent and was authenticated, and enqueues the RemoteAgent.
 func (a *Agent) RecordContact(result *outbox.Result) {
 	defer a.pool.EnqueueAgent(a.state.name, contactDelay)
 	a.state.mu.Lock()

@@ -4,7 +4,7 @@
 // Package agentpool owns all that the manager keeps for agents: clients, slots, polls, streams, push offers and the
 // last contact. It also owns the budgets that keep one namespace or one agent from stopping the others; see budgets.go.
 //
-// A pass over a Delegation gets its Agent from Pool.Connect, and makes all its calls through that Agent.
+// Each reconcile of a Delegation gets its Agent from Pool.Connect, and makes all its calls through that Agent.
 package agentpool
 
 import (
@@ -52,14 +52,15 @@ type Config struct {
 // Pool owns all that the manager keeps for agents. It is safe for concurrent use.
 type Pool struct {
 	Config
-	// Slots admits calls, and Polls plans when each open task is polled.
+	// Slots limits the concurrent calls to each agent, and Polls plans when each open task is polled.
 	Slots *slots.Pool
 	Polls *polls.Planner
-	// Places admits new tasks.
+	// Places enforces each agent's spec.delivery.maxActiveTasks.
 	Places places.Pool
-	// Push is where agents push the changes of tasks; nil if nothing takes their pushes.
+	// Push returns the address to which an agent may push the changes of a task. It is nil if push notifications are
+	// off.
 	Push push.Offer
-	// EnqueueAgent starts a pass over a RemoteAgent after a delay. Its controller sets it.
+	// EnqueueAgent enqueues a RemoteAgent after a delay. The RemoteAgent controller sets it.
 	EnqueueAgent func(name types.NamespacedName, after time.Duration)
 
 	responses agent.ResponseMemory
@@ -106,11 +107,12 @@ func (p *Pool) ForgetAgent(name types.NamespacedName, uid types.UID) {
 
 // SecretHistory returns the credentials that an agent has seen lately. Its card may quote them, like its responses.
 func (p *Pool) SecretHistory(ra *v1alpha1.RemoteAgent) *agent.SecretHistory {
-	return &p.remember(ra).secrets
+	return &p.ensureState(ra).secrets
 }
 
-// remember returns the state of a RemoteAgent. An object with the same name and another UID gets a new state.
-func (p *Pool) remember(ra *v1alpha1.RemoteAgent) *agentState {
+// ensureState returns the state of a RemoteAgent, and creates it if needed. It replaces the state of a deleted
+// RemoteAgent that had the same name.
+func (p *Pool) ensureState(ra *v1alpha1.RemoteAgent) *agentState {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	name := client.ObjectKeyFromObject(ra)
@@ -126,11 +128,11 @@ func (p *Pool) remember(ra *v1alpha1.RemoteAgent) *agentState {
 	return s
 }
 
-// agentState is what the manager keeps of one RemoteAgent between passes.
+// agentState is what the manager keeps of one RemoteAgent between reconciles.
 type agentState struct {
 	name types.NamespacedName
 	uid  types.UID
-	// secrets outlasts the clients, which end with each rotation of a Secret.
+	// secrets is kept here and not in the client, because each rotation of a Secret replaces the client.
 	secrets agent.SecretHistory
 
 	mu     sync.Mutex
@@ -143,7 +145,7 @@ type agentState struct {
 // agentClient is kept for its connections. It is made again if its RemoteAgent, Secret or ConfigMap has changed.
 type agentClient struct {
 	*agent.Client
-	// version names what the client was made from, and endpoint where it leads.
+	// version identifies the inputs that the client was made from, and endpoint is the digest of its endpoint.
 	version, endpoint string
 }
 

@@ -1,10 +1,11 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
-// Package places limits the tasks that run at each agent. A job needs a place before it starts a task. If none is free,
-// it joins the agent's queue, where namespaces take turns and the oldest job of each goes first.
+// Package places enforces a RemoteAgent's spec.delivery.maxActiveTasks, like a semaphore for each agent. A place is the
+// right to run one of those tasks, and a job needs one before it starts a task. If none is free, the job joins the
+// agent's queue, where namespaces take turns and the oldest job of each goes first.
 //
-// Nothing here has to outlive the process: the journal and the status show which jobs are active.
+// The state is only in memory. After a restart, the journals and statuses show which jobs are active.
 package places
 
 import (
@@ -34,7 +35,8 @@ type Activity struct {
 
 // Pool has the places of all agents. It is safe for concurrent use.
 type Pool struct {
-	// Wake starts a pass over a job: a place is reserved for it, or another job has begun to wait for its place.
+	// Wake triggers a reconcile of a job. It is called when a place has been reserved for the job, and when another job
+	// has begun to wait for the job's place.
 	Wake func(types.NamespacedName)
 
 	mu     sync.Mutex
@@ -95,7 +97,7 @@ func (p *Pool) Acquire(job Job, limit int) bool {
 	a := p.agents[job.Agent]
 	wasEmpty := len(a.queue) == 0
 	a.limit, e.isReserved = limit, e.isReserved || e.isActive // the watch may not have shown the end of its last task yet
-	// A reservation ends if the limit was lowered since, or replies have passed it.
+	// Withdraw the reservation if the agent is above its limit: the limit was lowered, or replies have resumed tasks.
 	if e.isReserved && !e.isActive && len(a.taken) > limit {
 		e.isReserved = false
 		delete(a.taken, job.Name)

@@ -41,7 +41,7 @@ type Planner struct {
 	Slots *slots.Pool
 	// MaxStreams is how many streams may be open concurrently, and MaxStreamsPerNamespace how many for one namespace.
 	MaxStreams, MaxStreamsPerNamespace int
-	// Enqueue starts a pass over a Delegation after a delay.
+	// Enqueue triggers a reconcile of a Delegation after a delay.
 	Enqueue func(name types.NamespacedName, after time.Duration)
 
 	mu     sync.Mutex
@@ -330,7 +330,7 @@ func (p *Planner) stream(ctx context.Context, t *openTask, a *polledAgent, to Ta
 	p.countStream(t.Name.Namespace, a, -1)
 	if !isEndedByAgent {
 		if p.tasks[t.UID] == t && p.ctx.Err() == nil {
-			p.Enqueue(t.Name, 0) // the next pass opens a stream with the new client
+			p.Enqueue(t.Name, 0) // the next reconcile opens a stream with the new client
 		}
 		return
 	}

@@ -1,9 +1,9 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
-// Package slots bounds the calls to each agent, and the memory of their messages. A pass that gets no slot ends. Its
-// Delegation joins the agent's queue, where namespaces take turns. A free slot is reserved for it before it is woken
-// up.
+// Package slots limits the concurrent calls to each agent, and the memory of their messages. If a reconcile gets no
+// slot, it returns, and its Delegation waits in the agent's queue, where namespaces take turns. The pool reserves a
+// free slot for the Delegation before it triggers the next reconcile.
 package slots
 
 import (
@@ -90,7 +90,8 @@ func NewPool(budget Budget) *Pool {
 	}
 }
 
-// Acquire reports whether the holder has a slot at the agent now. If not, it has a place in the queue until Release.
+// Acquire reports whether the holder has a slot at the agent now. If not, the holder waits in the queue until it gets a
+// slot or calls Release.
 func (p *Pool) Acquire(request Request) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -113,7 +114,7 @@ func (p *Pool) Acquire(request Request) bool {
 	return p.held[request.Holder] != nil
 }
 
-// Release returns the holder's slot, or its place in a queue.
+// Release frees the holder's slot, or removes the holder from the queue.
 func (p *Pool) Release(holder string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -17,10 +17,13 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
 )
 
-// This file counts the active tasks of each agent, for spec.delivery.maxActiveTasks.
+// This file enforces a RemoteAgent's spec.delivery.maxActiveTasks, which works like a semaphore. The agent has that
+// many places, and a job must take one before it starts a task. internal/agentpool/places counts them.
 
-// watchPlaces starts no pass. No worker starts before it has seen all Delegations, so the first count is complete.
-func (r *DelegationReconciler) watchPlaces() handler.Funcs {
+// countActiveTasks returns an event handler that enqueues nothing, and only keeps the count of active tasks current. At
+// startup it also rebuilds the queue of waiting jobs. The workers start only after the handler has seen all
+// Delegations, so the count is complete before any job asks to start a task.
+func (r *DelegationReconciler) countActiveTasks() handler.Funcs {
 	type queue = workqueue.TypedRateLimitingInterface[reconcile.Request]
 	return handler.Funcs{
 		CreateFunc: func(_ context.Context, e event.CreateEvent, _ queue) {
@@ -35,7 +38,7 @@ func (r *DelegationReconciler) watchPlaces() handler.Funcs {
 			r.observeActivity(e.ObjectNew.(*v1alpha1.Delegation))
 		},
 		DeleteFunc: func(_ context.Context, e event.DeleteEvent, _ queue) {
-			// A successor of the same name may have a later version on record already.
+			// Observe, unlike Forget, compares versions. A new Delegation with the same name may be active already.
 			d := e.Object.(*v1alpha1.Delegation)
 			r.Agents.Places.Observe(describeJob(d), places.Activity{ResourceVersion: d.ResourceVersion})
 		},
@@ -46,6 +49,7 @@ func describeJob(d *v1alpha1.Delegation) places.Job {
 	return places.Job{Name: client.ObjectKeyFromObject(d), Agent: d.AgentKey(), Created: d.CreationTimestamp.Time}
 }
 
+// observeActivity records whether d counts against its agent's maxActiveTasks.
 func (r *DelegationReconciler) observeActivity(d *v1alpha1.Delegation) {
 	isActive, until := outbox.IsActive(d)
 	activity := places.Activity{ResourceVersion: d.ResourceVersion, IsActive: isActive}
@@ -56,23 +60,25 @@ func (r *DelegationReconciler) observeActivity(d *v1alpha1.Delegation) {
 	r.Agents.Places.Observe(describeJob(d), activity)
 }
 
-// askForPlace reserves a place for the pass's job, or puts the job into the queue.
-func (r *DelegationReconciler) askForPlace(p *pass) {
-	p.place = outbox.PlaceAwaited
-	if r.Agents.Places.Acquire(describeJob(p.delegation), int(p.agent.MaxActiveTasks)) {
-		p.place = outbox.PlaceReserved
+// reserveActiveTask reserves one of the agent's maxActiveTasks for the job, or queues the job if the agent is at its
+// limit.
+func (r *DelegationReconciler) reserveActiveTask(rc *reconciliation) {
+	rc.activeTask = outbox.PlaceAwaited
+	if r.Agents.Places.Acquire(describeJob(rc.delegation), int(rc.agent.MaxActiveTasks)) {
+		rc.activeTask = outbox.PlaceReserved
 	}
 }
 
-// releasePlace ends a pass's reservation, unless the job still needs it.
-func (r *DelegationReconciler) releasePlace(p *pass) {
+// releaseActiveTask ends that reservation when the reconcile ends, unless the job is still queued or will soon try to
+// send. A job that has started a task counts as active without a reservation.
+func (r *DelegationReconciler) releaseActiveTask(rc *reconciliation) {
 	switch {
-	case p.delegation == nil:
-		r.Agents.Places.Release(p.name)
-	case p.awaitsPlace:
-	case p.isQueued, outbox.KeepsPlace(p.delegation) && p.agent.Problem == nil:
-		r.Agents.Places.LeaveQueue(p.name)
+	case rc.delegation == nil:
+		r.Agents.Places.Release(rc.name)
+	case rc.awaitsActiveTask:
+	case rc.awaitsSlot, outbox.KeepsPlace(rc.delegation) && rc.agent.Problem == nil:
+		r.Agents.Places.LeaveQueue(rc.name)
 	default:
-		r.Agents.Places.Release(p.name)
+		r.Agents.Places.Release(rc.name)
 	}
 }

@@ -13,30 +13,35 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 	"sigs.k8s.io/controller-runtime/pkg/controller/controllerutil"
 	"sigs.k8s.io/controller-runtime/pkg/predicate"
-	"sigs.k8s.io/controller-runtime/pkg/reconcile"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/schedule"
 )
 
-// setUpRunOwners registers the controller that makes a run the owner of its replies. The garbage collector
-// then removes them with the run, no matter who created them and what deletes the run.
-func (r *ScheduleReconciler) setUpRunOwners(mgr ctrl.Manager) error {
-	return ctrl.NewControllerManagedBy(mgr).Named("runowner").
-		For(&v1alpha1.Delegation{}, builder.WithPredicates(predicate.NewPredicateFuncs(canBelongToRun))).
-		WithOptions(shareWorkers(scheduleWorkers, nil)).
-		Complete(reconcile.Func(r.setRunAsOwner))
+// RunOwnerReconciler gives each reply to a run of a DelegationSchedule an owner reference to that run. The garbage
+// collector then deletes the reply with the run, no matter who created the reply or what deletes the run.
+type RunOwnerReconciler struct {
+	Client client.Client
 }
 
-func canBelongToRun(o client.Object) bool {
+// SetupWithManager registers the controller.
+func (r *RunOwnerReconciler) SetupWithManager(mgr ctrl.Manager) error {
+	return ctrl.NewControllerManagedBy(mgr).Named("runowner").
+		For(&v1alpha1.Delegation{}, builder.WithPredicates(predicate.NewPredicateFuncs(isUnownedReply))).
+		WithOptions(newFairOptions(scheduleWorkers, nil)).
+		Complete(r)
+}
+
+func isUnownedReply(o client.Object) bool {
 	d := o.(*v1alpha1.Delegation)
 	isOwned := slices.ContainsFunc(d.OwnerReferences, func(o metav1.OwnerReference) bool { return o.Kind == "Delegation" })
 	return d.Spec.Continues != nil && !isOwned && d.DeletionTimestamp == nil
 }
 
-func (r *ScheduleReconciler) setRunAsOwner(ctx context.Context, req ctrl.Request) (ctrl.Result, error) {
+// Reconcile sets the owner reference of one reply, if the job that it replies to is a run.
+func (r *RunOwnerReconciler) Reconcile(ctx context.Context, req ctrl.Request) (ctrl.Result, error) {
 	d, err := findDelegation(ctx, r.Client, req.Namespace, req.Name)
-	if d == nil || !canBelongToRun(d) {
+	if d == nil || !isUnownedReply(d) {
 		return ctrl.Result{}, err
 	}
 	run, err := findDelegation(ctx, r.Client, d.Namespace, d.Spec.Continues.Name)

@@ -16,9 +16,10 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
 )
 
-// probeAuthorPolicy finds out whether the author policy is in force in a namespace, by a dry run that only this policy
-// refuses. Unlike reading the policy, that needs no further rights, and it notices a binding that only warns or that
-// leaves the namespace out. The probe has d's labels, so that a policy that requires labels doesn't refuse it first.
+// probeAuthorPolicy finds out whether the admission policy for spec.author is enforced in d's namespace. It creates, as
+// a dry run, a Delegation that only this policy refuses. Unlike reading the policy, that needs no further permissions,
+// and it detects a binding that only warns or that excludes the namespace. The probe has d's labels, so that another
+// policy that requires labels doesn't refuse it first.
 func (r *DelegationReconciler) probeAuthorPolicy(
 	ctx context.Context, d *v1alpha1.Delegation,
 ) (outbox.PolicyCheck, error) {
@@ -34,7 +35,7 @@ func (r *DelegationReconciler) probeAuthorPolicy(
 	case strings.Contains(err.Error(), v1alpha1.ProbeRefusal):
 		return outbox.PolicyCheck{IsInForce: true}, nil
 	case apierrors.IsForbidden(err), apierrors.IsInvalid(err), apierrors.IsBadRequest(err):
-		// The error has a generated name, and each new text in a condition would be a write.
+		// The error's text is left out. It contains a generated name, so each probe would change the condition.
 		return outbox.PolicyCheck{Detail: "something else refuses the dry run of a Delegation with the label " +
 			v1alpha1.ProbeLabel}, nil
 	default:

@@ -1,0 +1,107 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package controllers
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"encoding/json"
+	"fmt"
+	"log/slog"
+	"os"
+	"time"
+
+	"k8s.io/apimachinery/pkg/api/equality"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/outbox"
+)
+
+// This file writes the audit log of people's decisions: replies, resolutions and retry requests. A user with the edit
+// role can delete the objects, but not the log. Each line is written before the decision takes effect, so a crash may
+// repeat a line but can't lose one.
+
+// decisionLog doesn't use the manager's logger, which samples frequent lines and filters by level. Otherwise an
+// attacker could hide one decision in a flood of others.
+var decisionLog = slog.New(slog.NewJSONHandler(os.Stderr, nil))
+
+// logDecision writes one line, unless it would repeat the last line that this process wrote for the Delegation.
+func logDecision(rc *reconciliation, kind, author string, when time.Time, details ...any) {
+	d, digest := rc.delegation, sha256.Sum256(fmt.Appendf(nil, "%q %#v", author, details))
+	if rc.memory.lastDecision == digest {
+		return
+	}
+	rc.memory.lastDecision = digest
+	decisionLog.Info("decision", append([]any{
+		"decision", kind, "author", author, "decidedAt", when.UTC().Format(time.RFC3339),
+		"namespace", d.Namespace, "delegation", d.Name, "uid", d.UID, "agent", d.AgentKey().String(),
+	}, details...)...)
+}
+
+// logReply logs a reply to a job, which is nil if it doesn't exist. The reply must have its whole message, and the job
+// its questions. The outcome is Sent, or the reason with which the reply has ended.
+func logReply(rc *reconciliation, job *v1alpha1.Delegation, outcome string) {
+	d := rc.delegation
+	to := d.Spec.Continues
+	written, _ := json.Marshal(d.Spec.Message) // uncut, since the decision may be anywhere in it
+	details := []any{"outcome", outcome, "job", to.Name}
+	if job != nil {
+		details = append(details, "jobAuthor", job.Spec.Author, "taskId", job.Status.TaskID)
+	}
+	q := outbox.FindQuestionOf(d, job)
+	details = append(details, "questionNumber", q.Number, "questionDigest", cmp.Or(to.Digest, q.Digest),
+		"question", q.Preview, "reply", string(written))
+	if journal, _ := outbox.ReadJournal(d); journal.Attempt != nil && journal.Attempt.Inputs != nil {
+		details = append(details, "inputDigests", journal.Attempt.Inputs)
+	}
+	logDecision(rc, "reply", d.Spec.Author, d.CreationTimestamp.Time, details...)
+}
+
+// logUpdate logs the decision that an update is about to record, if any: a resolution, or a reply that ends without
+// having been sent.
+func (r *DelegationReconciler) logUpdate(ctx context.Context, rc *reconciliation, u outbox.Update) error {
+	was, is := &rc.delegation.Status, &u.Status
+	if done := is.Delivery.Resolution; u.Journal != nil && done != nil &&
+		!equality.Semantic.DeepEqual(done, was.Delivery.Resolution) {
+		logDecision(rc, "resolution", done.Author, done.Time.Time,
+			"action", done.Action, "messageId", is.Delivery.MessageID, "attempt", done.Attempt, "taskId", done.TaskID)
+	}
+	if rc.delegation.Spec.Continues == nil || u.Journal == nil || u.Journal.End == nil || u.Journal.Attempt != nil {
+		return nil
+	}
+	return r.logUnsentReply(ctx, rc, is.Reason())
+}
+
+// logUnsentReply logs a reply that ends without having been sent. That often happens because its job has finished, and
+// the cache drops the text of a finished job's questions. So it reads such a job from the API server. A job may be
+// large, so that read counts as one of the namespace's concurrent writes.
+func (r *DelegationReconciler) logUnsentReply(ctx context.Context, rc *reconciliation, reason v1alpha1.Reason) error {
+	reply, err := getComplete(ctx, r.Live, rc.delegation)
+	if err != nil {
+		return err
+	}
+	rc.delegation = reply
+	job := rc.related.Job
+	if job != nil && outbox.IsSettled(job) && len(job.Status.Questions) > 0 {
+		if err := r.Agents.AwaitWrite(ctx, rc.name, choosePriority(reply, "")); err != nil {
+			return err
+		}
+		defer r.Agents.EndWrite(rc.name)
+		if job, err = getComplete(ctx, r.Live, job); err != nil {
+			return err
+		}
+	}
+	logReply(rc, job, string(reason))
+	return nil
+}
+
+// logRetryRequest logs spec.retryRequest if a person has requested the retry. Automatic retries aren't logged here.
+func logRetryRequest(rc *reconciliation, retry outbox.Retry) {
+	if request := rc.delegation.Spec.RetryRequest; retry.IsRequested {
+		logDecision(rc, "retry", request.Author, retry.Started,
+			"request", request.Number,
+			"messageId", request.MessageID, "taskId", rc.delegation.Status.TaskID, "force", request.Force)
+	}
+}
