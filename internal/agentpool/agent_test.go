@@ -149,7 +149,7 @@ func TestPushOffers(t *testing.T) {
 			v, _ := a.connectTo(t.Context(), ra, &v1alpha1.Delegation{})
 			return &v
 		}
-		connect(ra).recordRefusedPush()
+		connect(ra).recordRefusedPush(t.Context())
 		newer, other := ra.DeepCopy(), ra.DeepCopy()
 		newer.Status.Card.Version, other.UID = "1.0.1", "uid-2"
 		for _, s := range []struct {

@@ -26,7 +26,7 @@ const TaskCallTimeout = 30 * time.Second
 // Delegation waits in the agent's queue, and is reconciled when a slot is free. Pool.Slots.Release releases the slot,
 // or removes the Delegation from the queue.
 func (a *Agent) AcquireSlot(priority slots.Priority, bytes int) bool {
-	name, enqueue := a.delegation, a.pool.Polls.Enqueue // the queued callback must not keep a in memory
+	name, enqueue := a.delegation, a.pool.Polls.Enqueue // the queued callback must not keep the Agent in memory
 	return a.pool.Slots.Acquire(slots.Request{
 		Holder: name.String(), Namespace: name.Namespace, Agent: a.UID, Limits: a.limits, Priority: priority, Bytes: bytes,
 		Wake: func() { enqueue(name, 0) },
