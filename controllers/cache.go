@@ -54,7 +54,7 @@ const (
 // canSkipReconcile reports whether a Delegation is finished and a reconcile would do nothing: it isn't being deleted,
 // nothing of it expires, and the status reflects the latest spec.
 func canSkipReconcile(d *v1alpha1.Delegation) bool {
-	return outbox.IsSettled(d) && d.DeletionTimestamp == nil && !outbox.HasTimeToLive(d) &&
+	return outbox.HasNoCallsLeft(d) && d.DeletionTimestamp == nil && !outbox.HasTimeToLive(d) &&
 		d.Status.ObservedGeneration == d.Generation
 }
 
@@ -97,7 +97,7 @@ func indexDelegations(mgr ctrl.Manager) error {
 
 func skipFinished(values func(*v1alpha1.Delegation) []string) func(*v1alpha1.Delegation) []string {
 	return func(d *v1alpha1.Delegation) []string {
-		if outbox.IsSettled(d) {
+		if outbox.HasNoCallsLeft(d) {
 			return nil
 		}
 		return values(d)
@@ -179,7 +179,7 @@ func newInformer(
 func decodeDelegation(text []byte) (runtime.Object, error) {
 	type fields v1alpha1.Delegation // without UnmarshalJSON, which is slower and skips nothing
 	d := &v1alpha1.Delegation{}
-	if err := json.Unmarshal(text, (*fields)(d), skipLargeFields); err == nil && outbox.IsSettled(d) {
+	if err := json.Unmarshal(text, (*fields)(d), skipLargeFields); err == nil && outbox.HasNoCallsLeft(d) {
 		return stripFinished(d), nil
 	}
 	d = &v1alpha1.Delegation{}
@@ -226,7 +226,7 @@ func listCached(ctx context.Context, c client.Reader, namespace, index, key stri
 // getComplete reads it from the API server, and returns a conflict if it has changed since it was cached. Call it
 // before a status update, which would otherwise erase the fields that the cache has dropped.
 func getComplete(ctx context.Context, live client.Reader, cached *v1alpha1.Delegation) (*v1alpha1.Delegation, error) {
-	if !outbox.IsSettled(cached) && countDroppedBytes(cached) == 0 {
+	if !outbox.HasNoCallsLeft(cached) && countDroppedBytes(cached) == 0 {
 		return cached, nil
 	}
 	d := &v1alpha1.Delegation{}

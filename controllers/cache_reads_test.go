@@ -179,7 +179,7 @@ func findDroppedReads(t *testing.T, dropped map[string]bool) map[string]function
 // sameForStrippedCopies read dropped fields, but return the same for a finished Delegation and for its stripped copy.
 // TestStrippedCopiesLeadToTheSameDecisions checks that, so calling them needs no review.
 var sameForStrippedCopies = []any{
-	outbox.IsOver, outbox.IsSettled, outbox.IsWaiting, outbox.IsActive, outbox.SentMessageID, schedule.FindScheduleName,
+	outbox.StaysFinished, outbox.HasNoCallsLeft, outbox.IsWaiting, outbox.IsActive, outbox.SentMessageID, schedule.FindScheduleName,
 }
 
 func nameFunctionValue(f any) string {

@@ -176,8 +176,8 @@ func TestStrippedCopiesLeadToTheSameDecisions(t *testing.T) {
 			d := done()
 			change(d)
 			copied := strip(t, d)
-			if !outbox.IsSettled(d) || !outbox.IsSettled(copied) || canSkipReconcile(d) != canSkipReconcile(copied) {
-				t.Fatalf("done %t and at rest %t, the copy done %t and at rest %t", outbox.IsSettled(d), canSkipReconcile(d), outbox.IsSettled(copied), canSkipReconcile(copied))
+			if !outbox.HasNoCallsLeft(d) || !outbox.HasNoCallsLeft(copied) || canSkipReconcile(d) != canSkipReconcile(copied) {
+				t.Fatalf("done %t and at rest %t, the copy done %t and at rest %t", outbox.HasNoCallsLeft(d), canSkipReconcile(d), outbox.HasNoCallsLeft(copied), canSkipReconcile(copied))
 			}
 			for field, values := range delegationIndexes() {
 				if diff := cmp.Diff(values(d), values(copied)); diff != "" {

@@ -22,7 +22,7 @@ import (
 // This file defines what the cache drops from objects to save memory. Finished Delegations accumulate, because a GitOps
 // tool would send the message again if its Delegation were deleted. Also, a tenant can make any object large.
 //
-// In this file, finished means outbox.IsSettled: the operator will make no further call for the Delegation.
+// In this file, finished means outbox.HasNoCallsLeft: the operator will make no further call for the Delegation.
 //
 // A dropped field reads as its zero value. To prevent mistakes, testdata/dropped_field_reads.txt lists every function
 // that reads a dropped field of a Delegation, and a test fails if the code has a read that the list lacks.
@@ -107,7 +107,7 @@ func trimDelegation(in any) (any, error) {
 		return in, nil
 	case len(d.Spec.Message.Parts) == 0:
 		return d, nil // stripped already: the API server requires parts
-	case outbox.IsSettled(d):
+	case outbox.HasNoCallsLeft(d):
 		return stripFinished(d), nil
 	}
 	bytes := dropUnusedAnnotations(d) + dropUnusedLabels(d) + dropLargeContent(&d.Spec.Message)

@@ -188,7 +188,7 @@ func (r *DelegationReconciler) readState(rc *reconciliation, nextPoll time.Time)
 	return outbox.State{
 		Now: r.Clock.Now(), Self: r.Self, Delegation: rc.delegation, Agent: rc.agent.Agent, Related: related,
 		Body: rc.describeBody(), Calls: rc.memory.calls, Place: rc.activeTask,
-		NextPoll: nextPoll, LastNews: rc.memory.lastTaskUpdate,
+		NextPoll: nextPoll, LastTaskUpdate: rc.memory.lastTaskUpdate,
 		Started: r.Started, DeletionSeen: rc.memory.deletionSeen, QueuedSince: rc.memory.queuedSince,
 	}
 }
@@ -201,7 +201,7 @@ func hasOpenTask(d *v1alpha1.Delegation) bool {
 // returns when to requeue the Delegation if no event comes first.
 func (r *DelegationReconciler) finishWithWait(rc *reconciliation, w outbox.Wait) ctrl.Result {
 	d := rc.delegation
-	if isUnusable := rc.agent.Problem != nil && !rc.agent.Problem.Transient; isUnusable || outbox.IsOver(d) ||
+	if isUnusable := rc.agent.Problem != nil && !rc.agent.Problem.Transient; isUnusable || outbox.StaysFinished(d) ||
 		d.Status.State.Terminal() {
 		r.Agents.Polls.Forget(d.UID)
 	}

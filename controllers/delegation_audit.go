@@ -84,7 +84,7 @@ func (r *DelegationReconciler) logUnsentReply(ctx context.Context, rc *reconcili
 	}
 	rc.delegation = reply
 	job := rc.related.Job
-	if job != nil && outbox.IsSettled(job) && len(job.Status.Questions) > 0 {
+	if job != nil && outbox.HasNoCallsLeft(job) && len(job.Status.Questions) > 0 {
 		if err := r.Agents.AwaitWrite(ctx, rc.name, choosePriority(reply, "")); err != nil {
 			return err
 		}

@@ -147,7 +147,7 @@ func (r *DelegationReconciler) callAboutTask(
 	case outbox.SearchTask:
 		return rc.agent.Client.FindInTask(ctx, c.TaskID, c.Query.MessageID)
 	}
-	record, began := outbox.RecordTask(rc.delegation, rc.related), r.Clock.Now()
+	record, began := outbox.ReadTaskRecord(rc.delegation, rc.related), r.Clock.Now()
 	ex = record.Check(rc.agent.Client.GetTask(ctx, c.TaskID))
 	switch {
 	case c.Operation == outbox.GetTask:
@@ -226,7 +226,7 @@ func (r *DelegationReconciler) writeSlowResponseStatus(ctx context.Context, rc *
 	}
 	state, d := r.readState(rc, time.Time{}), old.DeepCopy()
 	state.Delegation = old
-	u, hasChanged := outbox.DescribeHeldResponse(state)
+	u, hasChanged := outbox.DescribeSlowResponse(state)
 	if d.Status = u.Status; !hasChanged || r.writeStatus(ctx, d, false) != nil {
 		return
 	}
@@ -275,7 +275,7 @@ func (r *DelegationReconciler) verifyResponse(
 	isAcceptedCopy := isCopy && result.Outcome == wire.Accepted && result.Task != nil
 	switch {
 	case result.Outcome == wire.Refused && to.TaskID != "":
-		result.Task = outbox.RecordTask(rc.delegation, rc.related).Check(rc.agent.Client.GetTask(ctx, to.TaskID)).Task
+		result.Task = outbox.ReadTaskRecord(rc.delegation, rc.related).Check(rc.agent.Client.GetTask(ctx, to.TaskID)).Task
 	case rc.agent.Deduplicates && isAcceptedCopy && to.TaskID == "" && to.ContextID != "":
 		query := wire.Query{MessageID: to.MessageID, ContextID: to.ContextID}
 		found := rc.agent.Client.FindTask(ctx, query)

@@ -92,7 +92,7 @@ func (r *DelegationReconciler) releaseContext(m *delegationMemory) {
 
 // listNextInContext returns the Delegations that wait for d's context, and that a change of d may unblock.
 func (r *DelegationReconciler) listNextInContext(ctx context.Context, d *v1alpha1.Delegation) []reconcile.Request {
-	if outbox.IsSettled(d) { // the handler also maps the old version, which was unfinished
+	if outbox.HasNoCallsLeft(d) { // the handler also maps the old version, which was unfinished
 		return nil
 	}
 	others, _ := listInContext(ctx, r.Client, d, outbox.ListContextKeys(d))

@@ -47,7 +47,7 @@ func (r *DelegationReconciler) refreshState(ctx context.Context, rc *reconciliat
 		rc.loadedState = loadedState{}
 		return err
 	}
-	rc.loadedState = loadedState{delegation: d, isStripped: outbox.IsSettled(d), memory: r.ensureMemory(rc.name, d.UID)}
+	rc.loadedState = loadedState{delegation: d, isStripped: outbox.HasNoCallsLeft(d), memory: r.ensureMemory(rc.name, d.UID)}
 	rc.memory.forgetEarlierRetry(d)
 	if isFirstLoad {
 		r.releaseContext(rc.memory) // the cache now shows the attempt of the previous reconcile
@@ -64,7 +64,7 @@ func (r *DelegationReconciler) refreshState(ctx context.Context, rc *reconciliat
 // API server, and the Delegations would be outdated by then.
 func (r *DelegationReconciler) loadRelations(ctx context.Context, rc *reconciliation) (err error) {
 	d := rc.delegation
-	if !outbox.IsSettled(d) {
+	if !outbox.HasNoCallsLeft(d) {
 		if rc.agent, err = r.Agents.Connect(ctx, d); err != nil {
 			return err
 		}

@@ -289,7 +289,7 @@ func (r *DelegationReconciler) findCompletedSource(
 			"Delegation %q not found in namespace %s: create it, and the message is sent when it completes", name, d.Namespace)
 	case source.UID == d.UID:
 		return nil, newInputError(v1alpha1.ReasonInvalidReference, "it takes its own result: name another Delegation")
-	case !outbox.IsOver(source):
+	case !outbox.StaysFinished(source):
 		return nil, newInputError(v1alpha1.ReasonWaitingForDelegation,
 			"the message is sent when Delegation %s completes", name)
 	case outbox.CanRetry(source):

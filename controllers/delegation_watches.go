@@ -77,7 +77,7 @@ func (r *DelegationReconciler) estimateReconcileBytes(name types.NamespacedName)
 	switch {
 	case d == nil, canSkipReconcile(d):
 		return 0
-	case outbox.IsSettled(d):
+	case outbox.HasNoCallsLeft(d):
 		return finishedBytes
 	}
 	return countDroppedBytes(d)
@@ -192,7 +192,7 @@ func (r *DelegationReconciler) listExpiringSources(ctx context.Context, d *v1alp
 	var requests []reconcile.Request
 	for _, name := range names {
 		source, _ := findDelegation(ctx, r.Client, d.Namespace, name, client.DisableReadYourWritesConsistency)
-		if source != nil && outbox.HasTimeToLive(source) && outbox.IsSettled(source) {
+		if source != nil && outbox.HasTimeToLive(source) && outbox.HasNoCallsLeft(source) {
 			requests = append(requests, reconcile.Request{NamespacedName: client.ObjectKeyFromObject(source)})
 		}
 	}

@@ -42,7 +42,7 @@ type Pushes struct {
 // Trigger implements push.Trigger.
 func (p *Pushes) Trigger(ctx context.Context, uid types.UID) error {
 	d, err := p.findByUID(ctx, uid)
-	if err != nil || outbox.IsSettled(d) {
+	if err != nil || outbox.HasNoCallsLeft(d) {
 		return err
 	}
 	select {
@@ -79,7 +79,7 @@ func (p *Pushes) relay(uid types.UID) error {
 	ctx, cancel := context.WithTimeout(context.Background(), relayTimeout)
 	defer cancel()
 	d, err := p.findByUID(ctx, uid)
-	if err != nil || outbox.IsSettled(d) {
+	if err != nil || outbox.HasNoCallsLeft(d) {
 		return err
 	}
 	// The API server refuses another UID, so the patch can't reach a new Delegation with the same name.

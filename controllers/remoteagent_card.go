@@ -155,7 +155,7 @@ func listLimitations(
 			"If the agent sends push notifications, set spec.updates.mode to Push")
 	case card != nil && !card.PushNotifications:
 		add(v1alpha1.LimitationNoPushNotifications,
-			"the card doesn't declare capabilities.pushNotifications, so the operator uses streams or polls")
+			"The card doesn't declare capabilities.pushNotifications, so the operator uses streams or polls")
 	}
 	if endpoint.ProtocolBinding == string(a2a.TransportProtocolGRPC) {
 		add(v1alpha1.LimitationRoundedNumbers, "protocol buffers round numbers in data that no 64-bit float holds, "+

@@ -169,7 +169,7 @@ byte carried;       // the last request that has begun a retry
 #define DENIED       (object.task == 0 && (object.phase == Undelivered || object.phase == Canceled))
 #define DONE         (object.phase == Bound || object.phase == Unknown || object.phase == Undelivered)
 
-// IsRetryPending and IsOver, finished.go. They apply to the object and to a copy.
+// IsRetryPending and StaysFinished, finished.go. They apply to the object and to a copy.
 #define RETRYABLE(d) ((d.phase == Failed || d.phase == Undelivered) && !d.cancel)
 #define REQUESTED(d) (RETRYABLE(d) && d.request > d.served && d.requestId == d.id)
 #define OVER(d)      (d.phase != Pending && d.phase != Bound && d.phase != Scheduled && !REQUESTED(d) && d.retry == d.retries)

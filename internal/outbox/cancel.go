@@ -179,7 +179,7 @@ func (dec *decision) cancelDuplicates() Step {
 			return call
 		}
 	}
-	if next := dec.nextDuplicateCancel(); IsOver(dec.Delegation) && !next.IsZero() &&
+	if next := dec.nextDuplicateCancel(); StaysFinished(dec.Delegation) && !next.IsZero() &&
 		dec.Delegation.DeletionTimestamp == nil {
 		return Wait{Until: next}
 	}

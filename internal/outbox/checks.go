@@ -145,7 +145,7 @@ func (dec *decision) leavesIDUnused(other *v1alpha1.Delegation, id string) bool 
 	case other.Namespace != d.Namespace && strings.HasPrefix(id, d.Namespace+"/"):
 		return true // the id has this namespace's prefix, so the other Delegation can't have sent it
 	}
-	hasEnded, state := other.Status.Phase.Finished() && IsOver(other), other.Status.Delivery.State
+	hasEnded, state := other.Status.Phase.Finished() && StaysFinished(other), other.Status.Delivery.State
 	if journal, _ := ReadJournal(other); journal.End != nil && other.Status.Phase == "" { // restored without its status
 		hasEnded, state = true, journal.End.Delivery
 	}
@@ -191,7 +191,7 @@ func (dec *decision) checkRefines() *Problem {
 		switch {
 		case target == nil:
 			return dec.explain(textNotFound, "field", "refines", "target", ref.Name, "event", "is finished")
-		case !IsOver(target):
+		case !StaysFinished(target):
 			return dec.explain(textNotFinished, "target", ref.Name)
 		case target.Spec.Continues != nil:
 			return dec.explain(textRefinesReply, "target", ref.Name, "job", target.Spec.Continues.Name)

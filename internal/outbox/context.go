@@ -69,7 +69,7 @@ func FindContextBlocker(d *v1alpha1.Delegation, e Envelope, others []*v1alpha1.D
 	isOwn := hasOwnContext(d, e)
 	for _, other := range others {
 		switch o, _ := newDecision(State{Delegation: other}); {
-		case other.UID == d.UID, IsOver(other), other.Status.State.Terminal():
+		case other.UID == d.UID, StaysFinished(other), other.Status.State.Terminal():
 		case other.Status.TaskID != "", !o.isUnsent(), o.hasOwnContext():
 			if holder == nil || isOlder(other, holder) {
 				holder = other

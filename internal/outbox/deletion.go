@@ -78,7 +78,7 @@ func (dec *decision) finalizeReply(limit time.Time) Step {
 func (dec *decision) sharesTaskWithEarlier() bool {
 	return slices.ContainsFunc(dec.Related.SameTask, func(other *v1alpha1.Delegation) bool {
 		isOtherOlder := !firstAttemptTime(dec.Delegation).Before(firstAttemptTime(other))
-		return isOtherOlder && other.DeletionTimestamp == nil && !IsOver(other)
+		return isOtherOlder && other.DeletionTimestamp == nil && !StaysFinished(other)
 	})
 }
 

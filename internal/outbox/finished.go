@@ -13,20 +13,20 @@ import (
 //
 //	Phase.Finished     Is the phase terminal, such as Completed or Failed?
 //	Status.IsFinished  Is the phase terminal, or has a person abandoned an Unknown message? Users see this as the end.
-//	IsOver      Is the status finished, with no retry about to reopen it? Most code needs this predicate.
-//	IsSettled     Does it stay finished, with no duplicate task left to cancel at the agent?
+//	StaysFinished      Is the status finished, with no retry about to reopen it? Most code needs this predicate.
+//	HasNoCallsLeft     Does it stay finished, with no duplicate task left to cancel at the agent?
 //
-// IsSettled implies IsOver, which implies Status.IsFinished. The end of a task is something else: a job
+// HasNoCallsLeft implies StaysFinished, which implies Status.IsFinished. The end of a task is something else: a job
 // whose task has failed isn't finished while it waits for an automatic retry.
 
-// IsOver reports whether d is finished and no retry is pending. Nothing more happens to the work of such a
+// StaysFinished reports whether d is finished and no retry is pending. Nothing more happens to the work of such a
 // Delegation, unless a person requests a retry.
-func IsOver(d *v1alpha1.Delegation) bool { return d.Status.IsFinished() && !IsRetryPending(d) }
+func StaysFinished(d *v1alpha1.Delegation) bool { return d.Status.IsFinished() && !IsRetryPending(d) }
 
-// IsSettled reports whether d stays finished and has no duplicate task left to cancel, so that the operator has no
+// HasNoCallsLeft reports whether d stays finished and has no duplicate task left to cancel, so that the operator has no
 // reason to call the agent for it.
-func IsSettled(d *v1alpha1.Delegation) bool {
-	return IsOver(d) && !hasUncanceledDuplicates(&d.Status)
+func HasNoCallsLeft(d *v1alpha1.Delegation) bool {
+	return StaysFinished(d) && !hasUncanceledDuplicates(&d.Status)
 }
 
 // IsRetryPending reports whether a job is unfinished although its phase says that it has failed. Either the operator

@@ -58,7 +58,7 @@ func decide(s State) Step {
 func (dec *decision) chooseStep(found *Result, journalErr error) Step {
 	mismatch := dec.findMismatch(found)
 	switch {
-	case IsOver(dec.Delegation):
+	case StaysFinished(dec.Delegation):
 		return dec.cleanUpFinished()
 	case dec.status.Phase.Finished():
 		return dec.beginRetry(dec.spec.RetryRequest)

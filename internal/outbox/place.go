@@ -36,7 +36,7 @@ const (
 // counts until then. A task that waits for a person doesn't count.
 func IsActive(d *v1alpha1.Delegation) (_ bool, until time.Time) {
 	isReleased := d.DeletionTimestamp != nil && !slices.Contains(d.Finalizers, v1alpha1.DeliveryFinalizer)
-	if d.Spec.Continues != nil || IsOver(d) || isReleased {
+	if d.Spec.Continues != nil || StaysFinished(d) || isReleased {
 		return false, until
 	}
 	switch dec, _ := newDecision(State{Delegation: d}); {

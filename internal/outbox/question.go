@@ -73,7 +73,7 @@ func (dec *decision) classifyQuestion(r *Result) questionKind {
 
 // pendingReplyID returns the messageId of the reply that has the claim and will still mark the question; empty if none.
 func (dec *decision) pendingReplyID() string {
-	if replier := dec.Related.Replier; replier != nil && !IsOver(replier) {
+	if replier := dec.Related.Replier; replier != nil && !StaysFinished(replier) {
 		return MessageID(replier)
 	}
 	return ""
@@ -199,7 +199,7 @@ func (dec *decision) isReplyInFlight() bool {
 // replyDeadline is when the open attempt of the reply that has the claim ends; zero if there is none.
 func (dec *decision) replyDeadline() time.Time {
 	replier := dec.Related.Replier
-	if replier == nil || IsOver(replier) {
+	if replier == nil || StaysFinished(replier) {
 		return time.Time{}
 	}
 	journal, _ := ReadJournal(replier)

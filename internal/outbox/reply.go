@@ -116,7 +116,7 @@ func (dec *decision) explainNoOpenTask(job *v1alpha1.Delegation) *Problem {
 	hasNoTask := dec.attempt == nil && findQuestion(dec.Delegation, job).TaskID == ""
 	isInAdvance := hasNoTask && dec.spec.Continues.Digest == ""
 	switch {
-	case !IsOver(job) && (isInAdvance || (hasNoTask && hasMissedTaskStart(job)) || len(listTasks(job)) == 0):
+	case !StaysFinished(job) && (isInAdvance || (hasNoTask && hasMissedTaskStart(job)) || len(listTasks(job)) == 0):
 		// After a restore or a rebuild, the job may still find the task that the reply is for.
 		return dec.explain(textNotBound, "target", job.Name)
 	case isInAdvance && CanRetry(job):
@@ -249,7 +249,7 @@ func (dec *decision) explainClosed(position v1alpha1.QuestionPosition) *Problem 
 // checkClaim blocks the reply while another reply has a claim and may still arrive, even for an earlier question.
 func (dec *decision) checkClaim() *Problem {
 	claim, replier := FindClaim(dec.Related.Job), dec.Related.Replier
-	if claim == nil || claim.Time != nil || claim.UID == dec.Delegation.UID || replier == nil || IsOver(replier) {
+	if claim == nil || claim.Time != nil || claim.UID == dec.Delegation.UID || replier == nil || StaysFinished(replier) {
 		return nil
 	}
 	return dec.explain(textReplied, "other", claim.Name)
@@ -278,13 +278,13 @@ func (dec *decision) checkEarlierReplies() *Problem {
 
 // IsWaiting reports whether d waits for its first attempt, and is neither suspended nor being deleted.
 func IsWaiting(d *v1alpha1.Delegation) bool {
-	return !IsOver(d) && !HasBegun(d) && d.DeletionTimestamp == nil && !d.Spec.Suspend
+	return !StaysFinished(d) && !HasBegun(d) && d.DeletionTimestamp == nil && !d.Spec.Suspend
 }
 
 // hasOpenAttempt reports whether a reply may have reached a task, and the operator is still finding out.
 func hasOpenAttempt(reply *v1alpha1.Delegation, task string) bool {
 	isReleased := reply.DeletionTimestamp != nil && !slices.Contains(reply.Finalizers, v1alpha1.DeliveryFinalizer)
-	if IsOver(reply) || isReleased {
+	if StaysFinished(reply) || isReleased {
 		return false
 	}
 	journal, _ := ReadJournal(reply)

@@ -77,11 +77,11 @@ func (dec *decision) reportLongWait(step Step) Step {
 	return dec.reportNotSent(dec.explain(textQueued), step)
 }
 
-// DescribeHeldResponse returns the status update that tells users that the message was sent and the agent hasn't
+// DescribeSlowResponse returns the status update that tells users that the message was sent and the agent hasn't
 // responded yet. The caller uses it instead of Next while its own SendMessage call has been running for
 // ReportWaitAfter. The update records the attempt as open, as any other replica would on seeing the journal. isNeeded
 // is false if there is nothing to write, for example because the status already shows the attempt.
-func DescribeHeldResponse(s State) (_ Update, isNeeded bool) {
+func DescribeSlowResponse(s State) (_ Update, isNeeded bool) {
 	dec, _ := newDecision(s)
 	isInStatus := dec.status.Delivery.State == v1alpha1.DeliveryOpen ||
 		dec.status.Delivery.State == v1alpha1.DeliveryAccepted
@@ -93,7 +93,7 @@ func DescribeHeldResponse(s State) (_ Update, isNeeded bool) {
 	return u, isNeeded
 }
 
-// isReportedAsSlow reports whether DescribeHeldResponse wrote the current status. Any outcome of the attempt replaces
+// isReportedAsSlow reports whether DescribeSlowResponse wrote the current status. Any outcome of the attempt replaces
 // that status.
 func (dec *decision) isReportedAsSlow() bool {
 	return dec.status.Reason() == v1alpha1.ReasonAgentBusy && dec.status.Delivery.State == v1alpha1.DeliveryOpen &&

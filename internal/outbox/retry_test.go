@@ -325,7 +325,7 @@ func TestRefusedRetryRequest(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			d := c.world.Delegation
-			if IsRetryPending(d) || !IsOver(d) {
+			if IsRetryPending(d) || !StaysFinished(d) {
 				t.Error("the job counts as unfinished")
 			}
 			u, _ := Next(c.world.State).(Update)
@@ -353,8 +353,8 @@ func TestJobIsUnfinishedWhileItsRetryIsPending(t *testing.T) {
 		"after the journal write, although the request was removed": failedJob().requestRetry().beginRetry().
 			withSpec(func(s *v1alpha1.DelegationSpec) { s.RetryRequest = nil }),
 	} {
-		if d := w.Delegation; d.Status.Phase != v1alpha1.PhaseFailed || !IsRetryPending(d) || IsOver(d) || IsSettled(d) {
-			t.Errorf("%s: the job is %s; pending %t, over %t, settled %t", name, d.Status.Phase, IsRetryPending(d), IsOver(d), IsSettled(d))
+		if d := w.Delegation; d.Status.Phase != v1alpha1.PhaseFailed || !IsRetryPending(d) || StaysFinished(d) || HasNoCallsLeft(d) {
+			t.Errorf("%s: the job is %s; pending %t, over %t, settled %t", name, d.Status.Phase, IsRetryPending(d), StaysFinished(d), HasNoCallsLeft(d))
 		}
 	}
 }

@@ -299,7 +299,7 @@ func (s *sim) checkContextIsFree(c *simCopy) {
 			continue
 		}
 		owner := s.server.now(t.first.object)
-		isFollowed := owner != nil && !IsOver(owner) && owner.Status.TaskID == t.id
+		isFollowed := owner != nil && !StaysFinished(owner) && owner.Status.TaskID == t.id
 		// The attempt of an abandoned or deleted message may arrive at any time.
 		wasThere := t.states[0].at < m.sentBy.First.Sub(start)-time.Minute
 		if isFollowed || (isListed && wasThere) {
@@ -806,7 +806,7 @@ func (s *sim) unexplainedPending(id int, d *v1alpha1.Delegation) string {
 	case isReadyMessage(d, textNotFinished):
 		for _, ref := range d.Spec.Refines {
 			target := s.byName(ref.Name)
-			so = so || (target != nil && !IsOver(target))
+			so = so || (target != nil && !StaysFinished(target))
 		}
 	case reason == v1alpha1.ReasonDependencyFailed:
 		hasFailed := func(target *v1alpha1.Delegation) bool { return target != nil && CanRetry(target) }
@@ -845,12 +845,12 @@ func (s *sim) isWithdrawn(d *v1alpha1.Delegation) bool {
 // unexplainedReply checks why a reply waits for its question.
 func (s *sim) unexplainedReply(d *v1alpha1.Delegation) string {
 	job := s.jobOf(d)
-	if job == nil || IsOver(job) {
+	if job == nil || StaysFinished(job) {
 		return "it waits for nothing"
 	}
 	open, number := job.Status.OpenQuestion(), d.Status.Delivery.RepliesTo.Number
 	isUnfinished := func(other *v1alpha1.Delegation) bool {
-		return other != nil && other != d && other.Spec.Continues != nil && !IsOver(other)
+		return other != nil && other != d && other.Spec.Continues != nil && !StaysFinished(other)
 	}
 	so := false
 	switch {

@@ -279,7 +279,7 @@ func (r *simReplica) act(sc *simScope, n int) {
 		return
 	}
 	state := State{
-		Now: s.time(), Self: r.name, Delegation: sc.d, Agent: sc.agent, Related: sc.related, Body: sc.body, Calls: desk.calls, LastNews: desk.poll.lastNews,
+		Now: s.time(), Self: r.name, Delegation: sc.d, Agent: sc.agent, Related: sc.related, Body: sc.body, Calls: desk.calls, LastTaskUpdate: desk.poll.lastNews,
 		Started: start.Add(r.started), DeletionSeen: desk.deletionSeen,
 	}
 	if status := &sc.d.Status; status.TaskID != "" && !status.State.Terminal() && !status.Phase.Finished() {
@@ -428,7 +428,7 @@ func (r *simReplica) updated(sc *simScope, d *v1alpha1.Delegation, u Update, n i
 	if job := sc.related.Job; job != nil && job.Status.TaskID != "" && !hasTaskEnded(job) && (u.WritesOutcome || d.Status.Phase.Finished()) {
 		r.hint(r.s.idOf(job.UID))
 	}
-	if d.Status.Delivery.Retry != old.Status.Delivery.Retry || d.Status.TaskID != old.Status.TaskID || IsSettled(old) {
+	if d.Status.Delivery.Retry != old.Status.Delivery.Retry || d.Status.TaskID != old.Status.TaskID || HasNoCallsLeft(old) {
 		r.reload(sc.id, n+1)
 		return
 	}
@@ -517,7 +517,7 @@ func (r *simReplica) open(id int, d *v1alpha1.Delegation) *simScope {
 		desk.deletionSeen = r.s.time()
 	}
 	sc.related.HasDependents = d.Spec.TTLSecondsAfterFinished != nil && len(r.s.listDependents(d.Name, r.seen)) > 0
-	if IsSettled(d) {
+	if HasNoCallsLeft(d) {
 		return sc
 	}
 	view := r.s.views[r.view]
@@ -554,7 +554,7 @@ func needs(d *v1alpha1.Delegation, name string) bool {
 func (s *sim) listDependents(name string, rev int) []int {
 	var out []int
 	for id, o := range s.server.objects {
-		if d := o.asOf(rev); d != nil && needs(d, name) && !IsSettled(d) {
+		if d := o.asOf(rev); d != nil && needs(d, name) && !HasNoCallsLeft(d) {
 			out = append(out, id)
 		}
 	}
@@ -583,7 +583,7 @@ func (s *sim) readInput(id int, source *v1alpha1.Delegation) (string, *Problem) 
 		return "v" + strconv.Itoa(version), nil
 	case source == nil:
 		return "", &Problem{Reason: v1alpha1.ReasonObjectNotFound, Message: "create it with kubectl apply"}
-	case !IsOver(source):
+	case !StaysFinished(source):
 		return "", &Problem{Reason: v1alpha1.ReasonWaitingForDelegation, Message: "wait for the source"}
 	case CanRetry(source):
 		return "", ExplainFailedDependency(source)
@@ -641,7 +641,7 @@ func (r *simReplica) relate(sc *simScope) bool {
 func (r *simReplica) listInContext(d *v1alpha1.Delegation, keys ...string) []*v1alpha1.Delegation {
 	var out []*v1alpha1.Delegation
 	for id := range r.s.server.objects {
-		if other := r.read(id); other != nil && other.UID != d.UID && other.Spec.Continues == nil && !IsSettled(other) {
+		if other := r.read(id); other != nil && other.UID != d.UID && other.Spec.Continues == nil && !HasNoCallsLeft(other) {
 			own := ListContextKeys(d)
 			for _, key := range keys {
 				own = append(own, wire.NormalizeContextID(key))
@@ -671,7 +671,7 @@ func findReplier(job *v1alpha1.Delegation, find func(name string) *v1alpha1.Dele
 func (r *simReplica) listReplies(job string) []int {
 	var out []int
 	for id := range r.s.server.objects {
-		if d := r.read(id); d != nil && d.Spec.Continues != nil && d.Spec.Continues.Name == job && !IsSettled(d) {
+		if d := r.read(id); d != nil && d.Spec.Continues != nil && d.Spec.Continues.Name == job && !HasNoCallsLeft(d) {
 			out = append(out, id)
 		}
 	}
@@ -690,7 +690,7 @@ func (r *simReplica) conversation(id, rev int) []int {
 		}
 	}
 	for _, version := range []*v1alpha1.Delegation{o.asOf(rev - 1), o.asOf(rev)} {
-		if version != nil && version.Spec.Continues == nil && !IsSettled(version) {
+		if version != nil && version.Spec.Continues == nil && !HasNoCallsLeft(version) {
 			for _, next := range ListNextInContext(version, r.listInContext(version)) {
 				out = append(out, r.s.idOf(next.UID))
 			}
@@ -908,7 +908,7 @@ func (r *simReplica) reportHeldResponse(sc *simScope, a *simAttempt) {
 	if a.done == nil {
 		return
 	}
-	u, hasNews := DescribeHeldResponse(State{Now: r.s.time(), Self: a.Holder, Delegation: sc.d, Agent: sc.agent, Related: sc.related})
+	u, hasNews := DescribeSlowResponse(State{Now: r.s.time(), Self: a.Holder, Delegation: sc.d, Agent: sc.agent, Related: sc.related})
 	if !hasNews {
 		return
 	}

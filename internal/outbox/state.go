@@ -29,9 +29,9 @@ type State struct {
 	Body       Body
 	Calls      Calls
 	Place      Place
-	// NextPoll is when to poll an accepted task. LastNews is when this process last wrote a change of that task to
+	// NextPoll is when to poll an accepted task. LastTaskUpdate is when this process last wrote a change of that task to
 	// the status.
-	NextPoll, LastNews time.Time
+	NextPoll, LastTaskUpdate time.Time
 }
 
 // Problem is a reason and a message for the conditions, and the phase that goes with them. Most Problems say why the

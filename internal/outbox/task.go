@@ -43,7 +43,7 @@ func (dec *decision) followTask() Step {
 	awaitsReply := update != nil && (update.Task.State.Terminal() || update.Task.State.Interrupted()) &&
 		dec.isReplyInFlight()
 	if update != nil && !awaitsReply && update.StoreError == "" {
-		if next := dec.LastNews.Add(minUpdateInterval); dec.isMinorUpdate(update.Task) && dec.Now.Before(next) {
+		if next := dec.LastTaskUpdate.Add(minUpdateInterval); dec.isMinorUpdate(update.Task) && dec.Now.Before(next) {
 			return Wait{Until: next, Poll: true}
 		}
 		return dec.applyTask(dec.newDraft(), update)

@@ -21,8 +21,8 @@ type TaskRecord struct {
 	MessageIDs []string
 }
 
-// RecordTask returns the TaskRecord of the task that d has started or continues.
-func RecordTask(d *v1alpha1.Delegation, related Related) TaskRecord {
+// ReadTaskRecord returns the TaskRecord of the task that d has started or continues.
+func ReadTaskRecord(d *v1alpha1.Delegation, related Related) TaskRecord {
 	r := TaskRecord{ContextID: d.Status.ContextID, MessageIDs: []string{SentMessageID(d)}}
 	if job := related.Job; job != nil && job.Status.TaskID == Address(d, related, false).TaskID {
 		r.ContextID = cmp.Or(r.ContextID, job.Status.ContextID)

@@ -68,7 +68,7 @@ func TestRecordTask(t *testing.T) {
 		{"a reply has the contextId of its task on record", "c-recon-09", reply, "uid-1 m-71"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			got := RecordTask(c.world.Delegation, c.world.Related)
+			got := ReadTaskRecord(c.world.Delegation, c.world.Related)
 			if got.ContextID != c.context || strings.Join(got.MessageIDs, " ") != c.messages {
 				t.Errorf("the record is %+v, want context %q, messages %q", got, c.context, c.messages)
 			}

@@ -184,7 +184,7 @@ func (d *draft) submitRefinement(ctx context.Context, args []string) error {
 		}
 		d.Spec.Message.Parts = slices.Insert(d.Spec.Message.Parts, 0, part)
 	}
-	if !outbox.IsOver(target) {
+	if !outbox.StaysFinished(target) {
 		d.note("%s is not done; this is sent once it is.", target.Name)
 	}
 	return d.submit(ctx)

@@ -121,7 +121,7 @@ func (u *removeFinalizersCommand) checkNoManager(ctx context.Context) error {
 func describeOpenWork(d *v1alpha1.Delegation) string {
 	var work []string
 	switch {
-	case outbox.IsOver(d):
+	case outbox.StaysFinished(d):
 	case d.Status.TaskID != "":
 		work = append(work, fmt.Sprintf("task %s stays at agent %s", d.Status.TaskID, d.AgentKey()))
 	default:

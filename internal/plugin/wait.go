@@ -75,7 +75,7 @@ func (p *plugin) replyAtTerminal(ctx context.Context, job *v1alpha1.Delegation) 
 	switch {
 	case err != nil:
 		return nil, err
-	case q.Reply != nil && !outbox.IsOver(q.Reply):
+	case q.Reply != nil && !outbox.StaysFinished(q.Reply):
 		return q.Reply, nil
 	case !isWaitingForInput(q.Delegation):
 		return q.Delegation, nil

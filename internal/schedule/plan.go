@@ -117,7 +117,7 @@ func (p *planner) recordRun(run *v1alpha1.Delegation) {
 		p.Status.LastSuccessfulTime = maxTime(p.Status.LastSuccessfulTime, done.Time)
 	}
 	switch {
-	case !outbox.IsOver(run):
+	case !outbox.StaysFinished(run):
 		p.active = append(p.active, run)
 		active := append(p.Status.Active, v1alpha1.ActiveRun{Name: run.Name, UID: run.UID})
 		p.Status.Active = active[:min(len(active), maxActive)]
@@ -343,7 +343,7 @@ func (p *planner) patchCommand(field string) string {
 
 // isCleaningUp reports whether a finished run is being deleted, or has duplicate tasks to cancel.
 func isCleaningUp(d *v1alpha1.Delegation) bool {
-	return d.DeletionTimestamp != nil || !outbox.IsSettled(d)
+	return d.DeletionTimestamp != nil || !outbox.HasNoCallsLeft(d)
 }
 
 // sortRuns returns the runs sorted by timeOf.

@@ -249,7 +249,7 @@ func TestLookupCancelsNoFollowUpThatRepeatsTheMessage(t *testing.T) {
 		}
 	})
 	s.Create(s.RemoteAgent(url).Build(), s.Delegation("d").MessageID("m-1").Build())
-	d := s.Await("d", "to have canceled its duplicates", outbox.IsSettled)
+	d := s.Await("d", "to have canceled its duplicates", outbox.HasNoCallsLeft)
 	mu.Lock()
 	defer mu.Unlock()
 	if d.Status.TaskID != "first" || !slices.Equal(canceled, []string{"duplicate"}) {

@@ -90,7 +90,7 @@ func (r Retry) checkRetryable(d *v1alpha1.Delegation) error {
 	case state.NeedsDecision(d):
 		return fmt.Errorf("%s is Unknown, so its task may be running. Decide first: %s", d.Name,
 			state.SuggestCommand(r.Prompt, d))
-	case !outbox.IsOver(d):
+	case !outbox.StaysFinished(d):
 		return fmt.Errorf("%s %w", d.Name, ErrInProgress)
 	case !d.Status.Phase.Retryable():
 		return fmt.Errorf("%s is %s, and only a failed job is retried. To do the work once more as a new job: %s", d.Name,

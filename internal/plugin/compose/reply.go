@@ -182,7 +182,7 @@ func makeName(name string, number int32, n int) string {
 func (q *Question) Check(number int32, digest string) error {
 	d, phase := q.Delegation, state.Phase(q.Delegation)
 	switch {
-	case outbox.IsOver(d):
+	case outbox.StaysFinished(d):
 		return fmt.Errorf("%s is %s, and %w", d.Name, phase, ErrEnded)
 	case d.Spec.Cancel, d.DeletionTimestamp != nil:
 		return fmt.Errorf("%s is being canceled, and %w", d.Name, ErrEnded)

@@ -107,7 +107,7 @@ func Time(at, now time.Time) string {
 func CountPhases(list []*v1alpha1.Delegation) string {
 	finished, byPhase := 0, map[string]int{}
 	for _, d := range list {
-		if byPhase[state.Phase(d)]++; outbox.IsOver(d) {
+		if byPhase[state.Phase(d)]++; outbox.StaysFinished(d) {
 			finished++
 		}
 	}

@@ -80,7 +80,7 @@ func findExitCode(d *v1alpha1.Delegation, find Finder, isSeen map[string]bool) C
 	code := ExitCode(d)
 	if d.Status.Reason() == v1alpha1.ReasonWaitingForDelegation && d.Spec.Continues == nil {
 		for _, name := range slices.Concat(listSources(d), ListTargets(d)) {
-			if source := find(d.Namespace, name); source != nil && !outbox.IsOver(source) {
+			if source := find(d.Namespace, name); source != nil && !outbox.StaysFinished(source) {
 				code = Worst(code, findExitCode(source, find, isSeen))
 			}
 		}
@@ -168,7 +168,7 @@ func HasClaim(holder *v1alpha1.Delegation, claim *v1alpha1.Reply) bool {
 
 // HasEndedUnaccepted reports whether a reply has ended, and the agent isn't known to have accepted it.
 func HasEndedUnaccepted(reply *v1alpha1.Delegation) bool {
-	return outbox.IsOver(reply) && reply.Status.Phase != v1alpha1.PhaseCompleted
+	return outbox.StaysFinished(reply) && reply.Status.Phase != v1alpha1.PhaseCompleted
 }
 
 // IsReplyTo reports whether d is a reply to the latest question of a job, and hasn't failed. The number alone doesn't

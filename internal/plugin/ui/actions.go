@@ -34,7 +34,7 @@ type jobAction struct {
 // findAction returns the action that the job's state allows; nil if there is none, or if the user may not take it.
 func (v *visit) findAction(ctx context.Context, d *v1alpha1.Delegation) *jobAction {
 	action := &jobAction{Job: d.Name}
-	switch isOver := outbox.IsOver(d); {
+	switch isOver := outbox.StaysFinished(d); {
 	case isOver && outbox.CanRetry(d):
 		action.Verb, action.Seen, action.NeedsForce = retryAction, compose.IdentifyFailure(d), outbox.NeedsForce(d)
 	case !isOver && d.Spec.Continues == nil && !d.Spec.Cancel:

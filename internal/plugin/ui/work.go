@@ -54,7 +54,7 @@ func groupByStage(all []*v1alpha1.Delegation, matches func(*v1alpha1.Delegation)
 		if claim := state.FindClaim(d); claim != nil && state.HasClaim(byName[claim.Name], claim) {
 			hasReply[d.Name] = true
 		}
-		if to := d.Spec.Continues; to != nil && to.Question != 0 && byName[to.Name] != nil && !outbox.IsOver(d) &&
+		if to := d.Spec.Continues; to != nil && to.Question != 0 && byName[to.Name] != nil && !outbox.StaysFinished(d) &&
 			state.IsReplyTo(d, byName[to.Name]) {
 			hasReply[to.Name] = true
 		}
@@ -71,7 +71,7 @@ func groupByStage(all []*v1alpha1.Delegation, matches func(*v1alpha1.Delegation)
 			at = waiting
 		case d.Status.Phase == v1alpha1.PhaseCompleted:
 			at = completed
-		case outbox.IsOver(d):
+		case outbox.StaysFinished(d):
 			at = unsuccessful
 		}
 		groups[at].Count, groups[at].Rows = groups[at].Count+1, append(groups[at].Rows, d)
