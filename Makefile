@@ -17,8 +17,11 @@ IMG ?=
 export K8S ?=
 # LIBRARY is a module of its own, so ./... leaves it out. By this path it is tested with the operator's dependencies.
 LIBRARY := github.com/delegation-dev/delegation-operator/pkg/idempotency
-# TEST_PACKAGES are what make test runs, and TEST_FLAGS are added to go test. CI runs all packages.
-TEST_PACKAGES ?= $(if $(filter true,$(CI)),./...,$$(go list ./... | grep -vE '/test/(bench|browser|bucket|cluster|gitops|install|interop|proxy)')) $(LIBRARY)/...
+# TEST_PACKAGES are what make test runs, and TEST_FLAGS are added to go test. By default make test leaves out the
+# SLOW_SUITES and the slowest end-to-end tests; CI runs everything. The longest suite comes first, so that it starts first.
+SLOW_SUITES := bench|browser|bucket|cluster|faults|gitops|install|interop|proxy
+TEST_PACKAGES ?= ./test/e2e $(if $(filter true,$(CI)),./...,$$(go list ./... | grep -vE '/test/($(SLOW_SUITES))')) $(LIBRARY)/...
+TEST_SHORT ?= $(if $(filter true,$(CI)),false,true)
 TEST_FLAGS ?=
 # make test-cluster runs the images TEST_REPOSITORY/TARGET:TEST_TAG, for each target of the Dockerfile.
 TEST_REPOSITORY ?= localhost/delegation-operator
@@ -105,13 +108,13 @@ verify: generate manifests docs-api ## Check that generated files, go.mod and fo
 	@echo "generated files, go.mod and formatting are up to date"
 
 .PHONY: test
-test: control-plane build $(if $(filter true,$(CI)),interop-deps $(BROWSER_MODULES)) ## Run the unit, API, end-to-end, plugin and security tests, and a tenth of the fault plans.
+test: control-plane build $(if $(filter true,$(CI)),interop-deps $(BROWSER_MODULES)) ## Run the unit, API, end-to-end, plugin and security tests.
 	@hack/missing-tools.sh
-	go test -vet=off -count=1 -timeout=30m $(TEST_FLAGS) $(TEST_PACKAGES)
+	go test -vet=off -count=1 -timeout=30m -short=$(TEST_SHORT) $(TEST_FLAGS) $(TEST_PACKAGES)
 
 .PHONY: test-all
-test-all: interop-deps $(if $(shell command -v npm),$(BROWSER_MODULES)) ## Run all tests, as CI does: also installation, GitOps, the page, the proxy and other SDKs.
-	@$(MAKE) --no-print-directory test test-notifier test-library TEST_PACKAGES=./...
+test-all: interop-deps $(if $(shell command -v npm),$(BROWSER_MODULES)) ## Run all tests, as CI does: also crashes, installation, GitOps, the page, the proxy and other SDKs.
+	@$(MAKE) --no-print-directory test test-notifier test-library TEST_PACKAGES=./... TEST_SHORT=false
 
 .PHONY: test-library
 test-library: ## Run the tests of pkg/idempotency with the oldest dependencies that it allows.
@@ -125,7 +128,7 @@ test-notifier: control-plane $(HELM) ## Run the tests of the notifier, which is 
 # RACE_PACKAGES have goroutines or locks. Packages that need database drivers or kubectl are left out: they compile slowly.
 # So is TestEndlessResponses: the race detector slows its compression down until the call times out.
 RACE_PACKAGES ?= ./controllers ./cmd/manager ./internal/{agent,agentpool/...,auth,dedupproxy,server/inbound,plugin/ui,telemetry} \
-	$(LIBRARY)/{dedup,steps}
+	$(LIBRARY){,/dedup,/steps}
 
 .PHONY: test-race
 test-race: control-plane build ## Run the unit tests of concurrent code and an end-to-end storm with the race detector. Needs gcc.

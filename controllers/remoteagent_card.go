@@ -141,7 +141,7 @@ func listLimitations(
 			"If the agent accepts messages without it, give the endpoint in spec.interfaces")
 	}
 	if !agent.CanListTasks(endpoint) {
-		add(v1alpha1.LimitationNoTaskListing, "The agent speaks A2A 0.3, which can't list tasks. If a response is "+
+		add(v1alpha1.LimitationNoTaskListing, "the agent speaks A2A 0.3, which can't list tasks. If a response is "+
 			"lost and the agent doesn't deduplicate, the Delegation becomes Unknown. If the agent also speaks A2A 1.0, "+
 			"name that interface in its card or in spec.interfaces")
 	}
@@ -155,7 +155,7 @@ func listLimitations(
 			"If the agent sends push notifications, set spec.updates.mode to Push")
 	case card != nil && !card.PushNotifications:
 		add(v1alpha1.LimitationNoPushNotifications,
-			"The card doesn't declare capabilities.pushNotifications, so the operator uses streams or polls")
+			"the card doesn't declare capabilities.pushNotifications, so the operator uses streams or polls")
 	}
 	if endpoint.ProtocolBinding == string(a2a.TransportProtocolGRPC) {
 		add(v1alpha1.LimitationRoundedNumbers, "protocol buffers round numbers in data that no 64-bit float holds, "+

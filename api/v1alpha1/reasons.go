@@ -31,7 +31,7 @@ const (
 // command that helps.
 type Reason string
 
-// Class says what a reason means for people and for other programs. They need no list of reasons of their own.
+// Class groups reasons by what they mean for a user, so that clients needn't know each reason.
 type Class string
 
 // The classes of reasons.
@@ -44,7 +44,8 @@ const (
 	ClassNeedsPerson Class = "NeedsPerson"
 	// ClassReady says that the object is as its spec asks. For a Delegation this is final. Ready is True.
 	ClassReady Class = "Ready"
-	// ClassFailed says that a Delegation has ended without its result. Only a retry changes that. Stalled is True.
+	// ClassFailed says that a Delegation has ended without its result, and stays so unless it is retried.
+	// Stalled is True.
 	ClassFailed Class = "Failed"
 )
 

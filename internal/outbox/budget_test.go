@@ -12,19 +12,19 @@ import (
 )
 
 func TestMessageIsBuiltOnlyWhenNothingElseHoldsItBack(t *testing.T) {
-	unusable := minted()
+	unusable := withGeneratedID()
 	unusable.Agent.Problem = &Problem{Reason: v1alpha1.ReasonAgentNotFound, Message: "create it"}
 	for name, c := range map[string]struct {
 		world   *world
 		isBuilt bool
 	}{
-		"a message that can be sent":           {minted(), true},
-		"a suspended message":                  {minted().withSpec(func(s *v1alpha1.DelegationSpec) { s.Suspend = true }), false},
-		"a canceled message":                   {minted().withCancel(), false},
+		"a message that can be sent":           {withGeneratedID(), true},
+		"a suspended message":                  {withGeneratedID().withSpec(func(s *v1alpha1.DelegationSpec) { s.Suspend = true }), false},
+		"a canceled message":                   {withGeneratedID().withCancel(), false},
 		"a message to an unusable agent":       {unusable, false},
 		"a message before its lookup":          {newWorld(), false},
-		"a message during its backoff":         {minted().sendNext(wire.NotSent).advance(), false},
-		"a message after its backoff":          {minted().sendNext(wire.NotSent).advance().at(time.Minute), true},
+		"a message during its backoff":         {withGeneratedID().sendNext(wire.NotSent).advance(), false},
+		"a message after its backoff":          {withGeneratedID().sendNext(wire.NotSent).advance().at(time.Minute), true},
 		"a message whose task has been found":  {newWorld().task(ListTasks, "t-5a", v1alpha1.TaskStateWorking, start), true},
 		"a message whose task is being polled": {newWorld().bound(v1alpha1.TaskStateWorking), false},
 	} {
@@ -40,7 +40,7 @@ func TestMessageIsBuiltOnlyWhenNothingElseHoldsItBack(t *testing.T) {
 
 func TestLongWaitForASlotIsReportedOnce(t *testing.T) {
 	queued := func(wait time.Duration) *world {
-		w := minted().at(wait)
+		w := withGeneratedID().at(wait)
 		w.QueuedSince = start
 		return w
 	}

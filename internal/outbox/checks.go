@@ -93,7 +93,8 @@ func (dec *decision) explainUndelivered(p *Problem) *Problem {
 func (dec *decision) checkMessageID() (*Problem, time.Time) {
 	var wait time.Time
 	for _, other := range dec.Related.SameMessage {
-		if dec.retry.EarlierTasks > 0 || dec.leavesIDUnused(other, dec.envelope.MessageID) { // a job with a task keeps its id
+		// If the job already had a task, it owns the ids of its retries.
+		if dec.retry.EarlierTasks > 0 || dec.leavesIDUnused(other, dec.envelope.MessageID) {
 			continue
 		}
 		isSameNamespace := other.Namespace == dec.Delegation.Namespace
@@ -152,8 +153,9 @@ func (dec *decision) leavesIDUnused(other *v1alpha1.Delegation, id string) bool 
 	return hasEnded && (state == "" || state == v1alpha1.DeliveryNotAccepted) && readRetry(other).EarlierTasks == 0
 }
 
-// mustYieldTo reports whether another Delegation with the same id has priority. It always has if the agent may have its
-// message. Within a namespace it is also enough that the other was attempted, is older, or has the id as its UID.
+// mustYieldTo reports whether another Delegation with the same id has priority. The other has priority whenever the agent
+// may have its message.
+// Within a namespace it is also enough that the other was attempted, is older, or has the id as its UID.
 // Across namespaces these rules would let a stranger block any id without ever reaching the agent.
 func (dec *decision) mustYieldTo(other *v1alpha1.Delegation) bool {
 	o, _ := newDecision(State{Delegation: other})

@@ -97,7 +97,7 @@ func TestResponseNeedsAHistoryIfItMayBeAnEarlierTask(t *testing.T) {
 		"it does at a deduplicating agent without lookups":          {newWorld().deduplicating().lookup(v1alpha1.LookupNone), true},
 		"it doesn't after a lookup that found nothing":              {newWorld().notFound(), false},
 		"it does if the agent may deduplicate what it doesn't list": {newWorld().deduplicating().notFound(), true},
-		"it doesn't for an id from the UID":                         {minted().deduplicating(), false},
+		"it doesn't for an id from the UID":                         {withGeneratedID().deduplicating(), false},
 	} {
 		if call, _ := Next(c.world.State).(Call); call.Operation != SendMessage || call.NeedsHistory != c.want {
 			t.Errorf("%s: the next step is %+v", name, call)

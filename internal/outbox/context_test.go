@@ -32,7 +32,7 @@ func (w *world) inOwnContext() *world {
 }
 
 func waitingInContext() *world {
-	return minted().beside(newWorld().bound(v1alpha1.TaskStateWorking).named("first", -time.Hour)).advance()
+	return withGeneratedID().beside(newWorld().bound(v1alpha1.TaskStateWorking).named("first", -time.Hour)).advance()
 }
 
 func TestMessagesOfAContextTakeTurns(t *testing.T) {
@@ -43,28 +43,30 @@ func TestMessagesOfAContextTakeTurns(t *testing.T) {
 		return newWorld().bound(state).named("other", time.Minute)
 	}
 	older := func(w *world) *v1alpha1.Delegation { return w.advance().named("other", -time.Minute) }
-	suspended := func() *world { return minted().withSpec(func(s *v1alpha1.DelegationSpec) { s.Suspend = true }) }
-	withoutInput := minted()
+	suspended := func() *world {
+		return withGeneratedID().withSpec(func(s *v1alpha1.DelegationSpec) { s.Suspend = true })
+	}
+	withoutInput := withGeneratedID()
 	withoutInput.Body.Problem = &Problem{Reason: v1alpha1.ReasonObjectNotFound, Message: "create it"}
 	owner := suspended().named("other", time.Minute)
 	owner.Spec.ContextID = ""
-	intruder := minted().withSpec(func(s *v1alpha1.DelegationSpec) { s.ContextID = Address(owner, Related{}, false).ContextID })
+	intruder := withGeneratedID().withSpec(func(s *v1alpha1.DelegationSpec) { s.ContextID = Address(owner, Related{}, false).ContextID })
 	asking := bound(v1alpha1.TaskStateInputRequired)
 	runRows(t,
-		waits("a message waits for a task that asks", minted().beside(asking), "Delegation other goes first"),
-		waits("a message waits for a task that works", minted().beside(bound(v1alpha1.TaskStateWorking)), "other"),
-		waits("a message waits for an open attempt", minted().beside(newWorld().journalled(1).named("other", time.Minute)), "other"),
-		waits("a message waits for an Unknown one", minted().beside(unknownFor(0).named("other", time.Minute)), "other"),
+		waits("a message waits for a task that asks", withGeneratedID().beside(asking), "Delegation other goes first"),
+		waits("a message waits for a task that works", withGeneratedID().beside(bound(v1alpha1.TaskStateWorking)), "other"),
+		waits("a message waits for an open attempt", withGeneratedID().beside(newWorld().journalled(1).named("other", time.Minute)), "other"),
+		waits("a message waits for an Unknown one", withGeneratedID().beside(unknownFor(0).named("other", time.Minute)), "other"),
 		waits("a message whose attempt has failed waits too", newWorld().recorded(1, wire.NotSent).at(time.Minute).beside(asking), "other"),
-		waits("a message waits for an older message that is ready", minted().beside(minted().named("other", -time.Minute)), "other"),
+		waits("a message waits for an older message that is ready", withGeneratedID().beside(withGeneratedID().named("other", -time.Minute)), "other"),
 		waits("a message waits for the one before it in the queue",
-			minted().beside(asking, waitingInContext().named("second", -2*time.Minute), waitingInContext().named("third", -time.Minute)), "third"),
+			withGeneratedID().beside(asking, waitingInContext().named("second", -2*time.Minute), waitingInContext().named("third", -time.Minute)), "third"),
 		waits("a message waits for the one that its context was generated for, even if that is suspended", intruder.beside(owner), "other"),
-		calling("a task that has ended holds nothing back", minted().beside(bound(v1alpha1.TaskStateFailed)), SendMessage),
-		calling("an abandoned attempt holds nothing back", minted().beside(older(unknownFor(0).resolved(v1alpha1.ResolutionAbandon, ""))), SendMessage),
-		calling("a younger message holds nothing back", minted().beside(minted().named("other", time.Minute)), SendMessage),
-		calling("a suspended message holds nothing back", minted().beside(older(suspended())), SendMessage),
-		calling("a message that waits for an input holds nothing back", minted().beside(older(withoutInput)), SendMessage),
+		calling("a task that has ended holds nothing back", withGeneratedID().beside(bound(v1alpha1.TaskStateFailed)), SendMessage),
+		calling("an abandoned attempt holds nothing back", withGeneratedID().beside(older(unknownFor(0).resolved(v1alpha1.ResolutionAbandon, ""))), SendMessage),
+		calling("a younger message holds nothing back", withGeneratedID().beside(withGeneratedID().named("other", time.Minute)), SendMessage),
+		calling("a suspended message holds nothing back", withGeneratedID().beside(older(suspended())), SendMessage),
+		calling("a message that waits for an input holds nothing back", withGeneratedID().beside(older(withoutInput)), SendMessage),
 		calling("a copy of an open attempt never waits", newWorld().deduplicating().recorded(1, wire.Ambiguous).at(time.Minute).beside(asking), SendMessage),
 	)
 }
@@ -79,39 +81,39 @@ func TestContextIsListedAtTheAgent(t *testing.T) {
 	open := wire.Exchange{Outcome: wire.Accepted, Others: []string{"t-orphan"}}
 	unreadable := wire.Exchange{Outcome: wire.Accepted, Others: []string{"t-orphan"}, Code: wire.CodeHistoryMissing}
 	failed := wire.Exchange{Outcome: wire.Ambiguous, Code: "HTTP500"}
-	earlierPass, lookedUpEarlier := minted(), newWorld().notFound()
+	earlierPass, lookedUpEarlier := withGeneratedID(), newWorld().notFound()
 	lookedUpEarlier.Calls.DropPayload()
 	earlierPass.Calls.DropPayload()
-	waited := listed(minted(), open).advance()
+	waited := listed(withGeneratedID(), open).advance()
 	waited.Calls.DropPayload()
 	const pending, waiting = v1alpha1.PhasePending, v1alpha1.ReasonWaitingForContext
 	runRows(t,
-		calling("a context that the spec names is listed", unlisted(minted()), ListContext, func(t *testing.T, step Step, _ *v1alpha1.DelegationStatus) {
+		calling("a context that the spec names is listed", unlisted(withGeneratedID()), ListContext, func(t *testing.T, step Step, _ *v1alpha1.DelegationStatus) {
 			if call, _ := step.(Call); !call.NeedsFreeContext || call.Envelope.ContextID != "c-recon-09" {
 				t.Errorf("the listing doesn't reserve its context: %+v", call)
 			}
 		}),
 		calling("a generated context is listed if the lookup is from an earlier pass", generated(lookedUpEarlier), ListContext),
 		calling("a listing of an earlier pass is repeated", earlierPass, ListContext),
-		resting("an unfinished task holds the message back", listed(minted(), open), pending, waiting, names("t-orphan")),
+		resting("an unfinished task holds the message back", listed(withGeneratedID(), open), pending, waiting, names("t-orphan")),
 		calling("that context is listed again", waited.at(time.Minute), ListContext),
-		resting("a listing that keeps failing holds the message back", listed(listed(minted(), failed).at(time.Hour), failed),
+		resting("a listing that keeps failing holds the message back", listed(listed(withGeneratedID(), failed).at(time.Hour), failed),
 			pending, v1alpha1.ReasonAgentUnreachable, names("unfinished task", "taskLookup")),
-		calling("an agent that lists no tasks holds nothing back", listed(minted(), wire.Exchange{Outcome: wire.Refused, Code: wire.CodeLookupUnsupported}), SendMessage),
-		resting("an agent that refuses only this listing does", listed(minted(), wire.Exchange{Outcome: wire.Refused, Code: "InvalidParams"}),
+		calling("an agent that lists no tasks holds nothing back", listed(withGeneratedID(), wire.Exchange{Outcome: wire.Refused, Code: wire.CodeLookupUnsupported}), SendMessage),
+		resting("an agent that refuses only this listing does", listed(withGeneratedID(), wire.Exchange{Outcome: wire.Refused, Code: "InvalidParams"}),
 			pending, v1alpha1.ReasonAgentUnreachable),
-		calling("an agent without lookups isn't asked", unlisted(minted().lookup(v1alpha1.LookupNone)), SendMessage),
-		calling("a context that derives from the UID isn't listed", generated(minted()), SendMessage),
+		calling("an agent without lookups isn't asked", unlisted(withGeneratedID().lookup(v1alpha1.LookupNone)), SendMessage),
+		calling("a context that derives from the UID isn't listed", generated(withGeneratedID()), SendMessage),
 		calling("that context is listed for a retry, since others may have used it after the end",
-			unlisted(minted().inOwnContext().withNotAfter(0).advance().requestRetry().beginRetry().contextFree()), ListContext),
-		calling("that context is listed if the spec names it", unlisted(minted().withSpec(func(s *v1alpha1.DelegationSpec) {
+			unlisted(withGeneratedID().inOwnContext().withNotAfter(0).advance().requestRetry().beginRetry().contextFree()), ListContext),
+		calling("that context is listed if the spec names it", unlisted(withGeneratedID().withSpec(func(s *v1alpha1.DelegationSpec) {
 			s.ContextID = makeContextID("books", "message", "uid-1")
 		})), ListContext),
 		calling("a generated context isn't listed again if the lookup found it empty", generated(newWorld().notFound()), SendMessage),
 		calling("a generated context is listed if the lookup found a task in it",
 			generated(newWorld().deduplicating().result(ListTasks, wire.Absent).code(wire.CodeHistoryMissing)), ListContext),
 		calling("a task that may be the message's own is recovered by a copy", listed(newWorld().deduplicating().notFound(), unreadable), SendMessage),
-		resting("that task holds back a message with a new id", listed(minted().deduplicating(), unreadable), pending, waiting),
+		resting("that task holds back a message with a new id", listed(withGeneratedID().deduplicating(), unreadable), pending, waiting),
 	)
 }
 

@@ -42,7 +42,7 @@ func TestAnAttemptKeepsItsEndpointAndContract(t *testing.T) {
 			changed(lost(newWorld().lookup(authoritative)), forgetsLater).at(retention).notFound(), unknown, reason),
 		resting("a lookup after today's retention proves nothing", changed(lost(newWorld().lookup(authoritative)), forgetsEarlier).notFound(), unknown, reason),
 		calling("an attempt that certainly failed fixes no contract",
-			minted().recorded(1, wire.NotSent).at(time.Hour).deduplicating().sendNext(wire.Ambiguous).advance().at(2*time.Hour), SendMessage),
+			withGeneratedID().recorded(1, wire.NotSent).at(time.Hour).deduplicating().sendNext(wire.Ambiguous).advance().at(2*time.Hour), SendMessage),
 	)
 }
 

@@ -36,7 +36,7 @@ func jobIn(state v1alpha1.TaskState) *v1alpha1.Delegation {
 
 // replyTo is a Delegation that continues a task in a state. It has no messageId, so it isn't looked up first, and it has polled the task.
 func replyTo(state v1alpha1.TaskState) *world {
-	w := minted()
+	w := withGeneratedID()
 	w.Delegation.Spec.ContextID = ""
 	w.Delegation.Spec.Continues = &v1alpha1.QuestionReference{Name: "job"}
 	w.Related.Job = jobIn(state)
@@ -240,7 +240,7 @@ func replyRows() []row {
 
 func refinementRows() []row {
 	refining := func(states ...v1alpha1.TaskState) *world {
-		w := minted()
+		w := withGeneratedID()
 		w.Delegation.Spec.ContextID = ""
 		for _, state := range states {
 			w.Delegation.Spec.Refines = append(w.Delegation.Spec.Refines, v1alpha1.DelegationReference{Name: "job"})
@@ -353,7 +353,7 @@ func endRows() []row {
 	flying := edit(newWorld().recorded(1, wire.Ambiguous).deleted(0), func(s *v1alpha1.DelegationSpec) { s.DeletionPolicy = v1alpha1.DeletionOrphan })
 	anyContext := newWorld()
 	anyContext.Delegation.Spec.ContextID, anyContext.Agent.NamesContexts = "", true
-	nowhere := minted()
+	nowhere := withGeneratedID()
 	nowhere.Agent.Problem = &Problem{Reason: v1alpha1.ReasonAgentNotFound, Message: "create it"}
 	withoutSource := newWorld().deduplicating().recorded(1, wire.Ambiguous).deleted(0)
 	withoutSource.Body.Digest = "sha256:other"
@@ -363,9 +363,9 @@ func endRows() []row {
 		{name: "a working Delegation notes the generation of an edited spec", world: edited(working(), func(d *v1alpha1.Delegation) { d.Generation++ }), want: Wait{},
 			writes: 1, phase: v1alpha1.PhaseWorking, reason: "Working"},
 		{name: "a suspended message waits, and the status names the command that resumes it",
-			world: edit(minted(), func(s *v1alpha1.DelegationSpec) { s.Suspend = true }), want: Wait{}, writes: 1, phase: v1alpha1.PhasePending, reason: "Suspended",
+			world: edit(withGeneratedID(), func(s *v1alpha1.DelegationSpec) { s.Suspend = true }), want: Wait{}, writes: 1, phase: v1alpha1.PhasePending, reason: "Suspended",
 			check: names(`kubectl patch delegation -n books reconcile --field-manager=delegation-cli --type=merge -p '{"spec":{"suspend":false}}'`)},
-		{name: "a message that is canceled before its first attempt is Canceled", world: edit(minted(), cancel), want: Wait{}, writes: 1,
+		{name: "a message that is canceled before its first attempt is Canceled", world: edit(withGeneratedID(), cancel), want: Wait{}, writes: 1,
 			phase: v1alpha1.PhaseCanceled, reason: v1alpha1.ReasonCanceled, message: "canceled before"},
 		{name: "a message that is canceled after NotSent is Canceled", world: edit(newWorld().recorded(1, wire.NotSent), cancel), want: Wait{}, writes: 1,
 			phase: v1alpha1.PhaseCanceled, reason: v1alpha1.ReasonCanceled, message: "canceled before"},
@@ -424,7 +424,7 @@ func endRows() []row {
 			want: Wait{}, writes: 1, phase: v1alpha1.PhaseUndelivered, reason: v1alpha1.ReasonUndelivered, message: "did not accept the message within"},
 		{name: "a message with an open attempt is Unknown at the deliveryDeadline", world: edit(created(newWorld().recorded(1, wire.Ambiguous)), delivery).at(time.Hour).notFound(),
 			want: Wait{}, writes: 1, phase: v1alpha1.PhaseUnknown, reason: v1alpha1.ReasonOutcomeUnknown},
-		{name: "a message past notAfter isn't sent", world: edit(minted(), notAfter), want: Wait{}, writes: 1, phase: v1alpha1.PhaseUndelivered, reason: v1alpha1.ReasonUndelivered, message: "spec.notAfter"},
+		{name: "a message past notAfter isn't sent", world: edit(withGeneratedID(), notAfter), want: Wait{}, writes: 1, phase: v1alpha1.PhaseUndelivered, reason: v1alpha1.ReasonUndelivered, message: "spec.notAfter"},
 		{name: "a message past notAfter is Undelivered even if its RemoteAgent doesn't exist", world: edit(nowhere, notAfter), want: Wait{}, writes: 1,
 			phase: v1alpha1.PhaseUndelivered, reason: v1alpha1.ReasonUndelivered, message: "spec.notAfter"},
 		{name: "a messageId from the manifest past notAfter needs force for a retry if the agent has no taskLookup",

@@ -30,7 +30,7 @@ func hasTaskID(task string) func(*testing.T, Step, *v1alpha1.DelegationStatus) {
 
 func TestAProcessBelievesOnlyWhatItSaw(t *testing.T) {
 	failed := func() *world {
-		return expiring(minted(), time.Hour).recorded(1, wire.NotSent).at(time.Minute).restarted()
+		return expiring(withGeneratedID(), time.Hour).recorded(1, wire.NotSent).at(time.Minute).restarted()
 	}
 	failing := func(w *world, outcome wire.Outcome) *world {
 		lookup := CallKey{Operation: ListTasks}
@@ -45,8 +45,8 @@ func TestAProcessBelievesOnlyWhatItSaw(t *testing.T) {
 	held.Body.Problem = nil
 	const pending, unreachable = v1alpha1.PhasePending, v1alpha1.ReasonAgentUnreachable
 	runRows(t,
-		calling("an id from the UID of an object that is younger than the process is sent", minted(), SendMessage),
-		calling("an id from the UID of an object that is older than the process is looked up", minted().restarted(), ListTasks, looksFor("uid-1")),
+		calling("an id from the UID of an object that is younger than the process is sent", withGeneratedID(), SendMessage),
+		calling("an id from the UID of an object that is older than the process is looked up", withGeneratedID().restarted(), ListTasks, looksFor("uid-1")),
 		calling("a message whose attempts are on record as failed is looked up", failed(), ListTasks),
 		calling("that message is sent if the lookup doesn't find it", failed().notFound(), SendMessage),
 		calling("a message that has waited for an input since its lookup is looked up again", held, ListTasks),
@@ -58,10 +58,10 @@ func TestAProcessBelievesOnlyWhatItSaw(t *testing.T) {
 		calling("an open attempt is looked up before it is Unknown", expiring(newWorld(), time.Hour).recorded(1, wire.Ambiguous).at(time.Hour), ListTasks),
 		calling("a person's Resend is looked up first", unknownFor(0).resolved(v1alpha1.ResolutionResend, ""), ListTasks),
 		calling("the lookup comes before the check of the inputs", withoutInput, ListTasks),
-		calling("the lookup comes before the check of notAfter", minted().restarted().withNotAfter(0), ListTasks),
-		calling("an agent without lookups holds nothing back", minted().lookup(v1alpha1.LookupNone).restarted(), SendMessage),
-		calling("an id from the UID is sent if a reachable agent fails the lookup for a minute", failing(minted(), wire.Ambiguous).contextFree(), SendMessage),
-		resting("an id from the UID waits while the agent is down", failing(minted(), wire.NotSent), pending, unreachable),
+		calling("the lookup comes before the check of notAfter", withGeneratedID().restarted().withNotAfter(0), ListTasks),
+		calling("an agent without lookups holds nothing back", withGeneratedID().lookup(v1alpha1.LookupNone).restarted(), SendMessage),
+		calling("an id from the UID is sent if a reachable agent fails the lookup for a minute", failing(withGeneratedID(), wire.Ambiguous).contextFree(), SendMessage),
+		resting("an id from the UID waits while the agent is down", failing(withGeneratedID(), wire.NotSent), pending, unreachable),
 		resting("an id from the manifest waits although the agent fails the lookup for a minute", failing(newWorld(), wire.Ambiguous), pending, unreachable),
 	)
 }
@@ -82,8 +82,8 @@ func TestLookupAtAnAgentThatNamesItsContexts(t *testing.T) {
 	refining.Delegation.Spec.Refines = []v1alpha1.DelegationReference{{Name: "job"}}
 	refining.Related.Refined = []*v1alpha1.Delegation{jobIn(v1alpha1.TaskStateCompleted)}
 	runRows(t,
-		calling("an id from the UID is younger than its object", naming(minted()).restarted(), ListTasks,
-			searches(minted().Delegation.CreationTimestamp.Add(-maxClockSkew))),
+		calling("an id from the UID is younger than its object", naming(withGeneratedID()).restarted(), ListTasks,
+			searches(withGeneratedID().Delegation.CreationTimestamp.Add(-maxClockSkew))),
 		calling("an id from the manifest may be older than a refused attempt", naming(newWorld()).recorded(1, wire.Unauthorized).at(time.Minute).restarted(),
 			ListTasks, searches(time.Time{})),
 		calling("a refinement may be in another context than its target", refining, ListTasks, searches(time.Time{})),

@@ -112,7 +112,7 @@ var situations = map[v1alpha1.Phase]func() *world{
 	v1alpha1.PhaseFailed:        func() *world { return newWorld().bound(v1alpha1.TaskStateFailed) },
 	v1alpha1.PhaseRejected:      func() *world { return newWorld().recorded(1, wire.Refused) },
 	v1alpha1.PhaseUndelivered: func() *world {
-		w := minted()
+		w := withGeneratedID()
 		w.Delegation.Spec.NotAfter = stampTime(start.Add(-time.Hour))
 		w.write()
 		return w

@@ -21,8 +21,9 @@ import (
 type row struct {
 	name  string
 	world *world
-	// want is the first step that isn't an Update. Only its type counts, and the operation of a Call. writes counts the Updates before it.
-	want   Step
+	// want is the first step that isn't an Update. Only its type and a Call's operation are compared.
+	want Step
+	// writes is the number of Updates before that step.
 	writes int
 	phase  v1alpha1.Phase
 	reason v1alpha1.Reason
@@ -118,21 +119,21 @@ func recovered(by v1alpha1.Recovery) func(*testing.T, Step, *v1alpha1.Delegation
 	}
 }
 
-func minted() *world {
+func withGeneratedID() *world {
 	w := newWorld()
 	w.Delegation.Spec.MessageID = ""
 	return w
 }
 
 func unsentRows() []row {
-	noAgent, noBody := newWorld(), minted()
-	unconfirmed := minted().result(SendMessage, wire.NotSent).code(wire.CodeJournalWriteFailed)
-	failed := minted().result(SendMessage, wire.NotSent).code(wire.CodeJournalWriteFailed)
+	noAgent, noBody := newWorld(), withGeneratedID()
+	unconfirmed := withGeneratedID().result(SendMessage, wire.NotSent).code(wire.CodeJournalWriteFailed)
+	failed := withGeneratedID().result(SendMessage, wire.NotSent).code(wire.CodeJournalWriteFailed)
 	failed.Result.Since = failed.Now.Add(-journalWritePause)
 	noAgent.Agent.Problem = &Problem{Reason: v1alpha1.ReasonAgentNotFound, Message: "create it"}
 	noBody.Body.Problem = &Problem{Reason: v1alpha1.ReasonObjectNotFound, Message: "create it"}
 	return []row{
-		{name: "a new message is sent without a status write", world: minted(), want: Call{Operation: SendMessage}, check: sends(1)},
+		{name: "a new message is sent without a status write", world: withGeneratedID(), want: Call{Operation: SendMessage}, check: sends(1)},
 		{name: "a messageId from the manifest is looked up before it is sent", world: newWorld(), want: Call{Operation: ListTasks}},
 		{name: "a messageId from the manifest is sent if the lookup doesn't find it", world: newWorld().result(ListTasks, wire.Absent), want: Call{Operation: SendMessage},
 			check: sends(1)},
@@ -157,7 +158,7 @@ func unsentRows() []row {
 }
 
 func sendRows() []row {
-	out := func(o wire.Outcome) *world { return minted().journalled(1).result(SendMessage, o) }
+	out := func(o wire.Outcome) *world { return withGeneratedID().journalled(1).result(SendMessage, o) }
 	reply := out(wire.Accepted)
 	text := "done"
 	reply.Result.Response = &text
@@ -202,7 +203,7 @@ func newCredentials() *world {
 
 // moved has a RemoteAgent whose URL was corrected after the first attempt.
 func moved(outcome wire.Outcome) *world {
-	w := minted().recorded(1, outcome).at(time.Millisecond)
+	w := withGeneratedID().recorded(1, outcome).at(time.Millisecond)
 	w.Agent.Endpoint = "endpoint-2"
 	return w
 }
@@ -397,7 +398,7 @@ func boundRows() []row {
 
 // wrongEndpointRows are messages that an agent didn't act on because the RemoteAgent names a wrong URL or version.
 func wrongEndpointRows() []row {
-	sent := func() *world { return minted().recorded(1, wire.WrongEndpoint).at(time.Hour) }
+	sent := func() *world { return withGeneratedID().recorded(1, wire.WrongEndpoint).at(time.Hour) }
 	change := func(w *world, edit func(*world)) *world {
 		edit(w)
 		return w
@@ -478,7 +479,7 @@ func TestAnHourOfErrors(t *testing.T) {
 		// rest is the least time between the last two, and most the greatest.
 		rest, most time.Duration
 	}{
-		{name: "a deduplicating agent that returns 500 gets two or three attempts a minute", outcome: wire.Ambiguous, world: func() *world { return minted().deduplicating() },
+		{name: "a deduplicating agent that returns 500 gets two or three attempts a minute", outcome: wire.Ambiguous, world: func() *world { return withGeneratedID().deduplicating() },
 			from: 120, to: 190, rest: 19 * time.Second, most: 30 * time.Second},
 		{name: "an agent that is down gets two or three attempts a minute", outcome: wire.NotSent, world: minted, from: 120, to: 190, rest: 19 * time.Second, most: 30 * time.Second},
 		{name: "an agent that returns 429 with a Retry-After of five minutes gets an attempt every five minutes", outcome: wire.NotSent, retryAfter: 5 * time.Minute,
@@ -647,8 +648,8 @@ func TestNoPauseForAnUnreachableAgentExceeds30Seconds(t *testing.T) {
 		s.Resolution = &v1alpha1.Resolution{Action: v1alpha1.ResolutionAdopt, TaskID: "t-5a"}
 	})
 	for name, w := range map[string]*world{
-		"attempts":                         minted(),
-		"copies after a lost response":     minted().deduplicating().recorded(1, wire.Ambiguous),
+		"attempts":                         withGeneratedID(),
+		"copies after a lost response":     withGeneratedID().deduplicating().recorded(1, wire.Ambiguous),
 		"lookups before the first attempt": newWorld(),
 		"lookups after a lost response":    newWorld().recorded(1, wire.Ambiguous),
 		"polls that look for a reply":      replyToJob(askingJob()).sendNext(wire.Ambiguous).advance(),

@@ -81,7 +81,7 @@ func (dec *decision) awaitPlace() Step {
 	}
 	wait := dec.waitForDeadline()
 	wait.IsQueued = true
-	return dec.reportNotSent(dec.explain(textNoPlace), wait)
+	return dec.reportNotSent(dec.explain(textQueued), wait)
 }
 
 // queueBeforeLookup queues a job for a place before its lookup, so that a long queue doesn't flood the agent with

@@ -35,7 +35,7 @@ func TestReplyBelongsToItsQuestion(t *testing.T) {
 			w.underFourEyes(replier)
 		})
 	}
-	anonymous := minted()
+	anonymous := withGeneratedID()
 	anonymous.Agent.NeedsFourEyes = true
 	rejected := func(name string, w *world, reason v1alpha1.Reason) row {
 		return row{name: name, world: w, want: Wait{}, writes: 1, phase: v1alpha1.PhaseRejected, reason: reason}
@@ -168,7 +168,7 @@ func TestRepliesDoNotWaitForEachOther(t *testing.T) {
 
 // replyToJob is a new reply to a job. Both share the job's Delegation, so the reply sees what becomes of it.
 func replyToJob(job *world) *world {
-	w := minted()
+	w := withGeneratedID()
 	w.Now, w.Delegation.Name, w.Related.Job = job.Now, "reply", job.Delegation
 	w.Delegation.Spec.ContextID, w.Delegation.Spec.Continues = "", &v1alpha1.QuestionReference{Name: job.Delegation.Name}
 	return w.verified()

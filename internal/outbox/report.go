@@ -74,7 +74,7 @@ func (dec *decision) reportLongWait(step Step) Step {
 	case dec.Now.Before(due):
 		return limitWait(step, due)
 	}
-	return dec.reportNotSent(dec.explain(textQueued), step)
+	return dec.reportNotSent(dec.explain(textCallLimit), step)
 }
 
 // DescribeSlowResponse returns the status update that tells users that the message was sent and the agent hasn't

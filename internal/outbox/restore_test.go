@@ -27,7 +27,7 @@ func TestEndWithoutATaskOutlivesTheStatus(t *testing.T) {
 	direct := newWorld().lookup(v1alpha1.LookupNone).sendNext(wire.Accepted)
 	direct.Result.Response = new("paid")
 	for name, w := range map[string]*world{
-		"a canceled message":               minted().withCancel(),
+		"a canceled message":               withGeneratedID().withCancel(),
 		"an undelivered message":           expiring(newWorld(), time.Second).at(time.Second).notFound(),
 		"a message that the agent refused": newWorld().lookup(v1alpha1.LookupNone).sendNext(wire.Refused),
 		"a message whose id is in use":     rival(-time.Hour, nil),

@@ -465,7 +465,7 @@ func TestFourEyesAndRetries(t *testing.T) {
 
 func TestRefinementOfARetriedJob(t *testing.T) {
 	refining := func(job *world) *world {
-		w := minted().withSpec(func(s *v1alpha1.DelegationSpec) { s.Refines = []v1alpha1.DelegationReference{{Name: "reconcile"}} })
+		w := withGeneratedID().withSpec(func(s *v1alpha1.DelegationSpec) { s.Refines = []v1alpha1.DelegationReference{{Name: "reconcile"}} })
 		w.Related.Refined = []*v1alpha1.Delegation{job.Delegation}
 		return w
 	}

@@ -18,8 +18,8 @@ import (
 // journalWritePause is the pause after a journal write that the API server didn't confirm.
 const journalWritePause = 2 * time.Second
 
-// sendFirst makes the first attempt of a message or of a retry. It first checks for problems that end the Delegation,
-// and then for problems that only delay the message.
+// sendFirst makes the first attempt of a message or of a retry. It makes the checks that need neither the agent nor
+// the message's inputs, and leaves the others to sendWhenReady.
 func (dec *decision) sendFirst() Step {
 	if p := dec.checkIDs(); p != nil {
 		return dec.reportNotSent(p, Wait{})

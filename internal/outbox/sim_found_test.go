@@ -89,7 +89,7 @@ func foundDeadlines() []row {
 	resent.Delegation.Spec.Resolution = &v1alpha1.Resolution{Action: v1alpha1.ResolutionResend}
 	source := expiring(newWorld().deduplicating().lookup(v1alpha1.LookupNone).recorded(1, wire.Ambiguous), time.Hour).at(time.Minute)
 	source.Body.Digest = "sha256:other"
-	queued := edited(expiring(minted(), time.Hour), func(d *v1alpha1.Delegation) { d.Spec.NotAfter = &metav1.Time{Time: start.Add(time.Minute)} })
+	queued := edited(expiring(withGeneratedID(), time.Hour), func(d *v1alpha1.Delegation) { d.Spec.NotAfter = &metav1.Time{Time: start.Add(time.Minute)} })
 	forgotten := expiring(newWorld().deduplicating().recorded(1, wire.Ambiguous), time.Hour).at(3 * time.Second)
 	forgotten.Agent.Retention = 10 * time.Minute
 	progress := newWorld().deduplicating().recorded(1, wire.InProgress).at(time.Hour)
@@ -242,7 +242,7 @@ func foundJournals() []row {
 func foundStale() []row {
 	replaced := newWorld().lookup(v1alpha1.LookupNone).journalled(1).result(SendMessage, wire.NotSent).code(wire.CodeJournalWriteFailed)
 	replaced.Result.Attempt.Started = start.Add(time.Second)
-	own := minted().journalled(1).result(SendMessage, wire.NotSent).code(wire.CodeJournalWriteFailed).notFound()
+	own := withGeneratedID().journalled(1).result(SendMessage, wire.NotSent).code(wire.CodeJournalWriteFailed).notFound()
 	foreign := newWorld().deduplicating().journalledBy("other", 1)
 	return []row{
 		{name: "a failed journal write proves nothing about another attempt with the same number", world: replaced, want: Wait{}, writes: 1,

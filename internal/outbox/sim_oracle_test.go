@@ -6,6 +6,7 @@ package outbox
 import (
 	"cmp"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -885,3 +886,6 @@ func (s *sim) jobOf(d *v1alpha1.Delegation) *v1alpha1.Delegation {
 	}
 	return s.byName(d.Spec.Continues.Name)
 }
+
+// wordToFill matches a placeholder that a text should no longer have.
+var wordToFill = regexp.MustCompile(`\{[a-zA-Z]+\}`)

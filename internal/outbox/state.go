@@ -41,7 +41,7 @@ type Problem struct {
 	Reason v1alpha1.Reason
 	// Message says what happened, and what resolves the problem.
 	Message string
-	// Phase is the phase that the problem leads to. If empty, the message is Pending until the problem is solved.
+	// Phase is the phase that the problem leads to. If empty, the Delegation is Pending until the problem is solved.
 	Phase v1alpha1.Phase
 	// Transient says that the problem ends within moments. It isn't written for a message that may have been sent.
 	Transient bool
@@ -127,7 +127,7 @@ type PolicyCheck struct {
 
 // Body is the message as it would be sent now.
 type Body struct {
-	// IsMissing says that the caller hasn't built the message. Next returns BuildMessage before it depends on the rest.
+	// IsMissing says that the caller hasn't built the message. Next returns BuildMessage if it needs the other fields.
 	IsMissing bool
 	// Problem is why it can't be built; nil if it can.
 	Problem *Problem

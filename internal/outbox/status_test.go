@@ -170,7 +170,7 @@ func TestSucceeded(t *testing.T) {
 			check("Unknown in phase "+string(phase), situation(), metav1.ConditionUnknown)
 		}
 	}
-	check("False after spec.cancel, although Ready is True", minted().withCancel().advance(), metav1.ConditionFalse)
+	check("False after spec.cancel, although Ready is True", withGeneratedID().withCancel().advance(), metav1.ConditionFalse)
 	check("False for an abandoned message", abandoned.advance(), metav1.ConditionFalse)
 	check("Unknown between two tasks", jobBeforeRetry(), metav1.ConditionUnknown)
 	check("Unknown again after a person's retry", failedJob().requestRetry().advance(), metav1.ConditionUnknown)
@@ -197,7 +197,7 @@ func TestMissingObjectStallsAfterTheGracePeriod(t *testing.T) {
 		w.Agent.Problem = missing(reason)
 		return w
 	}
-	noInput, noJob := minted(), replyTo(v1alpha1.TaskStateInputRequired)
+	noInput, noJob := withGeneratedID(), replyTo(v1alpha1.TaskStateInputRequired)
 	noInput.Body.Problem, noJob.Related.Job = missing(v1alpha1.ReasonObjectNotFound), nil
 	for _, c := range []struct {
 		name   string
@@ -205,7 +205,7 @@ func TestMissingObjectStallsAfterTheGracePeriod(t *testing.T) {
 		phase  v1alpha1.Phase
 		reason v1alpha1.Reason
 	}{
-		{"the RemoteAgent of an unsent message", withoutAgent(minted(), v1alpha1.ReasonAgentNotFound), v1alpha1.PhasePending, v1alpha1.ReasonAgentNotFound},
+		{"the RemoteAgent of an unsent message", withoutAgent(withGeneratedID(), v1alpha1.ReasonAgentNotFound), v1alpha1.PhasePending, v1alpha1.ReasonAgentNotFound},
 		{"the input of an unsent message", noInput, v1alpha1.PhasePending, v1alpha1.ReasonObjectNotFound},
 		{"the job of a reply", noJob, v1alpha1.PhasePending, v1alpha1.ReasonObjectNotFound},
 		{"a permission during a recovery", withoutAgent(newWorld().recorded(1, wire.Ambiguous), v1alpha1.ReasonAccessDenied), v1alpha1.PhaseSending, v1alpha1.ReasonAccessDenied},
@@ -231,7 +231,7 @@ func TestMissingObjectStallsAfterTheGracePeriod(t *testing.T) {
 
 func TestMessageIsSentWhenItsMissingObjectAppears(t *testing.T) {
 	for _, after := range []time.Duration{time.Second, time.Hour} {
-		w := minted()
+		w := withGeneratedID()
 		w.Agent.Problem = &Problem{Reason: v1alpha1.ReasonAgentNotFound, Message: "create it"}
 		w.advance().at(after).advance().Agent.Problem = nil
 		if step := Next(w.State); describeStep(step) != "SendMessage" {
@@ -253,9 +253,9 @@ func TestWrongTokenNeedsPerson(t *testing.T) {
 		phase     v1alpha1.Phase
 		isQuiet   bool
 	}{
-		{"the first attempt", minted().inOwnContext(), SendMessage, v1alpha1.PhasePending, false},
+		{"the first attempt", withGeneratedID().inOwnContext(), SendMessage, v1alpha1.PhasePending, false},
 		{"the lookup before the first attempt", newWorld(), ListTasks, v1alpha1.PhasePending, false},
-		{"the listing of a context", minted(), ListContext, v1alpha1.PhasePending, false},
+		{"the listing of a context", withGeneratedID(), ListContext, v1alpha1.PhasePending, false},
 		{"the poll before a reply", withDigest, GetTask, v1alpha1.PhasePending, true},
 		{"a copy after a lost response", newWorld().deduplicating().recorded(1, wire.Ambiguous), SendMessage, v1alpha1.PhaseSending, false},
 		{"the lookup after a lost response", newWorld().recorded(1, wire.Ambiguous), ListTasks, v1alpha1.PhaseSending, true},

@@ -80,7 +80,7 @@ func TestRecordTask(t *testing.T) {
 }
 
 func continuationOf(d *v1alpha1.Delegation) *v1alpha1.Delegation {
-	out := minted().Delegation
+	out := withGeneratedID().Delegation
 	out.Spec.ContextID, out.Spec.Continues = "", &v1alpha1.QuestionReference{Name: d.Name}
 	return out
 }

@@ -10,7 +10,8 @@ import (
 )
 
 // text is the template of a condition's message, with its reason and phase. The message says what happened and which
-// command resolves it. explain fills in the {words} in braces.
+// command resolves it. For a failed Delegation, describeRemedy appends the command that retries or deletes it.
+// explain fills in the {words} in braces.
 type text struct {
 	reason  v1alpha1.Reason
 	phase   v1alpha1.Phase
@@ -58,22 +59,22 @@ var (
 		"the operator has found task {task}, which didn't complete, and looks for a retry that may have followed it")
 	textOtherMessage = newText(v1alpha1.ReasonMessageIDInUse, v1alpha1.PhaseRejected,
 		"task {task} has messageId {message} with {difference}, so its result isn't that of this message: "+
-			"create this one again with another messageId")
+			"recreate this Delegation with another messageId")
 	textUnknownAuthor = newText(v1alpha1.ReasonMessageIDInUse, v1alpha1.PhaseRejected,
 		"task {task} already has messageId {message}, and RemoteAgent {agent} has spec.fourEyes, "+
 			"but the agent doesn't show who wrote that message. To do the work a second time, use another messageId")
 	textMessageIDInUse = newText(v1alpha1.ReasonMessageIDInUse, v1alpha1.PhaseRejected,
-		"{holder} uses messageId {id} at the same endpoint: create this one again without messageId, or with another")
+		"{holder} uses messageId {id} at the same endpoint: recreate this Delegation without messageId, or with another")
 	textContextIDInUse = newText(v1alpha1.ReasonRejected, v1alpha1.PhaseRejected,
-		"another namespace uses contextId {id}: create this one again without contextId, or with another")
+		"another namespace uses contextId {id}: recreate this Delegation without contextId, or with another")
 	textOtherBody = newText(v1alpha1.ReasonMessageIDInUse, v1alpha1.PhaseRejected,
-		"the agent knows messageId {message} with another content: create this one again with another messageId")
+		"the agent knows messageId {message} with another content: recreate this Delegation with another messageId")
 	textMessageIDOfOthers = newText(v1alpha1.ReasonRejected, v1alpha1.PhaseRejected,
 		"messageId {id} begins like those of another namespace, and the RemoteAgent is open to others: "+
-			"create this one again with another messageId, or without")
+			"recreate this Delegation with another messageId, or without")
 	textContextIDOfOthers = newText(v1alpha1.ReasonRejected, v1alpha1.PhaseRejected,
 		"contextId {id} is a version 8 UUID, which the operator reserves for the namespace that it derives from: "+
-			"create this one again with another contextId, or without")
+			"recreate this Delegation with another contextId, or without")
 	textSuspended = newText(v1alpha1.ReasonSuspended, v1alpha1.PhasePending,
 		"spec.suspend holds the message back. To send it: "+patchCommand+`'{"spec":{"suspend":false}}'`)
 	textCantAsk = newText(v1alpha1.ReasonAgentUnreachable, v1alpha1.PhasePending,
@@ -84,10 +85,10 @@ var (
 			"It is asked again at status.delivery.nextAttemptTime. If it can never be asked, send the message without: "+
 			"kubectl patch remoteagent -n {agentNamespace} {agent} --type=merge -p "+
 			`'{"spec":{"contract":{"taskLookup":{"mode":"None"}}}}'`)
-	textQueued = newText(v1alpha1.ReasonAgentBusy, v1alpha1.PhasePending,
+	textCallLimit = newText(v1alpha1.ReasonAgentBusy, v1alpha1.PhasePending,
 		"the message waits for its turn, because the calls to the agent or the large messages of this namespace "+
 			"are at their limit")
-	textNoPlace = newText(v1alpha1.ReasonQueued, v1alpha1.PhasePending,
+	textQueued = newText(v1alpha1.ReasonQueued, v1alpha1.PhasePending,
 		"the job is queued, because RemoteAgent {agent} has as many running tasks as its spec.delivery.maxActiveTasks allows")
 	textAgentSuspended = newText(v1alpha1.ReasonSuspended, v1alpha1.PhasePending,
 		"spec.suspend of RemoteAgent {agent} holds new tasks back. To start them: kubectl patch remoteagent "+
@@ -113,15 +114,15 @@ var (
 var (
 	textTargetIsReply = newText(v1alpha1.ReasonInvalidReference, v1alpha1.PhaseRejected,
 		"spec.continues: Delegation {target} is a reply, and only a job asks questions: "+
-			"create this one again with continues: {name: {job}}")
+			"recreate this Delegation with continues: {name: {job}}")
 	textRefinesReply = newText(v1alpha1.ReasonInvalidReference, v1alpha1.PhaseRejected,
 		"spec.refines: Delegation {target} is a reply, and only a job has results: "+
-			"create this one again with refines: [{name: {job}}]")
+			"recreate this Delegation with refines: [{name: {job}}]")
 	textDependencyFailed = newText(v1alpha1.ReasonDependencyFailed, v1alpha1.PhasePending,
 		"the message waits for a retry of Delegation {name}, which ended as {phase}. {retry}")
 	textNotFound = newText(v1alpha1.ReasonObjectNotFound, v1alpha1.PhasePending,
 		"spec.{field}: Delegation {target} doesn't exist. Create it, and the message is sent when it {event}. "+
-			"If the name is wrong, create this one again after: "+deleteCommand)
+			"If the name is wrong, recreate this Delegation after: "+deleteCommand)
 	textNoTask = newText(v1alpha1.ReasonInvalidReference, v1alpha1.PhaseRejected,
 		"Delegation {target} ended without a task")
 	textLostTask = newText(v1alpha1.ReasonInvalidReference, v1alpha1.PhaseRejected,
@@ -135,12 +136,12 @@ var (
 			"because an agent could take it for a reply")
 	textContextBusy = newText(v1alpha1.ReasonWaitingForContext, v1alpha1.PhasePending,
 		"the agent has the unfinished task {task} in the same context, and could take the message for a reply. "+
-			"The message is sent when that task ends. Or create this one again in another context after: "+deleteCommand)
+			"The message is sent when that task ends. Or recreate this Delegation in another context after: "+deleteCommand)
 	textOtherAgent = newText(v1alpha1.ReasonInvalidReference, v1alpha1.PhaseRejected,
-		"spec.agentRef differs from that of Delegation {target}: create this one again with agentRef: {{agentRef}}")
+		"spec.agentRef differs from that of Delegation {target}: recreate this Delegation with agentRef: {{agentRef}}")
 	textOtherContext = newText(v1alpha1.ReasonInvalidReference, v1alpha1.PhaseRejected,
 		"spec.contextId is {given}, and the task of Delegation {target} is in {context}: "+
-			"create this one again without contextId")
+			"recreate this Delegation without contextId")
 	textTaskEnded = newText(v1alpha1.ReasonQuestionClosed, v1alpha1.PhaseRejected,
 		"task {task} is in state {state} and accepts no more messages: "+
 			"create a Delegation with refines: [{name: {target}}] instead of continues")
@@ -175,7 +176,7 @@ var (
 	textCantVerify = newText(v1alpha1.ReasonAgentUnreachable, v1alpha1.PhasePending,
 		"the task can't be read ({code}). The reply is sent when the agent shows that it still asks the question")
 	textNoAuthor = newText(v1alpha1.ReasonFourEyes, v1alpha1.PhaseRejected,
-		"RemoteAgent {agent} has spec.fourEyes: create this one again with your user name in spec.author")
+		"RemoteAgent {agent} has spec.fourEyes: recreate this Delegation with your user name in spec.author")
 	textNoRetryAuthor = newText(v1alpha1.ReasonFourEyes, v1alpha1.PhaseRejected,
 		"RemoteAgent {agent} has spec.fourEyes, and spec.retryRequest has no author. Request it again: "+retryCommand)
 	textAskerUnknown = newText(v1alpha1.ReasonFourEyes, v1alpha1.PhaseRejected,
@@ -256,7 +257,7 @@ var (
 			"Upgrade the manager again, or give up with: "+deleteCommand)
 	textCopyUnresolved = newText(v1alpha1.ReasonUndelivered, v1alpha1.PhaseUndelivered,
 		"the agent never accepted message {message}, and accepts no further copy of it: "+
-			"create this one again without messageId, or with another")
+			"recreate this Delegation without messageId, or with another")
 	textUnknown = newText(v1alpha1.ReasonOutcomeUnknown, v1alpha1.PhaseUnknown,
 		"the agent may have message {message}, and the operator can't find out: {evidence}. It doesn't send it again. "+
 			"Look at the agent, and then decide: "+resolveCommands)

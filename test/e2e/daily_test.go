@@ -16,6 +16,7 @@ import (
 // TestDailyWork runs each job of docs/daily-work.md, and each example of docs/plugin.md, in a shell and a namespace of
 // its own, with only the section Prepare before it. Of the demo the pages need only the control plane and the operator.
 func TestDailyWork(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	const prepare, uninstall, finish = "Prepare", "Upgrade, clean up and uninstall", "Finish"
 	s := ownCluster(t).Space(t)

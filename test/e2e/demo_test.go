@@ -25,6 +25,7 @@ import (
 
 // TestDemo plays the demo twice on its own control plane, and stops it. The demo checks its own statements.
 func TestDemo(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	// Fail early if the programs aren't built.
 	testenv.Binary(t, "manager")

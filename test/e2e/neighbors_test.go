@@ -97,6 +97,7 @@ func TestResponsesWithMillionsOfValuesStopNobody(t *testing.T) {
 }
 
 func TestBacklogOfLargeMessagesStopsNobody(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	const count = 15
 	s, start, requireUnharmed := startNeighbors(t)

@@ -49,7 +49,7 @@ func TestAgentThatRefusesToListTasksHoldsNothingBack(t *testing.T) {
 
 			agent.Set(harness.Switches{})
 			s.Create(s.Script(name+"-later", "now").Agent(name).MessageID(name + "-later").Build())
-			awaitDescription("unless the agent lists the task")
+			awaitDescription("the operator searches the agent's tasks")
 		})
 	}
 }

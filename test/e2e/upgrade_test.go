@@ -18,6 +18,7 @@ import (
 
 // Each manager is killed with two messages in flight: one arrives afterwards, and one is lost.
 func TestUpgradeAndRollbackWithMessagesInFlight(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	const current = ""
 	next := buildNextRelease(t)

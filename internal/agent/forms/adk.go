@@ -4,7 +4,6 @@
 package forms
 
 import (
-	"regexp"
 	"strings"
 
 	"github.com/tidwall/gjson"
@@ -12,7 +11,7 @@ import (
 
 const (
 	adkFunction = "adk_request_confirmation"
-	// adkDefaultHint begins the hint of a tool that has none of its own. It addresses programmers.
+	// adkDefaultHint is the beginning of ADK's default hint, which is meant for programmers and isn't shown.
 	adkDefaultHint = "Please approve or reject the tool call "
 )
 
@@ -26,31 +25,10 @@ func (adk) Find(q *Question) string {
 	var calls []string
 	for _, part := range q.Parts {
 		if part.Metadata.Get("adk_type").Str == "function_call" && part.Data.Get("name").Str == adkFunction {
-			calls = append(calls, q.replace(part))
+			calls = append(calls, q.consume(part))
 		}
 	}
 	return joinJSON(calls)
-}
-
-// adkResponse matches the data of a response, as the API server writes it.
-var adkResponse = regexp.MustCompile(
-	`^\{"id":"[^"\\]*","name":"` + adkFunction + `","response":\{"confirmed":(true|false)\}\}$`)
-
-// DescribeConfirmation returns "approved" or "rejected" for the data parts of a reply in ADK's form, joined with
-// spaces. It returns nothing if the parts have any other content or differ in their decisions.
-func DescribeConfirmation(data string) (decision string) {
-	for part := range strings.SplitSeq(data, " ") {
-		match := adkResponse.FindStringSubmatch(part)
-		if match == nil {
-			return ""
-		}
-		word := map[string]string{"true": "approved", "false": "rejected"}[match[1]]
-		if decision != "" && decision != word {
-			return ""
-		}
-		decision = word
-	}
-	return decision
 }
 
 func (adk) Read(request gjson.Result) Request {

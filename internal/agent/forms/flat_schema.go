@@ -24,7 +24,7 @@ func (flatSchema) Filename() string { return "input-schema.json" }
 func (flatSchema) Find(q *Question) string {
 	for _, part := range q.Parts {
 		if _, schema := findFlatSchema(part.Data); schema.Exists() {
-			return q.replace(part)
+			return q.consume(part)
 		}
 	}
 	_, schema := findFlatSchema(q.Metadata) // the other metadata may change between two polls

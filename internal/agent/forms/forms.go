@@ -26,13 +26,14 @@ type Form interface {
 	// Filename names the request among the stored parts of a question.
 	Filename() string
 	// Find returns the request in a question as JSON; empty if the question has another form. The question's digest
-	// covers the request. So it has all that a person decides on, and nothing that changes between two polls.
+	// covers the request. So the request must include everything that a person decides on, and nothing that changes
+	// between two polls.
 	Find(q *Question) string
 	// Read interprets what Find returned. The result has no encode function if the request is of an unknown type.
 	Read(request gjson.Result) Request
 }
 
-// All are the forms. A question has the first one that finds a request.
+// All lists the forms in the order in which they are tried. The first form that finds a request applies.
 var All = []Form{kagent{}, structuredInput{}, adk{}, mastra{}, strands{}, langGraph{}, flatSchema{}}
 
 // ByFilename returns the form that stores its request under a name; nil if there is none.
@@ -45,7 +46,7 @@ func ByFilename(name string) Form {
 	return nil
 }
 
-// Question is what the agent sent with the state of a task that asks.
+// Question is the status message and the last artifact of a task that waits for input.
 type Question struct {
 	// Metadata and Parts are those of the state's message.
 	Metadata gjson.Result
@@ -60,8 +61,8 @@ type Question struct {
 // Part is a data part.
 type Part struct{ Data, Metadata gjson.Result }
 
-// replace notes that the request stands for a part, and returns the part's data.
-func (q *Question) replace(p Part) string {
+// consume returns a part's data, and marks the part as covered by the request, so that it isn't stored twice.
+func (q *Question) consume(p Part) string {
 	q.Replaced = append(q.Replaced, p.Data.Raw)
 	return p.Data.Raw
 }
@@ -74,7 +75,7 @@ type Request struct {
 	Calls []Call
 	// Fields are the values that the agent asks for.
 	Fields []Field
-	// Notes are the request's own words.
+	// Notes are texts of the request to show to the person, such as a hint.
 	Notes []string
 
 	// extension is the URI of the extension that the agent asks through, if any.
@@ -109,7 +110,7 @@ type Field struct {
 	IsRequired bool
 }
 
-// plainName matches the names of tools that can't be taken for a name with arguments.
+// plainName matches the tool names that are safe to show without quotes. Other names could imitate arguments.
 var plainName = regexp.MustCompile(`^[\w.:/-]+$`)
 
 func (r *Request) addCall(name string, arguments gjson.Result) {
@@ -152,8 +153,8 @@ func formatJSON(raw string) string {
 	return out.String()
 }
 
-// AddNotes returns the text of a question, followed by those notes of the request that it lacks.
-func (r *Request) AddNotes(text string) string {
+// TextWithNotes returns the text of a question, followed by those notes of the request that it lacks.
+func (r *Request) TextWithNotes(text string) string {
 	lines := []string{text}
 	for _, note := range r.Notes {
 		if !strings.Contains(text, note) {
@@ -173,7 +174,7 @@ func (r *Request) Describe(text string) string {
 	for _, field := range r.Fields {
 		labels = append(labels, cmp.Or(field.Label, field.Name))
 	}
-	text = cmp.Or(r.AddNotes(text), strings.Join(labels, "\n"))
+	text = cmp.Or(r.TextWithNotes(text), strings.Join(labels, "\n"))
 	list := strings.Join(calls, ", ")
 	if len(calls) > 1 {
 		list = fmt.Sprintf("%d calls: %s", len(calls), list)

@@ -20,7 +20,7 @@ func (langGraph) Find(q *Question) string {
 	var interrupts []string
 	for _, part := range q.Artifact {
 		if q.ArtifactName == "Interrupt" && part.Data.Get("value").Exists() {
-			interrupts = append(interrupts, q.replace(part))
+			interrupts = append(interrupts, q.consume(part))
 		}
 	}
 	return joinJSON(interrupts)

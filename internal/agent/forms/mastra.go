@@ -36,7 +36,7 @@ func (mastra) Find(q *Question) string {
 		others := part.Data.Map()
 		delete(others, "resumeSchema")
 		if len(others) == 1 {
-			q.replace(part)
+			q.consume(part)
 		}
 		return `{"suspendPayload":{` + strings.Join(members, ",") + `},"resumeSchema":` + resumeSchema + "}"
 	}

@@ -18,7 +18,8 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 )
 
-// Decision is the reply to a request for approval. The reply to a plain question has it as its text.
+// Decision is the reply to a request for approval. If a question has no form, the decision is sent as
+// the text "approve" or "reject".
 type Decision string
 
 // The decisions.
@@ -102,8 +103,8 @@ func (a *Answer) addWords() error {
 }
 
 // sendOnlyData makes the values the message's only parts, each with the metadata unless that is nil. Some frameworks
-// take any other part for a new request, or refuse it. So a text that the form hasn't used goes into the message's
-// metadata, as "comment".
+// take any other part for a new request, or refuse it. So a.Text, unless it is empty, goes into the message's metadata
+// as "comment". A form that has put a.Text into the values must clear it first.
 func (a *Answer) sendOnlyData(metadata object, values ...object) (err error) {
 	if len(a.Message.Parts) > 0 {
 		return refuse("reply", "the agent takes no further parts with it", "leave them out, or write all with --part")
@@ -167,8 +168,8 @@ func (r *Request) useTextAsValue(a *Answer) bool {
 	return true
 }
 
-// readValues returns the values of the fields by name. It removes the answer's text if that is one of them. Members of
-// given, which may be nil, count as values.
+// readValues returns the values of the fields by name. It clears a.Text if it uses that text as a value. given is a
+// JSON object that the person has written by hand, or nil. A required field may be missing if given has it.
 func (r *Request) readValues(a *Answer, given *apiextensionsv1.JSON) (object, error) {
 	if given == nil && r.useTextAsValue(a) {
 		a.Text = ""

@@ -23,7 +23,7 @@ func (strands) Filename() string { return "strands-interrupts.json" }
 func (strands) Find(q *Question) string {
 	for _, part := range q.Parts {
 		if part.Data.Get("interrupts.0.interruptId").Exists() {
-			return q.replace(part)
+			return q.consume(part)
 		}
 	}
 	return ""

@@ -25,7 +25,7 @@ func (structuredInput) Filename() string { return "structured-input-v1.json" }
 func (structuredInput) Find(q *Question) string {
 	for _, part := range q.Parts {
 		if tag := part.Metadata.Get(gjson.Escape(StructuredInputExtension)); tag.Get("type").Str == "input_schema" {
-			return strings.TrimSuffix(tag.Raw, "}") + `,"schema":` + q.replace(part) + "}"
+			return strings.TrimSuffix(tag.Raw, "}") + `,"schema":` + q.consume(part) + "}"
 		}
 	}
 	return ""

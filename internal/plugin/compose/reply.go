@@ -130,7 +130,7 @@ func (q *Question) readText() {
 			texts, q.Parts[i].IsInQuestion = append(texts, string(p.Content)), true
 		}
 	}
-	q.Text = q.AddNotes(strings.Join(texts, "\n\n"))
+	q.Text = q.TextWithNotes(strings.Join(texts, "\n\n"))
 	if q.IsApproval && len(q.Calls) > 0 {
 		q.Text = cmp.Or(q.Text, "Do you approve?") // the preview would repeat the calls
 	}
