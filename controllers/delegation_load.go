@@ -47,7 +47,9 @@ func (r *DelegationReconciler) refreshState(ctx context.Context, rc *reconciliat
 		rc.loadedState = loadedState{}
 		return err
 	}
-	rc.loadedState = loadedState{delegation: d, isStripped: outbox.HasNoCallsLeft(d), memory: r.ensureMemory(rc.name, d.UID)}
+	rc.loadedState = loadedState{
+		delegation: d, isStripped: outbox.HasNoCallsLeft(d), memory: r.ensureMemory(rc.name, d.UID),
+	}
 	rc.memory.forgetEarlierRetry(d)
 	if isFirstLoad {
 		r.releaseContext(rc.memory) // the cache now shows the attempt of the previous reconcile

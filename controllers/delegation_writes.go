@@ -85,7 +85,8 @@ func (r *DelegationReconciler) reloadAfterUpdate(
 	case d.Status.Delivery.Retry != old.Status.Delivery.Retry:
 		rc.message = nil // a retry reads its inputs again
 		return r.refreshState(ctx, rc)
-	case outbox.HasNoCallsLeft(old) || old.Status.TaskID != d.Status.TaskID: // a task was found: the first one, or a duplicate
+	case outbox.HasNoCallsLeft(old) || old.Status.TaskID != d.Status.TaskID:
+		// A task was found: the first one, or a duplicate.
 		return r.loadRelations(ctx, rc)
 	case outbox.StaysFinished(d) && outbox.HasTimeToLive(d): // it may have dependents
 		return r.loadRelations(ctx, rc)

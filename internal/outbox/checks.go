@@ -153,8 +153,8 @@ func (dec *decision) leavesIDUnused(other *v1alpha1.Delegation, id string) bool 
 	return hasEnded && (state == "" || state == v1alpha1.DeliveryNotAccepted) && readRetry(other).EarlierTasks == 0
 }
 
-// mustYieldTo reports whether another Delegation with the same id has priority. The other has priority whenever the agent
-// may have its message.
+// mustYieldTo reports whether another Delegation with the same id has priority. The other has priority whenever the
+// agent may have its message.
 // Within a namespace it is also enough that the other was attempted, is older, or has the id as its UID.
 // Across namespaces these rules would let a stranger block any id without ever reaching the agent.
 func (dec *decision) mustYieldTo(other *v1alpha1.Delegation) bool {

@@ -100,7 +100,7 @@ func compareLines(t *testing.T, got, want []string) {
 
 // situations is a Delegation in each phase.
 var situations = map[v1alpha1.Phase]func() *world{
-	"":                          minted,
+	"":                          withGeneratedID,
 	v1alpha1.PhasePending:       func() *world { return newWorld().recorded(1, wire.Unauthorized) },
 	v1alpha1.PhaseSending:       func() *world { return newWorld().recorded(1, wire.Ambiguous) },
 	v1alpha1.PhaseSubmitted:     func() *world { return newWorld().bound(v1alpha1.TaskStateSubmitted) },

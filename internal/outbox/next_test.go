@@ -481,12 +481,12 @@ func TestAnHourOfErrors(t *testing.T) {
 	}{
 		{name: "a deduplicating agent that returns 500 gets two or three attempts a minute", outcome: wire.Ambiguous, world: func() *world { return withGeneratedID().deduplicating() },
 			from: 120, to: 190, rest: 19 * time.Second, most: 30 * time.Second},
-		{name: "an agent that is down gets two or three attempts a minute", outcome: wire.NotSent, world: minted, from: 120, to: 190, rest: 19 * time.Second, most: 30 * time.Second},
+		{name: "an agent that is down gets two or three attempts a minute", outcome: wire.NotSent, world: withGeneratedID, from: 120, to: 190, rest: 19 * time.Second, most: 30 * time.Second},
 		{name: "an agent that returns 429 with a Retry-After of five minutes gets an attempt every five minutes", outcome: wire.NotSent, retryAfter: 5 * time.Minute,
-			world: minted, from: 12, to: 13, rest: 5 * time.Minute, most: 5*time.Minute + 2*time.Second},
-		{name: "an agent that returns 503 with a Retry-After of a day gets an attempt every 15 minutes", outcome: wire.NotSent, retryAfter: 24 * time.Hour, world: minted,
+			world: withGeneratedID, from: 12, to: 13, rest: 5 * time.Minute, most: 5*time.Minute + 2*time.Second},
+		{name: "an agent that returns 503 with a Retry-After of a day gets an attempt every 15 minutes", outcome: wire.NotSent, retryAfter: 24 * time.Hour, world: withGeneratedID,
 			from: 4, to: 5, rest: 15 * time.Minute, most: 15*time.Minute + 2*time.Second},
-		{name: "an agent that rejects the credentials gets an attempt every five minutes", outcome: wire.Unauthorized, world: minted, from: 13, to: 22,
+		{name: "an agent that rejects the credentials gets an attempt every five minutes", outcome: wire.Unauthorized, world: withGeneratedID, from: 13, to: 22,
 			rest: 4 * time.Minute, most: 6*time.Minute + 2*time.Second},
 	} {
 		t.Run(c.name, func(t *testing.T) {

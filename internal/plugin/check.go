@@ -35,8 +35,8 @@ var policyNames = []string{"delegation-operator-author", "delegation-operator-co
 
 const approverPolicyName = "approvers.delegations.a2a.delegation.dev"
 
-// checkCommand is kubectl delegation check. Each of its checks returns a finding whose answer is yes or no, or unclear if
-// the user's rights don't suffice to tell.
+// checkCommand is kubectl delegation check. Each of its checks returns a finding whose answer is yes or no, or
+// unclear if the user's rights don't suffice to tell.
 type checkCommand struct {
 	*plugin
 	managerTimeout time.Duration
@@ -164,18 +164,18 @@ func (k *checkCommand) checkManager(ctx context.Context) finding {
 	if err := k.client.Create(ctx, s); apierrors.IsNotFound(err) {
 		return finding{no, err.Error()}
 	} else if err != nil {
-		return finding{unclear, fmt.Sprintf("the test needs to create a DelegationSchedule: %v%s", err, k.describeLeases(ctx))}
+		return finding{unclear, "the test needs to create a DelegationSchedule: " + err.Error() + k.describeLeases(ctx)}
 	}
 	defer func() {
 		if err := k.client.Delete(context.WithoutCancel(ctx), s); client.IgnoreNotFound(err) != nil {
 			k.note("warning: the suspended DelegationSchedule %s remains: %v", s.Name, err)
 		}
 	}()
-	err := wait.PollUntilContextTimeout(ctx, pollInterval, k.managerTimeout, true, func(ctx context.Context) (bool, error) {
+	hasStatus := func(ctx context.Context) (bool, error) {
 		err := k.client.Get(ctx, client.ObjectKeyFromObject(s), s)
 		return s.Status.ObservedGeneration > 0, ignoreOutage(err)
-	})
-	switch {
+	}
+	switch err := wait.PollUntilContextTimeout(ctx, pollInterval, k.managerTimeout, true, hasStatus); {
 	case err == nil:
 		return finding{yes, "a manager responds in namespace " + k.namespace}
 	case apierrors.IsForbidden(err):

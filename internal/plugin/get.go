@@ -76,7 +76,8 @@ func (p *plugin) get() *cobra.Command {
 	p.bindSelector(c)
 	p.bindAllNamespaces(c)
 	p.output.AddFlags(c)
-	c.Flags().BoolVar(&hasExitCode, "exit-code", false, "exit with the code of their outcome; see kubectl delegation exit-codes")
+	c.Flags().BoolVar(&hasExitCode, "exit-code", false,
+		"exit with the code of their outcome; see kubectl delegation exit-codes")
 	filter.bind(c)
 	utilruntime.Must(c.RegisterFlagCompletionFunc("agent", p.completeAgents(0)))
 	return c

@@ -193,7 +193,8 @@ func (t *trial) replyTwice(ctx context.Context, asking *wire.Task) finding {
 	if f.answer == yes && before.State.Terminal() {
 		to.MessageID = uuid.NewString()
 		if t.send(ctx, to, probeReply).Outcome != wire.Refused {
-			return finding{unclear, "the finished task doesn't refuse a new reply either; try a --text that causes two questions"}
+			return finding{unclear,
+				"the finished task doesn't refuse a new reply either; try a --text that causes two questions"}
 		}
 	}
 	return f

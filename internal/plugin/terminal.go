@@ -98,10 +98,10 @@ func readInterruptibly(ctx context.Context, read func() ([]byte, error)) ([]byte
 func readLine(in io.Reader) (line []byte, _ error) {
 	for next := make([]byte, 1); ; line = append(line, next[0]) {
 		switch _, err := io.ReadFull(in, next); {
-		case err != nil && len(line) == 0:
-			return nil, err
-		case err != nil, next[0] == '\n':
+		case err == nil && next[0] == '\n', errors.Is(err, io.EOF) && len(line) > 0:
 			return line, nil
+		case err != nil:
+			return nil, err
 		}
 	}
 }

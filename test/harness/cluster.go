@@ -335,7 +335,6 @@ func (s *Space) newKubectl(args ...string) *exec.Cmd {
 	return s.Command(filepath.Join(testenv.Assets(s.t), "kubectl"), args...)
 }
 
-// newCommand returns a command that finds kubectl, the plugin and an administrator's kubeconfig.
 // Command returns a command that finds kubectl, the plugin and the cluster. It is killed after Patience.
 func (s *Space) Command(program string, args ...string) *exec.Cmd {
 	ctx, cancel := context.WithTimeout(s.t.Context(), Patience)

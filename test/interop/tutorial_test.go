@@ -45,12 +45,12 @@ func TestFirstAgent(t *testing.T) {
 			term.Run(block)
 		}
 	}
-	followPythonPage(t, s, term)
+	followPythonPage(t, term)
 	term.Run(steps[len(steps)-1].Blocks...)
 }
 
 // followPythonPage runs the program of docs/python.md with only the rights that the page grants.
-func followPythonPage(t *testing.T, s *harness.Space, term *harness.Terminal) {
+func followPythonPage(t *testing.T, term *harness.Terminal) {
 	sections := harness.ReadSections(t, "docs/python.md")
 	term.Run(sections[0].Blocks...)
 	term.Paste("cat >delegate.py <<'END'\n" + sections[1].Blocks[0].Code + "END")
