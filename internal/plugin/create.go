@@ -123,8 +123,8 @@ For deadlines, retries and other fields of the spec, edit the output of --dry-ru
 	return c
 }
 
-// generateName returns a name such as reviewer-5f3a9c1e02b7. If the user has given a messageId, the name derives from it,
-// so that a repeated command finds the same Delegation.
+// generateName returns a name such as reviewer-5f3a9c1e02b7. If the user has given a messageId, the name derives
+// from it, so that a repeated command finds the same Delegation.
 func (d *draft) generateName() string {
 	prefix := cmp.Or(d.schedule, trimKind(d.from), d.Spec.AgentRef.Name)
 	digest := sha256.Sum256([]byte(cmp.Or(d.Spec.MessageID, uuid.NewString())))

@@ -137,7 +137,8 @@ An administrator sets up the following with values of the operator's Helm chart:
 
 The guides, also for upgrading and uninstalling: ` + docsURL
 
-const example = `  kubectl delegation agent add reviewer https://reviewer.example.com --bearer-from-secret reviewer/token
+const example = "" +
+	`  kubectl delegation agent add reviewer https://reviewer.example.com --bearer-from-secret reviewer/token
   git diff | kubectl delegation create --agent reviewer --text 'Review this' --file - --wait > review.md`
 
 const exitCodesHelp = `The exit codes of watch, of --wait and of get --exit-code:
@@ -155,7 +156,7 @@ const exitCodesHelp = `The exit codes of watch, of --wait and of get --exit-code
 If several codes apply, the first in the order 1, 2, 4, 6, 3, 5 counts. If a job waits for the result of another job
 that needs a person, it has that job's code.`
 
-const completionHelp = `kubectl completes the commands of this plugin, and the names of Delegations, agents and schedules.
+const completionHelp = `kubectl completes this plugin's commands, and the names of Delegations, agents and schedules.
 Turn on kubectl's own completion, and put an executable file named kubectl_complete-delegation into your PATH:
 
   #!/bin/sh
