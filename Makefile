@@ -18,10 +18,13 @@ export K8S ?=
 # LIBRARY is a module of its own, so ./... leaves it out. By this path it is tested with the operator's dependencies.
 LIBRARY := github.com/delegation-dev/delegation-operator/pkg/idempotency
 # TEST_PACKAGES are what make test runs, and TEST_FLAGS are added to go test. By default make test leaves out the
-# SLOW_SUITES and the slowest end-to-end tests; CI runs everything. The longest suite comes first, so that it starts first.
+# SLOW_SUITES and the slowest end-to-end tests; CI runs everything. The longest suites come first, so that they start first.
 SLOW_SUITES := bench|browser|bucket|cluster|faults|gitops|install|interop|proxy
-TEST_PACKAGES ?= ./test/e2e $(if $(filter true,$(CI)),./...,$$(go list ./... | grep -vE '/test/($(SLOW_SUITES))')) $(LIBRARY)/...
-TEST_SHORT ?= $(if $(filter true,$(CI)),false,true)
+TEST_PACKAGES ?= ./test/e2e ./test/security $(if $(filter true,$(CI)),./...,$$(go list ./... | grep -vE '/test/($(SLOW_SUITES))')) $(LIBRARY)/...
+# The suites wait a lot, so a short run tests one package more than there are CPUs.
+TEST_SCOPE ?= $(if $(filter true,$(CI)),,-short -p $$(($$(getconf _NPROCESSORS_ONLN) + 1)))
+# With fewer garbage collections, the compiler and the API servers of the tests need about a quarter less CPU time.
+FEWER_COLLECTIONS := GOGC=400
 TEST_FLAGS ?=
 # make test-cluster runs the images TEST_REPOSITORY/TARGET:TEST_TAG, for each target of the Dockerfile.
 TEST_REPOSITORY ?= localhost/delegation-operator
@@ -110,11 +113,11 @@ verify: generate manifests docs-api ## Check that generated files, go.mod and fo
 .PHONY: test
 test: control-plane build $(if $(filter true,$(CI)),interop-deps $(BROWSER_MODULES)) ## Run the unit, API, end-to-end, plugin and security tests.
 	@hack/missing-tools.sh
-	go test -vet=off -count=1 -timeout=30m -short=$(TEST_SHORT) $(TEST_FLAGS) $(TEST_PACKAGES)
+	$(FEWER_COLLECTIONS) go test -vet=off -count=1 -timeout=30m $(TEST_SCOPE) $(TEST_FLAGS) $(TEST_PACKAGES)
 
 .PHONY: test-all
 test-all: interop-deps $(if $(shell command -v npm),$(BROWSER_MODULES)) ## Run all tests, as CI does: also crashes, installation, GitOps, the page, the proxy and other SDKs.
-	@$(MAKE) --no-print-directory test test-notifier test-library TEST_PACKAGES=./... TEST_SHORT=false
+	@$(MAKE) --no-print-directory test test-notifier test-library TEST_PACKAGES=./... TEST_SCOPE=
 
 .PHONY: test-library
 test-library: ## Run the tests of pkg/idempotency with the oldest dependencies that it allows.
@@ -161,7 +164,7 @@ test-browser: control-plane build $(BROWSER_MODULES) ## Run all checks of the we
 	CI=true go -C test/browser test -vet=off -count=1 -timeout=20m -v -full $(TEST_FLAGS)
 
 .PHONY: test-simulation
-test-simulation: ## Play 100,000 schedules of faults against the decision; make test plays 5,000.
+test-simulation: ## Play 100,000 schedules of faults against the decision; make test-all plays 5,000.
 	go test -vet=off -count=1 -timeout=60m -run 'TestSimulation$$' ./internal/outbox -schedules=100000
 
 .PHONY: test-rules
@@ -174,7 +177,7 @@ fuzz: ## Give each fuzz target FUZZTIME of what agents, card servers and token e
 
 .PHONY: test-faults
 test-faults: control-plane build ## Run all fault plans: crashes, distorted views, replicas, agents' faults, power loss.
-	go -C test/faults test -vet=off -count=1 -timeout=40m -full
+	$(FEWER_COLLECTIONS) go -C test/faults test -vet=off -count=1 -timeout=40m -full
 
 .PHONY: test-bucket
 test-bucket: control-plane build build-notifier $(TOOLS)/weed ## Run the tests of results in a bucket, with SeaweedFS as the S3 server.
@@ -265,7 +268,7 @@ interop-frameworks: examples control-plane build $(HELM) $(PYTHON_DIR)/bin/pytho
 
 .PHONY: build
 build: ## Build all programs of cmd/ into bin/.
-	go build -o $(BIN)/ ./cmd/...
+	$(FEWER_COLLECTIONS) go build -o $(BIN)/ ./cmd/...
 
 .PHONY: build-notifier
 build-notifier: ## Build bin/notifier.
@@ -304,7 +307,7 @@ install: manifests $(KUSTOMIZE) ## Install the CRDs into the cluster of the curr
 
 .PHONY: demo
 demo: control-plane ## Play the worked example against the local control plane.
-	go build -o $(BIN)/ ./cmd/manager ./cmd/finance-agent ./cmd/kubectl-delegation
+	$(FEWER_COLLECTIONS) go build -o $(BIN)/ ./cmd/manager ./cmd/finance-agent ./cmd/kubectl-delegation
 	@go run ./hack/demo up
 
 .PHONY: demo-ui

@@ -35,6 +35,9 @@ const simBreak = 20_000
 //	go test ./internal/outbox -run 'TestSimulation$' -seed=123 -schedules=1 -v
 func TestSimulation(t *testing.T) {
 	count, hooks := *simSchedules, simHooks{}
+	if testing.Short() {
+		count = min(count, 1_000)
+	}
 	if *simPromise != "" {
 		hooks.checked = []string{*simPromise}
 	}

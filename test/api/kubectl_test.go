@@ -69,7 +69,7 @@ func TestKubectlExplain(t *testing.T) {
 		return err == nil, out
 	})
 	out := strings.Join(strings.Fields(s.Kubectl("explain", "delegation.spec.messageId")), " ")
-	for _, want := range []string{"FIELD: messageId <string>", "messageId names the message to the agent", "It never changes."} {
+	for _, want := range []string{"FIELD: messageId <string>", "messageId identifies the message at the agent", "is immutable"} {
 		if !strings.Contains(out, want) {
 			t.Errorf("kubectl explain lacks %q: %s", want, out)
 		}

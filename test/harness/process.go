@@ -40,7 +40,8 @@ func startProcess(t testing.TB, env []string, path string, args []string) *Proce
 	must(t, err)
 	cmd := exec.Command(path, args...) //nolint:noctx // t.Context ends before the cleanups, which may need the process
 	cmd.Stdout, cmd.Stderr = logFile, logFile
-	cmd.Env = append(os.Environ(), env...)
+	// make test raises GOGC, but tests measure the memory that the programs take with the default.
+	cmd.Env = append(append(os.Environ(), "GOGC="), env...)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	child.SignalWhenOrphaned(cmd.SysProcAttr, syscall.SIGKILL)
 	must(t, cmd.Start())
