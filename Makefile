@@ -23,7 +23,7 @@ SLOW_SUITES := bench|browser|bucket|cluster|faults|gitops|install|interop|proxy
 TEST_PACKAGES ?= ./test/e2e ./test/security $(if $(filter true,$(CI)),./...,$$(go list ./... | grep -vE '/test/($(SLOW_SUITES))')) $(LIBRARY)/...
 # The suites wait a lot, so a short run tests one package more than there are CPUs.
 TEST_SCOPE ?= $(if $(filter true,$(CI)),,-short -p $$(($$(getconf _NPROCESSORS_ONLN) + 1)))
-# With fewer garbage collections, the compiler and the API servers of the tests need about a quarter less CPU time.
+# Fewer garbage collections trade memory for CPU time, in the compiler and in the API servers of the tests.
 FEWER_COLLECTIONS := GOGC=400
 TEST_FLAGS ?=
 # make test-cluster runs the images TEST_REPOSITORY/TARGET:TEST_TAG, for each target of the Dockerfile.
