@@ -152,14 +152,14 @@ func (r *DelegationReconciler) runSteps(ctx context.Context, rc *reconciliation)
 		}
 		switch step := rc.buildBeforeSending(outbox.Next(r.readState(rc, nextPoll))).(type) {
 		case outbox.BuildMessage:
-			if rc.awaitsSlot = !rc.agent.AcquireSlot(slots.ForMessage, r.estimateMessageBytes(rc.delegation)); rc.awaitsSlot {
+			if !rc.acquireSlot(slots.ForMessage, r.estimateMessageBytes(rc.delegation)) {
 				return r.requeueForSlot(rc, step.Until), nil
 			}
 			err = r.buildMessage(ctx, rc)
 		case outbox.AskForPlace:
 			r.reserveActiveTask(rc)
 		case outbox.Call:
-			if rc.awaitsSlot = !rc.agent.AcquireSlot(choosePriority(rc.delegation, step.Operation), 0); rc.awaitsSlot {
+			if !rc.acquireSlot(choosePriority(rc.delegation, step.Operation), 0) {
 				return r.requeueForSlot(rc, step.Until), nil
 			}
 			err = r.callWhenAllowed(ctx, rc, step)
@@ -218,6 +218,16 @@ func (r *DelegationReconciler) finishWithWait(rc *reconciliation, w outbox.Wait)
 		result.RequeueAfter = recheck
 	}
 	return result
+}
+
+// acquireSlot reports whether the Delegation has a slot at the agent now. A wait that is over isn't reported any more,
+// because the status write would give up the slot.
+func (rc *reconciliation) acquireSlot(priority slots.Priority, bytes int) bool {
+	rc.awaitsSlot = !rc.agent.AcquireSlot(priority, bytes)
+	if !rc.awaitsSlot {
+		rc.memory.queuedSince = time.Time{}
+	}
+	return !rc.awaitsSlot
 }
 
 // requeueForSlot returns the result of a reconcile that waits for a slot at the agent. The slot pool enqueues the

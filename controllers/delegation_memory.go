@@ -35,7 +35,7 @@ type delegationMemory struct {
 	isSending atomic.Bool
 	// lastTaskUpdate is when this process last wrote a change of the task's state or state message.
 	lastTaskUpdate time.Time
-	// queuedSince is when a Delegation without a status first had to wait for a slot.
+	// queuedSince is when a Delegation without a status began to wait for a slot; zero once it has one.
 	queuedSince time.Time
 	// deletionSeen is when this process first saw the deletion timestamp.
 	deletionSeen time.Time

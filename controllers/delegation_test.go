@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"net/http/httptest"
 	"slices"
 	"sync"
 	"testing"
@@ -252,6 +253,38 @@ func TestMessagesWaitForTheirTurn(t *testing.T) {
 				t.Errorf("%d messages were sent, and the phase is %s; want %d", n, phase, s.sent)
 			}
 		})
+	}
+}
+
+// A status write gives up the slot, so a late report of the wait would put the message at the end of the queue again.
+func TestMessageKeepsItsTurnOnceTheWaitIsOver(t *testing.T) {
+	c, clock := newCluster(t), clocktesting.NewFakePassiveClock(time.Now())
+	c.Clock = clock
+	agent := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		call := readCall(r)
+		if call.Method != "ListTasks" {
+			call.respond(w, `{"task":{"id":"task-1","contextId":"context-1","status":{"state":"TASK_STATE_COMPLETED"}}}`)
+			return
+		}
+		clock.SetTime(clock.Now().Add(outbox.ReportWaitAfter))
+		call.respond(w, `{"tasks":[]}`)
+	}))
+	defer agent.Close()
+	ns := c.newNamespace()
+	ra := c.newAgent(ns, agent.URL, func(spec *v1alpha1.RemoteAgentSpec) { spec.Delivery.MaxInFlight = 1 })
+	d := newDelegation(ns, "")
+	d.Spec.MessageID = "needs-a-lookup"
+	c.create(d)
+	other := slots.Request{Holder: "other", Agent: ra.UID, Limits: slots.Limits{InFlight: 1, PerSecond: 100}, Wake: func() {}}
+	c.Agents.Slots.Acquire(other)
+	c.reconcile(d)
+	c.Agents.Slots.Release("other")
+	<-c.woken
+	c.Agents.Slots.Acquire(other) // it waits behind the message
+
+	c.reconcile(d)
+	if status := c.read(d).Status; status.Phase != v1alpha1.PhaseCompleted {
+		t.Errorf("the job is %s with the reason %s; want Completed", status.Phase, status.Reason())
 	}
 }
 

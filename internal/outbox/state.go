@@ -20,7 +20,7 @@ type State struct {
 	Started time.Time
 	// DeletionSeen is when this process first saw the deletion timestamp; zero without one.
 	DeletionSeen time.Time
-	// QueuedSince is when a Delegation without a status first had to wait for its turn at the agent; zero if it didn't.
+	// QueuedSince is when a Delegation without a status began to wait for its turn at the agent; zero if it doesn't wait.
 	QueuedSince time.Time
 	// Delegation is the object as the caller has read it. Next doesn't change it.
 	Delegation *v1alpha1.Delegation
