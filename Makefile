@@ -1,6 +1,12 @@
 # Tools, the local control plane and the product are built with the same
 # settings, so that they share the Go build cache.
 export CGO_ENABLED := 0
+# Without inlining and debug information, the first build takes a third less time. What is measured, audited or
+# released is optimized as usual.
+export OPTIMIZE ?= $(if $(filter audit bench% release test-release,$(MAKECMDGOALS)),true,false)
+ifneq ($(OPTIMIZE),true)
+export GOFLAGS := $(shell go env GOFLAGS) '-gcflags=all=-dwarf=false -l' -gcflags=std=-dwarf=false -ldflags=-w
+endif
 # The linter's cache holds absolute paths. Shared between two clones, it reports the other one's files.
 export GOLANGCI_LINT_CACHE := $(CURDIR)/bin/lint-cache
 
