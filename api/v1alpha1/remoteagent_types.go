@@ -22,6 +22,7 @@ import (
 // +kubebuilder:printcolumn:name="Authenticated",type=string,JSONPath=`.status.conditions[?(@.type=="Authenticated")].status`
 // +kubebuilder:printcolumn:name="Last-Contact",type=date,JSONPath=`.status.lastContactTime`
 // +kubebuilder:printcolumn:name="Deduplication",type=string,JSONPath=`.status.deduplication.mode`
+// +kubebuilder:printcolumn:name="Suspend",type=boolean,JSONPath=`.spec.suspend`
 // +kubebuilder:printcolumn:name="Age",type=date,JSONPath=`.metadata.creationTimestamp`
 // +kubebuilder:printcolumn:name="URL",type=string,priority=1,JSONPath=`.status.endpoint.url`
 type RemoteAgent struct {

@@ -37,6 +37,9 @@ spec:
     - jsonPath: .status.deduplication.mode
       name: Deduplication
       type: string
+    - jsonPath: .spec.suspend
+      name: Suspend
+      type: boolean
     - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
