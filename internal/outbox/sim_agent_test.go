@@ -393,6 +393,8 @@ type simTask struct {
 	words string
 	// isMiscounted says that a reply was sent to a repeated question, which the task may only have seemed to ask.
 	isMiscounted bool
+	// lateReplies are the messageIds of replies to a repeated question that arrived after the task had gone on.
+	lateReplies []string
 }
 
 type simState struct {

@@ -319,13 +319,15 @@ func (s *sim) checkReply(c *simCopy) {
 		return // the operator can't tell a slow agent from an agent that repeats its question, so the person decides
 	}
 	if f.read != nil && f.read.Repeated && start.Add(t.now().at).After(c.message.sentBy.Started) {
-		return // that agent was only slow, and has gone on while the reply was on its way: A2A has no conditional send
+		// That agent was only slow, and has gone on while the reply was on its way: A2A has no conditional send.
+		t.lateReplies = append(t.lateReplies, c.message.id)
+		return
 	}
 	if (f.read == nil || f.read.Preview == t.words) && s.hasUnseenReply(t) && s.excuse(exceptNoHistory) {
 		return
 	}
 	for _, reply := range t.replies {
-		if reply.question == t.asked && reply.message != c.message.id {
+		if reply.question == t.asked && reply.message != c.message.id && !slices.Contains(t.lateReplies, reply.message) {
 			s.violate(promiseOneReply, "question %d of task %s has the replies %s and %s", t.asked, t.id, reply.message, c.message.id)
 		}
 	}
