@@ -120,9 +120,10 @@ func newAgent(ctx context.Context, config Config) (*Agent, error) {
 	if !ok {
 		return nil, errors.New("this version of a2a-go isn't supported: upgrade this library")
 	}
+	deduplicated := dedup.Handler(accessGuard{sdk}, table, config.Principal)
 	// The interceptors move in front of the table. Behind it, a repeated message would skip authentication.
 	agent := &Agent{card: declareExtension(*config.Card, table.Extension()), handler: &a2asrv.InterceptedHandler{
-		Handler: dedup.Handler(sdk, table, config.Principal), Interceptors: sdk.Interceptors, Logger: sdk.Logger,
+		Handler: deduplicated, Interceptors: sdk.Interceptors, Logger: sdk.Logger,
 	}}
 	sdk.Interceptors = nil
 	if agent.mux, err = newMux(agent.card, agent.handler); err != nil {

@@ -18,6 +18,7 @@ import (
 
 	"github.com/a2aproject/a2a-go/v2/a2a"
 	"github.com/a2aproject/a2a-go/v2/a2asrv"
+	"github.com/a2aproject/a2a-go/v2/a2asrv/push"
 
 	"github.com/delegation-dev/delegation-operator/pkg/idempotency"
 	"github.com/delegation-dev/delegation-operator/pkg/idempotency/dedup"
@@ -73,6 +74,34 @@ func send(t *testing.T, agent *idempotency.Agent, user string, config *a2a.SendM
 	result, err := agent.RequestHandler().SendMessage(context.WithValue(t.Context(), userKey{}, user), &a2a.SendMessageRequest{Message: message, Config: config})
 	task, _ := result.(*a2a.Task)
 	return task, err
+}
+
+func contextOf(t *testing.T, user string) context.Context {
+	return context.WithValue(t.Context(), userKey{}, user)
+}
+
+func newReply(task *a2a.Task) *a2a.SendMessageRequest {
+	return &a2a.SendMessageRequest{Message: a2a.NewMessageForTask(a2a.MessageRoleUser, task, a2a.NewTextPart("yes"))}
+}
+
+func firstError(events iter.Seq2[a2a.Event, error]) error {
+	for _, err := range events {
+		return err
+	}
+	return nil
+}
+
+// cancelHook calls onCancel before it cancels a task.
+type cancelHook struct {
+	a2asrv.AgentExecutor
+	onCancel func()
+}
+
+func (c cancelHook) Cancel(ctx context.Context, call *a2asrv.ExecutorContext) iter.Seq2[a2a.Event, error] {
+	return func(yield yieldFunc) {
+		c.onCancel()
+		c.AgentExecutor.Cancel(ctx, call)(yield)
+	}
 }
 
 func waitFor(t *testing.T, what string, isDone func() bool) {
@@ -141,6 +170,37 @@ func TestNewResumesATaskAsItsOwnerAndLaterDeletesIt(t *testing.T) {
 		err := config.DB.QueryRow("SELECT count(*) FROM (SELECT 1 FROM a2a_tasks UNION SELECT 1 FROM a2a_steps UNION SELECT 1 FROM a2a_dedup_messages)").Scan(&rows)
 		return err == nil && rows == 0
 	})
+}
+
+func TestAgentHidesARunningTaskFromOtherCallers(t *testing.T) {
+	config, isCanceling := newConfig(t), make(chan struct{})
+	config.Options = append(config.Options, a2asrv.WithPushNotifications(push.NewInMemoryStore(), push.NewHTTPPushSender(nil)))
+	config.Executor = cancelHook{
+		newExecutor(func(context.Context, *a2asrv.ExecutorContext, yieldFunc) { <-t.Context().Done() }),
+		func() { close(isCanceling); <-t.Context().Done() },
+	}
+	agent := must(idempotency.New(t.Context(), config))
+	task, handler := must(send(t, agent, "ann", &a2a.SendMessageConfig{ReturnImmediately: true})), agent.RequestHandler()
+	go func() { _, _ = handler.CancelTask(contextOf(t, "ann"), &a2a.CancelTaskRequest{ID: task.ID}) }()
+	<-isCanceling
+
+	bob, cancel := context.WithTimeout(contextOf(t, "bob"), 5*time.Second)
+	defer cancel()
+	errorOf := func(_ any, err error) error { return err }
+	for request, err := range map[string]error{
+		"reply":              errorOf(handler.SendMessage(bob, newReply(task))),
+		"streaming reply":    firstError(handler.SendStreamingMessage(bob, newReply(task))),
+		"create push config": errorOf(handler.CreateTaskPushConfig(bob, &a2a.PushConfig{TaskID: task.ID, URL: "https://example.com"})),
+		"get push config":    errorOf(handler.GetTaskPushConfig(bob, &a2a.GetTaskPushConfigRequest{TaskID: task.ID, ID: "p"})),
+		"list push configs":  errorOf(handler.ListTaskPushConfigs(bob, &a2a.ListTaskPushConfigRequest{TaskID: task.ID})),
+		"delete push config": handler.DeleteTaskPushConfig(bob, &a2a.DeleteTaskPushConfigRequest{TaskID: task.ID, ID: "p"}),
+		"subscribe":          firstError(handler.SubscribeToTask(bob, &a2a.SubscribeToTaskRequest{ID: task.ID})),
+		"cancel":             errorOf(handler.CancelTask(bob, &a2a.CancelTaskRequest{ID: task.ID})),
+	} {
+		if !errors.Is(err, a2a.ErrTaskNotFound) {
+			t.Errorf("%s: got the error %v, want that of an unknown task", request, err)
+		}
+	}
 }
 
 func TestAgentServesTheInterfacesOfItsCard(t *testing.T) {
