@@ -78,7 +78,10 @@ type Agent struct {
 }
 
 // New returns an agent that deduplicates messages. It creates or upgrades its tables in config.DB, and resumes the
-// tasks that the previous process didn't finish. Until ctx ends, it deletes expired rows in the background.
+// tasks that the previous process didn't finish.
+//
+// ctx must last until the agent shuts down. Until then, the agent deletes expired rows in the background. Afterwards,
+// a task that fails stays unfinished for the next start to resume, unless [Config.DisableResume] is set.
 func New(ctx context.Context, config Config) (*Agent, error) {
 	agent, err := newAgent(ctx, config)
 	if err != nil {
@@ -112,7 +115,11 @@ func newAgent(ctx context.Context, config Config) (*Agent, error) {
 	retention := cmp.Or(config.Retention, dedup.DefaultRetention)
 	table := &dedup.Table{Store: messages, Retention: retention, Lease: config.Lease, Logger: config.Logger}
 
-	options := append(slices.Clone(config.Options), a2asrv.WithTaskStore(table.Track(tasks)), dedup.WithDurableReplies())
+	store := table.Track(tasks)
+	if !config.DisableResume {
+		store = resumableTasks{store, func() bool { return ctx.Err() != nil }}
+	}
+	options := append(slices.Clone(config.Options), a2asrv.WithTaskStore(store), dedup.WithDurableReplies())
 	if config.Logger != nil {
 		options = append(options, a2asrv.WithLogger(config.Logger))
 	}

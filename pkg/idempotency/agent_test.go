@@ -68,10 +68,13 @@ func (authenticator) Before(ctx context.Context, call *a2asrv.CallContext, _ *a2
 	return ctx, nil, nil
 }
 
+func newMessage() *a2a.Message {
+	return &a2a.Message{ID: "m", Role: a2a.MessageRoleUser, Parts: a2a.ContentParts{a2a.NewTextPart("tea")}}
+}
+
 // send sends the same message each time.
 func send(t *testing.T, agent *idempotency.Agent, user string, config *a2a.SendMessageConfig) (*a2a.Task, error) {
-	message := &a2a.Message{ID: "m", Role: a2a.MessageRoleUser, Parts: a2a.ContentParts{a2a.NewTextPart("tea")}}
-	result, err := agent.RequestHandler().SendMessage(context.WithValue(t.Context(), userKey{}, user), &a2a.SendMessageRequest{Message: message, Config: config})
+	result, err := agent.RequestHandler().SendMessage(contextOf(t, user), &a2a.SendMessageRequest{Message: newMessage(), Config: config})
 	task, _ := result.(*a2a.Task)
 	return task, err
 }
@@ -111,6 +114,13 @@ func waitFor(t *testing.T, what string, isDone func() bool) {
 			t.Fatalf("timed out waiting for %s", what)
 		}
 	}
+}
+
+// waitForEnd repeats the user's message until its task has ended.
+func waitForEnd(t *testing.T, agent *idempotency.Agent, user string) *a2a.Task {
+	t.Helper()
+	waitFor(t, "the task's end", func() bool { return must(send(t, agent, user, nil)).Status.State.Terminal() })
+	return must(send(t, agent, user, nil))
 }
 
 func TestNewAuthenticatesBeforeItDeduplicates(t *testing.T) {
@@ -158,8 +168,7 @@ func TestNewResumesATaskAsItsOwnerAndLaterDeletesIt(t *testing.T) {
 		yield(a2a.NewMessage(a2a.MessageRoleAgent, a2a.NewTextPart(call.User.Name+": "+receipt)), err)
 	})
 	restarted := must(idempotency.New(t.Context(), config))
-	waitFor(t, "the task's end", func() bool { return must(send(t, restarted, "ann", nil)).Status.State.Terminal() })
-	if got := must(send(t, restarted, "ann", nil)).Status.Message.Parts[0].Text(); got != "ann: first receipt" {
+	if got := waitForEnd(t, restarted, "ann").Status.Message.Parts[0].Text(); got != "ann: first receipt" {
 		t.Errorf("the resumed task returned %q", got)
 	}
 
@@ -200,6 +209,56 @@ func TestAgentHidesARunningTaskFromOtherCallers(t *testing.T) {
 		if !errors.Is(err, a2a.ErrTaskNotFound) {
 			t.Errorf("%s: got the error %v, want that of an unknown task", request, err)
 		}
+	}
+}
+
+func TestAgentStoresTheFailureOfItsExecutor(t *testing.T) {
+	for name, execute := range map[string]func(context.Context, *a2asrv.ExecutorContext, yieldFunc){
+		"error": func(_ context.Context, _ *a2asrv.ExecutorContext, yield yieldFunc) { yield(nil, errors.New("declined")) },
+		"panic": func(context.Context, *a2asrv.ExecutorContext, yieldFunc) { panic("declined") },
+	} {
+		config := newConfig(t)
+		config.Executor = newExecutor(execute)
+		agent := must(idempotency.New(t.Context(), config))
+		for range 2 {
+			if task, err := send(t, agent, "ann", nil); err != nil || task.Status.State != a2a.TaskStateFailed {
+				t.Errorf("%s: got the task %+v and the error %v, want a failed task", name, task, err)
+			}
+		}
+	}
+}
+
+func TestNewResumesATaskWhoseExecutorStoppedForAShutdown(t *testing.T) {
+	config := newConfig(t)
+	stopping := config
+	lifetime, shutDown := context.WithCancel(t.Context())
+	defer shutDown()
+	stopping.Executor = newExecutor(func(_ context.Context, _ *a2asrv.ExecutorContext, yield yieldFunc) {
+		shutDown()
+		yield(nil, lifetime.Err())
+	})
+	if task, err := send(t, must(idempotency.New(lifetime, stopping)), "ann", nil); err == nil {
+		t.Fatalf("the shutdown ended the task: %+v", task)
+	}
+	if task := waitForEnd(t, must(idempotency.New(t.Context(), config)), "ann"); task.Status.State != a2a.TaskStateCompleted {
+		t.Errorf("the resumed task has the status %+v", task.Status)
+	}
+}
+
+func TestAgentFinishesATaskAfterItsClientHasHungUp(t *testing.T) {
+	config, hasHungUp := newConfig(t), make(chan struct{})
+	client, hangUp := context.WithCancel(contextOf(t, "ann"))
+	defer hangUp()
+	config.Executor = newExecutor(func(ctx context.Context, call *a2asrv.ExecutorContext, yield yieldFunc) {
+		hangUp()
+		<-hasHungUp
+		yield(a2a.NewStatusUpdateEvent(call, a2a.TaskStateCompleted, nil), ctx.Err())
+	})
+	agent := must(idempotency.New(t.Context(), config))
+	_, _ = agent.RequestHandler().SendMessage(client, &a2a.SendMessageRequest{Message: newMessage()})
+	close(hasHungUp)
+	if task := waitForEnd(t, agent, "ann"); task.Status.State != a2a.TaskStateCompleted {
+		t.Errorf("the task has the status %+v", task.Status)
 	}
 }
 

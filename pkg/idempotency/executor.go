@@ -73,6 +73,20 @@ func (e executor) Cleanup(ctx context.Context, call *a2asrv.ExecutorContext, res
 	}
 }
 
+// resumableTasks stores no failure once the agent is shutting down. An executor that stops for the shutdown looks like
+// one that has failed, but its task has to stay unfinished so that the next start resumes it.
+type resumableTasks struct {
+	taskstore.Store
+	isShuttingDown func() bool
+}
+
+func (s resumableTasks) Update(ctx context.Context, req *taskstore.UpdateRequest) (taskstore.TaskVersion, error) {
+	if req.Task.Status.State == a2a.TaskStateFailed && s.isShuttingDown() {
+		return 0, errors.New("the agent is shutting down, and resumes the task at its next start")
+	}
+	return s.Store.Update(ctx, req)
+}
+
 type taskOwnerKey struct{}
 
 // preferTaskOwner lets a resumed task use the task store. It has no request from which principal could name the caller.

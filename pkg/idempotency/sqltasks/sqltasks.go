@@ -73,8 +73,11 @@ func (s *Store) Create(ctx context.Context, task *a2a.Task) (taskstore.TaskVersi
 	return 1, nil
 }
 
-// Update implements [taskstore.Store].
+// Update implements [taskstore.Store]. It writes even if ctx has ended, because the SDK stores an executor's failure
+// with a canceled context. Without that write, the next start would resume the failed task.
 func (s *Store) Update(ctx context.Context, req *taskstore.UpdateRequest) (version taskstore.TaskVersion, err error) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 15*time.Second)
+	defer cancel()
 	values, err := s.encode(ctx, req.Task)
 	if err != nil {
 		return 0, err
