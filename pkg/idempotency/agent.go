@@ -21,6 +21,7 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/a2aproject/a2a-go/v2/a2a"
@@ -123,7 +124,8 @@ func newAgent(ctx context.Context, config Config) (*Agent, error) {
 	if config.Logger != nil {
 		options = append(options, a2asrv.WithLogger(config.Logger))
 	}
-	sdk, ok := a2asrv.NewHandler(executor{config.Executor, stepStore}, options...).(*a2asrv.InterceptedHandler)
+	wrapped := executor{config.Executor, stepStore, &sync.Map{}}
+	sdk, ok := a2asrv.NewHandler(wrapped, options...).(*a2asrv.InterceptedHandler)
 	if !ok {
 		return nil, errors.New("this version of a2a-go isn't supported: upgrade this library")
 	}

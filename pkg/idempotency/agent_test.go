@@ -262,6 +262,33 @@ func TestAgentFinishesATaskAfterItsClientHasHungUp(t *testing.T) {
 	}
 }
 
+func TestAgentFailsATaskThatItsExecutorLeavesUnfinished(t *testing.T) {
+	config := newConfig(t)
+	config.Executor = newExecutor(func(_ context.Context, call *a2asrv.ExecutorContext, yield yieldFunc) {
+		yield(a2a.NewStatusUpdateEvent(call, a2a.TaskStateWorking, nil), nil)
+	})
+	agent := must(idempotency.New(t.Context(), config))
+	must(send(t, agent, "ann", &a2a.SendMessageConfig{ReturnImmediately: true}))
+	status := waitForEnd(t, agent, "ann").Status
+	if status.State != a2a.TaskStateFailed || !strings.Contains(status.Message.Parts[0].Text(), "returned without") {
+		t.Errorf("the task has the status %+v", status)
+	}
+}
+
+func TestAgentCancelsATaskWhoseExecutorReturnsForTheCancelation(t *testing.T) {
+	config, stop, hasStopped := newConfig(t), make(chan struct{}), make(chan struct{})
+	config.Executor = cancelHook{
+		newExecutor(func(context.Context, *a2asrv.ExecutorContext, yieldFunc) { <-stop; close(hasStopped) }),
+		func() { close(stop); <-hasStopped },
+	}
+	agent := must(idempotency.New(t.Context(), config))
+	task := must(send(t, agent, "ann", &a2a.SendMessageConfig{ReturnImmediately: true}))
+	task, err := agent.RequestHandler().CancelTask(contextOf(t, "ann"), &a2a.CancelTaskRequest{ID: task.ID})
+	if err != nil || task.Status.State != a2a.TaskStateCanceled {
+		t.Errorf("got the task %+v and the error %v", task, err)
+	}
+}
+
 func TestAgentServesTheInterfacesOfItsCard(t *testing.T) {
 	config := newConfig(t)
 	config.Principal, config.Options = idempotency.SingleCaller, nil

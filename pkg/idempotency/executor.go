@@ -4,10 +4,12 @@
 package idempotency
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"iter"
 	"slices"
+	"sync"
 
 	"github.com/a2aproject/a2a-go/v2/a2a"
 	"github.com/a2aproject/a2a-go/v2/a2asrv"
@@ -41,6 +43,8 @@ type runKey struct{}
 type executor struct {
 	a2asrv.AgentExecutor
 	steps steps.Store
+	// cancelations maps the id of each task whose Cancel is running to a channel that is closed when Cancel returns.
+	cancelations *sync.Map
 }
 
 func (e executor) Execute(ctx context.Context, call *a2asrv.ExecutorContext) iter.Seq2[a2a.Event, error] {
@@ -53,16 +57,49 @@ func (e executor) Execute(ctx context.Context, call *a2asrv.ExecutorContext) ite
 			return
 		}
 		ctx := context.WithValue(ctx, runKey{}, steps.NewRun(e.steps, call.TaskID))
+		var state a2a.TaskState
 		for event, err := range e.AgentExecutor.Execute(ctx, call) {
 			if response, ok := event.(*a2a.Message); ok && response != nil { // the SDK allows none once a task exists
 				result := *response
 				result.TaskID, result.ContextID = call.TaskID, call.ContextID
 				event = a2a.NewStatusUpdateEvent(call, a2a.TaskStateCompleted, &result)
 			}
+			state = cmp.Or(readState(event), state)
 			if !yield(event, err) {
 				return
 			}
 		}
+		if state.Terminal() || state == a2a.TaskStateInputRequired || state == a2a.TaskStateAuthRequired {
+			return
+		}
+		// Cancel may have made the executor return. The SDK keeps the first final state, so Cancel has to yield first.
+		if done, ok := e.cancelations.Load(call.TaskID); ok {
+			<-done.(chan struct{})
+		}
+		text := a2a.NewTextPart("The agent's executor returned without ending the task or asking a question.")
+		reason := a2a.NewMessageForTask(a2a.MessageRoleAgent, call, text)
+		yield(a2a.NewStatusUpdateEvent(call, a2a.TaskStateFailed, reason), nil)
+	}
+}
+
+// readState returns the state that an event sets, or the empty state if it sets none.
+func readState(event a2a.Event) a2a.TaskState {
+	if task, ok := event.(*a2a.Task); ok && task != nil {
+		return task.Status.State
+	}
+	if update, ok := event.(*a2a.TaskStatusUpdateEvent); ok && update != nil {
+		return update.Status.State
+	}
+	return ""
+}
+
+func (e executor) Cancel(ctx context.Context, call *a2asrv.ExecutorContext) iter.Seq2[a2a.Event, error] {
+	return func(yield func(a2a.Event, error) bool) {
+		done := make(chan struct{})
+		e.cancelations.Store(call.TaskID, done)
+		defer close(done)
+		defer e.cancelations.Delete(call.TaskID)
+		e.AgentExecutor.Cancel(ctx, call)(yield)
 	}
 }
 
