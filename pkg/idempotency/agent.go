@@ -140,14 +140,17 @@ func newAgent(ctx context.Context, config Config) (*Agent, error) {
 	}
 
 	if !config.DisableResume {
+		logger := cmp.Or(config.Logger, slog.New(slog.DiscardHandler))
 		interrupted, err := tasks.All(ctx, a2a.TaskStateSubmitted, a2a.TaskStateWorking)
-		if err != nil {
+		if errors.Is(err, sqltasks.ErrUndecodable) {
+			logger.Warn("can't resume some tasks", "error", err)
+		} else if err != nil {
 			return nil, fmt.Errorf("list interrupted tasks: %w", err)
 		}
 		for _, stored := range interrupted {
 			go func() {
-				if err := resumeTask(ctx, sdk, stored); err != nil && ctx.Err() == nil && config.Logger != nil {
-					config.Logger.Warn("can't resume a task", "task", stored.Task.ID, "error", err)
+				if err := resumeTask(ctx, sdk, stored); err != nil && ctx.Err() == nil {
+					logger.Warn("can't resume a task", "task", stored.Task.ID, "error", err)
 				}
 			}()
 		}

@@ -5,6 +5,7 @@ package idempotency_test
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"iter"
 	"net/http"
@@ -121,6 +122,15 @@ func waitForEnd(t *testing.T, agent *idempotency.Agent, user string) *a2a.Task {
 	t.Helper()
 	waitFor(t, "the task's end", func() bool { return must(send(t, agent, user, nil)).Status.State.Terminal() })
 	return must(send(t, agent, user, nil))
+}
+
+// interruptTasks leaves an unfinished task for each user, as a crash does.
+func interruptTasks(t *testing.T, config idempotency.Config, users ...string) {
+	config.Executor = newExecutor(func(context.Context, *a2asrv.ExecutorContext, yieldFunc) { <-t.Context().Done() })
+	agent := must(idempotency.New(t.Context(), config))
+	for _, user := range users {
+		must(send(t, agent, user, &a2a.SendMessageConfig{ReturnImmediately: true}))
+	}
 }
 
 func TestNewAuthenticatesBeforeItDeduplicates(t *testing.T) {
@@ -287,6 +297,45 @@ func TestAgentCancelsATaskWhoseExecutorReturnsForTheCancelation(t *testing.T) {
 	if err != nil || task.Status.State != a2a.TaskStateCanceled {
 		t.Errorf("got the task %+v and the error %v", task, err)
 	}
+}
+
+func TestAgentReturnsEmptyFiles(t *testing.T) {
+	config := newConfig(t)
+	config.Executor = newExecutor(func(_ context.Context, call *a2asrv.ExecutorContext, yield yieldFunc) {
+		_ = yield(a2a.NewArtifactEvent(call, a2a.NewRawPart(nil)), nil) && yield(a2a.NewMessage(a2a.MessageRoleAgent, a2a.NewRawPart(nil)), nil)
+	})
+	handler := must(idempotency.New(t.Context(), config)).RequestHandler()
+	request := &a2a.SendMessageRequest{Message: a2a.NewMessage(a2a.MessageRoleUser, a2a.NewRawPart([]byte{}))}
+	for range 2 {
+		task, err := handler.SendMessage(contextOf(t, "ann"), request)
+		if text := string(must(json.Marshal(task))); err != nil || strings.Count(text, `{"raw":""}`) != 3 {
+			t.Errorf("got %s and the error %v, want an empty file in the history, the artifact and the status", text, err)
+		}
+	}
+}
+
+func TestAgentFailsATaskThatItCouldNotReadBack(t *testing.T) {
+	config := newConfig(t)
+	config.Executor = newExecutor(func(_ context.Context, _ *a2asrv.ExecutorContext, yield yieldFunc) {
+		yield(a2a.NewMessage(a2a.MessageRoleAgent, &a2a.Part{}), nil)
+	})
+	agent := must(idempotency.New(t.Context(), config))
+	for range 2 {
+		if task, err := send(t, agent, "ann", nil); err != nil || task.Status.State != a2a.TaskStateFailed {
+			t.Errorf("got the task %+v and the error %v, want a failed task", task, err)
+		}
+	}
+}
+
+func TestNewSkipsATaskThatItCannotDecode(t *testing.T) {
+	config := newConfig(t)
+	interruptTasks(t, config, "ann", "bob")
+	must(config.DB.Exec("UPDATE a2a_tasks SET task = 'damaged' WHERE principal = 'ann'"))
+	agent, err := idempotency.New(t.Context(), config)
+	if err != nil {
+		t.Fatal(err)
+	}
+	waitForEnd(t, agent, "bob")
 }
 
 func TestAgentServesTheInterfacesOfItsCard(t *testing.T) {

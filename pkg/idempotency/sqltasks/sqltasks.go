@@ -10,6 +10,7 @@ import (
 	"context"
 	"database/sql"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"log/slog"
 	"math"
@@ -42,6 +43,9 @@ ALTER TABLE a2a_tasks ADD COLUMN finished_at BIGINT;
 UPDATE a2a_tasks SET finished_at = $now
 WHERE state IN ('TASK_STATE_COMPLETED', 'TASK_STATE_FAILED', 'TASK_STATE_CANCELED', 'TASK_STATE_REJECTED');
 CREATE INDEX a2a_tasks_finished ON a2a_tasks (finished_at) WHERE finished_at IS NOT NULL`
+
+// ErrUndecodable means that the JSON of a task can't be decoded. The store refuses to write such a task.
+var ErrUndecodable = errors.New("can't decode the task")
 
 // Store is a [taskstore.Store] in which callers see only their own tasks. [Store.Sweep] deletes old tasks.
 type Store struct {
@@ -163,6 +167,7 @@ func (s *Store) List(ctx context.Context, req *a2a.ListTasksRequest) (*a2a.ListT
 
 // All returns the tasks of all callers, oldest status first. If states are given, it returns only tasks in those.
 // An agent calls it at its start to find the tasks that a crash interrupted.
+// If the error is [ErrUndecodable], it names the skipped tasks, and the result has all other tasks.
 func (s *Store) All(ctx context.Context, states ...a2a.TaskState) ([]*taskstore.StoredTask, error) {
 	where, args := "WHERE $1", []any{len(states) == 0}
 	for _, state := range states {
@@ -229,25 +234,66 @@ func (s *Store) encode(ctx context.Context, task *a2a.Task) ([]any, error) {
 	if err != nil {
 		return nil, err
 	}
+	restoreEmptyFiles(task)
 	body, err := json.Marshal(task)
+	if err == nil {
+		_, err = decode(task.ID, body)
+	}
 	statusTime := cmp.Or(task.Status.Timestamp, new(time.Now()))
 	state := task.Status.State
 	return []any{task.ID, caller, task.ContextID, string(state), statusTime.UnixMicro(), body, state.Terminal()}, err
+}
+
+// restoreEmptyFiles undoes an effect of the SDK's deep copy, which turns an empty file into nil. The SDK encodes nil as
+// "raw":null and can't decode that. The task is changed in place, because the SDK also sends its parts to clients.
+func restoreEmptyFiles(task *a2a.Task) {
+	var parts []*a2a.Part
+	for _, message := range append([]*a2a.Message{task.Status.Message}, task.History...) {
+		if message != nil {
+			parts = append(parts, message.Parts...)
+		}
+	}
+	for _, artifact := range task.Artifacts {
+		if artifact != nil {
+			parts = append(parts, artifact.Parts...)
+		}
+	}
+	for _, part := range parts {
+		if part == nil {
+			continue
+		}
+		if raw, ok := part.Content.(a2a.Raw); ok && raw == nil {
+			part.Content = a2a.Raw{}
+		}
+	}
+}
+
+func decode(id a2a.TaskID, body []byte) (*a2a.Task, error) {
+	task := &a2a.Task{}
+	if err := json.Unmarshal(body, task); err != nil {
+		return nil, fmt.Errorf("%w %s: %w", ErrUndecodable, id, err)
+	}
+	return task, nil
 }
 
 // find returns the selected tasks, and for each the token of the page that begins after it.
 func (s *Store) find(
 	ctx context.Context, clauses string, args ...any,
 ) (tasks []*taskstore.StoredTask, tokens []string, err error) {
-	err = s.db.Query(ctx, func(rows *sql.Rows) error {
+	var skipped []error
+	err = s.db.Query(ctx, func(rows *sql.Rows) (err error) {
 		var stored taskstore.StoredTask
 		var id, body []byte
 		var statusTime int64
 		if err := rows.Scan(&id, &statusTime, &stored.User, &stored.Version, &body); err != nil {
 			return err
 		}
+		if stored.Task, err = decode(a2a.TaskID(id), body); err != nil {
+			skipped = append(skipped, err)
+			return nil
+		}
 		tasks, tokens = append(tasks, &stored), append(tokens, fmt.Sprintf("%d-%x", statusTime, id))
-		return json.Unmarshal(body, &stored.Task)
+		return nil
 	}, "SELECT id, status_time, principal, version, task FROM a2a_tasks "+clauses, args...)
-	return tasks, tokens, err
+	return tasks, tokens, cmp.Or(err, errors.Join(skipped...))
 }
