@@ -7,6 +7,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"iter"
 	"net/http"
 	"net/http/httptest"
@@ -336,6 +337,35 @@ func TestNewSkipsATaskThatItCannotDecode(t *testing.T) {
 		t.Fatal(err)
 	}
 	waitForEnd(t, agent, "bob")
+}
+
+func TestStepAllowsOnlyTheSameStepAfterAnError(t *testing.T) {
+	config := newConfig(t)
+	var attempts []string
+	order := func(_ context.Context, _, item string) (string, error) {
+		if attempts = append(attempts, item); len(attempts) == 1 {
+			return "", errors.New("unavailable")
+		}
+		return item, nil
+	}
+	config.Executor = newExecutor(func(ctx context.Context, call *a2asrv.ExecutorContext, yield yieldFunc) {
+		for _, step := range []struct{ name, item, wantError string }{
+			{"order", "apple", "unavailable"},
+			{"order", "book", "as part of its result"},
+			{"refund", "apple", "as part of its result"},
+			{"order", "apple", "<nil>"},
+			{"order", "book", "<nil>"},
+		} {
+			if _, err := idempotency.Step(ctx, step.name, step.item, order); !strings.Contains(fmt.Sprint(err), step.wantError) {
+				t.Errorf("%s %s: got the error %v, want %q", step.name, step.item, err, step.wantError)
+			}
+		}
+		yield(a2a.NewStatusUpdateEvent(call, a2a.TaskStateCompleted, nil), nil)
+	})
+	must(send(t, must(idempotency.New(t.Context(), config)), "ann", nil))
+	if got := strings.Join(attempts, " "); got != "apple apple book" {
+		t.Errorf("the attempts were for: %s", got)
+	}
 }
 
 func TestAgentServesTheInterfacesOfItsCard(t *testing.T) {

@@ -23,6 +23,10 @@ import (
 // step only returns the recorded result. An interrupted step runs again with its recorded input and the same key.
 // Send that key as the idempotency key of the API that action calls: only that API can drop the second call.
 //
+// If action returns an error, the step stays unfinished. The execution can then only try the same step again, with the
+// same name and input, and Step refuses any other step. A later execution also uses the recorded input. To go on after
+// an expected failure, such as a declined card, return that failure as part of the result so that it is recorded.
+//
 // ctx must come from the Execute method of a [Config.Executor]. Each execution of a task must reach the same steps in
 // the same order, and steps can't be concurrent or nested. The input and the result are stored as JSON.
 func Step[In, Out any](

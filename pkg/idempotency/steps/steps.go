@@ -13,6 +13,7 @@
 package steps
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -33,6 +34,8 @@ type Run struct {
 	store    Store
 	task     a2a.TaskID
 	finished int
+	// attempted is the last step that Do was asked for. It has failed if its number is above finished.
+	attempted Step
 }
 
 // NewRun returns a run whose next step is number 1.
@@ -40,7 +43,10 @@ func NewRun(store Store, task a2a.TaskID) *Run { return &Run{store: store, task:
 
 // Do records the run's next step, calls action and records the result. If the step has a result, Do only returns it.
 // Input and result always pass through JSON, so the first run sees the same values as a replay.
-// After an error the step stays unfinished, and the next call to Do tries it again.
+//
+// After an error the step stays unfinished, because it may have had its effect. The run can then only try the same
+// step again, with the same name and input, and Do refuses any other step. To go on after an expected failure, action
+// has to return that failure as part of its result.
 func Do[In, Out any](
 	ctx context.Context, run *Run, name string, input In,
 	action func(ctx context.Context, key string, input In) (Out, error),
@@ -49,6 +55,11 @@ func Do[In, Out any](
 	if step.Input, err = json.Marshal(input); err != nil {
 		return result, fmt.Errorf("encode the input of step %q: %w", name, err)
 	}
+	if last := run.attempted; last.Number == step.Number && (last.Name != name || !bytes.Equal(last.Input, step.Input)) {
+		return result, fmt.Errorf("can't run step %q, because step %q is unfinished: try that step again with the same "+
+			"input, or have it return an expected failure as part of its result", name, last.Name)
+	}
+	run.attempted = step
 	if step, err = run.store.Record(ctx, run.task, step); err != nil {
 		return result, fmt.Errorf("record step %q: %w", name, err)
 	}
