@@ -368,6 +368,47 @@ func TestStepAllowsOnlyTheSameStepAfterAnError(t *testing.T) {
 	}
 }
 
+func TestNewResumesAFirstMessageWithoutAStoredTask(t *testing.T) {
+	config, calls := newConfig(t), make(chan a2asrv.ExecutorContext, 1)
+	interruptTasks(t, config, "ann")
+	config.Executor = newExecutor(func(_ context.Context, call *a2asrv.ExecutorContext, yield yieldFunc) {
+		calls <- *call
+		_ = yield(a2a.NewSubmittedTask(call, call.Message), nil) && yield(a2a.NewStatusUpdateEvent(call, a2a.TaskStateCompleted, nil), nil)
+	})
+	task := waitForEnd(t, must(idempotency.New(t.Context(), config)), "ann")
+	if call := <-calls; call.StoredTask != nil || call.Message.TaskID != "" {
+		t.Errorf("the first message looks like a reply to the task %q: %+v", call.Message.TaskID, call.StoredTask)
+	}
+	if task.Status.State != a2a.TaskStateCompleted || len(task.History) != 1 {
+		t.Errorf("got the task %+v", task)
+	}
+}
+
+func TestNewResumesAReplyWithTheWorkingTask(t *testing.T) {
+	config, replies := newConfig(t), make(chan *a2asrv.ExecutorContext, 2)
+	config.Executor = newExecutor(func(_ context.Context, call *a2asrv.ExecutorContext, yield yieldFunc) {
+		if call.Message.ID == "m" {
+			yield(a2a.NewStatusUpdateEvent(call, a2a.TaskStateInputRequired, nil), nil)
+			return
+		}
+		replies <- call
+		<-t.Context().Done()
+	})
+	agent := must(idempotency.New(t.Context(), config))
+	reply := newReply(must(send(t, agent, "ann", nil)))
+	go func() { _, _ = agent.RequestHandler().SendMessage(contextOf(t, "ann"), reply) }()
+	first := <-replies
+	restarted := must(idempotency.New(t.Context(), config))
+	for _, call := range []*a2asrv.ExecutorContext{first, <-replies} {
+		if call.StoredTask == nil || call.StoredTask.Status.State != a2a.TaskStateWorking || call.Message.TaskID != call.TaskID {
+			t.Errorf("the executor got the message %+v and the task %+v", call.Message, call.StoredTask)
+		}
+	}
+	if _, err := restarted.RequestHandler().SendMessage(contextOf(t, "ann"), reply); err != nil {
+		t.Errorf("a copy of the reply got the error %v", err)
+	}
+}
+
 func TestAgentServesTheInterfacesOfItsCard(t *testing.T) {
 	config := newConfig(t)
 	config.Principal, config.Options = idempotency.SingleCaller, nil

@@ -60,6 +60,10 @@ func (e executor) Execute(ctx context.Context, call *a2asrv.ExecutorContext) ite
 			yield(nil, err)
 			return
 		}
+		// Many executors take a stored task to mean that the caller has replied, and would act without asking.
+		if ctx.Value(resumedFirstMessageKey{}) == call.TaskID {
+			call.StoredTask, call.Message.TaskID = nil, ""
+		}
 		ctx := context.WithValue(ctx, runKey{}, steps.NewRun(e.steps, call.TaskID))
 		var state a2a.TaskState
 		for event, err := range e.AgentExecutor.Execute(ctx, call) {
@@ -140,12 +144,18 @@ func preferTaskOwner(principal taskstore.Authenticator) taskstore.Authenticator 
 	}
 }
 
+// resumedFirstMessageKey holds the id of a task that is resumed with its first message, and not with a reply.
+type resumedFirstMessageKey struct{}
+
 // resumeTask runs the executor again with the caller's last message. It bypasses the table, which knows that message.
 func resumeTask(ctx context.Context, sdk a2asrv.RequestHandler, stored *taskstore.StoredTask) error {
 	ctx, call := a2asrv.NewCallContext(context.WithValue(ctx, taskOwnerKey{}, stored.User), nil)
 	call.User = a2asrv.NewAuthenticatedUser(stored.User, nil)
-	for _, message := range slices.Backward(stored.Task.History) {
+	for i, message := range slices.Backward(stored.Task.History) {
 		if message != nil && message.Role != a2a.MessageRoleAgent {
+			if i == 0 || message.TaskID == "" {
+				ctx = context.WithValue(ctx, resumedFirstMessageKey{}, stored.Task.ID)
+			}
 			message.TaskID = stored.Task.ID
 			_, err := sdk.SendMessage(ctx, &a2a.SendMessageRequest{Message: message})
 			return err
