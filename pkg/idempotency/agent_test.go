@@ -15,11 +15,13 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/a2aproject/a2a-go/v2/a2a"
 	"github.com/a2aproject/a2a-go/v2/a2asrv"
+	"github.com/a2aproject/a2a-go/v2/a2asrv/limiter"
 	"github.com/a2aproject/a2a-go/v2/a2asrv/push"
 
 	"github.com/delegation-dev/delegation-operator/pkg/idempotency"
@@ -406,6 +408,24 @@ func TestNewResumesAReplyWithTheWorkingTask(t *testing.T) {
 	}
 	if _, err := restarted.RequestHandler().SendMessage(contextOf(t, "ann"), reply); err != nil {
 		t.Errorf("a copy of the reply got the error %v", err)
+	}
+}
+
+func TestNewResumesMoreTasksThanMayRunConcurrently(t *testing.T) {
+	config, users := newConfig(t), []string{"ann", "bob", "eve"}
+	interruptTasks(t, config, users...)
+	// The scope makes the SDK call GetMaxExecutions for each attempt. The first task runs until all tasks have had one.
+	var attempts atomic.Int32
+	config.Options = append(config.Options, a2asrv.WithConcurrencyConfig(limiter.ConcurrencyConfig{
+		GetMaxExecutions: func(string) int { attempts.Add(1); return 1 },
+	}))
+	config.Executor = newExecutor(func(_ context.Context, call *a2asrv.ExecutorContext, yield yieldFunc) {
+		waitFor(t, "an attempt for each task", func() bool { return attempts.Load() >= 3 })
+		yield(a2a.NewStatusUpdateEvent(call, a2a.TaskStateCompleted, nil), nil)
+	})
+	agent := must(idempotency.New(limiter.AttachScope(t.Context(), "all"), config))
+	for _, user := range users {
+		waitForEnd(t, agent, user)
 	}
 }
 

@@ -8,8 +8,11 @@ import (
 	"context"
 	"errors"
 	"iter"
+	"math/rand/v2"
 	"slices"
+	"strings"
 	"sync"
+	"time"
 
 	"github.com/a2aproject/a2a-go/v2/a2a"
 	"github.com/a2aproject/a2a-go/v2/a2asrv"
@@ -157,9 +160,24 @@ func resumeTask(ctx context.Context, sdk a2asrv.RequestHandler, stored *taskstor
 				ctx = context.WithValue(ctx, resumedFirstMessageKey{}, stored.Task.ID)
 			}
 			message.TaskID = stored.Task.ID
-			_, err := sdk.SendMessage(ctx, &a2a.SendMessageRequest{Message: message})
-			return err
+			return sendWithinLimit(ctx, sdk, message)
 		}
 	}
 	return errors.New("the executor has removed the caller's message from the task's history")
+}
+
+// sendWithinLimit sends a message again for as long as the SDK's concurrency limit refuses it. The SDK has no error
+// value for that refusal, so only the text identifies it.
+func sendWithinLimit(ctx context.Context, sdk a2asrv.RequestHandler, message *a2a.Message) error {
+	for delay := 50 * time.Millisecond; ; delay = min(2*delay, 5*time.Second) {
+		_, err := sdk.SendMessage(ctx, &a2a.SendMessageRequest{Message: message})
+		if err == nil || !strings.HasPrefix(err.Error(), "create execution failure: concurrency quota exceeded") {
+			return err
+		}
+		select {
+		case <-time.After(delay/2 + rand.N(delay/2)): // simultaneous attempts would compete for the same slots
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
 }
