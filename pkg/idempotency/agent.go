@@ -49,7 +49,7 @@ type Config struct {
 	// New replaces the task store and the update materializer, and doesn't support the SDK's cluster mode.
 	Options []a2asrv.RequestHandlerOption
 	// Retention is how long a message is remembered. It must exceed the time for which any client retries.
-	// The default is 72 hours.
+	// The default is 72 hours, and the minimum is one second.
 	Retention time.Duration
 	// TaskRetention is how long a task and its steps are kept after the task has ended. It is at least Retention.
 	TaskRetention time.Duration
@@ -97,6 +97,9 @@ func newAgent(ctx context.Context, config Config) (*Agent, error) {
 		return nil, errors.New("the Config needs DB, Executor, Card and Principal")
 	case min(config.Retention, config.TaskRetention, config.Lease) < 0:
 		return nil, errors.New("a duration in the Config is negative: use 0 for the default")
+	case config.Retention > 0 && config.Retention < time.Second:
+		return nil, fmt.Errorf("the Retention %s is below one second: give it a unit, as in 72 * time.Hour",
+			config.Retention)
 	case len(config.Card.Signatures) > 0:
 		return nil, errors.New("adding the extension would break the card's signature: " +
 			"pass an unsigned card, then sign and serve the result of Agent.Card")

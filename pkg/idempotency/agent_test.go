@@ -227,7 +227,9 @@ func TestAgentHidesARunningTaskFromOtherCallers(t *testing.T) {
 
 func TestAgentStoresTheFailureOfItsExecutor(t *testing.T) {
 	for name, execute := range map[string]func(context.Context, *a2asrv.ExecutorContext, yieldFunc){
-		"error": func(_ context.Context, _ *a2asrv.ExecutorContext, yield yieldFunc) { yield(nil, errors.New("declined")) },
+		"error": func(_ context.Context, _ *a2asrv.ExecutorContext, yield yieldFunc) {
+			yield(nil, errors.New("declined"))
+		},
 		"panic": func(context.Context, *a2asrv.ExecutorContext, yieldFunc) { panic("declined") },
 	} {
 		config := newConfig(t)
@@ -457,9 +459,10 @@ func TestAgentServesTheInterfacesOfItsCard(t *testing.T) {
 
 func TestNewRefusesAnUnsafeConfig(t *testing.T) {
 	for want, change := range map[string]func(*idempotency.Config){
-		"Principal": func(c *idempotency.Config) { c.Principal = nil },
-		"negative":  func(c *idempotency.Config) { c.Retention = -1 },
-		"signature": func(c *idempotency.Config) { c.Card.Signatures = []a2a.AgentCardSignature{{}} },
+		"Principal":  func(c *idempotency.Config) { c.Principal = nil },
+		"negative":   func(c *idempotency.Config) { c.Retention = -1 },
+		"one second": func(c *idempotency.Config) { c.Retention = 72 },
+		"signature":  func(c *idempotency.Config) { c.Card.Signatures = []a2a.AgentCardSignature{{}} },
 	} {
 		config := newConfig(t)
 		change(&config)
