@@ -19,6 +19,7 @@ import (
 	"log/slog"
 	"net/http"
 	"net/url"
+	"runtime/debug"
 	"slices"
 	"strings"
 	"sync"
@@ -123,7 +124,8 @@ func newAgent(ctx context.Context, config Config) (*Agent, error) {
 	if !config.DisableResume {
 		store = resumableTasks{store, func() bool { return ctx.Err() != nil }}
 	}
-	options := append(slices.Clone(config.Options), a2asrv.WithTaskStore(store), dedup.WithDurableReplies())
+	options := append([]a2asrv.RequestHandlerOption{hidePanics(config.Logger)}, config.Options...)
+	options = append(options, a2asrv.WithTaskStore(store), dedup.WithDurableReplies())
 	if config.Logger != nil {
 		options = append(options, a2asrv.WithLogger(config.Logger))
 	}
@@ -172,6 +174,15 @@ func (a *Agent) RequestHandler() a2asrv.RequestHandler { return a.handler }
 
 // Card returns the card that the agent serves, with the deduplication extension. Don't change it.
 func (a *Agent) Card() *a2a.AgentCard { return a.card }
+
+// hidePanics logs a panic in the SDK's place. The SDK would also put the stack trace into the error that the client
+// gets if the task's failure can't be stored.
+func hidePanics(logger *slog.Logger) a2asrv.RequestHandlerOption {
+	return a2asrv.WithExecutionPanicHandler(func(value any) error {
+		cmp.Or(logger, slog.Default()).Error("an execution panicked", "panic", value, "stack", string(debug.Stack()))
+		return a2a.ErrInternalError
+	})
+}
 
 func declareExtension(card a2a.AgentCard, extension a2a.AgentExtension) *a2a.AgentCard {
 	others := slices.DeleteFunc(slices.Clone(card.Capabilities.Extensions), func(e a2a.AgentExtension) bool {

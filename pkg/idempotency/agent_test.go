@@ -431,6 +431,17 @@ func TestNewResumesMoreTasksThanMayRunConcurrently(t *testing.T) {
 	}
 }
 
+func TestAgentSendsNoStackTraceIfItCannotStoreAPanic(t *testing.T) {
+	config := newConfig(t)
+	config.Executor = newExecutor(func(context.Context, *a2asrv.ExecutorContext, yieldFunc) {
+		_ = config.DB.Close()
+		panic("secret")
+	})
+	if _, err := send(t, must(idempotency.New(t.Context(), config)), "ann", nil); err == nil || strings.Contains(err.Error(), "secret") {
+		t.Errorf("got the error %v", err)
+	}
+}
+
 func TestAgentServesTheInterfacesOfItsCard(t *testing.T) {
 	config := newConfig(t)
 	config.Principal, config.Options = idempotency.SingleCaller, nil
