@@ -43,7 +43,8 @@ type Config struct {
 	// Card is the agent's card. The agent serves a copy that also declares the deduplication extension.
 	Card *a2a.AgentCard
 	// Principal returns the caller's name. Each caller has its own messageIds and tasks, and an empty name is refused.
-	// Use [AuthenticatedUser], [SingleCaller] or your own function.
+	// Use [AuthenticatedUser], [SingleCaller] or your own function. Each write of a running task calls it, so it must
+	// not check whether credentials have expired: authenticate in a call interceptor.
 	Principal func(ctx context.Context) (string, error)
 
 	// Options are passed to a2asrv.NewHandler. Call interceptors run before deduplication, so they can authenticate.
