@@ -19,8 +19,10 @@ import (
 	"log/slog"
 	"net/http"
 	"net/url"
+	"runtime/debug"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/a2aproject/a2a-go/v2/a2a"
@@ -41,14 +43,15 @@ type Config struct {
 	// Card is the agent's card. The agent serves a copy that also declares the deduplication extension.
 	Card *a2a.AgentCard
 	// Principal returns the caller's name. Each caller has its own messageIds and tasks, and an empty name is refused.
-	// Use [AuthenticatedUser], [SingleCaller] or your own function.
+	// Use [AuthenticatedUser], [SingleCaller] or your own function. Each write of a running task calls it, so it must
+	// not check whether credentials have expired: authenticate in a call interceptor.
 	Principal func(ctx context.Context) (string, error)
 
 	// Options are passed to a2asrv.NewHandler. Call interceptors run before deduplication, so they can authenticate.
 	// New replaces the task store and the update materializer, and doesn't support the SDK's cluster mode.
 	Options []a2asrv.RequestHandlerOption
 	// Retention is how long a message is remembered. It must exceed the time for which any client retries.
-	// The default is 72 hours.
+	// The default is 72 hours, and the minimum is one second.
 	Retention time.Duration
 	// TaskRetention is how long a task and its steps are kept after the task has ended. It is at least Retention.
 	TaskRetention time.Duration
@@ -78,7 +81,10 @@ type Agent struct {
 }
 
 // New returns an agent that deduplicates messages. It creates or upgrades its tables in config.DB, and resumes the
-// tasks that the previous process didn't finish. Until ctx ends, it deletes expired rows in the background.
+// tasks that the previous process didn't finish.
+//
+// ctx must last until the agent shuts down. Until then, the agent deletes expired rows in the background. Afterwards,
+// a task that fails stays unfinished for the next start to resume, unless [Config.DisableResume] is set.
 func New(ctx context.Context, config Config) (*Agent, error) {
 	agent, err := newAgent(ctx, config)
 	if err != nil {
@@ -93,6 +99,9 @@ func newAgent(ctx context.Context, config Config) (*Agent, error) {
 		return nil, errors.New("the Config needs DB, Executor, Card and Principal")
 	case min(config.Retention, config.TaskRetention, config.Lease) < 0:
 		return nil, errors.New("a duration in the Config is negative: use 0 for the default")
+	case config.Retention > 0 && config.Retention < time.Second:
+		return nil, fmt.Errorf("the Retention %s is below one second: give it a unit, as in 72 * time.Hour",
+			config.Retention)
 	case len(config.Card.Signatures) > 0:
 		return nil, errors.New("adding the extension would break the card's signature: " +
 			"pass an unsigned card, then sign and serve the result of Agent.Card")
@@ -112,17 +121,24 @@ func newAgent(ctx context.Context, config Config) (*Agent, error) {
 	retention := cmp.Or(config.Retention, dedup.DefaultRetention)
 	table := &dedup.Table{Store: messages, Retention: retention, Lease: config.Lease, Logger: config.Logger}
 
-	options := append(slices.Clone(config.Options), a2asrv.WithTaskStore(table.Track(tasks)), dedup.WithDurableReplies())
+	store := table.Track(tasks)
+	if !config.DisableResume {
+		store = resumableTasks{store, func() bool { return ctx.Err() != nil }}
+	}
+	options := append([]a2asrv.RequestHandlerOption{hidePanics(config.Logger)}, config.Options...)
+	options = append(options, a2asrv.WithTaskStore(store), dedup.WithDurableReplies())
 	if config.Logger != nil {
 		options = append(options, a2asrv.WithLogger(config.Logger))
 	}
-	sdk, ok := a2asrv.NewHandler(executor{config.Executor, stepStore}, options...).(*a2asrv.InterceptedHandler)
+	wrapped := executor{config.Executor, stepStore, &sync.Map{}}
+	sdk, ok := a2asrv.NewHandler(wrapped, options...).(*a2asrv.InterceptedHandler)
 	if !ok {
 		return nil, errors.New("this version of a2a-go isn't supported: upgrade this library")
 	}
+	deduplicated := dedup.Handler(accessGuard{sdk}, table, config.Principal)
 	// The interceptors move in front of the table. Behind it, a repeated message would skip authentication.
 	agent := &Agent{card: declareExtension(*config.Card, table.Extension()), handler: &a2asrv.InterceptedHandler{
-		Handler: dedup.Handler(sdk, table, config.Principal), Interceptors: sdk.Interceptors, Logger: sdk.Logger,
+		Handler: deduplicated, Interceptors: sdk.Interceptors, Logger: sdk.Logger,
 	}}
 	sdk.Interceptors = nil
 	if agent.mux, err = newMux(agent.card, agent.handler); err != nil {
@@ -130,14 +146,17 @@ func newAgent(ctx context.Context, config Config) (*Agent, error) {
 	}
 
 	if !config.DisableResume {
+		logger := cmp.Or(config.Logger, slog.New(slog.DiscardHandler))
 		interrupted, err := tasks.All(ctx, a2a.TaskStateSubmitted, a2a.TaskStateWorking)
-		if err != nil {
+		if errors.Is(err, sqltasks.ErrUndecodable) {
+			logger.Warn("can't resume some tasks", "error", err)
+		} else if err != nil {
 			return nil, fmt.Errorf("list interrupted tasks: %w", err)
 		}
 		for _, stored := range interrupted {
 			go func() {
-				if err := resumeTask(ctx, sdk, stored); err != nil && ctx.Err() == nil && config.Logger != nil {
-					config.Logger.Warn("can't resume a task", "task", stored.Task.ID, "error", err)
+				if err := resumeTask(ctx, sdk, stored); err != nil && ctx.Err() == nil {
+					logger.Warn("can't resume a task", "task", stored.Task.ID, "error", err)
 				}
 			}()
 		}
@@ -156,6 +175,15 @@ func (a *Agent) RequestHandler() a2asrv.RequestHandler { return a.handler }
 
 // Card returns the card that the agent serves, with the deduplication extension. Don't change it.
 func (a *Agent) Card() *a2a.AgentCard { return a.card }
+
+// hidePanics logs a panic in the SDK's place. The SDK would also put the stack trace into the error that the client
+// gets if the task's failure can't be stored.
+func hidePanics(logger *slog.Logger) a2asrv.RequestHandlerOption {
+	return a2asrv.WithExecutionPanicHandler(func(value any) error {
+		cmp.Or(logger, slog.Default()).Error("an execution panicked", "panic", value, "stack", string(debug.Stack()))
+		return a2a.ErrInternalError
+	})
+}
 
 func declareExtension(card a2a.AgentCard, extension a2a.AgentExtension) *a2a.AgentCard {
 	others := slices.DeleteFunc(slices.Clone(card.Capabilities.Extensions), func(e a2a.AgentExtension) bool {
