@@ -86,7 +86,7 @@ func (r *simReplica) desk(id int) *simDesk {
 	return r.desks[id]
 }
 
-// guard keeps what a process has begun from going on in the next one.
+// guard keeps what a process has begun from going on in the next one. Call it when the work begins, not when a response arrives.
 func (r *simReplica) guard(run func()) func() {
 	life := r.life
 	return func() {
@@ -1029,13 +1029,15 @@ func (s *sim) exchange(r *simReplica, ask func() wire.Exchange, done func(wire.E
 		s.after(there, func() { ask() })
 		s.after(simAskTimeout, r.guard(func() { done(wire.Exchange{Outcome: wire.Ambiguous, Code: "Timeout"}) }))
 	default:
+		var ex wire.Exchange
+		receive := r.guard(func() {
+			if s.mayCrash(r); r.up {
+				done(ex)
+			}
+		})
 		s.after(there, func() {
-			ex := ask()
-			s.after(back, r.guard(func() {
-				if s.mayCrash(r); r.up {
-					done(ex)
-				}
-			}))
+			ex = ask()
+			s.after(back, receive)
 		})
 	}
 }

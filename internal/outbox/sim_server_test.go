@@ -230,7 +230,13 @@ func (a *simServer) edit(id int, change func(*v1alpha1.Delegation)) bool {
 func (a *simServer) request(w *simWrite, done func(*v1alpha1.Delegation, error)) {
 	s, r := a.s, w.by
 	there, back := s.apiLatency(), s.apiLatency()
-	respond := func(d *v1alpha1.Delegation, err error) { s.after(back, r.guard(func() { done(d, err) })) }
+	var written *v1alpha1.Delegation
+	var failure error
+	receive := r.guard(func() { done(written, failure) })
+	respond := func(d *v1alpha1.Delegation, err error) {
+		written, failure = d, err
+		s.after(back, receive)
+	}
 	fate := 0
 	if s.faulty(s.plan.apiErrors) {
 		fate = 1 + s.IntN(3)
