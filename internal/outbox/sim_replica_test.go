@@ -975,13 +975,16 @@ func (r *simReplica) transmit(a *simAttempt) {
 	a.state, a.left = attemptWritten, true
 	s.mayCrash(r)
 	agent := s.agents[a.endpoint]
+	var ex wire.Exchange
+	receive := r.guard(func() { r.handleResponse(a, agent, ex) })
 	s.after(min(s.wireDelay(), left-1), func() {
-		ex, late := agent.receive(a.message)
+		var late time.Duration
+		ex, late = agent.receive(a.message)
 		a.state = attemptOver
 		if s.telling {
 			s.tell("agent", s.server.objects[a.id].name, "gets %s, attempt %d: %s", a.message.id, a.Number, tellExchange(ex))
 		}
-		s.after(late+s.wireDelay(), r.guard(func() { r.handleResponse(a, agent, ex) }))
+		s.after(late+s.wireDelay(), receive)
 	})
 	s.after(left, r.guard(func() { a.end(&wire.Exchange{Outcome: wire.Ambiguous, Code: "Timeout", Detail: "no response"}) }))
 }
