@@ -294,6 +294,29 @@ func TestRevokedNamespaceCanCancelButNotSend(t *testing.T) {
 	}
 }
 
+// The agent deduplicates, so a namespace that still had access would send the message again.
+func TestOpenAttemptOfARevokedNamespaceBecomesUnknown(t *testing.T) {
+	t.Parallel()
+	s := startTenants(t)
+	agent := harness.StartScriptedAgent(t, harness.Switches{Deduplicate: true, NoList: true})
+	relay := harness.StartRelay(t, agent.URL, nil)
+	held := relay.Hold()
+	relay.LoseAnswers(1)
+	s.owner.Create(s.owner.RemoteAgent("").Endpoint(relay.URL).Deduplicates().OpenTo(nil).Build())
+	s.owner.AwaitAgentReady(harness.AgentName)
+	s.a.Create(s.a.Script("d", "").AgentIn(s.owner.Namespace, harness.AgentName).DeliveryDeadline(30 * time.Second).Build())
+	harness.AwaitClosed(t, held.Arrived, "the message to leave the manager")
+
+	s.owner.Kubectl("patch", "remoteagent", harness.AgentName, "--type=merge", "--patch", `{"spec":{"allowedNamespaces":{"from":"Same"}}}`)
+	s.owner.Kubectl("wait", "remoteagent/"+harness.AgentName, "--for=jsonpath={.status.observedGeneration}=2")
+	held.Forward(t)
+
+	s.a.AwaitPhase("d", v1alpha1.PhaseUnknown)
+	if sent := relay.Calls()[harness.SendMessage]; sent != 1 {
+		t.Errorf("the message was sent %d times; want once", sent)
+	}
+}
+
 // recording notes the ids of messages in the order in which they pass.
 type recording struct {
 	mu  sync.Mutex

@@ -308,6 +308,36 @@ func TestDecisionsOutliveTheirObjects(t *testing.T) {
 	})
 }
 
+// Each manager hangs in the request that carries a decision out, and is killed there.
+func TestDecisionsAreLoggedBeforeTheyTakeEffectAtAnyLogLevel(t *testing.T) {
+	t.Parallel()
+	s := cluster.Space(t)
+	agent := harness.StartScriptedAgent(t, harness.Switches{NoList: true})
+	relay, api := harness.StartRelay(t, agent.URL, nil), s.StartAPIProxy()
+	startManager := func() *harness.Process { return s.StartManagerBehind(api, "--zap-log-level=error") }
+	manager := startManager()
+	requireLogged := func(decision string, hangs <-chan struct{}, command string) {
+		t.Helper()
+		s.Shell(command)
+		harness.AwaitClosed(t, hangs, "the manager to carry out the "+decision)
+		manager.Kill()
+		if !strings.Contains(manager.Output(), `"decision":"`+decision+`"`) {
+			t.Errorf("the log doesn't have the %s:\n%s", decision, manager.Output())
+		}
+		manager = startManager()
+	}
+	relay.LoseAnswers(1)
+	s.Create(s.RemoteAgent("").Endpoint(relay.URL).Lookup(v1alpha1.LookupNone, 0).AttemptTimeout(5*time.Second).Build(),
+		s.Script("job", "now fail=2 ask=Pay?").Build())
+
+	s.AwaitPhase("job", v1alpha1.PhaseUnknown)
+	requireLogged("resolution", api.KeepBack(harness.AmendDelegation), "kubectl delegation resolve job --resend")
+	s.AwaitPhase("job", v1alpha1.PhaseFailed)
+	requireLogged("retry", api.KeepBack(harness.AmendDelegation), "kubectl delegation retry job")
+	s.Await("job", "to ask", func(d *v1alpha1.Delegation) bool { return d.Status.OpenQuestion() != nil })
+	requireLogged("reply", relay.Hold().Arrived, "kubectl delegation reply job Approve")
+}
+
 // The stranger has a RemoteAgent of her own with the victim's URL.
 func TestUnsentDelegationBlocksNoMessageIDOfAnotherNamespace(t *testing.T) {
 	t.Parallel()

@@ -31,6 +31,24 @@ func startWithSecrets(t *testing.T) (*harness.Space, *harness.Process) {
 	return s, s.StartManager("--zap-log-level=10")
 }
 
+// The test corrects the Secret only after the grace period, whose end would also make the manager read it again.
+func TestCorrectedSecretIsNoticedWithoutAWatch(t *testing.T) {
+	if testing.Short() {
+		t.Skip("this test waits for two minutes: use make test-all")
+	}
+	t.Parallel()
+	s, manager := startWithSecrets(t)
+	agent := harness.StartAgent(t, "--bearer-token=right")
+	s.Create(s.Secret("credentials", map[string]string{"tocken": "right"}),
+		s.RemoteAgent(agent.URL).Bearer("credentials", "token").Build(), s.Reconciliation("d").Build())
+	s.AwaitReason("d", v1alpha1.ReasonObjectNotFound, `"token"`)
+	if !strings.Contains(manager.Output(), "Secrets are not watched") {
+		t.Fatal("the manager may watch Secrets")
+	}
+	s.Kubectl("patch", "secret", "credentials", "--patch", `{"stringData":{"token":"right"}}`)
+	s.AwaitPhase("d", v1alpha1.PhaseCompleted)
+}
+
 func partFromSecret(name, key string) v1alpha1.Part {
 	return v1alpha1.Part{ValueFrom: &v1alpha1.ValueSource{SecretKeyRef: &v1alpha1.KeyReference{Name: name, Key: key}}}
 }
