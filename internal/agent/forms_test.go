@@ -40,7 +40,7 @@ func adkResponse(id string, isConfirmed bool) string {
 	return fmt.Sprintf(`{"data":{"id":%q,"name":"adk_request_confirmation","response":{"confirmed":%t}},"metadata":{"adk_type":"function_response"}}`, id, isConfirmed)
 }
 
-// mastraPart returns a suspension. members are further ones of its payload.
+// mastraPart returns a suspension. members is JSON text that is added to its suspendPayload.
 func mastraPart(schema, members string) string {
 	return fmt.Sprintf(`{"kind":"data","data":{"suspendPayload":{"toolCallId":"c-1","toolName":"refund","resumeSchema":%q,%s},"resumeSchema":%[1]q}}`, schema, members)
 }

@@ -14,7 +14,8 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
 )
 
-// start is when the first attempt of every case begins. It isn't a whole second, since the API server keeps whole seconds.
+// start is when the first attempt of every case begins. It has nanoseconds on purpose: the API server drops them, and
+// the tests must notice code that relies on them.
 var start = time.Date(2026, 9, 30, 12, 0, 0, 123456789, time.UTC)
 
 const (

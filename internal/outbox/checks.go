@@ -98,7 +98,8 @@ func (dec *decision) checkMessageID() (*Problem, time.Time) {
 			continue
 		}
 		isSameNamespace := other.Namespace == dec.Delegation.Namespace
-		// A job that ended without a task has given up its id, so its retry yields to others in the namespace.
+		// If a job has ended without a task, another Delegation of the namespace may have taken its messageId. A retry
+		// of the job is then refused.
 		if dec.mustYieldTo(other) || (isSameNamespace && dec.retry.Number > 0) {
 			holder := "a Delegation of another namespace"
 			if isSameNamespace {
@@ -137,7 +138,7 @@ func (dec *decision) checkContextID() *Problem {
 	return nil
 }
 
-// leavesIDUnused reports whether the agent has nothing of the other Delegation under the id, and never will.
+// leavesIDUnused reports whether the other Delegation has never delivered a message with this id, and never will.
 func (dec *decision) leavesIDUnused(other *v1alpha1.Delegation, id string) bool {
 	d := dec.Delegation
 	switch {

@@ -94,8 +94,8 @@
 //
 // The promises of this package depend on its caller, who has these duties:
 //
-//  1. Before sending, write the attempt to the journal. Fence turns the API server's response into the token that
-//     permits to send. After a conflict, send nothing.
+//  1. Before sending, write the attempt to the journal. Pass the API server's response to [Fence], which returns
+//     the token that the client needs to send the message. After a conflict, send nothing.
 //  2. Keep the response to SendMessage in State.Calls until an Update with WritesOutcome is written, whatever fails.
 //  3. Send every write with the resourceVersion that was decided on. After a conflict, read and decide again.
 //  4. Make one decision at a time per Delegation. Related Delegations must show this process's own earlier writes.

@@ -33,13 +33,13 @@ type row struct {
 	check func(*testing.T, Step, *v1alpha1.DelegationStatus)
 }
 
-// calling is a Delegation that makes a call after its writes.
+// calling returns a row that applies all pending writes to the Delegation, and then expects a Call.
 func calling(name string, w *world, operation Operation, checks ...func(*testing.T, Step, *v1alpha1.DelegationStatus)) row {
 	s := &w.advance().Delegation.Status
 	return row{name: name, world: w, want: Call{Operation: operation}, phase: s.Phase, reason: s.Reason(), check: all(checks...)}
 }
 
-// resting is a Delegation that waits after its writes.
+// resting returns a row that applies all pending writes to the Delegation, and then expects a Wait.
 func resting(name string, w *world, phase v1alpha1.Phase, reason v1alpha1.Reason, checks ...func(*testing.T, Step, *v1alpha1.DelegationStatus)) row {
 	return row{name: name, world: w.advance(), want: Wait{}, phase: phase, reason: reason, check: all(checks...)}
 }

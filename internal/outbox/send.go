@@ -271,8 +271,8 @@ func (dec *decision) cancelUnsent() Step {
 	return dec.endAfterLookup(dec.explain(textCanceled))
 }
 
-// endAfterLookup ends a message that the agent doesn't have according to the journal and the status. These may come
-// from a backup, so it looks the message up first if the agent can be called.
+// endAfterLookup ends a message that, according to the journal and the status, has never reached the agent. After a
+// restore, the journal and the status may be outdated. So the operator first asks the agent, if it can be called.
 func (dec *decision) endAfterLookup(p *Problem) Step {
 	return cmp.Or(dec.lookUpOnce(dec.listLookups()), dec.reportNotSent(p, Wait{}))
 }

@@ -15,8 +15,8 @@ const (
 	adkDefaultHint = "Please approve or reject the tool call "
 )
 
-// adk is the tool confirmation of Google's Agent Development Kit for Python, Go and JavaScript. Each call that waits is
-// wrapped in a call of adkFunction, and resumes on the response to that.
+// adk is the tool confirmation of Google's Agent Development Kit for Python, Go and JavaScript. ADK wraps each tool
+// call that waits in a call of adkFunction. The tool runs when the reply has a function response for that wrapper.
 type adk struct{}
 
 func (adk) Filename() string { return "adk-confirmation.json" }

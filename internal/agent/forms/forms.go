@@ -29,7 +29,8 @@ type Form interface {
 	// covers the request. So the request must include everything that a person decides on, and nothing that changes
 	// between two polls.
 	Find(q *Question) string
-	// Read interprets what Find returned. The result has no encode function if the request is of an unknown type.
+	// Read interprets what Find returned. If the request is malformed or of an unknown type, it returns a Request
+	// without an encode function.
 	Read(request gjson.Result) Request
 }
 

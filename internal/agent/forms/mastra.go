@@ -17,8 +17,8 @@ type mastra struct{}
 
 func (mastra) Filename() string { return "mastra-suspension.json" }
 
-// Find leaves out the bookkeeping of a tool call, which changes while the question stays the same. A part with other
-// members is also stored as it is.
+// Find leaves out the bookkeeping of a tool call, which changes while the question stays the same. If the part has
+// members besides suspendPayload and resumeSchema, Find doesn't consume it, so that the operator stores the part too.
 func (mastra) Find(q *Question) string {
 	for _, part := range q.Parts {
 		payload, resumeSchema := part.Data.Get("suspendPayload"), cmp.Or(part.Data.Get("resumeSchema").Raw, "null")
