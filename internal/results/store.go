@@ -376,14 +376,13 @@ pack:
 
 // create creates a ConfigMap, unless an earlier pass did. An exhausted quota refuses even one that exists.
 func (s *Store) create(ctx context.Context, d *v1alpha1.Delegation, cm *corev1.ConfigMap) error {
-	inherited, err := inherit.ReadLabels(ctx, s.Live, d)
-	if err != nil && !isUnusable(err) {
-		return err
-	}
-	cm.Namespace, cm.Labels = d.Namespace, inherited
+	cm.Namespace = d.Namespace
 	metav1.SetMetaDataAnnotation(&cm.ObjectMeta, versionAnnotation, d.ResourceVersion)
 	cm.OwnerReferences = []metav1.OwnerReference{*metav1.NewControllerRef(d, v1alpha1.GroupVersion.WithKind("Delegation"))}
-	err = s.Backoff.try(d.Namespace, func() error {
+	err := s.Backoff.try(d.Namespace, func() (err error) { // the backoff has to hold back the read too
+		if cm.Labels, err = inherit.ReadLabels(ctx, s.Live, d); err != nil && !isUnusable(err) {
+			return err
+		}
 		return logIfInvalid(ctx, cm, s.Client.Create(ctx, cm, client.DisableReadYourWritesConsistency))
 	})
 	if !apierrors.IsAlreadyExists(err) && !isRefusal(err) {

@@ -651,3 +651,36 @@ func TestReadMetadata(t *testing.T) {
 		})
 	}
 }
+
+// brokenWebhook is a client whose creations fail as they do behind a webhook that is down. It counts all requests.
+type brokenWebhook struct {
+	client.Client
+	requests int
+}
+
+func (c *brokenWebhook) Get(ctx context.Context, key client.ObjectKey, o client.Object, options ...client.GetOption) error {
+	c.requests++
+	return c.Client.Get(ctx, key, o, options...)
+}
+
+func (c *brokenWebhook) Create(context.Context, client.Object, ...client.CreateOption) error {
+	c.requests++
+	return apierrors.NewInternalError(errors.New("failed calling webhook"))
+}
+
+func TestSaveMakesNoRequestWhileAnotherProbesTheNamespace(t *testing.T) {
+	t.Parallel()
+	s := newSpace(t)
+	c, d := &brokenWebhook{Client: s.Client}, s.delegation("d")
+	store := &Store{Client: c, Live: c, Backoff: &Backoff{}}
+	save := func() {
+		if _, err := store.Save(t.Context(), d, returned(v1alpha1.TaskStateCompleted, "a", 200)); !apierrors.IsInternalError(err) {
+			t.Errorf("Save returns %v; want the webhook's error", err)
+		}
+	}
+	save()
+	store.Backoff.failures[s.namespace].isProbing, c.requests = true, 0
+	if save(); c.requests > 0 {
+		t.Errorf("Save has made %d requests; want none", c.requests)
+	}
+}
