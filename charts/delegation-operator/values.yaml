@@ -182,7 +182,7 @@ env: []
 # Requests and limits.
 resources:
   requests:
-    cpu: 100m
+    cpu: 250m
     memory: 64Mi
   limits:
     memory: 512Mi

@@ -64,5 +64,5 @@ spec:
           limits:
             memory: 512Mi
           requests:
-            cpu: 100m
+            cpu: 250m
             memory: 64Mi

@@ -380,7 +380,7 @@ spec:
           limits:
             memory: 512Mi
           requests:
-            cpu: 100m
+            cpu: 250m
             memory: 64Mi
       topologySpreadConstraints:
       - labelSelector:
