@@ -33,12 +33,12 @@ all_ports=metrics.enabled=true,push.enabled=true,push.url=https://push.example.c
 render config/network-policy/manager.yaml --show-only templates/networkpolicy.yaml \
 	--set $all_ports,networkPolicy.enabled=true
 
-all_credentials=credentials.secrets=All,credentials.serviceAccountTokens=All
+all_secrets=credentials.secrets=All
 for dir in hack/demo/install test/harness/install; do
-	render $dir/credentials.yaml --show-only templates/credentials_rbac.yaml --set $all_credentials
+	render $dir/credentials.yaml --show-only templates/credentials_rbac.yaml --set $all_secrets
 done
 
 only_manager=crds.install=false,sharedRoles.create=false
-render test/security/testdata/namespaced/manifests.yaml --set "$only_manager,namespaces={books},credentials.secrets=All"
+render test/security/testdata/namespaced/manifests.yaml --set "$only_manager,namespaces={books},$all_secrets"
 render test/security/testdata/everything/manifests.yaml --values $chart/values-ha.yaml \
-	--set $only_manager,$all_credentials,$all_ports
+	--set $only_manager,$all_secrets,$all_ports

@@ -37,10 +37,6 @@ credentials:
   # Where the manager may read Secrets. Granted: in namespaces that bind delegation-operator-secret-reader-role. All: in
   # every namespace it works in; it then sees changes immediately.
   secrets: Granted
-  # Where the manager may request ServiceAccount tokens. All: in every namespace it works in, which gives it the rights
-  # of every ServiceAccount there. Granted: in namespaces that bind delegation-operator-serviceaccount-token-role. With
-  # Granted, namespaces and no metrics, also allow it to create tokenreviews.authentication.k8s.io.
-  serviceAccountTokens: Granted
 
 egress:
   # CIDRs, IP addresses and host names that are exempt from denials. The most specific entry decides.

@@ -19,6 +19,7 @@ func TestMissingServiceAccount(t *testing.T) {
 	s := cluster.Space(t)
 	agent := harness.StartAgent(t)
 	s.StartManager()
+	s.GrantTokens()
 	s.Create(s.RemoteAgent(agent.URL).ServiceAccountToken("robot", "https://finance.example.com").Build(), s.Reconciliation("d").MessageID("m-1").Build())
 	requirePending(t, s, "d", v1alpha1.ReasonWaitingForObjects, `"robot"`, s.Namespace)
 	s.AwaitAgentReason(harness.AgentName, v1alpha1.ConditionReady, v1alpha1.ReasonWaitingForObjects, `"robot"`)

@@ -41,7 +41,7 @@ const (
 	OperatorNamespace = "delegation-operator-system"
 	serviceAccount    = "delegation-operator-controller-manager"
 
-	// Installation is the default kustomization: config/default, with access to credentials in all namespaces.
+	// Installation is the default kustomization: config/default, with all Secrets, and the rights that push needs.
 	Installation = "test/harness/install"
 	// Nothing is for tests that install the operator themselves and call StartDeployment.
 	Nothing = ""
@@ -137,6 +137,18 @@ func (c *Cluster) Space(t testing.TB) *Space {
 	ns.GenerateName = "test-"
 	must(t, c.admin.Create(t.Context(), ns))
 	return &Space{t: t, Cluster: c, Client: c.admin, Namespace: ns.Name}
+}
+
+// GrantTokens lets the manager request the tokens of the namespace's ServiceAccounts.
+func (s *Space) GrantTokens() {
+	s.t.Helper()
+	s.Kubectl("create", "rolebinding", "tokens", "--clusterrole=delegation-operator-serviceaccount-token-role",
+		"--serviceaccount="+OperatorNamespace+":"+serviceAccount)
+	Eventually(s.t, Patience, "the role to be in force", func(context.Context) (bool, string) {
+		out, err := s.TryKubectl("auth", "can-i", "create", "serviceaccounts", "--subresource=token",
+			"--as=system:serviceaccount:"+OperatorNamespace+":"+serviceAccount)
+		return err == nil, out
+	})
 }
 
 // In returns the same space for a subtest.

@@ -31,13 +31,6 @@ app.kubernetes.io/name: delegation-operator
   namespace: {{ .Release.Namespace }}
 {{- end -}}
 
-{{/* Whether the manager creates TokenReviews. It does so for metrics, and before it sends a ServiceAccount token to an agent. */}}
-{{- define "delegation-operator.reviews" -}}
-{{- if or (not .Values.namespaces) .Values.metrics.enabled (eq .Values.credentials.serviceAccountTokens "All") -}}
-true
-{{- end -}}
-{{- end -}}
-
 {{/* Checks the values that depend on each other, which values.schema.json can't express. */}}
 {{- define "delegation-operator.check" -}}
 {{- if and .Values.push.enabled (not .Values.push.url) -}}

@@ -1,7 +1,6 @@
-{{- /* Permissions for the value All of credentials. With Granted, a namespace's admin binds a role of shared_roles.yaml instead. */ -}}
+{{- /* Permissions for the value All of credentials.secrets. With Granted, a namespace's admin binds a role of shared_roles.yaml instead. */ -}}
 {{- $name := include "delegation-operator.fullname" . }}
 {{- $secrets := eq .Values.credentials.secrets "All" }}
-{{- $tokens := eq .Values.credentials.serviceAccountTokens "All" }}
 {{- $watch := "- apiGroups: [\"\"]\n  resources: [secrets]\n  verbs: [get, list, watch]\n" }}
 {{- range $namespace := .Values.namespaces }}
 {{- if $secrets }}
@@ -11,15 +10,6 @@ rules:
 {{ include "delegation-operator.binding" (dict "root" $ "kind" "RoleBinding" "name" (printf "%s-secrets" $name) "namespace" $namespace
   "roleKind" "Role" "role" (printf "%s-secrets" $name)) }}
 {{- end }}
-{{- if $tokens }}
-{{ include "delegation-operator.role" (dict "root" $ "kind" "Role" "name" (printf "%s-tokens" $name) "namespace" $namespace) -}}
-rules:
-- apiGroups: [""]
-  resources: [serviceaccounts/token]
-  verbs: [create]
-{{ include "delegation-operator.binding" (dict "root" $ "kind" "RoleBinding" "name" (printf "%s-tokens" $name) "namespace" $namespace
-  "roleKind" "Role" "role" (printf "%s-tokens" $name)) }}
-{{- end }}
 {{- end }}
 {{- if and $secrets (not .Values.namespaces) }}
 {{ include "delegation-operator.role" (dict "root" . "kind" "ClusterRole" "name" (printf "%s-secret-watcher-role" $name)) -}}
@@ -27,8 +17,4 @@ rules:
 {{ $watch }}
 {{ include "delegation-operator.binding" (dict "root" . "kind" "ClusterRoleBinding" "name" (printf "%s-secret-watcher-rolebinding" $name)
   "roleKind" "ClusterRole" "role" (printf "%s-secret-watcher-role" $name)) }}
-{{- end }}
-{{- if and $tokens (not .Values.namespaces) }}
-{{ include "delegation-operator.binding" (dict "root" . "kind" "ClusterRoleBinding" "name" (printf "%s-serviceaccount-token-rolebinding" $name)
-  "roleKind" "ClusterRole" "role" "delegation-operator-serviceaccount-token-role") }}
 {{- end }}

@@ -1,7 +1,7 @@
 {{- /* Reviews authenticate and authorize the clients of the metrics. A TokenReview also ensures that no agent receives
 a token that the API server would accept. */ -}}
 {{- $name := include "delegation-operator.fullname" . }}
-{{- if include "delegation-operator.reviews" . }}
+{{- if or (not .Values.namespaces) .Values.metrics.enabled }}
 {{ include "delegation-operator.role" (dict "root" . "kind" "ClusterRole" "name" (printf "%s-review-role" $name)) -}}
 rules:
 - apiGroups: [authentication.k8s.io]

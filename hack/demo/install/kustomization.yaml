@@ -1,4 +1,4 @@
-# What make demo installs: config/default with access to all credentials. The demo runs the manager as a process.
+# What make demo installs: config/default with access to all Secrets. The demo runs the manager as a process.
 resources:
 - ../../../config/default
 - credentials.yaml

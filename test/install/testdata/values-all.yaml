@@ -17,7 +17,6 @@ topologySpreadConstraints:
   whenUnsatisfiable: DoNotSchedule
 credentials:
   secrets: All
-  serviceAccountTokens: All
 egress:
   allow: [10.1.0.0/16, "*.example.com"]
   deny: [10.0.0.0/8, "::/0"]

@@ -1,4 +1,4 @@
-# The manager with two replicas, metrics, push and all credentials, and the optional policies.
+# The manager with two replicas, metrics, push and all Secrets, and the optional policies.
 resources:
 - manifests.yaml
 - ../../../../config/policy

@@ -148,22 +148,6 @@ subjects:
   name: delegation-operator-controller-manager
   namespace: delegation-operator-system
 ---
-# Source: delegation-operator/templates/credentials_rbac.yaml
-apiVersion: rbac.authorization.k8s.io/v1
-kind: ClusterRoleBinding
-metadata:
-  name: delegation-operator-serviceaccount-token-rolebinding
-  labels:
-    app.kubernetes.io/name: delegation-operator
-roleRef:
-  apiGroup: rbac.authorization.k8s.io
-  kind: ClusterRole
-  name: delegation-operator-serviceaccount-token-role
-subjects:
-- kind: ServiceAccount
-  name: delegation-operator-controller-manager
-  namespace: delegation-operator-system
----
 # Source: delegation-operator/templates/manager_rbac.yaml
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
