@@ -2,8 +2,8 @@
 ---
 # Source: delegation-operator/templates/admission/author.yaml
 # Keeps the record true: who asked for what, and what the operator has done. Users write only their own name as an
-# author, and nothing that belongs to the operator. Trusted users are exempt. They are those who may update
-# delegations/status in the namespace: managers, backup tools and cluster administrators.
+# author, and nothing that belongs to the operator. Trusted users are exempt. They have the verb trust on
+# delegations in the whole cluster: managers, backup tools and cluster administrators.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -26,8 +26,7 @@ spec:
   variables:
   - name: isTrusted
     expression: >-
-      authorizer.group('a2a.delegation.dev').resource('delegations').subresource('status')
-      .namespace(request.namespace).check('update').allowed()
+      authorizer.group('a2a.delegation.dev').resource('delegations').check('trust').allowed()
   - name: isDelegation
     expression: request.resource.resource == 'delegations'
   - name: user
@@ -90,10 +89,6 @@ spec:
       ? !(k == 'resolution' || k in ['cancel', 'suspend'] && variables.spec[?k].orValue(false) == true)
       : k in ['messageId', 'contextId']).map(k, 'spec.' + k)
   validations:
-  # The manager finds out with a dry run whether this policy is in force.
-  - expression: "!variables.isDelegation || !variables.metadata.?labels[?'a2a.delegation.dev/probe'].hasValue()"
-    reason: Forbidden
-    message: "the author policy is in force: it refuses every Delegation with the label a2a.delegation.dev/probe"
   # The CRD has this rule too. But in free-form objects its comparison misses a key that replaces another.
   - expression: "!variables.isDelegation || oldObject == null || !('message' in variables.changed)"
     reason: Forbidden
@@ -108,7 +103,7 @@ spec:
       : ': remove that from the manifest, and for a new message also spec.messageId and spec.contextId')])
       + variables.foreignAuthors.map(field,
       field + ' has to be the user who makes this request: set it to "' + variables.user + '", or leave it out')
-      + (oldObject != null ? [] : ['To restore a backup, use an account that may update delegations/status']))
+      + (oldObject != null ? [] : ['To restore a backup, use a trusted account, such as a cluster administrator']))
       .join('. ')
   - expression: >-
       !variables.isDelegation || variables.extraRunOf == '' || variables.isTrusted
@@ -148,15 +143,13 @@ spec:
     namespaceSelector: {}
     objectSelector: {}
   matchConditions:
-  # A manager's namespace and full name depend on the installation. It is recognized by a right that it has by name,
-  # whereas other controllers and cluster administrators have that right through a wildcard, if at all.
+  # A manager's namespace and full name depend on the installation. It is trusted by a rule for delegations, whereas
+  # other controllers with such a name are trusted through a wildcard, if at all.
   - name: is-a-manager
     expression: >-
       request.userInfo.username.matches('^system:serviceaccount:[^:]+:[^:]*controller-manager[^:]*$')
-      && authorizer.group('a2a.delegation.dev').resource('delegations').subresource('status')
-      .namespace(request.namespace).check('update').allowed()
-      && !authorizer.group('a2a.delegation.dev').resource('*').subresource('status')
-      .namespace(request.namespace).check('update').allowed()
+      && authorizer.group('a2a.delegation.dev').resource('delegations').check('trust').allowed()
+      && !authorizer.group('a2a.delegation.dev').resource('*').check('trust').allowed()
   validations:
   - expression: >-
       [object, oldObject].all(o, o == null
@@ -167,6 +160,68 @@ spec:
     message: >-
       the delegation operator may write only ConfigMaps that a Delegation owns and that are named like its results,
       such as NAME-artifacts or NAME-question-1
+---
+# Source: delegation-operator/templates/admission/credentials.yaml
+# The manager reads a RemoteAgent's credentials with its own rights, and sends them to an address that the writer of the
+# RemoteAgent chooses. So the writer must be allowed to get these credentials too.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: delegation-operator-credentials
+  labels:
+    app.kubernetes.io/name: delegation-operator
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+    - apiGroups: [a2a.delegation.dev]
+      apiVersions: ["*"]
+      resources: [remoteagents]
+      operations: [CREATE, UPDATE]
+      scope: Namespaced
+    # Defaults, written out: matchConstraints is atomic, so server-side apply would see them as a conflict.
+    matchPolicy: Equivalent
+    namespaceSelector: {}
+    objectSelector: {}
+  matchConditions:
+  - name: changes-more-than-suspend
+    expression: >-
+      oldObject == null || [dyn(object.spec), dyn(oldObject.spec)].exists(spec,
+      spec.exists(k, k != 'suspend' && dyn(object.spec)[?k] != dyn(oldObject.spec)[?k]))
+  - name: is-not-trusted
+    expression: >-
+      !authorizer.group('a2a.delegation.dev').resource('delegations').check('trust').allowed()
+  variables:
+  - name: spec
+    expression: dyn(object.spec)
+  - name: authentication
+    expression: variables.spec.?authentication.orValue({})
+  - name: namesSecret
+    expression: >-
+      [variables.authentication.?bearer, variables.authentication.?basic, variables.authentication.?apiKey,
+      variables.authentication.?oauth2.?clientSecretRef, variables.spec.?tls.?caSecretRef,
+      variables.spec.?tls.?clientCertSecretRef, variables.spec.?verification.?secretRef].exists(ref, ref.hasValue())
+      || variables.spec.?headers.orValue([]).exists(h, has(h.secretRef))
+  - name: accounts
+    expression: >-
+      [variables.authentication.?serviceAccountToken, variables.authentication.?oauth2.?clientAssertion,
+      variables.authentication.?oauth2.?tokenExchange].map(t, t.hasValue(), string(t.value().serviceAccountName))
+  validations:
+  # Kubernetes' cost limits don't allow a check for each of the up to 20 Secrets.
+  - expression: >-
+      !variables.namesSecret
+      || authorizer.group('').resource('secrets').namespace(request.namespace).check('get').allowed()
+    reason: Forbidden
+    messageExpression: >-
+      'the RemoteAgent names a Secret, and ' + request.userInfo.username + ' may not get the Secrets of the namespace '
+      + request.namespace + ': ask an administrator of the namespace for the verb get on secrets'
+  - expression: >-
+      variables.accounts.all(name, authorizer.group('').resource('serviceaccounts').subresource('token')
+      .namespace(request.namespace).name(name).check('create').allowed())
+    reason: Forbidden
+    messageExpression: >-
+      'the RemoteAgent names a ServiceAccount whose token ' + request.userInfo.username + ' may not request: ask an '
+      + 'administrator of the namespace ' + request.namespace + ' for the verb create on serviceaccounts/token'
 ---
 # Source: delegation-operator/templates/admission/limits.yaml
 # Refuses what no schema can, and what would stop the operator for all namespaces: deep nesting, which breaks every
@@ -278,12 +333,11 @@ spec:
     message: >-
       spec.allowedNamespaces.selector may have 16 labels and 16 expressions with 100 values each,
       and a value has at most 63 characters: give the namespaces a common label
-  # The operator's own journal must never be refused. The operator is recognized by its right to write the status.
+  # The operator's own journal must never be refused.
   - expression: >-
       variables.annotations.all(k,
       size(bytes(string(variables.metadata.annotations[k]))) <= (k == 'a2a.delegation.dev/attempt' ? 16384 : 512))
-      || authorizer.group('a2a.delegation.dev').resource('delegations').subresource('status')
-      .namespace(request.namespace).check('update').allowed()
+      || authorizer.group('a2a.delegation.dev').resource('delegations').check('trust').allowed()
     message: >-
       an annotation of the operator is too long: a2a.delegation.dev/attempt may have 16 KiB,
       and hint, traceparent and scheduled-time 512 bytes each
@@ -320,8 +374,7 @@ spec:
     expression: oldObject == null || dyn(object.spec).template != dyn(oldObject.spec).template
   - name: is-not-trusted # the manager creates a schedule's runs, and a backup tool restores what was checked before
     expression: >-
-      !authorizer.group('a2a.delegation.dev').resource('delegations').subresource('status')
-      .namespace(request.namespace).check('update').allowed()
+      !authorizer.group('a2a.delegation.dev').resource('delegations').check('trust').allowed()
   variables:
   - name: sources
     expression: >-
@@ -413,6 +466,35 @@ spec:
     reason: Forbidden
     messageExpression: variables.refusals[?15].orValue('')
 ---
+# Source: delegation-operator/templates/admission/status.yaml
+# The manager acts on what a status says, for example by polling its taskId with the agent's credentials. RBAC alone
+# would let a namespace's administrator write a status that names the task of another namespace.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: delegation-operator-status
+  labels:
+    app.kubernetes.io/name: delegation-operator
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+    - apiGroups: [a2a.delegation.dev]
+      apiVersions: ["*"]
+      resources: [delegations/status, delegationschedules/status, remoteagents/status]
+      operations: [UPDATE]
+      scope: Namespaced
+    # Defaults, written out: matchConstraints is atomic, so server-side apply would see them as a conflict.
+    matchPolicy: Equivalent
+    namespaceSelector: {}
+    objectSelector: {}
+  validations:
+  - expression: >-
+      authorizer.group('a2a.delegation.dev').resource('delegations').check('trust').allowed()
+    reason: Forbidden
+    message: >-
+      only the operator writes a status. To restore a backup, use a trusted account, such as a cluster administrator
+---
 # Source: delegation-operator/templates/admission/author.yaml
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding
@@ -435,6 +517,17 @@ spec:
   policyName: delegation-operator-configmaps
   validationActions: [Deny]
 ---
+# Source: delegation-operator/templates/admission/credentials.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: delegation-operator-credentials
+  labels:
+    app.kubernetes.io/name: delegation-operator
+spec:
+  policyName: delegation-operator-credentials
+  validationActions: [Deny]
+---
 # Source: delegation-operator/templates/admission/limits.yaml
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding
@@ -455,4 +548,15 @@ metadata:
     app.kubernetes.io/name: delegation-operator
 spec:
   policyName: delegation-operator-sources
+  validationActions: [Deny]
+---
+# Source: delegation-operator/templates/admission/status.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: delegation-operator-status
+  labels:
+    app.kubernetes.io/name: delegation-operator
+spec:
+  policyName: delegation-operator-status
   validationActions: [Deny]

@@ -3,6 +3,7 @@
 # Source: delegation-operator/templates/approver_policy.yaml
 # A reply may release money, so this policy requires the verb approve on delegations for it. The ClusterRole
 # delegation-operator-approver has that verb; edit doesn't. The author policy protects a reply's metadata.
+# RBAC can't tell a reply from a job, so this policy also keeps an approver who isn't an editor from creating jobs.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -23,9 +24,16 @@ spec:
     namespaceSelector: {}
     objectSelector: {}
   matchConditions:
-  - name: is-a-reply # spec.continues never changes
-    expression: has(object.spec.continues)
+  - name: is-not-trusted
+    expression: >-
+      !authorizer.group('a2a.delegation.dev').resource('delegations').check('trust').allowed()
   variables:
+  - name: isReply # spec.continues never changes
+    expression: has(object.spec.continues)
+  - name: canApprove
+    expression: >-
+      authorizer.group('a2a.delegation.dev').resource('delegations')
+      .namespace(request.namespace).check('approve').allowed()
   - name: spec
     expression: dyn(object.spec)
   - name: oldSpec
@@ -38,32 +46,26 @@ spec:
       ? duration(variables.spec[k]) != duration(variables.oldSpec[k])
       : variables.spec[?k].orValue(false) != variables.oldSpec[?k].orValue(false))
   validations:
-  # Every editor may stop a reply. Managers and backup tools are recognized by their right to write the status.
+  # Every editor may stop a reply.
   - expression: >-
-      variables.changed.all(k, k in ['cancel', 'suspend'] && variables.spec[?k].orValue(false) == true)
-      || authorizer.group('a2a.delegation.dev').resource('delegations').subresource('status')
-      .namespace(request.namespace).check('update').allowed()
-      || authorizer.group('a2a.delegation.dev').resource('delegations')
-      .namespace(request.namespace).check('approve').allowed()
+      !variables.isReply || variables.canApprove
+      || variables.changed.all(k, k in ['cancel', 'suspend'] && variables.spec[?k].orValue(false) == true)
     reason: Forbidden
     messageExpression: >-
       request.userInfo.username + ' may not answer for ' + object.spec.continues.name +
       ': it takes the verb approve on delegations; ask who may, or have somebody run: ' +
       'kubectl create rolebinding approvers -n ' + request.namespace +
       ' --clusterrole=delegation-operator-approver --user=' + request.userInfo.username
-  # Without a digest, a reply would approve whatever is asked under that name. A reply with a journal is restored.
   - expression: >-
-      oldObject != null || has(object.spec.continues.digest)
-      || object.metadata.?annotations[?'a2a.delegation.dev/attempt'].hasValue()
+      variables.isReply || oldObject != null || !variables.canApprove
+      || authorizer.group('a2a.delegation.dev').resource('delegations')
+      .namespace(request.namespace).check('update').allowed()
     reason: Forbidden
     messageExpression: >-
-      'a reply needs spec.continues.digest, so that it applies only to the question that you have read: ' +
-      'copy the digest from status.questions of ' + object.spec.continues.name + ', or use kubectl delegation reply'
+      request.userInfo.username + ' is an approver, and may create only replies: ' +
+      'ask a user with the role edit to create the job'
   # Otherwise the record of an approval would name no user.
-  - expression: >-
-      oldObject != null || has(object.spec.author)
-      || authorizer.group('a2a.delegation.dev').resource('delegations').subresource('status')
-      .namespace(request.namespace).check('update').allowed()
+  - expression: "!variables.isReply || oldObject != null || has(object.spec.author)"
     reason: Forbidden
     messageExpression: >-
       'a reply needs spec.author, so that the record says who approved: set it to "' + request.userInfo.username + '"'

@@ -95,3 +95,19 @@ subjects:
 - kind: ServiceAccount
   name: delegation-operator-controller-manager
   namespace: delegation-operator-system
+---
+# Source: delegation-operator/templates/manager_rbac.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  name: delegation-operator-trusted.delegation-operator-system
+  labels:
+    app.kubernetes.io/name: delegation-operator
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: ClusterRole
+  name: delegation-operator-trusted
+subjects:
+- kind: ServiceAccount
+  name: delegation-operator-controller-manager
+  namespace: delegation-operator-system

@@ -39,6 +39,18 @@ rules:
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
+  name: delegation-operator-trusted
+  labels:
+    app.kubernetes.io/name: delegation-operator
+rules:
+- apiGroups: [a2a.delegation.dev]
+  resources: [delegations]
+  verbs: [trust]
+---
+# Source: delegation-operator/templates/shared_roles.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
   name: delegation-operator-view
   labels:
     app.kubernetes.io/name: delegation-operator

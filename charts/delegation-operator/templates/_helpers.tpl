@@ -31,6 +31,11 @@ app.kubernetes.io/name: delegation-operator
   namespace: {{ .Release.Namespace }}
 {{- end -}}
 
+{{/* The CEL expression by which every admission policy recognizes a trusted user. It names no namespace, so no RoleBinding makes a user trusted. */}}
+{{- define "delegation-operator.isTrusted" -}}
+authorizer.group('a2a.delegation.dev').resource('delegations').check('trust').allowed()
+{{- end -}}
+
 {{/* Checks the values that depend on each other, which values.schema.json can't express. */}}
 {{- define "delegation-operator.check" -}}
 {{- if and .Values.push.enabled (not .Values.push.url) -}}

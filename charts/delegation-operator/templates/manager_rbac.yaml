@@ -17,3 +17,6 @@ rules:
 {{ include "delegation-operator.binding" (dict "root" . "kind" "ClusterRoleBinding" "name" (printf "%s-manager-rolebinding" $name)
   "roleKind" "ClusterRole" "role" (printf "%s-manager-role" $name)) }}
 {{- end }}
+{{- /* The name has the namespace, because releases in different namespaces may have the same name. */}}
+{{ include "delegation-operator.binding" (dict "root" . "kind" "ClusterRoleBinding" "name" (printf "%s-trusted.%s" $name .Release.Namespace)
+  "roleKind" "ClusterRole" "role" "delegation-operator-trusted") }}

@@ -18,7 +18,12 @@ rules:
 rules:
 - nonResourceURLs: [/metrics]
   verbs: [get]
-{{- /* No role may write a status: the manager trusts it as the record of what agents accepted. */}}
+{{- /* For managers and backup tools. The admission policies exempt a user who has it through a ClusterRoleBinding. */}}
+{{ include "delegation-operator.role" (dict "root" . "kind" "ClusterRole" "name" "delegation-operator-trusted") -}}
+rules:
+- apiGroups: [a2a.delegation.dev]
+  resources: [delegations]
+  verbs: [trust]
 {{ include "delegation-operator.role" (dict "root" . "kind" "ClusterRole" "name" "delegation-operator-view"
   "labels" (ternary (dict "rbac.authorization.k8s.io/aggregate-to-view" "true") (dict) $aggregate)) -}}
 rules:

@@ -1,7 +1,7 @@
 {{- if .Values.sharedRoles.create }}
 # Keeps the record true: who asked for what, and what the operator has done. Users write only their own name as an
-# author, and nothing that belongs to the operator. Trusted users are exempt. They are those who may update
-# delegations/status in the namespace: managers, backup tools and cluster administrators.
+# author, and nothing that belongs to the operator. Trusted users are exempt. They have the verb trust on
+# delegations in the whole cluster: managers, backup tools and cluster administrators.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -24,8 +24,7 @@ spec:
   variables:
   - name: isTrusted
     expression: >-
-      authorizer.group('a2a.delegation.dev').resource('delegations').subresource('status')
-      .namespace(request.namespace).check('update').allowed()
+      {{ include "delegation-operator.isTrusted" . }}
   - name: isDelegation
     expression: request.resource.resource == 'delegations'
   - name: user
@@ -88,10 +87,6 @@ spec:
       ? !(k == 'resolution' || k in ['cancel', 'suspend'] && variables.spec[?k].orValue(false) == true)
       : k in ['messageId', 'contextId']).map(k, 'spec.' + k)
   validations:
-  # The manager finds out with a dry run whether this policy is in force.
-  - expression: "!variables.isDelegation || !variables.metadata.?labels[?'a2a.delegation.dev/probe'].hasValue()"
-    reason: Forbidden
-    message: "the author policy is in force: it refuses every Delegation with the label a2a.delegation.dev/probe"
   # The CRD has this rule too. But in free-form objects its comparison misses a key that replaces another.
   - expression: "!variables.isDelegation || oldObject == null || !('message' in variables.changed)"
     reason: Forbidden
@@ -106,7 +101,7 @@ spec:
       : ': remove that from the manifest, and for a new message also spec.messageId and spec.contextId')])
       + variables.foreignAuthors.map(field,
       field + ' has to be the user who makes this request: set it to "' + variables.user + '", or leave it out')
-      + (oldObject != null ? [] : ['To restore a backup, use an account that may update delegations/status']))
+      + (oldObject != null ? [] : ['To restore a backup, use a trusted account, such as a cluster administrator']))
       .join('. ')
   - expression: >-
       !variables.isDelegation || variables.extraRunOf == '' || variables.isTrusted

@@ -21,15 +21,13 @@ spec:
     namespaceSelector: {}
     objectSelector: {}
   matchConditions:
-  # A manager's namespace and full name depend on the installation. It is recognized by a right that it has by name,
-  # whereas other controllers and cluster administrators have that right through a wildcard, if at all.
+  # A manager's namespace and full name depend on the installation. It is trusted by a rule for delegations, whereas
+  # other controllers with such a name are trusted through a wildcard, if at all.
   - name: is-a-manager
     expression: >-
       request.userInfo.username.matches('^system:serviceaccount:[^:]+:[^:]*controller-manager[^:]*$')
-      && authorizer.group('a2a.delegation.dev').resource('delegations').subresource('status')
-      .namespace(request.namespace).check('update').allowed()
-      && !authorizer.group('a2a.delegation.dev').resource('*').subresource('status')
-      .namespace(request.namespace).check('update').allowed()
+      && {{ include "delegation-operator.isTrusted" . }}
+      && !authorizer.group('a2a.delegation.dev').resource('*').check('trust').allowed()
   validations:
   - expression: >-
       [object, oldObject].all(o, o == null

@@ -108,12 +108,11 @@ spec:
     message: >-
       spec.allowedNamespaces.selector may have 16 labels and 16 expressions with 100 values each,
       and a value has at most 63 characters: give the namespaces a common label
-  # The operator's own journal must never be refused. The operator is recognized by its right to write the status.
+  # The operator's own journal must never be refused.
   - expression: >-
       variables.annotations.all(k,
       size(bytes(string(variables.metadata.annotations[k]))) <= (k == 'a2a.delegation.dev/attempt' ? 16384 : 512))
-      || authorizer.group('a2a.delegation.dev').resource('delegations').subresource('status')
-      .namespace(request.namespace).check('update').allowed()
+      || {{ include "delegation-operator.isTrusted" . }}
     message: >-
       an annotation of the operator is too long: a2a.delegation.dev/attempt may have 16 KiB,
       and hint, traceparent and scheduled-time 512 bytes each

@@ -30,8 +30,7 @@ spec:
     expression: oldObject == null || dyn(object.spec).template != dyn(oldObject.spec).template
   - name: is-not-trusted # the manager creates a schedule's runs, and a backup tool restores what was checked before
     expression: >-
-      !authorizer.group('a2a.delegation.dev').resource('delegations').subresource('status')
-      .namespace(request.namespace).check('update').allowed()
+      !{{ include "delegation-operator.isTrusted" . }}
   variables:
   - name: sources
     expression: >-

@@ -164,6 +164,22 @@ subjects:
   name: delegation-operator-controller-manager
   namespace: delegation-operator-system
 ---
+# Source: delegation-operator/templates/manager_rbac.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  name: delegation-operator-trusted.delegation-operator-system
+  labels:
+    app.kubernetes.io/name: delegation-operator
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: ClusterRole
+  name: delegation-operator-trusted
+subjects:
+- kind: ServiceAccount
+  name: delegation-operator-controller-manager
+  namespace: delegation-operator-system
+---
 # Source: delegation-operator/templates/review_rbac.yaml
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding

@@ -1,0 +1,39 @@
+{{- if .Values.sharedRoles.create }}
+# The manager acts on what a status says, for example by polling its taskId with the agent's credentials. RBAC alone
+# would let a namespace's administrator write a status that names the task of another namespace.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: delegation-operator-status
+  labels:
+    {{- include "delegation-operator.labels" . | nindent 4 }}
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+    - apiGroups: [a2a.delegation.dev]
+      apiVersions: ["*"]
+      resources: [delegations/status, delegationschedules/status, remoteagents/status]
+      operations: [UPDATE]
+      scope: Namespaced
+    # Defaults, written out: matchConstraints is atomic, so server-side apply would see them as a conflict.
+    matchPolicy: Equivalent
+    namespaceSelector: {}
+    objectSelector: {}
+  validations:
+  - expression: >-
+      {{ include "delegation-operator.isTrusted" . }}
+    reason: Forbidden
+    message: >-
+      only the operator writes a status. To restore a backup, use a trusted account, such as a cluster administrator
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: delegation-operator-status
+  labels:
+    {{- include "delegation-operator.labels" . | nindent 4 }}
+spec:
+  policyName: delegation-operator-status
+  validationActions: [Deny]
+{{- end }}
