@@ -32,6 +32,7 @@ render config/policy/continuations.yaml --show-only templates/approver_policy.ya
 all_ports=metrics.enabled=true,push.enabled=true,push.url=https://push.example.com/a2a
 render config/network-policy/manager.yaml --show-only templates/networkpolicy.yaml \
 	--set $all_ports,networkPolicy.enabled=true
+render test/harness/install/push.yaml --show-only templates/push_rbac.yaml --set $all_ports
 
 all_secrets=credentials.secrets=All
 for dir in hack/demo/install test/harness/install; do

@@ -71,7 +71,7 @@ ui:
   # Namespaces that the page offers to the users who may read them; the value of namespaces if empty. Users can type
   # other names.
   namespaces: []
-  # Secret with which the page reads the bucket, best with read-only keys. bucket.credentialsSecret if empty.
+  # Secret with read-only keys for the bucket, in the format of bucket.credentialsSecret. The cloud identity if empty.
   bucketCredentialsSecret: ""
   # Existing ServiceAccount whose cloud identity may read the bucket. The namespace's default if empty.
   serviceAccountName: ""

@@ -31,6 +31,55 @@ rules:
   verbs: [get, update]
 {{ include "delegation-operator.binding" (dict "root" . "kind" "RoleBinding" "name" $state "namespace" .Release.Namespace
   "roleKind" "Role" "role" $state "account" $name) }}
+{{- $policy := printf "%s.%s" $name .Release.Namespace }}
+---
+# RBAC can't limit the verb patch to one annotation.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: {{ $policy }}
+  labels:
+    {{- include "delegation-operator.labels" . | nindent 4 }}
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+    - apiGroups: [a2a.delegation.dev]
+      apiVersions: ["*"]
+      resources: [delegations]
+      operations: [UPDATE]
+      scope: Namespaced
+    # Defaults, written out: matchConstraints is atomic, so server-side apply would see them as a conflict.
+    matchPolicy: Equivalent
+    namespaceSelector: {}
+    objectSelector: {}
+  matchConditions:
+  - name: is-the-notifier
+    expression: request.userInfo.username == 'system:serviceaccount:{{ .Release.Namespace }}:{{ $name }}'
+  variables:
+  - name: metadata
+    expression: dyn(object.metadata)
+  - name: oldMetadata
+    expression: dyn(oldObject.metadata)
+  validations:
+  # The API server updates managedFields with each write.
+  - expression: >-
+      object.spec == oldObject.spec && [variables.metadata, variables.oldMetadata].all(m,
+      m.all(k, k in ['annotations', 'managedFields'] || variables.metadata[?k] == variables.oldMetadata[?k])
+      && m.?annotations.orValue({}).all(k, k == 'a2a.delegation.dev/notified'
+      || variables.metadata.?annotations[?k] == variables.oldMetadata.?annotations[?k]))
+    reason: Forbidden
+    message: the notifier may change only the annotation a2a.delegation.dev/notified
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: {{ $policy }}
+  labels:
+    {{- include "delegation-operator.labels" . | nindent 4 }}
+spec:
+  policyName: {{ $policy }}
+  validationActions: [Deny]
 ---
 # The notifier writes the data: since when each subscription exists.
 apiVersion: v1

@@ -16,15 +16,3 @@ rules:
 {{ include "delegation-operator.binding" (dict "root" . "kind" "RoleBinding" "name" (printf "%s-leader-election-rolebinding" $name) "namespace" .Release.Namespace
   "roleKind" "Role" "role" (printf "%s-leader-election-role" $name)) }}
 {{- end }}
-{{- /* Only for the Secret with the key of the push tokens. */}}
-{{ include "delegation-operator.role" (dict "root" . "kind" "Role" "name" (printf "%s-push-key-role" $name) "namespace" .Release.Namespace) -}}
-rules:
-- apiGroups: [""]
-  resources: [secrets]
-  resourceNames: [delegation-operator-push-key]
-  verbs: [get]
-- apiGroups: [""]
-  resources: [secrets]
-  verbs: [create]
-{{ include "delegation-operator.binding" (dict "root" . "kind" "RoleBinding" "name" (printf "%s-push-key-rolebinding" $name) "namespace" .Release.Namespace
-  "roleKind" "Role" "role" (printf "%s-push-key-role" $name)) }}

@@ -1,7 +1,7 @@
 {{- if .Values.ui.enabled }}
 {{- $name := printf "%s-ui" (include "delegation-operator.fullname" .) }}
 {{- $selector := dict "app.kubernetes.io/name" "delegation-ui" "app.kubernetes.io/instance" .Release.Name }}
-{{- $bucketSecret := .Values.ui.bucketCredentialsSecret | default .Values.bucket.credentialsSecret }}
+{{- $bucketSecret := .Values.ui.bucketCredentialsSecret }}
 apiVersion: apps/v1
 kind: Deployment
 metadata:

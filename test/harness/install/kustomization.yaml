@@ -1,5 +1,6 @@
-# What tests install: the operator with the credentials of all namespaces, since
-# each test makes a namespace of its own.
+# What tests install: the operator with the Secrets of all namespaces, since each test creates its own namespace, and
+# with the rights that push needs.
 resources:
 - ../../../config/default
 - credentials.yaml
+- push.yaml

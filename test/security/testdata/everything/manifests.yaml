@@ -216,7 +216,7 @@ rules:
   resources: [events]
   verbs: [create, patch]
 ---
-# Source: delegation-operator/templates/own_namespace_rbac.yaml
+# Source: delegation-operator/templates/push_rbac.yaml
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
@@ -250,7 +250,7 @@ subjects:
   name: delegation-operator-controller-manager
   namespace: delegation-operator-system
 ---
-# Source: delegation-operator/templates/own_namespace_rbac.yaml
+# Source: delegation-operator/templates/push_rbac.yaml
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:

@@ -139,23 +139,6 @@ rules:
   resources: [events]
   verbs: [create, patch]
 ---
-# Source: delegation-operator/templates/own_namespace_rbac.yaml
-apiVersion: rbac.authorization.k8s.io/v1
-kind: Role
-metadata:
-  name: delegation-operator-push-key-role
-  namespace: delegation-operator-system
-  labels:
-    app.kubernetes.io/name: delegation-operator
-rules:
-- apiGroups: [""]
-  resources: [secrets]
-  resourceNames: [delegation-operator-push-key]
-  verbs: [get]
-- apiGroups: [""]
-  resources: [secrets]
-  verbs: [create]
----
 # Source: delegation-operator/templates/credentials_rbac.yaml
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
@@ -202,23 +185,6 @@ roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
   name: delegation-operator-leader-election-role
-subjects:
-- kind: ServiceAccount
-  name: delegation-operator-controller-manager
-  namespace: delegation-operator-system
----
-# Source: delegation-operator/templates/own_namespace_rbac.yaml
-apiVersion: rbac.authorization.k8s.io/v1
-kind: RoleBinding
-metadata:
-  name: delegation-operator-push-key-rolebinding
-  namespace: delegation-operator-system
-  labels:
-    app.kubernetes.io/name: delegation-operator
-roleRef:
-  apiGroup: rbac.authorization.k8s.io
-  kind: Role
-  name: delegation-operator-push-key-role
 subjects:
 - kind: ServiceAccount
   name: delegation-operator-controller-manager
