@@ -36,6 +36,14 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/egress"
 )
 
+// The largest value of a key in a Secret or ConfigMap. The manager keeps a copy of each value for every RemoteAgent that
+// names it, so without limits one Secret could exhaust the manager's memory.
+const (
+	maxCredentialBytes  = 16 << 10  // also of a header
+	maxCertificateBytes = 64 << 10  // also of its private key
+	maxBundleBytes      = 256 << 10 // CA certificates, or the keys for cards
+)
+
 // Error is a problem that a person has to solve. Other errors are temporary.
 type Error struct {
 	// Reason and Message are for a condition. The message ends with the remedy.
@@ -144,17 +152,17 @@ func (k *Keeper) For(ctx context.Context, ra *v1alpha1.RemoteAgent) (Credentials
 		c.TLS = &tls.Config{MinVersion: tls.VersionTLS12, ServerName: ra.Spec.TLS.ServerName}
 	}
 	from := findSources(ra)
-	if err := k.load(ctx, ra, from.authorities, c.setAuthorities); err != nil {
+	if err := k.load(ctx, ra, from.authorities, maxBundleBytes, c.setAuthorities); err != nil {
 		return Credentials{}, err
 	}
-	if err := k.load(ctx, ra, from.certificate, c.setCertificate); err != nil {
+	if err := k.load(ctx, ra, from.certificate, maxCertificateBytes, c.setCertificate); err != nil {
 		return Credentials{}, err
 	}
 	if account := findAccount(ra); account != nil {
 		k.setAccount(&c, ra, account)
 	}
 	setSecret := func(values [][]byte) error { return k.setSecret(&c, ra, values) }
-	if err := k.load(ctx, ra, from.secret, setSecret); err != nil {
+	if err := k.load(ctx, ra, from.secret, maxCredentialBytes, setSecret); err != nil {
 		return Credentials{}, err
 	}
 	if err := k.setHeaders(ctx, &c, ra); err != nil {
@@ -331,12 +339,16 @@ func Identify(ra *v1alpha1.RemoteAgent) Identity {
 
 // load passes the values of a reference to use, unless the reference is nil. It reads only in the RemoteAgent's own
 // namespace: the right to write a RemoteAgent must not open the Secrets of other namespaces.
-func (k *Keeper) load(ctx context.Context, ra *v1alpha1.RemoteAgent, ref *Reference, use func([][]byte) error) error {
+func (k *Keeper) load(
+	ctx context.Context, ra *v1alpha1.RemoteAgent, ref *Reference, maxBytes int, use func([][]byte) error,
+) error {
 	if ref == nil {
 		return nil
 	}
 	values, err := k.Read(ctx, ra.Namespace, *ref)
 	switch {
+	case slices.ContainsFunc(values, func(value []byte) bool { return len(value) > maxBytes }):
+		err = fmt.Errorf("a value is larger than the limit of %d KiB", maxBytes>>10)
 	case err == nil:
 		err = use(values)
 	case errors.Is(err, ErrServiceAccountToken):

@@ -6,6 +6,8 @@ package auth
 import (
 	"context"
 	"errors"
+	"fmt"
+	"maps"
 	"net/http"
 	"reflect"
 	"strings"
@@ -319,6 +321,53 @@ func TestTLS(t *testing.T) {
 			}
 			if creds.TLS.ServerName != c.conf.ServerName {
 				t.Errorf("server name %q", creds.TLS.ServerName)
+			}
+		})
+	}
+}
+
+// The values are padded with line breaks, which every parser skips. So only their size can make them invalid.
+func TestValuesHaveASizeLimit(t *testing.T) {
+	ca := pki.New(t, "ca")
+	ref := key("value")
+	with := func(spec v1alpha1.RemoteAgentSpec) *v1alpha1.RemoteAgent {
+		ra := bearer()
+		ra.Spec = spec
+		return ra
+	}
+	withCertificate := with(v1alpha1.RemoteAgentSpec{TLS: &v1alpha1.TLS{ClientCertSecretRef: &v1alpha1.SecretReference{Name: ref.Name}}})
+	pair := ca.Issue(t, "operator")
+	valid := map[string]string{
+		"token": "t", "username": "u", "password": "p", "value": ca.Certificate, "tls.crt": pair.Certificate, "tls.key": pair.Key,
+	}
+	header := key("token")
+	for name, c := range map[string]struct {
+		ra        *v1alpha1.RemoteAgent
+		kind, key string
+		limitKiB  int
+	}{
+		"bearer token":          {bearer(), KindSecret, "token", 16},
+		"password":              {basic(), KindSecret, "password", 16},
+		"header":                {with(v1alpha1.RemoteAgentSpec{Headers: []v1alpha1.Header{{Name: "X-Key", SecretRef: &header}}}), KindSecret, "token", 16},
+		"certificate":           {withCertificate, KindSecret, "tls.crt", 64},
+		"private key":           {withCertificate, KindSecret, "tls.key", 64},
+		"bundle in a Secret":    {with(v1alpha1.RemoteAgentSpec{TLS: &v1alpha1.TLS{CASecretRef: &ref}}), KindSecret, "value", 256},
+		"bundle in a ConfigMap": {with(v1alpha1.RemoteAgentSpec{TLS: &v1alpha1.TLS{CAConfigMapRef: &ref}}), KindConfigMap, "value", 256},
+	} {
+		t.Run(name, func(t *testing.T) {
+			load := func(size int) error {
+				data := maps.Clone(valid)
+				data[c.key] += strings.Repeat("\n", size-len(data[c.key]))
+				_, err := keeper(secret("books", ref.Name, data), configMap(ref.Name, data)).For(t.Context(), c.ra)
+				return err
+			}
+			if err := load(c.limitKiB << 10); err != nil {
+				t.Errorf("at the limit: %v", err)
+			}
+			err := load(c.limitKiB<<10 + 1)
+			object, limit := fmt.Sprintf("%s %q", c.kind, ref.Name), fmt.Sprintf("limit of %d KiB", c.limitKiB)
+			if explained(err) == nil || !strings.Contains(err.Error(), object) || !strings.Contains(err.Error(), limit) {
+				t.Errorf("above the limit: %v; want an error that names the %s and the %s", err, object, limit)
 			}
 		})
 	}

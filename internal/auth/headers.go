@@ -26,7 +26,7 @@ func (k *Keeper) setHeaders(ctx context.Context, c *Credentials, ra *v1alpha1.Re
 			plain.Set(string(h.Name), strings.TrimSpace(h.Value))
 			c.Header = plain
 		}
-		err := k.load(ctx, ra, ref, func(values [][]byte) error {
+		err := k.load(ctx, ra, ref, maxCredentialBytes, func(values [][]byte) error {
 			value := strings.TrimSpace(string(values[0]))
 			if !isHeaderValue(value) {
 				return errValueInvalid

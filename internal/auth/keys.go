@@ -75,7 +75,7 @@ func (k *Keeper) loadKeys(
 	ctx context.Context, ra *v1alpha1.RemoteAgent, authorities []byte, maxAge time.Duration,
 ) (keys Keys, err error) {
 	if ref := findSources(ra).cardKeys; ref != nil {
-		err = k.load(ctx, ra, ref, func(values [][]byte) error {
+		err = k.load(ctx, ra, ref, maxBundleBytes, func(values [][]byte) error {
 			keys, err = parseSecretKeys(values[0])
 			return err
 		})
