@@ -52,25 +52,35 @@ func (s *Space) Question(name string) *DelegationBuilder {
 	return s.Delegation(name).File("ledger.csv", UnusualLedger).File("bank.csv", BankTable)
 }
 
-// Reply begins a Delegation that replies to the question of a job.
-func (s *Space) Reply(name, target, text string) *DelegationBuilder {
-	return s.bare(name).Text(text).With(func(spec *v1alpha1.DelegationSpec) {
-		spec.Continues = &v1alpha1.QuestionReference{Name: target}
+// AnyDigest is a well-formed digest that no question has.
+const AnyDigest = "0123456789abcdef"
+
+// Reply waits until a job has an open question, and begins a reply to that question.
+func (s *Space) Reply(name, job, text string) *DelegationBuilder {
+	s.t.Helper()
+	asking := s.Await(job, "to ask a question", func(d *v1alpha1.Delegation) bool { return d.Status.OpenQuestion() != nil })
+	return s.ReplyTo(name, job, asking.Status.OpenQuestion().Digest, text)
+}
+
+// ReplyTo begins a reply to the question with a digest. The job doesn't have to exist.
+func (s *Space) ReplyTo(name, job, digest, text string) *DelegationBuilder {
+	return s.Message(name, text).With(func(spec *v1alpha1.DelegationSpec) {
+		spec.Continues = &v1alpha1.QuestionReference{Name: job, Digest: digest}
 	})
 }
 
 // Refinement begins a Delegation that follows up a finished one.
 func (s *Space) Refinement(name, target, text string) *DelegationBuilder {
-	return s.bare(name).Text(text).With(func(spec *v1alpha1.DelegationSpec) {
+	return s.Message(name, text).With(func(spec *v1alpha1.DelegationSpec) {
 		spec.Refines = []v1alpha1.DelegationReference{{Name: target}}
 	})
 }
 
-// bare begins a Delegation without a part.
-func (s *Space) bare(name string) *DelegationBuilder {
+// Message begins a Delegation whose only part is a text.
+func (s *Space) Message(name, text string) *DelegationBuilder {
 	b := s.Delegation(name)
 	b.d.Spec.Message.Parts = nil
-	return b
+	return b.Text(text)
 }
 
 // Agent sets the RemoteAgent.
@@ -139,12 +149,6 @@ func (b *DelegationBuilder) Suspended() *DelegationBuilder {
 // DeliveryDeadline sets how long the operator may take to deliver the message.
 func (b *DelegationBuilder) DeliveryDeadline(d time.Duration) *DelegationBuilder {
 	b.d.Spec.DeliveryDeadline.Duration = d
-	return b
-}
-
-// ForQuestion sets the number of the question that a reply is for.
-func (b *DelegationBuilder) ForQuestion(number int32) *DelegationBuilder {
-	b.d.Spec.Continues.Question = number
 	return b
 }
 

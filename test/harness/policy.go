@@ -36,7 +36,7 @@ func (s *Space) installApproverPolicy() {
 func (s *Space) EnforceApproverPolicy() {
 	s.t.Helper()
 	s.Kubectl("label", "--overwrite", "namespace", s.Namespace, approverLabel+"=enforced")
-	s.AwaitRefusal(s.Client, s.Reply("probe", "job", "approve").Build(), "needs spec.continues.digest")
+	s.AwaitRefusal(s.Client, s.ReplyTo("probe", "job", "", "approve").Build(), "needs spec.continues.digest")
 	s.AwaitAuthorPolicy()
 }
 

@@ -130,7 +130,7 @@ func StartScriptedAgent(t testing.TB, switches Switches) *ScriptedAgent {
 
 // Script begins a Delegation for a ScriptedAgent. The job has the Delegation's name.
 func (s *Space) Script(name, script string) *DelegationBuilder {
-	return s.bare(name).Text(strings.TrimSpace(name + " " + script))
+	return s.Message(name, strings.TrimSpace(name+" "+script))
 }
 
 // Down closes the agent's port and its connections. The tasks go on.
