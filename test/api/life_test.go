@@ -8,9 +8,11 @@ import (
 	"strings"
 	"testing"
 
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/test/harness"
 )
 
 func TestDelegationLifecycleSchema(t *testing.T) {
@@ -18,25 +20,22 @@ func TestDelegationLifecycleSchema(t *testing.T) {
 	name := part("name", "reconcile-2026-09")
 	resolution := func(pairs ...any) *unstructured.Unstructured { return spec("resolution", part(pairs...)) }
 	run(t, []row{
-		{name: "continues", manifest: spec("continues", name)},
-		{name: "continues a question with its digest", manifest: spec("continues", part("name", "a", "question", int64(2), "digest", fmt.Sprintf("sha256:%064x", 10)))},
-		{name: "continues question 0", manifest: spec("continues", part("name", "a", "question", int64(0))), field: "spec.continues.question"},
-		{name: "continues with a short digest", manifest: spec("continues", part("name", "a", "digest", "sha256:abc")), field: "spec.continues.digest"},
+		{name: "continues", manifest: spec("continues", question("a"))},
 		{name: "empty author", manifest: spec("author", ""), field: "spec.author"},
-		{name: "continues without a name", manifest: spec("continues", part()), field: "spec.continues.name"},
-		{name: "continues an empty name", manifest: spec("continues", part("name", "")), field: "spec.continues.name"},
+		{name: "continues without a name", manifest: spec("continues", part("digest", harness.AnyDigest)), field: "spec.continues.name"},
+		{name: "continues an empty name", manifest: spec("continues", question("")), field: "spec.continues.name"},
 		{name: "refines", manifest: spec("refines", []any{name})},
 		{name: "empty refines", manifest: spec("refines", []any{}), field: "spec.refines"},
 		{name: "17 refines", manifest: spec("refines", references(17)), field: "spec.refines"},
 		{name: "16 refines", manifest: spec("refines", references(16))},
 		{name: "duplicate refines", manifest: spec("refines", []any{name, name}), field: "spec.refines"},
 		{name: "refines itself", manifest: delegation(set([]any{part("name", "me")}, "spec", "refines"), named("me")), field: "spec.refines"},
-		{name: "continues itself", manifest: delegation(set(part("name", "me"), "spec", "continues"), named("me")), field: "spec.continues"},
-		{name: "continues with an invalid name", manifest: spec("continues", part("name", "Not_A_Name")), field: "spec.continues.name"},
+		{name: "continues itself", manifest: delegation(set(question("me"), "spec", "continues"), named("me")), field: "spec.continues"},
+		{name: "continues with an invalid name", manifest: spec("continues", question("Not_A_Name")), field: "spec.continues.name"},
 		{name: "agentRef with an invalid name", manifest: delegation(set("Not_A_Name", "spec", "agentRef", "name")), field: "spec.agentRef.name"},
 		{name: "huge activeDeadlineSeconds", manifest: spec("activeDeadlineSeconds", int64(9999999999)), field: "spec.activeDeadlineSeconds"},
 		{name: "refines an empty name", manifest: spec("refines", []any{part("name", "")}), field: "spec.refines[0].name"},
-		{name: "continues and refines", manifest: delegation(set(name, "spec", "continues"), set([]any{name}, "spec", "refines")), field: "spec"},
+		{name: "continues and refines", manifest: delegation(set(question("a"), "spec", "continues"), set([]any{name}, "spec", "refines")), field: "spec"},
 		{name: "attempted with a messageId", manifest: delegation(set(true, "spec", "attempted"), set("m-71", "spec", "messageId"))},
 		{name: "attempted false without a messageId", manifest: spec("attempted", false)},
 		{name: "ttlSecondsAfterFinished above 32 bits", manifest: spec("ttlSecondsAfterFinished", int64(3_000_000_000)), field: "spec.ttlSecondsAfterFinished"},
@@ -78,6 +77,31 @@ func TestAttemptedWithoutMessageIDIsRefusedWithTheRemedy(t *testing.T) {
 	}
 }
 
+func TestReplyWithoutAValidDigestIsRefusedWithTheRemedy(t *testing.T) {
+	s := cluster.Space(t)
+	digest := func(value string) change { return set(value, "spec", "continues", "digest") }
+	for name, spoil := range map[string]change{
+		"missing":     unset("spec", "continues", "digest"),
+		"empty":       digest(""),
+		"too short":   digest(harness.AnyDigest[1:]),
+		"too long":    digest(harness.AnyDigest + "0"),
+		"upper case":  digest(strings.ToUpper(harness.AnyDigest)),
+		"placeholder": digest("DIGEST"),
+	} {
+		t.Run(name, func(t *testing.T) {
+			err := try(t, s, delegation(set(question("job"), "spec", "continues"), spoil))
+			for _, want := range []string{"digest", "status.questions", "kubectl delegation reply"} {
+				if !apierrors.IsInvalid(err) || !strings.Contains(err.Error(), want) {
+					t.Errorf("got %v; want a refusal that names %q", err, want)
+				}
+			}
+		})
+	}
+}
+
+// question builds a valid spec.continues.
+func question(job string) map[string]any { return part("name", job, "digest", harness.AnyDigest) }
+
 func retryRequest(number int64) map[string]any { return part("number", number, "messageId", "m-71") }
 
 func TestDelegationRetrySchema(t *testing.T) {
@@ -85,7 +109,7 @@ func TestDelegationRetrySchema(t *testing.T) {
 	request := func(field string, value any) change {
 		return both(set(retryRequest(1), "spec", "retryRequest"), set(value, "spec", "retryRequest", field))
 	}
-	reply := set(part("name", "job"), "spec", "continues")
+	reply := set(question("job"), "spec", "continues")
 	run(t, []row{
 		{name: "retry with a limit and a backoff", manifest: delegation(policy("limit", int64(100), "backoff", "1m"))},
 		{name: "retry without a limit", manifest: delegation(policy()), field: "spec.retry.limit"},

@@ -23,7 +23,7 @@ func TestDelegationUpdates(t *testing.T) {
 	}
 	const message = "spec.message"
 	s := cluster.Space(t)
-	reply := []change{set(part("name", "a", "question", int64(1), "digest", "sha256:"+strings.Repeat("a", 64)), "spec", "continues")}
+	reply := []change{set(question("a"), "spec", "continues")}
 	attempted := []change{set("m-71", "spec", "messageId"), set(true, "spec", "attempted")}
 	confidential := []change{set("Bucket", "spec", "output", "store")}
 	signed := []change{set(s.Kubectl("auth", "whoami", "-o", "jsonpath={.status.userInfo.username}"), "spec", "author")}
@@ -50,13 +50,10 @@ func TestDelegationUpdates(t *testing.T) {
 		{name: "metadata removed", from: allFields, update: unset("spec", "message", "metadata"), field: message},
 		{name: "output modes set", update: set([]any{"text/plain"}, "spec", "acceptedOutputModes"), field: "spec.acceptedOutputModes"},
 		{name: "output modes changed", from: allFields, update: set([]any{"text/csv"}, "spec", "acceptedOutputModes"), field: "spec.acceptedOutputModes"},
-		{name: "continues set", update: set(part("name", "a"), "spec", "continues"), field: "spec.continues"},
-		{name: "continues changed", from: []change{set(part("name", "a"), "spec", "continues")}, update: set(part("name", "b"), "spec", "continues"), field: "spec.continues"},
-		{name: "continues removed", from: []change{set(part("name", "a"), "spec", "continues")}, update: unset("spec", "continues"), field: "spec.continues"},
-		{name: "question changed", from: reply, update: set(int64(2), "spec", "continues", "question"), field: "spec.continues"},
-		{name: "question removed", from: reply, update: unset("spec", "continues", "question"), field: "spec.continues"},
-		{name: "digest changed", from: reply, update: set("sha256:"+strings.Repeat("b", 64), "spec", "continues", "digest"), field: "spec.continues"},
-		{name: "digest removed", from: reply, update: unset("spec", "continues", "digest"), field: "spec.continues"},
+		{name: "continues set", update: reply[0], field: "spec.continues"},
+		{name: "continues changed", from: reply, update: set(question("b"), "spec", "continues"), field: "spec.continues"},
+		{name: "continues removed", from: reply, update: unset("spec", "continues"), field: "spec.continues"},
+		{name: "digest changed", from: reply, update: set(strings.Repeat("b", 16), "spec", "continues", "digest"), field: "spec.continues"},
 		{name: "author kept", from: signed, update: set(true, "spec", "cancel")},
 		{name: "author added", update: signed[0], field: "spec.author"},
 		{name: "author changed", from: signed, update: set("ben", "spec", "author"), field: "spec.author"},

@@ -70,7 +70,7 @@ func (c *crowd) measureReplyChain() {
 	c.probe(fmt.Sprint(n, " replies in a chain"), func() {
 		c.createAll(n, func(i int) client.Object {
 			d := c.noisy.newDelegation(fmt.Sprint("reply-", i+1), large)
-			d.Spec.Continues = &v1alpha1.QuestionReference{Name: fmt.Sprint("reply-", i)}
+			d.Spec.Continues = &v1alpha1.QuestionReference{Name: fmt.Sprint("reply-", i), Digest: fmt.Sprintf("%016x", i)}
 			return d
 		})
 	})

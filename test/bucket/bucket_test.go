@@ -167,10 +167,10 @@ func testConfidentialResults(t *testing.T, s3 *s3Server) {
 		t.Errorf("status.question is %q; want the agent's question", got)
 	}
 	seen := l.Kubectl("get", "configmaps", "-o", "yaml")
-	if ran := l.Plugin("", "reply", "asks", "--question", "1", "Yes."); ran.Code != 0 {
+	if ran := l.Plugin("", "reply", "asks", "Yes."); ran.Code != 0 {
 		t.Fatalf("replying: %s", ran.Output)
 	}
-	l.Create(l.Reply("go-on", "asks-without-words", "Go on.").ForQuestion(1).Build())
+	l.Create(l.Reply("go-on", "asks-without-words", "Go on.").Build())
 	l.AwaitPhase("go-on", v1alpha1.PhaseCompleted)
 	for _, read := range histories {
 		for _, version := range read(func(d *v1alpha1.Delegation) bool { return d.Status.IsFinished() }) {

@@ -43,9 +43,7 @@ func TestTimestampsCauseFewPollsAndDoNotHideARepeatedQuestion(t *testing.T) {
 		}
 	}
 
-	correction := s.Reply("correction", "repeats", "4711").Agent("repeats").Build()
-	correction.Spec.Continues.Digest = question.Digest
-	s.Create(correction)
+	s.Create(s.ReplyTo("correction", "repeats", question.Digest, "4711").Agent("repeats").Build())
 	s.AwaitPhase("repeats", v1alpha1.PhaseCompleted)
 	if replies := agents["repeats"].Ledger().Replies; len(replies) != 2 || replies[1].Text != "4711" {
 		t.Errorf("the agent accepted the replies %+v; want the first one and the correction", replies)
@@ -93,8 +91,9 @@ func TestJobKeepsTheResultThatOnlyTheResponseToItsReplyHas(t *testing.T) {
 func TestPollsWithoutArtifactsKeepTheResultFromTheResponseToAReply(t *testing.T) {
 	t.Parallel()
 	s, agent, _ := startScripted(t, harness.Switches{ResultOnlyInResponse: true})
-	s.Create(s.Script("pay", "hold ask=Pay?").MessageID("m").Build(), s.Reply("approve", "pay", "Yes").Build())
+	s.Create(s.Script("pay", "hold ask=Pay?").MessageID("m").Build())
 	agent.Release("pay")
+	s.Create(s.Reply("approve", "pay", "Yes").Build())
 	if reply := s.AwaitPhase("approve", v1alpha1.PhaseCompleted); reply.Status.State != v1alpha1.TaskStateWorking {
 		t.Fatalf("the response to the reply had the state %s; want a task that works", reply.Status.State)
 	}

@@ -129,9 +129,10 @@ func TestReplyToAReplyIsRejected(t *testing.T) {
 	s := cluster.Space(t)
 	agent := harness.StartAgent(t)
 	s.StartManager()
-	s.Create(s.RemoteAgent(agent.URL).Build(), s.Question("q").Build(), s.Reply("a1", "q", "perhaps").Build())
-	s.Await("q", "to ask again", asksAgain)
-	s.Create(s.Reply("a2", "a1", "approve").MessageID("m-a2").Build())
+	s.Create(s.RemoteAgent(agent.URL).Build(), s.Question("q").Build())
+	s.Create(s.Reply("a1", "q", "perhaps").Build())
+	open := s.Await("q", "to ask again", asksAgain).Status.OpenQuestion()
+	s.Create(s.ReplyTo("a2", "a1", open.Digest, "approve").MessageID("m-a2").Build())
 	if d := s.AwaitPhase("a2", v1alpha1.PhaseRejected); !harness.HasReason(d, v1alpha1.ReasonInvalidReference, "is a reply") {
 		t.Errorf("unexpected status: %s", harness.Describe(d))
 	}
@@ -146,7 +147,7 @@ func TestReplyToAFinishedTaskIsRejected(t *testing.T) {
 	s.StartManager()
 	s.Create(s.RemoteAgent(agent.URL).Build(), s.Reconciliation("done").MessageID("m-71").Build())
 	s.AwaitPhase("done", v1alpha1.PhaseCompleted)
-	s.Create(s.Reply("late", "done", "and the fees?").MessageID("m-90").Build())
+	s.Create(s.ReplyTo("late", "done", harness.AnyDigest, "and the fees?").MessageID("m-90").Build())
 	requireTaskTerminal(t, s.AwaitPhase("late", v1alpha1.PhaseRejected))
 	agent.Require("m-90", 0, 0)
 }
@@ -215,8 +216,7 @@ func TestDirectReply(t *testing.T) {
 	s := cluster.Space(t)
 	agent := harness.StartAgent(t)
 	s.StartManager()
-	d := s.Reply("ping", "missing", "ping").With(func(spec *v1alpha1.DelegationSpec) { spec.Continues = nil }).Build()
-	s.Create(s.RemoteAgent(agent.URL).Build(), d)
+	s.Create(s.RemoteAgent(agent.URL).Build(), s.Message("ping", "ping").Build())
 	if d := s.AwaitPhase("ping", v1alpha1.PhaseCompleted); d.Status.Result.Preview == "" || d.Status.TaskID != "" {
 		t.Errorf("unexpected status: %s", harness.Describe(d))
 	}

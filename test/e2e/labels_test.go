@@ -28,7 +28,6 @@ var (
 func startStrictSpace(t *testing.T) *harness.Space {
 	t.Helper()
 	s := cluster.Space(t)
-	s.AwaitAuthorPolicy()
 	enforcePolicy(t, s, "has(object.metadata.labels) && 'team' in object.metadata.labels", "configmaps", "delegations")
 	s.StartManager()
 	return s
@@ -74,19 +73,18 @@ func TestReplyAndRefinementInheritTheLabelsOfTheJob(t *testing.T) {
 	t.Parallel()
 	s := startStrictSpace(t)
 	url := harness.StartRPCAgent(t, (&askingAgent{amount: 100}).respond)
-	// With four eyes, a reply waits for the dry run that checks the author policy. That dry run needs the label too.
-	s.Create(s.RemoteAgent(url).Endpoint(url).With(func(spec *v1alpha1.RemoteAgentSpec) { spec.FourEyes = true }).Build())
-	runAs := func(user string, args ...string) {
+	s.Create(s.RemoteAgent(url).Endpoint(url).Build())
+	run := func(args ...string) {
 		t.Helper()
-		if ran := s.Plugin("", append(args, "--as", user, "--as-group", "system:masters")...); ran.Code != 0 {
+		if ran := s.Plugin("", args...); ran.Code != 0 {
 			t.Fatal(ran.Output)
 		}
 	}
-	runAs("anna", "create", "d", "--agent", harness.AgentName, "--text", "Pay", "--label", syncedLabels.String())
+	run("create", "d", "--agent", harness.AgentName, "--text", "Pay", "--label", syncedLabels.String())
 	s.AwaitQuestion("d", 1)
-	runAs("ben", "reply", "d", "approve")
+	run("reply", "d", "approve")
 	s.Await("d", "to ask again", asksAgain)
 	requireLabels(t, s.Get("d-reply-1"), teamLabels)
-	runAs("ben", "refine", "d", "Again", "--label", "tier=flag")
+	run("refine", "d", "Again", "--label", "tier=flag")
 	requireLabels(t, s.Get("d-refine-1"), labels.Set{"team": "books", "tier": "flag"})
 }

@@ -130,21 +130,21 @@ func TestObjectsThatAreAppliedInTheWrongOrderAreNeverStalled(t *testing.T) {
 	s := cluster.Space(t)
 	agent := harness.StartAgent(t, "--bearer-token=right")
 	s.StartManager()
-	readJob, readReply := s.WatchVersions("job"), s.WatchVersions("reply")
+	readJob, readRefinement := s.WatchVersions("job"), s.WatchVersions("refinement")
 	readAgent := s.WatchAgentVersions(harness.AgentName)
 
-	s.Create(s.Reply("reply", "job", "approve by Ada").Build())
-	s.AwaitReason("reply", v1alpha1.ReasonWaitingForObjects)
+	s.Create(s.Refinement("refinement", "job", "leave out bank fees").Build())
+	s.AwaitReason("refinement", v1alpha1.ReasonWaitingForObjects)
 	s.Create(s.Delegation("job").FileFrom("september", "ledger.csv").File("bank.csv", harness.BankTable).Build())
 	s.AwaitReason("job", v1alpha1.ReasonWaitingForObjects, `"`+harness.AgentName+`"`)
 	s.Create(s.RemoteAgent(agent.URL).Bearer("credentials", "token").Build())
 	s.AwaitReason("job", v1alpha1.ReasonWaitingForObjects, `"credentials"`)
 	s.Create(s.Secret("credentials", map[string]string{"token": "right"}))
 	s.AwaitReason("job", v1alpha1.ReasonWaitingForObjects, `"september"`)
-	s.Create(s.ConfigMap("september", map[string]string{"ledger.csv": harness.UnusualLedger}))
+	s.Create(s.ConfigMap("september", map[string]string{"ledger.csv": harness.LedgerTable}))
 
 	isCompleted := func(d *v1alpha1.Delegation) bool { return d.Status.Phase == v1alpha1.PhaseCompleted }
-	for _, d := range slices.Concat(readJob(isCompleted), readReply(isCompleted)) {
+	for _, d := range slices.Concat(readJob(isCompleted), readRefinement(isCompleted)) {
 		if meta.IsStatusConditionTrue(d.Status.Conditions, v1alpha1.ConditionStalled) {
 			t.Errorf("%s was Stalled: %s", d.Name, harness.Describe(d))
 		}

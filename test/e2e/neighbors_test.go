@@ -185,9 +185,10 @@ func TestResultsWaitForAWebhookThatIsDown(t *testing.T) {
 	s.Create(s.RemoteAgent(agent.URL).Build(), s.RemoteAgent(forgetful.URL).Named("forgetful").Build(),
 		s.RemoteAgent(once.URL).Named("once").Build(), s.RemoteAgent(direct).Named("direct").Build(),
 		s.Script("polled", "size=3000").Build(), s.Script("forgotten", "now size=3000").Agent("forgetful").Build(),
-		s.Script("asks", "now ask=Pay? size=3000").Agent("once").Build(), s.Reply("reply", "asks", "Yes").Agent("once").ForQuestion(1).Build(),
+		s.Script("asks", "now ask=Pay? size=3000").Agent("once").Build(),
 		s.Delegation("direct").Agent("direct").Build(), deleted)
 	start()
+	s.Create(s.Reply("reply", "asks", "Yes").Agent("once").Build())
 	for name, hasTask := range map[string]bool{"polled": true, "forgotten": true, "reply": false, "direct": false, "deleted": false} {
 		if d := s.AwaitReason(name, v1alpha1.ReasonResultsNotStored, "down.example.com"); (d.Status.TaskID != "") != hasTask {
 			t.Errorf("%s has the task %q", name, d.Status.TaskID)

@@ -29,7 +29,7 @@ func TestTaskIsOrphanedDuringAReply(t *testing.T) {
 	if d := s.AwaitReason("first", v1alpha1.ReasonCompleted); d.Status.TaskID != q.Status.TaskID {
 		t.Errorf("%s; want task %s", harness.Describe(d), q.Status.TaskID)
 	}
-	s.Create(s.Reply("second", "q", "approve").MessageID("m-2").Build())
+	s.Create(s.ReplyTo("second", "q", harness.AnyDigest, "approve").MessageID("m-2").Build())
 	s.AwaitReason("second", v1alpha1.ReasonWaitingForObjects, "spec.continues")
 	agent.Require("m-1", 1, 0)
 	agent.Require("m-2", 0, 0)

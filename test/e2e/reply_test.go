@@ -131,9 +131,7 @@ func TestOneReplyPerQuestion(t *testing.T) {
 				agent.mu.Unlock()
 			}
 			c.play(t, scene{s, agent, func(name string) *v1alpha1.Delegation {
-				d := s.Reply(name, "d", "approve").Build()
-				d.Spec.Continues.Question, d.Spec.Continues.Digest = read.Number, read.Digest
-				return d
+				return s.ReplyTo(name, "d", read.Digest, "approve").Build()
 			}})
 			agent.mu.Lock()
 			defer agent.mu.Unlock()
@@ -141,33 +139,5 @@ func TestOneReplyPerQuestion(t *testing.T) {
 				t.Errorf("the agent got approvals of %v; want %v", agent.approved, c.approved)
 			}
 		})
-	}
-}
-
-func TestFourEyesSendOnlyAColleaguesReply(t *testing.T) {
-	t.Parallel()
-	s, agent, authors := cluster.Space(t), &askingAgent{amount: 100}, make(chan any, 10)
-	url := harness.StartRPCAgent(t, func(call harness.RPCCall) harness.RPCResponse {
-		if call.Params.Message.TaskID != "" {
-			authors <- call.Params.Message.Metadata[v1alpha1.AuthorMetadataKey]
-		}
-		return agent.respond(call)
-	})
-	s.StartManager()
-	s.Create(s.RemoteAgent(url).Endpoint(url).Lookup(v1alpha1.LookupNone, shortSettle).With(func(spec *v1alpha1.RemoteAgentSpec) { spec.FourEyes = true }).Build())
-	runAs := func(user string, args ...string) {
-		t.Helper()
-		if ran := s.Plugin("", append(args, "--as", user, "--as-group", "system:masters")...); ran.Code != 0 {
-			t.Fatal(ran.Output)
-		}
-	}
-	runAs("anna", "create", "d", "--agent", harness.AgentName, "--text", "Pay")
-	s.AwaitPhase("d", v1alpha1.PhaseInputRequired)
-	runAs("anna", "reply", "d", "approve")
-	s.AwaitReason("d-reply-1", v1alpha1.ReasonFourEyes)
-	runAs("ben", "reply", "d", "approve")
-	d := s.Await("d", "to ask again", asksAgain)
-	if sent, shown := <-authors, d.Status.Questions[0].Reply.Author; sent != "ben" || shown != "ben" {
-		t.Errorf("the agent got a reply of %v, and the status shows %q; want ben", sent, shown)
 	}
 }

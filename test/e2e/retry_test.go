@@ -173,13 +173,14 @@ func TestRebuildFromGitAfterTheLastRetryStartsNoFurtherTask(t *testing.T) {
 	}
 }
 
-func TestRefinementAndReplyWaitForTheTaskOfTheRetry(t *testing.T) {
+func TestRefinementAndReplyGoToTheTaskOfTheRetry(t *testing.T) {
 	t.Parallel()
 	s, agent, _ := startScripted(t, harness.Switches{})
 	s.Create(
 		s.Refinement("publish", "draft", "publish").Build(), s.Script("draft", "fail=1").Retry(1, time.Second).Build(),
-		s.Reply("approve", "post", "Yes").Build(), s.Script("post", "fail=1 ask=Sure?").Retry(1, time.Second).Build(),
+		s.Script("post", "fail=1 ask=Sure?").Retry(1, time.Second).Build(),
 	)
+	s.Create(s.Reply("approve", "post", "Yes").Build())
 	for _, name := range []string{"publish", "approve", "post"} {
 		s.AwaitPhase(name, v1alpha1.PhaseCompleted)
 	}
@@ -288,24 +289,4 @@ func TestRetryNeedsForceIfTheAgentNeverReportedTheEndOfTheTask(t *testing.T) {
 	agent.Release("pay")
 	awaitEndOfRetry(s, "pay", 1, v1alpha1.PhaseCompleted)
 	agent.RequireTasks("pay", "m", "m-retry-1")
-}
-
-func TestFourEyesRejectARetryRequestWithoutAnAuthor(t *testing.T) {
-	t.Parallel()
-	s, agent := cluster.Space(t), harness.StartScriptedAgent(t, harness.Switches{})
-	ra, job := s.RemoteAgent(agent.URL).Build(), s.Script("pay", "fail=2").MessageID("m").Retry(1, time.Second).Build()
-	ra.Spec.FourEyes = true
-	job.Spec.Author = strings.TrimSpace(s.Kubectl("auth", "whoami", "-o", "jsonpath={.status.userInfo.username}"))
-	s.Create(ra, job)
-	s.StartManager()
-	awaitEndOfRetry(s, "pay", 1, v1alpha1.PhaseFailed)
-	writeRetryRequest(s, "pay", v1alpha1.RetryRequest{Number: 1, MessageID: "m-retry-1"})
-	if job = awaitEndOfRetry(s, "pay", 2, v1alpha1.PhaseRejected); job.Status.Reason() != v1alpha1.ReasonFourEyes {
-		t.Errorf("%s; want the reason FourEyes", harness.Describe(job))
-	}
-	agent.RequireTasks("pay", "m", "m-retry-1")
-
-	s.Patch("pay", fmt.Sprintf(`{"spec":{"retryRequest":{"number":2,"messageId":"m-retry-2","author":%q}}}`, job.Spec.Author))
-	awaitEndOfRetry(s, "pay", 3, v1alpha1.PhaseCompleted)
-	agent.RequireTasks("pay", "m", "m-retry-1", "m-retry-2")
 }

@@ -63,6 +63,7 @@ func TestStorm(t *testing.T) {
 		setFault(faults[round%len(faults)])
 		createStormJobs(s, round)
 		time.Sleep(stormInterval)
+		createStormReplies(s)
 		s.Delete(s.Get(fmt.Sprint("deleted-", round)))
 		if round%4 == 3 {
 			managers[len(managers)-2].Kill()
@@ -73,6 +74,7 @@ func TestStorm(t *testing.T) {
 
 	harness.Eventually(t, 2*harness.Patience, "all Delegations to finish", func(context.Context) (bool, string) {
 		time.Sleep(time.Second) // frequent lists would slow the managers down
+		createStormReplies(s)
 		for _, d := range s.Delegations() {
 			if !d.Status.Phase.Finished() || d.DeletionTimestamp != nil {
 				return false, d.Name + ": " + harness.Describe(&d)
@@ -102,11 +104,19 @@ func createStormJobs(s *harness.Space, round int) {
 		job("deleted", "hold").Build(),
 		s.Reconciliation(name("stream")).Build(),
 	)
-	// Two replies compete for each question. A reply's text is the question that it is for.
-	for i, question := range []int32{1, 1, 2, 2} {
-		reply := s.Reply(name(fmt.Sprint("reply-", i)), name("asking"), fmt.Sprint(question)).Agent(agent).Build()
-		reply.Spec.Continues.Question = question
-		s.Create(reply)
+}
+
+// createStormReplies lets two replies compete for each new question. A reply's text is the question that it is for.
+func createStormReplies(s *harness.Space) {
+	all := s.Delegations()
+	for _, job := range all {
+		q := job.Status.OpenQuestion()
+		if q == nil || slices.ContainsFunc(all, func(d v1alpha1.Delegation) bool { return d.Name == "anna-"+q.Digest }) {
+			continue
+		}
+		for _, prefix := range []string{"anna-", "ben-"} {
+			s.Create(s.ReplyTo(prefix+q.Digest, job.Name, q.Digest, q.Preview).Agent(job.Spec.AgentRef.Name).Build())
+		}
 	}
 }
 
@@ -123,11 +133,13 @@ func requireStormJobsDoneOnce(t *testing.T, s *harness.Space, agent *harness.Scr
 	}
 
 	replies := agent.Ledger().Replies
-	for i := range 4 {
-		d := s.Get(name(fmt.Sprint("reply-", i)))
+	for _, d := range s.Delegations() {
+		if d.Spec.Continues == nil || d.Spec.Continues.Name != name("asking") {
+			continue
+		}
 		at := slices.IndexFunc(replies, func(r harness.AcceptedReply) bool { return r.MessageID == d.Spec.MessageID })
 		if isAccepted := at >= 0; isAccepted != (d.Status.Phase == v1alpha1.PhaseCompleted) {
-			t.Errorf("the agent accepted %s: %t; its status says %s", d.Name, isAccepted, harness.Describe(d))
+			t.Errorf("the agent accepted %s: %t; its status says %s", d.Name, isAccepted, harness.Describe(&d))
 		}
 	}
 	for _, reply := range replies {

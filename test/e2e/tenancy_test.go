@@ -128,7 +128,7 @@ func attacks(s tenants, victim *v1alpha1.Delegation) []attack {
 	open := func(name string) *harness.DelegationBuilder {
 		return s.b.Reconciliation(name).AgentIn(s.owner.Namespace, harness.AgentName)
 	}
-	reply := s.b.Reply("continues", "q", "approve by Mallory").AgentIn(s.owner.Namespace, harness.AgentName)
+	reply := s.b.ReplyTo("continues", "q", victim.Status.OpenQuestion().Digest, "approve by Mallory").AgentIn(s.owner.Namespace, harness.AgentName)
 	follow := s.b.Refinement("refines", "q", "summarize").AgentIn(s.owner.Namespace, harness.AgentName)
 	secret := v1alpha1.Part{ValueFrom: &v1alpha1.ValueSource{SecretKeyRef: &v1alpha1.KeyReference{Name: "credentials", Key: "token"}}}
 	adopts := func(name string) {

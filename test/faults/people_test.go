@@ -193,14 +193,8 @@ var disasters = []disaster{
 // without faults, and the agent does no work twice.
 func TestDisasterAtEachCrashPoint(t *testing.T) {
 	agents := newAgents(t)
-	// After a restore the operator rejects a reply that doesn't name its question.
-	reply := findFlow("reply")
-	reply.begin = func(r *run) {
-		r.space.Create(r.space.Reply("a", "d", "approve").MessageID(r.message("a")).
-			With(func(spec *v1alpha1.DelegationSpec) { spec.Continues.Question = 1 }).Build())
-	}
 	t.Run("plans", func(t *testing.T) {
-		for _, f := range []flow{reply, findFlow("retry")} {
+		for _, f := range []flow{findFlow("reply"), findFlow("retry")} {
 			for _, d := range disasters {
 				for _, c := range contracts[:2] {
 					if c.deduplicates && d.isBackupOld {

@@ -112,6 +112,8 @@ type workload struct {
 	ids map[string]string
 	// run is the name of the schedule's unfinished run.
 	run string
+	// lateReply is created after the backup, and again after the restore.
+	lateReply *harness.DelegationBuilder
 }
 
 // startWorkload returns when each Delegation is in its state.
@@ -137,7 +139,6 @@ func startWorkload(t *testing.T, s *harness.Space) *workload {
 		s.Script("working", "hold"),
 		s.Script("canceled", "hold"),
 		s.Script("asking", "ask=Read?|Pay-10?|Pay-90000?").MessageID("asking"),
-		w.buildReply(1),
 		s.Script("unsent", "").MessageID("unsent").Suspended(),
 		s.Script("unsent-without-id", "").Suspended(),
 		s.Script("chained", "").ResultOf("finished").Suspended(),
@@ -150,6 +151,7 @@ func startWorkload(t *testing.T, s *harness.Space) *workload {
 		s.Create(d)
 		w.ids[d.Name] = string(d.UID)
 	}
+	s.Create(s.Reply("reply-1", "asking", "Yes to 1").MessageID("reply-1").Build())
 	w.awaitPhase(v1alpha1.PhaseWorking, "working", "canceled", w.run)
 	for _, name := range []string{"refused", "canceled-unsent", "canceled-later"} {
 		s.AwaitAttempt(name)
@@ -159,6 +161,7 @@ func startWorkload(t *testing.T, s *harness.Space) *workload {
 	w.awaitPhase(v1alpha1.PhaseFailed, "failed", "retried-later")
 	w.awaitPhase(v1alpha1.PhaseUndelivered, "undelivered")
 	s.AwaitQuestion("asking", 2)
+	w.lateReply = s.Reply("reply-2", "asking", "Yes to 2").MessageID("reply-2")
 	return w
 }
 
@@ -181,7 +184,7 @@ func (w *workload) continueAfterBackup() {
 	w.busy.Set(harness.Switches{})
 	w.agent.Release("working")
 	w.resume("unsent", "unsent-without-id")
-	w.Create(w.buildReply(2).Build())
+	w.Create(w.lateReply.Build())
 	w.runPlugin("retry", "retried-later")
 	w.AwaitReason("retried-later", v1alpha1.ReasonCompleted)
 	w.awaitPhase(v1alpha1.PhaseCompleted, "working", "unsent", "unsent-without-id", "refused", "reply-2")
@@ -190,7 +193,7 @@ func (w *workload) continueAfterBackup() {
 
 // requireRecovery repeats what people did after the backup, and checks the phases and the agents' ledgers.
 func (w *workload) requireRecovery() {
-	w.Create(w.buildReply(2).Build())
+	w.Create(w.lateReply.Build())
 	w.resume("unsent", "unsent-without-id", "chained")
 	later := w.Await("retried-later", "to finish", func(d *v1alpha1.Delegation) bool { return d.Status.Phase.Finished() })
 	if later.Status.Phase == v1alpha1.PhaseFailed { // the old status was restored
@@ -241,11 +244,6 @@ func (w *workload) requireLedgers() {
 	if tasks := w.agent.Tasks("chained"); len(tasks) != 1 || tasks[0].Parts[1] != result {
 		w.t.Errorf("the chained job has the tasks %.200v; want one, with the complete result of the finished job", tasks)
 	}
-}
-
-func (w *workload) buildReply(question int32) *harness.DelegationBuilder {
-	name := fmt.Sprint("reply-", question)
-	return w.Reply(name, "asking", fmt.Sprint("Yes to ", question)).MessageID(name).ForQuestion(question)
 }
 
 func (w *workload) awaitPhase(phase v1alpha1.Phase, names ...string) {

@@ -216,7 +216,7 @@ func TestOrderDoesNotMatter(t *testing.T) {
 	agent := harness.StartAgent(t, "--dedup=false")
 	s.StartManager()
 	objects := append(conversation(s), s.RemoteAgent(agent.URL).Build())
-	objects[0], objects[2] = objects[2], objects[0]
+	objects[0], objects[1] = objects[1], objects[0]
 	for i, o := range objects {
 		git := newRepository(t)
 		git.commit(o)
@@ -226,6 +226,7 @@ func TestOrderDoesNotMatter(t *testing.T) {
 			s.Await(o.GetName(), "to be Pending", func(d *v1alpha1.Delegation) bool { return d.Status.Phase == v1alpha1.PhasePending })
 		}
 	}
+	s.Create(approval(s))
 	for _, name := range []string{"reconcile", "approve", "revise"} {
 		s.AwaitPhase(name, v1alpha1.PhaseCompleted)
 	}

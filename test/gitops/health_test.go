@@ -85,7 +85,9 @@ var states = []state{
 	{name: "suspended", agent: ends(a2a.TaskStateWorking), reason: "Suspended", spec: func(d *v1alpha1.DelegationSpec) { d.Suspend = true },
 		phase: v1alpha1.PhasePending, argo: suspended, kstatus: status.InProgressStatus, actions: "cancel resume"},
 	{name: "reply-without-job", agent: ends(a2a.TaskStateWorking), reason: "WaitingForObjects",
-		spec:  func(d *v1alpha1.DelegationSpec) { d.Continues = &v1alpha1.QuestionReference{Name: "other"} },
+		spec: func(d *v1alpha1.DelegationSpec) {
+			d.Continues = &v1alpha1.QuestionReference{Name: "other", Digest: harness.AnyDigest}
+		},
 		phase: v1alpha1.PhasePending, argo: progressing, kstatus: status.InProgressStatus, actions: "cancel"},
 	{name: "sending", agent: finance("--reject-first-with=503:1000"), reason: "Recovering",
 		phase: v1alpha1.PhaseSending, argo: progressing, kstatus: status.InProgressStatus, actions: "cancel"},

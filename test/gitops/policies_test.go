@@ -16,14 +16,6 @@ func writtenBy(author string) func(*v1alpha1.DelegationSpec) {
 	return func(spec *v1alpha1.DelegationSpec) { spec.Author = author }
 }
 
-// replyTo waits until a job asks, and begins a reply to that question.
-func replyTo(s *harness.Space, job string) *harness.DelegationBuilder {
-	asking := s.Await(job, "to ask", func(d *v1alpha1.Delegation) bool { return d.Status.OpenQuestion() != nil })
-	return s.Reply(job+"-reply", job, "approve").MessageID(job + "-reply").With(func(spec *v1alpha1.DelegationSpec) {
-		spec.Continues.Digest = asking.Status.OpenQuestion().Digest
-	})
-}
-
 // grant gives a user ClusterRoles in the namespace, and waits until the last one allows a verb on Delegations.
 func grant(t *testing.T, s *harness.Space, user, verb string, roles ...string) {
 	t.Helper()
@@ -66,7 +58,7 @@ func TestGitOpsWithAllPolicies(t *testing.T) {
 				leapDay.SetGroupVersionKind(v1alpha1.GroupVersion.WithKind("DelegationSchedule"))
 				git.commit(job, leapDay)
 				sync(git)
-				reply := replyTo(s, name).With(writtenBy(tool)).With(func(spec *v1alpha1.DelegationSpec) {
+				reply := s.Reply(name+"-reply", name, "approve").MessageID(name + "-reply").With(writtenBy(tool)).With(func(spec *v1alpha1.DelegationSpec) {
 					spec.DeletionPolicy = v1alpha1.DeletionOrphan
 				}).Build()
 				git.commit(reply)
@@ -97,13 +89,10 @@ func TestRestoreWithAllPolicies(t *testing.T) {
 	t.Parallel()
 	s, agent := cluster.Space(t), harness.StartScriptedAgent(t, harness.Switches{})
 	manager := s.StartManager()
-	s.Create(s.RemoteAgent(agent.URL).Build(), s.Script("old", "ask=Pay? now").With(writtenBy("bob")).Build(),
-		s.Script("new", "ask=Pay? now").With(writtenBy("bob")).Build())
-	// The first reply is older than the approver policy, and has no digest.
-	s.Create(s.Reply("old-reply", "old", "approve").With(writtenBy("anna")).Build())
 	s.EnforceApproverPolicy()
-	s.Create(replyTo(s, "new").With(writtenBy("anna")).Build())
-	names := []string{"old", "old-reply", "new", "new-reply"}
+	s.Create(s.RemoteAgent(agent.URL).Build(), s.Script("job", "ask=Pay? now").With(writtenBy("bob")).Build())
+	s.Create(s.Reply("reply", "job", "approve").With(writtenBy("anna")).Build())
+	names := []string{"job", "reply"}
 	var files []string
 	for _, name := range names {
 		s.AwaitPhase(name, v1alpha1.PhaseCompleted)
@@ -122,7 +111,7 @@ func TestRestoreWithAllPolicies(t *testing.T) {
 	for _, name := range names {
 		s.AwaitPhase(name, v1alpha1.PhaseCompleted)
 	}
-	if got := agent.Ledger(); len(got.Tasks) != 2 || len(got.Replies) != 2 {
-		t.Errorf("the agent has %+v; want two tasks and two replies", got)
+	if got := agent.Ledger(); len(got.Tasks) != 1 || len(got.Replies) != 1 {
+		t.Errorf("the agent has %+v; want one task and one reply", got)
 	}
 }

@@ -42,13 +42,17 @@ type rebuild struct {
 	more int
 }
 
-// conversation is a question, its answer and a revision of the result.
+// conversation is a job that asks a question, and a revision of its result.
 func conversation(s *harness.Space) []client.Object {
 	return []client.Object{
 		s.Question("reconcile").MessageID("m-71").Build(),
-		s.Reply("approve", "reconcile", "Approve").Data(`{"approve":true}`).MessageID("m-72").Build(),
 		s.Refinement("revise", "reconcile", "Leave out bank fees").MessageID("m-73").Build(),
 	}
+}
+
+// approval waits for the question of a conversation, and returns the reply to it.
+func approval(s *harness.Space) client.Object {
+	return s.Reply("approve", "reconcile", "Approve").Data(`{"approve":true}`).MessageID("m-72").Build()
 }
 
 func single(s *harness.Space) []client.Object {
@@ -112,6 +116,10 @@ func TestRebuildFromGit(t *testing.T) {
 	}
 	manager := spaces[0].StartManager("--namespaces", "")
 	for i, x := range sites {
+		if _, hasReply := x.want["approve"]; hasReply {
+			x.git.commit(approval(spaces[i]))
+			x.git.apply(spaces[i])
+		}
 		for name := range x.want {
 			spaces[i].AwaitPhase(name, v1alpha1.PhaseCompleted)
 		}

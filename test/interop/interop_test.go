@@ -100,7 +100,7 @@ func (b *bench) playAll(t *testing.T) {
 
 // message begins a Delegation to one of the column's RemoteAgents.
 func (b *bench) message(what, suffix, text string) *harness.DelegationBuilder {
-	return b.to(b.space.Reply(b.name(what), "none", text).With(func(spec *v1alpha1.DelegationSpec) { spec.Continues = nil }), what, suffix)
+	return b.to(b.space.Message(b.name(what), text), what, suffix)
 }
 
 func (b *bench) to(d *harness.DelegationBuilder, what, suffix string) *harness.DelegationBuilder {
