@@ -13,6 +13,7 @@ import (
 
 	"github.com/spf13/cobra"
 	admissionregistrationv1 "k8s.io/api/admissionregistration/v1"
+	authorizationv1 "k8s.io/api/authorization/v1"
 	coordinationv1 "k8s.io/api/coordination/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -145,24 +146,42 @@ func (k *checkCommand) describeWhoMayReply(ctx context.Context) string {
 		"The chart's value approverPolicy.enabled installs it.\n"
 }
 
-// probeAuthorPolicy is the check for users who may not read policies. It makes a dry run that the policy refuses.
+// probeAuthorPolicy is the check for users who may not read policies. It makes a dry run in another user's name, which
+// the policy refuses unless the user is trusted.
 func (k *checkCommand) probeAuthorPolicy(ctx context.Context) finding {
-	switch err := k.client.Create(ctx, v1alpha1.NewPolicyProbe(k.namespace), client.DryRunAll); {
-	case err == nil:
+	s := k.newIdleSchedule()
+	s.Spec.Template.Spec.Author = "system:another-user"
+	switch err := k.client.Create(ctx, s, client.DryRunAll); {
+	case err == nil && !k.isTrusted(ctx):
 		return finding{no, "the author policy isn't enforced; " + installAdvice}
-	case strings.Contains(err.Error(), v1alpha1.ProbeRefusal):
+	case err != nil && strings.Contains(err.Error(), "delegation-operator-author"):
 		return finding{yes, "the author policy is enforced; only an administrator can check the others"}
 	}
-	return finding{unclear, "you can neither read the policies nor create a Delegation to test them"}
+	return finding{unclear, "you can neither read the policies nor test them with a DelegationSchedule"}
+}
+
+// isTrusted reports whether the admission policies exempt the user.
+func (k *checkCommand) isTrusted(ctx context.Context) bool {
+	review := &authorizationv1.SelfSubjectAccessReview{}
+	review.Spec.ResourceAttributes = &authorizationv1.ResourceAttributes{
+		Verb: "trust", Group: v1alpha1.GroupVersion.Group, Resource: "delegations",
+	}
+	return k.client.Create(ctx, review) == nil && review.Status.Allowed
+}
+
+// newIdleSchedule returns a DelegationSchedule that never runs.
+func (k *checkCommand) newIdleSchedule() *v1alpha1.DelegationSchedule {
+	s := &v1alpha1.DelegationSchedule{Spec: v1alpha1.DelegationScheduleSpec{Schedule: "0 0 1 1 *", Suspend: true}}
+	s.Namespace, s.GenerateName = k.namespace, "check-"
+	s.Spec.Template.Spec.AgentRef.Name = "check"
+	s.Spec.Template.Spec.Message.Parts = []v1alpha1.Part{{Text: new("check")}}
+	return s
 }
 
 // checkManager finds out whether a manager writes the status of a new object. A lease would show neither that the
 // manager serves this namespace, nor a manager that runs without leader election.
 func (k *checkCommand) checkManager(ctx context.Context) finding {
-	s := &v1alpha1.DelegationSchedule{Spec: v1alpha1.DelegationScheduleSpec{Schedule: "0 0 1 1 *", Suspend: true}}
-	s.Namespace, s.GenerateName = k.namespace, "check-"
-	template := v1alpha1.NewPolicyProbe(k.namespace).Spec
-	s.Spec.Template.Spec.AgentRef, s.Spec.Template.Spec.Message = template.AgentRef, template.Message
+	s := k.newIdleSchedule()
 	if err := k.client.Create(ctx, s); apierrors.IsNotFound(err) {
 		return finding{no, err.Error()}
 	} else if err != nil {

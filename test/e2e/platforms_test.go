@@ -218,6 +218,7 @@ func newClouds(t *testing.T) *clouds {
 	t.Helper()
 	ca := pki.New(t, "public CA")
 	c := &clouds{t, cluster.Space(t), filepath.Join(t.TempDir(), "ca.pem"), ca.Issue(t, "127.0.0.1").TLS}
+	c.space.GrantTokens()
 	if err := os.WriteFile(c.caFile, []byte(ca.Certificate), 0o600); err != nil {
 		t.Fatal(err)
 	}

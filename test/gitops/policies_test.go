@@ -84,7 +84,7 @@ func TestGitOpsWithAllPolicies(t *testing.T) {
 	}
 }
 
-// A backup has journals and other users' names, so only an account that may update delegations/status can restore it.
+// A backup has journals and other users' names, so only a trusted account can restore it.
 func TestRestoreWithAllPolicies(t *testing.T) {
 	t.Parallel()
 	s, agent := cluster.Space(t), harness.StartScriptedAgent(t, harness.Switches{})
@@ -103,7 +103,7 @@ func TestRestoreWithAllPolicies(t *testing.T) {
 
 	grant(t, s, "tina", "approve", "delegation-operator-edit", "delegation-operator-approver")
 	out, _ := s.TryKubectl(append([]string{"create", "--as=tina"}, files...)...)
-	if strings.Count(out, "To restore a backup, use an account that may update delegations/status") != len(files) {
+	if strings.Count(out, "To restore a backup, use a trusted account") != len(files) {
 		t.Errorf("a tenant's restore printed: %s", out)
 	}
 	s.Kubectl(append([]string{"create"}, files...)...)

@@ -10,9 +10,10 @@ import (
 	"path/filepath"
 	"strings"
 
+	rbacv1 "k8s.io/api/rbac/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/client-go/rest"
 	"sigs.k8s.io/controller-runtime/pkg/client"
-
-	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 )
 
 // approverLabel marks the namespaces in which the approver policy applies.
@@ -36,7 +37,7 @@ func (s *Space) installApproverPolicy() {
 func (s *Space) EnforceApproverPolicy() {
 	s.t.Helper()
 	s.Kubectl("label", "--overwrite", "namespace", s.Namespace, approverLabel+"=enforced")
-	s.AwaitRefusal(s.Client, s.ReplyTo("probe", "job", "", "approve").Build(), "needs spec.continues.digest")
+	s.AwaitRefusal(s.newEditor(), s.ReplyTo("probe", "job", AnyDigest, "approve").Build(), "verb approve")
 	s.AwaitAuthorPolicy()
 }
 
@@ -44,8 +45,24 @@ func (s *Space) EnforceApproverPolicy() {
 func (s *Space) AwaitAuthorPolicy() {
 	s.t.Helper()
 	probe := s.Delegation("probe").Build()
-	probe.Labels = map[string]string{v1alpha1.ProbeLabel: "true"}
-	s.AwaitRefusal(s.Client, probe, v1alpha1.ProbeRefusal)
+	probe.Spec.Author = "somebody-else"
+	s.AwaitRefusal(s.newEditor(), probe, "spec.author has to be")
+}
+
+// newEditor returns the client of an editor of all namespaces. The policies exempt the administrator.
+func (s *Space) newEditor() client.Client {
+	s.t.Helper()
+	const user = "policy-probe"
+	must(s.t, client.IgnoreAlreadyExists(s.admin.Create(s.t.Context(), &rbacv1.ClusterRoleBinding{
+		ObjectMeta: metav1.ObjectMeta{Name: user},
+		RoleRef:    rbacv1.RoleRef{Kind: "ClusterRole", Name: "delegation-operator-edit"},
+		Subjects:   []rbacv1.Subject{{Kind: rbacv1.UserKind, Name: user}},
+	})))
+	config := rest.CopyConfig(s.config)
+	config.Impersonate.UserName = user
+	c, err := client.New(config, client.Options{Scheme: Scheme})
+	must(s.t, err)
+	return c
 }
 
 // AwaitRefusal waits until the creation of an object is refused with a message. A policy comes into force a moment
