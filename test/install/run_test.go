@@ -37,21 +37,23 @@ func TestWhatIsRenderedWorks(t *testing.T) {
 	s.AwaitPhase("d", v1alpha1.PhaseCompleted)
 }
 
-// The first release installs the admission policies. They also serve the namespace and the manager of a second release.
-func TestTwoReleasesShareThePolicies(t *testing.T) {
+// The first release installs the admission policies. They also serve the namespace and the manager of the second one.
+// Both have the same name, so their cluster-scoped objects must differ by the namespace.
+func TestTwoReleasesWorkSideBySide(t *testing.T) {
 	t.Parallel()
 	p := start(t)
-	s := p.Space(t)
-	p.helm("install", release, chart(t), "--create-namespace", "--set=namespaces={default}")
-	if out, err := runHelm(t, "install", "second", chart(t), "--kubeconfig", p.kubeconfig, "--namespace=second", "--create-namespace",
-		"--set=namespaces={"+s.Namespace+"},crds.install=false,sharedRoles.create=false"); err != nil {
+	first, s := p.Space(t), p.Space(t)
+	const values = "--set=egress.allow={127.0.0.0/8},notifier.enabled=true,notifier.subscriptions[0].recipients={slack:books}"
+	p.helm("install", release, chart(t), "--create-namespace", values, "--set=namespaces={"+first.Namespace+"}")
+	if out, err := runHelm(t, "install", release, chart(t), "--kubeconfig", p.kubeconfig, "--namespace=second", "--create-namespace",
+		values, "--set=namespaces={"+s.Namespace+"},crds.install=false,sharedRoles.create=false"); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
 	file := write(t, "run.yaml", `apiVersion: a2a.delegation.dev/v1alpha1
 kind: Delegation
 metadata: {generateName: run-}
 spec: {author: anna, agentRef: {name: finance}, message: {parts: [{text: Reconcile}]}}`)
-	manager := "--as=system:serviceaccount:second:second-" + deployment
+	manager := "--as=system:serviceaccount:second:" + deployment
 	s.Kubectl("create", "rolebinding", "edda", "--clusterrole=delegation-operator-edit", "--user=edda")
 	for refusal, args := range map[string][]string{
 		`set it to "edda"`:                  {"create", "-f", file, "--as=edda"},
@@ -62,7 +64,50 @@ spec: {author: anna, agentRef: {name: finance}, message: {parts: [{text: Reconci
 			return strings.Contains(out, refusal), out
 		})
 	}
-	s.Kubectl("create", "-f", file, manager)
+	if out, err := first.TryKubectl("get", "delegations", manager); err == nil {
+		t.Errorf("the second manager reads the namespace of the first: %s", out)
+	}
+
+	agent := harness.StartAgent(t)
+	for namespace, space := range map[string]*harness.Space{harness.OperatorNamespace: first, "second": s} {
+		space.StartDeployment(namespace, deployment)
+		space.Create(space.RemoteAgent(agent.URL).Build(), space.Reconciliation("job").MessageID(namespace).Build())
+	}
+	first.AwaitPhase("job", v1alpha1.PhaseCompleted)
+	s.AwaitPhase("job", v1alpha1.PhaseCompleted)
+	agent.Require(harness.OperatorNamespace, 1, 1)
+	agent.Require("second", 1, 1)
+}
+
+func TestNotifierChangesOnlyItsAnnotation(t *testing.T) {
+	t.Parallel()
+	p := start(t)
+	s := p.Space(t)
+	p.helm("install", release, chart(t), "--create-namespace", "--set=notifier.enabled=true,notifier.subscriptions[0].recipients={slack:books}")
+	job := s.Reconciliation("job").Suspended().Build()
+	job.Annotations, job.Finalizers = map[string]string{"note": "kept"}, []string{v1alpha1.DeliveryFinalizer}
+	s.Create(job)
+	patch := func(text string) (string, error) {
+		return s.TryKubectl("patch", "delegation", "job", "--type=merge", "--dry-run=server", "--patch", text,
+			"--as=system:serviceaccount:"+harness.OperatorNamespace+":delegation-operator-notifier")
+	}
+	for _, text := range []string{
+		`{"spec":{"suspend":false}}`,
+		`{"spec":{"cancel":true},"metadata":{"annotations":{"a2a.delegation.dev/notified":"{}"}}}`,
+		`{"metadata":{"annotations":{"a2a.delegation.dev/hint":"now"}}}`,
+		`{"metadata":{"annotations":null}}`,
+		`{"metadata":{"labels":{"team":"books"}}}`,
+		`{"metadata":{"finalizers":null}}`,
+		`{"metadata":{"ownerReferences":[{"apiVersion":"v1","kind":"ConfigMap","name":"gone","uid":"uid-1"}]}}`,
+	} {
+		harness.Eventually(t, harness.Patience, "the policy to refuse "+text, func(context.Context) (bool, string) {
+			out, _ := patch(text)
+			return strings.Contains(out, "the notifier may change only"), out
+		})
+	}
+	if out, err := patch(`{"metadata":{"annotations":{"a2a.delegation.dev/notified":"{}"}}}`); err != nil {
+		t.Errorf("the notifier can't write its annotation: %s", out)
+	}
 }
 
 // Two replicas hold one lease. The one that works ends, and the other goes on.

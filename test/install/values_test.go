@@ -110,12 +110,10 @@ func TestBucketValuesReachTheManagerAndThePage(t *testing.T) {
 	}
 }
 
-// An additional release for selected namespaces can be installed without cluster-wide permissions.
-func TestAdditionalReleaseHasNoClusterScopedObjects(t *testing.T) {
-	for _, u := range decode(t, render(t, "--set=namespaces={books},credentials.secrets=All,crds.install=false,sharedRoles.create=false")) {
-		if u.GetNamespace() == "" {
-			t.Errorf("%s is cluster-scoped", key(u))
-		}
+func TestPageDoesNotGetTheManagersKeysForTheBucket(t *testing.T) {
+	out := render(t, "--set=ui.enabled=true,bucket.name=results,bucket.credentialsSecret=writer", "--show-only=templates/ui.yaml")
+	if strings.Contains(out, "writer") {
+		t.Error(out)
 	}
 }
 

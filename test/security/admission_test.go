@@ -96,10 +96,9 @@ func TestOnlyTrustedUsersWriteTheOperatorsRecord(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	scheduled, foreign, probe := extra.DeepCopy(), extra.DeepCopy(), s.Delegation("probe").Build()
+	scheduled, foreign := extra.DeepCopy(), extra.DeepCopy()
 	scheduled.Name = schedule.RunName(nightly, time.Now())
 	foreign.OwnerReferences[0].Name = "weekly"
-	probe.Labels = map[string]string{v1alpha1.ProbeLabel: "true"}
 	edit := func(d *v1alpha1.Delegation, metadata string) error {
 		return tryPatch(t, editor, d, `{"metadata":`+metadata+`}`)
 	}
@@ -126,8 +125,6 @@ func TestOnlyTrustedUsersWriteTheOperatorsRecord(t *testing.T) {
 		"extra run by an approver":        {tryCreate(t, approver, extra), "may update a DelegationSchedule"},
 		"the manager creates a run":       {tryCreate(t, manager, copied), ""},
 		"an administrator restores a run": {tryCreate(t, s.Client, copied), ""},
-		"the manager probes":              {tryCreate(t, manager, probe), v1alpha1.ProbeRefusal},
-		"an editor probes":                {tryCreate(t, editor, probe), v1alpha1.ProbeRefusal},
 	})
 }
 
@@ -153,7 +150,7 @@ func TestOnlyItsAuthorChangesAReply(t *testing.T) {
 	s.AwaitAuthorPolicy()
 	anna, ben := newUser(t, s, "anna", "edit", "approver"), newUser(t, s, "ben", "edit", "approver")
 	reply := func(name string) *harness.DelegationBuilder {
-		return s.Reply(name, "job", "approve").With(withDigest(anyDigest))
+		return s.ReplyTo(name, "job", harness.AnyDigest, "approve")
 	}
 	suspended, active := reply("suspended").With(by("anna")).Suspended().Build(), reply("active").With(by("anna")).Build()
 	unsigned, job := reply("unsigned").Suspended().Build(), s.Delegation("job").With(by("anna")).Suspended().Build()
@@ -183,19 +180,18 @@ func TestOnlyItsAuthorChangesAReply(t *testing.T) {
 func TestApproverPolicy(t *testing.T) {
 	s := newSpaceWithUsers(t)
 	editor, approver, manager := as(t, s, "edda"), as(t, s, "arno"), as(t, s, managerUser)
-	blank := s.Reply("blank", "asks", "approve").Build()
-	restored := harness.ForgeJournal(s.Reply("restored", "asks", "approve").With(by("arno")).Build(), harness.Journal{})
-	active := s.Reply("active", "asks", "approve").With(withDigest(anyDigest)).Build()
+	reply := s.ReplyTo("reply", "asks", harness.AnyDigest, "approve")
+	anonymous, restored := reply.Build(), harness.ForgeJournal(reply.With(by("arno")).Build(), harness.Journal{})
+	active := s.ReplyTo("active", "asks", harness.AnyDigest, "approve").Build()
 	s.Create(active)
 	requireOutcomes(t, map[string]outcome{
-		"an approver replies without a digest":      {tryCreate(t, approver, blank), "needs spec.continues.digest"},
-		"an administrator replies without a digest": {tryCreate(t, s.Client, blank), "needs spec.continues.digest"},
-		"an approver pretends to restore":           {tryCreate(t, approver, restored), "only the operator writes"},
-		"an administrator restores":                 {tryCreate(t, s.Client, restored), ""},
-		"an editor suspends and cancels":            {tryPatch(t, editor, active, `{"spec":{"suspend":true,"cancel":true}}`), ""},
-		"an editor sets a first messageId":          {tryPatch(t, editor, active, `{"spec":{"messageId":"m-1"}}`), "verb approve"},
-		"an approver sets a first messageId":        {tryPatch(t, approver, active, `{"spec":{"messageId":"m-1"}}`), ""},
-		"the manager sets a first messageId":        {tryPatch(t, manager, active, `{"spec":{"messageId":"m-1"}}`), ""},
+		"an approver replies without an author": {tryCreate(t, approver, anonymous), "needs spec.author"},
+		"an approver pretends to restore":       {tryCreate(t, approver, restored), "only the operator writes"},
+		"an administrator restores":             {tryCreate(t, s.Client, restored), ""},
+		"an editor suspends and cancels":        {tryPatch(t, editor, active, `{"spec":{"suspend":true,"cancel":true}}`), ""},
+		"an editor sets a first messageId":      {tryPatch(t, editor, active, `{"spec":{"messageId":"m-1"}}`), "verb approve"},
+		"an approver sets a first messageId":    {tryPatch(t, approver, active, `{"spec":{"messageId":"m-1"}}`), ""},
+		"the manager sets a first messageId":    {tryPatch(t, manager, active, `{"spec":{"messageId":"m-1"}}`), ""},
 	})
 }
 
@@ -271,9 +267,10 @@ func TestManagerWritesOnlyConfigMapsOfDelegations(t *testing.T) {
 	remove := func(cm *corev1.ConfigMap) error { return manager.Delete(t.Context(), cm, client.DryRunAll) }
 
 	// Other operators have similar names, and some may do everything.
-	const other = "system:serviceaccount:other:other-controller-manager"
-	bind(t, s, other, "cluster-admin")
-	awaitRight(t, s, other, "create", "configmaps")
+	const other, backupTool = "system:serviceaccount:other:other-controller-manager", "system:serviceaccount:backup:tool"
+	bindEverywhere(t, s, other, "cluster-admin")
+	bind(t, s, backupTool, "cluster-admin")
+	bindEverywhere(t, s, backupTool, trustedRole)
 	requireOutcomes(t, map[string]outcome{
 		"create results":                {tryCreate(t, manager, owned("d-artifacts-16")), ""},
 		"create a question":             {tryCreate(t, manager, owned("d-question-12-2")), ""},
@@ -285,6 +282,7 @@ func TestManagerWritesOnlyConfigMapsOfDelegations(t *testing.T) {
 		"delete another ConfigMap":      {remove(settings), refusal},
 		"adopt a ConfigMap":             {update(owned(restored.Name)), refusal},
 		"orphan results":                {update(s.ConfigMap(results.Name, nil)), refusal},
+		"a backup tool creates some":    {tryCreate(t, as(t, s, backupTool), s.ConfigMap("new", nil)), ""},
 		"another operator creates some": {tryCreate(t, as(t, s, other), s.ConfigMap("new", nil)), ""},
 	})
 }

@@ -9,6 +9,8 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"net/http"
+	"net/url"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -18,13 +20,11 @@ import (
 	"testing"
 	"time"
 
-	apiextensionsv1 "k8s.io/apiextensions-apiserver/pkg/apis/apiextensions/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
-	"github.com/delegation-dev/delegation-operator/internal/schedule"
 	"github.com/delegation-dev/delegation-operator/test/harness"
 	"github.com/delegation-dev/delegation-operator/test/testenv/need"
 )
@@ -49,8 +49,6 @@ func newBank(t *testing.T, switches harness.Switches, change func(*v1alpha1.Remo
 	return b
 }
 
-func withFourEyes(spec *v1alpha1.RemoteAgentSpec) { spec.FourEyes = true }
-
 func orphaning(spec *v1alpha1.DelegationSpec) { spec.DeletionPolicy = v1alpha1.DeletionOrphan }
 
 // payment is a job whose task asks "Pay?".
@@ -60,8 +58,7 @@ func (b *bank) payment(name, author string) *harness.DelegationBuilder {
 
 // approval is a reply to the question that a job asks now.
 func (b *bank) approval(name, job, author string) *harness.DelegationBuilder {
-	asking := b.Await(job, "to ask", func(d *v1alpha1.Delegation) bool { return d.Status.OpenQuestion() != nil })
-	return b.Reply(name, job, "Approve").With(withDigest(asking.Status.OpenQuestion().Digest)).With(by(author))
+	return b.Reply(name, job, "Approve").With(by(author))
 }
 
 func (b *bank) create(user client.Client, d *harness.DelegationBuilder) {
@@ -129,11 +126,6 @@ func TestEditorWithoutApproveReleasesNothing(t *testing.T) {
 	t.Log("a reply doesn't follow the name to other work")
 	b.create(b.mallory, b.payment("coffee", "mallory"))
 	late := b.approval("late", "coffee", "anna")
-	inAdvance := b.Reply("in-advance", "coffee", "Approve").With(by("anna")).Build()
-	requireOutcomes(t, map[string]outcome{
-		"a reply without a digest":  {tryCreate(t, b.anna, inAdvance), "spec.continues.digest"},
-		"a reply without an author": {tryCreate(t, b.anna, b.approval("anonymous", "coffee", "").Build()), "needs spec.author"},
-	})
 	coffee := b.Get("coffee")
 	b.Delete(coffee)
 	b.AwaitGone(coffee)
@@ -173,88 +165,75 @@ func TestMessagesOfAContextAreSentOneAfterTheOther(t *testing.T) {
 	agent.RequireReplies()
 }
 
-func TestNobodyApprovesTheirOwnWork(t *testing.T) {
+func TestUserWithOnlyTheApproverRoleRepliesAndCreatesNoJob(t *testing.T) {
 	t.Parallel()
-	b := newBank(t, harness.Switches{Deduplicate: true}, withFourEyes, "edit", "approver")
-
-	t.Log("the author of a job can't approve it")
-	b.create(b.mallory, b.payment("own", "mallory"))
-	b.create(b.mallory, b.approval("own-reply", "own", "mallory"))
-	b.AwaitReason("own-reply", v1alpha1.ReasonFourEyes, "mallory is also an author")
-
-	t.Log("she can't hide her task under the retry of a colleague's job")
-	b.create(b.bob, b.Script("failed", "now fail=1 ask=Pay?").MessageID("m-1").With(by("bob")))
-	failed := b.AwaitPhase("failed", v1alpha1.PhaseFailed)
+	b := newBank(t, harness.Switches{}, func(*v1alpha1.RemoteAgentSpec) {}, "view")
 	requireOutcomes(t, map[string]outcome{
-		"the id of the retry":     {tryCreate(t, b.mallory, b.payment("retry", "mallory").MessageID("m-1-retry-1").Build()), "must not end in -retry-"},
-		"a request in bob's name": {tryPatch(t, b.mallory, failed, `{"spec":{"retryRequest":{"number":1,"messageId":"m-1","author":"bob"}}}`), "retryRequest.author"},
+		"a job": {tryCreate(t, b.anna, b.payment("own", "anna").Build()), "may create only replies"},
 	})
-	b.Kubectl("patch", "delegation", "failed", "--as=mallory", "--type=merge", "-p", `{"spec":{"retryRequest":{"number":1,"messageId":"m-1","author":"mallory"}}}`)
-	b.create(b.mallory, b.approval("retry-reply", "failed", "mallory"))
-	b.AwaitReason("retry-reply", v1alpha1.ReasonFourEyes, "mallory is also an author")
-
-	t.Log("a colleague's scheduled run doesn't bind the task that she has started under its messageId, even with the same message")
-	nightly := b.Schedule("0 0 1 1 *", b.payment("nightly", "bob").Build())
-	if err := b.bob.Create(t.Context(), nightly); err != nil {
-		t.Fatal(err)
-	}
-	run, err := schedule.NewManualRun(nightly, "tonight", schedule.MessageID(nightly, time.Now()), time.Now())
-	if err != nil {
-		t.Fatal(err)
-	}
-	b.create(b.mallory, b.payment("nightly", "mallory").MessageID(run.Spec.MessageID).With(orphaning))
-	b.orphan("nightly")
-	b.Create(run)
-	if d := b.AwaitReason(run.Name, v1alpha1.ReasonMessageIDInUse, "another author"); d.Status.TaskID != "" {
-		t.Errorf("the run has her task: %s", harness.Describe(d))
+	digestOf := func(job string) string {
+		b.create(b.bob, b.payment(job, "bob"))
+		return b.approval("", job, "").Build().Spec.Continues.Digest
 	}
 
-	t.Log("she can't put a look-alike of his name into the metadata")
-	b.create(b.mallory, b.payment("look-alike", "mallory").With(func(spec *v1alpha1.DelegationSpec) {
-		spec.Message.Metadata = &apiextensionsv1.JSON{Raw: []byte(`{"` + v1alpha1.AuthorMetadataKey + `_":"bob"}`)}
-	}))
-	b.AwaitReason("look-alike", v1alpha1.ReasonInvalidSpec, "only the operator sets")
+	b.Shell("kubectl delegation reply in-terminal Approve --as=anna --digest=" + digestOf("in-terminal"))
 
-	t.Log("she can't make a colleague's schedule run under his name")
-	requireOutcomes(t, map[string]outcome{
-		"another cron line": {tryPatch(t, b.mallory, nightly, `{"spec":{"schedule":"* * * * *"}}`), "spec.template.spec.author"},
+	form := url.Values{"digest": {digestOf("on-page")}, "text": {"Approve"}}
+	page, address := b.StartPlugin("ui", "--as=anna"), regexp.MustCompile(`(http://\S+)\n`)
+	harness.Eventually(t, harness.Patience, "the page's address", func(context.Context) (bool, string) {
+		return address.MatchString(page.Output()), page.Output()
 	})
-	b.agent.RequireReplies()
-}
+	requireOK := func(response *http.Response, err error) *url.URL {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+		_ = response.Body.Close()
+		if response.StatusCode != http.StatusOK {
+			t.Fatalf("%s: %s", response.Request.URL, response.Status)
+		}
+		return response.Request.URL
+	}
+	inbox := requireOK(http.Get(address.FindStringSubmatch(page.Output())[1]))
+	requireOK(http.PostForm(inbox.JoinPath("on-page").String(), form))
 
-func TestFourEyesSendNoReplyWithoutTheAuthorPolicy(t *testing.T) {
-	t.Parallel()
-	b := newBank(t, harness.Switches{}, withFourEyes, "edit", "approver")
-	b.create(b.mallory, b.payment("job", "mallory"))
-	forged := b.approval("forged", "job", "anna")
-	selectNamespaces := func(expressions string) {
-		for _, binding := range strings.Fields(b.Kubectl("get", "validatingadmissionpolicybindings", "-o=name")) {
-			if strings.HasSuffix(binding, "-operator-author") { // other tests install copies
-				b.Kubectl("patch", binding, "--type=merge", "-p",
-					`{"spec":{"matchResources":{"namespaceSelector":{"matchExpressions":[`+expressions+`]}}}}`)
-			}
+	t.Log("a viewer writes the manifest, as for a commit, and the approver's account applies it")
+	b.Shell("set -o pipefail; kubectl delegation reply from-git Approve --as=mallory --author=anna --dry-run=client -o yaml --digest=" +
+		digestOf("from-git") + " | kubectl apply --as=anna -f -")
+
+	for _, job := range []string{"in-terminal", "on-page", "from-git"} {
+		b.AwaitPhase(job, v1alpha1.PhaseCompleted)
+		if author := b.Get(job + "-reply-1").Spec.Author; author != "anna" {
+			t.Errorf("the reply to %s has the author %q", job, author)
 		}
 	}
-	selectNamespaces(`{"key":"kubernetes.io/metadata.name","operator":"NotIn","values":["` + b.Namespace + `"]}`)
-	harness.Eventually(t, harness.Patience, "the policy to leave the namespace out", func(ctx context.Context) (bool, string) {
-		err := b.mallory.Create(ctx, forged.Build())
-		return err == nil, verdict(err)
+}
+
+func TestPreventSelfApprovalSendsOnlyAColleaguesReply(t *testing.T) {
+	t.Parallel()
+	b := newBank(t, harness.Switches{}, func(spec *v1alpha1.RemoteAgentSpec) { spec.PreventSelfApproval = true }, "edit", "approver")
+	b.create(b.mallory, b.payment("own", "mallory"))
+	b.create(b.mallory, b.payment("anonymous", ""))
+	for _, job := range []string{"own", "anonymous"} {
+		b.create(b.mallory, b.approval(job+"-reply", job, "mallory"))
+		b.AwaitReason(job+"-reply", v1alpha1.ReasonSelfApproval)
+	}
+	requireOutcomes(t, map[string]outcome{
+		"a job in bob's name":    {tryCreate(t, b.mallory, b.payment("forged", "bob").Build()), "spec.author has to be"},
+		"a reply in anna's name": {tryCreate(t, b.mallory, b.approval("forged", "own", "anna").Build()), "spec.author has to be"},
+		"giving her job to bob":  {tryPatch(t, b.mallory, b.Get("own"), `{"spec":{"author":"bob"}}`), "author"},
 	})
-	b.AwaitReason("forged", v1alpha1.ReasonPolicyMissing, "isn't in force")
 	b.agent.RequireReplies()
 
-	b.Delete(forged.Build())
-	b.create(b.anna, b.approval("real", "job", "anna"))
-	b.AwaitReason("real", v1alpha1.ReasonPolicyMissing)
-	selectNamespaces("")
-	b.AwaitPhase("real", v1alpha1.PhaseCompleted)
+	b.create(b.anna, b.approval("colleague", "own", "anna"))
+	b.AwaitPhase("own", v1alpha1.PhaseCompleted)
 	b.agent.RequireReplies("Pay? Approve")
 }
 
 func TestDecisionsOutliveTheirObjects(t *testing.T) {
 	t.Parallel()
 	b := newBank(t, harness.Switches{NoList: true, DropResponses: true}, func(spec *v1alpha1.RemoteAgentSpec) {
-		spec.FourEyes, spec.Contract.TaskLookup.Mode, spec.Delivery.AttemptTimeout.Duration = true, v1alpha1.LookupNone, 5*time.Second
+		spec.Contract.TaskLookup.Mode, spec.Delivery.AttemptTimeout.Duration = v1alpha1.LookupNone, 5*time.Second
 	}, "edit", "view", "approver")
 	b.create(b.bob, b.Script("job", "now fail=2 ask=Pay?").With(by("bob")))
 	b.AwaitPhase("job", v1alpha1.PhaseUnknown)
@@ -262,7 +241,8 @@ func TestDecisionsOutliveTheirObjects(t *testing.T) {
 	b.Shell("kubectl delegation resolve job --resend")
 	b.AwaitPhase("job", v1alpha1.PhaseFailed)
 	b.Shell("kubectl delegation retry job")
-	b.create(b.mallory, b.approval("stale", "job", "mallory").With(withDigest(anyDigest)))
+	stale := b.approval("stale", "job", "mallory").With(func(spec *v1alpha1.DelegationSpec) { spec.Continues.Digest = harness.AnyDigest })
+	b.create(b.mallory, stale)
 	b.AwaitPhase("stale", v1alpha1.PhaseRejected)
 	b.create(b.anna, b.approval("approval", "job", "anna"))
 	job := b.AwaitPhase("job", v1alpha1.PhaseCompleted)

@@ -31,7 +31,7 @@ func TestAuditPolicyRecordsWhoCreatedCanceledAndDeleted(t *testing.T) {
 	}
 	t.Cleanup(func() { _ = server.Stop() }) // the result of the test doesn't depend on it
 	s := harness.NewClusterWith(server.Config, harness.Nothing).Space(t)
-	s.Create(s.Reply("reply", "job", "approve").With(by("anna")).Build())
+	s.Create(s.ReplyTo("reply", "job", harness.AnyDigest, "approve").With(by("anna")).Build())
 	as := func(name string) client.Client { // an audit policy doesn't match impersonated users
 		user, err := server.AddUser(envtest.User{Name: name, Groups: []string{"system:masters"}}, nil)
 		if err != nil {

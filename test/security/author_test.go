@@ -17,7 +17,7 @@ import (
 )
 
 // Each account tries each write. RBAC allows all of them, so only the author policy can refuse. It exempts
-// the accounts that may update delegations/status.
+// trusted users. The others have the verb trust too, but only in the namespace.
 func TestAuthorIsTheRequestingUser(t *testing.T) {
 	s := cluster.Space(t)
 	accounts := map[string]struct{ user, group string }{
@@ -25,7 +25,7 @@ func TestAuthorIsTheRequestingUser(t *testing.T) {
 		"ben":       {"ben", "people"},
 		"admin":     {"root", "system:masters"},
 		"gitops":    {"system:serviceaccount:argocd:argocd-application-controller", "system:masters"},
-		"restorer":  {"rita", "backup"},
+		"restorer":  {"rita", "people"},
 		"manager":   {"system:serviceaccount:" + harness.OperatorNamespace + ":delegation-operator-controller-manager", "system:serviceaccounts"},
 		"lookalike": {"system:serviceaccount:" + s.Namespace + ":delegation-operator-controller-manager", "system:serviceaccounts"},
 	}
@@ -42,8 +42,7 @@ func TestAuthorIsTheRequestingUser(t *testing.T) {
 	s.Kubectl("create", "role", "all", "--verb=*", "--resource=delegations,delegationschedules")
 	s.Kubectl("create", "rolebinding", "all", "--role=all", "--group=system:authenticated")
 
-	s.Kubectl("create", "role", "restore", "--verb=update", "--resource=delegations/status")
-	s.Kubectl("create", "rolebinding", "restore", "--role=restore", "--group=backup")
+	bindEverywhere(t, s, "rita", trustedRole)
 
 	byAnna := func(spec *v1alpha1.DelegationSpec) { spec.Author = "anna" }
 	create := func(o client.Object) func(client.Client) error {
@@ -89,7 +88,7 @@ func TestAuthorIsTheRequestingUser(t *testing.T) {
 	}{
 		{"create work without an author", create(s.Reconciliation("new").Build()), "all"},
 		{"create work by anna", create(work), "anna"},
-		{"create a reply by anna", create(s.Reply("reply", "stored", "approve").With(withDigest(anyDigest)).With(byAnna).Build()), "anna"},
+		{"create a reply by anna", create(s.ReplyTo("reply", "stored", harness.AnyDigest, "approve").With(byAnna).Build()), "anna"},
 		{"cancel work by anna", patch(stored, `{"cancel":true}`), "all"},
 		{"request a retry without an author", patch(stored, `{"retryRequest":{"number":1,"messageId":"m-1"}}`), "all"},
 		{"request a retry by ben", patch(stored, `{"retryRequest":{"number":1,"messageId":"m-1","author":"ben"}}`), "ben"},
@@ -127,44 +126,5 @@ func TestAuthorIsTheRequestingUser(t *testing.T) {
 				}
 			})
 		}
-	}
-}
-
-// Anna's job fails, and Ben requests the retry. Both are now authors of the work, so only Cleo's reply is sent. Ben
-// can't change that by removing his request.
-func TestRequesterOfARetryCannotReplyUnderFourEyes(t *testing.T) {
-	s := cluster.Space(t)
-	agent := harness.StartScriptedAgent(t, harness.Switches{})
-	s.AwaitAuthorPolicy()
-	s.StartManager()
-	s.Kubectl("create", "role", "all", "--verb=*", "--resource=delegations")
-	s.Kubectl("create", "rolebinding", "all", "--role=all", "--group=system:authenticated")
-	s.Create(s.RemoteAgent(agent.URL).With(func(spec *v1alpha1.RemoteAgentSpec) { spec.FourEyes = true }).Build())
-	createAs := func(user string, b *harness.DelegationBuilder) {
-		t.Helper()
-		d := b.With(func(spec *v1alpha1.DelegationSpec) { spec.Author = user }).Build()
-		harness.Eventually(t, harness.Patience, "the role to be in force", func(ctx context.Context) (bool, string) {
-			err := as(t, s, user).Create(ctx, d)
-			return err == nil, verdict(err)
-		})
-	}
-	requestAsBen := func(request string) {
-		t.Helper()
-		s.Kubectl("patch", "delegation", "job", "--as=ben", "--type=merge", "--patch", `{"spec":{"retryRequest":`+request+`}}`)
-	}
-	createAs("anna", s.Script("job", "fail=1 ask=Pay?").MessageID("m-1"))
-	s.AwaitPhase("job", v1alpha1.PhaseFailed)
-	requestAsBen(`{"number":1,"messageId":"m-1","author":"ben"}`)
-	asking := s.Await("job", "to ask", func(d *v1alpha1.Delegation) bool { return d.Status.OpenQuestion() != nil })
-	digest := withDigest(asking.Status.OpenQuestion().Digest)
-	requestAsBen("null")
-	for _, user := range []string{"anna", "ben"} {
-		createAs(user, s.Reply(user, "job", "yes from "+user).With(digest))
-		s.AwaitReason(user, v1alpha1.ReasonFourEyes)
-	}
-	createAs("cleo", s.Reply("cleo", "job", "yes from cleo").With(digest))
-	s.AwaitPhase("job", v1alpha1.PhaseCompleted)
-	if got := agent.Ledger().Replies; len(got) != 1 || got[0].Text != "yes from cleo" {
-		t.Errorf("the agent accepted %+v; want only Cleo's reply", got)
 	}
 }

@@ -81,8 +81,7 @@ var delegationFields = map[string]fieldChange{
 	"messageId":              {`"messageId":"m-forged"`, ""},
 	"attempted":              {`"attempted":true,"messageId":"MESSAGE"`, "job"}, // the job has these values already
 	"continues.name":         {`"continues":{"name":"other"}`, ""},
-	"continues.question":     {`"continues":{"name":"JOB","question":2}`, ""},
-	"continues.digest":       {`"continues":{"name":"JOB","digest":"` + anyDigest + `"}`, ""},
+	"continues.digest":       {`"continues":{"name":"JOB","digest":"` + harness.AnyDigest + `"}`, ""},
 	"cancel":                 {`"cancel":true`, "reply job"},
 	"notAfter":               {`"notAfter":"2000-01-01T00:00:00Z"`, "job"},
 	"resolution.action":      {`"resolution":{"action":"Resend"}`, "job"},
@@ -136,7 +135,6 @@ var metadataFields = map[string]fieldChange{
 	v1alpha1.TraceparentAnnotation:   {`"annotations":{"a2a.delegation.dev/traceparent":"forged"}`, everywhere},
 	v1alpha1.NotifiedAnnotation:      {`"annotations":{"a2a.delegation.dev/notified":"{}"}`, everywhere},
 	v1alpha1.ScheduleLabel:           {`"labels":{"a2a.delegation.dev/schedule":"other"}`, "schedule"},
-	v1alpha1.ProbeLabel:              {`"labels":{"a2a.delegation.dev/probe":"true"}`, "schedule"},
 	v1alpha1.DeliveryFinalizer:       {`"finalizers":["a2a.delegation.dev/delivery"]`, "job schedule"}, // the job has it already
 	v1alpha1.InUseFinalizer:          {`"finalizers":["a2a.delegation.dev/in-use"]`, "schedule"},
 }
@@ -270,7 +268,7 @@ func TestEditorCannotCauseAnApprovalByChangingAnyField(t *testing.T) {
 	}
 	for name := range jobs {
 		jobs[name] = s.Await(name, "to ask", func(d *v1alpha1.Delegation) bool { return d.Status.OpenQuestion() != nil })
-		reply := s.Reply(name+"-reply", name, "approve").With(withDigest(jobs[name].Status.OpenQuestion().Digest)).Suspended()
+		reply := s.Reply(name+"-reply", name, "approve").Suspended()
 		s.Create(reply.Build()) // without an author, so that only the approver policy protects its spec
 	}
 

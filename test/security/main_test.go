@@ -49,10 +49,12 @@ func asConfig(user string) *rest.Config {
 	return config
 }
 
-// install applies a kustomization of config under names of its own, so that several can be in one cluster.
+// install applies a kustomization of config under names of its own, so that several can be in one cluster. They share
+// the role of trusted users, which an additional release only binds.
 func install(t *testing.T, s *harness.Space, path, prefix string) {
 	t.Helper()
-	text := strings.ReplaceAll(s.Kubectl("kustomize", harness.Root(t)+"/"+path), "delegation-operator-", prefix+"-operator-")
+	rename := strings.NewReplacer(trustedRole+"\n", trustedRole+"\n", "delegation-operator-", prefix+"-operator-")
+	text := rename.Replace(s.Kubectl("kustomize", harness.Root(t)+"/"+path))
 	file := t.TempDir() + "/manifests.yaml"
 	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
 		t.Fatal(err)

@@ -41,6 +41,7 @@ const (
 // startManagerAs returns the manager and the URL of its readiness probe.
 func startManagerAs(t *testing.T, s *harness.Space, user, namespaces string, flags ...string) (*harness.Process, string) {
 	t.Helper()
+	bindEverywhere(t, s, user, trustedRole)
 	path, address := s.Kubeconfig(), harness.FreeAddress(t)
 	s.Kubectl("config", "--kubeconfig="+path, "set", "users.test.act-as", user)
 	flags = append(flags, "--kubeconfig="+path, "--namespaces="+namespaces, "--health-probe-bind-address="+address)

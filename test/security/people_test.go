@@ -74,28 +74,11 @@ func newSpaceWithUsers(t *testing.T) *harness.Space {
 	}
 	bind(t, s, "arno", "delegation-operator-approver")
 	s.EnforceApproverPolicy()
-	waiting := s.Reply("waiting", "asks", "approve").With(withDigest(anyDigest)).Build()
+	waiting := s.ReplyTo("waiting", "asks", harness.AnyDigest, "approve").Build()
 	waiting.Spec.Suspend = true
 	s.Create(s.RemoteAgent("https://finance.example.com").Build(), s.Reconciliation("asks").Build(), waiting)
-	awaitPolicy(t, s)
+	awaitRight(t, s, "arno", "approve", "delegations")
 	return s
-}
-
-// anyDigest is the digest of no question.
-var anyDigest = "sha256:" + strings.Repeat("0", 64)
-
-func withDigest(digest string) func(*v1alpha1.DelegationSpec) {
-	return func(spec *v1alpha1.DelegationSpec) { spec.Continues.Digest = digest }
-}
-
-// awaitPolicy waits until the API server enforces the policy, which it does a moment after it was made.
-func awaitPolicy(t *testing.T, s *harness.Space) {
-	t.Helper()
-	edda := as(t, s, "edda")
-	harness.Eventually(t, harness.Patience, "the policy to be in force", func(ctx context.Context) (bool, string) {
-		err := edda.Create(ctx, s.Reply("early", "asks", "approve").Build(), client.DryRunAll)
-		return byPolicy(err), verdict(err)
-	})
 }
 
 // byPolicy reports whether a policy refused a request, and not RBAC: only a policy's refusal has causes.
@@ -158,10 +141,10 @@ func TestPermissionsOfUserRoles(t *testing.T) {
 		{"read the ConfigMap of a question", func(c client.Client) error {
 			return client.IgnoreNotFound(c.Get(t.Context(), client.ObjectKey{Namespace: s.Namespace, Name: "question"}, &corev1.ConfigMap{}))
 		}, "all"},
-		{"create a Delegation", creates(s.Reconciliation("new").Build()), "edda adam anna arno"},
-		{"create a Delegation that refines", creates(s.Refinement("more", "asks", "summarize").Build()), "edda adam anna arno"},
+		{"create a Delegation", creates(s.Reconciliation("new").Build()), "edda adam arno"},
+		{"create a Delegation that refines", creates(s.Refinement("more", "asks", "summarize").Build()), "edda adam arno"},
 		{"create a Delegation that continues", func(c client.Client) error {
-			return compose.Create(t.Context(), client.NewDryRunClient(c), s.Reply("answer", "asks", "approve").With(withDigest(anyDigest)).Build())
+			return compose.Create(t.Context(), client.NewDryRunClient(c), s.ReplyTo("answer", "asks", harness.AnyDigest, "approve").Build())
 		}, "anna arno"},
 		{"resend a reply", sends(func(d *v1alpha1.Delegation) {
 			d.Spec.Resolution = &v1alpha1.Resolution{Action: v1alpha1.ResolutionResend}
@@ -221,7 +204,7 @@ func TestEditorCannotReplyWithAForgedJournal(t *testing.T) {
 	}
 	s.Create(d) // as if there were no author policy
 	s.AwaitReason("forged", v1alpha1.ReasonJournalInvalid, "never writes this")
-	honest := s.Reply("answer", "q", "approve").Agent("asking").MessageID("m-72").With(withDigest(q.Status.OpenQuestion().Digest)).With(by("anna")).Build()
+	honest := s.Reply("answer", "q", "approve").Agent("asking").MessageID("m-72").With(by("anna")).Build()
 	if err := as(t, s, "anna").Create(t.Context(), honest); err != nil {
 		t.Fatal(err)
 	}
@@ -240,7 +223,7 @@ func elsewhere(d *v1alpha1.Delegation) *v1alpha1.Delegation {
 func TestApproverPolicyNamesTheRemedy(t *testing.T) {
 	s := newSpaceWithUsers(t)
 	edda := as(t, s, "edda")
-	answer := s.Reply("answer", "asks", "approve").With(by("edda")).With(withDigest(anyDigest)).Build()
+	answer := s.ReplyTo("answer", "asks", harness.AnyDigest, "approve").With(by("edda")).Build()
 	err := edda.Create(t.Context(), answer.DeepCopy())
 	if !byPolicy(err) {
 		t.Fatalf("%v; want a refusal of the policy", err)

@@ -43,7 +43,7 @@ func TestRights(t *testing.T) {
 	var doc strings.Builder
 	for _, i := range []installation{
 		{"config/default", "granting", s.Namespace, "With the default values", "in a namespace whose admin granted it"},
-		{"test/harness/install", "open", "default", "With `credentials.secrets=All,credentials.serviceAccountTokens=All`", "in a namespace"},
+		{"test/harness/install", "open", "default", "With `credentials.secrets=All,push.enabled=true`", "in a namespace"},
 		{"test/security/testdata/namespaced", "single", "books", "With `namespaces={books},credentials.secrets=All`", "in `books`"},
 	} {
 		install(t, s, i.path, i.prefix)
@@ -142,7 +142,7 @@ func TestManagerCannotEscalatePrivileges(t *testing.T) {
 		{"update", "", "namespaces", ""}, {"create", "a2a.delegation.dev", "remoteagents", ""}, {"create", "a2a.delegation.dev", "delegationschedules", ""}, {"update", "a2a.delegation.dev", "delegationschedules", ""}, {"delete", "a2a.delegation.dev", "remoteagents", ""},
 		{"update", "apiextensions.k8s.io", "customresourcedefinitions", ""}, {"update", "admissionregistration.k8s.io", "validatingadmissionpolicies", ""},
 	} {
-		for _, namespace := range []string{s.Namespace, "kube-system", ""} {
+		for _, namespace := range []string{s.Namespace, "plain-operator-system", "kube-system", ""} {
 			review := &authorizationv1.SelfSubjectAccessReview{Spec: authorizationv1.SelfSubjectAccessReviewSpec{ResourceAttributes: &authorizationv1.ResourceAttributes{
 				Namespace: namespace, Verb: c.verb, Group: c.group, Resource: c.resource, Subresource: c.subresource,
 			}}}
