@@ -28,25 +28,28 @@ type replyCommand struct {
 	draft
 	approve, reject bool
 	choices         []string
-	// number and digest identify the question that the user has read.
-	number int32
+	// digest identifies the question that the user has read; empty for the open question.
 	digest string
 }
 
 const replyExample = `  # Show the question, and the command that replies to exactly this question
   kubectl delegation reply deploy
 
-  kubectl delegation reply deploy --approve --question 1 --digest sha256:3ac00597d78be22c
+  kubectl delegation reply deploy --approve --digest 3ac00597d78be22c
   kubectl delegation reply deploy --reject 'Not on a Friday'
   kubectl delegation reply deploy --choice region=eu --choice replicas=3
-  kubectl delegation reply deploy --part '{"data": {"id": "c-7", "ok": true}, "metadata": {"type": "response"}}'`
+  kubectl delegation reply deploy --part '{"data": {"id": "c-7", "ok": true}, "metadata": {"type": "response"}}'
+
+  # A manifest for Git, which the GitOps tool's account applies
+  kubectl delegation reply deploy --approve --author system:serviceaccount:shop:flux --dry-run=client -o yaml`
 
 func (p *plugin) reply() *cobra.Command {
 	r := &replyCommand{draft: draft{plugin: p}}
 	c := &cobra.Command{
 		Use: "reply NAME [--approve | --reject] [--choice VALUE] [TEXT]", Short: "Reply to an agent's question",
 		Long: `Reply to the question of a job's task. With only NAME, show the question. A reply is sent only to
-the question that it was written for. Of two replies to one question, only the first is created.
+the question that it was written for. Without --digest, that is the open question: the command prints it, and on a
+terminal asks before it sends. Of two replies to one question, only the first is created.
 Send credentials with --from-secret. With --wait, the command follows the job and prints its result.
 
 Everybody who may create Delegations may reply, unless the approver policy is installed: see kubectl delegation check.
@@ -61,24 +64,26 @@ the reply with --part, --metadata and --extension.`,
 	f.BoolVar(&r.approve, "approve", false, "approve what the agent asks for")
 	f.BoolVar(&r.reject, "reject", false, "reject what the agent asks for; TEXT is the reason")
 	f.StringArrayVar(&r.choices, "choice", nil, "VALUE, or FIELD=VALUE if there are several fields; may be repeated")
-	f.Int32Var(&r.number, "question", 0, "reply only to the question of this number")
-	f.Func("digest", "reply only if the question's digest begins with this `PREFIX`", func(prefix string) error {
-		if strings.HasPrefix("sha256:", prefix) {
-			return errors.New("it would match every question; give the digest that kubectl delegation reply NAME shows")
+	f.Func("digest", "reply only to the question with this `DIGEST`", func(digest string) error {
+		if r.digest = digest; digest == "" { // an unset variable in a script must not approve whatever is asked
+			return errors.New("it is empty; give the digest that kubectl delegation reply NAME shows")
 		}
-		r.digest = prefix
 		return nil
 	})
-	f.BoolVar(&r.yes, "yes", false, "reply even if a part of the question is unreadable, changed or truncated")
+	f.StringVar(&r.Spec.Author, "author", "", "with --dry-run=client, the `ACCOUNT` that will apply the manifest")
+	f.BoolVar(&r.yes, "yes", false, "don't ask, even if a part of the question is unreadable, changed or truncated")
 	c.MarkFlagsMutuallyExclusive("approve", "reject")
 	r.bind(c)
 	return c
 }
 
 func (r *replyCommand) run(ctx context.Context, args []string) error {
+	if r.Spec.Author != "" && r.dryRun != "client" {
+		return errors.New("--author is only for a manifest that another account applies; add --dry-run=client -o yaml")
+	}
 	q, err := compose.ReadQuestion(ctx, r.client, results.OpenUserBucket(), r.namespace, trimKind(args[0]))
 	if err == nil {
-		err = q.Check(r.number, r.digest)
+		err = q.Check(r.digest)
 	}
 	if err != nil {
 		return r.explainClosed(q, err)
@@ -96,22 +101,37 @@ func (r *replyCommand) run(ctx context.Context, args []string) error {
 	if err != nil {
 		return err
 	}
-	object, err := r.createReply(ctx, q, answer)
+	object, err := r.buildReply(ctx, q, answer)
+	if err == nil && (len(q.Warnings) > 0 || (r.digest == "" && !r.isDryRun() && r.canAsk())) {
+		err = r.askConfirmation(ctx, choosePrompt(q), "nothing was sent")
+	}
+	if err == nil && r.dryRun != "client" {
+		err = q.Create(ctx, r.writer, object)
+	}
 	if err != nil {
-		return err
+		return r.explainClosed(q, err)
 	}
 	return r.finish(ctx, object, "created")
+}
+
+// choosePrompt returns the prompt that comes before a reply is sent.
+func choosePrompt(q *compose.Question) string {
+	if len(q.Warnings) > 0 {
+		return "The question is incomplete. Reply anyway?"
+	}
+	return "Send this reply?"
 }
 
 func (r *replyCommand) hasReplyFlags() bool {
 	return r.approve || r.reject || len(r.choices) > 0 || !reflect.ValueOf(r.Spec.Message).IsZero()
 }
 
-// createReply creates the reply to a question, or only builds it in a dry run.
-func (r *replyCommand) createReply(
+// buildReply returns the reply to a question, after it has checked the reply's files.
+func (r *replyCommand) buildReply(
 	ctx context.Context, q *compose.Question, answer forms.Answer,
 ) (_ *v1alpha1.Delegation, err error) {
 	r.nameFiles(q.ReplyName())
+	answer.Author = r.Spec.Author
 	if r.dryRun != "client" { // somebody else applies a manifest from Git
 		if answer.Author, err = compose.FindAuthor(ctx, r.client); err != nil {
 			return nil, err
@@ -124,13 +144,7 @@ func (r *replyCommand) createReply(
 	if err != nil {
 		return nil, fmt.Errorf("%w\nTo reply: %s", err, r.suggestReply(q))
 	}
-	if err = r.checkFiles(ctx, object); err == nil && len(q.Warnings) > 0 {
-		err = r.askConfirmation(ctx, "Reply anyway?", "nothing was sent")
-	}
-	if err == nil && r.dryRun != "client" {
-		err = q.Create(ctx, r.writer, object)
-	}
-	return object, r.explainClosed(q, err)
+	return object, r.checkFiles(ctx, object)
 }
 
 // explainClosed adds the remedy if a question takes no reply.
@@ -239,7 +253,7 @@ func beginsWithText(parts []v1alpha1.Part) bool {
 
 // suggestReply returns the command that replies to exactly this question.
 func (r *replyCommand) suggestReply(q *compose.Question) string {
-	command := r.prompt.Command("reply", q.Delegation) + " " + state.PinQuestion(q.Number, q.Digest)
+	command := r.prompt.Command("reply", q.Delegation) + " --digest " + q.Digest
 	if len(q.Fields) > 0 {
 		command += " --choice FIELD=VALUE"
 	}

@@ -79,7 +79,7 @@ func (p *plugin) replyAtTerminal(ctx context.Context, job *v1alpha1.Delegation) 
 		return q.Reply, nil
 	case !isWaitingForInput(q.Delegation):
 		return q.Delegation, nil
-	case q.Check(0, "") != nil:
+	case q.Check("") != nil:
 		return nil, errNoAnswer
 	}
 	p.note("\n%s\n", r.describeQuestion(q))
@@ -92,11 +92,14 @@ func (p *plugin) replyAtTerminal(ctx context.Context, job *v1alpha1.Delegation) 
 	if err != nil {
 		return nil, err
 	}
-	if err := now.Check(q.Number, q.Digest); err != nil {
+	if err := now.Check(q.Digest); err != nil {
 		p.note("Your reply wasn't sent: %v", err)
 		return now.Delegation, nil
 	}
-	reply, err := r.createReply(ctx, q, answer)
+	reply, err := r.buildReply(ctx, q, answer)
+	if err == nil {
+		err = r.explainClosed(q, q.Create(ctx, p.writer, reply))
+	}
 	if err != nil {
 		p.note("Your reply wasn't sent: %v", err)
 		return nil, errNoAnswer
@@ -114,7 +117,7 @@ func (p *plugin) askForAnswer(ctx context.Context, q *compose.Question) (forms.A
 		}
 		if _, err := q.Encode(answer); err != nil {
 			p.note("%v", err)
-		} else if p.askYesOrNo(ctx, "Send this reply?") {
+		} else if p.askYesOrNo(ctx, choosePrompt(q)) {
 			return answer, nil
 		} else {
 			return answer, errNoAnswer

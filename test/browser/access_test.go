@@ -102,7 +102,7 @@ func TestSharedPageUsesOnlyTheTokenOfEachRequest(t *testing.T) {
 	s, other := newScene(t), scene{cluster.Space(t), t}
 	other.grant("eve", approver)
 	s.startFinance()
-	form := "choice=approve&question=1&digest=" + s.ask(s.reconciliation("mine")).Status.Questions[0].Digest
+	form := "choice=approve&digest=" + s.ask(s.reconciliation("mine")).Status.Questions[0].Digest
 	// This process has an administrator's kubeconfig, which it must not use.
 	root := s.awaitAddress(s.StartPlugin("ui", "--shared=127.0.0.1:0", "--namespaces", s.Namespace+","+other.Namespace))
 	const bearer = "Authorization: Bearer "

@@ -91,7 +91,7 @@ func TestUserWithOnlyAnOIDCTokenApprovesInTheBrowser(t *testing.T) {
 	t.Cleanup(proxy.Close)
 	s.browse("approve", proxy.URL+"/agents/")
 	spec := s.Get("mine-reply-1").Spec
-	if spec.Author != "ben" || *spec.Message.Parts[0].Text != "approve" || spec.Continues.Question != 1 || spec.Continues.Digest == "" {
+	if spec.Author != "ben" || *spec.Message.Parts[0].Text != "approve" || spec.Continues.Digest != s.Get("mine").Status.Questions[0].Digest {
 		t.Errorf("%+v", spec)
 	}
 }

@@ -54,7 +54,7 @@ func TestPageTakesAReplyToTheFirstQuestionOfEachTask(t *testing.T) {
 			body := request(t, inbox, "").body
 			return strings.Contains(body, digest), body
 		})
-		request(t, inbox+"/mine", "text=yes&question=1&digest="+digest)
+		request(t, inbox+"/mine", "text=yes&digest="+digest)
 	}
 	s.AwaitPhase("mine", v1alpha1.PhaseCompleted)
 	s.AwaitPhase("mine-reply-1-2", v1alpha1.PhaseCompleted)

@@ -37,7 +37,7 @@ func TestConversation(t *testing.T) {
 	w.run("create", 0, "create", "reconcile-2026-09", "--agent", "finance", "--message-id", "m-71", "--text", "Reconcile September 2026",
 		"--from-configmap", "september/ledger.csv", "--from-configmap", "september/bank.csv")
 	w.run("watch", 3, "watch", "reconcile-2026-09")
-	w.run("reply", 0, "reply", "reconcile-2026-09", "Approved by the controller", "--question", "1", "--wait")
+	w.run("reply", 0, "reply", "reconcile-2026-09", "Approved by the controller", "--wait")
 	if d := s.AwaitPhase("reconcile-2026-09", v1alpha1.PhaseCompleted); d.Status.RecoveredBy != v1alpha1.RecoveredByReplay {
 		t.Errorf("%s", harness.Describe(d))
 	}

@@ -67,7 +67,7 @@ func TestRejectedReplyDoesNotFailACompletedBatch(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
 	putBatch(t, s, v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseCompleted})
-	reply := s.Reply("late", "job-1", "Yes").Build()
+	reply := s.ReplyTo("late", "job-1", harness.AnyDigest, "Yes").Build()
 	reply.Labels = s.Get("job-1").Labels
 	put(t, s, reply, v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseRejected})
 	expectOutput(t, s, "get late --exit-code", 2)

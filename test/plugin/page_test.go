@@ -136,7 +136,7 @@ func TestPageNeitherShowsAChangedQuestionNorTakesAnUnconfirmedReply(t *testing.T
 		p.expect(path, "isn't what the status describes")
 		p.expectNot(path, "5 EUR")
 	}
-	form := url.Values{"question": {"1"}, "digest": {status.Questions[0].Digest}, "text": {"yes"}}
+	form := url.Values{"digest": {status.Questions[0].Digest}, "text": {"yes"}}
 	if got := p.read("inbox/x", form); !strings.Contains(got, "Nothing was sent") || !strings.Contains(got, "invoice.txt was changed") {
 		t.Errorf("a reply without confirmation: %s", got)
 	}
@@ -155,7 +155,7 @@ func TestRecordOfAReplyOutlivesItsDelegation(t *testing.T) {
 	s.AwaitPhase("x", v1alpha1.PhaseInputRequired)
 	requireOutput(t, s, "reply x certainly --wait --as anna --as-group system:masters", 0, "x-reply-1 created")
 	s.Kubectl("delete", "delegation", "x-reply-1")
-	s.Create(s.Reply("x-reply-1", "x", "never").Suspended().With(func(spec *v1alpha1.DelegationSpec) { spec.Author = "admin" }).Build())
+	s.Create(s.ReplyTo("x-reply-1", "x", harness.AnyDigest, "never").Suspended().With(func(spec *v1alpha1.DelegationSpec) { spec.Author = "admin" }).Build())
 
 	expectOutput(t, s, "tree x", 0, "asked 1: Sure?", "reply x-reply-1 by anna, accepted 2", "“certainly”")
 	p := startPage(t, s)

@@ -10,7 +10,7 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
-	"regexp"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -60,7 +60,7 @@ func startStrictAgent(t *testing.T, s *harness.Space) *sync.Map {
 				Parts, Extensions []any
 				Metadata          map[string]any
 			}
-			want.Metadata = map[string]any{v1alpha1.AuthorMetadataKey: "admin"}
+			want.Metadata = map[string]any{}
 			err := errors.Join(json.Unmarshal([]byte(params.Get("message").Raw), &got), json.Unmarshal([]byte("{"+script.reply+"}"), &want))
 			delete(got.Metadata, v1alpha1.MessageDigestMetadataKey)
 			delete(got.Metadata, v1alpha1.InputsDigestMetadataKey)
@@ -156,7 +156,7 @@ func TestStructuredQuestionGetsValidReply(t *testing.T) {
 		{name: "confirms-adk-tool", args: "--approve", question: confirmation, reply: `"parts":[` + confirmed + `]`,
 			shown: "asks: Refund?\n  |   call   nothing {}\n  call   refund {\"order\":7}\n",
 			refused: map[string]string{
-				"yes": "--approve | --reject", "--approve --data {}": "no further parts", "--approve --digest=": "would match every question",
+				"yes": "--approve | --reject", "--approve --data {}": "no further parts", "--approve --digest=": "it is empty",
 			}},
 		{name: "sends-any-part", args: "--part " + confirmed, question: confirmation, reply: `"parts":[` + confirmed + `]`},
 		{name: "guesses-no-boolean", args: "false", question: inputMessage("Stop?", `{"properties":{"cancel":{"type":"boolean"}}}`, `{"type":"input_schema"}`),
@@ -192,8 +192,9 @@ func TestReplyIsPinnedToToolArguments(t *testing.T) {
 	requireOutput(t, s, "create upgrade --agent finance --text upgrade", 0, "created")
 	read := s.AwaitPhase("upgrade", v1alpha1.PhaseInputRequired).Status.Questions[0].Digest
 	requireOutput(t, s, "watch upgrade", 3, `asks: Approve drain_node {"node":"staging-1"}? Allow this call?`)
-	requireOutput(t, s, "watch upgrade", 3, "reply upgrade --question 1")
-	pin := regexp.MustCompile(`reply upgrade --question 1 --digest \S+`).FindString(s.Plugin("", "reply", "upgrade").Stdout)
+	pin := "reply upgrade --digest " + read
+	requireOutput(t, s, "watch upgrade", 3, pin)
+	requireOutput(t, s, "reply upgrade", 0, pin)
 	requireOutput(t, s, pin+" --approve --dry-run=client", 0, "dry run")
 	w := newScreens(t, s)
 	w.run("approve", 0, "reply", "upgrade", "--approve", "--dry-run=server")
@@ -212,14 +213,14 @@ func TestReplyIsPinnedToToolArguments(t *testing.T) {
 	s.AwaitReason("upgrade-reply-1", v1alpha1.ReasonQuestionClosed)
 
 	requireOutput(t, s, "reply upgrade-reply-1 --approve", 0, "production-1")
-	if to := s.AwaitPhase("upgrade-reply-1-2", v1alpha1.PhaseCompleted).Spec.Continues; to.Name != "upgrade" || to.Question != 1 {
+	if to := s.AwaitPhase("upgrade-reply-1-2", v1alpha1.PhaseCompleted).Spec.Continues; to.Name != "upgrade" || to.Digest == read {
 		t.Errorf("the reply continues %+v", to)
 	}
 }
 
 // asking returns the status of a task whose first question has these parts.
 func asking(parts ...v1alpha1.ArtifactStatus) v1alpha1.DelegationStatus {
-	question := v1alpha1.Question{Number: 1, Time: metav1.Now(), Digest: digest("question"), Results: v1alpha1.Results{Artifacts: parts}}
+	question := v1alpha1.Question{Number: 1, Time: metav1.Now(), Digest: harness.AnyDigest, Results: v1alpha1.Results{Artifacts: parts}}
 	return v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseInputRequired, TaskID: "t-1", Question: "Pay?", Questions: []v1alpha1.Question{question}}
 }
 
@@ -236,14 +237,14 @@ func TestReplyWaitsForTheJobsNextQuestionAndItsEnd(t *testing.T) {
 	agent := startScripted(t, s)
 	s.Create(s.Script("x", "ask=One?|Two? failLate=1").Build())
 	requireOutput(t, s, "watch x", 3, "asks: One?")
-	requireOutput(t, s, "reply x a --wait", 3, "x: kubectl delegation reply x TEXT --question 2")
+	requireOutput(t, s, "reply x a --wait", 3, "asks: Two?")
 	requireOutput(t, s, "reply x b --wait", 2, "x: kubectl delegation retry x")
 	requireOutput(t, s, "get x-reply-1 x-reply-2 --exit-code", 0, "Completed")
 	requireOutput(t, s, "retry x-reply-2", 1, "retry its job x")
 
 	// The next task numbers its questions from 1 again, and the earlier replies don't count for them.
 	requireOutput(t, s, "retry x", 0, "x retrying")
-	requireOutput(t, s, "watch x", 3, "reply x TEXT --question 1")
+	requireOutput(t, s, "watch x", 3, "asks: One?")
 	requireOutput(t, s, "reply x c --wait", 3, "x-reply-1-2 created")
 	requireOutput(t, s, "reply x d --wait", 0, "result of ")
 	if replies := agent.Ledger().Replies; len(replies) != 4 {
@@ -257,22 +258,49 @@ func TestRepeatedQuestionGetsAReply(t *testing.T) {
 	agent := startScripted(t, s)
 	s.Create(s.Script("x", "now ask=Sure?|Sure?").Build())
 	requireOutput(t, s, "watch x", 3, "asks: Sure?")
-	requireOutput(t, s, "reply x yes --wait", 3, "reply x TEXT --question 2")
+	requireOutput(t, s, "reply x yes --wait", 3, "reply x TEXT --digest")
 	requireOutput(t, s, "reply x really --wait", 0, "shows no new question")
 	if replies := agent.Ledger().Replies; len(replies) != 2 {
 		t.Errorf("the agent accepted %+v", replies)
 	}
 }
 
+// The command is that of docs/gitops.md. The account applies the manifest twice, as a GitOps tool does.
+func TestApproverAppliesTheManifestOfAReply(t *testing.T) {
+	t.Parallel()
+	s := cluster.Space(t)
+	startScripted(t, s)
+	s.Create(s.Script("reconcile-2026-09", "ask=Pay?").Build())
+	s.AwaitPhase("reconcile-2026-09", v1alpha1.PhaseInputRequired)
+	const account = "system:serviceaccount:books:flux"
+	s.Kubectl("create", "rolebinding", "approvers", "--clusterrole=delegation-operator-approver", "--user="+account)
+	s.EnforceApproverPolicy()
+
+	sections := harness.ReadSections(t, "docs/gitops.md")
+	at := slices.IndexFunc(sections, func(section harness.Section) bool { return section.Title == "Replies" })
+	shell := s.Command("bash", "-c", sections[at].Blocks[0].Code)
+	shell.Dir = t.TempDir()
+	if out, err := shell.CombinedOutput(); err != nil || !strings.Contains(string(out), "asks: Pay?") {
+		t.Fatalf("want the question on standard error: %v\n%s", err, out)
+	}
+	apply := []string{"apply", "--as=" + account, "-f", filepath.Join(shell.Dir, "approval.yaml")}
+	s.Kubectl(apply...)
+	job := s.AwaitPhase("reconcile-2026-09", v1alpha1.PhaseCompleted)
+	if reply := job.Status.Questions[0].Reply; reply.Author != account {
+		t.Errorf("the job has recorded %+v", reply)
+	}
+	s.Kubectl(apply...)
+}
+
 // Both people have read the question before either creates a reply. A canceled reply has the claim and the first name.
 func TestConcurrentRepliesMakeOneDelegation(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
-	canceled := s.Reply("pay-reply-1", "pay", "No").Build()
+	canceled := s.ReplyTo("pay-reply-1", "pay", harness.AnyDigest, "No").Build()
 	put(t, s, canceled, v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseCanceled})
 	put(t, s, s.Delegation("pay").Build(), claimedBy(canceled.Name, canceled.UID))
-	requireOutput(t, s, "get pay --exit-code", 3, "reply pay TEXT --question 1")
-	requireOutput(t, s, "tree pay", 0, "reply pay TEXT --question 1")
+	requireOutput(t, s, "get pay --exit-code", 3, "reply pay TEXT --digest "+harness.AnyDigest)
+	requireOutput(t, s, "tree pay", 0, "reply pay TEXT --digest "+harness.AnyDigest)
 
 	slow, err := compose.ReadQuestion(t.Context(), s.Client, nil, s.Namespace, "pay")
 	if err != nil {

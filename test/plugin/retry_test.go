@@ -253,6 +253,6 @@ func TestCreateFromCopiesMessageAndSettingsButNoOneTimeFields(t *testing.T) {
 	if ran := s.Plugin("", "create", "draft", "--from", "x", "--dry-run=client", "-o", "yaml"); ran.Code != 0 || strings.Contains(ran.Output, "author") {
 		t.Errorf("want a manifest without an author: %+v", ran)
 	}
-	s.Create(s.Reply("reply", "x", "Yes").Build())
+	s.Create(s.ReplyTo("reply", "x", harness.AnyDigest, "Yes").Build())
 	expectOutput(t, s, "create other --from reply", 1, "give its job, x")
 }

@@ -42,9 +42,7 @@ func TestManualRunOfScheduleWithReplies(t *testing.T) {
 	s.AwaitSchedule("nightly", "to count the run", func(o *v1alpha1.DelegationSchedule) bool { return len(o.Status.Active) == 1 })
 
 	for _, names := range [][2]string{{"other", "plain"}, {"first", "now"}, {"second", "now"}} {
-		reply := s.Delegation(names[0]).Build()
-		reply.Spec.Continues = &v1alpha1.QuestionReference{Name: names[1]}
-		s.Create(reply)
+		s.Create(s.ReplyTo(names[0], names[1], harness.AnyDigest, "Yes").Build())
 	}
 	harness.Eventually(t, harness.Patience, "only the run's replies to get an owner", func(context.Context) (bool, string) {
 		got := s.Kubectl("get", "delegations", "other", "first", "second", "-o", "jsonpath={range .items[*]}{.metadata.ownerReferences[*].uid},{end}")

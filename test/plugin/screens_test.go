@@ -60,7 +60,7 @@ func (w *screens) run(file string, code int, args ...string) harness.Ran {
 var (
 	uuids  = regexp.MustCompile(`[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}`)
 	ages   = regexp.MustCompile(` [0-9]+s `)
-	pins   = regexp.MustCompile(`--digest sha256:[0-9a-f]{16}`)
+	pins   = regexp.MustCompile(`--digest [0-9a-f]{16}`)
 	times  = regexp.MustCompile(`\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ`)
 	clocks = regexp.MustCompile(`(?m)^\d\d:\d\d:\d\d `)
 	ports  = regexp.MustCompile(`127\.0\.0\.1:[0-9]+`)
@@ -76,7 +76,7 @@ func (w *screens) settled(text string) string {
 		return fmt.Sprintf("%08x-0000-4000-8000-%012x", at+1, at+1)
 	})
 	text = ages.ReplaceAllStringFunc(text, func(age string) string { return " 9s" + strings.Repeat(" ", max(1, len(age)-3)) })
-	text = pins.ReplaceAllString(text, "--digest sha256:0123456789abcdef")
+	text = pins.ReplaceAllString(text, "--digest 0123456789abcdef")
 	text = times.ReplaceAllString(text, "2026-10-01T12:00:00Z")
 	text = clocks.ReplaceAllString(text, "12:00:00 ")
 	text = ports.ReplaceAllString(text, "127.0.0.1:8090")

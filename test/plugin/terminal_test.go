@@ -159,6 +159,39 @@ func TestWaitAsksTheQuestionAtTheTerminal(t *testing.T) {
 	})
 }
 
+func TestReplyWithoutADigestAsksOnceAtTheTerminal(t *testing.T) {
+	t.Parallel()
+	s := cluster.Space(t)
+	truncated := v1alpha1.ArtifactStatus{Name: "invoice.txt", Text: "100", Truncated: true}
+	for _, c := range []struct {
+		name, flags, prompt, answer string
+		parts                       []v1alpha1.ArtifactStatus
+		code                        int
+	}{
+		{name: "confirmed", prompt: "Send this reply?", answer: "y"},
+		{name: "declined", prompt: "Send this reply?", code: 1},
+		{name: "incomplete", prompt: "Reply anyway?", answer: "y", parts: []v1alpha1.ArtifactStatus{truncated}},
+		{name: "with-digest", flags: "--digest " + harness.AnyDigest},
+		{name: "with-yes", flags: "--yes"},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			s := s.In(t)
+			put(t, s, s.Delegation(c.name).Build(), asking(c.parts...))
+			tty := startTerminal(t, s, "kubectl delegation reply "+c.name+" --approve "+c.flags)
+			tty.await("asks: Pay?")
+			if c.prompt != "" {
+				tty.answer(c.prompt+" [y/N]", c.answer)
+			}
+			_, _ = tty.pty.WriteString("n\n") // declines any further prompt; the command may have ended
+			shown := tty.requireExit(c.code)
+			isCreated := s.Kubectl("get", "dlg", c.name+"-reply-1", "--ignore-not-found") != ""
+			if strings.Count(shown, "Pay?") != 1 || isCreated != (c.code == 0) {
+				t.Errorf("created: %t; the terminal shows %q", isCreated, shown)
+			}
+		})
+	}
+}
+
 func TestApprovalAtTheTerminalTakesNoCondition(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)

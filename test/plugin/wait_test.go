@@ -79,7 +79,7 @@ func TestRepeatedCreateFollowsOnlyTheSameMessage(t *testing.T) {
 	for _, operation := range []string{"created", "unchanged"} {
 		expectOutput(t, s, "create event-1 --message-id event-1 --agent finance --text Hello", 0, "event-1 "+operation)
 	}
-	s.Create(s.Reply("reply", "x", "Yes").Build())
+	s.Create(s.ReplyTo("reply", "x", harness.AnyDigest, "Yes").Build())
 	expectOutput(t, s, "create reply --agent finance --text Yes --wait", 1, "different spec.continues:")
 	expectOutput(t, s, "refine x Yes", 0, "x-refine-1 created")
 	expectOutput(t, s, "create x-refine-1 --agent finance --text Yes --wait", 1, "different spec.refines:")

@@ -37,7 +37,7 @@ type Answer struct {
 	Text string
 	// Message has further parts and metadata. Without a decision and values, it may be a reply written by hand.
 	Message v1alpha1.MessageTemplate
-	// Author is the user who replies; empty in a manifest for Git.
+	// Author is the user who replies; may be empty in a manifest for Git.
 	Author string
 }
 

@@ -38,8 +38,9 @@ var (
 type Question struct {
 	// Delegation is the job.
 	Delegation *v1alpha1.Delegation
-	// Number and Digest identify the question.
+	// Number is the question's position in its task, from 1.
 	Number int32
+	// Digest identifies the question.
 	Digest string
 	// IsRepeated says that the task still asks a question to which the agent has accepted a reply.
 	IsRepeated bool
@@ -148,7 +149,7 @@ func (q *Question) readRequest() {
 }
 
 // findReply sets Reply, or else freeName. Everybody tries the same names in the same order, so the API server accepts
-// only one of two concurrent replies. A reply that failed or was for an earlier task keeps its name.
+// only one of two concurrent replies. A reply that failed or was for another question keeps its name.
 func (q *Question) findReply(ctx context.Context, c client.Reader) error {
 	if claim := state.FindClaim(q.Delegation); claim != nil {
 		if holder, err := Find(ctx, c, q.Delegation.Namespace, claim.Name); err != nil || state.HasClaim(holder, claim) {
@@ -177,9 +178,9 @@ func makeName(name string, number int32, n int) string {
 	return fmt.Sprintf("%s-reply-%d-%d", name, number, n)
 }
 
-// Check returns nil if the question is open and is the one that the person read. The digest may be abbreviated; 0 and
-// "" match any question. The error wraps ErrEnded, ErrNotAsked, ErrChanged or ErrReplied, the first that applies.
-func (q *Question) Check(number int32, digest string) error {
+// Check returns nil if the question is open and is the one that the person read. An empty digest matches any
+// question. The error wraps ErrEnded, ErrNotAsked, ErrChanged or ErrReplied, the first that applies.
+func (q *Question) Check(digest string) error {
 	d, phase := q.Delegation, state.Phase(q.Delegation)
 	switch {
 	case outbox.StaysFinished(d):
@@ -188,10 +189,8 @@ func (q *Question) Check(number int32, digest string) error {
 		return fmt.Errorf("%s is being canceled, and %w", d.Name, ErrEnded)
 	case q.Number == 0:
 		return fmt.Errorf("%s is %s, and %w", d.Name, phase, ErrNotAsked)
-	case number != 0 && number != q.Number:
-		return fmt.Errorf("%w: question %d of %s isn't open", ErrChanged, number, d.Name)
-	case !strings.HasPrefix(q.Digest, digest):
-		return fmt.Errorf("%w: question %d of %s has the digest %s", ErrChanged, q.Number, d.Name, q.Digest)
+	case digest != "" && digest != q.Digest:
+		return fmt.Errorf("%w: %s has no open question with the digest %s", ErrChanged, d.Name, digest)
 	case q.Reply != nil:
 		return q.describeReply()
 	}
@@ -215,7 +214,7 @@ func (q *Question) Build(a forms.Answer, d v1alpha1.Delegation) (_ *v1alpha1.Del
 	}
 	d.Name, d.Spec.AgentRef, d.Spec.Author = q.freeName, q.Delegation.Spec.AgentRef, a.Author
 	d.Labels = inherit.Labels(q.Delegation.Labels, d.Labels)
-	d.Spec.Continues = &v1alpha1.QuestionReference{Name: q.Delegation.Name, Question: q.Number, Digest: q.Digest}
+	d.Spec.Continues = &v1alpha1.QuestionReference{Name: q.Delegation.Name, Digest: q.Digest}
 	return Complete(d, q.Delegation.Namespace)
 }
 

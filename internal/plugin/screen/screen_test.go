@@ -43,7 +43,7 @@ func golden(t *testing.T, name, got string) {
 
 func TestTree(t *testing.T) {
 	asks := delegation("q", "Reconcile").phase(v1alpha1.PhaseInputRequired, "InputRequired", "").with(func(s *v1alpha1.DelegationStatus) {
-		s.TaskID, s.Question, s.Questions = "t-1", "Approve?\nAnswer approve.", []v1alpha1.Question{{Number: 1, Digest: "sha256:0123456789abcdef"}}
+		s.TaskID, s.Question, s.Questions = "t-1", "Approve?\nAnswer approve.", []v1alpha1.Question{{Number: 1, Digest: "0123456789abcdef"}}
 	})
 	for _, c := range []struct {
 		name string

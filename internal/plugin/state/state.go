@@ -6,7 +6,6 @@ package state
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"strings"
 
@@ -171,18 +170,10 @@ func HasEndedUnaccepted(reply *v1alpha1.Delegation) bool {
 	return outbox.StaysFinished(reply) && reply.Status.Phase != v1alpha1.PhaseCompleted
 }
 
-// IsReplyTo reports whether d is a reply to the latest question of a job, and hasn't failed. The number alone doesn't
-// show that, because the numbers start again with each task.
+// IsReplyTo reports whether d is a reply to the latest question of a job, and hasn't failed.
 func IsReplyTo(d, job *v1alpha1.Delegation) bool {
-	to, q, task := d.Spec.Continues, job.Status.LatestQuestion(), job.Status.TaskID
-	if to == nil || q == nil || to.Name != job.Name || HasEndedUnaccepted(d) || (q.Repeated && to.Digest == "") {
-		return false
-	}
-	if q.NumberUncertain && (to.Digest == "" || !strings.HasPrefix(q.Digest, to.Digest)) {
-		return false // a reply to an earlier question may have the same number
-	}
-	return cmp.Or(to.Question, d.Status.Delivery.RepliesTo.Number, q.Number) == q.Number &&
-		cmp.Or(d.Status.TaskID, d.Status.Delivery.RepliesTo.TaskID, task) == task
+	to, q := d.Spec.Continues, job.Status.LatestQuestion()
+	return to != nil && q != nil && to.Name == job.Name && to.Digest == q.Digest && !HasEndedUnaccepted(d)
 }
 
 // hasPendingResolution reports whether the operator has yet to process spec.resolution.
@@ -217,12 +208,6 @@ func (p Prompt) Command(verb string, o metav1.Object) string {
 	return "kubectl delegation " + verb + " " + o.GetName()
 }
 
-// PinQuestion returns the flags with which a reply reaches only this question. The number alone isn't enough: a retry
-// counts its questions from 1 again.
-func PinQuestion(number int32, digest string) string {
-	return fmt.Sprintf("--question %d --digest %.23s", number, digest)
-}
-
 // hasForm reports whether the latest question has the request of a form, which is its first part.
 func hasForm(d *v1alpha1.Delegation) bool {
 	q := d.Status.LatestQuestion()
@@ -233,7 +218,7 @@ func hasForm(d *v1alpha1.Delegation) bool {
 func SuggestCommand(p Prompt, d *v1alpha1.Delegation) string {
 	question := ""
 	if q := d.Status.LatestQuestion(); q != nil {
-		question = " " + PinQuestion(q.Number, q.Digest)
+		question = " --digest " + q.Digest
 	}
 	switch {
 	case HasOpenQuestion(d) && d.Status.Phase == v1alpha1.PhaseAuthRequired:

@@ -17,7 +17,7 @@ func TestExitCodeAndSuggestedCommand(t *testing.T) {
 	asked := func(questions ...v1alpha1.Question) func(*v1alpha1.Delegation) {
 		return func(d *v1alpha1.Delegation) { d.Status.Questions = questions }
 	}
-	open, claimed := v1alpha1.Question{Number: 1, Digest: "sha256:0123456789abcdef0123"}, v1alpha1.Question{Number: 1, Reply: &v1alpha1.Reply{Name: "r"}}
+	open, claimed := v1alpha1.Question{Number: 1, Digest: "0123456789abcdef"}, v1alpha1.Question{Number: 1, Reply: &v1alpha1.Reply{Name: "r"}}
 	elsewhere := func(d *v1alpha1.Delegation) { d.Namespace = "other" }
 	for _, c := range []struct {
 		name  string
@@ -42,10 +42,10 @@ func TestExitCodeAndSuggestedCommand(t *testing.T) {
 		}, Blocked, "kubectl delegation tree x"},
 		{"canceled", v1alpha1.PhaseCanceled, nil, Unsuccessful, ""},
 		{"rejected", v1alpha1.PhaseRejected, nil, Unsuccessful, ""},
-		{"asks", v1alpha1.PhaseInputRequired, asked(open), Waiting, "kubectl delegation reply x TEXT --question 1 --digest sha256:0123456789abcdef"},
-		{"asks for credentials", v1alpha1.PhaseAuthRequired, asked(open), Waiting, "kubectl delegation reply x --from-secret SECRET/KEY --question 1 --digest sha256:0123456789abcdef"},
+		{"asks", v1alpha1.PhaseInputRequired, asked(open), Waiting, "kubectl delegation reply x TEXT --digest 0123456789abcdef"},
+		{"asks for credentials", v1alpha1.PhaseAuthRequired, asked(open), Waiting, "kubectl delegation reply x --from-secret SECRET/KEY --digest 0123456789abcdef"},
 		{"has a reply", v1alpha1.PhaseInputRequired, asked(claimed), Timeout, ""},
-		{"asks again", v1alpha1.PhaseInputRequired, asked(claimed, v1alpha1.Question{Number: 2, Digest: "sha256:22"}), Waiting, "kubectl delegation reply x TEXT --question 2 --digest sha256:22"},
+		{"asks again", v1alpha1.PhaseInputRequired, asked(claimed, v1alpha1.Question{Number: 2, Digest: "22"}), Waiting, "kubectl delegation reply x TEXT --digest 22"},
 		{"asks, and is to be canceled", v1alpha1.PhaseInputRequired, func(d *v1alpha1.Delegation) { d.Spec.Cancel = true }, Timeout, ""},
 		{"unknown", v1alpha1.PhaseUnknown, nil, Unknown, "kubectl delegation resolve x (--adopt TASK | --resend | --abandon)"},
 		{"unknown, decided just now", v1alpha1.PhaseUnknown, func(d *v1alpha1.Delegation) { d.Spec.Resolution, d.Generation = resend, 2 }, Timeout, ""},
@@ -133,15 +133,14 @@ func TestReplyBelongsOnlyToTheQuestionItWasWrittenFor(t *testing.T) {
 		change func(reply, job *v1alpha1.Delegation)
 		want   bool
 	}{
-		"same question":                   {func(_, _ *v1alpha1.Delegation) {}, true},
-		"other number":                    {func(reply, _ *v1alpha1.Delegation) { reply.Spec.Continues.Question = 1 }, false},
-		"earlier task":                    {func(reply, _ *v1alpha1.Delegation) { reply.Status.Delivery.RepliesTo.TaskID = "t-1" }, false},
-		"canceled reply":                  {func(reply, _ *v1alpha1.Delegation) { reply.Status.Phase = v1alpha1.PhaseCanceled }, false},
-		"repeated question and no digest": {func(_, job *v1alpha1.Delegation) { job.Status.Questions[0].Repeated = true }, false},
+		"same question":  {func(_, _ *v1alpha1.Delegation) {}, true},
+		"other question": {func(reply, _ *v1alpha1.Delegation) { reply.Spec.Continues.Digest = "11" }, false},
+		"other job":      {func(_, job *v1alpha1.Delegation) { job.Name = "other" }, false},
+		"canceled reply": {func(reply, _ *v1alpha1.Delegation) { reply.Status.Phase = v1alpha1.PhaseCanceled }, false},
 	} {
 		reply, job := &v1alpha1.Delegation{}, &v1alpha1.Delegation{}
-		job.Name, job.Status.TaskID, job.Status.Questions = "job", "t-2", []v1alpha1.Question{{Number: 2}}
-		reply.Spec.Continues = &v1alpha1.QuestionReference{Name: "job", Question: 2}
+		job.Name, job.Status.Questions = "job", []v1alpha1.Question{{Number: 1, Digest: "11"}, {Number: 2, Digest: "22"}}
+		reply.Spec.Continues = &v1alpha1.QuestionReference{Name: "job", Digest: "22"}
 		if c.change(reply, job); IsReplyTo(reply, job) != c.want {
 			t.Errorf("%s: want %t", name, c.want)
 		}
@@ -170,19 +169,6 @@ func TestOnlyAnUncomparedTaskGetsAWarning(t *testing.T) {
 		}}
 		if got := HasUncomparedTask(d); got != want {
 			t.Errorf("%q: %t, want %t", message, got, want)
-		}
-	}
-}
-
-// After a rebuild, the reply to an earlier question must not keep a person from replying to the open one.
-func TestOnlyTheDigestIdentifiesAQuestionWithAnUncertainNumber(t *testing.T) {
-	job := &v1alpha1.Delegation{ObjectMeta: metav1.ObjectMeta{Name: "job"}}
-	job.Status.Questions = []v1alpha1.Question{{Number: 1, Digest: "sha256:open", NumberUncertain: true}}
-	for digest, want := range map[string]bool{"": false, "sha256:earlier": false, "sha256:open": true} {
-		reply := &v1alpha1.Delegation{}
-		reply.Spec.Continues = &v1alpha1.QuestionReference{Name: "job", Question: 1, Digest: digest}
-		if got := IsReplyTo(reply, job); got != want {
-			t.Errorf("with the digest %q: %t, want %t", digest, got, want)
 		}
 	}
 }

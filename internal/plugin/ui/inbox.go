@@ -159,7 +159,7 @@ func (v *visit) readItem(ctx context.Context, name string, all []*v1alpha1.Deleg
 		}
 		it.Delegation = q.Delegation
 		it.findReplies(all, q)
-		if q.Check(0, "") == nil {
+		if q.Check("") == nil {
 			it.Question = q
 		}
 	}
@@ -315,10 +315,10 @@ func (v *visit) submitReply(ctx context.Context, name string, form url.Values) e
 	if err != nil {
 		return err
 	}
-	if err := q.Check(0, ""); err != nil {
+	if err := q.Check(""); err != nil {
 		return err
 	}
-	if form.Get("question") != strconv.Itoa(int(q.Number)) || form.Get("digest") != q.Digest {
+	if form.Get("digest") != q.Digest {
 		v.Request.PostForm = url.Values{"text": form["text"]} // no choice carries over to another question
 		return compose.ErrChanged
 	}

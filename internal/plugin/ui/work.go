@@ -54,7 +54,7 @@ func groupByStage(all []*v1alpha1.Delegation, matches func(*v1alpha1.Delegation)
 		if claim := state.FindClaim(d); claim != nil && state.HasClaim(byName[claim.Name], claim) {
 			hasReply[d.Name] = true
 		}
-		if to := d.Spec.Continues; to != nil && to.Question != 0 && byName[to.Name] != nil && !outbox.StaysFinished(d) &&
+		if to := d.Spec.Continues; to != nil && byName[to.Name] != nil && !outbox.StaysFinished(d) &&
 			state.IsReplyTo(d, byName[to.Name]) {
 			hasReply[to.Name] = true
 		}
@@ -288,7 +288,7 @@ func listTurns(d *v1alpha1.Delegation, isWaiting bool) []turn {
 	}
 	if to != nil {
 		for i := range turns {
-			turns[i].order = cmp.Or(d.Status.Delivery.RepliesTo.Number, to.Question, last+1)
+			turns[i].order = cmp.Or(d.Status.Delivery.RepliesTo.Number, last+1)
 		}
 	}
 	turns[len(turns)-1].IsWaiting = isWaiting
