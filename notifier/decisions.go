@@ -4,7 +4,6 @@
 package main
 
 import (
-	"cmp"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -29,11 +28,9 @@ const (
 type reply struct {
 	name, job, author, content string
 	uid                        types.UID
-	// position and digest identify the question, as far as they are known.
-	position v1alpha1.QuestionPosition
-	digest   string
-	// question is the preview of the question.
-	question string
+	// digest identifies the question. Its number and its preview are empty until they are known.
+	digest, question string
+	number           int32
 }
 
 // listDecisions returns the decisions of people that a Delegation shows. It leaves out those that are older than the
@@ -72,7 +69,7 @@ func listReplies(d *v1alpha1.Delegation) []event {
 		if q.IsReplied() {
 			r := &reply{
 				name: q.Reply.Name, uid: q.Reply.UID, job: d.Name, author: q.Reply.Author, content: q.Reply.Preview,
-				position: v1alpha1.QuestionPosition{Number: q.Number}, question: quoteQuestion(d, &q),
+				number: q.Number, question: quoteQuestion(d, &q),
 			}
 			events = append(events, r.newEvent(accepted, q.Reply.Time.Time))
 		}
@@ -83,9 +80,8 @@ func listReplies(d *v1alpha1.Delegation) []event {
 	}
 	r := &reply{
 		name: d.Name, uid: d.UID, job: to.Name, author: d.Spec.Author, content: describeContent(d),
-		position: status.Delivery.RepliesTo, digest: to.Digest,
+		number: status.Delivery.RepliesTo.Number, digest: to.Digest,
 	}
-	r.position.Number = cmp.Or(r.position.Number, to.Question)
 	if status.Phase == v1alpha1.PhaseCompleted {
 		events = append(events, r.newEvent(accepted, status.CompletionTime.Time))
 	}
@@ -107,35 +103,21 @@ func (r reply) describe(at time.Time, source types.UID, get func(name string) *v
 		if d := get(r.name); d != nil && d.UID == r.uid {
 			r.content = describeContent(d)
 		}
-	} else {
-		job := get(r.job)
-		if q := r.findQuestion(job); q != nil {
-			r.position.Number, r.question = q.Number, quoteQuestion(job, q)
+	} else if job := get(r.job); job != nil {
+		for _, q := range job.Status.Questions {
+			if q.Digest == r.digest {
+				r.number, r.question = q.Number, quoteQuestion(job, &q)
+			}
 		}
 	}
 	text := describeDecider(r.author, "at", at) + fmt.Sprintf("\nreply %s: %q", r.name, r.content)
 	switch {
 	case r.question != "":
-		text += fmt.Sprintf("\nquestion %d: %q", r.position.Number, r.question)
-	case r.position.Number > 0:
-		text += fmt.Sprintf("\nquestion %d", r.position.Number)
+		text += fmt.Sprintf("\nquestion %d: %q", r.number, r.question)
+	case r.number > 0:
+		text += fmt.Sprintf("\nquestion %d", r.number)
 	}
 	return text
-}
-
-// findQuestion returns the question that the reply is for; nil if the job doesn't show it. The number alone could name
-// a question of another task.
-func (r reply) findQuestion(job *v1alpha1.Delegation) *v1alpha1.Question {
-	if job == nil {
-		return nil
-	}
-	for _, q := range job.Status.Questions {
-		isAtPosition := r.position == v1alpha1.QuestionPosition{Number: q.Number, TaskID: job.Status.TaskID}
-		if (r.digest == "" && isAtPosition) || (r.digest != "" && r.digest == q.Digest) {
-			return &q
-		}
-	}
-	return nil
 }
 
 // quoteQuestion returns the preview of a question; empty if the job's results are confidential.

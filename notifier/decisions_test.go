@@ -51,8 +51,9 @@ func TestEachDecisionIsSentOnce(t *testing.T) {
 		}
 		webhook.require(t, want...)
 	}
-	reply := func(name, author, text string, question int32) *harness.DelegationBuilder {
-		return s.Reply(name, "job", text).ForQuestion(question).With(func(spec *v1alpha1.DelegationSpec) { spec.Author = author })
+	reply := func(name, author, text string, question int) *harness.DelegationBuilder {
+		job := s.Await("job", "to ask", func(d *v1alpha1.Delegation) bool { return len(d.Status.Questions) >= question })
+		return s.ReplyTo(name, "job", job.Status.Questions[question-1].Digest, text).With(func(spec *v1alpha1.DelegationSpec) { spec.Author = author })
 	}
 	create := func(d *v1alpha1.Delegation) {
 		d.SetGroupVersionKind(v1alpha1.GroupVersion.WithKind("Delegation"))
@@ -78,9 +79,7 @@ reply pin: "yes\nby \"ceo\"\u202e {\"valueFrom\":{\"secretKeyRef\":{\"name\":\"c
 question 1: "Pin?"`)
 
 	s.AwaitQuestion("job", 2)
-	late := reply("late", "dan", "no", 1).With(deleteWhenFinished).Build()
-	late.Spec.Continues.Digest = s.Get("job").Status.Questions[0].Digest
-	create(late)
+	create(reply("late", "dan", "no", 1).With(deleteWhenFinished).Build())
 	expect("job: a reply to agent AGENT was refused (QuestionClosed)\nby \"dan\" at TIME\nreply late: \"no\"\nquestion 1: \"Pin?\"")
 
 	// While the notifier is down, two replies are accepted, and one of them is deleted.
@@ -107,9 +106,11 @@ func TestAcceptedReplyIsSentWithoutItsJob(t *testing.T) {
 	s := cluster.Space(t)
 	webhook := subscribeToDecisions(t, s)
 	startNotifier(t, s)
-	reply := s.Reply("reply", "deleted", "x"+strings.Repeat("é", maxReplyBytes)).ForQuestion(2).Build()
+	reply := s.ReplyTo("reply", "deleted", harness.AnyDigest, "x"+strings.Repeat("é", maxReplyBytes)).Build()
 	s.Create(reply)
-	setStatus(t, s, "reply", v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseCompleted, CompletionTime: new(metav1.Now())})
+	accepted := v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseCompleted, CompletionTime: new(metav1.Now())}
+	accepted.Delivery.RepliesTo = v1alpha1.QuestionPosition{Number: 2, TaskID: "t-1"}
+	setStatus(t, s, "reply", accepted)
 	webhook.require(t, fmt.Sprintf("deleted: agent %s has accepted a reply\nby an unnamed user at TIME\nreply reply: \"x%s…\"\nquestion 2",
 		reply.Spec.AgentRef.Name, strings.Repeat("é", maxReplyBytes/2-1)))
 }

@@ -119,7 +119,7 @@ func TestEachTaskHasItsQuestionAndFailureAndAcceptedRepliesHaveNone(t *testing.T
 	s.Create(s.Reply("second", "d", "yes").Build())
 	s.AwaitPhase("d", v1alpha1.PhaseFailed)
 	s.AwaitPhase("second", v1alpha1.PhaseCompleted)
-	s.Create(s.Reply("last", "second", "a reply can't name a reply").Build())
+	s.Create(s.ReplyTo("last", "second", harness.AnyDigest, "a reply can't name a reply").Build())
 	webhook.require(t, "d/question-1", "d/failure", "d/retry-1-question-1", "d/retry-1-failure", "last/failure")
 }
 

@@ -61,7 +61,6 @@ func TestCompletedJobIsSentOnceWithItsResultAndALink(t *testing.T) {
 	}
 
 	s.Create(s.Script("asks", "ask=Sure?").MessageID("a").Build())
-	s.AwaitQuestion("asks", 1)
 	s.Create(s.Reply("reply", "asks", "yes").Build())
 	expect("asks", "", "result of a")
 	s.AwaitPhase("reply", v1alpha1.PhaseCompleted)
@@ -108,6 +107,7 @@ func leakyStatuses() map[string]v1alpha1.DelegationStatus {
 		"asks":      asking(0, confidentialWord, confidentialWord),
 	}
 	statuses["asks"].Questions[0].Reply = &v1alpha1.Reply{Name: "deleted", UID: "deleted", Time: new(metav1.Now())}
+	statuses["asks"].Questions[1].Digest = harness.AnyDigest
 	for _, status := range statuses {
 		for i := range status.Conditions {
 			status.Conditions[i].Message = confidentialWord
@@ -130,7 +130,7 @@ func TestNoNotificationHasAWordOfAConfidentialResult(t *testing.T) {
 	refused := statuses["failed"]
 	refused.Phase, refused.Delivery.RepliesTo = v1alpha1.PhaseRejected, v1alpha1.QuestionPosition{Number: 2, TaskID: "t-1"}
 	for name, job := range map[string]string{"refused": "asks", "orphan": "gone"} {
-		s.Create(s.Reply(name, job, "yes").Build())
+		s.Create(s.ReplyTo(name, job, harness.AnyDigest, "yes").Build())
 		setStatus(t, s, name, refused)
 	}
 	setStatus(t, s, "last", completed(0, "public"))
