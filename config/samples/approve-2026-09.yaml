@@ -1,3 +1,8 @@
+# A template for the reply to reconcile-2026-09. A reply names its question by a digest, so apply it after the agent
+# has asked. These commands read the digest and fill it in:
+#
+#   digest=$(kubectl get delegation reconcile-2026-09 --output 'jsonpath={.status.questions[-1].digest}')
+#   sed "s/DIGEST/$digest/" config/samples/approve-2026-09.yaml | kubectl apply -f -
 apiVersion: a2a.delegation.dev/v1alpha1
 kind: Delegation
 metadata:
@@ -8,10 +13,9 @@ spec:
   agentRef:
     name: finance
   messageId: m-72
-  # The reply waits until the agent asks. That works only without the approver policy and without fourEyes: both
-  # require continues.digest, which exists only after the agent has asked.
   continues:
     name: reconcile-2026-09
+    digest: "DIGEST"
   message:
     parts:
     - text: Approve

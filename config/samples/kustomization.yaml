@@ -1,12 +1,12 @@
-# One month-end reconciliation, the reply to its question, and a revision:
+# One month-end reconciliation and its revision:
 #
 #   kubectl apply -k config/samples
 #
+# The agent then asks for an approval. The reply is the second step, which approve-2026-09.yaml describes.
 # cardURL names a Service in the namespace default. Patch it if your agent is elsewhere.
 resources:
 - remoteagent.yaml
 - reconcile-2026-09.yaml
-- approve-2026-09.yaml
 - revise-2026-09.yaml
 configMapGenerator:
 - name: september

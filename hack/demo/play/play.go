@@ -83,7 +83,7 @@ func Up(ctx context.Context, o Options) error {
 
 	d.printTitle("The agent asks, and m-72 replies")
 	d.showFields(first, "{.status.question}")
-	d.kubectl("apply", "-f", samples, selectExample+"=approval")
+	d.applyTemplate("config/samples/" + approval + ".yaml")
 	d.watchUntil(v1alpha1.PhaseCompleted, approval, first)
 	d.conclude(d.get(first).Status.TaskID == d.get(approval).Status.TaskID,
 		"The reply went to the job's task, and the job has the results.")
@@ -92,7 +92,7 @@ func Up(ctx context.Context, o Options) error {
 	d.kubectl("delegation", "artifacts", first, "--show", "report.md")
 
 	d.printTitle("A message to a finished task, m-90, is never sent")
-	d.kubectl("apply", "-f", filepath.Join(d.Root, "config/samples/mistakes", lateQuestion+".yaml"))
+	d.applyTemplate("config/samples/mistakes/" + lateQuestion + ".yaml")
 	d.watchUntil(v1alpha1.PhaseRejected, lateQuestion)
 	d.showFields(lateQuestion, `{.status.conditions[?(@.type=="Ready")].message}`)
 

@@ -90,14 +90,40 @@ func (d *demo) awaitURL(program, file string) (url string) {
 	return url
 }
 
-// newKubectl returns a kubectl command that finds the cluster and the plugin.
-func (d *demo) newKubectl(args ...string) *exec.Cmd {
-	bin, err := filepath.Abs(filepath.Join(d.Root, "bin"))
-	d.check(err)
-	cmd := exec.CommandContext(d.ctx, filepath.Join(d.Cluster.Assets, "kubectl"), args...)
-	cmd.Env = append(os.Environ(), "KUBECONFIG="+d.Cluster.Kubeconfig, "PATH="+bin+":"+os.Getenv("PATH"))
+// newCommand returns a command that finds the cluster, kubectl and the plugin from any directory.
+func (d *demo) newCommand(program string, args ...string) *exec.Cmd {
+	abs := func(path string) string {
+		path, err := filepath.Abs(path)
+		d.check(err)
+		return path
+	}
+	cmd := exec.CommandContext(d.ctx, program, args...)
+	cmd.Env = append(os.Environ(), "KUBECONFIG="+abs(d.Cluster.Kubeconfig),
+		"PATH="+abs(filepath.Join(d.Root, "bin"))+":"+abs(d.Cluster.Assets)+":"+os.Getenv("PATH"))
 	cmd.Stderr = d.Out
 	return cmd
+}
+
+func (d *demo) newKubectl(args ...string) *exec.Cmd {
+	return d.newCommand(filepath.Join(d.Cluster.Assets, "kubectl"), args...)
+}
+
+// applyTemplate runs the commands in a sample's comment, so that the demo plays exactly what the sample documents.
+func (d *demo) applyTemplate(path string) {
+	text, err := os.ReadFile(filepath.Join(d.Root, path))
+	d.check(err)
+	var script string
+	for line := range strings.Lines(string(text)) {
+		if command, isCommand := strings.CutPrefix(line, "#   "); isCommand {
+			d.printf("$ %s", command)
+			script += command
+		}
+	}
+	shell := d.newCommand("bash", "-e", "-c", script)
+	shell.Dir, shell.Stdout = d.Root, d.Out
+	if err := shell.Run(); err != nil {
+		d.check(fmt.Errorf("the commands of %s: %w", path, err))
+	}
 }
 
 // kubectl runs a command and shows it with its output.
