@@ -50,8 +50,8 @@ func logReply(rc *reconciliation, job *v1alpha1.Delegation, outcome string) {
 	if job != nil {
 		details = append(details, "jobAuthor", job.Spec.Author, "taskId", job.Status.TaskID)
 	}
-	q := outbox.FindQuestionOf(d, job)
-	details = append(details, "questionNumber", q.Number, "questionDigest", cmp.Or(to.Digest, q.Digest),
+	q := cmp.Or(outbox.FindQuestionOf(d, job), &v1alpha1.Question{})
+	details = append(details, "questionNumber", q.Number, "questionDigest", to.Digest,
 		"question", q.Preview, "reply", string(written))
 	if journal, _ := outbox.ReadJournal(d); journal.Attempt != nil && journal.Attempt.Inputs != nil {
 		details = append(details, "inputDigests", journal.Attempt.Inputs)

@@ -73,7 +73,7 @@ func (r *DelegationReconciler) loadRelations(ctx context.Context, rc *reconcilia
 		if rc.related, err = r.readRelated(ctx, d, rc.agent.Endpoint); err != nil {
 			return err
 		}
-		if err = r.loadSendChecks(ctx, rc); err != nil {
+		if err = r.loadContext(ctx, rc); err != nil {
 			return err
 		}
 	}
@@ -83,17 +83,14 @@ func (r *DelegationReconciler) loadRelations(ctx context.Context, rc *reconcilia
 	return err
 }
 
-// loadSendChecks loads what is needed only before a message is sent: the other Delegations in its context or, for a
-// reply, whether the author policy is in force.
-func (r *DelegationReconciler) loadSendChecks(ctx context.Context, rc *reconciliation) (err error) {
-	switch d := rc.delegation; {
-	case d.Status.TaskID != "" || d.DeletionTimestamp != nil || rc.agent.Endpoint == "":
-	case d.Spec.Continues == nil:
-		to := outbox.Address(d, rc.related, rc.agent.NamesContexts)
-		rc.related.InContext, err = r.findInContext(ctx, d, to, rc.agent.Endpoint)
-	case rc.agent.NeedsFourEyes:
-		rc.related.AuthorPolicy, err = r.probeAuthorPolicy(ctx, d)
+// loadContext loads the other Delegations in the context of a job that may still be sent.
+func (r *DelegationReconciler) loadContext(ctx context.Context, rc *reconciliation) (err error) {
+	d := rc.delegation
+	if d.Spec.Continues != nil || d.Status.TaskID != "" || d.DeletionTimestamp != nil || rc.agent.Endpoint == "" {
+		return nil
 	}
+	to := outbox.Address(d, rc.related, rc.agent.NamesContexts)
+	rc.related.InContext, err = r.findInContext(ctx, d, to, rc.agent.Endpoint)
 	return err
 }
 

@@ -195,7 +195,7 @@ type DeliveryStatus struct {
 	// lastError says why the latest attempt or lookup didn't deliver the message. It is absent once the agent has it.
 	// +optional
 	LastError DeliveryError `json:"lastError,omitzero"`
-	// repliesTo is the question that a reply is for.
+	// repliesTo is the question that a reply is for. It is absent if the job hasn't shown a question with its digest.
 	// +optional
 	RepliesTo QuestionPosition `json:"repliesTo,omitzero"`
 	// cancellation is the agent's response to the request to cancel the task.
@@ -276,10 +276,10 @@ type QuestionPosition struct {
 	// +kubebuilder:validation:Maximum=2147483647
 	// +kubebuilder:validation:XValidation:rule="self >= 0",message="must be a whole number"
 	Number int32 `json:"number"`
-	// taskId is the task that asked the question. It is absent while the reply waits for a future question.
-	// +optional
+	// taskId is the task that asked the question.
+	// +required
 	// +kubebuilder:validation:MaxLength=1024
-	TaskID string `json:"taskId,omitempty"`
+	TaskID string `json:"taskId"`
 }
 
 // Reply identifies the Delegation that replies to a question. The operator reserves the question for this reply
@@ -370,8 +370,8 @@ type Question struct {
 	// +optional
 	// +kubebuilder:validation:MaxLength=4096
 	Preview string `json:"preview,omitempty"`
-	// digest identifies the question, for use in a reply's spec.continues.digest. It is a hash of the task's id, the
-	// question's number and its content. The query strings of links are left out.
+	// digest identifies the question, for use in a reply's spec.continues.digest. It has 16 hexadecimal digits, and is
+	// a hash of the task's id, the question's number and its content. The query strings of links are left out.
 	// +optional
 	// +kubebuilder:validation:MaxLength=128
 	Digest string `json:"digest,omitempty"`
@@ -379,11 +379,11 @@ type Question struct {
 	// +optional
 	Fingerprint QuestionFingerprint `json:"fingerprint,omitzero"`
 	// repeated is true if the task was still asking the previous question 30 seconds after it had accepted the reply.
-	// The agent may only be slow, so the operator sends a further reply only if it has this question's digest.
+	// The agent may only be slow.
 	// +optional
 	Repeated bool `json:"repeated,omitempty"`
 	// numberUncertain is true if the operator may have missed earlier questions, and can't count them in the task's
-	// history. The operator then sends a reply only if it has this question's digest.
+	// history. The question then gets a digest that no earlier question had.
 	// +optional
 	NumberUncertain bool `json:"numberUncertain,omitempty"`
 	// reply is the latest reply for which the operator has reserved the question.

@@ -106,8 +106,8 @@ type DelegationSpec struct {
 	// attempted is set by the operator with the first attempt, and can't be unset. Leave it out of manifests.
 	// +optional
 	Attempted bool `json:"attempted,omitempty"`
-	// continues makes this Delegation a reply to the question of another Delegation, the job. The operator sends the
-	// reply when the agent asks that question. If a question has several replies, it sends only the oldest.
+	// continues makes this Delegation a reply to the open question of another Delegation, the job. If a question has
+	// several replies, the operator sends only the oldest.
 	// A reply is Completed as soon as the agent has accepted it. Further questions and the results appear in the job.
 	// +optional
 	Continues *QuestionReference `json:"continues,omitempty"`
@@ -152,7 +152,6 @@ type JobSpec struct {
 	ContextID string `json:"contextId,omitempty"`
 	// author is the name of the user who creates the Delegation, as kubectl auth whoami shows it. An admission policy
 	// refuses any other name. It is immutable.
-	// The agent receives it in the message's metadata, under the key https://a2a.delegation.dev/author.
 	// +optional
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=512
@@ -378,6 +377,7 @@ type DelegationReference struct {
 }
 
 // QuestionReference names the question that a reply is for.
+// +kubebuilder:validation:XValidation:rule="has(self.digest) && self.digest.matches('^[0-9a-f]{16}$')",message="a reply needs the digest of the question that you have read, which has 16 hexadecimal digits: copy it from status.questions of the job, or use kubectl delegation reply",fieldPath=".digest"
 type QuestionReference struct {
 	// name is the name of the job whose task asks, in the same namespace. It can't be another reply.
 	// +required
@@ -385,20 +385,14 @@ type QuestionReference struct {
 	// +kubebuilder:validation:MaxLength=253
 	// +kubebuilder:validation:Pattern=`^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$`
 	Name string `json:"name"`
-	// question is the number of the question in the job's status.questions. The numbers start again with each task.
-	// It defaults to the question that is open when the operator first sees the reply. If no question is open then, it
-	// defaults to the next question.
+
+	// The rule above requires the digest, because the error for a field that is marked as required can't name a remedy.
+
+	// digest is the digest of the question, from the job's status.questions. It is required.
+	// The operator compares it with the task before each attempt. If the task doesn't ask that question, the reply is
+	// Rejected with the reason QuestionClosed.
 	// +optional
-	// +kubebuilder:validation:Minimum=1
-	// +kubebuilder:validation:Maximum=2147483647
-	// +kubebuilder:validation:XValidation:rule="self >= 1",message="must be a whole number"
-	Question int32 `json:"question,omitempty"`
-	// digest is the question's digest in status.questions. The operator compares it with the task before each attempt.
-	// If the question has changed, the reply is Rejected with the reason QuestionClosed.
-	// It is required with the approver policy, and at a RemoteAgent with fourEyes.
-	// +optional
-	// +kubebuilder:validation:MaxLength=71
-	// +kubebuilder:validation:Pattern=`^sha256:[0-9a-f]{64}$`
+	// +kubebuilder:validation:MaxLength=128
 	Digest string `json:"digest,omitempty"`
 }
 
@@ -456,7 +450,6 @@ type Resolution struct {
 	// +kubebuilder:validation:XValidation:rule="self >= 1",message="must be a whole number"
 	Attempt int32 `json:"attempt,omitempty"`
 	// author is the deciding user, as kubectl auth whoami shows it; an admission policy refuses other names.
-	// At a RemoteAgent with fourEyes it is required, and this user can't reply to the job's questions.
 	// +optional
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=512
@@ -500,7 +493,6 @@ type RetryRequest struct {
 	// +optional
 	Force bool `json:"force,omitempty"`
 	// author is the requesting user, as kubectl auth whoami shows it; an admission policy refuses other names.
-	// At a RemoteAgent with fourEyes it is required, and this user can't reply to the job's questions.
 	// +optional
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=512

@@ -48,8 +48,6 @@ const (
 	ScheduledTimeAnnotation = "a2a.delegation.dev/scheduled-time"
 	// DeduplicationExtensionURI is the card extension of agents that deduplicate by messageId.
 	DeduplicationExtensionURI = "https://a2a.delegation.dev/extensions/message-deduplication/v1"
-	// AuthorMetadataKey is the member of a message's metadata that has spec.author.
-	AuthorMetadataKey = "https://a2a.delegation.dev/author"
 	// MessageDigestMetadataKey is the member of a message's metadata that has the SHA-256 of spec.message, and
 	// InputsDigestMetadataKey the one that has the SHA-256 of its inputs except Secrets. The operator compares them when a
 	// task's history shows the messageId.

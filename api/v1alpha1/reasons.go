@@ -117,8 +117,6 @@ const (
 	ReasonInputChanged Reason = "InputChanged"
 	// ReasonJournalInvalid says that the journal was edited, or a newer manager has written it.
 	ReasonJournalInvalid Reason = "JournalInvalid"
-	// ReasonPolicyMissing says that spec.fourEyes needs the admission policy for authors, which isn't in force.
-	ReasonPolicyMissing Reason = "PolicyMissing"
 	// ReasonDependencyFailed says that another Delegation has failed or is Unknown, and a person may still resolve that.
 	ReasonDependencyFailed Reason = "DependencyFailed"
 	// ReasonOutcomeUnknown says that the agent may have the message, and the operator can't find out.
@@ -174,8 +172,8 @@ const (
 	ReasonInvalidReference Reason = "InvalidReference"
 	// ReasonQuestionClosed says that the task doesn't ask the reply's question any more.
 	ReasonQuestionClosed Reason = "QuestionClosed"
-	// ReasonFourEyes says that the RemoteAgent's spec.fourEyes forbids the message.
-	ReasonFourEyes Reason = "FourEyes"
+	// ReasonSelfApproval says that the RemoteAgent's spec.preventSelfApproval forbids the reply.
+	ReasonSelfApproval Reason = "SelfApproval"
 	// ReasonAbandoned says that a person has decided to leave the outcome unknown.
 	ReasonAbandoned Reason = "Abandoned"
 )
@@ -212,7 +210,6 @@ var reasonClasses = map[Reason]Class{
 	ReasonInvalidSpec:          ClassNeedsPerson,
 	ReasonInputChanged:         ClassNeedsPerson,
 	ReasonJournalInvalid:       ClassNeedsPerson,
-	ReasonPolicyMissing:        ClassNeedsPerson,
 	ReasonDependencyFailed:     ClassNeedsPerson,
 	ReasonOutcomeUnknown:       ClassNeedsPerson,
 	ReasonOverdue:              ClassNeedsPerson,
@@ -238,7 +235,7 @@ var reasonClasses = map[Reason]Class{
 	ReasonMessageIDInUse:         ClassFailed,
 	ReasonInvalidReference:       ClassFailed,
 	ReasonQuestionClosed:         ClassFailed,
-	ReasonFourEyes:               ClassFailed,
+	ReasonSelfApproval:           ClassFailed,
 	ReasonAbandoned:              ClassFailed,
 }
 

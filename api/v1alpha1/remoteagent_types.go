@@ -88,12 +88,10 @@ type RemoteAgentSpec struct {
 	// verification names the keys that may sign the agent's card. If absent, signatures aren't checked.
 	// +optional
 	Verification *Verification `json:"verification,omitempty"`
-	// fourEyes requires that a second person replies to a job's questions. The operator rejects a reply from a user who
-	// created the job, resolved it or requested a retry.
-	// Every Delegation, resolution and retry request then needs an author, and every reply needs the question's digest.
-	// The operator sends no replies while the admission policy that checks authors isn't in force.
+	// preventSelfApproval keeps the author of a job from replying to its questions. The operator rejects a reply unless
+	// the reply and its job both have a spec.author, and the two differ.
 	// +optional
-	FourEyes bool `json:"fourEyes,omitempty"`
+	PreventSelfApproval bool `json:"preventSelfApproval,omitempty"`
 	// suspend keeps the operator from starting new tasks at this agent, including retries. It still follows running
 	// tasks and sends replies. The deliveryDeadline of a waiting job keeps running.
 	// +optional

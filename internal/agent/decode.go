@@ -167,7 +167,7 @@ func decodeTask(o object) wire.Task {
 	return task
 }
 
-// decodeUserMessage reads what a history shows of the content and the author of a message.
+// decodeUserMessage reads what a history shows of the content of a message.
 func decodeUserMessage(entry object, id string) wire.UserMessage {
 	var texts []string
 	entry.forEach("parts", func(part gjson.Result) bool {
@@ -176,7 +176,7 @@ func decodeUserMessage(entry object, id string) wire.UserMessage {
 	})
 	// Users choose the other keys. So these are matched exactly, and after any number of others.
 	read := func(key string) string { return keepID(entry.get("metadata").Get(gjson.Escape(key)).Str) }
-	return wire.UserMessage{ID: id, Author: read(v1alpha1.AuthorMetadataKey), Content: wire.Content{
+	return wire.UserMessage{ID: id, Content: wire.Content{
 		Message: read(v1alpha1.MessageDigestMetadataKey), Inputs: read(v1alpha1.InputsDigestMetadataKey),
 		Text: wire.DigestText(texts),
 	}}

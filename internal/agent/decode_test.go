@@ -340,15 +340,15 @@ func TestDecodeUserMessages(t *testing.T) {
 	task := decodeTask(readObject(gjson.Parse(fmt.Sprintf(`{"id": "t-1", "status": {"state": "working"}, "history": [
 		{"messageId": "m-0", "role": "user", "taskId": "t-0"},
 		{"messageId": "m-1", "role": "ROLE_USER", "parts": [{"text": "pay "}, {"data": {}}, {"text": "100"}],
-		 "metadata": {%q: "anna", %q: "sha256:a", %q: "sha256:b"}},
+		 "metadata": {%q: "sha256:a", %q: "sha256:b"}},
 		{"messageId": "q-1", "role": "ROLE_AGENT", "parts": [{"text": "Sure?"}]},
 		{"messageId": "m-1", "role": "ROLE_USER"},
 		{"role": "user", "parts": [{"text": "without an id"}]},
 		{"messageId": "m\u0007", "role": "user"},
 		{"message_id": "m-2", "task_id": "t-1", "role": 1, "metadata": "none"}
-	]}`, v1alpha1.AuthorMetadataKey, v1alpha1.MessageDigestMetadataKey, v1alpha1.InputsDigestMetadataKey))))
+	]}`, v1alpha1.MessageDigestMetadataKey, v1alpha1.InputsDigestMetadataKey))))
 	content := wire.Content{Message: "sha256:a", Inputs: "sha256:b", Text: wire.DigestText([]string{"pay 100"})}
-	want := []wire.UserMessage{{ID: "m-1", Author: "anna", Content: content}, {ID: "m-2"}}
+	want := []wire.UserMessage{{ID: "m-1", Content: content}, {ID: "m-2"}}
 	if diff := cmp.Diff(want, task.UserMessages); diff != "" {
 		t.Errorf("-want +got:\n%s", diff)
 	}
@@ -359,9 +359,9 @@ func TestUsersCannotImitateOrHideTheOperatorsMetadata(t *testing.T) {
 	for n := range maxMembers {
 		members = append(members, fmt.Sprintf(`"a%d":0`, n))
 	}
-	members = append(members, `"https://a2a.delegation.dev/author":"eve"`, `"https://a2a.delegation.dev/author_":"bob"`)
+	members = append(members, `"https://a2a.delegation.dev/message-digest":"own"`, `"https://a2a.delegation.dev/message_digest":"imitated"`)
 	entry := readObject(gjson.Parse(`{"metadata":{` + strings.Join(members, ",") + `}}`))
-	if got := decodeUserMessage(entry, "m-1").Author; got != "eve" {
-		t.Errorf("the author is %q, want eve", got)
+	if got := decodeUserMessage(entry, "m-1").Content.Message; got != "own" {
+		t.Errorf("the digest is %q, want own", got)
 	}
 }

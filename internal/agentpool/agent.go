@@ -118,9 +118,9 @@ func readContract(ra *v1alpha1.RemoteAgent) Agent {
 			Caller:          digestCaller(ra),
 			NamesContexts:   contract.ContextID == v1alpha1.ContextIDServer,
 			MaxActiveTasks:  delivery.MaxActiveTasks, IsSuspended: ra.Spec.Suspend,
-			HasSessions:   ra.Spec.SessionHeader != "",
-			NeedsFourEyes: ra.Spec.FourEyes,
-			IsShared:      isShared(ra), Identity: outbox.Identity(auth.Identify(ra)),
+			HasSessions:          ra.Spec.SessionHeader != "",
+			PreventsSelfApproval: ra.Spec.PreventSelfApproval,
+			IsShared:             isShared(ra), Identity: outbox.Identity(auth.Identify(ra)),
 		},
 	}
 	if e := ra.Status.Endpoint; e != nil && !agent.CanListTasks(*e) {

@@ -81,7 +81,7 @@ func TestInputsDigestLeavesOutTheQueryOfALink(t *testing.T) {
 }
 
 func TestUsersCannotSetTheOperatorsMetadata(t *testing.T) {
-	for _, key := range []string{v1alpha1.AuthorMetadataKey, v1alpha1.MessageDigestMetadataKey, v1alpha1.InputsDigestMetadataKey} {
+	for _, key := range []string{v1alpha1.MessageDigestMetadataKey, v1alpha1.InputsDigestMetadataKey} {
 		d := delegation(text("a"))
 		d.Spec.Message.Metadata = object(fmt.Sprintf(`{%q: "forged"}`, key))
 		if _, err := Build(d, outbox.Envelope{}, nil); !errors.Is(err, ErrInvalid) || !strings.Contains(err.Error(), key) {

@@ -118,7 +118,7 @@ func Build(d *v1alpha1.Delegation, to outbox.Envelope, source Source) (*Message,
 		}
 	}
 	content := wire.Content{Message: DigestSpec(d), Inputs: digestInputs(d, m.Parts), Text: digestTexts(m.Parts)}
-	if err := addOwnMetadata(m, d.Spec.Author, content); err != nil {
+	if err := addOwnMetadata(m, content); err != nil {
 		return nil, err
 	}
 	if err := checkInline(&d.Spec.Message); err != nil {
@@ -144,16 +144,14 @@ func encodedLen(text string) int {
 // ownMetadataPrefix begins each key that the operator adds to a message's metadata.
 const ownMetadataPrefix = "https://a2a.delegation.dev/"
 
-// addOwnMetadata adds the members that agents and the operator trust. So a user can't set them.
-func addOwnMetadata(m *a2a.Message, author string, content wire.Content) error {
+// addOwnMetadata adds the digests with which the operator recognizes the message in a task. A user can't set them.
+func addOwnMetadata(m *a2a.Message, content wire.Content) error {
 	for _, key := range slices.Sorted(maps.Keys(m.Metadata)) {
 		if strings.HasPrefix(strings.ToLower(key), ownMetadataPrefix) { // an agent may ignore case and punctuation
-			return fmt.Errorf("spec.message.metadata: %w: remove %.100q, which only the operator sets; "+
-				"the author goes into spec.author", ErrInvalid, key)
+			return fmt.Errorf("spec.message.metadata: %w: remove %.100q, which only the operator sets", ErrInvalid, key)
 		}
 	}
 	for _, member := range [][2]string{
-		{v1alpha1.AuthorMetadataKey, author},
 		{v1alpha1.MessageDigestMetadataKey, content.Message},
 		{v1alpha1.InputsDigestMetadataKey, content.Inputs},
 	} {

@@ -258,7 +258,7 @@ func (dec *decision) hasOtherBody() bool {
 // anyway. No timer sends it, since the agent would respond the same. It returns nil if the message may be sent.
 func (dec *decision) awaitCorrection() Step {
 	wantsResend := dec.isResolutionNew() && dec.spec.Resolution.Action == v1alpha1.ResolutionResend &&
-		dec.isAboutLatestAttempt(dec.spec.Resolution) && !dec.lacksResolutionAuthor(dec.spec.Resolution)
+		dec.isAboutLatestAttempt(dec.spec.Resolution)
 	switch {
 	case wantsResend:
 		return dec.carryOutResolution(dec.spec.Resolution)

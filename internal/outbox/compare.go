@@ -15,11 +15,9 @@ import (
 // another message, and a Delegation that says "pay 900" must not take the result of "pay 100".
 
 // mayGetEarlierTask reports whether the agent may respond to the message with the task of an earlier Delegation. An
-// agent may deduplicate without saying so, or for longer than it lists its tasks. With spec.fourEyes this is assumed
-// for every job.
+// agent may deduplicate without saying so, or for longer than it lists its tasks.
 func (dec *decision) mayGetEarlierTask() bool {
-	isSuspect := dec.Agent.NeedsFourEyes || (dec.Agent.Deduplicates && !dec.hasIDFromUID())
-	return dec.mayExistAlready() || (isSuspect && dec.spec.Continues == nil)
+	return dec.mayExistAlready() || (dec.Agent.Deduplicates && !dec.hasIDFromUID() && dec.spec.Continues == nil)
 }
 
 // isEarlierTask reports whether a task is certainly older than every attempt of this Delegation that may have arrived.
@@ -40,8 +38,6 @@ func (dec *decision) compareWithMessage(t *wire.Task) (difference string, isComp
 		return "another spec.message", true
 	case knownToDiffer(shown.Content.Inputs, own.Inputs):
 		return "other inputs", true
-	case dec.Agent.NeedsFourEyes && shown.Content.Message != "" && shown.Author != dec.spec.Author:
-		return "another author", true
 	case shown.Content.Message != "":
 		return "", true
 	}
@@ -51,7 +47,7 @@ func (dec *decision) compareWithMessage(t *wire.Task) (difference string, isComp
 	if mayBeEarlier && knownToDiffer(shown.Content.Text, own.Text) {
 		return "another text", true
 	}
-	return "", shown.Content.Text != "" && own.Text != "" && !dec.Agent.NeedsFourEyes
+	return "", shown.Content.Text != "" && own.Text != ""
 }
 
 func (dec *decision) hasInputs() bool {
@@ -63,23 +59,11 @@ func (dec *decision) findMismatch(r *Result) *Problem {
 	if r == nil || r.Task == nil {
 		return nil
 	}
-	switch difference, isCompared := dec.compareWithMessage(r.Task); {
-	case difference != "":
-		return dec.explain(textOtherMessage, "task", r.Task.ID, "message", dec.envelope.MessageID, "difference", difference)
-	case !isCompared && dec.Agent.NeedsFourEyes && dec.spec.Continues == nil &&
-		(dec.isEarlierTask(r.Task) || dec.mayBeForged(r.Task)):
-		return dec.explain(textUnknownAuthor, "task", r.Task.ID, "message", dec.envelope.MessageID)
+	difference, _ := dec.compareWithMessage(r.Task)
+	if difference == "" {
+		return nil
 	}
-	return nil
-}
-
-// mayBeForged reports whether somebody else may have created the task by using the messageId first: the id was
-// predictable, and the task has another text or context than the message. A lookup misses a task in another context,
-// but a deduplicating agent returns it anyway.
-func (dec *decision) mayBeForged(t *wire.Task) bool {
-	hasOtherContext := !dec.Agent.NamesContexts && knownToDiffer(t.ContextID, dec.envelope.ContextID)
-	hasOtherText := knownToDiffer(t.FindUserMessage(dec.envelope.MessageID).Content.Text, dec.Body.Content.Text)
-	return (!dec.hasIDFromUID() || dec.retry.Number > 0) && (hasOtherContext || hasOtherText)
+	return dec.explain(textOtherMessage, "task", r.Task.ID, "message", dec.envelope.MessageID, "difference", difference)
 }
 
 // isNewMismatch reports whether a mismatch still has to be written. It is false if a lookup only shows the mismatch

@@ -18,14 +18,14 @@ import (
 func paying() *world {
 	w := newWorld()
 	w.Body.Content = wire.Content{Message: "pay 900", Inputs: "invoice 2", Text: "text 900"}
-	w.Delegation.Spec.Message.Parts, w.Delegation.Spec.Author = []v1alpha1.Part{{ValueFrom: &v1alpha1.ValueSource{}}}, "anna"
+	w.Delegation.Spec.Message.Parts = []v1alpha1.Part{{ValueFrom: &v1alpha1.ValueSource{}}}
 	return w
 }
 
 // shown makes a call the only one that was made. It shows a task that has completed a day ago, with the message.
 func (w *world) shown(operation Operation, content wire.Content, changes ...func(*wire.Task)) *world {
 	task := w.task(operation, "t-5a", v1alpha1.TaskStateCompleted, start.AddDate(0, 0, -1)).Result.Task
-	task.History, task.UserMessages = []string{"m-71"}, []wire.UserMessage{{ID: "m-71", Content: content, Author: "anna"}}
+	task.History, task.UserMessages = []string{"m-71"}, []wire.UserMessage{{ID: "m-71", Content: content}}
 	for _, change := range changes {
 		change(task)
 	}
@@ -48,11 +48,6 @@ func TestAFoundTaskIsCompared(t *testing.T) {
 	}
 	refused := func(name string, w *world, why string) row {
 		return resting(name, w, v1alpha1.PhaseRejected, v1alpha1.ReasonMessageIDInUse, names(why), hasTaskID(""))
-	}
-	fourEyes := func() *world {
-		w := paying()
-		w.Agent.NeedsFourEyes = true
-		return w
 	}
 	sent := func() *world { return paying().deduplicating().journalled(1) }
 	open := func() *world { return paying().recorded(1, wire.Ambiguous).at(time.Minute) }
@@ -79,10 +74,6 @@ func TestAFoundTaskIsCompared(t *testing.T) {
 			"the agent has the message"),
 		calling("the inputs of a failed task aren't compared, since its retry may have read others",
 			paying().shown(ListTasks, otherInputs, func(t *wire.Task) { t.State = v1alpha1.TaskStateFailed }), ListTasks, looksFor("m-71-retry-1")),
-		bound("four eyes bind a task of the same author", fourEyes().shown(ListTasks, same), "already had the same message"),
-		refused("four eyes refuse a task of another author", fourEyes().shown(ListTasks, same, func(t *wire.Task) { t.UserMessages[0].Author = "ben" }),
-			"another author"),
-		refused("four eyes refuse a task that can't be compared", fourEyes().shown(ListTasks, wire.Content{Text: same.Text}), "who wrote that message"),
 		resting("Adopt is refused if the digests differ", adopting().shown(GetTask, other), unknown, reason, names("Decide again")),
 		row{name: "Adopt builds the message to compare it", world: unbuilt, want: BuildMessage{}, phase: unknown, reason: reason},
 		resting("Adopt overrules a text that differs", adopting().shown(GetTask, otherText), v1alpha1.PhaseCompleted, v1alpha1.ReasonCompleted),

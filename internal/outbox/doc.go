@@ -71,7 +71,6 @@
 //	checks.go       what keeps a message from being sent
 //	context.go      the messages of one context take turns
 //	place.go        the queue for maxActiveTasks
-//	four_eyes.go    who may reply
 //	lookup.go       lookups before a message is sent
 //	contract.go     when a copy is safe, and when a lookup is proof
 //	question.go     how a job recognizes and numbers the questions of its task

@@ -39,18 +39,15 @@ type Journal struct {
 	// FoundAt is the digest of the endpoint at which a lookup found the task, if no attempt went to that endpoint. It also
 	// proves that the work has begun, so that a restore without the status doesn't send the message.
 	FoundAt string
-	// EarlierAuthors are the authors of all resolutions and retry requests but the latest. WriteJournal sets them.
-	EarlierAuthors []string
 }
 
 // journalJSON is the form of a Journal in its annotation.
 type journalJSON struct {
 	*Attempt
-	Retry          Retry                      `json:"retry,omitzero"`
-	Resolution     *v1alpha1.ResolutionStatus `json:"resolution,omitempty"`
-	End            *End                       `json:"end,omitempty"`
-	FoundAt        string                     `json:"foundAt,omitempty"`
-	EarlierAuthors []string                   `json:"earlierAuthors,omitempty"`
+	Retry      Retry                      `json:"retry,omitzero"`
+	Resolution *v1alpha1.ResolutionStatus `json:"resolution,omitempty"`
+	End        *End                       `json:"end,omitempty"`
+	FoundAt    string                     `json:"foundAt,omitempty"`
 }
 
 // End is the journal's record of a Delegation that has finished without a task of its own. Without this record, a
@@ -95,9 +92,6 @@ type Retry struct {
 
 func (r Retry) isAutomatic() bool { return r.Number > 0 && !r.IsRequested }
 
-// lacksAuthor reports whether the last retry request has no author.
-func (r Retry) lacksAuthor() bool { return r.Request > 0 && r.Author == "" }
-
 // Attempt is the journal's record of the latest attempt to deliver a message.
 type Attempt struct {
 	// Number counts from 1, and doesn't start again with a retry.
@@ -136,10 +130,6 @@ type Attempt struct {
 	// Before is the agent's timestamp of the question that the message replies to. If the task still has that timestamp,
 	// the reply may not have arrived.
 	Before *time.Time `json:"before,omitempty"`
-	// Question is the digest of that question's message. It recognizes the question if the job has lost its status.
-	Question string `json:"question,omitempty"`
-	// After is the id of the last user message before that question. Any later user message is a reply to the question.
-	After string `json:"after,omitempty"`
 }
 
 // Contract is what an agent has promised about an attempt. A later promise says nothing about that attempt.
@@ -159,10 +149,9 @@ func (a *Attempt) isRestoredIn(d *v1alpha1.Delegation) bool {
 	return a.Object != "" && a.Object != d.UID
 }
 
-// WriteJournal replaces the journal of d. It keeps the authors of the earlier journal.
+// WriteJournal replaces the journal of d.
 func WriteJournal(d *v1alpha1.Delegation, j Journal) error {
-	earlier, _ := ReadJournal(d)
-	text, err := json.Marshal(journalJSON{j.Attempt, j.Retry, j.Resolution, j.End, j.FoundAt, collectAuthors(earlier, j)})
+	text, err := json.Marshal(journalJSON{j.Attempt, j.Retry, j.Resolution, j.End, j.FoundAt})
 	if err != nil {
 		return fmt.Errorf("journal of %s/%s: %w", d.Namespace, d.Name, err)
 	}
@@ -197,7 +186,7 @@ func ReadJournal(d *v1alpha1.Delegation) (Journal, error) {
 	if err != nil {
 		return Journal{}, fmt.Errorf("annotation %s: %w", v1alpha1.AttemptAnnotation, err)
 	}
-	return Journal{j.Attempt, j.Retry, j.Resolution, j.End, j.FoundAt, j.EarlierAuthors}, nil
+	return Journal{j.Attempt, j.Retry, j.Resolution, j.End, j.FoundAt}, nil
 }
 
 // HasBegun reports whether the journal of d records an attempt, a retry or a found task. An unreadable journal counts

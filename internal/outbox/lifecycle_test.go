@@ -38,9 +38,23 @@ func jobIn(state v1alpha1.TaskState) *v1alpha1.Delegation {
 func replyTo(state v1alpha1.TaskState) *world {
 	w := withGeneratedID()
 	w.Delegation.Spec.ContextID = ""
-	w.Delegation.Spec.Continues = &v1alpha1.QuestionReference{Name: "job"}
 	w.Related.Job = jobIn(state)
+	w.Delegation.Spec.Continues = nameLatestQuestion(w.Related.Job)
 	return w.verified()
+}
+
+// nameLatestQuestion returns what a person writes into spec.continues who has read the job's latest question.
+func nameLatestQuestion(job *v1alpha1.Delegation) *v1alpha1.QuestionReference {
+	if q := job.Status.LatestQuestion(); q != nil {
+		return &v1alpha1.QuestionReference{Name: job.Name, Digest: q.Digest}
+	}
+	return &v1alpha1.QuestionReference{Name: job.Name, Digest: "cccccccccccccccc"}
+}
+
+// readAgain makes the reply one to the job's latest question.
+func (w *world) readAgain() *world {
+	w.Delegation.Spec.Continues = nameLatestQuestion(w.Related.Job)
+	return w
 }
 
 // claimedBy gives the job's latest question to a reply.
@@ -61,7 +75,9 @@ func (w *world) marked() *world {
 // askedAgain adds a further question to the job.
 func (w *world) askedAgain() *world {
 	s := &w.Related.Job.Status
-	s.Questions = append(s.Questions, v1alpha1.Question{Number: countQuestions(s) + 1})
+	next := v1alpha1.Question{Number: countQuestions(s) + 1}
+	next.Digest = digestQuestion(s.TaskID, &next)
+	s.Questions = append(s.Questions, next)
 	return w
 }
 
@@ -74,7 +90,7 @@ func (w *world) besideReply(other *v1alpha1.Delegation) *world {
 func otherReply(phase v1alpha1.Phase) *v1alpha1.Delegation {
 	return &v1alpha1.Delegation{
 		ObjectMeta: metav1.ObjectMeta{Namespace: "books", Name: "other", UID: "uid-0"},
-		Spec:       v1alpha1.DelegationSpec{Continues: &v1alpha1.QuestionReference{Name: "job"}},
+		Spec:       v1alpha1.DelegationSpec{Continues: nameLatestQuestion(jobIn(v1alpha1.TaskStateInputRequired))},
 		Status:     v1alpha1.DelegationStatus{Phase: phase},
 	}
 }
@@ -119,10 +135,9 @@ func continuationRows() []row {
 	chain.Related.Job.Spec.Continues = &v1alpha1.QuestionReference{Name: "first"}
 	foreign := replyTo(input)
 	foreign.Related.Job.Spec.AgentRef.Name = "elsewhere"
-	asksAgain := replyTo(input).claimedBy(otherReply(v1alpha1.PhaseSending)).marked().askedAgain()
-	unknown := replyTo(input).claimedBy(otherReply(v1alpha1.PhaseUnknown)).askedAgain()
+	asksAgain := replyTo(input).claimedBy(otherReply(v1alpha1.PhaseSending)).marked().askedAgain().readAgain()
+	unknown := replyTo(input).claimedBy(otherReply(v1alpha1.PhaseUnknown)).askedAgain().readAgain()
 	second := replyTo(input).claimedBy(otherReply(v1alpha1.PhaseCompleted)).marked()
-	second.Delegation.Spec.Continues.Question = 1
 	gone := replyTo(input).claimedBy(otherReply(v1alpha1.PhaseSending))
 	gone.Related.Replier = nil
 	abandoned := otherReply(v1alpha1.PhaseUnknown)
@@ -149,7 +164,7 @@ func continuationRows() []row {
 		{name: "a question's timestamp in whole seconds isn't journaled as proof", world: coarse, want: Call{Operation: SendMessage}, check: noProof},
 		{name: "a reply claims a request for credentials before it is sent", world: replyTo(v1alpha1.TaskStateAuthRequired), want: UpdateJob{}},
 		pending("a reply waits while the Delegation that it continues doesn't exist", missing, v1alpha1.ReasonWaitingForObjects, "doesn't exist"),
-		pending("a reply waits until the task asks", replyTo(v1alpha1.TaskStateWorking), v1alpha1.ReasonWaitingForDelegation, "when the task asks"),
+		resting("a reply to a task that doesn't ask is rejected", replyTo(v1alpha1.TaskStateWorking), v1alpha1.PhaseRejected, v1alpha1.ReasonQuestionClosed),
 		pending("a reply waits for an older reply to the same task", ahead, v1alpha1.ReasonWaitingForDelegation, "an older reply"),
 		pending("a reply waits while another reply has the claim", replyTo(input).claimedBy(otherReply(v1alpha1.PhaseSending)), v1alpha1.ReasonWaitingForDelegation, "is on its way"),
 		pending("a reply waits while the reply with the claim is Unknown, even if the agent asks again", unknown, v1alpha1.ReasonWaitingForDelegation, "is on its way"),

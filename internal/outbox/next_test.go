@@ -641,7 +641,6 @@ func TestCallsThatWaitForASlotHaveAnEnd(t *testing.T) {
 // TestNoPauseForAnUnreachableAgentExceeds30Seconds plays an outage of an hour. Nothing wakes a Delegation when its agent is back.
 func TestNoPauseForAnUnreachableAgentExceeds30Seconds(t *testing.T) {
 	verifying := replyToJob(askingJob())
-	verifying.Delegation.Spec.Continues.Digest = verifying.Related.Job.Status.OpenQuestion().Digest
 	duplicate := newWorld().bound(v1alpha1.TaskStateCompleted)
 	duplicate.Delegation.Status.Delivery.Duplicates = []v1alpha1.DuplicateTask{{TaskID: "t-5b"}}
 	adopting := unknownFor(0).withSpec(func(s *v1alpha1.DelegationSpec) {

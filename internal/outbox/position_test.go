@@ -4,6 +4,7 @@
 package outbox
 
 import (
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -68,46 +69,43 @@ func TestDigestOfAQuestionCoversItsPosition(t *testing.T) {
 }
 
 func TestReplyAfterARestoreOrRebuild(t *testing.T) {
-	numbered := func(job *world, number int32) *world {
-		return replyToJob(job).withSpec(func(s *v1alpha1.DelegationSpec) { s.Continues.Question = number })
-	}
-	withDigest := func(job *world) *world {
-		return replyToJob(job).withSpec(func(s *v1alpha1.DelegationSpec) { s.Continues.Digest = job.Delegation.Status.OpenQuestion().Digest })
-	}
 	rejected := func(name string, w *world, why string) row {
 		return resting(name, w, v1alpha1.PhaseRejected, v1alpha1.ReasonQuestionClosed, names(why))
 	}
-	restored := askingJob().restored().lookup(v1alpha1.LookupBestEffort).
-		add(CallKey{Operation: ListTasks}, wire.Exchange{Outcome: wire.Accepted, Task: askingTask(firstQuestion, withHistory())}).advance()
+	fromGit := func(job *world) *world {
+		return replyToJob(job).withSpec(func(s *v1alpha1.DelegationSpec) { s.Continues = nameLatestQuestion(askingJob().Delegation) })
+	}
 	overtaken := askingTask(firstQuestion, withHistory("r-1"))
-	unpolled := replyToJob(askingJob())
-	unpolled.Calls = nil
 	lost := replyToJob(askingJob()).deduplicating().sendNext(wire.Ambiguous).advance().at(time.Minute)
 	repeating := askingJob().polled(askingTask(firstQuestion, withHistory("r-1"))).advance()
 	askedAgain := askingTask(firstQuestion, withHistory("r-1"), func(t *wire.Task) { t.State = v1alpha1.TaskStateAuthRequired })
-	const unseen = "hasn't seen all questions"
 	runRows(t,
-		rejected("a reply with neither number nor digest is rejected after a rebuild", replyToJob(rebuiltJob(withHistory())), unseen),
-		rejected("a reply with neither number nor digest is rejected after a restore", replyToJob(restored), unseen),
-		rejected("a reply to an earlier number is rejected", numbered(rebuiltJob(withHistory("r-1")), 1), "asks something else"),
-		calling("a reply to a certain number is sent", numbered(rebuiltJob(withHistory("r-1")), 2), SendMessage),
-		rejected("a reply to an uncertain number is rejected", numbered(rebuiltJob(), 1), unseen),
-		calling("a reply with the digest is sent although the number is uncertain", withDigest(rebuiltJob()), SendMessage),
-		calling("a reply without a digest polls the task first", unpolled, GetTask),
+		calling("an earlier reply is sent if the history shows that its question is still open", fromGit(rebuiltJob(withHistory())), SendMessage),
+		rejected("an earlier reply is rejected if the history shows that the same words are a later question", fromGit(rebuiltJob(withHistory("r-1"))),
+			"asks something else"),
+		rejected("an earlier reply is rejected if the position of the question is uncertain", fromGit(rebuiltJob()), "asks something else"),
+		calling("a new reply is sent although the position is uncertain", replyToJob(rebuiltJob()), SendMessage),
 		rejected("a reply is rejected if the poll shows a reply that the job's status lacks", replyToJob(askingJob()).polled(overtaken), "asks something else"),
-		rejected("a reply to a repeated question is rejected if the task has gone on", withDigest(repeating).polled(askedAgain), "asks something else"),
-		resting("a reply with a digest waits while the task is too large to show its question",
-			withDigest(askingJob()).polled(askingTask("", withoutMessage, func(t *wire.Task) { t.IsCutOff = true })),
+		rejected("a reply to a repeated question is rejected if the task has gone on", replyToJob(repeating).polled(askedAgain), "asks something else"),
+		resting("a reply waits while the task is too large to show its question",
+			replyToJob(askingJob()).polled(askingTask("", withoutMessage, func(t *wire.Task) { t.IsCutOff = true })),
 			v1alpha1.PhasePending, v1alpha1.ReasonAgentUnreachable, names(wire.CodeResponseTooLarge)),
 		resting("no copy is sent if the poll shows another reply", lost.polled(overtaken), v1alpha1.PhaseUnknown, v1alpha1.ReasonOutcomeUnknown),
 	)
 }
 
-// A reply without a digest could reach the question of a later task.
 func TestConditionSuggestsAReplyWithTheQuestionsDigest(t *testing.T) {
 	status := &askingJob().Delegation.Status
 	message := meta.FindStatusCondition(status.Conditions, v1alpha1.ConditionReady).Message
-	if want := "question: 1, digest: " + status.OpenQuestion().Digest + "}"; !strings.Contains(message, want) {
+	if want := "digest: " + status.OpenQuestion().Digest + "}"; !strings.Contains(message, want) {
 		t.Errorf("the condition says %q; want a reply with %q", message, want)
+	}
+}
+
+func TestDigestOfAQuestionIsNeverANumberInYAML(t *testing.T) {
+	for number := range int32(100) {
+		if digest := digestQuestion("t-5a", &v1alpha1.Question{Number: number}); !regexp.MustCompile(`^[a-f][0-9a-f]{15}$`).MatchString(digest) {
+			t.Errorf("the digest is %s, want 16 hexadecimal digits that begin with a letter", digest)
+		}
 	}
 }

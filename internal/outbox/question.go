@@ -101,8 +101,8 @@ func (dec *decision) recordQuestion(s *statusDraft, r *Result) bool {
 	if t.State.Interrupted() {
 		kind = dec.classifyQuestion(r)
 	}
-	// If the task moves on from a repeated question without a reply, the agent was only slow. That entry must not count,
-	// or a reply that was written for question 3 would reach question 2.
+	// If the task moves on from a repeated question without a reply, the agent was only slow. The agent never asked
+	// that question, so its entry is dropped.
 	if q := s.LatestQuestion(); q != nil && q.Repeated && kind == newQuestion && !dec.mayHaveReply(q) {
 		s.Questions = s.Questions[:len(s.Questions)-1]
 	}
@@ -246,7 +246,9 @@ func digestQuestion(task string, q *v1alpha1.Question) string {
 	if q.NumberUncertain {
 		text = fmt.Appendf(text, " %d", q.Time.Unix())
 	}
-	return fmt.Sprintf("sha256:%x", sha256.Sum256(text))
+	hash := sha256.Sum256(text)
+	hash[0] |= 0xc0 // the first digit becomes a letter, so that YAML never reads a digest as a number
+	return hex.EncodeToString(hash[:8])
 }
 
 // digestParts returns "" for no parts. It leaves out the query of a URL, since signed URLs differ in each response.

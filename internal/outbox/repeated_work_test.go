@@ -54,12 +54,6 @@ func TestRetryNeedsForceIfADuplicateHasCompleted(t *testing.T) {
 	}
 }
 
-func TestReplyThatSkipsTheOpenQuestionOfAFoundTaskIsRejected(t *testing.T) {
-	w := replyToJob(rebuiltJob()).add(CallKey{SearchTask, "t-5a"}, wire.Exchange{Outcome: wire.Absent})
-	w.Delegation.Spec.Continues.Question = countQuestions(&w.Related.Job.Status) + 1
-	runRows(t, resting("it has only a number", w, v1alpha1.PhaseRejected, v1alpha1.ReasonQuestionClosed))
-}
-
 func TestTaskWithoutHistoryInTheGeneratedContextHoldsTheMessageBack(t *testing.T) {
 	rebuilt := func() *world {
 		return newWorld().withSpec(func(s *v1alpha1.DelegationSpec) { s.ContextID = "" }).notFound().code(wire.CodeHistoryMissing)

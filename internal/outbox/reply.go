@@ -4,8 +4,6 @@
 package outbox
 
 import (
-	"cmp"
-	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -14,57 +12,29 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
 )
 
-// This file sends replies. A reply is one message to one question of a job's task. The reply waits for that question,
-// checks that the agent still asks it, and claims it in the job's status. Only then is it sent. The agent's response is
-// written to the job, and the same write marks the question as replied. After that the reply is Completed, and only the
-// job polls the task.
+// This file sends replies. A reply is one message to the question that has its digest. The reply checks that the agent
+// still asks that question, and claims it in the job's status. Only then is it sent. The agent's response is written to
+// the job, and the same write marks the question as replied. After that the reply is Completed, and only the job polls
+// the task.
 
-// findQuestion returns the number and the task of the question that a reply is for. If the spec names no question, that
-// is the open question, or else the next question. The reply's claim or its first status write fixes the number. The
-// task is only fixed once it has asked that question, so a reply that was created in advance can wait for the task of a
-// retry.
-func findQuestion(reply, job *v1alpha1.Delegation) v1alpha1.QuestionPosition {
-	position := reply.Status.Delivery.RepliesTo
-	if position.TaskID != "" {
-		return position
-	}
-	if q := findClaimOf(job, reply); q != nil {
-		return v1alpha1.QuestionPosition{Number: q.Number, TaskID: job.Status.TaskID}
-	}
-	asked, open := countQuestions(&job.Status), job.Status.OpenQuestion()
-	if hasTaskEnded(job) {
-		asked = 0 // only the questions of a later task can get a reply
-	}
-	fallback := asked + 1
-	if open != nil {
-		fallback = open.Number
-	}
-	named := cmp.Or(reply.Spec.Continues.Question, position.Number)
-	position.Number = cmp.Or(named, fallback)
-	if open != nil && open.Number == position.Number && (named == 0 || acceptsReply(open, reply)) {
-		position.TaskID = job.Status.TaskID
-	}
-	return position
-}
-
-// FindQuestionOf returns the question that a reply is for. If the job doesn't show it, only the number is set.
-func FindQuestionOf(reply, job *v1alpha1.Delegation) v1alpha1.Question {
+// FindQuestionOf returns the question that a reply is for; nil if the job is nil or doesn't show that question.
+// A claim counts too, because the digest of a claimed question changes if the agent adds a result to it.
+func FindQuestionOf(reply, job *v1alpha1.Delegation) *v1alpha1.Question {
 	if job == nil {
-		return v1alpha1.Question{Number: reply.Spec.Continues.Question}
+		return nil
 	}
-	number, digest := findQuestion(reply, job).Number, reply.Spec.Continues.Digest
-	for _, q := range job.Status.Questions {
-		if q.Number == number && !knownToDiffer(q.Digest, digest) {
+	for i := range job.Status.Questions {
+		if q := &job.Status.Questions[i]; q.Digest == reply.Spec.Continues.Digest || isClaimOf(q, reply) {
 			return q
 		}
 	}
-	return v1alpha1.Question{Number: number}
+	return nil
 }
 
-// acceptsReply reports whether a question accepts a reply. A repeated question only accepts a reply with a digest,
-// since the author of any other reply may not have seen the repetition.
-func acceptsReply(q *v1alpha1.Question, reply *v1alpha1.Delegation) bool {
-	return !q.Repeated || reply.Spec.Continues.Digest != ""
+// isQuestionOpen reports whether the job's status shows that the task waits for a reply to this reply's question.
+func (dec *decision) isQuestionOpen() bool {
+	job := dec.Related.Job
+	return job != nil && job.Status.OpenQuestion() != nil && job.Status.OpenQuestion().Digest == dec.spec.Continues.Digest
 }
 
 // FindClaim returns the latest reply that has claimed a question of the job's task; nil if there is none.
@@ -111,25 +81,21 @@ func (dec *decision) checkJob() *Problem {
 	return dec.checkSameContext(job, name)
 }
 
-// explainNoOpenTask says why a job has no task that takes the reply, and whether a later task may take it.
+// explainNoOpenTask says why a job has no task that takes the reply. The reply only waits if the job may still find the
+// task that asked, after a restore or a rebuild.
 func (dec *decision) explainNoOpenTask(job *v1alpha1.Delegation) *Problem {
-	hasNoTask := dec.attempt == nil && findQuestion(dec.Delegation, job).TaskID == ""
-	isInAdvance := hasNoTask && dec.spec.Continues.Digest == ""
+	hasSeenQuestion := dec.attempt != nil || dec.status.Delivery.RepliesTo.TaskID != "" ||
+		FindQuestionOf(dec.Delegation, job) != nil
 	switch {
-	case !StaysFinished(job) && (isInAdvance || (hasNoTask && hasMissedTaskStart(job)) || len(listTasks(job)) == 0):
-		// After a restore or a rebuild, the job may still find the task that the reply is for.
+	case !StaysFinished(job) && (len(listTasks(job)) == 0 || (hasMissedTaskStart(job) && !hasSeenQuestion)):
 		return dec.explain(textNotBound, "target", job.Name)
-	case isInAdvance && CanRetry(job):
-		return ExplainFailedDependency(job)
 	case job.Status.Phase == v1alpha1.PhaseCompleted && job.Status.TaskID != "":
 		return dec.explain(textTaskEnded, "task", job.Status.TaskID, "state", string(job.Status.State), "target", job.Name)
-	case isInAdvance && job.Status.TaskID == "":
-		return dec.explain(textNoTask, "target", job.Name)
 	}
 	return dec.explain(textTaskGone, "target", job.Name)
 }
 
-// claimQuestion waits for the question that the message replies to, and claims it. It returns nil if it may be sent.
+// claimQuestion claims the question that the message replies to. It returns nil if the message may be sent.
 func (dec *decision) claimQuestion() Step {
 	if dec.spec.Continues == nil {
 		return nil
@@ -148,102 +114,51 @@ func (dec *decision) claimQuestion() Step {
 // checkQuestion returns why the job's task doesn't accept the reply now, as far as the job's status shows.
 func (dec *decision) checkQuestion() *Problem {
 	job := dec.Related.Job
-	position := findQuestion(dec.Delegation, job)
 	switch {
 	case hasTaskEnded(job):
 		return dec.explainNoOpenTask(job)
 	case isCanceledOrDeleted(job):
 		return dec.explain(textJobCanceled, "target", job.Name)
-	case dec.isQuestionAmbiguous():
-		return dec.explain(textUnclearPosition, "target", job.Name)
-	case dec.isQuestionClosed():
-		return dec.explainClosed(position)
-	case position.TaskID == "":
-		return dec.explain(textNotAsking,
-			"task", job.Status.TaskID, "state", string(job.Status.State), "number", fmt.Sprint(position.Number))
-	case findClaimOf(job, dec.Delegation) != nil:
+	case !dec.isQuestionOpen():
+		return dec.explainClosed()
+	case isClaimOf(job.Status.OpenQuestion(), dec.Delegation):
 		return nil
 	}
-	return firstProblem(dec.checkClaim, dec.checkEarlierReplies)
-}
-
-// isQuestionAmbiguous reports whether the operator can't tell which question the reply is for. That happens if the
-// reply has no digest and the operator hasn't seen all questions of the task. Such a reply may have been written before
-// a restore or a rebuild, for an earlier question.
-func (dec *decision) isQuestionAmbiguous() bool {
-	job, to := dec.Related.Job, dec.spec.Continues
-	asked, open := job.Status.Questions, job.Status.OpenQuestion()
-	hasGap := len(asked) > 0 && len(asked) < maxQuestions && asked[0].Number > 1
-	switch {
-	case to.Digest != "":
-		return false
-	case open != nil && open.NumberUncertain:
-		return true
-	case dec.attempt != nil, !hasMissedTaskStart(job) && !hasGap:
-		return false
-	}
-	// Without a messageId of its own, the reply can't be found in the earlier task that it may have gone to.
-	return to.Question == 0 || dec.skipsOpenQuestion() || (dec.hasIDFromUID() && readRetry(job).EarlierTasks > 0)
-}
-
-// skipsOpenQuestion reports whether the reply names a later question than the open one, which is the first that the
-// operator has seen and has no reply. A task's history doesn't show questions that ended without a message. So the
-// operator's count may be too low, and the reply may be meant for the open question.
-func (dec *decision) skipsOpenQuestion() bool {
-	job := &dec.Related.Job.Status
-	open := job.OpenQuestion()
-	if open == nil || len(job.Questions) > 1 || open.Reply != nil || dec.spec.Continues.Question <= open.Number {
-		return false
-	}
-	return !slices.ContainsFunc(dec.Related.Replies, func(other *v1alpha1.Delegation) bool {
-		return other.Spec.Continues.Question == open.Number
-	})
-}
-
-// isQuestionClosed reports whether the job has moved past the reply's question. A reply with a digest is never for a
-// future question, because its author has already read the question.
-func (dec *decision) isQuestionClosed() bool {
-	job := dec.Related.Job
-	position, open := findQuestion(dec.Delegation, job), job.Status.OpenQuestion()
-	switch {
-	case cmp.Or(position.TaskID, job.Status.TaskID) != job.Status.TaskID, dec.envelope.TaskID != job.Status.TaskID:
-		return true // the reply stays with an earlier task
-	case open != nil && open.Number == position.Number:
-		// If it waited, the reply would go to the next question.
-		return position.TaskID != "" && !acceptsReply(open, dec.Delegation)
-	}
-	return position.Number <= countQuestions(&job.Status) || position.TaskID != "" || dec.spec.Continues.Digest != ""
-}
-
-// asksOtherQuestion reports whether the task has moved on to another question since the reply was attempted. If the
-// first attempt never arrived, a copy would then reply to the wrong question. It also compares the content of the
-// questions, because a restore resets their numbers.
-func (dec *decision) asksOtherQuestion() bool {
-	job := dec.Related.Job
-	if job == nil || job.Status.TaskID != dec.envelope.TaskID {
-		return false
-	}
-	open := job.Status.OpenQuestion()
-	return open != nil &&
-		(dec.isQuestionClosed() || dec.isQuestionAmbiguous() || knownToDiffer(open.Fingerprint.Message, dec.attempt.Question))
+	return firstProblem(dec.checkSelfApproval, dec.checkClaim, dec.checkEarlierReplies)
 }
 
 // explainClosed says what the job does instead of asking the reply's question.
-func (dec *decision) explainClosed(position v1alpha1.QuestionPosition) *Problem {
+func (dec *decision) explainClosed() *Problem {
 	job := dec.Related.Job
-	for i := range job.Status.Questions {
-		q := &job.Status.Questions[i]
-		if q.Number == position.Number && q.IsReplied() && cmp.Or(position.TaskID, job.Status.TaskID) == job.Status.TaskID {
-			return dec.explain(textLostQuestion, "other", q.Reply.Name)
-		}
+	if q := FindQuestionOf(dec.Delegation, job); q != nil && q.IsReplied() {
+		return dec.explain(textLostQuestion, "other", q.Reply.Name)
 	}
-	switch open := job.Status.OpenQuestion(); {
-	case open != nil && !acceptsReply(open, dec.Delegation):
-		return dec.explain(textRepeatedQuestion, "target", job.Name)
-	case open != nil:
+	if open := job.Status.OpenQuestion(); open != nil {
 		return dec.explain(textOtherQuestion, "question", open.Preview, "target", job.Name)
 	}
 	return dec.explain(textNoQuestion, "state", string(job.Status.State))
+}
+
+// asksOtherQuestion reports whether the task has moved on to another question since the reply was attempted. If the
+// first attempt never arrived, a copy would then reply to the wrong question.
+func (dec *decision) asksOtherQuestion() bool {
+	job := dec.Related.Job
+	return job != nil && job.Status.TaskID == dec.envelope.TaskID && job.Status.OpenQuestion() != nil &&
+		!dec.isQuestionOpen()
+}
+
+// checkSelfApproval enforces spec.preventSelfApproval of the RemoteAgent. An admission policy ensures that spec.author
+// names the user who created a Delegation.
+func (dec *decision) checkSelfApproval() *Problem {
+	switch job := dec.Related.Job; {
+	case !dec.Agent.PreventsSelfApproval:
+		return nil
+	case job.Spec.Author == "":
+		return dec.explain(textJobWithoutAuthor, "target", job.Name)
+	case dec.spec.Author == "" || dec.spec.Author == job.Spec.Author:
+		return dec.explain(textSelfApproval, "author", job.Spec.Author, "target", job.Name)
+	}
+	return nil
 }
 
 // checkClaim blocks the reply while another reply has a claim and may still arrive, even for an earlier question.
@@ -260,13 +175,12 @@ func (dec *decision) checkClaim() *Problem {
 // status.
 func (dec *decision) checkEarlierReplies() *Problem {
 	job, oldest := dec.Related.Job, dec.Delegation
-	position := findQuestion(dec.Delegation, job)
 	for _, other := range dec.Related.Replies {
 		switch {
 		case other.UID == dec.Delegation.UID:
 		case hasOpenAttempt(other, job.Status.TaskID):
 			return dec.explain(textReplied, "other", other.Name)
-		case IsWaiting(other) && isOlder(other, oldest) && findQuestion(other, job) == position:
+		case IsWaiting(other) && isOlder(other, oldest) && other.Spec.Continues.Digest == dec.spec.Continues.Digest:
 			oldest = other
 		}
 	}
@@ -310,8 +224,6 @@ func (dec *decision) verifyQuestion() Step {
 	case r == nil,
 		r.Outcome == wire.Accepted && (r.isFromEarlierPass || (hasAttempt && r.Started.Before(dec.attempt.Started))):
 		return call // each attempt needs a poll of its own
-	case dec.spec.Continues.Digest == "" && (r.Outcome == wire.Absent || r.Outcome == wire.Refused):
-		return nil // some agents accept replies to tasks that they don't show
 	case r.Outcome == wire.Absent && !isUnsent && r.At.Sub(r.Since) >= taskLostAfter:
 		return dec.makeReplyUnknown() // a person's Resend has no deadline, and would wait for ever
 	case r.Task == nil:
@@ -348,7 +260,7 @@ func (dec *decision) verifyQuestion() Step {
 // so it counts as a failed poll.
 func (dec *decision) readPoll(key CallKey) *Result {
 	r := dec.Calls[key]
-	if r == nil || r.Task == nil || !r.Task.IsCutOff || dec.spec.Continues.Digest == "" {
+	if r == nil || r.Task == nil || !r.Task.IsCutOff {
 		return r
 	}
 	failed := *r
@@ -356,27 +268,21 @@ func (dec *decision) readPoll(key CallKey) *Result {
 	return &failed
 }
 
-// asksQuestion reports whether a polled task still asks the reply's question. With a digest it has to show exactly that
-// question. Without one, it must show no sign of a later question.
+// asksQuestion reports whether a polled task still asks exactly the reply's question.
 func (dec *decision) asksQuestion(t *wire.Task) bool {
-	job := dec.Related.Job
-	open, shown := job.Status.OpenQuestion(), fingerprintQuestion(t)
-	switch {
-	case dec.attempt != nil && t.HasMessageAfter(dec.attempt.After, dec.envelope.MessageID):
+	if !dec.isQuestionOpen() || !t.State.Interrupted() {
 		return false
-	case open == nil:
-		return dec.spec.Continues.Digest == ""
+	}
+	job := dec.Related.Job
+	open, shown := *job.Status.OpenQuestion(), fingerprintQuestion(t)
+	switch {
 	case t.HasMessageAfter(open.Fingerprint.LastUserMessageID, dec.envelope.MessageID):
 		return false
 	case open.Repeated && (knownToDiffer(shown.MessageID, open.Fingerprint.MessageID) || t.State != job.Status.State):
 		return false // the agent didn't repeat the question; it was slow, and has moved on
-	case dec.spec.Continues.Digest == "":
-		hasMovedOn := knownToDiffer(shown.Message, open.Fingerprint.Message) || (dec.isUnsent() && !t.State.Interrupted())
-		return !hasMovedOn || !isNewer(t, job.Status.StateTime)
 	}
-	now := *open
-	now.Fingerprint = mergeFingerprints(shown, open.Fingerprint)
-	return t.State.Interrupted() && !dec.isQuestionClosed() && digestQuestion(t.ID, &now) == dec.spec.Continues.Digest
+	open.Fingerprint = mergeFingerprints(shown, open.Fingerprint)
+	return digestQuestion(t.ID, &open) == dec.spec.Continues.Digest
 }
 
 // makeReplyUnknown makes a reply Unknown instead of sending a copy: the agent may have the reply, and its question is
@@ -436,7 +342,9 @@ func (dec *decision) awaitsResponse(polled *wire.Task) bool {
 	if a == nil || a.Holder == dec.Self || !dec.Now.Before(a.Deadline) {
 		return false
 	}
-	asksNext := polled.State.Interrupted() && knownToDiffer(fingerprintQuestion(polled).Message, a.Question)
+	q := FindQuestionOf(dec.Delegation, dec.Related.Job)
+	asksNext := q != nil && polled.State.Interrupted() &&
+		knownToDiffer(fingerprintQuestion(polled).Message, q.Fingerprint.Message)
 	return len(polled.Artifacts) == 0 && !asksNext
 }
 
@@ -482,8 +390,9 @@ func (dec *decision) passResponseToJob(r *Result) Step {
 	}
 	marked := job.DeepCopy()
 	q := findClaimOf(marked, dec.Delegation)
-	if open := marked.Status.OpenQuestion(); q == nil && open != nil && dec.mayHaveReached(open, r) {
-		q, open.Reply = open, dec.describeReply()
+	open := marked.Status.OpenQuestion()
+	if q == nil && r.Operation == SendMessage && dec.isQuestionOpen() && open.Reply == nil {
+		q, open.Reply = open, dec.describeReply() // a restore without the status has dropped the claim
 	}
 	if q == nil {
 		return nil
@@ -506,9 +415,4 @@ func (dec *decision) passResponseToJob(r *Result) Step {
 		update.Returned = r
 	}
 	return UpdateJob{Job: job, Update: update}
-}
-
-// mayHaveReached reports whether a reply that lost its claim in a restore may just have reached the open question.
-func (dec *decision) mayHaveReached(open *v1alpha1.Question, r *Result) bool {
-	return r.Operation == SendMessage && open.Reply == nil && !knownToDiffer(open.Fingerprint.Message, r.Attempt.Question)
 }

@@ -21,32 +21,20 @@ func TestReplyBelongsToItsQuestion(t *testing.T) {
 		change(w, w.Related.Job)
 		return w
 	}
-	// read is a reply to the question as the job's status shows it.
-	read := func() *world {
-		return reply(func(w *world, job *v1alpha1.Delegation) {
-			w.Delegation.Spec.Continues.Digest, w.Calls = job.Status.OpenQuestion().Digest, nil
-		})
-	}
+	read := func() *world { return reply(func(w *world, _ *v1alpha1.Delegation) { w.Calls = nil }) }
 	otherDraft := read().task(GetTask, "t-5a", input, start)
 	otherDraft.Result.Task.Artifacts = []wire.Artifact{{Parts: []wire.ArtifactPart{{Content: []byte("pay 9000")}}}}
-	fourEyes := func(asker, replier string) *world {
-		return reply(func(w *world, job *v1alpha1.Delegation) {
-			job.Spec.Author = asker
-			w.underFourEyes(replier)
-		})
-	}
-	anonymous := withGeneratedID()
-	anonymous.Agent.NeedsFourEyes = true
 	rejected := func(name string, w *world, reason v1alpha1.Reason) row {
 		return row{name: name, world: w, want: Wait{}, writes: 1, phase: v1alpha1.PhaseRejected, reason: reason}
 	}
 	for _, r := range []row{
-		{name: "a reply with a digest reads the task first", world: read(), want: Call{Operation: GetTask}},
-		{name: "a reply with a digest claims the unchanged question", world: read().task(GetTask, "t-5a", input, start), want: UpdateJob{}},
-		{name: "a reply with a digest waits while the task can't be read", world: read().result(GetTask, wire.NotSent), want: Wait{}, writes: 1,
+		{name: "a reply reads the task first", world: read(), want: Call{Operation: GetTask}},
+		{name: "a reply claims the unchanged question", world: read().task(GetTask, "t-5a", input, start), want: UpdateJob{}},
+		{name: "a reply waits while the task can't be read", world: read().result(GetTask, wire.NotSent), want: Wait{}, writes: 1,
 			phase: v1alpha1.PhasePending, reason: v1alpha1.ReasonAgentUnreachable},
-		{name: "a reply to a later question leaves the open one alone", want: Wait{}, writes: 1, phase: v1alpha1.PhasePending,
-			reason: v1alpha1.ReasonWaitingForDelegation, message: "when the task asks", world: reply(func(w *world, _ *v1alpha1.Delegation) { w.Delegation.Spec.Continues.Question = 2 })},
+		rejected("a reply with another digest leaves the open question alone", reply(func(w *world, _ *v1alpha1.Delegation) {
+			w.Delegation.Spec.Continues.Digest = "cccccccccccccccc"
+		}), closed),
 		rejected("a changed file closes the question", otherDraft, closed),
 		rejected("a task that went on closes the question", read().task(GetTask, "t-5a", v1alpha1.TaskStateWorking, start), closed),
 		rejected("a reply that waited isn't sent to the next question", reply(func(w *world, _ *v1alpha1.Delegation) {
@@ -57,22 +45,31 @@ func TestReplyBelongsToItsQuestion(t *testing.T) {
 		rejected("a reply that claimed before a crash isn't sent to the next question", reply(func(w *world, _ *v1alpha1.Delegation) {
 			w.claimed().askedAgain()
 		}), closed),
-		{name: "four eyes let a colleague reply", world: fourEyes("anna", "ben"), want: UpdateJob{}},
-		rejected("four eyes refuse the author of the work", fourEyes("anna", "anna"), v1alpha1.ReasonFourEyes),
-		rejected("four eyes refuse a reply without an author", fourEyes("anna", ""), v1alpha1.ReasonFourEyes),
-		rejected("four eyes refuse a reply to work without an author", fourEyes("", "anna"), v1alpha1.ReasonFourEyes),
-		rejected("four eyes refuse work without an author", anonymous, v1alpha1.ReasonFourEyes),
-		{name: "four eyes hold a reply with a forged journal", world: fourEyes("anna", "anna").deduplicating().journalled(1).at(timeout),
-			want: Wait{}, writes: 1, phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonInvalidSpec, message: "spec.fourEyes"},
 	} {
 		t.Run(r.name, r.run)
 	}
 }
 
+func TestPreventSelfApproval(t *testing.T) {
+	reply := func(jobAuthor, author string) *world {
+		w := replyTo(v1alpha1.TaskStateInputRequired)
+		w.Agent.PreventsSelfApproval, w.Related.Job.Spec.Author, w.Delegation.Spec.Author = true, jobAuthor, author
+		return w
+	}
+	rejected := func(name string, w *world, why string) row {
+		return resting(name, w, v1alpha1.PhaseRejected, v1alpha1.ReasonSelfApproval, names(why))
+	}
+	runRows(t,
+		row{name: "a colleague's reply claims the question", world: reply("anna", "ben"), want: UpdateJob{}},
+		rejected("a reply by the job's author is rejected", reply("anna", "anna"), "other than anna"),
+		rejected("a reply without an author is rejected", reply("anna", ""), "needs a spec.author"),
+		rejected("a reply to a job without an author is rejected", reply("", "ben"), "job has no spec.author"),
+	)
+}
+
 func TestCopyOfAReplyIsWithheld(t *testing.T) {
 	const input = v1alpha1.TaskStateInputRequired
 	read := func(w *world, state v1alpha1.TaskState) {
-		w.Delegation.Spec.Continues.Question, w.Delegation.Spec.Continues.Digest = 1, w.Related.Job.Status.OpenQuestion().Digest
 		w.task(GetTask, "t-5a", state, start).Result.Task.History = []string{"m-71"}
 	}
 	for name, c := range map[string]struct {
@@ -170,7 +167,7 @@ func TestRepliesDoNotWaitForEachOther(t *testing.T) {
 func replyToJob(job *world) *world {
 	w := withGeneratedID()
 	w.Now, w.Delegation.Name, w.Related.Job = job.Now, "reply", job.Delegation
-	w.Delegation.Spec.ContextID, w.Delegation.Spec.Continues = "", &v1alpha1.QuestionReference{Name: job.Delegation.Name}
+	w.Delegation.Spec.ContextID, w.Delegation.Spec.Continues = "", nameLatestQuestion(job.Delegation)
 	return w.verified()
 }
 
@@ -294,31 +291,15 @@ func TestReplyToARepeatedQuestion(t *testing.T) {
 		w.Delegation.UID, w.Delegation.Spec.Continues.Digest = "uid-2", job.Delegation.Status.Questions[question].Digest
 		return w
 	}
-	inAdvance := func(job *world) *world {
-		w := replyToJob(job)
-		w.Delegation.UID, w.Delegation.Spec.Continues.Question = "uid-2", 2
-		return w
-	}
-	unnumbered := func(job *world) *world {
-		w := inAdvance(job)
-		w.Delegation.Spec.Continues.Question, w.Delegation.Status.Delivery.RepliesTo = 0, v1alpha1.QuestionPosition{}
-		return w
-	}
 	runRows(t,
 		row{name: "a reply with the new digest claims the repeated question", world: withDigestOf(1), want: UpdateJob{}},
 		row{name: "a reply with the first digest is rejected", world: withDigestOf(0), want: Wait{}, writes: 1, phase: v1alpha1.PhaseRejected,
 			reason: v1alpha1.ReasonQuestionClosed},
-		row{name: "a reply with neither number nor digest is rejected, since it would reach the next question", world: unnumbered(repeatingJob()),
-			want: Wait{}, writes: 1, phase: v1alpha1.PhaseRejected, reason: v1alpha1.ReasonQuestionClosed, check: names("spec.continues.digest")},
-		row{name: "a reply without a digest waits", world: inAdvance(repeatingJob()), want: Wait{}, writes: 1, phase: v1alpha1.PhasePending,
-			reason: v1alpha1.ReasonWaitingForDelegation, message: "when the task asks"},
-		row{name: "a reply without a digest claims the question that a slow agent asks next",
-			world: inAdvance(repeatingJob().polled(askingTask(nextQuestion, withOtherID)).advance()), want: UpdateJob{}},
 	)
 }
 
 func TestRepliesAndRetries(t *testing.T) {
-	const pending, closed = v1alpha1.PhasePending, v1alpha1.ReasonQuestionClosed
+	const closed = v1alpha1.ReasonQuestionClosed
 	fail := func(job *world) *world { return job.polled(taskIn(v1alpha1.TaskStateFailed)).advance() }
 	askAgain := func(job *world) { fail(job).at(retryDue).runTask("t-5b", v1alpha1.TaskStateInputRequired) }
 	// play writes a reply to a job, and then lets the job go on.
@@ -329,8 +310,6 @@ func TestRepliesAndRetries(t *testing.T) {
 		w.Now = job.Now
 		return w.verified()
 	}
-	working := func(limit int32) *world { return retryingJob(limit).runTask("t-5a", v1alpha1.TaskStateWorking) }
-	wait := func(w *world) { w.advance() }
 	suspended := func(w *world) {
 		w.Delegation.Spec.Suspend = true
 		w.advance().Delegation.Spec.Suspend = false
@@ -349,14 +328,6 @@ func TestRepliesAndRetries(t *testing.T) {
 		}
 	}
 	runRows(t,
-		row{name: "a reply that was written in advance waits between two retries", world: play(working(2), wait, func(job *world) { fail(job) }), want: Wait{},
-			writes: 1, phase: pending, reason: v1alpha1.ReasonWaitingForDelegation, message: "next task"},
-		row{name: "a reply that was written in advance is sent to the next task", world: play(working(2), wait, askAgain).advance(),
-			want: Call{Operation: SendMessage}, phase: pending, reason: v1alpha1.ReasonWaitingForDelegation, message: "when the task asks", check: reaches("t-5b")},
-		row{name: "a reply that was written in advance waits for a retry of a Failed job", world: play(working(0), wait, func(job *world) { fail(job) }),
-			want: Wait{}, writes: 1, phase: pending, reason: v1alpha1.ReasonDependencyFailed, check: all(stalled(true), names("kubectl delegation retry"))},
-		rejected("a reply that was written in advance is rejected if the job is canceled",
-			play(working(2), wait, func(job *world) { fail(job).withCancel().advance() })),
 		rejected("a reply that saw its question is rejected when that task fails", play(askingJob(), suspended, func(job *world) { fail(job) })),
 		rejected("a reply that saw its question isn't sent to the next task", play(askingJob(), suspended, askAgain)),
 		rejected("a reply that didn't reach the agent isn't sent to the next task", play(askingJob(), attempted(wire.NotSent), askAgain)),
@@ -373,7 +344,7 @@ func TestResponseOfAnEarlierTaskIsNotWrittenToTheJob(t *testing.T) {
 }
 
 func TestNoCopyOfAReplyIsSentWhileTheJobShowsAnotherQuestion(t *testing.T) {
-	// lost is a reply without a digest that may not have arrived.
+	// lost is a reply that may not have arrived.
 	lost := func(job *world) *world {
 		return replyToJob(job).deduplicating().sendNext(wire.Ambiguous).advance().at(time.Minute)
 	}
@@ -439,19 +410,16 @@ func TestReplyThatLostItsClaim(t *testing.T) {
 }
 
 func TestReplyToAJobWithoutATask(t *testing.T) {
-	withDigest := func(job *world) *world {
-		return replyToJob(job).withSpec(func(s *v1alpha1.DelegationSpec) { s.Continues.Digest = "sha256:question" })
-	}
 	ends := func(name string, w *world, phase v1alpha1.Phase, reason v1alpha1.Reason, message string) row {
 		return row{name: name, world: w, want: Wait{}, writes: 1, phase: phase, reason: reason, message: message}
 	}
 	runRows(t,
-		ends("a reply with a digest waits while a restored job may find its task", withDigest(retryingJob(0)), v1alpha1.PhasePending, v1alpha1.ReasonWaitingForDelegation, "next task"),
-		ends("a reply with a digest waits while a rebuilt job may find the task of its retry", withDigest(jobBeforeRetry().at(retryDue).advance()),
-			v1alpha1.PhasePending, v1alpha1.ReasonWaitingForDelegation, "next task"),
-		ends("a reply with a digest is rejected if the job has attempted its retry", withDigest(jobBeforeRetry().at(retryDue).sendNext(wire.NotSent).advance()), v1alpha1.PhaseRejected,
+		ends("a reply waits while a restored job may find its task", replyToJob(retryingJob(0)), v1alpha1.PhasePending, v1alpha1.ReasonWaitingForDelegation, "has found its task"),
+		ends("a reply waits while a rebuilt job may find the task of its retry", replyToJob(jobBeforeRetry().at(retryDue).advance()),
+			v1alpha1.PhasePending, v1alpha1.ReasonWaitingForDelegation, "has found its task"),
+		ends("a reply is rejected if the job has attempted its retry", replyToJob(jobBeforeRetry().at(retryDue).sendNext(wire.NotSent).advance()), v1alpha1.PhaseRejected,
 			v1alpha1.ReasonQuestionClosed, ""),
-		ends("a reply is rejected if the job was canceled before its first attempt", replyToJob(retryingJob(0).withCancel().advance()), v1alpha1.PhaseRejected, v1alpha1.ReasonInvalidReference, "without a task"),
+		ends("a reply is rejected if the job was canceled before its first attempt", replyToJob(retryingJob(0).withCancel().advance()), v1alpha1.PhaseRejected, v1alpha1.ReasonQuestionClosed, "has ended"),
 	)
 }
 

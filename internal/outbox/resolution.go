@@ -79,8 +79,6 @@ func (dec *decision) isAboutLatestAttempt(r *v1alpha1.Resolution) bool {
 // carryOutResolution carries out Abandon, Resend or Adopt, or writes why it refuses the resolution.
 func (dec *decision) carryOutResolution(r *v1alpha1.Resolution) Step {
 	switch {
-	case dec.lacksResolutionAuthor(r):
-		return dec.refuseResolution("the RemoteAgent has spec.fourEyes, and spec.resolution has no author")
 	case dec.isAboutLatestAttempt(r):
 	case r.Attempt == 0:
 		return dec.refuseResolution("spec.resolution names no attempt, so it may be about the message before the retry")
@@ -194,7 +192,7 @@ func (dec *decision) resendOnRequest() Step {
 	if job == nil || hasTaskEnded(job) {
 		return dec.sendNextAttempt()
 	}
-	if dec.isQuestionClosed() {
+	if !dec.isQuestionOpen() {
 		return dec.makeReplyUnknown()
 	}
 	if p := dec.checkQuestion(); p != nil {

@@ -441,28 +441,6 @@ func TestRetryAndAnotherDelegationWithItsMessageID(t *testing.T) {
 	)
 }
 
-func TestFourEyesAndRetries(t *testing.T) {
-	retriedBy := func(author string) *world {
-		w := failedJob().requestRetry(func(r *v1alpha1.RetryRequest) { r.Author = author })
-		w.Agent.NeedsFourEyes, w.Delegation.Spec.Author = true, "anna"
-		return w
-	}
-	replyBy := func(author string, job *world) *world {
-		return replyToJob(job.runTask("t-5c", v1alpha1.TaskStateInputRequired)).underFourEyes(author)
-	}
-	retriedTwice := retriedBy("ben").withSpec(func(s *v1alpha1.DelegationSpec) { s.Retry.Limit = 2 }).runTask("t-5b", v1alpha1.TaskStateFailed).at(retryDue)
-	refused := func(name string, w *world) row {
-		return row{name: name, world: w.advance(), want: Wait{}, phase: v1alpha1.PhaseRejected, reason: v1alpha1.ReasonFourEyes}
-	}
-	runRows(t,
-		refused("a retry without an author isn't sent", retriedBy("")),
-		refused("the user who requested the retry can't reply", replyBy("ben", retriedBy("ben"))),
-		refused("the user who requested a retry can't reply after a further automatic retry", replyBy("ben", retriedTwice)),
-		refused("the author of the job can't reply after a colleague's retry", replyBy("anna", retriedBy("ben"))),
-		row{name: "a third user can reply", world: replyBy("carla", retriedBy("ben")), want: UpdateJob{}},
-	)
-}
-
 func TestRefinementOfARetriedJob(t *testing.T) {
 	refining := func(job *world) *world {
 		w := withGeneratedID().withSpec(func(s *v1alpha1.DelegationSpec) { s.Refines = []v1alpha1.DelegationReference{{Name: "reconcile"}} })

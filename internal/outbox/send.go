@@ -74,10 +74,10 @@ func (dec *decision) sendWhenReady() Step {
 	if dec.Body.IsMissing {
 		return dec.buildMessage()
 	}
-	if p := firstProblem(dec.checkBody, dec.checkFourEyes); p != nil {
+	if p := dec.checkBody(); p != nil {
 		return dec.reportNotSent(p, dec.waitForDeadline())
 	}
-	if step := cmp.Or(dec.awaitAuthorPolicy(), dec.claimQuestion()); step != nil {
+	if step := dec.claimQuestion(); step != nil {
 		return step
 	}
 	return dec.planAttempt(dec.retry.EarlierAttempts+1, dec.Now)
@@ -147,7 +147,7 @@ func (dec *decision) sendNextAttempt() Step {
 	case dec.Body.IsMissing:
 		return dec.buildMessage()
 	}
-	switch p := firstProblem(dec.checkCopy, dec.checkFourEyes); {
+	switch p := dec.checkCopy(); {
 	case p != nil:
 		return dec.reportBlockedAttempt(p)
 	case dec.Now.Before(due) && dec.hasLastError(wire.CodeInProgress):
@@ -159,7 +159,7 @@ func (dec *decision) sendNextAttempt() Step {
 		job.Status.OpenQuestion() != nil && dec.checkClaim() != nil {
 		return dec.makeReplyUnknown() // a reply that was restored or copied with its journal may lack the claim
 	}
-	if step := cmp.Or(dec.awaitAuthorPolicy(), dec.verifyQuestion()); step != nil {
+	if step := dec.verifyQuestion(); step != nil {
 		return step
 	}
 	return dec.planAttempt(dec.attempt.Number+1, dec.attempt.First)
@@ -221,7 +221,7 @@ func (dec *decision) buildSendCall(n int32, first time.Time) Call {
 	}
 	switch job, last := dec.Related.Job, dec.attempt; {
 	case last != nil:
-		a.Object, a.Before, a.Question, a.After = last.Object, last.Before, last.Question, last.After
+		a.Object, a.Before = last.Object, last.Before
 		if !dec.isUnsent() {
 			a.Contract, a.Elsewhere = last.Contract, !dec.usedCurrentEndpoint() || dec.hasLastError(wire.CodeForeignTask)
 			if !maps.Equal(a.Inputs, last.Inputs) {
@@ -229,8 +229,6 @@ func (dec *decision) buildSendCall(n int32, first time.Time) Call {
 			}
 		}
 	case job != nil:
-		asked := job.Status.OpenQuestion().Fingerprint
-		a.Question, a.After = asked.Message, asked.LastUserMessageID
 		// If the agent's timestamps have whole seconds, the next question could get the same timestamp as a recent one. Such
 		// a timestamp doesn't identify the question, so it isn't recorded.
 		if at := job.Status.StateTime; at != nil && (at.Nanosecond() != 0 || dec.Now.Sub(at.Time) > maxClockSkew) {

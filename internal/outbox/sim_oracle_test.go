@@ -4,7 +4,6 @@
 package outbox
 
 import (
-	"cmp"
 	"fmt"
 	"regexp"
 	"slices"
@@ -135,7 +134,7 @@ func (s *sim) checkSend(a *simAttempt) {
 	s.checkOneOpen(a, d)
 	s.checkInTime(a, d)
 	s.checkNewID(a, d)
-	if t, read := s.agents[a.endpoint].task(a.message.task), s.facts[a.id].read; t != nil && read != nil && read.Repeated {
+	if t, read := s.agents[a.endpoint].task(a.message.task), s.facts[a.id].read; t != nil && read.Repeated {
 		t.isMiscounted = true
 	}
 }
@@ -315,15 +314,15 @@ func (s *sim) checkReply(c *simCopy) {
 	if s.plan.agent.liar || len(f.accepted) > 1 {
 		return
 	}
-	if f.read != nil && f.read.Repeated && t.words == f.read.Preview && t.id == f.readTask && t.hasReply() {
+	if f.read.Repeated && t.words == f.read.Preview && t.id == f.readTask && t.hasReply() {
 		return // the operator can't tell a slow agent from an agent that repeats its question, so the person decides
 	}
-	if f.read != nil && f.read.Repeated && start.Add(t.now().at).After(c.message.sentBy.Started) {
+	if f.read.Repeated && start.Add(t.now().at).After(c.message.sentBy.Started) {
 		// That agent was only slow, and has gone on while the reply was on its way: A2A has no conditional send.
 		t.lateReplies = append(t.lateReplies, c.message.id)
 		return
 	}
-	if (f.read == nil || f.read.Preview == t.words) && s.hasUnseenReply(t) && s.excuse(exceptNoHistory) {
+	if f.read.Preview == t.words && s.hasUnseenReply(t) && s.excuse(exceptNoHistory) {
 		return
 	}
 	for _, reply := range t.replies {
@@ -332,13 +331,8 @@ func (s *sim) checkReply(c *simCopy) {
 		}
 	}
 	s.checkReplyNotReused(c)
-	position := d.Status.Delivery.RepliesTo
-	number, task := cmp.Or(d.Spec.Continues.Question, position.Number), position.TaskID
-	if f.read != nil {
-		number, task = f.readNumber, f.readTask
-	}
-	if cmp.Or(task, t.id) != t.id || (number != 0 && int(number) != t.asked && !t.isMiscounted) || (f.read != nil && f.read.Preview != t.words) {
-		s.violate(promiseQuestion, "%s is for question %d of task %q, and reaches question %d of task %s", d.Name, number, task, t.asked, t.id)
+	if f.readTask != t.id || (int(f.readNumber) != t.asked && !t.isMiscounted) || f.read.Preview != t.words {
+		s.violate(promiseQuestion, "%s is for question %d of task %q, and reaches question %d of task %s", d.Name, f.readNumber, f.readTask, t.asked, t.id)
 	}
 }
 
@@ -685,14 +679,17 @@ func (s *sim) isRetryOwed(id int, d *v1alpha1.Delegation) bool {
 
 // hasClosedQuestion reports whether the job or the agent is past the question of a reply. P9 then forbids any copy of the reply.
 func (s *sim) hasClosedQuestion(d *v1alpha1.Delegation) bool {
-	position := d.Status.Delivery.RepliesTo
+	if d.Spec.Continues == nil {
+		return false
+	}
 	if job := s.jobOf(d); job != nil {
-		if open := job.Status.OpenQuestion(); open == nil || open.Number != position.Number || job.Status.TaskID != position.TaskID {
+		if open := job.Status.OpenQuestion(); open == nil || open.Digest != d.Spec.Continues.Digest {
 			return true
 		}
 	}
-	t := s.agents[s.view().endpoint].task(position.TaskID)
-	return d.Spec.Continues != nil && (t == nil || !t.isAsking() || t.asked != int(position.Number))
+	f := s.facts[s.idOf(d.UID)]
+	t := s.agents[s.view().endpoint].task(f.readTask)
+	return t == nil || !t.isAsking() || t.asked != int(f.readNumber)
 }
 
 // unexplainedUnknown: what can be found is found.
@@ -737,7 +734,7 @@ func (s *sim) unexplainedSending(id int, d *v1alpha1.Delegation) string {
 		return ""
 	case reason == v1alpha1.ReasonAgentUnreachable && p.listing == listFailing && d.Spec.Continues == nil:
 		return ""
-	case isReadyMessage(d, textNotAsking), isReadyMessage(d, textReplied):
+	case isReadyMessage(d, textReplied):
 		return s.unexplainedReply(d)
 	case reason == v1alpha1.ReasonRecovering && (p.liar || d.Spec.OnUnknown == v1alpha1.UnknownResend) && d.Spec.Continues != nil:
 		// The agent accepted the message and refuses each further copy.
@@ -813,7 +810,7 @@ func (s *sim) unexplainedPending(id int, d *v1alpha1.Delegation) string {
 		}
 	case reason == v1alpha1.ReasonDependencyFailed:
 		hasFailed := func(target *v1alpha1.Delegation) bool { return target != nil && CanRetry(target) }
-		so = hasFailed(s.jobOf(d)) || slices.ContainsFunc(d.Spec.Refines, func(ref v1alpha1.DelegationReference) bool { return hasFailed(s.byName(ref.Name)) })
+		so = slices.ContainsFunc(d.Spec.Refines, func(ref v1alpha1.DelegationReference) bool { return hasFailed(s.byName(ref.Name)) })
 	default:
 		return s.unexplainedReply(d)
 	}
@@ -851,7 +848,6 @@ func (s *sim) unexplainedReply(d *v1alpha1.Delegation) string {
 	if job == nil || StaysFinished(job) {
 		return "it waits for nothing"
 	}
-	open, number := job.Status.OpenQuestion(), d.Status.Delivery.RepliesTo.Number
 	isUnfinished := func(other *v1alpha1.Delegation) bool {
 		return other != nil && other != d && other.Spec.Continues != nil && !StaysFinished(other)
 	}
@@ -859,10 +855,8 @@ func (s *sim) unexplainedReply(d *v1alpha1.Delegation) string {
 	switch {
 	case isReadyMessage(d, textNotBound):
 		so = job.Status.TaskID == ""
-	case isReadyMessage(d, textNotAsking):
-		so = open == nil || open.Number < number || (open.Repeated && d.Spec.Continues.Digest == "")
 	case isReadyMessage(d, textTaskBusy):
-		so = open == nil
+		so = job.Status.OpenQuestion() == nil
 	case isReadyMessage(d, textOlderReply), isReadyMessage(d, textReplied):
 		so = slices.ContainsFunc(s.server.objects, func(o *simObject) bool { return isUnfinished(o.asOf(s.server.rev)) })
 	}

@@ -114,22 +114,11 @@ func (s *sim) drawPolicies(spec *v1alpha1.DelegationSpec) {
 	}
 }
 
-// converse creates a job and up to three replies that are written without a look at the question. Further replies come from people who
-// read a question.
+// converse creates a job whose questions people read and reply to.
 func (s *sim) converse() {
 	s.submit("a", nil)
 	s.plan.questions = max(s.plan.questions, s.IntN(3))
-	s.plan.readers = pick(s.simDice, 0, 50, 90)
-	for range s.IntN(4) {
-		continues := v1alpha1.QuestionReference{Name: "a", Question: pick[int32](s.simDice, 0, 0, 0, 1, 2, 3)}
-		if s.chance(3) {
-			continues.Name = "b1" // a reply can't be continued
-		}
-		s.after(s.between(time.Millisecond, s.plan.calm), func() {
-			eager := s.chance(20)
-			s.facts[s.reply(continues, eager)].eager = eager
-		})
-	}
+	s.plan.readers = pick(s.simDice, 50, 90, 90)
 }
 
 // shareContext creates up to three jobs in one context. It is a name of their own, or the id that is generated for the first job.
@@ -156,22 +145,12 @@ func (s *sim) shareContext() {
 // simMaxReplies bounds a conversation.
 const simMaxReplies = 6
 
-func (s *sim) reply(continues v1alpha1.QuestionReference, isSuspended bool) int {
-	name := fmt.Sprintf("b%d", len(s.facts))
-	if continues.Name == name {
-		continues.Name = "a"
-	}
-	s.extend()
-	return s.submit(name, func(d *v1alpha1.Delegation) { d.Spec.Continues, d.Spec.Suspend = &continues, isSuspended })
-}
-
 // react plans what people do about a change that they see.
 func (s *sim) react(id int, old, next *v1alpha1.Delegation) {
 	was, is := old.Status.OpenQuestion(), next.Status.OpenQuestion()
 	if is != nil && !s.quiet && (was == nil || was.Digest != is.Digest) {
-		s.resumeEagerReplies()
 		for range 2 {
-			s.replyWithDigest(next, is)
+			s.reply(next, is)
 		}
 	}
 	if open := v1alpha1.DeliveryOpen; next.Status.Delivery.State == open && old.Status.Delivery.State != open && s.chance(s.plan.meddling/2) {
@@ -192,8 +171,8 @@ func (s *sim) react(id int, old, next *v1alpha1.Delegation) {
 	}
 }
 
-// replyWithDigest plans the reply of a person who has read a question. The job may have moved on when the reply is created.
-func (s *sim) replyWithDigest(job *v1alpha1.Delegation, q *v1alpha1.Question) {
+// reply plans the reply of a person who has read a question. The job may have moved on when the reply is created.
+func (s *sim) reply(job *v1alpha1.Delegation, q *v1alpha1.Question) {
 	if !s.chance(s.plan.readers) {
 		return
 	}
@@ -205,8 +184,13 @@ func (s *sim) replyWithDigest(job *v1alpha1.Delegation, q *v1alpha1.Question) {
 		if len(s.facts) > simMaxReplies || s.quiet {
 			return
 		}
-		f := s.facts[s.reply(v1alpha1.QuestionReference{Name: job.Name, Question: pick(s.simDice, 0, q.Number), Digest: q.Digest}, false)]
-		f.read, f.readTask, f.readNumber = q, job.Status.TaskID, number
+		s.extend()
+		s.resumeEagerReplies()
+		isEager := s.chance(20)
+		f := s.facts[s.submit(fmt.Sprintf("b%d", len(s.facts)), func(d *v1alpha1.Delegation) {
+			d.Spec.Continues, d.Spec.Suspend = &v1alpha1.QuestionReference{Name: job.Name, Digest: q.Digest}, isEager
+		})]
+		f.read, f.readTask, f.readNumber, f.eager = q, job.Status.TaskID, number, isEager
 	})
 }
 
@@ -369,7 +353,7 @@ func (s *sim) meddle(id int) {
 	}
 }
 
-// resumeEagerReplies resumes the suspended replies that wait for a question, while other replies may be claiming it.
+// resumeEagerReplies resumes the suspended replies, while another reply may be claiming their question.
 func (s *sim) resumeEagerReplies() {
 	for id, f := range s.facts {
 		if !f.eager {

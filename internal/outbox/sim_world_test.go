@@ -68,7 +68,7 @@ type simFacts struct {
 	limit int32
 	// hasLostJournal says that a person has removed the journal.
 	hasLostJournal bool
-	// read is the question that the author of a reply with a digest has read, and readTask is its task.
+	// read is the question that the author of a reply has read, and readTask is its task.
 	read     *v1alpha1.Question
 	readTask string
 	// readNumber is the number that the question really has. It differs from read.Number only if the job can't know it.
@@ -85,7 +85,7 @@ type simFacts struct {
 	canceled []string
 	// calls counts what was asked of the agent for it.
 	calls int
-	// eager says that a person lets it go as soon as its question is asked.
+	// eager says that a person has created the reply suspended, and resumes it when another reply is created.
 	eager bool
 	// paced is the minute that is counted, and asked what was in it.
 	paced time.Duration
@@ -544,7 +544,7 @@ func tellSpec(s *v1alpha1.DelegationSpec) string {
 	text := fmt.Sprintf("messageId=%q contextId=%q deadline=%s deletion=%s onUnknown=%s", s.MessageID, s.ContextID, s.DeliveryDeadline.Duration, s.DeletionPolicy, s.OnUnknown)
 	text += fmt.Sprintf(" text=%q parts=%d", *s.Message.Parts[0].Text, len(s.Message.Parts))
 	if s.Continues != nil {
-		text += fmt.Sprintf(" continues=%s/%d/%.13s", s.Continues.Name, s.Continues.Question, s.Continues.Digest)
+		text += fmt.Sprintf(" continues=%s/%s", s.Continues.Name, s.Continues.Digest)
 	}
 	if s.Retry != nil {
 		text += fmt.Sprintf(" retry=%d/%s", s.Retry.Limit, s.Retry.Backoff.Duration)

@@ -131,8 +131,7 @@ var simBreaks = []struct {
 	{"every request counts as forced", promiseNewID, 263, simHooks{next: misreads(forceRequest)}},
 	{"a canceled job is retried", promiseStopped, 174, simHooks{next: misreads(ignoreCancelAfterTask)}},
 	{"an automatic retry is sent after notAfter", promiseInTime, 11, simHooks{next: misreads(ignoreNotAfterOfRetry)}},
-	{"a reply goes to any task and question", promiseQuestion, 63, simHooks{next: misreads(ignoreQuestion)}},
-	{"a reply without a digest goes to a repeated question", promiseOneReply, 1681, simHooks{next: trustsRepeatedQuestion}},
+	{"a reply goes to any task and question", promiseQuestion, 63, simHooks{next: takesAnyQuestion}},
 	{"a job finishes while a reply is being sent", promiseResult, 37188, simHooks{next: finishesDuringReply}},
 	{"an accepted reply polls the task", promiseOnePoller, 55, simHooks{next: pollsAfterReply}},
 }
@@ -283,16 +282,10 @@ func refreshRequest(d *v1alpha1.Delegation) {
 	}
 }
 
-func ignoreQuestion(d *v1alpha1.Delegation) {
-	if d.Spec.Continues != nil {
-		d.Spec.Continues.Digest, d.Status.Delivery.RepliesTo.TaskID = "", ""
-	}
-}
-
-func trustsRepeatedQuestion(s State) Step {
-	if job := s.Related.Job; job != nil && job.Status.OpenQuestion() != nil {
-		s.Related.Job = job.DeepCopy()
-		s.Related.Job.Status.OpenQuestion().Repeated = false
+func takesAnyQuestion(s State) Step {
+	if job := s.Related.Job; job != nil {
+		s.Delegation = s.Delegation.DeepCopy()
+		s.Delegation.Spec.Continues = nameLatestQuestion(job)
 	}
 	return Next(s)
 }

@@ -74,8 +74,8 @@ type Agent struct {
 	IsSuspended    bool
 	// HasSessions says that each call carries the Session in a header.
 	HasSessions bool
-	// NeedsFourEyes says that a reply needs another author than the Delegation that asks.
-	NeedsFourEyes bool
+	// PreventsSelfApproval says that a reply needs another author than its job.
+	PreventsSelfApproval bool
 	// IsShared says that Delegations of several namespaces may use the agent. To the agent they are one caller.
 	IsShared bool
 }
@@ -114,15 +114,6 @@ type Related struct {
 	SameTask []*v1alpha1.Delegation
 	// HasDependents says that an unfinished Delegation refines this finished one, or takes its results.
 	HasDependents bool
-	// AuthorPolicy is checked for a reply to an agent with NeedsFourEyes.
-	AuthorPolicy PolicyCheck
-}
-
-// PolicyCheck says whether an admission policy is in force in the Delegation's namespace.
-type PolicyCheck struct {
-	IsInForce bool
-	// Detail says how the check has found that the policy isn't in force.
-	Detail string
 }
 
 // Body is the message as it would be sent now.

@@ -39,8 +39,8 @@ func (dec *decision) newDraft() *statusDraft {
 		s.Delivery.MessageID = dec.envelope.MessageID
 		s.Delivery.Session = cmp.Or(dec.sessionToRecord(), s.Delivery.Session)
 		s.Delivery.Resolution = cmp.Or(dec.journal.Resolution, s.Delivery.Resolution)
-		if job := dec.Related.Job; job != nil {
-			s.Delivery.RepliesTo = findQuestion(dec.Delegation, job)
+		if q := FindQuestionOf(dec.Delegation, dec.Related.Job); q != nil {
+			s.Delivery.RepliesTo = v1alpha1.QuestionPosition{Number: q.Number, TaskID: dec.Related.Job.Status.TaskID}
 		}
 	}
 	return s

@@ -245,7 +245,6 @@ func TestMessageIsSentWhenItsMissingObjectAppears(t *testing.T) {
 func TestWrongTokenNeedsPerson(t *testing.T) {
 	working := func() *world { return newWorld().bound(v1alpha1.TaskStateWorking) }
 	withDigest := replyTo(v1alpha1.TaskStateInputRequired).claimed()
-	withDigest.Delegation.Spec.Continues.Digest = withDigest.Related.Job.Status.OpenQuestion().Digest
 	for _, c := range []struct {
 		name      string
 		world     *world

@@ -27,7 +27,7 @@ const (
 	patchCommand  = "kubectl patch delegation -n {namespace} {name} --field-manager=" + v1alpha1.FieldManager +
 		" --type=merge -p "
 	editAgentCommand = "kubectl edit remoteagent -n {agentNamespace} {agent}"
-	replyCommand     = "kubectl delegation reply -n {namespace} {name} {content} --question {number} --digest {digest}"
+	replyCommand     = "kubectl delegation reply -n {namespace} {name} {content} --digest {digest}"
 	retryCommand     = "kubectl delegation retry -n {namespace} {name}"
 	resolveCommand   = "kubectl delegation resolve -n {namespace} {name} "
 	resolveCommands  = resolveCommand + "--adopt TASK; or with " + resolveCommand + "--resend to send it once more; " +
@@ -60,9 +60,6 @@ var (
 	textOtherMessage = newText(v1alpha1.ReasonMessageIDInUse, v1alpha1.PhaseRejected,
 		"task {task} has messageId {message} with {difference}, so its result isn't that of this message: "+
 			"recreate this Delegation with another messageId")
-	textUnknownAuthor = newText(v1alpha1.ReasonMessageIDInUse, v1alpha1.PhaseRejected,
-		"task {task} already has messageId {message}, and RemoteAgent {agent} has spec.fourEyes, "+
-			"but the agent doesn't show who wrote that message. To do the work a second time, use another messageId")
 	textMessageIDInUse = newText(v1alpha1.ReasonMessageIDInUse, v1alpha1.PhaseRejected,
 		"{holder} uses messageId {id} at the same endpoint: recreate this Delegation without messageId, or with another")
 	textContextIDInUse = newText(v1alpha1.ReasonRejected, v1alpha1.PhaseRejected,
@@ -128,7 +125,7 @@ var (
 	textLostTask = newText(v1alpha1.ReasonInvalidReference, v1alpha1.PhaseRejected,
 		"Delegation {target} ended, and the result of its task {task} isn't known")
 	textNotBound = newText(v1alpha1.ReasonWaitingForDelegation, v1alpha1.PhasePending,
-		"the reply waits for the next task of Delegation {target}")
+		"the reply waits until Delegation {target} has found its task")
 	textNotFinished = newText(v1alpha1.ReasonWaitingForDelegation, v1alpha1.PhasePending,
 		"Delegation {target} isn't finished yet")
 	textContextTaken = newText(v1alpha1.ReasonWaitingForContext, v1alpha1.PhasePending,
@@ -147,8 +144,6 @@ var (
 			"create a Delegation with refines: [{name: {target}}] instead of continues")
 	textOlderReply = newText(v1alpha1.ReasonWaitingForDelegation, v1alpha1.PhasePending,
 		"Delegation {other} is an older reply to the same task and is sent first")
-	textNotAsking = newText(v1alpha1.ReasonWaitingForDelegation, v1alpha1.PhasePending,
-		"task {task} is in state {state}. The message is sent when the task asks question {number}")
 	textReplied = newText(v1alpha1.ReasonWaitingForDelegation, v1alpha1.PhasePending,
 		"the reply of Delegation {other} is on its way, and this one waits for its outcome. If the other one is stuck: "+
 			"kubectl delete delegation -n {namespace} {other}")
@@ -161,37 +156,20 @@ var (
 	textOtherQuestion = newText(v1alpha1.ReasonQuestionClosed, v1alpha1.PhaseRejected,
 		"nothing was sent: the agent asks something else now: {question}. "+
 			"To reply to that: kubectl delegation reply -n {namespace} {target} TEXT")
-	textRepeatedQuestion = newText(v1alpha1.ReasonQuestionClosed, v1alpha1.PhaseRejected,
-		"nothing was sent: the agent repeats a question that has a reply, so a further reply needs spec.continues.digest. "+
-			"To reply again: kubectl delegation reply -n {namespace} {target} TEXT")
 	textJobCanceled = newText(v1alpha1.ReasonQuestionClosed, v1alpha1.PhaseRejected,
 		"nothing was sent: Delegation {target} was canceled or deleted")
-	textUnclearPosition = newText(v1alpha1.ReasonQuestionClosed, v1alpha1.PhaseRejected,
-		"nothing was sent: the operator hasn't seen all questions of the task, so this reply may be for an earlier one. "+
-			"To reply to the question that is open now: kubectl delegation reply -n {namespace} {target} TEXT")
 	textNoQuestion = newText(v1alpha1.ReasonQuestionClosed, v1alpha1.PhaseRejected,
 		"nothing was sent: the task is in state {state} and doesn't ask the question any more")
 	textTaskNotShown = newText(v1alpha1.ReasonWaitingForDelegation, v1alpha1.PhasePending,
 		"the agent doesn't show the task of Delegation {target}. The reply is sent when the task shows its question again")
 	textCantVerify = newText(v1alpha1.ReasonAgentUnreachable, v1alpha1.PhasePending,
 		"the task can't be read ({code}). The reply is sent when the agent shows that it still asks the question")
-	textNoAuthor = newText(v1alpha1.ReasonFourEyes, v1alpha1.PhaseRejected,
-		"RemoteAgent {agent} has spec.fourEyes: recreate this Delegation with your user name in spec.author")
-	textNoRetryAuthor = newText(v1alpha1.ReasonFourEyes, v1alpha1.PhaseRejected,
-		"RemoteAgent {agent} has spec.fourEyes, and spec.retryRequest has no author. Request it again: "+retryCommand)
-	textAskerUnknown = newText(v1alpha1.ReasonFourEyes, v1alpha1.PhaseRejected,
-		"RemoteAgent {agent} has spec.fourEyes, and the author of the work isn't known. "+
-			"Start it again with spec.author after: kubectl delegation cancel -n {namespace} {target}")
-	textOwnWork = newText(v1alpha1.ReasonFourEyes, v1alpha1.PhaseRejected,
-		"RemoteAgent {agent} has spec.fourEyes, and {author} is also an author of {target}. "+
-			"Ask a colleague to run: kubectl delegation reply -n {namespace} {target} TEXT")
-	textNoDigest = newText(v1alpha1.ReasonFourEyes, v1alpha1.PhaseRejected,
-		"RemoteAgent {agent} has spec.fourEyes, so a reply needs spec.continues.digest. "+
-			"Read the question, and then run: kubectl delegation reply -n {namespace} {target} TEXT")
-	textNoPolicy = newText(v1alpha1.ReasonPolicyMissing, v1alpha1.PhasePending,
-		"RemoteAgent {agent} has spec.fourEyes, and the admission policy that checks authors isn't in force: {detail}. "+
-			"The reply is sent when a cluster administrator has installed the operator's policies again. "+
-			"To see them: kubectl get validatingadmissionpolicies,validatingadmissionpolicybindings")
+	textSelfApproval = newText(v1alpha1.ReasonSelfApproval, v1alpha1.PhaseRejected,
+		"nothing was sent: RemoteAgent {agent} has spec.preventSelfApproval, so the reply needs a spec.author other than "+
+			"{author}, who created the job. Ask a colleague to run: kubectl delegation reply -n {namespace} {target} TEXT")
+	textJobWithoutAuthor = newText(v1alpha1.ReasonSelfApproval, v1alpha1.PhaseRejected,
+		"nothing was sent: RemoteAgent {agent} has spec.preventSelfApproval, and Delegation {target} has no spec.author. "+
+			"Create that job again with an author, after: kubectl delegation cancel -n {namespace} {target}")
 	textTaskBusy = newText(v1alpha1.ReasonAgentBusy, v1alpha1.PhasePending,
 		"task {task} accepts no message now ({code}). It is sent again")
 )
@@ -316,7 +294,7 @@ var (
 		"the results can't be stored: {detail}. When that is corrected, the Delegation continues")
 	textQuestion = newText(v1alpha1.ReasonInputRequired, v1alpha1.PhaseInputRequired,
 		"the agent asks question {number}, which status.question shows. "+
-			"To reply, create a Delegation with continues: {name: {name}, question: {number}, digest: {digest}}, "+
+			"To reply, create a Delegation with continues: {name: {name}, digest: {digest}}, "+
 			"or: "+replyCommand)
 )
 

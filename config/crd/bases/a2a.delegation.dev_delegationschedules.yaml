@@ -237,7 +237,6 @@ spec:
                         description: |-
                           author is the name of the user who creates the Delegation, as kubectl auth whoami shows it. An admission policy
                           refuses any other name. It is immutable.
-                          The agent receives it in the message's metadata, under the key https://a2a.delegation.dev/author.
                         maxLength: 512
                         minLength: 1
                         type: string

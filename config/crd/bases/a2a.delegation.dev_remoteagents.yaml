@@ -597,13 +597,6 @@ spec:
                     - message: must be a whole number
                       rule: self >= 1
                 type: object
-              fourEyes:
-                description: |-
-                  fourEyes requires that a second person replies to a job's questions. The operator rejects a reply from a user who
-                  created the job, resolved it or requested a retry.
-                  Every Delegation, resolution and retry request then needs an author, and every reply needs the question's digest.
-                  The operator sends no replies while the admission policy that checks authors isn't in force.
-                type: boolean
               headers:
                 description: |-
                   headers are sent with every call to the agent, beside any authentication.
@@ -721,6 +714,11 @@ spec:
                 maxItems: 8
                 type: array
                 x-kubernetes-list-type: atomic
+              preventSelfApproval:
+                description: |-
+                  preventSelfApproval keeps the author of a job from replying to its questions. The operator rejects a reply unless
+                  the reply and its job both have a spec.author, and the two differ.
+                type: boolean
               sessionHeader:
                 description: |-
                   sessionHeader is the name of an HTTP header that the agent's platform uses to route all calls of a conversation

@@ -80,9 +80,8 @@ func (t *Task) HasMessageAfter(id, expected string) bool {
 // UserMessage is what a task's history shows of a message that a client has sent.
 type UserMessage struct {
 	ID string
-	// Content and Author are empty as far as the agent doesn't show them.
+	// Content is empty as far as the agent doesn't show it.
 	Content Content
-	Author  string
 }
 
 // Content has digests of what a message says. A member is empty if it isn't known.

@@ -125,7 +125,6 @@ spec:
                 description: |-
                   author is the name of the user who creates the Delegation, as kubectl auth whoami shows it. An admission policy
                   refuses any other name. It is immutable.
-                  The agent receives it in the message's metadata, under the key https://a2a.delegation.dev/author.
                 maxLength: 512
                 minLength: 1
                 type: string
@@ -148,17 +147,16 @@ spec:
                 type: string
               continues:
                 description: |-
-                  continues makes this Delegation a reply to the question of another Delegation, the job. The operator sends the
-                  reply when the agent asks that question. If a question has several replies, it sends only the oldest.
+                  continues makes this Delegation a reply to the open question of another Delegation, the job. If a question has
+                  several replies, the operator sends only the oldest.
                   A reply is Completed as soon as the agent has accepted it. Further questions and the results appear in the job.
                 properties:
                   digest:
                     description: |-
-                      digest is the question's digest in status.questions. The operator compares it with the task before each attempt.
-                      If the question has changed, the reply is Rejected with the reason QuestionClosed.
-                      It is required with the approver policy, and at a RemoteAgent with fourEyes.
-                    maxLength: 71
-                    pattern: ^sha256:[0-9a-f]{64}$
+                      digest is the digest of the question, from the job's status.questions. It is required.
+                      The operator compares it with the task before each attempt. If the task doesn't ask that question, the reply is
+                      Rejected with the reason QuestionClosed.
+                    maxLength: 128
                     type: string
                   name:
                     description: name is the name of the job whose task asks, in the
@@ -167,21 +165,15 @@ spec:
                     minLength: 1
                     pattern: ^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$
                     type: string
-                  question:
-                    description: |-
-                      question is the number of the question in the job's status.questions. The numbers start again with each task.
-                      It defaults to the question that is open when the operator first sees the reply. If no question is open then, it
-                      defaults to the next question.
-                    format: int32
-                    maximum: 2147483647
-                    minimum: 1
-                    type: integer
-                    x-kubernetes-validations:
-                    - message: must be a whole number
-                      rule: self >= 1
                 required:
                 - name
                 type: object
+                x-kubernetes-validations:
+                - fieldPath: .digest
+                  message: 'a reply needs the digest of the question that you have
+                    read, which has 16 hexadecimal digits: copy it from status.questions
+                    of the job, or use kubectl delegation reply'
+                  rule: has(self.digest) && self.digest.matches('^[0-9a-f]{16}$')
               deletionPolicy:
                 default: Cancel
                 description: |-
@@ -471,9 +463,8 @@ spec:
                     - message: must be a whole number
                       rule: self >= 1
                   author:
-                    description: |-
-                      author is the deciding user, as kubectl auth whoami shows it; an admission policy refuses other names.
-                      At a RemoteAgent with fourEyes it is required, and this user can't reply to the job's questions.
+                    description: author is the deciding user, as kubectl auth whoami
+                      shows it; an admission policy refuses other names.
                     maxLength: 512
                     minLength: 1
                     type: string
@@ -527,9 +518,8 @@ spec:
                   The command kubectl delegation retry sets it.
                 properties:
                   author:
-                    description: |-
-                      author is the requesting user, as kubectl auth whoami shows it; an admission policy refuses other names.
-                      At a RemoteAgent with fourEyes it is required, and this user can't reply to the job's questions.
+                    description: author is the requesting user, as kubectl auth whoami
+                      shows it; an admission policy refuses other names.
                     maxLength: 512
                     minLength: 1
                     type: string
@@ -977,7 +967,8 @@ spec:
                     pattern: ^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}([.][0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$
                     type: string
                   repliesTo:
-                    description: repliesTo is the question that a reply is for.
+                    description: repliesTo is the question that a reply is for. It
+                      is absent if the job hasn't shown a question with its digest.
                     properties:
                       number:
                         description: number is the question's position in its task,
@@ -990,12 +981,12 @@ spec:
                         - message: must be a whole number
                           rule: self >= 0
                       taskId:
-                        description: taskId is the task that asked the question. It
-                          is absent while the reply waits for a future question.
+                        description: taskId is the task that asked the question.
                         maxLength: 1024
                         type: string
                     required:
                     - number
+                    - taskId
                     type: object
                   resolution:
                     description: resolution is the spec.resolution that the operator
@@ -1286,8 +1277,8 @@ spec:
                       x-kubernetes-list-type: map
                     digest:
                       description: |-
-                        digest identifies the question, for use in a reply's spec.continues.digest. It is a hash of the task's id, the
-                        question's number and its content. The query strings of links are left out.
+                        digest identifies the question, for use in a reply's spec.continues.digest. It has 16 hexadecimal digits, and is
+                        a hash of the task's id, the question's number and its content. The query strings of links are left out.
                       maxLength: 128
                       type: string
                     fingerprint:
@@ -1327,7 +1318,7 @@ spec:
                     numberUncertain:
                       description: |-
                         numberUncertain is true if the operator may have missed earlier questions, and can't count them in the task's
-                        history. The operator then sends a reply only if it has this question's digest.
+                        history. The question then gets a digest that no earlier question had.
                       type: boolean
                     omittedArtifacts:
                       description: omittedArtifacts describes missing results. It
@@ -1372,7 +1363,7 @@ spec:
                     repeated:
                       description: |-
                         repeated is true if the task was still asking the previous question 30 seconds after it had accepted the reply.
-                        The agent may only be slow, so the operator sends a further reply only if it has this question's digest.
+                        The agent may only be slow.
                       type: boolean
                     reply:
                       description: reply is the latest reply for which the operator
