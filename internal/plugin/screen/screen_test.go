@@ -94,11 +94,9 @@ func TestTreeShowsTheAuthorsThatTheOperatorRecorded(t *testing.T) {
 	})
 	job.d.Spec.Resolution = &v1alpha1.Resolution{Author: "mallory"}
 	job.d.Spec.RetryRequest = &v1alpha1.RetryRequest{Number: 1, Author: "mallory"}
-	for i, author := range []string{"emil", "dora"} {
-		retry := outbox.Retry{Number: int32(i + 1), Started: noon, IsRequested: true, Request: int32(i + 1), Author: author}
-		if err := outbox.WriteJournal(&job.d, outbox.Journal{Retry: retry}); err != nil {
-			t.Fatal(err)
-		}
+	retry := outbox.Retry{Number: 1, Started: noon, IsRequested: true, Request: 1, Author: "dora"}
+	if err := outbox.WriteJournal(&job.d, outbox.Journal{Retry: retry}); err != nil {
+		t.Fatal(err)
 	}
 	later := delegation("x-reply-2", "yes").continues("x")
 	later.d.Spec.Author = "mallory"

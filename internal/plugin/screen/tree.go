@@ -294,7 +294,7 @@ func QuoteReply(r *v1alpha1.Reply) string {
 	return quote
 }
 
-// ListDecisions says who made the resolutions and the retry requests that the operator carried out. It doesn't
+// ListDecisions says who made the latest resolution and retry request that the operator carried out. It doesn't
 // read the spec, which may have changed since.
 func ListDecisions(d *v1alpha1.Delegation) (lines []string) {
 	if done := d.Status.Delivery.Resolution; done != nil {
@@ -308,9 +308,6 @@ func ListDecisions(d *v1alpha1.Delegation) (lines []string) {
 			text += ", " + formatTime(journal.Retry.Started)
 		}
 		lines = append(lines, joinLines(text))
-	}
-	for _, author := range journal.EarlierAuthors {
-		lines = append(lines, joinLines(nameUser(author)+" made an earlier resolution or retry request"))
 	}
 	return lines
 }
