@@ -31,11 +31,9 @@ app.kubernetes.io/name: delegation-operator
   namespace: {{ .Release.Namespace }}
 {{- end -}}
 
-{{/* Whether the manager creates TokenReviews. It does so for metrics, and before it sends a ServiceAccount token to an agent. */}}
-{{- define "delegation-operator.reviews" -}}
-{{- if or (not .Values.namespaces) .Values.metrics.enabled (eq .Values.credentials.serviceAccountTokens "All") -}}
-true
-{{- end -}}
+{{/* The CEL expression by which every admission policy recognizes a trusted user. It names no namespace, so no RoleBinding makes a user trusted. */}}
+{{- define "delegation-operator.isTrusted" -}}
+authorizer.group('a2a.delegation.dev').resource('delegations').check('trust').allowed()
 {{- end -}}
 
 {{/* Checks the values that depend on each other, which values.schema.json can't express. */}}

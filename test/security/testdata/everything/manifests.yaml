@@ -148,22 +148,6 @@ subjects:
   name: delegation-operator-controller-manager
   namespace: delegation-operator-system
 ---
-# Source: delegation-operator/templates/credentials_rbac.yaml
-apiVersion: rbac.authorization.k8s.io/v1
-kind: ClusterRoleBinding
-metadata:
-  name: delegation-operator-serviceaccount-token-rolebinding
-  labels:
-    app.kubernetes.io/name: delegation-operator
-roleRef:
-  apiGroup: rbac.authorization.k8s.io
-  kind: ClusterRole
-  name: delegation-operator-serviceaccount-token-role
-subjects:
-- kind: ServiceAccount
-  name: delegation-operator-controller-manager
-  namespace: delegation-operator-system
----
 # Source: delegation-operator/templates/manager_rbac.yaml
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
@@ -175,6 +159,22 @@ roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
   name: delegation-operator-manager-role
+subjects:
+- kind: ServiceAccount
+  name: delegation-operator-controller-manager
+  namespace: delegation-operator-system
+---
+# Source: delegation-operator/templates/manager_rbac.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  name: delegation-operator-trusted.delegation-operator-system
+  labels:
+    app.kubernetes.io/name: delegation-operator
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: ClusterRole
+  name: delegation-operator-trusted
 subjects:
 - kind: ServiceAccount
   name: delegation-operator-controller-manager
@@ -216,7 +216,7 @@ rules:
   resources: [events]
   verbs: [create, patch]
 ---
-# Source: delegation-operator/templates/own_namespace_rbac.yaml
+# Source: delegation-operator/templates/push_rbac.yaml
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
@@ -250,7 +250,7 @@ subjects:
   name: delegation-operator-controller-manager
   namespace: delegation-operator-system
 ---
-# Source: delegation-operator/templates/own_namespace_rbac.yaml
+# Source: delegation-operator/templates/push_rbac.yaml
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:
