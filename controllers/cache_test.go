@@ -64,7 +64,7 @@ func done() *v1alpha1.Delegation {
 			ObservedGeneration: 2, Phase: v1alpha1.PhaseCompleted, TaskID: "t-1", ContextID: "c-uid-1", State: v1alpha1.TaskStateCompleted,
 			StateMessage: "done", StateTime: &metav1.MicroTime{Time: at.Time}, Attempts: 1,
 			StartTime: &at, CompletionTime: &at, Result: v1alpha1.Result{Artifact: "report", Preview: "balanced"},
-			Questions:   []v1alpha1.Question{{Number: 1, Time: at, Preview: "Which account?", Reply: &v1alpha1.Reply{Name: "reply", UID: "uid-2", Time: &at}}},
+			Questions:   []v1alpha1.Question{{Number: 1, Time: at, Preview: "Which account?", Digest: "cccccccccccccccc", Reply: &v1alpha1.Reply{Name: "reply", UID: "uid-2", Time: &at}}},
 			Results:     v1alpha1.Results{Artifacts: []v1alpha1.ArtifactStatus{{Name: "report", Text: "balanced"}}},
 			StoredBytes: 16,
 			Delivery: v1alpha1.DeliveryStatus{
@@ -468,7 +468,7 @@ func TestReplyToAFinishedJobIsLoggedWithItsQuestion(t *testing.T) {
 	job := c.finish(c.newNamespace())
 	c.newAgent(job.Namespace, startAgent(t, nil).URL, nil)
 	reply := newDelegation(job.Namespace, "")
-	reply.Name, reply.Spec.Continues = "late", &v1alpha1.QuestionReference{Name: job.Name, Question: 1}
+	reply.Name, reply.Spec.Continues = "late", &v1alpha1.QuestionReference{Name: job.Name, Digest: "cccccccccccccccc"}
 	c.create(reply)
 
 	c.reconcile(reply)

@@ -19,7 +19,7 @@ import (
 // fails this test, raise outbox.LatestEncoding and add a file. Never edit the file of a released encoding.
 func TestEncodingsNeverChange(t *testing.T) {
 	d := &v1alpha1.Delegation{}
-	if err := json.Unmarshal([]byte(`{"author": "anna", "acceptedOutputModes": ["text/csv"], "message": {
+	if err := json.Unmarshal([]byte(`{"acceptedOutputModes": ["text/csv"], "message": {
 		"extensions": ["https://example.com/x"], "metadata": {"b": 1.5, "a": null}, "parts": [
 		{"text": "<pay> €", "metadata": {"n": 1}}, {"text": "a,b", "filename": "a.csv", "mediaType": "text/csv"},
 		{"data": {"account": 4711}}, {"url": "https://example.com/a.pdf"}, {"raw": "AP8="},

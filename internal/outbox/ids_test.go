@@ -139,8 +139,8 @@ func TestTenantGoesOnInAMappedContext(t *testing.T) {
 	}
 	for kind, follow := range map[string]func(*world) *world{
 		"a reply": func(w *world) *world {
-			w.Delegation.Spec.Continues, w.Related.Job = &v1alpha1.QuestionReference{Name: "job"}, job(v1alpha1.TaskStateInputRequired)
-			return w.claimed().verified()
+			w.Related.Job = job(v1alpha1.TaskStateInputRequired)
+			return w.readAgain().claimed().verified()
 		},
 		"a refinement": func(w *world) *world {
 			w.Delegation.Spec.Refines = []v1alpha1.DelegationReference{{Name: "job"}}

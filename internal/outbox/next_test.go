@@ -341,7 +341,7 @@ func boundRows() []row {
 		{name: "a poll without news isn't written", world: working().task(GetTask, "t-5a", v1alpha1.TaskStateWorking, later), want: Wait{},
 			phase: v1alpha1.PhaseWorking, reason: "Working"},
 		{name: "a question is written with the command that replies to it", world: working().task(GetTask, "t-5a", v1alpha1.TaskStateInputRequired, later),
-			want: Wait{}, writes: 1, phase: v1alpha1.PhaseInputRequired, reason: "InputRequired", check: names("kubectl delegation reply -n books reconcile TEXT --question 1 --digest sha256:")},
+			want: Wait{}, writes: 1, phase: v1alpha1.PhaseInputRequired, reason: "InputRequired", check: names("kubectl delegation reply -n books reconcile TEXT --digest ")},
 		{name: "a request for credentials is written with the command that replies from a Secret",
 			world: working().task(GetTask, "t-5a", v1alpha1.TaskStateAuthRequired, later), want: Wait{}, writes: 1, phase: v1alpha1.PhaseAuthRequired,
 			reason: "AuthRequired", check: names("kubectl delegation reply -n books reconcile --from-secret SECRET/KEY")},

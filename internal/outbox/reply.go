@@ -34,7 +34,11 @@ func FindQuestionOf(reply, job *v1alpha1.Delegation) *v1alpha1.Question {
 // isQuestionOpen reports whether the job's status shows that the task waits for a reply to this reply's question.
 func (dec *decision) isQuestionOpen() bool {
 	job := dec.Related.Job
-	return job != nil && job.Status.OpenQuestion() != nil && job.Status.OpenQuestion().Digest == dec.spec.Continues.Digest
+	if job == nil || job.Status.TaskID != dec.envelope.TaskID {
+		return false
+	}
+	open := job.Status.OpenQuestion()
+	return open != nil && open.Digest == dec.spec.Continues.Digest
 }
 
 // FindClaim returns the latest reply that has claimed a question of the job's task; nil if there is none.

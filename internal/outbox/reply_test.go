@@ -331,7 +331,7 @@ func TestRepliesAndRetries(t *testing.T) {
 		rejected("a reply that saw its question is rejected when that task fails", play(askingJob(), suspended, func(job *world) { fail(job) })),
 		rejected("a reply that saw its question isn't sent to the next task", play(askingJob(), suspended, askAgain)),
 		rejected("a reply that didn't reach the agent isn't sent to the next task", play(askingJob(), attempted(wire.NotSent), askAgain)),
-		row{name: "a copy of a reply is sent to the task of its first attempt", world: play(askingJob(), attempted(wire.Ambiguous), askAgain),
+		row{name: "a copy of a reply is sent to the task of its first attempt", world: play(askingJob(), attempted(wire.Ambiguous), askAgain).polled(taskIn(v1alpha1.TaskStateFailed)),
 			want: Call{Operation: SendMessage}, phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering, check: reaches("t-5a")},
 	)
 }
