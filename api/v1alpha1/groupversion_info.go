@@ -56,19 +56,6 @@ const (
 	// FieldManager is the field manager of the plugin, and of the commands in conditions. It doesn't begin with kubectl,
 	// because Flux takes over the fields of such managers, and would then try to undo a cancel in every sync.
 	FieldManager = "delegation-cli"
-	// ProbeLabel marks the dry run with which the manager finds out whether the author policy is in force. That policy
-	// refuses every Delegation with this label, and its message is ProbeRefusal.
-	ProbeLabel   = "a2a.delegation.dev/probe"
-	ProbeRefusal = "the author policy is in force"
 	// NotifiedAnnotation is the notifier's record of what it has sent about a Delegation. The manager ignores it.
 	NotifiedAnnotation = "a2a.delegation.dev/notified"
 )
-
-// NewPolicyProbe returns a Delegation with ProbeLabel. Create it only as a dry run: if the author policy is in force in
-// the namespace, the error contains ProbeRefusal.
-func NewPolicyProbe(namespace string) *Delegation {
-	probe := &Delegation{}
-	probe.Namespace, probe.GenerateName, probe.Labels = namespace, "probe-", map[string]string{ProbeLabel: ""}
-	probe.Spec.AgentRef.Name, probe.Spec.Message.Parts = "probe", []Part{{Text: new("probe")}}
-	return probe
-}

@@ -67,7 +67,6 @@ func TestTemplateCannotSetTheOperatorsLabelsAndAnnotations(t *testing.T) {
 	s := cluster.Space(t)
 	s.Kubectl("create", "--dry-run=server", "-f", harness.Root(t)+"/config/samples/schedule.yaml") // it has a label
 	for _, metadata := range []v1alpha1.RunMetadata{
-		{Labels: map[string]string{v1alpha1.ProbeLabel: "true"}},
 		{Labels: map[string]string{v1alpha1.ScheduleLabel: "other"}},
 		{Annotations: map[string]string{v1alpha1.AttemptAnnotation: "{}"}},
 		{Annotations: map[string]string{v1alpha1.ScheduledTimeAnnotation: "2999-12-31T23:59:00Z"}},
