@@ -485,6 +485,8 @@ func (s *sim) checkClass(d *v1alpha1.Delegation) {
 func (s *sim) checkSucceeded(d *v1alpha1.Delegation) {
 	want := metav1.ConditionUnknown
 	switch {
+	case len(d.Status.Conditions) == 0: // a reply that a lookup has found may write only recoveredBy at first
+		return
 	case d.Status.Phase == v1alpha1.PhaseCompleted:
 		want = metav1.ConditionTrue
 	case d.Status.IsFinished():
