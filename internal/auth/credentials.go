@@ -36,8 +36,8 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/egress"
 )
 
-// The largest value of a key in a Secret or ConfigMap. The manager keeps a copy of each value for every RemoteAgent that
-// names it, so without limits one Secret could exhaust the manager's memory.
+// These are the largest sizes of a value in a Secret or ConfigMap. The manager keeps a copy of each value for every
+// RemoteAgent that names it, so without limits one Secret could exhaust the manager's memory.
 const (
 	maxCredentialBytes  = 16 << 10  // also of a header
 	maxCertificateBytes = 64 << 10  // also of its private key
