@@ -22,7 +22,7 @@ func TestDailyWork(t *testing.T) {
 	s := ownCluster(t).Space(t)
 	// One job applies this policy. kube-apiserver may crash if it compiles a policy while the other jobs are running.
 	s.Kubectl("apply", "-k", filepath.Join(harness.Root(t), "config/policy"))
-	s.AwaitRefusal(s.Client, s.Reply("probe", "job", "approve").Build(), "needs spec.continues.digest")
+	s.AwaitApproverPolicy()
 	s.StartManager("--namespaces", "")
 	cache := t.TempDir()
 	openTerminal := func(t *testing.T) *harness.Terminal {

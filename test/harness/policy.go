@@ -37,8 +37,14 @@ func (s *Space) installApproverPolicy() {
 func (s *Space) EnforceApproverPolicy() {
 	s.t.Helper()
 	s.Kubectl("label", "--overwrite", "namespace", s.Namespace, approverLabel+"=enforced")
-	s.AwaitRefusal(s.newEditor(), s.ReplyTo("probe", "job", AnyDigest, "approve").Build(), "verb approve")
+	s.AwaitApproverPolicy()
 	s.AwaitAuthorPolicy()
+}
+
+// AwaitApproverPolicy waits until the approver policy is in force.
+func (s *Space) AwaitApproverPolicy() {
+	s.t.Helper()
+	s.AwaitRefusal(s.newEditor(), s.ReplyTo("probe", "job", AnyDigest, "approve").Build(), "verb approve")
 }
 
 // AwaitAuthorPolicy waits until the author policy is in force.
