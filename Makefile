@@ -136,7 +136,7 @@ test-notifier: control-plane $(HELM) ## Run the tests of the notifier, which is 
 
 # RACE_PACKAGES have goroutines or locks. Packages that need database drivers or kubectl are left out: they compile slowly.
 # So is TestEndlessResponses: the race detector slows its compression down until the call times out.
-RACE_PACKAGES ?= ./controllers ./cmd/manager ./internal/{agent,agentpool/...,auth,dedupproxy,server/inbound,plugin/ui,telemetry} \
+RACE_PACKAGES ?= ./controllers ./cmd/manager/app ./internal/{agent,agentpool/...,auth,dedupproxy,server/inbound,plugin/ui,telemetry} \
 	$(LIBRARY){,/dedup,/steps}
 
 .PHONY: test-race

@@ -463,8 +463,7 @@ func TestLargeContentIsNotCachedAndIsSentWhole(t *testing.T) {
 
 func TestReplyToAFinishedJobIsLoggedWithItsQuestion(t *testing.T) {
 	c, log := newCluster(t), &strings.Builder{}
-	defer func(original *slog.Logger) { decisionLog = original }(decisionLog)
-	decisionLog = slog.New(slog.NewJSONHandler(log, nil))
+	c.AuditLog = slog.New(slog.NewJSONHandler(log, nil))
 	job := c.finish(c.newNamespace())
 	c.newAgent(job.Namespace, startAgent(t, nil).URL, nil)
 	reply := newDelegation(job.Namespace, "")

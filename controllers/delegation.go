@@ -8,6 +8,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"sync"
 	"time"
 
@@ -69,6 +70,9 @@ type DelegationReconciler struct {
 	// Started is when this process started, by Clock.
 	Started time.Time
 	Agents  *agentpool.Pool
+	// AuditLog gets the decisions of people. It must not be the manager's logger, which samples frequent lines and filters
+	// by level: an attacker could hide one decision in a flood of others.
+	AuditLog *slog.Logger
 	// Tracer is nil without tracing.
 	Tracer *telemetry.Tracer
 	// Bucket is nil if none is configured.

@@ -9,8 +9,6 @@ import (
 	"crypto/sha256"
 	"encoding/json"
 	"fmt"
-	"log/slog"
-	"os"
 	"time"
 
 	"k8s.io/apimachinery/pkg/api/equality"
@@ -23,18 +21,14 @@ import (
 // role can delete the objects, but not the log. Each line is written before the decision takes effect, so a crash may
 // repeat a line but can't lose one.
 
-// decisionLog doesn't use the manager's logger, which samples frequent lines and filters by level. Otherwise an
-// attacker could hide one decision in a flood of others.
-var decisionLog = slog.New(slog.NewJSONHandler(os.Stderr, nil))
-
 // logDecision writes one line, unless it would repeat the last line that this process wrote for the Delegation.
-func logDecision(rc *reconciliation, kind, author string, when time.Time, details ...any) {
+func (r *DelegationReconciler) logDecision(rc *reconciliation, kind, author string, when time.Time, details ...any) {
 	d, digest := rc.delegation, sha256.Sum256(fmt.Appendf(nil, "%q %#v", author, details))
 	if rc.memory.lastDecision == digest {
 		return
 	}
 	rc.memory.lastDecision = digest
-	decisionLog.Info("decision", append([]any{
+	r.AuditLog.Info("decision", append([]any{
 		"decision", kind, "author", author, "decidedAt", when.UTC().Format(time.RFC3339),
 		"namespace", d.Namespace, "delegation", d.Name, "uid", d.UID, "agent", d.AgentKey().String(),
 	}, details...)...)
@@ -42,7 +36,7 @@ func logDecision(rc *reconciliation, kind, author string, when time.Time, detail
 
 // logReply logs a reply to a job, which is nil if it doesn't exist. The reply must have its whole message, and the job
 // its questions. The outcome is Sent, or the reason with which the reply has ended.
-func logReply(rc *reconciliation, job *v1alpha1.Delegation, outcome string) {
+func (r *DelegationReconciler) logReply(rc *reconciliation, job *v1alpha1.Delegation, outcome string) {
 	d := rc.delegation
 	to := d.Spec.Continues
 	written, _ := json.Marshal(d.Spec.Message) // uncut, since the decision may be anywhere in it
@@ -56,7 +50,7 @@ func logReply(rc *reconciliation, job *v1alpha1.Delegation, outcome string) {
 	if journal, _ := outbox.ReadJournal(d); journal.Attempt != nil && journal.Attempt.Inputs != nil {
 		details = append(details, "inputDigests", journal.Attempt.Inputs)
 	}
-	logDecision(rc, "reply", d.Spec.Author, d.CreationTimestamp.Time, details...)
+	r.logDecision(rc, "reply", d.Spec.Author, d.CreationTimestamp.Time, details...)
 }
 
 // logUpdate logs the decision that an update is about to record, if any: a resolution, or a reply that ends without
@@ -65,7 +59,7 @@ func (r *DelegationReconciler) logUpdate(ctx context.Context, rc *reconciliation
 	was, is := &rc.delegation.Status, &u.Status
 	if done := is.Delivery.Resolution; u.Journal != nil && done != nil &&
 		!equality.Semantic.DeepEqual(done, was.Delivery.Resolution) {
-		logDecision(rc, "resolution", done.Author, done.Time.Time,
+		r.logDecision(rc, "resolution", done.Author, done.Time.Time,
 			"action", done.Action, "messageId", is.Delivery.MessageID, "attempt", done.Attempt, "taskId", done.TaskID)
 	}
 	if rc.delegation.Spec.Continues == nil || u.Journal == nil || u.Journal.End == nil || u.Journal.Attempt != nil {
@@ -93,14 +87,14 @@ func (r *DelegationReconciler) logUnsentReply(ctx context.Context, rc *reconcili
 			return err
 		}
 	}
-	logReply(rc, job, string(reason))
+	r.logReply(rc, job, string(reason))
 	return nil
 }
 
 // logRetryRequest logs spec.retryRequest if a person has requested the retry. Automatic retries aren't logged here.
-func logRetryRequest(rc *reconciliation, retry outbox.Retry) {
+func (r *DelegationReconciler) logRetryRequest(rc *reconciliation, retry outbox.Retry) {
 	if request := rc.delegation.Spec.RetryRequest; retry.IsRequested {
-		logDecision(rc, "retry", request.Author, retry.Started,
+		r.logDecision(rc, "retry", request.Author, retry.Started,
 			"request", request.Number,
 			"messageId", request.MessageID, "taskId", rc.delegation.Status.TaskID, "force", request.Force)
 	}

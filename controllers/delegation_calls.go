@@ -186,7 +186,7 @@ func (r *DelegationReconciler) sendMessage(
 	rc.delegation = d
 	r.observeActivity(d)
 	if d.Spec.Continues != nil {
-		logReply(rc, rc.related.Job, "Sent")
+		r.logReply(rc, rc.related.Job, "Sent")
 	}
 	traced, end := r.Tracer.Call(ctx, d, outbox.SendMessage, c.Attempt.Number)
 	stopReport := r.reportSlowResponse(ctx, rc)

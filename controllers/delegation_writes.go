@@ -21,7 +21,7 @@ import (
 
 // beginRetry writes a retry into the journal. The patch conflicts if the Delegation has changed since the decision.
 func (r *DelegationReconciler) beginRetry(ctx context.Context, rc *reconciliation, step outbox.BeginRetry) error {
-	logRetryRequest(rc, step.Journal.Retry)
+	r.logRetryRequest(rc, step.Journal.Retry)
 	d := rc.delegation.DeepCopy()
 	delete(d.Annotations, v1alpha1.HintAnnotation) // it is about the earlier task
 	if err := outbox.WriteJournal(d, step.Journal); err != nil {

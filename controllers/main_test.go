@@ -8,6 +8,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -109,7 +110,8 @@ func newClusterOf(t *testing.T, mgr ctrl.Manager) *cluster {
 	}
 	c := &cluster{T: t, admin: admin, woken: make(chan types.NamespacedName, 100), beforeWrite: func() error { return nil }, beforeRead: func(string) {}}
 	c.DelegationReconciler = &DelegationReconciler{
-		Client: &hookedClient{mgr.GetClient(), c}, Live: mgr.GetAPIReader(), Recorder: events.NewFakeRecorder(100), Clock: clock.RealClock{}, Self: "self",
+		AuditLog: slog.New(slog.DiscardHandler),
+		Client:   &hookedClient{mgr.GetClient(), c}, Live: mgr.GetAPIReader(), Recorder: events.NewFakeRecorder(100), Clock: clock.RealClock{}, Self: "self",
 		Agents: newPool(agentpool.Config{
 			Client: mgr.GetClient(), Live: mgr.GetAPIReader(), Egress: allowLoopback(t),
 			Credentials: &auth.Keeper{Live: mgr.GetAPIReader(), Cluster: admin, Clock: clock.RealClock{}},

@@ -5,14 +5,12 @@
 package main
 
 import (
-	"context"
 	"flag"
 	"fmt"
 	stdlog "log"
 	"os"
 	"runtime/debug"
 	"strings"
-	"time"
 
 	"github.com/KimMachineGun/automemlimit/memlimit"
 	"github.com/go-logr/logr"
@@ -22,7 +20,7 @@ import (
 	ctrl "sigs.k8s.io/controller-runtime"
 	"sigs.k8s.io/controller-runtime/pkg/log/zap"
 
-	"github.com/delegation-dev/delegation-operator/internal/telemetry"
+	"github.com/delegation-dev/delegation-operator/cmd/manager/app"
 	"github.com/delegation-dev/delegation-operator/internal/version"
 )
 
@@ -34,8 +32,8 @@ func main() {
 	if os.Getenv("GOGC") == "" {
 		debug.SetGCPercent(50) // the heap is mostly cached objects: more collections cost less than more memory
 	}
-	o := &options{}
-	o.bind(flag.CommandLine)
+	o := &app.Options{}
+	o.Bind(flag.CommandLine)
 	logging := zap.Options{}
 	logging.BindFlags(flag.CommandLine)
 	version.AddFlag(flag.CommandLine)
@@ -49,30 +47,10 @@ func main() {
 	stdlog.SetFlags(0)
 	stdlog.SetOutput(unquotedWriter{log})
 	otel.SetErrorHandler(otel.ErrorHandlerFunc(func(err error) { log.Info("tracing failed", "error", err.Error()) }))
-	if err := run(ctrl.SetupSignalHandler(), o); err != nil {
+	if err := app.Run(ctrl.SetupSignalHandler(), o); err != nil {
 		fmt.Fprintln(os.Stderr, "manager:", err)
 		os.Exit(1)
 	}
-}
-
-func run(ctx context.Context, o *options) error {
-	tracer, err := telemetry.NewTracer(ctx)
-	if err != nil {
-		return err
-	}
-	mgr, err := newManager(o, tracer)
-	if err != nil {
-		return err
-	}
-	if err := mgr.Start(ctx); err != nil || tracer == nil {
-		return err
-	}
-	flushCtx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
-	defer cancel()
-	if err := tracer.Shutdown(flushCtx); err != nil {
-		otel.Handle(err)
-	}
-	return nil
 }
 
 // unquotedWriter logs the lines of the standard library up to their first quotation mark. net/http quotes what a server

@@ -90,7 +90,7 @@ bool current[2];
 #define CAS(r) (current[r])
 
 // behind[r]: the copy of replica r lacks a write that r knows that it made. The
-// cached client waits until it shows (cmd/manager: EnableReadYourWritesConsistency).
+// cached client waits until it shows (cmd/manager/app: EnableReadYourWritesConsistency).
 bool behind[2];
 
 inline wrote() { current[0] = false; current[1] = false; behind[r] = true }

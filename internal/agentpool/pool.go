@@ -9,6 +9,8 @@ package agentpool
 
 import (
 	"context"
+	"net"
+	"net/url"
 	"sync"
 	"time"
 
@@ -39,14 +41,21 @@ type Config struct {
 	Credentials *auth.Keeper
 	// UnwatchedSecrets says that the operator may get single Secrets but not watch them.
 	UnwatchedSecrets bool
-	// Egress says where connections may go; nil for the defaults.
-	Egress *egress.Policy
+	// Egress is nil for the default policy.
+	Egress Egress
 	// Namespaces are those that the manager works in; empty for all.
 	Namespaces []string
 	// Clock is the clock of the deadlines in journals.
 	Clock clock.PassiveClock
 	// MaxStreams is how many streams of task updates may be open concurrently.
 	MaxStreams int
+}
+
+// Egress opens the connections to agents, if their addresses are allowed. *egress.Policy implements it.
+type Egress interface {
+	DialContext(ctx context.Context, network, address string) (net.Conn, error)
+	// Check returns the denial that a connection to a URL would get now.
+	Check(ctx context.Context, u *url.URL) error
 }
 
 // Pool owns all that the manager keeps for agents. It is safe for concurrent use.
@@ -73,6 +82,9 @@ type Pool struct {
 
 // New returns a Pool that knows no agent yet.
 func New(c Config) *Pool {
+	if c.Egress == nil {
+		c.Egress = (*egress.Policy)(nil)
+	}
 	calls := slots.NewPool(callBudget)
 	return &Pool{
 		Config: c, Slots: calls, agents: map[types.NamespacedName]*agentState{},

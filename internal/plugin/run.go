@@ -69,9 +69,12 @@ type plugin struct {
 	hasNamespaceFlag bool
 }
 
-// Run executes a command line without the program's name, and returns the exit code.
-func Run(ctx context.Context, args []string, streams genericiooptions.IOStreams) int {
-	root := command(streams)
+// Run executes a command line without the program's name, and returns the exit code. flags receives kubectl's global
+// flags, and connects to the cluster.
+func Run(
+	ctx context.Context, args []string, flags *genericclioptions.ConfigFlags, streams genericiooptions.IOStreams,
+) int {
+	root := command(flags, streams)
 	root.SetArgs(args)
 	err := root.ExecuteContext(ctx)
 	if code, ok := errors.AsType[exitError](err); ok || err == nil {
@@ -166,9 +169,8 @@ Turn on kubectl's own completion, and put an executable file named kubectl_compl
 const globalFlagsHelp = `Global Flags:
 {{.InheritedFlags.FlagUsages | trimTrailingWhitespaces}}`
 
-func command(streams genericiooptions.IOStreams) *cobra.Command {
-	p := &plugin{IOStreams: streams, flags: genericclioptions.NewConfigFlags(true),
-		output: genericclioptions.NewPrintFlags("").WithTypeSetter(getScheme())}
+func command(flags *genericclioptions.ConfigFlags, streams genericiooptions.IOStreams) *cobra.Command {
+	p := &plugin{IOStreams: streams, flags: flags, output: genericclioptions.NewPrintFlags("").WithTypeSetter(getScheme())}
 	root := &cobra.Command{
 		Use: "delegation", Short: "Hand work to A2A agents", Long: long, Example: example,
 		Version:      version.String(),

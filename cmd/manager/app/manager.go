@@ -1,18 +1,23 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
-package main
+// Package app assembles the manager from its flags: the cache, the agent pool and the controllers.
+package app
 
 import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
+	"log/slog"
+	"net"
 	"net/http"
 	"os"
 	"sync"
 	"time"
 
 	"github.com/google/uuid"
+	"go.opentelemetry.io/otel"
 	"golang.org/x/net/http/httpproxy"
 	authenticationv1 "k8s.io/api/authentication/v1"
 	authorizationv1 "k8s.io/api/authorization/v1"
@@ -25,6 +30,7 @@ import (
 	ctrl "sigs.k8s.io/controller-runtime"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 	"sigs.k8s.io/controller-runtime/pkg/client/apiutil"
+	"sigs.k8s.io/controller-runtime/pkg/config"
 	"sigs.k8s.io/controller-runtime/pkg/healthz"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
@@ -39,11 +45,61 @@ import (
 // startTimeout bounds the requests before the manager starts. The API server may be starting too.
 const startTimeout = 30 * time.Second
 
-func newManager(o *options, tracer *telemetry.Tracer) (ctrl.Manager, error) {
-	cfg, err := ctrl.GetConfig()
+// Environment is all that a manager reaches outside its process. The simulation provides one in memory.
+type Environment struct {
+	Cluster *rest.Config
+	Network Network
+	// AuditLog gets a line of JSON for each decision of a person.
+	AuditLog io.Writer
+	// Tracer is nil without tracing.
+	Tracer *telemetry.Tracer
+}
+
+// Network opens the connections that don't go to the API server. *egress.Policy implements it.
+type Network interface {
+	agentpool.Egress
+	// DialTrusted connects to an address that the administrator chose, such as the bucket's.
+	DialTrusted(ctx context.Context, network, address string) (net.Conn, error)
+}
+
+// Run runs a manager in the environment of this process until ctx is canceled.
+func Run(ctx context.Context, o *Options) error {
+	tracer, err := telemetry.NewTracer(ctx)
 	if err != nil {
-		return nil, err
+		return err
 	}
+	cluster, err := ctrl.GetConfig()
+	if err != nil {
+		return err
+	}
+	policy, err := egress.NewPolicy(o.egress)
+	if err != nil {
+		return err
+	}
+	if o.egress.Proxy.URL == "" && httpproxy.FromEnvironment().HTTPSProxy != "" {
+		ctrl.Log.Info("HTTPS_PROXY doesn't apply to agents: set --egress-proxy to reach them through a proxy")
+	}
+	mgr, err := NewManager(o, Environment{Cluster: cluster, Network: policy, AuditLog: os.Stderr, Tracer: tracer})
+	if err != nil {
+		return err
+	}
+	if err := mgr.Start(ctx); err != nil || tracer == nil {
+		return err
+	}
+	flushCtx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
+	defer cancel()
+	if err := tracer.Shutdown(flushCtx); err != nil {
+		otel.Handle(err)
+	}
+	return nil
+}
+
+func init() { utilruntime.Must(v1alpha1.AddToScheme(scheme.Scheme)) }
+
+// NewManager returns a manager that is ready to start. It asks the API server for its own rights, and fails if there is
+// no response within 30 seconds.
+func NewManager(o *Options, env Environment) (ctrl.Manager, error) {
+	cfg := rest.CopyConfig(env.Cluster)
 	// The API server's own priority and fairness decides what is too much; a limit in the client only adds latency.
 	cfg.QPS = -1
 	wall := &serverClock{}
@@ -53,7 +109,6 @@ func newManager(o *options, tracer *telemetry.Tracer) (ctrl.Manager, error) {
 	if err != nil {
 		return nil, err
 	}
-	utilruntime.Must(v1alpha1.AddToScheme(scheme.Scheme))
 	gauges := &telemetry.Collector{}
 	namespaces := &controllers.NamespaceAccess{}
 	readOwnWrites := &client.CacheOptions{EnableReadYourWritesConsistency: new(true)}
@@ -62,6 +117,7 @@ func newManager(o *options, tracer *telemetry.Tracer) (ctrl.Manager, error) {
 		Cache:                         gauges.WrapCache(controllers.CacheOptions(o.namespaceList())),
 		NewCache:                      namespaces.NewCache,
 		Client:                        client.Options{Cache: readOwnWrites},
+		Controller:                    config.Controller{SkipNameValidation: new(true)}, // a process may start several managers
 		Metrics:                       metricsServer,
 		HealthProbeBindAddress:        o.probes,
 		PprofBindAddress:              o.pprof,
@@ -74,26 +130,17 @@ func newManager(o *options, tracer *telemetry.Tracer) (ctrl.Manager, error) {
 	if err != nil {
 		return nil, err
 	}
-	return mgr, errors.Join(mgr.AddReadyzCheck("caches", namespaces.CheckReady), register(mgr, o, wall, gauges, tracer))
+	return mgr, errors.Join(mgr.AddReadyzCheck("caches", namespaces.CheckReady), register(mgr, o, env, wall, gauges))
 }
 
 // register creates the agent pool and the controllers, and adds them to the manager.
-func register(
-	mgr ctrl.Manager, o *options, wall *serverClock, gauges *telemetry.Collector, tracer *telemetry.Tracer,
-) error {
+func register(mgr ctrl.Manager, o *Options, env Environment, wall *serverClock, gauges *telemetry.Collector) error {
 	ctx, cancel := context.WithTimeout(context.Background(), startTimeout)
 	defer cancel()
-	policy, err := egress.NewPolicy(o.egress)
-	if err != nil {
-		return err
-	}
-	o.bucket.Dial = policy.DialTrusted
+	o.bucket.Dial = env.Network.DialTrusted
 	bucket, err := o.bucket.Open()
 	if err != nil {
 		return err
-	}
-	if o.egress.Proxy.URL == "" && httpproxy.FromEnvironment().HTTPSProxy != "" {
-		ctrl.Log.Info("HTTPS_PROXY doesn't apply to agents: set --egress-proxy to reach them through a proxy")
 	}
 	cached, live := mgr.GetClient(), mgr.GetAPIReader()
 	// This client bypasses the cache, which must hold no Secret.
@@ -114,10 +161,10 @@ func register(
 			"it reads those that it waits for once a minute", "user", own.user)
 	}
 	agents := agentpool.New(agentpool.Config{
-		Client: cached, Live: live, Egress: policy, Clock: wall, MaxStreams: o.maxStreams,
+		Client: cached, Live: live, Egress: env.Network, Clock: wall, MaxStreams: o.maxStreams,
 		Namespaces: o.namespaceList(), UnwatchedSecrets: !own.canWatchSecrets,
 		Credentials: &auth.Keeper{
-			Live: live, Cluster: direct, Clock: wall, DialContext: policy.DialContext, Operator: own.user,
+			Live: live, Cluster: direct, Clock: wall, DialContext: env.Network.DialContext, Operator: own.user,
 		},
 	})
 	gauges.CountQueued = agents.Slots.CountQueued
@@ -128,7 +175,8 @@ func register(
 	host, _ := os.Hostname() // only for readers of the journal; the UUID identifies the process
 	delegations := &controllers.DelegationReconciler{
 		Client: cached, Live: live, Recorder: recorder, Clock: wall, Self: host + "_" + uuid.NewString(),
-		Started: wall.Now(), Agents: agents, Tracer: tracer, Bucket: bucket,
+		Started: wall.Now(), Agents: agents, Tracer: env.Tracer, Bucket: bucket,
+		AuditLog: slog.New(slog.NewJSONHandler(env.AuditLog, nil)),
 	}
 	remoteAgents := &controllers.RemoteAgentReconciler{Client: cached, Clock: wall, Agents: agents}
 	schedules := &controllers.ScheduleReconciler{Client: cached, Live: live, Recorder: recorder, Clock: wall}
@@ -190,8 +238,8 @@ type cachingMapper struct {
 	mappings sync.Map
 }
 
-func newCachingMapper(config *rest.Config, client *http.Client) (meta.RESTMapper, error) {
-	mapper, err := apiutil.NewDynamicRESTMapper(config, client)
+func newCachingMapper(cluster *rest.Config, client *http.Client) (meta.RESTMapper, error) {
+	mapper, err := apiutil.NewDynamicRESTMapper(cluster, client)
 	return &cachingMapper{RESTMapper: mapper}, err
 }
 

@@ -1,7 +1,7 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
-package main
+package app
 
 import (
 	"flag"
@@ -14,11 +14,11 @@ import (
 )
 
 // parse reads a command line.
-func parse(t *testing.T, args string) *options {
+func parse(t *testing.T, args string) *Options {
 	t.Helper()
-	o, f := &options{}, flag.NewFlagSet("manager", flag.ContinueOnError)
+	o, f := &Options{}, flag.NewFlagSet("manager", flag.ContinueOnError)
 	f.SetOutput(io.Discard)
-	o.bind(f)
+	o.Bind(f)
 	if err := f.Parse(strings.Fields(args)); err != nil {
 		t.Fatal(err)
 	}

@@ -1,7 +1,7 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
-package main
+package app
 
 import (
 	"cmp"
@@ -29,7 +29,8 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/telemetry"
 )
 
-type options struct {
+// Options are the flags of the manager.
+type Options struct {
 	leaderElect          bool
 	leaderElectNamespace string
 	namespaces           string
@@ -43,7 +44,8 @@ type options struct {
 
 type pushOptions struct{ address, url, certDir, keyFile, keyNamespace string }
 
-func (o *options) bind(f *flag.FlagSet) {
+// Bind adds the flags to a set, and gives the options their defaults.
+func (o *Options) Bind(f *flag.FlagSet) {
 	f.BoolVar(&o.leaderElect, "leader-elect", false, "Let only one replica work. Safety doesn't depend on it.")
 	f.StringVar(&o.leaderElectNamespace, "leader-election-namespace", "", "Namespace of the lease; the pod's if empty.")
 	f.StringVar(&o.namespaces, "namespaces", "", "Namespaces to work in, separated by commas; all if empty.")
@@ -90,7 +92,7 @@ func appendTo(values *[]string) func(string) error {
 }
 
 // namespaceList returns the namespaces to work in; none for all.
-func (o *options) namespaceList() []string {
+func (o *Options) namespaceList() []string {
 	return strings.FieldsFunc(o.namespaces, func(r rune) bool { return r == ',' || r == ' ' })
 }
 
@@ -124,7 +126,7 @@ func (o *metricsOptions) server() (server.Options, error) {
 }
 
 // addPushServer adds the receiver of push notifications to the manager. It returns nil if pushes are off.
-func (o *options) addPushServer(
+func (o *Options) addPushServer(
 	ctx context.Context, mgr ctrl.Manager, direct client.Client, planner *polls.Planner,
 ) (push.Offer, error) {
 	switch hasAddress, hasURL := o.push.address != "" && o.push.address != "0", o.push.url != ""; {
@@ -152,7 +154,7 @@ func (o *options) addPushServer(
 	})
 }
 
-func (o *options) readPushKey(ctx context.Context, c client.Client) ([]byte, error) {
+func (o *Options) readPushKey(ctx context.Context, c client.Client) ([]byte, error) {
 	if o.push.keyFile != "" {
 		return os.ReadFile(o.push.keyFile)
 	}
