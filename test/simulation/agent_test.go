@@ -1,0 +1,410 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package simulation
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/tidwall/gjson"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/test/testenv/pipe"
+)
+
+// This file is an agent that speaks A2A 1.0 over JSON-RPC, behind a gateway. Its ledger has what it really did.
+
+// The error codes of JSON-RPC and A2A.
+const (
+	codeTaskNotFound   = -32001
+	codeNotCancelable  = -32002
+	codeUnsupported    = -32004
+	codeMethodNotFound = -32601
+	codeInvalidParams  = -32602
+	codeInternal       = -32603
+)
+
+const sessionHeader = "X-Session"
+
+// script is what the agent does with a job. It travels as the text of the job's message.
+type script struct {
+	Name string `json:"name"`
+	// Work is how long the task works before each question, and before its end.
+	Work      time.Duration `json:"work"`
+	Questions int           `json:"questions,omitempty"`
+	// Failures is how many of the job's first tasks fail.
+	Failures int `json:"failures,omitempty"`
+	// HasLargeResult makes the result too large for the status, so that it needs a store.
+	HasLargeResult bool `json:"large,omitempty"`
+}
+
+// invalidReply is a text that the agent refuses as a reply.
+const invalidReply = "invalid"
+
+// traits say what kind of agent it is.
+type traits struct {
+	deduplicates bool
+	// lookup is BestEffort if empty.
+	lookup     v1alpha1.LookupMode
+	cantCancel bool
+	// reportsLostAsInternal makes the agent respond with an internal error instead of "task not found".
+	reportsLostAsInternal bool
+	// hasSessions makes a task visible only to requests with the session header that created it.
+	hasSessions bool
+	limits      v1alpha1.Delivery
+}
+
+func (t traits) String() string {
+	return fmt.Sprintf("deduplicates=%t lookup=%s cantCancel=%t reportsLostAsInternal=%t hasSessions=%t maxActiveTasks=%d maxInFlight=%d requestsPerSecond=%d",
+		t.deduplicates, t.lookup, t.cantCancel, t.reportsLostAsInternal, t.hasSessions, t.limits.MaxActiveTasks, t.limits.MaxInFlight, t.limits.RequestsPerSecond)
+}
+
+type agent struct {
+	traits
+	w *world
+	// key names the RemoteAgent.
+	key     objectKey
+	address string
+	dial    dialFunc
+
+	mu       sync.Mutex
+	gateway  gateway
+	tasks    []*task
+	arrivals []arrival
+}
+
+// gateway has the faults of what stands in front of the agent.
+type gateway struct {
+	// From downSince until downUntil the gateway responds with status, and the agent gets nothing.
+	status               int
+	downSince, downUntil time.Time
+	// refusesOnlyMessages limits that outage to SendMessage.
+	refusesOnlyMessages bool
+	// repeats is how many of the next jobs the gateway forwards twice, and losesResponses how many responses to
+	// messages it drops.
+	repeats, losesResponses int
+}
+
+// arrival is a message that has reached the gateway.
+type arrival struct {
+	messageID string
+	at        time.Time
+	isReply   bool
+	// downSince is since when the gateway had responded to everything with 503; zero if it was up.
+	downSince time.Time
+}
+
+type task struct {
+	script
+	agent                             *agent
+	id, contextID, messageID, session string
+	willFail                          bool
+	// isRepeated says that the gateway has made two tasks of the message, and that this is one of them.
+	isRepeated bool
+	history    []json.RawMessage
+	// steps are the changes of the state. The last one may be in the future.
+	steps   []step
+	replies []reply
+	// forgottenAt is when the agent lost the task; zero if it still has it.
+	forgottenAt time.Time
+}
+
+type step struct {
+	state v1alpha1.TaskState
+	at    time.Time
+}
+
+// reply is a reply that the agent has accepted, and the question that was open then.
+type reply struct{ messageID, text, question string }
+
+func (t *task) began() time.Time { return t.steps[0].at }
+
+func (t *task) stepAt(at time.Time) step {
+	for _, s := range slices.Backward(t.steps) {
+		if !s.at.After(at) {
+			return s
+		}
+	}
+	return step{}
+}
+
+func (t *task) isForgottenAt(at time.Time) bool {
+	return !t.forgottenAt.IsZero() && !at.Before(t.forgottenAt)
+}
+
+// isOpenAt reports whether the task works or asks.
+func (t *task) isOpenAt(at time.Time) bool {
+	state := t.stepAt(at).state
+	return state != "" && !state.Terminal() && !t.isForgottenAt(at)
+}
+
+func (t *task) hasMessage(id string) bool {
+	return t.messageID == id || slices.ContainsFunc(t.replies, func(r reply) bool { return r.messageID == id })
+}
+
+func (t *task) question() string { return fmt.Sprintf("question %d of %s", len(t.replies)+1, t.id) }
+
+func (t *task) result() string {
+	if t.HasLargeResult {
+		return "result of " + t.id + strings.Repeat(".", 3000)
+	}
+	return "result of " + t.id
+}
+
+// resume lets the task work until its next question or its end.
+func (t *task) resume() {
+	next := v1alpha1.TaskStateCompleted
+	switch {
+	case len(t.replies) < t.Questions:
+		next = v1alpha1.TaskStateInputRequired
+	case t.willFail:
+		next = v1alpha1.TaskStateFailed
+	}
+	t.steps = append(t.steps, step{v1alpha1.TaskStateWorking, time.Now()}, step{next, time.Now().Add(t.Work)})
+}
+
+func (t *task) encode() map[string]any {
+	now := t.stepAt(time.Now())
+	status := map[string]any{"state": now.state, "timestamp": now.at.UTC().Format(time.RFC3339Nano)}
+	encoded := map[string]any{"id": t.id, "contextId": t.contextID, "status": status, "history": t.history}
+	switch now.state {
+	case v1alpha1.TaskStateInputRequired:
+		status["message"] = map[string]any{"messageId": t.question(), "role": "ROLE_AGENT", "parts": []any{map[string]any{"text": t.question()}}}
+	case v1alpha1.TaskStateCompleted:
+		encoded["artifacts"] = []any{map[string]any{"artifactId": "result", "parts": []any{map[string]any{"text": t.result()}}}}
+	}
+	return encoded
+}
+
+// startAgent starts an agent. The operator learns of it when register creates its RemoteAgent.
+func (w *world) startAgent(namespace, name string, traits traits) *agent {
+	a := &agent{traits: traits, w: w, key: objectKey{remoteAgents, namespace, name}}
+	a.dial = pipe.Serve(w.t, a)
+	w.log(name, "starts with %s", traits)
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.agents = append(w.agents, a)
+	a.address = fmt.Sprintf("192.0.2.%d:80", len(w.agents)) // a name would need a name server
+	return a
+}
+
+// register creates the agent's RemoteAgent, which all namespaces may use.
+func (a *agent) register() *agent {
+	spec := v1alpha1.RemoteAgentSpec{Interfaces: []v1alpha1.AgentInterface{{URL: "http://" + a.address + "/a2a"}}, Delivery: a.limits}
+	spec.AllowedNamespaces.From, spec.Contract.TaskLookup.Mode = v1alpha1.NamespacesFromAll, a.lookup
+	spec.Delivery.AttemptTimeout.Duration = 30 * time.Second
+	if a.deduplicates {
+		spec.Contract.Deduplication = &v1alpha1.Deduplication{Mode: v1alpha1.DeduplicationMessageID}
+	}
+	if a.hasSessions {
+		spec.SessionHeader = sessionHeader
+	}
+	a.w.create(remoteAgents, a.key.namespace, a.key.name, nil, spec)
+	return a
+}
+
+func (a *agent) changeGateway(change func(*gateway)) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	change(&a.gateway)
+}
+
+// stopGateway makes the gateway respond with an HTTP status for a duration: to every request, or only to messages.
+func (a *agent) stopGateway(status int, duration time.Duration, refusesOnlyMessages bool) {
+	a.w.log(a.key.name, "responds with %d for %s; only to messages: %t", status, duration.Round(time.Second), refusesOnlyMessages)
+	a.w.disturbFor(duration)
+	a.changeGateway(func(g *gateway) {
+		g.status, g.downSince, g.downUntil, g.refusesOnlyMessages = status, time.Now(), time.Now().Add(duration), refusesOnlyMessages
+	})
+}
+
+// forgetTasks is the restart of an agent that keeps its tasks in memory.
+func (a *agent) forgetTasks() {
+	a.w.log(a.key.name, "restarts and forgets its tasks")
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	for _, t := range a.tasks {
+		if t.forgottenAt.IsZero() {
+			t.steps = slices.DeleteFunc(t.steps, isFuture)
+			t.forgottenAt = time.Now()
+		}
+	}
+}
+
+func isFuture(s step) bool { return s.at.After(time.Now()) }
+
+// listTasks returns copies of the tasks that match.
+func (a *agent) listTasks(matches func(*task) bool) (found []*task) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	for _, t := range a.tasks {
+		if matches(t) {
+			snapshot := *t
+			snapshot.steps = slices.Clone(t.steps)
+			found = append(found, &snapshot)
+		}
+	}
+	return found
+}
+
+// call is a request to the agent.
+type call struct {
+	method, session string
+	params          gjson.Result
+}
+
+// subject returns the id that the call is about.
+func (c call) subject() string {
+	return cmp.Or(c.params.Get("id").Str, c.params.Get("contextId").Str, c.params.Get("message.messageId").Str)
+}
+
+func (a *agent) ServeHTTP(out http.ResponseWriter, r *http.Request) {
+	body, err := io.ReadAll(r.Body)
+	if err != nil {
+		return
+	}
+	request := gjson.ParseBytes(body)
+	c := call{method: request.Get("method").Str, params: request.Get("params"), session: r.Header.Get(sessionHeader)}
+	dice, faults := a.w.newDice(a.key, c.method, c.subject()), a.w.readFaults()
+	if c.method == "SendMessage" {
+		a.w.countTowardsCrash(dice)
+	}
+	time.Sleep(dice.between(time.Millisecond, 100*time.Millisecond))
+	status, response, lost := a.forward(c, faults.drawLoss(dice, faults.agentPercent))
+	time.Sleep(dice.between(time.Millisecond, 100*time.Millisecond))
+	switch {
+	case lost != noLoss:
+		a.w.log(a.key.name, "%s %s: %s", c.method, c.subject(), lost)
+		panic(http.ErrAbortHandler)
+	case status != http.StatusOK:
+		a.w.log(a.key.name, "%s %s gets %d", c.method, c.subject(), status)
+		out.WriteHeader(status)
+	default:
+		out.Header().Set("Content-Type", "application/json")
+		_, _ = fmt.Fprintf(out, `{"jsonrpc":"2.0","id":%s,%s}`, request.Get("id").Raw, response)
+	}
+}
+
+// forward is the gateway. It returns the HTTP status, the member of the JSON-RPC response, and what is lost.
+func (a *agent) forward(c call, lost loss) (status int, response string, _ loss) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	g, isMessage, isReply := &a.gateway, c.method == "SendMessage", c.params.Get("message.taskId").Exists()
+	isDown := time.Now().Before(g.downUntil) && (isMessage || !g.refusesOnlyMessages)
+	if isMessage {
+		arrived := arrival{messageID: c.subject(), at: time.Now(), isReply: isReply}
+		if isDown && g.status == http.StatusServiceUnavailable && !g.refusesOnlyMessages {
+			arrived.downSince = g.downSince
+		}
+		a.arrivals = append(a.arrivals, arrived)
+	}
+	if isDown || lost == requestLost {
+		return g.status, "", lost
+	}
+	if isMessage && g.losesResponses > 0 {
+		g.losesResponses, lost = g.losesResponses-1, responseLost
+	}
+	isRepeated, earlier := isMessage && !isReply && g.repeats > 0, len(a.tasks)
+	if isRepeated {
+		a.w.log(a.key.name, "the gateway repeats message %s", c.subject())
+		g.repeats--
+		a.handle(c)
+	}
+	result, code := a.handle(c)
+	if len(a.tasks) == earlier+2 {
+		a.tasks[earlier].isRepeated, a.tasks[earlier+1].isRepeated = true, true
+	}
+	if code != 0 {
+		return http.StatusOK, fmt.Sprintf(`"error":{"code":%d,"message":"the agent refuses"}`, code), lost
+	}
+	return http.StatusOK, `"result":` + string(mustGet(json.Marshal(result))), lost
+}
+
+// handle is the agent. It returns a result, or an error code.
+func (a *agent) handle(c call) (result any, code int) {
+	visible := slices.DeleteFunc(slices.Clone(a.tasks), func(t *task) bool { return !t.forgottenAt.IsZero() || t.session != c.session })
+	id := cmp.Or(c.params.Get("id").Str, c.params.Get("message.taskId").Str)
+	index := slices.IndexFunc(visible, func(t *task) bool { return t.id == id })
+	switch {
+	case c.method == "ListTasks" && a.lookup != v1alpha1.LookupNone:
+		tasks, contextID := []any{}, c.params.Get("contextId").Str
+		for _, t := range visible {
+			if contextID == "" || contextID == t.contextID {
+				tasks = append(tasks, t.encode())
+			}
+		}
+		return map[string]any{"tasks": tasks, "nextPageToken": ""}, 0
+	case c.method == "SendMessage" && id == "":
+		return map[string]any{"task": a.startTask(c, visible).encode()}, 0
+	case !slices.Contains([]string{"SendMessage", "GetTask", "CancelTask"}, c.method):
+		return nil, codeMethodNotFound
+	case index < 0 && a.reportsLostAsInternal:
+		return nil, codeInternal
+	case index < 0:
+		return nil, codeTaskNotFound
+	case c.method == "SendMessage":
+		code = a.acceptReply(visible[index], c.params.Get("message"))
+		return map[string]any{"task": visible[index].encode()}, code
+	case c.method == "CancelTask":
+		code = a.cancelTask(visible[index])
+	}
+	return visible[index].encode(), code
+}
+
+func (a *agent) startTask(c call, visible []*task) *task {
+	message := c.params.Get("message")
+	t := &task{
+		agent: a, id: fmt.Sprintf("%s-%d", a.key.name, len(a.tasks)+1), contextID: message.Get("contextId").Str, messageID: c.subject(),
+		session: c.session, history: []json.RawMessage{json.RawMessage(message.Raw)},
+	}
+	if i := slices.IndexFunc(visible, func(other *task) bool { return other.messageID == t.messageID }); i >= 0 && a.deduplicates {
+		return visible[i]
+	}
+	must(json.Unmarshal([]byte(message.Get("parts.0.text").Str), &t.script))
+	earlier := 0
+	for _, other := range a.tasks {
+		if other.script == t.script {
+			earlier++
+		}
+	}
+	t.willFail = earlier < t.Failures
+	t.resume()
+	a.tasks = append(a.tasks, t)
+	a.w.log(a.key.name, "task %s begins for %s, and is %s after %s", t.id, t.Name, t.steps[1].state, t.Work.Round(time.Millisecond))
+	return t
+}
+
+func (a *agent) acceptReply(t *task, message gjson.Result) (code int) {
+	r := reply{messageID: message.Get("messageId").Str, text: message.Get("parts.0.text").Str, question: t.question()}
+	switch {
+	case a.deduplicates && t.hasMessage(r.messageID):
+		return 0
+	case t.stepAt(time.Now()).state != v1alpha1.TaskStateInputRequired:
+		return codeUnsupported
+	case r.text == invalidReply:
+		a.w.log(a.key.name, "refuses the reply to %s as invalid", r.question)
+		return codeInvalidParams
+	}
+	a.w.log(a.key.name, "%s gets its reply", r.question)
+	t.replies, t.history = append(t.replies, r), append(t.history, json.RawMessage(message.Raw))
+	t.resume()
+	return 0
+}
+
+func (a *agent) cancelTask(t *task) (code int) {
+	if a.cantCancel || !t.isOpenAt(time.Now()) {
+		a.w.log(a.key.name, "doesn't cancel task %s", t.id)
+		return codeNotCancelable
+	}
+	a.w.log(a.key.name, "cancels task %s", t.id)
+	t.steps = append(slices.DeleteFunc(t.steps, isFuture), step{v1alpha1.TaskStateCanceled, time.Now()})
+	return 0
+}

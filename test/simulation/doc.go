@@ -1,0 +1,29 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+// Package simulation runs the real manager and the real plugin in virtual time, against an API server and agents in
+// memory. It finds the faults that lie between the parts: lost wake-ups, unfair queues, and jobs that never end. The
+// simulation in internal/outbox is much faster, and searches only the decision.
+//
+// A schedule is one run in a bubble of testing/synctest. Its seed decides every delay and every fault.
+//
+//	world_test.go         the bubble, the dice and the trace; start here
+//	apiserver_test.go     objects, their history and watches
+//	agent_test.go         an A2A agent behind a gateway, and its ledger
+//	process_test.go       a manager's process: its connections, their faults, and its crash
+//	person_test.go        what people do, and the person on call who follows the advice of conditions
+//	history_test.go       what the oracle sees: the API server's history and the agents' ledgers
+//	safety_test.go        the oracle for what must never happen
+//	liveness_test.go      the oracle for what must happen in time
+//	scenarios_test.go     short schedules that are written by hand
+//	random_test.go        schedules that the seed invents
+//	known_faults_test.go  the promises that the operator doesn't keep yet
+//	defects_test.go       defects that the simulation has to find
+//
+// # Rules of the bubble
+//
+// Virtual time advances only while every goroutine of the bubble waits for a channel or a timer. So hold no mutex during
+// a sleep or a request. If a test hangs, look in its dump for a goroutine of the bubble that isn't marked as durable.
+//
+// The libraries of a manager have global state, so a process plays one schedule at a time, on one core.
+package simulation

@@ -1,0 +1,281 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package simulation
+
+import (
+	"cmp"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/tidwall/gjson"
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/watch"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+)
+
+// This file arranges what the oracle sees: the API server's history and the agents' ledgers. The oracle uses no code of
+// the manager, so that a fault there can't hide itself.
+
+// promise is what the operator owes its users. docs/guarantees.md has those with a number.
+type promise string
+
+const (
+	promiseEnds     promise = "P1, every job ends or names a person who can make it go on"
+	promiseOneTask  promise = "P2, one message makes one task"
+	promiseJournal  promise = "P3, every send has an attempt of its own in the journal"
+	promiseTruth    promise = "P4, the status says what the agent did"
+	promiseFinal    promise = "P5, an end is final"
+	promiseResults  promise = "P8, results are kept for their time to live"
+	promiseQuestion promise = "P9, a reply reaches only its question"
+	promiseStop     promise = "P12, nothing begins that a person has stopped"
+	promiseContext  promise = "the messages of a context take turns"
+	promiseLimit    promise = "maxActiveTasks holds"
+	promiseBusy     promise = "no place is free while a job is queued"
+	promisePrompt   promise = "a result shows soon after its task ends"
+	promiseUnknown  promise = "a person is asked only if necessary"
+	promiseSchedule promise = "a schedule follows its concurrencyPolicy, and goes on"
+	promiseValid    promise = "the API server accepts what the manager writes"
+	promiseScenario promise = "the scenario's expectation"
+)
+
+// violation is a broken promise.
+type violation struct {
+	promise promise
+	text    string
+}
+
+func (v violation) String() string { return string(v.promise) + ": " + v.text }
+
+// history is the evidence of a schedule that has ended.
+type history struct {
+	faults
+	start, end time.Time
+	versions   []*version
+	// jobs has all Delegations, also replies and deleted ones, in the order of their creation.
+	jobs     []*job
+	agents   []*agent
+	tasks    []*task
+	arrivals []arrival
+	invalid  []string
+
+	violations []violation
+}
+
+// job is the life of one Delegation.
+type job struct {
+	key      objectKey
+	versions []*version
+}
+
+func (w *world) readHistory() *history {
+	w.api.mu.Lock()
+	h := &history{faults: w.readFaults(), start: w.start, end: time.Now(), versions: w.api.history, agents: w.agents, invalid: w.api.invalid}
+	w.api.mu.Unlock()
+	byUID := map[types.UID]*job{}
+	for _, v := range h.versions {
+		if v.delegation == nil {
+			continue
+		}
+		if v.event == watch.Added {
+			byUID[v.delegation.UID] = &job{key: v.key}
+			h.jobs = append(h.jobs, byUID[v.delegation.UID])
+		}
+		byUID[v.delegation.UID].versions = append(byUID[v.delegation.UID].versions, v)
+	}
+	for _, a := range h.agents {
+		h.tasks = append(h.tasks, a.listTasks(func(*task) bool { return true })...)
+		a.mu.Lock()
+		h.arrivals = append(h.arrivals, a.arrivals...)
+		a.mu.Unlock()
+	}
+	return h
+}
+
+// judge returns the promises that a schedule has broken.
+func judge(h *history) []violation {
+	h.checkSafety()
+	h.checkLiveness()
+	return h.violations
+}
+
+func (h *history) violate(p promise, format string, args ...any) {
+	h.violations = append(h.violations, violation{p, fmt.Sprintf(format, args...)})
+}
+
+// when formats a time as the trace does.
+func (h *history) when(at time.Time) string { return fmt.Sprintf("%.3fs", at.Sub(h.start).Seconds()) }
+
+// findVersion returns an object as it was at a time; nil if it didn't exist.
+func (h *history) findVersion(key objectKey, at time.Time) *version {
+	for _, v := range slices.Backward(h.versions) {
+		if v.key == key && !v.at.After(at) {
+			return nilIfDeleted(v)
+		}
+	}
+	return nil
+}
+
+func nilIfDeleted(v *version) *version {
+	if v.event == watch.Deleted {
+		return nil
+	}
+	return v
+}
+
+// findTask returns a task of the ledgers; nil if there is none.
+func (h *history) findTask(id string) *task {
+	if i := slices.IndexFunc(h.tasks, func(t *task) bool { return t.id == id }); i >= 0 {
+		return h.tasks[i]
+	}
+	return nil
+}
+
+var retrySuffix = regexp.MustCompile(`-retry-\d+$`)
+
+// findSender returns the Delegation that has sent a messageId. The worlds use no messageId twice.
+func (h *history) findSender(messageID string) *job {
+	id := retrySuffix.ReplaceAllString(messageID, "")
+	for _, j := range h.jobs {
+		d := j.last()
+		if own := cmp.Or(d.Spec.MessageID, string(d.UID)); id == own || id == d.Namespace+"/"+own {
+			return j
+		}
+	}
+	panic("no Delegation has the messageId " + messageID)
+}
+
+func (j *job) String() string { return j.key.String() }
+
+func (j *job) created() time.Time { return j.versions[0].at }
+
+// last returns the last version, also if the Delegation is gone.
+func (j *job) last() *v1alpha1.Delegation { return j.versions[len(j.versions)-1].delegation }
+
+// at returns the Delegation as it was at a time; nil if it didn't exist.
+func (j *job) at(at time.Time) *v1alpha1.Delegation {
+	for _, v := range slices.Backward(j.versions) {
+		if !v.at.After(at) {
+			return cmp.Or(nilIfDeleted(v), &version{}).delegation
+		}
+	}
+	return nil
+}
+
+// unfinishedAt is at for a Delegation that hadn't finished at that time.
+func (j *job) unfinishedAt(at time.Time) *v1alpha1.Delegation {
+	if d := j.at(at); d != nil && !d.Status.IsFinished() {
+		return d
+	}
+	return nil
+}
+
+// findFirst returns the first version that matches; nil if there is none.
+func (j *job) findFirst(matches func(*v1alpha1.Delegation) bool) *version {
+	if i := slices.IndexFunc(j.versions, func(v *version) bool { return matches(v.delegation) }); i >= 0 {
+		return j.versions[i]
+	}
+	return nil
+}
+
+func (j *job) isReply() bool { return j.last().Spec.Continues != nil }
+
+func (j *job) agentKey() objectKey {
+	key := j.last().AgentKey()
+	return objectKey{remoteAgents, key.Namespace, key.Name}
+}
+
+// listAttempts returns the writes that have put a further attempt into the journal.
+func (j *job) listAttempts() (attempts []*version) {
+	var highest int64
+	for _, v := range j.versions {
+		if n := readAttempt(v.delegation); n > highest {
+			attempts, highest = append(attempts, v), n
+		}
+	}
+	return attempts
+}
+
+// readAttempt returns the number of the attempt in the journal; zero if there is none.
+func readAttempt(d *v1alpha1.Delegation) int64 {
+	return gjson.Get(d.Annotations[v1alpha1.AttemptAnnotation], "number").Int()
+}
+
+// isFollowing reports whether a task belongs to the Delegation's latest retry. The Delegation may not know it yet.
+func isFollowing(d *v1alpha1.Delegation, t *task) bool {
+	isEarlier := slices.ContainsFunc(d.Status.RetryHistory, func(r v1alpha1.RetryRecord) bool { return r.TaskID == t.id })
+	return !isEarlier && cmp.Or(d.Status.TaskID, t.id) == t.id
+}
+
+func isStopped(d *v1alpha1.Delegation) bool { return d.Spec.Cancel || d.DeletionTimestamp != nil }
+
+// hasEnded reports whether a Delegation is finished, and has nothing left to do about a deletion or a request.
+func hasEnded(d *v1alpha1.Delegation) bool {
+	return d.Status.IsFinished() && d.DeletionTimestamp == nil && d.Status.ObservedGeneration == d.Generation
+}
+
+// isSuspended reads spec.suspend of an object of any kind.
+func isSuspended(v *version) bool { return v != nil && gjson.GetBytes(v.text, "spec.suspend").Bool() }
+
+// describe returns the phase and the reason of a Delegation, and what people have done to it.
+func describe(d *v1alpha1.Delegation) string {
+	text := cmp.Or(string(d.Status.Phase), "new")
+	if reason := d.Status.Reason(); reason != "" && string(reason) != text {
+		text += "/" + string(reason)
+	}
+	for _, mark := range []struct {
+		isSet bool
+		text  string
+	}{{d.Spec.Suspend, "suspended"}, {d.Spec.Cancel, "canceled"}, {d.DeletionTimestamp != nil, "deleted"}} {
+		if mark.isSet {
+			text += ", " + mark.text
+		}
+	}
+	return text
+}
+
+// describeChange returns the line of the trace for a write; empty if it is of no interest. old is nil for a new object.
+func describeChange(old, v *version) string {
+	switch {
+	case v.event == watch.Deleted:
+		return "is gone"
+	case v.key.resource == "namespaces":
+		return ""
+	case old == nil && v.delegation != nil:
+		return "is created " + describeSpec(v)
+	case old == nil:
+		return "is created"
+	case v.delegation == nil:
+		const path = `status.conditions.#(type=="Ready").reason`
+		if reason := gjson.GetBytes(v.text, path).Str; reason != gjson.GetBytes(old.text, path).Str {
+			return "is " + reason
+		}
+		return ""
+	case readAttempt(v.delegation) > readAttempt(old.delegation):
+		return fmt.Sprint("has attempt ", readAttempt(v.delegation), " in its journal")
+	case describe(v.delegation) != describe(old.delegation):
+		return "is " + describe(v.delegation)
+	}
+	return "is written"
+}
+
+// describeSpec returns the members of a Delegation's spec that have no default.
+func describeSpec(v *version) string {
+	var members []string
+	for name, value := range gjson.GetBytes(v.text, "spec").ForEach {
+		switch name.Str {
+		case "deletionPolicy", "deliveryDeadline", "onUnknown":
+		case "agentRef":
+			members = append(members, "agent="+value.Get("name").Str)
+		case "message":
+			members = append(members, "text="+value.Get("parts.0.text").Str, value.Get("parts.1.valueFrom").Raw)
+		default:
+			members = append(members, name.Str+"="+value.Raw)
+		}
+	}
+	return strings.Join(slices.DeleteFunc(members, func(m string) bool { return m == "" }), " ")
+}

@@ -1,0 +1,211 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package simulation
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"k8s.io/apimachinery/pkg/watch"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+)
+
+const (
+	// recoversWithin is how long the backoffs of a manager may outlast a fault.
+	recoversWithin = 2 * time.Minute
+	// maxPollInterval is the default of a RemoteAgent, with its jitter.
+	maxPollInterval = 66 * time.Second
+	// showsWithin is how much later than the poll that is due a change of a task may show in the status.
+	showsWithin = 10 * time.Second
+	// fillsWithin is how long a place may be free while a job is queued.
+	fillsWithin = 30 * time.Second
+	// runsWithin is how long a schedule that is due every two minutes may create no run.
+	runsWithin = 5 * time.Minute
+)
+
+// checkLiveness checks what must happen within a bound when the faults have stopped.
+func (h *history) checkLiveness() {
+	h.checkAllHaveEnded()
+	for _, j := range h.jobs {
+		h.checkExpiry(j)
+	}
+	for _, t := range h.tasks {
+		h.checkDelays(t)
+		h.checkDuplicateIsReported(t)
+	}
+	for _, a := range h.agents {
+		h.checkPlacesAreUsed(a)
+	}
+	h.checkSchedulesGoOn()
+}
+
+// recovered returns since when the bounds on delays apply.
+func (h *history) recovered() time.Time {
+	if h.calm.IsZero() {
+		return h.start
+	}
+	return h.calm.Add(recoversWithin)
+}
+
+// checkAllHaveEnded reports the Delegations that the person on call couldn't bring to an end. It leaves out those that
+// only wait behind such a Delegation.
+func (h *history) checkAllHaveEnded() {
+	var stuck, waiting []*job
+	for _, j := range h.jobs {
+		switch d := j.at(h.end); {
+		case d == nil || hasEnded(d) || h.waitsForOrphan(d):
+		case slices.Contains([]v1alpha1.Reason{v1alpha1.ReasonQueued, v1alpha1.ReasonWaitingForContext, v1alpha1.ReasonWaitingForDelegation}, d.Status.Reason()):
+			waiting = append(waiting, j)
+		default:
+			stuck = append(stuck, j)
+		}
+	}
+	if len(stuck) == 0 {
+		stuck = waiting
+	}
+	for _, j := range stuck {
+		h.violate(promiseEnds, "%s is still %s, and suggests %q", j, describe(j.last()), findAdvice(j.last()))
+	}
+}
+
+// waitsForOrphan reports whether a message waits for a task in its context that no Delegation follows. Only its
+// deliveryDeadline ends such a message. A job that needs its result waits as long.
+func (h *history) waitsForOrphan(d *v1alpha1.Delegation) bool {
+	isOrphan := func(t *task) bool {
+		owner := h.findSender(t.messageID).unfinishedAt(h.end)
+		return t.contextID == d.Status.ContextID && t.isOpenAt(h.end) && (owner == nil || !isFollowing(owner, t))
+	}
+	return d.Status.Reason() == v1alpha1.ReasonWaitingForContext && slices.ContainsFunc(h.tasks, isOrphan)
+}
+
+// checkExpiry checks that both times to live have taken effect. They wait for other jobs, so all of those must have ended.
+func (h *history) checkExpiry(j *job) {
+	d := j.at(h.end)
+	if d == nil || slices.ContainsFunc(h.jobs, func(other *job) bool { return other.unfinishedAt(h.end.Add(-cleanUpTime)) != nil }) {
+		return
+	}
+	hasConfigMap := h.findVersion(objectKey{configMaps, d.Namespace, d.Name + "-artifacts"}, h.end) != nil
+	switch {
+	case d.Spec.TTLSecondsAfterFinished != nil:
+		h.violate(promiseResults, "%s still exists after its time to live", j)
+	case d.Spec.Output.TTLSecondsAfterFinished != nil && (d.Status.StoredBytes > 0 || hasConfigMap):
+		h.violate(promiseResults, "%s still has its results after their time to live", j)
+	}
+}
+
+// checkDelays checks how soon each question and the end of a task have shown in the status. The polls of a task become
+// rarer as it gets older, and the tasks of its own namespace use up its share of the agent's rate. The bound allows for
+// both, but not for the work of other namespaces.
+func (h *history) checkDelays(t *task) {
+	j := h.findSender(t.messageID)
+	for i, s := range t.steps {
+		if s.state == v1alpha1.TaskStateWorking || t.steps[i-1].at.Before(h.recovered()) || t.isRepeated {
+			continue
+		}
+		due := s.at.Add(min(s.at.Sub(t.began()), maxPollInterval) + showsWithin + 2*h.maxWatchLag)
+		own, foreign := h.countNeighbors(j, t.steps[i-1].at.Add(-maxPollInterval), due)
+		due = due.Add(time.Duration(own*len(namespaces)) * t.agent.timePerPoll())
+		switch d := j.unfinishedAt(due); {
+		case d == nil, !isFollowing(d, t), d.DeletionTimestamp != nil, t.isForgottenAt(due), due.After(h.end), t.stepAt(due) != s:
+		case d.Status.State == s.state && (s.state.Terminal() || len(d.Status.Questions) > i/2):
+		case isUnstored(d) && s.at.Before(h.storeDownUntil.Add(recoversWithin)):
+		default:
+			cause := ""
+			if time.Duration(foreign)*t.agent.timePerPoll() >= showsWithin {
+				cause = fmt.Sprintf(", while %d jobs of other namespaces use up the agent's rate", foreign)
+			}
+			h.violate(promisePrompt, "task %s is %s at %s, and %s is still %s at %s%s", t.id, s.state, h.when(s.at), j, describe(d), h.when(due), cause)
+		}
+	}
+}
+
+// timePerPoll is the time that one poll takes of the agent's rate. Polls get half of the rate, which is 50 by default.
+func (a *agent) timePerPoll() time.Duration {
+	return 2 * time.Second / time.Duration(cmp.Or(a.limits.RequestsPerSecond, 50))
+}
+
+// countNeighbors counts the jobs at the agent of j that were unfinished during an interval, in its namespace and in others.
+func (h *history) countNeighbors(j *job, from, to time.Time) (own, foreign int) {
+	for _, other := range h.jobs {
+		switch {
+		case other.agentKey() != j.agentKey(), other.created().After(to):
+		case other.created().Before(from) && other.unfinishedAt(from) == nil:
+		case other.key.namespace == j.key.namespace:
+			own++
+		default:
+			foreign++
+		}
+	}
+	return own, foreign
+}
+
+// checkDuplicateIsReported checks that a job shows the second task that a gateway has caused, if the agent lists it.
+func (h *history) checkDuplicateIsReported(t *task) {
+	d := h.findSender(t.messageID).last()
+	canBeSeen := t.agent.lookup != v1alpha1.LookupNone && !t.began().Before(h.recovered()) && t.forgottenAt.IsZero()
+	if t.isRepeated && canBeSeen && d.Status.TaskID == t.id && len(d.Status.Delivery.Duplicates) == 0 {
+		h.violate(promiseTruth, "%s/%s doesn't report the second task of a repeated message", d.Namespace, d.Name)
+	}
+}
+
+// checkPlacesAreUsed looks for a time in which jobs were queued although the agent was below its limit.
+func (h *history) checkPlacesAreUsed(a *agent) {
+	var freeSince time.Time
+	for at := h.recovered(); a.limits.MaxActiveTasks > 0 && at.Before(h.end); at = at.Add(2 * time.Second) {
+		var queued, holders int32
+		var others []string
+		for _, j := range h.jobs {
+			switch d := j.unfinishedAt(at); {
+			case d == nil, j.isReply(), j.agentKey() != a.key:
+			case holdsPlace(d):
+				holders++
+			case d.Status.Reason() == v1alpha1.ReasonQueued:
+				queued++
+			default:
+				others = append(others, describe(d))
+			}
+		}
+		switch {
+		case queued == 0 || holders >= a.limits.MaxActiveTasks:
+			freeSince = time.Time{}
+		case freeSince.IsZero():
+			freeSince = at
+		case at.Sub(freeSince) > fillsWithin:
+			slices.Sort(others)
+			h.violate(promiseBusy, "%s has had a free place and a queue from %s to %s; its other jobs are %q",
+				a.key, h.when(freeSince), h.when(at), slices.Compact(others))
+			return
+		}
+	}
+}
+
+// holdsPlace reports whether an unfinished job may have a task that works, as far as the operator knows.
+func holdsPlace(d *v1alpha1.Delegation) bool {
+	if s := &d.Status; s.TaskID != "" {
+		return !s.State.Terminal() && s.OpenQuestion() == nil && !isUnstored(d)
+	}
+	return readAttempt(d) > 0 && d.Status.Reason() != v1alpha1.ReasonQueued
+}
+
+// checkSchedulesGoOn checks that each schedule had recently created a run when the person on call suspended it.
+func (h *history) checkSchedulesGoOn() {
+	for _, v := range h.versions {
+		if v.key.resource != schedules || v.event != watch.Modified || v.by.command == "" {
+			continue
+		}
+		latest := &job{versions: []*version{{delegation: &v1alpha1.Delegation{}}}}
+		for _, j := range h.jobs {
+			if j.last().Labels[v1alpha1.ScheduleLabel] == v.key.name && j.created().Before(v.at) {
+				latest = j
+			}
+		}
+		// A run that is slow, queued or waiting for the person on call may hold up the next one.
+		if d := latest.unfinishedAt(v.at); v.at.Sub(latest.created()) > runsWithin && d == nil && latest.unfinishedAt(v.at.Add(-runsWithin/2)) == nil {
+			h.violate(promiseSchedule, "%s has created no run in the %s before %s", v.key, runsWithin, h.when(v.at))
+		}
+	}
+}

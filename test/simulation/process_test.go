@@ -1,0 +1,199 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package simulation
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/url"
+	"os"
+	"runtime/debug"
+	"time"
+
+	"github.com/tidwall/gjson"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/client-go/rest"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/cmd/manager/app"
+	"github.com/delegation-dev/delegation-operator/test/testenv/pipe"
+)
+
+// This file runs a manager, and is all that the manager can reach: the API server, the agents and the bucket.
+
+const bucketAddress = "192.0.2.100:9000"
+
+var errKilled = errors.New("the process was killed")
+
+type dialFunc = func(ctx context.Context, network, address string) (net.Conn, error)
+
+// process is one run of the manager.
+type process struct {
+	w    *world
+	name string
+	// alive is canceled by kill. A goroutine can't be killed, so the manager then shuts down, without any more I/O.
+	alive context.Context
+	kill  context.CancelFunc
+}
+
+// startManager starts a manager with the default flags and a bucket.
+func (w *world) startManager() *process {
+	p := &process{w: w}
+	p.alive, p.kill = context.WithCancel(context.Background())
+	w.mu.Lock()
+	w.processes = append(w.processes, p)
+	p.name = fmt.Sprint("manager-", len(w.processes))
+	w.mu.Unlock()
+
+	options, flags := &app.Options{}, flag.NewFlagSet("manager", flag.PanicOnError)
+	options.Bind(flags)
+	must(flags.Parse([]string{"--health-probe-bind-address=0", "--bucket-name=results", "--bucket-region=any", "--bucket-endpoint=http://" + bucketAddress}))
+	w.log(p.name, "starts")
+	w.managers.Go(func() {
+		mgr, err := app.NewManager(options, app.Environment{Cluster: newRESTConfig(p), Network: p, AuditLog: io.Discard})
+		if err == nil {
+			err = mgr.Start(p.alive)
+		}
+		w.expect(p.alive.Err() != nil, "%s has ended: %v", p.name, err)
+	})
+	return p
+}
+
+func newRESTConfig(transport http.RoundTripper) *rest.Config {
+	return &rest.Config{Host: "http://kubernetes", Transport: transport, ContentConfig: rest.ContentConfig{ContentType: "application/json"}}
+}
+
+// crash is kill -9. Requests that have left the process still arrive.
+func (p *process) crash() {
+	if p.alive.Err() == nil {
+		p.w.log(p.name, "crashes")
+		p.kill()
+	}
+}
+
+// countTowardsCrash counts a write or a message, and crashes the newest manager during it if that is due. A crash at a
+// random time would nearly always hit an idle manager.
+func (w *world) countTowardsCrash(d dice) {
+	delay := d.between(time.Microsecond, 40*time.Millisecond)
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.faults.crashIn--; w.faults.crashIn == 0 {
+		time.AfterFunc(delay, w.processes[len(w.processes)-1].crash)
+	}
+}
+
+func crashOnPanic(_ context.Context, reason any) {
+	fmt.Fprintf(os.Stderr, "the manager has panicked: %v\n%s", reason, debug.Stack())
+	os.Exit(1)
+}
+
+// RoundTrip is the way to the API server.
+func (p *process) RoundTrip(r *http.Request) (*http.Response, error) {
+	if err := cmp.Or(p.alive.Err(), r.Context().Err()); err != nil {
+		return nil, err
+	}
+	w, request, faults := p.w, parseRequest(r), p.w.readFaults()
+	if request.key.resource == "" || request.key.resource == "events" {
+		// The cache holds a mutex during discovery, so that must take no time. Nobody reads Events.
+		return w.api.serve(caller{name: p.name}, request, nil), nil
+	}
+	dice, lost := w.newDice(p.name, r.Method, r.URL.Path), noLoss
+	isWrite := r.Method != http.MethodGet && request.key.namespace != ""
+	if isWrite {
+		w.countTowardsCrash(dice)
+		lost = cmp.Or(w.drawJournalLoss(request), faults.drawLoss(dice, faults.apiPercent))
+	}
+	time.Sleep(dice.between(time.Millisecond, 20*time.Millisecond))
+	var response *http.Response
+	switch {
+	case lost == requestLost:
+	case r.Method == http.MethodPost && request.key.resource == configMaps && time.Now().Before(faults.storeDownUntil):
+		response = request.refuse(apierrors.NewInternalError(errors.New("a webhook is down")))
+	default:
+		drawLag := func() time.Duration { return dice.between(time.Millisecond, faults.maxWatchLag) }
+		response = w.api.serve(caller{name: p.name, losesResponse: lost == responseLost}, request, drawLag)
+	}
+	time.Sleep(dice.between(time.Millisecond, 20*time.Millisecond))
+	if lost != noLoss {
+		w.log(p.name, "%s of %s: %s", r.Method, request.key, lost)
+		return nil, errors.New("no response")
+	}
+	if p.alive.Err() != nil {
+		return nil, errKilled
+	}
+	return response, nil
+}
+
+// drawJournalLoss loses the response to a write of the journal, if a scenario has asked for that.
+func (w *world) drawJournalLoss(r apiRequest) (lost loss) {
+	w.changeFaults(func(f *faults) {
+		if f.losesJournalResponses > 0 && !r.isStatus && gjson.GetBytes(r.body, "metadata.annotations").Get(gjson.Escape(v1alpha1.AttemptAnnotation)).Exists() {
+			f.losesJournalResponses, lost = f.losesJournalResponses-1, responseLost
+		}
+	})
+	return lost
+}
+
+// DialContext is the way to the agents.
+func (p *process) DialContext(ctx context.Context, network, address string) (net.Conn, error) {
+	p.w.mu.Lock()
+	agents := p.w.agents
+	p.w.mu.Unlock()
+	for _, a := range agents {
+		if a.address == address {
+			return p.connect(ctx, a.dial, network, address)
+		}
+	}
+	return nil, errors.New("no agent has the address " + address)
+}
+
+// DialTrusted is the way to the bucket.
+func (p *process) DialTrusted(ctx context.Context, network, address string) (net.Conn, error) {
+	return p.connect(ctx, p.w.bucket, network, address)
+}
+
+// Check allows every address.
+func (*process) Check(context.Context, *url.URL) error { return nil }
+
+// connect returns a connection that ends with the process.
+func (p *process) connect(ctx context.Context, dial dialFunc, network, address string) (net.Conn, error) {
+	conn, err := dial(ctx, network, address)
+	if err != nil {
+		return nil, err
+	}
+	context.AfterFunc(p.alive, func() { _ = conn.Close() })
+	return processConn{conn, p}, nil
+}
+
+// processConn writes nothing after a crash, also before it has been closed.
+type processConn struct {
+	net.Conn
+	p *process
+}
+
+func (c processConn) Write(b []byte) (int, error) {
+	if c.p.alive.Err() != nil {
+		return 0, errKilled
+	}
+	return c.Conn.Write(b)
+}
+
+// serveBucket starts an S3 server that accepts every object, unless the store is down.
+func serveBucket(w *world) dialFunc {
+	return pipe.Serve(w.t, http.HandlerFunc(func(out http.ResponseWriter, r *http.Request) {
+		_, _ = io.Copy(io.Discard, r.Body)
+		time.Sleep(w.newDice("bucket", r.URL.Path).between(time.Millisecond, 50*time.Millisecond))
+		if time.Now().Before(w.readFaults().storeDownUntil) {
+			panic(http.ErrAbortHandler)
+		}
+		w.log("store", "%s %.40s", r.Method, r.URL.Path)
+		out.Header().Set("ETag", `"stored"`)
+	}))
+}

@@ -1,0 +1,260 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package simulation
+
+import (
+	"flag"
+	"fmt"
+	"net/http"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+)
+
+var (
+	schedulesFlag = flag.Int("schedules", 100, "how many schedules TestRandomSchedules plays; a tenth with -short")
+	durationFlag  = flag.Duration("duration", 0, "how long TestRandomSchedules plays, instead of -schedules")
+)
+
+// TestRandomSchedules plays the schedules of consecutive seeds, until one breaks a promise that no known fault explains.
+func TestRandomSchedules(t *testing.T) {
+	count := *schedulesFlag
+	if testing.Short() {
+		count = max(count/10, 1)
+	}
+	began, played, firstSeen := time.Now(), 0, map[string]int{}
+	for ; !t.Failed() && (time.Since(began) < *durationFlag || (*durationFlag == 0 && played < count)); played++ {
+		seed := *seedFlag + uint64(played)
+		o := play(t, seed, inventSchedule)
+		for _, f := range knownFaults {
+			if firstSeen[f.scenario] == 0 && slices.ContainsFunc(o.violations, f.explains) {
+				firstSeen[f.scenario] = played + 1
+				t.Logf("schedule %d shows a known fault: %s", played+1, f.scenario)
+			}
+		}
+		o.violations = dropKnown(o.violations)
+		o.failIfBroken(t, seed)
+	}
+	t.Logf("%d schedules, %.1f per second", played, float64(played)/time.Since(began).Seconds())
+}
+
+// stormTime is how long faults may begin, and people may start work.
+const stormTime = 3 * time.Minute
+
+// inventSchedule lets up to three teams work with up to two agents, while things go wrong.
+func inventSchedule(w *world) {
+	d := w.newDice("schedule")
+	hasStorm := d.chance(60) // a restart reconciles everything, and so hides a lost wake-up
+	w.changeFaults(func(f *faults) { f.maxWatchLag = pick(d, 20*time.Millisecond, 20*time.Millisecond, 2*time.Second) })
+	agents := []*agent{w.startAgent(platform, "shared", inventTraits(d))}
+	if d.chance(25) {
+		agents = append(agents, w.startAgent(travel, "own", inventTraits(d)))
+	}
+	for _, a := range agents {
+		w.after(pick(d, 0, 0, d.between(0, time.Minute)), func() { a.register() })
+		w.planIncidents(w.newDice("incidents", a.key), a)
+	}
+	if hasStorm {
+		w.planStorm(w.newDice("storm"), agents)
+	} else {
+		w.startManager()
+	}
+	for i := range 1 + d.IntN(3) {
+		t := team{w: w, dice: w.newDice("team", i), agent: pick(d, agents...), namespace: pick(d, namespaces...), name: string(rune('a' + i))}
+		start := d.between(time.Minute, stormTime)
+		if hasStorm && d.chance(15) {
+			start += stormTime + recoversWithin
+		}
+		w.after(start-time.Minute, func() { pick(t.dice, habits...)(t) })
+	}
+	time.Sleep(stormTime)
+}
+
+// after lets somebody act after a delay.
+func (w *world) after(delay time.Duration, act func()) {
+	w.people.Go(func() {
+		time.Sleep(delay)
+		act()
+	})
+}
+
+func inventTraits(d dice) traits {
+	return traits{
+		deduplicates: d.chance(30), cantCancel: d.chance(30), reportsLostAsInternal: d.chance(20), hasSessions: d.chance(25),
+		lookup: pick(d, v1alpha1.LookupBestEffort, v1alpha1.LookupBestEffort, v1alpha1.LookupAuthoritative, v1alpha1.LookupNone),
+		limits: v1alpha1.Delivery{
+			MaxActiveTasks: pick[int32](d, 0, 0, 1, 2), MaxInFlight: pick[int32](d, 0, 0, 1), RequestsPerSecond: pick[int32](d, 0, 0, 0, 1),
+		},
+	}
+}
+
+// planIncidents plans the trouble that must delay no other work.
+func (w *world) planIncidents(d dice, a *agent) {
+	// An agent that forgets its tasks would break a contract to deduplicate or to list them all.
+	if d.chance(25) && !a.deduplicates && a.lookup != v1alpha1.LookupAuthoritative {
+		w.after(d.between(0, stormTime), a.forgetTasks)
+	}
+	if d.chance(10) {
+		w.after(d.between(0, stormTime), func() { a.changeGateway(func(g *gateway) { g.repeats++ }) })
+	}
+	if d.chance(20) && a.key.namespace == platform {
+		duration := d.between(time.Minute, stormTime)
+		w.after(d.between(0, time.Minute), func() { w.stopStore(duration) })
+	}
+	if d.chance(15) { // the person on call resumes it
+		w.after(d.between(time.Minute+time.Second, stormTime), func() { w.setSuspend("remoteagent", a.key.namespace, a.key.name, true) })
+	}
+}
+
+// planStorm plans lost requests and responses, outages of gateways, and crashes.
+func (w *world) planStorm(d dice, agents []*agent) {
+	w.disturbFor(stormTime)
+	hasRival := d.chance(15)
+	w.changeFaults(func(f *faults) {
+		f.apiPercent, f.agentPercent, f.lossyUntil, f.hasRivalManagers = pick(d, 0, 10, 20), pick(d, 0, 10, 20), time.Now().Add(stormTime), hasRival
+	})
+	for _, a := range agents {
+		if d.chance(50) {
+			status, duration, refusesOnlyMessages := pick(d, http.StatusServiceUnavailable, http.StatusTooManyRequests), d.between(5*time.Second, 2*time.Minute), d.chance(50)
+			w.after(d.between(0, time.Minute), func() { a.stopGateway(status, duration, refusesOnlyMessages) })
+		}
+	}
+	if hasRival {
+		w.startManager()
+	}
+	w.people.Go(func() {
+		for range d.IntN(3) {
+			w.changeFaults(func(f *faults) { f.crashIn = 1 + d.IntN(15) })
+			p := w.startManager()
+			select {
+			case <-p.alive.Done():
+			case <-time.After(d.between(time.Minute, 2*time.Minute)):
+				p.crash()
+			}
+			time.Sleep(d.between(time.Second, 30*time.Second))
+		}
+		w.changeFaults(func(f *faults) { f.crashIn = 0 })
+		w.disturbFor(0)
+		w.startManager()
+	})
+}
+
+// team is some people of one namespace. The names of their objects begin with the team's name.
+type team struct {
+	dice
+	w               *world
+	agent           *agent
+	namespace, name string
+}
+
+// habits are the ways in which teams use the operator.
+var habits = []func(team){
+	team.runJobs, team.runJobs, team.converse, team.converse, team.runBatch, team.stopBatch, team.shareContext, team.chainJobs,
+	team.runSchedule, team.leaveQuestions,
+}
+
+func (t team) inventScript(name string) script {
+	return script{
+		Name: t.name + name, Work: t.between(time.Millisecond, pick(t.dice, time.Second, 10*time.Second, time.Minute)),
+		Questions: pick(t.dice, 0, 0, 0, 1), Failures: pick(t.dice, 0, 0, 0, 1), HasLargeResult: t.chance(30),
+	}
+}
+
+// submit creates a job with random settings in addition to the options.
+func (t team) submit(s script, options ...option) {
+	for _, o := range []struct {
+		percent int
+		option  option
+	}{
+		{40, withMessageID("m-" + s.Name)}, {30, withRetries(1)}, {10, withActiveDeadline(30)}, {5, suspended},
+		{15, withTimeToLive(t.Int32N(60))}, {15, withResultsTimeToLive(t.Int32N(60))},
+	} {
+		if t.chance(o.percent) {
+			options = append(options, o.option)
+		}
+	}
+	t.agent.submit(t.namespace, s, options...)
+}
+
+// mayInterfere perhaps cancels, deletes or suspends a job a little later.
+func (t team) mayInterfere(name string) {
+	command := pick(t.dice, "kubectl delegation cancel -n %s %s", "kubectl delete delegation -n %s %s", `kubectl patch delegation -n %s %s -p '{"spec":{"suspend":true}}'`)
+	if delay := t.between(0, pick(t.dice, 3*time.Second, time.Minute)); t.chance(45) {
+		t.w.after(delay, func() { t.w.run(command, t.namespace, name) })
+	}
+}
+
+func (t team) runJobs() {
+	for i := range 1 + t.IntN(3) {
+		s := t.inventScript(fmt.Sprint(i))
+		if t.chance(30) {
+			t.submit(s, inBucket)
+		} else {
+			t.submit(s)
+		}
+		t.mayInterfere(s.Name)
+		time.Sleep(t.between(0, 20*time.Second))
+	}
+}
+
+// converse replies to the questions of a job. Sometimes two people reply, and one of them late.
+func (t team) converse() {
+	s := t.inventScript("")
+	s.Questions = 1 + t.IntN(2)
+	t.submit(s)
+	t.mayInterfere(s.Name)
+	for range s.Questions {
+		if !t.w.await(t.namespace, s.Name, v1alpha1.ReasonInputRequired, v1alpha1.ReasonCanceled, v1alpha1.ReasonOutcomeUnknown) {
+			return
+		}
+		q := t.w.get(t.namespace, s.Name).Status.OpenQuestion()
+		for i := 0; q != nil && i < pick(t.dice, 1, 1, 2); i++ {
+			t.w.after(t.between(0, pick(t.dice, time.Second, 30*time.Second)), func() {
+				t.w.run("kubectl delegation reply -n %s %s '%s' --digest %s", t.namespace, s.Name, replyTo(q.Preview), q.Digest)
+			})
+		}
+		time.Sleep(30 * time.Second)
+	}
+}
+
+// runBatch runs several jobs, and retries those that have failed.
+func (t team) runBatch() {
+	t.agent.submitBatch(t.namespace, 3+t.IntN(3), t.inventScript(""))
+	time.Sleep(t.between(10*time.Second, time.Minute))
+	t.w.run("kubectl delegation retry -n %s -l batch=%s --failed", t.namespace, t.name)
+}
+
+func (t team) stopBatch() {
+	t.agent.submitBatch(t.namespace, 4+t.IntN(4), script{Name: t.name, Work: t.between(30*time.Second, time.Minute)})
+	time.Sleep(t.between(time.Second, 20*time.Second))
+	t.w.run(pick(t.dice, "kubectl delegation cancel -n %s -l batch=%s", "kubectl delete delegation -n %s -l batch=%s"), t.namespace, t.name)
+}
+
+func (t team) shareContext() {
+	for i := range 2 + t.IntN(2) {
+		s := t.inventScript(fmt.Sprint(i))
+		t.submit(s, inContext("c-"+t.name))
+		t.mayInterfere(s.Name)
+	}
+}
+
+// chainJobs creates a job, and another one that refines it or takes its result.
+func (t team) chainJobs() {
+	first := t.inventScript("0")
+	t.submit(t.inventScript("1"), pick(t.dice, refining, withResultOf)(first.Name))
+	t.submit(first)
+	t.mayInterfere(first.Name)
+}
+
+func (t team) runSchedule() {
+	s := t.inventScript("")
+	t.agent.schedule(t.namespace, s, pick(t.dice, v1alpha1.ConcurrencyAllow, v1alpha1.ConcurrencyForbid, v1alpha1.ConcurrencyReplace))
+}
+
+// leaveQuestions creates many jobs whose questions wait for the person on call.
+func (t team) leaveQuestions() {
+	t.agent.submitBatch(t.namespace, 5+t.IntN(8), script{Name: t.name, Work: time.Millisecond, Questions: 1})
+}

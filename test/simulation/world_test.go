@@ -1,0 +1,244 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package simulation
+
+import (
+	"flag"
+	"fmt"
+	"hash/fnv"
+	"math/rand/v2"
+	"os"
+	"runtime"
+	"runtime/debug"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/go-logr/logr"
+	"github.com/google/uuid"
+	"github.com/prometheus/client_golang/prometheus"
+	utilruntime "k8s.io/apimachinery/pkg/util/runtime"
+	"k8s.io/klog/v2"
+	ctrl "sigs.k8s.io/controller-runtime"
+	"sigs.k8s.io/controller-runtime/pkg/metrics"
+)
+
+var (
+	seedFlag  = flag.Uint64("seed", 1, "the seed of the scenarios, and the first seed of the random schedules")
+	traceFlag = flag.Bool("trace", false, "print the trace of each schedule, also if it keeps all promises")
+)
+
+// TestMain replaces the global state that assumes one manager and one clock per process.
+func TestMain(m *testing.M) {
+	ctrl.SetLogger(logr.Discard())
+	klog.SetLogger(logr.Discard())
+	metrics.Registry = discardingRegistry{metrics.Registry}
+	// The second handler sleeps until a millisecond after the last error, which may be in the future of a new bubble.
+	utilruntime.ErrorHandlers = utilruntime.ErrorHandlers[:1]
+	// A controller would recover from a panic, and nobody would notice it.
+	utilruntime.PanicHandlers = append(utilruntime.PanicHandlers, crashOnPanic)
+	must(os.Setenv("AWS_ACCESS_KEY_ID", "key"))
+	must(os.Setenv("AWS_SECRET_ACCESS_KEY", "secret"))
+
+	// A second core, a garbage collection and a system call all reorder the goroutines, and a seed would not repeat.
+	runtime.GOMAXPROCS(1)
+	debug.SetGCPercent(-1)
+	debug.SetMemoryLimit(2 << 30)
+	uuid.SetRand(memoryEntropy{})
+	os.Exit(m.Run())
+}
+
+// discardingRegistry lets each manager register its gauges.
+type discardingRegistry struct{ metrics.RegistererGatherer }
+
+func (discardingRegistry) Register(prometheus.Collector) error { return nil }
+
+type memoryEntropy struct{}
+
+func (memoryEntropy) Read(b []byte) (int, error) {
+	for i := range b {
+		b[i] = byte(rand.Uint32())
+	}
+	return len(b), nil
+}
+
+func must(err error) {
+	if err != nil {
+		panic(err)
+	}
+}
+
+func mustGet[T any](value T, err error) T {
+	must(err)
+	return value
+}
+
+// The shared agent belongs to the namespace platform.
+const platform, books, travel = "platform", "books", "travel"
+
+var namespaces = []string{platform, books, travel}
+
+// world is one schedule: managers, the API server, agents, a bucket and people.
+type world struct {
+	t     *testing.T
+	seed  uint64
+	start time.Time
+	api   *apiServer
+	// bucket is the connection to the S3 server.
+	bucket dialFunc
+	// people and managers count the goroutines that have to end before the bubble does.
+	people, managers sync.WaitGroup
+
+	mu         sync.Mutex
+	faults     faults
+	agents     []*agent
+	processes  []*process
+	rolls      map[string]int
+	trace      []string
+	violations []violation
+}
+
+// faults says what goes wrong in a world, and for how long.
+type faults struct {
+	// apiPercent and agentPercent say how many requests in a hundred are lost, or lose their response, before lossyUntil.
+	apiPercent, agentPercent int
+	lossyUntil               time.Time
+	// losesJournalResponses is how many of the next journal writes lose their response.
+	losesJournalResponses int
+	// crashIn is the number of writes and messages until the newest manager crashes; zero for never.
+	crashIn int
+	// maxWatchLag is how long a change may take to reach a manager's cache.
+	maxWatchLag time.Duration
+	// Before storeDownUntil the bucket can't be reached, and the API server refuses to create ConfigMaps.
+	storeDownUntil time.Time
+	// calm is when the last fault of a manager, the API server or an agent's connection ends.
+	calm time.Time
+	// hasRivalManagers says that managers run concurrently, without leader election.
+	hasRivalManagers bool
+}
+
+// outcome is what remains of a schedule.
+type outcome struct {
+	trace      []string
+	violations []violation
+}
+
+// play runs a scenario in a bubble. Then the person on call takes over until all work has ended, and the oracle judges
+// the history.
+func play(t *testing.T, seed uint64, scenario func(*world)) outcome {
+	var memory runtime.MemStats
+	if runtime.ReadMemStats(&memory); memory.HeapAlloc > 128<<20 {
+		runtime.GC()
+	}
+	loadKinds()
+	w := &world{seed: seed, rolls: map[string]int{}, faults: faults{maxWatchLag: 20 * time.Millisecond}}
+	synctest.Test(t, func(t *testing.T) {
+		w.t, w.start, w.api = t, time.Now(), newAPIServer(seed, w.log)
+		w.bucket = serveBucket(w)
+		for _, namespace := range namespaces {
+			w.create("namespaces", "", namespace, nil, nil)
+		}
+		scenario(w)
+		w.people.Wait()
+		w.beOnCall()
+		for _, v := range judge(w.readHistory()) {
+			w.report(v)
+		}
+		for _, p := range w.processes {
+			p.kill()
+		}
+		w.managers.Wait()
+		time.Sleep(5 * time.Minute) // time stops when this function returns, and some goroutines still sleep
+	})
+	if *traceFlag {
+		t.Logf("seed %d\n%s", seed, strings.Join(w.trace, "\n"))
+	}
+	return outcome{w.trace, w.violations}
+}
+
+// log adds a line to the trace.
+func (w *world) log(actor, format string, args ...any) {
+	line := fmt.Sprintf("%9.3fs  %-10s %s", time.Since(w.start).Seconds(), actor, fmt.Sprintf(format, args...))
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.trace = append(w.trace, line)
+}
+
+func (w *world) report(v violation) {
+	w.log("oracle", "BROKEN %s", v)
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.violations = append(w.violations, v)
+}
+
+// expect reports a violation unless an expectation of a scenario holds.
+func (w *world) expect(holds bool, format string, args ...any) {
+	if !holds {
+		w.report(violation{promiseScenario, fmt.Sprintf(format, args...)})
+	}
+}
+
+func (w *world) readFaults() faults {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.faults
+}
+
+func (w *world) changeFaults(change func(*faults)) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	change(&w.faults)
+}
+
+// disturbFor records a fault that lasts from now for a duration. The bounds on delays apply only after it.
+func (w *world) disturbFor(duration time.Duration) {
+	w.changeFaults(func(f *faults) {
+		if end := time.Now().Add(duration); end.After(f.calm) {
+			f.calm = end
+		}
+	})
+}
+
+// stopStore makes the bucket and the ConfigMaps fail for a duration.
+func (w *world) stopStore(duration time.Duration) {
+	w.log("store", "fails for %s", duration.Round(time.Second))
+	w.changeFaults(func(f *faults) { f.storeDownUntil = time.Now().Add(duration) })
+}
+
+// dice are the random numbers for one purpose.
+type dice struct{ *rand.Rand }
+
+// newDice returns dice that depend on the seed, on their purpose, and on how often that purpose has come up. With one
+// generator for all purposes, two goroutines that run at the same instant would swap their numbers.
+func (w *world) newDice(purpose ...any) dice {
+	key, hash := fmt.Sprintln(purpose...), fnv.New64a()
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.rolls[key]++
+	_, _ = fmt.Fprint(hash, key, w.rolls[key])
+	return dice{rand.New(rand.NewPCG(w.seed, hash.Sum64()))}
+}
+
+func (d dice) chance(percent int) bool { return d.IntN(100) < percent }
+
+// between draws nanoseconds, so that two events hardly ever have the same instant.
+func (d dice) between(least, most time.Duration) time.Duration {
+	return least + time.Duration(d.Int64N(int64(most-least)))
+}
+
+func pick[T any](d dice, values ...T) T { return values[d.IntN(len(values))] }
+
+// loss says which half of an exchange is lost.
+type loss string
+
+const noLoss, requestLost, responseLost loss = "", "the request is lost", "the response is lost"
+
+func (f faults) drawLoss(d dice, percent int) loss {
+	if !d.chance(percent) || time.Now().After(f.lossyUntil) {
+		return noLoss
+	}
+	return pick(d, requestLost, responseLost)
+}
