@@ -699,7 +699,7 @@ func (s *sim) unexplainedUnknown(id int, d *v1alpha1.Delegation, view simView) s
 	p := &s.plan.agent
 	asked, done := d.Spec.Resolution, d.Status.Delivery.Resolution
 	switch {
-	case d.Status.Reason() == v1alpha1.ReasonAbandoned:
+	case d.Status.Reason() == v1alpha1.ReasonAbandoned, d.Status.Reason() == v1alpha1.ReasonJournalInvalid && s.hasLostTask(d):
 		return ""
 	case asked != nil && done == nil && !isReadyMessage(d, textRefusedDecision):
 		return "a person's resolution isn't carried out"
