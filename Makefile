@@ -169,13 +169,23 @@ test-release: control-plane build $(RELEASE_TOOLS) $(TOOLS)/kubectl-krew ## Rele
 test-browser: control-plane build $(BROWSER_MODULES) ## Run all checks of the web page in Chromium, and write the screenshots of the docs.
 	CI=true go -C test/browser test -vet=off -count=1 -timeout=20m -v -full $(TEST_FLAGS)
 
-.PHONY: test-simulation
-test-simulation: ## Play 100,000 schedules of faults against the decision; make test-all plays 5,000.
-	go test -vet=off -count=1 -timeout=60m -run 'TestSimulation$$' ./internal/outbox -schedules=100000
+# Both simulations begin at SIMULATION_SEED. That of the manager plays for SIMULATION_TIME.
+SIMULATION_SEED ?= 1
+SIMULATION_TIME ?= 20m
 
-.PHONY: test-rules
-test-rules: ## Take each rule of the decision out in turn, and require the simulation to fail.
-	go test -vet=off -count=1 -timeout=30m -run TestSimulationNeedsEachRule ./internal/outbox -remove-rules -v
+.PHONY: test-simulation
+test-simulation: ## Run the simulations of the decision and of the manager side by side, for about 20 minutes.
+	@$(MAKE) --no-print-directory --jobs=2 --keep-going simulate-decision simulate-manager
+
+.PHONY: simulate-decision simulate-manager
+simulate-decision:
+	go test -vet=off -count=1 -timeout=90m -cpu=1 -run 'TestSimulation$$' ./internal/outbox -seed=$(SIMULATION_SEED) -schedules=100000
+simulate-manager:
+	go test -vet=off -count=1 -timeout=90m -v -run 'TestRandomSchedules$$' ./test/simulation -seed=$(SIMULATION_SEED) -duration=$(SIMULATION_TIME)
+
+.PHONY: test-defects
+test-defects: ## Plant one defect after the other in the source, and require a simulation to find it.
+	go test -vet=off -count=1 -timeout=30m -v -run 'NeedsEachRule|FindEachDefect' ./internal/outbox ./test/simulation -plant-defects
 
 .PHONY: fuzz
 fuzz: ## Give each fuzz target FUZZTIME of what agents, card servers and token endpoints may answer.

@@ -258,10 +258,3 @@ func (s *sim) checkOrphan(w *simWrite, d *v1alpha1.Delegation) {
 		s.violate(promiseDeadline, "%s releases %s without a request to cancel, %s after its start", w.by.name, d.Name, s.elapsed-w.by.started)
 	}
 }
-
-// checkUnneeded runs when the time to live deletes a Delegation. No unfinished Delegation that the cache showed may need its result.
-func (s *sim) checkUnneeded(w *simWrite, d *v1alpha1.Delegation) {
-	for _, id := range s.listDependents(d.Name, w.seen) {
-		s.violate(promiseFound, "%s is deleted, and %s needs its result", d.Name, s.server.objects[id].name)
-	}
-}

@@ -542,7 +542,7 @@ func (s *sim) checkEnd() {
 
 // checkQuiet is P6: each Delegation is polled and decided on again, and nothing is written.
 func (s *sim) checkQuiet() {
-	rest, live := s.resting(), s.live()
+	rest := s.resting()
 	s.quiet = true
 	for _, r := range s.replicas {
 		for id, desk := range r.desks {
@@ -559,9 +559,8 @@ func (s *sim) checkQuiet() {
 	}
 	for _, q := range rest {
 		now := s.server.now(q.id)
-		if now != nil && now.Generation != q.d.Generation || (live != s.live() && !q.d.Status.Phase.Finished()) {
-			// A person edited it, or the time to live of another was over that it waited for.
-			continue
+		if now != nil && now.Generation != q.d.Generation {
+			continue // a person has edited it
 		}
 		// The simulation leaves out the polls of a task at rest, so the one warning about that task comes only now.
 		isWarning := now != nil && now.Status.Reason() == v1alpha1.ReasonNoProgress && q.d.Status.Reason() != v1alpha1.ReasonNoProgress
@@ -569,17 +568,6 @@ func (s *sim) checkQuiet() {
 			s.violate(promiseQuiet, "%s rested as %s and was written again as %s", q.d.Name, tellStatus(q.d), tellStatus(s.server.objects[q.id].last()))
 		}
 	}
-}
-
-// live counts the objects that are there.
-func (s *sim) live() int {
-	n := 0
-	for id := range s.server.objects {
-		if s.server.now(id) != nil {
-			n++
-		}
-	}
-	return n
 }
 
 // simQuietTime is longer than any interval after which the operator checks a Delegation again.
@@ -606,7 +594,7 @@ func (s *sim) resting() []simResting {
 	for id := range s.server.objects {
 		d := s.server.now(id)
 		// What has a next attempt is not at rest.
-		if d == nil || d.Spec.TTLSecondsAfterFinished != nil || d.DeletionTimestamp != nil || d.Status.Delivery.NextAttemptTime != nil {
+		if d == nil || d.DeletionTimestamp != nil || d.Status.Delivery.NextAttemptTime != nil {
 			continue
 		}
 		over, t := d.Status.Phase.Finished(), s.taskOf(d)
@@ -730,7 +718,7 @@ func (s *sim) unexplainedSending(id int, d *v1alpha1.Delegation) string {
 	case reason == v1alpha1.ReasonInputChanged && a == nil:
 		// Without its journal a reply doesn't know its task once the Delegation that it continues is gone.
 		return ""
-	case reason == v1alpha1.ReasonInputChanged && s.body(id, s.byName(findSource(d)), Address(d, Related{}, p.namesContexts)).Digest != a.Body:
+	case reason == v1alpha1.ReasonInputChanged && s.body(id, Address(d, Related{}, p.namesContexts)).Digest != a.Body:
 		return ""
 	case s.lacksInput(id, d), reason == v1alpha1.ReasonJournalInvalid && s.hasLostTask(d):
 		return ""
@@ -824,7 +812,7 @@ func (s *sim) unexplainedPending(id int, d *v1alpha1.Delegation) string {
 
 // lacksInput reports whether a Delegation says why its input can't be read, and that is so.
 func (s *sim) lacksInput(id int, d *v1alpha1.Delegation) bool {
-	p := s.body(id, s.byName(findSource(d)), Envelope{}).Problem
+	p := s.body(id, Envelope{}).Problem
 	return p != nil && (p.Reason == d.Status.Reason() || (p.Phase.Finished() && d.Status.Phase == v1alpha1.PhaseSending))
 }
 

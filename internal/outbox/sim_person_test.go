@@ -33,12 +33,8 @@ func (s *sim) stage() {
 		s.submit("a", nil)
 	case kind < 65:
 		s.converse()
-	case kind < 72:
+	case kind < 80:
 		s.refine()
-	case kind < 79:
-		s.chain()
-	case kind < 83:
-		s.runSchedule()
 	case kind < 90:
 		s.rivals()
 	default:
@@ -108,9 +104,6 @@ func (s *sim) drawPolicies(spec *v1alpha1.DelegationSpec) {
 	}
 	if s.chance(15) {
 		spec.NotAfter = &metav1.Time{Time: s.time().Add(s.between(time.Second, 10*time.Minute)).Truncate(time.Second)}
-	}
-	if s.chance(5) {
-		spec.TTLSecondsAfterFinished = ptr.To(int32(s.between(time.Second, time.Hour).Seconds()))
 	}
 }
 
@@ -272,31 +265,6 @@ func (s *sim) rivals() {
 	s.plan.lags, s.plan.queues, s.plan.fresh = 0, 0, true
 	s.after(s.between(time.Microsecond, s.plan.calm), func() { s.facts[s.submit("b", shape)].shared = true })
 	s.facts[0].shared = true
-}
-
-// chain creates a job with a time to live, and another one that takes its result and may be suspended for a while.
-func (s *sim) chain() {
-	s.plan.questions = 0
-	s.submit("a", func(d *v1alpha1.Delegation) {
-		d.Spec.TTLSecondsAfterFinished = ptr.To(int32(s.between(time.Second, 10*time.Minute).Seconds()))
-	})
-	s.submit("b", func(d *v1alpha1.Delegation) {
-		from := &v1alpha1.ValueSource{ArtifactRef: &v1alpha1.ArtifactReference{Delegation: "a"}}
-		d.Spec.Message.Parts = append(d.Spec.Message.Parts[:1], v1alpha1.Part{ValueFrom: from})
-	})
-}
-
-// runSchedule creates Delegations as a DelegationSchedule does: the messageId comes from the time of the run, and a late run isn't sent.
-func (s *sim) runSchedule() {
-	for run := range 2 {
-		s.after(time.Duration(run)*s.plan.calm/2, func() {
-			name := fmt.Sprintf("daily-%d", run)
-			s.submit(name, func(d *v1alpha1.Delegation) {
-				d.Spec.MessageID = name
-				d.Spec.NotAfter = &metav1.Time{Time: d.CreationTimestamp.Add(pick(s.simDice, time.Minute, time.Hour, 24*time.Hour))}
-			})
-		})
-	}
 }
 
 // reapply deletes a Delegation and applies its manifest again, perhaps with another text or input under the same messageId.

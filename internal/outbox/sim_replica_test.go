@@ -20,8 +20,9 @@ import (
 )
 
 const (
-	// These are maxSteps, conflictRetry, minWriteRetry and maxWriteRetry of the controller.
-	simMaxSteps      = 20
+	// simMaxSteps is far below the limit of the controller, so that a loop shows early.
+	simMaxSteps = 20
+	// These are conflictRetry, minWriteRetry and maxWriteRetry of the controller.
 	simStaleRetry    = 2 * time.Second
 	simWriteRetry    = 200 * time.Millisecond
 	simMaxWriteRetry = 5 * time.Second
@@ -295,11 +296,7 @@ func (r *simReplica) act(sc *simScope, n int) {
 	default:
 		state.Body = Body{IsMissing: true}
 	}
-	isClosed := r.limitTasks(sc, &state)
 	step := s.decide(state)
-	if c, ok := step.(Call); ok && c.Operation == SendMessage && isClosed && sc.d.Spec.Continues == nil && c.NeedsFreeContext {
-		s.violate(promiseEnds, "%s starts a task of %s without a place", r.name, sc.d.Name)
-	}
 	if c, ok := step.(Call); ok && c.Operation == SendMessage && !sc.isBuilt {
 		step = BuildMessage{}
 	}
@@ -329,23 +326,6 @@ func (r *simReplica) act(sc *simScope, n int) {
 	}
 }
 
-// limitTasks makes the agent of some schedules full or suspended, on and off during the first minutes. It reports
-// whether no task may start now.
-func (r *simReplica) limitTasks(sc *simScope, state *State) (isClosed bool) {
-	const period = 20 * time.Second
-	s := r.s
-	if s.seed%5 != 0 {
-		return false
-	}
-	state.Agent.MaxActiveTasks, state.Place = 1, PlaceReserved
-	if s.elapsed >= 9*period || s.elapsed/period%2 == 1 {
-		return false
-	}
-	state.Place, state.Agent.IsSuspended = PlaceAwaited, s.seed%10 == 0
-	s.after(period-s.elapsed%period, r.guard(func() { r.enqueue(sc.id) }))
-	return true
-}
-
 // checkBodyIsUnused checks that a decision which hasn't asked for the message doesn't depend on it.
 func (s *sim) checkBodyIsUnused(state State, body Body) {
 	without := Next(state)
@@ -357,7 +337,7 @@ func (s *sim) checkBodyIsUnused(state State, body Body) {
 
 // write carries out a step that is a write, and decides again after it.
 func (r *simReplica) write(sc *simScope, step Step, n int) {
-	w := &simWrite{id: sc.id, by: r, step: step, d: sc.d, seen: sc.seen, content: sc.body.Content}
+	w := &simWrite{id: sc.id, by: r, step: step, d: sc.d, content: sc.body.Content}
 	then := func(*v1alpha1.Delegation) { r.rest(sc.id, Wait{}) }
 	switch a := step.(type) {
 	case Update:
@@ -395,8 +375,6 @@ func (r *simReplica) write(sc *simScope, step Step, n int) {
 		d := sc.d.DeepCopy()
 		d.Finalizers = slices.DeleteFunc(d.Finalizers, func(f string) bool { return f == v1alpha1.DeliveryFinalizer })
 		w.verb, w.d = verbRelease, d
-	case Delete:
-		w.verb = verbDelete
 	}
 	r.s.server.request(w, func(d *v1alpha1.Delegation, err error) {
 		r.wrote(sc, w, d, err, then)
@@ -495,9 +473,8 @@ type simScope struct {
 	// body is the message as it would be sent now. The decision gets it when it has asked for it.
 	body    Body
 	isBuilt bool
-	// read is when the replica read all this, and seen is the revision that its cache had.
+	// read is when the replica read all this.
 	read time.Duration
-	seen int
 }
 
 // simView is the RemoteAgent from a time on.
@@ -511,12 +488,11 @@ type simView struct {
 
 // open reads what a decision needs; nil while the cache doesn't show a write of this process.
 func (r *simReplica) open(id int, d *v1alpha1.Delegation) *simScope {
-	sc := &simScope{id: id, d: d, read: r.s.elapsed, seen: r.seen}
+	sc := &simScope{id: id, d: d, read: r.s.elapsed}
 	r.forgetEarlierRetry(id, d)
 	if desk := r.desk(id); d.DeletionTimestamp != nil && desk.deletionSeen.IsZero() {
 		desk.deletionSeen = r.s.time()
 	}
-	sc.related.HasDependents = d.Spec.TTLSecondsAfterFinished != nil && len(r.s.listDependents(d.Name, r.seen)) > 0
 	if HasNoCallsLeft(d) {
 		return sc
 	}
@@ -526,71 +502,24 @@ func (r *simReplica) open(id int, d *v1alpha1.Delegation) *simScope {
 		return nil
 	}
 	if d.Status.TaskID == "" {
-		source, isFresh := r.named(findSource(d))
-		if !isFresh {
-			return nil
-		}
-		sc.body = r.s.body(id, source, Address(d, sc.related, sc.agent.NamesContexts))
+		sc.body = r.s.body(id, Address(d, sc.related, sc.agent.NamesContexts))
 	}
 	return sc
 }
 
-// findSource returns the name of the Delegation whose result d takes; empty if there is none.
-func findSource(d *v1alpha1.Delegation) string {
-	for _, part := range d.Spec.Message.Parts {
-		if part.ValueFrom != nil && part.ValueFrom.ArtifactRef != nil {
-			return part.ValueFrom.ArtifactRef.Delegation
-		}
-	}
-	return ""
-}
-
-// needs reports whether d refines the Delegation with a name, or takes its result.
-func needs(d *v1alpha1.Delegation, name string) bool {
-	return findSource(d) == name || slices.Contains(d.Spec.Refines, v1alpha1.DelegationReference{Name: name})
-}
-
-// listDependents lists the unfinished Delegations of a revision that need the Delegation with a name.
-func (s *sim) listDependents(name string, rev int) []int {
-	var out []int
-	for id, o := range s.server.objects {
-		if d := o.asOf(rev); d != nil && needs(d, name) && !HasNoCallsLeft(d) {
-			out = append(out, id)
-		}
-	}
-	return out
-}
-
-// body is the message as it would be sent now. The source is the Delegation whose result it takes, if any.
-func (s *sim) body(id int, source *v1alpha1.Delegation, to Envelope) Body {
+// body is the message as it would be sent now. Its second part, if it has one, comes from a ConfigMap.
+func (s *sim) body(id int, to Envelope) Body {
 	d := s.server.objects[id].last()
 	content := wire.Content{Message: *d.Spec.Message.Parts[0].Text}
-	if len(d.Spec.Message.Parts) > 1 {
-		var p *Problem
-		if content.Inputs, p = s.readInput(id, source); p != nil {
-			return Body{Problem: p, Content: content}
-		}
+	switch version := s.facts[id].source; {
+	case len(d.Spec.Message.Parts) == 1:
+	case version == 0:
+		return Body{Problem: &Problem{Reason: v1alpha1.ReasonObjectNotFound, Message: "create it with kubectl apply"}, Content: content}
+	default:
+		content.Inputs = "v" + strconv.Itoa(version)
 	}
 	content.Text = content.Message + " " + content.Inputs
 	return Body{Digest: strings.Join(append([]string{content.Text, to.ContextID, to.TaskID}, to.References...), "/"), Content: content}
-}
-
-// readInput returns the content of a ConfigMap or of a result, or why it can't be read.
-func (s *sim) readInput(id int, source *v1alpha1.Delegation) (string, *Problem) {
-	isChained := findSource(s.server.objects[id].last()) != ""
-	switch version := s.facts[id].source; {
-	case !isChained && version > 0:
-		return "v" + strconv.Itoa(version), nil
-	case source == nil:
-		return "", &Problem{Reason: v1alpha1.ReasonObjectNotFound, Message: "create it with kubectl apply"}
-	case !StaysFinished(source):
-		return "", &Problem{Reason: v1alpha1.ReasonWaitingForDelegation, Message: "wait for the source"}
-	case CanRetry(source):
-		return "", ExplainFailedDependency(source)
-	case source.Status.Phase != v1alpha1.PhaseCompleted:
-		return "", &Problem{Reason: v1alpha1.ReasonInvalidReference, Phase: v1alpha1.PhaseRejected, Message: "the source has no result"}
-	}
-	return "result-of-" + source.Status.TaskID, nil
 }
 
 // named finds a Delegation in the cache; nil without one. It reports false while a write to it doesn't show.
@@ -678,14 +607,14 @@ func (r *simReplica) listReplies(job string) []int {
 	return out
 }
 
-// conversation lists the Delegations that wait for a change of one: those that need it or reply to it, the sources whose time to live
-// waits for it, and for a reply the other replies to its job.
+// conversation lists the Delegations that wait for a change of one: those that refine it or reply to it, the next ones in its context,
+// and for a reply the other replies to its job.
 func (r *simReplica) conversation(id, rev int) []int {
 	o := r.s.server.objects[id]
 	out := r.listReplies(o.name)
 	for other := range r.s.server.objects {
 		d := r.read(other)
-		if d != nil && (needs(d, o.name) || (d.Spec.TTLSecondsAfterFinished != nil && needs(o.last(), d.Name))) {
+		if d != nil && slices.Contains(d.Spec.Refines, v1alpha1.DelegationReference{Name: o.name}) {
 			out = append(out, other)
 		}
 	}
@@ -914,7 +843,7 @@ func (r *simReplica) reportHeldResponse(sc *simScope, a *simAttempt) {
 	}
 	done, resume := a.done, func() {}
 	a.done = func(result *Result) { resume = func() { done(result) } }
-	w := &simWrite{verb: verbRecord, id: sc.id, by: r, step: u, d: copyWithUpdate(sc.d, u), seen: sc.seen, content: sc.body.Content}
+	w := &simWrite{verb: verbRecord, id: sc.id, by: r, step: u, d: copyWithUpdate(sc.d, u), content: sc.body.Content}
 	r.s.server.request(w, func(d *v1alpha1.Delegation, err error) {
 		if err == nil {
 			r.ownWrite(sc.id, d)

@@ -4,17 +4,11 @@
 package outbox
 
 import (
-	"encoding/json"
-	"flag"
 	"fmt"
-	"os"
-	"os/exec"
-	"path/filepath"
-	"regexp"
 	"testing"
-)
 
-var simRemovesRules = flag.Bool("remove-rules", false, "run TestSimulationNeedsEachRule, which compiles the package again")
+	"github.com/delegation-dev/delegation-operator/test/testenv/defects"
+)
 
 // simRules says how to take each rule out of the decision: a statement at the beginning of one function. The seed is where
 // the search for a broken promise begins.
@@ -39,70 +33,20 @@ var simRules = []struct {
 	{"8 a question has a position", "question.go", "numberQuestion",
 		"return v1alpha1.Question{Number: countQuestions(dec.status) + 1, Time: *stampTime(r.At)}", promiseQuestion, 723},
 	{"9 the body is fixed once it may have arrived", "checks.go", "hasOtherBody", "return false", promiseOneBody, 77},
-	{"9 the time to live waits for dependents", "expiry.go", "ttlEnd", "dec.Related.HasDependents = false", promiseFound, 20},
 	{"a message waits for the tasks of its context", "context.go", "needsFreeContext", "return false", promiseContext, 211},
 	{"the agent is asked for the tasks of a context", "context.go", "awaitContextAtAgent", "return nil", promiseContext, 14021},
 }
 
-// TestSimulationNeedsEachRule takes one rule after the other out of the source, and checks that the simulation fails. Without its flag,
-// which make test-rules sets, it only checks that the functions still exist.
+// TestSimulationNeedsEachRule takes one rule after the other out of the source, and checks that the simulation fails.
 func TestSimulationNeedsEachRule(t *testing.T) {
-	overlay := writeOverlay(t)
-	if !*simRemovesRules {
-		return
-	}
-	binary := filepath.Join(t.TempDir(), "outbox.test")
-	build := exec.CommandContext(t.Context(), "go", "test", "-vet=off", "-c", "-overlay", overlay, "-o", binary)
-	if out, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
-	}
+	var removals []defects.Defect
 	for _, rule := range simRules {
+		removals = append(removals, defects.Defect{Name: rule.name, File: rule.file, Function: rule.function, Statement: rule.statement})
+	}
+	binary := defects.Build(t, removals)
+	for i, rule := range simRules {
 		t.Run(rule.name, func(t *testing.T) {
-			run := exec.CommandContext(t.Context(), binary, "-test.run=TestSimulation$",
-				fmt.Sprint("-seed=", rule.seed), fmt.Sprint("-schedules=", simBreak), "-promise="+rule.promise)
-			run.Env = append(os.Environ(), "REMOVED_RULE="+rule.name)
-			out, _ := run.CombinedOutput()
-			broken := regexp.MustCompile(`seed \d+ breaks .*`).Find(out)
-			if broken == nil {
-				t.Fatalf("no schedule breaks %s:\n%.2000s", rule.promise, out)
-			}
-			t.Logf("%s", broken)
+			binary.RequireFound(t, removals[i], "-test.run=TestSimulation$", fmt.Sprint("-seed=", rule.seed), fmt.Sprint("-schedules=", simBreak), "-promise="+rule.promise)
 		})
 	}
-}
-
-// writeOverlay returns a file for go test -overlay. In its sources the variable REMOVED_RULE of the environment takes one rule out, so one
-// build serves all rules.
-func writeOverlay(t *testing.T) string {
-	sources := map[string][]byte{"removed_rule.go": []byte(`package outbox; import "os"; var removedRule = os.Getenv("REMOVED_RULE")`)}
-	for _, rule := range simRules {
-		if sources[rule.file] == nil {
-			text, err := os.ReadFile(rule.file)
-			if err != nil {
-				t.Fatal(err)
-			}
-			sources[rule.file] = text
-		}
-		head := regexp.MustCompile(`(?m)^func \(dec \*decision\) ` + rule.function + `\([^{]*\{`)
-		if !head.Match(sources[rule.file]) {
-			t.Fatalf("%s has no function %s: say in simRules how to take out rule %s", rule.file, rule.function, rule.name)
-		}
-		sources[rule.file] = head.ReplaceAll(sources[rule.file], fmt.Appendf(nil, "$0 if removedRule == %q { %s };", rule.name, rule.statement))
-	}
-	dir, replace := t.TempDir(), map[string]string{}
-	write := func(name string, text []byte) string {
-		path := filepath.Join(dir, name)
-		if err := os.WriteFile(path, text, 0o600); err != nil {
-			t.Fatal(err)
-		}
-		return path
-	}
-	for name, text := range sources {
-		replace[name] = write(name, text)
-	}
-	text, err := json.Marshal(map[string]any{"Replace": replace})
-	if err != nil {
-		t.Fatal(err)
-	}
-	return write("overlay.json", text)
 }

@@ -79,7 +79,6 @@ const (
 	verbRetry   simVerb = "retry"
 	verbPrepare simVerb = "prepare"
 	verbRelease simVerb = "release"
-	verbDelete  simVerb = "delete"
 	verbPerson  simVerb = "person"
 )
 
@@ -92,8 +91,7 @@ type simWrite struct {
 	d *v1alpha1.Delegation
 	// step that the write carries out; nil for a person's.
 	step Step
-	// seen is the revision of the cache that the step was decided on, and content is what could be read of the message.
-	seen    int
+	// content is what could be read of the message.
 	content wire.Content
 	// attempt is the one that a write of the journal is for.
 	attempt *simAttempt
@@ -111,9 +109,6 @@ func (a *simServer) apply(w *simWrite) (*v1alpha1.Delegation, error) {
 		return nil, errSimGone
 	case !w.blind && w.d.ResourceVersion != old.ResourceVersion:
 		return nil, errSimConflict
-	case w.verb == verbDelete:
-		a.s.checkUnneeded(w, old)
-		return old, a.remove(w.id)
 	}
 	next := *old
 	var text []byte
