@@ -117,7 +117,7 @@ func (p *process) RoundTrip(r *http.Request) (*http.Response, error) {
 	case r.Method == http.MethodPost && request.key.resource == configMaps && time.Now().Before(faults.storeDownUntil):
 		response = request.refuse(apierrors.NewInternalError(errors.New("a webhook is down")))
 	default:
-		drawLag := func() time.Duration { return dice.between(time.Millisecond, faults.maxWatchLag) }
+		drawLag := func() time.Duration { return dice.between(faults.maxWatchLag/2, faults.maxWatchLag) }
 		response = w.api.serve(caller{name: p.name, losesResponse: lost == responseLost}, request, drawLag)
 	}
 	time.Sleep(dice.between(time.Millisecond, 20*time.Millisecond))

@@ -75,7 +75,7 @@ func (h *history) checkNewTask(t *task, earlier []*task) {
 		if other.contextID == t.contextID {
 			h.violate(promiseContext, "task %s begins at %s while %s is open in the same context", t.id, h.when(t.began()), other.id)
 		}
-		if other.steps[1].at.After(t.began()) && !slices.Contains(running, owner) { // a reply may resume a task beyond the limit
+		if other.stepAt(t.began()) == other.steps[0] && !slices.Contains(running, owner) { // a reply may resume a task beyond the limit
 			running = append(running, owner)
 		}
 	}

@@ -254,9 +254,10 @@ var scenarios = map[string]func(*world){
 		w.mustAwait(travel, "quick", v1alpha1.ReasonCompleted)
 	},
 	"maxActiveTasks holds if the response to a journal write is lost": func(w *world) {
-		a := w.setUp(traits{limits: limitTo(1)})
-		w.changeFaults(func(f *faults) { f.losesJournalResponses, f.maxWatchLag = 1, 3*time.Second })
+		w.changeFaults(func(f *faults) { f.losesJournalResponses, f.maxWatchLag = 1, 5*time.Second })
 		w.disturbFor(time.Minute)
+		a := w.setUp(traits{limits: limitTo(1)})
+		time.Sleep(30 * time.Second)
 		a.submitBatch(books, 3, script{Name: "pay", Work: 30 * time.Second})
 	},
 }
