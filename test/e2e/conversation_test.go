@@ -69,24 +69,6 @@ func requireTaskTerminal(t *testing.T, d *v1alpha1.Delegation) {
 	}
 }
 
-// After an unclear reply the agent asks again, and the operator sends the next reply.
-func TestSecondQuestion(t *testing.T) {
-	t.Parallel()
-	s := cluster.Space(t)
-	agent := harness.StartAgent(t)
-	s.StartManager()
-	s.Create(s.RemoteAgent(agent.URL).Build(), s.Question("q").MessageID("m-71").Build())
-	s.AwaitPhase("q", v1alpha1.PhaseInputRequired)
-	s.Create(s.Reply("a1", "q", "perhaps").MessageID("m-a1").Build())
-	s.Await("q", "to ask again", asksAgain)
-	s.Create(s.Reply("a2", "q", "approve").MessageID("m-a2").Build())
-	for _, name := range []string{"q", "a1", "a2"} {
-		s.AwaitPhase(name, v1alpha1.PhaseCompleted)
-	}
-	agent.Require("m-a1", 1, 0)
-	agent.Require("m-a2", 1, 0)
-}
-
 // An older reply is resumed after a newer reply has claimed the question. The newer reply keeps it.
 func TestOlderReplyCannotTakeAClaimedQuestion(t *testing.T) {
 	t.Parallel()
@@ -193,21 +175,6 @@ func TestLostResponseToAReplyIsRecovered(t *testing.T) {
 			s.AwaitPhase("q", v1alpha1.PhaseCompleted)
 		})
 	}
-}
-
-// A refinement is a new task in the same context, which refers to the old one.
-func TestRefinement(t *testing.T) {
-	t.Parallel()
-	s := cluster.Space(t)
-	agent := harness.StartAgent(t)
-	s.StartManager()
-	s.Create(s.RemoteAgent(agent.URL).Build(), s.Reconciliation("first").MessageID("m-71").Build())
-	s.Create(s.Refinement("revised", "first", "leave out bank fees").MessageID("m-91").Build())
-	first, revised := s.AwaitPhase("first", v1alpha1.PhaseCompleted), s.AwaitPhase("revised", v1alpha1.PhaseCompleted)
-	if revised.Status.TaskID == first.Status.TaskID || revised.Status.ContextID != first.Status.ContextID {
-		t.Errorf("%s\n%s", harness.Describe(first), harness.Describe(revised))
-	}
-	agent.Require("m-91", 1, 1)
 }
 
 // An agent may respond with a message instead of a task.

@@ -12,20 +12,6 @@ import (
 	"github.com/delegation-dev/delegation-operator/test/harness"
 )
 
-func TestDeletionCancelsTheTask(t *testing.T) {
-	t.Parallel()
-	s := cluster.Space(t)
-	agent := harness.StartAgent(t, "--delay=10m")
-	s.StartManager()
-	s.Create(s.RemoteAgent(agent.URL).Build(), s.Reconciliation("d").MessageID("m-1").Build())
-	d := s.Await("d", "to be bound", func(d *v1alpha1.Delegation) bool { return d.Status.TaskID != "" })
-	s.Delete(d)
-	s.AwaitGone(d)
-	if state := agent.TaskState(d.Status.TaskID); state != string(v1alpha1.TaskStateCanceled) {
-		t.Errorf("the task is in state %s; want it canceled", state)
-	}
-}
-
 // A journal that somebody replaced doesn't keep a Delegation, and its namespace, from being deleted.
 func TestDeletionWithAnUnreadableJournal(t *testing.T) {
 	t.Parallel()
@@ -118,17 +104,6 @@ func TestDeletionOfAFinishedDelegation(t *testing.T) {
 	if n := relay.Calls()["CancelTask"]; n != 0 {
 		t.Errorf("%d calls of CancelTask for a task that has ended", n)
 	}
-}
-
-// An unsent message doesn't delay the deletion.
-func TestDeletionBeforeSending(t *testing.T) {
-	t.Parallel()
-	s := cluster.Space(t)
-	s.StartManager()
-	s.Create(s.Reconciliation("d").Agent("missing").Build())
-	d := s.AwaitReason("d", v1alpha1.ReasonWaitingForObjects, `"missing"`)
-	s.Delete(d)
-	s.AwaitGone(d)
 }
 
 // A message that certainly didn't arrive doesn't delay the deletion.

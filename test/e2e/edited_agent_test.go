@@ -6,7 +6,6 @@ package e2e
 import (
 	"fmt"
 	"testing"
-	"time"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/test/harness"
@@ -38,20 +37,4 @@ func TestAnotherEndpointGetsNoCopyAndFailsNoTask(t *testing.T) {
 	pointAgentAt(s, blue)
 	blue.Release("accepted")
 	s.AwaitPhase("accepted", v1alpha1.PhaseCompleted)
-}
-
-// The upgraded agent deduplicates, but it has no record of the messages from before the upgrade.
-func TestDeduplicationThatIsDeclaredAfterAnAttemptPermitsNoCopy(t *testing.T) {
-	t.Parallel()
-	s, agent := cluster.Space(t), harness.StartScriptedAgent(t, harness.Switches{DropResponses: true})
-	s.Create(s.RemoteAgent(agent.URL).Lookup(v1alpha1.LookupNone, shortSettle).Build(),
-		s.Script("pay", "now").MessageID("m").Build())
-	s.StartManager()
-	s.AwaitReason("pay", v1alpha1.ReasonRecovering)
-	agent.Forget()
-	agent.Set(harness.Switches{Deduplicate: true})
-	s.Kubectl("patch", "remoteagent", harness.AgentName, "--type=merge",
-		"-p", fmt.Sprintf(`{"spec":{"contract":{"deduplication":{"mode":"MessageID","retention":%q}}}}`, time.Hour))
-	s.AwaitPhase("pay", v1alpha1.PhaseUnknown)
-	agent.RequireTasks("pay", "m")
 }

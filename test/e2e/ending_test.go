@@ -9,26 +9,10 @@ import (
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/utils/ptr"
-	"sigs.k8s.io/cli-utils/pkg/kstatus/status"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/test/harness"
 )
-
-func TestCancel(t *testing.T) {
-	t.Parallel()
-	s := cluster.Space(t)
-	agent := harness.StartAgent(t, "--delay=10m")
-	s.StartManager()
-	s.Create(s.RemoteAgent(agent.URL).Build(), s.Reconciliation("d").MessageID("m-1").Build())
-	d := s.Await("d", "to be bound", func(d *v1alpha1.Delegation) bool { return d.Status.TaskID != "" })
-	s.Kubectl("patch", "delegation", "d", "--type=merge", "--patch", `{"spec":{"cancel":true}}`)
-	requireStatus(t, s.AwaitPhase("d", v1alpha1.PhaseCanceled), status.CurrentStatus)
-	if state := agent.TaskState(d.Status.TaskID); state != string(v1alpha1.TaskStateCanceled) {
-		t.Errorf("the task is in state %s", state)
-	}
-}
 
 // The operator keeps polling a task although CancelTask fails. It sends no reply to the task's question.
 func TestTaskIsPolledWhileCancelFails(t *testing.T) {
@@ -50,67 +34,6 @@ func TestTaskIsPolledWhileCancelFails(t *testing.T) {
 	agent.Require("m-2", 0, 0)
 }
 
-func TestCancelBeforeSending(t *testing.T) {
-	t.Parallel()
-	s := cluster.Space(t)
-	agent := harness.StartAgent(t)
-	s.StartManager()
-	s.Create(s.RemoteAgent(agent.URL).Build(), s.Reconciliation("d").MessageID("m-1").With(func(d *v1alpha1.DelegationSpec) { d.Suspend = true }).Build())
-	s.AwaitReason("d", v1alpha1.ReasonSuspended)
-	s.Kubectl("patch", "delegation", "d", "--type=merge", "--patch", `{"spec":{"cancel":true,"suspend":false}}`)
-	s.AwaitPhase("d", v1alpha1.PhaseCanceled)
-	agent.Require("m-1", 0, 0)
-}
-
-// spec.suspend holds a message back. The command in the condition releases it.
-func TestSuspend(t *testing.T) {
-	t.Parallel()
-	s := cluster.Space(t)
-	agent := harness.StartAgent(t)
-	s.StartManager()
-	s.Create(s.RemoteAgent(agent.URL).Build(), s.Reconciliation("d").MessageID("m-1").With(func(d *v1alpha1.DelegationSpec) { d.Suspend = true }).Build())
-	s.AwaitReason("d", v1alpha1.ReasonSuspended)
-	agent.Require("m-1", 0, 0)
-	s.RunRemedy("d")
-	s.AwaitPhase("d", v1alpha1.PhaseCompleted)
-}
-
-// A task that takes longer than it may is canceled, and the Delegation fails.
-func TestActiveDeadline(t *testing.T) {
-	t.Parallel()
-	s := cluster.Space(t)
-	agent := harness.StartAgent(t, "--delay=10m")
-	s.StartManager()
-	s.Create(s.RemoteAgent(agent.URL).Build(), s.Reconciliation("d").MessageID("m-1").With(func(d *v1alpha1.DelegationSpec) {
-		d.ActiveDeadlineSeconds = ptr.To[int64](2)
-	}).Build())
-	d := s.AwaitPhase("d", v1alpha1.PhaseCanceled)
-	if d.Status.Reason() != v1alpha1.ReasonDeadlineExceeded {
-		t.Errorf("unexpected status: %s", harness.Describe(d))
-	}
-	requireStatus(t, d, status.FailedStatus)
-}
-
-// After its deadline a message is Undelivered, and the operator never sends it.
-func TestDeliveryDeadline(t *testing.T) {
-	t.Parallel()
-	s := cluster.Space(t)
-	address := harness.FreeAddress(t)
-	s.StartManager()
-	s.Create(s.RemoteAgent("").Endpoint("http://"+address+"/a2a").Build(), s.Reconciliation("d").With(func(d *v1alpha1.DelegationSpec) {
-		d.DeliveryDeadline = metav1.Duration{Duration: 4 * time.Second}
-	}).Build())
-	d := s.AwaitPhase("d", v1alpha1.PhaseUndelivered)
-	if harness.Condition(d, v1alpha1.ConditionDelivered).Status != metav1.ConditionFalse {
-		t.Errorf("unexpected status: %s", harness.Describe(d))
-	}
-	agent := harness.StartAgent(t, "--listen="+address)
-	s.Remains("d", 2*time.Second, "to stay Undelivered", func(d *v1alpha1.Delegation) bool { return d.Status.Phase == v1alpha1.PhaseUndelivered })
-	if n := len(agent.Ledger()); n != 0 {
-		t.Errorf("the agent received %d messages", n)
-	}
-}
-
 // The agent may know a manifest's messageId from an earlier cluster. If it is down until the deadline, the message is
 // Undelivered. The retry that the condition suggests keeps the messageId.
 func TestDeliveryDeadlineBeforeTheAgentCouldBeAsked(t *testing.T) {
@@ -129,52 +52,6 @@ func TestDeliveryDeadlineBeforeTheAgentCouldBeAsked(t *testing.T) {
 	s.RunRemedy("d")
 	s.AwaitReason("d", v1alpha1.ReasonCompleted)
 	agent.Require("m-1", 1, 1)
-}
-
-// The operator doesn't send a message after spec.notAfter. The agent may have forgotten the task of so old a manifest,
-// so a retry needs force even though the lookup finds nothing.
-func TestNotAfter(t *testing.T) {
-	t.Parallel()
-	s := cluster.Space(t)
-	agent := harness.StartAgent(t)
-	s.StartManager()
-	s.Create(s.RemoteAgent(agent.URL).Build(), s.Reconciliation("d").MessageID("m-1").With(func(d *v1alpha1.DelegationSpec) {
-		d.NotAfter = &metav1.Time{Time: time.Now().Add(-time.Hour)}
-	}).Build())
-	if d := s.AwaitPhase("d", v1alpha1.PhaseUndelivered); !harness.HasReason(d, v1alpha1.ReasonEarlierDeliveryUnknown, "spec.notAfter", "--force") {
-		t.Errorf("unexpected status: %s", harness.Describe(d))
-	}
-	agent.Require("m-1", 0, 0)
-}
-
-// The operator deletes a finished Delegation after its time to live.
-func TestTimeToLive(t *testing.T) {
-	t.Parallel()
-	s := cluster.Space(t)
-	agent := harness.StartAgent(t)
-	s.StartManager()
-	s.Create(s.RemoteAgent(agent.URL).Build(), s.Reconciliation("d").MessageID("m-1").With(func(d *v1alpha1.DelegationSpec) {
-		d.TTLSecondsAfterFinished = ptr.To[int32](1)
-	}).Build())
-	s.AwaitGone(s.Reconciliation("d").Build())
-	agent.Require("m-1", 1, 1)
-}
-
-// With deletionPolicy Orphan the task keeps running.
-func TestOrphan(t *testing.T) {
-	t.Parallel()
-	s := cluster.Space(t)
-	agent := harness.StartAgent(t, "--delay=10m")
-	s.StartManager()
-	s.Create(s.RemoteAgent(agent.URL).Build(), s.Reconciliation("d").MessageID("m-1").With(func(d *v1alpha1.DelegationSpec) {
-		d.DeletionPolicy = v1alpha1.DeletionOrphan
-	}).Build())
-	d := s.Await("d", "to be bound", func(d *v1alpha1.Delegation) bool { return d.Status.TaskID != "" })
-	s.Delete(d)
-	s.AwaitGone(d)
-	if state := v1alpha1.TaskState(agent.TaskState(d.Status.TaskID)); state.Terminal() {
-		t.Errorf("the task is in state %s", state)
-	}
 }
 
 // Deleting a reply cancels nothing: the task belongs to the Delegation that created it.

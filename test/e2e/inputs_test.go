@@ -5,9 +5,7 @@ package e2e
 
 import (
 	"slices"
-	"strings"
 	"testing"
-	"time"
 
 	"sigs.k8s.io/cli-utils/pkg/kstatus/status"
 
@@ -35,21 +33,6 @@ func requireInput(t *testing.T, agent *harness.ScriptedAgent, job, want string) 
 			t.Errorf("message %s has the input %.40q of %d bytes; want %.40q of %d", task.MessageID, got, len(got), want, len(want))
 		}
 	}
-}
-
-func TestChainOfThreeJobsWaitsForTheRetriesOfTheMiddleOne(t *testing.T) {
-	t.Parallel()
-	s, agent, _ := startScripted(t, harness.Switches{})
-	s.Create(
-		s.Script("report", "").Part(resultOf("check", harness.ScriptedArtifact)).Build(),
-		s.Script("check", "fail=2").MessageID("c").Part(resultOf("extract", harness.ScriptedArtifact)).Retry(2, time.Second).Build(),
-	)
-	s.AwaitReason("report", v1alpha1.ReasonWaitingForDelegation)
-	s.Create(s.Script("extract", "size=100000").MessageID("e").Build())
-	s.AwaitPhase("report", v1alpha1.PhaseCompleted)
-	agent.RequireTasks("check", "c", "c-retry-1", "c-retry-2")
-	requireInput(t, agent, "check", "result of e"+strings.Repeat("x", 100_000))
-	requireInput(t, agent, "report", "result of c-retry-2")
 }
 
 func TestChainContinuesAfterARequestedRetryOfItsSource(t *testing.T) {

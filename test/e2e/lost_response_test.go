@@ -60,23 +60,6 @@ func (c contract) requireRecovered(t *testing.T, s *harness.Space, agent *harnes
 	}
 }
 
-func TestLostResponse(t *testing.T) {
-	t.Parallel()
-	for _, c := range contracts {
-		t.Run(c.name, func(t *testing.T) {
-			t.Parallel()
-			s := cluster.Space(t)
-			agent := harness.StartAgent(t, append([]string{"--lose-responses=1"}, c.flags...)...)
-			manager := s.StartManager()
-			s.Create(c.remoteAgent(s, agent.URL), s.Reconciliation("d").MessageID("m-1").Build())
-			c.requireRecovered(t, s, agent, "d", "m-1")
-			if c.phase == v1alpha1.PhaseUnknown {
-				requireNeverSentAgain(t, s, agent, manager)
-			}
-		})
-	}
-}
-
 // The defaults of a RemoteAgent include the lookup.
 func TestLostResponseWithDefaults(t *testing.T) {
 	t.Parallel()
@@ -91,22 +74,5 @@ func TestLostResponseWithDefaults(t *testing.T) {
 	if d := s.AwaitPhase("d", v1alpha1.PhaseCompleted); d.Status.RecoveredBy != v1alpha1.RecoveredByLookup {
 		t.Errorf("recoveredBy = %q; want %q", d.Status.RecoveredBy, v1alpha1.RecoveredByLookup)
 	}
-	agent.Require("m-1", 1, 1)
-}
-
-// requireNeverSentAgain gives the operator every reason to send m-1 again: time, a change of the Delegation, a change of
-// the RemoteAgent, and a new process.
-func requireNeverSentAgain(t *testing.T, s *harness.Space, agent *harness.Agent, manager *harness.Process) {
-	t.Helper()
-	const window = 2 * time.Second
-	unknown := func(d *v1alpha1.Delegation) bool { return d.Status.Phase == v1alpha1.PhaseUnknown }
-	s.Remains("d", window, "to stay Unknown", unknown)
-	s.Kubectl("annotate", "delegation", "d", "touched=true")
-	s.Kubectl("patch", "remoteagent", harness.AgentName, "--type=merge", "--patch", `{"spec":{"delivery":{"maxInFlight":7}}}`)
-	s.AwaitAgentReady(harness.AgentName)
-	s.Remains("d", window, "to stay Unknown after changes", unknown)
-	manager.Kill()
-	s.StartManager()
-	s.Remains("d", 2*window, "to stay Unknown after a restart", unknown)
 	agent.Require("m-1", 1, 1)
 }

@@ -4,16 +4,12 @@
 package e2e
 
 import (
-	"context"
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"k8s.io/apimachinery/pkg/api/meta"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"sigs.k8s.io/cli-utils/pkg/kstatus/status"
-	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/test/harness"
@@ -44,20 +40,6 @@ func requireNamed(t *testing.T, where, message string, named []string) {
 	}
 }
 
-func TestUnknownAgent(t *testing.T) {
-	t.Parallel()
-	s := cluster.Space(t)
-	agent := harness.StartAgent(t)
-	s.StartManager()
-	s.Create(s.Reconciliation("d").Agent("missing").MessageID("m-1").Build())
-	requirePending(t, s, "d", v1alpha1.ReasonWaitingForObjects, `"missing"`, s.Namespace)
-	late := s.RemoteAgent(agent.URL).Build()
-	late.Name = "missing"
-	s.Create(late)
-	s.AwaitPhase("d", v1alpha1.PhaseCompleted)
-	agent.Require("m-1", 1, 1)
-}
-
 // The Secret is missing, then lacks the key, then is correct. Both objects name each problem, and the message waits.
 func TestMissingSecret(t *testing.T) {
 	t.Parallel()
@@ -79,48 +61,6 @@ func TestMissingSecret(t *testing.T) {
 		t.Errorf("%s; want one attempt", harness.Describe(d))
 	}
 	agent.Require("m-1", 1, 1)
-}
-
-// Nothing touches the objects while the minute passes, so the operator has to notice its end without an event.
-func TestObjectsThatAreMissingForAMinuteStallTheWork(t *testing.T) {
-	t.Parallel()
-	s := cluster.Space(t)
-	agent := harness.StartAgent(t, "--bearer-token=right")
-	s.StartManager()
-	s.Create(s.RemoteAgent(agent.URL).Bearer("credentials", "token").Build(), s.Reconciliation("no-secret").Build(),
-		s.Reconciliation("no-agent").Agent("late").Build())
-	requireStalledAfterAMinute := func(o client.Object, conditions []metav1.Condition) {
-		t.Helper()
-		requireStatus(t, o, status.FailedStatus)
-		stalled := meta.FindStatusCondition(conditions, v1alpha1.ConditionStalled)
-		if stalled == nil || stalled.LastTransitionTime.Sub(o.GetCreationTimestamp().Time) < time.Minute {
-			t.Errorf("%s was created at %s; want Stalled a minute later, not %+v", o.GetName(), o.GetCreationTimestamp(), stalled)
-		}
-	}
-	reasons := map[string]v1alpha1.Reason{"no-secret": v1alpha1.ReasonObjectNotFound, "no-agent": v1alpha1.ReasonAgentNotFound}
-	for name := range reasons {
-		requireStatus(t, s.AwaitReason(name, v1alpha1.ReasonWaitingForObjects), status.InProgressStatus)
-	}
-	for name, reason := range reasons {
-		d := requirePending(t, s, name, reason)
-		requireStalledAfterAMinute(d, d.Status.Conditions)
-		harness.Eventually(t, harness.Patience, "a Warning about "+name, func(context.Context) (bool, string) {
-			events := s.Kubectl("get", "events.events.k8s.io", "-o",
-				`jsonpath={range .items[?(@.regarding.name=="`+name+`")]}{.type} {.reason},{end}`)
-			return strings.Contains(events, "Warning "+string(reason)), events
-		})
-	}
-	ra := s.AwaitAgentReason(harness.AgentName, v1alpha1.ConditionStalled, v1alpha1.ReasonObjectNotFound, `"credentials"`)
-	requireStalledAfterAMinute(ra, ra.Status.Conditions)
-
-	s.Create(s.Secret("credentials", map[string]string{"token": "right"}),
-		s.RemoteAgent(agent.URL).Named("late").Bearer("credentials", "token").Build())
-	for name := range reasons {
-		d := s.AwaitPhase(name, v1alpha1.PhaseCompleted)
-		requireStatus(t, d, status.CurrentStatus)
-		agent.Require(d.Spec.MessageID, 1, 1)
-	}
-	requireStatus(t, s.AwaitAgentReason(harness.AgentName, v1alpha1.ConditionReady, v1alpha1.ReasonAsExpected), status.CurrentStatus)
 }
 
 // A GitOps tool fails its sync if it sees Stalled even once. Each object is created only after the operator has

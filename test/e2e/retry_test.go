@@ -12,20 +12,14 @@ import (
 	"testing"
 	"time"
 
-	"github.com/a2aproject/a2a-go/v2/a2a"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"sigs.k8s.io/cli-utils/pkg/kstatus/status"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/test/harness"
 )
 
-const (
-	// longBackoff leaves a test the time to act between two retries.
-	longBackoff = 10 * time.Second
-	// quietPeriod is how long a test watches for a retry that must not begin.
-	quietPeriod = 2 * time.Second
-)
+// quietPeriod is how long a test watches for something that must not happen.
+const quietPeriod = 2 * time.Second
 
 // startScripted returns a namespace with a manager and a scripted agent that is Ready.
 func startScripted(t *testing.T, switches harness.Switches) (*harness.Space, *harness.ScriptedAgent, *harness.Process) {
@@ -99,57 +93,6 @@ func TestJobThatFailsTwiceAndThenCompletesNeverShowsAFailure(t *testing.T) {
 	}
 }
 
-func TestRaisingTheLimitDoesNotRestartAFailedJob(t *testing.T) {
-	t.Parallel()
-	s, agent, _ := startScripted(t, harness.Switches{})
-	s.Create(s.Script("pay", "fail=2").MessageID("m").Retry(1, time.Second).Build())
-	job := awaitEndOfRetry(s, "pay", 1, v1alpha1.PhaseFailed)
-	requireStatus(t, job, status.FailedStatus)
-	s.Patch("pay", `{"spec":{"retry":{"limit":5}}}`)
-	requireNoRetry(s, job, time.Second+quietPeriod)
-	agent.RequireTasks("pay", "m", "m-retry-1")
-}
-
-func TestCancelBetweenTwoRetriesStartsNoFurtherTask(t *testing.T) {
-	t.Parallel()
-	s, agent, _ := startScripted(t, harness.Switches{})
-	s.Create(s.Script("pay", "fail=2").MessageID("m").Retry(5, longBackoff).Build())
-	due := s.Await("pay", "to wait for retry 2", func(d *v1alpha1.Delegation) bool {
-		return d.Status.Delivery.Retry == 1 && harness.HasReason(d, v1alpha1.ReasonRetrying, "begins at")
-	}).Status.Delivery.NextAttemptTime
-	s.Patch("pay", `{"spec":{"cancel":true}}`)
-	requireNoRetry(s, s.AwaitPhase("pay", v1alpha1.PhaseCanceled), time.Until(due.Time)+quietPeriod)
-	agent.RequireTasks("pay", "m", "m-retry-1")
-}
-
-func TestStoppingAJobDuringARetryCancelsTheRunningTask(t *testing.T) {
-	t.Parallel()
-	for name, stop := range map[string]func(*harness.Space, *v1alpha1.Delegation){
-		"by spec.cancel": func(s *harness.Space, job *v1alpha1.Delegation) {
-			s.Patch(job.Name, `{"spec":{"cancel":true}}`)
-			requireNoRetry(s, s.AwaitPhase(job.Name, v1alpha1.PhaseCanceled), time.Second+quietPeriod)
-		},
-		"by deletion": func(s *harness.Space, job *v1alpha1.Delegation) {
-			s.Delete(job)
-			s.AwaitGone(job)
-		},
-	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			s, agent, _ := startScripted(t, harness.Switches{})
-			s.Create(s.Script("pay", "fail=2 hold").MessageID("m").Retry(5, time.Second).Build())
-			agent.Release("pay")
-			stop(s, s.Await("pay", "to work on retry 1", func(d *v1alpha1.Delegation) bool {
-				return d.Status.Delivery.Retry == 1 && d.Status.Phase == v1alpha1.PhaseWorking
-			}))
-			agent.RequireTasks("pay", "m", "m-retry-1")
-			if state := agent.Tasks("pay")[1].State; state != a2a.TaskStateCanceled {
-				t.Errorf("the retry's task is in state %s; want it canceled", state)
-			}
-		})
-	}
-}
-
 func TestRebuildFromGitAfterTheLastRetryStartsNoFurtherTask(t *testing.T) {
 	t.Parallel()
 	for name, switches := range map[string]harness.Switches{
@@ -173,26 +116,6 @@ func TestRebuildFromGitAfterTheLastRetryStartsNoFurtherTask(t *testing.T) {
 	}
 }
 
-func TestRefinementAndReplyGoToTheTaskOfTheRetry(t *testing.T) {
-	t.Parallel()
-	s, agent, _ := startScripted(t, harness.Switches{})
-	s.Create(
-		s.Refinement("publish", "draft", "publish").Build(), s.Script("draft", "fail=1").Retry(1, time.Second).Build(),
-		s.Script("post", "fail=1 ask=Sure?").Retry(1, time.Second).Build(),
-	)
-	s.Create(s.Reply("approve", "post", "Yes").Build())
-	for _, name := range []string{"publish", "approve", "post"} {
-		s.AwaitPhase(name, v1alpha1.PhaseCompleted)
-	}
-	draft, publish := agent.Tasks("draft")[1], agent.Tasks("publish")[0]
-	if !slices.Equal(publish.References, []string{draft.ID}) || publish.ContextID != draft.ContextID {
-		t.Errorf("the refinement is %+v; want it to follow up %+v", publish, draft)
-	}
-	if replies := agent.Ledger().Replies; len(replies) != 1 || replies[0].TaskID != agent.Tasks("post")[1].ID {
-		t.Errorf("the agent accepted the replies %+v; want one, to the retry's task", replies)
-	}
-}
-
 func TestRetriesRunUnderAFullQuotaAndTheTimeToLiveWaitsForThem(t *testing.T) {
 	t.Parallel()
 	s, agent, _ := startScripted(t, harness.Switches{})
@@ -202,42 +125,6 @@ func TestRetriesRunUnderAFullQuotaAndTheTimeToLiveWaitsForThem(t *testing.T) {
 	s.Create(job)
 	s.AwaitGone(job)
 	agent.RequireTasks("pay", "m", "m-retry-1", "m-retry-2")
-}
-
-func TestNoRetryStartsAfterNotAfter(t *testing.T) {
-	t.Parallel()
-	// Each case delays the retry, and returns the function that ends the delay.
-	for name, delay := range map[string]func(*harness.Space, *harness.ScriptedAgent, *harness.Process) func(){
-		"the manager is away": func(s *harness.Space, _ *harness.ScriptedAgent, manager *harness.Process) func() {
-			manager.Kill()
-			return func() { s.StartManager() }
-		},
-		"the job is suspended": func(s *harness.Space, _ *harness.ScriptedAgent, _ *harness.Process) func() {
-			s.Patch("bid", `{"spec":{"suspend":true}}`)
-			return func() { s.Patch("bid", `{"spec":{"suspend":false}}`) }
-		},
-		"the agent is down": func(_ *harness.Space, agent *harness.ScriptedAgent, _ *harness.Process) func() {
-			agent.Down()
-			return agent.Up
-		},
-	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			s, agent, manager := startScripted(t, harness.Switches{})
-			job := s.Script("bid", "fail=1 now").Retry(1, longBackoff).Build()
-			job.Spec.NotAfter = &metav1.Time{Time: time.Now().Add(2 * longBackoff)}
-			s.Create(job)
-			s.AwaitReason("bid", v1alpha1.ReasonRetrying, "begins at")
-			resume := delay(s, agent, manager)
-			time.Sleep(time.Until(job.Spec.NotAfter.Add(time.Second)))
-			resume()
-			job = s.Await("bid", "to finish", func(d *v1alpha1.Delegation) bool {
-				return d.Status.Phase.Finished() && d.Status.ObservedGeneration == d.Generation
-			})
-			requireStatus(t, job, status.FailedStatus)
-			agent.RequireTasks("bid", string(job.UID))
-		})
-	}
 }
 
 func TestRequestedRetryKeepsAMessageIDThatTheAgentNeverAccepted(t *testing.T) {

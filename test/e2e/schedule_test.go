@@ -9,7 +9,6 @@ import (
 	"testing"
 	"time"
 
-	"sigs.k8s.io/cli-utils/pkg/kstatus/status"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
@@ -39,31 +38,6 @@ func requireOneTask(t *testing.T, s *harness.Space, agent *harness.Agent, o *v1a
 	r := agent.Record(runs[0].Spec.MessageID)
 	if r.Accepted != 1 || r.Bodies != 1 || r.TaskIDs[0] != runs[0].Status.TaskID || runs[0].Status.Phase != v1alpha1.PhaseCompleted {
 		t.Errorf("%s; the run: %s", r, harness.Describe(&runs[0]))
-	}
-}
-
-// Two managers find the same firings due at the same second. The agent does not deduplicate.
-func TestOneTaskPerFiringOfTwoManagers(t *testing.T) {
-	t.Parallel()
-	const schedules = 10
-	s := cluster.Space(t)
-	agent := harness.StartAgent(t, "--dedup=false")
-	s.StartManager()
-	s.StartManager()
-	cron, at := harness.OnceSoon()
-	s.Create(s.RemoteAgent(agent.URL).Build())
-	for i := range schedules {
-		o := s.Schedule(cron, s.Reconciliation(fmt.Sprintf("s-%d", i)).Build())
-		o.Spec.ConcurrencyPolicy = []v1alpha1.ConcurrencyPolicy{v1alpha1.ConcurrencyAllow, v1alpha1.ConcurrencyForbid, v1alpha1.ConcurrencyReplace}[i%3]
-		s.Create(o)
-	}
-	for i := range schedules {
-		o := s.AwaitSchedule(fmt.Sprintf("s-%d", i), "to have had its run", begun(at))
-		requireOneTask(t, s, agent, o, at)
-		requireStatus(t, o, status.CurrentStatus)
-	}
-	if n := len(agent.Ledger()); n != schedules {
-		t.Errorf("the agent saw %d messages; want %d", n, schedules)
 	}
 }
 

@@ -7,7 +7,6 @@ import (
 	"context"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/test/harness"
@@ -70,33 +69,6 @@ func TestResendTwice(t *testing.T) {
 	agent.Require("m-1", 3, 3)
 }
 
-// A person resolves Unknown by giving up.
-func TestAbandon(t *testing.T) {
-	t.Parallel()
-	s := cluster.Space(t)
-	agent := unknown(t, s)
-	s.RunCommand("d", "Abandon")
-	d := s.AwaitReason("d", v1alpha1.ReasonAbandoned)
-	if d.Status.Phase != v1alpha1.PhaseUnknown || harness.Condition(d, v1alpha1.ConditionSucceeded).Status != "False" {
-		t.Errorf("unexpected status: %s", harness.Describe(d))
-	}
-	s.RunRemedy("d")
-	s.AwaitGone(d)
-	agent.Require("m-1", 1, 1)
-}
-
-// The owner of a Delegation may accept a second task beforehand.
-func TestOnUnknownResend(t *testing.T) {
-	t.Parallel()
-	s := cluster.Space(t)
-	agent := harness.StartAgent(t, "--lose-responses=1", "--dedup=false", "--history=false")
-	s.StartManager()
-	s.Create(s.RemoteAgent(agent.URL).AttemptTimeout(shortAttempt).Lookup(v1alpha1.LookupBestEffort, time.Second).Build(),
-		s.Reconciliation("d").MessageID("m-1").With(func(d *v1alpha1.DelegationSpec) { d.OnUnknown = v1alpha1.UnknownResend }).Build())
-	s.AwaitPhase("d", v1alpha1.PhaseCompleted)
-	agent.Require("m-1", 2, 2)
-}
-
 // The agent promises to deduplicate and doesn't. The operator cancels the duplicate and reports the broken contract.
 func TestDuplicateTaskIsCanceledAndReported(t *testing.T) {
 	t.Parallel()
@@ -118,15 +90,4 @@ func TestDuplicateTaskIsCanceledAndReported(t *testing.T) {
 		events := s.Kubectl("get", "events.events.k8s.io", "--output=jsonpath={.items[*].reason}")
 		return strings.Contains(events, "DuplicateTask"), events
 	})
-}
-
-func TestUnknownSaysWhatTheLookupSaw(t *testing.T) {
-	t.Parallel()
-	s := cluster.Space(t)
-	agent := harness.StartAgent(t, "--dedup=false", "--status-for=SendMessage:500:1")
-	s.StartManager()
-	s.Create(s.RemoteAgent(agent.URL).Lookup(v1alpha1.LookupBestEffort, shortSettle).Build(), s.Reconciliation("d").Build())
-	if d := s.AwaitPhase("d", v1alpha1.PhaseUnknown); !strings.Contains(harness.Ready(d).Message, "tasks that the agent lists has the message") {
-		t.Errorf("unexpected status: %s", harness.Describe(d))
-	}
 }

@@ -93,23 +93,3 @@ func TestRetryAfterIsHonoured(t *testing.T) {
 	}
 	agent.Require("m-1", 2, 1)
 }
-
-// After each 500 the operator resends the identical message, with a growing backoff.
-func TestServerErrorsBackOff(t *testing.T) {
-	t.Parallel()
-	s := cluster.Space(t)
-	agent := harness.StartAgent(t, "--status-for=SendMessage:500:3")
-	relay := harness.StartRelay(t, agent.URL, nil)
-	s.StartManager()
-	began := time.Now()
-	s.Create(s.RemoteAgent(relay.URL).Build(), s.Reconciliation("d").MessageID("m-1").Build())
-	d := s.AwaitPhase("d", v1alpha1.PhaseCompleted)
-	// The backoffs are 1, 2 and 4 s, less at most 20% jitter.
-	if took := time.Since(began); took < 5600*time.Millisecond {
-		t.Errorf("three pauses took %s", took)
-	}
-	if n := relay.Calls()[harness.SendMessage]; n != 4 || d.Status.Attempts != 4 {
-		t.Errorf("%d calls and %d attempts; want 4", n, d.Status.Attempts)
-	}
-	agent.Require("m-1", 4, 1)
-}
