@@ -4,8 +4,12 @@
 package e2e
 
 import (
-	"slices"
+	"fmt"
+	"net/http"
+	"strings"
+	"sync/atomic"
 	"testing"
+	"time"
 
 	"sigs.k8s.io/cli-utils/pkg/kstatus/status"
 
@@ -15,24 +19,6 @@ import (
 
 func resultOf(delegation, name string) v1alpha1.Part {
 	return v1alpha1.Part{ValueFrom: &v1alpha1.ValueSource{ArtifactRef: &v1alpha1.ArtifactReference{Delegation: delegation, Name: name}}}
-}
-
-func requireResult(t *testing.T, s *harness.Space, name, want string) {
-	t.Helper()
-	results := s.AwaitPhase(name, v1alpha1.PhaseCompleted).Status.Artifacts
-	if !slices.ContainsFunc(results, func(a v1alpha1.ArtifactStatus) bool { return a.Text == want }) {
-		t.Errorf("the results of %s are %+v; want %q", name, results, want)
-	}
-}
-
-// requireInput checks the part that follows the script, in each task of a job.
-func requireInput(t *testing.T, agent *harness.ScriptedAgent, job, want string) {
-	t.Helper()
-	for _, task := range agent.Tasks(job) {
-		if got := task.Parts[1]; got != want {
-			t.Errorf("message %s has the input %.40q of %d bytes; want %.40q of %d", task.MessageID, got, len(got), want, len(want))
-		}
-	}
 }
 
 func TestChainContinuesAfterARequestedRetryOfItsSource(t *testing.T) {
@@ -72,5 +58,55 @@ func TestUnusableInputRejectsTheMessage(t *testing.T) {
 			t.Errorf("%s: %s", name, harness.Describe(d))
 		}
 		agent.RequireTasks(name)
+	}
+}
+
+// The ConfigMap is missing, and then lacks a key.
+func TestMissingMessageSource(t *testing.T) {
+	t.Parallel()
+	s := cluster.Space(t)
+	agent := harness.StartAgent(t)
+	s.StartManager()
+	s.Create(s.RemoteAgent(agent.URL).Build(),
+		s.Delegation("d").FileFrom("september", "ledger.csv").FileFrom("september", "bank.csv").MessageID("m-1").Build())
+	requirePending(t, s, "d", v1alpha1.ReasonWaitingForObjects, `"september"`, s.Namespace, "parts[1]")
+	source := s.ConfigMap("september", map[string]string{"ledger.csv": harness.LedgerTable})
+	s.Create(source)
+	requirePending(t, s, "d", v1alpha1.ReasonWaitingForObjects, `"september"`, `"bank.csv"`, "parts[2]")
+	agent.Require("m-1", 0, 0)
+	source.Data["bank.csv"] = harness.BankTable
+	if err := s.Client.Update(t.Context(), source); err != nil {
+		t.Fatal(err)
+	}
+	s.AwaitPhase("d", v1alpha1.PhaseCompleted)
+	agent.Require("m-1", 1, 1)
+}
+
+func TestMessageWithManyAttachmentsIsSentThroughASlowAPIServer(t *testing.T) {
+	t.Parallel()
+	s, agent := cluster.Space(t), harness.StartScriptedAgent(t, harness.Switches{})
+	var reads atomic.Int32
+	s.StartManagerBehind(s.StartAPIProxy(func(next http.Handler) http.Handler {
+		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if strings.Contains(r.URL.Path, "/configmaps/invoices-") {
+				reads.Add(1)
+				time.Sleep(100 * time.Millisecond)
+			}
+			next.ServeHTTP(w, r)
+		})
+	}))
+	const objects = 20
+	d := s.Script("invoices", "now")
+	for n := range objects {
+		name := fmt.Sprint("invoices-", n)
+		s.Create(s.ConfigMap(name, map[string]string{"front": "invoice", "back": "terms"}))
+		d.FileFrom(name, "front").FileFrom(name, "back")
+	}
+	s.Create(s.RemoteAgent(agent.URL).Build())
+	s.AwaitAgentReady(harness.AgentName)
+	s.Create(d.Build())
+	s.AwaitPhase("invoices", v1alpha1.PhaseCompleted)
+	if parts := agent.Tasks("invoices")[0].Parts; len(parts) != 1+2*objects || reads.Load() != objects {
+		t.Errorf("the agent got %d parts after %d reads of %d ConfigMaps", len(parts), reads.Load(), objects)
 	}
 }

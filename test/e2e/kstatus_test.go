@@ -9,30 +9,12 @@ import (
 
 	"github.com/a2aproject/a2a-go/v2/a2a"
 	"github.com/a2aproject/a2a-go/v2/a2asrv"
-	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
-	"k8s.io/apimachinery/pkg/runtime"
 	"sigs.k8s.io/cli-utils/pkg/kstatus/status"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/test/harness"
 )
-
-// requireStatus checks the status that kstatus, and so Flux, computes for an object.
-func requireStatus(t *testing.T, o client.Object, want status.Status) {
-	t.Helper()
-	content, err := runtime.DefaultUnstructuredConverter.ToUnstructured(o)
-	if err != nil {
-		t.Fatal(err)
-	}
-	got, err := status.Compute(&unstructured.Unstructured{Object: content})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if got.Status != want {
-		t.Errorf("kstatus reads %s (%s); want %s", got.Status, got.Message, want)
-	}
-}
 
 func TestKstatus(t *testing.T) {
 	t.Parallel()

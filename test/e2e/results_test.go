@@ -7,6 +7,7 @@ import (
 	"archive/zip"
 	"bytes"
 	"context"
+	"crypto/rand"
 	"encoding/base64"
 	"encoding/json"
 	"fmt"
@@ -17,6 +18,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -326,29 +328,6 @@ func TestLargeResults(t *testing.T) {
 	}
 }
 
-// The operator stores a long question with all its parts and artifacts.
-func TestQuestions(t *testing.T) {
-	t.Parallel()
-	s := cluster.Space(t)
-	agent := startResultAgent(t, func() string {
-		return `"status":{"state":"TASK_STATE_INPUT_REQUIRED","message":{"messageId":"m","role":"ROLE_AGENT","parts":[` + textPart(20<<10) +
-			`,{"text":" Book them?"},{"data":{"callId":"c-81"}}]}},"artifacts":[{"artifactId":"draft","name":"draft.csv","parts":[{"text":"1,2"}]}]`
-	})
-	s.StartManager()
-	s.Create(s.RemoteAgent(agent.url).Endpoint(agent.url).Build(), s.Delegation("d").Build())
-	s.AwaitPhase("d", v1alpha1.PhaseWorking)
-	agent.finish()
-	d := s.AwaitPhase("d", v1alpha1.PhaseInputRequired)
-	if q := d.Status.Question; !strings.Contains(q, "bytes left out") || !strings.HasSuffix(q, "Book them?\n"+`{"callId":"c-81"}`) {
-		t.Errorf("the preview is %q", q)
-	}
-	for name, end := range map[string]string{"question-1-message.txt": "Book them?", "question-1-message.json": `{"callId":"c-81"}`, "question-1-draft.csv": "1,2"} {
-		if shown := s.Plugin("", "artifacts", "d", "--show", name); !strings.HasSuffix(shown.Stdout, end) {
-			t.Errorf("%s: %.500s", name, shown.Output)
-		}
-	}
-}
-
 // ConfigMaps that a manager stored before it crashed are deleted if they aren't needed. Those of others stay.
 func TestUnusedConfigMapsAreDeleted(t *testing.T) {
 	t.Parallel()
@@ -366,4 +345,212 @@ func TestUnusedConfigMapsAreDeleted(t *testing.T) {
 	if err := s.Client.Get(t.Context(), client.ObjectKeyFromObject(foreign), foreign); err != nil {
 		t.Errorf("the ConfigMap of somebody else: %v", err)
 	}
+}
+
+// An agent may respond with a message instead of a task.
+func TestDirectReply(t *testing.T) {
+	t.Parallel()
+	s := cluster.Space(t)
+	agent := harness.StartAgent(t)
+	s.StartManager()
+	s.Create(s.RemoteAgent(agent.URL).Build(), s.Message("ping", "ping").Build())
+	if d := s.AwaitPhase("ping", v1alpha1.PhaseCompleted); d.Status.Result.Preview == "" || d.Status.TaskID != "" {
+		t.Errorf("unexpected status: %s", harness.Describe(d))
+	}
+}
+
+func TestResultsExpire(t *testing.T) {
+	t.Parallel()
+	s, agent := cluster.Space(t), harness.StartScriptedAgent(t, harness.Switches{})
+	deleting := make(chan struct{})
+	noteDeletion := sync.OnceFunc(func() { close(deleting) })
+	first := s.StartManagerBehind(s.StartAPIProxy(func(next http.Handler) http.Handler {
+		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if r.Method == http.MethodDelete && strings.Contains(r.URL.Path, "/configmaps/") {
+				noteDeletion()
+				http.Error(w, "the test refuses it", http.StatusInternalServerError)
+				return
+			}
+			next.ServeHTTP(w, r)
+		})
+	}))
+	s.Create(s.RemoteAgent(agent.URL).Build(), s.Script("sink", "").ResultOf("source").Suspended().Build())
+	s.AwaitReason("sink", v1alpha1.ReasonSuspended)
+	source := s.Script("source", "size=5000").MessageID("m").Build()
+	source.Spec.Output.TTLSecondsAfterFinished = new(int32(0))
+	s.Create(source)
+	stored := *s.AwaitPhase("source", v1alpha1.PhaseCompleted).Status.FindArtifact("")
+
+	// The results wait for the job that needs them.
+	s.Remains("source", quietPeriod, "has its results", func(d *v1alpha1.Delegation) bool {
+		return !d.Status.HasExpired() && d.Status.StoredBytes > 5000
+	})
+	s.Patch("sink", `{"spec":{"suspend":false}}`)
+	s.AwaitPhase("sink", v1alpha1.PhaseCompleted)
+	requireInput(t, agent, "sink", "result of m"+strings.Repeat("x", 5000))
+
+	// The manager dies between the mark and the deletion. The next one deletes, even without the time to live.
+	select {
+	case <-deleting:
+	case <-time.After(harness.Patience):
+		t.Fatalf("the manager deletes no ConfigMap: %s", harness.Describe(s.Get("source")))
+	}
+	first.Kill()
+	if !s.Get("source").Status.HasExpired() {
+		t.Error("the manager deletes a ConfigMap before it has marked the result")
+	}
+	s.Patch("source", `{"spec":{"output":{"ttlSecondsAfterFinished":null}}}`)
+	s.StartManager()
+	d := s.Await("source", "to store nothing", func(d *v1alpha1.Delegation) bool { return d.Status.StoredBytes == 0 })
+	if e := d.Status.FindArtifact(""); !e.Expired || e.Size != stored.Size || e.Digest != stored.Digest ||
+		d.Status.Result.Preview != "" || d.Status.Phase != v1alpha1.PhaseCompleted {
+		t.Errorf("the status after the expiry: %+v", d.Status)
+	}
+	if left := s.Kubectl("get", "configmaps", "-o", "name"); strings.Contains(left, stored.ConfigMapRef.Name) {
+		t.Errorf("the ConfigMap is left: %s", left)
+	}
+
+	s.Create(s.Script("late", "").ResultOf("source").Build())
+	s.AwaitReason("late", v1alpha1.ReasonInvalidReference, "has expired", "--from source")
+	for _, command := range []string{"get source", "tree source", "artifacts source", "artifacts source --show " + stored.Name} {
+		if out := s.Plugin("", strings.Fields(command)...).Output; !strings.Contains(out, "expired") {
+			t.Errorf("%s doesn't say that the result has expired:\n%s", command, out)
+		}
+	}
+	agent.RequireTasks("source", "m")
+}
+
+// breakConfigMaps has the API server call a webhook that is down for each new ConfigMap of a namespace.
+func breakConfigMaps(t *testing.T, s *harness.Space) (repair func()) {
+	hook := &admissionv1.ValidatingWebhookConfiguration{ObjectMeta: metav1.ObjectMeta{Name: s.Namespace}, Webhooks: []admissionv1.ValidatingWebhook{{
+		Name: "down.example.com", SideEffects: new(admissionv1.SideEffectClassNone), AdmissionReviewVersions: []string{"v1"},
+		ClientConfig:      admissionv1.WebhookClientConfig{URL: new("https://127.0.0.1:1/")},
+		NamespaceSelector: &metav1.LabelSelector{MatchLabels: map[string]string{corev1.LabelMetadataName: s.Namespace}},
+		Rules: []admissionv1.RuleWithOperations{{
+			Operations: []admissionv1.OperationType{admissionv1.Create},
+			Rule:       admissionv1.Rule{APIGroups: []string{""}, APIVersions: []string{"v1"}, Resources: []string{"configmaps"}},
+		}},
+	}}}
+	s.Create(hook)
+	harness.Eventually(t, harness.Patience, "the webhook to be called", func(context.Context) (bool, string) {
+		output, err := s.TryKubectl("create", "configmap", "probe", "--dry-run=server")
+		return err != nil, output
+	})
+	return func() { s.Delete(hook) }
+}
+
+func TestResultsWaitForAWebhookThatIsDown(t *testing.T) {
+	t.Parallel()
+	s, start, requireUnharmed := startNeighbors(t)
+	long := strings.Repeat("x", 3000) // too long for the status
+	agent, forgetful := harness.StartScriptedAgent(t, harness.Switches{}), harness.StartScriptedAgent(t, harness.Switches{})
+	once := harness.StartScriptedAgent(t, harness.Switches{ResultOnlyInResponse: true})
+	direct := harness.StartInstantAgent(t, func(*a2asrv.ExecutorContext) a2a.Event {
+		return a2a.NewMessage(a2a.MessageRoleAgent, a2a.NewTextPart(long))
+	})
+	repair := breakConfigMaps(t, s)
+	deleted := s.Delegation("deleted").Agent("direct").Build()
+	s.Create(s.RemoteAgent(agent.URL).Build(), s.RemoteAgent(forgetful.URL).Named("forgetful").Build(),
+		s.RemoteAgent(once.URL).Named("once").Build(), s.RemoteAgent(direct).Named("direct").Build(),
+		s.Script("polled", "size=3000").Build(), s.Script("forgotten", "now size=3000").Agent("forgetful").Build(),
+		s.Script("asks", "now ask=Pay? size=3000").Agent("once").Build(),
+		s.Delegation("direct").Agent("direct").Build(), deleted)
+	start()
+	s.Create(s.Reply("reply", "asks", "Yes").Agent("once").Build())
+	for name, hasTask := range map[string]bool{"polled": true, "forgotten": true, "reply": false, "direct": false, "deleted": false} {
+		if d := s.AwaitReason(name, v1alpha1.ReasonResultsNotStored, "down.example.com"); (d.Status.TaskID != "") != hasTask {
+			t.Errorf("%s has the task %q", name, d.Status.TaskID)
+		}
+	}
+	requireUnharmed()
+	s.Delete(deleted)
+	s.AwaitGone(deleted)
+
+	forgetful.Forget()
+	s.Patch("forgotten", `{"spec":{"cancel":true}}`) // the task has ended, and the agent would only deny it
+	s.Kubectl("patch", "remoteagent", "forgetful", "--type=merge", "-p", `{"spec":{"authentication":{"bearer":{"secretRef":{"name":"missing","key":"token"}}}}}`)
+	s.AwaitReason("forgotten", v1alpha1.ReasonWaitingForObjects)
+	repair()
+
+	for _, name := range []string{"polled", "forgotten", "asks", "direct"} {
+		d := s.AwaitPhase(name, v1alpha1.PhaseCompleted)
+		if entries := d.Status.Artifacts; len(entries) == 0 || entries[0].Size < int64(len(long)) || d.Status.OmittedArtifacts != nil || d.Status.Attempts != 1 {
+			t.Errorf("%s has the results %+v after %d attempts", name, d.Status.Results, d.Status.Attempts)
+		}
+	}
+	s.AwaitPhase("reply", v1alpha1.PhaseCompleted)
+	once.RequireReplies("Pay? Yes")
+}
+
+func TestResultThatARestartLosesIsMarkedAsMissing(t *testing.T) {
+	t.Parallel()
+	s := cluster.Space(t)
+	agent := harness.StartRPCAgent(t, func(call harness.RPCCall) harness.RPCResponse {
+		task := map[string]any{"id": "t-1", "status": map[string]any{"state": "TASK_STATE_COMPLETED"}}
+		if call.Method != "SendMessage" {
+			return harness.RPCResponse{Result: task}
+		}
+		task["artifacts"] = []any{map[string]any{"artifactId": "a", "parts": []any{map[string]any{"text": strings.Repeat("x", 3000)}}}}
+		return harness.RPCResponse{Result: map[string]any{"task": task}}
+	})
+	breakConfigMaps(t, s)
+	s.Create(s.RemoteAgent(agent).Endpoint(agent).Lookup(v1alpha1.LookupNone, shortSettle).Build(), s.Delegation("once").Build())
+	manager := s.StartManager()
+	s.AwaitReason("once", v1alpha1.ReasonResultsNotStored)
+	manager.Kill()
+	s.StartManager()
+	if d := s.AwaitPhase("once", v1alpha1.PhaseCompleted); d.Status.OmittedArtifacts == nil {
+		t.Errorf("the status doesn't say that the result is missing: %+v", d.Status)
+	}
+}
+
+// LangGraph's Agent Server shows the question and the result only in its responses to messages. A poll has no artifacts,
+// and says the same sentence about each completed task.
+func TestJobKeepsTheResultThatOnlyTheResponseToItsReplyHas(t *testing.T) {
+	t.Parallel()
+	const result = "Invoice 4711 is paid"
+	s := cluster.Space(t)
+	var messages atomic.Int32
+	url := harness.StartRPCAgent(t, func(call harness.RPCCall) harness.RPCResponse {
+		status := map[string]any{"state": v1alpha1.TaskStateInputRequired}
+		task := map[string]any{"id": "run-1", "contextId": "thread-1", "status": status}
+		if call.Method != harness.SendMessage {
+			if messages.Load() > 1 {
+				status["state"] = v1alpha1.TaskStateCompleted
+				status["message"] = map[string]any{
+					"messageId": rand.Text(), "role": "ROLE_AGENT", "parts": []any{map[string]any{"text": "The task has succeeded"}},
+				}
+			}
+			return harness.RPCResponse{Result: task}
+		}
+		part := map[string]any{"data": map[string]any{"value": "Pay invoice 4711?"}}
+		if messages.Add(1) > 1 {
+			status["state"], part = v1alpha1.TaskStateCompleted, map[string]any{"text": result}
+			time.Sleep(time.Second) // so that a poll sees the end before this response arrives
+		}
+		status["timestamp"] = time.Now().UTC()
+		task["artifacts"] = []any{map[string]any{"artifactId": rand.Text(), "parts": []any{part}}}
+		return harness.RPCResponse{Result: map[string]any{"task": task}}
+	})
+	ra := s.RemoteAgent("").Endpoint(url).Poll(200*time.Millisecond, 200*time.Millisecond).Build()
+	ra.Spec.Contract.ContextID = "Server"
+	s.Create(ra, s.Delegation("pay").Build())
+	s.StartManager()
+	s.AwaitPhase("pay", v1alpha1.PhaseInputRequired)
+	s.Create(s.Reply("approve", "pay", "Yes").Build())
+	s.AwaitPhase("approve", v1alpha1.PhaseCompleted)
+	requireResult(t, s, "pay", result)
+}
+
+func TestPollsWithoutArtifactsKeepTheResultFromTheResponseToAReply(t *testing.T) {
+	t.Parallel()
+	s, agent, _ := startScripted(t, harness.Switches{ResultOnlyInResponse: true})
+	s.Create(s.Script("pay", "hold ask=Pay?").MessageID("m").Build())
+	agent.Release("pay")
+	s.Create(s.Reply("approve", "pay", "Yes").Build())
+	if reply := s.AwaitPhase("approve", v1alpha1.PhaseCompleted); reply.Status.State != v1alpha1.TaskStateWorking {
+		t.Fatalf("the response to the reply had the state %s; want a task that works", reply.Status.State)
+	}
+	agent.Release("pay")
+	requireResult(t, s, "pay", "result of m")
 }

@@ -18,23 +18,6 @@ import (
 	"github.com/delegation-dev/delegation-operator/test/harness"
 )
 
-// quietPeriod is how long a test watches for something that must not happen.
-const quietPeriod = 2 * time.Second
-
-// startScripted returns a namespace with a manager and a scripted agent that is Ready.
-func startScripted(t *testing.T, switches harness.Switches) (*harness.Space, *harness.ScriptedAgent, *harness.Process) {
-	t.Helper()
-	s, agent := cluster.Space(t), harness.StartScriptedAgent(t, switches)
-	ra := s.RemoteAgent(agent.URL)
-	if switches.Deduplicate {
-		ra.Deduplicates()
-	}
-	s.Create(ra.Build())
-	manager := s.StartManager()
-	s.AwaitAgentReady(harness.AgentName)
-	return s, agent, manager
-}
-
 func writeRetryRequest(s *harness.Space, name string, request v1alpha1.RetryRequest) {
 	s.Patch(name, fmt.Sprintf(`{"spec":{"retryRequest":{"number":%d,"messageId":%q,"force":%t}}}`,
 		request.Number, request.MessageID, request.Force))
@@ -90,29 +73,6 @@ func TestJobThatFailsTwiceAndThenCompletesNeverShowsAFailure(t *testing.T) {
 	}
 	if n := len(s.Delegations()); n != 1 {
 		t.Errorf("the namespace has %d Delegations; want 1", n)
-	}
-}
-
-func TestRebuildFromGitAfterTheLastRetryStartsNoFurtherTask(t *testing.T) {
-	t.Parallel()
-	for name, switches := range map[string]harness.Switches{
-		"the agent deduplicates and lists its tasks": {Deduplicate: true},
-		"the agent only deduplicates":                {Deduplicate: true, NoList: true},
-		"the agent only lists its tasks":             {},
-	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			s, agent, manager := startScripted(t, switches)
-			inGit := s.Script("pay", "fail=2").MessageID("m").Retry(5, time.Second)
-			s.Create(inGit.Build())
-			s.AwaitPhase("pay", v1alpha1.PhaseCompleted)
-			manager.Kill()
-			s.Wipe()
-			s.Create(inGit.Build())
-			s.StartManager()
-			requireResult(t, s, "pay", "result of m-retry-2")
-			agent.RequireTasks("pay", "m", "m-retry-1", "m-retry-2")
-		})
 	}
 }
 

@@ -120,3 +120,20 @@ func TestCreatedMessageIsUndeliveredAfterAnOutage(t *testing.T) {
 	s.StartManager()
 	expectOutput(t, s, "watch x", 2, "Undelivered")
 }
+
+// What is watched may be deleted: that is no success.
+func TestWatchDeleted(t *testing.T) {
+	t.Parallel()
+	s := cluster.Space(t)
+	put(t, s, s.Delegation("x").Build(), v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseWorking, TaskID: "t-1"})
+	put(t, s, s.Delegation("y").Build(), v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseCompleted})
+	watch := s.StartPlugin("watch")
+	harness.Eventually(t, harness.Patience, "the watch to show x", func(context.Context) (bool, string) {
+		return strings.Contains(watch.Output(), "Working"), watch.Output()
+	})
+	s.Delete(s.Get("x"))
+	watch.AwaitEnd(harness.Patience)
+	if out := watch.Output(); !strings.Contains(out, "x  deleted") || watch.ExitCode() != 1 {
+		t.Errorf("exit code %d: %s", watch.ExitCode(), out)
+	}
+}

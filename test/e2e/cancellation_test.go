@@ -5,12 +5,89 @@ package e2e
 
 import (
 	"context"
+	"net/http"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/test/harness"
 )
+
+// The operator keeps polling a task although CancelTask fails. It sends no reply to the task's question.
+func TestTaskIsPolledWhileCancelFails(t *testing.T) {
+	t.Parallel()
+	s := cluster.Space(t)
+	agent := harness.StartAgent(t, "--delay=2s", "--status-for=CancelTask:500:-1")
+	s.StartManager()
+	s.Create(s.RemoteAgent(agent.URL).Build(), s.Question("d").MessageID("m-1").Build())
+	s.Await("d", "to be bound", func(d *v1alpha1.Delegation) bool { return d.Status.TaskID != "" })
+	s.Kubectl("patch", "delegation", "d", "--type=merge", "--patch", `{"spec":{"cancel":true}}`)
+	asking := s.Await("d", "to ask while it is canceled", func(d *v1alpha1.Delegation) bool {
+		return d.Status.Phase == v1alpha1.PhaseInputRequired && d.Status.Reason() == v1alpha1.ReasonCancelRefused
+	})
+	if message := harness.Ready(asking).Message; strings.Contains(message, "To reply") {
+		t.Errorf("a canceled job asks for a reply: %s", message)
+	}
+	s.Create(s.Reply("a", "d", "approve").MessageID("m-2").Build())
+	s.AwaitReason("a", v1alpha1.ReasonQuestionClosed, "canceled")
+	agent.Require("m-2", 0, 0)
+}
+
+// Deleting a reply cancels nothing: the task belongs to the Delegation that created it.
+func TestDeletingAReplyCancelsNothing(t *testing.T) {
+	t.Parallel()
+	s := cluster.Space(t)
+	agent := harness.StartAgent(t, "--delay=3s")
+	s.StartManager()
+	s.Create(s.RemoteAgent(agent.URL).Build(), s.Question("q").MessageID("m-71").Build())
+	s.Create(s.Reply("a", "q", "approve").MessageID("m-72").Build())
+	a := s.Await("a", "to be bound", func(d *v1alpha1.Delegation) bool { return d.Status.TaskID != "" })
+	s.Delete(a)
+	s.AwaitGone(a)
+	s.AwaitPhase("q", v1alpha1.PhaseCompleted)
+}
+
+// After a 503 the message may have arrived. A copy would find that out, but it would also deliver the message.
+func TestMessageThatIsWithdrawnDuringAnOutageIsNeverSent(t *testing.T) {
+	t.Parallel()
+	s, agent := cluster.Space(t), harness.StartScriptedAgent(t, harness.Switches{Deduplicate: true})
+	s.Create(provingAgent(s, agent).Deduplicates().Build(),
+		provingAgent(s, agent).Named("unsure").Lookup(v1alpha1.LookupBestEffort, shortSettle).Build(),
+		s.Script("asks", "ask=Pay? now").Build(), s.Script("stopped", "ask=Pay? now").Build())
+	manager := s.StartManager()
+	s.AwaitQuestion("asks", 1)
+	s.AwaitQuestion("stopped", 1)
+
+	agent.Set(harness.Switches{Deduplicate: true, SendStatus: http.StatusServiceUnavailable})
+	deleted, resend := s.Script("deleted", "now").Build(), s.Script("resend", "now").Agent("unsure").Build()
+	resend.Spec.OnUnknown = v1alpha1.UnknownResend
+	s.Create(deleted, resend, s.Script("canceled", "now").Build(),
+		s.Reply("approval", "asks", "Yes").Build(), s.Reply("approval-of-stopped", "stopped", "Yes").Build())
+	for _, name := range []string{"deleted", "resend", "canceled", "approval", "approval-of-stopped"} {
+		s.AwaitAttempt(name)
+	}
+	manager.Stop() // so that no attempt from before the cancel is in flight when the outage ends
+	for _, name := range []string{"canceled", "resend", "approval", "stopped"} {
+		s.Patch(name, `{"spec":{"cancel":true}}`)
+	}
+	s.Delete(deleted)
+	agent.Set(harness.Switches{Deduplicate: true})
+	sent := agent.Ledger().Calls[harness.SendMessage]
+
+	s.StartManager()
+	for _, name := range []string{"canceled", "approval", "stopped"} {
+		s.AwaitPhase(name, v1alpha1.PhaseCanceled)
+	}
+	s.AwaitPhase("resend", v1alpha1.PhaseUnknown)
+	s.Await("approval-of-stopped", "to end", func(d *v1alpha1.Delegation) bool {
+		return d.Status.Phase.Finished() || d.Status.Phase == v1alpha1.PhaseUnknown
+	})
+	s.AwaitGone(deleted)
+	if n := agent.Ledger().Calls[harness.SendMessage] - sent; n != 0 {
+		t.Errorf("the operator sent %d messages after they were withdrawn", n)
+	}
+}
 
 // A journal that somebody replaced doesn't keep a Delegation, and its namespace, from being deleted.
 func TestDeletionWithAnUnreadableJournal(t *testing.T) {
@@ -166,4 +243,33 @@ func TestDeletionWhileTheAgentIsAway(t *testing.T) {
 	// The restarted agent no longer knows the task.
 	harness.StartAgent(t, "--listen", address)
 	s.AwaitGone(d)
+}
+
+// A job is deleted with deletionPolicy Orphan while a reply is on its way. That reply completes. The task asks again,
+// but no further reply is sent, since only the job knows the questions.
+func TestTaskIsOrphanedDuringAReply(t *testing.T) {
+	t.Parallel()
+	s := cluster.Space(t)
+	agent := harness.StartAgent(t)
+	relay := harness.StartRelay(t, agent.URL, nil)
+	s.StartManager()
+	s.Create(s.RemoteAgent(relay.URL).Build(), orphan(s.Question("q")).Build())
+	q := s.AwaitPhase("q", v1alpha1.PhaseInputRequired)
+	held := relay.Hold()
+	s.Create(s.Reply("first", "q", "perhaps").MessageID("m-1").Build())
+	harness.AwaitClosed(t, held.Arrived, "the first reply to be on its way")
+	s.Delete(q)
+	s.AwaitGone(q)
+	held.Forward(t)
+	if d := s.AwaitReason("first", v1alpha1.ReasonCompleted); d.Status.TaskID != q.Status.TaskID {
+		t.Errorf("%s; want task %s", harness.Describe(d), q.Status.TaskID)
+	}
+	s.Create(s.ReplyTo("second", "q", harness.AnyDigest, "approve").MessageID("m-2").Build())
+	s.AwaitReason("second", v1alpha1.ReasonWaitingForObjects, "spec.continues")
+	agent.Require("m-1", 1, 0)
+	agent.Require("m-2", 0, 0)
+}
+
+func orphan(b *harness.DelegationBuilder) *harness.DelegationBuilder {
+	return b.With(func(spec *v1alpha1.DelegationSpec) { spec.DeletionPolicy = v1alpha1.DeletionOrphan })
 }

@@ -5,51 +5,117 @@ package e2e
 
 import (
 	"net/http"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+	"sigs.k8s.io/yaml"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/test/harness"
 )
 
-func TestChangedMessageUnderTheSameMessageIDDoesNotTakeTheOldResult(t *testing.T) {
+const applications = 20
+
+// manifest writes an object into a file, as a user keeps it in Git: without a status.
+func manifest(t *testing.T, d *v1alpha1.Delegation) string {
+	t.Helper()
+	text, err := yaml.Marshal(map[string]any{
+		"apiVersion": d.APIVersion, "kind": d.Kind, "metadata": map[string]string{"name": d.Name}, "spec": d.Spec,
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	path := filepath.Join(t.TempDir(), "delegation.yaml")
+	if err := os.WriteFile(path, text, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return path
+}
+
+// apply is a way to apply a manifest.
+type apply func(t *testing.T, s *harness.Space, d *v1alpha1.Delegation)
+
+func clientSide(t *testing.T, s *harness.Space, d *v1alpha1.Delegation) {
+	t.Helper()
+	s.Kubectl("apply", "--filename", manifest(t, d))
+}
+
+// serverSide applies as a GitOps controller does.
+func serverSide(t *testing.T, s *harness.Space, d *v1alpha1.Delegation) {
+	t.Helper()
+	text, err := os.ReadFile(manifest(t, d))
+	if err != nil {
+		t.Fatal(err)
+	}
+	u := &unstructured.Unstructured{}
+	if err := yaml.Unmarshal(text, &u.Object); err != nil {
+		t.Fatal(err)
+	}
+	u.SetNamespace(s.Namespace)
+	if err := s.Client.Apply(t.Context(), client.ApplyConfigurationFromUnstructured(u), client.FieldOwner("gitops")); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestApplyingAManifestAgainSendsNothingAgain(t *testing.T) {
 	t.Parallel()
-	shared := cluster.Space(t)
-	shared.StartManager()
-	for name, switches := range map[string]harness.Switches{
-		"deduplicates-and-lists": {Deduplicate: true},
-		"only-deduplicates":      {Deduplicate: true, NoList: true},
-		"only-lists":             {},
+	for _, c := range []struct {
+		name      string
+		apply     apply
+		messageID string
+	}{
+		{name: "client-side", apply: clientSide, messageID: "m-1"},
+		{name: "server-side", apply: serverSide, messageID: "m-1"},
+		{name: "server-side without messageId", apply: serverSide},
 	} {
-		t.Run("agent "+name, func(t *testing.T) {
+		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
-			s, agent := shared.In(t), harness.StartScriptedAgent(t, switches)
-			ra := s.RemoteAgent(agent.URL).Named(name)
-			if switches.Deduplicate {
-				ra.Deduplicates()
+			s := cluster.Space(t)
+			// Without deduplication each send would be a task.
+			agent := harness.StartAgent(t, "--dedup=false", "--delay=1s")
+			s.StartManager()
+			s.Create(s.RemoteAgent(agent.URL).Build())
+			for range applications {
+				c.apply(t, s, s.Reconciliation("d").MessageID(c.messageID).Build())
 			}
-			s.Create(ra.Build(), s.ConfigMap(name, map[string]string{"payee": "Alice"}))
-			applyAndDelete := func(amount string, phase v1alpha1.Phase, reason v1alpha1.Reason, texts ...string) {
-				t.Helper()
-				s.Create(s.Script(name, "now").Text("pay "+amount).FileFrom(name, "payee").Agent(name).MessageID(name).Build())
-				d := s.AwaitPhase(name, phase)
-				if !harness.HasReason(d, reason, texts...) || (phase == v1alpha1.PhaseRejected && len(d.Status.Artifacts) > 0) {
-					t.Errorf("pay %s: %s; want reason %s %q", amount, harness.Describe(d), reason, texts)
-				}
-				s.Delete(d)
-				s.AwaitGone(d)
+			d := s.AwaitPhase("d", v1alpha1.PhaseCompleted)
+			c.apply(t, s, s.Reconciliation("d").MessageID(c.messageID).Build())
+			if now := s.Get("d"); now.Status.Phase != v1alpha1.PhaseCompleted || now.Status.TaskID != d.Status.TaskID {
+				t.Errorf("after applying the finished Delegation again: %s", harness.Describe(now))
 			}
-			applyAndDelete("100 EUR", v1alpha1.PhaseCompleted, v1alpha1.ReasonCompleted)
-			applyAndDelete("900 EUR", v1alpha1.PhaseRejected, v1alpha1.ReasonMessageIDInUse, "another spec.message")
-			applyAndDelete("100 EUR", v1alpha1.PhaseCompleted, v1alpha1.ReasonCompleted)
-			s.Kubectl("patch", "configmap", name, "--type=merge", "-p", `{"data":{"payee":"Bob"}}`)
-			applyAndDelete("100 EUR", v1alpha1.PhaseRejected, v1alpha1.ReasonMessageIDInUse, "other inputs")
-			agent.RequireTasks(name, name)
+			agent.Require(d.Spec.MessageID, 1, 1)
+			if n := len(agent.Ledger()); n != 1 {
+				t.Errorf("the agent saw %d messages: %v", n, agent.Ledger())
+			}
 		})
 	}
+}
+
+// A Delegation that is deleted and applied again finds its task, if the agent keeps history.
+func TestRecreatedDelegationFindsItsTask(t *testing.T) {
+	t.Parallel()
+	s := cluster.Space(t)
+	agent := harness.StartAgent(t, "--dedup=false")
+	s.StartManager()
+	object := s.Reconciliation("d").MessageID("m-71").ContextID("c-1").With(func(spec *v1alpha1.DelegationSpec) {
+		spec.DeletionPolicy = v1alpha1.DeletionOrphan
+	})
+	s.Create(s.RemoteAgent(agent.URL).Build(), object.Build())
+	first := s.AwaitPhase("d", v1alpha1.PhaseCompleted)
+	s.Delete(first)
+	s.AwaitGone(first)
+	s.Create(object.Build())
+	again := s.AwaitPhase("d", v1alpha1.PhaseCompleted)
+	if again.Status.TaskID != first.Status.TaskID || again.Status.RecoveredBy != v1alpha1.RecoveredByLookup {
+		t.Errorf("unexpected status: %s", harness.Describe(again))
+	}
+	agent.Require("m-71", 1, 1)
 }
 
 func TestRebuildFromGitSendsAReplyOnlyToItsOwnQuestion(t *testing.T) {
@@ -177,17 +243,25 @@ func TestRestoreWithoutStatusSendsNothingToAnAgentThatHasForgotten(t *testing.T)
 	}
 }
 
-// The agent promises to deduplicate and doesn't. Its first task has done the work before the operator learns of it.
-func TestDuplicateTaskThatHasCompletedIsReportedAsCompleted(t *testing.T) {
+func TestRebuildFromGitAfterTheLastRetryStartsNoFurtherTask(t *testing.T) {
 	t.Parallel()
-	s := cluster.Space(t)
-	agent := harness.StartAgent(t, "--lose-responses=1", "--duplicate-tasks", "--delay=0s")
-	s.StartManager()
-	s.Create(s.RemoteAgent(agent.URL).Build(), s.Reconciliation("d").Build())
-	duplicate := s.Await("d", "to have a duplicate that it has asked to cancel", func(d *v1alpha1.Delegation) bool {
-		return len(d.Status.Delivery.Duplicates) == 1 && d.Status.Delivery.Duplicates[0].Cancellation != ""
-	}).Status.Delivery.Duplicates[0]
-	if duplicate.Cancellation != v1alpha1.CancellationRefused || duplicate.State != v1alpha1.TaskStateCompleted {
-		t.Errorf("the duplicate is reported as %+v, and the agent has it in state %s", duplicate, agent.TaskState(duplicate.TaskID))
+	for name, switches := range map[string]harness.Switches{
+		"the agent deduplicates and lists its tasks": {Deduplicate: true},
+		"the agent only deduplicates":                {Deduplicate: true, NoList: true},
+		"the agent only lists its tasks":             {},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s, agent, manager := startScripted(t, switches)
+			inGit := s.Script("pay", "fail=2").MessageID("m").Retry(5, time.Second)
+			s.Create(inGit.Build())
+			s.AwaitPhase("pay", v1alpha1.PhaseCompleted)
+			manager.Kill()
+			s.Wipe()
+			s.Create(inGit.Build())
+			s.StartManager()
+			requireResult(t, s, "pay", "result of m-retry-2")
+			agent.RequireTasks("pay", "m", "m-retry-1", "m-retry-2")
+		})
 	}
 }

@@ -4,6 +4,7 @@
 package e2e
 
 import (
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -177,50 +178,23 @@ func TestLostResponseToAReplyIsRecovered(t *testing.T) {
 	}
 }
 
-// An agent may respond with a message instead of a task.
-func TestDirectReply(t *testing.T) {
+// No poll is due, so the job can learn of its end only from the response to the reply.
+func TestResponseToAReplyIsWrittenToTheJob(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
-	agent := harness.StartAgent(t)
-	s.StartManager()
-	s.Create(s.RemoteAgent(agent.URL).Build(), s.Message("ping", "ping").Build())
-	if d := s.AwaitPhase("ping", v1alpha1.PhaseCompleted); d.Status.Result.Preview == "" || d.Status.TaskID != "" {
-		t.Errorf("unexpected status: %s", harness.Describe(d))
-	}
-}
-
-// Of two Delegations with one messageId, the operator sends the older and rejects the newer.
-func TestMessageIDInUse(t *testing.T) {
-	t.Parallel()
-	s := cluster.Space(t)
-	agent := harness.StartAgent(t)
-	s.StartManager()
-	s.Create(s.RemoteAgent(agent.URL).Build(), s.Reconciliation("first").MessageID("m-71").Build())
-	s.AwaitPhase("first", v1alpha1.PhaseCompleted)
-	s.Create(s.Reconciliation("second").MessageID("m-71").Build())
-	if d := s.AwaitPhase("second", v1alpha1.PhaseRejected); !harness.HasReason(d, v1alpha1.ReasonMessageIDInUse, "at the same endpoint") {
-		t.Errorf("unexpected status: %s", harness.Describe(d))
-	}
-	agent.Require("m-71", 1, 1)
-}
-
-// A Delegation that is deleted and applied again finds its task, if the agent keeps history.
-func TestRecreatedDelegationFindsItsTask(t *testing.T) {
-	t.Parallel()
-	s := cluster.Space(t)
-	agent := harness.StartAgent(t, "--dedup=false")
-	s.StartManager()
-	object := s.Reconciliation("d").MessageID("m-71").ContextID("c-1").With(func(spec *v1alpha1.DelegationSpec) {
-		spec.DeletionPolicy = v1alpha1.DeletionOrphan
+	var hasReply atomic.Bool
+	url := harness.StartRPCAgent(t, func(call harness.RPCCall) harness.RPCResponse {
+		if call.Params.Message.TaskID != "" {
+			hasReply.Store(true)
+		}
+		if hasReply.Load() {
+			return respondWithTask(call, "t-1", v1alpha1.TaskStateCompleted)
+		}
+		return respondWithTask(call, "t-1", v1alpha1.TaskStateInputRequired)
 	})
-	s.Create(s.RemoteAgent(agent.URL).Build(), object.Build())
-	first := s.AwaitPhase("d", v1alpha1.PhaseCompleted)
-	s.Delete(first)
-	s.AwaitGone(first)
-	s.Create(object.Build())
-	again := s.AwaitPhase("d", v1alpha1.PhaseCompleted)
-	if again.Status.TaskID != first.Status.TaskID || again.Status.RecoveredBy != v1alpha1.RecoveredByLookup {
-		t.Errorf("unexpected status: %s", harness.Describe(again))
-	}
-	agent.Require("m-71", 1, 1)
+	s.StartManager()
+	s.Create(s.RemoteAgent(url).Endpoint(url).Poll(10*time.Minute, 10*time.Minute).Build(), s.Delegation("d").Build())
+	s.AwaitPhase("d", v1alpha1.PhaseInputRequired)
+	s.Create(s.Reply("reply", "d", "yes").Build())
+	s.AwaitPhase("d", v1alpha1.PhaseCompleted)
 }
