@@ -74,16 +74,16 @@ func requireStatus(t *testing.T, o client.Object, want status.Status) {
 }
 
 // requirePending waits for a Pending Delegation with a reason, and checks that its conditions name what is missing. It
-// must be Stalled if the reason needs a person, and Reconciling otherwise.
+// must be Reconciling while it waits for objects, and Stalled otherwise.
 func requirePending(t *testing.T, s *harness.Space, name string, reason v1alpha1.Reason, named ...string) *v1alpha1.Delegation {
 	t.Helper()
 	d := s.AwaitReason(name, reason, named...)
 	if d.Status.Phase != v1alpha1.PhasePending {
 		t.Errorf("phase = %q; want Pending", d.Status.Phase)
 	}
-	kind := v1alpha1.ConditionReconciling
-	if reason.Class() == v1alpha1.ClassNeedsPerson {
-		kind = v1alpha1.ConditionStalled
+	kind := v1alpha1.ConditionStalled
+	if reason == v1alpha1.ReasonWaitingForObjects {
+		kind = v1alpha1.ConditionReconciling
 	}
 	requireNamed(t, kind, harness.Condition(d, kind).Message, named)
 	return d

@@ -19,7 +19,6 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/kube/conditions"
 	"github.com/delegation-dev/delegation-operator/test/harness"
 )
 
@@ -183,7 +182,7 @@ func TestMissingSecretIsProgressingForAMinuteAndThenDegraded(t *testing.T) {
 	waiting := awaitHealth(t, s, v1alpha1.ReasonWaitingForObjects, progressing, status.InProgressStatus)
 	awaitAgentHealth(t, s, v1alpha1.ReasonWaitingForObjects, progressing, status.InProgressStatus)
 
-	end := conditions.GraceEnd(waiting.Status.Conditions)
+	end := waiting.CreationTimestamp.Add(time.Minute)
 	time.Sleep(time.Until(end))
 	stalled := awaitHealth(t, s, v1alpha1.ReasonObjectNotFound, degraded, status.FailedStatus)
 	if since := meta.FindStatusCondition(stalled.Status.Conditions, v1alpha1.ConditionStalled).LastTransitionTime; since.Time.Before(end) {
