@@ -68,6 +68,15 @@ func (w *world) expectMessage(namespace, name, text string) {
 	w.expect(ready != nil && strings.Contains(ready.Message, text), "%s doesn't say %q: %v", name, text, ready)
 }
 
+// followAdvice runs the command that a Delegation suggests, as the person on call would.
+func (w *world) followAdvice(namespace, name string) {
+	d := w.get(namespace, name)
+	command := w.chooseCommand(d, false)
+	if w.expect(command != "", "%s is %s, and suggests no command", name, describe(d)); command != "" {
+		w.run("%s", command)
+	}
+}
+
 // mustAwaitDeletion waits for the reason of a Delegation that doesn't exist, which is empty.
 func (w *world) mustAwaitDeletion(namespace, name string) { w.mustAwait(namespace, name, "") }
 
@@ -175,7 +184,7 @@ var lifecycleScenarios = map[string]func(*world){
 		w.run(`kubectl patch delegation -n books pay-00 -p '{"spec":{"cancel":true,"suspend":false}}'`)
 		w.mustAwait(books, "pay-00", v1alpha1.ReasonCanceled)
 		a.expectArrivals(0)
-		w.run("%s", w.chooseCommand(w.get(books, "pay-01"), false))
+		w.followAdvice(books, "pay-01")
 		w.mustAwait(books, "pay-01", v1alpha1.ReasonCompleted)
 	},
 
@@ -283,7 +292,7 @@ var lifecycleScenarios = map[string]func(*world){
 		w.mustAwait(books, "queued-01", v1alpha1.ReasonQueued)
 		w.run("kubectl delegation cancel -n books queued-01")
 		w.mustAwait(books, "queued-01", v1alpha1.ReasonCanceled)
-		w.run("%s", w.chooseCommand(w.get(books, "asking"), false))
+		w.followAdvice(books, "asking")
 		w.mustAwait(books, "asking", v1alpha1.ReasonCompleted)
 		a.expectTasks("running", working)
 	},
@@ -294,7 +303,7 @@ var lifecycleScenarios = map[string]func(*world){
 		w.mustAwait(books, "asking", v1alpha1.ReasonInputRequired)
 		w.setSuspend("remoteagent", platform, "shared", true)
 		a.submit(books, script{Name: "new"})
-		w.run("%s", w.chooseCommand(w.get(books, "asking"), false))
+		w.followAdvice(books, "asking")
 		w.mustAwait(books, "asking", v1alpha1.ReasonCompleted)
 		w.mustAwait(books, "new", v1alpha1.ReasonSuspended)
 		w.mustAwait(books, "failing", v1alpha1.ReasonSuspended)
