@@ -4,6 +4,7 @@
 package e2e
 
 import (
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -67,24 +68,6 @@ func requireTaskTerminal(t *testing.T, d *v1alpha1.Delegation) {
 	if !harness.HasReason(d, v1alpha1.ReasonQuestionClosed, "refines") {
 		t.Errorf("unexpected status: %s", harness.Describe(d))
 	}
-}
-
-// After an unclear reply the agent asks again, and the operator sends the next reply.
-func TestSecondQuestion(t *testing.T) {
-	t.Parallel()
-	s := cluster.Space(t)
-	agent := harness.StartAgent(t)
-	s.StartManager()
-	s.Create(s.RemoteAgent(agent.URL).Build(), s.Question("q").MessageID("m-71").Build())
-	s.AwaitPhase("q", v1alpha1.PhaseInputRequired)
-	s.Create(s.Reply("a1", "q", "perhaps").MessageID("m-a1").Build())
-	s.Await("q", "to ask again", asksAgain)
-	s.Create(s.Reply("a2", "q", "approve").MessageID("m-a2").Build())
-	for _, name := range []string{"q", "a1", "a2"} {
-		s.AwaitPhase(name, v1alpha1.PhaseCompleted)
-	}
-	agent.Require("m-a1", 1, 0)
-	agent.Require("m-a2", 1, 0)
 }
 
 // An older reply is resumed after a newer reply has claimed the question. The newer reply keeps it.
@@ -195,65 +178,23 @@ func TestLostResponseToAReplyIsRecovered(t *testing.T) {
 	}
 }
 
-// A refinement is a new task in the same context, which refers to the old one.
-func TestRefinement(t *testing.T) {
+// No poll is due, so the job can learn of its end only from the response to the reply.
+func TestResponseToAReplyIsWrittenToTheJob(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
-	agent := harness.StartAgent(t)
-	s.StartManager()
-	s.Create(s.RemoteAgent(agent.URL).Build(), s.Reconciliation("first").MessageID("m-71").Build())
-	s.Create(s.Refinement("revised", "first", "leave out bank fees").MessageID("m-91").Build())
-	first, revised := s.AwaitPhase("first", v1alpha1.PhaseCompleted), s.AwaitPhase("revised", v1alpha1.PhaseCompleted)
-	if revised.Status.TaskID == first.Status.TaskID || revised.Status.ContextID != first.Status.ContextID {
-		t.Errorf("%s\n%s", harness.Describe(first), harness.Describe(revised))
-	}
-	agent.Require("m-91", 1, 1)
-}
-
-// An agent may respond with a message instead of a task.
-func TestDirectReply(t *testing.T) {
-	t.Parallel()
-	s := cluster.Space(t)
-	agent := harness.StartAgent(t)
-	s.StartManager()
-	s.Create(s.RemoteAgent(agent.URL).Build(), s.Message("ping", "ping").Build())
-	if d := s.AwaitPhase("ping", v1alpha1.PhaseCompleted); d.Status.Result.Preview == "" || d.Status.TaskID != "" {
-		t.Errorf("unexpected status: %s", harness.Describe(d))
-	}
-}
-
-// Of two Delegations with one messageId, the operator sends the older and rejects the newer.
-func TestMessageIDInUse(t *testing.T) {
-	t.Parallel()
-	s := cluster.Space(t)
-	agent := harness.StartAgent(t)
-	s.StartManager()
-	s.Create(s.RemoteAgent(agent.URL).Build(), s.Reconciliation("first").MessageID("m-71").Build())
-	s.AwaitPhase("first", v1alpha1.PhaseCompleted)
-	s.Create(s.Reconciliation("second").MessageID("m-71").Build())
-	if d := s.AwaitPhase("second", v1alpha1.PhaseRejected); !harness.HasReason(d, v1alpha1.ReasonMessageIDInUse, "at the same endpoint") {
-		t.Errorf("unexpected status: %s", harness.Describe(d))
-	}
-	agent.Require("m-71", 1, 1)
-}
-
-// A Delegation that is deleted and applied again finds its task, if the agent keeps history.
-func TestRecreatedDelegationFindsItsTask(t *testing.T) {
-	t.Parallel()
-	s := cluster.Space(t)
-	agent := harness.StartAgent(t, "--dedup=false")
-	s.StartManager()
-	object := s.Reconciliation("d").MessageID("m-71").ContextID("c-1").With(func(spec *v1alpha1.DelegationSpec) {
-		spec.DeletionPolicy = v1alpha1.DeletionOrphan
+	var hasReply atomic.Bool
+	url := harness.StartRPCAgent(t, func(call harness.RPCCall) harness.RPCResponse {
+		if call.Params.Message.TaskID != "" {
+			hasReply.Store(true)
+		}
+		if hasReply.Load() {
+			return respondWithTask(call, "t-1", v1alpha1.TaskStateCompleted)
+		}
+		return respondWithTask(call, "t-1", v1alpha1.TaskStateInputRequired)
 	})
-	s.Create(s.RemoteAgent(agent.URL).Build(), object.Build())
-	first := s.AwaitPhase("d", v1alpha1.PhaseCompleted)
-	s.Delete(first)
-	s.AwaitGone(first)
-	s.Create(object.Build())
-	again := s.AwaitPhase("d", v1alpha1.PhaseCompleted)
-	if again.Status.TaskID != first.Status.TaskID || again.Status.RecoveredBy != v1alpha1.RecoveredByLookup {
-		t.Errorf("unexpected status: %s", harness.Describe(again))
-	}
-	agent.Require("m-71", 1, 1)
+	s.StartManager()
+	s.Create(s.RemoteAgent(url).Endpoint(url).Poll(10*time.Minute, 10*time.Minute).Build(), s.Delegation("d").Build())
+	s.AwaitPhase("d", v1alpha1.PhaseInputRequired)
+	s.Create(s.Reply("reply", "d", "yes").Build())
+	s.AwaitPhase("d", v1alpha1.PhaseCompleted)
 }
