@@ -284,3 +284,20 @@ func roundTrip(t *testing.T, s v1alpha1.DelegationStatus) v1alpha1.DelegationSta
 	}
 	return out
 }
+
+func edited(w *world, change func(*v1alpha1.Delegation)) *world {
+	change(w.Delegation)
+	return w
+}
+
+// expiring has its deliveryDeadline a time after start.
+func expiring(w *world, after time.Duration) *world {
+	return edited(w, func(d *v1alpha1.Delegation) {
+		d.CreationTimestamp, d.Spec.DeliveryDeadline.Duration = metav1.Time{Time: start}, after
+	})
+}
+
+func (w *world) code(code wire.Code) *world {
+	w.Result.Code = code
+	return w
+}

@@ -85,3 +85,22 @@ func TestTheBodyIsFixedOnceAnAttemptMayHaveArrived(t *testing.T) {
 			v1alpha1.ReasonCompleted),
 	)
 }
+
+func TestLookupsAndPromisesHoldOnlyForOneCaller(t *testing.T) {
+	rotated := newWorld().notFound()
+	rotated.Calls[CallKey{Operation: ListTasks}].Credentials, rotated.Agent.Credentials = "1", "2"
+	refusedEarlier := newWorld().result(ListTasks, wire.Refused)
+	refusedEarlier.Calls.DropPayload()
+	asOther := func(w *world) *world {
+		w.Agent.Caller = "another caller"
+		return w
+	}
+	runRows(t,
+		calling("a lookup with earlier credentials is repeated", rotated, ListTasks),
+		calling("a lookup that was refused in an earlier pass is repeated before the attempt", refusedEarlier, ListTasks),
+		calling("another caller sends no copy", asOther(newWorld().deduplicating().recorded(1, wire.Ambiguous).at(time.Hour)), ListTasks),
+		resting("another caller's lookup proves nothing",
+			asOther(newWorld().lookup(v1alpha1.LookupAuthoritative).recorded(1, wire.Ambiguous).at(time.Hour).notFound()),
+			v1alpha1.PhaseUnknown, v1alpha1.ReasonOutcomeUnknown),
+	)
+}

@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
 )
@@ -63,5 +65,41 @@ func TestDeletionWaitsFromWhenThisProcessSawIt(t *testing.T) {
 	runRows(t,
 		calling("a task is canceled although the deletion is a day old", deleted(0), CancelTask),
 		row{name: "the Delegation is released five minutes later", world: deleted(deletionTimeout), want: Release{}, phase: v1alpha1.PhaseWorking, reason: v1alpha1.ReasonWorking},
+	)
+}
+
+func TestDeadlinesLimitAttempts(t *testing.T) {
+	resent := expiring(unknownFor(time.Second), time.Minute).notFound().notFound()
+	resent.Delegation.Spec.Resolution = &v1alpha1.Resolution{Action: v1alpha1.ResolutionResend}
+	source := expiring(newWorld().deduplicating().lookup(v1alpha1.LookupNone).recorded(1, wire.Ambiguous), time.Hour).at(time.Minute)
+	source.Body.Digest = "sha256:other"
+	queued := edited(expiring(withGeneratedID(), time.Hour), func(d *v1alpha1.Delegation) { d.Spec.NotAfter = &metav1.Time{Time: start.Add(time.Minute)} })
+	forgotten := expiring(newWorld().deduplicating().recorded(1, wire.Ambiguous), time.Hour).at(3 * time.Second)
+	forgotten.Agent.Retention = 10 * time.Minute
+	progress := newWorld().deduplicating().recorded(1, wire.InProgress).at(time.Hour)
+	progress.Agent.Retention = 10 * time.Minute
+	begins := func(by time.Duration) func(*testing.T, Step, *v1alpha1.DelegationStatus) {
+		return func(t *testing.T, a Step, _ *v1alpha1.DelegationStatus) {
+			if s, ok := a.(Call); ok && !s.Until.Equal(start.Add(by)) {
+				t.Errorf("the call may begin until start+%s, want start+%s", s.Until.Sub(start), by)
+			}
+		}
+	}
+	runRows(t,
+		row{name: "a person's Resend is sent even after the deliveryDeadline", world: resent, want: Call{Operation: SendMessage}, writes: 1,
+			phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering, message: "sent once more", check: sends(2)},
+		row{name: "an identical message isn't sent again after the deliveryDeadline",
+			world: expiring(newWorld().deduplicating().recorded(1, wire.Ambiguous), 5*time.Second).at(10 * time.Second), want: Wait{}, phase: v1alpha1.PhaseSending,
+			reason: v1alpha1.ReasonRecovering, check: waits(timeout)},
+		row{name: "a lookup past the deliveryDeadline waits for its interval",
+			world: expiring(newWorld().recorded(1, wire.Ambiguous), 5*time.Second).at(6*time.Second).result(ListTasks, wire.Absent), want: Wait{}, phase: v1alpha1.PhaseSending,
+			reason: v1alpha1.ReasonRecovering, check: waits(9 * time.Second)},
+		row{name: "a message whose source changed waits until the deliveryDeadline", world: source, want: Wait{}, writes: 1, phase: v1alpha1.PhaseSending,
+			reason: v1alpha1.ReasonInputChanged, check: waits(time.Hour)},
+		row{name: "a first attempt that waits for a slot has to begin before notAfter", world: queued, want: Call{Operation: SendMessage}, check: begins(time.Minute)},
+		row{name: "an identical message that waits for a slot has to begin within the agent's retention", world: forgotten, want: Call{Operation: SendMessage},
+			phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering, check: begins(10*time.Minute - timeout)},
+		row{name: "InProgress isn't sent again after the agent's retention", world: progress, want: Call{Operation: ListTasks}, writes: 1, phase: v1alpha1.PhaseSending,
+			reason: v1alpha1.ReasonRecovering},
 	)
 }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/utils/ptr"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
@@ -363,4 +364,52 @@ func reachesTask(w *world) bool {
 		}
 	}
 	return false
+}
+
+func TestRecoveryFollowsTheJournal(t *testing.T) {
+	dropped := func(w *world) *world {
+		delete(w.Delegation.Annotations, v1alpha1.AttemptAnnotation)
+		return w
+	}
+	old := newWorld().deduplicating().recorded(1, wire.Ambiguous)
+	old.Delegation.Status.Delivery.FirstAttemptTime = &metav1.Time{Time: start.Add(-time.Hour)}
+	old.Agent.Retention = 30 * time.Minute
+	moved := newWorld().lookup(v1alpha1.LookupAuthoritative).recorded(1, wire.Ambiguous)
+	editAttempt(moved.Delegation, func(a *Attempt) { a.Number, a.Elsewhere = 2, true })
+	again := newWorld().lookup(v1alpha1.LookupNone).recorded(1, wire.Ambiguous).at(timeout)
+	again.Delegation.Spec.OnUnknown = v1alpha1.UnknownResend
+	again.Agent.Endpoint = "endpoint-2"
+	elsewhere := func(t *testing.T, a Step, _ *v1alpha1.DelegationStatus) {
+		if s, ok := a.(Call); ok && !s.Attempt.Elsewhere {
+			t.Error("the journal doesn't show that the first copy went to another endpoint")
+		}
+	}
+	anywhere := func(t *testing.T, a Step, _ *v1alpha1.DelegationStatus) {
+		if ask, ok := a.(Call); !ok || ask.Query.ContextID != "" {
+			t.Errorf("the next call is %+v, want ListTasks in all contexts", a)
+		}
+	}
+	named := newWorld().lookup(v1alpha1.LookupBestEffort).journalledBy("other", 1)
+	named.Agent.NamesContexts = true
+	late := newWorld().lookup(v1alpha1.LookupBestEffort).journalledBy("other", 1)
+	editAttempt(late.Delegation, func(a *Attempt) { a.Context = ptr.To("") })
+	replaced := newWorld().at(time.Hour)
+	replaced.Delegation.Spec.Attempted = true
+	runRows(t,
+		row{name: "a lookup searches all contexts if the agent names them", world: named, want: Call{Operation: ListTasks}, writes: 1, phase: v1alpha1.PhaseSending,
+			reason: v1alpha1.ReasonRecovering, check: anywhere},
+		row{name: "a lookup searches all contexts if the contextId was set after the attempt", world: late, want: Call{Operation: ListTasks}, writes: 1, phase: v1alpha1.PhaseSending,
+			reason: v1alpha1.ReasonRecovering, check: anywhere},
+		row{name: "a message with spec.attempted and without a journal is looked up", world: replaced, want: Call{Operation: ListTasks}, writes: 1, phase: v1alpha1.PhaseSending,
+			reason: v1alpha1.ReasonRecovering},
+		row{name: "a message whose journal was removed after NotSent is looked up, since there may have been another attempt",
+			world: dropped(newWorld().recorded(1, wire.NotSent)).at(time.Hour).restarted(), want: Call{Operation: ListTasks}, writes: 1, phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering,
+			check: delivered(metav1.ConditionUnknown)},
+		row{name: "the agent's retention counts from the first attempt if the journal was removed", world: dropped(old).at(time.Minute), want: Call{Operation: ListTasks}, writes: 1,
+			phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering},
+		row{name: "a copy to another endpoint than the open attempt's is marked in the journal", world: again, want: Call{Operation: SendMessage},
+			phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering, check: elsewhere},
+		row{name: "an Authoritative lookup proves nothing if an earlier copy went to another endpoint", world: moved.at(timeout+settle).result(ListTasks, wire.Absent),
+			want: Wait{}, writes: 1, phase: v1alpha1.PhaseUnknown, reason: v1alpha1.ReasonOutcomeUnknown},
+	)
 }

@@ -137,3 +137,22 @@ func TestLookupOfAReply(t *testing.T) {
 			v1alpha1.PhaseCompleted, v1alpha1.ReasonCompleted, hasTaskID("t-5a")),
 	)
 }
+
+func TestRefinementOfAFailedJobIsLookedUpInAllContexts(t *testing.T) {
+	w := newWorld()
+	w.Delegation.Spec.ContextID, w.Delegation.Spec.Refines = "", []v1alpha1.DelegationReference{{Name: "draft"}}
+	w.Related.Refined = []*v1alpha1.Delegation{failedJob().Delegation}
+	if call, ok := Next(w.State).(Call); !ok || call.Operation != ListTasks || call.Query.ContextID != "" {
+		t.Errorf("the next step is %+v, want a lookup without a context", Next(w.State))
+	}
+}
+
+func TestTaskWithoutHistoryInTheGeneratedContextHoldsTheMessageBack(t *testing.T) {
+	rebuilt := func() *world {
+		return newWorld().withSpec(func(s *v1alpha1.DelegationSpec) { s.ContextID = "" }).notFound().code(wire.CodeHistoryMissing)
+	}
+	runRows(t,
+		resting("only force sends it", rebuilt(), v1alpha1.PhaseUndelivered, v1alpha1.ReasonEarlierDeliveryUnknown),
+		calling("an agent that deduplicates gets it", rebuilt().deduplicating(), SendMessage),
+	)
+}

@@ -4,8 +4,12 @@
 package outbox
 
 import (
+	"regexp"
+	"strings"
 	"testing"
 	"time"
+
+	"k8s.io/apimachinery/pkg/api/meta"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
@@ -214,4 +218,121 @@ func TestJobWaitsForTheResponseToAReply(t *testing.T) {
 		row{name: "the reply's attempt doesn't delay a request to cancel", world: inFlight().withCancel().polled(askingTask(nextQuestion)), want: Call{Operation: CancelTask},
 			phase: asks, reason: v1alpha1.ReasonInputRequired},
 	)
+}
+
+// withHistory gives a task a history of user messages: the job's, and the replies.
+func withHistory(replies ...string) func(*wire.Task) {
+	return func(t *wire.Task) {
+		t.History = append([]string{"m-71"}, replies...)
+		for _, id := range t.History {
+			t.UserMessages = append(t.UserMessages, wire.UserMessage{ID: id})
+		}
+	}
+}
+
+// rebuiltJob has found a task that asks, and hasn't seen it begin.
+func rebuiltJob(changes ...func(*wire.Task)) *world {
+	w := newWorld()
+	w.Delegation.Name, w.Delegation.UID = "job", "uid-job"
+	return w.add(CallKey{Operation: ListTasks}, wire.Exchange{Outcome: wire.Accepted, Task: askingTask(firstQuestion, changes...)}).advance()
+}
+
+func TestAQuestionHasAPosition(t *testing.T) {
+	const asks = v1alpha1.PhaseInputRequired
+	isUncertain := func(want bool) func(*testing.T, Step, *v1alpha1.DelegationStatus) {
+		return func(t *testing.T, _ Step, s *v1alpha1.DelegationStatus) {
+			if q := s.LatestQuestion(); q.NumberUncertain != want {
+				t.Errorf("the question is %+v, want numberUncertain %t", q, want)
+			}
+		}
+	}
+	worked := func() *world { return askingJob().polled(taskIn(v1alpha1.TaskStateWorking)).advance() }
+	runRows(t,
+		jobRow("the replies in the history give the number", rebuiltJob(withHistory("r-1", "r-2")), 0, asks, all(showsQuestion(3, firstQuestion, false), isUncertain(false))),
+		jobRow("the number of a found task without a history is uncertain", rebuiltJob(), 0, asks, isUncertain(true)),
+		jobRow("the first number of a task that the job has made is certain", askingJob(), 0, asks, isUncertain(false)),
+		jobRow("the number is uncertain if the last question had no reply of this cluster", worked().polled(askingTask(nextQuestion)), 1, asks, isUncertain(true)),
+		jobRow("the number never falls below the recorded one", worked().polled(askingTask(nextQuestion, withHistory())), 1, asks, showsQuestion(2, nextQuestion, false)),
+		jobRow("another text after another client's reply is the next question", askingJob().polled(askingTask(nextQuestion, withHistory("r-1"))), 1, asks,
+			showsQuestion(2, nextQuestion, false)),
+		jobRow("the same text after another client's reply is a repeated question", askingJob().polled(askingTask(firstQuestion, withHistory("r-1"))), 1, asks,
+			showsQuestion(2, firstQuestion, true)),
+	)
+}
+
+func TestDigestOfAQuestionCoversItsPosition(t *testing.T) {
+	digestOf := func(job *world) string { return job.Delegation.Status.OpenQuestion().Digest }
+	if digestOf(askingJob()) != digestOf(rebuiltJob(withHistory())) {
+		t.Error("a rebuild changes the digest of a question whose position is known")
+	}
+	if digestOf(rebuiltJob(withHistory("r-1"))) == digestOf(rebuiltJob(withHistory("r-2"))) {
+		t.Error("the digest doesn't cover the last user message")
+	}
+	if digestOf(askingJob()) == digestOf(rebuiltJob()) {
+		t.Error("a question without a position has the digest of the first one")
+	}
+}
+
+func TestConditionSuggestsAReplyWithTheQuestionsDigest(t *testing.T) {
+	status := &askingJob().Delegation.Status
+	message := meta.FindStatusCondition(status.Conditions, v1alpha1.ConditionReady).Message
+	if want := "digest: " + status.OpenQuestion().Digest + "}"; !strings.Contains(message, want) {
+		t.Errorf("the condition says %q; want a reply with %q", message, want)
+	}
+}
+
+func TestDigestOfAQuestionIsNeverANumberInYAML(t *testing.T) {
+	for number := range int32(100) {
+		if digest := digestQuestion("t-5a", &v1alpha1.Question{Number: number}); !regexp.MustCompile(`^[a-f][0-9a-f]{15}$`).MatchString(digest) {
+			t.Errorf("the digest is %s, want 16 hexadecimal digits that begin with a letter", digest)
+		}
+	}
+}
+
+func TestQuestionsWithoutTimestamps(t *testing.T) {
+	const input = v1alpha1.TaskStateInputRequired
+	poll := func(w *world, state v1alpha1.TaskState, id, text string) {
+		task := w.task(GetTask, "t-5a", state, time.Time{}).Result.Task
+		task.MessageID, task.Message, task.MessageParts = id, text, []wire.ArtifactPart{{Content: []byte(text)}}
+		w.advance()
+	}
+	claim := func(w *world) *v1alpha1.Reply {
+		w.Related.Replier = otherReply(v1alpha1.PhaseSending)
+		q := w.Delegation.Status.LatestQuestion()
+		q.Reply = &v1alpha1.Reply{Name: w.Related.Replier.Name, UID: w.Related.Replier.UID}
+		return q.Reply
+	}
+	repeat := func(w *world) {
+		claim(w).Time = stampTime(start)
+		poll(w.at(time.Minute), input, "q1", "pay?")
+	}
+	for name, c := range map[string]struct {
+		play func(*world)
+		want int32
+	}{
+		"a repeated question with a claim and no attempt is dropped when the task moves on": {func(w *world) {
+			repeat(w)
+			claim(w)
+			poll(w, v1alpha1.TaskStateWorking, "", "")
+		}, 1},
+		"a question with another message id replaces a repeated question": {func(w *world) {
+			repeat(w)
+			poll(w, input, "q2", "pay?")
+		}, 2},
+		"other words are the next question if a reply may have arrived, even without timestamps": {func(w *world) {
+			claim(w)
+			mustWriteJournal(w.Related.Replier, Journal{Attempt: &Attempt{Number: 1, Body: digest, Deadline: start, Task: "t-5a"}})
+			poll(w.at(time.Minute), input, "q1", "ship?")
+		}, 2},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld().bound(v1alpha1.TaskStateWorking)
+			w.Delegation.Status.StateTime = nil
+			poll(w, input, "q1", "pay?")
+			c.play(w)
+			if q := w.Delegation.Status.LatestQuestion(); q.Number != c.want || q.Repeated {
+				t.Errorf("the latest question is %+v, want number %d and not repeated", q, c.want)
+			}
+		})
+	}
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	apiextensionsv1 "k8s.io/apiextensions-apiserver/pkg/apis/apiextensions/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
@@ -449,4 +450,87 @@ func TestClaimHasAPreviewOfTheReply(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestReplyAfterARestoreOrRebuild(t *testing.T) {
+	rejected := func(name string, w *world, why string) row {
+		return resting(name, w, v1alpha1.PhaseRejected, v1alpha1.ReasonQuestionClosed, names(why))
+	}
+	fromGit := func(job *world) *world {
+		return replyToJob(job).withSpec(func(s *v1alpha1.DelegationSpec) { s.Continues = nameLatestQuestion(askingJob().Delegation) })
+	}
+	overtaken := askingTask(firstQuestion, withHistory("r-1"))
+	lost := replyToJob(askingJob()).deduplicating().sendNext(wire.Ambiguous).advance().at(time.Minute)
+	repeating := askingJob().polled(askingTask(firstQuestion, withHistory("r-1"))).advance()
+	askedAgain := askingTask(firstQuestion, withHistory("r-1"), func(t *wire.Task) { t.State = v1alpha1.TaskStateAuthRequired })
+	runRows(t,
+		calling("an earlier reply is sent if the history shows that its question is still open", fromGit(rebuiltJob(withHistory())), SendMessage),
+		rejected("an earlier reply is rejected if the history shows that the same words are a later question", fromGit(rebuiltJob(withHistory("r-1"))),
+			"asks something else"),
+		rejected("an earlier reply is rejected if the position of the question is uncertain", fromGit(rebuiltJob()), "asks something else"),
+		calling("a new reply is sent although the position is uncertain", replyToJob(rebuiltJob()), SendMessage),
+		rejected("a reply is rejected if the poll shows a reply that the job's status lacks", replyToJob(askingJob()).polled(overtaken), "asks something else"),
+		rejected("a reply to a repeated question is rejected if the task has gone on", replyToJob(repeating).polled(askedAgain), "asks something else"),
+		resting("a reply waits while the task is too large to show its question",
+			replyToJob(askingJob()).polled(askingTask("", withoutMessage, func(t *wire.Task) { t.IsCutOff = true })),
+			v1alpha1.PhasePending, v1alpha1.ReasonAgentUnreachable, names(wire.CodeResponseTooLarge)),
+		resting("no copy is sent if the poll shows another reply", lost.polled(overtaken), v1alpha1.PhaseUnknown, v1alpha1.ReasonOutcomeUnknown),
+	)
+}
+
+func TestRefusedDeletedOrResentReply(t *testing.T) {
+	const input = v1alpha1.TaskStateInputRequired
+	refused := func(state v1alpha1.TaskState, n int32) *world {
+		w := replyTo(input).claimed().recorded(1, wire.NotSent).journalled(n).result(SendMessage, wire.Refused).attempt(n)
+		w.Delegation.Status.Attempts = n - 1
+		w.Result.Task = &wire.Task{ID: "t-5a", State: state}
+		return w.notFound()
+	}
+	open := replyTo(input).claimed().deduplicating().recorded(1, wire.Ambiguous).journalled(2).result(SendMessage, wire.Refused).attempt(2)
+	open.Result.Task = &wire.Task{ID: "t-5a", State: v1alpha1.TaskStateWorking}
+	open.Agent.Retention = time.Hour
+	under := replyTo(input).claimed().journalledBy("other", 1).deleted(0)
+	orphan := edited(replyTo(input).claimed().journalledBy("other", 1).deleted(0), func(d *v1alpha1.Delegation) { d.Spec.DeletionPolicy = v1alpha1.DeletionOrphan })
+	again := replyTo(input).claimed().lookup(v1alpha1.LookupNone).recorded(1, wire.Ambiguous)
+	again.Delegation.Status.Delivery.Resolution = &v1alpha1.ResolutionStatus{Action: v1alpha1.ResolutionResend, Attempt: 1}
+	again.askedAgain().result(GetTask, wire.Accepted)
+	lost := replyTo(input).claimed().lookup(v1alpha1.LookupNone).recorded(1, wire.Ambiguous).at(time.Hour).result(GetTask, wire.Absent)
+	lost.Delegation.Spec.Continues.Digest, lost.Result.Since = lost.Related.Job.Status.OpenQuestion().Digest, lost.Now.Add(-taskLostAfter)
+	lost.Delegation.Status.Delivery.Resolution = again.Delegation.Status.Delivery.Resolution
+	runRows(t,
+		row{name: "a reply that a working task refuses isn't shown as unsent if an earlier attempt is open", world: open, want: Wait{}, writes: 2,
+			phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering, check: delivered(metav1.ConditionUnknown)},
+		row{name: "a reply that an asking task refuses 15 times waits for the next attempt", world: refused(input, 15), want: Wait{}, writes: 1,
+			phase: v1alpha1.PhasePending, reason: v1alpha1.ReasonAgentBusy, message: "accepts no message now"},
+		row{name: "a reply that an asking task refuses 16 times is rejected", world: refused(input, 16), want: Wait{}, writes: 1, phase: v1alpha1.PhaseRejected,
+			reason: v1alpha1.ReasonRejected, message: "the agent refused the message"},
+		row{name: "a deleted reply with an open attempt is recovered before it is released", world: under, want: Call{Operation: GetTask}, writes: 1, phase: v1alpha1.PhaseSending,
+			reason: v1alpha1.ReasonRecovering},
+		row{name: "a deleted reply with an open attempt is recovered even with policy Orphan", world: orphan, want: Call{Operation: GetTask}, writes: 1, phase: v1alpha1.PhaseSending,
+			reason: v1alpha1.ReasonRecovering},
+		row{name: "a person's Resend of a reply ends as Unknown if the agent denies the task for a minute", world: lost, want: Wait{},
+			writes: 1, phase: v1alpha1.PhaseUnknown, reason: v1alpha1.ReasonOutcomeUnknown},
+		row{name: "a reply is not sent again to a later question", world: again, want: Wait{}, phase: v1alpha1.PhaseSending,
+			reason: v1alpha1.ReasonRecovering},
+	)
+}
+
+// TestPollWhileAnotherProcessSendsTheReply is about a reply that one process sends while another one polls the task.
+func TestPollWhileAnotherProcessSendsTheReply(t *testing.T) {
+	polled := func(w *world) *world {
+		w.task(GetTask, "t-5a", v1alpha1.TaskStateCompleted, start).Result.Task.History = []string{MessageID(w.Delegation)}
+		return w
+	}
+	reply := func() *world { return replyTo(v1alpha1.TaskStateInputRequired).claimed() }
+	withResult := polled(reply().journalledBy("other", 1))
+	withResult.Result.Task.Artifacts = []wire.Artifact{{ID: "report"}}
+	runRows(t,
+		row{name: "a poll without a result doesn't finish the job while another process waits for the response to the reply",
+			world: polled(reply().journalledBy("other", 1)), want: Wait{}, writes: 1, phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering},
+		row{name: "a poll without a result finishes the job after the deadline of the reply's attempt",
+			world: polled(reply().journalledBy("other", 1).at(timeout)), want: UpdateJob{}},
+		row{name: "a poll with a result finishes the job during the attempt of another process", world: withResult, want: UpdateJob{}},
+		row{name: "a reply that is found without an attempt writes its own status before that of the job", world: polled(reply()), want: UpdateJob{},
+			writes: 1},
+	)
 }

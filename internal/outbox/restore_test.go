@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
 )
@@ -111,4 +113,81 @@ func TestTimeToLiveWaitsForDependents(t *testing.T) {
 	w := newWorld().bound(v1alpha1.TaskStateCompleted).at(time.Hour)
 	w.Delegation.Spec.TTLSecondsAfterFinished, w.Related.HasDependents = new(int32(60)), true
 	resting("", w, v1alpha1.PhaseCompleted, v1alpha1.ReasonCompleted).run(t)
+}
+
+func TestFoundTaskIsNotSentAgainAfterARestoreWithoutStatus(t *testing.T) {
+	w := newWorld().task(ListTasks, "t-5a", v1alpha1.TaskStateCompleted, start).advance().restored().at(time.Hour).notFound()
+	runRows(t, resting("the agent has forgotten the task", w, v1alpha1.PhaseUnknown, v1alpha1.ReasonOutcomeUnknown))
+}
+
+func TestJobWhoseTaskWasLostIsNotSentAgainAfterARestoreWithoutStatus(t *testing.T) {
+	poll, lost := CallKey{GetTask, "t-5a"}, wire.Exchange{Outcome: wire.Absent}
+	w := newWorld().deduplicating().bound(v1alpha1.TaskStateWorking).add(poll, lost).at(taskLostAfter).add(poll, lost).advance()
+	runRows(t, resting("the agent had promised to deduplicate", w.restored().at(time.Hour).notFound(),
+		v1alpha1.PhaseUnknown, v1alpha1.ReasonOutcomeUnknown))
+}
+
+func TestRecoveryAfterARestoreOrAChangeOfEndpoint(t *testing.T) {
+	restored := func(edit func(*Journal)) *world {
+		w := newWorld().journalledBy("other", 1).at(time.Hour)
+		journal, _ := ReadJournal(w.Delegation)
+		edit(&journal)
+		mustWriteJournal(w.Delegation, journal)
+		return w
+	}
+	isOpenInFirstWrite := func(w *world) func(*testing.T, Step, *v1alpha1.DelegationStatus) {
+		return func(t *testing.T, step Step, _ *v1alpha1.DelegationStatus) {
+			first := Next(w.State).(Update).Status
+			delivered(metav1.ConditionUnknown)(t, step, &first)
+		}
+	}
+	retried := restored(func(j *Journal) { j.Retry = Retry{Number: 1, Started: start} })
+	adopted := restored(func(j *Journal) {
+		j.Resolution = &v1alpha1.ResolutionStatus{Action: v1alpha1.ResolutionAdopt, TaskID: "t-5a", Attempt: 1, Time: *stampTime(start)}
+	})
+	found := func() *world {
+		w := restored(func(j *Journal) { *j = Journal{FoundAt: "endpoint-1"} })
+		w.Delegation.CreationTimestamp, w.Delegation.Spec.OnUnknown = metav1.Time{Time: start}, v1alpha1.UnknownResend
+		w.Agent.NamesContexts = true
+		return w
+	}
+	searchesAllTasks := func(t *testing.T, step Step, _ *v1alpha1.DelegationStatus) {
+		if call, _ := step.(Call); !call.Query.After.IsZero() {
+			t.Errorf("the lookup leaves out tasks before %s", call.Query.After)
+		}
+	}
+	needsHistory := func(t *testing.T, step Step, _ *v1alpha1.DelegationStatus) {
+		if call, _ := step.(Call); !call.NeedsHistory {
+			t.Error("the response isn't compared with the task's history")
+		}
+	}
+	corrected := newWorld().result(ListTasks, wire.Absent)
+	corrected.Result.Endpoint = "endpoint-2"
+	moved := newWorld().journalled(1).task(SendMessage, "t-5a", v1alpha1.TaskStateWorking, start)
+	moved.Agent.Endpoint = "endpoint-2"
+	keepsJournal := func(t *testing.T, _ Step, _ *v1alpha1.DelegationStatus) {
+		if j := Next(moved.State).(Update).Journal; j != nil {
+			t.Errorf("the journal says that the task was found at %s", j.FoundAt)
+		}
+	}
+	canceled := newWorld().bound(v1alpha1.TaskStateWorking).result(CancelTask, wire.Ambiguous)
+	canceled.Calls.Add(CallKey{GetTask, "t-5a"}, &Result{Exchange: wire.Exchange{Outcome: wire.Absent}}, start)
+	canceled.Agent.Endpoint, canceled.Delegation.Spec.Cancel = "endpoint-2", true
+	runRows(t,
+		row{name: "a restored retry with an attempt is never shown as undelivered", world: retried, want: Call{Operation: ListTasks}, writes: 2, phase: v1alpha1.PhaseSending,
+			reason: v1alpha1.ReasonRecovering, check: isOpenInFirstWrite(retried)},
+		row{name: "a restored adoption is never shown as undelivered", world: adopted, want: Call{Operation: ListTasks}, writes: 1, phase: v1alpha1.PhaseSending,
+			reason: v1alpha1.ReasonRecovering, check: isOpenInFirstWrite(adopted)},
+		row{name: "a task that was found before a restore is looked up among tasks of any age", world: found(), want: Call{Operation: ListTasks}, writes: 1,
+			phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering, check: searchesAllTasks},
+		row{name: "onUnknown Resend doesn't apply to a task that was found before a restore", world: found().result(ListTasks, wire.Absent), want: Wait{}, writes: 1,
+			phase: v1alpha1.PhaseUnknown, reason: v1alpha1.ReasonOutcomeUnknown},
+		row{name: "a message is looked up again when the RemoteAgent names another endpoint", world: corrected, want: Call{Operation: ListTasks}},
+		row{name: "the response of an agent that may deduplicate without saying so needs its history", world: newWorld().lookup(v1alpha1.LookupNone),
+			want: Call{Operation: SendMessage}, check: needsHistory},
+		row{name: "the task of a response stays with the endpoint of the attempt", world: moved, want: Wait{}, writes: 1, phase: v1alpha1.PhaseWorking,
+			reason: v1alpha1.ReasonWorking, check: keepsJournal},
+		row{name: "a failed cancellation at another endpoint is written once", world: canceled, want: Wait{}, writes: 1, phase: v1alpha1.PhaseWorking,
+			reason: v1alpha1.ReasonWrongEndpoint},
+	)
 }

@@ -480,3 +480,39 @@ func TestSplitMessageID(t *testing.T) {
 		}
 	}
 }
+
+func TestRetryNeedsForceIfADuplicateHasCompleted(t *testing.T) {
+	d := failedJob().Delegation
+	d.Status.Delivery.Duplicates = []v1alpha1.DuplicateTask{
+		{TaskID: "t-5b", Cancellation: v1alpha1.CancellationRefused, State: v1alpha1.TaskStateCompleted},
+	}
+	if !NeedsForce(d) {
+		t.Error("the retry needs no force")
+	}
+}
+
+func TestRequestsAndResolutionsApplyToOneRetry(t *testing.T) {
+	// requested is Undelivered again after request 1, and has lost its journal.
+	requested := func(number int32, generation int64) *world {
+		return edited(newWorld(), func(d *v1alpha1.Delegation) {
+			d.Generation, d.Spec.RetryRequest = generation, &v1alpha1.RetryRequest{Number: number, MessageID: "m-71"}
+			d.Status = v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseUndelivered, Delivery: v1alpha1.DeliveryStatus{MessageID: "m-71", Retry: 1}, ObservedGeneration: 2}
+		})
+	}
+	// decided has a person's Resend, and the first attempt of its retry is Unknown.
+	decided := func(attempt int32) *world {
+		w := newWorld().lookup(v1alpha1.LookupNone).at(timeout)
+		mustWriteJournal(w.Delegation, Journal{Retry: Retry{Number: 1, EarlierTasks: 1, EarlierAttempts: 1, Started: start}})
+		w.journalledBy("other", 2).advance()
+		w.Delegation.Spec.Resolution = &v1alpha1.Resolution{Action: v1alpha1.ResolutionResend, Attempt: attempt}
+		return w
+	}
+	runRows(t,
+		row{name: "a request isn't carried out again if the journal was removed", world: requested(1, 2), want: Wait{}, phase: v1alpha1.PhaseUndelivered},
+		row{name: "a new request is carried out if the journal was removed", world: requested(2, 3), want: BeginRetry{}, phase: v1alpha1.PhaseUndelivered},
+		row{name: "a resolution without an attempt doesn't apply to the message of a retry", world: decided(0), want: Wait{}, writes: 1,
+			phase: v1alpha1.PhaseUnknown, reason: v1alpha1.ReasonOutcomeUnknown, message: "Decide again"},
+		row{name: "a resolution that names the attempt applies to the message of a retry", world: decided(2), want: Call{Operation: SendMessage}, writes: 1,
+			phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering, message: "sent once more"},
+	)
+}

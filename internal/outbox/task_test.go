@@ -6,6 +6,7 @@ package outbox
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
@@ -105,4 +106,37 @@ func TestDuplicateTaskIsReportedWithItsState(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestCancelsAndPollsOfABoundTask(t *testing.T) {
+	cancel := func(w *world) *world { return edited(w, func(d *v1alpha1.Delegation) { d.Spec.Cancel = true }) }
+	other := cancel(newWorld().bound(v1alpha1.TaskStateWorking)).result(CancelTask, wire.Accepted)
+	other.about("t-5b")
+	gone := newWorld().bound(v1alpha1.TaskStateWorking).deleted(0).result(CancelTask, wire.Accepted)
+	gone.about("t-5b")
+	lost := cancel(newWorld().bound(v1alpha1.TaskStateWorking)).result(CancelTask, wire.Refused)
+	lost.write()
+	lost.at(time.Hour).result(GetTask, wire.Absent)
+	lost.Result.Since = lost.Now.Add(-time.Minute)
+	back := newWorld().bound(v1alpha1.TaskStateWorking).at(time.Hour)
+	back.Agent.Problem = &Problem{Reason: v1alpha1.ReasonAgentNotFound, Message: "create it"}
+	back.write()
+	back.Agent.Problem = nil
+	back.result(GetTask, wire.Accepted)
+	failing := newWorld().bound(v1alpha1.TaskStateWorking).at(time.Hour).result(GetTask, wire.NotSent)
+	failing.Result.Since = failing.Now.Add(-time.Minute)
+	failing.write()
+	failing.Result.Code = "HTTP502"
+	runRows(t,
+		row{name: "a canceled duplicate doesn't count as a request to cancel the first task", world: other, want: Call{Operation: CancelTask}, phase: v1alpha1.PhaseWorking,
+			reason: "Working"},
+		row{name: "a canceled duplicate doesn't release a deleted Delegation with a working task", world: gone, want: Call{Operation: CancelTask}, phase: v1alpha1.PhaseWorking,
+			reason: "Working"},
+		row{name: "a task that can't be canceled fails as TaskNotFound if the agent denies it for a minute", world: lost, want: Wait{}, writes: 1,
+			phase: v1alpha1.PhaseFailed, reason: v1alpha1.ReasonTaskNotFound},
+		row{name: "a working Delegation no longer shows AgentNotFound when its RemoteAgent exists again", world: back, want: Wait{}, writes: 1,
+			phase: v1alpha1.PhaseWorking, reason: "Working"},
+		row{name: "a poll that fails in another way isn't written again", world: failing, want: Wait{}, phase: v1alpha1.PhaseWorking,
+			reason: v1alpha1.ReasonAgentUnreachable},
+	)
 }
