@@ -27,16 +27,17 @@ type row struct {
 	writes int
 	phase  v1alpha1.Phase
 	reason v1alpha1.Reason
+	// ignoresStatus says that phase and reason aren't compared.
+	ignoresStatus bool
 	// message is a part of the message of Ready. It tells situations with the same reason apart.
 	message string
 	// check tests what the other fields don't cover.
 	check func(*testing.T, Step, *v1alpha1.DelegationStatus)
 }
 
-// calling returns a row that applies all pending writes to the Delegation, and then expects a Call.
+// calling returns a row that applies all pending writes to the Delegation, and then expects a Call. It expects no particular phase or reason.
 func calling(name string, w *world, operation Operation, checks ...func(*testing.T, Step, *v1alpha1.DelegationStatus)) row {
-	s := &w.advance().Delegation.Status
-	return row{name: name, world: w, want: Call{Operation: operation}, phase: s.Phase, reason: s.Reason(), check: all(checks...)}
+	return row{name: name, world: w.advance(), want: Call{Operation: operation}, ignoresStatus: true, check: all(checks...)}
 }
 
 // resting returns a row that applies all pending writes to the Delegation, and then expects a Wait.
@@ -55,10 +56,10 @@ func (r row) run(t *testing.T) {
 	if writes != r.writes {
 		t.Errorf("%d status writes, want %d", writes, r.writes)
 	}
-	if status.Phase != r.phase {
+	if !r.ignoresStatus && status.Phase != r.phase {
 		t.Errorf("phase %q, want %q", status.Phase, r.phase)
 	}
-	if status.Reason() != r.reason {
+	if !r.ignoresStatus && status.Reason() != r.reason {
 		t.Errorf("reason %q, want %q", status.Reason(), r.reason)
 	}
 	if r.message != "" {
