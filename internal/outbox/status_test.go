@@ -149,6 +149,28 @@ func TestLastErrorHidesDetailsOfAnotherNamespace(t *testing.T) {
 	}
 }
 
+// situations is a Delegation in each phase.
+var situations = map[v1alpha1.Phase]func() *world{
+	"":                          withGeneratedID,
+	v1alpha1.PhasePending:       func() *world { return newWorld().recorded(1, wire.Unauthorized) },
+	v1alpha1.PhaseSending:       func() *world { return newWorld().recorded(1, wire.Ambiguous) },
+	v1alpha1.PhaseSubmitted:     func() *world { return newWorld().bound(v1alpha1.TaskStateSubmitted) },
+	v1alpha1.PhaseWorking:       func() *world { return newWorld().bound(v1alpha1.TaskStateWorking) },
+	v1alpha1.PhaseInputRequired: func() *world { return newWorld().bound(v1alpha1.TaskStateInputRequired) },
+	v1alpha1.PhaseAuthRequired:  func() *world { return newWorld().bound(v1alpha1.TaskStateAuthRequired) },
+	v1alpha1.PhaseCompleted:     func() *world { return newWorld().bound(v1alpha1.TaskStateCompleted) },
+	v1alpha1.PhaseCanceled:      func() *world { return newWorld().bound(v1alpha1.TaskStateCanceled) },
+	v1alpha1.PhaseFailed:        func() *world { return newWorld().bound(v1alpha1.TaskStateFailed) },
+	v1alpha1.PhaseRejected:      func() *world { return newWorld().recorded(1, wire.Refused) },
+	v1alpha1.PhaseUndelivered: func() *world {
+		w := withGeneratedID()
+		w.Delegation.Spec.NotAfter = stampTime(start.Add(-time.Hour))
+		w.write()
+		return w
+	},
+	v1alpha1.PhaseUnknown: func() *world { return unknownFor(0) },
+}
+
 func TestSucceeded(t *testing.T) {
 	abandoned := unknownFor(0)
 	abandoned.Delegation.Spec.Resolution = &v1alpha1.Resolution{Action: v1alpha1.ResolutionAbandon}
