@@ -301,3 +301,15 @@ func (w *world) code(code wire.Code) *world {
 	w.Result.Code = code
 	return w
 }
+
+// withAgentProblem has a RemoteAgent that must not be called.
+func (w *world) withAgentProblem() *world {
+	w.Agent.Problem = &Problem{Reason: v1alpha1.ReasonAgentUnreachable, Message: "correct it"}
+	return w
+}
+
+// begunAt says when the latest call began.
+func (w *world) begunAt(after time.Duration) *world {
+	w.Result.Started = start.Add(after)
+	return w
+}

@@ -77,6 +77,15 @@ func TestAFoundTaskIsCompared(t *testing.T) {
 		resting("Adopt is refused if the digests differ", adopting().shown(GetTask, other), unknown, reason, names("Decide again")),
 		row{name: "Adopt builds the message to compare it", world: unbuilt, want: BuildMessage{}, phase: unknown, reason: reason},
 		resting("Adopt overrules a text that differs", adopting().shown(GetTask, otherText), v1alpha1.PhaseCompleted, v1alpha1.ReasonCompleted),
+		refused("the inputs of a working task are compared",
+			paying().shown(ListTasks, otherInputs, func(t *wire.Task) { t.State = v1alpha1.TaskStateWorking }), "other inputs"),
+		refused("the text of a failed task is compared if the message has no inputs",
+			paying().withSpec(func(s *v1alpha1.DelegationSpec) { s.Message.Parts = nil }).
+				shown(ListTasks, otherText, func(t *wire.Task) { t.State = v1alpha1.TaskStateFailed }), "another text"),
+		resting("a task with another text isn't bound if it is older than the open attempt", open().shown(ListTasks, otherText), unknown, reason),
+		resting("a mismatch in the response to a copy is Unknown", open().journalled(2).shown(SendMessage, other).attempt(2).lookup(v1alpha1.LookupNone), unknown, reason),
+		resting("a mismatch in a late response is Unknown if a later attempt is open",
+			paying().journalled(2).shown(SendMessage, other).lookup(v1alpha1.LookupNone), unknown, reason),
 	)
 }
 

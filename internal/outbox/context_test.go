@@ -126,3 +126,18 @@ func TestOnlyTheNextMessagesOfAQueueAreWoken(t *testing.T) {
 		t.Errorf("a change of b wakes %d messages, want a and c", len(got))
 	}
 }
+
+func TestMessageWaitsForAnyUnfinishedTaskInItsContext(t *testing.T) {
+	found := newWorld().task(ListTasks, "t-5a", v1alpha1.TaskStateWorking, start).advance().named("younger", time.Minute)
+	listed := func(w *world, code wire.Code) *world {
+		return w.notFound().add(CallKey{Operation: ListContext}, wire.Exchange{Outcome: wire.Accepted, Code: code, Others: []string{"t-other"}})
+	}
+	waiting := func(name string, w *world) row {
+		return resting(name, w, v1alpha1.PhasePending, v1alpha1.ReasonWaitingForContext)
+	}
+	runRows(t,
+		waiting("a task that a younger Delegation has found", withGeneratedID().beside(found)),
+		waiting("another message's task at an agent that deduplicates", listed(newWorld().deduplicating(), "")),
+		waiting("a task without a history at an agent that doesn't deduplicate", listed(newWorld(), wire.CodeHistoryMissing)),
+	)
+}

@@ -43,6 +43,9 @@ func TestAnAttemptKeepsItsEndpointAndContract(t *testing.T) {
 		resting("a lookup after today's retention proves nothing", changed(lost(newWorld().lookup(authoritative)), forgetsEarlier).notFound(), unknown, reason),
 		calling("an attempt that certainly failed fixes no contract",
 			withGeneratedID().recorded(1, wire.NotSent).at(time.Hour).deduplicating().sendNext(wire.Ambiguous).advance().at(2*time.Hour), SendMessage),
+		calling("InProgress permits no copy after the retention",
+			changed(newWorld().deduplicating().recorded(1, wire.InProgress), forgetsEarlier).at(2*time.Minute), ListTasks),
+		calling("InProgress permits no copy an hour later", newWorld().recorded(1, wire.InProgress).at(time.Hour), ListTasks),
 	)
 }
 
@@ -54,6 +57,9 @@ func TestACallSaysNothingAboutAnotherEndpoint(t *testing.T) {
 		calling("a message is looked up again before it is sent to a corrected endpoint", newWorld().notFound().pointedAt("endpoint-2"), ListTasks),
 		calling("a lookup at another endpoint doesn't prove that an attempt never arrived", open.pointedAt("endpoint-2").notFound().pointedAt("endpoint-1"), ListTasks),
 		resting("polls at another endpoint don't count for a lost task", denied.add(poll, absent), v1alpha1.PhaseWorking, v1alpha1.ReasonWrongEndpoint),
+		calling("a reply is looked up again at a corrected endpoint",
+			replyToJob(askingJob()).restarted().add(CallKey{SearchTask, "t-5a"}, absent).pointedAt("endpoint-2").verified(), SearchTask),
+		calling("a context is listed again at a corrected endpoint", withGeneratedID().pointedAt("endpoint-2"), ListContext),
 	)
 }
 
@@ -63,11 +69,15 @@ func TestTaskThatAnotherEndpointDoesNotKnow(t *testing.T) {
 		return w
 	}
 	found := newWorld().task(ListTasks, "t-5a", v1alpha1.TaskStateWorking, start).advance()
+	foundElsewhere := newWorld().recorded(1, wire.NotSent)
+	editAttempt(foundElsewhere.Delegation, func(a *Attempt) { a.Endpoint = "endpoint-2" })
+	foundElsewhere.task(ListTasks, "t-5a", v1alpha1.TaskStateWorking, start).advance()
 	runRows(t,
 		resting("a task that an attempt has made is Stalled", denied(newWorld().bound(v1alpha1.TaskStateWorking)), v1alpha1.PhaseWorking, v1alpha1.ReasonWrongEndpoint, stalled(true)),
 		resting("a task that a lookup has found is Stalled", denied(found), v1alpha1.PhaseWorking, v1alpha1.ReasonWrongEndpoint, stalled(true)),
 		resting("the job goes on at the earlier endpoint",
 			denied(newWorld().bound(v1alpha1.TaskStateWorking)).advance().pointedAt("endpoint-1").polled(taskIn(v1alpha1.TaskStateWorking)), v1alpha1.PhaseWorking, v1alpha1.ReasonWorking),
+		resting("a task that a lookup has found is Stalled at the endpoint of a failed attempt", denied(foundElsewhere), v1alpha1.PhaseWorking, v1alpha1.ReasonWrongEndpoint),
 	)
 }
 
@@ -77,12 +87,15 @@ func TestTheBodyIsFixedOnceAnAttemptMayHaveArrived(t *testing.T) {
 		w.Body.Digest = "sha256:other"
 		return w
 	}
+	resent := unknownFor(0).resolved(v1alpha1.ResolutionResend, "").notFound()
+	resent.Body.Digest = "sha256:other"
 	runRows(t,
 		calling("the new body is sent after an attempt that certainly failed", changed(wire.NotSent), SendMessage),
 		calling("an open attempt is looked up", changed(wire.Ambiguous), ListTasks),
 		resting("an open attempt that isn't found waits for the earlier body", changed(wire.Ambiguous).notFound(), v1alpha1.PhaseSending, v1alpha1.ReasonInputChanged),
 		resting("an open attempt that is found completes", changed(wire.Ambiguous).task(ListTasks, "t-5a", v1alpha1.TaskStateCompleted, start), v1alpha1.PhaseCompleted,
 			v1alpha1.ReasonCompleted),
+		resting("a person's Resend waits for the earlier body", resent, v1alpha1.PhaseSending, v1alpha1.ReasonInputChanged),
 	)
 }
 
@@ -102,5 +115,30 @@ func TestLookupsAndPromisesHoldOnlyForOneCaller(t *testing.T) {
 		resting("another caller's lookup proves nothing",
 			asOther(newWorld().lookup(v1alpha1.LookupAuthoritative).recorded(1, wire.Ambiguous).at(time.Hour).notFound()),
 			v1alpha1.PhaseUnknown, v1alpha1.ReasonOutcomeUnknown),
+	)
+}
+
+func TestAbsenceIsProofOnlyIfNothingSuggestsAnArrival(t *testing.T) {
+	const authoritative, settled = v1alpha1.LookupAuthoritative, timeout + settle
+	lost := newWorld().lookup(authoritative).recorded(1, wire.Ambiguous).at(settled)
+	responded := newWorld().lookup(authoritative).journalled(1).result(SendMessage, wire.Accepted)
+	responded.Result.Response = new("paid")
+	lostReply := func(changes ...func(*wire.Task)) *world {
+		return replyToJob(askingJob(changes...)).lookup(authoritative).sendNext(wire.Ambiguous).advance().at(settled)
+	}
+	asked := withTime(0)
+	unchanged := askingTask(firstQuestion, asked, withHistory())
+	unknown := func(name string, w *world) row {
+		return resting(name, w, v1alpha1.PhaseUnknown, v1alpha1.ReasonOutcomeUnknown)
+	}
+	runRows(t,
+		calling("a lookup that began before the settle time is repeated", lost.notFound().begunAt(settled-time.Second), ListTasks),
+		resting("a message that got a direct response before a restore isn't sent again", responded.advance().restored().at(time.Hour).notFound(),
+			v1alpha1.PhaseCompleted, v1alpha1.ReasonCompleted),
+		calling("a reply is sent again if the task is unchanged", lostReply(asked).polled(unchanged), SendMessage),
+		calling("a poll that began before the settle time is repeated", lostReply(asked).polled(unchanged).begunAt(settled-time.Second), GetTask),
+		unknown("a reply is Unknown if the question has another timestamp", lostReply(asked).polled(askingTask(firstQuestion, withTime(time.Second), withHistory()))),
+		unknown("a reply is Unknown if the question had no timestamp", lostReply().polled(askingTask(firstQuestion, withHistory()))),
+		unknown("a reply is Unknown if the task works", lostReply(asked).polled(taskIn(v1alpha1.TaskStateWorking, asked, withHistory()))),
 	)
 }

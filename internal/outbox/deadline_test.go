@@ -85,6 +85,8 @@ func TestDeadlinesLimitAttempts(t *testing.T) {
 			}
 		}
 	}
+	overdue := expiring(newWorld().lookup(v1alpha1.LookupNone), time.Hour).recorded(1, wire.Ambiguous).at(time.Hour)
+	overdue.Delegation.Spec.OnUnknown = v1alpha1.UnknownResend
 	runRows(t,
 		row{name: "a person's Resend is sent even after the deliveryDeadline", world: resent, want: Call{Operation: SendMessage}, writes: 1,
 			phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering, message: "sent once more", check: sends(2)},
@@ -101,5 +103,6 @@ func TestDeadlinesLimitAttempts(t *testing.T) {
 			phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering, check: begins(10*time.Minute - timeout)},
 		row{name: "InProgress isn't sent again after the agent's retention", world: progress, want: Call{Operation: ListTasks}, writes: 1, phase: v1alpha1.PhaseSending,
 			reason: v1alpha1.ReasonRecovering},
+		resting("onUnknown Resend sends no copy after the deliveryDeadline", overdue, v1alpha1.PhaseUnknown, v1alpha1.ReasonOutcomeUnknown),
 	)
 }

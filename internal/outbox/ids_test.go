@@ -444,3 +444,50 @@ func TestJournalThatIsEditedDuringACallPutsNoForeignIDIntoTheStatus(t *testing.T
 		t.Errorf("the Delegation is %s in context %s, want Completed in %s", status.Phase, status.ContextID, own)
 	}
 }
+
+func TestMessageIDStaysWithTheDelegationThatHasUsedIt(t *testing.T) {
+	refused := func(name string, change func(*v1alpha1.Delegation)) row {
+		return resting(name, rival(time.Hour, change), v1alpha1.PhaseRejected, v1alpha1.ReasonMessageIDInUse)
+	}
+	runRows(t,
+		refused("a younger Delegation that has completed", func(d *v1alpha1.Delegation) { d.Status = jobIn(v1alpha1.TaskStateCompleted).Status }),
+		refused("a younger Delegation that has found its task", func(d *v1alpha1.Delegation) { d.Status.TaskID = "t-5a" }),
+		refused("a younger Delegation that has begun a retry", func(d *v1alpha1.Delegation) { mustWriteJournal(d, Journal{Retry: Retry{Number: 1}}) }),
+		refused("a Delegation of another namespace that had a task before its retry", func(d *v1alpha1.Delegation) {
+			d.Namespace = "other"
+			mustWriteJournal(d, Journal{Retry: Retry{Number: 1, EarlierTasks: 1}})
+		}),
+	)
+}
+
+func TestJournalWithForeignIDsStopsAllCalls(t *testing.T) {
+	// refining has an open attempt that refers to a task, and refines a job with the task t-5a.
+	refining := func(task string, change func(target *v1alpha1.Delegation)) *world {
+		w, target := owner("m-1", "").journalled(1), jobIn(v1alpha1.TaskStateCompleted)
+		target.Spec.AgentRef = w.Delegation.Spec.AgentRef
+		change(target)
+		w.Delegation.Spec.Refines, w.Related.Refined = []v1alpha1.DelegationReference{{Name: "job"}}, []*v1alpha1.Delegation{target}
+		editAttempt(w.Delegation, func(a *Attempt) { a.References = []string{task} })
+		return w
+	}
+	keep := func(*v1alpha1.Delegation) {}
+	makeReply := func(d *v1alpha1.Delegation) { d.Spec.Continues = &v1alpha1.QuestionReference{Name: "another"} }
+	toReply := replyToJob(askingJob()).journalled(1)
+	makeReply(toReply.Related.Job)
+	unshared := tenant("m-1", "").journalled(1)
+	unshared.Agent.IsShared = false
+	editAttempt(unshared.Delegation, func(a *Attempt) { a.Context = new(contextOf("other", "c-1")) })
+	stopped := func(name string, w *world) row {
+		return resting(name, w, v1alpha1.PhaseSending, v1alpha1.ReasonJournalInvalid, hasTaskID(""))
+	}
+	runRows(t,
+		calling("a refinement of its target's task is looked up", refining("t-5a", keep), ListTasks),
+		stopped("a refinement of another task", refining("t-other", keep)),
+		stopped("a refinement of another agent's task", refining("t-5a", func(d *v1alpha1.Delegation) { d.Spec.AgentRef.Name = "decoy" })),
+		stopped("a refinement of a reply", refining("t-5a", makeReply)),
+		stopped("a reply to a reply", toReply),
+		stopped("another namespace's context at a RemoteAgent that is no longer shared", unshared),
+		stopped("another namespace's messageId that a lookup has found",
+			owner("other/m-1", "").journalled(1).task(ListTasks, "t-other", v1alpha1.TaskStateWorking, start)),
+	)
+}

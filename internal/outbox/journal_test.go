@@ -395,6 +395,13 @@ func TestRecoveryFollowsTheJournal(t *testing.T) {
 	editAttempt(late.Delegation, func(a *Attempt) { a.Context = ptr.To("") })
 	replaced := newWorld().at(time.Hour)
 	replaced.Delegation.Spec.Attempted = true
+	// Another replica has written that the attempt is open before the response came.
+	misdirected := replyToJob(askingJob()).deduplicating().sendNext(wire.Ambiguous)
+	response := misdirected.Result
+	misdirected.advance().code(wire.CodeForeignTask).Calls[CallKey{Operation: SendMessage}] = response
+	misdirected.advance()
+	forged := replyToJob(askingJob())
+	mustWriteJournal(forged.Delegation, Journal{End: &End{Phase: v1alpha1.PhaseCompleted, Reason: v1alpha1.ReasonCompleted, Time: start, Task: "t-foreign"}})
 	runRows(t,
 		row{name: "a lookup searches all contexts if the agent names them", world: named, want: Call{Operation: ListTasks}, writes: 1, phase: v1alpha1.PhaseSending,
 			reason: v1alpha1.ReasonRecovering, check: anywhere},
@@ -411,5 +418,9 @@ func TestRecoveryFollowsTheJournal(t *testing.T) {
 			phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering, check: elsewhere},
 		row{name: "an Authoritative lookup proves nothing if an earlier copy went to another endpoint", world: moved.at(timeout+settle).result(ListTasks, wire.Absent),
 			want: Wait{}, writes: 1, phase: v1alpha1.PhaseUnknown, reason: v1alpha1.ReasonOutcomeUnknown},
+		calling("a message with the finalizer and without a journal is looked up",
+			edited(withGeneratedID(), func(d *v1alpha1.Delegation) { d.Finalizers = []string{v1alpha1.DeliveryFinalizer} }), ListTasks),
+		calling("a copy of a reply is marked in the journal if the open attempt may have reached another task", misdirected.at(time.Minute).verified(), SendMessage, elsewhere),
+		resting("a reply doesn't show a task that only its journal names", forged, v1alpha1.PhaseCompleted, v1alpha1.ReasonCompleted, hasTaskID("")),
 	)
 }

@@ -44,6 +44,10 @@ func TestAProcessBelievesOnlyWhatItSaw(t *testing.T) {
 	queued.advance().Calls.DropPayload()
 	held.Body.Problem = nil
 	const pending, unreachable = v1alpha1.PhasePending, v1alpha1.ReasonAgentUnreachable
+	outdated := unknownFor(0).resolved(v1alpha1.ResolutionResend, "").notFound().begunAt(-time.Second)
+	outdated.Calls.DropPayload()
+	examined := expiring(newWorld(), time.Hour).at(time.Hour).withAgentProblem()
+	examined.Agent.Problem.Transient = true
 	runRows(t,
 		calling("an id from the UID of an object that is younger than the process is sent", withGeneratedID(), SendMessage),
 		calling("an id from the UID of an object that is older than the process is looked up", withGeneratedID().restarted(), ListTasks, looksFor("uid-1")),
@@ -63,6 +67,11 @@ func TestAProcessBelievesOnlyWhatItSaw(t *testing.T) {
 		calling("an id from the UID is sent if a reachable agent fails the lookup for a minute", failing(withGeneratedID(), wire.Ambiguous).contextFree(), SendMessage),
 		resting("an id from the UID waits while the agent is down", failing(withGeneratedID(), wire.NotSent), pending, unreachable),
 		resting("an id from the manifest waits although the agent fails the lookup for a minute", failing(newWorld(), wire.Ambiguous), pending, unreachable),
+		resting("an id from the UID waits after one failed lookup", withGeneratedID().restarted().result(ListTasks, wire.Ambiguous), pending, unreachable),
+		resting("an id from the UID waits while the agent refuses the credentials", failing(withGeneratedID(), wire.Unauthorized).contextFree(), pending,
+			v1alpha1.ReasonAuthenticationFailed),
+		calling("a lookup from before the open attempt is repeated before a person's Resend", outdated, ListTasks),
+		resting("a message isn't Undelivered while its lookup waits for the RemoteAgent to be examined", examined, "", ""),
 	)
 }
 
@@ -129,30 +138,44 @@ func TestLookupOfAReply(t *testing.T) {
 		return replyToJob(jobBeforeRetry().at(retryDue).runTask("t-5b", v1alpha1.TaskStateInputRequired)).restarted().verified()
 	}
 	first, second, absent := CallKey{SearchTask, "t-5a"}, CallKey{SearchTask, "t-5b"}, wire.Exchange{Outcome: wire.Absent}
+	misaddressed := rebuilt()
+	misaddressed.Related.Job.Spec.AgentRef.Name = "decoy"
 	runRows(t,
 		calling("a reply is looked up in the job's earlier task", rebuilt().add(second, absent), SearchTask),
 		calling("a reply is looked up in the job's latest task", rebuilt().add(first, absent), SearchTask),
 		calling("a reply that no task has is sent", rebuilt().add(first, absent).add(second, absent), SendMessage),
 		resting("a reply that an earlier task has is Completed", rebuilt().add(first, wire.Exchange{Outcome: wire.Accepted, Task: taskIn(v1alpha1.TaskStateFailed)}),
 			v1alpha1.PhaseCompleted, v1alpha1.ReasonCompleted, hasTaskID("t-5a")),
+		resting("a reply isn't looked up in the tasks of another agent's job", misaddressed, v1alpha1.PhaseRejected, v1alpha1.ReasonInvalidReference),
 	)
-}
-
-func TestRefinementOfAFailedJobIsLookedUpInAllContexts(t *testing.T) {
-	w := newWorld()
-	w.Delegation.Spec.ContextID, w.Delegation.Spec.Refines = "", []v1alpha1.DelegationReference{{Name: "draft"}}
-	w.Related.Refined = []*v1alpha1.Delegation{failedJob().Delegation}
-	if call, ok := Next(w.State).(Call); !ok || call.Operation != ListTasks || call.Query.ContextID != "" {
-		t.Errorf("the next step is %+v, want a lookup without a context", Next(w.State))
-	}
 }
 
 func TestTaskWithoutHistoryInTheGeneratedContextHoldsTheMessageBack(t *testing.T) {
 	rebuilt := func() *world {
 		return newWorld().withSpec(func(s *v1alpha1.DelegationSpec) { s.ContextID = "" }).notFound().code(wire.CodeHistoryMissing)
 	}
+	retried := expiring(newWorld().inOwnContext(), time.Hour).at(time.Hour).result(ListTasks, wire.NotSent).advance().requestRetry().advance()
+	retried.notFound().code(wire.CodeHistoryMissing)
+	forcedEarlier := rebuilt()
+	forcedEarlier.Delegation.Spec.RetryRequest = &v1alpha1.RetryRequest{Number: 1, MessageID: "m-71-retry-1", Force: true}
 	runRows(t,
 		resting("only force sends it", rebuilt(), v1alpha1.PhaseUndelivered, v1alpha1.ReasonEarlierDeliveryUnknown),
 		calling("an agent that deduplicates gets it", rebuilt().deduplicating(), SendMessage),
+		resting("a retry without force doesn't send it", retried, v1alpha1.PhaseUndelivered, v1alpha1.ReasonEarlierDeliveryUnknown),
+		resting("force in a request for another message doesn't send it", forcedEarlier, v1alpha1.PhaseUndelivered, v1alpha1.ReasonEarlierDeliveryUnknown),
 	)
+}
+
+func TestRefinementIsLookedUpInAllContextsIfItsTargetMayHaveOtherTasks(t *testing.T) {
+	for name, target := range map[string]*world{
+		"a failed job":  failedJob(),
+		"a retried job": jobBeforeRetry().at(retryDue).runTask("t-5b", v1alpha1.TaskStateCompleted),
+	} {
+		w := newWorld()
+		w.Delegation.Spec.ContextID, w.Delegation.Spec.Refines = "", []v1alpha1.DelegationReference{{Name: "draft"}}
+		w.Related.Refined = []*v1alpha1.Delegation{target.Delegation}
+		if call, ok := Next(w.State).(Call); !ok || call.Operation != ListTasks || call.Query.ContextID != "" {
+			t.Errorf("%s: the next step is %+v, want a lookup without a context", name, Next(w.State))
+		}
+	}
 }

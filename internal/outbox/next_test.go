@@ -684,3 +684,18 @@ func TestNoPauseForAnUnreachableAgentExceeds30Seconds(t *testing.T) {
 		})
 	}
 }
+
+func TestNoCallIsMadeWhileTheRemoteAgentHasAProblem(t *testing.T) {
+	duplicate := newWorld().bound(v1alpha1.TaskStateCompleted)
+	duplicate.Delegation.Status.Delivery.Duplicates = []v1alpha1.DuplicateTask{{TaskID: "t-5b"}}
+	for name, w := range map[string]*world{
+		"no lookup before the next attempt": newWorld().recorded(1, wire.NotSent).at(time.Minute).restarted(),
+		"no lookup at the deliveryDeadline": expiring(newWorld(), time.Hour).at(time.Hour),
+		"no lookup of an Unknown message":   unknownFor(time.Hour),
+		"no poll of a task to adopt":        unknownFor(0).resolved(v1alpha1.ResolutionAdopt, "t-5a"),
+		"no cancel after a deletion":        newWorld().bound(v1alpha1.TaskStateWorking).deleted(0),
+		"no cancel of a duplicate":          duplicate,
+	} {
+		t.Run(name, row{world: w.withAgentProblem().advance(), want: Wait{}, ignoresStatus: true}.run)
+	}
+}

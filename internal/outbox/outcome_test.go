@@ -30,6 +30,10 @@ func TestOutcomeOfAnAttempt(t *testing.T) {
 			t.Error("no Event names what may still run at the agent")
 		}
 	}
+	direct := newWorld().journalled(1).result(SendMessage, wire.Accepted)
+	direct.Result.Response, direct.Result.StoreError = new("paid"), "the webhook is down"
+	toReply := replyToJob(askingJob()).respondedWith(taskIn(v1alpha1.TaskStateCompleted, withDraft("report")))
+	toReply.Result.StoreError = direct.Result.StoreError
 	runRows(t,
 		row{name: "a failed journal write proves nothing about the attempt of another process", world: lost, want: Call{Operation: ListTasks}, writes: 1, phase: v1alpha1.PhaseSending,
 			reason: v1alpha1.ReasonRecovering, check: delivered(metav1.ConditionUnknown)},
@@ -47,6 +51,10 @@ func TestOutcomeOfAnAttempt(t *testing.T) {
 			phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonAgentUnreachable},
 		row{name: "a lookup that works doesn't overwrite the failed lookup of another replica", world: unreachable().result(ListTasks, wire.Absent), want: Wait{},
 			phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonAgentUnreachable},
+		resting("a late NotSent doesn't send an Unknown message again", unknownFor(0).result(SendMessage, wire.NotSent).notFound(),
+			v1alpha1.PhaseUnknown, v1alpha1.ReasonOutcomeUnknown),
+		resting("a direct response that can't be stored keeps the attempt open", direct, v1alpha1.PhaseSending, v1alpha1.ReasonResultsNotStored),
+		resting("a response to a reply that can't be stored keeps the attempt open", toReply, v1alpha1.PhaseSending, v1alpha1.ReasonResultsNotStored),
 	)
 }
 

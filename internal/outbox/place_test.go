@@ -47,3 +47,9 @@ func TestWhichWaitingJobKeepsItsPlace(t *testing.T) {
 		t.Error("a job keeps its place although it is suspended, or the agent has refused it five times")
 	}
 }
+
+func TestNoTaskIsStartedAtASuspendedAgent(t *testing.T) {
+	w := withGeneratedID()
+	w.Agent.IsSuspended = true
+	resting("", w, v1alpha1.PhasePending, v1alpha1.ReasonSuspended).run(t)
+}

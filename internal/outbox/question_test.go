@@ -247,6 +247,8 @@ func TestAQuestionHasAPosition(t *testing.T) {
 		}
 	}
 	worked := func() *world { return askingJob().polled(taskIn(v1alpha1.TaskStateWorking)).advance() }
+	replied := rebuiltJob()
+	replyToJob(replied).respondedWith(taskIn(v1alpha1.TaskStateWorking)).advance()
 	runRows(t,
 		jobRow("the replies in the history give the number", rebuiltJob(withHistory("r-1", "r-2")), 0, asks, all(showsQuestion(3, firstQuestion, false), isUncertain(false))),
 		jobRow("the number of a found task without a history is uncertain", rebuiltJob(), 0, asks, isUncertain(true)),
@@ -257,6 +259,8 @@ func TestAQuestionHasAPosition(t *testing.T) {
 			showsQuestion(2, nextQuestion, false)),
 		jobRow("the same text after another client's reply is a repeated question", askingJob().polled(askingTask(firstQuestion, withHistory("r-1"))), 1, asks,
 			showsQuestion(2, firstQuestion, true)),
+		jobRow("the number of a restored job's task is uncertain", askingJob().restored().task(SendMessage, "t-5a", v1alpha1.TaskStateInputRequired, start).advance(), 0, asks, isUncertain(true)),
+		jobRow("the number after an uncertain one is uncertain", replied.polled(askingTask(nextQuestion)), 1, asks, isUncertain(true)),
 	)
 }
 
@@ -270,6 +274,10 @@ func TestDigestOfAQuestionCoversItsPosition(t *testing.T) {
 	}
 	if digestOf(askingJob()) == digestOf(rebuiltJob()) {
 		t.Error("a question without a position has the digest of the first one")
+	}
+	later := newWorld().at(time.Hour).add(CallKey{Operation: ListTasks}, wire.Exchange{Outcome: wire.Accepted, Task: askingTask(firstQuestion)})
+	if digestOf(rebuiltJob()) == digestOf(later.advance()) {
+		t.Error("a question without a position has the same digest after each rebuild")
 	}
 }
 

@@ -77,10 +77,15 @@ func TestCopyOfAReplyIsWithheld(t *testing.T) {
 		change func(*world)
 		isSent bool
 	}{
-		"not while its question is open":       {func(w *world) { read(w, input); w.Agent.IsShared = true }, true},
-		"if another reply has the claim":       {func(w *world) { w.claimedBy(otherReply(v1alpha1.PhaseSending)) }, false},
-		"if the task went on without it":       {func(w *world) { read(w, v1alpha1.TaskStateWorking) }, false},
-		"if the same words are a new question": {func(w *world) { read(w, input); w.askedAgain() }, false},
+		"not while its question is open": {func(w *world) { read(w, input); w.Agent.IsShared = true }, true},
+		"if the task asks something else and shows no history": {func(w *world) {
+			w.Related.Job.Status = askingJob().Delegation.Status
+			w.readAgain().polled(askingTask(nextQuestion))
+		}, false},
+		"if the job has seen the task work since": {func(w *world) { read(w, input); w.Related.Job.Status.State = v1alpha1.TaskStateWorking }, false},
+		"if another reply has the claim":          {func(w *world) { w.claimedBy(otherReply(v1alpha1.PhaseSending)) }, false},
+		"if the task went on without it":          {func(w *world) { read(w, v1alpha1.TaskStateWorking) }, false},
+		"if the same words are a new question":    {func(w *world) { read(w, input); w.askedAgain() }, false},
 		"if the task's ids are from the tenant's own agent": {func(w *world) {
 			w.Agent.IsShared, w.Related.Job.Spec.AgentRef.Name = true, "decoy"
 		}, false},
@@ -111,8 +116,23 @@ func TestReplyWaitsForASentReplyWithoutAClaim(t *testing.T) {
 		change func(*v1alpha1.Delegation)
 		waits  bool
 	}{
-		"it waits for a reply with a journal":      {journalled, true},
-		"it waits for a reply with spec.attempted": {func(other *v1alpha1.Delegation) { other.Spec.Attempted = true }, true},
+		"it waits for a reply with a journal": {journalled, true},
+		"it waits for a younger reply with spec.attempted": {func(other *v1alpha1.Delegation) {
+			other.Spec.Attempted, other.CreationTimestamp = true, *stampTime(start)
+		}, true},
+		"it waits for a reply whose response was lost": {func(other *v1alpha1.Delegation) {
+			journalled(other)
+			other.Status.Attempts, other.Status.Delivery.State = 1, v1alpha1.DeliveryOpen
+		}, true},
+		"it waits for a reply with a further attempt after a failed one": {func(other *v1alpha1.Delegation) {
+			journalled(other)
+			editAttempt(other, func(a *Attempt) { a.Number = 2 })
+			other.Status.Attempts, other.Status.Delivery.State = 1, v1alpha1.DeliveryNotAccepted
+		}, true},
+		"it waits for a deleted reply that is still being recovered": {func(other *v1alpha1.Delegation) {
+			journalled(other)
+			other.DeletionTimestamp, other.Finalizers = stampTime(start), []string{v1alpha1.DeliveryFinalizer}
+		}, true},
 		"it doesn't wait for a reply that has completed": {func(other *v1alpha1.Delegation) {
 			journalled(other)
 			other.Status.Phase = v1alpha1.PhaseCompleted
@@ -296,6 +316,8 @@ func TestReplyToARepeatedQuestion(t *testing.T) {
 		row{name: "a reply with the new digest claims the repeated question", world: withDigestOf(1), want: UpdateJob{}},
 		row{name: "a reply with the first digest is rejected", world: withDigestOf(0), want: Wait{}, writes: 1, phase: v1alpha1.PhaseRejected,
 			reason: v1alpha1.ReasonQuestionClosed},
+		resting("a reply with the new digest is rejected if the agent has moved on to a question in the same words",
+			withDigestOf(1).polled(askingTask(firstQuestion, withOtherID)), v1alpha1.PhaseRejected, v1alpha1.ReasonQuestionClosed),
 	)
 }
 
@@ -497,6 +519,16 @@ func TestRefusedDeletedOrResentReply(t *testing.T) {
 	lost := replyTo(input).claimed().lookup(v1alpha1.LookupNone).recorded(1, wire.Ambiguous).at(time.Hour).result(GetTask, wire.Absent)
 	lost.Delegation.Spec.Continues.Digest, lost.Result.Since = lost.Related.Job.Status.OpenQuestion().Digest, lost.Now.Add(-taskLostAfter)
 	lost.Delegation.Status.Delivery.Resolution = again.Delegation.Status.Delivery.Resolution
+	unknown := func() *world {
+		return replyToJob(askingJob()).sendNext(wire.Ambiguous).advance().at(time.Hour).verified().advance()
+	}
+	unclaimed := func() *world {
+		w := unknown().resolved(v1alpha1.ResolutionResend, "")
+		w.write()
+		w.Related.Job.Status.LatestQuestion().Reply = nil
+		return w
+	}
+	adopting := unknown().resolved(v1alpha1.ResolutionAdopt, "t-other").polled(&wire.Task{ID: "t-other", State: v1alpha1.TaskStateWorking})
 	runRows(t,
 		row{name: "a reply that a working task refuses isn't shown as unsent if an earlier attempt is open", world: open, want: Wait{}, writes: 2,
 			phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering, check: delivered(metav1.ConditionUnknown)},
@@ -512,6 +544,10 @@ func TestRefusedDeletedOrResentReply(t *testing.T) {
 			writes: 1, phase: v1alpha1.PhaseUnknown, reason: v1alpha1.ReasonOutcomeUnknown},
 		row{name: "a reply is not sent again to a later question", world: again, want: Wait{}, phase: v1alpha1.PhaseSending,
 			reason: v1alpha1.ReasonRecovering},
+		row{name: "a person's Resend of a reply claims the question again", world: unclaimed(), want: UpdateJob{}, ignoresStatus: true},
+		resting("a person's Resend of a reply doesn't take the claim of another reply", unclaimed().claimedBy(otherReply(v1alpha1.PhaseSending)),
+			v1alpha1.PhaseSending, v1alpha1.ReasonWaitingForDelegation),
+		resting("a reply can't adopt another task than that of its job", adopting, v1alpha1.PhaseUnknown, v1alpha1.ReasonOutcomeUnknown),
 	)
 }
 
@@ -533,4 +569,31 @@ func TestPollWhileAnotherProcessSendsTheReply(t *testing.T) {
 		row{name: "a reply that is found without an attempt writes its own status before that of the job", world: polled(reply()), want: UpdateJob{},
 			writes: 1},
 	)
+}
+
+func TestResponseDoesNotReplaceTheClaimOfAnotherReply(t *testing.T) {
+	w := replyToJob(askingJob()).respondedWith(taskIn(v1alpha1.TaskStateWorking)).claimedBy(otherReply(v1alpha1.PhaseSending)).advance()
+	if claim := FindClaim(w.Related.Job); claim.Name != "other" {
+		t.Errorf("the claim is %+v, want that of the other reply", claim)
+	}
+}
+
+func TestClaimSaysIfThePreviewOmitsAPartOfTheReply(t *testing.T) {
+	text := v1alpha1.Part{Text: new("no")}
+	annotated, approval := text, &apiextensionsv1.JSON{Raw: []byte(`{"approved":true}`)}
+	annotated.Metadata = approval
+	for name, c := range map[string]struct {
+		parts []v1alpha1.Part
+		want  bool
+	}{
+		"text and data":             {[]v1alpha1.Part{text, {Data: approval}}, false},
+		"metadata of a part":        {[]v1alpha1.Part{annotated}, true},
+		"a valueFrom before a text": {[]v1alpha1.Part{{ValueFrom: &v1alpha1.ValueSource{}}, text}, true},
+	} {
+		w := replyTo(v1alpha1.TaskStateInputRequired)
+		w.Delegation.Spec.Message.Parts = c.parts
+		if claim := FindClaim(w.advance().Related.Job); claim.HasMore != c.want {
+			t.Errorf("%s: hasMore is %t, want %t", name, claim.HasMore, c.want)
+		}
+	}
 }

@@ -516,3 +516,16 @@ func TestRequestsAndResolutionsApplyToOneRetry(t *testing.T) {
 			phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering, message: "sent once more"},
 	)
 }
+
+func TestNoRetryAfterACompletedDuplicateOrACancel(t *testing.T) {
+	duplicated := jobBeforeRetry().at(retryDue)
+	duplicated.Delegation.Status.Delivery.Duplicates = []v1alpha1.DuplicateTask{
+		{TaskID: "t-5b", Cancellation: v1alpha1.CancellationRefused, State: v1alpha1.TaskStateCompleted},
+	}
+	canceled := newWorld().bound(v1alpha1.TaskStateWorking).withCancel().polled(taskIn(v1alpha1.TaskStateCanceled)).advance()
+	mustWriteJournal(canceled.Delegation, Journal{Retry: Retry{Number: 1, EarlierTasks: 1, Started: start}})
+	runRows(t,
+		resting("no automatic retry follows if a duplicate has completed", duplicated, v1alpha1.PhaseFailed, v1alpha1.ReasonFailed),
+		resting("a canceled job ignores a retry in its journal", canceled, v1alpha1.PhaseCanceled, v1alpha1.ReasonCanceled, hasTaskID("t-5a")),
+	)
+}

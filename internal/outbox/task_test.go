@@ -127,6 +127,9 @@ func TestCancelsAndPollsOfABoundTask(t *testing.T) {
 	failing.Result.Since = failing.Now.Add(-time.Minute)
 	failing.write()
 	failing.Result.Code = "HTTP502"
+	listedTwice := newWorld().task(ListTasks, "t-5a", v1alpha1.TaskStateWorking, start)
+	listedTwice.Result.Others = []string{"t-5a"}
+	found := jobBeforeRetry().at(retryDue).advance().task(ListTasks, "t-5b", v1alpha1.TaskStateWorking, start).advance()
 	runRows(t,
 		row{name: "a canceled duplicate doesn't count as a request to cancel the first task", world: other, want: Call{Operation: CancelTask}, phase: v1alpha1.PhaseWorking,
 			reason: "Working"},
@@ -138,5 +141,7 @@ func TestCancelsAndPollsOfABoundTask(t *testing.T) {
 			phase: v1alpha1.PhaseWorking, reason: "Working"},
 		row{name: "a poll that fails in another way isn't written again", world: failing, want: Wait{}, phase: v1alpha1.PhaseWorking,
 			reason: v1alpha1.ReasonAgentUnreachable},
+		resting("a task that a lookup lists twice isn't canceled as its own duplicate", listedTwice, v1alpha1.PhaseWorking, v1alpha1.ReasonWorking),
+		calling("a deletion cancels the task of a retry that a lookup has found", found.deleted(retryDue), CancelTask),
 	)
 }
