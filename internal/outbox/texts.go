@@ -169,7 +169,8 @@ var (
 			"{author}, who created the job. Ask a colleague to run: kubectl delegation reply -n {namespace} {target} TEXT")
 	textJobWithoutAuthor = newText(v1alpha1.ReasonSelfApproval, v1alpha1.PhaseRejected,
 		"nothing was sent: RemoteAgent {agent} has spec.preventSelfApproval, and Delegation {target} has no spec.author. "+
-			"Create that job again with an author, after: kubectl delegation cancel -n {namespace} {target}")
+			"Create a new job with an author. It repeats the work so far, so first run: "+
+			"kubectl delegation cancel -n {namespace} {target}")
 	textTaskBusy = newText(v1alpha1.ReasonAgentBusy, v1alpha1.PhasePending,
 		"task {task} accepts no message now ({code}). It is sent again")
 )

@@ -56,6 +56,8 @@ func TestPlatformSamples(t *testing.T) {
 		p.locked(func() { p.isDown = false })
 	}
 	s.StartManagerTrusting(c.caFile)
+	// This reason passes, and a parallel subtest may start too late to see it.
+	s.AwaitReason(foundry.name, v1alpha1.ReasonRecovering, "never sent again", "becomes Unknown")
 
 	for _, p := range standIns {
 		t.Run(p.name, func(t *testing.T) {
@@ -72,7 +74,6 @@ func TestPlatformSamples(t *testing.T) {
 // Without ListTasks and deduplication, only a person can tell whether the agent has the message.
 func requireUnknownUntilAdopted(t *testing.T, s *harness.Space, p *standIn) {
 	t.Helper()
-	s.AwaitReason(p.name, v1alpha1.ReasonRecovering, "never sent again", "becomes Unknown")
 	s.Create(s.Delegation("foundry-next").Agent(p.name).MessageID("next-foundry").Build())
 	requireResultOf(t, s, "foundry-next", "next-foundry")
 

@@ -58,7 +58,8 @@ const AnyDigest = "0123456789abcdef"
 // Reply waits until a job has an open question, and begins a reply to that question.
 func (s *Space) Reply(name, job, text string) *DelegationBuilder {
 	s.t.Helper()
-	asking := s.Await(job, "to ask a question", func(d *v1alpha1.Delegation) bool { return d.Status.OpenQuestion() != nil })
+	isAsking := func(d *v1alpha1.Delegation) bool { return d.Status.OpenQuestion() != nil }
+	asking := s.Await(job, "to ask a question", isAsking)
 	return s.ReplyTo(name, job, asking.Status.OpenQuestion().Digest, text)
 }
 

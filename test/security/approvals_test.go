@@ -183,19 +183,19 @@ func TestUserWithOnlyTheApproverRoleRepliesAndCreatesNoJob(t *testing.T) {
 	harness.Eventually(t, harness.Patience, "the page's address", func(context.Context) (bool, string) {
 		return address.MatchString(page.Output()), page.Output()
 	})
-	requireOK := func(response *http.Response, err error) *url.URL {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-		_ = response.Body.Close()
-		if response.StatusCode != http.StatusOK {
-			t.Fatalf("%s: %s", response.Request.URL, response.Status)
-		}
-		return response.Request.URL
+	inbox, err := http.Get(address.FindStringSubmatch(page.Output())[1])
+	if err != nil {
+		t.Fatal(err)
 	}
-	inbox := requireOK(http.Get(address.FindStringSubmatch(page.Output())[1]))
-	requireOK(http.PostForm(inbox.JoinPath("on-page").String(), form))
+	_ = inbox.Body.Close()
+	replied, err := http.PostForm(inbox.Request.URL.JoinPath("on-page").String(), form)
+	if err != nil {
+		t.Fatal(err)
+	}
+	_ = replied.Body.Close()
+	if replied.StatusCode != http.StatusOK {
+		t.Fatalf("%s: %s", replied.Request.URL, replied.Status)
+	}
 
 	t.Log("a viewer writes the manifest, as for a commit, and the approver's account applies it")
 	b.Shell("set -o pipefail; kubectl delegation reply from-git Approve --as=mallory --author=anna --dry-run=client -o yaml --digest=" +
