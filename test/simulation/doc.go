@@ -15,9 +15,10 @@
 //	history_test.go       what the oracle sees: the API server's history and the agents' ledgers
 //	safety_test.go        the oracle for what must never happen
 //	liveness_test.go      the oracle for what must happen in time
-//	scenarios_test.go     short schedules that are written by hand
+//	scenarios_test.go     the test of short schedules that are written by hand
+//	lifecycle_test.go     scenarios that follow jobs from their creation to their deletion
 //	random_test.go        schedules that the seed invents
-//	known_faults_test.go  the promises that the operator doesn't keep yet
+//	known_faults_test.go  the promises that the operator doesn't keep yet, each with a scenario
 //	defects_test.go       defects that the simulation has to find
 //
 // # Rules of the bubble

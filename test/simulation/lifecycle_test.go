@@ -4,7 +4,6 @@
 package simulation
 
 import (
-	"maps"
 	"net/http"
 	"slices"
 	"strings"
@@ -16,8 +15,6 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 )
-
-func init() { maps.Copy(scenarios, lifecycleScenarios) }
 
 func withDeliveryDeadline(deadline time.Duration) option {
 	return func(s *v1alpha1.DelegationSpec) { s.DeliveryDeadline.Duration = deadline }
@@ -82,6 +79,66 @@ func (w *world) mustAwaitDeletion(namespace, name string) { w.mustAwait(namespac
 
 // lifecycleScenarios follow jobs from their creation to their deletion.
 var lifecycleScenarios = map[string]func(*world){
+	// The parts of the manager work together.
+	"lookup finds the task after a lost response": func(w *world) {
+		a := w.setUp(traits{})
+		a.changeGateway(func(g *gateway) { g.losesResponses = 1 })
+		a.submit(books, script{Name: "pay", Work: 5 * time.Second})
+		w.mustAwait(books, "pay", v1alpha1.ReasonCompleted)
+	},
+	"next manager finds the task after a crash during the send": func(w *world) {
+		first, a := w.startManager(), w.startAgent(platform, "shared", traits{hasSessions: true}).register()
+		a.submit(books, script{Name: "pay", Work: 5 * time.Second})
+		for len(a.listStarted()) == 0 {
+			time.Sleep(500 * time.Microsecond) // the response takes longer
+		}
+		first.crash()
+		w.startManager()
+		w.mustAwait(books, "pay", v1alpha1.ReasonCompleted)
+	},
+	"person adopts the task of an Unknown message": func(w *world) {
+		a := w.setUp(traits{lookup: v1alpha1.LookupNone})
+		a.changeGateway(func(g *gateway) { g.losesResponses = 1 })
+		w.disturbFor(time.Minute)
+		a.submit(books, script{Name: "pay", Work: 5 * time.Second})
+		w.mustAwait(books, "pay", v1alpha1.ReasonOutcomeUnknown)
+	},
+	"job is sent when its RemoteAgent is created": func(w *world) {
+		w.startManager()
+		a := w.startAgent(platform, "shared", traits{})
+		a.submit(platform, script{Name: "pay", Work: time.Second})
+		w.mustAwait(platform, "pay", v1alpha1.ReasonAgentNotFound)
+		a.register()
+	},
+	"conversation, retry and refinement stay in one session": func(w *world) {
+		a := w.setUp(traits{hasSessions: true})
+		a.submit(books, script{Name: "draft", Work: time.Second, Questions: 2, Failures: 1}, withRetries(1))
+		a.submit(books, script{Name: "final", Work: time.Second}, refining("draft"))
+	},
+	"namespaces take turns at a limit": func(w *world) {
+		a := w.setUp(traits{limits: limitTo(1)})
+		a.submitBatch(books, 5, script{Name: "many", Work: 20 * time.Second})
+		a.submit(travel, script{Name: "one", Work: time.Second})
+		w.mustAwait(travel, "one", v1alpha1.ReasonCompleted)
+		w.expect(len(a.listStarted()) <= 4, "the tasks began in the order %v", a.listStarted())
+	},
+	"times to live wait for the job that takes the result": func(w *world) {
+		a := w.setUp(traits{})
+		a.submit(books, script{Name: "audit", Work: time.Second}, withResultOf("books"), withResultsTimeToLive(5), suspended)
+		a.submit(books, script{Name: "books", Work: time.Second, HasLargeResult: true}, withTimeToLive(5))
+		time.Sleep(time.Minute)
+		w.setSuspend("delegation", books, "audit", false)
+		w.mustAwait(books, "audit", v1alpha1.ReasonCompleted)
+	},
+	"results are stored when the store is back": func(w *world) {
+		a := w.setUp(traits{})
+		w.stopStore(3 * time.Minute)
+		a.submit(books, script{Name: "large", Work: time.Second, HasLargeResult: true})
+		a.submit(books, script{Name: "secret", Work: time.Second}, inBucket)
+		w.mustAwait(books, "large", v1alpha1.ReasonResultsNotStored)
+		w.mustAwait(books, "secret", v1alpha1.ReasonResultsNotStored)
+	},
+
 	// Delivery.
 	"missing RemoteAgent stalls a job only after a minute": func(w *world) {
 		w.startManager()
