@@ -241,11 +241,16 @@ func (t team) shareContext() {
 	}
 }
 
-// chainJobs creates a job, and another one that refines it or takes its result.
+// chainJobs creates a job, and another one that refines it or takes its result. Sometimes the second job is
+// held back for longer than the first one's time to live.
 func (t team) chainJobs() {
 	first := t.inventScript("0")
-	t.submit(t.inventScript("1"), pick(t.dice, refining, withResultOf)(first.Name))
-	t.submit(first)
+	var ofFirst, ofSecond []option
+	if t.chance(40) {
+		ofFirst, ofSecond = []option{withTimeToLive(5)}, []option{suspended}
+	}
+	t.submit(t.inventScript("1"), append(ofSecond, pick(t.dice, refining, withResultOf)(first.Name))...)
+	t.submit(first, ofFirst...)
 	t.mayInterfere(first.Name)
 }
 
