@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"k8s.io/cli-runtime/pkg/genericclioptions"
 	"k8s.io/cli-runtime/pkg/genericiooptions"
 )
 
@@ -60,7 +61,7 @@ func TestCreateBuildsManifestWithoutCluster(t *testing.T) {
 	} {
 		var out strings.Builder
 		args := strings.Fields("create x -n books --agent finance --dry-run=client -o jsonpath={.spec} " + c.flags)
-		code := Run(t.Context(), args, genericiooptions.IOStreams{Out: &out, ErrOut: &out})
+		code := Run(t.Context(), args, genericclioptions.NewConfigFlags(true), genericiooptions.IOStreams{Out: &out, ErrOut: &out})
 		if code != c.code || !strings.Contains(out.String(), c.want) {
 			t.Errorf("%s: exit code %d and %.2000s; want %d and %s", c.flags, code, &out, c.code, c.want)
 		}

@@ -182,6 +182,20 @@ func (j *job) findFirst(matches func(*v1alpha1.Delegation) bool) *version {
 	return nil
 }
 
+// needsAt reports whether j is unfinished at a time, and refines a source or takes its result. It leaves out a job that
+// the manager may not have seen in that state.
+func (j *job) needsAt(source *job, at time.Time) bool {
+	d := j.unfinishedAt(at)
+	if d == nil || d.Namespace != source.key.namespace || d.Spec.RetryRequest != nil || j.created().After(source.created()) {
+		return false
+	}
+	takesResult := func(p v1alpha1.Part) bool {
+		return p.ValueFrom != nil && p.ValueFrom.ArtifactRef != nil && p.ValueFrom.ArtifactRef.Delegation == source.key.name
+	}
+	return slices.Contains(d.Spec.Refines, v1alpha1.DelegationReference{Name: source.key.name}) ||
+		slices.ContainsFunc(d.Spec.Message.Parts, takesResult)
+}
+
 func (j *job) isReply() bool { return j.last().Spec.Continues != nil }
 
 func (j *job) agentKey() objectKey {

@@ -193,6 +193,9 @@ func (h *history) checkChange(j *job, old *v1alpha1.Delegation, v *version) {
 	if isDeletedByManager && !isOldRun && !isOver(d.Spec.TTLSecondsAfterFinished) {
 		h.violate(promiseResults, "%s is deleted at %s, before its time", j, h.when(v.at))
 	}
+	if isDeletedByManager && slices.ContainsFunc(h.jobs, func(other *job) bool { return other.needsAt(j, v.at) }) {
+		h.violate(promiseResults, "%s is deleted at %s, although another job needs it", j, h.when(v.at))
+	}
 	if old.Status.Phase == v1alpha1.PhaseCompleted && d.Status.StoredBytes < old.Status.StoredBytes && !isOver(d.Spec.Output.TTLSecondsAfterFinished) {
 		h.violate(promiseResults, "%s loses its results at %s, before their time", j, h.when(v.at))
 	}
