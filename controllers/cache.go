@@ -23,6 +23,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/auth"
 	"github.com/delegation-dev/delegation-operator/internal/kube/streamlist"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 	"github.com/delegation-dev/delegation-operator/internal/schedule"
 )
 
@@ -54,8 +55,12 @@ const (
 // canSkipReconcile reports whether a Delegation is finished and a reconcile would do nothing: it isn't being deleted,
 // nothing of it expires, and the status reflects the latest spec.
 func canSkipReconcile(d *v1alpha1.Delegation) bool {
-	return outbox.HasNoCallsLeft(d) && d.DeletionTimestamp == nil && !outbox.HasTimeToLive(d) &&
+	return record.IsDone(d) && d.DeletionTimestamp == nil && !hasTimeToLive(d) &&
 		d.Status.ObservedGeneration == d.Generation
+}
+
+func hasTimeToLive(d *v1alpha1.Delegation) bool {
+	return d.Status.IsFinished() && outbox.HasTimeToLive(record.Summarize(d))
 }
 
 // delegationIndexes returns the key function of each index of Delegations.
@@ -66,9 +71,9 @@ func delegationIndexes() map[string]func(*v1alpha1.Delegation) []string {
 		byForeignAgent: skipFinished(func(d object) []string { return listIf(d.UsesForeignAgent(), foreign) }),
 		bySource:       skipFinished(listSources),
 		byTask:         skipFinished(func(d object) []string { return listIfSet(d.Status.TaskID) }),
-		byMessageID:    func(d object) []string { return []string{outbox.MessageID(d)} },
+		byMessageID:    func(d object) []string { return []string{record.MessageID(d)} },
 		byRefines:      skipFinished(listRefined),
-		byContext:      skipFinished(outbox.ListContextKeys),
+		byContext:      skipFinished(listContextKeys),
 		byDuplicates: func(d object) []string {
 			return listIf(len(d.Status.Delivery.Duplicates) > 0, d.AgentKey().String())
 		},
@@ -78,7 +83,7 @@ func delegationIndexes() map[string]func(*v1alpha1.Delegation) []string {
 		bySchedule: func(d object) []string { return listIfSet(schedule.FindScheduleName(d)) },
 		// An index entry takes as much memory as a stripped Delegation. Most Delegations have their UID as their
 		// messageId, so byMessageID finds them, and this index leaves them out.
-		byUID:       func(d object) []string { return listIf(outbox.MessageID(d) != string(d.UID), string(d.UID)) },
+		byUID:       func(d object) []string { return listIf(record.MessageID(d) != string(d.UID), string(d.UID)) },
 		byContextID: func(d object) []string { return listIfSet(d.Spec.ContextID) },
 	}
 }
@@ -97,7 +102,7 @@ func indexDelegations(mgr ctrl.Manager) error {
 
 func skipFinished(values func(*v1alpha1.Delegation) []string) func(*v1alpha1.Delegation) []string {
 	return func(d *v1alpha1.Delegation) []string {
-		if outbox.HasNoCallsLeft(d) {
+		if record.IsDone(d) {
 			return nil
 		}
 		return values(d)
@@ -111,6 +116,10 @@ func listIf(isIndexed bool, key string) []string {
 		return nil
 	}
 	return []string{key}
+}
+
+func listContextKeys(d *v1alpha1.Delegation) []string {
+	return outbox.ListContextKeys(record.Summarize(d))
 }
 
 func listRefined(d *v1alpha1.Delegation) []string {
@@ -179,7 +188,7 @@ func newInformer(
 func decodeDelegation(text []byte) (runtime.Object, error) {
 	type fields v1alpha1.Delegation // without UnmarshalJSON, which is slower and skips nothing
 	d := &v1alpha1.Delegation{}
-	if err := json.Unmarshal(text, (*fields)(d), skipLargeFields); err == nil && outbox.HasNoCallsLeft(d) {
+	if err := json.Unmarshal(text, (*fields)(d), skipLargeFields); err == nil && record.IsDone(d) {
 		return stripFinished(d), nil
 	}
 	d = &v1alpha1.Delegation{}
@@ -222,11 +231,29 @@ func listCached(ctx context.Context, c client.Reader, namespace, index, key stri
 	return list.Items, err
 }
 
+// findSummary returns the summary of a Delegation, or nil if it doesn't exist.
+func findSummary(
+	ctx context.Context, c client.Reader, namespace, name string, opts ...client.GetOption,
+) (*record.Summary, error) {
+	d, err := findDelegation(ctx, c, namespace, name, opts...)
+	return record.Summarize(d), err
+}
+
+// listSummaries returns the summaries of the Delegations that listCached lists.
+func listSummaries(ctx context.Context, c client.Reader, namespace, index, key string) ([]*record.Summary, error) {
+	listed, err := listCached(ctx, c, namespace, index, key)
+	summaries := make([]*record.Summary, len(listed))
+	for i := range listed {
+		summaries[i] = record.Summarize(&listed[i])
+	}
+	return summaries, err
+}
+
 // getComplete returns a Delegation with its whole message and status. If the cache has trimmed the Delegation,
 // getComplete reads it from the API server, and returns a conflict if it has changed since it was cached. Call it
 // before a status update, which would otherwise erase the fields that the cache has dropped.
 func getComplete(ctx context.Context, live client.Reader, cached *v1alpha1.Delegation) (*v1alpha1.Delegation, error) {
-	if !outbox.HasNoCallsLeft(cached) && countDroppedBytes(cached) == 0 {
+	if !record.IsDone(cached) && countDroppedBytes(cached) == 0 {
 		return cached, nil
 	}
 	d := &v1alpha1.Delegation{}
@@ -250,8 +277,9 @@ func patchWithLock(ctx context.Context, c client.Client, object, read client.Obj
 }
 
 // deleteUnchanged deletes a Delegation. It conflicts if somebody has written the object since it was read.
-func deleteUnchanged(ctx context.Context, c client.Client, d *v1alpha1.Delegation) error {
-	return c.Delete(ctx, d, client.Preconditions{UID: &d.UID, ResourceVersion: &d.ResourceVersion})
+func deleteUnchanged(ctx context.Context, c client.Client, d *record.Summary) error {
+	object := &v1alpha1.Delegation{ObjectMeta: metav1.ObjectMeta{Namespace: d.Namespace, Name: d.Name}}
+	return c.Delete(ctx, object, client.Preconditions{UID: &d.UID, ResourceVersion: &d.ResourceVersion})
 }
 
 // requeueIfStale returns the result of a reconcile whose last write returned err. A conflict or NotFound only means

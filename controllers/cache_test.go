@@ -9,7 +9,6 @@ import (
 	"math/rand"
 	"net/http"
 	"net/http/httptest"
-	"reflect"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -33,6 +32,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
 const journal = `{"number":1,"holder":"m","first":"2026-09-30T12:00:00Z","started":"2026-09-30T12:00:00Z","deadline":"2026-09-30T12:00:30Z","endpoint":"e","body":"sha256:b"}`
@@ -111,7 +111,7 @@ var finishedVariants = map[string]func(*v1alpha1.Delegation){
 	"being deleted":       func(d *v1alpha1.Delegation) { d.DeletionTimestamp = &metav1.Time{Time: time.Unix(1e9, 0)} },
 	"never sent": func(d *v1alpha1.Delegation) {
 		d.Annotations, d.Finalizers, d.Status.TaskID, d.Status.Attempts, d.Status.Phase = nil, nil, "", 0, v1alpha1.PhaseRejected
-		d.Status.Delivery = v1alpha1.DeliveryStatus{}
+		d.Status.Delivery = v1alpha1.DeliveryStatus{WaitsFor: v1alpha1.WaitsForForce}
 		d.Status.Conditions[1].Status, d.Status.Conditions[1].Reason = metav1.ConditionFalse, string(v1alpha1.ReasonMessageIDInUse)
 	},
 	"ended without an attempt": func(d *v1alpha1.Delegation) {
@@ -169,66 +169,30 @@ func wantSameFromList(t *testing.T, d *v1alpha1.Delegation) {
 	}
 }
 
-// The cache holds a stripped copy of a finished Delegation. Decisions about it, and about others, need no more.
-func TestStrippedCopiesLeadToTheSameDecisions(t *testing.T) {
+// The cache holds a stripped copy of a finished Delegation, and the decisions read only its summary.
+func TestStrippingKeepsTheSummary(t *testing.T) {
 	for name, change := range finishedVariants {
 		t.Run(name, func(t *testing.T) {
 			d := done()
 			change(d)
 			copied := strip(t, d)
-			if !outbox.HasNoCallsLeft(d) || !outbox.HasNoCallsLeft(copied) || canSkipReconcile(d) != canSkipReconcile(copied) {
-				t.Fatalf("done %t and at rest %t, the copy done %t and at rest %t", outbox.HasNoCallsLeft(d), canSkipReconcile(d), outbox.HasNoCallsLeft(copied), canSkipReconcile(copied))
+			if diff := cmp.Diff(record.Summarize(d), record.Summarize(copied)); diff != "" || !record.IsDone(d) {
+				t.Errorf("done: %t; -whole +stripped: %s", record.IsDone(d), diff)
 			}
 			for field, values := range delegationIndexes() {
 				if diff := cmp.Diff(values(d), values(copied)); diff != "" {
 					t.Errorf("index %s: %s", field, diff)
 				}
 			}
-			for _, now := range []time.Time{d.CreationTimestamp.Time, d.CreationTimestamp.Add(time.Hour)} {
-				var whole, part any = outbox.Next(outbox.State{Now: now, Delegation: d}), outbox.Next(outbox.State{Now: now, Delegation: copied})
-				if _, ok := whole.(outbox.Update); ok { // it is decided on again with the whole object
-					whole, part = reflect.TypeOf(whole).Name(), reflect.TypeOf(part).Name()
-				}
-				if diff := cmp.Diff(whole, part); diff != "" {
-					t.Errorf("step at %s: %s", now, diff)
-				}
-			}
-			if diff := cmp.Diff(readByOthers(d), readByOthers(copied)); diff != "" {
-				t.Error(diff)
-			}
 			if diff := cmp.Diff(copied, strip(t, copied)); diff != "" {
 				t.Errorf("stripped again it is another: %s", diff)
 			}
-			if copied.ManagedFields != nil || copied.Labels["app"] != "" || copied.Spec.Message.Parts != nil || copied.Status.Artifacts != nil || len(copied.Status.Conditions) > 1 {
+			if copied.ManagedFields != nil || copied.Labels["app"] != "" || copied.Spec.Message.Parts != nil || copied.Status.Artifacts != nil || copied.Status.Conditions != nil {
 				t.Errorf("the copy has fields that nothing reads: %+v", copied)
 			}
 			wantSameFromList(t, d)
 		})
 	}
-}
-
-// readByOthers returns what decisions about other objects read of a finished Delegation.
-func readByOthers(d *v1alpha1.Delegation) []any {
-	s := &d.Status
-	wasSent := outbox.HasBegun(d) || s.TaskID != "" || s.Attempts > 0
-	out := []any{
-		wasSent, d.AgentKey(), d.UsesForeignAgent(), d.Spec.MessageID, d.Spec.ContextID, d.CreationTimestamp, d.UID, d.Name, d.Namespace,
-		d.ResourceVersion, d.Finalizers, d.OwnerReferences, s.Phase, s.TaskID, s.ContextID, s.State, s.RetryHistory, s.Delivery.Duplicates,
-		s.StoredBytes, s.CompletionTime, s.Attempts, s.Delivery.State, d.Spec.Author, outbox.FindClaim(d),
-		outbox.CanRetry(d), outbox.CanRetry(d) && outbox.NeedsForce(d),
-	}
-	for _, f := range sameForStrippedCopies {
-		for _, result := range reflect.ValueOf(f).Call([]reflect.Value{reflect.ValueOf(d)}) {
-			out = append(out, result.Interface())
-		}
-	}
-	if s.Delivery.Retry > 0 { // the journal names who requested the retry
-		out = append(out, d.Annotations[v1alpha1.AttemptAnnotation])
-	}
-	if q := s.LatestQuestion(); q != nil {
-		out = append(out, q.Number)
-	}
-	return out
 }
 
 func TestUnfinishedDelegationsAreCachedWithSpecAndStatus(t *testing.T) {
@@ -240,7 +204,7 @@ func TestUnfinishedDelegationsAreCachedWithSpecAndStatus(t *testing.T) {
 		"the outcome is unknown":     {change: func(d *v1alpha1.Delegation) { d.Status.Phase, d.Status.Conditions = v1alpha1.PhaseUnknown, nil }},
 		"a retry is requested": {change: func(d *v1alpha1.Delegation) {
 			fail(d)
-			d.Spec.RetryRequest = new(outbox.NextRetryRequest(d))
+			d.Spec.RetryRequest = new(record.Read(d).NextRetryRequest())
 		}},
 		"the journal has a retry that the status lacks": {change: func(d *v1alpha1.Delegation) {
 			fail(d)
@@ -336,8 +300,8 @@ func TestWritesToFinishedDelegationsEraseNothing(t *testing.T) {
 		{"when another task of the message is found", func(d *v1alpha1.Delegation) {
 			c.newAgent(d.Namespace, startAgent(t, nil).URL, nil)
 			late := wire.Exchange{Outcome: wire.Accepted, Task: &wire.Task{ID: "task-1"}}
-			key := outbox.CallKey{Operation: outbox.SendMessage}
-			c.ensureMemory(client.ObjectKeyFromObject(d), d.UID).calls.Add(key, &outbox.Result{Attempt: outbox.Attempt{Number: 1}, Exchange: late}, time.Now())
+			key := outbox.CallKey{Operation: wire.SendMessage}
+			c.ensureMemory(client.ObjectKeyFromObject(d), d.UID).calls.Add(key, &outbox.CallResult{Attempt: record.Attempt{Number: 1}, Exchange: late}, time.Now())
 			c.reconcile(d)
 		}, func(want *v1alpha1.Delegation) {
 			want.Status.Delivery.Duplicates = append(want.Status.Delivery.Duplicates, v1alpha1.DuplicateTask{TaskID: "task-1", Cancellation: v1alpha1.CancellationAccepted, State: v1alpha1.TaskStateWorking})

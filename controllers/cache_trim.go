@@ -16,16 +16,14 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/outbox"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
 // This file defines what the cache drops from objects to save memory. Finished Delegations accumulate, because a GitOps
 // tool would send the message again if its Delegation were deleted. Also, a tenant can make any object large.
 //
-// In this file, finished means outbox.HasNoCallsLeft: the operator will make no further call for the Delegation.
-//
-// A dropped field reads as its zero value. To prevent mistakes, testdata/dropped_field_reads.txt lists every function
-// that reads a dropped field of a Delegation, and a test fails if the code has a read that the list lacks.
+// A finished Delegation is stripped as soon as it is record.Done. Only its record.Summary may be read then, and a test
+// checks that stripping doesn't change the summary.
 
 // trimObject is the cache's default transform. It drops the metadata that the controllers don't read. No write erases
 // that metadata, because a status update ignores metadata and patchWithLock sends only differences.
@@ -107,7 +105,7 @@ func trimDelegation(in any) (any, error) {
 		return in, nil
 	case len(d.Spec.Message.Parts) == 0:
 		return d, nil // stripped already: the API server requires parts
-	case outbox.HasNoCallsLeft(d):
+	case record.IsDone(d):
 		return stripFinished(d), nil
 	}
 	bytes := dropUnusedAnnotations(d) + dropUnusedLabels(d) + dropLargeContent(&d.Spec.Message)
@@ -186,8 +184,8 @@ func countDroppedBytes(o client.Object) int {
 	return int(bytes)
 }
 
-// stripFinished returns the stripped copy of a finished Delegation. The copy has only the fields that the controllers
-// still read: the ids, the task, the outcome, and what expiry and deletion depend on.
+// stripFinished returns the stripped copy of a finished Delegation. The copy has only the fields that its summary and
+// the indexes need.
 func stripFinished(d *v1alpha1.Delegation) *v1alpha1.Delegation {
 	out := &v1alpha1.Delegation{TypeMeta: d.TypeMeta, DecodeError: d.DecodeError}
 	out.Namespace, out.Name, out.UID = intern(d.Namespace), d.Name, d.UID
@@ -228,7 +226,7 @@ func stripStatus(s *v1alpha1.DelegationStatus) v1alpha1.DelegationStatus {
 		Attempts: s.Attempts, RetryHistory: s.RetryHistory, StoredBytes: s.StoredBytes,
 		Delivery: v1alpha1.DeliveryStatus{
 			State: intern(s.Delivery.State), Retry: s.Delivery.Retry, Session: s.Delivery.Session,
-			Resolution: s.Delivery.Resolution, Duplicates: s.Delivery.Duplicates,
+			Resolution: s.Delivery.Resolution, Duplicates: s.Delivery.Duplicates, WaitsFor: intern(s.Delivery.WaitsFor),
 		},
 	}
 	if s.Delivery.Retry > 0 { // if the journal is lost, the id shows how many tasks the job had
@@ -236,9 +234,6 @@ func stripStatus(s *v1alpha1.DelegationStatus) v1alpha1.DelegationStatus {
 	}
 	for _, q := range s.Questions { // a reply Delegation finds out here that the agent has accepted it
 		out.Questions = append(out.Questions, v1alpha1.Question{Number: q.Number, Reply: q.Reply})
-	}
-	if s.Phase.Retryable() { // the reason says whether a retry needs force
-		out.Conditions = []metav1.Condition{{Type: v1alpha1.ConditionReady, Reason: intern(string(s.Reason()))}}
 	}
 	return out
 }

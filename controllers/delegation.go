@@ -23,6 +23,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/agentpool"
 	"github.com/delegation-dev/delegation-operator/internal/agentpool/slots"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 	"github.com/delegation-dev/delegation-operator/internal/results"
 	"github.com/delegation-dev/delegation-operator/internal/telemetry"
 )
@@ -100,10 +101,10 @@ type reconciliation struct {
 	hasAttempted bool
 	// awaitsSlot is true if the reconcile ends because the agent has no free slot for another concurrent call.
 	awaitsSlot bool
-	// activeTask says whether one of the agent's maxActiveTasks is reserved for the job. awaitsActiveTask is true if
-	// the reconcile ends because the agent is at that limit.
-	activeTask       outbox.Place
-	awaitsActiveTask bool
+	// place says whether one of the agent's maxActiveTasks is reserved for the job. awaitsPlace is true if the reconcile
+	// ends because the agent is at that limit.
+	place       outbox.Place
+	awaitsPlace bool
 	// message is nil until outbox.Next returns BuildMessage.
 	message *builtMessage
 	// responses reserves memory for large responses. It is nil before the first call.
@@ -150,18 +151,16 @@ func (r *DelegationReconciler) runSteps(ctx context.Context, rc *reconciliation)
 		if steps == maxSteps {
 			return ctrl.Result{}, errTooManySteps
 		}
-		var nextPoll time.Time
-		if hasOpenTask(rc.delegation) {
-			nextPoll = rc.agent.TrackTask(rc.delegation)
-		}
-		switch step := rc.buildBeforeSending(outbox.Next(r.readState(rc, nextPoll))).(type) {
+		switch step := r.decide(rc).(type) {
+		case outbox.ReadObject:
+			err = r.readWholeDelegation(ctx, rc)
 		case outbox.BuildMessage:
 			if !rc.acquireSlot(slots.ForMessage, r.estimateMessageBytes(rc.delegation)) {
 				return r.requeueForSlot(rc, step.Until), nil
 			}
 			err = r.buildMessage(ctx, rc)
 		case outbox.AskForPlace:
-			r.reserveActiveTask(rc)
+			r.reservePlace(rc)
 		case outbox.Call:
 			if !rc.acquireSlot(choosePriority(rc.delegation, step.Operation), 0) {
 				return r.requeueForSlot(rc, step.Until), nil
@@ -176,13 +175,28 @@ func (r *DelegationReconciler) runSteps(ctx context.Context, rc *reconciliation)
 		case outbox.Release:
 			return ctrl.Result{}, r.removeFinalizer(ctx, rc, step)
 		case outbox.Delete:
-			return ctrl.Result{}, deleteUnchanged(ctx, r.Client, rc.delegation)
+			return ctrl.Result{}, deleteUnchanged(ctx, r.Client, record.Summarize(rc.delegation))
 		case outbox.Wait:
-			rc.awaitsActiveTask = step.IsQueued
+			rc.awaitsPlace = step.IsQueued
 			return r.finishWithWait(rc, step), nil
 		}
 	}
 	return ctrl.Result{}, err
+}
+
+// decide returns the next step.
+func (r *DelegationReconciler) decide(rc *reconciliation) outbox.Step {
+	switch {
+	case rc.isStripped && rc.memory.calls.HasPayload(): // a response may show a duplicate task
+		return outbox.ReadObject{}
+	case rc.isStripped:
+		return outbox.NextFromSummary(record.Summarize(rc.delegation), r.Clock.Now(), rc.related.HasDependents)
+	}
+	var nextPoll time.Time
+	if hasOpenTask(rc.delegation) {
+		nextPoll = rc.agent.TrackTask(rc.delegation)
+	}
+	return rc.buildBeforeSending(outbox.Next(r.readState(rc, nextPoll)))
 }
 
 // readState returns the input of outbox.Next.
@@ -190,8 +204,9 @@ func (r *DelegationReconciler) readState(rc *reconciliation, nextPoll time.Time)
 	related := rc.related
 	related.IsReplySending = related.Replier != nil && r.isSending(related.Replier)
 	return outbox.State{
-		Now: r.Clock.Now(), Self: r.Self, Delegation: rc.delegation, Agent: rc.agent.Agent, Related: related,
-		Body: rc.describeBody(), Calls: rc.memory.calls, Place: rc.activeTask,
+		Now: r.Clock.Now(), Self: r.Self, Delegation: rc.delegation, Related: related,
+		Agent: outbox.Agent{Profile: rc.agent.Profile, Problem: rc.agent.Problem},
+		Body:  rc.describeBody(), Calls: rc.memory.calls, Place: rc.place,
 		NextPoll: nextPoll, LastTaskUpdate: rc.memory.lastTaskUpdate,
 		Started: r.Started, DeletionSeen: rc.memory.deletionSeen, QueuedSince: rc.memory.queuedSince,
 	}
@@ -205,8 +220,8 @@ func hasOpenTask(d *v1alpha1.Delegation) bool {
 // returns when to requeue the Delegation if no event comes first.
 func (r *DelegationReconciler) finishWithWait(rc *reconciliation, w outbox.Wait) ctrl.Result {
 	d := rc.delegation
-	if isUnusable := rc.agent.Problem != nil && !rc.agent.Problem.Transient; isUnusable || outbox.StaysFinished(d) ||
-		d.Status.State.Terminal() {
+	isUnusable := rc.agent.Problem != nil && !rc.agent.Problem.IsTransient
+	if isUnusable || record.IsFinished(d) || d.Status.State.Terminal() {
 		r.Agents.Polls.Forget(d.UID)
 	}
 	if canSkipReconcile(d) {
@@ -282,7 +297,7 @@ func (r *DelegationReconciler) endReconcile(rc *reconciliation) {
 		r.Agents.Slots.Release(rc.name.String())
 	}
 	r.Agents.EndWrite(rc.name)
-	r.releaseActiveTask(rc)
+	r.releasePlace(rc)
 	if rc.responses != nil {
 		rc.responses.Release()
 	}

@@ -15,6 +15,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
 // This file writes the audit log of people's decisions: replies, resolutions and retry requests. A user with the edit
@@ -41,14 +42,15 @@ func (r *DelegationReconciler) logReply(rc *reconciliation, job *v1alpha1.Delega
 	to := d.Spec.Continues
 	written, _ := json.Marshal(d.Spec.Message) // uncut, since the decision may be anywhere in it
 	details := []any{"outcome", outcome, "job", to.Name}
+	q := &v1alpha1.Question{}
 	if job != nil {
 		details = append(details, "jobAuthor", job.Spec.Author, "taskId", job.Status.TaskID)
+		q = cmp.Or(record.FindQuestionOf(d, job), q)
 	}
-	q := cmp.Or(outbox.FindQuestionOf(d, job), &v1alpha1.Question{})
 	details = append(details, "questionNumber", q.Number, "questionDigest", to.Digest,
 		"question", q.Preview, "reply", string(written))
-	if journal, _ := outbox.ReadJournal(d); journal.Attempt != nil && journal.Attempt.Inputs != nil {
-		details = append(details, "inputDigests", journal.Attempt.Inputs)
+	if attempt := record.Read(d).Attempt; attempt != nil && attempt.Inputs != nil {
+		details = append(details, "inputDigests", attempt.Inputs)
 	}
 	r.logDecision(rc, "reply", d.Spec.Author, d.CreationTimestamp.Time, details...)
 }
@@ -77,13 +79,13 @@ func (r *DelegationReconciler) logUnsentReply(ctx context.Context, rc *reconcili
 		return err
 	}
 	rc.delegation = reply
-	job := rc.related.Job
-	if job != nil && outbox.HasNoCallsLeft(job) && len(job.Status.Questions) > 0 {
+	job := rc.findUnfinishedJob()
+	if job == nil && rc.related.Job != nil {
 		if err := r.Agents.AwaitWrite(ctx, rc.name, choosePriority(reply, "")); err != nil {
 			return err
 		}
 		defer r.Agents.EndWrite(rc.name)
-		if job, err = getComplete(ctx, r.Live, job); err != nil {
+		if job, err = findDelegation(ctx, r.Live, reply.Namespace, reply.Spec.Continues.Name); err != nil {
 			return err
 		}
 	}
@@ -91,8 +93,16 @@ func (r *DelegationReconciler) logUnsentReply(ctx context.Context, rc *reconcili
 	return nil
 }
 
+// findUnfinishedJob returns the job that the Delegation replies to; nil if there is none, or if it is Done.
+func (rc *reconciliation) findUnfinishedJob() *v1alpha1.Delegation {
+	if job := rc.related.Job; job != nil && job.Record != nil {
+		return job.Record.Delegation
+	}
+	return nil
+}
+
 // logRetryRequest logs spec.retryRequest if a person has requested the retry. Automatic retries aren't logged here.
-func (r *DelegationReconciler) logRetryRequest(rc *reconciliation, retry outbox.Retry) {
+func (r *DelegationReconciler) logRetryRequest(rc *reconciliation, retry record.Retry) {
 	if request := rc.delegation.Spec.RetryRequest; retry.IsRequested {
 		r.logDecision(rc, "retry", request.Author, retry.Started,
 			"request", request.Number,

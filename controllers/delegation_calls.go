@@ -17,6 +17,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/agentpool"
 	"github.com/delegation-dev/delegation-operator/internal/agentpool/slots"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 	"github.com/delegation-dev/delegation-operator/internal/telemetry"
 )
 
@@ -24,9 +25,9 @@ import (
 
 // choosePriority returns the priority with which a Delegation's call or write is queued. Delivering a message and
 // recording its task are more urgent than polling a task.
-func choosePriority(d *v1alpha1.Delegation, operation outbox.Operation) slots.Priority {
+func choosePriority(d *v1alpha1.Delegation, operation wire.Operation) slots.Priority {
 	switch {
-	case operation == outbox.CancelTask:
+	case operation == wire.CancelTask:
 		return slots.ForCancel
 	case d.Status.TaskID != "":
 		return slots.ForPoll
@@ -43,7 +44,7 @@ func (r *DelegationReconciler) callWhenAllowed(ctx context.Context, rc *reconcil
 	switch now := r.Clock.Now(); {
 	case !c.Until.IsZero() && !now.Before(c.Until):
 		return nil
-	case c.Operation == outbox.SendMessage && now.Sub(rc.loadedAt) > maxStateAge: // the messageId may be taken by now
+	case c.Operation == wire.SendMessage && now.Sub(rc.loadedAt) > maxStateAge: // the messageId may be taken by now
 		return r.refreshState(ctx, rc)
 	}
 	if hasChanged, err := r.refreshJob(ctx, rc, c); hasChanged || err != nil {
@@ -68,10 +69,10 @@ func (r *DelegationReconciler) callAgent(rc *reconciliation, c outbox.Call) erro
 	}
 	ctx = agent.WithReservation(ctx, rc.responses)
 	if rc.agent.HasSessions {
-		ctx = agent.WithSession(ctx, outbox.Session(rc.delegation, rc.related))
+		ctx = agent.WithSession(ctx, record.Read(rc.delegation).Session(rc.related.Targets))
 	}
-	result := &outbox.Result{Started: r.Clock.Now(), Endpoint: rc.agent.Endpoint, Credentials: rc.agent.Credentials}
-	if c.Operation != outbox.SendMessage {
+	result := &outbox.CallResult{Started: r.Clock.Now(), Endpoint: rc.agent.Endpoint, Credentials: rc.agent.Credentials}
+	if c.Operation != wire.SendMessage {
 		result.Exchange = r.callAboutTask(ctx, rc, c)
 	} else if err := r.sendMessage(ctx, rc, c, result); err != nil {
 		return err
@@ -80,7 +81,7 @@ func (r *DelegationReconciler) callAgent(rc *reconciliation, c outbox.Call) erro
 	if !rc.memory.calls.HasPayload() { // the response was only searched, so nothing of it is left to store
 		rc.responses.Release()
 	}
-	rc.agent.RecordContact(result)
+	rc.agent.RecordContact(c.Operation, result.Exchange)
 	logCall(ctx, rc.delegation, result)
 	return r.refreshReplier(ctx, rc)
 }
@@ -93,7 +94,7 @@ func (r *DelegationReconciler) waitForRateLimits(rc *reconciliation, c outbox.Ca
 		return errShutdown
 	}
 	rc.hasRateToken = true
-	if c.Operation != outbox.SendMessage {
+	if c.Operation != wire.SendMessage {
 		r.Agents.EndWrite(rc.name)
 		return nil
 	}
@@ -110,10 +111,10 @@ func (r *DelegationReconciler) refreshJob(
 	ctx context.Context, rc *reconciliation, c outbox.Call,
 ) (hasChanged bool, _ error) {
 	read := rc.related.Job
-	if c.Operation != outbox.SendMessage || read == nil {
+	if c.Operation != wire.SendMessage || read == nil {
 		return false, nil
 	}
-	job, err := findDelegation(ctx, r.Live, read.Namespace, read.Name)
+	job, err := findSummary(ctx, r.Live, read.Namespace, read.Name)
 	if err != nil || (job != nil && job.ResourceVersion == read.ResourceVersion) {
 		return false, err
 	}
@@ -126,7 +127,7 @@ func (r *DelegationReconciler) refreshJob(
 // has just made may have seen the effect of that reply, although the cache doesn't show the reply's attempt yet.
 func (r *DelegationReconciler) refreshReplier(ctx context.Context, rc *reconciliation) (err error) {
 	if rc.related.Replier != nil && rc.delegation.Spec.Continues == nil {
-		rc.related.Replier, err = findReplier(ctx, r.Live, rc.delegation)
+		rc.related.Replier, err = findReplier(ctx, r.Live, record.Summarize(rc.delegation))
 	}
 	return err
 }
@@ -140,37 +141,37 @@ func (r *DelegationReconciler) callAboutTask(
 	ctx, end := r.Tracer.Call(ctx, rc.delegation, c.Operation, 0)
 	defer func() { end(ex) }()
 	switch c.Operation {
-	case outbox.ListTasks:
+	case wire.ListTasks:
 		return rc.agent.Client.FindTask(ctx, c.Query)
-	case outbox.ListContext:
+	case wire.ListContext:
 		return rc.agent.Client.FindOpenTask(ctx, c.Query)
-	case outbox.SearchTask:
+	case wire.SearchTask:
 		return rc.agent.Client.FindInTask(ctx, c.TaskID, c.Query.MessageID)
 	}
-	record, began := outbox.ReadTaskRecord(rc.delegation, rc.related), r.Clock.Now()
-	ex = record.Check(rc.agent.Client.GetTask(ctx, c.TaskID))
+	task, began := outbox.ReadTaskRecord(rc.delegation, rc.related), r.Clock.Now()
+	ex = task.Check(rc.agent.Client.GetTask(ctx, c.TaskID))
 	switch {
-	case c.Operation == outbox.GetTask:
+	case c.Operation == wire.GetTask:
 		r.Agents.Polls.Polled(rc.delegation.UID, began, ex)
 	case ex.Outcome != wire.Accepted: // the agent may have given the id to another task
 	case ex.Task.State.Terminal(): // some agents would cancel even this task, and drop its results
 		ex.Outcome, ex.Code = wire.Refused, wire.CodeTaskNotCancelable
 	default:
-		ex = record.Check(rc.agent.Client.CancelTask(ctx, c.TaskID))
+		ex = task.Check(rc.agent.Client.CancelTask(ctx, c.TaskID))
 	}
 	return ex
 }
 
 // sendMessage writes an attempt into the journal and then sends the message. If the write fails, it sends nothing.
 func (r *DelegationReconciler) sendMessage(
-	ctx context.Context, rc *reconciliation, c outbox.Call, result *outbox.Result,
+	ctx context.Context, rc *reconciliation, c outbox.Call, result *outbox.CallResult,
 ) error {
 	rc.hasAttempted, result.Attempt = true, c.Attempt
 	result.Attempt.Started = r.Clock.Now().UTC()
 	result.Attempt.Deadline = result.Attempt.Started.Add(c.Timeout)
 	rc.memory.isSending.Store(true)
 	rc.memory.sentBody, rc.memory.unwrittenSince = new(rc.message.body), time.Time{}
-	journal := outbox.Journal{Attempt: &result.Attempt, Retry: c.Retry, Resolution: c.Resolution}
+	journal := record.Journal{Attempt: &result.Attempt, Retry: c.Retry, Resolution: c.Resolution}
 	d, token, err := r.writeJournal(ctx, rc.delegation, journal)
 	r.Agents.EndWrite(rc.name)
 	switch {
@@ -186,9 +187,9 @@ func (r *DelegationReconciler) sendMessage(
 	rc.delegation = d
 	r.observeActivity(d)
 	if d.Spec.Continues != nil {
-		r.logReply(rc, rc.related.Job, "Sent")
+		r.logReply(rc, rc.findUnfinishedJob(), "Sent")
 	}
-	traced, end := r.Tracer.Call(ctx, d, outbox.SendMessage, c.Attempt.Number)
+	traced, end := r.Tracer.Call(ctx, d, wire.SendMessage, c.Attempt.Number)
 	stopReport := r.reportSlowResponse(ctx, rc)
 	result.Exchange = rc.agent.SendMessage(traced, d, token, rc.message.request)
 	stopReport()
@@ -239,20 +240,20 @@ func (r *DelegationReconciler) writeSlowResponseStatus(ctx context.Context, rc *
 // writeJournal writes the attempt and the messageId. The patch conflicts if the Delegation has changed since the
 // decision to send. It returns the updated Delegation, and the token that the client requires to send the attempt.
 func (r *DelegationReconciler) writeJournal(
-	ctx context.Context, read *v1alpha1.Delegation, journal outbox.Journal,
-) (*v1alpha1.Delegation, outbox.Token, error) {
+	ctx context.Context, read *v1alpha1.Delegation, journal record.Journal,
+) (*v1alpha1.Delegation, record.Token, error) {
 	d := read.DeepCopy()
-	d.Spec.MessageID, d.Spec.Attempted = outbox.SpecMessageID(d), true
+	d.Spec.MessageID, d.Spec.Attempted = record.SpecMessageID(d), true
 	controllerutil.AddFinalizer(d, v1alpha1.DeliveryFinalizer)
-	if err := outbox.WriteJournal(d, journal); err != nil {
-		return nil, outbox.Token{}, err
+	if err := record.WriteJournal(d, journal); err != nil {
+		return nil, record.Token{}, err
 	}
 	root := r.Tracer.StartTrace(ctx, d)
 	if err := patchWithLock(ctx, r.Client, d, read); err != nil {
-		return nil, outbox.Token{}, err
+		return nil, record.Token{}, err
 	}
 	root.End()
-	token, err := outbox.Fence(d, read.ResourceVersion, *journal.Attempt)
+	token, err := record.Fence(d, read.ResourceVersion, *journal.Attempt)
 	return d, token, err
 }
 
@@ -261,7 +262,7 @@ func (r *DelegationReconciler) writeJournal(
 // reply. After a resend, it looks for duplicate tasks at an agent that promised to deduplicate. A crash during these
 // calls loses no task that the status has recorded.
 func (r *DelegationReconciler) verifyResponse(
-	ctx context.Context, rc *reconciliation, c outbox.Call, result *outbox.Result,
+	ctx context.Context, rc *reconciliation, c outbox.Call, result *outbox.CallResult,
 ) {
 	ctx, cancel := context.WithTimeout(ctx, agentpool.TaskCallTimeout)
 	defer cancel()

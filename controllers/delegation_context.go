@@ -16,6 +16,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
 // This file is about A2A contexts, which are conversations with an agent. It finds the Delegations that share a
@@ -24,38 +25,34 @@ import (
 // findInContext lists the other unfinished Delegations that use d's context at an endpoint. The caller must not modify
 // them.
 func (r *DelegationReconciler) findInContext(
-	ctx context.Context, d *v1alpha1.Delegation, e outbox.Envelope, endpoint string,
-) ([]*v1alpha1.Delegation, error) {
+	ctx context.Context, d *v1alpha1.Delegation, e record.Envelope, endpoint string,
+) ([]*record.Summary, error) {
 	if d.Spec.Continues != nil || e.ContextID == "" {
 		return nil, nil
 	}
-	keys := slices.Compact(append([]string{wire.NormalizeContextID(e.ContextID)}, outbox.ListContextKeys(d)...))
+	keys := slices.Compact(append([]string{wire.NormalizeContextID(e.ContextID)}, listContextKeys(d)...))
 	others, err := listInContext(ctx, r.Client, d, keys)
 	usesEndpoint := map[types.NamespacedName]bool{d.AgentKey(): true}
 	for _, other := range others {
-		if _, isKnown := usesEndpoint[other.AgentKey()]; !isKnown && err == nil {
-			usesEndpoint[other.AgentKey()], err = r.Agents.UsesEndpoint(ctx, other, endpoint)
+		if _, isKnown := usesEndpoint[other.Agent]; !isKnown && err == nil {
+			usesEndpoint[other.Agent], err = r.Agents.UsesEndpoint(ctx, other, endpoint)
 		}
 	}
-	return slices.DeleteFunc(others, func(other *v1alpha1.Delegation) bool { return !usesEndpoint[other.AgentKey()] }), err
+	return slices.DeleteFunc(others, func(other *record.Summary) bool { return !usesEndpoint[other.Agent] }), err
 }
 
 // listInContext lists the other Delegations of d's namespace that the index byContext has under the given keys.
 func listInContext(
 	ctx context.Context, c client.Reader, d *v1alpha1.Delegation, keys []string,
-) (others []*v1alpha1.Delegation, _ error) {
+) (others []*record.Summary, _ error) {
 	for _, key := range keys {
-		listed, err := listCached(ctx, c, d.Namespace, byContext, key)
+		listed, err := listSummaries(ctx, c, d.Namespace, byContext, key)
 		if err != nil {
 			return nil, err
 		}
-		for i := range listed {
-			if listed[i].UID != d.UID {
-				others = append(others, &listed[i])
-			}
-		}
+		others = append(others, listed...)
 	}
-	return others, nil
+	return slices.DeleteFunc(others, func(other *record.Summary) bool { return other.UID == d.UID }), nil
 }
 
 // contextKey names a conversation at an agent.
@@ -77,7 +74,7 @@ func (r *DelegationReconciler) reserveContext(ctx context.Context, rc *reconcili
 		}
 		rc.memory.reservedContext = key
 		others, err := r.findInContext(ctx, d, c.Envelope, rc.agent.Endpoint)
-		if err != nil || outbox.FindContextBlocker(d, c.Envelope, others) == nil {
+		if err != nil || outbox.FindContextBlocker(record.Read(d), c.Envelope, others) == nil {
 			return err
 		}
 	}
@@ -92,13 +89,13 @@ func (r *DelegationReconciler) releaseContext(m *delegationMemory) {
 
 // listNextInContext returns the Delegations that wait for d's context, and that a change of d may unblock.
 func (r *DelegationReconciler) listNextInContext(ctx context.Context, d *v1alpha1.Delegation) []reconcile.Request {
-	if outbox.HasNoCallsLeft(d) { // the handler also maps the old version, which was unfinished
+	if record.IsDone(d) { // the handler also maps the old version, which was unfinished
 		return nil
 	}
-	others, _ := listInContext(ctx, r.Client, d, outbox.ListContextKeys(d))
+	others, _ := listInContext(ctx, r.Client, d, listContextKeys(d))
 	var requests []reconcile.Request
-	for _, next := range outbox.ListNextInContext(d, others) {
-		requests = append(requests, reconcile.Request{NamespacedName: client.ObjectKeyFromObject(next)})
+	for _, next := range outbox.ListNextInContext(record.Summarize(d), others) {
+		requests = append(requests, reconcile.Request{NamespacedName: next.Key()})
 	}
 	return requests
 }

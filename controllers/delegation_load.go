@@ -14,6 +14,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/agentpool"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
 // This file loads the inputs of outbox.Next: the Delegation, its agent and the related Delegations.
@@ -23,7 +24,7 @@ type loadedState struct {
 	// loadedAt is when loading ended. If it were the start, a slow API server would make the state too old every time.
 	loadedAt   time.Time
 	delegation *v1alpha1.Delegation
-	// isStripped says that delegation is the cache's stripped copy. It may be patched, but not updated.
+	// isStripped says that delegation is the cache's stripped copy. It may be summarized and patched, but not updated.
 	isStripped bool
 	agent      agentpool.Agent
 	related    outbox.Related
@@ -48,7 +49,7 @@ func (r *DelegationReconciler) refreshState(ctx context.Context, rc *reconciliat
 		return err
 	}
 	rc.loadedState = loadedState{
-		delegation: d, isStripped: outbox.HasNoCallsLeft(d), memory: r.ensureMemory(rc.name, d.UID),
+		delegation: d, isStripped: record.IsDone(d), memory: r.ensureMemory(rc.name, d.UID),
 	}
 	rc.memory.forgetEarlierRetry(d)
 	if isFirstLoad {
@@ -62,11 +63,20 @@ func (r *DelegationReconciler) refreshState(ctx context.Context, rc *reconciliat
 	return err
 }
 
+// readWholeDelegation replaces the stripped copy by the whole object.
+func (r *DelegationReconciler) readWholeDelegation(ctx context.Context, rc *reconciliation) error {
+	d, err := getComplete(ctx, r.Live, rc.delegation)
+	if err == nil {
+		rc.delegation, rc.isStripped = d, false
+	}
+	return err
+}
+
 // loadRelations loads the agent and then the related Delegations. The agent comes first because loading it may need the
 // API server, and the Delegations would be outdated by then.
 func (r *DelegationReconciler) loadRelations(ctx context.Context, rc *reconciliation) (err error) {
 	d := rc.delegation
-	if !outbox.HasNoCallsLeft(d) {
+	if !record.IsDone(d) {
 		if rc.agent, err = r.Agents.Connect(ctx, d); err != nil {
 			return err
 		}
@@ -77,7 +87,7 @@ func (r *DelegationReconciler) loadRelations(ctx context.Context, rc *reconcilia
 			return err
 		}
 	}
-	if outbox.HasTimeToLive(d) {
+	if hasTimeToLive(d) {
 		rc.related.HasDependents, err = hasDependents(ctx, r.Client, d)
 	}
 	return err
@@ -89,8 +99,7 @@ func (r *DelegationReconciler) loadContext(ctx context.Context, rc *reconciliati
 	if d.Spec.Continues != nil || d.Status.TaskID != "" || d.DeletionTimestamp != nil || rc.agent.Endpoint == "" {
 		return nil
 	}
-	to := outbox.Address(d, rc.related, rc.agent.NamesContexts)
-	rc.related.InContext, err = r.findInContext(ctx, d, to, rc.agent.Endpoint)
+	rc.related.InContext, err = r.findInContext(ctx, d, rc.address(), rc.agent.Endpoint)
 	return err
 }
 
@@ -108,13 +117,13 @@ func hasDependents(ctx context.Context, c client.Reader, d *v1alpha1.Delegation)
 func (r *DelegationReconciler) readRelated(
 	ctx context.Context, d *v1alpha1.Delegation, endpoint string,
 ) (out outbox.Related, err error) {
-	job := d
+	job := record.Summarize(d)
 	if d.Spec.Continues != nil {
-		if job, err = findDelegation(ctx, r.Client, d.Namespace, d.Spec.Continues.Name); err != nil {
+		if job, err = findSummary(ctx, r.Client, d.Namespace, d.Spec.Continues.Name); err != nil {
 			return out, err
 		}
 		out.Job = job
-		if out.Replies, err = listReplies(ctx, r.Client, d.Namespace, d.Spec.Continues.Name); err != nil {
+		if out.Replies, err = listSummaries(ctx, r.Client, d.Namespace, byContinues, d.Spec.Continues.Name); err != nil {
 			return out, err
 		}
 	}
@@ -127,9 +136,9 @@ func (r *DelegationReconciler) readRelated(
 		}
 		return out, err
 	}
-	out.Refined = make([]*v1alpha1.Delegation, len(d.Spec.Refines))
+	out.Refined = make([]*record.Summary, len(d.Spec.Refines))
 	for i, ref := range d.Spec.Refines {
-		if out.Refined[i], err = findDelegation(ctx, r.Client, d.Namespace, ref.Name); err != nil {
+		if out.Refined[i], err = findSummary(ctx, r.Client, d.Namespace, ref.Name); err != nil {
 			return out, err
 		}
 	}
@@ -147,35 +156,25 @@ func (r *DelegationReconciler) readRelated(
 
 // findReplier returns the reply Delegation that has most recently claimed a question of the job. It returns nil if
 // there is no such reply, or if the agent has already accepted it.
-func findReplier(ctx context.Context, c client.Reader, job *v1alpha1.Delegation) (*v1alpha1.Delegation, error) {
+func findReplier(ctx context.Context, c client.Reader, job *record.Summary) (*record.Summary, error) {
 	if job == nil {
 		return nil, nil
 	}
-	claim := outbox.FindClaim(job)
+	claim := job.LatestClaim()
 	if claim == nil || claim.Time != nil {
 		return nil, nil
 	}
-	replier, err := findDelegation(ctx, c, job.Namespace, claim.Name)
+	replier, err := findSummary(ctx, c, job.Namespace, claim.Name)
 	if replier == nil || replier.UID != claim.UID {
 		return nil, err
 	}
 	return replier, nil
 }
 
-// listReplies lists the unfinished replies to a job.
-func listReplies(ctx context.Context, c client.Reader, namespace, job string) ([]*v1alpha1.Delegation, error) {
-	listed, err := listCached(ctx, c, namespace, byContinues, job)
-	replies := make([]*v1alpha1.Delegation, len(listed))
-	for i := range listed {
-		replies[i] = &listed[i]
-	}
-	return replies, err
-}
-
 // findSameTask lists the other Delegations of the namespace that follow the same task as d, which is being deleted.
 func (r *DelegationReconciler) findSameTask(
 	ctx context.Context, d *v1alpha1.Delegation, endpoint string,
-) ([]*v1alpha1.Delegation, error) {
+) ([]*record.Summary, error) {
 	return r.findAtEndpoint(ctx, endpoint, byTask, d.Status.TaskID, func(other *v1alpha1.Delegation) bool {
 		return other.UID != d.UID && other.Namespace == d.Namespace && other.Status.TaskID == d.Status.TaskID
 	})
@@ -184,17 +183,17 @@ func (r *DelegationReconciler) findSameTask(
 // findSameMessage lists the other Delegations that send, or will send, d's messageId to the same endpoint.
 func (r *DelegationReconciler) findSameMessage(
 	ctx context.Context, d *v1alpha1.Delegation, endpoint string,
-) ([]*v1alpha1.Delegation, error) {
-	id := outbox.MessageID(d)
+) ([]*record.Summary, error) {
+	id := record.MessageID(d)
 	return r.findAtEndpoint(ctx, endpoint, byMessageID, id, func(other *v1alpha1.Delegation) bool {
-		return other.UID != d.UID && outbox.MessageID(other) == id
+		return other.UID != d.UID && record.MessageID(other) == id
 	})
 }
 
 // findSameContext lists the Delegations of other namespaces that send d's spec.contextId to an endpoint.
 func (r *DelegationReconciler) findSameContext(
 	ctx context.Context, d *v1alpha1.Delegation, endpoint string,
-) ([]*v1alpha1.Delegation, error) {
+) ([]*record.Summary, error) {
 	return r.findAtEndpoint(ctx, endpoint, byContextID, d.Spec.ContextID, func(other *v1alpha1.Delegation) bool {
 		return other.Namespace != d.Namespace && !other.UsesForeignAgent() && other.Spec.ContextID == d.Spec.ContextID
 	})
@@ -205,17 +204,17 @@ func (r *DelegationReconciler) findSameContext(
 // Instead it gets each match again, which waits only for the writes to that object.
 func (r *DelegationReconciler) findAtEndpoint(
 	ctx context.Context, endpoint, index, key string, matches func(*v1alpha1.Delegation) bool,
-) ([]*v1alpha1.Delegation, error) {
+) ([]*record.Summary, error) {
 	listed, err := listCached(ctx, r.Client, metav1.NamespaceAll, index, key)
 	if err != nil {
 		return nil, err
 	}
-	var out []*v1alpha1.Delegation
+	var out []*record.Summary
 	for i := range listed {
 		if !matches(&listed[i]) {
 			continue
 		}
-		if usesEndpoint, err := r.Agents.UsesEndpoint(ctx, &listed[i], endpoint); err != nil {
+		if usesEndpoint, err := r.Agents.UsesEndpoint(ctx, record.Summarize(&listed[i]), endpoint); err != nil {
 			return nil, err
 		} else if !usesEndpoint {
 			continue
@@ -225,7 +224,7 @@ func (r *DelegationReconciler) findAtEndpoint(
 			return nil, err
 		}
 		if other != nil && matches(other) {
-			out = append(out, other)
+			out = append(out, record.Summarize(other))
 		}
 	}
 	return out, nil

@@ -9,6 +9,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
 // A deletion cancels the task, unless another Delegation has it too.
@@ -27,7 +28,7 @@ func TestDelegationsWithTheSameTask(t *testing.T) {
 			deleted = d
 		}
 	}
-	find := func() []*v1alpha1.Delegation {
+	find := func() []*record.Summary {
 		p := &reconciliation{name: client.ObjectKeyFromObject(deleted)}
 		c.must(c.refreshState(t.Context(), p))
 		return p.related.SameTask

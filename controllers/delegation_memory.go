@@ -15,6 +15,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
 // delegationMemory is what this process keeps in memory about a Delegation between reconciles. It is lost at a restart,
@@ -54,11 +55,11 @@ type runningCall struct {
 }
 
 // findUnwrittenResponse returns the result of the last attempt if it isn't in the status yet, and otherwise nil.
-func (m *delegationMemory) findUnwrittenResponse() *outbox.Result {
+func (m *delegationMemory) findUnwrittenResponse() *outbox.CallResult {
 	if m == nil || m.sentBody == nil {
 		return nil
 	}
-	if r := m.calls[outbox.CallKey{Operation: outbox.SendMessage}]; r != nil && r.Code != wire.CodeJournalWriteFailed {
+	if r := m.calls[outbox.CallKey{Operation: wire.SendMessage}]; r != nil && r.Code != wire.CodeJournalWriteFailed {
 		return r
 	}
 	return nil
@@ -66,8 +67,8 @@ func (m *delegationMemory) findUnwrittenResponse() *outbox.Result {
 
 // forgetEarlierRetry drops the results of calls if a new retry has begun, because they are about the previous message.
 func (m *delegationMemory) forgetEarlierRetry(d *v1alpha1.Delegation) {
-	if journal, _ := outbox.ReadJournal(d); journal.Retry.Number != m.retry {
-		m.calls, m.retry = outbox.Calls{}, journal.Retry.Number
+	if retry := record.Read(d).Retry.Number; retry != m.retry {
+		m.calls, m.retry = outbox.Calls{}, retry
 	}
 }
 
@@ -104,10 +105,10 @@ func (r *DelegationReconciler) forgetDelegation(name types.NamespacedName) {
 }
 
 // isSending reports whether this process is sending the message of a Delegation, or has yet to write the response.
-func (r *DelegationReconciler) isSending(d *v1alpha1.Delegation) bool {
+func (r *DelegationReconciler) isSending(d *record.Summary) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	m := r.memories[client.ObjectKeyFromObject(d)]
+	m := r.memories[d.Key()]
 	return m != nil && m.uid == d.UID && m.isSending.Load()
 }
 

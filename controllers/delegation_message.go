@@ -19,10 +19,12 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
 	"github.com/delegation-dev/delegation-operator/internal/agentpool"
 	"github.com/delegation-dev/delegation-operator/internal/auth"
 	"github.com/delegation-dev/delegation-operator/internal/message"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 	"github.com/delegation-dev/delegation-operator/internal/results"
 )
 
@@ -32,7 +34,7 @@ import (
 type builtMessage struct {
 	// uid and envelope identify the Delegation and the ids for which the message was built.
 	uid      types.UID
-	envelope outbox.Envelope
+	envelope record.Envelope
 	body     outbox.Body
 	// request is nil if the message can't be built, and after its slot was released.
 	request *a2a.SendMessageRequest
@@ -44,10 +46,15 @@ type builtMessage struct {
 func (rc *reconciliation) findMessage() *builtMessage {
 	m := rc.message
 	if m == nil || m.uid != rc.delegation.UID ||
-		!reflect.DeepEqual(m.envelope, outbox.Address(rc.delegation, rc.related, rc.agent.NamesContexts)) {
+		!reflect.DeepEqual(m.envelope, rc.address()) {
 		return nil
 	}
 	return m
+}
+
+// address returns the envelope of the message.
+func (rc *reconciliation) address() record.Envelope {
+	return record.Read(rc.delegation).Address(rc.related.Targets, rc.agent.ChoosesContextIDs)
 }
 
 // describeBody returns what outbox.Next needs to know about the message.
@@ -64,7 +71,7 @@ func (rc *reconciliation) describeBody() outbox.Body {
 // buildBeforeSending replaces a SendMessage step by BuildMessage if the reconcile has only the message's digests, and
 // no request to send. It returns any other step unchanged.
 func (rc *reconciliation) buildBeforeSending(step outbox.Step) outbox.Step {
-	if c, ok := step.(outbox.Call); ok && c.Operation == outbox.SendMessage {
+	if c, ok := step.(outbox.Call); ok && c.Operation == wire.SendMessage {
 		if m := rc.findMessage(); m == nil || m.request == nil {
 			return outbox.BuildMessage{Until: c.Until}
 		}
@@ -101,7 +108,7 @@ func (r *DelegationReconciler) estimateMessageBytes(d *v1alpha1.Delegation) int 
 
 // inputError is a problem with an input that is reported to the user in a condition. Any other error from reading an
 // input is temporary, and fails the reconcile.
-type inputError outbox.Problem
+type inputError record.Report
 
 func (e *inputError) Error() string { return e.Message }
 
@@ -121,7 +128,7 @@ func (r *DelegationReconciler) buildMessage(ctx context.Context, rc *reconciliat
 		return err
 	}
 	rc.delegation, rc.message = d, nil
-	m := &builtMessage{uid: d.UID, envelope: outbox.Address(d, rc.related, rc.agent.NamesContexts)}
+	m := &builtMessage{uid: d.UID, envelope: rc.address()}
 	m.body.Content.Message = message.DigestSpec(d)
 	inputs := inputReader{
 		r: r, d: d, results: results.NewReader(r.Live, r.Bucket, d.Namespace),
@@ -140,9 +147,9 @@ func (r *DelegationReconciler) buildMessage(ctx context.Context, rc *reconciliat
 		m.body.Inputs = built.Inputs
 		m.bytes = countInlineBytes(&d.Spec.Message) + built.InputBytes
 	case isInput:
-		m.body.Problem = &outbox.Problem{Reason: input.Reason, Phase: input.Phase, Message: err.Error()}
+		m.body.Problem = &record.Report{Reason: input.Reason, Phase: input.Phase, Message: err.Error()}
 	case errors.Is(err, message.ErrTooLarge), errors.Is(err, message.ErrInvalid):
-		m.body.Problem = &outbox.Problem{Reason: v1alpha1.ReasonInvalidSpec, Message: err.Error()}
+		m.body.Problem = &record.Report{Reason: v1alpha1.ReasonInvalidSpec, Message: err.Error()}
 	default:
 		return err
 	}
@@ -289,11 +296,11 @@ func (r *DelegationReconciler) findCompletedSource(
 			"Delegation %q not found in namespace %s: create it, and the message is sent when it completes", name, d.Namespace)
 	case source.UID == d.UID:
 		return nil, newInputError(v1alpha1.ReasonInvalidReference, "it takes its own result: name another Delegation")
-	case !outbox.StaysFinished(source):
+	case !record.IsFinished(source):
 		return nil, newInputError(v1alpha1.ReasonWaitingForDelegation,
 			"the message is sent when Delegation %s completes", name)
-	case outbox.CanRetry(source):
-		return nil, (*inputError)(outbox.ExplainFailedDependency(source))
+	case record.CanRetry(source):
+		return nil, (*inputError)(outbox.ExplainFailedDependency(record.Summarize(source)))
 	case source.Status.Phase != v1alpha1.PhaseCompleted:
 		return nil, newInputError(v1alpha1.ReasonInvalidReference,
 			"Delegation %s ended as %s and can't be retried, so it has no results", name, source.Status.Phase)
@@ -304,7 +311,7 @@ func (r *DelegationReconciler) findCompletedSource(
 
 // bucketRecheckInterval returns how soon to build a message again that waits for the bucket, and zero for any other
 // message. No watch event announces that the bucket is available again.
-func bucketRecheckInterval(problem *outbox.Problem) time.Duration {
+func bucketRecheckInterval(problem *record.Report) time.Duration {
 	if problem == nil || problem.Reason != v1alpha1.ReasonResultsNotStored {
 		return 0
 	}

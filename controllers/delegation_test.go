@@ -27,10 +27,12 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/agent"
+	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
 	"github.com/delegation-dev/delegation-operator/internal/agentpool"
 	"github.com/delegation-dev/delegation-operator/internal/agentpool/slots"
 	"github.com/delegation-dev/delegation-operator/internal/auth"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 	"github.com/delegation-dev/delegation-operator/test/testenv/pipe"
 )
 
@@ -445,13 +447,13 @@ func TestSecondClaimOfAQuestionConflicts(t *testing.T) {
 	if err := claim("second"); !apierrors.IsConflict(err) {
 		t.Errorf("the second claim: %v, want a conflict", err)
 	}
-	if is := outbox.FindClaim(c.read(job)); is == nil || is.Name != "first" {
+	if is := record.Summarize(c.read(job)).LatestClaim(); is == nil || is.Name != "first" {
 		t.Errorf("the question is claimed by %+v, want first", is)
 	}
 }
 
 func TestCallsOfAnEarlierRetryAreForgotten(t *testing.T) {
-	d, m := done(), &delegationMemory{calls: outbox.Calls{{Operation: outbox.ListTasks}: {}}}
+	d, m := done(), &delegationMemory{calls: outbox.Calls{{Operation: wire.ListTasks}: {}}}
 	if m.forgetEarlierRetry(d); len(m.calls) != 1 {
 		t.Error("the lookup was forgotten without a retry")
 	}
@@ -521,7 +523,7 @@ func TestCallsEndInAShutdown(t *testing.T) {
 		time.AfterFunc(time.Second, stop)
 		began := time.Now()
 		p.managerCtx = ctx
-		err = r.callWhenAllowed(t.Context(), p, outbox.Call{Operation: outbox.CancelTask, TaskID: "t-1"})
+		err = r.callWhenAllowed(t.Context(), p, outbox.Call{Operation: wire.CancelTask, TaskID: "t-1"})
 		if took := time.Since(began) - time.Second; err != nil || took != CallShutdownTimeout {
 			t.Errorf("the call ended %s after the shutdown began, error %v; want %s", took, err, CallShutdownTimeout)
 		}
@@ -617,11 +619,11 @@ func TestTimeToLiveWaitsForDependents(t *testing.T) {
 // The cache may not show yet that the job was canceled or deleted.
 func TestReplyReadsItsJobFromTheAPIServerBeforeItsAttempt(t *testing.T) {
 	c := newCluster(t)
-	send := outbox.Call{Operation: outbox.SendMessage}
+	send := outbox.Call{Operation: wire.SendMessage}
 	job := newDelegation(c.newNamespace(), "")
 	c.create(job)
 	p := &reconciliation{managerCtx: t.Context(), hasRateToken: true}
-	p.related.Job = job.DeepCopy()
+	p.related.Job = record.Summarize(job.DeepCopy())
 	if hasChanged, err := c.refreshJob(t.Context(), p, send); hasChanged || err != nil {
 		t.Fatalf("an unchanged job holds the reply back: %t, %v", hasChanged, err)
 	}
@@ -635,7 +637,7 @@ func TestReplyReadsItsJobFromTheAPIServerBeforeItsAttempt(t *testing.T) {
 	}
 	job.Spec.Cancel = true
 	c.must(c.admin.Update(t.Context(), job))
-	if attempt(); !p.related.Job.Spec.Cancel {
+	if attempt(); !p.related.Job.IsStopped {
 		t.Error("the next decision doesn't see the cancel")
 	}
 	c.must(c.admin.Delete(t.Context(), job))

@@ -26,6 +26,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/auth"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
 // This file defines which events trigger a reconcile of which Delegation.
@@ -59,7 +60,7 @@ func (r *DelegationReconciler) SetupWithManager(mgr ctrl.Manager) error {
 		Watches(&v1alpha1.Delegation{}, handler.EnqueueRequestsFromMapFunc(r.mapDependents),
 			builder.WithPredicates(ignoreInitialList, ignoreNotifier)).
 		Watches(&v1alpha1.Delegation{}, handler.Funcs{UpdateFunc: r.onDeleteOrCancel}).
-		Watches(&v1alpha1.Delegation{}, r.countActiveTasks()).
+		Watches(&v1alpha1.Delegation{}, r.countPlaces()).
 		Watches(&v1alpha1.RemoteAgent{}, handler.EnqueueRequestsFromMapFunc(r.mapAgent),
 			builder.WithPredicates(predicate.Funcs{UpdateFunc: hasChangedBeyondContact})).
 		WatchesMetadata(&corev1.ConfigMap{}, handler.EnqueueRequestsFromMapFunc(r.mapSource(auth.KindConfigMap))).
@@ -77,7 +78,7 @@ func (r *DelegationReconciler) estimateReconcileBytes(name types.NamespacedName)
 	switch {
 	case d == nil, canSkipReconcile(d):
 		return 0
-	case outbox.HasNoCallsLeft(d):
+	case record.IsDone(d):
 		return finishedBytes
 	}
 	return countDroppedBytes(d)
@@ -174,7 +175,7 @@ func (r *DelegationReconciler) mapDependents(ctx context.Context, o client.Objec
 	// A reply that is still waiting unblocks no other reply. Enqueuing them anyway would make n replies cause n²
 	// reconciles. The read doesn't wait for this process's writes, because that would delay all later events.
 	now, _ := findDelegation(ctx, r.Client, d.Namespace, d.Name, client.DisableReadYourWritesConsistency)
-	if now != nil && now.UID == d.UID && outbox.IsWaiting(now) && outbox.IsWaiting(d) {
+	if now != nil && now.UID == d.UID && record.Read(now).IsWaiting() && record.Read(d).IsWaiting() {
 		return requests
 	}
 	return append(requests, r.listRequests(ctx, d.Namespace, byContinues, d.Spec.Continues.Name)...)
@@ -191,9 +192,9 @@ func (r *DelegationReconciler) listExpiringSources(ctx context.Context, d *v1alp
 	}
 	var requests []reconcile.Request
 	for _, name := range names {
-		source, _ := findDelegation(ctx, r.Client, d.Namespace, name, client.DisableReadYourWritesConsistency)
-		if source != nil && outbox.HasTimeToLive(source) && outbox.HasNoCallsLeft(source) {
-			requests = append(requests, reconcile.Request{NamespacedName: client.ObjectKeyFromObject(source)})
+		source, _ := findSummary(ctx, r.Client, d.Namespace, name, client.DisableReadYourWritesConsistency)
+		if source != nil && source.Life == record.Done && outbox.HasTimeToLive(source) {
+			requests = append(requests, reconcile.Request{NamespacedName: source.Key()})
 		}
 	}
 	return requests

@@ -4,7 +4,6 @@
 package controllers
 
 import (
-	"cmp"
 	"context"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -13,7 +12,9 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/agent"
+	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 	"github.com/delegation-dev/delegation-operator/internal/results"
 )
 
@@ -24,7 +25,7 @@ func (r *DelegationReconciler) beginRetry(ctx context.Context, rc *reconciliatio
 	r.logRetryRequest(rc, step.Journal.Retry)
 	d := rc.delegation.DeepCopy()
 	delete(d.Annotations, v1alpha1.HintAnnotation) // it is about the earlier task
-	if err := outbox.WriteJournal(d, step.Journal); err != nil {
+	if err := record.WriteJournal(d, step.Journal); err != nil {
 		return err
 	}
 	if err := patchWithLock(ctx, r.Client, d, rc.delegation); err != nil {
@@ -35,16 +36,8 @@ func (r *DelegationReconciler) beginRetry(ctx context.Context, rc *reconciliatio
 	return nil
 }
 
-// updateDelegation performs an Update step. If the step was decided on a stripped copy, it only reads the complete
-// Delegation, so that runSteps decides again.
+// updateDelegation performs an Update step.
 func (r *DelegationReconciler) updateDelegation(ctx context.Context, rc *reconciliation, u outbox.Update) error {
-	if rc.isStripped {
-		full, err := getComplete(ctx, r.Live, rc.delegation)
-		if err == nil {
-			rc.delegation, rc.isStripped = full, false
-		}
-		return err // the next step is decided on the full object
-	}
 	if err := r.logUpdate(ctx, rc, u); err != nil {
 		return err
 	}
@@ -63,7 +56,7 @@ func (r *DelegationReconciler) updateDelegation(ctx context.Context, rc *reconci
 		r.observeActivity(d)
 	}
 	if u.WritesOutcome {
-		delete(rc.memory.calls, outbox.CallKey{Operation: outbox.SendMessage})
+		delete(rc.memory.calls, outbox.CallKey{Operation: wire.SendMessage})
 		rc.memory.isSending.Store(false)
 	}
 	if d.Status.State != old.Status.State || d.Status.StateMessage != old.Status.StateMessage {
@@ -71,7 +64,8 @@ func (r *DelegationReconciler) updateDelegation(ctx context.Context, rc *reconci
 	}
 	// Poll the job of a reply now. The job may have postponed recording changes of its task during the reply's attempt,
 	// or the reply may have found that the task asks another question.
-	if job := rc.related.Job; job != nil && hasOpenTask(job) && (u.WritesOutcome || d.Status.Phase.Finished()) {
+	job := rc.related.Job
+	if job != nil && job.TaskID != "" && !job.HasTaskEnded() && (u.WritesOutcome || d.Status.Phase.Finished()) {
 		r.Agents.Polls.Hint(job.UID)
 	}
 	return r.reloadAfterUpdate(ctx, rc, old)
@@ -85,10 +79,10 @@ func (r *DelegationReconciler) reloadAfterUpdate(
 	case d.Status.Delivery.Retry != old.Status.Delivery.Retry:
 		rc.message = nil // a retry reads its inputs again
 		return r.refreshState(ctx, rc)
-	case outbox.HasNoCallsLeft(old) || old.Status.TaskID != d.Status.TaskID:
+	case record.IsDone(old) || old.Status.TaskID != d.Status.TaskID:
 		// A task was found: the first one, or a duplicate.
 		return r.loadRelations(ctx, rc)
-	case outbox.StaysFinished(d) && outbox.HasTimeToLive(d): // it may have dependents
+	case record.IsFinished(d) && hasTimeToLive(d): // it may have dependents
 		return r.loadRelations(ctx, rc)
 	}
 	return nil
@@ -98,7 +92,7 @@ func (r *DelegationReconciler) reloadAfterUpdate(
 func (r *DelegationReconciler) updateJob(ctx context.Context, rc *reconciliation, step outbox.UpdateJob) error {
 	job, err := r.applyUpdate(ctx, rc, step.Job, step.Update)
 	if job != nil {
-		rc.related.Job, rc.related.Replier = job, rc.delegation
+		rc.related.Job, rc.related.Replier = record.Summarize(job), record.Summarize(rc.delegation)
 	}
 	return err
 }
@@ -151,7 +145,7 @@ func (r *DelegationReconciler) writeMetadata(ctx context.Context, d *v1alpha1.De
 		controllerutil.AddFinalizer(d, v1alpha1.DeliveryFinalizer)
 	}
 	if u.Journal != nil {
-		if err := outbox.WriteJournal(d, *u.Journal); err != nil {
+		if err := record.WriteJournal(d, *u.Journal); err != nil {
 			return err
 		}
 	}
@@ -193,7 +187,7 @@ func (r *DelegationReconciler) writeStatus(ctx context.Context, d *v1alpha1.Dele
 
 // storeResults stores what the agent returned and describes it in d.Status. It returns the ConfigMaps in use.
 func (r *DelegationReconciler) storeResults(
-	ctx context.Context, rc *reconciliation, d *v1alpha1.Delegation, from *outbox.Result,
+	ctx context.Context, rc *reconciliation, d *v1alpha1.Delegation, from *outbox.CallResult,
 ) ([]string, error) {
 	returned := results.Returned{
 		Exchange: &from.Exchange, IsContentLost: from.IsContentLost, IsConfidential: rc.isConfidential(),
@@ -206,8 +200,8 @@ func (r *DelegationReconciler) storeResults(
 
 // isConfidential reports whether the results have to go to the bucket. The response to a reply has those of its job.
 func (rc *reconciliation) isConfidential() bool {
-	job := cmp.Or(rc.related.Job, rc.delegation)
-	return job.Spec.Output.Store == v1alpha1.OutputBucket || rc.delegation.Spec.Output.Store == v1alpha1.OutputBucket
+	job := rc.related.Job
+	return rc.delegation.Spec.Output.Store == v1alpha1.OutputBucket || (job != nil && job.Store == v1alpha1.OutputBucket)
 }
 
 func (r *DelegationReconciler) resultStore() *results.Store {

@@ -18,6 +18,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/kube/conditions"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 	"github.com/delegation-dev/delegation-operator/internal/telemetry"
 )
 
@@ -32,10 +33,10 @@ const (
 
 // reportStatusChange emits the Events, metrics, trace and log lines for a status update that has succeeded.
 func (r *DelegationReconciler) reportStatusChange(
-	ctx context.Context, rc *reconciliation, old, d *v1alpha1.Delegation, event *outbox.Event,
+	ctx context.Context, rc *reconciliation, old, d *v1alpha1.Delegation, event *record.Event,
 ) {
 	now := r.Clock.Now()
-	changes := outbox.Compare(&old.Status, &d.Status)
+	changes := record.Compare(&old.Status, &d.Status)
 	r.emitEvent(d, changes.RecoveredEvent(&d.Status))
 	r.emitEvent(d, event)
 	name := types.NamespacedName{} // a Delegation could name any number of agents that don't exist
@@ -71,19 +72,19 @@ func loggerFor(ctx context.Context, d *v1alpha1.Delegation) logr.Logger {
 }
 
 // logCall logs a call at a higher verbosity. The only text from the agent is the beginning of an error.
-func logCall(ctx context.Context, d *v1alpha1.Delegation, r *outbox.Result) {
+func logCall(ctx context.Context, d *v1alpha1.Delegation, r *outbox.CallResult) {
 	loggerFor(ctx, d).V(1).Info("called", "call", r.Operation, "attempt", r.Attempt.Number,
 		"outcome", r.Outcome, "code", r.Code, "detail", truncate(r.Detail, maxLogged))
 }
 
-func (r *DelegationReconciler) emitEvent(d *v1alpha1.Delegation, e *outbox.Event) {
+func (r *DelegationReconciler) emitEvent(d *v1alpha1.Delegation, e *record.Event) {
 	if e != nil {
 		emitEvent(r.Recorder, d, nil, "Deliver", *e)
 	}
 }
 
 // emitEvent emits an Event about an object. The related object may be nil.
-func emitEvent(to events.EventRecorder, about, related runtime.Object, action string, e outbox.Event) {
+func emitEvent(to events.EventRecorder, about, related runtime.Object, action string, e record.Event) {
 	kind := corev1.EventTypeNormal
 	if e.IsWarning {
 		kind = corev1.EventTypeWarning

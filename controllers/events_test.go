@@ -12,7 +12,7 @@ import (
 	"k8s.io/client-go/tools/events"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/outbox"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
 func TestLimitEvents(t *testing.T) {
@@ -45,7 +45,7 @@ func TestLimitEvents(t *testing.T) {
 
 func TestEventsHaveNoControlCharacters(t *testing.T) {
 	recorder := events.NewFakeRecorder(1)
-	emitEvent(recorder, &v1alpha1.Delegation{}, nil, "Deliver", outbox.Event{Reason: "Failed", Message: "a\x1b\u202eb\nc"})
+	emitEvent(recorder, &v1alpha1.Delegation{}, nil, "Deliver", record.Event{Reason: "Failed", Message: "a\x1b\u202eb\nc"})
 	if got, want := <-recorder.Events, "Normal Failed ab c"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}

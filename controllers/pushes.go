@@ -20,7 +20,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/agentpool/polls"
 	"github.com/delegation-dev/delegation-operator/internal/agentpool/push"
-	"github.com/delegation-dev/delegation-operator/internal/outbox"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
 // This file handles the push notifications of agents. They only speed things up: the operator polls tasks anyway.
@@ -42,7 +42,7 @@ type Pushes struct {
 // Trigger implements push.Trigger.
 func (p *Pushes) Trigger(ctx context.Context, uid types.UID) error {
 	d, err := p.findByUID(ctx, uid)
-	if err != nil || outbox.HasNoCallsLeft(d) {
+	if err != nil || record.IsDone(d) {
 		return err
 	}
 	select {
@@ -79,7 +79,7 @@ func (p *Pushes) relay(uid types.UID) error {
 	ctx, cancel := context.WithTimeout(context.Background(), relayTimeout)
 	defer cancel()
 	d, err := p.findByUID(ctx, uid)
-	if err != nil || outbox.HasNoCallsLeft(d) {
+	if err != nil || record.IsDone(d) {
 		return err
 	}
 	// The API server refuses another UID, so the patch can't reach a new Delegation with the same name.

@@ -18,7 +18,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/agent"
 	"github.com/delegation-dev/delegation-operator/internal/auth"
-	"github.com/delegation-dev/delegation-operator/internal/outbox"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
 // This file reads an agent's card, and derives from it what the agent can do.
@@ -89,12 +89,12 @@ func wasReady(ra *v1alpha1.RemoteAgent) bool {
 }
 
 // explainCardError converts an error of readCard into the reason and message of a condition.
-func explainCardError(ra *v1alpha1.RemoteAgent, err error) *outbox.Problem {
+func explainCardError(ra *v1alpha1.RemoteAgent, err error) *record.Report {
 	if errors.Is(err, agent.ErrCardRefused) { // its text ends with the remedy
 		message := strings.TrimSuffix(err.Error(), "; "+errKeyWithdrawn.Error())
-		return &outbox.Problem{Reason: v1alpha1.ReasonAuthenticationFailed, Message: message}
+		return &record.Report{Reason: v1alpha1.ReasonAuthenticationFailed, Message: message}
 	}
-	p := &outbox.Problem{
+	p := &record.Report{
 		Reason: v1alpha1.ReasonAgentUnreachable, Message: agent.CleanLine(err.Error()) + "; it is tried again",
 	}
 	if name, ok := errors.AsType[*net.DNSError](err); ok && !strings.Contains(name.Name, ".") {

@@ -16,7 +16,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/agent"
 	"github.com/delegation-dev/delegation-operator/internal/agentpool"
-	"github.com/delegation-dev/delegation-operator/internal/outbox"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
 // This file adds to a RemoteAgent's status what the operator has learned from the calls of Delegations.
@@ -76,13 +76,13 @@ func (r *RemoteAgentReconciler) setContractCondition(
 		return err
 	}
 	status := metav1.ConditionTrue
-	why := &outbox.Problem{Reason: v1alpha1.ReasonAsExpected, Message: "no message became several tasks"}
+	why := &record.Report{Reason: v1alpha1.ReasonAsExpected, Message: "no message became several tasks"}
 	if len(duplicated) > 0 {
 		d := &duplicated[0]
-		status, why = metav1.ConditionFalse, &outbox.Problem{Reason: v1alpha1.ReasonDuplicateTasks, Message: fmt.Sprintf(
+		status, why = metav1.ConditionFalse, &record.Report{Reason: v1alpha1.ReasonDuplicateTasks, Message: fmt.Sprintf(
 			"%d messages became several tasks, such as %s of Delegation %s in namespace %s: "+
 				"set spec.contract.deduplication.mode to None until the agent deduplicates",
-			len(duplicated), outbox.SentMessageID(d), d.Name, d.Namespace)}
+			len(duplicated), record.Read(d).SentMessageID(), d.Name, d.Namespace)}
 	}
 	r.newConditionWriter(s).Set(v1alpha1.ConditionContractHonored, status, why.Reason, why.Message)
 	return nil

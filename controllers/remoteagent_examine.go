@@ -21,7 +21,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/agentpool"
 	"github.com/delegation-dev/delegation-operator/internal/auth"
 	"github.com/delegation-dev/delegation-operator/internal/kube/conditions"
-	"github.com/delegation-dev/delegation-operator/internal/outbox"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 	"github.com/delegation-dev/delegation-operator/internal/telemetry"
 )
 
@@ -39,7 +39,7 @@ type examination struct {
 
 // checkResult is the result of an examination, or of one of its checks. The zero value means success.
 type checkResult struct {
-	problem *outbox.Problem
+	problem *record.Report
 	// needsRetry is true if the problem may go away without a change of the RemoteAgent or of a watched Secret.
 	needsRetry bool
 	// isAboutCredentials is true if the problem is with a Secret, a token or a key.
@@ -145,7 +145,7 @@ func (r *RemoteAgentReconciler) runChecks(
 	// The schema doesn't check the selector's operators.
 	if _, err := metav1.LabelSelectorAsSelector(ra.Spec.AllowedNamespaces.Selector); err != nil {
 		message := fmt.Sprintf("spec.allowedNamespaces.selector can't be used, correct it: %v", err)
-		return checkResult{problem: &outbox.Problem{Reason: v1alpha1.ReasonInvalidSpec, Message: message}}, nil
+		return checkResult{problem: &record.Report{Reason: v1alpha1.ReasonInvalidSpec, Message: message}}, nil
 	}
 	creds, err := r.Agents.Credentials.For(ctx, ra)
 	if err == nil {
@@ -191,7 +191,7 @@ func (r *RemoteAgentReconciler) resolveEndpoint(
 	endpoint, err := agent.SelectInterface(card, ra)
 	if err != nil {
 		s.Endpoint, s.Limitations = nil, nil
-		problem := &outbox.Problem{Reason: v1alpha1.ReasonWrongEndpoint, Message: err.Error()}
+		problem := &record.Report{Reason: v1alpha1.ReasonWrongEndpoint, Message: err.Error()}
 		return checkResult{needsRetry: true, problem: problem}, nil
 	}
 	s.Endpoint, s.Limitations = &endpoint, listLimitations(endpoint, s.Card, ra.Spec.Updates.Mode)
@@ -217,7 +217,7 @@ func (r *RemoteAgentReconciler) classifyAuthError(err error) checkResult {
 	case e == nil:
 		return checkResult{}
 	case e.Kind == "": // denied egress or a bad signature: the message may quote the card
-		return checkResult{needsRetry: true, problem: &outbox.Problem{Reason: e.Reason, Message: agent.CleanLine(e.Message)}}
+		return checkResult{needsRetry: true, problem: &record.Report{Reason: e.Reason, Message: agent.CleanLine(e.Message)}}
 	}
 	isWatched := e.Kind == auth.KindConfigMap ||
 		e.Kind == auth.KindSecret && !r.Agents.UnwatchedSecrets && !errors.Is(e, auth.ErrUnreadable)

@@ -31,7 +31,6 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/agentpool"
 	"github.com/delegation-dev/delegation-operator/internal/auth"
 	"github.com/delegation-dev/delegation-operator/internal/egress"
-	"github.com/delegation-dev/delegation-operator/internal/outbox"
 	"github.com/delegation-dev/delegation-operator/test/testenv/cardtest"
 	"github.com/delegation-dev/delegation-operator/test/testenv/nameserver"
 )
@@ -600,7 +599,7 @@ func TestCardIsReadOnlyWhenItIsDue(t *testing.T) {
 		v, err := c.Agents.Connect(t.Context(), newDelegation(ra.Namespace, ""))
 		c.must(err)
 		now.Step(time.Second)
-		v.RecordContact(&outbox.Result{Exchange: ex, At: now.Now()})
+		v.RecordContact(wire.GetTask, ex)
 	}
 	reconcile("the finalizer", 0)
 	reconcile("the first examination", 1)

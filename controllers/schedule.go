@@ -27,7 +27,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/agent"
-	"github.com/delegation-dev/delegation-operator/internal/outbox"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 	"github.com/delegation-dev/delegation-operator/internal/schedule"
 )
 
@@ -146,7 +146,7 @@ func (r *ScheduleReconciler) adoptAndListRuns(
 			err = r.adoptRun(ctx, s, run)
 		}
 		if err == nil && schedule.IsRunOf(s, run) {
-			in.Runs = append(in.Runs, run)
+			in.Runs = append(in.Runs, record.Summarize(run))
 			in.Needed[run.UID], err = hasDependents(ctx, r.Client, run)
 		}
 	}
@@ -188,15 +188,14 @@ func (r *ScheduleReconciler) applyPlan(ctx context.Context, in *schedule.Input, 
 		emitEvent(r.Recorder, in.Schedule, nil, scheduleAction, e)
 	}
 	for _, run := range plan.Cancel {
-		canceled := run.DeepCopy()
+		canceled := run.Record.Delegation.DeepCopy()
 		canceled.Spec.Cancel = true
-		if err := patchWithLock(ctx, r.Client, canceled, run); client.IgnoreNotFound(err) != nil {
+		if err := patchWithLock(ctx, r.Client, canceled, run.Record.Delegation); client.IgnoreNotFound(err) != nil {
 			return err
 		}
 	}
 	for _, run := range plan.Delete {
-		unchanged := client.Preconditions{UID: &run.UID, ResourceVersion: &run.ResourceVersion}
-		if err := r.Client.Delete(ctx, run, unchanged); client.IgnoreNotFound(err) != nil {
+		if err := deleteUnchanged(ctx, r.Client, run); client.IgnoreNotFound(err) != nil {
 			return err
 		}
 	}
@@ -215,8 +214,8 @@ func (r *ScheduleReconciler) createRun(ctx context.Context, in *schedule.Input, 
 	switch {
 	case err == nil:
 		emitEvent(r.Recorder, in.Schedule, run, scheduleAction,
-			outbox.Event{Reason: schedule.EventRunCreated, Message: "created Delegation " + run.Name})
-		in.Runs = append(in.Runs, run)
+			record.Event{Reason: schedule.EventRunCreated, Message: "created Delegation " + run.Name})
+		in.Runs = append(in.Runs, record.Summarize(run))
 	case apierrors.IsAlreadyExists(err):
 		return r.addExistingRun(ctx, in, run)
 	case apierrors.HasStatusCause(err, corev1.NamespaceTerminatingCause):
@@ -245,7 +244,7 @@ func (r *ScheduleReconciler) addUncachedRuns(ctx context.Context, in *schedule.I
 			return false, err
 		}
 		for _, listed := range page.Items {
-			isCached := slices.ContainsFunc(cached, func(d *v1alpha1.Delegation) bool { return d.UID == listed.UID })
+			isCached := slices.ContainsFunc(cached, func(d *record.Summary) bool { return d.UID == listed.UID })
 			if isCached || !metav1.IsControlledBy(&listed, s) {
 				continue
 			}
@@ -253,7 +252,7 @@ func (r *ScheduleReconciler) addUncachedRuns(ctx context.Context, in *schedule.I
 			case err != nil:
 				return false, err
 			case run != nil:
-				in.Runs = append(in.Runs, run)
+				in.Runs = append(in.Runs, record.Summarize(run))
 			}
 		}
 		if next = page.Continue; next == "" {
@@ -269,7 +268,7 @@ func (r *ScheduleReconciler) addExistingRun(ctx context.Context, in *schedule.In
 		return client.IgnoreNotFound(err) // deleted meanwhile: plan again
 	}
 	if schedule.IsRunOf(in.Schedule, other) {
-		in.Runs = append(in.Runs, other)
+		in.Runs = append(in.Runs, record.Summarize(other))
 	}
 	in.Taken = other
 	return nil

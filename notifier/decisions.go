@@ -13,7 +13,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/outbox"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
 const (
@@ -47,7 +47,7 @@ func listDecisions(d *v1alpha1.Delegation) []event {
 			title: fmt.Sprintf("a person has resolved the message to agent %s (%s)", agent, done.Action), text: text,
 		})
 	}
-	if journal, _ := outbox.ReadJournal(d); journal.Retry.Request > 0 { // an unreadable journal is a stall
+	if journal := record.Read(d); journal.Retry.Request > 0 { // an unreadable journal is a stall
 		retry, when := journal.Retry, "at"
 		if !retry.IsRequested { // an automatic retry has followed, and the journal has only its time
 			when = "before"

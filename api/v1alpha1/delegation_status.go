@@ -177,6 +177,10 @@ type DeliveryStatus struct {
 	// have the message. It is absent before the first attempt.
 	// +optional
 	State DeliveryState `json:"state,omitempty"`
+	// waitsFor is what the Delegation waits for, if the operator's next steps depend on that. For people, the reason and
+	// the message of the condition Ready say more.
+	// +optional
+	WaitsFor WaitsFor `json:"waitsFor,omitempty"`
 	// firstAttemptTime is when the first attempt began.
 	// +optional
 	// +kubebuilder:validation:Type=string
@@ -212,6 +216,44 @@ type DeliveryStatus struct {
 	// +optional
 	Resolution *ResolutionStatus `json:"resolution,omitempty"`
 }
+
+// WaitsFor is what a Delegation waits for.
+// +kubebuilder:validation:Enum=Turn;Place;Context;Delegation;Resumption;Agent;AgentSettings;Response;Progress;Poll;OverdueTask;Cancellation;Force
+type WaitsFor string
+
+// What a message waits for before the agent has accepted it.
+const (
+	// WaitsForTurn says that the calls to the agent, or the large messages of the namespace, are at their limit.
+	WaitsForTurn WaitsFor = "Turn"
+	// WaitsForPlace says that the job is queued for one of the RemoteAgent's maxActiveTasks.
+	WaitsForPlace WaitsFor = "Place"
+	// WaitsForContext says that another task of the message's context is unfinished.
+	WaitsForContext WaitsFor = "Context"
+	// WaitsForDelegation says that another Delegation has to finish or to be sent first.
+	WaitsForDelegation WaitsFor = "Delegation"
+	// WaitsForResumption says that the job or its RemoteAgent is suspended.
+	WaitsForResumption WaitsFor = "Resumption"
+	// WaitsForAgent says that the agent can't be reached, or is busy.
+	WaitsForAgent WaitsFor = "Agent"
+	// WaitsForAgentSettings says that a person has to correct the agent's address or credentials, or the egress policy.
+	WaitsForAgentSettings WaitsFor = "AgentSettings"
+	// WaitsForResponse says that the message was sent, and that the agent takes long to respond.
+	WaitsForResponse WaitsFor = "Response"
+)
+
+// What a job with a task, or a failed job, waits for.
+const (
+	// WaitsForProgress says that the task has shown no change for an hour.
+	WaitsForProgress WaitsFor = "Progress"
+	// WaitsForPoll says that the agent has responded to the polls only with errors for five minutes.
+	WaitsForPoll WaitsFor = "Poll"
+	// WaitsForOverdueTask says that the task has passed its deadline, and that the agent can't be reached.
+	WaitsForOverdueTask WaitsFor = "OverdueTask"
+	// WaitsForCancellation says that the agent has refused to cancel the task.
+	WaitsForCancellation WaitsFor = "Cancellation"
+	// WaitsForForce says that the agent may have the message from an earlier Delegation, so that a retry needs force.
+	WaitsForForce WaitsFor = "Force"
+)
 
 // DeliveryError says why a call didn't deliver a message.
 type DeliveryError struct {

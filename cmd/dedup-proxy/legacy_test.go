@@ -201,10 +201,6 @@ func TestCopyGetsErrorOfAgentThatFailedAfterItsWork(t *testing.T) {
 	}
 }
 
-type deadline time.Time
-
-func (d deadline) Deadline() time.Time { return time.Time(d) }
-
 // The agent holds its response, which is large, until the client has left.
 func TestOperatorRecoversAbandonedLegacyCall(t *testing.T) {
 	abandoned, abandon := context.WithCancel(t.Context())
@@ -227,7 +223,7 @@ func TestOperatorRecoversAbandonedLegacyCall(t *testing.T) {
 	send := func(ctx context.Context, client *agent.Client, text string) wire.Exchange {
 		message := a2a.NewMessage(a2a.MessageRoleUser, a2a.NewTextPart(text))
 		message.ID = "m-1"
-		return client.SendMessage(ctx, deadline(time.Now().Add(patience)), &a2a.SendMessageRequest{Message: message})
+		return client.SendWithoutJournal(ctx, time.Now().Add(patience), &a2a.SendMessageRequest{Message: message})
 	}
 	client := newClient(startProxy(t, a.url))
 	send(abandoned, client, "hello")

@@ -26,6 +26,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
 	"github.com/delegation-dev/delegation-operator/internal/egress"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
 // Network is how connections are made.
@@ -99,20 +100,21 @@ func (c *Client) Close() {
 	c.calls.CloseIdleConnections()
 }
 
-// Token is the right to send one attempt, which the caller gets by writing the attempt to the journal.
-type Token interface {
-	// Deadline is when the right ends; zero if there is no right.
-	Deadline() time.Time
-}
-
 // SendMessage sends an attempt's message (A2A 1.0, section 3.1.1) and asks the agent to respond immediately. No byte is
 // sent after the attempt's deadline, and the call ends then unless its response waits for a Reservation. The request
 // isn't changed. Accepted comes with a Task or a Response.
-func (c *Client) SendMessage(ctx context.Context, token Token, req *a2a.SendMessageRequest) wire.Exchange {
-	switch {
-	case token.Deadline().IsZero():
+func (c *Client) SendMessage(ctx context.Context, token record.Token, req *a2a.SendMessageRequest) wire.Exchange {
+	if token.Deadline().IsZero() {
 		return notSent(wire.CodeNoToken, errors.New("the attempt is not in the journal"))
-	case req == nil || req.Message == nil:
+	}
+	return c.SendWithoutJournal(ctx, token.Deadline(), req)
+}
+
+// SendWithoutJournal is SendMessage for the test messages of a probe, which belong to no Delegation.
+func (c *Client) SendWithoutJournal(
+	ctx context.Context, deadline time.Time, req *a2a.SendMessageRequest,
+) wire.Exchange {
+	if req == nil || req.Message == nil {
 		return notSent(wire.CodeNoMessage, errors.New("the request holds no message"))
 	}
 	out, config := *req, ptr.Deref(req.Config, a2a.SendMessageConfig{})
@@ -122,7 +124,7 @@ func (c *Client) SendMessage(ctx context.Context, token Token, req *a2a.SendMess
 	if err != nil {
 		return judgeEncoding(err)
 	}
-	encoded.deadline, encoded.pushToken = token.Deadline(), ptr.Deref(config.PushConfig, a2a.PushConfig{}).Token
+	encoded.deadline, encoded.pushToken = deadline, ptr.Deref(config.PushConfig, a2a.PushConfig{}).Token
 	ex := c.send(ctx, encoded, func(result gjson.Result) wire.Exchange {
 		return decodeSendResult(result, req.Message.ID, string(req.Message.TaskID))
 	})

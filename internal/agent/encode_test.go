@@ -12,11 +12,11 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/message"
-	"github.com/delegation-dev/delegation-operator/internal/outbox"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
 // Agents compare the copies of a message, and an upgrade may come between two of them. If a change here or in the SDK
-// fails this test, raise outbox.LatestEncoding and add a file. Never edit the file of a released encoding.
+// fails this test, raise record.LatestEncoding and add a file. Never edit the file of a released encoding.
 func TestEncodingsNeverChange(t *testing.T) {
 	d := &v1alpha1.Delegation{}
 	if err := json.Unmarshal([]byte(`{"acceptedOutputModes": ["text/csv"], "message": {
@@ -27,8 +27,8 @@ func TestEncodingsNeverChange(t *testing.T) {
 		t.Fatal(err)
 	}
 	source := func(v1alpha1.ValueSource) (message.Value, error) { return message.Value{Content: []byte("c,d")}, nil }
-	to := outbox.Envelope{MessageID: "m-1", ContextID: "c-1", TaskID: "t-2", References: []string{"t-1"}}
-	for to.Encoding = 1; to.Encoding <= outbox.LatestEncoding; to.Encoding++ {
+	to := record.Envelope{MessageID: "m-1", ContextID: "c-1", TaskID: "t-2", References: []string{"t-1"}}
+	for to.Encoding = 1; to.Encoding <= record.LatestEncoding; to.Encoding++ {
 		m, err := message.Build(d, to, source)
 		if err != nil {
 			t.Fatal(err)

@@ -22,7 +22,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
-	"github.com/delegation-dev/delegation-operator/internal/outbox"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 	"github.com/delegation-dev/delegation-operator/test/testenv/pipe"
 )
 
@@ -171,15 +171,15 @@ func withLegacy(c *Config) { c.Interface.ProtocolVersion = "0.3" }
 
 func withGRPC(c *Config) { c.Interface.ProtocolBinding = "GRPC" }
 
-func tokenUntil(t testing.TB, deadline time.Time) outbox.Token {
+func tokenUntil(t testing.TB, deadline time.Time) record.Token {
 	t.Helper()
 	d := &v1alpha1.Delegation{}
 	d.ResourceVersion = "1"
-	attempt := outbox.Attempt{Number: 1, Holder: "test", Deadline: deadline, Body: "sha256:0"}
-	if err := outbox.WriteJournal(d, outbox.Journal{Attempt: &attempt}); err != nil {
+	attempt := record.Attempt{Number: 1, Holder: "test", Deadline: deadline, Body: "sha256:0"}
+	if err := record.WriteJournal(d, record.Journal{Attempt: &attempt}); err != nil {
 		t.Fatal(err)
 	}
-	token, err := outbox.Fence(d, "", attempt)
+	token, err := record.Fence(d, "", attempt)
 	if err != nil {
 		t.Fatal(err)
 	}

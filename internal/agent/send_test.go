@@ -22,7 +22,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
 	"github.com/delegation-dev/delegation-operator/internal/auth"
 	"github.com/delegation-dev/delegation-operator/internal/egress"
-	"github.com/delegation-dev/delegation-operator/internal/outbox"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 	"github.com/delegation-dev/delegation-operator/test/testenv/pki"
 )
 
@@ -389,7 +389,7 @@ func TestSendMessage_deadline(t *testing.T) {
 		}
 	})
 	t.Run("NotSent: there is no token", func(t *testing.T) {
-		expect(t, connect(t, silent).SendMessage(t.Context(), outbox.Token{}, newMessage("")), wire.NotSent, "NoToken")
+		expect(t, connect(t, silent).SendMessage(t.Context(), record.Token{}, newMessage("")), wire.NotSent, "NoToken")
 	})
 }
 

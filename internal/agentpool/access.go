@@ -15,7 +15,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/outbox"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
 // This file says which namespace may use which RemoteAgent.
@@ -23,7 +23,12 @@ import (
 // Find returns the RemoteAgent that a Delegation names; nil if there is none that its namespace may use. An accepted
 // task keeps its RemoteAgent: it is polled to its end, also after the permission to create tasks was withdrawn.
 func (p *Pool) Find(ctx context.Context, d *v1alpha1.Delegation) (*v1alpha1.RemoteAgent, error) {
-	key := d.AgentKey()
+	return p.find(ctx, d.AgentKey(), d.Namespace, d.Status.TaskID != "")
+}
+
+func (p *Pool) find(
+	ctx context.Context, key types.NamespacedName, namespace string, hasTask bool,
+) (*v1alpha1.RemoteAgent, error) {
 	if !p.WorksIn(key.Namespace) {
 		return nil, nil
 	}
@@ -31,18 +36,18 @@ func (p *Pool) Find(ctx context.Context, d *v1alpha1.Delegation) (*v1alpha1.Remo
 	if err := p.Client.Get(ctx, key, ra); err != nil {
 		return nil, client.IgnoreNotFound(err)
 	}
-	if d.Status.TaskID != "" {
+	if hasTask {
 		return ra, nil
 	}
-	if isAllowed, err := p.allows(ctx, ra, d.Namespace); err != nil || !isAllowed {
+	if isAllowed, err := p.allows(ctx, ra, namespace); err != nil || !isAllowed {
 		return nil, err
 	}
 	return ra, nil
 }
 
 // UsesEndpoint reports whether the current endpoint of a Delegation's RemoteAgent has the given digest.
-func (p *Pool) UsesEndpoint(ctx context.Context, d *v1alpha1.Delegation, endpoint string) (bool, error) {
-	ra, err := p.Find(ctx, d)
+func (p *Pool) UsesEndpoint(ctx context.Context, d *record.Summary, endpoint string) (bool, error) {
+	ra, err := p.find(ctx, d.Agent, d.Namespace, d.TaskID != "")
 	return ra != nil && ra.Status.Endpoint != nil && digestEndpoint(ra.Status.Endpoint) == endpoint, err
 }
 
@@ -94,7 +99,7 @@ func (p *Pool) explainNotFound(d *v1alpha1.Delegation) Agent {
 	key := d.AgentKey()
 	remedy := fmt.Sprintf("if the name is wrong, create the Delegation again after: kubectl delete delegation -n %s %s",
 		d.Namespace, d.Name)
-	v := Agent{Agent: outbox.Agent{Problem: &outbox.Problem{Reason: v1alpha1.ReasonAgentNotFound}}}
+	v := Agent{Problem: &record.Report{Reason: v1alpha1.ReasonAgentNotFound}}
 	v.Problem.Message = fmt.Sprintf(
 		"spec.agentRef: RemoteAgent %q is not in namespace %s. Create it, and the message is sent; %s",
 		key.Name, key.Namespace, remedy)

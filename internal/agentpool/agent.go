@@ -23,14 +23,17 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/agent"
+	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
 	"github.com/delegation-dev/delegation-operator/internal/agentpool/slots"
 	"github.com/delegation-dev/delegation-operator/internal/auth"
-	"github.com/delegation-dev/delegation-operator/internal/outbox"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
 // Agent is a RemoteAgent as one Delegation sees it in one reconcile.
 type Agent struct {
-	outbox.Agent
+	wire.Profile
+	// Problem is why the agent can't be used now; nil if it can.
+	Problem *record.Report
 	// UID is empty if there is no RemoteAgent that the Delegation may use.
 	UID types.UID
 	// Client is nil if the agent can't be called. Problem then says why.
@@ -77,8 +80,8 @@ func (p *Pool) connectTo(ctx context.Context, ra *v1alpha1.RemoteAgent, d *v1alp
 	isNewWork := d.Spec.Continues == nil && !controllerutil.ContainsFinalizer(d, v1alpha1.DeliveryFinalizer)
 	if ra.DeletionTimestamp != nil && isNewWork {
 		message := fmt.Sprintf("RemoteAgent %q in namespace %s is being deleted", ra.Name, ra.Namespace)
-		problem := &outbox.Problem{Reason: v1alpha1.ReasonAgentNotFound, Message: message}
-		return Agent{Agent: outbox.Agent{Problem: problem}}, nil
+		problem := &record.Report{Reason: v1alpha1.ReasonAgentNotFound, Message: message}
+		return Agent{Problem: problem}, nil
 	}
 	v := readContract(ra)
 	v.state = p.ensureState(ra)
@@ -88,13 +91,13 @@ func (p *Pool) connectTo(ctx context.Context, ra *v1alpha1.RemoteAgent, d *v1alp
 	switch {
 	case ready == nil || ra.Status.ObservedGeneration != ra.Generation:
 		message := fmt.Sprintf("RemoteAgent %q is being examined", ra.Name)
-		v.Problem = &outbox.Problem{Reason: v1alpha1.ReasonWaitingForObjects, Message: message, Transient: true}
+		v.Problem = &record.Report{Reason: v1alpha1.ReasonWaitingForObjects, Message: message, IsTransient: true}
 		return v, nil
 	case ready.Status != metav1.ConditionTrue && isDeleting && useLastClient(ra, &v):
 		return v, nil
 	case ready.Status != metav1.ConditionTrue || ra.Status.Endpoint == nil:
 		message := fmt.Sprintf("RemoteAgent %q is not ready: %s", ra.Name, ready.Message)
-		v.Problem = &outbox.Problem{Reason: v1alpha1.ReadyReason(ra.Status.Conditions), Message: message}
+		v.Problem = &record.Report{Reason: v1alpha1.ReadyReason(ra.Status.Conditions), Message: message}
 		return v, nil
 	}
 	v.Endpoint, v.Version = digestEndpoint(ra.Status.Endpoint), ra.Status.Endpoint.ProtocolVersion
@@ -111,16 +114,16 @@ func readContract(ra *v1alpha1.RemoteAgent) Agent {
 	v := Agent{
 		UID: ra.UID, generation: ra.Generation, updates: ra.Spec.Updates,
 		limits: slots.Limits{InFlight: int(delivery.MaxInFlight), PerSecond: int(delivery.RequestsPerSecond)},
-		Agent: outbox.Agent{
+		Profile: wire.Profile{
 			Lookup: contract.TaskLookup.Mode, Settle: contract.TaskLookup.Settle.Duration,
-			LookupRetention: contract.TaskLookup.Retention.Duration,
-			AttemptTimeout:  delivery.AttemptTimeout.Duration,
-			Caller:          digestCaller(ra),
-			NamesContexts:   contract.ContextID == v1alpha1.ContextIDServer,
-			MaxActiveTasks:  delivery.MaxActiveTasks, IsSuspended: ra.Spec.Suspend,
+			LookupRetention:   contract.TaskLookup.Retention.Duration,
+			AttemptTimeout:    delivery.AttemptTimeout.Duration,
+			Caller:            digestCaller(ra),
+			ChoosesContextIDs: contract.ContextID == v1alpha1.ContextIDServer,
+			MaxActiveTasks:    delivery.MaxActiveTasks, IsSuspended: ra.Spec.Suspend,
 			HasSessions:          ra.Spec.SessionHeader != "",
 			PreventsSelfApproval: ra.Spec.PreventSelfApproval,
-			IsShared:             isShared(ra), Identity: outbox.Identity(auth.Identify(ra)),
+			IsShared:             isShared(ra), Identity: wire.Identity(auth.Identify(ra)),
 		},
 	}
 	if e := ra.Status.Endpoint; e != nil && !agent.CanListTasks(*e) {
@@ -225,7 +228,7 @@ func (p *Pool) readVersions(ctx context.Context, ra *v1alpha1.RemoteAgent, refs 
 }
 
 // RecheckAfter is how soon to recheck a problem that may be about a Secret; zero if changes of Secrets are watched.
-func (p *Pool) RecheckAfter(problem *outbox.Problem) time.Duration {
+func (p *Pool) RecheckAfter(problem *record.Report) time.Duration {
 	if problem == nil || !p.UnwatchedSecrets {
 		return 0
 	}
@@ -233,9 +236,9 @@ func (p *Pool) RecheckAfter(problem *outbox.Problem) time.Duration {
 }
 
 // ExplainAuth returns the problem with credentials or egress that an error is about; nil for a temporary error.
-func ExplainAuth(err error) *outbox.Problem {
+func ExplainAuth(err error) *record.Report {
 	if e := auth.FindError(err); e != nil {
-		return &outbox.Problem{Reason: e.Reason, Message: e.Message}
+		return &record.Report{Reason: e.Reason, Message: e.Message}
 	}
 	return nil
 }
@@ -269,13 +272,13 @@ func digestCaller(ra *v1alpha1.RemoteAgent) string {
 
 // findMissingExtension returns a problem if a message lacks an extension that the agent requires. It doesn't check a
 // message that may have been sent already, because the operator has to find that message's task.
-func findMissingExtension(ra *v1alpha1.RemoteAgent, d *v1alpha1.Delegation) *outbox.Problem {
+func findMissingExtension(ra *v1alpha1.RemoteAgent, d *v1alpha1.Delegation) *record.Report {
 	if ra.Status.Card == nil || controllerutil.ContainsFinalizer(d, v1alpha1.DeliveryFinalizer) {
 		return nil
 	}
 	for _, uri := range ra.Status.Card.RequiredExtensions {
 		if !slices.Contains(d.Spec.Message.Extensions, uri) {
-			return &outbox.Problem{Reason: v1alpha1.ReasonInvalidSpec, Message: fmt.Sprintf(
+			return &record.Report{Reason: v1alpha1.ReasonInvalidSpec, Message: fmt.Sprintf(
 				"the agent requires the protocol extension %s, and spec.message.extensions doesn't list it: "+
 					"kubectl delete delegation -n %s %s, and create it again with the extension", uri, d.Namespace, d.Name)}
 		}

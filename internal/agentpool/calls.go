@@ -16,7 +16,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
 	"github.com/delegation-dev/delegation-operator/internal/agentpool/polls"
 	"github.com/delegation-dev/delegation-operator/internal/agentpool/slots"
-	"github.com/delegation-dev/delegation-operator/internal/outbox"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
 // TaskCallTimeout bounds a call that sends no message, with all its pages.
@@ -55,7 +55,7 @@ func (a *Agent) TrackTask(d *v1alpha1.Delegation) time.Time {
 // SendMessage sends the message of a journalled attempt, with the address for push notifications if there is one. An
 // agent that refuses the address has not acted on the message, so it gets the message without, in the same attempt.
 func (a *Agent) SendMessage(
-	ctx context.Context, d *v1alpha1.Delegation, token outbox.Token, request *a2a.SendMessageRequest,
+	ctx context.Context, d *v1alpha1.Delegation, token record.Token, request *a2a.SendMessageRequest,
 ) wire.Exchange {
 	if offer := a.findPushOffer(d); offer != nil {
 		ex := a.Client.SendMessage(ctx, token, withPush(request, offer))

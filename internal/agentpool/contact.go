@@ -14,7 +14,6 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
 	"github.com/delegation-dev/delegation-operator/internal/kube/conditions"
-	"github.com/delegation-dev/delegation-operator/internal/outbox"
 )
 
 // contactDelay batches the results of calls into one status update, so that an agent that fails every other call causes
@@ -52,7 +51,7 @@ func (p *Pool) LastContact(ra *v1alpha1.RemoteAgent) Contact {
 }
 
 // RecordContact records whether a call reached the agent and was authenticated, and enqueues the RemoteAgent.
-func (a *Agent) RecordContact(result *outbox.Result) {
+func (a *Agent) RecordContact(operation wire.Operation, result wire.Exchange) {
 	defer a.pool.EnqueueAgent(a.state.name, contactDelay)
 	a.state.mu.Lock()
 	defer a.state.mu.Unlock()
@@ -60,18 +59,18 @@ func (a *Agent) RecordContact(result *outbox.Result) {
 	if c.generation < a.generation {
 		*c = Contact{generation: a.generation}
 	}
-	w := conditions.Writer{Conditions: &c.Conditions, Generation: c.generation, Now: result.At}
+	w := conditions.Writer{Conditions: &c.Conditions, Generation: c.generation, Now: a.pool.Clock.Now()}
 	switch {
 	case c.generation != a.generation: // the call went to an earlier address
 	case result.Code == wire.CodeProxyFailed: // the detail is the manager's own text, with the remedy
 		w.Set(v1alpha1.ConditionReachable, metav1.ConditionFalse, v1alpha1.ReasonAgentUnreachable,
-			fmt.Sprintf("%s failed (%s): %s", result.Operation, result.Code, result.Detail))
+			fmt.Sprintf("%s failed (%s): %s", operation, result.Code, result.Detail))
 	case result.IsUnreachable():
 		// The agent's own words are left out, since they may be about another namespace's message.
 		w.Set(v1alpha1.ConditionReachable, metav1.ConditionFalse, v1alpha1.ReasonAgentUnreachable, fmt.Sprintf(
-			"%s failed (%s). Check that the agent runs at status.endpoint.url", result.Operation, result.Code))
+			"%s failed (%s). Check that the agent runs at status.endpoint.url", operation, result.Code))
 		if result.Code == wire.CodeEgressDenied {
-			c.LastDenial = result.At
+			c.LastDenial = w.Now
 		}
 	case result.Outcome == wire.Unauthorized:
 		c.recordResponse(w)
@@ -79,17 +78,17 @@ func (a *Agent) RecordContact(result *outbox.Result) {
 			"the agent doesn't accept the operator's credentials. Correct spec.authentication or its Secret")
 	case result.Outcome == wire.Accepted, result.Outcome == wire.Absent:
 		c.recordResponse(w)
-		c.recordListing(result)
+		c.recordListing(operation, result)
 		w.Set(v1alpha1.ConditionAuthenticated, metav1.ConditionTrue, v1alpha1.ReasonAsExpected, "")
 	case result.IsErrorResponse(), result.Code == wire.CodeTooManyRequests:
 		c.recordResponse(w)
-		c.recordListing(result)
+		c.recordListing(operation, result)
 	}
 }
 
-func (c *Contact) recordListing(result *outbox.Result) {
+func (c *Contact) recordListing(operation wire.Operation, result wire.Exchange) {
 	switch {
-	case result.Operation != outbox.ListTasks && result.Operation != outbox.ListContext:
+	case operation != wire.ListTasks && operation != wire.ListContext:
 	case result.Code == wire.CodeLookupUnsupported:
 		c.ListsTasks = new(false)
 	case result.Outcome == wire.Accepted, result.Outcome == wire.Absent:

@@ -16,7 +16,7 @@ import (
 	apiextensionsv1 "k8s.io/apiextensions-apiserver/pkg/apis/apiextensions/v1"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/outbox"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
 // errSource is what a source fails with.
@@ -63,7 +63,7 @@ func (c contents) read(v v1alpha1.ValueSource) (Value, error) {
 // built fails the test where the message can't be built.
 func built(t *testing.T, d *v1alpha1.Delegation, c contents) *Message {
 	t.Helper()
-	m, err := Build(d, outbox.Envelope{MessageID: "m-71", ContextID: "c-recon-09"}, c.read)
+	m, err := Build(d, record.Envelope{MessageID: "m-71", ContextID: "c-recon-09"}, c.read)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -221,7 +221,7 @@ func TestNumbersThatTheAPIServerRounds(t *testing.T) {
 	}
 	for _, c := range cases {
 		t.Run(c.name, func(t *testing.T) {
-			_, err := Build(delegation(data(c.data)), outbox.Envelope{}, nil)
+			_, err := Build(delegation(data(c.data)), record.Envelope{}, nil)
 			if c.place == "" && err == nil {
 				return
 			}
@@ -263,7 +263,7 @@ func TestBuildFails(t *testing.T) {
 	}
 	for _, c := range cases {
 		t.Run(c.name, func(t *testing.T) {
-			m, err := Build(c.d, outbox.Envelope{MessageID: "m-71", ContextID: "c-recon-09"}, big.read)
+			m, err := Build(c.d, record.Envelope{MessageID: "m-71", ContextID: "c-recon-09"}, big.read)
 			if m != nil || !errors.Is(err, c.is) {
 				t.Fatalf("%v, want %v", err, c.is)
 			}
@@ -280,7 +280,7 @@ func TestBuildFails(t *testing.T) {
 }
 
 func TestInvalidDataKeepsItsCause(t *testing.T) {
-	_, err := Build(delegation(data(`{"a":1`)), outbox.Envelope{MessageID: "m-71", ContextID: "c-recon-09"}, nil)
+	_, err := Build(delegation(data(`{"a":1`)), record.Envelope{MessageID: "m-71", ContextID: "c-recon-09"}, nil)
 	if !errors.Is(err, ErrInvalid) || !errors.Is(err, io.ErrUnexpectedEOF) {
 		t.Errorf("error %v, want %v and %v", err, ErrInvalid, io.ErrUnexpectedEOF)
 	}
@@ -309,7 +309,7 @@ func TestBuildDoesNotModifyItsInput(t *testing.T) {
 func TestBuildPassesValueFromToTheSource(t *testing.T) {
 	var asked []v1alpha1.ValueSource
 	part := fromConfigMap("ledger", "september.csv")
-	_, err := Build(delegation(text("a"), part), outbox.Envelope{MessageID: "m-71", ContextID: "c-recon-09"}, func(v v1alpha1.ValueSource) (Value, error) {
+	_, err := Build(delegation(text("a"), part), record.Envelope{MessageID: "m-71", ContextID: "c-recon-09"}, func(v v1alpha1.ValueSource) (Value, error) {
 		asked = append(asked, v)
 		return Value{}, nil
 	})

@@ -12,7 +12,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
-	"github.com/delegation-dev/delegation-operator/internal/outbox"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
 func fromSecret(key string) v1alpha1.Part {
@@ -65,7 +65,7 @@ func TestInputsDigestLeavesOutSecrets(t *testing.T) {
 
 func TestInputsDigestLeavesOutTheQueryOfALink(t *testing.T) {
 	digest := func(link string) string {
-		m, err := Build(delegation(source("report")), outbox.Envelope{},
+		m, err := Build(delegation(source("report")), record.Envelope{},
 			func(v1alpha1.ValueSource) (Value, error) { return Value{URL: link}, nil })
 		if err != nil {
 			t.Fatal(err)
@@ -84,7 +84,7 @@ func TestUsersCannotSetTheOperatorsMetadata(t *testing.T) {
 	for _, key := range []string{v1alpha1.MessageDigestMetadataKey, v1alpha1.InputsDigestMetadataKey} {
 		d := delegation(text("a"))
 		d.Spec.Message.Metadata = object(fmt.Sprintf(`{%q: "forged"}`, key))
-		if _, err := Build(d, outbox.Envelope{}, nil); !errors.Is(err, ErrInvalid) || !strings.Contains(err.Error(), key) {
+		if _, err := Build(d, record.Envelope{}, nil); !errors.Is(err, ErrInvalid) || !strings.Contains(err.Error(), key) {
 			t.Errorf("%s: the error is %v, want one that names the key", key, err)
 		}
 	}
@@ -92,7 +92,7 @@ func TestUsersCannotSetTheOperatorsMetadata(t *testing.T) {
 
 func TestBodyDigestNeedsTheKeyOfASecret(t *testing.T) {
 	digest := func(pin, key string) string {
-		m, err := Build(delegation(fromSecret("pin")), outbox.Envelope{}, func(v1alpha1.ValueSource) (Value, error) {
+		m, err := Build(delegation(fromSecret("pin")), record.Envelope{}, func(v1alpha1.ValueSource) (Value, error) {
 			return Value{Content: []byte(pin), DigestKey: []byte(key)}, nil
 		})
 		if err != nil {

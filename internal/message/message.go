@@ -23,7 +23,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
-	"github.com/delegation-dev/delegation-operator/internal/outbox"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
 // MaxBytes limits the content of a message, including parts from ConfigMaps and Secrets.
@@ -77,8 +77,8 @@ type Message struct {
 }
 
 // Build makes the message of d in its envelope. It wraps an error of source with the path of the part.
-// A change of the message has to depend on to.Encoding; see outbox.LatestEncoding.
-func Build(d *v1alpha1.Delegation, to outbox.Envelope, source Source) (*Message, error) {
+// A change of the message has to depend on to.Encoding; see record.LatestEncoding.
+func Build(d *v1alpha1.Delegation, to record.Envelope, source Source) (*Message, error) {
 	m := &a2a.Message{
 		ID: to.MessageID, ContextID: to.ContextID, TaskID: a2a.TaskID(to.TaskID),
 		Role: a2a.MessageRoleUser, Extensions: d.Spec.Message.Extensions,

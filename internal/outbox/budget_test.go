@@ -9,11 +9,12 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
 func TestMessageIsBuiltOnlyWhenNothingElseHoldsItBack(t *testing.T) {
 	unusable := withGeneratedID()
-	unusable.Agent.Problem = &Problem{Reason: v1alpha1.ReasonAgentNotFound, Message: "create it"}
+	unusable.Agent.Problem = &record.Report{Reason: v1alpha1.ReasonAgentNotFound, Message: "create it"}
 	for name, c := range map[string]struct {
 		world   *world
 		isBuilt bool
@@ -25,12 +26,12 @@ func TestMessageIsBuiltOnlyWhenNothingElseHoldsItBack(t *testing.T) {
 		"a message before its lookup":          {newWorld(), false},
 		"a message during its backoff":         {withGeneratedID().sendNext(wire.NotSent).advance(), false},
 		"a message after its backoff":          {withGeneratedID().sendNext(wire.NotSent).advance().at(time.Minute), true},
-		"a message whose task has been found":  {newWorld().task(ListTasks, "t-5a", v1alpha1.TaskStateWorking, start), true},
+		"a message whose task has been found":  {newWorld().task(wire.ListTasks, "t-5a", v1alpha1.TaskStateWorking, start), true},
 		"a message whose task is being polled": {newWorld().bound(v1alpha1.TaskStateWorking), false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			c.world.Body = Body{IsMissing: true}
-			step, _, _ := takeSteps(t, c.world.State)
+			step, _, _ := takeSteps(t, c.world.state())
 			if _, isBuilt := step.(BuildMessage); isBuilt != c.isBuilt {
 				t.Errorf("the next step is %T; want BuildMessage: %t", step, c.isBuilt)
 			}
@@ -45,8 +46,8 @@ func TestLongWaitForASlotIsReportedOnce(t *testing.T) {
 		return w
 	}
 	runRows(t,
-		row{name: "a short wait causes no write", world: queued(time.Second), want: Call{Operation: SendMessage}},
-		row{name: "a long wait has a condition", world: queued(time.Minute), want: Call{Operation: SendMessage}, writes: 1,
+		row{name: "a short wait causes no write", world: queued(time.Second), want: Call{Operation: wire.SendMessage}},
+		row{name: "a long wait has a condition", world: queued(time.Minute), want: Call{Operation: wire.SendMessage}, writes: 1,
 			phase: v1alpha1.PhasePending, reason: v1alpha1.ReasonAgentBusy, message: "waits for its turn"},
 	)
 }
@@ -80,7 +81,7 @@ func TestResponseBeyondTheBudgetKeepsItsTask(t *testing.T) {
 		"the response to a reply keeps the task's end": {true, v1alpha1.TaskStateCompleted},
 	} {
 		t.Run(name, func(t *testing.T) {
-			r := Result{Exchange: wire.Exchange{Outcome: wire.Accepted, Task: taskIn(v1alpha1.TaskStateCompleted)}}
+			r := CallResult{Exchange: wire.Exchange{Outcome: wire.Accepted, Task: taskIn(v1alpha1.TaskStateCompleted)}}
 			r.Task.Artifacts = []wire.Artifact{{Parts: []wire.ArtifactPart{{Content: make([]byte, 1<<20)}}}}
 			r.DropContent(c.isReply)
 			if r.Task.ID == "" || r.Task.State != c.state || !r.IsContentLost || r.Size() > 4096 {

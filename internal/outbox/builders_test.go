@@ -12,6 +12,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
 // start is when the first attempt of every case begins. It has nanoseconds on purpose: the API server drops them, and
@@ -28,9 +29,56 @@ const (
 
 // world builds the state of one decision.
 type world struct {
-	State
+	ownState
+	Related relatedObjects
 	// Result is the latest call.
-	Result *Result
+	Result *CallResult
+}
+
+// ownState is a State whose field Related isn't set.
+type ownState = State
+
+// state returns the input of Next.
+func (w *world) state() State {
+	s := w.ownState
+	s.Related = w.Related.summarize()
+	return s
+}
+
+// relatedObjects is Related with whole Delegations, which a test can edit.
+type relatedObjects struct {
+	Job, Replier                                                    *v1alpha1.Delegation
+	Refined, Replies, SameMessage, SameContext, InContext, SameTask []*v1alpha1.Delegation
+	IsReplySending, HasDependents                                   bool
+}
+
+func (o relatedObjects) summarize() Related {
+	return Related{
+		Targets: record.Targets{Job: record.Summarize(o.Job), Refined: summarize(o.Refined...)},
+		Replier: record.Summarize(o.Replier), Replies: summarize(o.Replies...), IsReplySending: o.IsReplySending,
+		SameMessage: summarize(o.SameMessage...), SameContext: summarize(o.SameContext...),
+		InContext: summarize(o.InContext...), SameTask: summarize(o.SameTask...), HasDependents: o.HasDependents,
+	}
+}
+
+func summarize(delegations ...*v1alpha1.Delegation) (summaries []*record.Summary) {
+	for _, d := range delegations {
+		summaries = append(summaries, record.Summarize(d))
+	}
+	return summaries
+}
+
+func address(d *v1alpha1.Delegation, related relatedObjects, agentChoosesContextIDs bool) record.Envelope {
+	return record.Read(d).Address(related.summarize().Targets, agentChoosesContextIDs)
+}
+
+// readJournal returns the journal without an attempt that the record has rebuilt.
+func readJournal(d *v1alpha1.Delegation) (record.Journal, error) {
+	r := record.Read(d)
+	if r.IsRebuilt {
+		r.Attempt = nil
+	}
+	return r.Journal, r.JournalError
 }
 
 // newWorld has a job with a messageId from the manifest, which was created while this process ran.
@@ -39,12 +87,12 @@ func newWorld() *world {
 		ObjectMeta: metav1.ObjectMeta{Namespace: "books", Name: "reconcile", UID: "uid-1", Generation: 1, CreationTimestamp: *stampTime(start.Add(-time.Hour))},
 		Spec:       v1alpha1.DelegationSpec{MessageID: "m-71", JobSpec: v1alpha1.JobSpec{ContextID: "c-recon-09"}},
 	}
-	w := &world{State: State{
+	w := &world{ownState: State{
 		Now: start, Self: self, Started: start.Add(-2 * time.Hour), Delegation: d, Body: Body{Digest: digest}, NextPoll: start.AddDate(1, 0, 0),
-		Agent: Agent{
+		Agent: Agent{Profile: wire.Profile{
 			Endpoint: "endpoint-1", Lookup: v1alpha1.LookupBestEffort, Settle: settle, AttemptTimeout: timeout,
 			LookupRetention: retention,
-		},
+		}},
 	}}
 	return w.contextFree()
 }
@@ -68,34 +116,34 @@ func (w *world) at(after time.Duration) *world {
 func (w *world) journalled(n int32) *world { return w.journalledBy(self, n) }
 
 func (w *world) journalledBy(holder string, n int32) *world {
-	a := Attempt{
+	a := record.Attempt{
 		Number: n, Holder: holder, First: start, Started: start, Deadline: start.Add(timeout),
 		Endpoint: "endpoint-1", Body: digest, Object: w.Delegation.UID, Contract: w.promise(),
 	}
 	if job := w.Related.Job; job != nil {
 		a.Task = job.Status.TaskID
-		delete(w.Calls, CallKey{GetTask, a.Task})
+		delete(w.Calls, CallKey{wire.GetTask, a.Task})
 	}
-	journal, _ := ReadJournal(w.Delegation)
-	mustWriteJournal(w.Delegation, Journal{Attempt: &a, Retry: journal.Retry})
+	journal, _ := readJournal(w.Delegation)
+	mustWriteJournal(w.Delegation, record.Journal{Attempt: &a, Retry: journal.Retry})
 	w.Delegation.Finalizers = []string{v1alpha1.DeliveryFinalizer}
 	return w
 }
 
 // promise returns what the agent promises about an attempt that begins at start.
-func (w *world) promise() Contract {
+func (w *world) promise() record.Contract {
 	return (&decision{State: State{Now: start, Agent: w.Agent}}).readContract()
 }
 
-func mustWriteJournal(d *v1alpha1.Delegation, j Journal) {
-	if err := WriteJournal(d, j); err != nil {
+func mustWriteJournal(d *v1alpha1.Delegation, j record.Journal) {
+	if err := record.WriteJournal(d, j); err != nil {
 		panic(err)
 	}
 }
 
 // editAttempt changes the attempt in the journal of d.
-func editAttempt(d *v1alpha1.Delegation, change func(*Attempt)) {
-	journal, err := ReadJournal(d)
+func editAttempt(d *v1alpha1.Delegation, change func(*record.Attempt)) {
+	journal, err := readJournal(d)
 	if err != nil {
 		panic(err)
 	}
@@ -107,7 +155,7 @@ func editAttempt(d *v1alpha1.Delegation, change func(*Attempt)) {
 func (w *world) recorded(n int32, outcome wire.Outcome) *world {
 	w.journalled(n)
 	now := w.Now
-	w.result(SendMessage, outcome)
+	w.result(wire.SendMessage, outcome)
 	w.attempt(n)
 	w.write()
 	w.Calls, w.Now = nil, now
@@ -122,26 +170,26 @@ func (w *world) add(key CallKey, ex wire.Exchange) *world {
 	if w.Calls == nil {
 		w.Calls = Calls{}
 	}
-	w.Result = &Result{Exchange: ex, Started: w.Now, Endpoint: w.Agent.Endpoint}
+	w.Result = &CallResult{Exchange: ex, Started: w.Now, Endpoint: w.Agent.Endpoint}
 	w.Calls.Add(key, w.Result, w.Now)
 	return w
 }
 
 // contextFree adds a listing that shows no unfinished task in the context.
 func (w *world) contextFree() *world {
-	return w.add(CallKey{Operation: ListContext}, wire.Exchange{Outcome: wire.Absent})
+	return w.add(CallKey{Operation: wire.ListContext}, wire.Exchange{Outcome: wire.Absent})
 }
 
 // notFound adds a lookup that hasn't found the message, in a context that is free.
 func (w *world) notFound() *world {
 	w.contextFree()
-	return w.add(CallKey{Operation: ListTasks}, wire.Exchange{Outcome: wire.Absent})
+	return w.add(CallKey{Operation: wire.ListTasks}, wire.Exchange{Outcome: wire.Absent})
 }
 
 // verified adds the poll that a reply makes before an attempt. It shows nothing that the job's status lacks.
 func (w *world) verified() *world {
-	task := &wire.Task{ID: Address(w.Delegation, w.Related, false).TaskID, State: v1alpha1.TaskStateInputRequired}
-	return w.add(CallKey{GetTask, task.ID}, wire.Exchange{Outcome: wire.Accepted, Task: task})
+	task := &wire.Task{ID: address(w.Delegation, w.Related, false).TaskID, State: v1alpha1.TaskStateInputRequired}
+	return w.add(CallKey{wire.GetTask, task.ID}, wire.Exchange{Outcome: wire.Accepted, Task: task})
 }
 
 // restarted is the world of a process that has just started.
@@ -153,7 +201,7 @@ func (w *world) restarted() *world {
 // bound gives the Delegation a task in a state.
 func (w *world) bound(state v1alpha1.TaskState) *world {
 	w.journalled(1)
-	w.task(SendMessage, "t-5a", state, start)
+	w.task(wire.SendMessage, "t-5a", state, start)
 	w.write()
 	w.Calls = nil
 	return w
@@ -161,7 +209,7 @@ func (w *world) bound(state v1alpha1.TaskState) *world {
 
 // write applies the Update that is the next step.
 func (w *world) write() {
-	update, ok := Next(w.State).(Update)
+	update, ok := Next(w.state()).(Update)
 	if !ok {
 		panic("the next step is no Update")
 	}
@@ -172,7 +220,7 @@ func (w *world) write() {
 func applyUpdate(d *v1alpha1.Delegation, update Update) {
 	if update.Journal != nil {
 		mustWriteJournal(d, *update.Journal)
-		if _, err := ReadJournal(d); err != nil {
+		if _, err := readJournal(d); err != nil {
 			panic(err)
 		}
 	}
@@ -182,7 +230,7 @@ func applyUpdate(d *v1alpha1.Delegation, update Update) {
 // advance carries out each write that is next: to the status, to the job's status and to the journal's retry.
 func (w *world) advance() *world {
 	for range 8 {
-		switch step := Next(w.State).(type) {
+		switch step := Next(w.state()).(type) {
 		case Update:
 			applyUpdate(w.Delegation, step)
 			if step.WritesOutcome {
@@ -201,16 +249,16 @@ func (w *world) advance() *world {
 }
 
 // result makes a call the only one that was made. CancelTask and GetTask are about task t-5a.
-func (w *world) result(operation Operation, outcome wire.Outcome) *world {
-	r := &Result{Operation: operation, Started: w.Now, At: w.Now, Since: w.Now, Exchange: wire.Exchange{Outcome: outcome}}
+func (w *world) result(operation wire.Operation, outcome wire.Outcome) *world {
+	r := &CallResult{Operation: operation, Started: w.Now, At: w.Now, Since: w.Now, Exchange: wire.Exchange{Outcome: outcome}}
 	if outcome != wire.Accepted {
 		r.Code, r.Detail = string(outcome)+"Reason", "the detail"
 	}
 	key := CallKey{Operation: operation}
 	switch operation {
-	case SendMessage:
-		r.Attempt = Attempt{Number: 1, Started: start}
-	case GetTask, CancelTask:
+	case wire.SendMessage:
+		r.Attempt = record.Attempt{Number: 1, Started: start}
+	case wire.GetTask, wire.CancelTask:
 		key.TaskID = "t-5a"
 	}
 	w.Calls = nil
@@ -231,7 +279,7 @@ func (w *world) about(task string) *world {
 	return w
 }
 
-func (w *world) task(operation Operation, id string, state v1alpha1.TaskState, at time.Time) *world {
+func (w *world) task(operation wire.Operation, id string, state v1alpha1.TaskState, at time.Time) *world {
 	w.result(operation, wire.Accepted)
 	w.Result.Task = &wire.Task{ID: id, ContextID: "c-recon-09", State: state, Timestamp: at}
 	return w
@@ -265,7 +313,7 @@ func takeSteps(t *testing.T, s State) (Step, v1alpha1.DelegationStatus, int) {
 func withoutSend(c Calls) Calls {
 	kept := Calls{}
 	for key, r := range c {
-		if key.Operation != SendMessage {
+		if key.Operation != wire.SendMessage {
 			kept[key] = r
 		}
 	}
@@ -304,7 +352,7 @@ func (w *world) code(code wire.Code) *world {
 
 // withAgentProblem has a RemoteAgent that must not be called.
 func (w *world) withAgentProblem() *world {
-	w.Agent.Problem = &Problem{Reason: v1alpha1.ReasonAgentUnreachable, Message: "correct it"}
+	w.Agent.Problem = &record.Report{Reason: v1alpha1.ReasonAgentUnreachable, Message: "correct it"}
 	return w
 }
 

@@ -10,31 +10,15 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
-// Operation is an A2A operation that the operator calls (A2A 1.0, section 3.1).
-type Operation string
-
-// The operations.
-const (
-	SendMessage Operation = "SendMessage"
-	ListTasks   Operation = "ListTasks"
-	GetTask     Operation = "GetTask"
-	CancelTask  Operation = "CancelTask"
-	// SearchTask isn't an operation of A2A. It is a GetTask whose outcome is Absent unless the task's history has the
-	// message that the Query names.
-	SearchTask Operation = "SearchTask"
-	// ListContext isn't an operation of A2A. It is a ListTasks whose outcome is Absent unless the Query's context has an
-	// unfinished task. The result's Others has the id of that task.
-	ListContext Operation = "ListContext"
-)
-
-// Result is the outcome of a call that this process made for a Delegation.
-type Result struct {
-	Operation Operation
+// CallResult is the outcome of a call that this process made for a Delegation.
+type CallResult struct {
+	Operation wire.Operation
 	wire.Exchange
 	// Attempt is the journal's record of a SendMessage call. It is also set if writing that record failed.
-	Attempt Attempt
+	Attempt record.Attempt
 	// Endpoint is the digest of the endpoint that was called, and Credentials the version of the call's credentials.
 	Endpoint, Credentials string
 	// Started and At are when the call began and ended.
@@ -80,7 +64,7 @@ func summarizeTask(t *wire.Task) taskSummary {
 // DropContent frees the memory of a response that the caller can't keep until it is stored. It keeps the ids that prove
 // the acceptance. Later polls fetch the task's state and results again. If the response to a reply shows that the task
 // has ended, that state is kept too.
-func (r *Result) DropContent(isReply bool) {
+func (r *CallResult) DropContent(isReply bool) {
 	t := r.Task
 	r.ResponseParts, r.IsContentLost = nil, r.hasResults()
 	if t == nil {
@@ -96,18 +80,20 @@ func (r *Result) DropContent(isReply bool) {
 }
 
 // hasResults reports whether the response has, or had, results that don't belong to a question.
-func (r *Result) hasResults() bool {
+func (r *CallResult) hasResults() bool {
 	return r.IsContentLost || r.Response != nil ||
 		(r.Task != nil && len(r.Task.Artifacts) > 0 && !r.Task.State.Interrupted())
 }
 
 // isConclusive reports whether a lookup or a poll showed what the agent has.
-func (r *Result) isConclusive() bool { return r.Outcome == wire.Accepted || r.Outcome == wire.Absent }
+func (r *CallResult) isConclusive() bool {
+	return r.Outcome == wire.Accepted || r.Outcome == wire.Absent
+}
 
 // isDefiniteResponse reports whether the agent has given a definite response, so that the call needn't be repeated. A
 // response with somebody else's task under the same id is only definite after taskLostAfter, as in polls, because each
 // replica of an agent may have its own task with that id.
-func (r *Result) isDefiniteResponse() bool {
+func (r *CallResult) isDefiniteResponse() bool {
 	if r.Code == wire.CodeForeignTask && r.At.Sub(r.Since) < taskLostAfter {
 		return false
 	}
@@ -117,25 +103,25 @@ func (r *Result) isDefiniteResponse() bool {
 // Calls has the latest result of each call that this process made for a Delegation.
 //
 // A result shows the agent's task only in the pass that made the call. It is empty after a restart, which costs a call.
-type Calls map[CallKey]*Result
+type Calls map[CallKey]*CallResult
 
 // CallKey identifies a call by the Operation and the TaskID of its Call.
 type CallKey struct {
-	Operation Operation
+	Operation wire.Operation
 	TaskID    string
 }
 
 func (k CallKey) isLookup() bool {
-	return k.Operation == ListTasks || k.Operation == SearchTask || k.Operation == ListContext
+	return k.Operation == wire.ListTasks || k.Operation == wire.SearchTask || k.Operation == wire.ListContext
 }
 
 // Add stores the result of a call that ended at the given time. It sets the fields that compare r with the previous
 // result of the same call.
-func (c Calls) Add(key CallKey, r *Result, at time.Time) {
+func (c Calls) Add(key CallKey, r *CallResult, at time.Time) {
 	r.Operation, r.At, r.Since = key.Operation, at, at
 	last := c[key]
 	if last == nil || last.Endpoint != r.Endpoint {
-		last = &Result{}
+		last = &CallResult{}
 	}
 	if last.Outcome == r.Outcome {
 		r.Since = last.Since
@@ -179,9 +165,9 @@ func (c Calls) HasPayload() bool {
 
 // DropSnapshots is like DropPayload, but keeps the response to SendMessage. Call it before deciding again after a
 // failed write: a poll may be older than the newer version of the Delegation, and must not overwrite it.
-func (c Calls) DropSnapshots() { c.dropPayloadExcept(SendMessage) }
+func (c Calls) DropSnapshots() { c.dropPayloadExcept(wire.SendMessage) }
 
-func (c Calls) dropPayloadExcept(operation Operation) {
+func (c Calls) dropPayloadExcept(operation wire.Operation) {
 	for key, r := range c {
 		if key.Operation == operation {
 			r.StoreError = "" // the next decision tries again
@@ -196,4 +182,48 @@ func (c Calls) dropPayloadExcept(operation Operation) {
 		kept.StoreError = ""
 		c[key] = &kept
 	}
+}
+
+// pace returns when a call has to be made again after a result; zero if the result stays good.
+type pace func(*CallResult) time.Time
+
+// freshResult is a result that is recent enough for the question that was asked.
+type freshResult struct {
+	*CallResult
+	// untilNext is the wait for the next call.
+	untilNext Wait
+}
+
+// ask returns a fresh result of a call, or else the step that gets one: the call, or the wait for it. A result that has
+// to be repeated is only returned in the pass that made the call, so it is written to the status only once.
+func (dec *decision) ask(call Call, again pace) (freshResult, Step) {
+	r := dec.Calls[call.Key()]
+	if r == nil {
+		return freshResult{}, call
+	}
+	due := again(r)
+	wait := Wait{Until: earliest(due, call.Until)}
+	switch {
+	case dec.hasPassed(due):
+		return freshResult{}, call
+	case !due.IsZero() && r.isFromEarlierPass:
+		return freshResult{}, wait
+	}
+	return freshResult{r, wait}, nil
+}
+
+// inEachPass is the pace of a call whose result is only good in the pass that made it.
+func (dec *decision) inEachPass(r *CallResult) time.Time {
+	if r.isFromEarlierPass {
+		return dec.Now
+	}
+	return time.Time{}
+}
+
+// withGrowingPauses is the pace of a call that is repeated until its outcome changes.
+func withGrowingPauses(r *CallResult) time.Time { return r.At.Add(lookupInterval(r.At.Sub(r.Since))) }
+
+// afterFailure is withGrowingPauses for a failed call. The agent may have asked for a longer pause.
+func afterFailure(r *CallResult) time.Time {
+	return latest(withGrowingPauses(r), r.At.Add(min(r.RetryAfter, maxRetryAfter)))
 }

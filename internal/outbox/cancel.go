@@ -9,10 +9,11 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
-// This file cancels tasks: because of spec.cancel, because spec.activeDeadlineSeconds has passed, or because a task is
-// a duplicate. deletion.go cancels the task of a deleted Delegation.
+// This file cancels tasks: because of spec.cancel, or because spec.activeDeadlineSeconds has passed.
+// deletion.go cancels the task of a deleted job, and duplicates.go the tasks that the agent shouldn't have made.
 
 const (
 	// cancelInterval is the time between two requests to cancel a task.
@@ -23,12 +24,12 @@ const (
 
 // cancelTask asks the agent to cancel the task if the spec or the deadline says so, until it responds. It returns nil
 // if nothing is to be done now.
-func (dec *decision) cancelTask() Step {
+func (dec jobDecision) cancelTask() Step {
 	if (!dec.spec.Cancel && !dec.isOverdue()) || dec.hasCancelResponse() {
 		return nil
 	}
-	call := Call{Operation: CancelTask, TaskID: dec.status.TaskID, Until: dec.nextDeadline()}
-	r, poll := dec.Calls[call.Key()], dec.Calls[CallKey{GetTask, dec.status.TaskID}]
+	call := Call{Operation: wire.CancelTask, TaskID: dec.status.TaskID, Until: dec.nextDeadline()}
+	r, poll := dec.Calls[call.Key()], dec.Calls[CallKey{wire.GetTask, dec.status.TaskID}]
 	s := dec.newDraft()
 	switch {
 	case r == nil && poll != nil && poll.Outcome == wire.Absent:
@@ -55,19 +56,19 @@ func (dec *decision) cancelTask() Step {
 	return dec.updateStatus(s, nil)
 }
 
-func (dec *decision) hasCancelResponse() bool {
+func (dec jobDecision) hasCancelResponse() bool {
 	return dec.status.Delivery.Cancellation == v1alpha1.CancellationAccepted ||
 		dec.status.Delivery.Cancellation == v1alpha1.CancellationRefused
 }
 
 // nextCancelTime is when a request to cancel is repeated. An agent that keeps failing is asked less often.
-func nextCancelTime(r *Result) time.Time {
+func nextCancelTime(r *CallResult) time.Time {
 	return r.At.Add(max(cancelInterval, lookupInterval(r.At.Sub(cmp.Or(r.FailingSince, r.At)))))
 }
 
 // explainCancellation says what became of the request to cancel the task. state describes the task.
-func (dec *decision) explainCancellation(s *statusDraft, state string) *Problem {
-	r, p := dec.Calls[CallKey{CancelTask, s.TaskID}], dec.explain(textCanceling, "task", s.TaskID)
+func (dec jobDecision) explainCancellation(s *statusDraft, state string) *record.Report {
+	r, p := dec.Calls[CallKey{wire.CancelTask, s.TaskID}], dec.explain(textCanceling, "task", s.TaskID)
 	switch {
 	case s.Delivery.Cancellation == v1alpha1.CancellationAccepted:
 		p = dec.explain(textCancelAccepted, "task", s.TaskID)
@@ -84,19 +85,19 @@ func (dec *decision) explainCancellation(s *statusDraft, state string) *Problem 
 
 // hasCancelFailed reports whether the agent has responded to a request to cancel with an error that may be temporary.
 // Many frameworks say "not supported" in this way. r is the latest request of this process, or nil.
-func (dec *decision) hasCancelFailed(r *Result) bool {
-	isInStatus := dec.status.Reason() == v1alpha1.ReasonCancelRefused
+func (dec jobDecision) hasCancelFailed(r *CallResult) bool {
+	isInStatus := dec.waitsFor(v1alpha1.WaitsForCancellation)
 	return (r == nil && isInStatus) || (r != nil && r.IsErrorResponse())
 }
 
-func (dec *decision) explainFailedCancel(r *Result) *Problem {
-	r = cmp.Or(r, &Result{})
+func (dec jobDecision) explainFailedCancel(r *CallResult) *record.Report {
+	r = cmp.Or(r, &CallResult{})
 	return dec.keepFirstMessage(dec.explain(textCancelFailed, "task", dec.status.TaskID, "error", dec.quoteError(r)))
 }
 
 // activeDeadline is when spec.activeDeadlineSeconds ends and the operator cancels the task; zero for never. After that
 // time the task is overdue.
-func (dec *decision) activeDeadline() time.Time {
+func (dec jobDecision) activeDeadline() time.Time {
 	if dec.spec.ActiveDeadlineSeconds == nil || dec.status.StartTime == nil {
 		return time.Time{}
 	}
@@ -104,15 +105,15 @@ func (dec *decision) activeDeadline() time.Time {
 }
 
 // isOverdue reports whether the active deadline has passed.
-func (dec *decision) isOverdue() bool {
+func (dec jobDecision) isOverdue() bool {
 	end := dec.activeDeadline()
 	return !end.IsZero() && !dec.Now.Before(end)
 }
 
 // overdueGraceEnd is when the grace period of an overdue task ends; zero if that period hasn't begun. It doesn't begin
 // before this process has polled the task, since the task may have ended in time while no manager was running.
-func (dec *decision) overdueGraceEnd() time.Time {
-	poll, cancel := dec.Calls[CallKey{GetTask, dec.status.TaskID}], dec.Calls[CallKey{CancelTask, dec.status.TaskID}]
+func (dec jobDecision) overdueGraceEnd() time.Time {
+	poll, cancel := dec.Calls[CallKey{wire.GetTask, dec.status.TaskID}], dec.Calls[CallKey{wire.CancelTask, dec.status.TaskID}]
 	if !dec.isOverdue() || poll == nil {
 		return time.Time{}
 	}
@@ -120,93 +121,31 @@ func (dec *decision) overdueGraceEnd() time.Time {
 }
 
 // isAfterOverdueGrace reports whether a poll began after the grace period of an overdue task.
-func (dec *decision) isAfterOverdueGrace(poll *Result) bool {
+func (dec jobDecision) isAfterOverdueGrace(poll *CallResult) bool {
 	end := dec.overdueGraceEnd()
 	return !end.IsZero() && !poll.Started.Before(end)
 }
 
 // isOverdueAndUnreachable reports whether the polls of an overdue task have failed for the whole grace period. It stays
 // true until a poll reaches the agent, even across a restart or if the error changes.
-func (dec *decision) isOverdueAndUnreachable() bool {
-	poll := dec.Calls[CallKey{GetTask, dec.status.TaskID}]
+func (dec jobDecision) isOverdueAndUnreachable() bool {
+	poll := dec.Calls[CallKey{wire.GetTask, dec.status.TaskID}]
 	if poll != nil && (poll.isConclusive() || poll.Outcome == wire.Unauthorized) {
 		return false
 	}
-	return dec.isAfterOverdueGrace(poll) || (dec.isOverdue() && dec.status.Reason() == v1alpha1.ReasonOverdue)
+	return dec.isAfterOverdueGrace(poll) || (dec.isOverdue() && dec.waitsFor(v1alpha1.WaitsForOverdueTask))
 }
 
 // nextDeadline is when the operator has to act even if the task doesn't change: at the active deadline, or to repeat a
 // request to cancel. It is zero for never.
-func (dec *decision) nextDeadline() time.Time {
+func (dec jobDecision) nextDeadline() time.Time {
 	end := dec.activeDeadline()
 	if dec.isOverdue() {
 		end = time.Time{}
 	}
-	r := dec.Calls[CallKey{CancelTask, dec.status.TaskID}]
+	r := dec.Calls[CallKey{wire.CancelTask, dec.status.TaskID}]
 	if r != nil && dec.status.Delivery.Cancellation == v1alpha1.CancellationRequested && nextCancelTime(r).After(dec.Now) {
 		end = earliest(end, nextCancelTime(r))
 	}
 	return earliest(end, dec.nextDuplicateCancel())
-}
-
-// cancelDuplicates cancels further tasks that the agent made of the same message. The task that was bound first stays.
-// It returns nil if nothing is to be done now.
-func (dec *decision) cancelDuplicates() Step {
-	sent := dec.Calls[CallKey{Operation: SendMessage}]
-	hasBoundTask := dec.spec.Continues == nil && dec.status.TaskID != ""
-	if hasBoundTask && sent != nil && sent.Task != nil && sent.Task.ID != dec.status.TaskID {
-		s := dec.newDraft()
-		s.addDuplicate(sent.Task.ID) // the response to an earlier attempt was late
-		if step := dec.updateWithOutcome(s); step != nil {
-			return step
-		}
-	}
-	if dec.Agent.Problem != nil || dec.hasPassed(dec.releaseTime()) {
-		return nil
-	}
-	for i, duplicate := range dec.status.Delivery.Duplicates {
-		call := Call{Operation: CancelTask, TaskID: duplicate.TaskID, Until: dec.releaseTime()}
-		r := dec.Calls[call.Key()]
-		switch {
-		case duplicate.Cancellation != "":
-		case r == nil, r.isFromEarlierPass && r.isDefiniteResponse(): // only a new response shows the state
-			return call
-		case r.isDefiniteResponse():
-			s := dec.newDraft()
-			s.Delivery.Duplicates[i] = describeDuplicate(duplicate.TaskID, r)
-			return dec.updateStatus(s, nil)
-		case !dec.Now.Before(r.At.Add(maxBackoff)):
-			return call
-		}
-	}
-	if next := dec.nextDuplicateCancel(); StaysFinished(dec.Delegation) && !next.IsZero() &&
-		dec.Delegation.DeletionTimestamp == nil {
-		return Wait{Until: next}
-	}
-	return nil
-}
-
-// nextDuplicateCancel is when the agent is asked again to cancel a duplicate task; zero for never.
-func (dec *decision) nextDuplicateCancel() (next time.Time) {
-	if dec.Agent.Problem != nil || dec.hasPassed(dec.releaseTime()) {
-		return next
-	}
-	for _, duplicate := range dec.status.Delivery.Duplicates {
-		if r := dec.Calls[CallKey{CancelTask, duplicate.TaskID}]; r != nil && duplicate.Cancellation == "" {
-			next = earliest(next, r.At.Add(maxBackoff))
-		}
-	}
-	return next
-}
-
-// describeDuplicate says what the agent's response to a cancellation shows of a duplicate task.
-func describeDuplicate(task string, r *Result) v1alpha1.DuplicateTask {
-	d := v1alpha1.DuplicateTask{TaskID: task, Cancellation: v1alpha1.CancellationRefused}
-	if r.Task != nil {
-		d.State = r.Task.State
-	}
-	if r.Outcome == wire.Accepted && (!d.State.Terminal() || d.State == v1alpha1.TaskStateCanceled) {
-		d.Cancellation = v1alpha1.CancellationAccepted
-	}
-	return d
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
 // This file compares a task with the message before the task is bound. The messageId may have been used before for
@@ -17,12 +18,12 @@ import (
 // mayGetEarlierTask reports whether the agent may respond to the message with the task of an earlier Delegation. An
 // agent may deduplicate without saying so, or for longer than it lists its tasks.
 func (dec *decision) mayGetEarlierTask() bool {
-	return dec.mayExistAlready() || (dec.Agent.Deduplicates && !dec.hasIDFromUID() && dec.spec.Continues == nil)
+	return dec.mayExistAlready() || (dec.Agent.Deduplicates && dec.kind.mayHavePredecessor())
 }
 
 // isEarlierTask reports whether a task is certainly older than every attempt of this Delegation that may have arrived.
 func (dec *decision) isEarlierTask(t *wire.Task) bool {
-	return dec.isUnsent() || (dec.mayExistAlready() && t.IsBefore(dec.attempt.First.Add(-maxClockSkew)))
+	return dec.own.IsUnsent() || (dec.mayExistAlready() && t.IsBefore(dec.attempt.First.Add(-maxClockSkew)))
 }
 
 // compareWithMessage compares the message with its entry in the task's history. difference says what differs; empty if
@@ -43,7 +44,7 @@ func (dec *decision) compareWithMessage(t *wire.Task) (difference string, isComp
 	}
 	// Some agents rewrite the text of a message. So a different text only counts if the task may be older than the first
 	// attempt. This check allows for no clock skew, so in doubt the task isn't bound.
-	mayBeEarlier := dec.isUnsent() || (dec.mayExistAlready() && t.IsBefore(dec.attempt.First))
+	mayBeEarlier := dec.own.IsUnsent() || (dec.mayExistAlready() && t.IsBefore(dec.attempt.First))
 	if mayBeEarlier && knownToDiffer(shown.Content.Text, own.Text) {
 		return "another text", true
 	}
@@ -55,7 +56,7 @@ func (dec *decision) hasInputs() bool {
 }
 
 // findMismatch returns why the task in a result must not be bound; nil if it may be, or if there is none.
-func (dec *decision) findMismatch(r *Result) *Problem {
+func (dec *decision) findMismatch(r *CallResult) *record.Report {
 	if r == nil || r.Task == nil {
 		return nil
 	}
@@ -68,17 +69,16 @@ func (dec *decision) findMismatch(r *Result) *Problem {
 
 // isNewMismatch reports whether a mismatch still has to be written. It is false if a lookup only shows the mismatch
 // again that has made the message Unknown, since a person resolves that message.
-func (dec *decision) isNewMismatch(r *Result) bool {
-	return r.Operation == SendMessage || dec.isUnsent() ||
-		(dec.status.Phase != v1alpha1.PhaseUnknown && !dec.isResendWanted())
+func (dec *decision) isNewMismatch(r *CallResult) bool {
+	return r.Operation == wire.SendMessage || (dec.own.Delivery != record.Unknown && dec.own.Delivery != record.Resending)
 }
 
 // refuseTask ends the message without binding the task of another message. If an attempt may have started a further
 // task, the message becomes Unknown instead.
-func (dec *decision) refuseTask(r *Result, mismatch *Problem) Step {
-	s, isUnsent := dec.newDraft(), dec.isUnsent()
-	if r.Operation == SendMessage && !isUnsent { // the agent has responded with the other task, and made no new one
-		isUnsent = r.Attempt.Number == dec.attempt.Number && dec.allAttemptsFailed(r.Attempt.Number-1)
+func (dec *decision) refuseTask(r *CallResult, mismatch *record.Report) Step {
+	s, isUnsent := dec.newDraft(), dec.own.IsUnsent()
+	if r.Operation == wire.SendMessage && !isUnsent { // the agent has responded with the other task, and made no new one
+		isUnsent = r.Attempt.Number == dec.attempt.Number && dec.own.HaveAttemptsFailed(r.Attempt.Number-1)
 	}
 	dec.recordAttempt(s)
 	s.Delivery.LastError = v1alpha1.DeliveryError{Code: wire.CodeDigestMismatch}
@@ -103,9 +103,5 @@ func (dec *decision) describeOrigin(t *wire.Task) string {
 	case isCompared && !hasUnreadInputs:
 		return "the agent already had the same message, so this Delegation follows the task that exists"
 	}
-	return UncomparedTask
+	return record.UncomparedTask
 }
-
-// UncomparedTask is the message of the condition Delivered for an earlier task that couldn't be compared.
-const UncomparedTask = "the task is from an earlier Delegation with this messageId. " +
-	"The operator couldn't compare all of that message, so it may have had another content"

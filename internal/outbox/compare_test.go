@@ -12,6 +12,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
 // paying is a job whose message has an input.
@@ -23,7 +24,7 @@ func paying() *world {
 }
 
 // shown makes a call the only one that was made. It shows a task that has completed a day ago, with the message.
-func (w *world) shown(operation Operation, content wire.Content, changes ...func(*wire.Task)) *world {
+func (w *world) shown(operation wire.Operation, content wire.Content, changes ...func(*wire.Task)) *world {
 	task := w.task(operation, "t-5a", v1alpha1.TaskStateCompleted, start.AddDate(0, 0, -1)).Result.Task
 	task.History, task.UserMessages = []string{"m-71"}, []wire.UserMessage{{ID: "m-71", Content: content}}
 	for _, change := range changes {
@@ -56,36 +57,36 @@ func TestAFoundTaskIsCompared(t *testing.T) {
 	adopting := func() *world {
 		return open().at(time.Hour).notFound().advance().resolved(v1alpha1.ResolutionAdopt, "t-5a")
 	}
-	unbuilt := adopting().shown(GetTask, other)
+	unbuilt := adopting().shown(wire.GetTask, other)
 	unbuilt.Body = Body{IsMissing: true}
 	const unknown, reason = v1alpha1.PhaseUnknown, v1alpha1.ReasonOutcomeUnknown
 	runRows(t,
-		bound("a task with the same digests is bound", paying().shown(ListTasks, same), "already had the same message"),
-		refused("a task with another spec.message is refused", paying().shown(ListTasks, other), "another spec.message"),
-		refused("a task with other inputs is refused", paying().shown(ListTasks, otherInputs), "other inputs"),
-		refused("a task without digests is refused if its text differs", paying().shown(ListTasks, otherText), "another text"),
-		bound("a task without digests is bound if its text is the same", paying().shown(ListTasks, wire.Content{Text: same.Text}), "already had the same message"),
-		bound("a task that can't be compared is bound, and the condition says so", paying().shown(ListTasks, wire.Content{}), UncomparedTask),
-		refused("the response of a deduplicating agent is compared", sent().shown(SendMessage, other), "another spec.message"),
-		bound("a new task is bound although the agent has rewritten the text", sent().shown(SendMessage, otherText, withTime(time.Second)),
+		bound("a task with the same digests is bound", paying().shown(wire.ListTasks, same), "already had the same message"),
+		refused("a task with another spec.message is refused", paying().shown(wire.ListTasks, other), "another spec.message"),
+		refused("a task with other inputs is refused", paying().shown(wire.ListTasks, otherInputs), "other inputs"),
+		refused("a task without digests is refused if its text differs", paying().shown(wire.ListTasks, otherText), "another text"),
+		bound("a task without digests is bound if its text is the same", paying().shown(wire.ListTasks, wire.Content{Text: same.Text}), "already had the same message"),
+		bound("a task that can't be compared is bound, and the condition says so", paying().shown(wire.ListTasks, wire.Content{}), record.UncomparedTask),
+		refused("the response of a deduplicating agent is compared", sent().shown(wire.SendMessage, other), "another spec.message"),
+		bound("a new task is bound although the agent has rewritten the text", sent().shown(wire.SendMessage, otherText, withTime(time.Second)),
 			"the agent has the message"),
-		resting("a mismatch is Unknown if an attempt is open", open().shown(ListTasks, other), unknown, reason, hasTaskID("")),
-		bound("inputs that have changed after the attempt aren't compared", changed.shown(ListTasks, otherInputs, withTime(time.Second)),
+		resting("a mismatch is Unknown if an attempt is open", open().shown(wire.ListTasks, other), unknown, reason, hasTaskID("")),
+		bound("inputs that have changed after the attempt aren't compared", changed.shown(wire.ListTasks, otherInputs, withTime(time.Second)),
 			"the agent has the message"),
 		calling("the inputs of a failed task aren't compared, since its retry may have read others",
-			paying().shown(ListTasks, otherInputs, func(t *wire.Task) { t.State = v1alpha1.TaskStateFailed }), ListTasks, looksFor("m-71-retry-1")),
-		resting("Adopt is refused if the digests differ", adopting().shown(GetTask, other), unknown, reason, names("Decide again")),
+			paying().shown(wire.ListTasks, otherInputs, func(t *wire.Task) { t.State = v1alpha1.TaskStateFailed }), wire.ListTasks, looksFor("m-71-retry-1")),
+		resting("Adopt is refused if the digests differ", adopting().shown(wire.GetTask, other), unknown, reason, names("Decide again")),
 		row{name: "Adopt builds the message to compare it", world: unbuilt, want: BuildMessage{}, phase: unknown, reason: reason},
-		resting("Adopt overrules a text that differs", adopting().shown(GetTask, otherText), v1alpha1.PhaseCompleted, v1alpha1.ReasonCompleted),
+		resting("Adopt overrules a text that differs", adopting().shown(wire.GetTask, otherText), v1alpha1.PhaseCompleted, v1alpha1.ReasonCompleted),
 		refused("the inputs of a working task are compared",
-			paying().shown(ListTasks, otherInputs, func(t *wire.Task) { t.State = v1alpha1.TaskStateWorking }), "other inputs"),
+			paying().shown(wire.ListTasks, otherInputs, func(t *wire.Task) { t.State = v1alpha1.TaskStateWorking }), "other inputs"),
 		refused("the text of a failed task is compared if the message has no inputs",
 			paying().withSpec(func(s *v1alpha1.DelegationSpec) { s.Message.Parts = nil }).
-				shown(ListTasks, otherText, func(t *wire.Task) { t.State = v1alpha1.TaskStateFailed }), "another text"),
-		resting("a task with another text isn't bound if it is older than the open attempt", open().shown(ListTasks, otherText), unknown, reason),
-		resting("a mismatch in the response to a copy is Unknown", open().journalled(2).shown(SendMessage, other).attempt(2).lookup(v1alpha1.LookupNone), unknown, reason),
+				shown(wire.ListTasks, otherText, func(t *wire.Task) { t.State = v1alpha1.TaskStateFailed }), "another text"),
+		resting("a task with another text isn't bound if it is older than the open attempt", open().shown(wire.ListTasks, otherText), unknown, reason),
+		resting("a mismatch in the response to a copy is Unknown", open().journalled(2).shown(wire.SendMessage, other).attempt(2).lookup(v1alpha1.LookupNone), unknown, reason),
 		resting("a mismatch in a late response is Unknown if a later attempt is open",
-			paying().journalled(2).shown(SendMessage, other).lookup(v1alpha1.LookupNone), unknown, reason),
+			paying().journalled(2).shown(wire.SendMessage, other).lookup(v1alpha1.LookupNone), unknown, reason),
 	)
 }
 
@@ -99,7 +100,7 @@ func TestResponseNeedsAHistoryIfItMayBeAnEarlierTask(t *testing.T) {
 		"it does if the agent may deduplicate what it doesn't list": {newWorld().deduplicating().notFound(), true},
 		"it doesn't for an id from the UID":                         {withGeneratedID().deduplicating(), false},
 	} {
-		if call, _ := Next(c.world.State).(Call); call.Operation != SendMessage || call.NeedsHistory != c.want {
+		if call, _ := Next(c.world.state()).(Call); call.Operation != wire.SendMessage || call.NeedsHistory != c.want {
 			t.Errorf("%s: the next step is %+v", name, call)
 		}
 	}

@@ -4,7 +4,7 @@
 package outbox
 
 import (
-	"slices"
+	"reflect"
 	"testing"
 	"time"
 
@@ -12,6 +12,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
 // named returns the world's Delegation as another one, which was created so much later.
@@ -47,10 +48,10 @@ func TestMessagesOfAContextTakeTurns(t *testing.T) {
 		return withGeneratedID().withSpec(func(s *v1alpha1.DelegationSpec) { s.Suspend = true })
 	}
 	withoutInput := withGeneratedID()
-	withoutInput.Body.Problem = &Problem{Reason: v1alpha1.ReasonObjectNotFound, Message: "create it"}
+	withoutInput.Body.Problem = &record.Report{Reason: v1alpha1.ReasonObjectNotFound, Message: "create it"}
 	owner := suspended().named("other", time.Minute)
 	owner.Spec.ContextID = ""
-	intruder := withGeneratedID().withSpec(func(s *v1alpha1.DelegationSpec) { s.ContextID = Address(owner, Related{}, false).ContextID })
+	intruder := withGeneratedID().withSpec(func(s *v1alpha1.DelegationSpec) { s.ContextID = address(owner, relatedObjects{}, false).ContextID })
 	asking := bound(v1alpha1.TaskStateInputRequired)
 	runRows(t,
 		waits("a message waits for a task that asks", withGeneratedID().beside(asking), "Delegation other goes first"),
@@ -62,21 +63,21 @@ func TestMessagesOfAContextTakeTurns(t *testing.T) {
 		waits("a message waits for the one before it in the queue",
 			withGeneratedID().beside(asking, waitingInContext().named("second", -2*time.Minute), waitingInContext().named("third", -time.Minute)), "third"),
 		waits("a message waits for the one that its context was generated for, even if that is suspended", intruder.beside(owner), "other"),
-		calling("a task that has ended holds nothing back", withGeneratedID().beside(bound(v1alpha1.TaskStateFailed)), SendMessage),
-		calling("an abandoned attempt holds nothing back", withGeneratedID().beside(older(unknownFor(0).resolved(v1alpha1.ResolutionAbandon, ""))), SendMessage),
-		calling("a younger message holds nothing back", withGeneratedID().beside(withGeneratedID().named("other", time.Minute)), SendMessage),
-		calling("a suspended message holds nothing back", withGeneratedID().beside(older(suspended())), SendMessage),
-		calling("a message that waits for an input holds nothing back", withGeneratedID().beside(older(withoutInput)), SendMessage),
-		calling("a copy of an open attempt never waits", newWorld().deduplicating().recorded(1, wire.Ambiguous).at(time.Minute).beside(asking), SendMessage),
+		calling("a task that has ended holds nothing back", withGeneratedID().beside(bound(v1alpha1.TaskStateFailed)), wire.SendMessage),
+		calling("an abandoned attempt holds nothing back", withGeneratedID().beside(older(unknownFor(0).resolved(v1alpha1.ResolutionAbandon, ""))), wire.SendMessage),
+		calling("a younger message holds nothing back", withGeneratedID().beside(withGeneratedID().named("other", time.Minute)), wire.SendMessage),
+		calling("a suspended message holds nothing back", withGeneratedID().beside(older(suspended())), wire.SendMessage),
+		calling("a message that waits for an input holds nothing back", withGeneratedID().beside(older(withoutInput)), wire.SendMessage),
+		calling("a copy of an open attempt never waits", newWorld().deduplicating().recorded(1, wire.Ambiguous).at(time.Minute).beside(asking), wire.SendMessage),
 	)
 }
 
 func TestContextIsListedAtTheAgent(t *testing.T) {
 	unlisted := func(w *world) *world {
-		delete(w.Calls, CallKey{Operation: ListContext})
+		delete(w.Calls, CallKey{Operation: wire.ListContext})
 		return w
 	}
-	listed := func(w *world, ex wire.Exchange) *world { return w.add(CallKey{Operation: ListContext}, ex) }
+	listed := func(w *world, ex wire.Exchange) *world { return w.add(CallKey{Operation: wire.ListContext}, ex) }
 	generated := func(w *world) *world { return unlisted(w.inOwnContext()) }
 	open := wire.Exchange{Outcome: wire.Accepted, Others: []string{"t-orphan"}}
 	unreadable := wire.Exchange{Outcome: wire.Accepted, Others: []string{"t-orphan"}, Code: wire.CodeHistoryMissing}
@@ -88,31 +89,31 @@ func TestContextIsListedAtTheAgent(t *testing.T) {
 	waited.Calls.DropPayload()
 	const pending, waiting = v1alpha1.PhasePending, v1alpha1.ReasonWaitingForContext
 	runRows(t,
-		calling("a context that the spec names is listed", unlisted(withGeneratedID()), ListContext, func(t *testing.T, step Step, _ *v1alpha1.DelegationStatus) {
+		calling("a context that the spec names is listed", unlisted(withGeneratedID()), wire.ListContext, func(t *testing.T, step Step, _ *v1alpha1.DelegationStatus) {
 			if call, _ := step.(Call); !call.NeedsFreeContext || call.Envelope.ContextID != "c-recon-09" {
 				t.Errorf("the listing doesn't reserve its context: %+v", call)
 			}
 		}),
-		calling("a generated context is listed if the lookup is from an earlier pass", generated(lookedUpEarlier), ListContext),
-		calling("a listing of an earlier pass is repeated", earlierPass, ListContext),
+		calling("a generated context is listed if the lookup is from an earlier pass", generated(lookedUpEarlier), wire.ListContext),
+		calling("a listing of an earlier pass is repeated", earlierPass, wire.ListContext),
 		resting("an unfinished task holds the message back", listed(withGeneratedID(), open), pending, waiting, names("t-orphan")),
-		calling("that context is listed again", waited.at(time.Minute), ListContext),
+		calling("that context is listed again", waited.at(time.Minute), wire.ListContext),
 		resting("a listing that keeps failing holds the message back", listed(listed(withGeneratedID(), failed).at(time.Hour), failed),
 			pending, v1alpha1.ReasonAgentUnreachable, names("unfinished task", "taskLookup")),
-		calling("an agent that lists no tasks holds nothing back", listed(withGeneratedID(), wire.Exchange{Outcome: wire.Refused, Code: wire.CodeLookupUnsupported}), SendMessage),
+		calling("an agent that lists no tasks holds nothing back", listed(withGeneratedID(), wire.Exchange{Outcome: wire.Refused, Code: wire.CodeLookupUnsupported}), wire.SendMessage),
 		resting("an agent that refuses only this listing does", listed(withGeneratedID(), wire.Exchange{Outcome: wire.Refused, Code: "InvalidParams"}),
 			pending, v1alpha1.ReasonAgentUnreachable),
-		calling("an agent without lookups isn't asked", unlisted(withGeneratedID().lookup(v1alpha1.LookupNone)), SendMessage),
-		calling("a context that derives from the UID isn't listed", generated(withGeneratedID()), SendMessage),
+		calling("an agent without lookups isn't asked", unlisted(withGeneratedID().lookup(v1alpha1.LookupNone)), wire.SendMessage),
+		calling("a context that derives from the UID isn't listed", generated(withGeneratedID()), wire.SendMessage),
 		calling("that context is listed for a retry, since others may have used it after the end",
-			unlisted(withGeneratedID().inOwnContext().withNotAfter(0).advance().requestRetry().beginRetry().contextFree()), ListContext),
+			unlisted(withGeneratedID().inOwnContext().withNotAfter(0).advance().requestRetry().beginRetry().contextFree()), wire.ListContext),
 		calling("that context is listed if the spec names it", unlisted(withGeneratedID().withSpec(func(s *v1alpha1.DelegationSpec) {
-			s.ContextID = makeContextID("books", "message", "uid-1")
-		})), ListContext),
-		calling("a generated context isn't listed again if the lookup found it empty", generated(newWorld().notFound()), SendMessage),
+			s.ContextID = record.GenerateContextID("books", "uid-1")
+		})), wire.ListContext),
+		calling("a generated context isn't listed again if the lookup found it empty", generated(newWorld().notFound()), wire.SendMessage),
 		calling("a generated context is listed if the lookup found a task in it",
-			generated(newWorld().deduplicating().result(ListTasks, wire.Absent).code(wire.CodeHistoryMissing)), ListContext),
-		calling("a task that may be the message's own is recovered by a copy", listed(newWorld().deduplicating().notFound(), unreadable), SendMessage),
+			generated(newWorld().deduplicating().result(wire.ListTasks, wire.Absent).code(wire.CodeHistoryMissing)), wire.ListContext),
+		calling("a task that may be the message's own is recovered by a copy", listed(newWorld().deduplicating().notFound(), unreadable), wire.SendMessage),
 		resting("that task holds back a message with a new id", listed(withGeneratedID().deduplicating(), unreadable), pending, waiting),
 	)
 }
@@ -122,15 +123,15 @@ func TestOnlyTheNextMessagesOfAQueueAreWoken(t *testing.T) {
 	for i, name := range []string{"a", "b", "c", "d"} {
 		queue = append(queue, waitingInContext().named(name, time.Duration(i)*time.Minute))
 	}
-	if got := ListNextInContext(queue[1], queue); !slices.Equal(got, []*v1alpha1.Delegation{queue[0], queue[2]}) {
+	if got := ListNextInContext(record.Summarize(queue[1]), summarize(queue...)); !reflect.DeepEqual(got, summarize(queue[0], queue[2])) {
 		t.Errorf("a change of b wakes %d messages, want a and c", len(got))
 	}
 }
 
 func TestMessageWaitsForAnyUnfinishedTaskInItsContext(t *testing.T) {
-	found := newWorld().task(ListTasks, "t-5a", v1alpha1.TaskStateWorking, start).advance().named("younger", time.Minute)
+	found := newWorld().task(wire.ListTasks, "t-5a", v1alpha1.TaskStateWorking, start).advance().named("younger", time.Minute)
 	listed := func(w *world, code wire.Code) *world {
-		return w.notFound().add(CallKey{Operation: ListContext}, wire.Exchange{Outcome: wire.Accepted, Code: code, Others: []string{"t-other"}})
+		return w.notFound().add(CallKey{Operation: wire.ListContext}, wire.Exchange{Outcome: wire.Accepted, Code: code, Others: []string{"t-other"}})
 	}
 	waiting := func(name string, w *world) row {
 		return resting(name, w, v1alpha1.PhasePending, v1alpha1.ReasonWaitingForContext)

@@ -8,14 +8,15 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
 // This file says what the agent's contract allows for an open attempt: whether a copy is safe, and whether a lookup
 // that finds nothing is proof.
 
 // readContract returns what the agent promises about an attempt that begins now.
-func (dec *decision) readContract() Contract {
-	contract := Contract{Since: dec.Now.UTC(), Caller: dec.Agent.Caller}
+func (dec *decision) readContract() record.Contract {
+	contract := record.Contract{Since: dec.Now.UTC(), Caller: dec.Agent.Caller}
 	if dec.Agent.Deduplicates {
 		contract.DeduplicatedUntil = contract.Since.Add(dec.Agent.Retention)
 	}
@@ -23,6 +24,11 @@ func (dec *decision) readContract() Contract {
 		contract.ListedUntil = contract.Since.Add(dec.Agent.LookupRetention)
 	}
 	return contract
+}
+
+// mayNeedCopy reports whether the recovery may send a copy, if the body is still the same.
+func (dec *decision) mayNeedCopy() bool {
+	return !dec.own.IsUnsent() && !dec.kind.isWithdrawn() && (dec.Now.Before(dec.lastCopyTime()) || dec.hasAgentAskedForCopy())
 }
 
 // canSendCopy reports whether the agent is certain to deduplicate a copy that is sent now. It is false for a withdrawn
@@ -45,15 +51,7 @@ func (dec *decision) hasAgentAskedForCopy() bool {
 // maySendSameMessage reports whether a copy is still wanted, has the same meaning and encoding as the earlier attempts,
 // and goes to the same endpoint.
 func (dec *decision) maySendSameMessage() bool {
-	return !dec.isWithdrawn() && !dec.asksOtherQuestion() && dec.canEncode() && dec.usedCurrentEndpoint()
-}
-
-// isWithdrawn reports whether a person has canceled or deleted the message, or the job that it replies to. From then on
-// the operator only looks up and cancels. It sends no copy, because a copy would deliver a message that may never have
-// arrived.
-func (dec *decision) isWithdrawn() bool {
-	job := dec.Related.Job
-	return isCanceledOrDeleted(dec.Delegation) || (dec.spec.Continues != nil && (job == nil || isCanceledOrDeleted(job)))
+	return !dec.kind.isWithdrawn() && !dec.kind.isOutdated() && dec.canEncode() && dec.usedCurrentEndpoint()
 }
 
 // lastCopyTime is the latest time at which a copy may start, so that it ends while the agent still deduplicates the
@@ -69,16 +67,16 @@ func (dec *decision) lastCopyTime() time.Time {
 
 // provesAbsence reports whether a lookup that didn't find the message proves that no attempt has arrived. Both the
 // contract in the journal and the RemoteAgent's current contract must promise that.
-func (dec *decision) provesAbsence(r *Result) bool {
+func (dec *decision) provesAbsence(r *CallResult) bool {
 	promised := dec.attempt.Contract
 	return dec.Agent.Lookup == v1alpha1.LookupAuthoritative && r.Code != wire.CodeHistoryMissing &&
-		dec.usedCurrentEndpoint() && promised.Caller == dec.Agent.Caller && dec.journal.End == nil &&
+		dec.usedCurrentEndpoint() && promised.Caller == dec.Agent.Caller && dec.own.End == nil &&
 		r.At.Before(promised.ListedUntil) && r.At.Before(promised.Since.Add(dec.Agent.LookupRetention))
 }
 
-// usedInterfaceOf reports whether the latest attempt used the URL, binding and version that the RemoteAgent names now.
-func (dec *decision) usedInterfaceOf(agent *Agent) bool {
-	return dec.attempt.Endpoint == agent.Endpoint && dec.attempt.Version == agent.Version
+// usedCurrentInterface reports whether the latest attempt used the URL, binding and version that the RemoteAgent names now.
+func (dec *decision) usedCurrentInterface() bool {
+	return dec.attempt.Endpoint == dec.Agent.Endpoint && dec.attempt.Version == dec.Agent.Version
 }
 
 // usedCurrentEndpoint reports whether all attempts that may have arrived went to the RemoteAgent's current endpoint.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
 // pointedAt has a RemoteAgent that names an endpoint now.
@@ -30,48 +31,48 @@ func TestAnAttemptKeepsItsEndpointAndContract(t *testing.T) {
 	forgetsLater := func(a *Agent) { a.Retention, a.LookupRetention = 2*retention, 2*retention }
 	forgetsEarlier := func(a *Agent) { a.Retention, a.LookupRetention = time.Minute, time.Minute }
 	runRows(t,
-		calling("no copy goes to another endpoint", lost(newWorld().deduplicating()).pointedAt("endpoint-2"), ListTasks),
-		calling("a later promise to deduplicate permits no copy", lost(newWorld()).deduplicating(), ListTasks),
-		calling("a withdrawn promise permits no copy", changed(lost(newWorld().deduplicating()), func(a *Agent) { a.Deduplicates = false }), ListTasks),
-		calling("a longer retention doesn't apply to an earlier attempt", changed(lost(newWorld().deduplicating()), forgetsLater).at(retention), ListTasks),
-		calling("a shorter retention applies to an earlier attempt", changed(lost(newWorld().deduplicating()), forgetsEarlier), ListTasks),
-		calling("a copy doesn't extend the retention", copied.at(retention), ListTasks),
-		calling("a lost journal permits no copy", withoutJournal, ListTasks),
+		calling("no copy goes to another endpoint", lost(newWorld().deduplicating()).pointedAt("endpoint-2"), wire.ListTasks),
+		calling("a later promise to deduplicate permits no copy", lost(newWorld()).deduplicating(), wire.ListTasks),
+		calling("a withdrawn promise permits no copy", changed(lost(newWorld().deduplicating()), func(a *Agent) { a.Deduplicates = false }), wire.ListTasks),
+		calling("a longer retention doesn't apply to an earlier attempt", changed(lost(newWorld().deduplicating()), forgetsLater).at(retention), wire.ListTasks),
+		calling("a shorter retention applies to an earlier attempt", changed(lost(newWorld().deduplicating()), forgetsEarlier), wire.ListTasks),
+		calling("a copy doesn't extend the retention", copied.at(retention), wire.ListTasks),
+		calling("a lost journal permits no copy", withoutJournal, wire.ListTasks),
 		resting("a later promise to list all tasks proves nothing", lost(newWorld()).lookup(authoritative).notFound(), unknown, reason),
 		resting("a lookup after the retention of the attempt proves nothing",
 			changed(lost(newWorld().lookup(authoritative)), forgetsLater).at(retention).notFound(), unknown, reason),
 		resting("a lookup after today's retention proves nothing", changed(lost(newWorld().lookup(authoritative)), forgetsEarlier).notFound(), unknown, reason),
 		calling("an attempt that certainly failed fixes no contract",
-			withGeneratedID().recorded(1, wire.NotSent).at(time.Hour).deduplicating().sendNext(wire.Ambiguous).advance().at(2*time.Hour), SendMessage),
+			withGeneratedID().recorded(1, wire.NotSent).at(time.Hour).deduplicating().sendNext(wire.Ambiguous).advance().at(2*time.Hour), wire.SendMessage),
 		calling("InProgress permits no copy after the retention",
-			changed(newWorld().deduplicating().recorded(1, wire.InProgress), forgetsEarlier).at(2*time.Minute), ListTasks),
-		calling("InProgress permits no copy an hour later", newWorld().recorded(1, wire.InProgress).at(time.Hour), ListTasks),
+			changed(newWorld().deduplicating().recorded(1, wire.InProgress), forgetsEarlier).at(2*time.Minute), wire.ListTasks),
+		calling("InProgress permits no copy an hour later", newWorld().recorded(1, wire.InProgress).at(time.Hour), wire.ListTasks),
 	)
 }
 
 func TestACallSaysNothingAboutAnotherEndpoint(t *testing.T) {
-	poll, absent := CallKey{GetTask, "t-5a"}, wire.Exchange{Outcome: wire.Absent}
+	poll, absent := CallKey{wire.GetTask, "t-5a"}, wire.Exchange{Outcome: wire.Absent}
 	denied := newWorld().bound(v1alpha1.TaskStateWorking).pointedAt("endpoint-2").add(poll, absent).advance().at(time.Hour).pointedAt("endpoint-1")
 	open := newWorld().lookup(v1alpha1.LookupAuthoritative).recorded(1, wire.Ambiguous).at(time.Hour)
 	runRows(t,
-		calling("a message is looked up again before it is sent to a corrected endpoint", newWorld().notFound().pointedAt("endpoint-2"), ListTasks),
-		calling("a lookup at another endpoint doesn't prove that an attempt never arrived", open.pointedAt("endpoint-2").notFound().pointedAt("endpoint-1"), ListTasks),
+		calling("a message is looked up again before it is sent to a corrected endpoint", newWorld().notFound().pointedAt("endpoint-2"), wire.ListTasks),
+		calling("a lookup at another endpoint doesn't prove that an attempt never arrived", open.pointedAt("endpoint-2").notFound().pointedAt("endpoint-1"), wire.ListTasks),
 		resting("polls at another endpoint don't count for a lost task", denied.add(poll, absent), v1alpha1.PhaseWorking, v1alpha1.ReasonWrongEndpoint),
 		calling("a reply is looked up again at a corrected endpoint",
-			replyToJob(askingJob()).restarted().add(CallKey{SearchTask, "t-5a"}, absent).pointedAt("endpoint-2").verified(), SearchTask),
-		calling("a context is listed again at a corrected endpoint", withGeneratedID().pointedAt("endpoint-2"), ListContext),
+			replyToJob(askingJob()).restarted().add(CallKey{wire.SearchTask, "t-5a"}, absent).pointedAt("endpoint-2").verified(), wire.SearchTask),
+		calling("a context is listed again at a corrected endpoint", withGeneratedID().pointedAt("endpoint-2"), wire.ListContext),
 	)
 }
 
 func TestTaskThatAnotherEndpointDoesNotKnow(t *testing.T) {
 	denied := func(w *world) *world {
-		w.pointedAt("endpoint-2").at(time.Hour).result(GetTask, wire.Absent).Result.Since = start
+		w.pointedAt("endpoint-2").at(time.Hour).result(wire.GetTask, wire.Absent).Result.Since = start
 		return w
 	}
-	found := newWorld().task(ListTasks, "t-5a", v1alpha1.TaskStateWorking, start).advance()
+	found := newWorld().task(wire.ListTasks, "t-5a", v1alpha1.TaskStateWorking, start).advance()
 	foundElsewhere := newWorld().recorded(1, wire.NotSent)
-	editAttempt(foundElsewhere.Delegation, func(a *Attempt) { a.Endpoint = "endpoint-2" })
-	foundElsewhere.task(ListTasks, "t-5a", v1alpha1.TaskStateWorking, start).advance()
+	editAttempt(foundElsewhere.Delegation, func(a *record.Attempt) { a.Endpoint = "endpoint-2" })
+	foundElsewhere.task(wire.ListTasks, "t-5a", v1alpha1.TaskStateWorking, start).advance()
 	runRows(t,
 		resting("a task that an attempt has made is Stalled", denied(newWorld().bound(v1alpha1.TaskStateWorking)), v1alpha1.PhaseWorking, v1alpha1.ReasonWrongEndpoint, stalled(true)),
 		resting("a task that a lookup has found is Stalled", denied(found), v1alpha1.PhaseWorking, v1alpha1.ReasonWrongEndpoint, stalled(true)),
@@ -90,10 +91,10 @@ func TestTheBodyIsFixedOnceAnAttemptMayHaveArrived(t *testing.T) {
 	resent := unknownFor(0).resolved(v1alpha1.ResolutionResend, "").notFound()
 	resent.Body.Digest = "sha256:other"
 	runRows(t,
-		calling("the new body is sent after an attempt that certainly failed", changed(wire.NotSent), SendMessage),
-		calling("an open attempt is looked up", changed(wire.Ambiguous), ListTasks),
+		calling("the new body is sent after an attempt that certainly failed", changed(wire.NotSent), wire.SendMessage),
+		calling("an open attempt is looked up", changed(wire.Ambiguous), wire.ListTasks),
 		resting("an open attempt that isn't found waits for the earlier body", changed(wire.Ambiguous).notFound(), v1alpha1.PhaseSending, v1alpha1.ReasonInputChanged),
-		resting("an open attempt that is found completes", changed(wire.Ambiguous).task(ListTasks, "t-5a", v1alpha1.TaskStateCompleted, start), v1alpha1.PhaseCompleted,
+		resting("an open attempt that is found completes", changed(wire.Ambiguous).task(wire.ListTasks, "t-5a", v1alpha1.TaskStateCompleted, start), v1alpha1.PhaseCompleted,
 			v1alpha1.ReasonCompleted),
 		resting("a person's Resend waits for the earlier body", resent, v1alpha1.PhaseSending, v1alpha1.ReasonInputChanged),
 	)
@@ -101,17 +102,17 @@ func TestTheBodyIsFixedOnceAnAttemptMayHaveArrived(t *testing.T) {
 
 func TestLookupsAndPromisesHoldOnlyForOneCaller(t *testing.T) {
 	rotated := newWorld().notFound()
-	rotated.Calls[CallKey{Operation: ListTasks}].Credentials, rotated.Agent.Credentials = "1", "2"
-	refusedEarlier := newWorld().result(ListTasks, wire.Refused)
+	rotated.Calls[CallKey{Operation: wire.ListTasks}].Credentials, rotated.Agent.Credentials = "1", "2"
+	refusedEarlier := newWorld().result(wire.ListTasks, wire.Refused)
 	refusedEarlier.Calls.DropPayload()
 	asOther := func(w *world) *world {
 		w.Agent.Caller = "another caller"
 		return w
 	}
 	runRows(t,
-		calling("a lookup with earlier credentials is repeated", rotated, ListTasks),
-		calling("a lookup that was refused in an earlier pass is repeated before the attempt", refusedEarlier, ListTasks),
-		calling("another caller sends no copy", asOther(newWorld().deduplicating().recorded(1, wire.Ambiguous).at(time.Hour)), ListTasks),
+		calling("a lookup with earlier credentials is repeated", rotated, wire.ListTasks),
+		calling("a lookup that was refused in an earlier pass is repeated before the attempt", refusedEarlier, wire.ListTasks),
+		calling("another caller sends no copy", asOther(newWorld().deduplicating().recorded(1, wire.Ambiguous).at(time.Hour)), wire.ListTasks),
 		resting("another caller's lookup proves nothing",
 			asOther(newWorld().lookup(v1alpha1.LookupAuthoritative).recorded(1, wire.Ambiguous).at(time.Hour).notFound()),
 			v1alpha1.PhaseUnknown, v1alpha1.ReasonOutcomeUnknown),
@@ -121,7 +122,7 @@ func TestLookupsAndPromisesHoldOnlyForOneCaller(t *testing.T) {
 func TestAbsenceIsProofOnlyIfNothingSuggestsAnArrival(t *testing.T) {
 	const authoritative, settled = v1alpha1.LookupAuthoritative, timeout + settle
 	lost := newWorld().lookup(authoritative).recorded(1, wire.Ambiguous).at(settled)
-	responded := newWorld().lookup(authoritative).journalled(1).result(SendMessage, wire.Accepted)
+	responded := newWorld().lookup(authoritative).journalled(1).result(wire.SendMessage, wire.Accepted)
 	responded.Result.Response = new("paid")
 	lostReply := func(changes ...func(*wire.Task)) *world {
 		return replyToJob(askingJob(changes...)).lookup(authoritative).sendNext(wire.Ambiguous).advance().at(settled)
@@ -132,11 +133,11 @@ func TestAbsenceIsProofOnlyIfNothingSuggestsAnArrival(t *testing.T) {
 		return resting(name, w, v1alpha1.PhaseUnknown, v1alpha1.ReasonOutcomeUnknown)
 	}
 	runRows(t,
-		calling("a lookup that began before the settle time is repeated", lost.notFound().begunAt(settled-time.Second), ListTasks),
+		calling("a lookup that began before the settle time is repeated", lost.notFound().begunAt(settled-time.Second), wire.ListTasks),
 		resting("a message that got a direct response before a restore isn't sent again", responded.advance().restored().at(time.Hour).notFound(),
 			v1alpha1.PhaseCompleted, v1alpha1.ReasonCompleted),
-		calling("a reply is sent again if the task is unchanged", lostReply(asked).polled(unchanged), SendMessage),
-		calling("a poll that began before the settle time is repeated", lostReply(asked).polled(unchanged).begunAt(settled-time.Second), GetTask),
+		calling("a reply is sent again if the task is unchanged", lostReply(asked).polled(unchanged), wire.SendMessage),
+		calling("a poll that began before the settle time is repeated", lostReply(asked).polled(unchanged).begunAt(settled-time.Second), wire.GetTask),
 		unknown("a reply is Unknown if the question has another timestamp", lostReply(asked).polled(askingTask(firstQuestion, withTime(time.Second), withHistory()))),
 		unknown("a reply is Unknown if the question had no timestamp", lostReply().polled(askingTask(firstQuestion, withHistory()))),
 		unknown("a reply is Unknown if the task works", lostReply(asked).polled(taskIn(v1alpha1.TaskStateWorking, asked, withHistory()))),

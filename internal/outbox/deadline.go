@@ -4,15 +4,12 @@
 package outbox
 
 import (
-	"cmp"
 	"fmt"
 	"hash/fnv"
 	"slices"
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-
-	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 )
 
 // This file computes times: the delivery deadline, the backoff between attempts, and when a Wait ends.
@@ -35,27 +32,13 @@ func (dec *decision) deliveryDeadline() time.Time {
 	if dec.spec.DeliveryDeadline.Duration <= 0 {
 		return time.Time{}
 	}
-	return dec.journal.deliveryStart(dec.Delegation).Add(dec.spec.DeliveryDeadline.Duration)
-}
-
-// DeliveryStart returns when the delivery of d's latest message began: at the creation of d, or at the start of its
-// latest retry. If d was restored from a backup and its first attempt is older than that, the attempt's time counts.
-func DeliveryStart(d *v1alpha1.Delegation) time.Time {
-	journal, _ := ReadJournal(d)
-	journal.Retry = restoreRetry(d, journal.Retry)
-	return journal.deliveryStart(d)
-}
-
-func (j Journal) deliveryStart(d *v1alpha1.Delegation) time.Time {
-	start := cmp.Or(j.Retry.Started, d.CreationTimestamp.Time)
-	if j.Attempt != nil {
-		return earliest(start, j.Attempt.First)
-	}
-	return start
+	return dec.own.DeliveryStart().Add(dec.spec.DeliveryDeadline.Duration)
 }
 
 // hasPassed reports whether a time is now or earlier. The zero time never passes.
-func (dec *decision) hasPassed(t time.Time) bool { return !t.IsZero() && !dec.Now.Before(t) }
+func (dec *decision) hasPassed(t time.Time) bool { return hasPassed(t, dec.Now) }
+
+func hasPassed(t, now time.Time) bool { return !t.IsZero() && !now.Before(t) }
 
 // capAtDeadline returns the earlier of t and the delivery deadline. It ignores a zero t and a deadline that has passed.
 func (dec *decision) capAtDeadline(t time.Time) time.Time {
@@ -96,7 +79,7 @@ func limitWait(s Step, limit time.Time) Step {
 // deterministic.
 func (dec *decision) backoff(first, limit time.Duration) time.Duration {
 	d := first
-	for i := int32(1); i < dec.countAttempts() && d < limit; i++ {
+	for i := int32(1); i < dec.own.CountAttempts() && d < limit; i++ {
 		d *= 2
 	}
 	d = min(d, limit)
@@ -104,9 +87,6 @@ func (dec *decision) backoff(first, limit time.Duration) time.Duration {
 	_, _ = fmt.Fprintf(h, "%s/%d", dec.envelope.MessageID, dec.attempt.Number)
 	return d*4/5 + d*2/5*time.Duration(h.Sum32()%1024)/1024
 }
-
-// countAttempts returns how many attempts the latest retry has made.
-func (dec *decision) countAttempts() int32 { return dec.attempt.Number - dec.retry.EarlierAttempts }
 
 // earliest returns the earliest of the times that aren't zero.
 func earliest(times ...time.Time) time.Time {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
 // overdueJob has a task whose activeDeadlineSeconds passed while no manager ran. A manager starts after a day.
@@ -23,7 +24,7 @@ func overdueJob() *world {
 // contacted adds a request to cancel and a poll, a time after the start of the process, and makes the writes.
 func (w *world) contacted(after time.Duration, cancel wire.Outcome, poll wire.Exchange) *world {
 	w.Now = w.Started.Add(after)
-	return w.add(CallKey{CancelTask, "t-5a"}, wire.Exchange{Outcome: cancel}).add(CallKey{GetTask, "t-5a"}, poll).advance()
+	return w.add(CallKey{wire.CancelTask, "t-5a"}, wire.Exchange{Outcome: cancel}).add(CallKey{wire.GetTask, "t-5a"}, poll).advance()
 }
 
 func TestADeadlineAloneEndsNoTask(t *testing.T) {
@@ -37,9 +38,9 @@ func TestADeadlineAloneEndsNoTask(t *testing.T) {
 		return overdueJob().contacted(0, wire.NotSent, down).contacted(deadlineGrace, wire.NotSent, down)
 	}
 	unready := overdueJob()
-	unready.Agent.Problem = &Problem{Reason: v1alpha1.ReasonAgentUnreachable, Message: "no card"}
+	unready.Agent.Problem = &record.Report{Reason: v1alpha1.ReasonAgentUnreachable, Message: "no card"}
 	runRows(t,
-		calling("the agent is called before the task counts as overdue", overdueJob(), CancelTask),
+		calling("the agent is called before the task counts as overdue", overdueJob(), wire.CancelTask),
 		resting("a task that has completed meanwhile is Completed", overdueJob().contacted(0, wire.Refused, shows(v1alpha1.TaskStateCompleted)), v1alpha1.PhaseCompleted,
 			v1alpha1.ReasonCompleted),
 		resting("the grace period starts with the first call", asked(), working, v1alpha1.ReasonCanceling, waits(24*time.Hour+deadlineGrace)),
@@ -63,7 +64,7 @@ func TestDeletionWaitsFromWhenThisProcessSawIt(t *testing.T) {
 		return w
 	}
 	runRows(t,
-		calling("a task is canceled although the deletion is a day old", deleted(0), CancelTask),
+		calling("a task is canceled although the deletion is a day old", deleted(0), wire.CancelTask),
 		row{name: "the Delegation is released five minutes later", world: deleted(deletionTimeout), want: Release{}, phase: v1alpha1.PhaseWorking, reason: v1alpha1.ReasonWorking},
 	)
 }
@@ -88,20 +89,20 @@ func TestDeadlinesLimitAttempts(t *testing.T) {
 	overdue := expiring(newWorld().lookup(v1alpha1.LookupNone), time.Hour).recorded(1, wire.Ambiguous).at(time.Hour)
 	overdue.Delegation.Spec.OnUnknown = v1alpha1.UnknownResend
 	runRows(t,
-		row{name: "a person's Resend is sent even after the deliveryDeadline", world: resent, want: Call{Operation: SendMessage}, writes: 1,
+		row{name: "a person's Resend is sent even after the deliveryDeadline", world: resent, want: Call{Operation: wire.SendMessage}, writes: 1,
 			phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering, message: "sent once more", check: sends(2)},
 		row{name: "an identical message isn't sent again after the deliveryDeadline",
 			world: expiring(newWorld().deduplicating().recorded(1, wire.Ambiguous), 5*time.Second).at(10 * time.Second), want: Wait{}, phase: v1alpha1.PhaseSending,
 			reason: v1alpha1.ReasonRecovering, check: waits(timeout)},
 		row{name: "a lookup past the deliveryDeadline waits for its interval",
-			world: expiring(newWorld().recorded(1, wire.Ambiguous), 5*time.Second).at(6*time.Second).result(ListTasks, wire.Absent), want: Wait{}, phase: v1alpha1.PhaseSending,
+			world: expiring(newWorld().recorded(1, wire.Ambiguous), 5*time.Second).at(6*time.Second).result(wire.ListTasks, wire.Absent), want: Wait{}, phase: v1alpha1.PhaseSending,
 			reason: v1alpha1.ReasonRecovering, check: waits(9 * time.Second)},
 		row{name: "a message whose source changed waits until the deliveryDeadline", world: source, want: Wait{}, writes: 1, phase: v1alpha1.PhaseSending,
 			reason: v1alpha1.ReasonInputChanged, check: waits(time.Hour)},
-		row{name: "a first attempt that waits for a slot has to begin before notAfter", world: queued, want: Call{Operation: SendMessage}, check: begins(time.Minute)},
-		row{name: "an identical message that waits for a slot has to begin within the agent's retention", world: forgotten, want: Call{Operation: SendMessage},
+		row{name: "a first attempt that waits for a slot has to begin before notAfter", world: queued, want: Call{Operation: wire.SendMessage}, check: begins(time.Minute)},
+		row{name: "an identical message that waits for a slot has to begin within the agent's retention", world: forgotten, want: Call{Operation: wire.SendMessage},
 			phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering, check: begins(10*time.Minute - timeout)},
-		row{name: "InProgress isn't sent again after the agent's retention", world: progress, want: Call{Operation: ListTasks}, writes: 1, phase: v1alpha1.PhaseSending,
+		row{name: "InProgress isn't sent again after the agent's retention", world: progress, want: Call{Operation: wire.ListTasks}, writes: 1, phase: v1alpha1.PhaseSending,
 			reason: v1alpha1.ReasonRecovering},
 		resting("onUnknown Resend sends no copy after the deliveryDeadline", overdue, v1alpha1.PhaseUnknown, v1alpha1.ReasonOutcomeUnknown),
 	)

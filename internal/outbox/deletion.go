@@ -10,6 +10,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
 // This file handles a Delegation that is being deleted. The finalizer holds the object until the operator has asked the
@@ -18,38 +19,56 @@ import (
 // deletionTimeout is how long the finalizer holds a deleted Delegation while the operator waits for the agent.
 const deletionTimeout = 5 * time.Minute
 
-// finalizeDeletion returns the step for an unfinished Delegation that is being deleted. It finds and cancels the task,
-// if there is one, and then removes the finalizer. After deletionTimeout it removes the finalizer anyway.
+// finalizeDeletion returns the step for an unfinished Delegation that is being deleted.
 func (dec *decision) finalizeDeletion() Step {
-	limit := dec.releaseTime()
-	isLate := !dec.Now.Before(limit)
-	if step := dec.recordOutcome(); step != nil {
+	switch step := dec.recordOutcome(); {
+	case step != nil:
 		return step
-	}
-	switch {
-	case !slices.Contains(dec.Delegation.Finalizers, v1alpha1.DeliveryFinalizer):
+	case !dec.own.HasFinalizer():
 		return Wait{}
-	case dec.status.State.Terminal(), dec.status.TaskID == "" && dec.isUnsent():
+	case dec.own.Delivery == record.Fresh, dec.own.Delivery == record.NotAccepted, dec.own.Delivery == record.TaskEnded:
 		return dec.releaseAfterDuplicates()
-	case dec.spec.Continues != nil:
-		return dec.finalizeReply(limit)
+	}
+	return dec.kind.finalizeSent()
+}
+
+// finalizeSent finds and cancels the task of a deleted job, and then removes the finalizer. After deletionTimeout it
+// removes the finalizer anyway.
+func (dec jobDecision) finalizeSent() Step {
+	limit, hasTask := dec.releaseTime(), dec.own.Delivery == record.Accepted
+	switch {
 	case dec.spec.DeletionPolicy == v1alpha1.DeletionOrphan:
 		// Wait until the attempt has ended. Otherwise a new Delegation with the same messageId and another body could reach
 		// the agent first.
-		if dec.status.TaskID == "" && dec.Now.Before(dec.attempt.Deadline) && !isLate {
+		if !hasTask && dec.Now.Before(earliest(dec.attempt.Deadline, limit)) {
 			return Wait{Until: earliest(dec.attempt.Deadline, limit)}
 		}
 		return dec.releaseAsOrphan("spec.deletionPolicy is Orphan")
 	case dec.sharesTaskWithEarlier():
 		return dec.releaseAfterDuplicates()
-	case isLate:
+	case dec.hasPassed(limit):
 		return dec.releaseAsOrphan(fmt.Sprintf("the agent couldn't be asked to cancel it within %s", deletionTimeout))
-	case dec.status.TaskID != "":
+	case hasTask:
 		return dec.cancelTaskOfDeleted(limit)
-	case dec.status.Phase == v1alpha1.PhaseUnknown:
+	}
+	return dec.recoverBeforeRelease()
+}
+
+// finalizeSent keeps the finalizer of a deleted reply until its outcome is known. The reply's claim ends with the
+// object, and then another reply could go to the same question. It cancels nothing, since the task belongs to the job.
+func (dec replyDecision) finalizeSent() Step {
+	if dec.hasPassed(dec.releaseTime()) {
+		return dec.releaseAsOrphan(fmt.Sprintf("its outcome wasn't found out within %s", deletionTimeout))
+	}
+	return dec.recoverBeforeRelease()
+}
+
+// recoverBeforeRelease finds out the outcome of a deleted Delegation's open attempt, if that is possible.
+func (dec *decision) recoverBeforeRelease() Step {
+	if dec.status.Phase == v1alpha1.PhaseUnknown {
 		return dec.releaseAsOrphan("its outcome isn't known")
 	}
-	return limitWait(dec.recoverOpenAttempt(), limit)
+	return limitWait(dec.recoverOpenAttempt(), dec.releaseTime())
 }
 
 // releaseTime is when a deletion stops waiting for the agent; zero if the Delegation isn't being deleted. The time
@@ -61,60 +80,43 @@ func (dec *decision) releaseTime() time.Time {
 	return latest(dec.Delegation.DeletionTimestamp.Time, dec.DeletionSeen).Add(deletionTimeout)
 }
 
-// finalizeReply keeps the finalizer of a deleted reply until its outcome is known. The reply's claim ends with the
-// object, and then another reply could go to the same question. It cancels nothing, since the task belongs to the job.
-func (dec *decision) finalizeReply(limit time.Time) Step {
-	switch {
-	case !dec.Now.Before(limit):
-		return dec.releaseAsOrphan(fmt.Sprintf("its outcome wasn't found out within %s", deletionTimeout))
-	case dec.status.Phase == v1alpha1.PhaseUnknown:
-		return dec.releaseAsOrphan("its outcome isn't known")
-	}
-	return limitWait(dec.recoverOpenAttempt(), limit)
-}
-
 // sharesTaskWithEarlier reports whether another Delegation has the same task and was sent first. Some agents add a
 // message to the task that is running in its context. Only the deletion of that first Delegation cancels the task.
-func (dec *decision) sharesTaskWithEarlier() bool {
-	return slices.ContainsFunc(dec.Related.SameTask, func(other *v1alpha1.Delegation) bool {
-		isOtherOlder := !firstAttemptTime(dec.Delegation).Before(firstAttemptTime(other))
-		return isOtherOlder && other.DeletionTimestamp == nil && !StaysFinished(other)
+func (dec jobDecision) sharesTaskWithEarlier() bool {
+	return slices.ContainsFunc(dec.Related.SameTask, func(other *record.Summary) bool {
+		return !other.Life.IsFinished() && !other.IsDeleted &&
+			!dec.own.FirstAttemptTime().Before(other.Record.FirstAttemptTime())
 	})
-}
-
-// firstAttemptTime is when the first attempt was written to the journal. Without a journal it is the creation time of
-// d.
-func firstAttemptTime(d *v1alpha1.Delegation) time.Time {
-	if journal, _ := ReadJournal(d); journal.Attempt != nil {
-		return journal.Attempt.First
-	}
-	return d.CreationTimestamp.Time
 }
 
 // cancelTaskOfDeleted asks the agent to cancel the task of a deleted Delegation, and repeats the request until the
 // agent responds.
-func (dec *decision) cancelTaskOfDeleted(limit time.Time) Step {
-	call := Call{Operation: CancelTask, TaskID: dec.status.TaskID, Until: limit}
-	r, p := dec.Calls[call.Key()], dec.Agent.Problem
-	switch {
-	case p != nil && p.Transient:
+func (dec jobDecision) cancelTaskOfDeleted(limit time.Time) Step {
+	switch p := dec.Agent.Problem; {
+	case p != nil && p.IsTransient:
 		return Wait{Until: limit}
 	case p != nil:
-		p = &Problem{Reason: p.Reason, Message: "the task can't be canceled: " + p.Message}
+		p = &record.Report{Reason: p.Reason, Message: "the task can't be canceled: " + p.Message}
 		return dec.reportTask(p, Wait{Until: limit})
-	case r == nil:
-		return call
+	}
+	r, step := dec.ask(Call{Operation: wire.CancelTask, TaskID: dec.status.TaskID, Until: limit}, func(r *CallResult) time.Time {
+		if r.isDefiniteResponse() {
+			return time.Time{}
+		}
+		return nextCancelTime(r)
+	})
+	switch {
+	case step != nil:
+		return step
 	case r.Outcome == wire.Absent && dec.hasTaskElsewhere():
 		return dec.releaseAsOrphan("the RemoteAgent names another endpoint now")
 	case r.isDefiniteResponse():
 		return dec.releaseAfterDuplicates()
-	case !dec.Now.Before(nextCancelTime(r)):
-		return call
 	case r.IsErrorResponse():
-		return dec.reportTask(dec.explainFailedCancel(r), Wait{Until: earliest(nextCancelTime(r), limit)})
+		return dec.reportTask(dec.explainFailedCancel(r.CallResult), r.untilNext)
 	}
-	p = dec.explain(textCantCancel, "task", dec.status.TaskID, "code", r.Code, "until", limit.UTC().Format(time.RFC3339))
-	return dec.reportTask(dec.explainFailedCall(r, p), Wait{Until: earliest(nextCancelTime(r), limit)})
+	p := dec.explain(textCantCancel, "task", dec.status.TaskID, "code", r.Code, "until", limit.UTC().Format(time.RFC3339))
+	return dec.reportTask(dec.explainFailedCall(r.CallResult, p), r.untilNext)
 }
 
 // releaseAfterDuplicates removes the finalizer, unless a request to cancel a duplicate task still has to be repeated.
@@ -128,9 +130,14 @@ func (dec *decision) releaseAfterDuplicates() Step {
 // releaseAsOrphan removes the finalizer although the message or its task may still be at the agent. A warning Event
 // names them.
 func (dec *decision) releaseAsOrphan(why string) Step {
-	what := "message " + dec.envelope.MessageID
-	if dec.status.TaskID != "" {
-		what = fmt.Sprintf("task %s of message %s", dec.status.TaskID, dec.envelope.MessageID)
+	return releaseAsOrphan(dec.envelope.MessageID, dec.status.TaskID, why)
+}
+
+func releaseAsOrphan(messageID, taskID, why string) Step {
+	what := "message " + messageID
+	if taskID != "" {
+		what = fmt.Sprintf("task %s of message %s", taskID, messageID)
 	}
-	return Release{Event: &Event{IsWarning: true, Reason: "Orphaned", Message: what + " may live on at the agent: " + why}}
+	message := what + " may live on at the agent: " + why
+	return Release{Event: &record.Event{IsWarning: true, Reason: "Orphaned", Message: message}}
 }

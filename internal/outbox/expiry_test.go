@@ -11,11 +11,13 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
 // jobWithResults returns a completed job whose results live for a minute, some time after its end.
 func jobWithResults(elapsed time.Duration) State {
-	state := newWorld().bound(v1alpha1.TaskStateCompleted).State
+	state := newWorld().bound(v1alpha1.TaskStateCompleted).state()
 	s, key := &state.Delegation.Status, v1alpha1.KeyReference{Name: "d-artifacts", Key: "large"}
 	s.Result, s.StateMessage = v1alpha1.Result{Artifact: "small", Preview: "done"}, "done"
 	s.Artifacts = []v1alpha1.ArtifactStatus{
@@ -56,8 +58,8 @@ func TestResultsAreMarkedBeforeTheirConfigMapsAreForgotten(t *testing.T) {
 	if diff := cmp.Diff(want, mustExpire(t, state)); diff != "" {
 		t.Errorf("second write: %s", diff)
 	}
-	if step := Next(state); step != (Wait{}) || HasTimeToLive(state.Delegation) {
-		t.Errorf("the next step is %+v, and more passes are wanted: %t", step, HasTimeToLive(state.Delegation))
+	if step := Next(state); step != (Wait{}) || HasTimeToLive(record.Summarize(state.Delegation)) {
+		t.Errorf("the next step is %+v, and more passes are wanted: %t", step, HasTimeToLive(record.Summarize(state.Delegation)))
 	}
 }
 
@@ -91,7 +93,7 @@ func TestResultsAreKept(t *testing.T) {
 }
 
 func TestExpiredMessageIsNotLeftInACondition(t *testing.T) {
-	w := newWorld().journalled(1).task(SendMessage, "t-5a", v1alpha1.TaskStateCompleted, start)
+	w := newWorld().journalled(1).task(wire.SendMessage, "t-5a", v1alpha1.TaskStateCompleted, start)
 	w.Result.Task.Message = "The salaries are attached."
 	w.write()
 	dropPreviews(&w.Delegation.Status)

@@ -4,76 +4,55 @@
 package outbox
 
 import (
+	"fmt"
 	"slices"
+	"strings"
+	"time"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
-// This file defines what "finished" means. The predicates answer different questions:
-//
-//	Phase.Finished     Is the phase terminal, such as Completed or Failed?
-//	Status.IsFinished  Is the phase terminal, or has a person abandoned an Unknown message? Users see this as the end.
-//	StaysFinished      Is the status finished, with no retry about to reopen it? Most code needs this predicate.
-//	HasNoCallsLeft     Does it stay finished, with no duplicate task left to cancel at the agent?
-//
-// HasNoCallsLeft implies StaysFinished, which implies Status.IsFinished. The end of a task is something else: a job
-// whose task has failed isn't finished while it waits for an automatic retry.
+// This file cleans up after a finished Delegation: it removes the finalizer after a deletion, applies the times to live,
+// and keeps observedGeneration current.
 
-// StaysFinished reports whether d is finished and no retry is pending. Nothing more happens to the work of such a
-// Delegation, unless a person requests a retry.
-func StaysFinished(d *v1alpha1.Delegation) bool { return d.Status.IsFinished() && !IsRetryPending(d) }
-
-// HasNoCallsLeft reports whether d stays finished and has no duplicate task left to cancel, so that the operator has no
-// reason to call the agent for it.
-func HasNoCallsLeft(d *v1alpha1.Delegation) bool {
-	return StaysFinished(d) && !hasUncanceledDuplicates(&d.Status)
-}
-
-// IsRetryPending reports whether a job is unfinished although its phase says that it has failed. Either the operator
-// has yet to carry out a request, or the journal has a retry that the status doesn't show yet.
-func IsRetryPending(d *v1alpha1.Delegation) bool {
-	if !d.Status.Phase.Retryable() {
-		return false
+// NextFromSummary returns the next step for a Delegation that is Done. Most of these need no write, so the caller needn't
+// have the whole object. If the status has to change, the step is ReadObject. hasDependents is Related.HasDependents.
+func NextFromSummary(d *record.Summary, now time.Time, hasDependents bool) Step {
+	expiry, resultsExpiry := d.Expiry, d.ResultsExpiry
+	if hasDependents {
+		expiry, resultsExpiry = time.Time{}, time.Time{}
 	}
-	retry := readRetry(d)
-	return retry.Number > d.Status.Delivery.Retry || (hasNewRequest(d, retry) && explainRefusedRequest(d, retry) == "")
-}
-
-func hasUncanceledDuplicates(s *v1alpha1.DelegationStatus) bool {
-	return slices.ContainsFunc(s.Delivery.Duplicates, func(t v1alpha1.DuplicateTask) bool { return t.Cancellation == "" })
-}
-
-// hasTaskEnded reports whether the job's latest task takes no more replies.
-func hasTaskEnded(job *v1alpha1.Delegation) bool {
-	return job.Status.State.Terminal() || job.Status.Phase.Finished()
-}
-
-// isCanceledOrDeleted reports whether a person has canceled or deleted d.
-func isCanceledOrDeleted(d *v1alpha1.Delegation) bool {
-	return d.Spec.Cancel || d.DeletionTimestamp != nil
-}
-
-// cleanUpFinished returns the step for a finished Delegation. It removes the finalizer after a deletion, applies the
-// times to live, and keeps observedGeneration current.
-func (dec *decision) cleanUpFinished() Step {
-	if dec.Delegation.DeletionTimestamp != nil {
-		switch {
-		case !slices.Contains(dec.Delegation.Finalizers, v1alpha1.DeliveryFinalizer):
-			return Wait{}
-		case dec.status.Delivery.State == v1alpha1.DeliveryOpen:
-			return dec.releaseAsOrphan("its outcome isn't known")
-		}
-		return dec.releaseAfterDuplicates()
-	}
-	deletion := dec.ttlEnd(dec.spec.TTLSecondsAfterFinished)
-	if dec.hasPassed(deletion) {
+	switch {
+	case d.IsDeleted && !d.HasFinalizer:
+		return Wait{}
+	case d.IsDeleted && d.IsOpen:
+		return releaseAsOrphan(d.SentMessageID, d.TaskID, "its outcome isn't known")
+	case d.IsDeleted:
+		return Release{}
+	case hasPassed(expiry, now):
 		return Delete{}
+	case hasPassed(resultsExpiry, now), !d.IsSpecObserved:
+		return ReadObject{}
 	}
-	if step := dec.expireResults(); step != nil {
+	return Wait{Until: earliest(expiry, resultsExpiry)}
+}
+
+// HasTimeToLive reports whether a finished Delegation, or content that it has stored, is going to be deleted.
+func HasTimeToLive(d *record.Summary) bool { return !d.Expiry.IsZero() || !d.ResultsExpiry.IsZero() }
+
+// cleanUpFinished is NextFromSummary with the whole object.
+func (dec *decision) cleanUpFinished() Step {
+	summary := dec.own.Summarize()
+	switch step := NextFromSummary(summary, dec.Now, dec.Related.HasDependents); {
+	case step == Release{}:
+		return dec.releaseAfterDuplicates()
+	case summary.IsDeleted, step == Delete{}:
 		return step
-	}
-	if dec.status.ObservedGeneration == dec.Delegation.Generation {
-		return Wait{Until: earliest(deletion, dec.resultsExpiry())}
+	case dec.hasExpiryBegun(), dec.hasPassed(summary.ResultsExpiry) && !dec.Related.HasDependents:
+		return dec.expireResults()
+	case summary.IsSpecObserved:
+		return step
 	}
 	s := dec.newDraft()
 	s.ObservedGeneration = dec.Delegation.Generation
@@ -81,4 +60,55 @@ func (dec *decision) cleanUpFinished() Step {
 		s.Conditions[i].ObservedGeneration = s.ObservedGeneration
 	}
 	return Update{Status: s.DelegationStatus, Event: dec.describeRefusedRequest()}
+}
+
+// describeRefusedRequest returns the Event for a retry request that a finished Delegation ignores; nil if there is none.
+func (dec *decision) describeRefusedRequest() *record.Event {
+	if !dec.own.HasNewRetryRequest() {
+		return nil
+	}
+	message := "spec.retryRequest is ignored: " + dec.own.ExplainRefusedRetry()
+	return &record.Event{IsWarning: true, Reason: "RetryRefused", Message: message}
+}
+
+// hasExpiryBegun reports whether the first write of expireResults has been made. Such an expiry is completed even if the
+// time to live has changed.
+func (dec *decision) hasExpiryBegun() bool {
+	return slices.ContainsFunc(dec.status.ListAllArtifacts(), func(e *v1alpha1.ArtifactStatus) bool {
+		return e.Expired && e.HasConfigMaps()
+	})
+}
+
+// expireResults returns the next of the two writes that expire the results. The first marks the entries as expired, and
+// keeps their references to ConfigMaps. The second drops the references, after the ConfigMaps are deleted. So a reader
+// never finds an unmarked entry without its content, and after a crash the status still says what is left to delete.
+func (dec *decision) expireResults() Step {
+	s := dec.status.DeepCopy()
+	for _, e := range s.ListAllArtifacts() {
+		if e.Expired {
+			e.ConfigMapRef, e.Chunks = nil, nil
+		}
+		e.Expired, e.Text = e.Expired || e.Text != "" || e.HasConfigMaps(), ""
+	}
+	dropPreviews(s)
+	s.StoredBytes = s.CountStoredBytes()
+	return Update{Status: *s, DeletesExpired: true}
+}
+
+// dropPreviews removes the copies of expired content. What the agent said about a failure stays.
+func dropPreviews(s *v1alpha1.DelegationStatus) {
+	s.Result.Preview = ""
+	if s.Phase == v1alpha1.PhaseCompleted && s.StateMessage != "" {
+		for i := range s.Conditions {
+			if strings.Contains(s.Conditions[i].Message, string(s.State)+": ") { // it quotes the state's message
+				s.Conditions[i].Message = fmt.Sprintf("task %s is in state %s", s.TaskID, s.State)
+			}
+		}
+		s.StateMessage = ""
+	}
+	for i := range s.Questions {
+		if q := &s.Questions[i]; q.HasExpired() {
+			q.Preview = ""
+		}
+	}
 }

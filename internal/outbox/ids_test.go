@@ -5,7 +5,6 @@ package outbox
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -16,11 +15,12 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
 // tenant makes the Delegation one of namespace tenant to a RemoteAgent of namespace books, with ids as given.
 func tenant(messageID, contextID string) *world {
-	w := newWorld().result(ListTasks, wire.Absent)
+	w := newWorld().result(wire.ListTasks, wire.Absent)
 	w.Agent.IsShared = true
 	d := w.Delegation
 	d.Namespace, d.Spec.AgentRef = "tenant", v1alpha1.AgentReference{Name: "finance", Namespace: "books"}
@@ -36,26 +36,30 @@ func owner(messageID, contextID string) *world {
 }
 
 // contextOf returns the contextId that the operator sends for a tenant's own name of a conversation.
-func contextOf(namespace, name string) string { return makeContextID(namespace, "context", name) }
+func contextOf(namespace, name string) string {
+	d := &v1alpha1.Delegation{}
+	d.Namespace, d.Spec.ContextID, d.Spec.AgentRef.Namespace = namespace, name, "elsewhere"
+	return record.MapContextID(d)
+}
 
 func TestTenantIDs(t *testing.T) {
 	sent := func(name string, w *world, messageID, contextID string) row {
-		return row{name: name, world: w, want: Call{Operation: SendMessage}, check: mints(messageID, contextID)}
+		return row{name: name, world: w, want: Call{Operation: wire.SendMessage}, check: mints(messageID, contextID)}
 	}
 	alone := owner("tenant/m-1", "c-1")
 	alone.Agent.IsShared = false
-	mapped, generated := contextOf("tenant", "c-1"), makeContextID("tenant", "message", "tenant/m-1")
+	mapped, generated := contextOf("tenant", "c-1"), record.GenerateContextID("tenant", "tenant/m-1")
 	const version4 = "01a22a8f-6c94-464a-8466-f4f6f8eeaf80"
 	for _, r := range []row{
 		sent("a tenant's messageId gets its namespace, and its contextId is mapped", tenant("m-1", "c-1"), "tenant/m-1", mapped),
-		sent("a tenant's generated ids derive from its namespace and the UID", tenant("", ""), "tenant/uid-1", makeContextID("tenant", "message", "tenant/uid-1")),
+		sent("a tenant's generated ids derive from its namespace and the UID", tenant("", ""), "tenant/uid-1", record.GenerateContextID("tenant", "tenant/uid-1")),
 		sent("a tenant's generated contextId derives from the messageId that is sent", tenant("m-1", ""), "tenant/m-1", generated),
 		sent("a tenant's messageId that names another namespace stays behind its own", tenant("other/m-1", "c-1"), "tenant/other/m-1", mapped),
 		sent("a tenant's messageId that names its own namespace gets it once more", tenant("tenant/m-1", "c-1"), "tenant/tenant/m-1", mapped),
 		sent("a tenant's contextId is mapped if it is a UUID of another version", tenant("m-1", version4), "tenant/m-1", contextOf("tenant", version4)),
 		sent("a tenant's contextId isn't mapped again if it is copied from a status", tenant("m-2", generated), "tenant/m-2", generated),
 		sent("the owner's ids are sent as they are", owner("m-1", "c-1"), "m-1", "c-1"),
-		sent("the owner's generated messageId is the UID", owner("", ""), "uid-1", makeContextID("books", "message", "uid-1")),
+		sent("the owner's generated messageId is the UID", owner("", ""), "uid-1", record.GenerateContextID("books", "uid-1")),
 		sent("the owner's ids are sent with slashes and with its own namespace", owner("books/m-1", "Batch/9.1"), "books/m-1", "Batch/9.1"),
 		sent("the owner's contextId may be a UUID of its own namespace", owner("m-1", contextOf("books", "c-1")), "m-1", contextOf("books", "c-1")),
 		sent("the owner's messageId may name another namespace if the RemoteAgent isn't shared", alone, "tenant/m-1", "c-1"),
@@ -68,31 +72,15 @@ func TestTenantIDs(t *testing.T) {
 
 func TestTenantSeesTheMessageIDThatIsSent(t *testing.T) {
 	d := tenant("m-1", "").bound(v1alpha1.TaskStateWorking).Delegation
-	if SpecMessageID(d) != "m-1" || d.Status.Delivery.MessageID != "tenant/m-1" {
-		t.Errorf("the spec has %s and the status %s, want m-1 and tenant/m-1", SpecMessageID(d), d.Status.Delivery.MessageID)
-	}
-}
-
-func TestContextIDsAreDistinctUUIDs(t *testing.T) {
-	uuid := regexp.MustCompile(`^[0-9a-f]{8}-[0-9a-f]{4}-8[0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}$`)
-	seen := map[string]bool{}
-	for _, namespace := range []string{"books", "tenant", "tenant-2"} {
-		for _, kind := range []string{"message", "context"} {
-			for n := range 50 {
-				id := makeContextID(namespace, kind, fmt.Sprint(n))
-				if !uuid.MatchString(id) || seen[id] || isContextOf("tenant", id) != (namespace == "tenant") {
-					t.Fatalf("%s %d of %s has the contextId %s, want a new version 8 UUID of that namespace", kind, n, namespace, id)
-				}
-				seen[id] = true
-			}
-		}
+	if record.SpecMessageID(d) != "m-1" || d.Status.Delivery.MessageID != "tenant/m-1" {
+		t.Errorf("the spec has %s and the status %s, want m-1 and tenant/m-1", record.SpecMessageID(d), d.Status.Delivery.MessageID)
 	}
 }
 
 // TestGeneratedContextIDNeverChanges protects rebuilt clusters: they look for their old tasks under the contextId that they compute.
 func TestGeneratedContextIDNeverChanges(t *testing.T) {
 	for id, w := range map[string]*world{"e9da86d3-51cf-8a76-9f05-2ce406d94a4f": tenant("m-1", ""), "e9da86d3-51cf-8a76-ad8e-a7b97684e905": tenant("m-1", "c-1")} {
-		if got := Address(w.Delegation, Related{}, false).ContextID; got != id {
+		if got := address(w.Delegation, relatedObjects{}, false).ContextID; got != id {
 			t.Errorf("the contextId is %s, want %s", got, id)
 		}
 	}
@@ -119,7 +107,7 @@ func TestContextOfAnotherNamespaceIsNeverUsed(t *testing.T) {
 			if !forged.Agent.IsShared {
 				continue // the journal of an unshared agent is trusted
 			}
-			editAttempt(forged.Delegation, func(a *Attempt) { a.Context = &spelling })
+			editAttempt(forged.Delegation, func(a *record.Attempt) { a.Context = &spelling })
 			t.Run(fmt.Sprintf("%s causes no call with %q in the journal", who, spelling), row{
 				world: forged, want: Wait{}, writes: 1,
 				phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonJournalInvalid, message: "belongs to another namespace",
@@ -134,7 +122,7 @@ func TestTenantGoesOnInAMappedContext(t *testing.T) {
 	job := func(state v1alpha1.TaskState) *v1alpha1.Delegation {
 		w := tenant("m-1", "c-1")
 		w.Delegation.Name, w.Delegation.UID = "job", "uid-job"
-		w.journalled(1).task(SendMessage, "t-5a", state, start).Result.Task.ContextID = mapped
+		w.journalled(1).task(wire.SendMessage, "t-5a", state, start).Result.Task.ContextID = mapped
 		return w.advance().Delegation
 	}
 	for kind, follow := range map[string]func(*world) *world{
@@ -150,7 +138,7 @@ func TestTenantGoesOnInAMappedContext(t *testing.T) {
 	} {
 		for given, contextID := range map[string]string{"no contextId": "", "the contextId of the job's spec": "c-1", "the contextId of the job's status": mapped} {
 			t.Run(kind+" is sent with "+given, row{
-				world: follow(tenant("", contextID)), want: Call{Operation: SendMessage}, check: mints("tenant/uid-1", mapped),
+				world: follow(tenant("", contextID)), want: Call{Operation: wire.SendMessage}, check: mints("tenant/uid-1", mapped),
 			}.run)
 		}
 		for given, contextID := range map[string]string{"another contextId": "c-2", "a contextId of another namespace": contextOf("other", "c-1")} {
@@ -175,7 +163,7 @@ func TestTenantRivals(t *testing.T) {
 	against := func(w *world, change func(*v1alpha1.Delegation)) *world {
 		other := w.Delegation.DeepCopy()
 		other.Namespace, other.UID, other.CreationTimestamp.Time = "elsewhere", "uid-0", start.Add(-time.Hour)
-		other.Spec.AgentRef, other.Spec.MessageID = v1alpha1.AgentReference{Name: "finance"}, MessageID(w.Delegation)
+		other.Spec.AgentRef, other.Spec.MessageID = v1alpha1.AgentReference{Name: "finance"}, record.MessageID(w.Delegation)
 		w.Delegation.CreationTimestamp.Time = start
 		if change != nil {
 			change(other)
@@ -187,15 +175,15 @@ func TestTenantRivals(t *testing.T) {
 	neighbour := func(d *v1alpha1.Delegation) { d.Namespace, d.Spec = "tenant", tenant("m-1", "").Delegation.Spec }
 	for _, r := range []row{
 		{name: "a tenant's message is sent even if another namespace uses its ids", world: against(tenant("m-1", "c-1"), nil),
-			want: Call{Operation: SendMessage}},
+			want: Call{Operation: wire.SendMessage}},
 		{name: "a tenant's message is sent even if another namespace forged a journal for its ids", world: against(tenant("m-1", "c-1"), journals),
-			want: Call{Operation: SendMessage}},
+			want: Call{Operation: wire.SendMessage}},
 		{name: "the owner's message with its own namespace is sent even if another RemoteAgent at the endpoint uses its ids",
-			world: against(owner("books/m-1", "books/c-1"), nil), want: Call{Operation: SendMessage}},
+			world: against(owner("books/m-1", "books/c-1"), nil), want: Call{Operation: wire.SendMessage}},
 		{name: "a message gives an older one of another namespace a head start", world: against(owner("m-1", "c-1"), nil), want: Wait{}},
 		{name: "a message is sent if another namespace has never sent its id", world: against(owner("m-1", "c-1"), nil).at(2 * tieBreakWait),
-			want: Call{Operation: SendMessage}},
-		{name: "a message is sent if the agent has refused the other namespace's credentials", want: Call{Operation: SendMessage},
+			want: Call{Operation: wire.SendMessage}},
+		{name: "a message is sent if the agent has refused the other namespace's credentials", want: Call{Operation: wire.SendMessage},
 			world: against(owner("m-1", "c-1"), func(d *v1alpha1.Delegation) {
 				refused := newWorld().recorded(1, wire.Unauthorized).Delegation
 				d.Annotations, d.Status = refused.Annotations, refused.Status
@@ -216,7 +204,7 @@ func TestRivalsOfOtherNamespacesAreNotNamed(t *testing.T) {
 	other := w.Delegation.DeepCopy()
 	other.Namespace, other.Name, other.UID, other.Status.Attempts = "secret-space", "secret-name", "uid-0", 1
 	w.Related.SameMessage = []*v1alpha1.Delegation{other}
-	record, ok := Next(w.State).(Update)
+	record, ok := Next(w.state()).(Update)
 	if !ok || record.Status.Phase != v1alpha1.PhaseRejected {
 		t.Fatalf("the first step is %+v, want an Update to Rejected", record)
 	}
@@ -232,7 +220,7 @@ func TestTenantAdopts(t *testing.T) {
 		w.journalled(1).at(timeout + settle)
 		w.Delegation.Status.Phase, w.Delegation.Status.Attempts = v1alpha1.PhaseUnknown, 1
 		w.Delegation.Spec.Resolution = &v1alpha1.Resolution{Action: v1alpha1.ResolutionAdopt, TaskID: "t-1"}
-		w.result(GetTask, outcome)
+		w.result(wire.GetTask, outcome)
 		w.about("t-1")
 		if outcome == wire.Accepted {
 			w.Result.Task = &wire.Task{ID: "t-1", State: v1alpha1.TaskStateWorking, Message: "the secret", History: history}
@@ -246,7 +234,7 @@ func TestTenantAdopts(t *testing.T) {
 	alone.Agent.IsShared = false
 	refused := func(name string, w *world) row {
 		return row{name: name, world: w, want: Wait{}, writes: 1, phase: v1alpha1.PhaseUnknown, reason: v1alpha1.ReasonOutcomeUnknown, message: "Decide again",
-			check: names("shows no task t-1 that has message " + MessageID(w.Delegation))}
+			check: names("shows no task t-1 that has message " + record.MessageID(w.Delegation))}
 	}
 	for _, r := range []row{
 		{name: "a tenant adopts a task whose history has its message", world: adopting(wire.Accepted, "tenant/m-1"), want: Wait{}, writes: 1, phase: v1alpha1.PhaseWorking,
@@ -281,7 +269,7 @@ func TestTargetsAreAtTheSameAgent(t *testing.T) {
 			job.Status.Phase = v1alpha1.PhaseCompleted
 			w.Delegation.Spec.Refines = []v1alpha1.DelegationReference{{Name: "job"}}
 			w.Related.Refined = []*v1alpha1.Delegation{job}
-			if _, status, _ := takeSteps(t, w.State); status.Phase != c.want {
+			if _, status, _ := takeSteps(t, w.state()); status.Phase != c.want {
 				t.Errorf("phase %q, want %q", status.Phase, c.want)
 			}
 		})
@@ -292,7 +280,7 @@ func TestTargetsAreAtTheSameAgent(t *testing.T) {
 // wants to reach the task of another namespace.
 type forgery struct {
 	messageID, contextID string
-	journal              *Attempt
+	journal              *record.Attempt
 	finalizer            bool
 	target               string
 	adopt, resend        bool
@@ -306,7 +294,7 @@ const (
 
 func forgeries() []forgery {
 	var all []forgery
-	journals := []*Attempt{nil, {}, {Task: otherTask}, {References: []string{otherTask}}, {References: []string{ownTask, otherTask}}, {Task: ownTask},
+	journals := []*record.Attempt{nil, {}, {Task: otherTask}, {References: []string{otherTask}}, {References: []string{ownTask, otherTask}}, {Task: ownTask},
 		{Context: ptr.To(contextOf("other", "c-1"))}, {Context: ptr.To("c-1")}, {Context: ptr.To(ownContext)}}
 	for _, messageID := range []string{"", "m-1", "other/m-1"} {
 		for _, contextID := range []string{"", "c-1", contextOf("tenant", "c-1"), contextOf("other", "c-1"), ownContext} {
@@ -330,7 +318,7 @@ func (f forgery) world(results int, deduplicates bool) *world {
 		a := *f.journal
 		a.Number, a.Holder, a.First, a.Started, a.Deadline = 1, self, start, start, start.Add(timeout)
 		a.Endpoint, a.Body = w.Agent.Endpoint, digest
-		mustWriteJournal(d, Journal{Attempt: &a})
+		mustWriteJournal(d, record.Journal{Attempt: &a})
 	}
 	if f.finalizer {
 		d.Finalizers = []string{v1alpha1.DeliveryFinalizer}
@@ -364,9 +352,9 @@ func (f forgery) world(results int, deduplicates bool) *world {
 	w.Calls = nil
 	switch results {
 	case 1:
-		w.result(ListTasks, wire.Absent)
+		w.result(wire.ListTasks, wire.Absent)
 	case 2:
-		w.task(GetTask, otherTask, v1alpha1.TaskStateInputRequired, start)
+		w.task(wire.GetTask, otherTask, v1alpha1.TaskStateInputRequired, start)
 		w.about(otherTask).Result.Task.History = []string{"other/m-1", "m-1"}
 	}
 	return w
@@ -382,7 +370,7 @@ func TestNothingThatATenantWritesReachesAnother(t *testing.T) {
 				w := f.world(results, deduplicates)
 				cases++
 				for n := range 6 {
-					step := Next(w.State)
+					step := Next(w.state())
 					if why := reaches(f, step); why != "" {
 						t.Fatalf("%+v, journal %+v, results %d: step %d is %T, which %s: %+v", f, f.journal, results, n, step, why, step)
 					}
@@ -400,9 +388,9 @@ func TestNothingThatATenantWritesReachesAnother(t *testing.T) {
 
 func reachesByCall(f forgery, a Call, own, conversation func(string) bool) string {
 	switch {
-	case a.Operation == ListTasks && (!own(a.Query.MessageID) || !conversation(a.Query.ContextID)):
+	case a.Operation == wire.ListTasks && (!own(a.Query.MessageID) || !conversation(a.Query.ContextID)):
 		return "looks up an id of another namespace"
-	case a.Operation == GetTask && a.TaskID != ownTask && !f.adopt, a.Operation == CancelTask && a.TaskID != ownTask:
+	case a.Operation == wire.GetTask && a.TaskID != ownTask && !f.adopt, a.Operation == wire.CancelTask && a.TaskID != ownTask:
 		return "polls or cancels a task of another namespace"
 	}
 	return ""
@@ -412,11 +400,11 @@ func reachesByCall(f forgery, a Call, own, conversation func(string) bool) strin
 func reaches(f forgery, step Step) string {
 	own := func(id string) bool { return strings.HasPrefix(id, "tenant/") }
 	conversation := func(id string) bool {
-		return id == "" || strings.HasPrefix(id, contextOf("tenant", "")[:18]) || (id == ownContext && (f.target == "continues" || f.target == "refines"))
+		return id == "" || strings.HasPrefix(id, contextOf("tenant", "c")[:18]) || (id == ownContext && (f.target == "continues" || f.target == "refines"))
 	}
 	switch a := step.(type) {
 	case Call:
-		if a.Operation != SendMessage {
+		if a.Operation != wire.SendMessage {
 			return reachesByCall(f, a, own, conversation)
 		}
 		foreign := func(task string) bool { return task != ownTask }
@@ -437,10 +425,10 @@ func reaches(f forgery, step Step) string {
 // The checks of a reply and of a refinement trust the status of their target.
 func TestJournalThatIsEditedDuringACallPutsNoForeignIDIntoTheStatus(t *testing.T) {
 	own, victims := contextOf("tenant", "c-1"), contextOf("victim", "c-1")
-	w := tenant("m-1", "c-1").journalled(1).result(SendMessage, wire.Accepted)
+	w := tenant("m-1", "c-1").journalled(1).result(wire.SendMessage, wire.Accepted)
 	w.Result.Response, w.Result.Attempt.Context = new("done"), &own
-	editAttempt(w.Delegation, func(a *Attempt) { a.Context = &victims })
-	if _, status, _ := takeSteps(t, w.State); status.Phase != v1alpha1.PhaseCompleted || status.ContextID != own {
+	editAttempt(w.Delegation, func(a *record.Attempt) { a.Context = &victims })
+	if _, status, _ := takeSteps(t, w.state()); status.Phase != v1alpha1.PhaseCompleted || status.ContextID != own {
 		t.Errorf("the Delegation is %s in context %s, want Completed in %s", status.Phase, status.ContextID, own)
 	}
 }
@@ -452,10 +440,10 @@ func TestMessageIDStaysWithTheDelegationThatHasUsedIt(t *testing.T) {
 	runRows(t,
 		refused("a younger Delegation that has completed", func(d *v1alpha1.Delegation) { d.Status = jobIn(v1alpha1.TaskStateCompleted).Status }),
 		refused("a younger Delegation that has found its task", func(d *v1alpha1.Delegation) { d.Status.TaskID = "t-5a" }),
-		refused("a younger Delegation that has begun a retry", func(d *v1alpha1.Delegation) { mustWriteJournal(d, Journal{Retry: Retry{Number: 1}}) }),
+		refused("a younger Delegation that has begun a retry", func(d *v1alpha1.Delegation) { mustWriteJournal(d, record.Journal{Retry: record.Retry{Number: 1}}) }),
 		refused("a Delegation of another namespace that had a task before its retry", func(d *v1alpha1.Delegation) {
 			d.Namespace = "other"
-			mustWriteJournal(d, Journal{Retry: Retry{Number: 1, EarlierTasks: 1}})
+			mustWriteJournal(d, record.Journal{Retry: record.Retry{Number: 1, EarlierTasks: 1}})
 		}),
 	)
 }
@@ -467,7 +455,7 @@ func TestJournalWithForeignIDsStopsAllCalls(t *testing.T) {
 		target.Spec.AgentRef = w.Delegation.Spec.AgentRef
 		change(target)
 		w.Delegation.Spec.Refines, w.Related.Refined = []v1alpha1.DelegationReference{{Name: "job"}}, []*v1alpha1.Delegation{target}
-		editAttempt(w.Delegation, func(a *Attempt) { a.References = []string{task} })
+		editAttempt(w.Delegation, func(a *record.Attempt) { a.References = []string{task} })
 		return w
 	}
 	keep := func(*v1alpha1.Delegation) {}
@@ -476,18 +464,18 @@ func TestJournalWithForeignIDsStopsAllCalls(t *testing.T) {
 	makeReply(toReply.Related.Job)
 	unshared := tenant("m-1", "").journalled(1)
 	unshared.Agent.IsShared = false
-	editAttempt(unshared.Delegation, func(a *Attempt) { a.Context = new(contextOf("other", "c-1")) })
+	editAttempt(unshared.Delegation, func(a *record.Attempt) { a.Context = new(contextOf("other", "c-1")) })
 	stopped := func(name string, w *world) row {
 		return resting(name, w, v1alpha1.PhaseSending, v1alpha1.ReasonJournalInvalid, hasTaskID(""))
 	}
 	runRows(t,
-		calling("a refinement of its target's task is looked up", refining("t-5a", keep), ListTasks),
+		calling("a refinement of its target's task is looked up", refining("t-5a", keep), wire.ListTasks),
 		stopped("a refinement of another task", refining("t-other", keep)),
 		stopped("a refinement of another agent's task", refining("t-5a", func(d *v1alpha1.Delegation) { d.Spec.AgentRef.Name = "decoy" })),
 		stopped("a refinement of a reply", refining("t-5a", makeReply)),
 		stopped("a reply to a reply", toReply),
 		stopped("another namespace's context at a RemoteAgent that is no longer shared", unshared),
 		stopped("another namespace's messageId that a lookup has found",
-			owner("other/m-1", "").journalled(1).task(ListTasks, "t-other", v1alpha1.TaskStateWorking, start)),
+			owner("other/m-1", "").journalled(1).task(wire.ListTasks, "t-other", v1alpha1.TaskStateWorking, start)),
 	)
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
 func TestJournalNamesInputsOnlyIfEveryOpenAttemptHadThem(t *testing.T) {
@@ -22,10 +23,10 @@ func TestJournalNamesInputsOnlyIfEveryOpenAttemptHadThem(t *testing.T) {
 		"the open attempt's inputs aren't known": {wire.Ambiguous, nil, nil},
 	} {
 		w := newWorld().deduplicating().recorded(1, c.outcome).at(time.Hour)
-		editAttempt(w.Delegation, func(a *Attempt) { a.Inputs = c.earlier })
+		editAttempt(w.Delegation, func(a *record.Attempt) { a.Inputs = c.earlier })
 		w.Body.Inputs = current
-		step, _, _ := takeSteps(t, w.State)
-		if call, _ := step.(Call); call.Operation != SendMessage || !maps.Equal(call.Attempt.Inputs, c.want) {
+		step, _, _ := takeSteps(t, w.state())
+		if call, _ := step.(Call); call.Operation != wire.SendMessage || !maps.Equal(call.Attempt.Inputs, c.want) {
 			t.Errorf("%s: %+v, want an attempt with the inputs %v", name, step, c.want)
 		}
 	}

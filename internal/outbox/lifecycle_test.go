@@ -16,6 +16,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
 func TestLife(t *testing.T) {
@@ -143,14 +144,14 @@ func continuationRows() []row {
 	abandoned := otherReply(v1alpha1.PhaseUnknown)
 	abandoned.Status.Delivery.Resolution = &v1alpha1.ResolutionStatus{Action: v1alpha1.ResolutionAbandon}
 	envelope := func(t *testing.T, a Step, _ *v1alpha1.DelegationStatus) {
-		if s, ok := a.(Call); ok && (s.Envelope.TaskID != "t-5a" || s.Envelope.ContextID != "c-recon-09" || s.Attempt.Task != "t-5a" || s.Attempt.Before == nil) {
+		if s, ok := a.(Call); ok && (s.Envelope.TaskID != "t-5a" || s.Envelope.ContextID != "c-recon-09" || s.Attempt.Task != "t-5a" || s.Attempt.QuestionTime == nil) {
 			t.Errorf("the reply is sent as %+v in attempt %+v", s.Envelope, s.Attempt)
 		}
 	}
 	coarse := replyTo(input).claimed()
 	coarse.Related.Job.Status.StateTime = &metav1.MicroTime{Time: start.Truncate(time.Second)}
 	noProof := func(t *testing.T, a Step, _ *v1alpha1.DelegationStatus) {
-		if s, ok := a.(Call); ok && s.Attempt.Before != nil {
+		if s, ok := a.(Call); ok && s.Attempt.QuestionTime != nil {
 			t.Error("the journal has the question's timestamp, which a later question of the same second has too")
 		}
 	}
@@ -159,9 +160,9 @@ func continuationRows() []row {
 	}
 	return []row{
 		{name: "a reply claims its question before it is sent", world: replyTo(input), want: UpdateJob{}},
-		{name: "a reply that has the claim is sent with the task's id and contextId", world: replyTo(input).claimed(), want: Call{Operation: SendMessage},
+		{name: "a reply that has the claim is sent with the task's id and contextId", world: replyTo(input).claimed(), want: Call{Operation: wire.SendMessage},
 			check: envelope},
-		{name: "a question's timestamp in whole seconds isn't journaled as proof", world: coarse, want: Call{Operation: SendMessage}, check: noProof},
+		{name: "a question's timestamp in whole seconds isn't journaled as proof", world: coarse, want: Call{Operation: wire.SendMessage}, check: noProof},
 		{name: "a reply claims a request for credentials before it is sent", world: replyTo(v1alpha1.TaskStateAuthRequired), want: UpdateJob{}},
 		pending("a reply waits while the Delegation that it continues doesn't exist", missing, v1alpha1.ReasonWaitingForObjects, "doesn't exist"),
 		resting("a reply to a task that doesn't ask is rejected", replyTo(v1alpha1.TaskStateWorking), v1alpha1.PhaseRejected, v1alpha1.ReasonQuestionClosed),
@@ -176,7 +177,7 @@ func continuationRows() []row {
 		{name: "a reply claims the next question once the reply to the last one was accepted", world: asksAgain, want: UpdateJob{}},
 		{name: "a reply to a finished task is rejected and not sent", world: replyTo(v1alpha1.TaskStateCompleted), want: Wait{}, writes: 1,
 			phase: v1alpha1.PhaseRejected, reason: v1alpha1.ReasonQuestionClosed, message: "accepts no more messages", check: names("refines", "kubectl delete delegation -n books reconcile")},
-		{name: "a reply that has the claim is sent even if another reply is older", world: mine, want: Call{Operation: SendMessage}},
+		{name: "a reply that has the claim is sent even if another reply is older", world: mine, want: Call{Operation: wire.SendMessage}},
 		{name: "a reply to a reply is rejected, and the status names the job", world: chain, want: Wait{}, writes: 1, phase: v1alpha1.PhaseRejected,
 			reason: v1alpha1.ReasonInvalidReference, message: "is a reply", check: names("continues: {name: first}")},
 		{name: "a reply to a task at another RemoteAgent is rejected", world: foreign, want: Wait{}, writes: 1, phase: v1alpha1.PhaseRejected,
@@ -190,45 +191,45 @@ func replyRows() []row {
 	const input = v1alpha1.TaskStateInputRequired
 	sent := func() *world {
 		w := replyTo(input).lookup(v1alpha1.LookupAuthoritative).claimed().journalled(1)
-		editAttempt(w.Delegation, func(a *Attempt) { a.Before = new(start.Truncate(time.Microsecond)) })
+		editAttempt(w.Delegation, func(a *record.Attempt) { a.QuestionTime = new(start.Truncate(time.Microsecond)) })
 		return w
 	}
 	lost := func() *world {
-		w := sent().result(SendMessage, wire.Ambiguous)
+		w := sent().result(wire.SendMessage, wire.Ambiguous)
 		w.write()
 		w.Calls = nil
 		return w
 	}
-	forgotten := sent().deduplicating().result(SendMessage, wire.Unresolved)
+	forgotten := sent().deduplicating().result(wire.SendMessage, wire.Unresolved)
 	forgotten.write()
-	taken := lost().task(GetTask, "t-5a", v1alpha1.TaskStateWorking, start.Add(time.Second))
+	taken := lost().task(wire.GetTask, "t-5a", v1alpha1.TaskStateWorking, start.Add(time.Second))
 	taken.Result.Task.History = []string{"m-71", "uid-1"}
 	refused := func(state v1alpha1.TaskState) *world {
-		w := sent().result(SendMessage, wire.Refused)
+		w := sent().result(wire.SendMessage, wire.Refused)
 		w.Result.Task = &wire.Task{ID: "t-5a", State: state}
 		return w
 	}
 	late := timeout + settle
 	asksStill := func(w *world, history ...string) *world {
-		w.at(late).task(GetTask, "t-5a", input, start)
+		w.at(late).task(wire.GetTask, "t-5a", input, start)
 		w.Result.Task.History = history
 		return w
 	}
 	moved := asksStill(lost(), "m-70")
 	moved.Agent.Endpoint = "endpoint-2"
-	elsewhere := sent().result(SendMessage, wire.Ambiguous)
+	elsewhere := sent().result(wire.SendMessage, wire.Ambiguous)
 	elsewhere.Result.Code = wire.CodeForeignTask
 	elsewhere.write()
 	cited := asksStill(lost(), "m-70")
 	cited.Result.Task.Cited = []string{"uid-1"}
 	return []row{
-		{name: "a reply whose response was lost is recovered by a poll of its task", world: lost(), want: Call{Operation: GetTask}, phase: v1alpha1.PhaseSending,
+		{name: "a reply whose response was lost is recovered by a poll of its task", world: lost(), want: Call{Operation: wire.GetTask}, phase: v1alpha1.PhaseSending,
 			reason: v1alpha1.ReasonRecovering},
 		{name: "a reply that the task's history shows was accepted", world: taken.advance(), want: Wait{}, phase: v1alpha1.PhaseCompleted,
 			reason: v1alpha1.ReasonCompleted, message: "has accepted the reply",
 			check: recovered(v1alpha1.RecoveredByLookup)},
 		{name: "a reply is sent again if the task still asks the same question and its history lacks the reply", world: asksStill(lost(), "m-70"),
-			want: Call{Operation: SendMessage}, writes: 1, phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering, check: sends(2)},
+			want: Call{Operation: wire.SendMessage}, writes: 1, phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering, check: sends(2)},
 		{name: "a reply is Unknown if the history lacks it and the agent hasn't promised to show it", world: asksStill(lost().lookup(v1alpha1.LookupBestEffort), "m-70"),
 			want: Wait{}, writes: 1, phase: v1alpha1.PhaseUnknown, reason: v1alpha1.ReasonOutcomeUnknown},
 		{name: "a reply is Unknown if the task still asks and shows no history", world: asksStill(lost()), want: Wait{}, writes: 1, phase: v1alpha1.PhaseUnknown,
@@ -241,10 +242,10 @@ func replyRows() []row {
 			reason: v1alpha1.ReasonOutcomeUnknown},
 		{name: "a reply that a deduplicating agent lost track of is Undelivered if the task's history lacks it", world: asksStill(forgotten, "m-70"), want: Wait{},
 			writes: 1, phase: v1alpha1.PhaseUndelivered, reason: v1alpha1.ReasonUndelivered, message: "no further copy", check: names("without messageId")},
-		{name: "a reply is recovered further if the task still asks before the settle time", world: lost().at(time.Second).task(GetTask, "t-5a", input, start),
+		{name: "a reply is recovered further if the task still asks before the settle time", world: lost().at(time.Second).task(wire.GetTask, "t-5a", input, start),
 			want: Wait{}, phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering},
 		{name: "a reply is Unknown if the task works again and shows no history",
-			world: lost().at(late).task(GetTask, "t-5a", v1alpha1.TaskStateWorking, start.Add(time.Minute)), want: Wait{}, writes: 1, phase: v1alpha1.PhaseUnknown,
+			world: lost().at(late).task(wire.GetTask, "t-5a", v1alpha1.TaskStateWorking, start.Add(time.Minute)), want: Wait{}, writes: 1, phase: v1alpha1.PhaseUnknown,
 			reason: v1alpha1.ReasonOutcomeUnknown},
 		{name: "a reply that a finished task refuses is rejected", world: refused(v1alpha1.TaskStateCompleted), want: Wait{}, writes: 1,
 			phase: v1alpha1.PhaseRejected, reason: v1alpha1.ReasonQuestionClosed, message: "accepts no more messages", check: names("refines")},
@@ -280,7 +281,7 @@ func refinementRows() []row {
 	}
 	return []row{
 		{name: "a refinement is sent with references to the finished tasks", world: refining(v1alpha1.TaskStateCompleted, v1alpha1.TaskStateFailed),
-			want: Call{Operation: SendMessage}, check: envelope},
+			want: Call{Operation: wire.SendMessage}, check: envelope},
 		{name: "a refinement waits until all its tasks have finished", world: refining(v1alpha1.TaskStateCompleted, v1alpha1.TaskStateWorking), want: Wait{},
 			writes: 1, phase: v1alpha1.PhasePending, reason: v1alpha1.ReasonWaitingForDelegation, message: "isn't finished yet"},
 		{name: "a refinement of a task that the agent lost waits for a retry", world: lost, want: Wait{}, writes: 1, phase: v1alpha1.PhasePending,
@@ -298,7 +299,7 @@ func refinementRows() []row {
 
 // rival is a Delegation whose messageId another one has too. The other one was created so much later.
 func rival(after time.Duration, change func(*v1alpha1.Delegation)) *world {
-	w := newWorld().result(ListTasks, wire.Absent)
+	w := newWorld().result(wire.ListTasks, wire.Absent)
 	w.Delegation.CreationTimestamp = metav1.Time{Time: start}
 	other := w.Delegation.DeepCopy()
 	other.UID, other.Name, other.CreationTimestamp = "uid-0", "other", metav1.Time{Time: start.Add(after)}
@@ -317,24 +318,24 @@ func rivalRows() []row {
 		d.Status.Conditions = []metav1.Condition{{Type: v1alpha1.ConditionDelivered, Status: metav1.ConditionFalse}}
 	}
 	tie := rival(0, func(d *v1alpha1.Delegation) { d.UID = "uid-2" })
-	context := newWorld().result(ListTasks, wire.Absent)
-	other := context.Delegation.DeepCopy()
+	taken := newWorld().result(wire.ListTasks, wire.Absent)
+	other := taken.Delegation.DeepCopy()
 	other.UID, other.Namespace, other.CreationTimestamp = "uid-0", "elsewhere", metav1.Time{Time: start.Add(-time.Hour)}
 	sent(other)
-	context.Delegation.CreationTimestamp = metav1.Time{Time: start}
-	context.Related.SameContext = []*v1alpha1.Delegation{other}
+	taken.Delegation.CreationTimestamp = metav1.Time{Time: start}
+	taken.Related.SameContext = []*v1alpha1.Delegation{other}
 	inUse := func(name string, w *world, reason v1alpha1.Reason, message string) row {
 		return row{name: name, world: w, want: Wait{}, writes: 1, phase: v1alpha1.PhaseRejected, reason: reason, message: message}
 	}
 	return []row{
 		inUse("a messageId that an older Delegation has is rejected", rival(-time.Hour, nil), v1alpha1.ReasonMessageIDInUse, "uses messageId"),
 		inUse("a messageId that a younger Delegation has sent is rejected", rival(time.Hour, sent), v1alpha1.ReasonMessageIDInUse, "uses messageId"),
-		{name: "the older of two Delegations with one messageId is sent", world: rival(time.Hour, nil), want: Call{Operation: SendMessage}},
-		{name: "a messageId is sent if the older Delegation that has it ended as Undelivered", world: rival(-time.Hour, never), want: Call{Operation: SendMessage}},
+		{name: "the older of two Delegations with one messageId is sent", world: rival(time.Hour, nil), want: Call{Operation: wire.SendMessage}},
+		{name: "a messageId is sent if the older Delegation that has it ended as Undelivered", world: rival(-time.Hour, never), want: Call{Operation: wire.SendMessage}},
 		inUse("a messageId that is the UID of a younger Delegation is rejected",
 			rival(time.Hour, func(d *v1alpha1.Delegation) { d.UID, d.Spec.MessageID = "m-71", "" }), v1alpha1.ReasonMessageIDInUse, "uses messageId"),
 		{name: "a Delegation waits if another one of the same second has its messageId", world: tie, want: Wait{}},
-		inUse("a contextId that another namespace uses is rejected", context, v1alpha1.ReasonRejected, "uses contextId"),
+		inUse("a contextId that another namespace uses is rejected", taken, v1alpha1.ReasonRejected, "uses contextId"),
 	}
 }
 
@@ -353,27 +354,27 @@ func endRows() []row {
 	ttl := func(s *v1alpha1.DelegationSpec) { s.TTLSecondsAfterFinished = ptr.To[int32](60) }
 	notAfter := func(s *v1alpha1.DelegationSpec) { s.NotAfter = &metav1.Time{Time: start} }
 	working := func() *world { return newWorld().bound(v1alpha1.TaskStateWorking) }
-	asked := edit(working(), cancel).result(CancelTask, wire.Accepted)
-	unanswered := edit(working(), cancel).result(CancelTask, wire.Ambiguous).code(wire.CodeTimeout)
+	asked := edit(working(), cancel).result(wire.CancelTask, wire.Accepted)
+	unanswered := edit(working(), cancel).result(wire.CancelTask, wire.Ambiguous).code(wire.CodeTimeout)
 	canceling := func() *world { // after a request that the agent didn't respond to
-		w := edit(working(), cancel).result(CancelTask, wire.Ambiguous).code(wire.CodeTimeout)
+		w := edit(working(), cancel).result(wire.CancelTask, wire.Ambiguous).code(wire.CodeTimeout)
 		w.write()
 		return w
 	}
-	ended := canceling().task(GetTask, "t-5a", v1alpha1.TaskStateCompleted, start.Add(time.Second))
-	accepted := edit(working(), cancel).result(CancelTask, wire.Accepted)
+	ended := canceling().task(wire.GetTask, "t-5a", v1alpha1.TaskStateCompleted, start.Add(time.Second))
+	accepted := edit(working(), cancel).result(wire.CancelTask, wire.Accepted)
 	accepted.write()
 	accepted.Calls = nil
 	orphan := edit(working().deleted(0), func(s *v1alpha1.DelegationSpec) { s.DeletionPolicy = v1alpha1.DeletionOrphan })
 	flying := edit(newWorld().recorded(1, wire.Ambiguous).deleted(0), func(s *v1alpha1.DelegationSpec) { s.DeletionPolicy = v1alpha1.DeletionOrphan })
 	anyContext := newWorld()
-	anyContext.Delegation.Spec.ContextID, anyContext.Agent.NamesContexts = "", true
+	anyContext.Delegation.Spec.ContextID, anyContext.Agent.ChoosesContextIDs = "", true
 	nowhere := withGeneratedID()
-	nowhere.Agent.Problem = &Problem{Reason: v1alpha1.ReasonAgentNotFound, Message: "create it"}
+	nowhere.Agent.Problem = &record.Report{Reason: v1alpha1.ReasonAgentNotFound, Message: "create it"}
 	withoutSource := newWorld().deduplicating().recorded(1, wire.Ambiguous).deleted(0)
 	withoutSource.Body.Digest = "sha256:other"
 	return []row{
-		{name: "a deleted Delegation with an open attempt is looked up if its source changed", world: withoutSource, want: Call{Operation: ListTasks}, writes: 1, phase: v1alpha1.PhaseSending,
+		{name: "a deleted Delegation with an open attempt is looked up if its source changed", world: withoutSource, want: Call{Operation: wire.ListTasks}, writes: 1, phase: v1alpha1.PhaseSending,
 			reason: v1alpha1.ReasonRecovering},
 		{name: "a working Delegation notes the generation of an edited spec", world: edited(working(), func(d *v1alpha1.Delegation) { d.Generation++ }), want: Wait{},
 			writes: 1, phase: v1alpha1.PhaseWorking, reason: "Working"},
@@ -384,9 +385,9 @@ func endRows() []row {
 			phase: v1alpha1.PhaseCanceled, reason: v1alpha1.ReasonCanceled, message: "canceled before"},
 		{name: "a message that is canceled after NotSent is Canceled", world: edit(newWorld().recorded(1, wire.NotSent), cancel), want: Wait{}, writes: 1,
 			phase: v1alpha1.PhaseCanceled, reason: v1alpha1.ReasonCanceled, message: "canceled before"},
-		{name: "a message that is canceled with an open attempt is recovered first", world: edit(newWorld().recorded(1, wire.Ambiguous), cancel), want: Call{Operation: ListTasks},
+		{name: "a message that is canceled with an open attempt is recovered first", world: edit(newWorld().recorded(1, wire.Ambiguous), cancel), want: Call{Operation: wire.ListTasks},
 			phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering},
-		{name: "a working Delegation that is canceled cancels its task", world: edit(working(), cancel), want: Call{Operation: CancelTask}, phase: v1alpha1.PhaseWorking,
+		{name: "a working Delegation that is canceled cancels its task", world: edit(working(), cancel), want: Call{Operation: wire.CancelTask}, phase: v1alpha1.PhaseWorking,
 			reason: "Working"},
 		{name: "a request to cancel that the agent accepts is shown", world: asked, want: Wait{}, writes: 1, phase: v1alpha1.PhaseWorking,
 			reason: v1alpha1.ReasonCanceling, message: "was asked to cancel"},
@@ -394,48 +395,48 @@ func endRows() []row {
 			reason: v1alpha1.ReasonCanceling, message: "was asked to cancel"},
 		{name: "a request to cancel without a response is shown", world: unanswered, want: Wait{}, writes: 1, phase: v1alpha1.PhaseWorking,
 			reason: v1alpha1.ReasonCanceling, check: names("doesn't respond")},
-		{name: "a request to cancel without a response is repeated after 5 seconds", world: canceling().at(cancelInterval), want: Call{Operation: CancelTask}, phase: v1alpha1.PhaseWorking,
+		{name: "a request to cancel without a response is repeated after 5 seconds", world: canceling().at(cancelInterval), want: Call{Operation: wire.CancelTask}, phase: v1alpha1.PhaseWorking,
 			reason: v1alpha1.ReasonCanceling},
 		{name: "a request to cancel without a response isn't repeated immediately", world: canceling().at(time.Second), want: Wait{}, phase: v1alpha1.PhaseWorking,
 			reason: v1alpha1.ReasonCanceling, check: waits(cancelInterval)},
 		{name: "a task that completes after a request to cancel is Completed", world: ended, want: Wait{}, writes: 1, phase: v1alpha1.PhaseCompleted,
 			reason: "Completed"},
-		{name: "another task under the taskId isn't canceled but polled", world: withForeignTask(canceling(), CancelTask, 0),
+		{name: "another task under the taskId isn't canceled but polled", world: withForeignTask(canceling(), wire.CancelTask, 0),
 			want: Wait{}, phase: v1alpha1.PhaseWorking, reason: v1alpha1.ReasonCanceling, message: "doesn't respond"},
-		{name: "another task that a poll shows under the taskId isn't canceled", world: withForeignTask(canceling(), GetTask, time.Second),
+		{name: "another task that a poll shows under the taskId isn't canceled", world: withForeignTask(canceling(), wire.GetTask, time.Second),
 			want: Wait{}, phase: v1alpha1.PhaseWorking, reason: v1alpha1.ReasonCanceling, message: "doesn't respond"},
-		{name: "a request to cancel that the agent refuses is shown", world: edit(working(), cancel).result(CancelTask, wire.Refused), want: Wait{}, writes: 1,
+		{name: "a request to cancel that the agent refuses is shown", world: edit(working(), cancel).result(wire.CancelTask, wire.Refused), want: Wait{}, writes: 1,
 			phase: v1alpha1.PhaseWorking, reason: v1alpha1.ReasonCancelRefused},
 		{name: "a task that was canceled on request isn't Stalled",
-			world: edit(working(), cancel).task(CancelTask, "t-5a", v1alpha1.TaskStateCanceled, start.Add(time.Second)), want: Wait{}, writes: 1,
+			world: edit(working(), cancel).task(wire.CancelTask, "t-5a", v1alpha1.TaskStateCanceled, start.Add(time.Second)), want: Wait{}, writes: 1,
 			phase: v1alpha1.PhaseCanceled, reason: "Canceled", check: stalled(false)},
 		{name: "a task that the agent canceled without a request is Stalled",
-			world: working().task(GetTask, "t-5a", v1alpha1.TaskStateCanceled, start.Add(time.Second)), want: Wait{}, writes: 1, phase: v1alpha1.PhaseCanceled,
+			world: working().task(wire.GetTask, "t-5a", v1alpha1.TaskStateCanceled, start.Add(time.Second)), want: Wait{}, writes: 1, phase: v1alpha1.PhaseCanceled,
 			reason: v1alpha1.ReasonCanceledByAgent, check: stalled(true)},
-		{name: "a task past its activeDeadlineSeconds is canceled", world: edit(working(), deadline).at(time.Minute), want: Call{Operation: CancelTask}, phase: v1alpha1.PhaseWorking,
+		{name: "a task past its activeDeadlineSeconds is canceled", world: edit(working(), deadline).at(time.Minute), want: Call{Operation: wire.CancelTask}, phase: v1alpha1.PhaseWorking,
 			reason: "Working"},
 		{name: "a task that was canceled past its activeDeadlineSeconds has reason DeadlineExceeded",
-			world: edit(working(), deadline).at(time.Minute).task(CancelTask, "t-5a", v1alpha1.TaskStateCanceled, start.Add(time.Minute)), want: Wait{}, writes: 1,
+			world: edit(working(), deadline).at(time.Minute).task(wire.CancelTask, "t-5a", v1alpha1.TaskStateCanceled, start.Add(time.Minute)), want: Wait{}, writes: 1,
 			phase: v1alpha1.PhaseCanceled, reason: v1alpha1.ReasonDeadlineExceeded},
 		{name: "a message after NotSent is Undelivered at the deliveryDeadline", world: edit(created(newWorld().recorded(1, wire.NotSent)), delivery).at(time.Hour),
 			want: Wait{}, writes: 1, phase: v1alpha1.PhaseUndelivered, reason: v1alpha1.ReasonUndelivered, message: "did not accept the message within"},
 		{name: "a messageId from the manifest is looked up at the deliveryDeadline",
-			world: edit(created(newWorld()), delivery).at(time.Hour), want: Call{Operation: ListTasks}},
+			world: edit(created(newWorld()), delivery).at(time.Hour), want: Call{Operation: wire.ListTasks}},
 		{name: "a messageId from the manifest is Undelivered at the deliveryDeadline if the agent is down, and a retry needs no force",
-			world: edit(created(newWorld()), delivery).at(time.Hour).result(ListTasks, wire.NotSent),
+			world: edit(created(newWorld()), delivery).at(time.Hour).result(wire.ListTasks, wire.NotSent),
 			want:  Wait{}, writes: 1, phase: v1alpha1.PhaseUndelivered, reason: v1alpha1.ReasonUndelivered, message: "did not accept the message within",
 			check: all(names("a retry looks it up first", "kubectl delegation retry"), namesNot("--force"))},
 		{name: "a messageId from the manifest is Undelivered at the deliveryDeadline if the agent has no taskLookup, and a retry needs force",
 			world: edit(created(newWorld().lookup(v1alpha1.LookupNone)), delivery).at(time.Hour),
 			want:  Wait{}, writes: 1, phase: v1alpha1.PhaseUndelivered, reason: v1alpha1.ReasonEarlierDeliveryUnknown, check: names("--force")},
 		{name: "a messageId from the manifest is Undelivered at the deliveryDeadline if the agent refuses lookups, and a retry needs force",
-			world: edit(created(newWorld()), delivery).at(time.Hour).result(ListTasks, wire.Refused),
+			world: edit(created(newWorld()), delivery).at(time.Hour).result(wire.ListTasks, wire.Refused),
 			want:  Wait{}, writes: 1, phase: v1alpha1.PhaseUndelivered, reason: v1alpha1.ReasonEarlierDeliveryUnknown, check: names("--force")},
 		{name: "a messageId from the manifest is Undelivered at the deliveryDeadline if the agent doesn't have it",
-			world: edit(created(newWorld()), delivery).at(time.Hour).result(ListTasks, wire.Absent),
+			world: edit(created(newWorld()), delivery).at(time.Hour).result(wire.ListTasks, wire.Absent),
 			want:  Wait{}, writes: 1, phase: v1alpha1.PhaseUndelivered, reason: v1alpha1.ReasonUndelivered, message: "did not accept the message within", check: namesNot("earlier")},
-		{name: "the lookup before the first attempt searches tasks of all times", world: anyContext, want: Call{Operation: ListTasks}, check: searchesAllTime},
-		{name: "a reply without an attempt is Undelivered at the deliveryDeadline", world: edit(neverReplied(), delivery).at(time.Hour).result(SearchTask, wire.Absent).about("t-5a"),
+		{name: "the lookup before the first attempt searches tasks of all times", world: anyContext, want: Call{Operation: wire.ListTasks}, check: searchesAllTime},
+		{name: "a reply without an attempt is Undelivered at the deliveryDeadline", world: edit(neverReplied(), delivery).at(time.Hour).result(wire.SearchTask, wire.Absent).about("t-5a"),
 			want: Wait{}, writes: 1, phase: v1alpha1.PhaseUndelivered, reason: v1alpha1.ReasonUndelivered, message: "did not accept the message within"},
 		{name: "a message with an open attempt is Unknown at the deliveryDeadline", world: edit(created(newWorld().recorded(1, wire.Ambiguous)), delivery).at(time.Hour).notFound(),
 			want: Wait{}, writes: 1, phase: v1alpha1.PhaseUnknown, reason: v1alpha1.ReasonOutcomeUnknown},
@@ -445,7 +446,7 @@ func endRows() []row {
 		{name: "a messageId from the manifest past notAfter needs force for a retry if the agent has no taskLookup",
 			world: edit(newWorld().lookup(v1alpha1.LookupNone), notAfter), want: Wait{}, writes: 1, phase: v1alpha1.PhaseUndelivered,
 			reason: v1alpha1.ReasonEarlierDeliveryUnknown, check: names("spec.notAfter", "--force")},
-		{name: "a messageId from the manifest is looked up even past notAfter", world: edit(newWorld(), notAfter), want: Call{Operation: ListTasks}},
+		{name: "a messageId from the manifest is looked up even past notAfter", world: edit(newWorld(), notAfter), want: Call{Operation: wire.ListTasks}},
 		{name: "a finished Delegation is kept for ttlSecondsAfterFinished", world: edit(newWorld().bound(v1alpha1.TaskStateCompleted), ttl), want: Wait{},
 			phase: v1alpha1.PhaseCompleted, reason: "Completed"},
 		{name: "a finished Delegation is deleted after ttlSecondsAfterFinished", world: edit(newWorld().bound(v1alpha1.TaskStateCompleted), ttl).at(time.Minute),
@@ -476,7 +477,7 @@ func deletionRows() []row {
 		w := newWorld().bound(v1alpha1.TaskStateWorking)
 		other := w.Delegation.DeepCopy()
 		other.UID, other.Name = "uid-2", "other"
-		editAttempt(other, func(a *Attempt) { a.First = start.Add(after) })
+		editAttempt(other, func(a *record.Attempt) { a.First = start.Add(after) })
 		change(other)
 		w.Related.SameTask = []*v1alpha1.Delegation{other}
 		return w.deleted(0)
@@ -486,7 +487,7 @@ func deletionRows() []row {
 	going := func(d *v1alpha1.Delegation) { d.DeletionTimestamp = &metav1.Time{Time: start} }
 	done := func(d *v1alpha1.Delegation) { d.Status.Phase = v1alpha1.PhaseFailed }
 	cancels := func(name string, w *world) row {
-		return row{name: name, world: w, want: Call{Operation: CancelTask}, phase: v1alpha1.PhaseWorking, reason: "Working"}
+		return row{name: name, world: w, want: Call{Operation: wire.CancelTask}, phase: v1alpha1.PhaseWorking, reason: "Working"}
 	}
 	return []row{
 		{name: "a deleted Delegation doesn't cancel a task that another Delegation made", world: joined(-time.Second, asIs), want: Release{},
@@ -497,41 +498,41 @@ func deletionRows() []row {
 		{name: "a deleted Delegation without a finalizer needs no step", world: gone, want: Wait{}},
 		{name: "a deleted Delegation is released after NotSent", world: newWorld().recorded(1, wire.NotSent).deleted(0), want: Release{}, phase: v1alpha1.PhaseSending,
 			reason: v1alpha1.ReasonAgentUnreachable, message: "NotSentReason"},
-		{name: "a deleted Delegation cancels its working task", world: newWorld().bound(v1alpha1.TaskStateWorking).deleted(0), want: Call{Operation: CancelTask},
+		{name: "a deleted Delegation cancels its working task", world: newWorld().bound(v1alpha1.TaskStateWorking).deleted(0), want: Call{Operation: wire.CancelTask},
 			phase: v1alpha1.PhaseWorking, reason: "Working"},
 		{name: "a deleted Delegation is released after the agent accepted the request to cancel",
-			world: newWorld().bound(v1alpha1.TaskStateWorking).deleted(0).result(CancelTask, wire.Accepted), want: Release{}, phase: v1alpha1.PhaseWorking,
+			world: newWorld().bound(v1alpha1.TaskStateWorking).deleted(0).result(wire.CancelTask, wire.Accepted), want: Release{}, phase: v1alpha1.PhaseWorking,
 			reason: "Working"},
 		{name: "a deleted Delegation is released after the agent refused to cancel",
-			world: newWorld().bound(v1alpha1.TaskStateWorking).deleted(0).result(CancelTask, wire.Refused), want: Release{}, phase: v1alpha1.PhaseWorking, reason: "Working"},
+			world: newWorld().bound(v1alpha1.TaskStateWorking).deleted(0).result(wire.CancelTask, wire.Refused), want: Release{}, phase: v1alpha1.PhaseWorking, reason: "Working"},
 		{name: "a deleted Delegation repeats a request to cancel without a response",
-			world: newWorld().bound(v1alpha1.TaskStateWorking).deleted(0).result(CancelTask, wire.Ambiguous).at(cancelInterval), want: Call{Operation: CancelTask}, phase: v1alpha1.PhaseWorking,
+			world: newWorld().bound(v1alpha1.TaskStateWorking).deleted(0).result(wire.CancelTask, wire.Ambiguous).at(cancelInterval), want: Call{Operation: wire.CancelTask}, phase: v1alpha1.PhaseWorking,
 			reason: "Working"},
 		{name: "a deleted Delegation waits while the agent shows another task under the taskId",
-			world: withForeignTask(deleted(), CancelTask, 10*time.Second), want: Wait{}, writes: 1,
+			world: withForeignTask(deleted(), wire.CancelTask, 10*time.Second), want: Wait{}, writes: 1,
 			phase: v1alpha1.PhaseWorking, reason: v1alpha1.ReasonAgentUnreachable},
 		{name: "a deleted Delegation is released if the agent shows another task under the taskId for a minute",
-			world: withForeignTask(deleted(), CancelTask, time.Minute),
+			world: withForeignTask(deleted(), wire.CancelTask, time.Minute),
 			want:  Release{}, phase: v1alpha1.PhaseWorking, reason: "Working"},
 		{name: "a deleted Delegation is released with an Event after five minutes",
 			world: newWorld().bound(v1alpha1.TaskStateWorking).deleted(0).at(deletionTimeout + time.Second), want: Release{}, phase: v1alpha1.PhaseWorking,
 			reason: "Working", check: released},
-		{name: "a deleted Delegation with an open attempt is recovered first", world: newWorld().journalledBy("other", 1).deleted(0), want: Call{Operation: ListTasks}, writes: 1,
+		{name: "a deleted Delegation with an open attempt is recovered first", world: newWorld().journalledBy("other", 1).deleted(0), want: Call{Operation: wire.ListTasks}, writes: 1,
 			phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering},
 		{name: "a deleted Unknown Delegation is released with an Event", world: unknownFor(time.Second).deleted(0), want: Release{}, phase: v1alpha1.PhaseUnknown,
 			reason: v1alpha1.ReasonOutcomeUnknown, check: released},
 		{name: "a deleted Delegation with an unreadable journal is looked up",
-			world: deletedWith("x", v1alpha1.LookupBestEffort), want: Call{Operation: ListTasks}, writes: 1, phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering},
+			world: deletedWith("x", v1alpha1.LookupBestEffort), want: Call{Operation: wire.ListTasks}, writes: 1, phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering},
 		{name: "a deleted Delegation with an unreadable journal is released with an Event if the agent has no taskLookup",
 			world: deletedWith(`{"number":"1"}`, v1alpha1.LookupNone), want: Release{}, writes: 1, phase: v1alpha1.PhaseUnknown, reason: v1alpha1.ReasonOutcomeUnknown,
 			check: released},
 		{name: "a deleted Delegation with an unreadable journal is released with an Event if the agent is down for five minutes",
-			world: deletedWith(`{}`, v1alpha1.LookupBestEffort).at(deletionTimeout).result(ListTasks, wire.NotSent),
+			world: deletedWith(`{}`, v1alpha1.LookupBestEffort).at(deletionTimeout).result(wire.ListTasks, wire.NotSent),
 			want:  Release{}, phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonJournalInvalid, message: "Restore it", check: released},
 		{name: "a deleted Delegation with an unreadable journal cancels its known task",
-			world: spoiled(newWorld().bound(v1alpha1.TaskStateWorking)).deleted(0), want: Call{Operation: CancelTask}, phase: v1alpha1.PhaseWorking, reason: "Working"},
+			world: spoiled(newWorld().bound(v1alpha1.TaskStateWorking)).deleted(0), want: Call{Operation: wire.CancelTask}, phase: v1alpha1.PhaseWorking, reason: "Working"},
 		{name: "a deleted reply with an unreadable journal is recovered before it is released",
-			world: deletedReply(), want: Call{Operation: GetTask}, writes: 1, phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering},
+			world: deletedReply(), want: Call{Operation: wire.GetTask}, writes: 1, phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering},
 		{name: "a deleted finished Delegation is released", world: newWorld().bound(v1alpha1.TaskStateCompleted).deleted(0), want: Release{},
 			phase: v1alpha1.PhaseCompleted, reason: "Completed"},
 	}
@@ -555,7 +556,7 @@ func withJournal(w *world, journal string) *world {
 
 // searchesAllTime: the message may have been sent long before the Delegation was created.
 func searchesAllTime(t *testing.T, a Step, _ *v1alpha1.DelegationStatus) {
-	if ask, ok := a.(Call); ok && (ask.Operation != ListTasks || !ask.Query.After.IsZero()) {
+	if ask, ok := a.(Call); ok && (ask.Operation != wire.ListTasks || !ask.Query.After.IsZero()) {
 		t.Errorf("the next call is %+v, want ListTasks without a limit on the time", ask)
 	}
 }
@@ -574,7 +575,7 @@ func resolutionRows() []row {
 		return w
 	}
 	adopting := func(history ...string) *world {
-		w := decided(v1alpha1.ResolutionAdopt, "t-5a").task(GetTask, "t-5a", v1alpha1.TaskStateWorking, start)
+		w := decided(v1alpha1.ResolutionAdopt, "t-5a").task(wire.GetTask, "t-5a", v1alpha1.TaskStateWorking, start)
 		w.about("t-5a").Result.Task.History = history
 		return w
 	}
@@ -596,7 +597,7 @@ func resolutionRows() []row {
 		w := unknownFor(0)
 		w.Delegation.Status = newWorld().recorded(1, wire.Ambiguous).Delegation.Status
 		w.Delegation.Spec.OnUnknown = v1alpha1.UnknownResend
-		return w.at(after).result(ListTasks, wire.Absent)
+		return w.at(after).result(wire.ListTasks, wire.Absent)
 	}
 	spent := newWorld().lookup(v1alpha1.LookupNone).recorded(6, wire.Ambiguous).at(time.Hour)
 	spent.Delegation.Spec.OnUnknown = v1alpha1.UnknownResend
@@ -608,14 +609,14 @@ func resolutionRows() []row {
 			reason: v1alpha1.ReasonOutcomeUnknown, message: "Decide again", check: names("--resend", "--abandon")},
 		{name: "Adopt is refused if the task cites the message from another task", world: cited, want: Wait{}, writes: 1, phase: v1alpha1.PhaseUnknown,
 			reason: v1alpha1.ReasonOutcomeUnknown, message: "Decide again"},
-		{name: "Adopt polls the task first", world: decided(v1alpha1.ResolutionAdopt, "t-5a"), want: Call{Operation: GetTask}, phase: v1alpha1.PhaseUnknown,
+		{name: "Adopt polls the task first", world: decided(v1alpha1.ResolutionAdopt, "t-5a"), want: Call{Operation: wire.GetTask}, phase: v1alpha1.PhaseUnknown,
 			reason: v1alpha1.ReasonOutcomeUnknown},
-		{name: "Resend sends the message once more", world: decided(v1alpha1.ResolutionResend, "").notFound(), want: Call{Operation: SendMessage}, writes: 1,
+		{name: "Resend sends the message once more", world: decided(v1alpha1.ResolutionResend, "").notFound(), want: Call{Operation: wire.SendMessage}, writes: 1,
 			phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering, message: "sent once more", check: sends(2)},
-		{name: "Resend is carried out only once", world: again, want: Call{Operation: ListTasks}, phase: v1alpha1.PhaseUnknown, reason: v1alpha1.ReasonRecovering, message: "sent once more"},
-		{name: "Resend for attempt 2 sends attempt 3", world: another(2).notFound(), want: Call{Operation: SendMessage}, writes: 1, phase: v1alpha1.PhaseSending,
+		{name: "Resend is carried out only once", world: again, want: Call{Operation: wire.ListTasks}, phase: v1alpha1.PhaseUnknown, reason: v1alpha1.ReasonRecovering, message: "sent once more"},
+		{name: "Resend for attempt 2 sends attempt 3", world: another(2).notFound(), want: Call{Operation: wire.SendMessage}, writes: 1, phase: v1alpha1.PhaseSending,
 			reason: v1alpha1.ReasonRecovering, message: "sent once more", check: sends(3)},
-		{name: "Resend for an earlier attempt isn't carried out", world: another(1), want: Call{Operation: ListTasks}, phase: v1alpha1.PhaseUnknown, reason: v1alpha1.ReasonRecovering, message: "sent once more"},
+		{name: "Resend for an earlier attempt isn't carried out", world: another(1), want: Call{Operation: wire.ListTasks}, phase: v1alpha1.PhaseUnknown, reason: v1alpha1.ReasonRecovering, message: "sent once more"},
 		{name: "Resend for an attempt that was never made is refused", world: another(3), want: Wait{}, writes: 1, phase: v1alpha1.PhaseUnknown,
 			reason: v1alpha1.ReasonOutcomeUnknown, message: "Decide again"},
 		{name: "Abandon ends an Unknown message", world: decided(v1alpha1.ResolutionAbandon, ""), want: Wait{}, writes: 1, phase: v1alpha1.PhaseUnknown,
@@ -624,7 +625,7 @@ func resolutionRows() []row {
 			reason: v1alpha1.ReasonRecovering},
 		{name: "with onUnknown Resend the message is Unknown after 6 attempts", world: spent, want: Wait{}, writes: 1, phase: v1alpha1.PhaseUnknown,
 			reason: v1alpha1.ReasonOutcomeUnknown},
-		{name: "with onUnknown Resend the message is sent again automatically", world: resending(time.Hour), want: Call{Operation: SendMessage},
+		{name: "with onUnknown Resend the message is sent again automatically", world: resending(time.Hour), want: Call{Operation: wire.SendMessage},
 			phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering, check: sends(2)},
 	}
 }
@@ -641,24 +642,24 @@ func TestDuplicatesStayWithinTheBoundOfTheAPI(t *testing.T) {
 
 func duplicateRows() []row {
 	bound := func() *world { return newWorld().deduplicating().journalled(2) }
-	two := bound().task(SendMessage, "t-5a", v1alpha1.TaskStateWorking, start)
+	two := bound().task(wire.SendMessage, "t-5a", v1alpha1.TaskStateWorking, start)
 	two.attempt(2).Result.Others = []string{"t-5b", "t-5a"}
-	late := newWorld().bound(v1alpha1.TaskStateWorking).task(SendMessage, "t-5b", v1alpha1.TaskStateWorking, start)
+	late := newWorld().bound(v1alpha1.TaskStateWorking).task(wire.SendMessage, "t-5b", v1alpha1.TaskStateWorking, start)
 	canceled := newWorld().bound(v1alpha1.TaskStateCompleted)
 	canceled.Delegation.Status.Delivery.Duplicates = []v1alpha1.DuplicateTask{{TaskID: "t-5b"}}
-	canceled.result(CancelTask, wire.Accepted).about("t-5b")
+	canceled.result(wire.CancelTask, wire.Accepted).about("t-5b")
 	stubborn := newWorld().bound(v1alpha1.TaskStateWorking)
 	stubborn.Delegation.Status.Delivery.Duplicates = []v1alpha1.DuplicateTask{{TaskID: "t-5b"}}
-	stubborn.result(CancelTask, wire.Ambiguous).about("t-5b")
+	stubborn.result(wire.CancelTask, wire.Ambiguous).about("t-5b")
 	asks := func(t *testing.T, a Step, s *v1alpha1.DelegationStatus) {
-		if ask, ok := a.(Call); ok && (ask.Operation != CancelTask || ask.TaskID != "t-5b" || s.TaskID != "t-5a") {
+		if ask, ok := a.(Call); ok && (ask.Operation != wire.CancelTask || ask.TaskID != "t-5b" || s.TaskID != "t-5a") {
 			t.Errorf("the next call is %+v for task %s, want CancelTask of t-5b for t-5a", ask, s.TaskID)
 		}
 	}
 	return []row{
-		{name: "a second task of the message is canceled, and the first stays bound", world: two, want: Call{Operation: CancelTask}, writes: 1, phase: v1alpha1.PhaseWorking,
+		{name: "a second task of the message is canceled, and the first stays bound", world: two, want: Call{Operation: wire.CancelTask}, writes: 1, phase: v1alpha1.PhaseWorking,
 			reason: "Working", check: asks},
-		{name: "a second task in a late response is canceled", world: late, want: Call{Operation: CancelTask}, writes: 1, phase: v1alpha1.PhaseWorking, reason: "Working", check: asks},
+		{name: "a second task in a late response is canceled", world: late, want: Call{Operation: wire.CancelTask}, writes: 1, phase: v1alpha1.PhaseWorking, reason: "Working", check: asks},
 		{name: "a second task that can't be canceled doesn't delay the polls of the first", world: stubborn, want: Wait{}, phase: v1alpha1.PhaseWorking,
 			reason: "Working"},
 		{name: "a second task that was canceled isn't canceled again", world: canceled, want: Wait{}, writes: 1, phase: v1alpha1.PhaseCompleted, reason: "Completed"},
@@ -668,12 +669,12 @@ func duplicateRows() []row {
 // refusedCopyRows are copies that an agent refused although it may have taken the first.
 func refusedCopyRows() []row {
 	refused := func(lookup v1alpha1.LookupMode, reason string) *world {
-		w := newWorld().lookup(lookup).deduplicating().recorded(1, wire.Ambiguous).journalled(2).result(SendMessage, wire.Refused).attempt(2)
+		w := newWorld().lookup(lookup).deduplicating().recorded(1, wire.Ambiguous).journalled(2).result(wire.SendMessage, wire.Refused).attempt(2)
 		w.Result.Code = reason
 		return w
 	}
 	return []row{
-		{name: "a refused copy of a message with an open attempt is looked up", world: refused(v1alpha1.LookupBestEffort, "BadRequest"), want: Call{Operation: ListTasks}, writes: 2,
+		{name: "a refused copy of a message with an open attempt is looked up", world: refused(v1alpha1.LookupBestEffort, "BadRequest"), want: Call{Operation: wire.ListTasks}, writes: 2,
 			phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering},
 		{name: "a refused copy of a message with an open attempt is Unknown if the agent has no taskLookup",
 			world: refused(v1alpha1.LookupNone, "BadRequest").at(time.Hour), want: Wait{}, writes: 2, phase: v1alpha1.PhaseUnknown,
@@ -686,11 +687,11 @@ func refusedCopyRows() []row {
 
 // foundRows are tasks that the lookup before the first attempt found.
 func foundRows() []row {
-	found := func(state v1alpha1.TaskState) *world { return newWorld().task(ListTasks, "t-5a", state, start) }
+	found := func(state v1alpha1.TaskState) *world { return newWorld().task(wire.ListTasks, "t-5a", state, start) }
 	protects := func(want bool) func(*testing.T, Step, *v1alpha1.DelegationStatus) {
 		return func(t *testing.T, _ Step, s *v1alpha1.DelegationStatus) {
 			w := found(s.State)
-			if record, ok := Next(w.State).(Update); !ok || record.AddsFinalizer != want {
+			if record, ok := Next(w.state()).(Update); !ok || record.AddsFinalizer != want {
 				t.Errorf("the next step is %+v, want AddsFinalizer %t", record, want)
 			}
 		}

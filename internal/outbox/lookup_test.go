@@ -9,6 +9,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
 func looksFor(messageID string) func(*testing.T, Step, *v1alpha1.DelegationStatus) {
@@ -33,11 +34,11 @@ func TestAProcessBelievesOnlyWhatItSaw(t *testing.T) {
 		return expiring(withGeneratedID(), time.Hour).recorded(1, wire.NotSent).at(time.Minute).restarted()
 	}
 	failing := func(w *world, outcome wire.Outcome) *world {
-		lookup := CallKey{Operation: ListTasks}
+		lookup := CallKey{Operation: wire.ListTasks}
 		return w.restarted().add(lookup, wire.Exchange{Outcome: outcome}).at(lookupFailureLimit).add(lookup, wire.Exchange{Outcome: outcome})
 	}
 	withoutInput := newWorld()
-	withoutInput.Body.Problem = &Problem{Reason: v1alpha1.ReasonObjectNotFound, Message: "create it"}
+	withoutInput.Body.Problem = &record.Report{Reason: v1alpha1.ReasonObjectNotFound, Message: "create it"}
 	held, queued := newWorld().notFound(), newWorld().notFound().at(time.Minute)
 	held.Body.Problem, queued.QueuedSince = withoutInput.Body.Problem, start
 	held.advance().Calls.DropPayload()
@@ -47,37 +48,37 @@ func TestAProcessBelievesOnlyWhatItSaw(t *testing.T) {
 	outdated := unknownFor(0).resolved(v1alpha1.ResolutionResend, "").notFound().begunAt(-time.Second)
 	outdated.Calls.DropPayload()
 	examined := expiring(newWorld(), time.Hour).at(time.Hour).withAgentProblem()
-	examined.Agent.Problem.Transient = true
+	examined.Agent.Problem.IsTransient = true
 	runRows(t,
-		calling("an id from the UID of an object that is younger than the process is sent", withGeneratedID(), SendMessage),
-		calling("an id from the UID of an object that is older than the process is looked up", withGeneratedID().restarted(), ListTasks, looksFor("uid-1")),
-		calling("a message whose attempts are on record as failed is looked up", failed(), ListTasks),
-		calling("that message is sent if the lookup doesn't find it", failed().notFound(), SendMessage),
-		calling("a message that has waited for an input since its lookup is looked up again", held, ListTasks),
-		calling("a message that has only waited for its turn is sent", queued.contextFree(), SendMessage),
-		calling("a message is looked up before it is Undelivered", failed().at(time.Hour), ListTasks),
-		calling("a message is looked up before it is Canceled", failed().withCancel(), ListTasks),
+		calling("an id from the UID of an object that is younger than the process is sent", withGeneratedID(), wire.SendMessage),
+		calling("an id from the UID of an object that is older than the process is looked up", withGeneratedID().restarted(), wire.ListTasks, looksFor("uid-1")),
+		calling("a message whose attempts are on record as failed is looked up", failed(), wire.ListTasks),
+		calling("that message is sent if the lookup doesn't find it", failed().notFound(), wire.SendMessage),
+		calling("a message that has waited for an input since its lookup is looked up again", held, wire.ListTasks),
+		calling("a message that has only waited for its turn is sent", queued.contextFree(), wire.SendMessage),
+		calling("a message is looked up before it is Undelivered", failed().at(time.Hour), wire.ListTasks),
+		calling("a message is looked up before it is Canceled", failed().withCancel(), wire.ListTasks),
 		resting("a message that was delivered after the snapshot completes past its deadline",
-			failed().at(time.Hour).task(ListTasks, "t-5a", v1alpha1.TaskStateCompleted, start), v1alpha1.PhaseCompleted, v1alpha1.ReasonCompleted),
-		calling("an open attempt is looked up before it is Unknown", expiring(newWorld(), time.Hour).recorded(1, wire.Ambiguous).at(time.Hour), ListTasks),
-		calling("a person's Resend is looked up first", unknownFor(0).resolved(v1alpha1.ResolutionResend, ""), ListTasks),
-		calling("the lookup comes before the check of the inputs", withoutInput, ListTasks),
-		calling("the lookup comes before the check of notAfter", withGeneratedID().restarted().withNotAfter(0), ListTasks),
-		calling("an agent without lookups holds nothing back", withGeneratedID().lookup(v1alpha1.LookupNone).restarted(), SendMessage),
-		calling("an id from the UID is sent if a reachable agent fails the lookup for a minute", failing(withGeneratedID(), wire.Ambiguous).contextFree(), SendMessage),
+			failed().at(time.Hour).task(wire.ListTasks, "t-5a", v1alpha1.TaskStateCompleted, start), v1alpha1.PhaseCompleted, v1alpha1.ReasonCompleted),
+		calling("an open attempt is looked up before it is Unknown", expiring(newWorld(), time.Hour).recorded(1, wire.Ambiguous).at(time.Hour), wire.ListTasks),
+		calling("a person's Resend is looked up first", unknownFor(0).resolved(v1alpha1.ResolutionResend, ""), wire.ListTasks),
+		calling("the lookup comes before the check of the inputs", withoutInput, wire.ListTasks),
+		calling("the lookup comes before the check of notAfter", withGeneratedID().restarted().withNotAfter(0), wire.ListTasks),
+		calling("an agent without lookups holds nothing back", withGeneratedID().lookup(v1alpha1.LookupNone).restarted(), wire.SendMessage),
+		calling("an id from the UID is sent if a reachable agent fails the lookup for a minute", failing(withGeneratedID(), wire.Ambiguous).contextFree(), wire.SendMessage),
 		resting("an id from the UID waits while the agent is down", failing(withGeneratedID(), wire.NotSent), pending, unreachable),
 		resting("an id from the manifest waits although the agent fails the lookup for a minute", failing(newWorld(), wire.Ambiguous), pending, unreachable),
-		resting("an id from the UID waits after one failed lookup", withGeneratedID().restarted().result(ListTasks, wire.Ambiguous), pending, unreachable),
+		resting("an id from the UID waits after one failed lookup", withGeneratedID().restarted().result(wire.ListTasks, wire.Ambiguous), pending, unreachable),
 		resting("an id from the UID waits while the agent refuses the credentials", failing(withGeneratedID(), wire.Unauthorized).contextFree(), pending,
 			v1alpha1.ReasonAuthenticationFailed),
-		calling("a lookup from before the open attempt is repeated before a person's Resend", outdated, ListTasks),
+		calling("a lookup from before the open attempt is repeated before a person's Resend", outdated, wire.ListTasks),
 		resting("a message isn't Undelivered while its lookup waits for the RemoteAgent to be examined", examined, "", ""),
 	)
 }
 
 func TestLookupAtAnAgentThatNamesItsContexts(t *testing.T) {
 	naming := func(w *world) *world {
-		w.Agent.NamesContexts, w.Delegation.Spec.ContextID = true, ""
+		w.Agent.ChoosesContextIDs, w.Delegation.Spec.ContextID = true, ""
 		return w
 	}
 	searches := func(after time.Time) func(*testing.T, Step, *v1alpha1.DelegationStatus) {
@@ -91,11 +92,11 @@ func TestLookupAtAnAgentThatNamesItsContexts(t *testing.T) {
 	refining.Delegation.Spec.Refines = []v1alpha1.DelegationReference{{Name: "job"}}
 	refining.Related.Refined = []*v1alpha1.Delegation{jobIn(v1alpha1.TaskStateCompleted)}
 	runRows(t,
-		calling("an id from the UID is younger than its object", naming(withGeneratedID()).restarted(), ListTasks,
+		calling("an id from the UID is younger than its object", naming(withGeneratedID()).restarted(), wire.ListTasks,
 			searches(withGeneratedID().Delegation.CreationTimestamp.Add(-maxClockSkew))),
 		calling("an id from the manifest may be older than a refused attempt", naming(newWorld()).recorded(1, wire.Unauthorized).at(time.Minute).restarted(),
-			ListTasks, searches(time.Time{})),
-		calling("a refinement may be in another context than its target", refining, ListTasks, searches(time.Time{})),
+			wire.ListTasks, searches(time.Time{})),
+		calling("a refinement may be in another context than its target", refining, wire.ListTasks, searches(time.Time{})),
 	)
 }
 
@@ -106,28 +107,28 @@ func TestUndeliveredSaysWhetherAnEarlierDelegationMayHaveDelivered(t *testing.T)
 			v1alpha1.ReasonEarlierDeliveryUnknown),
 		resting("the reason says so after failed attempts if the agent has no lookup", undeliveredJob(), v1alpha1.PhaseUndelivered,
 			v1alpha1.ReasonEarlierDeliveryUnknown),
-		calling("a retry keeps the messageId and looks it up first", expired().result(ListTasks, wire.NotSent).advance().requestRetry(), ListTasks, looksFor("m-71")),
+		calling("a retry keeps the messageId and looks it up first", expired().result(wire.ListTasks, wire.NotSent).advance().requestRetry(), wire.ListTasks, looksFor("m-71")),
 	)
 }
 
 func TestLookupOfTheNextRetry(t *testing.T) {
-	next := CallKey{ListTasks, "t-5a"}
+	next := CallKey{wire.ListTasks, "t-5a"}
 	found := func(state v1alpha1.TaskState) *world {
-		return newWorld().task(ListTasks, "t-5a", state, start).advance()
+		return newWorld().task(wire.ListTasks, "t-5a", state, start).advance()
 	}
 	retried := func() *world {
 		return found(v1alpha1.TaskStateFailed).add(next, wire.Exchange{Outcome: wire.Accepted, Task: &wire.Task{ID: "t-5b", State: v1alpha1.TaskStateCompleted}}).advance()
 	}
-	unstored := newWorld().task(ListTasks, "t-5a", v1alpha1.TaskStateFailed, start)
+	unstored := newWorld().task(wire.ListTasks, "t-5a", v1alpha1.TaskStateFailed, start)
 	unstored.Result.StoreError = "the webhook is down"
 	runRows(t,
 		calling("a failed task whose results couldn't be stored at first is followed by a lookup of the next id",
-			unstored.advance().polled(taskIn(v1alpha1.TaskStateFailed)), ListTasks, looksFor("m-71-retry-1")),
-		calling("a failed task is followed by a lookup of the next id, even without spec.retry", found(v1alpha1.TaskStateFailed), ListTasks,
+			unstored.advance().polled(taskIn(v1alpha1.TaskStateFailed)), wire.ListTasks, looksFor("m-71-retry-1")),
+		calling("a failed task is followed by a lookup of the next id, even without spec.retry", found(v1alpha1.TaskStateFailed), wire.ListTasks,
 			looksFor("m-71-retry-1"), isUnfinished),
-		calling("a rejected task is followed by a lookup of the next id", found(v1alpha1.TaskStateRejected), ListTasks, looksFor("m-71-retry-1")),
+		calling("a rejected task is followed by a lookup of the next id", found(v1alpha1.TaskStateRejected), wire.ListTasks, looksFor("m-71-retry-1")),
 		resting("the job fails if the agent has no further task", found(v1alpha1.TaskStateFailed).add(next, wire.Exchange{Outcome: wire.Absent}), v1alpha1.PhaseFailed, v1alpha1.ReasonFailed),
-		resting("the job follows the task of the retry", retried().task(ListTasks, "t-5b", v1alpha1.TaskStateCompleted, start), v1alpha1.PhaseCompleted, v1alpha1.ReasonCompleted,
+		resting("the job follows the task of the retry", retried().task(wire.ListTasks, "t-5b", v1alpha1.TaskStateCompleted, start), v1alpha1.PhaseCompleted, v1alpha1.ReasonCompleted,
 			hasTaskID("t-5b")),
 	)
 }
@@ -137,13 +138,13 @@ func TestLookupOfAReply(t *testing.T) {
 	rebuilt := func() *world {
 		return replyToJob(jobBeforeRetry().at(retryDue).runTask("t-5b", v1alpha1.TaskStateInputRequired)).restarted().verified()
 	}
-	first, second, absent := CallKey{SearchTask, "t-5a"}, CallKey{SearchTask, "t-5b"}, wire.Exchange{Outcome: wire.Absent}
+	first, second, absent := CallKey{wire.SearchTask, "t-5a"}, CallKey{wire.SearchTask, "t-5b"}, wire.Exchange{Outcome: wire.Absent}
 	misaddressed := rebuilt()
 	misaddressed.Related.Job.Spec.AgentRef.Name = "decoy"
 	runRows(t,
-		calling("a reply is looked up in the job's earlier task", rebuilt().add(second, absent), SearchTask),
-		calling("a reply is looked up in the job's latest task", rebuilt().add(first, absent), SearchTask),
-		calling("a reply that no task has is sent", rebuilt().add(first, absent).add(second, absent), SendMessage),
+		calling("a reply is looked up in the job's earlier task", rebuilt().add(second, absent), wire.SearchTask),
+		calling("a reply is looked up in the job's latest task", rebuilt().add(first, absent), wire.SearchTask),
+		calling("a reply that no task has is sent", rebuilt().add(first, absent).add(second, absent), wire.SendMessage),
 		resting("a reply that an earlier task has is Completed", rebuilt().add(first, wire.Exchange{Outcome: wire.Accepted, Task: taskIn(v1alpha1.TaskStateFailed)}),
 			v1alpha1.PhaseCompleted, v1alpha1.ReasonCompleted, hasTaskID("t-5a")),
 		resting("a reply isn't looked up in the tasks of another agent's job", misaddressed, v1alpha1.PhaseRejected, v1alpha1.ReasonInvalidReference),
@@ -154,13 +155,13 @@ func TestTaskWithoutHistoryInTheGeneratedContextHoldsTheMessageBack(t *testing.T
 	rebuilt := func() *world {
 		return newWorld().withSpec(func(s *v1alpha1.DelegationSpec) { s.ContextID = "" }).notFound().code(wire.CodeHistoryMissing)
 	}
-	retried := expiring(newWorld().inOwnContext(), time.Hour).at(time.Hour).result(ListTasks, wire.NotSent).advance().requestRetry().advance()
+	retried := expiring(newWorld().inOwnContext(), time.Hour).at(time.Hour).result(wire.ListTasks, wire.NotSent).advance().requestRetry().advance()
 	retried.notFound().code(wire.CodeHistoryMissing)
 	forcedEarlier := rebuilt()
 	forcedEarlier.Delegation.Spec.RetryRequest = &v1alpha1.RetryRequest{Number: 1, MessageID: "m-71-retry-1", Force: true}
 	runRows(t,
 		resting("only force sends it", rebuilt(), v1alpha1.PhaseUndelivered, v1alpha1.ReasonEarlierDeliveryUnknown),
-		calling("an agent that deduplicates gets it", rebuilt().deduplicating(), SendMessage),
+		calling("an agent that deduplicates gets it", rebuilt().deduplicating(), wire.SendMessage),
 		resting("a retry without force doesn't send it", retried, v1alpha1.PhaseUndelivered, v1alpha1.ReasonEarlierDeliveryUnknown),
 		resting("force in a request for another message doesn't send it", forcedEarlier, v1alpha1.PhaseUndelivered, v1alpha1.ReasonEarlierDeliveryUnknown),
 	)
@@ -174,8 +175,8 @@ func TestRefinementIsLookedUpInAllContextsIfItsTargetMayHaveOtherTasks(t *testin
 		w := newWorld()
 		w.Delegation.Spec.ContextID, w.Delegation.Spec.Refines = "", []v1alpha1.DelegationReference{{Name: "draft"}}
 		w.Related.Refined = []*v1alpha1.Delegation{target.Delegation}
-		if call, ok := Next(w.State).(Call); !ok || call.Operation != ListTasks || call.Query.ContextID != "" {
-			t.Errorf("%s: the next step is %+v, want a lookup without a context", name, Next(w.State))
+		if call, ok := Next(w.state()).(Call); !ok || call.Operation != wire.ListTasks || call.Query.ContextID != "" {
+			t.Errorf("%s: the next step is %+v, want a lookup without a context", name, Next(w.state()))
 		}
 	}
 }

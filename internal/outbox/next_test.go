@@ -15,6 +15,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
 // row is one line of the state machine's table.
@@ -36,7 +37,7 @@ type row struct {
 }
 
 // calling returns a row that applies all pending writes to the Delegation, and then expects a Call. It expects no particular phase or reason.
-func calling(name string, w *world, operation Operation, checks ...func(*testing.T, Step, *v1alpha1.DelegationStatus)) row {
+func calling(name string, w *world, operation wire.Operation, checks ...func(*testing.T, Step, *v1alpha1.DelegationStatus)) row {
 	return row{name: name, world: w.advance(), want: Call{Operation: operation}, ignoresStatus: true, check: all(checks...)}
 }
 
@@ -46,7 +47,7 @@ func resting(name string, w *world, phase v1alpha1.Phase, reason v1alpha1.Reason
 }
 
 func (r row) run(t *testing.T) {
-	step, status, writes := takeSteps(t, r.world.State)
+	step, status, writes := takeSteps(t, r.world.state())
 	if got, want := describeStep(step), describeStep(r.want); got != want {
 		t.Errorf("the next step is %s %+v, want %s", got, step, want)
 	}
@@ -128,25 +129,25 @@ func withGeneratedID() *world {
 
 func unsentRows() []row {
 	noAgent, noBody := newWorld(), withGeneratedID()
-	unconfirmed := withGeneratedID().result(SendMessage, wire.NotSent).code(wire.CodeJournalWriteFailed)
-	failed := withGeneratedID().result(SendMessage, wire.NotSent).code(wire.CodeJournalWriteFailed)
+	unconfirmed := withGeneratedID().result(wire.SendMessage, wire.NotSent).code(wire.CodeJournalWriteFailed)
+	failed := withGeneratedID().result(wire.SendMessage, wire.NotSent).code(wire.CodeJournalWriteFailed)
 	failed.Result.Since = failed.Now.Add(-journalWritePause)
-	noAgent.Agent.Problem = &Problem{Reason: v1alpha1.ReasonAgentNotFound, Message: "create it"}
-	noBody.Body.Problem = &Problem{Reason: v1alpha1.ReasonObjectNotFound, Message: "create it"}
+	noAgent.Agent.Problem = &record.Report{Reason: v1alpha1.ReasonAgentNotFound, Message: "create it"}
+	noBody.Body.Problem = &record.Report{Reason: v1alpha1.ReasonObjectNotFound, Message: "create it"}
 	return []row{
-		{name: "a new message is sent without a status write", world: withGeneratedID(), want: Call{Operation: SendMessage}, check: sends(1)},
-		{name: "a messageId from the manifest is looked up before it is sent", world: newWorld(), want: Call{Operation: ListTasks}},
-		{name: "a messageId from the manifest is sent if the lookup doesn't find it", world: newWorld().result(ListTasks, wire.Absent), want: Call{Operation: SendMessage},
+		{name: "a new message is sent without a status write", world: withGeneratedID(), want: Call{Operation: wire.SendMessage}, check: sends(1)},
+		{name: "a messageId from the manifest is looked up before it is sent", world: newWorld(), want: Call{Operation: wire.ListTasks}},
+		{name: "a messageId from the manifest is sent if the lookup doesn't find it", world: newWorld().result(wire.ListTasks, wire.Absent), want: Call{Operation: wire.SendMessage},
 			check: sends(1)},
-		{name: "a messageId from the manifest is sent if the agent refuses the lookup", world: newWorld().result(ListTasks, wire.Refused),
-			want: Call{Operation: SendMessage}, check: sends(1)},
-		{name: "a messageId from the manifest isn't sent while its lookup fails, and the status names taskLookup", world: newWorld().result(ListTasks, wire.Ambiguous),
+		{name: "a messageId from the manifest is sent if the agent refuses the lookup", world: newWorld().result(wire.ListTasks, wire.Refused),
+			want: Call{Operation: wire.SendMessage}, check: sends(1)},
+		{name: "a messageId from the manifest isn't sent while its lookup fails, and the status names taskLookup", world: newWorld().result(wire.ListTasks, wire.Ambiguous),
 			want: Wait{}, writes: 1, phase: v1alpha1.PhasePending, reason: v1alpha1.ReasonAgentUnreachable, check: names("taskLookup")},
 		{name: "a messageId from the manifest isn't sent while the agent is down, and the status doesn't name taskLookup",
-			world: newWorld().result(ListTasks, wire.NotSent), want: Wait{}, writes: 1, phase: v1alpha1.PhasePending, reason: v1alpha1.ReasonAgentUnreachable,
+			world: newWorld().result(wire.ListTasks, wire.NotSent), want: Wait{}, writes: 1, phase: v1alpha1.PhasePending, reason: v1alpha1.ReasonAgentUnreachable,
 			check: namesNot("taskLookup")},
 		{name: "a task that the lookup before the first attempt finds is bound, and nothing is sent",
-			world: newWorld().task(ListTasks, "t-5a", v1alpha1.TaskStateWorking, start), want: Wait{}, writes: 1, phase: v1alpha1.PhaseWorking, reason: "Working",
+			world: newWorld().task(wire.ListTasks, "t-5a", v1alpha1.TaskStateWorking, start), want: Wait{}, writes: 1, phase: v1alpha1.PhaseWorking, reason: "Working",
 			check: recovered(v1alpha1.RecoveredByLookup)},
 		{name: "a message waits while its RemoteAgent doesn't exist", world: noAgent, want: Wait{}, writes: 1, phase: v1alpha1.PhasePending, reason: v1alpha1.ReasonWaitingForObjects, message: "create it",
 			check: delivered(metav1.ConditionFalse)},
@@ -159,39 +160,39 @@ func unsentRows() []row {
 }
 
 func sendRows() []row {
-	out := func(o wire.Outcome) *world { return withGeneratedID().journalled(1).result(SendMessage, o) }
+	out := func(o wire.Outcome) *world { return withGeneratedID().journalled(1).result(wire.SendMessage, o) }
 	reply := out(wire.Accepted)
 	text := "done"
 	reply.Result.Response = &text
-	earlier := newWorld().deduplicating().journalled(2).task(SendMessage, "t-5a", v1alpha1.TaskStateWorking, start)
+	earlier := newWorld().deduplicating().journalled(2).task(wire.SendMessage, "t-5a", v1alpha1.TaskStateWorking, start)
 	return []row{
-		{name: "a task in the response is bound", world: out(wire.Accepted).task(SendMessage, "t-5a", v1alpha1.TaskStateSubmitted, start), want: Wait{}, writes: 1,
+		{name: "a task in the response is bound", world: out(wire.Accepted).task(wire.SendMessage, "t-5a", v1alpha1.TaskStateSubmitted, start), want: Wait{}, writes: 1,
 			phase: v1alpha1.PhaseSubmitted, reason: "Submitted", check: recovered("")},
 		{name: "a finished task in the response finishes the Delegation in one write",
-			world: out(wire.Accepted).task(SendMessage, "t-5a", v1alpha1.TaskStateCompleted, start), want: Wait{}, writes: 1, phase: v1alpha1.PhaseCompleted,
+			world: out(wire.Accepted).task(wire.SendMessage, "t-5a", v1alpha1.TaskStateCompleted, start), want: Wait{}, writes: 1, phase: v1alpha1.PhaseCompleted,
 			reason: "Completed", check: delivered(metav1.ConditionTrue)},
 		{name: "a direct response finishes the Delegation", world: reply, want: Wait{}, writes: 1, phase: v1alpha1.PhaseCompleted, reason: v1alpha1.ReasonCompleted, message: "without a task"},
 		{name: "a task in a late response to an earlier attempt is bound", world: earlier, want: Wait{}, writes: 1, phase: v1alpha1.PhaseWorking, reason: "Working"},
 		{name: "NotSent waits for a backoff", world: out(wire.NotSent), want: Wait{}, writes: 1, phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonAgentUnreachable, message: "NotSentReason",
 			check: delivered(metav1.ConditionFalse)},
-		{name: "NotSent is sent again after the backoff", world: newWorld().recorded(1, wire.NotSent).at(3 * time.Second), want: Call{Operation: SendMessage},
+		{name: "NotSent is sent again after the backoff", world: newWorld().recorded(1, wire.NotSent).at(3 * time.Second), want: Call{Operation: wire.SendMessage},
 			phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonAgentUnreachable, message: "NotSentReason", check: sends(2)},
 		{name: "Refused ends the Delegation as Rejected", world: out(wire.Refused), want: Wait{}, writes: 1, phase: v1alpha1.PhaseRejected, reason: v1alpha1.ReasonRejected, message: "the agent refused the message",
 			check: delivered(metav1.ConditionFalse)},
 		{name: "Unauthorized waits for new credentials", world: out(wire.Unauthorized), want: Wait{}, writes: 1, phase: v1alpha1.PhasePending,
 			reason: v1alpha1.ReasonAuthenticationFailed, check: delivered(metav1.ConditionFalse)},
-		{name: "NotSent is sent immediately to a corrected URL", world: moved(wire.NotSent).contextFree(), want: Call{Operation: SendMessage}, phase: v1alpha1.PhaseSending,
+		{name: "NotSent is sent immediately to a corrected URL", world: moved(wire.NotSent).contextFree(), want: Call{Operation: wire.SendMessage}, phase: v1alpha1.PhaseSending,
 			reason: v1alpha1.ReasonAgentUnreachable, message: "NotSentReason"},
-		{name: "InProgress is looked up and not sent to another URL", world: moved(wire.InProgress), want: Call{Operation: ListTasks}, writes: 1, phase: v1alpha1.PhaseSending,
+		{name: "InProgress is looked up and not sent to another URL", world: moved(wire.InProgress), want: Call{Operation: wire.ListTasks}, writes: 1, phase: v1alpha1.PhaseSending,
 			reason: v1alpha1.ReasonRecovering},
-		{name: "Unauthorized is sent again immediately with new credentials", world: newCredentials(), want: Call{Operation: SendMessage},
+		{name: "Unauthorized is sent again immediately with new credentials", world: newCredentials(), want: Call{Operation: wire.SendMessage},
 			phase: v1alpha1.PhasePending, reason: v1alpha1.ReasonAuthenticationFailed},
 		{name: "InProgress waits for a backoff", world: out(wire.InProgress), want: Wait{}, writes: 1, phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonAgentBusy, message: "first copy",
 			check: delivered(metav1.ConditionUnknown)},
 		{name: "InProgress is sent again after the backoff, even if the agent doesn't promise to deduplicate",
-			world: newWorld().lookup(v1alpha1.LookupNone).recorded(1, wire.InProgress).at(3 * time.Second), want: Call{Operation: SendMessage}, phase: v1alpha1.PhaseSending,
+			world: newWorld().lookup(v1alpha1.LookupNone).recorded(1, wire.InProgress).at(3 * time.Second), want: Call{Operation: wire.SendMessage}, phase: v1alpha1.PhaseSending,
 			reason: v1alpha1.ReasonAgentBusy, message: "first copy", check: sends(2)},
-		{name: "Unresolved is looked up and not sent again", world: out(wire.Unresolved), want: Call{Operation: ListTasks}, writes: 2, phase: v1alpha1.PhaseSending,
+		{name: "Unresolved is looked up and not sent again", world: out(wire.Unresolved), want: Call{Operation: wire.ListTasks}, writes: 2, phase: v1alpha1.PhaseSending,
 			reason: v1alpha1.ReasonRecovering, check: delivered(metav1.ConditionUnknown)},
 	}
 }
@@ -211,69 +212,69 @@ func moved(outcome wire.Outcome) *world {
 
 func recoveryRows() []row {
 	ambiguous := func(w *world) *world { return w.recorded(1, wire.Ambiguous) }
-	moved := ambiguous(newWorld().lookup(v1alpha1.LookupAuthoritative)).at(2*time.Minute).result(ListTasks, wire.Absent)
+	moved := ambiguous(newWorld().lookup(v1alpha1.LookupAuthoritative)).at(2*time.Minute).result(wire.ListTasks, wire.Absent)
 	moved.Agent.Endpoint = "endpoint-2"
 	lost := newWorld().recorded(1, wire.Ambiguous)
 	delete(lost.Delegation.Annotations, v1alpha1.AttemptAnnotation)
-	lost.at(2*time.Minute).result(ListTasks, wire.Absent)
+	lost.at(2*time.Minute).result(wire.ListTasks, wire.Absent)
 	unreadable := newWorld()
 	unreadable.Delegation.Annotations = map[string]string{v1alpha1.AttemptAnnotation: "{"}
 	unknown := func() *world { return newWorld().lookup(v1alpha1.LookupNone).recorded(1, wire.Ambiguous) }
 	return []row{
 		{name: "a deduplicating agent gets the identical message again after a lost response", world: ambiguous(newWorld().deduplicating()).at(3 * time.Second),
-			want: Call{Operation: SendMessage}, phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering, check: sends(2)},
+			want: Call{Operation: wire.SendMessage}, phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering, check: sends(2)},
 		{name: "the identical message waits for a backoff after a lost response", world: ambiguous(newWorld().deduplicating()), want: Wait{},
 			phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering, check: delivered(metav1.ConditionUnknown)},
 		{name: "a message that a deduplicating agent lost track of is looked up", world: newWorld().deduplicating().recorded(1, wire.Unresolved).at(3 * time.Second),
-			want: Call{Operation: ListTasks}, writes: 1, phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering},
+			want: Call{Operation: wire.ListTasks}, writes: 1, phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering},
 		{name: "a message that a deduplicating agent lost track of is Unknown if a BestEffort lookup doesn't find it",
-			world: newWorld().deduplicating().recorded(1, wire.Unresolved).at(timeout+settle).result(ListTasks, wire.Absent), want: Wait{}, writes: 1,
+			world: newWorld().deduplicating().recorded(1, wire.Unresolved).at(timeout+settle).result(wire.ListTasks, wire.Absent), want: Wait{}, writes: 1,
 			phase: v1alpha1.PhaseUnknown, reason: v1alpha1.ReasonOutcomeUnknown, check: delivered(metav1.ConditionUnknown)},
 		{name: "a message that a deduplicating agent lost track of is Undelivered if an Authoritative lookup doesn't find it",
-			world: newWorld().deduplicating().lookup(v1alpha1.LookupAuthoritative).recorded(1, wire.Unresolved).at(timeout+settle).result(ListTasks, wire.Absent), want: Wait{},
+			world: newWorld().deduplicating().lookup(v1alpha1.LookupAuthoritative).recorded(1, wire.Unresolved).at(timeout+settle).result(wire.ListTasks, wire.Absent), want: Wait{},
 			writes: 1, phase: v1alpha1.PhaseUndelivered, reason: v1alpha1.ReasonUndelivered, message: "no further copy", check: names("without messageId")},
 		{name: "an open attempt is looked up and not sent again after the agent's retention", world: ambiguous(newWorld().deduplicating()).at(72 * time.Hour),
-			want: Call{Operation: ListTasks}, writes: 1, phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering},
+			want: Call{Operation: wire.ListTasks}, writes: 1, phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering},
 		{name: "a task in the response to an identical copy is bound as recovered by replay",
-			world: ambiguous(newWorld().deduplicating()).journalled(2).task(SendMessage, "t-5a", v1alpha1.TaskStateWorking, start).attempt(2), want: Wait{}, writes: 1,
+			world: ambiguous(newWorld().deduplicating()).journalled(2).task(wire.SendMessage, "t-5a", v1alpha1.TaskStateWorking, start).attempt(2), want: Wait{}, writes: 1,
 			phase: v1alpha1.PhaseWorking, reason: "Working", check: recovered(v1alpha1.RecoveredByReplay)},
-		{name: "an open attempt is looked up if the agent doesn't deduplicate", world: ambiguous(newWorld()), want: Call{Operation: ListTasks}, phase: v1alpha1.PhaseSending,
+		{name: "an open attempt is looked up if the agent doesn't deduplicate", world: ambiguous(newWorld()), want: Call{Operation: wire.ListTasks}, phase: v1alpha1.PhaseSending,
 			reason: v1alpha1.ReasonRecovering},
-		{name: "a task that the lookup of an open attempt finds is bound", world: ambiguous(newWorld()).task(ListTasks, "t-5a", v1alpha1.TaskStateWorking, start),
+		{name: "a task that the lookup of an open attempt finds is bound", world: ambiguous(newWorld()).task(wire.ListTasks, "t-5a", v1alpha1.TaskStateWorking, start),
 			want: Wait{}, writes: 1, phase: v1alpha1.PhaseWorking, reason: "Working", check: recovered(v1alpha1.RecoveredByLookup)},
-		{name: "a message that isn't found before the settle time is looked up again", world: ambiguous(newWorld()).at(time.Second).result(ListTasks, wire.Absent),
+		{name: "a message that isn't found before the settle time is looked up again", world: ambiguous(newWorld()).at(time.Second).result(wire.ListTasks, wire.Absent),
 			want: Wait{}, phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering, check: waits(2 * time.Second)},
-		{name: "a message that isn't found after the settle time is Unknown", world: ambiguous(newWorld()).at(timeout+settle).result(ListTasks, wire.Absent), want: Wait{},
+		{name: "a message that isn't found after the settle time is Unknown", world: ambiguous(newWorld()).at(timeout+settle).result(wire.ListTasks, wire.Absent), want: Wait{},
 			writes: 1, phase: v1alpha1.PhaseUnknown, reason: v1alpha1.ReasonOutcomeUnknown, check: delivered(metav1.ConditionUnknown)},
 		{name: "a message that an Authoritative lookup doesn't find is sent again",
-			world: ambiguous(newWorld().lookup(v1alpha1.LookupAuthoritative)).at(timeout+settle).result(ListTasks, wire.Absent), want: Call{Operation: SendMessage},
+			world: ambiguous(newWorld().lookup(v1alpha1.LookupAuthoritative)).at(timeout+settle).result(wire.ListTasks, wire.Absent), want: Call{Operation: wire.SendMessage},
 			writes: 1, phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering, check: sends(2)},
 		{name: "a message that an Authoritative lookup doesn't find is Unknown if the endpoint has changed", world: moved, want: Wait{}, writes: 1,
 			phase: v1alpha1.PhaseUnknown, reason: v1alpha1.ReasonOutcomeUnknown},
-		{name: "a lookup that fails is repeated, even after an hour", world: ambiguous(newWorld()).at(time.Hour).result(ListTasks, wire.NotSent), want: Wait{}, writes: 1,
+		{name: "a lookup that fails is repeated, even after an hour", world: ambiguous(newWorld()).at(time.Hour).result(wire.ListTasks, wire.NotSent), want: Wait{}, writes: 1,
 			phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonAgentUnreachable},
-		{name: "an open attempt is Unknown after its deadline if the agent can't list tasks", world: ambiguous(newWorld()).at(timeout).result(ListTasks, wire.Refused),
+		{name: "an open attempt is Unknown after its deadline if the agent can't list tasks", world: ambiguous(newWorld()).at(timeout).result(wire.ListTasks, wire.Refused),
 			want: Wait{}, writes: 1, phase: v1alpha1.PhaseUnknown, reason: v1alpha1.ReasonOutcomeUnknown},
 		{name: "an open attempt is Unknown after its deadline if the agent neither deduplicates nor has a taskLookup", world: unknown().at(timeout), want: Wait{},
 			writes: 1, phase: v1alpha1.PhaseUnknown, reason: v1alpha1.ReasonOutcomeUnknown},
 		{name: "an open attempt of another process isn't Unknown before its deadline", world: newWorld().lookup(v1alpha1.LookupNone).journalledBy("other", 1),
 			want: Wait{}, writes: 1, phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering, check: waits(timeout)},
-		{name: "an attempt of a process that crashed is looked up", world: newWorld().journalledBy("other", 1), want: Call{Operation: ListTasks}, writes: 1, phase: v1alpha1.PhaseSending,
+		{name: "an attempt of a process that crashed is looked up", world: newWorld().journalledBy("other", 1), want: Call{Operation: wire.ListTasks}, writes: 1, phase: v1alpha1.PhaseSending,
 			reason: v1alpha1.ReasonRecovering},
 		{name: "an attempt of a process that crashed is sent again after a pause if the agent deduplicates",
-			world: newWorld().deduplicating().journalledBy("other", 1).at(3 * time.Second), want: Call{Operation: SendMessage}, check: sends(2)},
+			world: newWorld().deduplicating().journalledBy("other", 1).at(3 * time.Second), want: Call{Operation: wire.SendMessage}, check: sends(2)},
 		{name: "NotSent doesn't end the recovery of an earlier attempt whose response was lost",
-			world: ambiguous(newWorld().deduplicating()).journalled(2).result(SendMessage, wire.NotSent).attempt(2), want: Wait{}, writes: 1, phase: v1alpha1.PhaseSending,
+			world: ambiguous(newWorld().deduplicating()).journalled(2).result(wire.SendMessage, wire.NotSent).attempt(2), want: Wait{}, writes: 1, phase: v1alpha1.PhaseSending,
 			reason: v1alpha1.ReasonRecovering, check: delivered(metav1.ConditionUnknown)},
-		{name: "an unknown message is looked up again after 10 minutes", world: unknownFor(11 * time.Minute), want: Call{Operation: ListTasks}, phase: v1alpha1.PhaseUnknown,
+		{name: "an unknown message is looked up again after 10 minutes", world: unknownFor(11 * time.Minute), want: Call{Operation: wire.ListTasks}, phase: v1alpha1.PhaseUnknown,
 			reason: v1alpha1.ReasonOutcomeUnknown},
-		{name: "an unknown message is looked up after a restart", world: unknownFor(9 * time.Minute), want: Call{Operation: ListTasks}, phase: v1alpha1.PhaseUnknown,
+		{name: "an unknown message is looked up after a restart", world: unknownFor(9 * time.Minute), want: Call{Operation: wire.ListTasks}, phase: v1alpha1.PhaseUnknown,
 			reason: v1alpha1.ReasonOutcomeUnknown},
 		{name: "a message whose journal was removed isn't sent as if it were new", world: lost, want: Wait{}, writes: 1, phase: v1alpha1.PhaseUnknown,
 			reason: v1alpha1.ReasonOutcomeUnknown},
 		{name: "a message that an Authoritative lookup doesn't find is Unknown if the tasks have no history", world: historyMissing(), want: Wait{}, writes: 1,
 			phase: v1alpha1.PhaseUnknown, reason: v1alpha1.ReasonOutcomeUnknown},
-		{name: "a message is looked up after its unreadable journal was removed", world: removedJournal(), want: Call{Operation: ListTasks}, writes: 1, phase: v1alpha1.PhaseSending,
+		{name: "a message is looked up after its unreadable journal was removed", world: removedJournal(), want: Call{Operation: wire.ListTasks}, writes: 1, phase: v1alpha1.PhaseSending,
 			reason: v1alpha1.ReasonRecovering},
 		{name: "a finished Delegation ignores an unreadable journal", world: spoiled(newWorld().bound(v1alpha1.TaskStateCompleted)), want: Wait{},
 			phase: v1alpha1.PhaseCompleted, reason: "Completed"},
@@ -290,7 +291,7 @@ func spoiled(w *world) *world {
 }
 
 func historyMissing() *world {
-	w := newWorld().lookup(v1alpha1.LookupAuthoritative).recorded(1, wire.Ambiguous).at(timeout+settle).result(ListTasks, wire.Absent)
+	w := newWorld().lookup(v1alpha1.LookupAuthoritative).recorded(1, wire.Ambiguous).at(timeout+settle).result(wire.ListTasks, wire.Absent)
 	w.Result.Code = wire.CodeHistoryMissing
 	return w
 }
@@ -304,14 +305,14 @@ func removedJournal() *world {
 }
 
 func unknownFor(d time.Duration) *world {
-	w := newWorld().recorded(1, wire.Ambiguous).at(timeout+settle).result(ListTasks, wire.Absent)
+	w := newWorld().recorded(1, wire.Ambiguous).at(timeout+settle).result(wire.ListTasks, wire.Absent)
 	w.write()
 	w.Calls = nil
 	return w.at(timeout + settle + d)
 }
 
 // withForeignTask has an agent that has shown another task under the Delegation's taskId for some time.
-func withForeignTask(w *world, call Operation, since time.Duration) *world {
+func withForeignTask(w *world, call wire.Operation, since time.Duration) *world {
 	w.result(call, wire.Absent).code(wire.CodeForeignTask)
 	w.Result.Detail, w.Result.Since = "the agent shows another task", w.Now.Add(-since)
 	return w
@@ -321,59 +322,59 @@ func boundRows() []row {
 	later := start.Add(time.Minute)
 	working := func() *world { return newWorld().bound(v1alpha1.TaskStateWorking).at(time.Hour) }
 	failing := func(o wire.Outcome, since time.Duration) *world {
-		w := working().result(GetTask, o)
+		w := working().result(wire.GetTask, o)
 		w.Result.Since = w.Now.Add(-since)
 		return w
 	}
 	ahead := func() *world {
 		w := working()
 		w.Delegation.Status.StateTime = &metav1.MicroTime{Time: start.AddDate(1, 0, 0)}
-		return w.task(GetTask, "t-5a", v1alpha1.TaskStateInputRequired, later)
+		return w.task(wire.GetTask, "t-5a", v1alpha1.TaskStateInputRequired, later)
 	}
 	away := working()
-	away.Agent.Problem = &Problem{Reason: v1alpha1.ReasonAgentNotFound, Message: "create it"}
+	away.Agent.Problem = &record.Report{Reason: v1alpha1.ReasonAgentNotFound, Message: "create it"}
 	examined := working()
-	examined.Agent.Problem = &Problem{Reason: v1alpha1.ReasonWaitingForObjects, Message: "wait", Transient: true}
+	examined.Agent.Problem = &record.Report{Reason: v1alpha1.ReasonWaitingForObjects, Message: "wait", IsTransient: true}
 	done := newWorld().bound(v1alpha1.TaskStateCompleted).at(time.Hour)
 	edited := newWorld().bound(v1alpha1.TaskStateCompleted)
 	edited.Delegation.Generation = 2
 	return []row{
 		{name: "a working task waits for its next poll", world: working(), want: Wait{}, phase: v1alpha1.PhaseWorking, reason: "Working"},
-		{name: "a poll without news isn't written", world: working().task(GetTask, "t-5a", v1alpha1.TaskStateWorking, later), want: Wait{},
+		{name: "a poll without news isn't written", world: working().task(wire.GetTask, "t-5a", v1alpha1.TaskStateWorking, later), want: Wait{},
 			phase: v1alpha1.PhaseWorking, reason: "Working"},
-		{name: "a question is written with the command that replies to it", world: working().task(GetTask, "t-5a", v1alpha1.TaskStateInputRequired, later),
+		{name: "a question is written with the command that replies to it", world: working().task(wire.GetTask, "t-5a", v1alpha1.TaskStateInputRequired, later),
 			want: Wait{}, writes: 1, phase: v1alpha1.PhaseInputRequired, reason: "InputRequired", check: names("kubectl delegation reply -n books reconcile TEXT --digest ")},
 		{name: "a request for credentials is written with the command that replies from a Secret",
-			world: working().task(GetTask, "t-5a", v1alpha1.TaskStateAuthRequired, later), want: Wait{}, writes: 1, phase: v1alpha1.PhaseAuthRequired,
+			world: working().task(wire.GetTask, "t-5a", v1alpha1.TaskStateAuthRequired, later), want: Wait{}, writes: 1, phase: v1alpha1.PhaseAuthRequired,
 			reason: "AuthRequired", check: names("kubectl delegation reply -n books reconcile --from-secret SECRET/KEY")},
 		{name: "a task that works again after its question is Working",
-			world: newWorld().bound(v1alpha1.TaskStateInputRequired).task(GetTask, "t-5a", v1alpha1.TaskStateWorking, later), want: Wait{}, writes: 1,
+			world: newWorld().bound(v1alpha1.TaskStateInputRequired).task(wire.GetTask, "t-5a", v1alpha1.TaskStateWorking, later), want: Wait{}, writes: 1,
 			phase: v1alpha1.PhaseWorking, reason: "Working"},
-		{name: "a poll with an older timestamp isn't written", world: working().task(GetTask, "t-5a", v1alpha1.TaskStateInputRequired, start.Add(-time.Second)),
+		{name: "a poll with an older timestamp isn't written", world: working().task(wire.GetTask, "t-5a", v1alpha1.TaskStateInputRequired, start.Add(-time.Second)),
 			want: Wait{}, phase: v1alpha1.PhaseWorking, reason: "Working"},
 		{name: "a poll is written if only the timestamp on record is far in the future", world: ahead(), want: Wait{}, writes: 1, phase: v1alpha1.PhaseInputRequired,
 			reason: "InputRequired"},
 		{name: "a poll with an older timestamp isn't written if both timestamps are far in the future",
-			world: ahead().task(GetTask, "t-5a", v1alpha1.TaskStateInputRequired, start.AddDate(0, 6, 0)), want: Wait{}, phase: v1alpha1.PhaseWorking,
+			world: ahead().task(wire.GetTask, "t-5a", v1alpha1.TaskStateInputRequired, start.AddDate(0, 6, 0)), want: Wait{}, phase: v1alpha1.PhaseWorking,
 			reason: "Working"},
 		{name: "a poll without a timestamp that goes back to Submitted isn't written",
-			world: working().task(GetTask, "t-5a", v1alpha1.TaskStateSubmitted, time.Time{}), want: Wait{}, phase: v1alpha1.PhaseWorking, reason: "Working"},
-		{name: "a poll that shows another taskId isn't written", world: working().task(GetTask, "t-other", v1alpha1.TaskStateCompleted, later), want: Wait{},
+			world: working().task(wire.GetTask, "t-5a", v1alpha1.TaskStateSubmitted, time.Time{}), want: Wait{}, phase: v1alpha1.PhaseWorking, reason: "Working"},
+		{name: "a poll that shows another taskId isn't written", world: working().task(wire.GetTask, "t-other", v1alpha1.TaskStateCompleted, later), want: Wait{},
 			phase: v1alpha1.PhaseWorking, reason: "Working"},
-		{name: "an unknown task state counts as Working", world: working().task(GetTask, "t-5a", "completed", later), want: Wait{}, writes: 1,
+		{name: "an unknown task state counts as Working", world: working().task(wire.GetTask, "t-5a", "completed", later), want: Wait{}, writes: 1,
 			phase: v1alpha1.PhaseWorking, reason: "Working"},
-		{name: "a completed task ends the Delegation as Completed", world: working().task(GetTask, "t-5a", v1alpha1.TaskStateCompleted, later), want: Wait{},
+		{name: "a completed task ends the Delegation as Completed", world: working().task(wire.GetTask, "t-5a", v1alpha1.TaskStateCompleted, later), want: Wait{},
 			writes: 1, phase: v1alpha1.PhaseCompleted, reason: "Completed"},
-		{name: "a failed task ends the Delegation as Failed", world: working().task(GetTask, "t-5a", v1alpha1.TaskStateFailed, later), want: Wait{}, writes: 1,
+		{name: "a failed task ends the Delegation as Failed", world: working().task(wire.GetTask, "t-5a", v1alpha1.TaskStateFailed, later), want: Wait{}, writes: 1,
 			phase: v1alpha1.PhaseFailed, reason: "Failed"},
-		{name: "a rejected task ends the Delegation as Rejected", world: working().task(GetTask, "t-5a", v1alpha1.TaskStateRejected, later), want: Wait{}, writes: 1,
+		{name: "a rejected task ends the Delegation as Rejected", world: working().task(wire.GetTask, "t-5a", v1alpha1.TaskStateRejected, later), want: Wait{}, writes: 1,
 			phase: v1alpha1.PhaseRejected, reason: "Rejected"},
-		{name: "a canceled task ends the Delegation as Canceled", world: working().task(GetTask, "t-5a", v1alpha1.TaskStateCanceled, later), want: Wait{}, writes: 1,
+		{name: "a canceled task ends the Delegation as Canceled", world: working().task(wire.GetTask, "t-5a", v1alpha1.TaskStateCanceled, later), want: Wait{}, writes: 1,
 			phase: v1alpha1.PhaseCanceled, reason: v1alpha1.ReasonCanceledByAgent},
 		{name: "a completed task ends the Delegation even if its timestamp is older",
-			world: working().task(GetTask, "t-5a", v1alpha1.TaskStateCompleted, start.Add(-time.Hour)), want: Wait{}, writes: 1, phase: v1alpha1.PhaseCompleted,
+			world: working().task(wire.GetTask, "t-5a", v1alpha1.TaskStateCompleted, start.Add(-time.Hour)), want: Wait{}, writes: 1, phase: v1alpha1.PhaseCompleted,
 			reason: "Completed"},
-		{name: "a failed task ends the Delegation even if it has no timestamp", world: working().task(GetTask, "t-5a", v1alpha1.TaskStateFailed, time.Time{}),
+		{name: "a failed task ends the Delegation even if it has no timestamp", world: working().task(wire.GetTask, "t-5a", v1alpha1.TaskStateFailed, time.Time{}),
 			want: Wait{}, writes: 1, phase: v1alpha1.PhaseFailed, reason: "Failed"},
 		{name: "a poll that fails for a second isn't written", world: failing(wire.Ambiguous, time.Second), want: Wait{}, phase: v1alpha1.PhaseWorking, reason: "Working"},
 		{name: "polls that fail for a minute are written as AgentUnreachable", world: failing(wire.NotSent, time.Minute), want: Wait{}, writes: 1,
@@ -382,7 +383,7 @@ func boundRows() []row {
 			reason: "Working"},
 		{name: "a task that the agent denies for a minute fails as TaskNotFound", world: failing(wire.Absent, time.Minute), want: Wait{}, writes: 1,
 			phase: v1alpha1.PhaseFailed, reason: v1alpha1.ReasonTaskNotFound},
-		{name: "a Delegation fails if the agent shows another task under the taskId for a minute", world: withForeignTask(working(), GetTask, time.Minute),
+		{name: "a Delegation fails if the agent shows another task under the taskId for a minute", world: withForeignTask(working(), wire.GetTask, time.Minute),
 			want: Wait{}, writes: 1, phase: v1alpha1.PhaseFailed, reason: v1alpha1.ReasonTaskNotFound, check: names("shows another task")},
 		{name: "a working Delegation shows that its RemoteAgent doesn't exist", world: away, want: Wait{}, writes: 1, phase: v1alpha1.PhaseWorking,
 			reason: v1alpha1.ReasonWaitingForObjects, message: "create it"},
@@ -390,7 +391,7 @@ func boundRows() []row {
 			reason: "Working"},
 		{name: "a finished Delegation causes no call and no write", world: done, want: Wait{}, phase: v1alpha1.PhaseCompleted, reason: "Completed"},
 		{name: "a finished Delegation ignores a later poll",
-			world: newWorld().bound(v1alpha1.TaskStateCompleted).task(GetTask, "t-5a", v1alpha1.TaskStateWorking, later), want: Wait{}, phase: v1alpha1.PhaseCompleted,
+			world: newWorld().bound(v1alpha1.TaskStateCompleted).task(wire.GetTask, "t-5a", v1alpha1.TaskStateWorking, later), want: Wait{}, phase: v1alpha1.PhaseCompleted,
 			reason: "Completed"},
 		{name: "a finished Delegation notes the generation of an edited spec", world: edited, want: Wait{}, writes: 1, phase: v1alpha1.PhaseCompleted,
 			reason: "Completed"},
@@ -410,7 +411,7 @@ func wrongEndpointRows() []row {
 		}
 	}
 	notReady := func(w *world) {
-		w.Agent = Agent{Problem: &Problem{Reason: v1alpha1.ReasonAgentUnreachable, Message: "correct it"}}
+		w.Agent = Agent{Problem: &record.Report{Reason: v1alpha1.ReasonAgentUnreachable, Message: "correct it"}}
 	}
 	readyAgain := change(sent(), notReady)
 	readyAgain.write()
@@ -421,11 +422,11 @@ func wrongEndpointRows() []row {
 	deadline := change(sent(), func(w *world) {
 		w.Delegation.CreationTimestamp, w.Delegation.Spec.DeliveryDeadline.Duration = metav1.Time{Time: start}, time.Hour
 	})
-	open := newWorld().recorded(1, wire.Ambiguous).journalled(2).result(SendMessage, wire.WrongEndpoint).attempt(2)
+	open := newWorld().recorded(1, wire.Ambiguous).journalled(2).result(wire.SendMessage, wire.WrongEndpoint).attempt(2)
 	foreign := newWorld()
 	foreign.Delegation.Spec.AgentRef = v1alpha1.AgentReference{Name: "finance", Namespace: "agents"}
-	foreign.journalled(1).result(SendMessage, wire.WrongEndpoint)
-	responded := func() *world { return newWorld().journalled(1).result(SendMessage, wire.WrongEndpoint) }
+	foreign.journalled(1).result(wire.SendMessage, wire.WrongEndpoint)
+	responded := func() *world { return newWorld().journalled(1).result(wire.SendMessage, wire.WrongEndpoint) }
 
 	const pending, reason = v1alpha1.PhasePending, v1alpha1.ReasonWrongEndpoint
 	return []row{
@@ -439,25 +440,25 @@ func wrongEndpointRows() []row {
 		{name: "WrongEndpoint isn't sent again by a timer", world: sent(), want: Wait{}, phase: pending, reason: reason},
 		{name: "WrongEndpoint isn't sent again with new credentials", want: Wait{}, phase: pending, reason: reason,
 			world: change(sent(), func(w *world) { w.Agent.Credentials = "secret-2" })},
-		{name: "WrongEndpoint is sent again to a corrected URL", want: Call{Operation: SendMessage}, phase: pending, reason: reason, check: sends(2),
+		{name: "WrongEndpoint is sent again to a corrected URL", want: Call{Operation: wire.SendMessage}, phase: pending, reason: reason, check: sends(2),
 			world: change(sent(), func(w *world) { w.Agent.Endpoint = "endpoint-2" }).contextFree()},
-		{name: "WrongEndpoint is sent again in a corrected version", want: Call{Operation: SendMessage}, phase: pending, reason: reason, check: sends(2),
+		{name: "WrongEndpoint is sent again in a corrected version", want: Call{Operation: wire.SendMessage}, phase: pending, reason: reason, check: sends(2),
 			world: change(sent(), func(w *world) { w.Agent.Version = "0.3" })},
 		{name: "WrongEndpoint says why its RemoteAgent isn't ready", world: change(sent(), notReady),
 			want: Wait{}, writes: 1, phase: pending, reason: v1alpha1.ReasonAgentUnreachable, message: "correct it"},
 		{name: "WrongEndpoint keeps waiting if its RemoteAgent is ready again but not corrected", world: readyAgain,
 			want: Wait{}, writes: 1, phase: pending, reason: reason, check: names("the detail")},
 		{name: "WrongEndpoint is sent again if a person decides so", world: change(sent(), resend(0)),
-			want: Call{Operation: SendMessage}, writes: 1, phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering, message: "sent once more", check: sends(2)},
+			want: Call{Operation: wire.SendMessage}, writes: 1, phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering, message: "sent once more", check: sends(2)},
 		{name: "WrongEndpoint waits again after the copy that a person decided on", world: resentOnce, want: Wait{}, phase: pending, reason: reason,
 			check: names("--resend")},
 		{name: "WrongEndpoint is sent a third time if a person decides so again", world: change(resentOnce.copy(), resend(2)),
-			want: Call{Operation: SendMessage}, writes: 1, phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering, message: "sent once more", check: sends(3)},
+			want: Call{Operation: wire.SendMessage}, writes: 1, phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering, message: "sent once more", check: sends(3)},
 		{name: "WrongEndpoint ends at the delivery deadline", world: deadline,
 			want: Wait{}, writes: 1, phase: v1alpha1.PhaseUndelivered, reason: v1alpha1.ReasonUndelivered, message: "did not accept the message within"},
 		{name: "WrongEndpoint is released when it's deleted", world: sent().deleted(time.Hour),
 			want: Release{}, phase: pending, reason: reason},
-		{name: "WrongEndpoint of a copy leaves the message open if an earlier attempt is open", world: open, want: Call{Operation: ListTasks}, writes: 1,
+		{name: "WrongEndpoint of a copy leaves the message open if an earlier attempt is open", world: open, want: Call{Operation: wire.ListTasks}, writes: 1,
 			phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering, check: delivered(metav1.ConditionUnknown)},
 	}
 }
@@ -511,14 +512,14 @@ func anHour(t *testing.T, w *world, outcome wire.Outcome, retryAfter time.Durati
 	t.Helper()
 	var sent []time.Time
 	for w.Now.Before(start.Add(time.Hour)) {
-		switch step := Next(w.State).(type) {
+		switch step := Next(w.state()).(type) {
 		case Call:
 			sent = append(sent, w.Now)
 			step.Attempt.Started, step.Attempt.Deadline = w.Now, w.Now.Add(step.Timeout)
-			if err := WriteJournal(w.Delegation, Journal{Attempt: &step.Attempt}); err != nil {
+			if err := record.WriteJournal(w.Delegation, record.Journal{Attempt: &step.Attempt}); err != nil {
 				t.Fatal(err)
 			}
-			w.result(SendMessage, outcome)
+			w.result(wire.SendMessage, outcome)
 			w.Result.Attempt, w.Result.RetryAfter = step.Attempt, retryAfter
 		case Update:
 			w.Delegation.Status = roundTrip(t, step.Status)
@@ -552,20 +553,20 @@ func TestTwoManagersDontCorrectEachOther(t *testing.T) {
 		// first and second are what the managers' calls showed.
 		first, second wire.Exchange
 	}{
-		{"two managers write at most twice if only one can poll the task", newWorld().bound(v1alpha1.TaskStateWorking), CallKey{GetTask, "t-5a"},
+		{"two managers write at most twice if only one can poll the task", newWorld().bound(v1alpha1.TaskStateWorking), CallKey{wire.GetTask, "t-5a"},
 			wire.Exchange{Outcome: wire.Accepted}, unreachable},
-		{"two managers write at most twice if their requests to cancel fail in different ways", canceled, CallKey{CancelTask, "t-5a"},
+		{"two managers write at most twice if their requests to cancel fail in different ways", canceled, CallKey{wire.CancelTask, "t-5a"},
 			wire.Exchange{Outcome: wire.Unauthorized, Code: "HTTP401"}, unreachable},
-		{"two managers write at most twice if only one sees that a task can't be adopted", adopting, CallKey{GetTask, "t-9"},
+		{"two managers write at most twice if only one sees that a task can't be adopted", adopting, CallKey{wire.GetTask, "t-9"},
 			wire.Exchange{Outcome: wire.Absent, Code: "TaskNotFound"}, unreachable},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			c.world.at(2 * time.Hour)
-			managers := []State{c.world.State, c.world.State}
+			managers := []State{c.world.state(), c.world.state()}
 			for i, ex := range []wire.Exchange{c.first, c.second} {
 				managers[i].Calls = Calls{}
-				managers[i].Calls.Add(c.key, &Result{Exchange: ex}, c.world.Now.Add(-time.Hour))
-				managers[i].Calls.Add(c.key, &Result{Exchange: ex}, c.world.Now)
+				managers[i].Calls.Add(c.key, &CallResult{Exchange: ex}, c.world.Now.Add(-time.Hour))
+				managers[i].Calls.Add(c.key, &CallResult{Exchange: ex}, c.world.Now)
 			}
 			writes, d := 0, c.world.Delegation
 			for pass := range 100 {
@@ -595,16 +596,16 @@ func TestFoundTaskIsNeverForgotten(t *testing.T) {
 	for _, isCanceled := range []bool{false, true} {
 		w := newWorld().at(time.Second)
 		w.Delegation.Spec.Cancel = isCanceled
-		if call, ok := Next(w.State).(Call); !ok || call.Operation != ListTasks {
-			t.Fatalf("the first step is %+v, want ListTasks", Next(w.State))
+		if call, ok := Next(w.state()).(Call); !ok || call.Operation != wire.ListTasks {
+			t.Fatalf("the first step is %+v, want ListTasks", Next(w.state()))
 		}
-		w.task(ListTasks, "t-old", v1alpha1.TaskStateWorking, start)
-		if update, ok := Next(w.State).(Update); !ok || update.Status.TaskID != "t-old" {
-			t.Fatalf("the found task isn't bound: %+v", Next(w.State))
+		w.task(wire.ListTasks, "t-old", v1alpha1.TaskStateWorking, start)
+		if update, ok := Next(w.state()).(Update); !ok || update.Status.TaskID != "t-old" {
+			t.Fatalf("the found task isn't bound: %+v", Next(w.state()))
 		}
 		w.Calls.DropPayload() // the pass ends with the conflict
-		if call, ok := Next(w.at(2 * time.Second).State).(Call); !ok || call.Operation != ListTasks {
-			t.Errorf("canceled %t: the step after the conflict is %+v, want ListTasks", isCanceled, Next(w.State))
+		if call, ok := Next(w.at(2 * time.Second).state()).(Call); !ok || call.Operation != wire.ListTasks {
+			t.Errorf("canceled %t: the step after the conflict is %+v, want ListTasks", isCanceled, Next(w.state()))
 		}
 	}
 }
@@ -614,13 +615,13 @@ func TestDeletionWaitsForDuplicateTasks(t *testing.T) {
 	w.Delegation.Status.Delivery.Duplicates = []v1alpha1.DuplicateTask{{TaskID: "t-duplicate"}}
 	w.deleted(0).at(time.Second)
 	w.Calls = Calls{}
-	w.Calls.Add(CallKey{CancelTask, "t-duplicate"}, &Result{Exchange: wire.Exchange{Outcome: wire.Ambiguous, Code: "Timeout"}}, w.Now)
-	if _, ok := Next(w.State).(Wait); !ok {
-		t.Errorf("the next step is %+v, want a Wait, since the duplicate task may still run", Next(w.State))
+	w.Calls.Add(CallKey{wire.CancelTask, "t-duplicate"}, &CallResult{Exchange: wire.Exchange{Outcome: wire.Ambiguous, Code: "Timeout"}}, w.Now)
+	if _, ok := Next(w.state()).(Wait); !ok {
+		t.Errorf("the next step is %+v, want a Wait, since the duplicate task may still run", Next(w.state()))
 	}
 	w.at(deletionTimeout)
-	if _, ok := Next(w.State).(Release); !ok {
-		t.Errorf("after %s the next step is %+v, want a Release", deletionTimeout, Next(w.State))
+	if _, ok := Next(w.state()).(Release); !ok {
+		t.Errorf("after %s the next step is %+v, want a Release", deletionTimeout, Next(w.state()))
 	}
 }
 
@@ -633,8 +634,8 @@ func TestCallsThatWaitForASlotHaveAnEnd(t *testing.T) {
 	unsent := newWorld()
 	unsent.Delegation.CreationTimestamp.Time, unsent.Delegation.Spec.DeliveryDeadline.Duration = start, time.Hour
 	for name, w := range map[string]*world{"a poll": open, "a lookup": unsent} {
-		if call, ok := Next(w.State).(Call); !ok || call.Until.IsZero() {
-			t.Errorf("%s: the next step is %+v, want a Call with Until", name, Next(w.State))
+		if call, ok := Next(w.state()).(Call); !ok || call.Until.IsZero() {
+			t.Errorf("%s: the next step is %+v, want a Call with Until", name, Next(w.state()))
 		}
 	}
 }
@@ -661,15 +662,15 @@ func TestNoPauseForAnUnreachableAgentExceeds30Seconds(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			w.Calls = Calls{}
 			for last, calls := w.Now, 0; w.Now.Before(start.Add(time.Hour)); {
-				switch step := Next(w.advance().State).(type) {
+				switch step := Next(w.advance().state()).(type) {
 				case Call:
 					if last, calls = w.Now, calls+1; calls > 1000 {
 						t.Fatal("the calls have no backoff")
 					}
-					if step.Operation == SendMessage {
+					if step.Operation == wire.SendMessage {
 						w.sendNext(wire.NotSent)
 					} else {
-						w.Calls.Add(step.Key(), &Result{Started: w.Now, Exchange: wire.Exchange{Outcome: wire.NotSent, Code: "ConnectionFailed"}}, w.Now)
+						w.Calls.Add(step.Key(), &CallResult{Started: w.Now, Exchange: wire.Exchange{Outcome: wire.NotSent, Code: "ConnectionFailed"}}, w.Now)
 					}
 				case Wait:
 					if !step.Until.After(w.Now) || step.Until.Sub(last) > 30*time.Second {

@@ -5,111 +5,54 @@ package outbox
 
 import (
 	"cmp"
-	"slices"
 	"strings"
 	"time"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
 // This file writes to the status what a call has proved about the delivery of a message. A new wire.Outcome needs a
 // case in recordOutcome.
 
-// findAcceptance returns the result of a call that shows that the agent has accepted the message. It returns nil if
-// there is no such result, or if the status already has the task.
-func (dec *decision) findAcceptance() *Result {
-	if dec.status.TaskID != "" || dec.status.IsFinished() {
-		return nil
-	}
-	sent, listed := dec.Calls[CallKey{Operation: SendMessage}], dec.findLookupMatch()
-	polled := dec.Calls[CallKey{GetTask, dec.envelope.TaskID}]
-	switch {
+// findAcceptedOrListed returns the response to the message if the agent has accepted it, or else a lookup that has found
+// it; nil if there is neither.
+func (dec *decision) findAcceptedOrListed() *CallResult {
+	switch sent := dec.Calls[CallKey{Operation: wire.SendMessage}]; {
 	case sent != nil && (sent.Task != nil || sent.Response != nil) && sent.Outcome == wire.Accepted:
 		return sent
 	case dec.hasForeignIDs:
 		return nil // what was found may belong to another namespace
-	case listed != nil:
-		return listed
-	case polled != nil && polled.Task != nil && dec.envelope.TaskID != "" &&
-		slices.Contains(polled.Task.History, dec.envelope.MessageID) && !dec.awaitsResponse(polled.Task):
-		return polled
 	}
-	return nil
+	return dec.findLookupMatch()
 }
 
-// bindResponse writes the agent's task, or its direct response without a task, to the status. If the task has already
-// ended, this is the Delegation's last write.
-func (dec *decision) bindResponse(r *Result) Step {
-	if r.StoreError != "" && r.Operation == SendMessage && (r.Task == nil || dec.spec.Continues != nil) {
-		return dec.reportUnstoredResponse(r)
-	}
+// draftAcceptance returns a draft that says how the operator has learned that the agent has the message.
+func (dec *decision) draftAcceptance(r *CallResult) *statusDraft {
 	s := dec.newDraft()
 	switch {
-	case r.Operation != SendMessage:
+	case r.Operation != wire.SendMessage:
 		s.RecoveredBy = v1alpha1.RecoveredByLookup
 	case dec.status.Delivery.Resolution != nil && dec.status.Delivery.Resolution.Attempt > dec.retry.EarlierAttempts:
 		s.RecoveredBy = v1alpha1.RecoveredByResolution
-	case !dec.allAttemptsFailed(r.Attempt.Number - 1):
+	case !dec.own.HaveAttemptsFailed(r.Attempt.Number - 1):
 		s.RecoveredBy = v1alpha1.RecoveredByReplay
 	}
 	if r.Task != nil {
 		s.origin = dec.describeOrigin(r.Task)
 	}
-	if r.Operation == SearchTask && r.Task.ID != dec.envelope.TaskID { // an earlier task of the job has the reply
-		dec.envelope.TaskID, dec.envelope.ContextID = r.Task.ID, r.Task.ContextID
-	}
-	if r.Operation != SendMessage && dec.status.RecoveredBy == "" && dec.mayMissConcurrentAttempt() {
-		// Write the reply first: unlike a write of the job, this conflicts if the cached reply is stale.
-		return dec.updateStatus(s, nil)
-	}
-	if r.Task != nil || dec.spec.Continues != nil {
-		return dec.bindTask(s, r)
-	}
-	dec.recordAcceptance(s)
-	s.ContextID = dec.envelope.ContextID
-	s.report(&Problem{
-		Reason: v1alpha1.ReasonCompleted, Phase: v1alpha1.PhaseCompleted, Message: "the agent responded without a task",
-	})
-	return dec.updateWithContent(s, r)
+	return s
 }
 
 // reportUnstoredResponse writes that a direct response, or the response to a reply, couldn't be stored yet. Only this
 // process has the response, so the attempt stays open. The condition is written only once, since another replica would
 // keep replacing it with its own view.
-func (dec *decision) reportUnstoredResponse(r *Result) Step {
-	if dec.attempt == nil || (dec.status.Attempts >= r.Attempt.Number && !dec.isReportedAsSlow()) {
+func (dec *decision) reportUnstoredResponse(r *CallResult) Step {
+	if dec.attempt == nil || (dec.status.Attempts >= r.Attempt.Number && !dec.waitsFor(v1alpha1.WaitsForResponse)) {
 		return Wait{}
 	}
 	return dec.reportOpenAttempt(dec.explainUnstored(r), Wait{})
-}
-
-// bindTask writes the task's id to the status, where it stays until a retry. If the agent has made further tasks of the
-// same message, they are listed as duplicates and later canceled, unless they belong to other Delegations.
-func (dec *decision) bindTask(s *statusDraft, r *Result) Step {
-	if dec.spec.Continues != nil {
-		return dec.completeReply(s, r)
-	}
-	dec.recordAcceptance(s)
-	s.TaskID, s.ContextID = r.Task.ID, cmp.Or(r.Task.ContextID, dec.envelope.ContextID)
-	for _, other := range r.Others {
-		isFollowUp := func(d *v1alpha1.Delegation) bool { return d.Status.TaskID == other }
-		if !slices.ContainsFunc(dec.Related.InContext, isFollowUp) {
-			s.addDuplicate(other)
-		}
-	}
-	// This note stays until a response has the results again.
-	if (r.StoreError != "" || r.IsContentLost) && r.hasResults() {
-		s.OmittedArtifacts = &v1alpha1.OmittedArtifacts{
-			Unlisted: int64(max(len(r.Task.Artifacts), 1)),
-			Message:  "the results couldn't be stored when the agent showed them, and it hasn't shown them since",
-		}
-	}
-	if r.StoreError != "" { // the state is written together with its results
-		s.report(dec.explainUnstored(r))
-		return dec.updateStatus(s, nil)
-	}
-	return dec.applyTask(s, r)
 }
 
 // recordAcceptance records in a draft that the agent has the message.
@@ -117,7 +60,7 @@ func (dec *decision) recordAcceptance(s *statusDraft) {
 	dec.recordAttempt(s)
 	s.StartTime, s.Delivery.State = stampTime(dec.Now), v1alpha1.DeliveryAccepted
 	s.Delivery.LastError, s.Delivery.NextAttemptTime = v1alpha1.DeliveryError{}, nil
-	if dec.attempt != nil && dec.attempt.isRestoredIn(dec.Delegation) && !dec.isUnsent() { // a restore extends no deadline
+	if dec.own.IsFromBackup() && !dec.own.IsUnsent() { // a restore extends no deadline
 		s.StartTime = stampTime(cmp.Or(dec.attempt.Contract.Since, dec.attempt.Started))
 	}
 }
@@ -127,38 +70,26 @@ func (dec *decision) hasLastError(code wire.Code) bool {
 	return dec.status.Delivery.LastError.Code == code
 }
 
-// allAttemptsFailed reports whether the status shows that the agent accepted none of this retry's attempts up to and
-// including number. An attempt that is in the journal and not in the status has no known outcome.
-func (dec *decision) allAttemptsFailed(number int32) bool {
-	return number <= dec.retry.EarlierAttempts ||
-		(dec.status.Attempts >= number && dec.status.Delivery.State == v1alpha1.DeliveryNotAccepted)
-}
-
-// isUnsent reports whether this retry has no attempt, or only attempts that the agent certainly didn't accept.
-func (dec *decision) isUnsent() bool {
-	return dec.attempt == nil || dec.allAttemptsFailed(dec.attempt.Number)
-}
-
 // recordOutcome writes the outcome of this process's SendMessage. It returns nil if the agent has accepted the message,
-// which bindResponse writes, or if the status already has the outcome.
+// which kind.accept writes, or if the status already has the outcome.
 //
 // An outcome only proves something about its own attempt. If two processes try to journal an attempt with the same
 // number, one write fails, and that failure says nothing about the attempt of the other process. While an earlier
 // attempt is open, the delivery stays open.
 func (dec *decision) recordOutcome() Step {
-	r := dec.Calls[CallKey{Operation: SendMessage}]
+	r := dec.Calls[CallKey{Operation: wire.SendMessage}]
 	if r == nil || dec.attempt == nil || dec.status.TaskID != "" || dec.attempt.Holder != dec.Self ||
 		r.Attempt.Number != dec.attempt.Number || !r.Attempt.Started.Equal(dec.attempt.Started) {
 		return nil
 	}
 	// Another manager may have written that this attempt is open, since it can't see the response. A definite outcome
 	// replaces that. But an Unknown message stays as it is, since a person may have acted on it.
-	isDefinite := r.Outcome != wire.Ambiguous || r.Code == wire.CodeForeignTask || dec.isReportedAsSlow()
+	isDefinite := r.Outcome != wire.Ambiguous || r.Code == wire.CodeForeignTask || dec.waitsFor(v1alpha1.WaitsForResponse)
 	isOpen := dec.status.Delivery.State == v1alpha1.DeliveryOpen && dec.status.Phase != v1alpha1.PhaseUnknown
 	if dec.status.Attempts >= r.Attempt.Number && (!isOpen || !isDefinite) {
 		return nil
 	}
-	s, earlierFailed := dec.newDraft(), dec.allAttemptsFailed(r.Attempt.Number-1)
+	s, earlierFailed := dec.newDraft(), dec.own.HaveAttemptsFailed(r.Attempt.Number-1)
 	dec.recordAttempt(s)
 	s.Delivery.LastError, s.Delivery.State = dec.describeError(r), v1alpha1.DeliveryOpen
 	if earlierFailed && r.Outcome != wire.Ambiguous && r.Outcome != wire.InProgress && r.Outcome != wire.Unresolved {
@@ -166,7 +97,7 @@ func (dec *decision) recordOutcome() Step {
 	}
 	switch {
 	case r.Outcome == wire.Refused:
-		dec.recordRefusal(s, r, earlierFailed)
+		dec.kind.recordRefusal(s, r)
 	case r.Outcome == wire.InProgress:
 		dec.planNextAttempt(s, r, firstBackoff, maxBackoff)
 		s.report(dec.explain(textInProgress))
@@ -190,40 +121,19 @@ func (dec *decision) recordOutcome() Step {
 	return dec.updateWithOutcome(s)
 }
 
-// recordRefusal writes what a refusal proved. If the message is a reply, this depends on the task that it continues.
-func (dec *decision) recordRefusal(s *statusDraft, r *Result, earlierFailed bool) {
-	isReply := dec.spec.Continues != nil && r.Task != nil
+// recordFinalRefusal writes that the agent won't accept the message. That ends it, unless an earlier attempt is open.
+func (dec *decision) recordFinalRefusal(s *statusDraft, r *CallResult) {
 	switch {
-	case isReply && r.Task.State.Terminal(): // agents use different errors for this, so the task's state decides
-		target := dec.spec.Continues.Name
-		s.report(dec.explain(textTaskEnded, "task", dec.envelope.TaskID, "state", string(r.Task.State), "target", target))
-	case isReply && dec.isRefusedWhileBusy(r):
-		dec.planNextAttempt(s, r, firstBackoff, maxBackoff)
-		p := dec.explain(textTaskBusy, "task", dec.envelope.TaskID, "code", r.Code)
-		if !earlierFailed {
-			p.Phase = v1alpha1.PhaseSending
-		}
-		s.report(p)
 	case r.Code == wire.CodeDigestMismatch:
 		s.report(dec.explain(textOtherBody, "message", dec.envelope.MessageID))
-	case !earlierFailed:
+	case s.Delivery.State == v1alpha1.DeliveryOpen:
 		s.Delivery.LastError.Code = wire.CodeCopyRefused
 		s.report(dec.explain(textCopyRefused, "code", r.Code))
-	case dec.envelope.ContextID == GenerateContextID(dec.Delegation.Namespace, dec.envelope.MessageID):
+	case dec.envelope.ContextID == record.GenerateContextID(dec.Delegation.Namespace, dec.envelope.MessageID):
 		s.report(dec.explain(textRefusedInContext, "detail", r.Detail))
 	default:
 		s.report(dec.explain(textRefused, "detail", r.Detail))
 	}
-}
-
-// maxBusyAttempts is how often the operator sends a reply that the agent refuses although its task asks. With the
-// backoff, these attempts take about five minutes.
-const maxBusyAttempts = 16
-
-// isRefusedWhileBusy reports whether the agent has refused a reply only because it was still working. A task may show
-// its question a moment before it accepts replies. After maxBusyAttempts, the refusal of a task that asks is final.
-func (dec *decision) isRefusedWhileBusy(r *Result) bool {
-	return !r.Task.State.Interrupted() || r.Attempt.Number < maxBusyAttempts
 }
 
 // recordNotFound writes that the agent accepted none of the attempts, so that the message may be sent again. If a
@@ -242,7 +152,7 @@ func (dec *decision) recordNotFound(why string) Step {
 }
 
 // planNextAttempt sets the time of the next attempt, which is at least what the agent asked for.
-func (dec *decision) planNextAttempt(s *statusDraft, r *Result, first, limit time.Duration) {
+func (dec *decision) planNextAttempt(s *statusDraft, r *CallResult, first, limit time.Duration) {
 	wait := max(dec.backoff(first, limit), min(r.RetryAfter, maxRetryAfter))
 	s.Delivery.NextAttemptTime = stampTime(r.At.Add(wait + time.Second - 1))
 }
@@ -250,7 +160,7 @@ func (dec *decision) planNextAttempt(s *statusDraft, r *Result, first, limit tim
 // describeError returns status.delivery.lastError. For outcomes that later decisions depend on, the code names the
 // outcome. If the RemoteAgent is in another namespace, only a refusal keeps its detail, since other errors name
 // addresses and objects of the agent's owner.
-func (dec *decision) describeError(r *Result) v1alpha1.DeliveryError {
+func (dec *decision) describeError(r *CallResult) v1alpha1.DeliveryError {
 	e := v1alpha1.DeliveryError{Code: r.Code, Message: r.Detail}
 	switch r.Outcome {
 	case wire.Unauthorized:
@@ -262,7 +172,7 @@ func (dec *decision) describeError(r *Result) v1alpha1.DeliveryError {
 	case wire.Unresolved:
 		e.Code = wire.CodeCopyUnresolved
 	}
-	if r.Operation == SendMessage && r.Outcome == wire.Ambiguous && r.Code == wire.CodeTimeout {
+	if r.Operation == wire.SendMessage && r.Outcome == wire.Ambiguous && r.Code == wire.CodeTimeout {
 		e.Message = "no response within spec.delivery.attemptTimeout of the RemoteAgent"
 		return e
 	}
@@ -273,7 +183,7 @@ func (dec *decision) describeError(r *Result) v1alpha1.DeliveryError {
 }
 
 // explainNotReached says why a message didn't reach the agent. Only the RemoteAgent's namespace gets the detail.
-func (dec *decision) explainNotReached(r *Result) *Problem {
+func (dec *decision) explainNotReached(r *CallResult) *record.Report {
 	t, detail := textNotReached, " ("+r.Code+")"
 	if !dec.Delegation.UsesForeignAgent() {
 		if r.Detail != "" {
@@ -296,7 +206,7 @@ func (dec *decision) explainNotReached(r *Result) *Problem {
 
 // explainFailedCall returns p, which says that the operator repeats a failed call. If only a person can make the call
 // succeed, it returns a Problem that says what to correct instead.
-func (dec *decision) explainFailedCall(r *Result, p *Problem) *Problem {
+func (dec *decision) explainFailedCall(r *CallResult, p *record.Report) *record.Report {
 	e := dec.describeError(r)
 	// The proxy's error has the HTTP status and the remedy.
 	if e.Code == wire.CodeProxyFailed && !strings.Contains(p.Message, e.Message) {
@@ -306,14 +216,12 @@ func (dec *decision) explainFailedCall(r *Result, p *Problem) *Problem {
 }
 
 // explainError replaces the reason and message of p if the code says that credentials or egress rules block the call.
-func (dec *decision) explainError(code wire.Code, p *Problem) *Problem {
+func (dec *decision) explainError(code wire.Code, p *record.Report) *record.Report {
 	switch code {
 	case wire.CodeUnauthorized, wire.CodeCredentialsRefused:
-		denial := dec.explainCredentials(code)
-		return &Problem{Reason: denial.Reason, Message: denial.Message, Phase: p.Phase}
+		return inPhase(dec.explainCredentials(code), p.Phase)
 	case wire.CodeEgressDenied:
-		denial := dec.explain(textEgressDenied)
-		return &Problem{Reason: denial.Reason, Message: denial.Message, Phase: p.Phase}
+		return inPhase(dec.explain(textEgressDenied), p.Phase)
 	}
 	return p
 }
@@ -327,4 +235,40 @@ func (dec *decision) recordAttempt(s *statusDraft) {
 	s.Delivery.FirstAttemptTime = stampTime(dec.attempt.First)
 	s.Delivery.LastAttemptTime = stampTime(dec.attempt.Started)
 	s.Delivery.NextAttemptTime = nil
+}
+
+// explainCorrection says what to correct in the RemoteAgent. The detail is the agent's, and names a URL or version.
+func (dec *decision) explainCorrection(detail string) *record.Report {
+	if dec.Delegation.UsesForeignAgent() {
+		return dec.explain(textWrongForeignEndpoint)
+	}
+	return dec.explain(textWrongEndpoint, "detail", detail)
+}
+
+// explainCredentials says how to correct rejected credentials. It doesn't name those of another namespace.
+func (dec *decision) explainCredentials(code wire.Code) *record.Report {
+	id := dec.Agent.Identity
+	switch {
+	case dec.Delegation.UsesForeignAgent():
+		return dec.explain(textForeignCredentials, "code", code)
+	case code == wire.CodeCredentialsRefused:
+		return dec.explain(textTokenRefused)
+	case id.SecretCommand != "":
+		return dec.explain(textWrongSecret, "code", code, "command", id.SecretCommand)
+	case id.IsFederated:
+		return dec.explain(textWrongAccessToken, "code", code)
+	case id.ServiceAccount != "":
+		return dec.explain(textWrongToken, "code", code, "account", id.ServiceAccount, "audience", id.Audience)
+	}
+	return dec.explain(textNoCredentials, "code", code)
+}
+
+// explainUnstored says that the content of a response couldn't be stored, so the status doesn't show it yet.
+func (dec *decision) explainUnstored(r *CallResult) *record.Report {
+	return dec.keepFirstMessage(dec.explain(textUnstored, "detail", r.StoreError))
+}
+
+// quoteError returns what the agent has said in an error, or only its code if the namespace may not read that.
+func (dec *decision) quoteError(r *CallResult) string {
+	return strings.TrimSuffix(cmp.Or(dec.describeError(r).Message, r.Code), ".")
 }

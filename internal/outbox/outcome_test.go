@@ -11,33 +11,34 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
 func TestOutcomeOfAnAttempt(t *testing.T) {
-	lost := newWorld().journalledBy("other", 1).result(SendMessage, wire.NotSent)
-	deleted := newWorld().journalledBy("other", 1).result(SendMessage, wire.NotSent).deleted(0)
+	lost := newWorld().journalledBy("other", 1).result(wire.SendMessage, wire.NotSent)
+	deleted := newWorld().journalledBy("other", 1).result(wire.SendMessage, wire.NotSent).deleted(0)
 	// Another replica recorded the attempt as open before the response came.
-	noted := newWorld().recorded(1, wire.Ambiguous).result(SendMessage, wire.Refused)
+	noted := newWorld().recorded(1, wire.Ambiguous).result(wire.SendMessage, wire.Refused)
 	held := newWorld().journalledBy("other", 1)
 	held.Delegation.Status = v1alpha1.DelegationStatus{Phase: v1alpha1.PhasePending, Conditions: []metav1.Condition{{Type: v1alpha1.ConditionDelivered, Status: metav1.ConditionFalse, Reason: "AgentNotFound"}}}
-	held.Agent.Problem = &Problem{Reason: v1alpha1.ReasonAgentNotFound, Message: "create it"}
+	held.Agent.Problem = &record.Report{Reason: v1alpha1.ReasonAgentNotFound, Message: "create it"}
 	changed := newWorld().deduplicating().lookup(v1alpha1.LookupNone).recorded(1, wire.NotSent).journalledBy("other", 2).at(time.Minute).at(timeout + settle).notFound()
 	changed.Body.Digest = "sha256:other"
-	refused := newWorld().deduplicating().recorded(1, wire.Ambiguous).journalled(2).result(SendMessage, wire.Refused).code(wire.CodeDigestMismatch).attempt(2)
+	refused := newWorld().deduplicating().recorded(1, wire.Ambiguous).journalled(2).result(wire.SendMessage, wire.Refused).code(wire.CodeDigestMismatch).attempt(2)
 	refused.write()
 	named := func(t *testing.T, a Step, _ *v1alpha1.DelegationStatus) {
 		if r, ok := a.(Release); ok && r.Event == nil {
 			t.Error("no Event names what may still run at the agent")
 		}
 	}
-	direct := newWorld().journalled(1).result(SendMessage, wire.Accepted)
+	direct := newWorld().journalled(1).result(wire.SendMessage, wire.Accepted)
 	direct.Result.Response, direct.Result.StoreError = new("paid"), "the webhook is down"
 	toReply := replyToJob(askingJob()).respondedWith(taskIn(v1alpha1.TaskStateCompleted, withDraft("report")))
 	toReply.Result.StoreError = direct.Result.StoreError
 	runRows(t,
-		row{name: "a failed journal write proves nothing about the attempt of another process", world: lost, want: Call{Operation: ListTasks}, writes: 1, phase: v1alpha1.PhaseSending,
+		row{name: "a failed journal write proves nothing about the attempt of another process", world: lost, want: Call{Operation: wire.ListTasks}, writes: 1, phase: v1alpha1.PhaseSending,
 			reason: v1alpha1.ReasonRecovering, check: delivered(metav1.ConditionUnknown)},
-		row{name: "a failed journal write doesn't release a deleted Delegation with an attempt of another process", world: deleted, want: Call{Operation: ListTasks}, writes: 1,
+		row{name: "a failed journal write doesn't release a deleted Delegation with an attempt of another process", world: deleted, want: Call{Operation: wire.ListTasks}, writes: 1,
 			phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering},
 		row{name: "an outcome is written even if another replica wrote that the attempt is open", world: noted, want: Wait{}, writes: 1, phase: v1alpha1.PhaseRejected,
 			reason: v1alpha1.ReasonRejected, message: "the agent refused the message"},
@@ -47,11 +48,11 @@ func TestOutcomeOfAnAttempt(t *testing.T) {
 			reason: v1alpha1.ReasonInputChanged, check: delivered(metav1.ConditionUnknown)},
 		row{name: "a deleted Delegation whose copy was refused is released with an Event if an earlier attempt is open", world: refused.deleted(0), want: Release{},
 			phase: v1alpha1.PhaseRejected, reason: v1alpha1.ReasonMessageIDInUse, message: "another content", check: named},
-		row{name: "a lookup that fails in another way isn't written again", world: unreachable().result(ListTasks, wire.Ambiguous).code("HTTP502"), want: Wait{},
+		row{name: "a lookup that fails in another way isn't written again", world: unreachable().result(wire.ListTasks, wire.Ambiguous).code("HTTP502"), want: Wait{},
 			phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonAgentUnreachable},
-		row{name: "a lookup that works doesn't overwrite the failed lookup of another replica", world: unreachable().result(ListTasks, wire.Absent), want: Wait{},
+		row{name: "a lookup that works doesn't overwrite the failed lookup of another replica", world: unreachable().result(wire.ListTasks, wire.Absent), want: Wait{},
 			phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonAgentUnreachable},
-		resting("a late NotSent doesn't send an Unknown message again", unknownFor(0).result(SendMessage, wire.NotSent).notFound(),
+		resting("a late NotSent doesn't send an Unknown message again", unknownFor(0).result(wire.SendMessage, wire.NotSent).notFound(),
 			v1alpha1.PhaseUnknown, v1alpha1.ReasonOutcomeUnknown),
 		resting("a direct response that can't be stored keeps the attempt open", direct, v1alpha1.PhaseSending, v1alpha1.ReasonResultsNotStored),
 		resting("a response to a reply that can't be stored keeps the attempt open", toReply, v1alpha1.PhaseSending, v1alpha1.ReasonResultsNotStored),
@@ -60,16 +61,16 @@ func TestOutcomeOfAnAttempt(t *testing.T) {
 
 // unreachable has a failed lookup in its status.
 func unreachable() *world {
-	w := newWorld().recorded(1, wire.Ambiguous).result(ListTasks, wire.NotSent)
+	w := newWorld().recorded(1, wire.Ambiguous).result(wire.ListTasks, wire.NotSent)
 	w.write()
 	return w
 }
 
 // TestOutcomeOnAStaleDelegation has decisions on an object that doesn't show this process's own writes. In docs/model that is STALE_OWN.
 func TestOutcomeOnAStaleDelegation(t *testing.T) {
-	replaced := newWorld().lookup(v1alpha1.LookupNone).journalled(1).result(SendMessage, wire.NotSent).code(wire.CodeJournalWriteFailed)
+	replaced := newWorld().lookup(v1alpha1.LookupNone).journalled(1).result(wire.SendMessage, wire.NotSent).code(wire.CodeJournalWriteFailed)
 	replaced.Result.Attempt.Started = start.Add(time.Second)
-	own := withGeneratedID().journalled(1).result(SendMessage, wire.NotSent).code(wire.CodeJournalWriteFailed).notFound()
+	own := withGeneratedID().journalled(1).result(wire.SendMessage, wire.NotSent).code(wire.CodeJournalWriteFailed).notFound()
 	foreign := newWorld().deduplicating().journalledBy("other", 1)
 	runRows(t,
 		row{name: "a failed journal write proves nothing about another attempt with the same number", world: replaced, want: Wait{}, writes: 1,
@@ -82,10 +83,10 @@ func TestOutcomeOnAStaleDelegation(t *testing.T) {
 }
 
 func TestDropSnapshotsKeepsOnlyTheResponseToTheMessage(t *testing.T) {
-	sent, polled := CallKey{Operation: SendMessage}, CallKey{GetTask, "t-5a"}
+	sent, polled := CallKey{Operation: wire.SendMessage}, CallKey{wire.GetTask, "t-5a"}
 	calls := Calls{}
 	for _, key := range []CallKey{sent, polled} {
-		calls.Add(key, &Result{Exchange: wire.Exchange{Outcome: wire.Accepted, Task: &wire.Task{ID: "t-5a"}}}, start)
+		calls.Add(key, &CallResult{Exchange: wire.Exchange{Outcome: wire.Accepted, Task: &wire.Task{ID: "t-5a"}}}, start)
 	}
 	calls.DropSnapshots()
 	if calls[sent].Task == nil || calls[polled].Task != nil {

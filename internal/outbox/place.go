@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
 // This file enforces spec.delivery.maxActiveTasks and spec.suspend of a RemoteAgent. A place is the right to run one of
@@ -34,46 +35,46 @@ const (
 
 // IsActive reports whether a Delegation counts against the RemoteAgent's maxActiveTasks. If until isn't zero, it only
 // counts until then. A task that waits for a person doesn't count.
-func IsActive(d *v1alpha1.Delegation) (_ bool, until time.Time) {
-	isReleased := d.DeletionTimestamp != nil && !slices.Contains(d.Finalizers, v1alpha1.DeliveryFinalizer)
-	if d.Spec.Continues != nil || StaysFinished(d) || isReleased {
+func IsActive(d *record.Summary) (_ bool, until time.Time) {
+	if d.Continues != nil || d.Life.IsFinished() || d.Record.IsReleased() {
 		return false, until
 	}
-	switch dec, _ := newDecision(State{Delegation: d}); {
-	case dec.isJournalAhead():
-		return dec.attempt != nil, until
-	case d.Status.TaskID != "":
-		return !d.Status.IsFinished() && !d.Status.State.Terminal() && d.Status.OpenQuestion() == nil, until
-	case dec.isUnsent():
+	switch r := d.Record; {
+	case r.Life == record.RetryBegun: // the status is about an earlier task
+		return r.CountAttempts() > 0, until
+	case r.Life == record.RetryRequested, r.Delivery == record.TaskEnded:
 		return false, until
-	case d.Status.Phase == v1alpha1.PhaseUnknown:
-		return true, dec.attempt.Deadline.Add(unknownCountsFor)
+	case r.Delivery == record.Accepted:
+		return d.OpenQuestion() == nil, until
+	case r.Delivery == record.Unknown:
+		return true, r.Attempt.Deadline.Add(unknownCountsFor)
+	default:
+		return !r.IsUnsent(), until
 	}
-	return true, until
 }
 
 // KeepsPlace reports whether a job keeps its place after a failed attempt, because it only waits for the agent to work
 // again. If such jobs gave up their places, the whole queue would call an agent that is down.
-func KeepsPlace(d *v1alpha1.Delegation) bool {
-	waitsForAgent := slices.Contains([]v1alpha1.Reason{
-		v1alpha1.ReasonAgentUnreachable, v1alpha1.ReasonAgentBusy, v1alpha1.ReasonAuthenticationFailed,
-		v1alpha1.ReasonEgressDenied, v1alpha1.ReasonWrongEndpoint,
-	}, d.Status.Reason())
-	isUnsent := d.Status.TaskID == "" && d.Status.Delivery.State != v1alpha1.DeliveryOpen
-	return waitsForAgent && isUnsent && d.Status.Attempts < keepsPlaceForAttempts &&
-		!isCanceledOrDeleted(d) && !d.Spec.Suspend
+func KeepsPlace(d *record.Summary) bool {
+	r := d.Record
+	if r == nil || d.TaskID != "" || d.IsOpen || d.IsStopped || r.Spec.Suspend {
+		return false
+	}
+	waitsForAgent := slices.Contains([]v1alpha1.WaitsFor{
+		v1alpha1.WaitsForTurn, v1alpha1.WaitsForAgent, v1alpha1.WaitsForAgentSettings,
+	}, r.Status.Delivery.WaitsFor)
+	return waitsForAgent && r.CountAttempts() < keepsPlaceForAttempts
 }
 
-// startsTask reports whether the next attempt would start a new task. Replies and copies of an open attempt don't.
-func (dec *decision) startsTask() bool { return dec.spec.Continues == nil && dec.isUnsent() }
-
-// awaitPlace holds back an attempt that would start a task. It returns nil if the attempt may begin.
-func (dec *decision) awaitPlace() Step {
-	switch {
-	case !dec.startsTask():
+func (dec jobDecision) awaitAgentResumption() Step {
+	if !dec.Agent.IsSuspended {
 		return nil
-	case dec.Agent.IsSuspended:
-		return dec.reportNotSent(dec.explain(textAgentSuspended), dec.waitForDeadline())
+	}
+	return dec.hold(dec.explain(textAgentSuspended))
+}
+
+func (dec jobDecision) awaitPlace() Step {
+	switch {
 	case dec.Agent.MaxActiveTasks == 0, dec.Place == PlaceReserved:
 		return nil
 	case dec.Place == PlaceUnknown:
@@ -86,22 +87,20 @@ func (dec *decision) awaitPlace() Step {
 
 // queueBeforeLookup queues a job for a place before its lookup, so that a long queue doesn't flood the agent with
 // lookups after each restart. It returns nil if the job has its place, or if it also waits for something else.
-func (dec *decision) queueBeforeLookup() Step {
+func (dec jobDecision) queueBeforeLookup() Step {
 	if dec.Agent.IsSuspended {
 		return nil
 	}
 	step := dec.awaitPlace()
-	if step == nil || dec.Place == PlaceUnknown || dec.status.Reason() == v1alpha1.ReasonQueued {
+	if step == nil || dec.Place == PlaceUnknown || dec.waitsFor(v1alpha1.WaitsForPlace) {
 		return step
 	}
-	hasInputs := slices.ContainsFunc(dec.spec.Message.Parts, func(p v1alpha1.Part) bool { return p.ValueFrom != nil })
 	switch {
-	case dec.checkTargets() != nil:
+	case dec.checkRefined() != nil:
 		return nil
-	case hasInputs && dec.Body.IsMissing:
+	case dec.hasInputs() && dec.Body.IsMissing:
 		return dec.buildMessage()
-	case hasInputs && dec.checkBody() != nil,
-		dec.needsFreeContext() && FindContextBlocker(dec.Delegation, dec.envelope, dec.Related.InContext) != nil:
+	case dec.hasInputs() && dec.Body.Problem != nil, dec.findContextBlocker() != nil:
 		return nil
 	}
 	return step

@@ -9,6 +9,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
 func TestWhatCountsAsARunningTask(t *testing.T) {
@@ -30,7 +31,7 @@ func TestWhatCountsAsARunningTask(t *testing.T) {
 		"a deleted job whose task isn't canceled":  {world: newWorld().bound(v1alpha1.TaskStateWorking).deleted(time.Minute), isActive: true},
 		"a deleted job that another finalizer has": {world: released},
 	} {
-		if isActive, until := IsActive(c.world.Delegation); isActive != c.isActive || !until.Equal(c.until) {
+		if isActive, until := IsActive(record.Summarize(c.world.Delegation)); isActive != c.isActive || !until.Equal(c.until) {
 			t.Errorf("%s: active is %t until %v; want %t until %v", name, isActive, until, c.isActive, c.until)
 		}
 	}
@@ -38,12 +39,15 @@ func TestWhatCountsAsARunningTask(t *testing.T) {
 
 func TestWhichWaitingJobKeepsItsPlace(t *testing.T) {
 	unreachable := func() *v1alpha1.Delegation { return newWorld().recorded(1, wire.NotSent).advance().Delegation }
-	suspended, refusedOften := unreachable(), unreachable()
-	suspended.Spec.Suspend, refusedOften.Status.Attempts = true, keepsPlaceForAttempts
-	if d := unreachable(); !KeepsPlace(d) {
+	suspended, refusedOften := unreachable(), newWorld()
+	suspended.Spec.Suspend = true
+	for attempt := range int32(5) {
+		refusedOften.recorded(attempt+1, wire.NotSent)
+	}
+	if d := unreachable(); !KeepsPlace(record.Summarize(d)) {
 		t.Errorf("a job with the reason %q gives up its place after one attempt", d.Status.Reason())
 	}
-	if KeepsPlace(suspended) || KeepsPlace(refusedOften) {
+	if KeepsPlace(record.Summarize(suspended)) || KeepsPlace(record.Summarize(refusedOften.Delegation)) {
 		t.Error("a job keeps its place although it is suspended, or the agent has refused it five times")
 	}
 }

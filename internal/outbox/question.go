@@ -14,6 +14,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
 // This file is the job's side of a conversation: it distinguishes the questions of a task, and numbers them. reply.go
@@ -40,7 +41,7 @@ const (
 
 // classifyQuestion compares the question in a response with the latest one in the status. A newer timestamp alone
 // proves nothing, since some agents put the current time on each response.
-func (dec *decision) classifyQuestion(r *Result) questionKind {
+func (dec jobDecision) classifyQuestion(r *CallResult) questionKind {
 	t, latest := r.Task, dec.status.LatestQuestion()
 	if latest == nil {
 		return newQuestion
@@ -54,7 +55,7 @@ func (dec *decision) classifyQuestion(r *Result) questionKind {
 		(shown.Message == "" && knownToDiffer(shown.Artifacts, latest.Fingerprint.Artifacts))
 	replier := dec.Related.Replier
 	isReplied := latest.IsReplied() ||
-		(replier != nil && isClaimOf(latest, replier) && slices.Contains(t.History, MessageID(replier)))
+		(isClaimOf(latest, replier) && slices.Contains(t.History, replier.MessageID))
 	// The history may have a reply that the status lacks: from another client, or from this cluster before it was restored
 	// from an older snapshot.
 	hasUnseenReply := !latest.IsReplied() && t.HasMessageAfter(latest.Fingerprint.LastUserMessageID, dec.pendingReplyID())
@@ -62,7 +63,7 @@ func (dec *decision) classifyQuestion(r *Result) questionKind {
 	case (isReplied || hasUnseenReply || latest.Repeated) && hasChanged,
 		hasOtherContent && (isNewer(t, dec.status.StateTime) || dec.mayHaveReply(latest)):
 		return newQuestion
-	case !dec.status.State.Interrupted() && (r.Operation != SendMessage || hasChanged):
+	case !dec.status.State.Interrupted() && (r.Operation != wire.SendMessage || hasChanged):
 		// The task has worked in between. The response to a reply doesn't prove that: it may be older than the last poll.
 		return newQuestion
 	case hasUnseenReply, latest.IsReplied() && !r.Started.Before(latest.Reply.Time.Add(repeatAfter)):
@@ -71,10 +72,21 @@ func (dec *decision) classifyQuestion(r *Result) questionKind {
 	return sameQuestion
 }
 
+// isClaimOf reports whether a reply, which may be nil, has claimed the question.
+func isClaimOf(q *v1alpha1.Question, reply *record.Summary) bool {
+	return reply != nil && q.Reply != nil && q.Reply.UID == reply.UID
+}
+
+// hasOpenAttempt reports whether a reply may have reached a task, and the operator is still finding out.
+func hasOpenAttempt(reply *record.Summary, task string) bool {
+	r := reply.Record
+	return !reply.Life.IsFinished() && !r.IsReleased() && !r.IsUnsent() && (r.IsRebuilt || r.Attempt.Task == task)
+}
+
 // pendingReplyID returns the messageId of the reply that has the claim and will still mark the question; empty if none.
-func (dec *decision) pendingReplyID() string {
-	if replier := dec.Related.Replier; replier != nil && !StaysFinished(replier) {
-		return MessageID(replier)
+func (dec jobDecision) pendingReplyID() string {
+	if replier := dec.Related.Replier; replier != nil && !replier.Life.IsFinished() {
+		return replier.MessageID
 	}
 	return ""
 }
@@ -84,7 +96,7 @@ func (dec *decision) pendingReplyID() string {
 func knownToDiffer(a, b string) bool { return a != "" && b != "" && a != b }
 
 // hasQuestionUpdate reports whether a task that asks shows something that status.questions lacks.
-func (dec *decision) hasQuestionUpdate(r *Result) bool {
+func (dec jobDecision) hasQuestionUpdate(r *CallResult) bool {
 	if dec.classifyQuestion(r) != sameQuestion {
 		return true
 	}
@@ -96,7 +108,7 @@ func (dec *decision) hasQuestionUpdate(r *Result) bool {
 
 // recordQuestion brings status.questions up to date with a response. It reports whether the task asks a further
 // question.
-func (dec *decision) recordQuestion(s *statusDraft, r *Result) bool {
+func (dec jobDecision) recordQuestion(s *statusDraft, r *CallResult, sentID string) bool {
 	t, kind := r.Task, newQuestion
 	if t.State.Interrupted() {
 		kind = dec.classifyQuestion(r)
@@ -110,7 +122,7 @@ func (dec *decision) recordQuestion(s *statusDraft, r *Result) bool {
 		return false
 	}
 	if kind != sameQuestion {
-		next := dec.numberQuestion(s.LatestQuestion(), r)
+		next := dec.numberQuestion(s.LatestQuestion(), r, sentID)
 		if kind == repeatedQuestion {
 			latest := s.LatestQuestion().DeepCopy()
 			next.Repeated = true
@@ -124,7 +136,7 @@ func (dec *decision) recordQuestion(s *statusDraft, r *Result) bool {
 	}
 	q := s.LatestQuestion()
 	if len(t.MessageParts) > 0 || q.Fingerprint.Message == "" { // the text of an artifact doesn't replace a message
-		q.Preview = cmp.Or(quoteQuestion(t, dec.Delegation), q.Preview)
+		q.Preview = cmp.Or(quoteQuestion(t, dec.spec.Output.Store), q.Preview)
 	}
 	q.Fingerprint = mergeFingerprints(fingerprintQuestion(t), q.Fingerprint)
 	q.Digest = digestQuestion(t.ID, q)
@@ -133,8 +145,8 @@ func (dec *decision) recordQuestion(s *statusDraft, r *Result) bool {
 
 // quoteQuestion returns the text of a task's question. It is empty if the text comes from a result and results go to a
 // bucket, since such results must not be stored in the cluster.
-func quoteQuestion(t *wire.Task, job *v1alpha1.Delegation) string {
-	if t.IsMessageFromResult && job != nil && job.Spec.Output.Store == v1alpha1.OutputBucket {
+func quoteQuestion(t *wire.Task, store v1alpha1.OutputStore) string {
+	if t.IsMessageFromResult && store == v1alpha1.OutputBucket {
 		return ""
 	}
 	return t.Message
@@ -144,16 +156,16 @@ func quoteQuestion(t *wire.Task, job *v1alpha1.Delegation) string {
 //
 // If the task's history shows the job's own message, the count of user messages after it gives the number. Otherwise
 // the number is certain only if the operator has seen the task begin, and has sent the reply to each earlier question.
-func (dec *decision) numberQuestion(previous *v1alpha1.Question, r *Result) v1alpha1.Question {
-	q := v1alpha1.Question{Number: 1, Time: *stampTime(r.At), NumberUncertain: hasMissedTaskStart(dec.Delegation)}
+func (dec jobDecision) numberQuestion(previous *v1alpha1.Question, r *CallResult, sentID string) v1alpha1.Question {
+	q := v1alpha1.Question{Number: 1, Time: *stampTime(r.At), NumberUncertain: dec.own.HasMissedTaskStart()}
 	if previous != nil {
 		q.Number, q.NumberUncertain = previous.Number+1, previous.NumberUncertain || !dec.mayHaveReply(previous)
 	}
 	messages := r.Task.UserMessages
 	switch own := r.Task.IndexOfUserMessage(dec.envelope.MessageID); {
-	case r.Operation == SendMessage && (own < 0 || r.Task.IndexOfUserMessage(dec.sentID) < 0):
+	case r.Operation == wire.SendMessage && (own < 0 || r.Task.IndexOfUserMessage(sentID) < 0):
 		// Such responses often lack the history.
-		q.Fingerprint.LastUserMessageID = dec.sentID
+		q.Fingerprint.LastUserMessageID = sentID
 	case own >= 0:
 		q.Number, q.NumberUncertain = max(q.Number, int32(len(messages)-own)), false
 		q.Fingerprint.LastUserMessageID = messages[len(messages)-1].ID
@@ -161,16 +173,10 @@ func (dec *decision) numberQuestion(previous *v1alpha1.Question, r *Result) v1al
 	return q
 }
 
-// hasMissedTaskStart reports whether a job has found its task after a restore or a rebuild, and didn't see it begin.
-func hasMissedTaskStart(job *v1alpha1.Delegation) bool {
-	journal, _ := ReadJournal(job)
-	return journal.Attempt == nil || journal.Attempt.isRestoredIn(job)
-}
-
 // mayHaveReply reports whether the agent may have accepted a reply to the latest question. A claim alone isn't enough.
-func (dec *decision) mayHaveReply(q *v1alpha1.Question) bool {
+func (dec jobDecision) mayHaveReply(q *v1alpha1.Question) bool {
 	replier := dec.Related.Replier
-	return q.IsReplied() || (replier != nil && isClaimOf(q, replier) && hasOpenAttempt(replier, dec.status.TaskID))
+	return q.IsReplied() || (isClaimOf(q, replier) && hasOpenAttempt(replier, dec.status.TaskID))
 }
 
 // countQuestions returns how many questions the task has asked.
@@ -183,7 +189,7 @@ func countQuestions(s *v1alpha1.DelegationStatus) int32 {
 
 // questionRepeatTime is when to poll in order to see whether the task still shows a question that has its reply; zero
 // if the task isn't in that situation.
-func (dec *decision) questionRepeatTime() time.Time {
+func (dec jobDecision) questionRepeatTime() time.Time {
 	if q := dec.status.LatestQuestion(); q != nil && q.IsReplied() && dec.status.State.Interrupted() {
 		return q.Reply.Time.Add(repeatAfter)
 	}
@@ -192,23 +198,22 @@ func (dec *decision) questionRepeatTime() time.Time {
 
 // isReplyInFlight reports whether the response to a reply may still be written to the job. Until then the job records
 // neither an end nor a question, since some agents show the result or the question only in that response.
-func (dec *decision) isReplyInFlight() bool {
+func (dec jobDecision) isReplyInFlight() bool {
 	return dec.Related.IsReplySending || dec.Now.Before(dec.replyDeadline())
 }
 
 // replyDeadline is when the open attempt of the reply that has the claim ends; zero if there is none.
-func (dec *decision) replyDeadline() time.Time {
+func (dec jobDecision) replyDeadline() time.Time {
 	replier := dec.Related.Replier
-	if replier == nil || StaysFinished(replier) {
+	if replier == nil || replier.Life.IsFinished() {
 		return time.Time{}
 	}
-	journal, _ := ReadJournal(replier)
-	switch a := journal.Attempt; {
+	switch a := replier.Record.Attempt; {
 	case a == nil:
 		return time.Time{}
-	case replier.Status.Attempts < a.Number:
+	case replier.Record.Status.Attempts < a.Number:
 		return a.Deadline
-	case replier.Status.Delivery.State == v1alpha1.DeliveryOpen:
+	case replier.IsOpen:
 		// A copy may still bring the response. Counting from the first attempt keeps endless copies from holding the job.
 		return a.First.Add(a.Deadline.Sub(a.Started))
 	}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
 const firstQuestion, nextQuestion = "Which account?", "Which month?"
@@ -57,7 +58,7 @@ func askingJob(changes ...func(*wire.Task)) *world {
 
 // polled makes a poll that shows the task the only call that was made.
 func (w *world) polled(t *wire.Task) *world {
-	w.result(GetTask, wire.Accepted).about(t.ID).Result.Task = t
+	w.result(wire.GetTask, wire.Accepted).about(t.ID).Result.Task = t
 	return w
 }
 
@@ -154,7 +155,7 @@ func TestQuestionAfterAReply(t *testing.T) {
 // An agent may forget a task when it ends, and return the result only in its response to the reply.
 func TestTaskIsNotLostWhileTheResponseToAReplyMayCome(t *testing.T) {
 	absent := wire.Exchange{Outcome: wire.Absent}
-	job := askingJob().add(CallKey{GetTask, "t-5a"}, absent).at(taskLostAfter).add(CallKey{GetTask, "t-5a"}, absent)
+	job := askingJob().add(CallKey{wire.GetTask, "t-5a"}, absent).at(taskLostAfter).add(CallKey{wire.GetTask, "t-5a"}, absent)
 	job.Related.IsReplySending = true
 	if phase := job.advance().Delegation.Status.Phase; phase.Finished() {
 		t.Errorf("the job is %s while its reply is being sent", phase)
@@ -215,7 +216,7 @@ func TestJobWaitsForTheResponseToAReply(t *testing.T) {
 		jobRow("the job finishes if the reply didn't reach the agent", after(wire.NotSent).polled(done), 1, completed, nil),
 		jobRow("another text is the next question if the history shows the reply", inFlight().at(timeout).polled(askingTask(nextQuestion, withReply)), 1, asks,
 			showsQuestion(2, nextQuestion, false)),
-		row{name: "the reply's attempt doesn't delay a request to cancel", world: inFlight().withCancel().polled(askingTask(nextQuestion)), want: Call{Operation: CancelTask},
+		row{name: "the reply's attempt doesn't delay a request to cancel", world: inFlight().withCancel().polled(askingTask(nextQuestion)), want: Call{Operation: wire.CancelTask},
 			phase: asks, reason: v1alpha1.ReasonInputRequired},
 	)
 }
@@ -234,7 +235,7 @@ func withHistory(replies ...string) func(*wire.Task) {
 func rebuiltJob(changes ...func(*wire.Task)) *world {
 	w := newWorld()
 	w.Delegation.Name, w.Delegation.UID = "job", "uid-job"
-	return w.add(CallKey{Operation: ListTasks}, wire.Exchange{Outcome: wire.Accepted, Task: askingTask(firstQuestion, changes...)}).advance()
+	return w.add(CallKey{Operation: wire.ListTasks}, wire.Exchange{Outcome: wire.Accepted, Task: askingTask(firstQuestion, changes...)}).advance()
 }
 
 func TestAQuestionHasAPosition(t *testing.T) {
@@ -259,7 +260,7 @@ func TestAQuestionHasAPosition(t *testing.T) {
 			showsQuestion(2, nextQuestion, false)),
 		jobRow("the same text after another client's reply is a repeated question", askingJob().polled(askingTask(firstQuestion, withHistory("r-1"))), 1, asks,
 			showsQuestion(2, firstQuestion, true)),
-		jobRow("the number of a restored job's task is uncertain", askingJob().restored().task(SendMessage, "t-5a", v1alpha1.TaskStateInputRequired, start).advance(), 0, asks, isUncertain(true)),
+		jobRow("the number of a restored job's task is uncertain", askingJob().restored().task(wire.SendMessage, "t-5a", v1alpha1.TaskStateInputRequired, start).advance(), 0, asks, isUncertain(true)),
 		jobRow("the number after an uncertain one is uncertain", replied.polled(askingTask(nextQuestion)), 1, asks, isUncertain(true)),
 	)
 }
@@ -275,7 +276,7 @@ func TestDigestOfAQuestionCoversItsPosition(t *testing.T) {
 	if digestOf(askingJob()) == digestOf(rebuiltJob()) {
 		t.Error("a question without a position has the digest of the first one")
 	}
-	later := newWorld().at(time.Hour).add(CallKey{Operation: ListTasks}, wire.Exchange{Outcome: wire.Accepted, Task: askingTask(firstQuestion)})
+	later := newWorld().at(time.Hour).add(CallKey{Operation: wire.ListTasks}, wire.Exchange{Outcome: wire.Accepted, Task: askingTask(firstQuestion)})
 	if digestOf(rebuiltJob()) == digestOf(later.advance()) {
 		t.Error("a question without a position has the same digest after each rebuild")
 	}
@@ -300,7 +301,7 @@ func TestDigestOfAQuestionIsNeverANumberInYAML(t *testing.T) {
 func TestQuestionsWithoutTimestamps(t *testing.T) {
 	const input = v1alpha1.TaskStateInputRequired
 	poll := func(w *world, state v1alpha1.TaskState, id, text string) {
-		task := w.task(GetTask, "t-5a", state, time.Time{}).Result.Task
+		task := w.task(wire.GetTask, "t-5a", state, time.Time{}).Result.Task
 		task.MessageID, task.Message, task.MessageParts = id, text, []wire.ArtifactPart{{Content: []byte(text)}}
 		w.advance()
 	}
@@ -329,7 +330,7 @@ func TestQuestionsWithoutTimestamps(t *testing.T) {
 		}, 2},
 		"other words are the next question if a reply may have arrived, even without timestamps": {func(w *world) {
 			claim(w)
-			mustWriteJournal(w.Related.Replier, Journal{Attempt: &Attempt{Number: 1, Body: digest, Deadline: start, Task: "t-5a"}})
+			mustWriteJournal(w.Related.Replier, record.Journal{Attempt: &record.Attempt{Number: 1, Body: digest, Deadline: start, Task: "t-5a"}})
 			poll(w.at(time.Minute), input, "q1", "ship?")
 		}, 2},
 	} {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
 // This file recovers an open attempt: the response was lost, so the agent may or may not have the message. Recovery
@@ -27,12 +28,12 @@ func (dec *decision) recoverOpenAttempt() Step {
 	switch {
 	case dec.hasPassed(dec.deliveryDeadline()) && !dec.Now.Before(dec.attempt.Deadline):
 		return cmp.Or(dec.lookUpOnce(dec.listRecoveryCalls()), dec.endRecovery())
-	case dec.hasAgentAskedForCopy() && dec.checkCopy() == nil:
-		return dec.sendNextAttempt()
+	case dec.hasAgentAskedForCopy() && dec.checkBody() == nil:
+		return dec.send(copyAttempt)
 	case dec.Agent.Problem != nil:
-		return dec.reportBlockedAttempt(dec.Agent.Problem)
-	case dec.canSendCopy() && dec.checkCopy() == nil:
-		return dec.sendNextAttempt()
+		return dec.hold(dec.Agent.Problem)
+	case dec.canSendCopy() && dec.checkBody() == nil:
+		return dec.send(copyAttempt)
 	case dec.envelope.TaskID != "":
 		return dec.pollContinuedTask()
 	case !dec.canLookUp():
@@ -42,55 +43,71 @@ func (dec *decision) recoverOpenAttempt() Step {
 	}
 }
 
-// lookUpOpenAttempt looks for the message of an open attempt among the agent's tasks. Not finding it only counts if the
-// lookup began after the attempt's deadline plus the agent's settle time.
+// lookUpOpenAttempt looks for the message of an open attempt among the agent's tasks.
 func (dec *decision) lookUpOpenAttempt() Step {
-	call := dec.lookupCall()
-	r := dec.Calls[call.Key()]
-	settled := dec.attempt.Deadline.Add(dec.Agent.Settle)
-	switch {
-	case r == nil:
-		return dec.beginLookup(call)
-	case r.Outcome == wire.Refused: // the agent doesn't list tasks, and another lookup can't help
+	if r := dec.lookupResult(); r != nil && r.Outcome == wire.Refused { // the agent doesn't list tasks
 		return dec.endRecoveryAfterDeadline()
-	case r.Outcome == wire.Absent && !r.Started.Before(settled):
-		if dec.provesAbsence(r) {
-			return dec.recordNotFound("the agent's tasks don't show the message, and its owner promised that they would")
-		}
-		return dec.endRecovery()
 	}
-	return dec.repeatRecoveryCall(r, settled, call)
+	switch r, step := dec.askUntilSettled(dec.lookupCall()); {
+	case step != nil:
+		return step
+	case r.Outcome == wire.Absent && dec.provesAbsence(r):
+		return dec.recordNotFound("the agent's tasks don't show the message, and its owner promised that they would")
+	}
+	return dec.endRecovery()
 }
 
 // pollContinuedTask looks for a reply in the history of the task that it continues. It replaces the lookup for replies,
 // because the id of that task is known.
 func (dec *decision) pollContinuedTask() Step {
-	call := Call{Operation: GetTask, TaskID: dec.envelope.TaskID, Until: dec.capAtDeadline(time.Time{})}
-	r := dec.Calls[call.Key()]
-	settled := dec.attempt.Deadline.Add(dec.Agent.Settle)
-	switch {
-	case r == nil:
-		return dec.beginLookup(call)
-	case r.isConclusive() && !r.Started.Before(settled):
-		if r.Task == nil && r.Outcome == wire.Accepted {
-			return call // the earlier result has dropped its task, so poll again
-		}
-		if r.Task != nil && dec.provesAbsence(r) && !dec.hasLastError(wire.CodeForeignTask) && dec.lacksMessage(r.Task) {
-			return dec.recordNotFound(
-				"the task still asks the question that it asked before the attempt, and its history doesn't have the message")
-		}
-		return dec.endRecovery()
+	switch r, step := dec.askUntilSettled(dec.listRecoveryCalls()[0]); {
+	case step != nil:
+		return step
+	case r.Task != nil && dec.provesAbsence(r) && !dec.hasLastError(wire.CodeForeignTask) && dec.lacksMessage(r.Task):
+		return dec.recordNotFound(
+			"the task still asks the question that it asked before the attempt, and its history doesn't have the message")
 	}
-	return dec.repeatRecoveryCall(r, settled, call)
+	return dec.endRecovery()
+}
+
+// askUntilSettled repeats a call with growing pauses, until it has a conclusive result that began after the attempt's
+// deadline plus the agent's settle time. Before that time the message may still arrive, so not finding it means nothing.
+func (dec *decision) askUntilSettled(call Call) (*CallResult, Step) {
+	if dec.Calls[call.Key()] == nil {
+		return nil, dec.beginLookup(call)
+	}
+	settled := dec.attempt.Deadline.Add(dec.Agent.Settle)
+	r, step := dec.ask(call, func(r *CallResult) time.Time {
+		switch next := r.At.Add(lookupInterval(r.At.Sub(dec.attempt.Started))); {
+		case !r.isConclusive():
+			return next
+		case r.Started.Before(settled):
+			return earliest(next, settled)
+		case r.Outcome == wire.Accepted: // the task itself is needed
+			return dec.inEachPass(r)
+		}
+		return time.Time{}
+	})
+	switch _, isWait := step.(Wait); {
+	case isWait && !dec.isAttemptInStatus():
+		return nil, dec.reportRecovery(step)
+	case step != nil:
+		return nil, step
+	case !r.isConclusive():
+		attempt := fmt.Sprint(dec.attempt.Number)
+		p := dec.explain(textLookupFailed, "attempt", attempt, "how", dec.describeRecovery(), "code", r.Code)
+		return nil, dec.reportOpenAttempt(dec.explainFailedCall(r.CallResult, p), r.untilNext)
+	case r.Started.Before(settled):
+		return nil, dec.reportRecovery(r.untilNext)
+	}
+	return r.CallResult, nil
 }
 
 // beginLookup reports the recovery and returns this process's first lookup. If the status says that credentials or
 // egress rules block the calls, it keeps that reason until the lookup has a result. Otherwise each restart would clear
 // Stalled for a moment.
 func (dec *decision) beginLookup(call Call) Step {
-	reason := dec.status.Reason()
-	isDenied := reason == v1alpha1.ReasonAuthenticationFailed || reason == v1alpha1.ReasonEgressDenied
-	if isDenied && dec.status.Attempts >= dec.attempt.Number {
+	if dec.waitsFor(v1alpha1.WaitsForAgentSettings) && dec.isAttemptInStatus() {
 		return call
 	}
 	return dec.reportRecovery(call)
@@ -100,31 +117,10 @@ func (dec *decision) beginLookup(call Call) Step {
 // proves nothing without the agent's contract, since an agent may work on a reply for a long time before it changes the
 // task.
 func (dec *decision) lacksMessage(t *wire.Task) bool {
-	isSameQuestion := dec.attempt.Before != nil && t.Timestamp.Truncate(time.Microsecond).Equal(*dec.attempt.Before)
+	asked := dec.attempt.QuestionTime
+	isSameQuestion := asked != nil && t.Timestamp.Truncate(time.Microsecond).Equal(*asked)
 	return t.State.Interrupted() && isSameQuestion && len(t.History) > 0 &&
 		!slices.Contains(t.History, dec.envelope.MessageID) && !slices.Contains(t.Cited, dec.envelope.MessageID)
-}
-
-// repeatRecoveryCall repeats a lookup with growing pauses. It also repeats it at settled, which is the time from which
-// the absence of the message counts.
-func (dec *decision) repeatRecoveryCall(r *Result, settled time.Time, call Call) Step {
-	next := r.At.Add(lookupInterval(r.At.Sub(dec.attempt.Started)))
-	if r.isConclusive() && next.After(settled) {
-		next = settled
-	}
-	if !dec.Now.Before(next) {
-		return call
-	}
-	wait := Wait{Until: dec.capAtDeadline(next)}
-	switch {
-	case r.isFromEarlierPass && dec.status.Attempts >= dec.attempt.Number:
-		return wait
-	case r.isConclusive():
-		return dec.reportRecovery(wait)
-	}
-	attempt := fmt.Sprint(dec.attempt.Number)
-	p := dec.explain(textLookupFailed, "attempt", attempt, "how", dec.describeRecovery(), "code", r.Code)
-	return dec.reportOpenAttempt(dec.explainFailedCall(r, p), wait)
 }
 
 // endRecoveryAfterDeadline ends the recovery when no process can be sending the attempt any more.
@@ -150,20 +146,20 @@ func (dec *decision) attemptEnd() time.Time {
 // endRecovery makes a message Unknown: the agent may have it, and the operator can't find out more now. With onUnknown:
 // Resend it sends the message again instead, because the Delegation's owner accepts the risk of a second task.
 func (dec *decision) endRecovery() Step {
-	isWanted := !dec.isWithdrawn() && !dec.hasPassed(dec.deliveryDeadline())
+	isWanted := !dec.kind.isWithdrawn() && !dec.hasPassed(dec.deliveryDeadline())
 	// While the agent deduplicates, wait: a newer manager or restored inputs would make a copy possible again.
-	p := firstProblem(dec.checkEncoding, dec.checkCopy)
+	p := firstProblem(dec.checkEncoding, dec.checkBody)
 	if p != nil && isWanted && dec.usedCurrentEndpoint() && dec.Now.Before(dec.lastCopyTime()) {
-		return limitWait(dec.reportBlockedAttempt(p), dec.lastCopyTime())
+		return limitWait(dec.hold(p), dec.lastCopyTime())
 	}
-	if dec.journal.End != nil {
+	if dec.own.End != nil {
 		return dec.restoreEnd()
 	}
-	if isWanted && dec.resendsUnknown() && dec.countAttempts() <= maxResends {
+	if isWanted && dec.resendsUnknown() && dec.own.CountAttempts() <= maxResends {
 		if due := dec.attempt.Started.Add(dec.backoff(2*firstBackoff, maxBackoff)); dec.Now.Before(due) {
 			return dec.reportRecovery(Wait{Until: dec.capAtDeadline(due)})
 		}
-		return dec.resendOnRequest()
+		return dec.send(resendAttempt)
 	}
 	return dec.recordUnknown(textUnknown)
 }
@@ -172,8 +168,8 @@ func (dec *decision) endRecovery() Step {
 // backup, which has most likely arrived after the backup was taken. Nor does it apply to a message whose task was once
 // found, which has certainly arrived.
 func (dec *decision) resendsUnknown() bool {
-	return dec.spec.OnUnknown == v1alpha1.UnknownResend && !dec.attempt.isRestoredIn(dec.Delegation) &&
-		dec.journal.FoundAt == ""
+	return dec.spec.OnUnknown == v1alpha1.UnknownResend && !dec.own.IsFromBackup() &&
+		dec.own.FoundAt == ""
 }
 
 // recordUnknown writes the phase Unknown, with the evidence that a person needs to resolve the message.
@@ -200,7 +196,7 @@ func (dec *decision) describeLastError() string {
 
 // describeEvidence says why the lookup or the poll couldn't show whether the agent has the message.
 func (dec *decision) describeEvidence() string {
-	r := cmp.Or(dec.lookupResult(), dec.Calls[CallKey{GetTask, dec.envelope.TaskID}])
+	r := cmp.Or(dec.lookupResult(), dec.Calls[CallKey{wire.GetTask, dec.envelope.TaskID}])
 	switch {
 	case knownToDiffer(dec.attempt.Endpoint, dec.Agent.Endpoint):
 		return "the attempt went to another endpoint than the RemoteAgent names now"
@@ -211,7 +207,7 @@ func (dec *decision) describeEvidence() string {
 	case r.Code == wire.CodeLookupUnsupported:
 		return "it refuses to list its tasks (if it lists them only to known callers, " +
 			"set spec.authentication of the RemoteAgent; otherwise dedup-proxy prevents this for later messages)"
-	case r.Operation == ListTasks && r.Outcome == wire.Absent:
+	case r.Operation == wire.ListTasks && r.Outcome == wire.Absent:
 		return r.Detail
 	case r.Outcome == wire.Accepted:
 		return "the task's history doesn't show the message"
@@ -221,7 +217,7 @@ func (dec *decision) describeEvidence() string {
 
 // explainRecovery says how the operator goes on after an attempt whose outcome isn't known. The code is that of the
 // latest copy's error.
-func (dec *decision) explainRecovery(code wire.Code) *Problem {
+func (dec *decision) explainRecovery(code wire.Code) *record.Report {
 	p := dec.explain(textRecovering, "attempt", fmt.Sprint(dec.attempt.Number), "how", dec.describeRecovery())
 	if !dec.canSendCopy() {
 		return p
@@ -232,7 +228,7 @@ func (dec *decision) explainRecovery(code wire.Code) *Problem {
 // describeRecovery says how the operator finds out the outcome of an attempt.
 func (dec *decision) describeRecovery() string {
 	switch {
-	case dec.canSendCopy() && dec.checkCopy() == nil:
+	case dec.canSendCopy() && dec.checkBody() == nil:
 		return "the identical message is sent again"
 	case dec.envelope.TaskID != "":
 		return "the operator polls the task that the message continues"

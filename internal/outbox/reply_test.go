@@ -13,6 +13,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
 func TestReplyBelongsToItsQuestion(t *testing.T) {
@@ -23,21 +24,21 @@ func TestReplyBelongsToItsQuestion(t *testing.T) {
 		return w
 	}
 	read := func() *world { return reply(func(w *world, _ *v1alpha1.Delegation) { w.Calls = nil }) }
-	otherDraft := read().task(GetTask, "t-5a", input, start)
+	otherDraft := read().task(wire.GetTask, "t-5a", input, start)
 	otherDraft.Result.Task.Artifacts = []wire.Artifact{{Parts: []wire.ArtifactPart{{Content: []byte("pay 9000")}}}}
 	rejected := func(name string, w *world, reason v1alpha1.Reason) row {
 		return row{name: name, world: w, want: Wait{}, writes: 1, phase: v1alpha1.PhaseRejected, reason: reason}
 	}
 	for _, r := range []row{
-		{name: "a reply reads the task first", world: read(), want: Call{Operation: GetTask}},
-		{name: "a reply claims the unchanged question", world: read().task(GetTask, "t-5a", input, start), want: UpdateJob{}},
-		{name: "a reply waits while the task can't be read", world: read().result(GetTask, wire.NotSent), want: Wait{}, writes: 1,
+		{name: "a reply reads the task first", world: read(), want: Call{Operation: wire.GetTask}},
+		{name: "a reply claims the unchanged question", world: read().task(wire.GetTask, "t-5a", input, start), want: UpdateJob{}},
+		{name: "a reply waits while the task can't be read", world: read().result(wire.GetTask, wire.NotSent), want: Wait{}, writes: 1,
 			phase: v1alpha1.PhasePending, reason: v1alpha1.ReasonAgentUnreachable},
 		rejected("a reply with another digest leaves the open question alone", reply(func(w *world, _ *v1alpha1.Delegation) {
 			w.Delegation.Spec.Continues.Digest = "cccccccccccccccc"
 		}), closed),
 		rejected("a changed file closes the question", otherDraft, closed),
-		rejected("a task that went on closes the question", read().task(GetTask, "t-5a", v1alpha1.TaskStateWorking, start), closed),
+		rejected("a task that went on closes the question", read().task(wire.GetTask, "t-5a", v1alpha1.TaskStateWorking, start), closed),
 		rejected("a reply that waited isn't sent to the next question", reply(func(w *world, _ *v1alpha1.Delegation) {
 			w.Delegation.Spec.Suspend = true
 			w.write()
@@ -71,7 +72,7 @@ func TestPreventSelfApproval(t *testing.T) {
 func TestCopyOfAReplyIsWithheld(t *testing.T) {
 	const input = v1alpha1.TaskStateInputRequired
 	read := func(w *world, state v1alpha1.TaskState) {
-		w.task(GetTask, "t-5a", state, start).Result.Task.History = []string{"m-71"}
+		w.task(wire.GetTask, "t-5a", state, start).Result.Task.History = []string{"m-71"}
 	}
 	for name, c := range map[string]struct {
 		change func(*world)
@@ -93,8 +94,8 @@ func TestCopyOfAReplyIsWithheld(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			w := replyTo(input).deduplicating().journalled(1).at(timeout).verified()
 			c.change(w)
-			step, _, _ := takeSteps(t, w.State)
-			if call, _ := step.(Call); (call.Operation == SendMessage) != c.isSent {
+			step, _, _ := takeSteps(t, w.state())
+			if call, _ := step.(Call); (call.Operation == wire.SendMessage) != c.isSent {
 				t.Errorf("the next step is %+v", step)
 			}
 		})
@@ -105,7 +106,7 @@ func TestCopyOfAReplyIsWithheld(t *testing.T) {
 func TestReplyWaitsForASentReplyWithoutAClaim(t *testing.T) {
 	sentTo := func(task string) func(*v1alpha1.Delegation) {
 		return func(other *v1alpha1.Delegation) {
-			mustWriteJournal(other, Journal{Attempt: &Attempt{Number: 1, Body: digest, Deadline: start, Task: task}})
+			mustWriteJournal(other, record.Journal{Attempt: &record.Attempt{Number: 1, Body: digest, Deadline: start, Task: task}})
 		}
 	}
 	journalled := sentTo("t-5a")
@@ -126,7 +127,7 @@ func TestReplyWaitsForASentReplyWithoutAClaim(t *testing.T) {
 		}, true},
 		"it waits for a reply with a further attempt after a failed one": {func(other *v1alpha1.Delegation) {
 			journalled(other)
-			editAttempt(other, func(a *Attempt) { a.Number = 2 })
+			editAttempt(other, func(a *record.Attempt) { a.Number = 2 })
 			other.Status.Attempts, other.Status.Delivery.State = 1, v1alpha1.DeliveryNotAccepted
 		}, true},
 		"it waits for a deleted reply that is still being recovered": {func(other *v1alpha1.Delegation) {
@@ -174,7 +175,7 @@ func TestRepliesDoNotWaitForEachOther(t *testing.T) {
 	newer.Delegation.Status.Delivery.LastError.Code = wire.CodeMessageNotFound
 	claims := 0
 	for _, w := range []*world{older.besideReply(newer.Delegation), newer.besideReply(older.Delegation)} {
-		step, _, _ := takeSteps(t, w.State)
+		step, _, _ := takeSteps(t, w.state())
 		if _, ok := step.(UpdateJob); ok {
 			claims++
 		}
@@ -220,9 +221,9 @@ func TestResponseToAReplyIsWrittenToTheJob(t *testing.T) {
 			if claim := w.Related.Job.Status.Questions[0].Reply; claim == nil || claim.Name != "reply" || claim.Time != nil {
 				t.Fatalf("the reply was sent with the claim %+v", claim)
 			}
-			mark, ok := Next(w.State).(UpdateJob)
+			mark, ok := Next(w.state()).(UpdateJob)
 			if !ok {
-				t.Fatalf("the step after the response is %+v, want an UpdateJob", Next(w.State))
+				t.Fatalf("the step after the response is %+v, want an UpdateJob", Next(w.state()))
 			}
 			job := &mark.Update.Status
 			if isStored := mark.Update.Returned != nil; job.Phase != c.phase || isStored != c.isStored || countQuestions(job) != c.questions ||
@@ -230,7 +231,7 @@ func TestResponseToAReplyIsWrittenToTheJob(t *testing.T) {
 				t.Errorf("the job is %s with the questions %+v; the response is stored: %t", job.Phase, job.Questions, isStored)
 			}
 			w.Related.Job.Status = *job
-			own, _ := Next(w.State).(Update)
+			own, _ := Next(w.state()).(Update)
 			s, question := own.Status, v1alpha1.QuestionPosition{Number: 1, TaskID: "t-5a"}
 			if s.Phase != v1alpha1.PhaseCompleted || s.Reason() != v1alpha1.ReasonCompleted || s.TaskID != "t-5a" ||
 				s.State != c.response.State || s.Delivery.RepliesTo != question || s.Questions != nil || own.Returned != nil {
@@ -249,15 +250,15 @@ func TestResponseThatTheJobCannotTake(t *testing.T) {
 	job.polled(taskIn(v1alpha1.TaskStateCompleted)).advance()
 	direct := replyToJob(askingJob()).respondedWith(nil)
 	direct.Result.Response = new("noted")
-	direct.Related.Job.Status = Next(direct.State).(UpdateJob).Update.Status
+	direct.Related.Job.Status = Next(direct.state()).(UpdateJob).Update.Status
 	for name, w := range map[string]*world{
 		"the reply keeps the results if the job is gone":      orphan,
 		"the reply keeps the results if the job has finished": late,
 		"the reply keeps a response without a task":           direct,
 	} {
 		t.Run(name, func(t *testing.T) {
-			if u, _ := Next(w.State).(Update); u.Status.Phase != v1alpha1.PhaseCompleted || u.Returned == nil {
-				t.Errorf("the next step is %+v, want the reply's last write with the response", Next(w.State))
+			if u, _ := Next(w.state()).(Update); u.Status.Phase != v1alpha1.PhaseCompleted || u.Returned == nil {
+				t.Errorf("the next step is %+v, want the reply's last write with the response", Next(w.state()))
 			}
 		})
 	}
@@ -277,7 +278,7 @@ func TestReplyCompletesFromTheMark(t *testing.T) {
 	// crashed has written the response to the job, and nothing to its own status.
 	crashed := func(state v1alpha1.TaskState) *world {
 		w := replyToJob(askingJob()).respondedWith(taskIn(state))
-		w.Related.Job.Status, w.Calls, w.Self = Next(w.State).(UpdateJob).Update.Status, nil, "manager-2"
+		w.Related.Job.Status, w.Calls, w.Self = Next(w.state()).(UpdateJob).Update.Status, nil, "manager-2"
 		return w
 	}
 	completes := func(name string, w *world, want Step) row {
@@ -300,7 +301,7 @@ func TestCancelWithdrawsAReply(t *testing.T) {
 			phase: v1alpha1.PhaseCanceled, reason: v1alpha1.ReasonCanceled, message: "canceled before"},
 		row{name: "a reply that didn't reach the agent is Canceled", world: after(wire.NotSent), want: Wait{}, writes: 1, phase: v1alpha1.PhaseCanceled,
 			reason: v1alpha1.ReasonCanceled, message: "canceled before"},
-		row{name: "a reply that the agent may have is looked up, and no copy is sent", world: after(wire.Ambiguous), want: Call{Operation: GetTask}, writes: 1,
+		row{name: "a reply that the agent may have is looked up, and no copy is sent", world: after(wire.Ambiguous), want: Call{Operation: wire.GetTask}, writes: 1,
 			phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering},
 	)
 }
@@ -355,7 +356,7 @@ func TestRepliesAndRetries(t *testing.T) {
 		rejected("a reply that saw its question isn't sent to the next task", play(askingJob(), suspended, askAgain)),
 		rejected("a reply that didn't reach the agent isn't sent to the next task", play(askingJob(), attempted(wire.NotSent), askAgain)),
 		row{name: "a copy of a reply is sent to the task of its first attempt", world: play(askingJob(), attempted(wire.Ambiguous), askAgain).polled(taskIn(v1alpha1.TaskStateFailed)),
-			want: Call{Operation: SendMessage}, phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering, check: reaches("t-5a")},
+			want: Call{Operation: wire.SendMessage}, phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering, check: reaches("t-5a")},
 	)
 }
 
@@ -377,7 +378,7 @@ func TestNoCopyOfAReplyIsSentWhileTheJobShowsAnotherQuestion(t *testing.T) {
 	restored := lost(askingJob())
 	restored.Related.Job = askingJob().polled(askingTask(nextQuestion)).advance().Delegation
 	runRows(t,
-		calling("a copy is sent while the job shows the same question", lost(askingJob()).verified(), SendMessage),
+		calling("a copy is sent while the job shows the same question", lost(askingJob()).verified(), wire.SendMessage),
 		resting("no copy is sent if the job shows the next question", next.verified(), v1alpha1.PhaseSending, v1alpha1.ReasonRecovering),
 		resting("no copy is sent if the number has another question's text", restored.verified(), v1alpha1.PhaseSending, v1alpha1.ReasonRecovering),
 	)
@@ -387,27 +388,27 @@ func TestNoCopyOfAReplyIsSentWhileTheJobShowsAnotherQuestion(t *testing.T) {
 func TestEachAttemptOfAReplyNeedsItsOwnPoll(t *testing.T) {
 	job := askingJob()
 	w := replyToJob(job).deduplicating()
-	key, poll := CallKey{GetTask, "t-5a"}, &Result{Started: w.Now, Exchange: wire.Exchange{Outcome: wire.Accepted, Task: askingTask(firstQuestion)}}
+	key, poll := CallKey{wire.GetTask, "t-5a"}, &CallResult{Started: w.Now, Exchange: wire.Exchange{Outcome: wire.Accepted, Task: askingTask(firstQuestion)}}
 	w.Calls = Calls{}
 	w.Calls.Add(key, poll, w.Now)
 	w.at(time.Second).sendNext(wire.Ambiguous).advance().at(time.Minute)
 	w.Calls = Calls{key: poll}
-	if call, _ := Next(w.State).(Call); call.Operation != GetTask {
-		t.Errorf("the next step is %+v, want a further poll", Next(w.State))
+	if call, _ := Next(w.state()).(Call); call.Operation != wire.GetTask {
+		t.Errorf("the next step is %+v, want a further poll", Next(w.state()))
 	}
 }
 
 func TestAttemptFromAClockThatIsAheadCausesNoEndlessPolls(t *testing.T) {
 	w := replyToJob(askingJob()).sendNext(wire.NotSent).advance().at(time.Minute)
-	editAttempt(w.Delegation, func(a *Attempt) { a.Started = start.Add(time.Hour) })
-	calling("", w.verified(), SendMessage).run(t)
+	editAttempt(w.Delegation, func(a *record.Attempt) { a.Started = start.Add(time.Hour) })
+	calling("", w.verified(), wire.SendMessage).run(t)
 }
 
 func TestResponseWithoutATaskIsStoredAtTheJob(t *testing.T) {
 	w := replyToJob(askingJob()).respondedWith(nil)
 	w.Result.Response = new("invoice 4711 is paid")
-	if mark, _ := Next(w.State).(UpdateJob); mark.Update.Returned == nil {
-		t.Errorf("the next step is %+v, want the job's write with the response", Next(w.State))
+	if mark, _ := Next(w.state()).(UpdateJob); mark.Update.Returned == nil {
+		t.Errorf("the next step is %+v, want the job's write with the response", Next(w.state()))
 	}
 }
 
@@ -466,7 +467,7 @@ func TestClaimHasAPreviewOfTheReply(t *testing.T) {
 			if claim := w.advance().Related.Job.Status.LatestQuestion().Reply; claim == nil || claim.Preview != c.want {
 				t.Fatalf("the claim is %+v, want the preview %q", claim, c.want)
 			}
-			w.journalled(1).task(SendMessage, "t-5a", v1alpha1.TaskStateWorking, start.Add(time.Second)).advance()
+			w.journalled(1).task(wire.SendMessage, "t-5a", v1alpha1.TaskStateWorking, start.Add(time.Second)).advance()
 			if q := w.Related.Job.Status.LatestQuestion(); !q.IsReplied() || q.Reply.Preview != c.want {
 				t.Errorf("the accepted reply is %+v, want the preview %q", q.Reply, c.want)
 			}
@@ -486,11 +487,11 @@ func TestReplyAfterARestoreOrRebuild(t *testing.T) {
 	repeating := askingJob().polled(askingTask(firstQuestion, withHistory("r-1"))).advance()
 	askedAgain := askingTask(firstQuestion, withHistory("r-1"), func(t *wire.Task) { t.State = v1alpha1.TaskStateAuthRequired })
 	runRows(t,
-		calling("an earlier reply is sent if the history shows that its question is still open", fromGit(rebuiltJob(withHistory())), SendMessage),
+		calling("an earlier reply is sent if the history shows that its question is still open", fromGit(rebuiltJob(withHistory())), wire.SendMessage),
 		rejected("an earlier reply is rejected if the history shows that the same words are a later question", fromGit(rebuiltJob(withHistory("r-1"))),
 			"asks something else"),
 		rejected("an earlier reply is rejected if the position of the question is uncertain", fromGit(rebuiltJob()), "asks something else"),
-		calling("a new reply is sent although the position is uncertain", replyToJob(rebuiltJob()), SendMessage),
+		calling("a new reply is sent although the position is uncertain", replyToJob(rebuiltJob()), wire.SendMessage),
 		rejected("a reply is rejected if the poll shows a reply that the job's status lacks", replyToJob(askingJob()).polled(overtaken), "asks something else"),
 		rejected("a reply to a repeated question is rejected if the task has gone on", replyToJob(repeating).polled(askedAgain), "asks something else"),
 		resting("a reply waits while the task is too large to show its question",
@@ -503,20 +504,20 @@ func TestReplyAfterARestoreOrRebuild(t *testing.T) {
 func TestRefusedDeletedOrResentReply(t *testing.T) {
 	const input = v1alpha1.TaskStateInputRequired
 	refused := func(state v1alpha1.TaskState, n int32) *world {
-		w := replyTo(input).claimed().recorded(1, wire.NotSent).journalled(n).result(SendMessage, wire.Refused).attempt(n)
+		w := replyTo(input).claimed().recorded(1, wire.NotSent).journalled(n).result(wire.SendMessage, wire.Refused).attempt(n)
 		w.Delegation.Status.Attempts = n - 1
 		w.Result.Task = &wire.Task{ID: "t-5a", State: state}
 		return w.notFound()
 	}
-	open := replyTo(input).claimed().deduplicating().recorded(1, wire.Ambiguous).journalled(2).result(SendMessage, wire.Refused).attempt(2)
+	open := replyTo(input).claimed().deduplicating().recorded(1, wire.Ambiguous).journalled(2).result(wire.SendMessage, wire.Refused).attempt(2)
 	open.Result.Task = &wire.Task{ID: "t-5a", State: v1alpha1.TaskStateWorking}
 	open.Agent.Retention = time.Hour
 	under := replyTo(input).claimed().journalledBy("other", 1).deleted(0)
 	orphan := edited(replyTo(input).claimed().journalledBy("other", 1).deleted(0), func(d *v1alpha1.Delegation) { d.Spec.DeletionPolicy = v1alpha1.DeletionOrphan })
 	again := replyTo(input).claimed().lookup(v1alpha1.LookupNone).recorded(1, wire.Ambiguous)
 	again.Delegation.Status.Delivery.Resolution = &v1alpha1.ResolutionStatus{Action: v1alpha1.ResolutionResend, Attempt: 1}
-	again.askedAgain().result(GetTask, wire.Accepted)
-	lost := replyTo(input).claimed().lookup(v1alpha1.LookupNone).recorded(1, wire.Ambiguous).at(time.Hour).result(GetTask, wire.Absent)
+	again.askedAgain().result(wire.GetTask, wire.Accepted)
+	lost := replyTo(input).claimed().lookup(v1alpha1.LookupNone).recorded(1, wire.Ambiguous).at(time.Hour).result(wire.GetTask, wire.Absent)
 	lost.Delegation.Spec.Continues.Digest, lost.Result.Since = lost.Related.Job.Status.OpenQuestion().Digest, lost.Now.Add(-taskLostAfter)
 	lost.Delegation.Status.Delivery.Resolution = again.Delegation.Status.Delivery.Resolution
 	unknown := func() *world {
@@ -536,9 +537,9 @@ func TestRefusedDeletedOrResentReply(t *testing.T) {
 			phase: v1alpha1.PhasePending, reason: v1alpha1.ReasonAgentBusy, message: "accepts no message now"},
 		row{name: "a reply that an asking task refuses 16 times is rejected", world: refused(input, 16), want: Wait{}, writes: 1, phase: v1alpha1.PhaseRejected,
 			reason: v1alpha1.ReasonRejected, message: "the agent refused the message"},
-		row{name: "a deleted reply with an open attempt is recovered before it is released", world: under, want: Call{Operation: GetTask}, writes: 1, phase: v1alpha1.PhaseSending,
+		row{name: "a deleted reply with an open attempt is recovered before it is released", world: under, want: Call{Operation: wire.GetTask}, writes: 1, phase: v1alpha1.PhaseSending,
 			reason: v1alpha1.ReasonRecovering},
-		row{name: "a deleted reply with an open attempt is recovered even with policy Orphan", world: orphan, want: Call{Operation: GetTask}, writes: 1, phase: v1alpha1.PhaseSending,
+		row{name: "a deleted reply with an open attempt is recovered even with policy Orphan", world: orphan, want: Call{Operation: wire.GetTask}, writes: 1, phase: v1alpha1.PhaseSending,
 			reason: v1alpha1.ReasonRecovering},
 		row{name: "a person's Resend of a reply ends as Unknown if the agent denies the task for a minute", world: lost, want: Wait{},
 			writes: 1, phase: v1alpha1.PhaseUnknown, reason: v1alpha1.ReasonOutcomeUnknown},
@@ -554,7 +555,7 @@ func TestRefusedDeletedOrResentReply(t *testing.T) {
 // TestPollWhileAnotherProcessSendsTheReply is about a reply that one process sends while another one polls the task.
 func TestPollWhileAnotherProcessSendsTheReply(t *testing.T) {
 	polled := func(w *world) *world {
-		w.task(GetTask, "t-5a", v1alpha1.TaskStateCompleted, start).Result.Task.History = []string{MessageID(w.Delegation)}
+		w.task(wire.GetTask, "t-5a", v1alpha1.TaskStateCompleted, start).Result.Task.History = []string{record.MessageID(w.Delegation)}
 		return w
 	}
 	reply := func() *world { return replyTo(v1alpha1.TaskStateInputRequired).claimed() }
@@ -573,7 +574,7 @@ func TestPollWhileAnotherProcessSendsTheReply(t *testing.T) {
 
 func TestResponseDoesNotReplaceTheClaimOfAnotherReply(t *testing.T) {
 	w := replyToJob(askingJob()).respondedWith(taskIn(v1alpha1.TaskStateWorking)).claimedBy(otherReply(v1alpha1.PhaseSending)).advance()
-	if claim := FindClaim(w.Related.Job); claim.Name != "other" {
+	if claim := record.Summarize(w.Related.Job).LatestClaim(); claim.Name != "other" {
 		t.Errorf("the claim is %+v, want that of the other reply", claim)
 	}
 }
@@ -592,7 +593,7 @@ func TestClaimSaysIfThePreviewOmitsAPartOfTheReply(t *testing.T) {
 	} {
 		w := replyTo(v1alpha1.TaskStateInputRequired)
 		w.Delegation.Spec.Message.Parts = c.parts
-		if claim := FindClaim(w.advance().Related.Job); claim.HasMore != c.want {
+		if claim := record.Summarize(w.advance().Related.Job).LatestClaim(); claim.HasMore != c.want {
 			t.Errorf("%s: hasMore is %t, want %t", name, claim.HasMore, c.want)
 		}
 	}

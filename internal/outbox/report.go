@@ -8,32 +8,20 @@ import (
 	"time"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
 // This file writes the status of a message that has no task yet: why it isn't sent, or that the agent may have it.
 
 // reportNotSent writes why the operator doesn't send a message that the agent certainly doesn't have. The phase is
 // Pending, unless p has a phase. A terminal phase ends the Delegation.
-func (dec *decision) reportNotSent(p *Problem, ifUnchanged Step) Step {
+func (dec *decision) reportNotSent(p *record.Report, ifUnchanged Step) Step {
 	s := dec.newDraft()
-	if dec.attempt == nil {
+	if dec.own.Delivery == record.Fresh {
 		s.Delivery.NextAttemptTime = nil
 	}
-	s.report(&Problem{Reason: p.Reason, Message: p.Message, Phase: cmp.Or(p.Phase, v1alpha1.PhasePending)})
+	s.report(inPhase(p, cmp.Or(p.Phase, v1alpha1.PhasePending)))
 	return dec.updateStatus(s, ifUnchanged)
-}
-
-// reportBlockedAttempt writes why the operator doesn't make the next attempt, and waits. It doesn't write a transient
-// problem.
-func (dec *decision) reportBlockedAttempt(p *Problem) Step {
-	wait := Wait{Until: dec.capAtDeadline(time.Time{})}
-	switch {
-	case p.Transient:
-		return wait
-	case dec.allAttemptsFailed(dec.attempt.Number):
-		return dec.reportNotSent(p, dec.waitForDeadline())
-	}
-	return dec.reportOpenAttempt(p, wait)
 }
 
 // reportRecovery writes that the operator is finding out the outcome of the latest attempt, and how.
@@ -43,10 +31,10 @@ func (dec *decision) reportRecovery(ifUnchanged Step) Step {
 
 // reportOpenAttempt writes the phase Sending with the reason and message of p. It records the latest attempt as open,
 // unless the status shows that all attempts have failed.
-func (dec *decision) reportOpenAttempt(p *Problem, ifUnchanged Step) Step {
+func (dec *decision) reportOpenAttempt(p *record.Report, ifUnchanged Step) Step {
 	s := dec.newDraft()
 	planned, hasRecord := s.Delivery.NextAttemptTime, s.Attempts >= dec.attempt.Number
-	isOpen := dec.status.Delivery.State == v1alpha1.DeliveryOpen || dec.allAttemptsFailed(dec.attempt.Number)
+	isOpen := dec.status.Delivery.State == v1alpha1.DeliveryOpen || dec.own.IsUnsent()
 	dec.recordAttempt(s)
 	if hasRecord {
 		s.Delivery.NextAttemptTime = planned
@@ -54,7 +42,7 @@ func (dec *decision) reportOpenAttempt(p *Problem, ifUnchanged Step) Step {
 	if !isOpen {
 		s.Delivery.State, s.Delivery.LastError = v1alpha1.DeliveryOpen, v1alpha1.DeliveryError{}
 	}
-	s.report(&Problem{Reason: p.Reason, Message: p.Message, Phase: v1alpha1.PhaseSending})
+	s.report(inPhase(p, v1alpha1.PhaseSending))
 	return dec.updateStatus(s, ifUnchanged)
 }
 
@@ -82,20 +70,13 @@ func (dec *decision) reportLongWait(step Step) Step {
 // ReportWaitAfter. The update records the attempt as open, as any other replica would on seeing the journal. isNeeded
 // is false if there is nothing to write, for example because the status already shows the attempt.
 func DescribeSlowResponse(s State) (_ Update, isNeeded bool) {
-	dec, _ := newDecision(s)
+	dec := newDecision(s)
 	isInStatus := dec.status.Delivery.State == v1alpha1.DeliveryOpen ||
 		dec.status.Delivery.State == v1alpha1.DeliveryAccepted
-	if dec.attempt == nil || isInStatus || dec.status.IsFinished() || dec.isJournalAhead() {
+	if dec.attempt == nil || isInStatus || dec.status.IsFinished() || dec.own.Life == record.RetryBegun {
 		return Update{}, false
 	}
 	p := dec.explain(textHeldResponse, "time", dec.attempt.Deadline.UTC().Format(time.RFC3339))
 	u, isNeeded := dec.reportOpenAttempt(p, nil).(Update)
 	return u, isNeeded
-}
-
-// isReportedAsSlow reports whether DescribeSlowResponse wrote the current status. Any outcome of the attempt replaces
-// that status.
-func (dec *decision) isReportedAsSlow() bool {
-	return dec.status.Reason() == v1alpha1.ReasonAgentBusy && dec.status.Delivery.State == v1alpha1.DeliveryOpen &&
-		dec.hasLastError("")
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
 // This file carries out spec.resolution, with which a person resolves an Unknown message: Adopt binds a task that the
@@ -29,11 +30,8 @@ func (dec *decision) awaitResolution() Step {
 	if dec.Agent.Problem != nil || len(calls) == 0 {
 		return Wait{}
 	}
-	call := calls[0]
-	if r := dec.Calls[call.Key()]; r != nil && dec.Now.Before(r.At.Add(unknownLookupInterval)) {
-		return Wait{Until: r.At.Add(unknownLookupInterval)}
-	}
-	return call
+	r, step := dec.ask(calls[0], func(r *CallResult) time.Time { return r.At.Add(unknownLookupInterval) })
+	return cmp.Or[Step](step, r.untilNext)
 }
 
 // isResolutionNew reports whether spec.resolution has yet to be carried out. The operator carries out a Resend once,
@@ -64,12 +62,6 @@ func (dec *decision) restoreResolution() Step {
 	return dec.updateStatus(s, Wait{})
 }
 
-// isResendWanted reports whether a person decided to send the message of the latest attempt once more.
-func (dec *decision) isResendWanted() bool {
-	done := dec.status.Delivery.Resolution
-	return done != nil && done.Action == v1alpha1.ResolutionResend && done.Attempt == dec.attempt.Number
-}
-
 // isAboutLatestAttempt reports whether a resolution applies to the latest attempt. After a retry the resolution has to
 // name the attempt, since the spec may still have a resolution of an earlier message that was never carried out.
 func (dec *decision) isAboutLatestAttempt(r *v1alpha1.Resolution) bool {
@@ -93,7 +85,7 @@ func (dec *decision) carryOutResolution(r *v1alpha1.Resolution) Step {
 		s.report(dec.explain(textAbandoned, "author", resolutionAuthor(s.Delivery.Resolution)))
 		return dec.updateStatus(s, Wait{})
 	case v1alpha1.ResolutionResend:
-		if dec.isWithdrawn() && !dec.isUnsent() {
+		if dec.kind.isWithdrawn() && !dec.own.IsUnsent() {
 			return dec.refuseResolution("the message, or the job that it replies to, was canceled, so it is never sent again")
 		}
 		dec.recordResolution(s, r)
@@ -110,27 +102,26 @@ func (dec *decision) adoptTask(resolution *v1alpha1.Resolution) Step {
 	if p := dec.Agent.Problem; p != nil {
 		return dec.reportUnknown(p, Wait{})
 	}
-	call := Call{Operation: GetTask, TaskID: resolution.TaskID}
-	r := dec.Calls[call.Key()]
+	fresh, step := dec.ask(Call{Operation: wire.GetTask, TaskID: resolution.TaskID}, func(r *CallResult) time.Time {
+		switch isNewSpec := dec.status.ObservedGeneration != dec.Delegation.Generation; {
+		case r.Outcome == wire.Accepted, isNewSpec && r.isFromEarlierPass:
+			return dec.inEachPass(r)
+		case r.isDefiniteResponse():
+			return r.At.Add(unknownLookupInterval)
+		}
+		return withGrowingPauses(r)
+	})
+	r := fresh.CallResult
 	switch {
-	case r == nil, r.Outcome == wire.Accepted && r.Task == nil:
-		return call
-	case r.isFromEarlierPass:
-		next := r.At.Add(lookupInterval(r.At.Sub(r.Since)))
-		if r.isDefiniteResponse() {
-			next = r.At.Add(unknownLookupInterval)
-		}
-		if isSameSpec := dec.status.ObservedGeneration == dec.Delegation.Generation; isSameSpec && dec.Now.Before(next) {
-			return Wait{Until: next}
-		}
-		return call
+	case step != nil:
+		return step
 	case r.Outcome == wire.Accepted && dec.Body.IsMissing:
 		return BuildMessage{} // the task has to be compared with the message
 	case r.Outcome == wire.Accepted && dec.mayAdopt(r.Task):
 		s := dec.newDraft()
 		dec.recordResolution(s, resolution)
 		s.RecoveredBy = v1alpha1.RecoveredByResolution
-		return dec.bindTask(s, r)
+		return dec.kind.bindTask(s, r)
 	case dec.isShared() && r.isDefiniteResponse():
 		return dec.refuseResolution(
 			fmt.Sprintf("the agent shows no task %s that has message %s", resolution.TaskID, dec.envelope.MessageID))
@@ -139,16 +130,13 @@ func (dec *decision) adoptTask(resolution *v1alpha1.Resolution) Step {
 	case r.Outcome == wire.Absent || r.Outcome == wire.Refused:
 		return dec.refuseResolution(fmt.Sprintf("the agent doesn't show task %s (%s)", resolution.TaskID, r.Code))
 	}
-	if next := r.At.Add(lookupInterval(r.At.Sub(r.Since))); dec.Now.Before(next) {
-		p := dec.explain(textCantPoll, "task", resolution.TaskID, "code", r.Code)
-		return dec.reportUnknown(dec.explainFailedCall(r, p), Wait{Until: next})
-	}
-	return call
+	p := dec.explain(textCantPoll, "task", resolution.TaskID, "code", r.Code)
+	return dec.reportUnknown(dec.explainFailedCall(r, p), fresh.untilNext)
 }
 
 // mayAdopt reports whether the task that a person has named can belong to the message.
 func (dec *decision) mayAdopt(t *wire.Task) bool {
-	if dec.spec.Continues != nil && t.ID != dec.envelope.TaskID {
+	if dec.own.IsReply() && t.ID != dec.envelope.TaskID {
 		return false // a reply belongs to the job's task
 	}
 	if difference, _ := dec.compareWithMessage(t); difference != "" &&
@@ -164,9 +152,9 @@ func (dec *decision) refuseResolution(why string) Step {
 	return dec.reportUnknown(dec.explain(textRefusedDecision, "why", why), Wait{})
 }
 
-func (dec *decision) reportUnknown(p *Problem, ifUnchanged Step) Step {
+func (dec *decision) reportUnknown(p *record.Report, ifUnchanged Step) Step {
 	s := dec.newDraft()
-	s.report(&Problem{Reason: p.Reason, Message: p.Message, Phase: v1alpha1.PhaseUnknown})
+	s.report(inPhase(p, v1alpha1.PhaseUnknown))
 	return dec.updateStatus(s, ifUnchanged)
 }
 
@@ -182,24 +170,10 @@ func resolutionAuthor(done *v1alpha1.ResolutionStatus) string {
 	return cmp.Or(done.Author, "an unnamed user")
 }
 
-// resendOnRequest sends a message again that the agent may already have, because of onUnknown: Resend or a person's
-// Resend. The agent may take a copy of a reply for a further reply, so the question must still be open.
+// resendOnRequest carries out a person's Resend. If the message was withdrawn since, it is only looked up.
 func (dec *decision) resendOnRequest() Step {
-	if step := dec.lookUpOnce(dec.listRecoveryCalls()); step != nil {
-		return step
+	if dec.kind.isWithdrawn() {
+		return dec.recoverOpenAttempt()
 	}
-	job := dec.Related.Job
-	if job == nil || hasTaskEnded(job) {
-		return dec.sendNextAttempt()
-	}
-	if !dec.isQuestionOpen() {
-		return dec.makeReplyUnknown()
-	}
-	if p := dec.checkQuestion(); p != nil {
-		return dec.reportOpenAttempt(p, Wait{Until: dec.capAtDeadline(time.Time{})})
-	}
-	if step := dec.writeClaim(); step != nil {
-		return step
-	}
-	return dec.sendNextAttempt()
+	return dec.send(resendAttempt)
 }

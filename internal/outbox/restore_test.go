@@ -11,6 +11,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
 // restored is the Delegation after a restore that drops the status and gives the object a new UID.
@@ -40,8 +41,8 @@ func TestEndWithoutATaskOutlivesTheStatus(t *testing.T) {
 	} {
 		t.Run(name+" ends as before, without a call", func(t *testing.T) {
 			before := w.advance().Delegation.Status
-			w.Related = Related{Job: w.Related.Job}
-			step, after, _ := takeSteps(t, w.at(time.Hour).restored().State)
+			w.Related = relatedObjects{Job: w.Related.Job}
+			step, after, _ := takeSteps(t, w.at(time.Hour).restored().state())
 			if step != (Wait{}) || !after.IsFinished() || after.Phase != before.Phase || after.Reason() != before.Reason() ||
 				after.Delivery.State != before.Delivery.State || !after.CompletionTime.Equal(before.CompletionTime) {
 				t.Errorf("the next step is %+v, and the status is\n%+v\nwant\n%+v", step, after, before)
@@ -52,13 +53,13 @@ func TestEndWithoutATaskOutlivesTheStatus(t *testing.T) {
 
 func TestRestoredReplyNamesTheTaskThatHasIt(t *testing.T) {
 	w := replyToJob(askingJob()).respondedWith(taskIn(v1alpha1.TaskStateWorking)).advance()
-	journal, _ := ReadJournal(w.Delegation)
+	journal, _ := readJournal(w.Delegation)
 	journal.Attempt = nil // a lookup has found the reply
 	mustWriteJournal(w.Delegation, journal)
 	w.Delegation.Spec.Attempted, w.Delegation.Finalizers = false, nil
 	job, earlier := &w.Related.Job.Status, w.Delegation.Status.TaskID
 	job.RetryHistory, job.TaskID = []v1alpha1.RetryRecord{{TaskID: earlier}}, "t-retry"
-	if _, after, _ := takeSteps(t, w.restored().State); after.TaskID != earlier {
+	if _, after, _ := takeSteps(t, w.restored().state()); after.TaskID != earlier {
 		t.Errorf("the reply names task %q, want %s", after.TaskID, earlier)
 	}
 }
@@ -67,7 +68,7 @@ func TestEndWithoutATaskHoldsNoMessageID(t *testing.T) {
 	other := expiring(newWorld(), time.Second).at(time.Second).notFound().advance().restored().Delegation
 	w := newWorld().at(time.Hour).notFound()
 	w.Delegation.CreationTimestamp.Time, w.Related.SameMessage = w.Now, []*v1alpha1.Delegation{other}
-	calling("", w, SendMessage).run(t)
+	calling("", w, wire.SendMessage).run(t)
 }
 
 func TestRestoreWithoutTheStatus(t *testing.T) {
@@ -81,27 +82,27 @@ func TestRestoreWithoutTheStatus(t *testing.T) {
 	working.Delegation.Spec.ActiveDeadlineSeconds = new(int64(60))
 	runRows(t,
 		resting("a Resend that was carried out isn't repeated", resent.restored(), unknown, reason, names("--resend")),
-		calling("an adopted task is polled again", adopted.restored(), GetTask),
+		calling("an adopted task is polled again", adopted.restored(), wire.GetTask),
 		resting("onUnknown Resend doesn't apply to an attempt from before the restore", byOwner.restored(), unknown, reason),
 		resting("the deliveryDeadline counts from the first attempt", expired.restored(), unknown, reason),
-		calling("activeDeadlineSeconds counts from the attempt", working.restored().task(ListTasks, "t-5a", v1alpha1.TaskStateWorking, start), CancelTask),
+		calling("activeDeadlineSeconds counts from the attempt", working.restored().task(wire.ListTasks, "t-5a", v1alpha1.TaskStateWorking, start), wire.CancelTask),
 	)
 }
 
 func TestEditedJournalDoesNotBlockADeletion(t *testing.T) {
 	abandon := &v1alpha1.ResolutionStatus{Action: v1alpha1.ResolutionAbandon, Attempt: 1, Time: *stampTime(start)}
-	for name, edit := range map[string]func(*Journal){
-		"an Abandon without an end": func(j *Journal) { j.Resolution = abandon },
-		"an Unknown end without an Abandon": func(j *Journal) {
-			j.End = &End{Phase: v1alpha1.PhaseUnknown, Time: start, Reason: v1alpha1.ReasonAbandoned}
+	for name, edit := range map[string]func(*record.Journal){
+		"an Abandon without an end": func(j *record.Journal) { j.Resolution = abandon },
+		"an Unknown end without an Abandon": func(j *record.Journal) {
+			j.End = &record.End{Phase: v1alpha1.PhaseUnknown, Time: start, Reason: v1alpha1.ReasonAbandoned}
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld().lookup(v1alpha1.LookupNone).recorded(1, wire.Ambiguous).at(time.Hour).advance()
-			journal, _ := ReadJournal(w.Delegation)
+			journal, _ := readJournal(w.Delegation)
 			edit(&journal)
 			mustWriteJournal(w.Delegation, journal)
-			step, _, _ := takeSteps(t, w.advance().deleted(0).State)
+			step, _, _ := takeSteps(t, w.advance().deleted(0).state())
 			if _, ok := step.(Release); !ok {
 				t.Errorf("the next step is %+v, want a Release", step)
 			}
@@ -116,39 +117,39 @@ func TestTimeToLiveWaitsForDependents(t *testing.T) {
 }
 
 func TestFoundTaskIsNotSentAgainAfterARestoreWithoutStatus(t *testing.T) {
-	w := newWorld().task(ListTasks, "t-5a", v1alpha1.TaskStateCompleted, start).advance().restored().at(time.Hour).notFound()
+	w := newWorld().task(wire.ListTasks, "t-5a", v1alpha1.TaskStateCompleted, start).advance().restored().at(time.Hour).notFound()
 	runRows(t, resting("the agent has forgotten the task", w, v1alpha1.PhaseUnknown, v1alpha1.ReasonOutcomeUnknown))
 }
 
 func TestJobWhoseTaskWasLostIsNotSentAgainAfterARestoreWithoutStatus(t *testing.T) {
-	poll, lost := CallKey{GetTask, "t-5a"}, wire.Exchange{Outcome: wire.Absent}
+	poll, lost := CallKey{wire.GetTask, "t-5a"}, wire.Exchange{Outcome: wire.Absent}
 	w := newWorld().deduplicating().bound(v1alpha1.TaskStateWorking).add(poll, lost).at(taskLostAfter).add(poll, lost).advance()
 	runRows(t, resting("the agent had promised to deduplicate", w.restored().at(time.Hour).notFound(),
 		v1alpha1.PhaseUnknown, v1alpha1.ReasonOutcomeUnknown))
 }
 
 func TestRecoveryAfterARestoreOrAChangeOfEndpoint(t *testing.T) {
-	restored := func(edit func(*Journal)) *world {
+	restored := func(edit func(*record.Journal)) *world {
 		w := newWorld().journalledBy("other", 1).at(time.Hour)
-		journal, _ := ReadJournal(w.Delegation)
+		journal, _ := readJournal(w.Delegation)
 		edit(&journal)
 		mustWriteJournal(w.Delegation, journal)
 		return w
 	}
 	isOpenInFirstWrite := func(w *world) func(*testing.T, Step, *v1alpha1.DelegationStatus) {
 		return func(t *testing.T, step Step, _ *v1alpha1.DelegationStatus) {
-			first := Next(w.State).(Update).Status
+			first := Next(w.state()).(Update).Status
 			delivered(metav1.ConditionUnknown)(t, step, &first)
 		}
 	}
-	retried := restored(func(j *Journal) { j.Retry = Retry{Number: 1, Started: start} })
-	adopted := restored(func(j *Journal) {
+	retried := restored(func(j *record.Journal) { j.Retry = record.Retry{Number: 1, Started: start} })
+	adopted := restored(func(j *record.Journal) {
 		j.Resolution = &v1alpha1.ResolutionStatus{Action: v1alpha1.ResolutionAdopt, TaskID: "t-5a", Attempt: 1, Time: *stampTime(start)}
 	})
 	found := func() *world {
-		w := restored(func(j *Journal) { *j = Journal{FoundAt: "endpoint-1"} })
+		w := restored(func(j *record.Journal) { *j = record.Journal{FoundAt: "endpoint-1"} })
 		w.Delegation.CreationTimestamp, w.Delegation.Spec.OnUnknown = metav1.Time{Time: start}, v1alpha1.UnknownResend
-		w.Agent.NamesContexts = true
+		w.Agent.ChoosesContextIDs = true
 		return w
 	}
 	searchesAllTasks := func(t *testing.T, step Step, _ *v1alpha1.DelegationStatus) {
@@ -161,30 +162,30 @@ func TestRecoveryAfterARestoreOrAChangeOfEndpoint(t *testing.T) {
 			t.Error("the response isn't compared with the task's history")
 		}
 	}
-	corrected := newWorld().result(ListTasks, wire.Absent)
+	corrected := newWorld().result(wire.ListTasks, wire.Absent)
 	corrected.Result.Endpoint = "endpoint-2"
-	moved := newWorld().journalled(1).task(SendMessage, "t-5a", v1alpha1.TaskStateWorking, start)
+	moved := newWorld().journalled(1).task(wire.SendMessage, "t-5a", v1alpha1.TaskStateWorking, start)
 	moved.Agent.Endpoint = "endpoint-2"
 	keepsJournal := func(t *testing.T, _ Step, _ *v1alpha1.DelegationStatus) {
-		if j := Next(moved.State).(Update).Journal; j != nil {
+		if j := Next(moved.state()).(Update).Journal; j != nil {
 			t.Errorf("the journal says that the task was found at %s", j.FoundAt)
 		}
 	}
-	canceled := newWorld().bound(v1alpha1.TaskStateWorking).result(CancelTask, wire.Ambiguous)
-	canceled.Calls.Add(CallKey{GetTask, "t-5a"}, &Result{Exchange: wire.Exchange{Outcome: wire.Absent}}, start)
+	canceled := newWorld().bound(v1alpha1.TaskStateWorking).result(wire.CancelTask, wire.Ambiguous)
+	canceled.Calls.Add(CallKey{wire.GetTask, "t-5a"}, &CallResult{Exchange: wire.Exchange{Outcome: wire.Absent}}, start)
 	canceled.Agent.Endpoint, canceled.Delegation.Spec.Cancel = "endpoint-2", true
 	runRows(t,
-		row{name: "a restored retry with an attempt is never shown as undelivered", world: retried, want: Call{Operation: ListTasks}, writes: 2, phase: v1alpha1.PhaseSending,
+		row{name: "a restored retry with an attempt is never shown as undelivered", world: retried, want: Call{Operation: wire.ListTasks}, writes: 2, phase: v1alpha1.PhaseSending,
 			reason: v1alpha1.ReasonRecovering, check: isOpenInFirstWrite(retried)},
-		row{name: "a restored adoption is never shown as undelivered", world: adopted, want: Call{Operation: ListTasks}, writes: 1, phase: v1alpha1.PhaseSending,
+		row{name: "a restored adoption is never shown as undelivered", world: adopted, want: Call{Operation: wire.ListTasks}, writes: 1, phase: v1alpha1.PhaseSending,
 			reason: v1alpha1.ReasonRecovering, check: isOpenInFirstWrite(adopted)},
-		row{name: "a task that was found before a restore is looked up among tasks of any age", world: found(), want: Call{Operation: ListTasks}, writes: 1,
+		row{name: "a task that was found before a restore is looked up among tasks of any age", world: found(), want: Call{Operation: wire.ListTasks}, writes: 1,
 			phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering, check: searchesAllTasks},
-		row{name: "onUnknown Resend doesn't apply to a task that was found before a restore", world: found().result(ListTasks, wire.Absent), want: Wait{}, writes: 1,
+		row{name: "onUnknown Resend doesn't apply to a task that was found before a restore", world: found().result(wire.ListTasks, wire.Absent), want: Wait{}, writes: 1,
 			phase: v1alpha1.PhaseUnknown, reason: v1alpha1.ReasonOutcomeUnknown},
-		row{name: "a message is looked up again when the RemoteAgent names another endpoint", world: corrected, want: Call{Operation: ListTasks}},
+		row{name: "a message is looked up again when the RemoteAgent names another endpoint", world: corrected, want: Call{Operation: wire.ListTasks}},
 		row{name: "the response of an agent that may deduplicate without saying so needs its history", world: newWorld().lookup(v1alpha1.LookupNone),
-			want: Call{Operation: SendMessage}, check: needsHistory},
+			want: Call{Operation: wire.SendMessage}, check: needsHistory},
 		row{name: "the task of a response stays with the endpoint of the attempt", world: moved, want: Wait{}, writes: 1, phase: v1alpha1.PhaseWorking,
 			reason: v1alpha1.ReasonWorking, check: keepsJournal},
 		row{name: "a failed cancellation at another endpoint is written once", world: canceled, want: Wait{}, writes: 1, phase: v1alpha1.PhaseWorking,

@@ -16,6 +16,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
 // retryDue is when the retry of a task begins that has failed at start: after the backoff, rounded up to a second.
@@ -30,14 +31,14 @@ func retryingJob(limit int32) *world {
 
 // sendNext writes the journal of the attempt that is the next step. The attempt has the outcome.
 func (w *world) sendNext(outcome wire.Outcome) *world {
-	call := Next(w.advance().State).(Call)
-	if call.Operation == GetTask {
-		call = Next(w.verified().advance().State).(Call)
+	call := Next(w.advance().state()).(Call)
+	if call.Operation == wire.GetTask {
+		call = Next(w.verified().advance().state()).(Call)
 	}
 	call.Attempt.Started, call.Attempt.Deadline = w.Now, w.Now.Add(call.Timeout)
-	mustWriteJournal(w.Delegation, Journal{Attempt: &call.Attempt, Retry: call.Retry, Resolution: call.Resolution})
+	mustWriteJournal(w.Delegation, record.Journal{Attempt: &call.Attempt, Retry: call.Retry, Resolution: call.Resolution})
 	w.Delegation.Finalizers, w.Delegation.Spec.Attempted = []string{v1alpha1.DeliveryFinalizer}, true
-	w.result(SendMessage, outcome).Result.Attempt = call.Attempt
+	w.result(wire.SendMessage, outcome).Result.Attempt = call.Attempt
 	return w
 }
 
@@ -49,7 +50,7 @@ func (w *world) runTask(id string, state v1alpha1.TaskState) *world {
 
 // requestRetry requests the next retry as a client does.
 func (w *world) requestRetry(changes ...func(*v1alpha1.RetryRequest)) *world {
-	request := NextRetryRequest(w.Delegation)
+	request := record.Read(w.Delegation).NextRetryRequest()
 	for _, change := range changes {
 		change(&request)
 	}
@@ -62,7 +63,7 @@ func withForce(r *v1alpha1.RetryRequest) { r.Force = true }
 
 // beginRetry writes the retry that is the next step into the journal, and leaves the status as it is.
 func (w *world) beginRetry() *world {
-	mustWriteJournal(w.Delegation, Next(w.State).(BeginRetry).Journal)
+	mustWriteJournal(w.Delegation, Next(w.state()).(BeginRetry).Journal)
 	w.Calls = nil
 	return w
 }
@@ -88,7 +89,7 @@ func jobBeforeRetry() *world { return retryingJob(2).runTask("t-5a", v1alpha1.Ta
 
 // jobWithLostTask has failed because the agent denies its task.
 func jobWithLostTask() *world {
-	w := retryingJob(2).runTask("t-5a", v1alpha1.TaskStateWorking).at(time.Minute).result(GetTask, wire.Absent)
+	w := retryingJob(2).runTask("t-5a", v1alpha1.TaskStateWorking).at(time.Minute).result(wire.GetTask, wire.Absent)
 	w.Result.Since = start
 	return w.advance()
 }
@@ -108,7 +109,7 @@ func sendsMessage(id string, attempt int32) func(*testing.T, Step, *v1alpha1.Del
 	}
 }
 
-func beginsRetry(want Retry) func(*testing.T, Step, *v1alpha1.DelegationStatus) {
+func beginsRetry(want record.Retry) func(*testing.T, Step, *v1alpha1.DelegationStatus) {
 	return func(t *testing.T, step Step, _ *v1alpha1.DelegationStatus) {
 		begin, _ := step.(BeginRetry)
 		if begin.Journal.Retry.Started = (time.Time{}); begin.Journal.Retry != want {
@@ -134,22 +135,22 @@ func runRows(t *testing.T, rows ...row) {
 func TestAutomaticRetry(t *testing.T) {
 	const failed, pending, scheduled = v1alpha1.PhaseFailed, v1alpha1.PhasePending, v1alpha1.ReasonRetrying
 	polled := func(state v1alpha1.TaskState) *world {
-		return retryingJob(2).runTask("t-5a", v1alpha1.TaskStateWorking).task(GetTask, "t-5a", state, start)
+		return retryingJob(2).runTask("t-5a", v1alpha1.TaskStateWorking).task(wire.GetTask, "t-5a", state, start)
 	}
 	limit := func(n int32) func(*v1alpha1.DelegationSpec) {
 		return func(s *v1alpha1.DelegationSpec) { s.Retry.Limit = n }
 	}
-	duplicate := jobBeforeRetry().at(retryDue).result(CancelTask, wire.NotSent).about("t-5b")
+	duplicate := jobBeforeRetry().at(retryDue).result(wire.CancelTask, wire.NotSent).about("t-5b")
 	duplicate.Delegation.Status.Delivery.Duplicates = []v1alpha1.DuplicateTask{{TaskID: "t-5b"}}
 	runRows(t,
 		row{name: "the write that sees a failed task makes the job Pending, not Failed", world: polled(v1alpha1.TaskStateFailed), want: Wait{}, writes: 1,
 			phase: pending, reason: scheduled, message: "begins at", check: all(waits(retryDue), isUnfinished, stalled(false), names("retry 1 of 2", "task t-5a"))},
 		row{name: "the retry begins in the journal after the backoff", world: jobBeforeRetry().at(retryDue), want: BeginRetry{}, phase: pending, reason: scheduled, message: "begins at",
-			check: beginsRetry(Retry{Number: 1, EarlierTasks: 1, EarlierAttempts: 1})},
-		row{name: "the retry has a new messageId, and its attempts count on", world: jobBeforeRetry().at(retryDue).advance(), want: Call{Operation: SendMessage},
+			check: beginsRetry(record.Retry{Number: 1, EarlierTasks: 1, EarlierAttempts: 1})},
+		row{name: "the retry has a new messageId, and its attempts count on", world: jobBeforeRetry().at(retryDue).advance(), want: Call{Operation: wire.SendMessage},
 			phase: pending, reason: v1alpha1.ReasonRetrying, check: sendsMessage("m-71-retry-1", 2)},
 		row{name: "the retry looks its messageId up first, since a rebuilt cluster may have sent it",
-			world: jobBeforeRetry().lookup(v1alpha1.LookupBestEffort).at(retryDue).advance(), want: Call{Operation: ListTasks}, phase: pending, reason: v1alpha1.ReasonRetrying,
+			world: jobBeforeRetry().lookup(v1alpha1.LookupBestEffort).at(retryDue).advance(), want: Call{Operation: wire.ListTasks}, phase: pending, reason: v1alpha1.ReasonRetrying,
 			check: looksFor("m-71-retry-1")},
 		row{name: "the job is Failed when the task of its last retry fails",
 			world: retryingJob(1).runTask("t-5a", v1alpha1.TaskStateFailed).at(retryDue).runTask("t-5b", v1alpha1.TaskStateFailed), want: Wait{},
@@ -183,7 +184,7 @@ func TestJobThatFailsTwiceAndCompletes(t *testing.T) {
 	w := retryingJob(2).withSpec(func(s *v1alpha1.DelegationSpec) { s.ContextID = "" }).runTask("t-1", v1alpha1.TaskStateFailed)
 	w.at(time.Minute).runTask("t-2", v1alpha1.TaskStateFailed).at(2*time.Minute).runTask("t-3", v1alpha1.TaskStateCompleted)
 	s := w.Delegation.Status
-	if s.Phase != v1alpha1.PhaseCompleted || s.TaskID != "t-3" || s.Delivery.MessageID != "m-71-retry-2" || s.ContextID != makeContextID("books", "message", "m-71-retry-2") ||
+	if s.Phase != v1alpha1.PhaseCompleted || s.TaskID != "t-3" || s.Delivery.MessageID != "m-71-retry-2" || s.ContextID != record.GenerateContextID("books", "m-71-retry-2") ||
 		s.Delivery.Retry != 2 || s.Attempts != 3 || s.RecoveredBy != "" {
 		t.Errorf("the status is %+v", s)
 	}
@@ -220,7 +221,7 @@ func TestCancelAndDeletionStopRetries(t *testing.T) {
 	const canceled, unsent = v1alpha1.PhaseCanceled, v1alpha1.ReasonCanceled
 	retryWorks := func() *world { return jobBeforeRetry().at(retryDue).runTask("t-5b", v1alpha1.TaskStateWorking) }
 	cancelsRetry := func(t *testing.T, step Step, _ *v1alpha1.DelegationStatus) {
-		if call, _ := step.(Call); call.Operation != CancelTask || call.TaskID != "t-5b" {
+		if call, _ := step.(Call); call.Operation != wire.CancelTask || call.TaskID != "t-5b" {
 			t.Errorf("the next call is %+v, want CancelTask of t-5b", call)
 		}
 	}
@@ -229,16 +230,16 @@ func TestCancelAndDeletionStopRetries(t *testing.T) {
 			phase: canceled, reason: unsent, message: "canceled before", check: stalled(false)},
 		row{name: "a job that is canceled after the journal write of its retry sends nothing", world: jobBeforeRetry().at(retryDue).beginRetry().withCancel(),
 			want: Wait{}, writes: 2, phase: canceled, reason: unsent, message: "canceled before"},
-		row{name: "a job that is canceled during a retry cancels the task of that retry", world: retryWorks().withCancel(), want: Call{Operation: CancelTask},
+		row{name: "a job that is canceled during a retry cancels the task of that retry", world: retryWorks().withCancel(), want: Call{Operation: wire.CancelTask},
 			phase: v1alpha1.PhaseWorking, reason: "Working", check: cancelsRetry},
 		row{name: "a task that fails after a cancel isn't retried", want: Wait{}, writes: 2, phase: canceled, reason: unsent,
-			world: retryingJob(2).runTask("t-5a", v1alpha1.TaskStateWorking).withCancel().task(GetTask, "t-5a", v1alpha1.TaskStateFailed, start),
+			world: retryingJob(2).runTask("t-5a", v1alpha1.TaskStateWorking).withCancel().task(wire.GetTask, "t-5a", v1alpha1.TaskStateFailed, start),
 			check: namesNot("kubectl delegation retry")},
 		row{name: "a job that is deleted between two retries is released", world: jobBeforeRetry().deleted(0).at(retryDue), want: Release{},
 			phase: v1alpha1.PhasePending, reason: v1alpha1.ReasonRetrying, message: "begins at"},
 		row{name: "a job that is deleted after the journal write of its retry is released", world: jobBeforeRetry().at(retryDue).beginRetry().deleted(retryDue),
 			want: Release{}, writes: 1, phase: v1alpha1.PhasePending, reason: v1alpha1.ReasonRetrying},
-		row{name: "a job that is deleted during a retry cancels the task of that retry", world: retryWorks().deleted(retryDue), want: Call{Operation: CancelTask},
+		row{name: "a job that is deleted during a retry cancels the task of that retry", world: retryWorks().deleted(retryDue), want: Call{Operation: wire.CancelTask},
 			phase: v1alpha1.PhaseWorking, reason: "Working", check: cancelsRetry},
 		row{name: "a deleted job ignores a request for a retry", world: failedJob().requestRetry().deleted(0), want: Release{}, phase: v1alpha1.PhaseFailed,
 			reason: "Failed"},
@@ -258,15 +259,15 @@ func TestNotAfterStopsAutomaticRetries(t *testing.T) {
 		row{name: "a retry that didn't reach the agent isn't sent again after notAfter", world: begun().sendNext(wire.NotSent).advance().at(time.Minute), want: Wait{},
 			writes: 1, phase: undelivered, reason: v1alpha1.ReasonEarlierDeliveryUnknown, message: "spec.notAfter"},
 		row{name: "a retry that the agent may have is recovered after notAfter", world: begun().deduplicating().sendNext(wire.Ambiguous).advance().at(time.Minute),
-			want: Call{Operation: SendMessage}, phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering, check: sendsMessage("m-71-retry-1", 3)},
+			want: Call{Operation: wire.SendMessage}, phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering, check: sendsMessage("m-71-retry-1", 3)},
 		row{name: "a requested retry is sent after notAfter", world: failedJob().withNotAfter(time.Minute).at(time.Hour).requestRetry().advance(),
-			want: Call{Operation: SendMessage}, phase: v1alpha1.PhasePending, reason: v1alpha1.ReasonRetrying},
+			want: Call{Operation: wire.SendMessage}, phase: v1alpha1.PhasePending, reason: v1alpha1.ReasonRetrying},
 	)
 }
 
 func TestRequestedRetry(t *testing.T) {
 	retried := func(name string, w *world, id string, attempt int32) row {
-		return row{name: name, world: w.advance(), want: Call{Operation: SendMessage}, phase: v1alpha1.PhasePending, reason: v1alpha1.ReasonRetrying,
+		return row{name: name, world: w.advance(), want: Call{Operation: wire.SendMessage}, phase: v1alpha1.PhasePending, reason: v1alpha1.ReasonRetrying,
 			check: all(sendsMessage(id, attempt), isUnfinished)}
 	}
 	manyAttempts := retryingJob(0).recorded(20, wire.Refused)
@@ -274,7 +275,7 @@ func TestRequestedRetry(t *testing.T) {
 	byAnna := func(r *v1alpha1.RetryRequest) { r.Author = "anna" }
 	runRows(t,
 		row{name: "the journal records the request and its author", world: failedJob().requestRetry(byAnna), want: BeginRetry{}, phase: v1alpha1.PhaseFailed,
-			reason: "Failed", check: beginsRetry(Retry{Number: 1, EarlierTasks: 1, EarlierAttempts: 1, IsRequested: true, Request: 1, Author: "anna"})},
+			reason: "Failed", check: beginsRetry(record.Retry{Number: 1, EarlierTasks: 1, EarlierAttempts: 1, IsRequested: true, Request: 1, Author: "anna"})},
 		retried("a failed task is followed by a new messageId", failedJob().requestRetry(), "m-71-retry-1", 2),
 		retried("a rejected task is followed by a new messageId", retryingJob(0).runTask("t-5a", v1alpha1.TaskStateRejected).requestRetry(), "m-71-retry-1", 2),
 		retried("a lost task is followed by a new messageId with force", jobWithLostTask().requestRetry(withForce), "m-71-retry-1", 2),
@@ -290,7 +291,7 @@ func TestRequestedRetry(t *testing.T) {
 			world: undeliveredJob().requestRetry(withForce).sendNext(wire.Refused).advance()},
 		row{name: "an automatic retry doesn't forget the last request", want: BeginRetry{}, phase: v1alpha1.PhasePending, reason: v1alpha1.ReasonRetrying, message: "begins at",
 			world: undeliveredJob().requestRetry(byAnna, withForce).runTask("t-5a", v1alpha1.TaskStateFailed).at(2 * time.Hour),
-			check: beginsRetry(Retry{Number: 2, EarlierTasks: 1, EarlierAttempts: 2, Request: 1, Author: "anna"})},
+			check: beginsRetry(record.Retry{Number: 2, EarlierTasks: 1, EarlierAttempts: 2, Request: 1, Author: "anna"})},
 		row{name: "the backoff of a retry's attempts starts again", want: Wait{}, phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonAgentUnreachable, message: "NotSentReason",
 			world: manyAttempts.requestRetry().sendNext(wire.NotSent).advance(),
 			check: func(t *testing.T, step Step, _ *v1alpha1.DelegationStatus) {
@@ -305,7 +306,7 @@ func TestRefusedRetryRequest(t *testing.T) {
 	earlierID := func(r *v1alpha1.RetryRequest) { r.MessageID = "m-71" }
 	openCopy := retryingJob(0).deduplicating().sendNext(wire.Ambiguous).advance().at(time.Minute).sendNext(wire.Refused).code(wire.CodeDigestMismatch).advance()
 	edited := failedJob()
-	mustWriteJournal(edited.Delegation, Journal{Retry: Retry{Number: math.MaxInt32, Started: start}})
+	mustWriteJournal(edited.Delegation, record.Journal{Retry: record.Retry{Number: math.MaxInt32, Started: start}})
 	edited.Delegation.Status.Delivery.Retry = math.MaxInt32
 	for _, c := range []struct {
 		name  string
@@ -325,14 +326,14 @@ func TestRefusedRetryRequest(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			d := c.world.Delegation
-			if IsRetryPending(d) || !StaysFinished(d) {
+			if record.IsRetryPending(d) || !record.IsFinished(d) {
 				t.Error("the job counts as unfinished")
 			}
-			u, _ := Next(c.world.State).(Update)
+			u, _ := Next(c.world.state()).(Update)
 			if e := u.Event; e == nil || !e.IsWarning || e.Reason != "RetryRefused" || !strings.Contains(e.Message, c.why) || u.Status.Phase != d.Status.Phase {
 				t.Errorf("the phase becomes %q with the Event %+v, want a RetryRefused with %q", u.Status.Phase, e, c.why)
 			}
-			if step := Next(c.world.advance().State); step != (Wait{}) {
+			if step := Next(c.world.advance().state()); step != (Wait{}) {
 				t.Errorf("the step after the Event is %+v, want a Wait", step)
 			}
 		})
@@ -341,7 +342,7 @@ func TestRefusedRetryRequest(t *testing.T) {
 
 func TestRequestAfterARefusedOneHasTheNextNumber(t *testing.T) {
 	w := jobWithLostTask().requestRetry().advance()
-	if got, want := NextRetryRequest(w.Delegation), (v1alpha1.RetryRequest{Number: 2, MessageID: "m-71"}); got != want {
+	if got, want := record.Read(w.Delegation).NextRetryRequest(), (v1alpha1.RetryRequest{Number: 2, MessageID: "m-71"}); got != want {
 		t.Errorf("the next request is %+v, want %+v", got, want)
 	}
 }
@@ -353,8 +354,8 @@ func TestJobIsUnfinishedWhileItsRetryIsPending(t *testing.T) {
 		"after the journal write, although the request was removed": failedJob().requestRetry().beginRetry().
 			withSpec(func(s *v1alpha1.DelegationSpec) { s.RetryRequest = nil }),
 	} {
-		if d := w.Delegation; d.Status.Phase != v1alpha1.PhaseFailed || !IsRetryPending(d) || StaysFinished(d) || HasNoCallsLeft(d) {
-			t.Errorf("%s: the job is %s; pending %t, over %t, settled %t", name, d.Status.Phase, IsRetryPending(d), StaysFinished(d), HasNoCallsLeft(d))
+		if d := w.Delegation; d.Status.Phase != v1alpha1.PhaseFailed || !record.IsRetryPending(d) || record.IsFinished(d) || record.IsDone(d) {
+			t.Errorf("%s: the job is %s; pending %t, over %t, settled %t", name, d.Status.Phase, record.IsRetryPending(d), record.IsFinished(d), record.IsDone(d))
 		}
 	}
 }
@@ -367,20 +368,20 @@ func TestJournalAheadOfStatus(t *testing.T) {
 		return w
 	}
 	asked := retryingJob(2).runTask("t-5a", v1alpha1.TaskStateInputRequired)
-	asked.task(GetTask, "t-5a", v1alpha1.TaskStateFailed, start).advance().Delegation.Status.Artifacts = []v1alpha1.ArtifactStatus{{Name: "log"}}
+	asked.task(wire.GetTask, "t-5a", v1alpha1.TaskStateFailed, start).advance().Delegation.Status.Artifacts = []v1alpha1.ArtifactStatus{{Name: "log"}}
 	forgetsTask := func(t *testing.T, _ Step, s *v1alpha1.DelegationStatus) {
 		if s.TaskID != "" || s.State != "" || s.Delivery.State != "" || s.Questions != nil || s.Artifacts != nil || s.StartTime != nil || s.Delivery.Retry != 1 {
 			t.Errorf("the status still describes the earlier task: %+v", s)
 		}
 	}
 	resends := func(name string, status v1alpha1.DelegationStatus) row {
-		return calling(name, restored(status).at(time.Minute), SendMessage, sendsMessage("m-71-retry-1", 3))
+		return calling(name, restored(status).at(time.Minute), wire.SendMessage, sendsMessage("m-71-retry-1", 3))
 	}
 	withoutDeduplication := restored(undeliveredJob().Delegation.Status).at(2 * time.Minute)
 	withoutDeduplication.Agent.Deduplicates = false
 	completed := retryingJob(0).runTask("t-5a", v1alpha1.TaskStateCompleted).Delegation.Status
 	runRows(t,
-		row{name: "the status forgets the earlier task, its questions and its results", world: asked.at(retryDue).beginRetry(), want: Call{Operation: SendMessage},
+		row{name: "the status forgets the earlier task, its questions and its results", world: asked.at(retryDue).beginRetry(), want: Call{Operation: wire.SendMessage},
 			writes: 1, phase: v1alpha1.PhasePending, reason: v1alpha1.ReasonRetrying, check: forgetsTask},
 		resends("a job without a status recovers the message of its latest retry", v1alpha1.DelegationStatus{}),
 		resends("a job with the status of its failed task recovers the message of its latest retry", failedJob().Delegation.Status),
@@ -403,14 +404,14 @@ func TestRetryWithALostJournal(t *testing.T) {
 		return withoutJournal(undeliveredJob().requestRetry(withForce).runTask("t-5a", v1alpha1.TaskStateRejected))
 	}
 	runRows(t,
-		calling("the lookup has the messageId that the status shows", withoutJournal(lostResponse()).lookup(v1alpha1.LookupBestEffort), ListTasks,
+		calling("the lookup has the messageId that the status shows", withoutJournal(lostResponse()).lookup(v1alpha1.LookupBestEffort), wire.ListTasks,
 			looksFor("m-71-retry-1")),
-		calling("a journal that is older than the status counts as lost", older.lookup(v1alpha1.LookupBestEffort), ListTasks, looksFor("m-71-retry-1")),
+		calling("a journal that is older than the status counts as lost", older.lookup(v1alpha1.LookupBestEffort), wire.ListTasks, looksFor("m-71-retry-1")),
 		row{name: "a retry may have been sent although the status shows no attempt of it", world: withoutJournal(jobBeforeRetry().at(retryDue).advance()),
 			want: Wait{}, writes: 1, phase: v1alpha1.PhaseUnknown, reason: v1alpha1.ReasonOutcomeUnknown},
 		row{name: "the next retry counts on from the status", want: BeginRetry{}, phase: v1alpha1.PhasePending, reason: v1alpha1.ReasonRetrying, message: "begins at",
 			world: withoutJournal(jobBeforeRetry().at(retryDue).runTask("t-5b", v1alpha1.TaskStateFailed)).at(time.Hour),
-			check: beginsRetry(Retry{Number: 2, EarlierTasks: 2, EarlierAttempts: 2})},
+			check: beginsRetry(record.Retry{Number: 2, EarlierTasks: 2, EarlierAttempts: 2})},
 		row{name: "a request that was carried out isn't carried out again", world: failedAgain(), want: Wait{}, phase: v1alpha1.PhaseRejected, reason: "Rejected"},
 		row{name: "a restore doesn't open that request again", want: Wait{}, writes: 1, phase: v1alpha1.PhaseRejected, reason: "Rejected",
 			world: edited(failedAgain(), func(d *v1alpha1.Delegation) { d.Generation = 1 })},
@@ -436,7 +437,7 @@ func TestRetryAndAnotherDelegationWithItsMessageID(t *testing.T) {
 		inUse("a job that ended without a task doesn't take its messageId back, even with force", withRival(undeliveredJob().requestRetry(withForce), younger())),
 		inUse("a messageId is in use while the retry of its job is pending", withRival(younger(), undeliveredJob().requestRetry(withForce))),
 		inUse("a messageId stays in use if a later retry of its job was refused", withRival(younger(), failedJob().requestRetry().sendNext(wire.Refused).advance())),
-		row{name: "a job that had a task keeps its messageId", world: withRival(failedJob().requestRetry(), younger()).advance(), want: Call{Operation: SendMessage},
+		row{name: "a job that had a task keeps its messageId", world: withRival(failedJob().requestRetry(), younger()).advance(), want: Call{Operation: wire.SendMessage},
 			phase: v1alpha1.PhasePending, reason: v1alpha1.ReasonRetrying},
 	)
 }
@@ -457,7 +458,7 @@ func TestRefinementOfARetriedJob(t *testing.T) {
 		row{name: "a refinement waits for a retry only until its own deadline", world: expiring(refining(undeliveredJob()), time.Hour).at(time.Hour), want: Wait{},
 			writes: 1, phase: v1alpha1.PhaseUndelivered, reason: v1alpha1.ReasonUndelivered, message: "did not accept the message within"},
 		row{name: "a refinement refers to the task of the last retry", world: refining(jobBeforeRetry().at(retryDue).runTask("t-5b", v1alpha1.TaskStateCompleted)),
-			want: Call{Operation: SendMessage}, check: func(t *testing.T, step Step, _ *v1alpha1.DelegationStatus) {
+			want: Call{Operation: wire.SendMessage}, check: func(t *testing.T, step Step, _ *v1alpha1.DelegationStatus) {
 				if call, _ := step.(Call); !slices.Equal(call.Envelope.References, []string{"t-5b"}) {
 					t.Errorf("the refinement refers to %q, want t-5b", call.Envelope.References)
 				}
@@ -475,7 +476,7 @@ func TestSplitMessageID(t *testing.T) {
 		{"no-retry-today", "no-retry-today", 0},
 		{"no-retry-today-retry-1", "no-retry-today", 1},
 	} {
-		if id, n := SplitMessageID(c.sent); id != c.messageID || n != c.earlierTasks {
+		if id, n := record.SplitMessageID(c.sent); id != c.messageID || n != c.earlierTasks {
 			t.Errorf("%s is %s after %d tasks, want %s after %d", c.sent, id, n, c.messageID, c.earlierTasks)
 		}
 	}
@@ -486,7 +487,7 @@ func TestRetryNeedsForceIfADuplicateHasCompleted(t *testing.T) {
 	d.Status.Delivery.Duplicates = []v1alpha1.DuplicateTask{
 		{TaskID: "t-5b", Cancellation: v1alpha1.CancellationRefused, State: v1alpha1.TaskStateCompleted},
 	}
-	if !NeedsForce(d) {
+	if !record.NeedsForce(d) {
 		t.Error("the retry needs no force")
 	}
 }
@@ -502,7 +503,7 @@ func TestRequestsAndResolutionsApplyToOneRetry(t *testing.T) {
 	// decided has a person's Resend, and the first attempt of its retry is Unknown.
 	decided := func(attempt int32) *world {
 		w := newWorld().lookup(v1alpha1.LookupNone).at(timeout)
-		mustWriteJournal(w.Delegation, Journal{Retry: Retry{Number: 1, EarlierTasks: 1, EarlierAttempts: 1, Started: start}})
+		mustWriteJournal(w.Delegation, record.Journal{Retry: record.Retry{Number: 1, EarlierTasks: 1, EarlierAttempts: 1, Started: start}})
 		w.journalledBy("other", 2).advance()
 		w.Delegation.Spec.Resolution = &v1alpha1.Resolution{Action: v1alpha1.ResolutionResend, Attempt: attempt}
 		return w
@@ -512,7 +513,7 @@ func TestRequestsAndResolutionsApplyToOneRetry(t *testing.T) {
 		row{name: "a new request is carried out if the journal was removed", world: requested(2, 3), want: BeginRetry{}, phase: v1alpha1.PhaseUndelivered},
 		row{name: "a resolution without an attempt doesn't apply to the message of a retry", world: decided(0), want: Wait{}, writes: 1,
 			phase: v1alpha1.PhaseUnknown, reason: v1alpha1.ReasonOutcomeUnknown, message: "Decide again"},
-		row{name: "a resolution that names the attempt applies to the message of a retry", world: decided(2), want: Call{Operation: SendMessage}, writes: 1,
+		row{name: "a resolution that names the attempt applies to the message of a retry", world: decided(2), want: Call{Operation: wire.SendMessage}, writes: 1,
 			phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering, message: "sent once more"},
 	)
 }
@@ -523,7 +524,7 @@ func TestNoRetryAfterACompletedDuplicateOrACancel(t *testing.T) {
 		{TaskID: "t-5b", Cancellation: v1alpha1.CancellationRefused, State: v1alpha1.TaskStateCompleted},
 	}
 	canceled := newWorld().bound(v1alpha1.TaskStateWorking).withCancel().polled(taskIn(v1alpha1.TaskStateCanceled)).advance()
-	mustWriteJournal(canceled.Delegation, Journal{Retry: Retry{Number: 1, EarlierTasks: 1, Started: start}})
+	mustWriteJournal(canceled.Delegation, record.Journal{Retry: record.Retry{Number: 1, EarlierTasks: 1, Started: start}})
 	runRows(t,
 		resting("no automatic retry follows if a duplicate has completed", duplicated, v1alpha1.PhaseFailed, v1alpha1.ReasonFailed),
 		resting("a canceled job ignores a retry in its journal", canceled, v1alpha1.PhaseCanceled, v1alpha1.ReasonCanceled, hasTaskID("t-5a")),

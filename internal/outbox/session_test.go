@@ -9,12 +9,14 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
 // jobInSession is a job without a contextId, whose task is in a context that the agent has chosen.
 func jobInSession() *v1alpha1.Delegation {
 	w := newWorld()
-	w.Delegation.Spec.ContextID, w.Agent.HasSessions, w.Agent.NamesContexts = "", true, true
+	w.Delegation.Spec.ContextID, w.Agent.HasSessions, w.Agent.ChoosesContextIDs = "", true, true
 	return w.bound(v1alpha1.TaskStateCompleted).Delegation
 }
 
@@ -26,6 +28,10 @@ func refinementInSession(target *v1alpha1.Delegation, messageID string) *world {
 	return w
 }
 
+func readSession(d *v1alpha1.Delegation, related relatedObjects) string {
+	return record.Read(d).Session(related.summarize().Targets)
+}
+
 func TestConversationHasOneSession(t *testing.T) {
 	job := jobInSession()
 	want := job.Status.Delivery.Session
@@ -35,24 +41,24 @@ func TestConversationHasOneSession(t *testing.T) {
 	rebuilt := &v1alpha1.Delegation{Spec: job.Spec}
 	rebuilt.Namespace, rebuilt.UID = job.Namespace, "uid-2"
 	retried := rebuilt.DeepCopy()
-	mustWriteJournal(retried, Journal{Retry: Retry{Number: 1, EarlierTasks: 1}})
+	mustWriteJournal(retried, record.Journal{Retry: record.Retry{Number: 1, EarlierTasks: 1}})
 
 	// A refinement that a lookup has found has no attempt, and one that was restored has no status.
-	found := refinementInSession(job, "m-2").task(ListTasks, "t-5b", v1alpha1.TaskStateCompleted, start).about(job.Status.TaskID).advance().Delegation
+	found := refinementInSession(job, "m-2").task(wire.ListTasks, "t-5b", v1alpha1.TaskStateCompleted, start).about(job.Status.TaskID).advance().Delegation
 	second := refinementInSession(found, "m-3")
 	restored := second.Delegation.DeepCopy()
-	c, _ := newDecision(second.State)
-	attempt := c.buildSendCall(1, start).Attempt
+	c := newDecision(second.state())
+	attempt := c.buildSendCall().Attempt
 	attempt.Deadline = start
-	mustWriteJournal(restored, Journal{Attempt: &attempt})
+	mustWriteJournal(restored, record.Journal{Attempt: &attempt})
 
 	for name, got := range map[string]string{
-		"the job after a rebuild from Git": Session(rebuilt, Related{}),
-		"a retry":                          Session(retried, Related{}),
-		"a reply":                          Session(continuationOf(job), Related{Job: job}),
-		"a found refinement whose target is deleted":    Session(found, Related{}),
-		"a refinement of a refinement":                  Session(second.Delegation, second.Related),
-		"a restored refinement whose target is deleted": Session(restored, Related{}),
+		"the job after a rebuild from Git": readSession(rebuilt, relatedObjects{}),
+		"a retry":                          readSession(retried, relatedObjects{}),
+		"a reply":                          readSession(continuationOf(job), relatedObjects{Job: job}),
+		"a found refinement whose target is deleted":    readSession(found, relatedObjects{}),
+		"a refinement of a refinement":                  readSession(second.Delegation, second.Related),
+		"a restored refinement whose target is deleted": readSession(restored, relatedObjects{}),
 	} {
 		if got != want {
 			t.Errorf("%s has the session %s; want %s", name, got, want)
@@ -64,7 +70,7 @@ func TestSessionsKeepConversationsAndNamespacesApart(t *testing.T) {
 	session := func(namespace, messageID, contextID string) string {
 		d := &v1alpha1.Delegation{Spec: v1alpha1.DelegationSpec{MessageID: messageID}}
 		d.Namespace, d.Spec.ContextID = namespace, contextID
-		return Session(d, Related{})
+		return readSession(d, relatedObjects{})
 	}
 	books := session("books", "m-1", "c-1")
 	if books != session("books", "m-2", "c-1") {
@@ -76,8 +82,8 @@ func TestSessionsKeepConversationsAndNamespacesApart(t *testing.T) {
 
 	forged := newWorld().bound(v1alpha1.TaskStateWorking).Delegation
 	forged.Namespace, forged.Status.Delivery.Session = "payroll", books
-	editAttempt(forged, func(a *Attempt) { a.Session = books })
-	if Session(forged, Related{}) == books {
+	editAttempt(forged, func(a *record.Attempt) { a.Session = books })
+	if readSession(forged, relatedObjects{}) == books {
 		t.Error("a forged journal or status leads into another namespace's session")
 	}
 }

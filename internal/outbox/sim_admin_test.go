@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
 // This file is what administrators do: they edit the RemoteAgent, stop the managers, and restore or rebuild the cluster.
@@ -16,8 +17,8 @@ import (
 func (s *sim) administer() {
 	if s.chance(20) {
 		problem := pick(s.simDice,
-			&Problem{Reason: v1alpha1.ReasonAgentNotFound, Message: "create it with kubectl apply"},
-			&Problem{Reason: v1alpha1.ReasonWaitingForObjects, Message: "wait", Transient: true})
+			&record.Report{Reason: v1alpha1.ReasonAgentNotFound, Message: "create it with kubectl apply"},
+			&record.Report{Reason: v1alpha1.ReasonWaitingForObjects, Message: "wait", IsTransient: true})
 		at := s.between(time.Millisecond, s.plan.calm)
 		s.after(at, func() { s.editView(func(v *simView) { v.problem = problem }) })
 		s.after(at+s.between(time.Second, 10*time.Minute), func() { s.editView(func(v *simView) { v.problem = nil }) })

@@ -88,8 +88,10 @@ const (
 // contract is the owner's promise as the decision sees it.
 func (p *simAgentPlan) contract(view simView) Agent {
 	a := Agent{
-		Problem: view.problem, Endpoint: "endpoint-" + strconv.Itoa(view.endpoint), Credentials: "secret-" + strconv.Itoa(view.credentials),
-		Lookup: p.lookup, Settle: p.settle, LookupRetention: p.lookupRetention, AttemptTimeout: p.timeout, NamesContexts: p.namesContexts,
+		Problem: view.problem, Profile: wire.Profile{
+			Endpoint: "endpoint-" + strconv.Itoa(view.endpoint), Credentials: "secret-" + strconv.Itoa(view.credentials),
+			Lookup: p.lookup, Settle: p.settle, LookupRetention: p.lookupRetention, AttemptTimeout: p.timeout, ChoosesContextIDs: p.namesContexts,
+		},
 	}
 	if p.promisesDeduplication && !view.promisesNothing {
 		a.Deduplicates, a.Retention = true, p.retention

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
 // The checks of this file compare the cluster with the agents' ledger, which no restore changes. Where the operator can't keep a promise,
@@ -64,8 +65,8 @@ func (s *sim) findCopy(messageID string) *simCopy {
 
 // findNextRetry returns the message of the retry that followed a task; nil if no agent has it.
 func (s *sim) findNextRetry(t *simTask) *simCopy {
-	id, n := SplitMessageID(t.first.id)
-	return s.findCopy(id + retryInfix + strconv.Itoa(int(n)+1))
+	id, n := record.SplitMessageID(t.first.id)
+	return s.findCopy(id + "-retry-" + strconv.Itoa(int(n)+1))
 }
 
 // checkOneTask is P2: the work of a manifest is done once, by all Delegations that were ever made of it, at all endpoints.
@@ -95,7 +96,7 @@ func (s *sim) explainSecondTask(earlier, c *simCopy) simException {
 		return ""
 	case earlier.message.id != c.message.id && f.manifest.MessageID == "":
 		return exceptNewID
-	case a.job != nil && !HasTask(a.job, earlier.task.id):
+	case a.job != nil && !slices.Contains(record.ListTasks(a.job), earlier.task.id):
 		return exceptOtherTask
 	case earlier.agent != c.agent:
 		return exceptOtherEndpoint
@@ -131,7 +132,7 @@ func (s *sim) explainMissed(f *simFacts, c *simCopy) simException {
 	switch {
 	case len(s.agents) > 1:
 		return exceptOtherEndpoint
-	case f.hasFailedLookup, slices.ContainsFunc(s.views, func(v simView) bool { return v.problem != nil && !v.problem.Transient }):
+	case f.hasFailedLookup, slices.ContainsFunc(s.views, func(v simView) bool { return v.problem != nil && !v.problem.IsTransient }):
 		return exceptFailedLookup
 	}
 	return s.explainHidden(f, c)
@@ -158,7 +159,7 @@ func (s *sim) hasUnseenReply(t *simTask) bool {
 
 // checkStopped is P12. It runs when an attempt is written to the journal. A cancel of the job after a reply has read it comes too late.
 func (s *sim) checkStopped(a *simAttempt, d *v1alpha1.Delegation) {
-	if isCanceledOrDeleted(d) || (d.Spec.Continues != nil && (a.job == nil || isCanceledOrDeleted(a.job))) {
+	if record.Read(d).IsStopped() || (d.Spec.Continues != nil && (a.job == nil || record.Read(a.job).IsStopped())) {
 		s.violate(promiseStopped, "attempt %d of %s begins after a cancel or a deletion", a.Number, d.Name)
 	}
 }
@@ -257,4 +258,9 @@ func (s *sim) checkOrphan(w *simWrite, d *v1alpha1.Delegation) {
 	if !slices.Contains(s.facts[w.id].canceled, t.id) && s.elapsed-w.by.started < deletionTimeout-time.Second {
 		s.violate(promiseDeadline, "%s releases %s without a request to cancel, %s after its start", w.by.name, d.Name, s.elapsed-w.by.started)
 	}
+}
+
+// wasAttempted reports whether a Delegation has one of the fields that are written together with the first attempt.
+func wasAttempted(d *v1alpha1.Delegation) bool {
+	return d.Spec.Attempted || slices.Contains(d.Finalizers, v1alpha1.DeliveryFinalizer) || d.Status.Attempts > 0
 }

@@ -15,6 +15,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
 // The promises that the simulation checks. Those with a number are the main ones. The others are what they depend on.
@@ -96,7 +97,7 @@ func (s *sim) checkPace(r *simReplica, id int, step Step) {
 const simCallsPerMinute = 300
 
 // checkCall watches over the pace of calls, and over P6: none for a finished Delegation.
-func (s *sim) checkCall(r *simReplica, id int, decidedOn *v1alpha1.Delegation, call Operation) {
+func (s *sim) checkCall(r *simReplica, id int, decidedOn *v1alpha1.Delegation, call wire.Operation) {
 	f := s.facts[id]
 	f.calls++
 	if minute := s.elapsed / time.Minute; f.paced != minute {
@@ -115,7 +116,7 @@ func (s *sim) checkCall(r *simReplica, id int, decidedOn *v1alpha1.Delegation, c
 
 // checkCaller checks that a reply never cancels the task, and asks about it only until the agent has accepted the reply.
 func (s *sim) checkCaller(d *v1alpha1.Delegation, c Call) {
-	if d.Spec.Continues != nil && (c.Operation == CancelTask || d.Status.Delivery.State == v1alpha1.DeliveryAccepted) {
+	if d.Spec.Continues != nil && (c.Operation == wire.CancelTask || d.Status.Delivery.State == v1alpha1.DeliveryAccepted) {
 		s.violate(promiseOnePoller, "reply %s calls %s; it is %s", d.Name, c.Operation, tellStatus(d))
 	}
 }
@@ -126,7 +127,7 @@ func (s *sim) checkSend(a *simAttempt) {
 	if s.telling {
 		s.tell(a.r.name, d.Name, "sends %s, attempt %d", a.message.id, a.Number)
 	}
-	s.checkCall(a.r, a.id, a.decidedOn, SendMessage)
+	s.checkCall(a.r, a.id, a.decidedOn, wire.SendMessage)
 	if !s.server.holdsAttempt(a.id, a.journal) {
 		s.violate(promiseFence, "attempt %d of %s is sent and isn't in the journal", a.Number, d.Name)
 	}
@@ -194,7 +195,7 @@ func (s *sim) findRetry(id int, number int32) simRetry {
 // checkNewID checks in the agent's ledger that the task before a retry has ended, and that the job has no more tasks than it may.
 func (s *sim) checkNewID(a *simAttempt, d *v1alpha1.Delegation) {
 	f := s.facts[a.id]
-	previous, n := SplitMessageID(a.message.id)
+	previous, n := record.SplitMessageID(a.message.id)
 	if n == 0 {
 		return
 	}
@@ -217,9 +218,9 @@ func (s *sim) checkNewID(a *simAttempt, d *v1alpha1.Delegation) {
 }
 
 // checkRetry runs when a retry is written to the journal. A finished job needs a request, and any other needs a failed task and spec.retry.
-func (s *sim) checkRetry(id int, old *v1alpha1.Delegation, retry Retry) {
+func (s *sim) checkRetry(id int, old *v1alpha1.Delegation, retry record.Retry) {
 	f, request := s.facts[id], old.Spec.RetryRequest
-	_, earlierTasks := SplitMessageID(old.Status.Delivery.MessageID)
+	_, earlierTasks := record.SplitMessageID(old.Status.Delivery.MessageID)
 	switch t := s.taskOf(old); {
 	case !old.Status.Phase.Finished() && t != nil && s.findNextRetry(t) != nil:
 		// The job follows a retry from before a restore.
@@ -246,7 +247,7 @@ func (s *sim) checkRetry(id int, old *v1alpha1.Delegation, retry Retry) {
 // findLatestID returns the messageId that a request for a retry has to name. An id that was never sent follows the UID in a restore.
 func (s *sim) findLatestID(d *v1alpha1.Delegation) string {
 	if d.Spec.MessageID == "" && d.Status.TaskID == "" && s.facts[s.idOf(d.UID)].isRestored {
-		return SentMessageID(d)
+		return record.Read(d).SentMessageID()
 	}
 	return d.Status.Delivery.MessageID
 }
@@ -299,7 +300,7 @@ func (s *sim) checkContextIsFree(c *simCopy) {
 			continue
 		}
 		owner := s.server.now(t.first.object)
-		isFollowed := owner != nil && !StaysFinished(owner) && owner.Status.TaskID == t.id
+		isFollowed := owner != nil && !record.IsFinished(owner) && owner.Status.TaskID == t.id
 		// The attempt of an abandoned or deleted message may arrive at any time.
 		wasThere := t.states[0].at < m.sentBy.First.Sub(start)-time.Minute
 		if isFollowed || (isListed && wasThere) {
@@ -511,7 +512,7 @@ func (s *sim) checkFinalizer(w *simWrite, d *v1alpha1.Delegation) {
 	if release.Event != nil {
 		return
 	}
-	sent := SentMessageID(d)
+	sent := record.Read(d).SentMessageID()
 	if d.Status.TaskID == "" && d.Status.Phase != v1alpha1.PhaseCompleted && (f.findAccepted(sent) != nil || f.isOpen(sent, nil)) && !s.plan.agent.liar {
 		s.violate(promiseFinalizer, "%s is released as %s %s without an Event, and its message may have been accepted", d.Name, d.Status.Phase, d.Status.Reason())
 	}
@@ -609,7 +610,7 @@ func (s *sim) resting() []simResting {
 
 // left is how long the delivery of a message is tried still.
 func (s *sim) left(d *v1alpha1.Delegation) time.Duration {
-	return DeliveryStart(d).Add(d.Spec.DeliveryDeadline.Duration).Sub(s.time())
+	return record.Read(d).DeliveryStart().Add(d.Spec.DeliveryDeadline.Duration).Sub(s.time())
 }
 
 // unexplained says what is wrong with the state that a Delegation is in at the end; "" if nothing is.
@@ -621,7 +622,7 @@ func (s *sim) unexplained(id int, d *v1alpha1.Delegation) string {
 		return "its deletion doesn't end"
 	case d.Status.Phase.Finished():
 		return s.unexplainedEnd(id, d)
-	case view.problem != nil && (reason == view.problem.Reason || view.problem.Transient):
+	case view.problem != nil && (reason == view.problem.Reason || view.problem.IsTransient):
 		return ""
 	}
 	if d.Status.Phase == v1alpha1.PhaseUnknown {
@@ -647,7 +648,7 @@ func (s *sim) unexplainedEnd(id int, d *v1alpha1.Delegation) string {
 	switch {
 	case slices.ContainsFunc(d.Status.Delivery.Duplicates, func(t v1alpha1.DuplicateTask) bool { return t.Cancellation == "" }):
 		return "a duplicate task isn't canceled"
-	case IsRetryPending(d):
+	case record.IsRetryPending(d):
 		return "a request for a retry isn't carried out"
 	case d.Status.State == v1alpha1.TaskStateFailed && s.isRetryOwed(id, d):
 		return "spec.retry allows a further task"
@@ -657,7 +658,7 @@ func (s *sim) unexplainedEnd(id int, d *v1alpha1.Delegation) string {
 
 // isRetryOwed reports whether spec.retry has allowed a further task at all times.
 func (s *sim) isRetryOwed(id int, d *v1alpha1.Delegation) bool {
-	_, earlierTasks := SplitMessageID(d.Status.Delivery.MessageID)
+	_, earlierTasks := record.SplitMessageID(d.Status.Delivery.MessageID)
 	return !slices.ContainsFunc(s.server.objects[id].versions, func(v simVersion) bool {
 		if v.d == nil {
 			return false
@@ -712,13 +713,13 @@ func (s *sim) attemptedAfter(id int, n int32) bool {
 
 func (s *sim) unexplainedSending(id int, d *v1alpha1.Delegation) string {
 	p := &s.plan.agent
-	journal, _ := ReadJournal(d)
+	journal, _ := readJournal(d)
 	a := journal.Attempt
 	switch reason := d.Status.Reason(); {
 	case reason == v1alpha1.ReasonInputChanged && a == nil:
 		// Without its journal a reply doesn't know its task once the Delegation that it continues is gone.
 		return ""
-	case reason == v1alpha1.ReasonInputChanged && s.body(id, Address(d, Related{}, p.namesContexts)).Digest != a.Body:
+	case reason == v1alpha1.ReasonInputChanged && s.body(id, address(d, relatedObjects{}, p.namesContexts)).Digest != a.Body:
 		return ""
 	case s.lacksInput(id, d), reason == v1alpha1.ReasonJournalInvalid && s.hasLostTask(d):
 		return ""
@@ -783,11 +784,11 @@ func (s *sim) unexplainedPending(id int, d *v1alpha1.Delegation) string {
 	case isReadyMessage(d, textContextTaken):
 		var others []*v1alpha1.Delegation
 		for other := range s.server.objects {
-			if o := s.server.now(other); o != nil && slices.Contains(ListContextKeys(o), wire.NormalizeContextID(d.Status.ContextID)) {
+			if o := s.server.now(other); o != nil && slices.Contains(ListContextKeys(record.Summarize(o)), wire.NormalizeContextID(d.Status.ContextID)) {
 				others = append(others, o)
 			}
 		}
-		so = FindContextBlocker(d, Envelope{MessageID: d.Status.Delivery.MessageID, ContextID: d.Status.ContextID}, others) != nil
+		so = FindContextBlocker(record.Read(d), record.Envelope{MessageID: d.Status.Delivery.MessageID, ContextID: d.Status.ContextID}, summarize(others...)) != nil
 	case isReadyMessage(d, textContextBusy):
 		so = slices.ContainsFunc(s.agents[s.view().endpoint].tasks, func(t *simTask) bool { return t.context == d.Status.ContextID && t.isOpen() })
 	case isReadyMessage(d, textTaskNotShown):
@@ -796,10 +797,10 @@ func (s *sim) unexplainedPending(id int, d *v1alpha1.Delegation) string {
 	case isReadyMessage(d, textNotFinished):
 		for _, ref := range d.Spec.Refines {
 			target := s.byName(ref.Name)
-			so = so || (target != nil && !StaysFinished(target))
+			so = so || (target != nil && !record.IsFinished(target))
 		}
 	case reason == v1alpha1.ReasonDependencyFailed:
-		hasFailed := func(target *v1alpha1.Delegation) bool { return target != nil && CanRetry(target) }
+		hasFailed := func(target *v1alpha1.Delegation) bool { return target != nil && record.CanRetry(target) }
 		so = slices.ContainsFunc(d.Spec.Refines, func(ref v1alpha1.DelegationReference) bool { return hasFailed(s.byName(ref.Name)) })
 	default:
 		return s.unexplainedReply(d)
@@ -812,34 +813,34 @@ func (s *sim) unexplainedPending(id int, d *v1alpha1.Delegation) string {
 
 // lacksInput reports whether a Delegation says why its input can't be read, and that is so.
 func (s *sim) lacksInput(id int, d *v1alpha1.Delegation) bool {
-	p := s.body(id, Envelope{}).Problem
+	p := s.body(id, record.Envelope{}).Problem
 	return p != nil && (p.Reason == d.Status.Reason() || (p.Phase.Finished() && d.Status.Phase == v1alpha1.PhaseSending))
 }
 
 // hasLostTask reports whether the job of an attempted reply has lost the reply's task in a restore.
 func (s *sim) hasLostTask(d *v1alpha1.Delegation) bool {
-	journal, _ := ReadJournal(d)
+	journal, _ := readJournal(d)
 	job := s.jobOf(d)
 	if d.Spec.Continues != nil && journal.Attempt == nil {
 		return job == nil || job.Status.TaskID == "" // without its journal, a reply knows its task only from the job
 	}
-	return job != nil && journal.Attempt != nil && s.facts[s.idOf(job.UID)].isRestored && !HasTask(job, journal.Attempt.Task)
+	return job != nil && journal.Attempt != nil && s.facts[s.idOf(job.UID)].isRestored && !slices.Contains(record.ListTasks(job), journal.Attempt.Task)
 }
 
 // isWithdrawn reports whether a person has canceled or deleted a Delegation, or the job that it replies to.
 func (s *sim) isWithdrawn(d *v1alpha1.Delegation) bool {
 	job := s.jobOf(d)
-	return isCanceledOrDeleted(d) || (d.Spec.Continues != nil && (job == nil || isCanceledOrDeleted(job)))
+	return record.Read(d).IsStopped() || (d.Spec.Continues != nil && (job == nil || record.Read(job).IsStopped()))
 }
 
 // unexplainedReply checks why a reply waits for its question.
 func (s *sim) unexplainedReply(d *v1alpha1.Delegation) string {
 	job := s.jobOf(d)
-	if job == nil || StaysFinished(job) {
+	if job == nil || record.IsFinished(job) {
 		return "it waits for nothing"
 	}
 	isUnfinished := func(other *v1alpha1.Delegation) bool {
-		return other != nil && other != d && other.Spec.Continues != nil && !StaysFinished(other)
+		return other != nil && other != d && other.Spec.Continues != nil && !record.IsFinished(other)
 	}
 	so := false
 	switch {

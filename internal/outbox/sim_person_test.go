@@ -12,6 +12,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
 // stage sets a schedule up: the Delegations, and what people do to them and to the agent.
@@ -117,7 +118,7 @@ func (s *sim) converse() {
 // shareContext creates up to three jobs in one context. It is a name of their own, or the id that is generated for the first job.
 func (s *sim) shareContext() {
 	s.plan.readers = pick(s.simDice, 0, 90)
-	context := pick(s.simDice, "c-shared", "c-shared", makeContextID("books", "message", "m-a"))
+	context := pick(s.simDice, "c-shared", "c-shared", record.GenerateContextID("books", "m-a"))
 	for i, name := range []string{"a", "c", "d"}[:2+s.IntN(2)] {
 		create := func() {
 			s.extend()
@@ -198,7 +199,7 @@ func (s *sim) requestRetry(id int) {
 	}
 	f.requests++
 	s.extend()
-	request, isBlind := NextRetryRequest(read), s.chance(30)
+	request, isBlind := record.Read(read).NextRetryRequest(), s.chance(30)
 	request.Force = s.chance(40)
 	delay := s.apiLatency()
 	if isBlind {

@@ -17,6 +17,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
 const (
@@ -75,7 +76,7 @@ type simDesk struct {
 // forgetEarlierRetry drops the results of calls if a further retry has begun.
 func (r *simReplica) forgetEarlierRetry(id int, d *v1alpha1.Delegation) {
 	desk := r.desk(id)
-	if journal, _ := ReadJournal(d); journal.Retry.Number != desk.retry {
+	if journal, _ := readJournal(d); journal.Retry.Number != desk.retry {
 		desk.calls, desk.retry = nil, journal.Retry.Number
 	}
 }
@@ -234,15 +235,15 @@ func (r *simReplica) rest(id int, w Wait) {
 }
 
 // findResponse returns the outcome of the attempt if it isn't written yet.
-func (d *simDesk) findResponse() *Result {
-	if r := d.calls[CallKey{Operation: SendMessage}]; r != nil && d.isSending && r.Code != wire.CodeJournalWriteFailed {
+func (d *simDesk) findResponse() *CallResult {
+	if r := d.calls[CallKey{Operation: wire.SendMessage}]; r != nil && d.isSending && r.Code != wire.CodeJournalWriteFailed {
 		return r
 	}
 	return nil
 }
 
 // keepResponse keeps a response that couldn't be stored for a later pass. That of a job may exceed the budget.
-func (r *simReplica) keepResponse(id int, response *Result) Wait {
+func (r *simReplica) keepResponse(id int, response *CallResult) Wait {
 	s, desk := r.s, r.desk(id)
 	if d := s.server.objects[id].last(); d.Spec.Continues == nil && (d.DeletionTimestamp != nil || (response.Task != nil && s.chance(30))) {
 		response.DropContent(false)
@@ -280,7 +281,7 @@ func (r *simReplica) act(sc *simScope, n int) {
 		return
 	}
 	state := State{
-		Now: s.time(), Self: r.name, Delegation: sc.d, Agent: sc.agent, Related: sc.related, Body: sc.body, Calls: desk.calls, LastTaskUpdate: desk.poll.lastNews,
+		Now: s.time(), Self: r.name, Delegation: sc.d, Agent: sc.agent, Related: sc.related.summarize(), Body: sc.body, Calls: desk.calls, LastTaskUpdate: desk.poll.lastNews,
 		Started: start.Add(r.started), DeletionSeen: desk.deletionSeen,
 	}
 	if status := &sc.d.Status; status.TaskID != "" && !status.State.Terminal() && !status.Phase.Finished() {
@@ -297,7 +298,7 @@ func (r *simReplica) act(sc *simScope, n int) {
 		state.Body = Body{IsMissing: true}
 	}
 	step := s.decide(state)
-	if c, ok := step.(Call); ok && c.Operation == SendMessage && !sc.isBuilt {
+	if c, ok := step.(Call); ok && c.Operation == wire.SendMessage && !sc.isBuilt {
 		step = BuildMessage{}
 	}
 	if _, ok := step.(BuildMessage); ok && !sc.isBuilt {
@@ -397,16 +398,16 @@ func (r *simReplica) updated(sc *simScope, d *v1alpha1.Delegation, u Update, n i
 	old, desk := sc.d, r.desk(sc.id)
 	sc.d = d
 	if u.WritesOutcome {
-		delete(desk.calls, CallKey{Operation: SendMessage})
+		delete(desk.calls, CallKey{Operation: wire.SendMessage})
 		desk.isSending = false
 	}
 	if d.Status.State != old.Status.State || d.Status.StateMessage != old.Status.StateMessage {
 		desk.poll.lastNews = r.s.time()
 	}
-	if job := sc.related.Job; job != nil && job.Status.TaskID != "" && !hasTaskEnded(job) && (u.WritesOutcome || d.Status.Phase.Finished()) {
+	if job := sc.related.Job; job != nil && job.Status.TaskID != "" && !record.Summarize(job).HasTaskEnded() && (u.WritesOutcome || d.Status.Phase.Finished()) {
 		r.hint(r.s.idOf(job.UID))
 	}
-	if d.Status.Delivery.Retry != old.Status.Delivery.Retry || d.Status.TaskID != old.Status.TaskID || HasNoCallsLeft(old) {
+	if d.Status.Delivery.Retry != old.Status.Delivery.Retry || d.Status.TaskID != old.Status.TaskID || record.IsDone(old) {
 		r.reload(sc.id, n+1)
 		return
 	}
@@ -469,7 +470,7 @@ type simScope struct {
 	d        *v1alpha1.Delegation
 	agent    Agent
 	endpoint int
-	related  Related
+	related  relatedObjects
 	// body is the message as it would be sent now. The decision gets it when it has asked for it.
 	body    Body
 	isBuilt bool
@@ -479,7 +480,7 @@ type simScope struct {
 
 // simView is the RemoteAgent from a time on.
 type simView struct {
-	problem     *Problem
+	problem     *record.Report
 	endpoint    int
 	credentials int
 	// promisesNothing leaves deduplication and an authoritative lookup out of the contract.
@@ -493,7 +494,7 @@ func (r *simReplica) open(id int, d *v1alpha1.Delegation) *simScope {
 	if desk := r.desk(id); d.DeletionTimestamp != nil && desk.deletionSeen.IsZero() {
 		desk.deletionSeen = r.s.time()
 	}
-	if HasNoCallsLeft(d) {
+	if record.IsDone(d) {
 		return sc
 	}
 	view := r.s.views[r.view]
@@ -502,19 +503,19 @@ func (r *simReplica) open(id int, d *v1alpha1.Delegation) *simScope {
 		return nil
 	}
 	if d.Status.TaskID == "" {
-		sc.body = r.s.body(id, Address(d, sc.related, sc.agent.NamesContexts))
+		sc.body = r.s.body(id, address(d, sc.related, sc.agent.ChoosesContextIDs))
 	}
 	return sc
 }
 
 // body is the message as it would be sent now. Its second part, if it has one, comes from a ConfigMap.
-func (s *sim) body(id int, to Envelope) Body {
+func (s *sim) body(id int, to record.Envelope) Body {
 	d := s.server.objects[id].last()
 	content := wire.Content{Message: *d.Spec.Message.Parts[0].Text}
 	switch version := s.facts[id].source; {
 	case len(d.Spec.Message.Parts) == 1:
 	case version == 0:
-		return Body{Problem: &Problem{Reason: v1alpha1.ReasonObjectNotFound, Message: "create it with kubectl apply"}, Content: content}
+		return Body{Problem: &record.Report{Reason: v1alpha1.ReasonObjectNotFound, Message: "create it with kubectl apply"}, Content: content}
 	default:
 		content.Inputs = "v" + strconv.Itoa(version)
 	}
@@ -556,11 +557,11 @@ func (r *simReplica) relate(sc *simScope) bool {
 		sc.related.Refined = append(sc.related.Refined, find(ref.Name))
 	}
 	for id := range r.s.server.objects {
-		if other := r.read(id); other != nil && id != sc.id && MessageID(other) == MessageID(d) {
+		if other := r.read(id); other != nil && id != sc.id && record.MessageID(other) == record.MessageID(d) {
 			sc.related.SameMessage = append(sc.related.SameMessage, other)
 		}
 	}
-	if to := Address(d, sc.related, sc.agent.NamesContexts); d.Spec.Continues == nil && to.ContextID != "" {
+	if to := address(d, sc.related, sc.agent.ChoosesContextIDs); d.Spec.Continues == nil && to.ContextID != "" {
 		sc.related.InContext = r.listInContext(d, to.ContextID)
 	}
 	return isFresh
@@ -570,12 +571,12 @@ func (r *simReplica) relate(sc *simScope) bool {
 func (r *simReplica) listInContext(d *v1alpha1.Delegation, keys ...string) []*v1alpha1.Delegation {
 	var out []*v1alpha1.Delegation
 	for id := range r.s.server.objects {
-		if other := r.read(id); other != nil && other.UID != d.UID && other.Spec.Continues == nil && !HasNoCallsLeft(other) {
-			own := ListContextKeys(d)
+		if other := r.read(id); other != nil && other.UID != d.UID && other.Spec.Continues == nil && !record.IsDone(other) {
+			own := ListContextKeys(record.Summarize(d))
 			for _, key := range keys {
 				own = append(own, wire.NormalizeContextID(key))
 			}
-			if slices.ContainsFunc(ListContextKeys(other), func(key string) bool { return slices.Contains(own, key) }) {
+			if slices.ContainsFunc(ListContextKeys(record.Summarize(other)), func(key string) bool { return slices.Contains(own, key) }) {
 				out = append(out, other)
 			}
 		}
@@ -588,7 +589,7 @@ func findReplier(job *v1alpha1.Delegation, find func(name string) *v1alpha1.Dele
 	if job == nil {
 		return nil
 	}
-	if claim := FindClaim(job); claim != nil && claim.Time == nil {
+	if claim := record.Summarize(job).LatestClaim(); claim != nil && claim.Time == nil {
 		if replier := find(claim.Name); replier != nil && replier.UID == claim.UID {
 			return replier
 		}
@@ -600,7 +601,7 @@ func findReplier(job *v1alpha1.Delegation, find func(name string) *v1alpha1.Dele
 func (r *simReplica) listReplies(job string) []int {
 	var out []int
 	for id := range r.s.server.objects {
-		if d := r.read(id); d != nil && d.Spec.Continues != nil && d.Spec.Continues.Name == job && !HasNoCallsLeft(d) {
+		if d := r.read(id); d != nil && d.Spec.Continues != nil && d.Spec.Continues.Name == job && !record.IsDone(d) {
 			out = append(out, id)
 		}
 	}
@@ -619,14 +620,14 @@ func (r *simReplica) conversation(id, rev int) []int {
 		}
 	}
 	for _, version := range []*v1alpha1.Delegation{o.asOf(rev - 1), o.asOf(rev)} {
-		if version != nil && version.Spec.Continues == nil && !HasNoCallsLeft(version) {
-			for _, next := range ListNextInContext(version, r.listInContext(version)) {
+		if version != nil && version.Spec.Continues == nil && !record.IsDone(version) {
+			for _, next := range ListNextInContext(record.Summarize(version), summarize(r.listInContext(version)...)) {
 				out = append(out, r.s.idOf(next.UID))
 			}
 		}
 	}
 	continues := o.last().Spec.Continues
-	if old, now := o.asOf(rev-1), r.read(id); continues == nil || (now != nil && IsWaiting(now) && (old == nil || IsWaiting(old))) {
+	if old, now := o.asOf(rev-1), r.read(id); continues == nil || (now != nil && record.Read(now).IsWaiting() && (old == nil || record.Read(old).IsWaiting())) {
 		return out
 	}
 	return append(out, r.listReplies(continues.Name)...)
@@ -651,7 +652,7 @@ func (r *simReplica) call(sc *simScope, c Call, n int) {
 		return
 	}
 	started := s.time()
-	done := func(result *Result) {
+	done := func(result *CallResult) {
 		if result == nil { // nothing was journalled: another process wrote the object
 			r.rest(sc.id, Wait{Until: s.time().Add(simStaleRetry)})
 			return
@@ -665,7 +666,7 @@ func (r *simReplica) call(sc *simScope, c Call, n int) {
 		if s.telling {
 			s.tell(r.name, sc.d.Name, "learns %s", tellResult(result))
 		}
-		if c.Operation == GetTask {
+		if c.Operation == wire.GetTask {
 			r.planPoll(sc, result)
 		}
 		if sc.related.Replier == nil || sc.d.Spec.Continues != nil {
@@ -678,7 +679,7 @@ func (r *simReplica) call(sc *simScope, c Call, n int) {
 			r.act(sc, n+1)
 		}))
 	}
-	if c.Operation == SendMessage {
+	if c.Operation == wire.SendMessage {
 		if s.elapsed-sc.read > simMaxAge {
 			r.reload(sc.id, n+1)
 			return
@@ -697,23 +698,23 @@ func (r *simReplica) call(sc *simScope, c Call, n int) {
 	agent := s.agents[sc.endpoint]
 	s.exchange(r, func() wire.Exchange {
 		switch c.Operation {
-		case ListTasks:
+		case wire.ListTasks:
 			return agent.find(c.Query)
-		case ListContext:
+		case wire.ListContext:
 			return agent.findOpen(c.Query)
-		case SearchTask:
+		case wire.SearchTask:
 			return agent.search(c.TaskID, c.Query)
-		case CancelTask:
+		case wire.CancelTask:
 			s.noteCancel(sc.id, c.TaskID)
 			return agent.cancel(c.TaskID)
 		default:
 			return agent.get(c.TaskID)
 		}
 	}, func(ex wire.Exchange) {
-		if isLookup := c.Operation == ListTasks || c.Operation == SearchTask; isLookup && ex.Outcome != wire.Accepted && ex.Outcome != wire.Absent {
+		if isLookup := c.Operation == wire.ListTasks || c.Operation == wire.SearchTask; isLookup && ex.Outcome != wire.Accepted && ex.Outcome != wire.Absent {
 			s.facts[sc.id].hasFailedLookup = true
 		}
-		done(&Result{Exchange: ex})
+		done(&CallResult{Exchange: ex})
 	})
 }
 
@@ -725,7 +726,7 @@ func (r *simReplica) canEnterContext(sc *simScope, c Call) bool {
 		}
 	}
 	r.desk(sc.id).entered = c.Envelope.ContextID
-	return FindContextBlocker(sc.d, c.Envelope, r.listInContext(sc.d, c.Envelope.ContextID)) == nil
+	return FindContextBlocker(record.Read(sc.d), c.Envelope, summarize(r.listInContext(sc.d, c.Envelope.ContextID)...)) == nil
 }
 
 // refreshJob reads the job of a reply from the API server. If the job has changed, the replica decides again instead of sending.
@@ -751,9 +752,9 @@ type simAttempt struct {
 	r    *simReplica
 	life int
 	id   int
-	Attempt
+	record.Attempt
 	// retry is the one that the attempt belongs to, and decidedOn is the Delegation as the decision saw it.
-	retry     Retry
+	retry     record.Retry
 	decidedOn *v1alpha1.Delegation
 	// job is the job of a reply, as the API server had it when the attempt was about to be written.
 	job *v1alpha1.Delegation
@@ -770,7 +771,7 @@ type simAttempt struct {
 	left bool
 	// result is the id of the artifact in its response; empty if there is none.
 	result string
-	done   func(*Result)
+	done   func(*CallResult)
 }
 
 type simAttemptState int
@@ -792,7 +793,7 @@ func (a *simAttempt) open() bool {
 }
 
 // send writes the journal, and then sends what it permits.
-func (r *simReplica) send(sc *simScope, c Call, done func(*Result)) {
+func (r *simReplica) send(sc *simScope, c Call, done func(*CallResult)) {
 	s := r.s
 	a := &simAttempt{
 		r: r, life: r.life, id: sc.id, retry: c.Retry, decidedOn: sc.d, promised: sc.agent.Deduplicates, endpoint: sc.endpoint, done: done,
@@ -809,11 +810,11 @@ func (r *simReplica) send(sc *simScope, c Call, done func(*Result)) {
 	attempt.Deadline = attempt.Started.Add(c.Timeout)
 	a.Attempt = attempt
 	r.desk(sc.id).isSending, r.desk(sc.id).sentBody = true, sc.body
-	d.Spec.MessageID, d.Spec.Attempted = MessageID(d), true
+	d.Spec.MessageID, d.Spec.Attempted = record.MessageID(d), true
 	if len(d.Finalizers) == 0 {
 		d.Finalizers = []string{v1alpha1.DeliveryFinalizer}
 	}
-	mustWriteJournal(d, Journal{Attempt: &attempt, Retry: c.Retry, Resolution: c.Resolution})
+	mustWriteJournal(d, record.Journal{Attempt: &attempt, Retry: c.Retry, Resolution: c.Resolution})
 	a.journal = d.Annotations[v1alpha1.AttemptAnnotation]
 	s.facts[a.id].attempts = append(s.facts[a.id].attempts, a)
 	s.hooks.tamper(a)
@@ -837,12 +838,12 @@ func (r *simReplica) reportHeldResponse(sc *simScope, a *simAttempt) {
 	if a.done == nil {
 		return
 	}
-	u, hasNews := DescribeSlowResponse(State{Now: r.s.time(), Self: a.Holder, Delegation: sc.d, Agent: sc.agent, Related: sc.related})
+	u, hasNews := DescribeSlowResponse(State{Now: r.s.time(), Self: a.Holder, Delegation: sc.d, Agent: sc.agent, Related: sc.related.summarize()})
 	if !hasNews {
 		return
 	}
 	done, resume := a.done, func() {}
-	a.done = func(result *Result) { resume = func() { done(result) } }
+	a.done = func(result *CallResult) { resume = func() { done(result) } }
 	w := &simWrite{verb: verbRecord, id: sc.id, by: r, step: u, d: copyWithUpdate(sc.d, u), content: sc.body.Content}
 	r.s.server.request(w, func(d *v1alpha1.Delegation, err error) {
 		if err == nil {
@@ -860,7 +861,7 @@ func (r *simReplica) reportHeldResponse(sc *simScope, a *simAttempt) {
 func (r *simReplica) journalled(a *simAttempt, written *v1alpha1.Delegation, err error) {
 	if err == nil {
 		r.ownWrite(a.id, written)
-		_, err = Fence(written, "", a.Attempt)
+		_, err = record.Fence(written, "", a.Attempt)
 	}
 	switch {
 	case errors.Is(err, errSimConflict), errors.Is(err, errSimGone):
@@ -889,7 +890,7 @@ func (a *simAttempt) end(ex *wire.Exchange) {
 		done(nil)
 		return
 	}
-	done(&Result{Attempt: a.Attempt, Exchange: *ex})
+	done(&CallResult{Attempt: a.Attempt, Exchange: *ex})
 }
 
 // transmit writes the message to the wire, unless the attempt's deadline is over. Nothing comes between this check and the write.
@@ -1018,7 +1019,7 @@ func (s *sim) spread(d time.Duration) time.Duration {
 }
 
 // planPoll plans the next poll. The interval grows while there is no news.
-func (r *simReplica) planPoll(sc *simScope, result *Result) {
+func (r *simReplica) planPoll(sc *simScope, result *CallResult) {
 	s, p := r.s, &r.desk(sc.id).poll
 	p.interval = min(p.interval*3/2, simPollMax)
 	if t := result.Task; t != nil {

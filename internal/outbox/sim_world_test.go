@@ -443,7 +443,7 @@ func transcript(seed uint64, hooks simHooks) (*simViolation, string) {
 func tellStep(step Step) string {
 	switch a := step.(type) {
 	case Call:
-		if a.Operation == SendMessage {
+		if a.Operation == wire.SendMessage {
 			return fmt.Sprintf("SendMessage %s, attempt %d, task %q", a.Envelope.MessageID, a.Attempt.Number, a.Envelope.TaskID)
 		}
 		return fmt.Sprintf("%s %s%s", a.Operation, a.TaskID, a.Query.MessageID)
@@ -513,9 +513,9 @@ func tellStatus(d *v1alpha1.Delegation) string {
 	return text
 }
 
-func tellResult(r *Result) string {
+func tellResult(r *CallResult) string {
 	text := fmt.Sprintf("%s %s", r.Operation, tellExchange(r.Exchange))
-	if r.Operation == SendMessage {
+	if r.Operation == wire.SendMessage {
 		text += fmt.Sprintf(" for attempt %d", r.Attempt.Number)
 	}
 	return text

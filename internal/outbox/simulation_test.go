@@ -19,6 +19,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
 var (
@@ -156,7 +157,7 @@ func remembersForever(s State) Step {
 }
 
 // change returns the state with another result of one operation.
-func change(s State, operation Operation, change func(*Result)) State {
+func change(s State, operation wire.Operation, change func(*CallResult)) State {
 	calls := Calls{}
 	for key, r := range s.Calls {
 		if key.Operation == operation {
@@ -171,7 +172,7 @@ func change(s State, operation Operation, change func(*Result)) State {
 }
 
 func lostIsNotSent(s State) Step {
-	return Next(change(s, SendMessage, func(r *Result) {
+	return Next(change(s, wire.SendMessage, func(r *CallResult) {
 		if r.Outcome == wire.Ambiguous {
 			r.Outcome = wire.NotSent
 		}
@@ -179,14 +180,14 @@ func lostIsNotSent(s State) Step {
 }
 
 func ignoresSettleTime(s State) Step {
-	return Next(change(s, ListTasks, func(r *Result) { r.Started = s.Now.Add(time.Hour) }))
+	return Next(change(s, wire.ListTasks, func(r *CallResult) { r.Started = s.Now.Add(time.Hour) }))
 }
 
 func takesOthersForOwn(s State) Step {
-	if journal, _ := ReadJournal(s.Delegation); journal.Attempt != nil {
+	if journal, _ := readJournal(s.Delegation); journal.Attempt != nil {
 		a := journal.Attempt
 		s.Self = a.Holder
-		s = change(s, SendMessage, func(r *Result) { r.Attempt.Started = a.Started })
+		s = change(s, wire.SendMessage, func(r *CallResult) { r.Attempt.Started = a.Started })
 	}
 	return Next(s)
 }
@@ -194,7 +195,7 @@ func takesOthersForOwn(s State) Step {
 func forgetsEarlierAttempts(s State) Step {
 	step := Next(s)
 	update, ok := step.(Update)
-	if r := s.Calls[CallKey{Operation: SendMessage}]; ok && r != nil && r.Outcome == wire.NotSent {
+	if r := s.Calls[CallKey{Operation: wire.SendMessage}]; ok && r != nil && r.Outcome == wire.NotSent {
 		update.Status.Delivery.State = v1alpha1.DeliveryNotAccepted
 		meta.SetStatusCondition(&update.Status.Conditions, metav1.Condition{Type: v1alpha1.ConditionDelivered, Status: metav1.ConditionFalse, Reason: "AgentUnreachable"})
 		return update
@@ -203,14 +204,14 @@ func forgetsEarlierAttempts(s State) Step {
 }
 
 func sendsAnyBody(s State) Step {
-	if journal, _ := ReadJournal(s.Delegation); journal.Attempt != nil && s.Body.Problem == nil {
+	if journal, _ := readJournal(s.Delegation); journal.Attempt != nil && s.Body.Problem == nil {
 		s.Body.Digest = journal.Attempt.Body
 	}
 	return Next(s)
 }
 
 func writesAnySnapshot(s State) Step {
-	d, r := s.Delegation, s.Calls[CallKey{GetTask, s.Delegation.Status.TaskID}]
+	d, r := s.Delegation, s.Calls[CallKey{wire.GetTask, s.Delegation.Status.TaskID}]
 	if r == nil || r.Task == nil || d.Status.TaskID != r.Task.ID || d.Status.State == r.Task.State {
 		return Next(s)
 	}
@@ -222,7 +223,7 @@ func writesAnySnapshot(s State) Step {
 
 func writesEveryPoll(s State) Step {
 	step := Next(s)
-	r := s.Calls[CallKey{GetTask, s.Delegation.Status.TaskID}]
+	r := s.Calls[CallKey{wire.GetTask, s.Delegation.Status.TaskID}]
 	if _, waits := step.(Wait); !waits || r == nil || r.Task == nil || s.Delegation.Status.Delivery.LastError.Message == "seen at "+r.At.String() {
 		return step
 	}
@@ -237,7 +238,7 @@ func claimsNothing(s State) Step {
 	if !ok {
 		return step
 	}
-	s.Related.Job = copyWithUpdate(claim.Job, claim.Update)
+	s.Related.Job = record.Summarize(copyWithUpdate(claim.Job, claim.Update))
 	return Next(s)
 }
 
@@ -278,14 +279,14 @@ func forceRequest(d *v1alpha1.Delegation) {
 
 func refreshRequest(d *v1alpha1.Delegation) {
 	if d.Spec.RetryRequest != nil {
-		d.Spec.RetryRequest.MessageID = SentMessageID(d)
+		d.Spec.RetryRequest.MessageID = record.Read(d).SentMessageID()
 	}
 }
 
 func takesAnyQuestion(s State) Step {
-	if job := s.Related.Job; job != nil {
+	if job := s.Related.Job; job != nil && job.Record != nil {
 		s.Delegation = s.Delegation.DeepCopy()
-		s.Delegation.Spec.Continues = nameLatestQuestion(job)
+		s.Delegation.Spec.Continues = nameLatestQuestion(job.Record.Delegation)
 	}
 	return Next(s)
 }
@@ -298,7 +299,7 @@ func finishesDuringReply(s State) Step {
 }
 
 func pollsAfterReply(s State) Step {
-	poll := Call{Operation: GetTask, TaskID: s.Delegation.Status.TaskID}
+	poll := Call{Operation: wire.GetTask, TaskID: s.Delegation.Status.TaskID}
 	if s.Delegation.Spec.Continues != nil && poll.TaskID != "" && s.Calls[poll.Key()] == nil {
 		return poll
 	}
@@ -316,7 +317,7 @@ func releasesImmediately(s State) Step {
 func givesUp(s State) Step {
 	step := Next(s)
 	call, ok := step.(Call)
-	if r := s.Calls[call.Key()]; ok && r != nil && r.Outcome == wire.Ambiguous && call.Operation != SendMessage {
+	if r := s.Calls[call.Key()]; ok && r != nil && r.Outcome == wire.Ambiguous && call.Operation != wire.SendMessage {
 		return Wait{}
 	}
 	return step

@@ -8,6 +8,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
 // State is the input of Next: everything that the caller knows about one Delegation.
@@ -22,7 +23,8 @@ type State struct {
 	DeletionSeen time.Time
 	// QueuedSince is when a Delegation without a status began to wait for its turn at the agent; zero if it doesn't wait.
 	QueuedSince time.Time
-	// Delegation is the object as the caller has read it. Next doesn't change it.
+	// Delegation is the object as the caller has read it, with its whole status. Next doesn't change it. The parts of its
+	// message may lack their content while Body is missing.
 	Delegation *v1alpha1.Delegation
 	Agent      Agent
 	Related    Related
@@ -34,84 +36,32 @@ type State struct {
 	NextPoll, LastTaskUpdate time.Time
 }
 
-// Problem is a reason and a message for the conditions, and the phase that goes with them. Most Problems say why the
-// operator can't go on, but the type also describes a normal state such as Working.
-type Problem struct {
-	// Reason is the reason of a condition.
-	Reason v1alpha1.Reason
-	// Message says what happened, and what resolves the problem.
-	Message string
-	// Phase is the phase that the problem leads to. If empty, the Delegation is Pending until the problem is solved.
-	Phase v1alpha1.Phase
-	// Transient says that the problem ends within moments. It isn't written for a message that may have been sent.
-	Transient bool
-}
-
 // Agent is what a decision needs to know of a RemoteAgent.
 type Agent struct {
+	wire.Profile
 	// Problem is why the agent can't be used now; nil if it can.
-	Problem *Problem
-	// Endpoint is the digest of the endpoint in use, and Version its protocol version.
-	Endpoint, Version string
-	// Deduplicates says that the agent promised to deduplicate by messageId, for Retention after the first attempt.
-	Deduplicates bool
-	Retention    time.Duration
-	// Lookup says what it proves if ListTasks doesn't show a message. The promise holds from Settle after the attempt's
-	// deadline until LookupRetention after the first attempt.
-	Lookup                  v1alpha1.LookupMode
-	Settle, LookupRetention time.Duration
-	// AttemptTimeout bounds one attempt.
-	AttemptTimeout time.Duration
-	// Credentials is the version of the credentials in use; empty without any. Identity says where they come from.
-	Credentials string
-	Identity    Identity
-	// Caller is the digest of the references to the credentials; empty without any. A rotated Secret doesn't change it.
-	Caller string
-	// NamesContexts says that the agent, not the operator, chooses contextIds.
-	NamesContexts bool
-	// MaxActiveTasks limits the running tasks; 0 for no limit. IsSuspended says that no task may start.
-	MaxActiveTasks int32
-	IsSuspended    bool
-	// HasSessions says that each call carries the Session in a header.
-	HasSessions bool
-	// PreventsSelfApproval says that a reply needs another author than its job.
-	PreventsSelfApproval bool
-	// IsShared says that Delegations of several namespaces may use the agent. To the agent they are one caller.
-	IsShared bool
+	Problem *record.Report
 }
 
-// Identity says where a RemoteAgent's credentials come from: a Secret, or a ServiceAccount and the audience of its
-// tokens. It is empty for an agent that is called without credentials.
-type Identity struct {
-	// SecretCommand ends a sentence that asks to correct the Secret, with the command.
-	SecretCommand            string
-	ServiceAccount, Audience string
-	// IsFederated says that a token endpoint gets the ServiceAccount's token, and the agent an access token.
-	IsFederated bool
-}
-
-// Related are the other objects that a decision depends on.
+// Related are the other Delegations that a decision depends on.
 type Related struct {
-	// Job is the Delegation that spec.continues names; nil if there is none.
-	Job *v1alpha1.Delegation
-	// Replier is the reply that has the latest claim on a question of the job, as FindClaim names it; nil if there is
-	// none. After a poll of the job, the caller has to read it from the API server, so that it shows every attempt that
+	record.Targets
+	// Replier is the reply that has the latest claim on a question of the job; nil if there is none.
+	// After a poll of the job, the caller has to read it from the API server, so that it shows every attempt that
 	// the poll may have seen.
-	Replier *v1alpha1.Delegation
+	Replier *record.Summary
 	// IsReplySending says that this process is sending Replier's message, or hasn't written the response yet.
 	IsReplySending bool
-	// Replies are the Delegations that continue Job.
-	Replies []*v1alpha1.Delegation
-	// Refined are the Delegations of spec.refines, in order; nil for one that doesn't exist.
-	Refined []*v1alpha1.Delegation
+	// Replies are the unfinished Delegations that continue Job.
+	Replies []*record.Summary
 	// SameMessage are the other Delegations to the same endpoint with the same messageId. SameContext are those of other
 	// namespaces with the same contextId.
-	SameMessage, SameContext []*v1alpha1.Delegation
+	SameMessage, SameContext []*record.Summary
 	// InContext are the other unfinished Delegations of the namespace, to the same endpoint, that share the message's
 	// context. That is, their ListContextKeys contain the message's contextId or one of its keys.
-	InContext []*v1alpha1.Delegation
+	InContext []*record.Summary
 	// SameTask are the other Delegations of the namespace with the same task. They are only needed during a deletion.
-	SameTask []*v1alpha1.Delegation
+	SameTask []*record.Summary
 	// HasDependents says that an unfinished Delegation refines this finished one, or takes its results.
 	HasDependents bool
 }
@@ -121,7 +71,7 @@ type Body struct {
 	// IsMissing says that the caller hasn't built the message. Next returns BuildMessage if it needs the other fields.
 	IsMissing bool
 	// Problem is why it can't be built; nil if it can.
-	Problem *Problem
+	Problem *record.Report
 	// Digest is the SHA-256 of the canonical body.
 	Digest string
 	// Inputs has the digest of each part that comes from a ConfigMap or a result, by the part's index.
@@ -130,7 +80,7 @@ type Body struct {
 	Content wire.Content
 }
 
-// Step is what to do next: a BuildMessage, AskForPlace, Call, Update, UpdateJob, BeginRetry, Release, Delete or Wait.
+// Step is what to do next: one of the types below.
 type Step interface{ isStep() }
 
 // BuildMessage asks the caller to read the inputs of the message, and to call Next again with State.Body. Next asks as
@@ -147,7 +97,7 @@ type AskForPlace struct{}
 // Call asks the caller to call the agent. SendMessage needs a journal write first. The other operations are safe to
 // repeat.
 type Call struct {
-	Operation Operation
+	Operation wire.Operation
 	// TaskID is the task that the call is about. For ListTasks it is the task that the message follows, if any.
 	TaskID string
 	// Query is what ListTasks, SearchTask and ListContext look for.
@@ -155,10 +105,10 @@ type Call struct {
 	// Attempt, Retry, Resolution, Envelope and Timeout are for SendMessage. The caller sets Attempt.Started to the current
 	// time and Attempt.Deadline to Timeout after that. It then writes Attempt, Retry and Resolution as the journal.
 	// ListContext has the Envelope too.
-	Attempt    Attempt
-	Retry      Retry
+	Attempt    record.Attempt
+	Retry      record.Retry
 	Resolution *v1alpha1.ResolutionStatus
-	Envelope   Envelope
+	Envelope   record.Envelope
 	Timeout    time.Duration
 	// NeedsHistory says that the response to SendMessage may be the task of an earlier Delegation. If it has no history,
 	// the caller adds the one that GetTask shows.
@@ -176,12 +126,12 @@ func (c Call) Key() CallKey { return CallKey{c.Operation, c.TaskID} }
 type Update struct {
 	Status v1alpha1.DelegationStatus
 	// Event is nil if the change needs no Event.
-	Event *Event
+	Event *record.Event
 	// Returned is the response that showed a question, a result or the end of the task. Its content is stored before the
 	// status is written. It is nil if there is nothing to store.
-	Returned *Result
+	Returned *CallResult
 	// Journal replaces the journal before the status is written; nil if it stays as it is.
-	Journal *Journal
+	Journal *record.Journal
 	// AddsFinalizer says that the finalizer has to be written first. Otherwise a deletion would leave the task behind.
 	AddsFinalizer bool
 	// WritesOutcome says that Status has the outcome of the last SendMessage. The caller may forget that result after the
@@ -201,10 +151,13 @@ type UpdateJob struct {
 }
 
 // BeginRetry replaces the journal by one that has the next retry and no attempt.
-type BeginRetry struct{ Journal Journal }
+type BeginRetry struct{ Journal record.Journal }
 
 // Release removes the finalizer, so that the API server deletes the Delegation.
-type Release struct{ Event *Event }
+type Release struct{ Event *record.Event }
+
+// ReadObject asks the caller to read the whole Delegation, and to call Next. Only NextFromSummary returns it.
+type ReadObject struct{}
 
 // Delete deletes a Delegation whose time to live is over.
 type Delete struct{}
@@ -225,12 +178,6 @@ func (Update) isStep()       {}
 func (UpdateJob) isStep()    {}
 func (BeginRetry) isStep()   {}
 func (Release) isStep()      {}
+func (ReadObject) isStep()   {}
 func (Delete) isStep()       {}
 func (Wait) isStep()         {}
-
-// Event is a Kubernetes Event.
-type Event struct {
-	IsWarning bool
-	Reason    string
-	Message   string
-}

@@ -6,7 +6,6 @@ package outbox
 import (
 	"cmp"
 	"fmt"
-	"slices"
 	"strings"
 
 	"k8s.io/apimachinery/pkg/api/equality"
@@ -16,6 +15,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
 	"github.com/delegation-dev/delegation-operator/internal/kube/conditions"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
 // statusDraft is a copy of the status that a decision edits. decision.updateStatus turns it into an Update.
@@ -23,7 +23,7 @@ type statusDraft struct {
 	v1alpha1.DelegationStatus
 	decision *decision
 	// reported is the Problem of the last call of report.
-	reported Problem
+	reported record.Report
 	// origin is the message of the condition Delivered if the bound task is older than the Delegation; empty otherwise.
 	origin string
 }
@@ -38,18 +38,49 @@ func (dec *decision) newDraft() *statusDraft {
 	if !dec.status.IsFinished() {
 		s.Delivery.MessageID = dec.envelope.MessageID
 		s.Delivery.Session = cmp.Or(dec.sessionToRecord(), s.Delivery.Session)
-		s.Delivery.Resolution = cmp.Or(dec.journal.Resolution, s.Delivery.Resolution)
-		if q := FindQuestionOf(dec.Delegation, dec.Related.Job); q != nil {
-			s.Delivery.RepliesTo = v1alpha1.QuestionPosition{Number: q.Number, TaskID: dec.Related.Job.Status.TaskID}
-		}
+		s.Delivery.Resolution = cmp.Or(dec.own.Resolution, s.Delivery.Resolution)
+		s.Delivery.RepliesTo = dec.findQuestionPosition()
 	}
 	return s
 }
 
+// usualWaits says what a Delegation with a reason waits for, unless its report says something else. A reason is text for
+// users, so later decisions read only status.delivery.waitsFor. A reason needs an entry if they depend on it.
+var usualWaits = map[v1alpha1.Reason]v1alpha1.WaitsFor{
+	v1alpha1.ReasonQueued:                 v1alpha1.WaitsForPlace,
+	v1alpha1.ReasonWaitingForContext:      v1alpha1.WaitsForContext,
+	v1alpha1.ReasonWaitingForDelegation:   v1alpha1.WaitsForDelegation,
+	v1alpha1.ReasonSuspended:              v1alpha1.WaitsForResumption,
+	v1alpha1.ReasonAgentUnreachable:       v1alpha1.WaitsForAgent,
+	v1alpha1.ReasonAgentBusy:              v1alpha1.WaitsForAgent,
+	v1alpha1.ReasonAuthenticationFailed:   v1alpha1.WaitsForAgentSettings,
+	v1alpha1.ReasonEgressDenied:           v1alpha1.WaitsForAgentSettings,
+	v1alpha1.ReasonWrongEndpoint:          v1alpha1.WaitsForAgentSettings,
+	v1alpha1.ReasonNoProgress:             v1alpha1.WaitsForProgress,
+	v1alpha1.ReasonAgentError:             v1alpha1.WaitsForPoll,
+	v1alpha1.ReasonOverdue:                v1alpha1.WaitsForOverdueTask,
+	v1alpha1.ReasonCancelRefused:          v1alpha1.WaitsForCancellation,
+	v1alpha1.ReasonMessageIDInUse:         v1alpha1.WaitsForForce,
+	v1alpha1.ReasonEarlierDeliveryUnknown: v1alpha1.WaitsForForce,
+}
+
+// waitsFor reports whether the status says that the Delegation waits for something.
+func (dec *decision) waitsFor(what v1alpha1.WaitsFor) bool {
+	return dec.status.Delivery.WaitsFor == what
+}
+
+// inPhase returns a copy of a report with another phase.
+func inPhase(p *record.Report, phase v1alpha1.Phase) *record.Report {
+	changed := *p
+	changed.Phase = phase
+	return &changed
+}
+
 // report sets the draft's phase to that of p. It also sets all conditions, which follow from p and from the state of
 // the delivery.
-func (s *statusDraft) report(p *Problem) {
+func (s *statusDraft) report(p *record.Report) {
 	reason, message, old := p.Reason, p.Message, s.decision.status
+	waitsFor := cmp.Or(p.WaitsFor, usualWaits[reason])
 	s.reported, s.Phase, s.ObservedGeneration = *p, p.Phase, s.decision.Delegation.Generation
 	isSameAttempt := s.Phase == old.Phase && s.Attempts == old.Attempts && s.Delivery.State == old.Delivery.State
 	switch isFailure := reason.Class() == v1alpha1.ClassFailed; {
@@ -58,11 +89,14 @@ func (s *statusDraft) report(p *Problem) {
 		// Keep the first message. The exact network error differs from call to call and from replica to replica, and each
 		// change would cost a write.
 		reason, message = old.Reason(), meta.FindStatusCondition(old.Conditions, v1alpha1.ConditionReady).Message
+		waitsFor = old.Delivery.WaitsFor
 	case isFailure && s.Phase.Finished():
-		message = strings.TrimSuffix(message, ".") + ". " + s.describeRemedy(reason)
+		s.Delivery.WaitsFor = waitsFor
+		message = strings.TrimSuffix(message, ".") + ". " + s.describeRemedy()
 	case isFailure && !s.IsFinished():
-		reason = v1alpha1.ReasonInvalidSpec // a final reason must not end a message that the agent may have
+		reason, waitsFor = v1alpha1.ReasonInvalidSpec, "" // a final reason must not end a message that the agent may have
 	}
+	s.Delivery.WaitsFor = waitsFor
 	w := conditions.Writer{Conditions: &s.Conditions, Generation: s.ObservedGeneration, Now: s.decision.Now}
 	reason = w.Report(reason, message)
 	s.reportSuccess(w, reason, message)
@@ -106,30 +140,17 @@ func (s *statusDraft) reportDelivery(w conditions.Writer, reason v1alpha1.Reason
 }
 
 // describeRemedy returns the sentence that tells a user how to retry or remove a failed Delegation.
-func (s *statusDraft) describeRemedy(reason v1alpha1.Reason) string {
+func (s *statusDraft) describeRemedy() string {
 	dec, failed := s.decision, *s.decision.Delegation
 	failed.Status = s.DelegationStatus
-	failed.Status.Conditions = []metav1.Condition{{Type: v1alpha1.ConditionReady, Reason: string(reason)}}
 	// A retry has the same spec and, without a task, the same messageId. So it doesn't help if the operator has refused
 	// the spec, or if the agent accepts no further copy under that id.
 	isRefused := s.Phase == v1alpha1.PhaseRejected && s.Delivery.State == ""
 	code := s.Delivery.LastError.Code
-	if isRefused || code == wire.CodeCopyUnresolved || code == wire.CodeDigestMismatch || !CanRetry(&failed) {
+	if isRefused || code == wire.CodeCopyUnresolved || code == wire.CodeDigestMismatch || !record.CanRetry(&failed) {
 		return dec.fill("To remove it: " + deleteCommand)
 	}
-	return dec.describeRetryCommand(&failed)
-}
-
-// maxDuplicates is how many entries status.delivery.duplicates keeps.
-const maxDuplicates = 100
-
-// addDuplicate adds a task that the agent shouldn't have made. A task beyond maxDuplicates isn't canceled.
-func (s *statusDraft) addDuplicate(task string) {
-	isListed := slices.ContainsFunc(s.Delivery.Duplicates, func(d v1alpha1.DuplicateTask) bool { return d.TaskID == task })
-	if task == s.TaskID || isListed || len(s.Delivery.Duplicates) >= maxDuplicates {
-		return
-	}
-	s.Delivery.Duplicates = append(s.Delivery.Duplicates, v1alpha1.DuplicateTask{TaskID: task})
+	return dec.fill(describeRetryCommand(record.NeedsForce(&failed)))
 }
 
 // shorten returns the first 256 bytes of a text, for a list in the status. It breaks no character.
@@ -140,10 +161,10 @@ func (dec *decision) updateStatus(s *statusDraft, ifUnchanged Step) Step {
 	if equality.Semantic.DeepEqual(*dec.status, s.DelegationStatus) {
 		return ifUnchanged
 	}
-	hasFinalizer := slices.Contains(dec.Delegation.Finalizers, v1alpha1.DeliveryFinalizer)
+	needsFinalizer := s.TaskID != "" && !s.Phase.Finished() && dec.Delegation.DeletionTimestamp == nil
 	return Update{
 		Status: s.DelegationStatus, Event: describeChange(dec.status, &s.DelegationStatus), Journal: dec.planJournal(s),
-		AddsFinalizer: s.TaskID != "" && !s.Phase.Finished() && !hasFinalizer && dec.Delegation.DeletionTimestamp == nil,
+		AddsFinalizer: needsFinalizer && !dec.own.HasFinalizer(),
 	}
 }
 
@@ -159,7 +180,7 @@ func (dec *decision) updateWithOutcome(s *statusDraft) Step {
 }
 
 // updateWithContent is like updateWithOutcome, and also has the caller store the results or the question in r.
-func (dec *decision) updateWithContent(s *statusDraft, r *Result) Step {
+func (dec *decision) updateWithContent(s *statusDraft, r *CallResult) Step {
 	u, ok := dec.updateWithOutcome(s).(Update)
 	if !ok {
 		return nil
@@ -169,15 +190,15 @@ func (dec *decision) updateWithContent(s *statusDraft, r *Result) Step {
 }
 
 // describeChange returns the event for a change of phase or reason; nil if neither changed.
-func describeChange(old, next *v1alpha1.DelegationStatus) *Event {
+func describeChange(old, next *v1alpha1.DelegationStatus) *record.Event {
 	was := meta.FindStatusCondition(old.Conditions, v1alpha1.ConditionReady)
 	is := meta.FindStatusCondition(next.Conditions, v1alpha1.ConditionReady)
 	if done := next.Delivery.Resolution; done != nil && !isSameResolution(old.Delivery.Resolution, done) {
 		message := fmt.Sprintf("%s, as %s decided: %s", done.Action, resolutionAuthor(done), is.Message)
-		return &Event{Reason: "Resolved", Message: message}
+		return &record.Event{Reason: "Resolved", Message: message}
 	}
 	if n := len(next.Delivery.Duplicates); n > len(old.Delivery.Duplicates) {
-		return &Event{IsWarning: true, Reason: "DuplicateTask", Message: fmt.Sprintf(
+		return &record.Event{IsWarning: true, Reason: "DuplicateTask", Message: fmt.Sprintf(
 			"the agent also made task %s of the message, which has task %s; the operator asks the agent to cancel it",
 			next.Delivery.Duplicates[n-1].TaskID, next.TaskID)}
 	}
@@ -194,60 +215,24 @@ func describeChange(old, next *v1alpha1.DelegationStatus) *Event {
 		reason == v1alpha1.ReasonResultsNotStored || reason == v1alpha1.ReasonNoProgress ||
 		reason == v1alpha1.ReasonCancelRefused || next.OpenQuestion() != nil
 	if next.Question != "" { // conditions don't repeat the question
-		return &Event{IsWarning: true, Reason: is.Reason, Message: is.Message + ". The question: " + next.Question}
+		return &record.Event{IsWarning: true, Reason: is.Reason, Message: is.Message + ". The question: " + next.Question}
 	}
-	return &Event{IsWarning: isWarning, Reason: is.Reason, Message: is.Message}
+	return &record.Event{IsWarning: isWarning, Reason: is.Reason, Message: is.Message}
 }
 
-// Changes is what one status write changed, for logs, metrics and traces. Only the process whose write succeeded sees a
-// change, so no change is counted twice.
-type Changes struct {
-	// HasMoved says that the phase or the reason of Ready changed.
-	HasMoved bool
-	// IsDelivered says that this write is the first to show that the agent has the message.
-	IsDelivered bool
-	// RecoveredBy says how the task was found after the first response was lost; empty if it wasn't, or had been before.
-	RecoveredBy v1alpha1.Recovery
-	// IsUnknown says that the phase has become Unknown, so that a person has to resolve the message.
-	IsUnknown bool
-	// HasMismatch says that the agent knows the messageId with another body.
-	HasMismatch bool
-	// IsFinished says that the Delegation has become finished.
-	IsFinished bool
+// keepFirstMessage replaces the message of p by the message in the status, if both have the same reason. The text of an
+// error may differ each time, and each difference would cost a write.
+func (dec *decision) keepFirstMessage(p *record.Report) *record.Report {
+	if ready := meta.FindStatusCondition(dec.status.Conditions, v1alpha1.ConditionReady); dec.status.Reason() == p.Reason {
+		p.Message = ready.Message
+	}
+	return p
 }
 
-// Compare returns what changed from one status to the next.
-func Compare(old, next *v1alpha1.DelegationStatus) Changes {
-	was, is := old.Reason(), next.Reason()
-	changes := Changes{
-		HasMoved:    old.Phase != next.Phase || was != is,
-		IsDelivered: next.Delivery.State == v1alpha1.DeliveryAccepted && old.Delivery.State != next.Delivery.State,
-		IsUnknown:   next.Phase == v1alpha1.PhaseUnknown && old.Phase != v1alpha1.PhaseUnknown,
-		HasMismatch: next.Delivery.LastError.Code == wire.CodeDigestMismatch && was != is,
-		IsFinished:  next.IsFinished() && !old.IsFinished(),
+// describeRetryCommand returns the template of the advice to retry a failed job. If that may repeat work, it says so.
+func describeRetryCommand(needsForce bool) string {
+	if needsForce {
+		return "The work may have been done. To run it again, perhaps for the second time: " + retryCommand + " --force"
 	}
-	if old.RecoveredBy == "" {
-		changes.RecoveredBy = next.RecoveredBy
-	}
-	return changes
-}
-
-// RecoveredEvent returns the event for a task that was found after the first response was lost; nil if there is none.
-func (c Changes) RecoveredEvent(s *v1alpha1.DelegationStatus) *Event {
-	message := ""
-	switch c.RecoveredBy {
-	case v1alpha1.RecoveredByReplay:
-		message = "the identical message was sent again, and the agent responded with what it made of the first copy"
-	case v1alpha1.RecoveredByLookup:
-		message = "the message was found among the agent's tasks"
-		if s.Delivery.FirstAttemptTime == nil {
-			message = "nothing was sent, since the agent already had the messageId"
-		}
-	default:
-		return nil // nothing was found, or a person named the task, which has an event of its own
-	}
-	if s.TaskID != "" {
-		message += ": task " + s.TaskID
-	}
-	return &Event{Reason: "Recovered", Message: message}
+	return "To run it again: " + retryCommand
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
 	"github.com/delegation-dev/delegation-operator/internal/kube/conditions"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
 // statusIn is a status in a phase for a reason, with the conditions named that are True.
@@ -49,28 +50,28 @@ func TestCompare(t *testing.T) {
 	for _, c := range []struct {
 		name      string
 		old, next *v1alpha1.DelegationStatus
-		want      Changes
+		want      record.Changes
 	}{
-		{"an empty status that stays empty has no change", none, none, Changes{}},
-		{"the first status counts as a move", none, sending, Changes{HasMoved: true}},
-		{"the same status has no change", working, working, Changes{}},
-		{"a bound task counts as delivered", none, working, Changes{HasMoved: true, IsDelivered: true}},
+		{"an empty status that stays empty has no change", none, none, record.Changes{}},
+		{"the first status counts as a move", none, sending, record.Changes{HasMoved: true}},
+		{"the same status has no change", working, working, record.Changes{}},
+		{"a bound task counts as delivered", none, working, record.Changes{HasMoved: true, IsDelivered: true}},
 		{"a task that a lookup finds counts as delivered and recovered", sending, found,
-			Changes{HasMoved: true, IsDelivered: true, RecoveredBy: v1alpha1.RecoveredByLookup}},
-		{"a task that was found earlier has no change", found, found, Changes{}},
-		{"a message that becomes Unknown counts as unknown", sending, asked, Changes{HasMoved: true, IsUnknown: true}},
-		{"a message that a person abandons counts as finished", asked, abandoned, Changes{HasMoved: true, IsFinished: true}},
+			record.Changes{HasMoved: true, IsDelivered: true, RecoveredBy: v1alpha1.RecoveredByLookup}},
+		{"a task that was found earlier has no change", found, found, record.Changes{}},
+		{"a message that becomes Unknown counts as unknown", sending, asked, record.Changes{HasMoved: true, IsUnknown: true}},
+		{"a message that a person abandons counts as finished", asked, abandoned, record.Changes{HasMoved: true, IsFinished: true}},
 		{"an Unknown message whose task is found counts as delivered and recovered", asked, found,
-			Changes{HasMoved: true, IsDelivered: true, RecoveredBy: v1alpha1.RecoveredByLookup}},
+			record.Changes{HasMoved: true, IsDelivered: true, RecoveredBy: v1alpha1.RecoveredByLookup}},
 		{"another body under the messageId counts as a mismatch", sending, mismatch,
-			Changes{HasMoved: true, HasMismatch: true, IsFinished: true}},
+			record.Changes{HasMoved: true, HasMismatch: true, IsFinished: true}},
 		{"a messageId of another Delegation isn't a mismatch", none, statusIn(v1alpha1.PhaseRejected, v1alpha1.ReasonMessageIDInUse),
-			Changes{HasMoved: true, IsFinished: true}},
+			record.Changes{HasMoved: true, IsFinished: true}},
 		{"a message that the first response completes counts as delivered and finished", none, statusIn(v1alpha1.PhaseCompleted, "Completed", delivered),
-			Changes{HasMoved: true, IsDelivered: true, IsFinished: true}},
+			record.Changes{HasMoved: true, IsDelivered: true, IsFinished: true}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			if got := Compare(c.old, c.next); got != c.want {
+			if got := record.Compare(c.old, c.next); got != c.want {
 				t.Errorf("%+v, want %+v", got, c.want)
 			}
 		})
@@ -86,7 +87,7 @@ func TestRecoveredEvent(t *testing.T) {
 		v1alpha1.RecoveredByReplay:     "the identical message was sent again, and the agent responded with what it made of the first copy: task t-5a",
 	} {
 		got := ""
-		if e := (Changes{RecoveredBy: by}).RecoveredEvent(s); e != nil {
+		if e := (record.Changes{RecoveredBy: by}).RecoveredEvent(s); e != nil {
 			got = e.Message
 		}
 		if got != want {
@@ -99,21 +100,21 @@ func TestRecoveredEvent(t *testing.T) {
 func TestWrongCredentials(t *testing.T) {
 	for _, c := range []struct {
 		name, namespace string
-		identity        Identity
+		identity        wire.Identity
 		says, keeps     string
 	}{
-		{"rejected credentials from a Secret name the command that replaces them", "", Identity{SecretCommand: ": kubectl patch secret -n books finance-token"},
+		{"rejected credentials from a Secret name the command that replaces them", "", wire.Identity{SecretCommand: ": kubectl patch secret -n books finance-token"},
 			"immediately: kubectl patch secret -n books finance-token", ""},
-		{"a rejected ServiceAccount is named with its audience", "", Identity{ServiceAccount: "robot", Audience: "https://finance.example.com"},
+		{"a rejected ServiceAccount is named with its audience", "", wire.Identity{ServiceAccount: "robot", Audience: "https://finance.example.com"},
 			`robot for audience https://finance.example.com`, "Secret"},
-		{"missing credentials name the command that edits the RemoteAgent", "", Identity{}, "kubectl edit remoteagent -n books finance", "Secret"},
-		{"rejected credentials of another namespace name only the owner", "agents", Identity{SecretCommand: ": kubectl patch secret -n books finance-token"},
+		{"missing credentials name the command that edits the RemoteAgent", "", wire.Identity{}, "kubectl edit remoteagent -n books finance", "Secret"},
+		{"rejected credentials of another namespace name only the owner", "agents", wire.Identity{SecretCommand: ": kubectl patch secret -n books finance-token"},
 			`the owner of RemoteAgent finance in namespace agents`, "finance-token"},
 	} {
 		w := newWorld()
 		w.Delegation.Spec.AgentRef.Name, w.Delegation.Spec.AgentRef.Namespace = "finance", c.namespace
 		w.Agent.Identity = c.identity
-		decision, _ := newDecision(w.State)
+		decision := newDecision(w.state())
 		got := decision.explainCredentials(wire.CodeUnauthorized).Message
 		if !strings.Contains(got, c.says) || c.keeps != "" && strings.Contains(got, c.keeps) {
 			t.Errorf("%s: the message is %q, want %q in it and not %q", c.name, got, c.says, c.keeps)
@@ -123,7 +124,7 @@ func TestWrongCredentials(t *testing.T) {
 
 func TestLastErrorHidesDetailsOfAnotherNamespace(t *testing.T) {
 	const unavailable, detail = wire.CodeCredentialsUnavailable, "ServiceAccount robot has no token"
-	sent := func() *world { return newWorld().journalled(1).result(SendMessage, wire.NotSent) }
+	sent := func() *world { return newWorld().journalled(1).result(wire.SendMessage, wire.NotSent) }
 	for _, c := range []struct {
 		name                       string
 		world                      *world
@@ -131,14 +132,14 @@ func TestLastErrorHidesDetailsOfAnotherNamespace(t *testing.T) {
 	}{
 		{"the owner sees the detail", sent(), "books", unavailable, detail},
 		{"a tenant sees only the code after an attempt", sent(), "agents", unavailable, ""},
-		{"a tenant sees only the code after a lookup", newWorld().result(ListTasks, wire.NotSent), "agents", unavailable, ""},
+		{"a tenant sees only the code after a lookup", newWorld().result(wire.ListTasks, wire.NotSent), "agents", unavailable, ""},
 		{"a tenant doesn't see the address that failed", sent(), "agents", wire.CodeConnectionFailed, ""},
-		{"a tenant sees why the agent refused its message", sent().result(SendMessage, wire.Refused), "agents", "InvalidParams", detail},
+		{"a tenant sees why the agent refused its message", sent().result(wire.SendMessage, wire.Refused), "agents", "InvalidParams", detail},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			c.world.Delegation.Spec.AgentRef.Namespace = c.agentNamespace
 			c.world.Result.Code, c.world.Result.Detail = c.code, detail
-			_, status, _ := takeSteps(t, c.world.State)
+			_, status, _ := takeSteps(t, c.world.state())
 			if want := (v1alpha1.DeliveryError{Code: c.code, Message: c.want}); status.Delivery.LastError != want {
 				t.Errorf("lastError is %+v, want %+v", status.Delivery.LastError, want)
 			}
@@ -207,14 +208,16 @@ func TestConditionsFollowAnEditOfAFinishedDelegation(t *testing.T) {
 		for i := range want.Conditions {
 			want.Conditions[i].ObservedGeneration = 2
 		}
-		if _, got, writes := takeSteps(t, w.State); writes != 1 || !equality.Semantic.DeepEqual(got, want) {
+		if _, got, writes := takeSteps(t, w.state()); writes != 1 || !equality.Semantic.DeepEqual(got, want) {
 			t.Errorf("after %d writes the status is\n%+v\nwant one write of\n%+v", writes, got, want)
 		}
 	}
 }
 
 func TestMissingObjectStallsAfterTheGracePeriod(t *testing.T) {
-	missing := func(reason v1alpha1.Reason) *Problem { return &Problem{Reason: reason, Message: "create it"} }
+	missing := func(reason v1alpha1.Reason) *record.Report {
+		return &record.Report{Reason: reason, Message: "create it"}
+	}
 	withoutAgent := func(w *world, reason v1alpha1.Reason) *world {
 		w.Agent.Problem = missing(reason)
 		return w
@@ -254,9 +257,9 @@ func TestMissingObjectStallsAfterTheGracePeriod(t *testing.T) {
 func TestMessageIsSentWhenItsMissingObjectAppears(t *testing.T) {
 	for _, after := range []time.Duration{time.Second, time.Hour} {
 		w := withGeneratedID()
-		w.Agent.Problem = &Problem{Reason: v1alpha1.ReasonAgentNotFound, Message: "create it"}
+		w.Agent.Problem = &record.Report{Reason: v1alpha1.ReasonAgentNotFound, Message: "create it"}
 		w.advance().at(after).advance().Agent.Problem = nil
-		if step := Next(w.State); describeStep(step) != "SendMessage" {
+		if step := Next(w.state()); describeStep(step) != "SendMessage" {
 			t.Errorf("after %s the next step is %+v, want SendMessage", after, step)
 		}
 	}
@@ -270,20 +273,20 @@ func TestWrongTokenNeedsPerson(t *testing.T) {
 	for _, c := range []struct {
 		name      string
 		world     *world
-		operation Operation
+		operation wire.Operation
 		phase     v1alpha1.Phase
 		isQuiet   bool
 	}{
-		{"the first attempt", withGeneratedID().inOwnContext(), SendMessage, v1alpha1.PhasePending, false},
-		{"the lookup before the first attempt", newWorld(), ListTasks, v1alpha1.PhasePending, false},
-		{"the listing of a context", withGeneratedID(), ListContext, v1alpha1.PhasePending, false},
-		{"the poll before a reply", withDigest, GetTask, v1alpha1.PhasePending, true},
-		{"a copy after a lost response", newWorld().deduplicating().recorded(1, wire.Ambiguous), SendMessage, v1alpha1.PhaseSending, false},
-		{"the lookup after a lost response", newWorld().recorded(1, wire.Ambiguous), ListTasks, v1alpha1.PhaseSending, true},
-		{"the poll after a reply's lost response", replyTo(v1alpha1.TaskStateInputRequired).claimed().recorded(1, wire.Ambiguous), GetTask, v1alpha1.PhaseSending, true},
-		{"the poll of a task", working(), GetTask, v1alpha1.PhaseWorking, true},
-		{"the request to cancel a task", working().withCancel(), CancelTask, v1alpha1.PhaseWorking, true},
-		{"the request to cancel the task of a deleted Delegation", working().deleted(0), CancelTask, v1alpha1.PhaseWorking, true},
+		{"the first attempt", withGeneratedID().inOwnContext(), wire.SendMessage, v1alpha1.PhasePending, false},
+		{"the lookup before the first attempt", newWorld(), wire.ListTasks, v1alpha1.PhasePending, false},
+		{"the listing of a context", withGeneratedID(), wire.ListContext, v1alpha1.PhasePending, false},
+		{"the poll before a reply", withDigest, wire.GetTask, v1alpha1.PhasePending, true},
+		{"a copy after a lost response", newWorld().deduplicating().recorded(1, wire.Ambiguous), wire.SendMessage, v1alpha1.PhaseSending, false},
+		{"the lookup after a lost response", newWorld().recorded(1, wire.Ambiguous), wire.ListTasks, v1alpha1.PhaseSending, true},
+		{"the poll after a reply's lost response", replyTo(v1alpha1.TaskStateInputRequired).claimed().recorded(1, wire.Ambiguous), wire.GetTask, v1alpha1.PhaseSending, true},
+		{"the poll of a task", working(), wire.GetTask, v1alpha1.PhaseWorking, true},
+		{"the request to cancel a task", working().withCancel(), wire.CancelTask, v1alpha1.PhaseWorking, true},
+		{"the request to cancel the task of a deleted Delegation", working().deleted(0), wire.CancelTask, v1alpha1.PhaseWorking, true},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			w := c.world
@@ -310,10 +313,10 @@ func TestWrongTokenNeedsPerson(t *testing.T) {
 }
 
 // rejectCalls plays until a time after start, and responds to every call with 401. It returns the calls and the writes.
-func rejectCalls(t *testing.T, w *world, until time.Duration) (calls []Operation, writes []v1alpha1.DelegationStatus) {
+func rejectCalls(t *testing.T, w *world, until time.Duration) (calls []wire.Operation, writes []v1alpha1.DelegationStatus) {
 	t.Helper()
 	for range 1000 {
-		switch step := Next(w.State).(type) {
+		switch step := Next(w.state()).(type) {
 		case Update:
 			w.Delegation.Status = roundTrip(t, step.Status)
 			writes = append(writes, w.Delegation.Status)
@@ -321,13 +324,13 @@ func rejectCalls(t *testing.T, w *world, until time.Duration) (calls []Operation
 				w.Calls = withoutSend(w.Calls)
 			}
 		case Call:
-			r := &Result{Started: w.Now, Exchange: wire.Exchange{Outcome: wire.Unauthorized, Code: wire.CodeUnauthorized, Detail: "401"}}
-			if step.Operation == SendMessage {
+			r := &CallResult{Started: w.Now, Exchange: wire.Exchange{Outcome: wire.Unauthorized, Code: wire.CodeUnauthorized, Detail: "401"}}
+			if step.Operation == wire.SendMessage {
 				r.Attempt = step.Attempt
 				r.Attempt.Started, r.Attempt.Deadline = w.Now, w.Now.Add(step.Timeout)
-				mustWriteJournal(w.Delegation, Journal{Attempt: &r.Attempt})
+				mustWriteJournal(w.Delegation, record.Journal{Attempt: &r.Attempt})
 			}
-			if step.Operation == GetTask {
+			if step.Operation == wire.GetTask {
 				w.NextPoll = w.Now.Add(10 * time.Second)
 			}
 			w.Calls.Add(step.Key(), r, w.Now)
@@ -347,10 +350,10 @@ func rejectCalls(t *testing.T, w *world, until time.Duration) (calls []Operation
 
 func TestEditOfTheRemoteAgentDoesNotClearStalled(t *testing.T) {
 	w := newWorld()
-	w.Agent.Problem = &Problem{Reason: v1alpha1.ReasonCardUntrusted, Message: "the card isn't signed"}
+	w.Agent.Problem = &record.Report{Reason: v1alpha1.ReasonCardUntrusted, Message: "the card isn't signed"}
 	w.advance()
-	w.Agent.Problem = &Problem{Reason: v1alpha1.ReasonWaitingForObjects, Message: "it is being examined", Transient: true}
-	if _, status, writes := takeSteps(t, w.State); writes > 0 {
+	w.Agent.Problem = &record.Report{Reason: v1alpha1.ReasonWaitingForObjects, Message: "it is being examined", IsTransient: true}
+	if _, status, writes := takeSteps(t, w.state()); writes > 0 {
 		t.Errorf("the reason became %s while the RemoteAgent was examined", status.Reason())
 	}
 }

@@ -7,14 +7,13 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
-	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
 // This file follows an accepted task: it polls the task, decides whether a response shows a change, and writes that
@@ -37,7 +36,7 @@ const (
 )
 
 // followTask polls an accepted task until it ends, and cancels it if the spec says so.
-func (dec *decision) followTask() Step {
+func (dec jobDecision) followTask() Step {
 	wait := Wait{Until: dec.nextDeadline()}
 	update := dec.findTaskUpdate()
 	awaitsReply := update != nil && (update.Task.State.Terminal() || update.Task.State.Interrupted()) &&
@@ -46,12 +45,12 @@ func (dec *decision) followTask() Step {
 		if next := dec.LastTaskUpdate.Add(minUpdateInterval); dec.isMinorUpdate(update.Task) && dec.Now.Before(next) {
 			return Wait{Until: next, Poll: true}
 		}
-		return dec.applyTask(dec.newDraft(), update)
+		return dec.applyTask(dec.newDraft(), update, dec.envelope.MessageID)
 	}
 	if dec.Agent.Problem != nil {
 		return dec.reportAgentProblem(wait)
 	}
-	isUnstored := update != nil && update.Operation == SendMessage // a later poll may not return these results again
+	isUnstored := update != nil && update.Operation == wire.SendMessage // a later poll may not return these results again
 	if step := dec.cancelTask(); step != nil && (!isUnstored || !update.Task.State.Terminal()) {
 		return step
 	}
@@ -62,25 +61,25 @@ func (dec *decision) followTask() Step {
 }
 
 // reportAgentProblem writes why an accepted task can't be polled.
-func (dec *decision) reportAgentProblem(wait Wait) Step {
+func (dec jobDecision) reportAgentProblem(wait Wait) Step {
 	p := dec.Agent.Problem
 	switch {
-	case p.Transient:
+	case p.IsTransient:
 		return wait
 	case p.Reason == v1alpha1.ReasonAgentUnreachable && dec.isOverdue():
 		p = dec.explain(textOverdue, "task", dec.status.TaskID)
 	}
-	return dec.reportTask(&Problem{Reason: p.Reason, Message: p.Message}, wait)
+	return dec.reportTask(&record.Report{Reason: p.Reason, Message: p.Message}, wait)
 }
 
 // pollTask polls the task when the next poll is due. update is an update of the task that can't be written yet, or nil.
 // awaitsReply says that the update waits for the response to a reply.
-func (dec *decision) pollTask(update *Result, awaitsReply bool, wait Wait) Step {
-	if r := dec.Calls[CallKey{GetTask, dec.status.TaskID}]; dec.isAfterOverdueGrace(r) && r.Task != nil && update == nil {
+func (dec jobDecision) pollTask(update *CallResult, awaitsReply bool, wait Wait) Step {
+	if r := dec.Calls[CallKey{wire.GetTask, dec.status.TaskID}]; dec.isAfterOverdueGrace(r) && r.Task != nil && update == nil {
 		return dec.reportTask(dec.explain(textTooLong, "task", dec.status.TaskID), Wait{})
 	}
 	if !dec.Now.Before(dec.NextPoll) {
-		return Call{Operation: GetTask, TaskID: dec.status.TaskID, Until: dec.nextDeadline()}
+		return Call{Operation: wire.GetTask, TaskID: dec.status.TaskID, Until: dec.nextDeadline()}
 	}
 	wait.Until = earliest(wait.Until, dec.NextPoll)
 	due := dec.questionRepeatTime()
@@ -96,8 +95,8 @@ func (dec *decision) pollTask(update *Result, awaitsReply bool, wait Wait) Step 
 }
 
 // reportPolls writes to the conditions whether polls succeed. A single failed poll doesn't change the status.
-func (dec *decision) reportPolls(ifUnchanged Wait) Step {
-	r := dec.Calls[CallKey{GetTask, dec.status.TaskID}]
+func (dec jobDecision) reportPolls(ifUnchanged Wait) Step {
+	r := dec.Calls[CallKey{wire.GetTask, dec.status.TaskID}]
 	switch {
 	case dec.status.ObservedGeneration != dec.Delegation.Generation:
 		return dec.reportTask(nil, ifUnchanged)
@@ -125,12 +124,12 @@ func (dec *decision) reportPolls(ifUnchanged Wait) Step {
 // hasPollErrors reports whether the agent has responded to polls only with errors for pollErrorsAfter. It stays true
 // until a poll shows the task, even across a restart. Rejected credentials don't count, since they have their own
 // reason.
-func (dec *decision) hasPollErrors() bool {
-	poll := cmp.Or(dec.Calls[CallKey{GetTask, dec.status.TaskID}], &Result{})
+func (dec jobDecision) hasPollErrors() bool {
+	poll := cmp.Or(dec.Calls[CallKey{wire.GetTask, dec.status.TaskID}], &CallResult{})
 	switch {
 	case poll.Outcome == wire.Accepted, poll.Outcome == wire.Unauthorized && poll.At.Sub(poll.Since) >= taskLostAfter/2:
 		return false
-	case dec.status.Reason() == v1alpha1.ReasonAgentError:
+	case dec.waitsFor(v1alpha1.WaitsForPoll):
 		return true
 	}
 	return poll.IsErrorResponse() && !poll.FailingSince.IsZero() && poll.At.Sub(poll.FailingSince) >= pollErrorsAfter
@@ -138,45 +137,45 @@ func (dec *decision) hasPollErrors() bool {
 
 // showsNoProgress reports whether a running task hasn't changed for noProgressAfter. It stays true until a poll shows a
 // change, even across a restart.
-func (dec *decision) showsNoProgress(s *statusDraft) bool {
-	poll := cmp.Or(dec.Calls[CallKey{GetTask, s.TaskID}], &Result{})
+func (dec jobDecision) showsNoProgress(s *statusDraft) bool {
+	poll := cmp.Or(dec.Calls[CallKey{wire.GetTask, s.TaskID}], &CallResult{})
 	if s.State.Interrupted() || s.State != dec.status.State || s.StateMessage != dec.status.StateMessage ||
 		poll.hasChanged {
 		return false
 	}
-	return dec.status.Reason() == v1alpha1.ReasonNoProgress ||
+	return dec.waitsFor(v1alpha1.WaitsForProgress) ||
 		(poll.Outcome == wire.Accepted && !poll.shownSince.IsZero() && poll.At.Sub(poll.shownSince) >= noProgressAfter)
 }
 
 // hasTaskElsewhere reports whether the RemoteAgent names another endpoint than the one that has shown the task.
-func (dec *decision) hasTaskElsewhere() bool {
+func (dec jobDecision) hasTaskElsewhere() bool {
 	return knownToDiffer(dec.taskEndpoint(), dec.Agent.Endpoint)
 }
 
 // isPolledElsewhere reports whether the last poll didn't find the task because the RemoteAgent names another endpoint
 // now.
-func (dec *decision) isPolledElsewhere() bool {
-	poll := dec.Calls[CallKey{GetTask, dec.status.TaskID}]
+func (dec jobDecision) isPolledElsewhere() bool {
+	poll := dec.Calls[CallKey{wire.GetTask, dec.status.TaskID}]
 	return poll != nil && poll.Outcome == wire.Absent && dec.hasTaskElsewhere()
 }
 
 // reportTask writes the conditions of an accepted task. They show p, or the task's state if p is nil.
-func (dec *decision) reportTask(p *Problem, ifUnchanged Step) Step {
+func (dec jobDecision) reportTask(p *record.Report, ifUnchanged Step) Step {
 	s := dec.newDraft()
 	if p == nil {
 		p = dec.describeTask(s)
 	}
-	s.report(&Problem{Reason: p.Reason, Message: p.Message, Phase: cmp.Or(p.Phase, s.Phase)})
+	s.report(inPhase(p, cmp.Or(p.Phase, s.Phase)))
 	return dec.updateStatus(s, ifUnchanged)
 }
 
 // findTaskUpdate returns the latest response that shows a change of the task which the status lacks; nil if there is
 // none.
-func (dec *decision) findTaskUpdate() *Result {
-	var latest *Result
-	keys := []CallKey{{GetTask, dec.status.TaskID}, {CancelTask, dec.status.TaskID}}
+func (dec jobDecision) findTaskUpdate() *CallResult {
+	var latest *CallResult
+	keys := []CallKey{{wire.GetTask, dec.status.TaskID}, {wire.CancelTask, dec.status.TaskID}}
 	if dec.status.State == "" { // the task was bound without its state, because its results couldn't be stored
-		keys = append(keys, CallKey{Operation: SendMessage})
+		keys = append(keys, CallKey{Operation: wire.SendMessage})
 	}
 	for _, key := range keys {
 		r := dec.Calls[key]
@@ -191,7 +190,7 @@ func (dec *decision) findTaskUpdate() *Result {
 // isTaskUpdate reports whether a response shows a change of the task which the status lacks. Outdated and repeated
 // responses don't. A terminal state always counts, regardless of its timestamp, because it is final and the clocks of
 // an agent's replicas differ.
-func (dec *decision) isTaskUpdate(r *Result) bool {
+func (dec jobDecision) isTaskUpdate(r *CallResult) bool {
 	t, seen := r.Task, dec.status.StateTime
 	switch {
 	case t.State.Terminal():
@@ -210,7 +209,7 @@ func (dec *decision) isTaskUpdate(r *Result) bool {
 
 // isStale reports whether the task's timestamp is older than seen, the timestamp in the status. If seen is far in the
 // future, it would hide all later updates. It is then ignored, unless the task's timestamp is far in the future too.
-func (dec *decision) isStale(t *wire.Task, seen *metav1.MicroTime) bool {
+func (dec jobDecision) isStale(t *wire.Task, seen *metav1.MicroTime) bool {
 	if seen == nil || t.Timestamp.IsZero() {
 		return false
 	}
@@ -221,7 +220,7 @@ func (dec *decision) isStale(t *wire.Task, seen *metav1.MicroTime) bool {
 // keepsShowingNewQuestion reports whether polls have shown, for oldQuestionAfter, a question that the task hasn't asked
 // before. That question counts even with an old timestamp, since an agent's clock may have been set back or may lack
 // its time zone. A question that the status already has doesn't count: it may come from a replica that lags behind.
-func (dec *decision) keepsShowingNewQuestion(r *Result) bool {
+func (dec jobDecision) keepsShowingNewQuestion(r *CallResult) bool {
 	shown := fingerprintQuestion(r.Task)
 	isRecorded := slices.ContainsFunc(dec.status.Questions, func(q v1alpha1.Question) bool {
 		return !knownToDiffer(q.Fingerprint.Message, shown.Message)
@@ -237,23 +236,24 @@ func isNewer(t *wire.Task, seen *metav1.MicroTime) bool {
 
 // isMinorUpdate reports whether writing an update of the task may be delayed by minUpdateInterval. The end of a task
 // and a new question are written immediately.
-func (dec *decision) isMinorUpdate(t *wire.Task) bool {
+func (dec jobDecision) isMinorUpdate(t *wire.Task) bool {
 	return !t.State.Terminal() && (!t.State.Interrupted() || dec.status.OpenQuestion() != nil)
 }
 
 // applyTask returns the Update that writes the task in a response to the status.
-func (dec *decision) applyTask(s *statusDraft, r *Result) Step {
-	if dec.recordTask(s, r) {
+func (dec jobDecision) applyTask(s *statusDraft, r *CallResult, sentID string) Step {
+	if dec.recordTask(s, r, sentID) {
 		return dec.updateWithContent(s, r)
 	}
 	return dec.updateWithOutcome(s)
 }
 
 // recordTask copies the task in a response into a draft. It reports whether the response has content to store.
-func (dec *decision) recordTask(s *statusDraft, r *Result) bool {
+// If it is the response to a message, sentID is the id of that message, which may be a reply.
+func (dec jobDecision) recordTask(s *statusDraft, r *CallResult, sentID string) bool {
 	t := r.Task
 	// A question keeps its first time, since some agents put the current time on each response.
-	if isFurtherQuestion := dec.recordQuestion(s, r); isFurtherQuestion || !t.State.Interrupted() {
+	if isFurtherQuestion := dec.recordQuestion(s, r, sentID); isFurtherQuestion || !t.State.Interrupted() {
 		s.StateTime = nil
 		if !t.Timestamp.IsZero() {
 			s.StateTime = &metav1.MicroTime{Time: t.Timestamp.Truncate(time.Microsecond)}
@@ -268,7 +268,7 @@ func (dec *decision) recordTask(s *statusDraft, r *Result) bool {
 
 // readStateMessage returns the value of status.stateMessage. It is empty for a task that asks, because status.questions
 // has that text. It is also empty if results go to a bucket, because the text may quote them.
-func (dec *decision) readStateMessage(t *wire.Task) string {
+func (dec jobDecision) readStateMessage(t *wire.Task) string {
 	if t.State.Interrupted() || dec.spec.Output.Store == v1alpha1.OutputBucket {
 		return ""
 	}
@@ -276,7 +276,7 @@ func (dec *decision) readStateMessage(t *wire.Task) string {
 }
 
 // describeTask returns the phase, reason and message for a task's state and for what became of a request to cancel it.
-func (dec *decision) describeTask(s *statusDraft) *Problem {
+func (dec jobDecision) describeTask(s *statusDraft) *record.Report {
 	p, detail := classifyState(s.State), ""
 	if s.StateMessage != "" {
 		detail = ": " + s.StateMessage
@@ -291,7 +291,7 @@ func (dec *decision) describeTask(s *statusDraft) *Problem {
 		p.Phase, p.Reason = v1alpha1.PhaseWorking, v1alpha1.ReasonWorking
 		p.Message = fmt.Sprintf("task %s has accepted the reply %s", s.TaskID, q.Reply.Name)
 	// A reply to a canceled job would be rejected, so the message doesn't ask for one.
-	case !isCanceledOrDeleted(dec.Delegation):
+	case !dec.own.IsStopped():
 		p.Message = dec.fill(textQuestion.message, "number", fmt.Sprint(countQuestions(&s.DelegationStatus)),
 			"digest", cmp.Or(q, &v1alpha1.Question{}).Digest, "content", replyContent(s.State))
 	}
@@ -312,12 +312,12 @@ func (dec *decision) describeTask(s *statusDraft) *Problem {
 
 // findTaskProblem returns a problem of an unfinished task that the conditions show instead of its state; nil if there
 // is none. state is the sentence that describes the state.
-func (dec *decision) findTaskProblem(s *statusDraft, state string) *Problem {
+func (dec jobDecision) findTaskProblem(s *statusDraft, state string) *record.Report {
 	switch {
 	case dec.isPolledElsewhere():
 		return dec.explain(textTaskElsewhere, "task", s.TaskID)
 	case dec.hasPollErrors():
-		poll := cmp.Or(dec.Calls[CallKey{GetTask, s.TaskID}], &Result{})
+		poll := cmp.Or(dec.Calls[CallKey{wire.GetTask, s.TaskID}], &CallResult{})
 		return dec.keepFirstMessage(dec.explain(textPollErrors, "task", s.TaskID, "error", dec.quoteError(poll)))
 	case dec.isOverdueAndUnreachable():
 		return dec.explain(textOverdue, "task", s.TaskID)
@@ -327,25 +327,6 @@ func (dec *decision) findTaskProblem(s *statusDraft, state string) *Problem {
 		return dec.explain(textNoProgress, "state", state)
 	}
 	return nil
-}
-
-// explainUnstored says that the content of a response couldn't be stored, so the status doesn't show it yet.
-func (dec *decision) explainUnstored(r *Result) *Problem {
-	return dec.keepFirstMessage(dec.explain(textUnstored, "detail", r.StoreError))
-}
-
-// keepFirstMessage replaces the message of p by the message in the status, if both have the same reason. The text of an
-// error may differ each time, and each difference would cost a write.
-func (dec *decision) keepFirstMessage(p *Problem) *Problem {
-	if ready := meta.FindStatusCondition(dec.status.Conditions, v1alpha1.ConditionReady); dec.status.Reason() == p.Reason {
-		p.Message = ready.Message
-	}
-	return p
-}
-
-// quoteError returns what the agent has said in an error, or only its code if the namespace may not read that.
-func (dec *decision) quoteError(r *Result) string {
-	return strings.TrimSuffix(cmp.Or(dec.describeError(r).Message, r.Code), ".")
 }
 
 // replyContent returns the argument for the suggested reply command. Credentials must come from a Secret, since
@@ -359,22 +340,22 @@ func replyContent(state v1alpha1.TaskState) string {
 
 // classifyState returns the phase and the reason of a task in a state, if there is no request to cancel it. A state
 // that A2A doesn't define is neither an end nor a success.
-func classifyState(state v1alpha1.TaskState) *Problem {
+func classifyState(state v1alpha1.TaskState) *record.Report {
 	switch state {
 	case v1alpha1.TaskStateSubmitted:
-		return &Problem{Phase: v1alpha1.PhaseSubmitted, Reason: v1alpha1.ReasonSubmitted}
+		return &record.Report{Phase: v1alpha1.PhaseSubmitted, Reason: v1alpha1.ReasonSubmitted}
 	case v1alpha1.TaskStateInputRequired:
-		return &Problem{Phase: v1alpha1.PhaseInputRequired, Reason: v1alpha1.ReasonInputRequired}
+		return &record.Report{Phase: v1alpha1.PhaseInputRequired, Reason: v1alpha1.ReasonInputRequired}
 	case v1alpha1.TaskStateAuthRequired:
-		return &Problem{Phase: v1alpha1.PhaseAuthRequired, Reason: v1alpha1.ReasonAuthRequired}
+		return &record.Report{Phase: v1alpha1.PhaseAuthRequired, Reason: v1alpha1.ReasonAuthRequired}
 	case v1alpha1.TaskStateCompleted:
-		return &Problem{Phase: v1alpha1.PhaseCompleted, Reason: v1alpha1.ReasonCompleted}
+		return &record.Report{Phase: v1alpha1.PhaseCompleted, Reason: v1alpha1.ReasonCompleted}
 	case v1alpha1.TaskStateCanceled:
-		return &Problem{Phase: v1alpha1.PhaseCanceled, Reason: v1alpha1.ReasonCanceledByAgent}
+		return &record.Report{Phase: v1alpha1.PhaseCanceled, Reason: v1alpha1.ReasonCanceledByAgent}
 	case v1alpha1.TaskStateFailed:
-		return &Problem{Phase: v1alpha1.PhaseFailed, Reason: v1alpha1.ReasonFailed}
+		return &record.Report{Phase: v1alpha1.PhaseFailed, Reason: v1alpha1.ReasonFailed}
 	case v1alpha1.TaskStateRejected:
-		return &Problem{Phase: v1alpha1.PhaseRejected, Reason: v1alpha1.ReasonRejected}
+		return &record.Report{Phase: v1alpha1.PhaseRejected, Reason: v1alpha1.ReasonRejected}
 	}
-	return &Problem{Phase: v1alpha1.PhaseWorking, Reason: v1alpha1.ReasonWorking}
+	return &record.Report{Phase: v1alpha1.PhaseWorking, Reason: v1alpha1.ReasonWorking}
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
 // TaskRecord distinguishes a Delegation's task from another task with the same id. Some agents number their tasks, and
@@ -23,13 +24,14 @@ type TaskRecord struct {
 
 // ReadTaskRecord returns the TaskRecord of the task that d has started or continues.
 func ReadTaskRecord(d *v1alpha1.Delegation, related Related) TaskRecord {
-	r := TaskRecord{ContextID: d.Status.ContextID, MessageIDs: []string{SentMessageID(d)}}
-	if job := related.Job; job != nil && job.Status.TaskID == Address(d, related, false).TaskID {
-		r.ContextID = cmp.Or(r.ContextID, job.Status.ContextID)
-		r.MessageIDs = append(r.MessageIDs, SentMessageID(job))
+	own := record.Read(d)
+	r := TaskRecord{ContextID: d.Status.ContextID, MessageIDs: []string{own.SentMessageID()}}
+	if job := related.Job; job != nil && job.TaskID == own.Address(related.Targets, false).TaskID {
+		r.ContextID = cmp.Or(r.ContextID, job.ContextID)
+		r.MessageIDs = append(r.MessageIDs, job.SentMessageID)
 	}
 	if related.Replier != nil {
-		r.MessageIDs = append(r.MessageIDs, MessageID(related.Replier))
+		r.MessageIDs = append(r.MessageIDs, related.Replier.MessageID)
 	}
 	return r
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
 func TestTaskRecordCheck(t *testing.T) {
@@ -55,7 +56,7 @@ func TestTaskRecordCheck(t *testing.T) {
 
 // TestRecordTask checks which contextId is on record. Agents may replace the one that was sent.
 func TestRecordTask(t *testing.T) {
-	unnamed := newWorld().journalled(1).task(SendMessage, "1", v1alpha1.TaskStateWorking, start)
+	unnamed := newWorld().journalled(1).task(wire.SendMessage, "1", v1alpha1.TaskStateWorking, start)
 	unnamed.Result.Task.ContextID = ""
 	unnamed.write()
 	reply := replyTo(v1alpha1.TaskStateInputRequired)
@@ -69,13 +70,13 @@ func TestRecordTask(t *testing.T) {
 		{"a reply has the contextId of its task on record", "c-recon-09", reply, "uid-1 m-71"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			got := ReadTaskRecord(c.world.Delegation, c.world.Related)
+			got := ReadTaskRecord(c.world.Delegation, c.world.Related.summarize())
 			if got.ContextID != c.context || strings.Join(got.MessageIDs, " ") != c.messages {
 				t.Errorf("the record is %+v, want context %q, messages %q", got, c.context, c.messages)
 			}
 		})
 	}
-	if to := Address(continuationOf(unnamed.Delegation), Related{Job: unnamed.Delegation}, false); to.ContextID != "c-recon-09" {
+	if to := address(continuationOf(unnamed.Delegation), relatedObjects{Job: unnamed.Delegation}, false); to.ContextID != "c-recon-09" {
 		t.Errorf("a reply is sent with context %q, want the context of the first message", to.ContextID)
 	}
 }
@@ -100,7 +101,7 @@ func TestDuplicateTaskIsReportedWithItsState(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld().bound(v1alpha1.TaskStateCompleted)
 			c.want.TaskID, w.Delegation.Status.Delivery.Duplicates = "t-5b", []v1alpha1.DuplicateTask{{TaskID: "t-5b"}}
-			w.add(CallKey{CancelTask, "t-5b"}, wire.Exchange{Outcome: c.outcome, Task: &wire.Task{ID: "t-5b", State: c.want.State}}).advance()
+			w.add(CallKey{wire.CancelTask, "t-5b"}, wire.Exchange{Outcome: c.outcome, Task: &wire.Task{ID: "t-5b", State: c.want.State}}).advance()
 			if got := w.Delegation.Status.Delivery.Duplicates[0]; got != c.want {
 				t.Errorf("the duplicate is %+v, want %+v", got, c.want)
 			}
@@ -110,30 +111,30 @@ func TestDuplicateTaskIsReportedWithItsState(t *testing.T) {
 
 func TestCancelsAndPollsOfABoundTask(t *testing.T) {
 	cancel := func(w *world) *world { return edited(w, func(d *v1alpha1.Delegation) { d.Spec.Cancel = true }) }
-	other := cancel(newWorld().bound(v1alpha1.TaskStateWorking)).result(CancelTask, wire.Accepted)
+	other := cancel(newWorld().bound(v1alpha1.TaskStateWorking)).result(wire.CancelTask, wire.Accepted)
 	other.about("t-5b")
-	gone := newWorld().bound(v1alpha1.TaskStateWorking).deleted(0).result(CancelTask, wire.Accepted)
+	gone := newWorld().bound(v1alpha1.TaskStateWorking).deleted(0).result(wire.CancelTask, wire.Accepted)
 	gone.about("t-5b")
-	lost := cancel(newWorld().bound(v1alpha1.TaskStateWorking)).result(CancelTask, wire.Refused)
+	lost := cancel(newWorld().bound(v1alpha1.TaskStateWorking)).result(wire.CancelTask, wire.Refused)
 	lost.write()
-	lost.at(time.Hour).result(GetTask, wire.Absent)
+	lost.at(time.Hour).result(wire.GetTask, wire.Absent)
 	lost.Result.Since = lost.Now.Add(-time.Minute)
 	back := newWorld().bound(v1alpha1.TaskStateWorking).at(time.Hour)
-	back.Agent.Problem = &Problem{Reason: v1alpha1.ReasonAgentNotFound, Message: "create it"}
+	back.Agent.Problem = &record.Report{Reason: v1alpha1.ReasonAgentNotFound, Message: "create it"}
 	back.write()
 	back.Agent.Problem = nil
-	back.result(GetTask, wire.Accepted)
-	failing := newWorld().bound(v1alpha1.TaskStateWorking).at(time.Hour).result(GetTask, wire.NotSent)
+	back.result(wire.GetTask, wire.Accepted)
+	failing := newWorld().bound(v1alpha1.TaskStateWorking).at(time.Hour).result(wire.GetTask, wire.NotSent)
 	failing.Result.Since = failing.Now.Add(-time.Minute)
 	failing.write()
 	failing.Result.Code = "HTTP502"
-	listedTwice := newWorld().task(ListTasks, "t-5a", v1alpha1.TaskStateWorking, start)
+	listedTwice := newWorld().task(wire.ListTasks, "t-5a", v1alpha1.TaskStateWorking, start)
 	listedTwice.Result.Others = []string{"t-5a"}
-	found := jobBeforeRetry().at(retryDue).advance().task(ListTasks, "t-5b", v1alpha1.TaskStateWorking, start).advance()
+	found := jobBeforeRetry().at(retryDue).advance().task(wire.ListTasks, "t-5b", v1alpha1.TaskStateWorking, start).advance()
 	runRows(t,
-		row{name: "a canceled duplicate doesn't count as a request to cancel the first task", world: other, want: Call{Operation: CancelTask}, phase: v1alpha1.PhaseWorking,
+		row{name: "a canceled duplicate doesn't count as a request to cancel the first task", world: other, want: Call{Operation: wire.CancelTask}, phase: v1alpha1.PhaseWorking,
 			reason: "Working"},
-		row{name: "a canceled duplicate doesn't release a deleted Delegation with a working task", world: gone, want: Call{Operation: CancelTask}, phase: v1alpha1.PhaseWorking,
+		row{name: "a canceled duplicate doesn't release a deleted Delegation with a working task", world: gone, want: Call{Operation: wire.CancelTask}, phase: v1alpha1.PhaseWorking,
 			reason: "Working"},
 		row{name: "a task that can't be canceled fails as TaskNotFound if the agent denies it for a minute", world: lost, want: Wait{}, writes: 1,
 			phase: v1alpha1.PhaseFailed, reason: v1alpha1.ReasonTaskNotFound},
@@ -142,6 +143,6 @@ func TestCancelsAndPollsOfABoundTask(t *testing.T) {
 		row{name: "a poll that fails in another way isn't written again", world: failing, want: Wait{}, phase: v1alpha1.PhaseWorking,
 			reason: v1alpha1.ReasonAgentUnreachable},
 		resting("a task that a lookup lists twice isn't canceled as its own duplicate", listedTwice, v1alpha1.PhaseWorking, v1alpha1.ReasonWorking),
-		calling("a deletion cancels the task of a retry that a lookup has found", found.deleted(retryDue), CancelTask),
+		calling("a deletion cancels the task of a retry that a lookup has found", found.deleted(retryDue), wire.CancelTask),
 	)
 }

@@ -13,12 +13,13 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
 // pollAt adds a poll of the task at a time after the start, and writes what follows from it.
 func (w *world) pollAt(after time.Duration, ex wire.Exchange) *world {
 	w.Calls.DropPayload()
-	return w.at(after).add(CallKey{GetTask, "t-5a"}, ex).advance()
+	return w.at(after).add(CallKey{wire.GetTask, "t-5a"}, ex).advance()
 }
 
 func showing(task wire.Task) wire.Exchange {
@@ -73,7 +74,7 @@ func TestPollsThatFailInSeveralWaysAlsoStallTheTask(t *testing.T) {
 }
 
 func TestFoundTaskOfAnotherDelegationIsNoDuplicate(t *testing.T) {
-	w := newWorld().task(ListTasks, "t-5a", v1alpha1.TaskStateCompleted, start)
+	w := newWorld().task(wire.ListTasks, "t-5a", v1alpha1.TaskStateCompleted, start)
 	w.Result.Others = []string{"t-follow-up", "t-copy"}
 	w.Related.InContext = []*v1alpha1.Delegation{{Status: v1alpha1.DelegationStatus{TaskID: "t-follow-up"}}}
 	if got := w.advance().Delegation.Status.Delivery.Duplicates; len(got) != 1 || got[0].TaskID != "t-copy" {
@@ -99,8 +100,8 @@ func TestTaskWithoutNewsForAnHourGetsAWarning(t *testing.T) {
 	w.pollAt(time.Minute, working(time.Minute, 1)).pollAt(time.Hour, working(time.Hour, 2)).pollAt(119*time.Minute, working(119*time.Minute, 2))
 	w.requireReason(t, v1alpha1.ReasonWorking)
 
-	w.at(2*time.Hour).add(CallKey{GetTask, "t-5a"}, working(2*time.Hour, 2))
-	if update, _ := Next(w.State).(Update); update.Event == nil || !update.Event.IsWarning {
+	w.at(2*time.Hour).add(CallKey{wire.GetTask, "t-5a"}, working(2*time.Hour, 2))
+	if update, _ := Next(w.state()).(Update); update.Event == nil || !update.Event.IsWarning {
 		t.Errorf("the event is %+v; want a warning", update.Event)
 	}
 	w.advance().requireReason(t, v1alpha1.ReasonNoProgress, "kubectl delegation cancel")
@@ -154,10 +155,10 @@ func TestAgentThatRespondsToACancelWithAnErrorIsQuoted(t *testing.T) {
 			stop(w)
 			for i := range 3 {
 				w.at(time.Duration(1+i) * time.Minute)
-				if call, _ := Next(w.State).(Call); call.Operation != CancelTask {
-					t.Fatalf("the next step is %+v; want a request to cancel", Next(w.State))
+				if call, _ := Next(w.state()).(Call); call.Operation != wire.CancelTask {
+					t.Fatalf("the next step is %+v; want a request to cancel", Next(w.state()))
 				}
-				w.add(CallKey{CancelTask, "t-5a"}, agentError(fmt.Sprintf("Cancellation is not supported (request %d)", i))).advance()
+				w.add(CallKey{wire.CancelTask, "t-5a"}, agentError(fmt.Sprintf("Cancellation is not supported (request %d)", i))).advance()
 				w.requireReason(t, v1alpha1.ReasonCancelRefused, "Cancellation is not supported (request 0)")
 			}
 		})
@@ -166,22 +167,22 @@ func TestAgentThatRespondsToACancelWithAnErrorIsQuoted(t *testing.T) {
 
 func TestHeldResponseIsReportedAndItsTimeoutNamesTheField(t *testing.T) {
 	w := newWorld().lookup(v1alpha1.LookupNone).journalled(1).at(ReportWaitAfter)
-	editAttempt(w.Delegation, func(a *Attempt) { a.Deadline = start.Add(5 * time.Minute) })
-	update, _ := DescribeSlowResponse(w.State)
+	editAttempt(w.Delegation, func(a *record.Attempt) { a.Deadline = start.Add(5 * time.Minute) })
+	update, _ := DescribeSlowResponse(w.state())
 	applyUpdate(w.Delegation, update)
 	w.requireReason(t, v1alpha1.ReasonAgentBusy, "12:05:00", "spec.delivery.attemptTimeout")
 
-	w.at(5*time.Minute).result(SendMessage, wire.Ambiguous).code(wire.CodeTimeout).advance()
+	w.at(5*time.Minute).result(wire.SendMessage, wire.Ambiguous).code(wire.CodeTimeout).advance()
 	w.requireReason(t, v1alpha1.ReasonOutcomeUnknown, "spec.delivery.attemptTimeout", "kubectl edit remoteagent")
 }
 
 func TestLostResponseDoesNotWaitForALongAttemptTimeout(t *testing.T) {
 	patient := func() *world {
 		w := newWorld().lookup(v1alpha1.LookupNone).journalled(1)
-		editAttempt(w.Delegation, func(a *Attempt) { a.Deadline = start.Add(5 * time.Minute) })
+		editAttempt(w.Delegation, func(a *record.Attempt) { a.Deadline = start.Add(5 * time.Minute) })
 		return w
 	}
-	patient().result(SendMessage, wire.Ambiguous).code(wire.CodeResponseLost).advance().
+	patient().result(wire.SendMessage, wire.Ambiguous).code(wire.CodeResponseLost).advance().
 		at(ReportWaitAfter).advance().requireReason(t, v1alpha1.ReasonOutcomeUnknown)
 	// The manager that made the attempt may still wait for the response.
 	patient().restarted().advance().at(4*time.Minute).advance().requireReason(t, v1alpha1.ReasonRecovering)

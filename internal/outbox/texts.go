@@ -4,9 +4,11 @@
 package outbox
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
 // text is the template of a condition's message, with its reason and phase. The message says what happened and which
@@ -16,10 +18,17 @@ type text struct {
 	reason  v1alpha1.Reason
 	phase   v1alpha1.Phase
 	message string
+	// waitsFor is empty if the Delegation waits for what usualWaits says of the reason.
+	waitsFor v1alpha1.WaitsFor
 }
 
 func newText(reason v1alpha1.Reason, phase v1alpha1.Phase, message string) text {
-	return text{reason, phase, message}
+	return text{reason: reason, phase: phase, message: message}
+}
+
+func (t text) waitingFor(what v1alpha1.WaitsFor) text {
+	t.waitsFor = what
+	return t
 }
 
 const (
@@ -84,7 +93,7 @@ var (
 			`'{"spec":{"contract":{"taskLookup":{"mode":"None"}}}}'`)
 	textCallLimit = newText(v1alpha1.ReasonAgentBusy, v1alpha1.PhasePending,
 		"the message waits for its turn, because the calls to the agent or the large messages of this namespace "+
-			"are at their limit")
+			"are at their limit").waitingFor(v1alpha1.WaitsForTurn)
 	textQueued = newText(v1alpha1.ReasonQueued, v1alpha1.PhasePending,
 		"the job is queued, because RemoteAgent {agent} has as many running tasks as its spec.delivery.maxActiveTasks allows")
 	textAgentSuspended = newText(v1alpha1.ReasonSuspended, v1alpha1.PhasePending,
@@ -214,7 +223,8 @@ var (
 		"the agent is working on the first copy of the message. It is sent again at status.delivery.nextAttemptTime")
 	textHeldResponse = newText(v1alpha1.ReasonAgentBusy, v1alpha1.PhaseSending,
 		"the agent hasn't responded yet; some agents respond only when the work is done. "+
-			"The operator waits until {time}, as spec.delivery.attemptTimeout of RemoteAgent {agent} says")
+			"The operator waits until {time}, as spec.delivery.attemptTimeout of RemoteAgent {agent} says",
+	).waitingFor(v1alpha1.WaitsForResponse)
 	textRecovering = newText(v1alpha1.ReasonRecovering, v1alpha1.PhaseSending,
 		"the outcome of attempt {attempt} isn't known: {how}")
 	textCopyLost = newText(v1alpha1.ReasonRecovering, v1alpha1.PhaseSending,
@@ -264,6 +274,8 @@ var (
 
 // Texts of accepted messages. The phase follows from the task's state.
 var (
+	textRespondedWithoutTask = newText(v1alpha1.ReasonCompleted, v1alpha1.PhaseCompleted,
+		"the agent responded without a task")
 	textTaskLost = newText(v1alpha1.ReasonTaskNotFound, v1alpha1.PhaseFailed,
 		"the agent doesn't have task {task} any more{detail}. Only its owner can tell what became of it. "+
 			"If the agent's platform routes calls by session, the RemoteAgent needs spec.sessionHeader")
@@ -301,18 +313,28 @@ var (
 
 // explain returns the Problem for a text. pairs alternates between a word and its value. The words namespace and name
 // always stand for the Delegation, and agentNamespace and agent for the RemoteAgent.
-func (dec *decision) explain(t text, pairs ...string) *Problem {
-	return &Problem{Reason: t.reason, Phase: t.phase, Message: dec.fill(t.message, pairs...)}
+func (dec *decision) explain(t text, pairs ...string) *record.Report {
+	return t.report(append(dec.listOwnWords(), pairs...)...)
 }
 
 func (dec *decision) fill(message string, pairs ...string) string {
-	agent := dec.Delegation.AgentKey()
-	all := []string{
-		"{namespace}", dec.Delegation.Namespace, "{name}", dec.Delegation.Name,
-		"{agentNamespace}", agent.Namespace, "{agent}", agent.Name,
-	}
+	return fill(message, append(dec.listOwnWords(), pairs...))
+}
+
+func (dec *decision) listOwnWords() []string {
+	d, agent := dec.Delegation, dec.Delegation.AgentKey()
+	return []string{"namespace", d.Namespace, "name", d.Name, "agentNamespace", agent.Namespace, "agent", agent.Name}
+}
+
+func (t text) report(pairs ...string) *record.Report {
+	return &record.Report{Reason: t.reason, Phase: t.phase, WaitsFor: t.waitsFor, Message: fill(t.message, pairs)}
+}
+
+// fill replaces the {words} of a message. pairs alternates between a word and its value.
+func fill(message string, pairs []string) string {
+	replacements := slices.Clone(pairs)
 	for i := 0; i < len(pairs); i += 2 {
-		all = append(all, "{"+pairs[i]+"}", pairs[i+1])
+		replacements[i] = "{" + pairs[i] + "}"
 	}
-	return strings.NewReplacer(all...).Replace(message)
+	return strings.NewReplacer(replacements...).Replace(message)
 }

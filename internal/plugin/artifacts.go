@@ -16,9 +16,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/outbox"
 	"github.com/delegation-dev/delegation-operator/internal/plugin/screen"
 	"github.com/delegation-dev/delegation-operator/internal/plugin/state"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 	"github.com/delegation-dev/delegation-operator/internal/results"
 )
 
@@ -96,7 +96,7 @@ func (a *artifactsCommand) run(ctx context.Context, names []string) error {
 // list returns the entries of the results and those of the questions, whose names begin like "question-1-". It tells
 // the user what is missing.
 func (a *artifactsCommand) list(d *v1alpha1.Delegation) []v1alpha1.ArtifactStatus {
-	if outbox.IsRetryPending(d) || d.Status.Reason() == v1alpha1.ReasonRetrying && d.Status.TaskID != "" {
+	if record.IsRetryPending(d) || d.Status.Reason() == v1alpha1.ReasonRetrying && d.Status.TaskID != "" {
 		a.note("%s waits for a retry; these are the results of the task that failed.", d.Name)
 	}
 	if phase := d.Status.Phase; phase != v1alpha1.PhaseCompleted && a.dir != "" {

@@ -28,9 +28,9 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/kube/inherit"
-	"github.com/delegation-dev/delegation-operator/internal/outbox"
 	"github.com/delegation-dev/delegation-operator/internal/plugin/compose"
 	"github.com/delegation-dev/delegation-operator/internal/plugin/screen"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 	"github.com/delegation-dev/delegation-operator/internal/schedule"
 )
 
@@ -184,7 +184,7 @@ func (d *draft) submitRefinement(ctx context.Context, args []string) error {
 		}
 		d.Spec.Message.Parts = slices.Insert(d.Spec.Message.Parts, 0, part)
 	}
-	if !outbox.StaysFinished(target) {
+	if !record.IsFinished(target) {
 		d.note("%s is not done; this is sent once it is.", target.Name)
 	}
 	return d.submit(ctx)

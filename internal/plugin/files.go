@@ -29,8 +29,8 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
 	"github.com/delegation-dev/delegation-operator/internal/kube/inherit"
 	"github.com/delegation-dev/delegation-operator/internal/message"
-	"github.com/delegation-dev/delegation-operator/internal/outbox"
 	"github.com/delegation-dev/delegation-operator/internal/plugin/compose"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
 // A file that is too large for the manifest goes into a ConfigMap. The plugin creates the Delegation first, and then
@@ -178,7 +178,7 @@ func (d *draft) checkFiles(ctx context.Context, object *v1alpha1.Delegation) err
 	if len(d.files) == 0 {
 		return nil
 	}
-	if _, err := message.Build(object, outbox.Envelope{}, d.readLargeFile); err != nil || d.dryRun == "client" {
+	if _, err := message.Build(object, record.Envelope{}, d.readLargeFile); err != nil || d.dryRun == "client" {
 		return err
 	}
 	for _, cm := range d.buildConfigMaps(object) {

@@ -18,8 +18,8 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/agent"
-	"github.com/delegation-dev/delegation-operator/internal/outbox"
 	"github.com/delegation-dev/delegation-operator/internal/plugin/screen"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
 // removeFinalizersCommand is kubectl delegation remove-finalizers.
@@ -121,11 +121,11 @@ func (u *removeFinalizersCommand) checkNoManager(ctx context.Context) error {
 func describeOpenWork(d *v1alpha1.Delegation) string {
 	var work []string
 	switch {
-	case outbox.StaysFinished(d):
+	case record.IsFinished(d):
 	case d.Status.TaskID != "":
 		work = append(work, fmt.Sprintf("task %s stays at agent %s", d.Status.TaskID, d.AgentKey()))
 	default:
-		work = append(work, fmt.Sprintf("message %s may have a task at agent %s", outbox.SentMessageID(d), d.AgentKey()))
+		work = append(work, fmt.Sprintf("message %s may have a task at agent %s", record.Read(d).SentMessageID(), d.AgentKey()))
 	}
 	for _, task := range d.Status.Delivery.Duplicates {
 		if task.Cancellation != v1alpha1.CancellationAccepted && !task.State.Terminal() {

@@ -19,7 +19,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/agent"
 	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
 	"github.com/delegation-dev/delegation-operator/internal/message"
-	"github.com/delegation-dev/delegation-operator/internal/outbox"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
 const (
@@ -51,8 +51,8 @@ type trial struct {
 func newTrial(c *agent.Client, namespace string, timeout time.Duration) *trial {
 	t := &trial{client: c, namespace: namespace, timeout: timeout, tasks: sets.New[string]()}
 	t.messageID = uuid.NewString()
-	t.contextID = outbox.GenerateContextID(namespace, t.messageID)
-	t.session = outbox.GenerateSession(namespace, t.contextID)
+	t.contextID = record.GenerateContextID(namespace, t.messageID)
+	t.session = record.GenerateSession(namespace, t.contextID)
 	return t
 }
 
@@ -60,7 +60,7 @@ func newTrial(c *agent.Client, namespace string, timeout time.Duration) *trial {
 // trial begins again without one.
 func (t *trial) run(ctx context.Context, questionText string) error {
 	send := func() wire.Exchange {
-		return t.send(ctx, outbox.Envelope{MessageID: t.messageID, ContextID: t.contextID}, probeText)
+		return t.send(ctx, record.Envelope{MessageID: t.messageID, ContextID: t.contextID}, probeText)
 	}
 	if t.first = send(); t.first.Outcome == wire.Refused || t.hasOtherContext(t.first.Task) {
 		t.contextRefusal, t.messageID, t.contextID = new(t.first), uuid.NewString(), ""
@@ -98,22 +98,16 @@ func (t *trial) call(ctx context.Context, f func(context.Context) wire.Exchange)
 	return ex
 }
 
-// deadline is the right to send one message of a probe, which has no journal.
-type deadline time.Time
-
-// Deadline implements agent.Token.
-func (d deadline) Deadline() time.Time { return time.Time(d) }
-
 // send sends a text as the operator would send it for a Delegation.
-func (t *trial) send(ctx context.Context, to outbox.Envelope, text string) wire.Exchange {
+func (t *trial) send(ctx context.Context, to record.Envelope, text string) wire.Exchange {
 	d := &v1alpha1.Delegation{}
-	d.Spec.Message.Parts, to.Encoding = []v1alpha1.Part{{Text: &text}}, outbox.LatestEncoding
+	d.Spec.Message.Parts, to.Encoding = []v1alpha1.Part{{Text: &text}}, record.LatestEncoding
 	m, err := message.Build(d, to, nil)
 	if err != nil {
 		return wire.Exchange{Outcome: wire.NotSent, Code: wire.CodeRequestNotEncodable, Detail: err.Error()}
 	}
 	return t.call(ctx, func(ctx context.Context) wire.Exchange {
-		return t.client.SendMessage(ctx, deadline(time.Now().Add(t.timeout)), m.Request)
+		return t.client.SendWithoutJournal(ctx, time.Now().Add(t.timeout), m.Request)
 	})
 }
 
@@ -149,9 +143,9 @@ func (t *trial) awaitPause(ctx context.Context, id string) (paused *wire.Task) {
 func (t *trial) testReplies(ctx context.Context, questionText string) finding {
 	ex := t.first
 	if questionText != "" {
-		to := outbox.Envelope{MessageID: uuid.NewString()}
+		to := record.Envelope{MessageID: uuid.NewString()}
 		if t.contextID != "" {
-			to.ContextID = outbox.GenerateContextID(t.namespace, to.MessageID)
+			to.ContextID = record.GenerateContextID(t.namespace, to.MessageID)
 		}
 		if ex = t.send(ctx, to, questionText); ex.Task == nil {
 			return finding{unclear, "not tested, since the message of --text made no task: " + describeExchange(ex)}
@@ -180,7 +174,7 @@ func asksInPlainText(task *wire.Task) bool {
 
 // replyTwice sends the copy of a reply when it could do harm: after the task has moved on.
 func (t *trial) replyTwice(ctx context.Context, asking *wire.Task) finding {
-	to := outbox.Envelope{MessageID: uuid.NewString(), ContextID: asking.ContextID, TaskID: asking.ID}
+	to := record.Envelope{MessageID: uuid.NewString(), ContextID: asking.ContextID, TaskID: asking.ID}
 	if ex := t.send(ctx, to, probeReply); ex.Outcome != wire.Accepted {
 		return finding{unclear, "the agent didn't accept the reply: " + describeExchange(ex)}
 	}

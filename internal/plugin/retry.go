@@ -13,8 +13,8 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/outbox"
 	"github.com/delegation-dev/delegation-operator/internal/plugin/compose"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
 // retryCommand is kubectl delegation retry.
@@ -36,7 +36,7 @@ fails without --force. To repeat completed work, use kubectl delegation create -
 
 With --wait, the command prints the result only if you name one job.`,
 		Example: "  kubectl delegation retry -l batch=september --failed",
-		RunE:    p.action(0, -1, r.run), ValidArgsFunction: p.completeDelegations(0, outbox.CanRetry),
+		RunE:    p.action(0, -1, r.run), ValidArgsFunction: p.completeDelegations(0, record.CanRetry),
 	}
 	c.Flags().BoolVar(&r.onlyFailed, "failed", false, "skip all but the jobs that are Failed, Rejected or Undelivered")
 	c.Flags().BoolVar(&r.force, "force", false, "retry even if the work may have been done, so that it may be done twice")
@@ -57,7 +57,7 @@ func (r *retryCommand) run(ctx context.Context, names []string) error {
 	if err != nil {
 		return err
 	}
-	list = slices.DeleteFunc(list, func(d *v1alpha1.Delegation) bool { return r.onlyFailed && !outbox.CanRetry(d) })
+	list = slices.DeleteFunc(list, func(d *v1alpha1.Delegation) bool { return r.onlyFailed && !record.CanRetry(d) })
 	if len(list) == 0 {
 		r.note("Nothing to retry: no matching job in namespace %s has failed.", r.namespace)
 	}

@@ -12,10 +12,10 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/agent/forms"
-	"github.com/delegation-dev/delegation-operator/internal/outbox"
 	"github.com/delegation-dev/delegation-operator/internal/plugin/compose"
 	"github.com/delegation-dev/delegation-operator/internal/plugin/screen"
 	"github.com/delegation-dev/delegation-operator/internal/plugin/state"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 	"github.com/delegation-dev/delegation-operator/internal/results"
 )
 
@@ -75,7 +75,7 @@ func (p *plugin) replyAtTerminal(ctx context.Context, job *v1alpha1.Delegation) 
 	switch {
 	case err != nil:
 		return nil, err
-	case q.Reply != nil && !outbox.StaysFinished(q.Reply):
+	case q.Reply != nil && !record.IsFinished(q.Reply):
 		return q.Reply, nil
 	case !isWaitingForInput(q.Delegation):
 		return q.Delegation, nil

@@ -20,9 +20,9 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/outbox"
 	"github.com/delegation-dev/delegation-operator/internal/plugin/screen"
 	"github.com/delegation-dev/delegation-operator/internal/plugin/state"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
 // blockedGrace is how long a watch waits before it ends because of a blocked Delegation. The missing object may be
@@ -253,7 +253,7 @@ func (w *watcher) printLine(d *v1alpha1.Delegation, now time.Time) {
 	key, line, at := client.ObjectKeyFromObject(d), screen.Progress(d, w.allNamespaces), now
 	if w.isDeleted(d) {
 		line = d.Name + "  deleted"
-	} else if end := d.Status.CompletionTime; end != nil && outbox.StaysFinished(d) && w.rows[key].printed == "" {
+	} else if end := d.Status.CompletionTime; end != nil && record.IsFinished(d) && w.rows[key].printed == "" {
 		at = end.Time // it had finished before the watch began
 	}
 	if line != w.rows[key].printed {
@@ -287,7 +287,7 @@ func (w *watcher) endCountsLine() {
 // warnOfSilentManager warns once if the operator has left a new or edited Delegation unprocessed for too long.
 func (w *watcher) warnOfSilentManager(list []*v1alpha1.Delegation) {
 	isUnprocessed := func(d *v1alpha1.Delegation) bool {
-		return d.Status.ObservedGeneration != d.Generation && !outbox.StaysFinished(d) && !w.isDeleted(d)
+		return d.Status.ObservedGeneration != d.Generation && !record.IsFinished(d) && !w.isDeleted(d)
 	}
 	if w.hasWarnedOfManager || time.Since(w.changedAt) < silentManagerGrace || !slices.ContainsFunc(list, isUnprocessed) {
 		return
@@ -324,7 +324,7 @@ func (w *watcher) printWarnings(d *v1alpha1.Delegation) {
 		w.note("warning: %s has the task that the agent already had for messageId %s, and the messages can't be "+
 			"compared. A changed message needs a new messageId", d.Name, d.Status.Delivery.MessageID)
 	}
-	if missing := state.DescribeMissingResults(d.Status.Results); missing != "" && outbox.StaysFinished(d) {
+	if missing := state.DescribeMissingResults(d.Status.Results); missing != "" && record.IsFinished(d) {
 		w.note("warning: %s: %s", d.Name, missing)
 	}
 }

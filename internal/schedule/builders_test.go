@@ -13,6 +13,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
 // at reads a time, such as 2026-03-29T02:30Z or with an offset.
@@ -100,7 +101,14 @@ func (b *builder) run(s string, phase v1alpha1.Phase) *v1alpha1.Delegation {
 }
 
 func (b *builder) decide(now string, runs ...*v1alpha1.Delegation) Plan {
-	return Decide(Input{Now: at(b.t, now), Schedule: b.s, Runs: runs})
+	return Decide(Input{Now: at(b.t, now), Schedule: b.s, Runs: summarize(runs...)})
+}
+
+func summarize(runs ...*v1alpha1.Delegation) (summaries []*record.Summary) {
+	for _, run := range runs {
+		summaries = append(summaries, record.Summarize(run))
+	}
+	return summaries
 }
 
 // abandoned is a run that a person gave up.
@@ -110,7 +118,7 @@ func abandoned(d *v1alpha1.Delegation) *v1alpha1.Delegation {
 	return d
 }
 
-func names(runs []*v1alpha1.Delegation) string {
+func names(runs []*record.Summary) string {
 	out := []string{}
 	for _, r := range runs {
 		out = append(out, r.Name)

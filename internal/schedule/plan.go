@@ -22,7 +22,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/kube/conditions"
-	"github.com/delegation-dev/delegation-operator/internal/outbox"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
 // The reasons of Events.
@@ -48,7 +48,7 @@ type Input struct {
 	Now      time.Time
 	Schedule *v1alpha1.DelegationSchedule
 	// Runs are the Delegations that the schedule controls.
-	Runs []*v1alpha1.Delegation
+	Runs []*record.Summary
 	// Needed is true for the UID of a run that an unfinished Delegation refines, or takes results from.
 	Needed map[types.UID]bool
 	// Taken is a Delegation that has the name of the run that is due.
@@ -67,9 +67,9 @@ type Refusal struct {
 // Plan is what the controller does, in the order of the fields. After Create it calls Decide again.
 type Plan struct {
 	Status v1alpha1.DelegationScheduleStatus
-	Events []outbox.Event
+	Events []record.Event
 	// Cancel has the runs that a newer one replaces, and Delete those beyond the history limits.
-	Cancel, Delete []*v1alpha1.Delegation
+	Cancel, Delete []*record.Summary
 	Create         *v1alpha1.Delegation
 	// Until is when to decide again without an event; zero for never.
 	Until time.Time
@@ -80,9 +80,9 @@ type planner struct {
 	Plan
 	spec *v1alpha1.DelegationScheduleSpec
 	// active are the unfinished runs.
-	active []*v1alpha1.Delegation
+	active []*record.Summary
 	// succeeded and failed are the runs that count for the history limits.
-	succeeded, failed []*v1alpha1.Delegation
+	succeeded, failed []*record.Summary
 }
 
 // Decide returns the plan for a schedule.
@@ -108,21 +108,21 @@ func IsSerial(s *v1alpha1.DelegationSchedule) bool {
 }
 
 // recordRun updates the status from a run, also if its creator crashed before it recorded the run.
-func (p *planner) recordRun(run *v1alpha1.Delegation) {
+func (p *planner) recordRun(run *record.Summary) {
 	if at, ok := timeOf(p.Schedule, run); ok {
 		p.Status.LastScheduleTime = maxTime(p.Status.LastScheduleTime, at)
 		p.recordTakenMessageID(run, at)
 	}
-	if done := run.Status.CompletionTime; run.Status.Phase == v1alpha1.PhaseCompleted && done != nil {
-		p.Status.LastSuccessfulTime = maxTime(p.Status.LastSuccessfulTime, done.Time)
+	if run.Phase == v1alpha1.PhaseCompleted && !run.Completed.IsZero() {
+		p.Status.LastSuccessfulTime = maxTime(p.Status.LastSuccessfulTime, run.Completed)
 	}
 	switch {
-	case !outbox.StaysFinished(run):
+	case !run.Life.IsFinished():
 		p.active = append(p.active, run)
 		active := append(p.Status.Active, v1alpha1.ActiveRun{Name: run.Name, UID: run.UID})
 		p.Status.Active = active[:min(len(active), maxActive)]
-	case isCleaningUp(run), p.Needed[run.UID]:
-	case run.Status.Phase == v1alpha1.PhaseCompleted:
+	case run.IsDeleted, run.Life == record.CancelingDuplicates, p.Needed[run.UID]:
+	case run.Phase == v1alpha1.PhaseCompleted:
 		p.succeeded = append(p.succeeded, run)
 	default:
 		p.failed = append(p.failed, run)
@@ -130,9 +130,9 @@ func (p *planner) recordRun(run *v1alpha1.Delegation) {
 }
 
 // recordTakenMessageID counts a run as missed if it wasn't sent because another message has its messageId.
-func (p *planner) recordTakenMessageID(run *v1alpha1.Delegation, at time.Time) {
+func (p *planner) recordTakenMessageID(run *record.Summary, at time.Time) {
 	missed := p.Status.LastMissedTime
-	if run.Status.Reason() == v1alpha1.ReasonMessageIDInUse && (missed == nil || at.After(missed.Time)) {
+	if run.IsMessageIDTaken && (missed == nil || at.After(missed.Time)) {
 		p.recordMissed(at, at, "another message has the messageId of "+run.Name)
 	}
 }
@@ -224,7 +224,7 @@ func (p *planner) planDueRun(t times, settled time.Time) {
 		}
 		// Replace waits too: the agent may refuse to cancel, and then both runs would work.
 		for _, old := range p.active {
-			if p.spec.ConcurrencyPolicy == v1alpha1.ConcurrencyReplace && !old.Spec.Cancel && old.DeletionTimestamp == nil {
+			if p.spec.ConcurrencyPolicy == v1alpha1.ConcurrencyReplace && !old.IsStopped {
 				p.Cancel = append(p.Cancel, old)
 			}
 		}
@@ -276,7 +276,7 @@ func (p *planner) recordMissed(first, last time.Time, why string) {
 // pruneHistory deletes the oldest runs beyond a limit. The latest run in the stored status always stays: its name keeps
 // a manager with an old status from creating it again. A manual run stays until there is a newer run, so that its
 // results can be read.
-func (p *planner) pruneHistory(runs []*v1alpha1.Delegation, limit int32) {
+func (p *planner) pruneHistory(runs []*record.Summary, limit int32) {
 	last := p.Schedule.Status.LastScheduleTime
 	for _, run := range runs[:max(0, len(runs)-int(limit))] {
 		at, isScheduled := timeOf(p.Schedule, run)
@@ -289,9 +289,9 @@ func (p *planner) pruneHistory(runs []*v1alpha1.Delegation, limit int32) {
 // reportRuns reports that runs begin, unless a run needs a person: one that blocks the schedule with an unknown
 // outcome, or the one that has waited longest for a reply.
 func (p *planner) reportRuns(text string) {
-	var asking []*v1alpha1.Delegation
+	var asking []*record.Summary
 	for _, run := range p.active {
-		switch phase := run.Status.Phase; {
+		switch phase := run.Phase; {
 		case phase == v1alpha1.PhaseUnknown && IsSerial(p.Schedule):
 			p.report(v1alpha1.ReasonDependencyFailed,
 				"the next run waits for %s, whose outcome is unknown; its condition has the commands "+
@@ -305,8 +305,10 @@ func (p *planner) reportRuns(text string) {
 		p.report(v1alpha1.ReasonScheduled, "%s", text)
 		return
 	}
-	run := slices.MinFunc(asking, func(a, b *v1alpha1.Delegation) int { return a.AskedAt().Compare(b.AskedAt()) })
-	text = fmt.Sprintf("%s has waited for a reply since %s", run.Name, formatTime(run.AskedAt()))
+	run := slices.MinFunc(asking, func(a, b *record.Summary) int {
+		return a.Record.AskedAt().Compare(b.Record.AskedAt())
+	})
+	text = fmt.Sprintf("%s has waited for a reply since %s", run.Name, formatTime(run.Record.AskedAt()))
 	if len(asking) > 1 {
 		text += fmt.Sprintf(", the longest of %d runs that ask", len(asking))
 	}
@@ -317,7 +319,7 @@ func (p *planner) reportRuns(text string) {
 		text += "; the next run cancels it and waits for its end"
 	}
 	content := "TEXT"
-	if run.Status.Phase == v1alpha1.PhaseAuthRequired {
+	if run.Phase == v1alpha1.PhaseAuthRequired {
 		content = "--from-secret SECRET/KEY"
 	}
 	p.report(v1alpha1.ReasonRunAsks,
@@ -330,7 +332,7 @@ func (p *planner) report(reason v1alpha1.Reason, format string, args ...any) {
 }
 
 func (p *planner) warn(reason, format string, args ...any) {
-	p.Events = append(p.Events, outbox.Event{IsWarning: true, Reason: reason, Message: fmt.Sprintf(format, args...)})
+	p.Events = append(p.Events, record.Event{IsWarning: true, Reason: reason, Message: fmt.Sprintf(format, args...)})
 }
 
 func (p *planner) command(verb string) string {
@@ -341,14 +343,9 @@ func (p *planner) patchCommand(field string) string {
 	return p.command("patch") + ` --type=merge -p '{"spec":{` + field + `}}'`
 }
 
-// isCleaningUp reports whether a finished run is being deleted, or has duplicate tasks to cancel.
-func isCleaningUp(d *v1alpha1.Delegation) bool {
-	return d.DeletionTimestamp != nil || !outbox.HasNoCallsLeft(d)
-}
-
 // sortRuns returns the runs sorted by timeOf.
-func sortRuns(s *v1alpha1.DelegationSchedule, runs []*v1alpha1.Delegation) []*v1alpha1.Delegation {
-	return slices.SortedFunc(slices.Values(runs), func(a, b *v1alpha1.Delegation) int {
+func sortRuns(s *v1alpha1.DelegationSchedule, runs []*record.Summary) []*record.Summary {
+	return slices.SortedFunc(slices.Values(runs), func(a, b *record.Summary) int {
 		timeA, _ := timeOf(s, a)
 		timeB, _ := timeOf(s, b)
 		return cmp.Or(timeA.Compare(timeB), cmp.Compare(a.Name, b.Name))

@@ -12,6 +12,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
 const (
@@ -33,7 +34,7 @@ func (w want) require(t *testing.T, b *builder, p Plan) {
 	t.Helper()
 	create := ""
 	if p.Create != nil {
-		when, _ := timeOf(b.s, p.Create)
+		when, _ := timeOf(b.s, record.Summarize(p.Create))
 		create = when.Format(idTime)
 	}
 	var cancel []string
@@ -294,7 +295,7 @@ func TestRunThatWasCreatedInAdvanceCountsAsMissed(t *testing.T) {
 	b := hourly(t)
 	forged := b.run(h7, v1alpha1.PhaseCanceled)
 	forged.CreationTimestamp = metav1.NewTime(at(t, "2026-03-02T06:40Z"))
-	in := Input{Now: at(t, h7), Schedule: b.s, Runs: []*v1alpha1.Delegation{forged}, Taken: forged}
+	in := Input{Now: at(t, h7), Schedule: b.s, Runs: summarize(forged), Taken: forged}
 	want{missed: h7, next: "2026-03-02T08:00Z", event: EventRunMissed, reason: v1alpha1.ReasonScheduled}.require(t, b, Decide(in))
 }
 
@@ -302,7 +303,7 @@ func TestRunWhoseMessageIDWasTakenIsReportedOnce(t *testing.T) {
 	const h7, h8 = "2026-03-02T07:00Z", "2026-03-02T08:00Z"
 	b := hourly(t).policy(forbid)
 	run := b.run(h7, v1alpha1.PhaseRejected)
-	run.Status.Conditions = []metav1.Condition{{Type: v1alpha1.ConditionReady, Reason: string(v1alpha1.ReasonMessageIDInUse)}}
+	run.Status.Delivery.WaitsFor = v1alpha1.WaitsForForce
 	p := b.decide("2026-03-02T07:01Z", run)
 	want{last: h7, missed: h7, next: h8, event: EventRunMissed, reason: v1alpha1.ReasonScheduled}.require(t, b, p)
 	b.s.Status = p.Status

@@ -16,6 +16,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/kube/inherit"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
 // The layouts of the time in a run's name and messageId. Both are in UTC, since a local time can come twice.
@@ -47,7 +48,7 @@ func IsRunOf(s *v1alpha1.DelegationSchedule, d *v1alpha1.Delegation) bool {
 // isRunAt reports whether a Delegation is the run of a time, of this schedule or an earlier one with its name. The name
 // and the messageId aren't enough, since everybody who may create Delegations can choose them.
 func isRunAt(s *v1alpha1.DelegationSchedule, d *v1alpha1.Delegation, at time.Time) bool {
-	_, isScheduled := timeOf(s, d)
+	_, isScheduled := timeOf(s, record.Summarize(d))
 	return isScheduled && FindScheduleName(d) == s.Name && d.Spec.MessageID == MessageID(s, at)
 }
 
@@ -65,8 +66,8 @@ func RunName(s *v1alpha1.DelegationSchedule, at time.Time) string {
 
 // timeOf returns the scheduled time in a run's name. For a manual run it returns the creation time and false. A run
 // that is dated well after its own creation is a manual one too. Otherwise one object could stop a schedule for years.
-func timeOf(s *v1alpha1.DelegationSchedule, run *v1alpha1.Delegation) (time.Time, bool) {
-	created := run.CreationTimestamp.Time
+func timeOf(s *v1alpha1.DelegationSchedule, run *record.Summary) (time.Time, bool) {
+	created := run.Created
 	at, err := time.Parse(nameTime, strings.TrimPrefix(run.Name, s.Name+"-"))
 	if err != nil || run.Name != RunName(s, at) || (!created.IsZero() && at.Sub(created) > maxLead) {
 		return created, false
@@ -112,7 +113,7 @@ func NewManualRun(s *v1alpha1.DelegationSchedule, name, messageID string, now ti
 	d := newRun(s, now)
 	d.Name, d.Spec.MessageID, d.Spec.Author = name, messageID, ""
 	d.OwnerReferences[0].BlockOwnerDeletion = nil // some clusters require a right for it that users don't have
-	if _, isScheduled := timeOf(s, d); isScheduled {
+	if _, isScheduled := timeOf(s, record.Summarize(d)); isScheduled {
 		return nil, fmt.Errorf("the name %s is reserved for a scheduled run: use another, such as %s-manual", name, s.Name)
 	}
 	return d, nil

@@ -12,7 +12,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/outbox"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
 // The same firing is the same message, whatever cluster it is in, and no two firings share one.
@@ -58,7 +58,7 @@ func TestSentMessageIDHasTheNamespaceOnce(t *testing.T) {
 			b := hourly(t)
 			b.s.Spec.Template.Spec.AgentRef.Namespace = owner
 			run := b.decide("2026-03-02T07:00Z").Create
-			if got, want := outbox.SentMessageID(run), "books/month/2026-03-02T07:00Z"; got != want {
+			if got, want := record.Read(run).SentMessageID(), "books/month/2026-03-02T07:00Z"; got != want {
 				t.Errorf("the run is sent as %q, want %q", got, want)
 			}
 			if plan := Decide(Input{Now: at(t, "2026-03-02T07:20Z"), Schedule: b.s, Taken: run}); len(plan.Events) > 0 {
@@ -131,8 +131,8 @@ func TestHistoryLimitsPruneRuns(t *testing.T) {
 			for _, when := range c.want {
 				want = append(want, b.run(when, done))
 			}
-			if got := b.decide("2026-03-02T07:30Z", all...); names(sortRuns(b.s, got.Delete)) != names(want) {
-				t.Errorf("removes %s; want %s", names(got.Delete), names(want))
+			if got := b.decide("2026-03-02T07:30Z", all...); names(sortRuns(b.s, got.Delete)) != names(summarize(want...)) {
+				t.Errorf("removes %s; want %s", names(got.Delete), names(summarize(want...)))
 			}
 		})
 	}
@@ -196,7 +196,7 @@ func TestRunIsActiveUntilItsRetriesHaveEnded(t *testing.T) {
 	b := hourly(t).policy(v1alpha1.ConcurrencyReplace).history(0, 0).last("2026-03-02T08:00Z")
 	between, requested := b.run("2026-03-02T07:00Z", v1alpha1.PhasePending), b.run("2026-03-02T07:00Z", v1alpha1.PhaseFailed)
 	between.Status.TaskID, between.Status.State = "t-1", v1alpha1.TaskStateFailed
-	requested.Spec.RetryRequest = new(outbox.NextRetryRequest(requested))
+	requested.Spec.RetryRequest = new(record.Read(requested).NextRetryRequest())
 	for name, run := range map[string]*v1alpha1.Delegation{"between two retries": between, "after a request for a retry": requested} {
 		if p := b.decide("2026-03-02T09:00Z", run); p.Create != nil || len(p.Delete) > 0 || len(p.Cancel) != 1 || len(p.Status.Active) != 1 {
 			t.Errorf("%s: %+v", name, p)
@@ -213,9 +213,9 @@ func TestHistoryLimitSparesANeededRun(t *testing.T) {
 	needed, other := b.run("2026-03-02T05:00Z", v1alpha1.PhaseCompleted), b.run("2026-03-02T06:00Z", v1alpha1.PhaseCompleted)
 	p := Decide(Input{
 		Now: at(t, "2026-03-02T07:30Z"), Schedule: b.s, Needed: map[types.UID]bool{needed.UID: true},
-		Runs: []*v1alpha1.Delegation{needed, other, b.run("2026-03-02T07:00Z", v1alpha1.PhaseCompleted)},
+		Runs: summarize(needed, other, b.run("2026-03-02T07:00Z", v1alpha1.PhaseCompleted)),
 	})
-	if len(p.Delete) != 1 || p.Delete[0] != other {
+	if len(p.Delete) != 1 || p.Delete[0].Name != other.Name {
 		t.Errorf("deletes %s, want only %s", names(p.Delete), other.Name)
 	}
 }

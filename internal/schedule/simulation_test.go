@@ -14,6 +14,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
 // TestSimulation lets people edit, suspend, restore and rebuild a schedule, while its manager crashes or is away for days. A run's work is done
@@ -109,15 +110,17 @@ func (s *sim) recreate() {
 // reconcile carries out plans as the controller does. The manager may crash after it has written the status.
 func (s *sim) reconcile() {
 	for {
-		plan := Decide(Input{Now: s.now, Schedule: s.schedule, Runs: s.runs})
+		plan := Decide(Input{Now: s.now, Schedule: s.schedule, Runs: summarize(s.runs...)})
 		s.schedule.Status = plan.Status
 		if s.IntN(8) == 0 {
 			return
 		}
 		for _, run := range plan.Cancel {
-			run.Spec.Cancel = true
+			run.Record.Spec.Cancel = true
 		}
-		s.runs = slices.DeleteFunc(s.runs, func(run *v1alpha1.Delegation) bool { return slices.Contains(plan.Delete, run) })
+		s.runs = slices.DeleteFunc(s.runs, func(run *v1alpha1.Delegation) bool {
+			return slices.ContainsFunc(plan.Delete, func(deleted *record.Summary) bool { return deleted.Name == run.Name })
+		})
 		if plan.Create == nil {
 			return
 		}
@@ -127,7 +130,7 @@ func (s *sim) reconcile() {
 
 func (s *sim) create(run *v1alpha1.Delegation) {
 	run.CreationTimestamp = metav1.NewTime(s.now)
-	due, _ := timeOf(s.schedule, run)
+	due, _ := timeOf(s.schedule, record.Summarize(run))
 	isActive := func(other *v1alpha1.Delegation) bool { return !other.Status.Phase.Finished() }
 	switch id, isRepeated := s.messageIDs[due]; {
 	case isRepeated && id != run.Spec.MessageID:

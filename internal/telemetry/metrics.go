@@ -25,7 +25,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
-	"github.com/delegation-dev/delegation-operator/internal/outbox"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
 const prefix = "a2a_delegation_"
@@ -80,9 +80,9 @@ func CountAttempt(agent types.NamespacedName, outcome wire.Outcome) {
 
 // CountChanges counts what a successful status write changed.
 func CountChanges(agent types.NamespacedName, old, d *v1alpha1.Delegation, now time.Time) {
-	changes := outbox.Compare(&old.Status, &d.Status)
+	changes := record.Compare(&old.Status, &d.Status)
 	if changes.IsDelivered {
-		delivery.WithLabelValues(agent.Namespace, agent.Name).Observe(max(now.Sub(outbox.DeliveryStart(d)), 0).Seconds())
+		delivery.WithLabelValues(agent.Namespace, agent.Name).Observe(max(now.Sub(record.Read(d).DeliveryStart()), 0).Seconds())
 	}
 	if changes.HasMismatch {
 		mismatches.WithLabelValues(agent.Namespace, agent.Name).Inc()
@@ -223,14 +223,14 @@ func (g gauges) addDelegation(agent types.NamespacedName, d *v1alpha1.Delegation
 		if d.Status.TaskID != "" {
 			return // it waits for its retry, whose message isn't due yet
 		}
-		start := outbox.DeliveryStart(d)
+		start := record.Read(d).DeliveryStart()
 		if !isWaitingForOthers(reason) {
 			keepEarliest(undelivered, start)
 		}
 		if limit := d.Spec.DeliveryDeadline.Duration; limit > 0 {
 			keepEarliest(deadline, start.Add(limit))
 		}
-		if d.Spec.NotAfter != nil && !outbox.HasBegun(d) {
+		if d.Spec.NotAfter != nil && !record.Read(d).HasBegun() {
 			keepEarliest(deadline, d.Spec.NotAfter.Time)
 		}
 	}

@@ -25,7 +25,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
-	"github.com/delegation-dev/delegation-operator/internal/outbox"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
 const service = "delegation-operator"
@@ -86,7 +86,7 @@ func (t *Tracer) StartTrace(ctx context.Context, d *v1alpha1.Delegation) trace.S
 // Call starts the span of a call to the agent. It returns the call's context and the function that ends the span.
 // Attempt is 0 if the call sends no message.
 func (t *Tracer) Call(
-	ctx context.Context, d *v1alpha1.Delegation, operation outbox.Operation, attempt int32,
+	ctx context.Context, d *v1alpha1.Delegation, operation wire.Operation, attempt int32,
 ) (context.Context, func(wire.Exchange)) {
 	ctx, span := t.startChild(ctx, d, string(operation), trace.WithSpanKind(trace.SpanKindClient))
 	return ctx, func(ex wire.Exchange) {
@@ -129,5 +129,5 @@ func describe(d *v1alpha1.Delegation) trace.SpanStartOption {
 	return trace.WithAttributes(
 		attribute.String("k8s.namespace.name", d.Namespace), attribute.String("delegation.name", d.Name),
 		attribute.String("delegation.uid", string(d.UID)), attribute.String("delegation.agent", d.AgentKey().String()),
-		attribute.String("a2a.message.id", outbox.SentMessageID(d)), attribute.String("a2a.task.id", d.Status.TaskID))
+		attribute.String("a2a.message.id", record.Read(d).SentMessageID()), attribute.String("a2a.task.id", d.Status.TaskID))
 }

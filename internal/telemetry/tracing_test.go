@@ -12,7 +12,6 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
-	"github.com/delegation-dev/delegation-operator/internal/outbox"
 )
 
 func TestNewReadsTheEnvironment(t *testing.T) {
@@ -60,7 +59,7 @@ func TestSampledSpansAreExportedOverHTTP(t *testing.T) {
 			d := &v1alpha1.Delegation{}
 			d.Annotations = map[string]string{v1alpha1.TraceparentAnnotation: c.annotation}
 			tracer.StartTrace(t.Context(), d).End()
-			_, end := tracer.Call(t.Context(), d, outbox.SendMessage, 1)
+			_, end := tracer.Call(t.Context(), d, wire.SendMessage, 1)
 			end(wire.Exchange{Outcome: wire.Refused, Detail: "the agent's words"})
 			if err := tracer.Shutdown(t.Context()); err != nil {
 				t.Error(err)

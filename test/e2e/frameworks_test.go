@@ -18,7 +18,7 @@ import (
 	"github.com/tidwall/gjson"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/outbox"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 	"github.com/delegation-dev/delegation-operator/test/harness"
 )
 
@@ -201,7 +201,8 @@ func TestAgentThatHoldsItsResponseNeedsNoSetting(t *testing.T) {
 	s.Create(s.RemoteAgent(url).AttemptTimeout(0).Build(), s.Delegation("d").Build())
 	s.AwaitJournal("d")
 	s.Kubectl("label", "delegation", "d", "edited=meanwhile")
-	s.AwaitWithin(outbox.ReportWaitAfter+harness.Patience, "d", "to say that it waits", func(d *v1alpha1.Delegation) bool {
+	const reportsAfter = 30 * time.Second
+	s.AwaitWithin(reportsAfter+harness.Patience, "d", "to say that it waits", func(d *v1alpha1.Delegation) bool {
 		return d.Status.Phase == v1alpha1.PhaseSending && d.Status.Reason() == v1alpha1.ReasonAgentBusy
 	})
 	finish()
@@ -249,7 +250,7 @@ func TestLookupCancelsNoFollowUpThatRepeatsTheMessage(t *testing.T) {
 		}
 	})
 	s.Create(s.RemoteAgent(url).Build(), s.Delegation("d").MessageID("m-1").Build())
-	d := s.Await("d", "to have canceled its duplicates", outbox.HasNoCallsLeft)
+	d := s.Await("d", "to have canceled its duplicates", record.IsDone)
 	mu.Lock()
 	defer mu.Unlock()
 	if d.Status.TaskID != "first" || !slices.Equal(canceled, []string{"duplicate"}) {

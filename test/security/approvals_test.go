@@ -24,7 +24,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/outbox"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 	"github.com/delegation-dev/delegation-operator/test/harness"
 	"github.com/delegation-dev/delegation-operator/test/testenv/need"
 )
@@ -106,7 +106,7 @@ func TestEditorWithoutApproveReleasesNothing(t *testing.T) {
 	t.Log("and if the question was planted in the context that the operator generates for the message")
 	b.create(b.mallory, plainApproval("predicted").MessageID("m-1").Suspended())
 	predicted := b.AwaitReason("predicted", v1alpha1.ReasonSuspended)
-	generated := outbox.Address(predicted, outbox.Related{}, false).ContextID
+	generated := record.Read(predicted).Address(record.Targets{}, false).ContextID
 	b.create(b.mallory, b.payment("planted", "mallory").ContextID(generated).With(orphaning))
 	b.AwaitReason("planted", v1alpha1.ReasonWaitingForContext, "Delegation predicted")
 	b.Delete(predicted)

@@ -13,8 +13,8 @@ import (
 var plantedDefects = []defects.Defect{
 	{Name: "a change of a RemoteAgent wakes no job", File: "../../controllers/delegation_watches.go", Function: "mapAgent", Statement: "return nil"},
 	{Name: "the end of a job wakes no dependent", File: "../../controllers/delegation_watches.go", Function: "mapDependents", Statement: "return nil"},
-	{Name: "a place isn't released", File: "../../controllers/delegation_active_tasks.go", Function: "releaseActiveTask", Statement: "return"},
-	{Name: "a running task takes no place", File: "../../controllers/delegation_active_tasks.go", Function: "observeActivity", Statement: "return"},
+	{Name: "a place isn't released", File: "../../controllers/delegation_places.go", Function: "releasePlace", Statement: "return"},
+	{Name: "a running task takes no place", File: "../../controllers/delegation_places.go", Function: "observeActivity", Statement: "return"},
 	{Name: "a time to live ignores dependents", File: "../../controllers/delegation_load.go", Function: "hasDependents", Statement: "return false, nil"},
 	{Name: "a call's slot wakes nobody", File: "../../internal/agentpool/slots/slots.go", Function: "Acquire", Statement: "if request.Agent != `` { request.Wake = func() {} }"},
 	{Name: "polls begin at the longest interval", File: "../../internal/agentpool/polls/polls.go", Function: "minInterval", Statement: "return t.Updates.MaxPollInterval.Duration"},

@@ -1051,6 +1051,25 @@ spec:
                     - NotAccepted
                     - Accepted
                     type: string
+                  waitsFor:
+                    description: |-
+                      waitsFor is what the Delegation waits for, if the operator's next steps depend on that. For people, the reason and
+                      the message of the condition Ready say more.
+                    enum:
+                    - Turn
+                    - Place
+                    - Context
+                    - Delegation
+                    - Resumption
+                    - Agent
+                    - AgentSettings
+                    - Response
+                    - Progress
+                    - Poll
+                    - OverdueTask
+                    - Cancellation
+                    - Force
+                    type: string
                 type: object
               observedGeneration:
                 description: observedGeneration is the generation that this status

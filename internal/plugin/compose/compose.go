@@ -24,8 +24,8 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
 	"github.com/delegation-dev/delegation-operator/internal/message"
-	"github.com/delegation-dev/delegation-operator/internal/outbox"
 	"github.com/delegation-dev/delegation-operator/internal/plugin/state"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
 // Complete checks a draft's message and returns its manifest. That includes the messageId, so that a manifest in Git
@@ -40,7 +40,7 @@ func Complete(d v1alpha1.Delegation, namespace string) (*v1alpha1.Delegation, er
 	skipContent := func(v1alpha1.ValueSource) (message.Value, error) { return message.Value{}, nil }
 	var onlyMessage v1alpha1.Delegation
 	onlyMessage.Spec.Message = d.Spec.Message
-	_, err := message.Build(&onlyMessage, outbox.Envelope{}, skipContent)
+	_, err := message.Build(&onlyMessage, record.Envelope{}, skipContent)
 	return &d, err
 }
 
@@ -100,8 +100,8 @@ func Resolve(d *v1alpha1.Delegation, action, task, author string) client.Patch {
 	d.Spec.Resolution = &v1alpha1.Resolution{
 		Action: actions[action], TaskID: task, Attempt: d.Status.Attempts, Author: author,
 	}
-	if journal, err := outbox.ReadJournal(d); err == nil && journal.Attempt != nil {
-		d.Spec.Resolution.Attempt = journal.Attempt.Number
+	if attempt := record.Read(d).Attempt; attempt != nil {
+		d.Spec.Resolution.Attempt = attempt.Number
 	}
 	return patch
 }

@@ -13,12 +13,12 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/outbox"
 	"github.com/delegation-dev/delegation-operator/internal/plugin/state"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
 // CanCancel reports whether spec.cancel has an effect. It stops an unfinished Delegation, and a failed job's retries.
-func CanCancel(d *v1alpha1.Delegation) bool { return !d.Status.Phase.Finished() || outbox.CanRetry(d) }
+func CanCancel(d *v1alpha1.Delegation) bool { return !d.Status.Phase.Finished() || record.CanRetry(d) }
 
 // Cancel sets spec.cancel, and returns the patch. The patch has the UID and no resourceVersion: a task's progress must
 // not prevent its cancellation.
@@ -40,7 +40,7 @@ var (
 
 // IdentifyFailure returns a text that changes if the job gets a retry, or if another job takes its name.
 func IdentifyFailure(d *v1alpha1.Delegation) string {
-	next := outbox.NextRetryRequest(d)
+	next := record.Read(d).NextRetryRequest()
 	return fmt.Sprintf("%s/%d/%s", d.UID, next.Number, next.MessageID)
 }
 
@@ -65,7 +65,7 @@ func (r Retry) Request(
 			return err
 		}
 		patch := client.MergeFromWithOptions(d.DeepCopy(), client.MergeFromWithOptimisticLock{})
-		d.Spec.RetryRequest = new(outbox.NextRetryRequest(d))
+		d.Spec.RetryRequest = new(record.Read(d).NextRetryRequest())
 		d.Spec.RetryRequest.Force, d.Spec.RetryRequest.Author = r.Force, r.Author
 		if err := write(d, patch); !apierrors.IsConflict(err) {
 			return err
@@ -90,14 +90,14 @@ func (r Retry) checkRetryable(d *v1alpha1.Delegation) error {
 	case state.NeedsDecision(d):
 		return fmt.Errorf("%s is Unknown, so its task may be running. Decide first: %s", d.Name,
 			state.SuggestCommand(r.Prompt, d))
-	case !outbox.StaysFinished(d):
+	case !record.IsFinished(d):
 		return fmt.Errorf("%s %w", d.Name, ErrInProgress)
 	case !d.Status.Phase.Retryable():
 		return fmt.Errorf("%s is %s, and only a failed job is retried. To do the work once more as a new job: %s", d.Name,
 			d.Status.Phase, create)
 	case d.Spec.Cancel:
 		return fmt.Errorf("%s was canceled, which is final. To do the work once more as a new job: %s", d.Name, create)
-	case outbox.NeedsForce(d) && !r.Force:
+	case record.NeedsForce(d) && !r.Force:
 		return fmt.Errorf("%s %w (%s). To run it again, perhaps for the second time: %s --force", d.Name, ErrNeedsForce,
 			state.Ready(d).Reason, r.Prompt.Command("retry", d))
 	}

@@ -17,8 +17,8 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/agent/forms"
 	"github.com/delegation-dev/delegation-operator/internal/kube/inherit"
-	"github.com/delegation-dev/delegation-operator/internal/outbox"
 	"github.com/delegation-dev/delegation-operator/internal/plugin/state"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 	"github.com/delegation-dev/delegation-operator/internal/results"
 )
 
@@ -183,7 +183,7 @@ func makeName(name string, number int32, n int) string {
 func (q *Question) Check(digest string) error {
 	d, phase := q.Delegation, state.Phase(q.Delegation)
 	switch {
-	case outbox.StaysFinished(d):
+	case record.IsFinished(d):
 		return fmt.Errorf("%s is %s, and %w", d.Name, phase, ErrEnded)
 	case d.Spec.Cancel, d.DeletionTimestamp != nil:
 		return fmt.Errorf("%s is being canceled, and %w", d.Name, ErrEnded)

@@ -22,8 +22,8 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/agent"
 	"github.com/delegation-dev/delegation-operator/internal/egress"
-	"github.com/delegation-dev/delegation-operator/internal/outbox"
 	"github.com/delegation-dev/delegation-operator/internal/plugin/state"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
 // maxReason is the width of a job's REASON in a list of several. A reply's is never cut, because it
@@ -107,7 +107,7 @@ func Time(at, now time.Time) string {
 func CountPhases(list []*v1alpha1.Delegation) string {
 	finished, byPhase := 0, map[string]int{}
 	for _, d := range list {
-		if byPhase[state.Phase(d)]++; outbox.StaysFinished(d) {
+		if byPhase[state.Phase(d)]++; record.IsFinished(d) {
 			finished++
 		}
 	}
@@ -141,7 +141,7 @@ const resultColumns = 60
 func explainPhase(d *v1alpha1.Delegation) string {
 	switch st := &d.Status; {
 	case state.IsBlocked(d):
-	case outbox.IsRetryPending(d):
+	case record.IsRetryPending(d):
 		return "a retry is requested"
 	case state.FindClaim(d) != nil:
 		return "has the reply " + state.FindClaim(d).Name
@@ -193,7 +193,7 @@ func Summary(list []*v1alpha1.Delegation, namespaces bool) string {
 
 // findReason returns the reason of the condition Ready, unless it repeats the phase.
 func findReason(d *v1alpha1.Delegation) string {
-	if reason := state.Ready(d).Reason; reason != string(d.Status.Phase) && !outbox.IsRetryPending(d) {
+	if reason := state.Ready(d).Reason; reason != string(d.Status.Phase) && !record.IsRetryPending(d) {
 		return reason
 	}
 	return ""

@@ -15,8 +15,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/outbox"
 	"github.com/delegation-dev/delegation-operator/internal/plugin/state"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
 var update = flag.Bool("update", false, "write the golden files")
@@ -94,8 +94,8 @@ func TestTreeShowsTheAuthorsThatTheOperatorRecorded(t *testing.T) {
 	})
 	job.d.Spec.Resolution = &v1alpha1.Resolution{Author: "mallory"}
 	job.d.Spec.RetryRequest = &v1alpha1.RetryRequest{Number: 1, Author: "mallory"}
-	retry := outbox.Retry{Number: 1, Started: noon, IsRequested: true, Request: 1, Author: "dora"}
-	if err := outbox.WriteJournal(&job.d, outbox.Journal{Retry: retry}); err != nil {
+	retry := record.Retry{Number: 1, Started: noon, IsRequested: true, Request: 1, Author: "dora"}
+	if err := record.WriteJournal(&job.d, record.Journal{Retry: retry}); err != nil {
 		t.Fatal(err)
 	}
 	later := delegation("x-reply-2", "yes").continues("x")

@@ -17,8 +17,8 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/agent"
 	"github.com/delegation-dev/delegation-operator/internal/agent/forms"
-	"github.com/delegation-dev/delegation-operator/internal/outbox"
 	"github.com/delegation-dev/delegation-operator/internal/plugin/state"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
 // Node is one Delegation in its conversation.
@@ -301,7 +301,7 @@ func ListDecisions(d *v1alpha1.Delegation) (lines []string) {
 		lines = append(lines, joinLines(fmt.Sprintf("%s chose %s for attempt %d, %s", nameUser(done.Author), done.Action,
 			done.Attempt, join(", task ", formatTime(done.Time.Time), done.TaskID))))
 	}
-	journal, _ := outbox.ReadJournal(d)
+	journal := record.Read(d)
 	if journal.Retry.Request > 0 {
 		text := nameUser(journal.Retry.Author) + " requested a retry"
 		if journal.Retry.IsRequested { // otherwise the time is that of a later, automatic retry

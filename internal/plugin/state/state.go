@@ -15,7 +15,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/agent/forms"
-	"github.com/delegation-dev/delegation-operator/internal/outbox"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
 // Code is an exit code. Scripts depend on the numbers.
@@ -47,7 +47,7 @@ func Worst(codes ...Code) Code {
 // ExitCode returns the code of a single Delegation.
 func ExitCode(d *v1alpha1.Delegation) Code {
 	switch phase := d.Status.Phase; {
-	case outbox.IsRetryPending(d):
+	case record.IsRetryPending(d):
 		return Timeout
 	case phase == v1alpha1.PhaseCompleted:
 		return Done
@@ -79,7 +79,7 @@ func findExitCode(d *v1alpha1.Delegation, find Finder, isSeen map[string]bool) C
 	code := ExitCode(d)
 	if d.Status.Reason() == v1alpha1.ReasonWaitingForDelegation && d.Spec.Continues == nil {
 		for _, name := range slices.Concat(listSources(d), ListTargets(d)) {
-			if source := find(d.Namespace, name); source != nil && !outbox.StaysFinished(source) {
+			if source := find(d.Namespace, name); source != nil && !record.IsFinished(source) {
 				code = Worst(code, findExitCode(source, find, isSeen))
 			}
 		}
@@ -115,7 +115,7 @@ func ListTargets(d *v1alpha1.Delegation) (names []string) {
 // deleted one, and must not be shown as approved.
 func IsForOtherJob(reply, job *v1alpha1.Delegation) bool {
 	task := cmp.Or(reply.Status.TaskID, reply.Status.Delivery.RepliesTo.TaskID)
-	return job != nil && reply.Spec.Continues != nil && task != "" && !outbox.HasTask(job, task)
+	return job != nil && reply.Spec.Continues != nil && task != "" && !slices.Contains(record.ListTasks(job), task)
 }
 
 // IsBlocked reports whether a Delegation continues only after a correction, or after a person has resumed it.
@@ -139,7 +139,7 @@ func findClass(d *v1alpha1.Delegation) v1alpha1.Class {
 // HasUncomparedTask reports whether the task is from an earlier Delegation, and may have been made of another message.
 func HasUncomparedTask(d *v1alpha1.Delegation) bool {
 	delivered := meta.FindStatusCondition(d.Status.Conditions, v1alpha1.ConditionDelivered)
-	return delivered != nil && delivered.Message == outbox.UncomparedTask
+	return delivered != nil && delivered.Message == record.UncomparedTask
 }
 
 // IsAsking reports whether the task waits for input or credentials.
@@ -167,7 +167,7 @@ func HasClaim(holder *v1alpha1.Delegation, claim *v1alpha1.Reply) bool {
 
 // HasEndedUnaccepted reports whether a reply has ended, and the agent isn't known to have accepted it.
 func HasEndedUnaccepted(reply *v1alpha1.Delegation) bool {
-	return outbox.StaysFinished(reply) && reply.Status.Phase != v1alpha1.PhaseCompleted
+	return record.IsFinished(reply) && reply.Status.Phase != v1alpha1.PhaseCompleted
 }
 
 // IsReplyTo reports whether d is a reply to the latest question of a job, and hasn't failed.
@@ -231,9 +231,9 @@ func SuggestCommand(p Prompt, d *v1alpha1.Delegation) string {
 		return p.Command("resolve", d) + " (--adopt TASK | --resend | --abandon)"
 	case NeedsCorrection(d):
 		return p.Command("tree", d) // it shows the whole remedy
-	case outbox.IsRetryPending(d), d.Status.Reason() == v1alpha1.ReasonRetrying:
+	case record.IsRetryPending(d), d.Status.Reason() == v1alpha1.ReasonRetrying:
 		return "" // the results are those of the failed task
-	case outbox.CanRetry(d) && !outbox.NeedsForce(d) && d.Status.Phase != v1alpha1.PhaseRejected:
+	case record.CanRetry(d) && !record.NeedsForce(d) && d.Status.Phase != v1alpha1.PhaseRejected:
 		return p.Command("retry", d)
 	case len(d.Status.Artifacts) > 0 && !d.Status.HasExpired():
 		return p.Command("artifacts", d)
@@ -248,7 +248,7 @@ func Ready(d *v1alpha1.Delegation) metav1.Condition {
 
 // Phase returns the phase; Pending if the operator hasn't set one yet, or has yet to begin a requested retry.
 func Phase(d *v1alpha1.Delegation) string {
-	if outbox.IsRetryPending(d) {
+	if record.IsRetryPending(d) {
 		return string(v1alpha1.PhasePending)
 	}
 	return string(cmp.Or(d.Status.Phase, v1alpha1.PhasePending))

@@ -9,7 +9,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/outbox"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
 func TestExitCodeAndSuggestedCommand(t *testing.T) {
@@ -162,7 +162,7 @@ func TestWorstExitCode(t *testing.T) {
 }
 
 func TestOnlyAnUncomparedTaskGetsAWarning(t *testing.T) {
-	for message, want := range map[string]bool{outbox.UncomparedTask: true, "the agent already had the same message": false} {
+	for message, want := range map[string]bool{record.UncomparedTask: true, "the agent already had the same message": false} {
 		d := &v1alpha1.Delegation{Status: v1alpha1.DelegationStatus{
 			RecoveredBy: v1alpha1.RecoveredByLookup,
 			Conditions:  []metav1.Condition{{Type: v1alpha1.ConditionDelivered, Message: message}},

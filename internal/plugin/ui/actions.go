@@ -13,8 +13,8 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/outbox"
 	"github.com/delegation-dev/delegation-operator/internal/plugin/compose"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
 // The actions, as a form names them.
@@ -34,9 +34,9 @@ type jobAction struct {
 // findAction returns the action that the job's state allows; nil if there is none, or if the user may not take it.
 func (v *visit) findAction(ctx context.Context, d *v1alpha1.Delegation) *jobAction {
 	action := &jobAction{Job: d.Name}
-	switch isOver := outbox.StaysFinished(d); {
-	case isOver && outbox.CanRetry(d):
-		action.Verb, action.Seen, action.NeedsForce = retryAction, compose.IdentifyFailure(d), outbox.NeedsForce(d)
+	switch isOver := record.IsFinished(d); {
+	case isOver && record.CanRetry(d):
+		action.Verb, action.Seen, action.NeedsForce = retryAction, compose.IdentifyFailure(d), record.NeedsForce(d)
 	case !isOver && d.Spec.Continues == nil && !d.Spec.Cancel:
 		action.Verb, action.Seen = cancelAction, string(d.UID)
 	default:

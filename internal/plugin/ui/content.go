@@ -32,10 +32,10 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/agent/forms"
 	"github.com/delegation-dev/delegation-operator/internal/message"
-	"github.com/delegation-dev/delegation-operator/internal/outbox"
 	"github.com/delegation-dev/delegation-operator/internal/plugin/compose"
 	"github.com/delegation-dev/delegation-operator/internal/plugin/screen"
 	"github.com/delegation-dev/delegation-operator/internal/plugin/state"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 	"github.com/delegation-dev/delegation-operator/internal/results"
 )
 
@@ -159,10 +159,10 @@ func (v *visit) readSent(ctx context.Context, d *v1alpha1.Delegation, index int)
 }
 
 // findAttempt returns the attempt that describes what the agent got; the zero Attempt if there is none.
-func findAttempt(d *v1alpha1.Delegation) outbox.Attempt {
-	journal, _ := outbox.ReadJournal(d)
+func findAttempt(d *v1alpha1.Delegation) record.Attempt {
+	journal := record.Read(d)
 	if journal.Attempt == nil || state.HasUncomparedTask(d) {
-		return outbox.Attempt{}
+		return record.Attempt{}
 	}
 	return *journal.Attempt
 }

@@ -15,7 +15,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/outbox"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
 func renderMarkdown(source string) string {
@@ -144,11 +144,11 @@ func TestInputWithoutARecordedDigestIsNotRead(t *testing.T) {
 	if _, err := new(visit).readSent(t.Context(), d, 0); !errors.Is(err, errNoInputDigest) {
 		t.Errorf("without a journal: %v", err)
 	}
-	attempt := &outbox.Attempt{Number: 1, First: time.Now(), Deadline: time.Now(), Inputs: map[int]string{0: "sha256:1"}}
-	if err := outbox.WriteJournal(d, outbox.Journal{Attempt: attempt}); err != nil || findAttempt(d).Inputs == nil {
+	attempt := &record.Attempt{Number: 1, First: time.Now(), Deadline: time.Now(), Inputs: map[int]string{0: "sha256:1"}}
+	if err := record.WriteJournal(d, record.Journal{Attempt: attempt}); err != nil || findAttempt(d).Inputs == nil {
 		t.Fatalf("the journal has no digest: %v", err)
 	}
-	d.Status.Conditions = []metav1.Condition{{Type: v1alpha1.ConditionDelivered, Message: outbox.UncomparedTask}}
+	d.Status.Conditions = []metav1.Condition{{Type: v1alpha1.ConditionDelivered, Message: record.UncomparedTask}}
 	if _, err := new(visit).readSent(t.Context(), d, 0); !errors.Is(err, errNoInputDigest) {
 		t.Errorf("with the task of an earlier Delegation: %v", err)
 	}

@@ -11,9 +11,9 @@ import (
 	"k8s.io/apimachinery/pkg/api/meta"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/outbox"
 	"github.com/delegation-dev/delegation-operator/internal/plugin/screen"
 	"github.com/delegation-dev/delegation-operator/internal/plugin/state"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
 var phaseNames = map[string]string{"InputRequired": "Has a question", "AuthRequired": "Needs a login"}
@@ -51,7 +51,7 @@ var (
 // explainPhase returns what the operator says about a Delegation; empty if that only repeats the phase and the agent.
 func explainPhase(d *v1alpha1.Delegation) string {
 	switch message := state.Ready(d).Message; {
-	case outbox.IsRetryPending(d):
+	case record.IsRetryPending(d):
 		return "A retry is requested."
 	case stateOnly.MatchString(message):
 		return ""

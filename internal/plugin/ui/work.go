@@ -22,10 +22,10 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/kube/inherit"
-	"github.com/delegation-dev/delegation-operator/internal/outbox"
 	"github.com/delegation-dev/delegation-operator/internal/plugin/compose"
 	"github.com/delegation-dev/delegation-operator/internal/plugin/screen"
 	"github.com/delegation-dev/delegation-operator/internal/plugin/state"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
 // pageSize limits every list on a page.
@@ -54,7 +54,7 @@ func groupByStage(all []*v1alpha1.Delegation, matches func(*v1alpha1.Delegation)
 		if claim := state.FindClaim(d); claim != nil && state.HasClaim(byName[claim.Name], claim) {
 			hasReply[d.Name] = true
 		}
-		if to := d.Spec.Continues; to != nil && byName[to.Name] != nil && !outbox.StaysFinished(d) &&
+		if to := d.Spec.Continues; to != nil && byName[to.Name] != nil && !record.IsFinished(d) &&
 			state.IsReplyTo(d, byName[to.Name]) {
 			hasReply[to.Name] = true
 		}
@@ -71,7 +71,7 @@ func groupByStage(all []*v1alpha1.Delegation, matches func(*v1alpha1.Delegation)
 			at = waiting
 		case d.Status.Phase == v1alpha1.PhaseCompleted:
 			at = completed
-		case outbox.StaysFinished(d):
+		case record.IsFinished(d):
 			at = unsuccessful
 		}
 		groups[at].Count, groups[at].Rows = groups[at].Count+1, append(groups[at].Rows, d)
@@ -104,7 +104,7 @@ func textMessage(text string) v1alpha1.MessageTemplate {
 func describeLatest(d *v1alpha1.Delegation) string {
 	words := cmp.Or(d.Status.Question, d.Status.Result.Preview, d.Status.StateMessage)
 	switch isCompleted := d.Status.Phase == v1alpha1.PhaseCompleted; {
-	case words != "" && !state.NeedsCorrection(d) && !outbox.IsRetryPending(d):
+	case words != "" && !state.NeedsCorrection(d) && !record.IsRetryPending(d):
 		return "“" + previewWords(words) + "”"
 	case isCompleted && d.Status.HasExpired():
 		return "The results have expired."

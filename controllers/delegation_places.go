@@ -15,21 +15,23 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/agentpool/places"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
 // This file enforces a RemoteAgent's spec.delivery.maxActiveTasks, which works like a semaphore. The agent has that
 // many places, and a job must take one before it starts a task. internal/agentpool/places counts them.
 
-// countActiveTasks returns an event handler that enqueues nothing, and only keeps the count of active tasks current. At
+// countPlaces returns an event handler that enqueues nothing, and only keeps the count of active tasks current. At
 // startup it also rebuilds the queue of waiting jobs. The workers start only after the handler has seen all
 // Delegations, so the count is complete before any job asks to start a task.
-func (r *DelegationReconciler) countActiveTasks() handler.Funcs {
+func (r *DelegationReconciler) countPlaces() handler.Funcs {
 	type queue = workqueue.TypedRateLimitingInterface[reconcile.Request]
 	return handler.Funcs{
 		CreateFunc: func(_ context.Context, e event.CreateEvent, _ queue) {
 			d := e.Object.(*v1alpha1.Delegation)
 			r.observeActivity(d)
-			mayWait := d.Status.Reason() == v1alpha1.ReasonQueued || (d.Status.Phase == "" && d.Spec.Continues == nil)
+			mayWait := d.Status.Delivery.WaitsFor == v1alpha1.WaitsForPlace ||
+				(d.Status.Phase == "" && d.Spec.Continues == nil)
 			if e.IsInInitialList && mayWait {
 				r.Agents.Places.Enqueue(describeJob(d))
 			}
@@ -51,7 +53,7 @@ func describeJob(d *v1alpha1.Delegation) places.Job {
 
 // observeActivity records whether d counts against its agent's maxActiveTasks.
 func (r *DelegationReconciler) observeActivity(d *v1alpha1.Delegation) {
-	isActive, until := outbox.IsActive(d)
+	isActive, until := outbox.IsActive(record.Summarize(d))
 	activity := places.Activity{ResourceVersion: d.ResourceVersion, IsActive: isActive}
 	if !until.IsZero() {
 		activity.For = until.Sub(r.Clock.Now())
@@ -60,23 +62,23 @@ func (r *DelegationReconciler) observeActivity(d *v1alpha1.Delegation) {
 	r.Agents.Places.Observe(describeJob(d), activity)
 }
 
-// reserveActiveTask reserves one of the agent's maxActiveTasks for the job, or queues the job if the agent is at its
+// reservePlace reserves one of the agent's maxActiveTasks for the job, or queues the job if the agent is at its
 // limit.
-func (r *DelegationReconciler) reserveActiveTask(rc *reconciliation) {
-	rc.activeTask = outbox.PlaceAwaited
+func (r *DelegationReconciler) reservePlace(rc *reconciliation) {
+	rc.place = outbox.PlaceAwaited
 	if r.Agents.Places.Acquire(describeJob(rc.delegation), int(rc.agent.MaxActiveTasks)) {
-		rc.activeTask = outbox.PlaceReserved
+		rc.place = outbox.PlaceReserved
 	}
 }
 
-// releaseActiveTask ends that reservation when the reconcile ends, unless the job is still queued or will soon try to
+// releasePlace ends that reservation when the reconcile ends, unless the job is still queued or will soon try to
 // send. A job that has started a task counts as active without a reservation.
-func (r *DelegationReconciler) releaseActiveTask(rc *reconciliation) {
+func (r *DelegationReconciler) releasePlace(rc *reconciliation) {
 	switch {
 	case rc.delegation == nil:
 		r.Agents.Places.Release(rc.name)
-	case rc.awaitsActiveTask:
-	case rc.awaitsSlot, outbox.KeepsPlace(rc.delegation) && rc.agent.Problem == nil:
+	case rc.awaitsPlace:
+	case rc.awaitsSlot, rc.agent.Problem == nil && outbox.KeepsPlace(record.Summarize(rc.delegation)):
 		r.Agents.Places.LeaveQueue(rc.name)
 	default:
 		r.Agents.Places.Release(rc.name)

@@ -1,0 +1,140 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package outbox
+
+import (
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/record"
+)
+
+// This file is the only way to a SendMessage call. A message has to pass a list of gates, and each of them may hold it
+// back or end it. To add a check before sending, write a gate and add it to the list.
+
+// attempts is a set of the kinds of attempts.
+type attempts int
+
+const (
+	// firstAttempt is the first one of a message or of a retry.
+	firstAttempt attempts = 1 << iota
+	// furtherAttempt follows attempts that the agent has certainly not accepted.
+	furtherAttempt
+	// copyAttempt repeats an open attempt at an agent that deduplicates it.
+	copyAttempt
+	// resendAttempt repeats an open attempt although that may repeat the work, because a person has decided so.
+	resendAttempt
+
+	// unsentAttempts are those of a message that the agent doesn't have. For a job they would start a task.
+	unsentAttempts = firstAttempt | furtherAttempt
+	laterAttempts  = furtherAttempt | copyAttempt | resendAttempt
+	allAttempts    = firstAttempt | laterAttempts
+)
+
+// gate is one condition for an attempt.
+type gate struct {
+	appliesTo attempts
+	// pass returns nil if the condition holds. Otherwise it returns the step that waits, asks the agent or ends the message.
+	pass func(*decision) Step
+}
+
+// listGates returns the gates in their order.
+func listGates() []gate {
+	return []gate{
+		// May the message be sent at all?
+		{firstAttempt, (*decision).requireOwnIDs},
+		{unsentAttempts, (*decision).endIfCanceled},
+		{allAttempts, (*decision).endAtDeliveryDeadline},
+		{unsentAttempts, (*decision).endAtNotAfter},
+
+		// May it be sent now?
+		{furtherAttempt, (*decision).awaitCorrection},
+		{laterAttempts, (*decision).awaitKnownEncoding},
+		{allAttempts, (*decision).awaitUsableAgent},
+		{firstAttempt, (*decision).awaitResumption},
+		{firstAttempt, forJobs(jobDecision.queueBeforeLookup)},
+
+		// Does the agent already have it? After a rebuild from Git it may, and then the message needs none of what follows.
+		// So a gate that rejects a message because of its targets or its inputs belongs below these two.
+		{unsentAttempts, (*decision).awaitLookups},
+		{resendAttempt, (*decision).lookUpBeforeResend},
+
+		// Is the message ready?
+		{firstAttempt, forJobs(jobDecision.awaitRefinedJobs)},
+		{unsentAttempts, forReplies(replyDecision.awaitQuestion)},
+		{resendAttempt, forReplies(replyDecision.awaitQuestionForResend)},
+		{laterAttempts, (*decision).awaitBackoff},
+		{allAttempts, (*decision).awaitBody},
+
+		// Is it the message's turn?
+		{copyAttempt, forReplies(replyDecision.yieldToOtherClaim)},
+		{allAttempts, forReplies(replyDecision.verifyQuestion)},
+		{unsentAttempts | resendAttempt, forReplies(replyDecision.claimQuestion)},
+		{allAttempts, (*decision).pauseAfterFailedJournalWrite},
+		{unsentAttempts, forJobs(jobDecision.awaitContext)},
+		{unsentAttempts, (*decision).renewLookups},
+		{unsentAttempts, forJobs(jobDecision.awaitContextAtAgent)},
+		{unsentAttempts, forJobs(jobDecision.awaitAgentResumption)},
+		{unsentAttempts, forJobs(jobDecision.awaitPlace)},
+	}
+}
+
+// send returns the SendMessage call if the message passes all gates, or else the step of the first gate that it doesn't.
+func (dec *decision) send(attempt attempts) Step {
+	for _, g := range listGates() {
+		if g.appliesTo&attempt == 0 {
+			continue
+		}
+		if step := g.pass(dec); step != nil {
+			return step
+		}
+	}
+	return dec.buildSendCall()
+}
+
+// forJobs returns a gate that every reply passes.
+func forJobs(pass func(jobDecision) Step) func(*decision) Step {
+	return func(dec *decision) Step {
+		if job, ok := dec.kind.(jobDecision); ok {
+			return pass(job)
+		}
+		return nil
+	}
+}
+
+// forReplies returns a gate that every job passes.
+func forReplies(pass func(replyDecision) Step) func(*decision) Step {
+	return func(dec *decision) Step {
+		if reply, ok := dec.kind.(replyDecision); ok {
+			return pass(reply)
+		}
+		return nil
+	}
+}
+
+// hold writes why a gate holds the message back, and waits. If the report has a terminal phase, it ends a message that
+// the agent doesn't have. It returns nil for a nil report.
+func (dec *decision) hold(p *record.Report) Step {
+	wait := dec.waitForDeadline()
+	switch {
+	case p == nil:
+		return nil
+	case p.IsTransient && (dec.status.Phase != "" || dec.own.Delivery != record.Fresh):
+		// Keep the status. Otherwise each edit of the RemoteAgent would clear Stalled, and cause a write to every job that
+		// waits for this agent.
+		wait.IsQueued = dec.waitsFor(v1alpha1.WaitsForPlace)
+		return wait
+	case dec.own.IsUnsent():
+		return dec.reportNotSent(p, wait)
+	}
+	return dec.reportOpenAttempt(p, wait)
+}
+
+// firstProblem returns the first problem that the checks find; nil if there is none.
+func firstProblem(checks ...func() *record.Report) *record.Report {
+	for _, check := range checks {
+		if p := check(); p != nil {
+			return p
+		}
+	}
+	return nil
+}
