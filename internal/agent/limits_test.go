@@ -153,6 +153,7 @@ func TestLargeResponsesNeedAReservation(t *testing.T) {
 		}
 	}
 
+	read("long", "a", "a").Release() // a holder doesn't wait for the source of the same name
 	first := read("long", "a", "shared")
 	read("small", "a", "shared")
 	wait("long", "a", "own") // the reservation outlasts the call

@@ -26,16 +26,20 @@ const (
 	maxReadingTime = time.Minute
 )
 
-// ResponseMemory admits three large responses at a time, and one for each owner. The owners take turns. Its zero value
-// is ready for use.
+// ResponseMemory admits three large responses at a time: at most one for each holder, and one from each source. Its
+// zero value is ready for use.
 type ResponseMemory struct {
 	mu sync.Mutex
 	// gates has an entry for each owner that holds a reservation or waits for one.
-	gates map[string]*gate
+	gates map[owner]*gate
 }
 
-// allOwners names the gate that every reservation passes last.
-const allOwners = ""
+// owner identifies a gate. A holder and a source have separate gates, even if they have the same name. Every
+// Reservation enters its holder's gate before its source's gate, so reservations can't deadlock.
+type owner struct{ role, name string }
+
+// allOwners identifies the gate that every reservation passes last.
+var allOwners = owner{}
 
 // gate admits as many holders as its channel has room for, in the order of their arrival.
 type gate struct {
@@ -43,44 +47,44 @@ type gate struct {
 	users   int
 }
 
-// NewReservation returns a Reservation that takes nothing until a large response arrives. It counts for the holder
-// until it is released, and for the source only while a response is read: a slow holder must not block the source for
-// others. The two are owners with different names, which no caller may swap.
+// NewReservation returns a Reservation that takes nothing until a large response arrives. The holder is who keeps the
+// response in memory, and the source is who sends it. The Reservation counts against the holder until it is released.
+// It counts against the source only during a call, so that a slow holder doesn't block the source for other holders.
 func (m *ResponseMemory) NewReservation(holder, source string) *Reservation {
-	return &Reservation{memory: m, holder: holder, source: source}
+	return &Reservation{memory: m, holder: owner{"holder", holder}, source: owner{"source", source}}
 }
 
 // enter waits until the owner's gate admits the caller.
-func (m *ResponseMemory) enter(ctx context.Context, owner string) error {
-	g := m.countUser(owner, 1)
+func (m *ResponseMemory) enter(ctx context.Context, o owner) error {
+	g := m.countUser(o, 1)
 	select {
 	case g.holders <- struct{}{}:
 		return nil
 	case <-ctx.Done():
-		m.countUser(owner, -1)
+		m.countUser(o, -1)
 		return context.Cause(ctx)
 	}
 }
 
-func (m *ResponseMemory) leave(owner string) {
-	<-m.countUser(owner, 0).holders
-	m.countUser(owner, -1)
+func (m *ResponseMemory) leave(o owner) {
+	<-m.countUser(o, 0).holders
+	m.countUser(o, -1)
 }
 
 // countUser returns the owner's gate, which exists as long as it has users.
-func (m *ResponseMemory) countUser(owner string, change int) *gate {
+func (m *ResponseMemory) countUser(o owner, change int) *gate {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.gates == nil {
-		m.gates = map[string]*gate{allOwners: {holders: make(chan struct{}, maxReservations), users: 1}}
+		m.gates = map[owner]*gate{allOwners: {holders: make(chan struct{}, maxReservations), users: 1}}
 	}
-	g := m.gates[owner]
+	g := m.gates[o]
 	if g == nil {
 		g = &gate{holders: make(chan struct{}, 1)}
-		m.gates[owner] = g
+		m.gates[o] = g
 	}
 	if g.users += change; g.users == 0 {
-		delete(m.gates, owner)
+		delete(m.gates, o)
 	}
 	return g
 }
@@ -89,11 +93,11 @@ func (m *ResponseMemory) countUser(owner string, change int) *gate {
 // caller holds the decoded response until it is stored.
 type Reservation struct {
 	memory         *ResponseMemory
-	holder, source string
+	holder, source owner
 
 	mu sync.Mutex
 	// entered are the owners whose gates have admitted the caller.
-	entered []string
+	entered []owner
 }
 
 type reservationKey struct{}
@@ -114,14 +118,14 @@ func (r *Reservation) take(ctx context.Context) error {
 	if slices.Contains(r.entered, allOwners) {
 		return nil
 	}
-	for _, owner := range []string{r.holder, r.source, allOwners} {
-		if slices.Contains(r.entered, owner) {
+	for _, o := range []owner{r.holder, r.source, allOwners} {
+		if slices.Contains(r.entered, o) {
 			continue
 		}
-		if err := r.memory.enter(ctx, owner); err != nil {
+		if err := r.memory.enter(ctx, o); err != nil {
 			return err
 		}
-		r.entered = append(r.entered, owner)
+		r.entered = append(r.entered, o)
 	}
 	return nil
 }
@@ -129,13 +133,13 @@ func (r *Reservation) take(ctx context.Context) error {
 // Release returns the memory, if it was taken. No call may be in progress. The Reservation can be used again.
 func (r *Reservation) Release() { r.leave(r.holder, r.source, allOwners) }
 
-func (r *Reservation) leave(owners ...string) {
+func (r *Reservation) leave(owners ...owner) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.entered = slices.DeleteFunc(r.entered, func(owner string) bool {
-		isLeft := slices.Contains(owners, owner)
+	r.entered = slices.DeleteFunc(r.entered, func(o owner) bool {
+		isLeft := slices.Contains(owners, o)
 		if isLeft {
-			r.memory.leave(owner)
+			r.memory.leave(o)
 		}
 		return isLeft
 	})

@@ -45,7 +45,7 @@ const (
 // Delegation's namespace, and during a call also against the agent's namespace. So neither a tenant nor a shared agent
 // can take all reservations.
 func (p *Pool) ReserveResponses(d *v1alpha1.Delegation) *agent.Reservation {
-	return p.responses.NewReservation("Delegations of "+d.Namespace, "agents of "+d.AgentKey().Namespace)
+	return p.responses.NewReservation(d.Namespace, d.AgentKey().Namespace)
 }
 
 var errNoWriteTurn = errors.New("other writes of the namespace take too long; an admission webhook may hang")

@@ -355,7 +355,7 @@ func (c *call) lookUpTask(ctx context.Context) (found wire.Exchange, challenge *
 		return wire.Exchange{Outcome: wire.Refused, Code: err.Error()}, nil
 	}
 	defer client.Close()
-	reservation := c.lookupMemory.NewReservation("sender "+c.key.Principal, "lookups of "+c.key.Principal)
+	reservation := c.lookupMemory.NewReservation(c.key.Principal, c.key.Principal)
 	defer reservation.Release()
 	ctx = agent.WithReservation(ctx, reservation)
 	defer c.observeAgent("lookup", time.Now())
