@@ -155,7 +155,7 @@ func decodeTask(o object) wire.Task {
 		switch id := strings.Clone(entry.get("messageId").String()); {
 		case id == "":
 		case cmp.Or(entry.get("taskId").String(), task.ID) != task.ID:
-			task.Cited = append(task.Cited, id) // some agents show the whole conversation in each of its tasks
+			task.OtherTasksHistory = append(task.OtherTasksHistory, id)
 		default:
 			task.History = append(task.History, id)
 			if isOfUser(entry) && !isSeen[id] && keepID(id) != "" {
@@ -303,7 +303,7 @@ func dropPartialResults(ex wire.Exchange) wire.Exchange {
 	}
 	ex.Task.IsCutOff, ex.Task.MoreArtifacts = true, max(1, len(ex.Task.Artifacts)+ex.Task.MoreArtifacts)
 	ex.Task.Artifacts, ex.Task.MessageParts, ex.Task.ResultMetadata = nil, nil, nil
-	ex.Task.Metadata, ex.Task.History, ex.Task.Cited, ex.Task.UserMessages = nil, nil, nil, nil
+	ex.Task.Metadata, ex.Task.History, ex.Task.OtherTasksHistory, ex.Task.UserMessages = nil, nil, nil, nil
 	return ex
 }
 

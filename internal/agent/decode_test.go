@@ -149,7 +149,7 @@ func TestGetTask_results(t *testing.T) {
 	}
 	want := &wire.Task{
 		ID: "t-1", ContextID: "c-1", State: v1alpha1.TaskStateCompleted, Timestamp: time.Date(2026, 11, 3, 14, 5, 6, 0, time.UTC),
-		Message: shorten(long+"\n"+`{"id":"call-5"}`, maxPreview), Metadata: []byte(`{"tokens":512}`), History: []string{"m-1", "m-2"}, Cited: []string{"m-0"},
+		Message: shorten(long+"\n"+`{"id":"call-5"}`, maxPreview), Metadata: []byte(`{"tokens":512}`), History: []string{"m-1", "m-2"}, OtherTasksHistory: []string{"m-0"},
 		MessageID: "s", MessageParts: []wire.ArtifactPart{text(long), {MediaType: "application/json", Text: true, Content: []byte(`{"id":"call-5"}`)}},
 		Artifacts: []wire.Artifact{
 			{ID: "r", Name: "report", Parts: []wire.ArtifactPart{text("a"), text("c")}}, {ID: "artifact-2",
@@ -233,7 +233,7 @@ func TestGetTask_unusualResults(t *testing.T) {
 			if c.wantArtifact != "" {
 				want.Artifacts = []wire.Artifact{{ID: c.wantArtifact, Parts: paid}}
 			}
-			ex.Task.History, ex.Task.Cited, ex.Task.UserMessages = nil, nil, nil
+			ex.Task.History, ex.Task.OtherTasksHistory, ex.Task.UserMessages = nil, nil, nil
 			if diff := cmp.Diff(want, ex.Task); diff != "" {
 				t.Error(diff)
 			}

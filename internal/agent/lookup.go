@@ -57,7 +57,7 @@ func (c *Client) askForHistory(call func(length *int) wire.Exchange) wire.Exchan
 
 // showsAllMessages reports whether a task's history is complete. An agent may show the newest messages only.
 func (c *Client) showsAllMessages(t *wire.Task) bool {
-	return len(t.History) > 0 && len(t.History)+len(t.Cited) < historyLengths[c.historyStep.Load()]
+	return len(t.History) > 0 && len(t.History)+len(t.OtherTasksHistory) < historyLengths[c.historyStep.Load()]
 }
 
 // FindTask searches the agent's tasks (A2A 1.0, section 3.1.4) for a message, by its id in their histories. It searches
@@ -102,7 +102,7 @@ func (c *Client) searchTasks(ctx context.Context, q wire.Query) (
 		case q.ContextID != "" && !isInContext(t.ContextID):
 		case slices.Contains(t.History, q.MessageID):
 			matches = append(matches, t)
-		case q.OwnsContext, slices.Contains(t.Cited, q.MessageID), !c.showsAllMessages(&t) && !isTooOld:
+		case q.OwnsContext, slices.Contains(t.OtherTasksHistory, q.MessageID), !c.showsAllMessages(&t) && !isTooOld:
 			unclear = append(unclear, t.ID)
 		}
 		return true
@@ -175,7 +175,7 @@ func (c *Client) FindInTask(ctx context.Context, taskID, messageID string) wire.
 	switch {
 	case ex.Outcome != wire.Accepted, slices.Contains(ex.Task.History, messageID):
 		return ex
-	case slices.Contains(ex.Task.Cited, messageID), !c.showsAllMessages(ex.Task):
+	case slices.Contains(ex.Task.OtherTasksHistory, messageID), !c.showsAllMessages(ex.Task):
 		return wire.Exchange{Outcome: wire.Absent, Code: wire.CodeHistoryMissing}
 	}
 	return wire.Exchange{Outcome: wire.Absent, Code: wire.CodeMessageNotFound}

@@ -221,7 +221,7 @@ func replyRows() []row {
 	elsewhere.Result.Code = wire.CodeForeignTask
 	elsewhere.write()
 	cited := asksStill(lost(), "m-70")
-	cited.Result.Task.Cited = []string{"uid-1"}
+	cited.Result.Task.OtherTasksHistory = []string{"uid-1"}
 	return []row{
 		{name: "a reply whose response was lost is recovered by a poll of its task", world: lost(), want: Call{Operation: wire.GetTask}, phase: v1alpha1.PhaseSending,
 			reason: v1alpha1.ReasonRecovering},
@@ -580,7 +580,7 @@ func resolutionRows() []row {
 		return w
 	}
 	cited := adopting()
-	cited.Result.Task.Cited = []string{"m-71"}
+	cited.Result.Task.OtherTasksHistory = []string{"m-71"}
 	again := decided(v1alpha1.ResolutionResend, "")
 	again.write()
 	again.journalled(2).at(time.Hour)

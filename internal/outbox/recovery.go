@@ -120,7 +120,7 @@ func (dec *decision) lacksMessage(t *wire.Task) bool {
 	asked := dec.attempt.QuestionTime
 	isSameQuestion := asked != nil && t.Timestamp.Truncate(time.Microsecond).Equal(*asked)
 	return t.State.Interrupted() && isSameQuestion && len(t.History) > 0 &&
-		!slices.Contains(t.History, dec.envelope.MessageID) && !slices.Contains(t.Cited, dec.envelope.MessageID)
+		!slices.Contains(t.History, dec.envelope.MessageID) && !slices.Contains(t.OtherTasksHistory, dec.envelope.MessageID)
 }
 
 // endRecoveryAfterDeadline ends the recovery when no process can be sending the attempt any more.

@@ -143,7 +143,8 @@ func (dec *decision) mayAdopt(t *wire.Task) bool {
 		t.FindUserMessage(dec.envelope.MessageID).Content.Message != "" {
 		return false // a person may overrule a comparison of the text, but not one of the digests
 	}
-	return slices.Contains(t.History, dec.envelope.MessageID) || (len(t.History)+len(t.Cited) == 0 && !dec.isShared())
+	return slices.Contains(t.History, dec.envelope.MessageID) ||
+		(len(t.History)+len(t.OtherTasksHistory) == 0 && !dec.isShared())
 }
 
 // refuseResolution writes why spec.resolution isn't carried out. The message stays Unknown, and the person may correct

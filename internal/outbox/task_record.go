@@ -50,7 +50,7 @@ func (r TaskRecord) Check(ex wire.Exchange) wire.Exchange {
 // isAnother reports whether a task has another contextId and a history without any of the messages. A missing contextId
 // or history proves nothing.
 func (r TaskRecord) isAnother(t *wire.Task) bool {
-	shown := slices.Concat(t.History, t.Cited)
+	shown := slices.Concat(t.History, t.OtherTasksHistory)
 	return r.ContextID != "" && t.ContextID != "" && t.ContextID != r.ContextID && len(shown) > 0 &&
 		!slices.ContainsFunc(r.MessageIDs, func(id string) bool { return slices.Contains(shown, id) })
 }

@@ -25,7 +25,7 @@ func TestTaskRecordCheck(t *testing.T) {
 		{"a task with another contextId is the right one if its history has the message", record, wire.Task{ContextID: "c-payroll", History: []string{"m-9", "m-71"}},
 			false},
 		{"a task with another contextId is the right one if its history has the reply", record, wire.Task{ContextID: "c-payroll", History: []string{"m-reply"}}, false},
-		{"a task with another contextId is the right one if it cites the message from another task", record, wire.Task{ContextID: "c-payroll", Cited: []string{"m-71"}},
+		{"a task with another contextId is the right one if it cites the message from another task", record, wire.Task{ContextID: "c-payroll", OtherTasksHistory: []string{"m-71"}},
 			false},
 		{"a task with the same contextId is the right one if its history has only other messages", record, wire.Task{ContextID: "c-books", History: []string{"m-9"}},
 			false},

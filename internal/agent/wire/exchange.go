@@ -84,7 +84,7 @@ func (e *Exchange) Size() int {
 	add(e.ResponseParts)
 	if t := e.Task; t != nil {
 		size += len(t.Metadata) + len(t.Message) + perEntry*(len(t.Artifacts)+len(t.UserMessages))
-		for _, id := range slices.Concat(t.History, t.Cited) {
+		for _, id := range slices.Concat(t.History, t.OtherTasksHistory) {
 			size += perEntry + len(id)
 		}
 		add(t.MessageParts)

@@ -29,10 +29,11 @@ type Task struct {
 	ResultMetadata []ArtifactPart
 	// Metadata of the task, as compact JSON; nil without any.
 	Metadata []byte
-	// History holds the messageIds of the task's history that the agent showed. Cited are those in it that name another
-	// task as theirs: this one did not come of them.
+	// History holds the ids of the task's own messages, as far as the agent showed them.
 	History []string
-	Cited   []string
+	// OtherTasksHistory holds the ids of messages that the agent showed in this task's history, but with another taskId.
+	// Some agents show the whole conversation in each of its tasks.
+	OtherTasksHistory []string
 	// UserMessages are the messages of History that clients have sent, in order and each once.
 	UserMessages []UserMessage
 	// Artifacts are the task's results.
