@@ -15,8 +15,9 @@ import (
 	kubejson "k8s.io/apimachinery/pkg/util/json"
 )
 
-// The API server may hold a value that Go can't decode, because an older schema accepted it. A client that failed on
-// that value would lose the whole list or watch. So each kind leaves such a value out, and sets its DecodeError.
+// The API server may hold a value that Go can't decode, because an older schema accepted it, or because an
+// administrator wrote it into a status. A client that failed on that value would lose the whole list or watch. So each
+// kind leaves such a value out, and sets its DecodeError.
 // Don't act on an object that has a DecodeError, and don't update it: the update would erase the value.
 
 // UnmarshalJSON leaves out the fields that can't be decoded, and sets DecodeError.

@@ -57,7 +57,7 @@ func listScalarFields(t testing.TB) (fields []scalarField) {
 	var walk func(path string, s apiextensions.JSONSchemaProps, decode func(any) string)
 	walk = func(path string, s apiextensions.JSONSchemaProps, decode func(any) string) {
 		for name, field := range s.Properties {
-			if name != "conditions" { // Kubernetes writes their schema
+			if name != "status" { // the operator encodes a status from the Go types
 				walk(path+"."+name, field, func(v any) string { return decode(map[string]any{name: v}) })
 			}
 		}
@@ -109,7 +109,7 @@ func newValidator(t testing.TB, s *apiextensions.JSONSchemaProps) func(any) bool
 	}
 }
 
-// FuzzSchemas tries a text on every field, as a string and as a number. Go must decode what the schema accepts.
+// FuzzSchemas tries a text on every spec field, as a string and as a number. Go must decode what the schema accepts.
 func FuzzSchemas(f *testing.F) {
 	const alphabet = "0123456789+-.,:=eEtTzZhms \n"
 	random := rand.New(rand.NewPCG(1, 2))

@@ -22,7 +22,6 @@ type DelegationStatus struct {
 	// +optional
 	// +kubebuilder:validation:Minimum=-1
 	// +kubebuilder:validation:Maximum=9007199254740991
-	// +kubebuilder:validation:XValidation:rule="self >= -1",message="must be a whole number"
 	ObservedGeneration int64 `json:"observedGeneration,omitempty"`
 	// phase summarizes the state of the message and its task.
 	// Pending and Sending come before the agent has accepted the message.
@@ -43,13 +42,9 @@ type DelegationStatus struct {
 	Conditions []metav1.Condition `json:"conditions,omitempty"`
 	// startTime is when the operator learned that the agent has the message.
 	// +optional
-	// +kubebuilder:validation:Type=string
-	// +kubebuilder:validation:Pattern=`^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}([.][0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$`
 	StartTime *metav1.Time `json:"startTime,omitempty"`
 	// completionTime is when the Delegation finished.
 	// +optional
-	// +kubebuilder:validation:Type=string
-	// +kubebuilder:validation:Pattern=`^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}([.][0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$`
 	CompletionTime *metav1.Time `json:"completionTime,omitempty"`
 
 	// taskId is the agent's id of the task. Only a retry changes it.
@@ -66,8 +61,6 @@ type DelegationStatus struct {
 	State TaskState `json:"state,omitempty"`
 	// stateTime is the agent's timestamp of the state, if it gives one.
 	// +optional
-	// +kubebuilder:validation:Type=string
-	// +kubebuilder:validation:Pattern=`^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}[.][0-9]{6}(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$`
 	StateTime *metav1.MicroTime `json:"stateTime,omitempty"`
 	// stateMessage is a preview of the message that the agent sent with that state, at most 1 KiB.
 	// If that message is an open question, it is in status.question instead.
@@ -94,7 +87,6 @@ type DelegationStatus struct {
 	// +optional
 	// +kubebuilder:validation:Minimum=0
 	// +kubebuilder:validation:Maximum=9007199254740991
-	// +kubebuilder:validation:XValidation:rule="self >= 0",message="must be a whole number"
 	StoredBytes int64 `json:"storedBytes,omitempty"`
 
 	// question is a preview of the open question, shortened in the middle to 1 KiB. All of it is in status.questions.
@@ -111,7 +103,6 @@ type DelegationStatus struct {
 	// +optional
 	// +kubebuilder:validation:Minimum=0
 	// +kubebuilder:validation:Maximum=2147483647
-	// +kubebuilder:validation:XValidation:rule="self >= 0",message="must be a whole number"
 	Attempts int32 `json:"attempts,omitempty"`
 	// recoveredBy says how the operator found the task after the first response was lost.
 	// +optional
@@ -171,7 +162,6 @@ type DeliveryStatus struct {
 	// +optional
 	// +kubebuilder:validation:Minimum=0
 	// +kubebuilder:validation:Maximum=2147483647
-	// +kubebuilder:validation:XValidation:rule="self >= 0",message="must be a whole number"
 	Retry int32 `json:"retry,omitempty"`
 	// state is Accepted if the agent has the message, NotAccepted if it has accepted no attempt, and Open if it may
 	// have the message. It is absent before the first attempt.
@@ -183,18 +173,12 @@ type DeliveryStatus struct {
 	WaitsFor WaitsFor `json:"waitsFor,omitempty"`
 	// firstAttemptTime is when the first attempt began.
 	// +optional
-	// +kubebuilder:validation:Type=string
-	// +kubebuilder:validation:Pattern=`^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}([.][0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$`
 	FirstAttemptTime *metav1.Time `json:"firstAttemptTime,omitempty"`
 	// lastAttemptTime is when the latest attempt began.
 	// +optional
-	// +kubebuilder:validation:Type=string
-	// +kubebuilder:validation:Pattern=`^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}([.][0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$`
 	LastAttemptTime *metav1.Time `json:"lastAttemptTime,omitempty"`
 	// nextAttemptTime is the earliest time of the next attempt or retry; absent when none is planned.
 	// +optional
-	// +kubebuilder:validation:Type=string
-	// +kubebuilder:validation:Pattern=`^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}([.][0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$`
 	NextAttemptTime *metav1.Time `json:"nextAttemptTime,omitempty"`
 	// lastError says why the latest attempt or lookup didn't deliver the message. It is absent once the agent has it.
 	// +optional
@@ -305,8 +289,6 @@ type RetryRecord struct {
 	Message string `json:"message,omitempty"`
 	// time is when the retry began.
 	// +required
-	// +kubebuilder:validation:Type=string
-	// +kubebuilder:validation:Pattern=`^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}([.][0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$`
 	Time metav1.Time `json:"time"`
 }
 
@@ -316,7 +298,6 @@ type QuestionPosition struct {
 	// +required
 	// +kubebuilder:validation:Minimum=0
 	// +kubebuilder:validation:Maximum=2147483647
-	// +kubebuilder:validation:XValidation:rule="self >= 0",message="must be a whole number"
 	Number int32 `json:"number"`
 	// taskId is the task that asked the question.
 	// +required
@@ -350,8 +331,6 @@ type Reply struct {
 	// time is when the operator learned that the agent has accepted the reply. While it is absent, the question becomes
 	// free for other replies if this reply finishes or is deleted.
 	// +optional
-	// +kubebuilder:validation:Type=string
-	// +kubebuilder:validation:Pattern=`^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}([.][0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$`
 	Time *metav1.Time `json:"time,omitempty"`
 }
 
@@ -380,8 +359,6 @@ type ResolutionStatus struct {
 	TaskID string `json:"taskId,omitempty"`
 	// time is when the operator carried it out.
 	// +required
-	// +kubebuilder:validation:Type=string
-	// +kubebuilder:validation:Pattern=`^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}([.][0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$`
 	Time metav1.Time `json:"time"`
 	// author is the user who decided, from spec.resolution.author.
 	// +optional
@@ -391,7 +368,6 @@ type ResolutionStatus struct {
 	// +required
 	// +kubebuilder:validation:Minimum=0
 	// +kubebuilder:validation:Maximum=2147483647
-	// +kubebuilder:validation:XValidation:rule="self >= 0",message="must be a whole number"
 	Attempt int32 `json:"attempt"`
 }
 
@@ -401,12 +377,9 @@ type Question struct {
 	// +required
 	// +kubebuilder:validation:Minimum=0
 	// +kubebuilder:validation:Maximum=2147483647
-	// +kubebuilder:validation:XValidation:rule="self >= 0",message="must be a whole number"
 	Number int32 `json:"number"`
 	// time is when the operator first saw the question.
 	// +required
-	// +kubebuilder:validation:Type=string
-	// +kubebuilder:validation:Pattern=`^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}([.][0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$`
 	Time metav1.Time `json:"time"`
 	// preview is the question's text, shortened in the middle to 1 KiB.
 	// +optional
@@ -482,13 +455,11 @@ type OmittedArtifacts struct {
 	// +optional
 	// +kubebuilder:validation:Minimum=0
 	// +kubebuilder:validation:Maximum=2147483647
-	// +kubebuilder:validation:XValidation:rule="self >= 0",message="must be a whole number"
 	Truncated int32 `json:"truncated,omitempty"`
 	// unlisted is a lower bound for the number of parts without an entry.
 	// +optional
 	// +kubebuilder:validation:Minimum=0
 	// +kubebuilder:validation:Maximum=9007199254740991
-	// +kubebuilder:validation:XValidation:rule="self >= 0",message="must be a whole number"
 	Unlisted int64 `json:"unlisted,omitempty"`
 	// message gives the cause.
 	// +optional
@@ -524,7 +495,6 @@ type ArtifactStatus struct {
 	// +optional
 	// +kubebuilder:validation:Minimum=0
 	// +kubebuilder:validation:Maximum=9007199254740991
-	// +kubebuilder:validation:XValidation:rule="self >= 0",message="must be a whole number"
 	Size int64 `json:"size,omitempty"`
 	// digest is the SHA-256 of the content, as sha256: and 64 hexadecimal digits.
 	// +optional
@@ -567,7 +537,6 @@ type ArtifactChunk struct {
 	// +required
 	// +kubebuilder:validation:Minimum=0
 	// +kubebuilder:validation:Maximum=9007199254740991
-	// +kubebuilder:validation:XValidation:rule="self >= 0",message="must be a whole number"
 	Size int64 `json:"size"`
 	// digest is the SHA-256 of the piece, as sha256: and 64 hexadecimal digits.
 	// +required

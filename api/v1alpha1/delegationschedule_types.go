@@ -149,7 +149,6 @@ type DelegationScheduleStatus struct {
 	// +optional
 	// +kubebuilder:validation:Minimum=-1
 	// +kubebuilder:validation:Maximum=9007199254740991
-	// +kubebuilder:validation:XValidation:rule="self >= -1",message="must be a whole number"
 	ObservedGeneration int64 `json:"observedGeneration,omitempty"`
 	// active lists up to 100 unfinished runs, oldest first.
 	// +optional
@@ -159,13 +158,9 @@ type DelegationScheduleStatus struct {
 	Active []ActiveRun `json:"active,omitempty"`
 	// lastScheduleTime is the scheduled time of the latest run. No further run starts for this or an earlier time.
 	// +optional
-	// +kubebuilder:validation:Type=string
-	// +kubebuilder:validation:Pattern=`^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}([.][0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$`
 	LastScheduleTime *metav1.Time `json:"lastScheduleTime,omitempty"`
 	// lastMissedTime is the latest scheduled time whose run was skipped.
 	// +optional
-	// +kubebuilder:validation:Type=string
-	// +kubebuilder:validation:Pattern=`^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}([.][0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$`
 	LastMissedTime *metav1.Time `json:"lastMissedTime,omitempty"`
 	// observedSchedule is spec.schedule and the time zone, as the operator saw them last.
 	// +optional
@@ -174,18 +169,12 @@ type DelegationScheduleStatus struct {
 	// lastEditTime is when the operator saw a change of the schedule or the time zone. No run starts for an earlier
 	// time.
 	// +optional
-	// +kubebuilder:validation:Type=string
-	// +kubebuilder:validation:Pattern=`^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}([.][0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$`
 	LastEditTime *metav1.Time `json:"lastEditTime,omitempty"`
 	// lastSuccessfulTime is when a run last completed.
 	// +optional
-	// +kubebuilder:validation:Type=string
-	// +kubebuilder:validation:Pattern=`^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}([.][0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$`
 	LastSuccessfulTime *metav1.Time `json:"lastSuccessfulTime,omitempty"`
 	// nextScheduleTime is when the next run is due, if any.
 	// +optional
-	// +kubebuilder:validation:Type=string
-	// +kubebuilder:validation:Pattern=`^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}([.][0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$`
 	NextScheduleTime *metav1.Time `json:"nextScheduleTime,omitempty"`
 	// nextLocalTime is nextScheduleTime in the schedule's time zone, such as 2026-12-24T02:30:00+01:00.
 	// +optional

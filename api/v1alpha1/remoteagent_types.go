@@ -541,7 +541,6 @@ type RemoteAgentStatus struct {
 	// +optional
 	// +kubebuilder:validation:Minimum=-1
 	// +kubebuilder:validation:Maximum=9007199254740991
-	// +kubebuilder:validation:XValidation:rule="self >= -1",message="must be a whole number"
 	ObservedGeneration int64 `json:"observedGeneration,omitempty"`
 	// endpoint is the interface in use.
 	// +optional
@@ -560,8 +559,6 @@ type RemoteAgentStatus struct {
 	Deduplication *DeduplicationStatus `json:"deduplication,omitempty"`
 	// lastContactTime is when the agent last responded to a call. It may be a minute behind.
 	// +optional
-	// +kubebuilder:validation:Type=string
-	// +kubebuilder:validation:Pattern=`^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}([.][0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$`
 	LastContactTime metav1.Time `json:"lastContactTime,omitzero"`
 	// conditions are kstatus's Ready, Reconciling and Stalled for the configuration, and Reachable and Authenticated
 	// for the latest calls. ContractHonored is False if an agent that should deduplicate created duplicate tasks.

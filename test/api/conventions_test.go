@@ -83,14 +83,15 @@ func TestEveryFieldHasBounds(t *testing.T) {
 }
 
 // The API server takes 100.00000001 for an integer, and a time with a lower-case t for a date-time. Go decodes neither.
-// FuzzSchemas tries such values on every field.
+// FuzzSchemas tries such values on every spec field.
 func TestEveryIntegerAndTimeIsDecodable(t *testing.T) {
 	visitSchemas(t, func(path string, s *schema) {
 		switch {
-		case s.Type == "integer" && len(s.XValidations) == 0:
-			t.Errorf("the integer %s needs a rule such as self >= 0, which refuses fractions", path)
 		case s.Format == "int32" && s.Maximum != nil && *s.Maximum > math.MaxInt32:
 			t.Errorf("the maximum of %s doesn't fit into its type", path)
+		case strings.Contains(path, ".status."): // the operator encodes a status from the Go types
+		case s.Type == "integer" && len(s.XValidations) == 0:
+			t.Errorf("the integer %s needs a rule such as self >= 0, which refuses fractions", path)
 		case s.Format == "date-time" && s.Pattern == "":
 			t.Errorf("the time %s needs the pattern of spec.notAfter", path)
 		}

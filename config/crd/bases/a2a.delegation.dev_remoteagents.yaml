@@ -1218,7 +1218,6 @@ spec:
                 description: lastContactTime is when the agent last responded to a
                   call. It may be a minute behind.
                 format: date-time
-                pattern: ^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}([.][0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$
                 type: string
               limitations:
                 description: limitations are the features that the agent is known
@@ -1256,9 +1255,6 @@ spec:
                 maximum: 9007199254740991
                 minimum: -1
                 type: integer
-                x-kubernetes-validations:
-                - message: must be a whole number
-                  rule: self >= -1
             type: object
         required:
         - spec

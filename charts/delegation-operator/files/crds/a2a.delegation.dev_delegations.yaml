@@ -707,9 +707,6 @@ spec:
                             maximum: 9007199254740991
                             minimum: 0
                             type: integer
-                            x-kubernetes-validations:
-                            - message: must be a whole number
-                              rule: self >= 0
                         required:
                         - configMapRef
                         - digest
@@ -765,9 +762,6 @@ spec:
                       maximum: 9007199254740991
                       minimum: 0
                       type: integer
-                      x-kubernetes-validations:
-                      - message: must be a whole number
-                        rule: self >= 0
                     text:
                       description: text is the content if it is a small text. If truncated
                         is true it is only the beginning.
@@ -802,13 +796,9 @@ spec:
                 maximum: 2147483647
                 minimum: 0
                 type: integer
-                x-kubernetes-validations:
-                - message: must be a whole number
-                  rule: self >= 0
               completionTime:
                 description: completionTime is when the Delegation finished.
                 format: date-time
-                pattern: ^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}([.][0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$
                 type: string
               conditions:
                 description: |-
@@ -929,12 +919,10 @@ spec:
                   firstAttemptTime:
                     description: firstAttemptTime is when the first attempt began.
                     format: date-time
-                    pattern: ^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}([.][0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$
                     type: string
                   lastAttemptTime:
                     description: lastAttemptTime is when the latest attempt began.
                     format: date-time
-                    pattern: ^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}([.][0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$
                     type: string
                   lastError:
                     description: lastError says why the latest attempt or lookup didn't
@@ -964,7 +952,6 @@ spec:
                     description: nextAttemptTime is the earliest time of the next
                       attempt or retry; absent when none is planned.
                     format: date-time
-                    pattern: ^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}([.][0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$
                     type: string
                   repliesTo:
                     description: repliesTo is the question that a reply is for. It
@@ -977,9 +964,6 @@ spec:
                         maximum: 2147483647
                         minimum: 0
                         type: integer
-                        x-kubernetes-validations:
-                        - message: must be a whole number
-                          rule: self >= 0
                       taskId:
                         description: taskId is the task that asked the question.
                         maxLength: 1024
@@ -1006,9 +990,6 @@ spec:
                         maximum: 2147483647
                         minimum: 0
                         type: integer
-                        x-kubernetes-validations:
-                        - message: must be a whole number
-                          rule: self >= 0
                       author:
                         description: author is the user who decided, from spec.resolution.author.
                         maxLength: 512
@@ -1020,7 +1001,6 @@ spec:
                       time:
                         description: time is when the operator carried it out.
                         format: date-time
-                        pattern: ^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}([.][0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$
                         type: string
                     required:
                     - action
@@ -1034,9 +1014,6 @@ spec:
                     maximum: 2147483647
                     minimum: 0
                     type: integer
-                    x-kubernetes-validations:
-                    - message: must be a whole number
-                      rule: self >= 0
                   session:
                     description: session is the value of the RemoteAgent's sessionHeader
                       in all calls about this Delegation; absent without one.
@@ -1078,9 +1055,6 @@ spec:
                 maximum: 9007199254740991
                 minimum: -1
                 type: integer
-                x-kubernetes-validations:
-                - message: must be a whole number
-                  rule: self >= -1
               omittedArtifacts:
                 description: omittedArtifacts describes missing results. It is absent
                   if they are complete.
@@ -1102,9 +1076,6 @@ spec:
                     maximum: 2147483647
                     minimum: 0
                     type: integer
-                    x-kubernetes-validations:
-                    - message: must be a whole number
-                      rule: self >= 0
                   unlisted:
                     description: unlisted is a lower bound for the number of parts
                       without an entry.
@@ -1112,9 +1083,6 @@ spec:
                     maximum: 9007199254740991
                     minimum: 0
                     type: integer
-                    x-kubernetes-validations:
-                    - message: must be a whole number
-                      rule: self >= 0
                 type: object
               phase:
                 description: |-
@@ -1202,9 +1170,6 @@ spec:
                                   maximum: 9007199254740991
                                   minimum: 0
                                   type: integer
-                                  x-kubernetes-validations:
-                                  - message: must be a whole number
-                                    rule: self >= 0
                               required:
                               - configMapRef
                               - digest
@@ -1263,9 +1228,6 @@ spec:
                             maximum: 9007199254740991
                             minimum: 0
                             type: integer
-                            x-kubernetes-validations:
-                            - message: must be a whole number
-                              rule: self >= 0
                           text:
                             description: text is the content if it is a small text.
                               If truncated is true it is only the beginning.
@@ -1331,9 +1293,6 @@ spec:
                       maximum: 2147483647
                       minimum: 0
                       type: integer
-                      x-kubernetes-validations:
-                      - message: must be a whole number
-                        rule: self >= 0
                     numberUncertain:
                       description: |-
                         numberUncertain is true if the operator may have missed earlier questions, and can't count them in the task's
@@ -1360,9 +1319,6 @@ spec:
                           maximum: 2147483647
                           minimum: 0
                           type: integer
-                          x-kubernetes-validations:
-                          - message: must be a whole number
-                            rule: self >= 0
                         unlisted:
                           description: unlisted is a lower bound for the number of
                             parts without an entry.
@@ -1370,9 +1326,6 @@ spec:
                           maximum: 9007199254740991
                           minimum: 0
                           type: integer
-                          x-kubernetes-validations:
-                          - message: must be a whole number
-                            rule: self >= 0
                       type: object
                     preview:
                       description: preview is the question's text, shortened in the
@@ -1412,7 +1365,6 @@ spec:
                             time is when the operator learned that the agent has accepted the reply. While it is absent, the question becomes
                             free for other replies if this reply finishes or is deleted.
                           format: date-time
-                          pattern: ^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}([.][0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$
                           type: string
                         uid:
                           description: uid is the UID of that Delegation.
@@ -1425,7 +1377,6 @@ spec:
                     time:
                       description: time is when the operator first saw the question.
                       format: date-time
-                      pattern: ^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}([.][0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$
                       type: string
                   required:
                   - number
@@ -1490,7 +1441,6 @@ spec:
                     time:
                       description: time is when the retry began.
                       format: date-time
-                      pattern: ^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}([.][0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$
                       type: string
                   required:
                   - messageId
@@ -1504,7 +1454,6 @@ spec:
                 description: startTime is when the operator learned that the agent
                   has the message.
                 format: date-time
-                pattern: ^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}([.][0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$
                 type: string
               state:
                 description: |-
@@ -1522,7 +1471,6 @@ spec:
                 description: stateTime is the agent's timestamp of the state, if it
                   gives one.
                 format: date-time
-                pattern: ^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}[.][0-9]{6}(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$
                 type: string
               storedBytes:
                 description: storedBytes is how much content of results and questions
@@ -1531,9 +1479,6 @@ spec:
                 maximum: 9007199254740991
                 minimum: 0
                 type: integer
-                x-kubernetes-validations:
-                - message: must be a whole number
-                  rule: self >= 0
               taskId:
                 description: taskId is the agent's id of the task. Only a retry changes
                   it.

@@ -670,24 +670,20 @@ spec:
                   lastEditTime is when the operator saw a change of the schedule or the time zone. No run starts for an earlier
                   time.
                 format: date-time
-                pattern: ^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}([.][0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$
                 type: string
               lastMissedTime:
                 description: lastMissedTime is the latest scheduled time whose run
                   was skipped.
                 format: date-time
-                pattern: ^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}([.][0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$
                 type: string
               lastScheduleTime:
                 description: lastScheduleTime is the scheduled time of the latest
                   run. No further run starts for this or an earlier time.
                 format: date-time
-                pattern: ^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}([.][0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$
                 type: string
               lastSuccessfulTime:
                 description: lastSuccessfulTime is when a run last completed.
                 format: date-time
-                pattern: ^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}([.][0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$
                 type: string
               nextLocalTime:
                 description: nextLocalTime is nextScheduleTime in the schedule's time
@@ -697,7 +693,6 @@ spec:
               nextScheduleTime:
                 description: nextScheduleTime is when the next run is due, if any.
                 format: date-time
-                pattern: ^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}([.][0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$
                 type: string
               observedGeneration:
                 description: observedGeneration is the generation that this status
@@ -706,9 +701,6 @@ spec:
                 maximum: 9007199254740991
                 minimum: -1
                 type: integer
-                x-kubernetes-validations:
-                - message: must be a whole number
-                  rule: self >= -1
               observedSchedule:
                 description: observedSchedule is spec.schedule and the time zone,
                   as the operator saw them last.
