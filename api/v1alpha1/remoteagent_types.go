@@ -57,13 +57,15 @@ type RemoteAgentSpec struct {
 	// request only after a 401 or a 403.
 	// Among the card's interfaces it prefers JSONRPC, then HTTP+JSON, then GRPC, and A2A 0.3 last.
 	// +optional
+	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=2048
 	// +kubebuilder:validation:XValidation:rule="isURL(self) && url(self).getScheme() in ['http', 'https'] && url(self).getHostname() != '' && !self.matches('^[a-z]+://[^/?#]*@')",message="cardURL must be an absolute http or https URL without credentials, such as https://finance.example.com"
 	CardURL string `json:"cardURL,omitempty"`
-	// interfaces are the agent's endpoints, which the operator uses instead of those in a card. It calls the first one.
+	// interfaces holds one endpoint, which the operator calls without reading the agent's card. It is a list, like the
+	// interfaces of a card.
 	// +optional
 	// +listType=atomic
-	// +kubebuilder:validation:MaxItems=8
+	// +kubebuilder:validation:MaxItems=1
 	Interfaces []AgentInterface `json:"interfaces,omitempty"`
 	// authentication configures the credentials that the operator sends to the agent.
 	// +optional
@@ -156,6 +158,7 @@ type Header struct {
 type AgentInterface struct {
 	// url is the address of the endpoint.
 	// +required
+	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=2048
 	// +kubebuilder:validation:XValidation:rule="isURL(self) && url(self).getScheme() in ['http', 'https'] && url(self).getHostname() != '' && !self.matches('^[a-z]+://[^/?#]*@')",message="url must be an absolute http or https URL without credentials, such as https://finance.example.com/a2a"
 	URL string `json:"url"`
@@ -430,6 +433,7 @@ const (
 type OAuth2Authentication struct {
 	// tokenURL is the token endpoint. Redirects aren't followed.
 	// +required
+	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=2048
 	// +kubebuilder:validation:XValidation:rule="isURL(self) && url(self).getScheme() in ['http', 'https'] && url(self).getHostname() != '' && !self.matches('^[a-z]+://[^/?#]*@') && !self.contains('#')",message="tokenURL must be an absolute http or https URL without credentials and fragment, such as https://login.example.com/oauth2/token"
 	TokenURL string `json:"tokenURL"`
@@ -480,6 +484,7 @@ type ParameterValue string
 type ServiceAccountTokenAuthentication struct {
 	// serviceAccountName names the ServiceAccount, in the RemoteAgent's namespace.
 	// +required
+	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=253
 	// +kubebuilder:validation:XValidation:rule="self.matches('^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$')",message="serviceAccountName must be the name of a ServiceAccount in the RemoteAgent's namespace"
 	ServiceAccountName string `json:"serviceAccountName"`
@@ -530,6 +535,7 @@ type Verification struct {
 	// jwksURL is the HTTPS URL of a JWK set of at most 256 KiB.
 	// The operator caches it for 10 minutes, or until a card fails verification. Key URLs in the card are ignored.
 	// +optional
+	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=2048
 	// +kubebuilder:validation:XValidation:rule="isURL(self) && url(self).getScheme() == 'https' && url(self).getHostname() != '' && !self.matches('^[a-z]+://[^/?#]*@')",message="jwksURL must be an absolute https URL without credentials, such as https://finance.example.com/.well-known/jwks.json"
 	JWKSURL string `json:"jwksURL,omitempty"`

@@ -149,6 +149,7 @@ func TestRemoteAgentSchema(t *testing.T) {
 		{name: "a card without a scheme", manifest: card("finance.example.com"), field: "spec.cardURL"},
 		{name: "a card with another scheme", manifest: card("ftp://finance.example.com"), field: "spec.cardURL"},
 		{name: "an endpoint", manifest: endpoint("url", "https://finance.example.com/a2a")},
+		{name: "two endpoints", manifest: remoteAgent(set([]any{part("url", "https://a.example.com"), part("url", "https://b.example.com")}, "spec", "interfaces")), field: "spec.interfaces"},
 		{name: "an endpoint without a url", manifest: endpoint("protocolVersion", "1.0"), field: "spec.interfaces[0].url"},
 		{name: "an endpoint with a relative url", manifest: endpoint("url", "/a2a"), field: "spec.interfaces[0].url"},
 		{name: "an unknown protocolBinding", manifest: endpoint("url", "https://a.example.com", "protocolBinding", "SOAP"), field: "spec.interfaces[0].protocolBinding"},

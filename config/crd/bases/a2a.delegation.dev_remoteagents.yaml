@@ -264,6 +264,7 @@ spec:
                             description: serviceAccountName names the ServiceAccount,
                               in the RemoteAgent's namespace.
                             maxLength: 253
+                            minLength: 1
                             type: string
                             x-kubernetes-validations:
                             - message: serviceAccountName must be the name of a ServiceAccount
@@ -373,6 +374,7 @@ spec:
                             description: serviceAccountName names the ServiceAccount,
                               in the RemoteAgent's namespace.
                             maxLength: 253
+                            minLength: 1
                             type: string
                             x-kubernetes-validations:
                             - message: serviceAccountName must be the name of a ServiceAccount
@@ -386,6 +388,7 @@ spec:
                         description: tokenURL is the token endpoint. Redirects aren't
                           followed.
                         maxLength: 2048
+                        minLength: 1
                         type: string
                         x-kubernetes-validations:
                         - message: tokenURL must be an absolute http or https URL
@@ -430,6 +433,7 @@ spec:
                         description: serviceAccountName names the ServiceAccount,
                           in the RemoteAgent's namespace.
                         maxLength: 253
+                        minLength: 1
                         type: string
                         x-kubernetes-validations:
                         - message: serviceAccountName must be the name of a ServiceAccount
@@ -453,6 +457,7 @@ spec:
                   request only after a 401 or a 403.
                   Among the card's interfaces it prefers JSONRPC, then HTTP+JSON, then GRPC, and A2A 0.3 last.
                 maxLength: 2048
+                minLength: 1
                 type: string
                 x-kubernetes-validations:
                 - message: cardURL must be an absolute http or https URL without credentials,
@@ -661,8 +666,9 @@ spec:
                   rule: self.all(a, self.exists_one(b, a.name.lowerAscii().replace('_',
                     '-') == b.name.lowerAscii().replace('_', '-')))
               interfaces:
-                description: interfaces are the agent's endpoints, which the operator
-                  uses instead of those in a card. It calls the first one.
+                description: |-
+                  interfaces holds one endpoint, which the operator calls without reading the agent's card. It is a list, like the
+                  interfaces of a card.
                 items:
                   description: AgentInterface is one endpoint of an agent (A2A 1.0,
                     AgentInterface).
@@ -692,6 +698,7 @@ spec:
                     url:
                       description: url is the address of the endpoint.
                       maxLength: 2048
+                      minLength: 1
                       type: string
                       x-kubernetes-validations:
                       - message: url must be an absolute http or https URL without
@@ -711,7 +718,7 @@ spec:
                       to 1.x'
                     rule: '!has(self.protocolVersion) || !self.protocolVersion.startsWith(''0'')
                       || !has(self.tenant) || size(self.tenant) == 0'
-                maxItems: 8
+                maxItems: 1
                 type: array
                 x-kubernetes-list-type: atomic
               preventSelfApproval:
@@ -858,6 +865,7 @@ spec:
                       jwksURL is the HTTPS URL of a JWK set of at most 256 KiB.
                       The operator caches it for 10 minutes, or until a card fails verification. Key URLs in the card are ignored.
                     maxLength: 2048
+                    minLength: 1
                     type: string
                     x-kubernetes-validations:
                     - message: jwksURL must be an absolute https URL without credentials,
@@ -1195,6 +1203,7 @@ spec:
                   url:
                     description: url is the address of the endpoint.
                     maxLength: 2048
+                    minLength: 1
                     type: string
                     x-kubernetes-validations:
                     - message: url must be an absolute http or https URL without credentials,
