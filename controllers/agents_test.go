@@ -42,7 +42,7 @@ func TestConnectExplainsWhyAnAgentIsUnusable(t *testing.T) {
 		{"a Delegation may use an agent of another namespace", func(*v1alpha1.RemoteAgent, *v1alpha1.Delegation) {}, "", "", ""},
 		{"it may not after the owner withdrew the permission", func(ra *v1alpha1.RemoteAgent, _ *v1alpha1.Delegation) {
 			ra.Spec.AllowedNamespaces.From = v1alpha1.NamespacesFromSame
-		}, "AgentNotFound", "spec.allowedNamespaces", ""},
+		}, "ObjectNotFound", "spec.allowedNamespaces", ""},
 		{"an accepted task is still in reach after that", func(ra *v1alpha1.RemoteAgent, d *v1alpha1.Delegation) {
 			ra.Spec.AllowedNamespaces.From, d.Status.TaskID = v1alpha1.NamespacesFromSame, "t-1"
 		}, "", "", ""},
@@ -111,7 +111,7 @@ func TestForbiddenAgentsLookLikeMissingOnes(t *testing.T) {
 			status[ns] += strings.ReplaceAll(condition.Type+" "+condition.Reason+" "+condition.Message+"\n", ns, "AGENTS")
 		}
 	}
-	if status[forbidden] != status[empty] || !strings.Contains(status[empty], "AgentNotFound") {
+	if status[forbidden] != status[empty] || !strings.Contains(status[empty], "ObjectNotFound") {
 		t.Errorf("forbidden:\n%s\nmissing:\n%s", status[forbidden], status[empty])
 	}
 }

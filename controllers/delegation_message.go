@@ -188,7 +188,7 @@ func (in *inputReader) readResult(ctx context.Context, ref *v1alpha1.ArtifactRef
 		return message.Value{}, err
 	}
 	if entry.Truncated { // doing the work again wouldn't help: the next result is as large
-		return message.Value{}, newInputError(v1alpha1.ReasonInvalidReference,
+		return message.Value{}, newInputError(v1alpha1.ReasonRejected,
 			"%s of Delegation %s: %v. Put it into object storage, and create this Delegation again with a url part. "+
 				"To see the cause, and how to get the result: kubectl delegation artifacts -n %s %[2]s",
 			nameResult(ref), ref.Delegation, results.ErrTruncated, in.d.Namespace)
@@ -223,7 +223,7 @@ func (in *inputReader) readKey(ctx context.Context, kind string, ref *v1alpha1.K
 			"%s %q not found in namespace %s: create it, and the message is sent%s",
 			kind, ref.Name, namespace, from.Creation(namespace))
 	case err == nil && kind == auth.KindSecret && object.HasServiceAccountToken(ref.Key):
-		err = newInputError(v1alpha1.ReasonInvalidReference,
+		err = newInputError(v1alpha1.ReasonRejected,
 			"Secret %q in namespace %s: %v. Create the Delegation again with another Secret in valueFrom.secretKeyRef",
 			ref.Name, namespace, auth.ErrServiceAccountToken)
 	case err == nil && !hasKey:
@@ -271,7 +271,7 @@ func (in *inputReader) findResult(
 	if found := in.sources[ref.Delegation].FindArtifact(ref.Name); found != nil {
 		return *found, nil
 	}
-	return entry, newInputError(v1alpha1.ReasonInvalidReference,
+	return entry, newInputError(v1alpha1.ReasonRejected,
 		"Delegation %s has no %s. Create this one again with a name from: kubectl delegation artifacts -n %s %[1]s",
 		ref.Delegation, nameResult(ref), in.d.Namespace)
 }
@@ -295,14 +295,14 @@ func (r *DelegationReconciler) findCompletedSource(
 		return nil, newInputError(v1alpha1.ReasonObjectNotFound,
 			"Delegation %q not found in namespace %s: create it, and the message is sent when it completes", name, d.Namespace)
 	case source.UID == d.UID:
-		return nil, newInputError(v1alpha1.ReasonInvalidReference, "it takes its own result: name another Delegation")
+		return nil, newInputError(v1alpha1.ReasonRejected, "it takes its own result: name another Delegation")
 	case !record.IsFinished(source):
 		return nil, newInputError(v1alpha1.ReasonWaitingForDelegation,
 			"the message is sent when Delegation %s completes", name)
 	case record.CanRetry(source):
 		return nil, (*inputError)(outbox.ExplainFailedDependency(record.Summarize(source)))
 	case source.Status.Phase != v1alpha1.PhaseCompleted:
-		return nil, newInputError(v1alpha1.ReasonInvalidReference,
+		return nil, newInputError(v1alpha1.ReasonRejected,
 			"Delegation %s ended as %s and can't be retried, so it has no results", name, source.Status.Phase)
 	default:
 		return source, nil
@@ -328,7 +328,7 @@ func explainReadError(namespace string, ref *v1alpha1.ArtifactReference, err err
 	}
 	if errors.Is(err, results.ErrTruncated) || errors.Is(err, results.ErrChanged) || errors.Is(err, results.ErrLink) ||
 		errors.Is(err, results.ErrExpired) || apierrors.IsNotFound(err) {
-		return newInputError(v1alpha1.ReasonInvalidReference,
+		return newInputError(v1alpha1.ReasonRejected,
 			"%s of Delegation %s: %v. To do that work a second time: kubectl delegation create -n %s NAME --from %[2]s",
 			nameResult(ref), ref.Delegation, err, namespace)
 	}

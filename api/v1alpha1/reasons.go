@@ -51,9 +51,7 @@ const (
 
 // Reasons of ClassInProgress.
 const (
-	// ReasonSubmitted says that the agent has made a task and has not begun it.
-	ReasonSubmitted Reason = "Submitted"
-	// ReasonWorking says that the agent works on the task.
+	// ReasonWorking says that the agent has a task, and works on it or is about to. The phase says which.
 	ReasonWorking Reason = "Working"
 	// ReasonNoProgress says that the agent has shown no change of a running task for an hour.
 	ReasonNoProgress Reason = "NoProgress"
@@ -86,20 +84,16 @@ const (
 
 // Reasons of ClassPaused.
 const (
-	// ReasonInputRequired says that the agent waits for a reply.
+	// ReasonInputRequired says that the agent waits for a reply. In the phase AuthRequired, it asks for credentials.
 	ReasonInputRequired Reason = "InputRequired"
-	// ReasonAuthRequired says that the agent waits for a reply with credentials.
-	ReasonAuthRequired Reason = "AuthRequired"
 	// ReasonSuspended says that spec.suspend of the Delegation or of its RemoteAgent holds the message back.
 	ReasonSuspended Reason = "Suspended"
 )
 
 // Reasons of ClassNeedsPerson.
 const (
-	// ReasonAgentNotFound says that the RemoteAgent doesn't exist, or the namespace may not use it.
-	ReasonAgentNotFound Reason = "AgentNotFound"
-	// ReasonObjectNotFound says that a Secret, ConfigMap, ServiceAccount or Delegation, or one of its keys, doesn't
-	// exist.
+	// ReasonObjectNotFound says that a RemoteAgent, Secret, ConfigMap, ServiceAccount or Delegation, or one of its keys,
+	// doesn't exist. A RemoteAgent that the namespace may not use counts as missing.
 	ReasonObjectNotFound Reason = "ObjectNotFound"
 	// ReasonAccessDenied says that the operator may not read a Secret or request a token.
 	ReasonAccessDenied Reason = "AccessDenied"
@@ -153,7 +147,8 @@ const (
 const (
 	// ReasonFailed says that the agent has reported that the task failed.
 	ReasonFailed Reason = "Failed"
-	// ReasonRejected says that the agent or the operator has refused the message.
+	// ReasonRejected says that the agent or the operator has refused the message. The operator does so, for example, if
+	// the spec refers to a Delegation that can't provide what is needed.
 	ReasonRejected Reason = "Rejected"
 	// ReasonCanceledByAgent says that the agent has canceled the task, although spec.cancel is not set.
 	ReasonCanceledByAgent Reason = "CanceledByAgent"
@@ -167,9 +162,6 @@ const (
 	ReasonEarlierDeliveryUnknown Reason = "EarlierDeliveryUnknown"
 	// ReasonMessageIDInUse says that the messageId belongs to another message.
 	ReasonMessageIDInUse Reason = "MessageIDInUse"
-	// ReasonInvalidReference says that continues, refines or artifactRef names a Delegation that can't provide what is
-	// needed, or that secretKeyRef names the token of a ServiceAccount.
-	ReasonInvalidReference Reason = "InvalidReference"
 	// ReasonQuestionClosed says that the task doesn't ask the reply's question any more.
 	ReasonQuestionClosed Reason = "QuestionClosed"
 	// ReasonSelfApproval says that the RemoteAgent's spec.preventSelfApproval forbids the reply.
@@ -180,7 +172,6 @@ const (
 
 // reasonClasses is the table of all reasons.
 var reasonClasses = map[Reason]Class{
-	ReasonSubmitted:            ClassInProgress,
 	ReasonWorking:              ClassInProgress,
 	ReasonNoProgress:           ClassInProgress,
 	ReasonRecovering:           ClassInProgress,
@@ -197,10 +188,8 @@ var reasonClasses = map[Reason]Class{
 	ReasonResultsNotStored:     ClassInProgress,
 
 	ReasonInputRequired: ClassPaused,
-	ReasonAuthRequired:  ClassPaused,
 	ReasonSuspended:     ClassPaused,
 
-	ReasonAgentNotFound:        ClassNeedsPerson,
 	ReasonObjectNotFound:       ClassNeedsPerson,
 	ReasonAccessDenied:         ClassNeedsPerson,
 	ReasonAuthenticationFailed: ClassNeedsPerson,
@@ -233,7 +222,6 @@ var reasonClasses = map[Reason]Class{
 	ReasonUndelivered:            ClassFailed,
 	ReasonEarlierDeliveryUnknown: ClassFailed,
 	ReasonMessageIDInUse:         ClassFailed,
-	ReasonInvalidReference:       ClassFailed,
 	ReasonQuestionClosed:         ClassFailed,
 	ReasonSelfApproval:           ClassFailed,
 	ReasonAbandoned:              ClassFailed,

@@ -99,7 +99,7 @@ func (p *Pool) explainNotFound(d *v1alpha1.Delegation) Agent {
 	key := d.AgentKey()
 	remedy := fmt.Sprintf("if the name is wrong, create the Delegation again after: kubectl delete delegation -n %s %s",
 		d.Namespace, d.Name)
-	v := Agent{Problem: &record.Report{Reason: v1alpha1.ReasonAgentNotFound}}
+	v := Agent{Problem: &record.Report{Reason: v1alpha1.ReasonObjectNotFound}}
 	v.Problem.Message = fmt.Sprintf(
 		"spec.agentRef: RemoteAgent %q is not in namespace %s. Create it, and the message is sent; %s",
 		key.Name, key.Namespace, remedy)

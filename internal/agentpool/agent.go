@@ -80,7 +80,7 @@ func (p *Pool) connectTo(ctx context.Context, ra *v1alpha1.RemoteAgent, d *v1alp
 	isNewWork := d.Spec.Continues == nil && !controllerutil.ContainsFinalizer(d, v1alpha1.DeliveryFinalizer)
 	if ra.DeletionTimestamp != nil && isNewWork {
 		message := fmt.Sprintf("RemoteAgent %q in namespace %s is being deleted", ra.Name, ra.Namespace)
-		problem := &record.Report{Reason: v1alpha1.ReasonAgentNotFound, Message: message}
+		problem := &record.Report{Reason: v1alpha1.ReasonObjectNotFound, Message: message}
 		return Agent{Problem: problem}, nil
 	}
 	v := readContract(ra)

@@ -14,7 +14,7 @@ import (
 
 func TestMessageIsBuiltOnlyWhenNothingElseHoldsItBack(t *testing.T) {
 	unusable := withGeneratedID()
-	unusable.Agent.Problem = &record.Report{Reason: v1alpha1.ReasonAgentNotFound, Message: "create it"}
+	unusable.Agent.Problem = &record.Report{Reason: v1alpha1.ReasonObjectNotFound, Message: "create it"}
 	for name, c := range map[string]struct {
 		world   *world
 		isBuilt bool

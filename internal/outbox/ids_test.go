@@ -144,7 +144,7 @@ func TestTenantGoesOnInAMappedContext(t *testing.T) {
 		for given, contextID := range map[string]string{"another contextId": "c-2", "a contextId of another namespace": contextOf("other", "c-1")} {
 			t.Run(kind+" is rejected with "+given, row{
 				world: follow(tenant("", contextID)), want: Wait{}, writes: 1,
-				phase: v1alpha1.PhaseRejected, reason: v1alpha1.ReasonInvalidReference, message: "spec.contextId is",
+				phase: v1alpha1.PhaseRejected, reason: v1alpha1.ReasonRejected, message: "spec.contextId is",
 			}.run)
 		}
 	}

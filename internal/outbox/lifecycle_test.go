@@ -179,11 +179,11 @@ func continuationRows() []row {
 			phase: v1alpha1.PhaseRejected, reason: v1alpha1.ReasonQuestionClosed, message: "accepts no more messages", check: names("refines", "kubectl delete delegation -n books reconcile")},
 		{name: "a reply that has the claim is sent even if another reply is older", world: mine, want: Call{Operation: wire.SendMessage}},
 		{name: "a reply to a reply is rejected, and the status names the job", world: chain, want: Wait{}, writes: 1, phase: v1alpha1.PhaseRejected,
-			reason: v1alpha1.ReasonInvalidReference, message: "is a reply", check: names("continues: {name: first}")},
+			reason: v1alpha1.ReasonRejected, message: "is a reply", check: names("continues: {name: first}")},
 		{name: "a reply to a task at another RemoteAgent is rejected", world: foreign, want: Wait{}, writes: 1, phase: v1alpha1.PhaseRejected,
-			reason: v1alpha1.ReasonInvalidReference, message: "spec.agentRef differs", check: names("spec.agentRef", "agentRef: {name: elsewhere}")},
+			reason: v1alpha1.ReasonRejected, message: "spec.agentRef differs", check: names("spec.agentRef", "agentRef: {name: elsewhere}")},
 		{name: "a reply with another contextId than its task is rejected", world: other, want: Wait{}, writes: 1, phase: v1alpha1.PhaseRejected,
-			reason: v1alpha1.ReasonInvalidReference, message: "spec.contextId is"},
+			reason: v1alpha1.ReasonRejected, message: "spec.contextId is"},
 	}
 }
 
@@ -287,11 +287,11 @@ func refinementRows() []row {
 		{name: "a refinement of a task that the agent lost waits for a retry", world: lost, want: Wait{}, writes: 1, phase: v1alpha1.PhasePending,
 			reason: v1alpha1.ReasonDependencyFailed, check: all(stalled(true), names("kubectl delegation retry -n books job --force"))},
 		{name: "a refinement of a lost task is rejected if that job was canceled", world: canceled, want: Wait{}, writes: 1, phase: v1alpha1.PhaseRejected,
-			reason: v1alpha1.ReasonInvalidReference, message: "isn't known"},
+			reason: v1alpha1.ReasonRejected, message: "isn't known"},
 		{name: "a refinement of a reply is rejected, and the status names the job", world: ofReply, want: Wait{}, writes: 1, phase: v1alpha1.PhaseRejected,
-			reason: v1alpha1.ReasonInvalidReference, message: "is a reply", check: names("refines: [{name: first}]")},
+			reason: v1alpha1.ReasonRejected, message: "is a reply", check: names("refines: [{name: first}]")},
 		{name: "a refinement of a task at another RemoteAgent is rejected", world: foreign, want: Wait{}, writes: 1, phase: v1alpha1.PhaseRejected,
-			reason: v1alpha1.ReasonInvalidReference, message: "spec.agentRef differs"},
+			reason: v1alpha1.ReasonRejected, message: "spec.agentRef differs"},
 		{name: "a refinement waits while a Delegation that it refines doesn't exist", world: missing, want: Wait{}, writes: 1, phase: v1alpha1.PhasePending,
 			reason: v1alpha1.ReasonWaitingForObjects, message: "doesn't exist"},
 	}
@@ -370,7 +370,7 @@ func endRows() []row {
 	anyContext := newWorld()
 	anyContext.Delegation.Spec.ContextID, anyContext.Agent.ChoosesContextIDs = "", true
 	nowhere := withGeneratedID()
-	nowhere.Agent.Problem = &record.Report{Reason: v1alpha1.ReasonAgentNotFound, Message: "create it"}
+	nowhere.Agent.Problem = &record.Report{Reason: v1alpha1.ReasonObjectNotFound, Message: "create it"}
 	withoutSource := newWorld().deduplicating().recorded(1, wire.Ambiguous).deleted(0)
 	withoutSource.Body.Digest = "sha256:other"
 	return []row{

@@ -147,7 +147,7 @@ func TestLookupOfAReply(t *testing.T) {
 		calling("a reply that no task has is sent", rebuilt().add(first, absent).add(second, absent), wire.SendMessage),
 		resting("a reply that an earlier task has is Completed", rebuilt().add(first, wire.Exchange{Outcome: wire.Accepted, Task: taskIn(v1alpha1.TaskStateFailed)}),
 			v1alpha1.PhaseCompleted, v1alpha1.ReasonCompleted, hasTaskID("t-5a")),
-		resting("a reply isn't looked up in the tasks of another agent's job", misaddressed, v1alpha1.PhaseRejected, v1alpha1.ReasonInvalidReference),
+		resting("a reply isn't looked up in the tasks of another agent's job", misaddressed, v1alpha1.PhaseRejected, v1alpha1.ReasonRejected),
 	)
 }
 

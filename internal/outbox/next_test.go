@@ -132,7 +132,7 @@ func unsentRows() []row {
 	unconfirmed := withGeneratedID().result(wire.SendMessage, wire.NotSent).code(wire.CodeJournalWriteFailed)
 	failed := withGeneratedID().result(wire.SendMessage, wire.NotSent).code(wire.CodeJournalWriteFailed)
 	failed.Result.Since = failed.Now.Add(-journalWritePause)
-	noAgent.Agent.Problem = &record.Report{Reason: v1alpha1.ReasonAgentNotFound, Message: "create it"}
+	noAgent.Agent.Problem = &record.Report{Reason: v1alpha1.ReasonObjectNotFound, Message: "create it"}
 	noBody.Body.Problem = &record.Report{Reason: v1alpha1.ReasonObjectNotFound, Message: "create it"}
 	return []row{
 		{name: "a new message is sent without a status write", world: withGeneratedID(), want: Call{Operation: wire.SendMessage}, check: sends(1)},
@@ -167,7 +167,7 @@ func sendRows() []row {
 	earlier := newWorld().deduplicating().journalled(2).task(wire.SendMessage, "t-5a", v1alpha1.TaskStateWorking, start)
 	return []row{
 		{name: "a task in the response is bound", world: out(wire.Accepted).task(wire.SendMessage, "t-5a", v1alpha1.TaskStateSubmitted, start), want: Wait{}, writes: 1,
-			phase: v1alpha1.PhaseSubmitted, reason: "Submitted", check: recovered("")},
+			phase: v1alpha1.PhaseSubmitted, reason: "Working", check: recovered("")},
 		{name: "a finished task in the response finishes the Delegation in one write",
 			world: out(wire.Accepted).task(wire.SendMessage, "t-5a", v1alpha1.TaskStateCompleted, start), want: Wait{}, writes: 1, phase: v1alpha1.PhaseCompleted,
 			reason: "Completed", check: delivered(metav1.ConditionTrue)},
@@ -332,7 +332,7 @@ func boundRows() []row {
 		return w.task(wire.GetTask, "t-5a", v1alpha1.TaskStateInputRequired, later)
 	}
 	away := working()
-	away.Agent.Problem = &record.Report{Reason: v1alpha1.ReasonAgentNotFound, Message: "create it"}
+	away.Agent.Problem = &record.Report{Reason: v1alpha1.ReasonObjectNotFound, Message: "create it"}
 	examined := working()
 	examined.Agent.Problem = &record.Report{Reason: v1alpha1.ReasonWaitingForObjects, Message: "wait", IsTransient: true}
 	done := newWorld().bound(v1alpha1.TaskStateCompleted).at(time.Hour)
@@ -346,7 +346,7 @@ func boundRows() []row {
 			want: Wait{}, writes: 1, phase: v1alpha1.PhaseInputRequired, reason: "InputRequired", check: names("kubectl delegation reply -n books reconcile TEXT --digest ")},
 		{name: "a request for credentials is written with the command that replies from a Secret",
 			world: working().task(wire.GetTask, "t-5a", v1alpha1.TaskStateAuthRequired, later), want: Wait{}, writes: 1, phase: v1alpha1.PhaseAuthRequired,
-			reason: "AuthRequired", check: names("kubectl delegation reply -n books reconcile --from-secret SECRET/KEY")},
+			reason: "InputRequired", check: names("kubectl delegation reply -n books reconcile --from-secret SECRET/KEY")},
 		{name: "a task that works again after its question is Working",
 			world: newWorld().bound(v1alpha1.TaskStateInputRequired).task(wire.GetTask, "t-5a", v1alpha1.TaskStateWorking, later), want: Wait{}, writes: 1,
 			phase: v1alpha1.PhaseWorking, reason: "Working"},

@@ -20,8 +20,8 @@ func TestOutcomeOfAnAttempt(t *testing.T) {
 	// Another replica recorded the attempt as open before the response came.
 	noted := newWorld().recorded(1, wire.Ambiguous).result(wire.SendMessage, wire.Refused)
 	held := newWorld().journalledBy("other", 1)
-	held.Delegation.Status = v1alpha1.DelegationStatus{Phase: v1alpha1.PhasePending, Conditions: []metav1.Condition{{Type: v1alpha1.ConditionDelivered, Status: metav1.ConditionFalse, Reason: "AgentNotFound"}}}
-	held.Agent.Problem = &record.Report{Reason: v1alpha1.ReasonAgentNotFound, Message: "create it"}
+	held.Delegation.Status = v1alpha1.DelegationStatus{Phase: v1alpha1.PhasePending, Conditions: []metav1.Condition{{Type: v1alpha1.ConditionDelivered, Status: metav1.ConditionFalse, Reason: "ObjectNotFound"}}}
+	held.Agent.Problem = &record.Report{Reason: v1alpha1.ReasonObjectNotFound, Message: "create it"}
 	changed := newWorld().deduplicating().lookup(v1alpha1.LookupNone).recorded(1, wire.NotSent).journalledBy("other", 2).at(time.Minute).at(timeout + settle).notFound()
 	changed.Body.Digest = "sha256:other"
 	refused := newWorld().deduplicating().recorded(1, wire.Ambiguous).journalled(2).result(wire.SendMessage, wire.Refused).code(wire.CodeDigestMismatch).attempt(2)

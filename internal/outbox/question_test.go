@@ -85,7 +85,7 @@ func showsQuestion(number int32, preview string, isRepeated bool) func(*testing.
 
 // jobRow is a job that waits after so many writes, and whose reason is its phase.
 func jobRow(name string, w *world, writes int, phase v1alpha1.Phase, check func(*testing.T, Step, *v1alpha1.DelegationStatus)) row {
-	return row{name: name, world: w, want: Wait{}, writes: writes, phase: phase, reason: v1alpha1.Reason(phase), check: check}
+	return row{name: name, world: w, want: Wait{}, writes: writes, phase: phase, reason: reasonOfPhase(phase), check: check}
 }
 
 func TestQuestionWithoutAReply(t *testing.T) {
@@ -344,4 +344,15 @@ func TestQuestionsWithoutTimestamps(t *testing.T) {
 			}
 		})
 	}
+}
+
+// reasonOfPhase returns the reason of a task that has no problem in a phase.
+func reasonOfPhase(phase v1alpha1.Phase) v1alpha1.Reason {
+	switch phase {
+	case v1alpha1.PhaseSubmitted:
+		return v1alpha1.ReasonWorking
+	case v1alpha1.PhaseAuthRequired:
+		return v1alpha1.ReasonInputRequired
+	}
+	return v1alpha1.Reason(phase)
 }

@@ -748,7 +748,7 @@ func (s *sim) unexplainedTask(d *v1alpha1.Delegation) string {
 	case reason == v1alpha1.ReasonAgentUnreachable && s.plan.apiErrors > 0:
 		// The API server may apply a write that its client gave up on, long after a later poll succeeded.
 		return ""
-	case !slices.Contains([]v1alpha1.Reason{v1alpha1.Reason(d.Status.Phase), v1alpha1.ReasonNoProgress, v1alpha1.ReasonCanceling, v1alpha1.ReasonCancelRefused}, reason):
+	case !slices.Contains([]v1alpha1.Reason{reasonOfPhase(d.Status.Phase), v1alpha1.ReasonNoProgress, v1alpha1.ReasonCanceling, v1alpha1.ReasonCancelRefused}, reason):
 		return "its reason is out of date"
 	case d.Spec.ActiveDeadlineSeconds != nil && s.time().Sub(d.Status.StartTime.Time) > time.Duration(*d.Spec.ActiveDeadlineSeconds)*time.Second+2*deadlineGrace:
 		return "its activeDeadlineSeconds have passed"

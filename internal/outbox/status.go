@@ -105,7 +105,7 @@ func (s *statusDraft) report(p *record.Report) {
 	if open := s.OpenQuestion(); open != nil {
 		s.Question = open.Preview
 	}
-	w.SetIf(s.OpenQuestion() != nil, v1alpha1.ConditionInputRequired, classifyState(s.State).Reason,
+	w.SetIf(s.OpenQuestion() != nil, v1alpha1.ConditionInputRequired, v1alpha1.ReasonInputRequired,
 		"the agent waits for a reply")
 	if s.IsFinished() {
 		s.Delivery.NextAttemptTime, s.CompletionTime = nil, cmp.Or(s.CompletionTime, stampTime(s.decision.Now))

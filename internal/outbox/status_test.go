@@ -230,7 +230,7 @@ func TestMissingObjectStallsAfterTheGracePeriod(t *testing.T) {
 		phase  v1alpha1.Phase
 		reason v1alpha1.Reason
 	}{
-		{"the RemoteAgent of an unsent message", withoutAgent(withGeneratedID(), v1alpha1.ReasonAgentNotFound), v1alpha1.PhasePending, v1alpha1.ReasonAgentNotFound},
+		{"the RemoteAgent of an unsent message", withoutAgent(withGeneratedID(), v1alpha1.ReasonObjectNotFound), v1alpha1.PhasePending, v1alpha1.ReasonObjectNotFound},
 		{"the input of an unsent message", noInput, v1alpha1.PhasePending, v1alpha1.ReasonObjectNotFound},
 		{"the job of a reply", noJob, v1alpha1.PhasePending, v1alpha1.ReasonObjectNotFound},
 		{"a permission during a recovery", withoutAgent(newWorld().recorded(1, wire.Ambiguous), v1alpha1.ReasonAccessDenied), v1alpha1.PhaseSending, v1alpha1.ReasonAccessDenied},
@@ -257,7 +257,7 @@ func TestMissingObjectStallsAfterTheGracePeriod(t *testing.T) {
 func TestMessageIsSentWhenItsMissingObjectAppears(t *testing.T) {
 	for _, after := range []time.Duration{time.Second, time.Hour} {
 		w := withGeneratedID()
-		w.Agent.Problem = &record.Report{Reason: v1alpha1.ReasonAgentNotFound, Message: "create it"}
+		w.Agent.Problem = &record.Report{Reason: v1alpha1.ReasonObjectNotFound, Message: "create it"}
 		w.advance().at(after).advance().Agent.Problem = nil
 		if step := Next(w.state()); describeStep(step) != "SendMessage" {
 			t.Errorf("after %s the next step is %+v, want SendMessage", after, step)

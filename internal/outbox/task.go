@@ -343,11 +343,11 @@ func replyContent(state v1alpha1.TaskState) string {
 func classifyState(state v1alpha1.TaskState) *record.Report {
 	switch state {
 	case v1alpha1.TaskStateSubmitted:
-		return &record.Report{Phase: v1alpha1.PhaseSubmitted, Reason: v1alpha1.ReasonSubmitted}
+		return &record.Report{Phase: v1alpha1.PhaseSubmitted, Reason: v1alpha1.ReasonWorking}
 	case v1alpha1.TaskStateInputRequired:
 		return &record.Report{Phase: v1alpha1.PhaseInputRequired, Reason: v1alpha1.ReasonInputRequired}
 	case v1alpha1.TaskStateAuthRequired:
-		return &record.Report{Phase: v1alpha1.PhaseAuthRequired, Reason: v1alpha1.ReasonAuthRequired}
+		return &record.Report{Phase: v1alpha1.PhaseAuthRequired, Reason: v1alpha1.ReasonInputRequired}
 	case v1alpha1.TaskStateCompleted:
 		return &record.Report{Phase: v1alpha1.PhaseCompleted, Reason: v1alpha1.ReasonCompleted}
 	case v1alpha1.TaskStateCanceled:

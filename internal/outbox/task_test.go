@@ -120,7 +120,7 @@ func TestCancelsAndPollsOfABoundTask(t *testing.T) {
 	lost.at(time.Hour).result(wire.GetTask, wire.Absent)
 	lost.Result.Since = lost.Now.Add(-time.Minute)
 	back := newWorld().bound(v1alpha1.TaskStateWorking).at(time.Hour)
-	back.Agent.Problem = &record.Report{Reason: v1alpha1.ReasonAgentNotFound, Message: "create it"}
+	back.Agent.Problem = &record.Report{Reason: v1alpha1.ReasonObjectNotFound, Message: "create it"}
 	back.write()
 	back.Agent.Problem = nil
 	back.result(wire.GetTask, wire.Accepted)
@@ -138,7 +138,7 @@ func TestCancelsAndPollsOfABoundTask(t *testing.T) {
 			reason: "Working"},
 		row{name: "a task that can't be canceled fails as TaskNotFound if the agent denies it for a minute", world: lost, want: Wait{}, writes: 1,
 			phase: v1alpha1.PhaseFailed, reason: v1alpha1.ReasonTaskNotFound},
-		row{name: "a working Delegation no longer shows AgentNotFound when its RemoteAgent exists again", world: back, want: Wait{}, writes: 1,
+		row{name: "a working Delegation no longer shows ObjectNotFound when its RemoteAgent exists again", world: back, want: Wait{}, writes: 1,
 			phase: v1alpha1.PhaseWorking, reason: "Working"},
 		row{name: "a poll that fails in another way isn't written again", world: failing, want: Wait{}, phase: v1alpha1.PhaseWorking,
 			reason: v1alpha1.ReasonAgentUnreachable},

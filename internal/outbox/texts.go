@@ -118,10 +118,10 @@ var (
 
 // Texts of messages that depend on other Delegations.
 var (
-	textTargetIsReply = newText(v1alpha1.ReasonInvalidReference, v1alpha1.PhaseRejected,
+	textTargetIsReply = newText(v1alpha1.ReasonRejected, v1alpha1.PhaseRejected,
 		"spec.continues: Delegation {target} is a reply, and only a job asks questions: "+
 			"recreate this Delegation with continues: {name: {job}}")
-	textRefinesReply = newText(v1alpha1.ReasonInvalidReference, v1alpha1.PhaseRejected,
+	textRefinesReply = newText(v1alpha1.ReasonRejected, v1alpha1.PhaseRejected,
 		"spec.refines: Delegation {target} is a reply, and only a job has results: "+
 			"recreate this Delegation with refines: [{name: {job}}]")
 	textDependencyFailed = newText(v1alpha1.ReasonDependencyFailed, v1alpha1.PhasePending,
@@ -129,9 +129,9 @@ var (
 	textNotFound = newText(v1alpha1.ReasonObjectNotFound, v1alpha1.PhasePending,
 		"spec.{field}: Delegation {target} doesn't exist. Create it, and the message is sent when it {event}. "+
 			"If the name is wrong, recreate this Delegation after: "+deleteCommand)
-	textNoTask = newText(v1alpha1.ReasonInvalidReference, v1alpha1.PhaseRejected,
+	textNoTask = newText(v1alpha1.ReasonRejected, v1alpha1.PhaseRejected,
 		"Delegation {target} ended without a task")
-	textLostTask = newText(v1alpha1.ReasonInvalidReference, v1alpha1.PhaseRejected,
+	textLostTask = newText(v1alpha1.ReasonRejected, v1alpha1.PhaseRejected,
 		"Delegation {target} ended, and the result of its task {task} isn't known")
 	textNotBound = newText(v1alpha1.ReasonWaitingForDelegation, v1alpha1.PhasePending,
 		"the reply waits until Delegation {target} has found its task")
@@ -143,9 +143,9 @@ var (
 	textContextBusy = newText(v1alpha1.ReasonWaitingForContext, v1alpha1.PhasePending,
 		"the agent has the unfinished task {task} in the same context, and could take the message for a reply. "+
 			"The message is sent when that task ends. Or recreate this Delegation in another context after: "+deleteCommand)
-	textOtherAgent = newText(v1alpha1.ReasonInvalidReference, v1alpha1.PhaseRejected,
+	textOtherAgent = newText(v1alpha1.ReasonRejected, v1alpha1.PhaseRejected,
 		"spec.agentRef differs from that of Delegation {target}: recreate this Delegation with agentRef: {{agentRef}}")
-	textOtherContext = newText(v1alpha1.ReasonInvalidReference, v1alpha1.PhaseRejected,
+	textOtherContext = newText(v1alpha1.ReasonRejected, v1alpha1.PhaseRejected,
 		"spec.contextId is {given}, and the task of Delegation {target} is in {context}: "+
 			"recreate this Delegation without contextId")
 	textTaskEnded = newText(v1alpha1.ReasonQuestionClosed, v1alpha1.PhaseRejected,

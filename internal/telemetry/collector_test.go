@@ -72,7 +72,7 @@ func newCollector(t testing.TB) *Collector {
 			delegationTo("finance", v1alpha1.PhaseCompleted, "Completed", 60),
 			delegationTo("finance", v1alpha1.PhaseUnknown, "OutcomeUnknown", 70),
 			delegationTo("made-up-1", "", "", 900),
-			delegationTo("made-up-2", v1alpha1.PhasePending, "AgentNotFound", 800),
+			delegationTo("made-up-2", v1alpha1.PhasePending, "ObjectNotFound", 800),
 		), newStore(t,
 			askedAt(v1alpha1.PhaseInputRequired, 10, 300),
 			askedAt(v1alpha1.PhaseInputRequired, 400),
@@ -103,7 +103,7 @@ a2a_delegation_delegations{agent="finance",client="team",namespace="books",phase
 a2a_delegation_delegations{agent="finance",client="team",namespace="books",phase="Sending"} 1
 a2a_delegation_delegations{agent="finance",client="team",namespace="books",phase="Unknown"} 1
 a2a_delegation_delegations{agent="finance",client="team",namespace="books",phase="Working"} 1
-a2a_delegation_needs_person{agent="",client="team",namespace="",reason="AgentNotFound"} 1
+a2a_delegation_needs_person{agent="",client="team",namespace="",reason="ObjectNotFound"} 1
 a2a_delegation_needs_person{agent="finance",client="team",namespace="books",reason="OutcomeUnknown"} 1
 a2a_delegation_next_deadline_timestamp_seconds{agent="",client="team",namespace=""} 260000
 a2a_delegation_next_deadline_timestamp_seconds{agent="finance",client="team",namespace="books"} 1000

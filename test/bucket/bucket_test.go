@@ -265,7 +265,7 @@ func testSharedPage(t *testing.T, s3 *s3Server) {
 		t.Errorf("a forged location gets HTTP %d and %q; want an error", status, body)
 	}
 	ours.Create(ours.follower("thief", "report"))
-	ours.AwaitReason("thief", v1alpha1.ReasonInvalidReference, "isn't a result of namespace "+ours.Namespace)
+	ours.AwaitReason("thief", v1alpha1.ReasonRejected, "isn't a result of namespace "+ours.Namespace)
 }
 
 func testCrashes(t *testing.T, s3 *s3Server) {

@@ -54,7 +54,7 @@ func TestUnusableInputRejectsTheMessage(t *testing.T) {
 		"itself":       resultOf("itself", harness.ScriptedArtifact),
 	} {
 		s.Create(s.Script(name, "").Part(part).Build())
-		if d := s.AwaitPhase(name, v1alpha1.PhaseRejected); d.Status.Reason() != v1alpha1.ReasonInvalidReference || d.Spec.Attempted {
+		if d := s.AwaitPhase(name, v1alpha1.PhaseRejected); !harness.HasReason(d, v1alpha1.ReasonRejected, "spec.message.parts[") || d.Spec.Attempted {
 			t.Errorf("%s: %s", name, harness.Describe(d))
 		}
 		agent.RequireTasks(name)

@@ -46,7 +46,7 @@ func TestRemedies(t *testing.T) {
 			s.AwaitPhase("d", v1alpha1.PhaseUndelivered)
 			s.Patch("d", `{"spec":{"deliveryDeadline":"1h"}}`) // it limits the retry too
 		}},
-		{name: "no task", reason: v1alpha1.ReasonInvalidReference, text: "without a task", change: func(d *v1alpha1.DelegationSpec) { d.Refines = []v1alpha1.DelegationReference{{Name: "ping"}} }},
+		{name: "no task", reason: v1alpha1.ReasonRejected, text: "without a task", change: func(d *v1alpha1.DelegationSpec) { d.Refines = []v1alpha1.DelegationReference{{Name: "ping"}} }},
 		{name: "input changed", reason: v1alpha1.ReasonInputChanged, flags: []string{"--reject-first-with=503:1:20"}, spoil: func(s *harness.Space) {
 			s.AwaitReason("d", v1alpha1.ReasonRecovering)
 			s.Kubectl("patch", "configmap", "ledger", "--type=merge", "--patch", `{"data":{"ledger.csv":"changed"}}`)
@@ -64,7 +64,7 @@ func TestRemedies(t *testing.T) {
 			s.Create(s.ConfigMap("ledger", map[string]string{"ledger.csv": harness.LedgerTable}),
 				s.RemoteAgent(agent.URL).AttemptTimeout(shortAttempt).Lookup(v1alpha1.LookupBestEffort, shortSettle).Build())
 			s.AwaitAgentReady(harness.AgentName)
-			if c.reason == v1alpha1.ReasonInvalidReference {
+			if len(d.Build().Spec.Refines) > 0 {
 				s.Create(s.Message("ping", "ping").Build())
 			}
 			s.Create(d.Build())

@@ -99,7 +99,7 @@ func TestReplyToAnotherAgentsTaskIsRejected(t *testing.T) {
 	s.Create(s.RemoteAgent(agent.URL).Build(), elsewhere, s.Question("q").MessageID("m-1").Build())
 	s.AwaitPhase("q", v1alpha1.PhaseInputRequired)
 	s.Create(s.Reply("a", "q", "approve").Agent("elsewhere").MessageID("m-2").Build())
-	s.AwaitReason("a", v1alpha1.ReasonInvalidReference, "spec.agentRef differs")
+	s.AwaitReason("a", v1alpha1.ReasonRejected, "spec.agentRef differs")
 	other.Require("m-2", 0, 0)
 	if claim := s.Get("q").Status.Questions[0].Reply; claim != nil {
 		t.Errorf("the question is claimed by %+v", claim)
@@ -116,7 +116,7 @@ func TestReplyToAReplyIsRejected(t *testing.T) {
 	s.Create(s.Reply("a1", "q", "perhaps").Build())
 	open := s.Await("q", "to ask again", asksAgain).Status.OpenQuestion()
 	s.Create(s.ReplyTo("a2", "a1", open.Digest, "approve").MessageID("m-a2").Build())
-	if d := s.AwaitPhase("a2", v1alpha1.PhaseRejected); !harness.HasReason(d, v1alpha1.ReasonInvalidReference, "is a reply") {
+	if d := s.AwaitPhase("a2", v1alpha1.PhaseRejected); !harness.HasReason(d, v1alpha1.ReasonRejected, "is a reply") {
 		t.Errorf("unexpected status: %s", harness.Describe(d))
 	}
 	agent.Require("m-a2", 0, 0)

@@ -125,7 +125,7 @@ func requireLog(t *testing.T, s *harness.Space, manager *harness.Process) {
 		if entry.Namespace != s.Namespace || entry.Agent != s.Namespace+"/"+harness.AgentName || !strings.Contains(line, `"taskId"`) || !strings.Contains(line, `"attempt"`) {
 			t.Errorf("a key is missing: %s", line)
 		}
-		if entry.Reason != "Working" && entry.Reason != "Submitted" { // these depend on timing
+		if entry.Reason != "Working" { // these lines depend on timing
 			// The agent may ask before or after its task was found.
 			seen := strings.TrimSpace(entry.Msg + " " + entry.Phase)
 			got[entry.Delegation] = append(got[entry.Delegation], strings.Replace(seen, "delivered InputRequired", "changed InputRequired", 1))
@@ -151,7 +151,7 @@ func requireEvents(t *testing.T, s *harness.Space) {
 	harness.Eventually(t, harness.Patience, "the Events", func(context.Context) (bool, string) {
 		text := s.Kubectl("get", "events.events.k8s.io", "-o", `jsonpath={range .items[?(@.regarding.name=="q")]}{.reason}{"\n"}{end}`)
 		reasons := slices.Sorted(slices.Values(strings.Fields(text)))
-		reasons = slices.DeleteFunc(reasons, func(r string) bool { return r == "Working" || r == "Submitted" })
+		reasons = slices.DeleteFunc(reasons, func(r string) bool { return r == "Working" })
 		return slices.Equal(reasons, []string{"Completed", "InputRequired", "Recovered", "Recovering"}), strings.Join(reasons, " ")
 	})
 }

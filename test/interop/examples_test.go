@@ -190,7 +190,7 @@ func (r *trial) awaitEnd() *v1alpha1.Delegation {
 // phaseAndReason returns a job's phase, and its reason if that adds anything.
 func phaseAndReason(d *v1alpha1.Delegation) string {
 	phase, reason := string(d.Status.Phase), harness.Ready(d).Reason
-	if reason == phase || d.Status.Phase == v1alpha1.PhaseUnknown {
+	if reason == phase || reason == "Working" || reason == "InputRequired" || d.Status.Phase == v1alpha1.PhaseUnknown {
 		return phase
 	}
 	return phase + " (" + reason + ")"

@@ -164,7 +164,7 @@ func TestCancelOfAFailedSourceEndsTheWaitForIt(t *testing.T) {
 	expectOutput(t, s, "create next --agent finance --text next --from-artifact source/out.txt", 0)
 	s.AwaitReason("next", v1alpha1.ReasonDependencyFailed)
 	expectOutput(t, s, "cancel source", 0, "source canceling")
-	s.AwaitReason("next", v1alpha1.ReasonInvalidReference)
+	s.AwaitReason("next", v1alpha1.ReasonRejected, "can't be retried, so it has no results")
 }
 
 // One job has completed in its second retry. Another was refused, because it has the messageId of completed work.

@@ -178,7 +178,7 @@ func TestSecretWithServiceAccountTokenIsNeverSent(t *testing.T) {
 		s.Create(s.RemoteAgent(agent.URL).Named("header-" + name).With(withSecretHeader(name)).Build())
 		s.AwaitAgentReason("header-"+name, v1alpha1.ConditionReady, v1alpha1.ReasonAuthenticationFailed, cause, "spec.headers[1].secretRef")
 		s.AwaitReason("with-"+name, v1alpha1.ReasonAuthenticationFailed, cause)
-		s.AwaitReason("from-"+name, v1alpha1.ReasonInvalidReference, cause, "spec.message.parts[1]", "valueFrom.secretKeyRef")
+		s.AwaitReason("from-"+name, v1alpha1.ReasonRejected, cause, "spec.message.parts[1]", "valueFrom.secretKeyRef")
 	}
 	if sent := agent.Ledger().Calls["SendMessage"]; sent > 0 {
 		t.Errorf("the agent got %d messages", sent)

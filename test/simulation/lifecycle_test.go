@@ -107,7 +107,7 @@ var lifecycleScenarios = map[string]func(*world){
 		w.startManager()
 		a := w.startAgent(platform, "shared", traits{})
 		a.submit(platform, script{Name: "pay", Work: time.Second})
-		w.mustAwait(platform, "pay", v1alpha1.ReasonAgentNotFound)
+		w.mustAwait(platform, "pay", v1alpha1.ReasonObjectNotFound)
 		a.register()
 	},
 	"conversation, retry and refinement stay in one session": func(w *world) {

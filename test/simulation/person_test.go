@@ -266,7 +266,9 @@ func findAdvice(d *v1alpha1.Delegation) []string {
 // person asks the agent's owner before resolving a message, gives it up if an earlier resolution hasn't helped, and
 // deletes only what was never sent.
 func (w *world) chooseCommand(d *v1alpha1.Delegation, isRepeated bool) string {
-	if d.Status.Reason() == v1alpha1.ReasonObjectNotFound && len(findAdvice(d)) == 0 {
+	ready := meta.FindStatusCondition(d.Status.Conditions, v1alpha1.ConditionReady)
+	isSourceMissing := d.Status.Reason() == v1alpha1.ReasonObjectNotFound && !strings.Contains(ready.Message, "RemoteAgent")
+	if isSourceMissing && len(findAdvice(d)) == 0 {
 		// The advice is to create the source, which somebody has deleted on purpose.
 		return fmt.Sprintf("kubectl delegation cancel -n %s %s", d.Namespace, d.Name)
 	}

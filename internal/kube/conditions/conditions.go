@@ -54,8 +54,7 @@ func (w Writer) Report(reason v1alpha1.Reason, message string) v1alpha1.Reason {
 }
 
 func isMissing(reason v1alpha1.Reason) bool {
-	return reason == v1alpha1.ReasonAgentNotFound || reason == v1alpha1.ReasonObjectNotFound ||
-		reason == v1alpha1.ReasonAccessDenied
+	return reason == v1alpha1.ReasonObjectNotFound || reason == v1alpha1.ReasonAccessDenied
 }
 
 // GraceEnd returns when the grace period of a missing object ends; zero if the conditions show none. The caller has to

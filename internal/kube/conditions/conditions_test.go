@@ -47,8 +47,8 @@ func TestClassDecidesTheConditions(t *testing.T) {
 
 func TestGracePeriodOfMissingObjects(t *testing.T) {
 	const (
-		waiting, working      = v1alpha1.ReasonWaitingForObjects, v1alpha1.ReasonWorking
-		agent, object, denied = v1alpha1.ReasonAgentNotFound, v1alpha1.ReasonObjectNotFound, v1alpha1.ReasonAccessDenied
+		waiting, working = v1alpha1.ReasonWaitingForObjects, v1alpha1.ReasonWorking
+		object, denied   = v1alpha1.ReasonObjectNotFound, v1alpha1.ReasonAccessDenied
 	)
 	type step struct {
 		second            int
@@ -67,10 +67,10 @@ func TestGracePeriodOfMissingObjects(t *testing.T) {
 			{0, object, waiting, 60}, {60, object, object, 0}, {70, working, working, 0}, {80, object, waiting, 140},
 		},
 		"the minute doesn't start again for another missing object": {
-			{0, agent, waiting, 60}, {30, object, waiting, 60}, {50, denied, waiting, 60}, {60, denied, denied, 0},
+			{0, object, waiting, 60}, {30, object, waiting, 60}, {50, denied, waiting, 60}, {60, denied, denied, 0},
 		},
 		"a stalled object stays stalled if another object is missing": {
-			{0, agent, waiting, 60}, {60, agent, agent, 0}, {70, object, object, 0},
+			{0, denied, waiting, 60}, {60, denied, denied, 0}, {70, object, object, 0},
 		},
 		"wrong credentials need a person immediately": {
 			{0, object, waiting, 60}, {1, v1alpha1.ReasonAuthenticationFailed, v1alpha1.ReasonAuthenticationFailed, 0},

@@ -191,12 +191,15 @@ func Summary(list []*v1alpha1.Delegation, namespaces bool) string {
 	return fmt.Sprintf("%d of %d did not complete:\n%s", len(rows), len(list), Table(rows))
 }
 
-// findReason returns the reason of the condition Ready, unless it repeats the phase.
+// findReason returns the reason of the condition Ready, unless it adds nothing to the phase.
 func findReason(d *v1alpha1.Delegation) string {
-	if reason := state.Ready(d).Reason; reason != string(d.Status.Phase) && !record.IsRetryPending(d) {
-		return reason
+	reason := d.Status.Reason()
+	// These two reasons also cover the phases Submitted and AuthRequired, which say more.
+	isImplied := reason == v1alpha1.ReasonWorking || reason == v1alpha1.ReasonInputRequired
+	if isImplied || string(reason) == string(d.Status.Phase) || record.IsRetryPending(d) {
+		return ""
 	}
-	return ""
+	return string(reason)
 }
 
 // findMessage returns the message of the condition Ready. It leaves out the long commands of an ended Delegation.

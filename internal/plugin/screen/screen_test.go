@@ -139,8 +139,9 @@ func TestSuggestions(t *testing.T) {
 func TestProgress(t *testing.T) {
 	moves := []*builder{
 		delegation("x", ""),
-		delegation("x", "").phase(v1alpha1.PhasePending, "AgentNotFound", "no RemoteAgent finance: kubectl apply one"),
+		delegation("x", "").phase(v1alpha1.PhasePending, "ObjectNotFound", "no RemoteAgent finance: kubectl apply one"),
 		delegation("x", "").phase(v1alpha1.PhaseSending, "Recovering", "the outcome of attempt 2 isn't known"),
+		delegation("x", "").phase(v1alpha1.PhaseSubmitted, "Working", "task t-1 is in state TASK_STATE_SUBMITTED"),
 		delegation("x", "").phase(v1alpha1.PhaseWorking, "Working", "task t-1 is in state TASK_STATE_WORKING"),
 		delegation("x", "").phase(v1alpha1.PhaseWorking, "Canceling", ""),
 		delegation("x", "").phase(v1alpha1.PhaseInputRequired, "InputRequired", "").with(func(s *v1alpha1.DelegationStatus) { s.Question = "Approve?\nSay so." }),

@@ -107,7 +107,7 @@ func TestDelegationHasTheCodeOfASourceThatNeedsAPerson(t *testing.T) {
 		return d
 	}
 	const pending, waits = v1alpha1.PhasePending, "WaitingForDelegation"
-	add("misspelled", pending, "AgentNotFound")
+	add("misspelled", pending, "ObjectNotFound")
 	add("working", v1alpha1.PhaseWorking, "Working")
 	add("failed", v1alpha1.PhaseFailed, "Failed")
 	add("asks", v1alpha1.PhaseInputRequired, "InputRequired")
