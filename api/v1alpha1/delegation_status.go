@@ -18,7 +18,7 @@ import (
 // DelegationStatus is the observed state of the message and its task. After a retry, it describes the latest
 // message and task.
 type DelegationStatus struct {
-	// observedGeneration is the generation that this status describes; -1 at first.
+	// observedGeneration is the generation that this status describes. It is -1 until the operator writes the status.
 	// +optional
 	// +kubebuilder:validation:Minimum=-1
 	// +kubebuilder:validation:Maximum=9007199254740991
@@ -30,9 +30,9 @@ type DelegationStatus struct {
 	// Unknown says that the agent may have the message, and the operator can't find out.
 	// +optional
 	Phase Phase `json:"phase,omitempty"`
-	// conditions give the reason for the phase, and the command that helps.
-	// Succeeded is True only for completed work, so scripts wait for it.
-	// Delivered says whether the agent has the message, and InputRequired that it waits for a reply.
+	// conditions give the reason for the phase. If a person has to act, their messages say how.
+	// Succeeded is True only for completed work, so scripts should wait for that condition.
+	// Delivered says whether the agent has the message. InputRequired says whether the agent waits for a reply.
 	// Ready, Reconciling and Stalled are for GitOps tools (kstatus).
 	// Ready is True if the spec is fulfilled, so it is also True after spec.cancel has stopped the work.
 	// +optional
@@ -89,7 +89,8 @@ type DelegationStatus struct {
 	// +kubebuilder:validation:Maximum=9007199254740991
 	StoredBytes int64 `json:"storedBytes,omitempty"`
 
-	// question is a preview of the open question, shortened in the middle to 1 KiB. All of it is in status.questions.
+	// question is a preview of the open question, shortened in the middle to 1 KiB.
+	// The complete question is in status.questions.
 	// +optional
 	// +kubebuilder:validation:MaxLength=4096
 	Question string `json:"question,omitempty"`
@@ -154,7 +155,8 @@ type DeliveryStatus struct {
 	// +optional
 	// +kubebuilder:validation:MaxLength=512
 	MessageID string `json:"messageId,omitempty"`
-	// session is the value of the RemoteAgent's sessionHeader in all calls about this Delegation; absent without one.
+	// session is the value that the operator sends in the RemoteAgent's sessionHeader, in all calls about this
+	// Delegation. It is absent if the RemoteAgent has no sessionHeader.
 	// +optional
 	// +kubebuilder:validation:MaxLength=64
 	Session string `json:"session,omitempty"`
@@ -167,8 +169,8 @@ type DeliveryStatus struct {
 	// have the message. It is absent before the first attempt.
 	// +optional
 	State DeliveryState `json:"state,omitempty"`
-	// waitsFor is what the Delegation waits for, if the operator's next steps depend on that. For people, the reason and
-	// the message of the condition Ready say more.
+	// waitsFor records what the Delegation is waiting for. The operator sets it only for waits that affect its next
+	// steps. To learn why a Delegation waits, read the reason and the message of the condition Ready instead.
 	// +optional
 	WaitsFor WaitsFor `json:"waitsFor,omitempty"`
 	// firstAttemptTime is when the first attempt began.
@@ -180,10 +182,11 @@ type DeliveryStatus struct {
 	// nextAttemptTime is the earliest time of the next attempt or retry; absent when none is planned.
 	// +optional
 	NextAttemptTime *metav1.Time `json:"nextAttemptTime,omitempty"`
-	// lastError says why the latest attempt or lookup didn't deliver the message. It is absent once the agent has it.
+	// lastError says why the latest attempt or lookup failed. It is absent once the agent has the message.
 	// +optional
 	LastError DeliveryError `json:"lastError,omitzero"`
-	// repliesTo is the question that a reply is for. It is absent if the job hasn't shown a question with its digest.
+	// repliesTo is the question that this reply is for. It is absent if the job's status hasn't shown a question with
+	// the digest in spec.continues.digest.
 	// +optional
 	RepliesTo QuestionPosition `json:"repliesTo,omitzero"`
 	// cancellation is the agent's response to the request to cancel the task.
@@ -321,11 +324,13 @@ type Reply struct {
 	// +optional
 	// +kubebuilder:validation:MaxLength=512
 	Author string `json:"author,omitempty"`
-	// preview is the beginning of the text or data in the reply's spec, at most 256 bytes. It never shows a valueFrom.
+	// preview is the beginning of the text or data in the reply's spec, at most 256 bytes.
+	// It never shows content that comes from valueFrom.
 	// +optional
 	// +kubebuilder:validation:MaxLength=1024
 	Preview string `json:"preview,omitempty"`
-	// hasMore is true if the reply has metadata, or parts other than text and data. The manager's log has all of it.
+	// hasMore is true if the reply has metadata, or parts other than text and data. The preview doesn't show those.
+	// The manager logs the reply's complete spec.message.
 	// +optional
 	HasMore bool `json:"hasMore,omitempty"`
 	// time is when the operator learned that the agent has accepted the reply. While it is absent, the question becomes
@@ -390,11 +395,12 @@ type Question struct {
 	// +optional
 	// +kubebuilder:validation:MaxLength=128
 	Digest string `json:"digest,omitempty"`
-	// fingerprint lets the operator distinguish this question from the next one.
+	// fingerprint is what the operator compares with each poll, to tell whether the task asks a new question.
+	// Replies use digest instead.
 	// +optional
 	Fingerprint QuestionFingerprint `json:"fingerprint,omitzero"`
 	// repeated is true if the task was still asking the previous question 30 seconds after it had accepted the reply.
-	// The agent may only be slow.
+	// The agent may be asking again, or it may only be slow to process the reply.
 	// +optional
 	Repeated bool `json:"repeated,omitempty"`
 	// numberUncertain is true if the operator may have missed earlier questions, and can't count them in the task's
@@ -411,7 +417,7 @@ type Question struct {
 // IsReplied reports whether the agent has accepted a reply to the question.
 func (q *Question) IsReplied() bool { return q.Reply != nil && q.Reply.Time != nil }
 
-// QuestionFingerprint identifies what the agent asked. A member is absent if no response of the agent has shown it.
+// QuestionFingerprint identifies what the agent asked. A field is absent if the agent's responses didn't have it.
 type QuestionFingerprint struct {
 	// messageId is the agent's id of the message that asks.
 	// +optional
@@ -434,9 +440,10 @@ type QuestionFingerprint struct {
 // Results are what an agent returned, part by part.
 type Results struct {
 	// artifacts lists each part of the agent's artifacts and of the accompanying message.
-	// Consecutive pieces of plain text or Markdown are joined if they have the same name, and the same metadata apart
-	// from numbers.
-	// The model's steps follow its output, with names that begin with thought, tool-call and tool-result.
+	// The operator joins consecutive parts of plain text or Markdown if they have the same name, and if their metadata
+	// differs only in numbers.
+	// The model's thoughts and tool calls are listed after its output. Their names begin with thought, tool-call or
+	// tool-result.
 	// Any metadata and descriptions are in the last entry, metadata.json.
 	// If there are more parts than the status can list, the last entry is more.zip, which has the rest.
 	// +optional
@@ -456,7 +463,7 @@ type OmittedArtifacts struct {
 	// +kubebuilder:validation:Minimum=0
 	// +kubebuilder:validation:Maximum=2147483647
 	Truncated int32 `json:"truncated,omitempty"`
-	// unlisted is a lower bound for the number of parts without an entry.
+	// unlisted counts the parts that have no entry in artifacts. The true number may be higher.
 	// +optional
 	// +kubebuilder:validation:Minimum=0
 	// +kubebuilder:validation:Maximum=9007199254740991
@@ -465,9 +472,9 @@ type OmittedArtifacts struct {
 	// +optional
 	// +kubebuilder:validation:MaxLength=8192
 	Message string `json:"message,omitempty"`
-	// fetch is the request for the complete task: method, URL and body.
+	// fetch is an HTTP request that gets the complete task from the agent. It has the method, the URL and the body.
 	// Add credentials and, for A2A 1.0, the header A2A-Version: 1.0.
-	// It is absent without a task, and for another namespace's RemoteAgent.
+	// It is absent if there is no task, or if the RemoteAgent is in another namespace.
 	// +optional
 	// +kubebuilder:validation:MaxLength=16384
 	Fetch string `json:"fetch,omitempty"`
@@ -530,7 +537,7 @@ type ArtifactStatus struct {
 
 // ArtifactChunk is a piece of an artifact's content.
 type ArtifactChunk struct {
-	// configMapRef names the piece: in data for text, in binaryData otherwise.
+	// configMapRef names the ConfigMap and key that hold the piece. The key is in data for text, or else in binaryData.
 	// +required
 	ConfigMapRef KeyReference `json:"configMapRef"`
 	// size is the size of the piece in bytes.
@@ -550,7 +557,7 @@ type Phase string
 
 // The phases of a Delegation.
 const (
-	// PhasePending: not accepted, or between two retries; the condition Reconciling says what it waits for.
+	// PhasePending: the agent hasn't accepted the message, or the job waits for a retry. The conditions say why.
 	PhasePending Phase = "Pending"
 	// PhaseSending: an attempt is queued, in progress or being recovered.
 	PhaseSending Phase = "Sending"

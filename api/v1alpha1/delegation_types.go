@@ -27,8 +27,8 @@ import (
 // +kubebuilder:printcolumn:name="Attempts",type=integer,priority=1,JSONPath=`.status.attempts`
 // +kubebuilder:selectablefield:JSONPath=`.status.phase`
 // +kubebuilder:selectablefield:JSONPath=`.spec.agentRef.name`
-// +kubebuilder:validation:XValidation:rule="!has(self.spec.continues) || self.spec.continues.name != self.metadata.name",message="a Delegation can't continue itself: name the one whose task asks",fieldPath=".spec.continues"
-// +kubebuilder:validation:XValidation:rule="!has(self.spec.refines) || self.spec.refines.all(r, r.name != self.metadata.name)",message="a Delegation can't refine itself: name the one whose task is done",fieldPath=".spec.refines"
+// +kubebuilder:validation:XValidation:rule="!has(self.spec.continues) || self.spec.continues.name != self.metadata.name",message="a Delegation can't continue itself: name the Delegation whose task asks the question",fieldPath=".spec.continues"
+// +kubebuilder:validation:XValidation:rule="!has(self.spec.refines) || self.spec.refines.all(r, r.name != self.metadata.name)",message="a Delegation can't refine itself: name the earlier Delegation that this one follows up",fieldPath=".spec.refines"
 // +kubebuilder:validation:XValidation:rule="!has(oldSelf.spec.resolution) || (has(self.spec.resolution) && self.spec.resolution == oldSelf.spec.resolution) || !has(oldSelf.status) || !has(oldSelf.status.delivery) || !has(oldSelf.status.delivery.resolution) || (oldSelf.status.delivery.resolution.action != 'Abandon' && oldSelf.status.phase in ['Unknown', 'Pending'])",message="the resolution was carried out and is on record in status.delivery.resolution; it can't be changed any more",fieldPath=".spec.resolution"
 type Delegation struct {
 	metav1.TypeMeta `json:",inline"`
@@ -46,7 +46,7 @@ type Delegation struct {
 	// +kubebuilder:validation:XValidation:rule="has(self.continues) == has(oldSelf.continues) && (!has(self.continues) || self.continues == oldSelf.continues)",message="continues is immutable: the reply may be with the agent already; create a new Delegation",fieldPath=".continues"
 	// +kubebuilder:validation:XValidation:rule="has(self.refines) == has(oldSelf.refines) && (!has(self.refines) || self.refines == oldSelf.refines)",message="refines is immutable: it is part of the message that may have been sent; create a new Delegation",fieldPath=".refines"
 	// +kubebuilder:validation:XValidation:rule="!has(oldSelf.cancel) || !oldSelf.cancel || (has(self.cancel) && self.cancel)",message="a cancel can't be taken back: the agent may have it already; create a new Delegation",fieldPath=".cancel"
-	// +kubebuilder:validation:XValidation:rule="!has(oldSelf.attempted) || !oldSelf.attempted || (has(self.attempted) && self.attempted)",message="the message may have been sent, and a replaced object would lose the journal of that: use kubectl apply, edit or patch, or create a new Delegation",fieldPath=".attempted"
+	// +kubebuilder:validation:XValidation:rule="!has(oldSelf.attempted) || !oldSelf.attempted || (has(self.attempted) && self.attempted)",message="the message may have been sent, and a replaced object would lose the journal of that attempt: use kubectl apply, edit or patch, or create a new Delegation",fieldPath=".attempted"
 	// +kubebuilder:validation:XValidation:rule="has(self.author) == has(oldSelf.author) && (!has(self.author) || self.author == oldSelf.author)",message="author is immutable and can't be added later: it is checked at creation; create a new Delegation",fieldPath=".author"
 	// +kubebuilder:validation:XValidation:rule="!has(oldSelf.output) || !has(oldSelf.output.store) || oldSelf.output.store != 'Bucket' || (has(self.output) && has(self.output.store) && self.output.store == 'Bucket')",message="output.store can't be changed from Bucket, because confidential results could end up in the cluster: keep store: Bucket in the manifest, or create a new Delegation",fieldPath=".output.store"
 	Spec DelegationSpec `json:"spec"`
@@ -92,7 +92,8 @@ func (d *Delegation) AskedAt() time.Time {
 type DelegationSpec struct {
 	JobSpec `json:",inline"`
 
-	// messageId identifies the message at the agent. It defaults to the object's UID, and is immutable once set.
+	// messageId identifies the message at the agent. If it is empty, the operator sets it to the object's UID before the
+	// first attempt. It is immutable once set.
 	// Set it in manifests that are kept in Git. The operator then looks for an existing task before the first attempt,
 	// so a rebuilt cluster can find the task again.
 	// A retry that follows an earlier task is sent as `<messageId>-retry-<n>`, where n is the number of earlier tasks.
@@ -103,7 +104,9 @@ type DelegationSpec struct {
 	// +kubebuilder:validation:XValidation:rule="!self.matches('-retry-[0-9]+$')",message="messageId must not end in -retry-<n>, because the operator sends retries under such ids: choose another ending"
 	// +kubebuilder:validation:Pattern=`^[A-Za-z0-9]([A-Za-z0-9._:/-]*[A-Za-z0-9])?$`
 	MessageID string `json:"messageId,omitempty"`
-	// attempted is set by the operator with the first attempt, and can't be unset. Leave it out of manifests.
+	// attempted is true if the message may have been sent. The operator sets it before the first attempt, so leave it
+	// out of manifests. It can't be unset. So the API server refuses a kubectl replace with the original manifest, which
+	// would erase the operator's record of the attempt.
 	// +optional
 	Attempted bool `json:"attempted,omitempty"`
 	// continues makes this Delegation a reply to the open question of another Delegation, the job. If a question has
@@ -156,7 +159,8 @@ type JobSpec struct {
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=512
 	Author string `json:"author,omitempty"`
-	// message is the content: at most 1 MiB in the manifest, and 8 MiB with valueFrom. It is immutable.
+	// message is the content to send. It may have 1 MiB in the manifest, and 8 MiB including the content that valueFrom
+	// refers to. It is immutable.
 	// +required
 	Message MessageTemplate `json:"message"`
 	// acceptedOutputModes are the media types in which the agent should return results. By default any type is
@@ -449,7 +453,7 @@ type Resolution struct {
 	// +kubebuilder:validation:Maximum=2147483647
 	// +kubebuilder:validation:XValidation:rule="self >= 1",message="must be a whole number"
 	Attempt int32 `json:"attempt,omitempty"`
-	// author is the deciding user, as kubectl auth whoami shows it; an admission policy refuses other names.
+	// author is the user who decides, as kubectl auth whoami shows the name. An admission policy refuses other names.
 	// +optional
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=512
@@ -492,7 +496,7 @@ type RetryRequest struct {
 	// or if another Delegation may have sent the message.
 	// +optional
 	Force bool `json:"force,omitempty"`
-	// author is the requesting user, as kubectl auth whoami shows it; an admission policy refuses other names.
+	// author is the user who asks, as kubectl auth whoami shows the name. An admission policy refuses other names.
 	// +optional
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=512
@@ -523,8 +527,8 @@ type Output struct {
 	Store OutputStore `json:"store,omitempty"`
 	// ttlSecondsAfterFinished is how long the cluster keeps the content of results and questions after the Delegation
 	// has finished; forever if absent. The operator then deletes the content and marks the entries as expired.
-	// It waits for unfinished Delegations that refine this one or take its results.
-	// The Delegation stays, so this is safe in manifests kept in Git. It can be changed at any time.
+	// The operator keeps the content while an unfinished Delegation refines this Delegation or takes its results.
+	// The Delegation itself isn't deleted, so this field is safe in manifests kept in Git. It can be changed at any time.
 	// +optional
 	// +kubebuilder:validation:Minimum=0
 	// +kubebuilder:validation:Maximum=2147483647

@@ -9,7 +9,7 @@ import (
 )
 
 // DelegationSchedule creates Delegations on a cron schedule, as a CronJob creates Jobs. Each run's name and messageId
-// derive from the schedule and the time, so a run that is created twice is the same message.
+// derive from the schedule and the time, so a run that is created twice sends the same messageId both times.
 //
 // +kubebuilder:object:root=true
 // +kubebuilder:subresource:status
@@ -33,7 +33,7 @@ type DelegationSchedule struct {
 	// spec says when to create Delegations, and from which template.
 	// +required
 	Spec DelegationScheduleSpec `json:"spec"`
-	// status says which runs are active, and when the last one and the next one are due.
+	// status says which runs are active, when the last run was due, and when the next run is due.
 	// +optional
 	// +kubebuilder:default:={"observedGeneration":-1}
 	Status DelegationScheduleStatus `json:"status,omitzero"`
@@ -43,7 +43,7 @@ type DelegationSchedule struct {
 }
 
 // DelegationScheduleSpec says when to create Delegations, and from which template.
-// +kubebuilder:validation:XValidation:rule="has(self.messageIdQualifier) == has(oldSelf.messageIdQualifier) && (!has(self.messageIdQualifier) || self.messageIdQualifier == oldSelf.messageIdQualifier)",message="messageIdQualifier is immutable: with another one a firing that is evaluated again would be another message; create a new DelegationSchedule",fieldPath=".messageIdQualifier"
+// +kubebuilder:validation:XValidation:rule="has(self.messageIdQualifier) == has(oldSelf.messageIdQualifier) && (!has(self.messageIdQualifier) || self.messageIdQualifier == oldSelf.messageIdQualifier)",message="messageIdQualifier is immutable: a run that is created again would get another messageId, and the agent could do its work twice; create a new DelegationSchedule",fieldPath=".messageIdQualifier"
 type DelegationScheduleSpec struct {
 	// schedule has cron's five fields, or is @hourly, @daily, @weekly, @monthly or @yearly.
 	// +required
@@ -52,8 +52,8 @@ type DelegationScheduleSpec struct {
 	// +kubebuilder:validation:XValidation:rule="self.matches('^(@(yearly|annually|monthly|weekly|daily|midnight|hourly)|[0-9A-Za-z*?/,-]+( +[0-9A-Za-z*?/,-]+){4})$')",message="schedule has to be five fields, such as 30 6 * * 1-5, or one of @hourly, @daily, @weekly, @monthly and @yearly; the time zone goes into timeZone, and there is no @every"
 	Schedule string `json:"schedule"`
 	// timeZone is an IANA name, such as Europe/Berlin. It defaults to UTC.
-	// If a change of the clocks repeats a run's time, the job runs twice. If it skips the time, the job runs at the end
-	// of the gap, unless another run follows within an hour.
+	// If the clocks go back for daylight saving time and repeat a run's time, the job runs twice. If they go forward and
+	// skip that time, the job runs right after the change, unless another run follows within an hour.
 	// +optional
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=64
@@ -89,7 +89,7 @@ type DelegationScheduleSpec struct {
 	// +kubebuilder:validation:Maximum=1000
 	// +kubebuilder:validation:XValidation:rule="self >= 0",message="must be a whole number"
 	FailedRunsHistoryLimit *int32 `json:"failedRunsHistoryLimit,omitempty"`
-	// messageIdQualifier is added to the messageId of each run, which is NAMESPACE/NAME/TIME without it.
+	// messageIdQualifier is added to the messageId of each run. By default that messageId is NAMESPACE/NAME/TIME.
 	// Set it if two clusters run this schedule against the same agent, and each needs its own tasks. It is immutable.
 	// +optional
 	// +kubebuilder:validation:MinLength=1
@@ -120,10 +120,11 @@ type DelegationTemplate struct {
 	// +optional
 	Metadata RunMetadata `json:"metadata,omitzero"`
 	// spec is the spec of each run.
-	// It has the fields of a Delegation's spec, except those that are about one particular message.
+	// It has the fields of a Delegation's spec, except those that are about one particular message, such as messageId,
+	// continues and cancel.
 	// The messageId derives from the schedule and the time.
 	// +required
-	// +kubebuilder:validation:XValidation:rule="!has(self.ttlSecondsAfterFinished) || self.ttlSecondsAfterFinished >= 60",message="ttlSecondsAfterFinished must be at least 60: a run has to outlive the note that it began",fieldPath=".ttlSecondsAfterFinished"
+	// +kubebuilder:validation:XValidation:rule="!has(self.ttlSecondsAfterFinished) || self.ttlSecondsAfterFinished >= 60",message="ttlSecondsAfterFinished must be at least 60: if a run is deleted before the status of the schedule records it, the operator could start it again",fieldPath=".ttlSecondsAfterFinished"
 	Spec JobSpec `json:"spec"`
 }
 
@@ -145,7 +146,7 @@ type RunMetadata struct {
 
 // DelegationScheduleStatus is the observed state of a schedule.
 type DelegationScheduleStatus struct {
-	// observedGeneration is the generation that this status describes; -1 at first.
+	// observedGeneration is the generation that this status describes. It is -1 until the operator writes the status.
 	// +optional
 	// +kubebuilder:validation:Minimum=-1
 	// +kubebuilder:validation:Maximum=9007199254740991
@@ -180,7 +181,8 @@ type DelegationScheduleStatus struct {
 	// +optional
 	// +kubebuilder:validation:MaxLength=64
 	NextLocalTime string `json:"nextLocalTime,omitempty"`
-	// conditions are kstatus's Ready, Reconciling and Stalled. Ready means that runs start, not that they succeed.
+	// conditions are Ready, Reconciling and Stalled, as GitOps tools expect them (kstatus).
+	// Ready means that runs start, not that they succeed.
 	// +optional
 	// +listType=map
 	// +listMapKey=type

@@ -45,9 +45,9 @@ type RemoteAgent struct {
 
 // RemoteAgentSpec describes an agent.
 //
-// +kubebuilder:validation:XValidation:rule="has(self.cardURL) || (has(self.interfaces) && self.interfaces.size() > 0)",message="set cardURL, the address of the agent's card, or interfaces, the endpoints by hand"
+// +kubebuilder:validation:XValidation:rule="has(self.cardURL) || (has(self.interfaces) && self.interfaces.size() > 0)",message="set cardURL to the address of the agent's card, or interfaces to the agent's endpoint"
 // +kubebuilder:validation:XValidation:rule="!has(self.tls) || ((!has(self.cardURL) || self.cardURL.startsWith('https:')) && (!has(self.interfaces) || self.interfaces.all(i, i.url.startsWith('https:'))))",message="tls has no meaning for http: give https URLs in cardURL and interfaces, or remove tls"
-// +kubebuilder:validation:XValidation:rule="!has(self.verification) || (has(self.cardURL) && (!has(self.interfaces) || self.interfaces.size() == 0))",message="verification is of the agent's card, and with interfaces no card is read: set cardURL and remove interfaces, or remove verification"
+// +kubebuilder:validation:XValidation:rule="!has(self.verification) || (has(self.cardURL) && (!has(self.interfaces) || self.interfaces.size() == 0))",message="verification checks the agent's card, but the operator reads no card if interfaces is set: set cardURL and remove interfaces, or remove verification"
 // +kubebuilder:validation:XValidation:rule="!has(self.headers) || !has(self.authentication) || !self.headers.exists(h, (has(self.authentication.apiKey) ? self.authentication.apiKey.header.lowerAscii().replace('_', '-') == h.name.lowerAscii().replace('_', '-') : h.name.lowerAscii() == 'authorization'))",message="headers has the header that authentication sets, which is apiKey.header or else Authorization: remove it from headers"
 // +kubebuilder:validation:XValidation:rule="!has(self.headers) || !has(self.sessionHeader) || !self.headers.exists(h, h.name.lowerAscii().replace('_', '-') == self.sessionHeader.lowerAscii().replace('_', '-'))",message="headers has the header that sessionHeader names, whose value the operator chooses: remove it from headers"
 // +kubebuilder:validation:XValidation:rule="!has(self.sessionHeader) || !(self.sessionHeader.lowerAscii() == 'authorization' || (has(self.authentication) && has(self.authentication.apiKey) && self.authentication.apiKey.header.lowerAscii().replace('_', '-') == self.sessionHeader.lowerAscii().replace('_', '-')))",message="sessionHeader names a header for credentials, which is Authorization or apiKey.header: name another header"
@@ -70,8 +70,9 @@ type RemoteAgentSpec struct {
 	// authentication configures the credentials that the operator sends to the agent.
 	// +optional
 	Authentication *Authentication `json:"authentication,omitempty"`
-	// headers are sent with every call to the agent, beside any authentication.
-	// A value from a Secret is a credential: it goes only to the card's origin, and is removed from responses.
+	// headers are sent with every call to the agent, in addition to any authentication.
+	// The operator treats a value from a Secret as a credential. It sends the value only to the origin of cardURL or of
+	// the endpoint in interfaces, and removes the value from responses.
 	// +optional
 	// +listType=map
 	// +listMapKey=name
@@ -103,7 +104,7 @@ type RemoteAgentSpec struct {
 	// +optional
 	// +kubebuilder:default={}
 	Contract Contract `json:"contract,omitzero"`
-	// delivery limits the calls to the agent, and its tasks.
+	// delivery limits the calls to the agent, and the number of tasks that run there.
 	// +optional
 	// +kubebuilder:default={}
 	Delivery Delivery `json:"delivery,omitzero"`
@@ -153,8 +154,8 @@ type Header struct {
 }
 
 // AgentInterface is one endpoint of an agent (A2A 1.0, AgentInterface).
-// +kubebuilder:validation:XValidation:rule="!has(self.protocolVersion) || !self.protocolVersion.startsWith('0') || !has(self.protocolBinding) || self.protocolBinding == 'JSONRPC'",message="A2A 0.3 is spoken over JSONRPC only: set protocolBinding to JSONRPC, or protocolVersion to the 1.x that the agent speaks over this binding"
-// +kubebuilder:validation:XValidation:rule="!has(self.protocolVersion) || !self.protocolVersion.startsWith('0') || !has(self.tenant) || size(self.tenant) == 0",message="A2A 0.3 knows no tenant: remove tenant, or set protocolVersion to 1.x"
+// +kubebuilder:validation:XValidation:rule="!has(self.protocolVersion) || !self.protocolVersion.startsWith('0') || !has(self.protocolBinding) || self.protocolBinding == 'JSONRPC'",message="the operator supports A2A 0.3 only over JSONRPC: set protocolBinding to JSONRPC, or protocolVersion to the 1.x that the agent speaks over this binding"
+// +kubebuilder:validation:XValidation:rule="!has(self.protocolVersion) || !self.protocolVersion.startsWith('0') || !has(self.tenant) || size(self.tenant) == 0",message="A2A 0.3 has no tenants: remove tenant, or set protocolVersion to 1.x"
 type AgentInterface struct {
 	// url is the address of the endpoint.
 	// +required
@@ -232,7 +233,7 @@ type Deduplication struct {
 	Retention metav1.Duration `json:"retention,omitzero"`
 }
 
-// LookupMode says what it proves if ListTasks doesn't show a message.
+// LookupMode says what the operator may conclude if ListTasks doesn't show a message.
 // +kubebuilder:validation:Enum=None;BestEffort;Authoritative
 type LookupMode string
 
@@ -267,7 +268,7 @@ type TaskLookup struct {
 	Retention metav1.Duration `json:"retention,omitzero"`
 }
 
-// Delivery limits the calls to an agent, and its tasks.
+// Delivery limits the calls to an agent, and the number of tasks that run there.
 type Delivery struct {
 	// attemptTimeout limits one attempt, including the response.
 	// Some agents respond only when the work is done. Give them more time than their longest task takes.
@@ -277,9 +278,9 @@ type Delivery struct {
 	// +kubebuilder:validation:MaxLength=64
 	// +kubebuilder:validation:XValidation:rule="self.matches('^([0-9]+([.][0-9]+)?(ns|us|µs|ms|s|m|h))+$') && duration(self) >= duration('100ms') && duration(self) <= duration('1h')",message="attemptTimeout must be from 100ms to 1h, in hours, minutes and seconds such as 1h30m"
 	AttemptTimeout metav1.Duration `json:"attemptTimeout,omitzero"`
-	// maxActiveTasks limits the tasks that may be running, of all namespaces together. By default there is no limit.
+	// maxActiveTasks limits the number of running tasks, counted across all namespaces. By default there is no limit.
 	// Further jobs are Queued. The namespaces take turns, and within a namespace the oldest job goes first.
-	// A message that is being sent counts as a running task. So does a message that is Unknown, for one hour.
+	// A message that is being sent counts as a running task. A message that is Unknown counts for one hour.
 	// A task that waits for a person doesn't count. Replies are never queued, so the tasks that they resume can exceed
 	// the limit. The limit holds only while a single manager is active.
 	// +optional
@@ -287,7 +288,7 @@ type Delivery struct {
 	// +kubebuilder:validation:Maximum=100000
 	// +kubebuilder:validation:XValidation:rule="self >= 1",message="must be a whole number"
 	MaxActiveTasks int32 `json:"maxActiveTasks,omitempty"`
-	// maxInFlight limits the concurrent calls to the agent and, separately, the open streams.
+	// maxInFlight limits the concurrent calls to the agent. The same limit applies separately to open streams.
 	// +optional
 	// +kubebuilder:default=16
 	// +kubebuilder:validation:Minimum=1
@@ -488,7 +489,7 @@ type ServiceAccountTokenAuthentication struct {
 	// +kubebuilder:validation:MaxLength=253
 	// +kubebuilder:validation:XValidation:rule="self.matches('^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$')",message="serviceAccountName must be the name of a ServiceAccount in the RemoteAgent's namespace"
 	ServiceAccountName string `json:"serviceAccountName"`
-	// audience is the aud that the agent or the token endpoint requires.
+	// audience is the token's audience (the claim aud), as the agent or the token endpoint requires it.
 	// The operator never sends a token that the API server would accept.
 	// +required
 	// +kubebuilder:validation:MinLength=1
@@ -499,7 +500,7 @@ type ServiceAccountTokenAuthentication struct {
 	// +kubebuilder:default="1h"
 	// +kubebuilder:validation:Type=string
 	// +kubebuilder:validation:MaxLength=64
-	// +kubebuilder:validation:XValidation:rule="self.matches('^([0-9]+([.][0-9]+)?(ns|us|µs|ms|s|m|h))+$') && duration(self) >= duration('10m') && duration(self) <= duration('24h')",message="expiration must be from 10m, the least that Kubernetes gives, to 24h, in hours, minutes and seconds such as 1h30m"
+	// +kubebuilder:validation:XValidation:rule="self.matches('^([0-9]+([.][0-9]+)?(ns|us|µs|ms|s|m|h))+$') && duration(self) >= duration('10m') && duration(self) <= duration('24h')",message="expiration must be from 10m to 24h, in hours, minutes and seconds such as 1h30m"
 	Expiration metav1.Duration `json:"expiration,omitzero"`
 }
 
@@ -507,8 +508,9 @@ type ServiceAccountTokenAuthentication struct {
 // +kubebuilder:validation:MinProperties=1
 // +kubebuilder:validation:XValidation:rule="!(has(self.caSecretRef) && has(self.caConfigMapRef))",message="set one of caSecretRef and caConfigMapRef: a bundle may hold several certificates"
 type TLS struct {
-	// caSecretRef names CA certificates in PEM. The operator skips unreadable ones, and names them in Ready's message.
-	// They replace the system's CAs for the agent, and add to them for tokenURL and jwksURL.
+	// caSecretRef names CA certificates in PEM. For the agent, the operator trusts only these CAs. For tokenURL and
+	// jwksURL, it also trusts the system's CAs. It skips unreadable certificates, and names them in the message of the
+	// condition Ready.
 	// +optional
 	CASecretRef *KeyReference `json:"caSecretRef,omitempty"`
 	// caConfigMapRef is like caSecretRef, but names a ConfigMap, such as kube-root-ca.crt.
@@ -527,7 +529,7 @@ type TLS struct {
 
 // Verification names the keys that may sign the agent's card (A2A 1.0, section 8.4). One valid signature is required.
 // The algorithms are ES256, ES384, ES512, RS256, PS256 and EdDSA.
-// +kubebuilder:validation:XValidation:rule="has(self.secretRef) != has(self.jwksURL)",message="set exactly one of secretRef, keys that you hold, and jwksURL, keys that the agent's owner publishes"
+// +kubebuilder:validation:XValidation:rule="has(self.secretRef) != has(self.jwksURL)",message="set exactly one of secretRef and jwksURL: secretRef for keys that you hold, or jwksURL for keys that the agent's owner publishes"
 type Verification struct {
 	// secretRef names public keys, as a JWK set or in PEM: RSA of 2048 to 8192 bits, P-256, P-384, P-521 or Ed25519.
 	// +optional
@@ -543,7 +545,7 @@ type Verification struct {
 
 // RemoteAgentStatus is the observed state of an agent.
 type RemoteAgentStatus struct {
-	// observedGeneration is the generation that this status describes; -1 at first.
+	// observedGeneration is the generation that this status describes. It is -1 until the operator writes the status.
 	// +optional
 	// +kubebuilder:validation:Minimum=-1
 	// +kubebuilder:validation:Maximum=9007199254740991
@@ -566,8 +568,10 @@ type RemoteAgentStatus struct {
 	// lastContactTime is when the agent last responded to a call. It may be a minute behind.
 	// +optional
 	LastContactTime metav1.Time `json:"lastContactTime,omitzero"`
-	// conditions are kstatus's Ready, Reconciling and Stalled for the configuration, and Reachable and Authenticated
-	// for the latest calls. ContractHonored is False if an agent that should deduplicate created duplicate tasks.
+	// conditions describe the configuration and the latest calls.
+	// Ready, Reconciling and Stalled are about the configuration, as GitOps tools expect them (kstatus).
+	// Reachable and Authenticated are about the latest calls.
+	// ContractHonored is False if an agent that should deduplicate has created duplicate tasks.
 	// +optional
 	// +listType=map
 	// +listMapKey=type
@@ -740,7 +744,7 @@ type DeduplicationStatus struct {
 	// +kubebuilder:validation:MaxLength=64
 	// +kubebuilder:validation:XValidation:rule="duration(self) >= duration('0s')",message="retention must be a duration such as 1h30m"
 	Retention *metav1.Duration `json:"retention,omitempty"`
-	// source is Declared for spec.contract.deduplication, otherwise AgentCard.
+	// source is Declared if the mode comes from spec.contract.deduplication. Otherwise it is AgentCard.
 	// +required
 	Source DeduplicationSource `json:"source"`
 }

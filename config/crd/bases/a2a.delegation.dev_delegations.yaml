@@ -118,8 +118,10 @@ spec:
                 - name
                 type: object
               attempted:
-                description: attempted is set by the operator with the first attempt,
-                  and can't be unset. Leave it out of manifests.
+                description: |-
+                  attempted is true if the message may have been sent. The operator sets it before the first attempt, so leave it
+                  out of manifests. It can't be unset. So the API server refuses a kubectl replace with the original manifest, which
+                  would erase the operator's record of the attempt.
                 type: boolean
               author:
                 description: |-
@@ -197,8 +199,9 @@ spec:
                   rule: self.matches('^([0-9]+([.][0-9]+)?(ns|us|µs|ms|s|m|h))+$')
                     && duration(self) >= duration('1s')
               message:
-                description: 'message is the content: at most 1 MiB in the manifest,
-                  and 8 MiB with valueFrom. It is immutable.'
+                description: |-
+                  message is the content to send. It may have 1 MiB in the manifest, and 8 MiB including the content that valueFrom
+                  refers to. It is immutable.
                 properties:
                   extensions:
                     description: extensions are the URIs of the protocol extensions
@@ -347,7 +350,8 @@ spec:
                 type: object
               messageId:
                 description: |-
-                  messageId identifies the message at the agent. It defaults to the object's UID, and is immutable once set.
+                  messageId identifies the message at the agent. If it is empty, the operator sets it to the object's UID before the
+                  first attempt. It is immutable once set.
                   Set it in manifests that are kept in Git. The operator then looks for an existing task before the first attempt,
                   so a rebuilt cluster can find the task again.
                   A retry that follows an earlier task is sent as `<messageId>-retry-<n>`, where n is the number of earlier tasks.
@@ -399,8 +403,8 @@ spec:
                     description: |-
                       ttlSecondsAfterFinished is how long the cluster keeps the content of results and questions after the Delegation
                       has finished; forever if absent. The operator then deletes the content and marks the entries as expired.
-                      It waits for unfinished Delegations that refine this one or take its results.
-                      The Delegation stays, so this is safe in manifests kept in Git. It can be changed at any time.
+                      The operator keeps the content while an unfinished Delegation refines this Delegation or takes its results.
+                      The Delegation itself isn't deleted, so this field is safe in manifests kept in Git. It can be changed at any time.
                     format: int32
                     maximum: 2147483647
                     minimum: 0
@@ -463,8 +467,8 @@ spec:
                     - message: must be a whole number
                       rule: self >= 1
                   author:
-                    description: author is the deciding user, as kubectl auth whoami
-                      shows it; an admission policy refuses other names.
+                    description: author is the user who decides, as kubectl auth whoami
+                      shows the name. An admission policy refuses other names.
                     maxLength: 512
                     minLength: 1
                     type: string
@@ -518,8 +522,8 @@ spec:
                   The command kubectl delegation retry sets it.
                 properties:
                   author:
-                    description: author is the requesting user, as kubectl auth whoami
-                      shows it; an admission policy refuses other names.
+                    description: author is the user who asks, as kubectl auth whoami
+                      shows the name. An admission policy refuses other names.
                     maxLength: 512
                     minLength: 1
                     type: string
@@ -615,8 +619,8 @@ spec:
                 && self.cancel)'
             - fieldPath: .attempted
               message: 'the message may have been sent, and a replaced object would
-                lose the journal of that: use kubectl apply, edit or patch, or create
-                a new Delegation'
+                lose the journal of that attempt: use kubectl apply, edit or patch,
+                or create a new Delegation'
               rule: '!has(oldSelf.attempted) || !oldSelf.attempted || (has(self.attempted)
                 && self.attempted)'
             - fieldPath: .author
@@ -657,9 +661,10 @@ spec:
               artifacts:
                 description: |-
                   artifacts lists each part of the agent's artifacts and of the accompanying message.
-                  Consecutive pieces of plain text or Markdown are joined if they have the same name, and the same metadata apart
-                  from numbers.
-                  The model's steps follow its output, with names that begin with thought, tool-call and tool-result.
+                  The operator joins consecutive parts of plain text or Markdown if they have the same name, and if their metadata
+                  differs only in numbers.
+                  The model's thoughts and tool calls are listed after its output. Their names begin with thought, tool-call or
+                  tool-result.
                   Any metadata and descriptions are in the last entry, metadata.json.
                   If there are more parts than the status can list, the last entry is more.zip, which has the rest.
                 items:
@@ -678,8 +683,9 @@ spec:
                         description: ArtifactChunk is a piece of an artifact's content.
                         properties:
                           configMapRef:
-                            description: 'configMapRef names the piece: in data for
-                              text, in binaryData otherwise.'
+                            description: configMapRef names the ConfigMap and key
+                              that hold the piece. The key is in data for text, or
+                              else in binaryData.
                             properties:
                               key:
                                 description: key is the key in that object.
@@ -802,9 +808,9 @@ spec:
                 type: string
               conditions:
                 description: |-
-                  conditions give the reason for the phase, and the command that helps.
-                  Succeeded is True only for completed work, so scripts wait for it.
-                  Delivered says whether the agent has the message, and InputRequired that it waits for a reply.
+                  conditions give the reason for the phase. If a person has to act, their messages say how.
+                  Succeeded is True only for completed work, so scripts should wait for that condition.
+                  Delivered says whether the agent has the message. InputRequired says whether the agent waits for a reply.
                   Ready, Reconciling and Stalled are for GitOps tools (kstatus).
                   Ready is True if the spec is fulfilled, so it is also True after spec.cancel has stopped the work.
                 items:
@@ -925,8 +931,8 @@ spec:
                     format: date-time
                     type: string
                   lastError:
-                    description: lastError says why the latest attempt or lookup didn't
-                      deliver the message. It is absent once the agent has it.
+                    description: lastError says why the latest attempt or lookup failed.
+                      It is absent once the agent has the message.
                     properties:
                       code:
                         description: code names the cause in one word, such as ConnectionFailed,
@@ -954,8 +960,9 @@ spec:
                     format: date-time
                     type: string
                   repliesTo:
-                    description: repliesTo is the question that a reply is for. It
-                      is absent if the job hasn't shown a question with its digest.
+                    description: |-
+                      repliesTo is the question that this reply is for. It is absent if the job's status hasn't shown a question with
+                      the digest in spec.continues.digest.
                     properties:
                       number:
                         description: number is the question's position in its task,
@@ -1015,8 +1022,9 @@ spec:
                     minimum: 0
                     type: integer
                   session:
-                    description: session is the value of the RemoteAgent's sessionHeader
-                      in all calls about this Delegation; absent without one.
+                    description: |-
+                      session is the value that the operator sends in the RemoteAgent's sessionHeader, in all calls about this
+                      Delegation. It is absent if the RemoteAgent has no sessionHeader.
                     maxLength: 64
                     type: string
                   state:
@@ -1030,8 +1038,8 @@ spec:
                     type: string
                   waitsFor:
                     description: |-
-                      waitsFor is what the Delegation waits for, if the operator's next steps depend on that. For people, the reason and
-                      the message of the condition Ready say more.
+                      waitsFor records what the Delegation is waiting for. The operator sets it only for waits that affect its next
+                      steps. To learn why a Delegation waits, read the reason and the message of the condition Ready instead.
                     enum:
                     - Turn
                     - Place
@@ -1050,7 +1058,7 @@ spec:
                 type: object
               observedGeneration:
                 description: observedGeneration is the generation that this status
-                  describes; -1 at first.
+                  describes. It is -1 until the operator writes the status.
                 format: int64
                 maximum: 9007199254740991
                 minimum: -1
@@ -1061,9 +1069,9 @@ spec:
                 properties:
                   fetch:
                     description: |-
-                      fetch is the request for the complete task: method, URL and body.
+                      fetch is an HTTP request that gets the complete task from the agent. It has the method, the URL and the body.
                       Add credentials and, for A2A 1.0, the header A2A-Version: 1.0.
-                      It is absent without a task, and for another namespace's RemoteAgent.
+                      It is absent if there is no task, or if the RemoteAgent is in another namespace.
                     maxLength: 16384
                     type: string
                   message:
@@ -1077,8 +1085,8 @@ spec:
                     minimum: 0
                     type: integer
                   unlisted:
-                    description: unlisted is a lower bound for the number of parts
-                      without an entry.
+                    description: unlisted counts the parts that have no entry in artifacts.
+                      The true number may be higher.
                     format: int64
                     maximum: 9007199254740991
                     minimum: 0
@@ -1106,8 +1114,9 @@ spec:
                 - Unknown
                 type: string
               question:
-                description: question is a preview of the open question, shortened
-                  in the middle to 1 KiB. All of it is in status.questions.
+                description: |-
+                  question is a preview of the open question, shortened in the middle to 1 KiB.
+                  The complete question is in status.questions.
                 maxLength: 4096
                 type: string
               questions:
@@ -1119,9 +1128,10 @@ spec:
                     artifacts:
                       description: |-
                         artifacts lists each part of the agent's artifacts and of the accompanying message.
-                        Consecutive pieces of plain text or Markdown are joined if they have the same name, and the same metadata apart
-                        from numbers.
-                        The model's steps follow its output, with names that begin with thought, tool-call and tool-result.
+                        The operator joins consecutive parts of plain text or Markdown if they have the same name, and if their metadata
+                        differs only in numbers.
+                        The model's thoughts and tool calls are listed after its output. Their names begin with thought, tool-call or
+                        tool-result.
                         Any metadata and descriptions are in the last entry, metadata.json.
                         If there are more parts than the status can list, the last entry is more.zip, which has the rest.
                       items:
@@ -1141,8 +1151,9 @@ spec:
                                 content.
                               properties:
                                 configMapRef:
-                                  description: 'configMapRef names the piece: in data
-                                    for text, in binaryData otherwise.'
+                                  description: configMapRef names the ConfigMap and
+                                    key that hold the piece. The key is in data for
+                                    text, or else in binaryData.
                                   properties:
                                     key:
                                       description: key is the key in that object.
@@ -1263,8 +1274,9 @@ spec:
                       maxLength: 128
                       type: string
                     fingerprint:
-                      description: fingerprint lets the operator distinguish this
-                        question from the next one.
+                      description: |-
+                        fingerprint is what the operator compares with each poll, to tell whether the task asks a new question.
+                        Replies use digest instead.
                       properties:
                         artifacts:
                           description: artifacts is the SHA-256 of the artifacts that
@@ -1304,9 +1316,9 @@ spec:
                       properties:
                         fetch:
                           description: |-
-                            fetch is the request for the complete task: method, URL and body.
+                            fetch is an HTTP request that gets the complete task from the agent. It has the method, the URL and the body.
                             Add credentials and, for A2A 1.0, the header A2A-Version: 1.0.
-                            It is absent without a task, and for another namespace's RemoteAgent.
+                            It is absent if there is no task, or if the RemoteAgent is in another namespace.
                           maxLength: 16384
                           type: string
                         message:
@@ -1320,8 +1332,8 @@ spec:
                           minimum: 0
                           type: integer
                         unlisted:
-                          description: unlisted is a lower bound for the number of
-                            parts without an entry.
+                          description: unlisted counts the parts that have no entry
+                            in artifacts. The true number may be higher.
                           format: int64
                           maximum: 9007199254740991
                           minimum: 0
@@ -1335,7 +1347,7 @@ spec:
                     repeated:
                       description: |-
                         repeated is true if the task was still asking the previous question 30 seconds after it had accepted the reply.
-                        The agent may only be slow.
+                        The agent may be asking again, or it may only be slow to process the reply.
                       type: boolean
                     reply:
                       description: reply is the latest reply for which the operator
@@ -1346,18 +1358,18 @@ spec:
                           maxLength: 512
                           type: string
                         hasMore:
-                          description: hasMore is true if the reply has metadata,
-                            or parts other than text and data. The manager's log has
-                            all of it.
+                          description: |-
+                            hasMore is true if the reply has metadata, or parts other than text and data. The preview doesn't show those.
+                            The manager logs the reply's complete spec.message.
                           type: boolean
                         name:
                           description: name is the name of the Delegation that replies.
                           maxLength: 253
                           type: string
                         preview:
-                          description: preview is the beginning of the text or data
-                            in the reply's spec, at most 256 bytes. It never shows
-                            a valueFrom.
+                          description: |-
+                            preview is the beginning of the text or data in the reply's spec, at most 256 bytes.
+                            It never shows content that comes from valueFrom.
                           maxLength: 1024
                           type: string
                         time:
@@ -1497,11 +1509,12 @@ spec:
         type: object
         x-kubernetes-validations:
         - fieldPath: .spec.continues
-          message: 'a Delegation can''t continue itself: name the one whose task asks'
+          message: 'a Delegation can''t continue itself: name the Delegation whose
+            task asks the question'
           rule: '!has(self.spec.continues) || self.spec.continues.name != self.metadata.name'
         - fieldPath: .spec.refines
-          message: 'a Delegation can''t refine itself: name the one whose task is
-            done'
+          message: 'a Delegation can''t refine itself: name the earlier Delegation
+            that this one follows up'
           rule: '!has(self.spec.refines) || self.spec.refines.all(r, r.name != self.metadata.name)'
         - fieldPath: .spec.resolution
           message: the resolution was carried out and is on record in status.delivery.resolution;

@@ -53,7 +53,7 @@ spec:
       openAPIV3Schema:
         description: |-
           DelegationSchedule creates Delegations on a cron schedule, as a CronJob creates Jobs. Each run's name and messageId
-          derive from the schedule and the time, so a run that is created twice is the same message.
+          derive from the schedule and the time, so a run that is created twice sends the same messageId both times.
         properties:
           apiVersion:
             description: |-
@@ -99,7 +99,7 @@ spec:
                   rule: self >= 0
               messageIdQualifier:
                 description: |-
-                  messageIdQualifier is added to the messageId of each run, which is NAMESPACE/NAME/TIME without it.
+                  messageIdQualifier is added to the messageId of each run. By default that messageId is NAMESPACE/NAME/TIME.
                   Set it if two clusters run this schedule against the same agent, and each needs its own tasks. It is immutable.
                 maxLength: 48
                 minLength: 1
@@ -186,7 +186,8 @@ spec:
                   spec:
                     description: |-
                       spec is the spec of each run.
-                      It has the fields of a Delegation's spec, except those that are about one particular message.
+                      It has the fields of a Delegation's spec, except those that are about one particular message, such as messageId,
+                      continues and cancel.
                       The messageId derives from the schedule and the time.
                     properties:
                       acceptedOutputModes:
@@ -274,8 +275,9 @@ spec:
                           rule: self.matches('^([0-9]+([.][0-9]+)?(ns|us|µs|ms|s|m|h))+$')
                             && duration(self) >= duration('1s')
                       message:
-                        description: 'message is the content: at most 1 MiB in the
-                          manifest, and 8 MiB with valueFrom. It is immutable.'
+                        description: |-
+                          message is the content to send. It may have 1 MiB in the manifest, and 8 MiB including the content that valueFrom
+                          refers to. It is immutable.
                         properties:
                           extensions:
                             description: extensions are the URIs of the protocol extensions
@@ -456,8 +458,8 @@ spec:
                             description: |-
                               ttlSecondsAfterFinished is how long the cluster keeps the content of results and questions after the Delegation
                               has finished; forever if absent. The operator then deletes the content and marks the entries as expired.
-                              It waits for unfinished Delegations that refine this one or take its results.
-                              The Delegation stays, so this is safe in manifests kept in Git. It can be changed at any time.
+                              The operator keeps the content while an unfinished Delegation refines this Delegation or takes its results.
+                              The Delegation itself isn't deleted, so this field is safe in manifests kept in Git. It can be changed at any time.
                             format: int32
                             maximum: 2147483647
                             minimum: 0
@@ -545,8 +547,9 @@ spec:
                     type: object
                     x-kubernetes-validations:
                     - fieldPath: .ttlSecondsAfterFinished
-                      message: 'ttlSecondsAfterFinished must be at least 60: a run
-                        has to outlive the note that it began'
+                      message: 'ttlSecondsAfterFinished must be at least 60: if a
+                        run is deleted before the status of the schedule records it,
+                        the operator could start it again'
                       rule: '!has(self.ttlSecondsAfterFinished) || self.ttlSecondsAfterFinished
                         >= 60'
                 required:
@@ -555,8 +558,8 @@ spec:
               timeZone:
                 description: |-
                   timeZone is an IANA name, such as Europe/Berlin. It defaults to UTC.
-                  If a change of the clocks repeats a run's time, the job runs twice. If it skips the time, the job runs at the end
-                  of the gap, unless another run follows within an hour.
+                  If the clocks go back for daylight saving time and repeat a run's time, the job runs twice. If they go forward and
+                  skip that time, the job runs right after the change, unless another run follows within an hour.
                 maxLength: 64
                 minLength: 1
                 type: string
@@ -571,15 +574,16 @@ spec:
             type: object
             x-kubernetes-validations:
             - fieldPath: .messageIdQualifier
-              message: 'messageIdQualifier is immutable: with another one a firing
-                that is evaluated again would be another message; create a new DelegationSchedule'
+              message: 'messageIdQualifier is immutable: a run that is created again
+                would get another messageId, and the agent could do its work twice;
+                create a new DelegationSchedule'
               rule: has(self.messageIdQualifier) == has(oldSelf.messageIdQualifier)
                 && (!has(self.messageIdQualifier) || self.messageIdQualifier == oldSelf.messageIdQualifier)
           status:
             default:
               observedGeneration: -1
-            description: status says which runs are active, and when the last one
-              and the next one are due.
+            description: status says which runs are active, when the last run was
+              due, and when the next run is due.
             properties:
               active:
                 description: active lists up to 100 unfinished runs, oldest first.
@@ -604,7 +608,8 @@ spec:
                 - name
                 x-kubernetes-list-type: map
               conditions:
-                description: conditions are kstatus's Ready, Reconciling and Stalled.
+                description: |-
+                  conditions are Ready, Reconciling and Stalled, as GitOps tools expect them (kstatus).
                   Ready means that runs start, not that they succeed.
                 items:
                   description: Condition contains details for one aspect of the current
@@ -696,7 +701,7 @@ spec:
                 type: string
               observedGeneration:
                 description: observedGeneration is the generation that this status
-                  describes; -1 at first.
+                  describes. It is -1 until the operator writes the status.
                 format: int64
                 maximum: 9007199254740991
                 minimum: -1

@@ -242,7 +242,7 @@ spec:
                         properties:
                           audience:
                             description: |-
-                              audience is the aud that the agent or the token endpoint requires.
+                              audience is the token's audience (the claim aud), as the agent or the token endpoint requires it.
                               The operator never sends a token that the API server would accept.
                             maxLength: 1024
                             minLength: 1
@@ -254,9 +254,8 @@ spec:
                             maxLength: 64
                             type: string
                             x-kubernetes-validations:
-                            - message: expiration must be from 10m, the least that
-                                Kubernetes gives, to 24h, in hours, minutes and seconds
-                                such as 1h30m
+                            - message: expiration must be from 10m to 24h, in hours,
+                                minutes and seconds such as 1h30m
                               rule: self.matches('^([0-9]+([.][0-9]+)?(ns|us|µs|ms|s|m|h))+$')
                                 && duration(self) >= duration('10m') && duration(self)
                                 <= duration('24h')
@@ -352,7 +351,7 @@ spec:
                         properties:
                           audience:
                             description: |-
-                              audience is the aud that the agent or the token endpoint requires.
+                              audience is the token's audience (the claim aud), as the agent or the token endpoint requires it.
                               The operator never sends a token that the API server would accept.
                             maxLength: 1024
                             minLength: 1
@@ -364,9 +363,8 @@ spec:
                             maxLength: 64
                             type: string
                             x-kubernetes-validations:
-                            - message: expiration must be from 10m, the least that
-                                Kubernetes gives, to 24h, in hours, minutes and seconds
-                                such as 1h30m
+                            - message: expiration must be from 10m to 24h, in hours,
+                                minutes and seconds such as 1h30m
                               rule: self.matches('^([0-9]+([.][0-9]+)?(ns|us|µs|ms|s|m|h))+$')
                                 && duration(self) >= duration('10m') && duration(self)
                                 <= duration('24h')
@@ -412,7 +410,7 @@ spec:
                     properties:
                       audience:
                         description: |-
-                          audience is the aud that the agent or the token endpoint requires.
+                          audience is the token's audience (the claim aud), as the agent or the token endpoint requires it.
                           The operator never sends a token that the API server would accept.
                         maxLength: 1024
                         minLength: 1
@@ -424,8 +422,8 @@ spec:
                         maxLength: 64
                         type: string
                         x-kubernetes-validations:
-                        - message: expiration must be from 10m, the least that Kubernetes
-                            gives, to 24h, in hours, minutes and seconds such as 1h30m
+                        - message: expiration must be from 10m to 24h, in hours, minutes
+                            and seconds such as 1h30m
                           rule: self.matches('^([0-9]+([.][0-9]+)?(ns|us|µs|ms|s|m|h))+$')
                             && duration(self) >= duration('10m') && duration(self)
                             <= duration('24h')
@@ -550,7 +548,8 @@ spec:
                 type: object
               delivery:
                 default: {}
-                description: delivery limits the calls to the agent, and its tasks.
+                description: delivery limits the calls to the agent, and the number
+                  of tasks that run there.
                 properties:
                   attemptTimeout:
                     default: 5m
@@ -567,9 +566,9 @@ spec:
                         duration('1h')
                   maxActiveTasks:
                     description: |-
-                      maxActiveTasks limits the tasks that may be running, of all namespaces together. By default there is no limit.
+                      maxActiveTasks limits the number of running tasks, counted across all namespaces. By default there is no limit.
                       Further jobs are Queued. The namespaces take turns, and within a namespace the oldest job goes first.
-                      A message that is being sent counts as a running task. So does a message that is Unknown, for one hour.
+                      A message that is being sent counts as a running task. A message that is Unknown counts for one hour.
                       A task that waits for a person doesn't count. Replies are never queued, so the tasks that they resume can exceed
                       the limit. The limit holds only while a single manager is active.
                     format: int32
@@ -581,8 +580,8 @@ spec:
                       rule: self >= 1
                   maxInFlight:
                     default: 16
-                    description: maxInFlight limits the concurrent calls to the agent
-                      and, separately, the open streams.
+                    description: maxInFlight limits the concurrent calls to the agent.
+                      The same limit applies separately to open streams.
                     format: int32
                     maximum: 1000
                     minimum: 1
@@ -604,8 +603,9 @@ spec:
                 type: object
               headers:
                 description: |-
-                  headers are sent with every call to the agent, beside any authentication.
-                  A value from a Secret is a credential: it goes only to the card's origin, and is removed from responses.
+                  headers are sent with every call to the agent, in addition to any authentication.
+                  The operator treats a value from a Secret as a credential. It sends the value only to the origin of cardURL or of
+                  the endpoint in interfaces, and removes the value from responses.
                 items:
                   description: Header is an HTTP header with its value.
                   properties:
@@ -709,12 +709,12 @@ spec:
                   - url
                   type: object
                   x-kubernetes-validations:
-                  - message: 'A2A 0.3 is spoken over JSONRPC only: set protocolBinding
-                      to JSONRPC, or protocolVersion to the 1.x that the agent speaks
-                      over this binding'
+                  - message: 'the operator supports A2A 0.3 only over JSONRPC: set
+                      protocolBinding to JSONRPC, or protocolVersion to the 1.x that
+                      the agent speaks over this binding'
                     rule: '!has(self.protocolVersion) || !self.protocolVersion.startsWith(''0'')
                       || !has(self.protocolBinding) || self.protocolBinding == ''JSONRPC'''
-                  - message: 'A2A 0.3 knows no tenant: remove tenant, or set protocolVersion
+                  - message: 'A2A 0.3 has no tenants: remove tenant, or set protocolVersion
                       to 1.x'
                     rule: '!has(self.protocolVersion) || !self.protocolVersion.startsWith(''0'')
                       || !has(self.tenant) || size(self.tenant) == 0'
@@ -772,8 +772,9 @@ spec:
                     type: object
                   caSecretRef:
                     description: |-
-                      caSecretRef names CA certificates in PEM. The operator skips unreadable ones, and names them in Ready's message.
-                      They replace the system's CAs for the agent, and add to them for tokenURL and jwksURL.
+                      caSecretRef names CA certificates in PEM. For the agent, the operator trusts only these CAs. For tokenURL and
+                      jwksURL, it also trusts the system's CAs. It skips unreadable certificates, and names them in the message of the
+                      condition Ready.
                     properties:
                       key:
                         description: key is the key in that object.
@@ -892,21 +893,23 @@ spec:
                     type: object
                 type: object
                 x-kubernetes-validations:
-                - message: set exactly one of secretRef, keys that you hold, and jwksURL,
-                    keys that the agent's owner publishes
+                - message: 'set exactly one of secretRef and jwksURL: secretRef for
+                    keys that you hold, or jwksURL for keys that the agent''s owner
+                    publishes'
                   rule: has(self.secretRef) != has(self.jwksURL)
             type: object
             x-kubernetes-validations:
-            - message: set cardURL, the address of the agent's card, or interfaces,
-                the endpoints by hand
+            - message: set cardURL to the address of the agent's card, or interfaces
+                to the agent's endpoint
               rule: has(self.cardURL) || (has(self.interfaces) && self.interfaces.size()
                 > 0)
             - message: 'tls has no meaning for http: give https URLs in cardURL and
                 interfaces, or remove tls'
               rule: '!has(self.tls) || ((!has(self.cardURL) || self.cardURL.startsWith(''https:''))
                 && (!has(self.interfaces) || self.interfaces.all(i, i.url.startsWith(''https:''))))'
-            - message: 'verification is of the agent''s card, and with interfaces
-                no card is read: set cardURL and remove interfaces, or remove verification'
+            - message: 'verification checks the agent''s card, but the operator reads
+                no card if interfaces is set: set cardURL and remove interfaces, or
+                remove verification'
               rule: '!has(self.verification) || (has(self.cardURL) && (!has(self.interfaces)
                 || self.interfaces.size() == 0))'
             - message: 'headers has the header that authentication sets, which is
@@ -1086,8 +1089,10 @@ spec:
                 type: object
               conditions:
                 description: |-
-                  conditions are kstatus's Ready, Reconciling and Stalled for the configuration, and Reachable and Authenticated
-                  for the latest calls. ContractHonored is False if an agent that should deduplicate created duplicate tasks.
+                  conditions describe the configuration and the latest calls.
+                  Ready, Reconciling and Stalled are about the configuration, as GitOps tools expect them (kstatus).
+                  Reachable and Authenticated are about the latest calls.
+                  ContractHonored is False if an agent that should deduplicate has created duplicate tasks.
                 items:
                   description: Condition contains details for one aspect of the current
                     state of this API Resource.
@@ -1165,8 +1170,8 @@ spec:
                     - message: retention must be a duration such as 1h30m
                       rule: duration(self) >= duration('0s')
                   source:
-                    description: source is Declared for spec.contract.deduplication,
-                      otherwise AgentCard.
+                    description: source is Declared if the mode comes from spec.contract.deduplication.
+                      Otherwise it is AgentCard.
                     enum:
                     - Declared
                     - AgentCard
@@ -1214,12 +1219,12 @@ spec:
                 - url
                 type: object
                 x-kubernetes-validations:
-                - message: 'A2A 0.3 is spoken over JSONRPC only: set protocolBinding
+                - message: 'the operator supports A2A 0.3 only over JSONRPC: set protocolBinding
                     to JSONRPC, or protocolVersion to the 1.x that the agent speaks
                     over this binding'
                   rule: '!has(self.protocolVersion) || !self.protocolVersion.startsWith(''0'')
                     || !has(self.protocolBinding) || self.protocolBinding == ''JSONRPC'''
-                - message: 'A2A 0.3 knows no tenant: remove tenant, or set protocolVersion
+                - message: 'A2A 0.3 has no tenants: remove tenant, or set protocolVersion
                     to 1.x'
                   rule: '!has(self.protocolVersion) || !self.protocolVersion.startsWith(''0'')
                     || !has(self.tenant) || size(self.tenant) == 0'
@@ -1259,7 +1264,7 @@ spec:
                 x-kubernetes-list-type: map
               observedGeneration:
                 description: observedGeneration is the generation that this status
-                  describes; -1 at first.
+                  describes. It is -1 until the operator writes the status.
                 format: int64
                 maximum: 9007199254740991
                 minimum: -1
