@@ -84,9 +84,9 @@ func rejectResult(result gjson.Result) wire.Exchange {
 	has := func(name string) bool { return findObject(result, func(o object) bool { return o.has(name) }) != nil }
 	switch {
 	case has("task"), has("status"):
-		return ambiguous(wire.CodeEmptyTask, "the response holds a task without a usable id or without a state")
+		return ambiguous(wire.CodeInvalidResponse, "the response holds a task without a usable id or without a state")
 	case has("message"), has("parts"):
-		return ambiguous(wire.CodeEmptyMessage, "the response holds a message that is empty or isn't from the agent")
+		return ambiguous(wire.CodeInvalidResponse, "the response holds a message that is empty or isn't from the agent")
 	}
 	return ambiguous(wire.CodeInvalidResponse, "the response holds neither a task nor a message")
 }

@@ -94,7 +94,8 @@ func TestEgressDenials_metadataAddresses(t *testing.T) {
 				policy(c)
 				c.Interface = endpoint
 			}))
-			if ex.Outcome != wire.NotSent || ex.Code != "EgressDenied" && ex.Code != "NameNotResolved" {
+			isUnresolved := ex.Code == "ConnectionFailed" && strings.Contains(ex.Detail, "no such host")
+			if ex.Outcome != wire.NotSent || ex.Code != "EgressDenied" && !isUnresolved {
 				t.Errorf("%s at %s: got %+v", binding, host, ex)
 			}
 		}

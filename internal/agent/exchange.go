@@ -121,7 +121,7 @@ func (c *Client) exchangeHTTP(ctx context.Context, req *request, header http.Hea
 	})
 	r, err := http.NewRequestWithContext(ctx, req.method, req.url.String(), bytes.NewReader(req.body))
 	if err != nil {
-		return response{err: err, code: wire.CodeRequestNotEncodable}
+		return response{err: err, code: wire.CodeRequestNotBuilt}
 	}
 	r.Header = header
 	transport := cmp.Or[http.RoundTripper](c.config.Transport, c.calls)
@@ -237,7 +237,6 @@ var certificateAlert = regexp.MustCompile("certificate|handshake failure|access 
 
 // nameFailure returns the code for an exchange that ended without a response.
 func nameFailure(ctx context.Context, err error, sent bool) string {
-	var dns *net.DNSError
 	var dial *net.OpError
 	switch {
 	case ctx.Err() != nil:
@@ -248,9 +247,7 @@ func nameFailure(ctx context.Context, err error, sent bool) string {
 		return wire.CodeEgressDenied
 	case errors.As(err, new(*egress.ProxyError)):
 		return wire.CodeProxyFailed
-	case errors.As(err, &dns):
-		return wire.CodeNameNotResolved
-	case errors.As(err, &dial) && dial.Op == "dial":
+	case errors.As(err, new(*net.DNSError)), errors.As(err, &dial) && dial.Op == "dial":
 		return wire.CodeConnectionFailed
 	}
 	return wire.CodeTLSFailed

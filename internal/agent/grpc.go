@@ -57,7 +57,7 @@ func (c *Client) exchangeGRPC(ctx context.Context, req *request, header http.Hea
 		return &readerConn{Conn: conn, reader: reader(conn)}, nil
 	})
 	if err != nil {
-		return response{err: err, code: wire.CodeRequestNotEncodable}
+		return response{err: err, code: wire.CodeRequestNotBuilt}
 	}
 	defer func() { _ = conn.Close() }()
 

@@ -181,7 +181,7 @@ func TestGRPCTasks(t *testing.T) {
 		ex.Task.State != v1alpha1.TaskStateWorking {
 		t.Errorf("got %+v, first part %s", ex.Task, parts[0].Content)
 	}
-	expect(t, send(t, connect(t, (&grpcAgent{task: &a2apb.Task{Id: "t-1"}}).serve(t))), wire.Ambiguous, "EmptyTask")
+	expect(t, send(t, connect(t, (&grpcAgent{task: &a2apb.Task{Id: "t-1"}}).serve(t))), wire.Ambiguous, "InvalidResponse")
 }
 
 // A message of 2 MiB that would take a gigabyte is not decoded. A response that the agent can't send is no rate limit.

@@ -46,7 +46,8 @@ func judge(req *request, resp response, now time.Time) (gjson.Result, wire.Excha
 	case resp.err != nil:
 		return outcome(wire.Ambiguous, resp.code)
 	case body.result.Exists() && (status < 200 || status >= 300): // contradicts itself
-		return outcome(wire.Ambiguous, wire.CodeUnexpectedStatus)
+		body.text = "the response holds a result although its status isn't a success"
+		return outcome(wire.Ambiguous, wire.CodeInvalidResponse)
 
 	// Proxies in front of the agent give these, and then the agent was not asked. If it is the agent, its error says why.
 	case status == http.StatusUnauthorized, status == http.StatusForbidden:
@@ -72,7 +73,7 @@ func judge(req *request, resp response, now time.Time) (gjson.Result, wire.Excha
 	case status == http.StatusOK:
 		return outcome(wire.Ambiguous, body.code)
 	case status < 300:
-		return outcome(wire.Ambiguous, wire.CodeUnexpectedStatus)
+		return outcome(wire.Ambiguous, wire.CodeInvalidResponse)
 
 	// These two ask for the same request elsewhere (RFC 9110, section 15.4). Other redirects may follow finished work.
 	case status == http.StatusTemporaryRedirect, status == http.StatusPermanentRedirect:
@@ -134,7 +135,7 @@ func judgeEncoding(err error) wire.Exchange {
 	if errors.Is(err, errNoLegacyMethod) {
 		return wire.Exchange{Outcome: wire.Refused, Code: wire.CodeMethodNotFound, Detail: err.Error()}
 	}
-	return notSent(wire.CodeRequestNotEncodable, err)
+	return notSent(wire.CodeRequestNotBuilt, err)
 }
 
 // notSent is the outcome of a call that failed before there was a connection.
@@ -200,6 +201,8 @@ type body struct {
 	retryDelay time.Duration
 	// asksToResend says that the agent, or its platform, hasn't accepted the request and wants it again later.
 	asksToResend bool
+	// hasWrongContentType says that the body isn't JSON, and doesn't claim to be.
+	hasWrongContentType bool
 }
 
 // readBody reads the response of any binding, whatever content type it has.
@@ -209,7 +212,7 @@ func readBody(req *request, resp response) body {
 	case resp.incomplete != "" && (err != nil || !resp.isEventStream()): // a stream's events are complete before it ends
 		return body{code: resp.incomplete}
 	case err != nil && !strings.Contains(resp.header.Get("Content-Type"), "json") && resp.header.Get("Content-Type") != "":
-		return body{code: wire.CodeUnexpectedContentType}
+		return body{code: wire.CodeInvalidResponse, hasWrongContentType: true}
 	case err != nil:
 		return body{code: wire.CodeInvalidResponse}
 	}
@@ -217,7 +220,7 @@ func readBody(req *request, resp response) body {
 	isResponse := envelope.has("jsonrpc") || envelope.has("result") || envelope.has("error")
 	id := envelope.get("id")
 	if req.id != "" && isResponse && id.Type != gjson.Null && id.String() != req.id {
-		return body{code: wire.CodeForeignResponse}
+		return body{code: wire.CodeInvalidResponse, text: "the response has the id of another request"}
 	}
 	failed := envelope.get("error")
 	switch hasError := len(readObject(failed)) > 0 || failed.Type == gjson.String; {
@@ -393,7 +396,7 @@ func describe(req *request, resp response, b body, outcome wire.Outcome) string 
 	switch said := req.redact(b.text, resp.secrets); {
 	case said != "":
 		text += ": " + said
-	case resp.status == http.StatusOK && b.code == wire.CodeUnexpectedContentType:
+	case resp.status == http.StatusOK && b.hasWrongContentType:
 		text += ", content type " + req.redact(resp.header.Get("Content-Type"), resp.secrets)
 	case isRedirect:
 		text += ": redirects are not followed"

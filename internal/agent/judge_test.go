@@ -101,7 +101,7 @@ func TestErrorPrecedence(t *testing.T) {
 		{"the code is a string", false, 200, rpcError(`{"code":"-32602","message":"no"}`), wire.Refused, "InvalidParams"},
 		{"the error has no id", false, 200, `{"jsonrpc":"2.0","error":{"code":-32602}}`, wire.Refused, "InvalidParams"},
 		{"the error is another request's", false, 200, `{"jsonrpc":"2.0","id":"x","error":{"code":-32602}}`, wire.Ambiguous,
-			"ForeignResponse"},
+			"InvalidResponse"},
 		{"401 with a refusal", false, 401, rpc(-32600), wire.Unauthorized, "Unauthorized"},
 		{"429 with an error", false, 429, rpc(-32000), wire.NotSent, "TooManyRequests"},
 		{"409 with an error that proves nothing", false, 409, rpc(-32000), wire.InProgress, "InProgress"},

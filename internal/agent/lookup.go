@@ -81,7 +81,7 @@ func (c *Client) FindTask(ctx context.Context, q wire.Query) wire.Exchange {
 		}
 		previous = ids
 	}
-	return ambiguous(wire.CodeListingChanged,
+	return ambiguous(wire.CodeListingIncomplete,
 		fmt.Sprintf("the agent's tasks changed during each of %d passes", maxPasses))
 }
 
@@ -281,7 +281,7 @@ func (c *Client) listTasks(
 		}
 		params.PageToken, seen[next] = next, true
 	}
-	return ambiguous(wire.CodeListingEndless,
+	return ambiguous(wire.CodeListingIncomplete,
 		fmt.Sprintf("the listing doesn't end within %d pages and %d tasks, or repeats itself", maxPages, maxTasksListed))
 }
 
@@ -328,7 +328,7 @@ func decodePage(result gjson.Result) (tasks []wire.Task, next string, ex wire.Ex
 	page.forEach("tasks", func(value gjson.Result) bool {
 		task := decodeTask(readObject(value))
 		if task.ID == "" {
-			ex = ambiguous(wire.CodeEmptyTask, "the list holds a task without a usable id")
+			ex = ambiguous(wire.CodeInvalidResponse, "the list holds a task without a usable id")
 		}
 		tasks = append(tasks, task)
 		return task.ID != "" && len(tasks) <= maxTasksListed

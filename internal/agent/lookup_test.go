@@ -216,10 +216,10 @@ func TestFindTask(t *testing.T) {
 		{"another object", responding(rpcResult(`{"items":[]}`)), query, wire.Ambiguous, "InvalidResponse", "", 1, 0},
 		{"a list in a wrapper", responding(rpcResult(`{"data":{"tasks":[]}}`)), query, wire.Absent, "MessageNotFound", "", 2,
 			0},
-		{"a task without an id", responding(rpcResult(`{"tasks":[{}]}`)), query, wire.Ambiguous, "EmptyTask", "", 1, 0},
+		{"a task without an id", responding(rpcResult(`{"tasks":[{}]}`)), query, wire.Ambiguous, "InvalidResponse", "", 1, 0},
 		{"pages that repeat themselves", responding(rpcResult(`{"tasks":[],"nextPageToken":"x"}`)), query, wire.Ambiguous,
-			"ListingEndless", "", 2, 0},
-		{"pages without an end", &listingAgent{tasks: otherTasks(150)}, query, wire.Ambiguous, "ListingEndless", "", 100, 0},
+			"ListingIncomplete", "", 2, 0},
+		{"pages without an end", &listingAgent{tasks: otherTasks(150)}, query, wire.Ambiguous, "ListingIncomplete", "", 100, 0},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			ex := connect(t, c.agent.open(t)).FindTask(t.Context(), c.query)
@@ -241,7 +241,7 @@ func TestFindTask_changingList(t *testing.T) {
 		l := &listingAgent{tasks: otherTasks(3), pageSize: 10, beforePage: func(l *listingAgent, n int) {
 			l.tasks = append(l.tasks, listedTask{id: fmt.Sprintf("new-%d", n), context: "c-1", history: []string{"m-x"}})
 		}}
-		expect(t, connect(t, l.open(t)).FindTask(t.Context(), query), wire.Ambiguous, "ListingChanged")
+		expect(t, connect(t, l.open(t)).FindTask(t.Context(), query), wire.Ambiguous, "ListingIncomplete")
 	})
 	t.Run("at rest after one change", func(t *testing.T) {
 		l := &listingAgent{tasks: otherTasks(3), pageSize: 10, beforePage: func(l *listingAgent, n int) {
@@ -358,7 +358,7 @@ func TestFindTask_manySmallTasks(t *testing.T) {
 	c := connect(t, a)
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
-	expect(t, c.FindTask(t.Context(), query), wire.Ambiguous, "ListingEndless")
+	expect(t, c.FindTask(t.Context(), query), wire.Ambiguous, "ListingIncomplete")
 	runtime.ReadMemStats(&after)
 	if allocated := (after.TotalAlloc - before.TotalAlloc) >> 20; allocated > 500 {
 		t.Errorf("%d MiB were allocated", allocated)

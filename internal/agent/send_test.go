@@ -98,7 +98,7 @@ func TestSendMessage_eventStream(t *testing.T) {
 		{"a message", update + reply, wire.Accepted, "", false},
 		{"a refusal", refusal, wire.Refused, "InvalidParams", false},
 		{"an error after work began", update + refusal, wire.Ambiguous, "InvalidResponse", false},
-		{"no event", ": ping\n\n", wire.Ambiguous, "UnexpectedContentType", false},
+		{"no event", ": ping\n\n", wire.Ambiguous, "InvalidResponse", false},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			a := serve(t, func(w http.ResponseWriter, r received) {
@@ -129,12 +129,12 @@ func TestSendMessage_reply(t *testing.T) {
 		{"without content", `{"message":{"messageId":"r-1","parts":[]}}`, "", ""},
 		{"without an id", `{"message":{"parts":[{"text":"Posted."}]}}`, "Posted.", ""},
 		{"that is the message that was sent", `{"message":{"messageId":"m-1","role":"ROLE_AGENT","parts":[{"text":"x"}]}}`, "",
-			"EmptyMessage"},
-		{"in the role of the user", `{"message":{"messageId":"r-1","role":"user","parts":[{"text":"x"}]}}`, "", "EmptyMessage"},
-		{"in the role number of the user", `{"message":{"messageId":"r-1","role":1,"parts":[{"text":"x"}]}}`, "", "EmptyMessage"},
-		{"without parts", `{"message":{"messageId":"r-1","role":"agent"}}`, "", "EmptyMessage"},
-		{"that is a string", `{"message":"ok"}`, "", "EmptyMessage"},
-		{"in an event", `{"kind":"status-update","taskId":"t-1","status":{"message":{"parts":[{"text":"x"}]}}}`, "", "EmptyTask"},
+			"InvalidResponse"},
+		{"in the role of the user", `{"message":{"messageId":"r-1","role":"user","parts":[{"text":"x"}]}}`, "", "InvalidResponse"},
+		{"in the role number of the user", `{"message":{"messageId":"r-1","role":1,"parts":[{"text":"x"}]}}`, "", "InvalidResponse"},
+		{"without parts", `{"message":{"messageId":"r-1","role":"agent"}}`, "", "InvalidResponse"},
+		{"that is a string", `{"message":"ok"}`, "", "InvalidResponse"},
+		{"in an event", `{"kind":"status-update","taskId":"t-1","status":{"message":{"parts":[{"text":"x"}]}}}`, "", "InvalidResponse"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			ex := send(t, connect(t, serveBody(t, 200, rpcResult(c.result))))
@@ -188,20 +188,35 @@ func TestSendMessage_replyNamesTask(t *testing.T) {
 	}
 }
 
+// Several faults share the code InvalidResponse, so the detail has to name the fault.
+func TestSendMessage_detailExplainsInvalidResponse(t *testing.T) {
+	for want, agent := range map[string]*testAgent{
+		"the id of another request": serveBody(t, 200, `{"jsonrpc":"2.0","id":"other","result":`+working+`}`),
+		"content type text/html":    serveBody(t, 200, "<html>", "Content-Type", "text/html"),
+		"status isn't a success":    serveBody(t, 404, rpcResult(working)),
+		"without a usable id":       serveBody(t, 200, rpcResult(`{"task":{"status":{"state":"working"}}}`)),
+		"202":                       serveBody(t, 202, ""),
+	} {
+		if ex := send(t, connect(t, agent)); ex.Code != wire.CodeInvalidResponse || !strings.Contains(ex.Detail, want) {
+			t.Errorf("got %s (%s), want InvalidResponse with %q", ex.Code, ex.Detail, want)
+		}
+	}
+}
+
 // What names no task and no reply proves nothing: the agent may work.
 func TestSendMessage_unusableResults(t *testing.T) {
 	for _, c := range []struct{ name, body, taskID, code string }{
-		{"the id is another request's", `{"jsonrpc":"2.0","id":"other","result":` + working + `}`, "", "ForeignResponse"},
-		{"the id is a number", `{"jsonrpc":"2.0","id":1,"result":` + working + `}`, "", "ForeignResponse"},
+		{"the id is another request's", `{"jsonrpc":"2.0","id":"other","result":` + working + `}`, "", "InvalidResponse"},
+		{"the id is a number", `{"jsonrpc":"2.0","id":1,"result":` + working + `}`, "", "InvalidResponse"},
 		{"the task is another than the message's", rpcResult(working), "t-9", "ForeignTask"},
 		{"the reply is about another task", rpcResult(`{"message":{"messageId":"r","taskId":"t-1","parts":[]}}`), "t-9",
 			"ForeignTask"},
-		{"the task has no id", rpcResult(`{"task":{"status":{"state":"working"}}}`), "", "EmptyTask"},
-		{"the task's id is a number", rpcResult(`{"task":{"id":7,"status":{"state":"working"}}}`), "", "EmptyTask"},
-		{"the task's id has a line break", rpcResult(`{"task":{"id":"t\n1","status":{"state":"working"}}}`), "", "EmptyTask"},
-		{"the task has no state", rpcResult(`{"task":{"id":"t-1","status":{}}}`), "", "EmptyTask"},
+		{"the task has no id", rpcResult(`{"task":{"status":{"state":"working"}}}`), "", "InvalidResponse"},
+		{"the task's id is a number", rpcResult(`{"task":{"id":7,"status":{"state":"working"}}}`), "", "InvalidResponse"},
+		{"the task's id has a line break", rpcResult(`{"task":{"id":"t\n1","status":{"state":"working"}}}`), "", "InvalidResponse"},
+		{"the task has no state", rpcResult(`{"task":{"id":"t-1","status":{}}}`), "", "InvalidResponse"},
 		{"the task's state is unspecified", rpcResult(`{"task":{"id":"t-1","status":{"state":"TASK_STATE_UNSPECIFIED"}}}`), "",
-			"EmptyTask"},
+			"InvalidResponse"},
 		{"the result is empty", rpcResult(`{}`), "", "InvalidResponse"},
 		{"the result is null", rpcResult(`null`), "", "InvalidResponse"},
 		{"a task and an error", `{"id":$ID,"result":` + working + `,"error":{"code":-32602,"message":"no"}}`, "",
@@ -225,8 +240,8 @@ func TestSendMessage_statuses(t *testing.T) {
 		outcome wire.Outcome
 		code    string
 	}{
-		{202, wire.Ambiguous, "UnexpectedStatus"},
-		{204, wire.Ambiguous, "UnexpectedStatus"},
+		{202, wire.Ambiguous, "InvalidResponse"},
+		{204, wire.Ambiguous, "InvalidResponse"},
 		{400, wire.Refused, "BadRequest"},
 		{401, wire.Unauthorized, "Unauthorized"},
 		{403, wire.Unauthorized, "Forbidden"},
@@ -257,10 +272,10 @@ func TestSendMessage_statuses(t *testing.T) {
 	}
 	t.Run("200 with HTML", func(t *testing.T) {
 		expect(t, send(t, connect(t, serveBody(t, 200, "<html>", "Content-Type", "text/html"))), wire.Ambiguous,
-			"UnexpectedContentType")
+			"InvalidResponse")
 	})
 	t.Run("404 with a task contradicts itself", func(t *testing.T) {
-		expect(t, send(t, connect(t, serveBody(t, 404, rpcResult(working)))), wire.Ambiguous, "UnexpectedStatus")
+		expect(t, send(t, connect(t, serveBody(t, 404, rpcResult(working)))), wire.Ambiguous, "InvalidResponse")
 	})
 }
 
@@ -324,7 +339,7 @@ func TestSendMessage_connections(t *testing.T) {
 	}{
 		{"the port is closed", unused(), nil, wire.NotSent, "ConnectionFailed"},
 		{"the host is unknown", unused(), dial(&net.OpError{Op: "dial", Err: &net.DNSError{Err: "no such host"}}),
-			wire.NotSent, "NameNotResolved"},
+			wire.NotSent, "ConnectionFailed"},
 		{"the egress policy denies the host", unused(), dial(refused), wire.NotSent, "EgressDenied"},
 		{"the agent reads and closes", serveRaw(t, func(*net.TCPConn, received) {}), nil, wire.Ambiguous, "ResponseLost"},
 		{"the agent reads and resets", serveRaw(t, func(conn *net.TCPConn, _ received) { _ = conn.SetLinger(0) }), nil,
@@ -335,7 +350,7 @@ func TestSendMessage_connections(t *testing.T) {
 			wire.Ambiguous, "ResponseTruncated"},
 		{"the connection changes its protocol", serveRaw(t,
 			writeRaw("HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: x\r\n\r\n")), nil,
-			wire.Ambiguous, "UnexpectedStatus"},
+			wire.Ambiguous, "InvalidResponse"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			adapt := c.adapt
@@ -389,7 +404,7 @@ func TestSendMessage_deadline(t *testing.T) {
 		}
 	})
 	t.Run("NotSent: there is no token", func(t *testing.T) {
-		expect(t, connect(t, silent).SendMessage(t.Context(), record.Token{}, newMessage("")), wire.NotSent, "NoToken")
+		expect(t, connect(t, silent).SendMessage(t.Context(), record.Token{}, newMessage("")), wire.NotSent, "RequestNotBuilt")
 	})
 }
 

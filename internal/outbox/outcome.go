@@ -189,8 +189,7 @@ func (dec *decision) explainNotReached(r *CallResult) *record.Report {
 		if r.Detail != "" {
 			detail = " (" + r.Code + ": " + r.Detail + ")"
 		}
-		switch r.Code {
-		case wire.CodeNameNotResolved, wire.CodeConnectionFailed, wire.CodeEndpointNotFound:
+		if r.Code == wire.CodeConnectionFailed || r.Code == wire.CodeEndpointNotFound {
 			t = textNotReachedURL
 		}
 	}

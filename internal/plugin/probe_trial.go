@@ -104,7 +104,7 @@ func (t *trial) send(ctx context.Context, to record.Envelope, text string) wire.
 	d.Spec.Message.Parts, to.Encoding = []v1alpha1.Part{{Text: &text}}, record.LatestEncoding
 	m, err := message.Build(d, to, nil)
 	if err != nil {
-		return wire.Exchange{Outcome: wire.NotSent, Code: wire.CodeRequestNotEncodable, Detail: err.Error()}
+		return wire.Exchange{Outcome: wire.NotSent, Code: wire.CodeRequestNotBuilt, Detail: err.Error()}
 	}
 	return t.call(ctx, func(ctx context.Context) wire.Exchange {
 		return t.client.SendWithoutJournal(ctx, time.Now().Add(t.timeout), m.Request)

@@ -10,16 +10,13 @@ type Code = string
 // Codes of a request that didn't reach the agent.
 const (
 	CodeJournalWriteFailed     Code = "JournalWriteFailed"
-	CodeNoToken                Code = "NoToken" // the caller has no proof of a journal write
-	CodeNoMessage              Code = "NoMessage"
 	CodeAttemptExpired         Code = "AttemptExpired"
-	CodeRequestNotEncodable    Code = "RequestNotEncodable"
+	CodeRequestNotBuilt        Code = "RequestNotBuilt" // the caller's input is incomplete, or can't be encoded
 	CodeCredentialsUnavailable Code = "CredentialsUnavailable"
 	CodeCredentialsRefused     Code = "CredentialsRefused" // the token endpoint doesn't accept the client
 	CodeEgressDenied           Code = "EgressDenied"
-	CodeProxyFailed            Code = "ProxyFailed" // the manager's HTTP proxy opened no tunnel
-	CodeNameNotResolved        Code = "NameNotResolved"
-	CodeConnectionFailed       Code = "ConnectionFailed"
+	CodeProxyFailed            Code = "ProxyFailed"      // the manager's HTTP proxy opened no tunnel
+	CodeConnectionFailed       Code = "ConnectionFailed" // the name wasn't resolved, or no connection was made
 	CodeTLSFailed              Code = "TLSFailed"
 	CodeHTTP2Unavailable       Code = "HTTP2Unavailable"
 	CodeEndpointNotFound       Code = "EndpointNotFound"
@@ -41,20 +38,15 @@ const (
 
 // Codes of a call without a usable response.
 const (
-	CodeCanceled              Code = "Canceled" // the caller gave up
-	CodeTimeout               Code = "Timeout"
-	CodeResponseLost          Code = "ResponseLost"
-	CodeResponseTruncated     Code = "ResponseTruncated"
-	CodeResponseTooLarge      Code = "ResponseTooLarge"
-	CodeUnexpectedContentType Code = "UnexpectedContentType"
-	CodeUnexpectedStatus      Code = "UnexpectedStatus"
-	CodeRedirected            Code = "Redirected"
-	CodeInvalidResponse       Code = "InvalidResponse"
-	CodeForeignResponse       Code = "ForeignResponse" // it has another request's id
-	CodeEmptyTask             Code = "EmptyTask"
-	CodeEmptyMessage          Code = "EmptyMessage"
-	CodeForeignTask           Code = "ForeignTask" // it has another task than the requested one
-	CodeServerError           Code = "ServerError"
+	CodeCanceled          Code = "Canceled" // the caller gave up
+	CodeTimeout           Code = "Timeout"
+	CodeResponseLost      Code = "ResponseLost"
+	CodeResponseTruncated Code = "ResponseTruncated"
+	CodeResponseTooLarge  Code = "ResponseTooLarge"
+	CodeRedirected        Code = "Redirected"
+	CodeInvalidResponse   Code = "InvalidResponse" // it isn't an A2A response to this request
+	CodeForeignTask       Code = "ForeignTask"     // it has another task than the requested one
+	CodeServerError       Code = "ServerError"
 )
 
 // Codes of a copy of a message, and of a lookup.
@@ -64,7 +56,6 @@ const (
 	CodeCopyUnresolved    Code = "CopyUnresolved" // the agent received the message before, but lost its outcome
 	CodeMessageNotFound   Code = "MessageNotFound"
 	CodeHistoryMissing    Code = "HistoryMissing"
-	CodeListingChanged    Code = "ListingChanged" // two passes saw different tasks
-	CodeListingEndless    Code = "ListingEndless" // too many pages, or a cycle
+	CodeListingIncomplete Code = "ListingIncomplete" // the listing kept changing, or didn't end
 	CodeLookupUnsupported Code = "LookupUnsupported"
 )

@@ -60,9 +60,8 @@ type Exchange struct {
 // IsUnreachable reports whether no agent has responded, though a gateway in front of it may have.
 func (e *Exchange) IsUnreachable() bool {
 	return slices.Contains([]Code{
-		CodeNameNotResolved, CodeConnectionFailed, CodeTLSFailed, CodeTimeout, CodeHTTP2Unavailable, CodeEgressDenied,
+		CodeConnectionFailed, CodeProxyFailed, CodeTLSFailed, CodeTimeout, CodeHTTP2Unavailable, CodeEgressDenied,
 		CodeResponseLost, CodeEndpointNotFound, CodeRedirected, "BadGateway", "ServiceUnavailable", "GatewayTimeout",
-		CodeProxyFailed,
 	}, e.Code)
 }
 
