@@ -28,8 +28,12 @@ func startLargeAgent(t *testing.T) string {
 	t.Helper()
 	large := strings.Repeat("x", 30<<20)
 	agent := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		_, _ = io.Copy(io.Discard, r.Body)
+		request, _ := io.ReadAll(r.Body)
 		w.Header().Set("Content-Type", "application/json")
+		if strings.Contains(string(request), `"GetTask"`) { // the proxy responds to a repeated message with the current task
+			_, _ = io.WriteString(w, `{"jsonrpc":"2.0","id":1,"result":{"id":"t","status":{"state":"TASK_STATE_WORKING"}}}`)
+			return
+		}
 		_, _ = io.WriteString(w, `{"jsonrpc":"2.0","id":1,"result":{"task":{"id":"t","status":{"state":"TASK_STATE_WORKING"},"contextId":"`)
 		if r.URL.Path == "/large" {
 			_, _ = io.WriteString(w, large)
