@@ -81,13 +81,14 @@ linters:
       - name: unused-parameter
       - name: var-declaration
       - name: var-naming
-    # Imports run one way: controllers -> agentpool -> agent, auth, outbox -> agent/wire, egress -> api.
+    # Imports run one way: controllers -> outbox, agentpool -> agent, auth -> record -> agent/wire, egress -> api.
     depguard:
       rules:
         outbox-is-pure:
           list-mode: original
           files:
           - "**/internal/outbox/**"
+          - "**/internal/record/**"
           - "!$test"
           allow:
           - $gostd
@@ -95,6 +96,7 @@ linters:
           - github.com/delegation-dev/delegation-operator/api
           - github.com/delegation-dev/delegation-operator/internal/agent/wire
           - github.com/delegation-dev/delegation-operator/internal/kube/conditions
+          - github.com/delegation-dev/delegation-operator/internal/record
           deny:
           - {pkg: net/http, desc: the decision does no I/O}
           - {pkg: os, desc: the decision does no I/O}
@@ -102,6 +104,13 @@ linters:
           - {pkg: crypto/rand, desc: the decision is the same for the same input}
           - {pkg: sigs.k8s.io/controller-runtime, desc: the decision knows no client}
           - {pkg: k8s.io/client-go, desc: the decision knows no client}
+        only-controllers-decide:
+          list-mode: lax
+          files:
+          - $all
+          - "!**/controllers/*.go"
+          deny:
+          - {pkg: github.com/delegation-dev/delegation-operator/internal/outbox, desc: other packages use internal/record}
         internal-below-controllers:
           list-mode: lax
           files:
@@ -109,14 +118,13 @@ linters:
           deny:
           - {pkg: github.com/delegation-dev/delegation-operator/controllers, desc: controllers import internal packages and not the reverse}
           - {pkg: github.com/delegation-dev/delegation-operator/cmd, desc: programs import internal packages and not the reverse}
-        client-knows-no-decision:
+        client-knows-no-pool:
           list-mode: lax
           files:
           - "**/internal/agent/*.go"
           - "**/internal/auth/*.go"
           - "!$test"
           deny:
-          - {pkg: github.com/delegation-dev/delegation-operator/internal/outbox, desc: the client and the decision share only agent/wire}
           - {pkg: github.com/delegation-dev/delegation-operator/internal/agentpool, desc: the pool imports the client and not the reverse}
         leaves-import-only-the-api:
           list-mode: lax
@@ -148,7 +156,7 @@ linters:
     generated: lax
     rules:
     - linters: [forbidigo]
-      path-except: internal/(outbox|schedule)/
+      path-except: internal/(outbox|record|schedule)/
     - linters: [forbidigo]
       path: _test\.go
     # A row of a table is one line.

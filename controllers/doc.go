@@ -12,8 +12,8 @@
 // A job is a Delegation that starts a task, and a reply is a Delegation that answers a question of a job's task. The
 // journal is an annotation in which the operator records each attempt to send a message before it makes the attempt.
 //
-// The cache drops most fields of finished Delegations, and large messages. Read cache_trim.go before you use a field
-// of a cached object.
+// The cache drops most fields of finished Delegations, and large messages; see cache_trim.go. So read other
+// Delegations with findSummary or listSummaries, which return only what is always there.
 package controllers
 
 // +kubebuilder:rbac:groups=a2a.delegation.dev,resources=delegations,verbs=get;list;watch;create;patch;delete

@@ -188,7 +188,7 @@ func (r *ScheduleReconciler) applyPlan(ctx context.Context, in *schedule.Input, 
 		emitEvent(r.Recorder, in.Schedule, nil, scheduleAction, e)
 	}
 	for _, run := range plan.Cancel {
-		canceled := run.Record.Delegation.DeepCopy()
+		canceled := run.Record.DeepCopy()
 		canceled.Spec.Cancel = true
 		if err := patchWithLock(ctx, r.Client, canceled, run.Record.Delegation); client.IgnoreNotFound(err) != nil {
 			return err

@@ -102,14 +102,14 @@ inline wrote() { current[0] = false; current[1] = false; behind[r] = true }
 // ------------------------------------------------------------------- the replicas
 
 mtype = { Idle, Fenced, Checked, Awaiting, Looking };   // the progress of a call
-mtype = { Nothing, Accepted, NotSent, Ambiguous, Absent }; // outbox.Outcome
+mtype = { Nothing, Accepted, NotSent, Ambiguous, Absent }; // wire.Outcome
 
 typedef Memory {
 	mtype step;    // the call that is out
 	byte number;   // its attempt
 	byte id;       // its messageId
 	byte retry;    // the retry that the results belong to
-	mtype outcome; // outbox.Result: what the last call proved ...
+	mtype outcome; // outbox.CallResult: what the last call proved ...
 	byte about;      // ... about which attempt
 	byte task;     // ... and the task that it brought
 	byte since     // of a search: the attempts that had settled when it began

@@ -113,7 +113,8 @@ func (dec jobDecision) isOverdue() bool {
 // overdueGraceEnd is when the grace period of an overdue task ends; zero if that period hasn't begun. It doesn't begin
 // before this process has polled the task, since the task may have ended in time while no manager was running.
 func (dec jobDecision) overdueGraceEnd() time.Time {
-	poll, cancel := dec.Calls[CallKey{wire.GetTask, dec.status.TaskID}], dec.Calls[CallKey{wire.CancelTask, dec.status.TaskID}]
+	task := dec.status.TaskID
+	poll, cancel := dec.Calls[CallKey{wire.GetTask, task}], dec.Calls[CallKey{wire.CancelTask, task}]
 	if !dec.isOverdue() || poll == nil {
 		return time.Time{}
 	}

@@ -18,12 +18,12 @@ import (
 // mayGetEarlierTask reports whether the agent may respond to the message with the task of an earlier Delegation. An
 // agent may deduplicate without saying so, or for longer than it lists its tasks.
 func (dec *decision) mayGetEarlierTask() bool {
-	return dec.mayExistAlready() || (dec.Agent.Deduplicates && dec.kind.mayHavePredecessor())
+	return dec.isPredecessorNotRuledOut() || (dec.Agent.Deduplicates && dec.kind.mayHavePredecessor())
 }
 
 // isEarlierTask reports whether a task is certainly older than every attempt of this Delegation that may have arrived.
 func (dec *decision) isEarlierTask(t *wire.Task) bool {
-	return dec.own.IsUnsent() || (dec.mayExistAlready() && t.IsBefore(dec.attempt.First.Add(-maxClockSkew)))
+	return dec.own.IsUnsent() || (dec.isPredecessorNotRuledOut() && t.IsBefore(dec.attempt.First.Add(-maxClockSkew)))
 }
 
 // compareWithMessage compares the message with its entry in the task's history. difference says what differs; empty if
@@ -44,7 +44,7 @@ func (dec *decision) compareWithMessage(t *wire.Task) (difference string, isComp
 	}
 	// Some agents rewrite the text of a message. So a different text only counts if the task may be older than the first
 	// attempt. This check allows for no clock skew, so in doubt the task isn't bound.
-	mayBeEarlier := dec.own.IsUnsent() || (dec.mayExistAlready() && t.IsBefore(dec.attempt.First))
+	mayBeEarlier := dec.own.IsUnsent() || (dec.isPredecessorNotRuledOut() && t.IsBefore(dec.attempt.First))
 	if mayBeEarlier && knownToDiffer(shown.Content.Text, own.Text) {
 		return "another text", true
 	}

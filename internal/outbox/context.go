@@ -19,7 +19,7 @@ import (
 
 // This file makes the messages of one context take turns: each waits until the earlier tasks in its context have ended.
 // Many agents keep their state per context, and would take any message in it for the reply to an open question. That
-// would let anybody approve. Replies and copies of an open attempt never wait.
+// would let anybody approve. Replies, copies and resends never wait.
 
 // ListContextKeys returns the index keys by which other messages of the same context find an unfinished Delegation. The
 // keys are the normalized contextIds that d uses or will use. An unsent Delegation with spec.refines also has a key for

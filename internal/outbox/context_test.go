@@ -4,7 +4,6 @@
 package outbox
 
 import (
-	"reflect"
 	"testing"
 	"time"
 
@@ -123,7 +122,7 @@ func TestOnlyTheNextMessagesOfAQueueAreWoken(t *testing.T) {
 	for i, name := range []string{"a", "b", "c", "d"} {
 		queue = append(queue, waitingInContext().named(name, time.Duration(i)*time.Minute))
 	}
-	if got := ListNextInContext(record.Summarize(queue[1]), summarize(queue...)); !reflect.DeepEqual(got, summarize(queue[0], queue[2])) {
+	if got := ListNextInContext(record.Summarize(queue[1]), summarize(queue...)); len(got) != 2 || got[0].UID != queue[0].UID || got[1].UID != queue[2].UID {
 		t.Errorf("a change of b wakes %d messages, want a and c", len(got))
 	}
 }

@@ -28,7 +28,8 @@ func (dec *decision) readContract() record.Contract {
 
 // mayNeedCopy reports whether the recovery may send a copy, if the body is still the same.
 func (dec *decision) mayNeedCopy() bool {
-	return !dec.own.IsUnsent() && !dec.kind.isWithdrawn() && (dec.Now.Before(dec.lastCopyTime()) || dec.hasAgentAskedForCopy())
+	return !dec.own.IsUnsent() && !dec.kind.isWithdrawn() &&
+		(dec.Now.Before(dec.lastCopyTime()) || dec.hasAgentAskedForCopy())
 }
 
 // canSendCopy reports whether the agent is certain to deduplicate a copy that is sent now. It is false for a withdrawn
@@ -74,7 +75,8 @@ func (dec *decision) provesAbsence(r *CallResult) bool {
 		r.At.Before(promised.ListedUntil) && r.At.Before(promised.Since.Add(dec.Agent.LookupRetention))
 }
 
-// usedCurrentInterface reports whether the latest attempt used the URL, binding and version that the RemoteAgent names now.
+// usedCurrentInterface reports whether the latest attempt used the URL, binding and version that the RemoteAgent names
+// now.
 func (dec *decision) usedCurrentInterface() bool {
 	return dec.attempt.Endpoint == dec.Agent.Endpoint && dec.attempt.Version == dec.Agent.Version
 }

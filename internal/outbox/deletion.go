@@ -99,7 +99,8 @@ func (dec jobDecision) cancelTaskOfDeleted(limit time.Time) Step {
 		p = &record.Report{Reason: p.Reason, Message: "the task can't be canceled: " + p.Message}
 		return dec.reportTask(p, Wait{Until: limit})
 	}
-	r, step := dec.ask(Call{Operation: wire.CancelTask, TaskID: dec.status.TaskID, Until: limit}, func(r *CallResult) time.Time {
+	call := Call{Operation: wire.CancelTask, TaskID: dec.status.TaskID, Until: limit}
+	r, step := dec.ask(call, func(r *CallResult) time.Time {
 		if r.isDefiniteResponse() {
 			return time.Time{}
 		}

@@ -13,11 +13,12 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
-// This file cleans up after a finished Delegation: it removes the finalizer after a deletion, applies the times to live,
-// and keeps observedGeneration current.
+// This file cleans up after a finished Delegation: it removes the finalizer after a deletion, applies the times to
+// live, and keeps observedGeneration current.
 
-// NextFromSummary returns the next step for a Delegation that is Done. Most of these need no write, so the caller needn't
-// have the whole object. If the status has to change, the step is ReadObject. hasDependents is Related.HasDependents.
+// NextFromSummary returns the next step for a Delegation that is Done. Most of these need no write, so the caller
+// needn't have the whole object. If the status has to change, the step is ReadObject. hasDependents is
+// Related.HasDependents.
 func NextFromSummary(d *record.Summary, now time.Time, hasDependents bool) Step {
 	expiry, resultsExpiry := d.Expiry, d.ResultsExpiry
 	if hasDependents {
@@ -62,7 +63,8 @@ func (dec *decision) cleanUpFinished() Step {
 	return Update{Status: s.DelegationStatus, Event: dec.describeRefusedRequest()}
 }
 
-// describeRefusedRequest returns the Event for a retry request that a finished Delegation ignores; nil if there is none.
+// describeRefusedRequest returns the Event for a retry request that a finished Delegation ignores; nil if there is
+// none.
 func (dec *decision) describeRefusedRequest() *record.Event {
 	if !dec.own.HasNewRetryRequest() {
 		return nil
@@ -71,8 +73,8 @@ func (dec *decision) describeRefusedRequest() *record.Event {
 	return &record.Event{IsWarning: true, Reason: "RetryRefused", Message: message}
 }
 
-// hasExpiryBegun reports whether the first write of expireResults has been made. Such an expiry is completed even if the
-// time to live has changed.
+// hasExpiryBegun reports whether the first write of expireResults has been made. Such an expiry is completed even if
+// the time to live has changed.
 func (dec *decision) hasExpiryBegun() bool {
 	return slices.ContainsFunc(dec.status.ListAllArtifacts(), func(e *v1alpha1.ArtifactStatus) bool {
 		return e.Expired && e.HasConfigMaps()

@@ -21,7 +21,8 @@ const (
 	furtherAttempt
 	// copyAttempt repeats an open attempt at an agent that deduplicates it.
 	copyAttempt
-	// resendAttempt repeats an open attempt although that may repeat the work, because a person has decided so.
+	// resendAttempt repeats an open attempt although that may repeat the work, because spec.resolution or
+	// spec.onUnknown asks for that.
 	resendAttempt
 
 	// unsentAttempts are those of a message that the agent doesn't have. For a job they would start a task.
@@ -33,7 +34,8 @@ const (
 // gate is one condition for an attempt.
 type gate struct {
 	appliesTo attempts
-	// pass returns nil if the condition holds. Otherwise it returns the step that waits, asks the agent or ends the message.
+	// pass returns nil if the condition holds. Otherwise it returns the step that waits, asks the agent or ends the
+	// message.
 	pass func(*decision) Step
 }
 
@@ -58,7 +60,8 @@ func listGates() []gate {
 		{unsentAttempts, (*decision).awaitLookups},
 		{resendAttempt, (*decision).lookUpBeforeResend},
 
-		// Is the message ready?
+		// Is the message ready? From here on a reply has a job: awaitQuestion requires one, and without one a reply counts
+		// as withdrawn, and gets no copy and no resend.
 		{firstAttempt, forJobs(jobDecision.awaitRefinedJobs)},
 		{unsentAttempts, forReplies(replyDecision.awaitQuestion)},
 		{resendAttempt, forReplies(replyDecision.awaitQuestionForResend)},
@@ -78,7 +81,8 @@ func listGates() []gate {
 	}
 }
 
-// send returns the SendMessage call if the message passes all gates, or else the step of the first gate that it doesn't.
+// send returns the SendMessage call if the message passes all gates, or else the step of the first gate that it
+// doesn't.
 func (dec *decision) send(attempt attempts) Step {
 	for _, g := range listGates() {
 		if g.appliesTo&attempt == 0 {
@@ -111,9 +115,9 @@ func forReplies(pass func(replyDecision) Step) func(*decision) Step {
 	}
 }
 
-// hold writes why a gate holds the message back, and waits. If the report has a terminal phase, it ends a message that
-// the agent doesn't have. It returns nil for a nil report.
-func (dec *decision) hold(p *record.Report) Step {
+// holdOrEnd writes why a gate holds the message back, and waits. If the report has a terminal phase, it ends a message
+// that the agent doesn't have. It returns nil for a nil report.
+func (dec *decision) holdOrEnd(p *record.Report) Step {
 	wait := dec.waitForDeadline()
 	switch {
 	case p == nil:

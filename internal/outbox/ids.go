@@ -13,8 +13,8 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
-// This file keeps a message from using the ids of another Delegation or of another namespace. record/ids.go says how the
-// ids are made.
+// This file keeps a message from using the ids of another Delegation or of another namespace. record/ids.go says how
+// the ids are made.
 
 // tieBreakWait is how long two Delegations with the same messageId and the same creation second wait before they send.
 // In that time each of them can see the other in the cache.
@@ -23,12 +23,12 @@ const tieBreakWait = 2 * time.Second
 // requireOwnIDs rejects a message whose messageId or contextId belongs to somebody else.
 func (dec *decision) requireOwnIDs() Step {
 	if p := firstProblem(dec.checkNamespace, dec.checkMessageID); p != nil {
-		return dec.hold(p)
+		return dec.holdOrEnd(p)
 	}
 	if end := dec.findTieBreakEnd(); dec.Now.Before(end) {
 		return Wait{Until: end}
 	}
-	return dec.hold(dec.checkContextID())
+	return dec.holdOrEnd(dec.checkContextID())
 }
 
 // checkMessageID refuses a messageId that another Delegation to the same endpoint uses.
@@ -121,7 +121,8 @@ func (dec *decision) checkNamespace() *record.Report {
 		return dec.explain(textContextIDOfOthers, "id", dec.envelope.ContextID)
 	case !dec.isShared():
 		return nil
-	case isJournalled && (dec.hasOtherAgent(dec.Related.Job) || slices.ContainsFunc(dec.Related.Refined, dec.hasOtherAgent)):
+	case isJournalled && dec.hasOtherAgent(dec.Related.Job),
+		isJournalled && slices.ContainsFunc(dec.Related.Refined, dec.hasOtherAgent):
 		return dec.explain(textJournalForged, "task", dec.envelope.TaskID)
 	case !record.MayUseMessageID(dec.Delegation, dec.envelope.MessageID):
 		return dec.explain(textMessageIDOfOthers, "id", dec.envelope.MessageID)
@@ -131,8 +132,8 @@ func (dec *decision) checkNamespace() *record.Report {
 	return nil
 }
 
-// distrustForeignIDs stops all calls for an attempted message that fails checkNamespace. It also keeps its ids out of the
-// status, which the checks of other messages trust. Only the ids that this process has sent itself remain.
+// distrustForeignIDs stops all calls for an attempted message that fails checkNamespace. It also keeps its ids out of
+// the status, which the checks of other messages trust. Only the ids that this process has sent itself remain.
 func (dec *decision) distrustForeignIDs() {
 	if dec.attempt == nil || dec.status.TaskID != "" {
 		return

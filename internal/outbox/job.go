@@ -17,7 +17,8 @@ type jobDecision struct{ *decision }
 
 func (dec jobDecision) mayHavePredecessor() bool { return !dec.hasIDFromUID() }
 
-// listLookups returns nothing for a refinement until its targets have their tasks, since it is looked up in their context.
+// listLookups returns nothing for a refinement until its targets have their tasks, since it is looked up in their
+// context.
 func (dec jobDecision) listLookups() []Call {
 	if dec.own.Delivery == record.Fresh && dec.checkRefined() != nil {
 		return nil
@@ -25,7 +26,7 @@ func (dec jobDecision) listLookups() []Call {
 	return dec.listRecoveryCalls()
 }
 
-func (dec jobDecision) awaitRefinedJobs() Step { return dec.hold(dec.checkRefined()) }
+func (dec jobDecision) awaitRefinedJobs() Step { return dec.holdOrEnd(dec.checkRefined()) }
 
 func (dec jobDecision) isWithdrawn() bool { return dec.own.IsStopped() }
 

@@ -38,9 +38,9 @@ func (dec *decision) mayHaveArrivedUnrecorded() bool {
 	return !dec.hasIDFromUID() || !dec.Delegation.CreationTimestamp.After(dec.Started)
 }
 
-// mayExistAlready reports whether an earlier Delegation with the same messageId may have started a task, and no lookup
-// has ruled that out.
-func (dec *decision) mayExistAlready() bool {
+// isPredecessorNotRuledOut reports whether an earlier Delegation with the same messageId may have started a task, and
+// no lookup has ruled that out.
+func (dec *decision) isPredecessorNotRuledOut() bool {
 	r := dec.lookupResult()
 	return dec.kind.mayHavePredecessor() && (r == nil || r.Outcome != wire.Absent || r.Code == wire.CodeHistoryMissing)
 }
@@ -79,16 +79,16 @@ func mayHaveOtherTasks(job *record.Summary) bool {
 
 func (dec *decision) lookupResult() *CallResult { return dec.Calls[dec.lookupCall().Key()] }
 
-// listLookups returns the calls that show whether the agent has a message that the record shows as unsent.
-func (dec *decision) listLookups() []Call {
+// listNeededLookups returns the lookups that have to precede an attempt; none if the record can't be outdated.
+func (dec *decision) listNeededLookups() []Call {
 	if !dec.mayHaveArrivedUnrecorded() {
 		return nil
 	}
 	return dec.kind.listLookups()
 }
 
-// listRecoveryCalls returns the call that looks for an open attempt: a poll if the message went to a task, and otherwise
-// a listing. It returns nil if the agent supports no such call.
+// listRecoveryCalls returns the call that looks for an open attempt: a poll if the message went to a task, and
+// otherwise a listing. It returns nil if the agent supports no such call.
 func (dec *decision) listRecoveryCalls() []Call {
 	switch {
 	case dec.envelope.TaskID != "":
@@ -130,7 +130,7 @@ func (dec *decision) lookUpBeforeResend() Step { return dec.lookUpOnce(dec.listR
 
 // awaitLookups holds a message back until the agent has shown that it doesn't have it, or that it can't tell.
 func (dec *decision) awaitLookups() Step {
-	for _, call := range dec.listLookups() {
+	for _, call := range dec.listNeededLookups() {
 		r := dec.Calls[call.Key()]
 		if r == nil {
 			return call
@@ -139,7 +139,7 @@ func (dec *decision) awaitLookups() Step {
 			return dec.repeatLookup(call)
 		}
 		if dec.showsUnreadableTask(call, r) {
-			return dec.hold(dec.explain(textEarlierDeliveryUnknown, "why",
+			return dec.holdOrEnd(dec.explain(textEarlierDeliveryUnknown, "why",
 				"the agent lists a task in the context that derives from this messageId, and doesn't show its message"))
 		}
 	}
@@ -173,7 +173,7 @@ func (dec *decision) showsUnreadableTask(call Call, r *CallResult) bool {
 func (dec *decision) renewLookups() Step {
 	wasHeld := dec.status.Phase != "" && !dec.waitsFor(v1alpha1.WaitsForTurn)
 	mayBeTaken := wasHeld && dec.own.Delivery == record.Fresh && !dec.hasIDFromUID()
-	return dec.askEach(dec.listLookups(), func(r *CallResult) time.Time {
+	return dec.askEach(dec.listNeededLookups(), func(r *CallResult) time.Time {
 		if r.isConclusive() && !mayBeTaken {
 			return time.Time{}
 		}
@@ -199,7 +199,8 @@ func (dec *decision) repeatLookup(call Call) Step {
 		what = "whether the context has an unfinished task"
 	}
 	// Only suggest turning lookups off if that would help. An agent that is down accepts no message either.
-	if hasReachedAgent(r.CallResult) && call.Operation != wire.SearchTask && (!dec.hasIDFromUID() || call.Operation == wire.ListContext) {
+	blocksForEver := call.Operation == wire.ListContext || (call.Operation == wire.ListTasks && !dec.hasIDFromUID())
+	if hasReachedAgent(r.CallResult) && blocksForEver {
 		t = textCanNeverAsk
 	}
 	s, next := dec.newDraft(), afterFailedLookup(r.CallResult)
@@ -221,7 +222,7 @@ func afterFailedLookup(r *CallResult) time.Time {
 
 // findLookupMatch returns the lookup that has found the message; nil if none has.
 func (dec *decision) findLookupMatch() *CallResult {
-	for _, call := range append(dec.listLookups(), dec.lookupCall()) {
+	for _, call := range append(dec.listNeededLookups(), dec.lookupCall()) {
 		if r := dec.Calls[call.Key()]; r != nil && r.Task != nil {
 			return r
 		}

@@ -32,8 +32,8 @@ type kind interface {
 	mayHavePredecessor() bool
 	// listLookups returns the calls that show whether the agent has a message that the record shows as unsent.
 	listLookups() []Call
-	// isWithdrawn reports whether a person has stopped the message. From then on the operator sends no copy, because a
-	// copy would deliver a message that may never have arrived.
+	// isWithdrawn reports whether a person has stopped the message, or has stopped or deleted the job of a reply. From
+	// then on the operator sends no copy, because a copy would deliver a message that may never have arrived.
 	isWithdrawn() bool
 	// isOutdated reports whether a copy would mean something else than the first attempt did.
 	isOutdated() bool
@@ -77,8 +77,8 @@ func Next(s State) Step {
 	return step
 }
 
-// stepLife dispatches on whether the Delegation is finished. Duplicate tasks are canceled in every state whose status is
-// current, because they may be doing the work a second time.
+// stepLife dispatches on whether the Delegation is finished. Duplicate tasks are canceled in every state whose status
+// is current, because they may be doing the work a second time.
 func (dec *decision) stepLife() Step {
 	if dec.own.Life == record.RetryBegun {
 		return jobDecision{dec}.resetStatus()
@@ -101,8 +101,9 @@ func (dec *decision) stepLife() Step {
 	return dec.stepDelivery()
 }
 
-// recordEvidence writes what the status lacks about a message without a task: that a call has shown its task, or that the
-// journal has its end. That comes before a deletion and before any further call. It returns nil if there is nothing.
+// recordEvidence writes what the status lacks about a message without a task: that a call has shown its task, or that
+// the journal has its end. That comes before a deletion and before any further call. It returns nil if there is
+// nothing.
 func (dec *decision) recordEvidence() Step {
 	if dec.status.TaskID != "" {
 		return nil
@@ -149,12 +150,13 @@ func (dec *decision) stepDelivery() Step {
 		return dec.awaitResolution()
 	case record.Resending:
 		return dec.resendOnRequest()
+	default: // record.Open
+		return dec.recoverOpenAttempt()
 	}
-	return dec.recoverOpenAttempt()
 }
 
-// catchUpWithAttempt writes the outcome of this process's attempt, or a resolution that only the journal has. It returns
-// nil if the status is up to date.
+// catchUpWithAttempt writes the outcome of this process's attempt, or a resolution that only the journal has. It
+// returns nil if the status is up to date.
 func (dec *decision) catchUpWithAttempt() Step {
 	if dec.Body.IsMissing && dec.mayNeedCopy() {
 		return dec.buildMessage() // the way to recover depends on whether the body is still the same

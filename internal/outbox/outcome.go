@@ -16,8 +16,8 @@ import (
 // This file writes to the status what a call has proved about the delivery of a message. A new wire.Outcome needs a
 // case in recordOutcome.
 
-// findAcceptedOrListed returns the response to the message if the agent has accepted it, or else a lookup that has found
-// it; nil if there is neither.
+// findAcceptedOrListed returns the response to the message if the agent has accepted it, or else a lookup that has
+// found it; nil if there is neither.
 func (dec *decision) findAcceptedOrListed() *CallResult {
 	switch sent := dec.Calls[CallKey{Operation: wire.SendMessage}]; {
 	case sent != nil && (sent.Task != nil || sent.Response != nil) && sent.Outcome == wire.Accepted:
@@ -204,7 +204,7 @@ func (dec *decision) explainNotReached(r *CallResult) *record.Report {
 }
 
 // explainFailedCall returns p, which says that the operator repeats a failed call. If only a person can make the call
-// succeed, it returns a Problem that says what to correct instead.
+// succeed, it returns a report that says what to correct instead.
 func (dec *decision) explainFailedCall(r *CallResult, p *record.Report) *record.Report {
 	e := dec.describeError(r)
 	// The proxy's error has the HTTP status and the remedy.

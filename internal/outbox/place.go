@@ -12,8 +12,8 @@ import (
 )
 
 // This file enforces spec.delivery.maxActiveTasks and spec.suspend of a RemoteAgent. A place is the right to run one of
-// those tasks. Both fields only block an attempt that starts a task. Replies, cancellations, lookups and copies of an
-// open attempt always pass.
+// those tasks. Both fields only block a job that the agent doesn't have. Replies, cancellations, lookups, copies and
+// resends always pass.
 
 // unknownCountsFor is how long an Unknown message counts against maxActiveTasks.
 const unknownCountsFor = time.Hour
@@ -70,7 +70,7 @@ func (dec jobDecision) awaitAgentResumption() Step {
 	if !dec.Agent.IsSuspended {
 		return nil
 	}
-	return dec.hold(dec.explain(textAgentSuspended))
+	return dec.holdOrEnd(dec.explain(textAgentSuspended))
 }
 
 func (dec jobDecision) awaitPlace() Step {

@@ -17,8 +17,17 @@ import (
 
 // This file recovers an open attempt: the response was lost, so the agent may or may not have the message. Recovery
 // ends when the task is found, when the message has provably not arrived, or with the phase Unknown.
+//
+//	the agent             what the operator does            if the message isn't found when the attempt has settled
+//	deduplicates          sends a copy
+//	lists all its tasks   looks the message up              NotAccepted, and a further attempt follows
+//	lists some tasks      looks the message up              Unknown
+//	lists no tasks        waits for the end of the attempt  Unknown
+//
+// A reply knows its task, so it polls that task instead of a lookup, also at an agent that lists no tasks. At the
+// delivery deadline, a message that the last lookup doesn't find becomes Unknown at every agent.
 
-// maxResends is how many copies onUnknown: Resend sends at most. Each copy may start another task.
+// maxResends is the number of attempts after which onUnknown: Resend stops. Each resend may start another task.
 const maxResends = 5
 
 // recoverOpenAttempt finds out whether the agent has the message. It sends a copy if the agent deduplicates it, polls
@@ -27,17 +36,17 @@ const maxResends = 5
 func (dec *decision) recoverOpenAttempt() Step {
 	switch {
 	case dec.hasPassed(dec.deliveryDeadline()) && !dec.Now.Before(dec.attempt.Deadline):
-		return cmp.Or(dec.lookUpOnce(dec.listRecoveryCalls()), dec.endRecovery())
+		return cmp.Or(dec.lookUpOnce(dec.listRecoveryCalls()), dec.resendOrMakeUnknown())
 	case dec.hasAgentAskedForCopy() && dec.checkBody() == nil:
 		return dec.send(copyAttempt)
 	case dec.Agent.Problem != nil:
-		return dec.hold(dec.Agent.Problem)
+		return dec.holdOrEnd(dec.Agent.Problem)
 	case dec.canSendCopy() && dec.checkBody() == nil:
 		return dec.send(copyAttempt)
 	case dec.envelope.TaskID != "":
 		return dec.pollContinuedTask()
 	case !dec.canLookUp():
-		return dec.endRecoveryAfterDeadline()
+		return dec.endRecoveryAfterAttempt()
 	default:
 		return dec.lookUpOpenAttempt()
 	}
@@ -46,7 +55,7 @@ func (dec *decision) recoverOpenAttempt() Step {
 // lookUpOpenAttempt looks for the message of an open attempt among the agent's tasks.
 func (dec *decision) lookUpOpenAttempt() Step {
 	if r := dec.lookupResult(); r != nil && r.Outcome == wire.Refused { // the agent doesn't list tasks
-		return dec.endRecoveryAfterDeadline()
+		return dec.endRecoveryAfterAttempt()
 	}
 	switch r, step := dec.askUntilSettled(dec.lookupCall()); {
 	case step != nil:
@@ -54,7 +63,7 @@ func (dec *decision) lookUpOpenAttempt() Step {
 	case r.Outcome == wire.Absent && dec.provesAbsence(r):
 		return dec.recordNotFound("the agent's tasks don't show the message, and its owner promised that they would")
 	}
-	return dec.endRecovery()
+	return dec.resendOrMakeUnknown()
 }
 
 // pollContinuedTask looks for a reply in the history of the task that it continues. It replaces the lookup for replies,
@@ -67,11 +76,12 @@ func (dec *decision) pollContinuedTask() Step {
 		return dec.recordNotFound(
 			"the task still asks the question that it asked before the attempt, and its history doesn't have the message")
 	}
-	return dec.endRecovery()
+	return dec.resendOrMakeUnknown()
 }
 
 // askUntilSettled repeats a call with growing pauses, until it has a conclusive result that began after the attempt's
-// deadline plus the agent's settle time. Before that time the message may still arrive, so not finding it means nothing.
+// deadline plus the agent's settle time. Before that time the message may still arrive, so not finding it means
+// nothing.
 func (dec *decision) askUntilSettled(call Call) (*CallResult, Step) {
 	if dec.Calls[call.Key()] == nil {
 		return nil, dec.beginLookup(call)
@@ -123,12 +133,12 @@ func (dec *decision) lacksMessage(t *wire.Task) bool {
 		!slices.Contains(t.History, dec.envelope.MessageID) && !slices.Contains(t.OtherTasksHistory, dec.envelope.MessageID)
 }
 
-// endRecoveryAfterDeadline ends the recovery when no process can be sending the attempt any more.
-func (dec *decision) endRecoveryAfterDeadline() Step {
+// endRecoveryAfterAttempt ends the recovery when no process can be sending the attempt any more.
+func (dec *decision) endRecoveryAfterAttempt() Step {
 	if end := dec.attemptEnd(); dec.Now.Before(end) {
 		return dec.reportRecovery(Wait{Until: end})
 	}
-	return dec.endRecovery()
+	return dec.resendOrMakeUnknown()
 }
 
 // ownAttemptWait is how long after the start of its own attempt a process waits at most before it ends the recovery.
@@ -143,14 +153,14 @@ func (dec *decision) attemptEnd() time.Time {
 	return dec.attempt.Deadline
 }
 
-// endRecovery makes a message Unknown: the agent may have it, and the operator can't find out more now. With onUnknown:
-// Resend it sends the message again instead, because the Delegation's owner accepts the risk of a second task.
-func (dec *decision) endRecovery() Step {
+// resendOrMakeUnknown ends a recovery that can't find out more. With onUnknown: Resend it sends the message again,
+// because the Delegation's owner accepts the risk of a second task. Otherwise the message becomes Unknown.
+func (dec *decision) resendOrMakeUnknown() Step {
 	isWanted := !dec.kind.isWithdrawn() && !dec.hasPassed(dec.deliveryDeadline())
 	// While the agent deduplicates, wait: a newer manager or restored inputs would make a copy possible again.
 	p := firstProblem(dec.checkEncoding, dec.checkBody)
 	if p != nil && isWanted && dec.usedCurrentEndpoint() && dec.Now.Before(dec.lastCopyTime()) {
-		return limitWait(dec.hold(p), dec.lastCopyTime())
+		return limitWait(dec.holdOrEnd(p), dec.lastCopyTime())
 	}
 	if dec.own.End != nil {
 		return dec.restoreEnd()

@@ -64,7 +64,7 @@ func (dec replyDecision) hasOpenQuestionClaim() bool {
 }
 
 func (dec replyDecision) awaitQuestion() Step {
-	return dec.hold(firstProblem(dec.checkJob, dec.checkQuestion))
+	return dec.holdOrEnd(firstProblem(dec.checkJob, dec.checkQuestion))
 }
 
 // awaitQuestionForResend requires that the question is still open, because the agent may take a second copy for a
@@ -76,7 +76,7 @@ func (dec replyDecision) awaitQuestionForResend() Step {
 	case !dec.isQuestionOpen():
 		return dec.makeReplyUnknown()
 	}
-	return dec.hold(dec.checkQuestion())
+	return dec.holdOrEnd(dec.checkQuestion())
 }
 
 // checkQuestion returns why the job's task doesn't accept the reply now, as far as the job's status shows.
@@ -123,7 +123,8 @@ func (dec replyDecision) checkSelfApproval() *record.Report {
 // checkClaim blocks the reply while another reply has a claim and may still arrive, even for an earlier question.
 func (dec replyDecision) checkClaim() *record.Report {
 	claim, replier := dec.Related.Job.LatestClaim(), dec.Related.Replier
-	if claim == nil || claim.Time != nil || claim.UID == dec.Delegation.UID || replier == nil || replier.Life.IsFinished() {
+	isPending := claim != nil && claim.Time == nil && replier != nil && !replier.Life.IsFinished()
+	if !isPending || claim.UID == dec.Delegation.UID {
 		return nil
 	}
 	return dec.explain(textReplied, "other", claim.Name)
@@ -149,7 +150,8 @@ func (dec replyDecision) checkEarlierReplies() *record.Report {
 	return dec.explain(textOlderReply, "other", oldest.Name)
 }
 
-// yieldToOtherClaim sends no copy if another reply has the claim. A restore without the status drops this reply's claim.
+// yieldToOtherClaim sends no copy if another reply has the claim. A restore without the status drops this reply's
+// claim.
 func (dec replyDecision) yieldToOtherClaim() Step {
 	if dec.Related.Job.OpenQuestion() != nil && dec.checkClaim() != nil {
 		return dec.makeReplyUnknown()
@@ -170,7 +172,7 @@ func (dec replyDecision) verifyQuestion() Step {
 	case dec.asksQuestion(r.Task):
 		return nil
 	case dec.own.IsUnsent():
-		return dec.hold(dec.explainOtherState(r.Task))
+		return dec.holdOrEnd(dec.explainOtherState(r.Task))
 	case r.Task.State.Interrupted(), !r.Task.State.Terminal() && len(r.Task.History) > 0:
 		return dec.makeReplyUnknown() // if the first copy never arrived, this one would reply to another question
 	}
@@ -184,8 +186,8 @@ func (dec replyDecision) beforeEachAttempt(r *CallResult) time.Time {
 		return time.Time{}
 	case r.Outcome != wire.Accepted, r.Task != nil && r.Task.IsCutOff:
 		return afterFailure(r)
-	case a != nil && r.Started.Before(a.Started) && dec.hasPassed(a.Started): // no poll is newer than a start in the future
-		return dec.Now
+	case a != nil && r.Started.Before(a.Started) && dec.hasPassed(a.Started):
+		return dec.Now // if the attempt's start is in the future, no poll can be newer
 	}
 	return dec.inEachPass(r)
 }
@@ -312,7 +314,8 @@ func (dec replyDecision) findAcceptance() *CallResult {
 		return found
 	}
 	r := dec.Calls[CallKey{wire.GetTask, dec.envelope.TaskID}]
-	if r != nil && r.Task != nil && slices.Contains(r.Task.History, dec.envelope.MessageID) && !dec.awaitsResponse(r.Task) {
+	if r != nil && r.Task != nil && slices.Contains(r.Task.History, dec.envelope.MessageID) &&
+		!dec.awaitsResponse(r.Task) {
 		return r
 	}
 	return nil
@@ -343,7 +346,8 @@ func (dec replyDecision) accept(found *CallResult) Step {
 		return dec.reportUnstoredResponse(found)
 	}
 	s := dec.draftAcceptance(found)
-	if found.Operation == wire.SearchTask && found.Task.ID != dec.envelope.TaskID { // an earlier task of the job has the reply
+	isInEarlierTask := found.Operation == wire.SearchTask && found.Task.ID != dec.envelope.TaskID
+	if isInEarlierTask {
 		dec.envelope.TaskID, dec.envelope.ContextID = found.Task.ID, found.Task.ContextID
 	}
 	if found.Operation != wire.SendMessage && dec.status.RecoveredBy == "" && dec.mayMissConcurrentAttempt() {
@@ -407,7 +411,7 @@ func (dec replyDecision) passResponseToJob(r *CallResult) Step {
 		dec.isAcceptedInJob() {
 		return nil
 	}
-	marked := job.Record.Delegation.DeepCopy()
+	marked := job.Record.DeepCopy()
 	q := record.FindQuestionOf(dec.Delegation, marked)
 	switch {
 	case dec.findOwnClaim() != nil:

@@ -26,7 +26,8 @@ const maxRetryHistory = 100
 func (dec jobDecision) canRetryAutomatically(state v1alpha1.TaskState, at time.Time) bool {
 	policy, notAfter := dec.spec.Retry, dec.spec.NotAfter
 	return state == v1alpha1.TaskStateFailed && policy != nil && dec.retry.EarlierTasks < policy.Limit &&
-		dec.retry.Number < record.MaxRetries && !record.HasCompletedDuplicate(dec.status) && (notAfter == nil || at.Before(notAfter.Time))
+		dec.retry.Number < record.MaxRetries && !record.HasCompletedDuplicate(dec.status) &&
+		(notAfter == nil || at.Before(notAfter.Time))
 }
 
 // scheduleRetry keeps a job Pending after its task has ended without completing, if spec.retry allows another task, or

@@ -23,7 +23,7 @@ func (dec *decision) endIfCanceled() Step {
 	switch {
 	case !dec.spec.Cancel:
 		return nil
-	case dec.own.Delivery == record.Fresh && dec.mayExistAlready():
+	case dec.own.Delivery == record.Fresh && dec.isPredecessorNotRuledOut():
 		return dec.endAfterLookup(dec.explain(textCanceledUnclear))
 	}
 	return dec.endAfterLookup(dec.explain(textCanceled))
@@ -39,7 +39,7 @@ func (dec *decision) endAtDeliveryDeadline() Step {
 		p := dec.explain(textDeadline, "deadline", dec.spec.DeliveryDeadline.Duration.String())
 		return dec.endAfterLookup(dec.explainUndelivered(p))
 	}
-	return dec.endRecoveryAfterDeadline()
+	return dec.endRecoveryAfterAttempt()
 }
 
 // endAtNotAfter makes a message Undelivered whose spec.notAfter has passed, so that an old manifest starts no work.
@@ -50,7 +50,7 @@ func (dec *decision) endAtNotAfter() Step {
 	p := dec.explainUndelivered(dec.explain(textExpired))
 	if dec.own.Delivery == record.Fresh && dec.mayHaveArrivedUnrecorded() {
 		// A cluster that no longer exists has probably sent this manifest. So wait until the lookup can tell.
-		return cmp.Or(dec.awaitUsableAgent(), dec.awaitLookups(), dec.hold(dec.checkTargets()), dec.hold(p))
+		return cmp.Or(dec.awaitUsableAgent(), dec.awaitLookups(), dec.holdOrEnd(dec.checkTargets()), dec.holdOrEnd(p))
 	}
 	return dec.endAfterLookup(p)
 }
@@ -68,7 +68,7 @@ func (dec *decision) notAfter() time.Time {
 // endAfterLookup ends a message that, according to the journal and the status, has never reached the agent. After a
 // restore, the journal and the status may be outdated. So the operator first asks the agent, if it can be called.
 func (dec *decision) endAfterLookup(p *record.Report) Step {
-	return cmp.Or(dec.lookUpOnce(dec.listLookups()), dec.reportNotSent(p, Wait{}))
+	return cmp.Or(dec.lookUpOnce(dec.listNeededLookups()), dec.reportNotSent(p, Wait{}))
 }
 
 // explainUndelivered extends p, which ends an unsent message, with a warning if an earlier Delegation may have sent the
@@ -81,9 +81,9 @@ func (dec *decision) explainUndelivered(p *record.Report) *record.Report {
 	r, isFresh := dec.lookupResult(), dec.own.Delivery == record.Fresh
 	canTell := dec.canLookUp() && (r == nil || (r.Outcome != wire.Refused && r.Outcome != wire.Absent))
 	switch {
-	case isFresh && isOldManifest, dec.mayExistAlready() && !canTell:
+	case isFresh && isOldManifest, dec.isPredecessorNotRuledOut() && !canTell:
 		return dec.explain(textEarlierDeliveryUnknown, "why", p.Message)
-	case isFresh && dec.mayExistAlready(): // with an attempt, the lookup before it has already ruled this out
+	case isFresh && dec.isPredecessorNotRuledOut(): // with an attempt, the lookup before it has already ruled this out
 		return dec.explain(textUndeliveredUnasked, "why", p.Message)
 	}
 	return p
@@ -100,12 +100,12 @@ func (dec *decision) awaitCorrection() Step {
 	case !dec.usedCurrentInterface(), dec.Agent.Problem != nil:
 		return nil
 	}
-	return dec.hold(dec.explainCorrection(dec.status.Delivery.LastError.Message))
+	return dec.holdOrEnd(dec.explainCorrection(dec.status.Delivery.LastError.Message))
 }
 
 // awaitKnownEncoding holds a message back whose first attempt a newer version of the manager has made. This version
 // might encode a copy differently.
-func (dec *decision) awaitKnownEncoding() Step { return dec.hold(dec.checkEncoding()) }
+func (dec *decision) awaitKnownEncoding() Step { return dec.holdOrEnd(dec.checkEncoding()) }
 
 func (dec *decision) checkEncoding() *record.Report {
 	if dec.canEncode() {
@@ -116,13 +116,13 @@ func (dec *decision) checkEncoding() *record.Report {
 
 func (dec *decision) canEncode() bool { return dec.envelope.Encoding <= record.LatestEncoding }
 
-func (dec *decision) awaitUsableAgent() Step { return dec.hold(dec.Agent.Problem) }
+func (dec *decision) awaitUsableAgent() Step { return dec.holdOrEnd(dec.Agent.Problem) }
 
 func (dec *decision) awaitResumption() Step {
 	if !dec.spec.Suspend {
 		return nil
 	}
-	return dec.hold(dec.explain(textSuspended))
+	return dec.holdOrEnd(dec.explain(textSuspended))
 }
 
 func (dec *decision) awaitBackoff() Step {
@@ -159,7 +159,7 @@ func (dec *decision) awaitBody() Step {
 	if dec.Body.IsMissing {
 		return dec.buildMessage()
 	}
-	return dec.hold(dec.checkBody())
+	return dec.holdOrEnd(dec.checkBody())
 }
 
 func (dec *decision) buildMessage() Step { return BuildMessage{Until: dec.waitForDeadline().Until} }
@@ -188,9 +188,9 @@ func (dec *decision) pauseAfterFailedJournalWrite() Step {
 	case r.Since.Equal(r.At): // the API server may have written the attempt, so a write of the status would conflict
 		return Wait{Until: end}
 	case r.AreAnnotationsFull:
-		return limitWait(dec.hold(dec.explain(textAnnotationsFull)), end)
+		return limitWait(dec.holdOrEnd(dec.explain(textAnnotationsFull)), end)
 	default:
-		return limitWait(dec.hold(dec.explain(textJournalFailed, "detail", r.Detail)), end)
+		return limitWait(dec.holdOrEnd(dec.explain(textJournalFailed, "detail", r.Detail)), end)
 	}
 }
 

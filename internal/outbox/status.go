@@ -22,7 +22,7 @@ import (
 type statusDraft struct {
 	v1alpha1.DelegationStatus
 	decision *decision
-	// reported is the Problem of the last call of report.
+	// reported is the argument of the last call of report.
 	reported record.Report
 	// origin is the message of the condition Delivered if the bound task is older than the Delegation; empty otherwise.
 	origin string
@@ -44,8 +44,8 @@ func (dec *decision) newDraft() *statusDraft {
 	return s
 }
 
-// usualWaits says what a Delegation with a reason waits for, unless its report says something else. A reason is text for
-// users, so later decisions read only status.delivery.waitsFor. A reason needs an entry if they depend on it.
+// usualWaits says what a Delegation with a reason waits for, unless its report says something else. A reason is text
+// for users, so later decisions read only status.delivery.waitsFor. A reason needs an entry if they depend on it.
 var usualWaits = map[v1alpha1.Reason]v1alpha1.WaitsFor{
 	v1alpha1.ReasonQueued:                 v1alpha1.WaitsForPlace,
 	v1alpha1.ReasonWaitingForContext:      v1alpha1.WaitsForContext,

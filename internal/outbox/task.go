@@ -75,7 +75,8 @@ func (dec jobDecision) reportAgentProblem(wait Wait) Step {
 // pollTask polls the task when the next poll is due. update is an update of the task that can't be written yet, or nil.
 // awaitsReply says that the update waits for the response to a reply.
 func (dec jobDecision) pollTask(update *CallResult, awaitsReply bool, wait Wait) Step {
-	if r := dec.Calls[CallKey{wire.GetTask, dec.status.TaskID}]; dec.isAfterOverdueGrace(r) && r.Task != nil && update == nil {
+	poll := dec.Calls[CallKey{wire.GetTask, dec.status.TaskID}]
+	if dec.isAfterOverdueGrace(poll) && poll.Task != nil && update == nil {
 		return dec.reportTask(dec.explain(textTooLong, "task", dec.status.TaskID), Wait{})
 	}
 	if !dec.Now.Before(dec.NextPoll) {

@@ -311,7 +311,7 @@ var (
 			"or: "+replyCommand)
 )
 
-// explain returns the Problem for a text. pairs alternates between a word and its value. The words namespace and name
+// explain returns the report for a text. pairs alternates between a word and its value. The words namespace and name
 // always stand for the Delegation, and agentNamespace and agent for the RemoteAgent.
 func (dec *decision) explain(t text, pairs ...string) *record.Report {
 	return t.report(append(dec.listOwnWords(), pairs...)...)

@@ -125,7 +125,8 @@ func describeOpenWork(d *v1alpha1.Delegation) string {
 	case d.Status.TaskID != "":
 		work = append(work, fmt.Sprintf("task %s stays at agent %s", d.Status.TaskID, d.AgentKey()))
 	default:
-		work = append(work, fmt.Sprintf("message %s may have a task at agent %s", record.Read(d).SentMessageID(), d.AgentKey()))
+		message := record.Read(d).SentMessageID()
+		work = append(work, fmt.Sprintf("message %s may have a task at agent %s", message, d.AgentKey()))
 	}
 	for _, task := range d.Status.Delivery.Duplicates {
 		if task.Cancellation != v1alpha1.CancellationAccepted && !task.State.Terminal() {

@@ -131,8 +131,8 @@ type Attempt struct {
 	// Task is the task that the message continues, and References are those that it refines.
 	Task       string   `json:"task,omitempty"`
 	References []string `json:"references,omitempty"`
-	// QuestionTime is the agent's timestamp of the question that the message replies to. If the task still has that timestamp,
-	// the reply may not have arrived.
+	// QuestionTime is the agent's timestamp of the question that the message replies to. If the task still has that
+	// timestamp, the reply may not have arrived.
 	QuestionTime *time.Time `json:"questionTime,omitempty"`
 }
 

@@ -13,8 +13,8 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 )
 
-// Summary is what is known of every Delegation. The manager's cache strips a Delegation that is Done to save memory, and
-// keeps just enough to summarize it. So code that takes a Summary can't read a field that the cache has dropped.
+// Summary is what is known of every Delegation. The manager's cache strips a Delegation that is Done to save memory,
+// and keeps just enough to summarize it. So code that takes a Summary can't read a field that the cache has dropped.
 type Summary struct {
 	Namespace, Name string
 	UID             types.UID

@@ -82,7 +82,8 @@ func CountAttempt(agent types.NamespacedName, outcome wire.Outcome) {
 func CountChanges(agent types.NamespacedName, old, d *v1alpha1.Delegation, now time.Time) {
 	changes := record.Compare(&old.Status, &d.Status)
 	if changes.IsDelivered {
-		delivery.WithLabelValues(agent.Namespace, agent.Name).Observe(max(now.Sub(record.Read(d).DeliveryStart()), 0).Seconds())
+		took := max(now.Sub(record.Read(d).DeliveryStart()), 0)
+		delivery.WithLabelValues(agent.Namespace, agent.Name).Observe(took.Seconds())
 	}
 	if changes.HasMismatch {
 		mismatches.WithLabelValues(agent.Namespace, agent.Name).Inc()

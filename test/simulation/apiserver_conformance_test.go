@@ -71,7 +71,8 @@ func sendImitatedRequests(host string, transport http.RoundTripper) (responses [
 		if r.method == http.MethodPatch {
 			request.Header.Set("Content-Type", "application/merge-patch+json")
 		}
-		response := mustGet(transport.RoundTrip(request))
+		response, err := transport.RoundTrip(request)
+		must(err)
 		object := gjson.ParseBytes(mustGet(io.ReadAll(response.Body)))
 		must(response.Body.Close())
 		summary := fmt.Sprint(response.StatusCode, " ", object.Get("reason"), object.Get("items.#"))

@@ -23,8 +23,9 @@
 //
 // # Rules of the bubble
 //
-// Virtual time advances only while every goroutine of the bubble waits for a channel or a timer. So hold no mutex during
-// a sleep or a request. If a test hangs, look in its dump for a goroutine of the bubble that isn't marked as durable.
+// Virtual time advances only while every goroutine of the bubble waits for a channel or a timer. So hold no mutex
+// during a sleep or a request. If a test hangs, look in its dump for a goroutine of the bubble that isn't marked as
+// durable.
 //
 // The libraries of a manager have global state, so a process plays one schedule at a time, on one core.
 package simulation

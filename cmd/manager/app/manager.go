@@ -117,7 +117,7 @@ func NewManager(o *Options, env Environment) (ctrl.Manager, error) {
 		Cache:                         gauges.WrapCache(controllers.CacheOptions(o.namespaceList())),
 		NewCache:                      namespaces.NewCache,
 		Client:                        client.Options{Cache: readOwnWrites},
-		Controller:                    config.Controller{SkipNameValidation: new(true)}, // a process may start several managers
+		Controller:                    config.Controller{SkipNameValidation: new(true)}, // a process may start several
 		Metrics:                       metricsServer,
 		HealthProbeBindAddress:        o.probes,
 		PprofBindAddress:              o.pprof,

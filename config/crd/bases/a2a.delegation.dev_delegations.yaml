@@ -274,7 +274,7 @@ spec:
                                 artifactRef takes a result of another Delegation. The part gets the result's media type, and the result's name as
                                 its filename. The message waits until the other Delegation has completed.
                                 If the other Delegation fails, the message waits for a retry of it, at most until deliveryDeadline.
-                                If the other Delegation is canceled, the message is Rejected with the reason InvalidReference.
+                                If the other Delegation is canceled, the message is Rejected.
                               properties:
                                 delegation:
                                   description: delegation names the Delegation that
