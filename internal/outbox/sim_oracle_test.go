@@ -730,6 +730,9 @@ func (s *sim) unexplainedSending(id int, d *v1alpha1.Delegation) string {
 	case reason == v1alpha1.ReasonRecovering && (p.liar || d.Spec.OnUnknown == v1alpha1.UnknownResend) && d.Spec.Continues != nil:
 		// The agent accepted the message and refuses each further copy.
 		return ""
+	case d.Spec.Continues != nil && a != nil && a.Number < maxBusyAttempts && s.time().Sub(a.Started) < time.Minute:
+		// The reply got its turn shortly before the end, and the agent refuses it for now.
+		return ""
 	}
 	return "its message isn't being sent or recovered"
 }
