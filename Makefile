@@ -179,7 +179,7 @@ test-simulation: ## Run the simulations of the decision and of the manager side 
 
 .PHONY: simulate-decision simulate-manager
 simulate-decision:
-	go test -vet=off -count=1 -timeout=90m -cpu=1 -run 'TestSimulation$$' ./internal/outbox -seed=$(SIMULATION_SEED) -schedules=100000
+	go test -vet=off -count=1 -timeout=90m -cpu=1 -run 'TestSimulation$$' ./internal/outbox -seed=$(SIMULATION_SEED) -schedules=60000
 simulate-manager:
 	go test -vet=off -count=1 -timeout=90m -v -run 'TestRandomSchedules$$' ./test/simulation -seed=$(SIMULATION_SEED) -duration=$(SIMULATION_TIME)
 

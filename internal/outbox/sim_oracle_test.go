@@ -141,6 +141,7 @@ func (s *sim) checkSend(a *simAttempt) {
 }
 
 // checkOneBody is P4. A messageId may get another body only if no agent has taken the first one, or if its Delegation is gone.
+// Only the journal has the first body, so the promise ends if a person removes that.
 func (s *sim) checkOneBody(a *simAttempt) {
 	for id, f := range s.facts {
 		for _, other := range f.attempts {
@@ -148,7 +149,7 @@ func (s *sim) checkOneBody(a *simAttempt) {
 				continue
 			}
 			isTaken := other.open() || slices.ContainsFunc(f.accepted, func(c *simCopy) bool { return c.message.sentBy == other })
-			if s.server.now(id) != nil && isTaken && !s.plan.agent.liar {
+			if s.server.now(id) != nil && isTaken && !s.plan.agent.liar && !f.hasLostJournal {
 				s.violate(promiseOneBody, "%s is sent with body %s and was sent with body %s", a.message.id, a.message.body, other.message.body)
 			}
 		}
@@ -431,6 +432,8 @@ func (s *sim) checkForward(w *simWrite, old, next *v1alpha1.DelegationStatus) {
 func (s *sim) checkTruth(id int, d *v1alpha1.Delegation) {
 	cond := meta.FindStatusCondition(d.Status.Conditions, v1alpha1.ConditionDelivered)
 	switch phase, t := d.Status.Phase, s.taskOf(d); {
+	case t != nil && d.Spec.MessageID == "" && s.facts[id].isRestored:
+		// A lookup has found the task, so no attempt has written spec.messageId. A restore gives it another UID, and so another id.
 	case t != nil && !slices.Contains(t.history, d.Status.Delivery.MessageID) && d.Status.Delivery.Resolution == nil,
 		t != nil && d.Spec.Continues == nil && t.history[0] != d.Status.Delivery.MessageID:
 		s.violate(promiseTruth, "%s has task %s, which doesn't have message %s", d.Name, t.id, d.Status.Delivery.MessageID)
