@@ -5,7 +5,8 @@
 // memory. It finds the faults that lie between the parts: lost wake-ups, unfair queues, and jobs that never end. The
 // simulation in internal/outbox is much faster, and searches only the decision.
 //
-// A schedule is one run in a bubble of testing/synctest. Its seed decides every delay and every fault.
+// A schedule is one run in a bubble of testing/synctest. Its seed decides the delays and faults of the world, but not
+// the manager's own jitter or the order of its goroutines. So a seed usually repeats a failure, with another trace.
 //
 //	world_test.go         the bubble, the dice and the trace; start here
 //	apiserver_test.go     objects, their history and watches
@@ -20,6 +21,8 @@
 //	random_test.go        schedules that the seed invents
 //	known_faults_test.go  the promises that the operator doesn't keep yet, each with a scenario
 //	defects_test.go       defects that the simulation has to find
+//
+// The world has no push notifications, streams, agent cards or restores, and the limits of an agent never change.
 //
 // # Rules of the bubble
 //

@@ -6,6 +6,7 @@ package simulation
 import (
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -47,7 +48,7 @@ func TestScenarios(t *testing.T) {
 func (o outcome) failIfBroken(t *testing.T, seed uint64) {
 	if len(o.violations) > 0 {
 		t.Errorf("seed %d breaks %s\nto repeat it: go test ./test/simulation -run \"^%s$\" -seed=%d -schedules=1\n%s",
-			seed, o.violations[0], t.Name(), seed, strings.Join(o.trace, "\n"))
+			seed, o.violations[0], regexp.QuoteMeta(t.Name()), seed, strings.Join(o.trace, "\n"))
 	}
 }
 
