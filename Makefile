@@ -130,8 +130,7 @@ test-library: ## Run the tests of pkg/idempotency with the oldest dependencies t
 	go -C pkg/idempotency test -vet=off -count=1 $(TEST_FLAGS) ./...
 
 .PHONY: test-notifier
-test-notifier: control-plane $(HELM) ## Run the tests of the notifier, which is a module of its own.
-	go build -o $(BIN)/ ./cmd/manager
+test-notifier: control-plane build $(HELM) ## Run the tests of the notifier, which is a module of its own.
 	go -C notifier test -vet=off -count=1 $(TEST_FLAGS) .
 
 # RACE_PACKAGES have goroutines or locks. Packages that need database drivers or kubectl are left out: they compile slowly.
