@@ -222,7 +222,7 @@ func (t team) converse() {
 
 // runBatch runs several jobs, and retries those that have failed.
 func (t team) runBatch() {
-	t.agent.submitBatch(t.namespace, 3+t.IntN(3), t.inventScript(""))
+	t.agent.submitBatch(t.namespace, 3+t.IntN(3), t.inventScript(""), pick(t.dice, nil, []option{inBucket})...)
 	time.Sleep(t.between(10*time.Second, time.Minute))
 	t.w.run("kubectl delegation retry -n %s -l batch=%s --failed", t.namespace, t.name)
 }
