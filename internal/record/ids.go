@@ -98,15 +98,24 @@ func (a *Attempt) SetEnvelope(e Envelope) {
 // its value, since the agent may choose the contextId, and the first message needs the header already.
 func (r *Record) Session(targets Targets) string {
 	d := r.Delegation
-	switch recorded := d.Status.Delivery.Session; {
-	case r.Attempt != nil && isContextOf(d.Namespace, r.Attempt.Session):
-		return r.Attempt.Session
-	case d.Status.TaskID != "" && isContextOf(d.Namespace, recorded):
+	if recorded := r.findRecordedSession(); recorded != "" {
 		return recorded
-	case targets.First() != nil:
-		return targets.First().Session
+	}
+	if first := targets.First(); first != nil && first.Session != "" {
+		return first.Session
 	}
 	return GenerateSession(d.Namespace, cmp.Or(MapContextID(d), GenerateContextID(d.Namespace, MessageID(d))))
+}
+
+// findRecordedSession returns the session that an attempt or a task has used; empty if there is none.
+func (r *Record) findRecordedSession() string {
+	switch inStatus := r.Status.Delivery.Session; {
+	case r.Attempt != nil && isContextOf(r.Namespace, r.Attempt.Session):
+		return r.Attempt.Session
+	case r.Status.TaskID != "" && isContextOf(r.Namespace, inStatus):
+		return inStatus
+	}
+	return ""
 }
 
 // GenerateSession returns the session of a conversation that begins in a context. Two namespaces never get the same
@@ -188,7 +197,7 @@ func readContextOwner(id string) string {
 // isContextOf reports whether a contextId has the form that makeContextID gives those of a namespace.
 func isContextOf(namespace, id string) bool {
 	const firstHalf = len("00000000-0000-8000-")
-	return readContextOwner(id) != "" && strings.HasPrefix(id, makeContextID(namespace, "", "")[:firstHalf])
+	return id != "" && readContextOwner(id) != "" && strings.HasPrefix(id, makeContextID(namespace, "", "")[:firstHalf])
 }
 
 // MapContextID returns spec.contextId as it is sent. If the RemoteAgent is in another namespace, the id is hashed into

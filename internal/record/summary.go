@@ -37,7 +37,7 @@ type Summary struct {
 	MessageID, SentMessageID string
 	HasIDFromUID             bool
 	IDUse                    IDUse
-	// Session is the value of the session header, if the agent has one.
+	// Session is the value of the session header; empty if the Delegation has used none.
 	Session string
 
 	Phase v1alpha1.Phase
@@ -99,7 +99,7 @@ func (r *Record) Summarize() *Summary {
 		IsStopped: r.IsStopped(), IsDeleted: d.DeletionTimestamp != nil, HasFinalizer: r.HasFinalizer(),
 		IsSpecObserved: status.ObservedGeneration == d.Generation,
 		MessageID:      MessageID(d), SentMessageID: r.SentMessageID(), HasIDFromUID: HasIDFromUID(d), IDUse: r.nameIDUse(),
-		Session: r.Session(Targets{}),
+		Session: r.findRecordedSession(),
 		Phase:   status.Phase, IsOpen: status.Delivery.State == v1alpha1.DeliveryOpen,
 		TaskID: status.TaskID, ContextID: status.ContextID, State: status.State, Tasks: ListTasks(d),
 		WasRetried: status.Delivery.Retry > 0, CanRetry: CanRetry(d), NeedsForce: NeedsForce(d),
